@@ -11,7 +11,7 @@ import (
 // While it runs a request, a child can save or load one checkpoint at a time. subprocess.Relay
 // describes the frames.
 
-// checkpointCalls is the child's side.
+// checkpointCalls has the child's state for its calls to save or load a checkpoint.
 type checkpointCalls struct {
 	mu      sync.Mutex  // held during a call
 	replies chan []byte // contains at most one
@@ -25,7 +25,7 @@ func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]
 	if err := c.sendCheckpoint(ctx, input, data); err != nil {
 		return nil, err
 	}
-	go c.watch()
+	go c.watch() // reads the reply, unless watch already runs
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
@@ -40,7 +40,7 @@ func (c *connection) checkpoint(ctx context.Context, input int, data []byte) ([]
 }
 
 // sendCheckpoint sends a frame unless the request has ended. After the response, the worker would
-// take the frame for one of its next attempt.
+// attribute the frame to its next attempt.
 func (c *connection) sendCheckpoint(ctx context.Context, input int, data []byte) error {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()

@@ -109,6 +109,7 @@ func runChild(start func(host) engine) int {
 	limitRuntime(l.memory, l.stack)
 	syscall.CloseOnExec(requestFD)
 	syscall.CloseOnExec(responseFD)
+	// Self returns the measures that the system has denied.
 	return answerRequests(start, l, confine.Self(l.memory, l.ceiling))
 }
 
@@ -119,7 +120,9 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 	c.heapGoals = make(chan int64, 1)
 	gauge := gcpace.NewGauge(c.announce)
 	c.in = bufio.NewReaderSize(quietpipe.NewReader(requestFD), frame.ReadAhead)
-	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) } // after that, the worker kills this process; if sending fails, the worker has ended
+	// After the response of stuck, the worker kills this process. If sending fails, the worker has
+	// ended.
+	stuck := func(resp *response) { _ = c.send(frameResponse, resp.append) }
 	e := start(host{stdout: os.Stdout, stderr: os.Stderr, progress: c.progress, nextInput: c.nextInput, nextDirectMessage: c.nextDirectMessage, stuck: stuck, limits: l, checkpoint: c.checkpoint, gauge: gauge})
 	gauge.Zero()
 	usualProcessors, cpus := runtime.GOMAXPROCS(0), 0
@@ -150,7 +153,7 @@ func answerRequests(start func(host) engine, l childLimits, denied []string) int
 			req.delta.Put = putItem(req.delta.Put, key, item)
 		}
 		c.large = nil
-		req.place = places.Pass(req.place)
+		req.place = places.Pass(req.place) // fills in a group that the worker has left out
 		if req.allotment.cpus != cpus {
 			cpus = req.allotment.cpus
 			req.allotment.useProcessors(usualProcessors)

@@ -51,7 +51,7 @@ const maxPlainDelta = 1 << 20
 // false and res is its result.
 func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, ready bool) {
 	in := cr.attempt.Assign
-	if len(in.Feeds) > 0 {
+	if len(in.Feeds) > 0 { // a task in a pipeline
 		if res, ok := e.fetchProducts(p, cr); !ok {
 			return res, false
 		}
@@ -74,7 +74,7 @@ func (e *cellExecutor) fetchInputs(p *process, cr *childRequest) (res result, re
 		if res, ok := e.fetch(ctx, p, in.Task, in.LargeResult, o); !ok {
 			return res, false
 		}
-		a := &api.Assign{}
+		a := &api.Assign{} // only collects the result of FoldInputs
 		transfer.FoldInputs(a, o, cr.attempt.Work.GetFoldPart())
 		cr.request.inputs, cr.request.encoded, cr.request.inputType = a.Results, a.Encoded, a.ResultType
 	}

@@ -39,7 +39,8 @@ func NewChecker() (*Worker, error) {
 // check itself has failed, for example because the compiler has run out of memory. The check uses
 // no slot, and ends with the context.
 func (w *Worker) CheckCode(ctx context.Context, q *api.CheckCode) (*api.Findings, error) {
-	if w.cells.cfg.MaxChildren == w.cells.cfg.Slots { // the check could wait for a cell
+	// No child is spare, so the check could wait for a cell.
+	if w.cells.cfg.MaxChildren == w.cells.cfg.Slots {
 		return nil, errNoChild
 	}
 	question, err := proto.Marshal(q)

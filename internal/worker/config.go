@@ -75,8 +75,8 @@ type Limits struct {
 	UnsettledBytes int64
 
 	waiterOutputBytes int           // like OutputBytes, for clients that wait for the task
-	memoryCeiling     int64         // see memoryCeiling; 0 if the worker offers no memory
-	slowSender        time.Duration // see runner.Shared
+	memoryCeiling     int64         // no memory limit of a child exceeds it; 0 if no memory is offered
+	slowSender        time.Duration // least wait for a signal to all processes; for tests
 }
 
 // childTitle is an argument that marks children in a list of processes. The program ignores

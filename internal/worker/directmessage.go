@@ -28,6 +28,7 @@ type directMessage struct {
 // listDirectMessages returns the direct messages that can follow the work of an attempt. The caller
 // must hold the lock.
 func listDirectMessages(a *runner.Attempt) []directMessage {
+	// No direct message can follow a transaction, which has a.Shared.
 	next := a.NextDirectMessages(func(string) bool { return a.Shared == nil })
 	messages := make([]directMessage, len(next))
 	for i := range next {
@@ -62,7 +63,8 @@ func (p *process) beginDirectMessage(req *request) error {
 	return nil
 }
 
-// furtherBegun returns attempts.Attempt.FurtherBegun after the last exchange of a request.
+// furtherBegun returns the number of further direct messages that the child has begun in the last
+// exchange of a request.
 func (req *request) furtherBegun(res result) int {
 	if res.response != nil && res.response.skipsLast {
 		return max(req.announced-1, 0)
@@ -93,10 +95,13 @@ func (e *liveEngine) answerAll(ctx context.Context, req *request) *response {
 			break
 		}
 		req.task, req.call, req.inputs, req.encoded, req.omitted = l.task, l.call, l.inputs, l.encoded, nil
-		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0 // a response has items or leaves a working copy, but not both
+		// A response has items or leaves a working copy in the engine, but not both.
+		req.mayKeep = req.mayKeep && len(resp.delta.Put) == 0
 		e.nextDirectMessage()
 		next := e.answer(ctx, req)
-		if next.failure != nil && next.failure.Kind == outcome.Incomplete { // the worker would repeat all direct messages
+		// The message lacks something, such as a large value, and has not run. Reporting that would
+		// make the worker repeat all messages, so the response leaves this one out.
+		if next.failure != nil && next.failure.Kind == outcome.Incomplete {
 			resp.skipsLast, resp.retireChild = true, next.retireChild
 			break
 		}
@@ -113,7 +118,9 @@ func (resp *response) canBeContinued(req *request) bool {
 		return false
 	}
 	for key := range resp.delta.Put {
-		if req.mayPatch || !strings.HasPrefix(key, "v/") { // a later patch would not fit the item in the worker
+		// Only variables, whose keys begin with "v/", may have changed. With patches, a later patch
+		// would not fit the item in the worker.
+		if req.mayPatch || !strings.HasPrefix(key, "v/") {
 			return false
 		}
 	}

@@ -72,7 +72,7 @@ func (e *cellExecutor) chooseChild(a *attempts.Attempt) *child {
 	bestRank := noChild
 	hash := declarationsHash(a)
 	for _, c := range e.children {
-		if c.busy || c.keeps {
+		if c.busy || c.keeps { // c.keeps: it has a working copy, and serves no other attempt
 			continue
 		}
 		if c.namespace != nil && c.namespace.Items == nil {
@@ -109,7 +109,7 @@ func (e *cellExecutor) isRare(ns *attempts.CachedNamespace) bool {
 // rank returns the rank of an idle child for an attempt. hash is the hash of the attempt's
 // declarations.
 func (c *child) rank(a *attempts.Attempt, hash uint64) childRank {
-	same := c.declarationsHash == hash && c.lastUse != 0
+	same := c.declarationsHash == hash && c.lastUse != 0 // lastUse is 0 for an unused child
 	areSmall := loadsFast(c.namespace) && loadsFast(a.Namespace)
 	switch {
 	case a.Namespace != nil && c.namespace == a.Namespace:
@@ -168,11 +168,11 @@ func (c *child) Start(a *attempts.Attempt) {
 	e.limitIdleMemory()
 	cr := &childRequest{attempt: &c.attempt, request: req, timeout: c.attempt.Timeout(e.cfg.Limits.Timeout), namespaceOverhead: c.namespaceOverhead, cpuBefore: c.process.meter.CPU()}
 	cr.inStatefulProcess = a.StatefulProcess() != nil
-	if len(a.Assign.Feeds) > 0 {
+	if len(a.Assign.Feeds) > 0 { // a task in a pipeline
 		cr.wanted, c.stopReading = context.WithCancel(context.Background())
 	}
 	if req.mode != loadAll {
-		cr.held = c.held
+		cr.held = c.held // the child keeps its namespace, with the memory for it
 	}
 	c.process.entry.Claim(a, cr.held)
 	c.attempt.Watch(c, c.process.output, cr.cpuBefore)
@@ -309,7 +309,7 @@ func newRequest(a *runner.Attempt) *request {
 	default:
 		req.source, req.call, req.inputs, req.first, req.engine = wk.Source, wk.Call, wk.Inputs, wk.First, wk.Engine
 		req.forFold, req.strict = a.JobSpec.GetFoldCall() != "", a.JobSpec.GetStrict()
-		req.fit = !wk.Divisible
+		req.fit = !wk.Divisible // only the batches of a map are divisible
 		req.yieldAfter = mapjob.YieldAfter(a.Assign, wk)
 		if a.JobSpec != nil && req.source == "" {
 			req.source = a.JobSpec.Source

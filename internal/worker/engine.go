@@ -65,7 +65,7 @@ func newLiveEngine(h host) engine {
 		Limits:  namespace.Limits{Value: int(h.limits.value), Delta: int(h.limits.delta), Result: maxValueJSON},
 		Storing: changes.Storing{InPlace: true, Gauge: h.gauge, Notes: e.reportWhole, OmitsJSON: e.omitsJSON},
 		SaveCheckpoint: func(ctx context.Context, input int, data []byte) error {
-			e.usedCheckpoint.Store(true)
+			e.usedCheckpoint.Store(true) // answerAll then begins no further message
 			_, err := h.checkpoint(ctx, input, data)
 			return err
 		},
@@ -168,7 +168,8 @@ func (e *liveEngine) answer(ctx context.Context, req *request) *response {
 		resp.usePatches(e.namespace.Patches())
 	}
 	resp.condition = e.namespace.Condition()
-	resp.retireChild = resp.retireChild || e.namespace.Spent() // after a failed call, a run that keeps nothing can succeed and still spoil the engine
+	// After a failed call, a run that keeps nothing can succeed and still spoil the engine.
+	resp.retireChild = resp.retireChild || e.namespace.Spent()
 	if n := resp.results.Size(); n > outcome.MaxLargeResults {
 		return &response{retireChild: true, failure: outcome.TooManyResults(n, outcome.MaxLargeResults)}
 	}
@@ -236,7 +237,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 	if resp.results.Size() > outcome.MaxLargeResults { // the JSON alone may fit
 		resp.results.Exact = nil
 	}
-	if req.job != "" && req.namespace == "" {
+	if req.job != "" && req.namespace == "" { // an input of a job, and no fold
 		resp.results.FailMissing()
 	}
 	if len(resp.results.Failed) > 0 {
@@ -262,7 +263,7 @@ func successResponse(req *request, res namespace.RunResult) *response {
 			m.Needs = kinds.WithLevel(m.Needs, kinds.ArgumentsLevel)
 		}
 		if i > 0 && slices.EqualFunc(x.Encoded, res.Submissions[i-1].Encoded, bytes.Equal) {
-			m.Work.Encoded = nil // see repeatsArguments
+			m.Work.Encoded = nil // the worker takes them from the previous message
 		}
 		var b []byte
 		if err == nil {
@@ -344,7 +345,7 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 	if errors.As(err, &panicked) {
 		f.Stack = panicked.Stack
 	}
-	errors.As(err, &submission)
+	errors.As(err, &submission) // submission stays nil for other errors
 	switch {
 	case ctx.Err() != nil:
 		f.Kind, resp.retireChild = outcome.Cancelled, true
@@ -357,7 +358,7 @@ func failureResponse(ctx context.Context, req *request, err error) *response {
 	case errors.As(err, &notAllowed):
 		f.Kind, f.Permanent = outcome.NotAllowed, true
 	case errors.As(err, &call):
-		f.Kind, f.Permanent = outcome.Call, call.Input < 0
+		f.Kind, f.Permanent = outcome.Call, call.Input < 0 // -1: the function itself is to blame
 		if call.Input >= 0 {
 			f.Message = inputMessage(req, call.Input, call.Err.Error())
 		}
@@ -390,6 +391,7 @@ func (req *request) oversized() bool {
 // setVariable sets a variable to a JSON value. If that is impossible without an engine, it
 // runs a temporary function with a parameter of the variable's type.
 func (e *liveEngine) setVariable(ctx context.Context, req *request) *response {
+	// The key of a variable begins with "v/". An omitted variable needs its value first.
 	if name := (namespace.ItemName{Namespace: req.namespace, Key: "v/" + req.set}); slices.Contains(e.omitted, name) {
 		return failureResponse(ctx, req, &namespace.MissingValuesError{Items: []namespace.ItemName{name}})
 	}
@@ -437,6 +439,7 @@ func (e *liveEngine) setWithEngine(ctx context.Context, req *request, typ string
 		}
 		return resp
 	}
+	// Remove the declaration of the temporary function, from the changes and from the engine.
 	delete(res.Delta.Put, "d/"+fn)
 	if err := e.update(delta{Delete: []string{"d/" + fn}}); err != nil {
 		return brokenChild(err)
@@ -446,6 +449,7 @@ func (e *liveEngine) setWithEngine(ctx context.Context, req *request, typ string
 
 func (e *liveEngine) isDeclared(name string) bool {
 	items := e.namespace.Items()
+	// These prefixes begin the keys of declarations, variables and imports.
 	for _, prefix := range []string{"d/", "v/", "i/"} {
 		if _, ok := items[prefix+name]; ok {
 			return true

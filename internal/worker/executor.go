@@ -14,7 +14,7 @@ import (
 type cellExecutor struct {
 	*runner.Base
 	cfg         Setup
-	largePlaces int // further places in children, see maxChildren
+	largePlaces int // children beyond MaxChildren that large working copies may have
 
 	startTokens chan struct{} // contains a token for each child process to start
 	childLoops  sync.WaitGroup
@@ -25,10 +25,10 @@ type cellExecutor struct {
 	starting   int       // children that are starting
 	isolation  string    // level of the children's confinement; empty before the first child started
 	retryAt    time.Time // no child starts earlier, because the last start failed
-	startErr   error     // nil unless starts keep failing, see startFailed
-	lastUse    uint64
-	mostCached int64 // greatest size of the agent's namespaces since returnCacheMemory has freed them
-	stats      Stats // only the counters are used
+	startErr   error     // nil unless starts keep failing
+	lastUse    uint64    // number of the newest attempt or check
+	mostCached int64     // greatest size of the agent's namespaces since returnCacheMemory has freed them
+	stats      Stats     // only the counters are used
 }
 
 func newCellExecutor(shared runner.Shared, cfg Setup) *cellExecutor {

@@ -31,7 +31,8 @@ func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
 	if e.loadedFold == req.source {
 		return ""
 	}
-	if p == nil { // the program needs the namespace, which then reports its errors
+	// The program does not compile alone. It runs in the namespace, which then reports its errors.
+	if p == nil {
 		if e.isDeclared(req.call) {
 			return ""
 		}
@@ -41,6 +42,8 @@ func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
 	if err != nil {
 		return req.source
 	}
+	// equal counts the declarations and imports that the namespace has with the same source. found
+	// counts the declarations that it has with any source.
 	equal, found := 0, 0
 	for _, d := range decls {
 		src, declared := p.decls[d.Key]
@@ -63,7 +66,7 @@ func (e *liveEngine) missingSource(req *request, p *foldProgram) string {
 	switch {
 	case equal == len(p.decls)+len(p.imports) && vars == len(p.vars):
 		return ""
-	case vars == 0 && (len(p.vars) > 0 || found == 0):
+	case vars == 0 && (len(p.vars) > 0 || found == 0): // nothing of the program has run here
 		return req.source
 	}
 	return p.declarations()
@@ -99,7 +102,7 @@ func (e *liveEngine) analyse(req *request) (*foldProgram, error) {
 	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		return nil, err
 	}
-	if u == nil {
+	if u == nil { // it does not compile alone
 		if len(req.imports) == 0 { // otherwise the result can change
 			e.programs[source] = nil
 		}

@@ -25,7 +25,7 @@ func (c *connection) nextInput() {
 // time can begin again.
 func (req *request) timeLimit(timeout time.Duration) (limit time.Duration, restarts int) {
 	switch {
-	case req.trial && req.yieldAfter == 0:
+	case req.trial && req.yieldAfter == 0: // a trial of a batch, which is divided if it is slow
 		return min(timeout, mapjob.TrialTime), 0
 	case req.message:
 		return timeout, len(req.further)

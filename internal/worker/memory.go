@@ -117,7 +117,7 @@ func (c *child) setOverhead(cr *childRequest, overhead int64) (goal int64, err e
 		p.kernelLimit = kernel
 	}
 	limit := p.meter.SizeLimit(a.memory, l.MemoryBytes, overhead, kernel)
-	if p.limit.Load() == nil {
+	if p.limit.Load() == nil { // the first limit of this attempt
 		limit = p.meter.Tolerate(limit)
 	}
 	p.limit.Store(&limit)

@@ -43,8 +43,9 @@ func lacksJSON(w *api.Work) bool {
 // live.
 const maxMessageBytes = 256 << 20
 
-// repeatsArguments reports whether a message in a child's response has the encoded arguments of the
-// subtask before it. So a broadcast crosses the pipe once, and its messages share that memory.
+// repeatsArguments reports whether a message in a child's response has left out its encoded
+// arguments, because they equal the arguments of the subtask before it. So a broadcast crosses the
+// pipe once, and its messages share that memory.
 func repeatsArguments(w *api.Work) bool {
 	return w.IsMessage && len(w.Inputs) > 0 && len(w.Encoded) == 0
 }

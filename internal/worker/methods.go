@@ -25,6 +25,7 @@ type forMethods struct{ cells *cellExecutor }
 func (m forMethods) Bind(ctx context.Context, items map[string][]byte, description []byte) ([]byte, error) {
 	answer, err := m.cells.check(ctx, &request{kind: bindFields, value: description, items: items})
 	var r bindRefusal
+	// Only a bindRefusal needs more work.
 	if err != nil || json.Unmarshal(answer, &r) != nil || r.Refusal == "" {
 		return answer, err
 	}

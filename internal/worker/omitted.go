@@ -30,6 +30,7 @@ func (req *request) listOmitted(large map[string]*attempts.LargeItem) {
 // task's timeout.
 func (e *cellExecutor) supplyValues(p *process, cr *childRequest, exchange func() result) result {
 	req := cr.request
+	// No exchange is open during a fetch, so End only returns the interruption.
 	interrupted := func() bool { return p.link.End() != subprocess.NotInterrupted }
 	var supplied map[string]bool
 	for {

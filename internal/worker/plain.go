@@ -93,7 +93,8 @@ func (c *allowance) warnOfPlain(log *slog.Logger) {
 	case c.missing != nil:
 		log.Warn("this system has no sandbox, so only one token can run programs and commands here, and they reach all files of this user",
 			"token", c.plain.Owner, "reason", c.missing)
-	case c.plain != nil && c.plain.Owner == "": // otherwise the owner has asked for it, for the work of one command
+	// With an Owner, the user has asked for it, for the work of one command.
+	case c.plain != nil && c.plain.Owner == "":
 		log.Warn("programs and commands run without the sandbox, so they reach all files and tokens of this user")
 	}
 }

@@ -27,16 +27,16 @@ type child struct {
 	checking          bool // it is busy with a check of source
 	busy              bool
 	retired           bool
-	holdsRare         bool                      // see isRare
+	holdsRare         bool                      // its namespace runs too rarely to be worth keeping
 	lastUse           uint64                    // position of its last attempt among all attempts of the worker; 0 if it is unused
 	declarationsHash  uint64                    // hash of the declarations that it loaded last
 	namespace         *attempts.CachedNamespace // the namespace that it holds, nil if none
-	contentID         uint64
-	held              int64 // bytes, as measured after its last attempt
-	namespaceOverhead int64 // extra memory that it gets for the held bytes
+	contentID         uint64                    // CachedNamespace.Content of the items that it holds
+	held              int64                     // bytes, as measured after its last attempt
+	namespaceOverhead int64                     // extra memory that it gets for the held bytes
 	keeping
 
-	stopReading func() // ends childRequest.wanted of its last attempt with feeds; can be nil
+	stopReading func() // stops the reading of products for its last attempt; can be nil
 }
 
 const (
@@ -99,7 +99,9 @@ func (e *cellExecutor) startChildren(ctx context.Context) {
 // serveChild adds a child to the pool as soon as it is ready, and returns when the child
 // has ended.
 func (e *cellExecutor) serveChild(p *process) {
-	keep := context.AfterFunc(e.runContext, func() { _ = p.cmd.Process.Kill() }) // a worker that stops does not wait for it
+	// A worker that stops kills the starting child instead of waiting for it. keep cancels that
+	// kill.
+	keep := context.AfterFunc(e.runContext, func() { _ = p.cmd.Process.Kill() })
 	err := p.awaitReady(e.cfg.Limits)
 	keep()
 	if err != nil {
@@ -148,7 +150,7 @@ func (e *cellExecutor) startFailed(err error) {
 	defer e.Agent.Unlock()
 	e.starting--
 	now := time.Now()
-	if !e.retryAt.IsZero() && !now.Before(e.retryAt) {
+	if !e.retryAt.IsZero() && !now.Before(e.retryAt) { // the start after the delay has failed too
 		e.startErr = err
 	}
 	e.retryAt = now.Add(restartDelay)
@@ -198,7 +200,8 @@ func (e *cellExecutor) inspect(c *child, cr *childRequest, res *result) *api.Usa
 	stored := cr.request.stored + int64(res.response.changedBytes()) // the namespace is no larger before or after the attempt
 	res.namespaceOverhead = subprocess.NamespaceOverhead(res.response.held, e.maxOverhead(stored))
 	res.bloated = c.isBloated(cr.request.allotment, res.response.held, stored)
-	if res.exceeded || (res.bloated && !res.response.keeps) { // a stateful process first encodes, see recordKeeping
+	// A stateful process must encode its changes before it is replaced.
+	if res.exceeded || (res.bloated && !res.response.keeps) {
 		res.response.retireChild = true
 		p.kill() // its memory must be free before the next attempt books it
 	}
@@ -236,7 +239,7 @@ func (e *cellExecutor) runAttempt(c *child, cr *childRequest) result {
 	switch res, ready := e.fetchInputs(p, cr); {
 	case !ready:
 		return res
-	case a.Shared != nil:
+	case a.Shared != nil: // a transaction
 		return e.runShared(p, cr, exchange)
 	}
 	res := e.supplyValues(p, cr, exchange)

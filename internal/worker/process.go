@@ -35,12 +35,12 @@ type process struct {
 	cmd            *exec.Cmd
 	death          *subprocess.Death // nil while the process lives
 	link           *subprocess.Link
-	places         round.Pipe
+	places         round.Pipe // lets requests leave out a group that the child knows
 	output         *subprocess.Output
 	reader         *procfs.Reader // nil before awaitReady, as is meter
 	meter          *subprocess.Meter
-	entry          *agent.Entry // nil outside the pool
-	inherited      procfs.Inheritance
+	entry          *agent.Entry                    // nil outside the pool
+	inherited      procfs.Inheritance              // tells the child's peak memory from an inherited one
 	processors     int                             // of an attempt that asks for none
 	kernelLimit    int64                           // bytes that the child can map
 	limit          atomic.Pointer[subprocess.Size] // beyond which the worker kills the child; nil before the limits of a request are set
@@ -54,7 +54,7 @@ type process struct {
 	checkpoints    subprocess.Relay
 	enterPhase     func(body []byte) error // answers framePhase
 
-	traceCut atomic.Bool // see subprocess.Death.TraceCut
+	traceCut atomic.Bool // the worker has killed it during the stack trace of a crash
 }
 
 // memoryKills is a variable, so that tests can count a kill.
@@ -168,7 +168,7 @@ type result struct {
 	answered          bool  // the child has responded, so it has loaded the namespace of the request
 	exceeded          bool  // the attempt has used too much memory
 	namespaceOverhead int64 // that the child needs after the attempt
-	bloated           bool  // see child.isBloated
+	bloated           bool  // the child has so much memory that it must be replaced
 	interruption      subprocess.Interruption
 	shortage          error // the *headroom.Error that has caused the failure of the response
 	ran               bool  // the code had begun before the shortage
@@ -213,11 +213,12 @@ func (p *process) exchange(req *request, timeout time.Duration, progress func(bo
 		return result{death: p.connectionLost(err), unsent: n == 0, interruption: p.link.End()}
 	}
 	defer func() {
+		// Stop returns false if the child has got only a part of a frame.
 		if !p.checkpoints.Stop() && res.response != nil {
 			res.response.retireChild = true
 		}
 	}()
-	asked := false
+	asked := false // whether the worker has asked the child to stop
 	for {
 		resp, err := p.awaitResponse(req, progress)
 		switch {

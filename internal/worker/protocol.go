@@ -87,10 +87,10 @@ type requestKind byte
 
 const (
 	runAttempt        requestKind = iota
-	checkSubtask                  // check source and call, see sourcecheck.go
-	checkJob                      // answer the api.CheckCode in value, see codecheck.go
-	bindFields                    // bind the schema.Receiver in value to items, see methods.go
-	encodeWorkingCopy             // respond with the changes that the child has kept, see workingcopy.go
+	checkSubtask                  // check source and call, for a subtask of a program
+	checkJob                      // answer the api.CheckCode in value
+	bindFields                    // bind the schema.Receiver in value to items
+	encodeWorkingCopy             // respond with the changes that the child has kept
 )
 
 // request asks a child to run an attempt, or to check code.
@@ -104,9 +104,9 @@ type request struct {
 	mayPatch    bool // the worker has the large items, so a response can have patches
 	omitsJSON   bool // as in changes.Storing
 	mayKeep     bool // the changes can stay in the engine without being encoded
-	mustCollect bool // if they do, the child collects its garbage, see attempts.Tracker.MustCollect
+	mustCollect bool // if they do, the child collects its garbage, and measures itself
 
-	receivers []string // as in api.Assign
+	receivers []string // the structs whose deployed methods the namespace runs
 
 	imports namespace.Imports
 	omitted []namespace.ItemName // large variables of which items, delta and imports have only the beginning
@@ -120,8 +120,8 @@ type request struct {
 	namespace   string // empty if the namespace is private
 	attempt     uint32
 	job         string
-	subtaskBase string // as in api.Assign, like runAt
-	runAt       int64
+	subtaskBase string // replaces task in the IDs of subtasks; usually empty
+	runAt       int64  // time at which a user has run the task's schedule, or 0
 	place       round.Place
 	args        map[string]string
 	files       map[string][]byte
@@ -138,7 +138,7 @@ type request struct {
 	inputType     string
 	first         uint64 // position of the first input among all inputs of the job
 	message       bool   // the inputs are the arguments of one call
-	trial         bool   // see mapjob.IsTrial; the child does not get it
+	trial         bool   // a large batch that may get only mapjob.TrialTime; not sent
 	forFold       bool   // the results will be inputs of a fold
 	fit           bool   // no map has fitted the inputs to the function
 	strict        bool   // refuse JSON with fields that a type does not have
@@ -148,7 +148,7 @@ type request struct {
 
 	stage *arguments.Stage // nil unless the inputs are products of earlier jobs
 
-	yieldAfter time.Duration // see mapjob.YieldAfter
+	yieldAfter time.Duration // time after which a batch starts no further input; 0: never
 
 	further   []directMessage // further messages that the child may run in this exchange
 	announced int             // how many of them the child has announced; not sent
@@ -265,13 +265,13 @@ func readRequest(body []byte) (*request, error) {
 // fields and those about results have a meaning.
 type response struct {
 	failure     *outcome.Failure
-	retireChild bool  // the child must not be used again
-	allocated   int64 // bytes that the child has allocated for the request
-	held        int64 // see gcpace.Gauge
-	condition   nsimport.Condition
-	whole       []changes.Whole
-	keeps       bool // the child has changes that it has not encoded
-	mustEncode  bool // the code has not started, because it needs these changes encoded
+	retireChild bool               // the child must not be used again
+	allocated   int64              // bytes that the child has allocated for the request
+	held        int64              // memory that the child has measured for its namespace
+	condition   nsimport.Condition // for what the code waits, and its use of channels
+	whole       []changes.Whole    // large variables that were loaded or stored as a whole
+	keeps       bool               // the child has changes that it has not encoded
+	mustEncode  bool               // the code has not started, because it needs these changes encoded
 	// The code has not started because it lacks these namespaces or large values.
 	neededImports []string
 	neededValues  []namespace.ItemName

@@ -60,6 +60,7 @@ func (e *cellExecutor) finish(c *child, cr *childRequest, res result) {
 	case hasNotRun && res.interruption == subprocess.NotInterrupted && a.State == attempts.Running:
 		a.Unstart()
 	default:
+		// The tracker needs these fields to follow a process that keeps a working copy.
 		report.Process, report.Kept, report.Held = c, c.keeps, c.held
 		report.Resident, report.Fresh = c.process.meter.Growth(), c.process.meter.FreshPrivate
 		e.report(c, a, report, res)
@@ -105,6 +106,7 @@ func (e *cellExecutor) checkSignals(a *runner.Attempt, res result) error {
 func (e *cellExecutor) report(c *child, a *runner.Attempt, r attempts.Report, res result) {
 	succeeded := r.Complete != nil && r.Ending == api.Ending_SUCCESS
 	switch {
+	// These ends count as neither a success nor a failure.
 	case a.State == attempts.Removed, r.Complete == nil, r.Ending == api.Ending_BLOCKED, r.Ending == api.Ending_INCOMPLETE:
 	case succeeded:
 		e.stats.Succeeded++
@@ -139,12 +141,13 @@ func (e *cellExecutor) buildReport(cr *childRequest, res result) attempts.Report
 	switch {
 	case f == nil:
 		f = e.fillSuccess(r, a, res.response)
-		if f == nil && !a.OnFastPath {
+		if f == nil && !a.OnFastPath { // messages on the fast path keep their arguments
 			arguments, f = e.attachArguments(r.Submits)
 		}
 		if f != nil {
 			r.Put, r.Delete, r.Submits = nil, nil, nil
 		}
+	// The report keeps the results of the inputs that have succeeded.
 	case res.response != nil && f == res.response.failure:
 		e.Stored.FillPartial(r.Outcome, &res.response.results)
 	}
@@ -242,7 +245,7 @@ func decodeSubtasks(submits [][]byte, cells int) (subtasks []*api.Submit, f *out
 		}
 		subtasks = append(subtasks, s)
 		size += len(b) - argumentBytes(s)
-		if i > 0 && repeatsArguments(s.Work) {
+		if i > 0 && repeatsArguments(s.Work) { // it shares the arguments of the previous message
 			s.Work.Encoded = subtasks[i-1].Work.Encoded
 		}
 		arguments += argumentBytes(s)

@@ -41,6 +41,7 @@ func (req *request) addShared(shared *api.Shared) {
 		for _, it := range n.Items {
 			items[it.Key] = it.Value
 		}
+		// Stamp names the namespace and its version.
 		if name := n.Stamp.GetNamespace(); name == shared.Own {
 			req.items = items
 		} else {
@@ -69,6 +70,7 @@ func (e *cellExecutor) runShared(p *process, cr *childRequest, exchange func() r
 			return result{response: &response{failure: f}, interruption: p.link.End()}
 		}
 		res := exchange()
+		// The child can ask for values only once.
 		if needed != nil || res.interruption != subprocess.NotInterrupted || res.response == nil || len(res.response.neededValues) == 0 {
 			return res
 		}
@@ -87,7 +89,7 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 			items = req.items
 		}
 		for _, it := range n.Items {
-			if it.Parts == nil {
+			if it.Parts == nil { // a small item, which the request has
 				continue
 			}
 			name := namespace.ItemName{Namespace: n.Stamp.GetNamespace(), Key: it.Key}
@@ -96,7 +98,7 @@ func (e *cellExecutor) fetchShared(cr *childRequest, needed []namespace.ItemName
 				size += it.Parts.Size
 			} else {
 				req.omitted = append(req.omitted, name)
-				if items[it.Key] != nil {
+				if items[it.Key] != nil { // the first pass has fetched its beginning
 					continue
 				}
 			}
@@ -154,7 +156,9 @@ func (e *cellExecutor) addAccess(r *api.Complete, shared *api.Shared, resp *resp
 		return nil
 	}
 	r.Access = &api.Access{}
-	for _, name := range resp.neededImports { // an empty stamp for a namespace that the task has would rerun it forever
+	// A read without a version asks the leader for that namespace. Asking for one that the task
+	// already has would rerun the task forever.
+	for _, name := range resp.neededImports {
 		if !slices.ContainsFunc(shared.GetNamespaces(), func(n *api.SharedNamespace) bool { return n.Stamp.GetNamespace() == name }) {
 			r.Access.Reads = append(r.Access.Reads, &api.Stamp{Namespace: name})
 		}

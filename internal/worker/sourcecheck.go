@@ -54,7 +54,8 @@ func (e *cellExecutor) check(ctx context.Context, req *request) ([]byte, error) 
 			continue
 		}
 		res := <-check.done
-		if res.unsent || ctx.Err() != nil { // a child that had died while it was idle says nothing about the source
+		// If the child had died while it was idle, its death says nothing about the source.
+		if res.unsent || ctx.Err() != nil {
 			continue
 		}
 		if err := e.errorOfCheck(res); err != nil {
@@ -116,7 +117,7 @@ func (e *cellExecutor) runCheck(c *child, cr *childRequest) {
 	e.Agent.Lock()
 	defer e.Agent.Unlock()
 	e.release(c, res)
-	if !stop() {
+	if !stop() { // ctx has ended, and has interrupted the child
 		e.retire(c) // the interruption could hit its next attempt
 	}
 	e.Agent.Dispatch()

@@ -16,7 +16,7 @@ func (p *process) measure(cr *childRequest) *api.Usage {
 func (c *child) Sample() (cpu time.Duration, memory int64) {
 	cpu = c.process.meter.CPU()
 	limit := c.process.limit.Load()
-	if limit == nil {
+	if limit == nil { // the limits of the request are not set yet
 		return cpu, c.process.meter.Size().Resident
 	}
 	size, exceeded := c.process.meter.Sample(*limit)

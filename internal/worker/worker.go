@@ -22,7 +22,7 @@ type Worker struct {
 	// These are nil unless Setup.Allow needs them.
 	dir         *workdir.Dir
 	commands    *sandbox.Commands
-	ownCommands *sandbox.Commands // see command.Config; can be nil
+	ownCommands *sandbox.Commands // for commands of the owner without the sandbox; can be nil
 }
 
 // The worker of a node announces these levels, because tasks have needs such as level:6. If it runs
@@ -45,6 +45,8 @@ func New(cfg Setup) (*Worker, error) {
 	}
 	log, l := cfg.Logger.With("worker", cfg.ID), cfg.Limits
 	c := agent.Config{ID: cfg.ID, Node: cfg.Node, Incarnation: cfg.Incarnation, Slots: cfg.Slots, Log: log, Dial: cfg.Dial,
+		// Only a worker outside the nodes has Fatal, and only such a worker asks for answers to its
+		// heartbeats.
 		Echo: cfg.Fatal != nil, Fatal: cfg.Fatal,
 		ReturnAfter: l.ReturnAfter, DrainTimeout: l.DrainTimeout, ItemBytes: uint64(l.DeltaBytes), CacheBytes: l.CacheBytes}
 	c.Patience, c.Offers, c.Host = l.Patience, cfg.offer(), hostHash()

@@ -47,6 +47,7 @@ func (c *child) newWorkingCopyRequest() *request {
 		req.mayKeep, req.mustCollect = c.keeps, c.keeps && e.Agent.MustCollect(a.Attempt)
 		return req
 	}
+	// The child keeps changes. If it cannot run this attempt and keep them, it encodes them first.
 	isOutgrown := subprocess.Outgrows(c.held, a.Namespace.ItemBytes)
 	suits := !c.mustEncode && !isOutgrown && e.suits(c, a.Attempt)
 	if !suits || !e.mayKeep(c, a) {

@@ -26,7 +26,7 @@ const slurmTemp = "/tmp"
 // ownAllocation has the parts of these commands' environment that are the same for all inputs.
 type ownAllocation struct {
 	*batch.Allocation
-	here []string // takes the place of commonHere and of the variables that the job has stored
+	here []string // replaces Executor.commonHere and the variables that the job has stored
 
 	folders  *siteFolders
 	prolog   string       // path of batch.PrologProgram; empty if the worker needs none, or could not write it
@@ -49,7 +49,8 @@ func findOwnAllocation(cfg Config) *ownAllocation {
 			a.here = setVariable(a.here, len(a.here), v)
 		}
 	}
-	if cfg.Whole { // the command gets the folders of the site themselves
+	// With the whole allocation, the command gets the site's own folders, and no copies.
+	if cfg.Whole {
 		a.folders = &siteFolders{}
 		return a
 	}
@@ -142,7 +143,7 @@ func gpuAlarm(folder *workdir.Folder) string { return filepath.Join(folder.Temp(
 // addSlurm adds the variables of the allocation to env.
 func (x *execution) addSlurm(env []string, folder *workdir.Folder) []string {
 	share := x.share()
-	own := len(env)
+	own := len(env) // only the variables before this index are replaced
 	for _, v := range x.allocation.Variables(share) {
 		env = setVariable(env, own, v)
 	}
@@ -195,8 +196,8 @@ func (x *execution) noteSharing(output *subprocess.Output, folder *workdir.Folde
 	if !x.ownsAllocation() {
 		return
 	}
-	hasForeignGPU := os.Remove(gpuAlarm(folder)) == nil
-	if x.allocation.attempts.Load() < 2 {
+	hasForeignGPU := os.Remove(gpuAlarm(folder)) == nil // the alarm file exists
+	if x.allocation.attempts.Load() < 2 {               // a single attempt cannot have shared anything
 		return
 	}
 	warnings := []string{x.allocation.folders.warning(x.here.GetFolder().GetPath()), x.folders.warning()}

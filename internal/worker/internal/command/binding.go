@@ -44,7 +44,9 @@ func (e *Executor) findCrowded() (found bool) {
 	needed := map[sandbox.Binding]int{}
 	for x := range e.running {
 		b := x.tree.Binding()
-		if b.CPUs > 0 && b == x.binding { // some libraries visit each core for a moment when they start
+		// Only a binding that has lasted since the last look counts, because some libraries visit
+		// each core for a moment when they start.
+		if b.CPUs > 0 && b == x.binding {
 			bound[b] = append(bound[b], x)
 			needed[b] += x.cpus()
 		}

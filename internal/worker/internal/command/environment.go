@@ -29,6 +29,7 @@ func commonVariables(cfg Config) []string {
 		defaultPath, "LANG=C.UTF-8", "TZ=UTC", "FARM_WORKER=" + cfg.Worker, unbuffered,
 		"PYTHONDONTWRITEBYTECODE=1", // a cache beside a shared module would be an output of every input
 	}
+	// An empty PATH must not replace the default.
 	inherited := slices.DeleteFunc(inheritedVariables(cfg), func(v string) bool { return v == "PATH=" })
 	for _, v := range inherited {
 		defaults = setVariable(defaults, len(defaults), v)
@@ -68,7 +69,7 @@ func (x *execution) environment(folder *workdir.Folder) []string {
 	if len(x.cfg.GPUs) > 0 {
 		env = append(env, x.gpuEnvironment()...)
 	}
-	own := len(env)
+	own := len(env) // the task can replace only the variables before this index
 	for _, v := range a.Work.Env {
 		env = setVariable(env, own, v)
 	}

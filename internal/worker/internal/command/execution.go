@@ -70,12 +70,12 @@ type execution struct {
 	discarded bool
 	// These change only while the command runs.
 	warned  bool            // its steps may have got the warning of Slurm
-	binding sandbox.Binding // at the last look
+	binding sandbox.Binding // the CPUs to which it was bound at the last check
 	crowded bool            // it has bound itself to the same CPUs as another command
 }
 
-// fail returns the error that makes the attempt fail. With another error, the task would go back to
-// the farm.
+// fail returns the error that makes the attempt fail. Any other error is a fault of the worker, so
+// the task would go back to the farm.
 func fail(f *outcome.Failure) error { return runner.TaskError{Failure: f} }
 
 // watchedTree is a runner.Process.
@@ -201,7 +201,8 @@ func (x *execution) runInFolder() (none attempts.Report, err error) {
 		folder.Count(x.wanted, &a.Lost)
 	}
 	folder.CountHome(x.wanted, &a.Lost)
-	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) { // otherwise it may have been replaced, as by gzip
+	// If the command has also created files, it may have replaced the removed one, as gzip does.
+	if name := folder.Removed(); name != "" && !folder.HasCreated(x.ctx) {
 		a.Notice = fmt.Sprintf("warning: the command has removed only its private copy of %.200q, and your file remains; --here runs it on your own files", name)
 	}
 	report := x.report(value, left)
@@ -239,7 +240,7 @@ func (x *execution) execute(folder *workdir.Folder) error {
 	x.Agent.Lock()
 	x.tree, x.running[x] = tree, true
 	x.attempt.Watch(watchedTree{tree}, output, 0)
-	if x.discarded {
+	if x.discarded { // Discard came before the tree existed, so repeat it
 		x.Discard()
 	}
 	x.Agent.Unlock()
@@ -287,7 +288,7 @@ func (x *execution) noteCauses(tree *sandbox.Tree, output *subprocess.Output, fo
 	p := x.places(folder)
 	if exit.Code == 0 { // a script goes on after a failed line, and a tool can skip its work
 		x.attempt.Notice = cmp.Or(x.attempt.Notice, p.unusedFolderNotice())
-		p.created = nil // the command has not refused them
+		p.created = nil // so that no hint blames the folders from --out-dir
 	}
 	x.noteHiddenGPUs()
 	x.noteSharing(output, folder)
@@ -311,7 +312,8 @@ func (x *execution) checkBackground(exit sandbox.Exit) error {
 	}
 	f := &outcome.Failure{Kind: outcome.Exit, Permanent: true, Message: "the command has left unfinished processes in the background",
 		Advice: `end its script with "wait" if their work matters, and otherwise stop them, as with "kill $!"`}
-	if x.attempt.Leftovers() == api.Leftovers_LEFTOVERS_UNSTATED { // stored work keeps its result
+	// Work that was stored without a choice for its leftovers keeps its result.
+	if x.attempt.Leftovers() == api.Leftovers_LEFTOVERS_UNSTATED {
 		x.attempt.Notice = "warning: " + f.Text()
 		return nil
 	}
@@ -322,7 +324,7 @@ func (x *execution) checkBackground(exit sandbox.Exit) error {
 // no result any more.
 func (x *execution) wait(tree *sandbox.Tree, witness *sandbox.Witness) (sandbox.Exit, error) {
 	var late <-chan time.Time
-	timeout := x.attempt.Timeout(0)
+	timeout := x.attempt.Timeout(0) // 0: no timeout
 	if timeout > 0 {
 		late = time.After(timeout)
 	}
@@ -356,6 +358,7 @@ func endingOf(exit sandbox.Exit) runner.Ending {
 	switch {
 	case exit.Code == 0:
 		return runner.Succeeded
+	// A shell reports the signal of its child as killedChild plus the number of that signal.
 	case sandbox.EndingSignals.Has(exit.Signal), sandbox.EndingSignals.Has(syscall.Signal(exit.Code - killedChild)):
 		return runner.Killed
 	}
@@ -451,7 +454,7 @@ func (x *execution) explain(err error, folder *workdir.Folder) error {
 	if !filepath.IsAbs(name) {
 		path = filepath.Join(cmp.Or(x.here.GetFolder().GetPath(), folder.Path()), name)
 	}
-	_, missing := os.Stat(path)
+	_, missing := os.Stat(path) // missing is nil if the file exists
 	var advice string
 	switch e.Err {
 	case syscall.ENOEXEC:

@@ -30,7 +30,7 @@ import (
 type Config struct {
 	Worker   string   // ID of the worker, for messages
 	GPUs     []string // the units of the resource "gpu"
-	SlurmJob string   // see worker.Allowance
+	SlurmJob string   // ID of the job of farm for which the worker's allocation was made, or empty
 	Whole    bool     // one attempt of SlurmJob has the whole allocation
 	Passed   []string // names of the variables that commands inherit besides the search paths; see CheckPassed
 	Dir      *workdir.Dir
@@ -52,8 +52,8 @@ type Executor struct {
 	allocation         *ownAllocation // nil without SlurmJob
 	drivers            gpuDrivers
 	watcher            named.Watcher
-	warnOfOwn          sync.Once
-	warning            batch.Warning
+	warnOfOwn          sync.Once           // logs once that commands run with OwnCommands
+	warning            batch.Warning       // the signal that Slurm sends before the time limit
 	running            map[*execution]bool // those with a tree; the agent's lock guards it
 }
 

@@ -68,7 +68,9 @@ func (d gpuDrivers) showGPUs(devices, own []string) []string {
 	list := strings.Join(devices, ",")
 	visible := list
 	var env []string
-	if !d.amd || !d.nvidia { // CUDA needs the numbers of the machine, so ROCm must not count anew beside it
+	// With both drivers, CUDA needs the numbers of the machine, so ROCm must not number the devices
+	// anew.
+	if !d.amd || !d.nvidia {
 		env = append(env, "ROCR_VISIBLE_DEVICES="+list)
 	}
 	if d.amd && !d.nvidia {

@@ -65,6 +65,7 @@ func (x *execution) elsewhere(err error) error {
 func (x *execution) claim() error {
 	a := &x.attempt
 	for end := time.Now().Add(lockWait); ; {
+		// Work.First is the position of the input in its job.
 		err := here.Claim(x.mark, here.Attempt{Input: a.Work.First, Order: a.Assign.Order, Number: a.Number})
 		if err == nil {
 			x.line, err = here.ClaimLine(x.here, a.Work)
@@ -95,7 +96,7 @@ func (x *execution) closeMark() {
 
 func closeLocked(f **os.File) {
 	if *f != nil {
-		_ = (*f).Close() // see here.Claim for an error of its write
+		_ = (*f).Close() // the lock works even if the write of here.Claim has failed
 		*f = nil
 	}
 }

@@ -36,7 +36,7 @@ func (x *execution) lookContext() (context.Context, context.CancelFunc) {
 func (x *execution) lookAtHome() error {
 	task, home := x.attempt.Assign, os.Getenv("HOME")
 	return x.awaitLook(func() error {
-		if task.Folder == "" {
+		if task.Folder == "" { // no --here
 			x.pythons, x.libraries = userPythons(home), userLibraries(home)
 		}
 		return x.hideNodes(task)
@@ -83,5 +83,6 @@ func (x *execution) leftFiles(files *named.Run) (*api.LeftFiles, error) {
 		return nil, err
 	}
 	x.attempt.Notice = fmt.Sprintf("worker %s could not look at the files that the command names in time, so --reuse will run it again", x.cfg.Worker)
+	// Any named file as Unsteady rules out the reuse.
 	return &api.LeftFiles{Unsteady: x.attempt.Work.Named[0].Path}, nil
 }

@@ -26,6 +26,7 @@ func (x *execution) readProducts(contents *workdir.Contents) error {
 		if feed.Shared {
 			files = &contents.Common
 		}
+		// All means that each input gets all products of that job, and not only its own item.
 		want := agent.Wanted{Results: i == 0 || a.Assign.Feeds[0].All, Files: agent.WantsFiles(a, i)}
 		err := x.Agent.EachProduct(x.ctx, a, i, want, func(p agent.Product) error {
 			if p.Refusal != nil {

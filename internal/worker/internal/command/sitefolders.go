@@ -94,7 +94,7 @@ func findSiteFolders(paths []batch.SitePath, mounts []string) *siteFolders {
 // as /tmp, with the files of other jobs.
 func makeScratch(p batch.SitePath) batch.SitePath {
 	_ = os.MkdirAll(p.Value, 0o700) // some sites leave that to the script, which would get the same error
-	if p.OfJob {
+	if p.OfJob {                    // the path has the ID of the job, so no other job uses it
 		return p
 	}
 	path, err := os.MkdirTemp(p.Value, "farm-job-")
@@ -107,14 +107,14 @@ func makeScratch(p batch.SitePath) batch.SitePath {
 func (s *siteFolders) add(p batch.SitePath) {
 	path := filepath.Clean(p.Value)
 	info, err := os.Stat(path)
-	isList := strings.Contains(path, ":")
+	isList := strings.Contains(path, ":") // a list of paths, like PATH
 	isMissing := errors.Is(err, fs.ErrNotExist) && !isList
 	isWritable := err == nil && info.IsDir() && unix.Access(path, unix.W_OK) == nil
 	switch {
 	case !isMissing && !isWritable: // inputs cannot keep files there
 	case slices.ContainsFunc(s.roots, func(root siteFolder) bool { return isWithin(path, root.path) }):
 		s.variables[p.Name] = path
-	case !p.OfJob:
+	case !p.OfJob: // other jobs may use it too, so it is only watched
 		warning := fmt.Sprintf("the inputs in an allocation share $%s (%.150s), which has changed; if your site gives each job its own, %s", p.Name, path, ownFolderAdvice)
 		s.unknown = append(s.unknown, watch(path, warning))
 	case isMissing:
@@ -217,7 +217,9 @@ func (s *siteFolders) copyFor(input uint64) (inputFolders, error) {
 	name := fmt.Sprintf("%d-%.8s", input, rand.Text())
 	for _, root := range s.roots {
 		path := filepath.Join(root.path, copiesName, name)
-		if root.missing { // a neighbour lets "mkdir" without -p succeed, and can also become a file
+		// The script must create the folder. A path beside it lets "mkdir" without -p succeed, and
+		// can also become a file.
+		if root.missing {
 			path = root.path + "-" + name
 		}
 		own.roots = append(own.roots, path)

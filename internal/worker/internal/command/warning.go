@@ -23,7 +23,8 @@ import (
 // slurmTimeout limits the time for finding and signalling the steps of the allocation.
 const slurmTimeout = time.Minute
 
-// relayWarnings calls warn after each batch.CarrierSignal, until ctx ends.
+// relayWarnings calls warn after each batch.CarrierSignal, until ctx ends. The worker gets that
+// signal from Slurm in place of the warning.
 func (e *Executor) relayWarnings(ctx context.Context) {
 	carriers := make(chan os.Signal, 1)
 	signal.Notify(carriers, syscall.Signal(batch.CarrierSignal))
@@ -46,7 +47,9 @@ func (e *Executor) warn(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, slurmTimeout)
 	defer cancel()
 	var steps []string
-	if !e.warning.ToScript && e.allocation != nil { // other commands lack the variables for srun
+	// ToScript means that the warning is for the script, and not for its steps. Commands outside an
+	// own allocation lack the variables for srun, so they have no steps.
+	if !e.warning.ToScript && e.allocation != nil {
 		steps, err = otherSteps(ctx, e.allocation.ID())
 	}
 	e.Agent.Lock()
@@ -122,7 +125,7 @@ func (x *execution) timeAfter(s syscall.Signal) time.Duration {
 // state and stopped early. In a job of its own, its end counts as under sbatch.
 func (x *execution) checkWarning(exit sandbox.Exit) error {
 	switch {
-	case !x.warned && !exit.Warned:
+	case !x.warned && !exit.Warned: // no warning has reached it
 	case !x.hasWholeAllocation():
 		return runner.ErrWarned
 	case exit.Code == 0:

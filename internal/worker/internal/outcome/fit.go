@@ -63,6 +63,7 @@ func (l Limits) Seal(r *api.Complete, in *api.Assign, f *Failure) []chunk.Chunk 
 // chunks only for some minutes, because no stored data refers to them.
 func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 	o, limit := r.Outcome, l.OutputBytes
+	// The value is complete, and has a form for people too.
 	if o.ValueMissing == "" && len(o.ValueShown) > 0 {
 		fitShown(o, limit)
 	}
@@ -82,7 +83,7 @@ func (l Limits) Fit(r *api.Complete) (chunks []chunk.Chunk, err error) {
 			return nil, err
 		}
 		o.Value, o.Results, o.Encoded, o.Exact, o.ResultType, o.Missing = nil, nil, nil, nil, "", nil
-	case large && len(o.Value) > 0:
+	case large && len(o.Value) > 0: // the worker cannot upload chunks
 		o.ValueMissing = fmt.Sprintf("it has %d bytes of JSON, too many to store with a task; farm get prints a variable of any size", len(o.Value))
 		o.Value, o.ValueShown = nil, clip(o.Value, maxShownBytes)
 	}

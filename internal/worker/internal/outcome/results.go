@@ -36,6 +36,7 @@ type Results struct {
 func (r *Results) Add(j, encoded []byte, missing string) {
 	i := len(r.JSON)
 	if encoded != nil {
+		// Earlier results without an encoded form get nil.
 		r.Encoded = append(r.Encoded, make([][]byte, i+1-len(r.Encoded))...)
 		r.Encoded[i] = encoded
 	}
@@ -118,7 +119,7 @@ func (r *Results) addTo(o *api.Outcome) {
 		o.Failed = append(o.Failed, &api.InputError{Index: uint32(x.Index), Error: failed[x.Index]})
 	}
 	for _, x := range r.Missing {
-		if e := failed[x.Index]; e != nil {
+		if e := failed[x.Index]; e != nil { // FailMissing has let this input fail
 			e.Kind = Limit
 			continue
 		}

@@ -14,8 +14,8 @@ import (
 // minAreaBytes is the size from which a request is faster through the area than through the pipe.
 const minAreaBytes = 32 << 10
 
-// moveToArea writes the frame of a large request to the area of the process, see protocol.AreaFD.
-// It returns what must go through the pipe: a frame that announces the request, or the given one.
+// moveToArea writes the frame of a large request to the area of the process. It returns what must
+// go through the pipe: a frame that announces the request, or the given one.
 func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	size := 0
 	for _, part := range parts {
@@ -24,7 +24,7 @@ func (c *exchange) moveToArea(parts [][]byte) [][]byte {
 	if size < minAreaBytes || size > len(c.area) || !c.knowsArea || !c.request.HasOnlyArguments() {
 		return parts
 	}
-	c.meter.Lend(int64(size))
+	c.meter.Lend(int64(size)) // the bytes count as private memory of the process
 	free := c.area
 	for _, part := range parts {
 		free = free[copy(free, part):]

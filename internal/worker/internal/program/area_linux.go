@@ -16,7 +16,8 @@ import (
 // neither hide more memory in it, nor cut off the mapping. The worker never reads it.
 func newArea() (*os.File, []byte) {
 	var space unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_AS, &space) != nil || space.Cur != unix.RLIM_INFINITY { // the heap needs it more
+	// With a limit on the address space, the worker's heap needs that space more.
+	if unix.Getrlimit(unix.RLIMIT_AS, &space) != nil || space.Cur != unix.RLIM_INFINITY {
 		return nil, nil
 	}
 	fd, err := unix.MemfdCreate("requests", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)

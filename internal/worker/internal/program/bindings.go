@@ -90,8 +90,9 @@ func (x *execution) findBinding(description []byte) (schema.Binding, error) {
 // that are no fields. It also reads the variables of the fields that are gone.
 func dependsOnValues(binding schema.Binding, items heldItems) bool {
 	for key := range items {
+		// keyOf("") is the prefix of all variables.
 		name, isVariable := strings.CutPrefix(key, keyOf(""))
-		if isVariable && binding.Types[name] == "" {
+		if isVariable && binding.Types[name] == "" { // a variable that is no field
 			return len(binding.Put)+len(binding.Gone) > 0
 		}
 	}

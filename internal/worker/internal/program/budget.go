@@ -33,11 +33,12 @@ func (r resident) Worth() agent.Worth {
 	switch {
 	case !r.isIdle:
 		return agent.Irreplaceable
-	case r.receiver == nil:
+	case r.receiver == nil: // a shared process of a deployment
 		return agent.Warm
+	// The working copy or the namespace of the process is gone.
 	case r.isAbandoned(), r.receiver.namespace.Items == nil:
 		return agent.Useless
-	case r.keeps:
+	case r.keeps: // it has a working copy
 		return agent.Irreplaceable
 	case r.servesStoreIntervals():
 		return agent.AwaitsWorkingCopy

@@ -68,7 +68,9 @@ func (c *exchange) LoadCheckpoint(ctx context.Context, a *attempts.Attempt, inpu
 	c.files.mu.Lock()
 	defer c.files.mu.Unlock()
 	if err := c.folder.Restore(ctx, files); err != nil {
-		if ctx.Err() == nil { // the program must neither go on with a part of its files, nor be blamed for the worker's disk
+		// The program must neither go on with a part of its files, nor be blamed for the worker's
+		// disk.
+		if ctx.Err() == nil {
 			c.files.lost = fmt.Errorf("restore the files of the checkpoint: %w", err)
 			c.child.Kill()
 		}

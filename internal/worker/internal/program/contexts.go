@@ -33,8 +33,9 @@ type contexts struct {
 	warnedAt  time.Time
 }
 
-// contextPlaces returns contexts.places. Containers often permit only some thousand threads, and
-// the Go runtime ends a worker that cannot start another one.
+// contextPlaces returns the number of further places in the pool for these processes. Containers
+// often permit only some thousand threads, and the Go runtime ends a worker that cannot start
+// another one.
 func contextPlaces() int {
 	places := openfiles.Current().Contexts()
 	if threads := offer.Threads(); threads > 0 {
@@ -54,7 +55,7 @@ func (e *Executor) limitIdle() {
 // isCrowded reports whether the processes of the ordinary slots exceed the pool, or hold memory
 // that tasks need. trimIdle limits the processes in the slots of deployments.
 func (e *Executor) isCrowded() bool {
-	assured := IdlePerSlot*e.cfg.Slots + e.receivers
+	assured := IdlePerSlot*e.cfg.Slots + e.receivers // places that need no spare memory
 	if len(e.idle) <= assured {
 		return false
 	}
@@ -104,6 +105,7 @@ func (p *process) hasSmallContext() bool {
 	return isOrdinary && p.receiver.namespace.ItemBytes <= maxSharedBytes
 }
 
+// displace records that a namespace in use has lost its process. A full set starts again.
 func (c *contexts) displace(namespace string) {
 	if c.displaced == nil || len(c.displaced) >= maxDisplaced {
 		c.displaced = map[string]bool{}

@@ -38,6 +38,7 @@ func (c *exchange) beginDirectMessage() error {
 	if c.attempt.FurtherBegun == len(further) {
 		return frame.ErrInvalid
 	}
+	// The limits for subtasks begin again with each message.
 	*s = subtasks{directMessage: further[c.attempt.FurtherBegun].Task, earlier: s.all(), messageBindings: s.messageBindings}
 	c.attempt.FurtherBegun++
 	c.link.NextInput()

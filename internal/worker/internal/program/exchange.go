@@ -84,7 +84,7 @@ func (x *execution) exchange(p *process) (f *outcome.Failure, spent bool, err er
 // response, so it always ends with an error.
 func (c *exchange) converse() (spent bool, err error) {
 	warm := c.ready
-	c.ignoresStops = false
+	c.ignoresStops = false // the response sets it again
 	if !warm {
 		if err := c.awaitReady(); err != nil {
 			return true, err
@@ -126,24 +126,26 @@ func (c *exchange) converse() (spent bool, err error) {
 		return true, os.ErrDeadlineExceeded
 	}
 	c.places.Pass(c.request.Place)
+	// A broken pipe before the first byte means that the process had died in the pool.
 	if n, err := c.link.WriteAll(c.moveToArea(parts)); warm && n == 0 && errors.Is(err, syscall.EPIPE) {
 		return true, &refusal{err: errStale}
 	} else if err != nil {
 		return true, err
 	}
+	// The process may ask for a clean folder once between two inputs.
 	for cleanings := len(c.request.Inputs) - 1; ; {
 		budget := c.Budget
 		if c.attempt.Reserved > 0 {
 			budget = nil // attempts that hold memory and wait for more could block each other
 		}
-		c.reads.Add(1)
+		c.reads.Add(1) // odd during a read, for isAsleep
 		t, body, reserved, err := c.link.Read(c.frameLimit(), budget)
 		c.reads.Add(1)
 		if t == protocol.FrameResponse {
 			c.attempt.Reserved += reserved
 			return c.takeResponse(body)
 		}
-		if t == protocol.FrameStore {
+		if t == protocol.FrameStore { // the changes stay in memory until the report is answered
 			c.attempt.Reserved += reserved
 		} else {
 			c.Budget.Release(reserved)
@@ -209,7 +211,7 @@ func (c *exchange) awaitReady() error {
 	c.canKeep = len(r.Rest()) > 0 && r.Bool()
 	c.knowsDirectMessages = len(r.Rest()) > 0 && r.Bool()
 	c.knowsArea = len(r.Rest()) > 0 && r.Bool()
-	if !renewsTemp && c.request.Call != "" {
+	if !renewsTemp && c.request.Call != "" { // an empty Call runs the function main
 		emptied, err := expectsEmptiedTemp(c.process.executable.Path)
 		if err != nil {
 			return &refusal{err: err}
@@ -280,6 +282,7 @@ func (c *exchange) takeResponse(body []byte) (spent bool, err error) {
 	switch {
 	case err != nil:
 		return true, err
+	// An empty Call runs the function main, which can only refuse, and has no other response.
 	case resp.Refusal != "" && (c.request.Call == "" || resp.Number == c.requests):
 		return true, &refusal{failure: &outcome.Failure{Kind: outcome.Compile, Message: resp.Refusal, Advice: c.oldCodeAdvice(), Permanent: true}}
 	case c.request.Call == "", resp.Number != c.requests, len(resp.Results) < waiting && !c.mayEndEarly(resp), len(resp.Type) > maxTypeBytes, !utf8.ValidString(resp.Type):
@@ -356,6 +359,7 @@ func (c *exchange) ending(err error) (*outcome.Failure, error) {
 	case isMain && !broken && c.death.Status.Exited() && c.death.Status.ExitStatus() == 0:
 		c.request.Inputs = nil
 		return nil, nil
+	// A process from the pool has broken the protocol.
 	case c.requests > 1 && (broken || c.death.Status.ExitStatus() == subprocess.ExitProtocol):
 		return nil, errStale
 	}

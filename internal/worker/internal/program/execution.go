@@ -38,7 +38,7 @@ type execution struct {
 
 	method       *methodCall // nil unless the task has a namespace
 	stage        *stageCalls // nil unless the inputs are products of earlier jobs
-	wasDisplaced bool        // the call gets its crowdedWarning
+	wasDisplaced bool        // its namespace has lost its process, so the call gets crowdedWarning
 
 	results     outcome.Results
 	resultBytes int
@@ -48,7 +48,7 @@ type execution struct {
 	// it.
 	process      *process // nil unless the attempt has one that has started
 	interruption subprocess.Interruption
-	use          slotUse
+	use          slotUse // its share of the slots of a deployment
 }
 
 // Start implements agent.Execution.
@@ -81,7 +81,7 @@ func (x *execution) Start(a *attempts.Attempt) {
 		x.attach(x.takeStatefulProcess())
 	case x.identity.deployment != "":
 		x.attach(x.takeDeployed())
-	case x.request.Call != "":
+	case x.request.Call != "": // the function main always gets a new process
 		x.attach(x.takeIdle(x.identity))
 		x.wasDisplaced = x.process == nil && x.contexts.warns(x.identity.namespace)
 	}
@@ -154,7 +154,7 @@ func (x *execution) run() {
 	var err error
 	if x.method == nil || !x.method.encodes {
 		report, err = x.callAndReport()
-	} else if err = x.encodeWorkingCopy(); err == nil {
+	} else if err = x.encodeWorkingCopy(); err == nil { // encodeWorkingCopy has ended the attempt
 		return
 	}
 	if err != nil {
@@ -258,6 +258,7 @@ func (x *execution) callAll() (f *outcome.Failure, err error) {
 		if x.mayBlame(before, f, err) {
 			f, err = nil, errStale
 		}
+		// A tidy process claims that its folders are unchanged.
 		if f != nil || err != nil || !x.process.tidy {
 			err = x.attempt.CheckFolder(x.process.folder, err)
 		}
@@ -294,6 +295,8 @@ func (x *execution) checkSignals(f *outcome.Failure, ran time.Duration) error {
 	if !p.ignoresStops {
 		caught = p.child.Caught()
 	}
+	// first is the signal that has reached the witness, an idle process that only a signal to all
+	// processes reaches.
 	switch first := p.witness.Signal(); {
 	case caught == 0, x.ctx.Err() != nil:
 		return nil //nolint:nilerr // a stop keeps its outcome
@@ -351,7 +354,7 @@ func (x *execution) prepare() (err error) {
 		x.request.Folder = protocol.FolderForOneCall
 	}
 	switch p := x.process; {
-	case p == nil:
+	case p == nil: // a new process is started below
 	case !p.usable(), !p.child.HasGrants(), !x.fitsNamespace(p):
 		x.dropProcess()
 	case p.tidy && !forOneCall:

@@ -52,8 +52,8 @@ type Executor struct {
 	bindings  bindings
 	contexts  contexts // the agent's lock guards them
 
-	// For deployments with slots, see slots.go. The agent's lock guards these fields.
-	own           map[string]*ownSlots
+	// These fields serve the deployments with slots of their own. The agent's lock guards them.
+	own           map[string]*ownSlots // by the name of their pool
 	probes        probes
 	slotProcesses int // greatest number of their processes
 }
@@ -75,7 +75,7 @@ func (e *Executor) closeIdle() {
 	idle := e.idle
 	e.idle = nil
 	for _, p := range idle {
-		e.objects.evict(p, 0)
+		e.objects.evict(p, 0) // drops all its objects
 		p.entry.Close()
 	}
 	e.Agent.Unlock()

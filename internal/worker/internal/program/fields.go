@@ -66,6 +66,7 @@ func (f *fields) beginnings() map[string][]byte {
 func (f *fields) findLacking(r *receiver) {
 	f.lacking = nil
 	for name := range r.binding.Types {
+		// The process has this item.
 		if key := keyOf(name); bytes.Equal(r.held[key], f.items[key]) && r.heldLarge[key].Equal(f.large[key]) {
 			r.hold(key, f.items[key], f.large[key])
 		} else {
@@ -177,7 +178,9 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 		}
 		c.attempt.Unload(warning.SlowChanged, key)
 		parts, size = large.Chunks(), large.Size()
-		if c.measures { // the process cannot ask while it receives, and announces the end of its loading
+		// The process cannot ask for memory while it receives, so it gets the greatest overhead
+		// now. It announces the end of its loading.
+		if c.measures {
 			if err := c.setOverhead(c.maxOverhead()); err != nil {
 				return nil, nil, err
 			}
@@ -188,6 +191,7 @@ func (c *exchange) nextField() (announcement []byte, unit [][]byte, err error) {
 	for _, part := range parts {
 		unit = append(unit, part.Bytes)
 	}
+	// The process gets the unit without the head of its item.
 	head := len(namespace.VariableHead(item))
 	unit[0] = unit[0][head:]
 	return protocol.Field{Name: name, Unit: namespace.UnitNames(name, item), Size: size - head}.Append(nil), unit, nil
@@ -286,11 +290,12 @@ func (c *exchange) takeChange(body []byte) error {
 		if change.Patch[0].From < 0 || !slices.Equal(m.unitOf(change.Unit[0]), change.Unit) {
 			return frame.ErrInvalid
 		}
+		// The offsets of a patch count from the end of the head.
 		change.Patch.Shift(len(namespace.VariableHead(m.items[key])))
 		if item, size, err = c.patchField(key, change.Patch); err != nil {
 			return err
 		}
-		heads = heads[:1]
+		heads = heads[:1] // a patch leaves the other variables of the unit alone
 	}
 	if size <= len(heads[0]) || size > len(heads[0])+c.cfg.Limits.ValueBytes {
 		return frame.ErrInvalid
@@ -299,7 +304,7 @@ func (c *exchange) takeChange(body []byte) error {
 		m.changed = heldItems{}
 	}
 	m.changed[key] = item
-	for i := 1; i < len(heads); i++ {
+	for i := 1; i < len(heads); i++ { // the other variables of a unit have only a head
 		m.changed[keyOf(change.Unit[i])] = heads[i]
 	}
 	m.changedBytes += int64(size)
@@ -318,6 +323,7 @@ func (c *exchange) joinItem(head []byte, change protocol.Change, body []byte) (i
 	}
 	if len(change.Patch) == 0 && size <= cap(body) {
 		item = body[:size]
+		// Move the data to its place first, because the head can overlap it.
 		copy(item[len(head):], change.Data)
 		copy(item, head)
 		return item, c.entry.Receive(int64(size), 0)

@@ -53,6 +53,7 @@ func (x *execution) recordEnvelope(m *api.Submit, e protocol.Envelope) error {
 	case !e.IsReply:
 		return nil
 	}
+	// A reply runs after its request, which must be an earlier subtask of this call.
 	i := slices.IndexFunc(s.list, func(request *api.Submit) bool { return slices.Contains(m.After, request.Id) })
 	if i < 0 {
 		return frame.ErrInvalid

@@ -53,17 +53,19 @@ type methodCall struct {
 	storedBytes  int64                    // size of the namespace at the start
 	arguments    *api.Manifest            // nil unless they are attached
 	further      []protocol.DirectMessage // messages that may follow in the same exchange
-	binds        int                      // of the present exchange
+	binds        int                      // number of FrameBind in the present exchange
 	succeeded    bool                     // the process assumes that its changes count
 	removes      bool                     // the method has succeeded, and removes its namespace
 	votesToStop  bool                     // the method has called farm.VoteToStop
-	answer       string                   // the error for the caller of a deployed method, see protocol.Response.Answer
+	answer       string                   // the error that a deployed method has returned for its caller
 	object       uint64                   // the number for a new receiver
-	costly       bool                     // as in the receiver that a new one replaces
+	costly       bool                     // the object is costly to load, as the replaced receiver has shown
 	forbidden    string                   // the first thing that a read has done beyond reading
 	changesField bool                     // the forbidden act is the change of a field
 
-	runsSince atomic.Pointer[time.Time] // of the method of a read; nil while the process starts, loads or compares
+	// runsSince is the time at which the method of a read has begun. It is nil while the process
+	// starts, loads or compares.
+	runsSince atomic.Pointer[time.Time]
 }
 
 // receiver is what the worker knows about one namespace in one process.
@@ -77,7 +79,7 @@ type receiver struct {
 	bound        bool
 	declarations uint64
 	boundByRead  bool // a read commits no declarations, so the next call must bind again
-	isPartial    bool // as in its last schema.Binding, so new code must bind again
+	isPartial    bool // its struct lacks stored fields, so new code must bind again
 	object
 }
 
@@ -148,7 +150,7 @@ func (c *exchange) beginCall() {
 // handleMethod is handle for the frames that only a method can send.
 func (c *exchange) handleMethod(t byte, body []byte) error {
 	switch {
-	case c.method == nil:
+	case c.method == nil: // only a method can send these frames
 	case t == protocol.FrameBind:
 		return c.bind(body)
 	case t == protocol.FrameLoad:
@@ -206,7 +208,7 @@ func (c *exchange) bind(description []byte) error {
 		return err
 	}
 	isSame := maps.Equal(before.Types, r.binding.Types) && slices.Equal(before.Instances, r.binding.Instances)
-	if len(m.changed) > 0 && !isSame {
+	if len(m.changed) > 0 && !isSame { // the types must not change after the first FrameStore
 		return frame.ErrInvalid
 	}
 	r.isPartial = r.binding.IsPartial
@@ -217,10 +219,12 @@ func (c *exchange) bind(description []byte) error {
 		return err
 	}
 	m.findLacking(r)
+	// The reply lists the fields that are new in the namespace.
 	adopted := frame.AppendStrings(nil, r.binding.New)
 	if len(r.binding.Instances) > 0 { // only a program that has described them reads them
 		adopted = frame.AppendStrings(adopted, r.binding.Instances)
 	}
+	// With Object, the fields follow the first reply unasked, unless the process already has them.
 	if request := c.request.Method; request.Object == 0 || request.Current || m.binds > 1 {
 		return c.link.Reply(protocol.FrameReply, adopted, nil)
 	}
@@ -331,7 +335,7 @@ func (x *execution) fillValue(o *api.Outcome) *outcome.Failure {
 func (x *execution) sealMethod(c *api.Complete) attempts.Report {
 	var arguments []chunk.Chunk
 	var f *outcome.Failure
-	if !x.attempt.OnFastPath {
+	if !x.attempt.OnFastPath { // messages on the fast path keep their arguments
 		arguments, f = x.cfg.Namespaces.AttachArguments(c.Submits)
 	}
 	if f != nil {
@@ -363,6 +367,7 @@ func (x *execution) misleads(report attempts.Report) bool {
 func (r *receiver) settle(m *methodCall, ns *attempts.CachedNamespace, applied bool) {
 	r.namespace, ns.ReadsApart = ns, !r.lendable
 	if m.succeeded {
+		// The report has the declarations, so only the types stay.
 		r.binding = schema.Binding{Types: r.binding.Types, Instances: r.binding.Instances}
 		r.bound, r.declarations = applied, ns.DeclarationsHash
 	}

@@ -35,11 +35,11 @@ const (
 
 // object is the part of a receiver that matters in a shared process.
 type object struct {
-	number uint64 // as in protocol.Method.Object; 0 without a deployment
+	number uint64 // identifies it in its process; 0 without a deployment
 	name   string // of the struct
-	costly bool   // see costlyLoad
+	costly bool   // its first call has taken at least costlyLoad
 
-	lendable bool // protocol.Response.Lendable of its last call or read
+	lendable bool // it has only stored fields, so reads and calls can share it
 
 	// The agent's lock guards these fields. They are valid between calls.
 	home   *process
@@ -52,7 +52,7 @@ type sharing struct {
 	knowsObjects   bool   // its runtime can serve many namespaces
 	firstNamespace string // that it has served as a shared process
 	servedOthers   bool   // it has served further namespaces
-	besideBytes    int64  // of the other objects, at the start of the present call
+	besideBytes    int64  // size of the other objects, at the start of the present call
 	heldBytes      int64  // its last measurement
 	outgrown       bool   // that measurement has risen, and is too high
 
@@ -172,7 +172,8 @@ func (x *execution) takeShared() (p *process) {
 		p = r.home
 		x.idle = slices.DeleteFunc(x.idle, func(idle *process) bool { return idle == p })
 		x.objects.take(r)
-	case x.method.costly && len(x.idle) < x.receivers: // a further process ends the competition for this one
+	// A new process for a costly object ends the competition for the busy one.
+	case x.method.costly && len(x.idle) < x.receivers:
 		return nil
 	default:
 		p, r = x.takeIdle(id), x.newReceiver()
@@ -189,6 +190,7 @@ func (x *execution) takeShared() (p *process) {
 // includes the start.
 func (x *execution) recordCost(cpu time.Duration) {
 	p := x.process
+	// A new receiver gets its namespace after its first call.
 	hasLoaded := x.method != nil && p.receiver.namespace == nil
 	if hasLoaded && p.requests > 1 {
 		p.receiver.costly = cpu >= costlyLoad
@@ -214,6 +216,7 @@ func (x *execution) share(p *process) {
 	}
 	if p.outgrown {
 		wanted := x.memory / heldPart / 2 // leaves space to grow
+		// Keep the share of the objects that fits into wanted.
 		x.objects.evict(p, int(int64(p.objectCount)*wanted/max(p.heldBytes, wanted, 1)))
 	}
 	p.identity, p.receiver, p.outgrown = x.sharedIdentity(), nil, false

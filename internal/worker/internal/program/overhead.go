@@ -27,7 +27,8 @@ func (x *execution) maxOverhead() int64 {
 }
 
 // leastOverhead returns the namespace overhead that a method gets whatever its process measures.
-// Methods that were written for a release rely on it.
+// Methods that were written for earlier releases rely on it. It is three times the stored size,
+// rounded down to a multiple of 256 MiB.
 func (x *execution) leastOverhead() int64 {
 	const perByte, step = 3, 256 << 20
 	return perByte * x.method.storedBytes / step * step

@@ -76,9 +76,11 @@ func quoted[V string | []string](m map[string]V) string {
 	return fmt.Sprintf("%q", m)
 }
 
-// takeIdle removes the process with this identity from the pool that ran last, or returns nil.
+// takeIdle removes a process with this identity from the pool, and returns it or nil. It takes the
+// one that ran last.
 func (e *Executor) takeIdle(id identity) *process {
 	for i, p := range slices.Backward(e.idle) {
+		// A process with a working copy serves only that copy.
 		if p.identity == id && !p.keeps && !p.workingCopy.IsDropped() {
 			e.idle = slices.Delete(e.idle, i, i+1)
 			return p
@@ -124,7 +126,7 @@ func (e *Executor) hasExpired(p *process, now time.Time) bool {
 	switch {
 	case p.identity.isShared(): // it ends soon after a deployment, even if this worker gets no call of the new version
 		return waited > IdleTime || used > receiverGracePeriod*idleCPU
-	case p.receiver == nil:
+	case p.receiver == nil: // a process for functions
 		return waited > IdleTime || used > idleCPU
 	case p.isAbandoned():
 		return true

@@ -94,7 +94,7 @@ func (c probed) markWaiting() {
 	x, s := c.call, c.call.use.slots
 	x.use.waits, x.use.cpu = true, c.cpu
 	s.computing--
-	s.trusted[x.request.Call] = trustedCalls
+	s.trusted[x.request.Call] = trustedCalls // its next calls count as waiting without a probe
 	x.use.measure(c.resident)
 }
 
@@ -105,6 +105,6 @@ func (c probed) markWaiting() {
 // worker has ended its read.
 func (p *process) isAsleep() bool {
 	reads := p.reads.Load()
-	isReading := reads%2 == 1
+	isReading := reads%2 == 1 // the counter rises before and after each read
 	return isReading && p.child.Reader().Sleeps() && p.link.IsSilent() && p.reads.Load() == reads
 }

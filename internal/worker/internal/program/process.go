@@ -37,14 +37,14 @@ type process struct {
 	receiver          *receiver // nil unless it calls methods, and while a shared process waits
 	namespaceOverhead int64     // extra memory for its namespace, in bytes
 	widestOverhead    int64     // the largest namespace overhead that it could have used so far
-	measures          bool      // it has announced a phase
+	measures          bool      // it has announced a phase, and so measures its own memory
 	sharing
 
 	witness *sandbox.Witness // detects signals to all processes; older than child
 	child   *sandbox.Process
 	link    *subprocess.Link
-	area    []byte // shared memory for large requests; nil unless it calls methods
-	places  round.Pipe
+	area    []byte     // shared memory for large requests; nil unless it calls methods
+	places  round.Pipe // lets requests leave out a group that it knows
 	output  *subprocess.Output
 	meter   *subprocess.Meter
 	entry   *agent.Entry // nil unless it calls methods
@@ -61,7 +61,7 @@ type process struct {
 	cpu                 time.Duration     // its processor time up to which attempts have reported it
 	tidy                bool              // it claims that its folder needs no preparation for a task without input files
 	lingering           bool              // goroutines of its calls still run, according to its last response
-	ignoresStops        bool              // as in the response of its present exchange
+	ignoresStops        bool              // its last response says that it ignores SIGHUP, SIGINT and SIGTERM
 	hidesTemp           bool              // it claims that TMPDIR lacks files of earlier calls
 	grown               bool              // its calls have left it with much memory
 	hasContext          bool              // it claims that its present call has a context
@@ -84,7 +84,7 @@ type process struct {
 	workingCopy attempts.WorkingCopyRef // of its last call in a store interval
 	inOwnSlot   bool                    // its last call had a slot of its deployment
 	sample      sandbox.Usage           // the last one
-	sampleCalm  procfs.Calm
+	sampleCalm  procfs.Calm             // tells whether the last sample still holds
 }
 
 // start starts the child of a process that has its executable and its folder.
@@ -162,6 +162,7 @@ const maxStackBytes = 1 << 30
 // a stack with all its predecessors needs twice its size.
 func (x *execution) stackBytes() int {
 	half := uint64(min(max(x.memory/2, 1), maxStackBytes))
+	// The shift gives the greatest power of two that does not exceed half.
 	return max(1<<(bits.Len64(half)-1), x.cfg.Limits.StackBytes)
 }
 
@@ -239,7 +240,7 @@ func (p *process) kill() {
 	p.child.Usage() // records its peak
 	p.child.Kill()
 	exit := p.child.Wait()
-	status := syscall.WaitStatus(exit.Code << 8)
+	status := syscall.WaitStatus(exit.Code << 8) // the format of wait(2)
 	if exit.Signal != 0 {
 		status = syscall.WaitStatus(exit.Signal)
 	}
@@ -278,6 +279,7 @@ func (x *execution) cause(p *process) *outcome.Failure {
 		f.Stack = d.Stack()
 	}
 	switch isMain := x.request.Call == ""; {
+	// The function main can end with any exit status, also with ExitProtocol.
 	case isMain && !d.BrokeProtocol && d.Status.Exited() && (f.Kind == outcome.Exit || d.Status.ExitStatus() == subprocess.ExitProtocol):
 		f.Kind, f.Message = outcome.Exit, fmt.Sprintf("the program ended with exit status %d", d.Status.ExitStatus())
 	case !p.ready && f.Kind != outcome.Memory:

@@ -61,11 +61,12 @@ func (x *execution) requestNextProducts() bool {
 	q.Inputs, q.Exact, s.inherited = nil, nil, nil
 	bytes := 0
 	for i := len(x.results.JSON); i < len(s.Inputs) && bytes < mapjob.MaxBatchBytes && s.inherited == nil; i++ {
+		// An input with files needs a request of its own.
 		if len(q.Inputs) > 0 && s.Files[i] != nil {
 			break
 		}
 		input, err := s.converter.Convert(s.Inputs[i])
-		if err != nil && len(q.Inputs) > 0 {
+		if err != nil && len(q.Inputs) > 0 { // the next request begins with this failure
 			break
 		}
 		if err != nil {
@@ -73,6 +74,7 @@ func (x *execution) requestNextProducts() bool {
 			continue
 		}
 		if input.Exact != nil {
+			// Earlier inputs without an exact form get nil.
 			q.Exact = append(append(q.Exact, make([][]byte, len(q.Inputs)-len(q.Exact))...), input.Exact)
 		}
 		q.Inputs, s.inherited = append(q.Inputs, input.JSON), s.Files[i]

@@ -32,6 +32,7 @@ const (
 
 // objectKey returns the namespace whose object the attempt uses. The caller must hold the lock.
 func (x *execution) objectKey() *attempts.CachedNamespace {
+	// Lender is the namespace of the calls, if they wait while this read runs.
 	if lender := x.attempt.Lender; lender != nil && lender.Items != nil && !lender.ReadsApart {
 		return lender
 	}
@@ -41,7 +42,7 @@ func (x *execution) objectKey() *attempts.CachedNamespace {
 // recordRunning records whether the process of a read is in the user's method.
 func (x *execution) recordRunning(runs bool) {
 	switch {
-	case !x.attempt.IsRead():
+	case !x.attempt.IsRead(): // only a read needs the time
 	case runs:
 		x.method.runsSince.Store(new(time.Now()))
 	default:
@@ -76,6 +77,7 @@ func (c *exchange) refuseWrite(t byte, body []byte) (refused bool, err error) {
 		var change protocol.Change
 		change, err = protocol.ReadChange(body)
 		deed = fmt.Sprintf("changed the field %.200s", strings.Join(change.Unit, ", "))
+		// Only the first forbidden act is reported.
 		c.method.changesField = c.method.forbidden == "" || c.method.changesField
 	case protocol.FrameRemove:
 		deed = "removed its namespace"
@@ -128,7 +130,9 @@ func (x *execution) reportRead(f *outcome.Failure) attempts.Report {
 // The caller must hold the lock.
 func (x *execution) settleRead(r *receiver) {
 	m, copied := x.method, x.attempt.Namespace
-	if lender := x.attempt.Lender; lender != nil && !r.lendable { // no call has run with this code yet
+	// The receiver has a cache, and no call has recorded that yet, because none has run with this
+	// code.
+	if lender := x.attempt.Lender; lender != nil && !r.lendable {
 		lender.ReadsApart = true
 	}
 	// The process of a large object ends with its namespace, which outlasts the copy.

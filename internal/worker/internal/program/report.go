@@ -36,7 +36,7 @@ func (x *execution) report(f *outcome.Failure) (attempts.Report, error) {
 	} else {
 		report = a.Seal(r, f)
 	}
-	if a.KeepsFiles(report) && !x.process.tidy {
+	if a.KeepsFiles(report) && !x.process.tidy { // a tidy folder has no created files
 		if err := a.Collect(x.ctx, x.cfg.Dir, x.process.ownFolder(), &report); err != nil {
 			return attempts.Report{}, err
 		}
@@ -105,6 +105,7 @@ func (x *execution) download(m *api.Manifest, into proto.Message) error {
 	if _, err := io.ReadFull(content, b); err != nil {
 		return err
 	}
+	// The content must end here.
 	if _, err := content.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		return cmp.Or(err, chunk.ErrMismatch)
 	}

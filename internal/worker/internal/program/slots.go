@@ -37,7 +37,7 @@ const (
 type ownSlots struct {
 	calls     []*execution
 	computing int            // calls that do not count as waiting
-	trusted   map[string]int // by method, see trustedCalls
+	trusted   map[string]int // remaining calls that count as waiting from their start, by method
 	refused   bool           // a call has not started since the last probe, because others compute
 
 	peaks     map[string]*peak // by method
@@ -64,8 +64,8 @@ func (p *peak) raise(bytes int64) { p.recent = max(p.recent, bytes) }
 // slotUse is the part of an execution that only a call in the slots of a deployment has. The
 // agent's lock guards it.
 type slotUse struct {
-	slots *ownSlots // nil for other attempts, and after the end
-	waits bool
+	slots *ownSlots     // nil for other attempts, and after the end
+	waits bool          // it counts as waiting, and not as computing
 	cpu   time.Duration // of its process, when it was last seen to wait
 
 	peak      *peak // of its method
@@ -145,7 +145,7 @@ func (x *execution) takeSlot() {
 	}
 	s.calls = append(s.calls, x)
 	if x.process == nil {
-		x.use.waits = false
+		x.use.waits = false // a call in a new process computes first
 		x.trimIdle()
 	} else {
 		x.use.cpu = x.process.cpu
@@ -218,7 +218,7 @@ func (e *Executor) reviewSlots(now time.Time) {
 // agePeaks begins the next peakTime, and forgets the methods that have had no call in the last one.
 func (s *ownSlots) agePeaks() {
 	for _, x := range s.calls {
-		x.use.peak.raise(leastCallBytes)
+		x.use.peak.raise(leastCallBytes) // a method with a running call stays
 	}
 	for method, p := range s.peaks {
 		if p.recent == 0 {

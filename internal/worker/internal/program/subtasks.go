@@ -96,10 +96,10 @@ func (x *execution) submit(body []byte) (string, error) {
 	case r.Done() != nil || input >= uint64(max(len(x.attempt.Work.Inputs), 1)):
 		return "", frame.ErrInvalid
 	case len(encoded) > maxSubmitFrame:
-		return refuse(subtask.TooLarge(0))
+		return refuse(subtask.TooLarge(0)) // 0: the size is unknown
 	case json.Unmarshal(encoded, &d) != nil:
 		return "", frame.ErrInvalid
-	case d.Reason != "":
+	case d.Reason != "": // the program could not encode the task as JSON
 		return refuse(errors.New(d.Reason))
 	}
 	return x.accept(&d.Task, d.Envelope, int(input))
@@ -194,7 +194,7 @@ func (x *execution) accept(t *subtask.Task, envelope protocol.Envelope, input in
 		if submitter.CallsProgram(t) {
 			x.addProgram(request)
 		}
-		if t.Encoded != nil {
+		if t.Encoded != nil { // a message
 			request.Needs = kinds.WithLevel(request.Needs, kinds.ArgumentsLevel)
 		}
 		total = s.bytes + proto.Size(request) - sizeOf(t.Encoded) // the arguments of a message can travel apart
@@ -223,13 +223,13 @@ func (x *execution) addProgram(m *api.Submit) {
 		m.Needs = kinds.WithLevel(m.Needs, kinds.LargeFilesLevel)
 		shared = nil // the farm adds those of the parent; their manifest would fill the report
 	}
-	if m.Namespace != "" {
+	if m.Namespace != "" { // a method
 		m.Needs = kinds.WithLevel(m.Needs, kinds.MethodsLevel)
 	}
 	if m.Work.IsMessage { // the farm adds the attachments of the parent
 		return
 	}
-	if m.Job == "" {
+	if m.Job == "" { // a subtask outside a job
 		m.Attached = &api.Attachments{Program: x.attached.Program, Shared: shared}
 		m.Leftovers = x.attempt.Leftovers()
 		return

@@ -30,7 +30,7 @@ import (
 type workingCopyCall struct {
 	hasStatefulProcess bool // the items lack changes, so no other process may run the call
 	mayKeep            bool
-	collects           bool // see attempts.Tracker.MustCollect
+	collects           bool // the process collects its garbage after the call, and measures itself
 	encodes            bool // the stateful process encodes, and runs no method
 	kept               bool // the method has succeeded, and the process has not encoded its changes
 }
@@ -66,7 +66,7 @@ func (x *execution) planKeeping() {
 // because the end of a process costs all rounds since the last store. The tracker limits their
 // memory. The caller must hold the lock.
 func (x *execution) hasPlaceForStatefulProcess() bool {
-	places := x.receivers
+	places := x.receivers // the places for processes with a namespace
 	if x.attempt.Namespace.IsLargeWorkingCopy() || x.Agent.HasRoomForStatefulProcess() {
 		places += x.contexts.places
 	}
@@ -173,7 +173,7 @@ func (x *execution) encodeWorkingCopy() error {
 // interval, the loop repeats its rounds after a fault that an ordinary round would not have had.
 func (x *execution) asLoss(f *outcome.Failure, err error) error {
 	switch {
-	case x.method == nil || f == nil || x.ctx.Err() != nil:
+	case x.method == nil || f == nil || x.ctx.Err() != nil: // no loss: err decides
 	case x.process != nil && x.process.killed:
 		return cmp.Or(err, x.attempt.KilledInLoop(f))
 	case x.method.hasStatefulProcess && f.Kind == outcome.Memory:

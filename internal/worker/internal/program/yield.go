@@ -20,7 +20,7 @@ func (c *exchange) planYield() {
 	if c.yieldAt.IsZero() {
 		c.yieldAt = time.Now().Add(after)
 	}
-	c.request.YieldAfter = max(time.Until(c.yieldAt), time.Nanosecond)
+	c.request.YieldAfter = max(time.Until(c.yieldAt), time.Nanosecond) // 0 would mean no limit
 }
 
 // yields reports whether the attempt leaves its remaining inputs to other tasks.

@@ -33,7 +33,7 @@ type Attempt struct {
 	// The executor lets these inputs fail without a call, and Seal gives them these errors.
 	Refused map[int]*api.TaskError
 
-	slow      []*api.SlowStep // see RecordWhole
+	slow      []*api.SlowStep // large variables that it has loaded or stored as a whole
 	base      *Base
 	execution attempts.Execution
 
@@ -41,7 +41,7 @@ type Attempt struct {
 	process    Process // nil unless the attempt is watched
 	output     *subprocess.Output
 	countedCPU time.Duration // processor time of the process up to which the use of the worker has it
-	held       bool          // it counts for Agent.Hold
+	held       bool          // its code has ended, and a drain waits for its report
 }
 
 // Process is a process, or a tree of processes, that runs an attempt.

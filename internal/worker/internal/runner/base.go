@@ -36,7 +36,7 @@ type Base struct {
 	Shared
 	kind       kinds.Name
 	goroutines sync.WaitGroup
-	doubts     doubts
+	doubts     doubts // counts the faults that may be passing or lasting
 	nodes      credential.NodeMemos
 
 	witnessMu sync.Mutex
@@ -93,6 +93,7 @@ func (b *Base) Tick(now time.Time) {
 	}
 	b.Agent.SetBookedUse(b.kind, booked)
 	if passed := now.Sub(b.usedSince); passed >= useInterval {
+		// The unit is a thousandth of a processor.
 		b.Agent.SetUseOf(b.kind, uint32(1000*b.usedCPU/passed), memory)
 		b.usedCPU, b.usedSince = 0, now
 	}

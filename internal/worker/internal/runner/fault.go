@@ -63,9 +63,8 @@ func Lasting(err error) error { return courseError{err, lasting} }
 // Passing marks a fault of the worker that will end by itself.
 func Passing(err error) error { return courseError{err, passing} }
 
-// Unfit returns the error for a task that this worker cannot start. It is a lasting fault that has
-// its own failure, with which the task fails if the leader is too old to know the faults of
-// workers.
+// Unfit returns the error for a task that this worker cannot start. It is a lasting fault, and f
+// describes it in the report.
 func Unfit(f *outcome.Failure) error { return Lasting(TaskError{f}) }
 
 // elsewhereError is the result of Elsewhere.
@@ -116,7 +115,9 @@ func courseOf(err error) course {
 // lasts reports whether a fault makes the worker unfit for the task. It counts a doubtful one.
 func (r *Attempt) lasts(err error) bool {
 	c := courseOf(err)
-	if headroom.IsRefusal(err) && !r.Ran { // later refusals count, so others can wait for such a task
+	// Other attempts must not wait for the memory of this one. They can wait for an attempt whose
+	// code has begun, because its refusals count towards maxDoubts.
+	if headroom.IsRefusal(err) && !r.Ran {
 		r.base.Agent.SetLacksMemory(r.Attempt, true)
 		if r.base.Agent.IsCrowded(r.Namespace, err) {
 			c = passing

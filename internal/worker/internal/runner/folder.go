@@ -169,6 +169,7 @@ func (r *Attempt) adviseOnDefault(err error) error {
 // task which keeps such files. The failure matters more than its files, so trouble with them only
 // adds a sentence to it.
 func (r *Attempt) CollectFailed(ctx context.Context, dir *workdir.Dir, f *workdir.Folder, report *attempts.Report) {
+	// Last means that the task has no further retry.
 	final := report.Ending == api.Ending_PERMANENT || report.Ending == api.Ending_FAILURE && r.Assign.Last
 	if !final || !r.Work.KeepFailedFiles {
 		return

@@ -42,6 +42,7 @@ func (r *Attempt) Seal(c *api.Complete, f *outcome.Failure) attempts.Report {
 	if f != nil { // the last words often have the cause
 		c.Outcome.StdoutEnd, c.Outcome.StderrEnd = r.Stdout.End(r.base.Stored.OutputBytes), r.Stderr.End(r.base.Stored.OutputBytes)
 	}
+	// The batch may have ended early.
 	if started := len(c.Outcome.Results); started > 0 && mapjob.YieldAfter(r.Assign, r.Work) > 0 {
 		c.Unstarted = uint32(max(len(r.Work.Inputs)-started, 0))
 	}
@@ -111,8 +112,7 @@ func Blame(err error) *outcome.Failure {
 //
 // A lasting fault of the worker is reported at once. After another fault, ReportError first waits
 // for faultDelay or the end of ctx. After ErrSignalled it waits for the worker to stop instead, so
-// that the task does not come back. The report is then empty if the worker stops, or if the leader
-// does not know the faults of workers.
+// that the task does not come back. The report is then empty if the worker stops.
 func (r *Attempt) ReportError(ctx context.Context, err error, f *outcome.Failure) attempts.Report {
 	r.base.Budget.Release(r.Reserved)
 	r.Reserved = 0

@@ -18,7 +18,7 @@ import (
 //
 // A sender signals the processes one by one, so it can also reach the witness after the code.
 // Nothing shows a signal that has not been sent yet, so the worker waits for it, for a time that
-// depends on how likely it is: see Ending.wait.
+// depends on how likely the signal is. Ending.wait computes that time.
 
 const (
 	// SignalWait is the time within which signals to the processes of a worker count as one event.

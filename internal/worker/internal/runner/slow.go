@@ -23,7 +23,7 @@ func (r *Attempt) RecordWhole(w changes.Whole) {
 	if w.Namespace == "" {
 		w.Namespace = r.Assign.Namespace
 	}
-	if w.Cause == changes.Decoded {
+	if w.Cause == changes.Decoded { // the process has loaded the variable, and does not know why
 		w.Cause = r.recordLoad(w)
 	}
 	if w.Namespace == "" || len(r.slow) >= changes.MaxWholes {
@@ -36,7 +36,7 @@ func (r *Attempt) RecordWhole(w changes.Whole) {
 
 // recordLoad tells the namespace that a variable was loaded, and returns the cause.
 func (r *Attempt) recordLoad(w changes.Whole) changes.Cause {
-	if r.Namespace == nil {
+	if r.Namespace == nil { // a transaction, whose namespaces the worker does not keep
 		return warning.SlowTransaction
 	}
 	r.base.Agent.Lock()

@@ -101,6 +101,7 @@ func (d *Death) Stack() (stack []string) {
 	_, trace, _ := strings.Cut(string(d.CrashMessage), "\n\ngoroutine ")
 	trace, _, _ = strings.Cut(trace, "\n\n")
 	for _, match := range tracePosition.FindAllStringSubmatch(trace, -1) {
+		// Leave out the runtime, reflect, and farm's own packages in the program.
 		if position := match[1]; !strings.HasPrefix(position, "runtime/") && !strings.HasPrefix(position, "reflect/") && !strings.Contains(position, "/internal/compiled/") {
 			stack = append(stack, position)
 		}

@@ -262,7 +262,7 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 	t, body, err = frame.ReadWith(l.reader, limit, func(n int) ([]byte, error) {
 		l.responsesSize.fit(l.responses.File, n)
 		if n < outcome.LargeResponse {
-			return nil, nil
+			return nil, nil // the frame gets an ordinary buffer
 		}
 		if budget != nil {
 			reserved = l.reserve(budget, int64(n))
@@ -273,7 +273,7 @@ func (l *Link) Read(limit uint32, budget *outcome.Budget) (t byte, body []byte, 
 			}
 		}
 		b, err := outcome.Allocate(n + spareBytes)
-		return b[:min(n, len(b))], err
+		return b[:min(n, len(b))], err // b is nil after an error
 	})
 	if err != nil {
 		budget.Release(reserved)

@@ -56,7 +56,7 @@ type Meter struct {
 	unread    int64        // allocated by ended attempts since the last reset
 	allocated int64        // allocated by the current attempt, as far as the child has reported it
 	sampled   atomic.Int64 // the most resident memory that Sample has seen during the current attempt
-	lent      atomic.Int64 // see Lend
+	lent      atomic.Int64 // bytes in use of the memory that it shares with the worker
 	exceeded  atomic.Bool  // the child has been beyond the limit of the current attempt
 }
 
@@ -194,6 +194,8 @@ func (m *Meter) Measure(d *Death, cpuBefore time.Duration, held int64, limit Siz
 	}
 	if d != nil { // its allocations are unknown
 		high := max(d.Peak, sampled, m.Resident())
+		// The peak has hardly risen, so it may be garbage of earlier attempts. Count only the
+		// growth.
 		if high < m.Resident()/8*9 {
 			high = min(high, base+high-m.Resident())
 		}

@@ -84,7 +84,7 @@ type Output struct {
 
 	mu      sync.Mutex
 	send    OutputFunc // nil between attempts, when output is dropped
-	streams [2]Capture
+	streams [2]Capture // 0 is standard output, and 1 is standard error
 	pipes   [2]*os.File
 	raw     [2]syscall.RawConn
 	polled  [2]unix.PollFd
@@ -207,6 +207,7 @@ func (r *Output) addStderr(c *Capture, data []byte) {
 			if !c.continuesCrash(line[:at]) {
 				c.add(line[:at], r.limit)
 				r.flush(1)
+				// The message is empty but not nil, so Capture.add appends to it.
 				c.crashMessage, c.crashOffset, c.crashTime = []byte{}, c.Total, time.Now()
 				c.traced = 0
 				line = line[at:]

@@ -26,6 +26,8 @@ func (c *collector) addAttributes() {
 		}
 		o.Rank = order.Rank(o.stamp.modified)
 		mode := bundle.ModeOf(fs.FileMode(o.stamp.mode))
+		// The file keeps its mode if that is unusual, if the input had such a mode, or if the file
+		// replaces a placed one.
 		if mode != c.newMode(o.Kind) || received[mode] || c.placedAt(o.Name) != nil {
 			o.Mode = mode
 		}
@@ -57,5 +59,5 @@ func (f *Folder) unusualModes() map[fs.FileMode]bool {
 // change.
 func (f *Folder) IsReadOnly(name string) bool {
 	p := f.placedAt(name)
-	return p != nil && p.Kind != bundle.Folder && p.Mode&0o200 == 0
+	return p != nil && p.Kind != bundle.Folder && p.Mode&0o200 == 0 // 0o200 lets the owner write
 }

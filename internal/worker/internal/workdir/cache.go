@@ -43,7 +43,8 @@ func keyOf(m *api.Manifest) string {
 }
 
 // cache has one file for each value. It trusts a file only if this process has downloaded it or
-// checked its hashes, and only while its stamp stays the same. So a file needs no sync.
+// checked its hashes, and only while its stamp (its identity, size, mode and times) stays the same.
+// So a file needs no sync.
 type cache struct {
 	path string
 	cfg  Config
@@ -146,6 +147,7 @@ func (d *Dir) Executable(ctx context.Context, m *api.Manifest) (*Cached, error) 
 func (c *cache) get(ctx context.Context, m *api.Manifest) (*Cached, error) {
 	if m.GetSize() == 0 || m.Size > bundle.MaxSize {
 		err := fmt.Errorf("an attachment has %d bytes", m.GetSize())
+		// The error is permanent.
 		return nil, &TaskError{advice.Add(err, fmt.Sprint("it must have 1 to ", bundle.MaxSize)), true}
 	}
 	key, size := keyOf(m), int64(m.Size)
@@ -179,6 +181,7 @@ func (c *cache) get(ctx context.Context, m *api.Manifest) (*Cached, error) {
 // ensure makes the file at path contain a value, and returns its stamp.
 func (c *cache) ensure(ctx context.Context, path string, m *api.Manifest, trusted stamp) (stamp, error) {
 	if s, err := stampAt(unix.AT_FDCWD, path); err == nil {
+		// 0o500 lets the owner read and execute the file.
 		if s == trusted || s.isFile() && s.mode&0o500 == 0o500 && contains(ctx, path, m) {
 			return s, nil
 		}
@@ -221,6 +224,7 @@ func (c *cache) download(ctx context.Context, path string, m *api.Manifest) erro
 	defer value.Close()
 	locked := disk.WaitLock(f, disk.ExclusiveLock)
 	_, err = io.Copy(f, value)
+	// The file gets a slightly earlier time, so that any later write changes its stamp.
 	if err := cmp.Or(err, locked, f.Close(), os.Chtimes(path, time.Time{}, earlier())); err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ var ErrVanished = errors.New("something on the machine has removed the task's fo
 // Mark lets Verify and Watch notice a cleaner. The caller must call it before Prepare.
 func (f *Folder) Mark() error {
 	switch {
-	case f.mark == "":
+	case f.mark == "": // the first use of the folder
 		f.mark = f.dir.newPath() + markSuffix
-	case vanished(f.mark, nil):
+	case vanished(f.mark, nil): // a cleaner has been here, so the mark is written again
 		f.swept = false // shared files can be missing too
 	case f.shared != nil, f.lasting != nil:
 		return nil // it stays as old as the files that remain

@@ -153,12 +153,13 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		return taskErrorf("cannot keep the created files: %w", err)
 	}
 	s, err := stampAt(folder.fd, base)
+	// The call may have made the file unreadable for its owner.
 	if err == nil && s.isFile() && s.mode&0o400 == 0 {
 		if err = chmodAt(folder.fd, base, s.mode&0o777|0o400); err == nil {
 			s, err = stampAt(folder.fd, base)
 		}
 	}
-	switch p := c.placedAt(name); {
+	switch p := c.placedAt(name); { // what the worker has placed under this name, or nil
 	case err != nil:
 		return err
 	case s.isFolder():
@@ -168,18 +169,20 @@ func (c *collector) examine(folder openFolder, base, name string) error {
 		}
 		defer child.close()
 		empty, err := c.find(child, name+"/")
+		// An empty folder is an output if the call has created it.
 		if err == nil && empty && c.counted == nil && (p == nil || p.Kind != bundle.Folder) {
 			c.found = append(c.found, output{Entry: bundle.Entry{Name: name, Kind: bundle.Folder}})
 		}
 		return err
 	case s.isFile():
 		e := bundle.Entry{Name: name, Kind: bundle.KindOf(fs.FileMode(s.mode)), Size: s.size}
+		// The file counts as created unless it is still the one that the worker has placed.
 		if p == nil || p.Kind != e.Kind || p.Size != e.Size || c.attributes && s.mode != p.stamp.mode ||
 			s.id != p.stamp.id || s.modified != p.stamp.modified || !c.hasContent(folder.fd, base, s, p) {
 			c.add(output{e, s})
 		}
 		return nil
-	case c.links[name] != "":
+	case c.links[name] != "": // the link to a granted folder
 		return nil
 	case c.skipsSpecial:
 		if s.fileType()&fs.ModeSymlink != 0 {

@@ -29,16 +29,16 @@ type Folder struct {
 	dir        *Dir
 	path       string
 	mark       string // empty file whose loss reveals a cleaner; empty before Mark
-	work, temp stamp  // of the two directories when they were new
+	work, temp stamp  // identity and mode of the two directories when they were new
 	swept      bool   // no process has had the folder since the last sweep
-	bloated    bool   // see bloatedBytes
+	bloated    bool   // a directory has exceeded bloatedBytes, so the folder is not reused
 	lasting    *watch // state of CheckUse; nil unless KeepTemp applies
 	emptied    bool   // EmptyTemp applies
 	home       home
 	idleSince  time.Time
-	idleStamps [4]stamp
+	idleStamps [4]stamp // of its directories when it became idle
 
-	sharedKey     string
+	sharedKey     string // identifies the files that it keeps between calls; empty if none
 	sharedEntries []bundle.Entry
 	shared, input map[string]*placed // by name, also for the folders of files
 	links         map[string]string
@@ -46,7 +46,7 @@ type Folder struct {
 	sweeps        int  // number of the last sweep
 
 	newest      int64 // the greatest change time of the placed files
-	newestLarge int64 // the same for those of at least awaitedBytes
+	newestLarge int64 // the same for files of at least awaitedBytes
 	clock       int64 // a time of the file system before the call began
 }
 
@@ -182,6 +182,8 @@ func (f *Folder) sweepOwn(path string, created stamp, keep map[string]*placed) e
 		return err
 	}
 	defer top.close()
+	// A directory with shared files may be large for a good reason, so it does not count as
+	// bloated.
 	f.bloated = f.bloated || (keep == nil || created == f.temp) && top.size > bloatedBytes
 	return f.sweep(top, "", keep)
 }

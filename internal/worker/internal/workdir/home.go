@@ -93,6 +93,7 @@ func walkHome(ctx context.Context, dir int, base, prefix string, depth int, visi
 	defer folder.close()
 	return folder.each(func(base string) error {
 		switch s, err := stampAt(folder.fd, base); {
+		// Unreadable entries and the caches of tools do not count.
 		case err != nil, depth == 0 && protocol.IsCache(base):
 		case s.isFile():
 			visit(prefix+base, s)

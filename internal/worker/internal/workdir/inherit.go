@@ -68,6 +68,7 @@ func (f *Folder) placeCommon(ctx context.Context, root *os.Root, list []mapjob.F
 	}
 	return f.dir.eachBundle(ctx, damaged, throughCache, func(_ *mapjob.Files, r *bundle.Reader) error {
 		return r.Each(func(e bundle.Entry, content io.Reader) error {
+			// The file is missing if the last sweep has not found it in its place.
 			if p := f.shared[e.Name]; p.present != f.sweeps {
 				return f.place(root, p, content)
 			}

@@ -62,6 +62,7 @@ func newSum() *maphash.Hash {
 func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 	key := sharedKeyOf(c.Shared, c.Common)
 	if key != f.sharedKey {
+		// Forget the old shared files. If the folder has any, it needs a sweep.
 		f.sharedKey, f.sharedEntries, f.shared, f.swept = "", nil, nil, f.swept && f.shared == nil
 	}
 	if !f.swept {
@@ -73,7 +74,7 @@ func (f *Folder) Prepare(ctx context.Context, c Contents) error {
 	if err := f.placeBundles(ctx, c); err != nil {
 		f.sharedKey, f.sharedEntries, f.shared = "", nil, nil // they may be incomplete
 		if errors.Is(err, bundle.ErrInvalid) {
-			return &TaskError{err, true}
+			return &TaskError{err, true} // true: the error is permanent
 		}
 		return err
 	}
@@ -87,6 +88,7 @@ func (f *Folder) placeFolders(names []string) error {
 		if err := bundle.CheckName(name); err != nil {
 			return &TaskError{err, true}
 		}
+		// With the slash, the folder itself is among the parents.
 		for folder := range bundle.Parents(name + "/") {
 			p := f.placedAt(folder)
 			if f.links[folder] != "" || p != nil && p.Kind != bundle.Folder {
@@ -111,8 +113,8 @@ func (f *Folder) placeBundles(ctx context.Context, c Contents) error {
 	var missing, missingCommon []*placed
 	for _, p := range f.shared {
 		switch {
-		case p.present == f.sweeps:
-		case p.origin == nil:
+		case p.present == f.sweeps: // the last sweep has found it unchanged
+		case p.origin == nil: // an attached file, and none of an earlier job
 			missing = append(missing, p)
 		default:
 			missingCommon = append(missingCommon, p)
@@ -220,7 +222,7 @@ func (f *Folder) unpack(root *os.Root, r *bundle.Reader, all map[string]*placed,
 				all[parent] = &placed{Entry: bundle.Entry{Name: parent, Kind: bundle.Folder}, present: f.sweeps, origin: origin}
 			}
 		}
-		if e.Mode == 0 && e.Kind != bundle.Folder {
+		if e.Mode == 0 && e.Kind != bundle.Folder { // the bundle stores no mode for the usual one
 			e.Mode = e.Kind.UsualMode() // whatever the umask of this worker is
 		}
 		all[e.Name] = &placed{Entry: e, offset: r.Offset, date: dates.Of(e), origin: origin}
@@ -303,6 +305,7 @@ func (f *Folder) readClock() error {
 // The change time proves that, except for a file that was written in the tick of the clock in which
 // the call began. Then the content decides.
 func (f *Folder) hasContent(dir int, name string, s stamp, p *placed) bool {
+	// On a volatile file system, writes to a mapped file do not change its times.
 	if s == p.stamp && s.changed < f.clock && !f.dir.volatile {
 		return true
 	}

@@ -36,6 +36,7 @@ func (f *Folder) Restore(ctx context.Context, m *api.Manifest) error {
 	})
 }
 
+// restoreEntry creates a file or folder of a bundle, and removes whatever is in its way.
 func restoreEntry(root *os.Root, e bundle.Entry, content io.Reader) error {
 	if err := makeWay(root, e); err != nil {
 		return err
@@ -67,7 +68,7 @@ func makeWay(root *os.Root, e bundle.Entry) error {
 }
 
 // openOwnFile opens the regular file of an entry for writing. It returns nil if there is none, or
-// if the file has further names.
+// if the file has further names (hard links).
 func openOwnFile(root *os.Root, e bundle.Entry) *os.File {
 	named, err := root.Lstat(e.Name)
 	if err != nil || e.Kind == bundle.Folder || !named.Mode().IsRegular() {
@@ -94,7 +95,7 @@ func overwrite(file *os.File, e bundle.Entry, content io.Reader) error {
 	if info, statErr := file.Stat(); statErr == nil && bundle.KindOf(info.Mode()) != e.Kind {
 		err = errors.Join(err, file.Chmod(info.Mode()^ownerExecute))
 	}
-	if e.Mode != 0 {
+	if e.Mode != 0 { // 0 means the usual permissions of the kind
 		err = errors.Join(err, file.Chmod(e.Mode))
 	}
 	return errors.Join(err, file.Close())

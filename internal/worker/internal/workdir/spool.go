@@ -154,6 +154,7 @@ func (c *collector) spool(r *attempts.Report) error {
 		c.dir.spools.Add(-1)
 		space.Release(weight)
 	}
+	// The file loses its name at once, so it disappears when it is closed.
 	if err := cmp.Or(os.Remove(file.Name()), c.fill(s)); err != nil {
 		free()
 		return err

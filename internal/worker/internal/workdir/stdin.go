@@ -74,7 +74,7 @@ func (s *Stdin) MoveTo(f *Folder) (_ *os.File, err error) {
 	if f.input == nil {
 		f.input = map[string]*placed{}
 	}
-	f.input[stdinName] = p // as Watch names the temporary files
+	f.input[stdinName] = p // so Watch does not count it as written by the command
 	return s.file, err
 }
 

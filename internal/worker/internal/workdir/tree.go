@@ -70,7 +70,7 @@ func statAt(dir int, name string, s *unix.Stat_t) error {
 	return pathError("stat", name, repeat(func() error { return unix.Fstatat(dir, name, s, unix.AT_SYMLINK_NOFOLLOW) }))
 }
 
-// stampAt does not follow a link.
+// stampAt returns the stamp of a file. It does not follow a link.
 func stampAt(dir int, name string) (stamp, error) {
 	var s unix.Stat_t
 	err := statAt(dir, name, &s)
@@ -190,7 +190,7 @@ func removeAll(dir int, name string) error {
 		if err != nil {
 			return err
 		}
-		if !r.moved {
+		if !r.moved { // a pass that has moved a deep folder does not count
 			tries++
 		}
 	}
@@ -208,6 +208,7 @@ func removeOne(dir int, name string) error {
 	return pathError("remove", name, err)
 }
 
+// isFull reports whether a removal has failed because the folder is not empty.
 func isFull(err error) bool { return errors.Is(err, unix.ENOTEMPTY) || errors.Is(err, unix.EEXIST) }
 
 // remover makes one pass over a tree. It moves the folders that are too deep to the top, for the
@@ -219,7 +220,9 @@ type remover struct {
 
 func (r *remover) empty(f openFolder, depth int) error {
 	return f.each(func(name string) error {
-		if err := removeOne(f.fd, name); !isFull(err) { // a mount point gives another error
+		// Only a folder with entries needs more work. A mount point gives another error, so it is
+		// not entered.
+		if err := removeOne(f.fd, name); !isFull(err) {
 			return err
 		}
 		child, err := enter(f.fd, name, toChange)

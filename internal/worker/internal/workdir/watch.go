@@ -113,7 +113,8 @@ func (w *watch) tick() {
 	if w.stopped.Load() {
 		return
 	}
-	if w.isCalm != nil && w.isCalm() && !w.suspects(w.dir.recentSpace()) { // fallocate needs no processor time
+	// The disk is checked even for a calm call, because fallocate needs no processor time.
+	if w.isCalm != nil && w.isCalm() && !w.suspects(w.dir.recentSpace()) {
 		w.timer.Reset(procfs.UntilTick(watchInterval))
 		return
 	}
@@ -177,7 +178,8 @@ func (w *watch) check(now time.Time) error {
 	return nil
 }
 
-// recordUse reports whether no other call has written more.
+// recordUse records the bytes that the call in a folder has written, and reports whether no other
+// call has written more.
 func (d *Dir) recordUse(f *Folder, bytes int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -208,7 +210,8 @@ func (w *watch) measure() (int64, error) {
 	if w.hidden != nil {
 		m.bytes = w.hidden()
 	}
-	for prefix, path := range map[string]string{"": w.Path(), "/": w.Temp()} { // no placed name starts with a slash
+	// The names in Temp get the prefix "/", which keeps them apart from the placed files of Path.
+	for prefix, path := range map[string]string{"": w.Path(), "/": w.Temp()} {
 		if err := m.folder(unix.AT_FDCWD, path, prefix, 0); errors.Is(err, errTooDeep) {
 			return 0, err
 		}
@@ -239,11 +242,12 @@ func (m *meter) folder(dir int, base, prefix string, depth int) error {
 		if err := statAt(folder.fd, base, &st); err != nil {
 			return err
 		}
-		s, size := stampOf(&st), max(st.Blocks*512, entryBytes)
+		s, size := stampOf(&st), max(st.Blocks*512, entryBytes) // Blocks has units of 512 bytes
 		switch p := m.placedAt(prefix + base); {
+		// Files and folders that the worker has placed do not count.
 		case p != nil && (s == p.stamp || s.isFolder() && p.Kind == bundle.Folder):
 			size = 0
-		case s.isFile() && st.Nlink > 1 && m.linked[s.id]:
+		case s.isFile() && st.Nlink > 1 && m.linked[s.id]: // a further name of a counted file
 			size = entryBytes
 		case s.isFile() && st.Nlink > 1:
 			m.linked[s.id] = true

@@ -97,8 +97,8 @@ type Dir struct {
 	volatile   bool
 	spoolSpace [attempts.Lanes]*semaphore.Weighted
 	spools     atomic.Int64        // bundles that wait on the disk for their uploads
-	freeIdle   func()              // see OnFull; can be nil
-	writers    *semaphore.Weighted // see WithSpace
+	freeIdle   func()              // makes idle processes release their files; can be nil
+	writers    *semaphore.Weighted // held by the steps of WithSpace
 	space      func(path string) (space, error)
 	lastSpace  sharedSpace
 	writeProbe func(path string) error
@@ -150,7 +150,9 @@ func (d *Dir) open() error {
 	if err := errors.Join(removeAll(unix.AT_FDCWD, d.folders), removeAll(unix.AT_FDCWD, filepath.Join(path, releasedFoldersName))); err != nil {
 		d.cfg.Log.Warn("cannot remove the folders of an earlier worker", "path", path, "error", err)
 	}
-	d.names.Store(firstNames + rand.Int64N(30*firstNames)) // the processes of that worker can still use the paths of their folders
+	// The names begin at a random number, because the processes of an earlier worker can still use
+	// the paths of their folders.
+	d.names.Store(firstNames + rand.Int64N(30*firstNames))
 	if err := makePrivate(d.folders); err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ type leader struct {
 	items                  map[string][]byte
 	committed, uncommitted string // logs
 	version, epoch         uint64
-	storeInterval, count   uint64
+	storeInterval, count   uint64 // its number, 0 outside; the tasks that have succeeded in it
 	serial                 uint64
 	needsLoad              bool
 	mayLose                bool // a fault explains a loss in this store interval
@@ -97,6 +97,7 @@ func (l *leader) beginStoreInterval() {
 	l.storeInterval, l.count = l.serial, 0
 }
 
+// drop gives up the store interval, and begins a new epoch with the committed log.
 func (l *leader) drop() {
 	l.epoch++
 	l.storeInterval, l.uncommitted, l.needsLoad, l.mayLose = 0, l.committed, true, false
@@ -174,7 +175,7 @@ func (l *leader) runOnWorkingCopy(v Variant) {
 	l.needsLoad = l.rnd.IntN(8) == 0 // a new leader voids a report that its predecessor has accepted
 	l.answer(c, l.needsLoad)
 	switch {
-	case l.isLost(c):
+	case l.isLost(c): // the loss was expected
 	case v == Fails && c.Ending != api.Ending_SUCCESS:
 		l.drop()
 	case v == Fails || len(c.Put) > 0:
