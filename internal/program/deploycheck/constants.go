@@ -27,11 +27,13 @@ func (v *Verdict) compareConstants(c *comparison) {
 		old, now := c.Types[s.old], &c.Types[s.now]
 		changes := changedConstants(old.Constants, now.Constants)
 		subject := s.path
-		if now.Package != "" {
+		if now.Package != "" { // a named type of the user or a library
 			subject = now.Text
 		}
 		isSharedType := now.Package == "" && len(now.Constants) == 0 // such as the int of all other fields
-		if now.ID == old.ID && !isSharedType {                       // a later version could give their values to other names
+		// Keep the removed constants, because a later version could give their values to other
+		// names.
+		if now.ID == old.ID && !isSharedType {
 			now.Constants = slices.Concat(now.Constants, changes.removed)
 		}
 		if len(changes.shifted) > 0 {
@@ -68,17 +70,20 @@ func changedConstants(old, now []schema.Constant) (changes constantChanges) {
 		}
 	}
 	for _, c := range old {
+		// namesake is the new constant with the same name, and heir the new constant with the same
+		// value.
 		namesake, isKept := byName[c.Name]
 		heir, hasHeir := byValue[c.Value]
 		hasNewName := hasHeir && before[heir.Name].Value != c.Value
 		_, heirIsOld := before[heir.Name]
 		isLabel := c.Role == schema.Label || namesake.Role == schema.Label || (!isKept && heir.Role == schema.Label)
 		switch {
+		// The constant is derived from others, or is unchanged.
 		case c.Role == schema.Derived, namesake.Value == c.Value:
 		case !isKept && !hasHeir:
 			c.Removed = true
 			changes.removed = append(changes.removed, c)
-		case !isLabel:
+		case !isLabel: // an amount may change
 		case hasNewName && !isKept && !c.Removed && !heirIsOld:
 			changes.renamed = append(changes.renamed, fmt.Sprintf("%s is now %s", c.Name, heir.Name))
 		case hasNewName:
@@ -104,7 +109,9 @@ func (v *Verdict) limitConstants() {
 	remaining := maxConstants
 	for i := range v.Description.Types {
 		t := &v.Description.Types[i]
-		if t.Use == schema.Spare { // no check reads them, and one field of the type any brings all of a module
+		// No check reads the constants of a spare type, which the code never stores. One field of
+		// the type any brings all types of a module.
+		if t.Use == schema.Spare {
 			t.Constants = nil
 		}
 		if len(t.Constants) > remaining {

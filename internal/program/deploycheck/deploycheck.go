@@ -48,7 +48,7 @@ func compare(present, next *schema.Description, undoes bool) Verdict {
 	if present == nil {
 		present = &schema.Description{}
 	}
-	d, before := join(next, present)
+	d, before := join(next, present) // d has the types of both versions, and before the old structs
 	v := Verdict{undoes: undoes}
 	for _, old := range before {
 		v.compareStruct(d, old, successor(old, before, d.Structs))
@@ -57,6 +57,7 @@ func compare(present, next *schema.Description, undoes bool) Verdict {
 	}
 	v.Refusals = append(v.Refusals, newHazards(present, next)...)
 	for _, s := range d.Structs {
+		// Obstacle is the reason why no namespace can keep its fields.
 		if s.Obstacle != "" && !s.Nested {
 			v.Warnings = append(v.Warnings, fmt.Sprintf("%s cannot be a receiver, so the deployment lacks its methods: %s", s.Name, s.Obstacle))
 		}
@@ -100,6 +101,7 @@ func Methods(d *schema.Description) (names []string) {
 // CheckReceivers returns an error if namespaces can keep none of the structs whose methods they are
 // likely to run.
 func CheckReceivers(d *schema.Description) error {
+	// Fields is 0 for a struct that stores nothing.
 	keepsState := slices.ContainsFunc(d.Structs, func(s schema.Struct) bool { return s.Fields != 0 })
 	i := slices.IndexFunc(d.Structs, func(s schema.Struct) bool { return s.Obstacle != "" })
 	if keepsState || i < 0 {
@@ -144,12 +146,13 @@ func successor(old schema.Struct, before, now []schema.Struct) *schema.Struct {
 
 // compareStruct compares the variables of a struct with its successor, which can be nil.
 func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *schema.Struct) {
+	// The old struct has stored nothing.
 	if old.Fields == 0 || len(d.Types[old.Fields].Fields)+len(d.Types[old.Fields].Former) == 0 {
 		return
 	}
 	c := newComparison(d)
 	switch {
-	case old.Nested && (now == nil || now.Fields == 0):
+	case old.Nested && (now == nil || now.Fields == 0): // it was probably no receiver
 	case now == nil:
 		c.refuse(old.Name, "the receiver is gone, so no call would reach its objects: keep the struct and its methods")
 	case now.Obstacle != "":

@@ -136,6 +136,9 @@ func (m *matching) mayBeRenamed(old, now schema.Field) bool {
 
 // keep places the fields that have not moved. The argument in is the new version of the struct to
 // which the route leads, or the zero type if that struct is gone.
+//
+// A Removed field is a tombstone. The fields of an Open embedded struct can move out of it, and
+// those of earlier versions can move into an Embedded one.
 func (m *matching) keep(old, in schema.Type, at route) {
 	for _, f := range old.Fields {
 		r, target := at.to(f), fieldNamed(in, f.Name)
@@ -164,6 +167,7 @@ func (m *matching) keep(old, in schema.Type, at route) {
 func (m *matching) free(in schema.Type, at route) (list []route) {
 	for _, f := range in.Fields {
 		switch r := at.to(f); {
+		// The field is a tombstone, or already has its value.
 		case f.Removed, slices.ContainsFunc(m.taken, r.equals):
 		case f.Embedded:
 			list = append(list, m.free(m.Types[f.Type], r)...)
@@ -176,7 +180,8 @@ func (m *matching) free(in schema.Type, at route) (list []route) {
 
 func (m *matching) place(r route, target schema.Field) {
 	m.related = true
-	staysRemoved := m.forArguments && target.Removed // such descriptions have no Discards
+	// The descriptions of arguments have no Discards.
+	staysRemoved := m.forArguments && target.Removed
 	switch f, path := r.field(), m.path+r.String(); {
 	case f.Removed && !staysRemoved:
 		m.refuse(path, "the field has the name of a removed field, whose data objects can still have: give it another name, and keep the line %s", tombstone(f))
@@ -193,9 +198,9 @@ func (m *matching) discard(r route, target *schema.Field) {
 	if m.inKey && !r.field().Removed {
 		m.refuse(m.path+r.String(), "keys of the map could become equal without this field: keep the map, add a map with the new keys, and move the entries")
 	}
-	// The variable would stay. It could share memory with the other fields, or return with old data
-	// after a rollback. But a lock has no data, and a Once that builds a cache must be able to get
-	// the tag.
+	// If a field of the receiver became a cache, its variable would stay in the namespace. That
+	// variable could share memory with the other fields, or return with old data after a rollback.
+	// But a lock has no data, and a Once that builds a cache must be able to get the tag.
 	mayStay := isLock(m.Description, r.field()) || isOnce(m.Description, r.field())
 	if m.isReceiver && target == nil && !mayStay {
 		m.refuse(m.path+r.String(), "a stored field of the receiver cannot become a cache: give the cache another name, and add the line %s", tombstone(r.field()))
@@ -238,6 +243,7 @@ func (m *matching) remember(r route) {
 		return
 	}
 	m.remembered[key] = true
+	// Wrap the field in one struct for each step of its route.
 	inner := r.field().Type
 	for _, f := range slices.Backward(r) {
 		f.Type = inner

@@ -23,6 +23,7 @@ const remedyPattern = "name the type, and give each type a pattern of its own, a
 // newHazards returns the refusals for the hazards that the present version lacks.
 func newHazards(present, next *schema.Description) (refusals []string) {
 	known := map[string]bool{}
+	// A version is Inspected if its client has searched the source for hazards.
 	for _, h := range hazardsOf(present, !present.Inspected) {
 		for _, cause := range h.causes {
 			known[cause] = true
@@ -86,6 +87,7 @@ func withPrefix(prefix string, names []string) (texts []string) {
 
 // markedFields finds the stored fields that have a Hazard, such as a sync.Once that fills a cache.
 func markedFields(d *schema.Description, assume bool) (list []hazard) {
+	// Discards has the fields with the tag `farm:"-"`.
 	hasCache := slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Discards) > 0 })
 	for t, path := range storedTypes(d) {
 		for _, f := range t.Fields {
@@ -118,7 +120,7 @@ func behindPointer(d *schema.Description, r schema.Ref) schema.Type {
 func storedTypes(d *schema.Description) iter.Seq2[schema.Type, string] {
 	return func(yield func(schema.Type, string) bool) {
 		var queue []schema.Ref
-		paths := map[schema.Ref]string{0: ""}
+		paths := map[schema.Ref]string{0: ""} // 0 stands for no type
 		add := func(r schema.Ref, path string) {
 			if _, known := paths[r]; !known {
 				queue, paths[r] = append(queue, r), path
@@ -138,6 +140,7 @@ func storedTypes(d *schema.Description) iter.Seq2[schema.Type, string] {
 				add(f.Type, path+"."+f.Name)
 			}
 			for _, inner := range append([]schema.Ref{t.Key, t.Elem}, t.Holds...) {
+				// A spare type is linked into the program, but the code does not seem to store it.
 				if d.Types[d.Held(inner)].Use != schema.Spare {
 					add(inner, path)
 				}

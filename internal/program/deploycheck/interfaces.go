@@ -17,12 +17,16 @@ import (
 func (c *comparison) compareHeld(s step) {
 	successors := c.heldByID(s.now)
 	var unlinked []string
+	// Holds lists the named types that implement the interface, or else their pointers. Held
+	// returns the named type in both cases. Std marks any, and the interfaces of the standard
+	// library.
 	for _, held := range c.Types[s.old].Holds {
 		old := c.Types[c.Held(held)]
 		path := s.path + ".(" + c.Types[held].Text + ")"
 		now, exists := successors[old.ID]
 		needsPointer := exists && c.Held(held) == held && c.Held(now) != now
 		switch {
+		// The check of the protobuf message covers the members of its oneofs.
 		case isOneofWrapper(old) && c.Types[s.old].Std:
 		case !exists && c.Types[s.old].Std && c.mayBeUnlinked(old):
 			unlinked = append(unlinked, old.Text)
@@ -84,6 +88,7 @@ func (c *comparison) usesLikeOf(s step, old schema.Type) bool {
 	for id, held := range c.heldByID(s.now) {
 		now := c.Types[c.Held(held)]
 		hasFields := slices.EqualFunc(old.Fields, now.Fields, func(f, g schema.Field) bool { return f.Name == g.Name })
+		// before[id] is 0 if the old interface holds no type with that ID.
 		mayBeRenamed := before[id] == 0 && old.Kind == now.Kind && hasFields
 		if now.Use != schema.Spare && (id == old.ID || mayBeRenamed) {
 			return true

@@ -40,8 +40,8 @@ const remedyUpgrade = "keep the old version of the module, add a field with plai
 // types.
 type libraryUse struct{ path, module string }
 
-// privateFields returns the sorted names of a struct's unexported fields with data. Messages have
-// rules of their own.
+// privateFields returns the sorted names of a struct's unexported fields with data. It returns none
+// for a protobuf message, which has rules of its own.
 func privateFields(d *schema.Description, t schema.Type) (names []string) {
 	for _, f := range t.Fields {
 		if !token.IsExported(f.Name) && d.Types[f.Type].Kind != schema.KindLock && !t.Message {
@@ -57,7 +57,8 @@ func privateFields(d *schema.Description, t schema.Type) (names []string) {
 func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
 	return slices.ContainsFunc(privateFields(d, t), func(name string) bool {
 		inner := d.Types[fieldNamed(t, name).Type]
-		for range d.Types { // a slice can contain itself
+		// The number of types limits the loop, because a slice can contain itself.
+		for range d.Types {
 			if inner.Kind == schema.KindPointer || inner.Kind == schema.KindInterface {
 				return true
 			}

@@ -137,6 +137,7 @@ func (c *comparison) checkTarget(path string, f protoField, fields, targets []pr
 		c.refuse(path, "the field is gone or renamed. The farm that deployed it has not noted its number, so check that no field of another type or meaning has that number")
 	case target == nil && slices.ContainsFunc(targets, func(g protoField) bool { return g.Name == f.Name }):
 		c.refuse(path, "the field has another number and another type, so it is empty in stored messages: %s", remedyNumber)
+	// The message keeps the field as unknown, or only its name is known.
 	case target == nil, f.Number == 0:
 	case target.Name != f.Name && slices.ContainsFunc(fields, keepsTarget):
 		c.refuse(path, "the field is gone, and %[1]s has taken its number: give %[1]s its old number, or a name that the message has not used", target.Name)
@@ -181,6 +182,7 @@ func (c *comparison) protoElement(field schema.Ref) (element schema.Ref, repeate
 	}
 	element = behindPointer(field)
 	t := c.Types[element]
+	// A slice of bytes is one value.
 	if t.Kind == schema.KindSlice && c.Types[t.Elem].Kind != "uint8" {
 		return behindPointer(t.Elem), true
 	}

@@ -36,7 +36,7 @@ func Parse(text []byte) (*schema.Description, error) {
 		return nil, errDamaged
 	}
 	if len(d.Types) == 0 {
-		d.Types = []schema.Type{{}}
+		d.Types = []schema.Type{{}} // the first type stands for no type
 	}
 	if !isSound(&d) {
 		return nil, errDamaged
@@ -129,7 +129,7 @@ func addresses(list []schema.Ref) (refs []*schema.Ref) {
 // equal descriptions.
 func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 	structs := slices.Clone(from.Structs)
-	copies := map[schema.Ref]schema.Ref{0: 0}
+	copies := map[schema.Ref]schema.Ref{0: 0} // 0 stands for no type
 	var originals []schema.Ref
 	redirect := func(refs []*schema.Ref) {
 		for _, r := range refs {

@@ -24,7 +24,7 @@ func ParseTargets(texts []string) (list []Target, err error) {
 			return nil, fmt.Errorf("the pattern must be the name of a namespace, in which '*' stands for any text, but it is %.200q", pattern)
 		case hasType && name == "":
 			return nil, fmt.Errorf("%s lacks the name of a struct, as in acct-*=Account", text)
-		case slices.Contains(list, t):
+		case slices.Contains(list, t): // a repetition
 		case slices.ContainsFunc(list, func(other Target) bool { return other.Pattern == pattern }):
 			return nil, fmt.Errorf("%s is named twice, but a pattern serves one type or all: give each type a pattern of its own", pattern)
 		case len(list) == kinds.MaxServicePatterns:

@@ -141,7 +141,9 @@ func isVersion(old, now schema.Type) bool {
 		return to.holds(from)
 	case old.Kind != now.Kind, old.Len != now.Len:
 		return false
-	case old.Kind == schema.KindInterface: // the description lacks most types that implement one of the standard library
+	// Std marks an interface of the standard library. The description lacks most types that
+	// implement it, so the interface must stay the same, or become any.
+	case old.Kind == schema.KindInterface:
 		return !old.Std || old.ID == now.ID || now.ID == "any"
 	case old.Kind == schema.KindOpaque, old.Kind == schema.KindLock, old.Std, now.Std:
 		return old.ID == now.ID

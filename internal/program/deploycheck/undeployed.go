@@ -21,6 +21,7 @@ func LostFields(next *schema.Description, ns *api.Namespace) (refusals []string)
 		now, before := next.Types[s.Fields], declaredFields(ns, s.Name)
 		for _, v := range ns.GetVariables() {
 			hasPlace := fieldNamed(now, v.Name) != nil || slices.Contains(now.Discards, v.Name)
+			// Fields is 0 for a struct that stores nothing.
 			if s.Fields != 0 && before[v.Name] && !hasPlace && canHaveData(v.Type) {
 				refusals = append(refusals, fmt.Sprintf(text, s.Name, v.Name, schema.RemovedField(v.Name), remedyRename))
 			}

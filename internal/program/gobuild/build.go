@@ -61,6 +61,7 @@ func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (E
 	e, out := Executable{Arch: arch}, filepath.Join(temp, "program")
 	e.File, e.Size, err = p.cache.update(p.cache.path(executablePrefix, key[:]), out, func() error {
 		in := invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)}
+		// The file out is the cached executable of the last build, if there is one.
 		if last, err := os.Stat(out); err == nil && last.Size() <= maxLazyBytes {
 			in.env = lazyCollection()
 		}
@@ -68,6 +69,7 @@ func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (E
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
+		// The user's own errors come before those of the generated code.
 		if own := p.diagnose(ctx, arch); own != nil {
 			return own
 		}

@@ -110,7 +110,7 @@ func (c cache) trim() {
 		switch name := e.Name(); {
 		case strings.HasPrefix(name, executablePrefix):
 			executables++
-			if executables > 1 {
+			if executables > 1 { // the newest executable does not count
 				size += e.Size()
 			}
 			remove = size > c.maxBytes

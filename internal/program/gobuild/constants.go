@@ -45,7 +45,8 @@ func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Descr
 	for i, t := range d.Types {
 		_, name, _ := strings.Cut(t.Text, ".")
 		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == t.Package+"."+name }); at >= 0 {
-			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil // all fields of the type get the constants through it
+			// All fields with this type get the constants through it, so none needs a copy.
+			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil
 		}
 	}
 	for _, l := range lists {
@@ -168,6 +169,7 @@ func (l *constantList) describe() (list []schema.Constant) {
 			c.Name = m.Pkg().Name() + "." + c.Name
 		}
 		switch {
+		// The constant counts the others, or is computed from them.
 		case m.countsOthers(), m.isDerived && !m.hasIota:
 			c.Role = schema.Derived
 		case m.hasIota, isEnumeration:

@@ -71,6 +71,7 @@ func (f *flows) connect(these, those []place) {
 	}
 }
 
+// comparisons has the operators whose operands can have the same constants.
 var comparisons = []token.Token{token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ, token.AND, token.AND_NOT}
 
 func (f *flows) visit(n ast.Node, stack []ast.Node) bool {
@@ -94,6 +95,7 @@ func (f *flows) visit(n ast.Node, stack []ast.Node) bool {
 			f.connect(f.placesOf(n.Tag), f.placesOf(clause.(*ast.CaseClause).List...))
 		}
 	case *ast.RangeStmt:
+		// Range over a number or a string has no elements to follow.
 		if _, isCount := f.underlying(n.X).(*types.Basic); !isCount {
 			f.connect(f.placesOf(n.Value), f.placesOf(n.X))
 			f.connect(f.placesOf(n.Key), keysOf(f.placesOf(n.X)))
@@ -148,6 +150,7 @@ func (f *flows) call(call *ast.CallExpr) {
 	callee := f.ownCallee(call)
 	for i, argument := range call.Args {
 		if callee != nil && callee.Params().Len() > 0 {
+			// Further arguments belong to a variadic parameter.
 			f.connect(placeOf(callee.Params().At(min(i, callee.Params().Len()-1))), f.placesOf(argument))
 		} else if i > 0 && slices.Contains([]string{"append", "Contains", "Index"}, nameCalledBy(call)) {
 			f.connect(f.placesOf(call.Args[0]), f.placesOf(argument))
@@ -155,6 +158,8 @@ func (f *flows) call(call *ast.CallExpr) {
 	}
 }
 
+// giveBack connects the values of a return statement with the results of its function. It ignores
+// function literals.
 func (f *flows) giveBack(statement *ast.ReturnStmt, stack []ast.Node) {
 	for _, outer := range slices.Backward(stack) {
 		switch outer := outer.(type) {
@@ -224,7 +229,8 @@ func (f *flows) placesOf(list ...ast.Expr) (places []place) {
 }
 
 func placeOf(object types.Object) []place {
-	if object == nil || object.Pkg() == nil { // iota would connect all lists
+	// Predeclared names have no package; iota would connect all lists.
+	if object == nil || object.Pkg() == nil {
 		return nil
 	}
 	return []place{{Object: object}}

@@ -34,7 +34,7 @@ func (f *constantFinder) visit(n ast.Node, stack []ast.Node) bool {
 			f.recordUse(m, n, stack)
 		}
 	case *ast.BinaryExpr:
-		if f.Types[n].Value == nil {
+		if f.Types[n].Value == nil { // the operation is no constant expression
 			f.recordOperation(n.Op, n.X, n.Y)
 		}
 	case *ast.AssignStmt:
@@ -156,6 +156,7 @@ func (l *constantList) isEnumeration() bool {
 	numbers = slices.Compact(numbers)
 	isTested := uses&asTest != 0 && (len(own) > 1 || isString(own[0].Type()))
 	isRanked := uses&asRank != 0 && len(own) >= fewestRanks
+	// The values are consecutive, and the least one is at most 1.
 	isNumbered := len(numbers) > 1 && numbers[0] <= 1 && numbers[len(numbers)-1]-numbers[0] == int64(len(numbers)-1)
 	return isTested || isRanked || isNumbered || slices.ContainsFunc(own, func(m *member) bool { return m.hasIota })
 }

@@ -38,7 +38,7 @@ func (p *Package) compileError(err error) error {
 		if strings.HasPrefix(line, "# ") || strings.HasPrefix(line, "go: downloading ") {
 			continue
 		}
-		if p.root != "" {
+		if p.root != "" { // name the real GOROOT, and not the one in the cache
 			line = strings.ReplaceAll(line, p.root, p.tool.GOROOT)
 		}
 		if m := leadingPath.FindStringSubmatch(line); m != nil {
@@ -96,6 +96,7 @@ func (p *Package) explainCgo(ctx context.Context, arch, output string) string {
 		}
 		blamed := slices.Contains(excludedDirs(output), l.Dir)
 		for _, m := range missingName.FindAllStringSubmatch(output, -1) {
+			// One of m[1] and m[2] is the missing name, and the other one is empty.
 			blamed = blamed || l.cgoFileWith(`(?m)^(?:func (?:\(.*?\) )?|type |var |const |\t)`+m[1]+m[2]+`\b`) != ""
 		}
 		if blamed && l.Dir == p.dir {

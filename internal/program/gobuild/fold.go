@@ -93,6 +93,7 @@ func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 			return i.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", i.path, p.Dir)
 		}
 	}
+	// A function has no body if farm could not parse it, or if it is written in assembly.
 	if fn := d.function(); fn != nil && fn.Body == nil || !d.parses() {
 		_, node := d.extent()
 		return node.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
@@ -160,9 +161,9 @@ func (f *Fold) Locate(message string) (located, reason string) {
 		line, _ := strconv.Atoi(m[2]) // a number that is too large is beyond all pieces
 		column, _ := strconv.Atoi(m[3])
 		for _, pc := range slices.Backward(f.pieces) {
-			if m[1] == "" && pc.line <= line {
+			if m[1] == "" && pc.line <= line { // a position in the cell
 				line -= pc.line - 1
-			} else if m[1] == "" || m[1] != pc.title {
+			} else if m[1] == "" || m[1] != pc.title { // otherwise m[1] must name this declaration
 				continue
 			}
 			at := pc.origin
@@ -282,7 +283,7 @@ func (w *cellWriter) writeDecl(d *decl) {
 	for _, group := range d.file.Syntax.Comments {
 		for _, c := range group.List {
 			if node.Pos() < c.Pos() && c.Pos() < node.End() && lineDirective.MatchString(c.Text) {
-				source[d.file.offset(c.Pos())-start+2] = 'L'
+				source[d.file.offset(c.Pos())-start+2] = 'L' // "//Line" is no directive
 			}
 		}
 	}

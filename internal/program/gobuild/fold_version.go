@@ -36,6 +36,7 @@ func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
 	}
 	found := func(at token.Pos, has, since, rule string) {
 		if what == "" && version.Compare(has, since) < 0 {
+			// The slice [2:] drops the prefix "go" of a version.
 			pos, what = at, fmt.Sprintf("has the rules of Go %s and later: %s. This code is for Go %s, so raise the go line of go.mod, or rewrite it", since[2:], rule, has[2:])
 		}
 	}

@@ -40,8 +40,11 @@ func (p *Package) generate(ctx context.Context, s *Source, arch string, linked l
 	case s.HasMain(): // this init function is the last one, so the runtime starts just before main
 		code = fmt.Appendf(code, "\t%s.InternalServe(main)\n}\n", farm)
 	case s.Name == "main":
+		// main is a nil function, which tells the runtime that the package has none.
 		code = fmt.Appendf(code, "}\n\nfunc main() {\n\tvar %[1]smain func()\n\t%[1]s.InternalServe(%[1]smain)\n}\n", farm)
-	default: // a package below this one can import it, also if it is internal
+	// The package is no package main, so a generated one imports it. That one lies below it, and so
+	// can import it also if it is internal.
+	default:
 		code = append(code, "}\n"...)
 		mainDir = unusedName(p.dir, "_farm", "main")
 		files[filepath.Join(p.dir, mainDir, "main.go")] = fmt.Appendf(nil, "package main\n\nimport (\n\t_ %q\n\tfarm %q\n)\n\nfunc main() { farm.InternalServe(nil) }\n", s.Path, p.runtimePath)

@@ -126,7 +126,8 @@ func rootEntries(realRoot, importPath string, files map[string][]byte) ([]rootEn
 			return nil, err
 		}
 		for _, e := range list {
-			// realRoot is itself a GOROOT of the cache if the user has set that for an editor.
+			// Leave out src/farm. realRoot has it if the user has set a GOROOT of the cache for an
+			// editor.
 			if path := filepath.Join(dir, e.Name()); path != "src" && path != filepath.Join("src", runtimePath) {
 				entries = append(entries, rootEntry{path: path, target: filepath.Join(realRoot, path)})
 			}

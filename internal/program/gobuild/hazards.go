@@ -73,6 +73,7 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 	if err != nil {
 		return nil, err
 	}
+	// The user's package is the last one.
 	faults, own := map[string]string{}, x.packages[len(x.packages)-1].Scope()
 	for _, once := range x.harmfulOnces() {
 		isOnce := func(part types.Type) bool {
@@ -93,7 +94,7 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen map[types.Type]bool) bool {
 	t = t.Underlying()
 	if seen[t] || matches(t) {
-		return !seen[t]
+		return !seen[t] // a type that was seen has not matched
 	}
 	seen[t] = true
 	switch t := t.(type) {
@@ -118,6 +119,7 @@ func (x *inspection) comparedPointers() (found []hazard) {
 			if !isBinary || (comparison.Op != token.EQL && comparison.Op != token.NEQ) {
 				continue
 			}
+			// Each of the two operands can be the field.
 			for operand, other := range map[ast.Expr]ast.Expr{comparison.X: comparison.Y, comparison.Y: comparison.X} {
 				field, isField := x.fieldIn(operand)
 				pointer, isPointer := x.TypeOf(operand).(*types.Pointer)

@@ -89,7 +89,7 @@ func (p *Package) inspect(ctx context.Context, arch string, others map[string]bo
 			imports.unread[imported] = all[imported]
 		}
 		path := s.Path
-		if s.Name == "main" { // as reflect calls it
+		if s.Name == "main" { // reflect calls its path main
 			path = "main"
 		}
 		imports.checked[path] = imports.check(path, s, x.Info)
@@ -153,7 +153,7 @@ func (x *inspection) withoutConversions(e ast.Expr) ast.Expr {
 func (f structField) describedIn(d *schema.Description) (found []*schema.Field) {
 	for _, t := range d.Types {
 		owner, _, _ := strings.Cut(t.Text, "[")
-		if t.ID == "" {
+		if t.ID == "" { // a struct without a name
 			owner = ""
 		}
 		for i := range t.Fields {

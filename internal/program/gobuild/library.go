@@ -90,11 +90,12 @@ func isLibrary(l listed) bool {
 	})
 }
 
-// isLaterRelease reports whether the last release of the library is later than that of this
-// builder. An archive with the name of a commit counts as earlier than each number.
+// isLaterRelease reports whether the library has a later last release than this builder. An archive
+// with the name of a commit counts as earlier than each number.
 func isLaterRelease(library listed) bool {
 	archives, _ := os.ReadDir(filepath.Join(library.Dir, programFolder, "runtimesrc", "releases")) // a vendored module can lack them
 	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
+		// With "go", 0.11 compares like a version of Go.
 		return version.Compare("go"+strings.TrimSuffix(e.Name(), ".zip"), "go"+runtimesrc.LastRelease) > 0
 	})
 }
@@ -119,7 +120,7 @@ func (p *Package) replaceLibrary(l listed) error {
 	}
 	for _, e := range entries {
 		if isGoFile(e.Name()) {
-			p.replaced[filepath.Join(l.Dir, e.Name())] = ""
+			p.replaced[filepath.Join(l.Dir, e.Name())] = "" // in an overlay, "" hides the file
 		}
 	}
 	if len(own) == 0 {
@@ -139,6 +140,8 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 	for _, f := range files {
 		entries = append(entries, rootEntry{path: filepath.Join(folder, f.path), content: f.content})
 	}
+	// Walk from the folder up to the root of the cache. At each level, link all entries except the
+	// one that leads to the folder.
 	for dir, inner := folder, ""; inner != "."; dir, inner = filepath.Dir(dir), dir {
 		list, err := os.ReadDir(filepath.Join(p.tool.GOMODCACHE, dir))
 		if err != nil {

@@ -65,7 +65,7 @@ type typeLister struct {
 	prefix  string   // of names that the package does not use
 	imports []string // each one has the prefix and its index as its name
 
-	twins map[string][]string // see twinTypes
+	twins map[string][]string // the types that share their name and the name of their package
 }
 
 // declaredTypes returns the top-level types that are certainly no constraints.
@@ -76,7 +76,8 @@ func (w *typeLister) declaredTypes() (list []string) {
 		}
 		spec := d.node.(*ast.GenDecl).Specs[0].(*ast.TypeSpec)
 		name := spec.Name.Name
-		isBuilder := strings.HasSuffix(name, "_builder") // of a protobuf message, whose edits it would make look harmful
+		// Linking the builder of a protobuf message would make edits of that message look harmful.
+		isBuilder := strings.HasSuffix(name, "_builder")
 		if spec.TypeParams != nil || spec.Assign.IsValid() || name == "_" || isBuilder {
 			continue
 		}
@@ -110,7 +111,7 @@ func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, 
 			}
 			used := len(w.imports)
 			if text := w.text(x, paths); strings.Contains(text, unnameable) {
-				w.imports = w.imports[:used]
+				w.imports = w.imports[:used] // drops the imports that only this type has needed
 			} else {
 				list = append(list, text)
 			}

@@ -144,6 +144,7 @@ func (c *messageChecker) targetOf(x ast.Expr) (target, error) {
 	switch {
 	case selection.Kind() == types.MethodVal:
 		return target{}, fmt.Errorf("%s is the method of one value, but a message names the type, as in (*T).%s", name, fn.Name())
+	// An index with several steps means a method of an embedded field.
 	case !fn.Exported(), len(selection.Index()) > 1, types.IsInterface(selection.Recv()):
 		return target{}, fmt.Errorf("a message cannot call %s: use an exported method that a struct declares itself", name)
 	}

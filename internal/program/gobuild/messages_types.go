@@ -91,7 +91,8 @@ func mayFit(arg types.TypeAndValue, to types.Type, isText bool) bool {
 	if types.AssignableTo(arg.Type, to) {
 		return true
 	}
-	if basic, isBasic := to.Underlying().(*types.Basic); isBasic && arg.Value != nil { // a parameter of the type any has given it its default type
+	// A constant argument has got its default type, because the parameter of Send has the type any.
+	if basic, isBasic := to.Underlying().(*types.Basic); isBasic && arg.Value != nil {
 		hasFraction := basic.Info()&types.IsInteger != 0 && constant.ToInt(arg.Value).Kind() != constant.Int
 		return shapeOf(arg.Type.Underlying()) == shapeOf(basic) && !hasFraction
 	}

@@ -61,7 +61,8 @@ func (p *Package) newGraph(ctx context.Context) (*graph, error) {
 			}
 		}
 	}
-	pkg, _ := (&types.Config{Importer: g, Error: func(error) {}}).Check(p.Path, p.fset, files, g.info) // each use of an import is an error
+	// The imported packages are empty, so each use of an import is an error, which is ignored.
+	pkg, _ := (&types.Config{Importer: g, Error: func(error) {}}).Check(p.Path, p.fset, files, g.info)
 	g.scope = pkg.Scope()
 	return g, nil
 }
@@ -198,6 +199,7 @@ func (n *needs) add(d, by *decl) {
 		}
 	}
 	next := len(n.list)
+	// Follow the mentions, then add the methods that may be called, until the list stops growing.
 	for push(d, by); next < len(n.list); {
 		for ; next < len(n.list); next++ {
 			u := n.usesOf(n.list[next])

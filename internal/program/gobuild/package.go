@@ -54,10 +54,10 @@ type Package struct {
 	isOutdated  bool // the user's module requires a later release of farm than this builder
 
 	methodsOnce sync.Once
-	methods     []string // see findMethods
+	methods     []string // the sorted methods that tasks can call
 
-	builtImports atomic.Pointer[[]*Source]         // see ownSources
-	onceFaults   atomic.Pointer[map[string]string] // see OnceFault
+	builtImports atomic.Pointer[[]*Source]         // as the first build has read them
+	onceFaults   atomic.Pointer[map[string]string] // the harmful sync.Once of each receiver
 
 	mu      sync.Mutex
 	imports map[string]listed // by import path
@@ -186,6 +186,7 @@ func (p *Package) prepareOverlay() error {
 	}
 	switch work := p.tool.GOWORK; {
 	case !p.tool.hasModule():
+		// The slice [2:] drops the prefix "go" of a version.
 		p.added[filepath.Join(p.dir, "go.mod")] = fmt.Appendf(nil, "module %s\n\ngo %s\n", implicitModule, p.tool.language()[2:])
 	case work != "" && work != "off":
 		// The go command adds missing checksums to go.work.sum, unless the file is in the overlay.
@@ -218,6 +219,7 @@ func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 	if len(p.tags) > 0 {
 		args = append(args, "-tags="+strings.Join(p.tags, ","))
 	}
+	// -mod=mod would let the go command change go.mod.
 	if modes := p.tool.flag("mod"); len(modes) > 0 && modes[len(modes)-1] == "mod" {
 		args = append(args, "-mod=readonly")
 	}

@@ -61,6 +61,7 @@ func bodies(text []byte) (list []span) {
 	var s scanner.Scanner
 	s.Init(file, text, nil, 0)
 	var last span
+	// begins is true at the first token of a top-level declaration.
 	depth, begins, inFunc := 0, true, false
 	for {
 		pos, tok, _ := s.Scan()

@@ -28,6 +28,7 @@ func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding
 		return nil, err
 	}
 	importsRand := func(s *Source) bool { return slices.Contains(importPaths(s.Files...), "math/rand") }
+	// Before Go 1.24, rand.Seed changes the state of package math/rand.
 	isOld := p.listed.Module != nil && version.Compare(p.moduleVersion(), noSeedSince) < 0
 	canSeed := isOld && slices.ContainsFunc(own, importsRand)
 	if !canSeed && !slices.ContainsFunc(own, (*Source).hasVariables) {
@@ -72,7 +73,8 @@ func (p *Package) withOwnImports(ctx context.Context, list []*Source, s *Source,
 	}
 	for _, path := range paths {
 		l := packages[path]
-		isFarm := strings.HasPrefix(path+"/", libraryPath+"/") && !strings.HasPrefix(path, p.Path+"/") // for the examples in its module
+		// Leave out farm's own packages, which are in the user's module for farm's examples.
+		isFarm := strings.HasPrefix(path+"/", libraryPath+"/") && !strings.HasPrefix(path, p.Path+"/")
 		if seen[path] || l.Module == nil || !l.Module.Main || isFarm {
 			continue
 		}

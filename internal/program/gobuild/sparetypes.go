@@ -16,7 +16,7 @@ import (
 // code may put into an interface. So this file links the program once more without farm's lists,
 // and looks which types remain.
 
-// linkedTypes says which types of the user's modules an executable contains.
+// linkedTypes selects the types of the user's modules that an executable contains.
 type linkedTypes int
 
 const (

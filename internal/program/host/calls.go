@@ -111,7 +111,7 @@ func (s *server) answer(req *protocol.Request) {
 func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Response) {
 	inputs := req.Inputs
 	if len(inputs) == 0 && len(c.args) == 0 {
-		inputs = [][]byte{nil}
+		inputs = [][]byte{nil} // a function without parameters is called once
 	}
 	s.enterFolder(req)
 	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))

@@ -120,7 +120,7 @@ func markNested(described []schema.Struct, structs []reflect.Type) {
 	parts := make([]map[reflect.Type]bool, len(structs))
 	for i, rt := range structs {
 		parts[i] = map[reflect.Type]bool{}
-		if described[i].Fields != 0 {
+		if described[i].Fields != 0 { // 0: it stores no fields
 			addParts(parts[i], rt, false)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 // them.
 func (c *caller) encodeForCaller(v reflect.Value) protocol.Result {
 	r := protocol.Result{JSON: c.directResults.JSON(v)}
-	if r.JSON == nil {
+	if r.JSON == nil { // the quick encoder cannot write this value
 		r = encode(v, false)
 	}
-	if r.JSON == nil { // the value can have a cycle
+	if r.JSON == nil { // it has no JSON, and may have a cycle that CheckWritten cannot follow
 		return r
 	}
 	if err := plainjson.CheckWritten(v); err != nil {

@@ -21,11 +21,12 @@ var beforeInit *snapshot
 // files is what the process knows about its files.
 type files struct {
 	initial int  // open descriptors before the first call
-	crowded bool // leakedDescriptor was among them
+	crowded bool // leakedDescriptor was already open then
 	fragile bool // the worker would remove files that the program may need, if it prepared the folder again
 }
 
 func newFiles() files {
+	// The files are fragile if the init functions have changed the private folder.
 	f := files{initial: openFiles(), crowded: stampOfOpen(leakedDescriptor) != stamp{}, fragile: beforeInit.changed()}
 	beforeInit = nil
 	return f

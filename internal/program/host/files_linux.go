@@ -25,7 +25,7 @@ func openFiles() (n int) {
 	return n
 }
 
-// stampOf does not follow a link.
+// stampOf returns the stamp of a path, or zero after an error. It does not follow a link.
 func stampOf(path string) stamp {
 	var s syscall.Stat_t
 	if !lstat(path, &s) {

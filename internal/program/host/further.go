@@ -47,6 +47,7 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 		t = t.Elem()
 	}
 	isPredeclared := t.PkgPath() == "" && t.Name() != ""
+	// All predeclared kinds up to Complex128 are bools and numbers.
 	return !isPredeclared || t.Kind() > reflect.Complex128
 }
 

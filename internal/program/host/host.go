@@ -61,7 +61,7 @@ func init() {
 		current.Store(&Task{Request: worker.nextRequest()})
 		return
 	}
-	beforeInit = takeSnapshot()
+	beforeInit = takeSnapshot() // shows later whether init functions have changed the folder
 }
 
 // CheckBuilder ends a program in which this package comes from farm's module instead of package
@@ -96,7 +96,7 @@ func Serve(hasMain bool) {
 type connection struct {
 	callMu sync.Mutex // held from a frame until its reply, and while a call ends
 	in     *bufio.Reader
-	places round.Pipe
+	places round.Pipe // restores a group that the worker has left out
 
 	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
 
@@ -120,6 +120,7 @@ func lost(err error) {
 	os.Exit(exitProtocol)
 }
 
+// ready sends the first frame, which lists the features of this runtime.
 func (c *connection) ready() {
 	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
@@ -142,7 +143,8 @@ func (c *connection) nextRequest() *protocol.Request {
 	default:
 		lost(frame.ErrInvalid)
 	}
-	if cap(c.request) >= cap(c.spare) { // it has the memory of the spare one, or would replace it
+	// The request has taken the memory of the spare buffer, or is large enough to replace it.
+	if cap(c.request) >= cap(c.spare) {
 		c.spare = nil
 	}
 	r, err := protocol.ReadRequest(body)

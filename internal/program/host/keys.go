@@ -19,6 +19,7 @@ import (
 // arrive without that conversion, for example in a subtask.
 
 // isBatchOfMap reports whether a request comes from a map, whose client warns of such keys itself.
+// The IDs of its tasks have the form JOB.POSITION.
 func isBatchOfMap(req *protocol.Request) bool {
 	position, ok := strings.CutPrefix(req.Task, req.Job+".")
 	return ok && req.Job != "" && strings.Trim(position, "0123456789") == ""
@@ -64,7 +65,7 @@ func missedKey(t reflect.Type, tree any) (key, field string) {
 func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string) {
 	keys := slices.Sorted(maps.Keys(object))
 	for _, f := range plainjson.FieldsOf(t) {
-		if f.Fate != jsonfields.Shown {
+		if f.Fate != jsonfields.Shown { // JSON does not fill this field
 			continue
 		}
 		name := f.Key

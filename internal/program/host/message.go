@@ -152,7 +152,7 @@ func (t *Task) ExactResult(id string, v any) error {
 		return fmt.Errorf("farm.ExactResult needs a pointer to a variable, not %T", v)
 	case !known:
 		return fmt.Errorf("this task does not run after task %s", id)
-	case len(d.Encoded) > 0:
+	case len(d.Encoded) > 0: // the exact result has arrived
 	case d.Missing != "":
 		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
 	default:

@@ -33,6 +33,7 @@ var (
 
 // RegisterMethod makes a method of the user's package available. Only init functions can call it.
 func RegisterMethod(name string, method any) {
+	// The symbol of Shard.Assign ends with (*Shard).Assign.
 	recordPackage("(*"+strings.Replace(name, ".", ").", 1), method)
 	methods[name], answerMethod = method, (*server).callMethod
 }
@@ -75,14 +76,16 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 		resp.Type = protocol.NoValue
 	}
 	resp.Answer = req.Method.Answers() && last.isAnswer
+	// Object is 0 unless a deployment shares the process.
 	resp.Lingering = req.Method.Object != 0 && !quiet
 	hasWritten := req.Method.Read && quiet && object.reportChanges()
 	switch {
-	case r.Error != "":
+	case r.Error != "": // a failed call stores nothing
 	case !quiet:
 		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
 	case task.removesNamespace():
 		worker.send(protocol.FrameRemove, emptyBody)
+	// A read stores nothing, and with Keep the changes stay here.
 	case req.Method.Read, req.Method.Keep:
 	default:
 		r = object.storeAfter(r)
@@ -167,7 +170,7 @@ func (s *state) callerFor(method reflect.Value, req *protocol.Request) (*caller,
 	c.options.Strict = true // a misspelled key would otherwise store a zero for good
 	if req.Method.Exact {
 		c.encodeResult = encodeExactly
-	} else if req.Method.Object != 0 {
+	} else if req.Method.Object != 0 { // a deployed method
 		c.encodeResult = c.encodeForCaller
 	}
 	return c, nil
@@ -224,7 +227,9 @@ func (c *caller) setOwnArgs(req *protocol.Request) error {
 	if given < fixed || (given > fixed && !variadic) {
 		return fmt.Errorf("it takes %d, and the call has %d", fixed, given)
 	}
-	if further := len(req.Method.Arguments) - fixed; further > 0 { // at once, because a decoded value must stay at its address
+	// Make the whole slice of variadic arguments at once, because a decoded value must stay at its
+	// address.
+	if further := len(req.Method.Arguments) - fixed; further > 0 {
 		c.args[fixed].Set(reflect.MakeSlice(c.args[fixed].Type(), further, further))
 	}
 	for i, encoded := range req.Method.Arguments {

@@ -42,7 +42,7 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 		delete(o.states, number)
 	}
 	if s := o.states[m.Object]; s != nil {
-		s.exposed = s != o.last
+		s.exposed = s != o.last // another object has run since its last call
 		o.last = s
 		return s, nil
 	}

@@ -60,6 +60,7 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 		return e, err
 	}
 	e.values, e.arguments = c.Arguments, make([][]byte, len(c.Arguments))
+	// Large slices of numbers wait, because a post may not need their encoding.
 	if err := e.encodeUnless(func(v any) bool { return value.NumbersMemory(v) != nil }); err != nil {
 		return e, err
 	}
@@ -78,7 +79,9 @@ func (c Call) encode(isReply bool) (e encodedCall, err error) {
 	if err == nil || e.isTyped || isReply {
 		return e, err
 	}
-	e.misfit = err.Error() // only the farm knows which program the name means
+	// The call has only a name, which can mean a method of another program. So the farm decides
+	// whether the misfit is an error.
+	e.misfit = err.Error()
 	return e, nil
 }
 
@@ -97,7 +100,7 @@ func takesUnchanged(method reflect.Type, args []any, isReply bool) bool {
 
 // tryArguments returns the error with which a method would refuse the arguments of a call.
 func tryArguments(method reflect.Value, req *protocol.Request, isReply bool) error {
-	c, err := callerOf(method, []reflect.Value{{}}, req)
+	c, err := callerOf(method, []reflect.Value{{}}, req) // the zero Value stands for the receiver
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,9 @@ func newGauge() *gcpace.Gauge {
 	}
 	g := gcpace.NewGauge(announce)
 	g.Begin(setting.Memory, 0)
-	g.Settle() // until then, the worker takes this for an older program that measures nothing
+	// Until this first announcement, the worker takes the process for an older program that
+	// measures nothing.
+	g.Settle()
 	return g
 }
 

@@ -27,7 +27,7 @@ const (
 	maxReusedBytes = 8 << 20
 )
 
-// posted counts the posts of a call, see protocol.Posts.
+// posted counts the posts of a call and the bytes of their arguments.
 type posted struct{ count, bytes int }
 
 // lastArgument is the argument that the last post had in one position.
@@ -47,6 +47,7 @@ func (t *Task) tryPost(namespace string, call encodedCall) (id string, ok bool) 
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
 	hasRoom := t.posted.count < t.Method.Posts.Count && t.posted.bytes+size <= protocol.MaxPostedBytes
+	// After a subtask that has needed a reply, the process cannot predict the next ID.
 	if !hasRoom || t.submitted || t.checkCaller() != nil {
 		return "", false
 	}
@@ -65,7 +66,7 @@ func (t *Task) tryPost(namespace string, call encodedCall) (id string, ok bool) 
 			repeats := last.replace(call.values[i], encoded)
 			b = wire.AppendBool(b, repeats)
 			switch {
-			case repeats:
+			case repeats: // the worker has the bytes
 			case len(last.Bytes) < maxWaitingPosts: // a copy costs less than a system call
 				b = wire.AppendBytes(b, last.Bytes)
 			default:
@@ -99,7 +100,7 @@ func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 		a.NumbersEncoding = value.NumbersEncoding{Bytes: encoded}
 	case a.isKnown && a.Is(v):
 		repeats = true
-	case !a.Overwrite(v):
+	case !a.Overwrite(v): // Overwrite reuses the memory of the last encoding if it can
 		encoded, _ = gotypes.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
 		a.NumbersEncoding = value.NumbersEncodingOf(v, encoded)
 	}

@@ -33,7 +33,7 @@ func (s *state) prepareComparison(isRead bool) error {
 		s.converted = nil
 		return nil
 	}
-	if s.converted != nil {
+	if s.converted != nil { // an earlier read or a store has set it
 		return nil
 	}
 	s.gauge.BeforeStoring()

@@ -27,9 +27,11 @@ func (s *server) enterFolder(req *protocol.Request) {
 		return
 	}
 	s.prepared = time.Now()
+	// Preparing the folder has removed files of the init functions.
 	if s.calls > 0 && s.files.fragile {
 		os.Exit(exitProtocol)
 	}
+	// The worker prepares it again anyway, so no snapshot is needed.
 	if s.forOneCall && s.calls > 0 && !s.goroutines.lingering {
 		s.folders = nil
 		returnHome()
@@ -65,12 +67,13 @@ func abandon(resp *protocol.Response) {
 // checkFolder reports whether the private folder may have changed during a call. It abandons the
 // call if a goroutine of an earlier one may be the cause.
 func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
+	// Code that only computes is checked only after its last call.
 	if onlyComputes && !last || !s.folders.changed() {
 		return false
 	}
 	if task.abandon != nil {
 		worker.callMu.Lock()
-		task.abandon()
+		task.abandon() // does not return, so the lock stays
 	}
 	return true
 }

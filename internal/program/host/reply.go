@@ -48,7 +48,7 @@ func setReply(reply reflect.Value, end protocol.RequestEnd, result protocol.Depe
 		reply.FieldByName("Unanswered").SetBool(true)
 	case end.Error != "":
 		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New(end.Error)))
-	case to.Type() == ignoredResult:
+	case to.Type() == ignoredResult: // the reply does not want the result
 	case len(result.Encoded) == 0:
 		return fmt.Errorf("the request %s has succeeded without a result: take a farm.Reply[struct{}]", end.Request)
 	default:

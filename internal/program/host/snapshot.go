@@ -67,7 +67,7 @@ func (s *snapshot) changed() bool {
 	return s == nil || s.failed || slices.ContainsFunc(s.entries, func(e entry) bool { return stampOf(e.path) != e.stamp })
 }
 
-// writtenSince reports whether a stamp is that of a regular file that the program has written after
+// writtenSince reports whether a stamp belongs to a regular file that the program has written after
 // a time. The worker backdates the files that it places, so they do not count.
 func (s stamp) writtenSince(t time.Time) bool {
 	return s.mode&syscall.S_IFMT == syscall.S_IFREG && s.modified > t.Add(-clockStep).UnixNano()

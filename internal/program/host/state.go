@@ -28,22 +28,24 @@ import (
 type state struct {
 	*gotypes.Receiver
 	gauge   *gcpace.Gauge         // of the process; can be nil
-	units   map[string]codec.Unit // by their first names
+	units   map[string]codec.Unit // by the first name of each unit
 	adopted []string              // fields that the namespace's declaration of the struct has lacked
-	bound   int                   // number of types in the last schema
+	bound   int                   // number of types that the last FrameBind has described
 	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
 	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
 
 	isDeployed bool
 
-	instances []string // schema.Binding.Instances, for which Receiver is made
+	instances []string // generic types that the namespace keeps; Receiver is made for them
 	// replan returns the sample of the receiver for other instances.
 	replan func(instances []string) (*gotypes.Receiver, error)
 
-	converted map[string]unitHash // by first names; nil after a decoding and during a call
+	// converted has the hashes of the units that differ from their stored form as soon as they are
+	// decoded, by their first names. It is nil after a decoding and during a call.
+	converted map[string]unitHash
 
-	servesReads bool           // the receiver has the caches of the reads, see switchCaches
-	otherCaches gotypes.Caches // those of the other side
+	servesReads bool           // the receiver has the caches of the reads, and not of the calls
+	otherCaches gotypes.Caches // the caches that the receiver does not have now
 }
 
 // newReceiver plans the type of a receiver.
@@ -68,7 +70,7 @@ func reportWhole(w changes.Whole) {
 // had after init.
 func registerGlobals(r *gotypes.Receiver, quiet bool) {
 	for name, pointer := range globals {
-		if !strings.Contains(name, ".") {
+		if !strings.Contains(name, ".") { // a variable of the package with the methods
 			r.RefuseGlobal(name, pointer)
 		}
 	}
@@ -112,9 +114,9 @@ func (s *state) load(m *protocol.Method) error {
 			warnOfAlteration(s.Pointer.Type().Elem().Name() + "." + name)
 		}
 	}
-	if !m.Current {
+	if !m.Current { // the namespace has changed, or is new to the process
 		instances := s.bind()
-		for s.receive(stale, m.Object == 0) {
+		for s.receive(stale, m.Object == 0) { // until the worker has no further field
 		}
 		if err := s.useInstances(instances, stale); err != nil {
 			return err
@@ -175,7 +177,8 @@ func (s *state) alteredFields() (names []string) {
 	return names
 }
 
-// forgetOutlines makes the next store encode all fields.
+// forgetOutlines drops the records with which the tracker finds changes, so that the next store
+// encodes all fields.
 func (s *state) forgetOutlines() {
 	for _, root := range s.Roots {
 		s.Tracker.Forget(root.Name)
@@ -192,7 +195,7 @@ func (s *state) hasUnit(u codec.Unit) bool {
 // fails. It returns schema.Binding.Instances.
 func (s *state) bind() (instances []string) {
 	description := s.Schema()
-	description.Guarded = !s.isDeployed
+	description.Guarded = !s.isDeployed  // asks the worker to refuse the loss of a stored field
 	text, _ := json.Marshal(description) // it has only strings
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
@@ -254,7 +257,7 @@ func (s *state) decode(stale map[string]bool) error {
 			units = append(units, u)
 		}
 	}
-	s.TakeCaches()
+	s.TakeCaches() // empties the caches
 	for _, u := range units {
 		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
@@ -274,7 +277,7 @@ func (s *state) store() error {
 	if err := s.Tracker.Encode(s.Codec, s.Roots, s.storeUnit); err != nil {
 		return explainField(s.Pointer.Type().Elem(), err)
 	}
-	if len(s.Schema().Types) > s.bound {
+	if len(s.Schema().Types) > s.bound { // the interfaces in the fields hold new types
 		s.bind()
 	}
 	s.converted = noConversions
@@ -289,7 +292,8 @@ func (s *state) printWarnings() {
 	}
 }
 
-// storeUnit sends a unit if it has changed. See track.Tracker.Encode.
+// storeUnit sends a unit if it has changed, and returns its stored data. With a patch, u.Data is
+// the data before that patch.
 func (s *state) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 	change := protocol.Change{Unit: u.Names, Patch: patch}
 	switch {

@@ -78,7 +78,7 @@ func (t *Task) Result(id string, v any) error {
 		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
 	}
 	decode := plainjson.Unmarshal
-	if d.Type == argv.OutputType {
+	if d.Type == argv.OutputType { // the output of a command
 		decode = argv.UnmarshalOutput
 	}
 	if err := decode(d.JSON, v); err != nil {
@@ -101,11 +101,12 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 		return nil, err
 	}
 	switch {
-	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine: // the data may be that of another input
+	// A goroutine of an earlier call may have sent this data, which then belongs to another input.
+	case t.abandon != nil && len(data) > 0 && goroutineID() != servingGoroutine:
 		t.abandon()
 	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend, frameType == protocol.FrameCancelTimer:
 		t.submitted = true
-	case t.submitted && len(data) > 0:
+	case t.submitted && len(data) > 0: // a checkpoint is saved
 		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")
 	}
 	return worker.call(frameType, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(t.input)), data) })
@@ -117,7 +118,8 @@ func (t *Task) checkCaller() error {
 	switch {
 	case current.Load() != t:
 		return errNoTask
-	case t.Method != nil && t.Method.Object != 0 && isTimer(): // it may belong to another namespace
+	// The timer may belong to another namespace of the deployment.
+	case t.Method != nil && t.Method.Object != 0 && isTimer():
 		return errors.New("the function of a timer cannot act for a method of a deployment: send a message with a delay instead")
 	}
 	return nil

@@ -81,7 +81,7 @@ func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
 		invoke = c.function.CallSlice
 	}
 	out := invoke(c.all)
-	if len(out) > c.values && !out[c.values].IsNil() {
+	if len(out) > c.values && !out[c.values].IsNil() { // the method has returned an error
 		return result, out[c.values].Interface().(error)
 	}
 	if c.values > 0 {

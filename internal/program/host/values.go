@@ -41,12 +41,12 @@ type caller struct {
 	forFold  bool
 	exact    []byte // exact encodings of parts of the next input, which replace their JSON
 
-	checksKeys    bool // see checkKeys
+	checksKeys    bool // refuse a key that has missed its field, as unit_price does UnitPrice
 	returnedError bool // the last call has returned an error
 
 	encodeResult  func(reflect.Value) protocol.Result // can be nil
-	directArgs    *directjson.Arguments               // can be nil
-	directResults *directjson.Results                 // can be nil
+	directArgs    *directjson.Arguments               // quick decoder for the arguments; can be nil
+	directResults *directjson.Results                 // quick encoder for the result; can be nil
 }
 
 func newCaller(req *protocol.Request) (*caller, error) {
@@ -64,7 +64,7 @@ func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Reque
 	for in := range t.Ins() {
 		c.all = append(c.all, reflect.New(in).Elem())
 	}
-	c.args = c.all[copy(c.all, given):]
+	c.args = c.all[copy(c.all, given):] // without the given arguments
 	if len(c.args) > 0 && c.args[0].Type() == contextType {
 		c.context, c.args = c.args[0], c.args[1:]
 	}
@@ -155,7 +155,9 @@ func (c *caller) call(input []byte) protocol.Result {
 		decoded := reflect.New(x.Value.Type()).Elem()
 		to := codec.Root{Name: "result", Value: decoded}
 		if codec.Decode(x.Unit, []codec.Root{to}, codec.Limits{}) != nil {
-			if !gotypes.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+			// The exact value has another type. The argument keeps its value from JSON, unless JSON
+			// can have lost an unexported field.
+			if !gotypes.SharesUnexported(x.Unit, to) {
 				continue
 			}
 			if err := gotypes.Argument.Decode(codec.Codec{}, x.Unit, 0, to); err != nil {
@@ -273,7 +275,9 @@ func encode(v reflect.Value, forFold bool) protocol.Result {
 		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
 	}
 	j, exact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
-	if !exact || !bytes.Equal(j, r.JSON) || valuejson.HasUnmarshaler(v.Type()) { // methods of the types can write and read other JSON
+	// The fold needs the encoded value unless JSON has it exactly. Methods of the types can write
+	// and read other JSON.
+	if !exact || !bytes.Equal(j, r.JSON) || valuejson.HasUnmarshaler(v.Type()) {
 		r.Encoded = units[0].Data
 	}
 	return r

@@ -8,10 +8,13 @@ import (
 	"farm/internal/base/wire/frame"
 )
 
-// On the fast path of a loop, one request can carry several messages for its receiver, called
-// direct messages. A process begins no further message once an exchange has reached one of these
-// limits. So other tasks get the slot, and only the last message can be the cause if the process
-// has used too much memory.
+// On the fast path, the rounds of a loop run without tasks, and the messages between its namespaces
+// are called direct messages. One request can carry several of them for its receiver. An exchange
+// is one request with its response.
+//
+// A process begins no further message once the exchange has reached one of these limits. The limit
+// of time lets other tasks get the slot. The limit of allocation ensures that, if the process has
+// used too much memory, only the last message can be the cause.
 const (
 	DirectMessagesTime      = 20 * time.Millisecond
 	directMessagesAllocated = 4 << 20 // bytes
@@ -31,15 +34,16 @@ func MayBeginDirectMessage(began time.Time, allocated int64) bool {
 
 // DirectMessage is a further message to the receiver of a request. The process delivers these
 // messages in order, and may stop before any of them. It always stops after a call that has failed
-// or has left something behind. It sends FrameNextDirectMessage before each message. The response
-// has the result of the last call, and the changes of all calls.
+// or has left goroutines, open files or changed folders behind. It sends FrameNextDirectMessage
+// before each message. The response has the result of the last call, and the changes of all calls.
 type DirectMessage struct {
 	Task, Call string
 	Arguments  [][]byte
-	Posts      Posts
+	Posts      Posts // the messages that this call may send without awaiting a reply
 }
 
-// furtherMark begins Method.Further. Only a process that knows it gets it.
+// furtherMark begins the list of direct messages, Method.Further. The worker sends that list only
+// to a process that has announced in Ready that it knows it.
 const furtherMark = 33
 
 func (m *Method) appendFurther(b []byte, g *frame.Gather) []byte {

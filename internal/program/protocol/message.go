@@ -12,9 +12,10 @@ type Envelope struct {
 	Misfit string `json:",omitempty"`
 }
 
-// RequestEnd tells the call of a reply how its request has ended. Request.After has the result.
+// RequestEnd tells a reply how the message that it answers, its request, has ended. The result of
+// that message is in the field After of the Request struct.
 type RequestEnd struct {
-	Request    string // empty unless the call is a reply
+	Request    string // ID of the request; empty unless the call is a reply
 	Error      string
 	Unanswered bool
 }
@@ -40,5 +41,6 @@ func (m *Method) readBindings(in *wire.Reader) {
 	m.RepliesTo = RequestEnd{Request: in.String(), Error: in.String(), Unanswered: in.Bool()}
 }
 
-// Answers reports whether the worker reads Response.Answer.
+// Answers reports whether the worker reads Response.Answer, which it does in a process that serves
+// many namespaces, and for a call that awaits a reply.
 func (m *Method) Answers() bool { return m.Object != 0 || m.IsRequest }

@@ -30,9 +30,11 @@ type Method struct {
 	// Object tells apart the receivers in a process that serves many namespaces. An unknown number
 	// stands for a new receiver. Unless it is 0, the worker sends the replies to FrameLoad unasked,
 	// after its reply to the first FrameBind.
-	Object    uint64
-	Forget    []uint64 // objects that the worker will not name again
-	MayRemove bool     // workers always set it, like MayRenumber and MayBind; stored executables ask for all three
+	Object uint64
+	Forget []uint64 // objects that the worker will not name again
+	// MayRemove permits the method to remove its namespace. Workers always set it, like MayRenumber
+	// and MayBind, because stored executables check all three.
+	MayRemove bool
 
 	MayRenumber bool // the process can number the objects of a field unlike a complete encoding
 
@@ -48,8 +50,8 @@ type Method struct {
 	// itself.
 	Collect bool
 
-	Posts   Posts
-	Further []DirectMessage // they need Exact
+	Posts   Posts           // the messages that the call may send without awaiting a reply
+	Further []DirectMessage // direct messages to deliver after the call; they need Exact
 
 	// MayBind reports that the worker knows requests, replies and named timers. IsRequest and
 	// RepliesTo need it, and are as in api.Assign.
@@ -185,6 +187,7 @@ func (c Change) Append(b []byte) []byte { return c.Gather(b, nil) }
 func (c Change) Gather(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendUint(frame.AppendStrings(b, c.Unit), uint64(len(c.Patch)))
 	// A buffer that grows edit by edit would leave four times its size as garbage.
+	// Each edit has three varints, and Data has one.
 	b = slices.Grow(b, c.Patch.NewBytes()+(3*len(c.Patch)+1)*binary.MaxVarintLen32)
 	for _, e := range c.Patch {
 		b = wire.AppendUint(wire.AppendUint(b, uint64(e.From)), uint64(e.To))

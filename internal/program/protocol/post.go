@@ -2,14 +2,14 @@ package protocol
 
 import "farm/internal/base/wire"
 
-// A post is a message for which the process awaits no reply. The reply to FrameSend has two
-// effects: it brings the ID, and the method never gets past a message that the worker refuses. So a
-// process posts only if it knows the ID, and if the worker is sure to accept the message. That is
-// true of a message without options that keeps these limits, as long as all earlier subtasks of the
-// call were posts too.
+// A post is a message for which the process awaits no reply from the worker. The reply to FrameSend
+// has two effects: it brings the ID, and it stops the method at a message that the worker refuses.
+// So a process posts only if it knows the ID, and if the worker is sure to accept the message. The
+// worker accepts a message without options that keeps these limits, as long as all earlier subtasks
+// of the call were posts too.
 const (
 	MaxPostNames     = 256          // bytes of the namespace and the method together
-	MaxPostArguments = 16           // of one post
+	MaxPostArguments = 16           // number of arguments of one post
 	MaxPostedBytes   = MaxArguments // of the arguments of all posts of a call
 )
 

@@ -24,10 +24,10 @@ import (
 	"farm/internal/work/round"
 )
 
-// Version is the version of the protocol. It begins the body of Ready. True follows it if the
-// process renews TMPDIR itself, then another true if it knows Method.Object, a third if it knows
-// Request.YieldAfter, a fourth if it knows Method.Keep and Method.Encode, a fifth if it knows
-// Method.Further, and a sixth if it knows FrameRequestInArea.
+// Version is the version of the protocol. It begins the body of Ready. Up to six bools follow it,
+// each true. In their order, they mean that the process renews TMPDIR itself, and that it knows
+// Method.Object, Request.YieldAfter, Method.Keep with Method.Encode, Method.Further, and
+// FrameRequestInArea.
 const Version = 1
 
 // Descriptors of the pipes in the process.
@@ -48,8 +48,7 @@ const (
 const (
 	FrameRequest = 1
 	FrameReply   = 2 // an error message, which can be empty, and data
-	// FrameRequestInArea has the size of a FrameRequest at the start of the area. See
-	// Request.HasOnlyArguments.
+	// FrameRequestInArea has only a size. A FrameRequest of that size is at the start of the area.
 	FrameRequestInArea = 3
 )
 
@@ -62,8 +61,9 @@ const (
 	FrameCheckpoint = 5 // the index of the input, and data to save or none to load; the reply has the loaded data
 	FrameSubmit     = 6 // the index of the input, and the JSON of a farm.Task with its Needs and Options; the reply has the ID
 	FrameClean      = 7 // the next input needs its folder as it was at the start; the reply is empty
-	// FrameContext says whether the following calls have a context. To end their attempt, the
-	// worker closes the pipe for requests, and waits a moment before it kills the process.
+	// FrameContext tells the worker whether the following calls have a context. To end their
+	// attempt, the worker closes the pipe for requests, and waits a moment before it kills the
+	// process.
 	FrameContext = 8
 	FrameTemp    = 9 // one of the following events; it needs Setting.ReadsTemp
 
@@ -212,8 +212,8 @@ type Request struct {
 	YieldAfter time.Duration
 }
 
-// HasOnlyArguments reports whether the arguments of methods are all that a decoded request shares
-// with its frame.
+// HasOnlyArguments reports whether the arguments of methods are the only part of a decoded request
+// that shares memory with its frame.
 func (r *Request) HasOnlyArguments() bool {
 	return r.Method != nil && r.Method.Exact && len(r.After) == 0
 }

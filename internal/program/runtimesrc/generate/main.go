@@ -114,6 +114,7 @@ func rewrite(name string) (source []byte, folders []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	// Going backwards keeps the positions of the earlier imports valid.
 	for _, spec := range slices.Backward(file.Imports) {
 		imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
 		first, _, _ := strings.Cut(imported, "/")
