@@ -44,6 +44,8 @@ func nextToRemove(items namespace.Items, names []string) (next int, shares bool,
 	for i, name := range names {
 		_, err := namespace.Delete(items, name)
 		inUse, used := errors.AsType[*namespace.InUseError](err)
+		needsCell := errors.Is(err, namespace.ErrNeedsEngine) // the variable shares memory
+		isMethod := strings.Contains(name, ".")
 		switch {
 		case used:
 			if slices.ContainsFunc(inUse.By, func(user string) bool { return !removedWith(names, user) }) {
@@ -51,10 +53,10 @@ func nextToRemove(items namespace.Items, names []string) (next int, shares bool,
 			}
 		case errors.Is(err, namespace.ErrNoVariable):
 			return 0, false, fmt.Errorf("%w: the namespace has no %s; %%who lists its names", tasks.ErrNotFound, console.QuoteStart(name))
-		case err != nil && !errors.Is(err, namespace.ErrNeedsEngine):
+		case err != nil && !needsCell:
 			return 0, false, err
-		case next < 0 || strings.Contains(name, "."): // a method would vanish with its type
-			next, shares = i, err != nil
+		case next < 0 || isMethod: // a method would vanish with its type
+			next, shares = i, needsCell
 		}
 	}
 	if next < 0 {

@@ -43,11 +43,11 @@ func (r *resultFile) tellNotice(notice string) {
 		return
 	}
 	start := fmt.Sprintf("%.*s", noticeStart, notice)
-	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
-	isNew := !slices.Contains(r.side.noticed, start)
-	if matters && isNew && len(r.side.noticed) < maxNotices {
+	matters := len(r.sideEvents.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
+	isNew := !slices.Contains(r.sideEvents.noticed, start)
+	if matters && isNew && len(r.sideEvents.noticed) < maxNotices {
 		r.io.Message("%s", present.Visible(notice))
-		r.side.noticed = append(r.side.noticed, start)
+		r.sideEvents.noticed = append(r.sideEvents.noticed, start)
 	}
 }
 
@@ -61,22 +61,22 @@ func (r *resultFile) reportSideEvents(o tasks.InputResult, err error) (done bool
 		_ = r.lines.flush() // the next write returns the error
 		r.display.stderr(o)
 	}
-	if o.Error != nil && r.side.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
-		r.side.firstSkipped = new(o.Position)
+	if o.Error != nil && r.sideEvents.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
+		r.sideEvents.firstSkipped = new(o.Position)
 	}
-	r.side.hasFiles = r.side.hasFiles || o.CreatedBytes > 0
-	if o.Discarded != "" && !r.side.discarded && !r.wantsNoFiles {
+	r.sideEvents.hasFiles = r.sideEvents.hasFiles || o.CreatedBytes > 0
+	if o.Discarded != "" && !r.sideEvents.discarded && !r.wantsNoFiles {
 		work.TellDiscarded(r.io, o.Task, o.Discarded)
-		r.side.discarded = true
+		r.sideEvents.discarded = true
 	}
 	r.tellNotice(o.Notice)
 	for _, c := range o.Conflicts {
-		r.side.conflicts++
+		r.sideEvents.conflicts++
 		if c.Existing {
-			r.side.existing++
+			r.sideEvents.existing++
 		}
 		switch {
-		case r.side.conflicts > maxReportedInputs:
+		case r.sideEvents.conflicts > maxReportedInputs:
 		case c.Existing:
 			r.io.Message("%s has created %q, but your file of that name is different; the new one is %q", nameOf(o), c.Name, filepath.Join(r.outDir, c.Path))
 		default:
@@ -84,13 +84,13 @@ func (r *resultFile) reportSideEvents(o tasks.InputResult, err error) (done bool
 				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
 		}
 	}
-	if o.FailedFiles != "" && r.side.failedFiles < maxReportedInputs {
-		r.side.failedFiles++
+	if o.FailedFiles != "" && r.sideEvents.failedFiles < maxReportedInputs {
+		r.sideEvents.failedFiles++
 		r.io.Message("the files of the failed %s are in %q", nameOf(o), filepath.Join(r.outDir, o.FailedFiles))
 	}
 	if o.Joined && o.Error != nil {
-		r.side.failedJoined++
-		if r.side.failedJoined <= maxReportedInputs {
+		r.sideEvents.failedJoined++
+		if r.sideEvents.failedJoined <= maxReportedInputs {
 			r.io.Message("task %s, which has joined the job, did not succeed: %s", o.Task, failureText(o.Error))
 		}
 	}
@@ -113,11 +113,11 @@ func (r *resultFile) endError(job string, err error) error {
 	if err != nil {
 		all = append(all, err)
 	}
-	if n := r.side.failedJoined; n > 0 {
+	if n := r.sideEvents.failedJoined; n > 0 {
 		all = append(all, fmt.Errorf(`%d joined %s did not succeed: "farm job failures %s" lists the reasons, and "farm job retry %[3]s" runs them again`,
 			n, present.Noun(n, "task"), job))
 	}
-	if n := r.side.conflicts; n > 0 {
+	if n := r.sideEvents.conflicts; n > 0 {
 		all = append(all, fmt.Errorf("%w: %s has %d %s; %s",
 			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file"), r.conflictAdvice(job)))
 	}

@@ -75,7 +75,7 @@ type resultFile struct {
 	zeros  *records.Zeros    // nil if the results are lines
 	schema *records.Schema   // of the results in a table; can be nil
 
-	side sideOutcomes
+	sideEvents sideOutcomes
 
 	missedFile    bool               // an input has failed for lack of a file
 	firstFailure  *tasks.InputResult // nil unless an input has failed

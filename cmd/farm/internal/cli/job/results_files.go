@@ -16,7 +16,7 @@ func (a *actions) tellKeptFiles(ctx context.Context, conn *connect.Connection, j
 	if r.outDir != "" {
 		return
 	}
-	hasFiles := r.side.hasFiles
+	hasFiles := r.sideEvents.hasFiles
 	if !hasFiles && r.mayBeJoined { // successful joined tasks are not among the results
 		j, err := conn.JobHandle(job).Get(ctx)
 		hasFiles = err == nil && j.Spawned > 0 && showsFiles(ctx, conn, job)
@@ -48,10 +48,12 @@ func fetchCommand(hasFailures bool) []string {
 // conflictAdvice returns the ways out of the conflicts of a job's files.
 func (r *resultFile) conflictAdvice(job string) string {
 	var ways []string
-	if r.side.conflicts > r.side.existing {
+	withUserFiles := r.sideEvents.existing
+	withinJob := r.sideEvents.conflicts - withUserFiles
+	if withinJob > 0 {
 		ways = append(ways, "give the files of each input names of their own")
 	}
-	if r.side.existing > 0 {
+	if withUserFiles > 0 {
 		ways = append(ways, work.OverwriteAdvice(r.outDir, job, fetchCommand(r.firstFailure != nil)...))
 	}
 	return strings.Join(ways, "; ")

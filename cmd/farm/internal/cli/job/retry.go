@@ -87,8 +87,8 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
-	if j.Disturbed != "" && j.Retries == before.Retries {
-		return nil, j.FoldError()
+	if wrongTotal := j.FoldError(); wrongTotal != nil && j.Retries == before.Retries {
+		return nil, wrongTotal
 	}
 	return func() error {
 		retried := j.Retries > before.Retries
@@ -98,7 +98,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 		if retried && before.StopAfter > 0 && before.Stopped != "" && !c.IsSet("max-failures") {
 			a.io.Message("job %s has stopped at its limit of failures, and stops there again if the same inputs fail; --max-failures -1 runs all inputs", id)
 		}
-		if retried && before.Folder != "" {
+		if runsHere := before.Folder != ""; retried && runsHere {
 			a.tellOfBatchEnvironment(ctx, conn, id)
 		}
 		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
@@ -116,9 +116,9 @@ func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c
 			return nil, err
 		}
 	}
-	rounds := map[string]uint64{}
+	retriesBefore := map[string]uint64{}
 	for _, stage := range before.Stages() {
-		rounds[stage.ID] = stage.Retries
+		retriesBefore[stage.ID] = stage.Retries
 		a.farm.WarnOfLater(ctx, conn.Client, stage)
 	}
 	options := o.RetryOptions
@@ -127,10 +127,10 @@ func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c
 	if err != nil {
 		return nil, err
 	}
-	isRetried := func(stage *tasks.Job) bool { return stage.Retries > rounds[stage.ID] }
+	isRetried := func(stage *tasks.Job) bool { return stage.Retries > retriesBefore[stage.ID] }
 	retried := slices.ContainsFunc(j.Stages(), isRetried)
-	if j.Disturbed != "" && !retried {
-		return nil, j.FoldError()
+	if wrongTotal := j.FoldError(); wrongTotal != nil && !retried {
+		return nil, wrongTotal
 	}
 	return func() error {
 		if !retried {

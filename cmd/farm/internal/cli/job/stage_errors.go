@@ -54,11 +54,11 @@ func describeFailed(e *tasks.InputError) string {
 // withFirstCause returns the error of a job with failed inputs. If it has skipped one of them, that
 // error names the first cause.
 func (a *actions) withFirstCause(ctx context.Context, conn *connect.Connection, job string, r *resultFile, failed error) error {
-	if r.side.firstSkipped == nil {
+	if r.sideEvents.firstSkipped == nil {
 		return failed
 	}
 	a.io.Message("%v", failed)
-	return skippedError(ctx, conn, job, *r.side.firstSkipped)
+	return skippedError(ctx, conn, job, *r.sideEvents.firstSkipped)
 }
 
 // adviseEndOfStage tells the user, after a signal, how to continue a stage that has all its inputs.

@@ -98,18 +98,18 @@ var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
 
 // stateUsage returns the help of --state.
 func (b bulkVerb) stateUsage() string {
-	var whole, parts []string
+	var states, subsets []string
 	for _, s := range b.states {
 		if s == tasks.Unheard || s == tasks.Unconfirmed {
-			parts = append(parts, string(s))
+			subsets = append(subsets, string(s))
 		} else {
-			whole = append(whole, string(s))
+			states = append(states, string(s))
 		}
 	}
-	last := len(whole) - 1
-	usage := "select only tasks in `STATE`: " + strings.Join(whole[:last], ", ") + " or " + whole[last]
-	if len(parts) > 0 {
-		usage += ". For a part of the failed tasks, use " + strings.Join(parts, " or ")
+	last := len(states) - 1
+	usage := "select only tasks in `STATE`: " + strings.Join(states[:last], ", ") + " or " + states[last]
+	if len(subsets) > 0 {
+		usage += ". For a part of the failed tasks, use " + strings.Join(subsets, " or ")
 	}
 	return fmt.Sprintf("%s (default: %s)", usage, b.defaultStates)
 }
@@ -153,8 +153,8 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 					each = cmdline.ForEachInOrder
 				}
 				return each(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
-					i, err := b.changeOne(conn, ctx, id)
-					l, err := loopInstead(ctx, conn, id, err)
+					i, taskErr := b.changeOne(conn, ctx, id)
+					l, err := loopInstead(ctx, conn, id, taskErr)
 					if l != nil {
 						return a.changeLoop(ctx, conn, b.changeLoop, l, c.Bool("json"))
 					}

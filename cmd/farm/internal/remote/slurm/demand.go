@@ -200,8 +200,11 @@ func (d *Demand) addGroup(ctx context.Context, farm *tasks.Client, s *Shape, g t
 // ahead, so the total number of inputs counts too; 0 means that it is unknown.
 func MeasureJob(ctx context.Context, farm *tasks.Client, s *Shape, j *tasks.Job, total int64) (d Demand, err error) {
 	w, err := waitOf(ctx, farm, j)
-	if !LacksWorker(w.Cause) || (w.Fold && !w.Stuck) {
+	if err != nil {
 		return d, err
+	}
+	if !LacksWorker(w.Cause) || (w.Fold && !w.Stuck) {
+		return d, nil
 	}
 	copies := int(w.Tasks)
 	if !w.Fold {
@@ -230,7 +233,10 @@ func waitOf(ctx context.Context, farm *tasks.Client, j *tasks.Job) (none tasks.J
 		if err != nil {
 			return none, err
 		}
-		if len(page.Tasks) > 0 && page.Tasks[0].Namespace == "" { // a fold runs one task at a time
+		if len(page.Tasks) == 0 {
+			continue
+		}
+		if isFold := page.Tasks[0].Namespace != ""; !isFold { // a fold runs one task at a time
 			return tasks.JobWait{Cause: g.Cause, Task: page.Tasks[0].ID, Tasks: min(uint64(g.Count), j.Total-begun)}, nil
 		}
 	}
