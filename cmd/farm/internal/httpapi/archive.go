@@ -25,7 +25,7 @@ const (
 	archiveType = "application/x-tar"
 	// startName is the file of an archive that has the JobStart.
 	startName = "job.json"
-	// MaxStartBytes is the size of that file.
+	// MaxStartBytes is the greatest size of the file startName.
 	MaxStartBytes = 16 << 20
 	// endBytes is the size of the mark at the end of an archive. Package tar accepts an archive
 	// without that mark, so addAll checks for it.
@@ -195,6 +195,7 @@ func (a *archive) add(h *tar.Header, content io.Reader) error {
 	case a.count == bundle.MaxFiles || h.Size > tasks.MaxBundle-a.size:
 		return refuse(http.StatusRequestEntityTooLarge, "an archive can have %d files with %d bytes", bundle.MaxFiles, tasks.MaxBundle)
 	}
+	// 0o100 is the owner's permission to execute.
 	head, _ := binary.Append(nil, binary.BigEndian, entryHead{h.Size, uint16(len(name)), h.Mode&0o100 != 0, false}) // the type has a fixed size
 	head = append(head, name...)
 	switch _, err := io.Copy(a.spool, io.MultiReader(bytes.NewReader(head), content)); {
@@ -241,7 +242,7 @@ func (a *archive) supply(m *tasks.Map, inputs jsonList) error {
 		if _, isFile := a.files[name]; isFile {
 			return badRequest("the archive has %q twice", name)
 		}
-		m.Supplied[name+"/"], m.Shared[name] = tasks.SuppliedFile{}, name
+		m.Supplied[name+"/"], m.Shared[name] = tasks.SuppliedFile{}, name // the slash marks a folder
 	}
 	if m.InputFiles == nil {
 		return nil

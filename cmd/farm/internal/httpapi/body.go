@@ -18,7 +18,7 @@ import (
 // it. So a slow sender holds nothing that others need.
 
 const (
-	// directBytes is the size of a body that arrives in memory.
+	// directBytes is the greatest size of a body that is read straight into memory.
 	directBytes = 32 << 10
 	// memoryPerByte is the memory that one byte of a body can need until the farm has its work. A
 	// list of tiny elements needs the most.
@@ -130,8 +130,8 @@ func (c *call) receiveLarge(body io.Reader) error {
 	return c.load(io.NewSectionReader(s, 0, size), size, 0)
 }
 
-// receiveInMemory is receiveLarge for a node without a temporary folder. A slow sender then holds
-// the share of its token.
+// receiveInMemory is receiveLarge for a node without a temporary folder. It must reserve the memory
+// before it reads, so a slow sender holds a part of its token's memory budget meanwhile.
 func (c *call) receiveInMemory(body io.Reader) error {
 	memory := int64(MaxRequestMemory)
 	if c.r.ContentLength > 0 {

@@ -13,14 +13,14 @@ import (
 // a temporary copy if the namespace has such a mark.
 func (r *run) claim() error {
 	switch {
-	case r.temporary && r.name == r.own:
+	case r.temporary && r.name == r.own: // no other kernel knows this namespace
 		return nil
 	case !r.out.batch:
 		if err := r.markUsed(r.name); err != nil && r.entry != nil {
 			r.io.Message("a batch run can change this namespace: %v", err)
 		}
 		return nil
-	case r.copies[r.name] != "":
+	case r.copies[r.name] != "": // an earlier cell has made the copy
 		r.name = r.copies[r.name]
 		return nil
 	case r.catalog == nil || !r.catalog.IsUsed(r.name):

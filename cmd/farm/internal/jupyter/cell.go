@@ -17,10 +17,10 @@ import (
 // value.
 func (r *run) runCode(s step) error {
 	printed, bar := console.NewOutput(r.io), r.out.progressBar()
-	source := assist.New(r.conn, r.name).Rasterize(r.work, s.code)
+	source := assist.New(r.conn, r.name).Rasterize(r.work, s.code) // an image value becomes a picture
 	info, err := r.runTask(r.name, source, func(e tasks.Event) {
 		switch {
-		case r.out.batch:
+		case r.out.batch: // a batch run prints all output at the end
 		case e.Output != nil && !r.out.isFull():
 			printed.Add(e.Output)
 		case e.Progress != nil:
@@ -62,6 +62,7 @@ func (r *run) runTask(namespace, source string, observe func(tasks.Event)) (*tas
 		case err != nil:
 			return nil, fmt.Errorf("%w; the cell may still take effect", err)
 		case e.Task != nil:
+			// Remove a task that has not compiled, so that no later retry runs it.
 			assist.RemoveTypo(r.wait, r.io, r.conn, id, e.Task.Err())
 			return e.Task, e.Task.Err()
 		}

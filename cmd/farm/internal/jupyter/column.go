@@ -31,7 +31,8 @@ func (r *run) column(path string) (column, error) {
 	if err != nil {
 		return column{}, err
 	}
-	if v.Warning != "" && v.Shown == "" { // otherwise the chart can show the hidden fields
+	// Shown, the displayed form, would have the fields that the JSON lacks
+	if v.Warning != "" && v.Shown == "" {
 		r.io.Message("warning: %s: %s", name, v.Warning)
 	}
 	c := column{name, present.Value{JSON: v.JSON, Type: v.Type, Shown: v.Shown}, field{wanted, wanted}}
@@ -66,7 +67,7 @@ func (c column) labelType(variable types.Type) (label types.Type, isKey bool) {
 		if key, ok := u.Key().Underlying().(*types.Basic); ok && key.Info()&types.IsNumeric != 0 {
 			return u.Key(), true
 		}
-	case interface{ Elem() types.Type }:
+	case interface{ Elem() types.Type }: // a slice, an array or a pointer
 		if c.field.inGo == "" {
 			return u.Elem(), false
 		}

@@ -25,8 +25,9 @@ const (
 
 var (
 	errInterrupted = &cellError{kind: "interrupted", message: "the cell was cancelled"}
-	errKernelEnds  = errors.Join(&cellError{kind: "interrupted", message: "the kernel has ended"}, tasks.ErrDetached) // a job continues
-	errAbandoned   = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
+	// ErrDetached lets a job continue
+	errKernelEnds = errors.Join(&cellError{kind: "interrupted", message: "the kernel has ended"}, tasks.ErrDetached)
+	errAbandoned  = &cellError{kind: "interrupted", message: "the kernel has stopped waiting for the farm, so the cell may still take effect"}
 )
 
 type executeRequest struct {
@@ -47,7 +48,7 @@ type run struct {
 	io   *console.Streams // writes to out
 
 	once    *onceMagic // nil unless a magic with --id runs
-	setters sync.Map   // *tasks.Namespace by name, see forEachTogether
+	setters sync.Map   // *tasks.Namespace by name, for a change of all targets at once
 
 	// The first interrupt cancels the context work, and with it the cell's tasks. The second
 	// interrupt cancels the context wait, with which the kernel waits for the outcome of these
@@ -67,7 +68,7 @@ func (r *run) namespace() *tasks.Namespace { return r.conn.Namespace(r.name) }
 
 // execute runs a cell, publishes its output, and returns the reply.
 func (k *kernel) execute(ctx context.Context, req *protocol.Request, c executeRequest) object {
-	if req.Received.Before(k.failedAt) {
+	if req.Received.Before(k.failedAt) { // the cell was queued behind a failed cell
 		return object{"status": "aborted", "execution_count": k.count}
 	}
 	if !c.Silent && (c.StoreHistory == nil || *c.StoreHistory) {
@@ -130,6 +131,7 @@ func (k *kernel) runSteps(r *run, code string, silent bool) (err error) {
 			k.link.Close() // the user may log in again before the next cell
 		}
 	}()
+	// Get starts a local farm again if that has ended during the cell.
 	defer repeat(checkEvery, func() {
 		if _, err := k.link.Get(); err != nil {
 			k.log.Message("%v", err)

@@ -107,7 +107,7 @@ func (r *run) markStack(e *tasks.TaskError, namespace, cell string) string {
 			line, source = line+skipped, strings.Repeat("\n", skipped)+source
 		}
 		text += "in " + name + ":\n"
-		if source != "" { // a message of the compiler without a text is only the mark
+		if source != "" { // a compile error with a position but no text prints only the marked line
 			text += assistant.Failure(r.wait, &tasks.TaskError{Kind: "compile", Message: fmt.Sprintf("%d:%s: ", line, parts[2])}, source)
 		}
 	}

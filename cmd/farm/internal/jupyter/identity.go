@@ -61,7 +61,8 @@ func (n *notebook) identify(config protocol.Config) error {
 		return nil
 	}
 	path := config.Notebook
-	if !filepath.IsAbs(path) { // it begins at the server's folder, and the kernel runs in that of the notebook
+	// the path is relative to the server's folder, but the kernel runs in the notebook's folder
+	if !filepath.IsAbs(path) {
 		if path, err = filepath.Abs(filepath.Base(path)); err != nil {
 			return err
 		}
@@ -116,11 +117,13 @@ func (r *run) settle(localFarm string) error {
 		return nil
 	}
 	memos := r.entry.Memos()
+	// BlankAt is the time at which the notebook was saved empty, until this check has been made.
 	if !memos.BlankAt.IsZero() && r.name == r.own {
 		info, err := r.show(r.work)
 		if err != nil {
 			return err
 		}
+		// Version is 0 for a missing namespace
 		if info.Version > 0 && info.Created.Before(memos.BlankAt) {
 			if err := r.entry.Rename(); err != nil {
 				return err

@@ -33,7 +33,7 @@ type inferred struct {
 
 // inferredMemo lets a later %load of the variable see that the user has not changed its type.
 type inferredMemo struct {
-	Hash string `json:"hash"`          // see hashOfType
+	Hash string `json:"hash"`          // of the type, with the definition of its elements
 	Row  string `json:"row,omitempty"` // the name of the type of the rows
 }
 
@@ -84,7 +84,7 @@ func (r *run) infer(s step, name string, paths []string, survey *records.Survey)
 		found.memo.Row = before.nameForRow(name, n.Inferred[name])
 		text += fmt.Sprintf("type %s %s\n", found.memo.Row, source)
 		source = "[]" + found.memo.Row
-	} else if earlier != nil { // after a file without rows, the next one gets this name again
+	} else if earlier != nil { // this file has no rows; keep the name for the next file that has some
 		found.memo.Row = n.Inferred[name].Row
 	}
 	formatted, err := format.Source(fmt.Appendf(nil, "%svar %s %s", text, name, source))
@@ -137,8 +137,8 @@ func (s *scope) earlierType(variable string, earlier inferredMemo) types.Type {
 	return nil
 }
 
-// explainInferred adds a remedy to the failure of a cell that compiles only if the lists of %load
-// have no inferred type.
+// explainInferred adds a remedy to the failure of a cell that would compile if the lists of %load
+// had the type []any instead of their inferred types.
 func (r *run) explainInferred(failure error, code string) error {
 	e, ok := errors.AsType[*cellError](failure)
 	if !ok || e.kind != "compile" {

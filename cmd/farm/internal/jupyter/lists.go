@@ -58,6 +58,7 @@ func (r *run) collect(targets []string, list, variable string, read func(*scope)
 	}
 	elements := make([]string, len(targets))
 	parts := make([][]byte, len(targets))
+	// If a loop runs in the targets, the handles of Frozen show all of them after the same round.
 	frozen, err := r.conn.View(targets...).Frozen(r.work)
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (r *run) storeParts(ns, name, listType string, parts [][]byte) error {
 // storeEncoded sets a variable to an encoded value. It declares the variable, unless that has the
 // given type.
 func (r *run) storeEncoded(before *scope, name, typ string, encoded []byte) error {
-	if r.once != nil {
+	if r.once != nil { // the magic has --id
 		return r.storeOnce(before, name, typ, encoded)
 	}
 	declaration := ""
@@ -127,7 +128,7 @@ func (s *scope) hasType(name, typ string) bool {
 }
 
 // setList stores an encoded list. SetJSON also accepts the binary encoding of namespaces in place
-// of JSON, see namespace.Given.
+// of JSON.
 func (r *run) setList(in *tasks.Namespace, name string, list []byte) error {
 	return in.SetJSON(r.wait, name, list)
 }

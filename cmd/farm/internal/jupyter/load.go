@@ -36,7 +36,7 @@ func (r *run) load(s step) error {
 	switch array, err := value.ReadArray(r.work, tasks.MaxItemBytes); {
 	case err != nil:
 		return err
-	case array != nil:
+	case array != nil: // a .npy file
 		return r.loadArray(name, array, typ != nil)
 	}
 	var found *inferred
@@ -87,6 +87,7 @@ func (r *run) setLargeList(name string, value *datafile.Value) error {
 	}
 	s.items = s.items.Clone()
 	delta.Apply(s.items)
+	// A split into one part encodes the whole list.
 	parts, err := s.split(name, 1)
 	if err != nil {
 		return err

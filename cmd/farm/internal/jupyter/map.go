@@ -58,7 +58,7 @@ type mapping struct {
 	element                types.Type
 	signature              *types.Signature
 	inputs                 [][]byte // parts with one element each
-	digest                 string
+	digest                 string   // hash of everything that decides the results
 }
 
 // listType returns the type of the variable for the results.
@@ -78,7 +78,7 @@ func (r *run) mapList(s step) error {
 	switch {
 	case s.args[1] != "=" || !token.IsIdentifier(m.result):
 		return s.usageError("the name of the result and = must come first")
-	case (m.list == "") != m.earlier.givesArguments():
+	case (m.list == "") != m.earlier.givesArguments(): // both a list and earlier results, or neither
 		return s.usageError("the function needs either a list, or --from or --from-all")
 	}
 	if err := r.checkMap(m, r.name); err != nil {
@@ -116,7 +116,8 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 	if err != nil {
 		return err
 	}
-	if declaration := m.declaration(m.scope); declaration != "" { // a mistake in it must not show after hours
+	// check it now, and not after hours of work
+	if declaration := m.declaration(m.scope); declaration != "" {
 		_, err = r.scopeAfter(namespace, cell.Replacing(declaration))
 		return r.explain(err, namespace, declaration)
 	}
@@ -210,7 +211,7 @@ func (r *run) submitJob(m *mapping, memo mapMemo, continued bool) error {
 	}
 	slots := 0
 	for _, w := range status.Workers {
-		if len(w.Handlers) == 0 {
+		if len(w.Handlers) == 0 { // a worker with handlers runs no cells
 			slots += w.Slots
 		}
 	}
@@ -296,7 +297,7 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 		return err
 	case job.State == "cancelled":
 		return fmt.Errorf("job %s: %w; the same cell continues it", job.ID, tasks.ErrCancelled)
-	case job.Disturbed != "":
+	case job.Disturbed != "": // something else has changed the namespace of the fold
 		return job.FoldError()
 	case job.State != "succeeded":
 		_, err = r.conn.Wait(r.wait, job.FirstError)
@@ -306,7 +307,8 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 	}
 	stored, err := r.conn.Wait(r.wait, memo.storeID())
 	if memo.Declaration != "" {
-		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil { // the task that stores has the same error
+		// if it has failed, the storing task reports the same error
+		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil {
 			r.showRemoved(r.name, declared)
 		}
 	}

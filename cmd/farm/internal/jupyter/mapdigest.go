@@ -33,6 +33,7 @@ func reachOf(items namespace.Items, function string) (*reach, error) {
 		added = false
 		r.everything = r.everything || slices.ContainsFunc(r.variables(), r.holdsFunctions)
 		all = slices.DeleteFunc(all, func(d namespace.DeclInfo) bool {
+			// The key of a declaration with several names joins them with commas.
 			if d.Kind != "type" && d.Kind != "method" && !slices.ContainsFunc(strings.Split(d.Key, ","), r.has) {
 				return false
 			}
@@ -71,7 +72,7 @@ func (r *reach) variables() []string {
 			found[name], found[namespace.Owner(item)] = true, true
 		}
 	}
-	delete(found, "")
+	delete(found, "") // Owner returns "" for a variable that stores its own data
 	return slices.Sorted(maps.Keys(found))
 }
 
@@ -119,7 +120,7 @@ func (r *run) readList(m *mapping, variables []string) (element string, err erro
 	if err := r.fetch(m.scope, append(variables, m.list)...); err != nil {
 		return "", err
 	}
-	m.inputs, err = m.scope.split(m.list, 0)
+	m.inputs, err = m.scope.split(m.list, 0) // one part for each element
 	m.total = len(m.inputs)
 	return m.scope.source(m.element), err
 }

@@ -99,9 +99,11 @@ func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err
 	}
 	memo = n.Maps[result]
 	job, err := r.conn.JobHandle(memo.Job).Get(r.work)
+	// Failed includes the cancelled tasks.
 	if err == nil && job.Failed > job.Cancelled && r.timeout != memo.Timeout && !r.retryWithTimeout(job) {
 		return memo, false, nil // its calls would run into the old timeout again
 	}
+	// The job can continue only if its namespaces still exist.
 	for _, name := range []string{memo.Copy, memo.results()} {
 		if err == nil && (name == memo.Copy || !memo.LacksFold) {
 			_, err = r.conn.Namespace(name).Show(r.work)
@@ -116,7 +118,7 @@ func (r *run) rememberedJob(result, idPrefix string) (memo mapMemo, ok bool, err
 // retryWithTimeout lets the inputs without a result run with the present timeout, and reports
 // whether the job can continue.
 func (r *run) retryWithTimeout(job *tasks.Job) bool {
-	if r.timeout == 0 || job.Incomplete != "" {
+	if r.timeout == 0 || job.Incomplete != "" { // no %timeout, or the job lacks inputs
 		return false
 	}
 	_, err := r.conn.JobHandle(job.ID).Wait(r.work)
@@ -183,7 +185,8 @@ func (n mapMemo) end(ctx context.Context, conn *tasks.Client) error {
 // describeMaps tells the user what has become of the jobs of earlier kernels.
 func (r *run) describeMaps() error {
 	n, err := r.memos(r.work)
-	if errors.Is(err, errDamagedMemos) || errors.Is(err, tasks.ErrDenied) { // only magics need them
+	// only magics need the memos
+	if errors.Is(err, errDamagedMemos) || errors.Is(err, tasks.ErrDenied) {
 		return nil
 	}
 	if err != nil {
@@ -250,7 +253,7 @@ func (r *run) readyResults(job string) (parts [][]byte, positions []int, err err
 			return nil, nil, err
 		}
 		for _, x := range page.Results {
-			if x.Value == nil {
+			if x.Value == nil { // the input has no result
 				continue
 			}
 			var e mapElement

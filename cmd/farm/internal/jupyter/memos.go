@@ -14,7 +14,7 @@ import (
 
 const (
 	// memosMark follows the notebook's namespace in the name of the namespace that has its memos.
-	// It is no longer than the ending of a numbered namespace.
+	// Its length is at most that of the ending of a numbered namespace.
 	memosMark = engineMark + "mem"
 	// memosVariable is the variable of that namespace: a string with the JSON of the memos.
 	memosVariable = "notes"

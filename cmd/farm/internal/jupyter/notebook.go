@@ -119,7 +119,7 @@ func (r *run) show(ctx context.Context) (*tasks.NamespaceInfo, error) {
 func contentText(info *tasks.NamespaceInfo) string {
 	count := func(n int, word string) string { return fmt.Sprint(n, " ", present.Noun(n, word)) }
 	text := count(len(info.Variables), "variable") + " and " + count(len(info.Declarations), "declaration")
-	if info.Queue > 0 {
+	if info.Queue > 0 { // the number of unfinished tasks
 		text += ", and cells wait for its " + count(info.Queue, "unfinished task")
 	}
 	return text

@@ -59,12 +59,13 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	ns, once := before.namespace, r.once
 	hash := fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", once.ID, ns, name)))
 	value := fmt.Sprintf(`"%x"`, sha256.Sum256(once.parts[ns]))
-	sealID, moveID := "set-"+hash, "assign-"+hash // release 0.11 ran a cell with sealID
+	// only a kernel of release 0.11 runs a cell with sealID
+	sealID, moveID := "set-"+hash, "assign-"+hash
 	declareID := fmt.Sprintf("declare-%s-%.4x", hash, sha256.Sum256([]byte(typ)))
 	// A repetition must take the same branch below as the first run, so find out which IDs have
 	// run.
 	hasRun := map[string]bool{}
-	setID := once.ID + "=" + name
+	setID := once.ID + "=" + name // the ID under which the farm records the SetJSON
 	for _, id := range []string{sealID, moveID, declareID, setID} {
 		found, err := r.conn.Namespace(ns).HasRun(r.work, id)
 		if err != nil {
@@ -95,6 +96,7 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 		}
 		return r.runOnce(ns, moveID+"-end", cell.Replacing("", next), false)
 	}
+	// With the context of Gather, once collects the skips and conflicts of all targets.
 	return r.setterOf(ns).WithID(once.ID).SetJSON(once.Gather(r.wait), name, encoded)
 }
 
@@ -108,7 +110,7 @@ func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
 		return r.once.Refuse(ns, err, tasks.ErrConflict)
 	case info == nil:
 		return err
-	case info.State != tasks.Succeeded: // the next run needs the ID
+	case info.State != tasks.Succeeded: // drop the failed task, because the next run needs its ID
 		return errors.Join(r.explain(err, ns, source), r.conn.Drop(r.wait, id))
 	case isSkipped:
 		r.once.Skip(ns, cmp.Or(info.RanAt, info.Finished))
@@ -117,8 +119,8 @@ func (r *run) runOnce(ns, id, source string, isSkipped bool) error {
 	return nil
 }
 
-// emptyOldParts is removeOldParts for a %scatter with --id. It empties the lists, because only a
-// set can have an ID.
+// emptyOldParts is removeOldParts for a %scatter with --id. It empties the lists, because SetJSON
+// can have an ID, and Delete cannot.
 func (r *run) emptyOldParts(id string, targets, engines []string, name string, isRepeated bool) error {
 	others, err := r.othersWithVariable(targets, engines, name)
 	if err != nil {

@@ -97,7 +97,7 @@ func (r *run) showLabelled(label string, info *tasks.Info) {
 		return
 	}
 	text, _ := data["text/plain"].(string)
-	if len(data) == 1 {
+	if len(data) == 1 { // the value has only a text form
 		console.Prefixed(r.io.Out, label+" ", text)
 		return
 	}
@@ -165,13 +165,13 @@ func (r *run) gather(s step) error {
 	}
 	return r.collect(targets, name, name, func(from *scope) (string, []byte, error) {
 		element, err := from.element(name)
-		if err != nil { // a single value, or an error that wrap finds too
+		if err != nil { // a single value, or an error that r.wrap reports too
 			return r.wrap(from, name)
 		}
 		if err := r.fetch(from, name); err != nil {
 			return "", nil, err
 		}
-		whole, err := from.split(name, 1)
+		whole, err := from.split(name, 1) // one part with the whole list
 		if err != nil {
 			return "", nil, err
 		}

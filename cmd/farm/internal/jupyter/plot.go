@@ -25,6 +25,7 @@ func (r *run) plot(s step) error {
 		return err
 	}
 	var keys present.KeyAxis
+	// A map whose keys are times or numbers brings its own horizontal axis.
 	_, _, isKeyed := present.EntriesOf(c.value)
 	isKeyed = isKeyed && kind != present.BarChart
 	var x []float64
@@ -109,6 +110,7 @@ func (r *run) nameLabels(chart *present.Chart, c column) error {
 	if label == nil || !hasString(label) {
 		return nil
 	}
+	// A cell with only the name of the variable displays its value.
 	info, err := r.runTask(r.name, c.variable, ignoreEvent)
 	if err != nil {
 		return err

@@ -77,7 +77,7 @@ func (r *run) parallel(s step) error {
 		return err
 	}
 	task := tasks.Task{ID: o.id, Timeout: r.timeout, Retries: o.retries, CPUs: o.cpus, Memory: o.memory}
-	if task.ID == "" && resumed == nil { // %undo names it
+	if task.ID == "" && resumed == nil { // %undo needs the ID of the step
 		task.ID = tasks.NewID()
 	}
 	if err := r.recordChange(s, targets, choice, task.ID); err != nil {
@@ -117,6 +117,7 @@ func (r *run) parallel(s step) error {
 		if err != nil && !assist.IsLoopSkipped(r.work, r.conn, targets[0], o.id, resumed != nil) {
 			return r.explain(err, targets[0], s.code)
 		}
+		// A loop runs the same source in all targets.
 		options.Prepare, options.Rounds, options.Watch = nil, o.rounds, r.watchLoop(bar, &news)
 		options.Detach, options.Cancel = o.detach, !o.detach
 	} else if err := r.warnOfLoop(o.id, targets); err != nil {
@@ -130,7 +131,7 @@ func (r *run) parallel(s step) error {
 		refusal.GoOn = "run the cell with the first line " + o.firstLine(o.id, view.ResumeValue(refusal.Resume)) + " " + choice
 		return refusal
 	}
-	if report == nil {
+	if report == nil { // the step has not started
 		return err
 	}
 	report.Notices = news.Untold(report.Notices)

@@ -42,12 +42,13 @@ func (r *run) remove(s step) error {
 func nextToRemove(items namespace.Items, names []string) (next int, shares bool, _ error) {
 	next = -1
 	for i, name := range names {
+		// This is a dry run: Delete only computes a change, and stores nothing.
 		_, err := namespace.Delete(items, name)
 		inUse, used := errors.AsType[*namespace.InUseError](err)
 		needsCell := errors.Is(err, namespace.ErrNeedsEngine) // the variable shares memory
 		isMethod := strings.Contains(name, ".")
 		switch {
-		case used:
+		case used: // the name must wait until its users are removed
 			if slices.ContainsFunc(inUse.By, func(user string) bool { return !removedWith(names, user) }) {
 				return 0, false, fmt.Errorf("%w; add these names to %%remove, or declare them without %s", err, name)
 			}
@@ -55,7 +56,7 @@ func nextToRemove(items namespace.Items, names []string) (next int, shares bool,
 			return 0, false, fmt.Errorf("%w: the namespace has no %s; %%who lists its names", tasks.ErrNotFound, console.QuoteStart(name))
 		case err != nil && !needsCell:
 			return 0, false, err
-		case next < 0 || isMethod: // a method would vanish with its type
+		case next < 0 || isMethod: // remove a method first, because it would vanish with its type
 			next, shares = i, needsCell
 		}
 	}
@@ -65,7 +66,9 @@ func nextToRemove(items namespace.Items, names []string) (next int, shares bool,
 	return next, shares, nil
 }
 
-// removedWith reports whether the removal of names includes a declaration or variable.
+// removedWith reports whether removing the names also removes the declaration or variable with a
+// key. A key is a name such as "x", a method such as "T.M", which goes with its type, or the names
+// of one joint declaration, such as "a,b".
 func removedWith(names []string, key string) bool {
 	typ, _, _ := strings.Cut(key, ".")
 	return slices.Contains(names, key) || slices.ContainsFunc(strings.Split(typ, ","), func(n string) bool { return slices.Contains(names, n) })
@@ -73,6 +76,7 @@ func removedWith(names []string, key string) bool {
 
 // removeSharing removes a variable that shares memory with others, which only a cell can do.
 func (r *run) removeSharing(name string) error {
+	// The cell has no code. The further arguments of Replacing are variables to remove.
 	if _, err := r.runTask(r.name, cell.Replacing("", name), ignoreEvent); err != nil {
 		return r.explain(err, r.name, "")
 	}

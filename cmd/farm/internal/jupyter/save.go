@@ -54,7 +54,7 @@ func (r *run) save(s step) error {
 		return fmt.Errorf("%s is not written, because it would lose data of %s. To write it anyway, use %%save --lossy. Then:\n%s",
 			path, name, strings.Join(lacking, "\n"))
 	}
-	zeros := records.NewZeros(content.Format)
+	zeros := records.NewZeros(content.Format) // restores the zeros that omitempty has dropped
 	rows, schema := fileRows(exported, typ, content, rowPerKey, zeros)
 	notes, err := writeRows(path, content, rows, schema, s.options.rawCSV)
 	isOneRow := isTableOfMap && !rowPerKey && schema != nil && schema.Kind == records.Map
@@ -93,6 +93,7 @@ func fileRows(v valuejson.Exported, t types.Type, content records.Output, rowPer
 	described, schema := describeSaved(t, v)
 	whole := described.NameColumns(v.JSON)
 	switch {
+	// A map whose keys have no text form is exported as a list of pairs.
 	case rowPerKey && (whole[0] == '[' || schema.Kind != records.Map):
 		return pairRows(v, records.Pairs(whole), mapOf(t), zeros)
 	case rowPerKey:

@@ -23,10 +23,11 @@ func (r *run) export(s *scope, name string, opt valuejson.ExportOptions) (valuej
 	if err != nil || !exported.NeedsCell {
 		return exported, err
 	}
+	// A cell with only the name of the variable returns its JSON.
 	info, err := r.runTask(s.namespace, name, ignoreEvent)
 	switch {
 	case err != nil:
-	case info.Missing == "":
+	case info.Missing == "": // otherwise Missing says why the task has no JSON
 		exported.JSON, exported.Losses = info.Value, exported.CellLosses
 	case exported.JSON == nil:
 		err = fmt.Errorf("%w: %s: %s", tasks.ErrInvalid, name, info.Missing)

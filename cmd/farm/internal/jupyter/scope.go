@@ -67,6 +67,7 @@ func (r *run) scopeIn(n *tasks.Namespace, cell string) (*scope, error) {
 // beginning of large ones.
 func (r *run) fetch(s *scope, variables ...string) (err error) {
 	for _, name := range variables {
+		// Of variables that share memory, one, the owner, stores the data of all.
 		if owner := namespace.Owner(s.items[variablePrefix+name]); owner != "" {
 			variables = append(variables, owner)
 		}

@@ -102,7 +102,7 @@ func (r *run) recordChange(s step, targets []string, choice, stepID string) erro
 			}
 		}
 		if s.magic.name == "%scatter" {
-			n.Scattered[s.args[0]] = ""
+			n.Scattered[s.args[0]] = "" // marks the %scatter as unfinished
 		} else {
 			maps.DeleteFunc(n.Scattered, func(_, to string) bool { return to != choice })
 		}
@@ -113,13 +113,14 @@ func (r *run) recordChange(s step, targets []string, choice, stepID string) erro
 // The user of "%push dt xs" can have meant two variables, and later %%px cells would run in the
 // namespace xs.
 func (r *run) refuseVariableAsTarget(s step, from *scope) error {
-	if len(s.args) < 2 {
+	if len(s.args) < 2 { // no TARGETS
 		return nil
 	}
 	target, _, _ := strings.Cut(s.args[1], ",")
 	if _, isVariable := from.pkg.Scope().Lookup(target).(*types.Var); !isVariable {
 		return nil
 	}
+	// An existing namespace with that name is a valid target.
 	if _, err := r.conn.Namespace(target).Show(r.work); !errors.Is(err, tasks.ErrNotFound) {
 		return err
 	}
@@ -158,8 +159,8 @@ func (r *run) othersWithVariable(targets, candidates []string, name string) ([]s
 }
 
 // removeOldParts removes a list from the numbered namespaces beyond the targets. A list that a
-// function needs becomes empty instead. id is that of the magic, and isRepeated means that it has
-// run before.
+// function needs becomes empty instead. id is the magic's --id, or "". isRepeated means that the
+// magic has run before.
 func (r *run) removeOldParts(targets []string, name, id string, isRepeated bool) error {
 	if !isEngineOf(r.name, targets[0]) {
 		return nil

@@ -55,6 +55,7 @@ func (r *run) undo(s step) error {
 		return err
 	}
 	n.keepVersionsOf(info)
+	// The last change was a magic that has changed other namespaces. Refuse it once.
 	if n.Remote != "" && n.RemoteAt == info.Version {
 		refusal := fmt.Errorf("%%undo cannot take back %s, which has changed other namespaces; another %%undo takes back the last change of the notebook's own namespace", n.Remote)
 		if n.RemoteStep != "" {

@@ -16,8 +16,8 @@ const (
 	firstRefusalPause = 2 * time.Minute
 	laterRefusalPause = 20 * time.Minute
 	// sharedTimeout replaces answerTimeout for a login through a shared connection, if the host has
-	// lost its tunnel and another route is open. A connection that is dead in one direction ends
-	// the tunnel without any silence.
+	// lost its tunnel and another route is open. The tunnel can break although ssh has noticed no
+	// silence, if the shared connection is dead in one direction.
 	sharedTimeout = 10 * time.Second
 	// avoidTime is the time for which logins bypass a shared connection that has fallen silent.
 	// Then that connection gets another try.
@@ -41,7 +41,7 @@ const (
 // outcome describes a login that has ended.
 type outcome struct {
 	route    route
-	master   master // the shared connection at its end
+	master   master // the shared connection that existed when the login ended
 	accepted bool   // the host has greeted
 	cause    cause
 }
@@ -50,12 +50,12 @@ type outcome struct {
 type access struct {
 	refusals    int
 	barredUntil time.Time // the end of the pause after a refusal
-	useless     master    // a shared connection despite which a login was refused
-	silent      master
+	useless     master    // a login was refused although this shared connection existed
+	silent      master    // the shared connection that has last fallen silent
 	avoidUntil  time.Time // until then, logins bypass the silent shared connection
 }
 
-// record learns from a login.
+// record updates the refusals, the pause and the silent connection after a login.
 func (a *access) record(o outcome, now time.Time) {
 	shared := o.route == usualRoute && o.master != noMaster
 	if o.accepted && !shared {

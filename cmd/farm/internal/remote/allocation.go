@@ -18,10 +18,10 @@ import (
 type allocation struct {
 	*slurm.Allocation
 	submitted time.Time
-	excludes  bool // it avoids some nodes
-	withdraw  context.CancelFunc
-	ready     atomic.Bool // its worker has connected
-	overdue   atomic.Bool // its worker was not ready in time
+	excludes  bool               // its submission has excluded some machines
+	withdraw  context.CancelFunc // takes a pending allocation out of Slurm's queue
+	ready     atomic.Bool        // its worker has connected
+	overdue   atomic.Bool        // its worker was not ready in time
 
 	// Only the allocator uses these fields.
 	joined    bool      // the farm lists its worker
@@ -33,10 +33,10 @@ type allocation struct {
 	// serve sets these fields.
 	err     error
 	limits  slurm.Limits
-	length  time.Duration // see slurm.Life; valid once it is ready
+	length  time.Duration // from the grant to the time limit; valid once ready is set
 	readyAt time.Time
-	yield   slurm.Yield
-	revoked bool // a preemption or a cancellation has ended it
+	yield   slurm.Yield // the work that its worker has done
+	revoked bool        // a preemption or a cancellation has ended it
 }
 
 // worker returns the name of the worker of a granted allocation.
@@ -68,12 +68,12 @@ func (f *Fleet) serve(ctx context.Context, a *allocation) {
 	if !limits.End.IsZero() {
 		a.length = time.Until(limits.End)
 	}
-	warning, _ := f.cfg.Slurm.Options.Warning()
+	warning, _ := f.cfg.Slurm.Options.Warning() // the signal of --signal before the time limit
 	h.process = func(ctx context.Context) *exec.Cmd { return a.Step(ctx, limits, warning, f.binary.command()) }
 	ended, yield := make(chan struct{}), make(chan slurm.Yield)
 	go func() { yield <- slurm.Watch(f.draining, f.nodes.client, a.worker(), ended) }()
 	last, err := h.session()
-	h.overdue()
+	h.overdue() // stops the timer of readyTimeout
 	close(ended)
 	a.err, a.yield = err, <-yield
 	a.revoked = a.Revoked()

@@ -66,15 +66,15 @@ type allocator struct {
 	*Fleet
 	farm    *tasks.Client
 	policy  slurm.Policy
-	shape   slurm.Shape
-	lengths slurm.Lengths
-	live    []*allocation // the oldest first
-	over    chan *allocation
+	shape   slurm.Shape      // the labels and resources of the fleet's workers
+	lengths slurm.Lengths    // finds tasks that outlast every allocation
+	live    []*allocation    // the oldest first
+	over    chan *allocation // gets each allocation that has ended
 
-	needed   int // further workers for the waiting work
-	forLoops int
-	askedAt  time.Time // for the reason of a pending allocation
-	told     map[string]time.Time
+	needed   int                  // further workers for the waiting work
+	forLoops int                  // further workers for loops that run without tasks
+	askedAt  time.Time            // for the reason of a pending allocation
+	told     map[string]time.Time // the time of each recent notice
 
 	broken   []string               // machines on which a job only fails
 	failing  map[string]*failingJob // by ID
@@ -138,7 +138,8 @@ func (x *allocator) tell(level slog.Level, format string, args ...any) {
 // plan measures the waiting work, and then submits or withdraws allocations as the policy decides.
 func (x *allocator) plan() {
 	x.forgetPardoned()
-	if err := x.measure(); err != nil { // the renewal of the token reports a farm that stays away
+	// no notice here: the renewal of the token reports a farm that stays away
+	if err := x.measure(); err != nil {
 		x.needed, x.forLoops = 0, 0
 	}
 	count := slurm.Count{Needed: x.needed, ForLoops: x.forLoops, Live: len(x.live)}
@@ -148,7 +149,7 @@ func (x *allocator) plan() {
 		if !a.joined {
 			count.Coming++
 		}
-		if a.Node() == "" {
+		if a.Node() == "" { // Slurm has not granted it yet
 			pending = append(pending, a)
 		}
 	}
@@ -167,7 +168,7 @@ func (x *allocator) plan() {
 }
 
 func (x *allocator) recordAccepted(a *allocation) {
-	if a.ID() != "" {
+	if a.ID() != "" { // Slurm has queued it
 		x.policy.Accepted()
 		x.recordReady()
 	}
@@ -186,6 +187,7 @@ func (x *allocator) measure() error {
 	x.followFailingJobs(ctx)
 	demand, err := slurm.Measure(ctx, x.farm, &x.shape)
 	x.recordDemand(demand)
+	// Misfit is a need of waiting tasks that no worker of this fleet can meet.
 	if demand.Misfit != "" {
 		x.tell(slog.LevelWarn, "some tasks get no allocation, because they need a worker with %s", demand.Misfit)
 	}
@@ -274,6 +276,7 @@ func (x *allocator) recordRefusal(err error) {
 // judge tells the policy how an allocation has ended.
 func (x *allocator) judge(a *allocation) {
 	x.recordAccepted(a)
+	// outlasting is an error if a task needs more time than any allocation has.
 	outlasting := x.lengths.Judge(a.yield, slurm.Life{Length: a.length, Ready: a.readyAt, End: cmp.Or(a.ends, a.limits.End), Revoked: a.revoked})
 	isOwn := x.cfg.Slurm.OneAttempt
 	switch {
@@ -282,7 +285,8 @@ func (x *allocator) judge(a *allocation) {
 	case errors.Is(a.err, slurm.ErrSeveralNodes):
 		x.policy.Stop(a.err)
 	// Slurm has granted nothing, perhaps because only the excluded machines fit.
-	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn): // with OneAttempt, the live ones take no further input
+	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn):
+		// with OneAttempt, the live allocations take no further input
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
 		x.recordRefusal(a.err)
@@ -299,6 +303,7 @@ func (x *allocator) judge(a *allocation) {
 	case x.needed > 0 && !a.revoked:
 		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
 	case x.forLoops > 0 && !a.revoked:
+		// the loops have not used the worker, so pause the allocations for them
 		x.policy.Spare(time.Now())
 	}
 }
@@ -327,7 +332,7 @@ func (x *allocator) explain(pending []*allocation) {
 	x.askedAt = time.Now()
 	x.reason.Store(reason)
 	switch {
-	case slurm.IsLasting(reason) && a.excludes:
+	case slurm.IsLasting(reason) && a.excludes: // the exclusions may be why the job can never start
 		x.policy.AvoidNone()
 		for _, o := range pending {
 			if o.excludes {

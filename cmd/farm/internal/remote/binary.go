@@ -92,12 +92,12 @@ const (
 // fish, so it becomes one line, and has no single quote, backslash or exclamation mark. It writes
 // nothing before the greeting, because the disk may hang.
 //
-// Hosts can share their folder. So the mark is a symbolic link, whose creation is atomic on NFS; ls
-// makes NFS forget that the binary was missing; and ln is better than mv, because another host may
-// already run the binary.
+// Hosts can share their folder over NFS. So the mark is a symbolic link, whose creation is atomic
+// there. The step "look" runs ls, which makes NFS forget that the binary was missing. The copy is
+// put in place with ln rather than mv, because another host may already run the binary.
 //
-// The worker inherits each exported variable that the script changes, and a job script gets it from
-// there. So the names have a prefix.
+// The worker inherits each exported variable that the script changes, and passes it on to the
+// user's commands. So the script's variables have the prefix "farm_".
 const script = `farm_dir="${XDG_CACHE_HOME:-$HOME/.cache}/farm/bin"; farm_file="$farm_dir/{name}";
 whole() { [ -x "$1" ] && [ $(wc -c <"$1") -eq {size} ]; };
 clean() { rm -f "$farm_part"; };

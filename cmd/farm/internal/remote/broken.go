@@ -45,6 +45,7 @@ func (x *allocator) leaveBroken(ctx context.Context, j *tasks.Job) {
 func (x *allocator) followFailingJobs(ctx context.Context) {
 	for _, span := range x.recentAttempts(ctx) {
 		isNew := span.Job != "" && x.failing[span.Job] == nil
+		// Cause is set if the attempt has failed, was lost, or needed a rerun.
 		if isNew && span.Cause != "" && len(x.failing) < maxFailingJobs {
 			x.failing[span.Job] = &failingJob{}
 		}
@@ -110,7 +111,8 @@ func (x *allocator) nameOf(j *tasks.Job) string {
 // findBroken avoids the machines on which an allocation stands idle because the job only fails
 // there.
 func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
-	if !x.cfg.Slurm.Options.CanExclude() { // the idle allocation keeps a new worker from that machine
+	// without exclusions, only the idle allocation keeps a new worker off that machine
+	if !x.cfg.Slurm.Options.CanExclude() {
 		return
 	}
 	isSuspect := func(a *allocation) bool { return a != nil && !a.dismissed && onlyFails(j, a) }
@@ -122,6 +124,8 @@ func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
 		return
 	}
 	for _, w := range status.Workers {
+		// After failures, the scheduler gives a worker a cooldown for one job (Rests), or
+		// quarantines it (SetAside).
 		isCooling := slices.ContainsFunc(j.Workers(), func(o tasks.JobWorker) bool { return o.ID == w.ID && o.Rests })
 		getsNoInputs := isCooling || len(w.SetAside) > 0
 		if a := x.allocationOf(w.ID); isSuspect(a) && getsNoInputs && !hasWork(status, w.ID) {
@@ -138,7 +142,9 @@ func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	for _, a := range x.live {
 		switch {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):
-		case x.cfg.Slurm.Job == "" && onlyFails(j, a): // the attempts of other jobs must not be cut short
+			// already ended, or on a healthy machine
+		case x.cfg.Slurm.Job == "" && onlyFails(j, a):
+			// a fleet for all work: the attempts of other jobs must not be cut short
 			x.retire(ctx, a)
 		case !a.ready.Load(), onlyFails(j, a):
 			x.dismiss(ctx, a)

@@ -118,8 +118,8 @@ func (x *allocator) retire(ctx context.Context, a *allocation) {
 }
 
 // hasWork reports whether the end of a worker would cut work short. A list of its running tasks
-// would not tell, because the rounds of a loop can run without tasks. During a drain, Assigned also
-// counts the namespaces that such a loop must still store.
+// would not show that, because the rounds of a loop can run without tasks. During a drain, Assigned
+// also counts the namespaces that such a loop must still store.
 func hasWork(status *tasks.Status, worker string) bool {
 	return slices.ContainsFunc(status.Workers, func(w tasks.WorkerStatus) bool { return w.ID == worker && w.Assigned+w.Busy > 0 })
 }
@@ -131,7 +131,7 @@ func (x *allocator) endDoubt(ctx context.Context, state *failingJob) {
 		if !a.drained {
 			continue
 		}
-		if _, err := x.farm.DrainWorker(ctx, a.worker(), true); err != nil {
+		if _, err := x.farm.DrainWorker(ctx, a.worker(), true); err != nil { // true undoes the drain
 			return // the next plan tries again
 		}
 		a.drained = false

@@ -78,13 +78,15 @@ type Fleet struct {
 	token   *token
 	owner   *tasks.TokenInfo // of the client; nil in an open farm
 	nodes   *nodes
-	secrets []string      // see secretFlags
+	secrets []string      // flags that make a worker hide the client's credentials
 	logins  chan struct{} // has an element for each login that has just begun
 
-	folders  folders
-	handOver time.Duration // see handOverTime
+	folders  folders       // the cache folders for the binary, which hosts can share
+	handOver time.Duration // time after which a stalled copy no longer holds up other hosts
 
-	draining, ending context.Context // see tunnel.Worker
+	// draining ends when the workers must take no more tasks, and ending when they must also return
+	// their attempts.
+	draining, ending context.Context
 	drain, end       context.CancelFunc
 
 	mu       sync.Mutex
@@ -96,8 +98,8 @@ type Fleet struct {
 	recordReady func()        // closes working
 	settled     chan struct{} // closed when each host has had a ready worker, has ended, or is overdue
 	ended       chan struct{} // closed when no host has a worker any more
-	err         error         // see Err
-	reason      atomic.Value  // see PendingReason
+	err         error         // why the fleet has failed; valid once ended is closed
+	reason      atomic.Value  // a string: Slurm's reason why the oldest allocation is pending
 	shunned     sync.Map      // the names of the machines on which no new worker may start
 }
 
@@ -198,7 +200,7 @@ const (
 	ConfigFlag     = "client-config"     // the configuration folder of the client
 	NoSandboxFlag  = "no-sandbox-for"    // the token of the client
 	JobFlag        = "slurm-job"         // the job to which the allocation belongs
-	OneAttemptFlag = "slurm-one-attempt" // see SlurmConfig
+	OneAttemptFlag = "slurm-one-attempt" // the worker runs only one attempt
 )
 
 // secretFlags returns the flags that make a remote worker hide the client's credentials from tasks,
@@ -210,7 +212,8 @@ func secretFlags() (flags []string) {
 			flags = append(flags, "--local-folder="+stored)
 		}
 	}
-	if dir, err := credential.ConfigFolder(); err == nil { // it has the memos of the nodes
+	// that folder has the client's notes about the nodes
+	if dir, err := credential.ConfigFolder(); err == nil {
 		flags = append(flags, "--"+ConfigFlag+"="+credential.StoredPath(dir))
 	}
 	return flags
@@ -277,8 +280,8 @@ func (f *Fleet) Await(ctx context.Context, canBeginElsewhere bool) (gaveUp bool,
 	}
 }
 
-// awaitOthers waits briefly for the hosts that are not settled. It fails if all are settled without
-// a worker.
+// awaitOthers waits briefly for the hosts that are not settled, which means neither ready, ended
+// nor overdue. It fails if all are settled without a worker.
 func (f *Fleet) awaitOthers(ctx context.Context) error {
 	select {
 	case <-ctx.Done():

@@ -52,7 +52,8 @@ type host struct {
 	accepted   bool  // the newest login has reached the shell of the host
 	pause      time.Duration
 	started    time.Time // of the newest worker; zero before the first
-	reasons    []string  // that the user has heard since the connection was lost; empty while it is not
+	// the errors that the user has heard since the connection was lost; empty while it works
+	reasons []string
 }
 
 func (f *Fleet) newHost(name string, settle func()) *host {
@@ -94,7 +95,7 @@ func (h *host) run() (failed bool) {
 		case err == nil:
 			h.tellEnd(last)
 			return last.Kind == tunnel.Failed
-		case h.needed().Err() != nil:
+		case h.needed().Err() != nil: // no login is needed any more, so awaitRoute reports false
 		case !h.survives(err, logins):
 			return true
 		}
@@ -103,7 +104,8 @@ func (h *host) run() (failed bool) {
 			h.tellAbsence()
 			return false
 		}
-		_ = h.token.renew(h.ending) // a new worker needs that if this machine has slept; keep reports errors
+		// A new worker needs a renewed token if this machine has slept. token.keep reports errors.
+		_ = h.token.renew(h.ending)
 	}
 }
 
@@ -211,6 +213,7 @@ func (h *host) tellEnd(last tunnel.Event) {
 func (h *host) session() (last tunnel.Event, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	// Until the host is reached, the login ends as soon as it is no longer needed.
 	keep := context.AfterFunc(h.needed(), cancel)
 	l, err := h.reach(ctx)
 	keep()
@@ -286,14 +289,14 @@ func (h *host) follow(e tunnel.Event) {
 		h.ready(h.name, e.Text)
 		h.settle()
 	default:
-		if !h.isBarred() { // it would complain about its connection
+		if !h.isBarred() { // a barred worker only complains about its connection
 			h.notify(noticeOf(h.name, e.Text))
 		}
 	}
 }
 
-// tellOverdue ends the wait for a worker that is not ready. The worker can still join later, unless
-// it uses up an allocation.
+// tellOverdue ends the wait for a worker that is not ready. The worker can still join later, except
+// in an allocation, which tellOverdue cancels.
 func (h *host) tellOverdue() {
 	if !h.isBarred() {
 		h.tell(slog.LevelWarn, "its worker is not ready after %v; a disk of that host may hang", readyTimeout)

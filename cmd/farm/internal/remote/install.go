@@ -81,13 +81,13 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 		return false, err
 	}
 	defer release()
-	stalled := time.AfterFunc(h.handOver, release)
+	stalled := time.AfterFunc(h.handOver, release) // a stalled copy passes the turn on
 	defer stalled.Stop()
 	g, err := l.look()
 	if err != nil || g.hasBinary {
 		return false, err
 	}
-	stalled.Stop()                               // all hosts need the compression, which takes long on a busy machine
+	stalled.Stop()                               // the compression is no stall: it can take long, and all hosts need it
 	g.hasGzip = g.hasGzip && h.allocation == nil // the network of a cluster is faster than the compression
 	step, content := h.binary.contentFor(ctx, g)
 	if ctx.Err() != nil {

@@ -19,7 +19,7 @@ func (x *allocator) judgeMachines() {
 	defer cancel()
 	for _, span := range x.recentAttempts(ctx) {
 		switch a := x.allocationOf(span.Worker); {
-		case a.counted, span.Namespace != "":
+		case a.counted, span.Namespace != "": // only the tasks of the fold have a namespace
 		case span.Outcome == "succeeded":
 			a.counted = true
 			x.machines.Succeeded(a.Node())
@@ -45,6 +45,7 @@ func (x *allocator) judgeMachines() {
 func (x *allocator) recordFailure(ctx context.Context, node string, span tasks.AttemptSpan) {
 	t, err := x.farm.Get(ctx, span.Task)
 	hasRetry := err == nil && (t.Finished.IsZero() || t.Attempt > span.Number)
+	// acquitted is another machine on which only this task has failed, or "".
 	leave, acquitted := x.machines.Failed(node, span.Task, hasRetry)
 	x.policy.Pardon(acquitted)
 	if leave {

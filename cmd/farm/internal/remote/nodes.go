@@ -40,6 +40,7 @@ func (n *nodes) isMember(ctx context.Context, addr string) bool {
 	defer n.mu.Unlock()
 	has := func(m tasks.NodeStatus) bool { return m.API == addr }
 	if !slices.ContainsFunc(n.members, has) && time.Since(n.asked) > askEvery {
+		// With true, the connected node answers even without a leader.
 		if s, err := n.client.PeekStatus(ctx, true); err == nil {
 			n.members = s.Nodes
 		}

@@ -36,9 +36,9 @@ type login struct {
 	output     *os.File
 	lines      *bufio.Reader // of output
 	complaints complaints
-	patience   time.Duration // see answerTimeout
+	patience   time.Duration // the time limit for the host's next answer
 	greeted    bool
-	guard      *exec.Cmd   // nil before attach
+	guard      *exec.Cmd   // the local shell that ends the worker if this process dies; nil before attach
 	started    atomic.Bool // the binary has answered after attach
 }
 

@@ -20,8 +20,8 @@ const settingsTimeout = 10 * time.Second
 // would omit the server's own messages, such as that an account has expired.
 const usualLogLevel = "LogLevel=INFO"
 
-// sshOptions override the user's settings where these are meant for a login. The limits of time
-// also end a process whose client was killed while the network was down.
+// sshOptions override the user's settings that are meant for interactive sessions. The limits of
+// time also end a process whose client was killed while the network was down.
 var sshOptions = []string{"-T", "-a", "-x", "-o", "BatchMode=yes", "-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none",
 	"-o", "ControlMaster=no", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3"}
 
@@ -52,6 +52,7 @@ func newTarget(ctx context.Context, name string) *target {
 	t.jump = sync.OnceValue(func() []string { return audibleJump(ctx, t.settings(), maxJumps) })
 	if parts := withPort().FindStringSubmatch(name); parts != nil {
 		machine := t.readSettings(ctx)["hostname"]
+		// For an alias, ssh would have printed another hostname.
 		if machine == "" || withPort().MatchString(machine) {
 			t.options, t.destination = []string{"-p", parts[2]}, parts[1]
 		}

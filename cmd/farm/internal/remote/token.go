@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// renewEvery leaves most of tasks.RenewedTokenLifetime for a farm without a leader.
+	// renewEvery is the interval between renewals. It is a small part of
+	// tasks.RenewedTokenLifetime, so the token survives a time without a leader.
 	renewEvery = 20 * time.Second
 	// callTimeout limits one renewal or removal.
 	callTimeout = 10 * time.Second
@@ -57,7 +58,7 @@ func (t *token) renew(ctx context.Context) error {
 	defer cancel()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	now := time.Now().Round(0)
+	now := time.Now().Round(0) // without the monotonic clock
 	if t.id == "" || now.Sub(t.renewed).Abs() < renewEvery/2 {
 		return nil
 	}

@@ -61,7 +61,7 @@ func (a *actions) login(ctx context.Context, addrs []string, token credential.To
 		return err
 	}
 	defer client.Close()
-	s, err := client.PeekStatus(ctx, false) // the role call cannot read the whole status
+	s, err := client.PeekStatus(ctx, false) // unlike Status, this works with the role "call"
 	if err != nil {
 		return err
 	}

@@ -85,7 +85,7 @@ func (a *actions) tokenCreateCommand() *cli.Command {
 			case o.Role == tasks.RoleCall && len(o.Handlers) > 0:
 				return usage.Errorf("token create: the role call has no handlers: use --method")
 			case o.Role == tasks.RoleCall:
-				o.Handlers = methods
+				o.Handlers = methods // with the role "call", these patterns name methods
 			case c.Bool("node"):
 				o.Role = tasks.RoleNode
 			case c.Bool("worker"):

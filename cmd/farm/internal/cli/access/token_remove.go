@@ -92,6 +92,7 @@ func (a *actions) nameStoppedSchedules(ctx context.Context, conn *connect.Connec
 const maxListedJobs = 1000
 
 func (a *actions) nameStoppedJobs(ctx context.Context, conn *connect.Connection, token string) error {
+	// An open job is one whose client still sends inputs.
 	list, err := conn.Jobs(ctx, tasks.JobFilter{State: "open", Limit: maxListedJobs})
 	for _, j := range list {
 		if j.By == token {

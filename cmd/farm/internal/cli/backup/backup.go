@@ -81,7 +81,8 @@ func (a *actions) backupCommand() *cli.Command {
 	}
 }
 
-// saver is a running or stopped farm, with the functions of package backup.
+// saver writes a backup of a running or a stopped farm. Its methods mirror the functions of package
+// backup.
 type saver interface {
 	Save(ctx context.Context, w io.Writer, keys ...backup.AgeKey) (*backup.Description, error)
 	SaveFile(ctx context.Context, path string, keys ...backup.AgeKey) (*backup.Description, error)

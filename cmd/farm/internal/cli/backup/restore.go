@@ -133,9 +133,9 @@ func (a *actions) unpause(c *cli.Context) error {
 	if c.NArg() > 0 {
 		return usage.Errorf("restore: --unpause acts on the running farm, and takes no file")
 	}
-	a.farm.OnlyReads = true // it must not create a farm
+	a.farm.OnlyReads = true // the command must not create a farm
 	if dir := c.String("dir"); c.IsSet("dir") {
-		if !connect.IsFolder(filepath.Join(dir, "n1")) {
+		if !connect.IsFolder(filepath.Join(dir, "n1")) { // the data folder of the first node
 			return usage.Errorf("restore: --dir: %s has no local farm", dir)
 		}
 		a.farm.Connect = func(ctx context.Context, _ string) (*connect.Connection, error) {

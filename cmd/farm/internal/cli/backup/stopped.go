@@ -50,7 +50,8 @@ func (a *actions) runStoppedBackup(c *cli.Context, path string, keys []backup.Ag
 	return nil
 }
 
-// tellOfReplay says where the replay has ended, and what follows from that.
+// tellOfReplay tells the user where the replay of the log has ended, and whether the backup is
+// complete. farm.Doubt is the reason why acknowledged changes may be missing, or "".
 func (a *actions) tellOfReplay(farm *backup.Stopped) {
 	proven := "the folders prove that the backup has every acknowledged change"
 	if farm.Panic == nil {

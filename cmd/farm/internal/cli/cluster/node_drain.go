@@ -44,7 +44,7 @@ func (a *actions) runDrain(ctx context.Context, conn *connect.Connection, noun, 
 	if err != nil {
 		return err
 	}
-	if len(workers) == 0 && undo {
+	if len(workers) == 0 && undo { // a worker that has left stays drained under its name
 		_, err := conn.DrainWorker(ctx, name, undo)
 		if err == nil {
 			a.io.Message("worker %s receives new tasks again when it returns", name)

@@ -51,7 +51,8 @@ func (a *actions) statusCommand() *cli.Command {
 			var pipelines [][]*tasks.Job
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
-				if err != nil || s.Level < api.FloorLevel { // such a farm answers no other call
+				// a farm below the oldest supported feature level answers no other call
+				if err != nil || s.Level < api.FloorLevel {
 					return s, err
 				}
 				if loops, err = conn.Loops(ctx); err == nil {
@@ -96,7 +97,7 @@ func (a *actions) printStatus(s *tasks.Status, loops, finished []*tasks.Loop, pi
 // maxStatusLoops is the largest number of loops that "farm status" prints as text.
 const maxStatusLoops = 20
 
-// maxGroupText is the greatest length of a loop's group in that list, in bytes.
+// maxGroupText is the greatest length of a loop's namespaces in that list, in bytes.
 const maxGroupText = 60
 
 func (a *actions) showLoops(list []view.LoopJSON) {

@@ -36,7 +36,7 @@ type pipelineList struct {
 	conn      *connect.Connection
 	pipelines [][]*tasks.Job
 	listed    map[string]bool // IDs of their jobs
-	branches  int             // number of the calls of merge
+	branches  int             // pipelines added so far, also those that merge has joined
 }
 
 func (p *pipelineList) addUnfinished(ctx context.Context) error {

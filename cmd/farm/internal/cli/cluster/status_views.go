@@ -108,9 +108,9 @@ func (a *actions) showHealth(c *cli.Context, read statusReader, confirmed func(*
 	return fmt.Errorf("%w: no majority of the nodes answers, so the status has the view of each node", tasks.ErrUnavailable)
 }
 
-// awaitElection returns the answer to the request for the status, and reports whether there is one.
-// If the nodes reach a majority but have no leader, they are electing one, and a script should not
-// fail for that. In this case awaitElection waits for the answer until ctx ends.
+// awaitElection returns the farm's answer to the request for the status, and reports whether there
+// is one. If the nodes reach a majority but have no leader, they are electing one, and a script
+// should not fail for that. In this case awaitElection waits for the answer until ctx ends.
 func awaitElection(ctx context.Context, views []tasks.NodeView, got <-chan answer) (answer, bool) {
 	if len(got) > 0 {
 		return <-got, true
@@ -168,7 +168,7 @@ func noAnswerError(views []tasks.NodeView) error {
 func splitByReach(v tasks.NodeView) (reached, silent []string) {
 	for _, n := range v.Status.Nodes {
 		switch {
-		case n.ID == v.ID:
+		case n.ID == v.ID: // the node itself
 		case n.Reachable:
 			reached = append(reached, n.ID)
 		default:

@@ -137,6 +137,7 @@ func statusWorkers(all []tasks.WorkerStatus) (shown []tasks.WorkerStatus, omitte
 	chosen := map[string]bool{}
 	for _, ready := range []bool{false, true} {
 		for _, w := range all {
+			// The workers of nodes are always shown. The others have no Node.
 			if len(chosen) < maxStatusWorkers && w.Node == "" && ready == (w.State == "ready") {
 				chosen[w.ID] = true
 			}

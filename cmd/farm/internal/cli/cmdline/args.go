@@ -36,9 +36,9 @@ func suggest(commands []*cli.Command, word string) string {
 	commands = slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden || c.Name == "help" })
 	letters := func(s string) string { return string(slices.Sorted(slices.Values([]rune(s)))) }
 	if i := slices.IndexFunc(commands, func(c *cli.Command) bool { return letters(c.Name) == letters(word) }); i >= 0 {
-		commands = commands[i : i+1] // the library overlooks swapped letters in short words
+		commands = commands[i : i+1] // package cli overlooks swapped letters in short words
 	}
-	// The library returns a sentence that has a name or alias in quotes.
+	// SuggestCommand returns a sentence that has a name or alias in quotes.
 	parts := strings.Split(cli.SuggestCommand(commands, word), `"`)
 	for _, c := range commands {
 		if len(parts) == 3 && c.HasName(parts[1]) {

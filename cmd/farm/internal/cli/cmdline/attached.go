@@ -14,7 +14,7 @@ var attachedNumber = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^-([a-zA-Z])([0-9].*)$`)
 })
 
-// SeparateNumbers turns a flag such as -j8 into -j=8, which the library can parse. It changes
+// SeparateNumbers turns a flag such as -j8 into -j=8, which package cli can parse. It changes
 // neither the values of flags nor the arguments of a verb. args begin with the name of the program.
 func SeparateNumbers(app *cli.App, args []string) []string {
 	args = slices.Clone(args)

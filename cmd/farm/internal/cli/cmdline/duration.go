@@ -29,7 +29,8 @@ func (f *Duration) Apply(set *flag.FlagSet) error {
 	return nil
 }
 
-// withDays converts days to hours for a duration of package flag, which reports all mistakes.
+// withDays wraps a duration of package flag. It converts days to hours, and passes an invalid text
+// on unchanged, so that package flag reports the mistake.
 type withDays struct{ flag.Getter }
 
 func (v withDays) Set(text string) error {

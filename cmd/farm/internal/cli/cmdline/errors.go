@@ -23,8 +23,8 @@ var ErrSilent = errors.New("failed")
 // ErrInterrupted is the cause of the command's context after Ctrl-C or SIGTERM.
 var ErrInterrupted = errors.New("interrupted")
 
-// ErrTerminated is that cause after a signal other than Ctrl-C. It lets the job or loop of the
-// command go on.
+// ErrTerminated is the cause of the command's context after a signal other than Ctrl-C. It matches
+// ErrInterrupted, and also tasks.ErrDetached, which lets the job or loop of the command go on.
 var ErrTerminated error = terminatedError{}
 
 type terminatedError struct{}

@@ -68,7 +68,7 @@ func OptionFlags(task any) (flags []cli.Flag) {
 	fields := reflect.ValueOf(task).Elem()
 	for _, o := range taskopts.Table {
 		f := fields.FieldByName(o.Name)
-		if !f.IsValid() || o.Help == "" {
+		if !f.IsValid() || o.Help == "" { // the struct lacks the option, or it has no flag
 			continue
 		}
 		switch to := f.Addr().Interface().(type) {
@@ -136,8 +136,8 @@ func setBackoff(to *time.Duration) func(*cli.Context, time.Duration) error {
 	}
 }
 
-// CheckOptions returns a usage error if an option in a struct is outside its limits. task is the
-// one of OptionFlags.
+// CheckOptions returns a usage error if an option in a struct is outside its limits. task points to
+// the struct, as for OptionFlags.
 func CheckOptions(verb string, task any) error {
 	wrong, ok := errors.AsType[*taskopts.Error](taskopts.CheckLimits(task))
 	if !ok {
@@ -147,8 +147,8 @@ func CheckOptions(verb string, task any) error {
 	return usage.Errorf("%s: --%s: %s", verb, taskopts.Table[i].Flag, wrong.Reason)
 }
 
-// FlagText returns the line of a flag in a help text. Unlike the text of the library, it
-// names no default for numbers whose default is 0.
+// FlagText returns the line of a flag in a help text. Unlike the text of package cli, it names no
+// default for numbers whose default is 0.
 func FlagText(f cli.Flag) string {
 	doc, ok := f.(cli.DocGenerationFlag)
 	if !ok {

@@ -37,7 +37,8 @@ func visibleNames(flags []cli.Flag) (names []string) {
 
 // isTypo reports whether two names with an edit distance differ by a slip of the finger.
 func isTypo(typed, flag string, distance int) bool {
-	const shortest, long = 3, 8 // letters; one wrong letter makes a shorter name another name
+	// Numbers of letters. In a name below shortest, one wrong letter gives another name.
+	const shortest, long = 3, 8
 	letters := func(s string) string { return string(slices.Sorted(slices.Values([]rune(s)))) }
 	switch {
 	case len(typed) < shortest:

@@ -48,13 +48,16 @@ func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) 
 	switch {
 	case c.IsSet(flag) && c.IsSet(fileFlag):
 		return nil, usage.Errorf("use either --token or --%s", fileFlag)
+	// The value has the form of a token.
 	case strings.HasPrefix(c.String(fileFlag), "farm1-") && strings.Count(c.String(fileFlag), "-") == 3:
 		return nil, usage.Errorf("--%s needs the name of a file: use --token for the token itself", fileFlag)
 	case c.IsSet(fileFlag) && c.String(fileFlag) == "":
 		return nil, usage.Errorf("--%s is empty, but needs the name of a file; an empty variable or setting counts as this flag", fileFlag)
 	case c.IsSet(fileFlag):
 		flag, read = fileFlag, credential.ReadFile
-	case !c.IsSet(flag): // an empty value is an error, so that a mistake in a script cannot start an open farm
+	case !c.IsSet(flag):
+		// An empty --token goes on and fails, so that a mistake in a script cannot start an open
+		// farm.
 		return nil, nil
 	}
 	t, err := read(c.String(flag))

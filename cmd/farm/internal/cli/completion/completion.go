@@ -246,7 +246,8 @@ func (l *typedWords) add(w string) {
 		for _, c := range l.commands {
 			if c.HasName(w) {
 				l.commands, l.path, l.flags = c.Subcommands, strings.TrimSpace(l.path+" "+c.Name), c.VisibleFlags()
-				if l.path == "help" { // the library lists "help" as a subcommand, but here it has none
+				// package cli gives "help" subcommands, but its argument is a verb
+				if l.path == "help" {
 					l.commands = nil
 				}
 				return
@@ -448,8 +449,8 @@ func deploymentCompletions(ctx context.Context, conn *connect.Connection) (out [
 	return out
 }
 
-// callCompletions offers the methods of a namespace. They have their type only if the call needs
-// it, or if the user has begun with it.
+// callCompletions offers the methods of a namespace. It offers "Pay" in place of "Account.Pay" if
+// the deployment names that type, unless the user has begun to type the long form.
 func callCompletions(ctx context.Context, conn *connect.Connection, namespace, last string) (out []completion) {
 	d, err := conn.DeployedMethods(ctx, namespace)
 	if err != nil {

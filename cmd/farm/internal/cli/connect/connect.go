@@ -51,12 +51,12 @@ type Connector struct {
 	// NoSandbox is true if a local farm that this command starts runs programs and commands without
 	// the sandbox.
 	NoSandbox bool
-	// Subjects are the IDs that the command names. It does not tell the user that these jobs are
-	// held.
+	// Subjects are the IDs that the command names. The command does not tell the user that these
+	// jobs are held.
 	Subjects []string
 
-	hasPassedOn bool // see PassOn
-	follows     bool // see FollowPipe
+	hasPassedOn bool // the next command of a pipe takes over the local farm
+	follows     bool // this command has claimed the local farm of the previous one in a pipe
 }
 
 // New returns a Connector that writes its messages to streams.
@@ -125,7 +125,8 @@ func (f *Connector) Action(minArgs, maxArgs int, do func(ctx context.Context, co
 func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
-		if err == nil && conn.temporary && !f.follows { // the first command of a pipe has named them
+		// in a pipe, the first command has already named the held jobs
+		if err == nil && conn.temporary && !f.follows {
 			f.findHeld(ctx, conn)
 		}
 		if !errors.Is(err, localfarm.ErrNotRunning) {

@@ -33,13 +33,15 @@ func unfinishedHere(ctx context.Context, client *tasks.Client) (found []*tasks.J
 			if err != nil {
 				return nil, err
 			}
+			// Only a job with --here has a Folder.
 			found = append(found, slices.DeleteFunc(page, func(j *tasks.Job) bool { return j.Folder == "" })...)
 		}
 	}
 	return found, nil
 }
 
-// holdEarlierJobs is the localfarm.ClusterOptions.BeforeWork of a farm that ends with its command.
+// holdEarlierJobs holds the unfinished jobs with --here, except detached ones. A temporary farm
+// calls it before any worker connects.
 func (f *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) error {
 	jobs, err := unfinishedHere(ctx, client)
 	if err != nil {
@@ -47,11 +49,11 @@ func (f *Connector) holdEarlierJobs(ctx context.Context, client *tasks.Client) e
 	}
 	var held []*tasks.Job
 	for _, j := range jobs {
-		// An earlier release has not recorded --detach, but has given such a job no limit of
-		// failures by default.
+		// Attendance says whether a command waits for the job. It is empty for a job of an earlier
+		// release, in which the only sign of --detach is that the job has no limit of failures.
 		seemsDetached := j.Attendance == "" && j.State == "running" && j.StopAfter == 0
 		switch {
-		case j.Attendance == tasks.Detached:
+		case j.Attendance == tasks.Detached: // it continues
 		case seemsDetached:
 			f.io.Message(`job %s of an earlier version of farm continues in %s, because it seems to have --detach; "farm job cancel %[1]s" ends it`,
 				j.ID, present.Visible(j.Folder))
@@ -86,7 +88,7 @@ func (f *Connector) tellOfHeld(jobs []*tasks.Job) {
 	jobs = slices.DeleteFunc(jobs, func(j *tasks.Job) bool { return j.Attendance != tasks.Held || slices.Contains(f.Subjects, j.ID) })
 	for _, j := range jobs[:min(len(jobs), maxNamedJobs)] {
 		ways := `"farm job wait ` + j.ID + `" or its command`
-		if j.Incomplete != "" {
+		if j.Incomplete != "" { // only its own command can send the missing inputs
 			ways = "its command"
 		}
 		f.io.Message(`job %s of an earlier command is unfinished, and waits: %s with "--id %[1]s" continues it, and "farm job remove --cancel %[1]s" removes it. It runs %[3]s`,

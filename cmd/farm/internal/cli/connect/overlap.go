@@ -33,10 +33,11 @@ func laterJob(ctx context.Context, client *tasks.Client, j *tasks.Job) (string, 
 			return "", err
 		}
 		for _, other := range page {
-			if other.ID == j.ID {
+			if other.ID == j.ID { // the list has the newest first, so the rest is older
 				return "", nil
 			}
 			isInPipeline := slices.ContainsFunc(j.Stages(), func(stage *tasks.Job) bool { return stage.ID == other.ID })
+			// A job that has only reused results has written no file.
 			if other.Folder == j.Folder && other.Total > other.Reused && !isInPipeline {
 				return other.ID, nil
 			}

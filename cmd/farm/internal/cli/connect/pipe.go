@@ -44,7 +44,8 @@ func pipeOf(stream any) *os.File {
 // command before this one running until release is called.
 func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
 	if in := pipeOf(f.io.In); in != nil {
-		_ = disk.TryLock(in, disk.ExclusiveLock) // without the lock, the farm only starts once more
+		// if the lock fails, the farm just stops and starts again
+		_ = disk.TryLock(in, disk.ExclusiveLock)
 	}
 	if err := read(); err != nil || credential.OrLogin(addr) != "" {
 		return func() {}, err

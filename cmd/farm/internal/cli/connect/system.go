@@ -29,6 +29,7 @@ func tellOfSandbox(streams *console.Streams, c *localfarm.Cluster) {
 func dialAttached(ctx context.Context, attached *localfarm.Attachment) (*Connection, error) {
 	conn, err := dialOr(ctx, attached.Addrs, attached.Release)
 	if err == nil {
+		// Gated marks a farm that ends with the command that has started it.
 		conn.lacks, conn.temporary = attached.LacksByKind, attached.Gated
 	} else if own, _ := os.Hostname(); attached.Host != "" && attached.Host != own {
 		err = fmt.Errorf("the farm of this folder runs on the machine %s, so use it from there: %w", attached.Host, err)

@@ -162,7 +162,8 @@ func (a *actions) serveDev(ctx context.Context, c *localfarm.Cluster, o *devOpti
 	}
 	connect.TellOfSystem(a.io, c)
 	fmt.Fprintf(a.io.Out, "farm of %d nodes is ready at %s (data in %s, Ctrl-C stops it)\n", len(c.Nodes()), strings.Join(c.Addrs(), ","), o.dir)
-	a.io.Message("the HTTP API is at %s, below /v1", httpAddrs) // no URL, because scripts expect the first one to be the dashboard's
+	// This is no URL, because scripts take the first URL for the link to the dashboard.
+	a.io.Message("the HTTP API is at %s, below /v1", httpAddrs)
 	defer a.startDevDashboard(ctx, c)()
 	if err := a.continueHeld(ctx, c); err != nil && ctx.Err() == nil {
 		a.io.Message("the jobs of earlier commands may still wait: %v", err)

@@ -35,12 +35,13 @@ func (a *actions) adviseBefore(ctx context.Context, conn *connect.Connection, o 
 func (a *actions) adviseAfter(ctx context.Context, conn *connect.Connection, o *jobOptions, run *tasks.MapRun, results *resultFile) {
 	isStage := len(o.earlierJobs()) > 0
 	switch submitted, _ := run.Progress(); {
-	case submitted == 0 || ctx.Err() != nil:
+	case submitted == 0 || ctx.Err() != nil: // nothing has run, or the command was interrupted
 	case isStage && !o.detach:
 		a.tellOfPipeline(ctx, conn, run.ID)
 	case o.Reuse && !isStage && !o.isFollowed: // a stage knows what it reuses only when the earlier results are there
 		a.tellOfReuse(ctx, conn, run.ID)
 	}
+	// A doubt is a reason why a reused or continued result can be out of date.
 	for _, doubt := range run.Doubts() {
 		a.io.Message("%s", doubt)
 	}
@@ -79,7 +80,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 	case o.display.failure != nil:
 		o.display.failure(input)
 		a.io.Message("job %s %s", job, state)
-	case o.getsProducts: // the function has not got the value of the input
+	case o.getsProducts: // the function gets earlier results, and not the input
 		a.io.Message("%s failed; job %s %s", describeFailed(input), job, state)
 	default:
 		a.io.Message("%s failed, with the value %s; job %s %s", warning.InputName(input.Position), shortenText(string(input.Input)), job, state)
@@ -100,6 +101,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, run *tasks.MapRun, err error) {
 	switch submitted, _ := run.Progress(); {
 	case ctx.Err() != nil && a.fleet == nil && a.adviseEndOfStage(ctx, conn, run.ID):
+		// adviseEndOfStage has printed the advice
 	case detached(ctx):
 		a.tellDetached(ctx, conn, run.ID)
 	case errors.Is(context.Cause(ctx), syscall.EPIPE):
@@ -108,7 +110,8 @@ func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, 
 		a.io.Message("cancelled job %s; to continue it, repeat the command with \"--id %[1]s\" among its flags", run.ID)
 	case errors.Is(err, tasks.ErrDenied) && submitted > 0:
 		a.io.Message(`job %s may still run; with a valid token, "farm job show %[1]s" shows it`, run.ID)
-	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict): // the same command would fail again
+	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict):
+		// after these two errors, the same command would fail again
 		a.noteJobEnd(ctx, conn, run.ID)
 	}
 }
@@ -127,6 +130,7 @@ func (a *actions) tellEarlierResults(ctx context.Context, conn *connect.Connecti
 
 // tellFailureLimit tells the user what failed inputs do to a detached job.
 func (a *actions) tellFailureLimit(j *tasks.Job) {
+	// n is the number of inputs that may fail. StopAfter is 0 if there is no limit.
 	switch n := j.StopAfter - 1; {
 	case n < 0:
 		a.io.Message("the job continues after failed inputs; --max-failures sets a limit")
@@ -147,6 +151,7 @@ func (a *actions) tellDetached(ctx context.Context, conn *connect.Connection, id
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
 	defer cancel()
+	// Incomplete is empty if the job has received all its inputs.
 	if j, err := conn.JobHandle(id).Get(ctx); err == nil && j.Incomplete == "" {
 		a.io.Message(`job %s continues; "farm job results %[1]s" prints its results, and so does the same command with "--id %[1]s"`, id)
 	} else {

@@ -40,7 +40,7 @@ func (list *attachments) flag() cli.Flag {
 		})}
 }
 
-// any reports whether a path has a property.
+// any reports whether has is true for one of the paths.
 func (list attachments) any(has func(*argv.Path) bool) bool {
 	return slices.ContainsFunc(list, func(a attachment) bool { return has(a.path) })
 }
@@ -89,10 +89,10 @@ func (c commandWith) columns(all []string) []string {
 	return c.template.Columns(all)
 }
 
-// filesOfInput returns the files that --files and --attach give to an input. It is the InputFiles
-// of the map.
+// filesOfInput returns the files that --files and --attach give to an input. It serves as
+// tasks.Map.InputFiles.
 func (o *jobOptions) filesOfInput(input json.RawMessage) (paths []string, err error) {
-	if argv.IsFailing(input) {
+	if argv.IsFailing(input) { // the input stands for an unfit record, and only fails
 		return nil, nil
 	}
 	if filesOf := o.inputs.sweep.filesOf; filesOf != nil {

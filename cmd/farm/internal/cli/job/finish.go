@@ -63,7 +63,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 			err = skippedError(ctx, conn, run.ID, input.Position)
 		} else if ok && len(input.Input) > 0 {
 			a.adviseFailedInput(ctx, conn, o, run.ID, input)
-			if o.display.failure != nil { // it has shown the error
+			if o.display.failure != nil { // adviseFailedInput has shown the error
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
 		}
@@ -93,7 +93,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 		hasFiles := !o.Here && (o.InputFiles != nil || len(o.Shared) > 0)
 		return a.withFirstCause(ctx, conn, run.ID, results, results.failedInputsError(run.ID, failed, hasFiles))
 	}
-	if o.FoldCall == "" || results.sideEvents.failedJoined > 0 { // the value of the fold would be incomplete
+	// no fold, or its value would be incomplete
+	if o.FoldCall == "" || results.sideEvents.failedJoined > 0 {
 		return nil
 	}
 	info, err := run.Fold(ctx)
@@ -111,8 +112,8 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 	return a.showFold(info, o.json)
 }
 
-// outcomes yields the outcomes of a map. If the loop ends early, the map does not wait for its next
-// input.
+// outcomes yields the result or the failure of each input. If the caller's loop ends early,
+// outcomes stops the reading of the inputs, so that the map does not wait for its next input.
 func (o *jobOptions) outcomes(ctx context.Context, run *tasks.MapRun) iter.Seq2[tasks.InputResult, error] {
 	return func(yield func(tasks.InputResult, error) bool) {
 		for r, err := range run.ResultsWith(ctx, o.resultOptions()) {

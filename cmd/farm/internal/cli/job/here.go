@@ -64,8 +64,8 @@ func (o *jobOptions) withOwnFiles(ctx context.Context, out *tablefile.Output) co
 	return named.WithClientFiles(ctx, files)
 }
 
-// checkVariables warns of the variables that the command of a job will lack. It returns the inputs,
-// and does the same for each when it is read.
+// checkVariables warns of the environment variables that the command of a job will lack. It returns
+// the inputs unchanged, and makes the same check for each input when that input is read.
 func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs iter.Seq2[json.RawMessage, error]) iter.Seq2[json.RawMessage, error] {
 	if len(o.Command) == 0 {
 		return inputs
@@ -91,6 +91,7 @@ func (a *actions) checkVariables(conn *connect.Connection, o *jobOptions, inputs
 // was not sent to its private folder.
 func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *jobOptions, job string, results *resultFile) {
 	if o.Here {
+		// Unseen names the workers that cannot see the folder, and says why.
 		if j, err := conn.JobHandle(job).Get(ctx); err == nil && j.Unseen != "" && !o.detach {
 			a.io.Message("some workers have not taken part: %s", present.Visible(j.Unseen))
 		}
@@ -112,7 +113,7 @@ func (a *actions) tellOfPlace(ctx context.Context, conn *connect.Connection, o *
 	}
 }
 
-// isInput reports whether an input is a clean path.
+// isInput reports whether an input is a JSON string that names the given clean path.
 func isInput(path string, input json.RawMessage) bool {
 	var text string
 	return json.Unmarshal(input, &text) == nil && filepath.Clean(text) == path
@@ -149,7 +150,7 @@ func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 	}
 	sent := slices.Collect(maps.Keys(o.Shared))
 	if o.InputFiles != nil {
-		own, _ := o.InputFiles(input) // the job has started with them
+		own, _ := o.InputFiles(input) // this call has succeeded when the job started
 		sent = append(sent, own...)
 	}
 	for _, word := range append(suspects[:min(len(suspects), maxSuspects)], impliedFiles(failed.Error.Message)...) {
@@ -164,8 +165,8 @@ func (o *runOptions) unsentPath(failed tasks.InputResult) string {
 // index.
 var impliedEndings = []string{".py", ".bai", ".crai", ".csi", ".fai", ".tbi"}
 
-// impliedFiles returns the existing files that the end of a complaint names without their
-// extension.
+// impliedFiles returns the existing files that the last words of an error message name without
+// their extension, such as util.py for "No module named 'util'".
 func impliedFiles(complaint string) (paths []string) {
 	words := splitWords(complaint)
 	for _, word := range words[max(len(words)-maxSuspects, 0):] {
@@ -183,9 +184,10 @@ func splitWords(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("'\"`‘’:,;=|&<>()", r) })
 }
 
-// localPath returns a word as a clean path if it names something below the current folder, or else
-// the folder in which a command would create it. It returns "" for other words, and for programs,
-// which travel by themselves.
+// localPath returns a word as a clean path if the word names an existing file or folder below the
+// current folder. For a missing file, it returns the existing folder in which the command would
+// create that file, unless the job keeps its files. It returns "" for other words, and for
+// programs, which farm sends without being asked.
 func (o *runOptions) localPath(word string) string {
 	path := filepath.Clean(word)
 	if !filepath.IsLocal(path) || path == "." {

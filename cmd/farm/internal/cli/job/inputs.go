@@ -31,9 +31,9 @@ type inputs struct {
 	sweep    sweep
 	attached attachments
 	named    bool // a flag names the inputs, so they do not come from standard input by default
-	once     bool // instead of any others, the job has the one input null
+	once     bool // the job has only one input, the JSON value null
 
-	fromFarm   bool // instead of any others, the job has the inputs that package tasks gives to a stage of a pipeline
+	fromFarm   bool // the job is a stage, whose inputs come from earlier jobs
 	stdinHasID bool // standard input has the ID of an earlier job
 }
 
@@ -48,6 +48,7 @@ func (in *inputs) flags() []cli.Flag {
 // read reads the flags that describe the inputs.
 func (in *inputs) read(verb string, c *cli.Context) error {
 	in.MaxRecord, in.Paths = maxLine, c.StringSlice("in")
+	// If the job allows failures, an unfit record becomes a failed input.
 	in.FailsUnfit = c.Int("max-failures") != 0
 	in.named = len(in.Paths) > 0 || in.sweep.given()
 	if !in.named {

@@ -135,8 +135,8 @@ func (a *actions) noteIncomplete(jobs ...*tasks.Job) {
 	}
 }
 
-// noteJobEnd calls noteIncomplete for the job with an ID. The note only adds to another message, so
-// it is left out if the farm does not answer soon.
+// noteJobEnd reads a job, and tells the user if it lacks the end of its input. The note only adds
+// to another message, so it is left out if the farm does not answer soon.
 func (a *actions) noteJobEnd(ctx context.Context, conn *connect.Connection, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jobAskEvery)
 	defer cancel()
@@ -253,6 +253,7 @@ func (a *actions) showJob(j *tasks.Job, first *tasks.Task, failure string) {
 	line("tasks", j.Total)
 	line("running", j.Running)
 	line("succeeded", j.Succeeded)
+	// Failed includes the cancelled and the skipped tasks, and FoldFailed the cancelled folds.
 	line("failed", j.Failed-j.Cancelled-j.SkippedTasks)
 	line("cancelled", j.Cancelled+j.FoldCancelled)
 	line("folded", j.Folded)
@@ -308,10 +309,11 @@ func (a *actions) runJobWait(ctx context.Context, conn *connect.Connection, id s
 	if err != nil {
 		return err
 	}
+	// A local farm holds (pauses) the jobs of earlier commands when it starts.
 	if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
 		return err
 	}
-	if j.State == "open" {
+	if j.State == "open" { // the job has not received the end of its input
 		a.noteIncomplete(j)
 	}
 	watch := a.watchJob(ctx, conn, id)
@@ -365,6 +367,8 @@ func (a *actions) jobError(ctx context.Context, conn *connect.Connection, j *tas
 	if j.State == "succeeded" {
 		return nil
 	}
+	// Disturbed says why the total of the fold is wrong, for example because another job has
+	// changed its variables. Such a job fails even if none of its tasks has failed.
 	if j.Disturbed != "" && j.State == "failed" && j.Failed+j.FoldFailed == 0 {
 		return j.FoldError()
 	}

@@ -32,11 +32,11 @@ func (a *actions) jobFailuresCommand() *cli.Command {
 
 func (a *actions) runJobFailures(ctx context.Context, conn *connect.Connection, id string, asJSON bool) error {
 	var failed, cancelled []failureRow
-	var lost error // some failures are gone, which must not hide the others
+	var lost error // farm no longer keeps some failed tasks; that must not hide the others
 	defer a.noteJobEnd(ctx, conn, id)
 	for f, err := range conn.JobHandle(id).Failures(ctx) {
 		switch {
-		case errors.Is(err, tasks.ErrIncomplete): // the last element
+		case errors.Is(err, tasks.ErrIncomplete): // always comes last; noteJobEnd reports it
 		case errors.Is(err, tasks.ErrNotFound) && len(failed)+len(cancelled) > 0:
 			lost = err
 		case err != nil:
@@ -73,7 +73,7 @@ func (a *actions) failureRow(f *tasks.InputError) failureRow {
 		input, position = "joined", math.MaxUint64 // after the inputs
 	}
 	cause, lastLine := warning.SplitStandardError(f.Err.Error())
-	if a.io.Width == 0 {
+	if a.io.Width == 0 { // no terminal, so the table does not cut its cells
 		cause = shortenText(cause)
 	}
 	if lastLine != "" {
@@ -83,7 +83,7 @@ func (a *actions) failureRow(f *tasks.InputError) failureRow {
 }
 
 // printFailures prints the table. One failure can cancel thousands of inputs, which must not hide
-// it.
+// that failure, so a terminal gets only their number.
 func (a *actions) printFailures(failed, cancelled []failureRow) {
 	byPosition := func(x, y failureRow) int { return cmp.Compare(x.position, y.position) }
 	slices.SortStableFunc(failed, byPosition)

@@ -47,7 +47,7 @@ func jobRemovals(ctx context.Context, conn *connect.Connection, ids []string, ca
 				return err
 			}
 			for _, later := range laterStages()[id] {
-				_ = remove[later]() // its own turn reports the error
+				_ = remove[later]() // the command's own call for that ID reports the error
 			}
 			return removeJob(ctx, conn, id, cancel)
 		})

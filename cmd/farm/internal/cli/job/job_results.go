@@ -93,10 +93,11 @@ func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tas
 	from, fromAll, _ := j.Earlier()
 	o.getsProducts = len(from)+len(fromAll) > 0
 	switch {
-	case o.getsProducts:
+	case o.getsProducts: // the parameters get earlier results, so they do not name the inputs
 	case j.Parameters != "":
 		o.parameters = strings.Split(j.Parameters, ",")
-	case o.signature != nil && o.signature.Params().Len() > 1: // other inputs stay lists, as they do in "farm map"
+	case o.signature != nil && o.signature.Params().Len() > 1:
+		// as in "farm map", only several parameters give names to an input
 		o.parameters = records.Parameters(o.signature).Names()
 	}
 	if j.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {

@@ -28,6 +28,7 @@ func (a *actions) tellKeptOptions(ctx context.Context, conn *connect.Connection,
 	remedy, raises := waysToRaise(job)
 	var limits []string // a retry can change these
 	fixed := fixedFlags(ctx, conn, first, o)
+	// Without --timeout, --duration determines the time limit, so the two need not be equal.
 	if first.Timeout != o.Timeout && (o.Timeout != 0 || o.Duration == 0) {
 		// A repeated command can only raise the time limit.
 		switch higher := o.Timeout > taskopts.TimeLimit(first.Timeout, len(o.Command) > 0); {
@@ -57,8 +58,9 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 		return nil
 	}
 	has.Timeout, has.CPUs, has.Memory = wants.Timeout, wants.CPUs, wants.Memory
-	has.Retries = max(has.Retries, wants.Retries) // see raiseKeptRetries
-	if o.Backoff == 0 && o.BackoffMax == 0 {      // only tasks that began with retries have the default
+	has.Retries = max(has.Retries, wants.Retries) // a repeated command can raise the retries
+	// the default backoff depends on the first --retries, so it can differ without a flag
+	if o.Backoff == 0 && o.BackoffMax == 0 {
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}
 	if o.Call != "" && has.Priority > wants.Priority { // below feature level 10, splitting a task raises its priority

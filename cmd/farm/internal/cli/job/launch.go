@@ -22,6 +22,7 @@ import (
 // and waits for the end. src is the cell of the job, or has only the name of its work. The caller
 // has checked it.
 func (a *actions) launch(ctx context.Context, o *jobOptions, src work.Source) error {
+	// AfterCheck tells package tasks not to check the code and the inputs a second time.
 	ctx = records.WithSignature(taskopts.AfterCheck(ctx), o.signature)
 	return untilHangup(ctx, func(ctx context.Context) error { return a.runJob(ctx, o, src) })
 }
@@ -55,7 +56,9 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (e
 	}
 	defer conn.Close()
 	defer func() { a.leaveEarlierJobs(ctx, conn, o, err) }()
-	if o.detach && a.farm.IsUnread() { // as after a misspelt flag; the repeated pipe would run all inputs a second time
+	// The next command of the pipe has ended, for example because of a misspelt flag. The user will
+	// repeat the pipe, so a job from this run would compute all inputs a second time.
+	if o.detach && a.farm.IsUnread() {
 		return usage.Errorf("%s: the next command of the pipe has ended, so this one submits no job", o.verb)
 	}
 	if err := a.checkAtFarm(ctx, conn, o, src, &in); err != nil {
@@ -106,7 +109,7 @@ func (a *actions) runJob(ctx context.Context, o *jobOptions, src work.Source) (e
 		a.tellStored(ctx, conn, run.ID)
 	}
 	if o.isFollowed {
-		a.farm.PassOn(ctx, conn)
+		a.farm.PassOn(ctx, conn) // the next command of the pipe takes over a local farm
 	}
 	return results.endError(run.ID, err)
 }
@@ -136,8 +139,10 @@ func (o *jobOptions) mayEditInputs() bool {
 
 // connectFor connects to the farm of a job.
 func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Connection, error) {
+	// Subjects are the jobs that the command names, and of which it needs no notice that they are
+	// held.
 	a.farm.Subjects = append(a.farm.Subjects, o.earlierJobs()...)
-	if !o.hasFleet() { // otherwise -j counts their slots too
+	if !o.hasFleet() { // with a fleet, -j also counts the slots of the remote workers
 		a.farm.LeastSlots = o.Concurrency
 	}
 	a.farm.AsksForResources = o.asksForResources()

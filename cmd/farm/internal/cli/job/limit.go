@@ -23,7 +23,7 @@ func limitFlag(to *int) cli.Flag {
 		Value: limitValue{to}}
 }
 
-// limitValue is the value of -j. The library copies the value of a flag to its aliases as text, so
+// limitValue is the value of -j. Package cli copies the value of a flag to its aliases as text, so
 // a cmdline.Setter would not do.
 type limitValue struct{ concurrency *int }
 
@@ -77,7 +77,7 @@ func (o *jobOptions) slotsOf(workers []tasks.WorkerStatus) (slots int) {
 		runs := slices.Contains(w.Allows, string(o.kind()))
 		switch o.kind() {
 		case kinds.Cell:
-			runs = len(w.Handlers) == 0
+			runs = len(w.Handlers) == 0 // a worker with handlers runs no cells
 		case kinds.Handler:
 			runs = slices.Contains(w.Handlers, o.Handler)
 		}

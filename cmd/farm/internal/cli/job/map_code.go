@@ -27,7 +27,7 @@ func (a *actions) previewMap(ctx context.Context, o *mapOptions) error {
 	switch {
 	case o.inputs.fromFarm:
 		return a.previewStage(ctx, &o.jobOptions, func(first iter.Seq2[json.RawMessage, error]) error { return datafile.Print(a.io, first) })
-	case o.file == "" || o.Call == "":
+	case o.file == "" || o.Call == "": // without a function, the inputs have no type
 	case work.IsFolder(o.file):
 		if _, err := a.readFolder(ctx, o); err != nil {
 			return err
@@ -137,6 +137,7 @@ func (a *actions) applyFindings(o *mapOptions, findings []*api.Finding) error {
 	for _, f := range findings {
 		aboutJSON := f.Code == warning.HiddenResult || f.Code == warning.OmittedField
 		switch {
+		// RefusesNew marks a finding that forbids a new job, but lets an existing job continue.
 		case f.RefusesNew, aboutJSON && o.out != "":
 			if err := a.refuseNew(o, f); err != nil {
 				return err

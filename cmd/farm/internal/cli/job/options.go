@@ -57,7 +57,7 @@ type jobOptions struct {
 	ownAllocation bool
 	noSandbox     bool
 	isFollowed    bool // the job is submitted, and the next command of a pipe takes its ID
-	toldOfSharing bool // see warnOfSharedWorkers
+	toldOfSharing bool // warnOfSharedWorkers has printed its warning
 }
 
 // newJobOptions returns the options of a command before its flags are parsed.
@@ -148,7 +148,7 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	if o.inputs.fromFarm {
 		return datafile.Inputs{}, nil
 	}
-	if t := o.inputs.Type; t != nil && t.Tuple {
+	if t := o.inputs.Type; t != nil && t.Tuple { // the function has several parameters
 		o.parameters = t.Names()
 	}
 	in, err := o.inputs.open(ctx)
@@ -159,7 +159,7 @@ func (o *jobOptions) openInputs(ctx context.Context) (datafile.Inputs, error) {
 	if err != nil || o.checkInput == nil {
 		return in, err
 	}
-	if in.Total > 0 {
+	if in.Total > 0 { // only inputs that can be read twice have been counted
 		return in, o.inputs.checkAll(ctx, in.Lines, o.checkInput)
 	}
 	in.Lines, err = checkFirst(in.Lines, o.checkInput)
@@ -174,7 +174,8 @@ func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
 	o.InputFiles, o.InputDir = o.inputs.sweep.filesOf, o.inputs.sweep.dir
 	if len(o.inputs.attached) > 0 {
 		o.InputFiles = o.filesOfInput
-	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs { // the job can do without declaring them
+	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs {
+		// too many files to declare, and with --here none must travel
 		o.InputFiles = nil
 	}
 	o.KeepFiles, o.mayBeJoined = o.KeepFiles || o.outDir != "", o.folder != nil && !o.detach

@@ -53,7 +53,7 @@ func (r *resultFile) addAll(outcomes iter.Seq2[tasks.InputResult, error], maxFai
 		switch {
 		case err != nil:
 			return failed, err
-		case o.Error == nil:
+		case o.Error == nil: // a success, which add writes below
 		case maxFailures >= 0 && failed >= maxFailures:
 			return failed, o.Err()
 		default:
@@ -91,7 +91,7 @@ func (r *resultFile) report(o tasks.InputResult) {
 		r.io.Message("%s was skipped: %s", describeFailed(failure), failure.Err.Message)
 	case r.getsProducts && string(failure.Input) == "null":
 		r.io.Message("%v", failure)
-	case r.getsProducts: // the function has got another value
+	case r.getsProducts: // the function has got earlier results, and not this input
 		r.io.Message("%v; the input is %s", failure, shortenText(string(failure.Input)))
 	default:
 		r.io.Message("%v; its value is %s", failure, shortenText(string(failure.Input)))
@@ -101,7 +101,7 @@ func (r *resultFile) report(o tasks.InputResult) {
 // add writes one outcome.
 func (r *resultFile) add(o tasks.InputResult) (err error) {
 	r.count(plainjson.OrNull(o.Value))
-	if r.zeros != nil {
+	if r.zeros != nil { // a table needs the zeros that omitempty has taken from the JSON
 		r.zeros.Watch(o.Value, r.schema)
 		o.Value = r.zeros.Fill(o.Value, r.schema)
 	}

@@ -18,12 +18,12 @@ import (
 // conflicts between created files, and failures of joined tasks. None of them ends the results
 // early.
 type sideOutcomes struct {
-	discarded    bool     // the user knows that files are discarded
+	discarded    bool     // the user has been told that files are discarded
 	noticed      []string // the beginnings of the notices of workers that the user has read
 	hasFiles     bool     // the farm keeps files of a result
 	conflicts    int      // created files whose names are already taken
-	existing     int      // conflicts with a file of the user
-	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
+	existing     int      // the part of conflicts in which the other file is the user's
+	failedFiles  int      // folders with files of failed runs that a message has named
 	firstSkipped *uint64  // position of the first skipped input; can be nil
 	failedJoined int      // joined tasks that have failed or were cancelled
 }
@@ -31,13 +31,13 @@ type sideOutcomes struct {
 const (
 	// maxNotices is the number of notices of workers that a job shows.
 	maxNotices = 5
-	// noticeStart is the number of characters in which two notices must differ, because their ends
-	// name files and workers.
+	// noticeStart is the number of first characters by which notices are compared. The rest can
+	// name a file or a worker, and so differs between repetitions of one notice.
 	noticeStart = 50
 )
 
-// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must
-// not hide them.
+// tellNotice shows the first notice of the workers, and after it only the notices that begin with
+// "warning: ". So a harmless first notice does not hide a warning.
 func (r *resultFile) tellNotice(notice string) {
 	if notice == "" {
 		return
@@ -105,9 +105,9 @@ func nameOf(r tasks.InputResult) string {
 	return warning.InputName(r.Position)
 }
 
-// endError returns the error with which the command ends: err, which is the error of the inputs or
-// nil, or else a failure of joined tasks or a conflict of files. It prints all but the first of
-// these.
+// endError returns the error with which the command ends. The candidates are err (the error of the
+// inputs, or nil), failed joined tasks, and conflicts of files. It returns the first that exists,
+// and prints the others.
 func (r *resultFile) endError(job string, err error) error {
 	var all []error
 	if err != nil {

@@ -48,7 +48,7 @@ func progressLine(j *tasks.Job, done, submitted, total int64, passed time.Durati
 // speedText uses the inputs that this command has seen finish, divided by the time that has passed.
 func speedText(j *tasks.Job, left, done int64, passed time.Duration) string {
 	switch {
-	case j == nil:
+	case j == nil: // the farm has not answered yet
 	case j.Waiting.Cause == string(waiting.EarlierJob): // that job sets the pace
 		return view.WaitsText(j)
 	case j.Waiting.Tasks > 0 && j.Running == 0:
@@ -94,6 +94,7 @@ func jobCount(j *tasks.Job) (done, all int64) {
 	}
 	all = int64(j.Total + j.Folds)
 	if j.Folds > 0 {
+		// each task that has not failed gets one fold task
 		all = int64(2*j.Total - min(j.Failed, j.Total))
 	}
 	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all
@@ -104,7 +105,7 @@ func jobCount(j *tasks.Job) (done, all int64) {
 func jobLine(first, j *tasks.Job, passed time.Duration) string {
 	done, all := jobCount(j)
 	before, _ := jobCount(first)
-	if j.State == "open" {
+	if j.State == "open" { // inputs still arrive, so the total is unknown
 		what := "tasks"
 		if j.Inputs > 0 {
 			what = "inputs"

@@ -45,7 +45,8 @@ func (a *actions) showProgress(watch *jobWatch, line func() string) *console.Pro
 // a small screen.
 const maxStageLines = 9
 
-// stageLines returns the progress lines of the earlier stages, and then that of the last one.
+// stageLines returns the progress lines of the earlier stages, and then the line of the last stage,
+// whose ID is last. If there are too many, it leaves out succeeded stages first.
 func stageLines(earlier []*tasks.Job, last, lastLine string) (lines []string) {
 	hidden := max(len(earlier)-maxStageLines, 0)
 	if hidden > 0 {

@@ -33,7 +33,7 @@ type outOptions struct {
 	rows         *wholeRows // nil unless the inputs of such a function can have further columns
 	outDir       string     // folder for the files that the inputs create; "" if they are not written
 	mayBeJoined  bool       // the job is a program, whose calls can submit further tasks
-	wantsNoFiles bool       // the user has said so, and needs no warning of discarded files
+	wantsNoFiles bool       // --keep-files=false, so discarded files need no warning
 	stderr       bool       // print the standard error of each task
 }
 
@@ -77,11 +77,12 @@ type resultFile struct {
 
 	sideEvents sideOutcomes
 
-	missedFile    bool               // an input has failed for lack of a file
-	firstFailure  *tasks.InputResult // nil unless an input has failed
-	cancelled     int                // inputs without a result that were cancelled, and have not failed
-	skipped       int                // the same for skipped inputs
-	empty, filled int                // numbers of the results that are {}, and of the others except null and ""
+	missedFile   bool               // an input has failed for lack of a file
+	firstFailure *tasks.InputResult // nil unless an input has failed
+	cancelled    int                // inputs without a result that were cancelled, and have not failed
+	skipped      int                // the same for skipped inputs
+	// empty counts the results that are {}. filled counts all other results except null and "".
+	empty, filled int
 }
 
 // noResults returns a file that drops the results.
@@ -98,7 +99,8 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 		r.to, r.plain = a.io.JSONOut(), o.asText(records.Auto)
 		if r.plain {
 			r.to = a.io.TextOut()
-		} else if !a.io.OutTerm && o.display.each == nil { // otherwise each line must appear in its place among other output
+		} else if !a.io.OutTerm && o.display.each == nil {
+			// a terminal, or a hook that prints too, needs each line at once
 			r.lines = newLineBuffer(r.to)
 			r.to = r.lines
 		}

@@ -10,14 +10,15 @@ import (
 	"farm/tasks"
 )
 
-// tellKeptFiles names the command that fetches the created files, if the results have some and have
-// not written them.
+// tellKeptFiles names the command that fetches the created files, if the job has created any and
+// this command has no --out-dir. r.sideEvents has the facts about files that came with the results.
 func (a *actions) tellKeptFiles(ctx context.Context, conn *connect.Connection, job string, r *resultFile) {
 	if r.outDir != "" {
 		return
 	}
 	hasFiles := r.sideEvents.hasFiles
-	if !hasFiles && r.mayBeJoined { // successful joined tasks are not among the results
+	// r has not seen the files of successful joined tasks, which Spawned counts
+	if !hasFiles && r.mayBeJoined {
 		j, err := conn.JobHandle(job).Get(ctx)
 		hasFiles = err == nil && j.Spawned > 0 && showsFiles(ctx, conn, job)
 	}
@@ -45,7 +46,8 @@ func fetchCommand(hasFailures bool) []string {
 	return []string{"farm", "job", "results"}
 }
 
-// conflictAdvice returns the ways out of the conflicts of a job's files.
+// conflictAdvice returns the remedies for created files whose names were taken, either within the
+// job or by files of the user.
 func (r *resultFile) conflictAdvice(job string) string {
 	var ways []string
 	withUserFiles := r.sideEvents.existing

@@ -26,7 +26,7 @@ type retryOptions struct {
 	// limits the wait for the farm, so scripts pass a short value that must not cut their inputs
 	// short.
 	Timeout time.Duration
-	// attemptTimeout replaces the limit.
+	// attemptTimeout (--attempt-timeout) replaces the limit, also by a lower one.
 	attemptTimeout time.Duration
 }
 
@@ -52,6 +52,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 			if o.Timeout != 0 && o.attemptTimeout != 0 {
 				return usage.Errorf("job retry: use either --timeout or --attempt-timeout")
 			}
+			// The retry of a job with --here stops at a changed file, unless that file is ignored.
 			return cmdline.ForEach(named.WithCheckedRetries(ctx, ignored), a.io, args, func(ctx context.Context, id string) (func() error, error) {
 				return a.retryJob(ctx, conn, c, &o, id)
 			})
@@ -78,6 +79,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
+	// With --here, the retry can overwrite the files of a later job in the same folder.
 	a.farm.WarnOfLater(ctx, conn.Client, before)
 	j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, timeout)
 	changesLimits := timeout != 0 || o.RetryOptions != tasks.RetryOptions{} || c.IsSet("retries")
@@ -87,6 +89,8 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
+	// Job.Retries counts how often the whole job has been retried, so it stays equal if nothing
+	// runs again. A wrong total of the fold then stays wrong.
 	if wrongTotal := j.FoldError(); wrongTotal != nil && j.Retries == before.Retries {
 		return nil, wrongTotal
 	}
@@ -189,6 +193,8 @@ func highestTimeout(ctx context.Context, conn *connect.Connection, j *tasks.Job)
 			if err != nil {
 				return 0, err
 			}
+			// In a map, only the tasks of the fold have a namespace. first is nil for a job that is
+			// no map, in which any task can have one.
 			if ofFold := first != nil && t.Namespace != ""; !ofFold {
 				highest = max(highest, taskopts.TimeLimit(t.Options.Timeout, t.Kind == string(kinds.Command)))
 			}

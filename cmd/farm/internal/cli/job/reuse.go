@@ -75,9 +75,10 @@ func (a *actions) warnOfRefresh(ctx context.Context, conn *connect.Connection, i
 	}
 }
 
-// unfinishedRefresh returns the refresh for warnOfRefresh, or nil. That is the last job without
-// --reuse that has the same work as the job with the ID and comes before it, if it lacks inputs and
-// an even older job with this work exists. jobs has the newest first.
+// unfinishedRefresh returns the refresh for warnOfRefresh, or nil. jobs has the newest first. Among
+// the older jobs with the same work and token as the job id, it takes the newest without --reuse.
+// That job counts if it has not received all its inputs, and if an even older job with this work
+// exists.
 func unfinishedRefresh(jobs []*tasks.Job, id string) *tasks.Job {
 	i := slices.IndexFunc(jobs, func(j *tasks.Job) bool { return j.ID == id })
 	if i < 0 {

@@ -68,6 +68,7 @@ func (a *actions) tellWhatRuns(ctx context.Context, o *runOptions, in datafile.I
 	}
 	defer conn.Close()
 	run := conn.Map(o.Map, eachOf(inputs))
+	// There is one sentence for each input that would run.
 	sentences, err := run.Preview(o.withOwnFiles(ctx, nil))
 	if err != nil {
 		return err

@@ -38,7 +38,8 @@ func changeFailureLimit(ctx context.Context, conn *connect.Connection, c *cli.Co
 	return err
 }
 
-// failureLimitText returns the number of a job's inputs that may fail, or "" if the job has none.
+// failureLimitText returns the number of a job's inputs that may fail, or "" if the job has neither
+// a limit nor inputs.
 func failureLimitText(j *tasks.Job) string {
 	if j.StopAfter == 0 && j.Inputs == 0 {
 		return ""

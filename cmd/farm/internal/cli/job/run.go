@@ -127,7 +127,8 @@ func (o *runOptions) validate() (err error) {
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
-	if len(o.From) > 0 { // the command works on the earlier output
+	// the command reads the earlier output, so it gets no input as its last argument
+	if len(o.From) > 0 {
 		o.template.Close()
 	}
 	o.checkSpelling = shell.Line{Command: o.Command, Shell: o.Shell, Bash: o.Bash, Env: o.Env}.Checker(o.template)

@@ -37,7 +37,8 @@ func (a *actions) loadFold(o *runOptions) (work.Source, error) {
 func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connection) error {
 	items, err := conn.Namespace(o.FoldNamespace).Items(ctx)
 	switch {
-	case errors.Is(err, tasks.ErrLimit): // the fold itself finds out
+	case errors.Is(err, tasks.ErrLimit):
+		// the namespace is too large to read, so the fold itself finds out
 		return nil
 	case err != nil && !errors.Is(err, tasks.ErrNotFound):
 		return err

@@ -37,7 +37,7 @@ func (a *actions) chooseInputs(o *runOptions) error {
 		if mayHaveData(a.io) && !in.stdinHasID && !o.getsProducts {
 			a.io.Message("the command has no placeholder, so it runs once; add {} or --in - to run it for each line of standard input")
 		}
-	case in.sweep.given():
+	case in.sweep.given(): // --files and --grid have no format
 	// The placeholders name columns, so each input is a row.
 	case command.needsColumns():
 		in.Type = &records.Type{Kind: records.Map, Name: "a row", Elem: &records.Type{}}
@@ -45,10 +45,11 @@ func (a *actions) chooseInputs(o *runOptions) error {
 		in.Format, in.Encoding = records.Text, cmp.Or(in.Encoding, "utf-8") // a NUL byte must not pass for UTF-16
 	}
 	in.Arguments = command.columns
-	if o.tag { // it shows the whole row
+	if o.tag { // --tag shows the whole row, so keep all columns
 		in.Arguments = slices.Clone[[]string]
 	}
-	if in.Format == records.Text { // a command that fits no line must not wait for one
+	// try a sample line, so that a wrong command fails before it waits for input
+	if in.Format == records.Text {
 		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
 			return templateError(err)
 		}

@@ -45,6 +45,7 @@ func (a *actions) commandDisplay(tag bool) display {
 
 // printStderr passes on the standard error of an input.
 func (a *actions) printStderr(r tasks.InputResult, tag bool) {
+	// Of long output, farm keeps the beginning in Stderr and the end in StderrEnd.
 	if r.StderrCut && !strings.HasSuffix(r.Stderr, "\n") {
 		r.Stderr += "\n"
 	}

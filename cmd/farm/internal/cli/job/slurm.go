@@ -24,8 +24,8 @@ import (
 // jobIdleExit is the time without a task after which a job gives an allocation back.
 const jobIdleExit = "1m"
 
-// sharingPause is the time between two looks for shared workers. An idle one stays for five minutes
-// by default.
+// sharingPause is the time between two looks for shared workers. These are workers with the same
+// Slurm options that the command has not started. An idle one stays for five minutes by default.
 const sharingPause = 30 * time.Second
 
 // requireSlurm lets a job with --slurm require the labels of its workers, so that the login machine
@@ -59,7 +59,7 @@ func (o *jobOptions) checkOwnAllocation() error {
 func (o *jobOptions) useOwnAllocations() {
 	o.ownAllocation = true
 	o.Labels[remote.OwnLabel] = remote.OwnValue
-	if o.kind() != kinds.Command { // batches would otherwise grow
+	if o.kind() != kinds.Command { // by default, one task would take ever more inputs
 		o.Chunk = max(o.Chunk, 1)
 	}
 }
@@ -194,6 +194,8 @@ func (a *actions) watchSharedWorkers(ctx context.Context, conn *connect.Connecti
 // warnOfSharedWorkers warns once if workers that the command has not started can run the commands
 // of its job.
 func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connection, o *jobOptions) {
+	// The label has a hash of the Slurm options, and can have a mark of one job after it. A worker
+	// whose label is only the hash can run that job too.
 	hash, hasMark := kinds.SharedAllocation(remote.OptionsLabel, o.Labels[remote.OptionsLabel])
 	// If the label names no job, the command cannot tell its own workers from others.
 	mayBeOwn := !hasMark && a.fleet != nil
@@ -214,7 +216,7 @@ func (a *actions) warnOfSharedWorkers(ctx context.Context, conn *connect.Connect
 // tellOfBatchEnvironment says how the retried inputs of a job with --here get the same environment
 // as its other inputs.
 func (a *actions) tellOfBatchEnvironment(ctx context.Context, conn *connect.Connection, id string) {
-	first, _ := conn.MapOptions(ctx, id) // the retry has succeeded
+	first, _ := conn.MapOptions(ctx, id) // the retry has succeeded, so an error only drops this advice
 	if first == nil {
 		return
 	}

@@ -62,9 +62,9 @@ func (a *actions) startHosts(ctx context.Context, conn *connect.Connection, o *j
 	return fleet, nil
 }
 
-// canBeginOn reports whether a worker may be able to run the job if its hosts stall. The workers
-// that exist decide for which architectures a program is built, so one of them must be like the
-// hosts.
+// canBeginOn reports whether a worker may be able to run the job if its hosts stall. A program is
+// built for the architectures of the existing workers, so the worker must have the architecture of
+// the hosts, which is that of this binary.
 func (o *jobOptions) canBeginOn(w tasks.WorkerStatus) bool {
 	for name, value := range o.Labels {
 		if own, has := w.Labels[name]; !has || own != value {

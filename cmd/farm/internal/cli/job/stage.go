@@ -94,7 +94,7 @@ func (a *actions) followPipe(ctx context.Context, o *jobOptions) (release func()
 	case o.inputs.fromStdin():
 		return nil, usage.Errorf("%s: standard input has the ID of the earlier job, so name the inputs with --in FILE, --files or --grid, "+
 			"or take those of that job with --from", o.verb)
-	case o.noSandbox: // it needs a farm of its own
+	case o.noSandbox: // the command must start its own farm, and cannot take over the pipe's
 		return func() {}, read()
 	}
 	return a.farm.FollowPipe(ctx, o.addr, read)
@@ -107,7 +107,7 @@ func (a *actions) readID(ctx context.Context, verb string) (string, error) {
 	}
 	var data []byte
 	done := make(chan error, 1)
-	go func() { // a read cannot be interrupted
+	go func() { // a read cannot be interrupted, so it runs in a goroutine
 		var err error
 		data, err = io.ReadAll(io.LimitReader(a.io.In, maxPiped))
 		done <- err
@@ -146,6 +146,7 @@ func (a *actions) checkStage(ctx context.Context, conn *connect.Connection, o *j
 		if i == 0 && len(o.From) > 0 {
 			in.Total = int64(j.Inputs)
 		}
+		// A local farm holds (pauses) the jobs of earlier commands when it starts.
 		if err := a.farm.ContinueHeld(ctx, conn.Client, j); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ func skippedError(ctx context.Context, conn *connect.Connection, stage string, p
 		job += " (" + present.Visible(shortenText(cmp.Or(j.Command, j.Call))) + ")"
 	}
 	reason := failureText(cause.Err)
-	if cause.Err != nil && cause.Err.Kind == "exit" { // its message has that word
+	if cause.Err != nil && cause.Err.Kind == "exit" { // the message already has the word "exit"
 		reason = cause.Err.Message
 	}
 	return fmt.Errorf("job %s lacks results, because %s has failed in job %s: %s\nAfter a repair, repeat the pipeline. After a passing fault, %s",
@@ -106,6 +106,7 @@ func (a *actions) leaveEarlierJobs(ctx context.Context, conn *connect.Connection
 				continue
 			}
 			isOfPipe := id == o.pipedJob && earlier.Created.After(o.pipeBegan)
+			// Only a job with --here has a Folder.
 			isInTheWay := failure != nil && isOfPipe && (conn.IsTemporary() || earlier.Folder != "")
 			if isInTheWay && !mayBeAwaited(ctx, conn, earlier.ID, cancelled) {
 				a.cancelJob(ctx, conn, earlier.ID)

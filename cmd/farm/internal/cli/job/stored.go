@@ -18,15 +18,15 @@ const (
 	notableBytes = 256 << 20
 	// namedBytes is the size below which the message leaves out a kind of stored data.
 	namedBytes = 1 << 20
-	// storedTimeout limits the questions for the note.
+	// storedTimeout limits the requests of tellStored.
 	storedTimeout = 10 * time.Second
 )
 
 // These constants repeat rules of the scheduler.
 const (
 	day        = 24 * time.Hour
-	usualKeep  = 7 * day // of a finished task
-	spareBytes = 2 << 30 // of shared files that stay for a day after their job has succeeded
+	usualKeep  = 7 * day // default retention period of a finished task
+	spareBytes = 2 << 30 // the largest shared files that stay for a day after a job's success
 )
 
 // tellStored tells how much space a job keeps, if that is notable. The note is left out if the farm

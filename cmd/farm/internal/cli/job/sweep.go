@@ -26,7 +26,7 @@ type sweep struct {
 	asText   bool // the values stay as the user has typed them
 	inPlace  bool // no file travels, so the paths stay as the patterns give them
 
-	// open sets these fields if there are patterns. They are as in tasks.Map.
+	// open sets these fields if there are patterns. They become tasks.Map.InputDir and InputFiles.
 	dir     string
 	filesOf func(json.RawMessage) ([]string, error)
 }
@@ -114,8 +114,8 @@ func (s *sweep) open(streams *console.Streams, o *records.ReaderOptions) (in dat
 }
 
 // nameOfPath returns the name of the parameter or field that gets the path of a file. others has
-// the names of --grid. If they leave exactly one string of t without a value, that string gets the
-// path. Otherwise the name is fileColumn.
+// the names that --grid fills. If exactly one string field of t is not among them, that field gets
+// the path. Otherwise the name is fileColumn.
 func nameOfPath(t *records.Type, others []string) string {
 	if t == nil {
 		return fileColumn

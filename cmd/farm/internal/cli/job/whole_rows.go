@@ -43,7 +43,7 @@ func (w *wholeRows) arguments(inputs iter.Seq2[json.RawMessage, error]) iter.Seq
 	}
 }
 
-// keep stores the row of an input, unless an earlier reading has.
+// keep stores the row of an input, unless an earlier pass over the inputs has stored it.
 func (w *wholeRows) keep(position int, row []byte) (err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -41,7 +41,7 @@ func workerText(w tasks.JobWorker) string {
 	if w.Failures > 0 {
 		line += fmt.Sprintf(", %d failed %s", w.Failures, present.Noun(int(w.Failures), "attempt"))
 	}
-	if w.Rests {
+	if w.Rests { // a cooldown after failures
 		line += "; it rests, and gets only a probe now and then"
 	}
 	return line
@@ -86,11 +86,11 @@ func onOneMachine(workers []tasks.JobWorker, status *tasks.Status) bool {
 }
 
 // finishing returns the advice on how to finish a job with more retries. The advice depends on the
-// command that prints it: see byRepeating and byRetrying.
+// command that prints it, and comes from byRepeating or byRetrying.
 type finishing func(j *tasks.Job, retries int) string
 
-// byRepeating is the finishing for the command that has started the job. That command runs failed
-// inputs again only in a job that has been cancelled.
+// byRepeating is the finishing for the command that has started the job. A repetition of that
+// command runs failed inputs again only in a job that has been cancelled.
 func byRepeating(j *tasks.Job, retries int) string {
 	if j.State == "cancelled" || j.Stopped != "" || j.Incomplete != "" {
 		return fmt.Sprintf(`repeat the command with "--id %s --retries %d" among its flags`, j.ID, retries)
@@ -120,8 +120,8 @@ func suspectsText(j *tasks.Job, how finishing) string {
 	return fmt.Sprintf("job %s has had only failures on %s; if %s the cause, %s to finish the job elsewhere", j.ID, who, cause, how(j, retries))
 }
 
-// tellOfWorkers prints a summary at the end of a job if its machines differ, and says how to finish
-// a job that one has spoiled.
+// tellOfWorkers prints a summary at the end of a job if some workers have done clearly worse than
+// others. If inputs have failed only because of one machine, it says how to finish the job.
 func (a *actions) tellOfWorkers(ctx context.Context, conn *connect.Connection, id string, how finishing) {
 	ctx, cancel := context.WithTimeout(ctx, summaryTimeout)
 	defer cancel()
@@ -164,8 +164,8 @@ func showWorkers(j *tasks.Job, line func(name string, v any)) {
 	line("advice", suspectsText(j, byRetrying))
 }
 
-// raiseKeptRetries gives a job that the command continues the retries of the command, if these are
-// more.
+// raiseKeptRetries raises the retries of a continued job to the command's --retries, if that is
+// higher.
 func (a *actions) raiseKeptRetries(ctx context.Context, conn *connect.Connection, o *jobOptions) {
 	if o.ID == "" || o.Retries <= 0 {
 		return

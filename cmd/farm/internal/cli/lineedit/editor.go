@@ -123,6 +123,7 @@ func (e *Editor) ReadLine(ctx context.Context, prompt string) (Line, error) {
 		return line, nil
 	}
 	e.newTerminal()
+	// Package term returns the same error for Ctrl-C and Ctrl-D.
 	interrupted := e.keys.last == ctrlC
 	if interrupted {
 		e.keys.unread, e.keys.last = nil, 0 // drops the rest of the cancelled line

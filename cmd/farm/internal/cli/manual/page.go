@@ -59,7 +59,7 @@ func pagesFrom(path string, c *cli.Command, examples map[string][]Example) []Pag
 	return pages
 }
 
-// helpName is the name of the command and of the flag that the library adds while it runs.
+// helpName is the name of the command and of the flag that package cli adds while it runs.
 const helpName = "help"
 
 // Name returns the command as a user types it.

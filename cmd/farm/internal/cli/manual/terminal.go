@@ -112,6 +112,7 @@ func (t *terminal) wrap(first, further, mark string, words []string) {
 func commandParts(line string) (parts []string) {
 	quoted, afterFlag := false, false
 	for word := range strings.SplitSeq(line, " ") {
+		// A word that begins with -, [ or | is no value of the flag before it.
 		if quoted || afterFlag && strings.IndexAny(word, "-[|") != 0 {
 			parts[len(parts)-1] += " " + word
 		} else {

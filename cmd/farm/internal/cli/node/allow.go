@@ -40,7 +40,8 @@ func allowFlags(a *worker.Allowance) []cli.Flag {
 		cmdline.PassEnvFlag(&a.PassEnv),
 		cmdline.RepeatedFlag("hide", "keep the file or folder at `PATH` from commands, like farm's own data and tokens; may be repeated", &a.Hidden),
 		&cli.GenericFlag{Name: "local-folder", Hidden: true, Usage: "treat `FOLDER`, that of a local farm, like farm's other data", Value: cmdline.Setter(func(path string) error {
-			if _, err := os.Stat(path); err == nil { // --ssh names the paths of its client, which few hosts have
+			// --ssh passes the paths of its client's machine, which most hosts lack
+			if _, err := os.Stat(path); err == nil {
 				a.Secrets = append(a.Secrets, path)
 			}
 			return nil
@@ -64,6 +65,7 @@ func checkHidden(c *cli.Context) error {
 func hideToken(c *cli.Context, a *worker.Allowance, tokenFile string) {
 	a.Secrets = append(a.Secrets, c.String(tokenFile), c.String("config"))
 	token := strings.Clone(c.String("token"))
+	// Give the flag its own copy of the token first, because the original is overwritten below.
 	if token == "" || c.Context.Value(OwnProcess{}) == nil || c.Set("token", token) != nil {
 		return
 	}

@@ -84,7 +84,8 @@ var (
 // serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm
 // refuses it.
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
-	wanted, stop := context.WithCancelCause(ctx) // ends for all reasons but the lifetime
+	// ends at a signal or after idleness; ctx also ends with the lifetime
+	wanted, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	ctx, expire := context.WithCancelCause(wanted)
 	defer expire(nil)
@@ -127,7 +128,7 @@ func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, str
 			service.send(fmt.Sprint("EXTEND_TIMEOUT_USEC=", (o.drainTimeout + endReserve).Microseconds()))
 			drain(context.Cause(ctx))
 			continue
-		case <-exit:
+		case <-exit: // the lifetime is over, so stop waiting for the worker
 		case err := <-ended:
 			if leaderstream.Stopped(err) {
 				o.log.Info("this worker has ended", "reason", "an operator has stopped it")
@@ -186,6 +187,8 @@ type idleClock struct {
 func (c *idleClock) advance(s worker.Stats, step time.Duration) error {
 	before := c.finished
 	c.finished = s.Succeeded + s.Failed
+	// Open work is an attempt that has not begun, a report that the farm has not confirmed, or the
+	// unstored state of a loop.
 	hasOpenWork := s.Connected && (s.Waiting+s.Unsettled > 0 || s.HasWorkingCopies)
 	switch {
 	case s.Running > 0 || c.finished != before || hasOpenWork:

@@ -48,8 +48,9 @@ type lifespan struct {
 	steps        lastSteps
 	log          *slog.Logger
 
-	askEnd  func(context.Context) (time.Time, error) // like slurm.End; nil if the lifetime is fixed
-	moveEnd func(time.Duration)                      // like worker.Worker.MoveEnd
+	// asks Slurm for the end; nil if the lifetime is fixed
+	askEnd  func(context.Context) (time.Time, error)
+	moveEnd func(time.Duration) // shifts the time of the worker's hand-over
 }
 
 func (o *workerOptions) newLifespan(w *worker.Worker) *lifespan {
@@ -76,7 +77,9 @@ func (l *lifespan) follow(ctx context.Context, drain func()) (exit time.Time) {
 			return l.steps.exit
 		case <-time.After(min(time.Until(next), askEndEvery)):
 		}
-		asked := time.Now() // a suspension can outdate the answer, so only the steps that are due by now rely on it
+		// Take the time before the question. A suspension can outdate the answer, so only the steps
+		// that were due at this time rely on it.
+		asked := time.Now()
 		err := l.update(ctx)
 		next = l.steps.drain
 		if asked.Before(next) {

@@ -32,8 +32,8 @@ type lineQueue struct {
 	bytes      int           // of lines, and of the one that is being written
 	dropped    int           // lines since the newest one in lines
 	emptied    chan struct{} // closed when drain ends; nil while it does not run
-	hurryUntil time.Time
-	stalled    bool // flush has given up, and the queue has not been empty since then
+	hurryUntil time.Time     // until then, Write does not wait
+	stalled    bool          // flush has given up, and the queue has not been empty since then
 }
 
 // queuedLine is a line with the number of dropped lines before it.

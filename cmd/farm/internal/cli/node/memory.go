@@ -113,7 +113,9 @@ type memoryLimits struct {
 // check refuses an allocation unless it fits into the heap twice, because unchecked small
 // allocations accompany a large one.
 func (l memoryLimits) check(size int64) *headroom.Error {
-	const widePart = 64 // of the mapped memory; a wider block must reuse the place of garbage
+	// A block above 1/widePart of the mapped memory is wide. A collection comes first, so that the
+	// block can reuse the place of garbage.
+	const widePart = 64
 	l.heap += memory.Borrowed()
 	isWide := l.mapped > 0 && size > l.mapped/widePart
 	if isWide || heapBytes("objects")+2*size > l.heap || !l.canPlace(size) {
@@ -133,7 +135,8 @@ func (l memoryLimits) check(size int64) *headroom.Error {
 
 // canPlace reports whether a block fits below the limit of mapped memory. Go never unmaps its heap,
 // and does not show the sizes of the gaps in it. So the block must fit behind the heap, or be a
-// small part of all gaps. The reserve is for a block that still finds no gap.
+// small part of all gaps. 1/reservePart of the limit stays free, for a block that was expected to
+// find a gap but does not.
 func (l memoryLimits) canPlace(size int64) bool {
 	const reservePart = 8
 	if l.mapped == 0 || size <= gapBytes()/gapPart {
@@ -160,7 +163,7 @@ func runtimeBytes(class string) int64 {
 
 // mappedBytes returns the memory that counts for ulimit -d.
 func mappedBytes() int64 {
-	status, _ := os.ReadFile("/proc/self/status") // the limit has come from the same folder
+	status, _ := os.ReadFile("/proc/self/status") // /proc exists, because the limit was read there
 	_, rest, _ := strings.Cut(string(status), "VmData:")
 	var kib int64
 	_, _ = fmt.Sscan(rest, &kib)

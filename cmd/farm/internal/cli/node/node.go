@@ -151,8 +151,8 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	refuseLargeValues()
 	n, err := replica.Start(ctx, o.Config)
 	if errors.Is(err, replica.ErrDataInUse) {
-		// The exit code of a refusal would keep systemd from starting the node again when the
-		// folder is free.
+		// Return only the text, without the kind of the error. The exit code of a refusal would
+		// keep systemd from starting the node again when the folder is free.
 		return errors.New(err.Error())
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func (a *actions) runNode(ctx context.Context, o *nodeOptions) error {
 	tend, stop := context.WithCancel(ctx)
 	defer stop()
 	go gcpace.Adjust(tend, gcpace.NodeGarbage)
-	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
+	out := &lineQueue{to: a.io.Out} // standard output can have the same stalled reader as the log
 	defer out.flush()
 	fmt.Fprintf(out, "ready id=%s api=%s raft=%s\n", n.ID(), n.API(), n.RaftAddr())
 	service.serving(n.ID(), n.API())

@@ -24,7 +24,7 @@ func prepareProcess(ctx context.Context) (refused []error) {
 	if ctx.Value(OwnProcess{}) == nil {
 		return nil
 	}
-	signal.Ignore(syscall.SIGHUP) // unlike a handler, this outlasts the new start
+	signal.Ignore(syscall.SIGHUP) // unlike a handler, this survives the exec
 	if err := process.SetTimerSlack(process.NodeTimerSlack); err != nil {
 		refused = append(refused, fmt.Errorf("timers stay precise, so the process uses more CPU time: %w", err))
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // settingPrefix returns the beginning of the environment variables of "farm node" or "farm worker".
-// FARM_ alone would make them take the FARM_TOKEN of a client.
+// With the prefix FARM_ alone, --token would take the FARM_TOKEN of a client.
 func settingPrefix(verb string) string { return "FARM_" + strings.ToUpper(verb) + "_" }
 
 // maxSettingsBytes is the largest size of a settings file.

@@ -32,8 +32,8 @@ type sshOptions struct {
 	tunnel *tunnel.Worker
 }
 
-// withSSHFlags adds the flags for ssh to the other flags of a worker, and makes these record their
-// texts.
+// withSSHFlags adds the flags for ssh to the other flags of a worker, and wraps each
+// cli.GenericFlag so that it records its values in o.texts.
 func (o *sshOptions) withSSHFlags(flags []cli.Flag) []cli.Flag {
 	o.texts = map[string][]string{}
 	for _, f := range flags {
@@ -185,7 +185,7 @@ func (a *actions) keepHosts(c *cli.Context, o *workerOptions) error {
 	case <-stopping.Done():
 	}
 	fleet.Drain()
-	if printsMessages(c, a.io) { // in a log, each worker says so
+	if printsMessages(c, a.io) { // in a log, each worker reports its own drain
 		cfg.Notify(remote.Notice{Text: "the workers take no new tasks, and end after their running attempts"})
 	}
 	select {

@@ -65,7 +65,8 @@ func lastEvent(err error) tunnel.Event {
 	return tunnel.Event{Kind: tunnel.Failed, Text: err.Error()}
 }
 
-// dialer returns uplink.Config.Tunnel.
+// dialer returns the function with which the worker reaches nodes through its tunnel, or nil
+// without a tunnel.
 func (o *sshOptions) dialer() func(context.Context, string) (net.Conn, error) {
 	if o.tunnel == nil {
 		return nil

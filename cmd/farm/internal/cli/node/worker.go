@@ -105,7 +105,7 @@ func (a *actions) workerCommand(verbs []*cli.Command) *cli.Command {
 }
 
 // checkOrRunWorker loads the settings, and then checks them, runs a worker, or starts workers on
-// other machines. unprepared is the result of prepareProcess.
+// other machines. unprepared has the settings of the process that the system has refused.
 func (a *actions) checkOrRunWorker(c *cli.Context, o *workerOptions, unprepared []error) error {
 	defer o.endLog(a.io)
 	ignored, err := loadSettings(c, os.Environ())
@@ -183,7 +183,7 @@ func (a *actions) runWorker(ctx context.Context, o *workerOptions) error {
 		o.log.Warn("this worker has fewer slots, because it may open too few files: raise ulimit -n", "slots", granted.Slots, "wanted", o.slots, "open_files", int(limit))
 	}
 	service := &serviceNotifier{log: o.log}
-	out := &lineQueue{to: a.io.Out} // it can lead to the reader of the log
+	out := &lineQueue{to: a.io.Out} // standard output can have the same stalled reader as the log
 	defer out.flush()
 	ready := sync.OnceFunc(func() { fmt.Fprintf(out, "ready name=%s %s\n", o.name, describeOffer(granted.Slots, o.offer)) })
 	link := uplink.New(uplink.Config{Worker: o.name, Join: o.join, Token: o.token, Level: api.NewestLevel, Log: o.log, Tunnel: o.dialer(),

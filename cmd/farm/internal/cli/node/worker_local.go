@@ -42,7 +42,7 @@ func (o *workerOptions) findFarm(c *cli.Context) (err error) {
 		return usage.Errorf("worker: %v: %s", err, advice)
 	}
 	defer local.Release()
-	if local.Gated {
+	if local.Gated { // a temporary farm
 		return usage.Errorf(`worker: the farm of this folder ends with the command that has started it: use "farm dev", or %s`, advice)
 	}
 	if own, _ := os.Hostname(); local.Host != "" && local.Host != own {

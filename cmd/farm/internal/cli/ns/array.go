@@ -24,6 +24,7 @@ func (a *actions) setArray(c *cli.Context, files *datafile.Reader, array *npy.Ar
 		if err != nil {
 			return err
 		}
+		// With the context of Gather, sets collects the skips and conflicts that --id causes.
 		sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
 		return a.endViewSets(sets, v.WithID(sets.ID).SetArray(sets.Gather(ctx), key, array.Value))
 	})

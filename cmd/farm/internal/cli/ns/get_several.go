@@ -77,7 +77,7 @@ func (p *severalPrinter) lines(ctx context.Context, row *tasks.Row) []valueLine 
 	var lines []valueLine
 	var failed []valueLine
 	for i, x := range row.Values {
-		if row.Exists && errors.Is(x.Err, tasks.ErrNotFound) {
+		if row.Exists && errors.Is(x.Err, tasks.ErrNotFound) { // the namespace lacks this variable
 			continue
 		}
 		p.isFound[i] = p.isFound[i] || row.Exists

@@ -36,7 +36,9 @@ func (a *actions) showOne(ctx context.Context, conn *connect.Connection, name st
 	}
 	out := a.io.Out
 	switch {
-	case missing != nil: // the activity explains the error: its first call may have failed, or it has left timers
+	case missing != nil:
+		// The namespace does not exist, but its activity can explain that: its first call may have
+		// failed, or it has left timers.
 		out = a.io.Err
 	case asJSON:
 		object := view.Namespace(n)

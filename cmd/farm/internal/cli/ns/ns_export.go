@@ -57,7 +57,7 @@ func (a *actions) runNsExport(ctx context.Context, conn *connect.Connection, nam
 	if err != nil {
 		return fmt.Errorf("write the export: %w", err)
 	}
-	delete(held.Items, namespace.ReceiptsItem) // the count is that of "farm ns show"
+	delete(held.Items, namespace.ReceiptsItem) // farm's own record of IDs does not count as an item
 	if asJSON {
 		return a.io.PrintJSON(view.ExportJSON{Namespace: name, Version: held.Version, Items: len(held.Items), Bytes: size, File: file})
 	}

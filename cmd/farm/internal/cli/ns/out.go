@@ -31,7 +31,7 @@ func (a *actions) runOut(ctx context.Context, conn *connect.Connection, c *cli.C
 	if c.Bool("json") || c.Bool("type") || c.Bool("lines") {
 		return usage.Errorf("the name of the file chooses what --out writes, so remove --json, -o, --type and --lines")
 	}
-	if err := requestFor(nil).Check(path); err != nil {
+	if err := requestFor(nil).Check(path); err != nil { // the check needs no namespaces
 		return usage.Errorf("--out %s: %v", path, err)
 	}
 	group, err := a.groupToRead(ctx, conn, selection, c.Bool("stale"))

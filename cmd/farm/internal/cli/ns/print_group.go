@@ -46,6 +46,7 @@ func (a *actions) runGet(ctx context.Context, conn *connect.Connection, o *getOp
 	}
 	var p *valuePrinter
 	options := tasks.ScanOptions{Variables: []string{o.key}, Pages: o.pages, Repeatable: !tasks.IsSelection(o.selection)}
+	// Scan can call the function again after a change of the leader, so each call begins anew.
 	err = group.Scan(ctx, options, func(s *tasks.Scan) error {
 		p = &valuePrinter{a: a, conn: conn, options: o, scan: s}
 		if !o.showType || o.json {
@@ -186,7 +187,8 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 		a.io.Message("warning: %s", warning)
 	}
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
-		for _, f := range failed.Failed[:min(len(failed.Failed), tasks.MaxView)] { // each of them costs a request
+		// limited, because each failure costs a request
+		for _, f := range failed.Failed[:min(len(failed.Failed), tasks.MaxView)] {
 			f.Err = missingNamespace(ctx, conn.Namespace(f.Namespace), f.Err)
 		}
 		return cmdline.ReportViewError(a.io, err)
@@ -242,7 +244,9 @@ func (l *gatheredList) spill() (err error) {
 		if l.file, err = os.CreateTemp("", "farm-gather-"); err != nil {
 			return err
 		}
-		_ = os.Remove(l.file.Name()) // not even a kill leaves it behind; discard tries again where an open file must stay
+		// Remove it at once, so that not even a kill leaves it behind. On a system that cannot
+		// remove an open file, discard tries again.
+		_ = os.Remove(l.file.Name())
 	}
 	_, err = l.file.Write(l.text)
 	l.text = l.text[:0]

@@ -34,7 +34,7 @@ func (a *actions) scatterCommand() *cli.Command {
 			switch array, err := o.ReadArray(c.Context, tasks.MaxArrayBytes); {
 			case err != nil:
 				return err
-			case array != nil:
+			case array != nil: // a .npy file
 				return a.scatterArray(c, &o, array, args[0], args[1])
 			}
 			o.MaxRecord, o.Arrays = maxScatter, records.ArraysSplit
@@ -64,6 +64,7 @@ func (a *actions) runScatter(ctx context.Context, c *cli.Context, conn *connect.
 	if err != nil {
 		return err
 	}
+	// With the context of Gather, sets collects the skips and conflicts that --id causes.
 	sets := &warning.NamedSets{ID: c.String("id"), Variable: key}
 	if err := a.endViewSets(sets, scatter(sets.Gather(ctx), v.WithID(sets.ID))); err != nil {
 		return err

@@ -59,6 +59,8 @@ func (a *actions) changeTogether(ctx context.Context, conn *connect.Connection, 
 // forEachName calls do for several namespaces, and shows their remarks and errors in order.
 func (a *actions) forEachName(ctx context.Context, names []string, do func(ctx context.Context, ns string) error) error {
 	var shown sync.Map // the copies of a fork share the remarks about their original
+	// The batch puts off the requests for warnings until Flush, which makes them for all
+	// namespaces.
 	var batch warning.Batch
 	defer batch.Flush(a.io.WithWarnings(ctx), names)
 	return cmdline.ForEach(batch.Gather(ctx), a.io, names, func(ctx context.Context, ns string) (func() error, error) {

@@ -50,7 +50,7 @@ func (a *actions) setCommand() *cli.Command {
 			case value.JSON != nil && value.Preview:
 				fmt.Fprintf(a.io.JSONOut(), "%s\n", value.JSON)
 				return nil
-			case value.JSON != nil:
+			case value.JSON != nil: // the value is the argument itself
 				return a.farm.With(c, func(ctx context.Context, conn *connect.Connection) error {
 					return a.runSet(ctx, conn, args[0], args[1], c.String("id"), value, false)
 				})
@@ -58,13 +58,16 @@ func (a *actions) setCommand() *cli.Command {
 			switch array, err := value.ReadArray(c.Context, tasks.MaxItemBytes); {
 			case err != nil:
 				return err
-			case array != nil:
+			case array != nil: // a .npy file
 				return a.setArray(c, &value.Reader, array, args[0], args[1])
 			}
 			return a.withVariable(c, &value.Reader, args[0], args[1], func(conn *connect.Connection, typ *records.Type) error {
 				isPiped := !c.IsSet("in") && args[2] == records.Stdin
 				value.ReadAs(typ)
-				value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil) // like an argument, unless it can be records
+				// Partial lets null and missing keys leave zeros, as in an argument. That also
+				// applies to piped JSON, unless the variable is a list, for which the input can be
+				// records.
+				value.Partial = value.Partial || (isPiped && datafile.ElementType(typ) == nil)
 				if value.Preview {
 					return value.RunPreview(c.Context)
 				}
@@ -109,7 +112,9 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 		mayLackValue := strings.Contains(args[2], "null") || strings.Contains(args[2], "{")
 		needsReader := unusualKey().MatchString(args[2]) || (mayLackValue && !v.Preview)
 		if needsReader && utf8.ValidString(args[2]) {
-			v.UseArgument(args[2]) // the reader of files knows the field of such a key, and reports a null or missing key that becomes 0
+			// The reader of files finds the field of an unusual key, and reports a null or a
+			// missing key that becomes 0.
+			v.UseArgument(args[2])
 		} else {
 			v.JSON = json.RawMessage(args[2])
 		}
@@ -124,6 +129,7 @@ func (a *actions) valueFromArgs(c *cli.Context, args []string) (*datafile.Value,
 // runSet sets a variable in all namespaces of a selection. isData permits keys that have no place
 // in the variable.
 func (a *actions) runSet(ctx context.Context, conn *connect.Connection, selection, key, id string, v *datafile.Value, isData bool) error {
+	// With the context of Gather, sets collects the skips and conflicts that --id causes.
 	sets := &warning.NamedSets{ID: id, Variable: key}
 	set := tasks.JSONSetter(v.JSON, isData && !v.Strict)
 	err := a.changeTogether(sets.Gather(ctx), conn, selection, func(ctx context.Context, n *tasks.Namespace) error {

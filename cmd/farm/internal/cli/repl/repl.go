@@ -242,6 +242,7 @@ func (e *entry) addTypedLine(line string, pasted bool) []string {
 	want := assist.FindMissing(e.text)
 	switch {
 	case len(e.text) > assist.MaxSource: // too long, so the check will refuse it
+	// The cell goes on: want is what it still lacks, and Text is the end of a string or comment.
 	case pasted, want == assist.Text, want != assist.Nothing && !blank:
 		return nil
 	}

@@ -75,6 +75,7 @@ func (r *repl) runCell(ctx context.Context, p *replContexts, text string) error 
 		return nil
 	case err == nil:
 		err = info.Err()
+		// Remove a task that has not compiled, so that no later retry runs it.
 		assist.RemoveTypo(p.wait, r.io, r.conn.Client, id, err)
 	case ctx.Err() != nil, p.work.Err() != nil:
 		return r.interrupted(ctx, p, id)
@@ -142,7 +143,7 @@ func (r *repl) printValue(info *tasks.Info) {
 	switch {
 	case info.Missing != "" || len(text) > console.MaxShown:
 		_ = r.io.ShowTaskValue(info, "") // a missing value is not a failure of the cell
-	case info.Value == nil:
+	case info.Value == nil: // the cell has no value
 	case !r.interactive:
 		fmt.Fprintf(r.io.Out, "%s\n", text)
 	case r.io.Color:

@@ -43,7 +43,7 @@ func (r *repl) command(ctx context.Context, text string) error {
 		if !strings.HasPrefix(c.name, name) {
 			continue
 		}
-		if (arg == "") != (c.arg == "") {
+		if (arg == "") != (c.arg == "") { // the argument is missing, or unwanted
 			return usage.Errorf("usage: %s", strings.TrimSpace(c.name+" "+c.arg))
 		}
 		defer r.reportSlowCall()()
@@ -111,7 +111,7 @@ func (r *repl) decls(ctx context.Context, _ string) error {
 }
 
 func (r *repl) typeOf(ctx context.Context, name string) error {
-	if _, err := r.show(ctx); err != nil { // the assistant would answer from memory
+	if _, err := r.show(ctx); err != nil { // without a farm, the assistant would answer from its cache
 		return err
 	}
 	what, found := r.assistant.Inspect(ctx, name, len(name))

@@ -133,6 +133,7 @@ func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call met
 	if !isKnown {
 		return call, fmt.Errorf("%w: the deployment %s has no method %s; it has %.1000s", tasks.ErrNotFound, d.Pattern, method, strings.Join(d.Methods, ", "))
 	}
+	// IsString and Nullable have one element for each parameter. fixed leaves out a variadic one.
 	fixed := len(s.IsString)
 	if s.Variadic {
 		fixed--
@@ -151,7 +152,8 @@ func parseCall(d *tasks.DeploymentInfo, method string, words []string) (call met
 			values[i] = string(quoted)
 		} else if err := datafile.CheckJSON(word); err != nil {
 			return call, usage.Errorf("call: argument %d of %s%s: %v", i+1, method, s.Text, err)
-		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] { // jq prints that for a missing field, and it would become 0
+		} else if strings.TrimSpace(word) == "null" && !s.Nullable[min(i, fixed)] {
+			// jq prints null for a missing field, and null would become 0
 			return call, usage.Errorf("call: argument %d of %s%s cannot be null", i+1, method, s.Text)
 		}
 	}

@@ -80,7 +80,8 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 				a.io.Message("%v", err)
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
-			if err != nil && !errors.Is(err, cmdline.ErrSilent) { // it concerns the farm, and not this object
+			// an error of the farm, and not of this object
+			if err != nil && !errors.Is(err, cmdline.ErrSilent) {
 				return err
 			}
 			first = cmp.Or(first, err)
@@ -91,7 +92,8 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 
 // warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
 func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
-	if m, _ := group.Messages(ctx); len(m.Loops) > 0 { // each object is read at its own moment
+	// each object is read at another moment, so the rounds can differ
+	if m, _ := group.Messages(ctx); len(m.Loops) > 0 {
 		a.io.Message("%s", warning.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
 		return nil
 	}

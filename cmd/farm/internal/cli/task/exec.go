@@ -100,6 +100,7 @@ func (a *actions) runExec(ctx context.Context, o *execOptions) error {
 func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src work.Source, o *execOptions) error {
 	t := o.task
 	if t.Delay == 0 { // otherwise the namespace can change before the start
+		// A cell whose ID has already run is skipped, so it need not compile any more.
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
 			if _, missing := conn.Namespace(t.Namespace).Show(ctx); errors.Is(missing, tasks.ErrNotFound) {
 				a.io.Message("namespace %s is new, so it has no variables yet", t.Namespace)
@@ -115,6 +116,7 @@ func (a *actions) execOne(ctx context.Context, conn *connect.Connection, src wor
 	}
 	t.ID = cmp.Or(t.ID, tasks.NewID())
 	err := a.runTask(ctx, conn, src, t, "", o.json)
+	// Remove a task that has not compiled, so that no later retry runs it.
 	assist.RemoveTypo(ctx, a.io, conn.Client, t.ID, err)
 	return err
 }

@@ -30,6 +30,7 @@ func keptFlags(existing *tasks.Info, t *tasks.Task, now time.Time) (flags []stri
 	if has.Retries != wants.Retries && t.Backoff == 0 && t.BackoffMax == 0 { // retries bring a default backoff
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}
+	// Within is a deadline that was given as a duration
 	if has.Within == 0 && existing.Deadline.Sub(t.Deadline).Abs() > sameTime {
 		has.Deadline, wants.Deadline = existing.Deadline, t.Deadline
 	}
@@ -46,8 +47,8 @@ func keptFlags(existing *tasks.Info, t *tasks.Task, now time.Time) (flags []stri
 	return flags
 }
 
-// startFlag names the flag for the start of a task. The farm does not remember which of the two an
-// existing task had.
+// startFlag names the flag for the start of a task. The farm does not remember whether an existing
+// task had --delay or --at.
 func startFlag(t *tasks.Task) string {
 	switch {
 	case t.Delay > 0:
@@ -66,9 +67,10 @@ func hasOtherStart(existing *tasks.Info, t *tasks.Task, now time.Time) bool {
 		wanted = existing.Submitted.Add(t.Delay)
 	}
 	switch {
-	case existing.Attempt > 0:
+	case existing.Attempt > 0: // the task has started
 		return wanted.After(now) && wanted.Sub(existing.Started) > sameTime
-	case existing.State != tasks.Queued: // the farm has forgotten the start
+	case existing.State != tasks.Queued:
+		// it has ended without an attempt, and the farm has forgotten its start
 		return false
 	}
 	isAhead := wanted.After(now) || existing.NotBefore.After(now)

@@ -17,7 +17,7 @@ import (
 	"farm/tasks"
 )
 
-// logsPause is the time in which the output of a running task must arrive.
+// logsPause is the time for which logsSoFar waits for the output of a running task.
 const logsPause = 500 * time.Millisecond
 
 func (a *actions) logsCommand() *cli.Command {
@@ -75,6 +75,7 @@ func explainID(ctx context.Context, conn *connect.Connection, id string, err err
 func (a *actions) runLogs(ctx context.Context, conn *connect.Connection, id string, toEnd, asJSON bool) error {
 	i, err := conn.Get(ctx, id)
 	if err != nil {
+		// Without such a task, try the ID as a loop, and then as a job.
 		if _, err := loopInstead(ctx, conn, id, err); err != nil {
 			return a.jobLogsInstead(ctx, conn, id, err, toEnd, asJSON)
 		}
@@ -117,7 +118,8 @@ func (a *actions) earlierLogs(ctx context.Context, conn *connect.Connection, id 
 	return fmt.Errorf("logs: %w: farm has no output of attempt %d of task %s, which had %d attempts", tasks.ErrNotFound, attempt, id, i.Attempt)
 }
 
-// logsSoFar prints the existing output of a running task. A watch begins with this output.
+// logsSoFar prints the existing output of a running task. It follows the task for a moment, because
+// a watch first delivers all existing output.
 func (a *actions) logsSoFar(ctx context.Context, conn *connect.Connection, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, logsPause)
 	defer cancel()

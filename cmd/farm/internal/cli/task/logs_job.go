@@ -48,7 +48,7 @@ type jobLogs struct {
 	job    string
 	asJSON bool
 
-	since     time.Time       // the latest end so far
+	since     time.Time       // the latest time at which a printed task has ended
 	known     map[string]bool // the tasks with that end; further tasks can end at the same time
 	found     uint64          // the number of tasks so far
 	hasOutput bool

@@ -45,7 +45,7 @@ func (a *actions) printLoopText(t tasks.LoopText) {
 		prefix = fmt.Sprintf("round %d: ", t.Round)
 	}
 	switch {
-	case t.Note:
+	case t.Note: // a text of farm, and not of the user's code
 		a.io.Message("%s", t.Text)
 	case t.Stderr:
 		console.Prefixed(a.io.Err, prefix, t.Text)

@@ -40,6 +40,7 @@ func (a *actions) namespaceLogs(c *cli.Context, args []string) error {
 }
 
 func (a *actions) printLatestLogs(ctx context.Context, ends *endedTasks, limit int, asJSON bool) error {
+	// One task beyond the limit shows whether there are earlier ones.
 	list, err := ends.next(ctx, min(limit, math.MaxInt-1)+1)
 	switch {
 	case err != nil:
@@ -104,7 +105,7 @@ func printOutput(streams *console.Streams, i *tasks.Info) {
 type endedTasks struct {
 	conn      *connect.Connection
 	namespace string
-	newest    map[tasks.State][]*tasks.Info // those that have ended at the latest time so far
+	newest    map[tasks.State][]*tasks.Info // for each state, the tasks with the latest end time so far
 }
 
 // next returns the tasks that have ended since its last call, the oldest first. The limit applies
@@ -112,6 +113,7 @@ type endedTasks struct {
 func (e *endedTasks) next(ctx context.Context, limit int) (all []*tasks.Info, err error) {
 	for _, state := range []tasks.State{tasks.Succeeded, tasks.Failed, tasks.Cancelled} {
 		f := tasks.Filter{Namespace: e.namespace, State: state, Limit: limit}
+		// The keys are Info.Order, which identifies a task.
 		known := map[uint64]bool{}
 		for _, i := range e.newest[state] {
 			f.Since, known[i.Order] = i.Finished, true // further tasks can end at the same time

@@ -86,6 +86,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 		}
 	}
 	var news view.LoopNews
+	// The local farm ends with this command, so after Ctrl-C wait for the loop's last store.
 	if s.conn.StartedFarm() {
 		ctx = taskopts.UntilStored(ctx)
 		news.OwnStop = func(l *tasks.Loop) string { return lastStoreLine(ctx, l) }
@@ -93,6 +94,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 	folder := &loopFolder{io: s.io, conn: s.conn, dir: o.outDir, flat: !s.labelled}
 	s.lastParts = map[string]*tasks.Info{}
 	watch, endBar := s.showRounds(ctx, &news, folder)
+	// After --timeout, the command needs extra time to stop the loop.
 	cmdline.NeedsCleanup(ctx)
 	report, err := selected.Step(s.io.WithWarnings(ctx), t, tasks.StepOptions{
 		Rounds:     o.rounds,
@@ -110,7 +112,7 @@ func (s *stepOutput) runLoop(ctx context.Context, selected, resumed *tasks.View,
 	})
 	endBar()
 	s.end()
-	if report == nil {
+	if report == nil { // the loop has not started
 		return o.withResumeAdvice(err, t.ID, selected.Names(), s.src)
 	}
 	report.Notices = news.Untold(report.Notices)
@@ -156,6 +158,7 @@ func lastStoreLine(ctx context.Context, l *tasks.Loop) string {
 // lastSummary is view.LoopSummary for the end of the command. If a local farm ends with the
 // command, it says that the running rounds are not stored.
 func (s *stepOutput) lastSummary(l *tasks.Loop) string {
+	// Only a loop with StoreEvery has rounds that are not stored yet.
 	awaitsStore := l.State == tasks.Running && l.Stopping && l.StoreEvery > 0
 	if awaitsStore && s.conn.StartedFarm() {
 		return fmt.Sprintf("loop %s has not stored round %d, and the local farm ends; the namespaces show round %d", l.ID, l.RunningRound, l.Done)

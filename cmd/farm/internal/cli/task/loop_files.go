@@ -26,17 +26,18 @@ type loopFolder struct {
 	dir  string // can be empty
 	flat bool   // the loop has one namespace, whose files need no folder of their own
 
-	files       *tasks.LoopFiles // nil until begin
-	stop        context.CancelFunc
-	saving      sync.WaitGroup
-	toldMissing int // the round in the last warning of missing files
+	files  *tasks.LoopFiles // nil until begin
+	stop   context.CancelFunc
+	saving sync.WaitGroup
+	// the round up to which the user has heard that files can be missing; 0 before a warning
+	toldMissing int
 	toldError   bool
 }
 
 // watch is called with each new state of the loop. The first call starts the downloads.
 func (f *loopFolder) watch(ctx context.Context, l *tasks.Loop) {
 	switch {
-	case !l.KeepFiles:
+	case !l.KeepFiles: // the loop discards its files
 	case f.dir == "" && f.toldMissing == 0:
 		f.tellMissing(l.ID, l.FilesLostRound)
 	case f.dir != "" && f.files == nil:
@@ -149,7 +150,8 @@ func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns stri
 	if files == 0 && lastPart != nil {
 		return work.SaveFiles(ctx, f.io, f.conn, lastPart, dir)
 	}
-	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 { // no loop history has named these files
+	// no warning of the loop has named these files
+	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 {
 		work.TellDiscarded(f.io, lastPart.ID, lastPart.Discarded)
 	}
 	hasCreatedNone := l.State == tasks.Succeeded && l.FilesLostRound == 0

@@ -78,16 +78,16 @@ func (a *actions) submitTask(ctx context.Context, conn *connect.Connection, t ta
 		earlier = nil
 	}
 	h, err := a.sendTask(ctx, conn, t)
-	if err != nil || h.Existing == "" {
+	if err != nil || h.Existing == "" { // Existing is the state of an earlier task with this ID
 		return h, err
 	}
 	// If the client had to repeat its request, the existing task can be the one that this very
 	// command has created.
 	switch existing, _ := conn.Get(ctx, t.ID); {
-	case existing == nil:
-	case !existing.RanAt.IsZero():
+	case existing == nil: // it cannot be read, so there is nothing to tell
+	case !existing.RanAt.IsZero(): // the task has expired, but its namespace remembers the success
 		a.io.Message("%s", warning.SkippedTask(t.ID, existing.RanAt))
-	case earlier != nil && earlier.Order == existing.Order:
+	case earlier != nil && earlier.Order == existing.Order: // the same task as before the submission
 		a.tellKeptOptions(earlier, &t)
 		if h.Existing == tasks.Succeeded {
 			a.io.Message("%s", warning.SkippedTask(t.ID, existing.Finished))

@@ -72,6 +72,7 @@ func (o *stepOptions) read(c *cli.Context) error {
 	o.verb, o.args = c.Command.Name, c.Args().Slice()
 	// Keep the flags as the user has typed them. They are the words between the verb and its
 	// arguments.
+	// Lineage()[1] is the context of "farm" itself, whose arguments begin with the verb.
 	words := c.Lineage()[1].Args().Tail()
 	words = words[:len(words)-len(o.args)]
 	for len(words) > 0 && words[0] != "--" {
@@ -146,7 +147,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	out := &stepOutput{actions: a, conn: conn, src: src, options: o, call: t.Call, labelled: tasks.IsSelection(t.Namespace)}
 	out.alone = len(selected.Names()) == 1
 	out.typos.SetLimit(parallelRemovals)
-	t.Namespace = ""
+	t.Namespace = "" // Step gives each part its namespace
 	if o.rounds > 0 {
 		return out.runLoop(ctx, selected, resumed, t)
 	}
@@ -157,6 +158,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	var line atomic.Pointer[string]
 	line.Store(new(""))
 	bar := a.io.Progress(func() string { return *line.Load() })
+	// After --timeout, the command needs extra time to cancel the parts.
 	cmdline.NeedsCleanup(ctx)
 	tell := func(text string) {
 		defer bar.Pause()()
@@ -178,7 +180,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	})
 	bar.End()
 	out.end()
-	if report == nil {
+	if report == nil { // the step has not started
 		return o.withResumeAdvice(err, t.ID, selected.Names(), src)
 	}
 	out.showNotices(report)
@@ -189,6 +191,7 @@ func (a *actions) runStep(ctx context.Context, conn *connect.Connection, src wor
 	if refusal, isEdited := errors.AsType[*tasks.ReplayError](err); isEdited {
 		return refusal
 	}
+	// A complete step has taken effect everywhere, so --resume would not help.
 	lacksOnlyResults := len(out.failed) > 0 && view.IsComplete(report)
 	if err != nil && !lacksOnlyResults {
 		out.reportIncomplete(report, selected, t.ID != "")

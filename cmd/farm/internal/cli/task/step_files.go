@@ -18,8 +18,8 @@ func (s *stepOutput) folderOf(ns string) string {
 	return s.options.outDir
 }
 
-// saveFilesOfMessages does for the messages of a plain step what showTask does for the files of its
-// parts.
+// saveFilesOfMessages writes the files that the messages of a plain step have created, or tells the
+// user how to get them.
 func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.StepReport, keepsFailed bool) error {
 	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller reports the interruption
@@ -33,7 +33,8 @@ func (s *stepOutput) saveFilesOfMessages(ctx context.Context, report *tasks.Step
 	}
 	kept := slices.DeleteFunc(slices.Clone(messages), func(m *tasks.Info) bool { return m.CreatedBytes == 0 })
 	switch {
-	case len(kept) == 0: // if messages have files, empty folders are normal: one namespace may write for all
+	case len(kept) == 0:
+		// only then are empty folders worth a message; otherwise one namespace may write for all
 		return s.reportEmptyFolders(ctx)
 	case s.options.outDir == "":
 		s.io.Message("the farm keeps the files that messages have created; to write them, repeat the command with --id %s --out-dir FOLDER", report.ID)

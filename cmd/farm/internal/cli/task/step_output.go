@@ -38,7 +38,7 @@ type stepOutput struct {
 	// withoutFiles has the successful parts of a plain step that have left nothing for --out-dir.
 	withoutFiles []*tasks.Info
 
-	typos       errgroup.Group
+	typos       errgroup.Group // removes the tasks whose cells have not compiled
 	failed      []error
 	hasConflict bool     // the conflict of the step's ID was shown
 	lastShown   string   // identifies the newest error that was shown
@@ -48,7 +48,7 @@ type stepOutput struct {
 // add shows the result of a namespace.
 func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err error) {
 	switch {
-	case info == nil:
+	case info == nil: // no task exists, and err says why
 	case ctx.Err() != nil && info.State == tasks.Cancelled: // the report of the step names the namespace
 		err = context.Cause(ctx)
 	case s.options.detach:
@@ -71,7 +71,8 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 		s.hasConflict = true
 	}
 	reason := err
-	if inner := errors.Unwrap(err); info == nil && inner != nil { // without the ID of the task
+	// compare errors without the task ID, which the wrapper adds
+	if inner := errors.Unwrap(err); info == nil && inner != nil {
 		reason = inner
 	}
 	if !s.repeats(ns, reason.Error()) {

@@ -171,6 +171,7 @@ func (a *actions) submitLoaded(ctx context.Context, conn *connect.Connection, sr
 	}
 	startsLater := t.Delay > 0 || !t.At.IsZero() || len(t.After) > 0 // then the namespace can change before the start
 	if (t.Namespace != "" || src.ImportsNamespaces()) && !startsLater && o.Kind() == kinds.Cell {
+		// A cell whose ID has already run is skipped, so it need not compile any more.
 		if err := src.CheckIn(ctx, conn, t.Namespace); err != nil && !assist.IsSkipped(ctx, conn.Client, t.Namespace, t.ID) {
 			return work.TaskEnd(a.io, src, nil, err, "")
 		}
@@ -192,8 +193,9 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	if t.Program != nil || t.Call != "" {
 		out = console.NewProgramOutput(a.io)
 	}
+	// Awaited marks the submission as one whose outcome the user will see.
 	h, err := a.submitTask(taskopts.Awaited(ctx), conn, t)
-	duplicate := err == nil && h.Duplicate
+	duplicate := err == nil && h.Duplicate // another task holds the unique key, and h names it
 	if duplicate {
 		err = view.CheckKeyOwner(ctx, h, &t)
 	}
@@ -224,6 +226,8 @@ func (a *actions) runTask(ctx context.Context, conn *connect.Connection, src wor
 	}
 	info.Duplicate = duplicate
 	if err := work.ShowOutcome(a.io, src, info, json, ""); err != nil {
+		// An error that the user's method has returned is its answer, and no sign of a missing
+		// file.
 		isAnswer := info.Error != nil && info.Error.Kind == kinds.ReturnedError
 		if info.Error != nil && !isAnswer && warning.MissesFile(info.Error.Message+"\n"+info.Stderr) {
 			work.TellOfPrivateFolder(a.io, kinds.Name(info.Kind))
@@ -257,7 +261,8 @@ func (a *actions) reportDuplicate(h *tasks.Submitted, call string) {
 	switch {
 	case h.Duplicate:
 		a.io.Message("no new task, because task %s has the unique key", h.ID)
-	case hasFailed && kinds.ReceiverOf(call) != "": // a retry would contradict the answer that the first caller has got
+	case hasFailed && kinds.ReceiverOf(call) != "":
+		// the call of a method: a retry would contradict the answer that its first caller has got
 		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID, and repeats what that task has done outside farm", h.Existing)
 	case hasFailed:
 		a.io.Message(`no new task, because a %s task has this ID: to run the work a second time, use another ID or "farm task retry %s"`, h.Existing, h.ID)

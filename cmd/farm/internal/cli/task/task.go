@@ -118,6 +118,7 @@ func (a *actions) taskShowCommand() *cli.Command {
 		Action: a.farm.Action(1, 1, func(ctx context.Context, conn *connect.Connection, c *cli.Context, args []string) error {
 			i, err := conn.Get(ctx, args[0])
 			if err != nil {
+				// Without such a task, try the ID as a loop.
 				l, err := loopInstead(ctx, conn, args[0], err)
 				if err != nil {
 					return err
@@ -288,7 +289,7 @@ func (a *actions) showEnd(ctx context.Context, conn *connect.Connection, i *task
 		if err != nil {
 			return err
 		}
-		if in.Call == "" && i.Job == "" {
+		if in.Call == "" && i.Job == "" { // the task has run the function main
 			out.Finish(i)
 		} else {
 			out.ShowWarnings(i)

@@ -57,8 +57,9 @@ func (a *actions) taskRetryCommand() *cli.Command {
 		changeSelected: a.retrySelected, changeOne: a.retryTask, changeLoop: a.retryLoop, inOrder: true})
 }
 
-// retrySelected retries a selection of tasks. It then counts the calls that it has left out because
-// a token with the role call has made them, for which the answer is final.
+// retrySelected retries the tasks that a filter selects. The farm leaves out the method calls that
+// were submitted with a token of the role "call", because such a caller's answer is final.
+// retrySelected tells the user the number of these calls.
 //
 //nolint:revive // bulkVerb.changeSelected has the signature of a method expression, with the receiver first
 func (a *actions) retrySelected(conn *connect.Connection, ctx context.Context, f tasks.Filter) iter.Seq2[string, error] {
@@ -93,13 +94,15 @@ func (a *actions) taskCancelCommand() *cli.Command {
 		changeSelected: (*connect.Connection).CancelAll, changeLoop: stopLoop, changeOne: (*connect.Connection).Cancel})
 }
 
-// parkedStates are the states in which a task can be retried and removed.
+// parkedStates are the values of --state for tasks that can be retried and removed. Unheard selects
+// the failed tasks for which no caller has waited, such as messages and timers.
 var parkedStates = []tasks.State{tasks.Failed, tasks.Cancelled, tasks.Unheard}
 
 // stateUsage returns the help of --state.
 func (b bulkVerb) stateUsage() string {
 	var states, subsets []string
 	for _, s := range b.states {
+		// These two are no states of a task, but select subsets of the failed tasks.
 		if s == tasks.Unheard || s == tasks.Unconfirmed {
 			subsets = append(subsets, string(s))
 		} else {
@@ -134,7 +137,7 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 		Action: cmdline.Action(0, -1, func(c *cli.Context, args []string) error {
 			many := every || isSelective(&f)
 			switch {
-			case many == (len(args) > 0):
+			case many == (len(args) > 0): // both IDs and a filter, or neither
 				return usage.Errorf("%s: give either IDs, or flags that select tasks: --all, --queue, --ns, --job, --cause and others", verb)
 			case !many && f.State != "":
 				return usage.Errorf("%s: --state needs --all or another flag that selects tasks", verb)
@@ -154,6 +157,7 @@ func (a *actions) bulkCommand(b bulkVerb) *cli.Command {
 				}
 				return each(ctx, a.io, args, func(ctx context.Context, id string) (func() error, error) {
 					i, taskErr := b.changeOne(conn, ctx, id)
+					// Without such a task, try the ID as a loop. Otherwise err is taskErr.
 					l, err := loopInstead(ctx, conn, id, taskErr)
 					if l != nil {
 						return a.changeLoop(ctx, conn, b.changeLoop, l, c.Bool("json"))

@@ -55,9 +55,10 @@ func (a *actions) showLoopWarnings(l *tasks.Loop, news *view.LoopNews) {
 	}
 }
 
-// loopObject returns the JSON of a loop. It has the series only if the command prints JSON.
+// loopObject returns the JSON of a loop. It has the series (the values of earlier rounds) only if
+// the command prints JSON.
 func loopObject(ctx context.Context, conn *connect.Connection, l *tasks.Loop, asJSON bool) (view.LoopJSON, error) {
-	if !asJSON || l.ValueRound == 0 {
+	if !asJSON || l.ValueRound == 0 { // ValueRound is 0 if no round has had a value
 		return view.Loop(l), nil
 	}
 	series, err := conn.LoopValues(ctx, l.ID)

@@ -54,7 +54,7 @@ func (a *actions) taskRemoveCommand() *cli.Command {
 func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection, f tasks.Filter) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		for id, err := range conn.DropAll(ctx, f) {
-			if !yield(id, err) || id == "" {
+			if !yield(id, err) || id == "" { // an empty ID means that the whole request has failed
 				return
 			}
 		}
@@ -62,7 +62,7 @@ func (a *actions) removeSucceeded(ctx context.Context, conn *connect.Connection,
 		switch {
 		case err != nil:
 			yield("", err)
-		case status.Full == "":
+		case status.Full == "": // the disks have room
 			a.io.Message("succeeded tasks without files stay, unless you add --force")
 		default:
 			a.io.Message("the disks are full, so all succeeded tasks without --keep go; --force is faster, and removes those with --keep too")

@@ -230,6 +230,7 @@ func SaveFailedFiles(ctx context.Context, streams *console.Streams, conn *connec
 	}
 	before := conn.Transfers()
 	err := conn.SaveFiles(ctx, task.ID, dir)
+	// After it has written the files, SaveFiles returns the task's own failure.
 	if _, saved := errors.AsType[*tasks.TaskError](err); saved {
 		TellWritten(streams, savedSince(conn, before), filepath.Join(dir, tasks.FailedFolder))
 	} else if err != nil {

@@ -61,9 +61,8 @@ func nameOfFile(flag string) (name, path string) {
 	return name, path
 }
 
-// splitFiles returns the files of one --file flag. Earlier versions accepted lists with
-// commas. Such a list still works if each part is a file and no file has the name of the
-// whole list.
+// splitFiles returns the files of one --file flag. The value counts as a list with commas if each
+// part is a file and no file has the name of the whole value.
 func splitFiles(flag string) []string {
 	parts := strings.Split(flag, ",")
 	if _, path := nameOfFile(flag); len(parts) == 1 || exists(path) {

@@ -19,7 +19,8 @@ import (
 // scripts.
 const maxFollowedPaths = 2048
 
-// warnOfAllocation warns of the mentioned variables that tell jobs of sbatch apart, but not inputs.
+// warnOfAllocation warns of the mentioned variables whose values differ between jobs of sbatch, but
+// not between inputs. source names the command or script in the message.
 func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 	knowsTask := slices.Contains(mentioned, "FARM_TASK")
 	for _, name := range mentioned {
@@ -29,7 +30,8 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 			continue
 		case name == "SLURM_ARRAY_TASK_ID":
 			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
-		case knowsTask, c.place.OwnAllocation, c.place.Here: // with Here, the job says what its inputs share
+		case knowsTask, c.place.OwnAllocation, c.place.Here:
+			// with --here, the job prints its own warning of what inputs share
 			continue
 		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
 			text = "which is the same for all inputs in an allocation; " +
@@ -69,7 +71,8 @@ func pathsInScript(path, text string) (paths []string) {
 		}
 		paths = append(paths, w.Text)
 	}
-	for _, word := range words.Unknown { // as in "$(dirname "$0")/common.sh"
+	// for a word such as "$(dirname "$0")/common.sh", try its last part beside the script
+	for _, word := range words.Unknown {
 		paths = append(paths, filepath.Join(filepath.Dir(path), filepath.Base(strings.Trim(word, `"`))))
 	}
 	return paths

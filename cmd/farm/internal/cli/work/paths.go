@@ -26,6 +26,7 @@ func AddOwnPaths(streams *console.Streams, shared map[string]string, flags, comm
 	var paths []string
 	for _, flag := range flags {
 		path := filepath.Clean(flag)
+		// Only a flag without NAME= and with a folder in its path counts.
 		if _, named := nameOfFile(flag); named == flag && filepath.IsLocal(path) && filepath.Dir(path) != "." {
 			paths = append(paths, path)
 		}
@@ -71,8 +72,8 @@ func adviseOnPaths(streams *console.Streams, shared map[string]string, paths []s
 		if err != nil || !info.Mode().IsRegular() || info.Size() > maxSearchedBytes {
 			continue
 		}
-		content, _ := os.ReadFile(file) // the submission reports a file that cannot be read
-		if bytes.IndexByte(content, 0) >= 0 {
+		content, _ := os.ReadFile(file)       // the submission reports a file that cannot be read
+		if bytes.IndexByte(content, 0) >= 0 { // a binary file
 			continue
 		}
 		for _, path := range paths {

@@ -24,8 +24,8 @@ func BashFlag(to *bool) cli.Flag {
 }
 
 // WarnOfMissingPrograms tells the user of a program with a relative path that a script for /bin/sh
-// will probably not find, because that shell goes on after such a failure. shared is as in
-// tasks.Task.
+// will probably not find, because that shell goes on after such a failure. shared has the path of
+// each file of --file by its name.
 func WarnOfMissingPrograms(streams *console.Streams, command []string, shared map[string]string, grants []string) {
 	script := argv.Script(command)
 	for _, p := range shell.Programs(script) {

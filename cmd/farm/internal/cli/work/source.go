@@ -74,6 +74,7 @@ func (s Source) addName(msg string) string {
 		msg, _ = s.fold.Locate(msg)
 		return msg
 	}
+	// A $ in the name is doubled, so that the replacement does not take it for a group.
 	return leadingPosition.ReplaceAllString(msg, strings.ReplaceAll(s.Name, "$", "$$")+":$1")
 }
 

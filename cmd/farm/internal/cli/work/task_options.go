@@ -185,7 +185,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 		return usage.Errorf("%s: --call needs a namespace, a method, and a folder unless the namespace has a deployment, as in --ns c0 --call Shard.Assign ./model; \"farm map\" calls functions", verb)
 	case t.Call != "" && (t.Engine != "" || t.Argv != nil):
 		return usage.Errorf("%s: a method has no --engine, and gets its arguments from --json-input", verb)
-	case t.Call != "":
+	case t.Call != "": // a valid call of a method, to which the other rules do not apply
 	case kind == kinds.Program && t.Namespace != "":
 		return usage.Errorf("%s: the function main has no --ns: name a method with --call TYPE.METHOD (docs/methods.md)", verb)
 	case inFolder && (t.Namespace != "" || t.Engine != ""):
@@ -204,7 +204,8 @@ func (o *TaskOptions) checkKind(verb string) error {
 // a command.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
-	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil || o.callsDeployment() { // a call that waits explains itself
+	// no warning for a deployed call: if it waits, the farm says why
+	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil || o.callsDeployment() {
 		return err
 	}
 	if o.folder != nil {
@@ -213,7 +214,7 @@ func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn 
 		}
 	}
 	WarnOfVariables(streams, t.Command, Surroundings{Env: t.Env, Bash: t.Bash, OwnWorkers: conn.StartedFarm()})
-	if t.Handler == "" { // a task for a handler explains itself when it has waited
+	if t.Handler == "" { // if the task of a handler waits, the farm says why
 		WarnOfWorkers(ctx, streams, conn, Needs{Of: "task", Kind: o.Kind(), Program: t.Program, Labels: t.Labels, Grants: t.Grants})
 	}
 	return nil
@@ -280,7 +281,7 @@ func handlerInput(ctx context.Context, streams *console.Streams, flag string) (j
 	switch flag {
 	case "":
 		return nil, nil
-	case "-":
+	case "-": // read below
 	default:
 		return json.RawMessage(flag), nil
 	}

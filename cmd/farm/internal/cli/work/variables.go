@@ -19,7 +19,7 @@ import (
 
 // Surroundings describes where a command runs.
 type Surroundings struct {
-	Env  map[string]string // as in tasks.Task
+	Env  map[string]string // the variables of --env
 	Here bool
 	// Shell and Bash are as in tasks.Task.
 	Shell, Bash bool
@@ -79,9 +79,9 @@ type VariableCheck struct {
 	place   Surroundings
 
 	mu          sync.Mutex
-	told, tried map[string]bool // variables and words
+	told, tried map[string]bool // the variables that had a warning; the words tried as scripts
 	followed    map[string]bool // the paths that followScripts has tried
-	ofInputs    bool            // the command line is done
+	ofInputs    bool            // the command line has been checked, so further words come from inputs
 }
 
 // WarnOfVariables checks a command line and the scripts that it names. The result can check the
@@ -181,7 +181,7 @@ func readScript(path string) string {
 		return ""
 	}
 	text, err := os.ReadFile(path)
-	if err != nil || slices.Contains(text, 0) {
+	if err != nil || slices.Contains(text, 0) { // a zero byte means a binary file
 		return ""
 	}
 	return string(text)

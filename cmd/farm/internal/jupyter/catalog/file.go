@@ -166,14 +166,17 @@ func list(dir string, limit int) []os.DirEntry {
 	return entries
 }
 
-// search returns the file old under its present name, or nil if it finds none. It looks in the
-// folders of the old path and of near, in those above them, and then ever deeper below these. It
-// skips hidden folders, such as the trash.
+// search returns the file old under its present name, or nil if it finds none. near is another path
+// close to which the file may be. The search begins in the folders of old.Path and near, and in
+// their parents, and then goes breadth-first into the subfolders. It skips hidden folders, such as
+// the trash.
 func search(old *file, near string) *file {
 	if !old.exists() {
 		return nil
 	}
 	queue := []string{filepath.Dir(old.Path), filepath.Dir(near)}
+	// Each pass appends the parent of a queued folder, so both starts get searchedParents
+	// ancestors.
 	for i := range 2 * searchedParents {
 		queue = append(queue, filepath.Dir(queue[i]))
 	}

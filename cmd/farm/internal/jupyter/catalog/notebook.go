@@ -24,7 +24,7 @@ type Naming struct {
 	// ByPath is the first choice. It depends only on the path, so it also finds the values of a
 	// notebook that was last used without this index.
 	ByPath string
-	// Stem begins a random name, for the case that another notebook has that one.
+	// Stem begins a random name, for the case that another notebook has the name ByPath.
 	Stem string
 }
 
@@ -146,8 +146,8 @@ func (n *Notebook) Rename() error {
 	})
 }
 
-// Close records the last state of the file. After a restart, the next kernel finds the entry by its
-// own identity.
+// Close records the last state of the file. After a restart, the next kernel finds the entry by the
+// kernel's ID, which stays the same.
 func (n *Notebook) Close(restart bool) error {
 	err := n.Follow()
 	n.mu.Lock()

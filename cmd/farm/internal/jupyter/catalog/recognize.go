@@ -27,9 +27,9 @@ func (e *entry) isReplacedBy(f *file) bool {
 	return e.File.Path == f.Path && (f.resembles(&e.File) || !e.File.exists()) && !(e.Copied && f.hasTwin())
 }
 
-// movedTo returns the entry of a notebook that has become f by changing both its path and its file,
-// or nil. It returns nil whenever f can be a copy of a notebook that still exists, or can come from
-// several notebooks.
+// movedTo returns the entry of a notebook that has been moved to f and has got a new inode, as
+// after a move to another disk, or nil. It returns nil whenever f can be a copy of a notebook that
+// still exists, or can come from several notebooks.
 func (c *Catalog) movedTo(x *index, f *file) *entry {
 	var kin *entry
 	for _, e := range x.Entries {
@@ -44,7 +44,7 @@ func (c *Catalog) movedTo(x *index, f *file) *entry {
 	if kin == nil || kin.File.Path == f.Path || c.isOpen(kin) {
 		return nil
 	}
-	if f.Born != 0 && f.Born < kin.File.Modified { // both files have existed at one time
+	if f.Born != 0 && f.Born < kin.File.Modified { // both files have existed at once, so f is a copy
 		return nil
 	}
 	if readFile(kin.File.Path).resembles(&kin.File) || search(&kin.File, f.Path) != nil {

@@ -87,6 +87,7 @@ func (c *Codec) Encode(route [][]byte, kind string, parent json.RawMessage, cont
 // accepted before.
 func (c *Codec) Decode(frames [][]byte) (*Message, error) {
 	at := slices.IndexFunc(frames, func(f []byte) bool { return string(f) == delimiter })
+	// The delimiter is followed by the signature, header, parent header, metadata and content.
 	if at < 0 || len(frames) < at+6 {
 		return nil, errors.New("parts of the message are missing")
 	}

@@ -19,9 +19,10 @@ const (
 	maxWords = 12
 
 	grantWord = "farm-granted"
-	// keepAlive is the script that salloc runs on this machine. The allocation ends with its input,
-	// and so with farm. It also ends unless farm claims it with a line within $0 seconds: a
-	// suspended farm would leave it idle until its time limit.
+	// keepAlive is the script that salloc runs on this machine. The script and its allocation end
+	// when its standard input closes, and so when farm ends. It also ends unless farm claims it
+	// with a line within $0 seconds: a suspended farm would leave it idle until its time limit. 124
+	// is the exit code of an expired timeout(1).
 	keepAlive = tellVariables + `echo ` + grantWord + ` "$SLURM_JOB_ID" "$SLURM_JOB_NUM_NODES" "$SLURM_JOB_NODELIST"; ` +
 		`timeout "$0" /bin/sh -c 'read -r line'; [ $? = 124 ] || while read -r line; do :; done; exit 0`
 	claimSeconds = "300"
@@ -85,6 +86,7 @@ func Submit(o Options, avoided []string) (*Allocation, error) {
 		err = a.guard.Start()
 	}
 	if err != nil {
+		// With an ended context, Release repeats its tries only for a short time.
 		ended, end := context.WithCancel(context.Background())
 		end()
 		return nil, errors.Join(err, a.Release(ended, func(error) {}))
@@ -149,7 +151,7 @@ func (a *Allocation) Await(ctx context.Context) error {
 		if a.several {
 			return ErrSeveralNodes
 		}
-		if _, err := io.WriteString(a.input, "\n"); err == nil {
+		if _, err := io.WriteString(a.input, "\n"); err == nil { // this line claims the allocation
 			return nil
 		}
 	case <-a.exited:

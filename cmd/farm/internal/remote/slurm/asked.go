@@ -125,6 +125,7 @@ func (o Options) mayLack(t *tasks.Task) string {
 		return ""
 	}
 	cpus, memory, gpus := o.cpus(), o.memory(), o.gpus()
+	// A worker offers less memory than its allocation has, because it keeps a reserve.
 	offered, _ := offer.Machine{CPUs: o.LeastCPUs(), Memory: memory}.Complete(offer.Offer{}, 0, offer.WorkerReserve)
 	switch {
 	case cpus > 0 && t.CPUs > cpus:

@@ -18,8 +18,8 @@ import (
 // sampled is the number of tasks of a group that Measure lists if the oldest one does not fit.
 const sampled = 200
 
-// Shape describes the workers of a fleet. Until one has joined, only the labels and the time limit
-// are certain.
+// Shape describes the workers that one command starts in allocations, which are its fleet. Until
+// one has joined, only the labels and the time limit are certain.
 type Shape struct {
 	Options Options
 	Labels  map[string]string
@@ -54,6 +54,8 @@ func (s *Shape) lacks(t *tasks.Info) string {
 		return "the handler " + t.Handler
 	}
 	for name, value := range t.Labels {
+		// The label of a job's own allocations is a hash of the Slurm options with a mark of that
+		// job. A worker with only the hash (shared) meets that need too.
 		shared, isShared := kinds.SharedAllocation(name, value)
 		if own := s.Labels[name]; own != value && (!isShared || own != shared) {
 			return "the label " + name + "=" + value
@@ -124,8 +126,8 @@ type Demand struct {
 	// Misfit names a need of waiting work that neither the fleet nor another worker meets. It can
 	// be empty.
 	Misfit string
-	// Unasked names a need of waiting work for which the options do not ask, until the first worker
-	// has joined. It can be empty.
+	// Unasked names a resource that waiting work needs, but that the user's Slurm options do not
+	// request. It is a guess, and is empty once a worker has joined and shown its offers.
 	Unasked string
 }
 
@@ -190,19 +192,24 @@ func (d *Demand) addGroup(ctx context.Context, farm *tasks.Client, s *Shape, g t
 		return err
 	}
 	possible := slices.DeleteFunc(page.Tasks, func(t *tasks.Info) bool { return s.lacks(t) != "" })
-	if len(possible) > 0 { // the list lacks the resources of its tasks
+	// A search returns tasks without their options, so lacks has checked only labels and handlers.
+	// Read one candidate in full, and count only that task, because the needs of the others are
+	// unknown.
+	if len(possible) > 0 {
 		_, err = d.add(ctx, farm, s, possible[len(possible)-1].ID, 1, false)
 	}
 	return err
 }
 
-// MeasureJob returns the demand of a job from Client.InspectJob. Its client sends only a few inputs
-// ahead, so the total number of inputs counts too; 0 means that it is unknown.
+// MeasureJob returns the demand of a job from Client.InspectJob. The job's client sends only a few
+// inputs ahead, so the total number of inputs counts too; 0 means that it is unknown.
 func MeasureJob(ctx context.Context, farm *tasks.Client, s *Shape, j *tasks.Job, total int64) (d Demand, err error) {
 	w, err := waitOf(ctx, farm, j)
 	if err != nil {
 		return d, err
 	}
+	// Fold means that the waiting tasks belong to the job's fold. These need a further worker only
+	// if they are stuck, which means that no present worker can run them.
 	if !LacksWorker(w.Cause) || (w.Fold && !w.Stuck) {
 		return d, nil
 	}

@@ -15,7 +15,8 @@ import (
 //
 // Unlike a waiting task, such a loop need not use a new worker before its next store. For example,
 // 80 namespaces take two turns on 48 slots, and also on 64, so the loop leaves a fourth worker with
-// 16 slots idle. That is no fault of the worker's machine, see Policy.Spare.
+// 16 slots idle. That is no fault of the worker's machine, so the policy only pauses further
+// allocations for loops.
 
 // partsSearched is the number of a namespace's newest tasks among which addLoops expects a part of
 // its loop.
@@ -58,11 +59,12 @@ func runsWithoutTasks(l *tasks.Loop) bool {
 // namespace, so it shows the resources that the rounds need.
 func partOf(ctx context.Context, farm *tasks.Client, l *tasks.Loop) (*tasks.Info, error) {
 	list, err := farm.List(ctx, tasks.Filter{Namespace: l.Namespaces[0], Limit: partsSearched})
+	// the IDs of parts begin so
 	i := slices.IndexFunc(list, func(t *tasks.Info) bool { return strings.HasPrefix(t.ID, l.ID+"/") })
 	if err != nil || i < 0 {
 		return nil, err
 	}
-	return farm.Get(ctx, list[i].ID) // the list lacks the resources of its tasks
+	return farm.Get(ctx, list[i].ID) // List omits the options, which have the resources
 }
 
 // room has the workers of a farm. Their Slots are those that no loop has taken yet.

@@ -41,6 +41,7 @@ func (m *Machines) Failed(node, task string, hasRetry bool) (leave bool, acquitt
 		m.failed = map[string][]string{}
 	}
 	list := m.failed[node]
+	// Keep only the newest MaxAllocations tasks.
 	m.failed[node] = append(list[max(len(list)+1-MaxAllocations, 0):], task)
 	isUnproven := hasRetry && !m.succeeded[node]
 	keepsFailing := len(m.failed[node]) >= failuresWithoutRetry && len(m.succeeded) > 0

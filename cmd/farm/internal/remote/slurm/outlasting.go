@@ -35,7 +35,7 @@ const (
 type Life struct {
 	Length     time.Duration // from the grant to the time limit; 0 if it is unknown
 	Ready, End time.Time     // of its worker; End is zero without a limit
-	Revoked    bool          // see Allocation.Revoked
+	Revoked    bool          // Slurm has taken the allocation back
 }
 
 // Lengths finds the tasks that no allocation can finish. Slurm fills gaps in its plan with shorter
@@ -44,7 +44,9 @@ type Lengths struct {
 	Options Options
 
 	longest time.Duration
-	cuts    map[string]int // for each circling task; the numbers of its attempts would include those that have never begun
+	// cuts counts, for each circling task, the allocations that have cut it short. The task's
+	// attempt number would also count attempts that have never begun.
+	cuts map[string]int
 }
 
 // Learn records the length of an allocation.

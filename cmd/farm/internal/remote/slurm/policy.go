@@ -43,7 +43,7 @@ type Policy struct {
 // Count has the numbers on which a decision depends.
 type Count struct {
 	Needed   int // further workers for the work that waits
-	ForLoops int // as in Demand
+	ForLoops int // further workers for loops that run without tasks
 	Coming   int // allocations whose workers have not joined the farm yet
 	Live     int // all pending and running allocations
 }
@@ -107,7 +107,8 @@ func (p *Policy) Useful() {
 // Spare records the end of an allocation that has stayed idle while only loops asked for workers.
 func (p *Policy) Spare(now time.Time) { p.spareUntil = now.Add(sparePause) }
 
-// Useless records the end of an allocation that has used the account for nothing.
+// Useless records the end of an allocation that has cost the user's Slurm account time, but has
+// finished no task.
 func (p *Policy) Useless(reason error, submitted, now time.Time) {
 	p.useless = reason
 	if submitted.After(p.roundEnded) {

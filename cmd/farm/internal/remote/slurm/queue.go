@@ -96,7 +96,8 @@ func parseLimits(line string) (l Limits) {
 	if seconds, err := strconv.ParseInt(end, 10, 40); err == nil {
 		l.End = time.Unix(seconds, 0)
 	}
-	if m := memoryText().FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" { // the size of a node whose memory nobody has configured
+	// 1M is Slurm's size for a node whose memory nobody has configured
+	if m := memoryText().FindStringSubmatch(line); m != nil && m[1]+m[2] != "1M" {
 		n, _ := strconv.ParseFloat(m[1], 64) // 0 is no limit
 		l.MemoryMiB = int64(n * float64(int64(1)<<(10*strings.Index("MGTP", m[2]))))
 	}

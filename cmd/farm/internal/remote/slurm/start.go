@@ -34,6 +34,8 @@ func (a *Allocation) Step(ctx context.Context, limits Limits, warning batch.Warn
 	// The steps of the commands would otherwise wait for this one. A Slurm that lacks --overlap
 	// ignores the variable.
 	cmd.Env = append(cmd.Env, "SLURM_OVERLAP=1")
+	// These variables let the worker give commands the environment and the signal of a batch
+	// script.
 	cmd.Env = append(cmd.Env, batch.Known(os.Environ()), warning.Variable())
 	cmd.Env = append(cmd.Env, batch.Wrap(append(lostVariables(os.Environ()), ofJob...))...)
 	return cmd
@@ -55,8 +57,8 @@ var shellName = sync.OnceValue(func() *regexp.Regexp {
 // lostVariables returns the entries of an environment that sbatch would pass to a script, but that
 // do not reach a worker.
 func lostVariables(environ []string) (lost []string) {
-	// In an allocation, the defaults of the user cannot be told from the description of that
-	// allocation.
+	// In an allocation, the defaults of the user cannot be told from the variables that describe
+	// that allocation.
 	inAllocation := slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, "SLURM_JOB_ID=") })
 	for _, v := range environ {
 		isDefault := isForSlurm(v) && (!inAllocation || strings.HasPrefix(v, "SLURM_MPI_TYPE="))

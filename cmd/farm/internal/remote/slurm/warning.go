@@ -40,9 +40,10 @@ func (o Options) Warning() (batch.Warning, Options) {
 	}
 	seconds, _ := strconv.Atoi(cmp.Or(m[3], defaultLead)) // it has only digits
 	carrier := fmt.Sprintf("%d@%d", batch.CarrierSignal, seconds)
-	if strings.Contains(m[1], "R") {
+	if strings.Contains(m[1], "R") { // Slurm's flag for an overlap with a reservation
 		carrier = "R:" + carrier
 	}
+	// Slurm's flag B sends the signal only to the batch script.
 	w := batch.Warning{Signal: int(s), Lead: time.Duration(seconds) * time.Second, ToScript: strings.Contains(m[1], "B")}
 	// salloc refuses "B:" even in an option that a later one replaces.
 	return w, append(o.without("--signal"), "--signal="+carrier)

@@ -29,12 +29,12 @@ type Yield struct {
 type cutAttempt struct {
 	task      string
 	started   time.Time // by the clock of this machine
-	permitted int       // as in tasks.Task.FailAfterLosses
+	permitted int       // the task's --fail-after-losses
 }
 
 // Watch follows a worker until the channel is closed. The farm does not list the attempts that a
 // worker has returned, so Watch looks at the running ones, at growing intervals. If the farm does
-// not answer, the worker has done nothing.
+// not answer, the result is that of a worker that has done nothing.
 func Watch(ctx context.Context, farm *tasks.Client, worker string, ended <-chan struct{}) Yield {
 	granted := time.Now()
 	var long []*tasks.Info
@@ -63,7 +63,7 @@ func yieldOf(ctx context.Context, farm *tasks.Client, worker string, long []*tas
 	if err != nil {
 		return y
 	}
-	skew := time.Since(timeline.Time)
+	skew := time.Since(timeline.Time) // of this machine's clock against the farm's
 	y.Finished = slices.ContainsFunc(timeline.Attempts, func(a tasks.AttemptSpan) bool { return a.Outcome != "running" && a.Outcome != "lost" })
 	for _, seen := range long {
 		t, err := farm.Get(ctx, seen.ID)

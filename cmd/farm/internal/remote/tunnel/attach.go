@@ -32,7 +32,7 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 		return attachOnce(hello, in, out, errs)
 	}
 	worker, err := call(hello, false)
-	if errors.Is(err, syscall.ECONNREFUSED) {
+	if errors.Is(err, syscall.ECONNREFUSED) { // the worker does not exist yet
 		if _, err = startWorker(hello, errs); err == nil {
 			worker, err = call(hello, false)
 		}
@@ -41,14 +41,14 @@ func Attach(in io.Reader, out, errs io.Writer) error {
 		return err
 	}
 	defer worker.Close()
-	if !<-relay(worker, in, out) {
+	if !<-relay(worker, in, out) { // no Farewell, so the worker waits for another session
 		return nil
 	}
 	return dismiss(hello)
 }
 
-// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so it ends
-// last.
+// attachOnce is Attach in an allocation. Slurm kills the worker when this process ends, so
+// attachOnce first waits for the worker's end.
 func attachOnce(hello Hello, in io.Reader, out, errs io.Writer) error {
 	exited, err := startWorker(hello, errs)
 	if err != nil {
@@ -105,7 +105,8 @@ func dismiss(hello Hello) error {
 	return last.Close()
 }
 
-// call connects to the worker.
+// call connects to the worker. With farewell, it tells the worker to end instead of beginning a
+// session.
 func call(hello Hello, farewell bool) (net.Conn, error) {
 	conn, err := net.DialUnix("unix", nil, hello.socket())
 	if err != nil {
@@ -139,7 +140,9 @@ func startWorker(hello Hello, errs io.Writer) (<-chan error, error) {
 	}
 	defer socket.Close()
 	cmd := exec.Command(program, append([]string{"worker", "--" + WorkerFlag}, hello.Args...)...)
-	cmd.Stderr = struct{ io.Writer }{errs} // a file of the session would keep it open for as long as the worker runs
+	// The wrapper makes exec use a pipe. If the worker inherited the file itself, the session of
+	// ssh would stay open as long as the worker runs.
+	cmd.Stderr = struct{ io.Writer }{errs}
 	cmd.ExtraFiles = []*os.File{socket}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: hello.Allocation == ""} // Slurm may find its processes by their group
 	input, err := cmd.StdinPipe()
