@@ -48,6 +48,7 @@ func (a *app) run(ctx context.Context, args []string) int {
 // printError prints the error that ends a command with an exit code.
 func (a *app) printError(code int, err error) {
 	panicked, isBug := errors.AsType[*problem.BugError](err)
+	// A ReplayError refuses a repeated step or loop that no longer fits its namespaces.
 	refusal, isOfScript := errors.AsType[*tasks.ReplayError](err)
 	switch {
 	case code == cmdline.ExitInterrupted:
@@ -68,7 +69,7 @@ func (a *app) printError(code int, err error) {
 // exitCode returns the exit code of a command that ended with err.
 func exitCode(ctx context.Context, err error) int {
 	var wrong *usage.Error
-	var unknownTopic cli.ExitCoder // the library returns it for "farm help" with an unknown verb
+	var unknownTopic cli.ExitCoder // package cli returns it for "farm help" with an unknown verb
 	var task *tasks.TaskError
 	var panicked *problem.BugError
 	is := func(targets ...error) bool {
@@ -125,10 +126,11 @@ func (a *app) cli(args []string) *cli.App {
 		// that are lists.
 		DisableSliceFlagSeparator: true,
 		ErrWriter:                 a.io.Err,
-		ExitErrHandler:            func(*cli.Context, error) {},
-		Before:                    node.HideNodeSettings,
-		Commands:                  a.commands(),
-		Flags:                     []cli.Flag{&cli.BoolFlag{Name: "version", Usage: "print the version"}, commandTimeoutFlag()},
+		// Keeps package cli from ending the process.
+		ExitErrHandler: func(*cli.Context, error) {},
+		Before:         node.HideNodeSettings,
+		Commands:       a.commands(),
+		Flags:          []cli.Flag{&cli.BoolFlag{Name: "version", Usage: "print the version"}, commandTimeoutFlag()},
 		Action: func(c *cli.Context) error {
 			if c.Bool("version") {
 				a.printVersion()
@@ -166,7 +168,7 @@ func (a *app) prepare(parent string, cmd *cli.Command, args []string) {
 			return
 		}
 	}
-	// Otherwise the library would treat a namespace called "help" as a command.
+	// Otherwise package cli would treat a namespace called "help" as a command.
 	cmd.HideHelpCommand = true
 	if !cmd.SkipFlagParsing {
 		// own means that --timeout after the verb limits the whole command.
@@ -244,7 +246,8 @@ var readingVerbs = []string{
 	"token create", "token list", "token remove", "token hand-over", "token authority", "audit", "secure", "rotate",
 }
 
-// markReading returns next, and for readingVerbs an action that first sets OnlyReads.
+// markReading returns next, and for readingVerbs an action that first sets OnlyReads, so that the
+// connector creates no farm.
 func (a *app) markReading(path string, next cli.ActionFunc) cli.ActionFunc {
 	if !slices.Contains(readingVerbs, path) {
 		return next
@@ -260,7 +263,8 @@ func (a *app) markReading(path string, next cli.ActionFunc) cli.ActionFunc {
 func (a *app) markSubjects(path string, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		a.farm.Subjects = []string{c.String("id")}
-		if strings.HasPrefix(path, "job ") && path != "job failures" && path != "job retry" { // these two would not say that a job stays held
+		// "job failures" and "job retry" would not tell the user themselves that a job stays held.
+		if strings.HasPrefix(path, "job ") && path != "job failures" && path != "job retry" {
 			a.farm.Subjects = c.Args().Slice()
 		}
 		return next(c)

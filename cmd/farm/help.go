@@ -11,8 +11,8 @@ import (
 	"farm/cmd/farm/internal/view/console"
 )
 
-// init replaces the help of the library. The library still decides when to show help, and for which
-// command.
+// init replaces the help of package cli. That library still decides when to show help, and for
+// which command.
 func init() {
 	cli.HelpPrinter = func(w io.Writer, _ string, subject any) {
 		if h, ok := w.(*helpWriter); ok {
@@ -21,7 +21,7 @@ func init() {
 	}
 }
 
-// helpWriter is the standard output of the library. It carries what the global cli.HelpPrinter
+// helpWriter is the standard output of package cli. It carries what the global cli.HelpPrinter
 // needs to know about one command line.
 type helpWriter struct {
 	io.Writer

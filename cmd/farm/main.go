@@ -33,7 +33,7 @@ func main() {
 	// it again for its handlers. In such a process one of the two calls never returns.
 	worker.Child()
 	chaos.Worker()
-	gcpace.DelayFirst()
+	gcpace.DelayFirst() // puts off the first garbage collection
 	ctx, cancel := context.WithCancelCause(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

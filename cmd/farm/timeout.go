@@ -93,7 +93,7 @@ func commandTimeout(c *cli.Context, path string, own bool) (limit time.Duration,
 }
 
 // withTimeLimit wraps the action next, and ends it when the --timeout of the command has passed.
-// own is as for commandTimeout.
+// own means that --timeout after the verb is that limit too.
 func withTimeLimit(path string, own bool, next cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		limit, set, err := commandTimeout(c, path, own)

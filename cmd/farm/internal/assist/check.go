@@ -88,7 +88,8 @@ func IsSkipped(ctx context.Context, client *tasks.Client, ns, id string) bool {
 	if ns == "" || id == "" {
 		return false
 	}
-	hasRun, _ := client.Namespace(ns).HasRun(ctx, id) // without an answer, the check counts
+	// After an error, assume that the cell has not run.
+	hasRun, _ := client.Namespace(ns).HasRun(ctx, id)
 	return hasRun
 }
 

@@ -63,6 +63,7 @@ func (a *Assistant) complete(ctx context.Context, code string, cursor int) Compl
 			all = append(all, Match{Text: path, Kind: "package"})
 		}
 	case inComment || last.tok.IsLiteral() && last.tok != token.IDENT:
+		// No completion in a comment or a literal.
 	default:
 		a.refresh(ctx)
 		all = a.check(ctx, code[:start]+placeholder+code[end:], start, start+len(placeholder)).candidates(code[start:cursor])
@@ -103,7 +104,7 @@ func (d *draft) candidates(prefix string) (list []Match) {
 }
 
 func keywords(prefix string) (list []Match) {
-	for t := token.BREAK; t <= token.VAR && prefix != ""; t++ {
+	for t := token.BREAK; t <= token.VAR && prefix != ""; t++ { // the first and the last keyword
 		list = append(list, Match{Text: t.String(), Kind: "keyword"})
 	}
 	return list

@@ -21,8 +21,8 @@ import (
 // at the cursor, and checks the rest together with the declarations of the namespace.
 
 const (
-	// mainPath is the path of every namespace's package. So cells see the private fields of
-	// imported ones.
+	// mainPath is the path of every namespace's package. The equal path lets cells see the private
+	// fields of imported namespaces.
 	mainPath = "main"
 	// maxImportedNamespaces is the number of imported namespaces that one call reads.
 	maxImportedNamespaces = 8
@@ -207,7 +207,9 @@ func declares(tokens []lexeme) bool {
 	// parameters after the first closing parenthesis.
 	receiverEnd := slices.IndexFunc(tokens, func(l lexeme) bool { return l.tok == token.RPAREN })
 	params := receiverEnd + 2
-	if is(params, token.LBRACK) { // a generic method has its parameters before the body, unlike a literal with a generic result
+	// Skip type parameters. A generic method has "(" after them, whereas a function literal with a
+	// generic result has "{".
+	if is(params, token.LBRACK) {
 		params += slices.IndexFunc(tokens[params:], func(l lexeme) bool { return l.tok == token.LPAREN || l.tok == token.LBRACE })
 	}
 	isMethod := receiverEnd > 0 && is(receiverEnd+1, token.IDENT) && is(params, token.LPAREN)
@@ -233,8 +235,8 @@ func (d *draft) cellDecls(current *piece) (decls []ast.Decl) {
 }
 
 // cellBody returns the statements as a block. A cell can define a variable again with another type,
-// so such a definition opens an inner block. Each of these makes lookups slower, which limits their
-// number.
+// so such a definition opens an inner block. Each inner block makes lookups slower, so there are at
+// most cell.MaxNesting.
 func cellBody(stmts []ast.Stmt) *ast.BlockStmt {
 	body, defined := &ast.BlockStmt{}, map[string]bool{}
 	block, depth := body, 0

@@ -140,7 +140,9 @@ func shortValue(ctx context.Context, s store, info *tasks.NamespaceInfo, name st
 	switch {
 	case size > maxPeekedBytes:
 		return "… (" + present.Plural(size, "byte") + ")"
-	case size == 0 && largest > maxPeekedBytes: // a read would also fetch the variable whose memory it shares
+	case size == 0 && largest > maxPeekedBytes:
+		// A variable without bytes of its own shares the memory of another, which may be the large
+		// one, and a read would fetch that too.
 		return ""
 	}
 	v, err := s.peek(ctx, info.Name, name)

@@ -96,7 +96,7 @@ func split(list []lexeme) (pieces [][]lexeme) {
 			depth++
 		case closes(l.tok):
 			depth = max(depth-1, 0)
-		case depth > 0:
+		case depth > 0: // inside brackets, nothing ends a piece
 		case hasHeader(l.tok):
 			header = true
 		// In the header of for, if or switch, only a line end separates pieces, and a typed

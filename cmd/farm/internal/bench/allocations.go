@@ -74,7 +74,8 @@ func (m nodeMetrics) readNode(ctx context.Context, addr string) (allocations, er
 	if m.token != "" {
 		q.Header.Set("Authorization", "Bearer "+m.token)
 	}
-	// This transport uses no proxy. Compression would cost the node a megabyte, but not each time.
+	// This transport uses no proxy. Compression would cost the node a megabyte, but not at each
+	// request, which would distort the difference.
 	r, err := (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
 	if err != nil {
 		return allocations{}, err

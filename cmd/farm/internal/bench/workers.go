@@ -242,7 +242,7 @@ func (f *fleet) killLeader(ctx context.Context, o *Settings, r *WorkersResult) e
 	}
 	r.Recovery = time.Since(killed).Seconds()
 	o.Logf("%d workers: busy again %.1f s after the kill of the leader", f.size, r.Recovery)
-	return sleep(ctx, f.nap) // the task of a lost worker would start again meanwhile
+	return sleep(ctx, f.nap) // wait, so that a task that starts again still counts in Repeated
 }
 
 func (f *fleet) tasksStarted() int {

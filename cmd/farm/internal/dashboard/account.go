@@ -19,9 +19,9 @@ type account struct {
 	refused func() bool // asks the farm whether the token has expired or was revoked
 	rights  permissions
 	answers answerCache
-	tails   tailSet
-	notices recent[notice]
-	typos   recent[typo]
+	tails   tailSet        // the live output of running tasks
+	notices recent[notice] // the outcomes of actions
+	typos   recent[typo]   // cells that did not compile, and whose tasks are removed
 	bulks   recent[*bulkChange]
 	counts  recent[tasks.MatchCount] // counts that the user can continue
 	working chan struct{}            // has one element for each running bulkChange
@@ -38,6 +38,7 @@ type permissions struct {
 
 // newAccount asks the farm for the rights of a client. The account ends with lifetime.
 func newAccount(ctx, lifetime context.Context, c *tasks.Client) (*account, error) {
+	// With true, the connected node answers even without a leader.
 	status, err := c.PeekStatus(ctx, true)
 	if err != nil {
 		return nil, err

@@ -78,7 +78,9 @@ func (v *visit) bulkRequest(now time.Time) (r bulkRequest, err error) {
 		if r.Verb.name() == v.arg("verb") && slices.Contains(r.Verb.states, r.filter.State) {
 			if r.Verb.HasCautions {
 				r.filter.Accept = v.args["accept"]
-			} else if r.filter.State == tasks.Failed { // spare calls whose callers know of the failure: their IDs could run again
+			} else if r.filter.State == tasks.Failed {
+				// Unheard leaves out the failed calls whose callers know of the failure, because
+				// their IDs could run again after a removal.
 				r.filter.State = tasks.Unheard
 			}
 			return r, nil
@@ -129,6 +131,7 @@ func confirmPage(ctx context.Context, v *visit) (*screen, error) {
 	}
 	d := confirmData{bulkRequest: r, Cautions: caution.Acceptable()}
 	r.freeze(farm.Time)
+	// A long count takes several requests. before has the part that is already counted.
 	before := v.counts.get(v.arg("counted"))
 	if d.Count, err = v.client.Count(ctx, r.filter, before.Next); err != nil {
 		return nil, err
@@ -235,7 +238,7 @@ func (b *bulkChange) record(id string, err error, stopped bool) {
 	switch p := &b.progress; {
 	case err == nil:
 		p.Changed++
-	case id != "":
+	case id != "": // one task was refused; without an ID, the error concerns the whole change
 		p.Refused++
 		if p.Refused <= maxRefusals {
 			p.Refusals = append(p.Refusals, clip(err.Error(), maxMessage))

@@ -41,6 +41,7 @@ func cached[T any](ctx context.Context, a *account, key string, lifetime time.Du
 				a.answers.remove(key, answer.ready)
 			} else {
 				ready := answer.ready // the timer must not keep a value that the cache has dropped
+				// Haste is 1, except in tests.
 				time.AfterFunc(lifetime/haste, func() { a.answers.remove(key, ready) })
 			}
 			close(answer.ready)

@@ -113,6 +113,7 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 		if e := r.Error; e != nil {
 			line.Error = &resultError{e.Kind, e.Message, e.Stack}
 		}
+		// headroom.Use refuses if the node lacks the memory for the encoding.
 		if refusal := headroom.Use(encodingCopies*int64(len(r.Value)), func() { err = lines.Encode(line) }); refusal != nil {
 			return fmt.Errorf("%w: %w", tasks.ErrLimit, refusal)
 		}
@@ -126,8 +127,9 @@ func writeResults(ctx context.Context, c *tasks.Client, job *tasks.Job, w io.Wri
 	return nil
 }
 
-// unlessAllSent returns nil for the errors that follow a job's last result. The page shows that a
-// job lacks the end of its input, and the archive has a folder for files with the same name.
+// unlessAllSent returns nil for the errors that follow a job's last result. ErrIncomplete needs no
+// report, because the job's page shows it. Neither does ErrFileConflict, because the archive has a
+// folder for files with the same name.
 func unlessAllSent(err error) error {
 	if errors.Is(err, tasks.ErrFileConflict) || errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrNotFound) {
 		return nil

@@ -56,7 +56,8 @@ func (f filterForm) At(page string) string {
 	return page
 }
 
-// Fields returns the inputs that are common or in use, or else the others.
+// Fields returns the inputs of the form. With visible, these are the common ones and those in use,
+// and otherwise all the others.
 func (f filterForm) Fields(visible bool) (fields []filterField) {
 	for i, field := range filterFields {
 		field.Value = f[field.Name]
@@ -81,7 +82,9 @@ func (f filterForm) parse(now time.Time) (filter tasks.Filter, err error) {
 		State: tasks.State(f["state"]), ErrorText: f["error"], Queue: f["queue"], Handler: f["handler"], Method: f["method"], Namespace: f["ns"], Job: f["job"],
 		Key: f["key"], Cause: f["cause"], Waiting: f["waiting"], Worker: f["worker"], Parent: f["parent"], By: f["by"], Source: f["source"],
 	}
-	filter.WithoutReplaced = filter.State == tasks.Failed || filter.State == tasks.Cancelled // so the list fits the number that leads to it
+	// Leave out the tasks that a retry of their job has replaced, as the numbers of the overview
+	// do, which link to this list.
+	filter.WithoutReplaced = filter.State == tasks.Failed || filter.State == tasks.Cancelled
 	if filter.State != "" && !slices.Contains(taskStates, filter.State) {
 		return filter, fmt.Errorf("%w: %.40q is not a state of a task", tasks.ErrInvalid, filter.State)
 	}

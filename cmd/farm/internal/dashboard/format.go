@@ -132,8 +132,8 @@ func firstLine(text string) string {
 	return clip(line, maxLine)
 }
 
-// failureLine is like firstLine for the whole text of a failure. That of a program or command also
-// gets the last line of its standard error, which usually has the cause.
+// failureLine is like firstLine for the whole text of a failure. For a program or command it adds
+// the last line of its standard error, which usually has the cause.
 func failureLine(failure string) string {
 	cause, last := warning.SplitStandardError(failure)
 	if last == "" {

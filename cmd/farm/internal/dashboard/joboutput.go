@@ -57,6 +57,7 @@ func (v *visit) outputOf(ctx context.Context, listed *tasks.Info) (taskOutput, e
 	}
 	key := address("output", "id", listed.ID, "at", listed.Finished.UnixNano())
 	return cached(ctx, v.account, key, forLong, func(ctx context.Context) (taskOutput, error) {
+		// The client calls refuseLarge with the size of the result before it reads it.
 		t, err := v.client.Get(memory.ForResults(ctx, refuseLarge), listed.ID)
 		switch {
 		case errors.Is(err, tasks.ErrLimit):

@@ -35,7 +35,7 @@ func newJobRow(j *tasks.Job, now time.Time) jobRow {
 	switch {
 	case j.Rate > 0:
 		r.Speed = shortNumber(j.Rate)
-	case r.Complete > 0 && r.Elapsed > 0: // a job of an early release has no rate
+	case r.Complete > 0 && r.Elapsed > 0: // without a rate from the farm, use the average
 		r.Speed = shortNumber(float64(r.Complete) / r.Elapsed.Seconds())
 	}
 	return r
@@ -104,7 +104,8 @@ func unfinishedJobs(ctx context.Context, v *visit) (rows []jobRow, more bool, er
 			return nil, false, err
 		}
 		for _, j := range jobs {
-			if !slices.ContainsFunc(rows, func(r jobRow) bool { return r.ID == j.ID }) { // the two answers can differ in age
+			// The two answers can differ in age, so a job can be in both.
+			if !slices.ContainsFunc(rows, func(r jobRow) bool { return r.ID == j.ID }) {
 				rows = append(rows, newJobRow(j, time.Now()))
 			}
 		}
@@ -165,7 +166,7 @@ func jobsPage(ctx context.Context, v *visit) (*screen, error) {
 
 type jobData struct {
 	jobRow
-	Options  *tasks.Task // see tasks.Client.MapOptions
+	Options  *tasks.Task // of the job's first task; can be nil
 	Failures *jobFailures
 	Output   []taskOutput
 	Results  *jobResults // nil if the job is not a map, or farm no longer keeps its tasks
@@ -216,6 +217,7 @@ func jobPage(ctx context.Context, v *visit) (*screen, error) {
 		})
 		return err
 	}, func() (err error) {
+		// Disturbed is set if the total of the fold is wrong.
 		if j.LastFold != "" && j.Disturbed == "" {
 			d.Sum, err = cached(ctx, v.account, "total"+key, lifetime, func(ctx context.Context) (*display, error) {
 				return loadTotal(ctx, v.client, j)

@@ -113,8 +113,9 @@ func (d *loopData) Remaining() time.Duration {
 // Group returns the first namespaces.
 func (d *loopData) Group() []string { return d.Namespaces[:min(len(d.Namespaces), maxNamespaces)] }
 
-// loopPage shows the loop with an ID. It also takes the ID of one of its tasks, which begins with
-// that of the loop, because a loop keeps only the tasks of its newest round.
+// loopPage shows the loop with an ID. It also takes the ID of one of the loop's tasks, which has
+// the form "LOOP/…". Such a task may be gone, because a loop keeps only the tasks of its newest
+// round.
 func loopPage(ctx context.Context, v *visit) (*screen, error) {
 	id := strings.TrimSpace(v.arg("id"))
 	loop, _, isTask := strings.Cut(id, "/")
@@ -175,7 +176,7 @@ func outputOfLoop(ctx context.Context, c *tasks.Client, id string) (string, erro
 			return "", err
 		}
 		prefix := strings.TrimSuffix(fmt.Sprintf("round %d, %s", t.Round, t.Namespace), ", ")
-		if t.Note {
+		if t.Note { // a text of farm, and not of the user's code
 			prefix = "farm"
 		}
 		for line := range strings.Lines(t.Text) {

@@ -49,7 +49,7 @@ func (a *account) health(ctx context.Context) (*clusterHealth, error) {
 		status, err := a.client.PeekStatus(soon, false)
 		leaderless := unanswered(err)
 		if leaderless {
-			status, err = a.client.PeekStatus(ctx, true)
+			status, err = a.client.PeekStatus(ctx, true) // the view of the connected node
 		}
 		if err != nil {
 			return nil, err
@@ -101,6 +101,6 @@ func drainWorker(ctx context.Context, v *visit) (next, done string, err error) {
 }
 
 func resumeWorker(ctx context.Context, v *visit) (next, done string, err error) {
-	_, err = v.client.DrainWorker(ctx, v.arg("id"), true)
+	_, err = v.client.DrainWorker(ctx, v.arg("id"), true) // true undoes the drain
 	return "nodes", "Worker " + v.arg("id") + " receives new tasks again.", err
 }

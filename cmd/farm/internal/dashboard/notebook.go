@@ -18,8 +18,9 @@ const (
 	cellWait      = 3 * time.Second        // wait for the end of a cell before the page shows it as unfinished
 )
 
-// notebookCell is a cell that ran in a namespace. Except for typos, the dashboard reads cells
-// from the tasks of the farm, so they survive the browser, the dashboard and any node.
+// notebookCell is a cell that ran in a namespace. Except for typos (cells that did not compile),
+// the dashboard reads cells from the tasks of the farm, so they survive the browser, the dashboard
+// and any node.
 type notebookCell struct {
 	ID, Source, Type, Waiting string
 	State                     tasks.State
@@ -99,7 +100,8 @@ func (v *visit) loadCell(ctx context.Context, t *tasks.Info) (*notebookCell, err
 	for _, l := range c.Lines {
 		marked += len(l.Errors)
 	}
-	if marked > strings.Count(c.Outcome.Error, "\n") { // the source shows all messages
+	// Each line of the error is already shown in the source.
+	if marked > strings.Count(c.Outcome.Error, "\n") {
 		c.Outcome.Error = ""
 	}
 	return c, nil
@@ -112,6 +114,7 @@ func execCell(ctx context.Context, v *visit) (next, done string, err error) {
 		return next, "", fmt.Errorf("%w: a cell needs code and a namespace", tasks.ErrInvalid)
 	}
 	v.removeOldTypos(ctx, t.Namespace)
+	// The ID only prevents a duplicate, so the namespace need keep no receipt of it.
 	cell, err := v.client.Submit(taskopts.WithoutReceipt(taskopts.Awaited(ctx)), t)
 	if err != nil {
 		return next, "", err

@@ -62,6 +62,7 @@ func newSparkline(counts []int) (s sparkline) {
 	for i, n := range counts {
 		s.Total += n
 		if n > 0 {
+			// In an SVG path, this draws a vertical line up from the bottom.
 			fmt.Fprintf(&path, "M%d 20v-%d", 1+120*i/len(counts), max(20*n/slices.Max(counts), 2))
 		}
 	}

@@ -127,11 +127,11 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, name string) {
 		serveStatic(w, r, name)
 	case name == "login":
 		s.showLogin(w, r, http.StatusOK, "")
-	case !isPage && r.URL.Path+"/" == s.public.Path:
+	case !isPage && r.URL.Path+"/" == s.public.Path: // the address lacks its final slash
 		redirect(w, s.public.EscapedPath())
 	case !isPage && !isDownload && name != "picture":
 		http.Error(w, "The dashboard has no such page.", http.StatusNotFound)
-	case user == nil && isOfOtherProcess(r):
+	case user == nil && isOfOtherProcess(r): // a restart has ended the login of an open page
 		serveRestart(w)
 	case user == nil:
 		s.showLogin(w, r, http.StatusUnauthorized, "")

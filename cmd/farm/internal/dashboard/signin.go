@@ -53,6 +53,7 @@ func RequestLink(ctx context.Context, address, token string) (string, error) {
 		return "", err
 	}
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	// The server takes this header as the sign of an address with https or on loopback.
 	r.Header.Set(siteHeader, "none")
 	r.Close = true
 	direct := http.Client{Timeout: actionTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
@@ -156,7 +157,7 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) signOut(w http.ResponseWriter, r *http.Request, user *login) {
 	s.logins.remove(user)
-	s.setCookie(w, r, "", -1)
+	s.setCookie(w, r, "", -1) // a negative age deletes the cookie
 	redirect(w, "login")
 }
 

@@ -106,7 +106,7 @@ func layOutStream(line *tasks.Timeline, window time.Duration, workers []tasks.Wo
 	if edge := line.Time.Add(-window); window > 0 && d.Start.Before(edge) {
 		d.Start = edge
 	}
-	d.Forgotten = line.Complete.After(d.Start)
+	d.Forgotten = line.Complete.After(d.Start) // the node knows all attempts only since Complete
 	span := max(d.End.Sub(d.Start), shortestWindow)
 	for i := range axisIntervals {
 		d.Axis = append(d.Axis, duration(span*time.Duration(i+1)/axisIntervals))
@@ -178,10 +178,10 @@ func packLanes(id string, slots int, bars []streamBar, idle bool) workerLanes {
 	for i, b := range bars {
 		lane := slices.IndexFunc(ends, func(end time.Time) bool { return !end.After(b.Started) })
 		switch {
-		case lane >= 0:
+		case lane >= 0: // a free row
 		case slots == 0 || len(ends) < slots:
 			lane, ends = len(ends), append(ends, b.Ended)
-		default: // the times of attempts are not exact
+		default: // all slots seem busy, because the times are not exact; take the row that ends first
 			lane = slices.Index(ends, slices.MinFunc(ends, time.Time.Compare))
 		}
 		if b.Ended.After(ends[lane]) {

@@ -67,7 +67,7 @@ func resultDisplay(t *tasks.Info, textLimit int) *display {
 	}
 	var text string
 	switch value := shownJSON(&tasks.Variable{JSON: resultOf(t), Type: t.Type, Shown: t.Shown}); {
-	case t.Missing != "":
+	case t.Missing != "": // Missing says why the value has no JSON, and Shown has a part of it
 		return &display{Text: clip(t.Shown, maxMessage), Note: t.Missing}
 	case t.Kind == "command" && json.Unmarshal(value, &text) == nil:
 		return &display{Text: clip(text, textLimit)}
@@ -118,7 +118,7 @@ type attachment struct {
 	Bytes int64
 }
 
-// attachmentsOf returns those of the attachments that exist.
+// attachmentsOf returns the attachments whose size is not 0.
 func attachmentsOf(list ...attachment) []attachment {
 	return slices.DeleteFunc(list, func(a attachment) bool { return a.Bytes == 0 })
 }

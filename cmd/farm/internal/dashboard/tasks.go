@@ -62,7 +62,7 @@ func (d *taskListData) search(ctx context.Context, v *visit) error {
 	case err != nil:
 	case cursor == "" && d.Page.Next == "":
 		d.Count = &tasks.MatchCount{Tasks: len(d.Page.Tasks)}
-	case filter.ErrorText == "" && d.Page.Examined == 0:
+	case filter.ErrorText == "" && d.Page.Examined == 0: // only a cheap filter is counted
 		d.Count, err = cached(ctx, v.account, d.Filter.At("count"), slowPace, func(ctx context.Context) (*tasks.MatchCount, error) {
 			return v.client.Count(ctx, filter, "")
 		})

@@ -34,7 +34,7 @@ type display struct {
 	Charts  []chart
 	Grid    *grid
 	Note    string // describes the parts that are not shown
-	Warning string // as in tasks.Variable
+	Warning string // names data that the JSON lacks
 }
 
 // chart is a line chart of a list, or of one field of its elements.

@@ -167,8 +167,8 @@ func valuePage(ctx context.Context, v *visit) (*screen, error) {
 }
 
 // shownJSON returns the form of a value that shows the most: the form for people (Shown), unless
-// that is missing or shorter after a cut, or the value is a picture. The result is not valid JSON
-// if it was cut.
+// Shown is empty, Shown was cut and is shorter than the JSON, or the value is a picture. The result
+// is not valid JSON if it was cut.
 func shownJSON(v *tasks.Variable) json.RawMessage {
 	if v.Shown == "" || strings.HasSuffix(v.Shown, "…") && len(v.Shown) < len(v.JSON) || isPicture(v.JSON, v.Type) {
 		return v.JSON

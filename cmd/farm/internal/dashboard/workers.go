@@ -62,8 +62,8 @@ func (f workerFilter) apply(workers []tasks.WorkerStatus) (out []workerRow) {
 
 type workerRow struct{ *tasks.WorkerStatus }
 
-// Measured reports whether the use of the worker is known. A worker with handlers does not measure
-// it, and neither does one that offers nothing.
+// Measured reports whether the worker's use of CPUs and memory is known. A worker with handlers
+// does not measure it, and neither does one that offers nothing.
 func (w workerRow) Measured() bool {
 	return w.UsedCPUs > 0 || w.UsedMemory > 0 || w.State != "away" && len(w.Handlers) == 0 && w.Offers.CPUs > 0
 }

@@ -182,8 +182,8 @@ func (c *call) endReading() {
 	}
 }
 
-// reserve waits for memory until dropBody. A whole request takes effect even if its sender leaves
-// meanwhile.
+// reserve waits for memory, which the request keeps until dropBody. A request that has arrived
+// whole takes effect even if its sender leaves meanwhile.
 func (c *call) reserve(memory int64) error {
 	b := c.budgets.memory
 	if memory <= smallRequest {

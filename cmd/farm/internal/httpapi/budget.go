@@ -39,7 +39,7 @@ const (
 	// smallMemoryParts for small requests.
 	memoryParts, smallMemoryParts = 4, 16
 
-	smallRequest = 2 << 20
+	smallRequest = 2 << 20 // bytes of memory up to which a request is small
 	// memoryPerResultByte is the number of copies of a result between its chunks and the answer.
 	memoryPerResultByte = 5
 )
@@ -73,8 +73,8 @@ func newNamedBudget(size int64, what string) *namedBudget {
 	return &namedBudget{what, memory.NewBudget[tokenKey](size)}
 }
 
-// take waits until a token can have an amount, which is at most its whole share. release can be
-// called repeatedly.
+// take waits until a token can have an amount of the budget. A larger amount than the token's share
+// counts as that share. release can be called repeatedly.
 func (r *namedBudget) take(ctx context.Context, token tokenKey, amount int64) (release func(), err error) {
 	ctx, cancel := context.WithTimeout(ctx, MaxBudgetWait)
 	defer cancel()

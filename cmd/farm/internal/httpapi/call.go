@@ -31,7 +31,7 @@ type call struct {
 	w     http.ResponseWriter
 	r     *http.Request
 	query url.Values
-	wait  time.Duration // value of that parameter
+	wait  time.Duration // value of the parameter "wait"
 
 	source        *requestBody
 	takesArray    bool   // the route has bodyOrArray
@@ -67,7 +67,7 @@ func (c *call) readQuery(parameters []string) (err error) {
 // MaxPage is the greatest value of the parameter limit.
 const MaxPage = 1000
 
-// limit returns the parameter of that name, or 0.
+// limit returns the query parameter "limit", or 0.
 func (c *call) limit() (int, error) {
 	if !c.query.Has("limit") {
 		return 0, nil
@@ -99,8 +99,8 @@ func (c *call) requestID() (string, error) {
 	return fmt.Sprintf("key-%.16x", sha256.Sum256([]byte(key))), nil
 }
 
-// chooseID returns the ID that the request gives its task or job, or "". field is the one in the
-// body.
+// chooseID returns the ID that the request gives its task or job, or "". field is the value of the
+// body's field "id".
 func (c *call) chooseID(field string) (string, error) {
 	id, err := c.requestID()
 	if id != "" && field != "" && id != field {
@@ -110,8 +110,8 @@ func (c *call) chooseID(field string) (string, error) {
 }
 
 // await calls wait, which waits for the end of a task or job, for as long as the request asks. It
-// is no error if that time passes. The farm has the work of the request by then, so await drops its
-// body.
+// is no error if that time passes. The farm already has the work of the request, so await first
+// drops the body.
 func (c *call) await(wait func(context.Context) error) error {
 	c.dropBody()
 	if c.wait == 0 {

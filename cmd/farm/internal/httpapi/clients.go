@@ -111,7 +111,7 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 	farm, err := tasks.Options{Token: token, NoToken: token == ""}.Dial(ctx, p.nodes...)
 	if err == nil {
 		context.AfterFunc(lifetime, func() { _ = farm.Close() }) // nobody waits for an answer
-		status, err = farm.PeekStatus(ctx, true)
+		status, err = farm.PeekStatus(ctx, true)                 // true: also without a leader
 	}
 	if errors.Is(err, tasks.ErrDenied) || errors.Is(err, tasks.ErrInvalid) {
 		return nil, nil, errUnauthenticated
@@ -122,9 +122,9 @@ func (p *clientPool) dial(lifetime context.Context, token string) (*tasks.Client
 	return farm, status.Security.Token, nil
 }
 
-// mayChange returns ErrDenied if the role of the token, which never changes, does not permit the
-// change of a route. The farm would refuse the request too, but only after this node has decoded
-// it.
+// mayChange returns ErrDenied if the role of the token does not permit the change that a route
+// makes. A role never changes. The farm would refuse the request too, but only after this node has
+// decoded it.
 func (c *client) mayChange(rt route) error {
 	if c.token != nil && c.token.Role == tasks.RoleCall && rt.canCall() {
 		return nil
@@ -155,7 +155,7 @@ func (p *clientPool) release(c *client) {
 	defer p.mu.Unlock()
 	c.users--
 	c.lastUsed = time.Now()
-	if p.clients[c.key] != c {
+	if p.clients[c.key] != c { // c has left the pool, so its last user closes it
 		p.remove(c)
 	}
 }

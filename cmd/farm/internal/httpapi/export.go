@@ -73,6 +73,7 @@ func sendExport(c *call) error {
 	if err != nil {
 		return err
 	}
+	// ForResults makes the client call the function before it reads each large value.
 	content, notes, err := request.Open(memory.ForResults(ctx, c.reserveLargestValue()), file)
 	if err != nil {
 		return err

@@ -96,7 +96,9 @@ func listJobs(c *call) error {
 
 func cancelJob(c *call) error {
 	first, now, err := c.jobAtFirstRequest()
-	if err == nil && first.created == now.created && first.retries == now.retries { // otherwise somebody has continued the job since
+	// first is the job as the first request with this Idempotency-Key found it. If it differs from
+	// now, somebody has continued or replaced the job since, and it is not cancelled.
+	if err == nil && first.created == now.created && first.retries == now.retries {
 		_, err = c.farm.JobHandle(c.r.PathValue("id")).Cancel(c.ctx)
 	}
 	if err != nil {
@@ -123,7 +125,9 @@ func retryJob(c *call) error {
 		return err
 	case first.created != now.created: // the job of the first request is gone
 		return noSuchJob(id)
-	case now.inPipeline && now.retries > first.retries: // a pipeline's retry has no number by which the farm could skip a repetition
+	case now.inPipeline && now.retries > first.retries:
+		// The first request has already retried the pipeline. The farm cannot skip such a
+		// repetition itself, because the retry of a pipeline has no number.
 		return showJob(c)
 	}
 	if options.Retries > 0 {
@@ -131,6 +135,7 @@ func retryJob(c *call) error {
 			return err
 		}
 	}
+	// With Number, a repeated request only completes the same retry.
 	o := tasks.RetryOptions{CPUs: options.CPUs, Memory: options.Memory, Number: first.retries + 1}
 	if now.inPipeline {
 		o.Number = 0
@@ -194,6 +199,7 @@ func listResults(c *call) error {
 // otherFailures returns the first failures of a job that belong to no input.
 func (c *call) otherFailures(id string) (list []view.FailureJSON, err error) {
 	job, err := c.farm.JobHandle(id).Get(c.ctx)
+	// Spawned counts the joined tasks, which other tasks of the job have submitted.
 	if err != nil || job.Spawned+job.FoldFailed == 0 {
 		return nil, err
 	}

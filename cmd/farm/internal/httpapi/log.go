@@ -24,7 +24,7 @@ func followLog(c *call) error {
 	_, _ = w.Write(nil) // sends the header; if the client is gone, the context ends
 	for e, err := range c.farm.Watch(memory.ForResults(c.r.Context(), c.reserveResult), info.ID) {
 		switch {
-		case err != nil:
+		case err != nil: // the watch ends, and the connection is broken below
 		case e.Output != nil:
 			out.Add(e.Output)
 		case e.Task != nil:

@@ -26,7 +26,7 @@ func callMethod(c *call) error {
 	switch {
 	case kinds.ReceiverOf(t.Call) == "":
 		return badRequest("%s is not the name of a method, such as Account.Deposit", names.Quote(t.Call))
-	case len(c.body) == 0:
+	case len(c.body) == 0: // a method without parameters
 	case !json.Valid(c.body):
 		return badRequest("the body must be one JSON value, or an array for several parameters; a text needs quotation marks")
 	default:

@@ -25,7 +25,7 @@ func readObject(c *call) error {
 		return badRequest("%s is not the name of a method, such as Account.Total", names.Quote(t.Call))
 	case c.wait == 0:
 		return badRequest("a read leaves no task for a later look, so wait cannot be 0")
-	case !c.query.Has("input"):
+	case !c.query.Has("input"): // a method without parameters
 	case !json.Valid(input) || !utf8.Valid(input):
 		return badRequest("the parameter input must be one JSON value, or an array for several parameters; a text needs quotation marks")
 	default:

@@ -60,9 +60,9 @@ func (c *call) once(change func() error) error {
 // if there is no such job.
 type jobRun struct {
 	created int64
-	retries uint64 // see retriesOf
+	retries uint64 // of the job, or of its whole pipeline
 
-	inPipeline bool // not in a receipt
+	inPipeline bool // a receipt does not store this field
 }
 
 // retriesOf returns the number of the retries of a job, or of all jobs in its pipeline.
@@ -131,6 +131,7 @@ func (c *call) compareWithJob(ctx context.Context, run *tasks.MapRun, spec *task
 // hasWholeRequest reports whether repeating a request would add nothing to its job. The job has all
 // inputs or has stopped, and it has the limits that the request asks for.
 func hasWholeRequest(job *tasks.Job, spec *tasks.Map) bool {
+	// In a request, 0 keeps the job's limit and -1 removes it. A job without a limit has 0.
 	has := func(limit, asked int) bool { return asked == 0 || max(asked, 0) == limit }
 	hasInputs := job.Incomplete == "" || job.Stopped != ""
 	return hasInputs && has(job.StopAfter, spec.StopAfter) && has(job.Concurrency, spec.Concurrency)

@@ -52,7 +52,7 @@ type route struct {
 	method, path string
 	parameters   []string // valid names in the query
 	serve        func(*call) error
-	wait         time.Duration // default of that parameter
+	wait         time.Duration // default of the parameter "wait"
 	body         bodyUse
 }
 
@@ -65,7 +65,7 @@ func (rt route) canCall() bool { return rt.path == callPath || rt.path == "tasks
 type bodyUse int
 
 const (
-	noBody        bodyUse = iota // see checkUnusedBody
+	noBody        bodyUse = iota // a small body is ignored, unless it has a parameter of the query
 	wholeBody                    // the route finds the body in call.body
 	bodyOrArchive                // like wholeBody, but the route reads a tar archive itself
 	bodyOrArray                  // like wholeBody, but the body can also be a .npy file

@@ -111,10 +111,13 @@ func (c *call) receiveJob() (string, error) {
 	if spec.ID, err = c.chooseID(s.ID); err != nil {
 		return "", err
 	}
-	if spec.Call != "" { // a repeated request can run beside the first one, and must submit the same tasks
+	// Fix the number of inputs in a task, because a repeated request can run beside the first one,
+	// and must submit the same tasks.
+	if spec.Call != "" {
 		spec.Chunk = cmp.Or(spec.Chunk, min(max(c.countInputs(&spec, inputs)/tasksPerJob, 1), tasks.MaxChunk))
 	}
-	var sequence iter.Seq2[json.RawMessage, error] // a stage can do without
+	// Nil for a stage, whose inputs come from earlier jobs.
+	var sequence iter.Seq2[json.RawMessage, error]
 	if inputs != nil {
 		sequence = inputs.compacted
 	}
@@ -133,11 +136,13 @@ func (c *call) receiveJob() (string, error) {
 	}
 	_, err = run.Submit(ctx)
 	switch {
-	case errors.Is(err, tasks.ErrStopped): // the job's state tells that, as it does after a later stop
+	case errors.Is(err, tasks.ErrStopped):
+		// The job has stopped at its limit of failures, which its state in the answer shows.
 		err = nil
 	case err != nil && ctx.Err() != nil:
 		err = refuse(http.StatusGatewayTimeout, "job %s has not got all inputs within %v: repeat the request with this ID", run.ID, MaxStartTime)
 	}
+	// A doubt is a reason why a reused or continued result can be out of date.
 	for _, doubt := range run.Doubts() {
 		c.warn(warning.Unfollowed, doubt)
 	}
@@ -221,7 +226,7 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 		return m, nil, err
 	}
 	ofTasks := s.JSON
-	ofTasks.After = nil
+	ofTasks.After = nil // in a job, it names jobs and not tasks
 	options, err := readOptions(&ofTasks)
 	if err != nil {
 		return m, nil, err
@@ -229,6 +234,7 @@ func (s *JobStart) toMap(files *archive) (m tasks.Map, inputs jsonList, err erro
 	if err := options.Check(); err != nil {
 		return m, nil, badRequest("%v", err)
 	}
+	// IgnoreExported keeps the node's own environment out of the check of a command's variables.
 	m = tasks.Map{Source: s.Source, Call: s.Call, Handler: s.Handler, Command: s.Command, Shell: s.Shell, Bash: s.Bash, Env: s.Env, Grants: s.Uses, Args: s.Args,
 		Engine: s.Engine, Strict: s.Strict, KeepFailedFiles: s.KeepFailedFiles, Reuse: s.Reuse,
 		From: s.From, FromAll: s.FromAll, After: s.After,

@@ -54,6 +54,7 @@ func submitTask(c *call) error {
 		return err
 	}
 	options.At = s.NotBefore
+	// IgnoreExported keeps the node's own environment out of the check of a command's variables.
 	t := tasks.Task{ID: s.ID, Source: s.Source, Namespace: s.Namespace, Engine: s.Engine, Call: s.Call, Inputs: s.Inputs.slice(), Handler: s.Handler, Input: s.Input,
 		Command: s.Command, Env: s.Env, IgnoreExported: true, Args: s.Args}
 	optionsToTask.Copy(&t, options)
@@ -99,12 +100,12 @@ func (c *call) submit(t tasks.Task) error {
 	if err != nil {
 		return err
 	}
-	if id != "" && h.Existing != "" {
+	if id != "" && h.Existing != "" { // a task with this ID existed already
 		if err := c.compareWithTask(&t); err != nil {
 			return err
 		}
 	}
-	if h.Duplicate && c.wait > 0 {
+	if h.Duplicate && c.wait > 0 { // another task holds the unique key, and h names it
 		if err := view.CheckKeyOwner(c.ctx, h, &t); err != nil {
 			return err
 		}
@@ -116,7 +117,9 @@ func (c *call) submit(t tasks.Task) error {
 	}
 	info.Duplicate = h.Duplicate
 	answer := view.Task(info)
-	if id != "" { // otherwise only this request can have created the task, before an election
+	// Without an ID of the caller, an existing task can only come from this request, which the
+	// client has repeated after an election.
+	if id != "" {
 		answer.Existing = string(h.Existing)
 	}
 	if h.Duplicate {
@@ -134,7 +137,7 @@ const maxLingeringBody = 1 << 10
 func (c *call) send(t tasks.Task) (*tasks.Submitted, error) {
 	ctx := c.ctx
 	if c.r.Header.Get("Idempotency-Key") != "" {
-		ctx = taskopts.WithoutReceipt(ctx)
+		ctx = taskopts.WithoutReceipt(ctx) // the namespace need not remember an idempotency key
 	}
 	if c.wait == 0 {
 		return c.farm.Submit(ctx, t)
@@ -205,7 +208,7 @@ func (c *call) answerAfterWait(id string) error {
 var errMustWait = errors.New("the request must wait for its task")
 
 // showTask reads a finished task within a budget, because its result can be large. A request that
-// waits holds none.
+// waits holds no part of that budget.
 func showTask(c *call) error {
 	id := c.r.PathValue("id")
 	err := c.answerLarge(c.budgets.lookups, func() (any, error) {

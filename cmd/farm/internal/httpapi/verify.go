@@ -28,7 +28,8 @@ func (c *call) verify(run *tasks.MapRun, spec *tasks.Map) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), MaxStartTime)
 	defer cancel()
 	warnings, err := run.Verify(ctx)
-	if refused, ok := errors.AsType[*tasks.MapError](err); ok { // there is no job that the message could name
+	// Drop the wrapper, which names a job that does not exist.
+	if refused, ok := errors.AsType[*tasks.MapError](err); ok {
 		return refused.Err
 	}
 	for _, w := range warnings {

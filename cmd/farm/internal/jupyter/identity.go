@@ -61,7 +61,7 @@ func (n *notebook) identify(config protocol.Config) error {
 		return nil
 	}
 	path := config.Notebook
-	// the path is relative to the server's folder, but the kernel runs in the notebook's folder
+	// The path is relative to the server's folder, but the kernel runs in the notebook's folder.
 	if !filepath.IsAbs(path) {
 		if path, err = filepath.Abs(filepath.Base(path)); err != nil {
 			return err

@@ -27,7 +27,7 @@ type magic struct {
 	minArgs, maxArgs  int // number of arguments; a negative maxArgs allows any number
 	flags             func(*flag.FlagSet, *magicOptions)
 	run               func(*run, step) error
-	// it restores, empties or switches the namespace, so %undo cannot group its cell
+	// It restores, empties or switches the namespace, so %undo cannot group its cell.
 	changesHistory bool
 }
 
@@ -116,7 +116,7 @@ func splitCell(cell string) ([]piece, error) {
 		if scanned > maxScanned {
 			return nil, usage.Errorf("the cell has too many lines that begin with %% inside its code; split the cell, or load the text from a file")
 		}
-		// the code before the line is unfinished
+		// The code before the line is unfinished.
 		if assist.FindMissing(cell[start:begin]) != assist.Nothing {
 			continue
 		}

@@ -116,7 +116,7 @@ func (r *run) checkMap(m *mapping, namespace string) (err error) {
 	if err != nil {
 		return err
 	}
-	// check it now, and not after hours of work
+	// Check it now, and not after hours of work.
 	if declaration := m.declaration(m.scope); declaration != "" {
 		_, err = r.scopeAfter(namespace, cell.Replacing(declaration))
 		return r.explain(err, namespace, declaration)
@@ -307,7 +307,7 @@ func (r *run) awaitStore(m *mapping, memo mapMemo, continued bool) error {
 	}
 	stored, err := r.conn.Wait(r.wait, memo.storeID())
 	if memo.Declaration != "" {
-		// if it has failed, the storing task reports the same error
+		// If it has failed, the storing task reports the same error.
 		if declared, _ := r.conn.Wait(r.wait, memo.declareID()); declared != nil {
 			r.showRemoved(r.name, declared)
 		}

@@ -185,7 +185,7 @@ func (n mapMemo) end(ctx context.Context, conn *tasks.Client) error {
 // describeMaps tells the user what has become of the jobs of earlier kernels.
 func (r *run) describeMaps() error {
 	n, err := r.memos(r.work)
-	// only magics need the memos
+	// Only magics need the memos.
 	if errors.Is(err, errDamagedMemos) || errors.Is(err, tasks.ErrDenied) {
 		return nil
 	}

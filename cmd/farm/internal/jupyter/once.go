@@ -59,7 +59,7 @@ func (r *run) storeOnce(before *scope, name, typ string, encoded []byte) error {
 	ns, once := before.namespace, r.once
 	hash := fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", once.ID, ns, name)))
 	value := fmt.Sprintf(`"%x"`, sha256.Sum256(once.parts[ns]))
-	// only a kernel of release 0.11 runs a cell with sealID
+	// Only a kernel of release 0.11 runs a cell with sealID.
 	sealID, moveID := "set-"+hash, "assign-"+hash
 	declareID := fmt.Sprintf("declare-%s-%.4x", hash, sha256.Sum256([]byte(typ)))
 	// A repetition must take the same branch below as the first run, so find out which IDs have

@@ -30,7 +30,7 @@ func (r *run) prepareTargets(s step, targets []string, choice string, from *scop
 		to, missing, err := r.missingTypes(from, targets[i], element, where)
 		declarations[i] = missing
 		if err == nil && missing == "" {
-			// a trial that the part fits the target's types
+			// A trial that the part fits the target's types.
 			_, err = to.join("[]"+element, parts[i:i+1])
 		}
 		return err

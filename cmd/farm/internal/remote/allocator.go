@@ -138,7 +138,7 @@ func (x *allocator) tell(level slog.Level, format string, args ...any) {
 // plan measures the waiting work, and then submits or withdraws allocations as the policy decides.
 func (x *allocator) plan() {
 	x.forgetPardoned()
-	// no notice here: the renewal of the token reports a farm that stays away
+	// No notice here: the renewal of the token reports a farm that stays away.
 	if err := x.measure(); err != nil {
 		x.needed, x.forLoops = 0, 0
 	}
@@ -286,7 +286,7 @@ func (x *allocator) judge(a *allocation) {
 		x.policy.Stop(a.err)
 	// Slurm has granted nothing, perhaps because only the excluded machines fit.
 	case a.Node() == "" && a.excludes && (len(x.live) == 0 || isOwn):
-		// with OneAttempt, the live allocations take no further input
+		// With OneAttempt, the live allocations take no further input.
 		x.policy.AvoidNone()
 	case a.Node() == "", errors.Is(a.err, slurm.ErrUnclaimed):
 		x.recordRefusal(a.err)
@@ -303,7 +303,7 @@ func (x *allocator) judge(a *allocation) {
 	case x.needed > 0 && !a.revoked:
 		x.recordUseless(a, errors.New(`its worker could run none of the waiting tasks; "farm status" shows their needs`))
 	case x.forLoops > 0 && !a.revoked:
-		// the loops have not used the worker, so pause the allocations for them
+		// The loops have not used the worker, so pause the allocations for them.
 		x.policy.Spare(time.Now())
 	}
 }

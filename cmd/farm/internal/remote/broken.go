@@ -111,7 +111,7 @@ func (x *allocator) nameOf(j *tasks.Job) string {
 // findBroken avoids the machines on which an allocation stands idle because the job only fails
 // there.
 func (x *allocator) findBroken(ctx context.Context, j *tasks.Job) {
-	// without exclusions, only the idle allocation keeps a new worker off that machine
+	// Without exclusions, only the idle allocation keeps a new worker off that machine.
 	if !x.cfg.Slurm.Options.CanExclude() {
 		return
 	}
@@ -142,9 +142,9 @@ func (x *allocator) dismissBroken(ctx context.Context, j *tasks.Job) {
 	for _, a := range x.live {
 		switch {
 		case a.dismissed, !slices.Contains(x.broken, a.Node()):
-			// already ended, or on a healthy machine
+			// Already ended, or on a healthy machine.
 		case x.cfg.Slurm.Job == "" && onlyFails(j, a):
-			// a fleet for all work: the attempts of other jobs must not be cut short
+			// A fleet for all work: the attempts of other jobs must not be cut short.
 			x.retire(ctx, a)
 		case !a.ready.Load(), onlyFails(j, a):
 			x.dismiss(ctx, a)

@@ -212,7 +212,7 @@ func secretFlags() (flags []string) {
 			flags = append(flags, "--local-folder="+stored)
 		}
 	}
-	// that folder has the client's notes about the nodes
+	// That folder has the client's notes about the nodes.
 	if dir, err := credential.ConfigFolder(); err == nil {
 		flags = append(flags, "--"+ConfigFlag+"="+credential.StoredPath(dir))
 	}

@@ -52,7 +52,7 @@ type host struct {
 	accepted   bool  // the newest login has reached the shell of the host
 	pause      time.Duration
 	started    time.Time // of the newest worker; zero before the first
-	// the errors that the user has heard since the connection was lost; empty while it works
+	// The errors that the user has heard since the connection was lost; empty while it works.
 	reasons []string
 }
 

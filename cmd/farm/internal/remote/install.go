@@ -87,7 +87,8 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 	if err != nil || g.hasBinary {
 		return false, err
 	}
-	stalled.Stop()                               // the compression is no stall: it can take long, and all hosts need it
+	// The compression does not count as a stall. It can take long, and all hosts need it.
+	stalled.Stop()
 	g.hasGzip = g.hasGzip && h.allocation == nil // the network of a cluster is faster than the compression
 	step, content := h.binary.contentFor(ctx, g)
 	if ctx.Err() != nil {

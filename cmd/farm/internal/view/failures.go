@@ -9,12 +9,14 @@ import (
 	"farm/tasks"
 )
 
-// noReceiver stands for the namespace of a failed task that has none, see tasks.Messages.
+// noReceiver stands for the namespace of a failed task that has none, or whose namespace the farm
+// does not tell.
 const noReceiver = "?"
 
 // FailedMessages returns a line for each different error of a step's failed messages. Messages that
 // have failed only because the step has not succeeded in their receiver share one last line.
 func FailedMessages(r *tasks.StepReport) []string {
+	// In these namespaces, the step's task has not succeeded, or its outcome is unknown.
 	failed, lackingParts := r.Messages.Failed, slices.Concat(r.Unchanged, r.Unknown)
 	var waiting []string
 	others := slices.DeleteFunc(slices.Clone(failed), func(e *tasks.NamespaceError) bool {
@@ -56,7 +58,7 @@ func failureLines(failed []*tasks.NamespaceError, noun, preposition string) (lin
 	return lines
 }
 
-// failureText leaves out a missing namespace.
+// failureText returns the text of a failure, with its namespace if it has one.
 func failureText(e *tasks.NamespaceError) string {
 	if e.Namespace == noReceiver {
 		return e.Err.Error()

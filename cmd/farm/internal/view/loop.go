@@ -115,8 +115,8 @@ func LoopSummary(l *tasks.Loop) string {
 }
 
 // LoopWarning returns a warning for a user who runs other code in the namespaces of a loop, or "".
-// It warns if the loop has failed, or cannot let the code wait for the end of a round (see
-// tasks.Loop.Steerable). Like MessageWarning, it fails only if the farm does not answer.
+// It warns if the loop has failed, or is not Steerable. A steerable loop lets other code wait for
+// the end of a round. Like MessageWarning, it fails only if the farm does not answer.
 //
 // id is the ID of the other code, and can be empty. Code that has already succeeded with that ID
 // gets no warning, because farm skips it. That happens to the setup of a script that starts again.
@@ -161,7 +161,8 @@ func otherCodeWarning(l *tasks.Loop) string {
 		return "warning: " + LoopSummary(l)
 	case l.State == tasks.Failed && l.StoreEvery > 0 && l.RunningRound == l.Done: // nothing of the failed round is left
 		return ""
-	case l.State == tasks.Failed && l.Messages > 0: // a repair with --messages would wait without a word
+	case l.State == tasks.Failed && l.Messages > 0:
+		// Otherwise a repair with --messages would wait without any explanation.
 		return fmt.Sprintf(ofRound+"; the loop withholds messages until it continues, and a new message with the same sender and receiver waits behind them",
 			LoopSummary(l))
 	}

@@ -78,7 +78,7 @@ type LoopNews struct {
 	losses   int
 	reasons  map[string]bool // the values of StoresBecause that the user has seen, without their digits
 	toldStop bool
-	told     map[string]bool // see Untold
+	told     map[string]bool // the lines that Untold has returned
 }
 
 // Next returns the lines for the events since the last call. Losses before the first call are no

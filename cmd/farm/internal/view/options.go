@@ -18,7 +18,7 @@ func ComparableOptions(existing *tasks.Task, asked *taskopts.Values, isCommand b
 	if err := asked.FillRequest(&request); err != nil { // fills in the defaults
 		return nil, nil, err
 	}
-	if isCommand { // a duration does not give it a timeout
+	if isCommand { // for a command, --duration implies no timeout
 		request.Timeout = int64(asked.Timeout)
 	}
 	return keptOptions(*taskopts.Of(existing)), keptOptions(taskopts.FromRequest(&request)), nil

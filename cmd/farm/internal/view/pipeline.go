@@ -72,7 +72,7 @@ func WaitsText(j *tasks.Job) string {
 func MissingTexts(j *tasks.Job) []string { return missingTexts(j, false) }
 
 // missingTexts is MissingTexts. With namesTasks, it says "2 tasks failed" instead of "2 failed",
-// because the number of skipped work counts inputs and not tasks.
+// which sets these numbers apart from the skipped ones, which count inputs.
 func missingTexts(j *tasks.Job, namesTasks bool) (texts []string) {
 	add := func(n uint64, namesTasks bool, what string) {
 		switch {

@@ -82,19 +82,20 @@ func MessageProgress(due, failed int) string {
 }
 
 // MessageWarning returns one line for the reader of namespaces with an unfinished step or loop, or
-// with due or failed messages, or "". For one namespace, the line suggests the given command for
-// running steps. The warning is only advice, so the function fails only if the farm does not
-// answer.
+// with due (unfinished) or failed messages, or "". For one namespace, the line suggests the given
+// command for running steps. The warning is only advice, so the function fails only if the farm
+// does not answer.
 func MessageWarning(ctx context.Context, v *tasks.View, command string) (string, error) {
 	m, err := v.Messages(ctx)
 	if errors.Is(err, tasks.ErrUnavailable) {
 		return "", err
 	}
+	// HalfRounds has the loops of which a reader can see a part of an unfinished round.
 	if len(m.HalfRounds) > 0 {
 		return warning.UnfinishedLoop(m.HalfRounds[0], m.StoredRounds, ""), nil
 	}
 	var facts []string
-	if m.Cells > 0 {
+	if m.Cells > 0 { // the namespaces in which the task of a step is unfinished
 		facts = append(facts, fmt.Sprintf("a step is unfinished in %d of %d namespaces", m.Cells, len(v.Names())))
 	}
 	if m.Due > 0 {
@@ -111,7 +112,7 @@ func MessageWarning(ctx context.Context, v *tasks.View, command string) (string,
 		return "warning: " + facts[0] + ", whose values can be from before that step", nil
 	}
 	warning := "warning: " + strings.Join(facts, ", and ")
-	if len(v.Names()) > 1 { // the steps of a group wait without the flag
+	if len(v.Names()) > 1 { // in several namespaces, a step waits for its messages without --messages
 		return warning, nil
 	}
 	return fmt.Sprintf(`%s; with "%s --messages", a step in one namespace waits for its messages and reports their errors`, warning, command), nil

@@ -27,7 +27,8 @@ func LevelWaits(s *tasks.Status) string {
 	var nodes []string
 	for _, n := range s.Nodes {
 		switch {
-		case !slices.Contains(s.HeldBackBy, n.ID):
+		case !slices.Contains(s.HeldBackBy, n.ID): // this node is no obstacle
+		// Another node with the same version offers a higher level, so a flag holds this one back.
 		case n.Version != "" && slices.ContainsFunc(s.Nodes, func(o tasks.NodeStatus) bool { return o.Version == n.Version && o.Level > n.Level }):
 			nodes = append(nodes, n.ID+" restarts without --hold-level")
 		case n.Reachable:
@@ -119,7 +120,8 @@ func PrintVariables(streams *console.Streams, list []tasks.VariableInfo) {
 	}
 }
 
-// ParkedText returns the number of parked tasks, or "-" if the farm does not count them.
+// ParkedText returns the number of parked tasks (failed ones that the farm keeps), or "-" if the
+// farm does not count them.
 func ParkedText(q *tasks.Queue) string {
 	if q.Parked < 0 {
 		return "-"

@@ -51,7 +51,7 @@ func (a *actions) statusCommand() *cli.Command {
 			var pipelines [][]*tasks.Job
 			read := func(conn *connect.Connection, ctx context.Context) (*tasks.Status, error) {
 				s, err := conn.Status(ctx)
-				// a farm below the oldest supported feature level answers no other call
+				// A farm below the oldest supported feature level answers no other call.
 				if err != nil || s.Level < api.FloorLevel {
 					return s, err
 				}

@@ -56,8 +56,8 @@ func TokenFromFlags(c *cli.Context, fileFlag string) (*credential.Token, error) 
 	case c.IsSet(fileFlag):
 		flag, read = fileFlag, credential.ReadFile
 	case !c.IsSet(flag):
-		// An empty --token goes on and fails, so that a mistake in a script cannot start an open
-		// farm.
+		// Only a missing flag means no token. An empty value is an error below, so that a mistake
+		// in a script cannot start an open farm.
 		return nil, nil
 	}
 	t, err := read(c.String(flag))

@@ -246,7 +246,7 @@ func (l *typedWords) add(w string) {
 		for _, c := range l.commands {
 			if c.HasName(w) {
 				l.commands, l.path, l.flags = c.Subcommands, strings.TrimSpace(l.path+" "+c.Name), c.VisibleFlags()
-				// package cli gives "help" subcommands, but its argument is a verb
+				// Package cli gives "help" subcommands, but its argument is a verb.
 				if l.path == "help" {
 					l.commands = nil
 				}

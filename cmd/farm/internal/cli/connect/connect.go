@@ -125,7 +125,7 @@ func (f *Connector) Action(minArgs, maxArgs int, do func(ctx context.Context, co
 func (f *Connector) connectFarm(ctx context.Context, addr string) (*Connection, error) {
 	for {
 		conn, err := connectRunning(ctx, addr)
-		// in a pipe, the first command has already named the held jobs
+		// In a pipe, the first command has already named the held jobs.
 		if err == nil && conn.temporary && !f.follows {
 			f.findHeld(ctx, conn)
 		}

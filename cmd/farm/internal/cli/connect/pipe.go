@@ -44,7 +44,7 @@ func pipeOf(stream any) *os.File {
 // command before this one running until release is called.
 func (f *Connector) FollowPipe(ctx context.Context, addr string, read func() error) (release func(), err error) {
 	if in := pipeOf(f.io.In); in != nil {
-		// if the lock fails, the farm just stops and starts again
+		// If the lock fails, the farm just stops and starts again.
 		_ = disk.TryLock(in, disk.ExclusiveLock)
 	}
 	if err := read(); err != nil || credential.OrLogin(addr) != "" {

@@ -83,7 +83,7 @@ func (a *actions) show(i *tasks.DeploymentInfo) {
 	for _, name := range i.Methods {
 		line("method", name)
 	}
-	// a second list, because scripts expect only a name in each line "method"
+	// A second list, because scripts expect only a name in each line "method".
 	for _, name := range i.Methods {
 		if s, isKnown := i.Signatures[name]; isKnown {
 			line("signature", name+s.Text)

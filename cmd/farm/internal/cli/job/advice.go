@@ -101,7 +101,7 @@ func (a *actions) adviseFailedInput(ctx context.Context, conn *connect.Connectio
 func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, run *tasks.MapRun, err error) {
 	switch submitted, _ := run.Progress(); {
 	case ctx.Err() != nil && a.fleet == nil && a.adviseEndOfStage(ctx, conn, run.ID):
-		// adviseEndOfStage has printed the advice
+		// AdviseEndOfStage has printed the advice.
 	case detached(ctx):
 		a.tellDetached(ctx, conn, run.ID)
 	case errors.Is(context.Cause(ctx), syscall.EPIPE):
@@ -111,7 +111,7 @@ func (a *actions) adviseEarlyEnd(ctx context.Context, conn *connect.Connection, 
 	case errors.Is(err, tasks.ErrDenied) && submitted > 0:
 		a.io.Message(`job %s may still run; with a valid token, "farm job show %[1]s" shows it`, run.ID)
 	case !errors.Is(err, tasks.ErrIncomplete) && !errors.Is(err, tasks.ErrConflict):
-		// after these two errors, the same command would fail again
+		// These two errors get no advice, because the same command would fail again.
 		a.noteJobEnd(ctx, conn, run.ID)
 	}
 }

@@ -93,7 +93,7 @@ func (a *actions) completeMap(ctx context.Context, conn *connect.Connection, src
 		hasFiles := !o.Here && (o.InputFiles != nil || len(o.Shared) > 0)
 		return a.withFirstCause(ctx, conn, run.ID, results, results.failedInputsError(run.ID, failed, hasFiles))
 	}
-	// no fold, or its value would be incomplete
+	// No fold, or its value would be incomplete.
 	if o.FoldCall == "" || results.sideEvents.failedJoined > 0 {
 		return nil
 	}

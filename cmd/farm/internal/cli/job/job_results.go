@@ -97,7 +97,7 @@ func (a *actions) fitTypes(ctx context.Context, conn *connect.Connection, j *tas
 	case j.Parameters != "":
 		o.parameters = strings.Split(j.Parameters, ",")
 	case o.signature != nil && o.signature.Params().Len() > 1:
-		// as in "farm map", only several parameters give names to an input
+		// As in "farm map", only several parameters give names to an input.
 		o.parameters = records.Parameters(o.signature).Names()
 	}
 	if j.Kind == string(kinds.Program) && (output.Format == records.Parquet || output.Format == records.XLSX) {

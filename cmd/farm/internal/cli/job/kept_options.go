@@ -59,7 +59,7 @@ func fixedFlags(ctx context.Context, conn *connect.Connection, first *tasks.Task
 	}
 	has.Timeout, has.CPUs, has.Memory = wants.Timeout, wants.CPUs, wants.Memory
 	has.Retries = max(has.Retries, wants.Retries) // a repeated command can raise the retries
-	// the default backoff depends on the first --retries, so it can differ without a flag
+	// The default backoff depends on the first --retries, so it can differ without a flag.
 	if o.Backoff == 0 && o.BackoffMax == 0 {
 		has.Backoff, has.BackoffMax = wants.Backoff, wants.BackoffMax
 	}

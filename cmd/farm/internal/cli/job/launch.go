@@ -139,8 +139,7 @@ func (o *jobOptions) mayEditInputs() bool {
 
 // connectFor connects to the farm of a job.
 func (a *actions) connectFor(ctx context.Context, o *jobOptions) (*connect.Connection, error) {
-	// Subjects are the jobs that the command names, and of which it needs no notice that they are
-	// held.
+	// The user gets no notice that the jobs in Subjects are held.
 	a.farm.Subjects = append(a.farm.Subjects, o.earlierJobs()...)
 	if !o.hasFleet() { // with a fleet, -j also counts the slots of the remote workers
 		a.farm.LeastSlots = o.Concurrency

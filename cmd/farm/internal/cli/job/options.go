@@ -175,7 +175,7 @@ func (o *jobOptions) addFiles(in datafile.Inputs) (err error) {
 	if len(o.inputs.attached) > 0 {
 		o.InputFiles = o.filesOfInput
 	} else if o.Here && !o.Reuse && in.Total > tasks.MaxFileInputs {
-		// too many files to declare, and with --here none must travel
+		// Too many files to declare, and with --here none must travel.
 		o.InputFiles = nil
 	}
 	o.KeepFiles, o.mayBeJoined = o.KeepFiles || o.outDir != "", o.folder != nil && !o.detach

@@ -94,7 +94,7 @@ func jobCount(j *tasks.Job) (done, all int64) {
 	}
 	all = int64(j.Total + j.Folds)
 	if j.Folds > 0 {
-		// each task that has not failed gets one fold task
+		// Each task that has not failed gets one fold task.
 		all = int64(2*j.Total - min(j.Failed, j.Total))
 	}
 	return int64(j.Succeeded + j.Failed + j.Folded + j.FoldFailed), all

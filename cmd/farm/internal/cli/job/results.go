@@ -100,7 +100,7 @@ func (a *actions) openResults(o outOptions, total int64) (*resultFile, error) {
 		if r.plain {
 			r.to = a.io.TextOut()
 		} else if !a.io.OutTerm && o.display.each == nil {
-			// a terminal, or a hook that prints too, needs each line at once
+			// Buffer only here: a terminal, or a hook that also prints, needs each line at once.
 			r.lines = newLineBuffer(r.to)
 			r.to = r.lines
 		}

@@ -68,7 +68,7 @@ func (o *runOptions) unsentAppendTarget(position int64, input json.RawMessage, s
 func (o *runOptions) travels(name string, input json.RawMessage, shared map[string]string) bool {
 	sent, _ := o.filesOfInput(input) // the job reports the error
 	for in, from := range shared {
-		// the run can also get the file under the path from which it comes
+		// The run can also get the file under the path from which it comes.
 		sent = append(sent, in, from)
 	}
 	return slices.ContainsFunc(sent, func(path string) bool { return overlap(filepath.Clean(path), name) })

@@ -127,7 +127,7 @@ func (o *runOptions) validate() (err error) {
 	if o.template, err = shell.Template(o.Command, o.Shell, o.Bash); err != nil {
 		return templateError(err)
 	}
-	// the command reads the earlier output, so it gets no input as its last argument
+	// The command reads the earlier output, so it gets no input as its last argument.
 	if len(o.From) > 0 {
 		o.template.Close()
 	}

@@ -38,7 +38,7 @@ func (o *runOptions) checkFoldFunction(ctx context.Context, conn *connect.Connec
 	items, err := conn.Namespace(o.FoldNamespace).Items(ctx)
 	switch {
 	case errors.Is(err, tasks.ErrLimit):
-		// the namespace is too large to read, so the fold itself finds out
+		// The namespace is too large to read, so the fold itself finds out.
 		return nil
 	case err != nil && !errors.Is(err, tasks.ErrNotFound):
 		return err

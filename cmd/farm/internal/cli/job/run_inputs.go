@@ -48,7 +48,7 @@ func (a *actions) chooseInputs(o *runOptions) error {
 	if o.tag { // --tag shows the whole row, so keep all columns
 		in.Arguments = slices.Clone[[]string]
 	}
-	// try a sample line, so that a wrong command fails before it waits for input
+	// Try a sample line, so that a wrong command fails before it waits for input.
 	if in.Format == records.Text {
 		if _, err := o.template.Expand(json.RawMessage(`"1"`), 1); err != nil {
 			return templateError(err)

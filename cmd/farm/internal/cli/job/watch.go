@@ -106,7 +106,7 @@ func (n stragglerNotes) due(list []tasks.Straggler) (due []tasks.Straggler) {
 
 // tellIfStuck tells the user once if a job cannot continue until somebody acts.
 func (a *actions) tellIfStuck(ctx context.Context, conn *connect.Connection, id string) {
-	// after an error, the note is left out
+	// After an error, the note is left out.
 	if j, err := conn.InspectJob(ctx, id); err == nil && j.Waiting.Stuck {
 		a.io.Message("%s", j.WaitText())
 	}

@@ -84,7 +84,7 @@ var (
 // serveUntilEnd runs a worker until a signal, its lifetime or its idleness ends it, or the farm
 // refuses it.
 func (o *workerOptions) serveUntilEnd(ctx context.Context, w *worker.Worker, streams *console.Streams, service *serviceNotifier) error {
-	// ends at a signal or after idleness; ctx also ends with the lifetime
+	// Ends at a signal or after idleness; ctx also ends with the lifetime.
 	wanted, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	ctx, expire := context.WithCancelCause(wanted)

@@ -48,7 +48,7 @@ type lifespan struct {
 	steps        lastSteps
 	log          *slog.Logger
 
-	// asks Slurm for the end; nil if the lifetime is fixed
+	// Asks Slurm for the end; nil if the lifetime is fixed.
 	askEnd  func(context.Context) (time.Time, error)
 	moveEnd func(time.Duration) // shifts the time of the worker's hand-over
 }

@@ -187,7 +187,7 @@ func (a *actions) runGather(ctx context.Context, conn *connect.Connection, o *ga
 		a.io.Message("warning: %s", warning)
 	}
 	if failed, ok := errors.AsType[*tasks.ViewError](err); ok {
-		// limited, because each failure costs a request
+		// Limited, because each failure costs a request.
 		for _, f := range failed.Failed[:min(len(failed.Failed), tasks.MaxView)] {
 			f.Err = missingNamespace(ctx, conn.Namespace(f.Namespace), f.Err)
 		}

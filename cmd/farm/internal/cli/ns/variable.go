@@ -22,7 +22,7 @@ func (a *actions) withVariable(c *cli.Context, o *datafile.Reader, selection, ke
 	if err != nil {
 		return err
 	}
-	// mistakes in JSON do not depend on the type, so find them before connecting
+	// Mistakes in JSON do not depend on the type, so find them before connecting.
 	if regular && !o.Preview && o.IsJSON() && areShort(o.Paths) {
 		for _, err := range o.Records(false) {
 			if err = cmp.Or(err, context.Cause(c.Context)); err != nil {

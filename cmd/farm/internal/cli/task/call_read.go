@@ -80,7 +80,7 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 				a.io.Message("%v", err)
 				err = fmt.Errorf("%w (%w)", cmdline.ErrSilent, err)
 			}
-			// an error of the farm, and not of this object
+			// An error of the farm, and not of this object.
 			if err != nil && !errors.Is(err, cmdline.ErrSilent) {
 				return err
 			}
@@ -92,7 +92,7 @@ func (a *actions) runRead(ctx context.Context, o *submitOptions, selection, meth
 
 // warnOfUnfinished warns, as "farm get" does, if a group is in the middle of a step or loop.
 func (a *actions) warnOfUnfinished(ctx context.Context, group *tasks.View) error {
-	// each object is read at another moment, so the rounds can differ
+	// Each object is read at another moment, so the rounds can differ.
 	if m, _ := group.Messages(ctx); len(m.Loops) > 0 {
 		a.io.Message("%s", warning.UnfinishedLoop(m.Loops[0], m.StoredRounds, ""))
 		return nil

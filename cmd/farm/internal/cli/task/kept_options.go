@@ -70,7 +70,7 @@ func hasOtherStart(existing *tasks.Info, t *tasks.Task, now time.Time) bool {
 	case existing.Attempt > 0: // the task has started
 		return wanted.After(now) && wanted.Sub(existing.Started) > sameTime
 	case existing.State != tasks.Queued:
-		// it has ended without an attempt, and the farm has forgotten its start
+		// It has ended without an attempt, and the farm has forgotten its start.
 		return false
 	}
 	isAhead := wanted.After(now) || existing.NotBefore.After(now)

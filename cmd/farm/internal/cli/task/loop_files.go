@@ -29,7 +29,7 @@ type loopFolder struct {
 	files  *tasks.LoopFiles // nil until begin
 	stop   context.CancelFunc
 	saving sync.WaitGroup
-	// the round up to which the user has heard that files can be missing; 0 before a warning
+	// The round up to which the user has heard that files can be missing; 0 before a warning.
 	toldMissing int
 	toldError   bool
 }
@@ -150,7 +150,7 @@ func (f *loopFolder) finishNamespace(ctx context.Context, l *tasks.Loop, ns stri
 	if files == 0 && lastPart != nil {
 		return work.SaveFiles(ctx, f.io, f.conn, lastPart, dir)
 	}
-	// no warning of the loop has named these files
+	// No warning of the loop has named these files.
 	if lastPart != nil && lastPart.Discarded != "" && len(l.RoundWarnings) == 0 {
 		work.TellDiscarded(f.io, lastPart.ID, lastPart.Discarded)
 	}

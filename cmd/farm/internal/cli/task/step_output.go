@@ -71,7 +71,7 @@ func (s *stepOutput) add(ctx context.Context, ns string, info *tasks.Info, err e
 		s.hasConflict = true
 	}
 	reason := err
-	// compare errors without the task ID, which the wrapper adds
+	// Compare errors without the task ID, which the wrapper adds.
 	if inner := errors.Unwrap(err); info == nil && inner != nil {
 		reason = inner
 	}

@@ -262,7 +262,7 @@ func (a *actions) reportDuplicate(h *tasks.Submitted, call string) {
 	case h.Duplicate:
 		a.io.Message("no new task, because task %s has the unique key", h.ID)
 	case hasFailed && kinds.ReceiverOf(call) != "":
-		// the call of a method: a retry would contradict the answer that its first caller has got
+		// The call of a method: a retry would contradict the answer that its first caller has got.
 		a.io.Message("no new task, because a %s task has this ID: a new call needs another ID, and repeats what that task has done outside farm", h.Existing)
 	case hasFailed:
 		a.io.Message(`no new task, because a %s task has this ID: to run the work a second time, use another ID or "farm task retry %s"`, h.Existing, h.ID)

@@ -31,7 +31,7 @@ func (c *VariableCheck) warnOfAllocation(source string, mentioned []string) {
 		case name == "SLURM_ARRAY_TASK_ID":
 			text = "which farm does not set; give the command the number of its input, for example with --grid i=1..100 and {i}"
 		case knowsTask, c.place.OwnAllocation, c.place.Here:
-			// with --here, the job prints its own warning of what inputs share
+			// With --here, the job prints its own warning of what inputs share.
 			continue
 		case name == "SLURM_JOB_ID", name == "SLURM_JOBID":
 			text = "which is the same for all inputs in an allocation; " +
@@ -71,7 +71,7 @@ func pathsInScript(path, text string) (paths []string) {
 		}
 		paths = append(paths, w.Text)
 	}
-	// for a word such as "$(dirname "$0")/common.sh", try its last part beside the script
+	// For a word such as "$(dirname "$0")/common.sh", try its last part beside the script.
 	for _, word := range words.Unknown {
 		paths = append(paths, filepath.Join(filepath.Dir(path), filepath.Base(strings.Trim(word, `"`))))
 	}

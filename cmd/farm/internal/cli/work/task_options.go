@@ -204,7 +204,7 @@ func (o *TaskOptions) checkKind(verb string) error {
 // a command.
 func (o *TaskOptions) Build(ctx context.Context, streams *console.Streams, conn *connect.Connection) (err error) {
 	t := &o.Task
-	// no warning for a deployed call: if it waits, the farm says why
+	// No warning for a deployed call: if it waits, the farm says why.
 	if err := CheckLocalFarm(ctx, conn, o.Kind()); err != nil || o.callsDeployment() {
 		return err
 	}

@@ -85,7 +85,7 @@ func (n Needs) lacking(workers []tasks.WorkerStatus) string {
 		return fmt.Sprintf("no %s has the architecture %s, %s; --arch %s builds for a present one", worker, strings.Join(n.Program.Archs(), " or "), waits, arch)
 	}
 	for _, grant := range n.Grants {
-		// a grant to write includes reading
+		// A grant to write includes reading.
 		writing := strings.Replace(grant, string(kinds.Read)+":", string(kinds.Write)+":", 1)
 		if none(func(w tasks.WorkerStatus) bool {
 			return slices.Contains(w.Grants, grant) || slices.Contains(w.Grants, writing)

@@ -59,7 +59,7 @@ func runsWithoutTasks(l *tasks.Loop) bool {
 // namespace, so it shows the resources that the rounds need.
 func partOf(ctx context.Context, farm *tasks.Client, l *tasks.Loop) (*tasks.Info, error) {
 	list, err := farm.List(ctx, tasks.Filter{Namespace: l.Namespaces[0], Limit: partsSearched})
-	// the IDs of parts begin so
+	// The IDs of parts begin so.
 	i := slices.IndexFunc(list, func(t *tasks.Info) bool { return strings.HasPrefix(t.ID, l.ID+"/") })
 	if err != nil || i < 0 {
 		return nil, err

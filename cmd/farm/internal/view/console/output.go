@@ -18,7 +18,7 @@ type Output struct {
 	shown         [2][]byte // printed bytes of the current attempt: standard output, standard error
 	progressShown bool      // whether a progress line is visible
 
-	once       *onceWriter // the writer below out, or nil
+	once       *onceWriter // drops the output that a later attempt repeats; can be nil
 	incomplete bool        // a part of the standard output was not printed
 }
 
@@ -159,7 +159,7 @@ func missingOutput(cut bool, wrote int64, kept, shown int) int64 {
 	if !cut {
 		return 0
 	}
-	if wrote == 0 { // the stored outcomes of early releases lack the number
+	if wrote == 0 { // a task that an early release has stored lacks the number
 		return 1
 	}
 	return max(wrote-int64(max(kept, shown)), 0)

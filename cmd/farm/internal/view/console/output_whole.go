@@ -41,7 +41,7 @@ func (o *Output) Err() error {
 // onceWriter passes its output on from the beginning, and records that the file is not exact.
 type onceWriter struct {
 	w        io.Writer
-	written  []byte // since the attempts have last differed
+	written  []byte // the output passed on since the attempts last differed
 	position int    // number of bytes from the current attempt
 	differed bool
 }
@@ -52,7 +52,8 @@ func (o *onceWriter) restart() { o.position = 0 }
 func (o *onceWriter) Write(p []byte) (int, error) {
 	repeated := min(len(p), len(o.written)-o.position)
 	from := len(o.written)
-	if !bytes.Equal(p[:repeated], o.written[o.position:][:repeated]) { // the attempt appears from its beginning
+	// The attempt differs, so write it again from its beginning.
+	if !bytes.Equal(p[:repeated], o.written[o.position:][:repeated]) {
 		o.differed, o.written = true, o.written[:o.position]
 		from, repeated = 0, 0
 	}

@@ -14,7 +14,7 @@ import (
 // terminal it does nothing.
 type Progress struct {
 	s    *Streams
-	mu   sync.Mutex
+	mu   sync.Mutex // serializes the calls of End
 	stop chan struct{}
 	done sync.WaitGroup
 

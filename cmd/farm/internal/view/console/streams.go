@@ -104,9 +104,9 @@ func (s *Streams) OutFile() *os.File {
 	return nil
 }
 
-// WritesTo reports whether standard output goes to a file.
+// WritesTo reports whether standard output goes to the given file.
 func (s *Streams) WritesTo(file os.FileInfo) bool {
-	own, err := s.OutFile().Stat() // nil has an error
+	own, err := s.OutFile().Stat() // Stat of a nil file returns an error
 	return err == nil && os.SameFile(file, own)
 }
 

@@ -75,7 +75,7 @@ func (t *Table) Print() {
 			}
 			color := colors[cell]
 			if n == 0 {
-				color = "1"
+				color = "1" // bold, for the headings
 			}
 			fmt.Fprint(w, t.s.colored(shown, color), pad)
 		}

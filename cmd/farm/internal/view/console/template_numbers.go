@@ -124,10 +124,10 @@ func equalsAny(a, first any, more ...any) (bool, error) {
 		switch o := compare(a, b); {
 		case o == equal:
 			return true, nil
-		case o != incomparable:
+		case o != incomparable: // comparable, but not equal
 		case a == nil && b == nil:
 			return true, nil
-		case a == nil || b == nil:
+		case a == nil || b == nil: // nil differs from every other value
 		case isComposite(a) || isComposite(b):
 			return false, mismatch(a, b)
 		case a == b:

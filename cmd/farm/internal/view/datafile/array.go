@@ -51,7 +51,8 @@ func (o *Reader) isArray(path string) bool {
 	if path == records.Stdin {
 		return o.isArrayOnStdin()
 	}
-	if isRegular, _ := o.checkInput(path); !isRegular { // a look would take the bytes out of a pipe
+	// Reading the beginning of a pipe would consume it, so judge by the name.
+	if isRegular, _ := o.checkInput(path); !isRegular {
 		return cmp.Or(o.Format, records.FormatOf(path)) == records.NPY
 	}
 	f, err := os.Open(path)
@@ -66,7 +67,8 @@ func (o *Reader) isArrayOnStdin() bool {
 	if o.Format != records.Auto || o.Streams.InTerm {
 		return o.Format == records.NPY
 	}
-	if f, isFile := o.Streams.In.(*os.File); isFile { // other formats need a file to stay one, for random access
+	// Look without a wrapper, because other formats need the *os.File for random access.
+	if f, isFile := o.Streams.In.(*os.File); isFile {
 		if at, err := f.Seek(0, io.SeekCurrent); err == nil {
 			return o.beginsArray(io.NewSectionReader(f, at, math.MaxInt64), records.Stdin)
 		}

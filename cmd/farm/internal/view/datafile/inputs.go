@@ -41,10 +41,12 @@ type Reader struct {
 
 	isArgument bool // the input is one JSON value from the command line
 
-	expanded bool // paths has no patterns
+	expanded bool // the patterns in Paths have been replaced by files
 	SawTable bool // a file had rows or lines of text, not JSON
 
-	toldRules map[string]bool // the printed rules of the reader, which thousands of files can share
+	// toldRules has the printed rules. A rule is a remark of the reader that all files of one kind
+	// share, so it is printed only once.
+	toldRules map[string]bool
 }
 
 // CheckInputs expands the patterns and checks that all files can be read. It reports whether all
@@ -95,7 +97,7 @@ func (o *Reader) OpenInputs(ctx context.Context) (in Inputs, err error) {
 		kept.add(record)
 	}
 	in.Lines = kept.all
-	if kept.tooMany {
+	if kept.tooMany { // they do not fit into memory, so read the files again
 		in.Lines = o.Records(false)
 	}
 	return in, nil

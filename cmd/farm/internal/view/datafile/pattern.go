@@ -35,7 +35,7 @@ func expand(streams *console.Streams, patterns []string) (out []string, err erro
 			} else if isLockFile(name) && !strings.Contains(pattern, "~") {
 				streams.Message("%s: farm skips %s, with which Office marks an open file", pattern, name)
 			} else if name == records.Stdin {
-				out = append(out, "./"+name)
+				out = append(out, "./"+name) // a file named "-" is not standard input
 			} else {
 				out = append(out, name)
 			}
@@ -100,7 +100,7 @@ func expandFolders(streams *console.Streams, pattern string) (paths []string, er
 		return nil, usage.Errorf("no folder matches %q", pattern)
 	}
 	for _, path := range found {
-		if _, err := os.Stat(path); err != nil { // with the slash, also for a file
+		if _, err := os.Stat(path); err != nil { // the final slash makes this fail for a file too
 			return nil, usage.MissingFile(err)
 		}
 		paths = append(paths, cmp.Or(strings.TrimRight(path, "/"), "/"))
@@ -221,8 +221,8 @@ func commonFolder(a, b string) string {
 	}
 }
 
-// innerDots matches a path with .. after a name. After a link, such a path is not what its text
-// suggests.
+// innerDots matches a path with .. after a name. If that name is a symbolic link, the path leads
+// elsewhere than its cleaned text.
 var innerDots = regexp.MustCompile(`(^|/)([^/.][^/]*|\.[^/.][^/]*|\.\.[^/]+)/(.*/)?\.\./`)
 
 // checkFile returns an error unless a path names a regular file.

@@ -34,6 +34,7 @@ type Value struct {
 // NewValue returns a value that comes from the files at paths.
 func NewValue(streams *console.Streams, paths []string) *Value {
 	v := &Value{Reader: Reader{Streams: streams, Paths: paths}, MaxBytes: tasks.MaxSetBytes}
+	// A JSON array stays one record. The records become Go values, and can fill unexported fields.
 	v.MaxRecord, v.Arrays, v.GoValues, v.SetsPrivate = tasks.MaxSetBytes, records.ArraysWhole, true, true
 	return v
 }
@@ -43,7 +44,7 @@ func NewValue(streams *console.Streams, paths []string) *Value {
 func (v *Value) UseArgument(text string) {
 	v.Streams.In = strings.NewReader(text)
 	v.Paths, v.Format, v.Encoding = []string{records.Stdin}, records.Lines, ""
-	v.isArgument, v.Partial = true, true
+	v.isArgument, v.Partial = true, true // Partial: null and missing keys leave zeros
 }
 
 // ReadAs prepares the reading of the files for a variable of a type, which may be nil.
@@ -57,7 +58,7 @@ func (v *Value) ReadAs(variable *records.Type) {
 		v.mapType = variable
 	}
 	if v.isList {
-		v.Arrays = records.ArraysWholeIfFitting
+		v.Arrays = records.ArraysWholeIfFitting // an array is one element if its type fits
 		return
 	}
 	v.JSONType = variable
