@@ -81,13 +81,14 @@ func (h *host) provide(ctx context.Context, l *login) (copied bool, err error) {
 		return false, err
 	}
 	defer release()
-	stalled := time.AfterFunc(h.handOver, release)
+	stalled := time.AfterFunc(h.handOver, release) // a stalled copy passes the turn on
 	defer stalled.Stop()
 	g, err := l.look()
 	if err != nil || g.hasBinary {
 		return false, err
 	}
-	stalled.Stop()                               // all hosts need the compression, which takes long on a busy machine
+	// The compression does not count as a stall. It can take long, and all hosts need it.
+	stalled.Stop()
 	g.hasGzip = g.hasGzip && h.allocation == nil // the network of a cluster is faster than the compression
 	step, content := h.binary.contentFor(ctx, g)
 	if ctx.Err() != nil {

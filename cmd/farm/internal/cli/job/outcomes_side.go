@@ -18,12 +18,12 @@ import (
 // conflicts between created files, and failures of joined tasks. None of them ends the results
 // early.
 type sideOutcomes struct {
-	discarded    bool     // the user knows that files are discarded
+	discarded    bool     // the user has been told that files are discarded
 	noticed      []string // the beginnings of the notices of workers that the user has read
 	hasFiles     bool     // the farm keeps files of a result
 	conflicts    int      // created files whose names are already taken
-	existing     int      // conflicts with a file of the user
-	failedFiles  int      // folders with the files of failed runs, as far as the user knows of them
+	existing     int      // the part of conflicts in which the other file is the user's
+	failedFiles  int      // folders with files of failed runs that a message has named
 	firstSkipped *uint64  // position of the first skipped input; can be nil
 	failedJoined int      // joined tasks that have failed or were cancelled
 }
@@ -31,23 +31,23 @@ type sideOutcomes struct {
 const (
 	// maxNotices is the number of notices of workers that a job shows.
 	maxNotices = 5
-	// noticeStart is the number of characters in which two notices must differ, because their ends
-	// name files and workers.
+	// noticeStart is the number of first characters by which notices are compared. The rest can
+	// name a file or a worker, and so differs between repetitions of one notice.
 	noticeStart = 50
 )
 
-// tellNotice shows the first notice of the workers, and further warnings. A harmless notice must
-// not hide them.
+// tellNotice shows the first notice of the workers, and after it only the notices that begin with
+// "warning: ". So a harmless first notice does not hide a warning.
 func (r *resultFile) tellNotice(notice string) {
 	if notice == "" {
 		return
 	}
 	start := fmt.Sprintf("%.*s", noticeStart, notice)
-	matters := len(r.side.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
-	isNew := !slices.Contains(r.side.noticed, start)
-	if matters && isNew && len(r.side.noticed) < maxNotices {
+	matters := len(r.sideEvents.noticed) == 0 || strings.HasPrefix(notice, "warning: ")
+	isNew := !slices.Contains(r.sideEvents.noticed, start)
+	if matters && isNew && len(r.sideEvents.noticed) < maxNotices {
 		r.io.Message("%s", present.Visible(notice))
-		r.side.noticed = append(r.side.noticed, start)
+		r.sideEvents.noticed = append(r.sideEvents.noticed, start)
 	}
 }
 
@@ -61,22 +61,22 @@ func (r *resultFile) reportSideEvents(o tasks.InputResult, err error) (done bool
 		_ = r.lines.flush() // the next write returns the error
 		r.display.stderr(o)
 	}
-	if o.Error != nil && r.side.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
-		r.side.firstSkipped = new(o.Position)
+	if o.Error != nil && r.sideEvents.firstSkipped == nil && errors.Is(o.Error, tasks.ErrSkipped) {
+		r.sideEvents.firstSkipped = new(o.Position)
 	}
-	r.side.hasFiles = r.side.hasFiles || o.CreatedBytes > 0
-	if o.Discarded != "" && !r.side.discarded && !r.wantsNoFiles {
+	r.sideEvents.hasFiles = r.sideEvents.hasFiles || o.CreatedBytes > 0
+	if o.Discarded != "" && !r.sideEvents.discarded && !r.wantsNoFiles {
 		work.TellDiscarded(r.io, o.Task, o.Discarded)
-		r.side.discarded = true
+		r.sideEvents.discarded = true
 	}
 	r.tellNotice(o.Notice)
 	for _, c := range o.Conflicts {
-		r.side.conflicts++
+		r.sideEvents.conflicts++
 		if c.Existing {
-			r.side.existing++
+			r.sideEvents.existing++
 		}
 		switch {
-		case r.side.conflicts > maxReportedInputs:
+		case r.sideEvents.conflicts > maxReportedInputs:
 		case c.Existing:
 			r.io.Message("%s has created %q, but your file of that name is different; the new one is %q", nameOf(o), c.Name, filepath.Join(r.outDir, c.Path))
 		default:
@@ -84,13 +84,13 @@ func (r *resultFile) reportSideEvents(o tasks.InputResult, err error) (done bool
 				nameOf(o), c.Name, cmp.Or(c.Holder, "farm"), filepath.Join(r.outDir, c.Path))
 		}
 	}
-	if o.FailedFiles != "" && r.side.failedFiles < maxReportedInputs {
-		r.side.failedFiles++
+	if o.FailedFiles != "" && r.sideEvents.failedFiles < maxReportedInputs {
+		r.sideEvents.failedFiles++
 		r.io.Message("the files of the failed %s are in %q", nameOf(o), filepath.Join(r.outDir, o.FailedFiles))
 	}
 	if o.Joined && o.Error != nil {
-		r.side.failedJoined++
-		if r.side.failedJoined <= maxReportedInputs {
+		r.sideEvents.failedJoined++
+		if r.sideEvents.failedJoined <= maxReportedInputs {
 			r.io.Message("task %s, which has joined the job, did not succeed: %s", o.Task, failureText(o.Error))
 		}
 	}
@@ -105,19 +105,19 @@ func nameOf(r tasks.InputResult) string {
 	return warning.InputName(r.Position)
 }
 
-// endError returns the error with which the command ends: err, which is the error of the inputs or
-// nil, or else a failure of joined tasks or a conflict of files. It prints all but the first of
-// these.
+// endError returns the error with which the command ends. The candidates are err (the error of the
+// inputs, or nil), failed joined tasks, and conflicts of files. It returns the first that exists,
+// and prints the others.
 func (r *resultFile) endError(job string, err error) error {
 	var all []error
 	if err != nil {
 		all = append(all, err)
 	}
-	if n := r.side.failedJoined; n > 0 {
+	if n := r.sideEvents.failedJoined; n > 0 {
 		all = append(all, fmt.Errorf(`%d joined %s did not succeed: "farm job failures %s" lists the reasons, and "farm job retry %[3]s" runs them again`,
 			n, present.Noun(n, "task"), job))
 	}
-	if n := r.side.conflicts; n > 0 {
+	if n := r.sideEvents.conflicts; n > 0 {
 		all = append(all, fmt.Errorf("%w: %s has %d %s; %s",
 			tasks.ErrFileConflict, filepath.Join(r.outDir, tasks.ConflictFolder), n, present.Noun(n, "file"), r.conflictAdvice(job)))
 	}

@@ -10,14 +10,15 @@ import (
 	"farm/tasks"
 )
 
-// tellKeptFiles names the command that fetches the created files, if the results have some and have
-// not written them.
+// tellKeptFiles names the command that fetches the created files, if the job has created any and
+// this command has no --out-dir. r.sideEvents has the facts about files that came with the results.
 func (a *actions) tellKeptFiles(ctx context.Context, conn *connect.Connection, job string, r *resultFile) {
 	if r.outDir != "" {
 		return
 	}
-	hasFiles := r.side.hasFiles
-	if !hasFiles && r.mayBeJoined { // successful joined tasks are not among the results
+	hasFiles := r.sideEvents.hasFiles
+	// r has not seen the files of successful joined tasks, which Spawned counts
+	if !hasFiles && r.mayBeJoined {
 		j, err := conn.JobHandle(job).Get(ctx)
 		hasFiles = err == nil && j.Spawned > 0 && showsFiles(ctx, conn, job)
 	}
@@ -45,13 +46,16 @@ func fetchCommand(hasFailures bool) []string {
 	return []string{"farm", "job", "results"}
 }
 
-// conflictAdvice returns the ways out of the conflicts of a job's files.
+// conflictAdvice returns the remedies for created files whose names were taken, either within the
+// job or by files of the user.
 func (r *resultFile) conflictAdvice(job string) string {
 	var ways []string
-	if r.side.conflicts > r.side.existing {
+	withUserFiles := r.sideEvents.existing
+	withinJob := r.sideEvents.conflicts - withUserFiles
+	if withinJob > 0 {
 		ways = append(ways, "give the files of each input names of their own")
 	}
-	if r.side.existing > 0 {
+	if withUserFiles > 0 {
 		ways = append(ways, work.OverwriteAdvice(r.outDir, job, fetchCommand(r.firstFailure != nil)...))
 	}
 	return strings.Join(ways, "; ")

@@ -26,7 +26,7 @@ type retryOptions struct {
 	// limits the wait for the farm, so scripts pass a short value that must not cut their inputs
 	// short.
 	Timeout time.Duration
-	// attemptTimeout replaces the limit.
+	// attemptTimeout (--attempt-timeout) replaces the limit, also by a lower one.
 	attemptTimeout time.Duration
 }
 
@@ -52,6 +52,7 @@ func (a *actions) jobRetryCommand() *cli.Command {
 			if o.Timeout != 0 && o.attemptTimeout != 0 {
 				return usage.Errorf("job retry: use either --timeout or --attempt-timeout")
 			}
+			// The retry of a job with --here stops at a changed file, unless that file is ignored.
 			return cmdline.ForEach(named.WithCheckedRetries(ctx, ignored), a.io, args, func(ctx context.Context, id string) (func() error, error) {
 				return a.retryJob(ctx, conn, c, &o, id)
 			})
@@ -78,6 +79,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
+	// With --here, the retry can overwrite the files of a later job in the same folder.
 	a.farm.WarnOfLater(ctx, conn.Client, before)
 	j, err := conn.RetryJobWithTimeout(ctx, id, o.RetryOptions, timeout)
 	changesLimits := timeout != 0 || o.RetryOptions != tasks.RetryOptions{} || c.IsSet("retries")
@@ -87,8 +89,10 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 	if err != nil {
 		return nil, err
 	}
-	if j.Disturbed != "" && j.Retries == before.Retries {
-		return nil, j.FoldError()
+	// Job.Retries counts how often the whole job has been retried, so it stays equal if nothing
+	// runs again. A wrong total of the fold then stays wrong.
+	if wrongTotal := j.FoldError(); wrongTotal != nil && j.Retries == before.Retries {
+		return nil, wrongTotal
 	}
 	return func() error {
 		retried := j.Retries > before.Retries
@@ -98,7 +102,7 @@ func (a *actions) retryJob(ctx context.Context, conn *connect.Connection, c *cli
 		if retried && before.StopAfter > 0 && before.Stopped != "" && !c.IsSet("max-failures") {
 			a.io.Message("job %s has stopped at its limit of failures, and stops there again if the same inputs fail; --max-failures -1 runs all inputs", id)
 		}
-		if retried && before.Folder != "" {
+		if runsHere := before.Folder != ""; retried && runsHere {
 			a.tellOfBatchEnvironment(ctx, conn, id)
 		}
 		return a.io.PrintObject(c.Bool("json"), view.Job(j), func() { a.io.Message("job %s is %s: %s inputs done", j.ID, j.State, view.DoneText(j)) })
@@ -116,9 +120,9 @@ func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c
 			return nil, err
 		}
 	}
-	rounds := map[string]uint64{}
+	retriesBefore := map[string]uint64{}
 	for _, stage := range before.Stages() {
-		rounds[stage.ID] = stage.Retries
+		retriesBefore[stage.ID] = stage.Retries
 		a.farm.WarnOfLater(ctx, conn.Client, stage)
 	}
 	options := o.RetryOptions
@@ -127,10 +131,10 @@ func (a *actions) retryPipeline(ctx context.Context, conn *connect.Connection, c
 	if err != nil {
 		return nil, err
 	}
-	isRetried := func(stage *tasks.Job) bool { return stage.Retries > rounds[stage.ID] }
+	isRetried := func(stage *tasks.Job) bool { return stage.Retries > retriesBefore[stage.ID] }
 	retried := slices.ContainsFunc(j.Stages(), isRetried)
-	if j.Disturbed != "" && !retried {
-		return nil, j.FoldError()
+	if wrongTotal := j.FoldError(); wrongTotal != nil && !retried {
+		return nil, wrongTotal
 	}
 	return func() error {
 		if !retried {
@@ -189,6 +193,8 @@ func highestTimeout(ctx context.Context, conn *connect.Connection, j *tasks.Job)
 			if err != nil {
 				return 0, err
 			}
+			// In a map, only the tasks of the fold have a namespace. first is nil for a job that is
+			// no map, in which any task can have one.
 			if ofFold := first != nil && t.Namespace != ""; !ofFold {
 				highest = max(highest, taskopts.TimeLimit(t.Options.Timeout, t.Kind == string(kinds.Command)))
 			}
