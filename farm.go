@@ -26,7 +26,7 @@ func Job() string { return host.Current("Job").Job }
 
 // Namespace returns the namespace of the running method, and "" anywhere else.
 func Namespace() string {
-	if r := host.TestRecording(); r != nil {
+	if r := host.TestRecording(); r != nil { // the method runs in package farmtest
 		return r.Namespace
 	}
 	return host.Namespace()

@@ -113,7 +113,7 @@ func (m Message) checkRequestOrTimer() error {
 		return errors.New("a request or a named timer cannot have an ID or a unique key, because another task could take its place")
 	case m.timer != "" && m.reply != nil:
 		return errors.New("a named timer cannot have a reply")
-	case m.timer != "" && own != "" && m.task.Namespace != own:
+	case m.timer != "" && own != "" && m.task.Namespace != own: // own is empty outside a method
 		return fmt.Errorf("the timer %q belongs to its sender, so it cannot go to %s: use farm.To(farm.Namespace())", m.timer, m.task.Namespace)
 	}
 	return nil

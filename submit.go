@@ -118,6 +118,7 @@ func SubmitWithOptions(t Task, n Needs, o Options) string {
 func submit(function string, t Task, n Needs, o Options) string {
 	d := description{Task: t, Needs: n, Options: o}
 	if t.Namespace != "" && t.Source == "" {
+		// Why the inputs do not fit the method, or empty.
 		d.Misfit = host.MisfitOfInputs(t.Call, t.Inputs)
 	}
 	id, err := host.CurrentSender(function).Submit(d)
@@ -130,7 +131,7 @@ type description struct {
 	Task
 	Needs
 	Options
-	Misfit string `json:",omitempty"` // as in protocol.Envelope
+	Misfit string `json:",omitempty"` // why the inputs do not fit the method that the task calls
 }
 
 // check panics if a function of this package has failed.

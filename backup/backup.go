@@ -105,7 +105,7 @@ func receive(ctx context.Context, from source, w io.Writer, keys []AgeKey) (*Des
 	defer stream.Close()
 	in := &watchedReader{ctx: ctx, r: stream}
 	d, err := pack(w, in, keys)
-	if err != nil && in.err != nil {
+	if err != nil && in.err != nil { // the error of the stream, which pack can have reported as damage
 		return nil, in.err
 	}
 	return d, err

@@ -117,14 +117,15 @@ func (w *syncingWriter) Write(p []byte) (int, error) {
 func prune(newest, cluster string, keep int) error {
 	dir := filepath.Dir(newest)
 	files, err := os.ReadDir(dir)
-	for _, f := range slices.Backward(files) {
+	for _, f := range slices.Backward(files) { // the names sort by time, so the newest comes first
 		remove := false
 		switch info, gone := f.Info(); {
 		case gone != nil || !info.Mode().IsRegular() || f.Name() == filepath.Base(newest):
+			// The file has vanished, is no regular file, or is the new backup.
 		case strings.HasPrefix(f.Name(), partialPrefix):
 			remove = time.Since(info.ModTime()) > abandonedAfter
 		case isBackupOf(f.Name(), cluster):
-			keep--
+			keep-- // the new backup is one of keep
 			remove = keep <= 0
 		}
 		if remove {

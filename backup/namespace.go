@@ -101,6 +101,7 @@ func RestoreNamespace(ctx context.Context, c *tasks.Client, r io.Reader, name st
 	}
 	err = c.Namespace(to).ImportWithTimers(ctx, saved.Items, timers, slices.Collect(maps.Values(saved.chunks)))
 	isRefusal := func(kind error) bool { return errors.Is(err, kind) }
+	// A lasting refusal can be due to the timers alone, so offer a restore without them.
 	if slices.ContainsFunc([]error{tasks.ErrNotFound, tasks.ErrLimit, tasks.ErrInvalid}, isRefusal) && !isRefusal(tasks.ErrNoRoom) {
 		return 0, withoutTimers(err.Error()) // for example, the farm lacks their deployment
 	}
@@ -152,7 +153,7 @@ func readNamespace(ctx context.Context, r io.Reader, name string, keys []AgeKey)
 		})
 		return m.Close()
 	})
-	if err == nil && saved.Version == 0 {
+	if err == nil && saved.Version == 0 { // read has left the version at 0
 		err = fmt.Errorf("%w: the backup has no namespace %s", tasks.ErrNotFound, name)
 	}
 	return saved, err
@@ -172,6 +173,7 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 		n.Items[record.ReceiptsItem] = receipts
 	}
 	for _, t := range slices.Concat(unrepaired(s, n.name), s.Live(n.name, "", math.MaxInt)) {
+		// returns is false for a task that is not restored as a timer.
 		timer, returns := t.ForRestore(s.Shift)
 		if !returns {
 			continue
@@ -179,7 +181,7 @@ func (n *savedNamespace) read(ctx context.Context, s *scheduler.State) {
 		n.timers = append(n.timers, apiconv.RestoredTimer(timer))
 		for _, m := range timer.Task.Options.Attached.Manifests() {
 			for _, hash := range m.Chunks {
-				n.chunks[hash] = chunk.Chunk{}
+				n.chunks[hash] = chunk.Chunk{} // readNamespace fills in the bytes
 			}
 		}
 	}
@@ -222,7 +224,7 @@ func (n *savedNamespace) chooseTimers(ctx context.Context, c *tasks.Client, choi
 	due := slices.DeleteFunc(slices.Clone(n.timers), func(x *api.RestoredTimer) bool { return x.Task.At > now })
 	switch {
 	case choice == FutureTimers:
-		return n.timers[len(due):], nil
+		return n.timers[len(due):], nil // the due timers come first
 	case choice == "" && (len(due) > 0 || n.requests != ""):
 		return nil, n.askForChoice(due)
 	}
@@ -250,7 +252,7 @@ func timerList(timers []*api.RestoredTimer) string {
 	var titles []string
 	for _, x := range timers[:min(len(timers), kinds.NamedTimers)] {
 		method, at := "", ""
-		if x.Task.Kind != "" {
+		if x.Task.Kind != "" { // a cell states no kind, and has no method
 			method = x.Task.Work.GetCall()
 		}
 		if x.Task.At != 0 {

@@ -43,6 +43,7 @@ func (w *watchedReader) Read(p []byte) (n int, err error) {
 
 // unpack decrypts and decompresses a backup, and calls use with its parts.
 func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.BackupHeader, snapshot io.Reader) error) (d Description, err error) {
+	// file watches the given bytes, and content the decrypted and decompressed ones.
 	file, content := &watchedReader{ctx: ctx, r: r}, &watchedReader{ctx: ctx}
 	defer func() {
 		switch {
@@ -88,7 +89,7 @@ func unpack(ctx context.Context, r io.Reader, keys []AgeKey, use func(h *fsm.Bac
 }
 
 func begins(r *bufio.Reader, magic string) bool {
-	b, _ := r.Peek(len(magic)) // the next read fails too
+	b, _ := r.Peek(len(magic)) // after an error, the next read fails too
 	return string(b) == magic
 }
 

@@ -64,6 +64,7 @@ type Inventory struct {
 func Restore(ctx context.Context, r io.Reader, dir string, o RestoreOptions) (v *Inventory, err error) {
 	v = &Inventory{}
 	c := replica.RestoreConfig{Data: dir, ID: o.NodeID, FailRunning: o.FailInterrupted, KeepTokens: o.KeepTokens}
+	// Inspect sees the state of the backup, and reports whether the new farm must begin paused.
 	c.Inspect = func(s *scheduler.State) bool {
 		v.Namespaces, v.Schedules, v.Tasks = len(s.Namespaces("", record.MaxNamespaces)), len(s.Schedules()), tasks.TaskCounts(s.Counts())
 		hasLoop := slices.ContainsFunc(s.Loops(nil), func(x *record.StepInfo) bool { return !x.State.Final() })
@@ -145,7 +146,8 @@ func Verify(ctx context.Context, r io.Reader, keys ...AgeKey) (*Inventory, error
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	silent := warning.To(ctx, func(string) {}) // nobody runs this farm, so it skips nothing
+	// Nobody runs this farm, so warnings about skipped runs of schedules do not apply.
+	silent := warning.To(ctx, func(string) {})
 	return Restore(silent, r, dir, RestoreOptions{Keys: keys, Secret: credential.NewFounder().Text()})
 }
 

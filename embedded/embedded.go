@@ -140,7 +140,7 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 	if !mainCalled.Load() {
 		return nil, ErrMain
 	}
-	var claim ports.Claim
+	var claim ports.Claim // reserves the chosen ports until the nodes listen
 	defer claim.Release()
 	places, err := loadAddrs(dir, o.Replicas, &claim)
 	if err != nil {
@@ -179,6 +179,7 @@ func Open(ctx context.Context, dir string, o Options) (*Farm, error) {
 func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Config {
 	slots := cmp.Or(o.Slots, o.CPUs, offer.Detect().CPUs)
 	c := replica.Config{ID: fmt.Sprintf("n%d", i+1), Data: filepath.Join(dir, fmt.Sprintf("n%d", i+1)),
+		// Each replica gets an equal share of the slots, rounded up.
 		Listen: places[i].API, Raft: places[i].Raft, Slots: (slots + len(places) - 1) / len(places),
 		BootstrapExpect: len(places), Heartbeat: singleHeartbeat, Logger: o.Logger, Version: "embedded"}
 	c.NoResources = i > 0
@@ -186,6 +187,7 @@ func replicaConfig(dir string, places []nodeAddrs, i int, o Options) replica.Con
 		c.CPUs, c.Memory, c.Resources = o.CPUs, o.Memory, o.Resources
 	}
 	c.Allow = o.Allow
+	// Programs and commands must not reach the farm's folder.
 	c.Allow.Secrets = append([]string{dir}, o.Allow.Secrets...)
 	c.Traces.Endpoint = o.TraceEndpoint
 	if len(o.HTTP) > 0 {

@@ -60,7 +60,7 @@ func (f *Farm) checkSent(call *delivery, r *host.Recording) error {
 		if s.Reply == nil {
 			continue
 		}
-		count++
+		count++ // the reply counts too
 		if method := s.Reply.Method.(string); f.structOf(method) != f.structOf(call.Call) {
 			return fmt.Errorf("a reply goes to its sender, but %s is not a method of the struct that has %s", method, call.Call)
 		}
@@ -77,7 +77,7 @@ func (f *Farm) checkMessage(m Message) error {
 	if err := checkOptions(&m.Task, f.now); err != nil {
 		return err
 	}
-	if !strings.Contains(m.Call, ".") {
+	if !strings.Contains(m.Call, ".") { // the message calls no method
 		return nil
 	}
 	if err := checkNamespace(m.Namespace); err != nil {

@@ -88,6 +88,7 @@ func (f *Farm) isDuplicate(d, sentBy *delivery) bool {
 	if isUsed := f.usedIDs[d.ID] != nil; isUsed || key == "" {
 		return isUsed
 	}
+	// A key with For is held for its period, and any other key while its task waits.
 	isInPeriod := f.now.Before(f.periods[key]) && key != sentBy.Unique.Key
 	return isInPeriod || slices.ContainsFunc(f.waiting, func(x *delivery) bool { return x.Unique.Key == key && x.Unique.For == 0 })
 }
@@ -114,7 +115,7 @@ func (f *Farm) deliver(d *delivery) {
 	f.t.Helper()
 	end := f.outcomeOf(d)
 	switch {
-	case d.reply != nil:
+	case d.reply != nil: // the reply carries an error too
 		task := farm.Task{ID: d.ID + "/reply", Namespace: d.sender, Call: d.reply.Method.(string)}
 		f.add(&delivery{Message: Message{Task: task, Arguments: d.reply.Arguments}, sender: d.sender, repliesTo: end, round: d.round})
 	case end.Error != "":

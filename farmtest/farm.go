@@ -36,7 +36,7 @@ type Farm struct {
 	now     time.Time
 	waiting []*delivery          // by their start, and then as they were sent
 	usedIDs map[string]*delivery // of all messages so far
-	periods map[string]time.Time // ends of the unique keys with a period
+	periods map[string]time.Time // when each unique key with For becomes free
 
 	readable map[string]bool // the methods that have passed checkMark
 }
@@ -163,7 +163,7 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 		f.objects[d.Namespace] = object
 		f.commit(d, r)
 	}
-	f.must(object.Load())
+	f.must(object.Load()) // reload the stored fields, which also undoes a failed call
 	return result, err
 }
 
@@ -171,9 +171,10 @@ func (f *Farm) run(d *delivery) (result reflect.Value, err error) {
 func (f *Farm) commit(call *delivery, r *host.Recording) {
 	f.t.Helper()
 	own := call.Namespace
-	if r.VotesToStop.Load() && r.Place.Position >= 0 {
+	if r.VotesToStop.Load() && r.Place.Position >= 0 { // only a namespace of the group can vote
 		call.round.votes[own] = true
 	}
+	// Remove the named timers that the call has replaced or cancelled.
 	f.waiting = slices.DeleteFunc(f.waiting, func(d *delivery) bool { return d.sender == own && r.EndsTimer(d.timer) })
 	sent, removed := r.Contents()
 	for _, s := range sent {

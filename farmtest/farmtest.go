@@ -51,6 +51,8 @@ func Run(namespace string, call func()) Effects {
 	return effects
 }
 
+// record runs call with a recording for its effects. New profiler labels identify the goroutine,
+// and those that it starts, to FindRecording.
 func record(r *host.Recording, call func()) {
 	defer setLabels(labels())
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), pprof.Labels("farmtest", r.Namespace)))

@@ -74,7 +74,8 @@ func (f *Farm) checkMark(method string) {
 
 // hasMark reports whether the source of a method has schema.ReadMark.
 func hasMark(receiver reflect.Type, name string) (bool, error) {
-	m, found := receiver.MethodByName(name) // for such a method, the pointer has a wrapper without source
+	// For a method with a value receiver, the pointer has only a wrapper without source.
+	m, found := receiver.MethodByName(name)
 	if !found {
 		m, found = reflect.PointerTo(receiver).MethodByName(name)
 	}
@@ -82,7 +83,7 @@ func hasMark(receiver reflect.Type, name string) (bool, error) {
 		return false, nil
 	}
 	path, line := runtime.FuncForPC(m.Func.Pointer()).FileLine(m.Func.Pointer())
-	if !filepath.IsAbs(path) { // -trimpath
+	if !filepath.IsAbs(path) { // the binary was built with -trimpath
 		dir, err := exec.Command("go", "list", "-find", "-f", "{{.Dir}}", strings.TrimSuffix(receiver.PkgPath(), "_test")).Output()
 		if err != nil {
 			return false, err

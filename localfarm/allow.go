@@ -49,11 +49,13 @@ func (c *Cluster) allow() (env []string, err error) {
 	if c.opt.NoSandbox {
 		return append(env, "FARM_NODE_NO_SANDBOX=true"), nil
 	}
+	// Only this token may run work without the sandbox.
 	owner := names.TokenID(names.FirstToken, c.token.Secret.Fingerprint())
 	env = append(env, "FARM_NODE_HIDE="+c.opt.Dir, "FARM_NODE_SANDBOX_OPTIONAL_FOR="+owner)
 	if c.plain() {
 		return env, nil
 	}
+	// Tells the nodes which kinds are already checked.
 	return append(env, sandbox.CheckedVariable+"="+list), nil
 }
 

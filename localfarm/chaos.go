@@ -105,7 +105,7 @@ func (r *chaosRun) runRounds(ctx context.Context) error {
 		if err := r.load.awaitProgress(ctx); err != nil {
 			return err
 		}
-		victim, err := r.killNode(ctx, round%2 == 0)
+		victim, err := r.killNode(ctx, round%2 == 0) // even rounds kill the leader
 		if err != nil {
 			return err
 		}

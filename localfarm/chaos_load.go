@@ -64,7 +64,7 @@ func (l *load) awaitProgress(ctx context.Context) error {
 		return nil
 	}
 	earlier := l.begun.Load()
-	for l.succeeded.Load() <= earlier {
+	for l.succeeded.Load() <= earlier { // more successes than earlier calls: a later call has succeeded
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}

@@ -148,7 +148,7 @@ func (c *Cluster) claimVictim(i int) error {
 func (r *chaosRun) reviveNode(ctx context.Context, i int) error {
 	c := r.cluster
 	killed := time.Now()
-	for time.Since(killed) < downTime && c.countDown() == 1 {
+	for time.Since(killed) < downTime && c.countDown() == 1 { // only the killed node is down
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}

@@ -125,6 +125,7 @@ func loadNodes(dir string, n, base int, anyPorts bool, claim *ports.Claim) ([]No
 	case n != 0 && len(list) != n:
 		return nil, fmt.Errorf("%w: %s has %d nodes, not %d", ErrNodes, dir, len(list), n)
 	}
+	// Reserve returns an address that is taken, or "".
 	switch taken := claim.Reserve(addrsOf(list)...); {
 	case taken == "":
 		return list, nil
@@ -151,7 +152,7 @@ func chooseNodes(n, base int, claim *ports.Claim) ([]NodeAddresses, error) {
 		for i := range list {
 			list[i] = NodeAddresses{ID: fmt.Sprintf("n%d", i+1), Raft: fmt.Sprintf("127.0.0.1:%d", base+2*i), API: fmt.Sprintf("127.0.0.1:%d", base+2*i+1)}
 		}
-		if claim.Reserve(addrsOf(list)...) == "" {
+		if claim.Reserve(addrsOf(list)...) == "" { // no address is taken
 			return list, nil
 		}
 		base = randomBase()

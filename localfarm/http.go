@@ -19,7 +19,7 @@ func (c *Cluster) chooseHTTP() error {
 	for _, n := range c.nodes {
 		api, _ := netip.ParseAddrPort(n.API)
 		addr := fmt.Sprint("127.0.0.1:", int(api.Port())+httpOffset)
-		if c.ports.Reserve(addr) != "" {
+		if c.ports.Reserve(addr) != "" { // the address is taken
 			other, err := c.ports.ReserveAny(1)
 			if err != nil {
 				return fmt.Errorf("%w: %s, and %w", ErrPort, addr, err)

@@ -93,11 +93,11 @@ type Cluster struct {
 	newPorts bool          // this start has chosen the ports in nodes.json
 	grace    time.Duration // StopTimeout, except in tests
 
-	token    *credential.Token // nil in an open farm
-	allowed  []string          // environment variables of the nodes for programs and commands
-	lacks    map[kinds.Name]error
-	missing  error  // why this system has no sandbox, or nil
-	withdraw func() // ends the announcement of the token; can be nil
+	token    *credential.Token    // nil in an open farm
+	allowed  []string             // environment variables of the nodes for programs and commands
+	lacks    map[kinds.Name]error // why the farm cannot run a kind
+	missing  error                // why this system has no sandbox, or nil
+	withdraw func()               // ends the announcement of the token; can be nil
 
 	writing sync.Mutex // guards cluster.json
 
@@ -134,8 +134,8 @@ func Start(ctx context.Context, o ClusterOptions) (*Cluster, error) {
 		if err == nil {
 			return c, nil
 		}
-		lost := c.lostPort(try == 1)
-		if lost && c.newPorts { // no client knows them yet, so the next start chooses others
+		lost := c.lostPort(try == 1) // another process may have taken a port
+		if lost && c.newPorts {      // no client knows them yet, so the next start chooses others
 			err = errors.Join(err, os.Remove(c.path("nodes.json")))
 		}
 		err = errors.Join(err, c.Stop())
@@ -167,10 +167,10 @@ func (c *Cluster) startOnce(ctx context.Context) error {
 // startTries limits the starts of a farm whose ports keep being taken.
 const startTries = 3
 
-// lostPort reports whether a node may have ended because another process had its port. A
-// reservation does not bind other users, whose farms prefer the same ports. Their farm can have
-// failed too and freed the port. So at the first start of a new farm, any ended node counts, even
-// if its ports are free again.
+// lostPort reports whether a node may have ended because another process had its port. first means
+// the first try of this start. A reservation of ports does not bind other users of the machine,
+// whose farms prefer the same ports. Their farm can have failed too and freed the port. So at the
+// first start of a new farm, any ended node counts, even if its ports are free again.
 func (c *Cluster) lostPort(first bool) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -264,6 +264,7 @@ func (c *Cluster) startAll(ctx context.Context) (err error) {
 	return c.writeReady()
 }
 
+// writeReady writes cluster.json, from which other processes learn that the farm is ready.
 func (c *Cluster) writeReady() error {
 	c.writing.Lock() // several nodes can restart at the same time
 	defer c.writing.Unlock()
@@ -335,7 +336,7 @@ func (c *Cluster) waitProcess(i int, p *nodeProcess) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case p.stopping:
+	case p.stopping: // the end was expected
 	case c.failStart != nil:
 		c.failStart(c.exitError(i, p))
 	case c.opt.OnExit != nil:
@@ -607,6 +608,7 @@ func (c *Cluster) Stop() error {
 			continue
 		}
 		wg.Go(func() {
+			// SIGCONT first, because a paused node could not stop.
 			errs[i] = errors.Join(p.signal(syscall.SIGCONT), p.signal(syscall.SIGTERM), c.waitTidied(i, p))
 		})
 	}

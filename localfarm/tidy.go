@@ -44,6 +44,7 @@ func (c *Cluster) waitTidied(i int, p *nodeProcess) error {
 	chunks := filepath.Join(c.path(c.nodes[i].ID), chunkdir.Name)
 	return p.waitExitWhile(c.grace, func() bool {
 		info, err := os.Stat(chunks)
+		// A recent change of the folder means that the node still removes files.
 		return err == nil && time.Since(info.ModTime()).Abs() < c.grace/3
 	})
 }

@@ -71,8 +71,9 @@ func (a *NamespaceActivity) timerList() string {
 	return kinds.TimerList(a.TimerCount, titles)
 }
 
-// timersForWarning returns the timers and open requests after a request that has succeeded. An
-// error must not look like the failure of that request.
+// timersForWarning returns the timers and open requests of the namespace, after an export or import
+// that has succeeded. It turns its own error into a warning, which cannot be mistaken for the
+// failure of that operation.
 func (n *Namespace) timersForWarning(ctx context.Context) *NamespaceActivity {
 	a, err := n.activity(ctx, &api.GetActivity{Namespace: n.name, OnlyTimers: true})
 	if err != nil {

@@ -33,10 +33,11 @@ const (
 // isPartOfFailed reports whether the state of a filter selects only some of the failed tasks.
 func (s State) isPartOfFailed() bool { return s == Unheard || s == Unconfirmed }
 
-// RetriedAnswers counts the tasks of a selection for which Info.Heard is true.
+// RetriedAnswers counts the tasks that a filter selects and whose failure a client may have seen
+// (Info.Heard).
 type RetriedAnswers struct {
 	Repeated int // they run again
-	Final    int // they stay as they are, because a token with RoleCall has made them
+	Final    int // they stay as they are, because their caller had a token with RoleCall
 }
 
 // RetryAllCounting is RetryAll, and also adds to the counts while it proceeds.
@@ -47,8 +48,8 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 			return
 		}
 		all := f
-		all.WithoutCautions = false // the plan counts these tasks
-		list, err := c.parked(ctx, all)
+		all.WithoutCautions = false     // the plan must see the tasks with cautions, to count them
+		list, err := c.parked(ctx, all) // the failed and cancelled tasks that the filter selects
 		if err != nil {
 			yield("", err)
 			return
@@ -63,6 +64,7 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 			if err == nil && plan.chosen[id].keepsStart {
 				timers++
 			}
+			// An empty ID comes with an error that ends the whole retry.
 			goesOn = yield(id, err) && id != ""
 			return goesOn
 		})
@@ -70,7 +72,7 @@ func (c *Client) RetryAllCounting(ctx context.Context, f Filter, counts *Retried
 			warning.Tell(ctx, fmt.Sprintf("timers of objects (%d) keep their start times", timers))
 		}
 		switch {
-		case plan.leftOut.Tasks == 0 || !goesOn:
+		case plan.leftOut.Tasks == 0 || !goesOn: // nothing was left out, or the iteration has ended
 		case f.WithoutCautions:
 			warning.Tell(ctx, "left out "+plan.leftOut.String())
 		default:
@@ -104,8 +106,9 @@ func markDetached(ctx context.Context, msg *api.Submit) {
 // hearTimeout limits the time for which reportHeard delays a result.
 const hearTimeout = 5 * time.Second
 
-// needsHearing reports whether the farm takes a failure for unheard until a client says otherwise.
-// The tasks of a job are exempt: their map has declared at their submission whether it waits.
+// needsHearing reports whether the farm assumes that nobody has seen the failure of a task, until a
+// client reports otherwise. The tasks of a job are exempt: their map has declared at their
+// submission whether it waits.
 func needsHearing(t *api.Task) bool {
 	isUnheard := State(t.GetState()) == Failed && !t.GetHeard()
 	return isUnheard && t.GetJob() == "" && source.Named(t.GetSource()).NeedsHearing()

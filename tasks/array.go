@@ -26,7 +26,7 @@ func (v *View) SetArray(ctx context.Context, key string, array any) error {
 	if err != nil {
 		return err
 	}
-	x.isShared = len(v.names) > 1
+	x.isShared = len(v.names) > 1 // all namespaces get the same value
 	return v.setArrays(ctx, key, func(int) *sentValue { return x })
 }
 
@@ -67,7 +67,7 @@ func (n *Namespace) SetArrayAs(ctx context.Context, request, key string, array a
 func encodeArray(array reflect.Value) (*sentValue, error) {
 	x, err := encode(array, gotypes.Exact)
 	if err == nil {
-		x.strict = true
+		x.strict = true // each number must fit the variable's type exactly
 	}
 	return x, err
 }
@@ -75,6 +75,7 @@ func encodeArray(array reflect.Value) (*sentValue, error) {
 // checkOldFarm refuses a variable of another type than the array if a node of release 0.11 may
 // convert it. Such a node rounds the numbers, or gives the variable another type.
 func (v *View) checkOldFarm(ctx context.Context, key string, array any) error {
+	// From preparedLevel on, no node of release 0.11 remains.
 	if level, err := v.c.conn.Level(ctx); err != nil || level >= preparedLevel {
 		return err
 	}
@@ -116,7 +117,7 @@ func (v *View) setArrays(ctx context.Context, key string, array func(i int) *sen
 	err := v.each(func(i int, n *Namespace) error {
 		x, q := array(i), &api.SetKey{}
 		x.describe(q, n.name, key)
-		f, err := n.askForm(ctx, x, q)
+		f, err := n.askForm(ctx, x, q) // the type and encoding that the existing variable requires
 		if err == nil {
 			_, err = x.prepare(f)
 		}

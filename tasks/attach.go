@@ -60,12 +60,15 @@ func (c *Client) attach(ctx context.Context, t *Task, msg *api.Submit) (payload.
 	if err := t.Program.payload().CheckTask(ctx, msg); err != nil {
 		return payload.Attachments{}, err
 	}
+	// Refuses a receiver that stores a harmful sync.Once.
 	if err := c.checkOnces(ctx, t.Program, msg); err != nil {
 		return payload.Attachments{}, err
 	}
 	check.FitCall(ctx, t.Program.payload(), msg.Work)
 	content := t.content()
-	content.Attributes = msg.Id != "" // a schedule has no ID. It must stay the same after a checkout of its files
+	// The task of a schedule has no ID, and must stay the same when a checkout changes the times of
+	// its files.
+	content.Attributes = msg.Id != ""
 	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return a, err
@@ -145,7 +148,7 @@ func (c *Client) doNeighbours(ctx context.Context, first *Task, calls []*api.Cal
 // conflict with existing tasks get the program as the last release has built it.
 func (c *Client) doAllProgram(ctx context.Context, p *payload.Program, a payload.Attachments, calls []*api.Call, each func(i int, r *api.Reply)) error {
 	return p.OrReleased(ctx, func(tried *payload.Program) error {
-		if tried != p {
+		if tried != p { // the second try, with the last release's program
 			earlier := a.With(tried).Message
 			for _, call := range calls {
 				if _, err := c.Get(ctx, call.GetSubmit().Id); err == nil && !c.hasTask(ctx, call) {

@@ -125,9 +125,11 @@ func (a *Attempt) Submit(t Task) (id string, err error) {
 	defer l.mu.Unlock()
 	derived := t.ID == ""
 	if derived {
+		// SubtaskBase, if set, replaces the task's ID in the IDs of its subtasks.
 		t.ID = taskopts.ChildID(cmp.Or(l.tracked.Assign.SubtaskBase, a.Task), len(l.submits)+1)
 	}
-	if k := t.kind(); k.Right == kinds.ByAllowance && !t.callsDeployment() { // the uploads of its files could expire before the attempt ends
+	// A program or command: the uploads of its files could expire before the attempt ends.
+	if k := t.kind(); k.Right == kinds.ByAllowance && !t.callsDeployment() {
 		return "", fmt.Errorf("submit %s: %w: an attempt of a handler cannot submit a %s: use Client.Submit with a token that allows %s", t.ID, ErrInvalid, k.Name, k.Name.Plural())
 	}
 	if err := t.inlineArguments(); err != nil {
@@ -196,7 +198,8 @@ func (a *Attempt) Result(ctx context.Context, id string, v any) error {
 	if !i.State.Final() {
 		return fmt.Errorf("result of %s: %w: the task is %s", id, ErrConflict, i.State)
 	}
-	if err := i.Err(); err != nil { // Wait would count this look as a client that has heard the failure
+	// Before Wait, which would tell the farm that a client has seen the failure.
+	if err := i.Err(); err != nil {
 		return err
 	}
 	if i, err = a.live.client.Wait(ctx, id); err != nil { // Wait also fetches a large result
@@ -251,6 +254,7 @@ func (a *Attempt) Write(p []byte) (int, error) {
 	l.mu.Unlock()
 	for rest := p; len(rest) > 0; {
 		n := min(len(rest), maxPiece)
+		// At is the offset plus 1.
 		l.agent.Output(&api.Output{Task: a.Task, Attempt: uint32(a.Number), At: at + 1, Data: bytes.Clone(rest[:n])})
 		rest, at = rest[n:], at+uint64(n)
 	}
@@ -277,6 +281,7 @@ func (a *Attempt) Now() time.Time {
 	if l == nil || l.tracked.Assign.Now == 0 {
 		return time.Now()
 	}
+	// The farm's time at the assignment, plus the time that has passed since.
 	return time.Unix(0, l.tracked.Assign.Now+l.skipped.Load()).Add(time.Since(l.tracked.Arrived))
 }
 

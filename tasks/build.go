@@ -35,7 +35,7 @@ func (c *Client) Build(ctx context.Context, dir string, o BuildOptions) (*Progra
 	if err != nil {
 		return nil, fmt.Errorf("build %s: %w", dir, err)
 	}
-	source := gobuild.Loaded(ctx)
+	source := gobuild.Loaded(ctx) // the caller may have loaded the package already
 	if source == nil {
 		if source, err = gobuild.Load(ctx, dir, gobuild.Options{Tags: o.Tags}); err != nil {
 			return nil, err

@@ -33,7 +33,7 @@ func (c *Client) searchWithoutCautions(ctx context.Context, q *api.SearchTasks) 
 	return page, nil
 }
 
-// retryPlan divides the tasks of a selection.
+// retryPlan divides the selected tasks into those to retry and those to leave out.
 type retryPlan struct {
 	ids     []string // of the tasks to retry, in their order
 	chosen  map[string]*parkedTask
@@ -72,13 +72,16 @@ func planRetry(list []parkedTask, f *Filter) *retryPlan {
 // decided on the tasks on which it depends.
 //
 // A client that waits for the last task of a chain sees the failure of an earlier one. The last
-// task has never run, so the cautions of that earlier one decide for both.
+// task has never run, so the cautions of the earlier task decide for both.
 func (p *retryPlan) objections(t *parkedTask) []string {
 	isStrict := p.filter.WithoutCautions
-	if t.source == source.Job && !isStrict { // "farm job retry" repeats them too
+	// "farm job retry" repeats such tasks too, whatever their cautions.
+	if t.source == source.Job && !isStrict {
 		return nil
 	}
 	isChosen := func(id string) bool { return p.chosen[id] != nil }
+	// The farm refuses to retry a task whose dependency has failed, but this plan retries that
+	// dependency first.
 	followsDependency := slices.Contains(t.cautions, caution.Refused) && slices.ContainsFunc(t.after, isChosen)
 	// Drop the cautions that are no obstacle for this task.
 	return slices.DeleteFunc(slices.Clone(t.cautions), func(code string) bool {
@@ -90,6 +93,7 @@ func (p *retryPlan) objections(t *parkedTask) []string {
 		case code == caution.Seen:
 			return followsDependency && !t.hasRun
 		case code == caution.Unique:
+			// Only the newest task with an unused key runs again.
 			return t.keyIsUnused && p.newest[t.unique] == t && !isStrict
 		}
 		return false

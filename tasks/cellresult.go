@@ -9,11 +9,11 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// takeExact keeps the value of a cell in farm's own encoding, from which Decode can restore all of
-// it. It also adds the unexported fields to the JSON in Value.
+// takeExact keeps unit, the value of a cell in farm's own encoding, from which Decode can restore
+// all of it. It also adds the unexported fields to the JSON in Value.
 func (i *Info) takeExact(unit []byte) {
 	i.exact, i.Value = unit, gotypes.CompleteJSON(unit, i.Value, valuejson.MarshalOptions{Result: true})
-	if i.Shown == string(i.Value) {
+	if i.Shown == string(i.Value) { // Shown is set only if it differs from Value
 		i.Shown = ""
 	}
 }
@@ -21,7 +21,7 @@ func (i *Info) takeExact(unit []byte) {
 // decodeValue is Decode for a task that has called no method.
 func (i *Info) decodeValue(v any) error {
 	switch {
-	case i.exact != nil:
+	case i.exact != nil: // the exact value is complete, even if the JSON is missing
 	case i.Missing != "":
 		return fmt.Errorf("%w: the result of task %s is missing: %s", ErrLimit, i.ID, i.Missing)
 	case i.Value == nil:

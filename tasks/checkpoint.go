@@ -47,6 +47,7 @@ func (a *Attempt) SaveCheckpoint(ctx context.Context, v any) error {
 		return fmt.Errorf("save checkpoint: %w: %w", ErrInvalid, err)
 	}
 	defer a.Beat()
+	// 0 is the index of the input, and a handler has only one.
 	if err := l.agent.SaveCheckpoint(ctx, l.tracked, 0, data); err != nil {
 		return fmt.Errorf("save checkpoint: %w", checkpointError(ctx, err))
 	}
@@ -67,7 +68,7 @@ func (a *Attempt) LoadCheckpoint(ctx context.Context, v any) (found bool, err er
 		return false, nil
 	}
 	defer a.Beat()
-	data, err := l.agent.LoadCheckpoint(ctx, l.tracked, 0)
+	data, err := l.agent.LoadCheckpoint(ctx, l.tracked, 0) // 0 is the index of the input
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("load checkpoint: %w", checkpointError(ctx, err))
@@ -94,7 +95,7 @@ func (l *liveAttempt) checkRepeatable() error {
 	}
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
-	if len(tx.snapshot.contentVersions)+len(tx.sets) > 0 {
+	if len(tx.snapshot.contentVersions)+len(tx.sets) > 0 { // the transaction has read or written
 		return errors.New("the attempt has used its transaction, which a later attempt would not repeat: use it after the last checkpoint")
 	}
 	return nil
@@ -103,7 +104,7 @@ func (l *liveAttempt) checkRepeatable() error {
 // checkpointError converts an error of the agent.
 func checkpointError(ctx context.Context, err error) error {
 	switch e, refused := errors.AsType[*agent.CheckpointError](err); {
-	case !refused:
+	case !refused: // the agent fails otherwise only when ctx ends
 		return conn.ContextError(ctx)
 	case e.Code == api.Code_CONFLICT:
 		return fmt.Errorf("%w: %s", ErrLost, e.Message)

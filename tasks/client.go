@@ -209,7 +209,8 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 	msg.Linger = int64(taskopts.Linger(ctx))
 	r, err := c.doTask(ctx, t, msg, conn.SubmitCall(ctx, msg))
 	if err != nil {
-		if msg.Linger > 0 && ctx.Err() != nil { // the task may exist
+		// The submission was waiting for the task's end, so the task may exist.
+		if msg.Linger > 0 && ctx.Err() != nil {
 			taskopts.LeaveTask(ctx, msg.Id, t.Call, c.Detach)
 		}
 		return nil, nil, fmt.Errorf("submit %s: %w", t.ID, err)
@@ -219,6 +220,7 @@ func (c *Client) submit(ctx context.Context, t *Task) (msg *api.Submit, answer *
 
 // submitted returns the handle for the answer to a submission.
 func submitted(c *Client, msg *api.Submit, answer *api.Task) *Submitted {
+	// The task has ended while the submission waited, so the answer has its outcome.
 	if answer.GetLingered() {
 		return &Submitted{ID: msg.Id, c: c, ended: answer}
 	}
@@ -268,6 +270,7 @@ func (c *Client) Run(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A handler must not wait for a namespace that it holds itself.
 	if err := c.refuseIfHeld(ctx, t.Namespace); err != nil {
 		return nil, fmt.Errorf("run %s: %w", t.ID, err)
 	}
@@ -296,7 +299,7 @@ func (c *Client) RunAsync(ctx context.Context, t Task, done func(*Info, error)) 
 	if err != nil {
 		return err
 	}
-	if msg.Kind != "" {
+	if msg.Kind != "" { // a program or command, which can have attachments
 		return c.runAttachedAsync(ctx, &t, msg, done)
 	}
 	_, err = c.conn.Start(ctx, conn.SubmitCall(ctx, msg), true, func(r *api.Reply, err error) {
@@ -335,7 +338,9 @@ func (c *Client) finalResult(ctx context.Context, t *api.Task) (*Info, error) {
 	if err := c.farm.Complete(ctx, t); err != nil {
 		return nil, err
 	}
-	c.reportHeard(ctx, t) // an earlier submission can have created the task
+	// An earlier submission can have created the task, so the farm may not know that a client
+	// waits.
+	c.reportHeard(ctx, t)
 	warnIfSlow(t)
 	i := newInfo(t)
 	return i, i.Err()

@@ -41,6 +41,7 @@ func (t *Task) addProcess(s *api.Submit, k *kinds.Kind) error {
 		s.Needs = kinds.WithLevel(s.Needs, kinds.FailedFilesLevel)
 	}
 	w := s.Work
+	// The files travel as attachments.
 	w.Files, w.KeepFiles, w.Argv = nil, t.KeepFiles || t.KeepFailedFiles, t.Argv
 	w.KeepFailedFiles = t.KeepFailedFiles
 	// Leftovers says what happens to the created files if the task has no KeepFiles.
@@ -99,6 +100,7 @@ func (t *Task) readProcess(s *api.Submit) {
 		return
 	}
 	t.KeepFiles, t.Grants, t.shared = w.GetKeepFiles(), grantsIn(s.GetNeeds()), s.GetAttached().GetShared()
+	// DiscardFiles stays false for the task of a job, because the job decides about its files.
 	t.KeepFailedFiles, t.DiscardFiles = w.GetKeepFailedFiles(), !w.KeepsFiles() && s.Leftovers != api.Leftovers_LEFTOVERS_KEEP && s.Job == ""
 }
 

@@ -131,6 +131,7 @@ func (e *expiry) current() context.Context {
 }
 
 func (e *expiry) expire(cause error) {
+	// A deadline in the past ends the context at once.
 	expired, cancel := context.WithDeadlineCause(e.values, time.Time{}, cause)
 	defer cancel()
 	e.mu.Lock()

@@ -57,7 +57,7 @@ func eachFileTo(to FileReceiver) func(bundle.Entry, io.Reader) error {
 // SaveFiles waits until a program or command has ended, and writes the files that it has created
 // into a folder. Each file appears as a whole, by the rules of ResultOptions.OutDir. If the task
 // failed or was cancelled, the error is a *TaskError, and the files of Task.KeepFailedFiles are
-// below FailedFolder. For the part of a step, SaveFiles also writes the files that the step's
+// below FailedFolder. For the task of a step, SaveFiles also writes the files that the step's
 // messages have created in the same namespace so far.
 func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	t, err := c.farm.WaitTask(ctx, id)
@@ -72,7 +72,8 @@ func (c *Client) SaveFiles(ctx context.Context, id, dir string) error {
 	if failure != nil && !keeps {
 		return failure
 	}
-	if !keeps && !info.RanAt.IsZero() { // the task has expired, and its receipt shows that it created no files
+	// The task has expired, and the receipt in its namespace shows that it created no files.
+	if !keeps && !info.RanAt.IsZero() {
 		keeps = true
 	} else if !keeps {
 		in, err := c.TaskInput(ctx, id)

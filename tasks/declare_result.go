@@ -55,6 +55,7 @@ func (l *resultLoss) inspect(v reflect.Value) {
 	if l.exported != nil || !v.IsValid() || !hasParts(v.Type()) || v.IsZero() {
 		return
 	}
+	// The type has its own JSON, which may come from an embedded field and omit the others.
 	if v.Kind() != reflect.Interface && encodesItself(v.Type(), true) {
 		if setsNamedField(reflect.Indirect(v)) {
 			l.exported = checkInheritedEncoding(v.Type())
@@ -100,7 +101,7 @@ func (l *resultLoss) inspectFields(v reflect.Value) {
 				l.private = droppedField(t, f)
 			}
 		case f.Anonymous && withoutPointer(f.Type).Kind() == reflect.Struct:
-			if clash := checkNames(t); clash != nil {
+			if clash := checkNames(t); clash != nil { // two fields have the same name in JSON
 				l.private = clash // JSON has not visited the hidden fields, which can have cycles
 				continue
 			}
@@ -130,6 +131,7 @@ func setsNamedField(v reflect.Value) bool {
 // JSON.
 func checkIntegers[Out any](j json.RawMessage, decoded *Out) error {
 	var exact Out
+	// Decode again with exact numbers. If the values differ, compare their tokens.
 	if err := numberDecoder(plainjson.WithAliases(j, reflect.TypeFor[Out]())).Decode(&exact); err != nil || reflect.DeepEqual(&exact, decoded) {
 		return err
 	}

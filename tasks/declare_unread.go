@@ -24,6 +24,7 @@ func checkRead(task *Info, decoded reflect.Value) error {
 	var tree any
 	_ = json.Unmarshal(task.Value, &tree) // the caller has decoded it
 	var r reading
+	// An empty missed means that the result has no data to lose.
 	if r.readsAny(decoded.Type(), tree) || r.missed == "" {
 		return nil
 	}
@@ -40,7 +41,7 @@ func mayBeUnread(v reflect.Value) bool {
 		return v.IsNil() || plainjson.ReadsItself(v.Type().Elem()) || mayBeUnread(v.Elem())
 	case reflect.Struct:
 		for f, field := range v.Fields() {
-			isSet := f.IsExported() || f.Anonymous
+			isSet := f.IsExported() || f.Anonymous // a decoder can set this field
 			if isSet && !plainjson.ReadsItself(f.Type) && !mayBeUnread(field) {
 				return false
 			}
@@ -102,6 +103,7 @@ func (r *reading) readsField(t reflect.Type, object map[string]any) bool {
 			r.missed = key
 		}
 	}
+	// A result without any of the fields is fine if all are optional.
 	return !hasField && r.isOptional(t)
 }
 

@@ -125,12 +125,14 @@ func (c *Client) deploy(ctx context.Context, d Deployment) (*DeploymentInfo, err
 		next.warnings = append(next.warnings, "the check does not know which types the program uses: "+err.Error())
 	}
 	origin := d.Program.payload().Origin(ctx)
+	// Reads are the methods with the line //farm:read. Removers are the types whose methods seem to
+	// call farm.RemoveNamespace.
 	deploycheck.AddSignatures(description, origin.Signatures)
 	deploycheck.MarkReads(description, origin.Reads)
 	deploycheck.MarkRemovers(description, origin.Removers)
-	description.Flags = d.hiddenFlags(origin.Tags)
+	description.Flags = d.hiddenFlags(origin.Tags) // the names of the files and the build tags
 	for _, t := range targets {
-		served, err := t.Served(description)
+		served, err := t.Served(description) // with a type in the pattern, only that struct
 		if err != nil {
 			return nil, conn.Invalid(err)
 		}
@@ -151,7 +153,7 @@ func (c *Client) deployedProgram(ctx context.Context, d Deployment) (*api.Submit
 	}
 	msg.Id, msg.Needs = "", kinds.WithLevel(msg.Needs, kinds.MethodsLevel)
 	content := t.content()
-	content.Attributes = true
+	content.Attributes = true // the files keep their modes
 	a, err := content.Attachments(ctx)
 	a.AddTo(msg)
 	return msg, a.Parcels, err
@@ -246,7 +248,8 @@ func (c *Client) rollback(ctx context.Context, pattern string, number uint64, fo
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
-		// Before two patterns have joined, equal numbers mean nothing.
+		// Each pattern numbers its own versions, so equal numbers belong together only if the
+		// patterns were deployed together then.
 		wasTogether := len(first.Together) > 0 && slices.Equal(first.Together, v.GetTogether())
 		belongs := number == 0 || wasTogether
 		switch {
@@ -281,6 +284,7 @@ func (c *Client) earlierVersion(ctx context.Context, pattern string, number uint
 	if err != nil {
 		return version{}, conn.Invalid(err)
 	}
+	// Restores makes the version a rollback.
 	earlier.Restores, earlier.Earlier, earlier.Signatures = number, nil, nil
 	return version{Deployment: earlier, description: description}, nil
 }

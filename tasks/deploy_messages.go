@@ -11,7 +11,7 @@ import (
 // named timers, it also restricts the deployment to workers that support them.
 func checkMessages(ctx context.Context, p *Program, deployed *api.Submit) (warnings []string, err error) {
 	found, err := p.payload().CheckMessages(ctx)
-	if err != nil || !found.HasBindings {
+	if err != nil || !found.HasBindings { // HasBindings: the program has replies or named timers
 		return found.Warnings, err
 	}
 	deployed.Needs = kinds.WithLevel(deployed.Needs, kinds.RepliesLevel)

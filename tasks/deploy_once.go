@@ -15,7 +15,7 @@ func (c *Client) checkOnces(ctx context.Context, p *Program, msg *api.Submit) er
 	}
 	refusal := p.payload().CheckOnces(ctx, msg.Work.Call)
 	if refusal != nil && msg.Id != "" {
-		_, noTask := c.Get(ctx, msg.Id)
+		_, noTask := c.Get(ctx, msg.Id) // noTask is nil if the task exists
 		step, _ := c.findStep(ctx, msg.Id, false)
 		if noTask == nil || step.GetId() != "" {
 			return nil

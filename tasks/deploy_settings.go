@@ -19,6 +19,8 @@ const maxDroppedSettings = 20
 // allFiles stands for the files of a version of release 0.7, which does not know their names.
 const allFiles = "all files"
 
+// hasUnnamedFiles reports whether a version has shared files, but its description lacks their
+// names.
 func (v version) hasUnnamedFiles() bool {
 	return v.GetProgram().GetAttached().GetShared() != nil && !slices.ContainsFunc(v.description.Flags, isFileFlag)
 }

@@ -63,6 +63,7 @@ func (c *Client) switchTo(ctx context.Context, next service) (*DeploymentInfo, e
 		if present, err = c.presentVersions(ctx, next); err != nil {
 			return nil, err
 		}
+		// No version has changed, so the conflict has another cause.
 		if slices.EqualFunc(base, present, func(a, b *api.Deployment) bool { return a.GetVersion() == b.GetVersion() }) {
 			return nil, refusal
 		}
@@ -124,6 +125,7 @@ func (c *Client) replace(ctx context.Context, present []*api.Deployment, next se
 		parts = append(parts, part)
 		refusals = appendNew(refusals, verdict.Refusals)
 		warnings = appendNew(warnings, verdict.Warnings)
+		// The fields that the namespaces from before the deployment would lose.
 		lost, remarks := c.checkUndeployed(ctx, v, present[i].GetPattern())
 		refusals, warnings = appendNew(refusals, lost), appendNew(warnings, remarks)
 	}
@@ -134,7 +136,8 @@ func (c *Client) replace(ctx context.Context, present []*api.Deployment, next se
 	msg.Others = parts[1:]
 	call := &api.Call{Op: &api.Call_Deploy{Deploy: msg}}
 	r, err := c.farm.Payload.Do(ctx, call, next.parcels)
-	if next.force && errors.Is(err, ErrConflict) { // the first request has only asked what force overrides
+	// The first request, without Force, has shown what force overrides.
+	if next.force && errors.Is(err, ErrConflict) {
 		refusals, msg.Force = append(refusals, err.Error()), true
 		r, err = c.farm.Payload.Do(ctx, call, next.parcels)
 	}
@@ -177,7 +180,7 @@ func (s service) checkAccepted(refusals []string) error {
 }
 
 // undoes reports whether a version is a rollback to code that is older than the present code. A
-// second rollback in a row is none, because it brings back what the first one has undone.
+// second rollback in a row does not count, because it brings back what the first one has undone.
 func (v version) undoes(present *api.Deployment) bool {
 	if v.Restores == 0 || present == nil {
 		return false
@@ -214,7 +217,8 @@ func compareVersions(present *api.Deployment, next version, readers func() paylo
 		msg.Widens = present.Pattern
 		v.Warnings = append(v.Warnings, fmt.Sprintf("%s takes over the deployment %s with its versions and timers: use the wider pattern from now on", next.Pattern, present.Pattern))
 	}
-	if reflect.DeepEqual(before, v.Description) { // another client can compress it differently
+	// Keep the stored bytes, because another client can compress the same description differently.
+	if reflect.DeepEqual(before, v.Description) {
 		next.Description = present.Description
 		return msg, v, nil
 	}
@@ -222,14 +226,15 @@ func compareVersions(present *api.Deployment, next version, readers func() paylo
 	return msg, v, err
 }
 
-// checkUndeployed checks the namespaces that exist before their first deployment. The last argument
-// is the pattern of the present version, or empty.
+// checkUndeployed checks the namespaces that exist before their first deployment. before is the
+// pattern of the present version, or empty.
 func (c *Client) checkUndeployed(ctx context.Context, next version, before string) (refusals, warnings []string) {
 	if next.Pattern == before {
 		return nil, nil
 	}
 	list := &api.ListNamespaces{Pattern: next.Pattern, Limit: searchedNamespaces}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ListNamespaces{ListNamespaces: list}}, false)
+	// The present version already covers these.
 	found := slices.DeleteFunc(r.GetNamespaces().GetNamespaces(), func(ns *api.Namespace) bool { return includes(before, ns.Name) })
 	lost := make([][]string, len(found))
 	var readers errgroup.Group

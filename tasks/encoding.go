@@ -21,21 +21,21 @@ import (
 
 // sentValue is a value on its way to one or more variables. Their sets can run at the same time.
 type sentValue struct {
-	data     []byte // JSON or a unit
-	elements []byte // unless it is nil: the rest of the unit, in the memory of the caller
-	unit     bool
-	mode     gotypes.Mode
-	strict   bool // each number must fit the type of the variable exactly
-	isShared bool // it goes to several namespaces
+	data     []byte       // JSON or a unit
+	elements []byte       // unless it is nil: the rest of the unit, in the memory of the caller
+	unit     bool         // data is a unit, and not JSON
+	mode     gotypes.Mode // how the Go value was encoded, and how it may be converted
+	strict   bool         // each number must fit the type of the variable exactly
+	isShared bool         // it goes to several namespaces
 
 	mu       sync.Mutex
 	prepared map[string]*preparedItem // the converted value, for each type that its variables have
-	joined   sync.Once
-	copied   []byte // data and elements
-	hashed   sync.Once
-	hash     []byte // for a set with an ID
-	split    sync.Once
-	asGiven  upload // the unconverted value, for the leader to convert
+	joined   sync.Once                // fills copied
+	copied   []byte                   // data and elements
+	hashed   sync.Once                // fills hash
+	hash     []byte                   // for a set with an ID
+	split    sync.Once                // cuts the value into the chunks of asGiven
+	asGiven  upload                   // the unconverted value, for the leader to convert
 }
 
 func (x *sentValue) size() int { return len(x.data) + len(x.elements) }
@@ -71,6 +71,7 @@ func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 	if mode == gotypes.Loose && v.IsValid() && gotypes.ReadsJSON(v.Interface()) {
 		mode = gotypes.Plain // cells expect all of such a value in the form of its JSON
 	}
+	// A large value is encoded without a copy of its elements.
 	if mode == gotypes.Exact {
 		x := &sentValue{unit: true, mode: mode}
 		x.data, x.elements = codec.EncodeInPlace(v)
@@ -99,7 +100,8 @@ func encode(v reflect.Value, mode gotypes.Mode) (*sentValue, error) {
 // the unit, and can be nil.
 func decode(unit []byte, stored *api.Variable, to any, mode gotypes.Mode) error {
 	root := int(stored.GetRoot())
-	// A part of a gathered slice can be decoded later, straight into the whole slice.
+	// If to is one namespace's part of a gathered slice, its elements can be decoded later,
+	// straight into the whole slice. fill then does that.
 	if p, ok := to.(*slicePart); ok {
 		p.encoded, p.fill = mode.Elements(unit, root, p.decoded.Type(), marshalOptions(stored))
 		if p.fill != nil {

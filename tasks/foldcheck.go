@@ -21,7 +21,8 @@ const maxComparedJobs = 1000
 // beginID returns the ID of the task that gives the fold of a map its fresh variables.
 func beginID(job string) string { return names.BeginID(job) }
 
-// FoldError returns Disturbed as an error that matches ErrConflict, or nil if Disturbed is empty.
+// FoldError returns the sentence in Job.Disturbed as an error that matches ErrConflict. It returns
+// nil if that field is empty, which means that nothing has disturbed the total of the fold.
 func (j *Job) FoldError() error {
 	if j.Disturbed == "" {
 		return nil
@@ -53,17 +54,19 @@ func (c *Client) foldUseOf(ctx context.Context, j *Job) (*foldUse, error) {
 }
 
 // checkFoldAlone returns ErrConflict if another map has reset the variables of a job's fold, or has
-// folded its own results into them. For a job that will fold further results, it covers the time
-// until now.
+// folded its own results into them. more means that the job will fold further results, and the
+// check then covers the time until now.
 func (c *Client) checkFoldAlone(ctx context.Context, stored record.Job, more bool) error {
 	job := newJob(stored.Job)
-	if stored.FoldGuarded {
+	if stored.FoldGuarded { // the farm itself detects other users of the fold
 		return job.FoldError()
 	}
 	own, err := c.foldUseOf(ctx, job)
 	if own == nil {
 		return err
 	}
+	// overlaps reports whether a period meets the job's use of the namespace. If to is zero, the
+	// period has not ended.
 	overlaps := func(from, to time.Time) bool {
 		return (more || !from.After(own.last.Finished)) && (to.IsZero() || !to.Before(own.begin.Finished))
 	}

@@ -40,7 +40,8 @@ type handler struct {
 	stage      stageInput    // how it takes the results of earlier jobs in a pipeline
 
 	lastFailure func(ctx context.Context, input json.RawMessage, err error) // function from OnLastFailure, or nil
-	logLoss     func(ctx context.Context, result any)                       // of a declared handler, or nil
+	// Logs what JSON loses of a result; nil unless a declared handler needs it.
+	logLoss func(ctx context.Context, result any)
 }
 
 // NewMux returns an empty Mux.
@@ -85,6 +86,7 @@ func newHandler[In, Out any](name string, fn func(context.Context, In) (Out, err
 			return nil, err
 		}
 		b, err := plainjson.Marshal(out)
+		// The plain encoding may not be the form that results have.
 		if err == nil && plainjson.MayDiffer(out, b) {
 			b, err = valuejson.MarshalResult(out, valuejson.DefaultMaxJSON)
 		}

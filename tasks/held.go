@@ -22,6 +22,7 @@ func (c *Client) refuseIfHeld(ctx context.Context, namespace string) error {
 	l.mu.Lock()
 	over := l.over
 	l.mu.Unlock()
+	// The attempt has ended, runs OnLastFailure, or belongs to another farm.
 	if over || l.failing.Load() || c.conn.Cluster() != l.client.conn.Cluster() {
 		return nil
 	}

@@ -38,7 +38,7 @@ func NewID() string {
 		var r [4]byte
 		rand.Read(r[:])
 		lo := idState.lo + 1 + uint64(binary.BigEndian.Uint32(r[:]))
-		if lo < idState.lo {
+		if lo < idState.lo { // the sum has overflowed
 			idState.hi++
 		}
 		idState.lo = lo

@@ -204,7 +204,8 @@ func kindOf(handler string, program *Program, command []string) *kinds.Kind {
 	return kinds.Of("", handler)
 }
 
-// parts returns the parts that the task has.
+// parts returns the set of things that the task has, such as code or a namespace. Each kind of work
+// allows only some of them.
 func (t *Task) parts(k *kinds.Kind) kinds.Parts {
 	files := kinds.Files
 	if k.Has(kinds.Bundles) {
@@ -241,6 +242,7 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 		t.ID = NewID()
 	}
 	k := t.kind()
+	// The limit does not apply to the files of a program or command.
 	if err := check.CellFiles(t.Files); err != nil && !k.Has(kinds.Bundles) {
 		return nil, err
 	}
@@ -258,13 +260,14 @@ func (t *Task) request(wait bool) (*api.Submit, error) {
 	if err := o.FillRequest(s); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	if k.Name == kinds.Command { // it has no default timeout that a long Duration would have to raise
+	// A command has no default timeout that a long Duration would have to raise.
+	if k.Name == kinds.Command {
 		s.Timeout = int64(t.Timeout)
 	}
 	if t.WaitForRoom {
 		s.RoomWait = int64(conn.RoomRound)
 	}
-	if k.Has(kinds.Bundles) {
+	if k.Has(kinds.Bundles) { // a program or command
 		if err := t.addProcess(s, k); err != nil {
 			return nil, err
 		}
@@ -423,7 +426,7 @@ type Info struct {
 	encoded []byte // exact result of a call with encoded arguments
 	exact   []byte // exact value of a cell, if its JSON lacks something
 
-	sentUnordered bool // it has sent a message that no recorded step holds back until all parts have ended
+	sentUnordered bool // it has sent a message that can run before all tasks of its step have ended
 	sentNothing   bool // if false, the task may have sent messages
 }
 
@@ -479,7 +482,8 @@ func newInfo(t *api.Task) *Info {
 		i.Missing = fmt.Sprintf("it is too large for a list: farm task show %s prints it", i.ID)
 	}
 	i.RanAt, i.ResultGone, i.FilesGone = unixTime(t.GetRanAt()), t.GetResultGone(), t.GetFilesGone()
-	i.StdoutCut = i.StdoutCut && !i.ResultGone // the farm sets it for clients that lack the other field
+	// With ResultGone, the farm sets StdoutCut only for clients that do not know ResultGone.
+	i.StdoutCut = i.StdoutCut && !i.ResultGone
 	i.StdoutBytes, i.StderrBytes = int64(t.GetStdoutBytes()), int64(t.GetStderrBytes())
 	i.StdoutEnd, i.StderrEnd = record.EndAfter(t.GetStdout(), t.GetStdoutEnd(), t.GetStdoutBytes()), record.EndAfter(t.GetStderr(), t.GetStderrEnd(), t.GetStderrBytes())
 	i.Source, i.Heard = t.GetSource(), t.GetHeard()
@@ -488,7 +492,7 @@ func newInfo(t *api.Task) *Info {
 	i.Imports, i.RerunBy, i.Blocked = t.GetImports(), t.GetRerunBy(), t.GetBlocked()
 	i.Waiting, i.Queue, i.Key, i.UniqueKey = t.GetWaiting(), t.GetQueue(), t.GetKey(), t.GetUnique()
 	i.Alone, i.encoded = t.GetAlone(), t.GetEncoded()
-	if exact := t.GetExact(); len(exact) == 1 && len(t.GetResults()) == 0 {
+	if exact := t.GetExact(); len(exact) == 1 && len(t.GetResults()) == 0 { // the exact value of a cell
 		i.takeExact(exact[0])
 	}
 	i.sentUnordered, i.sentNothing = t.GetSentUnordered(), t.GetSentNothing()
@@ -507,7 +511,7 @@ func newInfo(t *api.Task) *Info {
 	}
 	i.Labels, _ = kinds.SplitCapabilities(t.GetNeeds())
 	i.Handler = kinds.HandlerIn(t.GetNeeds())
-	if i.Queue != "" {
+	if i.Queue != "" { // changes of a namespace have no queue and no kind
 		i.Kind = string(kinds.Of(t.GetKind(), i.Handler).Name)
 	}
 	if len(i.Value) == 0 {
@@ -523,6 +527,7 @@ func newInfo(t *api.Task) *Info {
 	for _, f := range t.GetFailed() {
 		i.Failed = append(i.Failed, &InputError{Task: i.ID, Position: t.GetFirst() + uint64(f.GetIndex()), Err: newTaskError(i.ID, f.GetError())})
 	}
+	// These inputs have succeeded, but their results have no JSON.
 	for _, f := range t.GetMissing() {
 		if k := int(f.GetIndex()); k < len(i.Results) {
 			i.Results[k] = nil
@@ -796,6 +801,7 @@ type SetAside struct {
 type TaskCounts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 func newStatus(s *api.Status) *Status {
+	// A farm of the first release states no level.
 	out := &Status{Leader: s.GetLeader(), Term: s.GetTerm(), Level: max(1, int(s.GetLevel())), Full: s.GetFull(), Security: newSecurity(s.GetSecurity()),
 		Tasks: TaskCounts{s.GetQueued(), s.GetRunning(), s.GetSucceeded(), s.GetFailed(), s.GetCancelled()}}
 	for _, n := range s.GetNodes() {

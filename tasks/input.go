@@ -55,6 +55,7 @@ func decodeInput[In any](input json.RawMessage, in *In) error {
 	if plainjson.ValidText(input) {
 		return nil
 	}
+	// Decoding has replaced invalid bytes with U+FFFD.
 	if decoded, _ := plainjson.Marshal(in); plainjson.Replacements(decoded) > plainjson.Replacements(input) {
 		return DoNotRetry(fmt.Errorf("%w: the input has text that is not valid UTF-8; send it as []byte, or convert it", ErrInvalid))
 	}
@@ -156,7 +157,7 @@ func droppedField(t reflect.Type, f reflect.StructField) error {
 // drops one or both. It includes the fields of embedded structs.
 func checkNames(t reflect.Type) error {
 	for _, f := range jsonfields.All(t, jsonfields.Reflected) {
-		if f.Rival == nil {
+		if f.Rival == nil { // no other field has this name
 			continue
 		}
 		paths := [][]int{f.Path, f.Rival}

@@ -87,6 +87,7 @@ func (c *Client) MapOptions(ctx context.Context, id string) (*Task, error) {
 	if err != nil && !errors.Is(err, ErrNotFound) && !errors.Is(err, ErrDenied) {
 		return nil, err
 	}
+	// Retries of the job can have changed the limits.
 	o, changed := optionsOf(newInfo(t), t.GetOptions()), job.GetChanged()
 	o.Timeout, o.Retries = cmp.Or(time.Duration(changed.GetTimeout()), o.Timeout), max(o.Retries, int(job.GetLeastRetries()))
 	o.CPUs, o.Memory = cmp.Or(int(changed.GetCpus()), o.CPUs), cmp.Or(changed.GetMemory(), o.Memory)
@@ -162,7 +163,7 @@ func (c *Client) RetryJobWithTimeout(ctx context.Context, id string, o RetryOpti
 	}
 	retry := record.Retry{CPUs: o.CPUs, Memory: o.Memory, Timeout: timeout, LeastTimeout: o.LeastTimeout, Round: o.Number}
 	retried, err := jobOrError(c.farm.RetryJob(ctx, job, false, retry))
-	repeated := o.Number != 0 && o.Number <= job.Retries
+	repeated := o.Number != 0 && o.Number <= job.Retries // the retry with this number had begun before
 	if err != nil || repeated || job.Failed+job.FoldFailed == 0 {
 		return retried, err
 	}

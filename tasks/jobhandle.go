@@ -49,7 +49,7 @@ func (h *JobHandle) Watch(ctx context.Context) iter.Seq2[*Job, error] {
 				return
 			}
 			counts := *j
-			counts.lists = nil // each answer has its own pointer
+			counts.lists = nil // each answer has its own pointer, which would always differ
 			if counts != last && !yield(j, nil) {
 				return
 			}

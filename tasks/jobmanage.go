@@ -79,7 +79,7 @@ func (j *Job) TimeFor(inputs uint64) time.Duration {
 
 // Remaining is TimeFor for the unfinished inputs that the job has received.
 func (j *Job) Remaining() time.Duration {
-	if j.Inputs == 0 {
+	if j.Inputs == 0 { // an old version of farm has not counted the inputs, so count tasks
 		return j.TimeFor(j.Total - min(j.Succeeded+j.Failed, j.Total))
 	}
 	ended := j.Done + j.Skipped + j.Failed - j.SkippedTasks // a failed task has at least one failed input

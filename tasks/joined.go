@@ -16,7 +16,8 @@ func (c *Client) joinedTasks(ctx context.Context, job record.Job) (joined []*api
 		switch {
 		case err == nil:
 			failed[f.Task] = true
-		case !errors.Is(err, ErrNotFound): // the caller counts the tasks
+		case !errors.Is(err, ErrNotFound):
+			// ErrNotFound means expired tasks, which the caller notices by their number.
 			return nil, err
 		}
 	}

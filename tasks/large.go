@@ -75,7 +75,7 @@ func (u *upload) send(ctx context.Context, c *Client) error {
 // checkSize returns ErrLimit for a value that is too large for a set.
 func (x *sentValue) checkSize() error {
 	limit := MaxSetBytes
-	if x.unit {
+	if x.unit { // a Go value in farm's own encoding, and not JSON
 		limit = MaxItemBytes
 	}
 	if x.size() > limit {
@@ -87,7 +87,7 @@ func (x *sentValue) checkSize() error {
 // addValue adds a value to a request as it was given. It uploads a large one first.
 func (c *Client) addValue(ctx context.Context, x *sentValue, q *api.SetKey) error {
 	maxPlain := maxPlainSet
-	if x.isShared {
+	if x.isShared { // the value goes to several namespaces
 		maxPlain = maxPlainPush
 	}
 	if x.size() <= maxPlain {
@@ -95,7 +95,7 @@ func (c *Client) addValue(ctx context.Context, x *sentValue, q *api.SetKey) erro
 		return nil
 	}
 	x.split.Do(func() { x.asGiven.setChunks(transfer.Split(x.whole())) })
-	q.Parts = x.asGiven.manifest
+	q.Parts = x.asGiven.manifest // the manifest of the chunks
 	return x.asGiven.send(ctx, c)
 }
 
@@ -120,7 +120,7 @@ func (n *Namespace) importItems(ctx context.Context, keys []string, items map[st
 			out[i].Value = items[keys[i]]
 			continue
 		}
-		cutting := chunk.Short
+		cutting := chunk.Short // the method of cutting decides the sizes of the chunks
 		if sizes[i] >= chunk.LargeBytes && strings.HasPrefix(keys[i], "v/") {
 			cutting = chunk.CuttingAt(level)
 		}
@@ -156,7 +156,8 @@ func selectImportChunks(keys []string, sizes []int) []bool {
 }
 
 // storedItems reads the items of the namespace in their stored form, with the manifests of large
-// ones. Without wholeRound, it reads the content that the next task will find.
+// ones. With wholeRound, a namespace of a running loop shows the end of a whole round. Otherwise it
+// shows the content that the next task will find.
 func (n *Namespace) storedItems(ctx context.Context, wholeRound bool) (*api.Namespace, error) {
 	return n.getNamespace(ctx, &api.GetNamespace{Name: n.name, Items: true, WholeRound: wholeRound, At: n.frozenAt})
 }
@@ -191,6 +192,7 @@ func (n *Namespace) readContents(ctx context.Context, wanted func(key string) bo
 		case err == nil:
 			return n.withReceipts(ctx, c, ns)
 		case !errors.Is(err, chunk.ErrMismatch):
+			// ErrMismatch would mean that a chunk is gone, because the namespace has changed.
 			return nil, fmt.Errorf("namespace %s: %w", n.name, err)
 		case try == maxExportTries:
 			return nil, fmt.Errorf("%w: namespace %s kept changing while it was read; try again", ErrConflict, n.name)

@@ -30,6 +30,7 @@ func newLeaderDialer(c *conn.Conn, log *slog.Logger) *leaderDialer {
 }
 
 func (d *leaderDialer) dial(ctx context.Context) (leaderstream.Stream, error) {
+	// Fails if another farm has taken over the addresses.
 	if err := d.conn.CheckSuccessor(); err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func (d *leaderDialer) nextAddress(ctx context.Context) (string, error) {
 	if err != nil || leader == "" || leader == own || failed {
 		return own, err
 	}
-	d.relay.Named(own, leader)
+	d.relay.Named(own, leader) // permits one attempt to reach the leader through that node
 	return leader, nil
 }
 
@@ -81,7 +82,7 @@ type leaderStream struct {
 	*slowlink.Probe
 	d        *leaderDialer
 	addr     string
-	welcomed bool
+	welcomed bool // the leader has answered on this stream
 }
 
 func (s *leaderStream) Send(m *api.FromWorker) error {

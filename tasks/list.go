@@ -40,7 +40,7 @@ func (c *Client) list(ctx context.Context, f Filter, brief bool, fn func(*api.Ta
 			return fmt.Errorf("list tasks: %w", err)
 		}
 		if next == "" || wanted > 0 && len(first) >= wanted {
-			slices.Values(first)(fn)
+			slices.Values(first)(fn) // pass each task to fn, until fn returns false
 			return nil
 		}
 	}

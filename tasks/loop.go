@@ -26,7 +26,8 @@ type Loop struct {
 	Cells, Messages  int    // unfinished tasks of the current round
 	Problem          string // the reason why it does not continue, or empty
 	Started, Changed time.Time
-	// Failed has up to 100 failed or cancelled parts and messages, each with a *TaskError.
+	// Failed has up to 100 failed or cancelled tasks of the rounds and their messages, each with a
+	// *TaskError.
 	Failed []*NamespaceError
 	// Steerable means that the loop runs, and that other work can change its variables: such work
 	// waits for the end of a round. Steering has a sentence for each of the last 8 changes by such
@@ -35,7 +36,7 @@ type Loop struct {
 	Steering  []string
 	// RoundWarnings has the first occurrence of each warning of the loop's tasks.
 	RoundWarnings []string
-	// Value is the newest value of the first namespace's part, or empty. It is JSON, unless it is
+	// Value is the newest value of the first namespace's task, or empty. It is JSON, unless it is
 	// cut after 100 bytes or JSON cannot represent it. See also Client.LoopValues.
 	Value      string
 	ValueRound int
@@ -105,7 +106,7 @@ func (c *Client) Loop(ctx context.Context, id string) (*Loop, error) {
 
 func (c *Client) findLoop(ctx context.Context, id string, details bool) (*api.Step, error) {
 	x, err := c.findStep(ctx, id, details)
-	if err == nil && x.GetRounds() == 0 {
+	if err == nil && x.GetRounds() == 0 { // a step without rounds is no loop
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)
 	}
 	return x, err
@@ -154,7 +155,7 @@ func (c *Client) awaitLoop(ctx context.Context, x *api.Step, watch func(*Loop)) 
 		if watch != nil {
 			watch(newLoop(x))
 		}
-		pause(ctx, began)
+		pause(ctx, began) // sleeps for a time that grows with the wait
 		now, err := c.findLoop(ctx, x.Id, false)
 		if err == nil && State(now.State) != Running {
 			now, err = c.findLoop(ctx, x.Id, true)
@@ -197,6 +198,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		return nil, err
 	}
 	// A user who watches must read at once that the loop has not begun anew.
+	// A notice without a receiver goes into the report.
 	untold := slices.DeleteFunc(loopNotices(x), func(notice string) bool { return warning.Tell(ctx, notice) })
 	report := &StepReport{ID: t.ID, Notices: untold}
 	if !o.Detach {
@@ -211,6 +213,7 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 		return report, err
 	}
 	for _, failed := range x.Failed {
+		// x.Tasks has the task of each namespace, so any other task is a message.
 		if !slices.Contains(x.Tasks, failed.Id) {
 			report.Messages.Failed = append(report.Messages.Failed, failureOf("message", failed))
 		}
@@ -221,8 +224,9 @@ func (v *View) loop(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	return report, cmp.Or(report.Loop.Err(), err)
 }
 
-// A failure drops the rounds since the last store, and the loop then repeats those before the
-// failed one. awaitCatchUp waits for that, because only then can the loop be resumed.
+// awaitCatchUp waits until a loop has reached its failed round again. A failure drops the rounds
+// since the last store, and the loop then repeats those before the failed one. Only then can it be
+// resumed.
 func (c *Client) awaitCatchUp(ctx context.Context, id string) error {
 	catchesUp := func() bool {
 		x, _ := c.findStep(ctx, id, false) // the next request has the better error
@@ -302,7 +306,8 @@ func loopNotices(x *api.Step) []string {
 
 // deliverRound passes the results of a loop's parts, which are its tasks in the namespaces, to a
 // callback: those of the last round after a success, and otherwise the failed ones. If only some
-// results are left, that is an error, unless the user has accepted the present state.
+// results are left, that is an error, unless isResumed is set: the user has then accepted the
+// present state.
 func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, result func(string, *Info, error)) (err error) {
 	var parts []*stepPart
 	for i, id := range x.Tasks {
@@ -310,6 +315,7 @@ func (c *Client) deliverRound(ctx context.Context, x *api.Step, isResumed bool, 
 			parts = append(parts, &stepPart{namespace: x.Namespaces[i], id: id})
 		}
 	}
+	// Borrow the machinery of a step, which reads the results and passes them on in order.
 	s := &step{c: c}
 	s.drained.L = &s.mu
 	var gone []string

@@ -23,7 +23,7 @@ import (
 // Rounds below feature level 10 have no history. Then only the tasks of the last round, its parts,
 // still hold their files.
 
-// LoopFiles writes the files that the parts and messages of a loop create. Create it with
+// LoopFiles writes the files that the tasks and messages of a loop create. Create it with
 // Client.LoopFiles. It is not safe for concurrent use.
 type LoopFiles struct {
 	// Flat puts the files into the folder itself, and not into a folder for each namespace. It
@@ -107,19 +107,19 @@ func (f *LoopFiles) Save(ctx context.Context) error {
 }
 
 func (f *LoopFiles) savePages(ctx context.Context) error {
-	for asksAgain := true; ; {
+	for asksAgain := true; ; { // one further try after a bundle has vanished
 		x, err := f.readPage(ctx)
 		if err != nil {
 			return err
 		}
-		if x.Journal == nil {
+		if x.Journal == nil { // the loop has no history
 			f.MissingRound = int(x.Done)
 			return f.saveLastRound(ctx, x)
 		}
 		if x.Journal.LacksFiles {
 			f.MissingRound = int(x.FilesLostRound)
 		}
-		f.miss(f.gaveWayRound)
+		f.miss(f.gaveWayRound) // the line above can have lowered MissingRound
 		if x.Journal.GaveWay {
 			if err := f.examineGap(ctx, x.FilesGaveWayRound); err != nil {
 				return err
@@ -131,8 +131,8 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 			f.memo.Record(first, f.next)
 		}
 		f.reportReceived(ctx, x.Journal)
-		// If the level has risen in the last round, the history has only the parts that ended
-		// later.
+		// If the feature level has risen during the last round, the history has only the files of
+		// the tasks that ended afterwards.
 		mayLackLastRound := x.FilesLostRound > 0 && x.FilesLostRound+1 >= x.Done
 		switch isGone := errors.Is(err, chunk.ErrMismatch); {
 		case isGone && asksAgain: // the files may have given way meanwhile
@@ -141,7 +141,7 @@ func (f *LoopFiles) savePages(ctx context.Context) error {
 			return nil
 		case err != nil:
 			return fmt.Errorf("files of loop %s: %w", f.id, err)
-		case x.Journal.MoreFiles:
+		case x.Journal.MoreFiles: // read the next page
 		case mayLackLastRound:
 			return f.saveLastRound(ctx, x)
 		default:
@@ -157,6 +157,7 @@ func (f *LoopFiles) examineGap(ctx context.Context, round uint64) error {
 	if err != nil {
 		return err
 	}
+	// The first bundle that the memo lacks has given way too, or the history is another one.
 	if page := x.GetJournal(); page.GetGaveWay() || !slices.Equal(page.GetId(), f.loopHistory) {
 		f.miss(round)
 	} else {
@@ -202,6 +203,7 @@ func (f *LoopFiles) reportReceived(ctx context.Context, page *api.LoopJournal) {
 // isBetweenRounds reports whether the newest parts of a loop belong to its last completed round.
 func isBetweenRounds(x *api.Step) bool {
 	hasEnded := State(x.State) == Succeeded || State(x.State) == Cancelled
+	// Cells counts the unfinished tasks of the round.
 	hasLaterParts := x.Cells > 0 || x.RunningRound > x.Done
 	return hasEnded && !x.Undone && x.Done > 0 && !hasLaterParts
 }
@@ -234,7 +236,8 @@ func (f *LoopFiles) saveParts(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if State(part.GetState()) != Succeeded || part.RanAt != 0 { // a loop is kept for longer than its parts
+		// RanAt marks an expired task: a loop is kept for longer than its tasks.
+		if State(part.GetState()) != Succeeded || part.RanAt != 0 {
 			continue
 		}
 		found++
@@ -279,7 +282,7 @@ func (f *LoopFiles) savePage(ctx context.Context, page *api.LoopJournal) (err er
 			f.count(namespace, entries)
 		})
 		switch {
-		case errors.Is(listErr, chunk.ErrMismatch):
+		case errors.Is(listErr, chunk.ErrMismatch): // the farm no longer has a bundle
 			next, err = min(next, list[written].Number), listErr
 		case listErr != nil:
 			return listErr

@@ -40,7 +40,7 @@ type LoopOutputOptions struct {
 	Last   int  // unless it is 0, begin with at most so many of the latest texts
 }
 
-// LoopOutput returns the output of a loop's parts and messages, in the order in which these tasks
+// LoopOutput returns the output of a loop's tasks and messages, in the order in which these tasks
 // have ended. The farm keeps only its end, and a note marks each gap. If the loop has already
 // succeeded or stopped, the standard output of dropped rounds is left out.
 func (c *Client) LoopOutput(ctx context.Context, id string, o LoopOutputOptions) iter.Seq2[LoopText, error] {
@@ -68,6 +68,7 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 			}
 			page.Output = withoutDroppedRounds(page.Output)
 		}
+		// With LastEntries, the user has asked to skip the beginning.
 		hasGap := page.GetFirstEntry() > q.FromEntry && q.LastEntries == 0
 		if hasGap && !yield(LoopText{Note: true, Text: missingOutput}) {
 			return nil
@@ -79,7 +80,7 @@ func (c *Client) readOutput(ctx context.Context, id string, o LoopOutputOptions,
 		}
 		q = &api.JournalQuery{Output: true, FromEntry: page.GetNextEntry()}
 		switch {
-		case page.GetMoreOutput() && (o.Follow || pages < maxOutputPages):
+		case page.GetMoreOutput() && (o.Follow || pages < maxOutputPages): // read the next page at once
 		case !o.Follow || State(x.State) != Running:
 			return nil
 		default:
@@ -112,7 +113,7 @@ func (c *Client) extendOutput(ctx context.Context, id string, page *api.LoopJour
 // withoutDroppedRounds removes the standard output of the rounds that a later note has dropped.
 // Standard error stays, because it can explain the drop.
 func withoutDroppedRounds(entries []*api.LoopEntry) (kept []*api.LoopEntry) {
-	stored := uint64(math.MaxUint64)
+	stored := uint64(math.MaxUint64) // the last round that counts; later ones were dropped
 	for _, e := range slices.Backward(entries) {
 		if e.Kind == "dropped" {
 			stored = e.Round
@@ -130,7 +131,7 @@ func newLoopText(e *api.LoopEntry, omitsDropped bool) LoopText {
 	switch e.Kind {
 	case "cut":
 		t.Note, t.Text = true, placeInLoop(e)+": a part of the output is missing, because the task printed more than farm keeps"
-	case "changed":
+	case "changed": // other work has changed the loop's variables, and the text says so
 		t.Note = true
 	case "dropped":
 		t.Note, t.Text = true, fmt.Sprintf("the rounds after round %d were dropped, so their output above does not count, and they run again", e.Round)
@@ -148,13 +149,13 @@ func placeInLoop(e *api.LoopEntry) string {
 	return fmt.Sprintf("round %d, %s", e.Round, e.Namespace)
 }
 
-// LoopValue is the value of the first namespace's part in a round.
+// LoopValue is the value of the first namespace's task in a round.
 type LoopValue struct {
 	Round int
 	Value float64
 }
 
-// LoopValues returns the values of the first namespace's part, as far as they are numbers. It
+// LoopValues returns the values of the first namespace's task, as far as they are numbers. It
 // returns at most 1,000 evenly spaced rounds and the newest one, and none that has run below
 // feature level 10.
 func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue, err error) {
@@ -167,7 +168,7 @@ func (c *Client) LoopValues(ctx context.Context, id string) (series []LoopValue,
 
 // readLoopHistory returns a loop without details, but with the lists of a query.
 func (c *Client) readLoopHistory(ctx context.Context, id string, q *api.JournalQuery) (*api.Step, error) {
-	q.KnowsChanges = true
+	q.KnowsChanges = true // this client can show the entries of the kind "changed"
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_GetStep{GetStep: &api.GetStep{Id: id, Journal: q}}}, false)
 	if err == nil && r.GetStep().GetRounds() == 0 {
 		return nil, fmt.Errorf("%w: there is no loop %s", ErrNotFound, id)

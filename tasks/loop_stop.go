@@ -39,26 +39,27 @@ func (c *Client) StopLoop(ctx context.Context, id string) (*Loop, error) {
 	}
 	q := &api.ChangeStep{Id: id, Change: api.ChangeStep_STOP}
 	if x.Stopping { // the client decides, because the farm cannot tell a second request from a repeated one
-		q.CutRound = x.RunningRound
+		q.CutRound = x.RunningRound // cancels the tasks of that round
 	}
 	r, err := c.conn.Do(ctx, &api.Call{Op: &api.Call_ChangeStep{ChangeStep: q}}, false)
 	if err != nil {
 		return nil, err
 	}
 	x = r.GetStep()
+	// An older farm has ignored CutRound.
 	if isSameRound := q.CutRound > 0 && x.GetRunningRound() >= q.CutRound; isSameRound && x.Stopping && !x.Cutting {
 		const text = `the farm cannot end the round of loop %s before all its nodes are upgraded: cancel its tasks with "farm task cancel --ns"`
 		warning.Tell(ctx, fmt.Sprintf(text, id))
 		return newLoop(x), nil
 	}
-	if taskopts.AwaitsStop(ctx) {
+	if taskopts.AwaitsStop(ctx) { // the caller has asked to wait for the stop
 		x = c.awaitStop(ctx, x, nil)
 	}
 	return newLoop(x), nil
 }
 
-// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop outlives a
-// client that is only told to end.
+// stopsLoop reports whether the end of a context stops the loop. Like a job, a loop continues if
+// the cause is ErrDetached.
 func (o *StepOptions) stopsLoop(ctx context.Context) bool {
 	return o.Cancel && ctx.Err() != nil && !errors.Is(context.Cause(ctx), ErrDetached)
 }
@@ -77,7 +78,7 @@ func (c *Client) interruptLoop(ctx context.Context, id string, watch func(*Loop)
 	if err != nil {
 		return nil
 	}
-	if x.GetStoreEvery() > 0 && taskopts.AwaitsStore(ctx) {
+	if x.GetStoreEvery() > 0 && taskopts.AwaitsStore(ctx) { // the farm ends with this client
 		x, _ = c.awaitLoop(late, x, explainingStop(late, watch))
 		return x
 	}
@@ -126,8 +127,8 @@ func explainingStop(ctx context.Context, watch func(*Loop)) func(*Loop) {
 	}
 }
 
-// skipMessage removes a failed message for which a loop waits. refusal is the answer to the usual
-// removal, which remains if the task is no such message.
+// skipMessage removes a failed message for which a loop waits. refusal is the error of the usual
+// removal, and skipMessage returns it if the task is no such message.
 func (c *Client) skipMessage(ctx context.Context, id string, refusal error) error {
 	_, err := c.changeStep(ctx, id, api.ChangeStep_SKIP)
 	switch {

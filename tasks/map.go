@@ -315,7 +315,8 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 		m := r.describe()
 		m.KeepInputs, m.OutDir = true, o.OutDir
 		if o.OutDir != "" || o.EachFile != nil {
-			m.Spec.KeepFiles = m.Spec.KeepsFiles() // the caller asks for the files, so they are no longer a default
+			// The caller asks for the files, so a default to keep them becomes a request.
+			m.Spec.KeepFiles = m.Spec.KeepsFiles()
 		}
 		if err := job.Run(ctx, r.c.farm, m, &r.progress, r.c.outputTo(o, yield)); err != nil {
 			yield(InputResult{}, r.explain(err))
@@ -327,7 +328,7 @@ func (r *MapRun) ResultsWith(ctx context.Context, o ResultOptions) iter.Seq2[Inp
 // It creates no tasks. Results finds a different input only after it has yielded the results of
 // earlier ones, so call Check first if the inputs can be read twice, as with Values.
 func (r *MapRun) Check(ctx context.Context) error {
-	if r.mayJoin { // it compares the inputs too
+	if r.mayJoin { // joinRunning compares the inputs too
 		return r.explain(r.joinRunning(ctx))
 	}
 	return r.explain(job.Compare(ctx, r.c.farm, r.describe()))

@@ -23,8 +23,9 @@ func (r *MapRun) describe() *describe.Map {
 		Shared: s.Shared, Files: s.Files, Grants: s.Grants, InputFiles: s.InputFiles, InputDir: s.InputDir,
 		Chunk: s.Chunk, Concurrency: s.Concurrency, StopAfter: s.StopAfter, Speculate: s.Speculate, IgnoreChanges: s.IgnoreChanges,
 	}
-	// The tasks of a map are private, and Engine applies to its fold only in an empty namespace. So
-	// Engine can state the default, which the check of the code then uses too.
+	// Engine can simply state the client's default engine: the tasks of a map have no namespace,
+	// and Engine applies to the fold only in an empty namespace. The check of the code then uses
+	// the default too.
 	if m.Spec.Engine == "" && conn.HasCell(m.Spec) {
 		m.Spec.Engine = r.c.conn.DefaultEngine
 	}
@@ -46,9 +47,10 @@ func (s *Map) jobSpec() *api.JobSpec {
 	spec.KeepFailedFiles = s.KeepFailedFiles
 	spec.From, spec.FromAll, spec.After = s.From, s.FromAll, s.After
 	if s.kind().Has(kinds.KeptFiles) {
+		// The default for created files; with Here they stay in the folder anyway.
 		spec.Leftovers = api.LeftoversOf(spec.Kind, !s.DiscardFiles && !s.Here)
 	}
-	if !spec.GetsProducts() {
+	if !spec.GetsProducts() { // the function gets the inputs, and not the results of earlier jobs
 		spec.Parameters = s.Program.payload().Parameters(s.Call)
 	}
 	spec.Argv = s.Command
@@ -69,7 +71,7 @@ func (r *MapRun) submission(b describe.Batch) (*api.Submit, error) {
 		WaitForRoom: true, Program: s.Program, Env: s.Env, KeepFiles: s.KeepFiles, KeepFailedFiles: s.KeepFailedFiles, Grants: s.Grants,
 		IgnoreExported: s.IgnoreExported,
 	}
-	if !s.kind().Has(kinds.Batch) {
+	if !s.kind().Has(kinds.Batch) { // a handler or command has one input in each task
 		t.Handler, t.Input, t.Inputs = s.Handler, b.Inputs[0], nil
 	}
 	optionsOfMap.Copy(t, s)

@@ -12,6 +12,7 @@ import (
 // changes nothing. isNew reports that the job does not exist yet.
 func (r *MapRun) beginFold(ctx context.Context, source string) (isNew bool, err error) {
 	s := &r.spec
+	// A command without a source uses the function that the namespace has.
 	resets := !s.Continue && (source != "" || len(s.Command) == 0)
 	if s.FoldNamespace == "" {
 		return false, nil
@@ -48,8 +49,8 @@ func (r *MapRun) resetFold(ctx context.Context, source string) error {
 		}
 	}
 	begin := Task{ID: beginID(r.ID), Namespace: s.FoldNamespace, Source: source, Engine: engine, Args: s.Args, Files: s.cellFiles(), Timeout: s.Timeout}
-	// The job reports a failure. Nobody may advise a retry, which could reset the total of a later
-	// job.
+	// Awaited keeps farm from advising a retry of this task, which could reset the total of a later
+	// job. The job itself reports a failure.
 	_, err := r.c.Submit(taskopts.Awaited(ctx), begin)
 	return err
 }

@@ -34,6 +34,7 @@ func (h *JobHandle) FirstCause(ctx context.Context, position uint64) (job string
 	}
 	from, fromAll, after := stage.Earlier()
 	for i, id := range slices.Concat(from, fromAll, after) {
+		// isWhole: the stage needs that whole job, and not one input.
 		earlier, isWhole := h.c.JobHandle(id), i >= len(from)
 		cause, err := earlier.firstFailure(ctx, func(e *InputError) bool {
 			return isWhole || (e.Position == position && !e.Fold && !e.Joined)

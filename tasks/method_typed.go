@@ -153,7 +153,8 @@ func (c *Client) checkCallOfOwner(ctx context.Context, t *Task, owner *Info) err
 	}
 	w := r.GetWork().GetWork()
 	sameMethod := owner.Namespace == t.Namespace && w.GetCall() == t.Call && w.GetIsMessage()
-	areSmall := r.GetWork().GetAttached().GetInput() == nil && t.arguments.large == nil // the farm shows only the size of others
+	// Of large arguments, the farm shows only the size.
+	areSmall := r.GetWork().GetAttached().GetInput() == nil && t.arguments.large == nil
 	sameArguments := areSmall && slices.EqualFunc(w.GetEncoded(), t.arguments.plain, bytes.Equal)
 	if !sameMethod || !sameArguments {
 		return fmt.Errorf("%w: task %s holds the unique key %q, and may make another call; to accept its result, use Submit and Result",
@@ -225,6 +226,7 @@ func methodName(function reflect.Value) (string, error) {
 			continue
 		}
 		name := receiver.Name() + "." + m.Name
+		// The pointer's method is then a generated wrapper, so look at the value's method.
 		onValue, hasValueReceiver := receiver.MethodByName(m.Name)
 		if hasValueReceiver {
 			m = onValue
@@ -246,8 +248,9 @@ func isGenerated(m reflect.Method) bool {
 }
 
 // checkShape returns an error if a program would read the parameters or results of a method
-// differently than its declaration. The unions accept any Out for a method without a result, and
-// also a context as a parameter and an error as the result.
+// differently than its declaration. The constraints method0 to method3 cannot refuse three
+// mistakes: any Out for a method without a result, a context among the parameters, and an error as
+// Out.
 func checkShape(method reflect.Type, parameters int, out reflect.Type) error {
 	takesContext := method.NumIn() > 1 && method.In(1) == reflect.TypeFor[context.Context]()
 	if takesContext && method.NumIn() == 1+parameters {

@@ -34,8 +34,9 @@ func (n *Namespace) WithID(id string) *Namespace {
 	return &w
 }
 
-// nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts: the
-// first stands for the request, and the second for the value. The farm refuses a second value.
+// nameChange gives a set the ID by which the farm finds its earlier call. The ID has two parts. The
+// first, q.Request, stands for the user's ID, the namespace and the variable, and the second for
+// the value. The farm refuses a second value with the same first part.
 func (n *Namespace) nameChange(q *api.SetKey, x *sentValue) {
 	q.Name = n.id
 	q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", n.id, n.name, q.Key)))
@@ -66,7 +67,7 @@ func (n *Namespace) setOnce(ctx context.Context, q *api.SetKey) error {
 	switch sets := warning.NamedSetsOf(ctx); {
 	case warning.IsOtherChange(err):
 		return sets.Refuse(n.name, err, ErrConflict)
-	case t.GetRanAt() != 0:
+	case t.GetRanAt() != 0: // the set has already happened at that time
 		sets.Skip(n.name, unixTime(t.RanAt))
 	}
 	return err

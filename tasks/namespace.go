@@ -137,7 +137,8 @@ func (n *Namespace) SetJSONAs(ctx context.Context, request, key string, value js
 
 func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue) error {
 	q := &api.SetKey{Id: n.changeID(request, key, x)}
-	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); { // the task of an earlier release can have this ID, without a request
+	// An earlier release has used this ID as it is, so keep it if that task exists.
+	switch _, err := n.c.farm.TaskWithOptions(ctx, q.Id); {
 	case errors.Is(err, ErrNotFound):
 		q.Request = fmt.Sprintf("set-%.12x-", sha256.Sum256(fmt.Appendf(nil, "%q %q", request, n.name)))
 		q.Id = q.Request + q.Id
@@ -147,7 +148,7 @@ func (n *Namespace) setAs(ctx context.Context, request, key string, x *sentValue
 	return n.setValue(ctx, key, x, q)
 }
 
-// setValue sets a variable. q has the options.
+// setValue sets a variable. q has the options, and can have the ID of the change.
 func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *api.SetKey) error {
 	if err := n.check(); err != nil {
 		return err
@@ -157,13 +158,13 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 	}
 	x.describe(q, n.name, key)
 	switch {
-	case q.Id != "":
+	case q.Id != "": // the caller has chosen the ID
 	case n.id != "":
 		n.nameChange(q, x)
 	default:
 		q.Id = NewID()
 	}
-	if x.size() >= chunk.LargeBytes {
+	if x.size() >= chunk.LargeBytes { // the client converts a large value itself if it can
 		if err := n.setPrepared(ctx, x, q); !errors.Is(err, form.ErrNeedsLeader) {
 			return err
 		}
@@ -176,7 +177,7 @@ func (n *Namespace) setValue(ctx context.Context, key string, x *sentValue, q *a
 
 // sendSet sends a complete request, and waits for its effect.
 func (n *Namespace) sendSet(ctx context.Context, q *api.SetKey) error {
-	if q.Name != "" {
+	if q.Name != "" { // a named set, from WithID
 		return n.setOnce(ctx, q)
 	}
 	return n.write(ctx, "set "+q.Key+" in", &api.Call{Op: &api.Call_Set{Set: q}})
@@ -211,6 +212,7 @@ func (n *Namespace) VariableAsync(ctx context.Context, key string, done func(*Va
 		case err != nil:
 			done(nil, err)
 		case r.GetVariable().GetParts() == nil && len(r.GetVariable().GetMethods()) == 0:
+			// The value has no chunks, and no JSON methods that a task must run.
 			done(n.newVariable(ctx, key, r))
 		default: // the value needs further requests
 			go func() { done(n.Variable(ctx, key)) }()
@@ -278,7 +280,7 @@ func (n *Namespace) Restore(ctx context.Context, version uint64) error {
 }
 
 // Fork copies the committed content of the namespace to a new namespace with the name to. Queued
-// and running tasks have no effect on the copy, and a member of a running loop is copied after a
+// and running tasks have no effect on the copy, and a namespace of a running loop is copied after a
 // whole round. Fork logs a warning if a loop has failed there. Errors include ErrConflict if the
 // new name exists, ErrNotFound and ErrLimit.
 func (n *Namespace) Fork(ctx context.Context, to string) error {
@@ -300,7 +302,7 @@ type Contents struct {
 // Export returns the whole content of the namespace, with the receipts of its named work. Errors
 // include ErrLimit if the small values are too many for one answer, and ErrConflict if the
 // namespace kept changing. The content has no timers, so Export logs a warning that names them. A
-// member of a running loop has its content after a whole round, and Export warns if a loop has
+// namespace of a running loop has its content after a whole round, and Export warns if a loop has
 // failed there.
 func (n *Namespace) Export(ctx context.Context) (*Contents, error) {
 	n.warnOfUnfinishedLoop(ctx)
@@ -329,6 +331,7 @@ func (n *Namespace) ImportWithTimers(ctx context.Context, items map[string][]byt
 	if err := n.check(); err != nil {
 		return err
 	}
+	// One item of an export records the named work that has run in the namespace.
 	receipts, chunksOfReceipts := splitReceipts(items[receiptsItem])
 	q := &api.ImportNamespace{Id: NewID(), Namespace: n.name, Timers: timers, Receipts: receipts}
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(items)), func(key string) bool { return key == receiptsItem })
@@ -381,7 +384,7 @@ func (n *Namespace) Show(ctx context.Context) (*NamespaceInfo, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
-	ns, err := n.storedItems(ctx, n.frozenAt != 0)
+	ns, err := n.storedItems(ctx, n.frozenAt != 0) // a frozen view shows whole rounds of a loop
 	if err != nil {
 		return nil, err
 	}
@@ -397,6 +400,7 @@ func (n *Namespace) Items(ctx context.Context) (map[string][]byte, error) {
 //
 // It serves farm's own tools, and other programs do not need it.
 func (n *Namespace) ItemsWith(ctx context.Context, variables ...string) (map[string][]byte, error) {
+	// The key of a variable is "v/" and its name.
 	c, err := n.readContents(ctx, func(key string) bool { return slices.Contains(variables, strings.TrimPrefix(key, "v/")) })
 	if err != nil {
 		return nil, err
@@ -460,6 +464,8 @@ func (n *Namespace) async(ctx context.Context, msg *api.Call, long bool, done fu
 	return err
 }
 
+// write makes a call that changes the namespace, and waits for its effect. verb names the change in
+// errors.
 func (n *Namespace) write(ctx context.Context, verb string, msg *api.Call) error {
 	_, err := n.change(ctx, verb, msg)
 	return err

@@ -69,7 +69,7 @@ func (o Options) Views(ctx context.Context, addrs ...string) []NodeView {
 
 func askNode(ctx context.Context, d *conn.Dialer, addr string) NodeView {
 	v := NodeView{Address: addr}
-	hosts.Await(ctx, addr)
+	hosts.Await(ctx, addr) // waits for the lookup of the host's name
 	client, err := d.Dial(addr)
 	if err != nil {
 		v.Err = err

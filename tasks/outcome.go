@@ -56,7 +56,7 @@ func callHandler(a *assignment, out *outcome) {
 			"panic", text.Clip(what, maxErrorText), "stack", out.stack)
 	}()
 	var value json.RawMessage
-	err := a.readProducts()
+	err := a.readProducts() // in a pipeline, the input consists of the results of earlier jobs
 	if err == nil {
 		value, err = a.handler.call(a.ctx, a.input)
 	}
@@ -102,7 +102,7 @@ func (o outcome) report(a *assignment) *api.Complete {
 	case o.err == nil:
 		c.Ending, c.Submits = api.Ending_SUCCESS, submits
 		out.Value, out.Type = o.value, o.typ
-		if a.visible.Job != "" {
+		if a.visible.Job != "" { // the task of a job counts its one input as done
 			c.Done = 1
 		}
 		if n := leaderstream.OutcomeSize(out); n > MaxResult {
@@ -165,6 +165,7 @@ func (o outcome) failure(a *assignment) *api.TaskError {
 	case o.waited > 0:
 		message += fmt.Sprintf("; the handler did not return within %v", o.waited)
 	case a.cause != nil && !errors.Is(o.err, a.cause) && !errors.Is(o.err, context.Canceled) && !errors.Is(o.err, context.DeadlineExceeded):
+		// The handler's error adds something to the cause with which its context has ended.
 		message += ": " + o.err.Error()
 	}
 	return text.TaskError(kind, text.Clip(message, maxErrorText), o.stack)

@@ -146,7 +146,8 @@ func (c *Client) dropParked(ctx context.Context, f Filter) iter.Seq2[string, err
 		sources, isReply, replies := map[string]source.Source{}, map[string]bool{}, 0
 		for _, t := range list {
 			sources[t.id] = t.source
-			isReply[t.id] = t.source == source.Reply && !t.final // a final reply has ended with its object
+			// A final reply has ended with its object, which waits for nothing.
+			isReply[t.id] = t.source == source.Reply && !t.final
 		}
 		removed := c.removeSelected(ctx, "drop", dependenciesFirst(list), sources, func(id string, err error) bool {
 			if err == nil && isReply[id] {

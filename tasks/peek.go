@@ -26,6 +26,7 @@ func (n *Namespace) Peek(ctx context.Context, key string, maxBytes int) (v *Vari
 		v.JSON, _, err = variableJSON(unit, int(a.GetRoot()), valuejson.MarshalOptions{MaxBytes: maxBytes})
 		v.Shown = string(valuejson.Display(unit, int(a.GetRoot()), v.JSON, cmp.Or(maxBytes, valuejson.DefaultViewBytes)))
 		if err == nil {
+			// ForeignJSON warns if the JSON differs from what the methods of its types would write.
 			v.Warning = gotypes.ForeignJSON(unit, int(a.GetRoot()), marshalOptions(a).Methods)
 		}
 		return valueError(err)

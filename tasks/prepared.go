@@ -15,10 +15,10 @@ import (
 	"farm/internal/value/gotypes"
 )
 
-// A value must be converted to the type of its variable before it is stored as an item. The leader
-// does that for small values. For a large value, the client asks the leader for the variable's
-// form, which describes the conversion, and makes and uploads the item itself. It does so only once
-// for all namespaces with the same form.
+// A value must be converted to the type of its variable before it is stored as an item, an entry of
+// its namespace. The leader does that for small values. For a large value, the client asks the
+// leader for the variable's form, which describes the conversion, and makes and uploads the item
+// itself. It does so only once for all namespaces with the same form.
 
 const (
 	// preparedLevel is the feature level from which every node answers with forms, and accepts long
@@ -53,6 +53,7 @@ func (n *Namespace) doChange(ctx context.Context, msg *api.Call) (*api.Reply, er
 }
 
 // askForm returns the form of a variable for a value. q is the request of the set, without a value.
+// Below preparedLevel the form is nil.
 func (n *Namespace) askForm(ctx context.Context, x *sentValue, q *api.SetKey) (form.Form, error) {
 	if level, err := n.c.conn.Level(ctx); err != nil || level < preparedLevel {
 		return nil, err
@@ -74,7 +75,7 @@ func (x *sentValue) types() []byte {
 
 // convert returns the value's item in a form, in two parts.
 func (x *sentValue) convert(f form.Form) (beginning, rest []byte, err error) {
-	head := f.HeadFor(x.data)
+	head := f.HeadFor(x.data) // not nil if the item is this head followed by the unchanged value
 	switch {
 	case head == nil || x.mode != gotypes.Exact:
 		return f.Make(form.Source{Value: x.whole(), Unit: x.unit, Strict: x.strict, Mode: x.mode})
@@ -104,7 +105,7 @@ func (x *sentValue) prepare(f form.Form) (*preparedItem, error) {
 		var beginning, rest []byte
 		beginning, rest, p.err = x.convert(f)
 		if p.err == nil && len(beginning)+len(rest) > MaxItemBytes {
-			p.err = form.ErrNeedsLeader // it names the limit
+			p.err = form.ErrNeedsLeader // the leader's refusal names the limit
 		}
 		if types, _ := codec.Types(rest); x.elements == nil && len(types) > chunk.MinFirstBytes {
 			p.err = form.ErrNeedsLeader // the leader looks for the types in the first chunk
@@ -126,7 +127,7 @@ func (n *Namespace) setPrepared(ctx context.Context, x *sentValue, q *api.SetKey
 	for range maxForms {
 		p, err := x.prepare(f)
 		if err != nil {
-			break
+			break // the leader converts the value, or reports the error
 		}
 		if err := p.send(ctx, n.c); err != nil {
 			return n.setError(q.Key, err)

@@ -20,7 +20,7 @@ type Problem struct {
 
 func newProblems(s *api.Status) (out []Problem) {
 	found := s.GetProblems()
-	if !s.GetExamined() {
+	if !s.GetExamined() { // the leader has not looked for problems, so derive those of the nodes
 		found = problem.Find(problem.Facts{Status: s})
 	}
 	for _, p := range found {

@@ -28,7 +28,7 @@ type Unique struct {
 	For time.Duration
 }
 
-// with returns the result of Handler.With for a default u.
+// with returns the unique key that results if Handler.With applies the option o to the default u.
 func (u Unique) with(o Unique) Unique {
 	hasTime := o.While != "" || o.For != 0
 	switch {

@@ -38,7 +38,8 @@ func (c *Client) ReadObject(ctx context.Context, t Task) (*Info, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Each leader counts the timeout from the start again, and nobody counts it during an election.
+	// The client enforces the timeout too: each leader counts it from the start again, and nobody
+	// counts it during an election.
 	timeout := min(cmp.Or(max(t.Timeout, 0), taskopts.ReadTimeout), taskopts.MaxReadTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout+readGrace)
 	defer cancel()

@@ -15,7 +15,8 @@ import (
 
 // This file has the remarks that follow the removal of tasks and namespaces.
 
-// removeSelected removes the tasks of a selection like changeTasks, and then counts them by source.
+// removeSelected removes tasks like changeTasks, and counts the removed ones by source. change is
+// "drop" or "purge".
 func (c *Client) removeSelected(ctx context.Context, change string, ids []string, sources map[string]source.Source, yield func(string, error) bool) source.Counts {
 	removed := source.Counts{}
 	c.changeTasks(ctx, change, ids, func(id string, err error) bool {
@@ -70,12 +71,13 @@ const maxNamedMessages = 5
 // can outlast it. The filter for timers includes the named ones.
 var messageSources = []source.Source{source.Message, source.Request, source.Reply, source.Timer, source.Delayed, source.Job}
 
-// warnAboutFailedMessages names the failed messages to namespaces that have just been removed. An
-// error must not look like a failure of the removal.
+// warnAboutFailedMessages names the failed messages to namespaces that have just been removed. It
+// turns its own error into a warning, because the removal has succeeded.
 func (c *Client) warnAboutFailedMessages(ctx context.Context, namespaces []string) {
 	failed := map[string][]*api.Task{}
 	err := c.listFailedMessages(ctx, namespaces, func(t *api.Task) bool {
-		// Named timers and replies have ended with the object, and nothing can run them again.
+		// A task with a parent is a message. FinalAnswer marks the named timers and replies that
+		// have ended with the object, which nothing can run again.
 		if t.GetParent() != "" && !t.GetFinalAnswer() {
 			failed[t.Namespace] = append(failed[t.Namespace], &api.Task{Id: t.Id, Finished: t.Finished})
 		}

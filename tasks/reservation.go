@@ -45,7 +45,7 @@ func (c *Client) reserve(ctx context.Context, namespaces []string, limit time.Du
 func (c *Client) hold(ctx context.Context, request *api.Commit, limit time.Duration) (*reservation, error) {
 	r := &reservation{c: c, request: request, ended: make(chan struct{})}
 	state, err := r.renew(ctx)
-	for err == nil && state == Queued {
+	for err == nil && state == Queued { // the request waits behind other tasks of the namespaces
 		state, err = r.renew(ctx)
 	}
 	if err != nil || state != Running {

@@ -21,9 +21,10 @@ func (n *Namespace) HasRun(ctx context.Context, id string) (bool, error) {
 	switch {
 	case errors.Is(err, ErrNotFound):
 		return false, nil
-	case err != nil, r.GetHistory().GetKeepsReceipts():
+	case err != nil, r.GetHistory().GetKeepsReceipts(): // KeepsReceipts: the farm's answer is final
 		return r.GetHistory().GetRanAt() != 0, err
 	}
+	// A farm without receipts knows only the tasks that it still keeps.
 	t, err := n.c.findTask(ctx, id)
 	return State(t.GetState()) == Succeeded, err
 }
@@ -34,15 +35,16 @@ func (i *Info) goneError(part string) error {
 	return fmt.Errorf("%w: task %s has succeeded on %s, but farm no longer keeps %s", ErrNotFound, i.ID, warning.Date(i.RanAt), part)
 }
 
-// confirmSkip decides from the result of a part whether an earlier call has really run it. ranAt is
-// then the time of that run, and otherwise 0.
+// confirmSkip corrects ranAt, now that the result of the task is known. ranAt stays above 0 only if
+// an earlier call has really run the task, so that this call has skipped it.
 func (p *stepPart) confirmSkip() {
 	switch i := p.info; {
 	case i == nil, i.State != Succeeded:
 		p.ranAt = 0
-	case !i.RanAt.IsZero():
+	case !i.RanAt.IsZero(): // the result comes from a receipt
 		p.ranAt = i.RanAt.UnixNano()
-	case p.earlierOrder != 0 && i.Order != 0 && i.Order != p.earlierOrder: // a removal has freed its ID
+	case p.earlierOrder != 0 && i.Order != 0 && i.Order != p.earlierOrder:
+		// A removal has freed the ID, and the task has run anew.
 		p.ranAt = 0
 	}
 }

@@ -59,9 +59,9 @@ const maxResultPageBytes = 4 << 20
 
 // resultCursor is the content of ResultPage.Next.
 type resultCursor struct {
-	first uint64 // position of a task's first input
-	skip  int    // number of its inputs on earlier pages
-	gaps  record.Gaps
+	first uint64      // position of a task's first input
+	skip  int         // number of its inputs on earlier pages
+	gaps  record.Gaps // the inputs of missing tasks that earlier pages have skipped
 }
 
 // String returns the cursor as FIRST.SKIP, followed by the gaps if there are any.
@@ -157,7 +157,7 @@ func (c *Client) tasksOfPage(ctx context.Context, job string, at *resultCursor, 
 		if err != nil {
 			return nil, err
 		}
-		if behind == 0 {
+		if behind == 0 { // no task follows the gap
 			return r.GetTasks(), at.gaps.Report(missing)
 		}
 		at.gaps.Add(at.first, behind)

@@ -27,6 +27,7 @@ type routine struct {
 
 // freeRoutine returns an idle goroutine, or a new one. The caller must hold the lock.
 func (r *runner) freeRoutine() *routine {
+	// This goroutine has just ended a handler, and is asking for work.
 	if e := r.returned; e != nil && e.attempt == nil {
 		return e
 	}
@@ -69,9 +70,10 @@ func (e *routine) wakeAt(deadline time.Time) {
 func (r *runner) checkDeadline(e *routine) {
 	switch a := e.attempt; {
 	case a == nil || a.detached || time.Now().Before(e.deadline):
-	case a.cause != nil:
+		// Idle, already given up, or an outdated timer.
+	case a.cause != nil: // the grace period after an interruption is over
 		r.detach(a)
-	case a.expires:
+	case a.expires: // the deadline of the task, and not the timeout of the attempt
 		r.interrupt(a, errExpired)
 	default:
 		r.interrupt(a, ErrTimeout)
@@ -118,7 +120,7 @@ func (r *runner) lastFailure(a *assignment, out outcome) {
 			r.warnings.Error("a function of OnLastFailure panicked", "task", a.Task, "handler", a.visible.Handler, "panic", p)
 		}
 	}()
-	a.visible.live.failing.Store(true)
+	a.visible.live.failing.Store(true) // from now on the attempt cannot submit or write
 	fn(ctx, a.input, out.err)
 }
 
@@ -139,6 +141,7 @@ func (r *runner) finalFailure(a *assignment, out outcome) bool {
 	case a.detached: // the worker has already reported a failure, after which a retry is possible
 		return a.visible.Last
 	case !a.visible.Last && out.ending(a) != api.Ending_PERMANENT, !a.visible.live.settleFailure():
+		// A retry follows, or an outdated read lets the handler run again.
 		return false
 	}
 	a.final = &settledFailure{out, a.cause}

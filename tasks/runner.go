@@ -73,6 +73,8 @@ func (a *assignment) Cancel() { a.runner.interrupt(a, ErrCancelled) }
 // Discard implements agent.Execution.
 func (a *assignment) Discard() {
 	cause := ErrLost
+	// The farm withdraws an attempt at the deadline of its task, slightly before this worker
+	// notices that deadline.
 	if a.expires && a.routine != nil && time.Until(a.routine.deadline) < expirySlack {
 		cause = errExpired
 	}
@@ -99,6 +101,7 @@ func newRunner(base context.Context, m *Mux, o WorkerOptions, link agent.Config)
 	link.Patience, link.Offers = o.Patience, o.offer()
 	link.Grace = o.Grace + time.Second // detach ends each attempt after o.Grace
 	link.LogAbsence = true
+	// The worker can fetch the results of earlier jobs in a pipeline.
 	link.Has = kinds.WithLevel(link.Has, kinds.ProductsLevel)
 	r.id = timeskip.ID{Name: link.ID, Incarnation: link.Incarnation}
 	r.agent = agent.New(link)
@@ -136,12 +139,13 @@ func (a *assignment) Start(*attempts.Attempt) {
 		timeout = r.options.Timeout
 	}
 	deadline := a.Started.Add(timeout)
+	// Left is the time until the task's deadline, if it has one.
 	if left := time.Duration(a.Assign.Left); left > 0 && a.Arrived.Add(left).Before(deadline) {
 		deadline, a.expires = a.Arrived.Add(left), true
 	}
 	a.ctx = &handlerContext{attempt: a.visible, deadline: deadline, parent: expiry{values: traceparent.Into(r.baseContext, a.Assign.Trace)}}
 	a.routine.begin(a, deadline)
-	if a.routine != r.returned {
+	if a.routine != r.returned { // otherwise handlerEnded returns the attempt to its goroutine
 		a.routine.next <- a
 	}
 }
@@ -167,10 +171,11 @@ func (r *runner) interrupt(a *assignment, why error) {
 // detach ends an attempt whose handler has not returned in time. The handler still occupies its
 // slot and its resources. The caller must hold the lock.
 func (r *runner) detach(a *assignment) {
+	// Retain keeps the attempt's resources booked.
 	a.detached, a.release = true, r.agent.Retain(a.Attempt)
 	r.log.Warn("a handler has not returned in time; it occupies its slot until it returns", "task", a.Task, "attempt", a.Number, "handler", a.visible.Handler, "cause", a.cause)
 	r.finish(a, outcome{err: a.cause, waited: r.options.Grace})
-	r.agent.Withhold(1)
+	r.agent.Withhold(1) // one slot less for new attempts
 	r.agent.Dispatch()
 }
 
@@ -188,6 +193,7 @@ func (r *runner) handlerEnded(e *routine, a *assignment, out outcome) (next *ass
 	} else {
 		r.finish(a, out)
 	}
+	// If Dispatch starts another attempt, freeRoutine gives it to this goroutine.
 	r.returned = e
 	r.agent.Dispatch()
 	r.returned = nil
@@ -202,11 +208,12 @@ func (r *runner) finish(a *assignment, out outcome) {
 	switch {
 	case a.State != attempts.Running: // the farm expects no report
 		r.agent.Finish(a.Attempt, attempts.Report{})
-	case a.final != nil:
+	case a.final != nil: // report the failure that OnLastFailure has got, whatever has happened since
 		settled := *a
 		settled.cause = a.final.cause
 		r.agent.Finish(a.Attempt, attempts.Report{Complete: a.final.report(&settled)})
 	case out.err != nil && (errors.Is(a.cause, ErrDraining) || errors.Is(a.cause, ErrLost)):
+		// Another worker repeats the attempt, without a retry.
 		r.agent.Return(a.Attempt)
 	default:
 		r.agent.Finish(a.Attempt, attempts.Report{Complete: out.report(a)})

@@ -32,7 +32,7 @@ func stageInputOf[In any]() stageInput {
 
 // readProducts replaces the input of an attempt in a stage by the products of the earlier jobs.
 func (a *assignment) readProducts() error {
-	if len(a.Assign.Feeds) == 0 {
+	if len(a.Assign.Feeds) == 0 { // the task's job follows no earlier jobs
 		return nil
 	}
 	input, err := a.convertProducts()
@@ -48,7 +48,7 @@ func (a *assignment) convertProducts() (json.RawMessage, error) {
 	if err != nil {
 		return nil, err
 	}
-	if e := list.Refused[0]; e != nil {
+	if e := list.Refused[0]; e != nil { // the task of a handler has one input
 		return nil, mapjob.InputError{TaskError: e}
 	}
 	var parameter *records.Type

@@ -34,6 +34,7 @@ func (r *runner) IsQuiescent(farm timeskip.View) bool {
 		}
 		running++
 	}
+	// Withheld counts the slots of handlers that have not returned in time.
 	return running == len(farm.Attempts) && farm.Slots == r.options.Slots-r.agent.Stats().Withheld
 }
 
@@ -49,6 +50,7 @@ func (r *runner) NextDue() (wait time.Duration, found bool) {
 		}
 		left := e.deadline.Sub(now)
 		if a.cause == nil && a.mustBeat(now) {
+			// +1: the silence must exceed the limit.
 			left = min(left, a.handler.maxSilence-a.silence(now)+1)
 		}
 		if !found || left < wait {

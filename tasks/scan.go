@@ -63,8 +63,8 @@ type StoredValue struct {
 const (
 	// scanTries is the number of tries to read a view at one moment.
 	scanTries = 5
-	// renewHoldEvery is the time between the signs of life of a scan. A node ends a pin that has
-	// had none for 30 seconds.
+	// renewHoldEvery is the time between the signs of life of a scan. Without one for 30 seconds, a
+	// node stops keeping the scan's values.
 	renewHoldEvery = 10 * time.Second
 	// releaseTimeout limits the wait for the end of a hold, which the node would otherwise end a
 	// minute later.
@@ -75,8 +75,8 @@ var errMomentLost = fmt.Errorf("%w: the farm could not keep the moment of the re
 	"was too slow for the changes: try again, or accept values from different moments with --pages (ScanOptions.Pages)", ErrConflict)
 
 // Scan calls the function read with a scan of the view. A view from [Client.Select] matches its
-// patterns again at the moment of the scan. The members of a running loop have their values after
-// the same round. Calls and loops do not wait for a scan.
+// patterns again at the moment of the scan. The namespaces of a running loop have their values
+// after the same round. Calls and loops do not wait for a scan.
 //
 //	err := view.Scan(ctx, tasks.ScanOptions{Variables: []string{"Money"}}, func(s *tasks.Scan) error {
 //		sum = 0
@@ -102,8 +102,9 @@ func (v *View) Scan(ctx context.Context, o ScanOptions, read func(*Scan) error) 
 		err := s.run(ctx, try == 1, read)
 		switch {
 		case !errors.Is(err, ErrConflict) || !s.snapshot.outdated.Load():
+			// The scan has not lost its moment.
 			return err
-		case !s.hasDelivered && try < scanTries:
+		case !s.hasDelivered && try < scanTries: // try again
 		case o.Pages:
 			return errKeptChanging
 		default:
@@ -128,10 +129,12 @@ func (s *Scan) run(ctx context.Context, isFirst bool, read func(*Scan) error) er
 	return read(s)
 }
 
-// begin gives the scan a new snapshot, whose first request chooses the moment.
+// begin gives the scan a new snapshot, whose first request chooses the moment. With holds, that
+// request asks the node to hold the moment.
 func (s *Scan) begin(stale, holds bool) {
 	s.snapshot = newSnapshot(s.view.c, stale)
 	if holds {
+		// A random ID of the scan that is never 0.
 		s.snapshot.pin, s.snapshot.scan = true, rand.Uint64()|1
 	}
 }
@@ -139,6 +142,7 @@ func (s *Scan) begin(stale, holds bool) {
 // matchPatterns chooses the moment, and lists the group there. A node of release 0.11 cannot, so
 // the names of the view stay.
 func (s *Scan) matchPatterns(ctx context.Context) (err error) {
+	// A request without keys only chooses the moment.
 	if _, err = s.fetch(ctx, nil, false); err == nil && s.snapshot.held {
 		s.names, err = s.view.c.selectNames(ctx, s.view.selection, s.snapshot)
 	}
@@ -158,7 +162,8 @@ func (s *Scan) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*
 func (s *snapshot) startRenewal(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	own := s.part()
-	own.outdated = new(atomic.Bool) // the reader may already have all that it needs
+	// A loss during a renewal must not fail the reader, which may already have all that it needs.
+	own.outdated = new(atomic.Bool)
 	var renewal sync.WaitGroup
 	renewal.Go(func() {
 		for tick := time.Tick(renewHoldEvery); ; {
@@ -207,6 +212,7 @@ func (s *Scan) Types(ctx context.Context) iter.Seq2[*Row, error] {
 	return s.rows(ctx, passOptions{typesOnly: true})
 }
 
+// errLeftLoop ends a pass whose caller has left its range loop.
 var errLeftLoop = errors.New("the caller has left its loop")
 
 func (s *Scan) rows(ctx context.Context, o passOptions) iter.Seq2[*Row, error] {

@@ -59,7 +59,7 @@ func (s *Scan) GatherJSON(ctx context.Context, add func([]json.RawMessage) error
 			if err != nil {
 				failed = append(failed, &NamespaceError{r.Namespace, err})
 			}
-			if len(failed) > 0 {
+			if len(failed) > 0 { // after a failure, only collect further errors
 				return nil
 			}
 			return g.append(part)
@@ -103,6 +103,7 @@ func partOf(ctx context.Context, r *Row) (part gatheredPart, err error) {
 			part.elements[i] = json.RawMessage(strconv.Itoa(int(b)))
 		}
 	case string(v.JSON) == "null" && !strings.HasPrefix(v.Type, "["):
+		// A nil slice whose type begins with "[" is an empty list instead.
 		part.kind = nullPart
 	case json.Unmarshal(v.JSON, &part.elements) != nil:
 		part.kind, part.elements = singlePart, []json.RawMessage{v.JSON}

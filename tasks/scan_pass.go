@@ -29,7 +29,7 @@ const (
 type passOptions struct {
 	typesOnly bool
 	downloads bool  // fetch large values before the callback gets the row, and not at each read
-	share     int64 // the most that one row counts towards viewReadBytes
+	share     int64 // the most bytes that one row counts towards viewReadBytes
 }
 
 // preparedRow is a row on its way through a pass.
@@ -56,7 +56,7 @@ func (s *Scan) pass(ctx context.Context, o passOptions, prepare func(*Row) func(
 			return errKeptChanging
 		}
 		s.end(ctx)
-		s.begin(false, true)
+		s.begin(false, true) // a new moment, which the leader holds
 	}
 }
 
@@ -118,7 +118,8 @@ func (s *Scan) passFrom(ctx context.Context, from int, o passOptions, prepare fu
 		return emitted, nil
 	case ctx.Err() != nil:
 		stages.Wait()
-		if !errors.Is(fetchErr, ctx.Err()) { // otherwise it also says for what the client has waited
+		// Otherwise fetchErr is the better error: it also says what the client has waited for.
+		if !errors.Is(fetchErr, ctx.Err()) {
 			return emitted, conn.ContextError(ctx)
 		}
 	case errors.Is(fetchErr, errOutdated):
@@ -160,7 +161,7 @@ func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []
 		}
 		list := r.GetVariables()
 		for i, v := range list.GetValues() {
-			if done%len(variables) == 0 {
+			if done%len(variables) == 0 { // the first variable of a row
 				page = append(page, &Row{Namespace: keys[done].Namespace, position: from + len(page), keys: variables, snapshot: s.snapshot.part()})
 			}
 			row := page[len(page)-1]
@@ -171,7 +172,7 @@ func (s *Scan) fetchPage(ctx context.Context, from int, typesOnly bool) (page []
 			}
 			done++
 		}
-		keys = keys[:len(page)*len(variables)] // only the last row needs further answers
+		keys = keys[:len(page)*len(variables)] // finish only the last row; the next page has the others
 	}
 	return page, nil
 }

@@ -18,8 +18,8 @@ import (
 // one gets the slice type that fits all values, so cells see objects as maps. The values count as
 // the rows of a data file, see [Namespace.SetJSONData].
 func (v *View) ScatterJSON(ctx context.Context, key string, values []json.RawMessage) error {
-	// One part could lead to another type than the whole list: [1] of [1, 2.5], or an empty part.
-	// So a new variable gets the type of an example.
+	// One part could lead to another type than the whole list: the part [1] of [1, 2.5] would be a
+	// []int, and an empty part has no type. So a new variable gets the type of an example.
 	example := commonExample(values)
 	ctx, tell := gatherSets(ctx, v.id, key)
 	defer tell()
@@ -103,7 +103,7 @@ const (
 func exampleOfJSON(j json.RawMessage) string {
 	j = bytes.TrimLeft(j, " \t\r\n")
 	switch {
-	case len(j) == 0, j[0] == 'n', j[0] == '[', j[0] == '{':
+	case len(j) == 0, j[0] == 'n', j[0] == '[', j[0] == '{': // 'n' begins null
 		return exampleAny
 	case j[0] == '"':
 		return exampleStrings
@@ -151,8 +151,9 @@ func gather[S any](ctx context.Context, v *View, key string) (list S, err error)
 // memory, which saves a copy.
 type slicePart struct {
 	decoded reflect.Value // addressable slice
-	encoded int           // instead of decoded: the number of elements that fill writes
-	fill    func(reflect.Value) error
+	encoded int           // the number of elements that fill writes; decoded is then empty
+	// Decodes the elements into their place in the whole slice; can be nil.
+	fill func(reflect.Value) error
 }
 
 // UnmarshalJSON reads a part that arrives as JSON.

@@ -93,7 +93,7 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 	if err != nil {
 		return nil, fmt.Errorf("schedule %s: %w", s.Name, err)
 	}
-	msg.Id = ""
+	msg.Id = "" // each run gets its own ID
 	if s.CatchUp == "" {
 		if s.CatchUp, err = c.defaultCatchUp(ctx, s.Name); err != nil {
 			return nil, err
@@ -112,7 +112,8 @@ func (c *Client) Schedule(ctx context.Context, s Schedule) (*ScheduleInfo, error
 func (c *Client) defaultCatchUp(ctx context.Context, name string) (CatchUp, error) {
 	old, err := c.GetSchedule(ctx, name)
 	switch {
-	case errors.Is(err, ErrNotFound), errors.Is(err, ErrDenied): // the farm then says that the name is taken
+	case errors.Is(err, ErrNotFound), errors.Is(err, ErrDenied):
+		// After ErrDenied, the farm answers that the name is taken.
 		return CatchUpOne, nil
 	case err != nil:
 		return "", err
@@ -178,6 +179,8 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Info, error) {
 	return newInfo(r.GetTask()), nil
 }
 
+// scheduleChange returns the call that changes a schedule. id is the new token for "hand-over",
+// makes the request repeatable for "run", and is otherwise empty.
 func scheduleChange(name, what, id string) *api.Call {
 	return &api.Call{Op: &api.Call_ChangeSchedule{ChangeSchedule: &api.ChangeSchedule{Name: name, Change: what, Id: id}}}
 }
@@ -212,7 +215,7 @@ func readTask(s *api.Submit) Task {
 	if _, handlers := kinds.SplitCapabilities(s.GetNeeds()); t.Handler == "" && len(handlers) > 0 { // a list omits the work, but the needs name the handler
 		t.Handler = handlers[0]
 	}
-	if t.arguments != nil {
+	if t.arguments != nil { // the inputs belong to the arguments of a method
 		return t
 	}
 	for _, in := range mapjob.GivenInputs(w) {

@@ -91,7 +91,8 @@ func (c *Client) matchingNames(ctx context.Context, pattern string, at *snapshot
 			return nil, fmt.Errorf("list namespaces: %w", err)
 		}
 		for _, n := range list.GetNamespaces() {
-			names, from = append(names, n.Name), n.Name // the next page repeats this name
+			// The next page repeats this name, and Compact removes the duplicate.
+			names, from = append(names, n.Name), n.Name
 		}
 		removedFrom = list.GetRemovedNext()
 		more = list.GetMore() || removedFrom != 0
@@ -150,7 +151,7 @@ func checkGroupFilter(selection string) error {
 // isOnePattern reports whether a selection is valid, and has neither a list nor a range.
 func isOnePattern(selection string) bool {
 	parts, err := group.Expand(selection)
-	return err == nil && parts[0] == selection
+	return err == nil && parts[0] == selection // a list or a range would expand to something else
 }
 
 // compareNumerically compares names with their numbers by value, so that c2 comes before c10. A

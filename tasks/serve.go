@@ -170,7 +170,7 @@ func workerName() string {
 // not permit the handlers, or becomes invalid, or if another farm has replaced this one, as after a restore;
 // errors.ErrUnsupported if the farm is too old, see [Dial].
 func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
-	silent := o.Logger == nil
+	silent := o.Logger == nil // without a Logger, only the serious warnings go to slog.Default
 	if err := o.defaults(); err != nil {
 		return fmt.Errorf("serve: %w", err)
 	}
@@ -186,13 +186,14 @@ func (c *Client) Serve(ctx context.Context, m *Mux, o WorkerOptions) error {
 	remove := timeskip.Add(r.id, r)
 	defer remove()
 	err := r.agent.Run(ctx)
-	stopped := leaderstream.Stopped(err)
+	stopped := leaderstream.Stopped(err) // Client.StopWorker has ended the worker
 	if err != nil && !stopped {
 		return fmt.Errorf("serve: %w", fatalError(err))
 	}
 	r.agent.Lock()
 	left := r.agent.Stats()
 	r.agent.Unlock()
+	// Withheld counts the handlers for which the worker has stopped waiting.
 	if stuck := left.Running + left.Withheld; stuck > 0 {
 		return fmt.Errorf("serve: %w: %d handlers have not returned", ErrStuck, stuck)
 	}
@@ -210,7 +211,7 @@ func fatalError(err error) error {
 		return ErrClosed
 	case errors.Is(err, errors.ErrUnsupported):
 		return err
-	case status.Code(err) == codes.Aborted:
+	case status.Code(err) == codes.Aborted: // another worker has taken the name
 		return fmt.Errorf("%w: %s", ErrConflict, status.Convert(err).Message())
 	case status.Code(err) == codes.InvalidArgument:
 		return fmt.Errorf("%w: %s", ErrInvalid, status.Convert(err).Message())

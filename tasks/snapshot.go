@@ -76,12 +76,12 @@ func (s *snapshot) load(ctx context.Context, key string, namespaces []string) er
 // if any are wanted.
 func (s *snapshot) fetch(ctx context.Context, keys []*api.GetKey, typesOnly bool) (*api.Reply, error) {
 	q := &api.ReadVariables{Keys: keys[:min(len(keys), api.MaxReadVariables)], Task: s.task, TypesOnly: typesOnly}
-	advances := false
+	advances := false // whether the snapshot moves on to the index of this answer
 	if !s.held {
 		q.Unchanged, advances = s.conditions(q.Keys)
 		q.Pin = s.pin && advances
 	}
-	if s.index == 0 {
+	if s.index == 0 { // the first request, which chooses the index
 		q.Scan = s.scan
 	}
 	r, err := s.request(ctx, q)
@@ -114,6 +114,7 @@ func (s *snapshot) keepContentVersions(list *api.VariableList) {
 func (s *snapshot) keep(keys []*api.GetKey, r *api.Reply) (rest []*api.GetKey) {
 	values := r.GetVariables().GetValues()
 	for i, v := range values {
+		// The task's token lacks the right for the namespace.
 		if v.Error.GetCode() == api.Code_DENIED && s.contentVersions[keys[i].Namespace] != nil {
 			s.denied = true
 		}
@@ -162,14 +163,15 @@ func (s *snapshot) use(name variableName, fn func(*api.Reply) error) error {
 	if r.Error != nil {
 		return conn.ReplyError(r.Error)
 	}
+	// ErrMismatch: the farm no longer has the chunks of a large value.
 	if err := fn(r); !errors.Is(err, chunk.ErrMismatch) {
 		return err
 	}
 	return s.lose()
 }
 
-// evaluate runs a task that computes the JSON of a variable, whose name is its source. The result
-// belongs to the index of the snapshot.
+// evaluate runs t, which computes the JSON of a variable. The source of t is the name of that
+// variable. The result belongs to the index of the snapshot.
 func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 	if s.inLoop && !s.pinned && !s.mayHold { // only a pinned index lets the task see the same round
 		return nil, s.lose()
@@ -178,7 +180,9 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 		return nil, s.lose()
 	}
 	check := &api.ReadVariables{Unchanged: []*api.Stamp{s.contentVersions[t.Namespace]}}
-	if s.mayHold || s.pinned { // a task in the namespace would wait for the reader, and sees only the present
+	// A task in the namespace would wait for the reader, and would see only the present, so import
+	// the namespace into a private task.
+	if s.mayHold || s.pinned {
 		t.Namespace, t.Source = "", fmt.Sprintf("import n %q; n.%s", nsimport.Prefix+t.Namespace, t.Source)
 		if s.c.conn.DefaultEngine != "" {
 			t.Engine = "vm" // only the vm imports namespaces
@@ -196,7 +200,7 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 		return nil, err
 	}
 	info, err := s.c.awaitFinal(ctx, r.GetTask())
-	if s.pinned && err == nil || info == nil {
+	if s.pinned && err == nil || info == nil { // a success at a pinned index needs no check
 		return info, err
 	}
 	if _, err := s.request(ctx, check); err != nil { // a change can also be the reason for a failure
@@ -214,7 +218,7 @@ func (v *View) scanVariable(ctx context.Context, key string, read func(*Scan) er
 	question.Go(func() { v.warnOfUnfinishedLoop(ctx) })
 	defer question.Wait()
 	fixed := *v
-	fixed.selection = ""
+	fixed.selection = "" // without a selection, Scan keeps the names
 	err := fixed.Scan(ctx, ScanOptions{Variables: []string{key}, Repeatable: true}, read)
 	if errors.Is(err, errMomentLost) { // these functions have no option for pages
 		return errKeptChanging

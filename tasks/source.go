@@ -40,15 +40,16 @@ func warnAboutCancelled(ctx context.Context, cancelled map[source.Source]int) {
 }
 
 // warnAboutLoss warns if a cancelled or removed task, which can be nil, is a timer or a reply that
-// its object will miss. The last argument ends the sentence, as in " unless you retry it".
+// its object will miss. condition ends the sentence, as in " unless you retry it".
 func warnAboutLoss(ctx context.Context, t *api.Task, condition string) {
-	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() { // its object has got it, or has ended it
+	// Its object has got the task, or has ended it.
+	if State(t.GetState()) == Succeeded || t.GetFinalAnswer() {
 		return
 	}
 	switch from := source.Named(t.GetSource()); {
 	case from == source.Timer:
 		warning.Tell(ctx, fmt.Sprintf("task %s is a timer of %s, and does not fire%s", t.GetId(), t.GetNamespace(), condition))
-	case from.Owed():
+	case from.Owed(): // a reply
 		warning.Tell(ctx, fmt.Sprintf("task %s is a reply, for which %s may wait for ever%s", t.GetId(), t.GetNamespace(), condition))
 	}
 }

@@ -95,7 +95,7 @@ func (v *View) Step(ctx context.Context, t Task, o StepOptions) (*StepReport, er
 	}
 	began := time.Now()
 	s.run(ctx)
-	s.seal(ctx)
+	s.seal(ctx) // tells the farm if some tasks will not come
 	s.notices = append(s.noticesOfSkip(), s.notices...)
 	s.warnIfOvertaken(ctx, began)
 	s.notices = append(s.notices, s.times.warnings()...)
@@ -132,13 +132,14 @@ func (v *View) checkStep(ctx context.Context, t *Task, o *StepOptions) error {
 	case o.StoreEvery != 0:
 		return checkStoreEvery(o)
 	case v.messages != withMessages, o.Rounds != 0:
+		// Only a step from WithMessages needs the checks below.
 		return nil
 	case o.Detach:
 		return fmt.Errorf("%w: a detached step waits for nothing; repeat it later with the same ID to wait for its messages", ErrInvalid)
 	case t.Job != "" || t.expiresEarly(): // the record of the task remembers a failed message that has expired
 		return fmt.Errorf("%w: a step that includes its messages belongs to no job, and is kept for at least 7 days", ErrInvalid)
 	}
-	if kinds.ReceiverOf(t.Call) == "" {
+	if kinds.ReceiverOf(t.Call) == "" { // a cell, and no method
 		return nil
 	}
 	// A token with RoleCall cannot read messages. After the method has run, that refusal would look

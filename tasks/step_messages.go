@@ -18,7 +18,8 @@ import (
 type messageChoice int
 
 const (
-	messagesOfGroups messageChoice = iota // only in several namespaces, and as far as the farm can tell them
+	// By default: only in several namespaces, and only if the token may see them.
+	messagesOfGroups messageChoice = iota
 	withMessages
 	withoutMessages
 )
@@ -112,7 +113,7 @@ func (c *Client) listMessages(ctx context.Context, names []string, stale bool, r
 		}
 		all.Cells += int(r.GetMessages().GetCells())
 		all.Loops = append(all.Loops, r.GetMessages().GetLoops()...)
-		all.addSteering(r.GetMessages())
+		all.addSteering(r.GetMessages()) // fills HalfRounds and steerable
 		all.addStoredRounds(r.GetMessages().GetStoredRounds())
 	}
 	slices.Sort(all.Loops)
@@ -134,7 +135,7 @@ func (s *step) senders() (ids []string, isComplete bool) {
 		switch {
 		case p.outcome != partChanged:
 			isComplete = false
-		case !p.sentNothing:
+		case !p.sentNothing: // sentNothing is false if the task may have sent messages
 			ids = append(ids, p.id)
 		}
 	}
@@ -147,7 +148,7 @@ func (s *step) reportMessages(ctx context.Context, v *View, report *StepReport) 
 	ids, isComplete := s.senders()
 	report.Messages, err = s.awaitMessages(ctx, ids, isComplete)
 	if v.doesWithoutMessages(err) {
-		if s.times.sender != "" {
+		if s.times.sender != "" { // a task has sent messages
 			const text = "step %s has not waited for its messages, because its token may not see messages"
 			report.Notices = append(report.Notices, fmt.Sprintf(text, report.ID))
 		}
@@ -202,7 +203,7 @@ func (w *messageWait) remark(m Messages, now time.Time) string {
 		w.active = now
 	}
 	switch {
-	case w.toldBlocked:
+	case w.toldBlocked: // nothing further to tell
 	case now.Sub(w.active) >= blockedGracePeriod:
 		w.toldBlocked = true
 		return fmt.Sprintf("all remaining messages of step %s (%d) wait in farm.Wait, so the step ends only after other work has released them", w.step, m.Due)
@@ -234,6 +235,7 @@ func (c *Client) messagesWithFiles(ctx context.Context, q *api.ListMessages) (li
 // saveFilesOfMessages writes the files of the messages that a task's step has delivered to its
 // namespace so far.
 func (c *Client) saveFilesOfMessages(ctx context.Context, t *api.Task, dir string) error {
+	// Only a client's task in a namespace can belong to a step.
 	if mayBePart := t.Namespace != "" && t.Parent == "" && t.Job == ""; !mayBePart {
 		return nil
 	}

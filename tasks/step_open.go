@@ -35,7 +35,7 @@ func (s *step) open(ctx context.Context, v *View) error {
 	switch {
 	case s.task.Job != "":
 		return s.beginUnrecorded(ctx, v)
-	case !s.mayExist:
+	case !s.mayExist: // the ID is generated
 		return v.failEach(s.openNew(ctx, q))
 	case q.Resume:
 		return s.resume(ctx, v, q)
@@ -114,7 +114,8 @@ func (s *step) openNamed(ctx context.Context, v *View, q *api.OpenStep) error {
 // beginAmongTasks prepares a step without a record, some of whose tasks exist.
 func (s *step) beginAmongTasks(ctx context.Context, v *View) error {
 	err := s.beginUnrecorded(ctx, v)
-	if err == nil && s.all[0].ranAt == 0 { // without the first task, nothing has looked for the others
+	// Without the first task, beginUnrecorded has not looked for the others.
+	if err == nil && s.all[0].ranAt == 0 {
 		_ = s.checkEarlierTasks(ctx, v) // the submissions report the conflicts
 	}
 	return err
@@ -134,13 +135,13 @@ func (s *step) resume(ctx context.Context, v *View, q *api.OpenStep) error {
 	switch {
 	case err != nil && !refusesRecord(err):
 		return err
-	case x == nil && len(s.parts) == len(s.all):
+	case x == nil && len(s.parts) == len(s.all): // no record, and Resume names all namespaces
 		return s.openNamed(ctx, v, q)
-	case x == nil && err == nil:
+	case x == nil && err == nil: // the record has expired
 		return s.resumeFromReceipts(ctx, v, q)
-	case x == nil:
+	case x == nil: // the token may not have a record
 		return s.beginUnrecorded(ctx, v)
-	case !x.Undone && x.Rounds == 0: // the farm decides about the others
+	case !x.Undone && x.Rounds == 0: // the farm itself checks an undone step or a loop
 		s.follow(x)
 		if err := s.checkEarlierTasks(ctx, v); err != nil {
 			return err
@@ -156,6 +157,7 @@ func (s *step) resumeFromReceipts(ctx context.Context, v *View, q *api.OpenStep)
 	r, err := s.c.conn.Do(ctx, openStepCall(&api.OpenStep{Id: q.Id, Namespaces: q.Namespaces, Messages: len(s.all) == 1, Details: true}), false)
 	if refusal := replayRefusal(err); refusal != nil {
 		for _, p := range s.all {
+			// Resume leaves out a namespace in which the step has not succeeded.
 			if p.outcome == partChanged && slices.Contains(refusal.Resume, p.namespace) {
 				return err
 			}
@@ -183,7 +185,7 @@ func (s *step) reopen(ctx context.Context, v *View, q *api.OpenStep) error {
 	}
 	t := s.task
 	if t.Source == "" && t.Call == "" { // Prepare supplies the code, which messages do not need
-		t.Source, t.Program = "0", nil
+		t.Source, t.Program = "0", nil // a cell that does nothing
 	}
 	x, err := s.c.openWithTask(ctx, q, t)
 	s.takeIDs(x)
@@ -203,19 +205,21 @@ func (c *Client) openWithTask(ctx context.Context, q *api.OpenStep, t Task) (x *
 // follow takes the IDs of the tasks from the record, and notes what earlier calls have done.
 func (s *step) follow(x *api.Step) {
 	s.isRecorded = true
-	s.isRepeated = len(x.Succeeded) > 0 && x.RanAt == 0
+	s.isRepeated = len(x.Succeeded) > 0 && x.RanAt == 0 // RanAt is 0 if the step has no receipts
 	s.takeIDs(x)
 	for _, position := range x.Succeeded {
 		if int(position) < len(s.all) && s.all[position].namespace == x.Namespaces[position] {
 			s.all[position].ranAt = cmp.Or(x.RanAt, x.Began)
-		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 { // the step has grown around its first part
+		} else if x.Tasks[position] == s.task.ID && len(s.all) == 1 {
+			// The step began as a single task with its own ID, and its view has grown since.
 			s.all[0].ranAt = cmp.Or(x.RanAt, x.Began)
 		}
 	}
 }
 
-// takeIDs finds the task that has the ID of the step itself. All other IDs follow from their
-// positions. The record can be nil.
+// takeIDs gives the ID of the step itself to the part whose task has that ID in the record. A step
+// that began in one namespace has such a task. All other IDs follow from their positions. The
+// record can be nil.
 func (s *step) takeIDs(x *api.Step) {
 	alone := slices.Index(x.GetTasks(), s.task.ID)
 	for _, p := range s.all {
@@ -233,7 +237,8 @@ const missingPartTimeout = time.Minute
 // after a failure, or after missingPartTimeout. A step with receipts holds its messages back
 // instead.
 func (s *step) warnIfOvertaken(ctx context.Context, began time.Time) {
-	isLate := s.isRepeated || time.Since(began.Round(0)) >= missingPartTimeout // the wall clock includes a suspension
+	// Round(0) uses the wall clock, which also counts a suspension of the machine.
+	isLate := s.isRepeated || time.Since(began.Round(0)) >= missingPartTimeout
 	if !s.isRecorded || !isLate {
 		return
 	}
@@ -298,7 +303,7 @@ func (s *step) checkEarlierTasks(ctx context.Context, v *View) error {
 // namespace a second task. It also returns one if Resume leaves out a part whose task has not
 // succeeded. A missing task passes if a short Keep can have let it expire.
 func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
-	isLeftOut := p.outcome == partChanged
+	isLeftOut := p.outcome == partChanged // newStep marks the parts that Resume leaves out as changed
 	t, err := s.c.findTask(ctx, p.id)
 	switch {
 	case err != nil:
@@ -306,7 +311,7 @@ func (s *step) checkEarlierTask(ctx context.Context, p *stepPart) error {
 	case t == nil && isLeftOut && p.ranAt == 0 && !s.task.expiresEarly():
 		return fmt.Errorf("%w: there is no task %s: check the ID of the step, or add the namespace to --resume (Resume) "+
 			"if the step has not run there", ErrNotFound, p.id)
-	case t == nil:
+	case t == nil: // the task does not exist yet, or has expired
 	case t.Namespace != p.namespace:
 		return fmt.Errorf("%w: %s, but belongs to %s: name the namespaces as the step did, and %s",
 			ErrConflict, warning.ExistingID("task", p.id, t.State), t.Namespace, warning.AnotherID)

@@ -23,7 +23,7 @@ func (c *partTimes) add(part *Info, delay time.Duration) {
 		c.lastDue, c.lastNamespace = due, part.Namespace
 	}
 	isFirst := c.sender == "" || part.Finished.Before(c.firstSent)
-	if part.sentUnordered && isFirst {
+	if part.sentUnordered && isFirst { // sentUnordered: the farm has not held its messages back
 		c.firstSent, c.sender = part.Finished, part.Namespace
 	}
 }

@@ -20,7 +20,7 @@ const (
 	stepParallel  = 256      // submissions on their way, and separately tasks for whose results the client waits
 	maxHeldBytes  = 64 << 20 // results that wait for those of earlier namespaces; beyond it, the client asks for no further ones
 	cancelTime    = 5 * time.Second
-	sealTime      = time.Second
+	sealTime      = time.Second          // limits the report of missing parts to the farm
 	cancelTimePer = 2 * time.Millisecond // adds to cancelTime for each task
 )
 
@@ -65,13 +65,14 @@ type step struct {
 // stepPart is the part of a step in one namespace.
 type stepPart struct {
 	namespace, id string
-	reader        func()        // waits for its result
-	handover      atomic.Bool   // it has a submission, and neither startReader nor endSubmission was called
-	read          chan struct{} // closed when its reader has ended
-	mayBeLive     atomic.Bool   // the farm may have its task, unfinished
-	ranAt         int64         // when an earlier call has run its task with success, or 0
-	earlierOrder  uint64        // Info.Order of that task, if the step has no record
-	sentNothing   bool          // as in Info; deliver sets it
+	reader        func() // waits for its result
+	// True from the start of a run until the first of startReader and endSubmission.
+	handover     atomic.Bool
+	read         chan struct{} // closed when its reader has ended
+	mayBeLive    atomic.Bool   // the farm may have its task, unfinished
+	ranAt        int64         // when an earlier call has run its task with success, or 0
+	earlierOrder uint64        // Info.Order of that task, if the step has no record
+	sentNothing  bool          // as in Info; deliver sets it
 
 	// These fields need no lock. The submission uses them first, then the reader until it closes
 	// read, and then the goroutine that has called collect.
@@ -124,7 +125,7 @@ func newStep(v *View, t Task, o StepOptions) (*step, error) {
 		p := &stepPart{namespace: name, id: group.TaskID(s.task.ID, i)}
 		s.all = append(s.all, p)
 		if o.Resume != nil && !resumed[name] {
-			p.outcome = partChanged
+			p.outcome = partChanged // Resume leaves it out, so an earlier call must have changed it
 			continue
 		}
 		s.parts = append(s.parts, p)
@@ -146,7 +147,7 @@ func (s *step) run(ctx context.Context) {
 	}
 	go s.submitAll(work, stop)
 	undelivered := s.collect(s.parts, func(p *stepPart) {
-		if !p.decided && p.err == nil {
+		if !p.decided && p.err == nil { // the submission has not brought the result
 			info, err := s.c.Wait(work, p.id)
 			s.recordAnswer(work, p, info, err)
 			stopIfUnavailable(stop, err)
@@ -251,7 +252,7 @@ func (s *step) recordAnswer(ctx context.Context, p *stepPart, info *Info, err er
 			p.outcome = partUnknown
 		}
 		return
-	case info == nil:
+	case info == nil: // an error without a task leaves the outcome as it is
 	case info.State == Succeeded:
 		p.outcome = partChanged
 	case info.State.Final():
@@ -295,6 +296,7 @@ func (s *step) cancel(ctx context.Context, parts []*stepPart) (undelivered []*st
 	var calls errgroup.Group
 	calls.SetLimit(stepParallel)
 	for _, p := range slices.Backward(parts) { // in the other order, later tasks would take the freed slots
+		// A part that was never submitted needs no cancellation.
 		p.decided = p.decided || p.outcome == partUnchanged
 		if p.decided {
 			continue

@@ -28,7 +28,8 @@ import (
 // back the changes, by cells or by setting variables, with which a user has repaired a failed loop.
 func (v *View) Undo(ctx context.Context, step string) (restored []string, err error) {
 	x, err := v.c.findStep(ctx, step, true)
-	if whole := stepOfTask(step); whole != "" && x == nil && err == nil { // a history shows only the IDs of tasks
+	// The user can have given the ID of one task, which is all that a history shows.
+	if whole := stepOfTask(step); whole != "" && x == nil && err == nil {
 		x, err = v.c.findStep(ctx, whole, true)
 	}
 	switch {
@@ -47,6 +48,7 @@ func (v *View) Undo(ctx context.Context, step string) (restored []string, err er
 	if x.Repaired {
 		tellOrWarn(ctx, "warning: the undo also takes back the cells and sets that have repaired loop %s", x.Id)
 	}
+	// The farm hides the IDs of tasks that the token may not see.
 	if len(x.Failed) > 0 && x.Failed[0].Id == "" {
 		tellOrWarn(ctx, "warning: step %s keeps failed messages to which this token does not apply, and a retry would still deliver them; "+
 			"to remove them, repeat the undo with a stronger token", x.Id)

@@ -84,8 +84,8 @@ func (s *step) retryMessages(ctx context.Context) error {
 	for _, p := range s.all {
 		ids = append(ids, p.id)
 	}
-	retried := map[string]bool{"": true} // a message without an ID cannot run again
-	for known := 0; known < len(retried); {
+	retried := map[string]bool{"": true}    // a message without an ID cannot run again
+	for known := 0; known < len(retried); { // repeat until a pass finds no new failure
 		known = len(retried)
 		messages, err := s.c.messagesFrom(ctx, ids)
 		if err != nil {
@@ -109,7 +109,8 @@ func (s *step) retryMessages(ctx context.Context) error {
 func (v *View) undoUnrecorded(ctx context.Context, step string) (restored []string, err error) {
 	u := &undoing{view: v, step: step, tasks: map[string]bool{}}
 	err = u.findTasks(ctx)
-	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) { // a history shows only the IDs of tasks
+	// The user can have given the ID of one task, which is all that a history shows.
+	if whole := stepOfTask(step); whole != "" && errors.Is(err, ErrNotFound) {
 		u = &undoing{view: v, step: whole, tasks: map[string]bool{}}
 		err = u.findTasks(ctx)
 	}
@@ -171,6 +172,7 @@ func (u *undoing) findTasks(ctx context.Context) error {
 	if u.began == 0 {
 		return fmt.Errorf("%w: there is no step %s; the tasks of a step ID are ID-0, ID-1 and so on", ErrNotFound, u.step)
 	}
+	// A task at the position after the last one means that the view is too small.
 	switch t, err := c.farm.TaskWithOptions(ctx, group.TaskID(u.step, len(u.tasks))); {
 	case err == nil:
 		return fmt.Errorf("%w: step %s has also run in %s: name all its namespaces", ErrInvalid, u.step, t.Namespace)
@@ -208,8 +210,9 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 	base := versions[before]
 	switch {
 	case !strings.HasPrefix(base.Task, prefix) && !u.precedes(versions[before:]):
+		// The newest other version is neither an earlier undo nor older than the step.
 		return nil, fmt.Errorf("%w: the later work of task %s would be lost", ErrConflict, base.Task)
-	case before == 0:
+	case before == 0: // the step has changed nothing here, or is already undone
 		return nil, nil
 	case !base.Restorable:
 		return nil, fmt.Errorf("%w: the step has overwritten more data than the history keeps", ErrConflict)
@@ -217,7 +220,8 @@ func (u *undoing) plan(ctx context.Context, name string) (*api.RestoreNamespace,
 	return &api.RestoreNamespace{Id: prefix + "-" + NewID(), Namespace: name, Version: base.Number, Expected: versions[0].Number}, nil
 }
 
-// precedes reports whether the rest of a history is sure to be free of the step's changes.
+// precedes reports whether some versions, the newest first, are sure to be older than all changes
+// of the step.
 func (u *undoing) precedes(versions []*api.Version) bool {
 	for _, v := range versions {
 		ancestor, _, _ := strings.Cut(v.Task, "/") // a timer has no origin, and neither has an expired message
@@ -226,6 +230,7 @@ func (u *undoing) precedes(versions []*api.Version) bool {
 		}
 	}
 	oldest := versions[len(versions)-1]
+	// The history is complete, or reaches back to before the step.
 	return oldest.Number == 1 || oldest.Made <= u.began
 }
 

@@ -53,6 +53,7 @@ func (c *Client) TaskInput(ctx context.Context, id string) (*TaskInput, error) {
 	if in.Kind == string(kinds.Command) {
 		in.Argv, in.Command = nil, in.Argv
 	}
+	// The call of a method has IsMessage too, but keeps the kind "program".
 	if w.GetIsMessage() && in.Kind != string(kinds.Program) {
 		in.Kind = "message"
 	}

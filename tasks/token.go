@@ -97,6 +97,7 @@ func (o TokenOptions) request(key credential.Fingerprint) *api.CreateToken {
 	case len(o.Namespaces)+len(o.Handlers) == 0:
 		o.Namespaces, o.Handlers = all, all
 	}
+	// The API has 0 for a token that never expires.
 	return &api.CreateToken{Key: key[:], Lifetime: int64(max(cmp.Or(o.Lifetime, lifetime), 0)),
 		Token: &api.Token{Name: cmp.Or(o.Name, string(role)), Role: string(role), Namespaces: o.Namespaces, Queues: o.Queues, Handlers: o.Handlers, Once: o.Once,
 			Allow: slices.Compact(slices.Sorted(slices.Values(o.Allow)))}}

@@ -96,6 +96,7 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 		defer held.release()
 	}
 	tx, began := newTx(ctx, x.c), time.Now()
+	// From the second try on, the node keeps the index of the reads.
 	tx.readOnly, tx.snapshot.pin, tx.snapshot.mayHold = x.readOnly, x.tries > 0, held != nil
 	x.tries++
 	err = x.fn(tx)
@@ -104,6 +105,7 @@ func (x *transaction) try(ctx context.Context) (done bool, err error) {
 	}
 	access, outdated := tx.close()
 	x.recordUsed(access)
+	// An outdated try runs again; otherwise there is nothing to commit.
 	if outdated || err != nil || len(access.Sets) == 0 {
 		return !outdated, err
 	}
@@ -193,7 +195,7 @@ func (n TxNamespace) get(ctx context.Context, key string, v any, mode gotypes.Mo
 	tx := n.tx
 	return tx.do(func() error {
 		switch q := tx.sets[variableName{n.name, key}]; {
-		case q.GetUnit():
+		case q.GetUnit(): // the transaction has set the variable, in farm's own encoding
 			return decode(q.Json, nil, v, mode)
 		case q != nil && !q.Drop:
 			return plainjson.Unmarshal(q.Json, v)
@@ -302,6 +304,8 @@ func (a *Attempt) Tx(ctx context.Context) *Tx {
 	if l.tx == nil {
 		l.tx = newTx(ctx, l.client)
 		l.tx.attempt, l.tx.snapshot.task = l, a.Task
+		// A repeated attempt may hold its namespaces, and asks the node to keep the index of its
+		// reads.
 		l.tx.closed, l.tx.snapshot.mayHold, l.tx.snapshot.pin = l.over, true, a.Number > 1
 	}
 	return l.tx
@@ -341,6 +345,7 @@ func (l *liveAttempt) addAccess(c *api.Complete) {
 	case outdated && c.Ending != api.Ending_STOPPED:
 		c.Ending, c.Access, c.Submits, c.Outcome = api.Ending_INCOMPLETE, a, nil, &api.Outcome{}
 	case c.Ending == api.Ending_SUCCESS && len(a.Reads)+len(a.Sets) > 0, c.Ending == api.Ending_BLOCKED:
+		// With BLOCKED, the reads say for which namespaces the task waits.
 		c.Access = a
 	case tx.snapshot.denied && (c.Ending == api.Ending_FAILURE || c.Ending == api.Ending_PERMANENT):
 		c.Access = &api.Access{Reads: a.Reads} // the leader checks them, and fails the task with ErrDenied

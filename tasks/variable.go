@@ -81,6 +81,7 @@ func (n *Namespace) get(ctx context.Context, key string, v any, mode gotypes.Mod
 			return err
 		}
 		err = decode(unit, a, v, mode)
+		// A MethodError means that a type's own JSON method must run, which takes a task.
 		if _, ok := errors.AsType[*codec.MethodError](err); !ok {
 			return err
 		}
@@ -133,6 +134,7 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	}
 	root := int(a.GetRoot())
 	j, opt, err := variableJSON(unit, root, marshalOptions(a))
+	// A type's own JSON method must run, which takes a task.
 	if _, ok := errors.AsType[*codec.MethodError](err); ok {
 		j, err = n.evaluate(ctx, key)
 	} else if err == nil {
@@ -142,7 +144,7 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 	if err != nil {
 		return v, valueError(err)
 	}
-	lacking, err := gotypes.CheckShown(unit, root, j, opt)
+	lacking, err := gotypes.CheckShown(unit, root, j, opt) // a warning about data that the JSON lacks
 	if err == nil {
 		v.JSON, v.Warning = j, cmp.Or(lacking, v.Warning)
 	}
@@ -152,7 +154,7 @@ func (n *Namespace) newVariable(ctx context.Context, key string, r *api.Reply) (
 // variableJSON returns the JSON of a variable, and the options that have written it. It leaves out
 // the unexported fields if they close a cycle, need a method or exceed the limit.
 func variableJSON(unit []byte, root int, plain valuejson.MarshalOptions) (json.RawMessage, valuejson.MarshalOptions, error) {
-	if gotypes.MayHaveGaps(unit) {
+	if gotypes.MayHaveGaps(unit) { // the value may have data that plain JSON omits
 		whole := plain
 		whole.Unexported, whole.Gaps = true, valuejson.Gaps{}
 		if j, err := valuejson.Marshal(unit, root, whole); err == nil {
@@ -179,6 +181,7 @@ func (n *Namespace) encodedValue(ctx context.Context, a *api.Variable) ([]byte, 
 	if err != nil {
 		return nil, err
 	}
+	// Skip is the length of the item's head, before the value.
 	return b[min(int(a.GetSkip()), len(b)):], nil
 }
 

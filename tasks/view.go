@@ -85,6 +85,7 @@ func (e *ViewError) Error() string {
 			fmt.Fprintf(&b, "; and %d more", len(e.Failed)-i)
 			break
 		}
+		// A colon before the first failure, and semicolons between them.
 		fmt.Fprintf(&b, "%s %v", map[bool]string{true: ":", false: ";"}[i == 0], f)
 	}
 	return b.String()
@@ -167,8 +168,8 @@ func (v *View) Delete(ctx context.Context, key string) error {
 // nil if its read failed. [Var.Pull] returns Go values.
 //
 // All values belong to one moment, here and in Gather. If the namespaces keep changing and the farm
-// cannot keep one version of them, the error is ErrConflict and there are no values. The members of
-// a running loop have their values after the same round. Both log a warning if a loop has failed
+// cannot keep one version of them, the error is ErrConflict and there are no values. The namespaces
+// of a running loop have their values after the same round. Both log a warning if a loop has failed
 // there.
 func (v *View) Pull(ctx context.Context, key string) ([]*Variable, error) {
 	out := make([]*Variable, len(v.names))

@@ -37,7 +37,8 @@ func (v *View) hasRunningLoop(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	m, err := v.Messages(ctx)
-	if errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) { // each namespace gets its own answer
+	// The token may not see messages, or a name is invalid; each namespace then gets its own error.
+	if errors.Is(err, ErrDenied) || errors.Is(err, ErrInvalid) {
 		return false, nil
 	}
 	return len(m.steerable) > 0, err
@@ -79,6 +80,7 @@ func (v *View) together(ctx context.Context, fn func(i int, n *Namespace) error)
 	}
 	r.end(ctx)
 	all.Wait()
+	// The farm has committed the change, although the wait for it was interrupted.
 	if r.err == nil && ctx.Err() != nil && errors.Join(errs...) != nil {
 		tellOrWarn(ctx, "the loop still gets the change after its present round")
 	}
@@ -102,6 +104,7 @@ type rendezvous struct {
 const rendezvousLimit = 24 * time.Hour
 
 func (c *Client) beginRendezvous(ctx context.Context, names []string) (*rendezvous, error) {
+	// A rendezvous names only the first namespace.
 	held, err := c.hold(ctx, &api.Commit{Id: NewID(), Reserve: names[:1], Rendezvous: true}, rendezvousLimit)
 	if held == nil {
 		return nil, cmp.Or(err, fmt.Errorf("%w: the change has expired before it began: try again", ErrConflict))
@@ -156,6 +159,7 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 		early.GetDelete().Rendezvous = g.r.held.request.Id
 	}
 	r, err := n.doChange(ctx, early)
+	// The variable's type has changed, and the caller converts the value again.
 	if _, triesAgain := errors.AsType[otherFormError](err); triesAgain {
 		return nil, err
 	}
@@ -175,7 +179,8 @@ func (n *Namespace) sendChange(ctx context.Context, msg *api.Call) (*api.Reply, 
 	if err != nil {
 		return nil, err
 	}
-	if State(t.GetState()) == Failed { // the round can have outdated it; this call then waits for the next try
+	// The round can have outdated the set, so send it again as an ordinary one.
+	if State(t.GetState()) == Failed {
 		return n.doChange(ctx, msg)
 	}
 	t.Notice = r.GetTask().GetNotice()

@@ -65,7 +65,7 @@ func (a *assignment) checkSnooze(e *snoozeError) error {
 	switch {
 	case !e.forChange && changes != "":
 		return DoNotRetry(fmt.Errorf("%w: Snooze would discard %s: snooze first, or succeed and submit the next step with a Delay", ErrInvalid, changes))
-	case !e.forChange:
+	case !e.forChange: // a valid Snooze
 	case changes != "":
 		return DoNotRetry(fmt.Errorf("%w: WaitForChange would discard %s: wait first, or succeed and submit a task that waits", ErrInvalid, changes))
 	case limited && !e.until.After(time.Unix(0, a.Assign.Now)):

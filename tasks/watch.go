@@ -88,11 +88,12 @@ func checkID(id string) error {
 
 // watch is the state of one Watch across several streams.
 type watch struct {
-	client       *Client
-	id           string
-	state        State                // last state that was yielded
-	brokenSince  time.Time            // end of the first stream after the last message; zero until then
-	nextPosition map[outputKey]uint64 // position after the yielded output
+	client *Client
+	id     string
+	state  State // last state that was yielded
+	// When the first stream failed after the last message; zero while a stream works.
+	brokenSince  time.Time
+	nextPosition map[outputKey]uint64 // position after the yielded output; positions begin at 1
 }
 
 // outputKey names one output of one attempt.
@@ -178,11 +179,11 @@ func (w *watch) event(ctx context.Context, m *api.Event) (e Event, ok bool) {
 func (w *watch) outputAfter(p outputKey, at uint64, data []byte) []byte {
 	next, end := max(w.nextPosition[p], 1), at+uint64(len(data))
 	switch {
-	case end <= next:
+	case end <= next: // all of it was yielded
 		return nil
 	case at < next:
 		data = data[next-at:]
-	case at > next:
+	case at > next: // a piece is missing before data
 		line := bytes.IndexByte(data, '\n') + 1
 		if next <= MaxOutput || line == 0 {
 			return nil

@@ -16,7 +16,7 @@ import (
 )
 
 // writeArray writes a .npy file. Its header is only known at the end, so a pipe or a compressor
-// gets a copy of the finished file.
+// gets a copy of the finished file. inPlace means that the output is neither.
 func (r *Request) writeArray(ctx context.Context, out *tablefile.Output, inPlace bool) error {
 	if inPlace {
 		return r.buildArray(ctx, out.File)

@@ -125,7 +125,7 @@ func (r *Request) Check(name string) error {
 func (r *Request) contentOf(name string) (records.Output, error) {
 	content, err := records.VariableOutputOf(name)
 	switch sorted := slices.Sorted(slices.Values(r.variables)); {
-	case err != nil:
+	case err != nil: // err is reported below
 	case len(sorted) == 0 || sorted[0] == "":
 		err = errors.New("the name of a variable is missing")
 	case len(slices.Compact(sorted)) < len(r.variables):
@@ -211,7 +211,7 @@ func withKind(err error) error {
 	_, isMismatch := errors.AsType[*codec.MismatchError](err)
 	_, isCycle := errors.AsType[*codec.CycleError](err)
 	switch {
-	case errors.Is(err, tasks.ErrLimit):
+	case errors.Is(err, tasks.ErrLimit): // it already has its kind
 	case isLarge, headroom.IsRefusal(err), errors.Is(err, records.ErrLimit), errors.Is(err, npy.ErrLimit):
 		return fmt.Errorf("%w: %w", tasks.ErrLimit, err)
 	case isMismatch, isCycle, errors.Is(err, npy.ErrInvalid):

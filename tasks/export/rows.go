@@ -35,6 +35,7 @@ func (r *Request) writeRows(ctx context.Context, out *tablefile.Output, content 
 		return nil, err
 	}
 	defer f.stored.file.Close()
+	// With Get, a namespace may lack a variable.
 	if err := r.scan(ctx, !r.elements, f.begin, f.add); err != nil {
 		return nil, err
 	}
@@ -121,6 +122,7 @@ func (f *rowFile) writeLines(ctx context.Context, to io.Writer) error {
 // writeList writes the rows as one JSON array.
 func (f *rowFile) writeList(ctx context.Context, to io.Writer) error {
 	var text []byte
+	// The first row gets "[" before it. Without a row, end writes the whole empty list.
 	before, end := "[", "[]\n"
 	err := f.eachRow(ctx, func(row []byte) error {
 		text = append(append(text[:0], before...), row...)

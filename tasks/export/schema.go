@@ -65,7 +65,7 @@ func (f *rowFile) schemaOf(c *valuejson.Column, place string) *records.Schema {
 // numberSchema returns the schema for the numbers in a column, or for the keys of its maps.
 func numberSchema(c *valuejson.Column) *records.Schema {
 	switch size, isFloat, isUnsigned := c.Number(); {
-	case size == 0:
+	case size == 0: // the keys of a map are no integers
 		return &records.Schema{Kind: records.String}
 	case isFloat:
 		return &records.Schema{Kind: records.Float, Bits: size}
@@ -76,6 +76,7 @@ func numberSchema(c *valuejson.Column) *records.Schema {
 
 // timeSchema returns a schema with which Parquet keeps each digit of the times in a column.
 func (f *rowFile) timeSchema(c *valuejson.Column, place string) *records.Schema {
+	// HasRemoteTime: a time lies outside the years 1677 to 2262.
 	if f.content.Format == records.Parquet && c.HasNanoseconds && c.HasRemoteTime {
 		const note = "the times in %s are texts, because Parquet has nanoseconds only for the years 1677 to 2262; " +
 			"a *time.Time can be nil instead of zero"

@@ -63,7 +63,7 @@ func (c *clock) advance(d time.Duration) {
 func (c *clock) nextDue(s *scheduler.State, end int64) int64 {
 	next := end
 	for _, at := range []int64{s.NextSchedule(), s.NextDeadline()} {
-		if at != 0 {
+		if at != 0 { // 0 means that nothing is due
 			next = min(next, at)
 		}
 	}

@@ -53,6 +53,7 @@ func (f *Filter) add(part string) {
 	} else {
 		f.names[part] = true
 	}
+	// Shorten the prefix to the part that all names and patterns share.
 	for !strings.HasPrefix(literal, f.prefix) {
 		f.prefix = f.prefix[:len(f.prefix)-1]
 	}

@@ -64,7 +64,7 @@ func ExpandUpTo(text string, limit int) ([]string, error) {
 			return nil, err
 		}
 		for _, pattern := range expanded {
-			if _, err := path.Match(pattern, ""); err != nil {
+			if _, err := path.Match(pattern, ""); err != nil { // matching any name checks the syntax
 				return nil, fmt.Errorf("%q is not a valid pattern", part)
 			}
 		}

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Selection returns a selection of exactly these names in their order, with ranges for consecutive
-// numbers.
+// Selection returns a group with exactly these names in their order, with ranges for consecutive
+// numbers: c0, c1, c2 and d become "c{0..2},d".
 func Selection(names []string) string {
 	var parts []string
 	for len(names) > 0 {
@@ -23,6 +23,7 @@ func Selection(names []string) string {
 func firstRange(names []string) (part string, count int) {
 	stem := strings.TrimRight(names[0], "0123456789")
 	digits := names[0][len(stem):]
+	// err is not nil if the name ends with no number, or with a huge one.
 	first, err := strconv.ParseUint(digits, 10, 30)
 	count = 1
 	for err == nil && count < len(names) && names[count] == fmt.Sprintf("%s%0*d", stem, len(digits), int(first)+count) {

@@ -24,7 +24,8 @@ func IsGeneratedStep(step string) bool {
 // feature level.
 func IsGenerated(task string) bool {
 	const length = StepStemLength + len(StepBlanks)
-	if len(task) < length || task[0] != '0' { // the time begins with 0 for a thousand years
+	// An ID begins with its time, whose first digit is 0 for a thousand years.
+	if len(task) < length || task[0] != '0' {
 		return false
 	}
 	suffix := task[length:]
@@ -36,6 +37,7 @@ func IsGenerated(task string) bool {
 // ID. A script runs such work again at each start. The scheduler uses it, so a change needs a
 // feature level.
 func LacksName(task string) bool {
+	// The ID of a subtask begins with its first ancestor's ID and a slash.
 	root, _, _ := strings.Cut(task, "/")
 	return IsGenerated(root)
 }

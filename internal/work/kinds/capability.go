@@ -16,7 +16,8 @@ const HandlerPrefix = "handler:"
 const kindPrefix = "kind:"
 
 // Capability returns the capability that a worker needs for a task of the kind, with the given
-// handler if the kind has one. It is empty for cells, which all workers run except the hosted ones.
+// handler if the kind has one. It is empty for cells, which all workers run except those with
+// handlers.
 func (k *Kind) Capability(handler string) string {
 	switch {
 	case k.Has(HandlerName):
@@ -101,7 +102,7 @@ const (
 func IsLevel(capability string) bool { return strings.HasPrefix(capability, levelPrefix) }
 
 // folderPrefix begins the need of a task that runs in the folder of its client. No worker announces
-// it: each one counts as having it until it has looked.
+// that capability. A worker counts as having it until it has looked for the folder.
 const folderPrefix = "folder:"
 
 // FolderNeed returns the need for the folder of a client.
@@ -133,9 +134,9 @@ func WithLevel(needs []string, level uint64) []string {
 // sandbox. No task needs it.
 const noSandboxPrefix = "no-sandbox:"
 
-// WithOutsider is appended to the token's ID in the assignment of a task that another token has
-// started or chosen. The result matches no token, so a worker of any release keeps the task in the
-// sandbox.
+// WithOutsider is appended to the ID of a task's token in its assignment, if another token has
+// started or chosen the task. The result matches no token, so a worker of any release keeps the
+// task in the sandbox.
 const WithOutsider = "+outsider"
 
 // NoSandboxCapability returns the capability of a worker without the sandbox. owner is the only

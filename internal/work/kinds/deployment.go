@@ -2,6 +2,6 @@ package kinds
 
 // Limits of deployments that both clients and the scheduler check.
 const (
-	MaxServicePatterns = 16 // that switch together
+	MaxServicePatterns = 16 // patterns of deployments that switch together
 	MaxDeployedSlots   = 1000
 )

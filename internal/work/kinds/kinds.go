@@ -82,7 +82,7 @@ func Of(name, handler string) *Kind {
 			return k
 		}
 	}
-	return &Kind{Name: Name(name), Level: math.MaxUint64}
+	return &Kind{Name: Name(name), Level: math.MaxUint64} // the highest level marks an unknown kind
 }
 
 // OfNeeds is like Of, for a record that has its handler only among its needs.

@@ -56,12 +56,13 @@ func CheckMethod(call, job string, calls int) error {
 	return nil
 }
 
-// callTag begins the field call of an encoded api.Work: number 2, with a length.
+// callTag begins the field call of an encoded api.Work: field number 2 with wire type 2, which has
+// a length.
 const callTag = 2<<3 | 2
 
 // WithCallFirst returns the body of a task that calls a method, from its encoded api.Work. Such a
-// body begins with the field call. Protobuf promises no order of fields, but it lets a field occur
-// twice.
+// body begins with the field call. Protobuf promises no order of fields, so WithCallFirst prepends
+// the field if necessary. A field may occur twice.
 func WithCallFirst(work []byte, method string) []byte {
 	if string(CallBytes(work)) == method {
 		return work

@@ -6,8 +6,8 @@ const (
 	MaxReadResult    = 4 << 20   // bytes
 
 	// TinyObjectBytes is the size of the largest object that is cheap to decode after each change.
-	// The reads of a larger object use the decoded fields of its calls, and so take turns with
-	// them.
+	// The reads of a larger object share one decoded copy with its calls, so reads and calls take
+	// turns.
 	TinyObjectBytes = 16 << 10
 	// SmallObjectBytes is the size of the largest object that a worker decodes twice, if its reads
 	// and calls would otherwise wait long for each other.

@@ -38,8 +38,8 @@ func IsTrial(w *api.Work, attempt uint32) bool {
 	return w.GetDivisible() && len(w.GetInputs()) > UsualBatch && attempt <= maxTrials
 }
 
-// IsAutomatic reports whether farm has chosen the size of a batch. The stored batches of
-// early releases lack the mark, but no user can choose more than UsualBatch inputs.
+// IsAutomatic reports whether farm has chosen the size of a batch. The stored batches of early
+// releases lack the field Automatic, but no user can choose more than UsualBatch inputs.
 func IsAutomatic(w *api.Work) bool {
 	return w.GetDivisible() && (w.GetAutomatic() || len(w.GetInputs()) > UsualBatch)
 }
@@ -60,6 +60,7 @@ func InPart(part *api.InputRange, index int) bool {
 
 // GivenInputs returns the inputs of a batch as the user gave them.
 func GivenInputs(w *api.Work) [][]byte {
+	// The client has converted the inputs, and has kept the originals.
 	if len(w.GetOriginals()) == len(w.GetInputs()) {
 		return w.GetOriginals()
 	}

@@ -12,7 +12,7 @@ import (
 // Kinds of the errors of inputs that have not run, as in api.TaskError.Kind.
 const (
 	Skipped  = "skipped"    // the earlier job has no result for the input
-	Unusable = "dependency" // it has had one, but the stage cannot get it
+	Unusable = "dependency" // the earlier job has had a result, but the stage cannot get it
 	TooLarge = "limit"
 )
 
@@ -58,6 +58,7 @@ type Result struct {
 // ResultAt returns the result of the input with an index in a task. That input must have succeeded.
 func ResultAt(o *api.Outcome, index int) Result {
 	r := Result{JSON: at(o.GetResults(), index), Exact: at(o.GetEncoded(), index)}
+	// Both Encoded and Exact can have the result in farm's own encoding.
 	if len(r.Exact) == 0 {
 		r.Exact = at(o.GetExact(), index)
 	}
@@ -72,7 +73,7 @@ func ResultAt(o *api.Outcome, index int) Result {
 	switch {
 	case r.Missing != "":
 		return Result{Missing: r.Missing}
-	case len(r.JSON) > 0:
+	case len(r.JSON) > 0: // the usual case
 	case len(o.GetResults()) == 0 && index == 0: // a handler can return nothing
 		r.JSON = []byte("null")
 	default:
@@ -93,6 +94,7 @@ func (r Result) AddTo(o *api.Outcome) {
 	index := len(o.Results)
 	o.Results = append(o.Results, r.JSON)
 	if len(r.Exact) > 0 {
+		// Pad the list for earlier results without an exact form.
 		o.Exact = append(append(o.Exact, make([][]byte, index-len(o.Exact))...), r.Exact)
 	}
 	if r.Missing != "" {

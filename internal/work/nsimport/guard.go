@@ -12,7 +12,8 @@ import (
 // their code, the guard. For example, all cells in one namespace that begin with "farm.Wait(ready)"
 // have the same guard. The search gives up at any branch or assignment before the wait.
 
-// Condition describes for what a run waits, and how it has used channels. See api.Condition.
+// Condition describes what a task waits for, and how it has used channels. It has the fields of
+// api.Condition, which explains them.
 type Condition struct {
 	Guard                       uint64
 	GuardIn                     string
@@ -67,6 +68,7 @@ func (s search) first(list []lexeme) (Guard, bool) {
 	for i := 0; i < len(list); i++ {
 		switch k := list[i].kind; {
 		case i == statement && (k == token.IMPORT || k == token.FUNC && kindAt(list, i+1) == token.IDENT):
+			// Skip an import or the declaration of a function.
 			i = statementEnd(list, i)
 			statement = i + 1
 		case k == token.SEMICOLON:
@@ -79,12 +81,15 @@ func (s search) first(list []lexeme) (Guard, bool) {
 		case k == token.RPAREN && len(open) > 0:
 			at := open[len(open)-1]
 			open = open[:len(open)-1]
+			// A call that may wait.
 			if callee, plain := calleeBefore(list, at); !plain || len(callee) > 0 && !harmless(callee, s) {
 				return s.guardOf(callee, list[at+1:i])
 			}
 		case k.IsKeyword() && k != token.VAR && k != token.RETURN, k == token.ARROW:
+			// A branch, a loop or the like.
 			return Guard{}, false
 		case (k == token.LAND || k == token.LOR) && !insideWait(list, open):
+			// && and || can skip a call.
 			return Guard{}, false
 		}
 	}
@@ -115,6 +120,7 @@ func statementEnd(list []lexeme, i int) int {
 	return i
 }
 
+// insideWait reports whether the outermost of the open parentheses belongs to farm.Wait.
 func insideWait(list []lexeme, open []int) bool {
 	if len(open) == 0 {
 		return false
@@ -151,6 +157,8 @@ var (
 	harmlessPackages = []string{"time", "strconv", "strings", "math"}
 )
 
+// harmless reports whether a call neither waits nor changes a variable. A name that the namespace
+// declares or imports is never harmless.
 func harmless(callee []string, s Scope) bool {
 	if s.Import(callee[0]) != nil || s.Source(callee[0]) != "" {
 		return false
@@ -169,6 +177,7 @@ func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	}
 	if imported := s.Import(callee[0]); imported != nil && len(callee) > 1 {
 		s.Scope, s.imported, callee = imported, true, callee[1:]
+		// Variables in the arguments belong to the caller's namespace, not to the imported one.
 		shared = shared && len(identifiers(arguments)) == 0
 	}
 	if len(callee) == 1 {
@@ -176,7 +185,9 @@ func (s search) guardOf(callee []string, arguments []lexeme) (Guard, bool) {
 	}
 	switch method := callee[len(callee)-1]; {
 	case s.Name() == "" || s.HasMethod(method):
+		// A private namespace shares nothing, and the user's own method is not the library's.
 	case method == "Take", method == "Receive", method == "Send":
+		// Whether these wait does not depend on their arguments.
 		return Guard{s.Name(), strings.Join(callee, "."), true}, true
 	case method == "Acquire":
 		return Guard{s.Name(), strings.Join(callee, ".") + text, true}, shared

@@ -50,6 +50,7 @@ func newTokens(src string) *tokens {
 
 func (t *tokens) next() bool {
 	pos, kind, text := t.scanner.Scan()
+	// Positions begin at 1, the base of the file.
 	t.older, t.last, t.now = t.last, t.now, lexeme{kind, text, int(pos) - 1}
 	return kind != token.EOF
 }
@@ -61,7 +62,7 @@ func eachImport(src string, fn func(alias, path string, offset int)) {
 		switch k := t.now.kind; {
 		case k == token.IMPORT:
 			inside, group = true, false
-		case !inside:
+		case !inside: // outside an import declaration
 		case k == token.LPAREN:
 			group = true
 		case k == token.RPAREN, k == token.SEMICOLON && !group:
@@ -71,7 +72,7 @@ func eachImport(src string, fn func(alias, path string, offset int)) {
 			if t.last.kind == token.IDENT {
 				alias = t.last.text
 			}
-			fn(alias, t.now.text[1:len(t.now.text)-1], t.now.offset+1)
+			fn(alias, t.now.text[1:len(t.now.text)-1], t.now.offset+1) // without the quotes
 		}
 	}
 }

@@ -32,7 +32,8 @@ func NeedsStores(cell string, imports map[string]string, declarations iter.Seq[s
 	})
 	hasNamespace := false
 	for _, imported := range all {
-		if imported == Library { // the methods of its types wait, and a call of these does not name it
+		// The library's methods can wait, and a call of a method does not name its package.
+		if imported == Library {
 			return true
 		}
 		hasNamespace = hasNamespace || strings.HasPrefix(imported, Prefix)

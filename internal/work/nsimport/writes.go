@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// This file guesses which imports a cell changes. A task that is taken for a writer stops the other
-// writers while it runs. One that is taken for a reader can be passed, and may have to run again.
+// This file guesses which imported namespaces a cell changes. A task that is taken for a writer
+// stops the other writers while it runs. Other tasks can overtake a task that is taken for a
+// reader, which may then have to run again.
 
 // ListWithWrites is List that also sets Written, if the cell assigns to a variable of the import.
 func ListWithWrites(src string) []Spec {
@@ -17,6 +18,7 @@ func ListWithWrites(src string) []Spec {
 	}
 	written := map[string]bool{}
 	for _, a := range sideEffectsOf(scan(src)).assigned {
+		// In alias.x = 1, the root is the alias, and the change is inside it.
 		written[a.root] = written[a.root] || a.inside
 	}
 	for i := range list {
@@ -49,7 +51,8 @@ func WrittenByCalls(src string, members func(namespace string) *Members) (namesp
 			checks[name] = &callCheck{Members: members(name), seen: map[string]bool{}}
 		}
 		k := checks[name]
-		unknown := !k.Variables[c.member] && k.Sources[c.member] == nil // a task that runs earlier may declare it
+		// A task that runs earlier may yet declare the member.
+		unknown := !k.Variables[c.member] && k.Sources[c.member] == nil
 		if !k.written && (unknown || c.method == "" && k.writes(c.member) || c.method != "" && k.writes("."+c.method)) {
 			k.written, namespaces = true, append(namespaces, name)
 		}
@@ -97,6 +100,8 @@ func (k *callCheck) bodyWrites(src string) bool {
 	parameters := identifiers(list[:body])
 	e := sideEffectsOf(list[body:])
 	global := func(name string) bool { return k.Variables[name] && !e.locals[name] && !parameters[name] }
+	// The function writes if it assigns to a variable of the namespace or into a parameter, or if
+	// it calls a function or method that writes.
 	return slices.ContainsFunc(e.assigned, func(a assignment) bool { return global(a.root) || a.inside && parameters[a.root] }) ||
 		slices.ContainsFunc(e.calls, func(c call) bool {
 			if c.member == "" {
@@ -116,8 +121,8 @@ type sideEffects struct {
 
 // assignment is the change of a variable, or of something inside it.
 type assignment struct {
-	root   string
-	inside bool
+	root   string // name of the variable
+	inside bool   // a field, an element or the target of a pointer changes
 }
 
 // call is "root()", "root.member()" or "root.member….method()".
@@ -138,18 +143,20 @@ func sideEffectsOf(list []lexeme) sideEffects {
 	closing := closingBrackets(list)
 	origins := map[string]call{} // after "x := a.b", the local x refers to a.b
 	var pending []assignment     // operands before a comma
-	next := -1                   // position of the operand that follows them
+	next := -1                   // position of the operand that follows them, or -1
 	for i, l := range list {
 		before := kindAt(list, i-1)
 		if l.kind != token.IDENT || before == token.PERIOD {
 			continue
 		}
 		path, end := operandAt(list, closing, i, call{root: l.text})
+		// The operand has a selector or an index, or follows a "*".
 		inside := end > i+1 || before == token.MUL
 		builtin := before == token.LPAREN && i >= 2 && changingBuiltins[list[i-2].text]
 		if origin, refers := origins[l.text]; refers && (inside || builtin) {
 			path, _ = operandAt(list, closing, i, origin)
 		}
+		// Unless this operand continues a list such as "a, *b", a new list begins.
 		if i != next && (before != token.MUL || i != next+1) {
 			pending = pending[:0]
 		}
@@ -212,6 +219,7 @@ func originAt(list []lexeme, closing map[int]int, i int, origins map[string]call
 	return path, kindAt(list, end) != token.LPAREN
 }
 
+// assigns reports whether a token is =, ++, -- or an operator such as +=.
 func assigns(k token.Token) bool {
 	return k == token.ASSIGN || k == token.INC || k == token.DEC || k >= token.ADD_ASSIGN && k <= token.AND_NOT_ASSIGN
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Caller is a token with the role "call", which can only call deployed objects. A service holds it,
-// so no person sees its expiry coming.
+// so nobody would notice that it is about to expire.
 type Caller struct {
 	Token    string
 	Expires  int64
@@ -33,7 +33,8 @@ func (f *finder) callers() {
 	if len(ending) > 1 {
 		others = fmt.Sprintf(", as the first of %d such tokens", len(ending))
 	}
-	// After a mere removal, the successor could not repeat the IDs of earlier calls.
+	// The remedy hands the token's work over. After a mere removal of the token, its successor
+	// could not repeat the IDs of earlier calls.
 	r := remedy{"When its clients have a new token", "farm token hand-over --to TOKEN " + first.Token}
 	f.add(Token, first.Token, r, "the calls with token %s stop when it expires at %s%s", first.Token, date(first.Expires), others)
 }

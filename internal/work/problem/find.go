@@ -25,7 +25,7 @@ const (
 	Schedule Kind = "schedule" // a schedule cannot submit its task
 	Token    Kind = "token"    // the token of a schedule, worker or caller expires soon
 	Job      Kind = "job"      // a job gets no further input, or its retry was interrupted
-	Loop     Kind = "loop"     // a loop has failed, or cannot submit its parts
+	Loop     Kind = "loop"     // a loop has failed, or cannot submit the tasks of its round
 	Round    Kind = "round"    // the round of a loop waits for other work
 	Slow     Kind = "slow"     // a job runs only attempts that take far longer than its others have
 	Slots    Kind = "slots"    // calls of deployments wait for slots while the processors idle
@@ -59,7 +59,7 @@ type Facts struct {
 	Backlog   string            // describes the largest part of the memory budget
 	Schedules []*api.Schedule
 	Loops     []*api.Step
-	// RoundWaits says by the ID of a loop for which other work its round waits.
+	// RoundWaits describes, by the ID of a loop, the other work for which its round waits.
 	RoundWaits map[string]string
 	// LargestLoops has the loops with the most files first, also finished ones. It is empty unless
 	// LacksSpace.
@@ -78,7 +78,7 @@ type Facts struct {
 	Shortages map[string][]*api.SlotShortage
 	// Reads has the methods whose reads get no answer. Those without a worker come first.
 	Reads []FailingReads
-	// LostUsers names what has lost chunks, as in "job render".
+	// LostUsers names the work whose chunks are lost, as in "job render".
 	LostUsers []string
 }
 
@@ -188,6 +188,8 @@ func (f *finder) nodes() {
 	}
 }
 
+// limits adds the limits of a list that are near. owner follows the name of a limit, as in " of
+// node n1", and can be empty.
 func (f *finder) limits(owner string, list []*api.LimitUsage) {
 	for _, l := range list {
 		if l.Name == memoryLimit {
@@ -244,7 +246,7 @@ func (f *finder) silentWorkers() {
 	var first string
 	var workers, attempts uint64
 	for _, w := range f.Status.GetWorkers() {
-		if w.Awaited > 0 {
+		if w.Awaited > 0 { // the number of its attempts for which the farm still waits
 			first = cmp.Or(first, w.Id)
 			workers++
 			attempts += uint64(w.Awaited)
@@ -270,7 +272,7 @@ const maxQuarantineProblems = 10
 func (f *finder) quarantinedWorkers() {
 	var aside []*api.WorkerInfo
 	for _, w := range f.Status.GetWorkers() {
-		if len(w.SetAside) > 0 {
+		if len(w.SetAside) > 0 { // SetAside lists the work for which the worker is quarantined
 			aside = append(aside, w)
 		}
 	}

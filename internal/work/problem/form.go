@@ -39,7 +39,8 @@ func SplitRemedy(remedy string) (lead, command string) {
 // add adds a problem. Its subject must stay the same while the problem lasts.
 func (f *finder) add(kind Kind, subject string, r remedy, format string, args ...any) *api.Problem {
 	words := strings.Fields(fmt.Sprintf(format, args...))
-	if room := MaxWords - len(strings.Fields(r.lead)); len(words) > room { // it quotes a long cause
+	// The message quotes a long cause.
+	if room := MaxWords - len(strings.Fields(r.lead)); len(words) > room {
 		words = words[:room]
 		words[room-1] += "…"
 	}

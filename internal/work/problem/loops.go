@@ -35,6 +35,7 @@ func (f *finder) loops() {
 // keepsLosing reports whether the recent store intervals of a loop were all lost. The count falls
 // only when an interval is stored, so it means nothing for a loop that begins no further interval.
 func keepsLosing(l *api.Step) bool {
+	// StoresBecause: why recent rounds were each stored at once.
 	beginsStoreIntervals := l.State == "running" && l.StoreEvery > 0 && l.StoresBecause == ""
 	return beginsStoreIntervals && l.LossesInRow >= problemLosses
 }

@@ -13,7 +13,7 @@ func (f *finder) reads() {
 	found := map[string]bool{}
 	for _, r := range f.Reads {
 		switch {
-		case found[r.Deployment]:
+		case found[r.Deployment]: // the deployment already has its problem
 		case r.NoWorker:
 			needs := remedy{"See its needs", showDeployment(r.Deployment)}
 			f.add(Reads, r.Deployment, needs, "no worker can run the reads of the deployment %s", r.Deployment)

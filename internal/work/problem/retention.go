@@ -29,7 +29,8 @@ func (f *finder) keptFailures(l *api.LimitUsage, unit string) {
 	list := listFailed
 	for condition := range strings.FieldsSeq(l.Object) {
 		flag, value, _ := strings.Cut(condition, "=")
-		if value != "*" || flag == "ns" { // several destinations share that limit, and only --ns takes a pattern
+		// "*" stands for several destinations, and only --ns takes a pattern.
+		if value != "*" || flag == "ns" {
 			list += fmt.Sprintf(" --%s '%s'", flag, value)
 		}
 	}

@@ -27,6 +27,7 @@ func (f *finder) heldSlots() {
 	spare := map[SlotOccupant]int64{} // thousandths of a CPU below idlePercent, on all workers together
 	for _, w := range f.Status.GetWorkers() {
 		for _, h := range f.SlotOccupants[w.Id] {
+			// Each slot counts as one CPU, up to the number of CPUs.
 			usable := min(w.Slots, cmp.Or(w.Offers.GetCpus(), w.Slots))
 			spare[h] += int64(usable)*1000*idlePercent/100 - int64(w.UsedMillicpus)
 		}
@@ -55,7 +56,7 @@ func (f *finder) unfilledSlots() map[string]bool {
 		for _, s := range f.Shortages[w.Id] {
 			switch {
 			case found[s.Deployment]:
-			case s.Method == "":
+			case s.Method == "": // without a method, the shortage is one of open files
 				f.add(Slots, s.Deployment, see("farm worker list"),
 					lack+"few open files (ulimit -n) for its slots", s.Deployment, w.Id)
 			default:

@@ -38,15 +38,17 @@ func (f *finder) waitingTasks() {
 		kind, r, since := Stuck, see("farm task show "+g.Task), ""
 		switch cause := waiting.Cause(g.Cause); {
 		case g.Blocked && g.Stuck:
+			// The tasks wait in farm.Wait, and do not continue until somebody acts.
 		case g.Blocked && f.Now-g.Oldest > int64(MaxWait):
 			kind, since = Waiting, " since "+date(g.Oldest)
-		case !g.Stuck, f.Status.GetFull() != "": // the full disks are a problem of their own
+		case !g.Stuck, f.Status.GetFull() != "":
+			// The wait is ordinary, or the full disks are a problem of their own.
 			continue
 		case cause == waiting.NodeMemory:
 			r = see("farm queue list")
 		case cause == waiting.Failures:
 			r = f.seeFailed(source.Unheard)
-		case g.Held:
+		case g.Held: // the tasks belong to jobs that a local farm holds
 			r = see("farm job list")
 		case paused[g.Queue]:
 			kind, r = Paused, remedy{"To continue", "farm queue resume " + g.Queue}
@@ -104,7 +106,7 @@ func (f *finder) workers() {
 func (f *finder) jobs() {
 	for _, j := range f.IdleJobs {
 		switch {
-		case j.For < MaxJobIdle:
+		case j.For < MaxJobIdle: // not idle for long enough
 		case j.Retrying:
 			f.add(Job, j.ID, remedy{"To complete it", "farm job retry " + j.ID}, "the retry of job %s was interrupted %v ago", j.ID, j.For.Round(time.Second))
 		default:
@@ -125,6 +127,8 @@ func (f *finder) stalledJobs() {
 	}
 }
 
+// failures adds the problems of tasks that workers keep returning, of retries, of failed tasks and
+// of cancelled replies.
 func (f *finder) failures() {
 	o := f.Overview
 	n, groups := o.GetRetryingTasks(), o.GetRetrying()
@@ -139,7 +143,7 @@ func (f *finder) failures() {
 		addExample(p, groups)
 	}
 	f.failedTasks()
-	if g := o.GetOwed(); g != nil {
+	if g := o.GetOwed(); g != nil { // cancelled replies for which objects still wait
 		r := see("farm task list --state cancelled --source reply")
 		f.add(Failed, "cancelled replies", r, "objects still wait for replies that were cancelled (%d)", g.Count).Task = g.Task
 	}
@@ -148,12 +152,13 @@ func (f *finder) failures() {
 // listFailed is the command that lists all failed tasks, with their cautions.
 const listFailed = "farm task list --state failed"
 
-// failedTasks adds one problem for the calls whose callers have not waited, and one for all other
-// failures that are no answers.
+// failedTasks adds one problem for the failed calls whose callers have not waited (Unconfirmed in
+// the overview). It adds another for the remaining failures that are no answers: those for which
+// nobody has waited (Unheard), and those for which a client has (Awaited).
 func (f *finder) failedTasks() {
 	o := f.Overview
 	unheard, groups, awaited := o.GetTasks()["failed"], o.GetFailures(), o.GetAwaited().GetCount()
-	if o.GetUnheard() != nil {
+	if o.GetUnheard() != nil { // without that group, all failed tasks count as unheard
 		unheard = o.Unheard.Count
 	}
 	if o.GetUnconfirmed() != nil { // the largest group can consist of calls

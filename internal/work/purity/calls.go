@@ -24,7 +24,8 @@ func (c call) arg(i int) value {
 	return nil
 }
 
-// visit is a call of a body from one site, or the second round of a loop.
+// visit is a call of a body from one site, or the second round of a loop. The analysis counts
+// visits to limit its work.
 type visit struct {
 	site, body ast.Node
 	shared     bool // an argument refers to a package variable
@@ -50,7 +51,8 @@ func (a *analysis) mayVisit(v visit) bool {
 	return a.visits[v] <= limit
 }
 
-// newFunction returns a function value that holds the given references, as a closure does.
+// newFunction returns a function value that holds the given references, as a closure does. The
+// callback run interprets each call of that value.
 func (a *analysis) newFunction(kept value, run func(call) value) value {
 	places := a.allocate(kept.under(hiddenStep))
 	places[0].call = run
@@ -120,7 +122,7 @@ func (f *frame) closure(x *ast.FuncLit) value {
 // enter runs the body of a function in a new frame.
 func (f *frame) enter(body *ast.BlockStmt, sig *types.Signature, receiver value, c call) value {
 	v := visit{site: c.site, body: body, shared: slices.ContainsFunc(slices.Concat(receiver, tuple(c.args)), reference.isShared)}
-	if f.active[v] || !f.mayVisit(v) {
+	if f.active[v] || !f.mayVisit(v) { // a recursive call, or too many visits
 		return f.unknownResult(c)
 	}
 	f.active[v] = true
@@ -144,6 +146,7 @@ func (f *frame) selectMethod(x ast.Expr, kind types.SelectionKind, m *types.Func
 	if kind == types.MethodVal {
 		return f.method(f.place(x), f.typeOf(x), m, 0)
 	}
+	// A method expression, T.m, takes the receiver as its first argument.
 	return f.newFunction(nil, func(c call) value {
 		bound := f.method(f.allocate(c.arg(0)), f.typeOf(x), m, 0)
 		c.args = c.args[min(1, len(c.args)):]
@@ -158,6 +161,7 @@ func (a *analysis) method(places []place, t types.Type, m *types.Func, depth int
 	if !ok || depth > maxEmbedding {
 		return nil
 	}
+	// All indices but the last select embedded fields.
 	places, t = a.follow(places, t, indices[:len(indices)-1])
 	if types.IsInterface(t) {
 		return a.dispatch(a.load(places, t), t, fn, depth+1)
@@ -183,13 +187,14 @@ func hasPointerReceiver(fn *types.Func) bool {
 func (a *analysis) dispatch(v value, iface types.Type, m *types.Func, depth int) (methods value) {
 	seen := map[dynamicType]bool{}
 	for _, r := range v {
+		// A path that is not empty leads into the value, and is not the value itself.
 		if r.at != "" || seen[r.typ] {
 			continue
 		}
 		seen[r.typ] = true
 		receiver := v.without(func(other reference) bool { return other.at == "" && other.typ != r.typ })
 		switch t := r.typ.named; {
-		case t == nil:
+		case t == nil: // the dynamic type is unknown
 			methods = methods.with(a.anyMethod(receiver, iface, m))
 		case r.typ.pointer:
 			methods = methods.with(a.method(a.allocate(receiver), types.NewPointer(t), m, depth))

@@ -102,15 +102,15 @@ func (f *frame) compute(x ast.Expr) value {
 		} else if isFunction {
 			return f.function(fn, nil, nil)
 		}
-	case *ast.IndexListExpr:
+	case *ast.IndexListExpr: // a generic function with type arguments
 		return f.eval(x.X)
 	case *ast.IndexExpr:
-		if f.Info.Types[x.Index].IsType() {
+		if f.Info.Types[x.Index].IsType() { // a generic function with a type argument
 			return f.eval(x.X)
 		}
-	case *ast.StarExpr:
+	case *ast.StarExpr: // loaded below, like a variable
 	case *ast.SliceExpr:
-		f.evalList([]ast.Expr{x.Low, x.High, x.Max}, 0)
+		f.evalList([]ast.Expr{x.Low, x.High, x.Max}, 0) // only for the side effects
 		v := pointerTo(f.container(x.X))
 		for i := range v {
 			v[i].short = x.High != nil && !x.Slice3
@@ -144,7 +144,7 @@ func (f *frame) unary(x *ast.UnaryExpr) value {
 	if x.Op != token.ARROW {
 		return nil
 	}
-	f.change(channels)
+	f.change(channels) // a receive changes the channel
 	return f.load(inside(channels, elementStep), f.typeOf(x))
 }
 

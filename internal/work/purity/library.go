@@ -87,7 +87,7 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 	case "sync.OnceFunc", "sync.OnceValue", "sync.OnceValues":
 		result := a.callOnce(false, c)
 		return a.newFunction(result, func(call) value { return result })
-	case "iter.Pull", "iter.Pull2":
+	case "iter.Pull", "iter.Pull2": // each call of next advances a position
 		position := a.allocate(nil)
 		next := a.newFunction(pointerTo(position), func(c call) value {
 			a.change(position)
@@ -95,6 +95,7 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 		})
 		return next.under(resultStep(0))
 	case "container/heap.Push", "container/heap.Pop":
+		// These call the method with the same name of their first argument.
 		c.args, receiver = c.args[min(1, len(c.args)):], c.arg(0)
 		return a.invoke(a.dispatch(receiver, fn.Signature().Params().At(0).Type(), fn, 0), c)
 	case "slices.MinFunc", "slices.MaxFunc":
@@ -106,7 +107,7 @@ func (a *analysis) callLibrary(fn *types.Func, t types.Type, receiver value, c c
 		return nil
 	case "math/rand.Seed":
 		a.seed(fn.Pkg(), c)
-	case "sort.IsSorted":
+	case "sort.IsSorted": // it takes a sort.Interface, but calls no Swap
 		return nil
 	}
 	if drawsGlobally(name) {
@@ -147,7 +148,7 @@ func (a *analysis) useReceiver(name string, fn *types.Func, receiver value, c ca
 	switch {
 	case setsBigNumber(fn), changesReceiver(name), generator(name) && !describes(name):
 		a.change(receiver.targets())
-	case draws(name):
+	case draws(name): // draw from each value that the receiver is or holds
 		held := receiver
 		for _, r := range receiver {
 			if r.to.object != nil {
@@ -156,7 +157,7 @@ func (a *analysis) useReceiver(name string, fn *types.Func, receiver value, c ca
 		}
 		for _, r := range held {
 			if r.typ.named != nil {
-				r.at = ""
+				r.at = "" // treat the reference as a value of its own
 				a.draw(value{r}, invalid, c)
 			}
 		}
@@ -176,8 +177,8 @@ func setsBigNumber(fn *types.Func) bool {
 	return types.Identical(sig.Results().At(0).Type(), sig.Recv().Type())
 }
 
-// share gives the new memory of a result to the package variable to which v refers, if there is
-// one.
+// share makes the new memory of a result belong to the package variable to which v refers, if there
+// is one.
 func share(result, v value) {
 	for _, p := range v.targets() {
 		if p.owner != nil {
@@ -229,7 +230,7 @@ func (a *analysis) passToLibrary(name string, sig *types.Signature, i int, c cal
 		}
 	default: // it can be a function, or have functions in its fields
 		for _, r := range arg {
-			r.at = ""
+			r.at = "" // treat the reference as a value of its own
 			a.invoke(value{r}, call{site: c.site})
 		}
 	}

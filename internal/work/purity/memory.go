@@ -130,6 +130,7 @@ func (v value) withType(t types.Type) value {
 		t, d.pointer = p.Elem(), true
 	}
 	d.named, _ = types.Unalias(t).(*types.Named)
+	// Replace the reference without a target that records the old type.
 	v = v.without(func(r reference) bool { return r.at == "" && r.to.object == nil })
 	if d.named != nil && len(v.targets()) == 0 {
 		v = append(v, reference{})
@@ -173,8 +174,8 @@ func (a *analysis) allocate(content value) []place {
 	return []place{{object: &object{content: content, born: a.objects}}}
 }
 
-// unknown returns a value of type t whose references lead to opaque memory of the given variable,
-// which can be nil.
+// unknown returns a value of type t whose references lead to memory with unknown content that
+// belongs to the given variable, which can be nil.
 func (a *analysis) unknown(t types.Type, owner *types.Var) value {
 	return a.load([]place{{object: &object{owner: owner, opaque: true}}}, t)
 }
@@ -190,6 +191,7 @@ func (a *analysis) load(places []place, t types.Type) (v value) {
 		if !p.opaque {
 			continue
 		}
+		// Opaque memory can have any reference that its type allows, so invent the missing ones.
 		for _, path := range referencePaths(t) {
 			if len(known.part(path)) == 0 {
 				target := a.allocate(nil)[0]
@@ -273,6 +275,8 @@ type branch struct {
 	before map[*object]value // the old contents of those that it has set
 }
 
+// set replaces the content of an object. Inside a branch it saves the old content of an object that
+// is older than the branch, so that oneOf can restore it.
 func (a *analysis) set(o *object, content value) {
 	if b := a.branch; b != nil && o.born <= b.began {
 		if _, saved := b.before[o]; !saved {
@@ -298,7 +302,7 @@ func (a *analysis) oneOf(branches ...func()) (gained bool) {
 	a.branch = outer
 	for o, contents := range outcomes {
 		var union value
-		if len(contents) < len(branches) {
+		if len(contents) < len(branches) { // some branch has left the object unchanged
 			union = o.content
 		}
 		for _, content := range contents {

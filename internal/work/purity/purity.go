@@ -91,7 +91,8 @@ func (p Program) Check(function string) *api.Finding {
 	return warning.RefusalOfNew(warning.PackageVariables, function, text, function, noun, strings.Join(names, ", "), source, Mark)
 }
 
-// changes returns the variables that a call of a function changes.
+// changes returns the variables that a call of a function changes, each with the name of the
+// function that changes it first.
 func (p Program) changes(function types.Object) map[*types.Var]string {
 	a := &analysis{Program: p, bodies: map[*types.Func]*ast.FuncDecl{}, methods: map[string][]*types.Func{},
 		variables: map[*types.Var]*object{}, watched: map[*types.Var]bool{},
@@ -125,6 +126,7 @@ func (a *analysis) declare(pkg Package) {
 		if !ok {
 			continue
 		}
+		// The directive go:embed can fill a slice.
 		_, mayBeEmbedded := v.Type().Underlying().(*types.Slice)
 		a.variables[v] = &object{owner: v, opaque: a.Stored || mayBeEmbedded}
 		if !slices.Contains(pkg.Caches, name) {

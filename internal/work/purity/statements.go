@@ -28,7 +28,7 @@ func (a *analysis) newFrame(captured map[*types.Var][]place) *frame {
 
 // variable returns the place of a variable.
 func (f *frame) variable(v *types.Var) []place {
-	if v.Pkg() == nil || v.Parent() != v.Pkg().Scope() {
+	if v.Pkg() == nil || v.Parent() != v.Pkg().Scope() { // a local variable
 		return f.locals[v]
 	}
 	if f.variables[v] == nil { // it belongs to a library
@@ -150,7 +150,7 @@ func (f *frame) runIf(s *ast.IfStmt) {
 	switch {
 	case isConstant && constant.BoolVal(known):
 		f.run(s.Body)
-	case isConstant, f.setsUnusedDefault(s):
+	case isConstant, f.setsUnusedDefault(s): // the body never runs
 		f.run(s.Else)
 	case s.Else == nil && f.testsSharedMemory(s.Cond): // as in "if c.rows != nil { c.rows = clone(c.rows) }"
 		f.run(s.Body)
@@ -218,7 +218,7 @@ func (f *frame) runRange(s *ast.RangeStmt) {
 		key = f.load(inside(places, keyStep), u.Key())
 	case *types.Chan:
 		f.change(places)
-		key = element
+		key = element // the only variable of a range over a channel gets the elements
 	case *types.Signature:
 		key = element // of an iterator from a library
 		yield := f.newFunction(nil, func(c call) value {

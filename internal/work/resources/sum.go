@@ -40,7 +40,8 @@ func (s *Sum) change(requirement Amounts, sign int64) {
 	if requirement.Memory == 0 {
 		s.noMemory += sign
 	}
-	if len(requirement.Counted) == 0 { // a loop over no entries takes longer than all the above
+	// Only for speed: a loop over no entries takes longer than all the code above.
+	if len(requirement.Counted) == 0 {
 		return
 	}
 	for name, n := range requirement.Counted {
@@ -91,6 +92,7 @@ func (s *Sum) Plus(requirement Amounts, count int) Sum {
 func (s *Sum) With(other *Sum) Sum {
 	c := s.clone()
 	c.change(other.asked, 1)
+	// The call of change has counted other as one attempt, so set the true numbers.
 	c.noCPUs, c.noMemory = s.noCPUs+other.noCPUs, s.noMemory+other.noMemory
 	return c
 }
@@ -99,6 +101,7 @@ func (s *Sum) With(other *Sum) Sum {
 func (s *Sum) Minus(part *Sum) Sum {
 	c := s.clone()
 	c.change(part.asked, -1)
+	// The call of change has counted part as one attempt, so set the true numbers.
 	c.noCPUs, c.noMemory = s.noCPUs-part.noCPUs, s.noMemory-part.noMemory
 	return c
 }

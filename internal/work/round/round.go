@@ -65,7 +65,7 @@ func (c *Pipe) Shorten(p Place) Place {
 func (c *Pipe) Pass(p Place) Place {
 	if len(p.Group) > 0 {
 		c.last = p.Group
-	} else if p.Round > 0 {
+	} else if p.Round > 0 { // the sender has left the group out
 		p.Group = c.last
 	}
 	return p

@@ -18,7 +18,7 @@ func (c Counts) Removal() string {
 	}
 	var parts []string
 	for _, s := range slices.Sorted(maps.Keys(c)) {
-		name := cmp.Or(s.String(), "unknown") // tasks from before level 9 can lack a source
+		name := cmp.Or(s.String(), "unknown") // tasks from before feature level 9 can lack a source
 		parts = append(parts, fmt.Sprintf("%s %d", name, c[s]))
 	}
 	return "the IDs of removed tasks no longer prevent duplicates; removed by source: " + strings.Join(parts, ", ")

@@ -56,6 +56,7 @@ func Names() (names []string) {
 // Named returns the first source with a name. For any other text it returns 0, to which no rule
 // applies.
 func Named(name string) Source {
+	// Row 0 of the table is empty.
 	return Source(max(slices.IndexFunc(table[:], func(r row) bool { return r.name == name }), 0))
 }
 

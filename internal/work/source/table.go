@@ -80,8 +80,8 @@ func (s Source) Answers() bool { return table[s].awaited.returned == Answer }
 func (s Source) KeepsStart() bool { return table[s].keepsStart }
 
 // Bound reports whether the task is a part of its object, the namespace whose method it calls. The
-// removal of the object ends it. Until the object ends it, a failed task stays beyond its retention
-// period, and afterwards nobody can retry it.
+// removal of the object ends the task. A failed task stays beyond its retention period until the
+// object ends it, and afterwards nobody can retry it.
 func (s Source) Bound() bool { return table[s].bound }
 
 // Owed reports whether the object of a Bound task waits for it even after an operator has cancelled

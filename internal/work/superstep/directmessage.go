@@ -133,6 +133,7 @@ func ReadDirectMessages(r *wire.Reader) []DirectMessage {
 	var l DirectMessage
 	for ; n > 0 && r.Err() == nil; n-- {
 		l.From, l.To = int(r.Uint()), int(r.Uint())
+		// A repeated message keeps the body that l has from its predecessor.
 		if isRepeated := r.Bool(); !isRepeated {
 			if call := r.Bytes(); string(call) != l.Call { // most direct messages can share the string
 				l.Call = string(call)

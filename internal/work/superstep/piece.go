@@ -55,13 +55,13 @@ func (j *Joiner) Add(piece []byte, rest, limit uint64) ([]byte, error) {
 	switch {
 	case size == 0, rest > limit:
 		return nil, ErrPieces
-	case j.head != nil:
+	case j.head != nil: // a further piece, which must match the announced rest
 		if size+rest != j.rest {
 			return nil, ErrPieces
 		}
 	case size+rest > limit:
 		return nil, ErrPieces
-	case rest == 0:
+	case rest == 0: // the only piece
 		return piece, nil
 	default:
 		j.head = make([]byte, 0, size+rest)

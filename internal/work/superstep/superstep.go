@@ -82,8 +82,8 @@ const (
 type Batch struct {
 	Place
 	Order Order
-	// Unheard means with End that the leader has not used the worker's answer to this superstep.
-	// The worker must have begun the superstep, and its reporting tasks carry the call outputs.
+	// Unheard is set with End if the leader has not used the worker's answer to this superstep. The
+	// worker must have begun the superstep, and its reporting tasks carry the call outputs.
 	Unheard bool
 
 	Members        []string        // those on this worker, by position; only in its first batch
@@ -160,7 +160,7 @@ type Answer struct {
 
 	Delivered      uint64 // direct messages that its members have got in this superstep
 	Local          uint64 // direct messages for the next superstep that stay on the worker
-	Votes          uint64 // its members that have voted in this round
+	Votes          uint64 // its members that have voted in this round to stop the loop
 	CallOutputs    []CallOutput
 	DirectMessages []DirectMessage // for other workers, by the sender's position and then in the order of sending
 }

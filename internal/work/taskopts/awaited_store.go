@@ -6,7 +6,7 @@ type storeKey struct{}
 
 // UntilStored returns a context for a loop in a farm that ends with the caller, so that rounds
 // which are not stored by then would be lost. If the context is cancelled, the library waits for
-// the loop's last store without a limit. A deadline keeps the limit.
+// the loop's last store without a limit. If its deadline passes instead, the usual limit applies.
 func UntilStored(ctx context.Context) context.Context {
 	return context.WithValue(ctx, storeKey{}, true)
 }

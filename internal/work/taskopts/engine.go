@@ -27,7 +27,7 @@ const EngineVariable = "FARM_ENGINE"
 // a request without an engine gets the vm.
 func EngineFromEnvironment() (string, error) {
 	switch name := os.Getenv(EngineVariable); name {
-	case "", "vm", "ssa":
+	case "", "vm", "ssa": // "ssa" is another name of the vm
 		return "", nil
 	case "yaegi":
 		return name, nil

@@ -29,7 +29,8 @@ type place struct {
 
 // placeOf returns the place of a field of the struct t.
 func placeOf(t reflect.Type, field reflect.StructField) (p place) {
-	for _, i := range field.Index { // Field panics for an embedded pointer
+	// A promoted field has a path of indexes; Field panics for an embedded pointer.
+	for _, i := range field.Index {
 		p.offset, t = p.offset+t.Field(i).Offset, t.Field(i).Type
 	}
 	switch kind := t.Kind(); {
@@ -47,6 +48,8 @@ var integers = []reflect.Kind{reflect.Int, reflect.Int32, reflect.Int64, reflect
 // possible reports whether the step can convert between its fields. A time converts to Unix
 // nanoseconds.
 func (s step) possible() bool {
+	// Ordering the two kinds makes the test independent of the direction. The only struct is
+	// time.Time.
 	low, high := min(s.to.kind, s.from.kind), max(s.to.kind, s.from.kind)
 	return low == high && low != reflect.Invalid || low == reflect.Int64 && high == reflect.Struct ||
 		slices.Contains(integers, low) && slices.Contains(integers, high)
@@ -78,6 +81,7 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 	if to.Type.Kind() != reflect.Struct || from.Type.Kind() != reflect.Struct {
 		panic(fmt.Sprintf("taskopts: cannot copy %v.%s (%v) to %v (%v)", fromStruct, name, from.Type, toStruct, to.Type))
 	}
+	// The option is a struct, such as UniqueKey: copy its fields one by one.
 	for part := range from.Type.Fields() {
 		for _, s := range stepsFor(part.Name, to.Type, from.Type) {
 			s.to.offset += whole.to.offset
@@ -89,7 +93,8 @@ func stepsFor(name string, toStruct, fromStruct reflect.Type) (steps []step) {
 }
 
 // fieldOf returns the field for an option. The generated messages spell an abbreviation like a
-// word. A field with the tag option:"-" only has the name of an option.
+// word: Cpus for CPUs. A field with the tag option:"-" is no option, although it has the name of
+// one.
 func fieldOf(t reflect.Type, name string) (reflect.StructField, bool) {
 	if f, ok := t.FieldByName(name); ok {
 		return f, f.Tag.Get("option") != "-"
@@ -222,6 +227,7 @@ func (o *Values) Unshare() {
 // Size estimates the size of the options in a message. It counts the texts that a user chooses
 // freely.
 func (o *Values) Size() int {
+	// The loop adds AfterWhen, which is no free text, and misses the unique key.
 	n := len(o.Unique.Key) - len(o.AfterWhen)
 	for i := range Table {
 		_, f := o.field(i)

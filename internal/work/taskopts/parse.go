@@ -15,6 +15,7 @@ func (j *JSON) Values() (*Values, error) {
 	o, in := &Values{}, reflect.ValueOf(j).Elem()
 	for i := range Table {
 		row, to := o.field(i)
+		// An option without About has no field in JSON.
 		if row.About == "" || in.FieldByName(row.Name).IsZero() {
 			continue
 		}
@@ -38,10 +39,11 @@ func (j *JSON) Values() (*Values, error) {
 			reflect.ValueOf(to).Elem().Set(from)
 		}
 	}
-	if j.Backoff != "" && o.Backoff == 0 {
+	if j.Backoff != "" && o.Backoff == 0 { // the JSON has "0s", but in Values 0 means the default
 		o.Backoff = -1 // no wait
 	}
 	var err error
+	// UniqueWhile is either a duration or a word.
 	if o.Unique.For, err = ParseDuration(j.UniqueWhile); err != nil {
 		o.Unique.While = j.UniqueWhile
 	}

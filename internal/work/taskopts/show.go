@@ -67,7 +67,7 @@ func textOf(f reflect.Value) string {
 		return strings.Join(kinds.FormatLabels(v), ",")
 	case map[string]int:
 		return strings.Join(resources.FormatCounted(Counts[uint32](v)), ",")
-	case int64:
+	case int64: // Memory is the only int64
 		return resources.FormatSize(v)
 	}
 	return fmt.Sprint(f)
@@ -98,7 +98,7 @@ func (o *Values) JSON() (j JSON) {
 			to.SetString(textOf(f))
 		}
 	}
-	j.Deadline = cmp.Or(j.Deadline, j.Within)
+	j.Deadline = cmp.Or(j.Deadline, j.Within) // a schedule shows its Within as the deadline too
 	j.Unique, j.UniqueWhile = o.Unique.Key, o.Unique.While
 	if o.Unique.For > 0 {
 		j.UniqueWhile = o.Unique.For.String()

@@ -84,8 +84,8 @@ func (o *Values) Check() error {
 }
 
 // SubtaskDelay returns the delay that a subtask gets. A negative delay, as time.Until returns it
-// after an outage, means "now". It becomes the shortest delay instead of none, because only a chain
-// of timers can be endless.
+// after an outage, means "now". It becomes the shortest delay instead of none, so that a message
+// stays a timer: only a chain of timers may be endless.
 func SubtaskDelay(asked time.Duration) time.Duration {
 	if asked < 0 {
 		return time.Nanosecond
@@ -191,7 +191,7 @@ func FromRequest(s *api.Submit) (o Values) {
 		o.Unique = UniqueKey{Key: u.Key, While: u.While, For: time.Duration(u.Period)}
 	}
 	if o.Retries > 0 && o.Backoff == 0 {
-		o.Backoff = -1
+		o.Backoff = -1 // a request has the default filled in, so its 0 means no wait
 	}
 	return o
 }
@@ -223,6 +223,7 @@ func ChildPrefix(parent string) (prefix string, count int) {
 	if rest != "" {
 		rest += "/"
 	}
+	// count is the greatest number whose digits still fit: 9, 99, 999 and so on.
 	for range min(maxDerivedBytes-len(rest), enoughDigits) {
 		count = 10*count + 9
 	}

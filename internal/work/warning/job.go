@@ -6,7 +6,7 @@ import "fmt"
 // people and the placeholder {#} count from 1.
 func InputName(position uint64) string {
 	n, suffix := position+1, "th"
-	if last := n % 10; last >= 1 && last <= 3 && n%100/10 != 1 {
+	if last := n % 10; last >= 1 && last <= 3 && n%100/10 != 1 { // 11, 12 and 13 have "th"
 		suffix = [...]string{"st", "nd", "rd"}[last-1]
 	}
 	return fmt.Sprintf("input %d (the %d%s)", position, n, suffix)

@@ -18,17 +18,18 @@ type RerunError struct {
 	// To begin anew, stop the loops of Stop, and remove the namespaces of Remove.
 	Stop, Remove []string
 	CancelTimers bool // the removal must cancel timers that others have set
-	// KeepsID means that the work has had an effect that no removal of namespaces takes back. If
-	// Loop is set, that loop must be removed too. Other work needs a new ID.
+	// KeepsID means that the ID stays taken after the removal of the namespaces, because the work
+	// has had other effects. If Loop is set, removing that loop frees the ID. Other work needs a
+	// new ID.
 	KeepsID bool
 	Loop    string
 	// NeedsNewIDs means that any ID of the script can stay taken after the removal, for example by
 	// the namespace from which a fork was made. It takes precedence over KeepsID.
 	NeedsNewIDs bool
 
-	// Edited means that the ID has run with other code, or has set another value. Otherwise the
-	// user can go on with the present values, by repeating the call with the namespaces of Resume
-	// in StepOptions.Resume.
+	// Edited means that the ID has run with other code, or has set another value. Without Edited,
+	// the user can go on with the present values, by repeating the call with the namespaces of
+	// Resume in StepOptions.Resume.
 	Edited bool
 	Resume []string
 
@@ -55,6 +56,7 @@ func (e *RerunError) Advice() []string {
 	return append(lines, "to go on with the present values: "+cmp.Or(e.GoOn, "repeat the call with "+view+" in StepOptions.Resume"))
 }
 
+// anew returns the advice on how to begin anew: the commands to run, and how to start the script.
 func (e *RerunError) anew() string {
 	var commands []string
 	for _, id := range e.Stop {

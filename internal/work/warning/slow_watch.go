@@ -10,9 +10,9 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// A slow step is the load or the encoding of a whole large variable. It repeats if the same
-// variable has had one with the same cause at most maxPause, and at most maxVersions versions of
-// its namespace, before.
+// A slow step is the load or the encoding of a whole large variable. A step repeats an earlier one
+// if it has the same variable and cause, and follows within maxPause and within maxVersions
+// versions of its namespace.
 const (
 	// SlowRepeats is the number of such steps in a row that cause a warning.
 	SlowRepeats = 5
@@ -71,7 +71,7 @@ func (w *SlowWatch) count(key seriesKey, version uint64, now time.Time) int {
 	if !known && len(w.series) >= maxWatched {
 		maps.DeleteFunc(w.series, hasEnded)
 		if len(w.series) >= maxWatched {
-			return 1
+			return 1 // the table is full, so this series is not counted
 		}
 	}
 	if hasEnded(key, s) || version > s.version+maxVersions {

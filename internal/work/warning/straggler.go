@@ -36,9 +36,10 @@ type Straggler struct {
 	Node              string        // node of the worker, or empty
 	Inputs            uint64        // number of inputs in the task
 	Age               time.Duration // of the attempt
-	WillYield         bool          // it leaves its unstarted inputs to new tasks when the running one ends
-	CanSpeculate      bool          // the attempt could get a second one if its job asked for that
-	FailedOn          string        // worker on which another attempt has failed meanwhile, or empty
+	// The batch leaves its unstarted inputs to new tasks when its running input ends.
+	WillYield    bool
+	CanSpeculate bool   // the attempt could get a second one beside it if its job had --speculate
+	FailedOn     string // worker on which another attempt has failed meanwhile, or empty
 }
 
 // yieldGracePeriod is the age below which a batch that will yield gets no advice for a hung

@@ -15,6 +15,7 @@ func SplitStandardError(failure string) (cause, lastLine string) {
 	if !ok {
 		return failure, ""
 	}
+	// The message can end its cause with "; the end of standard error:".
 	cause = strings.TrimSuffix(strings.TrimSuffix(cause, " the end of"), ";")
 	return cause, strings.TrimSpace(lines[strings.LastIndexByte(lines, '\n')+1:])
 }

@@ -18,10 +18,10 @@ import (
 // Call is a request that has no answer yet.
 type Call struct {
 	msg      *api.Call
-	size     int // size of msg, in bytes
-	weight   int64
-	long     bool // the answer can take as long as a task runs, or until its queue has room
-	internal bool // the client itself makes this call, not its user
+	size     int   // size of msg, in bytes
+	weight   int64 // share of Conn.pendingCredit: size plus callOverhead
+	long     bool  // the answer can take as long as a task runs, or until its queue has room
+	internal bool  // the client itself makes this call, not its user
 	done     func(*api.Reply, error)
 	started  time.Time
 
@@ -55,6 +55,7 @@ func (c *Conn) Do(ctx context.Context, msg *api.Call, long bool) (*api.Reply, er
 		return a.reply, a.err
 	case <-ctx.Done():
 		if c.Abandon(cl) {
+			// A timeout gets further details, unless it already names the lack of room.
 			if err := cl.abandonError(ctx); cl.noRoom != nil || !errors.Is(err, ErrTimeout) {
 				return nil, err
 			}
@@ -127,7 +128,8 @@ func firstError(failed []error, calls int) error {
 }
 
 // Start queues a call. A goroutine of the connection calls done once with the result; done must not
-// block. Start itself waits only while the pending calls have reached maxPending.
+// block. long is as for Do. Start itself waits only while the pending calls have reached
+// maxPending.
 func (c *Conn) Start(ctx context.Context, msg *api.Call, long bool, done func(*api.Reply, error)) (*Call, error) {
 	c.addDefaultEngine(msg)
 	size := proto.Size(msg)
@@ -172,8 +174,9 @@ func submissionIn(msg *api.Call) *api.Submit {
 // farm can still accept a submission that the client has abandoned.
 const RoomRound = 10 * time.Second
 
-// waitForRoom prepares the next round of a submission that may wait for room. The round ends before
-// the deadline of the caller's context, so that the client learns the reason of the wait in time.
+// waitForRoom tells the node how long it may keep a submission that waits for room. That time ends
+// before the deadline of the caller's context, so that the client learns the reason of the wait in
+// time. Other calls stay unchanged.
 func (cl *Call) waitForRoom(now time.Time) {
 	s := cl.msg.GetSubmit()
 	if s.GetRoomWait() == 0 {
@@ -195,13 +198,13 @@ func (cl *Call) abandonError(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", ContextError(ctx), cl.noRoom)
 }
 
-// addCall makes a new call pending, and enqueues it unless it is held back. The caller must hold
-// mu.
+// addCall makes a new call pending, and enqueues it unless it is held back until the farm's feature
+// level is known. The caller must hold mu.
 func (c *Conn) addCall(cl *Call) {
 	c.seq++
 	cl.msg.Seq, cl.msg.LargeResults = c.seq, true
 	c.pending[c.seq] = cl
-	if c.dormant {
+	if c.dormant { // checkTimeouts sleeps while no call of the user is pending
 		c.dormant = false
 		select {
 		case c.active <- struct{}{}:
@@ -261,7 +264,8 @@ func (c *Conn) Abandon(cl *Call) bool {
 	if !c.removePending(cl) {
 		return false
 	}
-	if cl.msg.GetReadObject() != nil && !cl.sent.IsZero() { // it would keep a slot of a worker
+	// A read that has reached the node would keep a slot of a worker.
+	if cl.msg.GetReadObject() != nil && !cl.sent.IsZero() {
 		c.abandoned = append(c.abandoned, cl.msg.Seq)
 		c.wakeWriter()
 	}

@@ -48,7 +48,7 @@ func (p pacedUploads) Put(ctx context.Context, q *api.PutParts, opts ...grpc.Cal
 // WithChunkClient passes a client for the transfer of chunks to a callback. While no node can serve
 // the transfer, it repeats the callback, for at most the client's timeout.
 func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context, pc api.PartsClient) error) error {
-	var failing time.Time
+	var failing time.Time // when the present series of failures began
 	for try := 0; ; try++ {
 		node, err := c.Current(ctx)
 		if err != nil {
@@ -70,6 +70,8 @@ func (c *Conn) WithChunkClient(ctx context.Context, do func(ctx context.Context,
 			return ReplyError(r.Err)
 		}
 		busy := r != nil && r.Err.Reason == api.Reason_NO_ROOM // the node is storing the data of other clients
+		// The timeout begins again while the node is only busy, and after an attempt that has
+		// itself lasted longer than the timeout.
 		if busy || failing.IsZero() || time.Since(begun) > c.timeout {
 			failing = time.Now()
 		}

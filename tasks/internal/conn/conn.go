@@ -93,24 +93,24 @@ type Conn struct {
 	ctx           context.Context // cancelled by Close
 	cancel        context.CancelFunc
 	stopped       sync.WaitGroup
-	pendingCredit *semaphore.Weighted
-	uploadCredit  *semaphore.Weighted // see maxUploading
+	pendingCredit *semaphore.Weighted // bytes that further calls may take, of maxPending
+	uploadCredit  *semaphore.Weighted // bytes that further uploads may take, of maxUploading
 	wake          chan struct{}       // holds a token when queue has grown
 	active        chan struct{}       // holds a token when a new call must wake the dormant checkTimeouts
 
 	mu            sync.Mutex
 	closed        bool
-	seq           uint64
-	largeSeq      uint64 // value of seq when a large call last entered the queue
-	answeredSeq   uint64 // highest number that the node of the session has answered
-	pending       map[uint64]*Call
-	queue         []*Call
-	abandoned     []uint64      // numbers of abandoned reads, which the next message tells the node
-	session       *session      // current session; nil while there is no stream
-	changed       chan struct{} // closed and replaced when session changes
-	downSince     time.Time     // when the client last lost its connection; zero when a node answers
-	lastTransfer  time.Time     // when a transfer that delays answers last made progress
-	lastAccepted  time.Time     // when a node last served a large call
+	seq           uint64           // number of the newest call
+	largeSeq      uint64           // value of seq when a large call last entered the queue
+	answeredSeq   uint64           // highest number that the node of the session has answered
+	pending       map[uint64]*Call // calls without an answer, by number
+	queue         []*Call          // pending calls that write has yet to send
+	abandoned     []uint64         // numbers of abandoned reads, which the next message tells the node
+	session       *session         // current session; nil while there is no stream
+	changed       chan struct{}    // closed and replaced when session changes
+	downSince     time.Time        // when the client last lost its connection; zero when a node answers
+	lastTransfer  time.Time        // when a transfer that delays answers last made progress
+	lastAccepted  time.Time        // when a node last served a large call
 	lastErr       error
 	denied        error         // reason why the farm has refused the last attempt to connect, or nil
 	givenAddrs    []string      // addresses from the caller of Open
@@ -129,8 +129,8 @@ type Conn struct {
 	asksLeader bool   // followLeaderLevel has started
 	refusal    error  // ends the calls that would be held back, or nil
 
-	successor credential.Successor
-	slowDials int // number of times that connectLimit doubles
+	successor credential.Successor // notices that another farm has taken over givenAddrs
+	slowDials int                  // number of times that connectLimit doubles
 }
 
 // Open connects to the farm that has a node at one of the addresses, and returns when a node has

@@ -60,7 +60,7 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	c.mu.Lock()
 	// Only the first connection can prove that the token is wrong. Later, another farm may have
 	// taken the port of a single node.
-	first := c.cluster == ""
+	first := c.cluster == "" // no node has answered this client yet
 	if !first && slices.Contains(c.givenAddrs, addr) {
 		c.successor.Record(addr, err)
 		if c.successor.Err() != nil && c.session == nil {
@@ -114,8 +114,9 @@ func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 		c.successor = credential.Successor{}
 	}
 	switch {
-	case connected && fastest >= connectTimeout: // the limit stays, because a worker needs another connection
-	case fastest >= connectTimeout<<c.slowDials:
+	case connected && fastest >= connectTimeout:
+		// slowDials stays, because a worker needs a second connection.
+	case fastest >= connectTimeout<<c.slowDials: // all attempts have exceeded connectLimit
 		c.slowDials = min(c.slowDials+1, maxSlowDials)
 	default:
 		c.slowDials = 0

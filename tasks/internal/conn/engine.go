@@ -12,7 +12,7 @@ func (c *Conn) addDefaultEngine(msg *api.Call) {
 		return
 	}
 	for _, field := range defaultEngineFields(msg) {
-		if *field == "" { // the connection can still be reading a repeated call
+		if *field == "" { // write only once: the connection can still be reading a repeated call
 			*field = c.DefaultEngine
 		}
 	}

@@ -69,7 +69,7 @@ func ReplyError(e *api.Error) error {
 	case api.Code_UNAVAILABLE, api.Code_NOT_LEADER:
 		sentinel = ErrUnavailable
 	}
-	if r := e.Replay; r != nil {
+	if r := e.Replay; r != nil { // the ID is in use: the error tells the user how to run the work again
 		return &warning.RerunError{Err: &refusalError{sentinel: sentinel, message: warning.WithSafeAdvice(r.Cause)}, Stop: r.Stop, Remove: r.Remove,
 			CancelTimers: r.CancelTimers, KeepsID: r.KeepsId, NeedsNewIDs: r.NeedsNewIds, Edited: r.Edited, Resume: r.Missing}
 	}

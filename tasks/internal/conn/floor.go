@@ -29,7 +29,7 @@ var userAgent = fmt.Sprintf("farm-level/%d", api.NewestLevel)
 // oldFarmError is the refusal of a farm whose nodes cannot reach api.FloorLevel.
 type oldFarmError struct {
 	level uint64
-	nodes []string // those that support less than the floor
+	nodes []string // IDs of the members that support less than api.FloorLevel
 }
 
 func (e *oldFarmError) Error() string {
@@ -48,7 +48,7 @@ func (c *Conn) holdsBack(cl *Call) bool { return !c.hasFloor && cl.msg.GetStatus
 func (c *Conn) noteLevel(level uint64) {
 	c.level = max(c.level, level)
 	switch {
-	case c.hasFloor || c.closed:
+	case c.hasFloor || c.closed: // the level no longer matters
 	case level >= api.FloorLevel:
 		c.releaseCalls()
 	case !c.asksLeader:
@@ -106,7 +106,7 @@ func (c *Conn) judgeLevel(st *api.Status, err error) bool {
 		return c.hasFloor
 	}
 	if err == nil {
-		level := max(st.GetLevel(), 1) // the first release states none
+		level := max(st.GetLevel(), 1) // a node of the first release states no level
 		if old := membersBelowFloor(st); len(old) > 0 {
 			err = &oldFarmError{level: level, nodes: old}
 		} else {

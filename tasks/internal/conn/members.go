@@ -90,6 +90,7 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 		c.cluster = st.Cluster
 	}
 	c.askAfter = time.Duration(st.AskAfter)
+	// A prompt answer shortens answerTimeout again.
 	if time.Since(c.membersCall.started) < memberTimeout/2 {
 		c.stalls = max(c.stalls-1, 0)
 	}
@@ -108,7 +109,8 @@ func (c *Conn) updateMembers(s *session, st *api.Status) {
 		}
 		if move && n.Id == st.Leader && n.Api != s.addr && st.Term > c.movedTerm && c.session == s {
 			c.movedTerm, c.preferredAddr = st.Term, n.Api
-			c.nextAddr = max(slices.Index(addrs, s.addr), 0) // if the leader is out of reach, the client returns
+			// The client returns here if the leader is out of reach.
+			c.nextAddr = max(slices.Index(addrs, s.addr), 0)
 			s.fail(errMove)
 		}
 	}

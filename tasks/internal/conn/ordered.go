@@ -19,9 +19,10 @@ type sequence struct {
 	calls []*api.Call
 	each  func(i int, r *api.Reply)
 
-	failed []error         // for each call
-	old    []bool          // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
-	halted map[string]bool // namespaces with a task that the caller may repeat, and that later ones must not pass
+	failed []error // for each call
+	old    []bool  // for each call: its ID is in use, so the existence of that task proves nothing about earlier calls
+	// Namespaces with a temporary refusal; later tasks must not pass the refused one.
+	halted map[string]bool
 }
 
 // doInOrder is DoAll for a sequence.
@@ -51,7 +52,8 @@ func (s *sequence) submit(ctx context.Context) {
 		errs := s.send(ctx, round)
 		halted := len(s.halted)
 		again := s.settle(round, errs)
-		if last := len(errs) - 1; last < len(round)-1 { // that call could not start
+		// doAtOnce could not start the last call in errs.
+		if last := len(errs) - 1; last < len(round)-1 {
 			s.failed[round[last].index] = errs[last]
 			return
 		}
@@ -59,6 +61,7 @@ func (s *sequence) submit(ctx context.Context) {
 			return
 		}
 		settled := len(round) - len(again)
+		// Replace the calls of this round with the calls that need another round.
 		pending = pending[settled:]
 		copy(pending, again)
 		if len(s.halted) > halted {
@@ -103,6 +106,7 @@ func (s *sequence) settle(round []*link, errs []error) (again []int) {
 	for k, err := range errs {
 		l, task := round[k], round[k].call.GetSubmit()
 		needsOthers := task.Follows != "" || len(task.After) > 0
+		// The farm answers ErrNotFound while it lacks a task that this one follows or depends on.
 		isEarly := k > 0 && needsOthers && errors.Is(err, ErrNotFound)
 		isTemporary := RefusedFor(err, api.Reason_NO_ROOM) || RefusedFor(err, api.Reason_MISSING_CHUNKS)
 		isDuplicate := l.original != nil && l.original.task != ""

@@ -41,7 +41,7 @@ func (s *sequence) newRound(indexes []int) []*link {
 // chain gives each submission of a round the task that it follows.
 func (s *sequence) chain(round []*link, isFirstRound bool) {
 	sharesKeys := namespacesSharingKeys(round)
-	last := map[string]string{}     // by chain
+	last := map[string]string{}     // ID of the task that the next submission follows, by chain
 	originals := map[string]*link{} // by unique key
 	for _, l := range round {
 		task := l.call.GetSubmit()
@@ -49,12 +49,12 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 		if sharesKeys[chain] {
 			chain = sharedChain
 		}
-		if chain == "" {
+		if chain == "" { // a task without a namespace needs no order
 			continue
 		}
 		original := originals[task.Unique.GetKey()]
 		if original != nil && standsFor(original.call.GetSubmit(), task) {
-			l.original, task.Follows = original, task.Id
+			l.original, task.Follows = original, task.Id // following itself, it can never create a task
 			continue
 		}
 		task.Follows = last[chain]
@@ -62,7 +62,8 @@ func (s *sequence) chain(round []*link, isFirstRound bool) {
 			continue
 		}
 		last[chain] = task.Id
-		// An idle farm starts a task at once, and so frees such a key before the next submission.
+		// With While "queued", a key is free once its task starts. An idle farm starts the task
+		// before the next submission arrives.
 		mayBeFreeAtOnce := isFirstRound && task.Unique.GetWhile() == "queued"
 		if task.Unique.GetKey() != "" && !mayBeFreeAtOnce {
 			originals[task.Unique.Key] = l
@@ -79,8 +80,8 @@ func standsFor(first, later *api.Submit) bool {
 	return first.Id != later.Id && first.Job == later.Job && sameDeadline && sameDependencies
 }
 
-// namespacesSharingKeys returns the members of sharedChain. The name "" stands for all private
-// tasks.
+// namespacesSharingKeys returns the namespaces that belong to sharedChain. The name "" stands for
+// all tasks without a namespace.
 func namespacesSharingKeys(round []*link) map[string]bool {
 	sharing := map[string]bool{}
 	namespaces := map[string]string{} // by unique key

@@ -18,7 +18,7 @@ func isUrgent(msg *api.Call) bool {
 	case *api.Call_Status, *api.Call_Cancel, *api.Call_CancelJob, *api.Call_RemoveJob:
 		return true
 	case *api.Call_GetJob: // the removal of a job begins with it
-		return !msg.GetGetJob().GetWait() && !msg.Stale
+		return !msg.GetGetJob().GetWait() && !msg.Stale // a Stale read accepts any node's state
 	}
 	return false
 }
@@ -32,6 +32,8 @@ func (c *Conn) congestedSession() *session {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// The stream is free if a call gets credit and the node has answered the newest large call, or
+	// a later one.
 	if !c.hasFloor || (hasCredit && c.answeredSeq >= c.largeSeq) {
 		return nil
 	}

@@ -32,8 +32,8 @@ type session struct {
 	ctx    context.Context
 	fail   context.CancelCauseFunc
 
-	probe       *slowlink.Probe
-	acknowledge chan struct{} // holds a token when an empty message is due
+	probe       *slowlink.Probe // tells whether bytes arrive from the node
+	acknowledge chan struct{}   // holds a token when an empty message is due
 
 	// Conn.mu guards the fields below.
 	lastReply  time.Time // when the newest reply arrived, not counting replies to the client's own calls
@@ -47,7 +47,7 @@ type session struct {
 func (c *Conn) run() {
 	failures := 0 // failures in a row
 	for c.ctx.Err() == nil {
-		s, round, err := c.openAny()
+		s, round, err := c.openAny() // round is the number of known addresses
 		c.setDenied(err)
 		if err != nil {
 			failures += round - 1 // openAny has tried each address
@@ -67,7 +67,7 @@ func (c *Conn) run() {
 		if c.downSince.IsZero() {
 			c.downSince = time.Now()
 		}
-		slower := c.slowness() // the idle clients of many workers have failed together
+		slower := c.slowness() // the idle clients of a large farm fail together, so they pause longer
 		c.mu.Unlock()
 		// Try each address once before the first pause.
 		failures++
@@ -167,6 +167,7 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 						x.fail(errMove)
 					}
 				}
+				// Close the connections of the other attempts if they still succeed.
 				c.stopped.Go(func() {
 					for range pending {
 						if late := <-answers; late.err == nil {
@@ -177,7 +178,7 @@ func (c *Conn) openAny() (s *session, round int, err error) {
 				return a.s, round, nil
 			}
 			a.s.fail(a.err)
-			if errors.Is(a.err, ErrDenied) {
+			if errors.Is(a.err, ErrDenied) { // a refusal of the client outranks other errors
 				err = a.err
 			} else if !errors.Is(err, ErrDenied) {
 				err = fmt.Errorf("%s: %w", a.s.addr, a.err)
@@ -205,7 +206,9 @@ func (c *Conn) open(s *session) error {
 	c.mu.Lock()
 	first := c.cluster == ""
 	c.mu.Unlock()
-	if first { // the client cannot notice yet that an outdated address leads to another farm
+	// Without the cluster's ID, the client would not notice that an outdated address leads to
+	// another farm.
+	if first {
 		if err := hosts.Refresh(s.ctx, s.addr); err != nil {
 			return err
 		}
@@ -299,7 +302,8 @@ func (c *Conn) beginSession(s *session) {
 // write sends the queued calls, as many in one message as fit.
 func (c *Conn) write(s *session) {
 	for {
-		abandoned := c.takeAbandoned() // first, so that it has no call of this batch
+		// Before nextBatch, so that the message abandons none of its own calls.
+		abandoned := c.takeAbandoned()
 		batch := c.nextBatch()
 		if len(batch)+len(abandoned) == 0 {
 			select {
@@ -440,7 +444,7 @@ func (c *Conn) read(s *session) error {
 func (c *Conn) retryLater(s *session, cl *Call, why *api.Error, now time.Time) {
 	if cl.internal {
 		c.removePending(cl)
-		c.noteLevel(0)
+		c.noteLevel(0) // 0: the node has not stated a level
 		return
 	}
 	c.lastErr = fmt.Errorf("%s: %s", s.addr, why.Message)

@@ -66,7 +66,8 @@ func (c *Conn) timedOut(cl *Call, now time.Time) bool {
 	}
 	if cl.long {
 		if !cl.sent.IsZero() && now.Sub(cl.sent) > c.timeout/3*2 {
-			cl.refusedSince = time.Time{} // a node has accepted the call after all
+			// The node has kept the repeated call for long, so it has accepted it.
+			cl.refusedSince = time.Time{}
 		}
 		switch {
 		case !cl.refusedSince.IsZero():
@@ -88,7 +89,7 @@ func (c *Conn) checkSession(now time.Time) {
 		return
 	}
 	c.observeTransfer(s, now)
-	if now.Sub(c.lastTransfer) <= memberTimeout {
+	if now.Sub(c.lastTransfer) <= memberTimeout { // a slow transfer excuses the node's silence
 		return
 	}
 	owed := func(cl *Call, limit time.Duration) bool { return !cl.sent.IsZero() && now.Sub(cl.sent) > limit }

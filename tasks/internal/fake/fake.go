@@ -127,6 +127,7 @@ func (n *Node) record(batch []*api.Call) {
 	defer n.mu.Unlock()
 	before := len(n.calls)
 	for _, c := range batch {
+		// Not a question that the client asks by itself.
 		if c.GetStatus() == nil || !c.Stale && !c.GetStatus().GetMembers() {
 			n.calls = append(n.calls, c)
 		}

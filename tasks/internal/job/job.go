@@ -65,7 +65,8 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 
 	limit := &read.Limit{StopAfter: job.StopAfter(), HasFold: m.HasFold()}
 	out.Read.Limit = limit
-	if m.Spec.IsStage() && m.KeepInputs && plan.Template != nil { // its tasks come from lists, which lack the standard error
+	// The tasks of a pipeline's stage come from lists, which lack the standard error.
+	if m.Spec.IsStage() && m.KeepInputs && plan.Template != nil {
 		out.Read.Stderr = true
 	}
 	results := read.New(farm, m.ID, stream, out.Read)
@@ -77,11 +78,14 @@ func Run(ctx context.Context, farm record.Farm, m *describe.Map, progress *send.
 
 	switch {
 	case stream.Finished():
+		// A job with Here has left a file in the client's folder, its mark, by which workers
+		// recognize that folder.
 		job.RemoveMarks(ctx)
 		if err != nil && ctx.Err() != nil { // joined tasks can still run
 			return job.Abandon(ctx, err)
 		}
-	// The farm has stopped the job, so there is nothing to cancel.
+	// The farm has stopped the job at its limit of failed inputs, or because its fold could not
+	// begin. So there is nothing to cancel.
 	case limit.ByFarm:
 	case limit.Reached != nil || !more:
 		_ = job.Abandon(ctx, nil) // without a cause, it returns nil

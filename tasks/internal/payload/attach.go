@@ -27,8 +27,8 @@ type Content struct {
 	Files     map[string][]byte
 	Grants    []string
 	Stored    *api.Manifest // shared files that only the farm has, for the task of a schedule
-	Store     Store
-	Arguments *Parcel // of a method, if they are large
+	Store     Store         // replaces the files of this machine; can be nil
+	Arguments *Parcel       // of a method, if they are large
 
 	Attributes bool // the files keep their modes and the order of their times
 }
@@ -47,7 +47,7 @@ func (a Attachments) With(p *Program) Attachments {
 	if p == nil {
 		return a
 	}
-	files := a.Parcels[len(a.Message.GetProgram()):]
+	files := a.Parcels[len(a.Message.GetProgram()):] // the executables come first in Parcels
 	a.Message, a.Parcels = &api.Attachments{Shared: a.Message.GetShared(), Input: a.Message.GetInput()}, nil
 	for _, e := range p.executables {
 		a.Message.Program = append(a.Message.Program, &api.Executable{Arch: e.arch, Content: e.Manifest})
@@ -109,7 +109,7 @@ func (f Content) sources() ([]bundle.Source, error) {
 		if err != nil {
 			return nil, err
 		}
-		source.Project = true
+		source.Project = true // leaves out .git and the data of local farms
 		sources = append(sources, source)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Files)) {
@@ -143,8 +143,9 @@ func (f Content) provides(sources []bundle.Source, program string) bool {
 	if slices.ContainsFunc(f.grantedFolders(), inside) {
 		return true
 	}
+	// The first test excludes a program outside the current folder.
 	return name == path.Clean(program) && slices.ContainsFunc(sources, func(s bundle.Source) bool {
-		if s.Name == "." {
+		if s.Name == "." { // a whole folder is shared as the private folder itself
 			_, err := os.Stat(path.Join(s.Path, name))
 			return err == nil
 		}

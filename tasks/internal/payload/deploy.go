@@ -32,7 +32,7 @@ func (s loadedSource) origin(ctx context.Context, p *Program) Origin {
 	return o
 }
 
-// Annotate adds the constants and the hazards of fields to the description of a program that
+// Annotate adds the constants and warnings about stored fields to the description of a program that
 // has passed CheckMethods. After an error the description is still valid.
 func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
 	s := p.source.(loadedSource)
@@ -41,8 +41,8 @@ func (p *Program) Annotate(ctx context.Context, d *schema.Description) error {
 	return err
 }
 
-// MarkSpareTypes is like Annotate for the uses of the types in interfaces. It needs the folder as
-// it was at the build.
+// MarkSpareTypes is like Annotate, but records how the program uses the types that its interfaces
+// can hold. It needs the folder as it was at the build.
 func (p *Program) MarkSpareTypes(ctx context.Context, d *schema.Description) error {
 	s := p.source.(loadedSource)
 	if !slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Holds) > 0 }) {
@@ -77,6 +77,7 @@ func (p *Program) CheckOnces(ctx context.Context, method string) error {
 
 // CheckMethods returns an error unless a deployment can have the program.
 func (p *Program) CheckMethods() error {
+	// A program without source has no such method.
 	source, isBuilt := p.source.(interface{ CheckMethods() error })
 	if !isBuilt {
 		return fmt.Errorf("%w: a deployment needs a Program from Client.Build", conn.ErrInvalid)

@@ -51,7 +51,7 @@ func (p *Parcel) DescribeBundle(ctx context.Context) error {
 		return p.describe(ctx)
 	}
 	p.Manifest = readManifest(p.cached)
-	if int64(p.Manifest.GetSize()) == p.Size {
+	if int64(p.Manifest.GetSize()) == p.Size { // false for a nil manifest
 		return nil
 	}
 	if err := p.describe(ctx); err != nil {
@@ -61,8 +61,8 @@ func (p *Parcel) DescribeBundle(ctx context.Context) error {
 	return nil
 }
 
-// readManifest returns nil if the file is missing or damaged. A file has the hash of the manifest,
-// and the manifest.
+// readManifest returns nil if the file is missing or damaged. A file has the hash of the encoded
+// manifest, followed by that encoding.
 func readManifest(path string) *api.Manifest {
 	b, err := os.ReadFile(path)
 	m := &api.Manifest{}

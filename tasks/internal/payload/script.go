@@ -64,7 +64,8 @@ func nameInFolder(executable string) string {
 	return path.Base(executable)
 }
 
-// CommandLine returns a command line that begins with name as the worker needs it.
+// CommandLine returns a command line as the worker needs it. If the line begins with name, and that
+// program travels from outside the current folder, "../bin/tool" becomes "./tool".
 func CommandLine(command []string, name string) []string {
 	if !Travels(name) || filepath.IsLocal(name) || !strings.HasPrefix(strings.TrimSpace(command[0]), name) {
 		return command

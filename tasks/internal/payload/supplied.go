@@ -26,7 +26,7 @@ func (s Store) Source(name, from string) (bundle.Source, error) {
 		return bundle.Source{Name: name, Path: from}, nil
 	}
 	key := path.Clean(filepath.ToSlash(from))
-	if _, isFolder := s[key+"/"]; isFolder {
+	if _, isFolder := s[key+"/"]; isFolder { // the key of a folder ends with a slash
 		return bundle.Source{Name: name, EmptyFolder: true}, nil
 	}
 	f := s[key]

@@ -222,7 +222,7 @@ func (c *Carrier) Upload(ctx context.Context, parcels []*Parcel, progress *Meter
 	u := transfer.NewUploader(ctx, c.putChunks)
 	u.Progress = progress.Add
 	for _, p := range parcels {
-		u.Keep(p.Manifest) // also of those that the farm has
+		u.Keep(p.Manifest) // also the chunks of parcels that the farm has
 	}
 	for _, p := range lacking {
 		m, err := u.Add(p.content)
@@ -256,7 +256,7 @@ func (c *Carrier) selectLacking(ctx context.Context, parcels []*Parcel, progress
 			return nil, err
 		case n == 0:
 			progress.Add(p.Size)
-		case p.content == nil:
+		case p.content == nil: // only the farm has this parcel, so the client cannot send it
 			if err := c.checkKept(ctx, p); err != nil {
 				return nil, err
 			}
@@ -290,7 +290,7 @@ func (c *Carrier) lackingBytes(ctx context.Context, m *api.Manifest) (int64, err
 			if r.GetError() != nil {
 				return &transfer.RefusedError{Err: r.Error}
 			}
-			lacking += len(r.GetHashes())
+			lacking += len(r.GetHashes()) // the answer has the hashes of the missing chunks
 			return err
 		})
 		if err != nil {
@@ -360,7 +360,9 @@ func (c *Carrier) MissingBytes(ctx context.Context, parcels []*Parcel) (bytes in
 // Do makes a call that refers to parcels.
 func (c *Carrier) Do(ctx context.Context, call *api.Call, parcels []*Parcel) (r *api.Reply, err error) {
 	err = c.withParcels(ctx, parcels, func() (err error) {
-		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait() || call.GetDeploy() != nil) // a deployment waits for the stores of loops
+		// A long call if it waits for a result, or for loops to store their state before a
+		// deployment.
+		r, err = c.conn.Do(ctx, proto.CloneOf(call), call.GetSubmit().GetWait() || call.GetDeploy() != nil)
 		return err
 	})
 	return r, err

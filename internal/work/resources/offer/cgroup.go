@@ -62,8 +62,8 @@ func groupFolders(root fs.FS, controller string) (dirs []string) {
 	groups := map[string]string{} // by the type of the file system
 	for line := range strings.SplitSeq(readFile(root, "proc/self/cgroup"), "\n") {
 		switch f := strings.SplitN(line, ":", 3); { // number, controllers, path
-		case len(f) < 3:
-		case f[1] == "":
+		case len(f) < 3: // not a line of a group
+		case f[1] == "": // version 2 lists no controllers
 			groups["cgroup2"] = f[2]
 		case slices.Contains(strings.Split(f[1], ","), controller):
 			groups["cgroup"] = f[2]
@@ -73,6 +73,7 @@ func groupFolders(root fs.FS, controller string) (dirs []string) {
 		if groups[m.Type] == "" || (m.Type == "cgroup" && !slices.Contains(m.Options, controller)) {
 			continue
 		}
+		// The mount shows the tree from m.Root on, so make the group's path relative to it.
 		group, below := strings.CutPrefix(groups[m.Type]+"/", strings.TrimSuffix(m.Root, "/")+"/")
 		if !below {
 			continue

@@ -54,6 +54,7 @@ func (m Machine) Own() Machine {
 // limit that cannot be read does not apply.
 func detect(root fs.FS, getenv func(string) string, usable int) Machine {
 	m := Machine{CPUs: usable, CPUSource: "machine", MemorySource: "unknown"}
+	// The file has a line for each CPU of the machine.
 	if usable < strings.Count(readFile(root, "proc/stat"), "\ncpu") {
 		m.CPUSource = "affinity"
 	}
@@ -92,7 +93,7 @@ func (m *Machine) limitMemory(n int64, source string) {
 func (m *Machine) limitBySlurm(getenv func(string) string) {
 	number := func(name string) int64 { return min(positive(getenv(name)), math.MaxInt32) }
 	tasks := tasksOnNode(getenv)
-	own, source := int64(m.CPUs), m.CPUSource
+	own, source := int64(m.CPUs), m.CPUSource // the CPUs of this process, and the source of that number
 	if n := number("SLURM_CPUS_ON_NODE"); n > 0 {
 		own, source = max(n/tasks, 1), "SLURM_CPUS_ON_NODE"
 		m.limitCPUs(n, source)
@@ -109,7 +110,7 @@ func (m *Machine) limitBySlurm(getenv func(string) string) {
 // its part of the allocation. It returns 1 outside of srun. The variable has a form such as
 // "2(x3),1".
 func tasksOnNode(getenv func(string) string) int64 {
-	node := positive(getenv("SLURM_NODEID"))
+	node := positive(getenv("SLURM_NODEID")) // the position of this machine in the list, from 0
 	for group := range strings.SplitSeq(getenv("SLURM_STEP_TASKS_PER_NODE"), ",") {
 		tasks, repeats, _ := strings.Cut(strings.TrimSuffix(group, ")"), "(x")
 		node -= max(positive(repeats), 1)

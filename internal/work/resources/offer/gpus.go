@@ -53,8 +53,8 @@ func (l deviceList) has(devices []string) bool {
 	return !slices.ContainsFunc(devices, func(d string) bool { return !slices.Contains(l.devices, d) })
 }
 
-// at treats the entries of inner as positions in l, and returns the devices there. It reports false
-// if l lacks one of the positions.
+// at treats the entries of inner as positions in l, and returns the devices there. It returns inner
+// itself if l is not set or has the same entries. It reports false if l lacks one of the positions.
 func (l deviceList) at(inner deviceList) (deviceList, bool) {
 	if !l.set || slices.Equal(l.devices, inner.devices) { // batch systems give all variables the same value
 		return inner, true
@@ -104,7 +104,8 @@ func describeGPUs(env LookupEnv) string {
 func gpusOf(fields []string, env LookupEnv) ([]string, error) {
 	own, consistent := allocatedGPUs(env)
 	isCount := len(fields) == 1
-	if consistent && isCount && slices.Equal(fields, own.devices) { // from gpu=$CUDA_VISIBLE_DEVICES
+	// A single field that names the only allocated device, as from gpu=$CUDA_VISIBLE_DEVICES.
+	if consistent && isCount && slices.Equal(fields, own.devices) {
 		return fields, nil
 	}
 	units, err := unitsOf(gpuResource, fields)

@@ -135,8 +135,8 @@ const (
 )
 
 const (
-	// slotReserve is the memory for the engines of one slot, and reserveShare is the part of a
-	// machine for its system and for the overhead of large heaps.
+	// slotReserve is the memory for the engines of one slot. One part in reserveShare of a
+	// machine's memory is left to its system and to the overhead of large heaps.
 	slotReserve  = 64 * resources.MiB
 	reserveShare = 16
 )

@@ -60,7 +60,7 @@ const Repair = `"farm status" names the failed tasks: after their retry or remov
 const Unpause = `an administrator ends the pause with "farm restore --unpause"`
 
 // lack describes the capabilities that begin with a prefix. In remedy, "%s" stands for the rest of
-// the capability, and "%a" for the flag that allows the kind of work.
+// the capability, and "%a" for the flag --allow with the kind of work.
 type lack struct {
 	prefix string
 	cause  Cause

@@ -20,7 +20,7 @@ func (r *RefusalError) Error() string { return r.Finding.Message }
 
 // checkCode checks the code of the map, and returns the warnings.
 func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
-	if taskopts.IsChecked(ctx) {
+	if taskopts.IsChecked(ctx) { // the caller has checked the code
 		return nil, nil
 	}
 	findings, err := m.findInCode(ctx)
@@ -30,13 +30,14 @@ func (m *Plan) checkCode(ctx context.Context) ([]*api.Finding, error) {
 	var warnings []*api.Finding
 	for _, f := range findings {
 		switch {
-		case f.RefusesNew && !m.continuesJob(ctx):
+		case f.RefusesNew && !m.continuesJob(ctx): // a continued job may keep such code
 			return nil, &RefusalError{f}
 		case !f.Refuses:
 			warnings = append(warnings, f)
-		case f.Code == warning.FoldTypes && m.continuesJob(ctx): // release 0.11 has accepted more folds
-		// With UnlessDeclared, a declaration in the namespace of the fold could make the code
-		// valid.
+		case f.Code == warning.FoldTypes && m.continuesJob(ctx):
+			// A job of release 0.11 can have such a fold.
+		// A finding with UnlessDeclared refuses the code only if the fold's namespace cannot supply
+		// the missing declaration.
 		case !f.UnlessDeclared || m.foldNamespaceStaysEmpty(ctx):
 			return nil, &RefusalError{f}
 		}

@@ -90,7 +90,7 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*payload.Parce
 	if err != nil {
 		return nil, nil, conn.Invalid(fmt.Errorf("%s: %w", what, err))
 	}
-	if len(paths) == 0 || m.Here {
+	if len(paths) == 0 || m.Here { // with Here, no files travel
 		return nil, nil, nil
 	}
 	sources := make([]bundle.Source, len(paths))
@@ -114,8 +114,8 @@ func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*payload.Parce
 }
 
 // checkSpace returns ErrLimit if the farm cannot store the files that the job does not have yet.
-// The files of a map with Reuse do not count, because a reused input sends none. A stage sends them
-// anyway.
+// With Reuse, the files of the inputs do not count, because a reused input sends none. They do
+// count for a stage of a pipeline, which sends them anyway.
 func (m *Plan) checkSpace(ctx context.Context) error {
 	if m.Listed == nil && len(m.Attachments.Parcels) == 0 {
 		return nil
@@ -126,7 +126,7 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 		stored = m.Listed.stored
 	}
 	switch job, err := m.farm.Job(ctx, m.ID); {
-	case err == nil:
+	case err == nil: // a continued job has the shared files, and the files of its first inputs
 		stored = stored[min(job.Inputs, uint64(len(stored))):]
 	case !errors.Is(err, conn.ErrNotFound):
 		return err
@@ -141,8 +141,8 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 	return m.farm.Payload.CheckSpace(ctx, bytes)
 }
 
-// followJob takes over the choices of a continued job, because its tasks and their bundles must
-// stay the same.
+// followJob adopts two choices of a continued job, because its tasks and their bundles must stay
+// the same: whether files keep their modes and times, and how created files are kept.
 func (m *Plan) followJob(ctx context.Context) error {
 	job, err := m.farm.Job(ctx, m.ID)
 	if errors.Is(err, conn.ErrNotFound) {
@@ -156,7 +156,8 @@ func (m *Plan) followJob(ctx context.Context) error {
 	switch {
 	case job.Spec.KeepsFiles() && !m.Spec.KeepsFiles():
 		return fmt.Errorf("%w: %s, but with different choice of keeping output files: %s", conn.ErrConflict, warning.ExistingID("job", m.ID, job.State), warning.AnotherID)
-	case job.Spec.KeepsFiles() && job.Spec.KeepFiles != m.Spec.KeepFiles: // one of the two has the default
+	case job.Spec.KeepsFiles() && job.Spec.KeepFiles != m.Spec.KeepFiles:
+		// Both keep files: one on request (the field KeepFiles), the other by default.
 		followed := *m.Map
 		followed.Spec = proto.CloneOf(m.Spec)
 		followed.Spec.KeepFiles = job.Spec.KeepFiles

@@ -28,8 +28,8 @@ import (
 // prepareFit finds the types of the function. Handlers and commands have none.
 func (m *Plan) prepareFit(ctx context.Context) error {
 	switch {
-	case m.Spec.Call == "":
-	case taskopts.IsChecked(ctx):
+	case m.Spec.Call == "": // no function gets the inputs
+	case taskopts.IsChecked(ctx): // the caller has checked the code, and has put the types into ctx
 		m.signature = records.SignatureIn(ctx)
 	case m.Program != nil:
 		m.signature = m.Program.Signature(ctx, m.Spec.Call)
@@ -47,7 +47,9 @@ func (m *Plan) prepareFit(ctx context.Context) error {
 // ReadInputs begins to read and to fit the inputs. The feed has the original ones.
 func (m *Plan) ReadInputs(ctx context.Context) (_ *describe.Feed, stop func()) {
 	switch {
-	case m.Spec.Call == "", m.Spec.GetsProducts(), taskopts.IsChecked(ctx): // no function gets them, or the caller has fitted them
+	case m.Spec.Call == "", m.Spec.GetsProducts(), taskopts.IsChecked(ctx):
+		// No function gets the inputs, it gets the results of earlier jobs, or the caller has
+		// fitted the inputs.
 		return describe.NewFeed(ctx, m.Inputs)
 	case m.signature.Inputs == nil:
 		return describe.NewFeed(ctx, m.yieldUnchecked)
@@ -114,8 +116,8 @@ func (m *Plan) fittedBatch(first uint64, inputs []json.RawMessage) []json.RawMes
 	return inputs
 }
 
-// ForgetInputs frees the fitted forms of consecutive inputs. Listed inputs keep them, because they
-// are read only once.
+// ForgetInputs frees the fitted forms of consecutive inputs. The inputs of a map with input files
+// (Listed) keep them, because they are read only once.
 func (m *Plan) ForgetInputs(first uint64, count int) {
 	if !m.anyFitted.Load() || m.Listed != nil {
 		return

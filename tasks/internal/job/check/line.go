@@ -16,7 +16,8 @@ type lineMaker func(input json.RawMessage, position uint64) ([]string, error)
 // what the user has meant is refused, unless the continued job already has it: any other line would
 // conflict with the job.
 func (m *Plan) setTemplate(ctx context.Context, t *argv.Template) {
-	if len(m.Spec.From) > 0 { // the command works on the earlier output
+	// The command works on the earlier job's output, so no input is appended to the line.
+	if len(m.Spec.From) > 0 {
 		t.Close()
 	}
 	check := shell.Line{Command: m.Command, Shell: m.Shell, Bash: m.Bash, Env: m.Env}.Checker(t)
@@ -31,6 +32,7 @@ func (m *Plan) setTemplate(ctx context.Context, t *argv.Template) {
 		if refusal == nil {
 			return args, nil
 		}
+		// A job of commands has one task for each input, so Total tells whether it has this line.
 		if job, err := m.farm.Job(ctx, m.ID); err != nil || job.Total <= position {
 			return nil, refusal
 		}

@@ -20,6 +20,7 @@ import (
 // checkFields returns an error if the fields contradict each other.
 func checkFields(s *describe.Map) error {
 	k := s.Kind
+	// parts is the set of things that the map gives to its tasks. The kind must allow each of them.
 	parts := kinds.HandlerName.If(s.Spec.Handler != "") | kinds.Executables.If(s.Program != nil) | kinds.Argv.If(len(s.Command) > 0 || s.Shell || s.Bash) |
 		kinds.Env.If(len(s.Env) > 0) | kinds.Bundles.If(len(s.Shared) > 0 || s.InputFiles != nil) | kinds.KeptFiles.If(s.Spec.KeepFiles) | kinds.Grants.If(len(s.Grants) > 0)
 	if err := cmp.Or(k.Check(parts), payload.CheckShell(s.Command, s.Shell, s.Bash), checkHere(s)); err != nil {
@@ -32,7 +33,7 @@ func checkFields(s *describe.Map) error {
 		return errors.New("a map with Here uses the files of this machine, so it cannot have Supplied")
 	case s.StopAfter < record.NoLimit:
 		return fmt.Errorf("it has the StopAfter %d: use a number of inputs, 0 or NoLimit", s.StopAfter)
-	case k.Has(kinds.Code):
+	case k.Has(kinds.Code): // a cell can have all the fields below
 		return nil
 	case s.Program != nil:
 		return checkProgram(s)

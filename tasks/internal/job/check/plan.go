@@ -45,12 +45,12 @@ type Plan struct {
 
 	commandLine lineMaker // nil without Template
 
-	earlier earlierJobs // of a stage of a pipeline
+	earlier earlierJobs // the jobs that a stage of a pipeline follows
 
 	Source      string              // cell of the job, or of its fold
-	Template    *argv.Template      // of a command
-	Attachments payload.Attachments // of the job
-	Listed      *InputFiles         // nil without Map.InputFiles
+	Template    *argv.Template      // the command line with its placeholders; nil without a command
+	Attachments payload.Attachments // the program and the shared files
+	Listed      *InputFiles         // all inputs, read in advance; nil without Map.InputFiles
 	Attributes  bool                // the files keep their modes and the order of their times
 }
 
@@ -88,7 +88,7 @@ func Description(ctx context.Context, farm record.Farm, described *describe.Map)
 	if err := m.prepareFit(ctx); err != nil {
 		return nil, err
 	}
-	if !m.Kind.Has(kinds.Bundles) {
+	if !m.Kind.Has(kinds.Bundles) { // a cell or handler: no bundles of files travel
 		return m, CellFiles(m.Spec.Files)
 	}
 	return m, m.load(ctx)
@@ -159,11 +159,12 @@ func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 		return nil, conn.Invalid(err)
 	}
 	content.Command = t.Program()
-	if m.mayInherit(content.Command) {
+	if m.mayInherit(content.Command) { // an earlier job of the pipeline can supply the program
 		content.Command = ""
 	}
 	command := m.Command
 	if (m.Shell || m.Bash) && m.Supplied == nil {
+		// Join the words into one script, and find the programs that must travel with it.
 		command = make([]string, 1)
 		content.Scripted, command[0] = payload.ScriptPrograms(m.Command)
 	}
@@ -173,13 +174,15 @@ func (m *Plan) parseTemplate(content *payload.Content) (*argv.Template, error) {
 	return t, nil
 }
 
-// JobSpec returns the description of the job for the farm. attached are the attachments of the
-// plan, or the same with the program that an earlier release has built.
+// JobSpec returns the description of the job for the farm. attached is m.Attachments, or a copy
+// with the program as an earlier release has built it.
 func (m *Plan) JobSpec(attached payload.Attachments) *api.JobSpec {
 	spec := proto.CloneOf(m.Spec)
 	spec.Source, spec.Attached, spec.FileAttributes = m.Source, attached.Message, m.Attributes
 	spec.Signature = m.storedSignature()
-	if m.Program != nil && spec.GetsProducts() && m.signature.Inputs != nil { // workers cannot ask the executable
+	// The function gets the results of earlier jobs, and workers cannot ask the executable for its
+	// types.
+	if m.Program != nil && spec.GetsProducts() && m.signature.Inputs != nil {
 		spec.InputType = m.signature.Inputs.Encode()
 	}
 	if m.HasFold() {
@@ -213,8 +216,10 @@ func (m *Plan) Submission(first uint64, inputs []json.RawMessage, wait bool) (ms
 	if m.anyFitted.Load() && !setFitted(msg.Work, m.fittedBatch(first, inputs)) {
 		m.warn(warning.InputJSON, "an input is too large for farm to keep its original too, so stored results show it with the field names of %s", m.Spec.Call)
 	}
-	msg.Work.KeepFiles, msg.Leftovers = m.Spec.KeepFiles, api.Leftovers_LEFTOVERS_UNSTATED // the job has the default
-	msg.Work.Divisible = true
+	// The job's spec says what happens to created files by default.
+	msg.Work.KeepFiles, msg.Leftovers = m.Spec.KeepFiles, api.Leftovers_LEFTOVERS_UNSTATED
+	msg.Work.Divisible = true // the farm may divide the batch into several tasks
+	// The client has chosen the size of the batch, not the user.
 	msg.Work.Automatic = m.Chunk == 0 && len(inputs) > 1
 	msg.Reuse = m.Reuse
 	return msg, nil

@@ -57,6 +57,7 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	if e.after, err = m.readJobs(ctx, s.After); err != nil {
 		return err
 	}
+	// Change only a copy: the caller's description must stay as it is.
 	own := *m.Map
 	m.Map = &own
 	m.GetsFiles = m.Kind.Has(kinds.Bundles) && slices.ContainsFunc(e.from, mayCreateFiles)
@@ -69,8 +70,8 @@ func (m *Plan) findEarlier(ctx context.Context) (err error) {
 	return nil
 }
 
-// mayCreateFiles reports whether the inputs of a job are likely to have files. Those of a program
-// with batches are not.
+// mayCreateFiles reports whether the tasks of a job are likely to create files: the user has asked
+// to keep files, or the job runs commands and keeps their files by default.
 func mayCreateFiles(job record.Job) bool {
 	return job.Spec.GetKeepFiles() || (job.Spec.KeepsFiles() && len(job.Spec.Argv) > 0)
 }
@@ -138,7 +139,7 @@ func (m *Plan) checkStage(ctx context.Context) error {
 		}
 	}
 	for _, job := range m.earlier.fromAll {
-		if job.Spawned > 0 {
+		if job.Spawned > 0 { // the number of tasks that other tasks have submitted into the job
 			return fmt.Errorf("%w: other tasks have joined job %s, and a stage would lack their results; let that job's function return all results itself",
 				conn.ErrInvalid, job.Id)
 		}
@@ -156,12 +157,13 @@ func (m *Plan) checkFilesOf(job record.Job) error {
 		return nil
 	}
 	isHere := spec.Here != nil
+	// A finished job that has discarded no files is harmless.
 	mayDiscard := job.Finished == 0 || job.DiscardedFiles > 0 || job.MoreDiscarded
 	switch {
 	case m.Here && spec.KeepsFiles():
 		return fmt.Errorf("job %s keeps its files in the farm, where a stage with --here does not find them; give --here to both jobs or to neither. "+
 			"If the stage needs only the output, start the earlier job with --keep-files=false", job.Id)
-	case m.Here:
+	case m.Here: // the earlier job keeps no files in the farm
 	case isHere:
 		return fmt.Errorf("job %s runs with --here, so its files stay in %s, where a stage in private folders does not find them; "+
 			"give --here to both jobs or to neither", job.Id, spec.Here.GetFolder().GetPath())
@@ -176,7 +178,7 @@ func (m *Plan) checkFilesOf(job record.Job) error {
 // for a fold.
 func resultsOf(job record.Job) (t *records.Type, exact bool) {
 	t, _ = records.DecodeType(job.Signature.GetResults())
-	return t, job.Spec == nil || job.Spec.FoldCall != ""
+	return t, job.Spec == nil || job.Spec.FoldCall != "" // the jobs of cells have no Spec
 }
 
 // checkTypes returns an error if the results of the earlier jobs do not fit the parameters of the
@@ -198,7 +200,7 @@ func (m *Plan) checkTypes() error {
 	}
 	for i, job := range jobs {
 		switch results, exact := resultsOf(job); {
-		case i >= len(m.earlier.from):
+		case i >= len(m.earlier.from): // a job of FromAll: the parameter gets all its results
 			err = records.CheckAllFit(results, parameters[i], exact)
 		case results != nil:
 			err = records.CheckFit(results, parameters[i], exact)
@@ -224,6 +226,7 @@ func (m *Plan) storedSignature() *api.JobSignature {
 	if encoded := results.Encode(); len(encoded) <= maxStoredType {
 		stored.Results = encoded
 	}
+	// The function has several parameters, and they get the inputs.
 	if inputs.Tuple && !m.Spec.GetsProducts() {
 		stored.Parameters = inputs.Names()
 	}

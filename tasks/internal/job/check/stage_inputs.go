@@ -24,7 +24,7 @@ const maxKeptInputs = 16 << 20
 // bytesPerInput is the memory that a kept input takes besides its text.
 const bytesPerInput = 32
 
-// oneRun is the inputs of a stage that has none.
+// oneRun yields the single input null. It serves a stage that has no inputs.
 func oneRun(yield func(json.RawMessage, error) bool) { yield(json.RawMessage("null"), nil) }
 
 // inputsOf yields the inputs of an earlier job. An input that is a list of arguments gets the names
@@ -49,8 +49,8 @@ func (m *Plan) inputsOf(ctx context.Context, job record.Job, cuts map[uint64]boo
 	}
 }
 
-// checkEarlierInputs returns an error if the jobs of a join have different inputs, or if an input
-// has no command line.
+// checkEarlierInputs returns an error if the jobs in From have different inputs, or if an input has
+// no command line.
 func (m *Plan) checkEarlierInputs(ctx context.Context) error {
 	jobs := m.earlier.from
 	if len(jobs) == 0 {

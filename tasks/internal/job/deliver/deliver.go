@@ -62,8 +62,8 @@ type Conflict struct {
 // ErrFileConflict means that a delivery has had conflicts. Package tasks exports it.
 var ErrFileConflict = fmt.Errorf("%w: different files have the same name", conn.ErrConflict)
 
-// Open prepares a delivery. It fails if the options ask for files, but the tasks keep none. The
-// caller must close the delivery.
+// Open prepares a delivery. keeps tells whether the tasks keep their created files. Open fails if
+// they keep none, but the options ask for files. The caller must close the delivery.
 func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delivery, error) {
 	switch {
 	case !o.WantsFiles():
@@ -87,7 +87,7 @@ func Open(ctx context.Context, farm record.Farm, o Options, keeps bool) (*Delive
 func (d *Delivery) Run(ctx context.Context, source Source, yield Yield) (more bool, err error) {
 	if d.dir != nil {
 		more, err = d.runWithFiles(ctx, source, yield)
-		if !more {
+		if !more { // the consumer has stopped, so a later error does not concern it
 			return false, nil
 		}
 		return true, err

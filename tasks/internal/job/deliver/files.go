@@ -31,7 +31,7 @@ const (
 	saveInterval = 50 * time.Millisecond
 )
 
-// destination receives the bundles of inputs. Both bundle.OutDir and bundle.Stream are one.
+// destination receives the bundles of inputs. bundle.OutDir and bundle.Stream implement it.
 type destination interface {
 	Write(bundle.Origin, *bundle.Reader) error
 	Flush() (bundle.Delivery, error)
@@ -66,8 +66,8 @@ func (d *Delivery) runWithFiles(ctx context.Context, source Source, yield Yield)
 type saver struct {
 	farm   record.Farm
 	dir    destination
-	ends   chan read.Result
-	credit *semaphore.Weighted // for the values of results
+	ends   chan read.Result    // results whose files are not saved yet
+	credit *semaphore.Weighted // bytes that further results may take, of waitingValues
 
 	complete     chan struct{} // closed after the last result
 	nextDownload time.Time
@@ -76,6 +76,7 @@ type saver struct {
 	firstConflict string // its path
 }
 
+// weight returns the credit that a result takes while it waits.
 func weight(x *read.Result) int64 {
 	return int64(min(len(x.Value)+len(x.Input)+len(x.Stderr), waitingValues))
 }
@@ -199,7 +200,8 @@ func (s *saver) flush() (map[bundle.Origin][]Conflict, error) {
 	return conflicts, err
 }
 
-// originOf names the input, or the task if it has none. No ID contains "+".
+// originOf describes the input that has created a result's files, or the task if the result has no
+// input. The folder of a task has "+" for each "/" in its ID; no ID contains "+".
 func originOf(x *read.Result) bundle.Origin {
 	o := bundle.Origin{Task: x.Task, Job: x.Job, Failed: x.State != record.Succeeded}
 	if x.Input == nil {

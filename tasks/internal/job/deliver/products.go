@@ -27,6 +27,7 @@ func openOutDir(ctx context.Context, farm record.Farm, path string) (*bundle.Out
 	dir.Products = func(wanted func([]bundle.Entry) bool) iter.Seq[*bundle.Reader] {
 		return func(yield func(*bundle.Reader) bool) {
 			s := productSearch{farm: farm, wanted: wanted, yield: yield}
+			// && stops the search once the consumer has enough.
 			_ = s.searchKind(ctx, kinds.Command) && s.searchKind(ctx, kinds.Program)
 		}
 	}
@@ -74,7 +75,8 @@ func (s productSearch) searchPage(ctx context.Context, page []*api.Task) bool {
 		goOn := true
 		switch {
 		case err == nil && !s.wanted(files.Entries):
-		case len(m.Hashes) > chunk.HashBytes:
+			// The first chunk has all names, and none is wanted.
+		case len(m.Hashes) > chunk.HashBytes: // the bundle has further chunks
 			goOn = s.searchWhole(ctx, m)
 		case err == nil:
 			goOn = s.yield(files)

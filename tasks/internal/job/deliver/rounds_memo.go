@@ -38,7 +38,8 @@ type fileStamp struct{ size, modified int64 }
 // NewRoundsMemo returns the memo of a folder. The source must identify the farm, the history of the
 // loop and the layout of the folder.
 func NewRoundsMemo(dir, source string) *RoundsMemo {
-	absolute, _ := filepath.Abs(dir) // the stamps tell two folders with one key apart
+	// After an error two folders can share a key, but the stamps tell them apart.
+	absolute, _ := filepath.Abs(dir)
 	sum := sha256.Sum256(wire.AppendString(wire.AppendString(nil, absolute), source))
 	return &RoundsMemo{dir: dir, key: hex.EncodeToString(sum[:]), pending: map[string]bool{}}
 }
@@ -87,8 +88,8 @@ func (m *RoundsMemo) read() (next uint64, stamps map[string]fileStamp) {
 		if r.Err() != nil {
 			return 0, nil
 		}
-		// The number can fall: a second download replaces files with their older versions, until it
-		// has caught up.
+		// A record counts only if it leaves no gap. next can fall: a second download replaces files
+		// with their older versions, until it has caught up.
 		if first <= next {
 			next = end
 		}

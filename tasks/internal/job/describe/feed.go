@@ -90,12 +90,12 @@ func (f *Feed) add(in mapInput) (full bool) {
 
 func (f *Feed) full() bool { return len(f.waiting) >= maxFed || f.bytes >= MaxChunkBytes }
 
-// Next returns the next input. It returns nil if the inputs have ended, or if the timer channel,
+// Next returns the next input. It returns nil if the inputs have ended, or if the channel late,
 // which can be nil, fires first.
 func (f *Feed) Next(ctx context.Context, late <-chan time.Time) (json.RawMessage, error) {
 	if f.used == len(f.taken) {
 		if len(f.filled) > 0 {
-			late = nil
+			late = nil // waiting inputs win over a timer that has fired too
 		}
 		select {
 		case _, more := <-f.filled:

@@ -33,7 +33,7 @@ type Map struct {
 	// Spec and Task have all that the farm needs to know. An option that only the farm reads is in
 	// them, and nowhere else.
 	Spec *api.JobSpec                     // without the parts that package check finds out
-	Task func(Batch) (*api.Submit, error) // returns the submission of a batch, likewise
+	Task func(Batch) (*api.Submit, error) // returns the submission of a batch, also without those parts
 
 	// The options that decide what the client itself does.
 	Options     taskopts.Values
@@ -56,8 +56,8 @@ type Map struct {
 	IgnoreChanges []string
 
 	// BeginFold gives the variables of the fold their initial values, unless the job has begun
-	// before. source is the cell of the fold. The job itself waits for that task. isNew reports
-	// that the job of a fold does not exist.
+	// before. source is the cell of the fold. BeginFold only submits a task for that, and the job
+	// waits for the task. isNew reports whether the map has a fold and its job does not exist yet.
 	BeginFold func(ctx context.Context, source string) (isNew bool, err error)
 
 	GetsFiles  bool   // each input gets the files of an earlier job; package check sets it in a copy
@@ -66,7 +66,7 @@ type Map struct {
 	OutDir     string // folder that gets the created files, or empty
 }
 
-// AsksToSpeculate reports whether the map turns second attempts on.
+// AsksToSpeculate reports whether the map turns second attempts of slow tasks on.
 func (m *Map) AsksToSpeculate() bool { return m.Speculate != nil && *m.Speculate }
 
 // Batch is the part of a task that differs within a map.

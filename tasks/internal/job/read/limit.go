@@ -27,6 +27,8 @@ type Limit struct {
 // because the fold could not begin.
 func (l *Limit) count(ctx context.Context, farm record.Farm, id string, x *Result) bool {
 	l.failed++
+	// If the fold cannot begin, the farm cancels the inputs. So the first cancelled input is a
+	// reason to ask the farm.
 	firstCancelled := x.State == record.Cancelled && l.HasFold && !l.sawCancelled
 	if l.failed != l.StopAfter && !firstCancelled {
 		return true
@@ -42,7 +44,7 @@ func (l *Limit) count(ctx context.Context, farm record.Farm, id string, x *Resul
 		l.ByFarm = err == nil && job.LimitReached() && job.GetStoppedAt() <= x.Position
 	}
 	if l.ByFarm && l.HasFold {
-		_, _ = farm.WaitJob(ctx, id) // the farm folds the earlier results also if this fails
+		_, _ = farm.WaitJob(ctx, id) // the farm folds the earlier results even if this wait fails
 	}
 	return true
 }

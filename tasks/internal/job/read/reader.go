@@ -41,7 +41,8 @@ type Reader struct {
 
 	sawPrints bool // the user has been told that the function prints
 
-	last, lastBatch string // the tasks whose standard error has had its turn; retries interrupt the inputs of a batch
+	// Tasks whose standard error a result has got: the newest, and the newest that is no retry.
+	last, lastBatch string
 }
 
 // Tasks is a source of the finished tasks of a map. It is a Stored, or the stream of the client
@@ -55,9 +56,10 @@ type Tasks interface {
 // Task is a finished task with its whole result.
 type Task struct {
 	*api.Task
-	Known      []json.RawMessage // begins with its inputs; nil if only failures need theirs
-	WithStderr bool              // its results get its standard error
-	Skipped    uint64            // number of the inputs before it whose tasks farm does not have
+	// The task's inputs, and perhaps later ones; nil if only failures need their inputs.
+	Known      []json.RawMessage
+	WithStderr bool   // its results get its standard error
+	Skipped    uint64 // number of the inputs before it whose tasks farm does not have
 }
 
 // Options say what a Reader returns besides the outcomes of inputs.
@@ -102,7 +104,7 @@ func (r *Reader) nextInput(ctx context.Context) (more bool, err error) {
 	if limit != nil && limit.Reached != nil {
 		return false, limit.Reached
 	}
-	if r.input.Index == r.input.Of {
+	if r.input.Index == r.input.Of { // the present task has no further input
 		if more, err := r.nextTask(ctx); !more {
 			return false, err
 		}

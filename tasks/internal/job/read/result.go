@@ -28,7 +28,7 @@ type Result struct {
 	Discarded, Notice string
 	Joined            bool
 
-	Exact     []byte        // as in api.Task
+	Exact     []byte        // the result in farm's own encoding, or nil
 	Created   *api.Manifest // bundle of the files that the task has created, or nil
 	Reused    bool          // the task has the result of an earlier one
 	hasStderr bool          // the task has written to standard error
@@ -69,8 +69,8 @@ func (x *Result) Follow(ctx context.Context, in Input, lookup func(context.Conte
 	return nil
 }
 
-// retriedID returns the ID of the task that retries the input in a round. The farm creates these
-// IDs in the same way.
+// retriedID returns the ID of the task that retries the input in a round, which is the number of a
+// retry of the job. The farm creates these IDs in the same way.
 func (in Input) retriedID(round uint64) string {
 	if in.Of == 1 {
 		return fmt.Sprintf("%s/r%d", in.Task.Id, round)
@@ -92,6 +92,7 @@ func (x *Result) setOutcome(t *api.Task, k int) {
 	if k < len(t.Exact) && len(t.Exact[k]) > 0 {
 		x.Exact = t.Exact[k]
 	}
+	// t.Missing has the errors of results that have no JSON form. Such an input has succeeded.
 	switch notJSON := errorOfInput(t.Missing, k); {
 	case k < len(t.Results) && notJSON != nil:
 		x.State, x.Error = record.Succeeded, notJSON

@@ -44,7 +44,7 @@ func (s *Stored) Next(ctx context.Context, first uint64) (Task, error) {
 		if err != nil {
 			return Task{}, err
 		}
-		if position == 0 {
+		if position == 0 { // no task follows the gap
 			return Task{}, s.explainMissing(ctx, first)
 		}
 	}
@@ -82,5 +82,5 @@ func (s *Stored) hasMore(inputs uint64) bool {
 	case s.job.Inputs > 0:
 		return inputs < s.job.Inputs
 	}
-	return s.tasks < s.job.Total
+	return s.tasks < s.job.Total // the job has not counted its inputs
 }

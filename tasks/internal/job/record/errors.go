@@ -22,8 +22,9 @@ var (
 	ErrDetached   = errors.New("detached")
 )
 
-// Incomplete returns Job.Incomplete as an error that matches ErrIncomplete and ErrConflict. It
-// returns nil for the empty sentence of a job that has the end of its input.
+// Incomplete returns the sentence Job.Incomplete as an error that matches ErrIncomplete and
+// ErrConflict. It returns nil if the sentence is empty, which means that the job has all its
+// inputs.
 func Incomplete(sentence string) error {
 	if sentence == "" {
 		return nil
@@ -73,7 +74,7 @@ func (f Farm) WhyStopped(ctx context.Context, job Job) error {
 	if job.Stopped == "" {
 		return nil
 	}
-	if !job.BeginFailed {
+	if !job.BeginFailed { // BeginFailed: the task that initialises the fold has failed
 		return StoppedError(job.Stopped)
 	}
 	if t, err := f.Task(ctx, names.BeginID(job.Id)); err == nil && t.GetError() != nil {

@@ -127,7 +127,7 @@ func (f Farm) ResumeJob(ctx context.Context, id string, o Retry) (Job, error) {
 }
 
 // RetryJob retries the inputs of a job that have no result. With resume, a job that lacks the end
-// of its input becomes open.
+// of its input accepts tasks again.
 func (f Farm) RetryJob(ctx context.Context, job Job, resume bool, o Retry) (Job, error) {
 	if err := Incomplete(job.Incomplete); err != nil && !resume {
 		return Job{}, fmt.Errorf("retry job %s: %w", job.Id, err)

@@ -41,7 +41,7 @@ func (p *Pages) Find(ctx context.Context, first uint64) (*api.Task, error) {
 		}
 		p.page, p.read = r.GetTasks().GetTasks(), time.Now()
 	}
-	if len(p.page) == 0 {
+	if len(p.page) == 0 { // the list lacks the task, or the token may not list
 		return p.farm.TaskWithInputs(ctx, TaskID(p.job, first))
 	}
 	t := p.page[0]

@@ -24,14 +24,14 @@ const levelTries, levelPause = 50, 100 * time.Millisecond
 func (f Farm) CheckPipelines(ctx context.Context) error {
 	isOld := func(n *api.NodeInfo) bool { return n.Reachable && n.Level < pipelineLevel }
 	for try := 0; ; try++ {
-		// The level never falls, so any node can confirm it. With Own, the leader asks the members
-		// for their levels.
+		// The level never falls, so the first try accepts the answer of any node (Stale). Later
+		// tries set Own, with which the leader asks the members for their levels.
 		r, err := f.Conn.Do(ctx, &api.Call{Stale: try == 0, Op: &api.Call_Status{Status: &api.GetStatus{Own: try > 0}}}, false)
 		status := r.GetStatus()
 		switch {
 		case err != nil || status.GetLevel() >= pipelineLevel:
 			return err
-		case try == 0:
+		case try == 0: // only one node was asked, and it can be behind
 		case try == levelTries || slices.ContainsFunc(status.GetNodes(), isOld):
 			return fmt.Errorf(`%w: pipelines need feature level %d, but the farm has level %d: upgrade all its nodes, and start them `+
 				`without --hold-level; "farm node list" shows them`, errors.ErrUnsupported, pipelineLevel, status.GetLevel())

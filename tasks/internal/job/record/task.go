@@ -90,7 +90,7 @@ func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 	if err := reserveResult(ctx, t); err != nil {
 		return err
 	}
-	if t.GetWhole() != nil {
+	if t.GetWhole() != nil { // Whole refers to the complete output, if the record has only a part
 		if err := f.ReadWholeOutput(ctx, t); err != nil {
 			return err
 		}
@@ -98,8 +98,8 @@ func (f Farm) Complete(ctx context.Context, t *api.Task) error {
 	return f.ReadResult(ctx, t)
 }
 
-// reserveResult lets a server that calls the client for others wait for the memory of a task's
-// result.
+// reserveResult waits until there is memory for a task's result, if ctx comes from a server that
+// calls the client for others.
 func reserveResult(ctx context.Context, t *api.Task) error {
 	reserve := memory.OfResults(ctx)
 	if reserve == nil {

@@ -27,7 +27,7 @@ type batcher struct {
 	folders  outFolders  // has no dir unless the map writes the created files
 	timer    *time.Timer // fires maxBatchWait after the batch's first input; can be nil
 	maxBytes int         // size of a batch that has several inputs
-	repeats  repeats
+	repeats  repeats     // numbers equal inputs, for --reuse
 
 	batch      []json.RawMessage // current batch, not yet submitted
 	batchBytes int
@@ -73,7 +73,9 @@ func (b *batcher) readInputs(ctx context.Context) (_ *describe.Feed, stop func()
 	if b.plan.Listed != nil {
 		return describe.NewFeed(ctx, b.plan.Listed.All)
 	}
-	if b.ahead != nil { // the inputs of a command need no conversion
+	// The check for changed files has read ahead; only commands get here, and their inputs need no
+	// conversion.
+	if b.ahead != nil {
 		return describe.NewFeed(ctx, b.ahead.All)
 	}
 	return b.plan.ReadInputs(ctx)
@@ -87,7 +89,7 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 	if err := b.continueJob(ctx, inputs, out.add); err != nil {
 		return err
 	}
-	for !b.refused.Load() {
+	for !b.refused.Load() { // refused: the farm has stopped the job
 		if err := out.await(ctx); err != nil {
 			return err
 		}
@@ -115,6 +117,7 @@ func (b *batcher) sendAll(ctx context.Context, out outlet) error {
 func (b *batcher) fillBatch(ctx context.Context, inputs *describe.Feed) error {
 	for !b.full() {
 		var late <-chan time.Time
+		// chunk is 0 if the map chooses the size of its batches.
 		if len(b.batch) > 0 && b.pace.chunk == 0 && b.timer != nil {
 			late = b.timer.C
 		}
@@ -135,6 +138,7 @@ func (b *batcher) full() bool {
 	if len(b.batch) >= int(b.pace.batchSize.Load()) || b.batchBytes >= b.maxBytes || b.leftOver != nil {
 		return true
 	}
+	// In a pipeline, a batch ends where the next input waits for another earlier task.
 	return b.pace.chunk == 0 && len(b.batch) > 0 && b.plan.WaitsApart(b.first+uint64(len(b.batch)))
 }
 
@@ -165,7 +169,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if err != nil {
 		return nil, err
 	}
-	msg.Awaited = !b.plan.Detached || taskopts.IsAwaited(ctx)
+	msg.Awaited = !b.plan.Detached || taskopts.IsAwaited(ctx) // somebody waits for the result
 	b.plan.Attachments.AskForAttributes(msg)
 	payload.AskForSize(msg, b.plan.Attachments.Parcels...)
 	if b.folders.dir != "" && b.plan.Template != nil && b.plan.Attributes {
@@ -176,7 +180,7 @@ func (b *batcher) request(ctx context.Context, wait bool) (*api.Submit, error) {
 	if len(msg.Work.Folders) > 0 {
 		payload.NeedAttributes(msg)
 	}
-	if b.folderNeed != "" {
+	if b.folderNeed != "" { // only a worker that sees the client's folder may take the task
 		msg.Needs = append(msg.Needs, b.folderNeed)
 		slices.Sort(msg.Needs)
 	}

@@ -84,7 +84,7 @@ func (b *batcher) takeMissingInputs(ctx context.Context, inputs *describe.Feed) 
 
 // refuseExtraInputs returns ErrConflict if inputs remain although the job accepts no more tasks.
 func (b *batcher) refuseExtraInputs(ctx context.Context, inputs *describe.Feed) error {
-	if b.opened.State != "running" && b.opened.Finished == 0 {
+	if b.opened.State != "running" && b.opened.Finished == 0 { // the job is still open
 		return nil
 	}
 	if b.opened.Resumable() && b.opened.Incomplete != "" { // only Compare gets here: the map will resume the job
@@ -110,6 +110,7 @@ func (b *batcher) foundAll() bool {
 	if b.opened.Inputs > 0 { // the number of tasks changes when farm divides or retries one
 		return b.foundInputs >= b.opened.Inputs
 	}
+	// Spawned counts the tasks that other tasks have submitted.
 	return b.foundTasks >= b.opened.Total-b.opened.Spawned
 }
 
@@ -143,6 +144,7 @@ func (b *batcher) findTask(ctx context.Context, first uint64) (*api.Task, error)
 // If an earlier client died while it submitted tasks, the farm may have stored one of them without
 // the one before it.
 func (b *batcher) inputsToNextTask(ctx context.Context) (int, error) {
+	// received has the ranges of inputs that the job has got, in order, if the job knows them.
 	for _, r := range b.received {
 		switch {
 		case b.first < r.First:
@@ -154,6 +156,7 @@ func (b *batcher) inputsToNextTask(ctx context.Context) (int, error) {
 	if b.foundAll() || b.received != nil {
 		return 0, nil
 	}
+	// Without the ranges, try each position. A missing task had at most LargeBatch inputs.
 	for n := 1; n <= mapjob.LargeBatch; n++ {
 		t, err := b.findTask(ctx, b.first+uint64(n))
 		if err != nil {

@@ -117,8 +117,8 @@ func checkOneRetry(ctx context.Context, farm record.Farm, job record.Job, ignore
 	return nil
 }
 
-// findDonors returns the jobs whose results the map can get, the newest first. Its own job precedes
-// them.
+// findDonors returns the jobs whose results the map can get, the newest first. With Here, the map's
+// own job comes first if it exists and can have results.
 func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	if j.plan.Here {
 		own, err := j.farm.Job(ctx, j.plan.ID)
@@ -128,7 +128,7 @@ func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 			return nil, err
 		case !slices.Equal(own.Spec.GetArgv(), j.plan.Spec.Argv) || own.Spec.GetHere() == nil: // open reports the conflict
 			return nil, nil
-		case ranAll(own):
+		case ranAll(own): // no input runs again, so no other job matters
 			return []record.Job{own}, nil
 		case own.Done > 0 || own.Succeeded+own.Failed < own.Total:
 			donors = append(donors, own)
@@ -141,9 +141,9 @@ func (j *Job) findDonors(ctx context.Context) (donors []record.Job, err error) {
 	return append(donors, slices.DeleteFunc(others, func(job record.Job) bool { return job.Id == j.plan.ID })...), err
 }
 
-// similarJobs returns the client's jobs in a state that have the same place and the same fixed
-// words as the map, the newest first. Their command lines can spell the placeholders differently.
-// An empty state selects all.
+// similarJobs returns the jobs of the client's token that are in a state, and have the same folder
+// and the same fixedWords as the map, the newest first. Their command lines can spell the
+// placeholders differently. An empty state selects all.
 func (j *Job) similarJobs(ctx context.Context, state string) (jobs []record.Job, err error) {
 	var folder, token string
 	if j.plan.Here {
@@ -206,6 +206,8 @@ func (j *Job) recordContinuedTasks(ctx context.Context) error {
 // workKey is a hash of an input and of the states of its named files.
 type workKey [sha256.Size]byte
 
+// keyOf returns the key of an input. state returns the state of files[i]: a hash that changes with
+// the file.
 func keyOf(input []byte, files []*api.NamedFile, state func(i int) uint64) workKey {
 	b := slices.Clone(input)
 	for i, file := range files {
@@ -216,9 +218,9 @@ func keyOf(input []byte, files []*api.NamedFile, state func(i int) uint64) workK
 
 // wantedResults describes the results for which a map would ask.
 type wantedResults struct {
-	counts  map[workKey]int // the number of inputs that have none yet
+	counts  map[workKey]int // for each key, the number of inputs that have no result yet
 	any     bool            // the map has more inputs than it can read in advance, so each result counts
-	onlyJob string          // see api.Submit.ReuseJob
+	onlyJob string          // the only job whose results the map may reuse, or empty
 }
 
 // describeInputs describes all inputs as for their submission, which also tells the visit of their
@@ -265,7 +267,9 @@ func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResul
 		if err != nil {
 			return nil, err
 		}
-		left := t.GetLeft()
+		left := t.GetLeft() // the states in which the task has left its named files
+		// Superseded: a later job has run the input with other options. Unsteady: a file has
+		// changed during the run.
 		isValid := t.State == record.Succeeded && !t.Superseded && left.GetUnsteady() == ""
 		if !isValid || len(left.GetStates()) != len(t.Named) {
 			continue
@@ -274,7 +278,7 @@ func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResul
 		if wanted.counts[key] == 0 && !wanted.any {
 			continue
 		}
-		if len(origins) == 0 {
+		if len(origins) == 0 { // one task stands for the settings of the whole job
 			if same, err := j.hasSameSettings(ctx, job.Id, t.Id); !same {
 				return nil, err
 			}
@@ -288,9 +292,9 @@ func (j *Job) originsIn(ctx context.Context, job record.Job, wanted *wantedResul
 	return slices.Collect(maps.Values(origins)), nil
 }
 
-// addOrigin adds the job of a task, which can have expired.
+// addOrigin adds the ID of the job that has run a task. The task can have expired.
 func (j *Job) addOrigin(ctx context.Context, origins map[string]string, task string) {
-	prefix := task[:max(strings.LastIndex(task, "."), 0)] // see record.TaskID
+	prefix := task[:max(strings.LastIndex(task, "."), 0)] // the ID of a map's task is JOB.POSITION
 	if _, known := origins[prefix]; known {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // A group is the tasks whose files travel together. It has at most groupBytes, unless one input has
-// more. It has at most MaxChunk tasks, so that a later map finds the tasks behind the gap that an
+// more. It has at most GroupTasks tasks, so that a later map finds the tasks behind the gap that an
 // interrupted group leaves.
 const (
 	GroupTasks = describe.MaxChunk
@@ -37,7 +37,8 @@ type fileSender struct {
 	exists  bool // the job already has these tasks, so the farm only compares them
 }
 
-// sendWithFiles submits all inputs, as far ahead of the results as flow allows if there is one.
+// sendWithFiles submits all inputs with their files. If the map reads results, pace.flow limits how
+// far it submits ahead.
 func (b *batcher) sendWithFiles(ctx context.Context, accepted func(*mapTask)) error {
 	s := &fileSender{batcher: b, accepted: accepted, progress: b.farm.Payload.Expect(b.plan.Listed.Bytes)}
 	defer s.progress.Close()
@@ -76,6 +77,7 @@ func (s *fileSender) add(ctx context.Context) error {
 	}
 	full := len(s.group) == GroupTasks || s.bytes+size > groupBytes
 	mustWait := s.pace.flow != nil && !s.pace.flow.open()
+	// A group has either only existing tasks or only new ones.
 	if full || mustWait || s.exists != s.found {
 		if err := s.flush(ctx); err != nil {
 			return err
@@ -202,7 +204,7 @@ func (s *fileSender) offer(ctx context.Context) (calls []*api.Call, parcels []*p
 			calls = append(calls, s.calls[i])
 		}
 		switch {
-		case p == nil:
+		case p == nil: // the input has no files
 		case accepted[i]:
 			s.progress.Add(p.Size)
 		default:

@@ -33,6 +33,7 @@ type outFolders struct {
 
 // addTo lets the worker create the folders that the command of a submission names.
 func (o *outFolders) addTo(msg *api.Submit, line *argv.Template, input json.RawMessage) error {
+	// A command line numbers its inputs from 1.
 	named, err := line.Folders(input, int64(msg.Work.First)+1)
 	if err != nil {
 		return conn.Invalid(err)
@@ -58,7 +59,7 @@ func (o *outFolders) addTo(msg *api.Submit, line *argv.Template, input json.RawM
 // because an earlier job of the same program has created it. An empty folder is always the user's
 // preparation.
 func (o *outFolders) isLeftToCommand(folder argv.Folder) bool {
-	if folder.IsParent {
+	if folder.IsParent { // the command names only a path inside this folder
 		return false
 	}
 	if o.own == nil {

@@ -30,8 +30,8 @@ type ownFolders struct {
 	names map[string]bool
 }
 
-// codeOption matches the options of shells and of Python after which the code comes, as in sh -c or
-// python -m.
+// codeOption matches the options of shells and of Python that precede the code or the script, as in
+// sh -c or python -m.
 var codeOption = regexp.MustCompile(`^-([elux]*c|m|u)$`)
 
 // programOf returns the words of a command that say what runs: the first, and a script or

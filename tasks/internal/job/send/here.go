@@ -134,6 +134,7 @@ func (j *Job) isUnused(ctx context.Context, mark here.Mark) bool {
 	case err == nil && filepath.Base(job.Spec.GetHere().GetMark().GetPath()) == filepath.Base(mark.Path):
 		return ranAll(job)
 	case err == nil, errors.Is(err, conn.ErrNotFound):
+		// The job is gone, or a newer job with its ID has another mark.
 		return time.Since(mark.Changed) > markGrace
 	}
 	return false

@@ -24,8 +24,8 @@ import (
 // from the ones in the job. They count as the same if each of their files is exactly what their own
 // task has created.
 
-// recordSent lets the accepted tasks of the group write their files over those that they have
-// received.
+// recordSent remembers which files the accepted tasks of the group have received, so that the files
+// that they create may overwrite these.
 func (s *fileSender) recordSent() {
 	var sent bundle.Sent
 	for i, p := range s.parcels {
@@ -44,6 +44,7 @@ func (s *fileSender) compareGroup(ctx context.Context, parcels []*payload.Parcel
 	if !s.plan.Spec.KeepsFiles() || s.plan.Supplied != nil || !errors.Is(err, conn.ErrConflict) {
 		return err
 	}
+	// Find the conflicting inputs one by one, and excuse each that its own task has edited.
 	for i := range s.calls {
 		err := s.farm.Payload.DoAll(ctx, s.calls[i:i+1], parcels, ignore)
 		edited := errors.Is(err, conn.ErrConflict) && s.editedInPlace(ctx, s.calls[i].GetSubmit(), s.parcels[i])

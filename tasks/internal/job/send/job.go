@@ -59,14 +59,15 @@ type Job struct {
 	resumed      bool              // the job was cancelled, and this map has resumed it
 	received     []*api.InputRange // inputs that the job had, if it knows them
 	keptSettings []string          // warnings about settings that the continued job has kept
-	here         *api.Here         // with Map.Here
-	folderNeed   string            // likewise
-	finder       *named.Finder     // nil unless the work is a command from this machine
-	change       string            // a sentence about a named file that has changed since an input has succeeded
-	visit        *named.Visit      // can be nil
-	earlier      earlierTasks      // those that have written a file which all inputs name
-	knownInputs  atomic.Uint64     // number of the inputs that have succeeded among earlier
-	replaced     string            // why no result of an earlier job can be reused, or empty
+	here         *api.Here         // the client's folder and its mark; nil without Map.Here
+	// The need that only a worker which sees that folder meets; empty without Map.Here.
+	folderNeed  string
+	finder      *named.Finder // nil unless the work is a command from this machine
+	change      string        // a sentence about a named file that has changed since an input has succeeded
+	visit       *named.Visit  // can be nil
+	earlier     earlierTasks  // tasks of earlier jobs that have written a file which all inputs name
+	knownInputs atomic.Uint64 // number of this map's inputs whose task in earlier has succeeded
+	replaced    string        // why no result of an earlier job can be reused, or empty
 
 	donors []record.Job                         // the jobs whose results the map can get
 	ahead  *lookahead.Sequence[json.RawMessage] // has the inputs if checkChanges has read them
@@ -94,7 +95,8 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.open(ctx); err != nil {
 		return err
 	}
-	if err := j.checkNamedFiles(ctx); err != nil { // a conflict must leave a held job as it is
+	// Before attend: a conflict must not release a job that the farm holds.
+	if err := j.checkNamedFiles(ctx); err != nil {
 		return err
 	}
 	if err := j.recall(ctx); err != nil {
@@ -107,7 +109,8 @@ func (j *Job) Open(ctx context.Context) error {
 	if err := j.limitFailures(ctx); err != nil {
 		return err
 	}
-	if j.opened.BeginFailed && newFold { // the task of this map has failed, so there is nothing to resume
+	// This map's own task that initialises the fold has failed, so there is nothing to resume.
+	if j.opened.BeginFailed && newFold {
 		return record.ErrCancelled
 	}
 	if err := j.limitConcurrency(ctx); err != nil {
@@ -123,6 +126,7 @@ func (j *Job) Open(ctx context.Context) error {
 // job keeps its choice.
 func (j *Job) speculate(ctx context.Context) error {
 	if on := j.plan.Speculate; on != nil {
+		// Two attempts must not write to a granted folder.
 		return j.farm.Speculate(ctx, j.plan.ID, *on && !kinds.AsksToWrite(j.plan.Grants))
 	}
 	return nil
@@ -174,14 +178,15 @@ func (j *Job) checkReceived(ctx context.Context) error {
 			return err
 		}
 		j.received = r.GetTasks().GetReceived()
+		// Next is empty after the last page.
 		first, err = strconv.ParseUint(r.GetTasks().GetNext(), 10, 64)
 		more = err == nil
 	}
 	return nil
 }
 
-// limitFailures gives the job the StopAfter of the map. A map that reads its results can do without
-// the farm, see read.Limit.
+// limitFailures gives the job the StopAfter of the map. If the farm cannot keep that limit, a map
+// that reads its results removes the farm's limit, and counts the failures itself in read.Limit.
 func (j *Job) limitFailures(ctx context.Context) error {
 	n := max(j.plan.StopAfter, 0)
 	hasUnknownInputs := j.opened.Inputs > 0 && !j.opened.KnowsInputs
@@ -196,8 +201,9 @@ func (j *Job) limitFailures(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if job.LimitReached() && job.Finished == 0 { // it has cancelled inputs that the new limit may need, so it must end and be resumed
-		if j.hasGap() { // it would wait for the missing inputs
+	// The job has cancelled inputs that the new limit may need, so it must end and be resumed.
+	if job.LimitReached() && job.Finished == 0 {
+		if j.hasGap() { // the job would wait for the missing inputs
 			_, err = j.farm.CancelJob(ctx, j.plan.ID)
 		}
 		if err == nil {
@@ -218,6 +224,7 @@ func (j *Job) hasGap() bool {
 // limitConcurrency gives the job the Concurrency of the map.
 func (j *Job) limitConcurrency(ctx context.Context) error {
 	n := j.plan.Concurrency
+	// 0 keeps the job's limit, and NoLimit (-1) is stored as 0.
 	if n == 0 || max(n, 0) == int(j.opened.Concurrency) {
 		return nil
 	}

@@ -101,7 +101,7 @@ func (p *pacer) learnFromExisting(inputs int) {
 type growth struct {
 	mu          sync.Mutex
 	hasFiles    bool  // a task has kept created files
-	trials      bool  // the map can choose large batches, see package mapjob
+	trials      bool  // the map may choose batches of more than describe.MaxChunk inputs
 	arrived     int   // number of tasks whose results have arrived
 	results     int64 // number of their results
 	resultBytes int64
@@ -133,15 +133,16 @@ func (p *pacer) learnFromResult(t *api.Task, inputs int) {
 	if t.GetState() != record.Succeeded {
 		g.trials = false
 	}
-	if t.GetFiles() != nil && p.chunk == 0 { // farm would divide each batch, and repeat one of its calls
+	// A task with files has one input: farm would divide each batch, and repeat one of its calls.
+	if t.GetFiles() != nil && p.chunk == 0 {
 		g.hasFiles = true
 		p.batchSize.Store(1)
 	}
 	g.results += int64(inputs)
 	g.resultBytes += resultBytes(t)
 	g.round.tasks++
-	// On a busy farm, even short inputs finish at a low rate. But a queue may be meant to slow them
-	// down.
+	// The time that the worker reports is the better measure, because on a busy farm even short
+	// inputs finish at a low rate. But a queue may be meant to slow the inputs down.
 	if t.GetTook() > 0 && p.plan.Options.Queue == "" && len(p.plan.Grants) == 0 {
 		g.round.inputs += inputs
 		g.round.took += time.Duration(t.GetTook())
@@ -183,13 +184,14 @@ func (p *pacer) adaptBatchSize() {
 	if done == g.round.doneBefore {
 		return
 	}
-	if p.chunk > 0 || g.hasFiles {
+	if p.chunk > 0 || g.hasFiles { // the size is fixed
 		if g.results > 0 {
 			p.flow.widen(maxAhead)
 		}
 		return
 	}
 	passed, slots := time.Since(g.round.begun), max(p.slots.Load(), 1)
+	// Inputs per second.
 	perSlot := float64(done-g.round.doneBefore) / float64(slots) / max(passed, time.Microsecond).Seconds()
 	aim := int(perSlot * taskTimeAim.Seconds())
 	if g.round.took > 0 {
@@ -197,6 +199,7 @@ func (p *pacer) adaptBatchSize() {
 	}
 	proven := p.provenSize(done, slots)
 	if g.resultBytes > 0 {
+		// The number of inputs whose results fit into resultBytesAim.
 		fitting := int(resultBytesAim * g.results / g.resultBytes)
 		aim = min(aim, fitting)
 		hasLargeResults := fitting <= describe.MaxChunk // each step of a slow growth would cost many writes

@@ -44,7 +44,7 @@ func (p *pacer) followJob(ctx context.Context) {
 			if width < maxAhead {
 				pause = shortestLook
 			}
-		case time.Since(endedAt) < slowAfter:
+		case time.Since(endedAt) < slowAfter: // too early to take the inputs for slow
 		case p.chunk > 0:
 			p.flow.widen(maxAhead)
 		default: // the inputs may be short and only wait for a worker, and then need larger batches

@@ -43,6 +43,7 @@ func (p *pacer) countSlots(ctx context.Context) (workers int, err error) {
 func (p *pacer) followSlots(ctx context.Context) {
 	for workers := 0; ctx.Err() == nil; {
 		p.flow.widen(tasksPerSlot * int(p.slots.Load()))
+		// Longer in a farm with many workers.
 		p.farm.Conn.Pause(ctx, recountEvery*time.Duration(leaderstream.Pace(workers)))
 		if ctx.Err() != nil {
 			return
@@ -68,6 +69,7 @@ func (p *pacer) largestBatch() int {
 	return describe.MaxChunk
 }
 
-// suitsTrials reports whether the map can use large batches. Calls with grants should not be
+// suitsTrials reports whether the map can use batches of more than describe.MaxChunk inputs. farm
+// divides such a batch if it is slow, and may then repeat a call. Calls with grants should not be
 // repeated without need.
 func (p *pacer) suitsTrials() bool { return p.chunk <= 0 && len(p.plan.Grants) == 0 }

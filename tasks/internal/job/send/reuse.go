@@ -40,7 +40,7 @@ type repeats struct {
 	counts map[uint64]uint32
 }
 
-// next returns the number of earlier calls with the same work.
+// next returns the number of earlier calls of next with the same work.
 func (r *repeats) next(w *api.Work) uint64 {
 	if r.counts == nil {
 		r.seed, r.counts = maphash.MakeSeed(), map[uint64]uint32{}
@@ -57,7 +57,8 @@ func (r *repeats) next(w *api.Work) uint64 {
 	return uint64(n)
 }
 
-// prepareReuse gives a finder to a job of commands whose files are on this machine.
+// prepareReuse sets j.finder, which finds the files that a command line names, if the map runs
+// commands whose files are on this machine.
 func (j *Job) prepareReuse() {
 	p := j.plan
 	// A server must not look at its own files for a caller.
@@ -66,8 +67,8 @@ func (j *Job) prepareReuse() {
 	}
 }
 
-// namedJob describes the map for package named. The line of a map without a command is the name of
-// its function, which only serves to tell maps apart.
+// namedJob describes the map for package named. For a map without a command, Line is the name of
+// the function, and only serves to tell maps apart.
 func (j *Job) namedJob() named.Job {
 	p := j.plan
 	job := named.Job{ID: p.ID, Line: cmp.Or(argv.Quote(p.Command), p.Spec.Call), Here: p.Here, Reuse: p.Reuse, Visit: j.visit,
@@ -103,15 +104,15 @@ func (b *batcher) describeForReuse(ctx context.Context, msg *api.Submit) error {
 	if b.plan.Kind.Has(kinds.Bundles) && len(b.batch) == 1 {
 		msg.Work.Repeat = b.repeats.next(msg.Work)
 	}
-	if len(b.earlier) > 0 {
+	if len(b.earlier) > 0 { // earlier jobs have written a file that all inputs name
 		earlier := b.earlier.find(b.batch[0], msg.Work.Repeat)
 		b.finder.Restate(msg.Work, earlier)
 		if earlier.GetState() == record.Succeeded {
 			b.knownInputs.Add(1)
 		}
 	}
-	if b.replaced != "" {
-		msg.ReuseJob = b.plan.ID // a job never reuses its own results
+	if b.replaced != "" { // no result of an earlier job is valid
+		msg.ReuseJob = b.plan.ID // allows only this job's results, and a job never reuses its own
 	}
 	return nil
 }
@@ -134,8 +135,8 @@ func (f *firstNames) add(found []string) {
 	}
 }
 
-// recordUnfollowed keeps the absolute paths and programs of a command, for a map that must not look
-// at files.
+// recordUnfollowed keeps the absolute paths and programs of a command for a warning. It serves a
+// map with Supplied, which must not look at this machine's files.
 func (b *batcher) recordUnfollowed(w *api.Work) error {
 	args := slices.Concat(w.Argv, slices.Sorted(maps.Values(b.plan.Env)))
 	if b.plan.Shell || b.plan.Bash { // the user has not named the shell
@@ -174,11 +175,11 @@ func (b *batcher) addNamedFiles(ctx context.Context, msg *api.Submit) error {
 			declared = append(declared, path)
 		}
 	}
-	if !p.Here { // they travel, so the farm compares them
+	if !p.Here { // the declared files travel with the task, so the farm compares them
 		b.visit.FollowInputs(declared...)
 		declared = nil
 	}
-	if b.finder.Describe(ctx, msg, line, declared) != nil {
+	if b.finder.Describe(ctx, msg, line, declared) != nil { // Describe fails only when ctx ends
 		return conn.ContextError(ctx)
 	}
 	return nil
@@ -192,7 +193,7 @@ func (j *Job) checkNamedFiles(ctx context.Context) error {
 		return nil
 	}
 	paths, err := j.findChanges(ctx)
-	if len(paths) > 0 { // another input can have written that file
+	if len(paths) > 0 { // another input can have written such a file, which is no change by the user
 		if err := j.recordUses(ctx); err != nil {
 			return err
 		}
@@ -247,8 +248,8 @@ type inputTask struct {
 }
 
 // lastTasks yields the task of each input that the job has received. An error is the last element.
-// With iter.Seq2, the compiler would repeat the methods of the embedded api.Task in each package
-// that reaches Job.
+// The result is a plain function type: with iter.Seq2, the compiler would repeat the methods of the
+// embedded api.Task in each package that reaches Job.
 func (j *Job) lastTasks(ctx context.Context) func(func(inputTask, error) bool) {
 	return func(yield func(inputTask, error) bool) {
 		pages := j.farm.Pages(j.plan.ID)
@@ -263,6 +264,8 @@ func (j *Job) lastTasks(ctx context.Context) func(func(inputTask, error) bool) {
 	}
 }
 
+// lastTask returns the task of the input at a position, or its last retry. retries is the number of
+// times that the job was retried.
 func (j *Job) lastTask(ctx context.Context, pages *record.Pages, position, retries uint64) (*api.Task, error) {
 	task, err := pages.Find(ctx, position)
 	if err != nil {

@@ -57,8 +57,8 @@ func (j *Job) peekInputs() iter.Seq2[json.RawMessage, error] {
 	return j.ahead.Peek
 }
 
-// recall finds out what earlier jobs have done to the outputs of a command that asks for their
-// results.
+// recall finds out what earlier jobs have done to the output files of a command with Reuse. It sets
+// j.replaced and j.earlier.
 func (j *Job) recall(ctx context.Context) (err error) {
 	if !j.plan.Reuse || j.finder == nil {
 		return nil
@@ -70,8 +70,8 @@ func (j *Job) recall(ctx context.Context) (err error) {
 	return err
 }
 
-// earlierTasks has the tasks of each input in the last job with that input. They lack their
-// results.
+// earlierTasks has the tasks of each input in the last job with that input. The key is the input's
+// JSON. The tasks lack their results.
 type earlierTasks map[string][]*api.Task
 
 // find returns the task of a repetition of an input, or nil.
@@ -93,10 +93,10 @@ func (j *Job) readEarlier(ctx context.Context, jobs []string) (earlierTasks, err
 			input := string(t.Inputs[0])
 			t.Results, t.Value, t.Stdout, t.Stderr = nil, nil, nil, nil
 			switch others := found[input]; {
-			case len(found) == maxCounted:
+			case len(found) == maxCounted: // the table is full
 			case len(others) == 0 || others[0].Job == t.Job:
 				found[input] = append(others, t)
-			case others[0].Order < t.Order:
+			case others[0].Order < t.Order: // t belongs to a newer job
 				found[input] = []*api.Task{t}
 			}
 		}
@@ -110,7 +110,7 @@ func (j *Job) keptTasks(ctx context.Context, id string) iter.Seq2[*api.Task, err
 	isMissing := func(err error) bool { return errors.Is(err, conn.ErrNotFound) || errors.Is(err, conn.ErrDenied) }
 	return func(yield func(*api.Task, error) bool) {
 		job, err := j.farm.Job(ctx, id)
-		if err != nil && !isMissing(err) {
+		if err != nil && !isMissing(err) { // for a missing job, the loop below has no inputs
 			yield(nil, err)
 		}
 		pages := j.farm.Pages(id)
@@ -140,7 +140,7 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 		defer cancel()
 	}
 	job, err := j.farm.Job(ctx, j.plan.ID)
-	if err == nil && hasFolders && job.Done > 0 { // without the record, the inputs run again
+	if err == nil && hasFolders && job.Done > 0 { // without Finish, a later map runs the inputs again
 		j.finder.Finish(ctx, ranAll(job))
 	}
 	if err != nil || j.visit == nil {
@@ -155,7 +155,7 @@ func (j *Job) LeaveFolder(ctx context.Context) {
 // doubtAppending records a doubt if a new job with Reuse adds rows to a file that can have them
 // already.
 func (j *Job) doubtAppending(job record.Job) {
-	if j.finder == nil || j.opened.Total > 0 {
+	if j.finder == nil || j.opened.Total > 0 { // Total > 0: the map continues a job
 		return
 	}
 	runsAgain := job.Reused < j.knownInputs.Load()

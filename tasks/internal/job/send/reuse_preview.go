@@ -102,7 +102,7 @@ func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
 		return "its last run has not succeeded"
 	case t.Superseded:
 		return "a later job has run the input with other options"
-	case t.Left.GetUnsteady() != "":
+	case t.Left.GetUnsteady() != "": // Left has the states of the named files after the run
 		return fmt.Sprintf("%q has changed during its last run", t.Left.Unsteady)
 	}
 	if name := here.Changed(job.Spec.GetHere().GetEnv()); name != "" {
@@ -122,7 +122,8 @@ func reasonToRun(msg *api.Submit, t *api.Task, job record.Job) string {
 	return ""
 }
 
-// otherSettings is like reasonToRun for the parts of a task that its description lacks.
+// otherSettings is like reasonToRun for the command line, the variables and the demands of a task,
+// which take further requests.
 func (j *Job) otherSettings(ctx context.Context, msg *api.Submit, task string) (string, error) {
 	r, err := j.farm.Conn.Do(ctx, &api.Call{Op: &api.Call_GetWork{GetWork: &api.GetWork{Task: task}}}, false)
 	if err != nil {

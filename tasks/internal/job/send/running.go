@@ -62,6 +62,7 @@ func hasSameEarlierJobs(job record.Job, spec *api.JobSpec) bool {
 // for a new run of its earlier jobs. That happens if a user starts a pipeline again whose first
 // stage has ended. The map cannot continue such a job.
 func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, job record.Job) error {
+	// A held job has lost its client, and starts no inputs.
 	if len(job.From) == 0 || len(job.From) != len(m.Spec.From) || job.Attendance == record.Held || slices.Contains(m.Spec.From, job.Id) {
 		return nil
 	}
@@ -76,6 +77,7 @@ func refuseSecondStage(ctx context.Context, farm record.Farm, m *describe.Map, j
 	if err != nil {
 		return err
 	}
+	// Compare the running job with a copy of the map that has the job's ID.
 	own := *plan.Map
 	own.ID, plan.Map = job.Id, &own
 	j := &Job{farm: farm, plan: plan, opened: job}
@@ -143,6 +145,7 @@ func (j *Job) hasSameInputs(ctx context.Context) (same bool, err error) {
 			return false, nil
 		}
 	}
+	// An open job has not received all inputs, so the map can have more.
 	if count == 0 || j.opened.State == "open" {
 		return count > 0, nil
 	}

@@ -6,8 +6,8 @@ import (
 	"farm/tasks/internal/job/read"
 )
 
-// stage is the Source of a stage of a pipeline. Its job has all inputs before the first result is
-// read. Otherwise an early skipped input would end the job without the end of its input, and no
+// stage is the Source of a stage of a pipeline. It submits all inputs before it reads the first
+// result. Otherwise an early skipped input would end the job without the end of its input, and no
 // retry of the pipeline could finish it.
 type stage struct {
 	batcher  *batcher

@@ -38,7 +38,7 @@ func (s streaming) add(ctx context.Context) error {
 	}
 	then := s.window.onResult(task)
 	if !awaitsResult {
-		task.acked = make(chan error, 1)
+		task.acked = make(chan error, 1) // requestResult asks for the result later
 		then = func(_ *api.Reply, err error) { task.acked <- err }
 	}
 	call, err := s.farm.Conn.Start(ctx, conn.SubmitCall(ctx, msg), awaitsResult, func(r *api.Reply, err error) {

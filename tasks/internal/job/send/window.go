@@ -36,7 +36,7 @@ type window struct {
 type mapTask struct {
 	id          string
 	first       uint64
-	n           int
+	n           int // number of inputs
 	size        int
 	inputs      []json.RawMessage // only with Map.KeepInputs
 	isRemainder bool              // it has the later inputs of a divided task
@@ -126,7 +126,7 @@ func (w *window) leaveCurrent(ctx context.Context, position uint64) error {
 	switch n := int(position - task.first); {
 	case n > task.n:
 		return fmt.Errorf("%w: task %s has %d inputs, not %d; give each map its own ID", conn.ErrConflict, task.id, n, task.n)
-	case n < task.n: // farm has divided the task, and the next part has the following input
+	case n < task.n: // farm has divided the task, and its next part begins at position
 		remainder := &mapTask{id: record.TaskID(w.plan.ID, position), first: position, n: task.n - n, size: task.size, inputs: task.inputs[min(n, len(task.inputs)):], isRemainder: true, counted: task.counted, done: task.done}
 		w.awaited = slices.Insert(w.awaited, 0, remainder)
 		return w.requestResult(ctx, remainder)
@@ -173,7 +173,8 @@ func (w *window) onResult(task *mapTask) func(*api.Reply, error) {
 }
 
 // countDone adds an ended task to the progress. The later inputs of a divided task can still take
-// hours, so they count when their own tasks end. Without results, the size of the task is unknown.
+// hours, so they count when their own tasks end. A task without results does not reveal whether it
+// was divided, so all its inputs count.
 func (w *window) countDone(task *mapTask, results int) {
 	switch {
 	case task.counted:
