@@ -94,7 +94,7 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	switch {
 	case p.hasPointee():
 		return s.find(p.pointee(), test, depth+1)
-	case p.mayListTypes():
+	case p.isSearchableList():
 		first, n := p.span()
 		for i, x := range first.run(n) {
 			if found := inside(pathStep{index: i}, x); found != nil {
@@ -121,23 +121,28 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	return nil
 }
 
-// mayListTypes reports whether the part is a list whose elements can be or contain texts, or types
+// isSearchableList reports whether the part is a list whose elements can be or contain texts, or types
 // of the namespace.
-func (p part) mayListTypes() bool {
+func (p part) isSearchableList() bool {
 	if !p.isList() {
 		return false
 	}
 	element := &p.Descs[p.desc().Elem]
-	return element.Kind >= codec.String || element.Pkg == codec.DeclaredPath
+	isNumberOrBool := element.Kind < codec.String
+	return !isNumberOrBool || element.Pkg == codec.DeclaredPath
 }
 
 // isNew reports whether the search meets a reference for the first time.
-func (s *search) isNew(p part) (isNew bool) {
-	cached(&s.seen, p.identityAs(nil), func() bool {
-		isNew = true
-		return true
-	})
-	return isNew
+func (s *search) isNew(p part) bool {
+	id := p.identityAs(nil)
+	if s.seen[id] {
+		return false
+	}
+	if s.seen == nil {
+		s.seen = map[identity]bool{}
+	}
+	s.seen[id] = true
+	return true
 }
 
 // within adds a step to the path of a finding, which can be nil.
@@ -164,16 +169,17 @@ type Replacement struct {
 //
 // It also refuses to misread a value of a marked type. Nobody can tell whether a 13 is in the form
 // of the type's methods or in farm's form. So JSON can only repeat such a value in its place, or
-// remove it. See mayChange for the exceptions.
+// remove it. See isUnambiguous for the exceptions.
 func (r Replacement) Check(hasMarks bool) (err error) {
 	defer codec.RecoverError(&err)
 	mayClear := !r.Options.Gaps.IsEmpty()
 	if r.Given == nil {
 		isRemoval := slices.Contains([]string{"null", "[]"}, string(bytes.TrimSpace(r.JSON)))
-		mayClear, hasMarks = !isRemoval && MayHaveGaps(r.Stored), false
+		mayClear = !isRemoval && MayHaveGaps(r.Stored)
 	}
-	mayGarble := plainjson.HasReplacement(r.JSON)
-	if !mayClear && !hasMarks && !mayGarble {
+	mayMisread := hasMarks && r.Given != nil
+	mayGarble := plainjson.HasReplacement(r.JSON) // it has the replacement character U+FFFD
+	if !mayClear && !mayMisread && !mayGarble {
 		return nil
 	}
 	c := replacementCheck{Replacement: r}
@@ -184,7 +190,7 @@ func (r Replacement) Check(hasMarks bool) (err error) {
 	if mayClear {
 		found = r.checkCleared(c.stored)
 	}
-	if found == nil && hasMarks {
+	if found == nil && mayMisread {
 		given := openRoot(r.Given, 0, asVariable)
 		c.isComplete = sync.OnceValue(func() bool { return len(r.JSON) <= maxComparedJSON && isSameJSON(r.JSON, given.json()) })
 		found = c.compare(given, c.stored)
@@ -238,8 +244,8 @@ func (c *replacementCheck) isForeign(p part) bool {
 	return d.Pkg == codec.DeclaredPath && cached(&c.foreign, d, func() bool { return c.Options.Methods(d.Name, InGoForm) })
 }
 
-// mayChange reports whether the JSON for a part of a marked type can only be in the stored form.
-func (c *replacementCheck) mayChange(p part) bool {
+// isUnambiguous reports whether the JSON for a part of a marked type can only be in the stored form.
+func (c *replacementCheck) isUnambiguous(p part) bool {
 	d := p.desc()
 	if len(d.Fields) == 1 && d.Fields[0].Embedded && p.part(d.Fields[0].Type, 0).plan().ID == "time.Time" {
 		return true // farm reads only a complete instant
@@ -267,7 +273,7 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 		stored = part{}
 	}
 	switch {
-	case c.isForeign(given) && !c.mayChange(given):
+	case c.isForeign(given) && !c.isUnambiguous(given):
 		if !c.keeps(given, stored) {
 			return c.refuse(given)
 		}
@@ -278,7 +284,7 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 			return c.compare(given.pointee(), stored.pointee())
 		}
 		return c.compare(given.pointee(), part{})
-	case given.mayListTypes():
+	case given.isSearchableList():
 		return c.compareElements(given, stored)
 	case given.kind() == codec.Map:
 		return c.compareEntries(given, stored)
@@ -300,20 +306,21 @@ func (c *replacementCheck) keeps(given, stored part) bool {
 }
 
 func (c *replacementCheck) compareElements(given, stored part) *codec.MismatchError {
-	var left int // elements from stored on
+	var old part // the stored element with the index i, or an absent part
+	var storedLen int
 	if stored.exists() {
-		stored, left = stored.span()
+		old, storedLen = stored.span()
 	}
 	first, n := given.span()
 	for i, x := range first.run(n) {
-		if i >= left {
-			stored = part{}
+		if i >= storedLen {
+			old = part{}
 		}
-		if found := c.compare(x, stored); found != nil {
+		if found := c.compare(x, old); found != nil {
 			return within(pathStep{index: i}, found)
 		}
-		if stored.exists() {
-			stored.at = stored.end(1)
+		if old.exists() {
+			old.at = old.end(1) // moves to the next element
 		}
 	}
 	return nil
