@@ -116,7 +116,7 @@ const (
 func SelectChunked(sizes []int, whole uint64) []bool {
 	in := make([]bool, len(sizes))
 	order := make([]int, len(sizes))
-	left := 0
+	left := 0 // total size of the values that are not in chunks so far
 	for i, n := range sizes {
 		order[i] = i
 		left += n
@@ -124,6 +124,7 @@ func SelectChunked(sizes []int, whole uint64) []bool {
 	slices.SortFunc(order, func(a, b int) int {
 		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b))
 	})
+	// Move the largest values into chunks first, until the others are small enough.
 	for _, i := range order {
 		n := sizes[i]
 		crowded := whole+uint64(left) > CrowdedBytes
@@ -141,6 +142,8 @@ const windowBytes = 64
 
 // A rule determines the length of a chunk, by content-defined chunking with a gear hash. The chunk
 // ends at the first byte after the minimum length at which the rolling hash is under the threshold.
+// The hash has 64 bits, so the threshold 1<<47 ends a chunk on average 2¹⁷ bytes, or 128 KiB, after
+// the minimum.
 type rule struct {
 	least, most int    // minimum and maximum length
 	below       uint64 // the threshold
@@ -190,7 +193,8 @@ func findEnd(b []byte, sum, below uint64) int {
 	return len(b)
 }
 
-// gear maps each byte to a fixed pseudo-random number for the rolling hash.
+// gear maps each byte to a fixed pseudo-random number for the rolling hash. The numbers come from
+// the generator SplitMix64.
 var gear = func() (t [256]uint64) {
 	for i := range t {
 		z := uint64(i+1) * 0x9e3779b97f4a7c15

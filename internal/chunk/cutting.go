@@ -21,7 +21,8 @@ const (
 	Long
 )
 
-// LongLevel is the feature level from which a farm accepts the chunks of Long.
+// LongLevel is the feature level from which a farm accepts the chunks of Long. A farm's feature
+// level tells which formats and rules all its nodes support.
 const LongLevel = 12
 
 // Sizes of the chunks of Long, in bytes. The content determines their ends.

@@ -22,7 +22,7 @@ func (s Salt) Split(value []byte) (m Manifest, chunks []Chunk) {
 	return m, chunks
 }
 
-// Unsalt returns the value in the joined chunks of Salt.Split.
+// Unsalt returns the original value, given the concatenated chunks from Salt.Split.
 func Unsalt(joined []byte) (value []byte) {
 	for piece := range slices.Chunk(joined, saltedBytes) {
 		value = append(value, piece[min(len(Salt{}), len(piece)):]...)

@@ -11,8 +11,9 @@ import (
 	"farm/internal/value/codec"
 )
 
-// Delete returns the delta that removes a variable, an import or a declaration. name is for
-// example "x", "T", or "T.M" for a method. A type is removed together with its methods.
+// Delete returns the delta that removes a variable, an import or a declaration. It does not change
+// items. name is for example "x", "T", or "T.M" for a method. A type is removed together with its
+// methods.
 //
 // It returns *InUseError if something else needs the item, ErrNoVariable if nothing has this
 // name, and ErrNeedsEngine if the variable shares memory with others.
@@ -34,6 +35,8 @@ func DeleteFrom(items Items, name string, load Loader) (Delta, error) {
 		if prefix == item.HeaderPrefix {
 			continue
 		}
+		// The name in the key of a method is "T.M", and that of a group of constants or types is
+		// "A,B".
 		typ, _, method := strings.Cut(n, ".")
 		if n == name || prefix == item.DeclPrefix && (slices.Contains(strings.Split(n, ","), name) || method && typ == name) {
 			gone[k] = true
@@ -81,11 +84,11 @@ func usersOf(items Items, gone map[string]bool, load Loader) ([]string, error) {
 			names[n] = true
 		}
 	}
-	decls, vars := env.BrokenWithout(keys)
+	decls, vars := env.BrokenWithout(keys) // these would no longer compile
 	var users []string
 	for _, d := range decls {
 		switch {
-		case gone[item.DeclPrefix+d]:
+		case gone[item.DeclPrefix+d]: // it is removed too
 		case cell.IsLiteral(d): // a function literal disappears with the last variable that holds it
 			referrers, err := literalReferrers(items, d, gone)
 			if err != nil {

@@ -82,8 +82,8 @@ func (e *EngineError) Error() string {
 	return fmt.Sprintf("the namespace uses the engine %s, not %s: omit the engine, or use another namespace", EngineText(e.Has), EngineText(e.Asked))
 }
 
-// EngineText returns the name of an engine for people. Stored data and the API have an older name
-// for vm.
+// EngineText returns the name of an engine for people. Stored data and the API call the engine vm
+// "ssa".
 func EngineText(name string) string {
 	if name == EngineVM {
 		return "vm"

@@ -31,8 +31,9 @@ const (
 	exportVersion = 2
 )
 
-// ReceiptsItem is the key of the item in an export that has the namespace's receipts. Only the
-// scheduler reads that item.
+// ReceiptsItem is the key of the item in an export that has the namespace's receipts. A receipt
+// records that a command with some ID has taken effect in the namespace. Only the scheduler reads
+// that item.
 const ReceiptsItem = item.ReceiptsKey
 
 // Limits of an exported file.
@@ -165,7 +166,7 @@ func parseExport(b []byte) (*Export, bool) {
 	last := ""
 	for range r.count() {
 		key := string(r.bytes(MaxItemKey))
-		if key <= last {
+		if key <= last { // keys ascend, and none is empty
 			return nil, false
 		}
 		e.Items[key], last = r.bytes(len(r.b)), key
@@ -183,7 +184,7 @@ func (r *exportReader) fail() { r.b, r.bad = nil, true }
 
 func (r *exportReader) uint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || n > 1 && r.b[n-1] == 0 {
+	if n <= 0 || n > 1 && r.b[n-1] == 0 { // a last byte of 0 means that a shorter form exists
 		r.fail()
 		return 0
 	}

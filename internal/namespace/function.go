@@ -19,6 +19,7 @@ func FunctionSignature(engine, src, name string) (*types.Signature, error) {
 	} else if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
 		pkg, _ = cell.NewCompilerFor(cell.VM).Signatures(src) // fails if signatures need the imports too
 	}
+	// err is the error of the compilation, or of its types.
 	if pkg == nil {
 		return nil, err
 	}

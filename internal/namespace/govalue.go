@@ -21,10 +21,10 @@ import (
 type assignment struct {
 	typ      string
 	data     []byte
-	declared Items    // the imports and types that it adds or changes
+	declared Items    // the imports and types that the assignment adds or changes
 	removed  []string // keys of the types that nothing uses any more
 
-	gaps valuejson.Gaps // of the JSON from which data was made
+	gaps valuejson.Gaps // the fields about which the JSON behind data says nothing
 }
 
 // first returns the assignment for a variable that does not exist yet.
@@ -39,8 +39,9 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 	case !x.Unit:
 		a.data, a.typ, err = valuejson.InferJSON(x.Value)
 		return a, err
-	case x.Mode == gotypes.Exact:
+	case x.Mode == gotypes.Exact: // the client has declared the variable with its Go type
 		a, err = x.withOwnType(items, name)
+		// errRedeclare means that the namespace has a different type with the same name.
 		if errors.Is(err, errRedeclare) {
 			return x.afterRefusal(err, items, name, "")
 		}
@@ -61,15 +62,17 @@ func (x Given) first(items Items, name string) (a assignment, err error) {
 // next returns the assignment for an existing variable. The variable's type changes only if that
 // type cannot hold the value.
 func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
-	if x.isExact() {
+	if x.isExact() { // the value is the stored form of a variable
 		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
 	}
+	// A changed constant can have given the type another array length than the stored value has.
 	if !x.Unit && !x.Strict && mayHaveOldForm(items, v) {
 		if a, err := x.convertWhole(items, name, v); err != nil || a.data != nil {
 			return a, err
 		}
 	}
 	a, err := x.convert(items, v)
+	// A declared value can bring new fields even if it fits, because these fields may be zero.
 	mayGrow := isMismatch(err) || (x.Unit && x.Mode == gotypes.Exact)
 	if !mayGrow || x.keepsType() || headroom.IsRefusal(err) {
 		return a, err
@@ -82,7 +85,8 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 		return own, nil
 	}
 	// err is the error of the conversion to the variable's type, and ownErr is the error of
-	// declaring the value's own types in the namespace.
+	// declaring the value's own types in the namespace. errMoved means that a field has moved into
+	// or out of an embedded struct, and errOldType that code depends on the old type.
 	misfits := err != nil || errors.Is(ownErr, errMoved)
 	isNewVersion := x.Mode == gotypes.Exact && misfits && gotypes.IsVersionOf(v.Data, x.Value)
 	switch {
@@ -107,7 +111,7 @@ func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
 }
 
 // keepsType reports whether the value is an array of numbers, for which a variable never changes
-// its type.
+// its type. Such an array arrives as a unit with Strict and the mode Exact.
 func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == gotypes.Exact }
 
 // withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.

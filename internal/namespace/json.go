@@ -99,7 +99,7 @@ func lookupVariable(items Items, name string) (item.Var, int, error) {
 	if i < 0 {
 		return v, 0, fmt.Errorf("%w: %s is not in the unit of %s", ErrCorrupt, name, v.Owner)
 	}
-	return v, i + 1, nil
+	return v, i + 1, nil // root 0 is the owner
 }
 
 // SetJSON returns the delta that sets a variable to a JSON value.
@@ -146,7 +146,7 @@ type Given struct {
 	// empty.
 	Engine string
 	// Prepared, unless it is nil, is the item that the client has made from the value. Value then
-	// has only what Form needs.
+	// has only the part that Given.Form needs.
 	Prepared *Prepared
 }
 
@@ -205,6 +205,8 @@ func (x Given) set(items Items, name string) (Delta, error) {
 		if err != nil {
 			err = x.adviseFloats(err, items, name, v.Type)
 		}
+		// If a method must read the JSON, a worker does that later. The check comes first even
+		// then.
 		if _, readsItself := errors.AsType[*codec.MethodError](err); err == nil || readsItself {
 			err = cmp.Or(x.checkReplacement(items, name, v, a), err)
 		}
@@ -229,6 +231,7 @@ func (x Given) set(items Items, name string) (Delta, error) {
 	}
 	d := Delta{Put: map[string][]byte{key: b}, Delete: a.removed}
 	maps.Copy(d.Put, a.declared)
+	// Only an old value with functions can leave function literals unused.
 	if !item.HoldsFuncs(items[key]) {
 		return d, nil
 	}
@@ -295,6 +298,7 @@ func wrapSetError(name string, err error) error {
 // checkVariableName returns an error unless name is a variable or can become one.
 func checkVariableName(items Items, name string) error {
 	switch {
+	// A cell can have declared a variable with a predeclared name, such as "max".
 	case items[item.VarPrefix+name] != nil && types.Universe.Lookup(name) != nil:
 		return nil // a cell has checked that no code needs the built-in function
 	case !unicode15.IsIdentifier(name) || name == "_":

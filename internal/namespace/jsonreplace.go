@@ -8,8 +8,8 @@ import (
 )
 
 // checkReplacement returns an error if JSON would clear data in a variable, or misread a value of a
-// type whose JSON methods exist only in its program. The assignment has no data if a worker has yet
-// to read the JSON.
+// type whose JSON methods exist only in its program. a.data is nil if a worker has yet to read the
+// JSON with a method of the variable's type.
 func (x Given) checkReplacement(items Items, name string, v item.Var, a assignment) error {
 	if x.Unit || x.isExact() {
 		return nil

@@ -17,6 +17,7 @@ func UnusedLiterals(items Items, d Delta) ([]string, error) {
 		gone[k] = true
 	}
 	unused := map[string]bool{}
+	// each calls f for the items with a prefix, as they are after the delta.
 	each := func(prefix string, f func(k string, b []byte) error) error {
 		for k, b := range items {
 			if _, again := d.Put[k]; !again && !gone[k] && strings.HasPrefix(k, prefix) {

@@ -131,8 +131,8 @@ type TaskInfo struct {
 	Files     map[string][]byte `json:"files,omitempty"` // content by file name
 	// Results has the results of the tasks that this task depends on, by task ID.
 	Results map[string]TaskResult `json:"results,omitempty"`
-	// CPUs and Memory, in bytes, are what the task has asked for. Resources has the attempt's units
-	// of each counted resource.
+	// CPUs and Memory are the amounts that the task has requested; Memory is in bytes. Resources
+	// has the attempt's units of each counted resource.
 	CPUs      int                 `json:"cpus,omitempty"`
 	Memory    int64               `json:"memory,omitempty"`
 	Resources map[string][]string `json:"resources,omitempty"`
@@ -140,8 +140,8 @@ type TaskInfo struct {
 	SubtaskBase string `json:"subtask_base,omitempty"`
 	// RunAt is the Unix time in nanoseconds at which a user has run the task's schedule, or 0.
 	RunAt int64 `json:"run_at,omitempty"`
-	// Round, Group and Position are the results of farm.Round and farm.Group. Round is 0 outside a
-	// step.
+	// Round, Group and Position are the results of farm.Round and farm.Group. Round is 0 unless the
+	// task belongs to a step of a loop.
 	Round    int      `json:"round,omitempty"`
 	Group    []string `json:"group,omitempty"`
 	Position int      `json:"position,omitempty"`
@@ -170,10 +170,11 @@ type Run struct {
 	// run. An element is empty if the JSON is exact. InputType is the Go type of these results.
 	Encoded   [][]byte `json:"encoded,omitempty"`
 	InputType string   `json:"inputType,omitempty"`
-	// Stage, unless it is nil, means that Inputs are no JSON, but the packed products of earlier
-	// jobs.
+	// Stage, unless it is nil, means that Inputs are no JSON, but the results of earlier jobs in a
+	// pipeline, packed by package arguments.
 	Stage *arguments.Stage `json:"-"`
-	// Message makes one call, whose arguments are Inputs and Encoded.
+	// Message means that the run delivers a message. It makes one call, whose arguments are Inputs
+	// and Encoded.
 	Message bool `json:"message,omitempty"`
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
@@ -239,9 +240,11 @@ type RunResult struct {
 // CallResult is the outcome of one call. If Run.Discard is set, a failed call sets Error and the
 // other calls still run. Otherwise the first failure fails the run.
 type CallResult struct {
-	JSON    json.RawMessage `json:"json,omitempty"`
-	Encoded []byte          `json:"encoded,omitempty"` // encoded result, see Run.Fold
-	Exact   []byte          `json:"exact,omitempty"`   // as in RunResult, unless there is Encoded
-	Missing string          `json:"missing,omitempty"` // reason why a result has no JSON
-	Error   string          `json:"error,omitempty"`
+	JSON json.RawMessage `json:"json,omitempty"`
+	// encoded result, if Run.Fold is set and JSON is not exact.
+	Encoded []byte `json:"encoded,omitempty"`
+	// The result for a client in Go if JSON lacks something, unless Encoded is set.
+	Exact   []byte `json:"exact,omitempty"`
+	Missing string `json:"missing,omitempty"` // reason why a result has no JSON
+	Error   string `json:"error,omitempty"`
 }

@@ -31,6 +31,7 @@ func hasConstantOrAlias(items Items) bool {
 		}
 		if d, err := item.ParseDecl(key, b); err == nil {
 			kind := cell.DeclKind(d.Kind)
+			// A type whose source has "=" may be an alias.
 			if kind == cell.KindConst || (kind == cell.KindType && bytes.Contains(b, []byte("="))) {
 				return true
 			}

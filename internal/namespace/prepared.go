@@ -26,9 +26,9 @@ type Prepared struct {
 // ErrOtherForm is returned for a prepared item if the variable needs another form by now.
 var ErrOtherForm = errors.New("the value was made for another form of the variable")
 
-// Form returns the form in which a client can make the variable's item, so that the result is that
-// of Set. Of a unit in the mode Exact it needs only codec.Types, and of other values nothing. It
-// leaves all errors to Set.
+// Form returns the form in which a client can make the variable's item, so that the item equals the
+// one from Set. If x.Value is a unit in the mode Exact, Form needs only its beginning, from
+// codec.Types. Of other values it needs nothing. It leaves all errors to Set.
 func (x Given) Form(items Items, name string) form.Form {
 	if x.Engine != "" {
 		items = x.engineItems()
@@ -55,6 +55,8 @@ func (x Given) form(items Items, name string) (form.Form, assignment) {
 		return form.Inferred(), assignment{}
 	case isDeclared:
 		return x.declaredForm(items, name, v, isNew)
+	// The rules must see the value if some type has JSON methods only in its program, or if the
+	// length of an array in the type has changed.
 	case hasMarks(items), !x.Unit && !x.Strict && mayHaveOldForm(items, v) && changedLength(items, name, v) != nil:
 		return nil, assignment{}
 	}
@@ -84,7 +86,8 @@ func formLike(v item.Var, opt valuejson.ReadOptions, hasData bool) (form.Form, a
 	return form.Typed(v.Type, header, hasData), assignment{typ: v.Type, data: header}
 }
 
-// ownTypes is withOwnType for the beginning of a unit. The data is only a static header.
+// ownTypes declares the client's types of a unit in the namespace, like withOwnType, but needs only
+// the beginning of the unit. The data of the assignment is only a static header.
 func (x Given) ownTypes(items Items, name string, unit []byte) (a assignment, err error) {
 	s, err := x.scope(items, name)
 	if err != nil {
@@ -138,6 +141,8 @@ func checkUnit(unit []byte) error {
 	return checkPieces(len(unit), unit, func() ([]byte, error) { return nil, nil })
 }
 
+// checkPieces calls codec.Check for the piece first and the pieces that next returns. It turns a
+// *codec.CorruptError into errDamaged.
 func checkPieces(size int, first []byte, next func() ([]byte, error)) error {
 	err := codec.Check(size, func() (piece []byte, err error) {
 		if first == nil {

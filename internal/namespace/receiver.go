@@ -49,7 +49,8 @@ func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Bindin
 	if err == nil || len(kept) == 0 {
 		return binding, err
 	}
-	if binding, err := bindKeeping(items, r, kept, nil); err != nil { // the values are not the cause
+	// If binding fails even without the checks, the values are not the cause.
+	if binding, err := bindKeeping(items, r, kept, nil); err != nil {
 		return binding, err
 	}
 	misfits := func(k keepable) bool {
@@ -61,7 +62,8 @@ func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Bindin
 }
 
 // bindKeeping is like Bind, but keeps the namespace's own declarations of the types in the list
-// kept. It fails if the values of the program do not fit a declaration in the list checked.
+// kept. It fails if the values of the program do not fit a declaration in the list checked. A
+// keepable is a type of the program that a cell has declared as an interface or as a generic type.
 func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
 	isOwnName := func(name string) bool {
@@ -77,6 +79,7 @@ func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ sc
 		}
 		return b.Binding, err
 	}
+	// These types have JSON methods only in the program, so they get a mark.
 	for _, name := range r.OwnJSON {
 		if err := b.scope.MarkGoForm(name); err != nil {
 			return b.Binding, err
@@ -94,8 +97,9 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 		}
 	}
 	b.compareFields(r.Name)
-	// If a guarded program lacks stored fields, the struct keeps its declaration, so that the
-	// namespace still knows these fields.
+	// r.Guarded asks to refuse a call that would lose a stored field. If such a program lacks
+	// stored fields, the struct keeps its declaration, so that the namespace still knows these
+	// fields.
 	lost := slices.DeleteFunc(slices.Clone(b.Gone), func(name string) bool { return slices.Contains(r.Discards, name) })
 	if r.Guarded && len(lost) > 0 {
 		b.IsPartial, b.Gone = true, lost
@@ -177,6 +181,7 @@ func (b *binder) addType(t schema.Decl) error {
 		if err != nil {
 			return err
 		}
+		// An alias or a generic type cannot be replaced.
 		if existing.Assign.IsValid() || existing.TypeParams != nil {
 			return nameTaken("type", t.Name)
 		}
@@ -211,6 +216,7 @@ func sameTypeAndTags(a, b ast.Expr) bool {
 // field.
 func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) error {
 	before, now := fieldTexts(existing.Type), fieldTexts(given)
+	// Keep only the fields that are gone or have changed.
 	maps.DeleteFunc(before, func(name, text string) bool { return now[name] == text })
 	if len(before) == 0 {
 		return nil
@@ -283,7 +289,8 @@ func (b *binder) compile() error {
 	u, err := Imports(nil).Compile(items, "", strings.Join(b.cell, "\n"))
 	if e, ok := errors.AsType[*CompileError](err); ok {
 		for i, line := range e.Msgs {
-			e.Msgs[i] = strings.TrimLeft(line, "0123456789: ") // no user sees the cell to which its position refers
+			// Drop the position, which refers to a generated cell that no user sees.
+			e.Msgs[i] = strings.TrimLeft(line, "0123456789: ")
 		}
 	}
 	switch {

@@ -24,16 +24,16 @@ const maxKeepable = 32
 // keepable is a type of a program that a cell has declared as an interface or as a generic type.
 type keepable struct {
 	decl     schema.Decl
-	holds    []string // of an interface, as in schema.Interface
-	instance string   // of a generic type, as a cell spells it
+	holds    []string // for an interface: the program's types that implement it, or else their pointers
+	instance string   // for a generic type: the instance as a cell spells it, such as Series[float32]
 }
 
 // findKeepable returns the types of a program that may fit the declarations of a namespace.
 func findKeepable(s *typeScope, r schema.Receiver) (list []keepable) {
 	for _, d := range r.Types {
 		if i := slices.IndexFunc(r.Interfaces, func(x schema.Interface) bool { return x.Name == d.Name }); i >= 0 {
-			// The interface can also hold a type of a library, which has only the methods that the
-			// program demands.
+			// The namespace's interface must demand no method that the program's interface lacks,
+			// because a value can have a type of a library with only the program's methods.
 			methods, known := s.methodsOf(d.Name, map[string]bool{})
 			isFurther := func(method string) bool { return !slices.Contains(r.Interfaces[i].Methods, method) }
 			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isFurther) {
@@ -107,7 +107,8 @@ func (s *typeScope) instanceFor(r schema.Receiver, name string) string {
 	return ownQualifier().ReplaceAllString(r.Instances[i].Stored, "$1")
 }
 
-// ownQualifier matches the package before a type argument that the namespace declares.
+// ownQualifier matches the package before a type argument that the namespace declares. An example
+// is the "main." in Series[main.Point].
 var ownQualifier = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`([][,*])main\.`)
 })

@@ -47,8 +47,9 @@ func fieldTypesOf(items Items, receiver string) map[string]string {
 	types := map[string]string{}
 	for name := range fieldTexts(spec.Type) {
 		switch variable := items[item.VarPrefix+name]; {
-		case name == "", name == "_":
-		case variable == nil: // the struct is only the type of a field
+		case name == "", name == "_": // fieldTexts has "" for the word "struct"
+		// A field without a variable: the struct is no receiver here, but only the type of a field.
+		case variable == nil:
 			return nil
 		default:
 			types[name] = string(item.VarType(variable))
@@ -57,6 +58,7 @@ func fieldTypesOf(items Items, receiver string) map[string]string {
 	return types
 }
 
+// obstacles returns a warning for each variable that would make the object's methods fail.
 func (o watchedObject) obstacles(items Items) (texts []string) {
 	if items[item.VarPrefix+o.receiver] != nil {
 		const text = `the variable %s has the name of the object's type, so its methods fail until you remove the variable with "farm remove"`

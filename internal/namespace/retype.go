@@ -39,8 +39,8 @@ type retyper struct {
 // withNewType then starts again.
 var errAvoid = errors.New("the type needs another name")
 
-// withNewType is withOwnType for types that disagree with the namespace. oldType is empty for a new
-// variable.
+// withNewType returns a Go value with the types of its program, where these disagree with the
+// namespace's types of the same names. oldType is empty for a new variable.
 func (x Given) withNewType(items Items, name, oldType string) (a assignment, err error) {
 	r := retyper{avoided: map[string]bool{}}
 	if r.typeScope, err = x.scope(items, name); err != nil {
@@ -60,6 +60,8 @@ func (x Given) withNewType(items Items, name, oldType string) (a assignment, err
 	if err != nil {
 		return a, err
 	}
+	// Reduce old to the types that the variable no longer needs. No function or constant may use
+	// them.
 	present := r.typesBehind(identifiers(a.typ))
 	maps.DeleteFunc(old, func(typ string, _ bool) bool { return present[typ] })
 	isOutdated := func(typ string) bool { return old[typ] || r.avoided[typ] }
@@ -93,7 +95,8 @@ func (x Given) otherVariables(items Items, name string) Items {
 	return all
 }
 
-// onlyUsedBy returns the types of a variable that no other variable or declaration uses.
+// onlyUsedBy returns the types of a variable that no other variable or declaration uses. It returns
+// nil if it cannot tell which types some variable holds.
 func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]bool {
 	var used []string
 	for _, d := range s.decls {
@@ -134,6 +137,7 @@ func (s *typeScope) mayHoldAnyType(typ string) bool {
 		case "any", "error", "interface", "func":
 			return true
 		}
+		// A type of any package but time may contain an interface.
 		return s.imports[word] != "" && s.imports[word] != "time"
 	}
 	return slices.ContainsFunc(identifiers(source), isOpen)
@@ -181,6 +185,7 @@ func (r retyper) Declare(name, underlying string) error {
 	switch err := r.typeScope.Declare(name, underlying); {
 	case !errors.Is(err, errRedeclare), r.avoided[name]:
 		return err
+	// Others use the existing type, so the new version needs another name.
 	case !r.replaceable[name]:
 		r.avoided[name] = true
 		return errAvoid

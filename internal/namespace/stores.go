@@ -7,10 +7,10 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// NeedsStores reports whether a loop with the cell src must store its changes in every round. That
-// is so if the cell, or a message to the namespace, could end with ErrWait or a
-// *MissingImportsError, because its task then runs again. If forCheckpoints is set, code that could
-// save a checkpoint counts too.
+// NeedsStores reports whether a loop with the cell src must commit its changes to the farm in every
+// round, instead of keeping them on its worker for several rounds. That is so if the cell, or a
+// message to the namespace, could end with ErrWait or a *MissingImportsError, because its task then
+// runs again. If forCheckpoints is set, code that could save a checkpoint counts too.
 //
 // NeedsStores reads only the tokens of the code. It skips damaged items, for which each run fails.
 func NeedsStores(items Items, src string, forCheckpoints bool) bool {

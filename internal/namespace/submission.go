@@ -26,7 +26,7 @@ type Submission struct {
 	Source    string
 	Call      string
 	Inputs    []json.RawMessage
-	Encoded   [][]byte // not nil for a message: Inputs as encoded values, see Run.Message
+	Encoded   [][]byte // not nil for a message, which is one call: its arguments as encoded values
 	Args      map[string]string
 	Files     map[string][]byte
 	Engine    string

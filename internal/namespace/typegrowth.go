@@ -36,12 +36,15 @@ func (s *typeScope) obstacleToField(spec *ast.TypeSpec, f *ast.Field) string {
 		g.visit(n)
 	}
 	switch {
+	// A conversion between two types with the same fields would no longer compile.
 	case g.structs > 1 || g.isRenamed:
 		return "another type has the same fields"
 	case g.hasUnkeyed:
 		return "a function may create it without field names"
 	case s.find(g.name+"."+g.field) != nil, g.embeds && g.usesField:
 		return "a method or another field has that name"
+	// The new field could end the comparability of the struct, unless a slice or map has ended it
+	// before.
 	case g.mayCompare && !g.isComparable(f.Type) && !slices.ContainsFunc(spec.Type.(*ast.StructType).Fields.List, isSliceOrMap):
 		return "a function may compare its values"
 	}
@@ -79,6 +82,7 @@ func (g *growth) visit(n ast.Node) {
 	case *ast.CompositeLit:
 		if len(n.Elts) > 0 && len(n.Elts) == len(g.fields) {
 			_, isKeyed := n.Elts[0].(*ast.KeyValueExpr)
+			// A literal inside another one can omit its type.
 			mayHaveType := n.Type == nil || types.ExprString(n.Type) == g.name
 			g.hasUnkeyed = g.hasUnkeyed || (mayHaveType && !isKeyed)
 		}

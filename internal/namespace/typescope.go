@@ -31,8 +31,8 @@ type typeScope struct {
 	parsedItems
 	items       Items
 	engine      string
-	hasEngine   bool
-	hasVariable func(name string) bool // knows the variables that items lacks
+	hasEngine   bool                   // the engine is final
+	hasVariable func(name string) bool // reports whether the namespace has a variable that items lacks
 	put         Items
 	given       map[string]ast.Expr // the types that Declare has received, unless the namespace had the same source
 }
@@ -56,7 +56,7 @@ func (s *typeScope) changes() (Items, error) {
 	if len(s.decls) > DefaultMaxDecls {
 		return nil, &LimitError{What: "declarations", Limit: DefaultMaxDecls, Got: int64(len(s.decls))}
 	}
-	if !s.hasEngine { // code without this item would belong to yaegi
+	if !s.hasEngine { // a namespace with code but without this item would belong to yaegi
 		s.put[item.EngineKey] = item.Engine(s.engine)
 	}
 	return s.put, nil
@@ -165,6 +165,7 @@ func (s *typeScope) Declare(name, underlying string) error {
 			return fmt.Errorf("the namespace's type %s lacks the field %s, and %s: %w", name, fieldNames(f)[0], obstacle, errRedeclare)
 		}
 	}
+	// Insert the missing fields before the closing brace of the existing source.
 	end := offsetOf(existing.Type.End()) - len("}")
 	grown := strings.TrimSpace(d.Source[:end])
 	for _, f := range missing {
@@ -175,8 +176,9 @@ func (s *typeScope) Declare(name, underlying string) error {
 	return nil
 }
 
-// MarkGoForm implements gotypes.TypeScope. The mark is a constant, so it stays when a cell declares
-// the type again.
+// MarkGoForm implements gotypes.TypeScope. The mark records that the type has JSON methods which
+// only its program can run. It is a constant such as PriceInGoForm, so it stays when a cell
+// declares the type again.
 func (s *typeScope) MarkGoForm(name string) error {
 	name += gotypes.InGoForm
 	if s.isTaken(name) {
@@ -186,7 +188,7 @@ func (s *typeScope) MarkGoForm(name string) error {
 }
 
 func (s *typeScope) add(name string, kind cell.DeclKind, source string) error {
-	if err := checkVariableName(nil, name); err != nil {
+	if err := checkVariableName(nil, name); err != nil { // checks only the name itself
 		return err
 	}
 	d := cell.Decl{Key: name, Kind: kind, Source: source}

@@ -63,8 +63,8 @@ func UnitNames(name string, variable []byte) []string {
 	return append([]string{name}, v.Shares...)
 }
 
-// UnitHeads returns the VariableHead of each variable of a unit without functions. The data belongs
-// after the first head.
+// UnitHeads returns the VariableHead of each variable of a unit without functions. The first name
+// owns the unit, so its item is its head followed by the unit's data.
 func UnitHeads(names []string, types map[string]string) [][]byte {
 	heads := [][]byte{item.Var{Type: types[names[0]], Shares: names[1:]}.Encode()}
 	for _, name := range names[1:] {

@@ -59,7 +59,8 @@ func NumbersEncodingOf(v any, encoded []byte) NumbersEncoding {
 	return NumbersEncoding{Bytes: encoded}
 }
 
-// isLike reports whether a value has NumbersMemory and the header of e.
+// isLike reports whether v is a large slice of numbers with the type and length of e's value, so
+// that both encodings have the same header.
 func (e NumbersEncoding) isLike(v any) bool {
 	return e.typ != nil && reflect.TypeOf(v) == e.typ && len(NumbersMemory(v)) == e.size
 }

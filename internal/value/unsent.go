@@ -61,7 +61,7 @@ func (s *search) visit(v reflect.Value) string {
 		if s.isNew(v, 1) {
 			s.push(v.Elem())
 		}
-	case v.Kind() == reflect.Array, s.isNew(v, v.Len()):
+	case v.Kind() == reflect.Array, s.isNew(v, v.Len()): // an array, or a new slice or map
 		for key, element := range v.Seq2() {
 			s.push(key)
 			s.push(element)
@@ -102,7 +102,8 @@ func isSuspect(t reflect.Type) bool {
 	return is.(bool)
 }
 
-// hasTaggedData ignores interfaces, in which no struct of a program travels.
+// hasTaggedData is isSuspect without the cache. It ignores interfaces, because a struct of a
+// program cannot be sent in one.
 func hasTaggedData(t reflect.Type, seen map[reflect.Type]bool) (has bool) {
 	if seen[t] {
 		return false

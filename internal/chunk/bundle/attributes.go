@@ -24,7 +24,8 @@ func (k Kind) UsualMode() fs.FileMode {
 	return 0o755
 }
 
-// ModeOf returns the part of a file's mode that a bundle can have.
+// ModeOf returns the part of a file's mode that a bundle can have. The owner can always read the
+// file.
 func ModeOf(mode fs.FileMode) fs.FileMode { return mode.Perm() | 0o400 }
 
 // validFor reports whether an entry of the given kind can have the attributes.
@@ -77,6 +78,7 @@ func RecentDates(entries []Entry) Dates {
 func (d Dates) Of(e Entry) time.Time { return d.oldest.Add(d.step * time.Duration(e.Rank)) }
 
 // addAttributes gives the files on disk their attributes.
+// A scanned entry has the mode 0 unless it is a file on disk.
 func (l *List) addAttributes() {
 	var times []int64
 	for _, f := range l.files {

@@ -138,6 +138,7 @@ func (x *Index) Add(e Entry) error {
 	if len(x.entries) > 0 {
 		last = x.entries[len(x.entries)-1].Name
 	}
+	// Each slash after the common prefix with the previous name ends a new folder.
 	folders := x.folders + strings.Count(e.Name[commonPrefix(last, e.Name):], "/")
 	indexBytes := x.indexBytes + entryHeadBytes + len(e.Name)
 	limit := int64(MaxBytes)
@@ -194,6 +195,8 @@ func CheckApart(input, shared []Entry) error {
 				return clashError(e.Name, parent)
 			}
 		}
+		// A clash is the same name unless both are folders, or a shared entry below the name of a
+		// file.
 		switch i, found := find(e.Name); {
 		case found && (e.Kind != Folder || shared[i].Kind != Folder),
 			e.Kind != Folder && i < len(shared) && inside(shared[i].Name, e.Name):

@@ -72,7 +72,9 @@ func (f *fence) around(name string) string {
 		f.real[parent] = folder
 	}
 	top, _, _ := strings.Cut(name, "/")
-	if isOwnFolder(top) && within(folder, filepath.Join(f.out, top)) { // these folders have the files that the fence has diverted
+	// farm's own folders for conflicts and failed inputs receive the files that the fence has
+	// diverted.
+	if isOwnFolder(top) && within(folder, filepath.Join(f.out, top)) {
 		return ""
 	}
 	if protected := f.aroundFolder(folder); protected != "" {
@@ -88,7 +90,7 @@ func (f *fence) around(name string) string {
 // as a real path.
 func (f *fence) aroundFolder(folder string) string {
 	protected, known := f.closed[folder]
-	if known || filepath.Dir(folder) == folder {
+	if known || filepath.Dir(folder) == folder { // the root of the file system is its own parent
 		return protected
 	}
 	protected = f.aroundFolder(filepath.Dir(folder))

@@ -16,13 +16,13 @@ const (
 	magic          = "farmfiles1"
 	secondMagic    = "farmfiles2"
 	headBytes      = len(magic) + 4
-	entryHeadBytes = 1 + 8 + 2
+	entryHeadBytes = 1 + 8 + 2 // the kind, the size and the length of the name
 )
 
 // attributeBytes returns the size of the attributes of each entry.
 func attributeBytes(attributed bool) int {
 	if attributed {
-		return 2 + 4
+		return 2 + 4 // the mode and the rank
 	}
 	return 0
 }
@@ -103,7 +103,7 @@ type Reader struct {
 	Offset int64
 
 	r    *bufio.Reader
-	left int64 // of the current content
+	left int64 // unread bytes of the current file
 }
 
 // NewReader reads and checks the index of a bundle. Errors are those of r, or contain ErrInvalid.
@@ -171,7 +171,7 @@ func (r *Reader) Each(visit func(e Entry, content io.Reader) error) error {
 	switch _, err := r.r.ReadByte(); {
 	case err == nil:
 		return fmt.Errorf("%w: it has bytes after its last file", ErrInvalid)
-	case errors.Is(tooShort(err), ErrInvalid):
+	case errors.Is(tooShort(err), ErrInvalid): // the stream ends here, as it must
 		return nil
 	default:
 		return err

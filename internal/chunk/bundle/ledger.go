@@ -115,7 +115,7 @@ func (l *ledger) has(f fact) bool {
 }
 
 // Sent collects the files that tasks and jobs have received, so that their results may replace
-// those files. See Origin.Task.
+// those files. An OutDir looks them up by the IDs in Origin.
 type Sent struct{ facts []fact }
 
 // Add adds the files on disk of a list, which can be nil. receiver is the ID of a task or job.
@@ -124,7 +124,7 @@ func (s *Sent) Add(receiver string, l *List) {
 		return
 	}
 	for _, f := range l.files {
-		if f.mode != 0 {
+		if f.mode != 0 { // a file on disk
 			s.facts = append(s.facts, sentFact(receiver, f.Name, f.version))
 		}
 	}

@@ -33,8 +33,8 @@ const maxUnpublished = 4096
 // a conflict.
 type OutDir struct {
 	// Overwrite lets a bundle replace any file. Otherwise an existing file is replaced only if
-	// nothing is lost, for example because it is in Products. Products can be nil. Set both fields
-	// before the first Write.
+	// nothing is lost, for example because it is in Products: the farm still keeps a created file
+	// with the same name and content. Products can be nil. Set both fields before the first Write.
 	Overwrite bool
 	Products  Products
 
@@ -54,13 +54,16 @@ type OutDir struct {
 	err        error    // the first failure of publish
 
 	// Only the goroutine that publishes uses these fields.
-	places  places
-	fence   *fence
-	ledger  ledger
-	search  productSearch
-	written map[version]claim   // finds two names of one file, as with links or a disk that ignores case
-	folders map[string]bool     // paths of those that have new names
-	distant map[uint64]*staging // for each other file system that has received files
+	places places
+	fence  *fence
+	ledger ledger
+	search productSearch
+	// The files that were published, by their identity on disk; it finds two names of one file, as
+	// with links or a disk that ignores case.
+	written map[version]claim
+	folders map[string]bool // the folders that have got new names, which Close syncs
+	// By device: a staging folder on each other file system that has received files.
+	distant map[uint64]*staging
 }
 
 // staged is an entry that waits to be published.
@@ -114,6 +117,8 @@ func (d *OutDir) Write(o Origin, r *Reader) error {
 	})
 	if err == nil {
 		d.date(files, RecentDates(r.Entries))
+		// The files of a reused result are usually in the folder already, and then keep their
+		// times.
 		exist := o.Reused && !o.Failed && d.hasAll(files)
 		for i := range files {
 			files[i].exists = exist
@@ -151,6 +156,7 @@ func (d *OutDir) date(files []staged, dates Dates) {
 			continue
 		}
 		date := dates.Of(f.Entry).Round(0)
+		// A single file needs no order within its bundle, and only has to be the newest.
 		if len(files) == 1 {
 			info, err := d.staging.root.Lstat(f.temp)
 			if err != nil {
@@ -247,8 +253,9 @@ func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 }
 
 // place returns the name that a staged entry gets in the folder, or "" if the folder has received
-// that file already. It extends places.place by two cases: protected paths, and a name that leads
-// to a file which an earlier input has written under another name.
+// that file already. Besides the clashes of names that places.place finds, it handles two cases: a
+// protected path, and a name that leads to a file which an earlier input has written under another
+// name.
 func (d *OutDir) place(f *staged, done *Delivery) string {
 	if !f.origin.Failed && d.fence.around(f.Name) != "" {
 		return done.divert(Conflict{Origin: f.origin, Name: f.Name})
@@ -287,6 +294,7 @@ func (d *OutDir) move(f *staged, name string) error {
 	if f.Kind == Folder {
 		return makeFolder(to)
 	}
+	// A file may replace a regular file or a link, but no folder and no special file.
 	if old, err := os.Stat(to); err == nil && (old.IsDir() || !old.Mode().IsRegular() && !isLink(to)) {
 		if old.IsDir() {
 			return errors.New("a folder has that name; to write into it, end its name with a slash in the command")
@@ -311,7 +319,7 @@ func (d *OutDir) rename(temp, name string) error {
 		return err
 	}
 	err := os.Rename(from, to)
-	if errors.Is(err, syscall.EXDEV) {
+	if errors.Is(err, syscall.EXDEV) { // the folder is on another file system
 		return d.moveFar(from, folder, to)
 	}
 	return err
@@ -355,8 +363,8 @@ func (d *OutDir) moveFar(from, folder, to string) error {
 	return os.Remove(from)
 }
 
-// Flush returns when all files of earlier calls of Write are in the folder. It describes those
-// since the last Flush.
+// Flush returns when all files of earlier calls of Write are in the folder. Its result describes
+// the files that have arrived since the last Flush.
 func (d *OutDir) Flush() (Delivery, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -36,6 +36,7 @@ func Overlay(layers []Layer) (Layer, error) {
 	names := slices.SortedFunc(maps.Keys(byName), Compare)
 	for i, name := range names {
 		e := byName[name]
+		// Only an empty folder is an entry, so drop a folder that another layer has filled.
 		if isFilled := i+1 < len(names) && inside(names[i+1], name); isFilled && e.Kind == Folder {
 			continue
 		}
@@ -85,8 +86,8 @@ func (j *joined) ReadAt(p []byte, offset int64) (n int, err error) {
 	return n, nil
 }
 
-// HashOfNames returns a hash of the names in a bundle. By it, a loop recognizes a bundle that
-// replaces all files of an earlier bundle.
+// HashOfNames returns a hash of the names in a bundle. A loop compares these hashes to recognize a
+// bundle that replaces all files of an earlier bundle.
 func HashOfNames(entries []Entry) []byte {
 	h := sha256.New()
 	for _, e := range entries {

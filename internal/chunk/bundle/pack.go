@@ -106,6 +106,7 @@ func find(sources []Source) (*List, error) {
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
 	l := &List{files: all[:0]}
+	// A name is not omitted if another source has added it.
 	l.omitted = slices.DeleteFunc(s.omitted, func(name string) bool { return s.folders[name] || s.found[name].Name != "" })
 	for i, f := range all {
 		if f.Kind == Folder && i+1 < len(all) && inside(all[i+1].Name, f.Name) {
@@ -118,8 +119,8 @@ func find(sources []Source) (*List, error) {
 
 type scanner struct {
 	found   map[string]scanned // by name
-	folders map[string]bool    // names of those that are not empty
-	project bool               // of the present source
+	folders map[string]bool    // names of the folders that are not empty
+	project bool               // Source.Project of the present source
 	omitted []string
 }
 
@@ -180,7 +181,7 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 	switch {
 	case err != nil:
 		return err
-	case name == ".":
+	case name == ".": // the top has no entry of its own
 	case len(children) == 0:
 		return s.add(scanned{Entry: Entry{Name: name, Kind: Folder}, path: folder})
 	default:
@@ -258,6 +259,7 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 		_, _ = fmt.Fprintf(h, "%q %d %d %d %d %d\n", f.Name, f.Kind, f.Size, f.Attributes, f.version, len(f.content)) // a hash has no errors
 		_, _ = h.Write(f.content)
 		newest = max(newest, f.version.changed)
+		// Nothing tells when a section, or a file without a time of change, has last changed.
 		if f.version.changed == 0 && f.path != "" && f.Kind != Folder || f.section != nil {
 			newest = time.Now().UnixNano()
 		}
@@ -287,7 +289,7 @@ func (s *scanned) copyTo(w io.Writer) error {
 	if err := s.checkUnchanged(f); err != nil {
 		return err
 	}
-	n, err := io.Copy(w, io.LimitReader(f, s.Size+1))
+	n, err := io.Copy(w, io.LimitReader(f, s.Size+1)) // one more byte reveals that the file has grown
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ type Origin struct {
 type Conflict struct {
 	Origin   Origin
 	Name     string // in its bundle
-	Holder   string // Origin.Text of the input that has the name; empty if farm has it
+	Holder   string // Origin.Text of the input that has the name; empty if farm reserves the name
 	Existing bool   // a file of the user has the name, and Holder is empty
 }
 
@@ -112,7 +112,7 @@ func (p places) owner(e Entry) (c claim, sameName, found bool) {
 		}
 	}
 	c, found = p[e.Name]
-	if c.folder && e.Kind == Folder {
+	if c.folder && e.Kind == Folder { // inputs can share a folder
 		return claim{}, false, false
 	}
 	return c, found && !c.folder && e.Kind != Folder, found

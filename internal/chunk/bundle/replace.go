@@ -63,7 +63,8 @@ func checksumOfFile(path string) (sum checksum, err error) {
 }
 
 // mayTakeName reports whether a staged entry can have its name without the loss of an existing
-// file. Where the write must fail, it can return true, and the method move reports the error.
+// file. It can also return true if the write is bound to fail, as when a folder has the name of a
+// file. The method move then reports that error.
 func (d *OutDir) mayTakeName(f *staged) bool {
 	path := inFolder(d.path, f.Name)
 	old, err := os.Stat(path)
@@ -76,6 +77,7 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 		return err != nil || old.IsDir()
 	case err == nil && old.IsDir():
 		return true
+	// There is no regular file to lose, but a link of the user must stay.
 	case err != nil || !old.Mode().IsRegular():
 		return !isLink(path)
 	}
@@ -89,7 +91,7 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 
 // hasReceived reports whether the task or job that has created a staged file had received the old
 // file. The ID of a retry, or of a task of a loop, extends the ID of the task or loop that has
-// received the files, so the parents of the ID count too.
+// received the files, so each prefix of the ID that ends before a slash counts too.
 func (d *OutDir) hasReceived(f *staged, old fs.FileInfo) bool {
 	receivers := append(slices.Collect(Parents(f.origin.Task)), f.origin.Task, f.origin.Job)
 	return slices.ContainsFunc(receivers, func(id string) bool { return d.ledger.has(sentFact(id, f.Name, versionOf(old))) })

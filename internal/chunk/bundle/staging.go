@@ -87,7 +87,8 @@ func lockStaging(root *os.Root, name string) (*staging, error) {
 	return &staging{root: root, name: name, lock: f}, err
 }
 
-// removeAbandoned ignores errors, because a folder can belong to another user.
+// removeAbandoned removes the staging folders whose locks nobody holds. It ignores errors, because
+// a folder can belong to another user.
 func removeAbandoned(root *os.Root) {
 	top, err := root.Open(".")
 	if err != nil {
@@ -129,7 +130,7 @@ func (s *staging) copyIn(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	_ = to.Chmod(info.Mode().Perm()) // as in Create
+	_ = to.Chmod(info.Mode().Perm()) // the umask has reduced the mode
 	_, err = io.Copy(to, from)
 	_ = to.Chmod(info.Mode().Perm()) // some file systems have no modes, or refuse times
 	_ = s.root.Chtimes(name, time.Time{}, info.ModTime())
@@ -173,7 +174,7 @@ func (s *staging) remove() error {
 	if err := s.lock.Close(); err != nil {
 		return err
 	}
-	if err != nil { // NFS keeps a folder while a file in it is open
+	if err != nil { // try again: NFS keeps a folder while a file in it, such as the lock, is open
 		return s.root.RemoveAll(s.name)
 	}
 	return nil

@@ -23,6 +23,8 @@ func (s *Stream) Write(o Origin, r *Reader) error {
 	return r.Each(func(e Entry, content io.Reader) error {
 		_, sameName, found := s.places.owner(e)
 		switch {
+		// The entry goes below FailedFolder or ConflictFolder whatever its content is, so it needs
+		// no sum.
 		case o.Failed || found && !sameName:
 			return s.pass(s.places.place(o, e, 0, &s.delivered), e, content)
 		case found:

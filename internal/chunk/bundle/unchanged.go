@@ -30,6 +30,7 @@ func (d *OutDir) hasAll(files []staged) bool {
 		}
 		found = append(found, dated{f.Rank, old.ModTime()})
 	}
+	// Sorted by rank, the times must ascend.
 	slices.SortFunc(found, func(a, b dated) int { return cmp.Or(cmp.Compare(a.rank, b.rank), a.time.Compare(b.time)) })
 	return slices.IsSortedFunc(found, func(a, b dated) int { return a.time.Compare(b.time) })
 }

@@ -24,10 +24,10 @@ const eagerBytes = 2 << 20
 // tiny file.
 type fileWriter struct {
 	file *os.File
-	// eager is for a file that will be synced. One large sync at its end would hold up the syncs of
-	// a local farm.
+	// eager is set for a file that will be synced. Its bytes then go to the disk step by step,
+	// because one large sync at its end would hold up the syncs of a local farm.
 	eager   bool
-	waiting int // bytes since the disk was last started
+	waiting int // bytes since the last call of startWriting
 }
 
 func (w *fileWriter) Write(p []byte) (int, error) {

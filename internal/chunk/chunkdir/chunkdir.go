@@ -69,13 +69,14 @@ func (d *Dir) Create() error {
 	defer d.mu.Unlock()
 	err := os.Mkdir(d.path, 0o700)
 	if err == nil {
-		d.created = false
+		d.created = false // a new folder needs a sync, also if an earlier one had it
 	} else if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	if d.created {
 		return nil
 	}
+	// If this process runs as root, it gives the new folder to the owner of the data folder.
 	err = disk.OwnerOf(d.data).Give(d.data, func(name string) bool { return name == Name })
 	if err := errors.Join(err, disk.SyncFolder(d.data)); err != nil {
 		return err
@@ -98,7 +99,8 @@ func (d *Dir) Write(chunks []chunk.Chunk) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return disk.SyncFolder(d.path) // also for existing files, whose writer may not have come so far
+	// Sync the folder also for existing files, whose writer may not have synced the folder yet.
+	return disk.SyncFolder(d.path)
 }
 
 func (d *Dir) write(c chunk.Chunk) error {
@@ -108,7 +110,7 @@ func (d *Dir) write(c chunk.Chunk) error {
 	if err := failpoint.Err("chunk.write"); err != nil {
 		return err
 	}
-	if c.Staged != "" {
+	if c.Staged != "" { // a sender on this machine has written the file under a temporary name
 		return d.adopt(c)
 	}
 	f, err := createFile(d.temporaryPath())
@@ -318,5 +320,6 @@ func (d *Dir) eachName(visit func([]string) error) error {
 
 // Empty reports whether the folder is known to have no files.
 func (d *Dir) Empty() bool {
+	// The callback runs only if the folder has a name, and then ends the listing with an error.
 	return d.eachName(func([]string) error { return fs.ErrExist }) == nil
 }

@@ -10,7 +10,8 @@ import (
 )
 
 // Get downloads chunks, usually with Download. It checks them against their hashes, and passes each
-// chunk that exists to the callback have, in any order. Retries are the business of the Get.
+// chunk that exists to the callback have, in any order. The function itself must retry after an
+// error.
 type Get func(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
 
 // Reader downloads values of any size with a few MiB of memory, one after the other. Small values
@@ -31,7 +32,7 @@ type Reader struct {
 	held   fetched
 
 	at   place  // the chunk after rest
-	rest []byte // what Read has not returned of a chunk
+	rest []byte // the bytes of the current chunk that Read has not returned yet
 	size uint64 // bytes of the current value up to the end of rest
 	err  error  // of the current value
 }
@@ -130,7 +131,7 @@ func (r *Reader) nextBatch() {
 
 // plan returns the chunks of the next batch, and the place after them.
 func (r *Reader) plan() (hashes []chunk.Hash, end place) {
-	if r.asked.before(r.at) {
+	if r.asked.before(r.at) { // Next has skipped chunks that were never asked for
 		r.asked = r.at
 	}
 	for size := uint64(0); r.asked.value < len(r.values); {
@@ -143,7 +144,7 @@ func (r *Reader) plan() (hashes []chunk.Hash, end place) {
 			break
 		}
 		hashes = append(hashes, hashAt(m, r.asked.chunk))
-		size += min(m.Size, chunk.MaxBytes)
+		size += min(m.Size, chunk.MaxBytes) // an estimate: a manifest lacks the sizes of its chunks
 		r.asked.chunk++
 	}
 	return hashes, r.asked

@@ -29,7 +29,8 @@ func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
 	fields := all.Descriptor().Fields()
 	for i := range fields.Len() {
 		switch f := fields.Get(i); {
-		case !all.Has(f):
+		case !all.Has(f): // the field is not set
+		// The other fields are marshaled together at the end. Protobuf allows fields in any order.
 		case f.Kind() != protoreflect.BytesKind:
 			others.ProtoReflect().Set(f, all.Get(f))
 		case f.IsList():
@@ -65,7 +66,7 @@ func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
 	}
 	a.Results = slices.Grow(a.Results, len(o.Results))
 	for i, r := range o.Results {
-		if len(r) == 0 || !mapjob.InPart(part, i) {
+		if len(r) == 0 || !mapjob.InPart(part, i) { // a failed input has an empty result
 			continue
 		}
 		if missing[i] {

@@ -64,7 +64,8 @@ func SplitVariable(item []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk)
 	return describe(c.Cut(item))
 }
 
-// SplitWithHead is like SplitVariable for an item in two parts. It copies only the first chunk.
+// SplitWithHead is like SplitVariable for an item in two parts: head and then rest. It cuts only
+// rest, and puts head before the first piece. It copies only the first chunk.
 func SplitWithHead(head, rest []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
 	return describe(func(yield func([]byte) bool) {
 		for piece := range c.Cut(rest) {
@@ -131,7 +132,7 @@ func (c *sharingCutter) write(b []byte) {
 			piece = slices.Clone(firstPiece(c.pending))
 		}
 		c.pieces = append(c.pieces, piece)
-		used := min(len(piece), held)
+		used := min(len(piece), held) // bytes of the piece that came from pending, not from b
 		c.pending = append(c.pending[:0], c.pending[used:held]...)
 		b = b[len(piece)-used:]
 	}

@@ -113,7 +113,7 @@ func UploadTo(ctx context.Context, to Receiver, chunks []chunk.Chunk) error {
 		if !known {
 			hashes = append(hashes, p.Hash)
 		}
-		if earlier.Bytes == nil {
+		if earlier.Bytes == nil { // of equal chunks, keep one that has its bytes
 			byHash[p.Hash] = p
 		}
 	}
@@ -165,10 +165,12 @@ func offer(ctx context.Context, to Receiver, hashes []chunk.Hash) (needed []chun
 
 // remote is a Receiver in another process.
 type remote struct {
-	client  api.PartsClient
-	owner   string
-	folder  farmFolder
-	staging atomic.Pointer[chunkdir.Dir] // where the leader accepts staged files, or nil
+	client api.PartsClient
+	owner  string
+	folder farmFolder
+	// The leader's folder of chunks, if this process can write files there instead of sending
+	// bytes; or nil.
+	staging atomic.Pointer[chunkdir.Dir]
 }
 
 // Offer implements Receiver.
@@ -184,7 +186,7 @@ func (r *remote) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, 
 // Put implements Receiver.
 func (r *remote) Put(ctx context.Context, chunks []chunk.Chunk) error {
 	kept, err := r.putStaged(ctx, r.staging.Load(), chunks)
-	if kept.GetSendBytes() {
+	if kept.GetSendBytes() { // the leader cannot use a staged file
 		r.staging.Store(nil)
 		kept, err = r.putStaged(ctx, nil, chunks)
 	}
@@ -218,7 +220,7 @@ func download(ctx context.Context, get GetCall, folder farmFolder, hashes []chun
 		}
 		done, err := deliver(found, folder.chunksOf(found.Node), asked, have)
 		if errors.Is(err, errUnreadable) {
-			folder = "" // the node finds another copy, or reports the loss
+			folder = "" // ask for bytes from now on: the node finds another copy, or reports the loss
 		} else if err != nil {
 			return err
 		}
@@ -232,6 +234,8 @@ var errUnreadable = errors.New("the file of a chunk is missing or damaged")
 // deliver checks the chunks of an answer and passes them to the callback have. It returns the
 // number of answered hashes. dir can be nil.
 func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
+	// The answer follows the order of asked. Each chunk is the next of found.Parts, unless its hash
+	// is the next in found.InFiles, which lists the chunks to read from the node's folder.
 	sent := hashAll(slices.Values(found.Parts))
 	inFiles := found.InFiles
 	for _, h := range asked {
@@ -248,7 +252,7 @@ func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have 
 			break
 		}
 		switch {
-		case len(c.Bytes) == 0:
+		case len(c.Bytes) == 0: // the farm lacks this chunk
 		case c.Hash != h:
 			return done, fmt.Errorf("%w: the farm sent a chunk with another hash", chunk.ErrMismatch)
 		default:
@@ -318,7 +322,7 @@ func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash
 				break
 			}
 			value = append(value, next...)
-			held[rest[0]] = value[from:]
+			held[rest[0]] = value[from:] // a chunk can occur again, and b may be overwritten by then
 		}
 	})
 	switch {

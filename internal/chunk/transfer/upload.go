@@ -16,7 +16,7 @@ const (
 	batchChunks = 1024
 )
 
-// Put uploads chunks, usually with Upload. Retries are the business of the Put.
+// Put uploads chunks, usually with Upload. The function itself must retry after an error.
 type Put func(context.Context, []chunk.Chunk) error
 
 // Uploader uploads values of any size with a few MiB of memory. Small values share their requests.

@@ -6,9 +6,9 @@
 // applies the rules to the types alone, and describes the outcome as a Form. The client converts
 // its value to that form, and the leader checks the result.
 //
-// A form covers a set that simply succeeds. If the value does not fit, or the rules must compare it
-// with the old value, the client sends it unconverted, and the leader finds another type for the
-// variable, or the error.
+// A form covers only the usual case, in which setting the variable simply succeeds. If the value
+// does not fit, or the rules must compare it with the old value, the client sends it unconverted,
+// and the leader finds another type for the variable, or the error.
 package form
 
 import (
@@ -29,7 +29,7 @@ type Form []byte
 // The rules. The numbers are part of farm's API.
 const (
 	ruleInfer   = 1 // the type of the new variable follows from the value; no item follows
-	ruleConvert = 2
+	ruleConvert = 2 // the value must get the type that the item describes
 	ruleReplace = 3 // ruleConvert for a variable with data, which JSON must not clear
 )
 
@@ -58,8 +58,8 @@ type Source struct {
 // ErrNeedsLeader means that a client cannot make an item.
 var ErrNeedsLeader = errors.New("only the leader can convert the value")
 
-// HeadFor returns the variable's head if a unit in the mode Exact needs no conversion, and
-// otherwise nil. It needs only the beginning of the unit.
+// HeadFor returns the variable's head, which is its item without the encoded value, if a unit in
+// the mode Exact needs no conversion, and otherwise nil. It needs only the beginning of the unit.
 func (f Form) HeadFor(unit []byte) []byte {
 	if len(f) == 0 {
 		return nil

@@ -169,6 +169,7 @@ func programs(root string) ([]string, error) {
 		if err != nil {
 			return err
 		}
+		// A folder with the suffix ".dir" has the files of one test with several packages.
 		if d.IsDir() && strings.HasSuffix(path, ".dir") {
 			return fs.SkipDir
 		}
@@ -284,8 +285,9 @@ func runOne(root, file string) programResult {
 	c := exec.CommandContext(ctx, self)
 	c.Dir = root // some programs read files of this folder
 	c.Env = append(os.Environ(), childVar+"="+path, fmt.Sprintf("%s=%d", limitVar, int(timeLimit.Seconds())), "GOMEMLIMIT=1GiB")
-	c.ExtraFiles = []*os.File{w}
+	c.ExtraFiles = []*os.File{w} // the child writes its outcome to descriptor 3
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	// The negative ID kills the child's whole process group.
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
 	var printed bytes.Buffer
 	c.Stdout, c.Stderr = &printed, &printed

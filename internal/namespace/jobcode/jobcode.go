@@ -59,6 +59,7 @@ func Check(q *api.CheckCode) Report {
 	fold, refusal := function(pkg, q.FoldCall)
 	switch {
 	case refusal != nil:
+		// The namespace of the fold may declare that function, and the refusal is then void.
 		refusal.UnlessDeclared = refusal.Code == warning.NoFunction
 		r.Refusal = refusal
 	case call != nil && fold != nil:
@@ -149,7 +150,7 @@ func ofVariables(q *api.CheckCode) []*api.Finding {
 }
 
 // OfStoredVariables returns the refusal of a function of a namespace that changes variables other
-// than the caches, or nil.
+// than the caches, or nil. caches names the variables that the user has marked as caches.
 func OfStoredVariables(env *cell.Env, function string, caches []string) *api.Finding {
 	program := programOf(env.Syntax(), caches)
 	program.Stored = true

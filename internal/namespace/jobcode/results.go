@@ -56,7 +56,7 @@ func hiddenStruct(t types.Type, seen map[types.Type]bool) types.Type {
 	}
 	seen[t] = true
 	switch u := t.Underlying().(type) {
-	case *types.Chan:
+	case *types.Chan: // it has an element type too, but no JSON
 	case interface{ Elem() types.Type }: // a pointer, slice, array or map
 		return hiddenStruct(u.Elem(), seen)
 	case *types.Struct:

@@ -21,7 +21,7 @@ import (
 )
 
 // fitInputs converts the inputs for the parameters of the function u, and prints the warnings about
-// them.
+// them. For example, the key unit_price then fills the field UnitPrice.
 func (t *tx) fitInputs(u *unit) {
 	if !slices.ContainsFunc(t.run.Inputs, records.MayNeedFit) {
 		return
@@ -41,6 +41,7 @@ func (t *tx) setArgs(ctx context.Context, u *unit, i int) error {
 	if len(u.In) == 0 {
 		return nil
 	}
+	// The inputs are the outputs of commands.
 	if t.run.InputType == argv.OutputType {
 		return t.setOutputArgs(ctx, u, t.run.Inputs[i])
 	}
@@ -109,8 +110,10 @@ func (t *tx) setEncodedArg(v cell.Var, i int) (done bool, err error) {
 	coder := t.codec(t.env, t.live.lim.Value)
 	root := codec.Root{Name: "v", Type: v.Type, Value: s.v}
 	types, ok := coder.Engine.(codec.FuncEngine)
+	// A parameter of the type any receives a value of the result's original type. Only an engine
+	// that is a FuncEngine can find that type by its name.
 	held := v.Expr == "any" && t.run.InputType != "" && ok
-	if held { // the interface receives a value of the original type
+	if held { // decode into a new variable of that type
 		typ, rt, err := types.TypeOf(t.run.InputType)
 		if err != nil {
 			return false, err
@@ -156,6 +159,7 @@ func (t *tx) setFromJSON(ctx context.Context, v cell.Var, to reflect.Value, j []
 			d.DisallowUnknownFields()
 		}
 		// In an interface, a number becomes a float64, which would round a long integer.
+		// So decode numbers as json.Number, and afterwards turn the short ones into floats.
 		if long := hasLongNumber(j); long {
 			d.UseNumber()
 			defer func() { floatNumbers(into.Elem()) }()

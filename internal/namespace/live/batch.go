@@ -24,14 +24,15 @@ type batch struct {
 	calls   int
 	results []ns.CallResult // of the finished calls; the length is the index of the current input
 	mark    int             // number of tasks that were submitted before the current call
+	// yield decides whether the run ends early, and leaves its remaining inputs to other tasks.
 	yield   yieldTimer
-	product *productInputs // nil unless the run has a Stage
+	product *productInputs // nil unless the inputs are results of earlier jobs in a pipeline
 
 	// These fields belong to the instance of the engine.
 	outs   []*engineVar
 	values int                   // number of outs without a final error
-	args   *directjson.Arguments // can be nil
-	writer *directjson.Results   // can be nil
+	args   *directjson.Arguments // sets the parameters without package valuejson; can be nil
+	writer *directjson.Results   // writes the result without package valuejson; can be nil
 }
 
 // minDirectLimit is far above the size of any result that package directjson writes. That package
@@ -56,6 +57,7 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		defer t.inst.eng.Watch(ctx)()
 	}
 	switch {
+	// A fold keeps only its last result. Fit adapts the keys of the inputs to the parameters.
 	case t.run.Fit && t.run.Last:
 		if err := t.matchResults(u); err != nil {
 			return nil, err
@@ -78,13 +80,14 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 		case err == nil:
 			b.results = append(b.results, r)
 			continue
-		// The whole run fails. A call can fail alone only if the run discards its changes.
+		// The whole run fails. A call can fail alone only if the run discards its changes, and can
+		// go on: a broken instance cannot be replaced while it has imported namespaces.
 		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || (t.broken && len(t.live.importedNamespaces.used) > 0):
 			return nil, &ns.CallError{Func: t.run.Call, Input: len(b.results), Err: err}
 		}
 		b.results = append(b.results, ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})
 		t.submissions.truncate(b.mark)
-		if t.failed {
+		if t.failed { // the call has ended halfway, so the variables need a fresh start
 			if err := t.rerunCell(ctx); err != nil {
 				return nil, err
 			}
@@ -112,7 +115,8 @@ func (b *batch) findVars() {
 	for _, v := range b.unit.In {
 		params = append(params, b.inst.vars[v.Name].v)
 	}
-	keepsType := b.run.InputType != "" && len(params) == 1 && params[0].Kind() == reflect.Interface // see setEncodedArg
+	// A single parameter that is an interface must get the Go type of the input, which JSON lacks.
+	keepsType := b.run.InputType != "" && len(params) == 1 && params[0].Kind() == reflect.Interface
 	if !keepsType {
 		b.args = directjson.NewArguments(params)
 	}
@@ -188,10 +192,12 @@ func (b *batch) setArgsDirectly(i int) bool {
 	return b.args != nil && b.encodedInput(i) == nil && b.args.Set(b.run.Inputs[i])
 }
 
+// returnedError reports whether the function has a final error, and the call has set it.
 func (b *batch) returnedError() bool { return b.values < len(b.outs) && !b.outs[b.values].v.IsZero() }
 
 // directResult returns the JSON for the current call, or nil if that needs package valuejson.
 func (b *batch) directResult() json.RawMessage {
+	// With Run.Last, only the last call needs its result.
 	if b.values == 0 || b.run.Last && len(b.results) < b.calls-1 {
 		return nullJSON
 	}

@@ -33,9 +33,9 @@ type checkpointLink struct {
 type checkpointScope struct {
 	tx        *tx
 	ctx       context.Context
-	input     int // index of the input, or noInput
-	submitted int // number of tasks that were submitted before the unit
-	yaegi     bool
+	input     int  // index of the input, or noInput
+	submitted int  // number of tasks that were submitted before the unit
+	yaegi     bool // the engine is yaegi
 }
 
 func (c *checkpointLink) setScope(s checkpointScope) {
@@ -51,7 +51,9 @@ func (s checkpointScope) refusal() error {
 		return errors.New("only a running task has a checkpoint")
 	case s.input == noInput: // how often the top level runs depends on how the inputs are divided among tasks
 		return errors.New("the top level of a program whose function is called has no checkpoint: save in the function")
-	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "": // that division also decides which changes are committed
+	// This is a job's call in a namespace. The division of its inputs among tasks also decides
+	// which changes are committed.
+	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "":
 		return errors.New("a fold, or a map in a namespace, has no checkpoint: do the long work in a map without a namespace")
 	}
 	return nil
@@ -66,7 +68,8 @@ func (s checkpointScope) checkType(v any) error {
 }
 
 // misleadsReflection reports whether a type of yaegi has interfaces, whose values have lost their
-// types, or types of yaegi's own, which stand for interfaces and for recursive types.
+// types, or types of yaegi's own, which stand for interfaces and for recursive types. Yaegi uses
+// "unsafe2.dummy" in place of a type that refers to itself.
 func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
@@ -92,7 +95,8 @@ func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
 	return false
 }
 
-// saveCheckpoint is farm.SaveCheckpoint.
+// saveCheckpoint is farm.SaveCheckpoint. It calls ownTask only to record that the code depends on
+// its own task.
 func (s *hostPackages) saveCheckpoint(v any) error {
 	s.ownTask()
 	scope, err := s.submissions.Load().scopeForSaving()
@@ -170,7 +174,7 @@ func (t *tx) checkUnchanged(of string) error {
 	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
 	var roots []codec.Root
 	for name, v := range t.touched {
-		if x := t.inst.vars[name]; x.item != nil {
+		if x := t.inst.vars[name]; x.item != nil { // a new variable has no item yet
 			roots = append(roots, codec.Root{Name: name, Type: v.Type, Value: x.v})
 		}
 	}
@@ -179,7 +183,7 @@ func (t *tx) checkUnchanged(of string) error {
 	}
 	slices.SortFunc(roots, func(a, b codec.Root) int { return strings.Compare(a.Name, b.Name) })
 	units, err := t.codec(t.env, t.live.lim.variable).Encode(roots)
-	if err != nil { // the old values could be encoded
+	if err != nil { // the old values could be encoded, so an error proves a change
 		return fmt.Errorf("the code has changed a variable%s, %s (%w)", of, remedy, err)
 	}
 	for _, u := range units {
@@ -205,7 +209,7 @@ func (t *tx) hasSameValues(stored []byte, u codec.Unit) bool {
 		copies[i] = codec.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
 	}
 	coder := t.codec(t.env, t.live.lim.variable)
-	if coder.Decode(stored, copies) != nil { // other variables share the memory
+	if coder.Decode(stored, copies) != nil { // the stored unit has other variables than u
 		return false
 	}
 	again, err := coder.Encode(copies)

@@ -24,8 +24,12 @@ type waitState struct {
 	inLibrary   atomic.Bool // package coord has found the false condition
 	channelFull atomic.Bool // that condition is space in a channel
 
-	put, channel, closes atomic.Bool // it has, in this order: sent a value, used a channel, closed a full channel
-	usesTask, usesArgs   atomic.Bool // it has asked for a fact of this task alone, such as its ID; for the task's arguments
+	// put means that the code has sent a value, channel that it has used a channel, and closes that
+	// it has closed a full channel.
+	put, channel, closes atomic.Bool
+	// usesTask means that the code has asked for a fact of this task alone, such as its ID.
+	// usesArgs means that it has asked for the task's arguments.
+	usesTask, usesArgs atomic.Bool
 }
 
 // wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
@@ -62,7 +66,7 @@ func (s *hostPackages) libraryMembers() map[string]any {
 		"recordClose": func(full bool) {
 			n := &s.submissions.Load().waitState
 			n.channel.Store(true)
-			n.closes.CompareAndSwap(false, full)
+			n.closes.CompareAndSwap(false, full) // once true, it stays true
 		},
 	}
 }
@@ -98,6 +102,8 @@ func (t *tx) condition(main *unit, submitted bool) nsimport.Condition {
 		own.env = main.Env
 	}
 	own.aliases = own.env.Aliases(nsimport.List(r.Source))
+	// If the code has stopped at its first wait, the source of that condition is the guard.
+	// Otherwise only tasks with exactly the same work can share a guard.
 	switch g, found := nsimport.FirstGuard(r.Source, r.Call, own); {
 	case found && !n.passed.Load() && g.Library == n.inLibrary.Load():
 		c.Guard, c.GuardIn = hashOf(g.Namespace, g.Text), g.Namespace

@@ -22,7 +22,7 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 	if !t.showsTexts(u, res) {
 		return
 	}
-	t.live.opt.Storing.Gauge.BeforeRunning()
+	t.live.opt.Storing.Gauge.BeforeRunning() // tells the measurement of memory that code runs again
 	limit := maxStringTime
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
@@ -38,9 +38,10 @@ func (t *tx) displayTexts(ctx context.Context, u *unit, res *ns.RunResult) {
 		return nil
 	})
 	if err != nil || t.inst.eng.Broken() {
-		t.live.spent = t.live.spent || t.inst.eng.Broken()
+		t.live.spent = t.live.spent || t.inst.eng.Broken() // a method may still be running
 		return
 	}
+	// A display is nil if a JSON method has failed.
 	if slices.ContainsFunc(list, func(shown json.RawMessage) bool { return shown == nil }) {
 		return
 	}

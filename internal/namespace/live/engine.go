@@ -69,7 +69,9 @@ var errExited = errors.New("namespace/live: the code ended the cell")
 type engineVar struct {
 	v    reflect.Value
 	zero reflect.Value
-	item []byte // the stored item with the same value; nil if unknown
+	// The stored item that has the same value as v; nil makes the next run decode the variable
+	// again.
+	item []byte
 }
 
 func (s *engineVar) clear() { s.v.Set(s.zero); s.item = nil }
@@ -80,16 +82,17 @@ func (s *engineVar) clear() { s.v.Set(s.zero); s.item = nil }
 type instance struct {
 	eng   engine
 	gate  *outputGate
-	defs  map[string]cell.Hash
-	keys  map[string]string // key in defs of each loaded name; a group has one key for several names
+	defs  map[string]cell.Hash // hashes of the loaded definitions, by their keys
+	keys  map[string]string    // key in defs of each loaded name; a group has one key for several names
 	vars  map[string]*engineVar
-	units map[int]bool
+	units map[int]bool // numbers of the loaded units
 
 	tracker track.Tracker // finds the changes of large variables
 
 	importedNamespaces map[string]*instance // imported namespaces, by their main alias
-	mainAlias          map[string]string    // importedList.mainAlias of all runs so far
-	importLoads        int                  // units that the imported namespaces have loaded
+	// For each alias of all runs so far: the main alias, under which its namespace is loaded.
+	mainAlias   map[string]string
+	importLoads int // units that the imported namespaces have loaded
 }
 
 func emptyInstance(g *outputGate) *instance {
@@ -201,7 +204,7 @@ func (inst *instance) loadAll(units []*unit) error {
 	return nil
 }
 
-// load loads the unit and those of its definitions that are missing.
+// load loads the unit, and its definitions that the instance lacks.
 func (inst *instance) load(u *cell.Unit) error {
 	if inst.units[u.Number] {
 		return nil
@@ -229,11 +232,11 @@ func (inst *instance) load(u *cell.Unit) error {
 	}
 	for _, n := range names {
 		v, ok := all[n]
-		if !ok || !v.CanSet() || inst.vars[n] != nil {
+		if !ok || !v.CanSet() || inst.vars[n] != nil { // no variable, or a known one
 			continue
 		}
 		zero := reflect.New(v.Type()).Elem()
-		zero.Set(v)
+		zero.Set(v) // no code has run yet, so v is still zero
 		inst.vars[n] = &engineVar{v: v, zero: zero}
 	}
 	inst.units[u.Number] = true

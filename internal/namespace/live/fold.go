@@ -33,7 +33,7 @@ func (t *tx) matchResults(u *unit) error {
 		switch {
 		case err != nil:
 			return &ns.CallError{Func: t.run.Call, Input: i, Err: fmt.Errorf("%w: %w", ns.ErrBadValue, err)}
-		case matched == nil:
+		case matched == nil: // no key needs another name
 		case isOutput:
 			t.run.Inputs[i] = argv.EncodeOutput(matched)
 		default:
@@ -43,6 +43,7 @@ func (t *tx) matchResults(u *unit) error {
 	return nil
 }
 
+// parametersOf describes the parameters of a unit's function for package records.
 func parametersOf(u *unit) *records.Type {
 	var list []*types.Var
 	for _, v := range u.In {

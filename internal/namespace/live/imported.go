@@ -56,6 +56,8 @@ func (l *Loaded) findImportedNamespaces(r ns.Run) (g importedList, err error) {
 		}
 	}
 	g.key = string(key)
+	// Blank the names of the namespaces in the key of the cache, so that cells which differ only in
+	// these names share a unit. A name stays if it is also the alias.
 	if r.Discard && r.Call == "" && len(specs) == len(g.mainAlias) {
 		text := []byte(r.Source)
 		for _, im := range specs {
@@ -80,6 +82,7 @@ func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
 		if len(members) == 0 {
 			continue
 		}
+		// The imported namespace gets a Loaded of its own, which shares the caches of l.
 		host := &Loaded{lim: l.lim, items: r.Imports[name], env: x.Env, engineCache: l.engineCache}
 		host.opt.Storing.Gauge = l.opt.Storing.Gauge
 		host.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
@@ -99,7 +102,7 @@ func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
 }
 
 // checkOmitted returns *ns.MissingValuesError if the units or the imported namespaces need large
-// values that the caller has left out of the run.
+// values that the caller has left out of the run, and has listed in Run.Omitted.
 func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 	if len(r.Omitted) == 0 {
 		return nil

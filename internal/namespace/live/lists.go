@@ -34,6 +34,7 @@ func (l *Loaded) Split(name string, n int) ([][]byte, error) {
 	if n == 0 {
 		n = list.Len()
 	}
+	// start returns the index of the first element of part i.
 	start := func(i int) int { return i*(list.Len()/n) + min(i, list.Len()%n) }
 	typ, coder := types.NewSlice(v.Type.Underlying().(interface{ Elem() types.Type }).Elem()), t.partCodec()
 	part, parts := reflect.New(list.Slice(0, 0).Type()).Elem(), make([][]byte, n)
@@ -99,6 +100,7 @@ func (l *Loaded) decodeParts(listType string, parts [][]byte) (codec.Codec, code
 			}
 		}
 	}
+	// The result of this cell gives the static type and the Go type of the list.
 	t, u, err := l.loadWithoutRun("("+listType+")(nil)", declared...)
 	if err != nil {
 		return codec.Codec{}, codec.Root{}, err

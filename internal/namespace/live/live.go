@@ -68,12 +68,14 @@ import (
 
 // Limits of the caches. Everything in them can be computed again.
 const (
-	maxInstances   = 4        // engine instances at a time
-	maxLoads       = 500      // loads before an instance is replaced: instances never free code and can become slow
-	maxUnits       = 2000     // checked cells
-	maxEnvs        = 500      // environments
-	maxParsed      = 64 << 20 // bytes of source that a compiler reads before it is replaced
-	minMethodsLeft = 2048     // free method entries in the process below which old instances are closed before a new one is made
+	maxInstances = 4        // engine instances at a time
+	maxLoads     = 500      // loads before an instance is replaced: instances never free code and can become slow
+	maxUnits     = 2000     // checked cells
+	maxEnvs      = 500      // environments
+	maxParsed    = 64 << 20 // bytes of source that a compiler reads before it is replaced
+	// The process has a fixed number of entries for the methods of the vm's types; with fewer free
+	// ones, old instances are closed before a new one is made.
+	minMethodsLeft = 2048
 )
 
 // DefaultStackBytes is the default of LoadOptions.StackBytes.
@@ -102,7 +104,7 @@ type LoadOptions struct {
 	// goroutine calls Stuck with the error that Run would have returned. Set it only if the
 	// process exits after that.
 	Stuck func(error)
-	// Storing serves farm's worker.
+	// Storing lets farm's worker measure and tune how runs load and store variables.
 	Storing changes.Storing
 }
 
@@ -114,15 +116,17 @@ type Loaded struct {
 	items              ns.Items
 	fingerprint        fingerprint // identifies the declarations in items
 	env                *cell.Env
-	spent              bool                     // see Spent
-	sources            subtask.Sources          // checks the source of submitted tasks
-	importedNamespaces importedList             // namespaces that the current run imports
-	condition          nsimport.Condition       // of the last run
-	patches            map[string]changes.Patch // see Patches
-	workingCopy        *workingCopy             // nil unless the engine has changes that the items lack
-	keeps              bool                     // the current run was started by RunKeeping
+	spent              bool               // code of a failed run may still be running
+	sources            subtask.Sources    // checks the source of submitted tasks
+	importedNamespaces importedList       // namespaces that the current run imports
+	condition          nsimport.Condition // of the last run
+	// By key: the patches of the items that the last run has changed.
+	patches     map[string]changes.Patch
+	workingCopy *workingCopy // nil unless the engine has changes that the items lack
+	keeps       bool         // the current run was started by RunKeeping
 
-	methods map[cell.Hash]map[string]bool // see jsonMethodsOf
+	// By the hash of an environment: its JSON methods, such as "T.MarshalJSON".
+	methods map[cell.Hash]map[string]bool
 
 	*engineCache // cache of the current engine
 	caches       map[string]*engineCache
@@ -137,7 +141,9 @@ const (
 // limits are the limits of a Loaded. Value and Delta apply to results, arguments and messages.
 type limits struct {
 	ns.Limits
-	variable, changes int // the same for the variables of the namespace
+	// The limits that Value and Delta would be for variables: one variable, and all changes of a
+	// run.
+	variable, changes int
 }
 
 func limitsOf(given ns.Limits) limits {
@@ -247,7 +253,7 @@ func (l *Loaded) resolveEnv() error {
 func (l *Loaded) resolveEnvFor(engine string) error {
 	l.useEngine(engine)
 	isFull := len(l.envs) > maxEnvs || len(l.units) > maxUnits || l.comp.Size() > maxParsed
-	if isFull && l.workingCopy == nil {
+	if isFull && l.workingCopy == nil { // a reset would destroy the working copy
 		l.reset()
 	}
 	var err error
@@ -335,6 +341,8 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
 // or the error of ctx.
 func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+	// A notebook marks its cells, so that they remove the variables which no longer fit instead of
+	// failing. asked has the variables that the cell must remove in any case.
 	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
 		if l.workingCopy != nil {
 			return ns.RunResult{}, ErrWorkingCopy
@@ -434,6 +442,7 @@ func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
 		return nil, nil, err
 	}
 	if main != nil && !r.Discard {
+		// Refuse a cell now if its namespace could not be stored afterwards.
 		if err := cmp.Or(main.Unkeepable, ns.CheckStorable(main.Unit)); err != nil {
 			return nil, nil, err
 		}
@@ -504,7 +513,7 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 		l.instances = append(l.instances, inst)
 		at = len(l.instances) - 1
 	}
-	inst := l.instances[at]
+	inst := l.instances[at] // moves to the front
 	copy(l.instances[1:at+1], l.instances[:at])
 	l.instances[0] = inst
 	if len(l.instances) > maxInstances {

@@ -27,8 +27,9 @@ const (
 	// maxTwiceBytes is the greatest size of an encoded argument that also travels as JSON, although
 	// no method writes that JSON.
 	maxTwiceBytes = ns.MaxSubmissionBytes / 2
-	// maxPlainTwiceBytes is that limit for plain data if changes.Storing.OmitsJSON is set. Writing
-	// numbers as text takes a hundred times as long as encoding them.
+	// maxPlainTwiceBytes is that limit for plain data if the receivers can do without JSON, which
+	// changes.Storing.OmitsJSON tells. Writing numbers as text takes a hundred times as long as
+	// encoding them.
 	maxPlainTwiceBytes = 256
 )
 
@@ -149,6 +150,8 @@ func argumentBytes(x *ns.Submission) (size int) {
 // arguments of messages. Arguments can travel apart from the tasks, so they have the limit of the
 // changes of a namespace.
 func (s *submissions) sizeWith(next *ns.Submission) (int, error) {
+	// The tasks have become large, so drop the JSON that receivers can write themselves. The first
+	// s.shortened tasks have lost it already.
 	if s.bytes+next.Size() > ns.MaxSubmissionBytes {
 		dropSecondForm(next)
 		for i := min(s.shortened, len(s.list)); i < len(s.list); i++ {
@@ -201,7 +204,7 @@ func (t *tx) setMessageArgs(ctx context.Context, u *unit) error {
 	for i := range given {
 		v := u.In[min(i, fixed)]
 		to := t.inst.vars[v.Name].v
-		if i >= fixed {
+		if i >= fixed { // a further element of the variadic parameter
 			to.Set(reflect.Append(to, reflect.Zero(to.Type().Elem())))
 			v, to = cell.Var{Type: v.Type.(*types.Slice).Elem()}, to.Index(i-fixed)
 		}
@@ -237,6 +240,7 @@ func (t *tx) needsJSON(parameter codec.Root, i int) bool {
 		return true
 	}
 	byMethods := t.live.jsonMethodsOf(t.env) != nil && gotypes.ReadsJSON(parameter.Value.Interface())
+	// If the sent JSON differs from the JSON of the encoded value, the sender's methods wrote it.
 	if !byMethods && len(sent) > 0 {
 		j, err := valuejson.Marshal(encoded, 0, valuejson.MarshalOptions{})
 		byMethods = err != nil || !bytes.Equal(j, sent)
@@ -245,6 +249,7 @@ func (t *tx) needsJSON(parameter codec.Root, i int) bool {
 		return false
 	}
 	hasSameFields := gotypes.HasStructure(encoded, parameter) || gotypes.SharesUnexported(encoded, parameter)
+	// Prefer the encoded value only if both types have the same fields, and JSON would lose data.
 	return !hasSameFields || gotypes.CheckJSON(encoded, 0) == nil
 }
 

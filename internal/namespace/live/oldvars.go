@@ -13,7 +13,7 @@ import (
 
 // After a cell has declared a variable again, pointers and closures keep the old variable. That is
 // Go's rule, but somebody who edits a parameter and runs its cell again expects the opposite, so
-// the cell names them.
+// the cell's output names the variables that keep the old one.
 
 // maxNamedReferrers is the greatest number of variables that are examined one by one, and named,
 // for an old variable.
@@ -22,10 +22,13 @@ const maxNamedReferrers = 10
 // reportOldVars names the variables that refer to an old variable after a successful run, in the
 // output of the cell.
 func (t *tx) reportOldVars(u *unit) {
+	// t.moved is set only if something can still refer to an old variable.
 	if u == nil || !t.moved || t.run.Discard {
 		return
 	}
 	for _, r := range u.Redeclared {
+		// r.Done names a bool that the declaration sets. If it is false, the cell has not reached
+		// the declaration.
 		if r.Done != "" && !t.inst.vars[r.Done].v.Bool() {
 			continue
 		}
@@ -56,7 +59,7 @@ func (t *tx) referrersOf(old cell.Var) (referrers []string) {
 	return referrers
 }
 
-// sharersOf returns those of the named variables that share memory with a root, also through each
+// sharersOf returns the variables among names that share memory with a root, also through each
 // other.
 func (t *tx) sharersOf(target codec.Root, names []string) []string {
 	roots := []codec.Root{target}

@@ -19,8 +19,8 @@ type overwrite struct {
 // An item that must grow gets 1/spareShare of its size as spare capacity.
 const spareShare = 64
 
-// patched returns the item of a variable after a patch. Only its header is valid before
-// overwriteItems.
+// patched returns the item of a variable after a patch. With Storing.InPlace, the result has its
+// new length at once, but gets the patched bytes only from overwriteItems.
 func (t *tx) patched(name string, item []byte, patch changes.Patch) []byte {
 	if !t.live.opt.Storing.InPlace {
 		return patch.Apply(item)

@@ -44,8 +44,8 @@ type hostPackages struct {
 	files          codec.Host                  // os.Stdout and os.Stderr
 
 	mu            sync.Mutex
-	args          []string
-	maxProcsValue int // the value of GOMAXPROCS, that the cell has set, or 0
+	args          []string // os.Args of the cell
+	maxProcsValue int      // the value that the cell has passed to GOMAXPROCS, or 0
 }
 
 func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines func() int) {
@@ -72,8 +72,8 @@ func (s *hostPackages) beginRun(t *ns.TaskInfo, x *submissions) {
 	}
 }
 
-// packages returns package farm, and those parts of the standard library that farm provides
-// itself.
+// packages returns package farm, and those parts of the standard library that farm provides itself.
+// A nil pointer such as (*farm.Task)(nil) stands for a type, and a reflect.Value for a variable.
 func (s *hostPackages) packages() map[string]map[string]any {
 	return map[string]map[string]any{
 		"os":      s.osMembers(),

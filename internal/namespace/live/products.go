@@ -39,7 +39,8 @@ func (p *productInputs) at(index int) (arguments.Input, error) {
 	return p.input, p.err
 }
 
-// setProducts is setArgs for a run with a Stage.
+// setProducts sets the parameters from the input with the given index, in a run with a Stage. It
+// first reads the JSON, and then replaces the values that also have an exact encoding.
 func (b *batch) setProducts(ctx context.Context, index int) error {
 	input, err := b.product.at(index)
 	if err != nil || len(b.unit.In) == 0 {
@@ -54,7 +55,9 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	}
 	for x := range frame.ExactTargets(input.Exact, parameters) {
 		to := codec.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
-		if b.setExactly(to.Type, to.Value, x.Unit) || !gotypes.SharesUnexported(x.Unit, to) { // another type keeps its JSON
+		// A parameter of another type keeps the value from JSON, unless it shares unexported fields
+		// with the result.
+		if b.setExactly(to.Type, to.Value, x.Unit) || !gotypes.SharesUnexported(x.Unit, to) {
 			continue
 		}
 		if err := gotypes.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {

@@ -84,6 +84,7 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 	if len(u.Redeclared) == 0 {
 		return nil, nil
 	}
+	// refersTo has, for each variable, the redeclared variables that its value can lead to.
 	refersTo := map[string][]string{}
 	referrers, err := l.recapturingVars(u)
 	if err != nil {
@@ -91,6 +92,7 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 	}
 	var used []string
 	for _, r := range u.Redeclared {
+		// The cell can read the old variable, or can end before the declaration.
 		if r.Used || r.Done != "" {
 			used = append(used, r.Name)
 		}
@@ -155,6 +157,8 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 // functions run after the cell, the old value is copied there.
 func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
 	for _, r := range u.Redeclared {
+		// r.Done names a bool that the declaration sets. It is empty if the cell cannot succeed
+		// without reaching the declaration.
 		if r.Done == "" || t.inst.vars[r.Done].v.Bool() {
 			continue
 		}
@@ -191,6 +195,7 @@ type recapturer struct {
 
 // MakeFunc implements codec.FuncEngine.
 func (r recapturer) MakeFunc(rt reflect.Type, name string, stored []reflect.Value) (unsafe.Pointer, error) {
+	// The part before "#" names the outermost function literal.
 	literal, path, _ := strings.Cut(name, "#")
 	next, ok := r.unit.Recaptured[literal]
 	if !ok {
@@ -202,6 +207,7 @@ func (r recapturer) MakeFunc(rt reflect.Type, name string, stored []reflect.Valu
 		return nil, err
 	}
 	captured := slices.Clone(stored)
+	// The successor also captures the old variables. Insert pointers to them among the stored ones.
 	for i, param := range params {
 		if !slices.Contains(next.Vars, param) {
 			continue

@@ -22,7 +22,8 @@ const maxRemovedNames = 20
 type unfitError struct {
 	refusal *ns.CompileError
 	vars    []string
-	// obsolete lists those of vars that the cell does not assign before it can read them.
+	// obsolete lists the variables among vars whose old values the cell could read, because it does
+	// not overwrite them first.
 	obsolete []string
 }
 
@@ -89,7 +90,7 @@ func (l *Loaded) runWithoutUnfit(ctx context.Context, r ns.Run, first *unfitErro
 				empty.Source += fmt.Sprintf("var %s %s\n", n, l.env.Vars[n])
 			}
 		}
-		if empty.Source == "" {
+		if empty.Source == "" { // no progress: all these variables are empty already
 			return ns.RunResult{}, unfit
 		}
 		if _, err := l.runOnce(ctx, empty); err != nil {
@@ -111,6 +112,7 @@ func (l *Loaded) runWithoutUnfit(ctx context.Context, r ns.Run, first *unfitErro
 func (l *Loaded) reportRemoved(keys, asked []string) {
 	var gone []string
 	for _, k := range keys {
+		// The prefixes of all keys have the same length. The key of a group has several names.
 		for n := range strings.SplitSeq(k[len(item.VarPrefix):], ",") {
 			if l.env.Find(n) == nil && l.env.Vars[n] == "" && !cell.IsLiteral(n) && !slices.Contains(asked, n) {
 				gone = append(gone, n)

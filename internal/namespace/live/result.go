@@ -38,7 +38,7 @@ func (r *result) display() []byte {
 // setResult stores the value of the cell's last expression in res.
 func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	res.Type = u.Result
-	if u.Result == "" || u.Opaque {
+	if u.Result == "" || u.Opaque { // no result, or one whose type has no Go source
 		return nil
 	}
 	var list, shown []json.RawMessage
@@ -102,12 +102,13 @@ func (t *tx) foreignJSON(r *result) string {
 	if r.encoded == nil || r.methods {
 		return ""
 	}
+	// The mark of such a type is a constant such as PriceInGoForm.
 	isMarked := func(name, method string) bool { return method == gotypes.InGoForm && t.env.Find(name+method) != nil }
 	return gotypes.ForeignJSON(r.encoded, 0, isMarked)
 }
 
-// exactForm returns the unit of a result for a client in Go, or nil if the JSON gives that client
-// the same value.
+// exactForm returns the encoded value of a result for a client in Go, or nil if the JSON gives that
+// client the same value.
 func (t *tx) exactForm(r *result) []byte {
 	unit := r.encoded
 	if unit == nil {
@@ -143,7 +144,9 @@ func (t *tx) callResult(ctx context.Context, v cell.Var) (result, error) {
 // for it, noJSON holds the reason, and err is nil.
 func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	at := t.inst.vars[v.Name].v
-	if len(t.live.importedNamespaces.used) > 0 && cell.HasImportedType(v.Type) { // the codec knows types only by their names
+	// The codec knows types only by their names, so it cannot tell the types of two namespaces
+	// apart.
+	if len(t.live.importedNamespaces.used) > 0 && cell.HasImportedType(v.Type) {
 		j, err := t.marshalWithMethods(ctx, at)
 		if err != nil {
 			return result{noJSON: err.Error()}, ctx.Err()
@@ -166,7 +169,8 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 	}
 	r := result{encoded: units[0].Data}
 	r.json, r.exact, err = valuejson.MarshalExact(r.encoded, 0, t.resultOptions())
-	if r.exact && t.run.Fold && valuejson.HasUnmarshaler(at.Type()) { // the method could read another value
+	// UnmarshalJSON could read another value from this JSON.
+	if r.exact && t.run.Fold && valuejson.HasUnmarshaler(at.Type()) {
 		r.exact = false
 	}
 	if e, needs := errors.AsType[*codec.MethodError](err); needs && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {

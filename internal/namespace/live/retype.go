@@ -24,14 +24,16 @@ import (
 
 // addRetyped finds the variables whose values have a type that the unit changes, and appends them
 // to the list missing. The run must convert them to the new form of the type. The types in the list
-// ignored do not count. needed is the result of neededOldVars.
+// ignored do not count. needed has the redeclared variables whose old values are still in use.
 func (l *Loaded) addRetyped(u *unit, needed map[string]bool, missing, ignored []string) ([]string, error) {
 	if len(u.TypeChanges) == len(ignored) {
 		return missing, nil
 	}
 	counts := func(typ string) bool { return u.TypeChanges[typ] != "" && !slices.Contains(ignored, typ) }
 	old := map[string]bool{}
-	if len(ignored) == 0 { // Retyped does not say to which type a variable refers
+	// u.Retyped lists the variables whose static types use a changed type, but not which one, so it
+	// cannot honour ignored.
+	if len(ignored) == 0 {
 		for _, n := range u.Retyped {
 			old[n] = true
 		}
@@ -86,6 +88,7 @@ func (t *tx) leaveUnfit(names []string, u *unit, err error) {
 		delete(t.touched, n) // its zero value must not be stored
 	}
 	t.unfit = append(t.unfit, names...)
+	// DerivedTypes has the types that change only through another declaration.
 	typ, reason := slices.Min(u.DerivedTypes), ""
 	if changed, ok := errors.AsType[*codec.ChangedError](err); ok {
 		typ, reason = changed.Type, " ("+changed.Reason+")"
@@ -96,7 +99,7 @@ func (t *tx) leaveUnfit(names []string, u *unit, err error) {
 }
 
 // remedyForUnfit returns the advice for a variable, or for variables that share memory. Nobody can
-// replace only one of those, because the others would need the old value.
+// replace only one of several such variables, because the others would need the old value.
 func remedyForUnfit(names []string) string {
 	if len(names) > 1 {
 		return "declare these variables again in one cell, or restore the old declarations"
@@ -123,6 +126,7 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 		t.leaveUnfit(names, u, err)
 		return nil
 	}
+	// GuestMembers has the members of imported namespaces that the unit uses.
 	if len(u.TypeChanges) == 0 && len(u.GuestMembers) > 0 && item.HoldsFuncs(t.live.items[item.VarPrefix+names[0]]) {
 		return &ns.CompileError{Msgs: []string{fmt.Sprintf(`%s holds a function that no longer fits the types of an imported namespace: remove it with "farm remove"`, names[0])}}
 	}
@@ -133,6 +137,8 @@ func (t *tx) resetUnfit(names []string, u *unit, err error) error {
 	if len(u.TypeChanges) == 0 {
 		return err
 	}
+	// If the cell overwrites all these variables, and no stored function uses their old values,
+	// they can start as zero.
 	if !slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(u.Overwritten, n) || u.isRecaptured(n) }) {
 		for _, n := range names {
 			t.inst.vars[u.storage(n).Name].clear()

@@ -17,10 +17,11 @@ type submissions struct {
 	source    string // source of the running cell
 	sources   *subtask.Sources
 	lim       ns.Limits
-	omitsJSON bool // see changes.Storing
+	omitsJSON bool // the receivers of messages can do without the JSON of arguments
 	waitState      // how the code waits
 	checkpointLink
 	votesToStop atomic.Bool
+	// The last large slice of numbers that was sent, whose encoding a broadcast reuses.
 	lastNumbers atomic.Pointer[sentNumbers]
 
 	mu        sync.Mutex // guards the following fields and sources
@@ -28,7 +29,7 @@ type submissions struct {
 	list      []ns.Submission
 	bytes     int
 	arguments int             // how many of these bytes are arguments of messages
-	shortened int             // number of tasks in list that dropSecondForm has seen
+	shortened int             // number of first tasks in list whose redundant JSON has been dropped
 	err       *ns.SubmitError // the first error; the run fails with it
 }
 
@@ -37,7 +38,8 @@ func (s *submissions) submit(t farm.Task) string {
 	return s.submitWith("farm.Submit", t, farm.Needs{}, farm.Options{}, nil)
 }
 
-// submitWith is submit for the named function of package farm. encoded is as in ns.Submission.
+// submitWith is submit for the named function of package farm. encoded has the encoded arguments of
+// a message, and is nil for other tasks.
 func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, o farm.Options, encoded [][]byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -26,6 +26,8 @@ const literalName = "function literal"
 func (t tracer) trace(list []string) []string {
 	var out []string
 	for _, p := range list {
+		// A position consists of a folder, the file's name and ":line:col". The folder names the
+		// declaration, or has the number of the unit for the statements of a cell.
 		name, at, ok := strings.Cut(p, "/"+cell.BaseFile)
 		if !ok || strings.HasPrefix(name, cell.GeneratedDir) {
 			continue
@@ -46,8 +48,9 @@ func (t tracer) trace(list []string) []string {
 	return out
 }
 
-// earlierCell describes the position at (":line:col") in the statements of an earlier cell.
-// Only function literals of earlier cells can still run.
+// earlierCell describes the position at (":line:col") in the statements of an earlier cell. Only
+// function literals of earlier cells can still run. The resulting line and column count from the
+// start of the literal.
 func (t tracer) earlierCell(folder, at string) (name, rest string) {
 	line, col := lineAndColumn(at)
 	for lit := range t.literals {

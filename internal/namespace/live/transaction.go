@@ -22,15 +22,19 @@ import (
 // tx is one run: a cell, function calls, or both. It changes the namespace completely or
 // not at all.
 type tx struct {
-	live        *Loaded
-	inst        *instance
-	run         ns.Run
-	env         *cell.Env                // the declarations after the run
-	touched     map[string]cell.Var      // variables that the run can have changed
-	undeclared  map[string]reflect.Value // the old variables whose names the cell has not declared after all
-	moved       bool                     // old variables were decoded into memory of the unit, which its next run overwrites
+	live    *Loaded
+	inst    *instance
+	run     ns.Run
+	env     *cell.Env           // the declarations after the run
+	touched map[string]cell.Var // variables that the run can have changed
+	// The old variables of names that the cell would have declared again, if it had not ended
+	// earlier.
+	undeclared map[string]reflect.Value
+	// moved means that the old values of redeclared variables were decoded into memory of the unit,
+	// which the unit's next run overwrites.
+	moved       bool
 	delta       ns.Delta
-	overwrites  []overwrite
+	overwrites  []overwrite // patches that change their items in place when the run commits
 	submissions *submissions
 	unfit       []string // variables that the code cannot reach, and whose values do not fit their new types
 	warnings    string   // about those variables; printed if the run commits
@@ -52,7 +56,7 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	if main != nil {
 		input := 0
 		if call != nil {
-			input = noInput
+			input = noInput // only the calls have checkpoints
 		}
 		err := t.runUnit(ctx, main, input, nil)
 		exited := errors.Is(err, errExited)
@@ -108,7 +112,7 @@ func (t *tx) store(units ...*unit) error {
 		return err
 	}
 	if err := t.commit(units...); err != nil {
-		t.invalidateVars() // the tracker counts on the overwrites, which have not happened
+		t.invalidateVars() // the tracker assumes that the items were patched, which has not happened
 		return err
 	}
 	t.live.workingCopy = nil
@@ -151,6 +155,8 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error)
 	t.submissions.setScope(checkpointScope{t, ctx, input, t.submissions.mark(), t.live.engine == ns.EngineYaegi})
 	end := t.inst.eng.Run(ctx, u.Unit, &t.run.Task, t.submissions)
 	t.submissions.setScope(checkpointScope{})
+	// An invalid submission makes the code panic. Report its error instead, unless the code has
+	// exited.
 	if e := t.submissions.firstError(); e != nil && ctx.Err() == nil {
 		if _, exited := errors.AsType[*ns.ExitError](end.err); !exited && !errors.Is(end.err, errExited) {
 			end.err = e
@@ -195,6 +201,8 @@ func (t *tx) loadVars(u *unit) error {
 			return bug("variable %s is not loaded", v.Name)
 		}
 		t.touched[v.Name] = v
+		// A new variable starts as zero. If it replaces an old one that is still in use, the stored
+		// value goes into the separate variable u.old.
 		if u.newVars[v.Name] {
 			t.inst.tracker.Forget(v.Name)
 			s.clear()
@@ -244,6 +252,7 @@ func (t *tx) decode(name string, u *unit) error {
 	}
 	t.live.opt.Storing.Gauge.BeforeLoading(len(owner.Data))
 	coder := t.codec(u.Env, t.live.lim.variable)
+	// A stored function that uses a redeclared variable must keep the old variable.
 	if m, ok := coder.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
 		coder.Engine = recapturer{m, u, t.inst}
 	}
@@ -329,8 +338,9 @@ func (t *tx) encodeChanges() error {
 	return nil
 }
 
-// storeUnit stores the variables of a unit, and returns the item with their data. See
-// track.Tracker.Encode.
+// storeUnit stores the variables of a unit, and returns the item with their data. It is the
+// callback of track.Tracker.Encode: if the patch is not empty, u has the earlier data, and
+// storeUnit applies the patch.
 func (t *tx) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 	t.addRecaptured(u.Decls)
 	owner, shares := u.Names[0], u.Names[1:]
@@ -346,6 +356,8 @@ func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 	v.Type = t.touched[name].Expr
 	key := item.VarPrefix + name
 	b := t.live.items[key]
+	// With a patch, v still has the earlier data. The worker can use the patch only if v equals the
+	// stored item.
 	if !v.EncodesTo(b) {
 		b = v.Encode()
 		t.put(key, b)
@@ -356,7 +368,7 @@ func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 		t.live.patches[key] = patch
 	}
 	if len(patch) > 0 {
-		patch.Shift(len(b) - len(v.Data))
+		patch.Shift(len(b) - len(v.Data)) // its offsets must count from the start of the item
 		b = t.patched(name, b, patch)
 		t.put(key, b)
 	}
@@ -558,7 +570,7 @@ func (t *tx) callResults(ctx context.Context, outs []cell.Var) (ns.CallResult, e
 		}
 		out := ns.CallResult{JSON: r.json, Missing: r.noJSON}
 		switch {
-		case len(outs) > 1:
+		case len(outs) > 1: // several results travel only as JSON
 		case !t.run.Fold:
 			out.Exact = t.exactForm(&r)
 		case !r.exact:

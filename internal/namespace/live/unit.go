@@ -53,22 +53,27 @@ func (s *fingerprint) remove(key string, val []byte) {
 
 // unitKey identifies a compiled cell or call.
 type unitKey struct {
-	env                cell.Hash
-	source             string
-	call               string
-	extraVars          string // further variables that the unit must load, separated by commas
-	importedNamespaces string // importedList.key
+	env       cell.Hash
+	source    string
+	call      string
+	extraVars string // further variables that the unit must load, separated by commas
+	// importedNamespaces identifies the aliases of the imported namespaces and their declarations.
+	importedNamespaces string
 }
 
 // unit is a compiled cell or call, with the changes of declarations that it always makes.
 type unit struct {
 	*cell.Unit
-	declDelta ns.Delta // changed imports and declarations
-	types     map[string]cell.Var
+	declDelta ns.Delta            // changed imports and declarations
+	types     map[string]cell.Var // the variables that the unit can use, by name
 	newVars   map[string]bool     // variables that it defines
-	old       map[string]cell.Var // Redeclared.Old, by the name of the variable
-	changed   map[string]bool     // see changedDecls
-	declares  map[string]bool     // names that its declarations define (f, T, T.M); only for the engine vm
+	// For each variable that the unit declares again: the variable of the unit that receives the
+	// old value.
+	old map[string]cell.Var
+	// changed has the names of the declarations that the unit changes or removes, except redeclared
+	// types.
+	changed  map[string]bool
+	declares map[string]bool // names that its declarations define (f, T, T.M); only for the engine vm
 	// bystanders has the variables that the unit loads only to convert their values, because it
 	// changes their types through another declaration (DerivedTypes). The unit's code cannot reach
 	// them. Loaded.unit sets the field for each run.
@@ -105,6 +110,8 @@ func (l *Loaded) unit(key unitKey, env *cell.Env, extra ...string) (*unit, error
 		if err == nil {
 			missing, err = l.addRetyped(u, needed, missing, u.DerivedTypes)
 		}
+		// The unit now has all that its code can reach. Further variables that it loads for
+		// DerivedTypes are bystanders.
 		if err == nil && len(missing) == 0 && reachable == nil && len(u.DerivedTypes) > 0 {
 			reachable = u
 			missing, err = l.addRetyped(u, needed, nil, nil)
@@ -201,6 +208,8 @@ func declDeltaOf(u *cell.Unit) ns.Delta {
 func (u *unit) changedDecls() map[string]bool {
 	changed := map[string]bool{}
 	for _, d := range u.Before.Decls {
+		// This function literal gets a successor that captures the old variables, so its values
+		// stay valid.
 		if _, ok := u.Recaptured[d.Key]; ok {
 			continue
 		}
@@ -213,9 +222,9 @@ func (u *unit) changedDecls() map[string]bool {
 	return changed
 }
 
-// checkStoredFuncs returns an error if the unit changes a declaration while a variable
-// still holds a function with code from it. Variables that the cell overwrites do not
-// count. needed is the result of neededOldVars.
+// checkStoredFuncs returns an error if the unit changes a declaration while a variable still holds
+// a function with code from it. Variables that the cell overwrites do not count. needed has the
+// redeclared variables whose old values are still in use.
 func (l *Loaded) checkStoredFuncs(u *unit, needed map[string]bool) error {
 	if len(u.changed) == 0 {
 		return nil
@@ -231,9 +240,9 @@ func (l *Loaded) checkStoredFuncs(u *unit, needed map[string]bool) error {
 		}
 		i := slices.IndexFunc(v.Funcs, func(f string) bool { return u.changed[f] })
 		switch {
-		case i < 0:
+		case i < 0: // no function in it needs a changed declaration
 		case slices.Contains(u.Overwritten, name) && !needed[name] && len(v.Shares) == 0:
-			u.newVars[name] = true
+			u.newVars[name] = true // it starts as zero, so its old functions are never decoded
 		default:
 			referrers := filterOrAll(append([]string{name}, v.Shares...), u.Before.MayHoldCode)
 			return u.unfit(referrers, "%s is changed but %s still holds a function of %[1]s: remove or redefine it first", v.Funcs[i], strings.Join(referrers, " or "))

@@ -35,14 +35,14 @@ const stopGrace = time.Second
 // vmEngine is an instance of the engine vm.
 type vmEngine struct {
 	hostPackages
-	parts     *vm.Incremental
+	parts     *vm.Incremental // the virtual machine, which loads a program file by file
 	comp      *cell.Compiler
 	declared  map[string][]types.Object // the objects that each definition declares
 	unitFuncs map[int]*types.Func       // function of each unit
 	loads     int
 	unit      int  // number of the unit that was loaded or run last
 	inCall    bool // whether that unit is a generated call
-	stuck     bool
+	stuck     bool // code has not stopped when it was told to
 
 	stackBytes int                 // LoadOptions.StackBytes
 	onStuck    func(vm.CallResult) // calls LoadOptions.Stuck; nil if that is not set
@@ -78,6 +78,7 @@ var importer = sync.OnceValues(func() (*vm.Importer, error) {
 		return nil, err
 	}
 	fset := token.NewFileSet()
+	// This empty file reserves the lower positions.
 	fset.AddFile("", -1, sourceBase)
 	im, err := vm.NewImporter(fset, typeinfo.Export, sources, cell.HostPackages()...)
 	if err == nil {
@@ -88,8 +89,9 @@ var importer = sync.OnceValues(func() (*vm.Importer, error) {
 	return im, err
 })
 
-// Bytes of stack for each unit of the vm's limits. Calls get half of the stack, each of the
-// two kinds of registers a quarter.
+// LoadOptions.StackBytes is divided by these numbers to get the vm's limits for calls, registers
+// and callbacks. Calls get half of the stack, and each of the two kinds of registers gets a
+// quarter.
 const (
 	frameBytes    = 2 * 64 // a call uses about 64 bytes
 	registerBytes = 4 * 8
@@ -157,7 +159,7 @@ type symbols struct {
 
 func newSymbols(host map[string]map[string]any) symbols { return symbols{compiledPackages(), host} }
 
-// Type implements vm.Symbols.
+// Type implements vm.Symbols. A type of the host is given as a nil pointer to that type.
 func (s symbols) Type(pkg, name string) reflect.Type {
 	if members, ok := s.host[pkg]; ok {
 		if t := reflect.TypeOf(members[name]); t != nil && t.Kind() == reflect.Pointer && reflect.ValueOf(members[name]).IsNil() {
@@ -319,7 +321,7 @@ func (m *vmEngine) TranslateError(err error) error {
 func (m *vmEngine) userTrace(stack []string) []string {
 	var at []string
 	for _, s := range stack {
-		if _, pos, ok := strings.Cut(s, " at "); ok {
+		if _, pos, ok := strings.Cut(s, " at "); ok { // the position follows " at "
 			at = append(at, pos)
 		}
 	}
@@ -362,7 +364,8 @@ func (m *vmEngine) CallCompiled(ctx context.Context, f func() error) error {
 // CompiledSeesMethods implements engine.
 func (*vmEngine) CompiledSeesMethods() bool { return true }
 
-// Unbox implements codec.Engine.
+// Unbox implements codec.Engine. It returns a static type only if the codec could not find the type
+// without the vm.
 func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
 	t := m.parts.StaticType(v.Type())
 	if t == nil {

@@ -33,7 +33,9 @@ func (m *vmEngine) importedMembers(f *ast.File) map[string][]types.Object {
 		if !strings.HasPrefix(path, nsimport.Prefix) {
 			continue
 		}
-		members[path] = nil // a local variable can have the name of an imported namespace that the run does not have
+		// The path gets an entry even without members, because the run may lack this namespace if
+		// the code only has a local variable with its name.
+		members[path] = nil
 		if g := m.importedNamespaces[spec.Name.Name]; g != nil {
 			for _, objects := range g.declared {
 				members[path] = append(members[path], objects...)

@@ -29,7 +29,7 @@ var errWorkingCopyDestroyed = errors.New("namespace/live: the draft is destroyed
 type workingCopy struct {
 	inst    *instance
 	touched map[string]cell.Var
-	spoilt  bool // a run has failed in it
+	spoilt  bool // a run has failed in it, so its variables can have half of a change
 }
 
 // RunKeeping is like Run, but can leave the changes in the engine, and then returns no delta. It
@@ -108,8 +108,8 @@ func (u *unit) changesDeclarations() bool {
 	return retypes || len(u.newVars) > 0 || !u.declDelta.Empty()
 }
 
-// instanceWithWorkingCopy is instanceFor for a run that must see the working copy. keeps is the
-// result of mayKeep.
+// instanceWithWorkingCopy is instanceFor for a run that must see the working copy. keeps reports
+// whether the changes of this run can stay in the engine too.
 func (l *Loaded) instanceWithWorkingCopy(keeps bool, units ...*unit) (*instance, error) {
 	d := l.workingCopy
 	if !d.isIntact(l) {
@@ -133,11 +133,12 @@ func (t *tx) keep() {
 		t.live.workingCopy = &workingCopy{inst: t.inst, touched: t.touched}
 	}
 	if d := t.live.workingCopy; d != nil {
-		t.live.opt.Storing.Gauge.Keep(d.forgetOutlines)
+		t.live.opt.Storing.Gauge.Keep(d.forgetOutlines) // lets the worker free the tracker's records
 	}
 }
 
-// forgetOutlines makes EncodeWorkingCopy encode the variables of the working copy as a whole.
+// forgetOutlines drops the tracker's records of the variables in the working copy.
+// EncodeWorkingCopy then encodes these variables as a whole.
 func (d *workingCopy) forgetOutlines() {
 	for name := range d.touched {
 		d.inst.tracker.Forget(name)

@@ -21,9 +21,9 @@ import (
 type yaegiEngine struct {
 	yaegi     *yaegi.Engine
 	host      *interpreterHost
-	defs      map[string]cell.Hash // loaded definitions, shared with the instance
-	types     *cell.Env            // the namespace in which types are looked up
-	boxer     *codec.Boxer
+	defs      map[string]cell.Hash     // loaded definitions, shared with the instance
+	types     *cell.Env                // the namespace in which types are looked up
+	boxer     *codec.Boxer             // lets the codec read and make the contents of yaegi's interfaces
 	unit      int                      // number of the unit that was loaded or run last
 	inCall    bool                     // whether that unit is a generated call
 	generated int                      // number of names generated for boxer
@@ -133,6 +133,7 @@ func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, 
 	afterRun := h.stopWith(run)
 	err = y.yaegi.Run(run, u.Func)
 	afterRun()
+	// A run that was cancelled can leave code that still runs.
 	unfinished := err != nil && run.Err() != nil
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
 		h.recordUncaught(e.Value)
@@ -190,6 +191,8 @@ func (y *yaegiEngine) openForCodec(v reflect.Value) (_ reflect.Value, hadTag boo
 		return v, false
 	}
 	isDeclared := y.typeNamed("main", strings.TrimPrefix(strings.TrimPrefix(b.tag.name, "*"), "main.")) != nil
+	// Only the tag of a type with methods has a donor, which is a sample of yaegi's box. hasText
+	// means that fmt or json calls one of these methods.
 	if b.tag.donor.IsValid() && (isDeclared || b.tag.hasText) {
 		return b.asBox(), false
 	}
@@ -235,6 +238,7 @@ func (y *yaegiEngine) donor(t types.Type) (reflect.Value, error) {
 	text := types.TypeString(t, func(*types.Package) string { return "" })
 	y.generated++
 	name := fmt.Sprintf("__box%d", y.generated)
+	// For example: var __box1 T; var __box1s = []interface{}{__box1}
 	src := fmt.Sprintf("package main\nvar %[1]s %[2]s\nvar %[1]ss = []%[3]s{%[1]s}\n", name, text, interfaceFor(t))
 	if err := y.yaegi.Load(cell.BaseFile, src); err != nil {
 		y.broken = true
@@ -335,8 +339,8 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 	}
 	y.generated++
 	n := fmt.Sprintf("__box%d", y.generated)
-	// For nil, the function gives the interface another value, so that it does not become nil. See
-	// holdNil.
+	// Yaegi would make the interface nil if it got a nil pointer, slice or map. So the generated
+	// function gives it another value first, which holdNil replaces later.
 	start := ""
 	switch t.Underlying().(type) {
 	case *types.Pointer:
@@ -347,6 +351,8 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 	if start != "" {
 		start = fmt.Sprintf("if v == nil { other := %s; null := v; v = other; var w %s = v; v = null; return w }; ", start, i)
 	}
+	// With the name n, the source declares the input n, the output ns, the conversion nw, and the
+	// function nf that connects them.
 	src := "package main\n" + imports.String() + fmt.Sprintf("var %[1]s %[2]s\nvar %[1]ss []%[3]s\n"+
 		"func %[1]sw() %[3]s { v := %[1]s; %[4]sreturn v }\nfunc %[1]sf() { %[1]ss = []%[3]s{%[1]sw()} }\n", n, of, i, start)
 	if err := y.yaegi.Load(cell.BaseFile, src); err != nil {
@@ -378,6 +384,7 @@ func interfaceFor(t types.Type) string {
 	return "interface{ " + methods[max(declared, 0)].Obj().Name() + "() }"
 }
 
+// loadMessage splits an error of yaegi into its position and its text.
 var loadMessage = regexp.MustCompile(`^(\S+:\d+(?::\d+)?): (.*)$`)
 
 // runError converts an error of yaegi into an error of package namespace.

@@ -21,12 +21,13 @@ type box struct {
 	outer    reflect.Value // the box itself
 	value    any
 	typeName string // as in the code that yaegi runs, or "" if it is not known
-	tag      *tag   // replaces outer and typeName, if it is not nil
+	tag      *tag   // set for a value with a tag; outer and typeName are then empty
 }
 
 func isBox(rt reflect.Type) bool { return rt == reflect.TypeFor[tagged]() || codec.IsStandIn(rt) }
 
-// asBox returns the box in yaegi's form.
+// asBox returns the box in yaegi's form. For a tagged value, it copies the tag's donor, a sample
+// box of the same type, and puts the value into the copy.
 func (b box) asBox() reflect.Value {
 	if b.tag == nil {
 		return b.outer
@@ -83,6 +84,7 @@ func (h *interpreterHost) sameBoxes(x, y any, at string) bool {
 		return a.value == b.value
 	}
 	same := h.mayShareType(a, b) && a.value == b.value
+	// The result is in doubt if a lost name could tell the values, or their parts, apart.
 	if kind := reflect.TypeOf(a.value).Kind(); same || kind == reflect.Struct || kind == reflect.Array {
 		h.doubtEqual(reflect.ValueOf(&x).Elem(), reflect.ValueOf(&y).Elem(), at)
 	}
@@ -109,6 +111,8 @@ func (h *interpreterHost) typeOf(b box) types.Type {
 		return h.typeNamed(b.tag.name)
 	}
 	name, pointer := strings.CutPrefix(b.typeName, "*")
+	// In lowered code, an instance has the name of its generic type between cell.Reserved and a
+	// last "_".
 	if instance, ok := strings.CutPrefix(name, cell.Reserved); ok {
 		name = instance[:max(strings.LastIndexByte(instance, '_'), 0)]
 	}
@@ -129,6 +133,7 @@ type methodFinder any
 // methodOf returns the method of a boxed value of type t, if it has one with that name and the
 // signature F.
 func methodOf[F any](b box, t types.Type, name string, find methodFinder) (method F, ok bool) {
+	// A tag without a donor has no interpreted methods.
 	isInterpreted := b.tag == nil || b.tag.donor.IsValid()
 	if isInterpreted && hasMethod(t, name) {
 		found := func(m any) { method, ok = m.(F) }
@@ -144,9 +149,9 @@ const maxBoxDepth = 10_000
 // boxOpener copies the parts of a value that contain boxes. The copies have empty interfaces in
 // place of the boxes.
 type boxOpener struct {
-	replace       func(b box, depth int) any
-	followsNested bool // whether pointers inside the value are followed
-	cyclic        bool
+	replace       func(b box, depth int) any // returns the value that takes the place of a box
+	followsNested bool                       // whether pointers inside the value are followed
+	cyclic        bool                       // the search has passed maxBoxDepth
 }
 
 // open returns a value without boxes, and whether it is a copy.

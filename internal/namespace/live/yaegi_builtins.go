@@ -41,8 +41,8 @@ func checkMake(n, c, size int) {
 // interfaceWords is a value that print shows as an interface: two machine words.
 type interfaceWords struct{ v any }
 
-// printBuiltin implements the built-in functions print (sep is "") and println (sep is "
-// ").
+// printBuiltin implements the built-in functions print and println. sep is empty for print, and a
+// space for println.
 func printBuiltin(w io.Writer, sep string, args []any) {
 	var b strings.Builder
 	for i, a := range args {

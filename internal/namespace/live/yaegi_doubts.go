@@ -83,9 +83,9 @@ func (h *interpreterHost) doubtAssertion(v any, at string, cases ...string) {
 	for pair := range slices.Chunk(cases, 2) {
 		name, form := pair[0], pair[1]
 		switch {
-		case name == "":
+		case name == "": // an interface, and form has the names of its methods
 			h.refuseUnknown(at, result, h.suspect(v, use(form)))
-		case !strings.Contains(name, "main."):
+		case !strings.Contains(name, "main."): // a type that the namespace does not declare
 			if h.hasNamedForm(v, name) {
 				h.refuseUnknown(at, result, h.suspect(v, anyUse))
 				return
@@ -174,7 +174,7 @@ func (h *interpreterHost) decidingNameInBoxes(x, y any) (name string, mayEqual b
 		return "", false
 	}
 	if first, second := h.nameOf(a), h.nameOf(b); first != second {
-		return first + second, true
+		return first + second, true // one of the two names is empty
 	}
 	return cmp.Or(h.suspect(x, anyUse), name), true
 }
@@ -222,7 +222,8 @@ func comparedParts(v reflect.Value) (list []any) {
 const maxRecordedKeys = 100_000
 
 // meetsTwin records a map key without a tag, and reports whether the run has used an equal key that
-// can have another type. It assumes so for a key that it cannot record.
+// can have another type. If the table is full, it reports true. name is the type of the key, or ""
+// if the code does not show it.
 func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 	if !isBare(key) {
 		return false
@@ -260,7 +261,7 @@ func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
 		switch {
 		case verb.char == "T":
 			h.refuseUnknown(at, "%T", h.suspect(v, anyUse))
-		case verb.char == "p":
+		case verb.char == "p": // an address does not depend on the type
 		case verb.char == "v" && strings.Contains(verb.flags, "#"):
 			h.doubtParts(v, at, result, goSyntaxUse)
 		case verb.char == "v" && strings.Contains(verb.flags, "+"):
@@ -313,7 +314,7 @@ func (h *interpreterHost) doubtParts(v any, at, result string, u use) {
 	h.doubtBare(v, at, result, u)
 }
 
-// doubtBare is doubtParts for the values without tags.
+// doubtBare examines the values without tags in the empty interfaces of an operand.
 func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
 	if h.isSettled() {
 		return
@@ -327,8 +328,8 @@ func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
 type use string
 
 const (
-	// In this order: any use that depends on the type, a map key, %v, %+v, %#v, and encoding and
-	// decoding JSON.
+	// anyUse is any use that depends on the type. keyUse is a map key. printUse, fieldNamesUse and
+	// goSyntaxUse are %v, %+v and %#v. encodeUse and decodeUse are the two directions of JSON.
 	anyUse        use = "."
 	keyUse        use = ".key"
 	printUse      use = ".fmt"
@@ -358,6 +359,7 @@ func (u use) depends(t types.Type) bool {
 	case encodeUse:
 		return !keepsName(t) && (isMisread(t, true, "MarshalJSON", "MarshalText") || missesIsZero(t))
 	}
+	// An assertion to an interface depends on the type if t has all its methods.
 	return !slices.ContainsFunc(strings.Fields(string(u)), func(name string) bool {
 		return !slices.ContainsFunc(slices.Collect(types.NewMethodSet(t).Methods()), func(m *types.Selection) bool { return m.Obj().Name() == name })
 	})
@@ -387,6 +389,7 @@ func (h *interpreterHost) suspect(v any, u use) (found string) {
 		return found
 	}
 	for name, t := range h.candidates(key.form) {
+		// A type borrows a method if its run-time type has one that the declared type lacks.
 		depends := u.depends(t) || u.borrows(t, key.form, 0)
 		if depends && h.mayLackTag(name, v) {
 			found = name
@@ -492,7 +495,7 @@ func hasFields(s *types.Struct, rt reflect.Type, depth int) bool {
 	for i := range s.NumFields() {
 		name := s.Field(i).Name()
 		if !s.Field(i).Exported() {
-			name = "X" + name
+			name = "X" + name // yaegi exports the field under this name
 		}
 		if rt.Field(i).Name != name || !hasForm(s.Field(i).Type(), rt.Field(i).Type, depth+1) {
 			return false

@@ -14,7 +14,8 @@ import (
 // becomes a refusal, even if the cell recovers from the panic. Yaegi and package reflect report
 // these faults only as texts.
 
-// namedFaults lists the faults whose cause is known, with a part of their text.
+// namedFaults lists the faults whose cause is known, with a part of their text. has is that part,
+// and what describes the code that causes the fault.
 var namedFaults = []struct{ has, what string }{
 	{"unsafe2.dummy", "this use of a struct that refers to itself"},
 	{"reflect.StructOf: duplicate field X", "a struct with two fields such as n and Xn"},
@@ -60,9 +61,12 @@ func faultText(v any) (text string, ok bool) {
 	case string:
 		_, isPanicOfGo := runtimeErrorFor(x).(runtime.Error)
 		return x, !isPanicOfGo && typeMismatch.MatchString(x)
-	case *reflect.ValueError: // a nil pointer gives an invalid value, and sort.Slice reports an operand that is no slice
+	// Two such errors are no faults: an invalid value comes from a nil pointer, and Len from a
+	// sort.Slice of an operand that is no slice.
+	case *reflect.ValueError:
 		return x.Error(), x.Kind != reflect.Invalid && strings.HasPrefix(x.Method, "reflect.Value.") && x.Method != "reflect.Value.Len"
 	case *runtime.TypeAssertionError:
+		// An assertion to one of yaegi's own types has failed, so the assertion is yaegi's.
 		return x.Error(), strings.Contains(x.Error(), "not interp.") || strings.Contains(x.Error(), "not *interp.")
 	case error:
 		_, isPanicOfGo := goPanicValue(v).(runtime.Error)

@@ -48,8 +48,9 @@ func (h *interpreterHost) anyTypeOf(b box) types.Type {
 	return list[i]
 }
 
-// doubtBoxes examines the values with types in an operand of package fmt or json. The functions
-// that open the boxes already treat most types of the namespace.
+// doubtBoxes examines the values with types in an operand of package fmt or json. It covers the
+// cases that remain after printed, encoded and decoded have opened the boxes, such as types that a
+// function declares.
 func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 	isJSON := u == encodeUse || u == decodeUse
 	eachBox(v, isJSON, func(b box) {
@@ -58,7 +59,8 @@ func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
 			return
 		}
 		_, isBasic := t.Underlying().(*types.Basic)
-		isConverted := isBasic && !isJSON // see withoutBorrowedText
+		// For fmt, withoutBorrowedText converts a basic value to a predeclared type.
+		isConverted := isBasic && !isJSON
 		borrows := !isConverted && u.borrows(t, reflect.TypeOf(b.value), 0)
 		missesMethod := u == encodeUse && missesIsZero(t)
 		callsMethod := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
@@ -161,6 +163,8 @@ func (h *interpreterHost) doubtAfterRun() error {
 		forms = slices.Collect(maps.Keys(t.existing.forms))
 	})
 	forms = slices.AppendSeq(forms, maps.Keys(entered))
+	// The host has not seen the map keys at these places, so any comparable form in an interface
+	// counts.
 	for _, at := range places {
 		for _, rt := range forms {
 			if !rt.Comparable() {
@@ -171,6 +175,7 @@ func (h *interpreterHost) doubtAfterRun() error {
 			}
 		}
 	}
+	// Keep only the forms whose types a later cell could not know.
 	maps.DeleteFunc(entered, func(rt reflect.Type, names map[string]bool) bool {
 		return len(typesOfForm(h.declared.Load().Scope(), rt, 0)) > 0 || h.keepAllNames(names)
 	})

@@ -22,9 +22,9 @@ import (
 // returned. process.AfterGrace extends it for goroutines that run or are ready to run.
 const goroutineGrace = 100 * time.Millisecond
 
-// interpreterHost provides the compiled functions that interpreted code can call: package
-// farm, parts of the standard library, and the helpers that package cell inserts into
-// lowered code. Interpreted code calls them from any goroutine.
+// interpreterHost provides the compiled functions that interpreted code can call: package farm,
+// parts of the standard library, and the helpers that package cell inserts into lowered code, which
+// is the source that it has rewritten for yaegi. Interpreted code calls them from any goroutine.
 type interpreterHost struct {
 	hostPackages
 	closeOutput func() // stops the output
@@ -38,9 +38,9 @@ type interpreterHost struct {
 	// Channels of the current run: stopping closes when the stop begins, stopped when the
 	// interpreter has stopped.
 	stopping, stopped chan struct{}
-	idle              chan struct{}
-	panicked          []any  // panic values of goroutines
-	cancelRun         func() // cancels the run
+	idle              chan struct{} // gets a signal when a goroutine or the cell ends
+	panicked          []any         // panic values of goroutines
+	cancelRun         func()        // cancels the run
 
 	refused *ns.NotAllowedError // the first operation of the run that yaegi would have got wrong
 
@@ -251,6 +251,7 @@ func unwrapValue(x any) any {
 		v = v.Elem()
 	}
 	if v.Kind() == reflect.Struct {
+		// A wrapper has its value in this field.
 		if f := v.FieldByName("IValue"); f.IsValid() && f.CanInterface() {
 			return f.Interface()
 		}
@@ -324,6 +325,7 @@ func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
 		if ch := reflect.ValueOf(operands[i]); ch.IsValid() {
 			c.Chan = ch
 		}
+		// The third operand of a receive is a pointer, and so never equals true.
 		if isSend := operands[i+2] == true; isSend {
 			c.Dir = reflect.SelectSend
 			if c.Chan.IsValid() {
@@ -338,7 +340,7 @@ func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
 		cases = append(cases, reflect.SelectCase{Dir: reflect.SelectDefault})
 	}
 	i, v, ok := reflect.Select(cases)
-	if i == len(cases)-1 {
+	if i == len(cases)-1 { // the added case: the default, or the stop of the run
 		if blocks {
 			<-h.stopped
 		}

@@ -15,7 +15,8 @@ import (
 // stand-in that calls the interpreted String, MarshalJSON and so on. If no stand-in would give Go's
 // result, it refuses the cell.
 
-// printed returns an operand for package fmt.
+// printed returns an operand for package fmt. find is an interpreted function that looks up a
+// method of a boxed value.
 func (h *interpreterHost) printed(v any, find methodFinder) any {
 	o := &boxOpener{}
 	o.replace = func(b box, depth int) any {
@@ -23,7 +24,9 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 		if t == nil && b.tag != nil && b.tag.hasText {
 			h.refuse("formatting a value of type "+b.tag.name+" in an interface", "the engine yaegi hides its methods: declare the type at top level")
 		}
-		// doubtBoxes refuses the other unknown types, but runs only if the code declares a type.
+		// doubtBoxes refuses the other unknown types, but runs only if the code declares a type. So
+		// a type that mentions no declared type, such as struct{ n int }, is handled here if it has
+		// unexported fields.
 		isUnnamed := t == nil && !strings.Contains(h.nameOf(b), "main.")
 		if isUnnamed && hasRenamedField(h.anyTypeOf(b)) {
 			t = h.anyTypeOf(b)
@@ -99,7 +102,7 @@ func (h *interpreterHost) operandFor(format string, i int, v any, find methodFin
 
 var formatVerb = regexp.MustCompile(`%([-+# 0-9.*\[\]]*)(.)`)
 
-// verbsFor returns the letters of flaggedVerbsFor.
+// verbsFor returns the letters of the verbs that print operand i of a format.
 func verbsFor(format string, i int) (letters string) {
 	for _, verb := range flaggedVerbsFor(format, i) {
 		letters += verb.char
@@ -115,7 +118,7 @@ var operandChoice = regexp.MustCompile(`\[\d+\]|\*`)
 
 // flaggedVerbsFor returns the verbs that print operand i of a format, or else the default verb.
 func flaggedVerbsFor(format string, i int) (verbs []flaggedVerb) {
-	next := 0
+	next := 0 // index of the operand that the next verb or * takes
 	for _, m := range formatVerb.FindAllStringSubmatch(format, -1) {
 		for _, choice := range operandChoice.FindAllString(m[1], -1) {
 			next++
@@ -335,7 +338,7 @@ func hasMisreadField(s *types.Struct, encodes bool) bool {
 		_, isPointer := s.Field(i).Type().Underlying().(*types.Pointer)
 		promotes := s.Field(i).Embedded() && name == "" && (isStruct || isPointer)
 		switch {
-		case name == "-":
+		case name == "-": // json ignores the field in any case
 		case promotes && s.NumFields() > 1:
 			return true
 		case !s.Field(i).Exported() && !promotes && (encodes || name != ""):

@@ -12,7 +12,8 @@ import (
 // a method that Go would not call. For example, yaegi's wrapper for an error has the method Error,
 // but not the Format of the value inside it.
 
-// doubtMethods examines an operand in which a compiled function looks for the given methods.
+// doubtMethods examines an operand in which a compiled function looks for the given methods. Only a
+// wrapper with a label, which names the type of its value, can hide them.
 func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
 	l, ok := labelOf(v)
 	if !ok {
@@ -34,6 +35,7 @@ func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 	if !ok {
 		return
 	}
+	// These are the methods that package fmt tries for the verb, in its order.
 	methods := []string{"Format", "Error", "String"}
 	switch char := verb[len(verb)-1:]; {
 	case char == "v" && strings.Contains(verb, "#"):
@@ -147,6 +149,7 @@ func printsUnexportedMember(t types.Type, v reflect.Value, isUnexported bool, de
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
+		// Package fmt follows only an outermost pointer.
 		return depth == 0 && printsUnexported(elem, v.Elem(), isUnexported, depth+1)
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {

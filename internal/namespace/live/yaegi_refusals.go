@@ -64,7 +64,7 @@ func (h *interpreterHost) refusalOr(err error) error {
 }
 
 // checkRecovered refuses the cell if a panic goes on after a deferred function value that calls
-// recover.
+// recover. v is the value of that panic, or nil.
 func (h *interpreterHost) checkRecovered(v any) {
 	if v != nil {
 		h.refuse("recover in a function value", "the engine yaegi does not stop the panic there: write the function literal in the defer statement")
@@ -144,6 +144,7 @@ func (h *interpreterHost) recordPanic(v any) {
 	}
 	text := e.Error()
 	compared := strings.Contains(text, "uncomparable type") || strings.Contains(text, "unhashable type")
+	// The names of yaegi's wrappers begin with "_", as in stdlib._fmt_Stringer.
 	ofWrapper := strings.Contains(text, " interp._") || strings.Contains(text, " stdlib._")
 	if compared && ofWrapper {
 		h.recordRefusal(whatCompared, whyCompared)

@@ -68,7 +68,8 @@ func (u *unit) reshapedTypes() (list []types.Object, err error) {
 	return list, nil
 }
 
-// heldForms returns the types in the interfaces of each variable whose value outlasts a unit.
+// heldForms returns the run-time types in the interfaces of each variable whose stored value the
+// unit does not replace.
 func (l *Loaded) heldForms(u *unit) (map[string][]reflect.Type, error) {
 	isReplaced := func(name string) bool { return u.Env.Vars[name] == "" || slices.Contains(u.Overwritten, name) }
 	forms := map[string][]reflect.Type{}
@@ -97,7 +98,8 @@ func (l *Loaded) heldForms(u *unit) (map[string][]reflect.Type, error) {
 
 // containsForm reports whether a run-time type, or one of its parts, can stand for a declared type.
 func containsForm(rt reflect.Type, t types.Type) bool {
-	if rt.PkgPath() != "" { // it can be the underlying type, as in "type Wait time.Duration"
+	// A named type of compiled code can be the form of t, as in "type Wait time.Duration".
+	if rt.PkgPath() != "" {
 		return rt.Kind().String() == t.Underlying().String()
 	}
 	if hasForm(t, rt, 0) {

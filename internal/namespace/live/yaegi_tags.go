@@ -40,10 +40,12 @@ func (f releasedForm) isUnboxed() bool { return math.Signbit(float64(f)) }
 
 // tag describes a type. A host has one tag for each name.
 type tag struct {
-	host    *interpreterHost
-	name    string        // as %T prints it
-	donor   reflect.Value // a box of a value of the type, if the type has methods
-	hasText bool          // whether fmt or json calls one of the methods
+	host *interpreterHost
+	name string // as %T prints it
+	// A sample box of the type, from which further boxes are copied; invalid if the type has no
+	// methods.
+	donor   reflect.Value
+	hasText bool // whether fmt or json calls one of the methods
 }
 
 // Format implements fmt.Formatter, for operands that lowered code has not opened.
@@ -64,15 +66,18 @@ type tagTable struct {
 	find      methodFinder
 
 	// These fields belong to one run.
-	types      map[string]types.Type            // results of typeNamed
-	tagged     map[string][]types.Type          // see cell.Unit.Tagged
+	types map[string]types.Type // results of typeNamed
+	// By name: the types whose names yaegi would lose in the empty interfaces of the unit.
+	tagged     map[string][]types.Type
 	entered    map[reflect.Type]map[string]bool // names of the types whose values have entered empty interfaces, by form
 	unseenKeys []string                         // places of the map keys that the host cannot examine
 	omitted    map[string]bool                  // types whose values get no tag; "" stands for all
 	removed    map[string]bool                  // types of which a value has lost its tag
-	existing   untaggedValues
-	suspects   map[suspectKey]string // results of suspect
-	usedKeys   map[any]string        // see meetsTwin: key → name of its type, or ""
+	existing   untaggedValues                   // the values without tags that the variables had when the run began
+	// For a form and a use: the declared type that puts the result in doubt, or "".
+	suspects map[suspectKey]string
+	// The map keys without tags that the run has used, each with the name of its type, or "".
+	usedKeys map[any]string
 }
 
 func (t *tagTable) beginRun() {
@@ -172,8 +177,9 @@ func (h *interpreterHost) tagValue(v any, name string) any {
 	return tagged{tag: h.tagFor(name, reflect.Value{}, false), value: v}
 }
 
-// tagBox returns the content of a box with its tag. If all tags are omitted, compiled code can
-// receive the result, and only a type that declares methods keeps its tag.
+// tagBox returns the content of a box with its tag. unboxed means that a worker of an earlier
+// release would hold the value without a box. If all tags are omitted, compiled code can receive
+// the result, and only a type that declares methods keeps its tag.
 func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, unboxed bool) any {
 	b, _ := openBox(v)
 	h.recordEntered(b.value, name)

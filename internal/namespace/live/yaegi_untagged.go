@@ -43,7 +43,7 @@ func (h *interpreterHost) findUntagged() {
 	}
 	h.withTags(func(t *tagTable) {
 		t.existing = found
-		t.omitted[""] = t.omitted[""] || s.count > maxSearchedValues
+		t.omitted[""] = t.omitted[""] || s.count > maxSearchedValues // the name "" stands for all types
 	})
 }
 
@@ -66,9 +66,9 @@ func (h *interpreterHost) untagPointers(v any) {
 // interfaceSearch visits the empty interfaces in values, unless they are nil.
 type interfaceSearch struct {
 	visit func(slot reflect.Value, isKey bool)
-	count int
+	count int // number of visited values; above maxSearchedValues the search is incomplete
 	seen  map[reference]bool
-	holds map[reflect.Type]bool
+	holds map[reflect.Type]bool // results of holdsInterface
 }
 
 // reference identifies a pointer.

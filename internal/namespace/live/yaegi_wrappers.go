@@ -36,6 +36,7 @@ func holdNil(iface any) {
 	w.Set(slot.Elem())
 	null := reflect.Zero(w.Field(0).Elem().Type())
 	w.Field(0).Set(null)
+	// These fields of a wrapper have the methods Error and String.
 	for _, name := range []string{"WError", "WString"} {
 		if f := w.FieldByName(name); f.IsValid() && null.Kind() == reflect.Pointer {
 			if text, ok := f.Interface().(func() string); ok {
@@ -68,7 +69,7 @@ func textOfNil(method func() string) func() string {
 type wrapperLabel struct {
 	name  string // of the value's type, as %T prints it
 	whole any
-	part  any // what yaegi has put there; for a struct, that is its last field
+	part  any // the value that yaegi has put into the wrapper; for a struct, that is its last field
 }
 
 // label puts a label into the wrapper in an interface. iface points to that interface, whole is the

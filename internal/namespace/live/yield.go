@@ -19,7 +19,7 @@ const setupFactor = 4
 // yieldTimer decides when a run yields. With the zero value it never does.
 type yieldTimer struct {
 	after, setup time.Duration
-	starts       []time.Time // of the first calls; nil unless they are being compared
+	starts       []time.Time // start times of the first two calls; nil unless they are being compared
 	timer        *time.Timer // cheaper than a clock for each input
 	isLate       atomic.Bool
 }
@@ -43,7 +43,7 @@ func (y *yieldTimer) start(spent time.Duration) {
 
 // isDue reports whether the run yields now. calls is the number of finished calls, at least 1.
 func (y *yieldTimer) isDue(calls int) bool {
-	if calls == len(y.starts) {
+	if calls == len(y.starts) { // the first or the second of the compared calls has ended
 		y.compareCalls()
 	}
 	return y.isLate.Load()

@@ -60,6 +60,8 @@ func (k *Sources) syntax(source string) error {
 	return k.once(sourceKey{source: source, engine: namespace.DefaultEngine, syntax: true}, func(comp *cell.Compiler) error { return comp.CheckSyntax(source) })
 }
 
+// once returns the cached result of a check, or runs it. It empties the cache and replaces the
+// compilers when a limit is reached.
 func (k *Sources) once(key sourceKey, check func(*cell.Compiler) error) error {
 	if c := k.compilers[key.engine]; k.compilers == nil || len(k.results) >= maxChecked || c != nil && c.Size() > maxCheckedBytes {
 		k.compilers, k.results = map[string]*cell.Compiler{}, map[sourceKey]error{}
@@ -71,7 +73,8 @@ func (k *Sources) once(key sourceKey, check func(*cell.Compiler) error) error {
 		k.compilers[key.engine] = cell.NewCompilerFor(namespace.Target(key.engine))
 	}
 	err := check(k.compilers[key.engine])
-	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok { // only the new task can read them
+	// The source imports namespaces, which only the new task can read.
+	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		err = nil
 	}
 	k.results[key] = err

@@ -29,7 +29,7 @@ type Task struct {
 	Engine, Handler, Input      string
 	taskopts.Values
 
-	Encoded [][]byte `json:"-"` // as in namespace.Submission
+	Encoded [][]byte `json:"-"` // not nil for a message: its arguments as encoded values
 }
 
 // Submitter is the task that submits others.
@@ -68,6 +68,7 @@ func (s *Submitter) Check(t *Task) (namespace.Submission, *namespace.SubmitError
 
 // check makes the cheap checks first. They also limit the source that reaches the compiler.
 func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
+	// A task outside a job has a limit of its own for messages.
 	mayBroadcast := t.Encoded != nil && s.Job == ""
 	if mayBroadcast && s.Submitted >= taskopts.MaxMessages {
 		err := overLimit("messages that a task sends", s.Submitted+1, taskopts.MaxMessages)
@@ -187,7 +188,7 @@ func overLimit(what string, got, limit int) error {
 func (s *Submitter) convert(t *Task) namespace.Submission {
 	x := namespace.Submission{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Encoded: t.Encoded, Args: maps.Clone(t.Args),
 		Files: maps.Clone(t.Files), Engine: namespace.ParseEngine(t.Engine), Handler: t.Handler, Options: t.Values}
-	x.Options.Unshare()
+	x.Options.Unshare() // the code could still change the shared memory
 	for _, in := range t.Inputs {
 		x.Inputs = append(x.Inputs, json.RawMessage(in))
 	}

@@ -26,10 +26,10 @@ type Input struct {
 type Converter struct {
 	stage      *Stage
 	parameters *records.Type
-	types      []*records.Type // of the arguments; an element is nil if the function takes any JSON
-	misfit     error           // the function cannot take these arguments at all
-	fit        *records.Products
-	lists      *Input // the converted Stage.Lists, with commas between them; nil before their first use
+	types      []*records.Type   // of the arguments; an element is nil if the function takes any JSON
+	misfit     error             // the function cannot take these arguments at all
+	fit        *records.Products // adapts the JSON of a result to the type of its parameter
+	lists      *Input            // the converted Stage.Lists, with commas between them; nil before their first use
 }
 
 // NewConverter returns the converter for a function. parameters is a result of records.Parameters,
@@ -108,6 +108,7 @@ func (c *Converter) convertLists() (*Input, error) {
 // it is the whole argument. The error continues a sentence about the result.
 func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, element int) (err error) {
 	form, j, unit := r.Byte(), r.Bytes(), r.Bytes()
+	// The output of a command is text, which must first become JSON.
 	if t != nil && form == outputForm {
 		j, err = outputJSON(j, t)
 	}
@@ -120,13 +121,15 @@ func (c *Converter) add(in *Input, r *wire.Reader, t *records.Type, argument, el
 		}
 	}
 	in.JSON = append(withComma(in.JSON), j...)
+	// A tuple spreads one result over several parameters.
 	if isOneValue := t == nil || !t.Tuple; isOneValue && len(unit) > 0 {
 		in.Exact = frame.AppendExact(in.Exact, c.pathOf(argument, element), unit)
 	}
 	return nil
 }
 
-// pathOf returns the place of a result, as frame.AppendExact names it.
+// pathOf returns the place of a result among the function's parameters, as a list of indexes for
+// frame.AppendExact.
 func (c *Converter) pathOf(argument, element int) (path []int) {
 	if len(c.types) > 1 && (c.parameters == nil || !c.parameters.Tuple) { // one parameter has all arguments
 		path = append(path, 0)

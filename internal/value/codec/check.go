@@ -80,6 +80,7 @@ func (w *window) move(n int) {
 		if w.err != nil || len(piece) == 0 || len(piece) > w.size-w.base-len(w.Data) {
 			w.Fail("its pieces do not have its size")
 		}
+		// Drop the bytes that were read, except for those of the current map key.
 		done := min(w.Offset, len(w.Data))
 		if w.keptFrom != noKey {
 			done = min(done, w.keptFrom-w.base)
@@ -109,7 +110,7 @@ func (w *window) bytes(n int) []byte {
 // uint reads a varint. In a map key it must have its shortest form, so that equal keys have equal
 // bytes.
 func (w *window) uint() uint64 {
-	if at := w.Offset; at < len(w.Data) && w.Data[at] < 0x80 {
+	if at := w.Offset; at < len(w.Data) && w.Data[at] < 0x80 { // a varint of one byte
 		w.Offset++
 		return uint64(w.Data[at])
 	}
@@ -154,6 +155,7 @@ type checker struct {
 	zeroSigns []int // offsets of the sign bytes of the zeros in the current key
 }
 
+// checkedType is the description of a type with the properties that the checks need.
 type checkedType struct {
 	TypeDesc
 	// nesting is the number of levels of arrays and structs in the type.
@@ -169,7 +171,7 @@ type checkedType struct {
 	hasTwins bool
 
 	visited bool
-	real    *Plan // see realPlan
+	real    *Plan // result of realPlan, or nil before its first call
 	std     *Plan // nil unless CompiledStdType knows the name of the type
 }
 
@@ -202,6 +204,7 @@ const maxCheckedHeader = 4 << 20
 func (c *checker) header() (root int) {
 	var descs []TypeDesc
 	var roots []int
+	// The size of the header is unknown, so try again with twice the bytes until it can be read.
 	for c.need(1); ; c.need(2 * len(c.Data)) {
 		err := Caught(func() { descs, roots = c.readHeader(maxArrayBytes) })
 		if err == nil {
@@ -305,7 +308,7 @@ func (c *checker) objectTable() {
 func (c *checker) elements(typ, n, depth int) {
 	t := &c.types[typ]
 	switch {
-	case t.MinSize == 0:
+	case t.MinSize == 0: // the values have no bytes
 	case n > c.left()/t.MinSize:
 		c.Fail("%d values do not fit in %d bytes", n, c.left())
 	case t.anyBits && c.keptFrom == noKey && depth+t.nesting <= DefaultMaxDepth:
@@ -461,8 +464,8 @@ func (c *checker) slice(t *checkedType, tag byte) bool {
 	return tag == TagInterior && capacity > 0 && c.interior(t.Elem, capacity)
 }
 
-// interior is like decoder.interior. It reports whether the steps lead to a value of the target
-// type, or to n elements.
+// interior checks a reference into an object. It reports whether the steps lead to a value of the
+// target type. If n > 0, that value must be the first of n elements of one array.
 func (c *checker) interior(target, n int) bool {
 	o, steps := c.object(), c.below(maxSteps+1, "the number of steps")
 	if o.form == FormMap || (o.form == FormArray && steps == 0) {
@@ -484,6 +487,7 @@ func (c *checker) interior(target, n int) bool {
 	if n > 0 {
 		return typ == target && n <= following
 	}
+	// A pointer to an array can also lead to consecutive elements of a longer array.
 	array := &c.types[target]
 	return typ == target || (array.Kind == Array && array.Elem == typ && following > 0 && array.Len <= following)
 }
@@ -517,7 +521,7 @@ func (c *checker) entries(t *checkedType, n int) {
 	for i := range n {
 		c.keptFrom, c.zeroSigns = c.base+c.Offset, c.zeroSigns[:0]
 		c.value(key, 1)
-		c.need(0)
+		c.need(0) // fetches the bytes of the key that a skip has stepped over
 		encoded := c.Data[c.keptFrom-c.base : c.Offset]
 		c.keptFrom = noKey
 		if i > 0 && !key.isUnordered && bytes.Compare(c.lastKey, encoded) >= 0 {

@@ -58,6 +58,7 @@ func (c Codec) decode(data []byte, roots []Root) (d *decoder, err error) {
 func decodeBasic(data []byte, pl *Plan, p unsafe.Pointer) {
 	header := pl.SingleTable().Header
 	d := decoder{Reader: Reader{Data: data}}
+	// Two zeros must follow the header: no types in interfaces, and no further objects.
 	if len(data) < len(header)+2 || data[len(header)] != 0 || data[len(header)+1] != 0 {
 		d.wrongType(pl.ID)
 	}
@@ -95,7 +96,7 @@ type decoder struct {
 	objs  []Object
 
 	static   *TypeTable // of the roots
-	extended bool       // their types include extendedTypes
+	extended bool       // their types include extendedTypes, the standard types that release 0.1 refuses
 	retyped  bool       // the data describes some type or message in an earlier form
 	layouts  layouts    // pairs of old and new types that mayRefer has compared
 
@@ -138,6 +139,7 @@ func (d *decoder) unit(roots []Root) {
 		d.objs = append(d.objs, Object{Plan: pl, Count: 1, Addr: roots[i].Value.Addr().UnsafePointer()})
 	}
 	d.objects()
+	// Decode into spare values, so that an error leaves the roots unchanged.
 	spare := make([]reflect.Value, len(roots))
 	for i, pl := range pls {
 		spare[i] = reflect.New(pl.Type).Elem()
@@ -182,7 +184,7 @@ func (d *decoder) bodiesInPlace(roots []Root, spare []reflect.Value) {
 		}
 	}()
 	d.bodies(nil)
-	spare = nil
+	spare = nil // success: the deferred function restores nothing
 }
 
 // wrongType fails with the reason why the data does not begin with the expected header.
@@ -198,9 +200,9 @@ func (d *decoder) wrongType(want string) {
 
 // objects reads the table of objects and allocates their memory.
 func (d *decoder) objects() {
-	n := d.Count(2)
+	n := d.Count(2) // an entry has at least two bytes
 	d.objs = slices.Grow(d.objs, n)
-	total := 0
+	total := 0 // least size of the bodies so far, in bytes
 	for range n {
 		o := Object{Form: Form(d.Byte()), Count: 1}
 		i := d.Int()
@@ -259,7 +261,7 @@ func (d *decoder) mapEntries(o *Object) {
 		return
 	}
 	var last []byte
-	twin := 0 // of the last key; see separateKey
+	twin := 0 // the number of the copied zone that separateKey has given the last key, or 0
 	for i := range o.Count {
 		key, elem := reflect.New(kp.Type).Elem(), reflect.New(ep.Type).Elem()
 		from := d.Offset
@@ -272,13 +274,16 @@ func (d *decoder) mapEntries(o *Object) {
 		if !key.Comparable() || !key.Equal(key) {
 			d.Fail("a map key that differs from itself")
 		}
+		// Keys that differ only in the address of a time's zone have equal bytes, and must stay
+		// apart.
 		if t := timeIn(kp, key.Addr().UnsafePointer()); t != nil && !kp.HasRefs {
 			twin = d.separateKey(m, key, t, twin)
 		}
 		waiting := len(d.atEnd)
 		d.value(ep, elem.Addr().UnsafePointer(), 1)
 		m.SetMapIndex(key, elem)
-		if len(d.atEnd) > waiting { // the map has a copy
+		// The map has a copy of the element, so set it again after those changes.
+		if len(d.atEnd) > waiting {
 			d.atEnd = append(d.atEnd, func(*decoder) { m.SetMapIndex(key, elem) })
 		}
 	}
@@ -330,7 +335,7 @@ func (d *decoder) elements(pl *Plan, p unsafe.Pointer, n int, depth int) {
 	}
 	switch pl.Kind {
 	case Array:
-		if pl.Elem.Kind < String { // see writer.elements
+		if pl.Elem.Kind < String { // arrays of numbers are one list, in memory and in the bytes
 			d.elements(pl.Elem, p, n*pl.Len, depth+1)
 			return
 		}
@@ -503,10 +508,12 @@ const maxSteps = MaxTypeDepth
 // n > 0, the value is the first of n elements of one array.
 func (d *decoder) interior(target *Plan, n int) unsafe.Pointer {
 	o := d.objectRef()
-	left := d.Count(1)
+	left := d.Count(1) // steps that remain to be read
 	if o.Form == FormMap || left > maxSteps {
 		d.Fail("an invalid reference into an object")
 	}
+	// cur is the type at p. If count > 0, p is the first of count elements, and the next step is an
+	// index.
 	p, cur, count := o.Addr, o.Plan, 0
 	if o.Form == FormArray {
 		count = o.Count
@@ -525,6 +532,7 @@ func (d *decoder) interior(target *Plan, n int) unsafe.Pointer {
 			if left == 0 && n > 0 && d.mayRefer(cur, target) && n <= count-i {
 				return p
 			}
+			// A pointer to an array can lead to consecutive elements of a longer array.
 			if left == 0 && n == 0 && target.Kind == Array && d.mayRefer(cur, target.Elem) && target.Len <= count-i {
 				return p
 			}
@@ -587,11 +595,11 @@ func (d *decoder) pointer(pl *Plan) unsafe.Pointer {
 	return nil
 }
 
-// mayBlank concerns a struct that was empty when it was stored, and has gained a field since. The
-// unit has no objects for such a struct, and does not record which pointers to it were equal.
-// mayBlank reports whether each pointer and slice may get new zero values of its own. Only a
-// program accepts that, because it is already deployed. A cell refuses the edit, and keeps its
-// type.
+// mayBlank reports whether each pointer to a type, and each slice of it, may get new zero values of
+// its own. That concerns a struct that was empty when it was stored, and has gained a field since.
+// The unit has no objects for such a struct, and does not record which pointers to it were equal.
+// Only a program accepts that loss, because it is already deployed. A cell refuses the edit, and
+// keeps its type.
 func (d *decoder) mayBlank(pl *Plan) bool {
 	_, inProgram := d.codec.Engine.(ProgramEngine)
 	return inProgram && pl.MinSize == 0
@@ -670,13 +678,15 @@ func (d *decoder) interfaceValue(pl *Plan, p unsafe.Pointer, depth int) {
 	}
 	container, content := reflect.NewAt(pl.Type, p).Elem(), v
 	container.Set(content)
-	if len(d.atEnd) > waiting { // the interface has a copy
+	// The interface has a copy of the value, so set it again after those changes.
+	if len(d.atEnd) > waiting {
 		d.atEnd = append(d.atEnd, func(*decoder) { container.Set(content) })
 	}
 }
 
-// withName returns the content of an interface for a value that was stored without a box. See
-// Boxer.Unboxed.
+// withName returns the content of an interface for a value that was stored without a box, the
+// struct in which yaegi records the type of a value. On yaegi, a value of a declared type gets a
+// box again.
 func (d *decoder) withName(pl, dyn *Plan, v reflect.Value) reflect.Value {
 	yaegi, onYaegi := d.codec.Engine.(*Boxer)
 	if !onYaegi || !isDeclared(dyn.Static) {

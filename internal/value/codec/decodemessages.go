@@ -84,6 +84,7 @@ func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
 	layout := layoutOfMessage(pl.Type)
 	for _, f := range layout.singular { // a value that the code has set is newer than an unknown field with its number
 		if v := f.at(p); !v.IsZero() {
+			// Clear the field during the merge, and put a copy of its value back afterwards.
 			defer v.Set(reflect.ValueOf(v.Interface()))
 			v.SetZero()
 		}
@@ -95,7 +96,7 @@ func (d *decoder) learnFields(pl *Plan, p unsafe.Pointer) {
 		d.Fail("%s: %v", ShortID(pl), err)
 	}
 	if bytes.Equal(*unknown, stored) {
-		*unknown = stored // the tracker knows this array
+		*unknown = stored // keeps the array whose address package track has recorded
 	} else {
 		d.retyped = true
 	}

@@ -8,7 +8,8 @@ import (
 // The rows of a table or of a JSON file are values of the type map[string]any. This file decodes
 // them without reflection.
 
-// maxSharedKeys limits the keys that a record takes from the one before it.
+// maxSharedKeys limits the keys whose strings a record, which is one such map, reuses from the
+// record before it.
 const maxSharedKeys = 256
 
 // record decodes the entries of a map[string]any. It reports false if the map needs the general
@@ -32,7 +33,8 @@ func (d *decoder) record(o *Object, m map[string]any) bool {
 		v, waiting := new(any), len(d.atEnd)
 		d.value(elem, unsafe.Pointer(v), 1)
 		m[key] = *v
-		if len(d.atEnd) > waiting { // the map has a copy
+		// The map has a copy of the value, so set it again after the changes in atEnd.
+		if len(d.atEnd) > waiting {
 			d.atEnd = append(d.atEnd, func(*decoder) { m[key] = *v })
 		}
 	}

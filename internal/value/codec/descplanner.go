@@ -24,6 +24,7 @@ func (m *DescPlanner) plan(i, depth int) *Plan {
 			m.plan(named, depth+1)
 		}
 	}
+	// A plan without an id is still being built, and has no name that could end the recursion.
 	if p := m.made[i]; p != nil {
 		if p.ID == "" {
 			m.r.Fail("a type without a name that mentions itself")

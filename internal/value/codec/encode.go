@@ -86,8 +86,9 @@ func (c Codec) Encode(roots []Root) ([]Unit, error) {
 // WalkRoots walks the sorted roots, and calls the given function with their graph, perhaps several
 // times.
 func WalkRoots(c Codec, roots []Root, encode func(*Graph) error) error {
-	// Roots use extendedTypes only if they need them, so that old releases can read the others.
-	// Start without these types, and add them for each refused root.
+	// extendedTypes are the standard types that release 0.1 refuses. Roots use them only if they
+	// need them, so that this release can read the other roots. Start without these types, and add
+	// them for each refused root.
 	extended := make([]bool, len(roots))
 	for {
 		g := newGraph(c, roots, extended)
@@ -215,15 +216,17 @@ func putBuffer(b []byte) {
 
 // writer encodes one unit.
 type writer struct {
-	g            *Graph // nil if the unit has no references
-	lim          Limits
-	static       *TypeTable      // types of the roots
-	dynamic      *TypeTable      // types that occur only in interfaces
-	objs         []*region       // objects by number, from firstNumber on
-	firstNumber  int             // is 0 except in a PartWriter, whose unit already has the earlier objects
-	out          []byte          // bodies of the objects
-	trialNumbers map[*region]int // object numbers during a trial encoding, see trialEntry; nil otherwise
-	decls        []string        // names of the declarations that functions need
+	g           *Graph // nil if the unit has no references
+	lim         Limits
+	static      *TypeTable // types of the roots
+	dynamic     *TypeTable // types that occur only in interfaces
+	objs        []*region  // objects by number, from firstNumber on
+	firstNumber int        // is 0 except in a PartWriter, whose unit already has the earlier objects
+	out         []byte     // bodies of the objects
+	// trialNumbers has the object numbers during a trial encoding, which finds the order of map
+	// keys with pointers; nil otherwise.
+	trialNumbers map[*region]int
+	decls        []string // names of the declarations that functions need
 }
 
 // unit encodes the given roots, which must be sorted by name. It numbers objects in the order of
@@ -233,7 +236,7 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 	pls := make([]*Plan, len(roots))
 	for i, r := range roots {
 		pls[i] = r.plan
-		r.id = int32(i)
+		r.id = int32(i) // the roots are the first objects
 	}
 	var header []byte
 	w.static, header = TableOf(pls)
@@ -243,7 +246,7 @@ func (w *writer) unit(roots []*region) ([]byte, error) {
 		return nil, err
 	}
 	n := len(w.objs) - len(roots)
-	size := len(header) + len(w.dynamic.Data) + 8*n + 20
+	size := len(header) + len(w.dynamic.Data) + 8*n + 20 // an estimate of the bytes before the bodies
 	pooled := cap(w.out) <= maxPooledBytes
 	if pooled {
 		size += len(w.out)
@@ -279,7 +282,7 @@ func (w *writer) objectBodies() error {
 	var bodies [][]byte // bodies by object number; nil until a map is postponed
 	for next := 0; next < len(w.objs) || len(postponed) > 0; {
 		i := next
-		if next == len(w.objs) {
+		if next == len(w.objs) { // only postponed maps are left
 			i, postponed = postponed[0], postponed[1:]
 		} else {
 			next++
@@ -449,7 +452,7 @@ func (w *writer) composite(pl *Plan, p unsafe.Pointer, depth int) error {
 	case Array:
 		return w.elements(pl.Elem, p, pl.Len, depth+1)
 	case Struct:
-		p = withoutMonotonic(pl, p)
+		p = withoutMonotonic(pl, p) // matters only for a type such as "type Date time.Time"
 		for i := range pl.Fields {
 			f := &pl.Fields[i]
 			if err := w.value(f.Plan, unsafe.Add(p, f.Offset), depth+1); err != nil {
@@ -507,7 +510,7 @@ const (
 // objectNumber writes the number of an object. An object gets its number when it is first
 // mentioned.
 func (w *writer) objectNumber(r *region) {
-	if w.trialNumbers != nil && r.id < 0 {
+	if w.trialNumbers != nil && r.id < 0 { // a trial must not use up a real number
 		w.trialNumber(r)
 		return
 	}
@@ -710,8 +713,11 @@ func (w *writer) mapByBytes(pl *Plan, m reflect.Value) error {
 	key, values := reflect.New(pl.Key.Type).Elem(), reflect.MakeSlice(reflect.SliceOf(pl.Elem.Type), n, n)
 	keys := writer{g: w.g, lim: w.lim}
 	encoded := func(i int) []byte { return keys.out[ends[i]:ends[i+1]] }
-	var twins []int // twinNumber of each key, which orders equal times; nil if the keys have no time
+	// For each key, the number of the copied zone that keeps it apart from an equal time; nil if
+	// the keys have no time.
+	var twins []int
 	var lastZone *time.Location
+	// keyTime points into key, and so shows the time of the current key.
 	keyTime := timeIn(pl.Key, key.Addr().UnsafePointer())
 	for i, it := 0, m.MapRange(); it.Next(); i++ {
 		key.SetIterKey(it)

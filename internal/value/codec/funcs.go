@@ -58,6 +58,7 @@ func (g *Graph) describeFunc(word unsafe.Pointer) (Func, error) {
 // capturedPlan returns the plan for the type of a captured variable.
 func (g *Graph) capturedPlan(c *Captured) *Plan { return g.plan(c.Type, c.Value.Type()) }
 
+// walkFunc finds the references in the captured variables of the function value at p.
 func (g *Graph) walkFunc(p unsafe.Pointer, depth int) error {
 	word := *(*unsafe.Pointer)(p)
 	if word == nil {
@@ -76,7 +77,8 @@ func (g *Graph) walkFunc(p unsafe.Pointer, depth int) error {
 	return nil
 }
 
-// pathInFunc is pathInValue for a function value.
+// pathInFunc returns the path from the function value at p, through a captured variable, to a
+// reference to the region to.
 func (g *Graph) pathInFunc(p unsafe.Pointer, to *region) (string, bool) {
 	word := *(*unsafe.Pointer)(p)
 	if word == nil {
@@ -180,9 +182,9 @@ func (v *UnitReader) SkipFunc(depth int) string {
 	return name
 }
 
-// fromEngine returns the plan of an unnamed type that only an engine can find: a type that
-// contains functions, interfaces with methods, or private or embedded fields. It returns nil for
-// other types.
+// fromEngine returns the plan of an unnamed type that only an engine can find: a type that contains
+// functions, interfaces with methods, or private or embedded fields. It returns nil for other
+// types. If the engine lacks the type, fromEngine takes it from a type that contains it.
 func (m *typeMaker) fromEngine(i int) *Plan {
 	e, ok := m.d.codec.Engine.(FuncEngine)
 	if !ok || !m.needsEngine(i, 0) {
@@ -202,7 +204,7 @@ func (m *typeMaker) fromEngine(i int) *Plan {
 
 // needsEngine reports whether this process cannot build an unnamed type by reflection.
 func (m *typeMaker) needsEngine(i, depth int) bool {
-	if i < m.base || i >= m.base+len(m.descs) {
+	if i < m.base || i >= m.base+len(m.descs) { // a static type, or no type at all
 		return false
 	}
 	if depth > MaxTypeDepth {

@@ -13,11 +13,12 @@ import (
 
 // Graph finds the memory that the roots refer to, and the roots that share memory.
 type Graph struct {
-	engine          Engine
-	host            Host
-	clip            bool // see Codec.ClipSlices
-	lim             Limits
-	extended        []bool            // for each root: whether its types may include extendedTypes
+	engine Engine
+	host   Host
+	clip   bool // treat the capacity of each slice as its length
+	lim    Limits
+	// For each root: whether it may use extendedTypes, the standard types that release 0.1 refuses.
+	extended        []bool
 	allowUnfindable bool              // interfaces may hold types that a decoder cannot find
 	adapt           func(*Plan) *Plan // changes the type of a value in an interface; can be nil
 	roots           []*region
@@ -25,12 +26,12 @@ type Graph struct {
 	byKey           regionSet // all regions except roots
 	memory          []located // all regions except maps; mergeRegions sets their addresses
 	maps            []*region
-	work            []walkItem
-	groups          Groups // of the roots that share memory
-	nodes           int
+	work            []walkItem  // a stack of the elements that must still be walked
+	groups          Groups      // of the roots that share memory
+	nodes           int         // number of visited values, for Limits.MaxNodes
 	current         *region     // region that is being walked
 	known           ObjectIndex // if set, the walk stops at its objects, and a writer uses their numbers
-	found           region      // result of knownRegion
+	found           region      // the memory that knownRegion reuses for its results
 }
 
 // walkItem is a range of elements of a region that must still be walked. The range counts from
@@ -71,7 +72,7 @@ func (g *Graph) plan(t types.Type, rt reflect.Type) *Plan {
 // memory.
 func (g *Graph) walk() error {
 	for _, r := range g.roots {
-		g.work = append(g.work[:0], walkItem{r, 0, 1})
+		g.work = append(g.work[:0], walkItem{r, 0, 1}) // a root has one element
 		for len(g.work) > 0 {
 			t := g.work[len(g.work)-1]
 			g.work = g.work[:len(g.work)-1]
@@ -113,7 +114,7 @@ type refusal struct {
 	where  *region
 	path   string // path inside the region; callers add steps while they return the error
 	reason string
-	remedy string // see UnserializableError.Remedy
+	remedy string // advice for the user, or ""
 }
 
 func (e *refusal) Error() string { return e.reason }
@@ -149,7 +150,9 @@ func (g *Graph) walkValue(pl *Plan, p unsafe.Pointer, depth int) error {
 		return nil
 	}
 	if pl.Kind == Struct || pl.Kind == Array {
-		g.nodes-- // only values with bytes of their own count, so a unit reaches MaxBytes first
+		// Undo the count below: only values with bytes of their own count, so that a unit reaches
+		// MaxBytes before MaxNodes.
+		g.nodes--
 	}
 	if err := g.countNode(depth); err != nil {
 		return err
@@ -215,6 +218,7 @@ func (g *Graph) checkLeaf(pl *Plan, p unsafe.Pointer) error {
 	return nil
 }
 
+// sliceLayout is a slice in memory.
 type sliceLayout struct {
 	data     unsafe.Pointer
 	len, cap int
@@ -252,7 +256,9 @@ func (g *Graph) addRegion(k regionKey, r *region) {
 	} else {
 		g.memory = append(growIfFull(g.memory), located{region: r})
 	}
-	isCounted := g.known != nil // by PartWriter.Walk
+	// PartWriter.Walk counts each new object when it takes the object from g.work, so it also needs
+	// the objects without references there.
+	isCounted := g.known != nil
 	if r.plan.HasRefs || isCounted {
 		g.work = append(growIfFull(g.work), walkItem{r, 0, r.count})
 	}
@@ -289,7 +295,7 @@ func (g *Graph) addMap(m unsafe.Pointer, pl *Plan) {
 		g.groups.Join(r.owner, g.current.owner)
 		return
 	}
-	if !g.isKnown(m, 1) {
+	if !g.isKnown(m, 1) { // a map occupies one byte in the index
 		g.addRegion(k, &region{addr: m, plan: pl, form: FormMap, count: 1})
 	}
 }
@@ -329,6 +335,7 @@ func (g *Graph) walkMap(r *region) error {
 	key, elem := reflect.New(kp.Type).Elem(), reflect.New(ep.Type).Elem()
 	for it := m.MapRange(); it.Next(); {
 		key.SetIterKey(it)
+		// Only a key with a NaN differs from itself.
 		if checksNaN && key.Interface() != key.Interface() {
 			return g.refuse("a map with a NaN key")
 		}
@@ -452,7 +459,7 @@ func (g *Graph) interfaceContent(pl *Plan, p unsafe.Pointer) (content, error) {
 		}
 	}
 	if pl.Type == reflectType {
-		v = nilPointerTo(v)
+		v = nilPointerTo(v) // a reflect.Type that denotes T is stored as a nil *T
 	}
 	var h content
 	if g.engine != nil {

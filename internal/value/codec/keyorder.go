@@ -61,7 +61,7 @@ func (w *writer) trialEntry(pl *Plan, e entry) ([]byte, error) {
 	if err := t.value(pl.Key, e.key.Addr().UnsafePointer(), 1); err != nil {
 		return nil, err
 	}
-	if len(t.objs) == 0 {
+	if len(t.objs) == 0 { // the key refers only to objects that have numbers
 		return append([]byte{keyNumbered}, t.withTypes(t.out)...), nil
 	}
 	if err := t.value(pl.Elem, e.value.Addr().UnsafePointer(), 1); err != nil {

@@ -33,6 +33,8 @@ func (l layouts) agree(old, now *Plan) bool {
 	case !isPlain:
 		return differOnlyInNames(old.Static, now.Static)
 	case old.Kind == Struct:
+		// If the memory has fields that the old plan does not fill, both Go types must have the
+		// same fields.
 		hasGained := max(old.Type.NumField(), now.Type.NumField()) > len(old.Fields)
 		return (!hasGained || old.Type.ConvertibleTo(now.Type)) && l.fieldsAgree(old, now)
 	}
@@ -74,8 +76,9 @@ func sizedKind(k Kind) Kind {
 	return k
 }
 
-// mayRefer is sameType for a reference that is decoded. It panics with a *ChangedError if the two
-// types were the same only when the value was encoded.
+// mayRefer reports whether a decoded reference to the type target may point to memory of the given
+// type. It panics with a *ChangedError if the two types were the same only when the value was
+// encoded.
 func (d *decoder) mayRefer(memory, target *Plan) bool {
 	if !d.retyped || memory.ID != target.ID {
 		return sameType(memory, target)

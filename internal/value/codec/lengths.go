@@ -33,7 +33,8 @@ type comparedTypes struct {
 	now       types.Type
 }
 
-// compare is ChangedLength for a described type, which is a part of the declared type owner.
+// compare is ChangedLength for a described type, which has the given number. owner names the
+// enclosing declared type, for the error.
 func (c *lengthCheck) compare(number int, t types.Type, owner string) *ChangedError {
 	d := &c.descs[number]
 	pair, isOfLibrary := comparedTypes{number, t}, d.Name != "" && d.Pkg != DeclaredPath

@@ -104,6 +104,7 @@ func MessageFields(fields []Field) (list []MessageField) {
 // the same presence bit in two versions of a struct. That is true for all structs that do not come
 // from protoc-gen-go.
 func NamesKeepMeaning(old, now *Plan) bool {
+	// Each member of a oneof is the only field of a wrapper struct.
 	isWrapper := len(old.Fields) == 1 && strings.Contains(old.Fields[0].Tag, ",oneof")
 	if !isWrapper && !old.HasMessageFields() {
 		return true
@@ -113,6 +114,7 @@ func NamesKeepMeaning(old, now *Plan) bool {
 		for _, g := range targets {
 			sameName := f.Field.Name == g.Field.Name
 			renumbered := sameName && f.Number != g.Number
+			// A field has got another bit, or its bit belongs to another field now.
 			moved := hasBits && sameName != (f.Bit == g.Bit)
 			if renumbered || moved {
 				return false
@@ -125,7 +127,8 @@ func NamesKeepMeaning(old, now *Plan) bool {
 // MergeIntoMessage adds fields in the wire format to a message.
 func MergeIntoMessage(pointer reflect.Value, b []byte) (err error) {
 	defer func() {
-		if recover() != nil { // the library has asked its missing resolver
+		// The message has extensions, for which the library needs a resolver that this call lacks.
+		if recover() != nil {
 			err = errors.New("farm cannot read the extensions of a message: store the result of proto.Marshal")
 		}
 	}()

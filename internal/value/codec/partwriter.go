@@ -44,8 +44,10 @@ func (p *PartWriter) Walk(x *Object, depth int, admit func(Object) error) (err e
 	if x.Form == FormMap {
 		err = g.walkMap(g.current)
 	} else {
+		// Walk the elements as one array.
 		err = g.walkValue(&Plan{Kind: Array, Elem: x.Plan, Len: x.Count, HasRefs: true}, x.Addr, depth)
 	}
+	// keyRefs marks a map whose keys refer to objects.
 	for err == nil && !g.current.keyRefs && len(g.work) > 0 {
 		next := g.work[len(g.work)-1]
 		g.work = g.work[:len(g.work)-1]

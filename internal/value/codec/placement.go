@@ -6,11 +6,12 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// Placement says where the objects of a unit are in memory. Package track begins with it.
+// Placement says where the objects of a unit are in memory. Package track builds its outline of the
+// unit from it.
 type Placement struct {
 	Objects  []Object   // by number, beginning with the roots
-	Types    *TypeTable // of the types in interfaces; its base has the static types
-	extended bool       // the types may include extendedTypes
+	Types    *TypeTable // of the types in interfaces; its Base has the static types
+	extended bool       // the types may include the standard types that release 0.1 refuses
 }
 
 // DecodeAndPlace is Codec.Decode that also returns the placement. That is nil for a unit that is

@@ -75,7 +75,7 @@ type Plan struct {
 	Elem      *Plan
 	Fields    []Field
 	Encoding  *Encoding
-	Reason    string // reason for Refused, see UnserializableError.Reason
+	Reason    string // for the kind Refused: a description of the value, such as "a channel"
 	standIn   bool   // the engine represents this interface type by a struct
 	unnamed   bool   // set while the plan of an unnamed type is being built, before it has an id
 	reshaped  bool   // ID names an unnamed struct as it was stored, and Type is its changed form
@@ -149,7 +149,7 @@ func (c *planCache) put(k planKey, p *Plan) {
 }
 
 // PlanOf returns the plan of static type t for a variable that memory holds as an rt. It refuses
-// extendedTypes.
+// extendedTypes, the standard types that release 0.1 cannot store, such as bufio.Reader.
 func PlanOf(t types.Type, rt reflect.Type) *Plan { return planOfStatic(t, rt, false) }
 
 // ExtendedPlanOf is PlanOf that accepts extendedTypes.
@@ -340,6 +340,7 @@ func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
 	}
 	pkg, name := StoredName(p.Type)
 	base, _, _ := strings.Cut(name, "[")
+	// A compiled type with this name is planned by reflection, which also finds its own encoding.
 	if pkg == p.Pkg && base == obj.Name() && p.Pkg != DeclaredPath && p.Pkg != libraryPath {
 		q := b.ofReflect(p.Type)
 		*p = Plan{Kind: q.Kind, ID: p.ID, Pkg: p.Pkg, Name: p.Name, Type: q.Type, Static: n, Size: q.Size, Len: q.Len,
@@ -353,7 +354,8 @@ func (b *planBuilder) fillNamed(p *Plan, n *types.Named) *Plan {
 // types with this path, but their static types have more information.
 const DeclaredPath = "main"
 
-// libraryPath is the import path of the library whose types the engine makes in the same way.
+// libraryPath is the import path of a library whose types the engine also makes itself, like the
+// declared ones.
 const libraryPath = "farm/coord"
 
 // IsLibrary reports whether a package belongs to the standard library or to gonum. Stored values
@@ -566,7 +568,7 @@ func (p *Plan) Finish() {
 	}
 }
 
-// countPins returns the number of pins for one value of a type whose components are finished.
+// countPins returns Plan.Pins for a type whose components are finished.
 func countPins(pl *Plan) (n int) {
 	switch {
 	case pl.Kind == Interface, pl.Kind == String && pl.Encoding == nil, pl.Kind == Opaque && pl.Type == TimeType:

@@ -35,8 +35,8 @@ func (t CompiledType) Underlying() types.Type { return t }
 
 func (t CompiledType) String() string { return t.Plan.ID }
 
-// LibraryPlan returns the plan of a type that cells can import. Unlike the plan that cells use, it
-// can store a recursive type of gonum.
+// LibraryPlan returns the plan of a type that cells can import. Unlike the plan from PlanOfReflect,
+// it can store a recursive type of gonum.
 func LibraryPlan(rt reflect.Type) *Plan {
 	p := PlanOfReflect(rt)
 	if IsStdPackage(p.Pkg) {

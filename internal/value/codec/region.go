@@ -34,7 +34,7 @@ func (r *region) end() uintptr  { return uintptr(r.addr) + r.size() }
 // regionKey identifies a region. A pointer to a struct and a pointer to its first field have the
 // same address and different regions, so the key includes the type.
 type regionKey struct {
-	addr uintptr // for an array: the address of its last element, see addArray
+	addr uintptr // for an array: the address of its last element, which most slices of the array share
 	plan *Plan
 	form Form
 }
@@ -123,12 +123,13 @@ func (g *Graph) mergeRegions() error {
 	slices.SortFunc(g.memory, outerFirst)
 	out := g.memory[:1]
 	for _, r := range g.memory[1:] {
-		l := out[len(out)-1]
+		l := out[len(out)-1] // the last region that is kept
 		if r.at >= l.end() {
 			out = append(out, r)
 			continue
 		}
 		g.current, r.isInner = r.region, true
+		// The two regions overlap. r must lie inside l, or continue the same array.
 		if r.isRoot || (r.end() > l.end() && !extendArray(l.region, r.region)) {
 			return g.refuse("in the same memory as another variable or value of type %s", l.plan.ID)
 		}
@@ -160,7 +161,8 @@ func (r *region) rootIndex() int32 {
 	return -1
 }
 
-// nesting returns the levels of arrays and structs in a region.
+// nesting returns the levels of arrays and structs in a region. FormArray has the number 1, and so
+// adds one level.
 func (r *region) nesting() int { return r.plan.Depth + int(r.form) }
 
 // extendArray extends l to the end of r if both belong to one array. Otherwise it reports false.
@@ -233,6 +235,7 @@ func stepsTo(r *region, p unsafe.Pointer, target *Plan, n int) ([]int, bool) {
 			if off == 0 && n > 0 && sameType(cur, target) && i+n <= count {
 				return path, true
 			}
+			// A pointer to an array can lead to consecutive elements of a longer array.
 			if off == 0 && n == 0 && target.Kind == Array && sameType(cur, target.Elem) && i+target.Len <= count {
 				return path, true
 			}

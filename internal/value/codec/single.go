@@ -63,6 +63,7 @@ func (w *writer) beginFlat(pl *Plan, n int) {
 	table := pl.SingleTable()
 	w.out = append(w.out, table.Header...)
 	w.uint(0) // types in interfaces
+	// The number of further objects follows: none, or the array of the slice.
 	if pl.Kind != Slice {
 		w.uint(0)
 		return

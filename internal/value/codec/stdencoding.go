@@ -37,7 +37,7 @@ import (
 // functions get the address of a value of the type.
 type Encoding struct {
 	Check  func(p unsafe.Pointer) string // returns the reason to refuse a value, or ""; nil if no value is refused
-	Remedy string                        // advice for the user after a refusal, see UnserializableError.Remedy
+	Remedy string                        // advice for the user after a refusal, or ""
 	Encode func(p unsafe.Pointer) ([]byte, error)
 	Decode func(p unsafe.Pointer, b []byte) error
 	// ToJSON converts the encoding to a value that has the type's JSON.
@@ -79,6 +79,7 @@ var extendedTypes = func() map[reflect.Type]bool {
 			m[f.Elem().Type().Elem()] = true
 		}
 	}
+	// The private types inside these types are encoded field by field too.
 	parts := map[string]reflect.Type{}
 	for t := range m {
 		addNamedTypes(t, parts)
@@ -201,8 +202,9 @@ var opaques = map[reflect.Type]*Encoding{
 	reflect.TypeFor[sync.WaitGroup](): lockEncoding(reflect.TypeFor[sync.WaitGroup](), "a sync.WaitGroup in use", "wait for it before the cell ends"),
 }
 
-// setBuilder sets the text of a Builder. A Builder remembers its address when it is written to,
-// and this one may still move, so setBuilder sets the private field.
+// setBuilder sets the text of a Builder. A Builder remembers its address when it is written to, and
+// panics if it is used at another one. The Builder at p may still be copied, so setBuilder sets its
+// private field "buf" instead of writing.
 func setBuilder(p unsafe.Pointer, s string) {
 	f, ok := reflect.TypeFor[strings.Builder]().FieldByName("buf")
 	*(*strings.Builder)(p) = strings.Builder{}

@@ -53,7 +53,8 @@ const (
 	sampleTag   = `json:"-"`
 )
 
-// nilPointerTo returns the field of the sample for a reflect.Type.
+// nilPointerTo returns a nil *T for a reflect.Type that denotes T. That is the field Of of its
+// sample, the struct described above.
 func nilPointerTo(v reflect.Value) reflect.Value {
 	return reflect.Zero(reflect.PointerTo(v.Interface().(reflect.Type)))
 }
@@ -76,8 +77,8 @@ func typeOfSample(v reflect.Value) reflect.Value {
 	return reflect.ValueOf(v.Field(0).Type().Elem())
 }
 
-// reflectValueEncoding stores the NaN or infinity that package json has refused, as the 4 or 8
-// bytes of the number. The zero Value has no bytes.
+// reflectValueEncoding stores a reflect.Value with a float, such as the NaN in a
+// json.UnsupportedValueError, as the 4 or 8 bytes of the number. The zero Value has no bytes.
 var reflectValueEncoding = &Encoding{
 	Check: func(p unsafe.Pointer) string {
 		v := *(*reflect.Value)(p)

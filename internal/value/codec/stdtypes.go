@@ -65,8 +65,8 @@ var StdTypes = func() map[string]reflect.Type {
 	return m
 }()
 
-// addressTypes have encodings of their own, and cells can import them. They are not among StdTypes,
-// so only an engine finds them in an interface.
+// addressTypes are the types of network addresses. They have encodings of their own, and cells can
+// import them. They are not among StdTypes, so only an engine finds them in an interface.
 var addressTypes = map[string]reflect.Type{
 	"net/netip.Addr": reflect.TypeFor[netip.Addr](), "net/netip.AddrPort": reflect.TypeFor[netip.AddrPort](),
 	"net/netip.Prefix": reflect.TypeFor[netip.Prefix](),

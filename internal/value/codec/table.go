@@ -191,9 +191,9 @@ type TypeDesc struct {
 	Kind    Kind
 	Pkg     string
 	Name    string
-	Text    string
+	Text    string // the id of an interface, function, channel or refused type
 	Len     int
-	Key     int
+	Key     int // type number, like Elem
 	Elem    int
 	Fields  []FieldDesc
 	MinSize int  // least size of an encoded value, in bytes
@@ -243,7 +243,7 @@ func (r *Reader) readType() TypeDesc {
 	case Map:
 		d.Key, d.Elem = r.Int(), r.Int()
 	case Struct:
-		n := r.Count(4)
+		n := r.Count(4) // a field has at least four bytes
 		for range n {
 			d.Fields = append(d.Fields, FieldDesc{Name: r.Text(), Tag: r.Text(), Embedded: r.Bool(), Type: r.Int()})
 		}

@@ -40,8 +40,8 @@ func timeIn(key *Plan, p unsafe.Pointer) *time.Time {
 func twinNumber(t time.Time) int { return markOf(t.Location()).twin }
 
 // separateKey makes a decoded key differ from all keys in the map m. t points to the time inside
-// the key. If the map has that key, t gets a twin of its zone whose number is greater than after.
-// separateKey returns the twin's number, or 0 if the key was new.
+// the key. If the map has that key, t gets a twin of its zone with a higher number than the
+// parameter after. separateKey returns the twin's number, or 0 if the key was new.
 func (d *decoder) separateKey(m, key reflect.Value, t *time.Time, after int) (twin int) {
 	original := *t
 	for m.MapIndex(key).IsValid() {
@@ -62,6 +62,7 @@ func (w *writer) checkKeyZone(t time.Time) error {
 	if _, inProgram := w.g.engine.(ProgramEngine); !inProgram || twinNumber(t) > 0 {
 		return nil
 	}
+	// Encode and decode the time as a trial, and see whether it gets the same zone again.
 	if loaded, err := parseTime(appendTime(nil, t)); err == nil && loaded.Location() != t.Location() {
 		return w.refuse("%s", reasonKeyZone)
 	}

@@ -83,9 +83,9 @@ func markOfTime(t time.Time) zoneMark {
 	return zoneMark{kind: zoneNamed, name: loc.String()}
 }
 
-// marked has the zones that Decode has made in place of a zone that this process cannot have, such
-// as the local zone of another machine. Their times are encoded as they were decoded. No entry is
-// ever removed.
+// marked has, with their zoneMarks, the zones that Decode has made in place of a zone that this
+// process cannot have, such as the local zone of another machine. Their times are encoded as they
+// were decoded. No entry is ever removed.
 var marked = struct {
 	sync.RWMutex
 	zones map[markedKey]*time.Location
@@ -149,7 +149,7 @@ func parseTimeIn(b []byte, zoneOf func(t time.Time, zone byte, off int, abbr, na
 	if len(b) <= zoneAt {
 		return time.Time{}, bad
 	}
-	nano := binary.BigEndian.Uint32(b[8:])
+	nano := binary.BigEndian.Uint32(b[8:]) // follows the 8 bytes of the seconds
 	if nano >= 1e9 {
 		return time.Time{}, bad
 	}
@@ -224,7 +224,8 @@ func fixedZone(name string, off int) *time.Location {
 	return loc
 }
 
-// AdoptZone makes Decode use a zone for all times whose zones have the same rules.
+// AdoptZone makes Decode use a zone for all times whose zones have the same rules. It replaces the
+// cached zone with those rules.
 func AdoptZone(loc *time.Location) {
 	if loc == time.UTC || loc == time.Local {
 		return

@@ -77,6 +77,7 @@ func (e *oldTypePlanner) plan(i int, now *Plan) *Plan {
 	p := &Plan{Kind: d.Kind, Pkg: d.Pkg, Name: d.Name, Type: now.Type, Static: now.Static, ID: now.ID, Len: now.Len,
 		Encoding: now.Encoding, Reason: now.Reason, standIn: now.standIn}
 	e.plans[oldTypeKey{i, now}] = p
+	// A type with another name is another type.
 	if d.Pkg != now.Pkg || d.Name != now.Name {
 		return nil
 	}
@@ -123,7 +124,8 @@ func (e *oldTypePlanner) misfit(d *TypeDesc, now *Plan) *Plan {
 
 // needsConversion reports whether a program must convert a known type even if the layouts agree.
 // Otherwise a *float64 and a *Euros could share their target, which Encode would refuse at the end
-// of each call. A cell gets that refusal at once, and so keeps its old types.
+// of each call. A cell needs no such test: it gets the refusal of Encode before its change of the
+// types is stored, and so keeps its old types.
 func (e *oldTypePlanner) needsConversion(i int, now *Plan) bool {
 	return e.inProgram && e.known[i].ID != now.ID
 }
@@ -180,7 +182,7 @@ func DeclaredTypes(data []byte) (names []string, err error) {
 	}
 	roots := r.Count(1)
 	descs := r.ReadTypes(nil, r.Int())
-	for range roots {
+	for range roots { // skips the type numbers of the roots
 		r.Int()
 	}
 	descs = r.ReadTypes(descs, r.Int())

@@ -61,7 +61,9 @@ type typeMaker struct {
 	base  int // number of the first described type; the types before it are known
 	descs []TypeDesc
 	made  []*Plan
-	parts map[int]*Plan // see part
+	// By type number: the plans that were found inside other types; nil before the first call of
+	// part.
+	parts map[int]*Plan
 }
 
 // plan returns the plan of type i.
@@ -102,6 +104,7 @@ func (m *typeMaker) named(i int, desc *TypeDesc) *Plan {
 		return PlanOfReflect(ErrorType)
 	}
 	_, inProgram := m.d.codec.Engine.(ProgramEngine)
+	// Cells have a json.RawMessage of their own.
 	if m.d.codec.Engine != nil && !inProgram && desc.Pkg == celljson.Path && desc.Name == "RawMessage" {
 		return PlanOfReflect(reflect.TypeFor[celljson.RawMessage]())
 	}
@@ -310,7 +313,7 @@ func staticType(p *Plan) types.Type {
 		}
 	case p.Kind == Struct:
 		return staticStruct(p.Fields)
-	case p.Elem == nil || p.Elem.Static == nil:
+	case p.Elem == nil || p.Elem.Static == nil: // no static type
 	case p.Kind == Pointer:
 		return types.NewPointer(p.Elem.Static)
 	case p.Kind == Slice:
@@ -346,6 +349,7 @@ func (pl *Plan) Unfindable() string {
 func (pl *Plan) findUnfindable() string {
 	if pl.Name != "" {
 		rt := cmp.Or(StdTypes[pl.ID], ErrorTypes()[pl.ID])
+		// A type in jsonTypeNames has the stored name of another Go type, which the decoder finds.
 		renamed := rt != nil && jsonTypeNames[pl.Type] != ""
 		if rt == pl.Type || renamed || pl.Type == ErrorType {
 			return ""

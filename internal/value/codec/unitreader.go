@@ -12,7 +12,7 @@ type UnitReader struct {
 func (r *Reader) ReadHeader() (descs []TypeDesc, roots []int) { return r.readHeader(len(r.Data)) }
 
 // readHeader implements ReadHeader. limit is the greatest size of a value that it computes exactly,
-// in bytes; see checkTypes.
+// in bytes. A larger type gets the MinSize limit+1.
 func (r *Reader) readHeader(limit int) (descs []TypeDesc, roots []int) {
 	if v := r.Byte(); v != formatVersion {
 		r.Fail("it has format version %d, and this farm reads version %d", v, formatVersion)
@@ -49,7 +49,7 @@ func (v *UnitReader) IndexObjects() (roots []int) {
 	for _, t := range roots {
 		v.Objects = append(v.Objects, UnitObject{Type: t, Count: 1})
 	}
-	objects := v.Count(2)
+	objects := v.Count(2) // an entry has at least two bytes
 	v.Objects = Grow(v.Objects, objects)
 	for range objects {
 		o := UnitObject{Form: Form(v.Byte()), Type: v.Int(), Count: 1}

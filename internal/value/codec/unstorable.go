@@ -13,6 +13,7 @@ func UnstorableReason(t types.Type) string {
 	case *types.Chan:
 		return "a channel"
 	case *types.Pointer:
+		// A *time.Location is stored by its name.
 		if n, ok := types.Unalias(t.Elem()).(*types.Named); ok && hasPrivateState(n) && typeID(n) != "time.Location" {
 			return "a *" + shortTypeString(n) + ", whose state is private"
 		}
@@ -33,8 +34,8 @@ func shortTypeString(t types.Type) string {
 }
 
 // hasPrivateState reports whether a standard library struct type has fields that this package can
-// neither read nor encode by the type's methods. It is useStdEncoding for types without a reflect
-// type.
+// neither read nor encode by the type's methods. It follows the rules of useStdEncoding, but needs
+// only a static type.
 func hasPrivateState(n *types.Named) bool {
 	s, ok := n.Underlying().(*types.Struct)
 	if !ok || n.Obj().Pkg() == nil || !IsStdPackage(n.Obj().Pkg().Path()) || typeID(n) == "os.File" {

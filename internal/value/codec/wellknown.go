@@ -156,6 +156,7 @@ func parseZone(text string) (*time.Location, error) {
 	for i, part := range strings.Split(clock, ":") {
 		n, err := strconv.Atoi(part)
 		ok = ok && err == nil && n >= 0 && i < 3
+		// The parts are hours, minutes and seconds. A further part has cleared ok.
 		off += n * []int{3600, 60, 1, 0}[min(i, 3)]
 	}
 	if !ok {

@@ -10,11 +10,11 @@ import (
 	"unsafe"
 )
 
-// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores a struct
-// in the interface. The struct has the value and a node of the syntax tree that knows the type.
-// Boxer reads and makes such structs by reflection on their private fields, without importing
-// yaegi. It refuses content that has an unexpected form. Only one goroutine at a time may use a
-// Boxer.
+// Boxer is the Engine for yaegi v0.16. For a value of an interpreted type, yaegi stores a struct in
+// the interface. This struct is called a box or a stand-in. It has the value and a node of the
+// syntax tree that knows the type. Boxer reads and makes such structs by reflection on their
+// private fields, without importing yaegi. It refuses content that has an unexpected form. Only one
+// goroutine at a time may use a Boxer.
 type Boxer struct {
 	// Type returns a named type that the interpreter declares, or nil if there is none.
 	Type func(pkg, name string) types.Type
@@ -28,14 +28,15 @@ type Boxer struct {
 	// Wrap returns the content that the interpreter makes when v, of static type t, is assigned
 	// to an interface of the standard library.
 	Wrap func(iface, t types.Type, v reflect.Value) (reflect.Value, error)
-	// Open removes what the engine has added to the interpreter's content of an interface. It
-	// reports whether the restored value will differ for that reason. Close adds it to content for
-	// an empty interface. Both can be nil.
+	// The engine can add a layer of its own around the interpreter's content of an interface. Open
+	// removes that layer, and reports whether the restored value will differ for that reason. Close
+	// adds the layer to the content of an empty interface. Both can be nil.
 	Open  func(content reflect.Value) (_ reflect.Value, differs bool)
 	Close func(t types.Type, content reflect.Value, unboxed bool) reflect.Value
 	// Unboxed reports whether a worker of an earlier release would hold the content of an empty
 	// interface without a box, which is the struct described above. The encoding then has the type
-	// of the value, but does not ask for a box. Close gets that fact back. Unboxed can be nil.
+	// of the value, but does not ask for a box. When the value is decoded, Close gets true as its
+	// argument unboxed. Unboxed can be nil.
 	Unboxed func(content reflect.Value) bool
 	// Aliased is set if a value in an interface is also the memory of a variable. The interpreter
 	// does not always copy a value that is assigned to an interface. The encoding has a separate
@@ -67,7 +68,7 @@ func (b *Boxer) Unbox(iface types.Type, v reflect.Value) (t types.Type, inner re
 			err = errUnknownContent
 		}
 	}()
-	text := ""
+	text := "" // yaegi's text for the type in the innermost box
 	for IsStandIn(v.Type()) {
 		node, val := standInParts(v)
 		if !val.IsValid() || val.Kind() == reflect.Interface && val.IsNil() {
@@ -203,6 +204,7 @@ func shortType(t types.Type) string {
 // hasMethods reports whether a type has the methods for which a wrapper has fields.
 func hasMethods(t types.Type, wrapper reflect.Type) bool {
 	set := types.NewMethodSet(t)
+	// After IValue, the field WRead stands for the method Read.
 	for i := 1; i < wrapper.NumField(); i++ {
 		if set.Lookup(nil, strings.TrimPrefix(wrapper.Field(i).Name, "W")) == nil {
 			return false
@@ -214,6 +216,7 @@ func hasMethods(t types.Type, wrapper reflect.Type) bool {
 // fitsWrapped reports whether a wrapper stores a complete value of static type t as a Go value of
 // type rt.
 func fitsWrapped(t types.Type, rt reflect.Type) bool {
+	// A wrapper keeps only one field of a struct.
 	if s, ok := t.Underlying().(*types.Struct); ok && s.NumFields() > 0 {
 		return false
 	}

@@ -52,7 +52,8 @@ func (r *Receiver) TakeCaches() Caches {
 // cachesOf returns the caches among the fields of a struct.
 func cachesOf(rt reflect.Type) (caches []reflect.StructField) {
 	for f := range rt.Fields() {
-		if isNeverStored(f.Tag) && f.Type.Size() > 0 { // a removed field has no size
+		// A tagged field without a size only keeps the name of a removed field, and is no cache.
+		if isNeverStored(f.Tag) && f.Type.Size() > 0 {
 			caches = append(caches, f)
 		}
 	}
@@ -62,7 +63,7 @@ func cachesOf(rt reflect.Type) (caches []reflect.StructField) {
 // cacheSweep is the state of one call of TakeCaches.
 type cacheSweep struct {
 	plans            map[reflect.Type]*codec.Plan
-	entersInterfaces bool
+	entersInterfaces bool                  // some type other than the receiver has a cache, so an interface can hold one
 	leads            map[reflect.Type]bool // results of leadsToCache
 	structs          map[reflect.Type]sweptStruct
 
@@ -71,6 +72,7 @@ type cacheSweep struct {
 	taken   Caches
 }
 
+// sweptStruct divides the fields of a struct into caches and stored fields.
 type sweptStruct struct{ caches, stored []reflect.StructField }
 
 // sweptReference identifies a pointer, slice or map.
@@ -84,6 +86,7 @@ func (s *cacheSweep) leadsToCache(rt reflect.Type) bool {
 	return cached(&s.leads, rt, func() bool { return s.search(rt, map[reflect.Type]bool{}) })
 }
 
+// search is leadsToCache without the memo. searched ends the recursion of a recursive type.
 func (s *cacheSweep) search(rt reflect.Type, searched map[reflect.Type]bool) (found bool) {
 	if searched[rt] || codec.StoresItself(s.plans[rt]) {
 		return false
@@ -120,6 +123,7 @@ func (s *cacheSweep) visit(v reflect.Value) {
 			v.Set(emptied)
 		}
 	default:
+		// v is a pointer, a slice or a map.
 		key := sweptReference{typedPointer: typedPointer{v.UnsafePointer(), v.Type()}}
 		if v.Kind() == reflect.Slice {
 			key.length = v.Len()

@@ -34,11 +34,13 @@ func (m Mode) ConvertKnownFields(sample, unit []byte, opt valuejson.ReadOptions)
 	return data, c.ignored, err
 }
 
-// FromUnit is Convert of the zero Mode, for any root of sample.
+// FromUnit is Convert for clients that name no mode. index selects the root of sample.
 func FromUnit(opt valuejson.ReadOptions, sample []byte, index int, unit []byte) (data []byte, err error) {
 	return (&converter{mode: unstated}).convertLike(sample, index, unit, opt)
 }
 
+// convertLike converts the first root of unit to the type of the root of sample with the given
+// index.
 func (c *converter) convertLike(sample []byte, index int, unit []byte, opt valuejson.ReadOptions) (data []byte, err error) {
 	defer codec.RecoverError(&err)
 	to, err := valuejson.PlanOfSample(opt, sample, index)
@@ -82,6 +84,8 @@ func (m Mode) DecodeAndWarn(c codec.Codec, unit []byte, index int, to codec.Root
 	return m.decodeSelfStored(c, p, to, warn)
 }
 
+// decode converts a part to the type of a variable, and sets that variable. It panics with the
+// errors of Convert.
 func (m Mode) decode(c codec.Codec, p part, to codec.Root, warn func(string)) error {
 	c.Limits = sentLimits
 	x := converter{mode: m, strict: m == Argument, warn: warn}
@@ -99,7 +103,7 @@ func (c *converter) root(p part, to *codec.Plan) []byte {
 	table := to.SingleTable()
 	c.copying = c.mode.needsCopies(p)
 	c.meetsJSONType = c.mode != Exact || hasNoNames(p.plan()) != hasNoNames(to)
-	if !c.copying && c.mode.keepsBodies(p, table) {
+	if !c.copying && c.mode.keepsBodies(p, table) { // the types differ only in names and tags
 		return withHeader(p.Data, table.Header)
 	}
 	defer func(before Mode) { p.mode = before }(p.mode)
@@ -155,13 +159,15 @@ type converter struct {
 	// for a struct has.
 	meetsJSONType bool
 
-	copying bool // shared slices or pointers get separate copies, see needsCopies
+	copying bool // shared slices or pointers get separate copies
 	private bool // an unexported field leads to the value that is being written
 
 	evolution *evolution // nil unless the roots are the fields of a receiver
 
-	links      *links // nil outside linkedUnit
-	needsLinks bool   // a reference into another value has got a copy, so linkedUnit must replace the result
+	// links is nil outside linkedUnit, the slower conversion that keeps references into other
+	// values.
+	links      *links
+	needsLinks bool // a reference into another value has got a copy, so linkedUnit must replace the result
 }
 
 // convertedObject is an object of the result.
@@ -189,6 +195,7 @@ func (c *converter) fail(format string, args ...any) {
 		for _, s := range slices.Backward(o.path) {
 			steps = append(steps, s.String())
 		}
+		// The path is complete once it has reached a root.
 		if o.parent < c.roots {
 			break
 		}
@@ -205,6 +212,7 @@ func (c *converter) uint(n int) { c.out = binary.AppendUvarint(c.out, uint64(n))
 // always share.
 func (c *converter) refer(id identity, o convertedObject) {
 	if id.exists() {
+		// One type can have several plans, and an identity must use the same one each time.
 		id.to = cached(&c.types, id.to.ID, func() *codec.Plan { return id.to })
 	}
 	number, known := c.made[id]
@@ -230,6 +238,7 @@ func (c *converter) refer(id identity, o convertedObject) {
 	c.uint(number)
 }
 
+// body writes the content of an object.
 func (c *converter) body(o convertedObject) {
 	c.private = o.private
 	switch {
@@ -281,8 +290,9 @@ func (c *converter) put(b []byte) {
 	c.out = codec.AppendBytes(c.out, b)
 }
 
-// value writes a part as a value of a type.
+// value writes a part as a value of a type. For an absent part it writes the zero value.
 func (c *converter) value(p part, to *codec.Plan) {
+	// Reserve room for the short appends below, which do not check the node's memory.
 	c.out = codec.GrowBuffer(c.out, 0)
 	if !p.exists() {
 		b := valuejson.Builder{JSON: &valuejson.Document{}}
@@ -302,7 +312,7 @@ func (c *converter) value(p part, to *codec.Plan) {
 		c.out = append(c.out, codec.TagNil)
 	case p.isNil():
 		c.fail("nil does not fit %s", valuejson.DescribeType(to))
-	case valuejson.IsMarshaled(p.desc()):
+	case valuejson.IsMarshaled(p.desc()): // the sender's JSON method has written the value
 		c.byText(p, to)
 	case to.Kind == codec.Pointer:
 		c.pointer(p, to)
@@ -327,11 +337,12 @@ func (c *converter) direct(p part, to *codec.Plan) {
 	switch {
 	case c.bitwise && isNumberKind(p.kind()):
 		c.bitwiseNumber(p, to)
-	case c.bitwise && p.isList() && (isJSON || (to.Kind != codec.Slice && to.Kind != codec.Array)): // bytes are no base64
+	// A list of bytes must not become a text in base64.
+	case c.bitwise && p.isList() && (isJSON || (to.Kind != codec.Slice && to.Kind != codec.Array)):
 		c.fail("a %s does not fit %s", codec.ShortID(p.plan()), valuejson.DescribeType(to))
 	case isJSON && p.plan().ID != to.ID:
 		c.byText(p, to)
-	case c.convertsByNumbers(p, to):
+	case c.convertsByNumbers(p, to): // two versions of a protobuf message
 		c.message(p, to)
 	case isReal(p.kind()):
 		c.number(p, to)
@@ -442,6 +453,8 @@ func (c *converter) share(p part, to *codec.Plan) bool {
 		}
 		return false
 	}
+	// The reference leads into an array: the length and capacity of a slice follow the tag, then
+	// the number of the array, and then the steps to the element.
 	c.out = append(c.out, r.Tag)
 	if p.kind() == codec.Slice {
 		c.uint(r.Len)
@@ -450,7 +463,7 @@ func (c *converter) share(p part, to *codec.Plan) bool {
 	first := p.part(o.Type, o.Offset)
 	c.refer(identity{first, o.Count, to.Elem}, convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: o.Count})
 	for _, index := range r.Steps {
-		c.uint(1)
+		c.uint(1) // the number of steps
 		c.uint(index)
 	}
 	return true
@@ -458,6 +471,7 @@ func (c *converter) share(p part, to *codec.Plan) bool {
 
 func (c *converter) slice(p part, to *codec.Plan) {
 	first, n := p.span()
+	// Only the fields of a receiver keep the array behind an empty slice.
 	keepsArray := n > 0 || c.evolution != nil
 	if keepsArray && p.kind() == codec.Slice && c.share(p, to) {
 		return
@@ -479,7 +493,7 @@ func (c *converter) array(p part, to *codec.Plan) {
 	}
 	c.elements(first, n, to.Elem)
 	for i := n; i < to.Len && to.Elem.MinSize > 0; i++ {
-		c.value(part{}, to.Elem)
+		c.value(part{}, to.Elem) // a zero element
 	}
 }
 
@@ -540,6 +554,7 @@ func (c *converter) key(p part, to *codec.Plan, hasText bool) []byte {
 	case hasText && to.Kind != codec.Interface && to.Kind != codec.Pointer:
 		return c.keyFromText(p.keyText(), to)
 	}
+	// Write the key into a buffer of its own, because the entries must still be sorted.
 	out := c.out
 	c.out = nil
 	mode := c.mode
@@ -569,6 +584,8 @@ func (c *converter) structValue(p part, to *codec.Plan) {
 	}
 	match := p.match(to)
 	given := make([]givenMember, 0, len(to.Fields))
+	// With match.direct, the target has each field under the same Go name. JSON names then need no
+	// look-up. A field that is empty and stands for the result of a JSON method stays zero.
 	if match.direct && (match.sameTags || c.mode == Argument) {
 		for i, x := range p.structFields() {
 			if !valuejson.IsMarshaled(x.desc()) || !x.isZero() {
@@ -581,10 +598,12 @@ func (c *converter) structValue(p part, to *codec.Plan) {
 	c.checkExcluded(p, to)
 	for _, x := range p.named() {
 		m := findMember(match.members, x)
+		// An argument may lose a hidden field, which JSON lacks too, if another field has arrived.
 		onlyForSender := c.mode == Argument && x.hidden && len(given) > 0
 		switch {
 		case m != nil:
 			given = append(given, givenMember{m.Path, x.value.receivedBy(m)})
+		// The field is dropped silently.
 		case onlyForSender, c.mode == unstated && !c.strict && !x.hidden:
 		case c.lenient:
 			c.ignore(x)
@@ -634,7 +653,7 @@ func (c *converter) members(given []givenMember, to *codec.Plan) {
 		var inner []givenMember
 		for _, g := range given {
 			switch {
-			case g.path[0] != i:
+			case g.path[0] != i: // it belongs to another field
 			case len(g.path) > 1:
 				inner = append(inner, givenMember{g.path[1:], g.value})
 			case own.exists() && f.Name != "_":
@@ -659,6 +678,7 @@ func (c *converter) members(given []givenMember, to *codec.Plan) {
 
 func (c *converter) interfaceValue(p part, to *codec.Plan) {
 	x := p.content()
+	// The content of an interface is an interface only if it is nil.
 	if x.kind() == codec.Interface {
 		c.out = append(c.out, codec.TagNil)
 		return
@@ -673,7 +693,7 @@ func (c *converter) interfaceValue(p part, to *codec.Plan) {
 		held = nil
 	case to.ID != "any" && !implementsInterface(p, to):
 		c.fail("a %s does not fit %s", codec.ShortID(held), valuejson.DescribeType(to))
-	case to.ID != "any", c.mode.keepsType(p):
+	case to.ID != "any", c.mode.keepsType(p): // the value keeps its own type
 	case c.mode == Exact && p.kind() == codec.Interface:
 		c.fail("an interface holds a %s, and only its own program knows that type", codec.ShortID(held))
 	default:

@@ -23,11 +23,15 @@ func (m Mode) keepsBodies(p part, table *codec.TypeTable) bool {
 	if !p.isRoot() || staticTypes(p.Data) != len(table.Plans) {
 		return false
 	}
+	// is reports whether a component has the same number in both tables. pl is nil if the type has
+	// no such component.
 	is := func(number int, pl *codec.Plan) bool {
 		return pl == nil || (number < len(table.Plans) && table.Plans[number].ID == pl.ID)
 	}
 	for i, to := range table.Plans {
 		d := &p.Descs[i]
+		// The name of an opaque type or of a standard type with its own JSON decides how to read
+		// it.
 		nameCounts := d.Kind == codec.Opaque || d.Pkg == valuejson.StdPath || to.Pkg == valuejson.StdPath
 		switch {
 		case d.Kind != to.Kind, d.Len != to.Len, !is(d.Key, to.Key), !is(d.Elem, to.Elem):
@@ -58,7 +62,8 @@ func (u *openUnit) keepsHeldTypes(table *codec.TypeTable) bool {
 	return true
 }
 
-// keepsIdentity reports whether a number means the same type under such a table.
+// keepsIdentity reports whether a number means the same type when the given table replaces the
+// unit's static one.
 func (u *openUnit) keepsIdentity(number int, table *codec.TypeTable, seen map[int]bool) bool {
 	if seen[number] {
 		return true
@@ -84,6 +89,7 @@ func (u *openUnit) keepsIdentity(number int, table *codec.TypeTable, seen map[in
 	return !changes(old.Key, d.Key) && !changes(old.Elem, d.Elem)
 }
 
+// haveSameMarks reports whether two fields agree in their tags and in being embedded.
 func haveSameMarks(f, g codec.Field) bool { return f.Tag == g.Tag && f.Embedded == g.Embedded }
 
 // hasNameOf reports whether a stored type has the name of another type. The geo.Point of a client
@@ -96,7 +102,8 @@ func hasNameOf(stored, to *codec.Plan) bool {
 	return stored.Pkg == to.Pkg && stored.Name == to.Name
 }
 
-// staticTypes returns the number of types in the static header of a unit with one root.
+// staticTypes returns the number of types in the static header of a unit with one root. The count
+// follows two bytes: the version and the number of roots.
 func staticTypes(unit []byte) int {
 	r := codec.Reader{Data: unit, Offset: 2}
 	return r.Int()
@@ -108,7 +115,7 @@ func withHeader(unit, header []byte) []byte {
 		return unit
 	}
 	r := codec.Reader{Data: unit, Offset: 2}
-	r.ReadTypes(nil, r.Int())
+	r.ReadTypes(nil, r.Int()) // skips the types, and the next line skips the type number of the root
 	r.Int()
 	return codec.AppendBytes(slices.Clone(header), unit[r.Offset:])
 }

@@ -21,7 +21,7 @@ type links struct {
 	targets   map[location][]*linkTarget // one for each new type
 	mapTypes  map[int]string             // ids of the new types, by the numbers of the old maps
 	rewritten map[int]string             // names of the protobuf fields that get a copy, by the numbers of their old objects
-	hasCopies bool                       // some target is only a part of its old object
+	hasCopies bool                       // some target is only a part of its old object, so a second pass is needed
 }
 
 // location is a value in the old unit, or with codec.FormArray all elements of an array.
@@ -77,6 +77,7 @@ func (c *converter) linkedUnit(old *openUnit, roots []convertedObject, table *co
 	if !c.links.hasCopies {
 		return unit
 	}
+	// The second pass numbers all objects again, except for the roots.
 	for _, list := range c.links.targets {
 		for _, t := range list {
 			if t.number >= len(roots) {
@@ -104,12 +105,13 @@ func (c *converter) link(p part, to *codec.Plan) bool {
 		return false
 	}
 	if isSlice && r.Tag == codec.TagWhole {
-		r.Steps = []int{0}
+		r.Steps = []int{0} // such a slice begins with element 0 of its array
 	}
 	typ, _ := p.SeekRef(r)
 	elem := &p.Descs[p.desc().Elem]
 	pointsToArray := !isSlice && elem.Kind == codec.Array && want.Kind == codec.Array
-	if pointsToArray && elem.Elem == typ { // it was converted from a slice, and its steps lead to the first element
+	// A pointer that was converted from a slice: its steps lead to the first element.
+	if pointsToArray && elem.Elem == typ {
 		want = want.Elem
 	}
 	t, steps := c.outermost(r, want)
@@ -117,7 +119,7 @@ func (c *converter) link(p part, to *codec.Plan) bool {
 		t, steps = c.links.add(r, want)
 	}
 	if isSlice && t.form == codec.FormArray && slices.Equal(steps, []int{0}) {
-		steps = nil
+		steps = nil // element 0 is written as a reference to the whole array
 	}
 	if len(steps) == 0 {
 		c.out = append(c.out, codec.TagWhole)
@@ -158,7 +160,7 @@ func (c *converter) outermost(r codec.Reference, want *codec.Plan) (*linkTarget,
 		for _, f := range []codec.Form{codec.FormSingle, codec.FormArray} {
 			for _, t := range c.links.targets[locationOf(r.Object, r.Steps[:depth], f)] {
 				switch steps, found := c.follow(t, r.Steps[depth:], want); {
-				case found == nil:
+				case found == nil: // the new version of this target lacks the value
 				case found.ID == want.ID:
 					return t, steps
 				default:
@@ -224,7 +226,9 @@ func (c *converter) follow(t *linkTarget, old []int, want *codec.Plan) (steps []
 		for ; at.inner != nil && len(old) > 0; old = old[1:] {
 			at, p = at.inner[old[0]], p.part(p.desc().Fields[old[0]].Type, 0)
 		}
-		if at.inner != nil { // only the fields of an embedded struct have places, and its name changes with its type
+		// The reference leads to an embedded struct. Only its fields have places, and its name
+		// changes with its type, so the struct is found by its new type.
+		if at.inner != nil {
 			paths := pathsToEmbedded(to, want)
 			if len(paths) != 1 {
 				return nil, to
@@ -281,7 +285,8 @@ func (c *converter) checkMapType(p part, to *codec.Plan) {
 }
 
 // warnOfSplit names the new types of two references to one value. Go cannot share memory between
-// them. A refusal would strand the object, because the check of a deployment sees only types.
+// them. It does not refuse the value: the check of a deployment sees only types, so the new version
+// is already deployed, and the object could no longer be loaded.
 func (c *converter) warnOfSplit(one, other string) {
 	if c.warn != nil {
 		c.warn("two places that shared their memory now have the types " + codec.DeclaredName(one) + " and " + codec.DeclaredName(other) +
@@ -297,7 +302,8 @@ func (c *converter) recordRewritten(v messageValue) {
 	}
 }
 
-// warnOfRewritten names each such field whose old value is still the target of another pointer.
+// warnOfRewritten warns of each field from recordRewritten whose old value is still the target of
+// another pointer.
 func (c *converter) warnOfRewritten() {
 	for object, name := range c.links.rewritten {
 		if c.warn != nil && len(c.links.targets[location{object: object}]) > 0 {

@@ -45,6 +45,8 @@ func (p part) isMessageVersion(to *codec.Plan, inReceiver bool) bool {
 	})
 }
 
+// isNamedString reports whether a type can be a message that stores itself, which a unit describes
+// as a named string.
 func isNamedString(pl *codec.Plan) bool { return pl.Kind == codec.String && pl.Name != "" }
 
 // haveSameName reports whether two types have the same name, apart from the prefix and the suffix
@@ -67,6 +69,8 @@ func (c *converter) convertsByNumbers(p part, to *codec.Plan) bool {
 	}
 	from := p.plan()
 	return cached(&c.messages.byNumbers, [2]*codec.Plan{from, to}, func() bool {
+		// In protobuf's Opaque API, each field has a presence bit that marks it as set. An edit of
+		// the message can give a field another bit.
 		bitsMove := from.FieldIndex(codec.PresenceField) >= 0 && !codec.NamesKeepMeaning(from, to)
 		isVersion := p.isMessageVersion(to, c.evolution != nil)
 		if bitsMove && !isVersion {
@@ -110,7 +114,7 @@ func (c *converter) fieldsOfMessage(pl *codec.Plan) []codec.MessageField {
 	return cached(&c.messages.fields, pl, func() (list []codec.MessageField) {
 		for _, f := range codec.MessageFields(pl.Fields) {
 			list = append(list, f)
-			if f.Number > 0 || !pl.IsMessage {
+			if f.Number > 0 || !pl.IsMessage { // a oneof has the number 0
 				continue
 			}
 			for _, wrapper := range oneofWrappers() {
@@ -172,7 +176,7 @@ func (c *converter) checkTarget(v messageValue, from, to *codec.Plan) {
 	switch {
 	case v.Name != v.target.Name && slices.ContainsFunc(c.fieldsOfMessage(from), keepsTarget):
 		c.fail("the field %s is gone, and the field %s has taken its number", v.Name, v.target.Name)
-	case v.Number == v.target.Number:
+	case v.Number == v.target.Number: // nothing is in doubt
 	case v.undecoded != nil:
 		c.fail("the lazy field %s has another number", v.Name)
 	case c.warn != nil && slices.ContainsFunc(c.fieldsOfMessage(to), hasOldNumber):
@@ -256,7 +260,7 @@ func (c *converter) newBytes(b []byte, to *codec.Plan) {
 	c.out = append(c.out, codec.TagWhole)
 	c.uint(n)
 	c.uint(n)
-	c.uint(len(c.objects))
+	c.uint(len(c.objects)) // after the length and the capacity: the number of the new array
 	c.objects = append(codec.Grow(c.objects, 1), convertedObject{from: first, to: to.Elem, form: codec.FormArray, count: n, parent: c.current})
 }
 
@@ -308,17 +312,18 @@ func (c *converter) readMessage(p part, to *codec.Plan) (values []messageValue, 
 func (p part) messageValue(f codec.MessageField, container, bits part) (v messageValue, isSet bool) {
 	v = messageValue{MessageField: f, container: container, value: container, marked: !bits.exists() || bits.hasBit(f.Bit)}
 	switch {
-	case f.Number == 0:
+	case f.Number == 0: // a oneof, whose interface holds a struct with one field
 		wrapper := container.resolved()
 		if len(wrapper.desc().Fields) != 1 {
 			return v, false
 		}
 		v.MessageField, v.value, v.marked = oneofMember(f, wrapper.plan()), wrapper.member([]int{0}), false
 		return v, true
-	case !bits.exists():
+	case !bits.exists(): // the message does not use the Opaque API
 		return v, !container.isZero()
 	case !v.marked: // a field with a default keeps its last value when it is cleared
 		return v, !container.isZero() && !f.HasDefault
+	// Set but nil: a lazy field that is not decoded yet.
 	case container.kind() == codec.Pointer && container.isNil():
 		v.undecoded = wireRecords(p.fieldNamed(codec.LazyField).fieldNamed("Protobuf").byteContent(), f.Number)
 		return v, v.undecoded != nil

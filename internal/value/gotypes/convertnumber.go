@@ -11,7 +11,10 @@ import (
 
 func isIntegerKind(k codec.Kind) bool { return k >= codec.Int && k <= codec.Uintptr }
 func isFloatKind(k codec.Kind) bool   { return k == codec.Float32 || k == codec.Float64 }
-func isReal(k codec.Kind) bool        { return isIntegerKind(k) || isFloatKind(k) }
+
+// isReal reports whether a kind is an integer or a float. In codec.Kind, the signed integers
+// precede Uint, and the unsigned ones follow it.
+func isReal(k codec.Kind) bool { return isIntegerKind(k) || isFloatKind(k) }
 
 // integer returns the sign and the magnitude of a real number. It reports false if the number has
 // no such form.
@@ -39,6 +42,7 @@ func (p part) integer() (negative bool, size uint64, ok bool) {
 // asInteger returns the bits of a real number as an integer of a kind, and reports whether it fits.
 func (p part) asInteger(k codec.Kind) (bits uint64, ok bool) {
 	negative, size, ok := p.integer()
+	// most is the greatest unsigned number of that width.
 	most := uint64(math.MaxUint64) >> (64 - valuejson.IntBits[k])
 	switch {
 	case k >= codec.Uint:
@@ -118,7 +122,8 @@ func (c *converter) integer(bits uint64, k codec.Kind) {
 func isComplexKind(k codec.Kind) bool { return k == codec.Complex64 || k == codec.Complex128 }
 func isNumberKind(k codec.Kind) bool  { return isReal(k) || isComplexKind(k) }
 
-// componentKind returns the kind of the real and the imaginary part of a complex kind.
+// componentKind returns the kind of the real and the imaginary part of a complex kind. The two
+// complex kinds have the same order as the two float kinds.
 func componentKind(k codec.Kind) codec.Kind { return k - codec.Complex64 + codec.Float32 }
 
 // bitwiseNumber writes a number of an array, for the mode Exact with ReadOptions.Strict. Such a
@@ -145,6 +150,7 @@ func (c *converter) bitwiseNumber(p part, to *codec.Plan) {
 		fits = fits && c.bitwiseFloat(re, componentKind(to.Kind)) && c.bitwiseFloat(im, componentKind(to.Kind))
 	case isFloatKind(to.Kind):
 		fits = fits && hasOnlyRealPart && c.bitwiseFloat(re, to.Kind)
+	// Any float except -0 may become an integer.
 	case isIntegerKind(to.Kind) && isFloatKind(p.kind()) && (re != 0 || !math.Signbit(re)):
 		c.number(p, to)
 	default:

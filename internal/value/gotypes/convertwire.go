@@ -57,13 +57,14 @@ func (c *converter) appendField(b []byte, v messageValue, depth int) []byte {
 	if v.undecoded != nil {
 		return append(b, v.undecoded...)
 	}
+	// If the new version lacks the field, the record keeps its stored number and type.
 	target, x := cmp.Or(v.target, &v.MessageField), v.value.resolved()
 	to, count := elementOfField(*target), 0
 	switch {
 	case !v.Repeated:
 		c.recordRewritten(v)
 		b = c.appendElement(b, x, target.ProtoTag, to, depth)
-	case x.isNil():
+	case x.isNil(): // a nil list or map has no records
 	case x.kind() == codec.Map:
 		from := elementOfField(v.MessageField)
 		for key, value := range x.entries() {
@@ -189,7 +190,7 @@ func wireRecords(wire []byte, number int) (records []byte) {
 		case wireGroupEnd:
 			groups--
 		}
-		if groups > 0 {
+		if groups > 0 { // the record lasts until the end of its outermost group
 			continue
 		}
 		if key>>wireTypeBits == uint64(number) {

@@ -38,7 +38,7 @@ func (m Mode) sharingWarning(unit []byte, rt reflect.Type) string {
 	var used arrayRanges
 	_ = codec.Caught(func() { w = m.walkSharing(openRoot(unit, 0, valuejson.MarshalOptions{}), &used) }) // the node reports a unit that it cannot read
 	switch {
-	case w.remaining < 0:
+	case w.remaining < 0: // the copies would exceed maxCopiedBytes
 		const text = "the parts of a %v share too much memory for copies, so a change of one part also changes the others: " +
 			"copy the parts that cells change, and declare the variable with tasks.DeclareVar"
 		return fmt.Sprintf(text, rt)
@@ -86,7 +86,8 @@ func (a *arrayRanges) overlap() bool {
 	return false
 }
 
-// walkSharing walks the exported data of a part. It fills the ranges unless they are nil.
+// walkSharing walks the exported data of a part. It fills the ranges unless they are nil. It skips
+// the walk if the mode copies nothing, or if the root is the only object.
 func (m Mode) walkSharing(p part, ranges *arrayRanges) (w sharingWalk) {
 	if !m.copiesForm(codec.FormArray) || len(p.Objects) == 1 {
 		return w
@@ -135,6 +136,7 @@ func (w *sharingWalk) isAcyclic(p part, depth int) bool {
 }
 
 // areAcyclic is isAcyclic for the content of a list or map, or for the target of a pointer.
+// Elements without references need no visit.
 func (w *sharingWalk) areAcyclic(p part, depth int) bool {
 	switch {
 	case !p.part(p.desc().Elem, 0).mayRefer():
@@ -160,7 +162,7 @@ func (w *sharingWalk) areAcyclic(p part, depth int) bool {
 // follow is isAcyclic for a reference that is not nil.
 func (w *sharingWalk) follow(p part, depth int) bool {
 	r := p.ref()
-	if r.Tag != codec.TagWhole && r.Tag != codec.TagInterior {
+	if r.Tag != codec.TagWhole && r.Tag != codec.TagInterior { // it leads to no object
 		return true
 	}
 	form, wasUsed := p.Objects[r.Object].Form, w.used[r.Object]
@@ -183,6 +185,7 @@ func (w *sharingWalk) follow(p part, depth int) bool {
 	case p.kind() == codec.Slice:
 		id.part, id.len = p.span()
 	}
+	// A target that is still open closes a cycle. A further copy of a finished one costs its size.
 	if size, known := w.sizes[id]; known {
 		return size != openTarget && (!isCopy || w.spend(size))
 	}
@@ -217,5 +220,6 @@ func (p part) targetBytes(r codec.Reference) int {
 	}
 }
 
-// mayRefer reports whether the type of a part has references.
+// mayRefer reports whether the type of a part has references. Only a type without references can be
+// copied byte by byte, which copiesTo tests.
 func (p part) mayRefer() bool { return p.kind() != codec.Opaque && !p.copiesTo(p.plan()) }

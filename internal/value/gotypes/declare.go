@@ -58,6 +58,7 @@ func DeclareTypes(unit []byte, scope TypeScope) (header []byte, typ string, err 
 	return root.plan.SingleTable().Header, root.source, nil
 }
 
+// declare translates a type of another program, and declares each named type in it, with its marks.
 func declare(own *codec.Plan, scope TypeScope) (root declaredType, err error) {
 	d := declarer{scope: scope, named: map[*codec.Plan]declaredType{}, owners: map[string]*codec.Plan{}}
 	root = d.translate(own, "")
@@ -82,6 +83,7 @@ type declarer struct {
 	declared []declaredType         // with the source of their underlying types
 }
 
+// declaredType is a type as the namespace has it, with its Go source.
 type declaredType struct {
 	plan   *codec.Plan
 	source string
@@ -107,6 +109,7 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 			return declaredType{from, source}
 		}
 	}
+	// The kinds after Interface are functions, channels, and opaque and refused types.
 	if from.Kind >= codec.Interface || from.Kind == codec.UnsafePointer {
 		panic(&codec.MismatchError{Path: path, Reason: fmt.Sprintf("a namespace cannot declare the type %s: %s", codec.ShortID(from), remedyWrap)})
 	}
@@ -129,8 +132,8 @@ func (d *declarer) translate(from *codec.Plan, path string) declaredType {
 }
 
 // isLibraryType reports whether the description of a type agrees with the type of a library. A
-// variable that is declared with that type could not load otherwise. seen has the named types so
-// far.
+// variable that is declared with that type could not load otherwise. seen has the named types that
+// were already compared.
 func (d *declarer) isLibraryType(pl *codec.Plan, seen map[*codec.Plan]bool) bool {
 	if rt := codec.CompiledStdType(pl.ID); rt != nil {
 		return hasTypesOf(pl, rt)
@@ -144,7 +147,8 @@ func hasTypesOf(pl *codec.Plan, rt reflect.Type) bool {
 	return bytes.Equal(pl.SingleTable().Header, codec.PlanOfReflect(rt).SingleTable().Header)
 }
 
-// describes reports whether a plan from a unit is that of a type. A struct can have further fields.
+// describes reports whether a plan from a unit describes the type t. A struct t can have fields
+// that the plan lacks.
 func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]bool) bool {
 	switch named, isNamed := types.Unalias(t).(*types.Named); {
 	case isNamed != (pl.Name != ""), isNamed && !strings.HasPrefix(pl.Name+"[", named.Obj().Name()+"["):
@@ -169,7 +173,7 @@ func (d *declarer) describes(pl *codec.Plan, t types.Type, seen map[*codec.Plan]
 	case *types.Map:
 		return pl.Kind == codec.Map && d.describes(pl.Key, u.Key(), seen) && d.describes(pl.Elem, u.Elem(), seen)
 	case *types.Struct:
-		rest := pl.Fields
+		rest := pl.Fields // the fields of the plan that have no match yet, in order
 		for f := range u.Fields() {
 			isNext := len(rest) > 0 && rest[0].Name == f.Name() && rest[0].Embedded == f.Embedded()
 			if isNext && d.describes(rest[0].Plan, f.Type(), seen) {

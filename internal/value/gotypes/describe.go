@@ -56,6 +56,7 @@ func declaredNames(r schema.Receiver) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
+// describer adds the descriptions of types to a schema.Description.
 type describer struct {
 	to       *schema.Description
 	refs     map[describedKey]schema.Ref
@@ -77,7 +78,8 @@ func (d *describer) add(p *codec.Plan) schema.Ref {
 	}
 	key := describedKey{p.Type, p.ID}
 	if d.refs[key] == 0 {
-		d.refs[key] = d.to.Add(schema.Type{}) // its components can mention it
+		// Reserve the number, because the type can mention itself.
+		d.refs[key] = d.to.Add(schema.Type{})
 		t := d.describe(p)
 		d.to.Types[d.refs[key]] = t
 	}
@@ -85,6 +87,7 @@ func (d *describer) add(p *codec.Plan) schema.Ref {
 }
 
 func (d *describer) describe(p *codec.Plan) schema.Type {
+	// The plan of a sent type with JSON methods has a package path for which isBypassed is true.
 	t := schema.Type{Kind: describedKind(p), Text: valuejson.Shorten(p.ID), Len: p.Len, OwnJSON: isBypassed(p.Pkg)}
 	if p.Type != nil {
 		t.Text = p.Type.String()
@@ -161,7 +164,8 @@ func (d *describer) addFields(t *schema.Type, p *codec.Plan) {
 		}
 		tag := reflect.StructTag(f.Tag)
 		described := schema.Field{Name: f.Name, Type: d.add(f.Plan), Removed: isNeverStored(tag), Embedded: promotesField(p, f)}
-		described.Open = described.Embedded && f.Embedded // stored values have only this mark
+		// A stored value shows an embedding only by f.Embedded.
+		described.Open = described.Embedded && f.Embedded
 		described.EmbedsPointer = embedsPointer(p, f)
 		if d.receiver == nil {
 			described.JSON = tag.Get("json")
@@ -191,6 +195,7 @@ func (d *describer) held(rt reflect.Type, onlyOwn bool) (refs []schema.Ref) {
 	}
 	plans := map[string]*codec.Plan{}
 	for _, c := range candidates {
+		// A name with "go.shape." is the compiler's stand-in for the instances of a generic type.
 		isValue := c.Kind() != reflect.Interface && c != d.receiver.plan.Type && !strings.Contains(c.Name(), "go.shape.")
 		isWanted := d.isOwn(c.PkgPath()) || (!onlyOwn && !codec.IsStdPackage(c.PkgPath()))
 		if !isValue || !isWanted || !reflect.PointerTo(c).Implements(rt) {
@@ -199,7 +204,8 @@ func (d *describer) held(rt reflect.Type, onlyOwn bool) (refs []schema.Ref) {
 		if !c.Implements(rt) {
 			c = reflect.PointerTo(c)
 		}
-		if p, err := types.planOfHeld(c); err == nil && p != nil { // no stored interface holds another type
+		// An interface cannot be stored with a type that has an error here.
+		if p, err := types.planOfHeld(c); err == nil && p != nil {
 			plans[p.ID] = p
 		}
 	}

@@ -43,6 +43,7 @@ func (p part) isVersionOf(to *codec.Plan) bool {
 	return p.versions[pair]
 }
 
+// compareVersions is isVersionOf without the memo.
 func (p part) compareVersions(to *codec.Plan) bool {
 	d := p.desc()
 	switch {
@@ -50,7 +51,8 @@ func (p part) compareVersions(to *codec.Plan) bool {
 		return true
 	case isReal(d.Kind):
 		return isReal(to.Kind)
-	case d.Kind == codec.String && isBypassed(d.Pkg) && to.Kind == codec.Struct: // it has begun to store itself
+	// The sent struct has begun to store itself, so it arrives as a string.
+	case d.Kind == codec.String && isBypassed(d.Pkg) && to.Kind == codec.Struct:
 		return d.Name == to.Name
 	case d.Kind != to.Kind, d.Len != to.Len:
 		return false
@@ -77,7 +79,8 @@ func (p part) comparePlaces(places []place, to *codec.Plan) (paired, agree bool)
 		if !agree || (at.path != nil && !x.isVersionOf(fieldByPath(to, at.path))) {
 			return false, false
 		}
-		hasPlace := at.path != nil || discardsField(to, p.desc().Fields[i].Name) // after several edits, only that name may be left
+		// After several edits, the name of a discarded field may be all that the versions share.
+		hasPlace := at.path != nil || discardsField(to, p.desc().Fields[i].Name)
 		paired = paired || innerPaired || hasPlace
 	}
 	return paired, true
@@ -104,6 +107,7 @@ func (p part) placesIn(to *codec.Plan) []place {
 	return cached(&p.places, typePair{p.typ, to}, func() []place {
 		f := placeFinder{to: to, homeless: map[string][]*place{}, pointers: map[string]*codec.Plan{}}
 		places := f.keep(p, to, nil)
+		// A field that has moved takes the unfilled field with its name.
 		free := map[string][][]int{}
 		f.findFree(to, nil, free)
 		for name, list := range f.homeless {
@@ -148,6 +152,7 @@ func (f *placeFinder) keep(p part, in *codec.Plan, path []int) []place {
 		switch {
 		case wasRemoved, discardsField(in, from.Name), target < 0 && discardsField(f.to, from.Name):
 			places[i].discarded = true
+		// The embedded struct is gone, but its fields may have moved.
 		case target < 0 && promotesField(p.plan(), from):
 			places[i].inner = f.keep(x, nil, nil)
 		case target < 0:
@@ -170,6 +175,7 @@ func (f *placeFinder) findFree(in *codec.Plan, path []int, free map[string][][]i
 		f.visit()
 		inner := append(slices.Clone(path), i)
 		switch {
+		// A discarded field takes no value, and a taken one has its value.
 		case discardsField(in, g.Name), slices.ContainsFunc(f.taken, func(taken []int) bool { return slices.Equal(taken, inner) }):
 		case promotesField(in, g):
 			f.findFree(g.Plan, inner, free)
@@ -183,6 +189,8 @@ func (f *placeFinder) findFree(in *codec.Plan, path []int, free map[string][][]i
 // takes the place of *Base if it promotes all fields of Base, so that a selector such as x.ID keeps
 // its value, and if neither has a second candidate.
 func (f *placeFinder) placeRenamedPointers(free map[string][][]int) {
+	// candidates has the possible new names for each old name. claims counts the pairings that each
+	// new name could have.
 	candidates, claims := map[string][]string{}, map[string]int{}
 	for old, from := range f.pointers {
 		for name, paths := range free {

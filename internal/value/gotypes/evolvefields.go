@@ -30,10 +30,11 @@ func (r *Receiver) evolve(unit []byte, roots []codec.Root) ([]byte, error) {
 	for i, root := range roots {
 		from, to := u.part(u.Objects[i].Type, u.Objects[i].Offset), codec.PlanOf(root.Type, nil)
 		switch was := from.plan().ID; {
+		// The field was or is marked as removed, so it starts with its zero value.
 		case was == emptyStruct, discardsField(r.plan, root.Name):
 			from = part{}
-		case from.isVersionOf(to):
-		case was == to.ID:
+		case from.isVersionOf(to): // it can be converted
+		case was == to.ID: // "has the type T, and the field has the type T" would explain nothing
 			return nil, nil
 		default:
 			return nil, fmt.Errorf("the variable has the type %s, and the field has the type %s", codec.DeclaredName(was), codec.DeclaredName(to.ID))
@@ -53,12 +54,14 @@ func (c *converter) evolvedInterface(p part) {
 	if !x.isVersionOf(held) {
 		c.fail("an interface holds a %s, and a field of that type has another type now", codec.DeclaredName(held.ID))
 	}
+	// The stored tag, which tells whether an engine boxes the value.
 	c.out = append(c.out, p.read().Byte())
 	c.uint(c.dynamic.Add(held))
 	c.value(x, held)
 }
 
-// presentType returns the program's type for a type in an interface. See programTypes.Unbox.
+// presentType returns the type that this version of the program has for a stored type in an
+// interface.
 func (c *converter) presentType(stored *codec.Plan) *codec.Plan {
 	types := c.evolution.types
 	switch {

@@ -32,7 +32,8 @@ func isMachinery(rt reflect.Type) bool {
 	return slices.Contains(machineryPaths, rt.PkgPath()) && !isCodecError(rt)
 }
 
-// qualifierOf returns the name of a type's package in a namespace.
+// qualifierOf returns the name of a type's package in a namespace. The errors of package codec have
+// the qualifier "value", which is a part of their stored names.
 func qualifierOf(rt reflect.Type) string {
 	if isCodecError(rt) {
 		return "value"

@@ -18,8 +18,9 @@ import (
 )
 
 // A namespace gets the types of a program without their methods, and marks those that have JSON
-// methods with InGoForm. The JSON that farm writes and reads for a marked type is called foreign,
-// because it differs from the program's: 1200 where the program says 12, or {} for a decimal. This
+// methods with InGoForm. Such a type is called foreign here, because farm's JSON for it differs
+// from the program's. For "type Cents int64", whose MarshalJSON writes dollars, farm writes 1200
+// where the program writes 12. For a decimal type with only unexported fields, farm writes {}. This
 // file has the warning for readers of that JSON, and the check for writers.
 
 // hasOwnJSON reports whether a declared type needs the mark InGoForm: it has JSON methods, or
@@ -29,11 +30,13 @@ func hasOwnJSON(pl *codec.Plan) bool {
 }
 
 // ForeignJSON returns a warning if the JSON of a root differs from what the methods of its types
-// would write, and otherwise "". methods is like valuejson.MarshalOptions.Methods.
+// would write, and otherwise "". methods reports whether the namespace's type with the given name
+// has a method or a mark.
 func ForeignJSON(unit []byte, index int, methods func(name, method string) bool) string {
 	isForeign := func(d codec.TypeDesc) bool { return writesOwnJSON(d, methods) }
 	var descs []codec.TypeDesc
-	_ = codec.Caught(func() { descs, _ = (&codec.Reader{Data: unit}).ReadHeader() }) // whoever writes the JSON reports it
+	// Whoever writes the JSON reports a damaged unit.
+	_ = codec.Caught(func() { descs, _ = (&codec.Reader{Data: unit}).ReadHeader() })
 	if !slices.ContainsFunc(descs, isForeign) {
 		return ""
 	}
@@ -87,6 +90,7 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	if found := test(p); found != nil {
 		return found
 	}
+	// The kinds that can be nil are the references, and only these can lead to a part twice.
 	if valuejson.AcceptsNull(p.kind()) && !s.isNew(p) {
 		return nil
 	}
@@ -121,8 +125,8 @@ func (s *search) find(p part, test func(part) *codec.MismatchError, depth int) *
 	return nil
 }
 
-// isSearchableList reports whether the part is a list whose elements can be or contain texts, or types
-// of the namespace.
+// isSearchableList reports whether the part is a list in which a search can find something. That is
+// any list except one of numbers or bools whose type the namespace does not declare.
 func (p part) isSearchableList() bool {
 	if !p.isList() {
 		return false
@@ -158,18 +162,22 @@ func within(step pathStep, found *codec.MismatchError) *codec.MismatchError {
 type Replacement struct {
 	Stored []byte // can be only the beginning of a large unit
 	JSON   []byte
-	// Given was made from JSON with the Options, whose Methods must not be nil. Given and Gaps are
-	// nil if the methods of the type have yet to read the JSON.
+	// Given is the unit that was made from JSON with the Options. Options.Methods must not be nil.
+	// Options.Gaps has the parts of the type about which the JSON says nothing, such as a field
+	// with the tag `json:"-"`. Given and Options.Gaps are nil if an UnmarshalJSON of the namespace
+	// has yet to read the JSON.
 	Given   []byte
 	Options valuejson.ReadOptions
 	Reset   string // a cell that gives the variable its zero value
 }
 
-// Check returns a *codec.MismatchError if the JSON would clear data about which it says nothing.
+// Check returns a *codec.MismatchError if the JSON would clear data about which it says nothing, or
+// if it would garble a stored text that is not valid UTF-8.
 //
-// It also refuses to misread a value of a marked type. Nobody can tell whether a 13 is in the form
-// of the type's methods or in farm's form. So JSON can only repeat such a value in its place, or
-// remove it. See isUnambiguous for the exceptions.
+// Check also refuses to misread a value of a foreign type. For "type Cents int64", whose methods
+// use dollars, nobody can tell whether the JSON 13 means dollars or cents. So JSON can only repeat
+// such a value in its place, or remove it, unless isUnambiguous holds. hasMarks reports whether a
+// foreign type can occur at all.
 func (r Replacement) Check(hasMarks bool) (err error) {
 	defer codec.RecoverError(&err)
 	mayClear := !r.Options.Gaps.IsEmpty()
@@ -215,7 +223,8 @@ func isSameJSON(a, b []byte) bool {
 	return json.Unmarshal(a, &x) == nil && json.Unmarshal(b, &y) == nil && reflect.DeepEqual(x, y)
 }
 
-// openWhole returns the root of a unit, or an absent part for the beginning of a unit.
+// openWhole returns the root of a unit. It returns an absent part if it gets only the beginning of
+// a unit, which looks like a corrupt one.
 func openWhole(unit []byte) (p part, err error) {
 	func() {
 		defer codec.RecoverError(&err)
@@ -227,8 +236,8 @@ func openWhole(unit []byte) (p part, err error) {
 	return p, err
 }
 
-// replacementCheck compares the value from JSON with the stored value, to find a change of a marked
-// type.
+// replacementCheck compares the value from JSON with the stored value, to find a change of a
+// foreign type.
 type replacementCheck struct {
 	Replacement
 	stored  part
@@ -236,7 +245,7 @@ type replacementCheck struct {
 	// isComplete reports whether the JSON has exactly the keys that farm would write.
 	isComplete func() bool
 
-	inInterfaces search
+	inInterfaces search // looks for foreign types in the stored interfaces
 }
 
 func (c *replacementCheck) isForeign(p part) bool {
@@ -244,17 +253,21 @@ func (c *replacementCheck) isForeign(p part) bool {
 	return d.Pkg == codec.DeclaredPath && cached(&c.foreign, d, func() bool { return c.Options.Methods(d.Name, InGoForm) })
 }
 
-// isUnambiguous reports whether the JSON for a part of a marked type can only be in the stored form.
+// isUnambiguous reports whether the JSON for a part of a foreign type can only mean the stored
+// form. Such JSON may change the value.
 func (c *replacementCheck) isUnambiguous(p part) bool {
 	d := p.desc()
 	if len(d.Fields) == 1 && d.Fields[0].Embedded && p.part(d.Fields[0].Type, 0).plan().ID == "time.Time" {
 		return true // farm reads only a complete instant
 	}
-	// The method of a struct could know further keys, and defaults for missing ones.
+	// A program gives the second mark, with settableSuffix, to a type whose own JSON nobody can
+	// mistake for another stored value, such as an enum that writes names. A struct also needs
+	// complete JSON, because its UnmarshalJSON could know further keys, and defaults for missing
+	// ones.
 	return c.Options.Methods(d.Name+settableSuffix, InGoForm) && (d.Kind != codec.Struct || c.isComplete())
 }
 
-// refuse returns the finding for a part of a marked type, and nil for others.
+// refuse returns the finding for a part of a foreign type, and nil for others.
 func (c *replacementCheck) refuse(p part) *codec.MismatchError {
 	if !c.isForeign(p) {
 		return nil
@@ -294,7 +307,7 @@ func (c *replacementCheck) compare(given, stored part) *codec.MismatchError {
 	return nil
 }
 
-// keeps reports whether a given value of a marked type means the same as before.
+// keeps reports whether a given value of a foreign type means the same as before.
 func (c *replacementCheck) keeps(given, stored part) bool {
 	if !stored.exists() { // the place is new, or lies behind the beginning of a large unit
 		return given.isZero() && c.stored.exists()

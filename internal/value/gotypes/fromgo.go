@@ -51,8 +51,8 @@ var sentLimits = codec.WithDefaults(codec.Limits{MaxBytes: maxSentBytes})
 // capacity beyond its length. The error is an *codec.UnserializableError or a *codec.LimitError.
 func FromGo(v any) (data []byte, err error) { return Argument.Encode(reflect.ValueOf(v)) }
 
-// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data, see
-// leavesOut. The mode Exact encodes an argument or a result; a declared variable needs
+// Encode is FromGo for a mode. All modes except Argument leave out the fields that are no data,
+// such as locks. With the mode Exact, it encodes an argument or a result; a declared variable needs
 // EncodeAndWarn.
 func (m Mode) Encode(v reflect.Value) ([]byte, error) {
 	if m == Exact {
@@ -132,9 +132,10 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 	to := &codec.Plan{Kind: from.Kind, ID: from.ID, Pkg: from.Pkg, Name: from.Name, Type: from.Type, Len: from.Len}
 	s.made[key] = to
 	if key.byValue {
-		to.ID += " by value"
+		to.ID += " by value" // differs from the plan for an addressable value of the type
 	}
 	if hasMethods {
+		// This package path tells the receiver that the type has JSON methods, which were not used.
 		to.Pkg = bypassedPath(from)
 	}
 	if from.Key != nil {
@@ -145,6 +146,7 @@ func (s *sentPlanner) plan(from *codec.Plan, addressable bool) *codec.Plan {
 	}
 	for _, f := range from.Fields {
 		isSizeCache := !s.exact && f.Name == codec.SizeField && codec.IsMessage(from.Type) // proto.Marshal fills it
+		// A type such as "type Day time.Time" keeps all its fields.
 		if isOwnTime(from) || (!s.leavesOut(f) && !isSizeCache) {
 			to.Fields = append(to.Fields, s.field(f, addressable))
 		}
@@ -195,7 +197,8 @@ func marshalByValue(v reflect.Value) ([]byte, error) {
 		back := reflect.New(v.Type()).Interface()
 		return back, json.Unmarshal(j, back) == nil
 	}
-	own, _ := marshalWhole(v) // after an error, hasWant is false
+	// Compare with the JSON that the pointer's method writes. After an error, hasWant is false.
+	own, _ := marshalWhole(v)
 	got, hasGot := read(j)
 	want, hasWant := read(own)
 	if hasGot && hasWant && !reflect.DeepEqual(got, want) && !reflect.DeepEqual(got, v.Addr().Interface()) {
@@ -290,7 +293,7 @@ func isConnection(pl *codec.Plan) bool {
 	if !pl.Type.Implements(reflect.TypeFor[io.Closer]()) {
 		return false
 	}
-	seen := map[*codec.Plan]bool{nil: true}
+	seen := map[*codec.Plan]bool{nil: true} // nil is the Elem of a type without elements
 	var isActive func(*codec.Plan) bool
 	isActive = func(pl *codec.Plan) bool {
 		if seen[pl] {
@@ -331,6 +334,8 @@ func marshalWhole(v reflect.Value) ([]byte, error) {
 	if err != nil || v.Kind() != reflect.Struct {
 		return j, err
 	}
+	// inherited names the embedded field whose JSON equals the whole JSON. other names a further
+	// field with data.
 	inherited, other := "", ""
 	for f, x := range v.Fields() {
 		if f.Anonymous && valuejson.ImplementsMarshaler(f.Type) {

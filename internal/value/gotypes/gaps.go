@@ -15,8 +15,8 @@ import (
 )
 
 // A gap is a part of a type about which a JSON text says nothing, such as a field with the tag
-// `json:"-"`. This file looks for data in the gaps. Such data would be missing in a file, or would
-// be cleared by a set.
+// `json:"-"`. This file looks for data in the gaps. Such data would be missing in a JSON file that
+// a user exports, or would be cleared when the user sets the variable from JSON.
 
 // MayHaveGaps reports whether JSON can lack a part of a unit. It needs only the beginning of the
 // unit.
@@ -30,6 +30,7 @@ func MayHaveGaps(unit []byte) (may bool) {
 
 func mayHaveGaps(d codec.TypeDesc) bool {
 	if d.Kind == codec.Opaque {
+		// JSON shows all of a time, but need not show all of another opaque type.
 		return d.Pkg != "time"
 	}
 	return slices.ContainsFunc(d.Fields, func(f codec.FieldDesc) bool {
@@ -37,12 +38,12 @@ func mayHaveGaps(d codec.TypeDesc) bool {
 	})
 }
 
-// dataIn returns a test for search.find that finds data in a gap. The test skips the fields for
-// which the function ignores, which can be nil, returns true.
+// dataIn returns a test for search.find that finds data in a gap. The test skips each field for
+// which ignores returns true. ignores can be nil.
 func dataIn(gaps valuejson.Gaps, ignores func(part, jsonfields.Field[int]) bool) func(part) *codec.MismatchError {
 	type typeGaps struct {
 		fields  []jsonfields.Field[int]
-		isWhole bool
+		isWhole bool // the whole type is a gap
 	}
 	var known map[int]typeGaps
 	return func(p part) *codec.MismatchError {
@@ -89,6 +90,8 @@ func CheckShown(unit []byte, index int, j []byte, opt valuejson.MarshalOptions) 
 	// it.
 	emptied := lacking
 	if hasValues := len(bytes.Trim(j, "[]{},")) > 0; hasValues {
+		// This search looks only for a struct that JSON shows as {}. isPartial excludes all other
+		// gaps.
 		isPartial := func(p part, f jsonfields.Field[int]) bool {
 			return opt.Gaps != nil || isTagged(p, f) || codec.IsLibrary(p.desc().Pkg) || len(valuejson.Fields(p.typ, p.Shape)) > 0
 		}

@@ -66,6 +66,7 @@ func eachComponent(v reflect.Value, yield func(reflect.Value) bool) {
 			yield(f)
 		}
 	case reflect.Slice, reflect.Array, reflect.Map:
+		// Basic elements have no pointers.
 		if k := codec.ReflectKinds[v.Type().Elem().Kind()]; k <= codec.String {
 			return
 		}
@@ -133,8 +134,8 @@ func isStatic(q unsafe.Pointer) bool {
 	if max(a, b)-min(a, b) > maxExecutable {
 		return false
 	}
-	// The heap can be that near too. The runtime registers no cleanup for memory that it never
-	// frees.
+	// The heap can be that near too. For memory that the runtime never frees, AddCleanup returns
+	// the zero Cleanup.
 	cleanup := runtime.AddCleanup((*byte)(q), func(int) {}, 0)
 	cleanup.Stop()
 	return cleanup == runtime.Cleanup{}

@@ -15,8 +15,8 @@ import (
 // namespace marks the types whose Go form it holds. The checks in this file keep one form from
 // being read as the other.
 
-// InGoForm is the name of that mark. The functions Methods in the options of package valuejson
-// report it like a method of the type.
+// InGoForm is the name of that mark. Each function Methods in the options of package valuejson
+// reports the mark as if the type had a method with this name.
 const InGoForm = "InGoForm"
 
 // bypassedPrefix begins the package path of a type whose JSON methods the mode Exact has bypassed.
@@ -85,6 +85,8 @@ func storesGoForm(p part, to *codec.Plan) bool {
 	if isMarked {
 		return true
 	}
+	// Without a mark, the part has the Go form if it has the same name and fields as the target,
+	// and either belongs to a library or cannot be read back from JSON.
 	isSame := d.Name == to.Name && (to.Kind != codec.Struct || p.match(to).direct)
 	return isSame && (codec.IsLibrary(d.Pkg) || !p.survivesJSON())
 }

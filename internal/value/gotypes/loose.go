@@ -20,7 +20,7 @@ import (
 
 var bytesPlan = codec.PlanOfReflect(reflect.TypeFor[[]byte]())
 
-// InferUnit is Infer of the zero Mode.
+// InferUnit is Infer for clients that name no mode.
 func InferUnit(unit []byte) (data []byte, typ string, err error) { return unstated.Infer(unit) }
 
 // Infer converts the first root of a unit to the type that valuejson.InferJSON would choose. But
@@ -34,7 +34,8 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 		return nil, "", &codec.MismatchError{Reason: "the value has no type in JSON"}
 	}
 	if p.resolved().kind() == codec.Struct {
-		// This mode shows only the exported fields.
+		// Compare with the type that the exported fields alone would get, which are all that the
+		// mode unstated shows.
 		p.mode = unstated
 		exported := p.resolved().variableType()
 		hasNumbers := exported == valuejson.MapPlans[valuejson.IntPlan] || exported == valuejson.MapPlans[valuejson.FloatPlan]
@@ -52,6 +53,7 @@ func (m Mode) Infer(unit []byte) (data []byte, typ string, err error) {
 // The new type is any, and holds a map[string]any. With the type map[string]any, a cell such as
 // x["n"] == 1 would still compile, but would always be false.
 func (m Mode) Widen(typ string, unit []byte) (data []byte, wider string, err error) {
+	// ok reports whether typ is a map type with plain elements that Infer can choose.
 	ok := false
 	for _, narrow := range valuejson.MapPlans {
 		ok = ok || (narrow.ID == typ && narrow.Elem.Kind != codec.Interface)
@@ -102,8 +104,8 @@ func (p part) variableType() *codec.Plan {
 	return pl
 }
 
-// scalarType is valuejson.Document.ScalarType for a resolved part. fitsFloat is false for an
-// integer that a float64 cannot hold.
+// scalarType returns the predeclared type that a resolved part gets in a new variable, or any if it
+// is no scalar. fitsFloat is false for an integer that a float64 cannot hold.
 func (p part) scalarType() (pl *codec.Plan, fitsFloat bool) {
 	switch k := p.kind(); {
 	case p.isText():
@@ -144,7 +146,7 @@ func (p part) looseType() *codec.Plan {
 		return valuejson.MapPlans[valuejson.AnyPlan]
 	}
 	switch pl, fitsFloat := p.scalarType(); {
-	case !fitsFloat:
+	case !fitsFloat: // a json.Number keeps all digits
 		return valuejson.NumberPlan
 	case pl == valuejson.IntPlan:
 		return valuejson.FloatPlan
@@ -223,7 +225,7 @@ func (p part) survivesJSON() bool {
 		return p.lostInJSON(map[identity]bool{}, 0) == nil
 	}
 	pl := p.plan()
-	if pl.Encoding == nil || !p.IsSpecial(p.typ) {
+	if pl.Encoding == nil || !p.IsSpecial(p.typ) { // no method writes its JSON
 		return false
 	}
 	back := reflect.New(pl.Type)
@@ -252,6 +254,7 @@ func CheckJSON(unit []byte, index int) (err error) {
 	return nil
 }
 
+// lostInJSON is the recursive part of CheckJSON.
 func (p part) lostInJSON(seen map[identity]bool, depth int) *codec.MismatchError {
 	p = p.resolved()
 	switch {

@@ -8,8 +8,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// isPlainList reports whether a result of numbersType consists of nested slices around numbers, or
-// around arrays of numbers.
+// isPlainList reports whether a type consists of nested slices around numbers or bools, or around
+// arrays of these. It has no pointers and no interfaces.
 func isPlainList(rt reflect.Type) bool {
 	if rt.Kind() != reflect.Slice {
 		return false
@@ -28,7 +28,8 @@ func isPlainList(rt reflect.Type) bool {
 // bytes are stored as they lie in memory, so their rows need no copy.
 type listFiller struct {
 	// left is the number of stored bytes that it may still copy. They run out only if many rows
-	// share their memory. Decode keeps such rows shared, where copies could fill the machine.
+	// share their memory. Copies of such rows could fill the machine's memory, so Numbers then uses
+	// Decode, which keeps them shared.
 	left int
 }
 
@@ -40,7 +41,7 @@ func (f *listFiller) fill(p part, to reflect.Value) bool {
 	first, n := p.span()
 	elem := to.Type().Elem()
 	isLittleEndian := binary.NativeEndian.Uint16([]byte{1, 0}) == 1
-	if n > 0 && first.desc().Fixed && isLittleEndian {
+	if n > 0 && first.desc().Fixed && isLittleEndian { // the row can share the memory of the unit
 		stored := p.Data[first.at:first.end(n)]
 		to.Set(reflect.SliceAt(elem, unsafe.Pointer(&stored[0]), n))
 		return true

@@ -40,7 +40,7 @@ func Numbers(unit []byte, index int) (v reflect.Value, err error) {
 func numbersType(descs []codec.TypeDesc, t, depth int) reflect.Type {
 	d := &descs[t]
 	switch {
-	case d.Kind < codec.String:
+	case d.Kind < codec.String: // a bool or a number
 		return codec.BasicTypes[d.Kind]
 	case d.Kind == codec.Interface:
 		return codec.AnyType

@@ -20,6 +20,7 @@ type ownJSON struct {
 	seen  map[visit]bool
 }
 
+// visit identifies a pointer, slice or map that a search has followed.
 type visit struct {
 	p   uintptr
 	typ reflect.Type
@@ -28,9 +29,10 @@ type visit struct {
 // value reports whether v, or any value inside it, has a JSON method.
 func (o *ownJSON) value(v reflect.Value, depth int) bool {
 	t := v.Type()
-	if depth > codec.DefaultMaxDepth {
+	if depth > codec.DefaultMaxDepth { // too deep to tell, so assume a method
 		return true
 	}
+	// The type alone decides, unless the value can contain interfaces.
 	if own, held := o.typ(t); own || !held {
 		return own
 	}

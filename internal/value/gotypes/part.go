@@ -21,14 +21,14 @@ import (
 type openUnit struct {
 	valuejson.Writer
 	roots   int
-	mode    Mode // decides which fields named returns
+	mode    Mode // decides which fields the method named returns
 	planner codec.DescPlanner
 	members map[int][]member // by type number
 	matches map[typePair]*fieldMatch
-	copies  map[typePair]bool // see copiesTo
+	copies  map[typePair]bool // results of copiesTo
 
-	places   map[typePair][]place // see placesIn
-	versions map[typePair]bool    // see isVersionOf
+	places   map[typePair][]place // results of placesIn
+	versions map[typePair]bool    // results of isVersionOf
 }
 
 // typePair is a type of a unit, and the type that receives its values.
@@ -57,6 +57,7 @@ func openRoot(data []byte, index int, opt valuejson.MarshalOptions) part {
 
 // jsonPart returns a part that consists of JSON.
 func jsonPart(j []byte) part {
+	// No types in interfaces, and no further objects.
 	data := append(slices.Clone(jsonPartPlan.SingleTable().Header), 0, 0)
 	return openRoot(codec.AppendString(data, string(j)), 0, valuejson.MarshalOptions{})
 }
@@ -133,7 +134,8 @@ func (p part) content() part {
 	return p
 }
 
-// hasPointee reports whether p is a pointer to a value of the unit.
+// hasPointee reports whether p is a pointer to a value of the unit. A pointer with codec.TagStd has
+// only the name of a variable, such as io.EOF.
 func (p part) hasPointee() bool {
 	return p.kind() == codec.Pointer && !p.isNil() && p.read().Byte() != codec.TagStd
 }
@@ -169,8 +171,11 @@ type identity struct {
 	to  *codec.Plan // type that the value becomes
 }
 
+// identityAs returns the identity of a part that becomes a value of the type to, which can be nil.
 func (p part) identityAs(to *codec.Plan) identity {
-	if p.kind() == codec.Map && !p.isNil() { // an empty map has the offset of the next object
+	// A map is identified by its negated object number, because an empty map has the offset of the
+	// next object.
+	if p.kind() == codec.Map && !p.isNil() {
 		p.at = -p.ref().Object
 	}
 	return identity{part: p, to: to}
@@ -189,7 +194,7 @@ func (p part) span() (first part, n int) {
 	case r.Tag == codec.TagWhole:
 		p.Offset, capacity = p.Objects[r.Object].Offset, p.Objects[r.Object].Count
 	case p.Descs[d.Elem].MinSize == 0:
-		capacity = maxSentBytes
+		capacity = maxSentBytes // elements without bytes have no array
 	}
 	if r.Len > min(capacity, maxSentBytes) {
 		p.Fail("a slice of %d elements where there are %d", r.Len, capacity)
@@ -267,6 +272,7 @@ func membersOf(pl *codec.Plan) (list []member) {
 		list = append(list, member{Field: f})
 	}
 	var addHidden func(outer []*codec.Plan, path []int, prefix string)
+	// outer has the struct and the embedded structs that lead to the current one.
 	addHidden = func(outer []*codec.Plan, path []int, prefix string) {
 		for i, f := range outer[len(outer)-1].Fields {
 			if len(list) > codec.MaxTypes {
@@ -280,12 +286,13 @@ func membersOf(pl *codec.Plan) (list []member) {
 			}
 			isListed := slices.ContainsFunc(list, func(x member) bool { return slices.Equal(x.Path, m.Path) })
 			switch {
+			// These fields are in JSON already, have no data, or are excluded by their tags.
 			case isListed, f.Name == "_", inner.Pkg == "sync", reflect.StructTag(f.Tag).Get("json") == "-":
 			case f.Embedded && len(inner.Fields) > 0 && !slices.Contains(outer, inner):
 				addHidden(append(outer, inner), m.Path, prefix+f.Name+".")
 			default:
 				if slices.ContainsFunc(list, func(x member) bool { return strings.EqualFold(x.Name, m.Name) }) {
-					m.Name = prefix + f.Name
+					m.Name = prefix + f.Name // the name is taken, so use a path such as ".Base.id"
 				}
 				list = append(list, m)
 			}
@@ -295,8 +302,8 @@ func membersOf(pl *codec.Plan) (list []member) {
 	return list
 }
 
-// findMember returns the member that receives a value, or nil. Only the names of JSON match in any
-// case.
+// findMember returns the member that receives a value, or nil. The names that JSON has also match
+// in another letter case, but hidden names do not.
 func findMember(list []member, x namedPart) *member {
 	i := slices.IndexFunc(list, func(m member) bool { return m.Name == x.name })
 	if i < 0 {
@@ -328,6 +335,7 @@ func (p part) named() (list []namedPart) {
 	}
 	members := cached(&p.members, p.typ, func() []member { return membersOf(p.plan()) })
 	list = make([]namedPart, 0, len(members))
+	// The hidden members come last, so the first one is hidden only if all are.
 	needsHidden := len(members) > 0 && members[0].hidden
 	for _, m := range members {
 		x := p.member(m.Path)
@@ -338,7 +346,7 @@ func (p part) named() (list []namedPart) {
 		if m.Name == "loc" && x.isUTCZone() {
 			continue
 		}
-		if m.Quoted && !x.isNil() {
+		if m.Quoted && !x.isNil() { // the tag has the option ",string"
 			x = jsonPart(plainjson.AppendText(nil, x.json()))
 		}
 		needsHidden = needsHidden || (m.hidden && p.mode != unstated && !x.isZero())

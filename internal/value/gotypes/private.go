@@ -16,6 +16,7 @@ import (
 // unexported field is data, or a cache, a secret or a dependency of its process. So it refuses such
 // a field in the user's own types. The user cannot tag the fields of a library, so those travel.
 
+// isPrivateField reports whether a field is unexported and not embedded.
 func isPrivateField(name string, embedded bool) bool { return !embedded && !token.IsExported(name) }
 
 // EncodeAndWarn is Encode for a client. Without a declaration, it returns a *codec.MismatchError if
@@ -54,12 +55,12 @@ func (m Mode) EncodeAndWarn(v reflect.Value, warn func(message string)) ([]byte,
 // privateSearch looks for unexported data in the parts of a value that the mode Loose sends.
 type privateSearch struct {
 	stack   []plannedValue
-	seen    map[visit]int // the number of visited elements
-	suspect map[*codec.Plan]bool
-	fields  map[reflect.Type][]reflect.StructField // see guardedFields
+	seen    map[visit]int                          // for each reference, the number of visited elements
+	suspect map[*codec.Plan]bool                   // results of isSuspect
+	fields  map[reflect.Type][]reflect.StructField // results of guardedFields
 }
 
-// plannedValue is a value with its sent plan.
+// plannedValue is a value with the plan that would encode it.
 type plannedValue struct {
 	reflect.Value
 	plan *codec.Plan
@@ -109,6 +110,7 @@ func (s *privateSearch) guardedFields(sent *codec.Plan) []reflect.StructField {
 func isOwnPackage(pkg string) bool {
 	modules := linkedModules()
 	host, _, _ := strings.Cut(pkg, "/")
+	// In a test, a package with a domain in its path is the user's only below the main module.
 	if len(modules) == 1 && modules[0].Path != "" && strings.Contains(host, ".") {
 		return strings.HasPrefix(strings.TrimSuffix(pkg, "_test")+"/", modules[0].Path+"/")
 	}

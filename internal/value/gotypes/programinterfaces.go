@@ -29,7 +29,8 @@ func (t *programTypes) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect
 		return nil, v, nil
 	}
 	if !t.used[p] {
-		t.used, t.decls = maps.Clone(t.used), slices.Clip(t.decls) // other receivers share them
+		// Copy before the write, because other receivers share both.
+		t.used, t.decls = maps.Clone(t.used), slices.Clip(t.decls)
 		t.use(p)
 	}
 	return codec.CompiledType{Plan: p}, v, nil
@@ -54,6 +55,7 @@ func (t *programTypes) planOfHeld(rt reflect.Type) (*codec.Plan, error) {
 	for base.Name() == "" && (base.Kind() == reflect.Pointer || base.Kind() == reflect.Slice) {
 		base = base.Elem()
 	}
+	// atStart has the types that every process of the program declares when it starts.
 	isOwn := t.atStart.plans[base] != nil && t.atStart.plans[base].Pkg == codec.DeclaredPath
 	if !isOwn && isPlainContent(codec.PlanOfReflect(rt)) {
 		return nil, nil

@@ -18,20 +18,22 @@ import (
 type programTypes struct {
 	importable []string // packages of cells
 	reserved   []string // names of the variables
-	instances  []string // the instances of generic types that have the names which cells give them
+	// instances of generic types, such as Series_Point, that are stored under a cell's name for
+	// them, such as Series[main.Point].
+	instances  []string
 	plans      map[reflect.Type]*codec.Plan
-	unfinished map[*codec.Plan]*codec.Plan
-	declared   map[string]*codec.Plan // by their names in the namespace
-	used       map[*codec.Plan]bool
-	decls      []schema.Decl // of the used types
-	globals    globals       // pointers that are refused
-	shared     globals       // pointers that get a warning
+	unfinished map[*codec.Plan]*codec.Plan // the plans that the current call of planOf has built
+	declared   map[string]*codec.Plan      // by their names in the namespace
+	used       map[*codec.Plan]bool        // the types that the namespace must declare
+	decls      []schema.Decl               // of the used types
+	globals    globals                     // pointers that are refused
+	shared     globals                     // pointers that get a warning
 
 	receiver reflect.Type                     // the receiver's struct while it is being planned, and otherwise nil
 	onlyCopy bool                             // plan every type by its fields, as a trial for canCopy
 	started  bool                             // the receiver is planned, so further types come from values in interfaces
 	atStart  *programTypes                    // the types that every process knows
-	linked   func() map[string][]reflect.Type // see indexLinked
+	linked   func() map[string][]reflect.Type // the types of the executable by their ids
 	held     map[reflect.Type]*codec.Plan     // results of planOfHeld
 	warnings map[string]bool                  // by their texts; true until TakeWarnings has returned them
 }
@@ -90,7 +92,7 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 		p.Encoding = selfEncoding(rt, func() bool { return !t.canCopy(rt) })
 	}
 	if p.Encoding != nil {
-		p.Kind = codec.String
+		p.Kind = codec.String // a type that stores itself is a string in the namespace
 	}
 	p.Reason = t.obstacle(p)
 	if p.Reason != "" {
@@ -109,8 +111,8 @@ func (t *programTypes) build(rt reflect.Type) *codec.Plan {
 }
 
 // needsChecksum reports whether a name would be ambiguous. All processes plan the receiver in the
-// same order, so there the first type keeps the name. They meet the types in interfaces in any
-// order.
+// same order, so there the first type keeps the name. But processes meet the types in interfaces in
+// any order, so each of these gets a checksum if the executable has a second type with its name.
 func (t *programTypes) needsChecksum(name string) bool {
 	if t.started {
 		return len(t.linked()[codec.DeclaredPath+"."+name]) > 1
@@ -134,7 +136,9 @@ func isAtomicPointer(rt reflect.Type) bool {
 // keptFields returns the stored fields of a struct.
 func keptFields(rt reflect.Type) []reflect.StructField {
 	fields := slices.DeleteFunc(codec.StoredFields(rt), isLeftOut)
-	if isAtomicPointer(rt) { // its blank first field has the true type of its unsafe.Pointer
+	// The blank first field of an atomic.Pointer[T] has the type [0]*T, and so reveals the true
+	// type of its unsafe.Pointer.
+	if isAtomicPointer(rt) {
 		fields[0].Type = rt.Field(0).Type.Elem()
 	}
 	return fields
@@ -278,9 +282,9 @@ func (t *programTypes) underlying(p *codec.Plan) string {
 	return codec.KindNames[p.Kind]
 }
 
-// hasCacheBelow reports whether a used struct other than the given one has a field that could keep
-// data of a failed call. Blank fields and the state of a protobuf message are not stored either,
-// but have no such data.
+// hasCacheBelow reports whether a used struct other than top has a cache: a field that is not
+// stored, and so could keep data of a failed call. Blank fields and the state of a protobuf message
+// are not stored either, but have no such data.
 func (t *programTypes) hasCacheBelow(top *codec.Plan) bool {
 	isCache := func(f reflect.StructField) bool { return f.Name != "_" && isLeftOut(f) }
 	for p := range t.used {

@@ -36,7 +36,8 @@ func NewReceiver(rt reflect.Type, others []reflect.Type, importable []string, li
 }
 
 // WithInstances returns a zero struct of the same type that stores some instances of generic types
-// as a cell does. names is schema.Binding.Instances.
+// as a cell does. names has the instances whose generic types the namespace keeps, as in
+// schema.Binding.Instances.
 func (r *Receiver) WithInstances(names []string) (*Receiver, error) {
 	t := newProgramTypes(r.types.importable, nil)
 	t.instances = names
@@ -64,8 +65,10 @@ func newReceiver(rt reflect.Type, others []reflect.Type, t *programTypes, lim co
 		v := settable(r.Pointer.Elem().FieldByIndex(kept[i].Index))
 		r.Roots = append(r.Roots, codec.Root{Name: f.Name, Type: codec.CompiledType{Plan: f.Plan}, Value: v})
 	}
-	r.Roots, _ = codec.SortRoots(r.Roots)  // cannot fail, because the names of fields differ
-	r.schema.Instances = r.findInstances() // only now, because a type in an interface is stored before the namespace learns of it
+	r.Roots, _ = codec.SortRoots(r.Roots) // cannot fail, because the names of fields differ
+	// Instances are listed only once, because a type in an interface is stored before the namespace
+	// learns of that type.
+	r.schema.Instances = r.findInstances()
 	r.schema = r.declarations()
 	return r, nil
 }
@@ -114,6 +117,7 @@ func (r *Receiver) declarations() schema.Receiver {
 		}
 		s.OwnJSON = append(s.OwnJSON, d.Name)
 		if !codec.StoresItself(p) && isSettable(p.Type) {
+			// A second mark lets JSON set the values of this type.
 			s.OwnJSON = append(s.OwnJSON, d.Name+settableSuffix)
 		}
 	}
@@ -134,6 +138,7 @@ func (r *Receiver) Decode(u codec.Unit, adopt bool) (err error) {
 	}
 	err = r.Tracker.Decode(r.Codec, u.Data, roots)
 	if err != nil {
+		// The stored types may be other versions of the fields' types.
 		switch converted, refusal := r.convert(u.Data, roots, adopt); {
 		case refusal != nil:
 			return refusal

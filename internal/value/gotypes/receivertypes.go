@@ -41,11 +41,12 @@ func (r *Receiver) findInterfaces() (list []schema.Interface) {
 	return list
 }
 
-// findImplementations returns schema.Interface.Holds.
+// findImplementations returns the names of the declared types that implement an interface. A name
+// begins with "*" if only the pointer does.
 func (r *Receiver) findImplementations(iface reflect.Type) (names []string) {
 	for _, d := range r.types.decls {
 		switch p := r.types.declared[d.Name]; {
-		case p == r.plan, p.Kind == codec.Interface:
+		case p == r.plan, p.Kind == codec.Interface: // the receiver and other interfaces are not listed
 		case p.Type.Implements(iface):
 			names = append(names, d.Name)
 		case reflect.PointerTo(p.Type).Implements(iface):

@@ -18,8 +18,8 @@ import (
 // CellResult has the forms in which the result of a cell reaches a client. Each can be empty.
 type CellResult struct {
 	JSON  []byte
-	Unit  []byte // if JSON lacks something; workers of release 0.11 send none
-	Shown []byte // from valuejson.Display
+	Unit  []byte // is set if JSON lacks something; workers of release 0.11 send none
+	Shown []byte // JSON for people, from valuejson.Display; it includes unexported fields
 }
 
 // Decode sets the variable that v points to. A variable with the structure of the result gets it
@@ -50,6 +50,7 @@ func (r CellResult) Decode(v any) error {
 	isForeign := func(name string) bool { return !slices.Contains(declared, name) }
 	asGo := valuejson.MarshalOptions{Methods: func(name, method string) bool { return method == InGoForm && slices.Contains(withMethods, name) }}
 	plain, _ := valuejson.Marshal(r.Unit, 0, valuejson.MarshalOptions{Result: true}) // nil after an error
+	// plain is the JSON of the unit, and whole also has the unexported fields.
 	whole := sync.OnceValue(func() []byte {
 		j, err := valuejson.Marshal(r.Unit, 0, valuejson.MarshalOptions{Unexported: true, Result: true})
 		if err != nil { // an unexported field can close a cycle
@@ -60,6 +61,8 @@ func (r CellResult) Decode(v any) error {
 	// If the unit gives another JSON than the worker has sent, the cell's methods have written that
 	// JSON.
 	byMethods := len(r.JSON) > 0 && !bytes.Equal(plain, r.JSON) && !bytes.Equal(whole(), r.JSON)
+	// A variable without JSON methods then gets the output of those methods, unless JSON loses
+	// data.
 	wantsTheirForm := byMethods && len(withMethods) == 0 && CheckJSON(r.Unit, 0) == nil
 
 	root := codec.Root{Value: to.Elem()}
@@ -149,11 +152,12 @@ func (s *search) unfilled(p part, to *codec.Plan, depth int) *codec.MismatchErro
 	p = p.content()
 	isRepeated := func() bool { return valuejson.AcceptsNull(p.kind()) && !s.isNew(p) }
 	switch {
+	// These values have no fields to compare.
 	case depth > codec.MaxJSONDepth, p.isNil(), to.Kind == codec.Interface, valuejson.ImplementsUnmarshaler(to.Type):
-	case to.Elem != nil && to.Elem.Kind <= codec.String:
+	case to.Elem != nil && to.Elem.Kind <= codec.String: // basic elements have no fields
 	case to.Kind == codec.Pointer:
 		return s.unfilled(p, to.Elem, depth+1)
-	case isRepeated():
+	case isRepeated(): // already compared
 	case p.hasPointee():
 		return s.unfilled(p.pointee(), to, depth+1)
 	case p.hasNames() && to.Kind == codec.Struct:
@@ -192,7 +196,9 @@ func (s *search) unfilledField(p part, to *codec.Plan, depth int) *codec.Mismatc
 	}
 	for i, m := range members {
 		mayMeanIt := func(x namedPart) bool { return x.hidden || jsonfields.HaveSameWords(x.name, m.Name) }
-		isOwnState := m.hidden && !members[0].hidden && !slices.ContainsFunc(unread, mayMeanIt) // such as a cache
+		// A hidden field beside exported ones may stay empty, as a cache does, unless an unread
+		// name may mean it.
+		isOwnState := m.hidden && !members[0].hidden && !slices.ContainsFunc(unread, mayMeanIt)
 		isOptional := m.OmitEmpty || m.OmitZero || m.Type.Kind == codec.Pointer || isOwnState
 		if len(unread) > 0 && !isOptional && !slices.Contains(filled, &members[i]) {
 			const reason = "%q fills no field of %v, and nothing fills its field %s: use the names of the result, " +

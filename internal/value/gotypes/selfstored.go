@@ -39,7 +39,8 @@ var binaryFormat = selfFormat{
 }
 
 // selfEncoding returns the encoding with which a type stores itself, or nil if its fields are
-// stored. It calls fieldsFail only for a type that has the choice.
+// stored. fieldsFail reports whether the fields cannot be stored. It is called only for a type that
+// could store itself.
 func selfEncoding(rt reflect.Type, fieldsFail func() bool) *codec.Encoding {
 	switch {
 	case codec.IsMessage(rt) && fieldsFail():
@@ -69,7 +70,8 @@ func hasOwnBinaryMethods(rt reflect.Type) bool {
 	return rt.Kind() != reflect.Struct || !slices.ContainsFunc(codec.StoredFields(rt), lendsMethod)
 }
 
-// asksForBinary reports whether a struct leaves a field to its methods.
+// asksForBinary reports whether a struct has a field with the tag `farm:"binary"`, which asks farm
+// to store the struct with its MarshalBinary.
 func asksForBinary(rt reflect.Type) bool {
 	isTagged := func(f reflect.StructField) bool { return f.Tag.Get("farm") == "binary" }
 	return rt.Kind() == reflect.Struct && slices.ContainsFunc(codec.StoredFields(rt), isTagged)
@@ -159,6 +161,7 @@ func (s *sentPlanner) selfStoredPlan(from *codec.Plan) *codec.Plan {
 	if o == nil {
 		return nil
 	}
+	// bypassedPrefix makes the namespace mark the type with InGoForm.
 	pl := &codec.Plan{Kind: codec.String, ID: from.ID, Pkg: bypassedPrefix + from.Pkg, Name: from.Name, Type: from.Type, Encoding: o}
 	if s.byFields != nil && storesItselfUnasked(pl) && s.byFields(from) {
 		return nil
@@ -178,6 +181,7 @@ func (s *sentPlanner) isUndeclarable(pl *codec.Plan, seen map[*codec.Plan]bool) 
 		return true
 	case codec.IsLibrary(pl.Pkg), pl.ID == "any", pl.ID == "error":
 		return false
+	// The kinds after Interface are functions, channels, and opaque and refused types.
 	case pl.Kind >= codec.Interface, pl.Kind == codec.UnsafePointer:
 		return true
 	}

@@ -96,10 +96,11 @@ func encodeMostByFields(v reflect.Value) (data []byte, chosen []reflect.Type, er
 		return data, candidates, err
 	}
 	data, err = Exact.encode(v, Exact.sentPlan)
-	if len(candidates) == 1 {
+	if len(candidates) == 1 { // the only candidate has just failed
 		return data, nil, err
 	}
-	for _, rt := range candidates { // a bitmap that needs its methods must not cost the order beside it any field
+	// Try each type alone: one type that needs its methods must not force the others to use theirs.
+	for _, rt := range candidates {
 		better, refusal := encode(func(pl *codec.Plan) bool { return pl.Type == rt || slices.Contains(chosen, pl.Type) })
 		if refusal == nil {
 			data, chosen, err = better, append(chosen, rt), nil
@@ -165,7 +166,8 @@ func isFilled(v reflect.Value) bool {
 	return !v.IsZero()
 }
 
-// lacksText reports whether a type that can store itself has arrived as its fields.
+// lacksText reports whether a type that can store itself has arrived as its fields: the unit
+// describes no string type with its name.
 func (p part) lacksText(pl *codec.Plan) bool {
 	return !slices.ContainsFunc(p.Descs, func(d codec.TypeDesc) bool { return d.Kind == codec.String && d.Name == pl.Name })
 }
@@ -189,6 +191,8 @@ func (m Mode) decodeSelfStored(c codec.Codec, p part, to codec.Root, warn func(s
 		to.Type = codec.CompiledType{Plan: pl}
 		err = m.decode(c, p, to, warn)
 	}
+	// Expect strings for all types that can store themselves, or else for those that the unit has
+	// as strings.
 	if codec.Caught(func() { decodeAs(sent) }) != nil {
 		decodeAs(planByFields(own, p.lacksText))
 	}

@@ -14,15 +14,15 @@ import (
 )
 
 // The mark InGoForm means that a type has JSON methods which only its program can run. JSON cannot
-// change a value of such a type, because a 13 could be the stored number or the output of the
-// method. Many types with JSON methods have no such doubt: an enum writes names, so a number can
-// only be its stored form. Only the program can tell. So it asks for a second mark, such as
-// StatusSettableInGoForm.
+// change a value of such a type, because it is ambiguous: for "type Cents int64", whose methods use
+// dollars, 13 could be cents or dollars. Many types with JSON methods have no such doubt: an enum
+// writes names, so a number can only be its stored form. Only the program can tell. So it asks for
+// a second mark, such as StatusSettableInGoForm.
 
 // settableSuffix follows the name of a type in that mark.
 const settableSuffix = "Settable"
 
-// settablePrefix is bypassedPrefix for a type that gets both marks.
+// settablePrefix begins the package path with which a type that gets both marks is sent.
 const settablePrefix = bypassedPrefix + "settable.json/"
 
 // bypassedPath returns the package path with which the mode Exact sends a type that has JSON

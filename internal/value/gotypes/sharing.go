@@ -16,7 +16,7 @@ import (
 // keeper is the part of a receiver or variable that holds a value.
 type keeper struct {
 	field  string
-	number int          // counts the enclosing value that stores itself, from 1; 0 outside such values
+	number int          // identifies the enclosing value that stores itself, from 1; 0 outside such values
 	typ    reflect.Type // of that value
 }
 
@@ -35,8 +35,8 @@ type typedPointer struct {
 	typ     reflect.Type
 }
 
-// checkSharing searches the first values of each field. It does nothing unless some type stores
-// itself.
+// checkSharing searches up to maxSharedValues values of each field for pointers with two keepers.
+// It does nothing unless some type stores itself.
 func (r *Receiver) checkSharing() {
 	for p := range r.types.used {
 		if !codec.StoresItself(p) {
@@ -147,7 +147,7 @@ func (c *sharingCheck) checkKeeper(pointer reflect.Value, by keeper) bool {
 	}
 	inBoth := by.number > 0 && other.number > 0
 	switch {
-	case other.number == by.number, c.storesItself(target):
+	case other.number == by.number, c.storesItself(target): // no warning is needed
 	case inBoth && target.PkgPath() != c.ownPackage: // the values of a library can share its tables
 	default:
 		c.warn("a *" + target.String() + " in " + by.field + " is also in " + other.field + ", but " +

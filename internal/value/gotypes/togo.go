@@ -33,6 +33,8 @@ func ToGo(data []byte, index int, v any, opt valuejson.MarshalOptions) error {
 	if errors.Is(err, errTooManyCopies) {
 		err = (&goSetter{sharesSlices: true}).root(data, index, to.Elem(), opt)
 	}
+	// Only a cell can call the JSON method of a cell's type. If that JSON would lose data anyway,
+	// and the variable has the same structure, copy the fields.
 	_, needsMethod := errors.AsType[*codec.MethodError](err)
 	if root := (codec.Root{Value: to.Elem()}); needsMethod && HasStructure(data, root) && CheckJSON(data, index) != nil {
 		return Exact.Decode(codec.Codec{}, data, index, root)
@@ -73,7 +75,7 @@ func (m Mode) Elements(unit []byte, index int, slice reflect.Type, opt valuejson
 type goSetter struct {
 	shared map[identity]reflect.Value // pointers, maps and slices that were made
 	types  map[reflect.Type]goType
-	filled map[visit]bool    // see isFilled
+	filled map[visit]bool    // the existing pointers and maps whose targets have received a part
 	open   map[identity]bool // slices that are being filled, and so can contain themselves
 	depth  int
 
@@ -109,6 +111,7 @@ func omitsSometimes(tag string) bool {
 func (g *goSetter) root(data []byte, index int, to reflect.Value, opt valuejson.MarshalOptions) (err error) {
 	defer codec.RecoverError(&err)
 	p := openRoot(data, index, opt)
+	// A variable of another type than error gets the JSON of an error, which is usually its text.
 	if p.desc().Name == "error" && to.Type() != codec.ErrorType {
 		return json.Unmarshal(p.read().ErrorJSON(p.typ), to.Addr().Interface())
 	}
@@ -202,6 +205,7 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 	if g.private {
 		g.detach(t, to)
 	}
+	// special means that a method writes the JSON of the part.
 	special := x.IsSpecial(x.typ)
 	switch {
 	case x.kind() == codec.Opaque && x.copiesTo(t.Plan), x.kind() <= codec.String && t.whole && !special && x.copiesTo(t.Plan):
@@ -217,6 +221,8 @@ func (g *goSetter) set(p part, to reflect.Value) error {
 		return g.setPointer(x, t.Plan, to)
 	case x.hasPointee():
 		return g.set(x.pointee(), to)
+	// A struct whose JSON comes from an embedded standard type, such as a time, is set field by
+	// field.
 	case special && x.inheritsStdMethod() && t.Kind == codec.Struct && x.match(t.Plan).direct:
 	case special, t.unmarshals && !storesGoForm(x, t.Plan):
 		return setByText(x, to)
@@ -250,7 +256,8 @@ func setByText(p part, to reflect.Value) error {
 // precisionFor returns a precision with which a big.Float keeps all digits of a JSON text, or 0 if
 // its default does.
 func precisionFor(j []byte) uint {
-	const defaultDigits, bitsPerDigit = 21, 4 // 64 bits never print more digits
+	// The default precision of 64 bits never prints more than 21 digits.
+	const defaultDigits, bitsPerDigit = 21, 4
 	mantissa, _, _ := strings.Cut(string(j), "e")
 	digits := len(strings.Trim(strings.Replace(mantissa, ".", "", 1), `"-0`))
 	if digits <= defaultDigits {
@@ -339,6 +346,7 @@ func (g *goSetter) isFilled(reference reflect.Value) bool {
 // setInterface gives an empty interface the type that json.Unmarshal would choose, if that type
 // holds the value.
 func (g *goSetter) setInterface(p part, to reflect.Value) error {
+	// As in json.Unmarshal, an interface that holds a pointer keeps it, and its target is set.
 	if old := to.Elem(); old.Kind() == reflect.Pointer && !old.IsNil() && to.Type() != codec.ErrorType {
 		return g.set(p, old.Elem())
 	}
@@ -372,7 +380,7 @@ func (g *goSetter) setList(p part, t *codec.Plan, to reflect.Value) error {
 		if keepsSharing && g.reuse(id, to) {
 			return nil
 		}
-		if g.shared[id].IsValid() {
+		if g.shared[id].IsValid() { // this is a further copy of the part
 			g.copied += n * int(t.Elem.Size)
 		}
 		if g.copied > maxCopiedBytes {
@@ -408,6 +416,8 @@ func (p part) hasSpecial() bool {
 }
 
 func (g *goSetter) setStruct(p part, t *codec.Plan, to reflect.Value) error {
+	// The presence bits of this protobuf message have moved, and only the converter translates
+	// them.
 	if t.IsMessage && p.plan().FieldIndex(codec.PresenceField) >= 0 && !codec.NamesKeepMeaning(p.plan(), t) {
 		return Exact.decode(codec.Codec{}, p, codec.Root{Value: to}, nil)
 	}
@@ -423,6 +433,7 @@ func (g *goSetter) setStruct(p part, t *codec.Plan, to reflect.Value) error {
 		if m == nil {
 			continue
 		}
+		// Follow the path through the embedded structs, and allocate those behind nil pointers.
 		f, place := codec.Field{Plan: t}, to
 		for _, i := range m.Path {
 			inner := f.Plan

@@ -18,8 +18,8 @@ type Description struct {
 	Package string   // import path
 	Structs []Struct // sorted by name
 	Types   []Type   // the first one stands for no type
-	// Flags has the settings of which the farm gets only the effect, such as "--file rates.csv".
-	// The client adds them.
+	// Flags has command-line settings such as "--file rates.csv", of which the farm otherwise gets
+	// only the effect. The client adds them.
 	Flags []string `json:",omitempty"`
 	// Inspected reports whether the client has set Struct.Removes and Field.Hazard. Releases up to
 	// 0.11 do not.
@@ -129,7 +129,8 @@ type Type struct {
 	Former []Ref `json:",omitempty"`
 
 	Holds []Ref `json:",omitempty"` // the named types that implement an interface, or else their pointers
-	// Use belongs to a named type that an interface can hold. The client adds it.
+	// Use tells why the executable contains a named type that an interface can hold. The client
+	// adds it.
 	Use Use `json:",omitempty"`
 
 	// Package is the import path of a named number, string or bool outside the standard library.
@@ -140,7 +141,8 @@ type Type struct {
 	Constants []Constant `json:",omitempty"`
 }
 
-// Held returns the named type of an element of Type.Holds.
+// Held returns the named type of an element of Type.Holds. An element without an ID is a pointer to
+// that type.
 func (d *Description) Held(held Ref) Ref {
 	if t := d.Types[held]; t.ID == "" {
 		return t.Elem
@@ -186,7 +188,8 @@ type Field struct {
 	Embedded bool `json:",omitempty"`
 	// Open marks an embedded struct whose fields can move out of it in a later version.
 	Open bool `json:",omitempty"`
-	// EmbedsPointer marks an embedded pointer in a program that follows a new name of its type.
+	// EmbedsPointer marks an embedded pointer whose value the program keeps when its type is
+	// renamed, as from *Base to *Core.
 	EmbedsPointer bool `json:",omitempty"`
 	// Hazard tells why the code would misread the field in another process, and names the remedy.
 	// The client adds it.

@@ -59,7 +59,7 @@ func Imported(pkg, name string) string { return separator + pkg + " " + name + s
 // Source returns the type, with each placeholder replaced by the result of qualify.
 func (d Decl) Source(qualify func(pkg, name string) string) string {
 	parts := strings.Split(d.Type, separator)
-	for i := 1; i < len(parts); i += 2 {
+	for i := 1; i < len(parts); i += 2 { // each second part lies between two separators
 		pkg, name, _ := strings.Cut(parts[i], " ")
 		parts[i] = qualify(pkg, name)
 	}
@@ -71,8 +71,9 @@ type Binding struct {
 	Types map[string]string // of the variables, by the names of the fields
 	New   []string          // fields that the namespace's declaration of the struct lacks
 	Gone  []string          // fields of that declaration that the struct lacks, and whose variables are not zero
-	// IsPartial reports that fields of a guarded Receiver are gone. The declaration then stays as
-	// it is, so that the namespace still knows these fields after a call of older code.
+	// IsPartial reports that a Receiver with Guarded lacks some fields that the namespace has. The
+	// declaration then stays as it is, so that the namespace still knows these fields after a call
+	// of older code.
 	IsPartial bool `json:",omitempty"`
 	// Instances has the names of the Instances whose generic types stay. The program must store
 	// them as a cell does.

@@ -91,6 +91,8 @@ var readsMaps = sync.OnceValue(func() bool {
 		return false
 	}
 	type large [maxInlineSize/8 + 1]int
+	// Test a map with several tables, and a map whose keys and elements are too large for its
+	// slots.
 	return hasLayout(func(i int) (int16, int) { return int16(i), -i }, 1200) &&
 		hasLayout(func(i int) (large, large) { return large{i}, large{1, i} }, 20)
 })
@@ -114,7 +116,7 @@ func hasLayout[K, V comparable](entry func(int) (K, V), n int) bool {
 		return false
 	}
 	for i := range n {
-		if i <= groupSlots+1 && !agrees() {
+		if i <= groupSlots+1 && !agrees() { // each size up to the first table
 			return false
 		}
 		key, elem := entry(i)
@@ -129,7 +131,8 @@ func hasLayout[K, V comparable](entry func(int) (K, V), n int) bool {
 	return afterDeletes && agrees()
 }
 
-// typeWord returns the place of the address of the runtime's description in a type.
+// typeWord returns the data word of the interface *t, which points to the runtime's description of
+// the type.
 func typeWord(t *reflect.Type) *unsafe.Pointer { return &(*[2]unsafe.Pointer)(unsafe.Pointer(t))[1] }
 
 // findLayout reads a layout from the struct type that the runtime has for the groups of a map. It
@@ -140,7 +143,7 @@ func findLayout(rt reflect.Type) *mapLayout {
 	if described.key != *typeWord(&key) || described.elem != *typeWord(&elem) {
 		return nil
 	}
-	*typeWord(&group) = described.group
+	*typeWord(&group) = described.group // turns group into the reflect.Type of the groups
 	if group.Kind() != reflect.Struct || group.NumField() != 2 {
 		return nil
 	}

@@ -21,10 +21,10 @@ type mapWatch struct {
 // tableRecord describes the entries that a table had.
 type tableRecord struct {
 	sum   uint64
-	slots []uint16 // a table has at most 1024
-	sums  []uint64 // of the key and the element
+	slots []uint16 // the numbers of the used slots; a table has at most 1024
+	sums  []uint64 // for each entry, the hash of its key and its element
 	keys  []byte   // a copy of the memory of the keys; the pins keep their strings alive
-	pins  pins
+	pins  pins     // keep the strings and other immutable values alive whose addresses were hashed
 }
 
 // recordedEntry is an entry in a tableRecord.
@@ -100,7 +100,7 @@ func (w *mapWatch) written(h *memoryHash, lim codec.Limits, limit int) (keys [][
 		if err != nil {
 			return nil, false
 		}
-		runtime.KeepAlive(e.table) // its pins
+		runtime.KeepAlive(e.table) // its pins keep the strings of the copied key alive
 		keys = append(keys, key)
 	}
 	slices.SortFunc(keys, bytes.Compare)

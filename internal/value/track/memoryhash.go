@@ -43,7 +43,8 @@ func (h *memoryHash) add(p unsafe.Pointer, size uintptr) {
 	h.collected = append(h.collected, bytesAt(p, size)...)
 }
 
-// mix uses maphash.Comparable, because maphash.Bytes starts again after each 128 bytes.
+// mix adds bytes to the hash. It uses maphash.Comparable, because maphash.Bytes starts again after
+// each 128 bytes.
 func (h *memoryHash) mix(b []byte) {
 	type link struct {
 		before uint64
@@ -168,8 +169,8 @@ func (s *pins) add(pl *codec.Plan, first unsafe.Pointer, n int) {
 		case codec.String:
 			s.keep(unsafe.Pointer(unsafe.StringData(*(*string)(p))))
 		case codec.Interface:
-			s.keep((*[2]unsafe.Pointer)(p)[1])
-		case codec.Opaque:
+			s.keep((*[2]unsafe.Pointer)(p)[1]) // the data word of the interface
+		case codec.Opaque: // a time.Time is the only opaque type with a pin
 			s.keep(unsafe.Pointer((*time.Time)(p).Location()))
 		case codec.Array:
 			s.add(pl.Elem, p, pl.Len)

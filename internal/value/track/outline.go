@@ -61,7 +61,9 @@ type piece struct {
 // edge is a reference from one object to another.
 type edge struct {
 	from, to int32
-	skipped  int32 // 0 for a whole object; n for a slice that has an array from element n on; or otherPart
+	// skipped is 0 for a reference to a whole object, n for a slice that reaches from element n to
+	// the end of its array, and otherwise otherPart.
+	skipped int32
 }
 
 // otherPart marks a reference to a part of an object that is not the end of an array.
@@ -87,13 +89,15 @@ func newOutline(u codec.Unit, engine codec.Engine, placed codec.Placement) *outl
 	for range u.Names {
 		r.Uint()
 	}
+	// The front follows: the number of the types in interfaces, these types, and the number of
+	// objects.
 	o.front.at = r.Offset
 	r.Uint()
 	r.Bytes(len(types.Data))
 	r.Uint()
 	o.front.length = r.Offset - o.front.at
 
-	heads := r
+	heads := r // a second reader, which stays at the table of objects
 	o.skipHeads(&r, 0, len(objects))
 	s := scanner{outline: o, Reader: r, hash: new(memoryHash)}
 	o.sections = s.objectSections(0, len(objects))
@@ -105,7 +109,8 @@ func newOutline(u codec.Unit, engine codec.Engine, placed codec.Placement) *outl
 	return o
 }
 
-// skipHeads skips the entries of some objects in the table of objects.
+// skipHeads skips the entries of some objects in the table of objects. The roots have no entries.
+// An entry has the form, the type, and for an array or map the count.
 func (o *outline) skipHeads(r *codec.Reader, first, end int) {
 	for range end - max(first, len(o.Names)) {
 		f := codec.Form(r.Byte())

@@ -16,7 +16,8 @@ import (
 // useless, and the whole unit must be encoded.
 //
 // A stale piece is one whose memory has changed. A volatile piece can change without that, as a
-// function can, so every update encodes it.
+// function can, so every update encodes it. An edge is a reference from one object to another. An
+// outline is frozen if the keys of some map refer to objects.
 type patcher struct {
 	*outline
 	codec codec.Codec
@@ -73,7 +74,7 @@ func (o *outline) hasUnusedType() bool {
 // must be encoded.
 func (p *patcher) findStale() (found bool) {
 	p.hash.eachPart(len(p.sections), func(h *memoryHash, n int) {
-		if s := p.sections[n]; !s.large {
+		if s := p.sections[n]; !s.large { // it has several small objects in one piece
 			for i := s.first; i < s.end; i++ {
 				h.addObject(&p.Objects[i])
 			}
@@ -98,8 +99,8 @@ func (p *patcher) findStale() (found bool) {
 
 func (x *piece) needsEncoding() bool { return x.stale || x.volatile }
 
-// minWrittenKeys is a number of moved or written entries for which a map is never encoded as a
-// whole. It covers the split of a table.
+// minWrittenKeys is the number of moved or written entries that never makes the patcher encode a
+// map as a whole. It exceeds the entries that move when the runtime splits a table of the map.
 const minWrittenKeys = 4096
 
 // findStaleEntries marks the pieces of a large map to which the written keys belong.
@@ -121,8 +122,8 @@ func (p *patcher) findStaleEntries(s *section) {
 	}
 }
 
-// copyEntry reads a key of a large map, and copies its present entry, if it has one, to the span of
-// a piece.
+// copyEntry reads a key of a large map, and copies its present entry, if it has one, to piece.span.
+// That span is a temporary map with the entries that the piece must encode.
 func (p *patcher) copyEntry(m *codec.Object, to *piece, r *codec.Reader) {
 	if to.span.Addr == nil {
 		to.span = codec.Object{Addr: reflect.MakeMap(m.Plan.Type).UnsafePointer(), Plan: m.Plan, Form: codec.FormMap}
@@ -325,6 +326,7 @@ func (p *patcher) replace(old, now []*piece) {
 func (p *patcher) takePatch() (patch changes.Patch) {
 	done, size := p.front.at, p.front.at // offsets in Data, and in the result
 	place := func(s *stretch) {
+		// The bytes between two stretches belong to pieces that are gone.
 		if s.at > done {
 			patch.Replace(done, p.Data[done:s.at], nil)
 		}

@@ -104,6 +104,8 @@ func (p *patcher) dropUnused() error {
 func (p *patcher) trimArrays() error {
 	unused := map[int32]int32{} // elements, by the numbers of the arrays
 	for e := range p.edges {
+		// e.skipped is the number of first elements that a slice leaves out, or negative for a
+		// reference to another part.
 		if e.skipped > 0 {
 			unused[e.to] = e.skipped
 		}
@@ -154,7 +156,8 @@ func (o *outline) trimArray(number, n int) {
 // object with only references to its parts does not count, because its other parts may be dropped
 // data.
 func (o *outline) reachable() (reached []bool, count int) {
-	starts := make([]int32, len(o.Objects)+1) // in targets, for each object
+	starts := make([]int32, len(o.Objects)+1) // indexes of targets
+	// Object i refers to the objects targets[starts[i]:starts[i+1]].
 	targets := make([]int32, 0, len(o.Objects))
 	for e := range o.edges {
 		if e.skipped == 0 {
@@ -197,7 +200,8 @@ func (o *outline) isConnected() bool {
 	return true
 }
 
-// minDropped is a number of objects that a patch can always drop, also if fewer remain.
+// minDropped is the number of objects that a patch can always drop. Above it, a patch drops at most
+// half of the objects.
 const minDropped = 1000
 
 // dropUnreachable removes the objects that are not reachable, and gives their numbers to the last

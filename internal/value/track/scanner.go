@@ -81,7 +81,7 @@ func (s *scanner) smallObject(x *codec.Object) bool {
 			return false
 		}
 	}
-	s.piece.volatile = s.piece.volatile || layout == nil
+	s.piece.volatile = s.piece.volatile || layout == nil // the memory of such a map cannot be hashed
 	return true
 }
 
@@ -94,6 +94,7 @@ func isPlainKey(pl *codec.Plan) bool {
 		isOdd := func(f codec.Field) bool { return f.Name == "_" || !isPlainKey(f.Plan) }
 		return len(pl.Fields) == pl.Type.NumField() && !slices.ContainsFunc(pl.Fields, isOdd)
 	}
+	// The kinds up to Uintptr are bool and the integers.
 	return pl.Kind <= codec.Uintptr || (pl.Kind == codec.String && pl.Encoding == nil)
 }
 
@@ -167,6 +168,7 @@ func (s *scanner) entry(m *codec.Plan) {
 	s.enclosed++
 	edges := len(s.piece.edges)
 	s.value(m.Key)
+	// The key refers to an object, so the order of the entries depends on the rest of the unit.
 	if len(s.piece.edges) > edges {
 		s.outline.frozen = true
 	}
@@ -177,7 +179,7 @@ func (s *scanner) entry(m *codec.Plan) {
 // elements reads n consecutive values.
 func (s *scanner) elements(pl *codec.Plan, n int) {
 	switch {
-	case pl.MinSize == 0:
+	case pl.MinSize == 0: // the values have no bytes
 	case pl.Kind == codec.Array:
 		s.elements(pl.Elem, n*pl.Len)
 	case hasFixedSize(pl.Kind):
@@ -260,11 +262,11 @@ func (s *scanner) reference(pl *codec.Plan) {
 		capacity = s.Int()
 	}
 	switch tag {
-	case codec.TagStd:
+	case codec.TagStd: // the name of a variable or of a time zone
 		s.Bytes(s.Int())
 		s.piece.volatile = true
 	case codec.TagWhole, codec.TagInterior:
-		to, steps, first := s.Int(), 0, 0
+		to, steps, first := s.Int(), 0, 0 // first becomes the index of a slice's first element
 		if tag == codec.TagInterior {
 			steps = s.Int()
 		}

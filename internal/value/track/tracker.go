@@ -66,6 +66,7 @@ func (t *Tracker) Encode(c codec.Codec, roots []codec.Root, store func(codec.Uni
 		for _, r := range roots {
 			t.Forget(r.Name)
 		}
+		// Prefer the error that a complete encoding of all roots reports.
 		_, exact := c.Encode(roots)
 		return cmp.Or(exact, err)
 	}
@@ -183,6 +184,7 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 			continue
 		}
 		updated[o] = true
+		// A unit that has lost a variable, or whose variable has moved, counts as new.
 		r, err := revision{}, errMostlyNew
 		if len(o.rootsAmong(roots)) == len(o.Names) {
 			r, err = o.update(c)
@@ -199,8 +201,8 @@ func (t *Tracker) updateOutlines(c codec.Codec, roots []codec.Root, reshaped cau
 	return list
 }
 
-// rootsAmong returns those of the sorted roots that are variables of the outline, at the same place
-// in memory.
+// rootsAmong returns the roots that are variables of the outline, at the same place in memory. The
+// roots must be sorted.
 func (o *outline) rootsAmong(roots []codec.Root) (own []codec.Root) {
 	for n, name := range o.Names {
 		i, found := slices.BinarySearchFunc(roots, name, func(r codec.Root, name string) int { return strings.Compare(r.Name, name) })
@@ -231,6 +233,7 @@ func (t *Tracker) addOthers(c codec.Codec, roots []codec.Root, list []revision, 
 	for {
 		others := slices.DeleteFunc(slices.Clone(roots), func(r codec.Root) bool { return t.outlines[r.Name] != nil })
 		var fresh []revision
+		// If keepApart shortens the list during the walk, the walk is repeated with more roots.
 		outlined := len(list)
 		err := codec.WalkRoots(c, others, func(g *codec.Graph) (err error) {
 			if len(list) > 0 {

@@ -12,8 +12,8 @@ import (
 	"farm/internal/value/codec"
 )
 
-// The inputs and results of a map are often single numbers, texts or booleans. This file converts
-// between their JSON and their variables without a unit in between.
+// The inputs and results of a map job are often single numbers, texts or booleans. This file
+// converts between their JSON and their variables without a unit in between.
 
 // isPredeclared reports whether a type is a predeclared basic one, which has no methods.
 func isPredeclared(p *codec.Plan) bool {
@@ -57,6 +57,7 @@ func setBasic(v reflect.Value, j []byte) bool {
 // and the unit certainly have at most maxBytes. If typ is nil, the type follows from v.
 func MarshalBasic(typ types.Type, v reflect.Value, maxBytes int) (j json.RawMessage, ok bool) {
 	const unitOverhead = 64 // more than the header of a unit and the longest number together
+	// The kinds up to Float64 are bool, the integers and the floats.
 	if k := v.Kind(); (k > reflect.Float64 && k != reflect.String) || !isPredeclared(codec.PlanOf(typ, v.Type())) {
 		return nil, false
 	}
@@ -73,7 +74,7 @@ func MarshalBasic(typ types.Type, v reflect.Value, maxBytes int) (j json.RawMess
 		}
 	case v.Kind() == reflect.Bool:
 		j = strconv.AppendBool(nil, v.Bool())
-	case v.Len() <= maxBytes:
+	case v.Len() <= maxBytes: // a string
 		j = plainjson.AppendText(make([]byte, 0, v.Len()+len(`""`)), v.String())
 		if bytes.Contains(j, []byte(`\ufffd`)) { // not UTF-8
 			return nil, false

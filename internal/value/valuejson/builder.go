@@ -25,8 +25,8 @@ type Builder struct {
 	Options ReadOptions
 	Dynamic *codec.TypeTable
 	Out     []byte
-	objs    []pendingObject
-	current Node // that is being read, for error messages
+	objs    []pendingObject // a queue; the objects follow the root in this order
+	current Node            // the node that is being read, for error messages
 	fields  map[*codec.Plan][]Field[*codec.Plan]
 	held    []heldType   // the types in interfaces so far; JSON leads to only a few
 	given   []givenField // stack with the fields of the structs that are being written
@@ -64,6 +64,7 @@ func (b *Builder) Unit(t *codec.TypeTable) []byte {
 		b.Out = codec.GrowBuffer(b.Out, size)
 	}
 	b.value(t.Plans[0], b.JSON.Root)
+	// Encoding an object can queue further objects.
 	for i := 0; i < len(b.objs); i++ {
 		switch o := b.objs[i]; {
 		case o.other != nil && o.other.given != nil:
@@ -254,7 +255,7 @@ func (b *Builder) integer(pl *codec.Plan, n Node) {
 // appendInteger appends the encoding of the integer in text. It reports false if kind k cannot
 // hold it.
 func appendInteger(out []byte, k codec.Kind, text string) ([]byte, bool) {
-	if k <= codec.Int64 {
+	if k <= codec.Int64 { // a signed kind
 		i, err := strconv.ParseInt(text, 10, IntBits[k])
 		if k == codec.Int8 {
 			return append(out, byte(i)), err == nil
@@ -456,8 +457,8 @@ type mapEntries struct {
 	list  []givenEntry
 	order []int // indexes of the entries to write
 
-	// The order belongs to these keys. The records of a table all have the same ones, so they are
-	// sorted only once.
+	// The field order was computed for sortedKeys, which have the type sortedType. The records of a
+	// table all have the same keys, so they are sorted only once.
 	sortedKeys []byte
 	sortedType *codec.Plan
 }
@@ -487,6 +488,7 @@ func (e *mapEntries) sort(keyType *codec.Plan) {
 	for i := range e.list {
 		e.order = append(e.order, i)
 	}
+	// y-x puts the last of equal keys first, which CompactFunc then keeps.
 	slices.SortFunc(e.order, func(x, y int) int { return cmp.Or(bytes.Compare(e.key(x), e.key(y)), y-x) })
 	e.order = slices.CompactFunc(e.order, func(x, y int) bool { return bytes.Equal(e.key(x), e.key(y)) })
 }
@@ -532,6 +534,7 @@ func (b *Builder) key(pl *codec.Plan, t *Document, n Node) []byte {
 	if string(t.raw(n)) == `"NaN"` && pl.Kind != codec.String {
 		b.fail("a map key that is NaN")
 	}
+	// The kinds from Float32 on include the floats and all types that can contain them.
 	b.hasFloatKeys = b.hasFloatKeys || pl.Kind >= codec.Float32
 	return sub.Out
 }
@@ -560,6 +563,7 @@ func (b *Builder) structObject(pl *codec.Plan, n Node) {
 		return
 	}
 	b.requireFit(b.JSON.FirstByte(n) == '{', pl, n)
+	// This struct's fields begin at b.given[base]. f is the field of the previous key.
 	base, f := len(b.given), -1
 	for key, value := range b.JSON.members(n) {
 		name := b.JSON.textBytes(key)
@@ -572,9 +576,13 @@ func (b *Builder) structObject(pl *codec.Plan, n Node) {
 			continue
 		}
 		field := &fields[f]
+		// A key for an unexported field shows that this field is no gap: the JSON does not forget
+		// it.
 		if field.fills != nil && b.Options.Gaps != nil {
 			b.Options.Gaps[*field.fills], field.fills = false, nil
 		}
+		// If a key occurs twice, its last value counts, except for a null that the type cannot
+		// hold.
 		again := slices.IndexFunc(b.given[base:], func(g givenField) bool { return g.Field == field })
 		switch {
 		case again < 0:
@@ -601,7 +609,8 @@ func findField(fields []Field[*codec.Plan], key []byte, likely int) int {
 }
 
 // fieldsOf returns the fields that keys can fill. It records the gaps that an object without keys
-// would leave.
+// would leave: the fields about which the JSON says nothing. readsOnlyEmbedded means that an
+// embedded type reads the whole JSON.
 func (b *Builder) fieldsOf(pl *codec.Plan, readsOnlyEmbedded bool) []Field[*codec.Plan] {
 	if fields, ok := b.fields[pl]; ok {
 		return fields
@@ -725,7 +734,7 @@ func (b *Builder) Zero(pl *codec.Plan) {
 	case codec.Refused:
 		b.fail("a value of type %s cannot be made from JSON", DescribeType(pl))
 	default:
-		b.Out = append(b.Out, make([]byte, pl.MinSize)...)
+		b.Out = append(b.Out, make([]byte, pl.MinSize)...) // zero and nil are encoded as zero bytes
 	}
 }
 
@@ -748,7 +757,8 @@ func (b *Builder) opaque(pl *codec.Plan, j []byte) {
 		b.fail("a value of type %s cannot be made from JSON", DescribeType(pl))
 	}
 	v := reflect.New(pl.Type)
-	// The other types have no exported fields, so their JSON is {}.
+	// A type without a method that reads JSON has no exported fields either, so its JSON is {}.
+	// That object, or null, gives the zero value, and the whole value is a gap.
 	if j != nil && (hasUnmarshaler(pl) || j[0] != '{' && j[0] != 'n') {
 		if err := pl.Encoding.FromJSON(v.UnsafePointer(), j); err != nil {
 			b.fail("%v", err)

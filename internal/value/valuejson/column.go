@@ -48,8 +48,8 @@ type Column struct {
 	rows     *Rows
 	role     columnRole
 	depth    int
-	byName   map[string]*Column // Fields
-	first    typeSource         // what has set Kind
+	byName   map[string]*Column // the columns in Fields
+	first    typeSource         // the type and the value that have set Kind, for error messages
 	declared declaration        // the type that was added last, which the next value often repeats
 
 	number   codec.Kind  // of the first number, or of the keys of a map
@@ -102,7 +102,7 @@ func (c *Column) part(role columnRole) *Column {
 // element returns the column for the elements of a list or map.
 func (c *Column) element() *Column {
 	switch {
-	case c.Elem != nil:
+	case c.Elem != nil: // it exists already
 	case c.role == listOfRow:
 		c.Elem = c.part(wholeRow)
 	default:
@@ -134,7 +134,7 @@ func (c *Column) isRow() bool { return c.role == wholeRow || c.role == listOfRow
 func (c *Column) follow(steps []exportStep) *Column {
 	for i := range steps {
 		switch s := &steps[i]; {
-		case s.kind == codec.Invalid:
+		case s.kind == codec.Invalid: // the target of a pointer stays in the same column
 		case c.Kind == StructColumn:
 			c = c.field(s.name)
 		case c.Kind == ListColumn, c.Kind == MapColumn:
@@ -153,7 +153,7 @@ func (c *Column) Number() (size int, isFloat, isUnsigned bool) {
 	case c.isMixed && c.hasFloat && c.misfits&asFloat64 == 0:
 		return 64, true, false
 	case c.isMixed:
-		return 64, false, c.misfits&asInt64 != 0
+		return 64, false, c.misfits&asInt64 != 0 // an int64, or else a uint64
 	case !isRealKind(k):
 		return 0, false, false
 	default:
@@ -163,7 +163,8 @@ func (c *Column) Number() (size int, isFloat, isUnsigned bool) {
 
 func isRealKind(k codec.Kind) bool { return k >= codec.Int && k <= codec.Float64 }
 
-// refuse handles values that no one type holds.
+// refuse handles values that no one type holds. Inside a cell, the column becomes JSON. Elsewhere
+// refuse panics with a *codec.MismatchError.
 func (c *Column) refuse(reason string) {
 	if c.role == innerPart {
 		c.Kind = JSONColumn
@@ -256,7 +257,7 @@ func (w *Writer) declare(c *Column, t int, open []int) {
 // setKind records that a column has values of type t, which need a column of the given kind.
 func (w *Writer) setKind(c *Column, kind ColumnKind, t int) {
 	switch {
-	case c.Kind == kind, c.Kind == JSONColumn:
+	case c.Kind == kind, c.Kind == JSONColumn: // the column already holds such values
 	case c.Kind == UnknownColumn, kind == JSONColumn:
 		c.Kind, c.first = kind, typeSource{codec.TypeText(w.Descs, t), c.rows.origin}
 	default:
@@ -272,7 +273,8 @@ func (c *Column) declareNumber(k codec.Kind) {
 	c.hasFloat = c.hasFloat || k >= codec.Float32
 }
 
-// declareKey adds the kind of a map's keys. Those of different kinds are texts, as in JSON.
+// declareKey adds the kind of a map's keys. Keys that are no integers, and keys of different kinds,
+// become texts, as in JSON.
 func (c *Column) declareKey(k codec.Kind) {
 	if k >= codec.Float32 || (c.number != codec.Invalid && c.number != k) {
 		k = codec.String
@@ -289,7 +291,8 @@ func (w *Writer) declareMatrix(c *Column, t int) {
 	}
 	w.setKind(c, NumberColumn, t)
 	c.declareNumber(codec.Float64)
-	c.addNumber(asInt64 | asUint64) // the survey does not visit them
+	// Rows.Survey does not visit the elements, so assume that they are no integers.
+	c.addNumber(asInt64 | asUint64)
 }
 
 // columnKind returns the kind that the values of type t need in a column. t is neither a pointer
@@ -304,7 +307,7 @@ func (w *Writer) columnKind(c *Column, t int) ColumnKind {
 		return BoolColumn
 	case w.writesTime(t):
 		return TimeColumn
-	case w.typeInfo(t).special:
+	case w.typeInfo(t).special: // it has JSON methods, or is JSON itself
 		return JSONColumn
 	case d.Pkg == matrixPackage && hasDisplay(d):
 		if matrixForms[d.Name] == 0 || d.Name == "CDense" { // only the value tells its dimensions, or it has no real numbers

@@ -29,7 +29,8 @@ func Display(data []byte, index int, plain []byte, maxBytes int) []byte {
 	}
 	w := &Writer{Options: MarshalOptions{MaxBytes: maxBytes}.withDefaults(), display: true}
 	_, err := w.write(data, index)
-	// Repeat with cycle detection, which is slower.
+	// Repeat with cycle detection, which is slower. If the writer has followed as many references
+	// as there are objects, it has met some object twice.
 	if errors.Is(err, errMaybeCycle) || (err != nil && w.followedRefs >= len(w.Objects)) {
 		w = &Writer{Options: w.Options, display: true, open: map[valueKey]int{}}
 		_, err = w.write(data, index)
@@ -38,7 +39,7 @@ func Display(data []byte, index int, plain []byte, maxBytes int) []byte {
 	_, deep := errors.AsType[*codec.CycleError](err)
 	shown := w.out[:min(len(w.out), w.Options.MaxBytes)]
 	switch {
-	case bytes.HasPrefix(plain, shown):
+	case bytes.HasPrefix(plain, shown): // the result would show nothing new
 		return nil
 	case long || deep:
 		return append(bytes.ToValidUTF8(shown, nil), "…"...)
@@ -84,7 +85,7 @@ func (w *Writer) withPrivateFields(t int, fields []Field[int]) []Field[int] {
 				if !visited[inner] {
 					add(inner, at)
 				}
-			case f.Name == "_" || inJSON || leftOutByTag:
+			case f.Name == "_" || inJSON || leftOutByTag: // nothing to add
 			default:
 				name := f.Name
 				taken[name]++
@@ -100,7 +101,8 @@ func (w *Writer) withPrivateFields(t int, fields []Field[int]) []Field[int] {
 	return fields
 }
 
-// hasDisplay reports whether displayValue writes the values of a type.
+// hasDisplay reports whether displayValue writes the values of a type. These are gonum's matrices,
+// some errors of the standard library, and strings.Builder.
 func hasDisplay(d *codec.TypeDesc) bool {
 	switch {
 	case d.Pkg == matrixPackage:
@@ -121,7 +123,7 @@ func (w *Writer) displayValue(t int) bool {
 	case d.Kind == codec.Opaque:
 		w.opaque(d)
 		return true
-	case d.Pkg != matrixPackage: // an error
+	case d.Pkg != matrixPackage: // an error, whose first field has its text
 		w.value(d.Fields[0].Type, false)
 	default:
 		m, ok := w.readMatrix(t, 0)

@@ -63,6 +63,7 @@ func showsString(t reflect.Type) bool {
 	if !p.Implements(stringerType) || t.PkgPath() == "image" {
 		return false
 	}
+	// "Number" is json.Number, which has the method String but is written as a number.
 	hasOwnJSON := plainjson.WritesItself(p) || t.Name() == "Number"
 	return !hasOwnJSON || !codec.IsStdPackage(t.PkgPath())
 }
@@ -80,6 +81,7 @@ func (s stringSearch) mayHold(t reflect.Type) bool {
 	if known {
 		return may
 	}
+	// Assume true while the type is being examined, which ends the recursion.
 	s.possible[t] = true
 	switch k := t.Kind(); {
 	case k == reflect.Interface || showsString(t):
@@ -309,6 +311,8 @@ func (w *textWriter) showMap(v reflect.Value) error {
 		shown      string // JSON of the key
 	}
 	var list []entry
+	// Write each key into a buffer of its own. A key that is an object or a list cannot be the key
+	// of a JSON object, so it makes the map a list of pairs.
 	before, pairs := w.out, false
 	for key, value := range v.Seq2() {
 		w.out = nil

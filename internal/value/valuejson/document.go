@@ -153,7 +153,7 @@ func (t *Document) checkString(i int) int {
 		case c == '\\':
 			i++
 			switch t.byteAt(i) {
-			case '"', '\\', '/', 'b', 'f', 'n', 'r', 't':
+			case '"', '\\', '/', 'b', 'f', 'n', 'r', 't': // a complete escape
 			case 'u':
 				if _, err := strconv.ParseUint(string(text[i+1:min(i+1+hexDigits, len(text))]), 16, 16); err != nil {
 					return invalid
@@ -191,7 +191,7 @@ func (t *Document) checkNumber(i int) int {
 // checkDigits returns the offset after one or more digits.
 func (t *Document) checkDigits(start int) int {
 	i, text := start, t.text
-	for i < len(text) && text[i]-'0' <= 9 {
+	for i < len(text) && text[i]-'0' <= 9 { // a byte below '0' wraps around
 		i++
 	}
 	if i == start {
@@ -313,6 +313,7 @@ func (t *Document) textBytes(n Node) []byte {
 // path returns the path of a value, for example "$.names[2]".
 func (t *Document) path(n Node) string {
 	b := []byte("$")
+	// Descend from the root, each time into the child that contains n.
 	for at := t.Root; at.start < n.start; {
 		var key Node
 		isArray := t.FirstByte(at) == '['

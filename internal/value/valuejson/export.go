@@ -18,7 +18,7 @@ import (
 
 // ExportOptions are the options of Export. The zero value is valid.
 type ExportOptions struct {
-	// Methods is like MarshalOptions.Methods for a result.
+	// Methods reports whether a type of the namespace has a JSON method or the method Error.
 	Methods func(name, method string) bool
 	// HasText reports whether a named type has the method String or Error. If HasText is nil, no
 	// type has one.
@@ -35,13 +35,15 @@ type ExportOptions struct {
 // Exported is a value for a data file.
 type Exported struct {
 	JSON   json.RawMessage // nil if it needs a JSON method
-	Losses []Loss          // of JSON
-	// HasUnexported reports whether JSON has the unexported fields, as that of a variable does.
+	Losses []Loss          // the differences between the value and the field JSON
+	// HasUnexported reports whether JSON includes the unexported fields, like the JSON of a
+	// variable.
 	HasUnexported bool
 
-	// NeedsCell means that only a cell can write some part of the value.
+	// NeedsCell means that some part of the value needs a method of the user's types. Only a cell,
+	// which is Go code that a namespace runs, can call that method.
 	NeedsCell  bool
-	CellLosses []Loss // of the JSON of a cell that returns the value
+	CellLosses []Loss // the losses that remain if such a cell returns the value
 }
 
 // Loss is a difference between a value and its JSON.
@@ -96,6 +98,7 @@ func export(data []byte, index int, opt ExportOptions, unexported bool) (Exporte
 	w := &Writer{Options: limits, export: newExporter(opt)}
 	j, err := w.write(data, index)
 	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
+		// Repeat with cycle detection, which the field open turns on, and which is slower.
 		w = &Writer{Options: limits, export: newExporter(opt), open: map[valueKey]int{}}
 		j, err = w.write(data, index)
 	}
@@ -158,7 +161,8 @@ func (l *lossList) add(loss Loss) {
 // at sets the step to the part that the writer writes next.
 func (e *exporter) at(s exportStep) { e.steps[len(e.steps)-1] = s }
 
-// inRow returns the steps from the row to the current value.
+// inRow returns the steps from the row to the current value. It drops the steps through pointers,
+// and a first step that selects the row.
 func (e *exporter) inRow() []exportStep {
 	steps := slices.DeleteFunc(slices.Clone(e.steps), func(s exportStep) bool { return s.kind == codec.Invalid })
 	if len(steps) == 0 {
@@ -200,7 +204,7 @@ func (e *exporter) lose(k LossKind, field string) {
 // atKey sets the step to an entry of a map. isRepeated means that the entry before it has the same
 // key.
 func (e *exporter) atKey(key string, isRepeated bool) {
-	isRepeated = isRepeated && key != leftToMethod
+	isRepeated = isRepeated && key != leftToMethod // placeholders are equal, but their keys need not be
 	e.at(exportStep{kind: codec.Map, name: strings.ToValidUTF8(key, "\ufffd")})
 	isValid := utf8.ValidString(key)
 	if isValid && !isRepeated {
@@ -329,7 +333,7 @@ func (w *Writer) exportValue(t int, addressable bool) bool {
 	switch isComposite := d.Kind > codec.String && d.Kind != codec.Opaque; {
 	case d.Pkg == "time" && d.Name == "Duration":
 		e.lose(LostDuration, "")
-	case !x.hasText:
+	case !x.hasText: // it has neither String nor Error
 	case isComposite && len(e.inRow()) == 0: // the columns show more than one text
 	default:
 		e.lose(LostText, "")
@@ -360,11 +364,13 @@ func (w *Writer) hasOwnForm(t int, addressable bool) bool {
 	return isEmptied && d.Pkg != matrixPackage && (hasDisplay(d) || w.isError(t))
 }
 
-// exportField is like field for a struct of type t.
+// exportField is Writer.field for Export and Rows. t is the type of the struct.
 func (w *Writer) exportField(t int, f jsonFieldInfo, addressable bool) bool {
 	e := w.export
 	column, isRenamed := w.exportedType(t).columns[f.Name]
 	e.at(exportStep{kind: codec.Struct, name: cmp.Or(column, f.Name)})
+	// Rows ignores the options of tags. Outside interfaces, Export leaves the columns to its
+	// caller.
 	if e.rows != nil {
 		f.OmitEmpty, f.OmitZero, f.Quoted = false, false, false
 	} else if e.interfaces == 0 {

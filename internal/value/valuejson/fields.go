@@ -8,14 +8,16 @@ import (
 // Field is a struct field that encoding/json writes and reads. T identifies a type.
 type Field[T comparable] struct {
 	Name      string
-	Alias     string // as in jsonfields.Field
+	Alias     string // the name that encoding/json writes and expects, if that is not Name
 	Path      []int  // indexes of fields, outermost first, through embedded structs and pointers to them
 	Type      T      // type of the field
 	OmitEmpty bool
 	OmitZero  bool
 	Quoted    bool // the tag option "string" applies
 
-	fills *gap // for an unexported field: its entry in Gaps, which a key for the field clears
+	// For an unexported field: its entry in Gaps, which records the fields that a JSON text lacks;
+	// a key for the field clears it.
+	fills *gap
 }
 
 // Shape has the properties of a type that Fields needs.

@@ -84,8 +84,8 @@ func (opt ReadOptions) FromJSON(sample []byte, index int, j []byte) (data []byte
 	return data, err
 }
 
-// Header returns the static header of the units that FromJSON and gotypes.Mode.Convert make for a
-// sample, or their *codec.MethodError.
+// Header returns the static header, which describes the root's type, of the units that FromJSON and
+// gotypes.Mode.Convert make for a sample, or their *codec.MethodError.
 func (opt ReadOptions) Header(sample []byte) (header []byte, err error) {
 	defer codec.RecoverError(&err)
 	pl, err := PlanOfSample(opt, sample, 0)
@@ -235,7 +235,7 @@ func (t *Document) commonType(n Node) *codec.Plan {
 	var common CommonScalar
 	isObject := t.FirstByte(n) == '{'
 	for i, child := range t.each(n) {
-		if isObject && i%2 == 0 {
+		if isObject && i%2 == 0 { // a key
 			continue
 		}
 		pl := t.ScalarType(child)
@@ -270,6 +270,7 @@ func (c *CommonScalar) Add(pl *codec.Plan, fitsFloat bool) {
 
 // Plan returns the type that holds all added elements.
 func (c *CommonScalar) Plan() *codec.Plan {
+	// SlicePlans has no entry for an empty list, whose Found is nil, or for complex numbers.
 	if SlicePlans[c.Found] == nil || (c.Found == FloatPlan && c.losesDigits) {
 		return AnyPlan
 	}
@@ -292,7 +293,7 @@ func (t *Document) FitsFloat(n Node) bool {
 // exactFloat reports whether a float64 represents an integer exactly. It also reports true for
 // numbers that are not integers.
 func exactFloat(n []byte) bool {
-	if !isInteger(n) || len(n) < 16 {
+	if !isInteger(n) || len(n) < 16 { // a float64 holds each integer of 15 digits
 		return true
 	}
 	f, err := strconv.ParseFloat(string(n), 64)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// lossFormat is the note about a kind of loss. The verb stands for the places.
+// lossFormat is the note about a kind of loss. The %s in its format stands for the places.
 type lossFormat struct {
 	kind   LossKind
 	format string

@@ -69,7 +69,7 @@ type MarshalOptions struct {
 	// Unexported selects the JSON of variables. It has the unexported fields of the user's types,
 	// the rows of a matrix, and the texts of errors and of a strings.Builder.
 	Unexported bool
-	// Gaps, unless it is nil, records what the JSON lacks.
+	// Gaps, unless it is nil, records the fields and values that the JSON lacks.
 	Gaps Gaps
 }
 
@@ -84,7 +84,7 @@ func (o MarshalOptions) withDefaults() MarshalOptions {
 const cycleCheckDepth = 200
 
 // errMaybeCycle is the panic value and error for a value that is nested deeply enough to contain
-// itself.
+// itself. The caller then writes the value again with cycle detection.
 var errMaybeCycle = &codec.CycleError{}
 
 // valueKey identifies a value in the data that is being written. A map has the typ -1, and its
@@ -108,7 +108,8 @@ type Writer struct {
 	open map[valueKey]int // values being written → number of steps in path that lead there
 	path []string
 
-	AllDigitsBelow float64 // a large float below this size is written as an exact integer
+	// A float64 above 2⁵³ and below this magnitude is written with all its digits.
+	AllDigitsBelow float64
 }
 
 // write returns the JSON of the root with the given index.
@@ -360,6 +361,8 @@ func (w *Writer) eachField(t int, visit func(f *jsonFieldInfo) bool) {
 	next := 0 // index of the field at the current offset
 	for i, fields := 0, w.typeInfo(t).fields; i < len(fields); i++ {
 		f := &fields[i]
+		// A field of the struct itself is reached by skipping forward. A promoted field needs a
+		// seek.
 		if len(f.Path) == 1 {
 			for ; next < f.Path[0]; next++ {
 				w.Skip(d.Fields[next].Type, 0)
@@ -399,6 +402,8 @@ func (w *Writer) field(f *jsonFieldInfo, addressable bool) bool {
 	if !f.Quoted {
 		return true
 	}
+	// The tag option "string" puts the value in quotes. null stays, and "NaN" has its quotes
+	// already.
 	if text := string(w.out[from:]); text != "null" && !(f.float && text[0] == '"') {
 		w.out = plainjson.AppendText(w.out[:from], text)
 	}
@@ -527,6 +532,7 @@ func (w *Writer) arrayBehindPointer(d *codec.TypeDesc, r codec.Reference, elem *
 	if r.Tag == codec.TagInterior {
 		t, n = w.SeekRef(r)
 	}
+	// The reference leads to the array itself, or else to the first of its elements.
 	if (w.Descs[t].Kind == codec.Array && w.Descs[elem.Elem].Kind != codec.Array) || t == d.Elem {
 		w.withCycleCheck(valueKey{d.Elem, w.Offset, 1}, func() { w.value(d.Elem, true) })
 		return
@@ -594,6 +600,9 @@ func (w *Writer) mapObject(obj int) {
 		entries[i].val = w.Offset
 		w.Skip(d.Elem, 0)
 	}
+	// As in encoding/json, integers and texts are sorted as texts. Bools, floats and complex
+	// numbers, which encoding/json refuses as keys, are sorted by their numbers where they have
+	// one.
 	if k := w.Descs[d.Key].Kind; k <= codec.Complex128 && (k == codec.Bool || k >= codec.Float32) {
 		slices.SortStableFunc(entries, func(a, b jsonMapEntry) int { return compareNumericKeys(a.key, b.key) })
 	} else {
@@ -666,7 +675,7 @@ func (w *Writer) KeyReader(t int) (read func(t int) string, ok bool) {
 
 // keyByMethod reads a map key whose type has the method MarshalText.
 func (w *Writer) keyByMethod(t int) string {
-	from, behind := len(w.out), -1
+	from, behind := len(w.out), -1 // behind is the offset after a pointer, or -1 for other keys
 	if d := &w.Descs[t]; d.Kind == codec.Pointer {
 		r := w.ReadRef(d)
 		behind = w.Offset
@@ -725,20 +734,23 @@ func (w *Writer) pairPart(t int, column string) {
 
 // exact reports whether the JSON contains the complete value.
 func (w *Writer) exact() bool {
-	// JSON loses references to a common object, and text that is not valid UTF-8.
+	// JSON loses references to a common object, and text that is not valid UTF-8. In a tree, each
+	// object but the root has one reference, so there are fewer references than objects.
 	if w.followedRefs >= len(w.Objects) || bytes.Contains(w.out, []byte(`\ufffd`)) {
 		return false
 	}
 	for i := range w.Descs {
 		d := &w.Descs[i]
 		switch {
+		// The kinds after Interface are functions, channels, and opaque and refused types.
 		case d.Pkg == "encoding/json" || d.Kind >= codec.Interface || d.Kind == codec.UnsafePointer:
 			return false
 		case d.Kind == codec.Map && w.Descs[d.Key].Kind != codec.String && w.Descs[d.Key].Kind > codec.Uintptr:
 			return false
 		case d.Kind == codec.Struct && !w.exactFields(i):
 			return false
-		case d.Kind == codec.Pointer && slices.Contains([]codec.Kind{codec.Pointer, codec.Slice, codec.Map}, w.Descs[d.Elem].Kind): // null has two meanings
+		// In JSON, null can mean a nil pointer, or a pointer to nil.
+		case d.Kind == codec.Pointer && slices.Contains([]codec.Kind{codec.Pointer, codec.Slice, codec.Map}, w.Descs[d.Elem].Kind):
 			return false
 		}
 	}
@@ -888,6 +900,8 @@ func (w *Writer) FindMethod(t int, pointer bool, method string) (path []int, own
 		path    []int
 		pointer bool
 	}
+	// Search level by level, as Go does. The shallowest method counts, and none if that level has
+	// two.
 	for next, depth := []level{{t, nil, pointer}}, 0; len(next) > 0 && depth < codec.MaxTypeDepth; depth++ {
 		var found []level
 		var after []level
@@ -968,7 +982,7 @@ func (w *Writer) valueByMethod(t int, addressable bool, method string) bool {
 		w.leaveToMethod(t, method)
 		return true
 	}
-	there := true
+	there := true // false if a nil pointer is on the way to the embedded value
 	if len(path) > 0 {
 		w.recordGaps(w.pointee(t), nil) // the embedded value replaces the other fields
 		there = w.SeekField(t, begin, path)

@@ -44,7 +44,7 @@ type matrix struct {
 // It reports false for other values.
 func (w *Writer) readMatrix(t, depth int) (m matrix, ok bool) {
 	switch d := &w.Descs[t]; {
-	case depth > codec.MaxTypeDepth:
+	case depth > codec.MaxTypeDepth: // too deep for a matrix
 	case d.Kind == codec.Interface:
 		if held, there := w.InterfaceType(); there {
 			return w.readMatrix(held, depth+1)
@@ -54,7 +54,7 @@ func (w *Writer) readMatrix(t, depth int) (m matrix, ok bool) {
 			w.SeekPointee(d, r)
 			return w.readMatrix(d.Elem, depth+1)
 		}
-	case d.Pkg != matrixPackage || !hasDisplay(d):
+	case d.Pkg != matrixPackage || !hasDisplay(d): // no matrix
 	case strings.HasPrefix(d.Name, "Transpose"):
 		m, ok = w.readMatrix(d.Fields[0].Type, depth+1)
 		m.transposed = !m.transposed
@@ -91,7 +91,8 @@ func (w *Writer) readBLAS(d *codec.TypeDesc, m *matrix) bool {
 			return false
 		}
 	}
-	m.rows, m.cols, m.stride = n["Rows"]+n["N"], n["Cols"]+n["N"], n["Stride"]+n["Inc"] // each type has one of the two
+	// Each type has only one term of each sum, and the other term is 0.
+	m.rows, m.cols, m.stride = n["Rows"]+n["N"], n["Cols"]+n["N"], n["Stride"]+n["Inc"]
 	m.below, m.above = m.rows, m.cols
 	switch {
 	case m.form == formVector:
@@ -99,6 +100,7 @@ func (w *Writer) readBLAS(d *codec.TypeDesc, m *matrix) bool {
 	case m.form == formDiagonal:
 		m.below, m.above = 0, 0
 	case m.form&formBand != 0:
+		// A general band has KL diagonals below and KU above. A triangular or symmetric one has K.
 		m.below, m.above = n["KL"]+n["K"], n["KU"]+n["K"]
 	}
 	switch n["Uplo"] {

@@ -15,8 +15,9 @@ import (
 	"farm/internal/value/codec"
 )
 
-// This file converts values whose types have JSON methods. It calls only the methods through
-// encoding/json, which refuses NaN and similar values, and whose output depends on the Go version.
+// This file converts values whose types have JSON methods. It writes the structure itself, and uses
+// encoding/json only for the methods and for some leaves, because that package refuses NaN and
+// similar values, and its output depends on the Go version.
 
 var textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
 
@@ -42,7 +43,7 @@ func marshalReflected(v any, maxBytes int, result bool) (json.RawMessage, error)
 type methodWriter struct {
 	out      []byte
 	maxBytes int
-	result   bool // see MarshalOptions.Result
+	result   bool // follow the rules for results, which hide no loss
 	path     []string
 	open     map[openReference]int // number of steps in path that lead to each reference
 	fields   map[reflect.Type][]Field[reflect.Type]
@@ -186,6 +187,8 @@ func (w *methodWriter) object(v reflect.Value) error {
 			return err
 		}
 		if f.Quoted && !plainjson.WritesItself(receiver(field).Type()) {
+			// The tag option "string" puts the value in quotes. null stays, and "NaN" has its
+			// quotes already.
 			if text := string(w.out[from:]); text != "null" && (text[0] != '"' || !reflect.Indirect(field).CanFloat()) {
 				w.out = plainjson.AppendText(w.out[:from], text)
 			}
@@ -240,7 +243,7 @@ func (w *methodWriter) entries(v reflect.Value) error {
 func (w *methodWriter) key(k reflect.Value, asJSON bool) (string, error) {
 	m, hasText := k.Interface().(encoding.TextMarshaler)
 	switch {
-	case asJSON:
+	case asJSON: // written below
 	case k.Kind() == reflect.String:
 		return k.String(), nil
 	case hasText && k.Kind() == reflect.Pointer && k.IsNil():
@@ -404,7 +407,7 @@ func (r methodReader) object(v reflect.Value, n Node) {
 		switch i := indexOfKey(fields, name); {
 		case i < 0 && r.opt.Strict:
 			jsonFail(r.json.path(n), "%s has no field %q", v.Type(), Shorten(name))
-		case i < 0:
+		case i < 0: // an unknown key is ignored
 		case fields[i].Quoted && r.json.FirstByte(node) == '"':
 			r.quoted(allocateField(v, fields[i].Path), node)
 		default:

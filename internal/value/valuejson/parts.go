@@ -16,6 +16,7 @@ func (w *Writer) Load(data []byte, opt MarshalOptions) (roots int) {
 // until the next call.
 func (w *Writer) ValueJSON(t int) []byte {
 	w.out, w.open = w.out[:0], nil
+	// A value that is not basic can contain itself, so turn on the detection of cycles.
 	if w.Descs[t].Kind > codec.String {
 		w.open = map[valueKey]int{}
 	}

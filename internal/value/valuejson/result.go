@@ -25,7 +25,8 @@ func MarshalResult(v any, maxBytes int) (json.RawMessage, error) {
 	return marshalReflected(v, maxBytes, true)
 }
 
-// checkText panics with a *codec.textError if a result cannot have the text.
+// checkText returns the text. It panics with the error of codec.InvalidText if the text belongs to
+// a result and is not valid UTF-8.
 func (w *Writer) checkText(text []byte) []byte {
 	if w.Options.Result && w.export == nil && !utf8.Valid(text) {
 		panic(codec.InvalidText(string(text)))
@@ -40,9 +41,10 @@ func (w *Writer) emptiedValue(t int) bool {
 	switch {
 	case d.Kind != codec.Opaque && d.Kind != codec.Struct, w.typeInfo(t).hasExported:
 		return false
-	case w.specialValue(t, true):
+	case w.specialValue(t, true): // it has written the result of a JSON method
 	case d.Kind == codec.Opaque && isBuilder(d):
 		w.out = plainjson.AppendText(w.out, w.checkText(w.Bytes(w.Count(1))))
+	// The first field of these errors has their text.
 	case len(d.Fields) > 0 && errorStructs[d.Pkg+"."+d.Name]:
 		w.value(d.Fields[0].Type, false)
 		w.Offset = begin

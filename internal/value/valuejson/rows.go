@@ -31,7 +31,7 @@ type Rows struct {
 	root     *Column
 	parts    int    // number of the columns inside root
 	surveyed int    // number of the values that Survey has got
-	origin   string // of the last one
+	origin   string // the name of the last of these values, for error messages
 }
 
 // NewRows returns Rows without values.
@@ -53,8 +53,8 @@ func (r *Rows) Type() *Column {
 }
 
 // Survey adds a root of a unit to Type. origin names the value in the errors about later ones. The
-// error is a *codec.MismatchError if the value shares no column with earlier ones, or one of those
-// of Export.
+// error is a *codec.MismatchError if the value shares no column with earlier ones, or an error of
+// Export.
 func (r *Rows) Survey(data []byte, index int, origin string) error {
 	r.surveyed++
 	r.origin = origin
@@ -86,6 +86,7 @@ func (r *Rows) walk(data []byte, index int, rows *rowWriter) (losses []Loss, err
 	}
 	w := newWriter()
 	j, err := w.write(data, index)
+	// If the value may contain itself, repeat with cycle detection, which is slower.
 	if _, large := errors.AsType[*codec.LimitError](err); large || errors.Is(err, errMaybeCycle) {
 		w = newWriter()
 		w.open = map[valueKey]int{}
@@ -118,7 +119,8 @@ func (r *rowWriter) writeWhole(j []byte) {
 	}
 }
 
-// takesRows reports whether the elements of a list at the current place are rows.
+// takesRows reports whether the elements of a list at the current place are rows. That is so if
+// only pointers lead from the root to the list.
 func (w *Writer) takesRows() bool {
 	e := w.export
 	if e == nil || e.rows == nil || !e.rows.Elements {
@@ -132,7 +134,8 @@ func (w *Writer) rowList(t, n int) {
 	r := w.export.rows
 	r.isList = true
 	w.enter()
-	w.SkipElements(t, r.written, 0) // a second try continues the first
+	// The attempt with cycle detection skips the rows that the first attempt has passed on.
+	w.SkipElements(t, r.written, 0)
 	for ; r.written < n && r.err == nil; r.written++ {
 		if w.open != nil {
 			w.path[len(w.path)-1] = "[" + strconv.Itoa(r.written) + "]"
@@ -161,7 +164,9 @@ func (w *Writer) columnName(t int, field string) string {
 func (w *Writer) rowValue(t int) bool {
 	e, d, begin := w.export, &w.Descs[t], w.Offset
 	isSurvey := e.rows.each == nil
-	isUndeclared := len(e.steps) == 0 || e.steps[len(e.steps)-1].kind == codec.Map // each key of a row is a column of its own
+	// Declaring a type also declares its fields and elements. That leaves the root and the entries
+	// of a map, because each key of a row is a column of its own.
+	isUndeclared := len(e.steps) == 0 || e.steps[len(e.steps)-1].kind == codec.Map
 	if isSurvey && isUndeclared {
 		w.declare(w.column(), t, nil)
 	}

@@ -119,7 +119,7 @@ func (w *Writer) recordGaps(t int, written []jsonFieldInfo) {
 }
 
 // GapsIn returns the fields of type t that are gaps, and reports whether its values are gaps as a
-// whole. Nil stands for the gaps of encoding/json.
+// whole. If g is nil, the gaps are the fields that encoding/json leaves out.
 func (w *Writer) GapsIn(g Gaps, t int) (fields []jsonfields.Field[int], isWhole bool) {
 	key := typeKey(w.Shape(t))
 	for i, f := range AllFields(t, w.Shape) {

@@ -33,7 +33,7 @@ func View(data []byte, index int, lim ViewLimits) (j json.RawMessage, err error)
 	if index < 0 || index >= len(roots) {
 		return nil, fmt.Errorf("value: root %d of %d", index, len(roots))
 	}
-	v.seen[shownPart{index, 0, 1, false}] = "$"
+	v.seen[shownPart{index, 0, 1, false}] = "$" // the root, to which a pointer can lead back
 	v.Offset = v.Objects[index].Offset
 	v.show(roots[index], "$", 0)
 	return v.out, nil
@@ -54,7 +54,8 @@ type view struct {
 	out   []byte
 }
 
-// viewNames has the names of a struct's fields, see chooseViewNames.
+// viewNames has the names of a struct's fields in a view. fields has one for each field, and "" for
+// an embedded struct whose fields appear in the outer object. all has every key of that object.
 type viewNames struct{ fields, all []string }
 
 // structNames returns the names of the fields of a struct.
@@ -230,6 +231,7 @@ func (v *view) list(t, n int, path string, depth int) {
 var errorStructs = map[string]bool{"errors.errorString": true, "fmt.wrapError": true, "fmt.wrapErrors": true}
 
 func (v *view) base64(b []byte) {
+	// base64 needs four characters for three bytes.
 	if remaining := max(v.lim.MaxBytes-len(v.out), 0) / 4 * 3; len(b) > remaining {
 		v.put(`{"$base64":"` + base64.StdEncoding.EncodeToString(b[:remaining]) + `","$truncated":true}`)
 		return
@@ -254,7 +256,7 @@ func (v *view) object(d *codec.TypeDesc, path string, depth int) {
 func (v *view) members(d *codec.TypeDesc, path string, depth int) bool {
 	names := v.structNames(d).fields
 	for i, f := range d.Fields {
-		if names[i] == "" {
+		if names[i] == "" { // an embedded struct, whose fields appear in this object
 			if !v.members(&v.Descs[f.Type], path, depth) {
 				return false
 			}

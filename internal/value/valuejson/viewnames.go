@@ -21,6 +21,7 @@ type viewField struct {
 // that appears in the object.
 func chooseViewNames(fields []viewField) (names, all []string) {
 	names = make([]string, len(fields))
+	// taken counts the fields that claim each name, by their Go names or their tags.
 	taken := map[string]int{}
 	for i, f := range fields {
 		names[i] = f.name
@@ -44,6 +45,8 @@ func chooseViewNames(fields []viewField) (names, all []string) {
 		}
 	}
 	for i, f := range fields {
+		// A field keeps a key of its own unless it is an embedded struct whose names are all
+		// unique.
 		clash := len(f.inner) == 0
 		for _, n := range f.inner {
 			clash = clash || taken[n] > 1

@@ -231,6 +231,7 @@ func VarType(b []byte) []byte {
 
 // Split splits a key into its prefix and name.
 func Split(key string) (prefix, name string, err error) {
+	// "idvh" has the letters of the four prefixes.
 	if len(key) < 3 || key[1] != '/' || !strings.Contains("idvh", key[:1]) {
 		return "", "", fmt.Errorf("%w: key %q", ErrCorrupt, key)
 	}

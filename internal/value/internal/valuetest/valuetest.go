@@ -57,6 +57,7 @@ func (m typesOf) of(rt reflect.Type) types.Type {
 	return n
 }
 
+// shape returns the static form of the underlying type of rt.
 func (m typesOf) shape(rt reflect.Type) types.Type {
 	switch rt.Kind() {
 	case reflect.Array:
