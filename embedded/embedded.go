@@ -219,8 +219,11 @@ func loadAddrs(dir string, n int, claim *ports.Claim) ([]nodeAddrs, error) {
 	var places []nodeAddrs
 	switch {
 	case err == nil:
-		if err := json.Unmarshal(b, &places); err != nil || len(places) == 0 {
+		if err := json.Unmarshal(b, &places); err != nil {
 			return nil, fmt.Errorf("embedded: %s cannot be read: %w", path, err)
+		}
+		if len(places) == 0 {
+			return nil, fmt.Errorf("embedded: %s lists no replica", path)
 		}
 		if n != 0 && n != len(places) {
 			return nil, fmt.Errorf("%w: %s has %d, not %d", ErrReplicas, dir, len(places), n)

@@ -407,7 +407,7 @@ func (c *Cluster) awaitServing(ctx context.Context, i int) error {
 // awaitWorkers opens the gate, and waits until a leader exists and all workers have connected with
 // it.
 func (c *Cluster) awaitWorkers(ctx context.Context, g *gate) error {
-	client, err := tasks.Options{Token: c.Token()}.Dial(ctx, c.Addrs()...)
+	client, err := c.Dial(ctx)
 	if err != nil {
 		return fmt.Errorf("%w%s", err, c.logTail(0))
 	}

@@ -173,6 +173,20 @@ func TestLifeOfACluster(t *testing.T) {
 	}
 }
 
+func TestOpenFarmIgnoresTheTokenOfAnotherFarm(t *testing.T) {
+	tier.Gate(t)
+	binary, err := Build(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("FARM_TOKEN", "the token of another farm")
+	c, err := Start(t.Context(), ClusterOptions{Binary: binary, Dir: t.TempDir(), Open: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Stop()
+}
+
 func TestKillRestartPause(t *testing.T) {
 	tier.Gate(t)
 	c := start(t, ClusterOptions{Dir: t.TempDir(), OnExit: func(i int, err error) { t.Errorf("node %d: %v", i, err) }}, "good")

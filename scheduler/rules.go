@@ -75,8 +75,6 @@ type commandSpec interface {
 
 // commandSpecOf returns the command spec of a command. No token may request a type of another
 // package, and Step does not apply it.
-//
-//nolint:funlen // the switch is a table
 func commandSpecOf(c record.Command) commandSpec {
 	switch c.(type) {
 	case *record.ChangeMember, *record.ConfirmBackup, *record.CreateToken, *record.HandOverToken,

@@ -169,9 +169,9 @@ func submissionIn(msg *api.Call) *api.Submit {
 	return cmp.Or(msg.GetSubmit(), msg.GetPutSchedule().GetSchedule().GetTask(), msg.GetOpenStep().GetTask())
 }
 
-// A submission can wait for room if its queue or the farm is full. RoomRound is how long a node may
-// keep such a submission, until the client repeats it. So it is also the longest time for which a
-// farm can still accept a submission that the client has abandoned.
+// RoomRound is how long a node may keep a submission that waits for room, because its queue or the
+// farm is full. Then the client repeats it. So it is also the longest time for which a farm can
+// still accept a submission that the client has abandoned.
 const RoomRound = 10 * time.Second
 
 // waitForRoom tells the node how long it may keep a submission that waits for room. That time ends

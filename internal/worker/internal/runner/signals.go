@@ -24,8 +24,8 @@ const (
 	// SignalWait is the time within which signals to the processes of a worker count as one event.
 	// The worker waits that long after a suspicious end, and again after a warning.
 	SignalWait = time.Second
-	// After a success, the worker waits for 1/SuccessWaitDivisor of the time for which the code has
-	// run.
+	// SuccessWaitDivisor sets the wait after a success, which is the time for which the code has
+	// run, divided by this number.
 	SuccessWaitDivisor = 50
 	// leastWait is the wait below which there is none, so that short attempts need no timer.
 	leastWait = time.Millisecond
