@@ -14,6 +14,9 @@ func checkWorkers(s *State) error {
 	if !slices.IsSortedFunc(s.workers.All(), func(a, b *record.Worker) int { return strings.Compare(a.ID, b.ID) }) {
 		return fmt.Errorf("workers are not in order")
 	}
+	if err := s.health.Check(); err != nil { // avoids relies on the marks
+		return err
+	}
 	assigned := 0
 	for _, w := range s.workers.All() {
 		load := 0

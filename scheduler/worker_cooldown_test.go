@@ -70,6 +70,9 @@ func (f *timedFarm) run(inputs int) int64 {
 			f.state.Advance(due)
 		}
 		f.state.Effects()
+		if err := f.state.health.Check(); err != nil {
+			f.t.Fatal(err)
+		}
 	}
 	return f.state.Clock - began
 }
