@@ -91,6 +91,7 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 	before := m.pos.ChainIndex
 	m.decisionBuffer = decisions(m.decisionBuffer[:0], results, effects)
 	m.pos.addEntry(l.Index, chained, m.decisionBuffer)
+	// Replicas compare these marks, which are hashes at every 64th index, to notice a divergence.
 	m.marks.add(&m.pos, before)
 	m.advance(l)
 	if m.opts.OnApply != nil {
@@ -105,6 +106,7 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 // entry. To answer the command with an error and continue would keep a half-finished change on all
 // replicas, so the process ends before any part of the entry reaches the disk or a client.
 func (m *Machine) step(index uint64, now int64, cmds []record.Command) []record.Result {
+	// at is the position of the current command, for the report of a panic.
 	at := atClock
 	defer func() {
 		if p := recover(); p != nil {
@@ -112,6 +114,7 @@ func (m *Machine) step(index uint64, now int64, cmds []record.Command) []record.
 		}
 	}()
 	m.state.Advance(now)
+	// provoke does nothing, unless a test makes the scheduler panic.
 	m.provoke(nil)
 	results := make([]record.Result, len(cmds))
 	for at = range cmds {

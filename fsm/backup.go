@@ -62,10 +62,12 @@ func (h *BackupHeader) Encode() []byte {
 // ReadBackupHeader reads a backup up to its snapshot. The error can be ErrNotBackup,
 // ErrNewerFormat, ErrCorrupt or an error of r.
 func ReadBackupHeader(r io.Reader) (*BackupHeader, error) {
+	// The magic is followed by one byte for the version, and two for the length of the header.
 	const fixed = len(backupMagic) + 3
 	b := make([]byte, fixed+math.MaxUint16+sha256.Size)
 	n, err := io.ReadFull(r, b[:fixed])
 	switch version := b[len(backupMagic)]; {
+	// Short data that begins like the magic is a truncated backup, and gets the error of r.
 	case !bytes.HasPrefix([]byte(backupMagic), b[:min(n, len(backupMagic))]):
 		return nil, ErrNotBackup
 	case err != nil:
@@ -147,5 +149,7 @@ func (m *Machine) PinnedBytes() uint64 {
 		return 0
 	}
 	s := m.store.db.Stats()
+	// FreeAlloc covers the free and the pending pages, so the quotient is the size of a page. A
+	// page is pending while a reader may still need it.
 	return uint64(s.FreeAlloc / max(s.FreePageN+s.PendingPageN, 1) * s.PendingPageN)
 }

@@ -37,6 +37,7 @@ func withChunkFiles(ctx context.Context, t *snapshotStream, keeper ChunkKeeper) 
 		}
 		return nil
 	})
+	// Without chunks in files, the snapshot is all, and needs no second checksum.
 	if err != nil || fileBytes == 0 {
 		return t, t.meta.streamBytes(), err
 	}
@@ -118,6 +119,7 @@ func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
 		return err
 	}
 	whole := newSnapshotReader(io.MultiReader(&seen, r))
+	// Restore gets only the snapshot, whose bytes also enter the checksum of the whole.
 	if err := m.Restore(io.NopCloser(io.TeeReader(io.LimitReader(whole.r, header.streamBytes()), whole.hash))); err != nil {
 		return err
 	}

@@ -55,8 +55,8 @@ func (ownFiles) Replaced() {}
 
 func (f ownFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return f.dir.Read(h) }
 
-// InChunkFile reports whether a chunk that the state has, or that a pin keeps, is stored in a file.
-// Call it only inside View.
+// InChunkFile reports whether a chunk that the state has, or that is kept for a reader of an
+// earlier log index (Pin), is stored in a file. Call it only inside View.
 func (m *Machine) InChunkFile(h chunk.Hash) bool { return m.overlay.InChunkFile(h) }
 
 // ReadChunk returns a chunk of the state, also from its file, or nil. Call it only inside View.
@@ -86,6 +86,7 @@ func (m *Machine) EachChunkFile(visit func([]chunk.Hash) error) error {
 		if err := visit(page); err != nil {
 			return err
 		}
+		// This is the lowest key that follows the page.
 		from = overlay.ChunkFileKey(page[len(page)-1]) + "\x00"
 	}
 }

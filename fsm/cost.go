@@ -58,6 +58,7 @@ func (m *Machine) flushCost() int {
 	c.records, c.tasks = len(g.Records), tasks
 	c.taskBytes = min(c.taskBytes, liveBytes) // short tasks end before the flush
 
+	// Unsettled counts the tasks too, so the difference is the number of other objects.
 	unsettled := taskCopies*c.taskBytes + objectCost*(m.state.Unsettled()-tasks)
 	return costOfRecords(g) + unsettled + c.pages.bytes + c.logBytes
 }

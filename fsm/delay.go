@@ -54,6 +54,7 @@ func (m *Machine) writeLogged() error {
 	if m.failed() != nil || index <= m.store.logged.Load() {
 		return nil
 	}
+	// The watch for a hanging disk begins now, for one record, and ends at the return.
 	defer m.watchCommit(1, 0)()
 	err := failpoint.Err("state.before-commit")
 	if err == nil {

@@ -60,6 +60,7 @@ func (m *Machine) writeGeneration() error {
 		return err
 	}
 	m.hook("flush: committed")
+	// A Shrink that is copying the file must copy these records again.
 	m.recordRewritten(m.overlay.Frozen)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -96,6 +97,7 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 // begins again whenever the store reports progress.
 func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes int) error {
 	stop := m.watchCommit(len(g.Records), g.Bytes+pageBytes)
+	// The closure calls the newest stop, which each report of progress replaces.
 	defer func() { stop() }()
 	m.hook("flush: writing")
 	return to.commit(p, g, func() {

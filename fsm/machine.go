@@ -398,6 +398,8 @@ func (m *Machine) Verify(ctx context.Context) error {
 		return err
 	}
 	defer t.Close()
+	// With this, the stream counts its records, and its last Read compares them with the meta
+	// record.
 	t.check = &totals{}
 	chunk := make([]byte, streamChunk)
 	for {

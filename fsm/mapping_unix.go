@@ -40,6 +40,7 @@ func prefetch(value []byte) {
 		return
 	}
 	start := unsafe.Pointer(&value[0])
+	// Madvise needs an address at the beginning of a page.
 	inPage := int(uintptr(start) % uintptr(os.Getpagesize()))
 	for piece := range slices.Chunk(unsafe.Slice((*byte)(unsafe.Add(start, -inPage)), inPage+len(value)), prefetchBytes) {
 		_ = unix.Madvise(piece, unix.MADV_WILLNEED) // only a hint

@@ -35,7 +35,8 @@ func (s *store) blameFile(p any) {
 }
 
 // explainPanic returns the error for a recovered panic of the scheduler: the error of the file, or
-// a *problem.BugError. during continues the sentence "the scheduler panicked". entry can be 0.
+// a *problem.BugError. during has the words that follow "the scheduler panicked", such as "while it
+// loaded the state". entry can be 0.
 func explainPanic(p any, during string, entry uint64) error {
 	if fault, ofFile := p.(fileFaultError); ofFile {
 		return fault.error
@@ -46,6 +47,7 @@ func explainPanic(p any, during string, entry uint64) error {
 // catchPanics calls fn, which runs the scheduler outside a log entry. If fn panics, catchPanics
 // returns the error of explainPanic.
 func catchPanics(during string, fn func() error) (err error) {
+	// Until the return, a fault in the mapped file is a panic, and does not end the process.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -64,6 +66,7 @@ func describePosition(s *scheduler.State, index uint64, cmds []record.Command, a
 		return withWork(fmt.Sprintf("in log entry %d, while it advanced the clock", index), subject{task: s.DueTask}, s)
 	}
 	c := cmds[at]
+	// As wraps a command with the token of its client.
 	if as, hasToken := c.(*record.As); hasToken {
 		c = as.Command
 	}

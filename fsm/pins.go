@@ -62,6 +62,6 @@ func (m *Machine) Pinned(index uint64, names []string) *scheduler.State {
 	return s
 }
 
-// Part returns a chunk that the state has or that a pin keeps. It returns nil for other chunks, and
-// for those in files: see InChunkFile. Call it only inside View.
+// Part returns the bytes of a chunk that the state has or that a pin keeps. It returns nil for
+// other chunks, and for those in files: see InChunkFile. Call it only inside View.
 func (m *Machine) Part(h chunk.Hash) []byte { return m.overlay.Part(m.state, h) }

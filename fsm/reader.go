@@ -102,6 +102,8 @@ func (c checkedCursor) checked(key, stored []byte) (k, value []byte) {
 func (s *store) seek(c checkedCursor, key []byte) (k, value []byte) {
 	k, value = c.checked(c.Seek(key))
 	if !bytes.Equal(k, key) {
+		// keyBefore only checks the previous record here, and Seek then returns the cursor to its
+		// place.
 		s.keyBefore(c, key, k)
 		c.Seek(key)
 	}

@@ -159,6 +159,7 @@ func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State
 	old := m.store
 	m.adopt(st, ov, state)
 	m.generation++
+	// The snapshot includes all earlier changes, so their waits for a flush are over.
 	m.flushes.reach(m.generation - 1)
 	if err := old.close(); err != nil {
 		m.opts.Logger.Warn("could not close the replaced state file", "error", err)

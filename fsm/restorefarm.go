@@ -34,6 +34,7 @@ func LoadBackup(ctx context.Context, dir string, h *BackupHeader, snapshot io.Re
 }
 
 func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index uint64) error {
+	// A farm has an authority from generation 1 on.
 	if index != h.Index || s.Cluster() != h.Cluster || s.Trust().Generation > 0 && !h.Secured {
 		return badSnapshot("it does not match the header of the backup")
 	}
@@ -59,6 +60,7 @@ func (m *Machine) RestoreFarm(c *record.FarmRestore, address string) error {
 	}
 	index := m.pos.Applied + 1
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(c.Member.Node), Address: raft.ServerAddress(address)}}}
+	// The new farm begins its rolling hashes anew. applyClaim records the position of a snapshot.
 	m.pos = position{}
 	m.pos.applyClaim(&claim{index: index, term: 1, configuration: alone, configurationIndex: index})
 	m.advance(&raft.Log{Index: index, Term: 1})

@@ -29,10 +29,12 @@ const (
 // content.
 func (m *Machine) Shrink(ctx context.Context, maxBytes uint64) (freed uint64, err error) {
 	from, err := m.beginCopy(maxBytes)
+	// There is an error, or the file should not shrink.
 	if from == nil {
 		return 0, err
 	}
 	old := from.store
+	// endCopy must run even if this fails, so it gets the error.
 	st, err := m.build(contextReader{ctx, from}, nil)
 	_ = from.Close() // always nil
 	m.hook("shrink: copied")
@@ -58,6 +60,7 @@ func (m *Machine) beginCopy(maxBytes uint64) (*snapshotStream, error) {
 	}
 	free := uint64(m.store.db.Stats().FreeAlloc)
 	used := m.store.pageBytes() - free
+	// rewritten is not nil while another Shrink copies the file.
 	if m.rewritten != nil || free < max(m.shrinkBytes, shrinkFactor*used) || used > maxBytes || m.store.hasStreams() {
 		return nil, nil
 	}
@@ -107,6 +110,7 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 	if old.hasStreams() {
 		return 0, false, nil
 	}
+	// The rename syncs the folder, so it gets the same watch for a hanging disk as a commit.
 	defer m.watchCommit(0, 0)()
 	if renamed, err := m.renameToState(st); err != nil {
 		return 0, renamed, err
@@ -120,6 +124,7 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 // other. Afterwards both must have the same totals. The caller must hold the lock m.writing.
 func (m *Machine) copyRecords(to, from *store, keys []string) error {
 	want := from.durable.Load()
+	// At least one commit is needed, because the position can have changed without any record.
 	for more := true; more; more = len(keys) > 0 {
 		g, pageBytes := m.readPortion(to, from, keys)
 		keys = keys[len(g.Records):]

@@ -93,6 +93,7 @@ func (s *snapshots) Installed() bool {
 	s.m.mu.RLock()
 	defer s.m.mu.RUnlock()
 	d := s.m.store.durable.Load()
+	// CoverIndex is the index of the last snapshot that raft has taken or installed.
 	return d.CoverIndex > 0 && d.CoverIndex >= d.Applied
 }
 

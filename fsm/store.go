@@ -121,6 +121,7 @@ func fileError(err error) error {
 // catchFaults calls fn. It returns ErrCorrupt if fn panics or reads outside the mapped file,
 // because bbolt does both if the file is damaged.
 func catchFaults(path string, fn func() error) (err error) {
+	// Until the return, a fault in the mapped file is a panic, and does not end the process.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -288,6 +289,8 @@ func (s *store) commit(p position, changed *overlay.Generation, progress func())
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &space)
 		for _, r := range records {
+			// Heads has the first byte of a value that came in two pieces, and nil for all other
+			// values.
 			if err := w.write(r.Key, changed.Heads[r.Key], r.Value); err != nil {
 				return err
 			}

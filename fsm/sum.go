@@ -78,6 +78,7 @@ func recordBytes(key string, value []byte) uint64 {
 	return uint64(uintBytes(len(key)) + len(key) + uintBytes(len(value)) + len(value))
 }
 
+// uintBytes returns the length of a number as a uvarint.
 func uintBytes(n int) int {
 	k := 1
 	for ; n >= 0x80; n >>= 7 {

@@ -50,6 +50,7 @@ func (w *writer) write(key string, head, value []byte) error {
 		sealed = w.seal(head, value)
 		value = sealed[:len(sealed)-crcBytes]
 	}
+	// The totals must lose the previous value, so it is read and verified first.
 	if old, apart := w.stored(); old != nil {
 		w.read += len(old)
 		v, err := unseal(w.key, old)

@@ -49,5 +49,6 @@ func (o *Overlay) InChunkFile(h chunk.Hash) bool {
 	if o.Get(key) != nil {
 		return true
 	}
+	// past has the earlier values that readers of pinned log indexes still need.
 	return o.past != nil && keptRecords{o}.Get(key) != nil
 }

@@ -243,6 +243,7 @@ func (o *Overlay) Scan(prefix, from string, fn func(key string, value []byte) bo
 			return false
 		}
 		if len(keys) > 0 && keys[0] == key {
+			// The changed record hides the stored one. This limit includes exactly that key.
 			return visitChanged(key+"\x00", false)
 		}
 		return fn(key, value())

@@ -102,6 +102,7 @@ func (p *past) grow(bytes int) {
 			p.forgetOne()
 			continue
 		}
+		// End the oldest pin that no scan holds, or else the oldest of all.
 		p.end(max(slices.IndexFunc(p.pins, func(x *pin) bool { return x.hold == nil }), 0))
 	}
 }
@@ -160,6 +161,7 @@ func (p *past) forgetOne() {
 	x.keys = x.keys[1:]
 	list := p.values[key]
 	at := sort.Search(len(list), func(i int) bool { return list[i].index >= x.index })
+	// older is the number of the remaining pins up to the index of x.
 	if older, _ := p.find(x.index + 1); older > 0 {
 		if heir := p.pins[older-1]; at == 0 || list[at-1].index < heir.index {
 			list[at].index, heir.keys = heir.index, append(heir.keys, key)

@@ -102,7 +102,8 @@ func (a *Control) MayStartKind(t *record.Token, o *record.TaskOptions, level uin
 	return t.MayStart(o.WorkKind())
 }
 
-// MarkCaller records in a new call of a method that its token has the role call, if it has.
+// MarkCaller sets CallerOnlyCalls in a new task that calls a method, if the token of that task has
+// the role "call".
 func (a *Control) MarkCaller(t *record.Task) {
 	if !t.CallsMethod() {
 		return
@@ -126,7 +127,8 @@ func (a *Control) TimerList(t *record.Task, timers []*record.Task, at record.Mom
 
 // OwnerOfRestored returns the token of a timer that a client restores. earlier is the token that
 // the timer had, and by is that of the client. The timer of a tenant must not get the rights of an
-// administrator, so it keeps its token while the farm has that.
+// administrator, so a timer that an administrator restores keeps its earlier token, unless that was
+// revoked.
 func (a *Control) OwnerOfRestored(earlier, by string, at record.Moment) string {
 	client := a.Tokens.Get(by)
 	isAdmin := client != nil && client.Unrestricted() && client.May(record.MayManage).Code == record.OK

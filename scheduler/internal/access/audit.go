@@ -24,7 +24,7 @@ type AuditEvent struct {
 }
 
 // eventClass is a part of the audit log with its own limit. Tokens with patterns or without the
-// role admin can cause only UserEvents, so they cannot push AdminEvents out of the log.
+// role "admin" can cause only UserEvents, so they cannot push AdminEvents out of the log.
 type eventClass byte
 
 // The classes of events.
@@ -111,6 +111,7 @@ func (l *auditLog) add(class eventClass, e AuditEvent) {
 func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
 	for class := range eventClasses {
 		end := l.count[class]
+		// The kept events have the positions from first up to end, and their numbers rise.
 		first := end - min(end, MaxAuditEvents)
 		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
 		for position := from; position < min(end, from+uint64(limit)); position++ {

@@ -122,8 +122,8 @@ func (l *TokenList) forgetRevokedSuccessors(busy map[string]bool) {
 	}
 }
 
-// TakesOverSchedule reports whether the actor, which has repeated the client call for a schedule,
-// becomes its token.
+// TakesOverSchedule reports whether the token of the current command, which has repeated the client
+// call for a schedule, becomes the token of that schedule.
 func (a *Control) TakesOverSchedule(x *record.Schedule, at record.Moment) bool {
 	actor := a.Tokens.Get(a.Actor)
 	if at.Level < since.InheritedWork || actor == nil || x.By == "" {

@@ -31,6 +31,8 @@ func (a *Control) IsOutsider(owner string, level uint64) bool {
 func (a *Control) afterStart(o *record.TaskOptions, owner string, level uint64) record.Outsiders {
 	parts := o.OutsiderParts()
 	switch {
+	// The flags matter only for work that can lead to a program or command. Actor is the token of
+	// the current command, and empty for the commands of nodes.
 	case !record.LeadsToMachineCode(o), a.Actor == "":
 		return parts
 	case a.IsOutsider(owner, level):
@@ -75,7 +77,9 @@ func (a *Control) HandedTask(x *record.Schedule, token string, level uint64) *re
 	return x.Task
 }
 
-// ConfinementBelow returns the confinement of the subtasks in the report that the actor has sent.
+// ConfinementBelow returns the confinement for the subtasks in the current report: the tokens that
+// must all apply to their namespaces. It adds the token of the reporting worker to the confinement
+// of the parent. nil limits nothing.
 func (a *Control) ConfinementBelow(parent *record.Task, level uint64) *record.Confinement {
 	if level < since.ConfinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
 		return nil

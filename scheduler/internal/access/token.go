@@ -18,7 +18,7 @@ type TokenList struct {
 	nextExpiry int64 // log time at which the next token expires, or 0
 
 	limited        []*record.Token // worker tokens with patterns, sorted by ID
-	limitedChanged bool            // UpdateBars has not followed the last change of limited
+	limitedChanged bool            // limited has changed since the last UpdateBars
 	lastSet        tokenSet        // argument of the last call of bars
 	lastBars       []string        // its result
 }
@@ -87,6 +87,7 @@ func (a *Control) CreateToken(c *record.CreateToken, outdated []*record.Token, a
 		return record.Refuse(record.Invalid, "the lifetime of a token must be between 0 and 100 years")
 	case old != nil && old.ID == id:
 		return record.Result{Code: record.Duplicate}
+	// A token whose work was handed over has another owner, and its ID must not return.
 	case old != nil || a.Tokens.byID[id] != nil || a.Tokens.OwnerOf(id) != id || a.trust.Member(c.Key) != nil:
 		return record.Refuse(record.Conflict, "the key or the ID of token %s is in use: create the token again", id)
 	case len(a.Tokens.byID)-len(outdated) >= record.MaxTokens:

@@ -58,6 +58,8 @@ func (a *Control) createFirstToken(key record.Fingerprint, at record.Moment) rec
 // Rotate replaces the certificate authority, unless a valid token would then trust no certificate
 // of the chain.
 func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
+	// The chain keeps only the last MaxAuthorities, and a token trusts the one of its own
+	// generation.
 	stranded := a.Tokens.Where(func(t *record.Token) bool {
 		return t.Generation+record.MaxAuthorities <= c.Generation && !t.Expired(at.Now)
 	})
@@ -179,6 +181,7 @@ func (a *Control) retire(t record.Token) {
 	const prefix = "restored-"
 	name := prefix + strings.TrimPrefix(t.Name, prefix)
 	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.trust.Generation
+	// A key is the hash of a public key, and no public key has this hash.
 	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
 	a.Tokens.Put(&t)
 }

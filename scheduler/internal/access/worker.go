@@ -21,13 +21,14 @@ import (
 // The tasks whose results a task receives can change or expire while it waits. So they are checked
 // only when a limited worker is about to get the task, and a refusal is stored in Sharing.Barred.
 
-// MaxLimitedWorkerTokens limits the tokens with the role worker that have patterns, because each
+// MaxLimitedWorkerTokens limits the tokens with the role "worker" that have patterns, because each
 // new task is compared with all of them.
 const MaxLimitedWorkerTokens = 32
 
 // CoversWorker checks that a worker serves only work of the token, and that it does not take
 // the name of another kind of worker. old is the worker that has this name, or nil.
 func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.Worker, level uint64) record.Result {
+	// A hosted worker is a process of the user that serves handlers. Any other worker runs cells.
 	switch hosted := kinds.Hosted(c.Has); {
 	case c.Node != "" || (!hosted && level < since.WorkerMachines):
 		return record.Refuse(record.Denied, "only nodes can run cells: a worker with a token needs handlers")
@@ -40,6 +41,7 @@ func (a *Control) CoversWorker(t *record.Token, c *record.WorkerUp, old *record.
 	if !record.MatchesAll(t.Queues) {
 		return record.Refuse(record.Denied, "token %s is limited to some queues, but a worker serves its handlers in all queues", t.ID)
 	}
+	// Only a worker machine has a token in By.
 	isTaken := old != nil && (old.By != "" || t.CoversHandlers(old.Has).Code != record.OK)
 	if a.trust.HasNode(c.Worker) || isTaken {
 		return t.Outside("worker", c.Worker)
@@ -102,6 +104,8 @@ func (l *TokenList) giveBars(w *record.Worker) {
 // must not get it.
 func (l *TokenList) NeedsOf(t *record.Task) (needs []string) {
 	needs = t.Needs()
+	// EarlyWorkers is no token. It keeps the task from the releases that cannot load large
+	// variables.
 	if slices.Contains(t.Barred(), record.EarlyWorkers) {
 		needs = kinds.WithLevel(needs, since.LargeVariables)
 	}

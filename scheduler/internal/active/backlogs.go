@@ -9,11 +9,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// Backlogs divides the bytes of the live tasks by their [record.OwnerKey] and their depth. When the
-// memory is full, the scheduler refuses only the work that would add to a large backlog.
+// Backlogs divides the bytes of the live tasks by their owner and their depth. The owner
+// ([record.OwnerKey]) is a kind of work, such as one handler in one queue. The depth is the level
+// of a subtask below the task of a client. Each pair of the two is a backlog. When the memory is
+// full, the scheduler refuses only the work that would add to a large backlog.
 type Backlogs struct {
 	byKey        map[record.OwnerKey]*record.BacklogOwner
-	last         *record.BacklogOwner // the next task mostly has the same; in byKey only if it has tasks
+	last         *record.BacklogOwner // caches the result of open; in byKey only if it has tasks
 	emptied      *record.BacklogOwner // the last one that has left byKey, to which it often returns soon
 	number       int                  // of backlogs with at least one task
 	byDeployment bool                 // the farm has the level OwnLongLivedMemory
@@ -68,6 +70,7 @@ func (l *Deployments) Sketch(c *record.Submit, parent *record.Task, at record.Mo
 		t.Options.Deployment = l.For(c)
 	}
 	if c.Delay > 0 || t.Timing().At > at.Today {
+		// Any time in the future makes the task count as delayed.
 		t.NotBefore = at.Now + 1
 	}
 	if parent != nil {
@@ -76,8 +79,9 @@ func (l *Deployments) Sketch(c *record.Submit, parent *record.Task, at record.Mo
 	return t
 }
 
-// LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. A timer can
-// have links without a delay: a message, or a start time that has passed.
+// LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. The chain of
+// tasks with which a timer sets itself again can include tasks without a delay: a message, or a
+// task whose start time has passed.
 func (l Tasks) LastTimerOf(t *record.Task) *record.Task {
 	for range record.DeepestBacklog + 1 {
 		if t == nil || t.StartsLate() {
@@ -88,14 +92,16 @@ func (l Tasks) LastTimerOf(t *record.Task) *record.Task {
 	return nil
 }
 
-// Move counts a call for the deployment that it has now. Its record stays the same.
+// Move counts the call of a method in the backlog of the deployment that it has now. The size of
+// the call stays the same.
 func (l *Backlogs) Move(t *record.Task) {
 	if l.byDeployment {
 		l.count(t, uint64(t.Counted))
 	}
 }
 
-// SplitByDeployment begins the level OwnLongLivedMemory.
+// SplitByDeployment gives each deployment backlogs of its own, and moves the live calls there. It
+// follows the rise to the level OwnLongLivedMemory.
 func (l *Backlogs) SplitByDeployment(calls []*record.Task) {
 	l.byDeployment = true
 	for _, t := range calls {
@@ -103,7 +109,8 @@ func (l *Backlogs) SplitByDeployment(calls []*record.Task) {
 	}
 }
 
-// count replaces the bytes that a task has counted. They are 0 for a task that is not live.
+// count replaces the bytes that a task has in its backlog, t.Counted, by the given bytes. These are
+// 0 for a task that is not live.
 func (l *Backlogs) count(t *record.Task, bytes uint64) {
 	owner, part := t.CountedFor, t.CountedAs
 	t.CountedFor, t.CountedAs = nil, t.BacklogPart()
@@ -112,6 +119,7 @@ func (l *Backlogs) count(t *record.Task, bytes uint64) {
 		l.add(t.CountedFor, t.Depth, 1, bytes, t.CountedAs)
 	}
 	if owner != nil {
+		// The negated unsigned number wraps around, so adding it subtracts the old bytes.
 		l.add(owner, t.Depth, -1, -uint64(t.Counted), part)
 	}
 }

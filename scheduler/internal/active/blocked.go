@@ -49,6 +49,7 @@ func (b *BlockedTasks) Allows(t *record.Task, newNames ...string) record.Result 
 func (b *BlockedTasks) Add(t *record.Task) {
 	t.Sharing().Blocked = true
 	if !t.IsDelayed() {
+		// The task now counts among the waiting ones of its queue, as a delayed task does already.
 		t.Placing.CountDeferred(1)
 	}
 	for _, name := range t.Namespaces() {
@@ -111,7 +112,8 @@ func (b *BlockedTasks) Take(name string, selects func(*record.Task) bool) (taken
 }
 
 // SetCondition stores the condition of a task that is in no namespace queue and is about to be
-// blocked.
+// blocked. The Guard of a condition is equal for tasks that wait under the same circumstances, and
+// 0 if unknown. GuardIn is the only namespace on which it depends, or empty for all.
 func (b *BlockedTasks) SetCondition(t *record.Task, c record.Condition, level uint64) {
 	if level < since.Conditions {
 		return
@@ -139,6 +141,7 @@ func (b *BlockedTasks) DropCondition(t *record.Task) {
 		name := cmp.Or(c.GuardIn, t.Namespace, t.Namespaces()[0]) // one that all tasks with the guard use
 		b.handOvers = append(b.handOvers, HandOver{name, c.Guard})
 	}
+	// Room means that the task has waited for space in a channel.
 	if c.Room && t.IsMessage() {
 		b.handOvers = append(b.handOvers, HandOver{Namespace: t.Namespace})
 	}
@@ -157,9 +160,9 @@ func (b *BlockedTasks) HasHandOver() bool { return len(b.handOvers) > 0 }
 // TakeHandOver removes and returns the first HandOver.
 func (b *BlockedTasks) TakeHandOver() HandOver { return TakeFirst(&b.handOvers) }
 
-// PreventsSeries reports whether no transaction may be assigned in advance in a namespace. A
-// blocked task must get its turn right after the change that wakes it, because a later one can make
-// its condition false again.
+// PreventsSeries reports whether no transaction may be assigned in advance in a namespace, behind
+// one that still runs. A blocked task must get its turn right after the change that wakes it,
+// because a later one can make its condition false again.
 func (b *BlockedTasks) PreventsSeries(n *record.Namespace) bool {
 	return !n.Exists() || len(b.byNamespace[n.Name]) > 0
 }
@@ -180,7 +183,7 @@ func (b *BlockedTasks) Namespaces() (names []string) {
 	return names
 }
 
-// Usage compares the namespace with the most blocked tasks with MaxBlocked.
+// Usage returns the greatest number of blocked tasks in one namespace, as a usage of MaxBlocked.
 func (b *BlockedTasks) Usage(t *record.Token) record.LimitUsage {
 	return b.longest.Usage("namespace_blocked_tasks", t)
 }

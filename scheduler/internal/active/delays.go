@@ -21,7 +21,7 @@ func (d *DelayedTasks) Add(t *record.Task) {
 	}
 }
 
-// Remove does nothing if the task is not delayed.
+// Remove ends the delay of a task. It does nothing if the task is not delayed.
 func (d *DelayedTasks) Remove(t *record.Task) {
 	if !t.IsDelayed() {
 		return
@@ -62,7 +62,7 @@ func (d *DelayedTasks) dueBytesFrom(i int, now int64, limit int) int {
 }
 
 // TimersIn returns the tasks that will join the queue of a namespace at their time, in any order.
-// It can also return earlier such tasks.
+// The index is not updated on a removal, so the result can have tasks that no longer wait.
 func (d *DelayedTasks) TimersIn(name string) []*record.Task {
 	if d.byNamespace == nil {
 		d.byNamespace = map[string][]*record.Task{}
@@ -94,8 +94,8 @@ func (d *DelayedTasks) List() []*record.Task {
 	return list
 }
 
-// delayedItem does not embed its record, because the compiler would repeat all its methods for the
-// heap, in many packages.
+// delayedItem is a task in DelayedTasks.byTime. It does not embed the task, because the compiler
+// would repeat all methods of record.Task for the heap, in many packages.
 type delayedItem struct{ task *record.Task }
 
 // Before orders delayed tasks by their time, then by submission.

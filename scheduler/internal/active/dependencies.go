@@ -12,7 +12,8 @@ import (
 // ends, because it may read the results. It waits only until its condition is decided.
 //
 // The end of a task passes three steps. End notes it, TakeEnded gives it to the rule that informs
-// dependents, and Take returns the tasks that have waited.
+// dependents, and Take returns the tasks that have waited. In a dependent task, After has the IDs
+// of its dependencies, and EndStates a byte for each: its final state, or StillLive.
 type Dependencies struct {
 	waiting map[string][]*record.Task // waiting tasks by the ID for which they wait, in the order of submission
 	count   map[string]int            // number of live tasks by the ID on which they depend, finished ones included
@@ -92,8 +93,9 @@ func (d *Dependencies) HasEnded() bool { return len(d.ended) > 0 }
 // TakeEnded removes and returns the first such task.
 func (d *Dependencies) TakeEnded() *record.Task { return TakeFirst(&d.ended) }
 
-// Take removes and returns the tasks that have waited for the end in a pending event. Later ones
-// wait for a retry of that task. more reports whether some are left for another call.
+// Take removes and returns the tasks that have waited for the end in a pending event. Tasks that
+// were submitted after that end go on waiting, for a retry of the task that has ended. more reports
+// whether some are left for another call.
 func (d *Dependencies) Take(end PendingEvent) (taken []*record.Task, more bool) {
 	if strings.HasPrefix(end.Name, jobEndPrefix) {
 		return d.takeSome(end)
@@ -108,7 +110,8 @@ func (d *Dependencies) Take(end PendingEvent) (taken []*record.Task, more bool) 
 	return list[:later], false
 }
 
-// WaitAgain undoes Dependencies.Take for a reply.
+// WaitAgain undoes Dependencies.Take for a reply, which is the message that depends on a request
+// and brings its outcome to the sender.
 func (d *Dependencies) WaitAgain(reply *record.Task) {
 	id := reply.Binding().Request
 	i, _ := slices.BinarySearchFunc(d.waiting[id], reply, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
@@ -130,8 +133,8 @@ func (d *Dependencies) CanWaitAgain(t *record.Task) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest. No
-// task has a space in its ID.
+// jobEndPrefix begins the name of the event that a job has ended, or has completed its digest,
+// which is the hash of the results of its earlier jobs. No task has a space in its ID.
 const jobEndPrefix = "job "
 
 // jobEndWaiters is the number of tasks that learn of such an event in one step. MaxDependents does
@@ -150,7 +153,7 @@ func (d *Dependencies) Await(t *record.Task, name string) {
 	d.Add(t, 1)
 }
 
-// Announce tells the tasks that wait for a job that they must look again. order is that of the
+// Announce tells the tasks that wait for a job that they must look again. order is the Order of the
 // newest task.
 func (d *Dependencies) Announce(j *record.Job, order uint64, events *EventQueue) {
 	if name := jobEndPrefix + j.ID; len(d.waiting[name]) > 0 {

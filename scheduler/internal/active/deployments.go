@@ -53,6 +53,7 @@ func (l *Deployments) PutVersion(d *record.Deployment) { l.rec.Put(d.Key(), d.Re
 // memory. That copy does not refer to the record or log entry from which the version comes.
 func (l *Deployments) MakePresent(d record.Deployment) *record.Deployment {
 	d.Body, d.Description = bytes.Clone(d.Body), nil
+	// Head is the text before the first wildcard, which each matching name begins with.
 	d.Head, _, _ = strings.Cut(d.Pattern, "*")
 	d.Pool = d.NewPool()
 	i, found := l.position(d.Pattern)
@@ -74,7 +75,7 @@ func (l *Deployments) Widen(from, to string, versions []*record.Deployment) {
 	}
 }
 
-// Remove forgets the present version of a pattern.
+// Remove forgets the present version of a pattern. Its record stays.
 func (l *Deployments) Remove(pattern string) {
 	l.present = slices.DeleteFunc(l.present, func(d *record.Deployment) bool { return d.Pattern == pattern })
 }

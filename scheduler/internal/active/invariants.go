@@ -45,6 +45,7 @@ func (l *OrderedTasks) Check(tasks Tasks) error {
 // Check returns an error unless the lists have exactly the live messages.
 func (l Messages) Check(live *OrderedTasks) error {
 	seen := map[string]bool{}
+	// extra is the length of the lists, minus the live messages that belong in them.
 	extra := 0
 	for t := range live.All() {
 		if !t.CallsMethod() || t.Parent == "" {

@@ -13,7 +13,8 @@ import (
 // and how much processor time and memory the attempts have used. These verbs follow an attempt from
 // its assignment to its report. Those that change a job also touch it.
 
-// LimitsOf returns the part of a task's demand for which its attempts are booked.
+// LimitsOf returns the part of a task's placement.Demand that limits and orders its attempts: the
+// queue, key, requirement, limit of the job, and turns. It leaves out the needs.
 func (l *Jobs) LimitsOf(t *record.Task, level uint64) placement.Demand {
 	j := l.open[t.Job]
 	d := placement.Demand{JobLimit: j.LimitOf(t), Turns: j.TurnsOf(t, level)}
@@ -25,7 +26,7 @@ func (l *Jobs) LimitsOf(t *record.Task, level uint64) placement.Demand {
 
 // IsUntriedAdvance reports whether a worker would get a task in advance, although it has no result
 // in the task's job. If the worker is broken, it would fail all such tasks before a cooldown could
-// begin. Cells need nothing of their machine.
+// begin. The rule leaves out cells, because they need nothing of their machine.
 func (l *Jobs) IsUntriedAdvance(t *record.Task, w *record.Worker, level uint64) bool {
 	if w.Place.Load() < int(w.Slots) || w.Ahead() == 0 || t.Home() != "" || !record.LeadsToMachineCode(t.Options) {
 		return false
@@ -45,6 +46,7 @@ func (l *Jobs) StartInJob(t *record.Task, level uint64) {
 
 // TalliedJob returns the job in whose Tallies a task counts, or nil.
 func (l *Jobs) TalliedJob(t *record.Task, level uint64) *record.Job {
+	// Subtasks, which have a Parent, count in no tally.
 	if level < since.RestingWorkers || t.WorkJob() == "" || t.Parent != "" {
 		return nil
 	}
@@ -81,9 +83,11 @@ func (l *Jobs) TallyReport(t *record.Task, c *record.Complete, level uint64) {
 	case record.Success:
 		done = max(done, 1)
 	case record.Failure, record.Permanent, record.Unfit:
+		// Inputs that a stage skips, because an earlier job lacks their results, are no failures.
 		if !j.OnlySkips(t, c) {
 			x.Failures++
 		}
+		// EndsWith is false if the task will run again.
 		if !t.EndsWith(c.Status) {
 			return // its results are dropped
 		}
@@ -137,6 +141,7 @@ func (l *Jobs) CountDiscarded(t *record.Task, d record.DiscardedFiles, level uin
 	if d == (record.DiscardedFiles{}) || level < since.AccountedFiles {
 		return
 	}
+	// The fingerprint keeps the number too, for the jobs that reuse this result.
 	if f := t.Options.FingerprintOrNil(); f != nil {
 		own := *f
 		own.Discarded = d
@@ -163,8 +168,10 @@ const (
 // can be a second attempt itself.
 func (l Tasks) MayHaveSecond(t *record.Task, now int64, level uint64) bool {
 	x := t.Speculation()
+	// A second attempt has the ID of its task, but is not the record in byID.
 	single := l.byID[t.ID] == t && x.Second == nil
 	private := t.Namespace == "" && len(t.Places) == 0 && t.Options.Folder() == ""
+	// A suspect task may have caused the loss of workers, and must run alone.
 	repeatable := t.LossLimit() > 1 && !t.Suspect(level) && x.Mishaps < MaxMishaps
 	return single && private && repeatable && !t.Cancelling && now >= x.Ended+secondPause
 }

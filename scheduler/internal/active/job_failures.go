@@ -8,7 +8,8 @@ import (
 
 // A job can stop after a number of failed inputs, which [record.Stop] holds. What counts is the
 // order of the inputs, and not the order of the reports. So an open job has a record for each
-// failed input that counts. The position is inverted, so the last one comes first:
+// failed input that counts. The key has the position with inverted bits, so a scan finds the last
+// failed input first:
 //
 //	x/<job>/<position>
 //
@@ -65,8 +66,8 @@ func (l *Jobs) ForgetFailures(j *record.Job) {
 	j.Stop = record.Stop{After: j.Stop.After, Retried: j.Stop.Retried}
 }
 
-// EndFailures removes what a job that ends no longer needs. One that has reached its limit keeps
-// the reason.
+// EndFailures removes the records of the failed inputs of a job that ends. A job that has reached
+// its limit keeps their number, as the reason for its stop.
 func (l *Jobs) EndFailures(j *record.Job) {
 	l.removeFailures(j)
 	j.Stop.SweepFrom = 0
@@ -100,6 +101,7 @@ func failureKey(job string, position uint64) string {
 // has stopped before its inputs.
 func (l *Jobs) AwaitsSweep(t *record.Task) bool {
 	j := l.open[t.Job]
+	// SweepFrom is not 0 while live tasks of the job may still have to be cancelled.
 	return j != nil && j.Stop.SweepFrom != 0 && j.CutsOff(t)
 }
 
@@ -108,8 +110,8 @@ func StillStopping(j *record.Job) record.Result {
 	return record.Refuse(record.Conflict, "job %s has reached its limit of failed inputs: wait for its end, and retry it then", j.ID)
 }
 
-// SealStopped records that a job which has ended at its limit has all its inputs. The limit can be
-// faster than the client.
+// SealStopped records that a job which has ended at its limit has all its inputs. The job can reach
+// its limit and end before the client's SealJob arrives.
 func (l *Jobs) SealStopped(c *record.SealJob) {
 	j := l.Find(c.ID)
 	if j.Stop.Reached && j.AtCancel == record.EndMissing && c.Inputs == j.Inputs {

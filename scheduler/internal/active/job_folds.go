@@ -35,6 +35,7 @@ type finishedSpan struct {
 func (l *Jobs) QueueResults(j *record.Job, t *record.Task, results bool, level uint64) {
 	span := j.TurnOf(t, level)
 	position := span.First
+	// The task belongs to a retry if it has no span of its own, or if the fold has passed it.
 	retried := j.KeepsPositions(level) && (t.Span().Count == 0 || position < j.FoldAt)
 	switch {
 	case span.Count == 0 || !j.Ordered: // it has no turn
@@ -90,6 +91,8 @@ func (l *Jobs) nextFinished(j *record.Job, level uint64) (key string, b []byte) 
 	if b != nil {
 		return key, b
 	}
+	// An ordered job passes over no gap while a task for it can still come or end, nor after a
+	// stop.
 	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
 		return "", nil
 	}
@@ -99,6 +102,7 @@ func (l *Jobs) nextFinished(j *record.Job, level uint64) (key string, b []byte) 
 // passedRecord returns the first waiting record if the fold has already passed its position, and
 // otherwise nil.
 func (l *Jobs) passedRecord(j *record.Job) (key string, b []byte) {
+	// RetriedEnd is 0 unless results of retried inputs wait. Only these can be behind the fold.
 	if j.Progress.RetriedEnd == 0 {
 		return "", nil
 	}
@@ -227,7 +231,8 @@ func (l Tasks) BeginTask(j *record.Job) *record.Task {
 
 // HasFoldOf reports whether a live task folds the results of a task. That need not be "a/fold": the
 // retry of a job replaces it by "a/fold/r1", and a part such as "a/0-3/fold" can outlast it. Below
-// the level CountedFolds these keep no results, and fail if the results expire first.
+// the level CountedFolds only "a/fold" counts, so the other fold tasks fail if the results expire
+// first.
 func (l *LiveWork) HasFoldOf(task string, level uint64) bool {
 	if level >= since.CountedFolds {
 		return l.ordered.folds[task] > 0

@@ -84,8 +84,8 @@ type Removal struct {
 // removalStage is the part of the state that a removal searches.
 type removalStage uint8
 
-// A removal searches the list, the retention classes and the kept tasks in this order, because
-// tasks never move the other way.
+// Package retention keeps a finished task in its list, in a retention class or among its kept
+// tasks. A removal searches these in this order, because tasks never move the other way.
 const (
 	RemovingListed removalStage = iota
 	RemovingKept
@@ -103,9 +103,9 @@ func (x *Removal) record() []byte {
 	return wire.AppendString(wire.AppendUint(append(b, byte(x.Stage)), x.Entry), x.Key)
 }
 
-// Owns reports whether a task goes with the job. Tasks that its inputs have submitted do, even if
-// they have not joined it: their IDs are derived from that of the job, so a new job with this ID
-// could not submit its own. [record.Task.DescendsFrom] recognizes them.
+// Owns reports whether a task goes with the job. That includes the subtasks of its inputs, even if
+// they have not joined the job. Their IDs are derived from the job's ID, so they would collide with
+// the subtasks of a new job with that ID. [record.Task.DescendsFrom] recognizes them.
 func (x *Removal) Owns(t *record.Task, level uint64) bool {
 	switch {
 	case t == nil: // its record is gone
@@ -118,7 +118,8 @@ func (x *Removal) Owns(t *record.Task, level uint64) bool {
 	return t.By == x.By && t.DescendsFrom(x.Job, level)
 }
 
-// RemoveRecords removes some of the other records of the job, and returns their number.
+// RemoveRecords removes a portion of the job's records of unfinished tasks ("e/") and of waiting
+// results ("o/"), and returns their number.
 func (x *Removal) RemoveRecords(rec record.Records) (work int) {
 	for _, prefix := range []string{"e/" + x.Job + "/", orderPrefix(x.Job)} {
 		for _, key := range FirstKeys(rec, prefix, "") {

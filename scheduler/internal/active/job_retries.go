@@ -18,7 +18,7 @@ type UnfinishedTasks struct{ rec record.Records }
 func NewUnfinishedTasks(rec record.Records) UnfinishedTasks { return UnfinishedTasks{rec} }
 
 // CountInputs updates a job that counts its inputs after the end of a task. It records the task if
-// a retry must handle it. owed tells that the task has results which are not folded.
+// a retry must handle it. owed means that the task has results which are not folded.
 func (l UnfinishedTasks) CountInputs(j *record.Job, t *record.Task, owed bool) {
 	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
 		j.Done += t.InputsDone
@@ -84,6 +84,7 @@ func (l UnfinishedTasks) RemoveExpired(job string) bool {
 // impossible if other tasks have replaced it. It is also impossible if some of its inputs have
 // results, because the job would fold them twice.
 func (l UnfinishedTasks) RetryAloneAllowed(j *record.Job, t *record.Task) record.Result {
+	// Only a job that counts its inputs records its unfinished tasks.
 	if !j.Counted() {
 		return record.Result{Code: record.OK}
 	}
@@ -100,6 +101,8 @@ func (l UnfinishedTasks) RetryAloneAllowed(j *record.Job, t *record.Task) record
 // CountLostResults counts a failed fold for a job that ends although some results have expired
 // before a retry could fold them.
 func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
+	// Round is the number of retries of the job. If the job has no failure but still an unfinished
+	// task, no retry could fold that task's results.
 	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
 		j.Folds++
 		j.FoldFailed++
@@ -126,7 +129,8 @@ func mustUnfinished(key string, value []byte) record.Unfinished {
 	return u
 }
 
-// RoundAllowed checks whether a retry of a job can begin or continue with task t.
+// RoundAllowed checks whether a retry of a job can begin or continue with task t. The retries of a
+// job are its rounds, and Job.Round is the number of the newest.
 func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, level uint64) record.Result {
 	switch {
 	case level >= since.WholeJobs && j.Cancelled && j.LacksEnd():
@@ -137,6 +141,7 @@ func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, le
 		return record.Refuse(record.Conflict, "the fold of job %s has not begun", j.ID)
 	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
 		return StillStopping(j)
+	// RetryUpTo is the Order of the newest task that the present retry can replace.
 	case c.Round == j.Round && c.Round > 0 && t.Order <= j.RetryUpTo:
 		return record.Result{Code: record.OK}
 	case c.Round != j.Round+1:
@@ -148,6 +153,7 @@ func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, le
 // NextRoundAllowed checks whether another retry of a job can begin.
 func (l *Jobs) NextRoundAllowed(j *record.Job) record.Result {
 	switch {
+	// Resuming is set while a retry brings back the tasks of a cancelled job.
 	case !j.Sealed && !j.Resuming:
 		return record.Refuse(record.Conflict, "job %s is still being submitted", j.ID)
 	case j.Cancelled && j.Finished == 0:

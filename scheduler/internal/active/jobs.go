@@ -69,6 +69,7 @@ func (l *Jobs) Update(j *record.Job) {
 func (l *Jobs) Close(j *record.Job) (size uint64) {
 	delete(l.open, j.ID)
 	l.bodyBytes -= uint64(len(j.Body))
+	// A job that ends before its first Settle has no record "j/".
 	if j.Stored {
 		l.rec.Delete("j/" + j.ID)
 	}
@@ -150,8 +151,8 @@ func (l *Jobs) CountOpen() int { return len(l.open) }
 // Footprint returns the bytes that the open jobs count in the memory budget.
 func (l *Jobs) Footprint() uint64 { return l.bodyBytes + uint64(len(l.open)*record.JobMemory) }
 
-// NeedsRecordOf reports whether the removal of a finished task must leave its record to its job.
-// [record.Handling] has the reason.
+// NeedsRecordOf reports whether the removal of a finished task must leave its record to its job. A
+// retry of the job needs the records of its failed and cancelled tasks ([record.Handling]).
 func (l *Jobs) NeedsRecordOf(t *record.Task, level uint64) bool {
 	if level < since.KeptFailures || t.Job == "" || t.State == record.Succeeded {
 		return false

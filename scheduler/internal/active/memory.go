@@ -14,7 +14,7 @@ import (
 type MemoryBudget struct {
 	rec     record.Records
 	limit   record.SetMemory      // the command that has set it
-	tasks   uint64                // sum of Task.Counted
+	tasks   uint64                // sum of Task.Counted, the bytes of each live task
 	causes  uint64                // sum of Task.CauseBytes
 	byDepth [countedDepths]uint64 // sums of Task.Counted by Depth
 
@@ -83,6 +83,8 @@ func (m *MemoryBudget) NodeMemory(level uint64) uint64 {
 	if level < since.WeighedChanges || limit == 0 {
 		return math.MaxUint64
 	}
+	// The result is five times the limit on a small node, and otherwise twice the limit and 448
+	// MiB.
 	return 2*limit + min(3*limit, 448<<20)
 }
 

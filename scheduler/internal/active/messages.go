@@ -41,6 +41,7 @@ func (l Messages) remove(t *record.Task) {
 		delete(l.byNamespace, t.Namespace)
 		return
 	}
+	// The last message takes the place of the removed one.
 	list[t.Options.MessageIndex] = list[last]
 	list[last].Options.MessageIndex = t.Options.MessageIndex
 	list[last] = nil
@@ -69,6 +70,7 @@ func (l OtherTimers) Add(t *record.Task) {
 
 // Remove takes a task out of the table, if it is there.
 func (l OtherTimers) Remove(t *record.Task) {
+	// TimerPlace is 1 + the index of the task in its list, or 0 if it is in none.
 	if t.TimerPlace == 0 {
 		return
 	}
@@ -139,9 +141,10 @@ func (l *OrderedTasks) CountMessage(t *record.Task, by int) {
 // MessagesFrom returns the number of live messages with an origin.
 func (l *OrderedTasks) MessagesFrom(origin string) int { return l.byOrigin[origin] }
 
-// dismissMessage takes a message out of its step, just before its object cancels it by removing
-// itself. As a failure, it would stop the step although the program has worked as written. A
-// resumption would then create the object again, or wait for a reply that must never run.
+// dismissMessage takes a message out of its step, just before its object, the namespace whose
+// method it calls, cancels it by removing itself. As a failure, it would stop the step although the
+// program has worked as written. A resumption would then create the object again, or wait for a
+// reply that must never run.
 func (l *OrderedTasks) dismissMessage(t *record.Task, level uint64) {
 	if level < since.RecordedSteps {
 		return
@@ -163,6 +166,7 @@ func (l Tasks) FailedMessages(prefix string, limit int, isOutdated func(*record.
 	}
 	var ids []string
 	l.rec.Scan(prefix, "", func(_ string, b []byte) bool {
+		// The first byte is the format.
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})

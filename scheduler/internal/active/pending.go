@@ -176,7 +176,7 @@ func (q *EventQueue) IsEmpty() bool { return len(q.list) == 0 }
 // own namespace, which cancels the messages to itself.
 const (
 	WithTimers = 1 // it cancels all timers
-	OnlyBound  = 8 // it cancels the named timers and the replies; only below the level EndedTimers
+	OnlyBound  = 8 // it cancels the bound tasks, which are named timers and replies; only below the level EndedTimers
 	OnlyOwn    = 9 // it cancels the messages of the namespace to itself, except for those that a loop runs or ends
 )
 
@@ -195,6 +195,7 @@ func (n *PendingEvent) Cancels(t *record.Task) bool {
 	switch {
 	case t.Order > n.UpTo:
 		return false
+	// Without a Remover, the event is the removal of a deployment, and Name is its pattern.
 	case n.Remover == "":
 		return t.CallsMethod() && record.Matches(n.Name, t.Namespace)
 	case t.Namespace != n.Name:
@@ -213,6 +214,7 @@ func (n *PendingEvent) Cancels(t *record.Task) bool {
 
 // TasksIn returns the tasks that the removal of a namespace is about to cancel, by their Order.
 func (n PendingEvent) TasksIn(messages Messages, others OtherTimers) []*record.Task {
+	// The cancellation has not begun, so it concerns all present tasks. n is a copy.
 	n.UpTo = math.MaxUint64
 	list := slices.DeleteFunc(slices.Concat(messages.byNamespace[n.Name], others.byNamespace[n.Name]), func(t *record.Task) bool { return !n.Cancels(t) })
 	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })

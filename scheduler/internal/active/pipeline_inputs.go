@@ -11,8 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// A task of a stage depends on positions, and not on tasks: it needs the products of its own
-// inputs. So each job of a pipeline can divide, yield and retry its batches in any way.
+// A stage is a job that names earlier jobs, and the product of an input is its result with its
+// created files. A task of a stage depends on positions, and not on tasks: it needs the products of
+// its own inputs. So each job of a pipeline can divide, yield and retry its batches in any way.
 //
 // The task looks at its earlier jobs when it becomes live. If it must wait, Timing.After names one
 // thing: a live task that has one of its positions, or the end of a job. After that event it looks
@@ -31,6 +32,8 @@ func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.StageLooku
 	if found.Skip != "" || found.Awaits != "" {
 		return found
 	}
+	// A task that can reuse a result needs the digest: the hash of the products that all inputs of
+	// the stage share.
 	if t.Options.Fingerprint != nil {
 		if j.Stage.Digest.State == record.DigestUnwanted {
 			p.ContinueDigest(j)
@@ -44,7 +47,9 @@ func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.StageLooku
 	return found
 }
 
-// lookAtWholeJobs looks at the jobs of FromAll and AfterAll.
+// lookAtWholeJobs looks at the earlier jobs that must succeed as a whole: those whose products all
+// inputs get (FromAll), and those for which the stage only waits (AfterAll). It returns the reason
+// to skip a task, or the event for which the task must wait.
 func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
 	for _, e := range j.Stage.Earlier {
 		if e.Use == record.FromEach {
@@ -93,7 +98,8 @@ func (p *Pipelines) ContinueDigest(j *record.Job) {
 	d.State = record.DigestComplete
 }
 
-// lookAtPositions looks at the jobs of FromEach.
+// lookAtPositions looks at the earlier jobs from which each input gets the product at its own
+// position (FromEach).
 func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record.StageLookup) {
 	own := t.InputSpan()
 	var skips []string // by the index of the input; nil while none is skipped
@@ -127,6 +133,7 @@ func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record
 			}
 		}
 	}
+	// The whole task is skipped only if all its inputs are, and for the same reason.
 	hasOneReason := len(slices.Compact(skips)) == 1
 	if found.Awaits == "" && hasOneReason {
 		found.Skip = skips[0]
@@ -157,7 +164,7 @@ func (p *Pipelines) SealAllowed(j *record.Job) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// pairedJob returns the first job of an open one's FromEach, or nil.
+// pairedJob returns the first earlier job that an open job uses with FromEach, or nil.
 func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
 	for _, e := range j.EarlierJobs() {
 		if e.Use == record.FromEach {
@@ -193,7 +200,7 @@ func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
 	return nil
 }
 
-// DescribeWait continues the words "waits for", for a task of a stage.
+// DescribeWait returns the words that follow "waits for" in the description of a task of a stage.
 func (p *Pipelines) DescribeWait(t *record.Task) string {
 	if _, task := p.awaitedJob(t); task != "" {
 		return p.DescribeJobWait(t) + ", where task " + task + " has not ended"
@@ -307,6 +314,8 @@ func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has re
 	if !isLacking {
 		return x
 	}
+	// Retry number 2 of the job gives input 3 of the batch "j.0" the task "j.0/3/r2". A batch with
+	// one input gets "j.0/r2". The newest retry counts.
 	for round := j.Round; round > 0 && batch.Task.State.Final(); round-- {
 		id := fmt.Sprintf("%s/%d/r%d", batch.Task.ID, x.Index, round)
 		if has.Count == 1 {

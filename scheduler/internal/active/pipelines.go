@@ -92,7 +92,8 @@ func (p *Pipelines) Link(j *record.Job, earlier []record.EarlierJob) {
 	}
 }
 
-// RecordCause sets JobStage.Cause of a job that ends.
+// RecordCause sets JobStage.Cause of a job that ends. That is the earlier job which is to blame for
+// its skipped inputs, or empty if it has none, or has failures of its own.
 func (p *Pipelines) RecordCause(j *record.Job) {
 	if j.Stage == nil {
 		return
@@ -104,6 +105,7 @@ func (p *Pipelines) RecordCause(j *record.Job) {
 	}
 	for _, e := range j.Stage.Earlier {
 		earlier := p.earlierJob(e)
+		// Disturbed means that the total of the job's fold is known to be wrong.
 		if earlier.NeedsRetry() || earlier.Disturbed() {
 			j.Stage.Cause = earlier.FirstCause()
 			return
@@ -114,6 +116,7 @@ func (p *Pipelines) RecordCause(j *record.Job) {
 // Release ends the holds of a job that no retry can open again.
 func (p *Pipelines) Release(j *record.Job) {
 	for _, e := range j.EarlierJobs() {
+		// This link does not hold, and replaces the stored one that does.
 		l := jobLink{earlier: e.ID, later: j.ID, created: e.Created}
 		if !mustJobLink(p.rec.Get(l.key())).holds {
 			continue
@@ -142,7 +145,8 @@ func (p *Pipelines) HoldsTask(id string) bool {
 	return len(p.holds) > 0 && p.IsHeld(jobOfInput(id))
 }
 
-// jobOfInput returns the job in the ID of a map's task, or of a task that replaces one.
+// jobOfInput returns the job in the ID of a map's task, or of a task that replaces one. For both
+// "sweep.40" and "sweep.40/3/r1" that is "sweep".
 func jobOfInput(id string) string {
 	batch, _, _ := strings.Cut(id, "/")
 	return batch[:max(strings.LastIndexByte(batch, '.'), 0)]
@@ -172,8 +176,8 @@ func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
 	return links
 }
 
-// earlierJob returns nil if the farm no longer has the job, which is possible only after the stage
-// has succeeded.
+// earlierJob returns the job that a stage names. It returns nil if the farm no longer has that job,
+// which is possible only after the stage has succeeded.
 func (p *Pipelines) earlierJob(e record.EarlierJob) *record.Job {
 	if j := p.jobs.Find(e.ID); j != nil && j.Created == e.Created {
 		return j
@@ -305,8 +309,9 @@ func (w *walk) laterJobs(j *record.Job) (list []*record.Job) {
 	return list
 }
 
-// mayJoin reports whether a retry may take a later job. It would also resume the earlier jobs of
-// that one, so none of those that it has not found yet must be cancelled by a user.
+// mayJoin reports whether a retry may take a later job. The retry would also resume the earlier
+// jobs of j. So a user must have cancelled neither j nor any of its earlier jobs that the walk has
+// not found yet.
 func (w *walk) mayJoin(j *record.Job) bool {
 	checked := map[string]bool{}
 	var isGivenUp func(*record.Job) bool

@@ -7,8 +7,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// The placement keeps queues, keys and the turns of owners in memory, and knows no encoding. These
-// records store them:
+// The placement keeps queues, keys and the turns of owners in memory, and knows no encoding. A
+// share has the tasks of one owner that compete for the same workers and limits. These records
+// store them:
 //
 //	Q/<queue>         the settings of a queue, and the state of its rate
 //	K/<queue>/<key>   the state of a key's rate, and its last turn
@@ -96,7 +97,7 @@ func (l Queues) loadKey(b []byte) error {
 
 const sharePrefix = "Y/"
 
-// sideVersion is the record format of a share with a side or a pool.
+// sideVersion is the record format of a share with a placement.Side or a placement.Pool.
 const sideVersion = 2
 
 func shareKey(s placement.Share) string {

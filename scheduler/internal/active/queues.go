@@ -20,7 +20,7 @@ func NewQueues(rec record.Records, p *placement.Placement) Queues {
 	return Queues{rec: rec, placement: p}
 }
 
-// SetQueue carries out that command for a token.
+// SetQueue applies the command SetQueue. by is the token of the command.
 func (l Queues) SetQueue(c *record.SetQueue, by string) record.Result {
 	if !record.ValidName(c.Name) {
 		return record.Refuse(record.Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", c.Name, record.MaxIDBytes)
@@ -132,8 +132,8 @@ func (l Queues) RequirementsAllowed(o *record.TaskOptions, level uint64) record.
 	return l.AddRequirements(&NewRequirements{}, o)
 }
 
-// NewRequirements has the requirements of submissions that no live task has, and those that no task
-// with a key has.
+// NewRequirements collects the requirements that the submissions of one command would add. all has
+// the requirements that no live task has, and keyed those that no live task with a key has.
 type NewRequirements struct{ all, keyed []placement.RequirementKey }
 
 // AddRequirements adds the requirements in o, and checks the limits.
@@ -142,6 +142,7 @@ func (l Queues) AddRequirements(to *NewRequirements, o *record.TaskOptions) reco
 		return record.Result{Code: record.OK}
 	}
 	key := new(o.Requires.ForPlacement()).Key()
+	// add returns the number of requirements after the addition, or 0 if this one is not new.
 	add := func(list *[]placement.RequirementKey, keyed bool) int {
 		if l.placement.HasRequirement(key, keyed) || slices.Contains(*list, key) {
 			return 0

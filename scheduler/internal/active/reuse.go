@@ -41,6 +41,7 @@ func NewReusableTasks(rec record.Records) ReusableTasks { return ReusableTasks{r
 // because something that farm cannot see may have changed. A failed run can have replaced their
 // outputs too.
 func (l ReusableTasks) Add(t *record.Task, level uint64) {
+	// From names the task whose result was reused, so without it the task has run itself.
 	if f := t.Options.FingerprintOrNil(); f != nil && f.From == "" && (t.Reusable() || t.EndsReuse(level)) {
 		l.put(f.Key(), nil)
 	}
@@ -127,6 +128,7 @@ func (l Tasks) MayHaveServed(ids []string, j *record.Job) bool {
 // inputs has run again since.
 func (l Tasks) IsOutdatedRepeat(t *record.Task) bool {
 	f := t.Options.Fingerprint
+	// Repeat is the number of the job's earlier inputs with the same work.
 	if f.Terms.Repeat == 0 {
 		return false
 	}

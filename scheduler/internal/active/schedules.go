@@ -52,6 +52,7 @@ func (l *Schedules) Put(x *record.Schedule) {
 	if old := l.byName[x.Name]; old != nil {
 		heap.Remove(&l.due, dueSchedule{old})
 	}
+	// A copy still has the position of its original.
 	x.HeapIndex = 0
 	l.add(x)
 	l.rec.Put("s/"+x.Name, x.Record())
@@ -95,7 +96,7 @@ func (l *Schedules) Next() int64 {
 	return l.due[0].Next
 }
 
-// dueSchedule is a schedule in Schedules.Due.
+// dueSchedule is a schedule in the heap Schedules.due.
 type dueSchedule struct{ *record.Schedule }
 
 func (x dueSchedule) Before(o dueSchedule) bool {

@@ -55,7 +55,8 @@ func (l Tasks) AttemptOn(w *record.Worker, a record.AttemptRef) *record.Task {
 	return nil
 }
 
-// Continues reports whether the submission of a Commit renews or completes a reservation.
+// Continues reports whether the submission of a Commit renews or completes a reservation. A
+// reservation is a live task without a body that holds the namespaces of a client's transaction.
 func (l Tasks) Continues(c *record.Submit, by string, level uint64) bool {
 	t := l.byID[c.ID]
 	return level >= since.Reservations && t != nil && t.Reserves() && t.By == by && len(c.Body) <= record.MaxBodyBytes
@@ -197,7 +198,8 @@ func (l *OrderedTasks) search(order uint64) (int, bool) {
 // through other subtasks.
 func (l *OrderedTasks) HasDescendants(id string) bool { return l.descendants[id] > 0 }
 
-// HasAuthor reports whether a live subtask outside steps has the given [record.LedgerFacts.Author].
+// HasAuthor reports whether a live subtask outside steps does the work of an author, which is a
+// client's task or step with a chosen ID.
 func (l *OrderedTasks) HasAuthor(author string) bool { return l.byAuthor[author] > 0 }
 
 // HasAnyAuthor reports whether HasAuthor is true for some author.
@@ -225,5 +227,5 @@ func (l *LiveWork) AwaitsFoldTask(task string) bool { return l.Jobs.HasWaitingRe
 // HasDependents reports whether a live task depends on a task.
 func (l *LiveWork) HasDependents(task string) bool { return l.dependencies.HasDependents(task) }
 
-// HasDescendants reports whether a live subtask has derived its ID from that of a task.
+// HasDescendants reports whether a live subtask has derived its ID from the ID of a task.
 func (l *LiveWork) HasDescendants(task string) bool { return l.ordered.HasDescendants(task) }

@@ -25,7 +25,7 @@ type UniqueKeys struct {
 type KeyOwner struct {
 	Task  string
 	while record.While
-	until int64         // end of a period, which an ancestor can have passed on with the key; 0: none
+	until int64         // end of a period, which an ancestor can have passed on; 0: none
 	Scope *record.Scope // of the task, which can be gone before the period ends; only with scopedVersion
 
 	scheduled scheduledPeriod // set if a schedule has begun the period
@@ -58,6 +58,7 @@ func (k *UniqueKeys) Load() error {
 		}
 	}
 	k.rec.Scan("V/", "", func(at string, _ []byte) bool {
+		// The key has "V/", 8 bytes of time, and then the unique key.
 		if len(at) > 10 {
 			k.nextExpiry = int64(binary.BigEndian.Uint64([]byte(at[2:10])))
 		}
@@ -155,6 +156,7 @@ func (k *UniqueKeys) Expire(now int64) {
 	var over []string
 	k.nextExpiry = 0
 	k.rec.Scan("V/", "", func(at string, _ []byte) bool {
+		// The key has "V/", 8 bytes of time, and then the unique key.
 		until := int64(binary.BigEndian.Uint64([]byte(at[2:10])))
 		if until > now || len(over) == record.MaxExpiredKeys {
 			k.nextExpiry = until
@@ -232,9 +234,10 @@ func (k *UniqueKeys) EndScheduled(key, schedule string, at int64) (old KeyOwner,
 // Restore undoes EndScheduled, if the next task of the schedule is refused.
 func (k *UniqueKeys) Restore(key string, old KeyOwner) { k.put(key, &old) }
 
-// RecordPassedKey adds a cause to a successful task whose unique key gets a second task within its
-// period. The next page of an import needs that, but a crawler does not expect it. Only the first
-// task of such a series gets the cause.
+// RecordPassedKey adds a cause, which is a note for the user, to a successful task that passes its
+// unique key on to a subtask within the key's period. An import that submits its next page needs
+// that, but a crawler does not expect its key to run twice. Only the first task of such a series
+// gets the cause.
 func (l Tasks) RecordPassedKey(t *record.Task, children []*record.Submit, at record.Moment) {
 	own := t.Options.UniqueOrNil()
 	if at.Level < since.RecordedPasses || own == nil {

@@ -97,6 +97,7 @@ func (l *Checkpoints) SaveAllowed(c *record.SaveCheckpoint, t *record.Task, full
 		return record.Refuse(record.Limit, "the checkpoint has %d bytes; the limit is %d", size, MaxCheckpointBytes)
 	case full != "":
 		return record.Refuse(record.Limit, "the farm takes no checkpoints: %s", full)
+	// Each save moves paidUntil ahead by one CheckpointInterval, as in a token bucket.
 	case own && last.paidUntil-now > (CheckpointBurst-1)*CheckpointInterval:
 		return record.Refuse(record.Limit, "the attempt saves too often: after %d checkpoints, the limit is one in each second", CheckpointBurst)
 	case old == nil && l.count >= MaxCheckpoints:
@@ -137,6 +138,7 @@ func (x *checkpoint) lastSaveOf(attempt uint32) (last lastSave, known bool) {
 	case x.attempt == attempt:
 		return x.lastSave, true
 	case x.competitor.attempt == attempt:
+		// paidUntil is 0 if the other attempt has never saved.
 		return x.competitor, x.competitor.paidUntil != 0
 	}
 	return lastSave{attempt: attempt}, false
@@ -155,6 +157,7 @@ func (x *checkpoint) leadOver(attempt uint32) uint64 {
 // not change it.
 func (l *Checkpoints) Data(task string, input uint32, basis chunk.Hash) []byte {
 	if x := l.get(task, input); x != nil && x.basis == basis {
+		// The first byte is the format.
 		return l.rec.Get(x.key(CheckpointDataPrefix))[1:]
 	}
 	return nil
@@ -208,7 +211,8 @@ func (l *Checkpoints) Usages() (count, bytes record.LimitUsage) {
 	return record.Usage("checkpoints", l.count, MaxCheckpoints), record.Usage("checkpoint_bytes", l.bytes, MaxTotalCheckpointBytes)
 }
 
-// CountCutShort counts the current attempt of a task as one that its worker has cut short.
+// CountCutShort counts the current attempt of a task as one that its worker has cut short. InVain
+// counts such attempts since the last one that has saved a checkpoint.
 func (l *Checkpoints) CountCutShort(t *record.Task) {
 	c := &t.EnsureOptions().CutShort
 	c.All, c.InVain = min(c.All+1, record.CirclingAtAll), min(c.InVain+1, record.CirclingAtAll)

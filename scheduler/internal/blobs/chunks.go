@@ -106,7 +106,7 @@ func (c *ChunkStore) NewBytes(d *record.Delta) uint64 {
 	return bytes
 }
 
-// Pin adds a reference to each chunk of a value. The chunks must exist.
+// Pin adds a reference to each chunk of a value. The chunks must exist. m can be nil.
 func (c *ChunkStore) Pin(m *chunk.Manifest) {
 	if m == nil {
 		return
@@ -124,8 +124,8 @@ func (c *ChunkStore) Pin(m *chunk.Manifest) {
 	}
 }
 
-// Unpin removes a reference from each chunk of a value. A chunk without references remains
-// until RemoveOrphans, because the same command can pin it again.
+// Unpin removes a reference from each chunk of a value. m can be nil. A chunk without references
+// remains until RemoveOrphans, because the same command can pin it again.
 func (c *ChunkStore) Unpin(m *chunk.Manifest) {
 	if m == nil {
 		return

@@ -12,8 +12,9 @@ import (
 )
 
 // FileStore counts the references to the values that tasks, jobs and schedules hold as files. The
-// hash of its manifest identifies a value. A value refers to its chunks only once, so a further
-// task with a large program costs one record:
+// hash of its manifest identifies a value. A value without references can stay for a while as a
+// spare. A value refers to its chunks only once, so a further task with a large program costs one
+// record:
 //
 //	a          the bytes of all values with references
 //	a/<hash>   the number of references to a value
@@ -125,6 +126,7 @@ func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
 	if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
 		f.removeSpare(i)
 	} else {
+		// Unlike a spare, a new value has not pinned its chunks yet.
 		f.chunks.Pin(m)
 	}
 	return true

@@ -67,8 +67,9 @@ func (b *Store) CanHold(o *record.TaskOptions, level uint64) record.Result {
 	if level >= since.AdmittedValues {
 		return b.AdmitAttachments(o.Attached, o.WorkKind(), &NewFiles{}, level)
 	}
-	// Earlier releases accept any value whose chunks exist. A missing chunk needs no level, because
-	// they panic there, and so no node has applied that entry in another way.
+	// Earlier releases accept any value whose chunks exist. The refusal of a missing chunk applies
+	// at all levels: those releases panic there, so no node has applied such a log entry in another
+	// way.
 	for _, m := range o.Attached.Manifests() {
 		if r := b.Chunks.manifestExists(m, "the program or the files"); r.Code == record.Missing {
 			return r
@@ -83,6 +84,7 @@ func (b *Store) AdmitAttachments(a *record.Attachments, k *kinds.Kind, added *Ne
 	if a == nil {
 		return record.Result{Code: record.OK}
 	}
+	// Parts returns the sorts of attachments that a has, such as a program or input files.
 	if a.Parts() == 0 || !(k.Has(a.Parts()) || a.AreArguments(k, level)) {
 		return record.Refuse(record.Invalid, "work of the kind %s cannot have these attachments", k.Name)
 	}
@@ -98,6 +100,7 @@ func (b *Store) AdmitAttachments(a *record.Attachments, k *kinds.Kind, added *Ne
 	if r := b.Files.admit(a.Shared, maxBundle(level), "the shared files", added); r.Code != record.OK {
 		return r
 	}
+	// The plain bundles lack the attributes of their files. Only old logs and records have them.
 	if r := b.Files.admit(a.PlainShared, record.MaxAttachedBytes, "the shared files", added); r.Code != record.OK {
 		return r
 	}
@@ -122,7 +125,8 @@ func (b *Store) Hold(a *record.Attachments) {
 	}
 }
 
-// Release removes the references that Hold has added. Programs and shared files stay as spares.
+// Release removes the references that Hold has added. Programs and shared files stay for SpareTime
+// as spares, which a later task can hold without a new upload.
 func (b *Store) Release(a *record.Attachments, now int64) {
 	if a == nil {
 		return

@@ -72,15 +72,17 @@ func uploadLimitsAt(level uint64) uploadLimits {
 	return limit
 }
 
-// Upload stores a chunk, or extends its lease. A worker never needs all that an uploader can have
-// at once. So at this limit its oldest chunks belong to attempts that have ended without a result,
-// and Upload drops them. A report that still needs one of them gets the answer Missing.
+// Upload stores a chunk, or extends its lease. The running attempts of a worker never need the
+// whole limit of an uploader. So at that limit, the oldest chunks of a worker belong to attempts
+// that have ended without a result, and Upload drops them. A report that still needs one of them
+// gets the answer Missing.
 func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level uint64) record.Result {
 	if u.InFile() {
 		if r := b.Chunks.admitFile(u, level); r.Code != record.OK {
 			return r
 		}
 	}
+	// An upload without bytes only extends the lease.
 	if u.Size() == 0 && level >= since.StatedKinds {
 		return b.Chunks.renew(u.Hash, now)
 	}
@@ -102,7 +104,8 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// RaiseLowWaterMark applies a FenceUploads.
+// RaiseLowWaterMark applies a FenceUploads. From then on, the state refuses a chunk in a file whose
+// upload has begun below that log index.
 func (c *ChunkStore) RaiseLowWaterMark(f *record.FenceUploads, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:

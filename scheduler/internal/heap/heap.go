@@ -2,7 +2,8 @@
 // in logarithmic time. It never allocates memory for an item.
 package heap
 
-// Position says where an item is in one heap. The zero value means that the item is not in it.
+// Position is 1 + the index of an item in one heap. The zero value means that the item is not in
+// it.
 type Position int32
 
 // InHeap reports whether the item is in the heap.

@@ -70,6 +70,7 @@ func (c *Cell) addConstants(specs [][]string) {
 	for _, spec := range specs {
 		names, rest := leadingNames(spec)
 		if first == nil && len(names) > 0 && names[0] != "_" {
+			// The semicolon keeps the name apart from the last word of the definition.
 			first = []string{";", names[0]}
 		}
 		c.add(names, slices.Concat(rest, first), true)
@@ -79,6 +80,7 @@ func (c *Cell) addConstants(specs [][]string) {
 // addMethod adds a statement that begins with "func (". It is a method, or calls a function
 // literal.
 func (c *Cell) addMethod(words []string) {
+	// A method has the words "func ( r T ) name (". end is the index of the first ")".
 	end := slices.Index(words, ")")
 	isMethod := end > 2 && end+2 < len(words) && isName(words[end-1]) && isName(words[end+1]) && words[end+2] == "("
 	if !isMethod {
@@ -137,6 +139,7 @@ func freeNames(words []string) (names []string) {
 				names = appendNew(names, name)
 			}
 		}
+		// Continue after the list.
 		i = len(words) - len(rest) - 1
 	}
 	return names
@@ -172,6 +175,7 @@ func specsOf(words []string) (specs [][]string) {
 // statementLength returns the number of words before the semicolon that ends the first statement.
 func statementLength(words []string) int {
 	depth := 0
+	// The semicolons in the header of such a statement do not end it.
 	isInHeader := words[0] == "for" || words[0] == "if" || words[0] == "switch"
 	for i, word := range words {
 		switch word {
@@ -191,6 +195,7 @@ func statementLength(words []string) int {
 	return len(words)
 }
 
+// isLetter counts each byte of a non-ASCII character as a letter. c|0x20 is the lower case.
 func isLetter(c byte) bool { return c == '_' || c >= 0x80 || ('a' <= c|0x20 && c|0x20 <= 'z') }
 func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
 

@@ -31,6 +31,8 @@ func (l *Ledger) Export(version uint64, complete func(*Receipt)) []byte {
 // together even if the namespace works on between them.
 func (l *Ledger) ExportPage(version uint64, page []byte, size int, complete func(*Receipt)) (b, next []byte, ok bool) {
 	end := l.next
+	// The name of a page has the number of its ledger, and the position below which its entries
+	// lie.
 	if in := wire.NewReader(page); len(page) == 0 {
 		b = wire.AppendBytes(wire.AppendUint([]byte{format}, version), l.record())
 	} else if in.Uint() != l.number {
@@ -45,6 +47,7 @@ func (l *Ledger) ExportPage(version uint64, page []byte, size int, complete func
 			return false
 		}
 		entries, total = append(entries, r), total+r.storedBytes
+		// The page keeps the newest entries that fit, and leaves the older ones to the next page.
 		for total > uint64(size) && len(entries) > 1 {
 			entries, total = entries[1:], total-entries[0].storedBytes
 			next = appendNumbers(next[:0], l.number, entries[0].position)
@@ -87,6 +90,7 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	l.lasting, l.passing, l.recent, l.hasRetired, l.displaced = amount{}, amount{}, nil, false, 0
 	c, hasKey := &Copy{ledger: l}, map[string]bool{}
 	lacksName := func(t touch) bool { return isBeyond(t.index) }
+	// No entry can have the position 0.
 	hasPosition := map[uint64]bool{0: true}
 	for len(in.Rest()) > 0 {
 		r, err := decodeReceipt(in.Bytes())
@@ -106,9 +110,10 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	return c, in.Done()
 }
 
-// Import gives a namespace without a ledger that of a copy, before its first version. A command
-// that has reached the original from outside learns of the copy only if that has the same name, and
-// if mayUse accepts its home.
+// Import gives the ledger of a copy to a namespace that has none, before its first version. The
+// copy can have receipts of the kind Outside, from commands in other groups. The namespace joins
+// the reach of such a command only if it has the name of the original, and if mayUse accepts the
+// command's home.
 func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) bool) {
 	l, isRestored := c.ledger, c.ledger.namespace == namespace
 	if !isRestored {
@@ -134,8 +139,9 @@ func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) 
 	}
 }
 
-// SharesIDs reports whether the script with a receipt has commands whose IDs can belong to the
-// original of a copy. The receipt can be nil.
+// SharesIDs reports whether the ledger is a copy, and a script uses IDs that the tasks and steps of
+// the original can still have. That is so if r, or a receipt that was skipped earlier, stems from
+// the original. r can be nil.
 func (l *Ledger) SharesIDs(r *Receipt) bool {
 	return l.hasSkippedCopy || (r != nil && r.position < l.copiedBelow)
 }

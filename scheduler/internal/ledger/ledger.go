@@ -11,8 +11,9 @@ import (
 // Limits of a ledger.
 const (
 	// MaxLasting and MaxLastingBytes limit the receipts that nothing displaces. Setups can take
-	// half of that, and sets an eighth, so that steps always fit. Beyond their share, they count as
-	// passing ones.
+	// half of that, and sets an eighth, so that steps always fit. A setup is a task that defines
+	// names, and a set is one that sets a variable. Beyond their share, their receipts count as
+	// passing ones, which a limit can displace.
 	MaxLasting      = 250_000
 	MaxLastingBytes = 64 << 20
 	// MaxPassing and MaxPassingBytes limit all other receipts, of which the oldest go.
@@ -43,8 +44,8 @@ type Ledger struct {
 	// that part of the replay.
 	skippedAt uint64
 	// detour has the receipts that the present replay has passed over to run or skip later ones. If
-	// it returns to one of them, all that it has done since came before its turn, and not only the
-	// first command.
+	// the replay returns to one of these receipts, then all commands since the beginning of the
+	// detour have come too early, and not only the first one.
 	detour span
 
 	names       []name
@@ -110,8 +111,10 @@ type name struct {
 
 // nameState has the fields that a restore takes back.
 type nameState struct {
+	// writer is the last entry that has changed the name. definer is the last one that has given it
+	// a value which does not depend on the earlier value.
 	writer, definer uint64
-	spoiler         uint64 // the last other work or early receipt that has replaced it
+	spoiler         uint64 // the last entry that has replaced it without an ID, or before its turn
 	version         uint64 // of its last change
 }
 
@@ -190,6 +193,7 @@ func (l *Ledger) amountOf(r *Receipt) *amount {
 // Put stores a changed entry, or one that Begin has prepared.
 func (l *Ledger) Put(r *Receipt) {
 	key, b, total := l.key(entryPart, r.position), r.record(), l.amountOf(r)
+	// The entry has no record yet.
 	if r.storedBytes == 0 {
 		total.count++
 		if r.Kind != OtherWork {
@@ -256,7 +260,8 @@ func (l *Ledger) Bytes() uint64 {
 	return l.lasting.bytes + l.passing.bytes
 }
 
-// NoteLack records Lacks.
+// NoteLack sets Ledger.Lacks: the single task of an author was skipped although its effect in this
+// namespace is gone.
 func (l *Ledger) NoteLack(author string) {
 	l.Lacks = author
 	l.touch()

@@ -59,7 +59,7 @@ func (s *Store) Extend(author, namespace string) bool {
 	return true
 }
 
-// Outliving returns the namespaces outside its group that still have effects of an author.
+// Outliving returns the namespaces outside the group of an author that still have its effects.
 func (s *Store) Outliving(author string) []string {
 	return slices.DeleteFunc(s.Reach(author), func(namespace string) bool { return s.Of(namespace).Find(author) == nil })
 }
@@ -85,6 +85,7 @@ func (s *Store) Receivers(home string) (list []string) {
 func (s *Store) tidyReachOf(r *Receipt, namespace string) {
 	author := r.Key
 	switch {
+	// Such work has no reach.
 	case r.Kind == OtherWork, r.Kind == Single && !r.Sent:
 		return
 	case r.Kind != Outside:

@@ -33,10 +33,11 @@ type Receipt struct {
 	Rounds    Rounds
 
 	position uint64
-	version  uint64 // the first one of the namespace that includes it, see Ledger.versionBase
-	before   landmarks
-	touches  []touch
-	writers  []uint64 // of a step or loop: for each name, its writer before the command, or 0 if any will do
+	version  uint64 // Ledger.versionBase plus the first version of the namespace that includes it
+	// before has the landmarks of the ledger before this entry, to which a restore returns.
+	before  landmarks
+	touches []touch
+	writers []uint64 // of a step or loop: for each name, its writer before the command, or 0 if any will do
 
 	lasts       bool // no limit displaces it
 	isEarly     bool // it has come in the middle of a replay

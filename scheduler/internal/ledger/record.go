@@ -2,7 +2,7 @@ package ledger
 
 import "slices"
 
-// maxSpans limits name.superseded.
+// maxSpans limits name.superseded, the earlier definitions of a name that commands have used.
 const maxSpans = 8
 
 // Work describes a command whose receipt begins.
@@ -55,6 +55,7 @@ func (l *Ledger) place(r *Receipt, version uint64) {
 
 // choosesToLast reports whether the receipt of some work will be a lasting one.
 func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
+	// Such work can fill 1/share of the limits of lasting receipts.
 	var share uint64
 	switch {
 	case r.Until != 0:
@@ -75,6 +76,9 @@ func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
 // that includes it. The caller must Put it.
 func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 	l.place(r, version)
+	// The cursor is the receipt that the script has last run or skipped, so it lies before newest
+	// during a replay. An overdue command was submitted by an earlier start, and runs only now. An
+	// early one is new, and comes before a step or loop that the replay has yet to reach.
 	r.isOverdue = r.Order <= l.skippedAt && l.cursor < l.newest // otherwise the replay has reached it
 	r.isEarly, r.isUnordered = l.cursor < l.lastStep && !r.isOverdue, w.IsUnordered
 	if r.isEarly {
@@ -116,7 +120,8 @@ func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
 }
 
 // recordWriters sets Receipt.writers. An interrupted replay of an older script can have left names
-// behind that the new one never replays. They do not count, unless the command reads them.
+// whose replayed writer is behind their writer, and which the new script never replays. Such a name
+// gets the writer 0, which any replay satisfies, unless the command reads it.
 func (l *Ledger) recordWriters(r *Receipt) {
 	r.writers = make([]uint64, len(l.names))
 	for i := range l.names {
@@ -150,6 +155,7 @@ func (l *Ledger) indexesOf(keys []string) (indexes []uint64) {
 // read records that a command uses a name, and with it the names in its definition.
 func (l *Ledger) read(r *Receipt, index uint64) {
 	n := &l.names[index]
+	// This also ends the recursion for definitions that use each other.
 	if n.lastUse == r.position {
 		return
 	}
@@ -201,6 +207,7 @@ func (l *Ledger) define(r *Receipt, index int) {
 // order among these is chance, and no replay could repeat it. So they make nobody the writer of a
 // name.
 func (l *Ledger) Apply(r *Receipt, changes []Change, version uint64) (hasChanged bool) {
+	// l.others is not 0 if work without an ID has followed the newest receipt.
 	isLate := r.isUnordered || r.position != l.newest || l.others != 0
 	for _, c := range changes {
 		_, isListed := l.indexOf[c.Name]
@@ -235,6 +242,7 @@ func (l *Ledger) write(r *Receipt, index int, c Change) {
 	if !t.defines {
 		n.lastUse = r.position
 	}
+	// The spoiler of a name is the entry that has replaced its value out of turn, or without an ID.
 	if c.Existed && r.isEarly {
 		n.spoiler, n.accepted = r.position, 0
 	}
@@ -279,8 +287,8 @@ func (l *Ledger) ApplyOther(task string, changes []Change, version uint64) {
 	l.touch()
 }
 
-// spoil adds a name to the entry for other work, and returns that entry. r is nil if there is none
-// yet.
+// spoil adds a name to the entry for other work, which is work without an ID, and returns that
+// entry. r is nil if there is none yet.
 func (l *Ledger) spoil(r *Receipt, index int, task string, c Change, version uint64) *Receipt {
 	if r == nil {
 		r = &Receipt{Kind: OtherWork}

@@ -33,7 +33,8 @@ func (l *Ledger) finding(reason Reason, index int, culprit uint64) *Finding {
 	return f
 }
 
-// concerns reports whether the checks of a receipt look at a name.
+// concerns reports whether the checks of a receipt look at a name. They do if the name was known at
+// that receipt, and the user has not accepted its present value.
 func (n *name) concerns(r *Receipt) bool { return n.first <= r.position && n.accepted < r.position }
 
 // isSuperseded reports whether a later definition has replaced the one at a position, which was
@@ -43,9 +44,12 @@ func (n *name) isSuperseded(position uint64) bool {
 }
 
 // judge returns the reason and the position of a culprit if a name does not fit a receipt, and
-// otherwise zeros.
+// otherwise zeros. It compares positions. name.spoiler is the last entry that has replaced the
+// value without an ID or out of turn, and name.early a later receipt that the present replay has
+// put before this one.
 func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	n, t := &l.names[index], r.touchOf(index)
+	// writer is the entry from which the command has got the name.
 	var writer uint64
 	if index < len(r.writers) {
 		writer = r.writers[index]
@@ -59,6 +63,7 @@ func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
 	case !n.concerns(r):
 	case n.spoiler > r.position && !isLeftToLaterStep:
 		return Changed, n.spoiler
+	// The command replaces the value without reading it, so the earlier writers do not matter.
 	case t != nil && t.defines && !t.reads:
 	case n.early > r.position:
 		return Changed, n.early
@@ -93,6 +98,7 @@ func (l *Ledger) Check(r *Receipt) *Finding {
 // that stays visible to the next step. order is the newest Receipt.Order that the farm has given
 // out.
 func (l *Ledger) Skip(r *Receipt, order uint64) {
+	// The command reads a name whose writer the present replay has left out.
 	lacksInput := slices.ContainsFunc(r.touches, func(t touch) bool {
 		n := &l.names[t.index]
 		return t.reads && n.concerns(r) && n.replayed < t.before.writer
@@ -110,6 +116,7 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 			n.replayed = min(n.replayed, t.before.writer)
 		case t.defines && !t.reads:
 			n.replayed, n.early = after, 0
+		// The replay has left out the earlier writer, which must stay visible.
 		case n.replayed < t.before.writer:
 		case n.replayed > r.position && n.isSuperseded(r.position):
 			n.early = max(n.early, n.replayed)
@@ -117,6 +124,7 @@ func (l *Ledger) Skip(r *Receipt, order uint64) {
 			n.replayed = after
 		}
 	}
+	// The script has not asked for a step or loop that has run before this receipt.
 	passesStep := r.before.lastStep > l.cursor
 	if passesStep && r.changesNames() {
 		l.markEarly(r)

@@ -21,6 +21,8 @@ func (l *Ledger) noteVersion(r *Receipt) {
 // version.
 func (l *Ledger) Restore(task string, target uint64, changes []Change, version uint64) {
 	target += l.versionBase
+	// A retired receipt is one that an earlier restore has taken away. It returns if the target
+	// version had it.
 	returning := l.takeRetired(target, l.versionBase+version)
 	if at := slices.IndexFunc(l.recent, func(v versionStart) bool { return v.version > target }); at >= 0 {
 		l.takeBack(l.recent[at].position, version)
@@ -45,7 +47,7 @@ func (l *Ledger) Restore(task string, target uint64, changes []Change, version u
 
 // Undo follows a task that takes back the command of a receipt, with all that has come after it.
 func (l *Ledger) Undo(r *Receipt, changes []Change, version uint64) {
-	if r.IsAdopted() { // no name has its traces
+	if r.IsAdopted() { // the names record none of its changes
 		l.Remove(r)
 	} else {
 		l.takeBack(r.position, version)
@@ -107,7 +109,8 @@ func (l *Ledger) takeBack(position, version uint64) {
 	l.recent = slices.DeleteFunc(l.recent, func(v versionStart) bool { return v.position >= position })
 }
 
-// retire keeps a receipt for a later restore that takes back the present one.
+// retire keeps a receipt that the restore with the given version takes away, because a later
+// restore can take that restore back.
 func (l *Ledger) retire(r *Receipt, restore uint64) {
 	if r.Kind != OtherWork {
 		l.store.rec.Put(l.key(retiredPart, restore, r.position), r.record())

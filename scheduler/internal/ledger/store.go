@@ -82,6 +82,7 @@ func (s *Store) Load() (err error) {
 	each(ledgerPrefix, func(b []byte) error {
 		l, err := decodeLedger(b)
 		if err == nil {
+			// touch counts the memory. While dirty is set, it does not list the ledger for Settle.
 			l.store, s.byNamespace[l.namespace], l.dirty = s, l, true
 			l.touch()
 			l.dirty = false
@@ -95,6 +96,8 @@ func (s *Store) Load() (err error) {
 func Check(each func(prefix string, check func(key string, b []byte) error)) {
 	each(contentPrefix, func(key string, b []byte) (err error) {
 		_, rest, _ := strings.Cut(key[len(contentPrefix):], "/")
+		// After the number of the ledger, one letter tells an entry or a retired receipt from the
+		// index.
 		if rest[0] != indexPart {
 			_, err = decodeReceipt(b)
 		}

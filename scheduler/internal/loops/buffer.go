@@ -45,10 +45,12 @@ func (x *Step) gateOf(t *record.Task) int {
 	return x.Positions[t.Namespace]
 }
 
-// KeepOrderOfSending puts a new message of a loop behind the earlier ones of its superstep on its
-// route. It would be ahead of them only if their senders have passed its own, which has
-// waited in farm.Wait, or if they are the replies to requests that have expired while its sender
-// was ahead of them in the namespace queue. Below the level OrderedMessages, the routes are empty.
+// KeepOrderOfSending puts a new message of a loop behind the earlier messages of its superstep on
+// its route, that is, with the same sending and receiving namespace. To do so, it copies the sort
+// keys of the last of them. The new message could otherwise be ahead in two cases. Its sender has
+// waited in farm.Wait, and the senders of the earlier messages have passed that task. Or the
+// earlier messages are the replies to requests that have expired while its sender was ahead of them
+// in the namespace queue. Below the level OrderedMessages, the routes are empty.
 func (f *DeferredTasks) KeepOrderOfSending(t *record.Task) {
 	k := t.Link()
 	for _, earlier := range slices.Backward(f.ofLoops[t.Route()]) {
@@ -128,9 +130,10 @@ func (x *Step) FirstBuffered(gate int) *record.Task {
 // NextOfLoop returns the buffered message that a loop releases next, or nil.
 func (x *Step) NextOfLoop() *record.Task { return x.FirstBuffered(loopGate) }
 
-// GateIsOpen is partReleases, but the messages of a named step also wait for the end of a part that
-// is in the namespace queue. That part can still fail, and the messages behind it would then run
-// without it.
+// GateIsOpen reports whether a plain step can release its messages to the member at a position.
+// That needs partReleases. The messages of a step with a chosen ID also wait for the end of a part
+// that is in the namespace queue. That part can still fail, and the messages behind it would then
+// run without it.
 func (l *Store) GateIsOpen(x *Step, position int, tasks active.Tasks, namespaces *namespaces.Store, level uint64) bool {
 	if !x.partReleases(position, tasks, namespaces, level) {
 		return false
@@ -139,6 +142,7 @@ func (l *Store) GateIsOpen(x *Step, position int, tasks active.Tasks, namespaces
 		return true
 	}
 	part := x.livePart(position, tasks, level)
+	// The part is not live, or waits in farm.Wait. Link returns nil for a nil task.
 	return part.Link() == nil || part.IsOfOtherStep(x.ID) || part.Blocked()
 }
 
@@ -147,6 +151,8 @@ func (l *Store) GateIsOpen(x *Step, position int, tasks active.Tasks, namespaces
 func (x *Step) partReleases(position int, tasks active.Tasks, namespaces *namespaces.Store, level uint64) bool {
 	part := x.livePart(position, tasks, level)
 	if part.Link() == nil || part.IsOfOtherStep(x.ID) {
+		// The step has no live part here, so the gate is closed only while the client may still
+		// submit one.
 		return x.Sealed || x.Members[position]&partExpected == 0
 	}
 	n := namespaces.Get(part.Home()) // nil for a transaction, which can leave its namespace queues
@@ -155,7 +161,7 @@ func (x *Step) partReleases(position int, tasks active.Tasks, namespaces *namesp
 
 // livePart returns the live task with the ID of a plain step's part, or nil.
 //
-// Code can choose the ID of a subtask, so a message can have that of a part which has expired or
+// Code can choose the ID of a subtask, so a message can have the ID of a part which has expired or
 // was never submitted. Only the events of real parts open a gate. Below the level GenuineParts,
 // messages that waited for such a task could therefore wait for ever.
 func (x *Step) livePart(position int, tasks active.Tasks, level uint64) *record.Task {
@@ -236,6 +242,7 @@ func (l *Store) WakeBuffering(now int64) {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
+		// The time 0 would mean never.
 		l.SetWake(l.open[id], max(now, 1))
 		l.Touch(l.open[id])
 	}

@@ -19,8 +19,8 @@ import (
 //   - the last round was longer than the interval, because a loss would then cost that round of all
 //     members.
 
-// cadence has the facts from which a loop chooses its interval. It is zero below the level
-// DefaultStoreIntervals.
+// cadence has the facts from which a loop chooses the length of its store intervals. It is zero
+// below the level DefaultStoreIntervals.
 type cadence struct {
 	hasDefault bool  // the loop has begun at that level
 	isDefault  bool  // its last command had no OpenStep.StoreEvery
@@ -84,12 +84,14 @@ func StoreEveryAllowed(c *record.OpenStep, part *record.Submit, level uint64) re
 	return record.Result{Code: record.OK}
 }
 
-// SetStoreEvery follows the command that begins or continues a loop with the given part.
+// SetStoreEvery sets the length of the store intervals, after a command has begun or continued a
+// loop with the given part. stated is OpenStep.StoreEvery, or 0 for the default.
 func (h *storeIntervals) SetStoreEvery(stated int64, part *record.Submit, level uint64) {
 	wasDefault := h.cadence.isDefault && h.every != 0
 	h.cadence.isDefault = stated == 0 && h.cadence.hasDefault
 	switch {
 	case level >= since.DefaultStoreIntervals && !mayRepeat(part):
+		// All rounds are ordinary.
 		h.every = 0
 	case !h.cadence.isDefault:
 		h.every = stated
@@ -118,7 +120,9 @@ func (h *storeIntervals) StatedStoreEvery() int64 {
 	return h.every
 }
 
-// ForgetCode follows a command that may have changed the code of a loop.
+// ForgetCode follows a command that may have changed the code of a loop. A round of the new code
+// must succeed before a store interval begins, and the ordinary rounds that the old code has caused
+// end early.
 func (h *storeIntervals) ForgetCode() {
 	h.proven = false
 	h.catchUp.ordinaryUntil = min(h.catchUp.ordinaryUntil, h.catchUp.last+1)
@@ -157,8 +161,9 @@ func (x *Step) objectionTo(w *record.Worker) StoreCause {
 	return NoCause
 }
 
-// MeasureTask follows the report of any task. It learns from an ordinary round what a store
-// interval would meet.
+// MeasureTask follows the report of any task. In an ordinary round of a loop, it records whether
+// the task would have ended a store interval, and adds the task's changes and duration to the
+// cadence.
 func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.ChunkStore, at record.Moment) {
 	x := l.StepOf(t)
 	if at.Level < since.DefaultStoreIntervals || x == nil || x.StoreInterval.every == 0 || x.StoreInterval.IsOpen() || !x.Has(t.Namespace) {
@@ -168,6 +173,7 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 	switch {
 	case c.Status == record.Failure:
 		h.catchUp.stayOrdinary(x.Round + RoundsAfterFailure)
+	// Undraftable means that the task has done, or could do, what a store interval cannot keep.
 	case c.Undraftable, earlyEffect(t, c, at) != "":
 		h.want(byEffect)
 	case c.Files != nil:
@@ -179,7 +185,9 @@ func (l *Store) MeasureTask(t *record.Task, c *record.Complete, chunks *blobs.Ch
 	l.Touch(x)
 }
 
-// measureRound follows the success of a round, before its clock stops.
+// measureRound follows the success of a round, before Pace.stopClock. It asks for a store if the
+// round alone is as long as the interval. Until the loop has had a store interval, it also
+// estimates the time of a store from the changed bytes.
 func (d *WorkingCopyHomes) measureRound(x *Step, at record.Moment) {
 	h, c := &x.StoreInterval, &x.StoreInterval.cadence
 	if at.Level >= since.DefaultStoreIntervals && h.every != 0 && h.Pace.Since != 0 {
@@ -225,6 +233,7 @@ func (d *WorkingCopyHomes) noticeWaste(x *Step, took int64, at record.Moment) {
 	}
 	parallel := int64(max(min(slots, len(x.Group)), 1))
 	computing := max(c.longest, c.busy/parallel) - c.timeToStore(usualStoreRate)
+	// A round that computes for at least half of its time wastes nothing worth a notice.
 	if 2*computing >= took {
 		c.wasted = 0
 		return

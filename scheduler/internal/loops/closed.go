@@ -32,7 +32,7 @@ const (
 // closedSteps has the totals of a class.
 type closedSteps struct {
 	bytes uint64
-	next  int64 // none expires earlier; 0 if bytes is
+	next  int64 // no step expires before this log time; 0 if the class is empty
 }
 
 // Close moves a step to the disk.
@@ -62,6 +62,8 @@ func (x *Step) retention() int64 {
 	// Only the record tells an interrupted step from one whose receipts were removed.
 	isInterrupted := !x.Undone && slices.ContainsFunc(x.Members, hasReceipt) && slices.ContainsFunc(x.Members, lacksPart)
 	switch {
+	// An interrupted step stays as long as a stopped loop. Escaped means that a step has had an
+	// effect outside all namespaces, which no receipt shows.
 	case !x.IsLoop() && isInterrupted:
 	case !x.IsLoop() && !x.Trace.Escaped:
 		return record.Retention
@@ -91,6 +93,7 @@ func splitStepExpiry(key string) (class byte, at int64, id string) {
 // step never expires.
 func (l *Store) ExpiryOf(id string) int64 {
 	if b := l.rec.Get(ClosedStepPrefix + id); b != nil {
+		// The first byte is the format. The Wake of a closed step is its expiry.
 		return readStepHead(wire.NewReader(b[1:])).Wake
 	}
 	return math.MaxInt64
@@ -123,7 +126,7 @@ func (l *Store) expire(now int64) {
 // namespaces, it forgets no further loop with markers.
 const maxUnmarked = 1000
 
-// forgetClosed removes the closed steps with some expiry keys, or the first of them.
+// forgetClosed removes the closed steps with the given expiry keys. It stops early at maxUnmarked.
 func (l *Store) forgetClosed(expiryKeys []string) {
 	unmarked := 0
 	for _, key := range expiryKeys {
@@ -139,7 +142,7 @@ func (l *Store) forgetClosed(expiryKeys []string) {
 	}
 }
 
-// removeClosed removes the records that close has written, and returns the ID of their step.
+// removeClosed removes the records that Close has written, and returns the ID of their step.
 func (l *Store) removeClosed(expiryKey string) string {
 	class, _, id := splitStepExpiry(expiryKey)
 	total := &l.closed[class]

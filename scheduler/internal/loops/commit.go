@@ -24,8 +24,9 @@ import (
 // position of the member follow.
 const StagedPrefix = "Ss/"
 
-// StorePortions is the size of the largest store that one entry applies, in portions. No reader can
-// see such a store in part. A larger one keeps transactions waiting, see ReadsCommitting.
+// StorePortions is the size of the largest store that one entry applies, as a multiple of the work
+// budget of an entry. No reader can see such a store in part. While a larger store is applied,
+// ReadsCommitting keeps transactions waiting.
 const StorePortions = 8
 
 // beginStore lets State.advanceStore create the tasks that report the working copies.
@@ -105,6 +106,7 @@ func (l *Store) CloseInterval(x *Step, at record.Moment) {
 	}
 	x.measureStore(at)
 	h.Pace.stopClock(at.Now, &h.Pace.store)
+	// An interval with more than one round has been worth its store.
 	if hasPaid := x.Round > x.Done+1; hasPaid && at.Level >= since.DefaultStoreIntervals {
 		h.Wanted = NoCause // so the next round begins a store interval
 	}
@@ -168,6 +170,8 @@ func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
 	switch {
 	case c.Status == record.Blocked:
 		return "wait in farm.Wait"
+	// An Incomplete attempt could not start, and asks for namespaces to import. Only a transaction
+	// has an Access.
 	case c.Status == record.Incomplete, c.Status == record.Success && c.Access != nil:
 		return "import namespaces"
 	case c.Status != record.Success:
@@ -183,6 +187,7 @@ func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
 		switch {
 		case child.IsTimerLink(t, at):
 			return "set or cancel timers"
+		// Only an ID that is derived from the parent's ID has a slash.
 		case !strings.Contains(child.ID, "/"):
 			return "choose the IDs of tasks"
 		case child.Options.UniqueOrNil() != nil:
@@ -203,6 +208,7 @@ func (l *Store) BufferEffects(x *Step, t *record.Task, v record.Verdict, chunks 
 	for _, child := range v.Children {
 		if input := child.Options.AttachedOrNil().OnlyInput(); input != nil {
 			chunks.Pin(input.Input)
+			// This Submit is never submitted. It only carries the attachment in the record.
 			e.pinned = append(e.pinned, &record.Submit{Kind: record.Run, Options: &record.TaskOptions{Attached: input}})
 		}
 	}
@@ -303,6 +309,7 @@ func (d *WorkingCopyHomes) outgrowsStoreInterval(x *Step, t *record.Task, c *rec
 	}
 	next := x.FirstBuffered(loopGate)
 	isSuperstepReleased := next == nil || next.Link().Superstep > x.Superstep
+	// The task removes its namespace. It is the first of n.Tasks, so the others would follow it.
 	meetsOwnMessage := c.Undraftable || !isSuperstepReleased || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
 	return meetsOwnMessage || !d.workers.Get(t.Worker).KnowsFallbacks()
 }

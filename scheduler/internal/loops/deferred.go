@@ -44,7 +44,7 @@ type DeferredTasks struct {
 	gates       map[string][]*Step        // the plain steps that buffer messages to a namespace
 
 	ofSteps routeList // the buffered messages of plain steps
-	ofLoops routeList // the messages with Sending.InSuperstep, and the deferred tasks that wait aside for them
+	ofLoops routeList // loop messages that have entered no namespace queue yet, and the deferred tasks that wait aside for them
 
 	changed []string // namespace queues whose first deferred task may have its turn; empty between commands
 }
@@ -60,6 +60,7 @@ func NewDeferredTasks(steps *Store, tasks active.Tasks, namespaces *namespaces.S
 func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
 	r := record.Route{From: parent.Namespace, To: t.Namespace}
 	hasBuffered := len(f.ofSteps[r])+len(f.ofLoops[r]) > 0
+	// StartsLate means a delay or a start time. Named timers and replies are Bound.
 	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Bound() {
 		t.EnsureOptions().Sending = &record.Sending{From: r.From}
 	}
@@ -75,8 +76,8 @@ func (l *Store) PlaceOf(t *record.Task) uint64 {
 	return t.Order
 }
 
-// MustFollow reports whether a task with the given place would pass a message, a deferred task, a
-// round or a store.
+// MustFollow reports whether a task with the given place must be deferred. It would otherwise pass
+// a buffered message or a deferred task, or interrupt the round or the store interval of a loop.
 func (f *DeferredTasks) MustFollow(t *record.Task, place, level uint64) bool {
 	switch {
 	case f.steps.storeIntervalBefore(t) != nil, f.steps.roundBefore(t) != nil:
@@ -123,6 +124,7 @@ func (f *DeferredTasks) hasDueMessage(name string, place, level uint64) bool {
 			return false
 		}
 		part := x.livePart(position, f.tasks, level)
+		// Places has the namespaces in whose queues a transaction stands.
 		isTransactionInNamespaceQueues := f.steps.StepOf(part) == x && len(part.Places) > 0
 		return isTransactionInNamespaceQueues || x.partReleases(position, f.tasks, f.namespaces, level)
 	})
@@ -220,7 +222,8 @@ func (f *DeferredTasks) HasWaiting(namespace string) bool {
 	return len(f.byNamespace[namespace])+len(f.gates[namespace]) > 0
 }
 
-// ReceiversAside is true for the namespaces for which a deferred task waits aside.
+// ReceiversAside returns a map that is true for each namespace for which a deferred task waits
+// aside.
 func (f *DeferredTasks) ReceiversAside() map[string]bool {
 	names := map[string]bool{}
 	for r, list := range f.ofLoops { // only maxima

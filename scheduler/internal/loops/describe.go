@@ -11,7 +11,7 @@ import (
 // These functions describe steps, and the reasons why their tasks wait, to clients. They change
 // nothing.
 
-// SeesStep reports whether a token applies to all parts of a step. nil sees all steps.
+// SeesStep reports whether a token applies to all parts of a step. A nil token sees all steps.
 func SeesStep(t *record.Token, x *Step) bool {
 	if t == nil || t.Unrestricted() {
 		return true
@@ -37,6 +37,8 @@ func (x *Step) describeStoreIntervals() record.StoreIntervalInfo {
 		v.FailedRound, v.CatchesUp = h.failedRound, x.defersFailure()
 	}
 	v.IsDefault = h.cadence.isDefault
+	// every is the length of a store interval, or 0 if the loop has none. streak counts the
+	// successive rounds that have each needed a store.
 	if h.every != 0 && h.streak >= ExplainedStreak {
 		v.StoresBecause = storeCauses[h.cause]
 	}
@@ -106,7 +108,8 @@ func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.Tasks) bool {
 	})
 }
 
-// DescribeBuffered returns the text of WaitsFor for a buffered message.
+// DescribeBuffered returns the words that follow "waits for" in the description of a buffered
+// message.
 func (l *Store) DescribeBuffered(t *record.Task) string {
 	switch x := l.StepOf(t); {
 	case x.NeedsRepair():
@@ -118,7 +121,8 @@ func (l *Store) DescribeBuffered(t *record.Task) string {
 	}
 }
 
-// DescribeDeferredTask returns the text of WaitsFor for a deferred task.
+// DescribeDeferredTask returns the words that follow "waits for" in the description of a deferred
+// task.
 func (f *DeferredTasks) DescribeDeferredTask(t *record.Task) string {
 	if x := f.steps.storeIntervalBefore(t); x != nil {
 		return "loop " + x.ID + ", which stores its variables after the present round"

@@ -42,11 +42,10 @@ const (
 	paceFactor = 2
 	// paceMemory is the number of measurements after which about a third of an outlier remains.
 	paceMemory = 8
-	// roundSpread divides the time of a round to give the time by which the next one is often
-	// longer.
+	// The next round is often longer than the last one by 1/roundSpread of its time.
 	roundSpread = 8
-	// cheapStore divides the time of a round to give the longest store that may follow each round
-	// as a precaution.
+	// A store may follow each round as a precaution if it takes at most 1/cheapStore of the round's
+	// time.
 	cheapStore = 4
 )
 
@@ -74,7 +73,7 @@ func (p *pace) stopClock(now int64, estimates ...*int64) {
 // RecentPeak adds a measurement to an estimate that rises at once, and falls slowly.
 func RecentPeak(estimate, took int64) int64 { return max(took, estimate-estimate/paceMemory) }
 
-// measureStore follows the end of a store, before its clock stops.
+// measureStore records the duration of a store that has ended. It must precede stopClock.
 func (x *Step) measureStore(at record.Moment) {
 	if at.Level >= since.RequestedStores {
 		x.exit.lastStore = x.StoreInterval.Pace.elapsed(at.Now)
@@ -83,6 +82,7 @@ func (x *Step) measureStore(at record.Moment) {
 
 // EndsTooSoon reports whether a worker may end before a loop has run another round and stored it.
 func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
+	// The worker has no limit on its lifetime.
 	if w.Offer.Ends == 0 {
 		return false
 	}
@@ -121,7 +121,8 @@ func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
 }
 
 // judgeRound asks for a store if an uncommitted round has taken too long for a drain. The next
-// round stays in the log, because the state learns too late of the rounds of a fast-path run.
+// round runs as tasks and not on the fast path, because the state learns too late of the rounds of
+// a fast-path run.
 func (d *WorkingCopyHomes) judgeRound(x *Step, took int64, level uint64) {
 	h := &x.StoreInterval
 	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
@@ -132,8 +133,8 @@ func (d *WorkingCopyHomes) judgeRound(x *Step, took int64, level uint64) {
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
-// worker or of the nodes could cut the next one off. Within the worker's timeout, only a cheap
-// store follows.
+// worker or of the nodes could cut the next one off. A round beyond the worker's drain timeout
+// always needs a store. A round that only comes close to the timeout gets one if stores are cheap.
 func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
 	timeout := cmp.Or(w.DrainTimeout, record.DefaultDrainTimeout)
 	isTight := round+round/roundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
@@ -225,6 +226,7 @@ func (d *WorkingCopyHomes) dropStranded(c record.Command, at record.Moment) {
 		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.workers.All(), waits):
 		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
 			d.steps.AbandonStoreInterval(x, at.Now)
+		// With nil, workingCopiesOn counts the working copies whose worker is gone.
 		case d.workingCopiesOn(x, nil) > 0:
 			d.steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
 		}
@@ -240,6 +242,8 @@ func (d *WorkingCopyHomes) mayStrand(command record.Command) bool {
 	case *record.Return:
 		return d.workers.Draining(c.Worker, c.Incarnation) != nil
 	case *record.Complete:
+		// c.WorkingCopy counts the earlier tasks on the working copy, so with 0 this task has begun
+		// it.
 		return c.StoreInterval != 0 && c.WorkingCopy == 0 && d.workers.Draining(c.Worker, c.Incarnation) != nil
 	}
 	return false

@@ -27,6 +27,7 @@ func (x *Step) Record() []byte {
 	}
 	b = wire.AppendBytes(b, x.Members)
 	tagged := x.appendTagged(nil)
+	// Removed and Kept have no tags, so they are present whenever tagged fields follow.
 	if x.Removed+x.Kept > 0 || len(tagged) > 0 {
 		b = wire.AppendUint(wire.AppendUint(b, x.Removed), x.Kept)
 	}
@@ -136,6 +137,7 @@ func (l *Store) Decode(b []byte) (x *Step, err error) {
 		}
 	}
 
+	// The second record has the group, the task and the loan.
 	definition := wire.NewReader(l.rec.Get(StepGroupPrefix + x.ID))
 	version := definition.Byte()
 	x.Group = record.ReadStrings(definition)
@@ -273,6 +275,7 @@ func (h *slotReservation) append(b []byte) []byte {
 		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, s.Worker), uint64(s.Slots)), uint64(s.Share))
 		b = wire.AppendUint(wire.AppendBool(b, s.anchored), uint64(s.Usable))
 	}
+	// The presence of this last field stands for crowded.
 	if h.crowded {
 		b = wire.AppendUint(b, uint64(h.crowdSlots))
 	}

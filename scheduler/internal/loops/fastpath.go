@@ -29,7 +29,7 @@ type fastPathRun struct {
 	phase  fastPathPhase
 	Number uint64 // no other fast-path run of the farm has it
 	first  uint64 // its first round
-	told   uint64 // accepted commands of the leader
+	told   uint64 // number of the AdvanceFastPath commands that the state has accepted
 
 	// These fields describe the end of the run.
 	superstep uint64   // the last one that has run outside the log
@@ -91,7 +91,9 @@ func (x *Step) DescribeFastPath() (v record.FastPathInfo, exists bool) {
 	return v, true
 }
 
-// JudgeFastPath adds the consequences of the workers to the description of an active fast-path run.
+// JudgeFastPath completes the description of an active fast-path run. It sets Lost if a member has
+// lost its worker. It sets EndsWithRound if a worker ends soon, or if the rounds are too slow for a
+// drain.
 func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	homeWorkers, areAll := d.homeWorkersOf(x)
 	if !areAll {
@@ -112,6 +114,7 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
 	}
 	h := &x.StoreInterval
+	// The leader numbers its commands for one run from 1. c.Lost is the cause of a loss, or empty.
 	lost, isNext := c.Lost, c.Serial == h.FastPath.told+1
 	switch {
 	case !isNext && lost != "": // a new leader need not know the last command of its predecessor
@@ -140,6 +143,7 @@ func fits(c *record.AdvanceFastPath, x *Step) bool {
 	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
 		return false
 	}
+	// Notes has the outputs of the calls.
 	return c.Round >= x.Round && !slices.ContainsFunc(c.Notes, isMisplaced)
 }
 
@@ -162,6 +166,7 @@ func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) 
 	h := &x.StoreInterval
 	h.FastPath.phase, h.FastPath.superstep, h.FastPath.unheard = ReportingFastPath, end.Superstep, end.Unheard
 	h.Backoff.followFastPath(h.FastPath.first, x.Round)
+	// The present round has begun on the fast path. Since must not be 0, which means unmeasured.
 	h.Pace.Since = max(at.Now-end.Elapsed, 1)
 	x.resetRound()
 	if end.IsFull {
@@ -174,7 +179,8 @@ func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) 
 const FullSuperstepNotice = "the messages of a round are too many or too large to stay in memory, so they pass through the log, which is much slower: " +
 	"send fewer or smaller messages in each round"
 
-// ReportsFastPath is like OpensFastPath for the parts of a fast-path run's last round.
+// ReportsFastPath reports whether a live task is a part of the last round of a fast-path run, which
+// only reports what its member has done. x can be nil.
 func (x *Step) ReportsFastPath(t *record.Task) bool {
 	return x != nil && x.StoreInterval.IsIn(ReportingFastPath) && t.IsPart()
 }
@@ -204,7 +210,8 @@ func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
 	}
 }
 
-// lossAroundFastPath is the part of lossInReport for the tasks that open or report a fast-path run.
+// lossAroundFastPath returns the cause for which the report of a task that opens or reports a
+// fast-path run loses the store interval, or "".
 //
 // A report with the messages of many calls can exceed a limit that each call has kept. That is no
 // failure of the loop. The log therefore repeats these rounds itself, and judges each call. The

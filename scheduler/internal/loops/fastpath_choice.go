@@ -9,9 +9,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// The calls of a fast-path run pass no rule of tasks. So a loop uses the fast path only where those
-// rules would let all its calls start: no queue has limits, and the tokens of the loop and of its
-// workers cover everything. Other store intervals keep their rounds in the log.
+// The calls of a fast-path run are no tasks, so the scheduler checks no limit and no right for
+// them. So a loop uses the fast path only where those rules would let all its calls start: no queue
+// has limits, and the tokens of the loop and of its workers cover everything. Other store intervals
+// keep their rounds in the log.
 //
 // A fast-path run costs one further round of tasks. A loop therefore also stays in the log while a
 // fast-path run would not pay: after a round with files or a long call, and after fast-path runs
@@ -82,6 +83,7 @@ func (x *Step) CallOptions(isPart bool) *record.TaskOptions {
 // can take part in a fast-path run. The first tasks of an interval can run anywhere.
 func (d *WorkingCopyHomes) CanUseFastPath(x *Step, tokens *access.TokenList) bool {
 	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }
+	// Once each member has begun its working copy, only the home workers matter.
 	if !slices.Contains(x.StoreInterval.workingCopies, 0) {
 		homeWorkers, areAll := d.homeWorkersOf(x)
 		return areAll && !slices.ContainsFunc(homeWorkers, hinders)
@@ -118,6 +120,7 @@ func admittedMembers(l *access.TokenList, w *record.Worker, x *Step) (count int,
 			count++
 		}
 	}
+	// Messages without options belong to the default queue.
 	if !record.MatchesAny(token.Queues, record.DefaultQueue) {
 		return 0, count > 0
 	}
@@ -131,6 +134,7 @@ func (x *Step) MayLoseDirectMessageFiles(workers []*record.Worker, level uint64)
 		return false
 	}
 	return slices.ContainsFunc(workers, func(w *record.Worker) bool {
+		// A worker without a node can run a release below the farm's level.
 		return w.Node == "" && !slices.Contains(w.Has, kinds.LevelCapability(since.LentToMessages)) && x.couldUse(w)
 	})
 }

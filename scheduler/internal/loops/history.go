@@ -32,7 +32,8 @@ type History struct {
 	Value, storedValue roundValue // the newest of all rounds, and of the stored rounds
 	stride             uint64     // rounds from one point of the series to the next
 
-	// The bundles from firstPending up to nextBundle belong to rounds that are not stored yet.
+	// A bundle has the files that one task has created. The bundles from firstPending up to
+	// nextBundle belong to rounds that are not stored yet.
 	firstPending, nextBundle uint64
 	bundles, FileBytes       uint64 // totals of the stored rounds
 	lostBundles              uint64 // 1 + the number of the newest bundle that the limit has removed
@@ -41,7 +42,7 @@ type History struct {
 	// These fields are zero below the level YieldingFiles.
 	Loop         string // its ID
 	received     uint64 // a client has received the bundles below this number
-	gaveWay      uint64 // 1 + the number of the newest bundle that has given way
+	gaveWay      uint64 // 1 + the number of the newest bundle removed because of full disks
 	gaveWayRound uint64 // the round of that bundle
 }
 
@@ -136,8 +137,9 @@ func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
 	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
 }
 
-// unheardCallOutputs returns the call outputs in the report of a fast-path run, unless the leader
-// has told them already.
+// unheardCallOutputs returns the outputs of the last superstep's calls, which a part reports in
+// Complete.Notes. It returns nil if the leader has already passed on the outputs of that worker
+// with AdvanceFastPath.
 func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs []record.FastPathOutput) {
 	p := &x.StoreInterval.FastPath
 	if !slices.Contains(p.unheard, t.Worker) {
@@ -149,7 +151,7 @@ func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs [
 	return outputs
 }
 
-// addNotice gives the user of a loop a warning of farm.
+// addNotice adds a warning from farm itself to the history of a loop.
 func (l *Store) addNotice(x *Step, text string, level uint64) {
 	j := l.Histories.Ensure(x, level)
 	j.addWarnings([]record.LoopHistoryEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
@@ -331,12 +333,13 @@ func (l *Histories) remove(x *Step) {
 	}
 }
 
-// NextExpiry returns the log time from which sweep has work, or 0.
+// NextExpiry returns the log time from which Sweep has work, or 0.
 func (l *Histories) NextExpiry(now int64) int64 {
 	switch {
 	case len(l.expiring) == 0:
 		return 0
 	case len(l.expiring) > maxClosedLoopHistories:
+		// The time 0 would mean that there is no work.
 		return max(now, 1)
 	}
 	return max(l.expiring[0].until, now, 1)
@@ -371,6 +374,7 @@ func (l *Histories) sweepPart(id historyID, prefix string, limit int) int {
 	keys = keys[:min(len(keys), limit)]
 	for _, key := range keys {
 		if prefix == HistoryFilesPrefix {
+			// With the time 0, the files leave no spare.
 			l.files.Release(&ReadBundleRecord(l.rec.Get(key)).Files, 0)
 		}
 		l.rec.Delete(key)

@@ -10,7 +10,8 @@ import (
 // The output of a loop is a list of numbered entries, of which the oldest go when the list is too
 // large. Its warnings are one record, which keeps the first few of each kind.
 
-// addOutput adds the output of a task, as copies of an entry that names the task.
+// addOutput adds the standard output and standard error of a task as entries. from has the round
+// and the scope for these entries.
 func (j *History) addOutput(from record.LoopHistoryEntry, o *record.OutcomeParts) {
 	add := func(kind string, text []byte) {
 		from.Kind, from.Text = kind, string(text)
@@ -131,6 +132,7 @@ const (
 
 // AddValue records a value, which is not empty.
 func (j *History) AddValue(round uint64, value []byte, scope string) {
+	// Each doubling of the stride deletes every second point.
 	for ; j.stride < strideFor(round); j.stride *= 2 {
 		for i := uint64(1); i < MaxPoints; i += 2 {
 			j.rec.Delete(j.numberedKey(historyValuePrefix, 1+i*j.stride))
@@ -162,6 +164,7 @@ func isNumber(value []byte) bool {
 
 // dropValues forgets the values after the stored round.
 func (j *History) dropValues(stored uint64) {
+	// This is the number of points among the rounds 1 to stored.
 	pointsKept := (stored + j.stride - 1) / j.stride
 	for round := 1 + pointsKept*j.stride; round <= j.Value.round; round += j.stride {
 		j.rec.Delete(j.numberedKey(historyValuePrefix, round))

@@ -7,11 +7,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// A loop history holds the bundle of each part or message that has created files. A client writes
-// the bundles in their order, and so gets the newest file of each name. The scheduler cannot look
-// into a bundle, but the worker reports a hash of its names. A bundle replaces the earlier one of
-// its namespace with the same names, so a checkpoint that each round writes again needs its space
-// only once.
+// A bundle has the files that one part or message has created, and the loop history holds these
+// bundles. A client writes the bundles in their order, and so gets the newest file of each name.
+// The scheduler cannot look into a bundle, but the worker reports a hash of its names. A bundle
+// replaces the earlier one of its namespace with the same names, so a checkpoint that each round
+// writes again needs its space only once.
 //
 // Beyond the limits, the oldest bundles go. A file is therefore the newest of its name or missing,
 // but never outdated.
@@ -30,7 +30,8 @@ const (
 	extraRemovals = 1024
 )
 
-// AddBundle holds the files of a round that is not stored yet.
+// AddBundle holds the files of a round that is not stored yet. byDefault means that nobody has
+// asked to keep them.
 func (j *History) AddBundle(b *record.LoopHistoryBundle, byDefault bool) {
 	record := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, b.Round), b.Namespace)
 	record = wire.AppendString(wire.AppendString(record, b.Loop), b.Names)
@@ -71,6 +72,7 @@ func (j *History) StoreBundles(round uint64) {
 // removeSuperseded removes the bundle whose files all have a newer version in the bundle with
 // number n.
 func (j *History) removeSuperseded(b *record.LoopHistoryBundle, n uint64) {
+	// Names is the hash of the file names. Without it, no earlier bundle is known to be outdated.
 	if b.Names == "" {
 		return
 	}

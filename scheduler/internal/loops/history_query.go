@@ -57,8 +57,11 @@ func (j *History) readOutput(v *record.LoopHistory, q record.LoopHistoryQuery) {
 
 func (j *History) space(q record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
 	v := record.LoopHistorySpace{Received: j.received, GaveWayRound: j.gaveWayRound, OutputBytes: j.outputBytes}
+	// A bundle gives way when the disks are full, and a client has received it.
 	v.GaveWay = q.Files && q.FromBundle < j.gaveWay
 	if level >= since.YieldingFiles {
+		// Without a prefix, the key is the encoded historyID. The client repeats it in
+		// ReceiveFiles.
 		v.ID = j.key("")
 	}
 	return v
@@ -131,6 +134,7 @@ func newValueFilter(token *record.Token, x *Step, j *History, namespaces *namesp
 	if !token.HasPatterns() {
 		return f
 	}
+	// This is the widest scope that a part can have had. A Shared loop has tasks of several tokens.
 	widest := record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options)
 	if x.Shared {
 		widest.By = ""
@@ -173,6 +177,7 @@ func keepsImportsOf(d *namespaces.Store, x *Step) bool {
 	if i := slices.IndexFunc(steps, func(step record.UndoLogStep) bool { return step.Serial == x.Serial }); i >= 0 {
 		versionBefore = steps[i].Base
 	}
+	// Cleared is the version in which an item was last removed.
 	return n.Cleared <= versionBefore
 }
 

@@ -68,8 +68,8 @@ func (d *WorkingCopyHomes) hasHomeWorker(x *Step, matches func(*record.Worker) b
 	})
 }
 
-// workingCopiesOn returns the number of working copies that a loop would lose with a worker. With
-// nil, it counts those whose worker is gone.
+// workingCopiesOn returns the number of working copies that a loop would lose with a worker. If w
+// is nil, it counts the working copies whose worker is gone.
 func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int) {
 	h := &x.StoreInterval
 	if !h.CanBeLost() {
@@ -79,6 +79,8 @@ func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int
 		if tasks == 0 || d.HomeOf(x.Group[position]) != w {
 			continue
 		}
+		// The members below Cursor have got their store tasks. Once such a task has ended, the
+		// state has the content of the working copy.
 		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.tasks.Live(x.StoreID(position)) == nil
 		if !isReported {
 			count++
@@ -161,7 +163,8 @@ func (d *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
 }
 
 // TakesNextTask reports whether the home worker of a working copy gets the task that continues it.
-// A home worker that is quarantined for this work gets it too, but only until the next store.
+// A home worker that is quarantined for this work gets the task too, and TakesNextTask then
+// requests a store.
 func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool {
 	w := d.HomeOf(t.Namespace)
 	switch {
@@ -192,6 +195,7 @@ func (d *WorkingCopyHomes) WorkingCopyOf(t *record.Task, level uint64) (v record
 	if x == nil || !x.Has(t.Namespace) {
 		return v
 	}
+	// Lent has the arguments and the request to keep files that a message gets from its step.
 	v.Lent = x.lentTo(t, d.tasks, level)
 	h := &x.StoreInterval
 	w := d.workers.Get(t.Worker)
@@ -202,6 +206,7 @@ func (d *WorkingCopyHomes) WorkingCopyOf(t *record.Task, level uint64) (v record
 	if h.IsOpen() {
 		ahead := slices.Index(d.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
 		v.StoreInterval, v.Stores = h.Number, x.IsStoreTask(t)
+		// Count is the number of tasks that the working copy must have run before this one.
 		v.Count = h.workingCopies[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
 	}
 	if x.OpensFastPath(t) {
@@ -209,6 +214,7 @@ func (d *WorkingCopyHomes) WorkingCopyOf(t *record.Task, level uint64) (v record
 	}
 	if x.ReportsFastPath(t) {
 		v.ReportsFastPath, v.LastSuperstep = h.FastPath.Number, h.FastPath.superstep
+		// Unheard means that the report must bring the outputs of the last superstep's calls.
 		v.Unheard = slices.Contains(h.FastPath.unheard, t.Worker)
 	}
 	return v

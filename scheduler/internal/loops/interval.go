@@ -80,7 +80,8 @@ func (h *storeIntervals) CanBeLost() bool { return h.Phase == Computing || h.Pha
 // Enter begins a phase with the first member.
 func (h *storeIntervals) Enter(phase storeIntervalPhase) { h.Phase, h.Cursor = phase, 0 }
 
-// dueAt returns the log time from which the open store interval begins no further round.
+// dueAt returns the log time from which the open store interval begins no further round. Recent
+// losses have halved the interval h.halvings times.
 func (h *storeIntervals) dueAt() int64 { return h.began + h.every>>h.halvings }
 
 // StoreCause is a reason to store before the interval is over.
@@ -128,7 +129,8 @@ func (h *storeIntervals) explain(cause StoreCause) {
 }
 
 // ConsiderInterval precedes each round outside a store interval. It reports whether the loop may
-// have intervals now, and takes the reason for which the last round has needed a store.
+// have intervals now, and returns the reason for which the last round has needed a store. From the
+// level DefaultStoreIntervals on, it also clears that reason.
 func (x *Step) ConsiderInterval(level uint64) (lastRound StoreCause, isPossible bool) {
 	h := &x.StoreInterval
 	lastRound = h.Wanted
@@ -269,6 +271,7 @@ func (x *Step) suitsWorkingCopy(t *record.Task) bool {
 		_, isArch := kinds.ArchOf(need) // it comes with the program of the parts
 		return !isArch && !kinds.IsLevel(need) && !slices.Contains(part.Needs, need)
 	}
+	// Sending.Requires is set if the message asks for resources of its own.
 	asksForMore := t.Sending().Requires != nil || slices.ContainsFunc(own.Needs, isFurtherNeed)
 	return !asksForMore && len(own.After) == 0
 }
@@ -292,6 +295,7 @@ func hasSource(body []byte) (has bool) {
 
 // AwaitsStore reports whether a task must wait for the store of another loop.
 func (l *Store) AwaitsStore(t *record.Task, level uint64) bool {
+	// Only a fold task has a FoldOf.
 	return (t.FoldOf == "" || level >= since.RequestedStores) && l.storeIntervalBefore(t) != nil
 }
 
@@ -309,7 +313,8 @@ func (l *Store) storeIntervalBefore(t *record.Task) *Step {
 	return nil
 }
 
-// HasOtherWork reports whether other tasks want a member of a loop that has no live task itself.
+// HasOtherWork reports whether other work uses or waits for a member of a loop. The loop itself
+// must have no live task.
 func (f *DeferredTasks) HasOtherWork(x *Step, name string) bool {
 	if other := f.steps.members[name]; other != nil && other != x {
 		return true

@@ -12,8 +12,10 @@ import (
 )
 
 // Members can move only between two store intervals. So each interval begins by giving its members
-// their home workers, in proportion to the usable slots of the allocations. Most messages go to a
-// neighbour in the group, so each worker gets a block of positions.
+// their home workers, in proportion to the usable slots of the allocations. An allocation is the
+// part of one worker that the loop has reserved, and a site is a worker on which the loop can have
+// an allocation. Most messages go to a neighbour in the group, so each worker gets a block of
+// positions.
 //
 // New blocks would move about half of the members whenever a worker comes or goes. So the loop
 // first tries to repair the present layout, which moves only the members that some worker has too
@@ -23,7 +25,7 @@ import (
 //	repaired  aaaaaaaacccc bbbbbbbbcccc
 //	blocks    aaaaaaaabbbb bbbbcccccccc
 //
-// It takes new blocks only if the repair would part too many neighbours.
+// It takes new blocks only if the repair would separate too many neighbours.
 //
 // A worker that joins during a store interval, or that other work leaves, would idle until the next
 // store. So the loop stores early if a new layout would shorten its rounds.
@@ -49,12 +51,13 @@ const (
 // PrepareStoreInterval reviews a loop whose next round could begin a store interval. It returns nil
 // for other loops.
 func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Review {
+	// A store interval needs a length, and a round that has succeeded before it.
 	if x.StoreInterval.every == 0 || !x.StoreInterval.proven {
 		return nil
 	}
 	defer f.leaveLimitToOthers(x, at)
 	if !f.mayReserve(x, at) {
-		if at.Level >= since.FirmAnchors { // the wish of the last store interval is void
+		if at.Level >= since.FirmAnchors { // the last interval's reasons to store have ended
 			f.release(x)
 		}
 		return nil
@@ -155,7 +158,7 @@ func (l layout) repaired(quotas []int) layout {
 	return homes
 }
 
-// isScattered reports whether a layout parts many more neighbours than blocks would.
+// isScattered reports whether a layout separates many more neighbours than blocks would.
 func (l layout) isScattered(allocations int) bool {
 	runs := len(slices.Compact(slices.Clone(l)))
 	return runs > max(allocations, min(maxRunsPerAllocation*allocations, len(l)/minRun))
@@ -166,6 +169,7 @@ func (l layout) isScattered(allocations int) bool {
 func (f *SlotReservations) blocksRepayMoves(x *Step, workers int) bool {
 	bytes := f.largeBytes(x)
 	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.StoreInterval.Pace.Round, 1)
+	// The parts run in superstep 0, so a later superstep shows that the round had messages.
 	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
 }
 
@@ -191,6 +195,7 @@ func (x *Step) beginsWorkingCopyOnHomeWorker(t *record.Task, prefer *placement.P
 // Members that wait for a slot in the first round may move to faster workers. So an uneven layout
 // counts only if it leaves a slot unused, or doubles the rounds.
 func (d *Review) gainsFromLayout() bool {
+	// strayed means that a member lives on a worker that is no site.
 	if !d.loop.StoreInterval.IsOpen() || d.strayed || !d.canLayOut() {
 		return false
 	}

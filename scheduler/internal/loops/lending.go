@@ -54,7 +54,7 @@ func (l *Store) recordLoan(x *Step, part *record.Submit, level uint64) {
 	l.Define(x)
 }
 
-// Follow takes the fields of a resumption.
+// Follow replaces the lent fields by those of the task with which a client resumes the step.
 func (l *loan) Follow(task *record.Submit, level uint64) {
 	if level >= since.LentToMessages {
 		l.work = lentWork(task.Body)
@@ -86,9 +86,11 @@ func lentWork(body []byte) []byte {
 }
 
 // lentFields returns the arguments in a body and the request to keep files, each as an encoded
-// api.Work. Equal arguments give equal bytes. The default for files is no request, so it comes with
-// the arguments.
+// api.Work. Equal arguments give equal bytes. fieldLeftovers only states the default for created
+// files and is no request to keep them, so it counts among the arguments.
 func lentFields(body []byte) (arguments, files []byte) {
+	// The arguments are a protobuf map, whose entries can come in any order. A protobuf tag is the
+	// number of its field, shifted by three bits, and its wire type.
 	var entries [][]byte
 	isValid := record.ReadFields(body, func(field uint64, content []byte, isSet bool) {
 		switch {
@@ -134,7 +136,8 @@ func (x *Step) LendRetries(t *record.Task, level uint64) {
 	}
 }
 
-// WithLevel adds the feature level that a worker needs for the tasks of a loop.
+// WithLevel returns the needs together with the feature level that a worker must support for the
+// tasks of a loop.
 func (x *Step) WithLevel(needs []string) []string {
 	if x.StoreInterval.every != 0 || x.StoreInterval.IsOpen() {
 		return kinds.WithLevel(needs, since.StoredIntervals)

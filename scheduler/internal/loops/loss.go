@@ -86,6 +86,7 @@ func (l *Store) EndDiscard(x *Step, suffix, level uint64) {
 	h.Pace.Since = 0
 	h.Enter(Closed)
 	l.RollBackHistory(x, x.Done, level)
+	// The stored round is the present one again, and has all its parts.
 	x.Round, x.Created = x.Done, uint64(len(x.Group))
 	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }
@@ -97,6 +98,7 @@ func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complet
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
 	case hasRunCode && d.outgrowsStoreInterval(x, t, c, d.namespaces.Get(t.Namespace)):
+		// With MaxRounds, all further rounds are ordinary, until the loop gets other code.
 		d.steps.RepeatRound(x, record.MaxRounds, at.Now)
 		return true
 	case hasRunCode && hasRetry:
@@ -149,7 +151,9 @@ func (x *Step) usesRetry(t *record.Task) bool {
 	return true
 }
 
-// leaveStoreInterval follows the end of a task in a loop, before leaveStep counts it.
+// leaveStoreInterval follows the end of a task in a loop, for LeaveStep. It marks as Void the tasks
+// that end without a record: those that only store a working copy or open a fast-path run, and
+// those of a dropped interval.
 func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
@@ -184,7 +188,7 @@ func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // level DefaultStoreIntervals.
 type recovery struct {
 	last           uint64 // the loop catches up until it has stored this round
-	failedAttempts uint64 // each store takes one back
+	failedAttempts uint64 // misses; each store subtracts one
 	ordinaryUntil  uint64 // no later round up to this one is in a store interval
 
 	// The repeated round has new tasks. These fields let one of them continue the task that has
@@ -199,8 +203,8 @@ const (
 	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry
 	// costs one task and no store interval.
 	RoundsAfterFailure = 10
-	// triesOfRound is 1 << the number of further misses after which a loop gives up a store
-	// interval of one round.
+	// Each miss halves the rounds up to the next store. When only one round is left, the loop
+	// tolerates three further misses, which is the exponent in triesOfRound.
 	triesOfRound = 1 << 3
 )
 
@@ -228,6 +232,7 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // retryInStoreInterval follows the failure of a task that has a retry left. An attempt with a
 // checkpoint repeats without using that retry, because the checkpoint goes with its task.
 func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
+	// An attempt that has saved a checkpoint reports Undraftable.
 	if x.StoreInterval.failedRound == 0 && !c.Undraftable {
 		x.rememberFailure(t, true)
 	}
@@ -259,6 +264,7 @@ func (x *Step) catchUpToRound(ordinaryUntil uint64) {
 		return
 	}
 	c.failedAttempts++
+	// This is a miss. Once the halvings leave no try, the loop ends its catching up.
 	if !x.isCatchingUp() || (c.last-x.Done)*triesOfRound>>c.failedAttempts == 0 {
 		c.last = x.Done
 	}
@@ -321,10 +327,14 @@ func (l *Store) IsSpoilt(t *record.Task) bool {
 		return false
 	}
 	h := &l.StepOf(t).StoreInterval
+	// Sent and suffix are both values of Counters.Order, so a lower Sent means that the task has
+	// joined the loop before the end of the last discard.
 	return h.failedRound != 0 && (h.Phase != Closed || t.Link().Sent < h.suffix)
 }
 
-// StandsForMessage reports whether a finished task is spoilt by the failure of a message.
+// StandsForMessage reports whether a finished task is the failure of a message in a dropped store
+// interval. That can be the message itself, or the part that has reported its failure on the fast
+// path.
 func (l *Store) StandsForMessage(t *record.Task) bool {
 	if !l.IsSpoilt(t) {
 		return false

@@ -40,8 +40,8 @@ func (l *Store) HasMarkers() bool {
 	return l.Adoption.KeepsMarks() && (len(l.loops) > 0 || l.closed[loopClass].bytes > 0)
 }
 
-// addMarkerForPart markers a namespace in the first round. A namespace that the loop never changes
-// needs the marker too, or its setup would expire.
+// addMarkerForPart gives a member the marker of its loop in the first round. A namespace that the
+// loop never changes needs the marker too, or its setup would expire.
 func (l *Store) addMarkerForPart(x *Step, position int, level uint64) {
 	if level < since.RestartedScripts || x.Round != 1 || !l.Adoption.KeepsMarks() {
 		return
@@ -81,6 +81,7 @@ func (l *Store) UpdateMarkers(d *namespaces.Store, n *record.Namespace, t *recor
 		hasChanged = markOwnChange(d, m, x, n, c) || hasChanged
 	}
 	for _, m := range markers {
+		// The tasks of a loop are no other work for its own marker.
 		if k := t.Link(); k != nil && k.Serial == m.Serial {
 			continue
 		}
@@ -120,6 +121,8 @@ func markOwnChange(d *namespaces.Store, m *record.LoopMarker, x *Step, n *record
 			hasChanged = true
 		case m.Variables[at].Overwriter != "":
 			v := &m.Variables[at]
+			// Overwriter is the task of other work that has changed the variable. The loop now
+			// builds on that value, which Absorbed records.
 			v.Absorbed = v.Overwriter
 			v.ForgetOverwriter()
 			hasChanged = true
@@ -192,15 +195,20 @@ func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwri
 		if m == nil && x.Members[position]&MemberChanged == 0 {
 			continue
 		}
+		// Without a complete list of the loop's variables, no reset is certain.
 		if m == nil || m.IsPartial {
 			return nil
 		}
 		for _, v := range m.Variables {
+			// First is the checksum of the content before the loop's first change, and ResetAt is
+			// Counters.Order when other work has put that content back.
 			wasReset := v.ResetAt >= x.opened()
 			if !wasReset && namespaces.SumOfItem(name, v.Key) != v.First {
 				return nil
 			}
 			isPreferred := found == nil || v.Overwriter == ""
+			// Culprit is the task that has overwritten the variable. RepeatedBy is set if a
+			// repeated setup has changed it last.
 			isBySetup := v.Culprit() != "" && (v.RepeatedBy != "" || !m.KnowsSetups)
 			if wasReset && isBySetup && isPreferred {
 				found = &overwrite{v, name}

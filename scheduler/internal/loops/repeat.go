@@ -33,9 +33,11 @@ func TakenByStep(t *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "task %s belongs to another step: use another ID for this step", t.ID)
 }
 
-// WithMovedPart returns x, or for GroupAllowed a copy in which the part with the step's own ID has
-// a later position. A user can try a step in c2, and then repeat it in c{0..3}. The ID of that
-// part has no position in it, so the part can follow its namespace, and does not run twice.
+// WithMovedPart returns the step on which GroupAllowed checks the group names. That is x, unless
+// the step has begun in one namespace (Progress.Alone) which now has a position beyond the old
+// group. The result is then a copy in which the part has moved to that position. For example, a
+// user tries a step in c2, and then repeats it in c{0..3}. The part in c2 has the ID of the step
+// itself, without a position, so it can move to position 2, and does not run twice.
 func (x *Step) WithMovedPart(names []string) *Step {
 	to := slices.Index(names, x.Group[x.AloneAt])
 	if !x.Alone || to < len(x.Group) {
@@ -100,7 +102,8 @@ func (x *Step) ExpectAgain(position int, isResumed bool, tasks active.Tasks) {
 	x.Expect(position, t == nil || isReplaced)
 }
 
-// BeginResume lets State.resumeTasks run the tasks again that have failed up to an order.
+// BeginResume lets State.resumeTasks run the failed tasks of the step again, from the first one on.
+// order is the present Counters.Order.
 func (x *Step) BeginResume(order uint64) {
 	x.Resumed, x.ResumeFrom, x.Trace.RevivesOnly = order, 1, false
 }
@@ -109,6 +112,7 @@ func (x *Step) BeginResume(order uint64) {
 // the one whose StepLink.Sent is from.
 func FailedIDs(l active.Tasks, x *Step, from uint64, limit int) (ids []string) {
 	l.Records().Scan(record.FailuresOfStep(x.Serial), record.StepFailureKey(x.Serial, from), func(_ string, b []byte) bool {
+		// The first byte is the format.
 		ids = append(ids, string(b[1:]))
 		return len(ids) < limit
 	})
@@ -154,10 +158,11 @@ func (l *Store) UncountFailure(t *record.Task, now int64) {
 // RoundsAt returns the counters of a loop for the receipt at a position.
 func (x *Step) RoundsAt(position int) ledger.Rounds {
 	return ledger.Rounds{Done: x.Done, Place: uint64(position), Members: uint64(len(x.Group)), Agreed: x.Agreed,
+		// A torn namespace can show a part of the next round.
 		IsTorn: x.Round > x.Done && !x.StoreInterval.CanBeLost()}
 }
 
-// Owns reports whether the receipt of a loop stands for the rounds in its record.
+// Owns reports whether a receipt belongs to the loop x, or at least shows the same complete rounds.
 func (x *Step) Owns(r *ledger.Receipt) bool {
 	return r.Order == x.Serial || (r.Rounds.Done == x.Done && x.Round == x.Done && !r.Rounds.IsTorn)
 }

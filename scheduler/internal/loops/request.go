@@ -27,10 +27,11 @@ import (
 // RequestedStores.
 type exitPlan struct {
 	ordinaryUntil int64 // log time before which no round runs on working copies
-	lastStore     int64 // its duration; unlike pace.Store, it never includes the code of a round
+	lastStore     int64 // duration of the last store; unlike pace.store, never with the code of a round
 }
 
-// StoresBefore returns the stores that must precede a command. nil stands for the stop of a node.
+// StoresBefore returns the stores that must precede a command. A nil command stands for the stop of
+// a node.
 func (d *WorkingCopyHomes) StoresBefore(c record.Command, tokens *access.TokenList, level uint64) (n record.NeededStores) {
 	concerns := d.concernOf(c, tokens)
 	if level < since.RequestedStores || concerns == nil {
@@ -90,6 +91,7 @@ func (x *Step) mayHaveWorkingCopies() bool {
 // canStillStore reports whether a loop has working copies, and has lost none of their workers.
 func (d *WorkingCopyHomes) canStillStore(x *Step) bool {
 	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.workingCopies, func(tasks uint64) bool { return tasks > 0 })
+	// With nil, workingCopiesOn counts the working copies whose worker is gone.
 	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.workingCopiesOn(x, nil) == 0
 }
 
@@ -127,6 +129,7 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 		return token != nil && token.Expired(at.Now+EndMargin+x.timeToStore())
 	}
 	switch {
+	// d.full is not empty while the disks are full.
 	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.full != "", d.isPaused(x):
 		return byRequest
 	case access.Tokens.NextExpiry() != 0 && d.hasHomeWorker(x, tokenEndsSoon):

@@ -115,6 +115,7 @@ func (f *SlotReservations) ReviewDue(at record.Moment) {
 		switch {
 		case f.mayReserve(x, at):
 			f.renew(x, at)
+		// ReleaseIfHalted has ended the reservation of such a loop.
 		case !x.HoldsAnchors(at.Level) || x.Ending:
 		case f.awaitsResumption(x):
 			f.release(x)
@@ -243,6 +244,7 @@ func (f *SlotReservations) FollowCommand(c record.Command, at record.Moment) {
 
 // EachDeadline calls next with the log times at which a review could let another task start.
 func (f *SlotReservations) EachDeadline(next func(int64)) {
+	// The farm has other work if it has more live tasks than the loop.
 	keepsFromOthers := func(x *Step) bool { return len(x.SlotReservation.Allocations) > 0 && f.tasks.Len() > x.Live }
 	if !slices.ContainsFunc(f.steps.loops, keepsFromOthers) || !f.placement.HasCompetitors() {
 		return
@@ -262,6 +264,7 @@ func (f *SlotReservations) Guide(t *record.Task, n *record.Namespace, prefer *pl
 	}
 	prefer.Loop = f.steps.lenderOf(t, n)
 	if x := f.steps.StoreIntervalOf(t); x != nil {
+		// A Bound task must go to its home worker, and an Instant one runs no code.
 		prefer.Bound = f.steps.HasWorkingCopy(t) || x.beginsWorkingCopyOnHomeWorker(t, prefer)
 		prefer.Instant = x.IsStoreTask(t) || x.OpensFastPath(t) || x.ReportsFastPath(t)
 	}
@@ -274,6 +277,7 @@ func (l *Store) lenderOf(t *record.Task, n *record.Namespace) placement.Loop {
 	if x := l.loopAround(t); x != nil && x.IsPausing() {
 		return x.AsTenant()
 	}
+	// Tenant returns the loop of a task, or 0 if it has none.
 	if t.Tenant() != 0 || n == nil || len(n.Tasks) == 0 {
 		return t.Tenant()
 	}
@@ -291,8 +295,9 @@ func (d *WorkingCopyHomes) allowance(t *record.Task) (nonLoopSlots, storeInterva
 	return a.NonLoopSlots, a.Anchors
 }
 
-// SkipCrowd follows a candidate that has found no worker. If its loop is in a crowd, the other
-// members would find none either, and each command would take quadratic time to learn that.
+// SkipCrowd follows a candidate that has found no worker. A crowd consists of loops that outnumber
+// their slots, and keep them in common. If the candidate's loop is in a crowd, the other loops of
+// that crowd would find no worker either, and each command would take quadratic time to learn that.
 func (f *SlotReservations) SkipCrowd(t *record.Task) {
 	isInCrowd := func(candidate *placement.Task) bool {
 		t := candidate.Owner.(*record.Task)

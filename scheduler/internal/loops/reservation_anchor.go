@@ -11,9 +11,9 @@ import (
 
 // The rounds of a store interval are lost unless its round ends and its store follows, and both
 // need a slot on each worker with a working copy. So from the level FirmAnchors on, one rule
-// outranks all others: as long as a working copy is open, its anchor holds. No priority takes that
-// slot or its resources, no review gives it up, and no other task starts within the limits
-// of the loop's queues.
+// outranks all others: as long as a working copy is open, the loop keeps one slot on that worker,
+// which is its anchor. No priority takes that slot or its resources, no review gives it up, and no
+// other task starts within the limits of the loop's queues.
 //
 // The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four
 // slots. It gets three at once, and the next review sees that it waits for the fourth. The loop
@@ -46,6 +46,7 @@ func (f *SlotReservations) FollowAssignment(t *record.Task) {
 	if x.SlotReservation.AllocationOn(t.Worker).anchored {
 		return
 	}
+	// set adds the missing anchor.
 	f.set(x, x.SlotReservation.clone())
 }
 
@@ -108,6 +109,7 @@ func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
 		return false
 	}
 	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
+	// Only the first task of each competitor matters here, so the count can stop at 1.
 	for _, r := range f.placement.Competitors(x.Task.Priority, 1) {
 		t := r.First.Owner.(*record.Task)
 		hinders := func(s allocation) bool {
@@ -115,6 +117,7 @@ func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
 			if !s.anchored || w == nil || !w.Place.Suits(r.First) {
 				return false
 			}
+			// A suspect task must run alone, so any anchor on the worker hinders it.
 			return t.Suspect(f.counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
 		}
 		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Allocations, hinders) {
@@ -124,9 +127,9 @@ func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
 	return false
 }
 
-// vacateForCompetitors gives up whole sites for the tasks that an anchor would hinder, although the
-// site has slots to spare. These are urgent tasks that need much of a worker, and tasks that must
-// run alone.
+// vacateForCompetitors gives up whole sites, which are the workers that suit the loop, for the
+// tasks that an anchor would hinder, although the site has slots to spare. These are urgent tasks
+// that need much of a worker, and tasks that must run alone.
 func (d *Review) vacateForCompetitors() {
 	keep := placement.Keep{Priority: d.loop.Task.Priority, Each: d.each}
 	for _, r := range d.competitors {

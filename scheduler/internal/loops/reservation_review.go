@@ -49,6 +49,9 @@ type Review struct {
 // site is a worker on which a loop can have an allocation.
 type site struct {
 	allocation
+	// Room counts the loop's tasks that would fit on the worker: Open beside the loops of higher
+	// priorities, Unshared beside the shares of equal loops too, Vacant beside the booked tasks of
+	// other work, and Free beside those tasks and the idle kept slots.
 	placement.Room
 	on            *record.Worker
 	before        allocation // the allocation before the review
@@ -64,6 +67,7 @@ func (f *SlotReservations) survey(x *Step, at record.Moment) *Review {
 	probe, s := f.probeOf(x), f.settingsOf(x)
 	d := &Review{loop: x, level: at.Level, each: probe.Requirement().Amounts}
 	inQueue, inKey := s.Limits.Concurrency, s.KeyLimits.Concurrency
+	// This is the lower of the two limits, where 0 means none.
 	d.limit = int(min(cmp.Or(inQueue, inKey), cmp.Or(inKey, inQueue)))
 	if !probe.DeployedPool().IsOrdinary() && probe.Requirements() == nil { // its parts have slots of their own
 		return d
@@ -299,6 +303,7 @@ func (d *Review) isCrowded(slots int) bool {
 // otherwise where they were. Slots in which other work runs come last.
 func (d *Review) fill(share, wanted int) {
 	order := slices.Clone(d.sites)
+	// The sites that had a share come first.
 	slices.SortStableFunc(order, func(a, b *site) int { return min(b.before.Share, 1) - min(a.before.Share, 1) })
 	for _, s := range order {
 		s.allocation = allocation{Worker: s.on.ID}
@@ -311,6 +316,7 @@ func (d *Review) fill(share, wanted int) {
 			raise(&s.Slots, min(slots(s), s.Open), &left)
 		}
 	}
+	// Each call hands out some of the slots that are left, so the most wanted slots come first.
 	raiseTo(func(s *site) int { return min(s.members, s.Free) })
 	raiseTo(func(s *site) int { return s.workingCopies })
 	raiseTo(func(s *site) int { return s.Free })
@@ -328,6 +334,8 @@ func fillShare(order []*site, share int) {
 			raise(&s.Share, min(slots(s), s.Open, s.Unshared, s.ceiling), &left)
 		}
 	}
+	// overlap gives a loop that has got no share yet one slot, on the site where the shares of the
+	// other loops exceed the worker least.
 	overlap := func(isWanted func(*site) bool) {
 		possible := slices.DeleteFunc(slices.Clone(order), func(s *site) bool { return s.Open == 0 || s.ceiling == 0 || !isWanted(s) })
 		if left == share && len(possible) > 0 {
@@ -410,14 +418,16 @@ func (d *Review) crowdSlots() int {
 		return 0
 	}
 	s := d.sites[i]
+	// The crowd leaves one slot of the last site to other tasks.
 	if i == len(d.sites)-1 {
 		return min(s.Open-1, s.ceiling)
 	}
 	return min(s.Open, s.ceiling)
 }
 
-// leaveSlotsFor lowers the ceiling of one site if the loops shut a waiting task out, and reports
-// whether it has. All loops choose the last site, so together they leave the same worker.
+// leaveSlotsFor lowers the ceiling of one site if the kept slots leave no room for a waiting task
+// on any worker, and reports whether it has. All loops choose the last site, so together they leave
+// the same worker.
 func (d *Review) leaveSlotsFor(t *placement.Task) bool {
 	if !t.IsShutOut(t.Owner.(*record.Task).Tenant()) {
 		return false

@@ -61,6 +61,7 @@ func (x *Step) resetRound() {
 func (x *Step) NewPartID(position int) string {
 	id := x.PartID(x.Round, position)
 	if x.StoreInterval.IsIn(OpeningFastPath) {
+		// An opening task has "/o" in its ID where a part has "/r".
 		return x.ID + "/o" + strings.TrimPrefix(id, x.ID+"/r")
 	}
 	return id
@@ -86,6 +87,8 @@ func (l *Store) MayCreatePart(x *Step, r record.Result, now int64) bool {
 	if r.Code == record.OK {
 		return true
 	}
+	// A Passing refusal is caused by the present state, such as a full memory, and can end by
+	// itself.
 	x.Refused = !r.Passing
 	if x.Refused {
 		l.LoseStoreInterval(x, r.Detail, now)
@@ -208,14 +211,15 @@ func (l *Store) storeRounds(x *Step, done uint64, at record.Moment) {
 
 func (x *Step) allHaveVoted() bool { return len(x.PositionsWith(memberVoted)) == len(x.Group) }
 
-// Owners that are no tokens. No token has a space in its ID.
+// The placement lets owners take turns, and an owner is usually a token. These are the names of the
+// other owners. No token has a space in its ID.
 const (
 	loopOwner = "loop " // followed by its ID
 	noToken   = "no token"
 )
 
-// TurnsIn returns the turns of a live task in a side, which can be 0. j and x are its job and its
-// step, and can be nil.
+// TurnsIn returns the shares for which a live task takes turns in the placement. side tells whether
+// a client waits for the task, and can be 0. j and x are its job and its step, and can be nil.
 func TurnsIn(t *record.Task, side placement.Side, j *record.Job, x *Step, level uint64) placement.Turns {
 	switch {
 	case level < since.CommonTurns:
@@ -228,8 +232,8 @@ func TurnsIn(t *record.Task, side placement.Side, j *record.Job, x *Step, level 
 	return placement.Turns{OfOwner: t.ShareOf(cmp.Or(t.By, noToken)), Role: placement.Single, OfSide: t.ShareIn(side)}
 }
 
-// hasBegunWith reports whether a live task of the step follows the first parts of a loop. The
-// answer never changes, because the first round ends after its parts. x can be nil.
+// hasBegunWith reports whether a live task belongs to a loop, and is not a part of its first round.
+// The answer never changes, because the first round ends after its parts. x can be nil.
 func (x *Step) hasBegunWith(t *record.Task) bool {
 	isLoop := x != nil && x.IsLoop()
 	return isLoop && (x.Done > 0 || !t.IsPart())
@@ -240,6 +244,7 @@ func (x *Step) CreatesParts() bool {
 	switch {
 	case x.Undone || x.Ending || x.HasSucceeded():
 		return false
+	// ResumeFrom is set while a resumption goes through the failed tasks.
 	case x.ResumeFrom != 0, x.Round > x.Done && x.LacksParts() && !x.Refused:
 		return true
 	}

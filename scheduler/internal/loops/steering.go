@@ -21,9 +21,9 @@ import (
 //
 // A change of the group must be complete before the pause, so that a client which dies changes
 // nothing, and stops nothing. A step is complete when all members have their parts. The sets of a
-// group depend on a rendezvous, which their client commits after the last of them. Work that a
-// client submits during a pause waits for the next one, so the loop gains a round between any two
-// pauses.
+// group, which are the tasks that set a variable in its members, all depend on one further task.
+// Their client commits that task after it has submitted the last set. Work that a client submits
+// during a pause waits for the next one, so the loop gains a round between any two pauses.
 //
 // A round stands if it has failed, or if its tasks wait in farm.Wait or behind other work. Only
 // other work can then let it continue, so the gate is open.
@@ -73,6 +73,8 @@ func (g *GroupGate) Review(x *Step, isSettled bool, at record.Moment) {
 	switch {
 	case !x.IsLoop():
 		standsStill := func(loop *Step) bool { return loop.steering.phase == standingStill }
+		// A plain step has got all its parts, and some are deferred. They may now enter the group
+		// of a loop that stands still.
 		if x.lateParts > 0 && !x.awaitsParts() && slices.ContainsFunc(g.steps.loops, standsStill) {
 			g.offerTurns(x)
 		}
@@ -161,6 +163,8 @@ func (g *GroupGate) judgeRound(x *Step) (stands, awaitsOutside bool) {
 		case !isOwn(t):
 		case t.Blocked():
 			awaitsOutside = awaitsOutside || t.IsDelayed() || slices.ContainsFunc(t.Namespaces(), isOutside)
+		// A task is Awaiting while it waits for other tasks or for its step. Any other task can
+		// run.
 		case !t.Awaiting:
 			return false, false
 		default:
@@ -207,7 +211,8 @@ func (g *GroupGate) Release(x *Step, at record.Moment) {
 	g.offerTurns(x)
 }
 
-// showPresent follows the end of a round or a pause.
+// showPresent follows the end of a round or a pause. It drops the copies for readers, who then see
+// the present items, and moves the collected changes to the history.
 func (g *GroupGate) showPresent(x *Step, at record.Moment) {
 	if x.steering.hasCopies {
 		for _, name := range x.Group {
@@ -253,6 +258,7 @@ func (l *Store) roundBefore(t *record.Task) *Step {
 // loops and the transactions that change two groups have none, because two loops need never pause
 // at the same time.
 func (l *Store) loopAround(t *record.Task) (loop *Step) {
+	// Fold tasks, which have a FoldOf, do not wait for a round either.
 	if k := t.Link(); len(l.steered) == 0 || t.FoldOf != "" || (k != nil && k.InLoop) {
 		return nil
 	}
@@ -290,7 +296,8 @@ func (l *Store) ReplacementAllowed(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// FollowChange precedes each change of a namespace.
+// FollowChange precedes each change of a namespace. In the group of a steering loop, it copies the
+// earlier items for readers if necessary, and records the changes of other work.
 func (g *GroupGate) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta, at record.Moment) {
 	x := g.steps.steered[n.Name]
 	if x == nil {
@@ -348,6 +355,7 @@ func (x *Step) HidesTasks() bool {
 // Exposes reports whether readers see the present content of a namespace in spite of its copies. A
 // transaction that holds the namespace could otherwise never commit.
 func (g *GroupGate) Exposes(name string) bool {
+	// Granted means that a transaction has reserved the namespace, and holds it now.
 	if first := g.namespaces.Head(name); first != nil && first.Granted() {
 		return true
 	}

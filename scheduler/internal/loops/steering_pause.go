@@ -12,8 +12,9 @@ import (
 
 // A pause lasts as long as its work is in the queues of the members, because the next parts would
 // wait there anyway. For anything else it waits only SteerGracePeriod after the last event: for the
-// messages of a step that have left the group or wait in farm.Wait, and for a set that the leader
-// must plan again.
+// messages of a step that have left the group or wait in farm.Wait, and for an outdated set. A set
+// is a task that sets a variable. It is outdated if the leader has planned it for an older version
+// of its namespace, and must plan it again.
 
 // loopPause describes the work for which a loop waits between two rounds. It is zero without a
 // pause.
@@ -23,7 +24,7 @@ type loopPause struct {
 	active      int64    // log time of its last event
 	isOneChange bool     // all its work is one change of the group, which readers see only when it is complete
 	steps       []string // the plain steps that it awaits, sorted
-	outdated    []byte   // by position, the sets that the leader plans again; can be nil
+	outdated    []byte   // by position, the number of sets that the leader plans again; can be nil
 }
 
 const (
@@ -44,6 +45,7 @@ func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at re
 	switch {
 	case h.phase == unsteered:
 		return true, nil
+	// With upTo 0, the pause has not begun, because the loop has only waited for isInforming.
 	case h.phase == pausing && h.pause.upTo != 0:
 		if g.hasWork(x, at.Now) {
 			return false, nil
@@ -139,6 +141,7 @@ func changeOf(t *record.Task) (id string, isOfGroup bool) {
 	case t.Link() != nil:
 		return t.Link().ID, true
 	case t.IsSet() && len(after) > 0:
+		// The sets of one group all depend on the same task.
 		return after[0], true
 	}
 	return t.ID, false
@@ -154,7 +157,8 @@ func (l *Store) abandon(t *record.Task, loop *Step) {
 	t.AddRemark("the step has not reached all namespaces of loop %s, so it has run in none of them", loop.ID)
 }
 
-// admits reports whether a task can run in the present pause of a loop.
+// admits reports whether a task can run in the present pause of a loop: if it was submitted before
+// the pause, is a subtask, belongs to an awaited step, or replaces an outdated set.
 func (x *Step) admits(t *record.Task) bool {
 	p := &x.steering.pause
 	return t.Order <= p.upTo || t.Parent != "" || p.awaitsStepOf(t) || x.replacesOutdated(t)
@@ -206,6 +210,7 @@ func (l *Store) FollowEnd(t *record.Task, now int64) {
 			p.outdated = make([]byte, len(x.Group))
 		}
 		count := &p.outdated[x.Positions[t.Namespace]]
+		// The count stops at 255.
 		*count = min(*count, math.MaxUint8-1) + 1
 	}
 	p.active = now
@@ -306,6 +311,7 @@ func authorOf(t *record.Task) string {
 // NamesIn returns the variables and declarations that a delta changes.
 func NamesIn(c *record.Delta) (names []string) {
 	add := func(key string) {
+		// "d/" begins the key of a declaration, and is as long as VariablePrefix.
 		if strings.HasPrefix(key, record.VariablePrefix) || strings.HasPrefix(key, "d/") {
 			names = append(names, key[len(record.VariablePrefix):])
 		}
@@ -349,6 +355,7 @@ func (c *groupChange) describe(group []string) string {
 	}
 	var members []string
 	for i, mask := range c.members {
+		// Each pass takes the lowest bit that is set, and then clears it.
 		for ; mask != 0; mask &= mask - 1 {
 			members = append(members, group[8*i+bits.TrailingZeros8(mask)])
 		}

@@ -188,6 +188,7 @@ func (l *Store) PartAllowed(c *record.Submit) record.Result {
 		position = slices.Index(x.Group, c.Namespace)
 		inGroup = position >= 0
 	}
+	// A fingerprint would let the task reuse an earlier result.
 	isOrdinary := c.Kind == record.Run && c.Options.FingerprintOrNil() == nil
 	switch {
 	case x.Undone:
@@ -221,6 +222,7 @@ func (x *Step) LinkFrom(parent *record.Task, sent uint64) *record.StepLink {
 		sender = uint64(position)
 	}
 	k := x.NewLink(parent.Link().Superstep+1, sender, sent)
+	// Rank is the first Order of the parent in a namespace queue. The gate sorts by it.
 	k.Parent = parent.Link().Rank
 	return k
 }
@@ -251,6 +253,7 @@ func (l *Store) EnterStep(t *record.Task, now int64) {
 func (l *Store) CountLive(t *record.Task, by int) {
 	x, k := l.StepOf(t), t.Link()
 	x.Live += by
+	// Only parts are in superstep 0.
 	if k.Superstep == 0 {
 		x.Parts += by
 	}
@@ -282,6 +285,7 @@ func (l *Store) StepEvent(t *record.Task, now int64) {
 func (l *Store) LeaveStep(x *Step, t *record.Task, at record.Moment) {
 	k := t.Link()
 	l.CountLive(t, -1)
+	// A retry of the task begins in this first phase again.
 	k.Phase = record.Arriving
 	l.StepEvent(t, at.Now)
 	l.leaveStoreInterval(x, t, at)
@@ -290,7 +294,8 @@ func (l *Store) LeaveStep(x *Step, t *record.Task, at record.Moment) {
 	}
 }
 
-// MarkIfOvertaken follows the success of a plain step's message in the namespace at a position.
+// MarkIfOvertaken sets PartOvertaken if a message of a plain step has succeeded in the member at a
+// position before the part there.
 func (x *Step) MarkIfOvertaken(position int, message *record.Task, tasks active.Tasks) {
 	if x.Members[position]&PartSucceeded != 0 {
 		return
@@ -349,6 +354,7 @@ func (x *Step) NextTimeout(now int64) int64 {
 		return x.Active + record.Retention
 	case x.cut.at > now:
 		return x.cut.at
+	// The refusal of the next part can pass, so the loop tries again every second.
 	case x.Refusal != "" && !x.Refused:
 		return now + record.Second
 	}

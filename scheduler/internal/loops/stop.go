@@ -12,13 +12,13 @@ import (
 // A stop waits for the end of the round, and some rounds never end: a part hangs, two namespaces
 // answer each other for ever, or no worker has the label that the parts need. From the level
 // CutRounds on, the loop gives such a round up. It does so by itself if the round lacks a worker,
-// and otherwise for CutRound.
+// and otherwise when a client orders it with CutRound.
 //
 // Suppose that round 8 cannot end. In a store interval, the loop drops that round, catches up to
-// round 7, and is then stopped. So is a loop whose ordinary round 8 has not started. Otherwise some
-// namespaces may already show round 8. The loop then cancels the tasks of that round, also those
-// that arise meanwhile, and has failed. A client could not do that, because a message has ended
-// long before its ID arrives.
+// round 7, and is then stopped. A loop whose ordinary round 8 has not started stops at round 7 too.
+// Otherwise some namespaces may already show round 8. The loop then cancels the tasks of that
+// round, also those that arise meanwhile, and has failed. A client could not do that, because a
+// message has ended long before its ID arrives.
 
 // cut is the order to give up a round. It is zero while there is none.
 type cut struct {
@@ -78,7 +78,8 @@ func NewRoundCutter(homes *WorkingCopyHomes, live *active.OrderedTasks, checkpoi
 }
 
 // FollowStop gives up the round of a loop that has just been stopped, if that round lacks a worker.
-// Messages of other tokens need CutRound, whose token must apply to them.
+// A Shared loop has messages of other tokens. Only CutRound cancels these, because its token must
+// apply to them.
 func (r *RoundCutter) FollowStop(x *Step, at record.Moment) {
 	if !r.lacksWorker(x, at) || r.dropIfHarmless(x, at) {
 		return
@@ -144,6 +145,8 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 		return false
 	}
 	isUnserved := func(t *record.Task) bool {
+		// Served means that the placement knows a worker that could run the task. A bound task goes
+		// to the worker with its working copy even so.
 		return t.Placing.Joined() && !t.Placing.Served() && !r.isBound(t, at.Level)
 	}
 	isRunning := func(t *record.Task) bool { return t.State == record.Running }
@@ -156,6 +159,7 @@ func (r *RoundCutter) lacksWorker(x *Step, at record.Moment) bool {
 func (r *RoundCutter) dropIfHarmless(x *Step, at record.Moment) bool {
 	h := &x.StoreInterval
 	switch {
+	// With nil, workingCopiesOn counts the working copies whose worker is gone.
 	case r.workingCopiesOn(x, nil) > 0:
 		r.steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost", at.Now)
 	case h.Phase == Computing && !x.hasUnstoredRounds():

@@ -16,7 +16,7 @@ type Store struct {
 	open    map[string]*Step         // by ID
 	loops   []*Step                  // the open loops by their serial
 	members map[string]*Step         // the loops with an open store interval, by the namespaces of their groups
-	steered map[string]*Step         // likewise the loops that order the other work in their group
+	steered map[string]*Step         // likewise the loops that let other work run only between rounds
 	partsIn map[string]int           // live parts of plain steps by their namespace
 	byWake  heap.Heap[wakingStep]    // the open steps with a Wake
 	closed  [stepClasses]closedSteps // the totals of the closed steps
@@ -160,7 +160,8 @@ func (l *Store) Define(x *Step) {
 	l.rec.Put(StepGroupPrefix+x.ID, x.Loan.append(record.AppendStepTask(record.AppendStrings([]byte{record.RecordVersion}, x.Group), x.Task)))
 }
 
-// index follows a change of the group or the task.
+// index rebuilds Step.Positions and counts the step's memory again, after a change of its group or
+// task.
 func (l *Store) index(x *Step) {
 	x.Positions = make(map[string]int, len(x.Group))
 	for i, name := range x.Group {
@@ -234,6 +235,7 @@ func (l *Store) WakeDue(now int64, workBudget uint64) {
 		bytes += x.counted
 		l.SetWake(x, 0)
 		x.CheckAllGates()
+		// Waking is no event, so Active keeps its value.
 		l.Changed(x, x.Active)
 	}
 	l.expire(now)

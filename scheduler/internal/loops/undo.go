@@ -19,20 +19,24 @@ import (
 // UpdateUndoLog updates the undo log of a namespace before a task changes it.
 func (l *Store) UpdateUndoLog(d *namespaces.Store, n *record.Namespace, t *record.Task, c *record.Delta, counters *record.Counters) {
 	x := l.StepOf(t)
+	// A task with an UndoneStep carries out an undo, and FinishUndo handles it.
 	if (x == nil && !n.HasUndoLog) || t.UndoneStep(counters.Level) != "" {
 		return
 	}
 	log := d.UndoLogOf(n)
+	// A cell that only adds imports merely looks at the namespace, and joins the newest entry.
 	isLook := t.Kind == record.Run && len(log.Steps) > 0 && d.OnlyImports(n, c)
 	switch {
 	case !isLook && x == nil && l.countsAsRepair(log, t, counters.Level):
 		log.AddRepair(n, t, counters.Order)
 		d.SaveItems(log, n, c)
 	case t.Kind != record.Run:
+		// The task runs no code: it sets variables, or replaces the whole content.
 		d.RemoveUndoLog(n)
 	case isLook, x != nil && l.extendUndoLog(d, log, n, x, t, counters):
 		d.SaveItems(log, n, c)
 	case len(log.Steps) > 0:
+		// After other work, no earlier step can be undone.
 		d.CutUndoLog(log, 0, len(log.Steps))
 		d.PutUndoLog(n, log)
 	}
@@ -46,6 +50,8 @@ func (l *Store) extendUndoLog(d *namespaces.Store, log *record.UndoLog, n *recor
 		return false
 	}
 	if x.Members[position]&MemberChanged != 0 {
+		// If the undo log is missing, or newer than the step's change, a reset has removed it
+		// since.
 		if !n.HasUndoLog || log.Since > x.lastChange {
 			x.Members[position] |= MemberReset
 		}
@@ -91,6 +97,7 @@ func CanUndo(d *namespaces.Store, n *record.Namespace, x *Step, level uint64) re
 		return refuseLossOfWork(d, n, x, level)
 	}
 	switch step := l.Steps[at]; {
+	// Base is the version before the step.
 	case step.Base == 0:
 		return record.Refuse(record.Conflict, "it has no version from before the step, which has created it")
 	case !step.Complete:
@@ -203,6 +210,7 @@ func (x *Step) SenderStays(t *record.Task, tasks active.Tasks) bool {
 	if parent := tasks.Find(t.Parent); parent != nil {
 		return !x.CanRestore(parent)
 	}
+	// The sender of a message in superstep 1 is a part, which an undo restores.
 	return t.Link().Superstep > 1
 }
 

@@ -30,6 +30,8 @@ func (s *Store) PlanPatch(n *record.Namespace, t *record.Task, level uint64) (re
 	if r := s.ChangeFits(n, &c); r.Code != record.OK {
 		return record.Delta{}, r
 	}
+	// At is the version that the namespace must have, plus 1, or 0 for any version. So with 1 the
+	// namespace must be new.
 	if c.At == 1 && n.Exists() {
 		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
 	}
@@ -43,6 +45,7 @@ func (s *Store) PlanPatch(n *record.Namespace, t *record.Task, level uint64) (re
 func (s *Store) conditionsHold(n *record.Namespace, c *record.Delta) bool {
 	for _, it := range c.Require {
 		is, _, there := s.Item(n.Name, it.Key)
+		// A required item must begin with Value. If Value is nil, the item must be absent.
 		if there != (it.Value != nil) || (there && !s.HasPrefix(&is, it.Value)) {
 			return false
 		}
@@ -97,6 +100,8 @@ func (s *Store) ChangeFits(n *record.Namespace, c *record.Delta) record.Result {
 	if n.Items+uint64(len(c.Put)) > record.MaxItems && n.Items+s.newItems(n, c) > record.MaxItems {
 		return record.Refuse(record.Limit, "namespace %s has %d items, the limit is %d", n.Name, n.Items, record.MaxItems)
 	}
+	// whole counts the values that are not in chunks. Both sums still include the replaced items,
+	// so the usual small change needs no read of them.
 	after, whole := n.Bytes+c.Total(), n.Bytes-n.ChunkedBytes+uint64(c.Size())
 	if after <= record.MaxNamespaceBytes && whole <= record.MaxWholeBytes {
 		return record.Result{Code: record.OK}
@@ -192,7 +197,7 @@ func countItem(n *record.Namespace, it *record.Item, sign int64) {
 }
 
 // SkipUndo sets whether the following changes drop the values that they replace, so that nobody can
-// undo them. A transaction skips them if the nodes have too little memory for its history.
+// undo them. A transaction does so if the nodes have too little memory for its history.
 func (s *Store) SkipUndo(skip bool) { s.skipsUndo = skip }
 
 // Clear removes the items and the history of a namespace, and ends its placement.
@@ -206,6 +211,7 @@ func (s *Store) Clear(n *record.Namespace, now int64, level uint64) {
 	}
 	s.RemoveUndoLog(n)
 	keys := s.variableUseKeys(n.Name, level)
+	// held collects the items with chunks. Only records in the format PartsVersion have such items.
 	var held []record.Item
 	s.rec.Scan(ItemKey(n.Name, ""), "", func(k string, rec []byte) bool {
 		keys = append(keys, k)

@@ -55,9 +55,10 @@ func (s *Store) CompleteContentVersions(t *record.Task, a *record.Access) {
 	}
 }
 
-// CompleteBasis combines the basis of a checkpoint with the content versions of the task's
-// namespaces. The worker cannot do that for a transaction that it has got in advance. It computes
-// the same result for any other transaction, so both kinds of attempt find the same checkpoints.
+// CompleteBasis combines the basis of a checkpoint, which identifies what its attempt has read,
+// with the content versions of the task's namespaces. The worker cannot do that for a transaction
+// that it has got in advance. For any other transaction the worker computes the same result itself,
+// so both kinds of attempt find the same checkpoints.
 func (s *Store) CompleteBasis(t *record.Task, basis []byte) []byte {
 	var b []byte
 	for _, name := range t.Namespaces() {

@@ -42,7 +42,7 @@ type Undo struct {
 	changed          int           // number of items that it has put or removed
 	Complete         bool          // false: the items were too large, and Previous is empty
 	skipped          bool          // it is incomplete because of Store.SkipUndo
-	Previous         []record.Item // previous items; an item without Value and Parts did not exist
+	Previous         []record.Item // previous items; an item without Value and Manifest did not exist
 	size             int           // bytes of Previous in the record
 	previousInChunks uint64        // bytes of the previous values in chunks
 }
@@ -67,7 +67,7 @@ func (u *Undo) AddPrevious(old record.Item) {
 const (
 	wasAbsent = 0
 	wasWhole  = 1
-	wasParts  = 2 // only in records with PartsVersion
+	wasParts  = 2 // a value in chunks; only in records of the format PartsVersion
 )
 
 // Record returns the encoded undo record.
@@ -178,7 +178,7 @@ func (s *Store) unpinPrevious(u *Undo) {
 }
 
 // trimHistory removes the oldest previous values in chunks until the history has at most
-// MaxPastBytes of them. size is the size of those in the newest undo record. A version whose
+// MaxPastBytes of them. size is the size of such values in the newest undo record. A version whose
 // undo record loses its values cannot be undone.
 func (s *Store) trimHistory(n *record.Namespace, size uint64) {
 	for v := n.Version - 1; v > 0 && v+record.HistoryVersions > n.Version; v-- {
@@ -203,6 +203,7 @@ func (s *Store) trimHistory(n *record.Namespace, size uint64) {
 // planRestore returns the change that restores the items of an earlier version. It makes a new
 // version, so the history stays as it is.
 func (s *Store) planRestore(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
+	// The body has the version to restore. The version that the client has seen last can follow.
 	r := wire.NewReader(t.Body)
 	to, expected := r.Uint(), n.Version
 	if level >= since.GuardedRestores && len(r.Rest()) > 0 {
@@ -258,7 +259,7 @@ type VersionItems struct {
 	record.Version
 	Items []record.ChangedItem
 	// Partial reports that the version has more items than the limit, or cannot be undone. In the
-	// second case, Items has those that have not changed since.
+	// second case, Items has only the items that no later version has changed.
 	Partial bool
 }
 

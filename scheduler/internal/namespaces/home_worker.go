@@ -31,18 +31,21 @@ const (
 func (s *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
 	h := prefer.HomeWorker
 	wouldMove := chosen != nil && h != nil && h != chosen
+	// A bound task can run only on its home worker.
 	if wouldMove && prefer.Bound {
 		return h
 	}
 	if level < since.StayingNamespaces || !wouldMove || n.Bytes < s.largeBytes {
 		return chosen
 	}
+	// An attempt that has ended without a failure counts as a stay: a wait on the home worker.
 	hasWaited := t.Attempt >= t.Failures+MaxStays
 	canWait := h.CanQueue(&t.Placing, record.MaxPrefetch) && h.LetsQueue(&t.Placing, prefer.Loop)
 	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !canWait {
 		return chosen
 	}
 	isOfLoop := level >= since.PlannedEnds && t.Link() != nil && t.Link().InLoop
+	// A loop leaves a home worker that would end within the round, which lasts until prefer.Until.
 	if isOfLoop && h.Owner.(*record.Worker).EndsBefore(prefer.Until) && !chosen.Owner.(*record.Worker).EndsBefore(prefer.Until) {
 		return chosen
 	}
@@ -58,6 +61,7 @@ func (s *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *r
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
 	fromLarge, toLarge := s.LargeOn(from), s.LargeOn(to)
 	crowded := fromLarge > fromSlots
+	// After the move, the target has fewer large namespaces per slot than the source has now.
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
 	wait := from.AverageIn(o) * int64(from.Place.LoadIn(o)) / fromSlots
 	return crowded && spreads && wait >= resources.MoveCost(int64(n.Bytes))/repayingSteps
@@ -102,6 +106,7 @@ func (s *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (
 // CannotLoad reports whether a task uses a namespace with a variable that is too large for the
 // release of a worker.
 func (s *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool {
+	// The worker of a node supports the farm's level, and a worker with handlers runs no cells.
 	if level < since.LargeVariables || w.Node != "" || w.ServesHandlers() {
 		return false
 	}
@@ -136,6 +141,7 @@ func (s *Store) countLarge(n *record.Namespace) {
 	if is == was {
 		return
 	}
+	// If the namespace was not counted, was is the zero key, whose entry goes again at once.
 	s.largeOn[was]--
 	if s.largeOn[was] <= 0 {
 		delete(s.largeOn, was)

@@ -86,7 +86,8 @@ func (s *Store) JoinChunks(it *record.Item) []byte {
 }
 
 // HasPrefix reports whether the value of an item begins with the given bytes. For a value in
-// chunks, it reads only the first chunk. The leader never puts that of a variable into a file.
+// chunks, it reads only the first chunk. The leader never puts the first chunk of a variable into a
+// file, so every node can read it.
 func (s *Store) HasPrefix(it *record.Item, with []byte) bool {
 	if it.Manifest == nil {
 		return bytes.HasPrefix(it.Value, with)
@@ -97,6 +98,7 @@ func (s *Store) HasPrefix(it *record.Item, with []byte) bool {
 // ImportsOf returns the namespaces that the code in a namespace can use. The item of an import has
 // a byte for its format, and then the path.
 func (s *Store) ImportsOf(namespace string) (names []string) {
+	// The keys of imports begin with "i/", and the import path of a namespace with "ns/".
 	s.rec.Scan(ItemKey(namespace, "i/"), "", func(_ string, record []byte) bool {
 		it, _ := ReadItem(record)
 		r := wire.NewReader(s.JoinChunks(&it))

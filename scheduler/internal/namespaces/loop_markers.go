@@ -33,6 +33,8 @@ func (s *Store) MarkOtherWork(m *record.LoopMarker, n *record.Namespace, t *reco
 			continue
 		}
 		before, sum := *v, record.SumOf(it)
+		// The first task that overwrites the variable records what the loop had left there. A task
+		// that puts that content back ends the overwrite.
 		if v.Overwriter == "" {
 			v.Overwriter, v.Version, v.Left = t.ID, n.Version, s.SumOfItem(n.Name, v.Key)
 		}
@@ -43,6 +45,7 @@ func (s *Store) MarkOtherWork(m *record.LoopMarker, n *record.Namespace, t *reco
 		if v.Overwriter != "" && m.RepeatsSetup(t, v, sum) {
 			v.RepeatedBy = t.ID
 		}
+		// First is the checksum of the content before the loop's first change.
 		resets = resets || (sum == v.First && v.Overwriter != "")
 		hasChanged = hasChanged || *v != before
 	}
@@ -76,7 +79,7 @@ func (s *Store) markResetVariables(m *record.LoopMarker, n *record.Namespace, c 
 // MarkOtherVariables adds the changes of another task to LoopMarker.Others, and reports whether
 // that list has changed. A variable leaves the list when it gets its content back.
 func (s *Store) MarkOtherVariables(m *record.LoopMarker, n *record.Namespace, t *record.Task, c *record.Delta) (hasChanged bool) {
-	if t.Order < m.Serial { // a setup that nobody has waited for
+	if t.Order < m.Serial { // submitted before the loop, as a setup that nobody has waited for
 		return false
 	}
 	mark := func(key string, it *record.Item) {

@@ -36,10 +36,12 @@ func (s *Store) CountAwaiting(t *record.Task, by int) {
 }
 
 // FirstInSlot returns the first of the running tasks that share a slot with t, which must run. The
-// tasks of one namespace share a slot, and so do the transactions of a series.
+// tasks of one namespace share a slot, and so do the transactions of a series, each of which was
+// assigned in advance while an earlier one ran.
 func (s *Store) FirstInSlot(t *record.Task) *record.Task {
 	switch {
 	case t.InAdvance():
+		// Places has the namespaces in whose queues the transaction stands.
 		return t.Places[0].Tasks[0]
 	case t.Home() != "":
 		return s.Head(t.Namespace)
@@ -50,8 +52,8 @@ func (s *Store) FirstInSlot(t *record.Task) *record.Task {
 // FollowsInSlot reports whether a running task is behind another one in its namespace or series.
 func (s *Store) FollowsInSlot(t *record.Task) bool { return s.FirstInSlot(t) != t }
 
-// FollowsPostponed reports whether a running task is behind one whose report was postponed, and
-// must come again.
+// FollowsPostponed reports whether a running task is behind a task whose report the worker must
+// repeat in a later log entry.
 func (s *Store) FollowsPostponed(t *record.Task) bool {
 	n := t.BehindIn()
 	if t.Home() != "" {
@@ -89,8 +91,9 @@ func (s *Store) MarkOwnMessage(t, parent *record.Task, level uint64) {
 	}
 }
 
-// OutlastsObject reports whether an object has sent a task to itself, and has been removed since.
-// An object that has never had items looks like a removed one, so the task records that difference.
+// OutlastsObject reports whether an object, which is a namespace with methods, has sent a task to
+// itself and has been removed since. An object that has never had items looks like a removed one,
+// so MarkOwnMessage sets CallerHasItems if the sender had items.
 func (s *Store) OutlastsObject(t *record.Task) bool {
 	n := s.Get(t.Namespace)
 	isTheSame := n != nil && n.Exists() && n.Created <= t.Submitted

@@ -28,6 +28,7 @@ func readerCopyKey(namespace, item string) string {
 
 // CopyForReaders copies the records that a delta is about to change, unless they have a copy.
 func (s *Store) CopyForReaders(n *record.Namespace, c *record.Delta) {
+	// The key without an item has the copy of the namespace's own record.
 	if s.rec.Get(readerCopyKey(n.Name, "")) == nil {
 		s.rec.Put(readerCopyKey(n.Name, ""), n.Append(nil))
 	}
@@ -102,6 +103,7 @@ func (s *Store) ReaderView(names []string, isExposed func(string) bool) *Store {
 	view := New(records, s.chunks)
 	for _, name := range names {
 		switch n := s.Get(name); {
+		// A name can occur twice.
 		case view.Get(name) != nil:
 		case records.hasCopies[name]:
 			if err := view.loadNamespace(s.rec.Get(readerCopyKey(name, ""))); err != nil {

@@ -76,6 +76,8 @@ func decodeUndoLog(b []byte) (*record.UndoLog, error) {
 // Such a cell only inspects the namespace, and counts as no work. It joins the newest step, and is
 // undone with it.
 func (s *Store) OnlyImports(n *record.Namespace, c *record.Delta) bool {
+	// The keys of imports begin with "i/". The item "h/engine" has the name of the namespace's
+	// engine.
 	isWork := func(it record.Item) bool { return !strings.HasPrefix(it.Key, "i/") && it.Key != "h/engine" }
 	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && s.newItems(n, c) == uint64(len(c.Put))
 }
@@ -116,6 +118,8 @@ func (s *Store) unsavedItems(n *record.Namespace, c *record.Delta, saved []recor
 // AddSaved adds items to the saved ones of the newest step, and stores the undo log.
 func (s *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []record.Item) {
 	step := l.Newest()
+	// Base is the version before the step. With 0 the step has created the namespace, and cannot be
+	// undone.
 	u := &Undo{Complete: step.Base > 0 && !s.skipsUndo}
 	all := record.Delta{Put: slices.Concat(saved, added)}
 	all.Sort()
@@ -132,6 +136,7 @@ func (s *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []
 		l.Steps[len(l.Steps)-1] = step
 	} else {
 		s.CutUndoLog(l, 0, len(l.Steps))
+		// The newest step cannot be undone, so neither can the earlier ones. Only its entry stays.
 		l.Steps = append(l.Steps, step)
 	}
 	for l.IsTooLong() {

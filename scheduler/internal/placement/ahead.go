@@ -12,6 +12,8 @@ func (p *Placement) Ahead(t *Task) (list []*Task) {
 	}
 	for _, set := range p.needsList {
 		for _, sub := range set.subqueues {
+			// A subqueue is in a heap while it has a candidate that neither its key nor its job
+			// holds back.
 			waitsForWorker := sub.heapIndex.InHeap() && !sub.queue.limiter.blocked
 			if waitsForWorker && sub.best().Before(candidate{t}) && sub.best().Task.competesWith(t) {
 				list = append(list, sub.best().Task)

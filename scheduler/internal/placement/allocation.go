@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// The parts of the need for the allocations of one job, see kinds.AllocationOfJob.
+// A job with Slurm options runs in allocations, which are Slurm jobs that start workers. Its tasks
+// need a label that consists of allocationPrefix, a hash of the options, jobMark and a mark of the
+// job (kinds.AllocationOfJob).
 const (
 	allocationPrefix = "label:slurm-options="
 	jobMark          = ".job-"
@@ -18,8 +20,8 @@ func (p *Placement) ShareAllocations() {
 	p.AddWorkers(p.workers...)
 }
 
-// servesAllocation reports whether a need is that for the allocations of a job, and the worker can
-// replace them.
+// servesAllocation reports whether a need is the label for the allocations of a job, and the worker
+// has the same label without the job's part.
 func (w *Worker) servesAllocation(need string) bool {
 	if w.in == nil || !w.in.sharesAllocations || !strings.HasPrefix(need, allocationPrefix) {
 		return false

@@ -10,8 +10,8 @@ import (
 
 // A task can avoid workers, for example those on which it has failed. Unlike a need, that never
 // leaves it without a worker. The rules apply in their order, and a rule is ignored while it would
-// exclude all workers that remain. Only workers count for that which are large enough, and which
-// take tasks or are expected back.
+// exclude all workers that remain. A worker counts as remaining only if it is large enough, and
+// takes tasks or is expected back.
 //
 // Tasks with the same needs, rules and resources share a needsSet, whose group lacks the avoided
 // workers. So such a task waits for a busy worker beside an idle one that it avoids, and costs
@@ -42,9 +42,9 @@ type avoidance struct {
 	rules       []Avoid
 	requirement *requirement // of one of the tasks; only its amounts count
 	heeded      []Avoid      // the rules that apply at present
-	// witnesses has a worker for each rule that remains after it, or nil if the rule is ignored.
-	// They show quickly that a change of a worker leaves heeded as it is, and influence no
-	// decision.
+	// witnesses has one entry for each rule: a worker that remains after that rule, or nil if the
+	// rule is ignored. They show quickly that a change of a worker leaves heeded as it is, and
+	// influence no decision.
 	witnesses []*Worker
 }
 
@@ -221,13 +221,15 @@ func (p *Placement) markAvoidanceChanged(w *Worker) {
 }
 
 // updateAvoidance follows the calls of markAvoidanceChanged. It reports whether a subqueue has
-// gained or lost its server.
+// gained or lost its server, which is a worker that is large enough for its requirement.
 func (p *Placement) updateAvoidance() (changed bool) {
 	workers := p.changedWorkers
 	if len(workers) == 0 {
 		return false
 	}
 	for _, w := range workers {
+		// w.in is nil for a removed worker. AddWorkers puts a known worker into the right groups
+		// again.
 		if w.in != nil && slices.ContainsFunc(p.avoiding, func(set *needsSet) bool { return set.admits(w) != set.group.has(w) }) {
 			p.AddWorkers(w)
 		}
@@ -274,6 +276,7 @@ func (p *Placement) insteadOf(chosen *Worker, t *Task, prefer Preference) *Worke
 			best = w
 		}
 	}
+	// nothing is the requirement of the tasks that have none.
 	if r := t.requirement(); r != nothing {
 		for _, w := range t.group().workers {
 			consider(w, w.canStart(r, p.now))

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// A bar keeps a task away from the workers of one token, which owns them. It is a need like any
+// A bar keeps a task away from the workers of one owner, which is a token. It is a need like any
 // other: the task has it, and so has every worker except those of that owner.
 
 const barPrefix = "not-of:"

@@ -13,7 +13,8 @@ type Booking struct {
 }
 
 // Book counts an attempt for its worker and for the limits of its queue, key and job. Take or
-// CanFollow must have allowed it. The attempt takes the place of a claim.
+// CanFollow must have allowed it. If the task has a claim, which has held a start within these
+// limits, the attempt takes its place.
 func (p *Placement) Book(b Booking) { p.book(b, p.startAttempt) }
 
 // LoadBooking is Book for an attempt that has started earlier, so it does not count for rates.
@@ -30,11 +31,12 @@ func (p *Placement) book(b Booking, count func(*limiter)) {
 	if k := b.Task.bucket.key; k != nil {
 		p.changeRunning(k, func() { count(&k.limiter) })
 	}
+	// The tenancy counts the slots that each loop uses.
 	p.tenancy.count(b, 1)
 	if !b.Shared {
 		b.Worker.count(b.Task, 1)
 	}
-	if !b.Shared || p.exact { // Busy may have changed
+	if !b.Shared || p.exact { // Worker.Busy may have changed
 		b.Worker.updateMemberships()
 	}
 }

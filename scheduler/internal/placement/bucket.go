@@ -25,7 +25,7 @@ type subqueue struct {
 	server       *Worker       // a worker that serves it, and that ends last; nil if there is none
 	servedUntil  int64         // last time at which the server outlives its duration
 	endIndex     heap.Position // position in Placement.expiries
-	reserves     bool          // it has a reservation in this round
+	reserves     bool          // it has reserved a worker in this round
 	noCapacity   bool          // no worker had capacity when gains.count was noCapacityAt
 	noCapacityAt int
 }
@@ -79,6 +79,7 @@ func (p *Placement) updateBucket(b *bucket) {
 }
 
 func (p *Placement) updateSubqueue(sub *subqueue) {
+	// Such a subqueue is in Placement.asking instead of its group's heap.
 	if sub.requirement != nil {
 		heap.Update(&p.asking, sub, len(sub.ready) > 0 && !sub.isHeld())
 		return

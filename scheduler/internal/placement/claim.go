@@ -23,7 +23,8 @@ func (t *Task) HasRate() bool {
 	return slices.ContainsFunc(t.bucket.limiters(), func(l *limiter) bool { return l.limits().Rate.Count > 0 })
 }
 
-// HasClaim reports whether the task is between Claim and Unclaim or Book.
+// HasClaim reports whether the task is between Claim and Unclaim or Book. It is then in the queue
+// Placement.claimants, which is the only one without a name.
 func (t *Task) HasClaim() bool { return t.bucket != nil && t.bucket.subqueue.queue.name == "" }
 
 // Claim gives a claim to a task that is BelowLimits and not booked. The task stays a candidate if

@@ -83,6 +83,8 @@ func (d Describer) Shortage(t *Task) waiting.Reason {
 		return r
 	case slices.ContainsFunc(sub.needs.group.workers, func(w *Worker) bool { return w.keptFrom(sub.requirement, p.now) }):
 		r = waiting.Reason{Code: waiting.Busy, Text: "a worker; the free slots are on one whose task runs alone after lost workers"}
+	// served means that some worker with the needs takes tasks. A pool has the slots of a
+	// deployment.
 	case !sub.pool().IsOrdinary() && sub.needs.served:
 		r = waiting.Reason{Code: waiting.Busy, Text: fmt.Sprintf("a slot of its deployment, all are busy (--slots %d)", sub.pool().Slots)}
 	case sub.requirement == nil || len(sub.needs.group.workers) == 0:
@@ -119,6 +121,7 @@ func (l *limiter) reason(now int64) string {
 		return ", it is paused"
 	case b.Concurrency > 0 && l.running >= int(b.Concurrency):
 		return fmt.Sprintf(", %d of at most %d run", l.running, b.Concurrency)
+	// Only transactions have claims, which hold a start within the limit.
 	case l.claimed > 0 && l.until == 0:
 		return ", a transaction is next, which waits for its namespaces or a worker"
 	}
@@ -136,6 +139,7 @@ func (set *needsSet) missing(workers []*Worker) string {
 	switch {
 	case len(workers) == 0 && notAllowed == "":
 		return "a worker, there is none"
+	// Some worker has the stated needs, so only a bar, which stands for its token, excludes it.
 	case len(set.group.workers) == 0 && slices.ContainsFunc(workers, func(w *Worker) bool { return w.fits(needs) }):
 		return "a worker whose token applies to it, there is none"
 	case len(set.group.workers) == 0 && notAllowed != "":
@@ -254,6 +258,7 @@ func (d Describer) missingFor(sub *subqueue) waiting.Reason {
 	if needs := describeNeeds(withoutCommonLevels(withoutBars(sub.needs.needs), d.p.workers)); needs != "" {
 		worker, them = worker+needs+" and ", "none of these"
 	}
+	// A server is a worker that could run the tasks if it were empty.
 	if sub.server != nil { // without the amounts, so that tasks of all sizes have the same reason
 		return waiting.Reason{Code: waiting.Busy, Text: worker + "enough room, all that are large enough are busy"}
 	}

@@ -15,11 +15,12 @@ type Unseen struct {
 	Until int64  // log time at which the caller lets the worker look again
 }
 
+// unseen returns the index of a need in Worker.Unseen, or -1.
 func (w *Worker) unseen(need string) int {
 	return slices.IndexFunc(w.Unseen, func(u Unseen) bool { return u.Need == need })
 }
 
-// maySee reports whether a need is that for a folder which the worker has, or may have.
+// maySee reports whether a need names a folder for which the worker has not looked in vain.
 func (w *Worker) maySee(need string) bool {
 	return w.SeeksFolders && kinds.IsFolderNeed(need) && w.unseen(need) < 0
 }

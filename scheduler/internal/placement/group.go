@@ -15,7 +15,7 @@ type needsSet struct {
 	key       string      // identifies the pool, the needs and the rules
 	subqueues []*subqueue // one for each queue, requirement and job with such tasks; none in a spare set
 	group     *workerGroup
-	served    bool // a worker of the group takes work, see UpdateServed
+	served    bool // a worker of the group takes work, as of the last UpdateServed
 }
 
 // maxSpareSets is the number of sets of needs that are kept after their last task. A new set must
@@ -30,7 +30,7 @@ type workerGroup struct {
 	open      heap.Heap[*membership] // those of them with capacity, the freest first
 	takers    int                    // workers that accept tasks, now or when they have a free slot
 	reserved  [classes]int           // reserved workers
-	index     *index                 // can be nil
+	index     *index                 // nil unless requirements search the group
 	sets      []*needsSet
 	ready     heap.Heap[*subqueue]
 	turns     heap.Heap[byTurn[*subqueue]]
@@ -184,7 +184,8 @@ func (p *Placement) leaveGroups(w *Worker) {
 	}
 }
 
-// reopenGroups forgets which groups are full. Without SetExact, decisions depend on that.
+// reopenGroups forgets which groups are full. Before SetExact, the decisions depend on which groups
+// are known to be full.
 func (p *Placement) reopenGroups() {
 	for _, g := range p.groups {
 		if g.full {

@@ -51,7 +51,7 @@ type node struct {
 	free       extent         // for a task that starts now
 	offered    extent         // when the worker is empty
 	unreserved extent         // the same without reserved workers
-	busyUntil  [classes]int64 // the earliest of unreserved workers, see Worker.Busy
+	busyUntil  [classes]int64 // the earliest Worker.Busy among the unreserved workers
 }
 
 var noNode = node{noExtent, noExtent, noExtent, [classes]int64{math.MaxInt64, math.MaxInt64}}
@@ -68,6 +68,7 @@ func (w *Worker) node() node {
 	if w.reserved == nil {
 		n.unreserved, n.busyUntil = n.offered, [classes]int64{w.Busy.All, w.Busy.Counted}
 	} else {
+		// A reserved worker has no counted resources for other tasks.
 		units = 0
 	}
 	if share, free := resources.Share(offer, slots), w.sum.Free(offer, slots); w.hasSlot() && free.CPU >= share.CPU {
@@ -123,6 +124,7 @@ func (m *membership) updateIndex() {
 		m.group.index = nil
 		return
 	}
+	// Go from the leaf to the root, until a node stays the same.
 	for i, n := x.leaves()+int(m.position), m.node(); x.nodes[i] != n; n = x.merged(i) {
 		x.nodes[i] = n
 		i /= 2
@@ -175,6 +177,7 @@ func (x *index) visit(s *search, i, width int) {
 		return
 	}
 	if s.found > 0 {
+		// i*width is the first leaf below the node. At an equal cost only an earlier leaf can win.
 		if cost, best := s.cost(n), s.cost(&x.nodes[s.found]); cost > best || cost == best && i*width > s.found {
 			return
 		}

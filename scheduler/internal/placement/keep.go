@@ -24,7 +24,7 @@ import (
 type Loop uint64
 
 // Keep is the part of a worker that a loop keeps. Tasks of a higher priority can use all but the
-// anchor.
+// anchor, which is the one slot that the loop needs to store its working copies there.
 type Keep struct {
 	Priority int32
 	Each     resources.Amounts // what each task of the loop asks for
@@ -112,12 +112,14 @@ func (y *tenancy) removeIfUnused(worker string, k *tenant) {
 func (p *Placement) SetKeep(worker string, loop Loop, keep Keep) {
 	y := &p.tenancy
 	k := y.open(worker, loop)
+	// min is 1 if the tenant keeps any slot, so this counts a tenant that begins or ceases to do
+	// so.
 	y.keeps += min(keep.Slots, 1) - min(k.Slots, 1)
 	addTo(y.shares, loop, keep.from(keep.Priority)-k.from(k.Priority))
 	k.Keep = keep
 	y.removeIfUnused(worker, k)
 	if i, found := indexOf(p.workers, &Worker{ID: worker}); found && y.holdsAnchors {
-		p.updateWorker(p.workers[i]) // see hasDividedCapacity
+		p.updateWorker(p.workers[i]) // its capacity can depend on the kept slots
 	}
 }
 
@@ -131,6 +133,7 @@ func (y *tenancy) count(b Booking, by int) {
 	if b.Line != "" {
 		before := k.lines[b.Line]
 		addTo(k.lines, b.Line, by)
+		// The attempts of one namespace share a slot, so only the first and the last one count.
 		if before > 0 && before+by > 0 {
 			return
 		}
@@ -179,6 +182,7 @@ func (w *Worker) OwesKeptSlot(priority int32) bool {
 	if w.in.tenancy.keeps == 0 {
 		return false
 	}
+	// The loop 0 stands for a task outside all loops.
 	if !w.keepsFrom(priority, 0) {
 		return false
 	}

@@ -65,9 +65,9 @@ func (w *Worker) crowd(priority int32) (member *tenant, slots int) {
 	return member, min(slots, most)
 }
 
-// turnAt returns the turn that the end of a booking uses up for its shares, or 0. The first parts
-// of a loop are single tasks. Beside a crowd they use no turn, or all new loops of a token would
-// share the turns of one.
+// turnAt returns served, the order that the end of a booking records as the last turn of its
+// shares, or 0 if it uses no turn. The parts of a loop's first round take turns as single tasks.
+// Beside a crowd they use no turn, or all new loops of a token would share the turns of one.
 func (b Booking) turnAt(served uint64) uint64 {
 	if b.Loop == 0 || b.Task.shares().role != Single {
 		return served
@@ -122,8 +122,8 @@ func (w *Worker) takenByLoops(loop Loop, kept keptSlots) (o occupancy) {
 
 func nothingKept(*tenant) int { return 0 }
 
-// takenFromNonLoopTasks is takenByLoops for the non-loop tasks with a priority. These can use the
-// slots of the given loop.
+// takenFromNonLoopTasks is takenByLoops for the non-loop tasks with a priority. These tasks can use
+// the slots of the loop lender, which is 0 for none.
 func (w *Worker) takenFromNonLoopTasks(priority int32, lender Loop) occupancy {
 	o := w.takenByLoops(lender, keptFrom(priority, lender))
 	member, idle := w.crowd(priority)
@@ -168,7 +168,8 @@ func (w *Worker) runningNonLoopTasks(priority int32) occupancy {
 	return occupancy{}.plus(nothing.Amounts, min(o.slots, max(open, 1)))
 }
 
-// hasDividedCapacity is the part of hasCapacity for the bookings beyond Capacity.Ahead.
+// hasDividedCapacity reports whether a worker that divides its slots can take a booking beyond
+// Capacity.Ahead. The tasks of a loop that yields count as one slot.
 func (w *Worker) hasDividedCapacity() bool {
 	if w.in == nil || !w.DividesSlots() {
 		return false
@@ -192,8 +193,10 @@ func (w *Worker) admits(t *Task, prefer Preference) bool {
 		return !w.isAwaitedByLarger && w.admitsNonLoopTask(t)
 	case !w.leavesAnchors(t, own):
 		return false
+	// Within its share, a loop always gets the slot.
 	case own.used < own.Share && !own.Crowded:
 		return true
+	// A candidate with a requirement waits for this worker to become emptier.
 	case w.isAwaitedByLarger:
 		return false
 	}
@@ -204,6 +207,7 @@ func (w *Worker) admits(t *Task, prefer Preference) bool {
 		return w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(t.priority)) || w.givesTurnInAdvance(t, own)
 	}
 	mayQueue := !w.keepsFrom(t.priority, own.loop) && w.hasPlainCapacity()
+	// With the priority lowest, all kept slots count as taken.
 	return mayQueue || w.hasRoomBesideKeeps(t, own, w.runningNonLoopTasks(lowest))
 }
 
@@ -281,6 +285,7 @@ func (s shares) hasOwnerOf(other shares) bool {
 func (w *Worker) admitsBound(t *Task, prefer Preference) bool {
 	own := w.tenantOrNone(prefer.Loop)
 	switch {
+	// A task that runs no code delays nobody, and a loop always gets one slot.
 	case prefer.Instant, own.used == 0:
 		return true
 	case !w.leavesAnchors(t, own):

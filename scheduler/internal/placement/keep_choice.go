@@ -72,6 +72,7 @@ func (w *Worker) LetsQueue(t *Task, loop Loop) bool {
 
 // unkept returns the number of free slots that no other loop keeps, and in which a task would fit.
 func (w *Worker) unkept(t *Task, loop Loop) int {
+	// With the priority lowest, this selects all slots that other loops keep.
 	kept := keptFrom(lowest, loop)
 	if !w.hasKept(kept) {
 		return w.freeSlots()
@@ -83,6 +84,8 @@ func (w *Worker) unkept(t *Task, loop Loop) int {
 // best. A kept slot, which the task may borrow, is still better than a wait on the worker.
 func appeal(free, unkept int) int {
 	if free <= 0 {
+		// Always negative, so that a full worker ranks below one with a kept slot, which has the
+		// value 0.
 		return free - 1
 	}
 	return unkept
@@ -107,6 +110,7 @@ func (g *workerGroup) freestBesideKeeps(t *Task, prefer Preference) (best *Worke
 	}
 	heap.Walk(g.open, func(m *membership) bool {
 		w := m.Worker
+		// A task that must run alone prefers the lowest load.
 		value := -w.load
 		if !prefer.Alone {
 			if !isBetter(w, appeal(w.freeSlots(), w.freeSlots())) {
@@ -134,6 +138,7 @@ func (p *Placement) firstBesideKeeps(t *Task, prefer Preference) *Worker {
 		if h := prefer.HomeWorker; h != nil && g.has(h) && accept(h) {
 			return h
 		}
+		// With equal costs, cheapest returns the first suitable worker by ID.
 		s := search{needs: r.needs(p.now), accept: accept, extent: func(n *node) *extent { return &n.free }, cost: func(*node) int64 { return 0 }}
 		if w := g.openIndex().cheapest(&s); w != nil {
 			return g.emptiestFor(w, prefer, accept)

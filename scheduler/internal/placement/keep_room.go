@@ -79,9 +79,9 @@ func (o occupancy) roomOn(w *Worker, each resources.Amounts) int {
 // Room has the numbers of a loop's tasks that could run on a worker at once.
 type Room struct {
 	Open     int // beside the loops of higher priorities
-	Unshared int // beside these, and the shares of the other loops with the same priority
+	Unshared int // beside those loops, and the shares of the other loops with the same priority
 	Vacant   int // beside the booked tasks of all other work
-	Free     int // beside these, and the idle slots that are kept from the loop
+	Free     int // beside those tasks, and the idle slots that are kept from the loop
 
 	Excess int // by how many slots the shares of the other loops exceed the worker
 }
@@ -114,6 +114,7 @@ func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room
 		Vacant:   others.roomOn(w, each),
 		Free:     others.withIdle(w, kept).roomOn(w, each),
 	}
+	// Under the rules for anchors, the tasks that only wait on the worker do not count.
 	if w.in.tenancy.holdsAnchors {
 		nonLoopTasks := w.runningNonLoopTasks(lowest)
 		room.Vacant = nonLoopTasks.with(w.takenByLoops(loop, nothingKept)).roomOn(w, each)
@@ -154,6 +155,7 @@ func (w *Worker) Claimants(priority int32) (loops []Loop) {
 func (w *Worker) couldTake(t *Task, loop Loop) bool {
 	kept := keptFrom(t.priority, loop)
 	o := occupancy{}.withAll(w, kept)
+	// A crowd consists of loops that outnumber their slots, and keep some in common.
 	if member, common := w.crowd(t.priority); member != nil && loop == 0 {
 		o = o.plus(member.Each, common)
 	}

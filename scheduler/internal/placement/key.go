@@ -13,14 +13,15 @@ type key struct {
 	name      string
 	limiter   limiter
 	tasks     int           // live tasks
-	buckets   []*bucket     // those without a requirement
-	asking    []*bucket     // the others
+	buckets   []*bucket     // its buckets without a requirement
+	asking    []*bucket     // its buckets with a requirement
 	heapIndex heap.Position // position in Placement.idle
 	// served is the order that Release gave when the last attempt of the key ended. 0 means that
 	// none has ended.
 	served   uint64
 	counting bool // its number of running attempts is changing, see changeRunning
 
+	// Settle must look at the key, the Store has its record, and the key was removed.
 	dirty, stored, gone bool
 }
 
@@ -62,6 +63,7 @@ func (p *Placement) removeIdleKey(k *key) {
 	heap.Remove(&p.idle, k)
 	switch {
 	case k.tasks > 0:
+	// The rate still remembers an attempt, so the key stays until then.
 	case k.limiter.next > p.now:
 		heap.Push(&p.idle, k)
 	default:

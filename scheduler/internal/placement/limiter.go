@@ -78,7 +78,7 @@ func (l *limiter) limits() *Limits {
 	return &l.queue.settings.Limits
 }
 
-// paused reports whether the limiter is that of a paused queue.
+// paused reports whether the limiter belongs to a paused queue.
 func (l *limiter) paused() bool { return l.key == nil && l.job == nil && l.queue.settings.Paused }
 
 // check reports whether a limit is reached. until is the time at which a rate allows the next
@@ -95,6 +95,8 @@ func (l *limiter) check(now int64) (blocked bool, until int64) {
 	case b.Rate.Count == 0:
 		return false, 0
 	}
+	// early is the time by which the next attempt may precede l.next. Each coming attempt uses up
+	// one interval of it.
 	early := b.Rate.Slack() - int64(coming)*b.Rate.Interval()
 	switch {
 	case max(l.next, now)-early <= now:
@@ -157,6 +159,7 @@ func (p *Placement) updateLimiter(l *limiter) {
 	if blocked == l.blocked {
 		return
 	}
+	// countKeyHeld counts only while the limiter is blocked, so just one of these two calls acts.
 	l.countKeyHeld(-l.waiting)
 	l.blocked = blocked
 	l.countKeyHeld(l.waiting)

@@ -43,12 +43,13 @@ type owner struct {
 }
 
 // hasCompetitorOwner reports whether a task has an owner, and at least two owners take turns.
+// Single tasks alone take no turns, so a job or a loop must be among their work.
 func (p *Placement) hasCompetitorOwner(t *Task) bool {
 	return t.shares().ofOwner != nil && len(p.owners) > 1 && p.ofJobsAndLoops > 0
 }
 
-// nextOfOwners returns the candidate of the owner whose turn it is. Without owners, first would be
-// next.
+// nextOfOwners returns the candidate of the owner whose turn it is. first is the candidate that
+// would be next without owners. fair means that keys take turns.
 func (p *Placement) nextOfOwners(first *Task, fair bool) *Task {
 	for _, o := range p.owners { // only maxima
 		o.next = p.nextOf(o, first.priority, fair, p.isOpen)
@@ -91,8 +92,9 @@ func (sub *subqueue) waitsForOwnJob() bool {
 	return next != nil && next.shares().role == OfJob && candidate{next}.Before(sub.best())
 }
 
-// offerOf returns the candidate with which an owner competes for the turn, or nil. first and single
-// are as in nextOfOwners.
+// offerOf returns the candidate with which an owner competes for the turn, or nil. first is the
+// candidate that would be next without owners, and single is the only single task that may take a
+// turn, or nil.
 func (p *Placement) offerOf(o *owner, first, single *Task, fair bool) *Task {
 	firstRole := first.shares().role
 	if firstRole != OfJob && first.shares().ofOwner.owner == o {
@@ -177,6 +179,7 @@ func (p *Placement) nextOf(o *owner, priority int32, fair bool, isOpen func(*sub
 	switch {
 	case first == nil:
 		return nil
+	// Keys take no turns here. In the last case, the candidate will only reserve a worker.
 	case !fair, first.best().Task.bucket.key == nil, first.requirement != nil && p.firstWithCapacity(first) == nil:
 		return first.best().Task
 	}

@@ -72,8 +72,8 @@ func New(store Store) *Placement {
 func (p *Placement) SetTime(now int64) { p.now = now }
 
 // SetExact makes all further decisions independent of the groups that Take has found to be full. A
-// Placement that was just loaded does not know these, so only then it always decides like one that
-// has kept running. Tasks can only have requirements after it.
+// Placement that was just loaded does not know these groups, so only after SetExact does it always
+// decide like one that has kept running. No task can have a requirement before SetExact.
 func (p *Placement) SetExact() {
 	p.exact = true
 	for _, w := range p.workers {
@@ -101,6 +101,7 @@ func (p *Placement) NextDeadline() (at int64) {
 		at = p.timers[0].until
 	}
 	if len(p.expiries) > 0 && (at == 0 || p.expiries[0].sub.servedUntil < at) {
+		// At servedUntil itself, the worker still lives long enough.
 		at = p.expiries[0].sub.servedUntil + 1
 	}
 	return at
@@ -161,6 +162,7 @@ type Preference struct {
 // capacity. A task with a requirement reserves a worker instead.
 func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
 	switch {
+	// No kept slot concerns the task.
 	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
 	case !prefer.Bound:
 		return p.takeBesideKeeps(t, prefer)

@@ -20,6 +20,7 @@ type Queue struct {
 	subqueues []*subqueue
 	keys      map[string]*key
 
+	// Settle must look at the queue, the Store has its record, and the queue was removed.
 	dirty, stored, gone bool
 }
 
@@ -58,8 +59,8 @@ func (q *Queue) Restricts(key string) bool {
 // Settings returns the settings of the queue.
 func (q *Queue) Settings() Settings { return q.settings }
 
-// State describes the queue. Its time depends only on the keys of jobs that are at their limit, not
-// on all keys.
+// State describes the queue. It visits only the keys of jobs that are at their limit, and not all
+// keys.
 func (q *Queue) State() QueueState {
 	s := QueueState{QueueRecord: q.record(), Tasks: q.tasks, Running: q.limiter.running, Waiting: q.limiter.waiting, Deferred: q.deferred, Limited: q.keyHeld, Keys: len(q.keys)}
 	if q.limiter.blocked {
@@ -145,7 +146,7 @@ func (p *Placement) removeIdleQueue(q *Queue) {
 }
 
 // Flows reports whether a new task with the queue, key and needs of a demand would start soon: no
-// limit holds it back, and fewer than a number of candidates wait for its workers.
+// limit holds it back, and the number of candidates that wait for its workers is below few.
 func (p *Placement) Flows(d Demand, few int) bool {
 	q := p.Queue(d.Queue)
 	if q == nil {

@@ -77,6 +77,7 @@ func (p *Placement) HasRequirement(key RequirementKey, keyed bool) bool {
 // countKeyed adds by to the buckets with a key that have a requirement, which can be nil.
 func (p *Placement) countKeyed(r *requirement, by int) {
 	if r != nil {
+		// This counts the requirement when it gains its first such bucket, or loses its last one.
 		p.keyedRequirements += min(r.keyed+by, 1) - min(r.keyed, 1)
 		r.keyed += by
 	}
@@ -92,6 +93,7 @@ func (p *Placement) openRequirement(r *Requirement) *requirement {
 	if x == nil {
 		x = &requirement{Requirement: *r, key: key, least: extent{int64(r.CPUs) * resources.WholeCPU, r.Memory, 0, r.Units(), 0}}
 		if r.Memory > 0 {
+			// That axis concerns only tasks that ask for no memory, so any value must cover it.
 			x.least[spareMemoryAxis] = math.MinInt64
 		}
 		if len(r.Counted) > 0 {
@@ -140,6 +142,7 @@ func (w *Worker) serves(r *requirement, now int64) bool {
 
 // hasSlot reports whether an attempt could start at once as far as slots and reservations go.
 func (w *Worker) hasSlot() bool {
+	// Only a reservation for counted resources leaves slots to others, and it keeps one for itself.
 	if r := w.reserved; r != nil {
 		return w.accepts() && r.class == counted && w.freeSlots() > 1
 	}
@@ -178,6 +181,7 @@ func (p *Placement) firstWithCapacity(sub *subqueue) (w *Worker) {
 	g, r := sub.needs.group, sub.requirement
 	index, needs := g.openIndex(), r.needs(p.now)
 	if index.root().free.covers(&needs) && p.mayHaveCapacity(sub) {
+		// Node 1 is the root.
 		w = index.firstFree(1, &needs, r, p.now)
 	}
 	sub.noCapacity, sub.noCapacityAt = w == nil, p.gains.count
@@ -227,7 +231,9 @@ type byEnd struct{ sub *subqueue }
 func (a byEnd) Before(b byEnd) bool      { return a.sub.servedUntil < b.sub.servedUntil }
 func (a byEnd) Position() *heap.Position { return &a.sub.endIndex }
 
-// findServer updates subqueue.server, and reports whether the subqueue has gained or lost it.
+// findServer updates subqueue.server: among the workers that could run the subqueue's tasks if they
+// were empty, the one that ends last. It reports whether the subqueue has gained or lost its
+// server.
 func (p *Placement) findServer(sub *subqueue) bool {
 	r, had := sub.requirement, sub.server != nil
 	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },

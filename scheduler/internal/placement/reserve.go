@@ -41,6 +41,7 @@ func (p *Placement) nextOfAll(fair bool) *Task {
 		best = p.readyGroups[0].best()
 	}
 	worse := func(sub *subqueue) bool { return best.Task != nil && best.Before(sub.best()) }
+	// The search ends at the first subqueue that can act, or that comes after best.
 	if sub, found := heap.First(p.asking, func(sub *subqueue) bool { return worse(sub) || p.canAct(sub) }); found && !worse(sub) {
 		best = sub.best()
 		if p.firstWithCapacity(sub) == nil { // it reserves even if it is not the turn of its key
@@ -87,6 +88,7 @@ func (sub *subqueue) nextAsking() *bucket {
 // canAct reports whether a candidate of a subqueue with a requirement can start or reserve a
 // worker.
 func (p *Placement) canAct(sub *subqueue) bool {
+	// Without a server, no worker is large enough. And each subqueue reserves at most one worker.
 	if sub.server == nil || sub.reserves || sub.queue.limiter.blocked {
 		return false
 	}
@@ -112,8 +114,8 @@ func (p *Placement) toReserveAmong(sub *subqueue, selects func(*Worker) bool) *W
 // reserve reserves a worker for a candidate that can act, but cannot start.
 //
 // The candidate also counts for the limits of its queue, key and job as if it had started, because
-// a round in which a limit holds it back would give its worker away. And its key takes the last
-// turn, so that the turn is this candidate's when the worker is empty.
+// a round in which a limit holds it back would give its worker away. And its key comes last in the
+// turns of keys meanwhile, so that the turn is this candidate's when the worker is empty.
 func (p *Placement) reserve(t *Task, w *Worker) {
 	sub, k := t.bucket.subqueue, t.bucket.key
 	p.reservations = append(p.reservations, reservation{w, sub, k})

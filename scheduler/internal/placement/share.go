@@ -194,6 +194,8 @@ func (s *share) turnBefore(t *Task, ofCompetitor *share, competitor *Task) bool 
 	if s.running != ofCompetitor.running {
 		return s.running < ofCompetitor.running
 	}
+	// A share has waited since the end of its last attempt, or since its candidate's submission if
+	// that is later.
 	if x, y := max(s.Served, t.place.Order), max(ofCompetitor.Served, competitor.place.Order); x != y {
 		return x < y
 	}

@@ -11,8 +11,9 @@ import (
 // the one whose share has the fewest running attempts, and among equals the one whose share has
 // waited longest.
 //
-// Suppose that ten slots run slow timers, and thousands more wait. A call gets the next free slot,
-// because no call runs. While calls keep coming, they get up to five slots, however short they are.
+// Suppose that ten slots run slow timers, and thousands more wait. The call of a client gets the
+// next free slot, because no call runs. While calls keep coming, they get up to five slots, however
+// short they are.
 //
 // Users rely on the order within a queue or key that has a limit. So no turn lets a candidate pass
 // an earlier one with which it shares a limit.
@@ -62,8 +63,8 @@ func (p *Placement) hasCompetitorSide(t *Task) bool {
 	return all > p.sides[own].candidates
 }
 
-// nextOfSides returns the candidate whose turn it is. Without sides, first would be next. Only the
-// subqueues that isOpen accepts compete.
+// nextOfSides returns the candidate whose turn it is. first is the candidate that would be next
+// without sides. fair means that keys take turns. Only the subqueues that isOpen accepts compete.
 func (p *Placement) nextOfSides(first *Task, fair bool, isOpen func(*subqueue) bool) *Task {
 	mayPass := func(sub *subqueue) bool { return isOpen(sub) && p.keepsQueueOrder(sub, first) }
 	best := first

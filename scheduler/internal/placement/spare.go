@@ -17,6 +17,7 @@ func (t *Task) BelowLimits(now int64) bool {
 // CanSpare reports whether one more attempt of a task fits on the worker at once, and neither a
 // candidate nor a loop wants that slot.
 func (w *Worker) CanSpare(t *Task, now int64) bool {
+	// unkept counts the free slots that no loop keeps.
 	return t.group().has(w) && w.canStart(t.requirement(), now) && w.unkept(t, 0) > 0 && !w.obstructs(nil, now)
 }
 
@@ -53,6 +54,7 @@ func (w *Worker) isAwaited(b, booked *bucket, now int64) bool {
 		if !l.blocksWithout(0, now) {
 			continue
 		}
+		// A reached limit is an obstacle unless the end of the booking would lift it.
 		if booked == nil || !slices.Contains(booked.limiters(), l) || l.blocksWithout(1, now) {
 			return false
 		}

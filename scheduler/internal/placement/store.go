@@ -67,6 +67,7 @@ func (p *Placement) Settle() {
 	}
 	for _, s := range p.dirtyShares {
 		s.dirty = false
+		// A share without subqueues has been removed since its change.
 		if s.subqueues > 0 {
 			p.store.PutShare(s.ShareRecord)
 			s.stored = true

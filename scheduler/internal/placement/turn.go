@@ -33,8 +33,8 @@ func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
 
 func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.requirement == nil) }
 
-// before compares the turns of two buckets. With reservations, a key that has one comes last, see
-// Placement.reserve.
+// before compares the turns of two buckets. If reservations is true, a key whose candidate has
+// reserved a worker comes last.
 func (b *bucket) before(o *bucket, reservations bool) bool {
 	mine, other := b.best().Task, o.best().Task
 	if mine.priority != other.priority {
@@ -46,6 +46,8 @@ func (b *bucket) before(o *bucket, reservations bool) bool {
 	if b.key.limiter.running != o.key.limiter.running {
 		return b.key.limiter.running < o.key.limiter.running
 	}
+	// A key has waited since the end of its last attempt, or since its candidate's submission if
+	// that is later.
 	if x, y := max(b.key.served, mine.place.Order), max(o.key.served, other.place.Order); x != y {
 		return x < y
 	}

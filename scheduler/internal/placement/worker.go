@@ -80,8 +80,8 @@ func (w *Worker) takes() bool { return !w.capacity.Drain && w.capacity.Slots > 0
 func (w *Worker) accepts() bool { return !w.capacity.Drain && !w.Exclusive }
 
 // hasCapacity reports whether one more slot of the worker can be booked for a task without a
-// requirement, perhaps in advance. Any such tasks fit into the offer together. Beside a requirement
-// they may not, so nothing is booked in advance then.
+// requirement, perhaps in advance. Any tasks without requirements fit into the offer together.
+// Beside a task with a requirement they may not, so nothing is booked in advance then.
 func (w *Worker) hasCapacity() bool {
 	if w.hasPlainCapacity() {
 		return true
@@ -92,6 +92,7 @@ func (w *Worker) hasCapacity() bool {
 // hasPlainCapacity is hasCapacity for a task that would wait on the worker behind all others.
 func (w *Worker) hasPlainCapacity() bool {
 	if w.requirements > 0 || w.reserved != nil {
+		// nothing is the empty requirement. It has no duration, so the time does not matter.
 		return w.canStart(nothing, 0)
 	}
 	return w.accepts() && w.load < int(w.capacity.Slots)*(1+w.capacity.Ahead)
@@ -99,10 +100,10 @@ func (w *Worker) hasPlainCapacity() bool {
 
 func (w *Worker) freeSlots() int { return int(w.capacity.Slots) - w.load }
 
-// CanFollow reports whether a task can share a slot that is booked on the worker, see
-// Booking.Shared. The task does not wait for its turn as a candidate, so no limit may apply to it,
-// and it must not keep the slot from a candidate with a requirement. Neither it nor the others in
-// the slot can have a requirement.
+// CanFollow reports whether a task can share a slot that is booked on the worker, and run there
+// after the earlier attempts. The task does not wait for its turn as a candidate, so no limit may
+// apply to it, and it must not keep the slot from a candidate with a requirement. Neither it nor
+// the others in the slot can have a requirement.
 func (w *Worker) CanFollow(t *Task) bool {
 	unlimited := !t.Limited() && !t.HasClaim()
 	return unlimited && w.accepts() && t.group().has(w) && t.requirement() == nothing && !w.keepsFromRequirement(t)

@@ -20,9 +20,10 @@ const adoptionKey = "Ia"
 // adoptedAtOnce is the number of records that one AdoptWork reads. The group of a loop counts too.
 const adoptedAtOnce = 4096
 
-// AdoptWork carries out a [record.AdoptWork]. It gives receipts to a portion of the earlier work,
-// and stores its progress. The phases read the finished tasks, the loops and the histories of the
-// namespaces, and finally remove the loop markers.
+// AdoptWork carries out a [record.AdoptWork]. It adopts a portion of the work that has run before
+// the farm had receipts, which means giving it receipts, and stores its progress. The phases read
+// the finished tasks, the loops and the histories of the namespaces, and finally remove the loop
+// markers.
 func (b *Book) AdoptWork(at record.Moment) record.Result {
 	a := &b.steps.Adoption
 	switch {
@@ -33,6 +34,7 @@ func (b *Book) AdoptWork(at record.Moment) record.Result {
 	}
 	a.Phase = max(a.Phase, record.AdoptingTasks)
 	for budget := adoptedAtOnce; budget > 0 && a.Phase < record.Adopted; {
+		// Each phase scans the records with one prefix.
 		prefix := [...]string{record.AdoptingTasks: "t/", record.AdoptingLoops: loops.StepGroupPrefix, record.AdoptingChanges: ledger.NamespacePrefix, record.RemovingMarks: record.MarkersPrefix}[a.Phase]
 		b.Settle() // the scan must find the new ledgers
 		var keys []string
@@ -62,6 +64,7 @@ func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
 	case phase == record.AdoptingChanges:
 		b.adoptChanges(b.namespaces.GetOrEmpty(id))
 		return record.HistoryVersions
+	// Work with a generated ID gets no receipt.
 	case !record.IsChosen(root):
 	case phase == record.AdoptingTasks:
 		b.adoptTask(b.tasks.Find(id))
@@ -99,6 +102,7 @@ func (b *Book) adoptTask(t *record.Task) {
 		if keep := t.Timing().Keep; keep != 0 && keep < record.Retention { // the manual of release 0.11 has advised a longer one for setups
 			r.Until = t.Finished + keep
 		}
+		// No limit may displace the receipt of a step's task.
 		w.Lasts = t.Link() != nil
 		if w.Lasts && (x == nil || !x.IsSingle()) {
 			r.Kind = ledger.Step
@@ -109,6 +113,7 @@ func (b *Book) adoptTask(t *record.Task) {
 	} else if t.Source() == source.Call || t.CallsMethod() { // it may have removed the namespace itself
 		return
 	}
+	// The record is from a level that stored no facts.
 	if t.Facts.Source == 0 {
 		t.Facts = t.InferredFacts()
 	}
@@ -119,8 +124,9 @@ func (b *Book) adoptTask(t *record.Task) {
 	b.rec.Put("t/"+t.ID, t.Append(nil))
 }
 
-// earlierAuthor returns the key and the home of a finished task of a client. The key is empty if it
-// gets no receipt.
+// earlierAuthor is like authorOf for a finished task of a client. It returns the key of the
+// receipt, the first namespace of the group, and the step if the farm still has it. The key is
+// empty if it gets no receipt.
 func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
 	k := t.Link()
 	if k == nil {
@@ -188,6 +194,7 @@ func (b *Book) adoptLoop(x *loops.Step) {
 			continue
 		}
 		x.Members[position] |= loops.MemberReceipt
+		// Code can send messages only if it imports package farm, or is a method.
 		_, _, importsFarm := b.namespaces.Item(name, "i/farm")
 		isMethod := record.CallsMethod(name, "", x.Task.Options)
 		x.Trace.Escaped = x.Trace.Escaped || importsFarm || isMethod
@@ -213,6 +220,8 @@ func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMa
 	if m == nil {
 		return
 	}
+	// LacksName is true for a task with a generated ID. left is the checksum of the content that
+	// the loop had left.
 	spoil := func(key, task string, left record.ContentSum) {
 		if task != "" && group.LacksName(task) {
 			change := ledger.Change{Name: key[len(record.VariablePrefix):], Existed: true, Sums: func() (uint64, uint64) { return uint64(left), 0 }}

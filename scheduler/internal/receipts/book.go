@@ -119,8 +119,8 @@ func (b *Book) find(namespace, key string) *ledger.Receipt {
 	return nil
 }
 
-// findOfTask is find for a single task. request is that of a set, under which clients of release
-// 0.11 keep it.
+// findOfTask is find for a single task. request is the first result of splitSetID, or empty.
+// Clients of release 0.11 keep the receipt of a set under that key.
 func (b *Book) findOfTask(namespace, key, request string) *ledger.Receipt {
 	r := b.find(namespace, key)
 	if r == nil && request != "" && request != key {
@@ -154,7 +154,7 @@ func (b *Book) AreKept() (forNew, forEarlier bool) {
 }
 
 // RanAt returns the log time at which the single task, step or loop with an ID has last taken
-// effect in a namespace, or 0.
+// effect in a namespace. It returns 0 if there is no such receipt, and otherwise at least 1.
 func (b *Book) RanAt(namespace, id string) int64 {
 	for _, key := range []string{id + groupSuffix, id} {
 		if r := b.find(namespace, key); r != nil && (r.HasRun || r.Kind == ledger.Loop) {
@@ -177,7 +177,8 @@ func (b *Book) SetAt(c *record.Submit) int64 {
 	return 0
 }
 
-// Governs reports whether the receipts alone tell if the set of a finished task still counts.
+// Governs reports whether t is a finished task that sets a variable under a chosen ID, and has not
+// succeeded or has lost its receipt. Only the receipts then tell whether the set still counts.
 func (b *Book) Governs(t *record.Task) bool {
 	request, _ := splitSetID(t.ID)
 	return b.isOn() && request != "" && t.State.Final() && (t.State != record.Succeeded || b.hasLostReceipt(t))

@@ -22,6 +22,7 @@ func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.
 	l := b.ledgers.Of(n.Name)
 	switch undone := t.UndoneStep(level); {
 	case t.Kind == record.Fork:
+		// The body of a fork begins with the name of its original.
 		if exported := b.Export(wire.NewReader(t.Body).String()); exported != nil {
 			b.mustImport(n.Name, exported)
 		}
@@ -29,6 +30,7 @@ func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.
 	case undone != "":
 		b.followUndo(n, t, b.steps.Find(undone), c)
 	case !c.Empty():
+		// The body of a restore begins with the version to restore.
 		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.namespaces.ChangesOf(n, c), n.Version+1)
 	}
 }
@@ -91,6 +93,8 @@ func (b *Book) ExportPage(namespace string, page []byte, size int, token *record
 func (b *Book) updateRounds(r *ledger.Receipt) {
 	if x := b.steps.Get(strings.TrimSuffix(r.Key, groupSuffix)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
 		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
+		// Torn means that the copy can have a part of a round. It has none if readers see whole
+		// rounds.
 		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
 	}
 }
@@ -99,6 +103,7 @@ func (b *Book) updateRounds(r *ledger.Receipt) {
 // none.
 func (b *Book) TakeReceipts(c *record.Delta) (*ledger.Copy, record.Result) {
 	isReceipts := func(it record.Item) bool { return it.Key == record.ReceiptsItem && it.Manifest != nil }
+	// At is 1 if the change requires a new namespace, as an import does.
 	if c.At != 1 || !b.isOn() || !slices.ContainsFunc(c.Put, isReceipts) {
 		return nil, record.Result{Code: record.OK}
 	}
@@ -109,8 +114,9 @@ func (b *Book) TakeReceipts(c *record.Delta) (*ledger.Copy, record.Result) {
 }
 
 // FollowImport gives a namespace the result of TakeReceipts. It follows the first change of that
-// namespace, which t has made. An imported receiver of messages counts for their senders only under
-// its old name, and only if the token of t can use the first namespace of the sending group.
+// namespace, which t has made. The namespace can have receipts for the messages of commands in
+// other groups. Such a command counts the imported namespace among its receivers only if it has its
+// old name, and if the token of t can use the first namespace of the command's group.
 func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledger.Copy) {
 	if receipts == nil || !n.Exists() {
 		return

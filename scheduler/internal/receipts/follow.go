@@ -30,6 +30,7 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 		r = b.findOrFree(n.Name, key)
 	}
 	switch {
+	// The work leaves no receipt, or has one already.
 	case key == "", r != nil:
 	case isOwnTask, x != nil && x.Has(n.Name):
 		r, isNew = b.beginOwn(n, t, key, version), true
@@ -57,8 +58,8 @@ func (b *Book) FollowChange(n *record.Namespace, t *record.Task, c *record.Delta
 	}
 }
 
-// beginOwn is begin for a namespace in the group of a task's command. The task is a client's, a
-// part, or a message of a step.
+// beginOwn prepares the receipt for a namespace in the group of a task's command. Like begin, it
+// can return nil. The task is a client's, a part, or a message of a step.
 func (b *Book) beginOwn(n *record.Namespace, t *record.Task, key string, version uint64) *ledger.Receipt {
 	r, x := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order}, b.steps.StepOf(t)
 	var w ledger.Work
@@ -134,9 +135,9 @@ func (b *Book) outsideReceipt(n *record.Namespace, t *record.Task, key, home str
 	return r
 }
 
-// overlaps reports whether the command of a new receipt has begun before that of the newest one,
-// which can be nil, or whether that one still runs in other namespaces. A replay could then ask for
-// them in any order.
+// overlaps reports whether the command of the new receipt r has begun before the command of newest,
+// or whether the latter still runs in other namespaces. A replay could then ask for the two in any
+// order. newest can be nil.
 func (b *Book) overlaps(newest, r *ledger.Receipt) bool {
 	if newest == nil {
 		return false
@@ -179,6 +180,7 @@ func (b *Book) FollowSubtask(t, parent *record.Task) {
 	if t.Link() == nil {
 		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Author: ledger.Author(key, home)})
 	}
+	// No namespace can show the effect of such a subtask.
 	if t.Namespace == "" || record.ActsOutside(t.Needs()) {
 		b.markEscapeOf(parent, key)
 	}
@@ -203,6 +205,7 @@ func (b *Book) FollowOwnRemoval(t *record.Task) {
 // FollowSuccess completes the receipt of a task that has just succeeded, before the farm stores
 // that task.
 func (b *Book) FollowSuccess(t *record.Task) {
+	// A void task of a loop ends without a record.
 	if !b.isOn() || t.Namespace == "" || t.IsVoid() {
 		return
 	}
@@ -290,6 +293,7 @@ func (b *Book) SaveRounds(x *loops.Step) {
 			continue
 		}
 		rounds := x.RoundsAt(position)
+		// Torn means that the namespace can have a part of an incomplete round.
 		if rounds.Done == 0 && !rounds.IsTorn { // the loop has had no effect
 			l.Remove(r)
 			continue

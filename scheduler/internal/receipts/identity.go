@@ -36,6 +36,7 @@ func (b *Book) taskKey(id, namespace string, kind record.Kind, o *record.TaskOpt
 	if !b.isOn() || namespace == "" || n.NoReceipt {
 		return ""
 	}
+	// The task sets a variable under a chosen ID.
 	if request, _ := splitSetID(id); request != "" {
 		if n.SetID != "" { // so that a fork finds it too
 			return n.SetID + setSeparator + n.Variable
@@ -56,6 +57,7 @@ func (b *Book) stepKey(x *loops.Step) string {
 	switch {
 	case !b.isOn() || !record.IsChosen(x.ID) || isDeployedCall:
 		return ""
+	// The step has begun in one namespace, so it has the key of a single task.
 	case x.Alone:
 		return x.ID
 	}
@@ -135,8 +137,8 @@ const (
 	fieldEnv    = 501
 )
 
-// requestOf returns the identity of the work of a task. As for a task that exists, its options do
-// not count.
+// requestOf returns the identity of the work of a task. Of the options only the program and the
+// attached files count, as in the comparison with a task that still exists.
 func requestOf(id string, body []byte, o *record.TaskOptions) (q ledger.Request) {
 	work := make([]byte, 0, len(body))
 	var sorted [][]byte // the entries of maps, whose order is chance

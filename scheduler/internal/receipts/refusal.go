@@ -61,6 +61,7 @@ func (p *Replay) describeLoss() string {
 // describeLostReceiver names the namespaces outside the group that have lost the effects of the
 // command, or returns "".
 func (p *Replay) describeLostReceiver() string {
+	// found is the number of the command's receipts in its group.
 	if p.found == 0 {
 		return ""
 	}
@@ -129,6 +130,8 @@ func (p *Replay) describeFinding() string {
 // advice returns what the user must stop and remove so that the script can begin anew: the group of
 // the command, and the namespaces that the commands of this group have reached or will reach.
 func (p *Replay) advice() *record.Anew {
+	// KeepsID means that the removal does not free the ID: the step has had an effect outside all
+	// namespaces, or an undo has kept some of its messages.
 	a := &record.Anew{KeepsID: p.step != nil && (p.step.Trace.Escaped || p.step.Kept > 0), NeedsNewIDs: p.isInCopies()}
 	names := slices.Concat(p.command.Group, p.earlierGroup(), p.ledgers.Outliving(p.author()), p.ledgers.Outliving(p.lackedTask()))
 	isHome := map[string]bool{}
@@ -159,7 +162,8 @@ func (p *Replay) advice() *record.Anew {
 	return a
 }
 
-// unfinishedWork returns the timers and other live subtasks of the commands with certain homes.
+// unfinishedWork returns the timers and other live subtasks of the commands whose home, the first
+// namespace of their group, is in isHome.
 func (b *Book) unfinishedWork(isHome map[string]bool) []*record.Task {
 	if !b.live.HasAnyAuthor() {
 		return nil

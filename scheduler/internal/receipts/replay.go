@@ -52,6 +52,8 @@ func (b *Book) ReplayOf(c *record.OpenStep) *Replay {
 		p.key = c.ID
 		p.findReceipts()
 		isOfTask := func(r *ledger.Receipt) bool { return r == nil || r.Kind == ledger.Single }
+		// With only the receipts of single tasks, the command counts as a new step, unless it is a
+		// resumption or its client waits for the messages (Watched).
 		if p.found == 0 || (!c.Watched && !c.Resume && !slices.ContainsFunc(p.receipts, not(isOfTask))) {
 			p.key, p.found = c.ID+groupSuffix, 0
 			clear(p.receipts)
@@ -115,12 +117,13 @@ func (p *Replay) findLosses() {
 // Prepare refuses the command, or brings the record into agreement with the receipts. p can be nil.
 func (p *Replay) Prepare(by string, at record.Moment) record.Result {
 	if p == nil || p.isWindingUp() {
-		return record.Result{Code: record.OK} // the usual rules refuse the latter
+		return record.Result{Code: record.OK} // the usual rules refuse a step that winds up
 	}
 	if r := p.workAllowed(); r.Code != record.OK {
 		return r
 	}
 	hasLoss := len(p.lost) > 0 || p.isGone()
+	// The resumption of a loop that has a record accepts the losses instead.
 	runsAgain := hasLoss && p.canRunAgain() && !(p.command.Resume && p.step != nil && !p.step.Undone && p.isLoop())
 	if !p.command.Resume && !p.isSingle() {
 		if r := p.replayAllowed(hasLoss && !runsAgain); r.Code != record.OK {
@@ -363,6 +366,7 @@ func (p *Replay) Follow(token *record.Token, at record.Moment) {
 			if later, obstacle := l.Successors(r); obstacle == nil {
 				l.Reopen(r, later)
 			}
+			// The loop runs on, so its own receipts no longer count as complete.
 			r.HasRun = r.Kind != ledger.Loop
 			l.Put(r)
 		}
@@ -380,7 +384,8 @@ func (p *Replay) Follow(token *record.Token, at record.Moment) {
 	}
 }
 
-// accept lets the user go on with the present values.
+// accept follows a resumption. It lets the receipts of the command pass with the present values of
+// the variables, and forgets the receivers that have lost their effects.
 func (p *Replay) accept() {
 	if p.found > 0 {
 		p.ledgers.SetReach(p.author(), p.ledgers.Outliving(p.author()))
@@ -449,7 +454,7 @@ func (p *Replay) author() string { return ledger.Author(p.key, p.earlierGroup()[
 // describe them.
 func (p *Replay) isInCopies() bool { return p.step != nil && p.step == p.original }
 
-// partWithReceipt returns the part of a plain step at a position of Replay.Group, if it has left a
+// partWithReceipt returns the part of a plain step at a position of earlierGroup, if it has left a
 // receipt.
 func (p *Replay) partWithReceipt(position int) *record.Task {
 	id := group.TaskID(p.command.ID, position)
@@ -495,7 +500,8 @@ func (p *Replay) staying() []string {
 	return names
 }
 
-// lackedTask returns the author of a single task whose effect a member lacks, or "".
+// lackedTask returns the ledger.Author of a single task that the script has skipped although its
+// effect in a member is gone, or "".
 func (p *Replay) lackedTask() string {
 	for _, name := range p.lost {
 		if l := p.ledgers.Of(name); l != nil && l.Lacks != "" && !p.isSingle() {

@@ -36,6 +36,7 @@ func (b *Book) AnswerTask(c *record.Submit, holder *record.Task, by *record.Toke
 		const text = "task %s exists and has succeeded, but with different work: use another ID only for new work, because the same work would then run twice"
 		return record.Refuse(record.Conflict, text, c.ID), nil, true
 	}
+	// Another task has the ID and cannot give it up, so the usual rules decide.
 	isTaken := holder != nil && !isOriginal && request == "" && !b.retention.YieldsToReceipt(holder, c.Namespace, at)
 	if isTaken {
 		return r, holder, false
@@ -61,6 +62,8 @@ func (b *Book) holderWithoutReceipt(c *record.Submit, key string, holder *record
 		return holder
 	}
 	author, x := ledger.Author(key, holder.Namespace), b.steps.Find(holder.ID)
+	// The task has had effects elsewhere, so it must not run again. The ledger notes that the
+	// namespace lacks its effect.
 	if holder.LedgerFacts().Escaped || b.outlives(author, x) {
 		if l := b.ledgers.Of(holder.Namespace); l != nil {
 			l.NoteLack(author)
@@ -74,6 +77,7 @@ func (b *Book) holderWithoutReceipt(c *record.Submit, key string, holder *record
 // hasLostReceipt reports whether a removal, undo or restore has taken away the receipt of a single
 // task.
 func (b *Book) hasLostReceipt(t *record.Task) bool {
+	// Only the part of a step that has begun in one namespace has the ID of the step itself.
 	isNumberedPart := t.Link() != nil && t.Link().ID != t.ID
 	if !t.Facts.HasReceipt || isNumberedPart || b.ledgers.Of(t.Namespace).MayHaveDisplaced(t.Order) {
 		return false

@@ -9,8 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// Named timers and replies are bound to the object that has sent them. Such a task can run only
-// while a record names it:
+// Named timers and replies are bound to the object that has sent them, which is a namespace with
+// methods. Such a task can run only while a record names it:
 //
 //	ot/<namespace> <name>      the ID of the timer with this name
 //	ot/<namespace> /<task>     the ID of a reply
@@ -102,6 +102,7 @@ func (l Bindings) Clear(namespace string) bool {
 		l.store.rec.Delete(key)
 	}
 	for _, id := range owners {
+		// An owed task is a cancelled one for which its object has still waited.
 		if t := l.store.task(id); t != nil && t.IsOwed() {
 			l.store.announceChange(t)
 		}
@@ -128,6 +129,7 @@ func (r *Store) BoundSubmits(t *record.Task, c *record.Complete, level uint64) (
 	switch {
 	case !c.HasBindings():
 		return c.Submits, record.Result{Code: record.OK}
+	// Only a transaction has an Access.
 	case level < since.BoundMessages || !t.CallsMethod() || c.Access != nil:
 		return nil, record.Refuse(record.Invalid, "only methods have named timers and replies, from feature level %d on", since.BoundMessages)
 	case max(len(c.Timers), len(c.Submits)) > record.SubmitLimit(level):
@@ -138,6 +140,7 @@ func (r *Store) BoundSubmits(t *record.Task, c *record.Complete, level uint64) (
 		if !record.ValidID(x.Name, level) {
 			return nil, record.Refuse(record.Invalid, "%.200q is no valid name of a timer", x.Name)
 		}
+		// A name without a task cancels the timer.
 		if x.Task == "" {
 			continue
 		}

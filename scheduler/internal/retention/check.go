@@ -187,6 +187,7 @@ func (r *Store) retainedSize(key string, counted uint64) uint64 {
 		return uint64(len(b))
 	}
 	t := record.MustTask(b)
+	// A retry has replaced the task, or a user has dismissed it.
 	if t.Handling != record.Unhandled {
 		return counted // the record has changed since its end, and may have lost its files
 	}
@@ -198,6 +199,7 @@ func (r *Store) retainedSize(key string, counted uint64) uint64 {
 	if t.LargeResult != nil {
 		size += t.LargeResult.Size
 	}
+	// A large body and the history of the attempts have records of their own.
 	return size + t.Separate.Bytes() + t.History.Bytes()
 }
 

@@ -107,6 +107,7 @@ func (a *classSet) add(e classEntry) *class {
 	a.rec.Put(e.endKey(), b)
 	i, _ := slices.BinarySearchFunc(c.head, e, compareExpiry)
 	headHasAll := uint64(len(c.head)) == c.Count
+	// An entry behind the end of head joins it only if no entry on disk can lie between them.
 	if i < len(c.head) || headHasAll {
 		c.head = slices.Insert(c.head, i, e)
 		c.head = c.head[:min(len(c.head), c.headSize())]
@@ -166,6 +167,7 @@ func (a *classSet) count(c *class, size uint64, by int) {
 	}
 	if isLastingClass(c.name) {
 		a.lasting.add(size, by)
+		// The count is now 1 after an addition, or 0 after a removal.
 		if isFirstOrLast := c.Count == uint64(max(by, 0)); isFirstOrLast {
 			a.destinations += by
 		}
@@ -250,10 +252,11 @@ func (a *classSet) tasksBehind(ended int64, id string, limit int) []classEntry {
 	return list
 }
 
-// keyAfter returns the first key that a task can have which follows the task of an entry.
+// keyAfter returns the lowest key that follows an entry in the order of ends.
 func keyAfter(l *listEntry) string { return l.endKey() + "\x00" }
 
-// keySince returns the first key that a task can have which has ended at a time or later.
+// keySince returns the lowest key, in the order of ends, for the tasks that have ended at a time or
+// later.
 func keySince(at int64) string { return (&listEntry{kind: listedTask, at: at}).endKey() }
 
 // settle writes the totals of the changed retention classes.
@@ -269,7 +272,8 @@ func (a *classSet) settle() {
 	a.dirty = a.dirty[:0]
 }
 
-// load loads a retention class from its record.
+// load reads a retention class from its record. It lists the class in dirty only so that loaded
+// finds it.
 func (a *classSet) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
@@ -357,7 +361,7 @@ func decodeClassEntry(key string, b []byte) (e classEntry, err error) {
 	return e, r.Done()
 }
 
-// mustClassEntry is like MustTask for an entry of a retention class.
+// mustClassEntry decodes an entry of a retention class, and panics if it is damaged.
 func mustClassEntry(key string, b []byte) classEntry {
 	e, err := decodeClassEntry(key, b)
 	if err != nil {

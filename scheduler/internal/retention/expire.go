@@ -63,6 +63,7 @@ func (r *Store) listExpiresByTime(at record.Moment) bool {
 // did.
 func (r *Store) expireOldest(at record.Moment) bool {
 	f := &r.list
+	// Nothing expires while the farm is paused after a restore.
 	if f.first == f.next || at.Paused {
 		return false
 	}
@@ -89,11 +90,13 @@ func (r *Store) expireOldest(at record.Moment) bool {
 // listCrowded reports whether the list, which must not be empty, must lose its oldest entry
 // whatever its age is.
 func (r *Store) listCrowded() bool {
+	// listedNothing is the gap that a removed or retried task has left.
 	return r.list.oldestEntry().kind == listedNothing || r.list.total().exceeds(r.Limits.Class)
 }
 
 // moveOldestToClass moves the oldest entry of the list, which is due, to a retention class if it
-// must stay. It reports whether it did. aged means that the retention period is over.
+// must stay. It reports whether it did. If the entry must go early instead, it records that cut for
+// RealRetention. aged means that the retention period is over.
 func (r *Store) moveOldestToClass(aged bool, at record.Moment) bool {
 	f := &r.list
 	l := *f.oldestEntry()
@@ -109,6 +112,7 @@ func (r *Store) moveOldestToClass(aged bool, at record.Moment) bool {
 		f.removeOldest()
 		r.retainFailure(l, r.task(l.id).Options.QueueName(), at)
 		return true
+	// The entry is from an earlier level, so its kind does not tell whether the task has a job.
 	case f.first < f.outcomesFrom:
 		result = r.task(l.id).Job != ""
 	}
@@ -169,6 +173,7 @@ func (r *Store) removeFromClass(e classEntry, at record.Moment) bool {
 	if r.keepIfLasting(e, at) {
 		return true
 	}
+	// A later job of its pipeline may still need this job.
 	if e.kind == listedJob && r.live.Pipelines.IsHeld(e.id) {
 		r.classes.remove(e)
 		r.classes.add(classEntry{e.listEntry, max(e.until, at.Now) + heldExtension, e.class})

@@ -23,8 +23,9 @@ import (
 // A job cannot do without its batches and folds, or without results. Such a record stays, and other
 // work with its ID is refused. Below the level FreedIDs, each record keeps its ID.
 
-// HoldOf decides what happens to a submission whose ID belongs to the task t. The result is
-// Answering if t is nil.
+// HoldOf decides what happens to a submission whose ID belongs to the task t. With Answering, t
+// answers the submission, and nothing runs. With Yielding, a new task replaces t. With Refusing,
+// the submission fails, because the job still needs t. The result is Answering if t is nil.
 func (r *Store) HoldOf(t *record.Task, level uint64) record.IDHold {
 	if level < since.FreedIDs || t == nil || t.Job == "" {
 		return record.Answering
@@ -38,6 +39,7 @@ func (r *Store) HoldOf(t *record.Task, level uint64) record.IDHold {
 	switch {
 	case !awaitsRetry && !isNeeded && t.Parent != "":
 		return r.holdOfReplaced(t, level)
+	// Dismissed means that a user has removed the task.
 	case t.Handling != record.Dismissed:
 		return record.Answering
 	case isNeeded, u.HasResults():
@@ -156,8 +158,9 @@ func (r *Store) FreeIDOfSubtask(c *record.Submit, at record.Moment) {
 	}
 }
 
-// ExplainEndedSubtasks adds a cause to a successful task if it has submitted an ID under which
-// nothing will run: its own, or the ID of a failed or cancelled task.
+// ExplainEndedSubtasks adds a cause, which is a note for the user, to a successful task if it has
+// submitted an ID under which nothing will run: its own, or the ID of a failed or cancelled task.
+// children are those of the submits that create a task.
 func (r *Store) ExplainEndedSubtasks(t *record.Task, submits, children []*record.Submit, level uint64) {
 	if level < since.RecordedDrops || len(submits) == len(children) {
 		return
@@ -186,9 +189,9 @@ func (r *Store) ReplacementIDAvailable(id string, t *record.Task, level uint64) 
 	return record.Refuse(record.Conflict, `the retry of task %s needs the ID %s, which an earlier task has: use "farm task remove --force %[2]s", or remove its job`, t.ID, id)
 }
 
-// YieldsToReceipt reports whether a finished task can give its ID to a task that stands for a
-// receipt in a namespace, such as a fork of its own one. Its own receipt must be able to bring back
-// all of it.
+// YieldsToReceipt reports whether a finished task can give its ID to a task that the farm revives
+// from a receipt in the given namespace. That can be a fork of t.Namespace. In that case the
+// receipt of t must be able to bring back its whole result.
 func (r *Store) YieldsToReceipt(t *record.Task, namespace string, at record.Moment) bool {
 	if !t.State.Final() || t.Job != "" || r.Needed(t.ID, at) {
 		return false
@@ -209,8 +212,9 @@ func (r *Store) FreeFoldID(t *record.Task, at record.Moment) {
 }
 
 // isOverwritten reports whether an entry belongs to a fold task whose record a later fold with the
-// same ID has overwritten. That happens below the level DistinctFolds. A missing record needs no
-// level, because earlier releases panic when they read it.
+// same ID has overwritten. That happens below the level DistinctFolds. The test for a missing
+// record applies at all levels: earlier releases panic there, so no node has applied such a log
+// entry in another way.
 func (r *Store) isOverwritten(id string, ended int64, at record.Moment) bool {
 	if !record.IsFoldID(id) {
 		return false

@@ -92,6 +92,7 @@ func (r *Store) removeKept(x *active.Removal, at record.Moment) (work int) {
 		if work >= active.RemovalWork {
 			return work
 		}
+		// This is the lowest key that follows.
 		x.Key = key + "\x00"
 		work++
 		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.Created && x.Owns(r.task(k.id), at.Level) {
@@ -105,8 +106,8 @@ func (r *Store) removeKept(x *active.Removal, at record.Moment) (work int) {
 	return work
 }
 
-// removeWithJob removes a finished task and leaves no spare of its attachments. It returns the work
-// for its chunks, history and body.
+// removeWithJob removes a finished task. It also frees the attachments that would otherwise stay
+// for a while as spares. It returns the work for its chunks, history and body, counted in records.
 func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
 	t := r.removeFinished(id)
 	r.ReleaseFinished(t, at)

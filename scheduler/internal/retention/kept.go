@@ -109,6 +109,7 @@ func (r *Store) keptForObject(t *record.Task, at record.Moment) bool {
 	if r.KeptForReply(t) {
 		t = r.task(t.Binding().Reply)
 	}
+	// An owed task is a cancelled one for which its object keeps waiting.
 	return t != nil && (t.State == record.Failed || t.IsOwed()) && r.Bindings().Holds(t)
 }
 
@@ -130,8 +131,9 @@ func (r *Store) AddWantedMemoryForTests(bytes uint64) { r.kept.wantedMemory += b
 func (r *Store) expireKept(at record.Moment) {
 	for n := 0; n < maxExpiredTasks && len(r.kept.byExpiry) > 0 && r.kept.byExpiry[0].until <= at.Now; n++ {
 		k := r.kept.byExpiry[0]
-		// Unlike in isOverwritten, another end proves nothing, because k can be the only entry that
-		// is left.
+		// A later fold with the same ID can have overwritten the record, and have expired. Unlike
+		// isOverwritten, this ignores a record with another time of its end, because k can be the
+		// only entry that is left for it.
 		if record.IsFoldID(k.id) && r.rec.Get("t/"+k.id) == nil {
 			r.kept.remove(k)
 			continue

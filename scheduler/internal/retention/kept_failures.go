@@ -39,12 +39,13 @@ const (
 	MaxDestinations = 1000
 	// maxDestinationBytes limits a name in the name of a retention class.
 	maxDestinationBytes = 200
-	// Forever is the expiry of an entry that has none.
+	// forever is the expiry of an entry that has none.
 	forever = math.MaxInt64
 )
 
-// IsKeptFailure reports whether a finished task is a kept failure. A declined request is an answer
-// even if its sender is gone, and nobody can retry a named timer that its object has replaced.
+// IsKeptFailure reports whether a finished task is a kept failure. A request whose method has
+// returned an error is none, because that error is an answer even if its sender is gone. Nor is a
+// named timer that its object has replaced, because nobody can retry it.
 func (r *Store) IsKeptFailure(t *record.Task, level uint64) bool {
 	if level < since.LastingFailures || !t.Parked() || t.Parent == "" || t.Job != "" {
 		return false
@@ -58,6 +59,7 @@ func (r *Store) IsKeptFailure(t *record.Task, level uint64) bool {
 // retainLasting keeps a task for which IsKeptFailure is true. An object can end its timer or reply
 // at any time, so the entry of such a task is examined again at the time review.
 func (r *Store) retainLasting(t *record.Task, l listEntry, review int64) {
+	// Only named timers and replies are Bound to an object.
 	if !t.Source().Bound() {
 		review = forever
 	}
@@ -151,8 +153,10 @@ func (r *Store) WaitForRepairs(t *record.Task, children []*record.Submit) *recor
 		switch class := r.classOfDestination(c.Namespace, method, c.Options); {
 		case c.Job != "":
 		case class == own:
+			// Only the first subtask for the task's own destination is free.
 			own = ""
 		case r.IsDestinationFull(class):
+			// The wait names the class in place of a real backlog.
 			return &record.MemoryWait{Backlog: &record.BacklogID{LongLived: record.LastingLongLived, Owner: record.OwnerKey{Work: class}}}
 		}
 	}

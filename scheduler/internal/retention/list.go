@@ -35,8 +35,8 @@ type finishedList struct {
 type listOutcomes struct {
 	outcomesFrom uint64 // number of the first entry whose kind tells whether it belongs to a job
 	results      Amount // the entries for which isResult is true
-	// cutTasks is the end of the newest displaced task without a job, or 0. cutResults is that of
-	// jobs and their tasks.
+	// cutTasks is the log time at which the newest displaced task without a job had ended, or 0.
+	// cutResults is the same for jobs and their tasks.
 	cutTasks, cutResults int64
 	outcomesDirty        bool
 }
@@ -166,6 +166,7 @@ func (f *finishedList) remove(kind byte, id string, at int64) {
 // entry.
 func (f *finishedList) removeFrom(page uint64, kind byte, id string) bool {
 	isListed := page >= f.first/PageEntries && page*PageEntries < f.next
+	// A search for the bytes of the ID avoids decoding most pages.
 	if !isListed || !bytes.Contains(f.pageReader(page).Rest(), []byte(id)) {
 		return false
 	}
@@ -197,7 +198,7 @@ func (f *finishedList) firstSince(at int64) uint64 {
 	return max(f.first, (max(lo, 1)-1)*PageEntries)
 }
 
-// beginOutcomes records that the next entry is the first one of the level RetentionByOutcome.
+// beginOutcomes records that the next entry is the first one at the level RetentionByOutcome.
 func (f *finishedList) beginOutcomes() { f.outcomesFrom, f.outcomesDirty = f.next, true }
 
 // recordCut records in cutTasks or cutResults that a limit has displaced an entry with the end at.

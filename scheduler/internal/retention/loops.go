@@ -13,10 +13,11 @@ import (
 )
 
 // A loop can fill the disks with files of which its user has long had a copy. So from the level
-// YieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). The state does
-// not know the disks. When they are full, the leader asks for some bytes (FreeFiles), and the
-// oldest received bundles of all loops are removed. A bundle that nobody has received stays. Only a
-// client whose token may change the loop counts as having received its files.
+// YieldingFiles on, a client reports the bundles that it has written (ReceiveFiles). A bundle has
+// the files that one task of the loop has created. The state does not know the disks. When they are
+// full, the leader asks for some bytes (FreeFiles), and the oldest received bundles of all loops
+// are removed. A bundle that nobody has received stays. Only a client whose token may change the
+// loop counts as having received its files.
 //
 // A client writes the bundles in their order, so two numbers suffice. For example, in a loop
 // history with gaveWay 3 and received 7, the bundles 0 to 2 are gone, 3 to 6 can go, and the others
@@ -93,6 +94,7 @@ func (r *Store) oldestYielding(j *loops.History, isFull bool, at record.Moment) 
 	if b.LoopHistoryBundle == nil {
 		return b, false
 	}
+	// Only the history holds these files.
 	if j.Files.References(blobs.ValueID(&b.Files)) == 1 {
 		return b, true
 	}
@@ -135,6 +137,7 @@ func (r *Store) ForgetPartsWithFiles(x *loops.Step, entry *record.WorkBudgetUse,
 		return true
 	}
 	for position := range x.Group {
+		// These are the last complete round, and the one that may have begun after it.
 		for _, round := range []uint64{x.Done, x.Done + 1} {
 			t := r.partWithFiles(x, round, position)
 			if t == nil || r.Needed(t.ID, at) {
@@ -188,6 +191,8 @@ func (r *Store) keepsSetup(l *listEntry, at record.Moment) (until int64) {
 		return 0
 	}
 	for _, m := range r.steps.MarkersIn(t.Namespace) {
+		// Opened is Counters.Order at the newest command of the loop, so the task has come before
+		// it.
 		if m.Opened > t.Order && !group.IsGenerated(m.ID) {
 			until = max(until, min(r.steps.ExpiryOf(m.ID), at.Now+record.Retention))
 		}

@@ -87,8 +87,8 @@ func (r *Store) MarkReplaced(t *record.Task, level uint64) {
 	}
 }
 
-// DismissFailure removes a task that its job keeps. The created files go, unless they belong to
-// results.
+// DismissFailure removes a failed task for its user, although the job keeps its record for a retry.
+// The created files go, unless some inputs of the task have results.
 func (r *Store) DismissFailure(t *record.Task) {
 	if t.OutputFiles() != nil && t.InputsDone == 0 {
 		r.blobs.Files.Release(t.Options.Files, 0)

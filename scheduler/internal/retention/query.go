@@ -75,7 +75,8 @@ func parseListPosition(s string) (p listPosition, ok bool) {
 }
 
 // unlistedBehind returns the tasks behind a position that are not in the list, the newest first. It
-// returns all of them, or more than look. Only the first look are sure to have no gaps.
+// returns all of them, or more than look. Only the first look tasks of the result are sure to have
+// no gaps between them.
 func (r *Store) unlistedBehind(p listPosition, look int) (list []listEntry) {
 	order := func(a, b listEntry) int { return cmp.Or(cmp.Compare(b.at, a.at), strings.Compare(a.id, b.id)) }
 	for _, e := range r.classes.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
@@ -130,6 +131,7 @@ func (r *Store) KeptIDs() []string {
 // RealRetention returns the times for which finished work really stays at a log time. They are
 // shorter than record.Retention where a limit has displaced entries.
 func (r *Store) RealRetention(now int64) *record.RealRetention {
+	// A cut is the log time at which the newest displaced entry had ended, or 0 if there is none.
 	stayAfter := func(cut int64) int64 {
 		if cut == 0 {
 			return record.Retention

@@ -21,6 +21,8 @@ func (r *Store) RetainTask(t *record.Task, size uint64, at record.Moment) {
 		r.checkpoints.Remove(t.ID)
 	}
 	kind, keep := byte(listedTask), t.Timing().Keep
+	// The kind listedLarge makes the expiry read the task's record. It must do so whenever other
+	// records refer to the task: its binding as a named timer, reply or request, or an index.
 	hasBinding := t.Source().Bound() || t.Source() == source.Request
 	isInOtherRecords := t.ListingKeys() != nil || t.LaterEvents().Watched != 0
 	if hasValues(t) || t.HasFurtherRecords() || isInOtherRecords || hasBinding {
@@ -100,7 +102,7 @@ func (r *Store) retainFailure(l listEntry, queue string, at record.Moment) {
 	own := r.classes.add(classEntry{l, l.at + record.Retention, r.classes.forFailures(queue)})
 	for range maxExpiredTasks {
 		c := r.crowdedFailures(own)
-		if c == nil || c.Count == 1 { // an empty retention class would forget its cut
+		if c == nil || c.Count == 1 { // an empty class would forget when it has displaced a task
 			return
 		}
 		if oldest := c.head[0]; !r.keepIfLasting(oldest, at) {
@@ -189,8 +191,8 @@ func (r *Store) KeepAllowed(o *record.TaskOptions) record.Result {
 		has.Count, has.Bytes>>20, limit.Count, limit.Bytes>>20)
 }
 
-// BeginOutcomes prepares the tasks that have ended at a lower level. It reads at most MaxKept of
-// them.
+// BeginOutcomes follows the rise to the level RetentionByOutcome. It lets each job stay as long as
+// its kept tasks with a long Keep. It reads at most MaxKept tasks.
 func (r *Store) BeginOutcomes() {
 	r.list.beginOutcomes()
 	for _, k := range r.kept.byExpiry {

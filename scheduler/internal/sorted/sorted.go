@@ -31,6 +31,7 @@ func find[K cmp.Ordered, V any](m *Map[K, V], key K) (block, at int, found bool)
 	if len(m.blocks) == 0 {
 		return 0, 0, false
 	}
+	// This is the last block whose first key is not greater than key, or else the first block.
 	block = sort.Search(len(m.blocks)-1, func(i int) bool { return key < m.blocks[i+1][0].key })
 	entries := m.blocks[block]
 	at = sort.Search(len(entries), func(i int) bool { return key <= entries[i].key })

@@ -16,11 +16,13 @@ import (
 // MeasureReport counts the duration of a reported attempt, unless the worker was at fault or lacked
 // the folder. Such an attempt is short, and must not earn the worker more tasks in advance.
 func (l *List) MeasureReport(t *record.Task, status record.Status, took int64) {
+	// Elsewhere means that the worker does not see the folder that the task needs.
 	if status.Faulted() || status == record.Elsewhere {
 		return
 	}
 	w := l.Get(t.Worker)
 	l.measureIn(w, t.Placing.Pool(), took)
+	// NonLoopPool has no slots. It only names the average of the tasks beside the slots of loops.
 	if t.IsNonLoopTaskOn(w) {
 		l.measureIn(w, record.NonLoopPool, took)
 	}
@@ -41,8 +43,9 @@ func (l *List) Measure(w *record.Worker, took int64) {
 	l.Changed(w)
 }
 
-// smoothed returns the next value of a moving average. It uses whole nanoseconds, so that all
-// replicas compute the same value.
+// smoothed returns the next value of a moving average. A new duration counts for an eighth, and as
+// at most an hour. The function uses whole nanoseconds, so that all replicas compute the same
+// value.
 func smoothed(average, took int64) int64 {
 	took = min(max(took, 0), 3600*record.Second)
 	return average + (took-average)/8
@@ -74,6 +77,7 @@ func (l *List) DropAverages(keep map[string]bool) {
 
 // StopAhead gives a worker no more tasks in advance, until it has reported short attempts again.
 func (l *List) StopAhead(w *record.Worker) {
+	// A worker whose average is at least Lookahead gets nothing in advance.
 	w.Average = max(w.Average, record.Lookahead)
 	w.Place.StopAhead()
 	if w.AverageIn(record.NonLoopPool) < record.Lookahead {
@@ -104,6 +108,7 @@ func (l *List) IsLaden(w *record.Worker, level uint64) bool {
 	if level < since.BoundedAdvance {
 		return false
 	}
+	// Twice the slots are one running attempt and one in advance for each slot.
 	hasItsShare := l.running >= ManyAttempts && len(w.Tasks) >= 2*int(w.Slots)
 	return hasItsShare || w.Bytes >= MaxWorkerBytes
 }

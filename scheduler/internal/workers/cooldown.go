@@ -62,10 +62,12 @@ func (h *Health) CoolsDown(w *record.Worker, job string) bool {
 	return slices.ContainsFunc(h.tracks[w][cooldown], func(x *trackRecord) bool { return x.job == job && x.streak.phase != counting })
 }
 
-// followStreak is the part of FollowReport for cooldowns.
+// followStreak is the part of FollowReport for cooldowns. tallied is the job that counts the
+// results of t by worker, or nil.
 func (h *Health) followStreak(t *record.Task, c *record.Complete, tallied *record.Job, now int64) {
 	hasResults := c.Status == record.Success || c.InputsDone > 0
-	// A task that is divided or retried would count its inputs twice.
+	// A task that is divided or retried would count its inputs twice. A report with several Parts
+	// divides its task into that many tasks.
 	isNewFailure := c.Status == record.Failure && t.Failures == 0 && len(c.Parts) < 2 && !t.Cancelling
 	switch {
 	case hasResults && len(h.tracks) > 0:
@@ -91,6 +93,8 @@ func (h *Health) extendStreak(j *record.Job, t *record.Task, took, now int64) {
 	k.longest = max(k.longest, min(took, longestHold))
 	k.proven = !j.Tallies.LacksResults(x.worker.ID)
 	isLong := func(o *trackRecord) bool { return o.streak.long }
+	// A worker without results needs only one failure if a neighbour, which is another worker of
+	// its machine, has a long streak.
 	k.long = k.long || k.count > x.tolerated() || (!k.proven && h.hasNeighbour(x, cooldown, isLong))
 	switch {
 	case !k.long:

@@ -32,6 +32,7 @@ func (l *List) AddUnseen(t *record.Task, cause string, now int64) {
 	if slices.ContainsFunc(w.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
 		return
 	}
+	// Round up to a multiple of unseenStep, and drop the oldest folders to make room for one.
 	until := (now + UnseenFor + unseenStep - 1) / unseenStep * unseenStep
 	kept := w.Place.Unseen[max(len(w.Place.Unseen)+1-maxUnseen, 0):]
 	l.setUnseen(w, append(kept, placement.Unseen{Need: need, Cause: cause[:min(len(cause), record.MaxCauseBytes)], Until: until}))
@@ -61,8 +62,8 @@ func (l *List) EachDeadline(next func(int64)) {
 // ForgetUnseen removes the unseen folders of a lost worker. Placement.UpdateServed must follow.
 func (l *List) ForgetUnseen(w *record.Worker) { l.setUnseen(w, nil) }
 
-// SeekFolders lets the workers that know the needs for folders satisfy them, after the feature
-// level has risen.
+// SeekFolders follows a rise of the feature level. Each worker whose release can look for the
+// folder of a client then counts as seeing all folders except its unseen ones.
 func (l *List) SeekFolders(level uint64) {
 	for _, w := range l.all {
 		if w.Place.SeeksFolders != w.CanSeekFolders(level) {

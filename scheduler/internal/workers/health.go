@@ -14,9 +14,9 @@ import (
 //
 // A worker that fails fast always has the most free slots, so it would get every task and every
 // retry. But the inputs can be bad instead of the worker, and a worker can be broken for one job
-// only. So Health has a track record for each worker and each work ([record.Task.Work]) that has
-// failed there. Two triggers read it, because tasks with and without retries give different
-// evidence:
+// only. So Health has a track record for each worker and each work that has failed there. A work
+// ([record.Task.Work]) is a set of similar tasks, such as the tasks of one job or of one handler.
+// Two triggers read it, because tasks with and without retries give different evidence:
 //
 //	              quarantine                            cooldown
 //	evidence      tasks that failed on the worker       many inputs of a job have failed on the
@@ -119,8 +119,9 @@ func NewHealth(workers *List, level *uint64) Health {
 }
 
 // FollowReport counts the accepted report of a running task, before the attempt ends. It returns
-// the report that counts for the task. If the report is a failure, tallied is the job that counts
-// the results of the task by worker, or nil.
+// the report that counts for the task: c, or a Failure in place of Unfit if no fit worker is left.
+// If the report is a failure, tallied is the job that counts the results of the task by worker, or
+// nil.
 func (h *Health) FollowReport(t *record.Task, c *record.Complete, tallied *record.Job, now int64) *record.Complete {
 	h.followStreak(t, c, tallied, now)
 	return h.followFailures(t, c, now)
@@ -206,7 +207,8 @@ func (h *Health) setTimer(x *trackRecord, by trigger, at int64) {
 	heap.Update(&h.timers[by], &x.timers[by], at != 0)
 }
 
-// drop removes the evidence of a trigger from a track record. changed must follow.
+// drop removes the evidence of a trigger from a track record. The caller must then call
+// Health.changed.
 func (h *Health) drop(x *trackRecord, by trigger) {
 	h.setTimer(x, by, 0)
 	h.unlist(x, by)
@@ -323,7 +325,8 @@ func (h *Health) load(b []byte, by trigger) error {
 const MaxPausingWorks = 32
 
 // pausingWork is a work whose tasks avoid the workers that pause for it. Adding or removing such a
-// work moves all its live tasks in the placement, so it outlasts the pauses.
+// work moves all its live tasks in the placement, so a work stays in the list for longer than the
+// pauses last.
 type pausingWork struct {
 	work  record.WorkID
 	until int64 // log time

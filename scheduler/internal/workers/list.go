@@ -58,7 +58,8 @@ func (l *List) Current(id string, incarnation uint64) (*record.Worker, record.Re
 	return w, record.Result{Code: record.OK}
 }
 
-// Patient is Current for the commands with which the farm waits for a silent worker.
+// Patient is like Current, but also checks the feature level for the commands with which the farm
+// waits for a silent worker.
 func (l *List) Patient(id string, incarnation, level uint64) (*record.Worker, record.Result) {
 	if level < since.Patience {
 		return nil, record.Refuse(record.Invalid, "the farm waits for silent workers only from feature level %d on", since.Patience)
@@ -125,8 +126,8 @@ func (l *List) Admit(c *record.WorkerUp, level uint64) (w *record.Worker, isRest
 	return w, true, record.Result{Code: record.OK}
 }
 
-// Register makes a worker that Admit has returned the incarnation which has registered. The
-// worker gets no tasks until Activate.
+// Register copies the incarnation, the slots and the labels of a registration to the worker that
+// Admit has returned. The worker gets no tasks until Activate.
 func (l *List) Register(w *record.Worker, c *record.WorkerUp, level uint64) {
 	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
 	l.applyOrder(w)
@@ -218,6 +219,7 @@ func (l *List) SetOffer(w *record.Worker, o record.Offer) {
 func (l *List) Attach(t *record.Task, w *record.Worker, shared bool, level uint64) placement.Booking {
 	w.AddTask(t)
 	w.AddBusy(t)
+	// A suspect task may have caused the loss of earlier workers, so it runs alone.
 	w.Place.Exclusive = w.Place.Exclusive || t.Suspect(level)
 	l.running++
 	return placement.Booking{Task: &t.Placing, Worker: &w.Place, Shared: shared, Loop: t.Tenant(), Line: t.Home()}
@@ -238,8 +240,9 @@ func (l *List) Detach(t *record.Task, shared bool, level uint64) placement.Booki
 // Running returns the number of attempts that are assigned to all workers.
 func (l *List) Running() int { return l.running }
 
-// SwapAttempts exchanges the first and the second attempt of a task. Their bookings are alike, and
-// stay.
+// SwapAttempts exchanges the first and the second attempt of a task. The second attempt runs beside
+// the first, and has a record.Task of its own. The bookings of both in the placement are alike, so
+// they stay.
 func (l *List) SwapAttempts(t *record.Task) {
 	a := t.SecondAttempt()
 	t.Attempt, a.Attempt = a.Attempt, t.Attempt
@@ -256,6 +259,7 @@ func (l *List) SwapAttempts(t *record.Task) {
 // MachineAccessAllowed checks that a worker machine reports only on namespaces that it has
 // received. It may name others only to ask for them.
 func (l *List) MachineAccessAllowed(t *record.Task, c *record.Complete) record.Result {
+	// Only a worker machine has a token in By. With the status Incomplete, it asks for namespaces.
 	if w := l.Get(t.Worker); w.By != "" && (c.Status != record.Incomplete || len(c.Access.Writes) > 0) {
 		if names := c.Access.NewNames(t); len(names) > 0 {
 			return record.Refuse(record.Denied, "worker %s reported on namespace %s, which the task does not import", w.ID, names[0])
@@ -303,6 +307,7 @@ func (l *List) Unsettled() int { return len(l.dirty) }
 func (l *List) Settle() {
 	for _, w := range l.dirty {
 		w.Dirty = false
+		// A worker that was removed since must not get its record back.
 		if l.Get(w.ID) == w {
 			l.rec.Put(workerPrefix+w.ID, w.Append(nil))
 		}

@@ -125,6 +125,8 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 	}
 	work := t.Work()
 	isPausing := h.indexOfPausing(work) >= 0
+	// own adds a rule for each worker on which the task itself has failed, or which was unfit for
+	// it. With HeldByWork it adds none.
 	own := func(unfit bool, grade uint64) {
 		first := len(rules)
 		for _, f := range slices.Backward(t.FailedAttempts().List) {
@@ -159,6 +161,7 @@ func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoi
 		rules = append(rules, placement.Avoid{Mark: work.Mark(record.CooldownMark)})
 	}
 	for i := range rules {
+		// The placement ignores an impatient rule while it leaves only silent workers.
 		rules[i].Impatient = t.IsTransaction()
 	}
 	return rules
@@ -227,6 +230,7 @@ func (h *Health) markMachine(host uint64) {
 				marks = append(marks, x.work.HostMark(host))
 			}
 			if x.failures.pending > 0 && !x.failures.excused {
+				// NearMark means that some worker of the machine has the mark "pending".
 				marks = append(marks, x.work.Mark(record.NearMark))
 			}
 		}

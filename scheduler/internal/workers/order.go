@@ -21,6 +21,7 @@ const orderPrefix = "O/"
 // OrderAllowed checks an OrderWorker.
 func (l *List) OrderAllowed(c *record.OrderWorker, level uint64) record.Result {
 	w, o := l.Get(c.Worker), l.orders[c.Worker]
+	// An absent worker accepts only the repetition of its order, and OrderUse, which ends a drain.
 	isRepeated := (c.Order == record.OrderDrain && o.Drained) || (c.Order == record.OrderStop && o.Stopped)
 	switch {
 	case level < since.ReturningWorkers:
@@ -40,6 +41,7 @@ func (l *List) OrderAllowed(c *record.OrderWorker, level uint64) record.Result {
 // OrderStop records that an operator has stopped a worker, which the caller has removed.
 func (l *List) OrderStop(w *record.Worker, now int64) {
 	o := l.orders[w.ID]
+	// Number is the incarnation to which the order applies.
 	o.Given, o.Stopped, o.Number = now, true, w.Incarnation
 	l.setOrder(w.ID, o)
 }
@@ -47,7 +49,9 @@ func (l *List) OrderStop(w *record.Worker, now int64) {
 // OrderDrain begins or ends the drain that an operator orders. To begin one, the worker must exist.
 func (l *List) OrderDrain(name string, drain bool, now int64) {
 	w, o := l.Get(name), l.orders[name]
+	// A drain that is ordered for a silent worker also ends the farm's wait for that worker.
 	o.Given, o.Drained, o.EndsWait = now, drain, drain && w.Silent()
+	// The drain of a node's worker applies only to its present incarnation.
 	if drain && w.Node != "" {
 		o.Number = w.Incarnation
 	}
@@ -67,6 +71,7 @@ func (l *List) isStopped(c *record.WorkerUp) bool {
 func (l *List) applyOrder(w *record.Worker) {
 	o := l.orders[w.ID]
 	o.Stopped = false
+	// A node that has restarted has another incarnation than its order, which ends the drain.
 	if w.Node == "" {
 		o.Number = 0
 	} else if o.Number != w.Incarnation {

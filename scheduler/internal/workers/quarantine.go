@@ -86,6 +86,7 @@ func (h *Health) followFailures(t *record.Task, c *record.Complete, now int64) *
 	case c.Status == record.Failure && t.Source().Answers() && record.DecodeFailure(c.Cause).Kind == source.Returned:
 		// The error is the answer to a call.
 	case c.Status == record.Failure && t.Failures >= t.Retries:
+		// The task has no retry left.
 		h.followLastFailure(t, c.Cause, now)
 	case c.Status == record.Failure:
 		h.countFailure(t, c.Cause, false, now)
@@ -158,8 +159,9 @@ func (h *Health) hasFitWorker(t *record.Task) bool {
 	})
 }
 
-// followLastFailure takes a task that fails for good for a bad one, and acquits its earlier
-// workers. This last failure counts only against a worker that is quarantined or on probation.
+// followLastFailure follows a task that fails for good. It blames the task, and acquits the workers
+// of its earlier attempts. This last failure counts only against a worker that is quarantined or on
+// probation.
 func (h *Health) followLastFailure(t *record.Task, cause string, now int64) {
 	work := t.Work()
 	for _, a := range t.FailedAttempts().List {
@@ -205,6 +207,7 @@ func (h *Health) clearFailures(w *record.Worker, work record.WorkID, now int64) 
 	}
 	f := &x.failures
 	if f.count >= convincing {
+		// The work has often failed on this very worker, so the cause lay elsewhere.
 		h.forgetOutage(work)
 	}
 	if f.quarantined {
