@@ -267,7 +267,7 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 	if errors.Is(err, errTooLarge) {
 		f.doubtFolder(file.Path)
 		file.Scope = api.NamedFile_ENTRY
-		file.State, err = view{}.state(ctx, file.Path, file.Scope, 1)
+		file.State, err = entryState(ctx, file.Path)
 		return err
 	}
 	f.job.Visit.follow(file.Path, isWhole, !file.Common)

@@ -44,7 +44,7 @@ func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.sights, func(_ string, first firstSight) bool { return !first.shared })
 	for _, path := range slices.Sorted(maps.Keys(f.sights)) {
-		state, err := view{}.state(ctx, path, api.NamedFile_ENTRY, 1)
+		state, err := entryState(ctx, path)
 		if err == nil && state != f.sights[path].state && !isFolder(path) {
 			return path
 		}

@@ -72,6 +72,13 @@ func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope,
 	return shortSum(w.sum), err
 }
 
+// entryState returns the state of a path without the files below it. A relative path begins in the
+// current folder.
+func entryState(ctx context.Context, path string) (uint64, error) {
+	const limit = 1 // only the entry itself
+	return view{}.state(ctx, path, api.NamedFile_ENTRY, limit)
+}
+
 func shortSum(sum hash.Hash) uint64 { return binary.BigEndian.Uint64(sum.Sum(nil)) }
 
 func (w *walk) write(values ...any) { _, _ = fmt.Fprintln(w.sum, values...) } // a hash has no errors
