@@ -12,8 +12,8 @@ import (
 //
 // OpenSSL accepts only a chain that ends in a certificate whose issuer is its subject, and a
 // rotated authority has its predecessor as issuer. So trustAnchor issues the same name and key
-// again. Clients use only these two from an anchor, not its signature (RFC 5280, section 6.1.1), so
-// any key can sign it.
+// again. Clients use only the name and the key of an anchor, not its signature (RFC 5280, section
+// 6.1.1), so any key can sign it.
 func trustAnchor(authority *x509.Certificate) ([]byte, error) {
 	der := authority.Raw
 	if !bytes.Equal(authority.RawIssuer, authority.RawSubject) {

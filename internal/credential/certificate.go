@@ -131,6 +131,7 @@ func Untrusted(err error) bool {
 // VerifyFarm checks that the certificates of a node come from an authority.
 func VerifyFarm(chain []*x509.Certificate, authority Fingerprint) error {
 	switch {
+	// A node of an open farm signs its own certificate, so no authority follows it.
 	case len(chain) < 2:
 		return ErrOpenFarm
 	case !SignedBy(chain, authority):

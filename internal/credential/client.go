@@ -84,6 +84,7 @@ func (t *Token) certificate(now time.Time) (*tls.Certificate, error) {
 	if own := newestOwn.Load(); own != nil && own.secret == t.Secret && now.Sub(own.issued).Abs() < time.Minute {
 		return own.Certificate, nil
 	}
+	// With a nil Authority, the certificate is self-signed.
 	c, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
 	if err == nil {
 		newestOwn.Store(&ownCertificate{c, t.Secret, now})

@@ -20,11 +20,14 @@ func SecretPath(dir string) string { return filepath.Join(dir, "secret") }
 func LocalSecret(dir string, open bool) (*Token, error) {
 	path := SecretPath(dir)
 	t, err := ReadFile(path)
+	// n1 is the data folder of the first node.
 	node := filepath.Join(dir, "n1")
 	_, trustErr := os.Stat(filepath.Join(node, TrustFile))
 	isSecured := trustErr == nil
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case open && isSecured && !missing: // without a secret, "farm secure" has begun, and the user may need to finish it
+	// A secured node without the secret means that "farm secure" has begun. That is no error,
+	// because the user may need to finish it.
+	case open && isSecured && !missing:
 		return nil, fmt.Errorf("the farm in %s is secured, and cannot be opened again", dir)
 	case open:
 		return nil, nil

@@ -119,6 +119,7 @@ func FromEnvironment() (*Token, error) {
 		read     func(string) (Token, error)
 	}{{TokenVariable, Parse}, {FileVariable, ReadFile}} {
 		if value := os.Getenv(source.variable); value != "" {
+			// An empty FARM_TOKEN must not fall through to FARM_TOKEN_FILE.
 			if err := checkNotEmpty(TokenVariable); err != nil {
 				return nil, err
 			}
@@ -135,9 +136,10 @@ func FromEnvironment() (*Token, error) {
 // runningFolders returns the folders in which local farms may have announced themselves, the
 // nearest first.
 //
-// If machines share a home, their farms can announce the same addresses. The token of another
-// folder's farm would silently connect to that farm, while the right token makes the connection
-// fail. So the configuration folder comes last.
+// The configuration folder comes last. Machines that share a home folder can announce different
+// farms there under the same address. With the token of such an unrelated farm, a command could
+// silently connect to the wrong farm, whereas the token from the nearest folder makes that
+// connection fail.
 func runningFolders() (out []string) {
 	dir, _ := os.Getwd()
 	for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
@@ -151,7 +153,8 @@ func runningFolders() (out []string) {
 
 // readRunning returns the token in a file of this user that a running farm has locked, or nil.
 func readRunning(path string) *Token {
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // another user can put a pipe into a parent folder
+	// O_NONBLOCK, because another user can put a pipe into a parent folder.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil
 	}

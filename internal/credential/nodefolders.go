@@ -111,8 +111,8 @@ func writeMemo(file string, content []byte) error {
 	return disk.ReplaceFile(file, content)
 }
 
-// removeOutdated removes the memos of a host whose data folders are gone. Those of other hosts can
-// be on their own disks.
+// removeOutdated removes the memos of a host whose data folders are gone. It keeps the memos of
+// other hosts, whose data folders can be on disks that this host does not see.
 func removeOutdated(dir, host string) {
 	for _, n := range readMemos(dir) {
 		if n.Host != host {
@@ -159,7 +159,7 @@ type NodeMemos struct {
 	paths   NodePaths
 }
 
-// Paths returns the present paths. Those of the farm with the given ID are its own.
+// Paths returns the present paths. NodePaths.Own has the paths of the farm with the given ID.
 func (r *NodeMemos) Paths(cluster string) NodePaths {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// successorTime is how long only another farm must answer before a worker gives up its own. A
-// shorter time could be an outage in which another farm has the port of one node.
+// successorTime is how long a worker must get answers only from another farm before it gives up on
+// its own farm. A shorter time could be an outage in which another farm has the port of one node.
 const successorTime = 30 * time.Second
 
 // Successor notices that another farm has taken the place of a worker's farm, as after a restore
@@ -24,6 +24,7 @@ type Successor struct {
 // farm has answered. addr must be an address that the user has given, and err must come from
 // Channel.Explain.
 func (s *Successor) Record(addr string, err error) {
+	// A node answers FailedPrecondition to a call that is meant for another farm.
 	if status.Code(err) != codes.FailedPrecondition && !errors.Is(err, ErrOtherFarm) && !errors.Is(err, ErrOpenFarm) {
 		return
 	}

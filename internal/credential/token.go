@@ -66,7 +66,8 @@ func NewFounder() Token {
 	return Token{"admin", fingerprint(s.authorityKey()), s}
 }
 
-// Founds reports whether NewFounder has created the token.
+// Founds reports whether the token is a founder's, from NewFounder: its own secret determines its
+// authority.
 func (t Token) Founds() bool { return t.Authority == fingerprint(t.Secret.authorityKey()) }
 
 const (

@@ -40,7 +40,8 @@ var (
 type Spec struct {
 	minute, hour, day, month, weekday uint64 // bit n is set if value n matches
 	anyDay                            bool   // a match of day of month or day of week is enough
-	interval                          bool   // an interval, not times of day; see the package comment
+	// when daylight saving time changes, it means an interval, not times of day
+	interval                          bool
 	every                             time.Duration
 }
 
@@ -88,6 +89,7 @@ func Parse(text string) (*Spec, error) {
 	}
 	s.weekday |= s.weekday >> 7 // 7 is Sunday as well
 	s.anyDay = !unrestricted(fields[2]) && !unrestricted(fields[4])
+	// 1<<24-1 is the set of all 24 hours, as in 0-23.
 	s.interval = unrestricted(fields[0]) || unrestricted(fields[1]) || s.hour == 1<<24-1
 	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return nil, fmt.Errorf("%w: %q never matches a date", ErrSpec, text)

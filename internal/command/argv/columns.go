@@ -2,9 +2,9 @@ package argv
 
 import "slices"
 
-// Columns returns those columns of a table on which the command lines depend. It returns all of
-// them if the line takes the whole row, or if it names a column that the table lacks, because the
-// error then lists them.
+// Columns returns the columns of a table on which the command lines depend. It returns all columns
+// if the line takes the whole row. It also does so if the line names a column that the table lacks,
+// so that the error of Expand can list the existing columns.
 func (t *Template) Columns(all []string) []string {
 	if !t.NeedsColumns() {
 		return all

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 )
 
-// A record that does not fit a command can still keep its place in a job, as a failed input. It
-// becomes an object with only the cause, and gets a command line of its own that every worker can
-// run.
+// A record that does not fit a command can still keep its place in a job, as a failed input. Its
+// input is then {"farm_unfit":"CAUSE"}. Template.Expand turns that input into a command line that
+// prints the cause and fails.
 
 const failingPrefix = `{"farm_unfit":`
 
@@ -27,5 +27,6 @@ func failingLine(input json.RawMessage) []string {
 	if !ok || json.Unmarshal(bytes.TrimSuffix(text, []byte("}")), &cause) != nil {
 		return nil
 	}
-	return []string{Shell, "-c", `printf '%s\n' "$0" >&2; exit 65`, cause} // EX_DATAERR of sysexits.h
+	// 65 is EX_DATAERR of sysexits.h
+	return []string{Shell, "-c", `printf '%s\n' "$0" >&2; exit 65`, cause}
 }

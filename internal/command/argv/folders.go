@@ -33,8 +33,8 @@ type Folder struct {
 }
 
 // Folders returns the relative folders that the line for an input expects to exist. These are the
-// part of a path before its last slash, and a fixed word after a folderOption, as in -o reports. No
-// other word counts as a folder, because the command may want to create it. A line with mkdir
+// part of a path before its last slash, and a fixed word after a folderOption, as in "-o reports".
+// No other word counts as a folder, because the command may want to create it. A line with mkdir
 // expects no folders.
 func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error) {
 	if IsFailing(input) {
@@ -56,6 +56,7 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error
 			folder = tok.text
 		}
 		folder = path.Clean(folder)
+		// Keep only the folders below the one in which the command runs.
 		if folder != "." && filepath.IsLocal(folder) {
 			folders = append(folders, Folder{Name: folder})
 		}
@@ -68,6 +69,7 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error
 	return slices.Compact(folders), nil
 }
 
+// tokens splits a filled line at pathEnds, between its arguments, and between the values of a row.
 func tokens(line [][]word) []token {
 	all := []token{{}}
 	add := func(parts []string, isValue bool) {

@@ -57,6 +57,7 @@ func parseInput(raw json.RawMessage) (input, error) {
 // syntax of another program, such as {print} and %{url}, need the exact name.
 func (in input) find(p piece) []int {
 	name, _ := in.resolve(p.inner())
+	// The text between the braces is a valid name, but split has marked it as other syntax.
 	if p.form == doubtful && formOf(p.inner()) != doubtful {
 		return in.indexes(name, isEqual)
 	}
@@ -90,15 +91,16 @@ func (in input) indexes(name string, fits func(name, column string) bool) (found
 
 func isEqual(a, b string) bool { return a == b }
 
-// resolve splits the text between braces into the name of a column and an ending from cuts, such as
-// "." in {file.}. Unlike splitCut, it prefers a column whose own name ends in this way, such as
-// "No.".
+// resolve splits the text between braces into the name of a column and an ending that selects a
+// part of a path: {file.} gives "file" and ".". Unlike splitCut, it prefers a column whose own name
+// has such an ending: with a column "No.", {No.} is that whole column.
 func (in input) resolve(inner string) (name, how string) {
 	name, how = splitCut(inner)
 	switch {
-	case name == "", how == "":
+	case name == "", how == "": // nothing is ambiguous
 	case slices.Contains(in.columns, inner):
 		return inner, ""
+	// {No..} is the column "No." without its extension.
 	case strings.HasSuffix(how, "..") && slices.Contains(in.columns, inner[:len(inner)-1]):
 		return inner[:len(inner)-1], "."
 	}
@@ -108,7 +110,7 @@ func (in input) resolve(inner string) (name, how string) {
 // text returns a value as a command gets it. A number keeps its spelling, and null is empty.
 func text(value json.RawMessage) (string, error) {
 	switch value[0] {
-	case 'n':
+	case 'n': // null
 		return "", nil
 	case '{', '[':
 		var b bytes.Buffer
@@ -125,8 +127,8 @@ func text(value json.RawMessage) (string, error) {
 	return string(value), nil
 }
 
-// hasLoneSurrogate reports whether a valid JSON string has an escape that encoding/json replaces by
-// U+FFFD.
+// hasLoneSurrogate reports whether a valid JSON string escapes only half of a surrogate pair, such
+// as \ud800 alone. encoding/json replaces that escape by U+FFFD.
 func hasLoneSurrogate(s string) bool {
 	escaped := func(i int) rune {
 		if !strings.HasPrefix(s[i:], `\u`) {

@@ -13,6 +13,7 @@ type Path struct{ line Template }
 
 // ParsePath returns the path for a text.
 func ParsePath(text string) (*Path, error) {
+	// A path is like a line with one argument that no shell reads.
 	p := &Path{Template{args: [][]piece{split(text, false)}}}
 	switch {
 	case text == "":

@@ -71,7 +71,7 @@ func (t *Template) CheckSpelling(raw json.RawMessage, unset []string) error {
 	pieces := slices.Concat(t.args...)
 	for i, p := range pieces {
 		switch {
-		case p.form != named && p.form != doubtful:
+		case p.form != named && p.form != doubtful: // only these forms can remain as text
 		case len(in.find(p)) > 0:
 			appends = false
 		case p.form == named && !p.inCode && !isObjectOfJq(pieces, i):
@@ -104,7 +104,8 @@ func isObjectOfJq(pieces []piece, i int) bool {
 	return !pieces[i].inPath && slices.ContainsFunc(pieces[:i], func(p piece) bool { return jqProgram().MatchString(p.text) })
 }
 
-// hasName reports whether doubtful braces have a name with fields, or a column between spaces.
+// hasName reports whether doubtful braces have a name with fields, as in {actor.login}, or the name
+// of a column between spaces, as in { file }.
 func (in input) hasName(p piece) bool {
 	name, _ := splitCut(strings.TrimSpace(p.inner()))
 	isSpaced := strings.HasPrefix(p.inner(), " ") && len(in.matches(name)) > 0
@@ -113,7 +114,8 @@ func (in input) hasName(p piece) bool {
 
 // rightSpelling returns advice for doubtful braces that are nearly a placeholder, and otherwise "".
 func (in input) rightSpelling(p piece) string {
-	if formOf(p.inner()) != doubtful { // as in %{name}
+	// A valid name in the syntax of another program, as in %{name} of curl, is no typo.
+	if formOf(p.inner()) != doubtful {
 		return ""
 	}
 	name, how := splitCut(p.inner())
@@ -145,7 +147,8 @@ func (in input) placeholders() string {
 	return fmt.Sprintf("%.200q", "{"+strings.Join(in.columns, "}, {")+"}")
 }
 
-// isTypo reports whether two names differ only in case, or in at most two adjacent bytes.
+// isTypo reports whether two names differ only in case, or in at most two adjacent bytes. More than
+// twice as many bytes must agree as differ.
 func isTypo(a, b string) bool {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	same := 0

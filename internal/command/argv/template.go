@@ -30,8 +30,8 @@ type Template struct {
 	isClosed bool      // the input is never added as the last argument
 }
 
-// Close keeps a line without a placeholder from getting the input as its last argument. Call it
-// before any other method.
+// Close turns off the rule that a line without a placeholder gets the input as its last argument.
+// Call it before any other method.
 func (t *Template) Close() { t.isClosed = true }
 
 // piece is text, or a pair of braces that an input may replace.
@@ -94,9 +94,9 @@ func parse(args []string, t *Template) (*Template, error) {
 	return t, nil
 }
 
-// isCode reports whether an argument does not get the input, and has signs that names and paths
-// lack. Its words in braces then belong to another language, as in print(f"{x}"), $ENV{HOME} and
-// \p{L}.
+// isCode reports whether an argument is probably code: it has no {}, and it has "(", "$" or a
+// backslash, which names and paths lack. Its words in braces then belong to another language, as in
+// print(f"{x}"), $ENV{HOME} and \p{L}.
 func isCode(arg string, pieces []piece) bool {
 	return strings.ContainsAny(arg, `($\`) && !slices.ContainsFunc(pieces, func(p piece) bool { return p.form == whole })
 }
@@ -186,7 +186,7 @@ func isOtherSyntax(before, braces, after string) bool {
 // or group, as in [0-9]{3} or \d{3}, it is probably a count in a regular expression.
 func formOfNumberAfter(before string) form {
 	switch n := len(before); {
-	case n == 0:
+	case n == 0: // the braces begin the argument
 	case before[n-1] == ']', before[n-1] == ')', n > 1 && before[n-2] == '\\' && strings.IndexByte("dDsSwW.", before[n-1]) >= 0:
 		return doubtful
 	case strings.IndexByte(alphanumeric+".", before[n-1]) >= 0:
@@ -257,8 +257,8 @@ func (t *Template) Mentions(column string) bool {
 	})
 }
 
-// Program returns the first word of the line. It is empty if a placeholder or the shell may change
-// that word.
+// Program returns the first word of the line, or "" if a placeholder or the shell may change that
+// word.
 func (t *Template) Program() string {
 	first := t.args[0]
 	if first[0].form != literal {
@@ -331,7 +331,7 @@ func plainArgs(line [][]word) (args []string) {
 		}
 		var b strings.Builder
 		for _, w := range arg {
-			if b.Len() > MaxArg { // Check refuses it
+			if b.Len() > MaxArg { // Check refuses the argument, so the rest is not needed
 				break
 			}
 			if w.isValue {
@@ -386,7 +386,7 @@ type filler struct {
 	number    int64
 	absent    bool // there is no input
 	usesWhole bool // the line has {} or a part of it
-	used      bool // a word has values
+	used      bool // a placeholder has been filled
 	size      int  // bytes of the values so far
 }
 
@@ -426,8 +426,11 @@ func (f *filler) word(p piece) (w word, err error) {
 // text returns the word for braces that name no column, or an error if they must name one.
 func (f *filler) text(p piece) (word, error) {
 	switch {
-	case p.doubled && f.rightSpelling(p) != "": // the outer braces remain
+	// The user has doubled the braces of a near-placeholder, as CheckSpelling advises. The outer
+	// pair belongs to the pieces around p, so dropping the inner pair leaves one pair as text.
+	case p.doubled && f.rightSpelling(p) != "":
 		return word{text: p.inner()}, nil
+	// An input without columns goes to the line's {}, so a word in braces can only be text.
 	case p.form == doubtful, p.form == named && f.usesWhole && !f.isRow:
 		return word{text: p.text}, nil
 	}

@@ -68,8 +68,8 @@ func Read(environ []string) *Allocation {
 	return a
 }
 
-// Others returns the variables of the user and of the site, which are all that Variables omits.
-// They can have secrets.
+// Others returns the variables that Variables omits: the user's, and those set by the site, which
+// is the cluster's configuration. They can have secrets.
 func (a *Allocation) Others(host string) []string {
 	env := maps.Clone(a.env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return describesJob(name) })
@@ -97,7 +97,8 @@ func (v variables) number(name string) int {
 	return int(n)
 }
 
-// set gives variables a number, after their type if they have one.
+// set gives each named variable the number n. It keeps a type before the number: "a100:2" becomes
+// "a100:1" for n = 1.
 func (v variables) set(n int, names ...string) {
 	for _, name := range names {
 		old := v[name]
@@ -105,7 +106,7 @@ func (v variables) set(n int, names ...string) {
 	}
 }
 
-// change is like set for the variables that exist.
+// change is like set, but skips the variables that do not exist.
 func (v variables) change(n int, names ...string) {
 	for _, name := range names {
 		if v.has(name) {

@@ -33,8 +33,8 @@ func (a *Allocation) Variables(s Share) []string {
 	return env.list()
 }
 
-// divideCPUs describes the CPUs of a share, and returns how many of the tasks of the allocation fit
-// into it.
+// divideCPUs sets the variables for the CPUs of a share, and returns how many of the allocation's
+// Slurm tasks fit into the share.
 func divideCPUs(env variables, s Share, tasks int) int {
 	tasks = min(tasks, s.CPUs/max(env.number("SLURM_CPUS_PER_TASK"), 1))
 	if each := env.number("SLURM_GPUS_PER_TASK"); each > 0 && len(s.GPUs) > 0 {
@@ -47,7 +47,8 @@ func divideCPUs(env variables, s Share, tasks int) int {
 	env.change(tasks, "SLURM_NTASKS_PER_NODE")
 	// The versions of srun differ in the name that they read.
 	env.set(s.CPUs/tasks, "SLURM_CPUS_PER_TASK", "SRUN_CPUS_PER_TASK")
-	for _, name := range []string{"SLURM_CPUS_PER_GPU", "SLURM_NTASKS_PER_GPU", "SLURM_TRES_PER_TASK"} { // srun refuses them beside these
+	// srun refuses these three together with the variables set above.
+	for _, name := range []string{"SLURM_CPUS_PER_GPU", "SLURM_NTASKS_PER_GPU", "SLURM_TRES_PER_TASK"} {
 		delete(env, name)
 	}
 	return tasks
@@ -61,6 +62,7 @@ func (a *Allocation) divideMemory(env variables, s Share) {
 		mib = a.memoryMiB * int64(min(s.CPUs, a.cpus)) / int64(a.cpus)
 	}
 	switch {
+	// Slurm does not count memory, or derives it from the number of GPUs.
 	case a.memoryMiB == 0, env.has("SLURM_MEM_PER_GPU"):
 	case env.has("SLURM_MEM_PER_NODE"):
 		env.set(max(int(mib), 1), "SLURM_MEM_PER_NODE")
@@ -69,7 +71,8 @@ func (a *Allocation) divideMemory(env variables, s Share) {
 	}
 }
 
-// divideGPUs describes the GPUs of a share with some tasks.
+// divideGPUs sets the variables for the GPUs of a share, which runs the given number of Slurm
+// tasks. isPart means that the share is smaller than the allocation.
 func (a *Allocation) divideGPUs(env variables, s Share, tasks int, isPart bool) {
 	env["SLURM_JOB_GPUS"] = strings.Join(a.gpus, ",")
 	if !isPart {

@@ -42,8 +42,8 @@ func digest(entry string) string {
 // SitePath is a variable that the site has set to an absolute path for the job.
 type SitePath struct {
 	Name, Value string
-	// OfJob means that the path has the ID of the job. Otherwise nothing shows whether jobs share
-	// the path.
+	// OfJob means that the path contains the ID of the Slurm job. Otherwise nothing shows whether
+	// jobs share the path.
 	OfJob bool
 }
 

@@ -65,6 +65,7 @@ func same(a, b *api.FileID) bool {
 // checkStorage returns an error if the file systems of this machine do not suit a job whose mark it
 // has found.
 func checkStorage(h *api.Here) error {
+	// The client sets Host if only its own machine may run the job.
 	if h.Host != "" {
 		if host, _ := os.Hostname(); host != h.Host {
 			return fmt.Errorf("only workers on %s can, where the folder is read-only on a local disk, or has locks that no other machine sees", h.Host)
@@ -74,6 +75,8 @@ func checkStorage(h *api.Here) error {
 	if storageOf(h.Mark.Path) == unsharedLocks {
 		return errors.New("its file system keeps locks from other machines; mount NFS without nolock and local_lock, and Lustre with flock")
 	}
+	// The mark of a read-only folder lies elsewhere, such as in a shared home folder. Finding that
+	// mark does not prove that a folder on a local disk is the client's.
 	inside := filepath.Dir(filepath.Dir(h.Mark.Path)) == filepath.Clean(h.Folder.Path)
 	if !inside && storageOf(h.Folder.Path) == localDisk {
 		return errors.New("it has a local folder with that path")
@@ -84,8 +87,8 @@ func checkStorage(h *api.Here) error {
 // Attempt names one attempt for an input of a job.
 type Attempt struct {
 	Input  uint64 // position in the job
-	Order  uint64 // of the task; a retry has a greater one
-	Number uint32
+	Order  uint64 // sequence number of the task; a retry of the job gives a greater one
+	Number uint32 // of the attempt within its task
 }
 
 const (
@@ -116,6 +119,7 @@ func Claim(mark *os.File, a Attempt) error {
 	case !locked:
 		return ErrBusy
 	}
+	// In big-endian order, the bytes of a later attempt compare as greater.
 	var newest, own [inputBytes]byte
 	binary.BigEndian.PutUint64(own[:], a.Order)
 	binary.BigEndian.PutUint32(own[8:], a.Number)
@@ -123,6 +127,8 @@ func Claim(mark *os.File, a Attempt) error {
 	if bytes.Compare(newest[:], own[:]) > 0 {
 		return ErrSuperseded
 	}
-	_, _ = mark.WriteAt(own[:], offset) // the lock works without it, and a command may have to free a full disk
+	// A failed write is no error: the lock works anyway, and the command may be meant to free a
+	// full disk.
+	_, _ = mark.WriteAt(own[:], offset)
 	return nil
 }

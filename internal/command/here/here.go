@@ -17,8 +17,8 @@
 //
 // For the scheduler, each task requires a label, its need, that is unique to its job. Every worker
 // counts as having that label until it ends an attempt as Elsewhere, which it does if Open finds
-// another folder. A worker calls Open before each attempt. A command that starts a local farm holds
-// the jobs of earlier commands, and the nodes admit workers only after that.
+// another folder. A worker calls Open before each attempt. A command that starts a local farm first
+// puts the jobs of earlier commands on hold, and the nodes admit workers only after that.
 package here
 
 import (
@@ -41,10 +41,10 @@ const (
 	maxPath = 4095
 )
 
-// ErrSpeculation is the reason why such a job gets no second attempts.
+// ErrSpeculation is the reason why a job with --here cannot use --speculate.
 var ErrSpeculation = errors.New("use either --here or --speculate: two attempts of one input would write the same files")
 
-// Check returns an error if no worker could follow a description.
+// Check returns an error if h, the description of a client's folder, is invalid for every worker.
 func Check(h *api.Here) error {
 	for _, path := range []string{h.GetFolder().GetPath(), h.GetMark().GetPath()} {
 		if !filepath.IsAbs(path) || len(path) > maxPath {
@@ -67,7 +67,7 @@ func Need(job string, h *api.Here) string {
 	return kinds.FolderNeed(hex.EncodeToString(sum[:10]))
 }
 
-// headerBytes is the size of the part of a mark before those of the inputs.
+// headerBytes is the size of a mark's header. The bytes for the inputs follow it.
 const headerBytes = 1024
 
 // Owner states to whom a mark belongs.

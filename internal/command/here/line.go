@@ -13,11 +13,11 @@ import (
 )
 
 // Two jobs must not run the same command line in one folder at once, because both would write the
-// same files. The inputs of one job may, as replicates do. All jobs of a folder share the file
-// .gitignore beside their marks, so the locks lie in that file, far behind its end. Each line has a
-// range of bytes, and each job a byte in that range. An attempt takes a shared lock of its byte,
-// and then tests the rest of the range. Of two attempts that do so at the same time, at least one
-// finds the lock of the other.
+// same files. Several inputs of one job may have the same line, such as repetitions of an
+// experiment. All jobs of a folder share the file .gitignore beside their marks, so the locks lie
+// in that file, far behind its end. Each line has a range of bytes, and each job a byte in that
+// range. An attempt takes a shared lock of its byte, and then tests the rest of the range. Of two
+// attempts that do so at the same time, at least one finds the lock of the other.
 const (
 	lineRanges = 1 << 38
 	rangeBytes = 1 << 24
@@ -37,6 +37,7 @@ func ClaimLine(h *api.Here, w *api.Work) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Range 0 is left out, because it has the content of the file.
 	first := (1 + hashBelow(lineRanges, fmt.Sprintf("%d %q %q %q", h.Folder.Inode, w.Argv, w.Env, w.Args))) * rangeBytes
 	// The job's byte is never at an end of the range. The rest on that side would have the length
 	// 0, which means "to the end of the file" for a lock.

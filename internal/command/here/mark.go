@@ -23,8 +23,8 @@ const (
 	createTries = 3
 )
 
-// Create marks a folder for a job, and returns its description without variables. The folder must
-// be an absolute path.
+// Create marks a folder for a job, and returns the description for workers, in which the caller
+// must still set Env. The folder must be an absolute path.
 func Create(folder string, o Owner) (*api.Here, error) {
 	mark, err := createMark(folder, o)
 	inside := err == nil
@@ -55,6 +55,7 @@ func describe(folder, mark string, inside bool) (*api.Here, error) {
 		return nil, err
 	}
 	defer f.Close()
+	// Only the error matters: it shows that the file system has no locks.
 	if _, err := tryLock(f, 0, 1); err != nil {
 		return nil, err
 	}
@@ -96,8 +97,8 @@ func createMark(folder string, o Owner) (string, error) {
 }
 
 // createMarks creates the folder of the marks unless it exists. The group can add marks if it can
-// write to the folder above. Others cannot list them, so only those who know a job can open its
-// mark.
+// write to the folder above. Other users cannot list the marks, so they can open a mark only if
+// they know its name from the job.
 func createMarks(marks string) error {
 	above, err := os.Stat(filepath.Dir(marks))
 	if err != nil {

@@ -29,6 +29,7 @@ func classify(kind string, options []string) storage {
 		shares = !has("nobrl")
 	case "lustre":
 		shares = has("flock")
+	// these always share their locks
 	case "gpfs", "ceph", "gfs2", "ocfs2", "panfs", "wekafs", "fuse.glusterfs", "fuse.ceph-fuse":
 	case "beegfs", "afs", "9p", "virtiofs", "vboxsf", "pvfs2", "fuse":
 		shares = false

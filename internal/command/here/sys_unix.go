@@ -13,7 +13,8 @@ import (
 	"farm/internal/api"
 )
 
-// openSafely has the flags with which a path of a stranger cannot lead through a link, or block.
+// openSafely has the flags for a file that another user may have created: the open neither follows
+// a symbolic link in its place nor blocks on a pipe.
 const openSafely = unix.O_NOFOLLOW | unix.O_NONBLOCK | unix.O_NOCTTY
 
 // identifyByInode is like identify, without the time of creation.

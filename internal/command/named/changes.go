@@ -58,16 +58,19 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 type judge struct {
 	*Visit
 	stages  pipeline
-	began   int64 // start of the job that has computed them
-	checked int64 // the last time at which they were up to date
+	began   int64 // start of the job that has computed the results
+	checked int64 // the last time at which the results were up to date
 	ended   int64 // no input has run after this time
 }
 
 // isChange reports whether the last change of a file can have made the results stale.
 func (j *judge) isChange(name string, e *entry) bool {
 	own := j.record.Command
+	// A job in private folders reads no files here, except modules that its scripts may import.
 	isInView := j.here || j.modules.match(name)
 	isOwnOutput := j.printed[name] || (e.Printed != 0 && slices.Contains(e.Owners, own))
+	// A newer file counts too if it still exists (Stamp != 0), and lies in a named folder that is
+	// too large to follow (Wide).
 	mayBeInput := e.existedAt(j.began) || (e.Stamp != 0 && patterns(j.ledger.Steps[own].Wide).match(name))
 	switch {
 	case !isInView, !mayBeInput, isOwnOutput, e.Log, j.ignored.match(name), e.isUnchanged(j.checked, j.ended):
@@ -76,9 +79,10 @@ func (j *judge) isChange(name string, e *entry) bool {
 	case !j.declaredInUse.has(name) && j.stages.explains(e, own):
 		return false
 	// A continued job cannot run an input again, so even a named file counts, unless the command
-	// itself has written it.
+	// itself has written it. A Handmade file is one that appeared while no job ran.
 	case j.inUse.has(name):
 		return e.Handmade || e.Command != own || j.declaredInUse.has(name)
+	// The exceptions above: a named file, a product of the command, or a script.
 	case j.followed.has(name), slices.Contains(e.Readers, own), j.isOwnProduct(e), e.Script && !j.modules.match(name):
 		return false
 	}
@@ -95,7 +99,9 @@ func (v *Visit) isOwnProduct(e *entry) bool {
 	if e.Handmade || !slices.Contains(e.Owners, v.record.Command) {
 		return false
 	}
-	isSharedLog := e.Grown && e.Command != 0
+	isSharedLog := e.Grown && e.Command != 0 // Command is 0 for a change by the user
+	// Maker is the hash of the programs of the job that has created the file, or 0 if no job is
+	// known.
 	hasMadeIt := e.Maker == v.record.Programs || e.Maker == 0
 	isOwnOrRemoved := e.Command == v.record.Command || e.Stamp == 0
 	return isSharedLog || (hasMadeIt && isOwnOrRemoved)
@@ -114,8 +120,8 @@ func (j *judge) isProductOfLaterStage(e *entry) bool {
 	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !j.laterStages[c] })
 }
 
-// stages returns the commands whose products a command names, and the commands that name its
-// products, also indirectly.
+// stages returns the commands whose products the given command names, and the commands that name
+// its products, also indirectly. The Owners of a file have written it, and its Followers name it.
 func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
 	forward, backward := map[[2]commandID]bool{}, map[[2]commandID]bool{}
 	for _, e := range l.Files {
@@ -193,7 +199,8 @@ func (v *Visit) accepts(job, path string) bool {
 	return v.ignored.match(name) || (isUnchangedSince && patterns(earlier.Accepted).match(name))
 }
 
-// isUnnamedOutput reports whether the command has written a file without naming it.
+// isUnnamedOutput reports whether the command has written a file without naming it. A file to which
+// a client prints its results or messages does not count.
 func (v *Visit) isUnnamedOutput(e *entry) bool {
 	return e.Printed == 0 && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
 }
@@ -209,14 +216,14 @@ func (v *Visit) lostOutput(since int64) (first string) {
 	return first
 }
 
-// overlap divides the files that a job with another command has written last: those that the
-// present command also writes without naming them, and the number of the others.
+// overlap describes the files whose last writer is one job with another command.
 type overlap struct {
 	paths  []string // unnamed outputs of the present command
-	others int
+	others int // number of the job's other files
 }
 
-// overlaps returns the overlap of each job with another command.
+// overlaps returns, by job ID, the overlap of each job that has another command and is not in a
+// pipeline with the present one.
 func (v *Visit) overlaps() map[string]overlap {
 	found, stages := map[string]overlap{}, v.pipeline()
 	for name, e := range v.ledger.Files {

@@ -45,7 +45,8 @@ func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 			jobs = append(jobs, job.Job)
 		}
 	}
-	if last := v.ledger.Steps[v.record.Command].LastJob; last != "" && len(jobs) > 0 { // it has copies of results that can have expired
+	// The command's last job has copies of the results, even if the earlier jobs have expired.
+	if last := v.ledger.Steps[v.record.Command].LastJob; last != "" && len(jobs) > 0 {
 		jobs = append(jobs, last)
 	}
 	return jobs
@@ -81,10 +82,14 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 		v := f.job.Visit
 		e := v.ledger.Files[v.key(file.Path)]
 		if e != nil && !e.Handmade {
-			file.Appended = true // it is no script that somebody can edit during the run
+			// A job has created the file, so it is no script that somebody may edit during the run.
+			file.Appended = true
 		}
 		switch {
+		// The file lacks the output of the earlier task, or that task has no record of it. Keep the
+		// true state.
 		case !slices.Contains(c.collectors, earlier.GetJob()), i >= len(left.GetWritten()):
+		// Unsteady names a file that has changed after the run may have read it.
 		case left.Unsteady == file.Path:
 			f.doubt("runs inputs again, because %.200q has changed after their last runs had read it", file.Path)
 		case c.appended, left.Written[i]:
@@ -124,6 +129,7 @@ func firstLineBytes(path string) int64 {
 		return 0
 	}
 	defer file.Close()
-	line, _ := bufio.NewReader(io.LimitReader(file, maxHeaderBytes)).ReadBytes('\n') // the unread bytes count as rows
+	// after an error, the unread bytes count as rows
+	line, _ := bufio.NewReader(io.LimitReader(file, maxHeaderBytes)).ReadBytes('\n')
 	return int64(len(line))
 }

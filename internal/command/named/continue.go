@@ -68,12 +68,13 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 		}
 		isOutput := written && !file.Declared && left.Unsteady != file.Path
 		switch {
+		// Nothing has changed.
 		case same:
 		// The job's other inputs write this file too.
 		case !alone && (file.Appended || (written && file.Common)):
 		case isOutput:
 			f.doubtOutput(file.Path, t.Job)
-		// No other task can have made the change.
+		// The job has no other task that can have made the change.
 		case alone:
 			paths = append(paths, file.Path)
 		case written && !file.Declared && (file.Scope == api.NamedFile_PATTERN || isFolder(file.Path)):
@@ -92,6 +93,8 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 // change counts for it.
 func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool, error) {
 	c := f.common[file.Path]
+	// Finder.look narrows a common name to the scope ENTRY when it puts the hash of the folder or
+	// pattern into Content.
 	if c == nil || !file.Common || file.Scope != api.NamedFile_ENTRY {
 		return false, nil
 	}

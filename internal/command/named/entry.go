@@ -19,9 +19,9 @@ type entry struct {
 	Maker    commandID // if it is not Handmade: hash of the programs of the job that has created it
 	Script   bool      // a command runs it
 
-	Printer commandID // command whose client writes its results or messages there
+	Printer commandID // command whose client prints its results or messages to the file
 	Printed int64     // time until which that client can do so
-	Log     bool      // it gets the messages
+	Log     bool // the file gets the client's messages, its standard error
 
 	// The last change.
 	Changed int64
@@ -69,8 +69,8 @@ func (e *entry) existedAt(at int64) bool {
 	return e.Seen <= at && (len(past) == 0 || past[0].Sum != absentSum)
 }
 
-// isUnchanged reports whether the file has had its present content at a time, and from then on
-// until an end, which can be 0.
+// isUnchanged reports whether the file has had its present content during the whole interval
+// between two times. If the end of the interval is 0, only its start counts.
 func (e *entry) isUnchanged(from, until int64) bool {
 	for _, past := range e.since(from) {
 		if past.Sum != e.Sum || past.Sum == unknownSum {
@@ -90,8 +90,8 @@ type version struct {
 	grown       bool
 }
 
-// change records that a file has become the version to, at a time and through a job. by is zero for
-// a change by the user.
+// change records a new version of the file, the time of the change, and the job that has made it.
+// The visitRecord is zero for a change by the user.
 func (e *entry) change(to version, at int64, by visitRecord) {
 	if last := len(e.Past) - 1; last >= 0 && e.Past[last].Sum == e.Sum {
 		e.Past[last].Until = at
@@ -112,7 +112,8 @@ func (e *entry) change(to version, at int64, by visitRecord) {
 	}
 }
 
-// with moves or appends a command to the end of a list, and keeps the last maxCommands elements.
+// withCommand moves or appends a command to the end of a list, and keeps the last maxCommands
+// elements.
 func withCommand(list []commandID, c commandID) []commandID {
 	list = append(slices.DeleteFunc(list, func(other commandID) bool { return other == c }), c)
 	return list[max(len(list)-maxCommands, 0):]
@@ -154,9 +155,11 @@ func (r *contentReader) read(name string, info os.FileInfo, old *entry) (sum uin
 	}
 	defer f.Close()
 	hash := crc64.New(crc64.MakeTable(crc64.ECMA))
-	_, _ = io.WriteString(hash, "file") // an empty file must not get a special value; a hash has no errors
+	// The prefix keeps an empty file from getting unknownSum, which is 0. A hash has no errors.
+	_, _ = io.WriteString(hash, "file")
 	// Hash the old length first: if that gives the old hash, the file has only been appended to.
 	start, _ := io.CopyBuffer(hash, io.LimitReader(f, min(old.Size, info.Size())), r.buffer)
+	// Without an old hash (unknownSum or absentSum), assume that the start is unchanged.
 	hasOldStart := old.Sum <= absentSum || hash.Sum64() == old.Sum
 	rest, _ := io.CopyBuffer(hash, io.LimitReader(f, info.Size()-start), r.buffer)
 	if start+rest != info.Size() { // this covers the errors

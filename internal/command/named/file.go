@@ -29,6 +29,7 @@ func fileState(path string, info fs.FileInfo) uint64 {
 	facts := fmt.Sprintln(info.Size(), uint32(info.Mode()), info.ModTime().UnixNano(), inode, changed)
 	sum := sha256.New()
 	_, _ = io.WriteString(sum, facts) // a hash has no errors
+	// A fraction of a second shows that the file system has precise times.
 	if changed%int64(time.Second) != 0 || info.Size() > maxCoarseBytes {
 		return shortSum(sum)
 	}

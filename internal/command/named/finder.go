@@ -85,7 +85,8 @@ func NewFinder(job Job) *Finder {
 	return f
 }
 
-// privateFolder stands for a folder that each run has for itself. The paths below it do not count.
+// privateFolder stands for a folder that each run has for itself. It lies in /dev, so nameList.add
+// drops the paths below it.
 const privateFolder = "/dev/null"
 
 // variablesOf returns the variables of the commands, as far as they can be parts of names.
@@ -105,7 +106,7 @@ func variablesOf(job Job) map[string]string {
 // lookOnce scans a common folder or pattern and sets c.content, unless that has been done.
 func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err error) {
 	switch {
-	case c.looked, c.scope == api.NamedFile_ENTRY:
+	case c.looked, c.scope == api.NamedFile_ENTRY: // an ENTRY has nothing to scan
 	case c.declared:
 		c.content, err = view{}.state(ctx, path, c.scope, maxDeclaredEntries)
 	case c.scope == api.NamedFile_PATTERN:
@@ -204,6 +205,7 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 		return nil
 	}
 	w := s.Work
+	// The hash has no states, because the scheduler compares those separately.
 	w.Declared = digest(files, false)
 	w.Named, w.Host, s.ReuseJob = files, f.host, f.journal.earlierJob()
 	if f.job.Here {
@@ -213,8 +215,8 @@ func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, decla
 }
 
 // addOwnFolders adds the whole tree of each folder that only this input enters, as with "cd {} &&
-// make". It leaves out a folder above the input, as with "cd {//}", because other inputs use that
-// folder too.
+// make". It leaves out a folder above the input, as with "cd {//}", which enters the input's parent
+// folder, because other inputs use that folder too.
 func (f *Finder) addOwnFolders(list *nameList, words shell.Words, input []byte) {
 	for _, w := range words.Known {
 		if w.Use != shell.Entered || filepath.Base(w.Text) == ".." {
@@ -252,6 +254,7 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 			return err
 		}
 	}
+	// isWhole means that a change of any file below the path makes the input run again.
 	isWhole := file.Scope == api.NamedFile_TREE
 	switch {
 	// The client has scanned the name once for all inputs, so workers need not.

@@ -38,7 +38,7 @@ func HideValues(w *api.Work) {
 	for _, file := range w.Named {
 		isWithinPiece := func(piece string) bool { return piece != file.Path && strings.Contains(piece, file.Path) }
 		switch replaced := inMissing.Replace(file.Path); {
-		case strings.Contains(line, file.Path): // the reader sees the command line
+		case strings.Contains(line, file.Path): // nothing to hide: the reader sees the command line
 		case file.State != shortSum(sha256.New()): // not the state of a missing file, which is the empty hash
 			file.Path = inExisting.Replace(file.Path)
 		case strings.Contains(replaced, hiddenPath), slices.ContainsFunc(pieces, isWithinPiece):

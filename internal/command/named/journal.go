@@ -86,8 +86,8 @@ func (j *journal) earlierJob() string {
 	return ""
 }
 
-// changedByOthers reports whether a folder has changed since the record of the present job, and the
-// job cannot have done that.
+// changedByOthers reports whether a folder has changed since an earlier client of the same job
+// recorded it, and the job cannot have made that change: it was complete, or had not written there.
 func (j *journal) changedByOthers(path string) bool {
 	last, found := j.last.Folders[path]
 	if !found || j.last.Job != j.next.Job || last.End == j.next.Folders[path].Start {

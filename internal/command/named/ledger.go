@@ -83,7 +83,7 @@ func lockLedger() (unlock func()) {
 		return func() {}
 	}
 	_ = disk.AwaitLock(f, 2*surveyTime) // a stopped client must not stop the others
-	return func() { _ = f.Close() }     // it has no content
+	return func() { _ = f.Close() } // the lock file has no content to lose
 }
 
 // readLedger returns the ledger of the current folder, or an empty one.
@@ -143,7 +143,7 @@ func (l *ledger) put(job visitRecord) {
 func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
 	for _, job := range slices.Backward(l.Visits) {
 		switch {
-		case !job.ranAt(at):
+		case !job.ranAt(at): // no candidate
 		case maker == 0 || job.Programs == maker:
 			return job
 		case found.Job == "":
@@ -204,12 +204,14 @@ func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) 
 		// The change is a client's printing of results or messages.
 		case stamp <= e.Printed:
 			by = visitRecord{Command: e.Printer}
-		case listed == 0 && e.Changed == 0: // it can have been there for ever
+		// No look has listed the file's folder before, so the file can be of any age.
+		case listed == 0 && e.Changed == 0:
 			e.Seen = 0
 			if by.Job == "" {
 				by = guess(at)
 			}
 		}
+		// The file is new, or has come back after a removal.
 		if e.Stamp == 0 {
 			e.Handmade, e.Maker = by.Command == 0, by.Programs
 		}
@@ -238,6 +240,7 @@ func (l *ledger) updateRemoved(s *survey, now int64) {
 		if e.Stamp == 0 || s.files[name] != nil {
 			continue
 		}
+		// The look has ended before it reached this file.
 		if !s.complete && !s.folders[path.Dir(name)] && !slices.Contains(s.asked, name) {
 			continue
 		}

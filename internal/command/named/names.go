@@ -197,8 +197,8 @@ func exists(name string) bool {
 // maxListedFolders is the number of folders whose entries a programFinder remembers.
 const maxListedFolders = 256
 
-// programFinder has the entries of the folders in search paths, so that a word costs no calls of
-// the system.
+// programFinder has the entries of the folders in search paths, so that looking up a word needs no
+// system calls.
 type programFinder map[string]map[string]bool
 
 // find returns the files with a name in a search path, up to the first executable one. A shell can
@@ -224,6 +224,7 @@ func (p programFinder) find(name, searchPath string) (files []string) {
 	return files
 }
 
+// mayHave reports false only if the listing of a folder is known, and lacks the name.
 func (p programFinder) mayHave(folder, name string) bool {
 	names, listed := p[folder]
 	if !listed && len(p) < maxListedFolders {

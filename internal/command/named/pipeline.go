@@ -63,6 +63,7 @@ func (p pipeline) explains(e *entry, own commandID) bool {
 		return false
 	}
 	isMember := func(c commandID) bool { return c == own || p.all[c] }
+	// Stamp is 0 for a removed file, and Owners are the commands that have written the file.
 	isRemovedProduct := e.Stamp == 0 && slices.ContainsFunc(e.Owners, isMember)
 	isProduct := !e.Handmade && (isMember(e.Command) || isRemovedProduct)
 	return isProduct || slices.ContainsFunc(e.Followers, func(c commandID) bool { return p.earlier[c] })
@@ -86,6 +87,8 @@ func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 			continue
 		}
 		for name, e := range v.ledger.Files {
+			// The file gets no client's output, was not just appended to, and is not named by the
+			// command.
 			isUnnamed := e.Printed == 0 && !e.Grown && !slices.Contains(e.Followers, v.record.Command) && !v.ignored.match(name)
 			if isUnnamed && rival.ranAt(e.Changed) && (path == "" || name < path) && slices.ContainsFunc(own, e.changedDuring) {
 				path = name

@@ -125,18 +125,20 @@ func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) boo
 	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
 }
 
-// isUnsteady is for a name that has changed during the run. It reports whether the command may have
-// read the earlier content, as when a script is edited meanwhile. The state after the run then does
+// isUnsteady reports whether the command may have read the earlier content of a name that has
+// changed during the run, as when a script is edited meanwhile. The state after the run then does
 // not prove that the result is up to date.
 func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
 	wasDeclaredFile := name.Declared && wasFile
+	// Appended means that the line opens the file with >>, which keeps its earlier content.
 	appendsAlone := name.Appended && !name.Common
 	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true
 	}
 	isMadeByJob := name.Common && wasFile && name.State == shortSum(sha256.New()) // the empty hash: the client has found no file
-	if name.Appended || isMadeByJob {                                             // it collects the outputs of all inputs, so another run would add to it twice
+	// The file collects the outputs of all inputs, so another run would add its output twice.
+	if name.Appended || isMadeByJob {
 		return false
 	}
 	for file, old := range before.files {

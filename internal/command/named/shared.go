@@ -9,11 +9,11 @@ import (
 	"farm/internal/api"
 )
 
-// The client looks at the files of an input when it submits it. An earlier input of the same job
-// can still change them then, as in a chain of steps with -j 1. So the client looks again at the
-// end of the job.
+// The client records the state of an input's files when it submits that input, in Finder.Describe.
+// An earlier input of the same job can still change these files afterwards, as in a chain of steps
+// with -j 1. So the client checks their states again at the end of the job.
 
-// firstSight is the state of a path when the client has described the first input that names it.
+// firstSight is the state that a path had when the client submitted the first input that names it.
 type firstSight struct {
 	state  uint64
 	shared bool // a further input names it
@@ -27,6 +27,7 @@ func (f *Finder) recordSights(files []*api.NamedFile) {
 	for _, file := range files {
 		first, known := f.sights[file.Path]
 		switch {
+		// All inputs append to this file with >>, so its changes are expected.
 		case file.Appended && file.Common:
 		case known:
 			first.shared = true
@@ -38,7 +39,7 @@ func (f *Finder) recordSights(files []*api.NamedFile) {
 }
 
 // ChangedMeanwhile returns the path of a file that several inputs of a job with Job.Reuse name, and
-// that has changed since the first of them was described. It returns "" if there is none.
+// that has changed since the first of these inputs was submitted. It returns "" if there is none.
 func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -185,7 +185,8 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 	case w.isHidden(folder):
 		return nil
 	}
-	isRecursive := parts[0] == "**" && len(parts) > 1 // at the end, it matches whole folders anyway
+	// A final "**" needs no recursion here, because add includes the whole tree of each match.
+	isRecursive := parts[0] == "**" && len(parts) > 1
 	if isRecursive {
 		if err := w.addMatches(folder, name, parts[1:]); err != nil {
 			return err
@@ -196,7 +197,7 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 		if !matches(parts[0], e.Name()) || belongsToTool(folder, e) {
 			continue
 		}
-		if len(parts) > 1 {
+		if len(parts) > 1 { // add counts the matches of the last part
 			w.remaining--
 		}
 		if w.remaining < 0 {

@@ -46,6 +46,7 @@ func pipedFiles(stream *os.File) (paths []string) {
 		descriptors, _ := os.ReadDir(folder) // the process may have ended
 		for _, d := range descriptors {
 			target, _ := os.Readlink(filepath.Join(folder, d.Name()))
+			// In /proc, the link has the owner's write bit if the descriptor is open for writing.
 			if info, err := d.Info(); err == nil && info.Mode()&0o200 != 0 && filepath.IsAbs(target) {
 				paths = append(paths, target)
 			}

@@ -69,7 +69,7 @@ func (s *survey) walk(ctx context.Context) bool {
 	root := realPath(".")
 	// Skip farm's own cache, which has the ledger.
 	entered := map[string]bool{realPath(filepath.Dir(ledgerCache().Path(""))): true}
-	delete(entered, root) // the user has no cache
+	delete(entered, root) // without a cache, the line above has marked the root
 	for queue := []string{"."}; len(queue) > 0; queue = queue[1:] {
 		folder, target := queue[0], realPath(queue[0])
 		// Skip the links to a folder inside the root, which the walk reaches anyway, or above it.

@@ -90,7 +90,7 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 	v := &Visit{here: job.Here, glance: !job.Here || (!job.Reuse && len(job.Earlier) == 0), earlier: job.Earlier, root: realPath("."),
 		followed: pathSet{}, inputs: pathSet{}, scripts: pathSet{}, inUse: pathSet{}, declaredInUse: pathSet{}, printed: pathSet{}, logs: pathSet{}}
 	v.appended, v.ignored, v.modules = v.keys(appended), v.keys(job.Ignored), v.keys(modules)
-	if job.Here { // the look finds those in the folder anyway
+	if job.Here { // the look finds the modules inside the folder anyway
 		v.modules = slices.DeleteFunc(v.modules, filepath.IsLocal)
 	}
 	v.followScripts(words)
@@ -175,10 +175,12 @@ func (v *Visit) catchUp(find func(id string) *api.Job) {
 			continue
 		}
 		job := find(other.Job)
+		// The farm no longer has the job, or another job has taken its ID.
 		if job.GetCreated() != other.Created {
 			other.Open = false
 			continue
 		}
+		// A "held" job starts no tasks.
 		isRunning := job.Succeeded+job.Failed < job.Total && job.Attendance != "held"
 		if isRunning || other.End == 0 || other.Progress != progressOf(job) {
 			other.End, other.Inputs = cmp.Or(job.Finished, v.record.Start), int(job.Inputs)
@@ -211,7 +213,8 @@ func (v *Visit) Begin(job *api.Job) {
 	v.ledger.write()
 }
 
-// reread takes over what other jobs have recorded meanwhile, unless the user has no cache.
+// reread reads the ledger again if another client has written it. It keeps the ledger in memory if
+// the stored one has no jobs, as for a user without a cache folder.
 func (v *Visit) reread() {
 	if v.ledger.isLatest() {
 		return
@@ -307,6 +310,7 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 	v.ledger.put(v.record)
 	v.update(s, now)
 	v.markFiles()
+	// The job has reused all its results. End == Start marks it as idle: it has written nothing.
 	if !computes && !v.record.Open {
 		v.record.End = v.record.Start
 		v.ledger.put(v.record)

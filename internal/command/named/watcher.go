@@ -10,9 +10,10 @@ import (
 // few as 8,192 watches.
 const maxWaiting = 2048
 
-// Watcher reports whether a file was read before it was written. An output that a command replaces
-// was not, unlike a script that somebody edits during the run. All runs of a worker share a
-// Watcher, because a user can have only few notifiers.
+// Watcher reports whether a file was read before it was written. That tells an output, which a
+// command replaces without reading it, from a script that somebody edits during the run. All runs
+// of a worker share a Watcher, because a user can have only a few notifiers, which are instances of
+// inotify.
 //
 // Its zero value is ready, and it is safe for concurrent use.
 type Watcher struct {

@@ -35,6 +35,7 @@ func (r *appendReader) read(script string) {
 		case *syntax.Redirect:
 			name := path.Clean(fixedText(n.Word))
 			appends := n.Op == syntax.AppOut || n.Op == syntax.AppAll
+			// "." is what path.Clean makes of an unknown name
 			if appends && name != "." && !r.named[name] {
 				r.paths = append(r.paths, name)
 			}
@@ -58,7 +59,7 @@ func (r *appendReader) readCall(call *syntax.CallExpr) {
 		r.hasMoved = true
 	case "sh", "bash":
 		for i := 1; i+1 < len(words) && strings.HasPrefix(words[i], "-"); i++ {
-			if strings.HasSuffix(words[i], "c") {
+			if strings.HasSuffix(words[i], "c") { // as in -c or -ec
 				r.read(words[i+1])
 			}
 		}

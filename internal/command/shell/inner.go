@@ -50,7 +50,7 @@ func shellOptions(args []string, i int) (letters string, next int) {
 			letters += "l"
 		case arg == "--rcfile", arg == "--init-file":
 			i++
-		case strings.HasPrefix(arg, "--"):
+		case strings.HasPrefix(arg, "--"): // other long options take no value
 		case isOption(arg), strings.HasPrefix(arg, "+"):
 			letters += arg
 			i += strings.Count(arg, "o") + strings.Count(arg, "O") // as in -o pipefail
@@ -164,6 +164,7 @@ func (n nesting) quote(values []argv.Value) (quoted []argv.Value, err error) {
 // quote returns the texts of a value with the quotes that its place in an inner script needs.
 func (p place) quote(v argv.Value) ([]string, error) {
 	all := strings.Join(v.Texts, " ")
+	// joins means that the value could merge with the syntax around it, as in $name{}.
 	p.joins = p.joins || p.mayEndDocument(all)
 	// A value without special characters is safe even in a place where quotes would not help.
 	isInert := !p.joins && !slices.ContainsFunc(v.Texts, needsQuotes)
@@ -172,7 +173,7 @@ func (p place) quote(v argv.Value) ([]string, error) {
 		return v.Texts, nil
 	case err != nil:
 		return nil, err
-	case len(all) > argv.MaxArg: // each script can quadruple it
+	case len(all) > argv.MaxArg: // the quotes for each nested script can quadruple the length
 		return nil, fmt.Errorf("the value of %s is %w: the limit is %d bytes; pass large data in a file", v.Placeholder, argv.ErrLimit, argv.MaxArg)
 	case p.documentEnd != "" && strings.Contains(all, "\n"):
 		return nil, p.refuse(v, "in a here-document, because the value has several lines"+useVariable)

@@ -56,6 +56,7 @@ func withMarks(texts []string) (string, error) {
 
 func (l *language) compile(texts []string) (*compiled, error) {
 	c := &compiled{texts: texts, guarded: texts, inner: make(nesting, len(texts)-1)}
+	// A script for /bin/sh without values needs no change.
 	if !l.isBash && len(texts) == 1 {
 		return c, nil
 	}
@@ -114,7 +115,10 @@ func (l *language) Args(texts []string, values []argv.Value) ([]string, error) {
 	var passed []string
 	var start strings.Builder
 	body := c.join(c.guarded, values, func(value string, p place) string {
-		if p.portable && !strings.ContainsFunc(value, unicode.IsControl) { // bash drops or misreads these in some places
+		// A portable place is in a function that another bash may run, so the value goes there as
+		// quoted text. bash drops or misreads control characters in some places, so a value with
+		// one goes into an exported variable instead.
+		if p.portable && !strings.ContainsFunc(value, unicode.IsControl) {
 			return p.quoting.constant(value)
 		}
 		passed = append(passed, value)
@@ -153,7 +157,9 @@ func (c *compiled) join(texts []string, values []argv.Value, write func(value st
 	for i, v := range values {
 		b.WriteString(texts[i])
 		p, parts := c.places[i], v.Texts
-		if !p.inList && (p.isBash || p.quoting == unquoted) { // between quotes, both forms are one word
+		// The values of a row become several words only in a list, such as the arguments of a
+		// command. Between quotes, they form one word whether or not they are joined here.
+		if !p.inList && (p.isBash || p.quoting == unquoted) {
 			parts = []string{strings.Join(parts, " ")}
 		}
 		for j, part := range parts {
@@ -202,7 +208,8 @@ func (q quoting) literal(value string) string {
 	}
 }
 
-// nothing is an expansion that gives an empty text. Before a value, it ends the name of a variable.
+// emptyExpansion is an expansion that gives an empty text. Before a value, it ends the name of a
+// variable.
 const emptyExpansion = "${0:+}"
 
 // constant is like literal, but the value never joins the text around it to a name, or to the end

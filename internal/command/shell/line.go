@@ -80,8 +80,8 @@ func assigns(code, name string) bool {
 }
 
 // Exported returns the variables of this process that the scripts in a line read, and that can only
-// come from their environment. It leaves out those of Env, and those with a default, as in
-// ${MODE:-fast}.
+// come from their environment. It leaves out the variables in l.Env, and those with a default, as
+// in ${MODE:-fast}.
 func (l Line) Exported() []string {
 	args := l.unchanged()
 	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }

@@ -82,6 +82,7 @@ func hasBraceExpansion(w *syntax.Word) bool {
 }
 
 func onlyBashRedirect(r *syntax.Redirect) string {
+	// >&2 is portable, but >&file is not.
 	toFile := r.Op == syntax.DplOut && strings.Trim(r.Word.Lit(), "0123456789-") != ""
 	return when(toFile || r.Op == syntax.RdrAll || r.Op == syntax.AppAll || r.Op == syntax.WordHdoc, r.Op.String())
 }

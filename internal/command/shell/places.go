@@ -20,7 +20,8 @@ type place struct {
 	isBash    bool
 	inList    bool   // the values of a row become several words
 	number    bool   // the shell evaluates the value, so it must be a whole number
-	inCommand bool   // it evaluates only the output of a command with the value, as in $(($(wc -l <{}) + 1))
+	// The value is in a command whose output the shell evaluates, as in $(($(wc -l <{}) + 1)).
+	inCommand bool
 	hasBase   bool   // it follows a base such as 10#
 	portable  bool   // it is in a function that another shell may run, as after export -f
 	refusal   string // not empty if no quotes can protect a value here: describes the place for the error
@@ -80,6 +81,7 @@ func locate(script string, file *syntax.File, isBash bool) map[int]place {
 		portable = portableParts(script, file)
 	}
 	var path []syntax.Node
+	// path has the nodes from the root to the present one. Walk passes nil when it leaves a node.
 	syntax.Walk(file, func(node syntax.Node) bool {
 		var text string
 		switch n := node.(type) {
@@ -143,7 +145,7 @@ func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 	}
 	withoutDollar, dollar := strings.CutSuffix(before, "$")
 	switch {
-	case p.quoting == inSingle:
+	case p.quoting == inSingle: // backslashes and dollar signs are text here
 	case argv.EndsInEscape(before), p.quoting == inDollarSingle && strings.HasSuffix(before, `\c`):
 		p.refusal = "after a backslash"
 	case p.quoting != inDollarSingle && dollar && !argv.EndsInEscape(withoutDollar):
@@ -254,7 +256,7 @@ func refusalInRedirect(r *syntax.Redirect, child syntax.Node) string {
 	switch {
 	case r.Op == syntax.DplOut || r.Op == syntax.DplIn: // bash expands the word a second time
 		return "after " + r.Op.String() + "; write >FILE 2>&1 to send both streams to a file"
-	case r.Op != syntax.Hdoc && r.Op != syntax.DashHdoc:
+	case r.Op != syntax.Hdoc && r.Op != syntax.DashHdoc: // quotes protect the name of a file
 	case child != r.Hdoc:
 		return "as the end of a here-document"
 	case r.Word.Lit() == "" || strings.Contains(r.Word.Lit(), `\`):
@@ -266,6 +268,7 @@ func refusalInRedirect(r *syntax.Redirect, child syntax.Node) string {
 func refusalInDeclaration(d *syntax.DeclClause, child syntax.Node) string {
 	switch a, ok := child.(*syntax.Assign); {
 	case !ok:
+	// A Naked argument has no "=". With -n, the value is the name of another variable.
 	case a.Naked, d.Variant.Value != "export" && hasOption(d, "n"):
 		return asName
 	case a.Array == nil && hasOption(d, "aA"):

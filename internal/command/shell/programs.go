@@ -54,8 +54,9 @@ func programIn(args []string) int {
 	for i, arg := range args {
 		option := i > 0 && (arg == "" || strings.IndexByte("-0123456789", arg[0]) >= 0 || strings.Contains(arg, "="))
 		switch {
+		// Skip the words that can stand before the program, as in "nice -n 5 prog".
 		case option, slices.Contains(starters, path.Base(arg)) && !IsRelative(arg), arg == ".", arg == "source":
-		case arg == "":
+		case arg == "": // only a run can tell the program
 			return -1
 		default:
 			return i

@@ -42,6 +42,7 @@ var placeholders = sync.OnceValue(func() *regexp.Regexp { return regexp.MustComp
 // bash cannot read.
 func parseTemplate(script string) *syntax.File {
 	file, err := parse(placeholders().ReplaceAllStringFunc(script, func(braces string) string {
+		// ${name} is a variable of the shell, and no placeholder.
 		if braces[0] == '$' {
 			return braces
 		}

@@ -100,6 +100,7 @@ func (s *scope) visit(node syntax.Node) bool {
 		return n.Value == nil
 	case *syntax.DeclClause:
 		for _, a := range n.Args {
+			// "local x" declares a variable without a value, whereas "export x" only passes one on.
 			if a.Naked && a.Name != nil && n.Variant.Value != "export" {
 				s.define(a.Name.Value)
 			}
@@ -139,7 +140,7 @@ func (s *scope) operands(list ...syntax.ArithmExpr) {
 // must go on into the expansion, which it skips for a default.
 func (s *scope) parameter(p *syntax.ParamExp) bool {
 	switch {
-	case p.Param == nil, p.Names != 0:
+	case p.Param == nil, p.Names != 0: // no single variable, as in ${!prefix*}
 	case p.Exp != nil && strings.ContainsAny(p.Exp.Op.String(), "-=+?"): // the script expects that the variable can be missing
 		s.define(p.Param.Value)
 		return false

@@ -70,6 +70,7 @@ func ReadWords(script string, variables map[string]string) (words Words) {
 		r.values[name] = textVariable(value)
 	}
 	r.config = &expansion.Config{Env: r, CmdSubst: r.substitute, ReadDir2: r.recordGlob,
+		// as bash names it
 		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "/dev/fd/63", nil }}
 	r.script(script)
 	return r.words
@@ -87,8 +88,8 @@ type wordReader struct {
 	steps     int  // expanded words
 	certain   bool // the present statement runs exactly once
 
-	// The expansion of a word sets these fields: it has needed a value that only a run can tell,
-	// and it has tried to match files.
+	// The expansion of a word sets unsure if it needs a value that only a run can tell, and globbed
+	// if it tries to match files.
 	unsure, globbed bool
 }
 
@@ -301,6 +302,7 @@ func (r *wordReader) call(words []*syntax.Word) {
 			r.values[arg.Text] = expansion.Variable{}
 		}
 	case "shift", "set":
+		// The positional parameters change, so they are unknown from here on.
 		if name == "shift" || slices.Contains(textsOf(rest), "--") {
 			r.setParameters(nil)
 		}
@@ -374,6 +376,7 @@ func (r *wordReader) changeFolder(args []Word) {
 		args = []Word{{Text: r.values["HOME"].Str, Folders: r.folders}}
 	}
 	target := args[len(args)-1]
+	// The target is unknown, or is the previous folder, which r.folders has already.
 	if target.Text == "" || target.Text == "-" {
 		return
 	}

@@ -78,6 +78,7 @@ func search(pattern string, skipped func(error)) []string {
 		slices.Sort(next)
 		paths = slices.Compact(next)
 	}
+	// A pattern with wildcards selects only paths that exist.
 	return slices.DeleteFunc(paths, func(path string) bool {
 		_, err := os.Lstat(path)
 		if anyWild && err != nil && !isAbsent(err) {

@@ -25,7 +25,7 @@ type Axis struct {
 
 // span is one text, or a range of numbers.
 type span struct {
-	end  int64 // number of the values of the axis up to the end of this span
+	end  int64 // the position in the axis after the span's last value
 	text string
 
 	// A range counts in units of 10^-places: 0..1..0.25 has first 0, step 25 and places 2.
@@ -104,6 +104,7 @@ func cutValue(list string) (value string, quoted bool, rest string, err error) {
 		if !closed {
 			return "", true, "", errors.New("has a quotation mark that is never closed")
 		}
+		// A second quotation mark makes a doubled one, which is a part of the text.
 		rest, closed = strings.CutPrefix(after, `"`)
 		if !closed {
 			break
@@ -128,8 +129,8 @@ var dashRange = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(\d+(?:\.\d+)?) ?[-–] ?(\d+(?:\.\d+)?)(?::([1-9]\d*))?(?:%\d+)?$`)
 })
 
-// refuseDashRange returns an error for a value that looks like a range with a dash. Months such as
-// 2024-01 and 01-2024 do not, and neither does the version 5.4-10.
+// refuseDashRange returns an error for a value that looks like a range with a dash. It accepts
+// months such as 2024-01 and 01-2024, and versions such as 5.4-10.
 func (a *Axis) refuseDashRange(value string) error {
 	m := dashRange().FindStringSubmatch(value)
 	if m == nil {

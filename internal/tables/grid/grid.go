@@ -56,6 +56,7 @@ func New(axes []*Axis, o Options) (*Grid, error) {
 	}
 	g.Columns.SetDurationUnit(o.DurationUnit)
 	for i, a := range axes {
+		// A few values of each axis are enough to show whether all fit.
 		for position := range a.samples {
 			if _, err := g.value(i, position); err != nil {
 				return nil, err

@@ -31,8 +31,9 @@ func (a *Array) String() string {
 // dimension of a list stays a slice, so that the type of a list does not depend on its length.
 func endsInArray(shape []int) bool { return len(shape) > 1 && shape[len(shape)-1] <= maxFixedLength }
 
-// memoryFor returns the bytes that the Go value of an array takes. A float cannot overflow,
-// whatever a header claims. A row without elements counts as a byte, because it still takes time.
+// memoryFor returns the bytes that the Go value of an array takes. The result is a float, so that
+// it cannot overflow, whatever a header claims. A row without elements counts as a byte, because it
+// still takes time.
 func memoryFor(elem reflect.Type, shape []int) float64 {
 	const sliceBytes = float64(unsafe.Sizeof([]byte(nil)))
 	size := float64(elem.Size())

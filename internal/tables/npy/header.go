@@ -39,6 +39,7 @@ func readHeader(r io.Reader) (*header, error) {
 	}
 	var length [4]byte
 	field := length[:]
+	// The length of the header has two bytes in version 1, and four in the later ones.
 	if major == 1 {
 		field = length[:2]
 	}
@@ -127,7 +128,7 @@ func headerOf(elem reflect.Type, shape []int, size int) []byte {
 	const prefixBytes, growthDigits, alignment = len(Signature) + 4, 21, 64
 	order := nativeOrder()
 	if elem.Size() == 1 {
-		order = "|"
+		order = "|" // NumPy's sign for a type without a byte order
 	}
 	text := fmt.Sprintf("{'descr': '%s%s', 'fortran_order': False, 'shape': %s, }", order, codeOf(elem), shapeText(shape))
 	if size == 0 {

@@ -34,7 +34,7 @@ func Read(r io.Reader, limit int64) (*Array, error) {
 	switch n, err := io.ReadFull(r, make([]byte, 1)); {
 	case n > 0:
 		return nil, invalid("more data follows its array of the shape %s; save each array to a file of its own", shapeText(h.shape))
-	case err != io.EOF: // a decompressor wraps this error if its stream is cut
+	case err != io.EOF: // not errors.Is: a decompressor's error for a cut stream can wrap io.EOF
 		return nil, err
 	}
 	h.toNative(list, data)
@@ -58,7 +58,7 @@ func (h *header) toNative(list reflect.Value, data []byte) {
 	if h.isSwapped {
 		word := h.size
 		if letterOf(h.elem.Kind()) == 'c' {
-			word /= 2 // each part has its own byte order
+			word /= 2 // the real and the imaginary part are swapped separately
 		}
 		swapBytes(data, word)
 	}

@@ -8,8 +8,9 @@ import (
 )
 
 // commonTypes returns the candidates for the one element type of an array that got numbers of
-// different types, the best first. No candidate is smaller than a type in runs, so the elements can
-// be converted in place, from the end of the file.
+// different types, the best first. No candidate is smaller than a type in runs, which are the
+// stretches of elements with one type, so the elements can be converted in place, from the end of
+// the file.
 func commonTypes(runs []run) []reflect.Type {
 	has := func(letter byte) bool {
 		return slices.ContainsFunc(runs, func(r run) bool { return letterOf(r.elem.Kind()) == letter })

@@ -25,7 +25,7 @@ type Writer struct {
 	out  *bufio.Writer // nil before the first element
 
 	shape []int // the first dimension grows; the first list at each deeper level decides the others
-	index []int // of the part that is being written, within the present value
+	index []int // position of the part that is being written, for error messages
 	runs  []run // all elements so far
 	start int   // the offset of the first element
 
@@ -170,6 +170,7 @@ func isFlat(t reflect.Type) bool {
 
 // flatElements writes the memory of a list whose elements are flat.
 func (w *Writer) flatElements(list reflect.Value, depth int) error {
+	// memoryOf needs a slice.
 	if list.Kind() == reflect.Array {
 		array := list
 		list = makeList(array.Type().Elem(), array.Len())
@@ -198,7 +199,7 @@ func (w *Writer) write(elem reflect.Type, memory []byte, depth int) error {
 		w.runs = []run{{elem: elem}}
 	}
 	switch last := w.runs[len(w.runs)-1].elem; {
-	case last == elem, codeOf(last) == codeOf(elem):
+	case last == elem, codeOf(last) == codeOf(elem): // the last run goes on
 	case last.Kind() == reflect.Bool, elem.Kind() == reflect.Bool:
 		return invalid("%s is of the type %s, but earlier ones are of %s, and booleans and numbers share no array", w.place(), elem, last)
 	default:
@@ -231,7 +232,8 @@ func (w *Writer) Finish() (size int64, err error) {
 }
 
 // completeEmpty adds the dimensions that only the type of an array without elements shows, and
-// returns the type of its elements. Where no type says more, that is float64, as in NumPy.
+// returns the type of its elements. If no empty list has shown a type, that is float64, as in
+// NumPy.
 func (w *Writer) completeEmpty() (reflect.Type, error) {
 	if w.emptyElem == nil {
 		w.grow(0)

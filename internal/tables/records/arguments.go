@@ -12,6 +12,7 @@ func (b *tableReader) nameArguments() {
 	taken := map[string]bool{}
 	var others []*column
 	for i := range b.columns {
+		// A column without a type belongs to no parameter.
 		if col := &b.columns[i]; col.typ == nil && !col.unnamed {
 			others = append(others, col)
 		}
@@ -40,8 +41,9 @@ func (b *tableReader) nameArguments() {
 	b.namesArguments = true
 }
 
-// Arguments is the inverse of NameArguments. It returns the list of arguments in an object, which
-// can have further keys, and reports true. It returns any other input unchanged.
+// Arguments is the inverse of NameArguments. If the input is an object, which can have further
+// keys, Arguments returns the values of the parameters as a list, and reports true. It returns any
+// other input unchanged.
 func Arguments(input json.RawMessage, parameters []string) (list json.RawMessage, isObject bool) {
 	if shapeOf(input) != ObjectShape {
 		return input, false

@@ -48,8 +48,8 @@ func NewBeside() (*Beside, error) {
 // Close releases the rows.
 func (b *Beside) Close() error { return b.rows.Close() }
 
-// Declare sets the schemas of the inputs and results, which can be nil, for a file of a format. It
-// comes before any Add.
+// Declare sets the schemas of the inputs and results, which can be nil, for a file of a format.
+// Call it before any Add.
 func (b *Beside) Declare(input, result *Schema, f Format) error {
 	b.nested = f == Parquet
 	isRow := input != nil && input.Kind == Map // its keys are the columns of a file
@@ -84,7 +84,7 @@ func appendPart(row []byte, part string, l *rowLayout, value []byte) []byte {
 	}
 	value = compactLines(trimBlank(value))
 	switch l.shape(value) {
-	case NullShape:
+	case NullShape: // a missing value has no columns
 	case ValueShape:
 		add(part, value)
 	default:
@@ -124,6 +124,7 @@ func (b *Beside) fill(out *Table) error {
 		for i, name := range names {
 			sources[name] = part + "_" + own[i]
 			err = cmp.Or(err, out.addColumn(name, l.schema(own[i])))
+			// The column holds whole lists or maps. Record how a reader would name their elements.
 			if l.whole && own[i] == part {
 				out.spreads[out.index[name]] = Spreading{numbered: part, Prefix: part + "_"}
 			}
@@ -152,13 +153,14 @@ func (b *Beside) fill(out *Table) error {
 				row = append(append(append(row, keys[i]...), r.Values[from]...), ',')
 			}
 		}
+		// Replace the last comma. There is one, because each row has the key "error".
 		row[len(row)-1] = '}'
 		_, err := out.Write(row)
 		return err
 	})
 }
 
-// columnsOf returns the own names of the columns of a part.
+// columnsOf returns the names of the columns of a part, without the prefix of that part.
 func (b *Beside) columnsOf(part string) (names []string) {
 	for _, waiting := range b.rows.columns {
 		if name, ok := strings.CutPrefix(waiting, part+"_"); ok {
@@ -168,8 +170,8 @@ func (b *Beside) columnsOf(part string) (names []string) {
 	return names
 }
 
-// inputColumns returns the names of the columns of the inputs, as these spell them. A file with a
-// schema, and a table without rows, begin with a column for each declared field.
+// inputColumns returns the names of the columns of the inputs, spelled as in the inputs' keys. A
+// file with a schema, and a table without rows, begin with a column for each declared field.
 func (b *Beside) inputColumns() []string {
 	found := b.columnsOf(inputPart)
 	if !b.nested && b.rows.Len() > 0 {

@@ -17,12 +17,12 @@ import (
 type converter struct {
 	numbers notation
 	dates   DateOrder     // the orders of day and month that the current column has shown
-	relied  bool          // an ambiguous date of the column has been read in that order
+	relied  bool // an ambiguous date of the column has been read in the order of dates
 	order   DateOrder     // the order of day and month that the user has set for all columns; 0: none
 	missing []string      // cells that mean "no value", besides empty ones
 	unit    time.Duration // the unit of a plain number that becomes a duration; 0: unknown
 	floats  bool          // the type any will get the row's numbers as float64, which can lose digits
-	// remark, if set, adds a note for the user, unless there is one with this format.
+	// remark, if set, adds a note for the user. It adds at most one note for each format string.
 	remark func(format string, args ...any)
 }
 
@@ -49,6 +49,7 @@ func (c *converter) lacks(cell Cell, t *Type) bool {
 		return false
 	}
 	n, ok := parseNumber(cell.Text)
+	// A text such as 1,234 has a fraction only if its separator is the column's decimal sign.
 	hasOtherSign := n.ambiguous && cell.Kind != NumberCell && n.decimal != c.numbers.sign()
 	if !ok || hasOtherSign {
 		return false
@@ -83,6 +84,7 @@ func (c *converter) appendCell(b []byte, cell Cell, t *Type) ([]byte, error) {
 	case cell.Kind == BytesCell:
 	case cell.Kind == JSONCell && (t.Kind == Any || t.Kind == Bytes && cell.Text[0] == '['):
 		return c.appendJSON(b, []byte(cell.Text), t)
+	// JSON lacks NaN and Inf
 	case cell.Kind == NumberCell && t.Kind == Any && notFinite(cell.Text) != "":
 	case cell.Kind == NumberCell && t.Kind == Any && c.floats && isLongDecimal(cell.Text):
 		c.note("%s has more digits than a float64 keeps, so any gets such numbers as text; the types json.Number and float64 take them as numbers", quote(cell.Text))
@@ -120,6 +122,7 @@ func (c *converter) appendValue(b []byte, s string, t *Type) ([]byte, error) {
 		return append(b, "null"...), nil
 	case t.Kind == Any && trimmed != "" && c.isMissing(trimmed):
 		return append(b, "null"...), nil
+	// rawMethod marks a json.RawMessage.
 	case t.method == rawMethod && c.isMissing(trimmed):
 		return append(b, "null"...), nil
 	case t.Kind == String && c.isMissing(trimmed):
@@ -210,7 +213,7 @@ var boolWords = map[string]bool{"true": true, "false": false, "yes": true, "no":
 
 // notFinite returns farm's notation for a number that JSON cannot represent, or "".
 func notFinite(s string) string {
-	s = strings.TrimPrefix(s, "'") // it keeps a spreadsheet from reading -Inf as a formula
+	s = strings.TrimPrefix(s, "'") // an apostrophe keeps a spreadsheet from reading -Inf as a formula
 	switch strings.ToLower(strings.TrimPrefix(s, "+")) {
 	case "nan":
 		return "NaN"

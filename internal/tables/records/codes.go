@@ -41,6 +41,7 @@ func (c *codeSurvey) add(text string, n *number) {
 // addPower records a number with an exponent that looks like an ID, such as 12E3. Real numbers look
 // different: programs write 1.2e4 or 1E+04, and people write 1e4.
 func (c *codeSurvey) addPower(text string, n *number) {
+	// Only digits stand before and after the E.
 	hasOnlyDigits := digits(text[:len(n.whole)]) && digits(text[len(n.whole)+1:])
 	isUnusual := len(n.whole) > 1 || strings.Contains(text, "E")
 	if n.decimal == 0 && hasOnlyDigits && isUnusual {
@@ -57,8 +58,9 @@ func (c *codeSurvey) addSpelling(text string, n *number) {
 	}
 	first, isKnown := c.spellings[value]
 	switch {
-	case value == "0", first == text:
+	case value == "0", first == text: // no twin
 	case isKnown:
+		// Twins differ only in zeros at the end, so the shorter one sorts first.
 		shorter, longer := min(first, text), max(first, text)
 		if sign := longer[strings.LastIndexAny(longer, ".,")]; c.twins[sign] == "" && strings.HasPrefix(longer, shorter) {
 			c.twins[sign] = longer
@@ -70,7 +72,8 @@ func (c *codeSurvey) addSpelling(text string, n *number) {
 	}
 }
 
-// example returns a text that can be a code or a list, in a column with a decimal sign, or "".
+// example returns a cell that can be a code or a list, or "". decimal is the decimal sign of the
+// column.
 func (c *codeSurvey) example(decimal byte) string {
 	hasFractions := decimal == ',' && strings.Contains(c.list, ",")
 	if c.isGrouped || hasFractions {

@@ -97,7 +97,7 @@ func (t *Type) Unfilled(names []string) (fields []Field) {
 	return fields
 }
 
-// SetDurationUnit sets what a plain number counts if it becomes a time.Duration.
+// SetDurationUnit sets the unit of a plain number that becomes a time.Duration.
 func (c *Columns) SetDurationUnit(unit time.Duration) { c.conv.unit = unit }
 
 // RequireValues returns an error if a required field of the type, which can be nil, is not among
@@ -119,7 +119,7 @@ func (c *Columns) Type(i int) *Type { return c.types[i] }
 
 // Convert returns the JSON of a value of the name at position i.
 func (c *Columns) Convert(i int, value Cell) (json.RawMessage, error) {
-	c.conv.use(style{decimal: '.'}) // each value must have one meaning by itself
+	c.conv.use(style{decimal: '.'}) // forget the order of dates that earlier values have shown
 	return c.conv.appendCell(nil, value, c.types[i])
 }
 

@@ -19,7 +19,8 @@ func (c *lineChecker) next() (Record, error) {
 			c.hasLine = c.hasLine || !c.r.command.IsFailing(rec.JSON)
 			return rec, nil
 		}
-		if !c.findsLine() { // a misspelt placeholder must not cost all records
+		// Stop instead of skipping or failing every record: a placeholder is probably misspelt.
+		if !c.findsLine() {
 			return Record{}, at(rec.Line, "gives no command line: %v", misfit)
 		}
 		cause := "gives no command line: " + misfit.Error()

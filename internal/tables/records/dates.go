@@ -76,8 +76,9 @@ func slashDates(s string) (ifMonthFirst, ifDayFirst *time.Time) {
 	return dateIn("1/2/2006", s), dateIn("2/1/2006", s)
 }
 
-// ordersOf returns the orders in which a time has a meaning. It returns none if the order does not
-// matter.
+// ordersOf returns the orders of day and month in which the date of a time exists: dayFirst for
+// 31/1/2012, and bothOrders for 2/4/2012. It returns 0 if the order does not matter, as for
+// 2/2/2012 and for other texts.
 func ordersOf(s string) DateOrder {
 	s = strings.TrimSpace(s)
 	const longestFirstNumber = 2

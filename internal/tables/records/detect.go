@@ -59,6 +59,7 @@ func (r *Reader) detect(t *scan.Text, o *ReaderOptions) (Format, error) {
 		return "", err
 	}
 	format := FormatOf(r.name)
+	// sourceFormat has found that the file begins like JSON, in spite of its name.
 	if format == XLSX || format == Parquet {
 		r.note("does not have the format %s, so farm reads it as JSON Lines", format)
 		return Lines, nil
@@ -87,15 +88,17 @@ func (r *Reader) detect(t *scan.Text, o *ReaderOptions) (Format, error) {
 	case err != nil:
 		return Lines, nil //nolint:nilerr // a long array: its elements are read one by one
 	}
+	// Neither the name nor the flags decide.
 	return r.guessFormat(line, t.Line(), o)
 }
 
-// tableOrLines returns the format of a file that is named like a table and begins with line.
+// tableOrLines returns the format of a file whose name ends in .csv or .tsv, given its first line.
 // Such a file holds JSON Lines if release 0.1 wrote it.
 func tableOrLines(t *scan.Text, line []byte, format Format, o *ReaderOptions) Format {
 	if !json.Valid(line) || line[0] == '"' || o.Header != 0 {
 		return format
 	}
+	// The line is a number, true, false or null, which can also be a cell of a table of one column.
 	if line[0] != '{' && line[0] != '[' {
 		if o.DescribesTable() || o.Type.field(string(line)) != nil || o.Type.wantsText(line) {
 			return format
@@ -158,7 +161,7 @@ func (o *ReaderOptions) needsTable(line []byte) bool {
 }
 
 // describesText reports whether the flags suggest lines of text: the type takes a single value, and
-// the user has set --decimal , or --missing.
+// the user has set "--decimal ," or --missing.
 func (o *ReaderOptions) describesText() bool {
 	return o.Type.Kind.scalar() && !o.Type.takesJSON() && (o.Decimal == ',' || len(o.Missing) > 0)
 }

@@ -99,8 +99,8 @@ func (b *tableReader) findNanoseconds(rows []row) {
 	}
 }
 
-// hasOwnName reports whether a Table would give a column this name, if it wrote values of the
-// work's type.
+// hasOwnName reports whether a column has exactly the name that farm would give it when writing
+// values of the work's type.
 func (b *tableReader) hasOwnName(col *column) bool {
 	switch b.typ.Kind {
 	case Struct:
@@ -125,6 +125,8 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 	d, ok := parseDuration(s)
 	if n, isNumber := parseNumber(s); isNumber {
 		unit := c.unit
+		// Without a unit, accept only 0 and numbers such as 30000000000, which are clearly
+		// nanoseconds.
 		if unit == 0 && !n.isWholeSeconds() {
 			return nil, fmt.Errorf("%s has no unit, which %s needs: write it as in 30s or 1m30s, or name the unit of plain numbers, "+
 				"as in --duration-unit s; tables from farm 0.11 and earlier need --duration-unit ns", quote(s), t.Name)
@@ -142,8 +144,8 @@ func (c *converter) appendDuration(b []byte, s string, t *Type) ([]byte, error) 
 	return strconv.AppendInt(b, int64(d), 10), nil
 }
 
-// isWholeSeconds reports whether a number is zero, or the nanoseconds of whole seconds, as Go
-// writes a timeout.
+// isWholeSeconds reports whether a number is zero, or a multiple of 1e9, as a time.Duration of
+// whole seconds is in JSON.
 func (n *number) isWholeSeconds() bool {
 	const zerosOfSecond = "000000000"
 	isZero := strings.Trim(n.whole+n.fraction, "0") == ""
@@ -163,11 +165,12 @@ func multiply(count string, unit time.Duration) (d time.Duration, ok bool) {
 
 // parseDuration reads a duration that names its units. A day has 24 hours.
 func parseDuration(s string) (time.Duration, bool) {
-	s = strings.TrimPrefix(s, "'") // it keeps a spreadsheet from reading a sign as a formula
+	s = strings.TrimPrefix(s, "'") // an apostrophe keeps a spreadsheet from reading a sign as a formula
 	if d, err := time.ParseDuration(s); err == nil {
 		return d, true
 	}
 	if m := periodPattern().FindStringSubmatch(s); m != nil && m[2]+m[3] != "" {
+		// The sign m[1] applies to both parts. "0" and "0s" keep an absent part valid.
 		return addDays(m[1]+"0"+m[2], m[1]+"0s"+strings.ToLower(m[3]))
 	}
 	m := clockPattern().FindStringSubmatch(s)

@@ -54,6 +54,7 @@ func innerStruct(t types.Type) (inner *types.Struct, source string) {
 	if t == nil {
 		return nil, ""
 	}
+	// time.Time is a struct too, but counts as a single value.
 	if named, ok := t.(*types.Named); !ok || named.Obj().Pkg().Path() != "time" {
 		switch u := t.Underlying().(type) {
 		case *types.Struct:

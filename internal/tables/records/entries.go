@@ -22,6 +22,7 @@ func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Sc
 		value json.RawMessage
 	}
 	var entries []entry
+	// width is the length of the previous value, or -1 before the first.
 	isNumeric, isMatrix, width := true, true, -1
 	used := map[string]int{}
 	for key, value := range Parts(object) {
@@ -56,7 +57,8 @@ func MapRows(object json.RawMessage, s *Schema) (rows []json.RawMessage, row *Sc
 		if shape == ListShape && !isMatrix {
 			shape = ValueShape
 		}
-		_ = spread(e.value, shape, func(column string, value json.RawMessage) error { // it has no other errors
+		// spread fails only if the callback does
+		_ = spread(e.value, shape, func(column string, value json.RawMessage) error {
 			b = append(append(appendText(append(b, ','), column), ':'), value...)
 			return nil
 		})
@@ -102,6 +104,7 @@ type MapLayout struct {
 
 // LayoutOfMap returns the layout of a table for the type of a map. rows were read without a type.
 func LayoutOfMap(t *Type, rows []json.RawMessage) (*MapLayout, error) {
+	// A table without columns is written as the column "value" with one empty cell.
 	if len(rows) == 1 && string(rows[0]) == `{"`+valueColumn+`":""}` {
 		return &MapLayout{Row: t, shape: NullShape, Note: "the table has only an empty cell, which farm reads as an empty map"}, nil
 	}
@@ -139,7 +142,7 @@ func LayoutOfMap(t *Type, rows []json.RawMessage) (*MapLayout, error) {
 		l.shape, part = ValueShape, elem
 	case elem.Kind == List:
 		l.shape = ListShape
-	case len(rows) == 1: // one of the keys is "key"
+	case len(rows) == 1: // the row is the whole map, and "key" is just one of its keys
 		return &MapLayout{Row: t}, nil
 	default:
 		return nil, fmt.Errorf("a table for %s needs only the column %q beside %q; a list of structs takes any columns", t.Name, valueColumn, l.key)

@@ -43,7 +43,7 @@ func (t *Type) fields(s *types.Struct, depth int) {
 		f := Field{Name: x.Key, behindPointer: pointersTo(s, x.Path) != ""}
 		f.readTags(reflect.StructTag(x.Tag), x.Tagged)
 		switch x.Fate {
-		case jsonfields.Skipped:
+		case jsonfields.Skipped: // JSON ignores the field
 		case jsonfields.Unexported:
 			t.Private = append(t.Private, x.Name)
 		case jsonfields.Shown:
@@ -52,14 +52,15 @@ func (t *Type) fields(s *types.Struct, depth int) {
 			t.Fields = append(t.Fields, f)
 			t.renames = t.renames || f.Tag != "" || f.Type.renames
 		default:
+			// Another field has the same name in JSON.
 			t.Hidden = append(t.Hidden, cmp.Or(f.Tag, f.Name))
 		}
 	}
 }
 
-// readTags sets Tag and column from the tags of a struct field. hasKey reports whether
-// encoding/json accepts the name in the json tag. A tag such as `json:"Pay (£)"` or `json:"Name,
-// first"` is meant as the name of a column, although encoding/json reads it differently.
+// readTags sets Tag and column from the tags of a struct field. hasKey means that encoding/json
+// accepts the name in the json tag. A tag such as `json:"Pay (£)"` or `json:"Name, first"` is meant
+// as the name of a column, although encoding/json reads it differently.
 func (f *Field) readTags(tags reflect.StructTag, hasKey bool) {
 	tag := tags.Get("json")
 	name, _, _ := strings.Cut(tag, ",")
@@ -173,7 +174,7 @@ func (t *Type) assign(columns []string) []*Field {
 func (t *Type) unsettable(name string) string {
 	same := func(field string) bool { return strings.EqualFold(field, name) }
 	switch {
-	case t.field(name) != nil:
+	case t.field(name) != nil: // JSON can set it
 	case slices.ContainsFunc(t.Private, same):
 		return "its field is not exported: begin the name of the field with a capital letter"
 	case slices.ContainsFunc(t.Hidden, same):
@@ -215,6 +216,7 @@ func (b *tableReader) matchFields() error {
 		if fillsNone && b.numbered && len(b.columns) == len(b.typ.Fields) {
 			fields[i] = &b.typ.Fields[i]
 		}
+		// A column without a field has no type, and stays out of the record.
 		col.typ = nil
 		if f := fields[i]; f != nil {
 			col.typ, col.field, col.key = f.Type, f.Name, append(appendText(nil, f.Name), ':')

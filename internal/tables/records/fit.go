@@ -129,8 +129,8 @@ func (t *Type) unfit(value []byte) ([]byte, *Type) {
 
 // fitter converts JSON records for the type of the function, by the rules for the cells of a table.
 // It has two modes. In the records of a file, a missing key or an unreadable value makes the record
-// a misfit. With partial, the JSON is an argument from which the caller may omit fields, so these
-// get only a note.
+// a misfit: it does not fit. With partial, the JSON is an argument from which the caller may omit
+// fields, so these get only a note.
 //
 // A place is a position within a record without the indexes of lists, such as items[].price. It
 // plays the role of a column: it has its own style of numbers and dates, and its own notes.
@@ -144,16 +144,16 @@ type fitter struct {
 
 	strict, partial bool   // ReaderOptions.Strict and Partial
 	setsPrivate     bool   // keys can fill unexported fields
-	isProduct       bool   // the record is a result of an earlier job, see Products
+	isProduct       bool // the record is a result of an earlier job, converted by Products
 	hasPositions    bool   // Record.Line is the position of an input, from 0
 	skipsUnfitKeys  bool   // a key such as created_at for CreatedAt stays unread if its value does not fit
-	skipNote        string // if the current key is such a key: the format of its note
+	skipNote        string // the format of the note if the current key stays unread, or ""
 	hasUnreadKey    bool   // some key has filled no field
 	failure         string // the note about the first record that its function cannot read
 
 	record  Record // the current record
-	path    []step // to the current part of it
-	misfit  string // the cause why it does not fit, or ""
+	path    []step // leads to the current part of the record
+	misfit  string // the cause why the record does not fit, or ""
 	fileErr error  // a cause that concerns all records
 
 	known    map[*Field]*knownKeys // by the first field of a struct
@@ -162,7 +162,9 @@ type fitter struct {
 	styles   map[string]style      // by place
 	searched map[string]bool       // the places for which the fitter has looked ahead
 	noted    map[string]bool       // the notes that noteOnce has added
-	settled  map[*Field]bool       // the fields that some object has filled, or if partial, whose missing key has a note
+	// settled has the fields that some object has filled. With partial, it has the fields whose
+	// missing key has got its note.
+	settled  map[*Field]bool
 
 	begun     bool // the first record has been converted
 	isGuessed bool // neither a flag nor the name of the file says that it is JSON
@@ -180,6 +182,7 @@ func newFitter(values scanner, r *Reader, o *ReaderOptions) *fitter {
 	if o.JSONType != nil && o.JSONType.Kind == List { // the file can have the elements without the list
 		f.typ = o.JSONType.Elem
 	}
+	// In JSON, the point in an ambiguous number such as "1.234" is usually the decimal sign.
 	f.conv.numbers.usual = allFloats
 	return f
 }
@@ -227,6 +230,7 @@ func (f *fitter) convert(rec Record) []byte {
 		}
 		f.begun = true
 	}
+	// Some keys can be the Tag of a field, which encoding/json would not find.
 	if t.renames {
 		return t.appendRenamed(nil, rec.JSON)
 	}

@@ -27,7 +27,7 @@ type knownKeys struct {
 	index map[string]int
 
 	seenIn  map[*Field]*int // knownKey.seenIn for each field
-	awaited map[*Field]bool // the fields for which an object needs a key to pass
+	awaited map[*Field]bool // the fields whose key an object needs to avoid the slow path
 	objects int             // the number of objects so far
 }
 
@@ -43,8 +43,8 @@ func (f *fitter) skipFitting(b []byte, at int, t *Type) int {
 	}
 	t = t.complete()
 	switch first := b[at]; {
-	case t.Kind == Any, t.Kind == Other, t.takesJSON():
-	case first == 'n':
+	case t.Kind == Any, t.Kind == Other, t.takesJSON(): // any value fits
+	case first == 'n': // null
 		if !t.takesEmpty() {
 			return unsure
 		}
@@ -91,7 +91,7 @@ func (f *fitter) skipMembers(b []byte, at int, t *Type) int {
 }
 
 // skipStruct is like skipFitting for the object of a struct. One of its keys must have a field, and
-// it must have all awaited keys.
+// it must have all awaited keys: the keys whose absence may need an error or a note.
 func (f *fitter) skipStruct(b []byte, at int, t *Type) int {
 	if len(t.Fields) == 0 {
 		return unsure
@@ -150,8 +150,8 @@ func (f *fitter) keysFor(t *Type) *knownKeys {
 	return known
 }
 
-// find returns the position of a key for a struct in the list, which it extends. It returns unsure
-// if the list is full.
+// find returns the position of a key in k.list, and adds the key if it is new. It returns unsure if
+// the list is full.
 func (k *knownKeys) find(quoted []byte, t *Type) int {
 	if i, ok := k.index[string(quoted)]; ok {
 		return i

@@ -29,6 +29,7 @@ func (t *Type) overflows(number []byte) bool {
 	if t.Kind != Integer || t.Bits == 0 {
 		return false
 	}
+	// A short number fits without parsing.
 	if number[0] != '-' && len(number)*bitsPerDigit <= t.Bits {
 		return false
 	}
@@ -76,6 +77,7 @@ func (t *Type) mayRefuse(value []byte) bool {
 	return t.method == ownMethod || t.method == textMethod
 }
 
+// isImported reports whether the type's name has a package. The user's own types have none.
 func (t *Type) isImported() bool { return strings.Contains(t.Name, ".") }
 
 // maySkipKey reports whether the current part of the record is below a key that may be ignored if
@@ -92,6 +94,7 @@ func (f *fitter) reportUnreadable(value []byte, t *Type, why error) {
 	switch {
 	case f.maySkipKey():
 		f.skipNote = unfitKeyNote
+	// A type of another package may read the value in a way that its Type does not show.
 	case mayHaveOwnForm:
 	case why != nil && !f.partial:
 		f.reportFailure(fmt.Sprintf("cannot be read%s: %v", f.where(), why))
@@ -141,7 +144,8 @@ func (f *fitter) refuseGap(what string, t *Type) []byte {
 	return f.refuse(t, cause)
 }
 
-// withoutGaps removes the entries without a value from a map, as a row of a table does.
+// withoutGaps removes the entries without a value from a map, as the reader of a table omits empty
+// cells.
 func (f *fitter) withoutGaps(keys, values [][]byte, elem *Type) (_, _ [][]byte) {
 	n := 0
 	for i, value := range values {
@@ -177,10 +181,12 @@ func (f *fitter) checkKeys(t *Type, keys, values [][]byte, fields []*Field) (cau
 // no record at all, as with a misspelt field, and stops the whole file.
 func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Field) (cause string) {
 	var absent, gaps []string
-	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0 // a misspelt field must not cost all records
+	// A misspelt field must stop the file, and not make every record fail or be skipped.
+	mayFail := f.r.failsUnfit || len(f.r.rowRules) > 0
 	for i := range t.Fields {
 		field := &t.Fields[i]
 		switch name := cmp.Or(field.Tag, field.Name); {
+		// The field needs no key, or has one.
 		case !f.awaitsKey(field) || slices.Contains(fields, field):
 		case (mayFail || !field.needsKey()) && !f.hasKeyAnywhere(t, field):
 			absent = append(absent, name)
@@ -188,6 +194,7 @@ func (f *fitter) checkMissingKeys(t *Type, keys, values [][]byte, fields []*Fiel
 			gaps = append(gaps, name)
 		}
 	}
+	// fillsNone means that the first record has keys, but none of them fills a field.
 	fillsNone := !f.begun && len(f.path) == 0 && len(keys) > 0 && len(t.Fields) > 0 && !slices.ContainsFunc(fields, func(f *Field) bool { return f != nil })
 	if fillsNone && len(absent)+len(gaps) == 0 && !f.hasPrivateKey(f.record.JSON, t) && !f.hasKeyAnywhere(t, nil) {
 		absent = t.Names()
@@ -221,7 +228,7 @@ func (f *fitter) checkSettable(t *Type, key string) {
 func (f *fitter) settle(t *Type, field *Field) {
 	if !f.settled[field] {
 		f.settled[field] = true
-		delete(f.known, &t.Fields[0]) // it counts the awaited keys
+		delete(f.known, &t.Fields[0]) // the fast path's cache still awaits this field
 	}
 }
 

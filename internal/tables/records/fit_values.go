@@ -67,7 +67,7 @@ func (f *fitter) fit(value []byte, t *Type) []byte {
 // jsonReader has already decided about it.
 func (f *fitter) fitNull(t *Type) []byte {
 	switch {
-	case t.takesEmpty():
+	case t.takesEmpty(): // the type has a value for null
 	case f.partial:
 		f.noteAt("has null%s, which %s gets as the zero value; use *%[2]s, which is nil for missing values", t.Name)
 	case len(f.path) > 0:
@@ -231,11 +231,12 @@ func (f *fitter) noteLacking(t *Type, keys []string, filled []*Field) {
 	if len(names) == 0 {
 		return
 	}
-	delete(f.known, &t.Fields[0]) // it counts the awaited keys
+	delete(f.known, &t.Fields[0]) // the fast path's cache still awaits these fields
 	remark := "has no key " + listFirst(names) + f.where() + ", and such a field gets the zero value; use a pointer, which is nil for missing values"
 	if slices.Contains(filled, nil) {
 		remark += "; the keys are " + quote(strings.Join(keys, ", "))
 	}
+	// place(false) has no indexes, so all elements of a list share one note.
 	f.noteOnce(f.place(false)+names[0], remark)
 }
 
@@ -306,6 +307,7 @@ func (f *fitter) fitScalar(value []byte, t *Type) ([]byte, error) {
 		s = f.lookAhead(place)
 	}
 	f.conv.use(s)
+	// A plain number in JSON counts nanoseconds, as encoding/json writes a time.Duration.
 	cell.Nanoseconds = !needsUnit
 	out, err := f.conv.appendCell(nil, cell, t)
 	f.styles[place] = f.conv.style()
@@ -335,6 +337,7 @@ func (t *Type) reads(value []byte) bool {
 	case List, Map, Struct:
 		return false
 	}
+	// The remaining kind is Float.
 	isDigits := isText && strings.HasSuffix(t.Name, "json.Number")
 	return isJSONNumber(value) || isDigits || isNotFiniteJSON(value)
 }

@@ -97,7 +97,8 @@ func (b *tableReader) chooseReading(sample textSample, f Format, o *ReaderOption
 	for _, separator := range candidates {
 		one := b.readingOf(sample.split(separator, searchedRows), o.Header)
 		one.separator = separator
-		if one.fit.isComplete && one.header == 0 && one.width() > 1 { // no other separator can do better
+		// No other separator can do better than a first row with all names.
+		if one.fit.isComplete && one.header == 0 && one.width() > 1 {
 			return one, nil
 		}
 		all = append(all, one)
@@ -140,7 +141,7 @@ func (g *reading) line() int {
 
 // oneColumn returns the reading of a table of one column, among those for all separators. The
 // separator of its format applies, so that a row with further cells is an error. The exception is a
-// column of numbers, whose commas are decimal signs.
+// column of numbers, whose commas are decimal signs: it gets the separator ";".
 func (b *tableReader) oneColumn(all []reading, best reading, f Format, o *ReaderOptions) reading {
 	with := func(separator rune) reading { return all[slices.Index(separators, separator)] }
 	hasOnlyNumbers := func(g reading) bool {
@@ -181,9 +182,10 @@ func (b *tableReader) readingOf(rows []row, line int) reading {
 	}
 	for _, r := range g.rows[g.header+1:] {
 		if !r.hasHash() {
-			g.fit.rows += 2*boolInt(len(r.cells) == g.width()) - 1
+			g.fit.rows += 2*boolInt(len(r.cells) == g.width()) - 1 // +1 or -1
 		}
 	}
+	// Discard a reading that splits a number such as 1,5 into two cells.
 	if isNumber := b.typ.Kind.scalar() && line == NoHeader && g.separatesDigits(); isNumber {
 		return reading{}
 	}
@@ -196,8 +198,9 @@ func (g *reading) separatesDigits() bool {
 	return len(r.cells) > 1 && isUnlikeName(strings.Join(r.texts(), ","))
 }
 
-// findNames finds the row with the names that the work needs, or else the row with most of them.
-// A comment that lists the columns, and a title that equals the only name, yield to a later row.
+// findNames finds the row with the names that the work needs, or else the row with most of them. A
+// weak row, which is a comment or has only one cell, yields to a later row that fits equally well.
+// onlyFirst means that --header has fixed the row.
 func (b *tableReader) findNames(g *reading, onlyFirst bool) {
 	if b.typ.Kind != Struct && b.command == nil {
 		return
@@ -223,7 +226,8 @@ func (b *tableReader) fitOf(r *row) (f fit) {
 	names := r.texts()
 	if b.command != nil {
 		for _, name := range names {
-			f.names += boolInt(name != "" && b.command.Mentions(name) && !isUnlikeName(name)) // {1} is a position
+			// {1} is a position, and not the name "1"
+			f.names += boolInt(name != "" && b.command.Mentions(name) && !isUnlikeName(name))
 		}
 		f.isComplete = f.names > 0 && b.need.ChoosesColumns(names)
 		return f
@@ -337,6 +341,7 @@ func (b *tableReader) readHeader(g *reading, line int) ([]Cell, error) {
 			return nil, err
 		case wanted > 0 && (r.cells == nil || r.line > wanted):
 			return nil, fmt.Errorf("has no row that begins on line %d (--header)", wanted)
+		// Skip the rows above the header, or the empty rows at the start.
 		case r.cells != nil && (r.line < wanted || (wanted == 0 && len(withoutEmpty([]row{r})) == 0)):
 		case line == NoHeader:
 			b.held = []row{r}
@@ -380,7 +385,8 @@ func (b *tableReader) checkHeader(g *reading) error {
 			quote(string(g.separator)), g.rows[0].line, h.line)
 	}
 	takesNames := b.command == nil && (b.typ.Kind == Any || b.typ.Kind == Map)
-	needsNames := b.command != nil && b.typ.Kind == Map // the command line explains what it lacks
+	// a later error names the columns that the command lacks
+	needsNames := b.command != nil && b.typ.Kind == Map
 	if takesNames || needsNames || b.isNoRecord(h, below) {
 		return nil
 	}

@@ -49,7 +49,8 @@ type Inference struct {
 	Notes []string
 
 	emptied []string // the quoted names of the columns in which a stored null becomes an empty text
-	texts   []string // those of the columns that are text only because they are in Earlier
+	// the quoted names of the columns that are text only because they are text in Earlier
+	texts   []string
 	kept    []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
@@ -115,7 +116,7 @@ func (in *Inference) typeOf(values [][]byte, at place) string {
 	earlier, wasPointer := withoutPointer(at.earlier)
 	source := in.statedType(present, at)
 	switch {
-	case source != "":
+	case source != "": // the file states the type
 	case len(present) == 0 && earlier != nil:
 		source = types.TypeString(earlier, func(p *types.Package) string { return in.Qualify(p.Path()) })
 	case len(present) == 0 && at.cell && len(values) > 0:
@@ -144,8 +145,9 @@ func (in *Inference) typeOf(values [][]byte, at place) string {
 	return source
 }
 
-// columnType returns the type for the scalar cells of a column. A column of texts stays one,
-// because the next codes need not begin with a zero, unless a flag now tells how to read its cells.
+// columnType returns the type for the scalar cells of a column. A column that was text in the last
+// load stays text: it may hold codes such as 0123, of which this file has only ones that look like
+// numbers. The exception is a column to which a flag such as --missing now gives a meaning.
 func (in *Inference) columnType(column string, earlier types.Type) string {
 	source := cmp.Or(in.exactType(in.Table.classes(column), earlier), "string")
 	if source == "string" || !isBasic(earlier, types.String) || in.Table.usesFlag(column) {
@@ -280,8 +282,8 @@ func (in *Inference) nameFields(keys []string, earlier map[string]*types.Var) []
 	return names
 }
 
-// fieldNames returns a different exported name for each key. A key that is such a name keeps it,
-// and no other field gets it. Other keys keep the names of their earlier fields.
+// fieldNames returns a different exported name for each key. A key that already is an exported name
+// keeps it, and no other field gets that name. Other keys keep the names of their earlier fields.
 func fieldNames(keys []string, earlier map[string]*types.Var) []string {
 	taken := map[string]bool{}
 	for _, key := range keys {
@@ -329,7 +331,7 @@ func inferredTag(i int, names, keys []string) string {
 		return ""
 	case key == "-":
 		tag = `json:"-,"`
-	case hasComma: // a name in a json tag ends there
+	case hasComma: // a name in a json tag ends at a comma
 		tag = columnTag + ":" + strconv.Quote(key)
 		isShared := slices.ContainsFunc(keys, func(other string) bool { return other != key && strings.HasPrefix(other+",", inJSON+",") })
 		if jsonfields.IsValidKey(inJSON) && inJSON != "-" && !isShared && !slices.Contains(names, inJSON) {
@@ -365,10 +367,11 @@ func (c scalarClass) fitsNumber() bool {
 }
 
 // exactType returns the type for a set of classes, or "" if no plain type keeps all their values.
-// Whole numbers stay floats if they have been, because a division of integers has another result.
+// Whole numbers stay float64 if they had that type in the last load, because code that divides them
+// would give other results for an int.
 func (in *Inference) exactType(classes scalarClass, earlier types.Type) string {
 	switch {
-	case classes == 0:
+	case classes == 0: // no values
 	case classes == wholeClass && isBasic(earlier, types.Float64):
 		return "float64"
 	case classes&^(wholeClass|longClass) == 0:

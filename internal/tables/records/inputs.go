@@ -36,7 +36,8 @@ func (in Inputs) Notes() []string { return in.fitter.r.notes }
 // Failure returns the note about the first input that its function cannot read, or "".
 func (in Inputs) Failure() string { return in.fitter.failure }
 
-// MayNeedFit reports whether an input of a single task has a key or a text.
+// MayNeedFit reports whether FitAll may change an input, which is so only if the input has a key or
+// a text.
 func MayNeedFit(input json.RawMessage) bool { return bytes.IndexByte(input, '"') >= 0 }
 
 // FitAll converts the inputs of a single task. It returns notes only if a key has filled no field,

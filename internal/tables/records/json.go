@@ -45,6 +45,7 @@ func isIndented(t *scan.Text) bool {
 func (j *jsonReader) next() (Record, error) {
 	for {
 		value, line, err := j.values.Next()
+		// In JSON Lines, a line that is not JSON spoils only one record, and the reading can go on.
 		if broken, ok := errors.AsType[scan.BrokenLineError](err); ok && !j.o.Partial {
 			line, cause := broken.Line, broken.Err.Error()
 			if keep, _, err := j.r.settleUnfit(unfitRow, line, cause); keep || err != nil {
@@ -73,6 +74,7 @@ func (j *jsonReader) next() (Record, error) {
 // takesNull reports whether the latest record, which is null, can be passed on. It can if the user
 // has said so, or if the work can tell null from a value.
 func (j *jsonReader) takesNull() bool {
+	// --rows empty= decides. In an argument (Partial), null is always allowed.
 	if keep, hasRule := j.r.rowRules[emptyRow]; hasRule || j.o.Partial {
 		return keep || j.o.Partial
 	}
@@ -114,7 +116,8 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 		return false
 	}
 	line, n, err := text.PeekLine()
-	if len(line) > sampleBytes && format == JSON && j.o.Arrays == ArraysSplit { // saves a check of the whole file
+	// A long line that is the whole file is split either way. This saves checking that it is valid.
+	if len(line) > sampleBytes && format == JSON && j.o.Arrays == ArraysSplit {
 		if _, next := text.PeekPast(n, blank); next == 0 {
 			return true
 		}
@@ -128,6 +131,7 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 	if (takesArray && j.o.Arrays == ArraysByType && format != JSON) || (isNamedLines && t.Kind == List) {
 		return false
 	}
+	// Further values follow the array, so the file is JSON Lines.
 	if _, next := text.PeekPast(n, blank); next != 0 {
 		return false
 	}
@@ -138,8 +142,8 @@ func (j *jsonReader) isSequence(text *scan.Text, format Format) bool {
 }
 
 // mayTakeArray reports whether the type may take a whole array as one record. brackets is the
-// number of opening brackets with which the array begins, and first is the byte after them. Any
-// does not take an array of objects, because that is the usual form of a whole table.
+// number of opening brackets with which the array begins, and first is the byte after them. The
+// type any does not take an array of objects, because that is the usual form of a whole table.
 func (t *Type) mayTakeArray(brackets int, first byte) bool {
 	switch t.Kind {
 	case Other, Bytes, List:

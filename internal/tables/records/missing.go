@@ -15,7 +15,8 @@ import (
 // which only a string and a type that can be nil accept. A key that no record has is a missing
 // column, which only an optional field accepts.
 
-// isOptional reports whether a field needs no column at all. A lock or a channel can have none.
+// isOptional reports whether a field needs no column at all. That includes a field such as a lock
+// or a channel, which holds no data.
 func (f *Field) isOptional() bool {
 	t := f.Type
 	holdsNoData := (t.Kind == Other && t.deeper == nil) || (t.Kind == Struct && len(t.Fields) == 0)
@@ -79,6 +80,8 @@ func (t *Type) withZeros(lists []string) *Type {
 	return t.copyWithZeros(lists, false)
 }
 
+// copyWithZeros is the recursion of withZeros. isNamed means that t is the type of a field in
+// lists, or a part of that type.
 func (t *Type) copyWithZeros(lists []string, isNamed bool) *Type {
 	out := *t
 	out.Optional = t.Optional || isNamed

@@ -14,6 +14,7 @@ import (
 // ColumnOfTag returns the name of the column for a field with a tag, or "" if that is its name in
 // JSON.
 func ColumnOfTag(tag string) string {
+	// Describe a struct with one field that has this tag.
 	field := types.NewField(token.NoPos, nil, "Field", types.Typ[types.Int], false)
 	fields := TypeOf(types.NewStruct([]*types.Var{field}, []string{tag})).Fields
 	if len(fields) == 0 {

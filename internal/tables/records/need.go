@@ -62,13 +62,13 @@ func (n Need) Column(name string) (Need, bool) {
 		return n.Element(), true
 	}
 	member, used := n.Member(name)
-	// Numbered columns can fill fields in their order, and a column of values can stand for records
+	// Numbered columns can fill fields in their order, and the column "value" can stand for records
 	// that are null.
 	return member, used || bareName(name) == "column" || name == valueColumn
 }
 
-// Member returns the need for a member of an object, and reports whether its values matter. It errs
-// towards yes.
+// Member returns the need for a member of an object, and reports whether its values matter. In
+// doubt, it reports true.
 func (n Need) Member(name string) (Need, bool) {
 	if n.kind() != Struct {
 		return n.Element(), true
@@ -86,8 +86,8 @@ func (n Need) Member(name string) (Need, bool) {
 	return n.of(nil), n.keepsAll || n.strict || bare == ""
 }
 
-// bareName returns the letters and digits of a name, without the number that tells equal names
-// apart.
+// bareName returns the letters and digits of a name, without the number at its end, which tells
+// equal names apart: "unit price_2" gives "unitprice".
 func bareName(name string) string {
 	words := strings.FieldsFunc(name, func(r rune) bool { return !isAlphanumeric(r) })
 	return strings.TrimRight(strings.Join(words, ""), "0123456789")
@@ -118,7 +118,8 @@ func (n Need) Welcomes(column string) bool {
 // ChoosesColumns reports whether the work takes its columns by their names, and not a row as a
 // whole.
 func (n Need) ChoosesColumns(all []string) bool {
-	// A command that takes the whole row also takes a column that no placeholder can name.
+	// Offer a further column that no placeholder can name. Only a command that takes the whole row
+	// asks for all columns then.
 	const unnamed = "\x00"
 	return n.kind() == Struct || n.arguments != nil && len(n.arguments(append(slices.Clip(all), unnamed))) <= len(all)
 }

@@ -43,6 +43,7 @@ func (c *converter) appendJSONCell(b, value []byte, t *Type) ([]byte, error) {
 		return append(b, "null"...), nil
 	case cell.Kind == NullCell && t.Kind != String:
 		return nil, &noValueError{"the value is null", t}
+	// The value is one that --missing names, which appendCell treats as an empty cell.
 	case lacks && cell.Text != "":
 	case t.takesJSON(), cell.Kind == TextCell && (t.Kind == Bytes || t.Kind == String && !t.Quoted): // bytes are base64 already
 		return append(b, value...), nil

@@ -28,7 +28,7 @@ type usualPoint uint8
 
 const (
 	noFloats    usualPoint = iota
-	shortFloats            // floats as a TableWriter writes them, without a zero at the end
+	shortFloats // floats as farm writes them, without a zero at the end
 	allFloats
 )
 
@@ -146,8 +146,8 @@ func grouped(s string, sign byte) bool {
 func (d *notation) sign() byte { return cmp.Or(d.flag, d.decimal, d.lent(d.shown)) }
 
 // lent returns the decimal sign that a column borrows from the other columns, which have shown the
-// given signs, or 0. A comma-separated file lends no decimal comma, because that can be the habit
-// of one column: 3.459 beside "40,5" stays ambiguous.
+// given signs, or 0. A comma-separated file, which has d.usual == allFloats, lends no decimal
+// comma, because that can be the habit of one column: 3.459 beside "40,5" stays ambiguous.
 func (d *notation) lent(shown decimalSigns) byte {
 	if d.usual == allFloats && shown == commaSign {
 		return 0
@@ -174,7 +174,7 @@ func (d *notation) learnFrom(n *number) {
 	switch {
 	case d.flag != 0 && d.usual != allFloats: // only a comma-separated file can have a column with its own sign
 		d.decimal = d.flag
-	case d.assumed: // a number that needs the other sign is an error
+	case d.assumed: // an earlier number was read with a point, so a comma is now an error
 		d.decimal = '.'
 	}
 	d.shown |= signsOf(d.decimal)
@@ -211,6 +211,7 @@ func (d *notation) json(s string, t *Type) (string, error) {
 	if n.ambiguous && n.decimal != d.decimal { // the sign separates thousands
 		n.whole, n.fraction, n.decimal = n.whole+n.fraction, "", 0
 	}
+	// Refuse a number with the other decimal sign, or with the column's sign between its thousands.
 	if n.decimal != 0 && n.decimal != d.decimal ||
 		n.decimal == 0 && d.decimal != 0 && strings.IndexByte(n.whole, d.decimal) >= 0 {
 		return "", fmt.Errorf("%s does not fit the decimal sign %q of the other numbers (--decimal)", quote(s), string(d.decimal))
@@ -263,6 +264,7 @@ func isLongDecimal(s string) bool {
 	}
 	all := significant(s)
 	f, err := strconv.ParseFloat(s, 64)
+	// The digits survive if the float's shortest form has them, or its form with as many digits.
 	return err != nil || all != significant(strconv.FormatFloat(f, 'e', -1, 64)) && all != significant(strconv.FormatFloat(f, 'e', len(all)-1, 64))
 }
 
@@ -277,6 +279,7 @@ func wholeDigits(s string) string {
 
 // integer returns the number as an integer of type t, if it is one.
 func (n *number) integer(s string, t *Type) (string, error) {
+	// all has the digits, and point is the number of digits before the decimal point.
 	all, point := n.whole+n.fraction, len(n.whole)+n.exponent
 	if point < 0 {
 		all, point = strings.Repeat("0", -point)+all, 0

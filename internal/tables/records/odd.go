@@ -27,7 +27,7 @@ const (
 	unfitRow   oddKind = "unfit"
 )
 
-// keeping has, for each kind, the words with which messages describe --rows KIND=keep. They are
+// keepEffects has, for each kind, the words with which messages describe --rows KIND=keep. They are
 // empty for records that do not fit, which can only be skipped.
 var keepEffects = map[oddKind]string{
 	totalsRow:  "reads it as a record",
@@ -51,7 +51,7 @@ func RowKinds() (names []string) {
 	return names
 }
 
-// RowRules says for some kinds of rows whether they are records.
+// RowRules holds the rules of --rows: true keeps the rows of a kind, and false skips them.
 type RowRules map[oddKind]bool
 
 // ParseRowRules returns the rules that the values of --rows state.
@@ -137,6 +137,7 @@ func (b *tableReader) classify(r *row) (kind oddKind, cause string) {
 		return totalsRow, "has a formula that sums up its column"
 	case r.marks.IsStale:
 		return staleRow, "has a formula whose stored value may be wrong, because the workbook asks for a new calculation (a spreadsheet does that when it saves the file)"
+	// The row is certainly a record: the file is Parquet, or farm has written the row as one.
 	case b.hasStoredNames, b.isOwnColumn(), b.isMarked(r):
 	case b.repeatsHeader(r):
 		return headerRow, "repeats the name of the column"
@@ -159,7 +160,8 @@ func (b *tableReader) classifyWidth(r *row) (kind oddKind, cause string) {
 		r.cells = r.cells[:len(r.cells)-1]
 	}
 	switch cells := len(r.cells); {
-	case cells > width && b.ragged && (b.choosesColumns || b.hasStoredNames): // a remark beside a sheet's table
+	// The extra cells are a remark beside a sheet's table, and are dropped.
+	case cells > width && b.ragged && (b.choosesColumns || b.hasStoredNames):
 	case cells > width:
 		return longRow, fmt.Sprintf("has %d columns, but the table has %d (a cell with the separator needs quotation marks)", cells, width)
 	case cells < width && !b.ragged && !b.columns[cells].sparse:
@@ -202,13 +204,15 @@ func (b *tableReader) admit(r *row) (keep bool, failure string, err error) {
 	}
 	r.pad(len(b.columns))
 	r.cells = r.cells[:len(b.columns)]
+	// A long row also loses its values in the last columns without a name, which are sparse.
 	for i := len(b.columns) - 1; kind == longRow && b.columns[i].sparse && i > 0; i-- {
 		r.cells[i] = Cell{}
 	}
 	return !b.isBlank(r), "", nil
 }
 
-// isBlank reports whether r is an empty row. Quotation marks make such a row a record.
+// isBlank reports whether r is an empty row, which is no record. A full row of empty cells with
+// quotation marks is a record if the file quotes only where needed, or has only one column.
 func (b *tableReader) isBlank(r *row) bool {
 	if b.hasStoredNames || !r.empty() {
 		return false
@@ -241,7 +245,7 @@ func looksOdd(cells []Cell, names []string) bool {
 func (b *tableReader) repeatsHeader(r *row) bool {
 	names := b.headerRow.cells
 	first, hasMark := strings.CutPrefix(r.cells[0].Text, "\ufeff")
-	if hasMark { // it has hidden the quotation marks from the parser
+	if hasMark { // the byte-order mark of a joined file has hidden the quotation marks from the parser
 		first = strings.Trim(first, `"`)
 	}
 	if len(names) == 0 || first != names[0].Text {
@@ -367,6 +371,8 @@ func (b *tableReader) joinsRows(r *row) bool {
 // learnQuoting finds out from the first rows what quotation marks mean in a CSV or TSV file.
 func (b *tableReader) learnQuoting(rows []row) {
 	b.hasBareCells = slices.ContainsFunc(b.headerRow.cells, isBare)
+	// farm quotes all cells of a first row that looks like units. Leave out such a row, whose
+	// quotation marks would seem needless.
 	if filled := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.empty() }); b.hasBareCells && looksLikeUnits(filled) {
 		isMarked := !slices.ContainsFunc(filled[0].cells, isBare)
 		rows = filled[boolInt(isMarked):]

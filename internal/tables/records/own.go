@@ -35,7 +35,8 @@ func (b *tableReader) takesWhole(record []byte) bool {
 	}
 }
 
-// isVoid reports whether the record of a row has no values.
+// isVoid reports whether a row has no values: its cells are empty, and its original record, if it
+// has one, is null or an object with only nulls.
 func (r *row) isVoid() bool {
 	if r.exact == nil {
 		return r.empty()

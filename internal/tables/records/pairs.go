@@ -58,7 +58,7 @@ func PairRows(pairs []Pair, schemas [2]*Schema) (rows []json.RawMessage, row *Sc
 // by name. A column has no schema if only its values tell its type.
 func pairFields(pairs []Pair, side int, s *Schema) (fields []SchemaField, positions map[string]int) {
 	switch s.Kind {
-	case Any, Other, Map:
+	case Any, Other, Map: // only the values tell the columns
 	case Struct:
 		fields = slices.Clone(s.Fields)
 	default:

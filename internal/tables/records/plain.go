@@ -25,7 +25,7 @@ func (r *Reader) openLines(t *scan.Text, o *ReaderOptions) (scanner, error) {
 		p.empty = t.Line() - 1 // detect has skipped these blank lines
 	}
 	if p.typ.Kind == Integer || p.typ.Kind == Float || p.typ.Kind == Time {
-		sample, _ := t.Sample() // next returns its error
+		sample, _ := t.Sample() // textReader.next returns the same error later
 		for line := range strings.Lines(string(sample)) {
 			p.conv.learn(line, p.typ)
 		}
@@ -65,7 +65,7 @@ func (p *textReader) next() (Record, error) {
 	return rec, nil
 }
 
-// record converts a line. The record has no JSON if the user skips it.
+// record converts a line. The record has no JSON if --rows skips the line.
 func (p *textReader) record(text string, line int) (Record, error) {
 	if !p.typ.Kind.scalar() && p.typ.Kind != Any {
 		return Record{}, at(line, "is text, and the function takes %s: a table needs --format csv", p.typ.Name)

@@ -27,6 +27,7 @@ func NewProducts(strict bool) *Products {
 
 func (p *Products) newFitter(t *Type) *fitter {
 	f := newFitter(nil, &Reader{}, &ReaderOptions{Type: t, Strict: p.strict, MaxRecord: math.MaxInt})
+	// The fitter has no scanner, so io.EOF in heldErr keeps it from looking ahead.
 	f.heldErr, f.isProduct, f.conv.numbers.lacksFlags = io.EOF, true, true
 	return f
 }
@@ -52,7 +53,8 @@ func (p *Products) Fit(result []byte, t *Type) ([]byte, error) {
 	return result, f.fileErr
 }
 
-// zeroAdvice names the way to accept zeros for fields.
+// zeroAdvice returns advice on how to accept zeros for fields. --zero does not apply to the results
+// of an earlier job.
 func (f *fitter) zeroAdvice(fields ...string) string {
 	if f.isProduct {
 		return "the tag option omitempty accepts the zero value"
@@ -115,7 +117,7 @@ func (t *Type) CheckLength(n int) error {
 func (t *Type) NewPlain() reflect.Value {
 	var plain any
 	switch {
-	case t.Pointer, t.method != noMethod:
+	case t.Pointer, t.method != noMethod: // these are not plain
 	case t.Kind == String:
 		plain = new(string)
 	case t.Kind == Bytes && !t.array:

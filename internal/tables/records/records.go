@@ -1,6 +1,6 @@
 // Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV, TSV and
 // plain text. It supports several encodings and compressions. A Reader returns one JSON value for
-// each record and holds only one record in memory. A TableWriter writes JSON values as CSV. Inputs
+// each record and holds only one record in memory. A Table writes JSON values as CSV. Inputs
 // converts records that come from no file in the way in which a Reader converts JSON.
 //
 // Package scan parses the text. This package finds the header by the names that the work needs, and
@@ -81,7 +81,9 @@ type ReaderOptions struct {
 	Header       int           // line of the column names; NoHeader: there is none
 	NoQuotes     bool          // quotation marks in tables are ordinary characters
 	Strict       bool          // a named column without a field in Type is an error
-	KeepAll      bool          // the record for a struct has all columns, with their own names; a note names any that it cannot have
+	// the record for a struct has all columns, with their own names; a note names any column that
+	// must be left out
+	KeepAll      bool
 	Missing      []string      // cells that mean "no value", besides empty ones
 	Type         *Type         // the type of record that the caller needs; nil: any
 	JSONType     *Type         // the type of a record of a JSON file, if it is not Type
@@ -177,10 +179,10 @@ type Reader struct {
 	parse scanner
 	about string // the detected format, for Layout
 	notes []string
-	rules []string // remarks that all files of one kind share; unrelated to rowRules
+	rules []string // remarks that hold for all files of one kind, which the user needs only once
 
 	command    Command
-	rowRules   RowRules
+	rowRules   RowRules // the value of --rows
 	skipped    int // number of the rows that rowRules have left out
 	failsUnfit bool
 	hasFailed  bool // a record has become a failed input
@@ -286,6 +288,7 @@ func (r *Reader) Next() (Record, error) {
 		r.note("--rows has left out %d of its rows", r.skipped)
 		r.skipped = 0
 	}
+	// The readers of tables and of text fill the survey themselves.
 	if err == nil && r.isJSON && r.survey.collects() && rec.JSON[0] != '[' {
 		r.survey.addRecord(rec.JSON, r.dates)
 	}

@@ -72,5 +72,6 @@ func (known checkedTypes) underlying(t reflect.Type) types.Type {
 	if basic := types.Universe.Lookup(t.Kind().String()); basic != nil {
 		return basic.Type()
 	}
-	return types.Typ[types.UnsafePointer] // JSON has no form for it either
+	// stands for channels, functions and other interfaces, which JSON cannot hold either
+	return types.Typ[types.UnsafePointer]
 }

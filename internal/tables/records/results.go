@@ -115,8 +115,8 @@ func (k *FoldKeys) fieldsFor(declared *Type, keys [][]byte) ([]*Field, error) {
 	return fields, nil
 }
 
-// privateName returns the unexported field that has the words of a key, as numReads has those of
-// num_reads, or else the key.
+// privateName returns the unexported field that has the words of a key, such as numReads for
+// num_reads, or else the key itself.
 func (t *Type) privateName(key string) string {
 	for _, name := range t.Private {
 		if jsonfields.HaveSameWords(name, key) {

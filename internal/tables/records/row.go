@@ -82,7 +82,7 @@ func isValue(c Cell) bool {
 	if _, ok := parseNumber(c.Text); ok || c.Kind != TextCell {
 		return c.Text != ""
 	}
-	_, err := timeText(c.Text, monthFirst) // any order that exists will do
+	_, err := timeText(c.Text, monthFirst) // the order only has to settle ambiguous dates
 	return err == nil
 }
 
@@ -122,6 +122,7 @@ func (s textRows) next() (row, error) {
 	parsed, err := s.rows.Next()
 	switch {
 	case errors.Is(err, io.EOF):
+		// A row without cells marks the end.
 		return row{}, nil
 	case err != nil:
 		return row{}, err

@@ -22,14 +22,14 @@ type Schema struct {
 	Duration bool    // an Integer counts nanoseconds
 	Precise  bool    // a file with types stores a Time in nanoseconds, and not in microseconds
 	Printed  bool    // a String is the output of a command, which a file with types can store as a number
-	Unmarked bool    // Bytes can be text, which old programs do not mark as such
-	Key      *Schema // of a Map: a String or an Integer
+	Unmarked bool // the Bytes may be text: old writers of Parquet do not mark text as such
+	Key      *Schema // the keys of a Map: a String or an Integer
 	Elem     *Schema // of a List or Map
 	Fields   []SchemaField
 	Tuple    bool // the Fields of a Struct have no names, and the JSON is an array
 
 	isPointer bool      // an empty text differs from no value
-	omission  *omission // set for a field whose zero omitempty or omitzero drops, and a table needs
+	omission  *omission // set if omitempty or omitzero drops a zero of the field that a table must show
 	omits     bool      // some part has an omission
 }
 
@@ -106,7 +106,7 @@ type schemaMaker struct {
 	open   []types.Type // the types around the current one
 	fields int          // number of fields so far
 
-	unexported bool // see VariableSchemaOf
+	unexported bool // include the unexported fields of the user's types
 }
 
 func (m *schemaMaker) schema(t types.Type) *Schema {

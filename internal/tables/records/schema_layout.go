@@ -26,6 +26,7 @@ func (s Spreading) ElementColumn(i int) string { return s.numbered + strconv.Ito
 // begins the names for elements.
 func layoutOf(s *Schema, nested bool, single, numbered string) (l rowLayout) {
 	switch {
+	// The schema says nothing about the columns.
 	case s == nil, s.Kind == Any, s.Kind == Other, s.Elem != nil && s.Elem.Kind == Any:
 	case s.Tuple:
 		for i, f := range s.Fields {

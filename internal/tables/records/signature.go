@@ -110,6 +110,8 @@ type comparison struct {
 func (c comparison) fit(from, to *Type) error {
 	from, to = from.complete(), to.complete()
 	pair := [2]string{from.Name, to.Name}
+	// from.writes means that the type has its own method to write JSON. Only the values can then
+	// tell whether they fit, so accept the pair.
 	isOpen := from.writes || from.hasAnyForm() || to.hasAnyForm()
 	if c.seen[pair] || (isOpen && from.Kind != Time) || from.Quoted || to.Quoted {
 		return nil
@@ -177,8 +179,8 @@ func (c comparison) tuple(from, to *Type) error {
 	return nil
 }
 
-// elements returns the types in a Tuple, or those in a list if it can have a number of elements.
-// Other types have none.
+// elements returns the types in a Tuple, or count times the element type of a list that can have
+// count elements. It returns nil for other types.
 func (t *Type) elements(count int) (list []*Type) {
 	if t.Kind == List && !t.resizes(count) {
 		return slices.Repeat([]*Type{t.Elem}, count)
@@ -192,8 +194,8 @@ func (t *Type) elements(count int) (list []*Type) {
 	return list
 }
 
-// structs compares two structs. The second may omit fields. It may have further ones only if they
-// can be missing.
+// structs compares two structs. The receiving struct may omit fields. It may have further fields
+// only if they are optional.
 func (c comparison) structs(from, to *Type) error {
 	if len(to.Fields) == 0 && len(to.Private) > 0 && len(from.Fields) > 0 {
 		return fmt.Errorf("%s has no exported field, so JSON cannot set it", to.Name)

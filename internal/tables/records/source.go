@@ -211,6 +211,7 @@ func (r *Reader) openSource(in io.Reader, file *io.SectionReader, format Format,
 		if o.Header != 0 {
 			return nil, fmt.Errorf("has the format %s, which stores the names of its columns: remove --header", format)
 		}
+		// The names are stored apart from the rows, so even an empty name is taken literally.
 		table.hasStoredNames, table.literal = true, true
 		for _, name := range columns {
 			names = append(names, Cell{Text: rows.name(name), quoted: true, trimmed: rows.name(name) != name})
@@ -241,6 +242,7 @@ type sourceTable struct {
 func (r *Reader) beginTable(source Source, o *ReaderOptions) (t sourceTable, err error) {
 	t.rows = &sourceRows{source: source, max: o.MaxRecord, keepSpaces: o.KeepSpaces}
 	t.table = r.newTable(t.rows, o)
+	// A Source may omit the empty cells at the end of a row.
 	t.table.ragged = true
 	if t.sample, err = t.rows.sample(); err != nil {
 		return t, err
@@ -322,8 +324,8 @@ type sourceRows struct {
 	own        bool // farm wrote the file
 }
 
-// sample returns the first rows without consuming them. It fills them with empty cells to the
-// same length.
+// sample returns the first rows without consuming them. It pads them with empty cells to the same
+// length.
 func (s *sourceRows) sample() ([]row, error) {
 	widest := 0
 	for size := 0; size < sampleBytes && len(s.ahead)*widest < sampleBytes; {
@@ -375,6 +377,7 @@ func (s *sourceRows) read() (row, error) {
 	if source, ok := s.source.(MarkingSource); ok {
 		r.marks = source.Marks()
 	}
+	// Only a file that farm wrote has the original record of each row.
 	s.own = s.own || r.exact != nil
 	if r.exact == nil && !s.keepSpaces {
 		trimTexts(cells)
@@ -392,7 +395,7 @@ func (s *sourceRows) read() (row, error) {
 }
 
 // trimTexts removes the spaces around texts, as they are removed in a CSV file. A text with a line
-// end keeps them, because it has quotation marks there.
+// end keeps them, because it would have quotation marks in a CSV file.
 func trimTexts(cells []Cell) {
 	for i, c := range cells {
 		if text := strings.TrimSpace(c.Text); c.Kind == TextCell && text != c.Text && !strings.ContainsAny(c.Text, "\r\n") {
@@ -401,7 +404,8 @@ func trimTexts(cells []Cell) {
 	}
 }
 
-// name returns the name of a column without the spaces around it, unless farm wrote them.
+// name returns the name of a column without the spaces around it. The spaces stay if farm wrote the
+// file, and with --keep-spaces.
 func (s *sourceRows) name(stored string) string {
 	if s.own || s.keepSpaces {
 		return stored
@@ -409,7 +413,7 @@ func (s *sourceRows) name(stored string) string {
 	return strings.TrimSpace(stored)
 }
 
-// tell passes new notes of the source to the reader.
+// forwardNotes passes new notes of the source to the reader.
 func (s *sourceRows) forwardNotes() {
 	if s.r == nil {
 		return

@@ -43,7 +43,7 @@ type columnSurvey struct {
 
 	signs     decimalSigns // the decimal signs that unambiguous numbers have shown
 	ambiguous string       // the first number that has two meanings
-	unusual   bool         // the layout of the file does not decide about some such number
+	unusual   bool // for some ambiguous number, the layout of the file does not imply a decimal point
 	comma     string       // the first number with a comma
 	hasGaps   bool         // a number is another spelling of one that means "no value"
 	noList    bool         // a number with a comma cannot be a list of whole numbers
@@ -165,6 +165,7 @@ func (f *fileSurvey) storedNumberClass(column, text string) scalarClass {
 	}
 	class := numberClass(text, strings.ContainsAny(text, ".eE"))
 	switch {
+	// A workbook stores floats, so the two cases below let a float64 take its long whole numbers.
 	case !f.isWorkbook || class == wholeClass || !isFloat(text):
 		return class
 	case class == longClass:
@@ -173,7 +174,7 @@ func (f *fileSurvey) storedNumberClass(column, text string) scalarClass {
 	return fractionClass
 }
 
-// isFloat reports whether a float64 prints exactly these digits. Spreadsheets store all their
+// isFloat reports whether the text is exactly how a float64 prints. Spreadsheets store all their
 // numbers as such floats.
 func isFloat(text string) bool {
 	x, err := strconv.ParseFloat(text, 64)
@@ -268,6 +269,7 @@ func (s *Survey) decide() (notes []string) {
 		f.decide()
 		for _, c := range f.columns {
 			key := c.remark.format
+			// This remark advises --missing for its example, so each example needs its own note.
 			if key == wordRemark {
 				key += c.remark.example
 			}
@@ -361,6 +363,7 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 	others := c.classes &^ textClass
 	flag := signsOf(f.numbers.flag)
 	switch {
+	// The column is empty or plainly text, which needs no remark.
 	case c.classes == textClass, c.classes == 0, c.words:
 	case f.storesAsText(c) && c.isNumeric() && flag == 0:
 		c.staysText(storedTextRemark, c.first)
@@ -381,6 +384,7 @@ func (f *fileSurvey) decideText(c *columnSurvey) {
 func (f *fileSurvey) decideSign(c *columnSurvey, shown decimalSigns) {
 	c.style.decimal = cmp.Or(f.numbers.flag, c.signs.only())
 	switch lent := f.numbers.lent(shown); {
+	// The sign is known, or no number needs it.
 	case c.style.decimal != 0, c.ambiguous == "":
 	case lent != 0:
 		c.style.decimal = lent

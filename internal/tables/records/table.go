@@ -22,7 +22,7 @@ type rowReader interface {
 type tableReader struct {
 	r              *Reader // for its notes
 	rows           rowReader
-	held           []row // rows that rows has returned, but that are not records yet
+	held           []row // rows that have been read ahead, and are not records yet
 	heldErr        error // the error that follows them
 	survey         *fileSurvey
 	max            int  // largest size of a record
@@ -46,10 +46,10 @@ type tableReader struct {
 	namesArguments   bool // the arguments are the keys of an object, and not a JSON array
 	choosesColumns   bool // the work takes columns by their names
 	hasMinimalQuotes bool // only cells that need them have quotation marks, so "" differs from no value
-	literal          bool // "" in the header is a name
+	literal          bool // farm may have written the file, so "" in the header is a name
 	hasBareCells     bool // some cell has no quotation marks
 	hasUnits         bool // the first row has words above numbers
-	hasSums          bool // each row with the label of a total is one, and not only the last
+	hasSums          bool // every row with a label such as "Total" is a total, and not only the last
 
 	misfit string          // the cause why the current row does not fit, or ""
 	begun  bool            // a row has been classified
@@ -89,9 +89,10 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 	if err != nil {
 		return nil, err
 	}
-	// Some rules hold only for a file that farm may have written: UTF-8 with Unix line ends.
-	plain := t.IsPlain || bytes.HasPrefix(sample, []byte("\"\x00")) // such a name needs a byte-order mark
-	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n"))  // a TableWriter may have written it
+	// Some rules hold only for a file that farm may have written: UTF-8 without a byte-order mark,
+	// and with Unix line ends. farm writes a byte-order mark if the first name begins with NUL
+	plain := t.IsPlain || bytes.HasPrefix(sample, []byte("\"\x00"))
+	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n")) // farm may have written it
 	t.SkipTo(chosen.firstLine(o.Header))                            // the lines above a table need not be rows
 	b.separator, b.rows = chosen.separator, textRows{t.Rows(chosen.separator, o.NoQuotes)}
 	names, err := b.readHeader(&chosen, o.Header)
@@ -103,6 +104,7 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 	}
 	rows := b.data(start.split(b.separator, len(sample)))
 	switch {
+	// Decide for which ambiguous numbers, such as 1.234, the layout implies a decimal point.
 	case b.separator == ',' && len(names) > 1:
 		b.conv.numbers.usual = allFloats
 	case asWritten && (b.separator == '\t' || len(names) == 1):
@@ -212,6 +214,8 @@ func (b *tableReader) match(names []Cell, isStated bool) error {
 	b.numbered = true
 	for i, c := range names {
 		col := column{name: c.Text, stored: c.Text, typ: &Type{Kind: Any}}
+		// An empty cell in the header is no name. The exception is the first "" in a file that farm
+		// may have written, unless the work takes a struct.
 		if c.Text == "" && (!c.quoted || !b.literal || seen[""] || b.typ.Kind == Struct) {
 			col.unnamed = b.header > 0
 			col.name = unusedName(fmt.Sprintf("column%d", i+1), used)
@@ -258,6 +262,7 @@ func (b *tableReader) findTwins() {
 		switch {
 		case !isTwin:
 			first[name] = i
+		// The column has no name, or fills a field of its own.
 		case name == "", b.typ.Kind == Struct && col.typ != nil:
 		case b.typ.Kind == Struct && b.columns[earlier].typ != nil, b.command != nil && b.command.Mentions(name):
 			b.twins = append(b.twins, [2]int{earlier, i})
@@ -281,7 +286,7 @@ func (b *tableReader) checkTwins(r *row) error {
 // matchTypes assigns each column the type that the function expects.
 func (b *tableReader) matchTypes() error {
 	switch b.typ.Kind {
-	case Any:
+	case Any: // match has given each column the type any
 	case Map, List:
 		for i := range b.columns {
 			b.columns[i].typ = b.typ.Elem
@@ -311,8 +316,8 @@ func unusedName(name string, used map[string]int) string {
 	return out
 }
 
-// findBase64 finds the columns for []byte that hold base64, as a TableWriter writes bytes. Without
-// padding, base64 cannot be told from words.
+// findBase64 finds the columns for []byte that hold base64, as farm writes bytes. Without padding,
+// base64 cannot be told from words.
 func (b *tableReader) findBase64(rows []row) error {
 	for i := range b.columns {
 		col := &b.columns[i]
@@ -424,6 +429,7 @@ func (b *tableReader) surveyRow(r *row, record []byte) {
 // otherwise --rows empty= decides.
 func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	wasNull := r.exact != nil && isNull(r.exact)
+	// A row of only "" is a record of empty texts, and not null.
 	hasOnlyTexts := len(r.cells) > 1 && !slices.ContainsFunc(r.cells, func(c Cell) bool { return !c.quoted })
 	mayBeNull := wasNull || (r.exact == nil && !b.hasStoredNames && !hasOnlyTexts)
 	if !mayBeNull && b.misfit == "" {
@@ -434,7 +440,8 @@ func (b *tableReader) convertVoid(r *row, out []byte) ([]byte, error) {
 	if wasNull || b.misfit != "" || (hidesGap && b.typ.Pointer) {
 		out = []byte("null")
 	}
-	isEmptyText := len(b.columns) == 1 && !wasNull && b.misfit == "" // a single column cannot tell the two apart
+	// In a single column, an empty text looks like null.
+	isEmptyText := len(b.columns) == 1 && !wasNull && b.misfit == ""
 	takesIt := !hidesGap
 	if isNull(out) {
 		takesIt = b.typ.mayBeNull() || b.typ.takesJSON()
@@ -549,7 +556,7 @@ func (b *tableReader) appendArguments(out []byte, r *row) []byte {
 		if i := slices.IndexFunc(b.columns, func(c column) bool { return c.typ == f.Type }); i >= 0 {
 			out = b.appendCell(out, r, i)
 		} else {
-			out = append(out, "null"...) // for --zero
+			out = append(out, "null"...) // --zero has allowed the table to lack this parameter
 		}
 	}
 	return append(out, ']')
@@ -573,6 +580,8 @@ func (b *tableReader) appendCell(out []byte, r *row, i int) []byte {
 		out, err = b.conv.appendJSON(out, r.values[i], col.typ)
 	case c == Cell{} && col.typ.Kind == Bytes && !col.typ.array:
 		return append(out, "null"...)
+	// In a file that quotes only where needed, "" is an empty text, and not a missing value. A row
+	// of only empty cells is different: farm quotes its first cell just to keep the row.
 	case c.quoted && c.Text == "" && b.hasMinimalQuotes && col.typ.Kind == String && !col.typ.Quoted && (i > 0 || !r.empty()):
 		return append(out, `""`...)
 	case col.base64 && !b.conv.isMissing(c.Text):

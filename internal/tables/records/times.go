@@ -27,6 +27,7 @@ var dateLayouts = []string{
 // timeText returns a time in the notation of RFC 3339. A time without a zone is in UTC. If order
 // has one member, it decides about a date that has two meanings.
 func timeText(s string, order DateOrder) (string, error) {
+	// time.Parse also accepts an hour of one digit and a decimal comma, which RFC 3339 does not.
 	if _, err := time.Parse(time.RFC3339Nano, s); err == nil && s[len("2006-01-02T15")] == ':' && !strings.Contains(s, ",") {
 		return s, nil
 	}
@@ -46,7 +47,7 @@ func timeText(s string, order DateOrder) (string, error) {
 		return "", notTime(s)
 	}
 	switch {
-	case other == nil, order == monthFirst:
+	case other == nil, order == monthFirst: // date is right
 	case order == dayFirst:
 		date = other
 	default:

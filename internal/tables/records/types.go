@@ -23,7 +23,8 @@ const (
 	Other // any JSON value
 )
 
-// scalar reports whether a value of this kind fits in one cell of a table.
+// scalar reports whether a value of this kind fits in one cell of a table: String, Integer, Float,
+// Bool, Time and Bytes.
 func (k Kind) scalar() bool { return k >= String && k <= Bytes }
 
 // Type is the type of a record or cell that a Go function expects.
@@ -47,7 +48,9 @@ type Type struct {
 	length  int  // of an array
 	renames bool // the type or a part of it has a Field with a Tag
 
-	deeper func() *Type // describes a type of the kind Other that is nested too deep to be described at once
+	// deeper is nil, unless the type is a stub of the kind Other because it is nested too deep. It
+	// then returns the full description.
+	deeper func() *Type
 	goType types.Type   // the type that deeper describes
 }
 

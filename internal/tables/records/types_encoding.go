@@ -79,6 +79,7 @@ func (e *typeEncoder) encode(t *Type) encodedType {
 		out.Fields = append(out.Fields, encodedField{Name: f.Name, Type: e.encode(f.Type), Tag: f.Tag, Column: f.column, BehindPointer: f.behindPointer})
 	}
 	if t.deeper != nil {
+		// Index 0 is the type itself, so 0 means that this type is not in the list yet.
 		if e.index[t.goType] == 0 {
 			e.index[t.goType] = len(e.list)
 			e.list = append(e.list, t.deeper)

@@ -47,7 +47,7 @@ const BufferBytes = 64 << 10
 // Shape is the way in which a record is spread over the columns of a table.
 type Shape uint8
 
-// The shapes. Parquet files of farm store their numbers.
+// The shapes. Their numbers must not change, because farm's Parquet files store them.
 const (
 	ObjectShape Shape = iota // each key is a column
 	ListShape                // the elements are in column1, column2, …
@@ -85,7 +85,7 @@ func NewTable() (*Table, error) {
 // Close releases the rows.
 func (t *Table) Close() error { return t.file.Close() }
 
-// Declare sets the schema of the records, which can be nil, for a file of a format. It comes before
+// Declare sets the schema of the records, which can be nil, for a file of a format. Call it before
 // any Write.
 func (t *Table) Declare(s *Schema, f Format) error {
 	t.layout = layoutOf(s, f == Parquet, valueColumn, listColumns)
@@ -128,7 +128,7 @@ func (t *Table) Write(line []byte) (int, error) {
 	if isNull(record) {
 		t.nulls++
 	}
-	_, _ = t.buffered.Write(record) // the writer keeps an error for the next call
+	_, _ = t.buffered.Write(record) // after an error, WriteByte below fails too
 	return len(line), t.buffered.WriteByte('\n')
 }
 
@@ -378,8 +378,8 @@ func (t *Table) WriteText(to io.Writer, f Format, raw bool) (escaped int, err er
 }
 
 // beginsLikeUnits reports whether a Reader may take the first row with values for a row of units.
-// Below a quoted header, quotation marks would not help, because other programs put them around all
-// texts.
+// It reports false if the header needs quotation marks: quoting the row would not help then,
+// because the file would look like that of a program which quotes all texts.
 func (t *Table) beginsLikeUnits() (bool, error) {
 	if names := t.Columns(); !isPlainHeader(names) || slices.Equal(names, []string{valueColumn}) {
 		return false, nil
@@ -395,6 +395,7 @@ func (t *Table) beginsLikeUnits() (bool, error) {
 			rows = append(rows, r)
 		}
 		size += len(tr.Record)
+		// io.EOF only ends the loop early.
 		if len(rows) == unitsRows || size > sampleBytes {
 			return io.EOF
 		}

@@ -84,7 +84,8 @@ type Zeros struct {
 // watchedKey describes the values of a key in records without a schema.
 type watchedKey struct {
 	count   int
-	cleared bool // a value such as 0, false or a text shows that omitempty is not at work
+	// some value is 0, false or neither a number nor a bool, so no zeros of the key are in doubt
+	cleared bool
 }
 
 // NewZeros returns the Zeros for a table of a format.
@@ -169,6 +170,7 @@ func (z *Zeros) appendOmitted(b []byte, fields []SchemaField, present []bool, pr
 		case exists && o.zero != nil:
 			b = append(appendKey(b, appendText(nil, f.Name)), o.zero...)
 			z.MarkFilled(prefix + f.Name)
+		// The zero is unknown, or the record does not show whether the embedded pointer is nil.
 		case exists || !o.alwaysHas:
 			z.MarkUnknown(prefix + f.Name)
 		}
@@ -182,8 +184,9 @@ func (z *Zeros) MarkFilled(column string) { z.filled[column] = true }
 // MarkUnknown records that a column lacks such a zero.
 func (z *Zeros) MarkUnknown(column string) { z.unknown[column] = true }
 
-// Watch looks at a valid JSON record for signs of omitted zeros, unless its schema, which can be
-// nil, describes it.
+// Watch collects signs of omitted zeros from a valid JSON record: keys that only some records have,
+// and whose values are never 0 or false. It ignores a record whose schema is known. The schema can
+// be nil.
 func (z *Zeros) Watch(record json.RawMessage, s *Schema) {
 	record = trimBlank(record)
 	if (s != nil && s.Kind != Any) || shapeOf(record) != ObjectShape {

@@ -79,7 +79,7 @@ type steadyReader struct {
 }
 
 func (s *steadyReader) Read(p []byte) (n int, err error) {
-	const patience = 100 // as in package bufio
+	const patience = 100 // empty reads in a row, as in package bufio
 	for try := 0; n == 0 && s.err == nil; try++ {
 		n, s.err = s.r.Read(p)
 		if n == 0 && s.err == nil && try == patience {

@@ -25,7 +25,7 @@ func Decode(r *bufio.Reader, name string, codecs Codecs, limit int) (*Text, erro
 		decoder = unicode.BOMOverride(decoder)
 	case name == "" && Begins(r, "\x00", "?\x00"):
 		return nil, Errorf(1, "has a NUL byte: text in UTF-16 without a byte-order mark needs --encoding utf-16le or --encoding utf-16be")
-	case name == "":
+	case name == "": // UTF-8 needs no decoder
 	case codecs == nil:
 		return nil, errNoCodecs
 	default:

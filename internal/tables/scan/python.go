@@ -50,6 +50,7 @@ func (f *pythonFilter) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 			f.inString, f.escaped = c != '\n' && (f.escaped || c != '"'), !f.escaped && c == '\\'
 		case c == '"':
 			f.inString, f.escaped = true, false
+		// The byte can begin one of pythonWords. c|0x20 is the lower case of a letter.
 		case c == '-' || c|0x20 == 'n' || c|0x20 == 'i':
 			word, isComplete := wordAt(src[nSrc:])
 			if !isComplete && !atEOF {
@@ -80,6 +81,7 @@ func (f *pythonFilter) copyPlain(dst, src []byte) int {
 	inString := f.inString
 	for rest := part; len(rest) > 0; {
 		plain, escaped, hasEscape := bytes.Cut(rest, []byte{'\\'})
+		// An odd number of quotation marks enters or leaves a string.
 		inString = inString != (bytes.Count(plain, []byte{'"'})%2 == 1)
 		if hasEscape && !inString {
 			return 0

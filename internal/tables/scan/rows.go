@@ -32,8 +32,10 @@ func (t *Text) Rows(separator rune, noQuotes bool) *Rows {
 	r := &Rows{t: t, separator: string(separator)}
 	if !noQuotes {
 		r.parser = csv.NewReader(t)
+		// FieldsPerRecord -1 allows rows of different lengths.
 		r.parser.Comma, r.parser.FieldsPerRecord, r.parser.ReuseRecord = separator, -1, true
-		r.parser.TrimLeadingSpace = !unicode.IsSpace(separator) // it would also remove separators
+		// it would also remove a tab that is the separator
+		r.parser.TrimLeadingSpace = !unicode.IsSpace(separator)
 		r.parser.LazyQuotes = true                              // for cells such as 5" pipe; findQuoted refuses the other cases
 	}
 	return r
@@ -66,7 +68,7 @@ func (r *Rows) Next() (Row, error) {
 	return row, nil
 }
 
-// read parses a row, whose text then begins the window.
+// read parses a row. It leaves the text of the row at the beginning of the Text's window.
 func (r *Rows) read() (row Row, text []byte, err error) {
 	if r.parser == nil {
 		line, n, err := r.t.PeekLine()
@@ -120,7 +122,8 @@ func (r *Rows) findQuoted(row *Row, text []byte) error {
 			first, _, _ := bytes.Cut(raw, newline)
 			return Errorf(row.Line, "has a cell that begins with a quotation mark and does not end with one, %.40q: --no-quotes reads the marks as text", bytes.TrimSpace(first))
 		}
-		if bytes.IndexByte(raw, '\r') >= 0 { // the parser removes it before a newline
+		// the parser has dropped each \r before a \n, so take the raw text
+		if bytes.IndexByte(raw, '\r') >= 0 {
 			row.Cells[i] = strings.ReplaceAll(string(raw[1:bytes.LastIndexByte(raw, '"')]), `""`, `"`)
 		}
 	}

@@ -23,7 +23,7 @@ type Text struct {
 	start int   // the window is buf[start:]
 	ahead int   // bytes of the window that Read has returned
 	line  int   // at the start of the window
-	taken int64 // bytes that take has returned
+	taken int64 // bytes that take has skipped
 }
 
 func newText(r io.Reader, line, limit int) *Text {
@@ -75,7 +75,9 @@ func (t *Text) grow() error {
 	if len(t.buf) == cap(t.buf) {
 		window, room := t.window(), t.buf[:0]
 		if 2*len(window) >= cap(room) {
-			const growth = 4 // a record can be the whole file, and only the memory in use costs time
+			// Grow fast: a record can be the whole file, and capacity that is never touched costs
+			// no time.
+			const growth = 4
 			room = make([]byte, 0, max(min(growth*len(window), t.limit+SampleBytes), 2*len(window), SampleBytes))
 		}
 		t.buf, t.start = append(room, window...), 0
@@ -106,7 +108,8 @@ func (t *Text) upTo(offset int64) []byte {
 	return t.window()[:max(0, min(int(offset-t.taken), len(t.window())))]
 }
 
-// take is Skip for text that the parser has read.
+// take is Skip for text that the parser has read. It also counts the bytes, so that upTo can
+// translate the parser's offsets.
 func (t *Text) take(n int) {
 	t.Skip(n)
 	t.taken += int64(n)

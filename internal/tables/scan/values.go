@@ -22,7 +22,7 @@ func (e BrokenLineError) Unwrap() error { return e.LineError }
 type Values struct {
 	// Advice returns a way to read a line that does not even begin like JSON.
 	Advice func(line []byte) string
-	// HasLines means that each line is a value, as far as anything shows. Next keeps it up to date.
+	// HasLines means that the text seems to have one value on each line. Next keeps it up to date.
 	HasLines bool
 
 	t      *Text
@@ -53,8 +53,8 @@ func (d drain) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Next returns the next value on one line, and the number of its first line. It returns io.EOF
-// after the last value.
+// Next returns the next value, compacted to one line, and the number of its first line. It returns
+// io.EOF after the last value.
 func (v *Values) Next() (value []byte, line int, err error) {
 	if err := v.passBrackets(); err != nil {
 		return nil, 0, v.explain(err)
@@ -82,6 +82,8 @@ func (v *Values) Next() (value []byte, line int, err error) {
 		return value, line, nil
 	}
 	err = v.checkLineEnd(value)
+	// A first value that fills one line turns HasLines on, and a value of several lines turns it
+	// off.
 	v.HasLines = isOneLine && (v.HasLines || (!v.begun && err == nil))
 	v.begun = true
 	if err != nil {

@@ -34,7 +34,7 @@ type Count struct {
 func (c *Count) add(column string) {
 	c.Values++
 	switch {
-	case slices.Contains(c.Columns, column):
+	case slices.Contains(c.Columns, column): // already listed
 	case len(c.Columns) < maxCountedColumns:
 		c.Columns = append(c.Columns, column)
 	default:

@@ -21,11 +21,11 @@ type Output struct {
 	File       *os.File // for a format that is built in place, instead of Write
 	content    records.Output
 	buffered   *bufio.Writer
-	compressor io.WriteCloser // nil if the file is not compressed, and after a part that was
+	compressor io.WriteCloser // nil without compression, and after WritePart has got compressed data
 }
 
-// replacement has the methods of an atomicfile.File that write nothing. Others, such as
-// WriteString, would pass the buffer and the compressor.
+// replacement has the methods of an atomicfile.File that write nothing. Output must not inherit the
+// others, such as WriteString, which would bypass the buffer and the compressor.
 type replacement interface {
 	Name() string
 	Replaces() bool
@@ -65,8 +65,8 @@ func (o *Output) Write(b []byte) (n int, err error) {
 	return o.compressor.Write(b)
 }
 
-// WritePart is like Write for the whole output of a command. If that has the compression of the
-// file, it is not compressed again, because such parts can follow each other.
+// WritePart is like Write for the whole output of a command. If the output already has the
+// compression of the file, it is not compressed again: streams of gzip or zstd can be concatenated.
 func (o *Output) WritePart(b []byte) (int, error) {
 	if !o.content.HasCompression(b) {
 		return o.Write(b)

@@ -96,8 +96,8 @@ func (p *parquetFile) applyArrow() (applied bool) {
 	if err != nil {
 		return false
 	}
-	message, root := flatTable{data: data}, 4 // after the length
-	if message.long(0) == -1 {                // newer files have a mark before it
+	message, root := flatTable{data: data}, 4 // the offset of the root table follows the length
+	if message.long(0) == -1 { // newer files have the marker -1 before the length
 		root = 8
 	}
 	p.applyArrowFields(p.fields, message.follow(root).table(ofMessageHeader), ofSchemaFields)
@@ -122,6 +122,7 @@ func (p *parquetFile) applyArrowFields(fields []*field, parent flatTable, member
 
 func (p *parquetFile) applyArrowField(f *field, arrow flatTable) {
 	switch {
+	// Only a field without children has a converter.
 	case f.convert != nil:
 		p.applyArrowType(f, arrow)
 	case !f.wrapper:
@@ -147,8 +148,8 @@ func (p *parquetFile) applyArrowType(f *field, arrow flatTable) {
 	switch kind, t := arrow.data[arrow.slot(ofFieldKind)], arrow.table(ofFieldType); {
 	case kind == timestampKind:
 		p.readInZone(f, string(t.text(ofTimestampZone)))
-	case f.column.Type().Kind() != parquet.Int64:
-	case kind == durationKind && t.slot(ofDurationUnit) == 0:
+	case f.column.Type().Kind() != parquet.Int64: // durations and periods are stored as Int64
+	case kind == durationKind && t.slot(ofDurationUnit) == 0: // Arrow's default unit
 		f.readAsDuration(time.Millisecond)
 	case kind == durationKind:
 		units := []time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}

@@ -18,6 +18,8 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	p.chooseWhole(o.Need)
 	p.noteSpread(o.Need)
 	partitions := partitionsOf(o.Path)
+	// farm wrote the file (p.plan), and needs all columns to restore its records. The zero Need
+	// takes everything.
 	if p.plan != nil && (p.plan.Whole != "" || p.plan.Shape != records.ObjectShape) {
 		if len(partitions) > 0 {
 			p.note("has records that are not objects with the same keys, so its folder does not become the column %.40q", partitions[0].key)
@@ -29,16 +31,18 @@ func (p *parquetFile) chooseColumns(o records.SourceOptions, frame *pandasFrame)
 	}
 	frame.addRangeIndex(p, o.Need)
 	p.addPartitions(partitions, o.Need, frame)
-	// All columns together tell whether a record that farm wrote is null.
+	// If farm has written null records, no column can be dropped: only all columns together tell
+	// whether a record is null.
 	if p.plan == nil || !p.plan.Nulls {
 		p.dropColumns(o.Need, frame)
 	}
 	for _, f := range p.fields {
 		switch need, used := o.Need.Column(f.name); {
-		case f.computed != nil:
+		case f.computed != nil: // nothing to decode
 		case used || p.plan != nil && p.plan.Nulls:
 			p.prepare(f, need, f.name)
 		default:
+			// The work does not use the column, so it is not decoded.
 			f.computed = func(int) records.Cell { return null }
 		}
 	}
@@ -122,6 +126,7 @@ func (p *parquetFile) prepare(f *field, need records.Need, column string) {
 		need = need.Element()
 	}
 	switch {
+	// The field is a leaf.
 	case f.convert != nil:
 		f.cursors[0].used = true
 		p.prepareLeaf(f, need, column)
@@ -137,7 +142,7 @@ func (p *parquetFile) prepare(f *field, need records.Need, column string) {
 			_, used := need.Member(child.name)
 			return !used
 		})
-		if len(used) > 0 { // only a member tells whether the struct is null
+		if len(used) > 0 { // otherwise keep all: only a decoded member tells whether the struct is null
 			f.children = used
 		}
 		for _, child := range f.children {
@@ -158,6 +163,8 @@ func (p *parquetFile) prepareLeaf(f *field, need records.Need, column string) {
 		p.note("column %.40q holds durations, which farm reads as nanoseconds", column)
 	}
 	convert, noted := f.convert, false
+	// A plain number for a time.Duration counts nanoseconds, unless the user has named a unit or
+	// the file's unit is unreadable.
 	countsNanoseconds := need.LacksUnit() && !p.hasLostUnits
 	note := func(format string) {
 		if !noted {

@@ -86,6 +86,7 @@ func decodeThrift(r *bufio.Reader, size int64, v any) error {
 // checkFooter checks the end of a file, and returns the file in a form that the library accepts.
 func checkFooter(file *io.SectionReader) (*io.SectionReader, error) {
 	size := file.Size()
+	// A file begins with "PAR1", and ends with the footer, its length in 4 bytes, and "PAR1".
 	var end [8]byte
 	if _, err := file.ReadAt(end[:], size-8); size < 12 || err != nil && !errors.Is(err, io.EOF) || string(end[4:]) != "PAR1" {
 		return nil, errors.New("is not a Parquet file: it has another format or is encrypted, or it is not complete; --format names another format")
@@ -99,6 +100,7 @@ func checkFooter(file *io.SectionReader) (*io.SectionReader, error) {
 	}
 	var footer format.FileMetaData
 	err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, size-8-length, length)), length, &footer)
+	// The library demands a value for each key of the metadata, although the format does not.
 	if missing := new(thrift.MissingField); errors.As(err, &missing) {
 		footer = format.FileMetaData{}
 		file, err = decodeLeanFooter(file, length, &footer)
@@ -125,7 +127,8 @@ func checkSizes(footer *format.FileMetaData) error {
 		} else {
 			leaves++
 		}
-		if len(open) > maxSchemaDepth || leaves > records.MaxColumns+1 { // one more for plan.Whole
+		// farm can add one column with whole records
+		if len(open) > maxSchemaDepth || leaves > records.MaxColumns+1 {
 			return fmt.Errorf("has more than %d columns, or more than %d levels of nested columns: %w", records.MaxColumns, maxSchemaDepth, records.ErrLimit)
 		}
 	}
@@ -218,6 +221,8 @@ func (p *pageChecker) checkColumn(c *format.ColumnMetaData, patched *patchedFile
 		if v2.IsCompressed.Valid && !v2.IsCompressed.V {
 			continue
 		}
+		// The page has only levels and no values. The library refuses it unless it is marked as not
+		// compressed.
 		if h.Type == format.DataPageV2 && levels == p.packed.Len() {
 			header, err := uncompressedHeader(h)
 			if err != nil {

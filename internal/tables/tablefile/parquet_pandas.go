@@ -54,8 +54,8 @@ func (frame *pandasFrame) applyTypes(p *parquetFile) {
 	}
 }
 
-// isRowNumber reports whether a column is an index of whole numbers without a name, as a filter
-// leaves it behind.
+// isRowNumber reports whether a column is an index of whole numbers without a name, as pandas
+// stores it after rows have been filtered out.
 func (frame *pandasFrame) isRowNumber(name string) bool {
 	return len(frame.Indexes) == 1 && name == "__index_level_0__" && frame.column(name).NumpyType == "int64" &&
 		string(frame.Indexes[0]) == strconv.Quote(name)
@@ -90,8 +90,8 @@ var shortPeriods = map[string]time.Duration{
 	"H": time.Hour, "T": time.Minute, "S": time.Second, "L": time.Millisecond, "U": time.Microsecond, "N": time.Nanosecond,
 }
 
-// readAsPeriod lets a field hold periods of pandas, which count from 1970. frequency is a text such
-// as M or W-SUN.
+// readAsPeriod makes the reader take the numbers of a field as periods of pandas, which count from
+// 1970. frequency is a text such as M or W-SUN.
 func (f *field) readAsPeriod(frequency string) {
 	unit, end, _ := strings.Cut(strings.TrimLeft(frequency, "0123456789"), "-")
 	weekday := int64(slices.Index([]string{"SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"}, end))
@@ -101,10 +101,12 @@ func (f *field) readAsPeriod(frequency string) {
 		case unit == "Y", unit == "A":
 			return records.Cell{Text: strconv.FormatInt(1970+n, 10)}, nil
 		case unit == "Q":
+			// n>>2 and n&3 divide by 4 and round down, also before 1970.
 			return records.Cell{Text: fmt.Sprintf("%dQ%d", 1970+n>>2, 1+n&3)}, nil
 		case unit == "M":
 			return records.Cell{Text: time.Date(1970, time.Month(1+n), 1, 0, 0, 0, 0, time.UTC).Format("2006-01")}, nil
 		case unit == "W" && weekday >= 0:
+			// last is the final day of the week, counted from Thursday, 1 January 1970.
 			last := 7*n - 4 + weekday
 			return records.Cell{Text: day(last-6) + "/" + day(last)}, nil
 		case unit == "D":

@@ -100,7 +100,8 @@ func (p *parquetPlan) limitParts(t *records.Table, changes *Changes) {
 			empty += leaves * (t.Len()*len(c.parts.names) - c.parts.filled)
 		}
 	}
-	// A row counts its text and its values, and a value takes at least two bytes of the text.
+	// Estimate the row groups from above. WriteParquet counts the bytes of a record plus one for
+	// each value, and a value takes at least two bytes of the record.
 	groups := 1 + (2*p.recordBytes+t.Len()*width)/rowGroupBytes
 	if width <= records.MaxColumns && empty <= MaxEmptyParts && groups*width <= maxChunks {
 		return

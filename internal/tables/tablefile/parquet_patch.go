@@ -12,7 +12,8 @@ import (
 )
 
 // The library refuses two things that the format allows: a key without a value in the metadata, and
-// a compressed page without values. The reader shows it a file that says the same in another way.
+// a compressed page without values. So the reader gives the library a patched view of the file,
+// which states the same in an accepted form.
 
 // patchedFile is a file in which parts are replaced.
 type patchedFile struct {
@@ -29,7 +30,8 @@ type patch struct {
 
 func (p patch) end() int64 { return p.at + int64(len(p.data)) }
 
-// replace replaces a part of the original file, which is behind all earlier ones.
+// replace replaces a part of the original file. The part must come after all parts that were
+// replaced earlier.
 func (f *patchedFile) replace(at, length int64, data []byte) {
 	at += f.growth
 	f.growth += int64(len(data)) - length
@@ -101,6 +103,7 @@ type leanColumn struct {
 // decodeLeanFooter decodes a footer whose metadata has keys without a value. It returns the file
 // with a footer in which they have an empty one. length is the size of the footer.
 func decodeLeanFooter(file *io.SectionReader, length int64, footer *format.FileMetaData) (*io.SectionReader, error) {
+	// The footer's length and "PAR1" follow the footer, with 4 bytes each.
 	start := file.Size() - 8 - length
 	var lean leanFooter
 	if err := decodeThrift(bufio.NewReader(io.NewSectionReader(file, start, length)), length, &lean); err != nil {

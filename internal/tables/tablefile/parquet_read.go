@@ -29,16 +29,16 @@ type parquetFile struct {
 	notes        []string
 	rules        []string // remarks that the other files of the same table have too
 
-	hasUnnamed bool // the table lacks columns, because the command does not name them
+	hasUnnamed bool // columns were dropped because the command does not name them
 
 	plan    *plan // nil unless farm wrote the file
 	header  *header
-	omitted []bool // by column
+	omitted []bool // by column: null means that the record lacks the key
 
 	group  int   // index of the next row group
 	left   int64 // rows of the current group that Next has not returned
 	number int   // of the latest row
-	size   int   // bytes of its finished cells
+	size   int // bytes of the finished cells of that row
 	record json.RawMessage
 }
 
@@ -94,7 +94,7 @@ func openParquet(file io.ReaderAt, size int64, o records.SourceOptions) (_ *parq
 		return nil, damaged(err)
 	}
 	p := &parquetFile{file: f, checker: pageChecker{file: file, size: size}, maxRecord: o.MaxRecord}
-	elements := []format.SchemaElement(f.Metadata().Schema[1:])
+	elements := []format.SchemaElement(f.Metadata().Schema[1:]) // without the root
 	for _, c := range f.Root().Columns() {
 		p.fields, p.names = append(p.fields, p.newField(c, &elements)), append(p.names, c.Name())
 	}
@@ -136,7 +136,8 @@ func (p *parquetFile) readPlan() {
 	if json.Unmarshal([]byte(note), &plan) != nil || plan.Whole != "" && (len(p.names) < 2 || plan.Whole != p.names[len(p.names)-1]) {
 		return
 	}
-	if p.rows == 0 { // its only column is there because the format needs one
+	// An empty table has no real columns: farm wrote one only because the format needs it.
+	if p.rows == 0 {
 		p.names = nil
 		return
 	}
@@ -190,7 +191,8 @@ func (p *parquetFile) Next() (cells []records.Cell, number int, err error) {
 	p.left, p.number, p.size = p.left-1, p.number+1, 0
 	cells = make([]records.Cell, len(p.fields))
 	for i, f := range p.fields {
-		if i == len(p.names) { // the column with the whole record repeats the others
+		// An extra last column repeats the whole record, so it gets a size limit of its own.
+		if i == len(p.names) {
 			p.size = 0
 		}
 		if cells[i], err = p.cell(f); err != nil {
@@ -336,7 +338,7 @@ type field struct {
 	children []*field
 	cursors  []*cursor                                 // of the values below it
 	convert  func(parquet.Value) (records.Cell, error) // nil if it has children
-	wrapper  bool                                      // it stands for its only child
+	wrapper  bool // the group of a list or map, which stands for its only child
 	entry    bool                                      // it is repeated, and its children are the key and value of a map
 
 	logical    format.LogicalTypeValue    // nil if it has children, or only a stored type
@@ -418,6 +420,7 @@ func (p *parquetFile) appendField(b []byte, f *field) ([]byte, error) {
 	if f.entry {
 		brackets = "{}"
 	}
+	// The field is null, or an empty list. Each leaf below it has one value to skip.
 	if v.DefinitionLevel() < f.column.MaxDefinitionLevel() {
 		for _, c := range f.cursors {
 			if _, err := c.take(); err != nil {

@@ -34,6 +34,8 @@ func (p *parquetFile) schemaOf(f *field) *records.Schema {
 // contentSchema returns the type of the values that appendContent writes.
 func (p *parquetFile) contentSchema(f *field) *records.Schema {
 	switch {
+	// The field is a leaf. Bytes in the file of another program may be text that is not marked as
+	// such.
 	case f.convert != nil:
 		return &records.Schema{Kind: leafKind(f), Unmarked: p.plan == nil}
 	case f.wrapper:

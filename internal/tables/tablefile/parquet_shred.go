@@ -144,7 +144,7 @@ func leafValue(s *records.Schema, raw json.RawMessage, column string, changes *C
 		b, err := base64.StdEncoding.DecodeString(c.Text)
 		return parquet.ByteArrayValue(b), isText && err == nil
 	default:
-		return parquet.ByteArrayValue(bytes.Clone(raw)), true // the row outlasts raw
+		return parquet.ByteArrayValue(bytes.Clone(raw)), true // a copy, because the row outlasts raw
 	}
 }
 
@@ -201,6 +201,7 @@ func newShredder(columns []records.SchemaField, changes *Changes) *shredder {
 
 func (s *shredder) newPart(column string, schema *records.Schema, depth int) *shredPart {
 	p := &shredPart{column: column, schema: schema, first: len(s.leaves), depth: depth}
+	// A plain value has a leaf, and so have the keys of a map.
 	if schema.Kind != records.List && !isGroup(schema) {
 		s.leaves = append(s.leaves, nil)
 	}

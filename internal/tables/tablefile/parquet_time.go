@@ -19,7 +19,7 @@ func durationCell(n int64, unit time.Duration) records.Cell {
 	return c
 }
 
-// readAsDuration lets a field of whole numbers hold durations.
+// readAsDuration makes the reader take the whole numbers of a field as durations in a unit.
 func (f *field) readAsDuration(unit time.Duration) {
 	f.isDuration = true
 	f.convert = func(v parquet.Value) (records.Cell, error) { return durationCell(integerOf(v), unit), nil }
@@ -35,8 +35,8 @@ func intervalOf(v parquet.Value) (records.Cell, error) {
 	return durationCell(part(1)*secondsOfDay*1000+part(2), time.Millisecond), nil
 }
 
-// readInZone lets the timestamps of a field show the time of day in a zone. name is a text such as
-// Asia/Tokyo or +05:30.
+// readInZone makes the reader give the timestamps of a field the offset of a zone. name is a text
+// such as Asia/Tokyo or +05:30.
 func (p *parquetFile) readInZone(f *field, name string) {
 	stamp, isStamp := f.logical.(*format.TimestampType)
 	if name == "" || f.convert == nil {

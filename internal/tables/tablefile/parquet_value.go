@@ -135,6 +135,7 @@ func plainOf(v parquet.Value, logical format.LogicalTypeValue) records.Cell {
 
 // halfFloat returns the value of a float of 16 bits.
 func halfFloat(bits uint16) float64 {
+	// IEEE 754's half precision has a sign, 5 bits of exponent and 10 bits of fraction.
 	sign, exponent, fraction := 1-2*float64(bits>>15), int(bits>>10&31), float64(bits&1023)
 	switch {
 	case exponent == 0:

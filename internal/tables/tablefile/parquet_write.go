@@ -36,8 +36,9 @@ type plan struct {
 	Shape   records.Shape `json:"shape"`             // of a row
 	Nulls   bool          `json:"nulls,omitempty"`   // a row without values is the record null
 	Omitted []string      `json:"omitted,omitempty"` // columns in which null means that the record lacks the key
-	// Whole is the name of an extra last column that holds whole records. A record is there if the
-	// fields above cannot restore it from the other columns, and can be there otherwise.
+	// Whole is the name of an extra last column that holds whole records. It has every record that
+	// Shape, Nulls and Omitted cannot restore from the other columns, and may have other records
+	// too.
 	Whole string `json:"whole,omitempty"`
 	// Spread names the columns of lists or maps whose parts have columns too, in a table with
 	// further columns.
@@ -142,6 +143,7 @@ func (c *columnPlan) observe(raw json.RawMessage) {
 	case c.declared == nil:
 		c.kinds &= kindsOf(records.CellOf(raw))
 	case !fitsSchema(c.declared, raw):
+		// The value does not fit the declared type. With no kinds left, the column holds JSON.
 		c.declared, c.kinds, c.printed, c.parts = nil, 0, nil, nil
 	case c.printed != nil:
 		c.printed.observe(records.CellOf(raw))
@@ -262,7 +264,7 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 	columns := p.fileColumns(t, &changes)
 	shredder := newShredder(columns, &changes)
 	width := len(shredder.leaves)
-	if width > records.MaxColumns+1 { // one more for plan.Whole
+	if width > records.MaxColumns+1 { // one more for the column with whole records
 		return changes, fmt.Errorf("%w: the table has more than %d columns and fields in them; a .jsonl file has no such limit", records.ErrLimit, records.MaxColumns)
 	}
 	options, err := p.options(columns, width)
@@ -270,7 +272,8 @@ func WriteParquet(to io.Writer, t *records.Table) (changes Changes, err error) {
 		return changes, err
 	}
 	w := parquet.NewGenericWriter[any](to, options...)
-	size, written, groups := 0, 0, 1 // the bytes in the row group, and those of them that the library has
+	// size counts the bytes in the row group, and written the part that the library has got.
+	size, written, groups := 0, 0, 1
 	err = t.Each(func(r records.TableRow) error {
 		if size >= rowGroupBytes {
 			size, written, groups = 0, 0, groups+1
@@ -334,7 +337,7 @@ func (p *parquetPlan) values(r records.TableRow) []json.RawMessage {
 		p.row = append(p.row, raw)
 	}
 	switch {
-	case !p.irregular:
+	case !p.irregular: // the file has no column for whole records
 	case p.fits(r):
 		p.row = append(p.row, nil)
 	default:

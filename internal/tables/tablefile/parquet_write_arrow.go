@@ -30,6 +30,7 @@ func arrowMetadata(columns []records.SchemaField) parquet.WriterOption {
 	w := &flatWriter{data: make([]byte, flatSlot)}
 	w.link(0, flatObject{version5, schemaMessage, flatObject{littleEndian, describeFields(columns)}})
 	w.pad(8)
+	// A message of Arrow begins with the marker 0xFFFFFFFF and its length.
 	message := binary.LittleEndian.AppendUint32(nil, math.MaxUint32)
 	message = binary.LittleEndian.AppendUint32(message, uint32(len(w.data)))
 	return parquet.KeyValueMetadata("ARROW:schema", base64.StdEncoding.EncodeToString(append(message, w.data...)))

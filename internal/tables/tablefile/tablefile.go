@@ -49,6 +49,7 @@ func timeCell(text string) records.Cell { return records.Cell{Kind: records.Time
 // floatCell returns the shortest number that identifies a float of the given size, in the
 // notation of encoding/json.
 func floatCell(f float64, bits int) records.Cell {
+	// encoding/json switches to an exponent at these sizes, and writes e-7 for e-07.
 	notation := byte('f')
 	if size := math.Abs(f); size != 0 && (size < 1e-6 || size >= 1e21) {
 		notation = 'e'
@@ -101,7 +102,7 @@ func appendString(b []byte, s string) []byte {
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(s) // a string always has a JSON form
-	return out.Bytes()[:out.Len()-1]
+	return out.Bytes()[:out.Len()-1] // without the encoder's newline
 }
 
 // header is the names of the columns of a table that farm wrote.
@@ -120,8 +121,9 @@ func newHeader(names []string) *header {
 	return h
 }
 
-// record returns the record that a records.Table has spread over a row. absent reports whether
-// the record lacks a column. The result is nil if the row has values that do not fit the shape.
+// record rebuilds the JSON record that a records.Table has spread over a row. absent reports
+// whether the record lacks a column. The result is nil if the row has values that do not fit the
+// shape.
 func (h *header) record(shape records.Shape, cells []records.Cell, absent func(column int) bool) json.RawMessage {
 	var used []int
 	for i := range cells {

@@ -21,7 +21,7 @@ func columnLetters(column int) (letters string) {
 func positionOf(name string) (column, row int, err error) {
 	rest := strings.TrimPrefix(name, "$")
 	for ; rest != "" && column <= records.MaxColumns; rest = rest[1:] {
-		letter := rest[0] &^ ('a' - 'A')
+		letter := rest[0] &^ ('a' - 'A') // in upper case
 		if letter < 'A' || letter > 'Z' {
 			break
 		}

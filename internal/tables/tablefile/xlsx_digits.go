@@ -29,7 +29,7 @@ func digitPatternOf(code string) *digitPattern {
 		switch {
 		case sign == '0' && inFraction:
 			p.fraction++
-		case sign == '#' && inFraction:
+		case sign == '#' && inFraction: // an optional digit
 		case sign == '0':
 			p.zeros++
 			p.texts = append(p.texts, "")
@@ -52,7 +52,8 @@ func digitPatternOf(code string) *digitPattern {
 		}
 		p.texts[len(p.texts)-1] += text
 	}
-	if p.zeros < 2 || inFraction && strings.TrimSpace(strings.Join(p.texts, "")) != "" { // the text of a measure is its unit
+	// A format with a fraction and a text, such as 00.0" kg", shows a measure and not a code.
+	if p.zeros < 2 || inFraction && strings.TrimSpace(strings.Join(p.texts, "")) != "" {
 		return nil
 	}
 	return p

@@ -231,7 +231,8 @@ func decodePart(part *zip.File, into any) error {
 // struct.
 const maxOutlineTags = 500_000
 
-// damaged describes an error in the content of a file. It returns nil and limits unchanged.
+// damaged describes an error in the content of a file. It returns nil and errors about a limit
+// unchanged.
 func damaged(err error) error {
 	if err == nil || errors.Is(err, records.ErrLimit) {
 		return err

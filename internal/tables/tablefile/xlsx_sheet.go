@@ -115,6 +115,8 @@ func (p *partReader) content() (c content, err error) {
 		}
 		switch t := token.(type) {
 		case xml.StartElement:
+			// Phonetic hints (rPh), the formula (f) and extensions are no part of the value, which
+			// is in v or t.
 			if name := t.Name.Local; name == "rPh" || name == "f" || name == "extLst" {
 				text, err := p.text()
 				if err != nil {
@@ -125,7 +127,7 @@ func (p *partReader) content() (c content, err error) {
 				}
 				continue
 			}
-			if t.Name.Local == "is" { // it replaces a value before it
+			if t.Name.Local == "is" { // an inline string replaces a value before it
 				value = value[:0]
 			}
 			depth, inValue = depth+1, t.Name.Local == "v" || t.Name.Local == "t"
@@ -181,6 +183,7 @@ func readSharedTexts(part *zip.File) (sharedTexts, error) {
 	var all strings.Builder
 	starts := []uint32{0}
 	for {
+		// Each element "si" is one shared text.
 		if _, err := p.next("si"); errors.Is(err, io.EOF) {
 			return sharedTexts{all.String(), starts}, nil
 		} else if err != nil {
@@ -315,6 +318,7 @@ func (s *sheet) Next() ([]records.Cell, int, error) {
 	if len(r.marks) > 0 {
 		shape = r.marks[0].shape
 	}
+	// An empty cell in one of farm's JSON styles means that the record lacks the key.
 	s.record = s.header.record(shape, r.cells[:len(s.header.names)], func(i int) bool { return r.cells[i].Kind == records.NullCell && r.marks[i].json })
 	return r.cells, s.number, nil
 }
@@ -375,6 +379,7 @@ func (s *sheet) readCell(r *sheetRow, start xml.StartElement, next int) (column 
 		return 0, damaged(fmt.Errorf("column %d follows column %d in row %d", column, next-1, s.number))
 	}
 	var style cellStyle
+	// The attribute "s" is the number of the style; without it, that is 0.
 	if i, _ := strconv.Atoi(attribute(start, "s")); i >= 0 && i < len(s.styles) {
 		style = s.styles[i]
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// cellName matches the name of a cell in a formula, and the bracket that makes a function of a name
-// such as LOG10.
+// cellName matches the name of a cell in a formula, and a bracket after it, so that a function such
+// as LOG10( is not taken for a cell.
 var cellName = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$?\b[A-Z]{1,3}\$?\d+\b\(?`) })
 
 // tableTotal matches a function of a whole column of an Excel table, such as

@@ -108,7 +108,8 @@ const (
 	wholeFloatFormat
 )
 
-// styleIn returns the number of the style for a mark, with one of these formats.
+// styleIn returns the number of the style for a mark, with one of these formats. The workbook lists
+// namedStyles once without a format, and then once for each format.
 func (m mark) styleIn(format int) int { return (1+format-timeFormat)*len(namedStyles) + m.style() }
 
 // stylesContent returns the part of a workbook that defines namedStyles, and after them each one
@@ -214,6 +215,7 @@ func (w *sheetWriter) cellOf(r records.TableRow, column int) (records.Cell, int)
 		w.changes.TextTimes.add(w.names[column])
 	}
 	if c.Kind == records.NumberCell && !fitsSheet(c.Text, w.declares(column, records.Float)) {
+		// Store the number as text. The JSON style lets farm read it back as a number.
 		c.Kind = records.JSONCell
 		w.changes.LongNumbers.add(w.names[column])
 	}
@@ -240,7 +242,7 @@ func (w *sheetWriter) printedCell(column int, c records.Cell, m mark) (records.C
 // all spreadsheets can show. They disagree about the days before March 1900.
 func (w *sheetWriter) daysOf(column int, text string) (days string, ok bool) {
 	const (
-		firstDay = 61
+		firstDay = 61 // 1 March 1900
 		day      = 24 * time.Hour
 	)
 	t, err := time.Parse(time.RFC3339, text)
