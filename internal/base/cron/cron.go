@@ -41,8 +41,8 @@ type Spec struct {
 	minute, hour, day, month, weekday uint64 // bit n is set if value n matches
 	anyDay                            bool   // a match of day of month or day of week is enough
 	// when daylight saving time changes, it means an interval, not times of day
-	interval                          bool
-	every                             time.Duration
+	interval bool
+	every    time.Duration
 }
 
 // macros maps names to specifications.
@@ -258,6 +258,7 @@ func (z *zone) instants(wall int64, all bool) []int64 {
 	}
 	switch {
 	case len(out) == 0 && !all:
+		// The clocks skip this time, so it happens at the moment of the change.
 		out = append(out, z.transition(late, early))
 	case len(out) == 2 && !all:
 		out = out[:1]
@@ -265,7 +266,7 @@ func (z *zone) instants(wall int64, all bool) []int64 {
 	return out
 }
 
-// transition returns the moment between lo and hi at which the offset changes to after.
+// transition returns the moment between lo and hi at which the offset changes to z.after.
 func (z *zone) transition(lo, hi int64) int64 {
 	for hi-lo > 1 {
 		if mid := lo + (hi-lo)/2; z.offset(mid) == z.after {

@@ -36,8 +36,8 @@ func MkdirAllSynced(dir string) error {
 	return SyncFolder(parent)
 }
 
-// WriteSynced creates or replaces a file. After a crash, the file has either the old or the
-// new content. If root replaces a file, it keeps its owner.
+// WriteSynced creates or replaces a file. After a crash, the file has either the old or the new
+// content. If root replaces a file, the file keeps its owner.
 func WriteSynced(path string, content []byte) error {
 	if err := replace(path, content, (*os.File).Sync); err != nil {
 		return err

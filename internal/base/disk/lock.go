@@ -32,8 +32,8 @@ func TryLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, m
 // WaitLock is like TryLock, but waits until no other lock is in the way.
 func WaitLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, true)) }
 
-// ReleaseLock unlocks and closes f. Closing alone is not enough while a child has not executed its
-// program yet, because it shares the lock.
+// ReleaseLock unlocks and closes f. Closing alone is not enough: a child process that is forked,
+// but has not called exec yet, shares the lock.
 func ReleaseLock(f *os.File) error { return errors.Join(unlock(f), f.Close()) }
 
 func explainLock(f *os.File, err error) error {

@@ -21,6 +21,7 @@ func ParseMounts(text string) iter.Seq[Mount] {
 	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
 	return func(yield func(Mount) bool) {
 		for line := range strings.Lines(text) {
+			// A line is "ID PARENT DEVICE ROOT POINT … - TYPE SOURCE OPTIONS".
 			before, after, _ := strings.Cut(line, " - ")
 			mount, system := strings.Fields(before), strings.Fields(after)
 			if len(mount) < 5 || len(system) < 2 { // the source between the type and the options can be empty

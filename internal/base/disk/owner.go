@@ -63,7 +63,7 @@ func (u Owner) Give(dir string, selected func(name string) bool) error {
 	err = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case name == "." && !selected(name):
+		case name == "." && !selected(name): // leave dir as it is, but enter it
 		case name == entry.Name() && !selected(name): // an entry directly in dir
 			if entry.IsDir() {
 				return fs.SkipDir
@@ -95,6 +95,7 @@ func (u Owner) giveEntry(root *os.Root, name string) error {
 	}
 	defer f.Close()
 	info, err := f.Stat()
+	// Skip a file that was replaced meanwhile, or that has hard links.
 	if err != nil || !os.SameFile(seen, info) || !info.IsDir() && hasSeveralNames(info) {
 		return err
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// This file keeps small files in the user's cache folder. Their users must work without them, so it
-// reports no errors.
+// This file keeps small files in the user's cache folder. Callers must work without these files, so
+// no method reports an error.
 
 // UserCache is a folder of farm in the cache.
 type UserCache struct {
@@ -54,7 +54,7 @@ func (f UserCache) Append(key string, data []byte, maxBytes int64) {
 	if err != nil {
 		return
 	}
-	_, _ = file.Write(data) // a reader expects a file that is cut short
+	_, _ = file.Write(data) // readers must cope with a file that is cut short anyway
 	_ = file.Close()
 }
 

@@ -67,8 +67,8 @@ func (s *Sequence[T]) read() (more bool, err error) {
 	return true, nil
 }
 
-// All yields all elements. After a Peek, the next call of All takes the kept ones, and a further
-// call reads the source anew.
+// All yields all elements. After a Peek, the next call of All yields the kept elements and then the
+// rest of the source. A further call reads the source anew.
 func (s *Sequence[T]) All(yield func(T, error) bool) {
 	peeked := *s
 	*s = Sequence[T]{source: s.source}

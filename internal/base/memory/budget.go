@@ -37,7 +37,7 @@ func NewBudget[K comparable](size int64) *Budget[K] {
 type Share struct {
 	total, own *semaphore.Weighted
 	size       int64
-	users      int // the lock of the budget guards it
+	users      int // calls of Open without a Close; Budget.mu guards it
 }
 
 // Open returns the share of a caller. Each Open needs one Close, after all that it has taken is

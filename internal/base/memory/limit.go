@@ -19,6 +19,7 @@ var loan struct {
 func PartOfLimit(parts int64) int64 {
 	loan.Lock()
 	defer loan.Unlock()
+	// SetMemoryLimit(-1) only reads the limit.
 	return max(debug.SetMemoryLimit(-1)-loan.bytes, leastMemory) / parts
 }
 

@@ -16,9 +16,10 @@ func ChildAttr() *syscall.SysProcAttr {
 
 // PreventCoreDumps keeps the memory of this process and its children out of core dumps.
 //
-// A size limit of 0 does not apply if the system passes dumps to a program, but the kernel skips
-// these at a limit of 1. Where the limit cannot be 1 or has no effect, the filter leaves a dump
-// without memory. PR_SET_DUMPABLE would also hide /proc/PID from the user's own tools.
+// It sets the size limit to 1: if the system pipes dumps to a program, the kernel ignores a limit
+// of 0, but skips the dump at a limit of 1. Where the limit cannot be 1 or has no effect,
+// coredump_filter leaves the memory out of the dump. PR_SET_DUMPABLE is not used, because it would
+// also hide /proc/PID from the user's own tools.
 func PreventCoreDumps() error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_CORE, &limit); err != nil {

@@ -44,7 +44,7 @@ func SetTimerSlack(d time.Duration) error {
 		return err
 	}
 	defer func() { _ = setThreadSlack(time.Duration(was)) }()
-	// The new run keeps only the settings of this thread.
+	// exec keeps only the settings of the calling thread, so give this thread the death signal.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(deathSignal), 0, 0, 0); err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func AfterGrace(limit time.Duration, over func()) (stop func()) {
 func IsIdle() bool {
 	s := []metrics.Sample{{Name: "/sched/goroutines/running:goroutines"}, {Name: "/sched/goroutines/runnable:goroutines"}}
 	metrics.Read(s)
-	return s[0].Value.Uint64() <= 1 && s[1].Value.Uint64() == 0
+	return s[0].Value.Uint64() <= 1 && s[1].Value.Uint64() == 0 // the caller is running
 }
 
 func start(w *watcher) (stop func()) {
@@ -55,9 +55,10 @@ type watcher struct {
 	stalled func()
 	lenient bool
 
-	mu      sync.Mutex
-	timer   *time.Timer
-	counted int // a check counts busyFactor, or 1 if it is lenient and the process is busy
+	mu    sync.Mutex
+	timer *time.Timer
+	// Each check adds busyFactor to counted, or only 1 if w is lenient and the process is busy.
+	counted int
 	done    bool
 }
 

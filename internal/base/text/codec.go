@@ -11,8 +11,8 @@ import (
 	"farm/internal/api/bulk"
 )
 
-// buffers has more sizes than gRPC's own pool, which clears 1 MiB for each message of more than 32
-// KiB.
+// buffers is a pool with more sizes than gRPC's own pool, which takes and clears a buffer of 1 MiB
+// for each message of more than 32 KiB.
 var buffers = mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20, 2<<20)
 
 // codec encodes messages as gRPC does by default. It repairs a message that cannot be
@@ -60,7 +60,8 @@ func encode(m proto.Message) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.NewBuffer(b, buffers)}, err
 }
 
-// encodeChunks does not copy the chunks, so they must not change while gRPC sends them.
+// encodeChunks encodes a message with chunks, which are the pieces of large values and files. It
+// does not copy the chunks, so they must not change while gRPC sends them.
 func encodeChunks(m proto.Message) (data mem.BufferSlice, err error) {
 	pieces, err := bulk.MarshalChunks(m)
 	for _, b := range pieces {

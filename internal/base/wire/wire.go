@@ -56,6 +56,7 @@ func (r *Reader) fail() {
 // Uint reads an unsigned varint.
 func (r *Reader) Uint() uint64 {
 	v, n := binary.Uvarint(r.b)
+	// A last byte of 0 means that a shorter encoding exists, so this one is not canonical.
 	if n <= 0 || (n > 1 && r.b[n-1] == 0) {
 		r.fail()
 		return 0

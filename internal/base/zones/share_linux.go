@@ -23,7 +23,9 @@ const sharedVariable = "FARM_ZONES_FD"
 func Share(cmd *exec.Cmd) (release func(), err error) {
 	var packed []byte
 	var reading sync.WaitGroup
-	reading.Go(func() { packed, err = packedSystem() }) // the thread of the caller may be unable to open files
+	// Read in another goroutine, because the caller's thread may be confined, and unable to open
+	// files.
+	reading.Go(func() { packed, err = packedSystem() })
 	reading.Wait()
 	if err != nil || packed == nil {
 		return func() {}, err
@@ -37,6 +39,7 @@ func Share(cmd *exec.Cmd) (release func(), err error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	cmd.ExtraFiles = append(cmd.ExtraFiles, f)
+	// ExtraFiles get the descriptors after standard error.
 	cmd.Env = append(cmd.Env, fmt.Sprint(sharedVariable, "=", unix.Stderr+len(cmd.ExtraFiles)))
 	return func() { _ = f.Close() }, nil // the file is only in memory
 }

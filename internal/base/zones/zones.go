@@ -85,6 +85,7 @@ func system() *database {
 	}
 	for _, path := range systemFolders {
 		if d := open(path); d != nil {
+			// Versions such as 2026b sort as texts.
 			if d.version != "" && d.version < versionOf(builtIn()) {
 				return nil
 			}

@@ -219,7 +219,7 @@ func (v *Visit) lostOutput(since int64) (first string) {
 // overlap describes the files whose last writer is one job with another command.
 type overlap struct {
 	paths  []string // unnamed outputs of the present command
-	others int // number of the job's other files
+	others int      // number of the job's other files
 }
 
 // overlaps returns, by job ID, the overlap of each job that has another command and is not in a

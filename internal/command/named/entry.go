@@ -21,7 +21,7 @@ type entry struct {
 
 	Printer commandID // command whose client prints its results or messages to the file
 	Printed int64     // time until which that client can do so
-	Log     bool // the file gets the client's messages, its standard error
+	Log     bool      // the file gets the client's messages, its standard error
 
 	// The last change.
 	Changed int64

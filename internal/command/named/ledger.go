@@ -83,7 +83,7 @@ func lockLedger() (unlock func()) {
 		return func() {}
 	}
 	_ = disk.AwaitLock(f, 2*surveyTime) // a stopped client must not stop the others
-	return func() { _ = f.Close() } // the lock file has no content to lose
+	return func() { _ = f.Close() }     // the lock file has no content to lose
 }
 
 // readLedger returns the ledger of the current folder, or an empty one.

@@ -16,10 +16,10 @@ import (
 
 // place describes where a value stands in a script.
 type place struct {
-	quoting   quoting
-	isBash    bool
-	inList    bool   // the values of a row become several words
-	number    bool   // the shell evaluates the value, so it must be a whole number
+	quoting quoting
+	isBash  bool
+	inList  bool // the values of a row become several words
+	number  bool // the shell evaluates the value, so it must be a whole number
 	// The value is in a command whose output the shell evaluates, as in $(($(wc -l <{}) + 1)).
 	inCommand bool
 	hasBase   bool   // it follows a base such as 10#

@@ -17,7 +17,7 @@ import (
 type converter struct {
 	numbers notation
 	dates   DateOrder     // the orders of day and month that the current column has shown
-	relied  bool // an ambiguous date of the column has been read in the order of dates
+	relied  bool          // an ambiguous date of the column has been read in the order of dates
 	order   DateOrder     // the order of day and month that the user has set for all columns; 0: none
 	missing []string      // cells that mean "no value", besides empty ones
 	unit    time.Duration // the unit of a plain number that becomes a duration; 0: unknown

@@ -144,7 +144,7 @@ type fitter struct {
 
 	strict, partial bool   // ReaderOptions.Strict and Partial
 	setsPrivate     bool   // keys can fill unexported fields
-	isProduct       bool // the record is a result of an earlier job, converted by Products
+	isProduct       bool   // the record is a result of an earlier job, converted by Products
 	hasPositions    bool   // Record.Line is the position of an input, from 0
 	skipsUnfitKeys  bool   // a key such as created_at for CreatedAt stays unread if its value does not fit
 	skipNote        string // the format of the note if the current key stays unread, or ""
@@ -164,7 +164,7 @@ type fitter struct {
 	noted    map[string]bool       // the notes that noteOnce has added
 	// settled has the fields that some object has filled. With partial, it has the fields whose
 	// missing key has got its note.
-	settled  map[*Field]bool
+	settled map[*Field]bool
 
 	begun     bool // the first record has been converted
 	isGuessed bool // neither a flag nor the name of the file says that it is JSON

@@ -50,8 +50,8 @@ type Inference struct {
 
 	emptied []string // the quoted names of the columns in which a stored null becomes an empty text
 	// the quoted names of the columns that are text only because they are text in Earlier
-	texts   []string
-	kept    []string // describes the fields whose names follow from Earlier, and not from the order of the columns
+	texts []string
+	kept  []string // describes the fields whose names follow from Earlier, and not from the order of the columns
 }
 
 // Infer returns the source of a type for valid JSON. If that is a list of structs, it returns the

@@ -28,7 +28,7 @@ type usualPoint uint8
 
 const (
 	noFloats    usualPoint = iota
-	shortFloats // floats as farm writes them, without a zero at the end
+	shortFloats            // floats as farm writes them, without a zero at the end
 	allFloats
 )
 

@@ -83,24 +83,24 @@ type ReaderOptions struct {
 	Strict       bool          // a named column without a field in Type is an error
 	// the record for a struct has all columns, with their own names; a note names any column that
 	// must be left out
-	KeepAll      bool
-	Missing      []string      // cells that mean "no value", besides empty ones
-	Type         *Type         // the type of record that the caller needs; nil: any
-	JSONType     *Type         // the type of a record of a JSON file, if it is not Type
-	Command      Command       // nil unless the records become the arguments of a command
-	KeepSpaces   bool          // the texts of a workbook or Parquet file keep the spaces around them
-	SetsPrivate  bool          // the records are for a variable, in which the keys of JSON can fill unexported fields
-	GoValues     bool          // the records become Go values even without a Type, so a number in them becomes a float64
-	Arrays       Arrays
-	MaxRecord    int                   // maximum size of a record and of its JSON, in bytes
-	Survey       *Survey               // nil unless the type is inferred from these files
-	Sheet        string                // the sheet of a workbook
-	Sources      map[Format]OpenSource // readers of the formats that are not text
-	Codecs       scan.Codecs           // needed for JSON, zstd and Encoding
-	Zero         []string              // the fields that are zero where the file has no value for them
-	Rows         RowRules
-	Partial      bool // the JSON is an argument, in which null and missing keys leave zeros
-	FailsUnfit   bool // a record that does not fit Type becomes an input that fails, instead of an error
+	KeepAll     bool
+	Missing     []string // cells that mean "no value", besides empty ones
+	Type        *Type    // the type of record that the caller needs; nil: any
+	JSONType    *Type    // the type of a record of a JSON file, if it is not Type
+	Command     Command  // nil unless the records become the arguments of a command
+	KeepSpaces  bool     // the texts of a workbook or Parquet file keep the spaces around them
+	SetsPrivate bool     // the records are for a variable, in which the keys of JSON can fill unexported fields
+	GoValues    bool     // the records become Go values even without a Type, so a number in them becomes a float64
+	Arrays      Arrays
+	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes
+	Survey      *Survey               // nil unless the type is inferred from these files
+	Sheet       string                // the sheet of a workbook
+	Sources     map[Format]OpenSource // readers of the formats that are not text
+	Codecs      scan.Codecs           // needed for JSON, zstd and Encoding
+	Zero        []string              // the fields that are zero where the file has no value for them
+	Rows        RowRules
+	Partial     bool // the JSON is an argument, in which null and missing keys leave zeros
+	FailsUnfit  bool // a record that does not fit Type becomes an input that fails, instead of an error
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the
 	// command needs.
@@ -183,7 +183,7 @@ type Reader struct {
 
 	command    Command
 	rowRules   RowRules // the value of --rows
-	skipped    int // number of the rows that rowRules have left out
+	skipped    int      // number of the rows that rowRules have left out
 	failsUnfit bool
 	hasFailed  bool // a record has become a failed input
 

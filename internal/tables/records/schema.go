@@ -22,7 +22,7 @@ type Schema struct {
 	Duration bool    // an Integer counts nanoseconds
 	Precise  bool    // a file with types stores a Time in nanoseconds, and not in microseconds
 	Printed  bool    // a String is the output of a command, which a file with types can store as a number
-	Unmarked bool // the Bytes may be text: old writers of Parquet do not mark text as such
+	Unmarked bool    // the Bytes may be text: old writers of Parquet do not mark text as such
 	Key      *Schema // the keys of a Map: a String or an Integer
 	Elem     *Schema // of a List or Map
 	Fields   []SchemaField

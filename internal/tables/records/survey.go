@@ -43,7 +43,7 @@ type columnSurvey struct {
 
 	signs     decimalSigns // the decimal signs that unambiguous numbers have shown
 	ambiguous string       // the first number that has two meanings
-	unusual   bool // for some ambiguous number, the layout of the file does not imply a decimal point
+	unusual   bool         // for some ambiguous number, the layout of the file does not imply a decimal point
 	comma     string       // the first number with a comma
 	hasGaps   bool         // a number is another spelling of one that means "no value"
 	noList    bool         // a number with a comma cannot be a list of whole numbers

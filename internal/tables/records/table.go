@@ -93,7 +93,7 @@ func (r *Reader) openTable(t *scan.Text, f Format, o *ReaderOptions) (scanner, e
 	// and with Unix line ends. farm writes a byte-order mark if the first name begins with NUL
 	plain := t.IsPlain || bytes.HasPrefix(sample, []byte("\"\x00"))
 	asWritten := plain && !bytes.HasSuffix(sample, []byte("\r\n")) // farm may have written it
-	t.SkipTo(chosen.firstLine(o.Header))                            // the lines above a table need not be rows
+	t.SkipTo(chosen.firstLine(o.Header))                           // the lines above a table need not be rows
 	b.separator, b.rows = chosen.separator, textRows{t.Rows(chosen.separator, o.NoQuotes)}
 	names, err := b.readHeader(&chosen, o.Header)
 	if err == nil && o.Header == 0 {

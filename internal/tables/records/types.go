@@ -51,7 +51,7 @@ type Type struct {
 	// deeper is nil, unless the type is a stub of the kind Other because it is nested too deep. It
 	// then returns the full description.
 	deeper func() *Type
-	goType types.Type   // the type that deeper describes
+	goType types.Type // the type that deeper describes
 }
 
 // anyType takes a cell as it is.

@@ -83,7 +83,7 @@ type Zeros struct {
 
 // watchedKey describes the values of a key in records without a schema.
 type watchedKey struct {
-	count   int
+	count int
 	// some value is 0, false or neither a number nor a bool, so no zeros of the key are in doubt
 	cleared bool
 }

@@ -36,7 +36,7 @@ func (t *Text) Rows(separator rune, noQuotes bool) *Rows {
 		r.parser.Comma, r.parser.FieldsPerRecord, r.parser.ReuseRecord = separator, -1, true
 		// it would also remove a tab that is the separator
 		r.parser.TrimLeadingSpace = !unicode.IsSpace(separator)
-		r.parser.LazyQuotes = true                              // for cells such as 5" pipe; findQuoted refuses the other cases
+		r.parser.LazyQuotes = true // for cells such as 5" pipe; findQuoted refuses the other cases
 	}
 	return r
 }

@@ -97,7 +97,7 @@ func (p *parquetFile) applyArrow() (applied bool) {
 		return false
 	}
 	message, root := flatTable{data: data}, 4 // the offset of the root table follows the length
-	if message.long(0) == -1 { // newer files have the marker -1 before the length
+	if message.long(0) == -1 {                // newer files have the marker -1 before the length
 		root = 8
 	}
 	p.applyArrowFields(p.fields, message.follow(root).table(ofMessageHeader), ofSchemaFields)

@@ -38,7 +38,7 @@ type parquetFile struct {
 	group  int   // index of the next row group
 	left   int64 // rows of the current group that Next has not returned
 	number int   // of the latest row
-	size   int // bytes of the finished cells of that row
+	size   int   // bytes of the finished cells of that row
 	record json.RawMessage
 }
 
@@ -338,7 +338,7 @@ type field struct {
 	children []*field
 	cursors  []*cursor                                 // of the values below it
 	convert  func(parquet.Value) (records.Cell, error) // nil if it has children
-	wrapper  bool // the group of a list or map, which stands for its only child
+	wrapper  bool                                      // the group of a list or map, which stands for its only child
 	entry    bool                                      // it is repeated, and its children are the key and value of a map
 
 	logical    format.LogicalTypeValue    // nil if it has children, or only a stored type

@@ -101,7 +101,7 @@ func appendString(b []byte, s string) []byte {
 	out := bytes.NewBuffer(b)
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(s) // a string always has a JSON form
+	_ = e.Encode(s)                  // a string always has a JSON form
 	return out.Bytes()[:out.Len()-1] // without the encoder's newline
 }
 

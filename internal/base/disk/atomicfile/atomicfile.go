@@ -148,11 +148,13 @@ func (f *File) Commit() error {
 		return nil
 	}
 	f.done = true
+	// The output went directly to a pipe, a device or a standard stream.
 	if f.path == "" {
 		return f.closeFile()
 	}
 	if err := f.Sync(); err != nil {
-		return errors.Join(err, f.closeFile(), os.RemoveAll(f.Name())) // it may have no name
+		// RemoveAll, because the file may have no name yet
+		return errors.Join(err, f.closeFile(), os.RemoveAll(f.Name()))
 	}
 	if f.unnamed {
 		if err := giveName(f.File); err != nil {
@@ -164,7 +166,8 @@ func (f *File) Commit() error {
 		if err == nil {
 			return f.closeFile()
 		}
-		if !errors.Is(err, syscall.EBUSY) { // a file that is mounted by itself, as in containers
+		// EBUSY means that the old file is a mount point, as in containers. It is copied below.
+		if !errors.Is(err, syscall.EBUSY) {
 			return errors.Join(err, f.closeFile(), os.Remove(f.Name()))
 		}
 	}

@@ -115,7 +115,8 @@ var signatures = []struct {
 	kind  Kind
 }{
 	{"farmback", Backup},
-	{"age-encryption.org/v1\n-> scrypt ", secret}, // a passphrase protects keys, and never a backup
+	// a passphrase protects keys, and never a backup
+	{"age-encryption.org/v1\n-> scrypt ", secret},
 	{"age-encryption.org/", Backup},
 	{"farmname", Export},
 	{"#!", program},

@@ -79,8 +79,8 @@ func isComplete(f *os.File) (complete bool, err error) {
 		return false, err
 	}
 	if info.Size() <= newPages*int64(os.Getpagesize()) {
-		// The first transaction writes the first meta page. Without one the file has
-		// never held anything.
+		// The first transaction overwrites the first meta page. If that page still has the
+		// transaction number 0, the file has never held anything.
 		if first.valid && first.transaction == 0 {
 			return false, nil
 		}

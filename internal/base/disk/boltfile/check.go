@@ -268,6 +268,7 @@ func (c *checker) checkPage(ctx context.Context, p page, t subtree) (size uint64
 	if p.kind() != branchKind && p.kind() != leafKind {
 		return 0, c.damaged("page %d is neither a branch nor a leaf", p.number)
 	}
+	// Only the root leaf of an empty bucket may have no elements, and then it is blank.
 	if p.count() == 0 {
 		if p.kind() != leafKind || t.first != nil || len(bytes.Trim(p.start[headerBytes:], "\x00")) > 0 {
 			return 0, c.damaged("page %d has lost its elements", p.number)
@@ -315,6 +316,7 @@ func (c *checker) checkBucket(ctx context.Context, in page, e element) error {
 	if len(value) == bucketBytes {
 		return c.checkTree(ctx, subtree{page: native.Uint64(value)})
 	}
+	// A small bucket has the root page 0, and its only leaf lies inside the value.
 	if len(value) >= bucketBytes+headerBytes && native.Uint64(value) == 0 {
 		p := page{number: in.number, start: value[bucketBytes:], size: uint64(len(value) - bucketBytes)}
 		if p.self() == 0 && p.kind() == leafKind && p.further() == 0 {

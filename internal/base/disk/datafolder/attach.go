@@ -26,14 +26,15 @@ type Running struct {
 
 	// Lacks has the kinds of work that the system cannot run, each with the reason.
 	Lacks map[string]string `json:"lacks,omitempty"`
-	// Gated means that the farm was started with localfarm.ClusterOptions.BeforeWork.
+	// Gated means that the farm was started with localfarm.ClusterOptions.BeforeWork, a function
+	// that runs before any worker can get a task.
 	Gated bool   `json:"gated,omitempty"`
 	Host  string `json:"host,omitempty"`
 }
 
-// Attach describes the farm that another process runs in dir, and returns a lock that keeps a
-// command from stopping it. If the farm is starting, Attach waits. It returns ErrNotRunning if
-// there is none.
+// Attach describes the farm that another process runs in dir, and returns a locked file. While that
+// file is open, other commands do not stop the farm. If the farm is starting, Attach waits. It
+// returns ErrNotRunning if there is none.
 func Attach(ctx context.Context, dir string) (*Running, *os.File, error) {
 	for {
 		if _, err := os.Stat(filepath.Join(dir, "lock")); errors.Is(err, fs.ErrNotExist) {

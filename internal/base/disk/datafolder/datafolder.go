@@ -43,6 +43,7 @@ var localEntries = []string{"secret", "running", "lock", "users", "nodes.json", 
 // have other files too.
 func Uses(dir, name string) bool {
 	name = strings.ToLower(name)
+	// The nodes have the folders n1, n2 and so on, and the logs n1.log, n2.log and so on.
 	number, prefixed := strings.CutPrefix(strings.TrimSuffix(name, ".log"), "n")
 	ofNode := prefixed && number != "" && strings.Trim(number, "0123456789") == ""
 	if !ofNode && !slices.Contains(localEntries, name) {

@@ -56,8 +56,8 @@ type Gauge struct {
 	goal      int64 // present memory limit of the Go runtime
 	empty     int64 // memory in use without a namespace
 	measured  int64 // memory in use after the last collection by the gauge, or less
-	announced int64 // the result of Held that the worker has heard last
-	allocated int64 // by all earlier tasks
+	announced int64 // the result of Held that was last announced to the worker
+	allocated int64 // bytes that the process had allocated when its last task ended
 	samples   [4]metrics.Sample
 	tidy      *time.Timer
 	kept      keptChanges
@@ -121,7 +121,8 @@ func (g *Gauge) Begin(memory, stored int64) {
 func (g *Gauge) Limit(goal int64) {
 	shrinks := goal < g.goal
 	g.setGoal(goal)
-	if shrinks && g.read().retained > goal { // the worker tolerates this garbage until the next phase
+	// The worker tolerates the garbage above the new goal only until the next phase begins.
+	if shrinks && g.read().retained > goal {
 		debug.FreeOSMemory()
 		g.enter(Running)
 	}
@@ -160,7 +161,8 @@ func (g *Gauge) BeforeStoring() {
 		return
 	}
 	g.phase, g.announced = Storing, g.Held()
-	g.setGoal(g.announce(Storing, max(r.inUse-g.empty, 0))) // all that may be new variables
+	// Announce all memory in use, garbage included, because any of it may be new variables.
+	g.setGoal(g.announce(Storing, max(r.inUse-g.empty, 0)))
 	if g.fitGoal() {
 		g.enter(Storing)
 	}
@@ -190,7 +192,9 @@ func (g *Gauge) BeforeRunning() {
 func (g *Gauge) Settle() {
 	r := g.measure()
 	g.leavePhase(r.allocated)
-	if r.retained > g.measured+HeapGoal(g.memory) { // the lower limit would end the process
+	// Without this, the garbage would exceed the lower limit of the phase Running, and end the
+	// process.
+	if r.retained > g.measured+HeapGoal(g.memory) {
 		debug.FreeOSMemory()
 	}
 	g.enter(Running)
@@ -205,7 +209,7 @@ func (g *Gauge) End() (allocated int64) {
 	total := g.measure().allocated
 	allocated, g.allocated = total-g.allocated, total
 	switch {
-	case allocated < largeStepBytes:
+	case allocated < largeStepBytes: // too little garbage to return
 	case g.tidy == nil:
 		g.tidy = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
 	default:

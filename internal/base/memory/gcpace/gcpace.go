@@ -114,8 +114,9 @@ func newSamples() []metrics.Sample {
 	return []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 }
 
-// newPercent returns the value of GOGC for a live heap of the given size. It returns 0 if
-// the current value is close enough.
+// newPercent returns the value of GOGC for a live heap of the given size. It returns 0 if the
+// current value, which the parameter set has, is within a tenth of the wanted one. minPercent is
+// always set exactly.
 func newPercent(set int, garbageBytes, live uint64) int {
 	want := maxPercent
 	if live > 0 {

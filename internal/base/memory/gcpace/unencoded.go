@@ -2,9 +2,9 @@ package gcpace
 
 import "runtime/debug"
 
-// Between two stores of a loop, a process keeps its changes for many tasks without encoding them.
-// If memory is short, the worker asks it to collect after a task. The process then returns two
-// kinds of garbage:
+// A loop can store its variables only every few rounds. Between two such stores, a process keeps
+// its changes for many tasks without encoding them. If memory is short, the worker asks it to
+// collect after a task. The process then returns two kinds of garbage:
 //
 //   - Unreachable objects, which Go would keep until the heap has doubled.
 //   - Objects that the variables had at the last encoding. The records with which the process finds

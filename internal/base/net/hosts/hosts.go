@@ -49,8 +49,8 @@ func Await(ctx context.Context, address string) {
 // Refresh waits for a current answer for the host of an address, and returns the lookup's error.
 func Refresh(ctx context.Context, address string) error { return system.refresh(ctx, address) }
 
-// WithTimeout is like context.WithTimeout, but the time begins again whenever the first lookup of a
-// name ends, and does not run out during one.
+// WithTimeout is like context.WithTimeout, but allows for the first lookup of any host name in this
+// process: the time does not run out during such a lookup, and begins again when the lookup ends.
 func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return system.withTimeout(ctx, d)
 }
@@ -114,6 +114,8 @@ func (b *book) lookUp(host string, n *name) {
 	addrs, err := b.resolve(ctx, host)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	// Keep the previous answer after a failure, unless the name server says that the name does not
+	// exist.
 	if dns, ok := errors.AsType[*net.DNSError](err); err == nil || ok && dns.IsNotFound {
 		n.addrs = addrs
 	}

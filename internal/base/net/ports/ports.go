@@ -16,7 +16,7 @@ import (
 )
 
 // Random ports are in [Low, High). The system takes the ports of outgoing connections from a higher
-// range, so these stay free while their node does not run.
+// range, so a node's ports stay free even while the node does not run.
 const (
 	Low  = 10_000
 	High = 32_000

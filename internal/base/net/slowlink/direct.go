@@ -25,11 +25,13 @@ func EndsOf(stream context.Context) Ends {
 func Relayed(server, client Ends) bool {
 	own, peer := parseEnd(server.Local), parseEnd(server.Remote)
 	switch {
+	// The client's view is unknown, or the server sees exactly the client's own address.
 	case client == Ends{} || parseEnd(client.Local) == peer:
 		return false
 	case peer.Addr().IsLoopback() || peer.Addr() == own.Addr(): // another process of this machine has connected
 		return true
 	}
+	// Through NAT, the client still sees the server's own address. Through a relay, it does not.
 	return parseEnd(client.Remote) != own
 }
 

@@ -69,6 +69,7 @@ type traffic struct {
 }
 
 func (t *traffic) add(n int64) {
+	// Wake the waiters when the sum passes a multiple of minProgress.
 	if sum := t.received.Add(n); sum/minProgress != (sum-n)/minProgress && t.awaited.Load() != nil {
 		if waiting := t.awaited.Swap(nil); waiting != nil {
 			close(*waiting)

@@ -100,8 +100,8 @@ type Needs struct {
 	Sandboxed   bool // the slots also run programs or commands
 }
 
-// ProcessesFor returns the number of processes that a worker wants for its slots. Those without an
-// attempt keep namespaces loaded.
+// ProcessesFor returns the number of processes that a worker wants for its slots. The processes
+// that run no attempt keep namespaces loaded.
 func ProcessesFor(slots int) int { return max(4*slots, 16) }
 
 // Grant returns the part of the wanted connections, slots and processes that fits beside the other

@@ -30,6 +30,7 @@ func NewPollingReader(fd int) *PollingReader { return &PollingReader{pipe: inher
 func (r *PollingReader) Read(b []byte) (int, error) {
 	n, err := r.pipe.Read(b)
 	for errors.Is(err, os.ErrDeadlineExceeded) {
+		// Renew the deadline if data has come since it was set, and otherwise remove it.
 		r.setDeadline(r.hasRead)
 		n, err = r.pipe.Read(b)
 	}

@@ -20,7 +20,7 @@ const (
 	// maxTypes limits the types that one type mentions, with repetitions. It also excludes
 	// recursive types.
 	maxTypes = 256
-	// maxFields is the number of fields of a struct. Each has a bit in a uint64.
+	// maxFields is the greatest number of fields of a struct. Each has a bit in a uint64.
 	maxFields = 64
 	// maxDepth limits the interfaces around a value. It also ends cycles.
 	maxDepth = 16
@@ -34,7 +34,7 @@ type codec struct {
 	elem   *codec       // of a slice, array, map or pointer
 	fields []field
 
-	refers bool // a value can have a slice, map or pointer
+	refers bool // a value refers to other memory, through a slice, map or pointer
 	lossy  bool // JSON can lack something: a type, a time zone, an empty field, or that two references share memory
 }
 

@@ -120,6 +120,7 @@ func (r *reader) number(c *codec, v reflect.Value) bool {
 	case reflect.Int:
 		n, err := strconv.Atoi(string(text)) // much faster than ParseInt
 		v.SetInt(int64(n))
+		// The value differs if it has overflowed a smaller integer type.
 		return err == nil && v.Int() == int64(n)
 	case reflect.Uint:
 		n, err := strconv.ParseUint(string(text), 10, c.bits)
@@ -172,10 +173,12 @@ func (r *reader) text() (string, bool) {
 func unquote(quoted []byte) (string, bool) {
 	var s string
 	err := json.Unmarshal(quoted, &s)
+	// encoding/json has put U+FFFD in the place of any invalid text.
 	return s, err == nil && !strings.ContainsRune(s, utf8.RuneError)
 }
 
-// time reads a time in UTC. Package valuejson has its own instances of other zones.
+// time reads a time in UTC. It gives up at any other zone, because package valuejson uses its own
+// *time.Location values for those.
 func (r *reader) time(v reflect.Value) bool {
 	r.skipSpaces()
 	quoted := r.rest

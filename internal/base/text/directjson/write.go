@@ -107,7 +107,7 @@ func (w *Results) time(v reflect.Value) bool {
 	t, _ := reflect.TypeAssert[time.Time](v)
 	_, offset := t.Zone()
 	out, err := t.AppendText(append(w.out, '"'))
-	if err != nil || offset%60 != 0 { // the text has no seconds in its offset
+	if err != nil || offset%60 != 0 { // RFC 3339 cannot express the seconds of an offset
 		return false
 	}
 	out = append(out, '"')

@@ -85,6 +85,8 @@ func Of[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 // larger than the declarations.
 func All[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	var all []Field[T]
+	// first has the first embedding of each struct type, and isRepeated the types that have had a
+	// second one.
 	first, isRepeated := map[T]*embedding[T]{}, map[T]bool{}
 	for queue := []*embedding[T]{{typ: t}}; len(queue) > 0; queue = queue[1:] { // outer structs come first
 		e := queue[0]

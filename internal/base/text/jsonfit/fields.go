@@ -19,8 +19,9 @@ type field struct {
 	isOptional bool // it can do without a key: it is a pointer, lies behind one, or has the tag option omitempty or omitzero
 }
 
-// fieldsOf returns the fields that the JSON of a struct has, those that their names or tags hide,
-// and those that hide each other because they have the same name.
+// fieldsOf divides the fields of a struct into three lists. JSON has the shown ones. The hidden
+// ones are unexported, skipped by a tag, or shadowed. The clashing ones hide each other, because
+// they have the same name.
 func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
 	for _, x := range jsonfields.OfChecked(s) {
 		way := jsonfields.Vars(s, x.Path)

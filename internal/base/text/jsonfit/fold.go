@@ -99,6 +99,7 @@ func element(t types.Type) types.Type {
 
 func (c *comparison) fit(from, to types.Type) error {
 	from, to = target(from), target(to)
+	// A recursive type leads back to a pair that is being compared.
 	if c.seen[[2]types.Type{from, to}] {
 		return nil
 	}
@@ -159,8 +160,8 @@ func (c *comparison) underlying(from, to types.Type) error {
 	return fmt.Errorf("%s does not fit %s", text(from), text(to))
 }
 
-// holds reports whether a basic type reads the JSON of another one. An integer that is too large
-// fails its fold.
+// holds reports whether a basic type reads the JSON of another one. It accepts integers of any
+// size: a value that is too large makes the fold fail when it runs.
 func holds(to, from *types.Basic) bool {
 	const class = types.IsBoolean | types.IsInteger | types.IsFloat | types.IsComplex | types.IsString
 	switch {
@@ -200,7 +201,8 @@ func (c *comparison) structToMap(from *types.Struct, to *types.Map) error {
 
 // structs compares the struct of a result with that of the fold's parameter. The parameter may omit
 // fields of the result, or have further ones. If it does both, a name is probably misspelt, and
-// that is an error. It may have hidden fields that the result does not have.
+// that is an error. The parameter may have fields that JSON cannot set, as long as the result has
+// no fields of these names.
 func (c *comparison) structs(from, to types.Type) error {
 	given, withheld, _ := fieldsOf(from.Underlying().(*types.Struct))
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))
@@ -221,7 +223,7 @@ func (c *comparison) structs(from, to types.Type) error {
 			const reason = "%s has the field %s, which is no pointer and lacks the tag option omitempty, but the JSON of %s has %s"
 			return fmt.Errorf(reason, text(to), f.name, text(from), names(given))
 		}
-		if f.quoted || source.quoted { // a value that does not fit fails its fold
+		if f.quoted || source.quoted { // with the tag option "string", only the running fold can tell
 			continue
 		}
 		if err := c.fit(source.Type(), f.Type()); err != nil {

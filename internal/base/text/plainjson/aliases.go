@@ -65,7 +65,7 @@ func findAlias(t reflect.Type, seen map[reflect.Type]bool) bool {
 // renamer copies JSON, and replaces keys by aliases.
 type renamer struct {
 	in, out []byte
-	copied  int // bytes of in that out stands for
+	copied  int // r.out covers r.in[:copied]
 	parser  *jsontext.Decoder
 }
 
@@ -77,7 +77,7 @@ func (r *renamer) value(t reflect.Type) error {
 	case t.Kind() == reflect.Pointer:
 		return r.value(t.Elem())
 	case kind == '[' && t.Kind() == reflect.Struct:
-		return r.parser.SkipValue() // the decoder reports it
+		return r.parser.SkipValue() // encoding/json reports the mismatch later
 	}
 	_, err := r.parser.ReadToken()
 	for err == nil && r.parser.PeekKind() != '}' && r.parser.PeekKind() != ']' {

@@ -13,7 +13,8 @@ import (
 )
 
 // JSON leaves out some fields of a struct, above all the unexported ones. This file finds the data
-// that is lost in that way. Each value must have JSON, and so no cycle.
+// that is lost in that way. The functions do not detect cycles, so callers must pass only values
+// that have been marshalled or decoded.
 
 // CheckWritten returns an error if the JSON of a value lacks a field with data.
 func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would drop") }
@@ -108,7 +109,7 @@ var knownFields sync.Map
 func FieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
 	fields, known := knownFields.Load(t)
 	if !known {
-		isInLock := func(f jsonField) bool { // as the state of an embedded sync.Mutex is
+		isInLock := func(f jsonField) bool { // such as the state of an embedded sync.Mutex
 			return len(f.Path) > 1 && t.FieldByIndex(f.Path[:len(f.Path)-1]).Type.PkgPath() == "sync"
 		}
 		fields = slices.DeleteFunc(jsonfields.All(t, declaredShape), isInLock)
@@ -125,6 +126,8 @@ func declaredShape(t reflect.Type) jsonfields.Shape[reflect.Type] {
 	return s
 }
 
+// isLostData reports whether JSON lacks a field that can hold data of the user. Locks, empty types,
+// fields with the tag `farm:"-"` and the internal state of protobuf messages hold none.
 func isLostData(f jsonField) bool {
 	isLeftOut := reflect.StructTag(f.Tag).Get("farm") == "-" || f.Type.PkgPath() == "sync" || f.Type.Size() == 0
 	isStateOfMessage := f.Type.PkgPath() == "google.golang.org/protobuf/internal/impl" || f.Name == "sizeCache" || f.Name == "unknownFields"

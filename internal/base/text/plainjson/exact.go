@@ -70,7 +70,7 @@ func nextEscape(j []byte) (code rune, rest []byte) {
 			n, _ := strconv.ParseUint(string(j[i+2:i+size]), 16, 16) // callers refuse invalid JSON
 			return rune(n), j[i+size:]
 		}
-		j = j[i+len(`\n`):]
+		j = j[i+len(`\n`):] // skip an escape of two bytes
 	}
 }
 

@@ -57,6 +57,7 @@ func Size(text []byte) int {
 			r, _ := strconv.ParseUint(string(text[2:long]), 16, 16) // callers refuse invalid JSON
 			written, meant = long, utf8.RuneLen(rune(r))
 			if utf16.IsSurrogate(rune(r)) {
+				// A pair of surrogates stands for four bytes.
 				meant = utf8.UTFMax / 2
 			}
 		}

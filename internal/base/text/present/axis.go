@@ -110,8 +110,8 @@ type tick struct {
 	label string
 }
 
-// newAxis returns an axis with about n ticks or fewer. Unless it is tight, it begins and ends at a
-// tick.
+// newAxis returns an axis with about n ticks or fewer. A tight axis covers just the numbers, and
+// any other begins and ends at a tick.
 func newAxis(e extent, n int, tight bool) *axis {
 	e = e.widened()
 	s := stepFor(e, max(n, 3))

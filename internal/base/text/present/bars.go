@@ -78,6 +78,7 @@ func (d *drawing) barLabels() {
 	turned := widest > d.x.pixel(1)-d.x.pixel(0)
 	for i, label := range d.Labels {
 		if x := d.x.pixel(float64(i)); turned {
+			// The rotation also turns the coordinates: x becomes -y, and y becomes x.
 			d.text(-d.y.from-margin, x+fontSize/3, `text-anchor="end" transform="rotate(-90)"`, fit(label, maxTurned))
 		} else {
 			d.text(x, d.y.from+lineHeight, centered, fit(label, maxTurned))

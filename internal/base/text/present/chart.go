@@ -11,7 +11,7 @@ import (
 const (
 	MaxSeries   = len(palette)
 	MaxBins     = 500
-	MaxSVGBytes = 1 << 20 // the limits of paths keep every chart below this size
+	MaxSVGBytes = 1 << 20 // maxVertices and maxDots keep every chart below this size
 
 	minChartWidth, minChartHeight, maxChartSide = 320, 120, 1600
 )
@@ -152,6 +152,7 @@ type drawing struct {
 func (d *drawing) measure() {
 	for _, s := range d.Series {
 		if d.Kind == Histogram {
+			// A histogram has the values on its horizontal axis.
 			s.X = s.Y
 		}
 		for i := range s.Y {
@@ -169,6 +170,7 @@ func (d *drawing) measure() {
 	if d.Kind != Histogram || d.xs.count == 0 {
 		return
 	}
+	// The counts start at 0, which extent{count: 1} contains as its only number.
 	d.edges, d.ys, d.YLabel = binEdges(d.xs, d.Bins), extent{count: 1}, cmp.Or(d.YLabel, "count")
 	d.xs.low, d.xs.high = d.edges[0], d.edges[len(d.edges)-1]
 	for i, s := range d.Series {

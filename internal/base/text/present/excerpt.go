@@ -22,6 +22,7 @@ type excerpt struct {
 
 // excerptOf returns the table of a list of structs, a matrix or a map, and nil for other values.
 func excerptOf(v Value) *excerpt {
+	// cut means that the end of the data is missing.
 	data, cut := v.forPeople()
 	total := length(data)
 	// Only the name of the type distinguishes a map from a struct.
@@ -54,6 +55,7 @@ func excerptOf(v Value) *excerpt {
 		e.lines = slices.Insert(e.lines, 1+head, slices.Repeat([]string{cutMark}, len(e.lines[0])))
 	}
 	switch {
+	// The form for people is cut, but the JSON tells the true number of rows.
 	case cut && length(v.JSON) > total && isList(v.JSON) == isList(data):
 		e.caption = Plural(length(v.JSON), "row")
 	case cut:

@@ -65,6 +65,7 @@ func partialMembers(value []byte) iter.Seq[member] {
 				key, rest = rest[:n], skipSeparators(rest[n:])
 			}
 			n, whole := valueLength(rest)
+			// A value at the very end of the input may be cut, as 12 may be the start of 123.
 			if !yield(member{key, rest[:n], whole && n > 0 && n < len(rest)}) || n == 0 {
 				return
 			}
@@ -103,7 +104,7 @@ func valueLength(b []byte) (n int, whole bool) {
 			if !quoted && depth == 0 {
 				return i + 1, true
 			}
-		case quoted:
+		case quoted: // brackets in a string are text
 		case c == '[' || c == '{':
 			depth++
 		case c == ']' || c == '}':

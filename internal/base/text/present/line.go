@@ -29,6 +29,7 @@ func Line(v Value, limit int) string {
 // hasOnlyFloats reports whether the strings in the JSON of a type are numbers, such as "NaN".
 func hasOnlyFloats(goType string) bool {
 	elem := strings.TrimLeft(goType, "[]*0123456789")
+	// "mat." begins the matrices and vectors of gonum.
 	return elem == "float64" || elem == "float32" || elem == "complex128" || elem == "complex64" || strings.HasPrefix(elem, "mat.")
 }
 
@@ -49,7 +50,7 @@ func (w *lineWriter) value(data []byte, whole bool, depth int) {
 	case isString(data) && !w.floats:
 		w.WriteString(strconv.Quote(unquote(data, remaining)))
 	default:
-		const numberBytes = 64 // a number is never cut to fit, because its exponent is at the end
+		const numberBytes = 64 // Never cut a number to fit, because its exponent is at the end.
 		w.WriteString(oneLine(unquote(data, max(remaining, numberBytes))))
 	}
 }

@@ -122,7 +122,8 @@ func binEdges(values extent, n int) (edges []float64) {
 	if e.fractions {
 		return s.cover(e.low, e.high)
 	}
-	// Each bin has the same number of integers, and a single one is in the middle of its bar.
+	// Each bin covers the same number of integers. If that is one, the integer is in the middle of
+	// its bar.
 	edges = s.cover(e.low, math.Nextafter(e.high, math.MaxFloat64))
 	if s == (step{1, 0}) {
 		for i := range edges {

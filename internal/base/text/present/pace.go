@@ -28,7 +28,8 @@ type roundMark struct {
 // rounds end.
 func (m *Pace) Rate(rounds int, now time.Time) float64 {
 	switch {
-	case !m.hasSeen || rounds < m.newest.rounds: // the loop has gone back to an earlier round
+	// Start afresh at the first call, and if the loop has gone back to an earlier round.
+	case !m.hasSeen || rounds < m.newest.rounds:
 		*m = Pace{hasSeen: true, newest: roundMark{rounds: rounds}}
 	case rounds > m.newest.rounds:
 		m.newest = roundMark{rounds, now}

@@ -27,6 +27,7 @@ func PictureOf(v Value) *Picture {
 	if p := pictureFile(v.JSON); p != nil {
 		return p
 	}
+	// The JSON of an image begins with its field Pix, or with Y for an image.YCbCr.
 	var fields pixels
 	if !bytes.HasPrefix(v.JSON, []byte(`{"Pix":`)) && !bytes.HasPrefix(v.JSON, []byte(`{"Y":"`)) || json.Unmarshal(v.JSON, &fields) != nil {
 		return nil
@@ -139,7 +140,8 @@ func (p *pixels) image(goType string) image.Image {
 		kind = "RGBA"
 	case p.Palette != nil:
 		kind = "Paletted"
-	case kind == "Image" || kind == "draw.Image": // the JSON of an interface has no type
+	// The JSON of an interface has no type, so guess it from the bytes per pixel.
+	case kind == "Image" || kind == "draw.Image":
 		kind = map[int]string{width: "Gray", 2 * width: "Gray16", 4 * width: "RGBA", 8 * width: "RGBA64"}[p.Stride]
 	}
 	picture, pixelBytes := p.as(kind, image.Rect(0, 0, width, height))

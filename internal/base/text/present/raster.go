@@ -33,6 +33,7 @@ func Raster(expr string, isInterface bool) string {
 	if isInterface {
 		guard = "if __m == nil { return }"
 	}
+	// Join the source into one line, and rename "out" so that it cannot hide a variable in expr.
 	source := strings.NewReplacer("{\n", "{", "\n", ";", "\t", "", "GUARD", guard, "SIDE", strconv.Itoa(MaxPictureSide), "out", "__out").Replace(rasterSource)
 	return strings.Replace(source, "EXPR", expr, 1)
 }

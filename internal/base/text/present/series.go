@@ -34,7 +34,7 @@ func (s *Series) at(i int) (x, y float64) {
 // returns a part of the numbers.
 func SeriesOf(name string, v Value) ([]Series, error) {
 	data, cut := v.forPeople()
-	if cut && isList(v.JSON) { // only private fields are lost
+	if cut && isList(v.JSON) { // the JSON is complete, except for unexported fields
 		data, cut = v.JSON, false
 	}
 	switch {

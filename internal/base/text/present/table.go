@@ -47,8 +47,8 @@ func NewTable(list []json.RawMessage) *Table {
 	return t
 }
 
-// eachField calls do for the fields of an object, in the order of displays. Any other value is one
-// field.
+// eachField calls do for the fields of an object, with numeric keys in the order of their numbers.
+// Any other value is one field.
 func eachField(value []byte, do func(key, field []byte)) {
 	if !isObject(value) {
 		if len(value) > 0 {

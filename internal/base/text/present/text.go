@@ -80,7 +80,7 @@ func Columns(s string) int {
 }
 
 func columnsOf(r rune) int {
-	if r < 0x300 {
+	if r < 0x300 { // before the first combining accent
 		return 1
 	}
 	if unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf) {

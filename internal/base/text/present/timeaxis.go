@@ -30,7 +30,7 @@ func TimesOf(texts []string) (x []float64, ok bool) {
 
 // newTimeAxis returns an axis for seconds since 1970, with about n ticks or fewer at round times.
 func newTimeAxis(e extent, n int) *axis {
-	const minute, hour, day, month = 60, 3600, 86400, 2_629_746
+	const minute, hour, day, month = 60, 3600, 86400, 2_629_746 // in seconds; the average month
 	a := &axis{low: math.Floor(e.low), high: math.Ceil(e.high)}
 	if a.low == a.high {
 		a.low, a.high = a.low-day, a.high+day

@@ -10,12 +10,13 @@ package changes
 
 import "farm/internal/base/memory/gcpace"
 
-// Storing adapts the way in which a live namespace stores its variables to the child of a worker.
+// Storing has the options with which a worker's child process stores the variables of a namespace
+// that it keeps loaded.
 type Storing struct {
 	// InPlace lets a run overwrite the items that it patches, including their spare capacity. An
 	// item is then valid only until the next run.
 	InPlace bool
-	// Gauge, if set, hears when a run loads variables, runs code, and stores variables.
+	// Gauge, if set, is told when a run loads variables, runs code, and stores variables.
 	Gauge *gcpace.Gauge
 	// Notes gets the large variables that a run loads or encodes as a whole.
 	Notes Notes

@@ -24,7 +24,7 @@ const (
 	Reshaped       Cause = "references" // no patch can describe its new references
 	UntrackedMap   Cause = "map"        // any entry of a map in it could have changed
 	HiddenState    Cause = "hidden"     // many of its values can change although their memory stays the same
-	Untracked      Cause = "untracked"  // it can have no outline
+	Untracked      Cause = "untracked"  // the variable cannot be divided into tracked pieces
 	EarlierRelease Cause = "release"    // only in stored results: its references have changed while the farm had workers of 0.6
 )
 
@@ -32,7 +32,7 @@ const (
 // changes. farm uses these records to tell the user why a task was slow.
 type Whole struct {
 	Namespace string // empty for the task's own one
-	Variable  string // the first of those that share memory
+	Variable  string // of several variables that share memory, the first
 	Bytes     int
 	Cause     Cause
 	Took      time.Duration // only for Decoded

@@ -35,6 +35,7 @@ type ExactTarget struct {
 func ExactTargets(list []byte, parameters []reflect.Value) iter.Seq[ExactTarget] {
 	return func(yield func(ExactTarget) bool) {
 		for r := wire.NewReader(list); len(r.Rest()) > 0 && r.Err() == nil; {
+			// The path has the index of the parameter, and then Depth indexes of elements.
 			t := ExactTarget{Depth: r.Count() - 1}
 			if i := r.Uint(); i < uint64(len(parameters)) {
 				t.Parameter, t.Value = int(i), parameters[i]

@@ -31,6 +31,7 @@ func Start(b []byte, t byte) []byte { return append(b, 0, 0, 0, 0, t) }
 
 // End sets the length of the frame that b contains.
 func End(b []byte) ([]byte, error) {
+	// The length counts the type byte and the body.
 	n := len(b) - HeaderBytes + 1
 	if n > MaxBytes {
 		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)

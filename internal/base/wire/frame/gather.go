@@ -50,8 +50,8 @@ func (g *Gather) AppendBlobs(b []byte, list [][]byte) []byte {
 	return b
 }
 
-// CopiedBytes returns at least the space that some byte slices take in the buffer of a Gather,
-// which copies only the small ones.
+// CopiedBytes returns an upper bound of the space that some byte slices take in the buffer of a
+// Gather, which copies only the small ones.
 func CopiedBytes(list [][]byte) (n int) {
 	for _, p := range list {
 		n += binary.MaxVarintLen32

@@ -10,7 +10,8 @@ import (
 // them.
 const trustedCount = 1 << 12
 
-// AppendItems appends items in any order, because the reader puts them into a map.
+// AppendItems appends byte slices with their names, such as the items of a namespace. Their order
+// is arbitrary, because the reader puts them into a map.
 func AppendItems(b []byte, items map[string][]byte) []byte {
 	return AppendMap(b, items, wire.AppendBytes)
 }

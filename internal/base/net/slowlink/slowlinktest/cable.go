@@ -10,7 +10,8 @@ import (
 type Cable struct {
 	Addr string // loopback address that leads to the target
 
-	// mended is nil while the cable is whole. A lock would stop the clock of testing/synctest.
+	// mended is nil while the cable is whole. It is a channel, because waiting for a mutex would
+	// stop the clock of testing/synctest.
 	mended atomic.Pointer[chan struct{}]
 }
 
