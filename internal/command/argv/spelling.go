@@ -71,7 +71,7 @@ func (t *Template) CheckSpelling(raw json.RawMessage, unset []string) error {
 	pieces := slices.Concat(t.args...)
 	for i, p := range pieces {
 		switch {
-		case p.form != named && p.form != doubtful: // only these forms can remain as text
+		case p.form != named && p.form != doubtful: // Expand has checked the other forms
 		case len(in.find(p)) > 0:
 			appends = false
 		case p.form == named && !p.inCode && !isObjectOfJq(pieces, i):

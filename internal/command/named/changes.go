@@ -66,7 +66,7 @@ type judge struct {
 // isChange reports whether the last change of a file can have made the results stale.
 func (j *judge) isChange(name string, e *entry) bool {
 	own := j.record.Command
-	// A job in private folders reads no files here, except modules that its scripts may import.
+	// For a job in private folders, only the modules that its scripts may import count.
 	isInView := j.here || j.modules.match(name)
 	isOwnOutput := j.printed[name] || (e.Printed != 0 && slices.Contains(e.Owners, own))
 	// A newer file counts too if it still exists (Stamp != 0), and lies in a named folder that is

@@ -115,8 +115,7 @@ var signatures = []struct {
 	kind  Kind
 }{
 	{"farmback", Backup},
-	// a passphrase protects keys, and never a backup
-	{"age-encryption.org/v1\n-> scrypt ", secret},
+	{"age-encryption.org/v1\n-> scrypt ", secret}, // a passphrase protects keys, and never a backup
 	{"age-encryption.org/", Backup},
 	{"farmname", Export},
 	{"#!", program},
