@@ -40,8 +40,9 @@ var (
 type Spec struct {
 	minute, hour, day, month, weekday uint64 // bit n is set if value n matches
 	anyDay                            bool   // a match of day of month or day of week is enough
-	interval                          bool   // an interval, not times of day; see the package comment
-	every                             time.Duration
+	// when daylight saving time changes, it means an interval, not times of day
+	interval bool
+	every    time.Duration
 }
 
 // macros maps names to specifications.
@@ -88,6 +89,7 @@ func Parse(text string) (*Spec, error) {
 	}
 	s.weekday |= s.weekday >> 7 // 7 is Sunday as well
 	s.anyDay = !unrestricted(fields[2]) && !unrestricted(fields[4])
+	// 1<<24-1 is the set of all 24 hours, as in 0-23.
 	s.interval = unrestricted(fields[0]) || unrestricted(fields[1]) || s.hour == 1<<24-1
 	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return nil, fmt.Errorf("%w: %q never matches a date", ErrSpec, text)
@@ -256,6 +258,7 @@ func (z *zone) instants(wall int64, all bool) []int64 {
 	}
 	switch {
 	case len(out) == 0 && !all:
+		// The clocks skip this time, so it happens at the moment of the change.
 		out = append(out, z.transition(late, early))
 	case len(out) == 2 && !all:
 		out = out[:1]
@@ -263,7 +266,7 @@ func (z *zone) instants(wall int64, all bool) []int64 {
 	return out
 }
 
-// transition returns the moment between lo and hi at which the offset changes to after.
+// transition returns the moment between lo and hi at which the offset changes to z.after.
 func (z *zone) transition(lo, hi int64) int64 {
 	for hi-lo > 1 {
 		if mid := lo + (hi-lo)/2; z.offset(mid) == z.after {

@@ -72,6 +72,13 @@ func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope,
 	return shortSum(w.sum), err
 }
 
+// entryState returns the state of a path without the files below it. A relative path begins in the
+// current folder.
+func entryState(ctx context.Context, path string) (uint64, error) {
+	const limit = 1 // only the entry itself
+	return view{}.state(ctx, path, api.NamedFile_ENTRY, limit)
+}
+
 func shortSum(sum hash.Hash) uint64 { return binary.BigEndian.Uint64(sum.Sum(nil)) }
 
 func (w *walk) write(values ...any) { _, _ = fmt.Fprintln(w.sum, values...) } // a hash has no errors
@@ -178,7 +185,8 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 	case w.isHidden(folder):
 		return nil
 	}
-	isRecursive := parts[0] == "**" && len(parts) > 1 // at the end, it matches whole folders anyway
+	// A final "**" needs no recursion here, because add includes the whole tree of each match.
+	isRecursive := parts[0] == "**" && len(parts) > 1
 	if isRecursive {
 		if err := w.addMatches(folder, name, parts[1:]); err != nil {
 			return err
@@ -189,7 +197,7 @@ func (w *walk) addMatches(folder, name string, parts []string) error {
 		if !matches(parts[0], e.Name()) || belongsToTool(folder, e) {
 			continue
 		}
-		if len(parts) > 1 {
+		if len(parts) > 1 { // add counts the matches of the last part
 			w.remaining--
 		}
 		if w.remaining < 0 {

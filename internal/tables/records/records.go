@@ -1,6 +1,6 @@
 // Package records reads common data files: JSON Lines, JSON arrays, formatted JSON, CSV, TSV and
 // plain text. It supports several encodings and compressions. A Reader returns one JSON value for
-// each record and holds only one record in memory. A TableWriter writes JSON values as CSV. Inputs
+// each record and holds only one record in memory. A Table writes JSON values as CSV. Inputs
 // converts records that come from no file in the way in which a Reader converts JSON.
 //
 // Package scan parses the text. This package finds the header by the names that the work needs, and
@@ -81,24 +81,26 @@ type ReaderOptions struct {
 	Header       int           // line of the column names; NoHeader: there is none
 	NoQuotes     bool          // quotation marks in tables are ordinary characters
 	Strict       bool          // a named column without a field in Type is an error
-	KeepAll      bool          // the record for a struct has all columns, with their own names; a note names any that it cannot have
-	Missing      []string      // cells that mean "no value", besides empty ones
-	Type         *Type         // the type of record that the caller needs; nil: any
-	JSONType     *Type         // the type of a record of a JSON file, if it is not Type
-	Command      Command       // nil unless the records become the arguments of a command
-	KeepSpaces   bool          // the texts of a workbook or Parquet file keep the spaces around them
-	SetsPrivate  bool          // the records are for a variable, in which the keys of JSON can fill unexported fields
-	GoValues     bool          // the records become Go values even without a Type, so a number in them becomes a float64
-	Arrays       Arrays
-	MaxRecord    int                   // maximum size of a record and of its JSON, in bytes
-	Survey       *Survey               // nil unless the type is inferred from these files
-	Sheet        string                // the sheet of a workbook
-	Sources      map[Format]OpenSource // readers of the formats that are not text
-	Codecs       scan.Codecs           // needed for JSON, zstd and Encoding
-	Zero         []string              // the fields that are zero where the file has no value for them
-	Rows         RowRules
-	Partial      bool // the JSON is an argument, in which null and missing keys leave zeros
-	FailsUnfit   bool // a record that does not fit Type becomes an input that fails, instead of an error
+	// the record for a struct has all columns, with their own names; a note names any column that
+	// must be left out
+	KeepAll     bool
+	Missing     []string // cells that mean "no value", besides empty ones
+	Type        *Type    // the type of record that the caller needs; nil: any
+	JSONType    *Type    // the type of a record of a JSON file, if it is not Type
+	Command     Command  // nil unless the records become the arguments of a command
+	KeepSpaces  bool     // the texts of a workbook or Parquet file keep the spaces around them
+	SetsPrivate bool     // the records are for a variable, in which the keys of JSON can fill unexported fields
+	GoValues    bool     // the records become Go values even without a Type, so a number in them becomes a float64
+	Arrays      Arrays
+	MaxRecord   int                   // maximum size of a record and of its JSON, in bytes
+	Survey      *Survey               // nil unless the type is inferred from these files
+	Sheet       string                // the sheet of a workbook
+	Sources     map[Format]OpenSource // readers of the formats that are not text
+	Codecs      scan.Codecs           // needed for JSON, zstd and Encoding
+	Zero        []string              // the fields that are zero where the file has no value for them
+	Rows        RowRules
+	Partial     bool // the JSON is an argument, in which null and missing keys leave zeros
+	FailsUnfit  bool // a record that does not fit Type becomes an input that fails, instead of an error
 
 	// Arguments is nil unless the work is a command. It returns those columns of a table that the
 	// command needs.
@@ -177,11 +179,11 @@ type Reader struct {
 	parse scanner
 	about string // the detected format, for Layout
 	notes []string
-	rules []string // remarks that all files of one kind share; unrelated to rowRules
+	rules []string // remarks that hold for all files of one kind, which the user needs only once
 
 	command    Command
-	rowRules   RowRules
-	skipped    int // number of the rows that rowRules have left out
+	rowRules   RowRules // the value of --rows
+	skipped    int      // number of the rows that rowRules have left out
 	failsUnfit bool
 	hasFailed  bool // a record has become a failed input
 
@@ -286,6 +288,7 @@ func (r *Reader) Next() (Record, error) {
 		r.note("--rows has left out %d of its rows", r.skipped)
 		r.skipped = 0
 	}
+	// The readers of tables and of text fill the survey themselves.
 	if err == nil && r.isJSON && r.survey.collects() && rec.JSON[0] != '[' {
 		r.survey.addRecord(rec.JSON, r.dates)
 	}
