@@ -25,6 +25,11 @@ func (s *State) Head(ns string) *record.Task {
 	return s.namespaces.Head(ns)
 }
 
+// hasTasksAhead reports whether a new task could have to wait for others in a namespace.
+func (s *State) hasTasksAhead(name string) bool {
+	return s.Head(name) != nil || s.deferredTasks.HasWaiting(name)
+}
+
 // ContentVersion returns the version of the current content of a namespace.
 func (s *State) ContentVersion(name string) record.ContentVersion {
 	return s.namespaces.ContentVersion(name)

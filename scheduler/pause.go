@@ -95,11 +95,6 @@ func pauseRefuses[C record.Command](*State, C) pauseRule { return refusedInPause
 
 func pauseRemoves[C record.Command](*State, C) pauseRule { return removesInPause }
 
-// hasTasksAhead reports whether a new task could have to wait for others in a namespace.
-func (s *State) hasTasksAhead(name string) bool {
-	return s.Head(name) != nil || s.deferredTasks.HasWaiting(name)
-}
-
 func pausedFarm() record.Result {
 	return record.Crowded(`the farm is paused after a restore, and takes no new work or data until "farm restore --unpause"`)
 }

@@ -83,12 +83,6 @@ func readTallies(r *wire.Reader) (l Tallies) {
 	return l
 }
 
-// EndsWith reports whether a running task fails for good if its attempt ends with a status.
-func (t *Task) EndsWith(status Status) bool {
-	isLast := t.Failures >= t.Retries || t.Cancelling
-	return status == Permanent || (status == Failure && isLast)
-}
-
 // Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so
 // a wait for workers does not lower it. The zero value means that the speed is not known.
 type Pace struct {
@@ -186,20 +180,3 @@ func (j *Job) typicalTask(t *Task) int64 {
 	inputs := t.inputCount()
 	return min(j.TypicalInput(), MaxAhead/inputs) * inputs
 }
-
-// DiscardedFiles counts created files that the farm has not kept.
-type DiscardedFiles struct {
-	Count uint64
-	More  bool // there are files whose number is unknown, such as those on a worker of an earlier release
-}
-
-// append encodes the files after a prefix. It appends nothing if there are none.
-func (d DiscardedFiles) append(b []byte, prefix byte) []byte {
-	if d == (DiscardedFiles{}) {
-		return b
-	}
-	return wire.AppendBool(wire.AppendUint(append(b, prefix), d.Count), d.More)
-}
-
-// ReadDiscarded decodes the files without their prefix.
-func ReadDiscarded(r *wire.Reader) DiscardedFiles { return DiscardedFiles{r.Uint(), r.Bool()} }

@@ -273,6 +273,23 @@ func readComplete(t byte, r *wire.Reader) (*Complete, error) {
 	return x, nil
 }
 
+// DiscardedFiles counts created files that the farm has not kept.
+type DiscardedFiles struct {
+	Count uint64
+	More  bool // there are files whose number is unknown, such as those on a worker of an earlier release
+}
+
+// append encodes the files after a prefix. It appends nothing if there are none.
+func (d DiscardedFiles) append(b []byte, prefix byte) []byte {
+	if d == (DiscardedFiles{}) {
+		return b
+	}
+	return wire.AppendBool(wire.AppendUint(append(b, prefix), d.Count), d.More)
+}
+
+// ReadDiscarded decodes the files without their prefix.
+func ReadDiscarded(r *wire.Reader) DiscardedFiles { return DiscardedFiles{r.Uint(), r.Bool()} }
+
 // Verdict is the scheduler's decision about the report of a current attempt.
 type Verdict struct {
 	Checked Result    // OK, or the reason why the report is refused

@@ -80,6 +80,12 @@ func hashAttempt(id string, attempt uint32) uint64 {
 	return h ^ h>>29
 }
 
+// EndsWith reports whether a running task fails for good if its attempt ends with a status.
+func (t *Task) EndsWith(status Status) bool {
+	isLast := t.Failures >= t.Retries || t.Cancelling
+	return status == Permanent || (status == Failure && isLast)
+}
+
 // InBackoff reports whether the task waits for its next attempt after a failure or a snooze. In
 // a namespace, such a task is the first one, and it is also in State.delayed.
 func (t *Task) InBackoff(now int64) bool { return t.Attempt > 0 && t.NotBefore > now }
