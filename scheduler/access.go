@@ -54,8 +54,9 @@ func (s *State) outdatedTokens() []*record.Token {
 		return list
 	}
 	needed := map[string]bool{}
+	// forExpiredTokens selects all work that can still run or create tasks.
 	for w := range s.lasting(forExpiredTokens) {
-		needed[s.access.Tokens.OwnerOf(w.by)] = true
+		needed[s.access.Tokens.OwnerOf(w.by)] = true // after a hand-over, the successor
 	}
 	return slices.DeleteFunc(list, func(t *record.Token) bool { return needed[t.ID] })
 }
@@ -89,16 +90,18 @@ func (s *State) permits(t *record.Token, c record.Command) record.Result {
 	if call, ok := c.(*record.Submit); ok && t.Role == record.RoleCall {
 		return s.permitsCall(t, call)
 	}
-	row := commandSpecOf(c)
+	row := commandSpecOf(c) // the command spec
 	right := row.rightFor(c)
 	if right == 0 {
 		return record.Refuse(record.Denied, "only nodes can request this command")
 	}
 	r := t.May(right)
-	if work := row.workStarted(s, c); !work.exempt {
+	if work := row.workStarted(s, c); !work.exempt { // the kind of work may need an allowance
 		r = record.FirstRefusal(r, s.access.MayStartKind(t, work.options, s.Level))
 	}
-	_, isWorker := c.(*record.WorkerUp) // no token may take the name of another worker
+	// Even a token without patterns is checked for a WorkerUp, because no token may take the name
+	// of another worker.
+	_, isWorker := c.(*record.WorkerUp)
 	if r.Code != record.OK || (t.Unrestricted() && !isWorker) {
 		return r
 	}
@@ -126,7 +129,7 @@ func (s *State) coversRetry(t *record.Token, c *record.Retry) record.Result {
 	r := s.mayRunAgain(t, x)
 	u := x.Options.UniqueOrNil()
 	if u == nil || u.While == record.WhilePeriod || s.Level < since.ScopedUniqueKeys {
-		return r
+		return r // the retry does not take a unique key
 	}
 	return record.FirstRefusal(r, s.coversUniqueKey(t, u.Key))
 }
@@ -138,13 +141,15 @@ func (s *State) coversSubmit(t *record.Token, c *record.Submit) record.Result {
 		r = record.FirstRefusal(r, t.CoversJob(s.Job(c.Job)))
 	}
 	if c.Kind == record.Fork {
+		// The Body names the namespace that is copied.
 		r = record.FirstRefusal(r, t.CoversNamespace(wire.NewReader(c.Body).String()))
 	}
 	if u := c.Options.UniqueOrNil(); u != nil {
 		r = record.FirstRefusal(r, s.coversUniqueKey(t, u.Key))
 	}
 	if c.Options != nil {
-		for _, id := range c.Options.After[:min(len(c.Options.After), record.MaxAfter)] { // submit refuses more
+		// submitAllowed refuses more than MaxAfter dependencies.
+		for _, id := range c.Options.After[:min(len(c.Options.After), record.MaxAfter)] {
 			r = record.FirstRefusal(r, t.CoversTask(s.Task(id)))
 		}
 	}
@@ -168,10 +173,12 @@ func (s *State) coversUniqueKey(t *record.Token, key string) record.Result {
 // FeedsHandlerOf reports whether a running task of the token's handlers depends on a task. The
 // handler may then read that task to get its result.
 func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
+	// Only a token that serves handlers in all queues qualifies.
 	if t.May(record.MayWork).Code != record.OK || !record.MatchesAll(t.Queues) {
 		return false
 	}
 	for _, w := range s.workers.All() {
+		// Hosted tells whether the worker runs handlers.
 		if kinds.Hosted(w.Has) && t.CoversHandlers(w.Has).Code == record.OK &&
 			slices.ContainsFunc(w.Tasks, func(x *record.Task) bool {
 				return x != nil && slices.Contains(x.Timing().After, id) && s.InputOf(x, id) != nil
@@ -187,17 +194,19 @@ func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
 func (s *State) InputOf(t *record.Task, id string) *record.Task {
 	x := s.Task(id)
 	switch token := s.Token(s.access.Tokens.OwnerOf(t.By)); {
-	case x != nil && active.HasTakenFoldedID(x, t, s.Level):
+	case x != nil && active.HasTakenFoldedID(x, t, s.Level): // x is a later task that has reused the ID
 		return nil
 	case x == nil || t.By == "" || x.By == t.By || t.Job != "" && x.Job == t.Job:
+		// Nothing to check, or the same token or job.
+	// If the token of t is gone, a task that is younger than t cannot be its input.
 	case token != nil && token.CoversTask(x).Code != record.OK, token == nil && x.Submitted > t.Submitted:
 		return nil
 	}
 	return x
 }
 
-// permitsCall is permits for a submission of a token with the role call. The leader has checked the
-// rest of the body.
+// permitsCall is permits for a submission of a token with the role "call". The leader has checked
+// the rest of the body.
 func (s *State) permitsCall(t *record.Token, c *record.Submit) record.Result {
 	switch {
 	case c.Kind != record.Run || !c.CallsMethod() || c.Options.HasProgram():
@@ -210,14 +219,17 @@ func (s *State) permitsCall(t *record.Token, c *record.Submit) record.Result {
 	return record.FirstRefusal(t.CoversCallBody(c.Body), s.coversSubmit(t, c))
 }
 
-// mayPassKind checks that the attempt of a task can submit work that needs an allowance. The token
-// of the task is not enough, because others have written the report. A program can submit itself,
-// with the grants that it has. A handler can submit what the token of its worker allows.
+// mayPassKind checks that the attempt of the task t can submit c, if c is work that needs an
+// allowance. The token of t is not enough, because a worker has written the report. A program can
+// submit itself, with the grants that it has. A handler can submit the kinds that the token of its
+// worker allows.
 func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	if c.Options == nil || c.Options.Work == "" || s.deployments.StartsNoOwnCode(c, s.Level) {
+		// A cell, a handler or a deployed call.
 		return record.Result{Code: record.OK}
 	}
 	switch k, parent := c.Options.WorkKind(), t.Options.WorkKind(); {
+	// access.Actor is the token of the reporting worker. It is empty in an open farm.
 	case k.Right != kinds.ByAllowance, parent.Name == kinds.Handler && s.access.Actor == "":
 		return record.Result{Code: record.OK}
 	case parent.Name == kinds.Handler:
@@ -239,7 +251,8 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// adminRules is the spec of the commands that need the role admin for the whole farm.
+// adminRules is the command spec of the commands that need the role "admin" for the whole farm. The
+// type rules explains the fields.
 var adminRules = rules[record.Command]{
 	right:     mayManage[record.Command],
 	covers:    noPatterns[record.Command],

@@ -21,6 +21,7 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 	if r := s.couldSubmitWorkOf(s.Token(c.To), c.From); r.Code != record.OK {
 		return r
 	}
+	// The set has the tokens that still have work, and so must keep leading to their successor.
 	if r := s.access.HandOver(c, s.requesters(forPredecessors), s.moment()); r.Code != record.OK {
 		return r
 	}
@@ -33,8 +34,8 @@ func (s *State) handOverToken(c *record.HandOverToken) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// couldSubmitWorkOf checks that a token has the rights for the lasting work of the token that it
-// replaces.
+// couldSubmitWorkOf checks that successor has the rights for the lasting work of the token from:
+// all that can still run or create tasks, such as its loops, schedules and live tasks.
 func (s *State) couldSubmitWorkOf(successor *record.Token, from string) record.Result {
 	for w := range s.lasting(forSuccessor) {
 		if s.access.Tokens.OwnerOf(w.by) != from {
@@ -61,7 +62,7 @@ func (s *State) couldContinue(successor *record.Token, w *lastingWork) record.Re
 	case w.step != nil && !w.step.NeedsItsToken():
 		return record.Result{Code: record.OK}
 	}
-	r := successor.May(record.MayRun)
+	r := successor.May(record.MayRun) // a loop or schedule, which creates w.next in each namespace
 	for _, namespace := range w.namespaces {
 		r = record.FirstRefusal(r, s.couldSubmit(successor, record.Run, namespace, w.next.Options))
 	}
@@ -101,9 +102,9 @@ func (s *State) mayRunAgain(t *record.Token, x *record.Task) record.Result {
 	return record.FirstRefusal(r, t.CoversJob(s.Job(x.Job)))
 }
 
-// adoptIfOrphaned gives a task that the actor retries to that token, if the task's own token was
-// revoked. The task that begins a fold stays with its job, which recognises it by their common
-// token.
+// adoptIfOrphaned gives a task to the token that retries it (access.Actor), if the task's own token
+// was revoked and has no successor. The task that begins a fold keeps its token, because its job
+// recognises it by that common token.
 func (s *State) adoptIfOrphaned(t *record.Task) {
 	if s.access.Actor == "" || !s.access.Orphaned(t, s.moment()) {
 		return
@@ -120,7 +121,7 @@ func (s *State) adoptIfOrphaned(t *record.Task) {
 // PermitsSubtask checks that the workers of a task's ancestors let it use namespaces. worker is the
 // token of the task's own worker, or empty.
 func (s *State) PermitsSubtask(t *record.Task, worker string, namespaces ...string) record.Result {
-	k := t.Options.Confinement()
+	k := t.Options.Confinement() // the patterns of the ancestors' workers, or nil
 	if k == nil {
 		return record.Result{Code: record.OK}
 	}
@@ -163,6 +164,7 @@ func (s *State) LendingAllowed(actor string, c record.Command) record.Result {
 	if s.Level >= since.NotedOutsiders || own || o.WorkKind().Right != kinds.ByAllowance {
 		return record.Result{Code: record.OK}
 	}
+	// An owner that is known not to be an administrator has the sandbox anyway.
 	if t := s.Token(owner); t != nil && t.May(record.MayManage).Code != record.OK {
 		return record.Result{Code: record.OK}
 	}

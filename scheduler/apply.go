@@ -153,13 +153,14 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.SaveCheckpoint:
 		r = s.saveCheckpoint(c)
 	default:
-		r = s.stepAccess(c)
+		r = s.stepAccess(c) // the remaining commands are about tokens and trust
 	}
 	if r.Code == record.OK {
 		if s.access.Trust().Stage != record.StageOpen { // an open farm has no audit log
 			spec.auditCommand(s, c)
 		}
-		spec.reviewPlaces(s, c)
+		spec.reviewPlaces(s, c) // moves the transactions that have lost or gained their last worker
+		// The rules of loops react to the command.
 		s.homeWorkers.FollowObstacles(c, s.moment())
 		s.cutter.FollowCommand(c, s.moment())
 		s.slotReservations.FollowCommand(c, s.moment())
@@ -169,6 +170,7 @@ func (s *State) Step(c record.Command) record.Result {
 	s.memory.RecountChanged(s.Level)
 	isAccepted := r.Code == record.OK || r.Code == record.Duplicate
 	if s.pause.on && isAccepted && spec.duringPause(s, c) == removesInPause {
+		// A later entry may have to continue the removal.
 		s.reviewRemovals()
 	}
 	return r
@@ -236,10 +238,12 @@ func (s *State) emit(e record.Effect) { s.effects = append(s.effects, e) }
 // Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due.
 // The clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
-	s.entry = record.WorkBudgetUse{Order: s.Order}
+	s.entry = record.WorkBudgetUse{Order: s.Order} // the work budgets begin anew
 	s.pending.Avoids = false
-	s.offerTurns()
-	s.pending.Lag += max(now-s.Clock, 0) // until startDelayed has caught up
+	s.offerTurns() // to the tasks that the last entry has left first in their queues
+	// Lag is the time by which the starts of delayed tasks are behind the clock. startDelayed
+	// resets it when it has caught up.
+	s.pending.Lag += max(now-s.Clock, 0)
 	previous := s.Clock
 	s.Clock = max(s.Clock, now)
 	s.placement.SetTime(s.Clock)
@@ -332,6 +336,7 @@ func (s *State) NextDeadline() (at int64) {
 	if due := s.steps.Histories.NextExpiry(s.Clock); due != 0 {
 		next(due)
 	}
+	// Work that earlier entries have left is due at once.
 	if len(s.folding) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.receipts.NeedsSweep() {
 		next(s.Clock)
 	}

@@ -40,8 +40,8 @@ import (
 func (s *State) enqueue(t *record.Task) {
 	t.Ready = s.Clock
 	switch {
-	case s.steps.AwaitsStore(t, s.Level):
-		s.deferTask(t, t.Order)
+	case s.steps.AwaitsStore(t, s.Level): // a loop must first commit its working copy of a namespace
+		s.deferTask(t, t.Order) // it waits outside the namespace queues
 	case t.IsTransaction():
 		s.takePlaces(t)
 	case t.Namespace == "":
@@ -56,14 +56,14 @@ func (s *State) enqueue(t *record.Task) {
 // joinNamespaceQueue adds a queued task to a namespace queue. A task that it overtakes is no longer
 // a candidate.
 func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
-	s.endIntervalFor(n, t)
+	s.endIntervalFor(n, t) // a task from outside a loop can end its store interval there
 	if len(n.Tasks) > 0 && record.CompareInNamespaceQueue(t, n.Tasks[0]) < 0 {
 		s.delayed.Remove(n.Tasks[0]) // the backoff of a task counts only while it is first
 		s.placement.Dequeue(&n.Tasks[0].Placing)
 	}
-	s.endClaimsBehind(n, n.Insert(t))
+	s.endClaimsBehind(n, n.Insert(t)) // a claim reserves a share of the limits for a transaction
 	s.namespaces.CountQueue(n)
-	s.updatePulled(n)
+	s.updatePulled(n) // a waiting caller can lend its turn to the first task
 }
 
 // enqueueNamespace makes the first task of a namespace a candidate if none of its tasks runs. If
@@ -71,7 +71,7 @@ func (s *State) joinNamespaceQueue(n *record.Namespace, t *record.Task) {
 func (s *State) enqueueNamespace(n *record.Namespace) {
 	s.namespaces.CountQueue(n) // each change of a namespace queue ends here, unless a transaction joins it
 	s.updatePulled(n)
-	if n.Gone || n.Running == len(n.Tasks) {
+	if n.Gone || n.Running == len(n.Tasks) { // removed, or no task waits
 		return
 	}
 	switch {
@@ -79,8 +79,8 @@ func (s *State) enqueueNamespace(n *record.Namespace) {
 		s.assignMore(n)
 	case n.Tasks[0].IsTransaction():
 		s.enqueueIfFirst(n.Tasks[0])
-		s.scheduleSeries(n)
-	case s.delayNamespace(n):
+		s.scheduleSeries(n) // further transactions may follow it to its worker
+	case s.delayNamespace(n): // the first task waits for its next attempt
 	case n.Tasks[0].Kind != record.Run:
 		s.workerless = append(s.workerless, n)
 	case !n.Tasks[0].Placing.IsCandidate():
@@ -98,11 +98,12 @@ func (s *State) addCandidate(t *record.Task) {
 // start. The end of one task can release any number of others. So the rules only note such work in
 // lists, and this loop takes the place of an unbounded recursion.
 func (s *State) assignReady() {
-	s.followHealth()
+	s.followHealth() // applies new verdicts about workers to the waiting tasks
 	for again := true; again; {
 		for s.followUp() {
 		}
 		s.followHealth() // a job may have ended
+		// A new assignment may have begun a series of transactions.
 		again = s.assignCandidates() || len(s.extensible) > 0
 	}
 }
@@ -117,11 +118,14 @@ func (s *State) followUp() bool {
 		}
 	case len(s.stopping) > 0:
 		s.sweep(active.TakeFirst(&s.stopping))
+	// Each list in s.pending has work that exceeded the budget of an earlier entry. It comes before
+	// the same kind of new work, as far as mayDo finds budget left.
 	case !s.pending.Changed.IsEmpty() && s.mayDo(record.Waking):
 		s.wake(s.pending.Changed.Pop().Name)
 	case s.blocked.HasChanged():
 		s.wake(s.blocked.TakeChanged())
 	case s.blocked.HasHandOver():
+		// A blocked task has ended its wait, so others with the same condition follow.
 		s.wakeNext(s.blocked.TakeHandOver())
 	case !s.pending.Ended.IsEmpty() && s.mayDo(record.Informing):
 		s.updateDependents(s.pending.Ended.Pop())
@@ -135,6 +139,7 @@ func (s *State) followUp() bool {
 	case s.steps.HasPending():
 		s.advanceStep(s.steps.TakePending())
 	case len(s.workerless) > 0:
+		// The queue may have changed since the namespace has entered the list.
 		if n := active.TakeFirst(&s.workerless); n.Running == 0 && len(n.Tasks) > 0 && n.Tasks[0].Kind != record.Run && n.Tasks[0].Kind != record.Commit {
 			s.carryOut(n, n.Tasks[0])
 		}
@@ -159,46 +164,52 @@ func (s *State) followUp() bool {
 // It reports whether it has barred a task from some workers or lost a store interval. Both can
 // leave work that needs no worker.
 func (s *State) assignCandidates() (barred bool) {
-	barred = s.assignBound()
+	barred = s.assignBound() // tasks of loops that are bound to the worker with their working copy
 	for s.assignsTasks() {
 		next := s.placement.Next(s.Level >= since.FairKeys)
 		if next == nil {
 			break
 		}
 		t := next.Owner.(*record.Task)
-		n := s.namespaces.Get(t.Home())
+		n := s.namespaces.Get(t.Home()) // nil unless the task runs on the home worker of a namespace
 		prefer := placement.Preference{HomeWorker: s.workers.HomeWorker(n), Alone: t.Suspect(s.Level), Unwanted: t.FailedAttempts().Workers()}
+		// Prefer a worker that lives until the task or its round is expected to end.
 		prefer.Until = max(t.NeededUntil(s.Clock), s.steps.RoundUntil(t, s.Clock))
 		s.slotReservations.Guide(t, n, &prefer)
 		switch w := s.namespaces.PreferHomeWorker(n, t, s.placement.Take(next, prefer), prefer, s.Level); {
 		case w == nil:
-			s.slotReservations.SkipCrowd(t)
+			s.slotReservations.SkipCrowd(t) // the other members of its loop may find no worker either
 		case s.mustHold(t), s.slotReservations.KeepsLimitFrom(t):
+			// A pending change or a loop's store must come first.
 			s.skip(t)
 		case s.steps.HasWorkingCopy(t):
 			barred = !s.placeOnWorkingCopy(n, t) || barred
 			s.slotReservations.FollowAssignment(t)
 		case s.steps.MisplacesWorkingCopy(t, w.Owner.(*record.Worker)):
+			// The worker cannot keep a working copy.
 			s.steps.AbandonStoreInterval(s.steps.StepOf(t), s.Clock)
 			s.skip(t)
 			barred = true
-		case s.putsOffAvoiding(t):
+		case s.putsOffAvoiding(t): // a later entry decides whether the retry waits for a better worker
 			s.skip(t)
 			s.pending.Avoids = true
-		case s.health.Hold(t, w):
+		case s.health.Hold(t, w): // the retry waits for a better worker
 			s.entry.Spend(record.Avoiding, t)
 			s.touch(t)
 			s.addCandidate(t)
+		// The worker has no free slot, and must not get the task in advance.
 		case s.jobs.IsUntriedAdvance(t, w.Owner.(*record.Worker), s.Level), s.workers.IsExcessAdvance(t, w.Owner.(*record.Worker), s.Level):
 			s.workers.StopAheadIn(w.Owner.(*record.Worker), t.Placing.Pool())
 			s.addCandidate(t)
 		case !s.mayReceiveInputs(w.Owner.(*record.Worker), t):
-			s.bar(t, w.Owner.(*record.Worker).By)
+			s.bar(t, w.Owner.(*record.Worker).By) // keeps the task from all workers of that token
 			barred = true
 		case s.namespaces.CannotLoad(w.Owner.(*record.Worker), t, s.Level):
+			// The worker's release cannot load its large variables.
 			s.bar(t, record.EarlyWorkers)
 			barred = true
 		case t.Standing() == record.Aside:
+			// A transaction that had left its namespace queues for a limit.
 			s.returnToNamespaceQueues(t)
 		case n != nil:
 			s.placeNamespace(n, w.Owner.(*record.Worker))
@@ -206,7 +217,8 @@ func (s *State) assignCandidates() (barred bool) {
 		default:
 			s.assign(t, w.Owner.(*record.Worker), false)
 		}
-		s.followHealth() // the task may be a probe
+		// The task may be a probe, which tests a worker that has been failing.
+		s.followHealth()
 	}
 	s.placement.EndSkips()
 	return barred
@@ -233,6 +245,7 @@ func (s *State) assignMore(n *record.Namespace) {
 	w := s.workers.Get(n.Worker)
 	for n.Running < len(n.Tasks) && n.Running <= w.AheadFor(n.Tasks[0]) && n.Tasks[n.Running].Kind == record.Run {
 		t := n.Tasks[n.Running]
+		// If n.Running > 0, the task would be assigned in advance.
 		if n.Running > 0 && (!s.assignsTasks() || !w.Place.CanFollow(&t.Placing) || !s.canFollow(t, n.Tasks[n.Running-1])) {
 			return
 		}
@@ -260,12 +273,13 @@ func (s *State) canFollow(t, before *record.Task) bool {
 	if t.Source() == source.NamedTimer { // a task before it can still replace it
 		return false
 	}
-	if s.steps.IsDropped(t) {
+	if s.steps.IsDropped(t) { // its loop has lost the store interval to which it belongs
 		return false
 	}
 	if t.Placing.Pool() != before.Placing.Pool() { // they would share a slot
 		return false
 	}
+	// A task with a Sharing has waited for a condition, so maxInAdvance does not apply.
 	woken := t.Options != nil && t.Options.Sharing != nil
 	return !t.IsTransaction() && t.Order > before.Order && before.Requirements() == nil && !t.InBackoff(s.due()) && (t.Attempt < maxInAdvance || woken)
 }
@@ -294,7 +308,7 @@ func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
 	s.health.Release(t)
 	s.health.RecordProbe(t, w, s.Clock)
 	s.placement.Book(s.workers.Attach(t, w, shared, s.Level))
-	s.uniqueKeys.Release(t, true)
+	s.uniqueKeys.Release(t, true) // true: the attempt has begun
 	s.touch(t)
 	s.emit(record.Effect{Kind: record.Assigned, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
 	if len(t.Places) > 0 && !shared {
@@ -305,9 +319,10 @@ func (s *State) assign(t *record.Task, w *record.Worker, shared bool) {
 // carryOut executes a task that needs no worker, in this entry or a later one. n is its namespace,
 // or nil for a Commit.
 func (s *State) carryOut(n *record.Namespace, t *record.Task) {
-	if !s.takesTurn(t) {
+	if !s.takesTurn(t) { // a later entry calls carryOut again
 		return
 	}
+	// The arguments are evaluated now, before the changes.
 	defer s.spendBytes(t.Kind.BackgroundOp(), s.namespaces.ChangedBytes())
 	t.Attempt, t.Started = 1, s.Clock
 	var r record.Result
@@ -321,7 +336,7 @@ func (s *State) carryOut(n *record.Namespace, t *record.Task) {
 		var receipts *ledger.Copy
 		c, r = s.planChange(n, t)
 		if r.Code == record.OK {
-			receipts, r = s.receipts.TakeReceipts(&c)
+			receipts, r = s.receipts.TakeReceipts(&c) // an import can bring the receipts of its export
 		}
 		if r.Code == record.OK {
 			s.remarkOnRequests(t)
@@ -369,8 +384,8 @@ func (s *State) clearNamespace(n *record.Namespace, by *record.Task) {
 // impossible.
 
 // takePlaces adds a queued transaction to its namespace queues. A stranded transaction, which no
-// worker could run, stays outside. The coming or going of one worker calls takePlaces for all
-// transactions, so it touches only those that change.
+// worker could run, stays outside. When a worker comes or goes, takePlaces can run for all
+// transactions. So it calls touch only for the transactions whose records change.
 func (s *State) takePlaces(t *record.Task) {
 	s.recordAbsent(t)
 	t.Stranded = t.Strands(s.Level)
@@ -381,7 +396,9 @@ func (s *State) takePlaces(t *record.Task) {
 		}
 		return
 	}
-	if t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock) && s.mayDo(record.Turning) { // otherwise it steps aside at its turn
+	// A limit holds the transaction back, so it stands aside: it leaves the queues of the
+	// namespaces that it has only reserved. Beyond the work budget, it steps aside at its turn.
+	if t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock) && s.mayDo(record.Turning) {
 		t.Options.Standing = record.Aside
 		s.entry.Spend(record.Turning, t)
 		s.touch(t)
@@ -403,7 +420,8 @@ func (s *State) recordAbsent(t *record.Task) {
 // joinNamespaceQueues adds a queued transaction to each of its namespace queues in which it does
 // not stand yet.
 func (s *State) joinNamespaceQueues(t *record.Task) {
-	if s.Level >= since.RequestedStores && s.steps.AwaitsStore(t, s.Level) { // it has been stranded, or has stood aside
+	if s.Level >= since.RequestedStores && s.steps.AwaitsStore(t, s.Level) {
+		// It may have been stranded, or have stood aside, meanwhile.
 		s.leavePlaces(t)
 		s.deferTask(t, t.Order)
 		return
@@ -427,7 +445,9 @@ func (s *State) joinNamespaceQueues(t *record.Task) {
 func (s *State) enqueueIfFirst(t *record.Task) {
 	switch {
 	case t.State != record.Queued || t.Placing.IsCandidate() || t.BehindIn() != nil:
+		// It runs, is a candidate already, or is not first.
 	case t.Reserves() && s.Level >= since.Reservations:
+		// A Commit whose client has yet to send the Body.
 		s.grant(t)
 	case t.Kind == record.Commit:
 		s.commits = append(s.commits, t)

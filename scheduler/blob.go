@@ -30,6 +30,7 @@ func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
 		return d.Attached
 	}
 	if t.Options == nil || t.Options.Work == "" || t.Job == "" {
+		// A cell, a handler, or no task of a job.
 		return t.Options.AttachedOrNil()
 	}
 	j := s.Job(t.Job)
@@ -54,7 +55,9 @@ func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
 // userRecordsPerCall is the number of records that one call of ChunkUsers reads.
 const userRecordsPerCall = 256
 
-// userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
+// userPrefixes begin the keys of the records that can refer to chunks, in ascending order. The
+// literal ones are those of finished jobs (h/), items (i/), open jobs (j/), live tasks (q/),
+// finished tasks (t/) and the undo records of versions (u/).
 var userPrefixes = []string{loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
@@ -84,7 +87,7 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 			return users, next
 		}
 	}
-	for w := range s.lasting(forChunkUsers) {
+	for w := range s.lasting(forChunkUsers) { // deployments, schedules and steps, in the last call
 		add(w.label(), w.held.Manifests())
 	}
 	return users, ""
@@ -102,7 +105,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
 	case record.ReaderCopyPrefix:
 		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.CopiedItem(prefix+name, b).Manifest}
-	case loops.StagedPrefix:
+	case loops.StagedPrefix: // the changes of a loop that a store has yet to commit
 		member, c := loops.DecodeStaged(b)
 		for _, it := range c.Put {
 			values = append(values, it.Manifest)
@@ -119,7 +122,7 @@ func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, valu
 		}
 		return "job " + name, values
 	}
-	t := s.Task(name)
+	t := s.Task(name) // the prefix is "q/" or "t/"
 	if t.Job != "" {
 		return "job " + t.Job, keptValues(t, &s.checkpoints)
 	}

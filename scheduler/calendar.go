@@ -30,7 +30,8 @@ func (s *State) setShift(c *record.SetShift) record.Result {
 		return record.Result{Code: record.Duplicate}
 	}
 	switch r := &s.pending.Redating; {
-	case r.By == 0:
+	case r.By == 0: // no earlier correction is pending
+		// A later calendar brings each date closer in log time.
 		*r = record.RedatingRange{By: s.Shift - c.Shift, UpTo: s.Order}
 	case s.pause.on && r.Behind == 0: // the last correction waits for the end of the pause
 		r.Add(s.Shift - c.Shift)
@@ -62,8 +63,8 @@ func (s *State) redateMore() {
 	}
 }
 
-// redate moves the dates of a task if the correction has not reached it yet. The caller must take
-// it out of the range.
+// redate moves the dates of a task if the correction has not reached it yet. The caller must then
+// take the task out of pending.Redating: by advancing Behind, or by giving the task a new Order.
 func (s *State) redate(t *record.Task) {
 	hasDates := t.AwaitsDate(s.due()) || t.HasDateDeadline()
 	if hasDates && s.pending.Redating.Contains(t) {
@@ -80,9 +81,11 @@ func (s *State) moveDates(t *record.Task, by int64) {
 		if delayed {
 			s.delayed.Remove(t)
 		}
-		t.Options.At = max(t.Options.At+by, 1)
+		t.Options.At = max(t.Options.At+by, 1) // 0 would mean that there is no time
 		t.NotBefore = t.Options.At
-		if s.Level >= since.WorkBudgets { // it must count as delayed until a portion starts it
+		// The task must count as delayed until startDelayed reaches it. due is the time up to which
+		// delays have ended.
+		if s.Level >= since.WorkBudgets {
 			t.NotBefore = max(t.NotBefore, s.due()+1)
 		}
 		if delayed {

@@ -30,15 +30,16 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 			return err == nil
 		})
 	}
-	each("p/", checkChunkRecord)
+	each("p/", checkChunkRecord) // chunks
 	each(record.ChunkFilePrefix, s.blobs.Chunks.CheckFileRecord)
-	each("i/", func(_ string, b []byte) error {
+	each("i/", func(_ string, b []byte) error { // items of namespaces
 		it, _ := namespaces.ReadItem(b)
 		return s.blobs.Chunks.CheckComplete(it.Manifest)
 	})
 	each(record.ReaderCopyPrefix, func(key string, b []byte) error {
 		return s.blobs.Chunks.CheckComplete(namespaces.CopiedItem(key, b).Manifest)
 	})
+	// These records have the changes of loops that a store has yet to commit.
 	each(loops.StagedPrefix, func(_ string, b []byte) error {
 		_, c := loops.DecodeStaged(b)
 		if r := s.blobs.Chunks.DeltaExists(&c); r.Code != record.OK {
@@ -47,6 +48,8 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		return nil
 	})
 	each(loops.EffectsPrefix, decodes(loops.DecodeEffects))
+	// Collect what the live tasks and other work refer to. The finished tasks ("t/") and jobs
+	// ("h/") add theirs, and each record that is found is taken off these lists.
 	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
 	for _, t := range s.live.Where((*record.Task).HasFurtherRecords) {
 		bodies.add(t)
@@ -99,7 +102,7 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 		bytes += h.manifest.Size
 		return s.blobs.Chunks.CheckComplete(h.manifest)
 	})
-	spares, _ := s.blobs.Files.Spares()
+	spares, _ := s.blobs.Files.Spares() // files that nothing holds, but that stay for reuse
 	for _, x := range spares {
 		each(blobs.SpareKey(blobs.ValueID(x)), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(x) })
 	}
@@ -150,7 +153,8 @@ func (h holds) addJob(j *record.Job) {
 	}
 }
 
-// liveHolds returns the values of lasting work and of checkpoints.
+// liveHolds returns the values that checkpoints hold, and those of the work in memory: live tasks,
+// open jobs, steps, schedules and deployments.
 func (s *State) liveHolds() holds {
 	h := holds{}
 	for w := range s.lasting(forHolds) {
@@ -180,7 +184,7 @@ func (l bodySizes) add(t *record.Task) {
 func (l bodySizes) check(key string, b []byte) error {
 	size, known := l[key]
 	delete(l, key)
-	if !known || uint64(len(b)) != size+1 {
+	if !known || uint64(len(b)) != size+1 { // 1 for the format byte
 		return errors.New("no task has this body")
 	}
 	return nil

@@ -55,13 +55,15 @@ func (s *State) checkpointBasis(a *record.CheckpointAccess) (basis chunk.Hash, r
 	}
 	b := wire.AppendBytes(nil, a.Basis)
 	switch n := s.namespaces.Get(t.Home()); {
+	// InAdvance marks a transaction that was assigned behind earlier ones with the same namespaces.
+	// Together they form a series.
 	case t.InAdvance() && s.namespaces.FollowsInSlot(t):
 		return basis, record.Refuse(record.Conflict, "earlier transactions with the namespaces of task %s have not ended", a.Task)
 	case t.InAdvance() && !t.ContinuesSeries(a.BaseVersion):
 		return basis, record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", a.Attempt, a.Task)
 	case t.InAdvance():
 		b = wire.AppendBytes(nil, s.namespaces.CompleteBasis(t, a.Basis))
-	case n == nil:
+	case n == nil: // a task without a home namespace has no further basis
 	case n.Tasks[0] != t: // the attempt builds on changes that the farm can still refuse
 		return basis, record.Refuse(record.Conflict, "earlier tasks of namespace %s have not ended", n.Name)
 	case n.Epoch != a.Epoch || n.Version != a.BaseVersion:
@@ -85,7 +87,7 @@ func (s *State) CheckpointAllowed(c *record.SaveCheckpoint, now int64) record.Re
 func (s *State) saveCheckpoint(c *record.SaveCheckpoint) record.Result {
 	r := s.CheckpointAllowed(c, s.Clock)
 	if r.Code == record.OK {
-		basis, _ := s.checkpointBasis(&c.CheckpointAccess)
+		basis, _ := s.checkpointBasis(&c.CheckpointAccess) // CheckpointAllowed has checked the result
 		s.checkpoints.Save(c, s.tasks.Live(c.Task), basis, s.Clock)
 	}
 	return r

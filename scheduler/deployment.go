@@ -36,7 +36,7 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 			return r
 		}
 	}
-	if !slices.ContainsFunc(plan, (*patternSwitch).isNew) {
+	if !slices.ContainsFunc(plan, (*patternSwitch).isNew) { // all patterns have these versions already
 		return record.Result{Code: record.Duplicate}
 	}
 	for _, p := range plan {
@@ -60,7 +60,8 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 	for _, p := range plan {
 		s.switchPattern(p)
 	}
-	s.dropAverages()
+	s.dropAverages() // of the durations in pools of slots that are gone now
+	// Loops in the new namespaces lose their uncommitted rounds.
 	s.steps.LoseDeployedStoreIntervals(s.DeploymentOf, s.Clock)
 	return record.Result{Code: record.OK}
 }
@@ -68,8 +69,8 @@ func (s *State) deploy(c *record.Deploy) record.Result {
 // patternSwitch is the change that a Deploy makes to one pattern.
 type patternSwitch struct {
 	next    record.Deployment
-	base    uint64
-	changed []string
+	base    uint64               // present version according to the client
+	changed []string             // methods that cannot take all arguments of that version
 	from    string               // the pattern so far, which differs from the next one if that widens it
 	kept    []*record.Deployment // the versions so far, the oldest first
 	calls   []*record.Task       // the live ones
@@ -97,8 +98,8 @@ func (p *patternSwitch) mayExclude() bool {
 	return p.next.Type != "" && !staysTheSame
 }
 
-// planSwitch returns the changes that a command asks for. All patterns get the same number, which
-// is new to each of them.
+// planSwitch returns the changes that a command asks for. All patterns get the same version number,
+// which is one above the newest that any of them has.
 func (s *State) planSwitch(c *record.Deploy) (plan []*patternSwitch) {
 	var together []string
 	var newest uint64
@@ -129,14 +130,15 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) recor
 		return r
 	}
 	pattern, count := p.next.Pattern, len(s.deployments.Present())
-	if !record.Matches(pattern, p.from) { // only a star matches a star
+	// p.from is matched like a name, so only a star of pattern matches a star in it.
+	if !record.Matches(pattern, p.from) {
 		return record.Refuse(record.Invalid, "%s does not include all namespaces of %.200s", pattern, p.from)
 	}
 	for _, other := range earlier {
 		if overlap(other.next.Pattern, pattern) {
 			return record.Refuse(record.Invalid, "a namespace can match both %s and %s: choose patterns without a common name", other.next.Pattern, pattern)
 		}
-		if len(other.kept) == 0 {
+		if len(other.kept) == 0 { // an earlier pattern of the command is a new deployment
 			count++
 		}
 	}
@@ -152,8 +154,9 @@ func (s *State) patternAllowed(p *patternSwitch, earlier []*patternSwitch) recor
 	return s.deploymentAllowed(&p.next)
 }
 
-// overlap reports whether some text matches both patterns. If both have a star, these stars can
-// take all that the other pattern has in its middle, so only the two ends count.
+// overlap reports whether some text matches both patterns. If both have a star, each star can match
+// the whole middle of the other pattern. So only the texts before the first star and behind the
+// last one count: "a*x" overlaps "ab*", but not "b*".
 func overlap(a, b string) bool {
 	headA, _, openA := strings.Cut(a, "*")
 	headB, _, openB := strings.Cut(b, "*")
@@ -190,7 +193,7 @@ func (s *State) objectionsTo(plan []*patternSwitch) (texts []string) {
 	for _, p := range plan {
 		leftOut := slices.DeleteFunc(s.ServiceOf(p.present()), func(pattern string) bool { return slices.Contains(named, pattern) })
 		if len(leftOut) > 0 {
-			named = append(named, leftOut...)
+			named = append(named, leftOut...) // so that each pattern is named only once
 			texts = append(texts, fmt.Sprintf("%s switches together with %s: name all patterns of the service; "+
 				"--force separates them, and the others keep their version", p.from, strings.Join(leftOut, ", ")))
 		}
@@ -214,6 +217,7 @@ func (s *State) switchPattern(p *patternSwitch) {
 	}
 	s.blobs.Hold(next.Attached)
 	s.deployments.PutVersion(next)
+	// Remove the oldest versions beyond KeptVersions.
 	s.deployments.RemoveVersions(p.kept[:max(len(p.kept)+1-record.KeptVersions, 0)], &s.blobs, s.Clock)
 	s.switchCalls(p.calls, s.deployments.MakePresent(*next))
 	s.access.AuditDeployment(next, s.moment())
@@ -228,7 +232,9 @@ func (s *State) removeDeployment(c *record.RemoveDeployment) record.Result {
 		return record.Refuse(record.Conflict, "%s calls %.200s, and needs the deployment: end its calls first, or let --force cancel them%s", n.caller, n.method, n.advice)
 	}
 	if left := s.cancelCalls(active.PendingEvent{Name: c.Pattern}, calls); len(left) > 0 {
-		s.switchCalls(left, nil) // as Load would find them
+		// Later entries cancel the rest. Until then these calls have no deployment, as they would
+		// after Load.
+		s.switchCalls(left, nil)
 	}
 	s.deployments.RemoveVersions(s.Versions(c.Pattern), &s.blobs, s.Clock)
 	s.deployments.Remove(c.Pattern)
@@ -245,6 +251,7 @@ func (s *State) Versions(pattern string) []*record.Deployment {
 	if s.deployments.Find(pattern) == nil {
 		return nil
 	}
+	// The slash ends the pattern in the keys of the records.
 	return s.deployments.Versions(pattern + "/")
 }
 

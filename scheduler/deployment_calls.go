@@ -37,6 +37,7 @@ func (s *State) permitsSubtask(parent *record.Task, c *record.Submit) record.Res
 	}
 	receiver := s.deployments.For(c)
 	staysInService := d == receiver || d.SwitchesWith(receiver)
+	// If the deploying token is gone, the messages within its service still pass.
 	if _, lasts := s.access.TokenOfWork(d.By, s.Clock, s.Level); lasts.Code != record.OK && staysInService {
 		r = s.coversSubmit(receiver.RemainingRights(), c)
 	}
@@ -61,12 +62,13 @@ func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(met
 			continue
 		}
 		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
-		if w.kind == lastingLoop {
+		if w.kind == lastingLoop { // a schedule is named only if no live call needs a method
 			return found
 		}
 		break
 	}
 	for _, t := range calls {
+		// Calls that are being cancelled do not count.
 		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.pending.CancellationOf(t) == nil {
 			return neededMethod{caller: "the waiting task " + t.ID, method: method}
 		}
@@ -96,10 +98,10 @@ func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
 		s.placement.SetAvoided(&t.Placing, nil) // SetRequirement needs a task that avoids no worker
 		s.placement.SetPool(&t.Placing, t.DeployedPool())
 		t.UpdateRequirement(s.placement)
-		s.updateBars(t)
-		s.updateSide(t)
+		s.updateBars(t) // which tokens' workers must not get it
+		s.updateSide(t) // with which other calls it takes turns
 	}
-	s.reviewPlaces()
+	s.reviewPlaces() // transactions may have lost or gained their last worker
 }
 
 // A read of a deployed object has no task and no command. These queries give it the rights and the
@@ -114,15 +116,16 @@ func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace stri
 	if d.Requires != nil && !w.Offer.Covers(d.Requires.Amounts) {
 		return false
 	}
-	if w.By == "" {
+	if w.By == "" { // only a worker machine has a token
 		return true
 	}
 	token := s.access.Tokens.Get(w.By)
 	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
 }
 
-// stopAheadAfter ends the work in advance in the slots for which a worker had more attempts than it
-// could start.
+// stopAheadAfter follows attempts that a worker has returned for lack of a slot. The worker then
+// gets no more attempts in advance for the slots that these use: its ordinary slots, or the pool of
+// a deployment.
 func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 	if len(returned) == 0 {
 		s.workers.StopAhead(w)
@@ -136,7 +139,8 @@ func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
 	}
 }
 
-// dropAverages removes the averages of the pools that no deployment has any longer.
+// dropAverages removes the workers' average durations for the pools of slots that no deployment has
+// any longer.
 func (s *State) dropAverages() {
 	pools := map[string]bool{}
 	for _, d := range s.deployments.Present() {
@@ -146,9 +150,9 @@ func (s *State) dropAverages() {
 }
 
 // The removal of a deployment cancels all its calls, and the removal of a namespace cancels the
-// messages that the namespace has sent to itself. A Drop can cancel those and all timers. A pending
-// event describes each of them. It stays in pending.Cancelled until the last of its calls has
-// ended.
+// messages that the namespace has sent to itself. A Drop can cancel those messages and all timers.
+// An active.PendingEvent describes each such cancellation. If one log entry cannot end all its
+// calls, the event stays in pending.Cancelled until the last one has ended.
 
 // fewCalls is the number of calls that a removal cancels even beyond the work budget, so that
 // ordinary objects leave no pending event.
@@ -156,7 +160,7 @@ const fewCalls = 8
 
 // cancelCalls begins a cancellation, and returns the calls that later entries will end.
 func (s *State) cancelCalls(n active.PendingEvent, calls []*record.Task) (left []*record.Task) {
-	n.UpTo = s.Order
+	n.UpTo = s.Order // younger tasks are not affected
 	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(record.Cancelling)) {
 		s.cancelCall(active.TakeFirst(&calls), &n)
 	}
@@ -164,7 +168,7 @@ func (s *State) cancelCalls(n active.PendingEvent, calls []*record.Task) (left [
 		return nil
 	}
 	s.pending.Cancelled.Push(n)
-	for _, t := range s.runningWhere(n.Cancels) {
+	for _, t := range s.runningWhere(n.Cancels) { // running calls cannot wait for a later entry
 		s.cancelCall(t, &n)
 	}
 	return slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() })
@@ -193,7 +197,7 @@ func (s *State) cancelMoreCalls() {
 		})
 		if next == nil {
 			s.pending.Cancelled.Pop()
-			return // each search can visit all tasks
+			return // the next event waits for the next entry, because each search can visit all tasks
 		}
 		s.cancelCall(next, n)
 	}

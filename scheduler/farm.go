@@ -23,10 +23,12 @@ func (s *State) foundCluster(c *record.FoundCluster) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// pagesMark is the key of the record that marks a farm whose list is in pages.
+// pagesMark is the key of the record that marks a farm whose list of finished tasks is stored in
+// pages. Each released farm has it, and Load refuses a state without it.
 const pagesMark = "F"
 
-// parkedMark is the key of the record that marks a farm that counts parked tasks.
+// parkedMark is the key of the record that marks a farm that counts its parked tasks: the failed
+// ones that await a retry or a removal.
 const parkedMark = "P"
 
 // raiseLevel raises the feature level, and adapts the state to the rules that begin with it.
@@ -38,11 +40,11 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 	s.Level = c.Level
 	s.endEarlyCancellations()
 	if before < since.FairTokens && s.Level >= since.FairTokens {
-		s.beginTurns()
+		s.beginTurns() // the jobs of different tokens take turns from now on
 	}
 	reaches := func(level uint64) bool { return before < level && s.Level >= level }
 	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
-		s.beginSides()
+		s.beginSides() // these levels change with whom a task takes turns
 	}
 	if before < since.OwnLongLivedMemory && s.Level >= since.OwnLongLivedMemory {
 		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
@@ -51,15 +53,15 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 		s.retention.BeginOutcomes()
 	}
 	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
-		for _, x := range s.steps.OpenLoops() { // one may stand still before an empty superstep
-			s.steps.Changed(x, x.Active)
+		for _, x := range s.steps.OpenLoops() { // a loop may stand still before an empty superstep
+			s.steps.Changed(x, x.Active) // lets it advance, and keeps the time of its last event
 		}
 	}
 	if reaches(since.GenuineParts) {
 		s.steps.WakeBuffering(s.Clock)
 	}
 	for _, w := range s.workers.All() {
-		w.FindSuspect(s.Level)
+		w.FindSuspect(s.Level) // a task that may have killed workers must run alone
 	}
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
@@ -108,7 +110,7 @@ func (s *State) nodeStarted(c *record.NodeStarted) record.Result {
 	switch is := s.StartOf(c.Node, c.Instance); is {
 	case c.New:
 		return record.Result{Code: record.Duplicate}
-	case c.Last, record.Start{}:
+	case c.Last, record.Start{}: // the state has the folder's last start, or none
 	default:
 		return record.Refuse(record.Stale, "the newest start of node %s has number %d, this folder knows number %d", c.Node, is.Number, c.Last.Number)
 	}
@@ -175,7 +177,7 @@ func (s *State) LastBackup() int64 {
 	if b == nil {
 		return s.RestoredFrom()
 	}
-	return max(wire.NewReader(b[1:]).Int(), s.RestoredFrom())
+	return max(wire.NewReader(b[1:]).Int(), s.RestoredFrom()) // the first byte is the format
 }
 
 // While too few nodes have free disk space, the farm takes no new work: it refuses commands that

@@ -37,7 +37,7 @@ func (s *State) openJob(c *record.OpenJob) record.Result {
 	s.pipelines.Link(j, c.Earlier)
 	s.jobs.Add(j)
 	s.jobs.Touch(j)
-	s.awaitBegin(j)
+	s.awaitBegin(j) // the task that resets the variables of its fold
 	return record.Result{Code: record.OK}
 }
 
@@ -45,17 +45,17 @@ func (s *State) sealJob(c *record.SealJob) record.Result {
 	j := s.jobs.FindOpen(c.ID)
 	switch {
 	case j == nil && s.jobs.HasFinished(c.ID):
-		s.jobs.SealStopped(c)
+		s.jobs.SealStopped(c) // a job can reach its limit of failed inputs before its client seals it
 		return record.Result{Code: record.Duplicate}
 	case j == nil:
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Sealed && j.Round > 0:
+	case j.Sealed && j.Round > 0: // Round counts the retries of the job
 		return record.Result{Code: record.Duplicate} // retries have added tasks since, so Total no longer fits the client's number
 	case c.Inputs > 0 && s.Level >= since.WholeJobs:
 		if j.Inputs != c.Inputs {
 			return record.Refuse(record.Conflict, "job %s has %d inputs, not %d", c.ID, j.Inputs, c.Inputs)
 		}
-	case j.Total-j.Spawned != c.Total:
+	case j.Total-j.Spawned != c.Total: // Spawned counts the subtasks, which the client does not know
 		return record.Refuse(record.Conflict, "job %s has %d tasks, not %d", c.ID, j.Total-j.Spawned, c.Total)
 	}
 	if r := s.pipelines.SealAllowed(j); r.Code != record.OK {
@@ -76,9 +76,9 @@ func (s *State) cancelJob(c *record.CancelJob) record.Result {
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	}
 	s.markCancelled(j)
-	s.jobs.ForgetFailures(j) // the limit is no longer the reason for the end
+	s.jobs.ForgetFailures(j) // the limit of failed inputs is no longer the reason for the end
 	if s.Level >= since.WorkBudgets {
-		j.Stop.SweepFrom = 1
+		j.Stop.SweepFrom = 1 // all its live tasks, from the first Order on
 		s.sweep(j)
 	} else {
 		for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job == c.ID }) {
@@ -116,11 +116,12 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 	if s.Level >= since.Speculation {
 		j.Durations.Add(t)
 	}
-	owed := false
+	owed := false // its results are left for a retry to fold
 	switch {
-	case t.FoldOf != "" && t.State == record.Succeeded:
+	case t.FoldOf != "" && t.State == record.Succeeded: // FoldOf is set in a fold task
 		j.Folded++
 		if t.InputsDone > 0 || j.LastFold == "" || s.Level < since.ValuedFolds {
+			// A fold task without results does not replace one that had some.
 			j.LastFold = t.ID
 		}
 		if t.InputsDone > 0 {
@@ -136,13 +137,14 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 		if t.InputsDone > 0 {
 			owed = !s.foldResults(j, t)
 		} else if j.Ordered && !j.CutsOff(t) {
+			// The task has no results, but must pass on its turn in the fold.
 			s.jobs.QueueResults(j, t, false, s.Level)
 		}
 	}
 	if t.State == record.Cancelled && s.Level >= since.WholeJobs {
 		*j.CancelledCount(t)++
 	}
-	if j.Counted() {
+	if j.Counted() { // the job counts its inputs
 		s.unfinished.CountInputs(j, t, owed)
 	}
 	if t.State != record.Succeeded && j.FirstError == "" {
@@ -154,7 +156,7 @@ func (s *State) countJob(j *record.Job, t *record.Task) {
 // endJob finishes a job if nothing is left to do. Call it after each change of the job. In an
 // ordered job it also creates the fold tasks that are next.
 func (s *State) endJob(j *record.Job) {
-	if j.Resuming {
+	if j.Resuming { // a retry is still bringing back its tasks
 		return
 	}
 	if j.FoldsInTurn() && j.Finished == 0 {
@@ -174,15 +176,17 @@ func (s *State) endJob(j *record.Job) {
 		s.pipelines.Release(j)
 	}
 	s.pipelines.RecordCause(j)
-	if j.WantsDigest() { // the first task of a retry continues it
+	// The job is a stage that has not finished the hash of its earlier jobs. The first task of a
+	// retry continues it.
+	if j.WantsDigest() {
 		j.Stage.Digest.State = record.DigestUnwanted
 	}
 	j.EndHold()
-	j.Finished = max(s.Clock, 1)
+	j.Finished = max(s.Clock, 1) // 0 would mean that the job is open
 	size := s.jobs.Close(j)
 	s.retention.RetainJob(j, size, s.moment())
 	s.emit(record.Effect{Kind: record.JobEnded, Job: j})
-	if s.pipelines.IsHeld(j.ID) {
+	if s.pipelines.IsHeld(j.ID) { // a later job of a pipeline may wait for it
 		s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 	}
 }
@@ -242,7 +246,8 @@ func (s *State) applyJobLimit(j *record.Job) {
 		return
 	}
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job == j.ID && t.Placing.Joined() }) {
-		s.placement.Unclaim(&t.Placing) // it counts for the old limit
+		// A waiting transaction can have a claim, a reserved share of the old limit.
+		s.placement.Unclaim(&t.Placing)
 		s.placement.SetJobLimit(&t.Placing, j.LimitOf(t), t.State == record.Running)
 		if a := t.SecondAttempt(); a != nil {
 			s.placement.SetJobLimit(&a.Placing, j.LimitOf(t), true)

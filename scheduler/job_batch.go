@@ -27,6 +27,7 @@ func (s *State) partsAllowed(t *record.Task, parts []record.Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.DividedTasks:
 		return false
+	// Only a client's task without a namespace can be divided, and only in an open job.
 	case s.jobs.FindOpen(t.Job) == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
 		return false
 	case s.tasks.Len()+len(parts) > maxLive(s.Level):
@@ -50,19 +51,22 @@ func (s *State) partsAllowed(t *record.Task, parts []record.Part) bool {
 
 // divide ends an attempt without effect, and queues the parts of its task.
 func (s *State) divide(t *record.Task, c *record.Complete, parts []record.Part) {
+	// The observer sees an attempt without effect.
 	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
 	s.blocked.DropCondition(t)
 	if s.endIfCancelling(t) {
 		return
 	}
-	s.checkpoints.Remove(t.ID) // they would give the inputs an attempt more than a task of their own has
+	// The checkpoints go, because the inputs would otherwise get one attempt more than they have in
+	// tasks of their own.
+	s.checkpoints.Remove(t.ID)
 	j := s.jobs.FindOpen(t.Job)
 	j.Total += uint64(len(parts) - 1)
 	s.jobs.Touch(j)
 	s.requeue(t)
 	t.Priority = t.HurriedPriority(s.Level)
 	s.setBody(t, parts[0].Body)
-	if t.Span().Count > 0 {
+	if t.Span().Count > 0 { // not every task records the range of its inputs
 		t.Options.Span = parts[0].Span
 	}
 	t.SetInputs(parts[0].Span.Count, s.placement)
@@ -111,6 +115,7 @@ func (s *State) mayYield(t *record.Task, c *record.Complete) bool {
 		return false
 	}
 	isCancelled := t.Cancelling || s.jobs.FindOpen(t.Job).Cancelled
+	// A subtask of the same report must not have the ID of a new part.
 	takesID := func(child *record.Submit) bool {
 		return slices.ContainsFunc(parts[1:], func(p record.Part) bool { return p.ID == child.ID })
 	}
@@ -149,7 +154,8 @@ func (s *State) discardAttempt(t *record.Task, c *record.Complete) {
 	}
 }
 
-// factsInJob returns the facts of a fold, part or replacement of a job's task.
+// factsInJob returns the TaskFacts for a new task that derives from the task of, which belongs to a
+// job: its fold task, one of its parts, or its replacement in a retry.
 func factsInJob(of *record.Task, level uint64) record.TaskFacts {
 	if level < since.RecordedSources {
 		return record.TaskFacts{}

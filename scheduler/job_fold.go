@@ -62,7 +62,7 @@ func (s *State) foldNext(j *record.Job) {
 			return
 		}
 		if step == maxFoldSteps {
-			s.folding[j.ID] = true // Advance continues with the next entry
+			s.folding[j.ID] = true // foldMore continues in the next log entry
 			return
 		}
 		if task, hasResults := s.jobs.TakeResult(j, next); hasResults {
@@ -77,6 +77,7 @@ func (s *State) stopFolding(j *record.Job) {
 	if !j.FoldsInTurn() {
 		return
 	}
+	// A result that is dropped makes its task unfinished, so that a retry finds and folds it.
 	dropped := func(task string, inputs uint64) {
 		s.entry.Spent[record.Cancelling] += record.TaskMemory
 		if t := s.Task(task); j.Counted() {
@@ -87,12 +88,13 @@ func (s *State) stopFolding(j *record.Job) {
 			if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
 				t.InputsDone = 0 // no failed input is left, so OnlyUnfolded must be true
 			}
-			s.unfinished.Add(j, t, true)
+			s.unfinished.Add(j, t, true) // true: its results are not folded yet
 		}
 	}
 	s.jobs.DropResults(j, dropped, func() bool { return s.mayDo(record.Cancelling) })
 	if s.Level < since.WholeJobs {
-		j.FoldAt = record.LastPosition - 1 // a retry folds results as they come
+		// Mark the position as lost, so that a retry folds results as they come.
+		j.FoldAt = record.LastPosition - 1
 	}
 	delete(s.folding, j.ID)
 	if j.DropsResults(s.Level) || j.WantsDigest() {
@@ -101,12 +103,14 @@ func (s *State) stopFolding(j *record.Job) {
 }
 
 // foldMore continues the work of jobs that has exceeded an earlier log entry: creating fold tasks,
-// dropping results, cancelling tasks, and computing the digest of a stage.
+// dropping results, cancelling tasks, and computing the digest of a stage, a hash of the earlier
+// jobs of its pipeline.
 func (s *State) foldMore() {
 	if len(s.folding) == 0 {
 		return
 	}
 	for _, j := range s.OpenJobs() {
+		// A paused farm only continues cancellations.
 		isPutOff := s.pause.on && !j.CancelsInPortions(s.Level)
 		if s.folding[j.ID] && !isPutOff {
 			delete(s.folding, j.ID)
@@ -118,9 +122,11 @@ func (s *State) foldMore() {
 				if j.WantsDigest() {
 					s.folding[j.ID] = true
 				} else {
+					// Wake the tasks that wait for the digest.
 					s.dependencies.Announce(j, s.Order, &s.pending.Ended)
 				}
 			}
+			// followUp cancels the next tasks of the job, if it has given up any.
 			s.stopping = append(s.stopping, j)
 			s.endJob(j) // calls foldNext
 		}
@@ -184,7 +190,7 @@ func (s *State) followBegin(j *record.Job, t *record.Task) {
 	}
 	if j.LacksBegin() && !j.Cancelled {
 		s.markCancelled(j)
-		j.Stop.SweepFrom = 1
+		j.Stop.SweepFrom = 1 // cancel all its live tasks, from the first Order on
 		s.stopping = append(s.stopping, j)
 	}
 	s.endJob(j)
@@ -200,8 +206,9 @@ func (s *State) cancelBegin(j *record.Job) {
 	}
 }
 
-// repeatBegin runs the task that begins the fold of a finished job again, if that is necessary.
-// After it, the retry of the job must begin and call followBegin, unless t is nil.
+// repeatBegin retries the task that begins the fold of a finished job, if that task has failed or
+// was cancelled. It returns that task, or nil if the job lacks no such task. If it returns a task,
+// the caller must begin the retry of the job, and then call followBegin.
 func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 	if !j.LacksBegin() {
 		return nil, record.Result{Code: record.OK}
@@ -251,7 +258,7 @@ func (s *State) guardFold(t *record.Task, c *record.Complete) {
 	}
 	begun, named := strings.CutSuffix(t.ID, names.BeginSuffix)
 	switch {
-	case named && t.Job == "":
+	case named && t.Job == "": // the task JOB.begin, which does not belong to its job
 		change := record.JobChange{Job: begun, Seq: t.Seq}
 		for _, name := range s.namespaces.ChangedVariables(t.Namespace, c.OwnDelta(t)) {
 			s.namespaces.PutVariableUse(t.Namespace, name, record.VariableUse{Newest: change, Reset: change})
@@ -267,9 +274,10 @@ func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
 		g := j.Guard
 		g.Disturbance, g.Since = s.NextDisturbance(j), t.Seq
 		if len(changed) > 0 {
+			// This is the version that the report is about to make.
 			g.Version = s.namespaces.GetOrEmpty(t.Namespace).Version + 1
 		}
-		if !g.Fresh {
+		if !g.Fresh { // the job has not reset the variables, so it must learn their names
 			g.Learn(changed)
 		}
 		s.jobs.Touch(j)
@@ -286,7 +294,7 @@ func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
 func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 	g := j.Guard
 	switch {
-	case g == nil || g.Since == 0:
+	case g == nil || g.Since == 0: // no task of the job has changed the namespace yet
 		return record.Disturbance{}
 	case j.Disturbed():
 		return g.Disturbance
@@ -294,13 +302,14 @@ func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 	for _, name := range g.Variables {
 		u := s.namespaces.VariableUse(j.Fold, name)
 		last := u.Reset
-		if g.Fresh {
+		if g.Fresh { // a job that has reset the variables shares them with no other
 			last = u.Newest
 		}
 		if last.Seq > g.Since {
 			return record.Disturbance{Job: last.Job}
 		}
 	}
+	// Only a removal lowers the version.
 	return record.Disturbance{Removed: s.namespaces.GetOrEmpty(j.Fold).Version < g.Version}
 }
 
@@ -346,28 +355,33 @@ func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Pa
 	s.jobs.Touch(j)
 	for _, p := range parts[1:] {
 		n := s.copyTask(t, p.ID, p.Body)
+		// The namespace queue orders fold tasks, so they need no position.
 		inheritPlace(n, t, 0, s.Level)
 		s.addTask(n)
 	}
 	for _, x := range behind {
 		s.dequeue(x)
 		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its namespace queue
-		s.renew(x)
+		s.renew(x)                     // a new Order, behind the parts
 		s.touch(x)
 		s.arrive(x)
 	}
 }
 
-// FoldIsGivenUp reports whether a task belongs to a broken fold, which would need a task for each
-// result only to fail again. The task then needs no division. It must not succeed either, because
-// the size of batches would decide which results count. A retry of the job tries each result. A
-// retry of the task has its chance too, because the user may have mended the fold.
+// FoldIsGivenUp reports whether a task belongs to a broken fold: one that has failed for
+// MaxVainFolds results without any success. Such a task is not divided, because each result would
+// get a task only to fail again. It must not succeed either, because the size of batches would then
+// decide which results count.
+//
+// A retry of the job tries each result. A retry of the task gets its chance too, because the user
+// may have mended the fold.
 func (s *State) FoldIsGivenUp(t *record.Task) bool {
 	if t.FoldOf == "" || s.Level < since.ResumedFolds {
 		return false
 	}
 	j := s.jobs.FindOpen(t.Job)
 	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
+	// A retry resets Failures, but keeps the earlier outcomes.
 	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
 	return isBroken && !isRetried
 }

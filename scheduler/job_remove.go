@@ -26,6 +26,7 @@ func (s *State) removeJob(c *record.RemoveJob) record.Result {
 	case s.removals.Len() >= record.MaxJobs:
 		return record.NoRoom("%d jobs are being removed, which is the limit", s.removals.Len())
 	}
+	// The removal must look only at the tasks that have ended since the job was created.
 	x := &active.Removal{Job: j.ID, By: j.By, Created: j.Created, Began: s.Clock, Entry: s.retention.FirstEntrySince(j.Created)}
 	if r := record.FirstRefusal(s.pipelines.RemovalAllowed(j), s.removalAllowed(x)); r.Code != record.OK {
 		return r
@@ -33,9 +34,9 @@ func (s *State) removeJob(c *record.RemoveJob) record.Result {
 	s.retention.RemoveJobEntry(j)
 	s.retention.DeleteJob(j.ID, s.moment())
 	s.blobs.ReleaseJob(j, s.Clock)
-	s.blobs.Files.DropSpares(j.Attached)
+	s.blobs.Files.DropSpares(j.Attached) // its program and shared files are not kept for reuse
 	s.blobs.Chunks.EndUploadsOfJob(j.ID, s.Level)
-	t := s.Task(names.BeginID(j.ID))
+	t := s.Task(names.BeginID(j.ID)) // the task that has reset the variables of its fold
 	beganFold := t != nil && t.State.Final() && t.Namespace == j.Fold && t.Job == "" && t.By == j.By
 	if beganFold && !s.retention.Needed(t.ID, s.moment()) {
 		s.retention.RemoveRetained(t) // otherwise a new job with the ID would continue the variables of this fold
@@ -70,6 +71,7 @@ func (s *State) removeMore() {
 func (s *State) stepRemoval(x *active.Removal) {
 	for work := 0; work < active.RemovalWork && x.Stage != active.RemovalDone; {
 		switch x.Stage {
+		// These stages search the three places in which finished tasks are listed.
 		case active.RemovingListed, active.RemovingClassEntries, active.RemovingKept:
 			work += s.retention.RemoveTasksOfJob(x, s.moment())
 		default:
@@ -95,8 +97,9 @@ func (s *State) coversRemoval(t *record.Token, job string) record.Result {
 // HolderOf returns the task that has an ID, or nil if a new task can take that ID.
 func (s *State) HolderOf(id string) *record.Task { return s.retention.HolderOf(id, s.Level) }
 
-// keptByJob refuses other work with the ID of a task that cannot be replaced. No list shows the
-// removed failure, so nobody would notice that the work has not run.
+// keptByJob refuses a submission whose ID belongs to a failed task that a user has removed, but
+// that its job still needs. The code Duplicate would not do: no list shows that task, so nobody
+// would notice that the new work has not run.
 func keptByJob(t *record.Task) record.Result {
 	return record.Refuse(record.Conflict, "job %s still needs its removed task %s: retry that job, or use another ID", t.Job, t.ID)
 }

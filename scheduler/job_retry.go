@@ -22,6 +22,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 	j, t := s.Job(c.Job), s.Task(c.Task)
 	switch {
 	case j != nil && c.Task == "" && s.Level >= since.WholeJobs:
+		// The first step in the retry of a cancelled job.
 		return s.resumeJob(c, j)
 	case j == nil || t == nil:
 		return record.Refuse(record.NotFound, "there is no job %s with a task %s", c.Job, c.Task)
@@ -32,6 +33,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 		return r
 	}
 	if j.Resuming && c.Round == j.Round && t.State == record.Cancelled && len(c.Items) == 0 {
+		// A cancelled task runs again as it is.
 		return s.resumeTask(c, j, t)
 	}
 	if r := record.FirstRefusal(s.replaceAllowed(c, t), c.ContinuedAllowed(s.Level)); r.Code != record.OK {
@@ -41,7 +43,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 	if r.Code != record.OK {
 		return r
 	}
-	if c.Round != j.Round {
+	if c.Round != j.Round { // the first step of this retry
 		s.jobs.ForgetFailures(j)
 		j.BeginRound(c.Round, s.Order, s.Level)
 	}
@@ -52,7 +54,7 @@ func (s *State) replace(c *record.Replace) record.Result {
 		s.createReplacement(j, t, c, i, requires)
 	}
 	switch {
-	case t.WasSkipped() && len(c.Items) == 0:
+	case t.WasSkipped() && len(c.Items) == 0: // a pipeline has skipped all its inputs
 		r = s.resumeTask(c, j, t) // it stays a batch
 	case c.Last:
 		s.uncountReplaced(j, t)
@@ -122,6 +124,7 @@ func (s *State) createReplacement(j *record.Job, t *record.Task, c *record.Repla
 	it := &c.Items[i]
 	x := s.Task(it.ID)
 	if x != nil && (x.Replaces(t) || !s.retention.YieldsID(x, s.Level)) {
+		// The command is a repetition, or another task keeps the ID.
 		return
 	}
 	s.retention.FreeID(x, s.moment())
@@ -144,7 +147,7 @@ func (s *State) createReplacement(j *record.Job, t *record.Task, c *record.Repla
 		s.checkpoints.HandOver(t.ID, c.Checkpoints[i], n.ID)
 	}
 	n.InheritFailedAttempt(t, s.Level)
-	s.access.RecordStarter(n, s.Level)
+	s.access.RecordStarter(n, s.Level) // whether another token has started the retry
 	s.access.WidenConfinement(n, s.Clock)
 	j.RecordRetried(n, s.Level)
 	n.SetInputs(1, s.placement) // each input is tried again in a task of its own
@@ -158,6 +161,7 @@ func (s *State) copyTask(t *record.Task, id string, body []byte) *record.Task {
 	if t.Options != nil {
 		n.Options = t.Options.Clone()
 		n.Options.RetryID, n.Options.Unique, n.Options.Span = nil, nil, record.Span{} // these belong only to the old task
+		// A correction of the calendar has not reached t yet, and will not reach the new task.
 		if !t.State.Final() && n.HasDateDeadline() && s.pending.Redating.Contains(t) {
 			n.Options.Deadline = max(n.Options.Deadline+s.pending.Redating.By, 1)
 		}
@@ -183,7 +187,7 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 	}
 	s.unfinished.Remove(j.ID, t.Order)
 	switch {
-	case onlyUnfolded:
+	case onlyUnfolded: // the job has not counted it as a failure
 	case t.FoldOf != "":
 		j.FoldFailed--
 		j.Folds--
@@ -194,7 +198,7 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 			j.Spawned--
 		}
 	}
-	if replaced.Owed {
+	if replaced.Owed { // its results are not folded yet
 		s.foldResults(j, t)
 	} else if j.Resuming && j.Ordered {
 		s.jobs.QueueResults(j, t, false, s.Level) // cancelling has removed the record of its turn
@@ -203,7 +207,7 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 		return
 	}
 	j.FirstError = ""
-	for _, u := range s.Unfinished(j.ID, 0, 1) {
+	for _, u := range s.Unfinished(j.ID, 0, 1) { // at most one
 		j.FirstError = u.Task
 	}
 }
@@ -211,7 +215,7 @@ func (s *State) uncountReplaced(j *record.Job, t *record.Task) {
 // endRetryStep updates a job after a step of its retry.
 func (s *State) endRetryStep(j *record.Job) {
 	j.Resuming = j.Resuming && s.tasks.LeftToRetry(j, s.Level)
-	s.beginSweep(j, 1)
+	s.beginSweep(j, 1) // 1: all its live tasks are checked against its limit of failed inputs
 	s.jobs.Touch(j)
 	s.endJob(j)
 }
@@ -227,7 +231,7 @@ func (s *State) endRetryStep(j *record.Job) {
 // resumeJob begins the retry of a cancelled job, or one that takes over from an interrupted retry.
 func (s *State) resumeJob(c *record.Replace, j *record.Job) record.Result {
 	switch {
-	case c.Round <= j.Round || !j.Cancelled && !j.Resuming:
+	case c.Round <= j.Round || !j.Cancelled && !j.Resuming: // Round counts the retries of the job
 		return record.Result{Code: record.Duplicate}
 	case c.Round != j.Round+1:
 		return record.Refuse(record.Stale, "round %d is not the next one of job %s", c.Round, j.ID)
@@ -271,7 +275,8 @@ func (s *State) raiseRetries(c *record.RaiseRetries) record.Result {
 		return record.Refuse(record.Invalid, "a task can have at most %d retries", record.MaxRetries)
 	case j == nil:
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case s.access.IsOutsider(j.By, s.Level): // the retries would run as the work of that token alone
+	// The worker would take the retries for work that the job's token alone has started.
+	case s.access.IsOutsider(j.By, s.Level):
 		return record.Refuse(record.Denied, "only the token that has opened job %s can give it more retries", c.ID)
 	case c.Retries <= j.LeastRetries:
 		return record.Result{Code: record.Duplicate}
@@ -302,7 +307,7 @@ func (s *State) OnlyUnfolded(t *record.Task) bool {
 	if t.State == record.Succeeded || !there || s.Level < since.WholeJobs {
 		return t.State == record.Succeeded
 	}
-	return u.Owed && !u.Part
+	return u.Owed && !u.Part // its results are not folded, and no failed input is left
 }
 
 // CancelledFolds returns the cancelled fold tasks of an ordered job in the order of their inputs.
@@ -310,6 +315,7 @@ func (s *State) CancelledFolds(j *record.Job) (list []*record.Task) {
 	if !j.Ordered || j.FoldFailed == 0 {
 		return nil
 	}
+	// Sort by the first input of the batch, and then by the place among the batch's parts.
 	position, within := map[*record.Task]uint64{}, map[*record.Task]uint64{}
 	s.unfinished.Scan(j.ID, func(u record.Unfinished) bool {
 		if !record.IsFoldID(u.Task) {

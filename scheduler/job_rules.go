@@ -31,8 +31,11 @@ func (s *State) coversOpenJob(t *record.Token, c *record.OpenJob) record.Result 
 
 func (*State) workOfOpenJob(c *record.OpenJob) startedWork { return startedWork{options: c.Options()} }
 
+// isNewJob reports whether the command adds data. A repeated command does not.
 func (s *State) isNewJob(c *record.OpenJob) bool { return s.Job(c.ID) == nil }
 
+// openJobWaits reports whether a full memory budget refuses the command. It does if the job is new,
+// and the open jobs have used up their share of the memory.
 func (s *State) openJobWaits(c *record.OpenJob) bool {
 	return s.isNewJob(c) && s.exceedsShare(s.jobs.Footprint())
 }
@@ -79,6 +82,7 @@ func (s *State) auditCancelJob(c *record.CancelJob) {
 	s.access.Audit(s.moment(), access.UserEvents, "job.cancel", c.ID, "")
 }
 
+// jobStillCancels reports whether later log entries must cancel further tasks of the job.
 func (s *State) jobStillCancels(c *record.CancelJob) bool {
 	j := s.jobs.FindOpen(c.ID)
 	return j != nil && j.CancelsInPortions(s.Level)
@@ -94,7 +98,7 @@ var removeJobRules = rules[*record.RemoveJob]{
 	holds:     holdsNothing[*record.RemoveJob],
 	audit:     (*State).auditRemoveJob,
 	review:    nothing[*record.RemoveJob],
-	continues: never[*record.RemoveJob], // its client asks BeingRemoved
+	continues: never[*record.RemoveJob], // its client polls State.BeingRemoved instead
 	paused:    pauseRemoves[*record.RemoveJob],
 }
 
@@ -123,6 +127,7 @@ var replaceRules = rules[*record.Replace]{
 func (s *State) coversReplace(t *record.Token, c *record.Replace) record.Result {
 	r := t.CoversJob(s.Job(c.Job))
 	if x := s.Task(c.Task); x != nil && t.Inherits(x.By) {
+		// The token has taken over the work of the task's token.
 		return record.FirstRefusal(r, s.mayRunAgain(t, x))
 	}
 	return r
@@ -136,11 +141,14 @@ func (s *State) workOfReplace(c *record.Replace) startedWork {
 	return startedWork{options: t.Options, owner: t.By}
 }
 
+// replaceAdds reports whether the command can add tasks. It cannot if a retry has dealt with its
+// task already.
 func (s *State) replaceAdds(c *record.Replace) bool {
 	t := s.Task(c.Task)
 	return t != nil && s.unfinished.Has(c.Job, t)
 }
 
+// replaceWaits reports whether a full memory budget refuses the command.
 func (s *State) replaceWaits(c *record.Replace) bool {
 	return s.replaceAdds(c) && s.retryAddsToBacklog(c.Task)
 }

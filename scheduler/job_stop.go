@@ -46,10 +46,11 @@ func (s *State) limitFailures(c *record.LimitFailures) record.Result {
 
 // countForStop updates the limit of a job after the end of a task.
 func (s *State) countForStop(j *record.Job, t *record.Task) {
-	if j.Stop.Retried > 0 && t.RetriedInput().Count > 0 {
+	if j.Stop.Retried > 0 && t.RetriedInput().Count > 0 { // the task has replaced a failed input
 		j.Stop.Retried--
 	}
 	if t.State == record.Succeeded || t.InputsDone > 0 {
+		// countFailedInputs counts a task with some results.
 		return
 	}
 	p := t.InputSpan() // none of these inputs has a result
@@ -82,7 +83,7 @@ func (s *State) countFailure(j *record.Job, position uint64) {
 // applyFailureLimit stops a job that has enough failed inputs, or lets it stop earlier.
 func (s *State) applyFailureLimit(j *record.Job) {
 	if s.jobs.StopAtLimit(j) {
-		s.beginSweep(j, 1)
+		s.beginSweep(j, 1) // 1: from the first Order on
 	}
 }
 
@@ -96,7 +97,7 @@ func (s *State) beginSweep(j *record.Job, from uint64) {
 		j.Stop.SweepFrom = from
 	}
 	s.jobs.Touch(j)
-	if n := len(s.stopping); n == 0 || s.stopping[n-1] != j {
+	if n := len(s.stopping); n == 0 || s.stopping[n-1] != j { // followUp sweeps the jobs in this list
 		s.stopping = append(s.stopping, j)
 	}
 }
@@ -122,13 +123,13 @@ func (s *State) sweep(j *record.Job) {
 	j.Stop.SweepFrom = 0
 	if more {
 		j.Stop.SweepFrom = last + 1
-		s.folding[j.ID] = true // Advance continues with the next entry
+		s.folding[j.ID] = true // foldMore continues in the next log entry
 	}
 	s.jobs.Touch(j)
 	for _, t := range list {
 		s.cancelTask(t)
 	}
-	if more && s.Level >= since.WorkBudgets {
+	if more && s.Level >= since.WorkBudgets { // running tasks cannot wait for a later entry
 		for _, t := range s.runningWhere(func(t *record.Task) bool { return t.Job == j.ID && !t.Cancelling && j.CutsOff(t) }) {
 			s.cancelTask(t)
 		}
@@ -142,7 +143,7 @@ func (s *State) endStopped(j *record.Job) {
 	if !j.Stop.Reached || j.Cancelled || hasTasksLeft || !j.HasReceivedUpTo(j.Stop.At) {
 		return
 	}
-	if j.Stage != nil && !j.Sealed { // a retry of the pipeline needs all its inputs
+	if j.Stage != nil && !j.Sealed { // a retry of the pipeline needs all inputs of this stage
 		return
 	}
 	if _, found := s.jobs.NextResult(j, s.Level); !found {

@@ -21,20 +21,23 @@ import (
 // its token. In a farm without tokens, jobs and single tasks have one owner and one order.
 // Below the level CommonTurns, only the jobs of tokens have an owner.
 //
-// No task record has a share, so a replica that loads its state derives the shares again.
-// updateSide must therefore follow each change of a live task that TurnsIn can notice. The record
-// Y/<hash> remembers the last turn of a share.
+// The placement groups the tasks of an owner into shares: sets of tasks that compete for the same
+// workers and limits. No task record has a share, so a replica that loads its state derives the
+// shares again. updateSide must therefore follow each change of a live task that loops.TurnsIn can
+// notice. The record Y/<hash> remembers the last turn of a share.
 
 // beginTurns gives the live tasks of jobs their shares when the farm has reached the level
 // FairTokens.
 func (s *State) beginTurns() {
+	// Only a task that needs a worker has joined the placement.
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
 		s.placement.SetTurns(&t.Placing, s.jobs.FindOpen(t.Job).TurnsOf(t, s.Level), t.State == record.Running)
 	}
 }
 
 // Deployed calls for which a client waits take turns with all other deployed calls, such as timers
-// and messages. Package placement applies the turns, and the scheduler gives each task its side.
+// and messages. Package placement applies the turns, and the scheduler gives each task its side:
+// Awaited, Background or Pulled.
 //
 // Only the first task of a namespace queue is a candidate, so turns never change the order within
 // an object. A call behind a due timer would therefore wait for the whole backlog in which that
@@ -60,7 +63,7 @@ func (s *State) updateSide(t *record.Task) {
 	if s.pulled[n] == t {
 		delete(s.pulled, n)
 	}
-	n.CountAwaited(t, -1)
+	n.CountAwaited(t, -1) // uncount it with its old side, and count it with the new one
 	s.setSide(t, t.OwnSide(s.Level))
 	n.CountAwaited(t, 1)
 	s.updatePulled(n)
@@ -76,7 +79,8 @@ func (s *State) setSide(t *record.Task, side placement.Side) {
 	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level), isBooked)
 }
 
-// updatePulled must follow each change of a namespace queue.
+// updatePulled gives the side Pulled to the first task of a namespace queue while an awaited call
+// stands behind it. It must follow each change of that queue.
 func (s *State) updatePulled(n *record.Namespace) {
 	before, now := s.pulled[n], n.ToPull()
 	if before == now {
@@ -100,8 +104,8 @@ func (s *State) beginSides() {
 		return t.CallsMethod() || !keepsShares
 	}
 	tasks := s.live.Where(mayChange)
-	// The candidates leave their heaps meanwhile. A heap loses its last items and gains later ones
-	// without sorting.
+	// Take the candidates out of the placement's heaps while their shares change. The newest leave
+	// first and return last, because a heap can then do both without sorting.
 	var candidates []*record.Task
 	for _, t := range slices.Backward(tasks) {
 		if t.Placing.IsCandidate() {

@@ -14,15 +14,15 @@ import (
 // Lasting work is everything in memory that can still run or create tasks after its command. It
 // keeps a token, code and files for that. So a command that takes one of these away must look at
 // all of it: a deployment that drops a method, a hand-over that replaces a token, a restore that
-// ends a key. These checks read one list, and the table lastingChecks says which kinds each of them
-// gets.
+// ends a key. These checks read one list, and the table lastingChecks tells which kinds each of
+// them gets.
 
 // lastingKind is a kind of lasting work. A refusal names the first match in this order.
 type lastingKind uint8
 
 const (
 	lastingLoop       lastingKind = iota // running, failed or recently stopped
-	lastingStep                          // a plain one; it has code only during a resumption
+	lastingStep                          // a step without rounds; it has code only during a resumption
 	lastingDeployment                    // the present version
 	lastingVersion                       // an earlier version, which a rollback can repeat
 	lastingSchedule
@@ -65,7 +65,8 @@ const (
 	lastingCheckCount
 )
 
-// exempt means that a check never needs a kind. A comment beside it gives the reason.
+// exempt is a level that no farm reaches, so the check never gets that kind. A comment beside it
+// gives the reason.
 const exempt = math.MaxUint64
 
 // lastingChecks has the feature level from which each check gets each kind. A check that is no rule
@@ -164,7 +165,7 @@ func (s *State) eachLasting(kind lastingKind, yield func(lastingWork) bool) bool
 	case lastingJob:
 		return yieldEach(s.OpenJobs(), jobAsLasting, yield)
 	}
-	for t := range s.live.All() {
+	for t := range s.live.All() { // the remaining kind is lastingTask
 		if !yield(taskAsLasting(t)) {
 			return false
 		}
@@ -198,7 +199,7 @@ func stepAsLasting(x *loops.Step) lastingWork {
 	if x.IsLoop() {
 		w.kind = lastingLoop
 	}
-	if x.Holds {
+	if x.Holds { // it still holds the program and the files of its task
 		w.held = x.Task.Options.AttachedOrNil()
 	}
 	return w
@@ -258,8 +259,9 @@ func (w *lastingWork) callsIn(pattern string) bool {
 	})
 }
 
-// objectionOfOwnCode names a running loop whose next part a version would refuse because of its
-// program, files or grants, or returns "". The tasks of a schedule drop these instead.
+// objectionOfOwnCode returns the reason against the new version d if a running loop brings its own
+// program, files or grants, for which d would refuse the loop's next task. Otherwise it returns "".
+// A schedule is no obstacle, because its tasks drop their own code.
 func objectionOfOwnCode(d *record.Deployment, callers iter.Seq[lastingWork]) string {
 	for w := range callers {
 		if w.kind != lastingLoop || !w.callsIn(d.Pattern) {

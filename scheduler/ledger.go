@@ -14,7 +14,8 @@ const (
 	MaxReceiptResult   = ledger.MaxOutcome
 )
 
-// Ledgers answers questions about receipts.
+// Ledgers answers questions about receipts. Work whose ID a user has chosen leaves a receipt in the
+// ledger of each of its namespaces, so that a script that starts again can skip it.
 type Ledgers struct{ book *receipts.Book }
 
 // Ledgers returns a view of the receipts, which is valid until the next Step.
@@ -34,12 +35,14 @@ func (v Ledgers) RanAt(namespace, id string) int64 {
 	return v.book.RanAt(namespace, id)
 }
 
-// SetAt returns the log time of the receipt for the request of a set, whatever its value is, or 0.
+// SetAt takes a submission that sets a variable, and returns the log time of the receipt with its
+// ID and variable, or 0. The value makes no difference.
 func (v Ledgers) SetAt(c *record.Submit) int64 {
 	return v.book.SetAt(c)
 }
 
-// Governs reports whether the receipts alone tell if the set of a finished task still counts.
+// Governs takes a finished task that has set a variable. It reports whether the receipts alone tell
+// if that change still counts as done.
 func (v Ledgers) Governs(t *record.Task) bool {
 	return v.book.Governs(t)
 }

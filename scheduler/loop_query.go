@@ -49,10 +49,11 @@ func (s *State) LoopWaitsFor(id string, token *record.Token) string {
 // examines.
 const examinedOfRound = 1000
 
-// nextTasksOf returns tasks for which a loop waits now: the heads of its group, and some tasks
-// elsewhere, such as the subtask for a handler that no worker has.
+// nextTasksOf returns tasks for which a loop waits now: the first tasks in the queues of its
+// namespaces, and some tasks elsewhere, such as the subtask for a handler that no worker has.
 func (s *State) nextTasksOf(x *loops.Step) (list []*record.Task) {
 	for _, name := range x.Group {
+		// A pausing loop waits for other work between two rounds.
 		if t := s.Head(name); s.steps.StepOf(t) == x || (t != nil && x.IsPausing()) {
 			list = append(list, t)
 		}
@@ -87,20 +88,22 @@ func (s *State) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (i
 	return s.steps.LoopsBySpace(token, onlyClosed, limit)
 }
 
-// FilesCanGiveWay reports whether FreeFiles would remove files at a log time.
+// FilesCanGiveWay reports whether FreeFiles would remove files at a log time: files of loops that a
+// client has received.
 func (s *State) FilesCanGiveWay(now int64) bool {
 	at := s.moment()
 	at.Now = max(at.Now, now)
 	return s.retention.CanFreeFiles(s.full != "", at)
 }
 
-// Membership describes a namespace in the group of a running loop that orders the other work there.
+// Membership describes a namespace in the group of a running loop that lets other work run there
+// only between two rounds.
 type Membership struct {
 	Loop        string // empty if there is no such loop
 	WholeRounds bool   // AfterRounds shows the end of a round
 	HidesTasks  bool   // it also shows no effect of the unfinished tasks
 
-	isExposed bool // see GroupGate.Exposes
+	isExposed bool // readers see its present content, because a transaction holds it
 }
 
 // Membership returns the role of a namespace in a running loop.
@@ -114,7 +117,8 @@ func (s *State) Membership(name string) Membership {
 	return m
 }
 
-// WorkingCopyOf returns the working copy of a running task. It is zero for most tasks.
+// WorkingCopyOf tells the worker of a running task on which uncommitted variables of a loop the
+// task runs. The result is zero for most tasks.
 func (s *State) WorkingCopyOf(t *record.Task) record.WorkingCopy {
 	return s.homeWorkers.WorkingCopyOf(t, s.Level)
 }
@@ -137,7 +141,8 @@ func (s *State) UnstoredWorkingCopies(w *record.Worker) (count int) {
 	return s.homeWorkers.UnstoredOn(w, s.Level)
 }
 
-// StoresBefore returns the stores that must precede a command. nil stands for the stop of a node.
+// StoresBefore returns the loops that must commit their working copies before a command. A nil
+// command stands for the stop of a node.
 func (s *State) StoresBefore(c record.Command) record.NeededStores {
 	return s.homeWorkers.StoresBefore(c, &s.access.Tokens, s.Level)
 }
@@ -149,9 +154,9 @@ func (s *State) StoreIntervalsOn(w *record.Worker) map[string]int64 {
 	return s.homeWorkers.IntervalsOn(w, s.Level)
 }
 
-// FastPaths returns the fast-path runs that the leader runs or has ended. A fast-path run writes
-// few entries, so the clock of the state is behind. The caller therefore passes the present log
-// time.
+// FastPaths returns the fast-path runs that the leader runs or has ended. In such a run, the rounds
+// of a loop need no tasks. It writes few log entries, so the clock of the state is behind. The
+// caller therefore passes the present log time.
 func (s *State) FastPaths(now int64) (list []record.FastPathInfo) {
 	at := s.moment()
 	at.Now = max(at.Now, now)

@@ -34,8 +34,9 @@ func (s *State) memoryUsed() uint64 {
 	return s.memory.TaskBytes() + s.steps.Footprint() + s.jobs.Footprint() + s.namespaces.Footprint() + uint64(keys) + s.retention.WantedMemory() + s.receipts.Memory()
 }
 
-// memoryOfWork returns the memory budget without the causes. An outage gives each task of a backlog
-// some causes, which must not use up the reserve for its subtasks.
+// memoryOfWork returns the memory budget without Task.Causes, the texts that explain failed
+// attempts. An outage gives each task of a backlog some causes, which must not use up the reserve
+// for its subtasks.
 func (s *State) memoryOfWork() uint64 { return s.memoryUsed() - s.memory.CauseBytes() }
 
 // memoryIsFull reports whether the memory budget has reached its limit.
@@ -59,7 +60,7 @@ func (s *State) isFarAboveLimit() bool {
 
 // needsMemory reports whether a submission would add to a full memory budget.
 func (s *State) needsMemory(c *record.Submit) bool {
-	if s.steps.NeedsPart(c.Step) {
+	if s.steps.NeedsPart(c.Step) { // only further parts can free the memory of the step's messages
 		return false
 	}
 	if c.Kind != record.Run && !s.changeNeedsMemory(c) {
@@ -72,6 +73,8 @@ func (s *State) needsMemory(c *record.Submit) bool {
 // beyond the reserve. Other changes must pass, because accepted tasks may wait for them, and
 // because they can remove namespaces.
 func (s *State) changeNeedsMemory(c *record.Submit) bool {
+	// stays reports whether the change would keep memory: a new namespace, or a task that must
+	// wait.
 	stays := func(name string) bool {
 		n := s.namespaces.Get(name)
 		if n == nil {
@@ -92,6 +95,8 @@ func (s *State) lackOfMemory(token string) record.Result {
 		remedy = "wait until tasks have ended, cancel tasks other than timers, remove namespaces, or give the nodes more memory"
 	}
 	limit := s.memory.Limit()
+	// Failed timers and replies stay for as long as their objects want them. Mention them if they
+	// take a large part of the budget.
 	if s.retention.WantedMemory() > limit.Bytes/allowancePart {
 		remedy += fmt.Sprintf(`; %d finished tasks count too, because objects still want the timers and replies that "farm status" reports`, s.retention.WantedTasks())
 	}
@@ -120,6 +125,7 @@ func (s *State) LargestBacklog() string { return s.describeLargest(s.memory.Back
 
 func (s *State) describeLargest(o *record.BacklogOwner) string {
 	sum := o.ByDepth[record.AllDepths]
+	// Name the largest of the four.
 	switch max(sum.Bytes, s.namespaces.Footprint(), s.jobs.Footprint(), s.retention.WantedMemory()) {
 	case s.namespaces.Footprint():
 		return fmt.Sprintf("%d namespaces", s.namespaces.Count())

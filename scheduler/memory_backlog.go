@@ -28,8 +28,9 @@ const (
 )
 
 // share returns the bytes from which a backlog is large. An upgrade or a smaller node can put the
-// memory budget far above its limit. At twice the limit, all backlogs are large. Wanted failures do
-// not count for that, because only further work removes them: a deployment with a fix, and retries.
+// memory budget far above its limit. At twice the limit, all backlogs are large. The failed timers
+// and replies that objects still want do not count for that, because only further work removes
+// them: a deployment with a fix, and retries.
 func (s *State) share() uint64 {
 	limit := s.memory.Limit().Bytes
 	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
@@ -53,6 +54,7 @@ func (s *State) spareIn(id record.BacklogID) uint64 {
 	}
 	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
 	all := s.memory.Backlogs.Get(record.BacklogID{Owner: id.Owner, Depth: record.AllDepths})
+	// Delayed tasks count as long-lived memory while few of them are due.
 	if due := all.Bytes - all.Sleeping; id.Owner.Delayed && due < share {
 		spare = max(spare, bytesBelow(longLived, all.Bytes))
 	}
@@ -77,8 +79,8 @@ func (s *State) exceedsShare(used uint64) bool {
 	return s.Level < since.OwnBacklogs || used >= s.share()
 }
 
-// joinsLargeBacklog reports whether a sketched task would add to a large backlog or pool of
-// long-lived memory.
+// joinsLargeBacklog reports whether a task would add to a large backlog or pool of long-lived
+// memory. t is a sketch: it does not exist yet, and has only the fields that decide its backlog.
 func (s *State) joinsLargeBacklog(t *record.Task) bool {
 	if s.Level < since.OwnLongLivedMemory {
 		return s.joinedBacklog(t, false)
@@ -102,11 +104,13 @@ func (s *State) sketchOfRetry(id string) *record.Task {
 func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, found bool) {
 	id = record.BacklogID{LongLived: record.NamespaceLongLived}
 	if s.spareIn(id) == 0 && slices.ContainsFunc(t.PlaceNames(), s.namespaces.Lacks) {
+		// It would create a namespace.
 		return id, true
 	}
 	id = s.memory.BacklogOf(t)
 	followsTimer := parent != nil && parent.StartsLate()
-	if t.StartsLate() && !followsTimer { // a new series will reach all depths, and nothing stops it then
+	// A new series of timers will reach all depths, and nothing stops it then.
+	if t.StartsLate() && !followsTimer {
 		id.Depth = record.AllDepths
 	}
 	return id, s.spareIn(id) == 0 && !s.passesBacklog(t)
@@ -115,8 +119,9 @@ func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, fou
 // passesBacklog reports whether a new task would end without joining its large backlog. One stuck
 // namespace or key must not stop the others of its kind.
 //
-// In an outage each task starts at once, and joins the backlog afterwards. So does a blocked task,
-// but many of these are normal, and the new task may be the one that wakes them.
+// In an outage each task starts at once, fails, and joins the backlog afterwards. A task that
+// blocks does the same. But many blocked tasks are normal, and the new task may be the one that
+// wakes them, so they have a higher threshold.
 func (s *State) passesBacklog(t *record.Task) bool {
 	b := s.memory.Backlogs.Get(s.memory.BacklogOf(t))
 	growsAfterStart := b.Returned >= s.share() || b.Blocked >= s.memory.Limit().Bytes/reservePart
@@ -136,17 +141,20 @@ func (s *State) canStartNow(t *record.Task) bool {
 	if t.Options != nil {
 		d.Key = t.Options.Key
 	}
+	// Flows tells whether no limit applies, and fewer tasks than the given number wait for the same
+	// workers.
 	return t.Kind != record.Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/record.TaskMemory)+1))
 }
 
 // largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a
-// task would enlarge.
+// task would enlarge. children are its subtasks, and namespaces is the number of namespaces that it
+// creates.
 //
 // The end of the task pays for one subtask. That is its successor in a series, such as the next
 // tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
 // pipeline can drain. With one share, clients would keep filling the pipeline.
 func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, namespaces int) (id record.BacklogID, found bool) {
-	var large []record.BacklogID
+	var large []record.BacklogID // an element for each subtask or namespace that adds to one
 	if longLived := (record.BacklogID{LongLived: record.NamespaceLongLived}); s.spareIn(longLived) == 0 {
 		large = slices.Repeat([]record.BacklogID{longLived}, namespaces)
 	}
@@ -165,6 +173,7 @@ func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, 
 		case isLarge:
 			large = append(large, id)
 		case c.Binding != nil && !isRepair && s.spareIn(failures) == 0:
+			// A named timer, request or reply could stay as a failure.
 			large = append(large, failures)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // one share, like all other work.
 
 // outgrewMemory reports whether a successful report must wait, once the reserve is used up.
+// namespaces is the number of namespaces that the report creates.
 func (s *State) outgrewMemory(t *record.Task, children []*record.Submit, namespaces int) bool {
 	if s.Level < since.OwnBacklogs {
 		return len(children)+namespaces > 1 && !s.nextDepthIsSmall(t)
@@ -39,12 +40,13 @@ func (s *State) reportAddedToBacklog(t *record.Task, children []*record.Submit, 
 	if s.namespaces.Footprint() >= s.share() {
 		added = namespaces
 	}
-	// A task that leaves a backlog frees the bytes for any other. That must not hold near the
-	// share, to which clients fill it again.
+	// A task that leaves a large backlog frees the bytes for any subtask. That must not hold near
+	// the size of one share, because clients fill the backlog up to that size again.
 	freesBytes := s.memory.Backlogs.Get(s.memory.BacklogOf(t)).Bytes >= 2*s.share()
 	bytesAreTaken := false
 	lastTimer := s.tasks.LastTimerOf(t)
 	for _, c := range children {
+		// child is a stand-in with the fields that decide the subtask's backlog.
 		child := s.deployments.Sketch(c, t, s.moment())
 		continuesTimer := s.continuesTimer(child, t, lastTimer)
 		isSuccessor := continuesTimer || s.memory.BacklogOf(child).Undelayed() == s.memory.BacklogOf(t).Undelayed()
@@ -52,7 +54,7 @@ func (s *State) reportAddedToBacklog(t *record.Task, children []*record.Submit, 
 			added++
 			freesBytes = freesBytes || isSuccessor
 		} else if continuesTimer {
-			bytesAreTaken = true
+			bytesAreTaken = true // the next timer uses the freed bytes
 		}
 	}
 	if freesBytes && !bytesAreTaken {
@@ -68,7 +70,7 @@ func (s *State) joinedBacklog(t *record.Task, continuesTimer bool) bool {
 		return true
 	}
 	if t.StartsLate() && !continuesTimer {
-		id.Depth = record.AllDepths
+		id.Depth = record.AllDepths // a new series of timers will reach all depths
 	}
 	return s.memory.Backlogs.Get(id).Bytes >= share && !s.passesBacklog(t)
 }

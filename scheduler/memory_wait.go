@@ -8,8 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// Beyond the reserve, the farm discards an attempt that would enlarge a large backlog. Its task
-// then waits as in a backoff, and so do the tasks behind it in its namespace.
+// The memory budget has a reserve above its limit. Beyond that reserve, the farm discards an
+// attempt that would enlarge a large backlog. Its task then waits as in a backoff, and so do the
+// tasks behind it in its namespace.
 //
 // Each further attempt repeats what a handler does outside farm, so the task must not poll for
 // memory. It records which backlog has stopped it, and how many bytes it needs. Once a second, the
@@ -29,6 +30,7 @@ const (
 
 // waitOfReport returns nil unless a successful report adds too much to take effect now.
 func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*record.Submit) *record.MemoryWait {
+	// A report also waits if its subtasks go where too many failed tasks await a retry or removal.
 	if wait := s.retention.WaitForRepairs(t, children); wait != nil || !s.reserveIsUsed() {
 		return wait
 	}
@@ -52,13 +54,15 @@ func (s *State) waitOfReport(t *record.Task, c *record.Complete, children []*rec
 	}
 	bytes := namespaces * record.NamespaceMemory
 	for _, child := range children {
+		// A larger body is not kept in memory.
 		bytes += s.deployments.Sketch(child, t, s.moment()).Footprint() + min(len(child.Body), record.SeparateBodyBytes)
 	}
 	return &record.MemoryWait{Backlog: new(id), Bytes: uint64(bytes)}
 }
 
-// memoryForOrdered refuses the report of a task that cannot wait for memory, once the memory budget
-// is far above its limit.
+// memoryForOrdered refuses the report of a task that cannot wait for memory, because later tasks
+// would overtake it. It does so once the memory budget is far above its limit, or if the report
+// would have to wait for the repair of failed tasks.
 func (s *State) memoryForOrdered(t *record.Task, c *record.Complete, children []*record.Submit) record.Result {
 	if !t.MustKeepOrder() {
 		return record.Result{Code: record.OK}
@@ -100,12 +104,14 @@ func (s *State) awaitMemory(t *record.Task, wait *record.MemoryWait) {
 		t.MemoryWait = wait
 		s.memory.Waits.Add(t)
 	}
-	if s.Level >= since.NamedDiscards && s.steps.HasWorkingCopy(t) { // the working copy goes with the home worker's copy
+	if s.Level >= since.NamedDiscards && s.steps.HasWorkingCopy(t) {
+		// The worker must drop its copy, which has the loop's uncommitted changes too.
 		s.steps.LoseStoreInterval(s.steps.StoreIntervalOf(t), "the farm's memory was too full for the messages of namespace "+t.Namespace, s.Clock)
 	}
 	t.Ready = s.Clock
 	s.requeueWithSuccessors(t)
-	if n := s.namespaces.Get(t.Home()); n != nil { // the home worker's copy has the change
+	if n := s.namespaces.Get(t.Home()); n != nil {
+		// The home worker's copy has the discarded change, so the worker must drop it.
 		s.revokeNamespace(n)
 	}
 }
@@ -116,7 +122,7 @@ func (s *State) endMemoryWaits(previous int64) {
 	if previous/memoryReview == s.Clock/memoryReview {
 		return
 	}
-	for _, l := range s.memory.Waits.ByAge() {
+	for _, l := range s.memory.Waits.ByAge() { // a list of tasks for each backlog
 		for free := s.freeFor(l.Backlog); free > 0 && l.First() != nil && s.mayDo(record.Releasing); {
 			t := l.First()
 			free = bytesBelow(free, t.MemoryWait.Bytes)
@@ -133,6 +139,8 @@ func (s *State) endMemoryWaits(previous int64) {
 // freeFor returns the bytes that reports can now add to a backlog.
 func (s *State) freeFor(id record.BacklogID) uint64 {
 	limit := s.memory.Limit().Bytes
+	// LastingLongLived stands for a wait for repairs, which needs no memory. Owner.Work then names
+	// the class of the failed tasks.
 	if id.LongLived == record.LastingLongLived && s.retention.IsDestinationFull(id.Owner.Work) {
 		return 0
 	}

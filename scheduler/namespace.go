@@ -81,15 +81,15 @@ func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
 	return s.namespaces.ChangedItems(ns, limit)
 }
 
-// namespaceUsages returns the usages of the limits of each namespace. t is as in
-// [record.Fullest.Usage].
+// namespaceUsages returns the usages of the limits that apply to each namespace. A token counts
+// only its own namespaces, and nil counts all.
 func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
 	return s.namespaces.Usages(s.blocked.Usage(t), t)
 }
 
 // LoadNamespaces returns a state that answers only queries about the content of the named
-// namespaces, and Part. Nodes use it for the records of an earlier log index. Errors are those of
-// Load.
+// namespaces, and [State.Part]. Nodes use it for the records of an earlier log index. It returns
+// the same errors as Load.
 func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 	blobs := blobs.New(rec)
 	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.New(rec, blobs.Chunks)}
@@ -108,18 +108,19 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 	if s == nil {
 		return nil
 	}
-	if s.steps.SteersNothing() {
+	if s.steps.SteersNothing() { // no running loop hides the middle of a round
 		return s
 	}
 	view := s.namespaces.ReaderView(names, exposure(s.rec, membership))
-	if view == nil {
+	if view == nil { // none of these namespaces is in the middle of a round
 		return s
 	}
 	return &State{rec: view.Records(), blobs: s.blobs, namespaces: *view}
 }
 
-// exposure returns the function that tells which members of loops show the middle of a round. The
-// answers of a scan must not change between its pages, so they come from its Moment.
+// exposure returns a function that tells which members of loops show the middle of a round after
+// all, because a transaction holds them. The answers of a scan must not change between its pages,
+// so they come from its ScanMoment.
 func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
 	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
 		return func(name string) bool { return past.Moment().Exposed[name] }

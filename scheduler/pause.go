@@ -57,22 +57,24 @@ func (s *State) endPause(*record.EndPause) record.Result {
 		return record.Result{Code: record.Duplicate}
 	}
 	s.setPause(farmPause{})
-	s.offerTurns()
+	s.offerTurns()      // to the tasks that the pause has left first in their namespace queues
 	s.applyDue(s.Clock) // before any task starts, as after an outage
 	return record.Result{Code: record.OK}
 }
 
+// endPauseRules is the command spec of EndPause: it answers the questions that Step asks about each
+// command.
 var endPauseRules = rules[*record.EndPause]{
 	right:     mayManage[*record.EndPause],
-	covers:    noPatterns[*record.EndPause],
+	covers:    noPatterns[*record.EndPause],    // a token with patterns is refused
 	starts:    startsNothing[*record.EndPause], // all work keeps the rights of its own token
-	lends:     no,
-	adds:      never[*record.EndPause],
-	backlog:   never[*record.EndPause],
-	holds:     holdsNothing[*record.EndPause],
+	lends:     no,                              // so no token lends its rights
+	adds:      never[*record.EndPause],         // full disks do not refuse it
+	backlog:   never[*record.EndPause],         // nor does a full memory budget
+	holds:     holdsNothing[*record.EndPause],  // it refers to no files
 	audit:     (*State).auditEndPause,
-	review:    nothing[*record.EndPause],
-	continues: never[*record.EndPause],
+	review:    nothing[*record.EndPause], // no transaction gains or loses a worker by it
+	continues: never[*record.EndPause],   // no later entry cancels tasks because of it
 	paused:    pauseAccepts[*record.EndPause],
 }
 
@@ -99,14 +101,17 @@ func pausedFarm() record.Result {
 	return record.Crowded(`the farm is paused after a restore, and takes no new work or data until "farm restore --unpause"`)
 }
 
-// putsOff reports whether a background operation must wait for the end of the pause. A removal can
-// cause these background operations. The other operations that a pause stops begin in applyDue.
+// putsOff reports whether a background operation must wait for the end of the pause. A removal,
+// which a paused farm accepts, can cause three of them: Hastening starts due timers that a new task
+// would overtake, Informing tells dependents that a task has ended, and Waking queues blocked
+// tasks. All other operations that a pause stops begin in applyDue, which does not run.
 func (p *farmPause) putsOff(c record.BackgroundOp) bool {
 	return p.on && (c == record.Hastening || c == record.Informing || c == record.Waking)
 }
 
-// holdsTurn reports whether a task that needs no worker must stay first in its namespace queue.
-// isNew means that the current entry has submitted it.
+// holdsTurn reports whether a task that needs no worker, such as a Patch, must stay first in its
+// namespace queue instead of being carried out. A paused farm carries out only a Drop, once a
+// client has asked for a removal. isNew means that the current entry has submitted the task.
 func (p *farmPause) holdsTurn(t *record.Task, isNew bool) bool {
 	isAskedRemoval := t.Kind == record.Drop && (isNew || p.removing)
 	return p.on && !isAskedRemoval
@@ -117,10 +122,12 @@ func (s *State) continueRemovals() {
 	if !s.pause.removing {
 		return
 	}
-	s.cancelMoreCalls()
-	s.removeMore()
-	s.foldMore()
+	s.cancelMoreCalls() // the calls of removed deployments and namespaces
+	s.removeMore()      // the tasks of removed jobs
+	s.foldMore()        // in a pause, it only goes on cancelling jobs
 	if x := s.steps.FirstEnding(); x != nil {
+		// Make the step pending, so that advanceStep removes its next tasks. Passing x.Active
+		// leaves the time of its last event as it is.
 		s.steps.Changed(x, x.Active)
 	}
 }
@@ -130,15 +137,19 @@ func (s *State) reviewRemovals() {
 	isDropFirst := func(t *record.Task) bool { return t.Kind == record.Drop && s.Head(t.Home()) == t }
 	stillCancels := func(j *record.Job) bool { return j.CancelsInPortions(s.Level) }
 	jobsRemain := s.removals.Len() > 0 || slices.ContainsFunc(s.OpenJobs(), stillCancels)
+	// pending.Turns has the tasks that are first in their namespace queues, but wait for a later
+	// entry.
 	namespacesRemain := !s.pending.Cancelled.IsEmpty() || slices.ContainsFunc(s.pending.Turns, isDropFirst)
 	s.setPause(farmPause{on: true, removing: jobsRemain || namespacesRemain || s.steps.FirstEnding() != nil})
 }
 
 // putOffStep takes the place of advanceStep in a paused farm. The step wakes when the pause ends.
 func (s *State) putOffStep(x *loops.Step) {
-	s.bufferStalled(x) // no record has that list
-	x.Gates = nil
-	s.steps.SetWake(x, max(s.Clock, 1))
+	// x.Stalled lists the namespaces in which a message has just failed. No record stores that
+	// list, so the messages behind these failures must be buffered now.
+	s.bufferStalled(x)
+	x.Gates = nil                       // the members whose messages may be due; the wake checks them all
+	s.steps.SetWake(x, max(s.Clock, 1)) // due at once; 0 would mean never
 }
 
 // nextDeadlineInPause is NextDeadline for a paused farm.
@@ -149,6 +160,7 @@ func (s *State) nextDeadlineInPause() int64 {
 	return s.access.Tokens.NextExpiry()
 }
 
-// awaitedUnpause continues "waits for". It is the reason of every queued task, even of a timer: a
-// paused farm writes no entries, so its clock cannot tell whether the timer is due.
+// awaitedUnpause is the end of a sentence for people that begins with "the task waits for". It is
+// the reason of every queued task, even of a timer: a paused farm writes no entries, so its clock
+// cannot tell whether the timer is due.
 const awaitedUnpause = "the end of the restored farm's pause"

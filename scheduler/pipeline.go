@@ -19,13 +19,13 @@ func (s *State) awaitsEarlier(t *record.Task) bool {
 	if j == nil {
 		return false
 	}
-	t.ForgetProducts()
-	s.dependencies.Await(t, "")
+	t.ForgetProducts()          // the results of the earlier jobs that an earlier look has found
+	s.dependencies.Await(t, "") // drops the event for which it has waited
 	s.touch(t)
 	found := s.pipelines.Look(j, t)
 	s.entry.Spent[record.Informing] += found.Cost
-	if j.WantsDigest() {
-		s.folding[j.ID] = true // Advance continues it
+	if j.WantsDigest() { // the job needs a hash of the earlier jobs
+		s.folding[j.ID] = true // foldMore computes it in the next log entries
 	}
 	switch {
 	case found.Skip != "":
@@ -37,7 +37,7 @@ func (s *State) awaitsEarlier(t *record.Task) bool {
 		return true
 	}
 	t.TakeProducts(&found)
-	if t.Options.Fingerprint == nil {
+	if t.Options.Fingerprint == nil { // the task cannot reuse a result
 		return false
 	}
 	earlier := s.reusableFor(&record.Submit{Job: t.Job, Options: t.Options})
@@ -45,6 +45,7 @@ func (s *State) awaitsEarlier(t *record.Task) bool {
 		s.jobs.ApplyFingerprint(t, s.Level)
 		return false
 	}
+	// The task succeeds with the result of the earlier one.
 	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), !t.Options.Fingerprint.KeepsFiles, s.Clock)
 	s.jobs.PassResult(earlier, t, s.Level)
 	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))

@@ -38,7 +38,7 @@ func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
 			return list[i]
 		}
 	}
-	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool {
+	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool { // "t/" has the finished tasks
 		if t := record.MustTask(rec); t.Namespace == namespace {
 			found = t
 		}
@@ -72,7 +72,7 @@ type PipelineQueries interface {
 	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
 }
 
-// Workers returns the workers by ID.
+// Workers returns the workers, sorted by ID.
 func (s *State) Workers() []*record.Worker { return s.workers.All() }
 
 // Worker returns a worker, or nil.
@@ -100,8 +100,9 @@ func (s *State) Uploads() (parts int, bytes uint64) {
 	return s.blobs.Chunks.Uploads()
 }
 
-// Queues returns all queues that have live tasks, settings or parked tasks, by name. It returns
-// at most MaxQueues queues that have only parked tasks.
+// Queues returns all queues that have live tasks, settings or parked tasks, sorted by name. Parked
+// tasks have failed, and await a retry or a removal. Queues returns at most MaxQueues queues that
+// have only such tasks.
 func (s *State) Queues() []record.QueueInfo {
 	out := make([]record.QueueInfo, 0, len(s.placement.Queues()))
 	for _, q := range s.placement.Queues() {
@@ -160,7 +161,7 @@ func (s *State) RoomFor(c *record.Submit) int {
 	case s.addsToBacklog(c):
 		return 0
 	}
-	return min(free, shortQueue)
+	return min(free, shortQueue) // only a few, which can start without joining a backlog
 }
 
 // roomByNumber returns how many more tasks the limits of the farm, a queue and a namespace allow.
@@ -183,13 +184,14 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
-	run := uint64(s.workers.Running() - s.secondAttempts)
+	run := uint64(s.workers.Running() - s.secondAttempts) // a task with two attempts counts once
 	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
 }
 
 // Waiting reports whether a task could start if a worker had capacity, its turn had come and no
 // limit held it back. QueueInfo.Waiting counts these tasks.
 func (s *State) Waiting(t *record.Task) bool {
+	// Joined means that it needs a worker, and Awaiting that it waits for other tasks or its step.
 	return t.State == record.Queued && t.Placing.Joined() && !t.Awaiting && !t.Blocked() && t.NotBefore <= s.due()
 }
 
@@ -234,6 +236,7 @@ func (s *State) LimitUsages() []record.LimitUsage {
 		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
 		record.Usage("unique_keys", s.uniqueKeys.Len(), maxUniques(s.Level)),
 		record.Usage("needs", p.NeedsSets(), active.MaxNeedsSets),
+		// The argument of Requirements selects only the tasks with a key.
 		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
 		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
 		record.Usage("namespaces", s.namespaces.Count(), record.NamespaceLimit(s.Level)),
@@ -263,8 +266,8 @@ func (s *State) RealRetention(now int64) *record.RealRetention {
 	return s.retention.RealRetention(max(now, s.Clock))
 }
 
-// ExpiredFailures returns the failed tasks that would still be there without their Keep. now is the
-// log time.
+// ExpiredFailures counts the failed tasks that would still be there if they had not had a short
+// retention period of their own. now is the log time.
 func (s *State) ExpiredFailures(now int64) []record.ExpiredFailures {
 	return s.retention.ExpiredFailures(max(now, s.Clock))
 }

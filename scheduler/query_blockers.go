@@ -40,6 +40,8 @@ func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) stri
 // are as in OfTask.
 func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
 	x := w.state.steps.Get(id)
+	// x.Released counts the loop's live tasks that wait for no other task, and x.Active is the time
+	// of its last event.
 	if x == nil || !x.IsLoop() || x.Released == 0 || max(now, w.state.Clock)-x.Active < notableWait {
 		return ""
 	}
@@ -59,9 +61,9 @@ const notableWait = 3 * record.Second
 // blockers describes the work in the way of tasks. It is valid until the state changes.
 type blockers struct {
 	WaitReasons
-	token     *record.Token // nil sees everything
-	anonymous bool          // the reader is unknown, so no work has a name
-	occupants map[workerSlots][]*record.Task
+	token     *record.Token                  // nil sees everything
+	anonymous bool                           // the reader is unknown, so no work has a name
+	occupants map[workerSlots][]*record.Task // cache of occupantsOf
 }
 
 // workerSlots is the ordinary slots of a worker, or those of a pool.
@@ -114,7 +116,7 @@ func (r *blockers) describeQueued(tasks []*record.Task) string {
 	}
 	for _, t := range tasks {
 		switch reason := r.Of(t); {
-		case reason.Stuck, !t.Placing.IsCandidate():
+		case reason.Stuck, !t.Placing.IsCandidate(): // the status reports it, or it is not its turn yet
 		case reason.Code == waiting.Busy:
 			return r.describeServers(t) + r.describeAhead(t)
 		case reason.Limited && !t.Placing.HasRate():
@@ -132,7 +134,7 @@ func (r *blockers) describeServers(t *record.Task) string {
 		w := server.Owner.(*record.Worker)
 		running := r.occupantsOf(workerSlots{w, t.Placing.Pool()})
 		switch {
-		case len(running) == 0:
+		case len(running) == 0: // this worker is not busy
 		case r.token.HasPatterns():
 			return "a worker, such as one that runs " + r.nameOf(running[0])
 		case len(servers) == 1:
@@ -161,10 +163,12 @@ func (r *blockers) inTheWayOnWorker(t *record.Task) []*record.Task {
 	return running
 }
 
-// isSilent reports whether the farm waits for the silent worker of an assigned task.
+// isSilent reports whether the farm waits for the silent worker of an assigned task. That is the
+// only case in which WaitsFor has a text for a running task.
 func (r *blockers) isSilent(t *record.Task) bool { return r.state.WaitsFor(t) != "" }
 
-// beginsSeries reports whether an assigned task needs a slot. The others follow it in that slot.
+// beginsSeries reports whether an assigned task needs a slot. It does not if it follows an earlier
+// task of its namespace, or an earlier transaction, in the slot of that task.
 func (r *blockers) beginsSeries(t *record.Task) bool {
 	return t.Predecessor() == nil && (t.Home() == "" || r.state.Head(t.Home()) == t)
 }
@@ -217,6 +221,7 @@ func (r *blockers) describeAhead(t *record.Task) string {
 		return "; it is behind " + r.nameOf(job) + " of the same token, which only a higher --priority passes"
 	}
 	for i, other := range ahead {
+		// A single task belongs to no job or loop. It can stand behind a job of its token.
 		waitsForJob := other.IsSingle() && other.EarlierJobOfItsToken(ahead[:i]) != nil
 		if t.Placing.MustFollow(&other.Placing) || (waitsForJob && t.Placing.SharesLimit(&other.Placing)) {
 			return "; it is behind " + r.nameOf(other) + ", which has the same key, limit or counted resource"

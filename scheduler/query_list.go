@@ -11,7 +11,7 @@ import (
 // A farm can have millions of tasks, and a reader must not hold the lock of the state for long. So
 // most lists of tasks come in pages: each call returns a position at which the next one continues.
 
-// Live returns up to limit tasks that are not final, by submission. It filters them by
+// Live returns up to limit tasks that are not final, sorted by their Order. It filters them by
 // namespace and job unless ns or job is empty.
 func (s *State) Live(ns, job string, limit int) []*record.Task {
 	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
@@ -56,7 +56,8 @@ func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) 
 // ErrPlace is the error for an invalid position in the list of finished tasks.
 var ErrPlace = errors.New("scheduler: no place in the list of finished tasks")
 
-// Observe sets the only observer. Queries do not use it, so they can run meanwhile.
+// Observe sets the only observer, which learns of the ends of attempts. nil removes it. Queries do
+// not use the observer, so they can run meanwhile.
 func (s *State) Observe(o retention.Observer) {
 	if o == nil {
 		o = retention.NoObserver{}
@@ -67,6 +68,9 @@ func (s *State) Observe(o retention.Observer) {
 // ListedBefore returns the IDs in one page of the list of finished tasks, the newest first. below
 // is math.MaxUint64 for the newest page, and then the previous value of next, which is 0 at the
 // end.
+//
+// Finished tasks are kept in three places: the list, which has pages; the retention classes, each
+// with its own limit; and a set of tasks that stay because something needs them.
 func (s *State) ListedBefore(below uint64) (ids []string, next uint64) {
 	return s.retention.ListedBefore(below)
 }
@@ -79,7 +83,7 @@ func (s *State) ClassEntriesFrom(from string, until int64) (ids []string, next s
 }
 
 // KeptIDs returns the IDs of the finished tasks that are neither in the list nor in a retention
-// class. A task can move from the list to a class, and from both to these, but not back.
+// class. A task can move from the list to a class, and from either to this set, but never back.
 func (s *State) KeptIDs() []string {
 	return s.retention.KeptIDs()
 }

@@ -12,6 +12,7 @@ import (
 // WaitsFor describes for people why a queued task waits, or that the worker of a running one is
 // silent. It returns "" for other tasks. There can be more reasons than the one that it returns.
 func (s *State) WaitsFor(t *record.Task) string {
+	// n is the namespace in whose queue the task may stand behind others.
 	n := cmp.Or(t.BehindIn(), s.namespaces.Get(t.Home()))
 	switch {
 	case t.State == record.Running:
@@ -22,11 +23,11 @@ func (s *State) WaitsFor(t *record.Task) string {
 		return awaitedUnpause + ": " + waiting.Unpause
 	case t.Blocked():
 		return s.describeBlocked(t)
-	case t.Granted():
+	case t.Granted(): // a reservation
 		return "the commit of its client, for which it holds its namespaces"
-	case t.IsBuffered():
+	case t.IsBuffered(): // its step holds the message back
 		return s.steps.DescribeBuffered(t)
-	case t.IsDeferredTask():
+	case t.IsDeferredTask(): // it must not pass a step's message, a round or a store
 		return s.deferredTasks.DescribeDeferredTask(t)
 	case t.Awaiting && t.Source() == source.Reply:
 		return "the answer to its request, task " + t.Binding().Request
@@ -44,13 +45,14 @@ func (s *State) WaitsFor(t *record.Task) string {
 		return "its turn in namespace " + n.Name + ", where transaction " + n.Tasks[0].ID + " is first" + n.DescribePause(t, s.placement)
 	case n != nil && len(n.Tasks) > 0 && n.Tasks[0].ID != t.ID:
 		return "its turn in namespace " + n.Name + n.DescribePause(t, s.placement)
-	case !t.Placing.Joined() && s.pending.Remains():
+	case !t.Placing.Joined() && s.pending.Remains(): // Joined is false for a task that needs no worker
 		return "its turn, after a change of many other tasks"
 	case !t.Placing.Joined():
 		return ""
 	}
 	unnamed := blockers{WaitReasons: s.WaitReasons(), anonymous: true}
 	reason := unnamed.describer.WaitsFor(&t.Placing) + unnamed.describeAhead(t)
+	// Blamed means that the attempt had begun when its worker was lost.
 	if t.Resumable(t.Worker, t.Incarnation, t.Attempt) && t.Options.Resumable.Blamed && s.workers.Get(t.Worker) == nil {
 		reason += "; its attempt continues if the lost worker " + t.Worker + " returns first"
 	}
@@ -108,7 +110,8 @@ func (w WaitReasons) withoutPause(t *record.Task) record.WaitReason {
 	if reason.Code == waiting.Draining && t.NeedsOwnAllocation() { // the client of these workers starts further ones
 		return record.WaitReason{Code: waiting.Busy, Text: "an allocation of its own"}
 	}
-	if reason.Code == waiting.Token && t.IsOfStage() { // see mayReceiveInputs
+	if reason.Code == waiting.Token && t.IsOfStage() {
+		// mayReceiveInputs also checks the tasks of those jobs.
 		reason.Remedy += ", and to the earlier jobs whose results it gets"
 	}
 	return reason
@@ -131,5 +134,6 @@ func (w WaitReasons) ofPlacement(t *placement.Task, queue, job string) record.Wa
 		return record.WaitReason{Code: waiting.JobLimit, Text: "the limit of its job (-j)", Limited: true}
 	}
 	r := w.describer.Shortage(t)
+	// Served is false if no worker has the task's needs.
 	return record.WaitReason{Code: r.Code, Text: r.Text, Remedy: r.Remedy, Stuck: !t.Served()}
 }

@@ -42,7 +42,7 @@ func (s *State) keepReceipt(c *record.KeepReceipt) record.Result {
 	}
 	slot := string(binary.BigEndian.AppendUint64([]byte("rq/n/"), count%MaxReceipts))
 	if oldest := s.rec.Get(slot); oldest != nil {
-		s.rec.Delete(string(oldest[1:]))
+		s.rec.Delete(string(oldest[1:])) // the first byte is the format
 	}
 	key := receiptKey(s.access.Actor, c.Key)
 	s.rec.Put(key, append([]byte{record.RecordVersion}, c.Note...))
@@ -54,7 +54,7 @@ func (s *State) keepReceipt(c *record.KeepReceipt) record.Result {
 // Receipt returns the note that a token has stored under a key, or "".
 func (s *State) Receipt(token, key string) string {
 	if b := s.rec.Get(receiptKey(token, key)); b != nil {
-		return string(b[1:])
+		return string(b[1:]) // without the format byte
 	}
 	return ""
 }

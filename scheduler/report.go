@@ -35,7 +35,7 @@ import (
 // complete applies the report of a worker.
 func (s *State) complete(c *record.Complete) record.Result {
 	for _, child := range c.Submits {
-		s.makeWayFor(child)
+		s.makeWayFor(child) // ends or starts the tasks whose pending changes concern the subtask
 	}
 	t := s.tasks.Live(c.Task)
 	if t.SecondAttempt() != nil {
@@ -50,6 +50,7 @@ func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Resul
 		return record.Refuse(record.Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
 	}
 	if s.namespaces.FollowsPostponed(t) {
+		// The report of an earlier task of its namespace must come again first.
 		return s.postponeReport(t)
 	}
 	n := s.namespaces.Get(t.Home())
@@ -59,17 +60,18 @@ func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Resul
 		s.revokeNamespace(n)
 		return record.Refuse(record.Stale, "namespace %s is at epoch %d version %d, the attempt began from epoch %d version %d", n.Name, n.Epoch, n.Version, c.Epoch, c.BaseVersion)
 	}
-	if t.InAdvance() {
-		if !t.ContinuesSeries(c.BaseVersion) { // likewise
+	if t.InAdvance() { // a transaction that ran behind earlier ones, before they had committed
+		if !t.ContinuesSeries(c.BaseVersion) { // likewise, it did not start from the current versions
 			s.revokeTransaction(t)
 			return record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", c.Attempt, c.Task)
 		}
 		s.namespaces.CompleteContentVersions(t, c.Access)
 	}
-	if s.exceedsEntry(c, n) {
+	if s.exceedsEntry(c, n) { // the log entry has changed too many bytes already
 		return s.postponeReport(t)
 	}
 	s.endPostponement(t)
+	// The arguments are evaluated now, before the changes.
 	defer s.spendBytes(record.Reporting, s.namespaces.ChangedBytes())
 	return s.applyReport(t, c, n)
 }
@@ -84,9 +86,9 @@ func (s *State) applyReport(t *record.Task, c *record.Complete, n *record.Namesp
 	if r, isDealtWith := s.applyToStoreInterval(t, c, n, v); isDealtWith {
 		return r
 	}
-	s.revokeLoser(t, c)
+	s.revokeLoser(t, c) // the other attempt, if the task has two
 	s.jobs.RecordUsage(t, c.Usage, s.Level)
-	if c.Yield != nil {
+	if c.Yield != nil { // the batch has left inputs unstarted
 		if !s.mayYield(t, c) {
 			s.discardAttempt(t, c)
 			return record.Result{Code: record.OK, Order: t.Order}
@@ -105,6 +107,7 @@ func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namesp
 	}
 	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StoreIntervalsAllow(t, c, s.moment())}
 	if v.Checked.Code == record.OK {
+		// This checks the imports and the waits of a transaction.
 		v.Rerun, v.RerunBy, v.Checked = s.checkSharing(t, c)
 	}
 	if v.Checked.Code == record.OK && v.Succeeds() {
@@ -141,7 +144,7 @@ func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.
 	case c.Status == record.Snoozed && (hasInvalidWait || hasEffects):
 		return record.Refuse(record.Invalid, "a task can be put off for 0 to %d seconds", record.MaxDelay/record.Second)
 	case len(c.Outcome) > record.MaxOutcome:
-		c.Outcome = nil
+		c.Outcome = nil // so that the failure does not store it
 		return record.Refuse(record.Limit, "the outcome is over the limit of %d bytes", record.MaxOutcome)
 	}
 	if r := s.blobs.LargeResultAllowed(c.LargeResult, s.Level); r.Code != record.OK {
@@ -152,7 +155,7 @@ func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.
 		return record.Result{Code: record.OK}
 	case c.Removes:
 		return s.tasks.OwnRemovalAllowed(c, n, s.Level)
-	case n == nil && !c.Delta.Empty():
+	case n == nil && !c.Delta.Empty(): // a private task is one without a home namespace
 		return record.Refuse(record.Invalid, "a private task reported a change of a namespace")
 	case n == nil:
 		return record.Result{Code: record.OK}
@@ -207,6 +210,7 @@ func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
 func (s *State) carryOutVerdict(t *record.Task, n *record.Namespace, v record.Verdict) {
 	c := v.Report
 	s.workers.MeasureReport(t, c.Status, t.WeightOf(c.Duration, s.Level))
+	// memoryForOrdered has already checked a task that must keep its order.
 	if v.Succeeds() && !t.MustKeepOrder() {
 		if wait := s.waitOfReport(t, c, v.Children); wait != nil {
 			s.emit(s.namespaces.Acceptance(t))
@@ -215,7 +219,7 @@ func (s *State) carryOutVerdict(t *record.Task, n *record.Namespace, v record.Ve
 		}
 	}
 	if !v.Rerun {
-		c = s.followReport(t, c)
+		c = s.followReport(t, c) // the health of the workers can change the report
 	}
 	if v.Succeeds() {
 		s.guardFold(t, c)
@@ -274,7 +278,7 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 		}
 		s.steps.CountVote(t, c)
 		s.recordDuplicates(t, c.Submits, children)
-		s.tasks.RecordPassedKey(t, children, s.moment())
+		s.tasks.RecordPassedKey(t, children, s.moment()) // if a subtask takes over its unique key
 		s.retention.ExplainEndedSubtasks(t, c.Submits, children, s.Level)
 		s.createSubtasks(t, c, children)
 		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
@@ -305,7 +309,8 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 	case record.Elsewhere:
 		t.InputsDone = 0
 		s.returnElsewhere(t, c.Cause)
-	default:
+	default: // Failure or Permanent
+		// The retries that the task has used in a lost store interval count too.
 		t.Failures += 1 + s.steps.TakeUsedRetries(t)
 		f := record.DecodeFailure(c.Cause)
 		t.AddFailure(f, c.Cause)
@@ -327,11 +332,11 @@ func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*recor
 
 // createSubtasks creates the checked subtasks of a successful report, with its timers and replies.
 func (s *State) createSubtasks(t *record.Task, c *record.Complete, children []*record.Submit) {
-	replaced := s.retention.RecordBindings(t, c)
+	replaced := s.retention.RecordBindings(t, c) // the named timers that the report replaces or cancels
 	t.SentNothing = true
 	for _, child := range t.HurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
 		s.retention.FreeIDOfSubtask(child, s.moment())
-		if s.createTask(child, t, t.SubtaskToken()).Origin() != "" {
+		if s.createTask(child, t, t.SubtaskToken()).Origin() != "" { // only a message has an origin
 			t.SentNothing = false
 		}
 	}
@@ -354,19 +359,19 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	t.DropFailedAttempts()
 	t.DropPlace()
 	s.memory.Waits.Remove(t)
-	s.uniqueKeys.Release(t, false)
+	s.uniqueKeys.Release(t, false) // false: the task has ended
 	if t.Kind == record.PatchChunks {
 		s.blobs.Chunks.UnpinBody(t.Body)
 	}
 	s.blobs.Chunks.Pin(t.LargeResult)
 	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
 	if j := s.pipelines.StageOf(t); j != nil {
-		s.dependencies.Await(t, "")
+		s.dependencies.Await(t, "") // drops the event for which it has waited
 		if st == record.Failed {
 			t.CountSkipped(j)
 		}
 	}
-	t.RecallCauses() // the clients that wait for the task read it without the lock
+	t.RecallCauses() // the clients that wait for the task read its causes without the lock
 	s.markReplied(t)
 	s.retention.Bindings().MarkEnded(t)
 	s.steps.FollowEnd(t, s.Clock)
@@ -382,6 +387,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 			s.ended.failed++
 		}
 	default:
+		// A void task belongs to a store or to a lost store interval, and does not count.
 		if s.Level < since.UncountedDrops || !t.IsVoid() {
 			s.ended.cancelled++
 		}
@@ -390,7 +396,7 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 	s.live.Remove(t)
 	s.dependencies.Add(t, -1)
 	if t.Stored {
-		s.rec.Delete("q/" + t.ID)
+		s.rec.Delete("q/" + t.ID) // the record of the live task
 	}
 	s.storeFinished(t)
 	s.emit(record.Effect{Kind: record.TaskEnded, Task: t})
@@ -407,20 +413,20 @@ func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
 func (s *State) unassign(t *record.Task) {
 	s.endSpeculation(t)
 	s.retention.Observer.Unassigned(t)
-	served := uint64(0)
+	served := uint64(0) // if not 0, its key or owner gets its next turn behind all others
 	if (s.Level >= since.FairKeys && t.Placing.HasKey()) || s.placement.TakesTurns(&t.Placing) {
 		s.Order++
 		served = s.Order
 	}
 	series := t.Series()
-	shared := len(series) > 1
+	shared := len(series) > 1 // another attempt still uses the slot
 	if n := s.namespaces.Get(t.Home()); n != nil {
 		n.Running--
 		shared = n.Running > 0
 	}
 	s.placement.Release(s.workers.Detach(t, shared, s.Level), served)
 	if len(series) > 1 && series[0] == t {
-		s.restartAge(series[1])
+		s.restartAge(series[1]) // the next transaction of the series begins only now
 	}
 	if t.InAdvance() {
 		t.Options.Sharing.InAdvance = false
@@ -447,7 +453,9 @@ func (s *State) leaveNamespaceQueues(t *record.Task, places []*record.Namespace)
 		n.Remove(t)
 	}
 	for _, n := range places {
-		s.deferredTasks.MarkChanged(n.Name) // the messages behind a cell that has left are not due
+		// Deferred tasks may have their turn now, because the messages behind a cell that has left
+		// are not due.
+		s.deferredTasks.MarkChanged(n.Name)
 		s.enqueueNamespace(n)
 		s.removeIfUnused(n)
 	}
@@ -460,7 +468,7 @@ func (s *State) dequeue(t *record.Task) {
 		s.delayed.DropWaitLimit(t)
 		return
 	}
-	held := t.Awaiting
+	held := t.Awaiting // it waits for other tasks or its step, outside the namespace queue
 	if held {
 		s.stopWaiting(t)
 	}
@@ -473,6 +481,7 @@ func (s *State) dequeue(t *record.Task) {
 	n := s.namespaces.Get(t.Home())
 	if t.IsDelayed() {
 		s.delayed.Remove(t)
+		// A task in its backoff stays in the queue, and Delayed does not count it.
 		if !t.InBackoff(s.due()) {
 			n.Delayed--
 		}
@@ -503,6 +512,7 @@ func (s *State) removeIfUnused(n *record.Namespace) {
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
 func (s *State) storeFinished(t *record.Task) {
+	// A message with a Binding is a timer, request or reply, whose object may still need it.
 	isSpent := t.IsSpentMessage() && !s.dependencies.HasDependents(t.ID) && t.Options.Binding == nil
 	if t.State == record.Succeeded {
 		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
@@ -512,6 +522,7 @@ func (s *State) storeFinished(t *record.Task) {
 		s.retention.ReleaseFinished(t, s.moment())
 		return
 	}
+	// Watch for later events that would speak against a retry of the task.
 	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
 		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
 	}

@@ -16,11 +16,12 @@ func (s *State) RestoreFarm(c *record.FarmRestore) error {
 	if c.Paused || s.pause.on {
 		s.setPause(farmPause{on: true})
 	}
-	if floor := (&record.RaiseLevel{Level: record.FloorLevel}); s.Level < floor.Level { // not through Step, which would assign tasks
+	// raiseLevel is called directly, because Step would also assign tasks.
+	if floor := (&record.RaiseLevel{Level: record.FloorLevel}); s.Level < floor.Level {
 		s.raiseLevel(floor)
 		s.reviewAtNewLevel(floor)
 	}
-	s.setFull(&record.SetFull{})
+	s.setFull(&record.SetFull{}) // the old farm's disks and memory do not matter here
 	s.memory.SetLimit(&record.SetMemory{}, s.Level)
 	running := s.live.Where(func(t *record.Task) bool { return t.State == record.Running })
 	s.forgetNodes()
@@ -31,16 +32,17 @@ func (s *State) RestoreFarm(c *record.FarmRestore) error {
 	if err := s.skipGap(c.Skip); err != nil {
 		return err
 	}
+	// Work that the keys of the old nodes have submitted goes on.
 	s.access.KeepRightsOfNodes(s.requesters(forNodeKeys))
 	if r := s.access.RestoreFarm(c, s.moment()); r.Code != record.OK {
 		return fmt.Errorf("create the first token: %s", r.Detail)
 	}
 	s.followTokens()
 	s.cluster = c.Cluster
-	s.Epoch += record.EpochGap
+	s.Epoch += record.EpochGap // the original farm has used further epochs since the backup
 	s.rec.Put(record.BackupKey, wire.AppendInt([]byte{record.RecordVersion}, c.Taken))
-	s.Step(&record.Tick{})
-	s.Effects() // the new farm has no workers and no clients yet
+	s.Step(&record.Tick{}) // does the work that the changes above have left
+	s.Effects()            // the new farm has no workers and no clients yet
 	return nil
 }
 

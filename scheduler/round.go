@@ -62,15 +62,17 @@ func (s *State) openStep(c *record.OpenStep) record.Result {
 	if r := loops.StoreEveryAllowed(c, c.Task, s.Level); r.Code != record.OK {
 		return r
 	}
+	// replay has the receipts that an earlier run of the command has left. It can be nil.
 	replay := s.receipts.ReplayOf(c)
 	r := replay.Prepare(s.access.Actor, s.moment())
 	switch x := s.steps.Find(c.ID); {
-	case r.Code != record.OK:
+	case r.Code != record.OK: // the receipts refuse the command
 	case x == nil || (!c.Resume && !replay.HasLeftReceipts() && x.HasLeftNothing(s.tasks)):
+		// The ID is free.
 		r = s.beginStep(c, x)
 	case x.IsUndoneForGood():
 		r = record.Refuse(record.Conflict, "step %s was undone: to run it again, use another ID; its effects outside the group would then happen twice", c.ID)
-	case x.Ending:
+	case x.Ending: // its tasks are being removed
 		r = record.Refuse(record.Conflict, "loop %s is being removed: try again", c.ID)
 	case x.IsLoop() && c.Rounds == 0:
 		r = record.Refuse(record.Conflict, "step %s is a loop of %d rounds: add --rounds (Rounds), or use another ID for other work", c.ID, x.Rounds)
@@ -108,10 +110,10 @@ func (s *State) beginStep(c *record.OpenStep, old *loops.Step) record.Result {
 		s.setStepTask(x, c.Task)
 		return record.Result{Code: record.OK}
 	}
-	for i := range x.Group {
+	for i := range x.Group { // a plain step waits for its client to submit each part
 		x.Expect(i, true)
 	}
-	s.steps.Define(x)
+	s.steps.Define(x) // stores its group
 	return record.Result{Code: record.OK}
 }
 
@@ -131,7 +133,9 @@ func (s *State) advanceStep(x *loops.Step) {
 		return
 	}
 	if isDue := x.Wake != 0 && x.Wake <= s.Clock; isDue && s.mayDo(record.Stepping) {
-		x.CheckAllGates() // an event has come before WakeDue, and takes its place
+		// The step's timer is due, but an event has come before WakeDue. So do its work here: check
+		// all members for messages that can be released.
+		x.CheckAllGates()
 	}
 	if x.IsIdle() && x.Active+record.ClientGracePeriod <= s.Clock {
 		x.Seal() // the client of a plain step has stopped submitting parts
@@ -148,15 +152,15 @@ func (s *State) advanceStep(x *loops.Step) {
 	case x.IsLoop():
 		s.resumeTasks(x)
 		s.advanceLoop(x)
-		if s.cutter.AdvanceCut(x, s.moment()) {
+		if s.cutter.AdvanceCut(x, s.moment()) { // the stopped loop gives up its present round
 			s.cancelTasksOf(x)
 		}
 	default:
 		s.resumeTasks(x)
 		s.releaseBehindParts(x)
 	}
-	x.Gates, x.Stalled = nil, nil
-	s.gate.Review(x, s.mayDo(record.Stepping), s.moment())
+	x.Gates, x.Stalled = nil, nil                          // both lists only last until the step has advanced
+	s.gate.Review(x, s.mayDo(record.Stepping), s.moment()) // other work in the group of a loop
 	s.slotReservations.ReleaseIfHalted(x, s.moment())
 	switch {
 	case !s.steps.IsOpen(x): // it was removed
@@ -165,7 +169,7 @@ func (s *State) advanceStep(x *loops.Step) {
 		x.ReleaseCode(&s.blobs, s.Clock)
 		s.steps.Close(x, s.Clock)
 	case !s.mayDo(record.Stepping), x.StoreInterval.Phase == loops.Committing:
-		s.steps.SetWake(x, max(s.Clock, 1))
+		s.steps.SetWake(x, max(s.Clock, 1)) // due at once; 0 would mean never
 	default:
 		s.steps.SetWake(x, x.NextTimeout(s.Clock))
 	}
@@ -178,7 +182,7 @@ func (s *State) advanceLoop(x *loops.Step) {
 		return
 	}
 	s.bufferStalled(x)
-	if s.steps.StoreForEffects(x, s.moment()) {
+	if s.steps.StoreForEffects(x, s.moment()) { // a task has had effects that need a store first
 		return
 	}
 	if x.HasCompletedRound() {
@@ -202,6 +206,8 @@ func (s *State) beginRound(x *loops.Step) bool {
 	if x.HasSucceeded() || x.StopsAfterRound() || x.HasFailed() {
 		return false
 	}
+	// Other work in the group runs between two rounds. abandoned has the tasks that must be
+	// cancelled.
 	continues, abandoned := s.gate.BetweenRounds(x, s.Order, !s.pending.Ended.IsEmpty(), s.moment())
 	s.cancelled = append(s.cancelled, abandoned...)
 	if !continues {
@@ -254,7 +260,7 @@ func (s *State) obstacleToStoreInterval(x *loops.Step) loops.StoreCause {
 			return loops.ByDrainingWorker
 		}
 	}
-	return x.SlotReservation.Wish(s.Clock)
+	return x.SlotReservation.Wish(s.Clock) // its reserved slots can be a cause too
 }
 
 // considerFastPath lets the tasks of a round that has just begun open a fast-path run, if they can.
@@ -271,7 +277,7 @@ func (s *State) considerFastPath(x *loops.Step) {
 
 // callsPassFreely reports whether the farm would accept and start each call of a loop as a task.
 func (s *State) callsPassFreely(x *loops.Step) bool {
-	for _, isPart := range []bool{true, false} {
+	for _, isPart := range []bool{true, false} { // a sample of a part, and one of a message
 		call := x.Task.In(x.ID, x.Group[0])
 		call.Options = x.CallOptions(isPart)
 		if s.placement.Queue(call.Options.QueueName()).Restricts(call.Options.Key) || s.permitsWork(x.By, call).Code != record.OK {
@@ -345,6 +351,7 @@ func (s *State) applyToStoreInterval(t *record.Task, c *record.Complete, n *reco
 	case x == nil:
 		return r, false
 	case s.homeWorkers.DropSpoilt(x, t, c, v.Checked, s.moment()):
+		// The interval cannot take the report, and is given up.
 		return record.Refuse(record.Stale, "the stretch of task %s is lost", t.ID), true
 	case x.IsStoreTask(t):
 		s.acceptStore(x, t, c)
@@ -361,7 +368,7 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 	switch {
 	case parent == nil && c.Step != "" && !c.Scheduled:
 		s.steps.LinkPart(t, c, s.Order+1, s.moment())
-	case parent.Link() != nil && t.Origin() != "":
+	case parent.Link() != nil && t.Origin() != "": // a message of the parent's step
 		x := s.steps.StepOf(parent)
 		t.Options.Step = x.LinkFrom(parent, s.Order+1)
 		t.RecordSending(parent.Namespace, !x.CanRestore(parent), s.Level)
@@ -372,6 +379,8 @@ func (s *State) linkToStep(t *record.Task, c *record.Submit, parent *record.Task
 			x.CountFastPathSupersteps(t, parent)
 			s.deferredTasks.KeepOrderOfSending(t)
 		}
+	// The parent may be the part of a step that has no record. Its message could then overtake
+	// another part.
 	case parent != nil && parent.Link() == nil && s.Level >= since.RecordedSteps:
 		mayBePart := parent.Parent == "" && parent.Namespace != ""
 		isForOthers := t.Namespace != "" && t.Namespace != parent.Namespace
@@ -390,18 +399,19 @@ func (s *State) leaveStep(t *record.Task) {
 	s.steps.LeaveStep(x, t, s.moment())
 	position, inGroup := x.Positions[t.Namespace]
 	switch {
-	case k.Void: // it leaves no trace
-	case k.Dismissed:
+	case k.Void: // it has served a store, or its interval was dropped; it leaves no trace
+	case k.Dismissed: // the message leaves its step
 		t.Options.Step = nil
-	case t.StallsLoop():
+	case t.StallsLoop(): // it has failed, and the loop waits for its repair
 		x.Failed++
 		x.Stalled = append(x.Stalled, t.Namespace)
-	case t.IsSpentMessage():
+	case t.IsSpentMessage(): // a message of a loop for which no user will ask
 		t.Options.Keep = record.MinKeep
 	case x.IsLoop() || !inGroup || t.State != record.Succeeded:
+		// The cases below concern successes in the group of a plain step.
 	case t.IsPart():
 		x.Members[position] |= loops.PartSucceeded
-	default:
+	default: // a message
 		t.MarkCreatedFiles(s.Level)
 		x.MarkIfOvertaken(position, t, s.tasks)
 	}
@@ -418,7 +428,8 @@ func (s *State) releaseSuperstep(x *loops.Step) {
 		if t == nil || t.Link().Superstep > x.Superstep {
 			return
 		}
-		if x.Resumed != 0 { // the message or its sender can be older than the resumption
+		if x.Resumed != 0 {
+			// The loop was resumed, and the message or its sender can be older than that.
 			s.changeDemand(t, func() { s.reviseMessage(x, t) })
 		}
 		s.releaseMessage(t)
@@ -493,6 +504,7 @@ func (s *State) advanceStore(x *loops.Step) {
 		h.Cursor++
 	}
 	if h.Cursor == uint64(len(x.Group)) && x.Parts == 0 {
+		// Each member has got its task, and none is live.
 		s.decideStore(x)
 	}
 }
@@ -501,7 +513,10 @@ func (s *State) advanceStore(x *loops.Step) {
 func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 	accepted := s.namespaces.Acceptance(t)
 	if !c.Delta.Empty() {
-		accepted.Version++ // the worker has it already, and dropStoreInterval takes it back
+		// The worker's copy has this version already. If the store is lost, the worker must forget
+		// that copy.
+		accepted.Version++
+		// The delta stays in a record until the store is decided.
 		s.steps.Stage(x, t.Namespace, &c.Delta, s.blobs.Chunks)
 	}
 	s.emit(accepted)
@@ -516,6 +531,7 @@ func (s *State) acceptStore(x *loops.Step, t *record.Task, c *record.Complete) {
 // have failed, but the working copies have their changes. So the loop repeats that round as an
 // ordinary one.
 func (s *State) decideStore(x *loops.Step) {
+	// The effects are the subtasks and removals that the interval has held back.
 	list, b := s.steps.TakeEffects(x, s.blobs.Chunks), s.newBatch()
 	children := make([][]*record.Submit, len(list))
 	for i, e := range list {
@@ -559,7 +575,7 @@ func (s *State) applyStaged(x *loops.Step, limit uint64) {
 		position := int(h.Cursor)
 		// The history and the undo log name the last part as the author.
 		author := &record.Task{ID: x.PartID(x.Round, position), Namespace: x.Group[position], Kind: record.Run, By: x.By}
-		author.EnsureOptions().Step = x.NewLink(0, h.Cursor, 0)
+		author.EnsureOptions().Step = x.NewLink(0, h.Cursor, 0) // superstep 0, which is a part
 		s.steps.TakeStaged(x, position, s.blobs.Chunks, func(c *record.Delta) { s.change(s.namespaces.Get(author.Namespace), author, c) })
 		s.retention.ForgetPart(x, x.Done, position, s.moment())
 		h.Cursor++
@@ -570,6 +586,7 @@ func (s *State) applyStaged(x *loops.Step, limit uint64) {
 func (s *State) releaseMembers(x *loops.Step) {
 	s.steps.ReleaseMembers(x)
 	for _, name := range x.Group {
+		// The deferred tasks of that namespace may have their turn now.
 		s.deferredTasks.MarkChanged(name)
 		if n := s.namespaces.Get(name); n != nil {
 			s.removeIfUnused(n)

@@ -28,12 +28,13 @@ type rules[C record.Command] struct {
 	backlog func(*State, C) bool
 	// holds returns the options whose programs and files the command will hold, so that Step checks
 	// them before anything changes. It returns nil for a command that is refused or repeats another
-	// one, because clients upload only after the answer Missing.
+	// one. Clients upload only after the answer Missing, and such a command needs no upload.
 	holds func(*State, C) *record.TaskOptions
 
 	// audit adds the event of a command that has succeeded in a secured farm.
 	audit func(*State, C)
-	// review moves the transactions that a successful command has stranded or freed.
+	// review moves the transactions that a successful command has stranded or freed. A transaction
+	// is stranded while no worker could run it, and then leaves its namespace queues.
 	review func(*State, C)
 	// continues reports whether later log entries will cancel more tasks because of the command.
 	continues func(*State, C) bool
@@ -184,13 +185,15 @@ func anyPatterns[C record.Command](*State, *record.Token, C) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// noPatterns fills the column "covers" for a command that concerns the whole farm.
+// noPatterns fills the column "covers" for a command that concerns the whole farm. It always
+// refuses, because Step asks that column only about tokens with patterns.
 func noPatterns[C record.Command](_ *State, t *record.Token, _ C) record.Result {
 	return record.Refuse(record.Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
 }
 
-// admitsItsValues fills the column "holds" for a command whose own rule checks the very values that
-// it then holds. Missing is one of several answers there, and their order is released.
+// admitsItsValues fills the column "holds" for a command whose own rule checks the programs and
+// files that it then holds. Missing is one of several answers of that rule. Released levels fix the
+// order of these answers, so Step must not check earlier.
 func admitsItsValues[C record.Command](*State, C) *record.TaskOptions { return nil }
 
 func holdsNothing[C record.Command](*State, C) *record.TaskOptions { return nil }
@@ -245,6 +248,8 @@ var uploadRules = rules[*record.Upload]{
 	paused:    pauseRefuses[*record.Upload],
 }
 
+// uploadAdds reports whether full disks refuse an upload. They do not if the chunk exists, or if a
+// running attempt needs it for its report.
 func (s *State) uploadAdds(c *record.Upload) bool {
 	_, there := s.blobs.Chunks.Count(c.Hash)
 	return !there && !s.blobs.UploadsWhenFull(c.Owner, &s.workers, s.Level)

@@ -21,6 +21,7 @@ func (s *State) putSchedule(c *record.PutSchedule) record.Result {
 	old := s.schedules.Find(c.Name)
 	switch r := s.scheduleAllowed(c, old); {
 	case r.Code == record.Duplicate && old != nil && s.access.TakesOverSchedule(old, s.moment()):
+		// The same schedule, put by a token that takes it over.
 		s.giveSchedule(old, s.access.Actor)
 		return record.Result{Code: record.OK}
 	case r.Code != record.OK:
@@ -64,6 +65,7 @@ func (s *State) scheduleAllowed(c *record.PutSchedule, old *record.Schedule) rec
 	case old == nil && s.schedules.Len() >= record.MaxSchedules:
 		return record.Refuse(record.Limit, "there are %d schedules, which is the limit", s.schedules.Len())
 	}
+	// Check the task as if it were submitted now. The schedule's name stands in for its ID.
 	try := *t
 	try.ID = c.Name
 	return record.FirstRefusal(s.deployments.OwnCodeAllowed(t), s.submitAllowed(s.withProgram(&try, nil), nil, nil))
@@ -76,13 +78,13 @@ func (s *State) changeSchedule(c *record.ChangeSchedule) record.Result {
 	}
 	switch c.Change {
 	case record.Pause, record.Resume:
-		if x.Paused == (c.Change == record.Pause) {
+		if x.Paused == (c.Change == record.Pause) { // it is in that state already
 			return record.Result{Code: record.Duplicate}
 		}
 		x.Paused = c.Change == record.Pause
 		if !x.Paused {
-			x.Next = max(c.Next, x.Last+1)
-			x.Task = s.access.StartedTask(x, s.Level)
+			x.Next = max(c.Next, x.Last+1)            // no time runs twice
+			x.Task = s.access.StartedTask(x, s.Level) // records whether another token has resumed it
 		}
 		s.schedules.Put(x)
 	case record.Remove:
@@ -140,6 +142,7 @@ func (s *State) fireSchedule(c *record.FireSchedule) record.Result {
 	case x == nil || x.Revision != c.Revision || x.Paused || x.Next != c.From:
 		return record.Refuse(record.Stale, "schedule %s has run or changed in the meantime", c.Name)
 	case len(c.Times) == 0 && c.Next > x.Last && s.Level >= since.Calendar:
+		// The command only moves the next time, perhaps backwards.
 		x.RecordMissed(c.Missed)
 		x.Next = c.Next
 		s.schedules.Put(x)
@@ -173,6 +176,7 @@ func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 	t.ID = record.TickID(x.Name, at)
 	switch r := s.submitForTime(x, &t, at); {
 	case r.Code == record.Duplicate && r.Detail != "":
+		// Detail names the task that holds the unique key.
 		x.Problem = fmt.Sprintf("%s: task %s has the unique key", t.ID, r.Detail)
 		x.RecordSkip(s.Level >= since.UniqueSchedules)
 	case r.Code == record.Duplicate && s.Task(t.ID).By != x.By:
@@ -183,7 +187,7 @@ func (s *State) fireAt(x *record.Schedule, at int64) record.Result {
 		x.LastTask, x.Problem = t.ID, ""
 	default:
 		x.Problem = fmt.Sprintf("%s: %s: %s", t.ID, r.Code, r.Detail)
-		if r.Full && s.Level >= since.WaitingSchedules {
+		if r.Full && s.Level >= since.WaitingSchedules { // the limit passes when other tasks end
 			x.Next = at
 			return r
 		}
@@ -222,7 +226,7 @@ func (s *State) submitForTime(x *record.Schedule, t *record.Submit, at int64) re
 	case r.Code == record.OK:
 		keys.SetScheduled(u.Key, x.Name, at+u.Period)
 	case isOver:
-		keys.Restore(u.Key, old)
+		keys.Restore(u.Key, old) // no task was created, so the key returns to its former holder
 	}
 	return r
 }
@@ -250,7 +254,7 @@ func (s *State) RunAt(t *record.Task) int64 {
 	if i < 0 || t.Source() != source.Schedule || s.Schedule(t.ID[:i]) == nil {
 		return 0
 	}
-	return (t.Submitted + s.Shift) / record.Second * record.Second
+	return (t.Submitted + s.Shift) / record.Second * record.Second // in whole seconds
 }
 
 // These are the command specs of the commands about schedules. The type rules explains the fields.
@@ -275,7 +279,8 @@ func (s *State) coversPutSchedule(t *record.Token, c *record.PutSchedule) record
 
 func (s *State) workOfPutSchedule(c *record.PutSchedule) startedWork { return s.workOfSubmit(c.Task) }
 
-// putScheduleWaits lets a schedule pass as soon as there are backlogs, because it belongs to none.
+// putScheduleWaits reports whether a full memory budget refuses the command. From the level
+// OwnBacklogs on it does not, because a schedule belongs to no backlog.
 func (s *State) putScheduleWaits(*record.PutSchedule) bool { return s.Level < since.OwnBacklogs }
 
 // heldBySchedule returns the task as it is stored. scheduleAllowed checks the task that would run,

@@ -32,7 +32,7 @@ func (s *State) speculate() record.Result {
 			s.revokeSecond(t, "returned: the second attempt gave way to other work")
 			s.assignReady()
 		} else if s.isMisplaced(t, s.Clock) {
-			t.Speculation().Mishaps++
+			t.Speculation().Mishaps++ // a task gets only a limited number of useless second attempts
 			s.revokeSecond(t, "returned: the second attempt was slow too, and a better machine had room")
 			s.assignReady()
 		}
@@ -92,12 +92,14 @@ func (s *State) mustGiveWay(t *record.Task, now int64) bool {
 		return false
 	}
 	isUnasked := s.Level >= since.AskedSpeculation && !s.jobs.FindOpen(t.Job).Speculation.Covers(t, s.Level)
+	// Obstructs tells whether the attempt keeps a candidate from the worker.
 	return isUnasked || s.workers.Get(a.Worker).Place.Obstructs(&a.Placing, now)
 }
 
 // isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine
-// that may hang, while a proven worker has capacity. The task must be able to get a further second
-// attempt.
+// that may hang, while a proven worker has capacity. A worker is proven if it has results in the
+// job, and is on another machine than the first attempt. The task must be able to get a further
+// second attempt.
 func (s *State) isMisplaced(t *record.Task, now int64) bool {
 	a, j := t.SecondAttempt(), s.jobs.FindOpen(t.Job)
 	if s.Level < since.SickMachines || a == nil || t.Speculation().Mishaps+1 >= active.MaxMishaps || !j.Straggles(a, now, s.Level) {
@@ -129,6 +131,7 @@ func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Wo
 		stragglers, surveys := s.findStragglers(now)
 		for _, t := range stragglers {
 			survey := surveys[t.Job]
+			// misses counts the job's stragglers that have found no worker.
 			if survey.misses == record.MaxMisses || !t.Placing.BelowLimits(now) {
 				continue
 			}
@@ -145,16 +148,16 @@ func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Wo
 	}
 }
 
-// The reasons to expect a useless second attempt on a worker, the weakest first.
+// The suspicions: reasons to expect a useless second attempt on a worker, the weakest first.
 const (
 	trusted = iota
 	hasStraggler
-	wasOvertaken
-	onlyFails
+	wasOvertaken // one of its attempts has lost against a second one
+	onlyFails    // it has failures in the job, and no result
 )
 
-// findStragglers returns the stragglers that may have a second attempt, the oldest first, and a
-// survey for each of their jobs.
+// findStragglers returns the stragglers that may have a second attempt, the oldest first. It also
+// returns a survey for each of their jobs, which has the suspicions against the workers.
 func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys map[string]*jobSurvey) {
 	surveys = map[string]*jobSurvey{}
 	for _, w := range s.workers.All() {
@@ -177,7 +180,7 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	for _, w := range s.workers.All() {
 		for _, t := range w.Tasks {
 			if v := surveys[t.WorkJob()]; v != nil && v.suspicionOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
-				v.trustedAtWork = true
+				v.trustedAtWork = true // so a trusted worker will soon have a free slot, or a straggler
 			}
 		}
 	}
@@ -204,7 +207,7 @@ func (s *State) newSurvey(j *record.Job) *jobSurvey {
 // second attempt, it waits for a proven worker of another machine, if the farm has one.
 func (s *State) workerForSecond(t *record.Task, v *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
 	j, first := s.jobs.FindOpen(t.Job), s.workers.Get(t.Worker)
-	rank := func(w *record.Worker) []int {
+	rank := func(w *record.Worker) []int { // lower is better
 		beside, untried := 0, 1
 		if w.SharesHost(first) {
 			beside = 1
@@ -249,7 +252,8 @@ func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
 		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
 	case j.Speculation.Mode == c.Mode:
 		return record.Result{Code: record.Duplicate}
-	case c.Mode == record.SpeculateAlways && s.access.IsOutsider(j.By, s.Level): // the attempts would run as the work of that token alone
+	// The worker would take the attempts for work that the job's token alone has started.
+	case c.Mode == record.SpeculateAlways && s.access.IsOutsider(j.By, s.Level):
 		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
 	}
 	j.Speculation.Mode = c.Mode
@@ -273,6 +277,7 @@ func noSpeculation() record.Result {
 // its job asked for that.
 func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
 	j := s.jobs.FindOpen(t.Job)
+	// SpeculateCells means that the job has not asked.
 	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
 		return false
 	}

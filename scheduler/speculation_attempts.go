@@ -34,7 +34,7 @@ func (s *State) startSecond(t *record.Task, w *record.Worker) {
 	a := &record.Task{Attempt: t.NextAttempt(), Worker: w.ID, Incarnation: w.Incarnation, Started: s.Clock, Seq: s.assignments}
 	t.Speculation().Second, t.Speculation().Highest = a, a.Attempt
 	s.joinSecond(t, a)
-	s.placement.Book(s.workers.Attach(a, w, false, s.Level))
+	s.placement.Book(s.workers.Attach(a, w, false, s.Level)) // false: it takes a slot of its own
 	s.touch(t)
 	j := s.jobs.FindOpen(t.Job)
 	j.Speculation.Started++
@@ -70,14 +70,16 @@ func (s *State) loadSecond(t *record.Task) error {
 func (s *State) completeOneOfTwo(t *record.Task, c *record.Complete) record.Result {
 	a := t.LiveAttempt(c.Attempt)
 	switch {
-	case !a.RunsOn(c.Worker, c.Incarnation):
+	case !a.RunsOn(c.Worker, c.Incarnation): // the report belongs to neither attempt
 		return s.completeCurrent(t, c) // which refuses it
 	case !s.decidesTask(t, a, c):
 		s.failOneOfTwo(t, a, c)
 		return record.Result{Code: record.OK, Order: t.Order}
-	case a == t:
+	case a == t: // the older attempt
 		return s.completeCurrent(t, c)
 	}
+	// The second attempt becomes the task's own one. If the report is not accepted, the swap is
+	// undone.
 	s.workers.SwapAttempts(t)
 	r := s.completeCurrent(t, c)
 	if r.Code != record.OK {
@@ -96,8 +98,10 @@ func (s *State) decidesTask(t, a *record.Task, c *record.Complete) bool {
 	case record.Unfit, record.Disturbed:
 		return false
 	}
-	// A second attempt may have to wait only because of the first one. But a trial ends on any
-	// worker.
+	// The other statuses let the task wait, or end it as cancelled. They count only from the older
+	// attempt, because a second attempt may have to wait only because of the first one. The
+	// exception is a batch that asks for its division with Snoozed, which counts from either
+	// attempt.
 	return a == t || (c.Status == record.Snoozed && s.divides(t, c.Status, c.Parts))
 }
 
@@ -105,11 +109,12 @@ func (s *State) decidesTask(t, a *record.Task, c *record.Complete) bool {
 func (s *State) failOneOfTwo(t, a *record.Task, c *record.Complete) {
 	x := t.Speculation()
 	x.Mishaps++
-	if c.Status != record.Disturbed {
+	if c.Status != record.Disturbed { // a passing fault does not count against the worker
 		x.FailedOn = append(x.FailedOn, a.Worker)
 		s.jobs.TallyFailure(t, a.Worker, c.Status, s.Level)
 	}
 	if a == t && !c.Status.Faulted() {
+		// The older attempt has failed by itself, so the next failure counts.
 		x.HasFailed = true
 	}
 	s.endOneOfTwo(t, c.Attempt, record.ReportAccepted, "returned: it ended on worker "+a.Worker+" while another attempt ran: "+c.Cause)
@@ -127,8 +132,8 @@ func (s *State) revokeLoser(t *record.Task, c *record.Complete) {
 	s.revokeSecond(t, fmt.Sprintf("returned: it ran on worker %s, and attempt %d ended first", loser.Worker, t.Attempt))
 }
 
-// loseCompetitors ends those attempts of a lost or silent worker that are one of two, unless it
-// keeps them.
+// loseCompetitors ends each attempt of a lost or silent worker whose task has another attempt. It
+// spares the attempts in kept, for which the farm waits.
 func (s *State) loseCompetitors(w *record.Worker, kept map[*record.Task]bool, cause string) {
 	for _, a := range w.AssignedTasks() {
 		if s.hasCompetitor(a) && !kept[a] {
@@ -147,7 +152,7 @@ func (s *State) hasCompetitor(a *record.Task) bool {
 // endSpeculation revokes the second attempt of a task that stops running, and keeps only what later
 // attempts need.
 func (s *State) endSpeculation(t *record.Task) {
-	if x := t.Speculation(); x != &record.NoSpeculation {
+	if x := t.Speculation(); x != &record.NoSpeculation { // otherwise it has never had a second attempt
 		s.revokeSecond(t, "")
 		*x = record.TaskSpeculation{Highest: x.Highest}
 	}
@@ -164,14 +169,15 @@ func (s *State) revokeSecond(t *record.Task, cause string) {
 // The worker learns of it through an effect of the given kind.
 func (s *State) endOneOfTwo(t *record.Task, number uint32, kind record.EffectKind, cause string) {
 	if t.Attempt == number {
-		s.workers.SwapAttempts(t)
+		s.workers.SwapAttempts(t) // so that the attempt that ends is the second one
 	}
 	x, a := t.Speculation(), t.SecondAttempt()
 	if cause != "" {
 		t.AddCauseOf(number, cause)
 	}
-	a.Causes, a.State = t.Causes, record.Cancelled
+	a.Causes, a.State = t.Causes, record.Cancelled // for the observer
 	s.retention.Observer.Unassigned(a)
+	// With 0, the key and the owner of the task keep their next turn.
 	s.placement.Release(s.workers.Detach(a, false, s.Level), 0)
 	s.placement.Leave(&a.Placing)
 	s.secondAttempts--

@@ -89,15 +89,17 @@ type State struct {
 	workerless []*record.Namespace // namespaces whose first task needs no worker
 	commits    []*record.Task      // tasks of the kind Commit that are first in their queues
 	heldBack   []*record.Task      // transactions that are first, but that a limit holds back
-	extensible []*record.Namespace // namespaces whose series may get more transactions
-	cancelled  []*record.Task      // tasks that were revoked while they were being cancelled
-	stopping   []*record.Job       // jobs that may have to cancel tasks
+	// extensible has the namespaces whose running transactions may be followed by further ones on
+	// the same worker.
+	extensible []*record.Namespace
+	cancelled  []*record.Task // tasks that were revoked while they were being cancelled
+	stopping   []*record.Job  // jobs that may have to cancel tasks
 
 	// Work that can take several log entries.
 
 	entry   record.WorkBudgetUse  // what the current entry has done
 	pending active.PendingChanges // what later entries must do
-	folding map[string]bool       // jobs that must create fold tasks or cancel tasks then
+	folding map[string]bool       // jobs whose fold, cancellation or digest foldMore must continue
 
 	// What the caller collects with Effects and Settle.
 
@@ -130,7 +132,7 @@ func Load(rec record.Records) (*State, error) {
 			err = part()
 		}
 	}
-	each := func(prefix string, fn func([]byte) error) {
+	each := func(prefix string, fn func([]byte) error) { // like load, for each record with a prefix
 		if err != nil {
 			return
 		}
@@ -141,7 +143,7 @@ func Load(rec record.Records) (*State, error) {
 			return err == nil
 		})
 	}
-	if b := rec.Get("m"); b != nil {
+	if b := rec.Get("m"); b != nil { // the counters of the whole farm
 		if err = s.decodeCounters(b); err != nil {
 			return nil, fmt.Errorf("record \"m\": %w", err)
 		}
@@ -187,7 +189,7 @@ func Load(rec record.Records) (*State, error) {
 	load(s.jobs.LoadWaitingResults)
 	load(s.pending.LoadEvents)
 	var live []*record.Task
-	each("q/", func(b []byte) error {
+	each("q/", func(b []byte) error { // the live tasks
 		t, e := record.DecodeTask(b)
 		if e == nil {
 			t.LeaveRecord()
@@ -295,8 +297,8 @@ func (s *State) loadTask(t *record.Task) error {
 		if w == nil || w.Incarnation != t.Incarnation {
 			return fmt.Errorf("runs on unknown worker %q", t.Worker)
 		}
-		shared := n != nil && n.Running > 0
-		if t.InAdvance() { // earlier transactions of its series are already in the namespace queues
+		shared := n != nil && n.Running > 0 // it uses the slot of an earlier task
+		if t.InAdvance() {                  // earlier transactions of its series are already in the namespace queues
 			first := s.Head(t.Options.Imports()[0].Name)
 			shared = first != nil && first.State == record.Running
 		}
@@ -325,6 +327,7 @@ func (s *State) loadTask(t *record.Task) error {
 		s.deferredTasks.Insert(t)
 	case t.Awaits() != nil:
 		s.startWaiting(t)
+	// A task in its backoff stays in its namespace queue, so only other delays come here.
 	case t.NotBefore > s.due() && (n == nil || !t.InBackoff(s.due())):
 		s.delay(t)
 	case t.IsTransaction():
@@ -351,7 +354,7 @@ func (s *State) loadPlaces(t *record.Task) error {
 		n.Insert(t)
 		t.Places = append(t.Places, n)
 	}
-	if t.State == record.Queued && t.Standing().Claims() {
+	if t.State == record.Queued && t.Standing().Claims() { // it holds a reserved share of its limits
 		s.placement.Claim(&t.Placing)
 	}
 	if len(t.Places) == 0 {
@@ -365,13 +368,15 @@ func (s *State) loadCandidates(live []*record.Task) {
 	for _, t := range live {
 		isFirst := t.State == record.Queued && len(t.Places) > 0 && t.BehindIn() == nil
 		switch {
-		case isFirst && s.Level >= since.WorkBudgets && t.NeedsClaim(s.Level): // only a log entry may change it
+		// The transaction must take a claim on its limits or step aside, and only a log entry may
+		// do that.
+		case isFirst && s.Level >= since.WorkBudgets && t.NeedsClaim(s.Level):
 			s.pending.Turns = append(s.pending.Turns, t)
 		case isFirst:
 			s.enqueueIfFirst(t)
 		case t.State == record.Queued && s.Head(t.Home()) == t:
 			s.enqueueNamespace(s.namespaces.Get(t.Namespace))
-		case s.Head(t.Home()) == t:
+		case s.Head(t.Home()) == t: // it runs
 			s.updatePulled(s.namespaces.Get(t.Namespace))
 		}
 	}
@@ -458,7 +463,7 @@ const (
 func (e *taskEncoder) record(t *record.Task) []byte {
 	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
 	switch {
-	case need > taskBufferBytes/8:
+	case need > taskBufferBytes/8: // a large record gets an allocation of its own
 		return t.Append(make([]byte, 0, need))
 	case cap(e.buffer)-len(e.buffer) < need:
 		e.buffer = make([]byte, 0, taskBufferBytes)
@@ -475,7 +480,7 @@ func (e *taskEncoder) record(t *record.Task) []byte {
 // numbers returns the numbers in the record "m", in their order.
 func (s *State) numbers() []*uint64 {
 	c := &s.counters
-	first, next, bytes := s.retention.ListCounters()
+	first, next, bytes := s.retention.ListCounters() // of the list of finished tasks
 	return []*uint64{&c.Level, &c.Order, &s.assignments, &c.Epoch, first, next, bytes,
 		&s.ended.succeeded, &s.ended.failed, &s.ended.cancelled}
 }
@@ -499,7 +504,7 @@ func (s *State) decodeCounters(b []byte) error {
 	c := &s.counters
 	r := wire.NewReader(b)
 	switch v := r.Byte(); v {
-	case record.RecordVersion:
+	case record.RecordVersion: // no shift
 	case shiftedVersion:
 		c.Shift = r.Int()
 	default:

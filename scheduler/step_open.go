@@ -20,32 +20,36 @@ import (
 // find the same task, so the part then has the ID of the step. But "round1-2" can be both a step
 // and a part of the step "round1", and such a part is never adopted.
 func (s *State) claimIDs(c *record.OpenStep, x *loops.Step) record.Result {
-	namesake := s.retention.HolderOf(c.ID, s.Level)
+	namesake := s.retention.HolderOf(c.ID, s.Level) // the task with the step's own ID
+	// A command for one namespace may have submitted a single task.
 	mayBeSingle := (c.Watched || c.Resume) && !group.IsGeneratedStep(c.ID)
 	switch {
-	case x.IsLoop() && s.Task(c.ID) != nil: // a loop replaces no record, which would then hide it
+	// A loop replaces no task's record, and that record would hide the loop.
+	case x.IsLoop() && s.Task(c.ID) != nil:
 		return record.Refuse(record.Conflict, "there is a task %s: use another ID for the loop", c.ID)
 	case x.IsLoop() && c.Resume:
 		return record.Refuse(record.NotFound, "there is no loop %s to resume: check its ID", c.ID)
 	case x.IsLoop():
 		return record.Result{Code: record.OK}
 	case mayBeSingle && namesake != nil && !namesake.IsOfOtherStep(c.ID) && slices.Contains(c.Group, namesake.Namespace):
-		return record.Result{Code: record.Duplicate}
+		return record.Result{Code: record.Duplicate} // an earlier command has submitted the single task
 	}
 	for i := range x.Group {
-		id := x.PartID(0, i)
+		id := x.PartID(0, i) // a plain step has no rounds
 		switch t := s.retention.HolderOf(id, s.Level); {
 		case s.steps.HasOpenLoop(id):
 			return takenByLoop(id)
 		case t.IsOfOtherStep(c.ID):
 			return loops.TakenByStep(t)
 		case t != nil:
+			// An earlier client or level has begun the step without a record.
 			return record.Result{Code: record.Duplicate}
 		}
 		if group.IsGeneratedStep(c.ID) && !c.Resume { // nobody else has such IDs
 			break
 		}
 	}
+	// If the step is alone, its only part gets the ID of the step.
 	x.Alone = mayBeSingle && namesake == nil && len(c.Group) == 1
 	return record.Result{Code: record.OK}
 }
@@ -72,7 +76,7 @@ func (s *State) stepTaskAllowed(c *record.OpenStep) record.Result {
 func (s *State) setStepTask(x *loops.Step, task *record.Submit) {
 	s.blobs.Hold(task.Options.AttachedOrNil())
 	x.ReleaseCode(&s.blobs, s.Clock)
-	x.Shared = x.Shared || x.By != s.access.Actor
+	x.Shared = x.Shared || x.By != s.access.Actor // from now on, it can have tasks of several tokens
 	x.Task, x.Holds, x.By = task.AsStepTask(), true, s.access.Actor
 	s.steps.Define(x)
 }
@@ -81,6 +85,7 @@ func (s *State) setStepTask(x *loops.Step, task *record.Submit) {
 func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	task := c.Task.AsStepTask()
 	isSame := bytes.Equal(x.Task.Body, task.Body) && s.deployments.SameKindAndFiles(task, x.Task.Options)
+	// A still loop has failed, or stands between two rounds.
 	isStill := x.NeedsRepair() || (x.Round == x.Done && !x.IsPausing())
 	switch {
 	case !slices.Equal(c.Group, x.Group):
@@ -90,6 +95,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	case c.Rounds < x.ReachedRound(s.Level):
 		return record.Refuse(record.Conflict, "loop %s has reached round %d, so it cannot end after round %d", x.ID, x.ReachedRound(s.Level), c.Rounds)
 	}
+	// Agreed means that all namespaces have voted to stop.
 	hasEnded := x.Agreed || (x.HasSucceeded() && c.Rounds == x.Rounds)
 	if r := s.steps.VariablesAllowRepeat(x, hasEnded, &s.namespaces, s.Level); r.Code != record.OK {
 		return r
@@ -107,7 +113,8 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 		return r
 	}
 	s.steps.Reopen(x, s.Clock)
-	loops.MarkResets(&s.namespaces, x)
+	loops.MarkResets(&s.namespaces, x) // records the members that were set, restored or removed since
+	// Only the leader of release 0.11 reads HadStoreEvery.
 	recordsLoss := s.Level >= since.LastingArguments && s.Level < since.LentToMessages
 	if losesStoreEvery := x.StoreInterval.StatedStoreEvery() != 0 && c.StoreEvery == 0; losesStoreEvery && recordsLoss {
 		x.HadStoreEvery = true
@@ -120,7 +127,7 @@ func (s *State) repeatLoop(c *record.OpenStep, x *loops.Step) record.Result {
 	if isStill {
 		x.Refusal, x.Refused = "", false
 		s.setStepTask(x, task)
-		x.BeginResume(s.Order)
+		x.BeginResume(s.Order) // its failed tasks run again
 		x.StoreInterval.ForgetCode()
 	}
 	x.StoreInterval.SetStoreEvery(c.StoreEvery, x.Task, s.Level)
@@ -156,9 +163,10 @@ func (s *State) RetryOfLoop(id, by string) (*record.OpenStep, record.Result) {
 func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
 	names, first := c.Group, 0 // the command concerns the positions from first on
 	if x.Alone && len(names) == 1 && names[0] == x.Group[x.AloneAt] {
+		// The step has begun in this one namespace.
 		names, first = x.Group[:x.AloneAt+1], int(x.AloneAt)
 	}
-	moved := x.WithMovedPart(names)
+	moved := x.WithMovedPart(names) // x, or a copy in which that part has its new position
 	if r := moved.GroupAllowed(names, s.tasks); r.Code != record.OK {
 		return r
 	}
@@ -185,6 +193,7 @@ func (s *State) repeatStep(c *record.OpenStep, x *loops.Step) record.Result {
 		s.setStepTask(x, c.Task)
 		x.BeginResume(s.Order)
 	} else if s.steps.HoldsBackMessages(x) && x.Trace.HasSent && x.ResumeFrom == 0 {
+		// Messages that have failed for lack of a part run again, and no others.
 		x.BeginResume(s.Order)
 		x.Trace.RevivesOnly = true
 	}
@@ -222,12 +231,15 @@ const failuresPerScan = 16
 // resumeTasks lets a portion of the failed tasks run again.
 func (s *State) resumeTasks(x *loops.Step) {
 	actor := s.access.Actor
-	s.access.Actor = x.By // any command can continue the resumption
+	// Any command can continue the resumption, but it needs the rights of the step's token.
+	s.access.Actor = x.By
 	defer func() { s.access.Actor = actor }()
+	// ResumeFrom is the StepLink.Sent of the next failed task, or 0.
 	for x.ResumeFrom != 0 && s.mayDo(record.Stepping) {
 		list := loops.FailedInStep(s.tasks, x, x.ResumeFrom, failuresPerScan)
 		x.ResumeFrom = 0
 		for _, t := range list {
+			// Stop at a task that is newer than the resumption.
 			if t.Link().Sent > x.Resumed || !s.mayDo(record.Stepping) {
 				break
 			}
@@ -242,15 +254,15 @@ func (s *State) resumeTasks(x *loops.Step) {
 func (s *State) resumeFailed(x *loops.Step, t *record.Task) {
 	switch {
 	case t.IsPart() && !x.IsLoop(): // the client replaces it
-	case x.Trace.RevivesOnly:
+	case x.Trace.RevivesOnly: // only messages that have failed for lack of a part run again
 		if t.HasMissedPart() && s.permitsWork(x.By, &record.Retry{ID: t.ID}).Code == record.OK && s.retryAllowed(t).Code == record.OK {
 			s.retention.RemoveRetained(t)
 			s.revive(t, "")
 		}
-	case s.steps.IsSpoilt(t):
+	case s.steps.IsSpoilt(t): // it has failed in a lost store interval, so the loop repeats the round
 		s.retention.ForgetSpoilt(t, s.moment())
 	case t.IsPart() && !x.ContinuesCheckpoint(t, &s.checkpoints, s.Level):
-		part, r := s.partOf(x, int(t.Link().Sender))
+		part, r := s.partOf(x, int(t.Link().Sender)) // the Sender of a part is its own position
 		if r.Code != record.OK {
 			x.Refusal, x.Refused = r.Detail, true
 			return
@@ -277,16 +289,19 @@ func (s *State) reviseMessage(x *loops.Step, t *record.Task) {
 		t.BorrowRetries(from.Retries, s.Level)
 		o.Requires = t.ResumedRequirements(from.Options.Requires, s.Level)
 	}
+	// A deployed method sends its messages with the deployment's code, and not with the step's.
 	hasCodeOfStep := o.HasProgram() && (o.SentFrom == "" || s.DeploymentOf(o.SentFrom) == nil)
 	if !hasCodeOfStep || !from.Options.HasProgram() {
 		return
 	}
 	attached := *from.Options.Attached
+	// The message keeps its arguments.
 	attached.Input, attached.PlainInput = o.Attached.Input, o.Attached.PlainInput
 	s.blobs.Hold(&attached)
 	s.blobs.Release(o.Attached, s.Clock)
 	o.Attached = &attached
 
+	// Replace the architecture and the grants too.
 	o.Needs = slices.DeleteFunc(slices.Clone(o.Needs), record.BelongsToCode)
 	for _, need := range s.withProgram(from, nil).Options.Needs {
 		if record.BelongsToCode(need) {
@@ -305,6 +320,7 @@ func (s *State) reviseMessage(x *loops.Step, t *record.Task) {
 func (s *State) skipMessage(t *record.Task) record.Result {
 	switch {
 	case t != nil && s.steps.StandsForMessage(t):
+		// t records the failure of a message in a lost store interval.
 		s.steps.StepOf(t).SkipFailure()
 		s.retention.ForgetSpoilt(t, s.moment())
 		return record.Result{Code: record.OK}

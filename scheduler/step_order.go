@@ -25,8 +25,9 @@ import (
 // order of sending. After a failure, the loop releases nothing, and buffers the later messages of
 // that receiver again.
 //
-// A task outside the group sends with the position of the group's last namespace on its way. If c0
-// asks two such tasks, either can answer first. So their answers get the order of the questions.
+// A message from a task outside the group gets the position of its nearest ancestor in the group.
+// If c0 asks two such tasks, either can answer first. So their answers get the order of the
+// questions.
 //
 // [loops.DeferredTasks] keeps later tasks behind the buffered messages.
 
@@ -43,11 +44,12 @@ func (s *State) buffersMessage(t *record.Task) bool {
 		return true
 	}
 	t.Link().Phase = record.Released
-	x.Released++
+	x.Released++ // counts the live tasks that the step does not buffer
 	return false
 }
 
-// bufferMessage puts a queued message that waits nowhere else at its gate.
+// bufferMessage puts a queued message that waits nowhere else at its gate, where the step's
+// buffered messages wait for their release.
 func (s *State) bufferMessage(x *loops.Step, t *record.Task) {
 	t.Link().Phase, t.Awaiting = record.Buffered, true
 	s.namespaces.CountAwaiting(t, 1)
@@ -70,9 +72,11 @@ func superstepAllows(l *loops.Store, sender *record.Task, c *record.Submit, b *b
 
 // releaseBehindParts releases a portion of the messages of a plain step.
 func (s *State) releaseBehindParts(x *loops.Step) {
-	for _, position := range x.Gates {
+	for _, position := range x.Gates { // the members whose parts may release messages now
 		for x.FirstBuffered(position) != nil && s.mayDo(record.Stepping) && s.steps.GateIsOpen(x, position, s.tasks, &s.namespaces, s.Level) {
 			t := x.FirstBuffered(position)
+			// If the receiver's part has not succeeded, the message fails. The next command of the
+			// step revives it.
 			if !s.steps.MissesPart(x, t, s.tasks) {
 				s.releaseMessage(t)
 				continue
@@ -83,11 +87,12 @@ func (s *State) releaseBehindParts(x *loops.Step) {
 	}
 }
 
-// releaseMessage queues a buffered message behind all other tasks, or defers it. Its place is its
-// rank among the deferred tasks. In a plain step, that is its Order, which differs from
-// StepLink.Sent after a retry or a dependency. Only the Order puts it behind the parts of all
-// messages that it must follow. A loop releases its messages in their order, so each gets the last
-// place.
+// releaseMessage queues a buffered message behind all other tasks. If it would pass other work
+// there, it becomes a deferred task instead, and place orders it among those.
+//
+// In a plain step, the place is the message's Order. StepLink.Sent would not do: it differs after a
+// retry or a dependency, and only the Order puts the message behind the parts of all messages that
+// it must follow. A loop releases its messages in their order, so each gets the last place.
 func (s *State) releaseMessage(t *record.Task) {
 	s.entry.Spend(record.Stepping, t)
 	place := t.Order
@@ -101,7 +106,8 @@ func (s *State) releaseMessage(t *record.Task) {
 	s.Order = max(s.Order, place)
 	s.deferredTasks.LeaveGate(t)
 	s.follow(t, place)
-	s.deferredTasks.MarkChanged(t.Namespace) // the due message ahead of its place may have been itself
+	// T itself may have been the message for which it is deferred.
+	s.deferredTasks.MarkChanged(t.Namespace)
 }
 
 // endBuffering queues a buffered message or a deferred task behind all other tasks.
@@ -109,7 +115,7 @@ func (s *State) endBuffering(t *record.Task) {
 	s.stopWaiting(t)
 	s.renew(t)
 	if k := t.Link(); k != nil && !t.IsPart() {
-		k.Rank = cmp.Or(k.Rank, t.Order)
+		k.Rank = cmp.Or(k.Rank, t.Order) // only its first Order counts
 	}
 	if x := t.Options.Sending; x != nil {
 		x.InSuperstep = false
@@ -118,7 +124,8 @@ func (s *State) endBuffering(t *record.Task) {
 	s.enqueue(t)
 }
 
-// bufferStalled buffers the messages behind those that have just failed.
+// bufferStalled buffers the messages behind those that have just failed. x.Stalled has the
+// namespaces of these failures.
 func (s *State) bufferStalled(x *loops.Step) {
 	for len(x.Stalled) > 0 {
 		s.bufferAgain(x, active.TakeFirst(&x.Stalled))
@@ -174,7 +181,8 @@ func (s *State) linkReply(reply, request *record.Task) {
 	}
 	s.Order++
 	reply.Options.Step = x.LinkFrom(request, s.Order)
-	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level) // the asking object wants it
+	// The asking object wants the reply.
+	reply.RecordSending(request.Namespace, x.SenderStays(request, s.tasks), s.Level)
 	s.steps.CountLive(reply, 1)
 	if x.IsLoop() {
 		s.changeDemand(reply, func() { x.LendOptions(reply, s.Level) })
@@ -185,7 +193,7 @@ func (s *State) linkReply(reply, request *record.Task) {
 // changeDemand lets a function change the needs and resources of a task that waits for others.
 func (s *State) changeDemand(t *record.Task, change func()) {
 	s.namespaces.CountAwaiting(t, -1)
-	s.placement.SetAvoided(&t.Placing, nil) // see placement.SetRequirement
+	s.placement.SetAvoided(&t.Placing, nil) // SetRequirement needs a task that avoids no worker
 	change()
 	t.UpdateRequirement(s.placement)
 	s.updateBars(t)
@@ -195,7 +203,8 @@ func (s *State) changeDemand(t *record.Task, change func()) {
 	s.namespaces.CountAwaiting(t, 1)
 }
 
-// deferTask makes a deferred task of a queued task that waits nowhere else.
+// deferTask lets a queued task that waits nowhere else wait outside its namespace queues, so that
+// it passes no buffered message, round or store. place orders it among these deferred tasks.
 func (s *State) deferTask(t *record.Task, place uint64) {
 	t.Awaiting = true
 	s.namespaces.CountAwaiting(t, 1)

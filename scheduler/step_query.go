@@ -31,21 +31,23 @@ func (s *State) describeStep(x *loops.Step) *record.StepInfo {
 func (s *State) loopState(x *loops.Step) record.TaskState {
 	switch {
 	case !x.IsLoop():
-		return 0
+		return 0 // only a loop has a state
 	case x.Undone || x.Ending:
 		return record.Cancelled
 	case x.HasSucceeded():
 		return record.Succeeded
 	case x.IsStopped():
 		return record.Cancelled
-	case x.StoreInterval.Phase != loops.Closed:
+	case x.StoreInterval.Phase != loops.Closed: // uncommitted rounds are under way
 		return record.Running
 	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
+		// Nothing has failed, a resumption goes on, or parts are still to come.
 		return record.Running
 	}
 	canRun := func(t *record.Task) bool {
 		return s.steps.StepOf(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
 	}
+	// Released counts the live tasks that the loop does not buffer.
 	if x.Released > 0 && s.live.Any(canRun) {
 		return record.Running
 	}
@@ -57,7 +59,7 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 // symptom, so it also notices a fault in the rules of loops.
 func (s *State) describeStandstill(x *loops.Step) string {
 	isGivenUp := x.Ending || x.Undone
-	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp
+	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp // Round has begun, and Done has ended
 	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
 	if !isInRound || hasOtherReason || x.MayAdvance() {
 		return ""
@@ -81,7 +83,7 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 	}
 	v := &record.StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.PositionsWith(loops.PartSucceeded), Overtaken: x.PositionsWith(loops.PartOvertaken)}
 	v.Changed = loops.MembersToRestore(&s.namespaces, x)
-	aside := s.deferredTasks.ReceiversAside()
+	aside := s.deferredTasks.ReceiversAside() // namespaces for which a message waits outside the queue
 	for i, name := range x.Group {
 		v.CellIDs = append(v.CellIDs, x.PartID(x.Round, i))
 		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
@@ -93,7 +95,9 @@ func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails 
 		v.Failed = loops.FailedInStep(s.tasks, x, 0, 1)
 	}
 	for _, t := range v.Failed {
-		if t.IsPart() && s.steps.IsSpoilt(t) { // its round was dropped, but clients must know it as a part
+		// The task has failed in a lost store interval. Its round was dropped, but clients must
+		// know it as a part.
+		if t.IsPart() && s.steps.IsSpoilt(t) {
 			v.CellIDs[x.Positions[t.Namespace]] = t.ID
 		}
 	}
@@ -126,7 +130,7 @@ func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []str
 	if !inGroup {
 		position = -1
 	}
-	return max(x.Round, 1), position, x.Group
+	return max(x.Round, 1), position, x.Group // a plain step counts as round 1
 }
 
 // MessageQueries answers the questions of a step's client about its messages. It reads the state,
@@ -142,8 +146,8 @@ func (s *State) MessageQueries() MessageQueries {
 	return MessageQueries{tasks: s.tasks, steps: &s.steps, blocked: &s.blocked}
 }
 
-// Blocked returns the number of messages with one of the origins that wait in farm.Wait without a
-// time limit.
+// Blocked returns the number of messages that wait in farm.Wait without a time limit, and have one
+// of the origins. An origin is the ID of the client's task that has caused a message.
 func (q MessageQueries) Blocked(origins []string) (count int) {
 	if q.blocked.IsEmpty() {
 		return 0
@@ -188,7 +192,7 @@ func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*rec
 			next = key[len(prefix):]
 			return false
 		}
-		ids = append(ids, string(b[1:]))
+		ids = append(ids, string(b[1:])) // without the format byte
 		return true
 	})
 	for _, id := range ids {

@@ -31,9 +31,9 @@ func (s *State) coversOpenStep(t *record.Token, c *record.OpenStep) record.Resul
 	return record.FirstRefusal(r, t.CoversWork(record.Run, c.Group[0], c.Task.Options))
 }
 
-// coversStep checks that a token with patterns may change a step. Messages can leave the group, so
-// the step must also be its own, have lost its token, or be a plain one that passes
-// coversOpenTasks.
+// coversStep checks that a token with patterns may change a step. It is not enough that the token
+// sees the group, because messages can leave the group. So the step must be the token's own, or
+// have lost its token. A plain step can also pass through coversOpenTasks.
 func (s *State) coversStep(t *record.Token, id string) record.Result {
 	x := s.steps.Find(id)
 	if x == nil {
@@ -41,9 +41,9 @@ func (s *State) coversStep(t *record.Token, id string) record.Result {
 	}
 	_, owner := s.access.ValidToken(s.access.Tokens.OwnerOf(x.By), s.Clock)
 	isOrphan := x.By != "" && owner.Code != record.OK
-	isOwn := t.SeesJob(x.By) || isOrphan
+	isOwn := t.SeesJob(x.By) || isOrphan // SeesJob fits a step too: it only compares the tokens
 	switch {
-	case !loops.SeesStep(t, x):
+	case !loops.SeesStep(t, x): // refused below
 	case isOwn, !x.IsLoop() && s.coversOpenTasks(t, x):
 		return record.Result{Code: record.OK}
 	}
@@ -64,7 +64,8 @@ func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
 	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }))
 }
 
-// workOfOpenStep exempts a task without a program, because each part is checked too.
+// workOfOpenStep returns the task of the command. A task without a program of its own needs no
+// allowance here, because each part is checked too.
 func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
 	if c.Task == nil {
 		return startedWork{}
@@ -74,10 +75,13 @@ func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
 
 func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
 
+// openStepWaits reports whether a full memory budget refuses the command. It does if the step is
+// new, and the open steps have used up their share of the memory.
 func (s *State) openStepWaits(c *record.OpenStep) bool {
 	return s.isNewStep(c) && s.exceedsShare(s.steps.Footprint())
 }
 
+// stepStillResumes reports whether later log entries will retry further failed tasks of the step.
 func (s *State) stepStillResumes(c *record.OpenStep) bool {
 	x := s.steps.Get(c.ID)
 	return x != nil && x.ResumeFrom != 0
@@ -109,7 +113,7 @@ func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.R
 	if x == nil || !endsTasks || !loops.SeesStep(t, x) {
 		return s.coversStep(t, c.ID)
 	}
-	switch ownsAllTasks := t.SeesJob(x.By) && !x.Shared; {
+	switch ownsAllTasks := t.SeesJob(x.By) && !x.Shared; { // Shared: it can have tasks of other tokens
 	case ownsAllTasks, !x.IsLoop() && s.coversLiveTasks(t, x):
 		return record.Result{Code: record.OK}
 	case !x.IsLoop():
@@ -129,6 +133,7 @@ func (s *State) coversSkip(t *record.Token, message *record.Task) record.Result 
 	return record.FirstRefusal(t.CoversTask(message), s.coversStep(t, message.Link().ID))
 }
 
+// stepStillEnds reports whether later log entries will remove further tasks of the step.
 func (s *State) stepStillEnds(c *record.ChangeStep) bool {
 	x := s.steps.Get(c.ID)
 	return x != nil && x.Ending
@@ -144,8 +149,8 @@ func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
 	return acceptedInPause
 }
 
-// receiveFilesRules is the spec of ReceiveFiles. A token that could not remove a loop must not
-// expose its files to FreeFiles either.
+// receiveFilesRules is the spec of ReceiveFiles. That command allows FreeFiles to remove the files
+// of a loop, so it needs a token that could remove the loop itself.
 var receiveFilesRules = rules[*record.ReceiveFiles]{
 	right:     mayRun[*record.ReceiveFiles],
 	covers:    func(s *State, t *record.Token, c *record.ReceiveFiles) record.Result { return s.coversStep(t, c.Loop) },

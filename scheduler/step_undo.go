@@ -41,10 +41,12 @@ func (s *State) changeStep(c *record.ChangeStep) record.Result {
 	case record.CutRound:
 		x.Stop()
 		x.OrderCut(s.Clock + cutGrace)
-	default:
+	default: // UndoStep or RemoveStep
+		// Ending makes advanceStep remove its tasks.
 		x.Ending, x.Undone = true, c.Change == record.UndoStep
 		x.Sealed, x.ResumeFrom = false, 0
 		s.steps.AbandonStoreInterval(x, s.Clock)
+		// Once more than failed parts has been taken back, the ID cannot run again.
 		x.TookBack = x.TookBack || x.IsLoop() || x.Live > 0 || len(loops.MembersToRestore(&s.namespaces, x)) > 0
 		if !x.IsLoop() {
 			x.UndoneBy = s.access.Actor
@@ -90,7 +92,7 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 	if c.Change != record.UndoStep {
 		return record.Result{Code: record.OK}
 	}
-	aside := s.deferredTasks.ReceiversAside()
+	aside := s.deferredTasks.ReceiversAside() // namespaces for which a message waits outside the queue
 	for i, name := range x.Group {
 		if r := s.undoAllowed(x, i, aside[name]); r.Code != record.OK {
 			return record.Refuse(r.Code, "%s: %s", name, r.Detail)
@@ -114,6 +116,7 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 		return record.Result{Code: record.OK}
 	}
 	if x.Trace.IsRestored && flags&loops.MemberReceipt != 0 && n.Exists() {
+		// The step was rebuilt from receipts, which have no earlier content.
 		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
 	}
 	isOtherWork := func(t *record.Task) bool { return s.steps.StepOf(t) != x }
@@ -127,13 +130,13 @@ func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.R
 		}
 	}
 	if flags&loops.MemberChanged == 0 || !n.Exists() {
-		return record.Result{Code: record.OK}
+		return record.Result{Code: record.OK} // nothing to restore
 	}
 	return loops.CanUndo(&s.namespaces, n, x, s.Level)
 }
 
-// removalsPerScan is large, because each scan sorts the keys that have changed since the last write
-// to disk.
+// removalsPerScan is the number of failed tasks that endTasksOf reads at once. It is large, because
+// each scan sorts the keys that have changed since the last write to disk.
 const removalsPerScan = 64 * failuresPerScan
 
 // endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
@@ -144,10 +147,14 @@ func (s *State) endTasksOf(x *loops.Step) {
 			s.cancelTasksOf(x)
 			continue
 		}
+		// While a step ends, ResumeFrom is the StepLink.Sent of the next failed task to remove.
 		failed := loops.FailedIDs(s.tasks, x, x.ResumeFrom, removalsPerScan)
 		for i, id := range failed {
-			mustYield := x.Live > 0 || !s.mayDo(record.Stepping) // the removal of a request gives the step its live reply
-			if i%failuresPerScan == 0 && mustYield {             // stored logs have their portions end only here
+			// The removal of a request can give the step a live reply.
+			mustYield := x.Live > 0 || !s.mayDo(record.Stepping)
+			// A portion ends only at a multiple of failuresPerScan, because stored logs must replay
+			// in the same portions.
+			if i%failuresPerScan == 0 && mustYield {
 				break
 			}
 			t := s.tasks.Find(id)
@@ -159,6 +166,7 @@ func (s *State) endTasksOf(x *loops.Step) {
 			continue
 		}
 		if !x.Undone && !s.retention.ForgetPartsWithFiles(x, &s.entry, s.memory.WorkBudget(), s.moment()) {
+			// A later entry removes the rest.
 			return
 		}
 		x.Ending, x.Failed, x.ResumeFrom = false, 0, 0
@@ -191,7 +199,8 @@ func (s *State) cancelTasksOf(x *loops.Step) {
 		}
 		s.entry.Spend(record.Stepping, t)
 		switch {
-		case t.State == record.Queued && x.UndoKeeps(t, s.tasks, s.Level): // the status shows a failure, but no cancellation
+		// The message fails, because the status would not show a cancellation.
+		case t.State == record.Queued && x.UndoKeeps(t, s.tasks, s.Level):
 			s.fail(t, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
 		case !t.State.Final():
 			s.cancelTask(t)
@@ -241,7 +250,8 @@ func (s *State) removeFailed(x *loops.Step, t *record.Task) {
 }
 
 // followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
-// goes with the namespace, and WasReset must not take that for the work of somebody else.
+// goes with the namespace. loops.WasReset takes a missing undo log for a reset by somebody else, so
+// it is asked now, for the last time.
 func (s *State) followOwnRemoval(t *record.Task) {
 	s.receipts.FollowOwnRemoval(t)
 	x := s.steps.StepOf(t)
@@ -259,12 +269,13 @@ func (s *State) followOwnRemoval(t *record.Task) {
 	x.Members[position] |= loops.MemberRemoved
 }
 
-// updateMarkers updates the markers of a namespace before a task changes it.
+// updateMarkers updates the markers that loops have left in a namespace, before a task changes it.
 func (s *State) updateMarkers(n *record.Namespace, t *record.Task, c *record.Delta) {
 	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.counters)
 }
 
-// planChange is Store.Plan, also for a task that undoes a step.
+// planChange returns the delta of a task that needs no worker. It is like namespaces.Store.Plan,
+// but also handles a Fork, and a Restore that undoes a step.
 func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, record.Result) {
 	d, id := &s.namespaces, t.UndoneStep(s.Level)
 	switch {
@@ -292,6 +303,7 @@ func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, r
 func planFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *loops.GroupGate) (record.Delta, record.Result) {
 	r := wire.NewReader(t.Body)
 	name := r.String()
+	// If the original belongs to a running loop, copy its content after the last whole round.
 	source := cmp.Or(d.ReaderView([]string{name}, gate.Exposes), d)
 	from := source.Get(name)
 	switch {

@@ -34,8 +34,11 @@ import (
 // the task, so a repeated submission finds its task and gets the code Duplicate.
 func (s *State) submit(c *record.Submit, by string) record.Result {
 	if c.Kind == record.Commit && s.tasks.Continues(c, by, s.Level) {
+		// It renews or completes a reservation.
 		return s.continueReservation(s.tasks.Live(c.ID), c.Body)
 	}
+	// existing is the task that answers the submission. replaced is a record with the same ID that
+	// a new task can replace. Both can be nil.
 	existing, replaced := s.retention.FindForClient(c, s.Level)
 	answer, existing, isAnswered := s.receipts.AnswerTask(c, existing, s.Token(by), s.moment())
 	if isAnswered {
@@ -46,6 +49,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 			return loops.TakenByStep(t)
 		}
 		if c.Job != t.Job && s.retention.HoldOf(t, s.Level) == record.Refusing {
+			// A removed failure that its job still needs.
 			return keptByJob(t)
 		}
 		s.blobs.DropRepeatedInput(t, c)
@@ -54,7 +58,7 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 	if s.steps.HasOpenLoop(c.ID) {
 		return takenByLoop(c.ID)
 	}
-	s.makeWayFor(c)
+	s.makeWayFor(c) // ends or starts the tasks whose pending changes concern c
 	if s.comesTooEarly(c) {
 		return record.Refuse(record.NotFound, "the task must follow another one, which does not exist")
 	}
@@ -71,7 +75,9 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 		return r
 	}
 	c = s.withProgram(c, nil)
-	isOfStage := s.pipelines.IsOpenStage(c.Job) // its fingerprint counts when it has its products
+	// The task of a pipeline's stage can reuse a result only when it has the results of the earlier
+	// jobs.
+	isOfStage := s.pipelines.IsOpenStage(c.Job)
 	if c.Options.FingerprintOrNil() != nil && c.FingerprintAllowed(s.Level).Code == record.OK {
 		c = c.WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level)
 		if earlier := s.reusableFor(c); earlier != nil && !isOfStage {
@@ -116,9 +122,10 @@ func (s *State) comesTooEarly(c *record.Submit) bool {
 	return u == nil || s.UniqueHolder(u.Key) == ""
 }
 
-// withProgram returns a submission with all that follows from its program. A program that parent
-// submits inherits the attachments of parent that its job lacks too. A program for only one
-// architecture needs that one. A call of a deployed method has no program. parent can be nil.
+// withProgram returns a submission with all that follows from its program. If the task parent
+// submits a program, that program inherits the attachments of parent, as far as it does not get
+// them from their common job. A program for only one architecture needs a worker with that
+// architecture. A call of a deployed method loses its own program. parent can be nil.
 func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
 	if s.deployments.For(c) != nil {
 		return s.deployments.WithoutCode(c)
@@ -332,7 +339,7 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		t.Parent, t.Depth = parent.ID, c.DepthOf(parent, s.moment())
 	}
 	setTimes(t, s.tasks, s.moment())
-	t.RecordSource(c, parent, s.moment())
+	t.RecordSource(c, parent, s.moment()) // why the task exists, and whether a client waits
 	if parent != nil {
 		s.access.InheritOutsiders(t, parent, s.Level)
 		t.RecordSentFrom(parent, s.Level)
@@ -341,12 +348,13 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 	}
 	t.MarkUnrelatedID(parent, s.Level)
 	t.MarkLateStart(s.Clock)
-	s.access.MarkCaller(t)
+	s.access.MarkCaller(t) // what the caller of a deployed method may do
 	s.linkToStep(t, c, parent)
 	if c.Naming != (record.Naming{}) && parent == nil {
 		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: c.Naming})
 	}
 	if s.steps.StepOf(t).ContinuesFailure(t) {
+		// It may replace a task that has failed in a lost store interval.
 		t.Attempt = max(t.Attempt, 1)
 	}
 	if parent != nil {
@@ -365,8 +373,8 @@ func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *re
 		if parent != nil {
 			j.Spawned++
 		}
-		if j.CutsOff(t) {
-			s.beginSweep(j, s.Order+1)
+		if j.CutsOff(t) { // the job has stopped before these inputs
+			s.beginSweep(j, s.Order+1) // s.Order+1 is the Order that the task is about to get
 		}
 		s.jobs.Touch(j)
 	}
@@ -389,7 +397,7 @@ func setTimes(t *record.Task, tasks active.Tasks, at record.Moment) {
 		if start > at.Now && start > t.NotBefore {
 			t.NotBefore = start
 			if at.Level >= since.Calendar {
-				o.At = start
+				o.At = start // kept, so that a correction of the calendar can move it
 			}
 		}
 	}
@@ -410,6 +418,7 @@ func (s *State) addTask(t *record.Task) {
 
 // setBody stores a copy of the body of a task. A task that is new must become live next.
 func (s *State) setBody(t *record.Task, body []byte) {
+	// s.Order+1 is the Order that makeLive gives a new task.
 	x := record.SeparateBody{Number: s.Order + 1, Size: uint64(len(body)), Rec: s.rec}
 	isNew := t.Order == 0
 	switch {
@@ -444,8 +453,8 @@ func (s *State) makeLive(t *record.Task) {
 	switch {
 	case s.isOverdue(t):
 		s.failAtDeadline(t)
-	case s.awaitsEarlier(t):
-	case !s.mustWait(t):
+	case s.awaitsEarlier(t): // a task of a pipeline has ended, or waits for earlier jobs
+	case !s.mustWait(t): // for the tasks on which it depends
 		s.enqueueWhenDue(t)
 	}
 }
@@ -459,6 +468,7 @@ func (s *State) joinPlacement(t *record.Task) {
 	d := s.jobs.LimitsOf(t, s.Level)
 	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
 	d.Pool = t.DeployedPool()
+	// The side tells whether a client waits for a deployed call. It is 0 for other tasks.
 	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
 		d.Turns = loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level)
 	}
@@ -486,9 +496,10 @@ func (s *State) delay(t *record.Task) {
 	}
 }
 
-// arrive queues a task that enters its namespace queues for the first time, or makes it a deferred
-// task. A fold task follows only a store and other fold tasks, because divideFold puts them into
-// their order.
+// arrive queues a task that enters its namespace queues for the first time. If the task would pass
+// a buffered message, a round or a store, it becomes a deferred task instead, and waits outside
+// these queues. A fold task follows only a store and other fold tasks, because divideFold puts them
+// into their order.
 func (s *State) arrive(t *record.Task) {
 	place := s.steps.PlaceOf(t)
 	follows := s.deferredTasks.HasFoldFor(t)

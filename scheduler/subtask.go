@@ -24,8 +24,8 @@ import (
 // the limits.
 type batch struct {
 	s                *State
-	maxBytes         int // of the submissions of one report
-	live, namespaces int
+	maxBytes         int                       // of the submissions of one report
+	live, namespaces int                       // numbers in the farm, including the new ones
 	uniques          int                       // number of unique keys that tasks hold
 	queued           map[string]int            // number of new tasks by namespace
 	taken            map[string]*record.Submit // new tasks by ID
@@ -62,6 +62,7 @@ func (s *State) submitsAllowed(t *record.Task, submits []*record.Submit) (take [
 // admit is submitsAllowed for a batch that can have the submissions of other reports too.
 func (b *batch) admit(t *record.Task, submits []*record.Submit) (take []*record.Submit, r record.Result) {
 	s := b.s
+	// confined has the patterns of the workers' tokens, which limit the subtasks.
 	confined := s.access.ConfinementBelow(t, s.Level)
 	if r := record.FirstRefusal(t.DepthAllowed(submits, s.moment()), confined.Allowed()); r.Code != record.OK {
 		return nil, r
@@ -73,7 +74,8 @@ func (b *batch) admit(t *record.Task, submits []*record.Submit) (take []*record.
 			return nil, record.Refuse(record.Limit, "the tasks that the task submits have %d bytes, the limit is %d", size, b.maxBytes)
 		}
 		r := record.Result{Code: record.OK}
-		if t.Options.WorkKind().Name != kinds.Program { // a program brings its code without being asked
+		// A program always passes on its code, so that is no reason for a refusal.
+		if t.Options.WorkKind().Name != kinds.Program {
 			r = s.deployments.OwnCodeAllowed(c)
 		}
 		c = s.withProgram(b.resolveAfter(c), t)
@@ -91,7 +93,8 @@ func (b *batch) admit(t *record.Task, submits []*record.Submit) (take []*record.
 		case record.Duplicate:
 			b.duplicates[c.ID] = r.Detail
 		case record.Missing:
-			if c.Options.AttachedOrNil().AreArguments(c.Options.WorkKind(), s.Level) || c.HasMethodArguments(s.Level) { // the worker can send only those again
+			// The worker can upload missing arguments and report again, but not a program or files.
+			if c.Options.AttachedOrNil().AreArguments(c.Options.WorkKind(), s.Level) || c.HasMethodArguments(s.Level) {
 				return nil, r
 			}
 			return nil, record.Refuse(record.Conflict, "%s: the farm no longer has its program or its files: %s", nameSubmission(i, c), r.Detail)
@@ -131,9 +134,10 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 	if r := s.staysConfined(t, c); r.Code != record.OK {
 		return r
 	}
+	// A derived ID has a '/', and so is not valid for a client.
 	holder, isChosen := s.Task(c.ID), record.ValidID(c.ID, s.Level)
 	hold := s.retention.HoldOf(holder, s.Level)
-	if isChosen && hold == record.Yielding {
+	if isChosen && hold == record.Yielding { // the new task replaces that record
 		holder = nil
 	}
 	switch there := holder != nil; {
@@ -141,7 +145,7 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 		return record.Refuse(record.Invalid, "a task can submit cells and calls only")
 	case b.has(c.ID) && !isChosen:
 		return record.Refuse(record.Invalid, "the id %s is derived twice", c.ID)
-	case isChosen && hold == record.Refusing:
+	case isChosen && hold == record.Refusing: // a removed failure that its job still needs
 		return keptByJob(holder)
 	case (there || b.has(c.ID)) && isChosen:
 		return sameWork(&s.deployments, c, holder, b, s.Level)
@@ -157,11 +161,12 @@ func (b *batch) childAllowed(t *record.Task, c *record.Submit) record.Result {
 		return r
 	case b.owners[u.Key] != "":
 		r = record.Result{Code: record.Duplicate, Detail: b.owners[u.Key]}
-	case s.passesKey(t, c):
+	case s.passesKey(t, c): // t gives its own key to the subtask
 		b.uniques-- // the key is counted already
 	default:
 		r = s.uniqueAllowed(u)
 	}
+	// Only the levels from RecordedDrops until PassedKeys refuse a key that another handler holds.
 	if r.Code != record.Duplicate || s.Level < since.RecordedDrops || s.Level >= since.PassedKeys {
 		return r
 	}
@@ -220,7 +225,7 @@ func (b *batch) add(c *record.Submit) record.Result {
 	b.queued[c.Namespace]++
 	n := b.s.namespaces.Get(c.Namespace)
 	if n == nil {
-		if b.queued[c.Namespace] == 1 {
+		if b.queued[c.Namespace] == 1 { // its first task creates the namespace
 			b.namespaces++
 		}
 		if b.namespaces > record.NamespaceLimit(b.s.Level) {
@@ -277,6 +282,7 @@ func (b *batch) addOptions(c *record.Submit) record.Result {
 // has reports whether the batch contains a task. b can be nil.
 func (b *batch) has(id string) bool { return b != nil && b.taken[id] != nil }
 
+// waitingFor returns the number of tasks in the batch that depend on a task. b can be nil.
 func (b *batch) waitingFor(id string) int {
 	if b == nil {
 		return 0
@@ -302,6 +308,7 @@ func (s *State) SubtaskBase(t *record.Task) string {
 	}
 	taken := s.live.HasDescendants(t.ID)
 	if !taken {
+		// Look for finished descendants. The task's own fold task does not count.
 		s.rec.Scan("t/"+t.ID+"/", "", func(key string, _ []byte) bool {
 			taken = key != "t/"+record.FoldID(t.ID)
 			return !taken
@@ -313,9 +320,9 @@ func (s *State) SubtaskBase(t *record.Task) string {
 	return fmt.Sprintf("%s/r%d", t.ID, t.Order)
 }
 
-// MessagesFrom returns the number of live messages with an origin, and at most limit failed or
-// cancelled ones. expired is true if a further message has failed, and the farm has since removed
-// it.
+// MessagesFrom returns the number of live messages with an origin, the client's task that has
+// caused them. It also returns at most limit failed or cancelled ones. expired is true if a further
+// message has failed, and the farm has since removed it.
 func (s *State) MessagesFrom(origin string, limit int) (live int, failed []*record.Task, expired bool) {
 	sender := s.Task(origin)
 	failed = s.tasks.FailedMessages(record.FailuresFrom(origin), limit, func(t *record.Task) bool {
@@ -343,6 +350,7 @@ func (s *State) MessagesTo(namespace string, limit int) (due bool, failed []*rec
 	for _, list := range [][]*record.Task{n.Tasks, s.deferredTasks.In(namespace)} {
 		due = due || slices.ContainsFunc(list[:min(len(list), examinedTasks)], isMessage)
 	}
+	// The predicate leaves out the failures from an earlier namespace with this name.
 	return due, s.tasks.FailedMessages(record.FailuresIn(namespace), limit, func(t *record.Task) bool { return t.Finished <= n.Created })
 }
 

@@ -11,9 +11,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// A method submits a request together with its reply: a message to its own namespace that depends
-// on the request. So the limits count the reply from the start, and the end of the request cannot
-// fail. Deployments and removals see it like any waiting message.
+// A method submits a request together with its reply: a message to the method's own namespace that
+// depends on the request. So the limits count the reply from the start, and cannot refuse it when
+// the request ends. Deployments and removals see it like any waiting message. A request is parked
+// if it has failed, and awaits a retry or a removal.
 //
 //	the request                             its reply                      a retry of the request
 //	succeeds                                gets the result
@@ -35,8 +36,8 @@ func (s *State) markReplied(t *record.Task) {
 		return
 	}
 	t.Options.Binding.Replied = true
-	// Only now does the reply become a message of a step. That step would otherwise wait for a
-	// delay, or for a repair.
+	// Only now does the reply become a message of the request's step. If it did so earlier, that
+	// step would have to wait for a delay of the request, or for its repair.
 	if reply != nil && reply.Origin() == "" {
 		reply.Options.Origin = t.Origin()
 		s.live.CountMessage(reply, 1)
@@ -62,8 +63,8 @@ func neededByReply(t *record.Task) record.Result {
 // Owes reports whether a task is a cancelled reply for which its object still waits.
 func (s *State) Owes(t *record.Task) bool { return t.IsOwed() && s.retention.Bindings().Holds(t) }
 
-// cancelReplaced cancels the timers that a running method has replaced. No worker has them, because
-// none gets a named timer in advance.
+// cancelReplaced cancels the named timers that the running method by has replaced. No worker has
+// these timers, because none gets a named timer in advance.
 func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 	for _, id := range replaced {
 		if timer := s.tasks.Live(id); timer != nil {
@@ -74,17 +75,19 @@ func (s *State) cancelReplaced(by *record.Task, replaced []string) {
 }
 
 // A request is open until its reply has succeeded. The fields of its sender usually record that it
-// waits, as in State == "charging", but the reply is no item. A copy of these fields would wait for
-// ever. So each task that separates the fields from the replies names the requests in its remark.
+// waits, as in State == "charging". But the reply is a task, and no item of the namespace, so a
+// copy of these fields would wait for ever. Each task that separates the fields from the replies,
+// such as a fork, therefore names the requests in its remark, a text for people.
 
 // OpenRequests returns the number of requests whose replies a namespace still wants, and the titles
 // of the first ones. It names a request only if isVisible accepts its reply.
 func (s *State) OpenRequests(namespace string, isVisible func(reply *record.Task) bool) (count int, titles []string) {
 	var first []string
+	// This prefix selects the bindings of all replies.
 	s.rec.Scan(record.BindingKey(namespace, record.ReplyName("")), "", func(_ string, b []byte) bool {
 		count++
-		if count <= kinds.NamedTimers {
-			first = append(first, string(b[1:]))
+		if count <= kinds.NamedTimers { // the number that a remark names
+			first = append(first, string(b[1:])) // the ID of the reply, without the format byte
 		}
 		return true
 	})
@@ -135,13 +138,14 @@ func (s *State) remarkOnUndoneReplies(t *record.Task) {
 	if s.Level < since.ReportedRequests {
 		return
 	}
+	// restored is the target version. inDoubt means that an undone reply may go unnamed.
 	restored, inDoubt := wire.NewReader(t.Body).Uint(), false
 	n := s.namespaces.Get(t.Namespace)
 	if id := t.UndoneStep(s.Level); id != "" {
 		l := s.namespaces.UndoLogOf(n)
 		restored = l.Steps[loops.EntryToUndo(l, s.steps.Find(id))].Base
 	}
-	if n.Version-restored > record.HistoryVersions {
+	if n.Version-restored > record.HistoryVersions { // the history does not reach back that far
 		restored, inDoubt = n.Version-record.HistoryVersions, true
 	}
 	for v := n.Version; v > restored; v-- {

@@ -13,7 +13,7 @@ import (
 func (s *State) cancel(c *record.Cancel) record.Result {
 	t := s.tasks.Live(c.ID)
 	if t == nil {
-		if s.rec.Get("t/"+c.ID) != nil {
+		if s.rec.Get("t/"+c.ID) != nil { // "t/" has the finished tasks
 			return s.cancelFinished(c.ID)
 		}
 		return record.Refuse(record.NotFound, "there is no task %s", c.ID)
@@ -25,7 +25,7 @@ func (s *State) cancel(c *record.Cancel) record.Result {
 // cancelTask cancels a queued task at once. A running task is only asked to stop, and its attempt
 // can still succeed or fail.
 func (s *State) cancelTask(t *record.Task) {
-	s.revokeSecond(t, "")
+	s.revokeSecond(t, "")                                              // its second attempt, if it has one
 	if t.State == record.Running && s.workers.Get(t.Worker).Silent() { // the worker would not answer
 		s.revokeWithSuccessors(t)
 	}
@@ -54,6 +54,7 @@ func (s *State) endIfCancelling(t *record.Task) bool {
 func (s *State) detach(c *record.Detach) record.Result {
 	t := s.tasks.Live(c.ID)
 	if s.Level < since.FinalAnswers || t == nil || t.Source() != source.Call {
+		// Only a live call of a deployed method has such a mark.
 		return record.Result{Code: record.Duplicate}
 	}
 	t.Options.Caller |= record.CallerDetached
@@ -82,7 +83,7 @@ func (s *State) removeTask(c *record.RemoveTask) record.Result {
 		return record.Refuse(record.Conflict, "task %s is %s: only failed and cancelled tasks can be dropped", c.ID, t.State)
 	case s.retention.KeptForReply(t):
 		return neededByReply(t)
-	case t.StallsLoop() && !s.retention.IsReplyToRemoved(t):
+	case t.StallsLoop() && !s.retention.IsReplyToRemoved(t): // its loop waits for its repair
 		return s.steps.NeededByLoop(t, s.Level)
 	case s.awaitsFold(t):
 		return record.Refuse(record.Conflict, "job %s has not folded the results of task %s yet", t.Job, c.ID)
@@ -92,13 +93,13 @@ func (s *State) removeTask(c *record.RemoveTask) record.Result {
 
 // removeFinished removes a finished task that has passed the checks.
 func (s *State) removeFinished(t *record.Task) record.Result {
-	if s.jobs.NeedsRecordOf(t, s.Level) {
+	if s.jobs.NeedsRecordOf(t, s.Level) { // the job keeps the record, but lists no longer show it
 		s.retention.DismissFailure(t)
 		return record.Result{Code: record.OK, Order: t.Order}
 	}
 	s.steps.UncountFailure(t, s.Clock)
 	s.retention.ForgetFinished(t, s.moment())
-	if t.Source() == source.Request { // its reply has waited for a repair
+	if t.Source() == source.Request { // its reply has waited for a repair, and now gets an error
 		s.dependencies.End(t)
 	}
 	return record.Result{Code: record.OK, Order: t.Order}

@@ -22,6 +22,7 @@ func (s *State) afterAllowed(id string, o *record.Timing, b *batch) record.Resul
 		switch {
 		case x == id:
 			return record.Refuse(record.Invalid, "task %s would wait for itself: a cycle", id)
+		// The records "t/" have the finished tasks.
 		case s.tasks.Live(x) == nil && s.rec.Get("t/"+x) == nil && !b.has(x):
 			return record.Refuse(record.NotFound, "there is no task %s to wait for", x)
 		case len(s.dependencies.WaitingFor(x))+b.waitingFor(x) >= record.MaxDependents:
@@ -73,7 +74,7 @@ func (s *State) mustWait(t *record.Task) bool {
 		return false
 	case record.ConditionOpen:
 		s.startWaiting(t)
-	default:
+	default: // the condition has failed
 		s.fail(t, source.Dependency, o.FailureReason())
 	}
 	return true
@@ -95,11 +96,12 @@ func (s *State) updateDependents(end active.PendingEvent) {
 	}
 	list, more := s.dependencies.Take(end)
 	if more {
-		s.pending.Ended.Push(end)
+		s.pending.Ended.Push(end) // the rest follows later
 	}
 	for _, t := range list {
 		s.entry.Spend(record.Informing, t)
 		if t.Source() == source.Reply && !s.tasks.HasOutcomeFor(t) {
+			// Its request has failed, and may still be repaired.
 			s.dependencies.WaitAgain(t)
 			continue
 		}
@@ -111,12 +113,12 @@ func (s *State) updateDependents(end active.PendingEvent) {
 		switch o.Evaluate() {
 		case record.ConditionHolds:
 			s.stopWaiting(t)
-			s.renew(t) // it is queued behind all others
-			if !s.awaitsEarlier(t) {
+			s.renew(t)               // it is queued behind all others
+			if !s.awaitsEarlier(t) { // a task of a pipeline looks at its earlier jobs again
 				s.enqueueWhenDue(t)
 			}
 		case record.ConditionFailed:
-			if !s.endIfDoomed(t) {
+			if !s.endIfDoomed(t) { // a pending cancellation or deadline comes first
 				s.fail(t, source.Dependency, o.FailureReason())
 			}
 		}

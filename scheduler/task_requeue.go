@@ -22,7 +22,7 @@ func (s *State) requeueWithSuccessors(t *record.Task) {
 	if t.State != record.Running {
 		return
 	}
-	if t.Home() == "" {
+	if t.Home() == "" { // no home worker has later tasks of its namespace
 		s.requeue(t)
 		if t.InBackoff(s.due()) {
 			s.delay(t)
@@ -111,13 +111,13 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 	if w == nil || w.Incarnation != c.Incarnation {
 		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
 	}
-	if !c.LacksNamespace {
+	if !c.LacksNamespace { // the worker had no free slot
 		s.stopAheadAfter(w, c.Attempts)
 	}
 	for _, a := range c.Attempts {
 		switch t := s.tasks.AttemptOn(w, a); {
-		case t == nil:
-		case s.hasCompetitor(t):
+		case t == nil: // the attempt is no longer current
+		case s.hasCompetitor(t): // the task has a second attempt, which goes on
 			s.endOneOfTwo(s.tasks.Live(t.ID), a.Number, record.Revoked, "")
 		default:
 			s.revokeFollowers(t)
@@ -136,7 +136,7 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 
 // An attempt that a stopping worker has cut short shows that its task needs more time than the
 // attempt had. From the level ThriftyAllocations on, the task remembers that time, and prefers the
-// workers that have more left.
+// workers that have more left. An allocation is a worker that farm has started through Slurm.
 //
 // A task that an allocation has returned also insists on such a worker, because its wait causes a
 // new allocation. The task may still finish in less time, if it keeps a restart file. So the need
@@ -149,6 +149,8 @@ func (s *State) offerWholeLifetime(w *record.Worker) {
 		return
 	}
 	left := w.Offer.Ends - s.Clock - placement.EndMargin
+	// Offer the seconds that are left, without the time for which the worker counts as new, but at
+	// least three quarters of them.
 	offered := uint32(min(max((left-min(left/4, record.FreshTime))/record.Second, 1), record.MaxAhead/record.Second))
 	for t := range s.live.All() {
 		if t.State != record.Queued {
@@ -162,7 +164,7 @@ func (s *State) offerWholeLifetime(w *record.Worker) {
 	}
 }
 
-// snooze queues a running private task again after a wait in nanoseconds.
+// snooze queues a running task without a namespace again, after a wait in nanoseconds.
 func (s *State) snooze(t *record.Task, wait int64) {
 	if s.endIfCancelling(t) {
 		return
@@ -219,6 +221,7 @@ func (s *State) pauseForAnotherMachine(t *record.Task) int64 {
 		inAllocations = true
 	}
 	if j := s.jobs.TalliedJob(t, s.Level); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
+		// No input of the job has a result yet.
 		return machinePause
 	}
 	return 0
@@ -241,7 +244,7 @@ func (s *State) delayNamespace(n *record.Namespace) bool {
 func (s *State) endBackoff(t *record.Task) {
 	delayed := t.IsDelayed()
 	s.delayed.Remove(t)
-	t.NotBefore = s.due()
+	t.NotBefore = s.due() // due is the time up to which delays have ended
 	s.touch(t)
 	if delayed {
 		s.endDelay(t)

@@ -35,13 +35,14 @@ func (s *State) retry(c *record.Retry) record.Result {
 	case t.State == record.Succeeded:
 		return record.Refuse(record.Conflict, "task %s succeeded: only failed and cancelled tasks can be retried", c.ID)
 	}
+	// This refusal applies only if a filter has selected the task.
 	if r := s.selectionAllowsRetry(t); c.Selected && r.Code != record.OK {
 		return r
 	}
 	if r := s.retryAllowed(t); r.Code != record.OK {
 		return r
 	}
-	if s.steps.IsSpoilt(t) {
+	if s.steps.IsSpoilt(t) { // it has failed in a lost store interval, so its loop repeats the round
 		s.retention.ForgetSpoilt(t, s.moment())
 		return record.Result{Code: record.OK, Order: t.Order}
 	}
@@ -64,7 +65,9 @@ func (s *State) selectionAllowsRetry(t *record.Task) record.Result {
 	case t.AnswerIsFinal():
 		final := record.Refuse(record.Conflict, "the answer to the caller of task %[1]s is final"+byID, t.ID)
 		return record.FirstRefusal(s.retention.BindingAllowsRetry(t), final)
-	case !t.Source().Bound() && s.namespaces.OutlastsObject(t): // BindingAllowsRetry refuses a bound task, even by its ID
+	// BindingAllowsRetry refuses a named timer or a reply in that case, even if the retry names its
+	// ID.
+	case !t.Source().Bound() && s.namespaces.OutlastsObject(t):
 		return record.Refuse(record.Conflict, "namespace %[2]s was removed after it had sent task %[1]s to itself"+byID, t.ID, t.Namespace)
 	}
 	return record.Result{Code: record.OK}
@@ -96,11 +99,11 @@ func (s *State) retryAllowed(t *record.Task) record.Result {
 	}
 	if t.Job != "" {
 		switch j := s.Job(t.Job); {
-		case j == nil || j.Created > t.Submitted: // another job with the same ID
+		case j == nil || j.Created > t.Submitted: // gone, or another job with the same ID
 			return record.Refuse(record.Conflict, "job %s of the task is no longer kept", t.Job)
 		case j.Cancelled:
 			return record.Refuse(record.Conflict, `job %s of the task was cancelled: "farm job retry %[1]s" continues it`, t.Job)
-		case j.Stop.Reached && !j.Resuming:
+		case j.Stop.Reached && !j.Resuming: // the job has reached its limit of failed inputs
 			return active.StillStopping(j)
 		case j.Finished != 0 && s.jobs.CountOpen() >= record.MaxJobs:
 			return record.Crowded("%d jobs are open, which is the limit", s.jobs.CountOpen())
@@ -130,14 +133,15 @@ func (s *State) retryAllowed(t *record.Task) record.Result {
 // uniqueKeyAvailable checks whether a retried task can have its unique key again.
 func (s *State) uniqueKeyAvailable(t *record.Task) record.Result {
 	u := t.Options.UniqueOrNil()
-	if u == nil || u.While == record.WhilePeriod {
+	if u == nil || u.While == record.WhilePeriod { // a key for a period is not taken again
 		return record.Result{Code: record.OK}
 	}
 	r := s.uniqueAllowed(u)
 	switch {
 	case r.Code != record.Duplicate:
 		return r
-	case s.UniqueHolder(u.Key) == t.ID && s.Level >= since.PassedKeys: // for the rest of an ancestor's period
+	case s.UniqueHolder(u.Key) == t.ID && s.Level >= since.PassedKeys:
+		// t still holds it, for the rest of an ancestor's period.
 		return record.Result{Code: record.OK}
 	}
 	return record.Refuse(record.Conflict, "task %s has the unique key of task %s", r.Detail, t.ID)
@@ -149,17 +153,17 @@ func (s *State) revive(t *record.Task, retryID string) {
 	s.steps.RejoinStep(t, s.Clock)
 	s.reopenJobOf(t)
 	s.adoptIfOrphaned(t)
-	t.LeaveRecord()
+	t.LeaveRecord() // copies its bytes out of the record
 	t.KeepOutcome(t.Outcome, s.Level)
-	t.InheritFailedAttempt(t, s.Level)
-	s.access.RecordStarter(t, s.Level)
+	t.InheritFailedAttempt(t, s.Level) // prefers another worker than the last one
+	s.access.RecordStarter(t, s.Level) // whether another token has started the retry
 	s.access.WidenConfinement(t, s.Clock)
 	t.Failures, t.Losses, t.Cancelling, t.Outcome, t.Finished = 0, 0, false, nil, 0
 	t.NotBefore = t.StartOfRetry(s.moment())
 	t.LargeResult, t.Handling = nil, record.Unhandled
 	if t.Options != nil {
 		t.Options.CutShort, t.Options.Needed = record.CutShort{}, 0
-		s.blobs.Files.Release(t.Options.Files, 0)
+		s.blobs.Files.Release(t.Options.Files, 0) // 0: its output files go at once
 		t.Options.Files = nil
 	}
 	t.RenewDeadline(s.moment())
@@ -208,7 +212,7 @@ func (s *State) reopenJobOf(t *record.Task) {
 func (s *State) Cautions(t *record.Task, now int64) (codes []string, refusal string) {
 	now = max(now, s.Clock)
 	refusal = s.refusalOfRetry(t)
-	followed := record.LaterEventList{Rec: s.rec}.Of(t)
+	followed := record.LaterEventList{Rec: s.rec}.Of(t) // the events since its failure
 	add := func(code string, applies bool) {
 		if applies {
 			codes = append(codes, code)

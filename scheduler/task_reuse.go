@@ -25,9 +25,11 @@ func (s *State) reusableFor(c *record.Submit) *record.Task {
 	}
 	ids := active.NewReusableTasks(s.rec).List(f.Key())
 	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.FindOpen(c.Job)) {
+		// No two inputs of a job may get their result from the same run.
 		return nil
 	}
 	for _, id := range slices.Backward(ids) {
+		// An outdated repeat has copied an input that has run again since.
 		if t := s.Task(id); t.Satisfies(f, s.Level) && !s.tasks.IsOutdatedRepeat(t) {
 			return t
 		}
@@ -47,7 +49,9 @@ func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, 
 	t := s.createTask(&x, nil, by)
 	byDefault := s.Level >= since.DefaultFiles && !c.Options.Fingerprint.KeepsFiles
 	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
-	t.Options.Attached, t.Options.Released = c.Options.Attached, c.Options.Attached != nil // for a repeated client call
+	// The task records all its attachments, so that a repeated client call can be compared, but
+	// holds none.
+	t.Options.Attached, t.Options.Released = c.Options.Attached, c.Options.Attached != nil
 	s.blobs.DropRepeatedInput(t, c)
 	s.jobs.PassResult(earlier, t, s.Level)
 	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
@@ -55,7 +59,8 @@ func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, 
 }
 
 // WouldReuse returns the finished task whose result a submission with the given token would get
-// now, or nil. For a stage that is not known yet.
+// now, or nil. It returns nil for the stage of a pipeline, whose fingerprint depends on results
+// that may not exist yet.
 func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
 	if c.Options.FingerprintOrNil() == nil || s.pipelines.IsOpenStage(c.Job) {
 		return nil
@@ -73,6 +78,7 @@ func (s *State) Superseded(t *record.Task) bool {
 	if slices.Contains(ids, t.ID) {
 		return false
 	}
+	// A listed task that has its result from the same run has only taken the place of t.
 	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != cmp.Or(t.ReusedFrom(), t.ID)
 }
 
@@ -107,7 +113,7 @@ func (s *State) recordDuplicates(t *record.Task, submits, children []*record.Sub
 		}
 		t.EnsureOptions().AddDuplicate(c.ID, owner)
 		switch {
-		case s.Level < since.PassedKeys:
+		case s.Level < since.PassedKeys: // these levels add no cause
 		case s.heldByOtherHandler(c, sibling):
 			t.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", c.ID, owner))
 		case owner == t.ID:

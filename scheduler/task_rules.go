@@ -9,7 +9,7 @@ import (
 // the columns.
 
 var submitRules = rules[*record.Submit]{
-	right:     mayRun[*record.Submit], // see permitsCall for the role call
+	right:     mayRun[*record.Submit], // permitsCall checks a token with the role "call" instead
 	covers:    (*State).coversSubmit,
 	starts:    (*State).workOfSubmit,
 	lends:     no,
@@ -26,7 +26,8 @@ func (s *State) workOfSubmit(c *record.Submit) startedWork {
 	return startedWork{options: c.Options, exempt: s.deployments.StartsNoOwnCode(c, s.Level)}
 }
 
-// submitAdds accepts a repeated client call, because the answer adds nothing.
+// submitAdds reports whether a submission adds a task or data, which full disks forbid. A repeated
+// client call does not, because it only gets an answer.
 func (s *State) submitAdds(c *record.Submit) bool {
 	if c.Kind == record.Commit && !commitGrows(c.Body, s.Level) {
 		return false
@@ -34,9 +35,11 @@ func (s *State) submitAdds(c *record.Submit) bool {
 	return !s.retention.IsRepetition(c, s.Level) && s.namespaces.Grows(c)
 }
 
+// submitWaits reports whether a full memory budget refuses a submission.
 func (s *State) submitWaits(c *record.Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
 
-// submitInPause accepts a repeated client call, because the answer adds nothing.
+// submitInPause tells what a paused farm does with a submission. It accepts a Drop, and a repeated
+// client call, which adds nothing.
 func (s *State) submitInPause(c *record.Submit) pauseRule {
 	switch {
 	case c.Kind == record.Drop:
@@ -75,11 +78,13 @@ func (s *State) workOfRetry(c *record.Retry) startedWork {
 	return startedWork{options: t.Options, owner: t.By, exempt: s.deployments.RunsNoOwnCode(t.Namespace, t.Job, t.Options, s.Level)}
 }
 
+// retryAdds reports whether a Retry would make a finished task live again.
 func (s *State) retryAdds(c *record.Retry) bool {
 	t := s.Task(c.ID)
 	return t != nil && t.State.Final() && t.State != record.Succeeded
 }
 
+// retryWaits reports whether a full memory budget refuses a Retry.
 func (s *State) retryWaits(c *record.Retry) bool { return s.retryAdds(c) && s.retryAddsToBacklog(c.ID) }
 
 // taskCommand is a command that changes one existing task, and starts nothing.
@@ -156,6 +161,7 @@ func (s *State) auditSetQueue(c *record.SetQueue) {
 	s.access.Audit(s.moment(), access.UserEvents, "queue.set", c.Name, c.Describe())
 }
 
+// reviewQueue lets the transactions of a queue react to its new limits.
 func (s *State) reviewQueue(c *record.SetQueue) {
 	s.reviewClaims(func(t *record.Task) bool { return t.Options.QueueName() == c.Name })
 }

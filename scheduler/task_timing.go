@@ -15,9 +15,13 @@ import (
 
 // startDelayed queues the delayed tasks whose time has come, or a portion of them.
 func (s *State) startDelayed() {
-	if s.pending.Redating.By != 0 { // the heap has times of two calendars
+	// A correction of the calendar has reached only some tasks, so the heap has times of two
+	// calendars.
+	if s.pending.Redating.By != 0 {
 		return
 	}
+	// Lag is the time by which the starts are behind the clock. It is not needed if all due tasks
+	// fit into the work budget.
 	if limit := int(s.memory.WorkBudget()); s.Level < since.WorkBudgets || s.delayed.DueBytes(s.Clock, limit) <= limit {
 		s.pending.Lag = 0
 	}
@@ -26,8 +30,9 @@ func (s *State) startDelayed() {
 			if !s.mayDo(record.Starting) {
 				return
 			}
-			// Other tasks can have the same time. One nanosecond tells the records of the started
-			// ones from theirs.
+			// Other tasks can have the same time, and may not start in this entry. So move this
+			// task one nanosecond earlier, and let due() end there. Its record then counts as
+			// started, and theirs do not.
 			t.NotBefore--
 			s.pending.Lag = s.Clock - t.NotBefore
 			s.touch(t)
@@ -48,7 +53,7 @@ func (s *State) due() int64 { return s.Clock - s.pending.Lag }
 // endDelay queues a delayed task whose time has come.
 func (s *State) endDelay(t *record.Task) {
 	s.delayed.Remove(t)
-	if t.Blocked() {
+	if t.Blocked() { // a blocked task whose wait has a time limit
 		s.blocked.Remove(t)
 		s.touch(t)
 	}
@@ -68,8 +73,9 @@ func (s *State) endDelay(t *record.Task) {
 	}
 }
 
-// renew moves a queued task to the end of the order. Unfinished background operations know their
-// tasks by the order, so they reach this one now.
+// renew gives a queued task a new Order, behind all others. A pending correction of the calendar or
+// cancellation covers a range of Orders, which the task is about to leave. So renew applies both to
+// it now.
 func (s *State) renew(t *record.Task) {
 	s.redate(t)
 	if n := s.pending.CancellationOf(t); n != nil {
@@ -90,7 +96,8 @@ func (s *State) renew(t *record.Task) {
 // starts with the newest one, because the end of a task can start the next one in its namespace.
 func (s *State) failOverdue() {
 	var late []*record.Task
-	leavesSome := s.pending.Redating.By != 0 // the heap has times of two calendars
+	// During a correction of the calendar, the heap has times of two calendars.
+	leavesSome := s.pending.Redating.By != 0
 	for t := s.deadlines.First(); !leavesSome && t != nil && t.Deadline() <= s.Clock; t = s.deadlines.First() {
 		s.deadlines.Remove(t)
 		late = append(late, t)
@@ -116,6 +123,7 @@ func (s *State) isOverdue(t *record.Task) bool {
 		return false
 	}
 	if t.HasDateDeadline() && s.pending.Redating.Contains(t) {
+		// The correction has not reached its deadline yet.
 		return t.Deadline()+s.pending.Redating.By <= s.Clock
 	}
 	return t.Deadline() > 0 && t.Deadline() <= s.Clock

@@ -19,7 +19,8 @@ import (
 // A timer that outlasts its namespace creates it again. So each removal ends the timers and
 // messages that the namespace has sent to itself. The timers of others may still be wanted, such as
 // a delayed payment. A Drop is refused because of them, unless it has a Body, with which it cancels
-// them too. A method or a transaction cannot ask, and only names them.
+// them too. A method or a transaction that removes a namespace cannot ask the user, so it only
+// names such timers in a remark.
 
 // Timers returns the timers of a namespace, the next one first.
 func (s *State) Timers(namespace string) []*record.Task {
@@ -49,12 +50,15 @@ func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
 		return record.Result{Code: record.OK}
 	}
 	return record.Refuse(record.Conflict, `namespace %s would return because of %s; to cancel its timers too, run "farm ns remove --cancel %[1]s", or use DropWithTimers in Go`,
+		// The stand-in task only carries the token, which decides the timers that the text may
+		// name.
 		c.Namespace, s.access.TimerList(&record.Task{By: by}, left, s.moment()))
 }
 
 // drop carries out a task of the kind Drop.
 func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 	if s.Level < since.ReportedTimers || len(t.Body) == 0 {
+		// The Drop does not cancel the timers of others.
 		s.endOwnWork(n.Name, t)
 		s.clearNamespace(n, t)
 		s.remarkOnRemoval(t, n.Name)
@@ -68,7 +72,8 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 		t.AddRemark("the removal of %s has cancelled %s", n.Name, s.access.TimerList(t, timers, s.moment()))
 	}
 	s.remarkOnEndedRequests(t, n.Name)
-	s.retention.Bindings().Clear(n.Name)                                                              // their live tasks are among its own messages
+	// Forget its named timers and replies. Their live tasks are among its own messages.
+	s.retention.Bindings().Clear(n.Name)
 	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the namespace queue, so none of them starts
 	s.clearNamespace(n, t)
 	return record.Result{Code: record.OK}
@@ -78,13 +83,13 @@ func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
 // the namespace.
 func (s *State) endOwnWork(namespace string, remover *record.Task) {
 	s.remarkOnEndedRequests(remover, namespace)
-	hadBindings := s.retention.Bindings().Clear(namespace)
+	hadBindings := s.retention.Bindings().Clear(namespace) // its named timers and replies
 	removal := active.PendingEvent{Name: namespace, Remover: remover.ID, State: active.OnlyOwn}
 	if s.Level < since.EndedTimers {
 		if !hadBindings {
 			return
 		}
-		removal.State = active.OnlyBound
+		removal.State = active.OnlyBound // these levels cancel only the named timers and replies
 	}
 	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
 }
@@ -161,8 +166,8 @@ func (s *State) remarkOnContent(t *record.Task) {
 // A timer that has succeeded and runs again gets a new ID, because the subtasks of its first run
 // have IDs that derive from the old one.
 
-// importWithTimers creates the task of a submission with Timers, and these timers. replaced is as
-// for FreeID.
+// importWithTimers creates the task of a submission with Timers, and these timers. replaced is a
+// finished task whose ID the new task takes, or nil.
 func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by string) record.Result {
 	s := b.s
 	if r := b.importAllowed(c); r.Code != record.OK {
@@ -174,7 +179,7 @@ func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by str
 		switch r.Code {
 		case record.OK:
 			timers = append(timers, x)
-		case record.Duplicate:
+		case record.Duplicate: // the farm has the timer already
 		default:
 			return record.Refuse(r.Code, "timer %.200s: %s", c.Timers[i].Task.ID, r.Detail)
 		}
@@ -225,7 +230,7 @@ func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by 
 	if !x.IsValid(c.Namespace, s.Level) {
 		return record.Refuse(record.Invalid, "it is no timer of namespace %s", c.Namespace)
 	}
-	isDue := t.Options == nil || t.Options.At == 0
+	isDue := t.Options == nil || t.Options.At == 0 // it has become due since the backup, and must run
 	old := s.Task(t.ID)
 	isSame := old != nil && old.Namespace == t.Namespace && old.Job == "" && old.Link() == nil
 	isReplaceable := isSame && old.Source() != source.Request && old.Options.QueueName() == t.Options.QueueName()
@@ -234,7 +239,7 @@ func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by 
 		return record.Crowded("its cancellation has not ended yet: try again")
 	case isSame && !old.State.Final(), isSame && old.Attempt > 0 && !isDue:
 		return record.Result{Code: record.Duplicate}
-	case isReplaceable && old.State != record.Succeeded: // it replaces that record
+	case isReplaceable && old.State != record.Succeeded: // it keeps its ID, and replaces that record
 	case isDue || old != nil || s.steps.HasOpenLoop(t.ID):
 		t.ID = newID
 	}
@@ -244,13 +249,13 @@ func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by 
 	if b.has(t.ID) || t.ID == c.ID || (t.ID == newID && s.Task(newID) != nil) {
 		return record.Refuse(record.Conflict, "the ID %s is in use", t.ID)
 	}
-	t.Delay = 1 // so that it is a timer even if it is due
+	t.Delay = 1 // one nanosecond, so that it is a timer even if it is due
 	if x.Name != "" {
 		t.Binding = &record.Binding{Timer: x.Name}
 	}
 	x.Task = s.withProgram(&t, nil)
 	x.By = s.access.OwnerOfRestored(x.By, by, s.moment())
-	withValidID := *x.Task // a client could not choose the ID of a subtask
+	withValidID := *x.Task // submitAllowed would refuse the ID of a subtask
 	withValidID.ID = c.ID
 	r := record.FirstRefusal(s.Permits(by, x.Task), s.submitAllowed(&withValidID, nil, b))
 	if r.Code != record.OK {

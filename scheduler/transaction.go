@@ -30,6 +30,7 @@ func (s *State) importsAllowed(c *record.Submit) record.Result {
 	case len(list) > record.MaxImports:
 		return tooManyImports(len(list))
 	case len(list) > 0 && c.Kind != record.Run && c.Kind != record.Commit, c.Kind == record.Commit && (len(list) == 0 || c.Namespace != ""):
+		// A Commit needs imports, and has no namespace of its own.
 		return record.Refuse(record.Invalid, "the imports do not suit this kind of task")
 	}
 	for i, im := range list {
@@ -81,7 +82,7 @@ func (s *State) commit(t *record.Task) record.Result {
 // valid.
 func (s *State) accessAllowed(t *record.Task, a *record.Access) record.Result {
 	if a.Drops() && s.Level < since.RemovingCommits {
-		return malformedTransaction() // as for earlier releases, which cannot read it
+		return malformedTransaction() // the answer of earlier releases, which cannot read it
 	}
 	names := a.NewNames(t)
 	if n := len(t.Options.Imports()) + len(names); n > record.MaxImports {
@@ -118,7 +119,7 @@ func malformedTransaction() record.Result {
 
 // applyWrites applies the writes of a task that is about to succeed.
 func (s *State) applyWrites(t *record.Task, a *record.Access) {
-	s.namespaces.SkipUndo(!s.historyFits(t, a))
+	s.namespaces.SkipUndo(!s.historyFits(t, a)) // a very large transaction keeps no replaced values
 	for i := range a.Writes {
 		w := &a.Writes[i]
 		if w.Drop {
@@ -160,8 +161,8 @@ func commitGrows(body []byte, level uint64) bool {
 
 // foldOptions returns the options of the task that folds the results of t into a namespace. Both
 // run the same program, so they have the same imports. A fold must have no backoff, during which
-// later results would overtake it. It does no harm to repeat a fold, so it has only a raised loss
-// limit.
+// later results would overtake it. It does no harm to repeat a fold, so it inherits the loss limit
+// of t only if that is above the default.
 func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
 	var o record.TaskOptions
 	if t.IsTransaction() && !t.Uses(namespace) {
@@ -224,7 +225,8 @@ func (s *State) scheduleSeries(n *record.Namespace) {
 	}
 }
 
-// extendSeries is assignMore for a namespace queue whose first task is a running transaction.
+// extendSeries assigns further transactions to the worker of the running transaction that is first
+// in a namespace queue. It does for a series what assignMore does for ordinary tasks.
 func (s *State) extendSeries(n *record.Namespace) {
 	if len(n.Tasks) == 0 || !s.assignsTasks() {
 		return
@@ -237,9 +239,12 @@ func (s *State) extendSeries(n *record.Namespace) {
 	if !w.RunsSeries() || slices.ContainsFunc(first.Places, s.blocked.PreventsSeries) {
 		return
 	}
+	// Ahead is the number of attempts that the worker gets in advance.
 	for i := len(first.Series()); i < len(n.Tasks) && i <= w.Ahead(); i++ {
 		t, before := n.Tasks[i], n.Tasks[i-1]
+		// t must have the same namespaces, and stand at the same index in each of their queues.
 		isNext := len(t.Places) == len(first.Places) && !slices.ContainsFunc(first.Places, func(p *record.Namespace) bool { return i >= len(p.Tasks) || p.Tasks[i] != t })
+		// A suspect may have killed workers, and runs alone.
 		if !isNext || !t.SuitsSeries() || t.Order < before.Order || t.Attempt >= maxInAdvance || t.Suspect(s.Level) {
 			return
 		}

@@ -10,6 +10,7 @@ import (
 // of its queue, key or job must not stop these namespaces. So a transaction that is held back
 // stands aside: it keeps only the places that give cells their order, and waits as an ordinary
 // candidate. When the placement chooses it, it returns to its namespace queues with its old Order.
+// [record.Standing] records which of these phases it is in.
 //
 // Another task may run there by then, and the limit could be reached again before that task ends.
 // So the transaction takes a claim, which counts against its limits like a running task, and keeps
@@ -36,7 +37,9 @@ func (s *State) secureTurn(t *record.Task) {
 	switch {
 	case t.NeedsClaim(s.Level):
 		s.setStanding(t, record.Claiming)
-	case t.Standing() == record.Returned: // or an older task that each change wakes would end its claim each time
+	// A handler that has stood aside must not be passed any more. Otherwise an older task that each
+	// change wakes would end its claim each time.
+	case t.Standing() == record.Returned:
 		s.setStanding(t, record.Unpassable)
 	}
 }
@@ -46,8 +49,9 @@ func (s *State) secureTurn(t *record.Task) {
 func (s *State) stepAsideIfHeld(t *record.Task) {
 	switch {
 	case t.State != record.Queued || len(t.Places) == 0 || t.BehindIn() != nil:
+		// It runs, has left its queues, or is no longer first.
 	case t.NeedsClaim(s.Level) && !t.Placing.BelowLimits(s.Clock):
-		if s.takesTurn(t) {
+		if s.takesTurn(t) { // otherwise a later log entry asks again
 			s.stepAside(t)
 		}
 	default:
@@ -61,7 +65,7 @@ func (s *State) stepAside(t *record.Task) {
 	s.placement.Dequeue(&t.Placing)
 	s.setStanding(t, record.Aside)
 	var kept, left []*record.Namespace
-	names := t.PlaceNames()
+	names := t.PlaceNames() // only the ordered places, now that it stands aside
 	for _, n := range t.Places {
 		if slices.Contains(names, n.Name) {
 			kept = append(kept, n)
@@ -82,7 +86,7 @@ func (s *State) returnToNamespaceQueues(t *record.Task) {
 	s.recordAbsent(t)
 	s.joinNamespaceQueues(t)
 	switch {
-	case t.IsDeferredTask(), !t.NeedsClaim(s.Level), !t.MayClaim():
+	case t.IsDeferredTask(), !t.NeedsClaim(s.Level), !t.MayClaim(): // it gets no claim
 	case t.IsHandler():
 		s.setStanding(t, record.Returned)
 	default: // a cell must not pass older ones
@@ -120,7 +124,7 @@ func (s *State) reviewClaims(selects func(*record.Task) bool) {
 			s.entry.Spend(record.Turning, t)
 			s.stepAside(t)
 		case t.BehindIn() == nil:
-			s.placement.Dequeue(&t.Placing)
+			s.placement.Dequeue(&t.Placing) // it is first, so the next log entry lets it step aside
 			s.pending.Turns = append(s.pending.Turns, t)
 		}
 	}

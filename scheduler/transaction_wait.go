@@ -12,15 +12,17 @@ import (
 // A rerun follows an attempt that had no effect and did not fail: it lacked a namespace, its reads
 // were outdated, or its condition was false. A rerun uses no retry and has no backoff.
 
-// checkSharing checks the parts of a report that concern other namespaces and waiting. rerun
-// reports that the attempt has no effect, and by then names the namespace that is the reason. If by
-// is empty, the task becomes blocked.
+// checkSharing checks the parts of a report that concern other namespaces and waiting. If rerun is
+// true, the attempt has no effect, and by names the namespace that is the reason. If rerun is true
+// and by is empty, the task becomes blocked.
 func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by string, r record.Result) {
 	a := c.Access
 	needsAccess := c.Status == record.Incomplete || (c.Status == record.Blocked && t.IsTransaction())
 	switch {
 	case a != nil && s.Level < since.Transactions:
 		return false, "", noTransactions()
+	// A task that has run on the home worker of its namespace reports an Access only to ask for
+	// imports.
 	case a == nil && needsAccess, a != nil && t.Home() != "" && c.Status != record.Incomplete:
 		return false, "", record.Refuse(record.Invalid, "the report does not fit the imports of the task")
 	case a == nil && c.Status == record.Blocked:
@@ -40,7 +42,7 @@ func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by
 	case c.Status == record.Blocked:
 		return true, s.Outdated(a.Reads), s.blocked.Allows(t)
 	case c.Status == record.Incomplete:
-		if names := a.NewNames(t); len(names) > 0 {
+		if names := a.NewNames(t); len(names) > 0 { // it lacks an import
 			by = names[0]
 		}
 		by = cmp.Or(by, s.Outdated(a.Reads))
@@ -48,7 +50,7 @@ func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by
 			return false, "", record.Refuse(record.Invalid, "the attempt could not start: %s", c.Cause)
 		}
 	case c.Status != record.Success || len(a.Writes)+len(c.Submits) == 0:
-		// An attempt without effects has its place in the serial order where it has read.
+		// An attempt without effects cannot conflict. It counts as having run when it has read.
 	default:
 		by = s.conflict(t, a)
 		if by == "" {
@@ -62,9 +64,10 @@ func (s *State) checkSharing(t *record.Task, c *record.Complete) (rerun bool, by
 // reason.
 func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 	condition := c.Condition
-	if c.Status == record.Success { // for the observer
+	if c.Status == record.Success { // the observer must not count a success
 		c = &record.Complete{Status: record.Incomplete, Duration: c.Duration, Access: c.Access}
-		condition = record.Condition{Closes: true} // the only reason to block it
+		// A success is blocked only if it would close a channel too early.
+		condition = record.Condition{Closes: true}
 	} else {
 		condition.Closes = false
 	}
@@ -86,7 +89,9 @@ func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 	switch {
 	case by == "":
 		x.Conflicts = 0
-	case t.Uses(by): // also for a false condition: a busy import must not keep the task first in its namespace queues
+	// A false condition counts too, because a busy import must not keep the task first in its
+	// namespace queues.
+	case t.Uses(by):
 		x.Conflicts++
 	}
 	if c.Access != nil {
@@ -98,7 +103,9 @@ func (s *State) rerun(t *record.Task, c *record.Complete, by string) {
 		s.blocked.Add(t)
 		s.steps.StepEvent(t, s.Clock)
 		s.limitWait(t, c.Until)
-		s.assignCandidates() // before a queued change wakes t, which would overtake them each time
+		// Assign the waiting tasks now. A queued change could otherwise wake t, which would
+		// overtake them each time.
+		s.assignCandidates()
 		return
 	}
 	x.RerunBy = by
@@ -117,15 +124,18 @@ func (s *State) limitWait(t *record.Task, until int64) {
 		return
 	}
 	t.NotBefore = max(s.moment().LogTime(min(until, s.Today()+record.MaxDelay)), s.Clock+1)
-	t.Options.At = t.NotBefore          // it follows corrections of the calendar
-	if s.pending.Redating.Contains(t) { // but this one is in its time already
+	t.Options.At = t.NotBefore // it follows corrections of the calendar
+	// The pending correction of the calendar must skip the task, because until has been converted
+	// with the new calendar.
+	if s.pending.Redating.Contains(t) {
 		t.Options.At = 0
 	}
 	s.delayed.Add(t)
 }
 
-// wake queues the blocked tasks of a namespace that has changed. Of those with the same guard it
-// queues only the oldest. Beyond the work budget, it leaves that to a later entry.
+// wake queues the blocked tasks of a namespace that has changed. Tasks with the same guard wait for
+// the same thing, so it queues only the oldest of them. Beyond the work budget, it leaves that to a
+// later entry.
 func (s *State) wake(name string) {
 	if !s.mayDo(record.Waking) {
 		if !s.pending.Changed.Has(name) {
@@ -133,10 +143,10 @@ func (s *State) wake(name string) {
 		}
 		return
 	}
-	woken, previous := map[uint64]bool{}, uint64(0)
+	woken, previous := map[uint64]bool{}, uint64(0) // previous spares a lookup in the map
 	s.wakeIf(name, func(t *record.Task) bool {
 		guard := t.GuardIn(name)
-		if guard != 0 && (guard == previous || woken[guard]) {
+		if guard != 0 && (guard == previous || woken[guard]) { // 0 is an unknown guard
 			return false
 		}
 		woken[guard], previous = true, guard
@@ -267,6 +277,7 @@ func (s *State) findCycle(t *record.Task, maxSteps int) []string {
 				case steps > maxSteps:
 					return nil
 				case !next.Supplies(im), next.IsDelayed():
+					// It would not change that namespace, or its wait has a time limit.
 				case next == t:
 					return []string{from.ID}
 				case !seen[next]:

@@ -32,6 +32,8 @@ func (s *State) mustHold(t *record.Task) bool {
 	if s.Level < since.WorkBudgets {
 		return false
 	}
+	// The task is being cancelled, is past its deadline, or belongs to a job or a removal that will
+	// cancel it.
 	isDoomed := t.Cancelling || s.isOverdue(t) || s.jobs.AwaitsSweep(t) || s.pending.CancellationOf(t) != nil
 	followsWake := s.pending.WakesIn(t) && !s.pause.on // a removal cannot wait for the end of a pause
 	return isDoomed || s.steps.IsEnding(t) || followsWake || s.steps.ReadsCommitting(t)
@@ -54,6 +56,8 @@ func (s *State) putsOffAvoiding(t *record.Task) bool {
 		return false
 	}
 	x := t.FailedAttempts()
+	// Only a task that has failed somewhere, and does not avoid those workers yet, needs a
+	// decision.
 	return len(x.List) > 0 && x.Hold == record.NotHeld
 }
 
@@ -75,7 +79,9 @@ func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Ta
 // namespace queue and needs no worker to leave it. Otherwise the task stays first, and the next
 // entry asks again. The end of one cell can release 100,000 patches that wait behind it.
 func (s *State) takesTurn(t *record.Task) bool {
-	isNew := t.Order > s.entry.Order // the size of the entry limits their number, but not their bytes
+	// The current entry has submitted it. The size of the entry limits the number of such tasks,
+	// but not the bytes that they change.
+	isNew := t.Order > s.entry.Order
 	mayGo := (isNew || s.mayDo(record.Turning)) && !s.pause.holdsTurn(t, isNew)
 	if !mayGo || !s.mayDo(t.Kind.BackgroundOp()) || s.mustHold(t) {
 		s.pending.Turns = append(s.pending.Turns, t)
@@ -95,7 +101,7 @@ func (s *State) offerTurns() {
 	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
 	for _, t := range slices.Compact(list) {
 		switch {
-		case t.State != record.Queued:
+		case t.State != record.Queued: // it has ended meanwhile
 		case len(t.Places) > 0 || t.Kind == record.Commit:
 			s.enqueueIfFirst(t)
 		case s.Head(t.Home()) == t:
@@ -142,8 +148,8 @@ func (s *State) exceedsEntry(c *record.Complete, n *record.Namespace) bool {
 	}
 	var own, replaced uint64
 	add := func(n *record.Namespace, d *record.Delta) {
-		_, whole := s.namespaces.Replaced(n, d)
-		whole += s.namespaces.ResavedBytes(n, d)
+		_, whole := s.namespaces.Replaced(n, d)  // the replaced values that are not in chunks
+		whole += s.namespaces.ResavedBytes(n, d) // the copies that an undo log would write again
 		own, replaced = own+uint64(d.Size()), replaced+whole
 	}
 	removes := c.Removes
@@ -190,6 +196,7 @@ func (s *State) endPostponement(t *record.Task) {
 // other values fills the heap with gaps.
 func (s *State) historyFits(t *record.Task, a *record.Access) bool {
 	budget := s.historyBudget()
+	// The left side is the most that the writes can keep, with a second copy for a step.
 	if uint64(len(a.Writes))*2*record.MaxUndoBytes <= budget {
 		return true
 	}
@@ -200,8 +207,8 @@ func (s *State) historyFits(t *record.Task, a *record.Access) bool {
 	return needed <= budget
 }
 
-// historyBudget returns the bytes of replaced values that a transaction can keep. The memory budget
-// counts twice, because of its garbage.
+// historyBudget returns the bytes of replaced values that a transaction can keep. The memory in use
+// counts twice, because the garbage collector lets the heap grow beyond it.
 func (s *State) historyBudget() uint64 {
 	free := bytesBelow(s.memory.NodeMemory(s.Level), record.BaseMemory+2*s.memoryUsed())
 	return max(free/record.StoredCopies, record.MaxWholeBytes)
@@ -210,7 +217,7 @@ func (s *State) historyBudget() uint64 {
 // historyBytes returns the bytes of replaced values that a write of a task would keep.
 func (s *State) historyBytes(t *record.Task, w *record.Write) uint64 {
 	_, whole := s.namespaces.Replaced(s.namespaces.GetOrEmpty(w.Namespace), &w.Delta)
-	if w.Drop || whole > record.MaxUndoBytes {
+	if w.Drop || whole > record.MaxUndoBytes { // no undo record keeps these
 		return 0
 	}
 	if x := s.steps.StepOf(t); x != nil {
@@ -254,6 +261,7 @@ func (s *State) makeWayFor(c *record.Submit) {
 			s.endIfDoomed(owner)
 		}
 	}
+	// More timers are due than one entry can start, or the calendar is being corrected.
 	timersAreBehind := s.pending.Lag > 0 || s.pending.Redating.By != 0
 	if timersAreBehind && c.Delay == 0 && s.mayDo(record.Hastening) {
 		s.startTimersAhead(s.deployments.Sketch(c, nil, s.moment()))

@@ -26,6 +26,7 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 		return r
 	}
 	if isRestart {
+		// With true, the attempts that fill the worker's slots count as begun.
 		s.loseWorker(w, nil, true, "the worker was started again")
 		w.Patience, w.Awaited = 0, nil
 		s.health.SetHost(w, 0)
@@ -36,7 +37,7 @@ func (s *State) workerUp(c *record.WorkerUp) record.Result {
 	if c.Host != 0 && s.Level >= since.SickMachines {
 		s.health.SetHost(w, c.Host)
 	}
-	s.offerWholeLifetime(w)
+	s.offerWholeLifetime(w) // tasks that wait for a worker with more time may take it
 	s.homeWorkers.CountReturnedFastPathMembers(w)
 	return record.Result{Code: record.OK}
 }
@@ -89,8 +90,8 @@ func (s *State) returnAll(w *record.Worker) {
 	s.returnAttempts(c)
 }
 
-// maxEndError is the time by which the end of a worker in the state may be too late, because its
-// Hello was delayed.
+// maxEndError is the time by which Offer.Ends can be later than the real end of a worker, because
+// the worker's first message was delayed on its way.
 const maxEndError = 60 * record.Second
 
 // correctEnd follows the attempts that a worker returns. If one of them would only just have ended
@@ -104,6 +105,7 @@ func (s *State) correctEnd(c *record.Return) {
 		if t := s.tasks.AttemptOn(w, a); t != nil {
 			d := t.Requirements().ForPlacement().Duration
 			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
+				// The task would only just have fitted.
 				s.workers.SetOffer(w, record.Offer{Amounts: w.Offer.Amounts, Ends: s.Clock + d})
 			}
 		}
@@ -113,17 +115,20 @@ func (s *State) correctEnd(c *record.Return) {
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier
 // one.
 func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
-	// The task would begin on the changes of the earlier one. If those never commit, farm can undo
-	// only what is inside it.
+	// The task would begin on the uncommitted changes of the earlier one. If these never commit,
+	// farm cannot undo what the task has done outside the farm.
 	if s.Level >= since.CommittedSideEffects && t.CanActOutside(w) {
 		return false
 	}
 	if t.Tenant() == 0 && w.Place.OwesKeptSlot(t.Priority) {
+		// The task belongs to no loop, and the worker must keep a slot for one.
 		return false
 	}
+	// A laden worker has too many attempts in advance, or too large ones.
 	return !s.workers.IsLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
 }
 
+// mayServe fills the field "right" in the spec of a command that a worker sends.
 func mayServe[C record.Command](C) record.Right { return record.MayWork | record.MayCompute }
 
 // reviewWorkers is the field "review" in the spec of a command that can change which tasks have a

@@ -12,6 +12,7 @@ import (
 // An attempt can end because of its worker, and not because of its task. [workers.Health] judges
 // the workers, and quarantines them or lets them cool down. The rules here feed it with reports,
 // apply its decisions to the waiting tasks, and queue a task again whose attempt was not to blame.
+// A worker is judged for each "work": the tasks with the same job, token, needs and resources.
 
 // followReport updates the health of the workers for the accepted report of a running task, before
 // the attempt ends. It returns the report that counts.
@@ -19,7 +20,7 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 	if s.Level < since.SickWorkers {
 		return c
 	}
-	var tallied *record.Job
+	var tallied *record.Job // the job that counts the failure against the worker, or nil
 	if c.Status == record.Failure {
 		tallied = s.jobs.TalliedJob(t, s.Level)
 	}
@@ -28,7 +29,7 @@ func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complet
 
 // followHealth applies the changes of the workers' health to the tasks.
 func (s *State) followHealth() {
-	if !s.health.ApplyMarks() {
+	if !s.health.ApplyMarks() { // no worker's marks have changed
 		return
 	}
 	tasks := make([]*placement.Task, 0, s.tasks.Len())
@@ -43,8 +44,8 @@ func (s *State) followHealth() {
 // QuarantinedFor returns the works for which a worker is quarantined.
 func (s *State) QuarantinedFor(w *record.Worker) []workers.Quarantine { return s.health.Quarantines(w) }
 
-// Rests reports whether a worker cools down for a job: it gets the inputs only as probes, because
-// they keep failing there.
+// Rests reports whether a worker cools down for a job, because the job's inputs keep failing there.
+// It then gets these inputs only as probes, which test whether it has recovered.
 func (s *State) Rests(worker, job string) bool {
 	return s.health.CoolsDown(s.workers.Get(worker), job)
 }
@@ -55,8 +56,8 @@ func (s *State) returnFaulted(t *record.Task, c *record.Complete) {
 	if s.endIfCancelling(t) {
 		return
 	}
-	cause := c.Cause // that of Unfit names the worker
-	if c.Status == record.Disturbed {
+	cause := c.Cause                  // the cause of an Unfit attempt names the worker already
+	if c.Status == record.Disturbed { // a passing fault of the worker
 		cause += " on worker " + t.Worker
 		s.checkpoints.CountCutShort(t)
 	}
@@ -69,7 +70,8 @@ func (s *State) returnFaulted(t *record.Task, c *record.Complete) {
 	}
 }
 
-// returnElsewhere queues a running task again whose worker has not seen its folder.
+// returnElsewhere queues a running task again whose worker does not see the client's folder in
+// which the task must run.
 func (s *State) returnElsewhere(t *record.Task, cause string) {
 	s.workers.AddUnseen(t, cause, s.Clock)
 	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
@@ -92,10 +94,12 @@ const cutShortAfter = record.Second / 2
 // stops, and reports whether it has.
 func (s *State) countReturn(w *record.Worker, t *record.Task) bool {
 	ran := s.Clock - t.Began()
+	// A task behind another one in the same slot has not begun.
 	if s.Level < since.Resources || !w.Drain || ran < cutShortAfter || s.namespaces.FollowsInSlot(t) {
 		return false
 	}
 	s.checkpoints.CountCutShort(t)
+	// A circling task has been cut short so often that it may never end.
 	if seconds := (ran + record.Second/2) / record.Second; t.Circling() {
 		t.AddCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
 	} else {

@@ -25,7 +25,7 @@ func (s *State) workerLost(c *record.WorkerLost) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// loseWorker takes all tasks from a lost worker.
+// loseWorker takes all tasks from a lost worker. began and guess are as in record.WorkerLost.
 func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
 	w.FastPathMembers = nil
 	s.health.Forget(w)
@@ -50,9 +50,12 @@ func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*recor
 	}
 }
 
-// blamed returns the tasks against which the loss of a worker counts: the suspects among those that
-// had started or, if there are none, all of them. A task that has lost as many workers as makes a
-// suspect, and is none only because of its higher loss limit, is blamed instead of the suspects.
+// blamed returns the tasks against which the loss of a worker counts. begun has the tasks that had
+// started there. A suspect is a task that has lost so many workers that it may be the cause.
+//
+// Without suspects, all tasks are blamed, and otherwise only the suspects. But a task with a high
+// loss limit may have lost as many workers without being a suspect. Such a task is blamed instead
+// of the suspects.
 func blamed(begun []*record.Task, level uint64) []*record.Task {
 	var suspects, tolerant []*record.Task
 	enough := uint32(record.SuspectLosses)
@@ -115,6 +118,7 @@ func (s *State) Awaited(w *record.Worker) []record.AwaitedAttempt {
 
 // workerSilent takes all attempts from a silent worker, except those for which the farm waits.
 func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
+	// w is nil for a stale incarnation, and below the level Patience.
 	w, r := s.workers.Patient(c.Worker, c.Incarnation, s.Level)
 	if w == nil {
 		return r
@@ -129,6 +133,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 			kept[t] = true
 			w.Awaited = append(w.Awaited, a)
 		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {
+			// The entry stands for a loop with working copies there.
 			w.Awaited = append(w.Awaited, a)
 			s.workers.MarkHomesChanged()
 		}
@@ -138,12 +143,13 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 			kept[t] = true
 		}
 	}
-	if !w.Silent() {
+	if !w.Silent() { // nothing is left to wait for
 		return s.workerLost(&c.WorkerLost)
 	}
 	s.workers.Changed(w)
 	s.loseCompetitors(w, kept, c.Cause)
 	tasks := w.AssignedTasks()
+	// A task is spared if it shares the slot of an awaited attempt.
 	spared := func(t *record.Task) bool { return kept[s.namespaces.FirstInSlot(t)] }
 	s.blame(w, w.Begun(tasks, c.Began, c.Guess), spared, c.Cause)
 	tasks = slices.DeleteFunc(tasks, func(t *record.Task) bool { return kept[t] })
@@ -152,7 +158,7 @@ func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
 		case !w.IsAssigned(t): // it was revoked together with an earlier task
 		case t.Home() != "":
 			s.revokeWithSuccessors(t)
-		default: // the worker may have a new session already
+		default: // tell the worker, which may have a new session already
 			s.revokeFollowers(t)
 			s.emit(record.Effect{Kind: record.Revoked, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
 		}
@@ -195,6 +201,8 @@ func (s *State) restartAge(t *record.Task) {
 	}
 }
 
+// ageChanged follows a change of the time from which an attempt's age counts. The expected end of
+// the attempt changes with it.
 func (s *State) ageChanged(t *record.Task) {
 	s.touch(s.tasks.Live(t.ID)) // t can be a second attempt
 	if w := s.workers.Get(t.Worker); t.State == record.Running {
@@ -287,6 +295,8 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 		if lost.InAdvance && t.Standing() == record.Aside { // an attempt of a series needs all its places
 			continue
 		}
+		// The worker must have got no task since the loss, and the task's namespaces must be
+		// unchanged.
 		if lost.Seq >= newest && lost.ContentVersions == s.namespaces.ContentVersionsOf(t) && s.keepsTurn(t) && w.Place.CanResume(&t.Placing) && s.mayReceiveInputs(w, t) {
 			s.resume(t, w, lost)
 		}
@@ -299,8 +309,8 @@ func (s *State) resumeHeld(c *record.WorkerUp) bool {
 	return true
 }
 
-// keepsTurn reports whether the last attempt of a queued task could continue as far as its
-// namespace queues go.
+// keepsTurn reports whether the namespace queues allow the last attempt of a queued task to
+// continue.
 func (s *State) keepsTurn(t *record.Task) bool {
 	n := s.namespaces.Get(t.Home())
 	switch {
@@ -308,11 +318,12 @@ func (s *State) keepsTurn(t *record.Task) bool {
 		return false
 	case n == nil:
 		return t.Placing.IsCandidate()
-	case n.Epoch != t.Epoch:
+	case n.Epoch != t.Epoch: // the namespace was placed again since
 		return false
 	case n.Running == 0:
 		return t.Placing.IsCandidate()
 	}
+	// It must come directly behind the running tasks, which were assigned before it.
 	return n.Running < len(n.Tasks) && n.Tasks[n.Running] == t && n.Tasks[n.Running-1].Seq < t.Seq
 }
 
@@ -323,7 +334,7 @@ func (s *State) resume(t *record.Task, w *record.Worker, lost *record.Resumable)
 	if lost.Blamed {
 		t.Losses--
 		t.RecallCauses()
-		t.Causes = append([]string(nil), t.Causes[:len(t.Causes)-1]...)
+		t.Causes = append([]string(nil), t.Causes[:len(t.Causes)-1]...) // without the cause of the loss
 	}
 	if lost.InAdvance {
 		t.Options.Sharing.InAdvance = true

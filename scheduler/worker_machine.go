@@ -6,9 +6,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// A worker machine belongs to its token, whose patterns limit the tasks that it gets. Each live
-// task has a bar ([placement.Bar]) for every token with patterns that does not admit it. These
-// rules keep the bars up to date, and remove the worker machines whose token has ended.
+// A worker machine is a worker outside the nodes that runs cells. It belongs to its token, whose
+// patterns limit the tasks that it gets. Each live task has a bar ([placement.Bar]) for every token
+// with patterns that does not admit it, which keeps it from the workers of that token. These rules
+// keep the bars up to date, and remove the worker machines whose token has ended.
 
 // updateBars follows a change of a live task's imports or stored bars.
 func (s *State) updateBars(t *record.Task) {
@@ -40,7 +41,7 @@ func (s *State) updateAllBars() {
 		if !t.Placing.Joined() {
 			continue
 		}
-		if last == nil || !sameBars(t, last) {
+		if last == nil || !sameBars(t, last) { // neighbouring tasks often have the same needs
 			last, needs = t, s.access.Tokens.NeedsOf(t)
 		}
 		change.Set(&t.Placing, needs)
@@ -58,7 +59,7 @@ func sameBars(a, b *record.Task) bool {
 func (s *State) dismissWorkers() {
 	var ended []*record.Worker
 	for _, w := range s.workers.All() {
-		if w.By == "" {
+		if w.By == "" { // not a worker machine
 			continue
 		}
 		if _, r := s.ValidToken(w.By); r.Code != record.OK {
@@ -77,7 +78,7 @@ func (s *State) dismissWorkers() {
 
 // mayReceiveInputs reports whether a worker may have the results that a task folds or depends on.
 func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
-	if w.By == "" {
+	if w.By == "" { // not a worker machine
 		return true
 	}
 	token := s.access.Tokens.Get(w.By)
@@ -96,14 +97,16 @@ func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
 	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.Timing().After, foreign)
 }
 
-// bar keeps a task away from the workers of a token, or from EarlyWorkers. The task was a
-// candidate, and becomes one again.
+// bar keeps a task away from the workers of a token. The token record.EarlyWorkers stands for the
+// workers of releases that cannot load its large variables. The task was a candidate, and becomes
+// one again.
 func (s *State) bar(t *record.Task, token string) {
 	x := t.Sharing()
+	// Tokens that no longer exist leave the list.
 	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.Get(id) == nil }), token)
 	s.touch(t)
 	s.updateBars(t)
-	if len(t.Places) > 0 && t.Strands(s.Level) {
+	if len(t.Places) > 0 && t.Strands(s.Level) { // no worker is left that could run the transaction
 		s.dequeue(t)
 		s.takePlaces(t)
 		return

@@ -60,8 +60,10 @@ func (t *Token) Owns(kind, name, by string) Result {
 // CoversWork checks the namespaces, queue and handler of a task that the token wants to start.
 func (t *Token) CoversWork(kind Kind, namespace string, o *TaskOptions) Result {
 	scope := ScopeOf(t.ID, kind, namespace, o)
+	// Programs and commands need an allowance, which Grant.Allow lists. If such a task uses no
+	// namespace, the allowance takes the place of a pattern of namespaces.
 	if o.WorkKind().Right == kinds.ByAllowance && scope.Namespace == "" && len(scope.Imports) == 0 {
-		return t.CoversQueue(scope.Queue) // its allowance takes the place of a pattern of namespaces
+		return t.CoversQueue(scope.Queue) // only the queue is left to check
 	}
 	return t.coversNames(scope)
 }
@@ -137,14 +139,16 @@ func (t *Token) May(rights Right) Result {
 			}
 		}
 		return Refuse(Denied, "token %s has the role %s, but this needs the role %s", t.ID, t.Role, strings.Join(enough, " or "))
-	case t.Role == RoleAdmin && has&^(MayJoin|MayManage|MayCompute) == 0 && !t.Unrestricted(): // it could give itself more rights
+	// The token qualifies only by MayJoin, MayManage or MayCompute. With these rights, an
+	// administrator with patterns could give itself more rights.
+	case t.Role == RoleAdmin && has&^(MayJoin|MayManage|MayCompute) == 0 && !t.Unrestricted():
 		return Refuse(Denied, "token %s is limited by patterns, but this needs the role admin for the whole farm", t.ID)
 	}
 	return Result{Code: OK}
 }
 
-// Unrestricted reports whether the patterns match all names. The role call is always restricted to
-// its own tasks.
+// Unrestricted reports whether the patterns match all names. A token with the role "call" is always
+// restricted to its own tasks.
 func (g *Grant) Unrestricted() bool {
 	return g.Role != RoleCall && MatchesAll(g.Namespaces) && MatchesAll(g.Queues) && MatchesAll(g.Handlers)
 }
@@ -207,8 +211,8 @@ func (t *Token) OwnsQueue(name string) Result {
 		"use a token for all namespaces and handlers, or one whose --queue names a queue of its own", t.ID, name)
 }
 
-// SeesWorker returns the labels of a worker with those handlers to which the token applies, and
-// reports whether there is such a handler.
+// SeesWorker takes the labels and handlers of a worker, and returns them without the handlers to
+// which the token does not apply. sees reports whether a handler is left.
 func (t *Token) SeesWorker(has []string) (visible []string, sees bool) {
 	for i := range has {
 		if t.CoversHandlers(has[i:i+1]).Code == OK {
@@ -232,11 +236,11 @@ func (t *Token) CoversHandlers(properties []string) Result {
 
 // Scope contains the properties of a task or schedule that decide which tokens apply to it.
 type Scope struct {
-	By        string
+	By        string // ID of the token that has requested it
 	Namespace string
-	Queue     string // empty if the task needs no worker
-	Needs     []string
-	Imports   []string
+	Queue     string   // empty if the task needs no worker
+	Needs     []string // labels and handlers, as in TaskOptions.Needs
+	Imports   []string // names of the imported namespaces
 }
 
 // ScopeOf returns the scope of a task or schedule with these properties. o can be nil.
@@ -309,7 +313,8 @@ func (t *Token) CoversJob(j *Job) Result {
 		return Result{Code: OK}
 	case !t.SeesJob(j.By):
 		return t.Outside("job", j.ID)
-	case t.Inherits(j.By): // a job that had finished before the hand-over can have any fold
+	// A hand-over checks only the folds of open jobs, so this fold may be beyond the patterns.
+	case t.Inherits(j.By):
 		return t.CoversFold(j.Fold)
 	}
 	return Result{Code: OK}
@@ -323,8 +328,8 @@ func (t *Token) CoversSchedule(x *Schedule) Result {
 	return Result{Code: OK}
 }
 
-// A token with the role call changes an object only through the deployed methods. Its only commands
-// are Submit and Detach, and it sees only its own tasks.
+// A token with the role "call" changes an object only through the deployed methods. Its only
+// commands are Submit and Detach, and it sees only its own tasks.
 //
 // Most options would give it more power than that. A unique key can suppress a timer. A label, a
 // resource or a backoff can stop the queue of an object. A delay or a dependency lets a call start
@@ -334,19 +339,20 @@ func (t *Token) CoversSchedule(x *Schedule) Result {
 // ProgramNeed is the need of the tasks that run compiled programs.
 var ProgramNeed = kinds.Of(string(kinds.Program), "").Capability("")
 
-// OnlyCalls returns the refusal for a token with the role call that requests anything else.
+// OnlyCalls returns the refusal for a token with the role "call" that requests anything but the
+// call of a deployed method.
 func (t *Token) OnlyCalls() Result {
 	return Refuse(Denied, "token %s has the role call, so it can only call deployed methods", t.ID)
 }
 
-// CoversCallBody checks that a token with the role call applies to the method in the body of a
+// CoversCallBody checks that a token with the role "call" applies to the method in the body of a
 // task.
 func (t *Token) CoversCallBody(body []byte) Result {
 	return t.CoversMethod(kinds.CallIn(body))
 }
 
-// HasOnlyOptionsOfCallers reports whether the role call may use all options of the call of a
-// method.
+// HasOnlyOptionsOfCallers reports whether a submission has only options that a token with the role
+// "call" may use. It clears these options in a copy, and requires that no other is left.
 func (c *Submit) HasOnlyOptionsOfCallers() bool {
 	rest := *c.Options
 	rest.Work, rest.Queue, rest.Key, rest.Trace = "", "", "", ""
@@ -360,6 +366,8 @@ func (c *Submit) HasOnlyOptionsOfCallers() bool {
 
 // isMetByAllMethodWorkers reports whether each worker that runs deployed methods meets a need.
 func isMetByAllMethodWorkers(need string) bool {
+	// A task can need a worker that supports a feature level. The levels from AccountedFiles to
+	// Deployments pass.
 	for level := uint64(since.Deployments); level >= since.AccountedFiles; level-- {
 		if need == kinds.LevelCapability(level) {
 			return true
@@ -368,8 +376,8 @@ func isMetByAllMethodWorkers(need string) bool {
 	return need == ProgramNeed
 }
 
-// CouldOwn checks that a live task is a call of one of the token's methods, if the token has the
-// role call.
+// CouldOwn checks that a token with the role "call" could have submitted a live task: the task must
+// call one of the token's methods. Tokens with other roles always pass.
 func (t *Token) CouldOwn(x *Task) Result {
 	switch {
 	case t.Role != RoleCall:
@@ -380,14 +388,15 @@ func (t *Token) CouldOwn(x *Task) Result {
 	return t.CoversCallBody(x.ReadBody())
 }
 
-// inheritsCall reports whether a task is a call in the token's namespaces that one of its
-// predecessors has made.
+// inheritsCall reports whether a task is the call of a method in the token's namespaces, made with
+// a revoked token whose work t has inherited.
 func (t *Token) inheritsCall(x Scope) bool {
 	isCall := x.Namespace != "" && slices.Contains(x.Needs, ProgramNeed)
 	return isCall && t.Inherits(x.By) && t.coversNames(x).Code == OK
 }
 
-// IsScheduledID reports whether an ID has the form of a result of TickID or RunID.
+// IsScheduledID reports whether an ID looks like the ID of a schedule's task, as TickID and RunID
+// return it.
 func IsScheduledID(id string) bool {
 	const form = ".20261127T023000Z"
 	if len(id) > len(form) {
@@ -417,7 +426,7 @@ func (o *TaskOptions) WorkKind() *kinds.Kind {
 // MayStart checks that the token has the right for a kind of work.
 func (t *Token) MayStart(k *kinds.Kind) Result {
 	switch {
-	case t.Role == RoleAdmin && t.Unrestricted():
+	case t.Role == RoleAdmin && t.Unrestricted(): // it may start every kind
 	case k.Right == kinds.Administrators:
 		return Refuse(Denied, "token %s cannot run work of the kind %s: this needs the role admin for the whole farm", t.ID, k.Name)
 	case k.Right == kinds.ByAllowance && !slices.Contains(t.Allow, string(k.Name)):
@@ -427,7 +436,8 @@ func (t *Token) MayStart(k *kinds.Kind) Result {
 }
 
 // LackedGrant returns the first grant that a subtask asks for and its parent lacks, or "". had and
-// asked are the needs of the parent and of the subtask.
+// asked are the needs of the parent and of the subtask. A grant is a need that gives a task access
+// to the network or to a folder of its worker.
 func LackedGrant(had, asked []string) string {
 	for _, need := range kinds.GrantsIn(asked) {
 		includes := func(has string) bool {
@@ -447,6 +457,7 @@ func LackedGrant(had, asked []string) string {
 // retry, or has received it by a hand-over, has not chosen them. No rule of Step depends on the
 // answer.
 func (t *Token) MayReadEnvironment(by string, o *TaskOptions) bool {
+	// OutsiderChose is set if another token has chosen the work.
 	hasChosen := by == t.ID && o.OutsiderParts()&OutsiderChose == 0
 	return hasChosen || t.May(MayManage).Code == OK
 }

@@ -19,8 +19,8 @@ func (c *HandOverToken) AppendTo(b []byte) []byte {
 // Inherits reports whether t has taken over the work of the given token.
 func (t *Token) Inherits(by string) bool { return slices.Contains(t.Predecessors, by) }
 
-// Replaces reports whether the token is newer than another one, has the same rights and lasts at
-// least as long. A schedule then loses nothing with it, and never returns to the other one.
+// Replaces reports whether t is newer than old, has the same rights, and lasts at least as long. A
+// schedule of old then loses nothing by passing to t, and never passes back.
 func (t *Token) Replaces(old *Token) bool {
 	expiresLater := old.Expires != 0 && t.Expires >= old.Expires
 	lasts := t.Expires == 0 || expiresLater
@@ -83,6 +83,7 @@ func (o *TaskOptions) Confinement() *Confinement {
 // With returns the confinement of the work that a worker with a token chooses. k and the token can
 // be nil.
 func (k *Confinement) With(worker *Token) *Confinement {
+	// Only a token with the role "work" and with patterns of namespaces confines subtasks.
 	if worker == nil || worker.Role != RoleWork || len(worker.Namespaces) == 0 {
 		return k
 	}
@@ -139,7 +140,7 @@ func (c *Submit) WithConfinement(k *Confinement) *Submit {
 	if k == nil {
 		return c
 	}
-	x := *c
+	x := *c // the result is a copy, with a copy of the options
 	x.Options = &TaskOptions{}
 	if c.Options != nil {
 		*x.Options = *c.Options
@@ -151,8 +152,9 @@ func (c *Submit) WithConfinement(k *Confinement) *Submit {
 // optOutsiders is the tag of TaskOptions.outsiders.
 const optOutsiders = 190
 
-// Outsiders is a set of flags that say how other tokens than its own were involved in a task. A
-// worker that runs the work of one token without the sandbox does not do so for such a task.
+// Outsiders is a set of flags that tell how other tokens than the task's own were involved in a
+// task. A worker can be set up to run the work of one token without the sandbox. It makes no such
+// exception for a task with one of these flags.
 type Outsiders uint8
 
 // The flags of Outsiders.
@@ -180,13 +182,13 @@ func (t *Task) Requester() string {
 		return d.By
 	}
 	if t.Options.OutsiderParts() != 0 {
-		return t.By + kinds.WithOutsider
+		return t.By + kinds.WithOutsider // the suffix makes an ID that no token has
 	}
 	return t.By
 }
 
-// LeadsToMachineCode reports whether a task is a program or command, or can submit one. A cell
-// cannot.
+// LeadsToMachineCode reports whether a task is a program or command, or can submit one. That holds
+// for every kind of work but a cell.
 func LeadsToMachineCode(o *TaskOptions) bool { return o.WorkKind().Name != kinds.Cell }
 
 // WithOutsiders returns the task of a schedule with other outsider flags.

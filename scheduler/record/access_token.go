@@ -30,7 +30,7 @@ func readFingerprint(r *wire.Reader) Fingerprint { return Fingerprint(r.Fixed(le
 // Token contains the rights of the client that has a certain key. The state never changes a Token,
 // so callers may keep it.
 type Token struct {
-	ID string // the name, and the beginning of the key
+	ID string // the name, and the beginning of the key's fingerprint, as TokenID returns it
 	Grant
 	Created    int64  // log time
 	Expires    int64  // log time; 0: never
@@ -116,12 +116,14 @@ func (g *Grant) Check(level uint64) Result {
 		switch {
 		case g.Role.rights()&(MayRun|MayWork) == 0:
 			return Refuse(Invalid, "a token with the role %s starts no work, so it cannot have an allowance", g.Role)
+		// Each name must be a kind that needs an allowance, and must sort behind the name before
+		// it.
 		case kinds.Of(name, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= name:
 			return Refuse(Invalid, "a token cannot have an allowance for %.64q: use command and program, sorted, each once", name)
 		}
 	}
 	for _, p := range slices.Concat(g.Namespaces, g.Queues, g.Handlers) {
-		if !ValidName(strings.ReplaceAll(p, "*", "x")) {
+		if !ValidName(strings.ReplaceAll(p, "*", "x")) { // any letter can stand in for the star
 			return Refuse(Invalid, "%.200q is not a valid pattern: use a name, with '*' for any text", p)
 		}
 	}
@@ -209,10 +211,8 @@ func (c *SetQueue) Describe() string {
 // LimitsWorkers reports whether the workers of the token get only some of the tasks.
 func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestricted() }
 
-// Admits reports whether the workers of a limited token may receive the data of a task. A cell
-// without any namespace has only its queue, so the token needs a pattern for that, or must apply to
-// all namespaces. Unlike coversNames, it formats no refusal, because it runs for each task and
-// token.
+// Admits reports whether the workers of a token with patterns may receive the data of a task.
+// Unlike coversNames, it formats no refusal, because it runs for each task and token.
 func (t *Token) Admits(x *Task) bool {
 	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) {
 		return false
@@ -225,14 +225,17 @@ func (t *Token) Admits(x *Task) bool {
 			return false
 		}
 	}
-	if x.Options != nil && kinds.Hosted(x.Options.Needs) {
+	if x.Options != nil && kinds.Hosted(x.Options.Needs) { // the task calls a handler
 		return t.CoversHandlers(x.Options.Needs).Code == OK
 	}
+	// A task without any namespace has only its queue for a pattern to match. So the token must be
+	// limited to some queues, or apply to all namespaces.
 	return x.Namespace != "" || x.IsTransaction() || MatchesAll(t.Namespaces) || !MatchesAll(t.Queues)
 }
 
 // Barred returns the tokens whose workers must not get the task because of the results that it
-// receives. The list can also have EarlyWorkers.
+// receives. The list can also have the entry EarlyWorkers, which stands for the workers of releases
+// that cannot load its large variables.
 func (t *Task) Barred() []string {
 	if t.Options == nil || t.Options.Sharing == nil {
 		return nil

@@ -33,7 +33,8 @@ type Trust struct {
 	Stage   Stage
 	Members []Member
 	// Generation counts the authorities that the farm has had. Chain contains the certificates of
-	// the newest ones, each signed by the one behind it. Step does not read certificates and keys.
+	// the newest authorities, the newest first. Each certificate is signed by the next one in
+	// Chain. Step does not read certificates and keys.
 	Generation uint64
 	Chain      [][]byte
 	PrivateKey []byte // of the newest authority
@@ -41,7 +42,7 @@ type Trust struct {
 
 // Member is the key of a node.
 type Member struct {
-	Node, Instance string
+	Node, Instance string // ID of the node, and the instance of its data folder
 	Key            Fingerprint
 	Enrolled       int64 // log time
 	Joined         bool  // the configuration of raft has contained the node
@@ -105,6 +106,7 @@ func (t *Trust) HasNode(node string) bool {
 // AddAuthority makes an authority the newest generation.
 func (t *Trust) AddAuthority(a Authority) {
 	t.Generation++
+	// Prepend the certificate, and keep at most MaxAuthorities.
 	t.Chain = append([][]byte{bytes.Clone(a.Certificate)}, t.Chain[:min(len(t.Chain), MaxAuthorities-1)]...)
 	t.PrivateKey = bytes.Clone(a.PrivateKey)
 }

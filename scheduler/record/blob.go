@@ -15,10 +15,10 @@ import (
 // level StatedKinds. Tasks share them, so they never change.
 type Attachments struct {
 	Program []Executable    // sorted by architecture
-	Shared  *chunk.Manifest // bundle that all inputs of a job can read
+	Shared  *chunk.Manifest // bundle of the files that all inputs of a job can read
 	Input   *chunk.Manifest // bundle of one input
-	// PlainShared and PlainInput are these bundles without the attributes of their files. Only old
-	// logs and records have them.
+	// PlainShared and PlainInput are the plain twins of these bundles: the same files without their
+	// attributes. Only old logs and records have them.
 	PlainShared, PlainInput *chunk.Manifest
 }
 
@@ -57,7 +57,8 @@ func ReadAttachments(r *wire.Reader) *Attachments {
 	return a
 }
 
-// Parts returns the parts of a task that the attachments provide. a can be nil.
+// Parts returns a set of flags that tells whether the attachments have a program, and whether they
+// have a bundle of files. a can be nil.
 func (a *Attachments) Parts() kinds.Parts {
 	if a == nil {
 		return 0
@@ -85,7 +86,7 @@ func SameAttachments(a, b *Attachments) bool {
 // Inherit returns the attachments, completed with the program and the shared bundle of a job,
 // deployment or parent, as far as the kind of work can have these. a and from can be nil.
 func (a *Attachments) Inherit(from *Attachments, k *kinds.Kind) *Attachments {
-	if from == nil || !k.Has(kinds.Bundles) {
+	if from == nil || !k.Has(kinds.Bundles) { // the kind can have no files
 		return a
 	}
 	var x Attachments
@@ -112,7 +113,8 @@ func (o *TaskOptions) AttachedOrNil() *Attachments {
 	return o.Attached
 }
 
-// AttachmentsIn is State.AttachmentsOf for a submission with options. j is its open job, or nil.
+// AttachmentsIn returns the attachments of a submission, together with the program and the shared
+// bundle that it inherits from j, its open job. j can be nil, but c.Options cannot.
 func (c *Submit) AttachmentsIn(j *Job) *Attachments {
 	if j == nil {
 		return c.Options.Attached
@@ -123,9 +125,10 @@ func (c *Submit) AttachmentsIn(j *Job) *Attachments {
 // ProgramAllowed checks that a submission has a program if its kind needs one. j is its open job,
 // or nil.
 func (c *Submit) ProgramAllowed(j *Job) Result {
-	if c.Options == nil || c.Options.Work == "" {
+	if c.Options == nil || c.Options.Work == "" { // a cell or a handler
 		return Result{Code: OK}
 	}
+	// The result of &^ is not 0 if the kind needs executables and the attachments have none.
 	if k := c.Options.WorkKind(); k.Needs&kinds.Executables&^c.AttachmentsIn(j).Parts() != 0 {
 		return Refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", k.Name)
 	}
@@ -135,8 +138,8 @@ func (c *Submit) ProgramAllowed(j *Job) Result {
 // Options returns options with the kind of the job's tasks.
 func (c *OpenJob) Options() *TaskOptions { return &TaskOptions{Work: c.Work} }
 
-// AreArguments reports whether the attachments of work of a kind are the arguments of a message. a
-// can be nil.
+// AreArguments reports whether the attachments are the large arguments of a message: a cell with an
+// input bundle and nothing else. k is the kind of the task. a can be nil.
 func (a *Attachments) AreArguments(k *kinds.Kind, level uint64) bool {
 	return level >= since.LargeMessages && k.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
 }
@@ -147,7 +150,8 @@ func (c *Submit) HasMethodArguments(level uint64) bool {
 	return level >= since.Methods && c.Namespace != "" && c.Options.WorkKind().Name == kinds.Program && a != nil && a.Input != nil
 }
 
-// Holds reports whether a task holds attachments.
+// Holds reports whether a task has attachments that it has not released, so that the farm must keep
+// their chunks.
 func (t *Task) Holds() bool { return t.Options.AttachedOrNil() != nil && !t.Options.Released }
 
 // LacksAttachments reports whether a task has released its attachments, so that it cannot run
@@ -267,7 +271,7 @@ func readBundle(r *wire.Reader) (bundle, plain *chunk.Manifest) {
 		bundle = new(chunk.ReadManifest(r))
 		return bundle, new(chunk.ReadManifest(r))
 	}
-	if r.Bool() {
+	if r.Bool() { // noBundle and singleBundle read as false and true
 		bundle = new(chunk.ReadManifest(r))
 	}
 	return bundle, nil

@@ -55,7 +55,8 @@ const (
 	SpareTime     = 24 * 3600 * Second
 )
 
-// MaxDefaultFileBytes is the space for default files on large disks.
+// MaxDefaultFileBytes is the space on large disks for the created files that the farm keeps by
+// default, although no client has asked for them.
 const MaxDefaultFileBytes = MaxFileBytes / 2
 
 // HasDefaultFiles reports whether the files of a report are kept only by default.
@@ -82,6 +83,7 @@ func appendLargeResult(b []byte, m *chunk.Manifest) []byte {
 // decodeLargeResult decodes a manifest and the Complete to which it belongs.
 func decodeLargeResult(r *wire.Reader) (Command, error) {
 	m, t := chunk.ReadManifest(r), r.Byte()
+	// These prefixes come before cmdLargeResult in an encoded Complete, and never after it.
 	if t == cmdLargeResult || t == CmdCounted || t == cmdParts || t == cmdConditioned {
 		return nil, wire.ErrCorrupt
 	}
@@ -100,6 +102,7 @@ func decodeLargeResult(r *wire.Reader) (Command, error) {
 // RetainedBytes returns the size that a finished task has for the limits of retention.
 // record is the size of its record.
 func (t *Task) RetainedBytes(record int) uint64 {
+	// A large body and the outcomes of earlier attempts have records of their own.
 	n := uint64(record) + t.Separate.Bytes() + t.History.Bytes()
 	if t.LargeResult != nil {
 		n += t.LargeResult.Size
@@ -114,9 +117,9 @@ func (t *Task) RetainedBytes(record int) uint64 {
 //	pf/<hash>   the size of a chunk in a file; it replaces the record p/<hash>
 //	pf          the low-water mark
 //
-// The nodes store the file before the leader proposes its Upload. The upload has an upload index,
-// and the state refuses upload indexes below the low-water mark. So a node knows when a file that
-// it has stored can no longer become part of the state.
+// The nodes store the file before the leader proposes its Upload. The command has a number,
+// Upload.UploadIndex, and the state refuses numbers below the low-water mark. So a node knows when
+// a file that it has stored can no longer become part of the state.
 const (
 	ChunkFilePrefix = "pf/"
 	LowWaterMarkKey = "pf"

@@ -10,11 +10,12 @@ func (c *SetShift) AppendTo(b []byte) []byte {
 	return wire.AppendInt(append(b, cmdSetShift), c.Shift)
 }
 
-// RedatingRange has the live tasks that a correction of the calendar has not reached yet. The zero
-// value has none.
+// RedatingRange has the live tasks that a correction of the calendar has not reached yet. Such a
+// correction moves the start times and deadlines that clients gave as dates. The zero value has no
+// tasks.
 type RedatingRange struct {
 	By           int64  // nanoseconds by which their dates must move
-	Behind, UpTo uint64 // their Orders
+	Behind, UpTo uint64 // they have a Task.Order above Behind, up to and including UpTo
 }
 
 // Contains reports whether the correction has yet to reach a task.
@@ -23,13 +24,14 @@ func (r *RedatingRange) Contains(t *Task) bool { return r.Behind < t.Order && t.
 // Add joins a further correction to one that has reached no task yet.
 func (r *RedatingRange) Add(by int64) {
 	r.By += by
-	if r.By == 0 {
+	if r.By == 0 { // the two corrections cancel each other
 		*r = RedatingRange{}
 	}
 }
 
 // AwaitsDate reports whether the task waits for a calendar time that its client gave.
 func (t *Task) AwaitsDate(now int64) bool {
+	// The state keeps Timing.At only for such a time.
 	return t.Timing().At != 0 && t.NotBefore == t.Timing().At && t.NotBefore > now
 }
 

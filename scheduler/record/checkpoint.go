@@ -5,15 +5,16 @@ import (
 	"farm/internal/chunk"
 )
 
-// CheckpointAccess names a checkpoint, and the attempt that saves or loads it. The fields up to
-// BaseVersion must match as in a Complete.
+// CheckpointAccess names a checkpoint, and the attempt that saves or loads it. A checkpoint is
+// progress that an attempt saves for the later attempts of its task. The fields up to BaseVersion
+// must match the current attempt, as in a Complete.
 type CheckpointAccess struct {
 	Task        string
 	Attempt     uint32
 	Worker      string
 	Incarnation uint64
-	Epoch       uint64
-	BaseVersion uint64
+	Epoch       uint64 // of the task's namespace; it changes with each placement on a worker
+	BaseVersion uint64 // version of that namespace from which the attempt started
 	Input       uint32 // index of the input in the task
 	Basis       []byte // empty, or a hash of what the attempt has received besides its body and its own namespace
 }

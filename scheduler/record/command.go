@@ -14,6 +14,9 @@ type Command interface {
 
 // Type bytes of commands in the log. The numbers that are missing here stay unused.
 // Tests use the exported ones to build damaged commands.
+//
+// Many type bytes are prefixes. The fields of a prefix are followed by the type byte and the fields
+// of the command to which they belong.
 const (
 	cmdSubmit         = 1
 	cmdCancel         = 2
@@ -163,7 +166,7 @@ func DecodeCommandOfType(r *wire.Reader, t byte) (Command, error) {
 		}
 	case CmdCounted:
 		return decodeCounted(r)
-	case cmdExtended:
+	case cmdExtended: // an extension comes only before all other prefixes
 		return nil, wire.ErrCorrupt
 	case cmdFollowing:
 		return decodeFollowing(r)
@@ -197,7 +200,7 @@ func DecodeCommandOfType(r *wire.Reader, t byte) (Command, error) {
 		return readRaiseLevel(r)
 	default:
 		c = readPlain(t, r)
-		if c == nil && r.Err() == nil {
+		if c == nil && r.Err() == nil { // no reader knows the type
 			return nil, &VersionError{What: "command type", Got: t, Want: CmdNewest}
 		}
 	}
@@ -332,6 +335,7 @@ func appendCount(b []byte, n uint64) []byte {
 // decodeCounted decodes a number of inputs and the command to which it belongs.
 func decodeCounted(r *wire.Reader) (Command, error) {
 	n, t := r.Uint(), r.Byte()
+	// These prefixes come before CmdCounted in an encoded command, and never after it.
 	if n == 0 || t == CmdCounted || t == cmdParts || t == cmdConditioned || t == cmdFollowing {
 		return nil, wire.ErrCorrupt
 	}

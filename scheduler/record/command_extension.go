@@ -32,13 +32,14 @@ const (
 	extNewest       = extEarlier
 )
 
-// decodeExtensible is like DecodeCommandOfType, but allows an extension. Only As can come before
-// that.
+// decodeExtensible is like DecodeCommandOfType, but also accepts the type byte cmdExtended. An
+// extension is the outermost prefix of a command: only the token of an As can come before it.
 func decodeExtensible(r *wire.Reader, t byte) (Command, error) {
 	if t != cmdExtended {
 		return DecodeCommandOfType(r, t)
 	}
-	fields := r.Rest() // they can be set only when the command exists
+	// Skip the fields for now, because they can be set only when the command exists.
+	fields := r.Rest()
 	for range r.Count() {
 		r.Uint()
 		r.Bytes()
@@ -70,7 +71,7 @@ func readExtension(r *wire.Reader, c Command) error {
 		if tag > extNewest {
 			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
 		}
-		if tag <= last || !setExtension(c, tag, value) {
+		if tag <= last || !setExtension(c, tag, value) { // tags must ascend
 			return wire.ErrCorrupt
 		}
 		if err := value.Done(); err != nil {
@@ -141,10 +142,10 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 		c.Awaited = true
 	case extUnreported:
 		c.Unreported = true
-		return !c.Awaited
+		return !c.Awaited // appendExtension never writes both tags
 	case extStep:
 		c.Step = value.String()
-		return c.Step != ""
+		return c.Step != "" // appendExtension never writes a zero value
 	case extTimers:
 		c.Timers = readRestoredTimers(value)
 		return len(c.Timers) > 0

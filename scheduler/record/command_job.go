@@ -5,19 +5,23 @@ import "farm/internal/base/wire"
 // OpenJob creates a job. Tasks that are submitted with its ID belong to it. If Fold is set,
 // each task of the job that succeeds also creates a fold task in the namespace Fold.
 type OpenJob struct {
-	ID      string
-	Body    []byte // data that workers need to run the tasks of the job; Step does not read it
-	Fold    string // namespace of the fold function, or empty
-	Ordered bool   // folds results in the order of the inputs, and each task has a Span; needs the level OrderedFolds
-	// Work is the kind of its tasks as in TaskOptions, and Attached has what they inherit. Both
-	// need the level StatedKinds.
+	ID   string
+	Body []byte // data that workers need to run the tasks of the job; Step does not read it
+	Fold string // namespace of the fold function, or empty
+	// Ordered makes the job fold its results in the order of the inputs. Each task then has
+	// TaskOptions.Span, the range of its inputs. It needs the level OrderedFolds.
+	Ordered bool
+	// Work is the kind of its tasks as in TaskOptions. Attached has the program and the shared
+	// files that these tasks inherit. Both need the level StatedKinds.
 	Work     string
 	Attached *Attachments
-	// Guarded gives the job a FoldGuard. Variables are those that the code of its fold declares.
-	// Both need the level GuardedFolds.
+	// Guarded gives the job a FoldGuard, by which it notices that another job has changed the
+	// variables of its fold. Variables are the variables that the code of the fold declares. Both
+	// need the level GuardedFolds.
 	Guarded   bool
 	Variables []string
-	// Earlier makes the job a stage of a pipeline. It needs the level StagedJobs.
+	// Earlier names the jobs that this job waits for or takes its inputs from. It makes the job a
+	// stage of a pipeline, and needs the level StagedJobs.
 	Earlier []EarlierJob
 }
 

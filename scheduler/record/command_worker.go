@@ -9,16 +9,16 @@ import (
 // are queued again. Repeating the command changes nothing.
 type WorkerUp struct {
 	Worker      string
-	Incarnation uint64
-	Node        string
+	Incarnation uint64 // a restart of the worker raises it
+	Node        string // node to which the worker belongs, or empty
 	Slots       uint32
 	Has         []string // labels and handlers in the form of TaskOptions.Needs, sorted
-	Offer       Offer    // needs the level Resources, unless it is zero
+	Offer       Offer    // its resources and lifetime; needs the level Resources, unless it is zero
 	// Held has the attempts that the worker has begun and still has. Those that the farm has
 	// counted as lost can continue. It needs the level ReturningWorkers, unless it is empty.
 	Held []AttemptRef
-	// Host lets retries avoid the machine from the first assignment on. It needs the level
-	// SickMachines, unless it is 0.
+	// Host is equal for the workers of one machine. It lets retries avoid that machine from the
+	// first assignment on. It needs the level SickMachines, unless it is 0.
 	Host uint64
 }
 
@@ -49,9 +49,10 @@ func (c *WorkerUp) AppendTo(b []byte) []byte {
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it
-// alive. Its tasks are queued again. Tasks in Began had started and lose an attempt, unless the
-// log has given the worker a newer attempt since. If Guess is set, the leader does not know which
-// tasks had started, and Step assumes the first Slots assigned ones.
+// alive. Its tasks are queued again. The attempts in Began had started, so the loss can count
+// against their tasks, unless the log has given the worker a newer attempt since. If Guess is set,
+// the leader does not know which tasks had started, and Step assumes the first assigned ones, one
+// for each slot.
 type WorkerLost struct {
 	Worker      string
 	Incarnation uint64
@@ -144,13 +145,15 @@ func readAttempts(r *wire.Reader) (list []AttemptRef) {
 // chunk without references is removed after UploadLease. From the level StatedKinds, an Upload
 // without Bytes only extends the lease.
 type Upload struct {
-	Owner string // worker that sends the chunk; for clients empty, or from the level StatedKinds any other name
+	// Owner is the worker that sends the chunk. For a client it is empty or, from the level
+	// StatedKinds on, any name that no worker has.
+	Owner string
 	Hash  chunk.Hash
 	Bytes []byte
 	// FileBytes is the size of a chunk that the nodes have stored as a file. It replaces Bytes, and
 	// needs an UploadIndex and the level ChunkFiles.
 	FileBytes   uint64
-	UploadIndex uint64
+	UploadIndex uint64 // the state refuses the file if this number is below the mark of FenceUploads
 }
 
 // AppendTo implements Command.

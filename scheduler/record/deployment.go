@@ -20,25 +20,29 @@ type Deployment struct {
 	Version  uint64 // from 1
 	Created  int64  // unix nanoseconds of log time
 	By       string // token that has deployed it, or empty
-	Source   string // for people
+	Source   string // name of the program's package, for people
 	Restores uint64 // version that a rollback repeats, or 0
 
-	Needs    []string // as in TaskOptions
-	Requires *Requirements
-	Attached *Attachments // the program and its shared files
-	Body     []byte       // the leader appends it to the Body of each call
-	Methods  []string     // sorted
+	Needs    []string      // as in TaskOptions
+	Requires *Requirements // resources that each call gets at least, or nil
+	Attached *Attachments  // the program and its shared files
+	Body     []byte        // the leader appends it to the Body of each call
+	Methods  []string      // sorted
 	// Description is for clients, which compare the fields of two versions. Only State.Versions
 	// returns it.
 	Description []byte
 
 	// The following fields need the level Services.
-	Type     string   // the only receiver in Methods, or empty
-	Together []string // the sorted patterns that have got this version in one command, with its own; empty for a single one
-	Commit   string   // for people
-	Slots    uint32   // calls that each worker may run beside its ordinary slots
+	Type string // the receiver type of all Methods, or empty
+	// Together has the sorted patterns that have got this version in one command, including its own
+	// pattern. It is empty if the command had only one pattern.
+	Together []string
+	Commit   string // for people
+	Slots    uint32 // calls that each worker may run beside its ordinary slots
 
-	Head string         // of a present version: the pattern up to its first star
+	// Head and Pool are set only in a present version. Head is the pattern up to its first star,
+	// and Pool is the result of NewPool.
+	Head string
 	Pool placement.Pool // of a present version, see NewPool
 }
 
@@ -58,7 +62,7 @@ const (
 type Deploy struct {
 	Deployment Deployment
 	Base       uint64   // present version according to the client, or 0
-	Changed    []string // methods that cannot take all arguments of that version
+	Changed    []string // methods that cannot take all arguments of the version Base
 	Force      bool     // accept waiting calls, loops and schedules that the new version cannot run, and leave out patterns of a service
 
 	// The following fields need the level Services.
@@ -162,6 +166,8 @@ func (d *Deployment) PartsAllowed() Result {
 		return Refuse(Invalid, "invalid namespace pattern %.200q: use a name, in which '*' stands for any text", d.Pattern)
 	case d.Attached.Parts()&kinds.Executables == 0:
 		return Refuse(Invalid, "a deployment needs a compiled program")
+	// A deployment can have no input bundle, no files in the format of old releases, and no need
+	// for the folder of a client.
 	case d.Attached.Input != nil, d.Attached.hasPlain(), kinds.FolderIn(d.Needs) != "":
 		return Refuse(Invalid, "a deployment has shared files and grants, but no other files")
 	case d.Slots > 0 && d.Requires != nil:
@@ -213,9 +219,9 @@ func (d *Deployment) Excludes(method string) bool {
 // pattern stays a deployment, with its own methods, description and earlier versions. Services need
 // the level Services.
 
-// SwitchesWith reports whether two present versions belong to one service. Equal lists come from
-// the same command, because a later command with that list would have replaced both. other can be
-// nil.
+// SwitchesWith reports whether two present versions belong to one service. If their fields Together
+// are equal, they come from the same command, because a later command with the same patterns would
+// have replaced both. other can be nil.
 func (d *Deployment) SwitchesWith(other *Deployment) bool {
 	return other != nil && len(d.Together) > 0 && slices.Equal(d.Together, other.Together)
 }
@@ -223,9 +229,10 @@ func (d *Deployment) SwitchesWith(other *Deployment) bool {
 // Parts returns one command for each pattern.
 func (c *Deploy) Parts() []Deploy { return append([]Deploy{*c}, c.Others...) }
 
-// CoversDeploy checks the patterns of a token. Only a star in one of them matches a star of a
-// deployment, so the token also covers a pattern that is widened. The messages of a deployment use
-// the default queue.
+// CoversDeploy checks that a token applies to all patterns of a Deploy. It matches each pattern
+// like a name, so only a star of the token matches a star of the deployment: "shop-*" covers
+// "shop-a*", but not "*". A wider pattern includes the one that it replaces, so Widens needs no
+// check. The token must also apply to the default queue, which the messages of a deployment use.
 func (t *Token) CoversDeploy(c *Deploy) Result {
 	for _, part := range c.Parts() {
 		if r := t.CoversNamespace(part.Deployment.Pattern); r.Code != OK {

@@ -38,7 +38,8 @@ func (t *Task) Deployment() *Deployment {
 	return t.Options.Deployment
 }
 
-// BelongsToCode reports whether a need comes with a program, so that the deployment decides it.
+// BelongsToCode reports whether a need comes with a program: its architecture, or a grant of access
+// to the network or a folder. For a deployed call, the deployment decides such needs.
 func BelongsToCode(need string) bool {
 	_, isArch := kinds.ArchOf(need)
 	return isArch || kinds.IsGrant(need)
@@ -54,6 +55,7 @@ func (t *Task) Needs() []string {
 	case d == nil:
 		return t.Options.Needs
 	}
+	// Add the call's other needs to the needs of the deployment, and keep the list sorted.
 	needs := d.Needs
 	for _, need := range t.Options.Needs {
 		if i, found := slices.BinarySearch(needs, need); !found && !BelongsToCode(need) {
@@ -63,8 +65,8 @@ func (t *Task) Needs() []string {
 	return needs
 }
 
-// DifferenceTo names what a call brings that the version does not have. It returns "" if there is
-// nothing.
+// DifferenceTo compares the options of a call with the version. It returns "other code", "other
+// files" or "further grants" if the call brings something that the version lacks, and otherwise "".
 func (d *Deployment) DifferenceTo(o *TaskOptions) string {
 	switch own := o.Attached; {
 	case o.HasProgram() && !IsSameProgram(own.Program, d.Attached.Program):
@@ -109,8 +111,8 @@ func (t *Task) SubtaskToken() string {
 	return t.By
 }
 
-// RemainingRights stands for the deploying token after its revocation, so that the messages and
-// timers within its service go on.
+// RemainingRights returns a stand-in for the deploying token after its revocation. It applies only
+// to the version's pattern, so that the messages and timers within the service go on.
 func (d *Deployment) RemainingRights() *Token {
 	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
 }
@@ -121,7 +123,7 @@ func (t *Token) CoversMethod(method string) Result {
 }
 
 // A deployment with Slots has a pool in the placement, so its calls neither take the ordinary slots
-// of a worker nor wait for them.
+// of a worker nor wait for them. A pool is a separate set of slots on each worker.
 //
 // A worker has an average duration for each pool. With a common average, calls that wait for a
 // server would end the work in advance for all other tasks, and quick tasks would let those calls
@@ -183,7 +185,8 @@ func (w *Worker) AverageIn(o placement.Pool) int64 {
 	return Lookahead
 }
 
-// AheadFor is Worker.Ahead for the slots that a task uses.
+// AheadFor returns the number of attempts that the worker gets in advance for each of the slots
+// that a task uses.
 func (w *Worker) AheadFor(t *Task) int {
 	return max(AheadAt(w.AverageIn(t.Placing.Pool())), w.aheadAsNonLoopTask(t))
 }
@@ -229,7 +232,9 @@ func (w *Worker) SlotHolders(now int64) (occupants []*Task) {
 	return occupants
 }
 
-// OwnSide returns the side of a live task while no call pulls it.
+// OwnSide returns the side with which a deployed call takes turns: Awaited if a client waits for
+// it, and otherwise Background. It returns 0 for other tasks. It ignores that the task may have the
+// side Pulled, see ToPull.
 func (t *Task) OwnSide(level uint64) placement.Side {
 	switch {
 	case level < since.ServedCallers || t.Deployment() == nil:
@@ -240,8 +245,8 @@ func (t *Task) OwnSide(level uint64) placement.Side {
 	return placement.Background
 }
 
-// ShareIn returns the share of a task without a job in a side. All queues have the same share,
-// because their tasks compete for the same slots.
+// ShareIn returns the share of a task without a job in a side. A share is a set of tasks that take
+// turns together. All queues have the same share, because their tasks compete for the same slots.
 func (t *Task) ShareIn(side placement.Side) placement.Share {
 	if side == 0 {
 		return placement.Share{}
@@ -261,9 +266,10 @@ func (n *Namespace) CountAwaited(t *Task, by int32) {
 	}
 }
 
-// ToPull returns the first task of the namespace queue if an awaited call stands behind it, and
-// otherwise nil. The task of a job takes turns for its owner, and a transaction belongs to several
-// namespace queues.
+// ToPull returns the first task of the namespace queue if a call for which a client waits stands
+// behind it. That task then gets the side Pulled, so that the call need not wait for a whole
+// backlog. Otherwise ToPull returns nil. It never returns the task of a job, which takes turns for
+// the job's token, or a transaction, which belongs to several namespace queues.
 func (n *Namespace) ToPull() *Task {
 	if n.awaited == 0 {
 		return nil

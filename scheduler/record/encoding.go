@@ -48,6 +48,7 @@ func ReadStrings(r *wire.Reader) (list []string) {
 	return list
 }
 
+// readHash reads a hash that wire.AppendBytes has encoded.
 func readHash(r *wire.Reader) (h chunk.Hash) {
 	copy(h[:], r.Bytes())
 	return h
@@ -64,7 +65,7 @@ func hashText(h uint64, text string) uint64 {
 	for i := range len(text) {
 		h = (h ^ uint64(text[i])) * hashPrime
 	}
-	return h * hashPrime
+	return h * hashPrime // as for a byte 0, so that "ab", "c" differs from "a", "bc"
 }
 
 // AddToCount changes a count in a map, and removes the key at zero.

@@ -80,7 +80,9 @@ type FarmRestore struct {
 	Cluster     string
 	Taken, Now  int64 // calendar times of the backup and of the restore
 	FailRunning bool  // running tasks fail, instead of being queued again
-	Paused      bool  // the new farm begins paused; that of a paused farm always does
+	// Paused makes the new farm begin paused. The backup of a paused farm always gives a paused
+	// farm.
+	Paused bool
 	// Skip returns the first time of a schedule after a calendar time, and the number of its times
 	// from Schedule.Next until then.
 	Skip func(x *Schedule, after int64) (next int64, missed uint64, err error)
@@ -96,8 +98,8 @@ const (
 	// BackupKey is the key of the record with the date of the backup from which the farm was
 	// created.
 	BackupKey = "B"
-	// EpochGap is added to the epoch of a restored farm, because the original farm has used further
-	// epochs since the backup.
+	// EpochGap is added to Counters.Epoch of a restored farm, because the original farm has used
+	// further epochs since the backup. An epoch numbers one placement of a namespace on a worker.
 	EpochGap = 1 << 32
 	// RestoredBy is the creator of the tokens that only lend their rights to restored work.
 	RestoredBy = "restore"
@@ -111,5 +113,6 @@ func (c *EndPause) AppendTo(b []byte) []byte { return append(b, cmdEndPause) }
 
 // CancelsInPortions reports whether later entries must cancel tasks of a job, or drop its results.
 func (j *Job) CancelsInPortions(level uint64) bool {
+	// SweepFrom is not 0 while a cancelled or stopped job has tasks left to cancel.
 	return j.Stop.SweepFrom != 0 || j.DropsResults(level)
 }

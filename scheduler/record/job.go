@@ -26,7 +26,7 @@ type Job struct {
 	Spawned    uint64 // tasks that other tasks submitted, included in Total
 	Succeeded  uint64
 	Failed     uint64 // failed or cancelled tasks
-	Folds      uint64 // fold tasks, including those of results in Waiting
+	Folds      uint64 // fold tasks, including the future ones for the results that Waiting counts
 	Folded     uint64 // fold tasks that succeeded
 	FoldFailed uint64 // fold tasks that failed or were cancelled
 	LastFold   string // newest fold task that succeeded
@@ -76,7 +76,7 @@ type Job struct {
 	Pace  Pace     // its recent speed
 	Reuse JobReuse // its inputs that have taken an earlier result
 
-	Guard    *FoldGuard    // nil unless OpenJob.Guarded was set
+	Guard    *FoldGuard    // notices changes of its fold's variables; nil unless OpenJob.Guarded was set
 	Progress FoldProgress  // whether its fold has kept the order of the inputs
 	Changed  ChangedLimits // the limits that retries have given to its inputs
 
@@ -100,10 +100,12 @@ type Job struct {
 // for a retry.
 func (j *Job) Counted() bool { return j.Inputs > 0 }
 
-// IsMap reports whether the tasks that clients have submitted to the job have inputs.
+// IsMap reports whether the tasks that clients have submitted to the job have inputs. That is true
+// for a job without tasks.
 func (j *Job) IsMap() bool { return j.Counted() || j.Total == 0 }
 
-// HasSucceeded reports whether a job has ended, and has all its results and a right total.
+// HasSucceeded reports whether a job has ended, and has all its results and a right total. A job is
+// Disturbed if another job or a removal has spoilt the variables of its fold.
 func (j *Job) HasSucceeded() bool {
 	return j.Finished != 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && !j.Disturbed()
 }
@@ -111,7 +113,8 @@ func (j *Job) HasSucceeded() bool {
 // NeedsRetry reports whether the job is cancelled, or has a task that has not succeeded.
 func (j *Job) NeedsRetry() bool { return j.Cancelled || j.Failed+j.FoldFailed > 0 }
 
-// CancelledCount returns CancelledFolds for a fold task, and CancelledTasks for any other one.
+// CancelledCount returns a pointer to CancelledFolds for a fold task, and to CancelledTasks for any
+// other task.
 func (j *Job) CancelledCount(t *Task) *uint64 {
 	if t.FoldOf != "" {
 		return &j.CancelledFolds
@@ -145,7 +148,7 @@ func (c *LimitJob) AppendTo(b []byte) []byte {
 
 // LimitOf returns the limit that applies to a task of the job. j can be nil.
 func (j *Job) LimitOf(t *Task) placement.JobLimit {
-	if j == nil || t.FoldOf != "" {
+	if j == nil || t.FoldOf != "" { // the limit does not apply to fold tasks
 		return placement.JobLimit{}
 	}
 	return placement.JobLimit{Job: j.ID, Concurrency: j.Concurrency, Held: j.Attendance == Held}
@@ -174,7 +177,8 @@ func (c *AttendJob) AppendTo(b []byte) []byte {
 	return append(wire.AppendString(append(b, cmdAttendJob), c.ID), byte(c.Attendance))
 }
 
-// EndHold lets the tasks of a later retry start, when the job ends.
+// EndHold follows the end of the job. A held job becomes Attended, so that the tasks of a later
+// retry can start.
 func (j *Job) EndHold() {
 	if j.Attendance == Held {
 		j.Attendance = Attended
@@ -205,7 +209,8 @@ func (c *SpeculateJob) TargetJob() string { return c.ID }
 // HasToken reports whether a job takes turns for a token. j can be nil.
 func (j *Job) HasToken() bool { return j != nil && j.By != "" }
 
-// TurnsOf returns the turns that a task takes for the token of its job. j can be nil.
+// TurnsOf returns the share with which a task takes turns for the token of its job. A share has the
+// tasks of one owner that compete for the same workers and limits. j can be nil.
 func (j *Job) TurnsOf(t *Task, level uint64) placement.Turns {
 	if !j.HasToken() || level < since.FairTokens {
 		return placement.Turns{}
@@ -213,6 +218,7 @@ func (j *Job) TurnsOf(t *Task, level uint64) placement.Turns {
 	s := placement.Share{Owner: j.By, Queue: t.Options.QueueName()}
 	if o := t.Options; o != nil {
 		s.Needs = strings.Join(o.Needs, "\x00")
+		// Counted has further resources, such as GPUs.
 		s.Counted = o.Requires != nil && len(o.Requires.Counted) > 0
 	}
 	return placement.Turns{OfOwner: s}

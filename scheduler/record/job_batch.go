@@ -50,6 +50,7 @@ func readPartList(r *wire.Reader) (parts []Part) {
 func decodeParts(r *wire.Reader) (Command, error) {
 	parts := readPartList(r)
 	t := r.Byte()
+	// No prefix that comes before cmdParts in an encoded command can come after it.
 	if len(parts) == 0 || t == cmdParts || t == cmdConditioned || t == CmdAs {
 		return nil, wire.ErrCorrupt
 	}
@@ -71,8 +72,9 @@ type Yield struct {
 	Unstarted uint32
 	// Parts begins with the task itself, which keeps the started inputs.
 	Parts []Part
-	// Hurries raises the priority of the new tasks below the level KeptPlaces. It is false when
-	// such a task yields again, or a slow job would climb above all other work.
+	// Hurries raises the priority of the new tasks, but only below the level KeptPlaces. It is
+	// false when such a new task yields again, because a slow job would otherwise climb above all
+	// other work.
 	Hurries bool
 }
 
@@ -92,9 +94,9 @@ func readYield(r *wire.Reader) *Yield {
 // and keys take their turns as if the client had submitted the parts instead of the batch.
 //
 // For example, j.0 and j.100 have the Orders 7 and 8, and j.0 leaves its inputs to j.10 and j.50.
-// These get the Orders 9 and 10, but the places (7, 10) and (7, 50). If j.10 yields too, its part
-// j.11 gets (7, 11). So a concurrency of 1 runs j.11, j.50 and j.100 in this order, and idle slots
-// get the slow inputs before they get j.100.
+// These get the Orders 9 and 10, but the places (7, 10) and (7, 50), written as (Order, Position)
+// of a KeptPlace. If j.10 yields too, its part j.11 gets (7, 11). So a concurrency of 1 runs j.11,
+// j.50 and j.100 in this order, and idle slots get the slow inputs before they get j.100.
 //
 // Below the level KeptPlaces, a part waits with its own Order and a higher priority. It keeps both
 // when the level rises, because no record has the earlier values, and passes them on to its parts.
@@ -131,6 +133,8 @@ func (t *Task) DropPlace() {
 }
 
 // HurriedPriority returns the priority for parts that must not wait behind the rest of their job.
+// It is one above the task's, except from the level KeptPlaces on, where the parts keep the place
+// of their batch instead.
 func (t *Task) HurriedPriority(level uint64) int32 {
 	if level >= since.KeptPlaces || t.Priority == math.MaxInt32 {
 		return t.Priority

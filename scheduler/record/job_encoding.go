@@ -11,7 +11,8 @@ import "farm/internal/base/wire"
 // A job gets the oldest format that holds it. Do not add another prefix or format: a new field gets
 // a tag.
 
-// The formats of the fixed fields in a job's record, besides RecordVersion and SpawnedVersion.
+// The formats of the fixed fields in a job's record. There are two more: RecordVersion is the basic
+// format, and SpawnedVersion adds Job.Spawned.
 const (
 	countedVersion   = 2 // the job counts its inputs
 	bothVersion      = 5 // it also has tasks that other tasks have submitted
@@ -71,7 +72,7 @@ func (j *Job) Append(b []byte) []byte {
 	if !j.Speculation.none() {
 		b = j.Speculation.append(append(b, speculatingVersion))
 	}
-	if j.Reuse.Asked {
+	if j.Reuse.Asked { // a task has asked for an earlier result
 		b = wire.AppendUint(append(b, ReusingVersion), j.Reuse.Inputs)
 	}
 	b = j.Guard.append(b)
@@ -121,6 +122,7 @@ func (j *Job) format() byte {
 	counts := j.Counted() || j.Round > 0 // a job can be cancelled and resumed before its first input
 	switch {
 	case j.AtCancel != EndUnknown || j.Resuming || j.Waiting > 0 && !j.Ordered:
+		// orderedVersion would imply Ordered.
 		return CancelledVersion
 	case j.Ordered:
 		return orderedVersion
@@ -137,7 +139,7 @@ func (j *Job) format() byte {
 // DecodeJob reads the record of a job.
 func DecodeJob(b []byte) (*Job, error) {
 	r := wire.NewReader(b)
-	by, usage, _, v := ReadRecordHead(r)
+	by, usage, _, v := ReadRecordHead(r) // v is always the next prefix, and at last the format
 	var attached *Attachments
 	var released bool
 	if v == AttachedVersion {
@@ -202,6 +204,7 @@ func DecodeJob(b []byte) (*Job, error) {
 		leastRetries, v = uint32(r.Uint()), r.Byte()
 	}
 	if (v != RecordVersion && (v < countedVersion || v > CancelledVersion)) || v == 3 {
+		// No job has the format 3.
 		return nil, &VersionError{What: "job record", Got: v, Want: CancelledVersion}
 	}
 	j := &Job{By: by, ID: r.String(), Body: r.Bytes(), Fold: r.String(), Sealed: r.Bool(), Cancelled: r.Bool(), Total: r.Uint(), Succeeded: r.Uint(),

@@ -50,13 +50,14 @@ func (j *Job) CountsFailureAt(position uint64) bool {
 // RecordRetried records that a task of the job has become live. Until the tasks that replace failed
 // inputs have ended, it is unknown where the job stops, so its fold waits for them.
 func (j *Job) RecordRetried(t *Task, level uint64) {
-	if level >= since.JobRules && t.RetriedInput().Count > 0 {
+	if level >= since.JobRules && t.RetriedInput().Count > 0 { // the task replaces a failed input
 		j.Stop.Retried++
 	}
 }
 
-// CutsOff reports whether a job gives up a task. One that has reached its limit keeps its earlier
-// inputs and its folds.
+// CutsOff reports whether a job gives up a task. A cancelled job gives up all. A job that has
+// reached its limit of failed inputs keeps its fold tasks, and the tasks that begin at or before
+// Stop.At.
 func (j *Job) CutsOff(t *Task) bool {
 	if j.Cancelled {
 		return true
@@ -65,7 +66,7 @@ func (j *Job) CutsOff(t *Task) bool {
 		return false
 	}
 	p := t.InputSpan()
-	return p.Count == 0 || p.First > j.Stop.At
+	return p.Count == 0 || p.First > j.Stop.At // a subtask has no inputs, so Count is 0
 }
 
 func appendFailedInputs(b []byte, indexes []uint32) []byte {
@@ -97,7 +98,8 @@ func readFailedInputs(r *wire.Reader) (indexes []uint32) {
 //
 // [IDHold] says whether a new task can take the ID of a removed one.
 //
-// Below the level KeptFailures, a replaced task stays parked, and a removal deletes the record.
+// Below the level KeptFailures, a replaced task stays parked, which means that it still awaits a
+// retry or a removal. A removal then deletes the record.
 
 // Handling records how a failed or cancelled task of a job was dealt with, if at all.
 type Handling uint8
@@ -135,7 +137,8 @@ func readHandling(r *wire.Reader) (Handling, error) {
 	return x, nil
 }
 
-// ListedFor reports whether a list can show a task, given whether it selects a job and a state.
+// ListedFor reports whether a list of tasks can show a task with this handling. hasJob and hasState
+// tell whether the list is filtered by a job, and by a state.
 func (x Handling) ListedFor(hasJob, hasState bool) bool {
 	return x != Dismissed || (hasJob && !hasState)
 }

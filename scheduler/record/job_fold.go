@@ -16,7 +16,7 @@ func FoldID(id string) string { return id + "/fold" }
 // IsFoldID reports whether an ID has the form of a FoldID.
 func IsFoldID(id string) bool { return strings.HasSuffix(id, FoldID("")) }
 
-// BeginState is the state of the task that begins the fold of a job.
+// BeginState is the state of the task JOB.begin, which resets the variables of the job's fold.
 type BeginState uint8
 
 // The values of BeginState.
@@ -30,7 +30,8 @@ const (
 // LacksBegin reports whether the task that begins the fold has ended without success.
 func (j *Job) LacksBegin() bool { return j.Begin == BeginFailed || j.Begin == BeginCancelled }
 
-// LastPosition is the first position for results that are folded last.
+// LastPosition is beyond the positions of all inputs. Results that are folded last have positions
+// from here on.
 const LastPosition = 1 << 63
 
 // FoldsInTurn reports whether results wait in records before they get fold tasks. In a job that is
@@ -51,7 +52,8 @@ func (j *Job) DropsResults(level uint64) bool {
 	return level >= since.WorkBudgets && j.Cancelled && j.Waiting > 0
 }
 
-// FoldTasks returns the number of fold tasks that are not final.
+// FoldTasks returns the number of live fold tasks. Folds also counts the results that still wait
+// for their task.
 func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.FoldFailed }
 
 // MaxVainFolds is the number of results for which a fold can fail before its first success. After
@@ -73,8 +75,8 @@ type FoldProgress struct {
 	OutOfOrder bool
 
 	RetriedEnd uint64 // position behind the waiting records of retried inputs; 0 if there are none
-	// The furthest fold task that has succeeded belongs to the batch that begins at this position.
-	// part is its LastFolded.
+	// batch and part locate the furthest fold task that has succeeded. batch is the position of the
+	// first input of its batch, and part is the result of LastFolded for it.
 	batch, part uint64
 }
 
@@ -108,7 +110,7 @@ func (j *Job) RecordFolded(t *Task, level uint64) {
 		return
 	}
 	batch, ok := FirstInputOf(t.FoldOf, j.ID)
-	if !ok || t.Depth > 0 { // a task that has joined the job has no position
+	if !ok || t.Depth > 0 { // a subtask has no position
 		return
 	}
 	p, part := &j.Progress, LastFolded(t)
@@ -119,9 +121,10 @@ func (j *Job) RecordFolded(t *Task, level uint64) {
 	p.batch, p.part = batch, part
 }
 
-// LastFolded orders the fold tasks of one batch. The ID of a part ends with "/FIRST-LAST/fold",
-// which are indexes in the batch, and LAST stays true if the part is divided again. The original
-// task comes after all parts.
+// LastFolded returns a number that orders the fold tasks of one batch. A divided fold task has
+// parts whose IDs end with "/FIRST-LAST/fold", where FIRST and LAST are indexes in the batch.
+// LastFolded returns LAST, which stays true if the part is divided again. For the original task it
+// returns LastPosition, because that task comes after all parts.
 func LastFolded(t *Task) uint64 {
 	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
 	last, _, _ = strings.Cut(last, "/")
@@ -138,18 +141,20 @@ func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
 	if len(indexes) == 0 || !j.KeepsPositions(level) {
 		return
 	}
+	// The failures keep the order only if they are the last inputs of the batch.
 	if uint64(indexes[0])+uint64(len(indexes)) < n {
 		j.Progress.OutOfOrder = true
 	}
 }
 
-// FoldGuard is what a job knows about the variables of its fold.
+// FoldGuard has the facts by which a job notices that other work has changed the variables of its
+// fold.
 type FoldGuard struct {
 	Disturbance
 
 	Variables []string // sorted
 	Fresh     bool     // the job has reset them
-	Since     uint64   // Task.Seq of its last task in the namespace, or 0
+	Since     uint64   // Task.Seq of the job's last task in the namespace, or 0; Seq orders the assignments
 	Version   uint64   // of the namespace after the last change by its fold, or 0
 }
 
@@ -218,15 +223,16 @@ func decodeGuarded(r *wire.Reader) (Command, error) {
 // JobChange identifies a change of a variable by a job.
 type JobChange struct {
 	Job string
-	Seq uint64
+	Seq uint64 // Task.Seq of the task that has made the change
 }
 
-// VariableUse is the record of a variable that jobs have changed.
+// VariableUse is the record of a variable that jobs have changed. Newest is the last change by any
+// job, and Reset the last change by a task that begins a fold.
 type VariableUse struct{ Newest, Reset JobChange }
 
 // OwnDelta returns the change that a report makes to the namespace of its task.
 func (c *Complete) OwnDelta(t *Task) *Delta {
-	if c.Access != nil {
+	if c.Access != nil { // a transaction reports all its changes there
 		for i := range c.Access.Writes {
 			if w := &c.Access.Writes[i]; w.Namespace == t.Namespace {
 				return &w.Delta

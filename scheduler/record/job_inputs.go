@@ -35,7 +35,7 @@ func (t *Task) Span() Span {
 // InputSpan returns the positions of the task's inputs in its map. It is empty for folds and for
 // tasks that other tasks have submitted.
 func (t *Task) InputSpan() Span {
-	if t.FoldOf != "" || t.Parent != "" {
+	if t.FoldOf != "" || t.Parent != "" { // a fold task, or a subtask
 		return Span{}
 	}
 	if p := t.Span(); p.Count > 0 {
@@ -44,8 +44,8 @@ func (t *Task) InputSpan() Span {
 	return t.RetriedInput()
 }
 
-// RetriedInput returns the input of a task with the ID JOB.POSITION/rROUND or
-// JOB.POSITION/INDEX/rROUND, see Replacement.
+// RetriedInput returns the one input of a task that a retry of its job has created. Such a task has
+// the ID JOB.POSITION/rROUND or JOB.POSITION/INDEX/rROUND. The result is empty for other tasks.
 func (t *Task) RetriedInput() Span {
 	if !strings.Contains(t.ID, "/") || t.FoldOf != "" || t.Parent != "" {
 		return Span{}
@@ -63,6 +63,7 @@ func FirstInputOf(id, job string) (first uint64, ok bool) {
 	batch, rest, _ := strings.Cut(id, "/")
 	first, ok = positionIn(batch, job)
 	number, _, _ := strings.Cut(rest, "/")
+	// An ID without an INDEX leaves first as it is.
 	if index, err := strconv.ParseUint(number, 10, 32); err == nil {
 		first += index
 	}
@@ -88,7 +89,7 @@ func positionIn(id, job string) (position uint64, ok bool) {
 	if !ok || !strings.HasPrefix(rest, ".") {
 		return 0, false
 	}
-	position, err := strconv.ParseUint(rest[1:], 10, 62)
+	position, err := strconv.ParseUint(rest[1:], 10, 62) // 62 bits, so it is below MaxPosition
 	return position, err == nil
 }
 
@@ -108,8 +109,9 @@ func (t *Task) inputCount() int64 { return int64(max(t.InputSpan().Count, 1)) }
 func (j *Job) InputsAllowed(c *Submit) Result {
 	p := c.MapSpan()
 	switch {
-	case j == nil || p.Count == 0:
-	case j.Stop.Reached && p.First > j.Stop.At && j.Stage == nil: // a stage cancels them, so that a retry has them
+	case j == nil || p.Count == 0: // nothing to check
+	// A stage of a pipeline takes such inputs and cancels them, so that a retry has them.
+	case j.Stop.Reached && p.First > j.Stop.At && j.Stage == nil:
 		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " has reached its limit of failed inputs, and takes no further ones"}
 	case j.Begin == BeginFailed:
 		return Result{Code: Conflict, JobStopped: true, Detail: "job " + j.ID + " takes no inputs, because its fold could not begin"}
@@ -184,7 +186,7 @@ func (l Spans) with(p Span) Spans {
 	case len(l) < MaxReceivedSpans:
 		return slices.Insert(l, i, p)
 	}
-	return l
+	return l // unchanged if there are too many ranges
 }
 
 func (l Spans) append(b []byte) []byte {
@@ -233,7 +235,9 @@ func (t *Task) DescendsFrom(job string, level uint64) bool {
 		return true
 	}
 	isMarked := t.Options != nil && t.Options.unrelatedID
-	// These facts reveal most unrelated tasks of earlier levels. The work of a job has no origin.
+	// These facts reveal most unrelated tasks from earlier levels, which lack the flag. A
+	// descendant of a job's task has a parent, belongs to no step, and has no Origin, the client's
+	// task that has caused a message.
 	isOfOtherWork := t.Parent == "" || t.Link() != nil || t.Origin() != ""
 	return !isMarked && !isOfOtherWork
 }

@@ -30,8 +30,8 @@ func (x Tally) Mean() int64 {
 	return int64(min(x.Micros, exact) * 1000 / max(x.Done, 1))
 }
 
-// Tallies has a Tally for each worker that has got a task of a job from the level RestingWorkers
-// on, by name.
+// Tallies has a Tally for each worker that has got a task of a job, sorted by the worker's name.
+// Only attempts from the feature level RestingWorkers on count.
 type Tallies []Tally
 
 // Index returns the index that a worker has or would get, and whether it has a Tally.
@@ -60,7 +60,7 @@ func (l Tallies) HasResults(worker string) bool {
 func (l Tallies) LacksResults(worker string) bool {
 	i, found := l.Index(worker)
 	if !found {
-		return len(l) < MaxTallies
+		return len(l) < MaxTallies // in a full list, a worker without a Tally may have results
 	}
 	return l[i].Done == 0
 }
@@ -91,8 +91,11 @@ type Pace struct {
 	Until  int64  // log time up to which Time has been counted
 }
 
-// A Pace forgets half of its past when it has exceeded all of these. Long tasks that run side by
-// side and end together thus count as a whole.
+// A Pace halves Time and Inputs when both exceed these limits, so that the recent past counts more.
+//
+// paceAttempts protects long tasks that run side by side and end together. The first of them adds
+// all their time, and the others add little but their inputs. A halving in between would make the
+// job look faster, so it waits until Time is much longer than one attempt.
 const (
 	paceTime     = 300 * Second
 	paceInputs   = 64
@@ -101,13 +104,14 @@ const (
 
 // Add counts a task that has just ended.
 func (p *Pace) Add(t *Task) {
+	// Leave out tasks that were cancelled or have never started, and fold tasks.
 	if t.State == Cancelled || t.Attempt == 0 || t.FoldOf != "" {
 		return
 	}
 	if p.Time > paceTime && p.Inputs > paceInputs && p.Time/paceAttempts > t.Finished-t.Started {
 		p.Time, p.Inputs = p.Time/2, p.Inputs/2
 	}
-	p.Time += max(t.Finished-max(t.Started, p.Until), 0)
+	p.Time += max(t.Finished-max(t.Started, p.Until), 0) // only the time that no earlier task has added
 	p.Until = t.Finished
 	if t.Parent == "" { // tasks from other tasks have no inputs of the job
 		p.Inputs += max(t.InputsDone, 1)
@@ -134,11 +138,12 @@ const timedTasks = 15
 
 // Add counts a task of the job that has just ended.
 func (d *RecentDurations) Add(t *Task) {
+	// Attempt is 0 if no worker has run the task.
 	if t.State != Succeeded || t.Attempt == 0 || !t.HasInputsOfJob() {
 		return
 	}
 	if d.count == timedTasks {
-		d.count = copy(d.list[:], d.list[1:])
+		d.count = copy(d.list[:], d.list[1:]) // drop the oldest
 	}
 	d.list[d.count] = max((t.Finished-t.Began())/t.inputCount(), 1)
 	d.count++
@@ -161,18 +166,18 @@ func readRecentDurations(r *wire.Reader) (d RecentDurations) {
 }
 
 // TypicalInput returns the median time for one input in the job's last successful tasks, in
-// nanoseconds. It returns 0 until a task has succeeded at the level Speculation.
+// nanoseconds. It returns 0 until a task has succeeded at the feature level Speculation or above.
 func (j *Job) TypicalInput() int64 {
 	if j.Durations.count == 0 {
 		return 0
 	}
-	list := j.Durations.list
+	list := j.Durations.list // a copy of the array
 	slices.Sort(list[:j.Durations.count])
 	return list[(j.Durations.count-1)/2]
 }
 
-// typicalTask returns the time that TypicalInput predicts for all inputs of a task, up to MaxAhead.
-// It returns 0 if that is unknown, as for folds and subtasks.
+// typicalTask returns the time that TypicalInput predicts for all inputs of a task, but at most
+// MaxAhead, which is a year. It returns 0 if that time is unknown, as for folds and subtasks.
 func (j *Job) typicalTask(t *Task) int64 {
 	if !t.HasInputsOfJob() {
 		return 0

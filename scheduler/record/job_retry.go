@@ -12,9 +12,9 @@ import (
 // does not count it. If results of the old task are not folded yet, Replace also creates the
 // fold task. A task with many inputs needs several commands, and the last one has Last set.
 //
-// Round is the number of the retry. Its first Replace opens the job again, and determines the
-// tasks that it can replace: those that had failed by then. A repeated client call therefore
-// continues the same retry.
+// Round is the number of the retry. The first Replace with a new Round opens the job again. It also
+// determines the tasks that this retry can replace: the tasks that had failed by then. A repeated
+// client call therefore continues the same retry.
 //
 // The retry of a cancelled job has two further steps: a Replace without a Task begins it, and one
 // without Items lets a cancelled task run again as it is.
@@ -81,8 +81,8 @@ type Unfinished struct {
 // HasResults reports whether some inputs of the task have results.
 func (u Unfinished) HasResults() bool { return u.Part || u.Owed }
 
-// Replaces reports whether a task with the ID of a replacement comes from a retry of old, so that
-// the command is a repetition.
+// Replaces reports whether t, which has the ID of a replacement, comes from a retry of old. The
+// Replace that names this ID is then a repetition.
 func (t *Task) Replaces(old *Task) bool { return t.Job == old.Job && t.Order > old.Order }
 
 // InputEnd tells whether a job has received the end of its input.
@@ -101,12 +101,16 @@ func (j *Job) LacksEnd() bool { return !j.Sealed || j.Cancelled && j.AtCancel !=
 // BeginRound begins a retry of the job. upTo is the Order of the newest task.
 func (j *Job) BeginRound(round, upTo, level uint64) {
 	if j.Cancelled && level >= since.WholeJobs {
-		j.Sealed, j.Resuming = !j.LacksEnd(), true
-		if j.FoldAt == LastPosition-1 { // the position is lost, so the job folds in order when all tasks have ended
+		j.Sealed, j.Resuming = !j.LacksEnd(), true // the job stays sealed only if it has all its inputs
+		// Below the level WholeJobs, a cancellation has overwritten FoldAt with this value. The
+		// position is lost, so the job folds in order when all tasks have ended.
+		if j.FoldAt == LastPosition-1 {
 			j.FoldAt = 0
 		}
 	}
-	if j.Finished != 0 && j.KeepsPositions(level) { // the fold must know all retried inputs before it takes the first
+	// In an ordered job, retried inputs keep their turn. So the fold must know all of them before
+	// it takes the first.
+	if j.Finished != 0 && j.KeepsPositions(level) {
 		j.Resuming = true
 	}
 	j.Round, j.RetryUpTo, j.Cancelled, j.AtCancel = round, upTo, false, EndUnknown
@@ -164,7 +168,7 @@ func (c *Replace) ContinuedAllowed(level uint64) Result {
 }
 
 // RaiseRetries raises Job.LeastRetries. A retry goes to another worker, so a job that a broken
-// machine has spoiled can then be finished. A finished job keeps the number for RetryJob.
+// machine has spoiled can then be finished. A finished job keeps the number for its next retry.
 // RaiseRetries needs the level RaisedRetries.
 type RaiseRetries struct {
 	ID      string
@@ -214,7 +218,7 @@ func (l ChangedLimits) append(b []byte) []byte {
 // the command's limits.
 func (j *Job) ApplyLimits(c *Replace, t *Task, level uint64) {
 	t.Timeout = cmp.Or(c.Timeout, t.Timeout)
-	if level >= since.RaisedLimits && t.FoldOf == "" {
+	if level >= since.RaisedLimits && t.FoldOf == "" { // a fold task has no inputs
 		l := j.Changed
 		j.Changed = ChangedLimits{cmp.Or(c.Timeout, l.Timeout), cmp.Or(c.CPUs, l.CPUs), cmp.Or(c.Memory, l.Memory)}
 	}

@@ -18,17 +18,17 @@ import (
 // LedgerFacts has the rare facts about a task that concern receipts.
 type LedgerFacts struct {
 	Naming
-	Author  string // of a subtask outside a step, see ledger.Author
+	Author  string // only in a subtask outside a step, see ledger.Author
 	Escaped bool   // its work has had an effect outside all namespaces
 	Revival
 }
 
 // Naming tells how the ID of a client's task relates to receipts. The zero value suits all cells
-// and calls. A set is a task that sets one variable.
+// and calls. A "set" is a task that sets one variable without running code.
 type Naming struct {
 	NoReceipt bool   // its ID is only an idempotency key
 	Variable  string // the variable of a set
-	SetID     string // the ID that the user has given a set, whose task has one that is derived from it
+	SetID     string // the ID that the user has given a set; the ID of its task is derived from it
 }
 
 // Revival describes a finished task that stands for a receipt, because the original task has
@@ -73,8 +73,8 @@ func readNaming(r *wire.Reader) Naming {
 type StepTrace struct {
 	HasSent bool // its tasks have submitted subtasks
 	Escaped bool // it has had an effect that no namespace shows, such as a mail
-	// RevivesOnly means that the present resumption concerns only the messages that have missed
-	// their parts.
+	// RevivesOnly means that the present resumption runs only some messages again: those that have
+	// failed because the step's part in their namespace had not succeeded.
 	RevivesOnly bool
 	IsRestored  bool // the record was made from receipts, so the undo logs of its namespaces lack it
 }
@@ -99,7 +99,7 @@ func ResultOf(t *Task) ledger.Result {
 
 // NameIn returns the name of a variable or declaration in the key of an item, or "".
 func NameIn(key string) (name string, isDeclaration bool) {
-	name, isDeclaration = strings.CutPrefix(key, "d/")
+	name, isDeclaration = strings.CutPrefix(key, "d/") // "d/" begins the key of a declaration
 	if isDeclaration {
 		return name, true
 	}
@@ -127,18 +127,18 @@ func SumOf(it *Item) ContentSum {
 // SumOfBytes returns the sum of a value, which is never 0.
 func SumOfBytes(b []byte) ContentSum {
 	hash := chunk.HashOf(b)
-	return ContentSum(binary.BigEndian.Uint64(hash[:]) | 1)
+	return ContentSum(binary.BigEndian.Uint64(hash[:]) | 1) // 0 is reserved for a missing item
 }
 
-// Anew tells what a user must do so that a refused script can begin anew.
+// Anew tells the user how to let a script begin anew that the receipts of its earlier run refuse.
 type Anew struct {
 	Stop   []string // loops that run in the namespaces
 	Remove []string // namespaces
 	// KeepsID means that the refused command has had an effect that no removal of namespaces takes
 	// back. A loop must then be removed too, and a step needs a new ID.
 	KeepsID bool
-	// NeedsNewIDs means that the same can hold for any command of the script, or that other
-	// namespaces can have its IDs.
+	// NeedsNewIDs means that any command of the script may have had such an effect, or that other
+	// namespaces can have the script's IDs.
 	NeedsNewIDs bool
 	Missing     []string // members in which the part of a plain step must still run, if the user goes on instead
 }
@@ -156,8 +156,8 @@ func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
 //
 // Receipts can be much larger than a log entry, so the import names their chunks, as those of one
 // more item. That item never enters the namespace. The chunks must be short enough to be in the
-// log, because a node can lack the files of longer ones. They have a chunk.Salt, because the import
-// keeps none of them.
+// log, because a node can lack the files of longer ones. The value has a chunk.Salt, which
+// DecodeReceipts strips, because the import keeps none of these chunks.
 const (
 	ReceiptsItem     = "h/receipts"
 	MaxReceiptsBytes = ledger.MaxCopyBytes
@@ -182,9 +182,9 @@ func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
 // loops that the farm still has. The leader proposes it from the level NamespaceReceipts on, until
 // all have them.
 //
-// The loop markers and the retention class of setups serve until then, and go afterwards. Nobody
-// knows which names an earlier task has changed. So other work on any name that its namespace has
-// now concerns its receipt.
+// Until then, two older mechanisms serve instead: [LoopMarker], and a retention class for the tasks
+// that have prepared a loop. Both go afterwards. Nobody knows which variables and declarations an
+// earlier task has changed. So its receipt counts all names that its namespace has now.
 type AdoptWork struct{}
 
 // AppendTo implements Command.

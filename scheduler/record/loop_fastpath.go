@@ -8,14 +8,16 @@ import (
 	"farm/scheduler/since"
 )
 
-// FastPathInfo tells the leader how a fast-path run must go on.
+// FastPathInfo tells the leader how a fast-path run must go on. In such a run, the leader and the
+// workers run the rounds of a loop without tasks and without the log. The changes stay on the
+// workers, as part of a store interval.
 type FastPathInfo struct {
-	Loop   string
-	Number uint64
-	Group  []string // do not change it
+	Loop   string   // ID of the loop
+	Number uint64   // identifies the run
+	Group  []string // the loop's namespaces; do not change it
 	Round  uint64   // as far as the log knows it
 	Told   uint64   // AdvanceFastPath.Serial of the last accepted command
-	Ended  bool     // its parts report; Last and the fields after it are then zero
+	Ended  bool     // the run is over, and its tasks report; Last and the fields after it are then zero
 
 	Attached *Attachments // of its calls; can be nil
 
@@ -23,8 +25,8 @@ type FastPathInfo struct {
 	Last  uint64
 	Until int64
 
-	Stops             bool // a user has stopped the loop, and waits for the end of the round
-	EndsWithRound     bool
+	Stops             bool   // a user has stopped the loop, and waits for the end of the round
+	EndsWithRound     bool   // the run must end after the present round
 	EndsWithSuperstep bool   // the farm would refuse or hold back the next calls
 	Lost              string // the cause for which the store interval is lost, or empty
 }
@@ -33,15 +35,15 @@ type FastPathInfo struct {
 // level 11.
 type AdvanceFastPath struct {
 	Loop     string
-	FastPath uint64
+	FastPath uint64 // FastPathInfo.Number
 	// Serial counts the commands of the fast-path run from 1. So the leader can repeat a command
 	// whose fate it does not know.
 	Serial uint64
 
-	Round          uint64 // the newest that has begun
-	DirectMessages uint64 // messages that were delivered since the last command
-	Slowest        int64  // duration of the longest round that has ended since then
-	Notes          []FastPathOutput
+	Round          uint64           // the newest that has begun
+	DirectMessages uint64           // messages that were delivered since the last command
+	Slowest        int64            // duration of the longest round that has ended since then
+	Notes          []FastPathOutput // outcomes of calls, for the loop history
 
 	End  *FastPathEnd // nil unless Round is the last one of the fast-path run
 	Lost string       // the cause for which the store interval is lost, or empty
@@ -50,17 +52,19 @@ type AdvanceFastPath struct {
 // FastPathOutput is the outcome of a member's calls in one superstep, as far as the loop history
 // keeps it.
 type FastPathOutput struct {
-	Round, Position uint64
-	IsPart          bool
+	Round, Position uint64 // Position is the index of the member in the group
+	IsPart          bool   // false for a message
 	Outcome         []byte
 }
 
 // FastPathEnd describes the last superstep of a fast-path run.
 type FastPathEnd struct {
-	Superstep uint64   // 0 for the parts
-	Unheard   []string // workers whose call outputs of this superstep come with their reports, in Complete.Notes
-	Elapsed   int64    // since the beginning of the round
-	IsFull    bool     // the messages of the superstep exceed a limit of the leader or of a worker
+	Superstep uint64 // 0 for the parts
+	// Unheard names the workers whose answers to this superstep the leader has not used. Their
+	// outputs come with their reports instead, in Complete.Notes.
+	Unheard []string
+	Elapsed int64 // since the beginning of the round
+	IsFull  bool  // the messages of the superstep exceed a limit of the leader or of a worker
 }
 
 // AppendTo implements Command.
@@ -95,5 +99,6 @@ func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
 // KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
 // farm's level can.
 func (w *Worker) KnowsFastPaths() bool {
+	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
 	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
 }

@@ -8,18 +8,22 @@ import (
 
 // LoopHistory has the output, warnings, values and files of a loop's rounds.
 type LoopHistory struct {
-	Value      string // newest value of the first namespace's part that the token sees; JSON unless it is cut or has no JSON
+	// Value is the newest value that the part in the first namespace has returned, among the values
+	// that the token sees. It is JSON, unless it was cut or JSON cannot represent it.
+	Value      string
 	ValueRound uint64 // 0 if there is no value
 	Warnings   []LoopHistoryEntry
 	FileBytes  uint64
 	LostRound  uint64 // files of the rounds up to this one can be missing
-	BeginsLate bool   // the first rounds have run below the level, or their history has expired
+	// BeginsLate is set if the first rounds have run below the level LoopHistories, or if their
+	// history has expired.
+	BeginsLate bool
 
 	Output                []LoopHistoryEntry
 	FirstEntry, NextEntry uint64 // numbers of the first entry that was read, and of the one after the last
 	MoreOutput            bool
 
-	SeriesRounds []uint64
+	SeriesRounds []uint64 // the round of each element of SeriesValues
 	SeriesValues []string // numbers in JSON
 
 	Bundles     []*LoopHistoryBundle // of stored rounds, the oldest first
@@ -39,10 +43,12 @@ type LoopHistoryQuery struct {
 
 // LoopHistorySpace describes the received files of a loop history.
 type LoopHistorySpace struct {
-	ID           string // for ReceiveFiles; empty below feature level 11
-	Received     uint64 // the greatest ReceiveFiles.NextBundle so far
-	GaveWayRound uint64 // files of the rounds up to this one have given way
-	GaveWay      bool   // the query has asked for such files
+	ID       string // for ReceiveFiles; empty below feature level 11
+	Received uint64 // the greatest ReceiveFiles.NextBundle so far
+	// GaveWayRound is the last round whose files have given way: the disks were full, so FreeFiles
+	// has removed files that a client had received.
+	GaveWayRound uint64
+	GaveWay      bool // the query has asked for such files
 	OutputBytes  uint64
 }
 
@@ -69,7 +75,7 @@ const (
 )
 
 // EntryChanged is the kind of the entries that describe a change of the group by other work. Their
-// Round is the last complete one, so no loss drops them.
+// Round is the last complete one, so they stay when the loop loses uncommitted rounds.
 const EntryChanged = "changed"
 
 // Limits of the texts in a loop history.
@@ -86,8 +92,8 @@ func (e *LoopHistoryEntry) Append(b []byte) []byte {
 	return e.Scope.AppendKey(b)
 }
 
-// Repeats reports whether a warning adds nothing to an earlier one. One discarded file stands for
-// all.
+// Repeats reports whether a warning adds nothing to an earlier one. A warning about discarded files
+// names one file as an example, so its text makes no difference.
 func (e *LoopHistoryEntry) Repeats(earlier LoopHistoryEntry) bool {
 	namesExample := e.Kind == entryDiscarded || e.Kind == entryDiscardedByMessage
 	return e.Kind == earlier.Kind && (namesExample || e.Text == earlier.Text)
@@ -96,6 +102,7 @@ func (e *LoopHistoryEntry) Repeats(earlier LoopHistoryEntry) bool {
 // HidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can
 // be nil. The messages of a loop can leave its group.
 func (t *Token) HidesEntry(e LoopHistoryEntry) bool {
+	// These entries come from farm, and not from a task.
 	isNote := e.Kind == EntryDropped || e.Kind == EntryMoreWarnings || e.Kind == EntryChanged
 	return t.HasPatterns() && !isNote && !t.Sees(e.Scope)
 }
@@ -118,7 +125,7 @@ type LoopHistoryBundle struct {
 	Namespace string
 	Files     chunk.Manifest
 	Loop      string // its ID, for ChunkUsers
-	Names     string // as in OutcomeParts.FileNames
+	Names     string // hash of the file names, as in OutcomeParts.FileNames
 	Created   int64  // log time; 0 below the level YieldingFiles
 }
 
@@ -135,8 +142,8 @@ func (c *ReceiveFiles) AppendTo(b []byte) []byte {
 	return wire.AppendUint(b, c.NextBundle)
 }
 
-// FreeFiles lets received files of loops give way, until they have so many bytes or fill the log
-// entry. It needs feature level 11.
+// FreeFiles removes files of loops that a client has received. It stops when it has freed Bytes, or
+// when the log entry is full. It needs feature level 11.
 type FreeFiles struct{ Bytes uint64 }
 
 // AppendTo implements Command.

@@ -7,19 +7,26 @@ import (
 	"farm/scheduler/since"
 )
 
-// WorkingCopy tells a worker on which variables a task of a loop runs, or how another task shares
-// it with loops.
+// WorkingCopy tells a worker on which variables a task of a loop runs, or how a task outside loops
+// shares the worker with loops.
+//
+// During a store interval, the rounds of a loop commit nothing. The worker keeps the changed
+// variables of each namespace as a working copy, until a store commits them.
 type WorkingCopy struct {
-	StoreInterval uint64  // 0 if the task starts from the committed items, and reports its changes
-	Count         uint64  // tasks of the store interval that run in the namespace before this one
-	Stores        bool    // the task runs no code, and reports the changes of the whole store interval
-	Cell          *Submit // the part of the loop, if its rounds may repeat and the task runs in its group; do not change it
-	Lent          []byte  // fields of an api.Work that a message gets from its step or loop, unless it has its own
-	FallsBack     bool    // the loop heeds Complete.Undraftable
-	IsDefault     bool    // only with FallsBack: no command has set its interval
+	StoreInterval uint64 // 0 if the task starts from the committed items, and reports its changes
+	Count         uint64 // tasks of the store interval that run in the namespace before this one
+	Stores        bool   // the task runs no code, and reports the changes of the whole store interval
+	// Cell is the task that the loop runs in each round. It is set if the rounds may repeat and the
+	// task runs in the loop's group. Do not change it.
+	Cell *Submit
+	// Lent has the encoded fields of an api.Work that a message gets from its step or loop, unless
+	// the message has its own.
+	Lent      []byte
+	FallsBack bool // the loop falls back to ordinary rounds if the report has Complete.Undraftable
+	IsDefault bool // only with FallsBack: no command has set its interval
 
-	// A task that opens or reports a fast-path run runs no code. These fields have the number of
-	// the fast-path run.
+	// A task that opens or reports a fast-path run runs no code. In such a run, the rounds need
+	// neither tasks nor the log. These fields have the number of the run, or 0.
 	OpensFastPath, ReportsFastPath uint64
 	LastSuperstep                  uint64 // of the reported fast-path run
 	Unheard                        bool   // the task's worker is in FastPathEnd.Unheard
@@ -32,7 +39,7 @@ type WorkingCopy struct {
 // MaxStoreEvery is the greatest length of a store interval.
 const MaxStoreEvery = 24 * 3600 * Second
 
-// ActsOutside reports whether needs include a grant to change something outside the farm.
+// ActsOutside reports whether needs include a grant to write to a folder or to use the network.
 func ActsOutside(needs []string) bool {
 	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
 }
@@ -45,7 +52,7 @@ func (c *StoreLoops) AppendTo(b []byte) []byte {
 	return AppendStrings(append(b, cmdStoreLoops), c.Loops)
 }
 
-// StoreHold is the time for which a StoreLoops keeps the rounds of its loops ordinary. A longer
+// StoreHold is the time after a StoreLoops in which its loops begin no store interval. A longer
 // wait needs further commands.
 const StoreHold = 3 * Second
 
@@ -80,6 +87,7 @@ const DrainingVersion = 120
 
 // WaitsForStores reports whether a worker that stops keeps running the tasks of its working copies.
 func (w *Worker) WaitsForStores(level uint64) bool {
+	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
 	return level >= since.PlannedEnds && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.PlannedEnds)))
 }
 

@@ -14,7 +14,8 @@ import (
 // marker is for a script that starts again:
 //
 //   - It shows whether other work has overwritten the loop's variables.
-//   - It tells a repeated setup from other work.
+//   - It tells a repeated setup, the work that prepares the variables before round 1, from other
+//     work.
 //   - It lists the other variables that have changed.
 //   - It keeps the named tasks from before the loop, so that they do not run again.
 //
@@ -32,7 +33,7 @@ const (
 // LoopMarker is the marker of one loop in one namespace.
 type LoopMarker struct {
 	ID        string
-	Serial    uint64
+	Serial    uint64 // number of the loop, as in StepLink.Serial
 	Opened    uint64 // Step.Opened when the loop last changed the namespace
 	IsPartial bool   // the loop has changed variables that the list lacks
 	Variables []MarkedVariable
@@ -53,13 +54,14 @@ type MarkedVariable struct {
 	Key   string
 	First ContentSum // before the loop's first change
 
-	// Other work has changed the variable, and the loop has not changed it since.
+	// The next three fields are set if other work has changed the variable, and the loop has not
+	// changed it since.
 	Overwriter string     // the first such task, or empty
 	Version    uint64     // of the namespace before that task
 	Left       ContentSum // as the loop had left it
 
 	Absorbed string // an earlier overwriter, on whose value the loop has built
-	ResetAt  uint64 // Counters.Order when other work left it with its first content, or 0
+	ResetAt  uint64 // Counters.Order when other work has reset it to the content First, or 0
 
 	RepeatedBy string // the last other task that has changed it, if that task has repeated a setup
 }
@@ -105,10 +107,12 @@ func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
 	return nil, isDeleted
 }
 
-// IsSteeredBy reports whether a change in a running or failed loop is meant for its later rounds.
-// The loop history has such a change, and the marker does not. The setup of a script that starts
-// again is no steering. After a failure that setup has often been edited, so each change of the
-// loop's own variables counts then.
+// IsSteeredBy reports whether the change c by the task t steers a running or failed loop: it is
+// meant for the later rounds. The loop history records such a change, and the marker does not.
+//
+// A script that starts again repeats its setup, and that does not steer. After a failure the user
+// has often edited the setup. So in a failed loop, each change of the loop's own variables counts
+// as a setup.
 func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
 	repeatsSetup := func(v MarkedVariable) bool {
 		it, changes := c.OutcomeOf(v.Key)
@@ -152,12 +156,14 @@ func SetupSum(t *Task, key string) ContentSum {
 func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 	emptied := 0
 	for _, v := range m.Variables {
+		// ResetAt is set if the variable again has its content from before the loop.
 		isEmptied := v.Overwriter == version.Task && v.ResetAt != 0 && v.RepeatedBy == ""
 		mayBeReset := v.Absorbed == "" && group.LacksName(version.Task)
 		if isEmptied && !mayBeReset {
 			emptied++
 		}
 	}
+	// Changed counts all items that the version has changed.
 	return m.KnowsSetups && emptied == version.Changed
 }
 

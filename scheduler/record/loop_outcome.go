@@ -16,8 +16,8 @@ type OutcomeParts struct {
 	Stdout, Stderr       []byte
 	StdoutCut, StderrCut bool
 	FileNames            []byte // hash of the names in the task's bundle; empty from earlier workers
-	discarded            []byte // one of the created files, if the task does not keep them
-	notice               []byte
+	discarded            []byte // name of one of the created files, if the task does not keep them
+	notice               []byte // text of a warning of the kind EntryNotice
 }
 
 // Numbers of the fields of an outcome.
@@ -42,7 +42,7 @@ const (
 // maxNamesHash is the greatest length of OutcomeParts.FileNames.
 const maxNamesHash = 32
 
-// ReadOutcome returns no parts for bytes that are not an outcome.
+// ReadOutcome decodes an outcome. It returns the zero value for bytes that are not an outcome.
 func ReadOutcome(b []byte) (o OutcomeParts) {
 	var shown []byte
 	isValid := ReadFields(b, func(field uint64, content []byte, isSet bool) {
@@ -54,17 +54,18 @@ func ReadOutcome(b []byte) (o OutcomeParts) {
 	if !isValid || len(o.FileNames) > maxNamesHash {
 		return OutcomeParts{}
 	}
-	if len(o.Value) == 0 {
+	if len(o.Value) == 0 { // the value has no JSON
 		o.Value = shown
 	}
 	return o
 }
 
 // ReadFields passes the fields of a protocol buffer to a function, and reports whether all were
-// valid.
+// valid. use gets the content of a field with bytes, or for a number whether it is not 0.
 func ReadFields(b []byte, use func(field uint64, content []byte, isSet bool)) bool {
 	r := wire.NewReader(b)
 	for len(r.Rest()) > 0 && r.Err() == nil {
+		// The low 3 bits are the wire type, and the rest is the field's number.
 		switch tag := r.Uint(); tag & 7 {
 		case VarintField:
 			use(tag>>3, nil, r.Uint() != 0)
@@ -103,7 +104,8 @@ func (o *OutcomeParts) HasText() bool {
 	return len(o.Stdout)+len(o.Stderr)+len(o.discarded)+len(o.notice) > 0
 }
 
-// Warnings returns the warnings of an outcome, as copies of an entry that names their task.
+// Warnings returns the warnings of an outcome, as copies of an entry that names their task. isPart
+// tells whether that task is the part of a loop, and not a message.
 func (o *OutcomeParts) Warnings(from LoopHistoryEntry, isPart bool) (list []LoopHistoryEntry) {
 	add := func(kind string, text []byte) {
 		if len(text) > 0 {

@@ -24,12 +24,13 @@ func (c *SetMemory) AppendTo(b []byte) []byte {
 // CountedMemory, so they cannot follow the size of a struct. TestMemoryBudgetFollowsTheHeap
 // compares them with the real memory.
 const (
-	TaskMemory      = 720
-	optionsMemory   = 360
-	partMemory      = 160 // an option or a history with an allocation of its own
-	ElementMemory   = 48  // an element of a list
-	classMemory     = 500 // a task with namespaces can be the only one of its class in the census of package taskindex
-	KeyMemory       = 500
+	TaskMemory    = 720
+	optionsMemory = 360
+	partMemory    = 160 // an option or a history with an allocation of its own
+	ElementMemory = 48  // an element of a list
+	// A task with namespaces can need an entry of its own in the index of package taskindex.
+	classMemory     = 500
+	KeyMemory       = 500 // a key of a queue
 	NamespaceMemory = 270
 	KeptMemory      = 240 // a finished task that stays for its object; from the level WantedFailures
 	JobMemory       = 4 << 10
@@ -45,7 +46,7 @@ func (t *Task) Footprint() int {
 	if t.Namespace != "" || t.IsTransaction() {
 		n += classMemory
 	}
-	if t.Separate != nil {
+	if t.Separate != nil { // its large body has a record of its own
 		n += ElementMemory
 	}
 	if t.History != nil {
@@ -58,7 +59,8 @@ func (t *Task) Footprint() int {
 }
 
 // CauseFootprint returns the part of the footprint that explains earlier attempts. It does not
-// count against the reserve, or an outage would use that up with the causes of its tasks.
+// count against the reserve, the extra memory above the limit for the subtasks of accepted tasks.
+// An outage would otherwise use up that reserve with causes.
 func (t *Task) CauseFootprint() int {
 	if t.HasMemoryWait() {
 		return ListMemory(t.Causes) + ElementMemory
@@ -77,7 +79,8 @@ func (o *TaskOptions) Footprint() int {
 		n += partMemory
 	}
 	for _, im := range o.Imports() {
-		n += 2*ElementMemory + 2*TextMemory(im.Name) // also in a namespace queue, and in the class
+		// The name is also in a namespace queue, and in the index of package taskindex.
+		n += 2*ElementMemory + 2*TextMemory(im.Name)
 	}
 	if o.Requires != nil {
 		n += partMemory
@@ -85,7 +88,9 @@ func (o *TaskOptions) Footprint() int {
 	if x := o.Binding; x != nil {
 		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
 	}
-	if o.Step != nil { // the other figures cover o.Sending, and a superstep that has fitted must still fit
+	// o.Sending is not counted. The other figures cover it, and the messages of a superstep that
+	// have fitted into the budget must still fit.
+	if o.Step != nil {
 		n += partMemory + TextMemory(o.Step.ID)
 	}
 	if f := o.Remarks.Get().ledger; f != nil {
@@ -137,6 +142,7 @@ func (t *Task) MustKeepOrder() bool {
 	if !t.IsTransaction() {
 		return false
 	}
+	// isOrderedIn tells whether the task must run in the order of submission in an import.
 	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
 }
 

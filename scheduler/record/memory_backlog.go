@@ -18,7 +18,7 @@ import (
 // OwnerKey is equal for the live tasks that tend to pile up together, such as all tasks of one
 // handler in one queue. These tasks have one owner in the memory budget.
 type OwnerKey struct {
-	Queue, Work, Handler string
+	Queue, Work, Handler string // Work is the kind of work, as in TaskOptions
 	Deployment           string // its pattern
 
 	NeedsWorker, InJob, InNamespace, Delayed bool
@@ -30,8 +30,9 @@ type OwnerKey struct {
 type BacklogID struct {
 	LongLived longLivedKind
 	Owner     OwnerKey
-	// Depth is Task.Depth up to DeepestBacklog, or AllDepths. If subtasks shared the backlog
-	// of their parents, a large backlog whose tasks each have two would never shrink.
+	// Depth is Task.Depth, the number of parents above a task, but at most DeepestBacklog. It can
+	// also be AllDepths. If subtasks shared the backlog of their parents, a large backlog whose
+	// tasks each have two subtasks would never shrink.
 	Depth uint32
 }
 
@@ -43,18 +44,21 @@ func (id BacklogID) Undelayed() BacklogID {
 
 // The special values of BacklogID.Depth.
 const (
-	DeepestBacklog = 7 // deeper subtasks share one backlog, so that a runaway recursion stops
-	AllDepths      = DeepestBacklog + 1
+	DeepestBacklog = 7                  // deeper subtasks share one backlog, so that a runaway recursion stops
+	AllDepths      = DeepestBacklog + 1 // the sum of all depths
 )
 
-// longLivedKind is 0 for live tasks. Records have these numbers.
+// longLivedKind names a pool of memory that healthy work holds for a long time. It is 0 for live
+// tasks. Records have these numbers.
 type longLivedKind uint8
 
 // The pools of long-lived memory.
 const (
 	NamespaceLongLived longLivedKind = iota + 1
 	FailureLongLived                 // old failed timers and replies that their objects still want
-	LastingLongLived                 // the kept failures of the retention class in OwnerKey.Work; they are outside the memory budget
+	// LastingLongLived has the failures that stay until somebody retries or removes them.
+	// OwnerKey.Work then names their retention class. They are outside the memory budget.
+	LastingLongLived
 )
 
 // StartsLate reports whether a task of any source was submitted with a delay or a start time.
@@ -74,7 +78,8 @@ type Backlog struct {
 	Sleeping uint64 // the part for those that wait for their start time
 }
 
-// BacklogPart selects the further field of its backlog for which a task counts.
+// BacklogPart selects the field of a Backlog in which a task counts besides Bytes: none, Returned,
+// Blocked or Sleeping.
 type BacklogPart uint8
 
 const (
@@ -119,8 +124,9 @@ type BacklogOwner struct {
 	Name    string // decides between owners of the same size
 }
 
-// Exceeds orders owners by their bytes, and equal ones by their descriptions. Each refusal compares
-// all owners, so it formats none of them.
+// Exceeds reports whether o has more bytes than other. Owners of equal size are ordered like the
+// texts of Describe, which begin with the number of tasks. Each refusal compares all owners, so
+// Exceeds does not format these texts.
 func (o *BacklogOwner) Exceeds(other *BacklogOwner) bool {
 	switch a, b := &o.ByDepth[AllDepths], &other.ByDepth[AllDepths]; {
 	case a.Bytes != b.Bytes:
@@ -166,7 +172,8 @@ func (t *Token) SeesBacklog(k OwnerKey) bool {
 	return k.Handler == "" || t.CoversHandlers([]string{NeedHandler + k.Handler}).Code == OK
 }
 
-// MemoryWait describes the discarded attempt of a task, until the state wakes or assigns the task.
+// MemoryWait describes an attempt that was discarded because its subtasks or namespaces did not fit
+// into the memory budget. The task has it until the state wakes or assigns the task.
 type MemoryWait struct {
 	Backlog  *BacklogID    // the one that has stopped the attempt; the tasks that wait for it share the pointer
 	Bytes    uint64        // of its subtasks and namespaces
@@ -208,5 +215,5 @@ func readMemoryWait(r *wire.Reader) *MemoryWait {
 // HasMemoryWait reports whether the task waits for memory after a discarded attempt.
 func (t *Task) HasMemoryWait() bool { return t.MemoryWait != nil }
 
-// AwaitedMemory continues the words "waits for".
+// AwaitedMemory is the end of a sentence for people that begins with "the task waits for".
 const AwaitedMemory = "memory of the nodes, to create subtasks or namespaces"

@@ -12,10 +12,12 @@ import (
 
 // Namespace is a durable dictionary of items. Its tasks change it one at a time.
 type Namespace struct {
-	Name         string
-	Version      uint64 // number of committed changes
-	Epoch        uint64 // of the current placement; no other placement has the same
-	Worker       string // last home worker, or empty; that incarnation may have been lost since
+	Name    string
+	Version uint64 // number of committed changes
+	Epoch   uint64 // renewed each time that the namespace is placed on a worker, and unique in the farm
+	// Worker and Incarnation name the last home worker, which keeps a copy of the namespace and
+	// runs its tasks. Worker can be empty, and that incarnation may have been lost since.
+	Worker       string
 	Incarnation  uint64
 	Items        uint64
 	Bytes        uint64 // of keys and values
@@ -25,7 +27,7 @@ type Namespace struct {
 	Changed      int64
 
 	Tasks   []*Task // the namespace queue, in the order of the turns
-	Running int     // tasks that run on the home worker, which excludes transactions
+	Running int     // tasks that run on the home worker; transactions do not count
 	Delayed int32   // tasks that wait for their time or for other tasks; they are not in Tasks
 	awaited int32   // calls in the namespace queue for which a client waits
 
@@ -33,7 +35,7 @@ type Namespace struct {
 	CountedTasks int32          // length of Tasks that the usage of the limits has counted
 	Dirty        bool           // its record must be written
 	Gone         bool           // the store has removed it
-	HasUndoLog   bool           // a record has its [UndoLog]
+	HasUndoLog   bool           // it has an [UndoLog], with which the last steps can be undone
 }
 
 // Exists reports whether a task has changed the namespace. Before that, the namespace only
@@ -124,7 +126,8 @@ const (
 )
 
 // RestoreBody returns the Body of a Restore task that restores a version. From the level
-// GuardedRestores on, a second result can follow, for the version that the namespace must have.
+// GuardedRestores on, a client can append a second RestoreBody, with the version that the namespace
+// must have now.
 func RestoreBody(version uint64) []byte { return wire.AppendUint(nil, version) }
 
 // ForkBody returns the Body of a Fork task that copies the namespace from.
@@ -150,6 +153,7 @@ func IsNamespaceRecord(key string) bool {
 	if strings.HasPrefix(key, ChunkFilePrefix) || strings.HasPrefix(key, ReaderCopyPrefix) {
 		return true
 	}
+	// "n/" is a namespace, "i/" an item, "p/" a chunk.
 	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0
 }
 
@@ -157,7 +161,7 @@ func IsNamespaceRecord(key string) bool {
 // the records of namespaces do not tell.
 type ScanMoment struct {
 	// Removed has namespaces that the readers of the moment may see, although the state has lost
-	// them. The owner of the Moment adds those of later removals.
+	// them. The owner of the ScanMoment adds the namespaces that are removed later.
 	Removed []string
 
 	Clock   int64
@@ -214,11 +218,12 @@ func (f *Fullest) Usage(limitName string, t *Token) LimitUsage {
 	return l
 }
 
-// EarlyWorkers is an entry of Sharing.Barred that no token has as its ID. It keeps the task from
-// the workers of releases without the level LargeVariables.
+// EarlyWorkers can stand in Sharing.Barred, the list of the tokens whose workers must not get a
+// task. No token has this ID. It keeps the task from the workers of releases without the level
+// LargeVariables.
 const EarlyWorkers = "(early workers)"
 
 // ReaderCopyPrefix begins the keys of the copies that readers see while a loop is in the middle of
-// a round. The namespace and "/" follow for the copy of its Namespace, and then the key of an item
-// for the copy of that item.
+// a round. "Sb/NAMESPACE/" has the copy of a Namespace record, and "Sb/NAMESPACE/KEY" has the copy
+// of an item.
 const ReaderCopyPrefix = "Sb/"

@@ -105,7 +105,7 @@ func (c *Delta) append(b []byte) []byte {
 			b = wire.AppendBytes(b, it.Value)
 		}
 	}
-	whole := len(c.Put)
+	whole := len(c.Put) // counts the items that are not in chunks
 	for i := range c.Put {
 		if c.Put[i].Manifest != nil {
 			whole--
@@ -146,12 +146,13 @@ func (c *Delta) appendParts(b []byte) []byte {
 func DecodeDelta(b []byte) (Delta, error) {
 	r := wire.NewReader(b)
 	c := readChange(r)
-	if len(r.Rest()) > 0 {
+	if len(r.Rest()) > 0 { // items in chunks follow
 		c.readParts(r)
 	}
 	return c, r.Done()
 }
 
+// readChange reads the result of Delta.append.
 func readChange(r *wire.Reader) (c Delta) {
 	c.At = r.Uint()
 	for range r.Count() {
@@ -159,7 +160,7 @@ func readChange(r *wire.Reader) (c Delta) {
 		if r.Bool() {
 			it.Value = r.Bytes()
 			if it.Value == nil {
-				it.Value = []byte{}
+				it.Value = []byte{} // nil would require the item to be absent
 			}
 		}
 		c.Require = append(c.Require, it)
@@ -181,5 +182,6 @@ func (c *Delta) readParts(r *wire.Reader) {
 		it.Manifest = &m
 		c.Put = append(c.Put, it)
 	}
+	// Merge the new items with the small ones.
 	slices.SortStableFunc(c.Put, func(a, b Item) int { return strings.Compare(a.Key, b.Key) })
 }

@@ -37,10 +37,12 @@ type JobStage struct {
 	// SkippedTasks counts the tasks among Job.Failed that have no other failure.
 	Skipped, SkippedTasks uint64
 
-	Cause  string // if the job has ended with skipped inputs and no failure: the first job that has not succeeded
+	// Cause is set if the job has ended with skipped inputs and without a failure of its own. It is
+	// the first job that has not succeeded.
+	Cause  string
 	Digest digest
-	// LastBatch has for each earlier job the task that the last search has found. It only saves
-	// time, so no record has it.
+	// LastBatch has, for each earlier job, the inputs of the task that the last search for a
+	// product has found. It only saves time, so no record has it.
 	LastBatch [MaxEarlierJobs]Span
 }
 
@@ -88,9 +90,10 @@ func (j *Job) FirstCause() string {
 	return cmp.Or(j.Stage.Cause, j.ID)
 }
 
-// digest is a hash of the jobs that all inputs of a stage share: those of FromAll and AfterAll. It
-// becomes a part of each fingerprint. The stage computes it once, when these jobs have succeeded
-// and a task needs it. That can take several log entries.
+// digest is a hash of the earlier jobs that all inputs of a stage share: the jobs with the use
+// FromAll or AfterAll. It becomes a part of each WorkFingerprint, by which tasks reuse results. The
+// stage computes it once, when these jobs have succeeded and a task needs it. That can take several
+// log entries.
 type digest struct {
 	State    digestState
 	Job      int    // index in JobStage.Earlier of the job that comes next
@@ -110,9 +113,11 @@ const (
 // WantsDigest reports whether later log entries must continue the digest of an open job.
 func (j *Job) WantsDigest() bool { return j.Stage != nil && j.Stage.Digest.State == DigestWanted }
 
-// EndJob ends the part of one earlier job. If its inputs do not tell all that it has done, the job
-// itself counts as a change.
+// EndJob adds the end of one earlier job to the hash. The products of that job may not tell all
+// that it has done, for example if it has subtasks. The hash then includes the job's identity, so
+// that each new run of it counts as a change.
 func (d *digest) EndJob(e EarlierJob, earlier *Job) {
+	// The full slice expression makes append copy Sum.
 	b := append(d.Sum[:len(d.Sum):len(d.Sum)], byte(e.Use))
 	foldCounts := e.Use == AfterAll && earlier.Fold != ""
 	hasOtherTasks := earlier.Spawned > 0 || !earlier.IsMap()

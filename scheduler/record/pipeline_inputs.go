@@ -16,9 +16,13 @@ import (
 
 // StageFacts is what a task of a stage has found. It is replaced, and never changed.
 type StageFacts struct {
-	entered uint64 // Order of the task with which its first input has entered the pipeline, or 0
-	Batches []Span // for each job of FromEach: the task that has its first position, so that the leader need not search
-	// covers tells that the fingerprint covers the products. plain is the hash that it had before.
+	// entered is the Order of the task with which the first input has entered the pipeline, or 0.
+	entered uint64
+	// Batches has an element for each earlier job with the use FromEach: the inputs of the task
+	// there that has this task's first position. So the leader need not search.
+	Batches []Span
+	// covers tells that the task's WorkFingerprint includes the products. plain is the hash that
+	// the fingerprint had before.
 	covers bool
 	plain  chunk.Hash
 	// skipped is the number of skipped inputs in a task that has failed. onlySkipped tells that no
@@ -83,9 +87,10 @@ type StageLookup struct {
 	Cost         uint64     // for the work budget of the log entry
 }
 
-// EnterWith lets the first input of a task keep its place in the queue from stage to stage. So it
-// passes all stages before later inputs begin, and a broken stage shows early. A job that had ended
-// before gives no such advantage.
+// EnterWith lets a task keep the place in the queue that its first input had in the earlier stage.
+// So an input passes all stages before later inputs begin, and a broken stage shows early. x is the
+// product of that input in the job earlier, and j is the job of the task. An earlier job of another
+// token gives no such advantage, nor does one that had ended before j was created.
 func (f *StageLookup) EnterWith(x *Product, earlier, j *Job) {
 	overlaps := earlier.Finished == 0 || earlier.Finished >= j.Created
 	if overlaps && earlier.By == j.By {
@@ -121,9 +126,9 @@ func (t *Task) ForgetProducts() {
 	o.setStageFacts(StageFacts{})
 }
 
-// hashForProducts returns the field of the task's fingerprint that covers products. In the folder
-// of a client, a run with other products replaces the outputs of the earlier runs, so it must end
-// their reuse.
+// hashForProducts returns the field of the task's fingerprint that covers products. That is
+// Declared for a command that runs in the folder of its client. There, a run with other products
+// replaces the outputs of the earlier runs, so it must end their reuse.
 func (t *Task) hashForProducts(f *WorkFingerprint) *chunk.Hash {
 	if t.Options.Folder() != "" {
 		return &f.Declared
@@ -149,7 +154,7 @@ func (t *Task) CountSkipped(j *Job) {
 // others have results.
 func skippedIn(o *outcome.Outcome, inputs uint64) (skipped uint64, only bool) {
 	word := FailureWords[source.Skipped]
-	if len(o.Failed) == 0 && o.Error.Kind == word {
+	if len(o.Failed) == 0 && o.Error.Kind == word { // the task has failed as a whole
 		return inputs, true
 	}
 	for i := range int(inputs) {
@@ -160,7 +165,7 @@ func skippedIn(o *outcome.Outcome, inputs uint64) (skipped uint64, only bool) {
 	return skipped, skipped > 0 && skipped == uint64(len(o.Failed))
 }
 
-// OnlySkips reports whether the report of a failure has no other one than skipped inputs.
+// OnlySkips reports whether all failed inputs in the report of a failure were skipped.
 func (j *Job) OnlySkips(t *Task, c *Complete) bool {
 	if j.Stage == nil {
 		return false
@@ -174,7 +179,7 @@ func (j *Job) AddSkipped(t *Task, by int) {
 	if j.Stage == nil {
 		return
 	}
-	j.Stage.Skipped += uint64(by) * t.StageFacts().skipped
+	j.Stage.Skipped += uint64(by) * t.StageFacts().skipped // uint64(-1) wraps around, and so subtracts
 	if t.OnlySkipped() {
 		j.Stage.SkippedTasks += uint64(by)
 	}
@@ -220,6 +225,7 @@ func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
 	o := s.get()
 	e, hasFailed := o.Failed[index]
 	isRefused := t.State == Failed && len(o.Failed) == 0 // the results of a refused report do not count
+	// The input has a result if it has not failed and the outcome has one for it.
 	if !hasFailed && !isRefused && (t.LargeResult != nil || len(o.Result(index)) > 0) {
 		return false, ""
 	}
@@ -236,7 +242,7 @@ func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
 // the position and the task, so that equal products of different jobs have the same hash.
 func (x *Product) HashAfter(sum chunk.Hash) chunk.Hash {
 	t, o := x.Task, x.Stored.get()
-	b := wire.AppendBool(sum[:], o.Discarded)
+	b := wire.AppendBool(sum[:], o.Discarded) // whether the task has discarded created files
 	b = wire.AppendString(b, t.Options.WorkKind().Stated())
 	for _, form := range o.Forms(x.Index) {
 		b = wire.AppendBytes(b, form)
@@ -258,7 +264,8 @@ func (x *Product) HashAfter(sum chunk.Hash) chunk.Hash {
 // HashRunAfter returns a hash of sum and of the run that has given a task its outcome. Tasks that
 // reuse this run have the same one.
 func (t *Task) HashRunAfter(sum chunk.Hash) chunk.Hash {
-	id, ranAt := t.ID, t.Finished // a removed job can return with the same IDs
+	// The ID alone would not do, because a removed job can return with the same IDs.
+	id, ranAt := t.ID, t.Finished
 	if t.ReusedFrom() != "" {
 		id, ranAt = t.ReusedFrom(), t.Options.Fingerprint.RanAt
 	}

@@ -24,16 +24,17 @@ func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
 	return LimitUsage{Name: name, Used: uint64(used), Max: uint64(limit)}
 }
 
-// Add makes an object the fullest one if it is.
+// Add records the usage of a queue or namespace, if it is the fullest one so far. Among equals, the
+// first name wins.
 func (l *LimitUsage) Add(object string, used uint64) {
 	if used > l.Used || used == l.Used && object < l.Object {
 		l.Object, l.Used = object, used
 	}
 }
 
-// RealRetention tells how long finished tasks without their own retention period really stay. Each
-// time is in nanoseconds and at most Retention. No limit has displaced a task of the class that has
-// ended within that time.
+// RealRetention tells how long finished tasks without their own retention period really stay,
+// although limits can displace them early. Each time is in nanoseconds and at most Retention. All
+// tasks of the class that have ended within that time have escaped these limits.
 type RealRetention struct {
 	Tasks  int64 // succeeded and cancelled tasks that belong to no job
 	Jobs   int64 // jobs, and their succeeded and cancelled tasks
@@ -44,7 +45,9 @@ type RealRetention struct {
 
 // QueueRetention is the time for which the failed tasks of a queue really stay.
 type QueueRetention struct {
-	Queue  string // empty for the queues that share their limit, because too many others have failed tasks
+	// Queue is empty for a group of queues that share one limit, because too many other queues have
+	// failed tasks.
+	Queue  string
 	Failed int64
 }
 
@@ -66,8 +69,8 @@ func (w *Worker) AssignedTasks() []*Task {
 // ServesHandlers reports whether the worker runs handlers instead of cells.
 func (w *Worker) ServesHandlers() bool { return w.Place.HasHandlers() }
 
-// WaitReason is the reason why a task waits. Unlike the result of WaitsFor it has no details that
-// differ from task to task, so it can name a group.
+// WaitReason is the reason why a task waits. Unlike the result of State.WaitsFor, it has no details
+// that differ from task to task, so it can name a group of tasks.
 type WaitReason struct {
 	Text   string // empty if the task is not queued
 	Code   waiting.Cause
@@ -99,7 +102,7 @@ func (t *Task) DescribeBackoff() string {
 func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
 	for _, next := range n.Tasks[n.Running:] {
 		switch {
-		case next.State == Running: // a transaction
+		case next.State == Running: // a running transaction, which n.Running does not count
 		case next.ID != t.ID && next.Placing.Joined() && p.Obstacle(&next.Placing) == placement.Paused:
 			return ", behind task " + next.ID + " of queue " + next.Options.QueueName() + ", which is paused"
 		default:
@@ -114,6 +117,7 @@ func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
 func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
 	for _, other := range earlier {
 		isOfOtherJob := other.Job != "" && other.Job != t.Job && other.By == t.By
+		// Different keys of a queue take turns, so neither task has to follow the other.
 		keysTakeTurns := t.Placing.HasKey() && other.Placing.HasKey() && other.Options.Key != t.Options.Key
 		stagesTakeTurns := t.Job != "" && (t.IsOfStage() || other.IsOfStage()) // their inputs keep their places
 		if isOfOtherJob && !keysTakeTurns && !stagesTakeTurns && !t.hasTurnsOfLoop() {

@@ -33,9 +33,9 @@ type QueueInfo struct {
 	Name      string
 	By        string // token that last changed the settings
 	Paused    bool
-	Limits    LimiterSettings
-	KeyLimits LimiterSettings
-	Waiting   int // tasks that wait for a worker, their turn or a limit
+	Limits    LimiterSettings // of the whole queue
+	KeyLimits LimiterSettings // of each key in the queue
+	Waiting   int             // tasks that wait for a worker, their turn or a limit
 	Running   int
 	Delayed   int // tasks that wait for their time or for other tasks
 	Limited   int // waiting tasks that a limit or the pause holds back, included in Waiting
@@ -72,7 +72,7 @@ const (
 // AppendTo implements Command.
 func (c *SetQueue) AppendTo(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdSetQueue), c.Name)
-	sets := len(b)
+	sets := len(b) // index of the byte with the bits
 	b = append(b, 0)
 	if c.Paused != nil {
 		b[sets] |= setsPaused

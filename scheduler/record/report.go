@@ -16,7 +16,7 @@ type Complete struct {
 	Status      Status
 	Worker      string
 	Incarnation uint64
-	Epoch       uint64
+	Epoch       uint64 // of the namespace; it changes with each placement on a worker
 	BaseVersion uint64 // version of the namespace from which the attempt started
 	Cause       string // short reason of a failure; the task keeps it
 	Delta       Delta  // delta of the namespace; only with Success
@@ -39,9 +39,11 @@ type Complete struct {
 	// Parts divide the task if the attempt does not succeed: each becomes a task with some of its
 	// inputs.
 	Parts []Part
-	// Yield is nil unless the attempt has left inputs unstarted. It needs feature level 9.
+	// Yield is nil unless the attempt has left inputs of its batch unstarted. It needs feature
+	// level 9.
 	Yield *Yield
-	// Condition needs the level Conditions, unless it is zero.
+	// Condition describes the wait of a Blocked attempt, and the use of channels. It needs the
+	// level Conditions, unless it is zero.
 	Condition Condition
 	// Usage needs the level RecordedUsage, unless it is zero.
 	Usage AttemptUsage
@@ -54,8 +56,8 @@ type Complete struct {
 	DefaultSpace uint64
 	// Discarded needs the level AccountedFiles, unless it is zero.
 	Discarded DiscardedFiles
-	// Named is as in ReuseTerms, for the end of the attempt. It needs the level NamedFiles, unless
-	// it is zero.
+	// Named is a hash of the states of the files that a command names, at the end of the attempt.
+	// It replaces ReuseTerms.Named, and needs the level NamedFiles, unless it is zero.
 	Named chunk.Hash
 	// Until is the calendar time at which a Blocked transaction runs again without a change. It
 	// needs the level WaitingHandlers, unless it is zero.
@@ -70,8 +72,9 @@ type Complete struct {
 	// VotesToStop asks the loop of a task that succeeds to end after this round. It needs feature
 	// level 9.
 	VotesToStop bool
-	// StoreInterval and WorkingCopy name the working copy on which a task has succeeded, as in the
-	// type WorkingCopy. They need feature level 10, unless StoreInterval is 0.
+	// StoreInterval and WorkingCopy name the uncommitted variables on which the task of a loop has
+	// succeeded. They repeat WorkingCopy.StoreInterval and WorkingCopy.Count. They need feature
+	// level 10, unless StoreInterval is 0.
 	StoreInterval, WorkingCopy uint64
 	// Shortage is empty unless the worker has too little memory for the store intervals of the
 	// task's loop. The text tells the user the size, the limit and the setting. A shortage needs
@@ -83,9 +86,10 @@ type Complete struct {
 	// Oversized means with WorkingCopyLost that the report of a fast-path run would not fit into
 	// the log. It needs feature level 11.
 	Oversized bool
-	// Undraftable means that the task has done, or could do, what a store interval cannot keep: its
-	// code can wait or import namespaces, it has saved a checkpoint, or its namespace has sent
-	// messages to itself after its removal on the fast path. It needs feature level 12.
+	// Undraftable means that the task has done, or could do, something that the uncommitted rounds
+	// of a store interval cannot keep. There are three cases. Its code can wait or import
+	// namespaces. It has saved a checkpoint. Or its namespace has sent messages to itself after its
+	// removal on the fast path. It needs feature level 12.
 	Undraftable bool
 }
 
@@ -166,7 +170,7 @@ func (c *Complete) AppendTo(b []byte) []byte {
 		b = c.Usage.Append(append(b, CmdUsed))
 	}
 	submits := len(c.Submits) > 0
-	inParts := submits || c.Delta.HasChunks()
+	inParts := submits || c.Delta.HasChunks() // the encoding lists the items in chunks
 	putOff := c.Status == Snoozed && c.Delta.Empty() && !submits
 	switch {
 	case putOff:

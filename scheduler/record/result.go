@@ -12,17 +12,18 @@ type Result struct {
 	Detail string // explanation for people, if Code is neither OK nor Duplicate
 	Order  uint64 // Task.Order of the task
 	Full   bool   // with Limit: the submission or upload can succeed after others have ended
-	// Passing is set with Limit if the state is the reason, and not the command itself. Full
-	// implies it. With Missing it means that a report lacks no chunk, but must come again in a
-	// later log entry.
+	// Passing marks a refusal that time can cure. With Limit, other work has reached the limit, and
+	// the command itself is not too large. Full implies Passing. With Missing, a report lacks no
+	// chunk, but must come again in a later log entry.
 	Passing bool
 	// JobStopped is set with Conflict if the job takes no more inputs, because too many have failed
 	// or its fold could not begin.
 	JobStopped bool
-	// Leftover is set with Conflict if only a failed loop whose namespaces were removed keeps an
-	// OpenStep from beginning anew.
+	// Leftover is set with Conflict if the only obstacle to an OpenStep is a failed loop whose
+	// namespaces were removed.
 	Leftover bool
-	// Anew is set with Conflict if a step or loop does not fit its receipts.
+	// Anew is set with Conflict if a step or loop does not fit the receipts that its earlier run
+	// has left in its namespaces. It tells the user how to begin anew.
 	Anew *Anew
 }
 
@@ -65,8 +66,8 @@ func NoRoom(format string, args ...any) Result {
 	return r
 }
 
-// Crowded refuses a command because of a limit that other work has reached. Unlike with NoRoom, no
-// node waits for a change.
+// Crowded refuses a command because of a limit that other work has reached. It sets Passing. Unlike
+// NoRoom it does not set Full, so no node waits for a change.
 func Crowded(format string, args ...any) Result {
 	r := Refuse(Limit, format, args...)
 	r.Passing = true
@@ -109,6 +110,10 @@ const (
 	WorkerDismissed                        // the token of Worker has ended, so the worker was removed: end its session
 	Resumed                                // Task's lost attempt continues on Worker, which has returned
 	WorkerStopped                          // an operator has stopped Worker, so it was removed: tell it to end
-	FastPathBegan                          // a loop has left its rounds to the leader, see State.FastPaths
-	FastPathDropped                        // the store interval of the fast-path run with the number Version is lost: tell its workers
+	// FastPathBegan means that a loop runs its next rounds through the leader, without the log.
+	// State.FastPaths describes the run.
+	FastPathBegan
+	// FastPathDropped means that a fast-path run has lost its uncommitted rounds: tell its workers.
+	// Version has the number of the run.
+	FastPathDropped
 )

@@ -7,14 +7,16 @@ import (
 	"farm/internal/chunk"
 )
 
-// Parked reports whether a task has failed, and awaits a retry or a removal. A failure that is an
-// answer for its sender is not parked.
+// Parked reports whether a task has failed, and awaits a retry or a removal. Three kinds of
+// failures are not parked: those that a retry of their job or a removal has handled, those that a
+// waiting sender has got as its answer, and inputs that a pipeline has skipped.
 func (t *Task) Parked() bool {
 	hasFailed := t.State == Failed && t.Kind == Run
 	return hasFailed && t.Handling == Unhandled && !t.Answered() && !t.OnlySkipped()
 }
 
-// ExpiredFailures counts the failed tasks of one token and queue that a short Keep has removed.
+// ExpiredFailures counts the failed tasks of one token and queue that have expired early, because
+// they had a short retention period of their own (Timing.Keep).
 type ExpiredFailures struct {
 	By, Queue string
 	Count     uint64
@@ -26,19 +28,21 @@ type ExpiredFailures struct {
 // Retention is over. It does not apply to tasks with a retention period of their own.
 const RetentionAfterJob = 3 * 24 * 3600 * Second
 
-// AwaitsRepairs reports whether a task waits because a destination of its subtasks has too many
-// kept failures. w can be nil.
+// AwaitsRepairs reports whether a task waits because its subtasks would go to a destination with
+// too many failed tasks that await a retry or removal. w can be nil.
 func (w *MemoryWait) AwaitsRepairs() bool { return w != nil && w.Backlog.LongLived == LastingLongLived }
 
 const (
-	// AwaitedRepairs continues the words "waits for".
+	// AwaitedRepairs is the end of a sentence for people that begins with "the task waits for".
 	AwaitedRepairs = "fewer failed tasks at the destination of a message or subtask"
 	// LackOfRepairs is the reason why a report has no effect.
 	LackOfRepairs = `the task submits work of which too many failed tasks await a retry or removal: see "farm status"`
 )
 
-// inputHash returns WorkFingerprint.Input for the fingerprint of a command and its token.
+// inputHash returns the value for WorkFingerprint.Input. f must be the fingerprint as the client
+// has sent it, and by is the client's token.
 func (f *WorkFingerprint) inputHash(by string) (input [inputHashBytes]byte) {
+	// The full slice expression makes the append copy Sum.
 	sum := chunk.HashOf(wire.AppendUint(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), f.Terms.Repeat))
 	copy(input[:], sum[:])
 	return input

@@ -25,7 +25,10 @@ type Schedule struct {
 	LastTask string // newest submitted task, including those of RunNow
 	Fired    uint64 // number of submitted tasks
 	Problem  string // reason why the newest task could not be submitted, or empty
-	Skipped  uint64 // number of times without a task, outside its own pauses; below CountedMisses only because of the unique key
+	// Skipped is the number of times that have got no task, outside the schedule's own pauses.
+	// Below the level CountedMisses, it counts only the times at which another task held the unique
+	// key.
+	Skipped  uint64
 	LastSkip string // reason for the newest of these times
 
 	HeapIndex heap.Position // position among the schedules by Next; a paused schedule has none
@@ -74,8 +77,8 @@ const (
 type ChangeSchedule struct {
 	Name   string
 	Change ScheduleChange
-	Next   int64
-	ID     string
+	Next   int64  // with Resume: time of the next task
+	ID     string // with RunNow: the client's ID for the run; with HandOver: the token
 }
 
 // FireSchedule submits the task of a schedule once for each of Times, and sets the time of the
@@ -147,6 +150,7 @@ func readSchedule(kind byte, r *wire.Reader) (Command, error) {
 	case cmdChangeSchedule:
 		return &ChangeSchedule{Name: r.String(), Change: ScheduleChange(r.Byte()), Next: r.Int(), ID: r.String()}, nil
 	}
+	// The remaining type is cmdFireSchedule.
 	c := &FireSchedule{Name: r.String(), Revision: r.Uint(), From: r.Int()}
 	for range r.Count() {
 		c.Times = append(c.Times, r.Int())
@@ -206,7 +210,9 @@ func (x *Schedule) Record() []byte {
 
 // Same reports whether a command describes the existing schedule.
 func (x *Schedule) Same(c *PutSchedule) bool {
-	if c.Replace && x.Task.Options.OutsiderParts() != 0 { // the token makes the work its own again
+	// Another token has started or chosen the work. A replacement makes it the work of the
+	// schedule's token again, so it is a change.
+	if c.Replace && x.Task.Options.OutsiderParts() != 0 {
 		return false
 	}
 	return x.Spec == c.Spec && x.Zone == c.Zone && x.CatchUp == c.CatchUp && bytes.Equal(x.Task.WithOutsiders(0).AppendTo(nil), c.Task.AppendTo(nil))
@@ -218,7 +224,8 @@ func RunID(schedule, id string) string { return schedule + RunInfix + id }
 // RunInfix separates the two parts of a RunID.
 const RunInfix = ".run-"
 
-// RecordSkip records the present Problem as a skip. The next run clears only the Problem.
+// RecordSkip counts a time without a task, with the present Problem as its reason, unless
+// levelCountsIt is false. The next run clears Problem, but not LastSkip.
 func (x *Schedule) RecordSkip(levelCountsIt bool) {
 	if levelCountsIt {
 		x.Skipped++
@@ -252,8 +259,8 @@ func TickID(schedule string, at int64) string {
 // Civil converts days since 1970 to a date. It counts years from March, so that a leap day is
 // the last day of a year, and groups them into eras of 400 years.
 func Civil(days int64) (year, month, day int64) {
-	days += 719468
-	era := days / 146097
+	days += 719468       // now counted from 1 March of the year 0
+	era := days / 146097 // the days of 400 years
 	inEra := days - era*146097
 	yearOfEra := (inEra - inEra/1460 + inEra/36524 - inEra/146096) / 365
 	inYear := inEra - (365*yearOfEra + yearOfEra/4 - yearOfEra/100)

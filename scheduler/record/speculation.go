@@ -9,7 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
-// JobSpeculation describes the second attempts of a job.
+// JobSpeculation describes the second attempts of a job. A straggler, an attempt that takes much
+// longer than is typical, can get a second attempt on another worker.
 type JobSpeculation struct {
 	Mode     SpeculationMode
 	Started  uint64 // second attempts
@@ -25,8 +26,10 @@ type SpeculationMode uint8
 
 // The modes of a job.
 const (
-	SpeculateCells  SpeculationMode = iota // the job has not asked: none, but at level 5 cells on another machine
-	SpeculateAlways                        // all kinds of work
+	// SpeculateCells means that the job has not asked. No task gets a second attempt, except at
+	// feature level 5, where cells get one on another machine.
+	SpeculateCells  SpeculationMode = iota
+	SpeculateAlways                 // all kinds of work
 	SpeculateNever
 )
 
@@ -47,12 +50,13 @@ func (x *JobSpeculation) AddTime(d int64) { x.Time += min(d, math.MaxInt64-x.Tim
 
 // CountWin counts the success of one of two attempts.
 func (x *JobSpeculation) CountWin(winner, loser *Task) {
-	if winner.Attempt < loser.Attempt {
+	if winner.Attempt < loser.Attempt { // the first attempt has won
 		x.Needless++
 		return
 	}
 	x.Won++
 	others := slices.DeleteFunc(x.Overtaken, func(id string) bool { return id == loser.Worker })
+	// Keep the newest maxOvertaken workers.
 	x.Overtaken = append(others[max(len(others)+1-maxOvertaken, 0):], loser.Worker)
 }
 
@@ -61,11 +65,13 @@ func (x *JobSpeculation) Covers(t *Task, level uint64) bool {
 	if level >= since.AskedSpeculation {
 		return x.Mode == SpeculateAlways && !t.WritesGrantedFolder()
 	}
+	// Hosted tells whether the needs name a handler.
 	isCell := t.Options == nil || (t.Options.Work == "" && !kinds.Hosted(t.Options.Needs))
 	return x.Mode == SpeculateAlways || (x.Mode == SpeculateCells && isCell)
 }
 
-// WritesGrantedFolder reports whether two attempts of a task could write the same file.
+// WritesGrantedFolder reports whether a task may write to a folder of its worker, so that two
+// attempts could write the same file.
 func (t *Task) WritesGrantedFolder() bool {
 	return t.Options != nil && kinds.MayWrite(t.Options.Needs)
 }
@@ -76,8 +82,8 @@ const (
 	MinStraggler = Second
 	// An attempt is a straggler from stragglerHalves/2 times the typical duration on.
 	stragglerHalves = 3
-	// That age grows by its first value with each needlessPerStep needless attempts for one that
-	// has won, at most maxPatienceSteps times.
+	// The age of a straggler is multiplied by 1 + steps. There is one step for each needlessPerStep
+	// needless attempts per attempt that has won, and there are at most maxPatienceSteps.
 	needlessPerStep  = 4
 	maxPatienceSteps = 15
 
@@ -124,7 +130,7 @@ type TaskSpeculation struct {
 
 	// These fields last while the task is running.
 	FailedOn  []string // workers on which an attempt has failed beside another one
-	Mishaps   uint8    // attempts that have failed, been lost or been useless beside another one
+	Mishaps   uint8    // attempts that have failed, were lost or were too slow while another one ran
 	HasFailed bool     // an older attempt has failed, so the next failure counts
 	Ended     int64    // log time at which one of two attempts last ended
 }

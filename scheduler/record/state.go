@@ -40,11 +40,11 @@ type Counters struct {
 	Clock int64  // log time in unix nanoseconds; it never runs backwards
 	Shift int64  // nanoseconds from log time to calendar time
 	Order uint64 // last number in the order of tasks, which also orders steps and turns
-	Epoch uint64 // last epoch that the placement of a namespace has got
+	Epoch uint64 // last epoch; a namespace gets a new one each time that it is placed on a worker
 }
 
-// Moment is the part of the state that the methods of its parts and records read besides their own
-// data.
+// Moment has the facts about the whole farm that a rule of a component or record needs besides its
+// own data: above all the feature level and the time.
 type Moment struct {
 	Level   uint64
 	Now     int64 // log time
@@ -56,8 +56,10 @@ type Moment struct {
 // Limits of the state. Step refuses a command that exceeds one with the code Limit. It never
 // removes accepted work because of a limit.
 const (
-	MaxLive           = 1_000_000 // tasks of one queue that are not final
-	MaxLiveTotal      = 1_250_000 // tasks and changes of namespaces that are not final; see maxLive
+	MaxLive = 1_000_000 // tasks of one queue that are not final
+	// MaxLiveTotal is for the tasks of all queues that are not final, including those that need no
+	// worker.
+	MaxLiveTotal      = 1_250_000
 	MaxNamespaceQueue = 100_000   // tasks of one namespace that are not final
 	MaxNamespaces     = 1_000_000 // namespaces; see NamespaceLimit
 	MaxItems          = 100_000   // items of one namespace

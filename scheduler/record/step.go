@@ -12,23 +12,33 @@ import (
 	"farm/scheduler/since"
 )
 
-// StepLink makes a task a part or a message of a step. The step of a live task is always open.
+// StepLink makes a task a part or a message of a step. A step runs one task, its part, in each
+// namespace of a group. The tasks that descend from these parts are its messages, and a loop is a
+// step that repeats. The step of a live task is always open.
 type StepLink struct {
 	ID        string
-	Serial    uint64
+	Serial    uint64 // number of the step; unlike ID, no later step has the same
 	Superstep uint64 // 0 for a part, and one more than its sender's for a message
-	Sender    uint64 // position of the group's last namespace on its way; the own position of a part
-	Sent      uint64 // Counters.Order when it joined the step; unlike the task's Order, it never changes
-	Rank      uint64 // its first Order in a namespace queue, which follows the order of its superstep; 0 for a part
-	Parent    uint64 // the rank of the task that has sent it
-	Phase     linkPhase
-	InLoop    bool
+	// Sender is a position in the group. For a part, it is the position of its own namespace. For a
+	// message, it is the position of the nearest ancestor that has run in the group.
+	Sender uint64
+	Sent   uint64 // Counters.Order when it joined the step; unlike the task's Order, it never changes
+	// Rank is the first Order that the message has got in a namespace queue. Ranks follow the order
+	// of the superstep. A part has 0.
+	Rank   uint64
+	Parent uint64 // the rank of the task that has sent it
+	Phase  linkPhase
+	InLoop bool
 
 	createdFiles bool // a record lists it as a message with files
 
-	GateIndex heap.Position
-	Dismissed bool // the message leaves its step when it ends; the link ends in the same entry, so this is not stored
-	Void      bool // the task has stored a working copy, or its store interval was dropped; it ends without a record
+	GateIndex heap.Position // position in the heap of buffered messages; not stored
+	// Dismissed means that the message leaves its step when it ends. The link ends in the same log
+	// entry, so this is not stored.
+	Dismissed bool
+	// Void means that the task ends without a record: it has only reported a working copy for a
+	// store, or its store interval was dropped.
+	Void bool
 }
 
 // linkPhase is the progress of a live task on its way into a namespace queue.
@@ -37,7 +47,7 @@ type linkPhase byte
 // The phases of a StepLink.
 const (
 	Arriving linkPhase = iota // it is new, or waits for its dependencies
-	Buffered                  // it is in Step.buffered
+	Buffered                  // its step holds it back until its turn
 	Released                  // its step does not keep it from running
 )
 
@@ -74,7 +84,7 @@ func (t *Task) IsOfOtherStep(id string) bool { return t.Link() != nil && t.Link(
 // IsDropped reports whether the farm has cancelled a task together with its lost store interval.
 func (t *Task) IsDropped() bool { return t.State == Cancelled && t.IsVoid() }
 
-// Tenant returns the loop of a task, which can be nil.
+// Tenant returns the loop of a task as the placement names it, or 0 if it has none. t can be nil.
 func (t *Task) Tenant() placement.Loop {
 	if k := t.Link(); k != nil && k.InLoop {
 		return placement.Loop(k.Serial)
@@ -86,6 +96,7 @@ func (t *Task) Tenant() placement.Loop {
 func (t *Task) hasFailedInStep() bool {
 	hasFailed := t.State == Failed || t.State == Cancelled
 	countsInStep := t.Link() != nil && !t.Link().Void
+	// A failed request does not count if its reply gets the failure.
 	return hasFailed && countsInStep && !t.Binding().Replied
 }
 
@@ -99,16 +110,18 @@ func (t *Task) IsSpentMessage() bool {
 	if k == nil || !k.InLoop || k.Superstep == 0 || t.hasFailedInStep() {
 		return false
 	}
+	// Only a derived ID has a '/'.
 	return t.Job == "" && strings.Contains(t.ID, "/") && t.Timing().Keep <= MinKeep
 }
 
-// HasMissedPart reports whether a message has failed because of MissesPart.
+// HasMissedPart reports whether a message has failed because the step's part in its namespace had
+// not succeeded. Such a failure has the kind Dependency, although the task depends on no other.
 func (t *Task) HasMissedPart() bool {
 	return t.State == Failed && t.Failure().Kind == source.Dependency && len(t.Timing().After) == 0
 }
 
-// IsCutOff reports whether the cut of its round must cancel a live task. The buffered messages wait
-// for the repair, as after any failure.
+// IsCutOff reports whether a live task must be cancelled when its loop gives up the present round
+// (CutRound). The buffered messages wait for the repair, as after any failure.
 func (t *Task) IsCutOff() bool { return !t.IsBuffered() && !t.Cancelling }
 
 // SentUnordered reports whether a client's task outside a recorded step has sent a message to
@@ -116,13 +129,15 @@ func (t *Task) IsCutOff() bool { return !t.IsBuffered() && !t.Cancelling }
 // part.
 func (t *Task) SentUnordered() bool { return t.Options != nil && t.Options.SentUnordered }
 
-// ResumedRequirements returns the requirements of a task that runs again with those of a
-// resumption, which can be nil. A message keeps what its sender has asked for, such as the only
-// licence. But it loses what the loop or an earlier resumption has lent it, which may be more than
-// any worker has.
+// ResumedRequirements returns the requirements of a task that runs again because its step is
+// resumed. given has the requirements of the resumption, and can be nil. A message keeps the
+// resources that its sender has asked for, such as the only licence. But it loses the resources
+// that the loop or an earlier resumption has lent it, which may be more than any worker has.
 func (t *Task) ResumedRequirements(given *Requirements, level uint64) *Requirements {
 	own := t.Sending().Requires
-	if !t.Sending().KnowsSender() && !t.Link().InLoop { // only a loop can have lent them
+	// The message is from an earlier level. Only a loop can have lent it requirements, so outside a
+	// loop they are all its own.
+	if !t.Sending().KnowsSender() && !t.Link().InLoop {
 		own = t.Options.Requires
 	}
 	if level < since.KeptResources || own == nil || given == nil {

@@ -15,15 +15,16 @@ import (
 type OpenStep struct {
 	ID      string
 	Group   []string
-	Watched bool   // the client waits for the messages of a plain step
+	Watched bool   // the client waits for the messages of the step; only for a step without rounds
 	Resume  bool   // failed parts run again
 	Rounds  uint64 // 0 for a plain step
-	// Task is the part of a loop, without ID and namespace. With Resume, the failed messages run
-	// again with its program and options. A plain step has it only for that purpose.
+	// Task is the task that a loop runs in each namespace and round, without ID and namespace. With
+	// Resume, the failed messages run again with its program and options. A plain step, which is
+	// one without rounds, has a Task only for that purpose.
 	Task *Submit
-	// StoreEvery is the time in nanoseconds after which a loop stores its variables. It needs
-	// feature level 10, unless it is 0. That means the default, or ordinary rounds if the loop has
-	// begun below the level DefaultStoreIntervals.
+	// StoreEvery is the time in nanoseconds after which a loop stores its variables. Other values
+	// than 0 need feature level 10. 0 means the default interval. In a loop that has begun below
+	// the level DefaultStoreIntervals, 0 means that each task commits its own changes.
 	StoreEvery int64
 }
 
@@ -172,8 +173,8 @@ func (t *Token) Hides(task *Task) bool {
 	return t != nil && !t.Unrestricted() && t.CoversTask(task).Code != OK
 }
 
-// RefuseReplacement returns the answer to a command that would take a member of a running loop to
-// another time.
+// RefuseReplacement returns the answer to a command that would replace the content of a namespace
+// while a loop runs there, such as an undo.
 func RefuseReplacement(loop, name string) Result {
 	return Refuse(Conflict, `loop %s runs in namespace %s, which would no longer fit its rounds: `+
 		`first stop the loop with "farm task cancel %[1]s", and wait for it with "farm task wait %[1]s"`, loop, name)
@@ -182,9 +183,10 @@ func RefuseReplacement(loop, name string) Result {
 // IsSet reports whether a task sets or removes variables without running code.
 func (t *Task) IsSet() bool { return t.Kind == Patch || t.Kind == PatchChunks }
 
-// Rendezvous returns the submission of a reservation that holds no namespace. Other tasks can
-// depend on it. They all get their turn when its client commits it, and fail if that client is
-// gone.
+// Rendezvous returns the submission of a task on which other tasks can depend, so that they start
+// together. It is a reservation: a Commit whose Body comes later. It holds no namespace, because it
+// only reads one. The dependents all get their turn when its client commits it, and fail if that
+// client is gone.
 func Rendezvous(id, namespace string) *Submit {
 	var t Task
 	t.AddImports(&Access{Reads: []ContentVersion{{Namespace: namespace}}})
@@ -192,7 +194,7 @@ func Rendezvous(id, namespace string) *Submit {
 	return &Submit{ID: id, Kind: Commit, Options: t.Options}
 }
 
-// FollowRendezvous lets a set wait for the task of Rendezvous.
+// FollowRendezvous lets a submission that sets a variable wait for the task of Rendezvous.
 func (c *Submit) FollowRendezvous(id string) {
 	c.Options = &TaskOptions{Timing: Timing{After: []string{id}, AfterWhen: AllSucceeded}}
 }

@@ -1,11 +1,12 @@
 package record
 
-// StepInfo describes a step. The caller must not change its lists.
+// StepInfo describes a step or loop. A step runs one task, its part, in each namespace of a group,
+// and a loop repeats that in rounds. The caller must not change the lists.
 type StepInfo struct {
 	ID            string
 	Group         []string
 	Task          *Submit // the part of a loop
-	Began, Active int64   // log times
+	Began, Active int64   // log times of its beginning and of its last event
 	Cells         int     // live parts; Messages counts the live messages
 	Messages      int
 	Undone        bool   // its ID cannot run again
@@ -13,26 +14,27 @@ type StepInfo struct {
 
 	// These fields describe a loop.
 	State            TaskState // Running, Succeeded, Failed, or Cancelled if it is stopped or undone
-	Rounds, Done     uint64
-	Stopping, Agreed bool
-	Cutting          bool   // it gives up its present round
-	RoundTime        int64  // duration of its recent rounds; 0 if it is unknown
-	Failures         uint64 // failed and cancelled tasks
-	Refusal          string // the reason why its next part cannot be created, or empty
-	Blocked          string // the reason why its round cannot end although nothing has failed, or empty
-	Steerable        bool   // it runs, and other work in its group waits for the end of a round
+	Rounds, Done     uint64    // the rounds that were asked for, and the complete ones
+	Stopping, Agreed bool      // a user has stopped it; all namespaces have voted to stop
+	Cutting          bool      // it gives up its present round
+	RoundTime        int64     // duration of its recent rounds; 0 if it is unknown
+	Failures         uint64    // failed and cancelled tasks
+	Refusal          string    // the reason why its next part cannot be created, or empty
+	Blocked          string    // the reason why its round cannot end although nothing has failed, or empty
+	Steerable        bool      // it runs, and other work in its group waits for the end of a round
 	StoreIntervalInfo
 }
 
-// StoreIntervalInfo describes the stores of a loop.
+// StoreIntervalInfo describes the stores of a loop. A store commits the changes of all rounds since
+// the last store. These rounds form a store interval, and a loss makes the loop repeat them.
 type StoreIntervalInfo struct {
-	StoreEvery   int64  // the interval; 0 if all rounds are ordinary
+	StoreEvery   int64  // the interval; 0 if each task commits its own changes
 	IsDefault    bool   // no command has set it
 	StoredAt     int64  // log time at which Done has last grown; only with StoreEvery
 	RunningRound uint64 // the newest that has begun; it falls after a loss
 	Storing      bool
 
-	Losses, LossesInRow uint64 // the second counts from the last store
+	Losses, LossesInRow uint64 // lost intervals: all, and those since the last store
 	LastLoss            string
 	FailedRound         uint64 // a task has failed in this round of a store interval, which was dropped; or 0
 	CatchesUp           bool   // the loop repeats the rounds before FailedRound, and will fail afterwards

@@ -15,8 +15,8 @@ import (
 // takes the newest step off the undo log, and the step before becomes the newest.
 //
 // Any other change empties the undo log, because an undo would lose that work. A set, restore or
-// removal even deletes the undo log's record, by which a repeated step knows that its effect is
-// gone. The repair of a loop is the exception: it is undone with that loop.
+// removal even deletes the undo log's record. From the missing record, a repeated step knows that
+// its effect is gone. The repair of a loop is the exception: it is undone with that loop.
 
 // UndoLog lists the last steps that have changed a namespace.
 type UndoLog struct {
@@ -27,7 +27,7 @@ type UndoLog struct {
 
 // UndoLogStep is one entry of an UndoLog.
 type UndoLogStep struct {
-	Serial   uint64 // for a repair outside all steps, the Order of its task
+	Serial   uint64 // StepLink.Serial of the step; for a repair outside all steps, the Order of its task
 	Base     uint64 // version before the step
 	InChunks uint64 // bytes of its saved values in chunks
 	Complete bool   // false: the items were too large, and none are saved
@@ -37,12 +37,15 @@ type UndoLogStep struct {
 // The records of undo logs, and their greatest length.
 const (
 	UndoLogPrefix = "Sn/" // + namespace: the undo log
-	SavedPrefix   = "Su/" // + namespace, "/", serial: the saved items by key, in the format of undo
+	// SavedPrefix is followed by the namespace, "/" and the serial. The record has the saved items
+	// by key, encoded like the undo record of a version.
+	SavedPrefix = "Su/"
 
 	MaxUndoLogSteps = 8
 )
 
-// UndoBody returns the Body of a Restore task that takes back a step after UndoStep.
+// UndoBody returns the Body of a Restore task that takes back a step after UndoStep. It names the
+// version 0, which marks an undo.
 func UndoBody(step string) []byte { return wire.AppendString(RestoreBody(0), step) }
 
 // UndoneStep returns the argument of UndoBody, or "" for any other task.
@@ -51,7 +54,7 @@ func (t *Task) UndoneStep(level uint64) string {
 		return ""
 	}
 	r := wire.NewReader(t.Body)
-	if r.Uint() != 0 {
+	if r.Uint() != 0 { // an ordinary restore names a version
 		return ""
 	}
 	return r.String()
@@ -98,7 +101,7 @@ func (l *UndoLog) BeforeRepairs() int {
 // State.Order.
 func (l *UndoLog) AddRepair(n *Namespace, t *Task, order uint64) {
 	if t.Kind != Run {
-		l.Since = order // for WasReset
+		l.Since = order // a set, restore or removal; loops.WasReset finds it by Since
 	}
 	l.Steps = append(l.Steps, UndoLogStep{Serial: t.Order, Base: n.Version, Complete: true, IsRepair: true})
 }

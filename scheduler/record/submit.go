@@ -20,21 +20,23 @@ type Submit struct {
 	// Inputs is the number of the job's inputs that the task has. It is 0 if the job does not
 	// count its inputs. Either all tasks of a job have it or none.
 	Inputs uint64
-	// Follows is the ID of a task that must exist before this one, or the code is NotFound. It
-	// needs feature level 8, unless it is empty.
+	// Follows is the ID of a task that must exist before this one, or the code is NotFound. With
+	// it, a client keeps the order of submissions that it sends at once. It needs feature level 8,
+	// unless it is empty.
 	Follows string
 	// Awaited means that the client waits for the outcome. It needs feature level 9.
 	Awaited bool
 	// Unreported means that the client may wait without saying so. Awaited overrides it. It needs
 	// feature level 9.
 	Unreported bool
-	// Step is the ID of the plain step whose part the task is. It needs feature level 9, unless it
-	// is empty.
+	// Step is set if the task is the part of a step without rounds, and is the ID of that step. It
+	// needs feature level 9, unless it is empty.
 	Step string
-	// Timers begin together with the namespace that a Patch creates. They need the level
-	// RestoredTimers.
+	// Timers are the timers from a backup. They begin together with the namespace that a Patch
+	// creates, and need the level RestoredTimers.
 	Timers []RestoredTimer
-	// Naming needs the level NamespaceReceipts, unless it is zero.
+	// Naming tells how the ID relates to the receipts of the namespace. It needs the level
+	// NamespaceReceipts, unless it is zero.
 	Naming Naming
 
 	Binding   *Binding // not encoded: makes the subtask a named timer, a request or a reply
@@ -131,8 +133,9 @@ type Detach struct{ ID string }
 // AppendTo implements Command.
 func (c *Detach) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDetach), c.ID) }
 
-// Hear records that a client has waited for an unheard task after all, and has got its failure. It
-// needs the level RecordedSources.
+// Hear corrects a failure that counts as unheard, because no client seemed to wait for it. It
+// records that a client has waited after all, and has got the failure. It needs the level
+// RecordedSources.
 type Hear struct {
 	ID    string
 	Order uint64 // of the failed task; a retry or a new task with the ID has another one
@@ -159,7 +162,8 @@ func (c *PurgeTask) AppendTo(b []byte) []byte {
 	return wire.AppendString(append(b, cmdPurgeTask), c.ID)
 }
 
-// KeepReceipt stores a receipt. If the token already has one with this key, the code is Duplicate.
+// KeepReceipt stores a short note under a key, by which a client recognises a request that it
+// repeats. If the token already has a note with this key, the code is Duplicate.
 // KeepReceipt needs the level Receipts.
 type KeepReceipt struct{ Key, Note string }
 

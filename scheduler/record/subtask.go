@@ -14,12 +14,12 @@ import (
 // Limits of tasks that submit tasks.
 const (
 	MaxSubmits     = 500     // submissions in one report
-	MaxSubmitBytes = 5 << 18 // bytes of their bodies and names
+	MaxSubmitBytes = 5 << 18 // 1.25 MiB, of their bodies and names
 	MaxDerived     = 40      // bytes of a derived ID after the first '/'
 )
 
-// MaxBroadcast replaces MaxSubmits from the level Broadcasts on. So many small tasks are about one
-// work budget, and MaxSubmitBytes still limits their bodies.
+// MaxBroadcast replaces MaxSubmits from the level Broadcasts on. That many small tasks are about as
+// much work as one log entry may do, and MaxSubmitBytes still limits their bodies.
 const MaxBroadcast = 2000
 
 // SubmitLimit returns the greatest number of submissions in one report.
@@ -53,7 +53,7 @@ func DerivedFrom(parent *Task, id string) bool {
 			return false
 		}
 	}
-	return FoldID(root) != root+"/"+last
+	return FoldID(root) != root+"/"+last // the last name must not be "fold"
 }
 
 // AppendSubmits appends submissions, each encoded as a Submit.
@@ -114,7 +114,7 @@ func (t *Task) DepthAllowed(submits []*Submit, at Moment) Result {
 	return Result{Code: OK}
 }
 
-// maxDepth returns the number of parents that the submitted tasks can have.
+// maxDepth returns the greatest Depth of the submitted tasks.
 func maxDepth(level uint64, submits []*Submit) uint32 {
 	if level >= since.EndlessTimers {
 		return MaxMessageDepth
@@ -157,7 +157,8 @@ func (c *Submit) WithoutOldTrace(parent *Task, at Moment) *Submit {
 	return &x
 }
 
-// Origin returns the ID of the client's task that has caused a message, or "".
+// Origin returns the ID of the client's task that has caused a message, directly or through other
+// messages, or "". t can be nil.
 func (t *Task) Origin() string {
 	if t == nil || t.Options == nil {
 		return ""
@@ -168,7 +169,8 @@ func (t *Task) Origin() string {
 // SetOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
 // job becomes the origin itself, if it or the subtask has a namespace.
 func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
-	if t.Source().Bound() { // a reply gets its origin when its request ends
+	// The task is a named timer or a reply. A reply gets its origin when its request ends.
+	if t.Source().Bound() {
 		return
 	}
 	origin := parent.Origin()
@@ -210,6 +212,7 @@ func (t *Task) ListingKeys() (keys []string) {
 	if !t.IsFailedMessage() {
 		return keys
 	}
+	// The Order is inverted, so that the newest sorts first.
 	order := string(binary.BigEndian.AppendUint64(nil, ^t.Order))
 	return append(keys, FailuresFrom(t.Origin())+order, FailuresIn(t.Namespace)+order)
 }
@@ -221,9 +224,8 @@ func (t *Task) StartsInOrder() bool {
 }
 
 // Sending records how a message was sent. From the level OrderedMessages on, the messages of steps
-// have it, and so do the tasks that may have to follow them. It keeps the
-// facts that are gone when the sender's task expires, or when a loop lends the message its own
-// options.
+// have it, and so do the tasks that wait behind such messages. It keeps the facts that are gone
+// when the sender's task expires, or when a loop lends the message its own options.
 //
 // For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
 // bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
@@ -239,7 +241,10 @@ type Sending struct {
 	Stays       bool          // an undo of the step does not take back all changes of the sender
 	OfLoop      bool          // a loop decides its order
 	InSuperstep bool          // with OfLoop: it has not been in a namespace queue yet
-	Place       uint64        // among the deferred tasks, on the scale of Counters.Order; 0 if it is none
+	// Place is not 0 while the task is deferred: it waits outside the namespace queues, so that it
+	// passes no buffered message, round or store. Place orders these tasks, on the scale of
+	// Counters.Order.
+	Place uint64
 }
 
 var noSending Sending // never changed
@@ -253,8 +258,8 @@ func (t *Task) Sending() *Sending {
 	return t.Options.Sending
 }
 
-// KnowsSender reports whether the sender is recorded. It is false for a message of an earlier
-// level, also if that has been deferred since.
+// KnowsSender reports whether the sender is recorded. It is false for a message from below the
+// level OrderedMessages, even if that message has got a Sending since, for its Place.
 func (x *Sending) KnowsSender() bool { return x.From != "" || x.Stays }
 
 // Route returns the namespaces of the sender and the receiver of a message. Messages with the same

@@ -61,7 +61,8 @@ func (t *Task) Bindings() (timer, request, reply string) {
 	return x.Timer, x.Request, x.Reply
 }
 
-// BindingName returns the name in the record of a bound task.
+// BindingName returns the name under which a named timer or a reply is bound to its namespace, for
+// BindingKey.
 func (t *Task) BindingName() string {
 	if t.Source() == source.Reply {
 		return ReplyName(t.ID)
@@ -75,7 +76,8 @@ func ReplyName(id string) string { return "/" + id }
 // BindingKey returns the key of the record that binds a named timer or a reply to its namespace.
 func BindingKey(namespace, name string) string { return "ot/" + namespace + " " + name }
 
-// IsOwed reports whether a task is cancelled, and of a source for which its object keeps waiting.
+// IsOwed reports whether a task is cancelled although its object keeps waiting for it, as an object
+// does for a reply.
 func (t *Task) IsOwed() bool { return t.State == Cancelled && t.Source().Owed() }
 
 // HasBindings reports whether a report changes named timers, or submits replies.
@@ -111,10 +113,11 @@ func readBoundComplete(r *wire.Reader) (*Complete, error) {
 	return c, nil
 }
 
-// NeedsRepair reports whether a request has failed without an answer of its method, and although it
-// is still wanted.
+// NeedsRepair reports whether a request has failed and is still wanted, without an answer of its
+// method. An error that the method returns is an answer. A request is no longer wanted if it was
+// cancelled, has expired, or has lost a dependency.
 func (t *Task) NeedsRepair() bool {
-	verdict := t.verdict()
+	verdict := t.verdict() // the reason if Step has failed the task
 	isGivenUp := t.Cancelling || verdict == source.Expired || verdict == source.Dependency
 	return t.State == Failed && !isGivenUp && t.Failure().Kind != source.Returned
 }

@@ -28,7 +28,7 @@ type Task struct {
 	Retries   uint32        // number of attempts that may follow failed ones
 	Priority  int32         // among tasks that can start, the highest priority starts first
 	Submitted int64         // log time
-	Order     uint64        // position among all tasks; renewed by a delay, dependency or Retry
+	Order     uint64        // position among all tasks; renewed after a delay, a dependency or a Retry
 	Kind      Kind
 
 	// The reason why the task exists.
@@ -53,7 +53,7 @@ type Task struct {
 	Losses      uint32       // attempts that ended with the loss of their worker
 	Worker      string       // worker of the attempt
 	Incarnation uint64       // incarnation of that worker
-	Epoch       uint64       // epoch of the namespace in the attempt
+	Epoch       uint64       // epoch of the namespace in the attempt; it changes with each placement on a worker
 	Seq         uint64       // number of the assignment in the farm; orders the tasks of a worker
 	Started     int64        // log time of the assignment
 	Usage       AttemptUsage // processor time and memory of the attempt, after its report
@@ -73,7 +73,7 @@ type Task struct {
 	// Where it waits. The record has only NotBefore, and Load derives the rest.
 
 	Awaiting   bool           // it waits for other tasks or for its step, and is in no queue
-	Stranded   bool           // no worker could run the transaction, so it has left its queues
+	Stranded   bool           // no worker could run the transaction, so it has left its namespace queues
 	DelayIndex heap.Position  // position in the heap of delayed tasks
 	NotBefore  int64          // log time before which it does not start
 	Ready      int64          // log time at which it began to wait, or 0; only for WaitingSince
@@ -116,7 +116,7 @@ type Kind uint8
 // The kinds of task. A worker executes Run; Step itself executes the others.
 const (
 	Run         Kind = iota + 1 // a cell or a call of a handler, as described in Body
-	Patch                       // changes items; Body is an encoded Change
+	Patch                       // changes items; Body is an encoded Delta
 	Drop                        // removes the namespace; with a Body it also cancels the timers
 	Restore                     // restores an earlier version, see RestoreBody
 	Fork                        // copies another namespace, see ForkBody
@@ -253,8 +253,8 @@ func (t *Task) EnsureOptions() *TaskOptions {
 	return t.Options
 }
 
-// Home returns the namespace with which the task is placed on a worker. It is empty for private
-// tasks, for transactions, and while the task is blocked.
+// Home returns the namespace with which the task is placed on a worker. It is empty for a task
+// without a namespace, for a transaction, and while the task is blocked.
 func (t *Task) Home() string {
 	if t.IsTransaction() || t.Blocked() {
 		return ""
@@ -287,7 +287,8 @@ func (t *Task) methodBytes() []byte {
 	return kinds.CallBytes(t.Body)
 }
 
-// KeepMethod copies the method of a task whose body has a record of its own.
+// KeepMethod copies the name of the method out of a body that has a record of its own, so that
+// Method need not read that record.
 func (t *Task) KeepMethod() {
 	if t.CallsMethod() {
 		t.Separate.method = bytes.Clone(kinds.CallBytes(t.ReadBody()))
@@ -322,7 +323,8 @@ func (t *Task) SentFrom() string {
 	return t.Options.SentFrom
 }
 
-// RecordSentFrom marks a new subtask. Its failure is kept for longer than the record of its parent.
+// RecordSentFrom records in a new subtask the namespace whose method has sent it. The subtask needs
+// its own copy, because its failure is kept for longer than the record of its parent.
 func (t *Task) RecordSentFrom(parent *Task, level uint64) {
 	if level >= since.TracedCalls && parent.CallsMethod() && t.Namespace != parent.Namespace {
 		t.EnsureOptions().SentFrom = parent.Namespace

@@ -15,7 +15,9 @@ type callerTraits uint8
 const (
 	CallerDetached  callerTraits = 1 << iota // the client does not wait for the outcome
 	CallerOnlyCalls                          // its token has the role call
-	CallerHasItems                           // the caller is the object itself, which had items then; see OutlastsObject
+	// CallerHasItems means that the caller is the object itself, and that its namespace had items
+	// then. So the farm can tell later whether the object was removed since.
+	CallerHasItems
 )
 
 // CallerIs reports whether the client of a task has a trait.
@@ -23,7 +25,9 @@ func (t *Task) CallerIs(trait callerTraits) bool {
 	return t.Options != nil && t.Options.Caller&trait != 0
 }
 
-// Hearing returns who knows of the failure of a task, or 0 if its state is not Failed.
+// Hearing returns who knows of the failure of a task: nobody (Unheard), perhaps a client
+// (Unconfirmed), or a caller for whom it is the result (Answer). It returns 0 if the state is not
+// Failed.
 func (t *Task) Hearing() source.Hearing {
 	if t.State != Failed {
 		return 0
@@ -54,19 +58,21 @@ func (t *Task) isAwaited() bool {
 // waited.
 func (t *Task) Answered() bool { return t.hearingOf(t.Failure().Kind) == source.Answer }
 
-// AnswerIsFinal reports whether no selection of tasks may repeat a failed or cancelled task. The
+// AnswerIsFinal reports whether a retry must name a failed or cancelled task by its ID, so that a
+// retry by a filter leaves it out. That holds for the call of a token with the role "call", for a
+// request whose reply has the outcome, and for a timer or reply that its object has cancelled. The
 // cause makes no difference: after a panic or a timeout, too, the caller has been told that the
 // call had no effect.
 func (t *Task) AnswerIsFinal() bool {
 	return t.CallerIs(CallerOnlyCalls) || t.Binding().Replied || t.Binding().Ended
 }
 
-// Heard reports whether a task has failed or is cancelled and its client may know that, and whether
-// that answer is final.
+// Heard reports whether the client of a failed or cancelled task may know of that end. final is the
+// result of AnswerIsFinal. Both are false for tasks in other states.
 func (t *Task) Heard() (heard, final bool) {
 	hearing := t.Hearing()
 	if t.State == Cancelled {
-		hearing = t.hearingOf(source.Other)
+		hearing = t.hearingOf(source.Other) // a cancellation counts like a failure of no special kind
 	}
 	if hearing == 0 {
 		return false, false
@@ -84,6 +90,7 @@ func (t *Task) Unreported() bool {
 // mayLackWait reports whether a client may have waited for a task although its record shows no
 // wait.
 func (t *Task) mayLackWait() bool {
+	// Source is 0 in a task from below the level RecordedSources.
 	isUnknown := t.Facts.Source == 0 || t.Facts.unreported
 	return isUnknown && t.Source().NeedsHearing()
 }

@@ -21,7 +21,8 @@ const (
 	MaxDependents = 10_000 // tasks that wait for the same task
 )
 
-// States of a task on which another one depends.
+// States of a task on which another one depends. Timing.EndStates has one such byte for each task
+// in Timing.After.
 const (
 	StillLive    = 0
 	HasSucceeded = 1
@@ -64,8 +65,11 @@ func (o *Timing) Evaluate() ConditionState {
 	}
 	all := len(o.EndStates)
 	switch {
+	// The condition holds without dependencies too, where all is 0.
 	case all == 0, o.AfterWhen == AnySucceeded && succeeded > 0, o.AfterWhen == AllFinished && live == 0, succeeded == all:
 		return ConditionHolds
+	// One task has ended without success where all must succeed, or none is left that could fulfil
+	// the condition.
 	case o.AfterWhen == AllSucceeded && live+succeeded < all, live == 0:
 		return ConditionFailed
 	}
@@ -96,8 +100,8 @@ func (t *Task) Awaits() (ids []string) {
 	return ids
 }
 
-// SeeFailedDependency returns the clause of a refusal that leads to the task whose retry must come
-// first, or "" if no retry can help.
+// SeeFailedDependency returns a clause for the end of a refusal, which advises a retry of the first
+// dependency that has not succeeded. It returns "" if no retry can help.
 func (o *Timing) SeeFailedDependency() string {
 	i := slices.IndexFunc([]byte(o.EndStates), func(e byte) bool { return e != HasSucceeded && e != StillLive })
 	if i < 0 || o.EndStates[i] == IsGone {

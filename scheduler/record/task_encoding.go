@@ -11,6 +11,7 @@ import (
 // Append appends the record of the task. Rare parts stand before the format byte, each behind a
 // mark of its own, so a task without them needs no bytes for them.
 func (t *Task) Append(b []byte) []byte {
+	// The innermost call writes first, so the order is Separate, History, Facts, Handling.
 	b = t.Handling.append(t.Facts.append(t.History.append(t.Separate.append(b))))
 	b = AppendOwner(t.MemoryWait.append(b), t.By)
 	used := t.hasUsage()
@@ -18,6 +19,7 @@ func (t *Task) Append(b []byte) []byte {
 		b = t.Usage.Append(append(b, usedVersion))
 	}
 	large := t.LargeResult != nil
+	// Each format includes the fields of the lower ones, so each flag implies the next.
 	earlier := len(t.Earlier) > 0 || large
 	child, with := t.Parent != "" || t.Depth > 0 || earlier, !t.Options.None()
 	switch {
@@ -63,7 +65,7 @@ func (t *Task) Append(b []byte) []byte {
 	case with:
 		b = t.Options.Append(b)
 	case child:
-		b = (&TaskOptions{}).Append(b)
+		b = (&TaskOptions{}).Append(b) // this format has options, even if they are empty
 	}
 	if child {
 		b = wire.AppendUint(wire.AppendString(b, t.Parent), uint64(t.Depth))
@@ -191,8 +193,8 @@ const (
 // SeparateBody refers to the record of a body.
 type SeparateBody struct {
 	Number, Size uint64
-	Rec          Records
-	method       []byte // name of the method that the body calls; not stored
+	Rec          Records // from which the body is read; Task.In sets it
+	method       []byte  // name of the method that the body calls; not stored
 }
 
 // Key returns the key of the body's record.

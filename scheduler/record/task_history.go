@@ -51,6 +51,7 @@ func (t *Task) KeepOutcome(outcome []byte, level uint64) {
 			break
 		}
 	}
+	// The full slice expression makes append allocate, so copies of the task keep their list.
 	t.Earlier = append(t.Earlier[:len(t.Earlier):len(t.Earlier)], EarlierAttempt{t.Attempt, bytes.Clone(outcome), t.Usage})
 }
 
@@ -60,7 +61,8 @@ func (t *Task) StoreHistory(rec Records) {
 	for _, cause := range t.Causes {
 		causeBytes += len(cause)
 	}
-	hasLongCauses := causeBytes > MaxCauseBytes // so there are at least two
+	// One cause has at most MaxCauseBytes, so there are at least two.
+	hasLongCauses := causeBytes > MaxCauseBytes
 	if len(t.Earlier) == 0 && !hasLongCauses {
 		return
 	}
@@ -101,7 +103,7 @@ func (t *Task) ReadCauses() []string {
 	return all[max(len(all)-MaxCauses, 0):]
 }
 
-// RecallCauses returns the stored causes to Task.Causes.
+// RecallCauses moves the causes from their record back into Task.Causes.
 func (t *Task) RecallCauses() {
 	if t.History == nil || !t.History.hasCauses {
 		return
@@ -190,6 +192,7 @@ func readTaskHistory(r *wire.Reader) *taskHistory {
 	return &taskHistory{first: uint32(r.Uint()), next: uint32(r.Uint()), size: uint32(r.Uint()), hasCauses: r.Bool()}
 }
 
+// appendEarlier encodes earlier attempts. used tells whether the task's record has usages.
 func appendEarlier(b []byte, list []EarlierAttempt, used bool) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, e := range list {

@@ -8,10 +8,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// Some cautions depend on what has happened after a failure. A rental tells its bike "taken", and
-// that message fails. It then says "parked", which succeeds. A retry of the first message would
-// leave the bike taken for ever, but the history of the bike forgets the second one after ten
-// versions.
+// A caution is a fact that speaks against the retry of a failed task. Some cautions depend on
+// events after the failure. For example, a rental sends its bike the message "taken", which fails.
+// It then sends "parked", which succeeds. A retry of "taken" would leave the bike taken for ever.
+// But the history of the bike forgets "parked" after ten versions.
 //
 // So from the level RecordedLaterEvents on, a task that fails or is cancelled watches a few
 // subjects. Each subject has a record for as long as it is watched, with the newest event:
@@ -70,7 +70,7 @@ type LaterEventList struct{ Rec Records }
 // Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace,
 // which need not exist.
 func (l LaterEventList) Watch(t *Task, n *Namespace) {
-	if t.Job != "" { // it always has a caution
+	if t.Job != "" { // the task of a job always has a caution anyway
 		return
 	}
 	x := t.LaterEvents()
@@ -80,9 +80,9 @@ func (l LaterEventList) Watch(t *Task, n *Namespace) {
 	if t.Options.UniqueOrNil() != nil {
 		x.Watched |= KeySuccess
 	}
-	// Two kinds of tasks do not watch for the removal of their namespace. Answers and replaced
-	// timers are frequent, and have another caution that lasts. A message to an object that does
-	// not exist yet needs its caution only until that object exists.
+	// Two kinds of tasks do not watch for the removal of their namespace. Failures that a client
+	// may have seen, named timers and replies are frequent, and have another caution that lasts. A
+	// message to an object that does not exist yet needs its caution only until that object exists.
 	hasLastingCaution := t.MayBeSeen() || t.Source().Bound()
 	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
 		x.Watched |= NamespaceRemoval
@@ -194,8 +194,8 @@ func (t *Task) subjectOf(x LaterEventSet) string {
 
 func removalSubject(namespace string) string { return LaterEventPrefix + "n " + namespace }
 
-// sender returns the namespace that has sent a message, or "" for any other task. A sender without
-// a namespace is known by its task.
+// sender returns the namespace that has sent a message, or "" for any other task. For a sender
+// without a namespace, it returns "/" and the ID of the sending task.
 func (t *Task) sender() string {
 	if t.Source() != source.Message && t.Source() != source.Request {
 		return ""
@@ -226,7 +226,7 @@ func (t *Task) RecordSender(parent *Task, level uint64) {
 // LaterEventRecord is the record of a subject. Its newest event has a log time, and an order that
 // decides between equal times. For a message, they are those of its submission.
 type LaterEventRecord struct {
-	watchers uint64
+	watchers uint64 // failed tasks that watch the subject; the record goes at 0
 	time     int64
 	order    uint64
 }

@@ -62,7 +62,8 @@ const (
 	MaxNeedsBytes = MaxIDBytes * 3
 )
 
-// Allowed checks the options of a client without the state.
+// Allowed checks the options of a client without the state. horizon is the longest time in
+// nanoseconds from now to a deadline.
 func (o *TaskOptions) Allowed(horizon int64) Result {
 	if o == nil {
 		return Result{Code: OK}
@@ -100,7 +101,8 @@ func PropertiesAllowed(what string, things []string, most int) Result {
 	return Result{Code: OK}
 }
 
-// Clone copies the options of a command. The bytes of a command belong to the log.
+// Clone copies the options of a command, whose bytes belong to the log. Of the RunState it copies
+// only the fields about rights, and of Sharing only the imports.
 func (o *TaskOptions) Clone() *TaskOptions {
 	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
 		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
@@ -177,7 +179,7 @@ const (
 
 // Append appends the number of the options that are set, and then each with its tag.
 func (o *TaskOptions) Append(b []byte) []byte {
-	w := optionWriter{out: append(b, 0)}
+	w := optionWriter{out: append(b, 0)} // the 0 is a placeholder for the number
 	o.write(&w)
 	w.out[len(b)] = byte(w.n) // there are fewer than 128 options, so the number takes one byte
 	return w.out
@@ -309,7 +311,7 @@ func ReadOptions(r *wire.Reader) (*TaskOptions, error) {
 		if r.Err() != nil {
 			break
 		}
-		if tag <= last {
+		if tag <= last { // tags must ascend
 			return nil, wire.ErrCorrupt
 		}
 		if err := o.set(tag, wire.NewReader(value)); err != nil {

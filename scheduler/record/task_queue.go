@@ -23,7 +23,9 @@ func CompareInNamespaceQueue(a, b *Task) int {
 	return 1
 }
 
-// HoldsPlaces reports whether no task can pass t in its namespace queues.
+// HoldsPlaces reports whether no task can pass t in its namespace queues. That holds for a running
+// task, for a reservation that holds its namespaces, and for a transaction with the standing
+// Unpassable.
 func (t *Task) HoldsPlaces() bool {
 	return t.State == Running || t.Granted() || t.Standing() == Unpassable
 }
@@ -49,6 +51,7 @@ func (n *Namespace) Remove(t *Task) {
 // Position returns the index that a task has or would get in the namespace queue.
 func (n *Namespace) Position(t *Task) int {
 	at := len(n.Tasks)
+	// Most tasks go to the end, and need no search.
 	if at > 0 && CompareInNamespaceQueue(t, n.Tasks[at-1]) <= 0 {
 		at, _ = slices.BinarySearchFunc(n.Tasks, t, CompareInNamespaceQueue)
 	}
@@ -75,6 +78,8 @@ func (t *Task) PlaceNames() (names []string) {
 		names = append(names, t.Namespace)
 	}
 	for _, im := range t.Options.Imports() {
+		// A transaction stands aside while a limit holds it back. It then keeps only the places
+		// that give cells their order.
 		if t.wantsPlace(im) && (t.Standing() != Aside || t.isOrderedIn(im)) {
 			names = append(names, im.Name)
 		}
@@ -82,8 +87,9 @@ func (t *Task) PlaceNames() (names []string) {
 	return names
 }
 
-// wantsPlace reports whether a transaction stands in the queue of an import while it is neither
-// stranded nor aside.
+// wantsPlace reports whether a transaction normally stands in the queue of an import. It does if it
+// writes the import, or if its reads were outdated too often. The import must have had a namespace
+// queue.
 func (t *Task) wantsPlace(im Import) bool {
 	return (im.Written || t.Options.Sharing.Conflicts >= MaxConflicts) && !im.Absent
 }

@@ -24,6 +24,7 @@ type Requirements struct {
 // starts.
 func (r *Requirements) TotalDuration() int64 {
 	if r.Duration > 0 && r.Inputs > uint64(MaxAhead/r.Duration) {
+		// MaxAhead is a year; the product could overflow.
 		return MaxAhead
 	}
 	return r.Duration * max(int64(r.Inputs), 1)
@@ -35,7 +36,7 @@ func (r *Requirements) ForInputs(n uint64) *Requirements {
 		return r
 	}
 	if n == 1 {
-		n = 0
+		n = 0 // Inputs is 0 for a single input
 	}
 	return &Requirements{r.Amounts, r.Duration, n}
 }
@@ -71,6 +72,8 @@ func (r *Requirements) atLeast(other *Requirements) *Requirements {
 // Requirement returns what the task asks of its worker.
 func (t *Task) Requirement() placement.Requirement {
 	r := t.Requirements().ForPlacement()
+	// A stopping worker has cut an attempt short, and the task waits for a worker that lives for
+	// the time that it has needed.
 	if o := t.Timing(); o.CutShort.Insists {
 		r.Duration = max(r.Duration, int64(o.Needed)*Second)
 	}
@@ -139,12 +142,13 @@ func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
 		return
 	}
 	o := t.Options
-	if o.CutShort.InVain == 0 { // it continues from a checkpoint
+	if o.CutShort.InVain == 0 { // the attempt has saved a checkpoint, from which the task continues
 		o.Needed, o.CutShort.Insists = 0, false
 	} else {
 		o.Needed = max(o.Needed, secondsAbove(at.Now-t.Began()))
-		// A task in a namespace queue would hold up the others, and one with a high loss limit is
-		// meant to outlast its workers.
+		// The task insists on a worker with that time only if Slurm will start a new one. A task in
+		// a namespace queue would hold up the others, and a task with a high loss limit is meant to
+		// outlast its workers.
 		inNamespaceQueue := t.Home() != "" || t.IsTransaction()
 		o.CutShort.Insists = w.IsAllocation() && !inNamespaceQueue && !t.ToleratesLosses()
 	}
@@ -152,14 +156,15 @@ func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
 }
 
 const (
-	// neededBits is the precision of the needed time. Each different time costs the placement a
-	// requirement.
+	// neededBits is the number of significant bits in Timing.Needed. It is small, because each
+	// different time is a further requirement for the placement.
 	neededBits = 5
 	// FreshTime is the longest time after its start in which a worker counts as new.
 	FreshTime = 30 * Second
 )
 
-// secondsAbove returns the first number of seconds with neededBits that exceeds a duration.
+// secondsAbove rounds a duration in nanoseconds up to the next number of seconds that has at most
+// neededBits significant bits. For example, 100 s give 104.
 func secondsAbove(d int64) uint32 {
 	seconds := uint32(min(max(d, 0), MaxAhead) / Second)
 	dropped := 0

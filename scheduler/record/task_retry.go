@@ -36,7 +36,7 @@ func (c *Retry) AppendTo(b []byte) []byte {
 // StartOfRetry returns the NotBefore of a finished task that becomes live again. After the first
 // attempt that field has only the end of a backoff.
 func (t *Task) StartOfRetry(at Moment) int64 {
-	isEarly := t.Attempt == 0 && t.NotBefore > at.Now
+	isEarly := t.Attempt == 0 && t.NotBefore > at.Now // the task has ended before its start time
 	if at.Level >= since.KeptStarts && isEarly && t.Source().KeepsStart() {
 		return t.NotBefore
 	}
@@ -53,13 +53,14 @@ func (t *Task) SetRetryID(retryID string) {
 // Backoff returns the nanoseconds to wait after the last failure.
 func (t *Task) Backoff() int64 {
 	d := t.FullBackoff()
-	if spread := uint64(d) / 4; spread > 0 {
+	if spread := uint64(d) / 4; spread > 0 { // up to a quarter less, so that retries spread out
 		d -= int64(hashAttempt(t.ID, t.Attempt) % spread)
 	}
 	return d
 }
 
-// FullBackoff returns the nanoseconds of the wait after the last failure, before it is shortened.
+// FullBackoff returns the nanoseconds of the wait after the last failure, before Backoff shortens
+// it.
 func (t *Task) FullBackoff() int64 {
 	o := t.Timing()
 	d := o.Backoff
@@ -76,7 +77,7 @@ func hashAttempt(id string, attempt uint32) uint64 {
 		h = (h ^ uint64(id[i])) * hashPrime
 	}
 	h = (h ^ uint64(attempt)) * hashPrime
-	h = (h ^ h>>32) * 0x9e3779b97f4a7c15
+	h = (h ^ h>>32) * 0x9e3779b97f4a7c15 // the last two lines mix the bits
 	return h ^ h>>29
 }
 
@@ -102,6 +103,7 @@ func (t *Task) AddCauseOf(attempt uint32, cause string) {
 	if len(t.Causes) == MaxCauses {
 		t.Causes = t.Causes[1:]
 	}
+	// The full slice expression makes append allocate, so copies of the task keep their list.
 	t.Causes = append(t.Causes[:len(t.Causes):len(t.Causes)], cause)
 	t.Facts.failure = LastFailure{}
 }
@@ -109,6 +111,7 @@ func (t *Task) AddCauseOf(attempt uint32, cause string) {
 // AddFailure is AddCause for a cause whose kind matters to the rules.
 func (t *Task) AddFailure(f LastFailure, cause string) {
 	t.AddCause(cause)
+	// A task from below the level RecordedSources derives the kind from the text instead.
 	if t.Facts.Source != 0 {
 		t.Facts.failure = f
 	}
@@ -122,6 +125,7 @@ func (t *Task) NewestCause() string {
 	return withoutLabel(t.Causes[len(t.Causes)-1])
 }
 
+// withoutLabel returns the text behind the first ": ", or "".
 func withoutLabel(text string) string {
 	_, rest, _ := strings.Cut(text, KindMark)
 	return rest
@@ -143,6 +147,7 @@ func (t *Task) Verdict() (kind, detail string) {
 func (t *Task) verdict() source.Failure {
 	kind := t.Failure().Kind
 	if t.State != Failed || len(t.Outcome) > 0 || kind == source.Returned || kind == source.Refused {
+		// Only a worker's report has an outcome.
 		return source.Other
 	}
 	return kind

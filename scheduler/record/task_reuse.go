@@ -33,9 +33,9 @@ type WorkFingerprint struct {
 	Discarded DiscardedFiles
 	// Terms need the level NamedFiles, unless they are zero.
 	Terms ReuseTerms
-	// Input is equal for the tasks of one token that differ at most in their files and resources.
-	// It is zero below the level RepairedInputs. By it, the success of an input dismisses its
-	// failures in earlier jobs.
+	// Input is a hash that is equal for the tasks of one token that differ at most in their files
+	// and resources. It is zero below the level RepairedInputs. When such a task succeeds, the farm
+	// finds the failed tasks of earlier jobs with the same Input, and dismisses them.
 	Input [inputHashBytes]byte
 }
 
@@ -51,7 +51,7 @@ type ReuseTerms struct {
 	Job string
 }
 
-// Key returns the hash under which ReusableTasks lists the task.
+// Key returns the hash under which active.ReusableTasks lists a task with this fingerprint.
 func (f *WorkFingerprint) Key() chunk.Hash {
 	if f.Terms.Repeat == 0 {
 		return f.Sum
@@ -70,9 +70,10 @@ func (o *TaskOptions) FingerprintOrNil() *WorkFingerprint {
 // FingerprintAllowed checks the fingerprint of a submission with options.
 func (c *Submit) FingerprintAllowed(level uint64) Result {
 	switch f := c.Options.Fingerprint; {
-	case f == nil:
+	case f == nil: // nothing to check
 	case level < since.ReusedResults:
 		return Refuse(Invalid, "results can be reused only from feature level %d on", since.ReusedResults)
+	// From, RanAt and Discarded belong to the state, so no client may set them.
 	case level < since.NamedFiles && f.Terms != (ReuseTerms{}), len(f.Terms.Job) > MaxIDBytes,
 		f.From != "", f.RanAt != 0, f.Discarded != (DiscardedFiles{}), !c.CanReuse():
 		return Refuse(Invalid, "this task cannot have a fingerprint")
@@ -98,6 +99,8 @@ func (c *Submit) WithWholeFingerprint(j *Job, by string, level uint64) *Submit {
 	if level >= since.RepairedInputs {
 		f.Input = f.inputHash(by)
 	}
+	// Sum covers the token, the kind, the attachments, the grants, the labels that the user has
+	// chosen, and the resources that can change a result.
 	b := wire.AppendString(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), o.Work)
 	b = c.AttachmentsIn(j).append(b)
 	b = AppendStrings(b, kinds.GrantsIn(o.Needs))
@@ -129,8 +132,8 @@ func (o *TaskOptions) SetRequirements(q *Requirements) {
 // Reusable reports whether a finished task can give its result to others.
 func (t *Task) Reusable() bool { return t.State == Succeeded && t.Options.FingerprintOrNil() != nil }
 
-// Satisfies reports whether the result of t has all that a task with the same sum needs. The leader
-// can adapt a small result to a fold, but not a large one.
+// Satisfies reports whether the result of t has all that a new task needs, whose fingerprint wanted
+// has the same Sum. The leader can adapt a small result to a fold, but not a large one.
 func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
 	has := t.Options.Fingerprint
 	sameFiles := has.Declared == wanted.Declared && has.Terms.Named == wanted.Terms.Named
@@ -150,8 +153,8 @@ func (t *Task) ReusedFrom() string {
 	return ""
 }
 
-// RecordNamedFiles stores the state in which a successful run has left its named files. Zero
-// matches no later task.
+// RecordNamedFiles stores left, a hash of the state in which a successful run has left the files
+// that its command names. The zero hash matches no later task.
 func (t *Task) RecordNamedFiles(left chunk.Hash) {
 	if f := t.Options.FingerprintOrNil(); f != nil && f.Terms.Named != (chunk.Hash{}) {
 		own := *f
@@ -163,6 +166,7 @@ func (t *Task) RecordNamedFiles(left chunk.Hash) {
 // EndsReuse reports whether a task ends the reuse of the earlier ones with the same work, even if
 // it does not succeed.
 func (t *Task) EndsReuse(level uint64) bool {
+	// Folder is set if the task runs in the folder of its client.
 	return level >= since.NamedFiles || t.Options.Folder() != ""
 }
 

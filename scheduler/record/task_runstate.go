@@ -5,9 +5,10 @@ import (
 	"farm/internal/chunk"
 )
 
-// RunState is what the scheduler has learnt about a task, as opposed to what its client has asked
-// for. Most tasks have neither, so it shares the allocation and the tagged encoding of TaskOptions.
-// The small fields of neighbouring groups stand together, so that they fill only two words.
+// RunState has the facts that the scheduler has learnt about a task, as opposed to the options that
+// its client has asked for. Most tasks have neither, so it shares the allocation and the tagged
+// encoding of TaskOptions. The small fields of neighbouring groups stand together, so that they
+// fill only two words.
 type RunState struct {
 	// Attempts and what they leave.
 
@@ -16,7 +17,7 @@ type RunState struct {
 	Speculation    *TaskSpeculation // second attempt that a straggler has or has had, or nil
 	Place          *KeptPlace       // position in the order that it has taken over from another task
 	Files          *chunk.Manifest  // bundle of the files that the task has created, or nil
-	SingledOut     bool             // it runs alone until it loses a worker again
+	SingledOut     bool             // it may have killed workers, and runs alone until it loses one again
 	Postponed      bool             // its worker must repeat the report in a later log entry
 
 	// Transactions.
@@ -64,7 +65,8 @@ type RunState struct {
 	Remarks     *Remarks     // the rarest facts, or nil
 }
 
-// none reports whether the record needs no field. Those that it omits occur only beside an option.
+// none reports whether the RunState adds nothing to the task's record. It need not test Standing,
+// Outsiders, Caller, Binding and SingledOut, which occur only beside an option.
 func (o *RunState) none() bool {
 	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.laterEvents != nil
 	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
@@ -186,7 +188,7 @@ func (o *RunState) set(tag uint64, r *wire.Reader) bool {
 // Remarks are rare facts about a task. They share a pointer, so that the options of all
 // other tasks take less memory. They are replaced, and never changed.
 type Remarks struct {
-	timers     *string      // what a removal, restore or fork tells people about timers
+	timers     *string      // text about timers, which a removal, restore or fork leaves for people
 	Duplicates []string     // pairs of IDs: a dropped subtask, and the holder of its unique key
 	ledger     *LedgerFacts // how the task is named in the receipts of namespaces
 	stage      *StageFacts  // what a task of a pipeline has found in the earlier jobs
@@ -225,8 +227,8 @@ func (o *RunState) setStageFacts(f StageFacts) {
 	o.Remarks = &c
 }
 
-// OnlyStage returns the remarks for a task that takes over inputs, which are nil unless it belongs
-// to a stage.
+// OnlyStage returns the remarks for a task that takes over inputs of this one. They have only the
+// StageFacts, and are nil if there are none.
 func (r *Remarks) OnlyStage() *Remarks {
 	if r.Get().stage == nil {
 		return nil

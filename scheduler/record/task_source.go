@@ -15,8 +15,8 @@ import (
 // source. A task from an earlier level never gets such a record, also after the level has risen:
 // InferredFacts works them out as those levels did.
 
-// TaskFacts has the keys to the table of package source. The zero value means that a task has none
-// recorded.
+// TaskFacts has the facts with which the rules look a task up in the table of package source. The
+// zero value means that the task is from an earlier level, and has none recorded.
 type TaskFacts struct {
 	Source     source.Source
 	Awaited    bool // a client has waited; calls and requests have their own marks, see isAwaited
@@ -28,7 +28,7 @@ type TaskFacts struct {
 // LastFailure is the kind of the newest cause of a task.
 type LastFailure struct {
 	Kind source.Failure
-	Code Code // of the kind Refused
+	Code Code // only with the kind source.Refused
 }
 
 // Source returns the reason why the task exists.
@@ -56,6 +56,7 @@ func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
 	startsLate, awaited := t.StartsLate(), c.Awaited && !c.Scheduled
 	if parent != nil {
 		startsLate = c.IsTimerLink(parent, at)
+		// Only a subtask in its parent's job inherits the wait.
 		awaited = t.Job != "" && t.Job == parent.Job && parent.Facts.Awaited
 	}
 	t.Facts = TaskFacts{Source: t.classify(c.Scheduled, startsLate), Awaited: awaited}
@@ -69,9 +70,9 @@ func (t *Task) classify(scheduled, startsLate bool) source.Source {
 		return source.Job
 	case x.Timer != "":
 		return source.NamedTimer
-	case x.Reply != "":
+	case x.Reply != "": // a request names its reply
 		return source.Request
-	case x.Request != "":
+	case x.Request != "": // a reply names its request
 		return source.Reply
 	case scheduled:
 		return source.Schedule
@@ -83,7 +84,7 @@ func (t *Task) classify(scheduled, startsLate bool) source.Source {
 		return source.Message
 	case t.Parent != "":
 		return source.Subtask
-	case t.CallsMethod() && !t.Options.HasProgram():
+	case t.CallsMethod() && !t.Options.HasProgram(): // the call of a deployed method
 		return source.Call
 	}
 	return source.Client
@@ -115,10 +116,12 @@ func DecodeFailure(cause string) LastFailure {
 		return LastFailure{}
 	}
 	word, _, hasDetail := strings.Cut(cause, KindMark)
-	if code := slices.Index(codeNames[:], word); code > 0 {
+	if code := slices.Index(codeNames[:], word); code > 0 { // index 0 is no code
 		return LastFailure{source.Refused, Code(code)}
 	}
-	if kind := slices.Index(FailureWords[:source.Refused], word); kind > 0 && hasDetail { // only Step gives the later kinds
+	// FailureWords is indexed by the kind. Only Step gives the kinds from source.Refused on, so a
+	// text cannot claim them.
+	if kind := slices.Index(FailureWords[:source.Refused], word); kind > 0 && hasDetail {
 		return LastFailure{Kind: source.Failure(kind)}
 	}
 	return LastFailure{}
@@ -133,7 +136,7 @@ const (
 	surelyWaited
 	mayHaveWaited
 
-	receiptBit byte = 0x80 // joins them for TaskFacts.HasReceipt
+	receiptBit byte = 0x80 // added to one of these values for TaskFacts.HasReceipt
 )
 
 func (f TaskFacts) append(b []byte) []byte {

@@ -29,9 +29,9 @@ type Timing struct {
 
 	// The fields below are part of the state. Commands do not have them.
 
-	CutShort  CutShort // attempts that stopping workers have returned
+	CutShort  CutShort // counts the attempts that stopping workers have returned
 	Needed    uint32   // seconds that a worker should have left, after an attempt was cut short
-	EndStates string   // a byte with the state of each task in After when it ended
+	EndStates string   // one byte for each task in After, such as HasSucceeded or StillLive
 	RetryID   *string  // ID of the last client call that retried the task, or nil; a pointer takes less memory
 	Resent    int64    // time from Task.Started until the worker received the attempt, if it was sent again
 }
@@ -151,7 +151,7 @@ func (o *Timing) set(tag uint64, r *wire.Reader) bool {
 	case optAfter:
 		o.AfterWhen, o.After = When(r.Byte()), ReadStrings(r)
 	case optEnded:
-		o.EndStates = string(r.Fixed(len(r.Rest())))
+		o.EndStates = string(r.Fixed(len(r.Rest()))) // the value has no length, and takes all bytes
 	case optRetryID:
 		o.RetryID = new(string(r.Fixed(len(r.Rest()))))
 	case optCutShort:
@@ -177,8 +177,9 @@ func (t *Task) Timing() *Timing {
 
 var noTiming Timing // never changed
 
-// AskedStart returns the time of a delayed task. That is before NotBefore if the calendar has
-// jumped over it, see moveDates.
+// AskedStart returns the start time that the client of a delayed task has asked for. It is before
+// NotBefore if a correction of the calendar has jumped over it, and the task waits for a later log
+// entry to start it.
 func (t *Task) AskedStart() int64 {
 	if at := t.Timing().At; at != 0 && t.Attempt == 0 {
 		return at

@@ -44,6 +44,7 @@ func (u *UniqueKey) allowed() Result {
 	switch {
 	case len(u.Key) == 0 || len(u.Key) > MaxKeyBytes:
 		return Refuse(Invalid, "a unique key has 1 to %d bytes", MaxKeyBytes)
+	// Period must be set with WhilePeriod, and only then.
 	case u.While < WhileQueued || u.While > WhilePeriod || (u.While == WhilePeriod) != (u.Period > 0) || u.Period > MaxUniqueFor:
 		return Refuse(Invalid, "a unique key is held while the task is queued, while it is queued or running, or for up to 366 days")
 	}
@@ -71,14 +72,15 @@ func (t *Task) DuplicateSubtasks() map[string]string {
 	if t.Options == nil || t.Options.Remarks.Get().Duplicates == nil {
 		return nil
 	}
-	list, owners := t.Options.Remarks.Duplicates, map[string]string{}
+	list, owners := t.Options.Remarks.Duplicates, map[string]string{} // the list has pairs of IDs
 	for i := 1; i < len(list); i += 2 {
 		owners[list[i-1]] = list[i]
 	}
 	return owners
 }
 
-// ExplainSnooze keeps the cause with which a worker reports that a snooze has discarded subtasks or
+// ExplainSnooze adds a cause to the task of a handler that has snoozed, which means that it asked
+// to run again later. With that cause, the worker reports that the snooze has discarded subtasks or
 // writes.
 func (t *Task) ExplainSnooze(cause string, level uint64) {
 	if level >= since.RecordedDrops && cause != "" && t.Options.WorkKind().Name == kinds.Handler {

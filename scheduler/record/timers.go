@@ -21,8 +21,8 @@ func (t *Task) IsOwnMessage() bool { return t.Options != nil && t.Options.OwnMes
 // task. A message of an object to itself could set the next timer.
 func (t *Task) EndsWithTimers() bool { return t.IsTimerOfNamespace() || t.IsOwnMessage() }
 
-// TimerRemark returns what a task that has removed, restored or forked a namespace says about
-// timers and open requests, or "".
+// TimerRemark returns the text for people that a removal, restore or fork of a namespace has left
+// about timers and open requests, or "".
 func (t *Task) TimerRemark() string {
 	if t.Options == nil || t.Options.Remarks.Get().timers == nil {
 		return ""
@@ -51,19 +51,22 @@ func (t *Task) AddRemark(format string, args ...any) {
 
 // RestoredTimer is a timer, or a waiting message of a namespace to itself, from a backup.
 type RestoredTimer struct {
-	Task    *Submit // it has no start time if it has become due since the backup, and must run nevertheless
-	Name    string  // of a named timer
-	Subtask bool    // a task has submitted it
-	Own     bool    // that task has run in the same namespace
-	By      string  // its token; counts only for an administrator
+	// Task has no start time if the timer has become due since the backup, and must run
+	// nevertheless.
+	Task    *Submit
+	Name    string // of a named timer
+	Subtask bool   // a task has submitted it
+	Own     bool   // that task has run in the same namespace
+	By      string // its token; counts only for an administrator
 }
 
 // ForRestore returns a task as a timer of a backup, or false if a restore of its namespace does not
 // bring it back. A failed message of the namespace to itself counts as due, because only its retry
 // continues its series. Requests and replies need their other half, and the messages of a step need
-// that step. shift is State.Shift.
+// that step. shift is State.Shift, which converts log times to calendar times.
 func (t *Task) ForRestore(shift int64) (RestoredTimer, bool) {
 	needsOthers := t.Source() == source.Request || t.Source() == source.Reply || t.Link() != nil
+	// A parked task has failed, and awaits a retry.
 	isOpen := !t.State.Final() || (t.Parked() && t.IsOwnMessage())
 	if !isOpen || !t.EndsWithTimers() || t.Cancelling || needsOthers {
 		return RestoredTimer{}, false
@@ -79,7 +82,7 @@ func (t *Task) ForRestore(shift int64) (RestoredTimer, bool) {
 	if o.Deadline != 0 {
 		o.Deadline += shift
 	}
-	if !t.Awaiting {
+	if !t.Awaiting { // it no longer waits for other tasks
 		o.After, o.AfterWhen = nil, 0
 	}
 	c := &Submit{ID: t.ID, Namespace: t.Namespace, Kind: Run, Body: t.ReadBody(), Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Options: o}
@@ -122,8 +125,9 @@ func (x *RestoredTimer) IsValid(namespace string, level uint64) bool {
 	return hasValidID && isCode && (x.Name == "" || canHaveName)
 }
 
-// ParentIn returns what State.createTask needs to know about the sender of a timer, or nil. The
-// import takes the place of that task.
+// ParentIn returns a stand-in for the task that has submitted a timer, with the fields that
+// State.createTask reads. The task of the import gives it its ID. The result is nil if a client has
+// submitted the timer.
 func (x *RestoredTimer) ParentIn(imported *Task) *Task {
 	if !x.Subtask {
 		return nil

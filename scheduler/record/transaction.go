@@ -16,8 +16,10 @@ import (
 
 // Limits of transactions.
 const (
-	MaxImports   = 1_024 // namespaces that a task imports
-	MaxConflicts = 3     // attempts with outdated reads before a transaction also queues for these
+	MaxImports = 1_024 // namespaces that a task imports
+	// MaxConflicts is the number of attempts with outdated reads after which a transaction also
+	// queues in the namespaces that it only reads.
+	MaxConflicts = 3
 )
 
 // Import is a namespace that a task uses besides its own.
@@ -34,7 +36,7 @@ type Sharing struct {
 	Blocked   bool     // the task waits until one of its namespaces changes
 	RerunBy   string   // namespace that caused the newest rerun
 
-	Condition Condition // of the last wait
+	Condition Condition // the condition of the last wait
 	Granted   bool      // the task is a reservation that holds its namespaces
 	Barred    []string  // tokens whose workers must not get the task
 	InAdvance bool      // it was assigned while an earlier one of its series ran
@@ -46,7 +48,9 @@ func (x *Sharing) append(b []byte) []byte {
 		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.Absent)
 	}
 	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
-	if x.Granted || x.Condition != (Condition{}) || len(x.Barred) > 0 || x.InAdvance { // only from level 3
+	// The later fields are optional, from level 3 on. Each is written if it or one behind it is
+	// set.
+	if x.Granted || x.Condition != (Condition{}) || len(x.Barred) > 0 || x.InAdvance {
 		b = x.Condition.append(wire.AppendBool(b, x.Granted))
 	}
 	if len(x.Barred) > 0 || x.InAdvance {
@@ -128,7 +132,7 @@ func (t *Task) Uses(name string) bool {
 func (t *Task) AddImports(a *Access) {
 	add := func(name string, written bool) {
 		switch i, found := t.FindImport(name); {
-		case name == t.Namespace:
+		case name == t.Namespace: // the own namespace is no import
 		case !found:
 			t.Sharing().Imports = slices.Insert(t.Sharing().Imports, i, Import{Name: name, Written: written})
 		case written:
@@ -169,7 +173,7 @@ func (a *Access) AppendTo(b []byte) []byte {
 		w := &a.Writes[i]
 		b = w.Delta.appendParts(w.Delta.append(wire.AppendString(b, w.Namespace)))
 	}
-	if a.Drops() {
+	if a.Drops() { // optional, so a mark comes first
 		b = append(b, cmdDrops)
 		for i := range a.Writes {
 			b = wire.AppendBool(b, a.Writes[i].Drop)
@@ -227,6 +231,7 @@ func (a *Access) CommitTask(id string) *Submit {
 // NewNames returns the namespaces of the access that a task does not use yet.
 func (a *Access) NewNames(t *Task) (names []string) {
 	add := func(name string) {
+		// Uses would accept an empty name for a task without a namespace.
 		if name == "" || !t.Uses(name) {
 			names = append(names, name)
 		}
@@ -244,7 +249,8 @@ func (a *Access) NewNames(t *Task) (names []string) {
 // ReservationLease is the time for which a reservation lasts without a renewal, in nanoseconds.
 const ReservationLease = 10 * Second
 
-// Reserve returns the submission of a reservation.
+// Reserve returns the submission of a reservation: a Commit without a Body, which holds its
+// namespaces until its client sends that Body.
 func Reserve(id string, namespaces []string) *Submit {
 	var t Task
 	a := &Access{}
@@ -267,7 +273,8 @@ func (t *Task) Granted() bool {
 }
 
 // InAdvance reports whether a running transaction was assigned while an earlier one of its series
-// ran.
+// ran. A series consists of transactions with the same namespaces, which one worker runs one after
+// the other without waiting for their commits.
 func (t *Task) InAdvance() bool {
 	return t.IsTransaction() && t.Options.Sharing.InAdvance
 }
@@ -287,7 +294,7 @@ func (t *Task) Series() []*Task {
 	if len(t.Places) == 0 || t.State != Running {
 		return nil
 	}
-	queue := t.Places[0].Tasks
+	queue := t.Places[0].Tasks // the running tasks at its front are the series
 	return queue[:sort.Search(len(queue), func(i int) bool { return queue[i].State != Running })]
 }
 
@@ -308,7 +315,8 @@ func (w *Worker) RunsSeries() bool {
 }
 
 // ContinuesSeries reports whether an attempt that was assigned in advance has its turn, and has
-// begun from the current versions of its namespaces.
+// begun from the current versions of its namespaces. base is the sum of the versions that its
+// worker has assumed.
 func (t *Task) ContinuesSeries(base uint64) bool {
 	sum := uint64(0)
 	for _, n := range t.Places {

@@ -101,15 +101,16 @@ func (t *Task) GuardIn(name string) uint64 {
 // IsMessage reports whether another task has submitted the task to a namespace.
 func (t *Task) IsMessage() bool { return t.Parent != "" && t.Namespace != "" }
 
-// PassesWoken reports whether a namespace queue has an older task that has waited for a channel,
-// and has been woken. After MaxConflicts, that task counts only if a namespace of t has woken it. A
-// busy import could otherwise wake it during each attempt of t.
+// PassesWoken reports whether t would overtake an older task in the queue of n that has waited for
+// a channel, and has been woken. Once t has had MaxConflicts conflicts, that task counts only if a
+// namespace of t has woken it. A busy import could otherwise wake it during each attempt of t.
 func (t *Task) PassesWoken(n *Namespace) bool {
 	patient := t.Options == nil || t.Options.Sharing == nil || t.Options.Sharing.Conflicts < MaxConflicts
 	for _, o := range n.Tasks[n.Running:] {
 		if o.Order > t.Order && !o.HoldsPlaces() {
 			break
 		}
+		// RerunBy is the namespace that has woken o.
 		if c := o.Condition(); o != t && (c.Room || c.Closes) && (patient || t.Uses(o.Options.Sharing.RerunBy)) {
 			return true
 		}
@@ -121,8 +122,10 @@ func (t *Task) PassesWoken(n *Namespace) bool {
 // running one keeps its last standing.
 type Standing uint8
 
-// The standings. A place is reserved if the transaction has taken it after a conflict or a wait,
-// and not to keep the order of cells. Records have these numbers.
+// The standings. A place in a namespace queue is reserved if the transaction has taken it after a
+// conflict or a wait, and not to keep the order of cells. A claim counts against the limits of the
+// queue, key and job like a running attempt, so that the transaction can start at its turn. Records
+// have these numbers.
 const (
 	InNamespaceQueues Standing = iota // it has all its places and no claim
 	Aside                             // it has no reserved place
@@ -142,8 +145,8 @@ func (t *Task) Standing() Standing {
 	return t.Options.Standing
 }
 
-// isOrderedIn reports whether a task keeps the order of submission in an import. A handler has no
-// such order.
+// isOrderedIn reports whether a task must run in the order of submission in an import. That holds
+// for a written import, unless the task calls a handler.
 func (t *Task) isOrderedIn(im Import) bool { return im.Written && !t.IsHandler() }
 
 // IsHandler reports whether the task calls a handler that a worker has registered.
@@ -160,10 +163,10 @@ func (t *Task) NeedsClaim(level uint64) bool {
 // MayClaim reports whether a transaction that is not first in its namespace queues can take a
 // claim.
 //
-// One claim is enough for a limit of concurrency, because each attempt that ends leaves its place
-// to the next one in the namespace queue. More claims would only stop the rest of the queue. A rate
-// gets nothing back, so without further claims all waiting tasks would return and step aside again
-// for each start.
+// One claim is enough for a limit of concurrency, because each attempt that ends leaves its share
+// of the limit to the next task in the namespace queue. More claims would only stop the other tasks
+// under that limit. A rate gets nothing back when an attempt ends. Without further claims, all
+// waiting tasks would return and step aside again for each start.
 func (t *Task) MayClaim() bool {
 	rated := t.Placing.HasRate()
 	for _, n := range t.Places {
@@ -182,5 +185,6 @@ func (t *Task) MayClaim() bool {
 // Strands reports whether a transaction must stay out of its namespace queues, because no worker
 // could run it.
 func (t *Task) Strands(level uint64) bool {
+	// Served is false if no worker with the task's needs accepts tasks.
 	return level >= since.StrandedTransactions && t.State == Queued && t.Placing.Joined() && !t.Placing.Served() && len(t.PlaceNames()) > 0
 }

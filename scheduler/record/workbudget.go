@@ -1,28 +1,29 @@
 package record
 
-// BackgroundOp is a kind of change that one event can cause in any number of tasks. Each background
-// operation has its own work budget, so that a million expiring tasks do not delay a timer.
+// BackgroundOp is a kind of change that one event can cause in any number of tasks. Each kind has
+// its own work budget, the bytes that it may change in one log entry. So a million expiring tasks
+// do not delay a timer.
 type BackgroundOp int
 
 // The background operations. The first ones count the bytes of tasks, and those from Copying on
 // count the bytes of namespaces.
 const (
-	Starting   BackgroundOp = iota // delayed tasks whose time has come
-	Hastening                      // due tasks that a new task would overtake
-	Expiring                       // tasks past their deadline
-	Redating                       // tasks with calendar times, after a correction of the calendar
-	Cancelling                     // tasks of cancelled or removed jobs, deployments and namespaces
-	Informing                      // tasks that wait for one that has ended
-	Waking                         // blocked tasks whose namespace has changed
-	Turning                        // tasks that leave a namespace queue without a worker
-	Avoiding                       // retries that wait for a better worker
-	Stepping                       // parts and messages of steps
-	Releasing                      // tasks that wait for memory
-	Copying                        // bytes of forks and restores
-	dropping                       // bytes of removed namespaces
-	patching                       // bytes that clients change
-	Reporting                      // bytes that attempts change
-	backgroundOps
+	Starting      BackgroundOp = iota // delayed tasks whose time has come
+	Hastening                         // due tasks that a new task would overtake
+	Expiring                          // tasks past their deadline
+	Redating                          // tasks with calendar times, after a correction of the calendar
+	Cancelling                        // tasks of cancelled or removed jobs, deployments and namespaces
+	Informing                         // tasks that wait for one that has ended
+	Waking                            // blocked tasks whose namespace has changed
+	Turning                           // tasks that leave a namespace queue at their turn, without a worker
+	Avoiding                          // retries that wait for a better worker
+	Stepping                          // parts and messages of steps
+	Releasing                         // tasks that wait for memory
+	Copying                           // bytes of forks and restores
+	dropping                          // bytes of removed namespaces
+	patching                          // bytes that clients change
+	Reporting                         // bytes that attempts change
+	backgroundOps                     // their number
 )
 
 // BackgroundOp returns the background operation that pays for the bytes of a task without a worker.
@@ -57,8 +58,8 @@ func (u *WorkBudgetUse) Spend(c BackgroundOp, t *Task) {
 const (
 	RecordBytes = 256 // the cost of a changed record in a node, besides its value
 
-	// LightPart divides the work budget to give the bytes that any report may replace beyond twice
-	// its own size. An entry has at most so many commands.
+	// LightPart divides the work budget. The quotient is the number of bytes that a report may
+	// always replace beyond twice its own size. A log entry has at most LightPart commands.
 	LightPart = 2048
 
 	StoredCopies = 3         // of each record in a node, until the record is on disk

@@ -30,18 +30,20 @@ type Worker struct {
 	DrainTimeout int64
 
 	Awaited []AwaitedAttempt // not empty while it is silent; can have attempts that have ended
-	Order   StandingOrder    // copy of the standing order for its name
+	Order   StandingOrder    // copy of the operator's orders for its name
 
 	Averages []PoolAverage // sorted by pool
 
-	FastPathMembers []string // for each member that uses the fast path here, the ID of its loop
+	// FastPathMembers has an element for each namespace whose loop runs here without tasks, on the
+	// fast path: the ID of that loop.
+	FastPathMembers []string
 
 	Tasks []*Task          // assigned tasks in no particular order
 	Bytes int              // sum of their AttemptBytes
 	Place placement.Worker // the part that the placement keeps
 	Dirty bool             // the record must be written
 
-	divides bool // the result of dividesSlots
+	divides bool // its release divides its slots between loops and other tasks
 }
 
 // Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
@@ -91,7 +93,7 @@ func (w *Worker) Booked() resources.Amounts { return w.Place.Booked().Clone() }
 // AddBusy counts a running task for the time at which the worker is expected to be empty. The
 // placement reserves the worker with the earliest such time for a large task.
 func (w *Worker) AddBusy(t *Task) {
-	if !t.Placing.Pool().IsOrdinary() { // no requirement waits for it
+	if !t.Placing.Pool().IsOrdinary() { // no large task waits for the slots of a pool
 		return
 	}
 	busy, end := &w.Place.Busy, t.expectedEnd()
@@ -101,11 +103,13 @@ func (w *Worker) AddBusy(t *Task) {
 	}
 }
 
+// hasCounted reports whether a task asks for counted resources, such as GPUs.
 func (t *Task) hasCounted() bool {
 	return t.Requirements() != nil && len(t.Requirements().Counted) > 0
 }
 
-// RemoveBusy follows the removal of a task. That is rarely the one which was expected to end last.
+// RemoveBusy updates the times of AddBusy after the removal of a task. It computes them again only
+// if that task was expected to end last, which is rare.
 func (w *Worker) RemoveBusy(t *Task) {
 	if !t.Placing.Pool().IsOrdinary() {
 		return
@@ -115,6 +119,7 @@ func (w *Worker) RemoveBusy(t *Task) {
 		return
 	}
 	w.Place.Busy = placement.Busy{}
+	// Stop at the old times, which no task can exceed.
 	for i := len(w.Tasks) - 1; i >= 0 && w.Place.Busy != before; i-- {
 		w.AddBusy(w.Tasks[i])
 	}
@@ -234,7 +239,7 @@ func decodeOffering(r *wire.Reader) (Command, error) {
 // Allowed checks an offer at a feature level.
 func (o *Offer) Allowed(level uint64) Result {
 	switch {
-	case o.none():
+	case o.none(): // an empty offer is always allowed
 	case level < since.Resources:
 		return Refuse(Invalid, "workers can offer resources and state a lifetime only from feature level %d on", since.Resources)
 	case o.Check() != nil || o.Ends < 0:
@@ -272,16 +277,18 @@ func (c *OrderWorker) AppendTo(b []byte) []byte {
 // StandingOrder has the orders that apply to a name. The zero value has none.
 type StandingOrder struct {
 	Drained  bool
-	EndsWait bool   // the drain was ordered during the worker's last silence
-	Stopped  bool   // an incarnation must end
-	Given    int64  // log time of the newest order
-	Number   uint64 // of the stopped incarnation, or of the drained one of a node
+	EndsWait bool  // the drain was ordered during the worker's last silence
+	Stopped  bool  // an incarnation must end
+	Given    int64 // log time of the newest order
+	// Number is the incarnation that must stop, or for the worker of a node the incarnation that is
+	// drained.
+	Number uint64
 }
 
 // EndsWait reports whether a drain rules out a wait for the worker while it is silent. That is so
-// if the worker is about to end, or if an operator has drained it during its silence. A worker of
-// --own-allocation drains from the start of its attempt, which can take days, so that drain says
-// nothing about its end.
+// if the worker drains by itself, because it is about to end, or if an operator has drained it
+// during its silence. A worker of --own-allocation drains from the start of its attempt, which can
+// take days, so that drain says nothing about its end.
 func (w *Worker) EndsWait() bool {
 	isAboutToEnd := !w.Order.Drained && !slices.Contains(w.Has, OwnAllocationNeed)
 	return w.Drain && (isAboutToEnd || (w.Silent() && w.Order.EndsWait))
@@ -330,7 +337,8 @@ func decodeOnHost(r *wire.Reader) (Command, error) {
 // SharesHost reports whether two workers are known to run on the same machine.
 func (w *Worker) SharesHost(o *Worker) bool { return w.Host != 0 && w.Host == o.Host }
 
-// Folder returns the need for the folder of a client, or "". o can be nil.
+// Folder returns the need by which a command asks to run in the folder of its client, or "". o can
+// be nil.
 func (o *TaskOptions) Folder() string {
 	if o == nil {
 		return ""
@@ -341,5 +349,6 @@ func (o *TaskOptions) Folder() string {
 // CanSeekFolders reports whether a worker knows the needs for folders. An older one would use a
 // private folder instead.
 func (w *Worker) CanSeekFolders(level uint64) bool {
+	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
 	return level >= since.ClientFolders && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.ClientFolders)))
 }

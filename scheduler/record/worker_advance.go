@@ -8,10 +8,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// The load of a worker is the number of its private tasks and of namespaces with running tasks.
-// Each takes a slot. If attempts are short, a worker also gets tasks in advance, so that it does
-// not wait for a round trip between them: up to Lookahead nanoseconds of work for each slot. Long
-// tasks are not assigned in advance, because another worker may be free earlier.
+// The load of a worker is the number of its tasks without a namespace, plus the number of
+// namespaces with running tasks. Each takes a slot. If attempts are short, a worker also gets tasks
+// in advance, so that it does not wait for a round trip between them: up to Lookahead nanoseconds
+// of work for each slot. Long tasks are not assigned in advance, because another worker may be free
+// earlier.
 const (
 	Lookahead      = int64(50e6) // nanoseconds of work that a worker gets in advance for each slot
 	MaxPrefetch    = 512         // attempts that a worker gets in advance for each slot, or for each namespace
@@ -27,6 +28,7 @@ func (t *Task) WeightOf(took int64, level uint64) int64 {
 	isCommand := t.Options != nil && t.Options.Work == string(kinds.Command)
 	isShort := 0 < took && took < commandLookahead
 	if level >= since.EarlierCommands && isCommand && isShort {
+		// The attempt counts as shorter, so the worker gets more in advance.
 		return took * Lookahead / commandLookahead
 	}
 	return took
@@ -37,18 +39,21 @@ func (w *Worker) Ahead() int { return AheadAt(w.Average) }
 
 // AheadAt is Worker.Ahead for an average duration.
 func AheadAt(average int64) int {
+	// One of the attempts that fit into Lookahead is the running one.
 	return int(min(max(Lookahead/max(average, 1)-1, 0), MaxPrefetch))
 }
 
-// On a worker on which loops keep slots, the tasks outside loops have an average of their own,
-// which is stored like that of a pool. Otherwise each long part of a loop would end their advance,
-// and short parts would begin one for tasks that take hours.
+// On a worker on which loops keep slots, the tasks outside loops have an average duration of their
+// own. It is stored like the average of a deployment's pool of slots. With a common average, each
+// long task of a loop would keep other tasks from being assigned in advance, and short ones would
+// allow that for tasks that take hours.
 
 // NonLoopPool stands for that average.
 var NonLoopPool = placement.Pool{Name: placement.NonLoopPool, Slots: 1}
 
 // IsNonLoopTaskOn reports whether a task runs beside the slots that loops keep on a worker.
 func (t *Task) IsNonLoopTaskOn(w *Worker) bool {
+	// Tenant is 0 outside loops.
 	return w.Place.DividesSlots() && t.Tenant() == 0 && t.Placing.Pool().IsOrdinary()
 }
 
@@ -63,7 +68,8 @@ func (w *Worker) aheadAsNonLoopTask(t *Task) int {
 // AttemptOverhead is the number of bytes that an attempt counts without its body.
 const AttemptOverhead = 2 << 10
 
-// AttemptBytes returns the size of an attempt. Only a yield changes it while the task runs.
+// AttemptBytes returns the size of an attempt. While the task runs, it changes only if a batch
+// leaves its unstarted inputs to other tasks.
 func (t *Task) AttemptBytes() int { return AttemptOverhead + t.BodyBytes() }
 
 // CanActOutside reports whether an attempt on the worker could reach the network, or change files

@@ -30,7 +30,7 @@ func (t *Task) Work() WorkID {
 
 // WorkJob returns the job whose code the task runs, or "".
 func (t *Task) WorkJob() string {
-	if t.FoldOf != "" {
+	if t.FoldOf != "" { // a fold task runs other code than the inputs
 		return ""
 	}
 	return t.Job
@@ -45,8 +45,8 @@ const (
 	UnfitMark
 	QuarantineMark
 	CooldownMark
-	NearMark   // a worker of the same machine has PendingMark
-	markGrades = 8
+	NearMark       // a worker of the same machine has PendingMark
+	markGrades = 8 // above all grades, so that a mark can combine a work and a grade
 )
 
 // Mark returns the mark with a grade for the work.
@@ -70,7 +70,7 @@ const MaxFailedAttempts = 8
 // them, and its later success or failure is evidence about them.
 type FailedAttempts struct {
 	List  []FailedOn // one for each worker, the oldest first
-	Unfit uint8      // workers that were unfit since the last failure of the task, up to MaxUnfit
+	Unfit uint8      // workers that could not start or store it since its last failure, up to MaxUnfit
 	Hold  Hold
 }
 
@@ -89,14 +89,14 @@ const (
 	hostFailedAttempt // the host follows
 )
 
-// Hold says which workers a task avoids besides those that are quarantined.
+// Hold tells which workers a task avoids besides the quarantined ones.
 type Hold uint8
 
 // The holds.
 const (
 	NotHeld    Hold = iota
-	HeldByWork      // those with marks for its work
-	HeldByTask      // if all have marks, those on which it has failed itself
+	HeldByWork      // the workers with marks for its work
+	HeldByTask      // if all workers have marks: the workers on which the task itself has failed
 )
 
 var noFailedAttempts FailedAttempts // never changed
@@ -121,6 +121,7 @@ func (t *Task) AddFailedAttempt(f FailedOn) {
 		x.Unfit = min(x.Unfit+1, MaxUnfit)
 	}
 	x.List = slices.DeleteFunc(x.List, func(old FailedOn) bool { return old.Worker == f.Worker })
+	// Keep the newest MaxFailedAttempts.
 	x.List = append(x.List[max(len(x.List)+1-MaxFailedAttempts, 0):], f)
 }
 
@@ -129,7 +130,7 @@ func (t *Task) AddFailedAttempt(f FailedOn) {
 // elsewhere proves nothing.
 func (t *Task) InheritFailedAttempt(from *Task, level uint64) {
 	if level >= since.SickWorkers && from.State == Failed && from.Failures > 0 && from.Worker != "" {
-		t.AddFailedAttempt(FailedOn{Worker: from.Worker})
+		t.AddFailedAttempt(FailedOn{Worker: from.Worker}) // At stays 0, so it is no evidence
 	}
 }
 

@@ -17,6 +17,7 @@ func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*
 	for _, a := range began {
 		named[a] = true
 	}
+	// taken counts the tasks so far in the ordinary slots, and in each deployment's own.
 	taken := map[placement.Pool]int{}
 	for _, t := range tasks {
 		o := t.Placing.Pool()
@@ -67,8 +68,8 @@ func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit 
 // LostTooOften reports whether the task has lost so many workers that it fails.
 func (t *Task) LostTooOften() bool { return t.Losses >= t.LossLimit() }
 
-// SettleLoss applies the loss limit to a task that has been taken from a lost worker, together with
-// the tasks in lost. It reports whether the task fails.
+// SettleLoss applies the loss limit to a task that has been taken from a lost worker, and reports
+// whether the task fails. lost has all tasks that were taken from that worker.
 //
 // The limit 1 promises that a loss never repeats the task. A worker can begin a task without a
 // report, so the loss counts against such a task even if it was not blamed.
@@ -78,6 +79,7 @@ func (t *Task) SettleLoss(lost []*Task) (fails bool) {
 		t.Losses++
 		t.AddCause("worker " + t.Worker + " was lost: it may have begun the task")
 	case t.ToleratesLosses():
+		// The task runs alone if it may drag another task to its loss limit.
 		t.Options.SingledOut = t.Losses >= SuspectLosses && slices.ContainsFunc(lost, (*Task).endangered)
 	}
 	return t.LostTooOften()
@@ -124,7 +126,7 @@ func (t *Task) RunsAlone(level uint64) bool { return !t.State.Final() && t.Suspe
 
 // LoneTask returns the ID of the suspect because of which the worker gets no other tasks, or "".
 func (w *Worker) LoneTask() (id string) {
-	if !w.Place.Exclusive {
+	if !w.Place.Exclusive { // Exclusive is set while it has a suspect
 		return ""
 	}
 	for _, t := range w.Tasks {
@@ -147,8 +149,8 @@ const (
 )
 
 // AwaitedAttempt is an attempt for which the farm waits, although its worker is silent. From the
-// level AwaitedStoreIntervals on, the number 0 stands for the store interval of the loop with that
-// ID.
+// level AwaitedStoreIntervals on, Number can be 0. Task is then the ID of a loop, and the farm
+// waits for the uncommitted rounds of that loop on the worker.
 type AwaitedAttempt struct {
 	AttemptRef
 	Left int64 // nanoseconds for which leaders will still wait
@@ -234,7 +236,7 @@ func (t *Task) SetStarted(now int64) {
 // Resumable describes the last attempt of a queued task, which has ended only because its worker
 // was lost.
 type Resumable struct {
-	Seq             uint64 // Counters.Seq at the loss
+	Seq             uint64 // Task.Seq of the newest assignment in the farm at the loss
 	ContentVersions string // hash of the content versions of the task's namespaces at the loss; empty if it has none
 	Blamed          bool   // the loss has counted against the task
 	InAdvance       bool   // the attempt was a transaction that was assigned in advance
@@ -278,14 +280,15 @@ func (t *Task) DropResumable() {
 	}
 }
 
-// Numbers of attempts that stopping workers must have cut short before a task is circling.
+// A task is circling if stopping workers keep cutting its attempts short, so that it may never
+// finish. These are the numbers of such attempts from which it counts as circling.
 const (
 	CirclingInVain = 3   // in a row, if none of them has saved a checkpoint
 	CirclingAtAll  = 100 // in all, because a checkpoint is no proof of progress
 )
 
-// CutShort counts the attempts of a task that stopping workers have returned, or that ended as
-// Disturbed. Both numbers end at CirclingAtAll.
+// CutShort counts the attempts of a task that stopping workers have returned, or that have ended
+// with the status Disturbed, a passing fault of the worker. Neither number exceeds CirclingAtAll.
 type CutShort struct {
 	All     uint8
 	InVain  uint8 // those since the last one that saved a checkpoint

@@ -206,7 +206,8 @@ const (
 	// started or chosen their work.
 	NotedOutsiders = 5
 
-	// PlainBundles is the level from which a bundle can have a plain twin.
+	// PlainBundles is the level from which a bundle of files can have a plain twin: the same files
+	// without their attributes.
 	PlainBundles = 5
 
 	// RaisedLimits is the level from which Replace.Timeout applies to a cancelled task that runs
@@ -319,7 +320,7 @@ const (
 	StayingNamespaces = 6
 
 	// LargeVariables is the level from which MaxValueBytes and MaxDeltaBytes apply, and from which
-	// workers of earlier releases get no namespace with a variable above EarlyVariableBytes.
+	// workers of earlier releases get no namespace with a variable above record.EarlyVariableBytes.
 	LargeVariables = 6
 
 	// EarlierCommands is the level from which a worker gets commands in advance by a lookahead of
@@ -398,7 +399,7 @@ const (
 	FollowingTasks = 8
 
 	// CommittedSideEffects is the level from which code that can act outside farm is not assigned
-	// in advance.
+	// in advance, behind a task of its namespace that has not committed yet.
 	CommittedSideEffects = 8
 
 	// OwnBacklogs is the level from which a full memory budget stops only the work that adds to a
@@ -413,8 +414,8 @@ const (
 	// together with others, and can be widened.
 	Services = 8
 
-	// PausesInAllAllocations is the level from which the wait of ThriftyAllocations also applies in
-	// the allocations of "farm worker --slurm".
+	// PausesInAllAllocations is the level from which the wait of ThriftyAllocations, after the
+	// failure of an input, also applies in the allocations of "farm worker --slurm".
 	PausesInAllAllocations = 8
 
 	// RecordedPasses is the level from which a task has a cause if its unique key passes on within
@@ -539,8 +540,8 @@ const (
 	// like its subtasks, and from which no part takes the ID of a loop.
 	RecordedDescent = 10
 
-	// RevisedShares is the level from which a deployed call changes its share when its loop changes
-	// its needs or resources.
+	// RevisedShares is the level from which a deployed call changes its share, the set of tasks
+	// with which it takes turns, when its loop changes its needs or resources.
 	RevisedShares = 10
 
 	// StoredIntervals is the level from which a loop can store its variables only now and then.
@@ -555,7 +556,7 @@ const (
 	KeptFailures = 10
 
 	// SpanlessFailures is the level from which the retry of a cancelled job also repeats the failed
-	// inputs of a batch that has no span.
+	// inputs of a batch that does not record the positions of its inputs.
 	SpanlessFailures = 10
 
 	// RestartedScripts is the level from which a loop leaves a marker in its namespaces, and from
@@ -592,14 +593,15 @@ const (
 	UnrepeatedParts = 11
 
 	// LastingArguments is the level from which a loop remembers its --store-every even if no store
-	// interval has begun. Only the leader of release 0.11 reads that, so LentToMessages ends it.
+	// interval has begun. Only the leader of release 0.11 reads that fact, so the rule ends at the
+	// level LentToMessages.
 	LastingArguments = 11
 
-	// ScopedValues is the level from which a loop history records the scope of each value.
+	// ScopedValues is the level from which a loop history records which tokens may see each value.
 	ScopedValues = 11
 
-	// YieldingFiles is the level from which the received files of loops give way on full disks, and
-	// from which the removal of a loop includes its last parts with files.
+	// YieldingFiles is the level from which full disks can remove the files of loops that a client
+	// has received, and from which the removal of a loop includes its last parts with files.
 	YieldingFiles = 11
 
 	// UncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped store
