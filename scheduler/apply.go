@@ -12,13 +12,17 @@ import "farm/scheduler/record"
 //	memoryForCommand  refuses work that adds to a backlog while the memory budget is full
 //	Effects           returns what the rules have asked of the leader
 //
+// Step also refuses a command that names files which the farm lacks.
+//
 // The rule of a Submit is [State.submit], and that of a worker's report is [State.complete]. After
 // any rule, Step calls [State.assignReady], which does the work that the rule has left and starts
 // every task that can start. Advance does the same for the changes that time causes.
 
-// Step applies one command. A command that cannot be applied changes nothing, and its result has
-// the reason; only a schedule that must wait records that. Call Advance before and Effects
-// afterwards.
+// Step applies one command. Call Advance before and Effects afterwards.
+//
+// A command that cannot be applied takes no effect, and its result has the reason. The state can
+// still change: a schedule records that it must wait, a report from an outdated version revokes its
+// attempt, and pending changes of the tasks that the command meets are carried out first.
 //
 //nolint:gocyclo,funlen // one case for each command
 func (s *State) Step(c record.Command) record.Result {

@@ -25,7 +25,9 @@ import (
 //	assignMore          gives the home worker the next tasks of the namespace queue
 //	assign              starts an attempt, and emits the effect Assigned
 //
-// The leader then sends the task to the worker, whose report comes to [State.complete].
+// The leader then sends the task to the worker, whose report comes to [State.complete]. The tasks
+// of a loop whose changes are still on their workers have no choice: [State.assignBound] gives them
+// to these workers.
 //
 // The tasks of a namespace take effect one at a time, in the order of Task.Order. Its home worker
 // receives several of them at once, and runs them one after the other on its own copy. Each

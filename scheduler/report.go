@@ -25,8 +25,8 @@ import (
 //
 // Suppose that a transaction reports a success. If a namespace that it has read has changed since,
 // the verdict is to run it again. If its variables exceed a limit, the verdict is a failure with
-// that cause. Otherwise the report counts as it is. All checks come before the first change, so the
-// changes, files and subtasks of an attempt take effect together or not at all.
+// that cause. Otherwise the report counts as it is. All checks come before the first change that the
+// report makes, so the changes, files and subtasks of an attempt take effect together or not at all.
 //
 // The calls into other files concern loops, transactions, jobs, second attempts and the health of
 // workers. They do little or nothing for a task without that feature. When the rule returns,

@@ -29,14 +29,15 @@ import (
 //	                     decideStore, advanceCommit     all deltas are applied together
 //
 // Parts and messages are ordinary tasks, so their assignment and their reports take the usual way,
-// which calls the three functions that count a report. These only change numbers, and make the step
-// pending. Before the command ends, assignReady calls advanceStep for each pending step.
+// which calls the three functions that count a report. linkToStep and leaveStep only change numbers,
+// and make the step pending; [State.buffersMessage] holds the messages back. Before the command
+// ends, assignReady calls advanceStep for each pending step.
 //
 // A loop begins a round when all parts and messages of the round before have succeeded. Nothing
 // grows with the rounds: each part replaces the finished part of its namespace, and messages are
 // not kept (see storeFinished). Only the loop history remembers earlier rounds.
 //
-// A loop stores no state of its own. The state follows from its counters, and loopState sums it up:
+// A loop has no field for its state, which follows from its counters. loopState sums it up:
 //
 //	state            condition                      next event
 //	between rounds   Round == Done                  the next round begins at once

@@ -149,9 +149,6 @@ func (c *Submit) WithConfinement(k *Confinement) *Submit {
 	return &x
 }
 
-// optOutsiders is the tag of TaskOptions.outsiders.
-const optOutsiders = 190
-
 // Outsiders is a set of flags that tell how other tokens than the task's own were involved in a
 // task. A worker can be set up to run the work of one token without the sandbox. It makes no such
 // exception for a task with one of these flags.

@@ -153,6 +153,7 @@ const (
 	optPostponed      = 132
 	optFingerprint    = 180
 	optCaller         = 185
+	optOutsiders      = 190
 	optRanVersion     = 191
 	optSentFrom       = 192
 	optTimerRemark    = 193

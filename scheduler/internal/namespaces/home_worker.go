@@ -27,7 +27,7 @@ const (
 )
 
 // PreferHomeWorker returns the worker for the first task of a namespace. chosen is the choice of
-// the placement. n and chosen can be nil.
+// the placement. chosen can be nil, and n too unless prefer has a HomeWorker.
 func (s *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
 	h := prefer.HomeWorker
 	wouldMove := chosen != nil && h != nil && h != chosen
