@@ -65,10 +65,17 @@ func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 	pc := t.pc
 	if t.top >= 0 { // there is no frame if a goroutine begins with this call
 		caller := &t.frames[t.top]
-		caller.pc = int(pc-caller.code.base) + instrSize
+		returnAddress := int(pc-caller.code.base) + instrSize // the instruction after this call
+		caller.pc = returnAddress
 	}
 	t.nestedCalls++
-	defer func() { t.pc, t.nestedCalls, t.registersMoved = pc, t.nestedCalls-1, true }() // a nested execute may have cleared registersMoved
+	defer func() {
+		t.pc = pc
+		t.nestedCalls--
+		// The callee may have enlarged the stack, and t.interpret clears the flag that records
+		// this. With the flag set, the caller's interpreter loads its register addresses again.
+		t.registersMoved = true
+	}()
 	p, n := t.frameEnd()
 	do(func(i, j int) bool {
 		t.checkStop()
