@@ -11,12 +11,14 @@ type CommandRules struct {
 	Hidden []string // files and folders that commands can neither read nor change; they need not exist
 	// Work contains the folders of tasks. It is like Hidden, except for Command.Folders.
 	Work []string
-	// Conceal also hides the names and sockets in Hidden, where the system permits mounts. It
-	// matters only if the user has a supplementary group, such as that of a project. Mounts need a
-	// user namespace, in which commands know only the primary group, so without Conceal the
-	// commands of such a user mostly run without mounts.
+	// Conceal asks for mounts wherever the system permits them. Unlike Landlock, mounts also hide
+	// the names and sockets in Hidden. But they need a user namespace, in which a command loses the
+	// user's supplementary groups. So if the user has such a group, for example for a project, most
+	// commands run without mounts unless Conceal is set.
 	Conceal bool
-	Grants  Grants // all that the worker offers; no command can change the folders for reading
+	// All grants that the worker offers. No command can change a folder that is granted for
+	// reading.
+	Grants Grants
 	// Plain runs the commands without the sandbox. The other fields then have no effect.
 	Plain bool
 }
@@ -36,7 +38,7 @@ type Command struct {
 	// Lock, unless it is nil, stays open until the last process has ended. The command inherits it
 	// as descriptor 3, unless the file is read-only for commands.
 	Lock *os.File
-	// Umask, unless it is nil, replaces that of this process.
+	// Umask, unless it is nil, replaces the umask that the command would inherit.
 	Umask *uint32
 
 	Grants         Grants        // those that the task has asked for
@@ -50,11 +52,13 @@ type Command struct {
 // Linger is the time that the other processes of a command get when the first one has ended. They
 // can still be writing its output, as a compressor does. The zero value stops them at once.
 type Linger struct {
-	Idle time.Duration // they are stopped after this time without much use of the processor, without a write, and outside a "sleep" of a script
-	Most time.Duration // and at the latest after this one
+	// The processes are stopped after this much idle time. They are idle while they hardly use the
+	// processor, write nothing, and wait for no "sleep" of a script.
+	Idle time.Duration
+	Most time.Duration // they are stopped after this time, idle or not
 
 	// If the first process has died of the signal Warning, the others may be saving their state.
-	// They then get at least the time in Warned.
+	// They then get at least the time in Warned. Warning is the signal of Tree.Warn.
 	Warning syscall.Signal
 	Warned  time.Duration
 }
@@ -71,6 +75,6 @@ func (l Linger) first(status syscall.WaitStatus) time.Duration {
 // Binding describes the CPU affinity that a process has set for itself. The zero value means that
 // it can use all CPUs of the worker.
 type Binding struct {
-	First int // the lowest number
-	CPUs  int // how many they are
+	First int // the lowest number of a CPU that it can use
+	CPUs  int // how many CPUs it can use
 }

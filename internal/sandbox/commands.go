@@ -32,12 +32,13 @@ func tryPair(protected protection) error {
 // Commands runs commands. It is safe for concurrent use.
 type Commands struct {
 	hidden, work, readOnly []string
-	noMounts               atomic.Bool // the system has refused them
-	keepsGroups            bool        // a user namespace would take the groups of a project from files
-	grants                 Grants
-	plain                  bool
-	realHidden             func() []string // the real paths of hidden and work
-	found                  atomic.Pointer[foundPaths]
+	noMounts               atomic.Bool // the system has refused mounts
+	// Commands avoid mounts, whose user namespace would take the user's project groups from them.
+	keepsGroups bool
+	grants      Grants
+	plain       bool
+	realHidden  func() []string            // the real paths of hidden and work
+	found       atomic.Pointer[foundPaths] // further hidden paths, from HideFound
 
 	mu   sync.Mutex
 	idle []*pair
@@ -62,11 +63,13 @@ func NewCommands(rules CommandRules) *Commands {
 
 // protection resolves the protected paths, and divides them between mounts and Landlock. If the
 // parameter mounts is true, mounts cover the paths that exist and contain no work folder.
+// it was started for a command that wanted mounts
 func (c *Commands) protection(mounts bool) (p protection) {
 	for _, path := range c.work {
 		p.Hidden = append(p.Hidden, realPath(path))
 	}
 	work := slices.Clone(p.Hidden)
+	// sort adds each path to covered if a mount can protect it, and to other if Landlock must.
 	sort := func(paths []string, covered, other *[]string) {
 		for _, path := range paths {
 			path = realPath(path)
@@ -94,7 +97,7 @@ func disks() (paths []string) {
 	}
 	entries, _ := os.ReadDir("/dev") // without the folder there are none
 	for _, e := range entries {
-		if e.Type() == os.ModeDevice {
+		if e.Type() == os.ModeDevice { // a block device, without ModeCharDevice
 			paths = append(paths, "/dev/"+e.Name())
 		}
 	}
@@ -122,9 +125,9 @@ type pair struct {
 	guard     *exec.Cmd
 	link      *link
 	protected protection
-	inodes    []uint64       // at its start
+	inodes    []uint64       // of the protected paths, at the pair's start
 	mounts    bool           // it was started for a command that wanted them
-	settings  []settingsFile // those of which its commands see copies
+	settings  []settingsFile // root's ssh settings, of which its commands see copies
 	folder    uint64         // inode of the folder of its last command, whose rules it still has
 }
 
@@ -143,7 +146,7 @@ func startPair(protected protection) (*pair, error) {
 	}
 	confine.LowerPriority(p.guard.Process) // commands inherit it
 	if err = l.awaitReady(guardRole, protected); err == nil {
-		l.restart()
+		l.restart() // the supervisor answers from now on, with a new gob stream
 		err = l.awaitReady(supervisorRole, protected)
 	}
 	if err != nil {
@@ -221,6 +224,7 @@ func (c *Commands) takeIdle(folder uint64) *pair {
 	if len(c.idle) == 0 {
 		return nil
 	}
+	// Without a pair for this folder, take the one that has been idle longest.
 	i := max(slices.IndexFunc(c.idle, func(p *pair) bool { return p.folder == folder }), 0)
 	p := c.idle[i]
 	c.idle = slices.Delete(c.idle, i, i+1)
@@ -239,6 +243,8 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 	if len(cmd.Argv) == 0 || len(cmd.Folders) == 0 {
 		return nil, errors.New("a command needs a name and a folder")
 	}
+	// The descriptors for the supervisor, in the order that it expects: standard output, standard
+	// error, any lock, any standard input.
 	var output []int
 	for _, f := range []*os.File{cmd.Stdout, cmd.Stderr} {
 		if f == nil {
@@ -282,7 +288,7 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 		output = append(output, int(cmd.Stdin.Fd()))
 	}
 	err = p.link.send(order{Run: r}, output...)
-	runtime.KeepAlive(cmd)
+	runtime.KeepAlive(cmd) // its files must stay open until their descriptors are sent
 	if err != nil {
 		p.close()
 		return nil, fmt.Errorf("%w: %w", ErrSupervisor, err)
@@ -294,7 +300,7 @@ func (c *Commands) Start(cmd Command) (*Tree, error) {
 
 // Close ends the supervisors. Every Wait must have returned.
 func (c *Commands) Close() {
-	for p := c.takeIdle(0); p != nil; p = c.takeIdle(0) {
+	for p := c.takeIdle(0); p != nil; p = c.takeIdle(0) { // 0 prefers no folder
 		p.close()
 	}
 }
@@ -309,7 +315,7 @@ type Tree struct {
 
 	mu                      sync.Mutex
 	pair                    *pair // nil after the end
-	last                    news
+	last                    news  // the supervisor's latest status message
 	stopped, killed, warned bool
 }
 
@@ -337,7 +343,9 @@ func (t *Tree) follow(c *Commands, name string) {
 			t.exit, t.err = exitOf(n.Status), n.Fault.err(name)
 			t.exit.Usage, t.exit.Exceeded = n.Usage, limitErrors[n.Exceeded]
 			t.exit.CutShort, t.exit.Unfinished, t.exit.Warned = n.CutShort, n.Unfinished, n.Warned
-			if n.Exceeded == killLimit { // the pair would take the survivor for a part of the next command
+			// A process has survived SIGKILL. The pair would take it for a part of the next
+			// command.
+			if n.Exceeded == killLimit {
 				p.abandon()
 				return
 			}

@@ -15,7 +15,7 @@ import (
 
 // guardAttr returns the attributes of a guard.
 func guardAttr(protected protection) *syscall.SysProcAttr {
-	if len(protected.CoveredHidden) > 0 {
+	if len(protected.CoveredHidden) > 0 { // the pair uses mounts
 		return confine.CoverAttr()
 	}
 	return &syscall.SysProcAttr{Setsid: true}
@@ -62,6 +62,7 @@ func (s *confinedStarter) begin(r *running) {
 	if s.thread == nil || !s.rules.Current(r.Access) {
 		r.err = s.newThread(r.Access)
 	}
+	// With an error, r.live starts nothing and only reports it, so it needs no confined thread.
 	if r.err != nil {
 		go r.live()
 	} else {
@@ -94,6 +95,7 @@ func (s *confinedStarter) newThread(access confine.Access) error {
 
 // mayChange reports whether the current command can change the file at a real path.
 func (s *confinedStarter) mayChange(path string) bool {
+	// The command's own folders lie inside a protected one, the work folder.
 	if s.protected.contains(path) {
 		return s.isPrivate(path)
 	}

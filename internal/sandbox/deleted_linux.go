@@ -27,9 +27,10 @@ func (d deletedFiles) addOpen(pid int, folders []string) {
 		var st unix.Stat_t
 		link := procfs.Path(pid, "fd/"+strconv.Itoa(fd))
 		path, err := os.Readlink(link)
-		// The kernel cannot show a very long path.
+		// Readlink fails for a very long path. Such a file counts too, because it may lie in the
+		// folders. Nlink is 0 for a deleted file.
 		if (err != nil || strings.HasSuffix(path, deletedSuffix) && withinAny(path, folders)) && unix.Stat(link, &st) == nil && st.Nlink == 0 {
-			d[st.Ino] = st.Blocks * 512
+			d[st.Ino] = st.Blocks * 512 // stat counts blocks of 512 bytes
 		}
 	}
 }
@@ -39,7 +40,8 @@ func (d deletedFiles) addOpen(pid int, folders []string) {
 func (d deletedFiles) addMapped(pid int, folders []string, assumed int64) {
 	maps, _ := os.ReadFile(procfs.Path(pid, "maps"))
 	for line := range strings.Lines(string(maps)) {
-		// addresses, permissions, offset, device, inode, path
+		// A line has addresses, permissions, offset, device, inode and path. The path has \012 for
+		// a newline.
 		before, path, _ := strings.Cut(line, " /")
 		words := strings.Fields(before)
 		if len(words) != 5 || !strings.HasSuffix(path, deletedSuffix+"\n") || !withinAny("/"+strings.ReplaceAll(path, `\012`, "\n"), folders) {

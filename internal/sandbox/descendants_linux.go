@@ -21,7 +21,7 @@ import (
 // In the sandbox, its methods run on a thread that confine.EnterSupervision has confined. A recent
 // kernel then refuses every signal to a process outside the family (a stranger), which also makes
 // the search fast.
-type descendants struct{ head int }
+type descendants struct{ head int } // head is the ID of the guard or supervisor
 
 func newDescendants() (descendants, error) {
 	return descendants{os.Getpid()}, os.NewSyscallError("subreaper", unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0))
@@ -29,13 +29,13 @@ func newDescendants() (descendants, error) {
 
 // has reports whether a process or thread is a descendant.
 func (f descendants) has(pid int) bool {
-	if pid <= 1 || unix.Kill(pid, 0) != nil {
+	if pid <= 1 || unix.Kill(pid, 0) != nil { // signal 0 only tests the permission
 		return false
 	}
 	const searches = 8 // a stranger whose ancestor /proc hides looks the same each time
 	for range searches {
 		found, last := f.climb(pid)
-		if found || last == pid || last == 1 {
+		if found || last == pid || last == 1 { // no ancestor has vanished on the way
 			return found
 		}
 		// An ancestor has ended meanwhile, so its children have another parent now.
@@ -47,7 +47,8 @@ func (f descendants) has(pid int) bool {
 // and the last process that it has examined.
 func (f descendants) climb(pid int) (found bool, last int) {
 	for range MaxProcesses {
-		// This test also works for a child that /proc hides.
+		// Waitid succeeds only for a child of this process, even one that /proc hides. WNOWAIT
+		// leaves the child unreaped.
 		if unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil) == nil {
 			return true, pid
 		}
@@ -105,7 +106,7 @@ func (f descendants) signal(pid int, s unix.Signal) int {
 func (f descendants) terminate() {
 	for _, pid := range f.processes() {
 		f.signal(pid, unix.SIGTERM)
-		f.signal(pid, unix.SIGCONT)
+		f.signal(pid, unix.SIGCONT) // a stopped process cannot handle SIGTERM
 	}
 }
 
@@ -146,7 +147,7 @@ func (f descendants) killAll(round int) {
 		f.kill(pid)
 	}
 	for range newest {
-		last := lastNumber("/proc/loadavg")
+		last := lastNumber("/proc/loadavg") // the ID of the newest process
 		for pid := last; pid > last-newest; pid-- {
 			f.kill(pid)
 		}
@@ -173,12 +174,13 @@ func (descendants) empty(count counter) bool {
 	for {
 		pid, _, err := reap(-1, unix.WALL|unix.WNOHANG, count)
 		if pid <= 0 {
-			return err != nil
+			return err != nil // ECHILD: no child is left
 		}
 	}
 }
 
 // awaitEmpty implements family.
+// No child has the ID 0, so await returns only when none is left.
 func (f descendants) awaitEmpty(count counter) { f.await(0, count) }
 
 // sample implements family.

@@ -19,7 +19,8 @@ import (
 // kernel reports a denial of Landlock only to the command, so the only trace of that is the
 // command's message.
 
-// deviationTexts describes the bits of confine.Deviations that always matter.
+// deviationTexts describes the bits of confine.Deviations that Explain always reports. The
+// remaining bit, OtherOwner, matters only in a user namespace.
 var deviationTexts = []struct {
 	deviation confine.Deviations
 	text      string
@@ -88,8 +89,9 @@ func (t *Tree) Explain(messages string) (notes []string) {
 }
 
 // Outdated returns an error if a file system was mounted on a folder while the command ran, and the
-// command has failed or reported a denial. Such a mount ends the folder's Landlock rule. The next
-// command can reach that folder. The arguments and conditions are those of Explain.
+// command has failed or reported a denial. Such a mount ends the folder's Landlock rule, so the
+// command lost its access. The next command gets a new rule. As for Explain, messages is the end of
+// the command's standard error, and Wait must have returned.
 func (t *Tree) Outdated(messages string) error {
 	if t.last.Remounted == "" || t.exit.Code == 0 && lastDenial(messages) == "" {
 		return nil
@@ -120,7 +122,9 @@ func (c confinement) ruleFor(line string) string {
 	words = words[1:min(len(words), maxSuspects)] // the first one names the tool
 	for _, path := range slices.Backward(words) {
 		if slices.ContainsFunc(denials, func(d string) bool { return slices.Contains(strings.Fields(d), strings.ToLower(path)) }) {
-			continue // as a path, it would be a new entry of the working directory
+			// A word of the denial itself, such as "denied", is no path, though it would pass for a
+			// new entry of the working directory.
+			continue
 		}
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(c.dir, path)

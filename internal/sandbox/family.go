@@ -10,8 +10,8 @@ import (
 type family interface {
 	// terminate asks each process once to end.
 	terminate()
-	// warn sends a signal to an audience other than FirstProcess, and reports whether that has any
-	// process.
+	// warn sends a signal to an audience other than FirstProcess, and reports whether the audience
+	// has any process. An audience is the set of processes that get a warning.
 	warn(s syscall.Signal, to Audience) bool
 	// killAll sends SIGKILL to the processes that it finds. round counts the earlier calls.
 	killAll(round int)

@@ -26,8 +26,8 @@ func (c *Commands) HideFound(own, others []string) {
 	c.found.Store(&foundPaths{own, others, required, outermost(others, slices.Concat(c.realHidden(), required))})
 }
 
-// outermost returns those of some sorted paths that lie neither in another one, nor in a hidden
-// one.
+// outermost returns the paths that lie neither in another of the paths, nor in a hidden path. The
+// paths must be sorted, so that a folder comes before its content.
 func outermost(paths, hidden []string) (left []string) {
 	for _, path := range paths {
 		if !withinAny(path, hidden) && !withinAny(path, left) {

@@ -29,6 +29,8 @@ func ParseGrants(texts []string) (Grants, error) {
 		name, dir, hasDir := strings.Cut(text, "=")
 		g, err := kinds.ParseGrant(name)
 		switch {
+		// The network takes no folder, and the other grants need one. This hint takes precedence
+		// over err.
 		case hasDir == (g.Access == kinds.Network), hasDir && dir == "":
 			return nil, fmt.Errorf("invalid grant %.200q: use network, read:NAME=FOLDER or write:NAME=FOLDER", text)
 		case err != nil:
@@ -58,16 +60,17 @@ func (gs Grants) Capabilities() []string {
 	return list
 }
 
-// Select returns the grants that a task has asked for. needs is api.Assign.Grants.
+// Select returns the grants that a task has asked for. needs has their names from the task's
+// assignment (api.Assign.Grants).
 func (gs Grants) Select(needs []string) (Grants, error) {
 	if len(needs) == 0 {
 		return nil, nil
 	}
 	chosen := Grants{}
 	for _, need := range needs {
-		g, _ := kinds.GrantOf(need) // no worker has the zero grant
+		g, _ := kinds.GrantOf(need) // an invalid name gives the zero grant, which no worker has
 		dir, ok := gs[g]
-		if !ok && g.Access == kinds.Read {
+		if !ok && g.Access == kinds.Read { // a folder for writing can also be read
 			dir, ok = gs[kinds.Grant{Access: kinds.Write, Folder: g.Folder}]
 		}
 		if !ok {

@@ -40,7 +40,8 @@ const (
 )
 
 // outlastSignals lets this process survive the signals that systemd and Slurm send to all processes
-// of a worker. Children would inherit signal.Ignore.
+// of a worker. It catches the signals and never reads the channel, because commands would inherit
+// the effect of signal.Ignore.
 func outlastSignals() {
 	signal.Notify(make(chan os.Signal, 1), unix.SIGHUP, unix.SIGINT, unix.SIGTERM)
 }
@@ -60,9 +61,12 @@ func guard(fd int) {
 	if err != nil {
 		return
 	}
-	if _, err := unix.Dup(fd); err == nil { // unlike the link, the copy does not wake this process for each message
+	// Keep the socket open through a plain copy. Go's poller watches l, and would wake this process
+	// for each message to the supervisor.
+	if _, err := unix.Dup(fd); err == nil {
 		l.close()
 	}
+	// Wait for the end of the supervisor, and continue it whenever it is stopped.
 	var status syscall.WaitStatus
 	for {
 		if _, err := syscall.Wait4(supervisor, &status, syscall.WUNTRACED, nil); errors.Is(err, unix.EINTR) {
@@ -90,7 +94,7 @@ func guard(fd int) {
 	case <-time.After(orphanGrace):
 		killUntil(f, gone, protected.Patience)
 	}
-	runtime.KeepAlive(l)
+	runtime.KeepAlive(l) // if Dup has failed, l keeps the socket open
 }
 
 // startSupervisor confines the calling thread unless the commands are plain, and starts the

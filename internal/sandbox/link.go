@@ -58,7 +58,7 @@ func (l *link) connected() (open bool) {
 		for err == unix.EINTR {
 			n, err = unix.Poll(state, 0)
 		}
-		open = n == 0 && err == nil
+		open = n == 0 && err == nil // no event: nobody has hung up
 	})
 	return open
 }
@@ -84,10 +84,10 @@ func (l *link) write(unsent []byte, descriptors ...int) error {
 		for failed == nil && len(unsent) > 0 {
 			switch n, err := unix.SendmsgN(int(fd), unsent, rights, nil, sendFlags); err {
 			case nil:
-				unsent, rights = unsent[n:], nil
+				unsent, rights = unsent[n:], nil // the descriptors go with the first bytes only
 			case unix.EAGAIN:
 				return false
-			case unix.EINTR:
+			case unix.EINTR: // try again
 			default:
 				failed = err
 			}
@@ -114,7 +114,7 @@ func (l *link) take() int {
 
 // Read implements io.Reader for the decoder.
 func (l *link) Read(b []byte) (n int, err error) {
-	rights, size := make([]byte, unix.CmsgSpace(4*maxDescriptors)), 0
+	rights, size := make([]byte, unix.CmsgSpace(4*maxDescriptors)), 0 // A descriptor takes 4 bytes.
 	if err := l.raw.Read(func(fd uintptr) (done bool) {
 		for err = unix.EINTR; err == unix.EINTR; {
 			n, size, _, _, err = unix.Recvmsg(int(fd), b, rights, receiveFlags)
@@ -139,7 +139,8 @@ func (l *link) Read(b []byte) (n int, err error) {
 	return n, nil
 }
 
-// offer sends a small value unless the other end has stopped reading.
+// offer sends a small value, unless the socket's buffer is full because the other end has stopped
+// reading.
 func (l *link) offer(value any) {
 	ready := 0
 	_ = l.raw.Control(func(fd uintptr) { ready, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLOUT}}, 0) })

@@ -38,14 +38,15 @@ func (c *Commands) wantsMounts(cmd Command) bool {
 		return false
 	case !c.keepsGroups:
 		return true
-	case cmd.MustCreate && c.protection(false).checkOpen(cmd.Dir) != nil: // its caller has a way that keeps the groups
+	// Start then returns a *ClosedError, and its caller has another way that keeps the groups.
+	case cmd.MustCreate && c.protection(false).checkOpen(cmd.Dir) != nil:
 		return false
 	}
 	return slices.ContainsFunc(namedPaths(slices.Concat(cmd.Argv, cmd.Env)), c.needsMountsToCreate)
 }
 
-// namedPaths returns the absolute paths in arguments, scripts and variables. The search paths of
-// variables do not count.
+// namedPaths returns the absolute paths in arguments, scripts and variables. Words with a colon,
+// such as the value of PATH, do not count.
 func namedPaths(texts []string) (paths []string) {
 	for _, text := range texts {
 		for _, word := range wordsOf(text) {
@@ -73,6 +74,8 @@ func (c *Commands) needsMountsToCreate(path string) bool {
 		folder = filepath.Dir(folder)
 	}
 	folder = realPath(folder)
+	// folder is the nearest one that exists. Landlock forbids new entries in it if a protected path
+	// lies below. Mounts do not help if that path is a work folder, which they never cover.
 	isBelow := func(protected string) bool { return confine.Within(realPath(protected), folder) }
 	return !slices.ContainsFunc(c.work, isBelow) && slices.ContainsFunc(slices.Concat(c.hidden, c.readOnly), isBelow)
 }

@@ -46,11 +46,11 @@ type Process struct {
 	killed    sync.Once
 
 	mu       sync.Mutex
-	ended    bool  // it has survived SIGKILL, or its ID may belong to another process
-	peak     int64 // as last seen
-	caught   Signals
-	exceeded error
-	exit     Exit // valid after done
+	ended    bool    // it has ended, so that its ID may be reused, or has survived SIGKILL
+	peak     int64   // as last seen
+	caught   Signals // the signals for which it was seen to have a handler
+	exceeded error   // the limit for which it was killed, or nil
+	exit     Exit    // valid after done
 }
 
 // StartProgram starts a program with a low priority. The kernel kills it when this process ends.
@@ -111,7 +111,7 @@ func (p *Process) live(started chan<- error) {
 		started <- err
 		return
 	}
-	inherited := procfs.Inherited()
+	inherited := procfs.Inherited() // our own peak, which the kernel counts for the child too
 	p.reader, err = procfs.Open(p.Pid())
 	if err == nil {
 		err = p.reader.KeepStatus()
@@ -119,6 +119,7 @@ func (p *Process) live(started chan<- error) {
 	if err != nil {
 		p.Kill()
 	}
+	// The result is nil if err is nil.
 	started <- os.NewSyscallError("open the status of the program", err)
 	awaitEnd(p.Pid())
 	if p.plain {
@@ -131,7 +132,7 @@ func (p *Process) live(started chan<- error) {
 		return
 	}
 	defer close(p.done)
-	p.end(Exit{Code: -1})
+	p.end(Exit{Code: -1}) // before the reaping frees the ID; the real status follows
 	_ = p.cmd.Wait()
 	if p.cmd.ProcessState == nil {
 		return
@@ -212,6 +213,7 @@ func (p *Process) startBroker(l *link) error {
 	}
 	// Only the launcher may execute a file. A program that did so in a second thread would outlive
 	// the worker.
+	// The link closes with the first exec, so l.connected permits no second one.
 	mayExecute := func(thread int) bool { return thread == p.Pid() && l.connected() && p.setFirstLimits() == nil }
 	go confine.Broker{MayStartThread: p.mayStartThread, MayExecute: mayExecute,
 		MayChange: func(path string) bool { return withinAny(path, p.writable) }}.Serve(listener)
@@ -223,7 +225,7 @@ func (p *Process) kernelLimits() []launcher.Limit {
 	return []launcher.Limit{
 		{Resource: unix.RLIMIT_FSIZE, Value: p.fileBytes, Final: true},
 		{Resource: unix.RLIMIT_NOFILE, Value: MaxOpenFiles, Final: true},
-		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // see process.PreventCoreDumps
+		{Resource: unix.RLIMIT_CORE, Value: 1, Final: true}, // unlike 0, 1 also stops dumps to a pipe
 		{Resource: unix.RLIMIT_DATA, Value: p.limits.Mapped},
 	}
 }
@@ -291,6 +293,8 @@ func (p *Process) watch(isOneOfMany bool) {
 		case <-p.done:
 			return
 		case <-tick.C:
+			// Usage kills the program if it exceeds the limit. One of many programs is rarely
+			// measured while it hardly runs.
 			if !isOneOfMany || !calm.Lasts(p.reader.CPU()) {
 				p.Usage()
 			}
@@ -358,16 +362,16 @@ func (p *Process) Caught() Signals {
 	return p.caught & StopRequests
 }
 
-// CaughtEarlier is like Caught, but has only the handlers that earlier looks at the process have
-// seen.
+// CaughtEarlier is like Caught, but does not read the process's status again.
 func (p *Process) CaughtEarlier() Signals {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.caught & StopRequests
 }
 
-// ForgetCaught makes Caught skip the handlers that a living process has removed, such as those with
-// which Go starts.
+// ForgetCaught clears the record of handlers that were seen earlier, unless the process has ended.
+// Caught then omits a handler that the process has removed, such as those that the Go runtime
+// installs at its start.
 func (p *Process) ForgetCaught() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -24,8 +24,8 @@ type Program struct {
 	Files          []*os.File // its descriptors from 3 upwards
 	FileBytes      int64      // greatest size of a file that it writes; 0: no limit
 	Limits         Limits
-	// OneOfMany is for a worker that keeps many idle programs. It skips most measurements of its
-	// memory while the program uses hardly any processor time.
+	// OneOfMany is for a worker that keeps many idle programs. The sandbox then skips most
+	// measurements of the program's memory while the program uses hardly any processor time.
 	OneOfMany bool
 	// Plain runs the program without the sandbox, so it reaches all that this process can. Its
 	// children end with it unless they leave its process group.

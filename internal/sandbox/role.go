@@ -13,8 +13,8 @@ import (
 )
 
 // The sandbox starts this binary again for its helper processes. A role tells the new process which
-// helper to be, and is also its name. The names lack the word farm, so that whoever kills farm by
-// its name leaves those that clean up.
+// helper to be, and is also its name. The names lack the word "farm", so that "pkill farm" spares
+// the processes that clean up after it.
 const (
 	guardRole      = "task-guard"
 	supervisorRole = "task-supervisor"
@@ -36,6 +36,8 @@ func init() {
 
 // roleCommand returns the command for a role. The last of the files is its link.
 func roleCommand(name string, attr *syscall.SysProcAttr, files ...*os.File) *exec.Cmd {
+	// The files get the descriptors from 3 upwards. Without asynchronous preemption, the Go runtime
+	// sends no signals between threads, which a confined thread may not do.
 	return &exec.Cmd{Path: self, Args: []string{name}, Dir: "/", ExtraFiles: files, SysProcAttr: attr,
 		Env: []string{role.LinkVariable + "=" + strconv.Itoa(2+len(files)), "GOMAXPROCS=1", "GODEBUG=asyncpreemptoff=1"}}
 }

@@ -14,7 +14,7 @@ import (
 
 // session is the family, the set of a command's processes, on systems without Linux's subreapers.
 // It has the processes in the session of the guard, and their descendants. So it loses a process
-// that has started a session of its own, once the parent of that has ended.
+// that has started a session of its own, once that process's parent has ended.
 //
 // It needs only the calls of POSIX and the program ps.
 type session struct{ id int }
@@ -35,13 +35,14 @@ func (f session) processes() (found []listed, err error) {
 	for _, p := range all {
 		id, _ := unix.Getsid(p.pid) // it fails for a process that has ended
 		switch {
-		case p.pid == f.id, p.pid == os.Getpid(), p.ended:
+		case p.pid == f.id, p.pid == os.Getpid(), p.ended: // the guard, this process, a zombie
 		case id == f.id:
 			found = append(found, p)
 		default:
 			others[p.parent] = append(others[p.parent], p)
 		}
 	}
+	// Add the descendants that have left the session.
 	for i := 0; i < len(found); i++ {
 		found = append(found, others[found[i].pid]...)
 		delete(others, found[i].pid)
@@ -58,7 +59,8 @@ func (f session) terminate() {
 	}
 }
 
-// warn implements family. ps does not show the handlers on all systems.
+// warn implements family. It warns nobody, because ps does not show the signal handlers on all
+// systems.
 func (session) warn(syscall.Signal, Audience) bool { return false }
 
 // killAll implements family. It also kills the process groups, in which no fork can overtake the
@@ -133,7 +135,7 @@ func listProcesses() (all []listed, err error) {
 func parseListed(line string) (p listed, ok bool) {
 	var cpu, state string
 	_, err := fmt.Sscan(line, &p.pid, &p.parent, &p.group, &p.resident, &cpu, &state)
-	p.resident <<= 10
+	p.resident <<= 10 // ps shows KiB
 	p.cpu, p.ended = parseTime(cpu), strings.HasPrefix(state, "Z")
 	return p, err == nil && p.pid > 1
 }

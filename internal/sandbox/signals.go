@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// Signals is a set of signals, with the bits that the kernel uses.
+// Signals is a set of signals. As in the kernel, bit n-1 stands for signal n.
 type Signals uint64
 
 const (
@@ -47,5 +47,5 @@ type Audience int
 const (
 	WithHandler  Audience = iota // those that have a handler for the signal
 	FirstProcess                 // with or without a handler
-	AllButSrun                   // srun would kill its step at once
+	AllButSrun                   // Slurm's srun would kill its step at once
 )

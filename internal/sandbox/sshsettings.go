@@ -12,9 +12,9 @@ import (
 	"syscall"
 )
 
-// ssh, and with it scp, rsync and git, refuses an included file of settings unless that belongs to
-// root or to the user. In a user namespace, root's files belong to nobody. So commands there see
-// copies of these files, which belong to the user.
+// ssh, and with it scp, rsync and git, refuses an included file of settings unless the file belongs
+// to root or to the user. In a user namespace, root's files appear to belong to the user "nobody".
+// So commands there see copies of these files, which belong to the user.
 
 const (
 	systemSSHFolder = "/etc/ssh"
@@ -34,7 +34,7 @@ type settingsFile struct {
 type settingsSearch struct {
 	owner   uint32 // root, except in tests
 	home    string
-	isShown func(path string) bool
+	isShown func(path string) bool // false for a path that is hidden from commands
 	seen    []string
 	found   []settingsFile // the files of owner that ssh would check and accept
 }
@@ -61,10 +61,10 @@ func valuesOfOption(texts []string, option string) (values []string) {
 	words := wordsOf(strings.Join(texts, " "))
 	for i, word := range words {
 		switch value, ok := strings.CutPrefix(word, option); {
-		case !ok:
-		case value != "":
+		case !ok: // another word
+		case value != "": // "-Ffile"
 			values = append(values, value)
-		case i+1 < len(words):
+		case i+1 < len(words): // "-F file"
 			values = append(values, words[i+1])
 		}
 	}

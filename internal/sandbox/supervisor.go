@@ -23,9 +23,10 @@ import (
 type order struct {
 	Run        *run // comes with the descriptors of standard output, standard error, any lock and any standard input
 	Stop, Kill bool
-	Warn       syscall.Signal // see Tree.Warn
-	Audience   Audience
+	Warn       syscall.Signal // a signal to send, or 0
+	Audience   Audience       // the processes that get Warn
 
+	// The descriptors that have arrived with Run. The receiver sets them; gob skips these fields.
 	output [2]int
 	lock   int
 	input  int
@@ -59,7 +60,7 @@ type news struct {
 	Exceeded    limit
 	Fault       fault
 	Deviations  confine.Deviations
-	Remounted   string // see confine.CommandRules.Remounted
+	Remounted   string // a folder whose Landlock rule a new mount has ended, or ""
 }
 
 // limit is an index of limitErrors.
@@ -68,7 +69,7 @@ type limit int
 const (
 	memoryLimit limit = iota + 1
 	processLimit
-	killLimit
+	killLimit // a process has survived SIGKILL
 )
 
 var limitErrors = [...]error{memoryLimit: ErrMemory, processLimit: ErrProcesses, killLimit: ErrSurvivor}
@@ -101,9 +102,9 @@ type supervisor struct {
 	starter
 	link      *link
 	protected protection
-	ownPeak   int64      // as last read
-	orders    chan order // closed when the worker has ended
-	orphaned  chan os.Signal
+	ownPeak   int64          // peak memory of this process, as last read
+	orders    chan order     // closed when the worker has ended
+	orphaned  chan os.Signal // receives a signal when the guard has died
 }
 
 // supervise runs commands, one at a time, until the worker or the guard ends.
@@ -124,7 +125,7 @@ func supervise(fd int) {
 	for {
 		select {
 		case o, ok := <-s.orders:
-			if !ok || o.Run != nil && !s.run(o) {
+			if !ok || o.Run != nil && !s.run(o) { // an order without Run has come too late
 				return
 			}
 			idle = time.After(keepStarter)
@@ -196,6 +197,8 @@ func (s *supervisor) run(o order) (goOn bool) {
 	var last news
 	var grace, patience <-chan time.Time
 	var rest remainder
+	// stop sends SIGTERM once, and sets the timer for SIGKILL. A later call restarts the timer only
+	// if its limit is shorter than the usual grace.
 	stop := func(limit time.Duration) {
 		<-r.started
 		if grace == nil {
@@ -235,7 +238,7 @@ func (s *supervisor) run(o order) (goOn bool) {
 			goOn = false
 			stop(min(r.Grace, orphanGrace))
 		case o, ok := <-orders:
-			if !ok {
+			if !ok { // the worker has ended
 				orders, goOn = nil, false
 				defer emptyLater(r.Folders)()
 				stop(min(r.Grace, orphanGrace))
@@ -327,6 +330,7 @@ func (m *remainder) extend(cpu time.Duration, g group) <-chan time.Time {
 // peak of this process, so the result is 0 unless the child has exceeded it.
 func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 	const margin = 1 << 20 // the kernel counts pages only approximately
+	// s.ownPeak may be out of date, so read it again before trusting an excess.
 	if peak > s.ownPeak+margin {
 		s.ownPeak = procfs.StatusOf(os.Getpid()).Peak
 	}
@@ -338,6 +342,7 @@ func (s *supervisor) beyondOwnPeak(peak int64) int64 {
 
 // measure updates the figures of a running command, and records a limit that it exceeds.
 func (s *supervisor) measure(r *running, n *news) {
+	// An exact figure is expensive, and matters only if it may set a new peak or exceed the limit.
 	reaped, exactAbove := time.Duration(r.reapedCPU.Load()), n.Usage.Peak
 	if r.Memory > 0 {
 		exactAbove = min(exactAbove, r.Memory)
@@ -389,7 +394,7 @@ func (r *running) count(used *syscall.Rusage) {
 }
 
 func (r *running) start() (pid int, err error) {
-	if min(r.output[0], r.output[1], r.lock, r.input) < 0 {
+	if min(r.output[0], r.output[1], r.lock, r.input) < 0 { // -1 is a missing one
 		return 0, errors.New("the supervisor has not received the descriptors of the command")
 	}
 	attr := &syscall.ProcAttr{Dir: r.Dir, Env: r.Env, Files: []uintptr{uintptr(r.input), uintptr(r.output[0]), uintptr(r.output[1])},
@@ -406,9 +411,10 @@ func (r *running) start() (pid int, err error) {
 		err = role.WhileBusy(func() (err error) { pid, err = syscall.ForkExec(path, r.Argv, attr); return err })
 		errno, _ := errors.AsType[syscall.Errno](err)
 		switch errno {
-		case 0, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE: // not the fault of the command
+		// Success (0), or a shortage that is not the fault of the command.
+		case 0, unix.EAGAIN, unix.ENOMEM, unix.EMFILE, unix.ENFILE:
 			return pid, os.NewSyscallError("fork", err)
-		case unix.EACCES:
+		case unix.EACCES: // like a shell, try the rest of the PATH
 			denied = &StartError{Err: errno}
 		default:
 			return 0, &StartError{Err: errno}

@@ -44,9 +44,12 @@ func newFamily(plain bool) (family, error) {
 	return f, err
 }
 
-// dieOfEndingSignals leaves the EndingSignals to the kernel.
+// dieOfEndingSignals restores the kernel's default action for the EndingSignals, which ends the
+// process.
 func dieOfEndingSignals() error {
-	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1}) // see process.PreventCoreDumps; it fails only if the limit is 0
+	// Some of the signals would dump core. A limit of 1 also stops dumps to a pipe. The call fails
+	// only if the hard limit is 0.
+	_ = unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{Cur: 1, Max: 1})
 	var err error
 	for s := range EndingSignals.All() {
 		const maskBytes = 8

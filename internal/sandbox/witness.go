@@ -20,10 +20,10 @@ import (
 type Witness struct {
 	cmd       *exec.Cmd
 	proc      *procfs.Reader
-	done      chan struct{}
+	done      chan struct{} // closed when the witness has died
 	reaped    chan struct{} // closed when exit is valid
 	exit      Exit
-	continued atomic.Pointer[time.Time]
+	continued atomic.Pointer[time.Time] // the last SIGCONT to this process
 }
 
 // signalledCode plus the number of a signal is the exit code of a witness on a system where it must
@@ -49,7 +49,7 @@ func StartWitness() (*Witness, error) {
 	signal.Notify(continues, unix.SIGCONT)
 	go w.record(continues)
 	go w.reap(l)
-	if err := l.awaitReady(witnessRole, true); err != nil {
+	if err := l.awaitReady(witnessRole, true); err != nil { // the value is only a greeting
 		w.Close()
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func witness(fd int) {
 		return
 	}
 	if l.send(faultOf(dieOfEndingSignals())) == nil {
-		_ = l.receive(new(bool))
+		_ = l.receive(new(bool)) // nothing more is sent, so this waits for the link's end
 	}
 }
 

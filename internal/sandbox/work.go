@@ -53,6 +53,7 @@ func Missing(names []kinds.Name) error {
 	for _, kind := range names {
 		err := Check(kind)
 		passing := slices.ContainsFunc(shortages, func(shortage error) bool { return errors.Is(err, shortage) })
+		// If the work cannot run without the sandbox either, the sandbox is not the cause.
 		if err != nil && !passing && CheckPlain(kind) == nil {
 			return err
 		}
@@ -60,8 +61,8 @@ func Missing(names []kinds.Name) error {
 	return nil
 }
 
-// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder, because commands cannot
-// create entries in the folders above their own.
+// DefaultWorkDir is on a disk. It is also outside /tmp and the home folder: Landlock keeps commands
+// from creating entries in the folders above the work folder, and those two must stay usable.
 const DefaultWorkDir = "/var/tmp"
 
 // WorkRoot returns the real path of the folder in which all workers of this user keep the files of
@@ -88,7 +89,8 @@ func (e *WorkRootError) Error() string { return e.Err.Error() + ": choose anothe
 // Unwrap returns the cause.
 func (e *WorkRootError) Unwrap() error { return e.Err }
 
-// MakeWorkRoot creates a result of WorkRoot if necessary, and checks that nobody else has done so.
+// MakeWorkRoot creates a result of WorkRoot if necessary, and checks that it belongs to this user
+// and lets its files run.
 func MakeWorkRoot(root string) error {
 	if err := os.MkdirAll(filepath.Dir(root), 0o700); err != nil {
 		return &WorkRootError{err}

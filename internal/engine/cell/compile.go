@@ -62,8 +62,8 @@ type Unit struct {
 	Func   string // function to run; it has no parameters and no results
 	Code   string // Go source of Func, rewritten for yaegi
 	Defs   []Def  // everything that Code needs, in loading order
-	// Tagged has the types whose names yaegi would lose in the empty interfaces of Code and Defs,
-	// by these names.
+	// Tagged has, by name, the types that Code and Defs put into empty interfaces together with
+	// their names, because yaegi would lose the names there.
 	Tagged map[string][]types.Type
 
 	// The vm uses the following fields instead of Code.
@@ -85,8 +85,8 @@ type Unit struct {
 	New  []string
 	// Redeclared lists the variables of Vars that take the names of existing ones. A stored
 	// function literal that uses such a name must keep the old variable, so it gets a new
-	// declaration that captures it. Recaptured has these declarations, by the names of the old
-	// ones.
+	// declaration that captures it. Recaptured has these declarations, by the names of the
+	// declarations that they replace.
 	Redeclared []Redeclared
 	Recaptured map[string]Recaptured
 	// In and Out are variables of the unit, not of the namespace. The caller sets In before the run
@@ -100,7 +100,7 @@ type Unit struct {
 	TypeChanges map[string]string
 	Retyped     []string
 	Overwritten []string
-	// DerivedTypes lists those of TypeChanges that change only through another declaration, as
+	// DerivedTypes lists the types of TypeChanges that change only through another declaration, as
 	// "type Grid [N]int" does with the constant N.
 	DerivedTypes []string
 	// FinalValues lists values that certainly remain in variables after the run. The caller can
@@ -131,7 +131,7 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 			u, err = nil, &NotAllowedError{What: "this cell", Why: fmt.Sprint("this is a bug in farm's front end: ", r), Pos: "1:1", Internal: true}
 		}
 	}()
-	if code, vars, ok := CutReplacing(src); ok {
+	if code, vars, ok := CutReplacing(src); ok { // the cell may remove what no longer fits
 		return c.compileReplacing(env, code, vars, alsoTouched)
 	}
 	return c.newParsedCell(env, alsoTouched).compile(src)
@@ -235,6 +235,7 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if err := parsed.parseStmts([]piece{{kind: stmtPiece, src: call, line: 1, col: 1}}); err != nil {
 		return nil, err
 	}
+	// The call declares nothing, so all declarations are kept, and step 2 has nothing to do.
 	parsed.kept = env.Decls
 	resolved := &resolvedCell{parsedCell: *parsed, after: c.newEnv(parsed.imports, slices.Clone(env.Decls), parsed.vars)}
 	checked, err := resolved.check()
@@ -289,6 +290,7 @@ func (e *Env) Types() (_ *types.Package, err error) {
 // checkSignatures is Types with a new package for each call.
 func (e *Env) checkSignatures() (*types.Package, error) {
 	e.compiler.startUnit()
+	// Check the declarations without function bodies.
 	pkg, _, list := e.compiler.typecheck(e.compiler.buildFile(e, func(*Decl) bool { return false }, nil))
 	if len(list) > 0 {
 		return nil, e.compiler.typeErrors(list)

@@ -86,7 +86,7 @@ const sourceStart = "/*line :1:1*/"
 // bodyOrigin returns the position to which offsets in Source must be added to get positions in the
 // body of a function.
 func (d *Decl) bodyOrigin() token.Pos {
-	if IsLiteral(d.Key) {
+	if IsLiteral(d.Key) { // it stores a function literal, and sourceStart precedes that
 		return d.node.Pos() + token.Pos(len(sourceStart))
 	}
 	return d.node.Pos()

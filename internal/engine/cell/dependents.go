@@ -22,6 +22,7 @@ func (e *Env) BrokenWithout(removed map[string]bool) (decls, vars []string) {
 			names[t], names[m] = true, true
 		}
 	}
+	// check selects the declarations whose bodies must be type-checked.
 	check := func(d *Decl) bool {
 		return removesMethod || slices.ContainsFunc(slices.Collect(maps.Keys(d.mentioned)), func(n string) bool { return names[n] })
 	}

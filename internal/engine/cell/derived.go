@@ -52,7 +52,7 @@ func (cc *checkedCell) derivedFrom(cause string, d *Decl) (names []string) {
 	// Stored values have the name of a defined type, but not the name of a constant or alias. So a
 	// type that only contains a changed defined type does not count; one that copies it does.
 	o, isType := cc.pkg.Scope().Lookup(cause).(*types.TypeName)
-	leavesName := isType && !o.IsAlias()
+	leavesName := isType && !o.IsAlias() // cause is a defined type
 	for _, spec := range d.node.(*ast.GenDecl).Specs {
 		spec := spec.(*ast.TypeSpec)
 		if gosrc.Mentions(spec.Type)[cause] && (!leavesName || isTypeName(spec.Type)) {

@@ -53,7 +53,7 @@ func (cc *checkedCell) touchedVars() (out []Var) {
 
 // addResult adds the type of the result and the variables for it to the unit.
 func (cc *checkedCell) addResult(u *Unit) {
-	if cc.trailing == nil || cc.isPrintCall() {
+	if cc.trailing == nil || cc.isPrintCall() { // trailing is the final expression
 		return
 	}
 	tv := cc.info.Types[cc.trailing]
@@ -84,6 +84,7 @@ func (cc *checkedCell) addResult(u *Unit) {
 	for i, t := range ts {
 		t = types.Default(t)
 		names = append(names, gosrc.TypeString(t, show))
+		// typeExpr adds the imports that the type needs to the map.
 		expr, err := typeExpr(t, cc.pkg, cc.after, imports)
 		// The result is opaque if its type cannot be written, or needs an import that the namespace
 		// lacks.

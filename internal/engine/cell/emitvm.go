@@ -19,7 +19,7 @@ func (cc *checkedCell) emitTrees(u *Unit) {
 	fn.Name = &ast.Ident{Name: u.Func, NamePos: cc.c.noPos}
 	fn.Body = &ast.BlockStmt{List: assignTreeResult(cc.cellFunc.Body.List, u.Out), Lbrace: cc.c.noPos, Rbrace: cc.c.noPos}
 	u.Trees = []ast.Decl{&fn}
-	for _, d := range cc.runOnce {
+	for _, d := range cc.runOnce { // main and init of a whole program
 		u.Trees = append(u.Trees, d)
 	}
 	u.Imports = map[string]string{}
@@ -40,6 +40,7 @@ func (cc *checkedCell) markChecked() {
 		if cc.bodyChecked(d) && !cc.after.mentionsImportedNamespace(d) {
 			cc.after.lowered[d.Key] = &lower.Code{}
 		}
+		// If the cell redefines nothing, the check also holds for the namespace before the cell.
 		if same && cc.after.lowered[d.Key] != nil && cc.before.Find(d.names[0]) == d {
 			cc.before.lowered[d.Key] = cc.after.lowered[d.Key]
 		}
@@ -78,7 +79,7 @@ func (cc *checkedCell) usedImports(names map[string]bool) map[string]string {
 func (cc *checkedCell) treeDefs(vars []Var) []Def {
 	var out []Def
 	for _, d := range cc.after.Decls {
-		if !cc.reachable.decls[d] || d.Kind == KindMethod {
+		if !cc.reachable.decls[d] || d.Kind == KindMethod { // a method comes with its type
 			continue
 		}
 		def := Def{Key: d.Key, Names: d.names, Trees: []ast.Decl{d.node}, Imports: cc.usedImports(d.mentioned)}
@@ -116,7 +117,7 @@ func (cc *checkedCell) varTreeDef(v Var) Def {
 	if _, ok := cc.after.Vars[v.Name]; ok {
 		t = cc.after.varType(v.Name)
 	} else {
-		t = gosrc.MustParseExpr(v.Expr, cc.c.noPos)
+		t = gosrc.MustParseExpr(v.Expr, cc.c.noPos) // a variable of the unit, such as a result
 	}
 	spec := &ast.ValueSpec{Names: []*ast.Ident{{Name: v.Name, NamePos: cc.c.noPos}}, Type: t}
 	uses := cc.usedImports(gosrc.Mentions(t))

@@ -27,7 +27,7 @@ type Env struct {
 	methods             map[string][]*Decl  // by type name
 	varTypes            map[string]ast.Expr // parsed types of Vars, filled on demand
 	hash                Hash
-	types               *types.Package            // see Types
+	types               *types.Package            // cached result of Types
 	asImportedNamespace map[string]*types.Package // its types for cells that import it, by alias
 	lowered             map[string]*lower.Code    // checked declarations, by key; their code is empty for the vm
 }
@@ -70,6 +70,8 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 		byName: map[string]*Decl{}, methods: map[string][]*Decl{}, varTypes: map[string]ast.Expr{},
 		lowered: map[string]*lower.Code{},
 	}
+	// The parts of the hash are the imports, the declarations and the variables, with "" between
+	// these sections.
 	parts := make([]string, 0, 2*len(imports)+2*len(decls)+2*len(vars)+2)
 	for _, n := range slices.Sorted(maps.Keys(imports)) {
 		parts = append(parts, n, imports[n])
@@ -116,6 +118,7 @@ func (e *Env) aliasedName(name string) string {
 		return ""
 	}
 	for _, s := range d.node.(*ast.GenDecl).Specs {
+		// Only an alias has a valid Assign, the position of its "=".
 		if s := s.(*ast.TypeSpec); s.Name.Name == name && s.Assign.IsValid() && e.Find(baseName(s.Type)) != nil {
 			return baseName(s.Type)
 		}

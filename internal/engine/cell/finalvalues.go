@@ -71,6 +71,7 @@ func (l *valueFinder) addAssigned(x ast.Expr, s *ast.AssignStmt, i int) {
 	if root == nil {
 		return
 	}
+	// The assignment replaces the earlier values at this path and below it.
 	maps.DeleteFunc(l.found, func(_ string, old FinalValue) bool { return old.Name == root.Name && strings.HasPrefix(old.Path, path) })
 	left := FinalValue{Name: root.Name, Path: path, pos: x.Pos()}
 	if len(s.Lhs) == len(s.Rhs) {
@@ -157,10 +158,12 @@ func (l *valueFinder) dropReplaceable() {
 		ast.Inspect(n, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.AssignStmt:
-				if slices.Contains(l.cell.stmts, ast.Stmt(n)) {
+				if slices.Contains(l.cell.stmts, ast.Stmt(n)) { // addAssigned has handled it
 					return true
 				}
 				for i, x := range n.Lhs {
+					// Only nil, or one of several results, counts as a replacement. It drops the
+					// values whose variable or path has the operand's last name.
 					if n.Tok == token.ASSIGN && (len(n.Rhs) != len(n.Lhs) || isNil(n.Rhs[i])) {
 						name := types.ExprString(x)
 						name = name[strings.LastIndexByte(name, '.')+1:]

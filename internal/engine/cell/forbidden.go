@@ -84,11 +84,11 @@ var laterJSON = strings.Fields(`Options DefaultOptionsV1 CallMethodsWithLegacySe
 	Number.MarshalJSONTo Number.UnmarshalJSONFrom UnmarshalTypeError.Err UnmarshalTypeError.Unwrap RawMessage.Canonicalize RawMessage.Clone
 	RawMessage.Compact RawMessage.Format RawMessage.Indent RawMessage.IsValid RawMessage.Kind RawMessage.String`)
 
-// whyHidden explains why cells do not see a member ("F" or "T.M") that a package lacks for them. It
-// returns "" if compiled Go lacks it too.
+// whyHidden explains why the member name ("F" or "T.M") is missing from package p as cells see it.
+// It returns "" if it knows no reason, so that the member is simply undefined.
 func whyHidden(p *types.Package, name string) string {
 	switch {
-	case isPartial(p):
+	case isPartial(p): // such as os, of which cells see only a few members
 		return whyMemberForbidden(p.Path(), name)
 	case p.Path() == celljson.Path && slices.Contains(laterJSON, name):
 		return "cells have encoding/json without the additions of encoding/json/v2" + useProgram
@@ -142,7 +142,7 @@ func (c *Compiler) checkAllowedIn(info *types.Info, pkg *types.Package, file *as
 		pos token.Pos
 		err *NotAllowedError
 	}
-	var first *use
+	var first *use // the earliest in the source; info.Uses has no order
 	for id, o := range info.Uses {
 		if o.Pkg() == nil || o.Pkg() == pkg {
 			continue

@@ -107,6 +107,7 @@ func (pc *parsedCell) checkNamespaceImport(is *ast.ImportSpec, name, path string
 	if !token.IsIdentifier(name) || name == "main" || name == "init" {
 		return pc.errorAt(is.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
 	}
+	// Forget an earlier cell's import under this name, so that the new one is no conflict.
 	if old := pc.imports[name]; isNamespacePath(old) && pc.namespaceImports[name] == nil {
 		delete(pc.imports, name)
 	}
@@ -160,6 +161,8 @@ func allowUnexported(list []types.Error, info *types.Info) []types.Error {
 func missingImports(info *types.Info) error {
 	names := map[string]bool{}
 	for _, o := range info.Uses {
+		// A provided namespace has the path "main". Only the empty stand-in for a missing one keeps
+		// its import path.
 		if p, ok := o.(*types.PkgName); ok && isNamespacePath(p.Imported().Path()) {
 			names[p.Imported().Name()] = true
 		}
@@ -170,7 +173,8 @@ func missingImports(info *types.Info) error {
 	return &MissingImportsError{slices.Sorted(maps.Keys(names))}
 }
 
-// importedMembers returns the value of Unit.GuestMembers.
+// importedMembers returns the sorted members of imported namespaces that the checked code uses, by
+// alias, for Unit.GuestMembers.
 func (cc *checkedCell) importedMembers() map[string][]string {
 	members := map[string][]string{}
 	for _, o := range cc.info.Uses {

@@ -14,7 +14,7 @@ import (
 // DeclaredTypes calls fn for each type of a namespace that t names.
 func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
 	NamedTypes(t, func(o *types.TypeName) {
-		if o.Pkg().Path() == "main" {
+		if o.Pkg().Path() == "main" { // the cell's own namespace, or an imported one
 			fn(o)
 		}
 	})
@@ -43,10 +43,10 @@ func HasImportedType(t types.Type) (found bool) {
 	return found
 }
 
-// checkNamespaceImportRules returns an error if the cell stores a value in an imported namespace
-// that does not declare its type. The result unkeepable reports that the cell's own namespace would
-// depend on an imported one. That is an error only if the namespace is stored afterwards, so not
-// for a private one.
+// checkNamespaceImportRules returns err if the cell stores a value in an imported namespace that
+// does not declare the value's type. It returns unkeepable if the cell's own namespace would depend
+// on an imported one. That is an error only if the namespace is stored afterwards, so not for a
+// private one.
 func (cc *checkedCell) checkNamespaceImportRules() (unkeepable, err error) {
 	if len(cc.c.importer.importedNamespaces) == 0 {
 		return nil, nil
@@ -117,7 +117,7 @@ func (cc *checkedCell) checkKept() (err error) {
 		}
 	}
 	for _, d := range cc.added {
-		var fixed ast.Node = d.node
+		var fixed ast.Node = d.node // the part that must not use an imported namespace
 		if d.Kind == KindFunc {
 			fixed = gosrc.WithoutBody(d.node)
 		}

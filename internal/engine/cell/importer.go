@@ -18,8 +18,8 @@ type cellImporter struct {
 	*typeinfo.Importer
 	target             Target
 	farm               *types.Package            // filled by the first import
-	library            *types.Package            // likewise
-	importedNamespaces map[string]*types.Package // see SetImportedNamespaces
+	library            *types.Package            // package coord, filled by the first import
+	importedNamespaces map[string]*types.Package // by the name of the namespace
 }
 
 // Import returns the package with the given path. Its errors are those of typeinfo.Importer.

@@ -78,6 +78,8 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 		params = append(params, v.Name()+" "+text)
 	}
 	maps.DeleteFunc(imports, func(n, _ string) bool { return cc.after.Imports[n] != "" })
+	// If the literal means the old variable of a name that the cell declares again, its source must
+	// reach that variable through a captured pointer: x becomes (*__was_x).
 	stored := newLiteral(params, throughPointers(src, lit.Pos(), cc.capturedUses, capturedPrefix)+" }")
 	stored.Imports = imports
 	return stored
@@ -141,6 +143,8 @@ func declaredAround(o types.Object, lit *ast.FuncLit, pkg *types.Package) bool {
 	if s := o.Parent(); s == nil || s == pkg.Scope() || s == types.Universe {
 		return false
 	}
+	// A generated pointer to a redeclared variable is declared outside the literal, but can have a
+	// position inside it.
 	return strings.HasPrefix(o.Name(), capturedPrefix) || o.Pos() < lit.Pos() || o.Pos() >= lit.End()
 }
 
@@ -160,7 +164,7 @@ func (pc *parsedCell) sourceText(n ast.Node) (string, bool) {
 
 // keepSource stores the text of a parsed file for sourceText.
 func (pc *parsedCell) keepSource(f *ast.File, text string) {
-	if pc.c.target != VM {
+	if pc.c.target != VM { // only the vm stores function literals
 		return
 	}
 	if pc.sources == nil {

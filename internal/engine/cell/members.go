@@ -23,6 +23,7 @@ func (c *Compiler) Members(env *Env, path string) []string {
 	_, isType := o.(*types.TypeName)
 	pkg, _ := env.Types() // lookup has called it successfully
 	found := map[string]bool{}
+	// After the name of a type, only its methods can follow.
 	collectMembers(o.Type(), pkg, found, !isType, map[types.Type]bool{})
 	var out []string
 	for name := range found {

@@ -24,7 +24,7 @@ type parsedCell struct {
 	number      int      // number of the unit
 	before      *Env     // namespace before the cell
 	alsoTouched []string // variables that count as used even if the cell does not mention them
-	replacing   bool     // it may remove declarations that no longer fit; see Replacing
+	replacing   bool     // as in a notebook, it may remove declarations that no longer fit
 
 	imports  map[string]string // local name → path
 	vars     map[string]string // name → type expression
@@ -100,7 +100,7 @@ func (pc *parsedCell) addImport(is *ast.ImportSpec) error {
 		return err
 	}
 	path, _ := strconv.Unquote(is.Path.Value)
-	name, imported := strings.CutPrefix(path, nsimport.Prefix)
+	name, imported := strings.CutPrefix(path, nsimport.Prefix) // imported: it is a namespace
 	if !imported {
 		name = pkg.Name()
 	}
@@ -134,7 +134,9 @@ func (pc *parsedCell) resolveImport(is *ast.ImportSpec) (*types.Package, error) 
 	if err != nil {
 		return nil, pc.errorAt(is.Pos(), "import %s: %v", is.Path.Value, err)
 	}
-	if isNamespacePath(path) && len(path) != len(is.Path.Value)-2 { // nodes find namespaces by their text
+	// A path with escapes is shorter than its literal without the quotes. Nodes find the imported
+	// namespaces in the text of a cell, so the path must be written plainly.
+	if isNamespacePath(path) && len(path) != len(is.Path.Value)-2 {
 		return nil, pc.errorAt(is.Pos(), "write the path %q without escapes", path)
 	}
 	pkg, err := pc.c.importer.Import(path)
@@ -186,6 +188,7 @@ func (pc *parsedCell) parseDecls(pieces []piece) error {
 			list = append(list, d)
 		}
 	}
+	// Keep the earlier declarations, except those of which the cell declares a name again.
 	pc.added = list
 	for _, d := range pc.before.Decls {
 		redeclared := ""

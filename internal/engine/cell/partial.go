@@ -120,6 +120,7 @@ func findForeignChange(info *types.Info, file *ast.File) *ast.SelectorExpr {
 			return
 		}
 		p := info.Uses[s.Sel].Pkg()
+		// "main" is a namespace. s == ast.Unparen(x) means the whole variable, not a part of it.
 		if p != nil && p.Path() != "main" && ((assigned || isPartial(p)) && s == ast.Unparen(x) || packages.IsGonum(p.Path())) {
 			found = s
 		}

@@ -40,7 +40,7 @@ func formatPosition(p token.Position) string {
 	if _, ok := CellNumber(name); ok || name == "cell" || name == "" || name == BaseFile {
 		return fmt.Sprintf("%d:%d", p.Line, p.Column)
 	}
-	if IsLiteral(name) {
+	if IsLiteral(name) { // the generated declaration that stores a function literal
 		name = "a function literal that a variable holds,"
 	}
 	return fmt.Sprintf("in %s %d:%d", name, p.Line, p.Column)

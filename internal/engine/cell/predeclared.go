@@ -16,7 +16,7 @@ import (
 func (pc *parsedCell) checkPredeclared(name string) error {
 	pos := pc.topVarIdents[name].Pos()
 	switch types.Universe.Lookup(name).(type) {
-	case nil:
+	case nil: // not predeclared
 		return nil
 	case *types.Builtin:
 		if pc.c.target == VM || name == "min" || name == "max" {

@@ -109,6 +109,8 @@ func (pc *parsedCell) addProgramFunc(p *program, d *ast.FuncDecl) {
 	case d.Recv == nil && (d.Name.Name == "main" || d.Name.Name == "init"):
 		p.skip(pc.c, d)
 		x := *d
+		// Give the function a unique name, such as "__init7_0" in unit 7, so that the statements
+		// can call it.
 		x.Name = &ast.Ident{Name: fmt.Sprintf("%s%s%d_%d", Reserved, d.Name.Name, pc.number, len(p.runOnce)), NamePos: d.Name.Pos()}
 		if d.Name.Name == "main" {
 			p.runOnce = append(p.runOnce, &x)
@@ -122,6 +124,7 @@ func (pc *parsedCell) addProgramFunc(p *program, d *ast.FuncDecl) {
 	}
 }
 
+// isMain reports whether d is the renamed main function, such as "__main7_1".
 func isMain(d *ast.FuncDecl) bool {
 	return len(d.Name.Name) > len(Reserved)+4 && d.Name.Name[len(Reserved):len(Reserved)+4] == "main"
 }
@@ -193,13 +196,13 @@ func initAssignment(in *types.Initializer) ast.Stmt {
 // hoistProgramVars makes the package variables of a program variables of the namespace.
 func (rc *resolvedCell) hoistProgramVars() error {
 	vars, imps := maps.Clone(rc.vars), maps.Clone(rc.imports)
-	drop := map[string]bool{}
+	drop := map[string]bool{} // declarations that a variable replaces
 	for _, n := range rc.topVars {
 		expr, err := typeExpr(rc.program.pkg.Scope().Lookup(n).Type(), rc.program.pkg, rc.after, imps)
 		if err != nil {
 			return rc.errorAt(rc.topVarIdents[n].Pos(), "%s: %v", n, err)
 		}
-		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] {
+		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] { // same type
 			continue
 		} else if ok {
 			rc.changedVars[n] = true

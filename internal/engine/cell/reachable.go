@@ -36,7 +36,7 @@ func (e *Env) reachableFrom(names map[string]bool) reachable {
 			}
 		}
 	}
-	all := false
+	all := false // some variable or type can hold values of any type
 	visit = func(uses map[string]bool) {
 		for n := range uses {
 			if d := e.byName[n]; d != nil {
@@ -77,7 +77,7 @@ func mayHoldAnyType(n ast.Node) bool {
 		case *ast.Ident:
 			found = found || n.Name == "any" || n.Name == "error"
 		case *ast.SelectorExpr:
-			if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" {
+			if x, ok := n.X.(*ast.Ident); ok && x.Name == "time" { // its types hold no interfaces
 				return false
 			}
 			found = true // a type of another package may contain interfaces

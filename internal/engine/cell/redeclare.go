@@ -13,8 +13,9 @@ import (
 )
 
 // A declaration makes a new variable, also if the namespace has one with that name. An engine keeps
-// each name at a fixed address, so the new variable gets that address, and the old one moves before
-// the cell runs: the caller decodes it into a variable of the unit. Pointers to it then lead there.
+// each name at a fixed address, so the new variable gets that address. The old variable moves
+// before the cell runs: the caller decodes its stored value into a variable of the unit, and stored
+// pointers to the old variable then lead there.
 //
 // For example, after an earlier cell with "x := 1; p := &x", the cell "x := x + 1" reads the old
 // x, and p still points to it.
@@ -62,7 +63,7 @@ func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
 	if err := rc.recaptureLiterals(); err != nil {
 		return err
 	}
-	rc.lasting = rc.after
+	rc.lasting = rc.after // the namespace that remains, without the variables of the unit
 	vars := maps.Clone(rc.vars)
 	for _, r := range rc.redeclared {
 		vars[r.Old.Name] = r.Old.Expr
@@ -75,7 +76,7 @@ func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
 		}
 	}
 	rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), vars)
-	if !rc.redirected {
+	if !rc.redirected { // no function has changed, so both share the checked declarations
 		rc.after.lowered = rc.lasting.lowered
 	}
 	return nil
@@ -270,7 +271,8 @@ func assignment(name string, tok token.Token, value string, pos token.Pos) ast.S
 func (rc *resolvedCell) keepsType(r *Redeclared) bool { return rc.vars[r.Name] == r.Old.Expr }
 
 // declarationEnd returns the number of statements up to and including the declaration of a
-// variable. The earlier ones no longer mention it, so that is its first assignment.
+// variable. The declaration has become an assignment by now. It is the first assignment to the
+// name, because redirectStatements has renamed the earlier uses.
 func (rc *resolvedCell) declarationEnd(name string) int {
 	return 1 + slices.IndexFunc(rc.stmts, func(s ast.Stmt) bool {
 		for l, ok := s.(*ast.LabeledStmt); ok; l, ok = s.(*ast.LabeledStmt) {
@@ -316,6 +318,7 @@ func (rc *resolvedCell) canSkipStatements() bool {
 		found = found || is[*ast.DeferStmt](n) || ok && branch.Tok == token.GOTO
 		return !is[*ast.FuncLit](n)
 	})
+	// A function of an imported namespace, or of this one, may call os.Exit too.
 	return found || len(rc.after.Aliases(nil)) > 0 || slices.ContainsFunc(rc.after.Decls, func(d *Decl) bool { return d.mentioned[exit] })
 }
 
@@ -324,7 +327,7 @@ func (rc *resolvedCell) callableBefore(r *Redeclared) map[*Decl]bool {
 	early := &ast.BlockStmt{List: rc.stmts[:rc.declarationEnd(r.Name)]}
 	calls := false
 	for n := range ast.Preorder(early) {
-		calls = calls || is[*ast.CallExpr](n) || is[*ast.RangeStmt](n)
+		calls = calls || is[*ast.CallExpr](n) || is[*ast.RangeStmt](n) // may range over a function
 	}
 	if !calls {
 		return nil

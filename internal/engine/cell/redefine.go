@@ -42,6 +42,7 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 	for _, n := range slices.Sorted(maps.Keys(cc.vars)) {
 		_, existing := cc.before.Vars[n]
 		stored := n
+		// If the cell declares n again, the stored value belongs to the old variable.
 		if r := cc.findOld(n); r != nil {
 			stored = r.Old.Name
 		} else if !existing || slices.Contains(cc.newVars, n) {

@@ -53,6 +53,8 @@ func (cc *checkedCell) withStale(err error, list []types.Error) error {
 		return err
 	}
 	decls, vars := cc.after.faultyParts(list)
+	// A stored function literal that captures a redeclared variable has got a new declaration. If
+	// that one has errors, the earlier one must go.
 	for old, next := range cc.recaptured {
 		if slices.Contains(decls, next.Name) {
 			decls = append(decls, old)
@@ -85,7 +87,7 @@ func (pc *parsedCell) declares(key string) bool {
 func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []string) (*Unit, error) {
 	removed := map[string]bool{}
 	for _, n := range vars {
-		if env.Vars[n] != "" {
+		if env.Vars[n] != "" { // the variable exists
 			removed[n] = true
 		}
 	}
@@ -116,6 +118,7 @@ func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []st
 // mentionsAny reports whether the identifiers include a name that one of the parts declares.
 func mentionsAny(identifiers, parts map[string]bool) bool {
 	for key := range parts {
+		// The key "T.M" declares M, and "A,B" declares A and B.
 		for name := range strings.SplitSeq(key[strings.IndexByte(key, '.')+1:], ",") {
 			if identifiers[name] {
 				return true
@@ -133,7 +136,7 @@ func (u *Unit) setBefore(env *Env) {
 	for _, d := range env.Decls {
 		for _, n := range d.names {
 			if typ, _, _ := strings.Cut(n, "."); u.Env.Find(n) == nil && u.TypeChanges[typ] == "" && (d.Kind == KindType || d.Kind == KindMethod) {
-				u.TypeChanges[typ] = "1:1"
+				u.TypeChanges[typ] = "1:1" // the type has no position in the cell
 			}
 		}
 	}

@@ -126,6 +126,7 @@ func declaresFunc(toks []scannedToken) bool {
 	if at(1) == token.IDENT {
 		return true
 	}
+	// A method is "func (r T) M(", and a literal is "func (x T) R {".
 	name := afterBrackets(toks, 1)
 	params := name + 1
 	if at(params) == token.LBRACK { // type parameters, or the type arguments of a literal's result

@@ -26,6 +26,7 @@ func (c *Compiler) SyntaxOf(src string) (Syntax, error) {
 	if err := parsed.parseCell(src); err != nil {
 		return Syntax{}, err
 	}
+	// rc is usable after an error too, with the statements unchanged.
 	rc, err := parsed.resolveTopVars()
 	var more []ast.Decl
 	if err != nil { // the type of a variable needs an imported namespace

@@ -36,6 +36,7 @@ func (t Target) whyPackageForbidden(path string) string {
 	switch {
 	case t == Yaegi && needsVM(path):
 		return "the engine yaegi does not support it: use --engine vm in the first cell of a namespace"
+	// No engine has it, so the general reason applies.
 	case !packages.IsGonum(path) || !slices.Contains(packages.Gonum, path):
 	case t == Yaegi:
 		return "the engine yaegi does not support it: use --engine vm in the first cell of a namespace"

@@ -144,7 +144,7 @@ func (rc *resolvedCell) hoistTopVars() error {
 	list = dropBindingErrors(list, rc.trailing)
 	var typeErrs []types.Error
 	for _, e := range list {
-		if e.Soft {
+		if e.Soft { // such as "declared and not used", which a package variable may be
 			continue
 		}
 		// The later check of the whole package reports errors in declarations.
@@ -163,7 +163,7 @@ func (rc *resolvedCell) hoistTopVars() error {
 	for _, n := range rc.topVars {
 		obj := info.Defs[rc.topVarIdents[n]]
 		if obj == nil {
-			obj = info.Uses[rc.topVarIdents[n]]
+			obj = info.Uses[rc.topVarIdents[n]] // a repeated := only assigns
 		}
 		if obj == nil || obj.Type() == nil || obj.Type() == types.Typ[types.Invalid] {
 			if len(list) > 0 {
@@ -175,12 +175,12 @@ func (rc *resolvedCell) hoistTopVars() error {
 		if err != nil {
 			return rc.errorAt(rc.topVarIdents[n].Pos(), "%s: %v", n, err)
 		}
-		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] {
+		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] { // same type
 			continue
 		} else if ok {
 			rc.changedVars[n] = true
 		}
-		if rc.before.Find(n) != nil {
+		if rc.before.Find(n) != nil { // the variable replaces a declaration
 			rc.changedVars[n], replacedDecls[n] = true, true
 		}
 		rc.newVars = append(rc.newVars, n)

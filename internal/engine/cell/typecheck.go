@@ -34,6 +34,8 @@ type checkedCell struct {
 func (rc *resolvedCell) check() (*checkedCell, error) {
 	cc := &checkedCell{resolvedCell: *rc, nodesToLower: map[*Decl]ast.Decl{}}
 	redefined := cc.redefines()
+	// Env.lowered marks the declarations that earlier cells have checked. The marks stay valid
+	// unless a name changes its meaning.
 	if !redefined {
 		for k, d := range cc.before.lowered {
 			cc.after.lowered[k] = d
@@ -45,7 +47,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 		seeds[n] = true
 	}
 	for _, r := range cc.redeclared {
-		seeds[r.Old.Name] = true
+		seeds[r.Old.Name] = true // holds the old variable of a name that the cell declares again
 	}
 	for _, s := range cc.stmts {
 		for n := range gosrc.Mentions(s) {
@@ -87,6 +89,7 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 
 // redefines reports whether the cell changes the meaning of an existing name.
 func (rc *resolvedCell) redefines() bool {
+	// rc.redirected is set if functions were rewritten to reach a redeclared variable.
 	return len(rc.replaced) > 0 || len(rc.changedVars) > 0 || rc.redirected
 }
 

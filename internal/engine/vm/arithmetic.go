@@ -32,6 +32,8 @@ func isComparison(o token.Token) bool {
 	return false
 }
 
+// compileConcat emits the concatenation of two strings. The register with the length of the right
+// string goes into operand x, which has only 16 bits. If it does not fit, a closure does the work.
 func (f *funcCompiler) compileConcat(dst, left, right regs) {
 	i := instr{op: opConcat, a: dst.ptr * 8, b: left.ptr * 8, c: left.num * 8, d: right.ptr * 8, e: dst.num * 8}
 	if !fitsOperandX(right.num) {
@@ -66,6 +68,7 @@ func (f *funcCompiler) compileBinOp(dst regs, o token.Token, x, y ssa.Value, t t
 		f.compileDivide(dst.num, o, x, y, b)
 	default:
 		f.compileInteger(dst.num, o, x, y)
+		// The results of &, | and &^ are extended already, because their operands are.
 		if o != token.AND && o != token.OR && o != token.AND_NOT {
 			f.emitExtend(dst.num, t)
 		}
@@ -87,7 +90,7 @@ func (f *funcCompiler) compileInteger(dst int32, o token.Token, x, y ssa.Value) 
 		case o == token.ADD:
 			f.emit(instr{op: opAddK, a: dst * 8, b: left, c: k})
 			return
-		case o == token.SUB && k != -1<<31:
+		case o == token.SUB && k != -1<<31: // -k must fit into an int32
 			f.emit(instr{op: opAddK, a: dst * 8, b: left, c: -k})
 			return
 		case o == token.MUL:
@@ -143,7 +146,7 @@ func (f *funcCompiler) compileDivide(dst int32, o token.Token, x, y ssa.Value, b
 		case o == token.REM:
 			i.op = opAndK
 		case !signed:
-			i.op, i.c = opShrUK, i.d
+			i.op, i.c = opShrUK, i.d // shifts by the exponent
 		}
 		f.emit(i)
 		return
@@ -220,6 +223,7 @@ func (f *funcCompiler) compileCompare(dst int32, o token.Token, x, y ssa.Value) 
 	left, right := f.operand(x), f.operand(y)
 	i := instr{a: dst * 8, b: left.num * 8, c: right.num * 8}
 	neg := o == token.NEQ
+	// pick selects the operation for o. For != it selects eq, whose result is negated below.
 	pick := func(eq, lt, le op) {
 		i.op = map[token.Token]op{token.EQL: eq, token.NEQ: eq, token.LSS: lt, token.LEQ: le}[o]
 	}
@@ -291,13 +295,14 @@ func (f *funcCompiler) compileEqual(dst int32, o token.Token, x, y ssa.Value) {
 func (f *funcCompiler) compileEqualValues(dst int32, neg bool, left, right regs, t *vmType) {
 	ty := t.shape
 	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
+		// 0 and 1 select the thread's two scratch slots for strings.
 		a, b := t.operandMemory(ty, pregs, nregs, left, 0), t.operandMemory(ty, pregs, nregs, right, 1)
 		setBool(nregs, dst*8, rtype.Equal(ty.runtimeType, a, b) != neg)
 	})
 }
 
 func (f *funcCompiler) compileEqualInterfaces(dst int32, neg bool, left, right int32, xt, yt *vmType) {
-	xTab, yTab := xt.hasMethods(), yt.hasMethods()
+	xTab, yTab := xt.hasMethods(), yt.hasMethods() // whether the type words are itabs
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 		setBool(nregs, dst*8, (interfaceAt(pregs, left, xTab) == interfaceAt(pregs, right, yTab)) != neg)
 	})
@@ -313,6 +318,8 @@ func interfaceAt(pregs rtype.Pointer, at int32, tab bool) any {
 	return rtype.Interface(w[0], w[1])
 }
 
+// constString returns the value of a constant of a string type. Package ssa can leave an integer
+// there, as for string(rune(65)), which stands for its character.
 func constString(c *ssa.Const) string {
 	if c.Value.Kind() == constant.Int {
 		n, ok := constant.Int64Val(c.Value)
@@ -436,7 +443,7 @@ func (f *funcCompiler) compileConvertToString(dst regs, x ssa.Value, from types.
 	v := f.operand(x)
 	switch u := from.Underlying().(type) {
 	case *types.Slice:
-		if sizes.Sizeof(u.Elem()) == 1 {
+		if sizes.Sizeof(u.Elem()) == 1 { // bytes, not runes
 			f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 				setString(pregs, nregs, dst, string(sliceAt[byte](pregs, nregs, v)))
 			})
@@ -464,7 +471,7 @@ func (f *funcCompiler) compileConvertToString(dst regs, x ssa.Value, from types.
 }
 
 func (f *funcCompiler) compileConvertFromString(dst, v regs, elem types.Type) {
-	if sizes.Sizeof(elem) == 1 {
+	if sizes.Sizeof(elem) == 1 { // bytes, not runes
 		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 			setSlice(pregs, nregs, dst, []byte(stringAtOffsets(pregs, nregs, v.ptr*8, v.num*8)))
 		})

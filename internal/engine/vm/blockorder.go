@@ -44,7 +44,7 @@ func (o *blockOrder) countLoops(fn *ssa.Function) {
 		in := map[*ssa.BasicBlock]bool{head: true}
 		var todo []*ssa.BasicBlock
 		for _, p := range head.Preds {
-			if head.Dominates(p) {
+			if head.Dominates(p) { // the jump from p to head closes a loop
 				todo = append(todo, p)
 			}
 		}

@@ -63,7 +63,7 @@ func (f *funcCompiler) planBoxes(b *ssa.BasicBlock) {
 				f.sharesBox[x], f.sharesBox[store] = true, true
 			}
 		case *ssa.UnOp:
-			if x.Op == token.MUL && f.shapeOf(x).boxed {
+			if x.Op == token.MUL && f.shapeOf(x).boxed { // * is a load
 				rest := b.Instrs[at+1:]
 				f.sharesBox[x] = f.returnsVariable(x, rest) || f.lendsVariable(x, rest)
 			}
@@ -73,7 +73,7 @@ func (f *funcCompiler) planBoxes(b *ssa.BasicBlock) {
 
 // onlyStore returns the store of a boxed value to a new variable, if the variable can be that box
 // because it never changes again. rest has the instructions after x. onlyStore returns nil for a
-// variable that promoteLocals may move to registers, which is faster still.
+// variable that the optimiser (promoteLocals) may move to registers, which is faster still.
 func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Store {
 	t := deref(x.Type())
 	if !f.typeOf(t).boxed {
@@ -90,6 +90,7 @@ func (f *funcCompiler) onlyStore(x *ssa.Alloc, rest []ssa.Instruction) *ssa.Stor
 	if slices.ContainsFunc(*x.Referrers(), func(in ssa.Instruction) bool { return in.Block() == f.fn.Recover }) {
 		return nil
 	}
+	// The store must be the first use of the variable, which has no memory before it.
 	first := slices.IndexFunc(rest, func(in ssa.Instruction) bool { return slices.Contains(*x.Referrers(), in) })
 	if first < 0 || rest[first] != u.stores[0] {
 		return nil

@@ -21,7 +21,7 @@ func (f *funcCompiler) compileJump(x *ssa.Jump) {
 				f.compileAndDescribe(in)
 			}
 		}
-		f.tempUsed = regs{}
+		f.tempUsed = regs{} // frees the temporary registers
 		f.compileBranch(last, from)
 		return
 	}
@@ -95,8 +95,8 @@ func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
 		return
 	}
 	cond := f.condition(x.Cond)
-	turn := here != b // the condition is repeated at the end of the loop
-	stays := f.order.isBackEdge(here, yes)
+	turn := here != b                      // the condition is repeated at the end of the loop
+	stays := f.order.isBackEdge(here, yes) // the true edge continues a loop
 	// A conditional jump can lead straight to a block only if that edge needs no moves. If both
 	// edges are free, the jump takes the true edge when that continues a loop, and else the false
 	// edge. If both need moves, the jump skips those of the true edge.
@@ -141,7 +141,7 @@ func (f *funcCompiler) continueWith(from, to *ssa.BasicBlock) {
 // emitBranch emits a conditional jump. If the VM has one operation for this jump and the preceding
 // operation, it replaces both.
 func (f *funcCompiler) emitBranch(i instr) int {
-	alone := i.x&flagSingleUse != 0
+	alone := i.x&flagSingleUse != 0 // only this jump reads its operand b
 	i.x &^= flagSingleUse
 	at, ok := f.lastWriter(i.b)
 	if !ok {
@@ -162,6 +162,7 @@ func (f *funcCompiler) emitBranch(i instr) int {
 // lastWriter returns the index of the instruction that has set a number register. It returns false
 // if other instructions than moves follow it, or if one of the moves uses the register.
 func (f *funcCompiler) lastWriter(reg int32) (int, bool) {
+	// f.barrier is the latest jump target. The instructions before it do not run on every path.
 	for at := len(f.code.instrs) - 1; at >= f.barrier; at-- {
 		i := f.code.instrs[at]
 		switch i.op {
@@ -204,7 +205,7 @@ var addJumps = map[[2]op]op{
 // true, the jump is taken when v is true. Otherwise it is taken when v is false.
 func (f *funcCompiler) condition(v ssa.Value) func(holds bool) instr {
 	c, ok := v.(*ssa.BinOp)
-	if !ok || !f.fused[c] {
+	if !ok || !f.fused[c] { // the condition is a bool in a register
 		right := f.operand(v).num * 8
 		return func(holds bool) instr {
 			if holds {
@@ -282,6 +283,8 @@ func (f *funcCompiler) floatCondition(c *ssa.BinOp) func(bool) instr {
 	case token.GEQ:
 		o, left, right = token.LEQ, right, left
 	}
+	// If only this comparison uses its left operand, emitBranch may merge the jump with the
+	// instruction that computes the operand. o == c.Op means that the operands were not swapped.
 	x := uint16(0)
 	if users := c.X.Referrers(); users != nil && o == c.Op && len(*users) == 1 { // constants have no referrers
 		x = flagSingleUse

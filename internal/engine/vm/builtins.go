@@ -13,7 +13,8 @@ import (
 )
 
 // compileBuiltinCall emits the call of a builtin function. In a defer or go statement, the function
-// receives a copy of its arguments.
+// receives a copy of its arguments. The value stack is the list of deferred calls to add to, or nil
+// for the list of the current frame.
 func (f *funcCompiler) compileBuiltinCall(b *ssa.Builtin, x *ssa.CallCommon, dst regs, mode callMode, stack ssa.Value) {
 	if mode == callPlain {
 		f.compileBuiltin(b.Name(), x, dst)
@@ -59,7 +60,9 @@ func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode 
 		need := regs{g.nextFree.ptr + g.tempMax.ptr, g.nextFree.num + g.tempMax.num}
 		if need.ptr <= frame.ptr && need.num <= frame.num {
 			g.finish()
-			c.fallback.Store(&fallback{code: c, charge: c.frameSize}) // c.fn is not its source
+			// A deep stack would compile c.fn again to get code with a small frame, the fallback.
+			// But c.fn is the surrounding function, not the source of c. So c is its own fallback.
+			c.fallback.Store(&fallback{code: c, charge: c.frameSize})
 			c.ready.Store(true)
 			return c
 		}
@@ -98,9 +101,9 @@ func (f *funcCompiler) compileBuiltin(name string, x *ssa.CallCommon, dst regs) 
 		f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) { panic(emptyInterfaceAt(pregs, v.ptr)) })
 	case "recover":
 		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) { setEmptyInterface(pregs, dst.ptr, t.recoverValue()) })
-	case "ssa:wrapnilchk":
+	case "ssa:wrapnilchk": // package ssa puts this into the pointer methods that it generates
 		f.compileNilCheck(args, dst)
-	case "ssa:deferstack":
+	case "ssa:deferstack": // package ssa asks for the frame's list of deferred calls
 		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) {
 			*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = rtype.PointerTo(t.frames[t.top].deferredCalls())
 		})
@@ -161,7 +164,7 @@ func (f *funcCompiler) compileLen(name string, x ssa.Value, dst regs) {
 		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 			c, n := ct.valueAt(pregs, v.ptr*8), 0
 			switch {
-			case c.IsNil():
+			case c.IsNil(): // the result is 0
 			case isCap:
 				n = c.Cap()
 			default:
@@ -267,6 +270,7 @@ func (f *funcCompiler) compileMinMax(isMin bool, args []ssa.Value, dst regs) {
 			return
 		}
 		for _, x := range at[1:] {
+			// x wins if it is strictly less than best (for min), or strictly greater (for max).
 			if less := lessBasic(b, pregs, nregs, x, best); less == isMin && (less || lessBasic(b, pregs, nregs, best, x)) {
 				best = x
 			}
@@ -315,6 +319,7 @@ func minMaxFloat(isMin, small bool, nregs rtype.Pointer, at []regs, dst int32) {
 func (f *funcCompiler) compileNilCheck(args []ssa.Value, dst regs) {
 	p := f.operand(args[0])
 	notNil := f.emit(instr{op: opIfNotNil, b: p.ptr * 8})
+	// The other two arguments are the names of the type and of the method.
 	ty, m := f.operand(args[1]), f.operand(args[2])
 	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
 		name := stringAt(pregs, nregs, ty)

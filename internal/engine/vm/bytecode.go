@@ -14,8 +14,8 @@ import (
 // operand a.
 type instr struct {
 	op            op
-	entry         op // selects the case of the interpreter: op, or a chain of operations that begins here
-	x             uint16
+	entry         op     // selects the case of the interpreter: op, or a chain of operations that begins here
+	x             uint16 // a sixth, short operand, or flags
 	a, b, c, d, e int32
 }
 
@@ -264,7 +264,7 @@ type funcCode struct {
 
 	native       nativeFunc
 	instrs       []instr
-	origins      []origin      // by the index of the instruction
+	origins      []origin      // source positions, by the index of the instruction
 	start        rtype.Pointer // address of the first instruction
 	base         uint64        // start as a number
 	frameSize    regs          // registers of one frame; the frame of a callee begins after them
@@ -279,8 +279,10 @@ type funcCode struct {
 	isWrapper    bool // whether package ssa made the function only to call another one
 	isAdapter    bool // whether this native function only calls another function, which may be a VM function
 
-	isWideRecursion bool                     // the function may call itself, and optimisations have enlarged its frame
-	fallback        atomic.Pointer[fallback] // nil until a stack with this function is deep or reaches its limit
+	isWideRecursion bool // the function may call itself, and optimisations have enlarged its frame
+	// The same function with a small frame. It is nil until a stack with this function is deep or
+	// reaches its limit.
+	fallback atomic.Pointer[fallback]
 
 	// Operands that do not fit into an instruction, which contains their indexes.
 	nums        []uint64
@@ -327,7 +329,7 @@ func (c *funcCode) tryCompile() {
 	}
 	c.tried = true
 	defer func() { c.failure = recover() }()
-	if c.fn.Blocks == nil {
+	if c.fn.Blocks == nil { // a function without a body is native
 		c.native = c.machine.bindNative(c)
 	} else {
 		compileFunc(c)

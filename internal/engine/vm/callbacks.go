@@ -10,9 +10,10 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// A callback is a call from native code into the program. Its operands arrive as registers of the
-// VM (CallWithWords), or as values of package reflect if they do not fit into the registers of the
-// processor (CallFromGo). The function isCallbackEntry knows these two names.
+// A callback is a call from native code into the program. It enters through CallWithWords, with its
+// operands as registers of the VM. If they do not fit into the registers of the processor, it
+// enters through CallFromGo, with values of package reflect. isCallbackEntry looks for these two
+// names on the stack.
 
 // callback has the facts that all calls of one function need.
 type callback struct {
@@ -43,8 +44,9 @@ func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape,
 	return b
 }
 
-// closureBody executes the function values of one VM function when native code calls them. It is
-// the code itself, which saves the interpreter a load in each call of a function value.
+// closureBody executes the function values of one VM function when native code calls them. It is a
+// funcCode under another name, not a pointer to one, which saves the interpreter a load in each
+// call of a function value.
 type closureBody funcCode
 
 func (b *closureBody) code() *funcCode { return (*funcCode)(b) }
@@ -181,7 +183,7 @@ func (b *callback) newThread() (t *thread) {
 // finishCallback ends a callback that has returned, and keeps its thread for reuse.
 func (t *thread) finishCallback() {
 	m := t.machine
-	if t.callbackNumber > 1 {
+	if t.callbackNumber > 1 { // only callback number 1 owns spareThread
 		t.release()
 	} else if t.reset() {
 		m.spareThread = t
@@ -200,9 +202,9 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 		}
 		m.callbacks.Add(-1)
 		switch x := recover().(type) {
-		case nil, noCallerPanic:
+		case nil, noCallerPanic: // return false
 		default:
-			panic(x)
+			panic(x) // native code may recover it
 		}
 	}()
 	if t.run.stop.Load() {
@@ -215,6 +217,8 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 		t.run.fail(&ResourceError{What: "nested calls from compiled code into the program", Limit: int64(limit)})
 		panic(stopPanic{})
 	}
+	// If a panic runs a deferred native function that only forwards to this callback, the callback
+	// may recover that panic.
 	var deferPanic *panicking
 	if m.callbackPanics.count.Load() != 0 {
 		deferPanic = m.callbackPanics.take()
@@ -225,7 +229,7 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 	}
 	f := t.push(target{b.code, closure}, 0, 0)
 	f.deferPanic, f.flags = deferPanic, flagReturnsToGo|flagMustClear
-	t.interpret(0)
+	t.interpret(0) // until the first frame has returned
 	return true
 }
 
@@ -244,6 +248,8 @@ func inForeignGoroutine() bool {
 			outermost = name
 		}
 	}
+	// In a goroutine that the VM has started, the outermost function of this package is not the
+	// entry of a callback.
 	return isCallbackEntry(outermost)
 }
 

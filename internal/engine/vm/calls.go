@@ -110,7 +110,7 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 	fn, static := x.Value.(*ssa.Function)
 	var recv ssa.Value
 	if static && fn.Signature.Recv() != nil {
-		recv, args = args[0], args[1:]
+		recv, args = args[0], args[1:] // package ssa puts the receiver first
 	}
 	var funcReg, iface regs
 	if !static {
@@ -138,13 +138,13 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 			f.compileDeferOrGo(mode, stack, out, at, func(*thread, rtype.Pointer, rtype.Pointer) (target, regs) { return target{code: c}, regs{} })
 			return
 		}
-		if fn.Blocks == nil {
+		if fn.Blocks == nil { // a function without a body is native
 			f.compileNativeCall(c, out)
 			break
 		}
 		f.code.callees = append(f.code.callees, c)
 		f.emit(i)
-	case x.IsInvoke():
+	case x.IsInvoke(): // a method of an interface
 		s := &invokeSite{iface: f.typeOf(x.Value.Type()), name: x.Method.Name(), sig: x.Method.Signature(), argSize: argSize}
 		if mode != callPlain {
 			f.compileDeferOrGo(mode, stack, out, at, func(t *thread, pregs, nregs rtype.Pointer) (target, regs) {
@@ -157,6 +157,7 @@ func (f *funcCompiler) compileCall(x *ssa.CallCommon, dst regs, mode callMode, s
 		f.code.invokeSites = append(f.code.invokeSites, s)
 		f.emit(i)
 	default:
+		// The callee is a function value.
 		ft := f.typeOf(x.Value.Type())
 		if mode != callPlain {
 			f.compileDeferOrGo(mode, stack, out, at, func(t *thread, pregs, _ rtype.Pointer) (target, regs) {
@@ -247,7 +248,7 @@ func (r *run) guard(f func()) (hasEnded bool) {
 		switch x := recover().(type) {
 		case nil, goexitPanic:
 			hasEnded = true
-		case stopPanic:
+		case stopPanic: // the run has been stopped, and has its error already
 		default:
 			r.fail(r.panicToError(x))
 		}
@@ -266,6 +267,7 @@ func (t *thread) funcTarget(ft *vmType, p rtype.Pointer) target {
 			return target{b.code().compiled(), fn}
 		}
 	}
+	// The value is a native function.
 	sig := ft.goType.Underlying().(*types.Signature)
 	stored := p // the address of p itself would move it to the heap in each call
 	native := t.machine.nativeCaller(rtype.Value(ft.runtimeType, rtype.PointerTo(&stored)), sig, nil)
@@ -275,7 +277,8 @@ func (t *thread) funcTarget(ft *vmType, p rtype.Pointer) target {
 }
 
 // methodTarget finds the method that a site calls on the interface value at w. It stores the
-// receiver after the arguments and returns its shape.
+// receiver after the arguments, which begin at pregs and nregs. It returns the method and the shape
+// of the receiver.
 func (t *thread) methodTarget(s *invokeSite, w, pregs, nregs rtype.Pointer) (target, *shape) {
 	word, data := *rtype.At[rtype.Pointer](w, 0), *rtype.At[rtype.Pointer](w, 8)
 	if word == nil {
@@ -287,6 +290,8 @@ func (t *thread) methodTarget(s *invokeSite, w, pregs, nregs rtype.Pointer) (tar
 	}
 	p := rtype.Add(pregs, int(s.argSize.ptr)*8)
 	switch {
+	// The data word is the value itself, such as an array of one pointer, but the callee expects a
+	// box.
 	case x.direct && x.shape.boxed:
 		box := rtype.New(x.shape.runtimeType)
 		*rtype.As[rtype.Pointer](box) = data
@@ -306,7 +311,7 @@ func (m *Machine) resolveMethod(s *invokeSite, word rtype.Pointer) *invokeTarget
 		ty = rtype.ItabType(word)
 	}
 	out := &invokeTarget{typeWord: word, direct: rtype.IsDirectIface(ty)}
-	if set, ok := m.types.methodSets.Load(ty); ok {
+	if set, ok := m.types.methodSets.Load(ty); ok { // the VM has built the type
 		set := set.(*methodSet)
 		if sel := set.byName[s.name]; sel != nil {
 			out.code = m.codeOf(m.prog.MethodValue(sel)).compiled()

@@ -19,7 +19,7 @@ const (
 	chainMoveCallValue
 	chainLoadMoveCallValue // calls a captured function, such as yield
 	chainEnterBody         // begins the body of a loop over an iterator; see fuseCapturedFlags
-	chainLeaveBody
+	chainLeaveBody         // ends such a body
 	chainAddKIndexLoad     // u[i+1]
 	chainIndexLoadAddF     // x + u[i]
 	chainAddKIndexLoadAddF // x + u[i+1]
@@ -55,7 +55,7 @@ func chainOf(first, next op) op {
 
 // setEntries sets the entries of the finished instructions of a function.
 func setEntries(instrs []instr) {
-	next := opLabel
+	next := opLabel // no chain continues with a label
 	for at, i := range slices.Backward(instrs) {
 		next = chainOf(i.op, next)
 		instrs[at].entry = next

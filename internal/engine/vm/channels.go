@@ -58,6 +58,8 @@ func (f *funcCompiler) compileSend(x *ssa.Send) {
 // The parameter timed reports whether a timer may send to one of the channels; such a wait is never
 // a deadlock.
 func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, reflect.Value, bool) {
+	// The waiter tells the deadlock detector of the wait. Its alarm is one more case, which fires
+	// when the run is stopped or the detector has a question.
 	w := waiter{thread: t}
 	defer w.end()
 	if !timed {
@@ -75,7 +77,7 @@ func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, refle
 func (f *funcCompiler) compileReceive(dst regs, x *ssa.UnOp) {
 	ct := f.chanType(x.X.Type())
 	c := f.operand(x.X).ptr * 8
-	okAt := int32(-1)
+	okAt := int32(-1) // byte offset of the register for ok in "v, ok := <-c", or -1
 	if x.CommaOk {
 		okAt = (dst.num + ct.elem.size.num) * 8
 	}
@@ -85,7 +87,7 @@ func (f *funcCompiler) compileReceive(dst regs, x *ssa.UnOp) {
 		if !ch.IsNil() {
 			v, ok = ch.TryRecv()
 		}
-		if !v.IsValid() {
+		if !v.IsValid() { // the receive would block
 			_, v, ok = t.waitForCase([]reflect.SelectCase{{Dir: reflect.SelectRecv, Chan: ch}}, ct.fromTimer)
 		}
 		valueToRegs(ct.elem.shape, v, rtype.Add(pregs, int(dst.ptr)*8), rtype.Add(nregs, int(dst.num)*8))
@@ -142,7 +144,7 @@ func (f *funcCompiler) compileSelect(x *ssa.Select) {
 		} else {
 			i, v, ok = reflect.Select(append(cases, reflect.SelectCase{Dir: reflect.SelectDefault}))
 			if i == len(list) {
-				i = -1
+				i = -1 // package ssa's index for the default case
 			}
 		}
 		*rtype.At[int64](nregs, dst.num*8) = int64(i)

@@ -19,14 +19,14 @@ const maxDistance = 32
 func (o *optimizer) combine() {
 	for at, n := range o.nodes {
 		switch {
-		case n.isOpaque() || n.op == opReturn:
+		case n.isOpaque() || n.op == opReturn: // their operands do not name their registers
 		case n.isMove():
 			o.writeDirectly(at)
 		case n.op == opIndexStore64:
 			o.addInPlace(at)
 		case n.op == opLoadBoxed:
 			o.readInPlace(at)
-		case n.target != nil:
+		case n.target != nil: // a jump
 			o.addAndJump(at)
 		default:
 			o.mergeOperand(at)
@@ -112,7 +112,8 @@ func (o *optimizer) readInPlace(at int) {
 	}
 }
 
-// addAndJump merges the end of a loop, after other passes have removed the load of its limit.
+// addAndJump merges an addition with the conditional jump that tests the sum, as at the end of "for
+// i := 0; i < n; i++". The two become neighbours when other passes remove the load of n.
 func (o *optimizer) addAndJump(at int) {
 	add, jump := o.nodes[at-1], o.nodes[at]
 	if both, ok := addJumps[[2]op{add.op, jump.op}]; ok && !add.removed && add.a == jump.b {
@@ -134,6 +135,7 @@ func (o *optimizer) addInPlace(at int) {
 	if load == nil || load.op != opIndexLoad64 || overlap(load.writes, load.reads) {
 		return
 	}
+	// Both must name the same element. The first register that a store reads is its value.
 	if slices.Equal(load.reads, store.reads[1:]) {
 		o.replace(store, instr{op: inPlace, x: load.x, a: add.c, b: load.b, c: load.c, d: load.d})
 		store.sourcePlace = load.sourcePlace
@@ -166,7 +168,7 @@ func (o *optimizer) mergeOperand(at int) {
 // mergedArithmetic returns a single instruction that does the work of the producer p and of its
 // user n, and whether there is such an instruction.
 func mergedArithmetic(p, n instr) (instr, bool) {
-	other := n.b
+	other := n.b // the operand of n that p does not compute
 	if other == p.a {
 		other = n.c
 	}
@@ -211,11 +213,13 @@ var elementOps = map[elementAccess]op{
 func mergedAccess(p, n instr) (instr, bool) {
 	i := instr{x: p.x, a: n.a, b: p.b, c: p.c, d: p.d}
 	if p.op == opIndexAddr && n.op == opLoad64 {
+		// The lowest bit of x keeps the flag for an unsigned index, and the others get the field's
+		// offset.
 		i.op, i.e, i.x = opIndexField64, p.e, p.x|uint16(n.c)<<1
 		return i, n.c <= math.MaxInt16
 	}
 	if opInfos[n.op].class == classStoresNumber {
-		i.a = n.b
+		i.a = n.b // the stored number
 	}
 	var ok bool
 	i.op, ok = elementOps[elementAccess{p.op, n.op, p.e}]
@@ -273,7 +277,8 @@ func (o *optimizer) fuseCapturedFlags() {
 	}
 }
 
-// isCaptured reports whether a result of plainVariable is a captured variable with a single scalar.
+// isCaptured reports whether the variable that a load or store names is a captured variable of 8
+// bytes. The argument is nil if the instruction names no variable.
 func isCaptured(variable ssa.Value) bool {
 	x, ok := variable.(*ssa.FreeVar)
 	return ok && sizes.Sizeof(deref(x.Type())) == 8

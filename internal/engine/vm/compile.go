@@ -21,15 +21,15 @@ type funcCompiler struct {
 	frameSize regs // available registers; if they do not suffice, compileFunc starts again with more
 
 	valueRegs    map[ssa.Value]regs
-	nextFree     regs // first unused register
-	tempUsed     regs // temporary registers that the current instruction uses
-	tempMax      regs // greatest value of tempUsed so far
-	blockStarts  []int
+	nextFree     regs  // first unused register
+	tempUsed     regs  // temporary registers that the current instruction uses
+	tempMax      regs  // greatest value of tempUsed so far
+	blockStarts  []int // index of a block's first instruction, by the block's index
 	pendingJumps []pendingJump
 	block        *ssa.BasicBlock
 	pos          token.Pos
-	groupRegs    map[*regGroup]regs
-	usedValues   []usedValue // see opaqueUses
+	groupRegs    map[*regGroup]regs // registers of each group of values that share them
+	usedValues   []usedValue        // operands and result of the current ssa instruction
 	// Index of the latest jump target. Optimisations must not change instructions before it.
 	barrier int
 	*plan
@@ -66,13 +66,13 @@ type plan struct {
 	// this function.
 	callRegs, resultRegs map[ssa.Value]regs
 
-	optimizes      bool                              // see mayOptimize
-	recursive      bool                              // see mayRecurse
+	optimizes      bool                              // the optimiser may run
+	recursive      bool                              // the function may call itself
 	ownsConstants  bool                              // each constant gets registers of its own, so it can leave the loop of a caller
 	frameless      map[*ssa.Call]func(*funcCompiler) // emits a call that needs no frame
-	reserved       map[ssa.Value]bool                // see reserve
+	reserved       map[ssa.Value]bool                // inlined calls and variables that enlarge the frame
 	sharesBox      map[ssa.Instruction]bool          // variables, stores and loads that use a box without a copy
-	spareRegisters int32
+	spareRegisters int32                             // by how many registers the frame may still grow
 }
 
 func newPlan(fn *ssa.Function, mode compileMode) *plan {
@@ -174,7 +174,7 @@ func (f *funcCompiler) fail(format string, a ...any) {
 func (f *funcCompiler) compileBlocks() {
 	f.assignSignature()
 	f.code.isWrapper = strings.Contains(f.fn.Synthetic, "wrapper") || strings.Contains(f.fn.Synthetic, "thunk")
-	skip := unevaluatedInstrs(f.fn)
+	skip := unevaluatedInstrs(f.fn) // such as the load in "for i := range *p"
 	receivers := dereferencedReceivers(f.fn)
 	for _, b := range f.order.blocks {
 		f.block = b
@@ -186,7 +186,7 @@ func (f *funcCompiler) compileBlocks() {
 			f.setPosition(b, in)
 			if p := receivers[in]; p != nil {
 				f.tempUsed = regs{}
-				f.emitNilCheck(f.operand(p).ptr)
+				f.emitNilCheck(f.operand(p).ptr) // (*p).M panics if p is nil
 			}
 			f.compileAndDescribe(in)
 		}
@@ -243,7 +243,7 @@ func (f *funcCompiler) finish() {
 	for _, j := range f.pendingJumps {
 		in := &c.instrs[j.instr]
 		in.a = int32(f.blockStarts[j.block]-j.instr) * instrSize
-		if in.op == opJump && in.a <= 0 {
+		if in.op == opJump && in.a <= 0 { // a loop must notice that its run is stopped
 			in.op = opJumpBack
 		}
 	}
@@ -357,7 +357,7 @@ func (f *funcCompiler) assignResult(v ssa.Value) regs {
 	g := f.groups[v]
 	r, ok := f.groupRegs[g]
 	switch {
-	case g != nil && ok:
+	case g != nil && ok: // another value of the group has got the registers
 	case f.isCallValue(v):
 		r = f.calleeRegs().plus(f.callRegs[v])
 	case f.isResultValue(v):
@@ -451,6 +451,7 @@ func (f *funcCompiler) findOperand(v ssa.Value) regs {
 	}
 	r := f.nextFree
 	f.nextFree = f.nextFree.plus(f.shapeOf(v).size)
+	// Emit the constant into the prologue, by swapping that in for the body.
 	body, pos := f.code.instrs, f.code.origins
 	f.code.instrs, f.code.origins = f.prologue, nil
 	f.emitConstant(r, v)
@@ -610,7 +611,7 @@ func (f *funcCompiler) emitZero(dst regs, s *shape) {
 
 func (f *funcCompiler) emitConst(dst regs, v *ssa.Const) {
 	s := f.shapeOf(v)
-	if v.Value == nil {
+	if v.Value == nil { // the zero value of any type
 		f.emitZero(dst, s)
 		return
 	}
@@ -708,6 +709,7 @@ func (k scalarKind) isNumber() bool { return k < scalarPtr }
 
 // emitNilCheck emits an instruction that panics if a pointer register is nil.
 func (f *funcCompiler) emitNilCheck(at int32) {
+	// opFieldAddr checks its pointer. Nobody reads its result.
 	f.emit(instr{op: opFieldAddr, a: f.temporary(regs{1, 0}).ptr * 8, b: at * 8})
 }
 
@@ -836,6 +838,7 @@ func (f *funcCompiler) emitPhis(from, to *ssa.BasicBlock) {
 		dst regs
 		v   ssa.Value
 	}
+	// Constants are loaded last, because a move may still need the old value of their registers.
 	var consts []late
 	for _, in := range to.Instrs {
 		phi, ok := in.(*ssa.Phi)

@@ -16,7 +16,7 @@ import (
 //
 //nolint:gocyclo // one case for each instruction
 func (f *funcCompiler) compileInstr(in ssa.Instruction) {
-	if f.sharesBox[in] {
+	if f.sharesBox[in] { // uses an existing box instead of a copy
 		f.compileSharedBox(in)
 		return
 	}
@@ -30,7 +30,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 	case *ssa.BinOp:
 		f.compileBinOp(f.resultOf(x), x.Op, x.X, x.Y, x.Type())
 	case *ssa.Call:
-		if emit := f.frameless[x]; emit != nil {
+		if emit := f.frameless[x]; emit != nil { // inlined, or a single operation
 			emit(f)
 			break
 		}
@@ -43,7 +43,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 		f.emit(instr{op: opRunDefers})
 	case *ssa.ChangeInterface:
 		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.typeOf(x.X.Type()), f.typeOf(x.Type()))
-	case *ssa.ChangeType: // see changesItab
+	case *ssa.ChangeType: // only between interfaces with methods; all others are fused
 		f.compileChangeInterface(f.resultOf(x), f.operand(x.X), f.typeOf(x.X.Type()), f.typeOf(x.Type()))
 	case *ssa.Convert:
 		f.compileConvert(f.resultOf(x), x.X, x.Type())
@@ -131,6 +131,7 @@ func (f *funcCompiler) compileReturn(x *ssa.Return) {
 		dst regs
 		v   ssa.Value
 	}
+	// Constants are loaded last, because a move may still need the old value of their registers.
 	var consts []late
 	for _, v := range x.Results {
 		size := f.shapeOf(v).size
@@ -170,7 +171,7 @@ func (f *funcCompiler) compileStore(x *ssa.Store) {
 func (f *funcCompiler) compileUnOp(x *ssa.UnOp) {
 	dst := f.resultOf(x)
 	switch x.Op {
-	case token.MUL:
+	case token.MUL: // *p, a load
 		t := f.typeOf(x.Type())
 		if i, ok := x.X.(*ssa.IndexAddr); ok && f.fused[i] {
 			f.compileIndexLoad(dst, i, t.scalars[0].kind)
@@ -249,13 +250,14 @@ func (f *funcCompiler) compileIndexLoad(dst regs, x *ssa.IndexAddr, k scalarKind
 	case scalarPtr:
 		i.op, i.a = opIndexLoadPtr, dst.ptr*8
 	default:
+		// only a slice is left; canFuseIndex allows no other kind.
 		i.op, i.a, i.e = opIndexLoadSlice, dst.ptr*8, dst.num*8
 	}
 	f.emit(i)
 }
 
 func (f *funcCompiler) compileIndexAddr(x *ssa.IndexAddr) {
-	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok {
+	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok { // to an array
 		a := p.Elem().Underlying().(*types.Array)
 		if k, ok := f.constIndex(x.Index, a); ok && fitsOperand(sizes.Sizeof(a)) {
 			f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: f.operand(x.X).ptr * 8, c: k * f.elemSize(a.Elem())})
@@ -306,7 +308,7 @@ func (f *funcCompiler) compileIndex(x *ssa.Index) {
 		return
 	}
 	a := x.X.Type().Underlying().(*types.Array)
-	if f.shapeOf(x.X).isWords() {
+	if f.shapeOf(x.X).isWords() { // the elements are in number registers
 		f.emit(instr{op: opRegisterLoad, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.num * 8, c: n.num * 8, d: int32(a.Len())})
 		return
 	}

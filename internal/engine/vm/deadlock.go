@@ -139,6 +139,7 @@ func (r *run) waitersChanged() {
 // allWaiting reports whether all goroutines of the program count as waiting, and no timer can wake
 // one.
 func (r *run) allWaiting() bool {
+	// r.others leaves out the first goroutine, hence > and not ==.
 	return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
 }
 
@@ -172,7 +173,7 @@ func (r *run) checkDeadlock() {
 		return
 	}
 	// A goroutine that waits for a lock polls it. It is asleep only if it has tried the lock since
-	// the last transition.
+	// r.transitions last changed: before that, another goroutine may have released the lock.
 	r.lockWaiters.Range(func(t, _ any) bool {
 		asleep = t.(*thread).lockTriedAt.Load() == moves
 		return asleep
@@ -200,6 +201,7 @@ func withDeadline(m *Machine, fn *ssa.Function) nativeFunc {
 	call := m.nativeCaller(m.symbols.Func("context", fn.Name()), fn.Signature, nil)
 	return func(t *thread, pregs, nregs rtype.Pointer) {
 		call(t, pregs, nregs)
+		// The context is the first result, and its type word is an itab.
 		if ctx, ok := interfaceAt(pregs, 0, true).(context.Context); ok {
 			t.run.expectDeadline(ctx)
 		}

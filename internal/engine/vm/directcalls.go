@@ -53,13 +53,14 @@ func (m *Machine) valueSignature(ft *vmType) *rtype.Signature {
 // registers. It reports whether the type of the function allows such a call.
 func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 	fn, ok := x.Value.(*ssa.Function)
-	if !ok || fn.Blocks != nil {
+	if !ok || fn.Blocks != nil { // only native functions have no body
 		return false
 	}
 	v := f.machine.nativeFuncValue(fn)
 	if !v.IsValid() || !v.CanInterface() {
 		return false
 	}
+	// A few common function types have a faster caller of their own.
 	if typed := typedCallerOf(v.Interface()); typed != nil {
 		var args []regs
 		for _, a := range x.Args {
@@ -96,7 +97,7 @@ func (f *funcCompiler) compileDirectCall(x *ssa.CallCommon, dst regs) bool {
 // allows that. It reports whether it has made the call.
 func (t *thread) callNativeValue(c *funcCode, i *instr, pregs, nregs rtype.Pointer) bool {
 	fn := *rtype.At[rtype.Pointer](pregs, i.c)
-	if fn == nil || rtype.FuncOf(fn) != nil {
+	if fn == nil || rtype.FuncOf(fn) != nil { // FuncOf finds only functions of the VM
 		return false
 	}
 	s := t.machine.valueSignature(c.types[i.d])

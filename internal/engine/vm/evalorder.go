@@ -148,6 +148,7 @@ func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
 		}
 	}
 	if first >= 0 && first <= last {
+		// Move the instructions of the index to the end of the list.
 		copy(list[first:], slices.Concat(list[last+1:], list[first:last+1]))
 	}
 }
@@ -161,6 +162,7 @@ func delayReads(list []ssa.Instruction) {
 		due[in] = len(list)
 	}
 	for i, in := range slices.Backward(list) {
+		// A store stays in its place, unless it fills a literal: then it moves with the literal.
 		if store, ok := in.(*ssa.Store); ok {
 			due[in] = i
 			if at, ok := due[literalAt(store.Addr)]; ok {
@@ -221,6 +223,7 @@ func canWait(in ssa.Instruction) bool {
 // needs its address. A variable has an address already.
 func isCopiedEarly(v ssa.Value) bool {
 	if load, ok := v.(*ssa.UnOp); ok && load.Op == token.MUL {
+		// The load of a whole composite literal does not count as a variable.
 		if literal := literalAt(load.X); literal == nil || literal.Pos() != load.Pos() {
 			return false
 		}

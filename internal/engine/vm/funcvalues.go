@@ -100,6 +100,8 @@ func pointerAt[T any](s []T, i int32) rtype.Pointer {
 
 // describeCode returns the description of a function without its captured variables.
 func describeCode(fn *ssa.Function) (f FuncDescription, err error) {
+	// The loop climbs to the declared function, root. path leads from root to fn, as in "#1#2".
+	// literalPath is the same path with the outermost function literal counted as the first one.
 	path, literalPath := "", ""
 	var literal *ast.FuncLit
 	root := fn
@@ -255,6 +257,7 @@ func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.
 		if captured[i].Type() != t.reflectType {
 			return nil, fmt.Errorf("the function captures a %s, but the stored value has a %s", t.reflectType, captured[i].Type())
 		}
+		// One more element each, so that element 0 has an address even if t needs no such register.
 		ps, ns := make([]rtype.Pointer, t.size.ptr+1), make([]uint64, t.size.num+1)
 		t.load(rtype.PointerTo(&ps[0]), rtype.PointerTo(&ns[0]), rtype.ValueAddr(captured[i]))
 		ptrs, nums = append(ptrs, ps[:t.size.ptr]...), append(nums, ns[:t.size.num]...)
@@ -305,7 +308,7 @@ func (p *Incremental) findCode(name string, scope []types.Object) (*ssa.Function
 
 func (p *Incremental) findDeclaredCode(name string, scope []types.Object) (*ssa.Function, error) {
 	switch kind, rest, _ := strings.Cut(name, " "); {
-	case rest == "":
+	case rest == "": // a plain name such as "f" or "T.M"
 	case kind == "bound", kind == "method", kind == "instance":
 		return p.findMethodCode(kind, rest, scope)
 	}
@@ -324,6 +327,7 @@ func (p *Incremental) findDeclaredCode(name string, scope []types.Object) (*ssa.
 			}
 		}
 	}
+	// The name belongs to another package or has type arguments, so it needs a snippet.
 	return p.functionOf("int", name, scope)
 }
 
@@ -348,7 +352,7 @@ func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*
 		return nil, err
 	}
 	for m := range types.NewMethodSet(t).Methods() {
-		if m.Obj().Name() == method && len(m.Index()) == 1 {
+		if m.Obj().Name() == method && len(m.Index()) == 1 { // not promoted from a field
 			return p.prog.MethodValue(m), nil
 		}
 	}
@@ -444,9 +448,9 @@ func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Sco
 // unexported names.
 const privateViewPrefix = viewName + "/"
 
-// privateViews returns a view of each package. A cell cannot write the name of an unexported type,
-// but its values can have such a type: the method value binary.LittleEndian.Uint32 has a receiver
-// of type binary.littleEndian.
+// privateViews returns a view of each package: a list of its unexported types, which a snippet can
+// import. A cell cannot write the name of an unexported type, but its values can have such a type:
+// the method value binary.LittleEndian.Uint32 has a receiver of type binary.littleEndian.
 func (p *Incremental) privateViews(paths []string) (map[string][]types.Object, error) {
 	views := map[string][]types.Object{}
 	for _, path := range paths {
@@ -473,7 +477,7 @@ type snippetKey struct {
 // maxSnippets is the greatest number of results that loadSnippet caches.
 const maxSnippets = 1000
 
-// stripPositions replaces all positions in f, because they belong to another file set.
+// stripPositions replaces all valid positions in f by 1, because they belong to another file set.
 func stripPositions(f *ast.File) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if n == nil {
@@ -482,7 +486,7 @@ func stripPositions(f *ast.File) {
 		v := reflect.ValueOf(n).Elem()
 		for i := range v.NumField() {
 			if x := v.Field(i); x.Type() == reflect.TypeFor[token.Pos]() && x.CanSet() && x.Int() != 0 {
-				x.SetInt(1)
+				x.SetInt(1) // not 0, which is token.NoPos
 			}
 		}
 		return true
@@ -523,6 +527,8 @@ func addImports(decl string) (file string, private []string) {
 		return imports[path]
 	}
 	for i := 0; i < len(toks); i++ {
+		// Go's scanner splits "math/big.Int" into math, /, big, the period and Int. Join the tokens
+		// of such an import path; j is the last of them.
 		path, j := toks[i].lit, i
 		for is(i, token.IDENT) && is(j+2, token.IDENT) && (is(j+1, token.QUO) || is(j+1, token.PERIOD) && is(j+3, token.QUO)) {
 			path += toks[j+1].lit + toks[j+2].lit // a period before a slash belongs to the path, as in gonum.org/v1

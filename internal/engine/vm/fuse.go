@@ -35,7 +35,7 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 				f.fused[c] = true
 			}
 		case *ssa.Call:
-			f.planCall(x)
+			f.planCall(x) // decides on inlining
 			if c, ok := x.Call.Value.(*ssa.Builtin); ok && c.Name() == "append" {
 				_, parts := singleAppend(&x.Call)
 				for _, p := range parts {
@@ -44,7 +44,7 @@ func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
 			}
 		case *ssa.ChangeType:
 			f.fused[in] = !changesItab(x)
-		case *ssa.Extract, *ssa.DebugRef, *ssa.Phi:
+		case *ssa.Extract, *ssa.DebugRef, *ssa.Phi: // never have code of their own
 			f.fused[in] = true
 		case *ssa.Convert:
 			if keepsRegister(x.X.Type(), x.Type()) {
@@ -66,6 +66,8 @@ func singleAppend(x *ssa.CallCommon) (val ssa.Value, parts []ssa.Instruction) {
 		return nil, nil
 	}
 	a, ok := s.X.(*ssa.Alloc)
+	// Package ssa turns append(s, v) into an array "varargs" with two users: the address of its
+	// element, through which v is stored, and the slice that append receives.
 	if !ok || a.Comment != "varargs" || len(*a.Referrers()) != 2 || a.Block() != s.Block() {
 		return nil, nil
 	}
@@ -92,7 +94,7 @@ func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
 			return false
 		}
 		switch r := r.(type) {
-		case *ssa.UnOp:
+		case *ssa.UnOp: // a load
 		case *ssa.Store:
 			if r.Val == ssa.Value(x) {
 				return false
@@ -115,7 +117,7 @@ func canDelayNilCheck(x *ssa.FieldAddr, rest []ssa.Instruction) bool {
 	}
 	for _, in := range rest {
 		switch in.(type) {
-		case *ssa.MakeInterface, *ssa.ChangeInterface, *ssa.ChangeType:
+		case *ssa.MakeInterface, *ssa.ChangeInterface, *ssa.ChangeType: // not observable
 		default:
 			return slices.Contains(*x.Referrers(), in)
 		}

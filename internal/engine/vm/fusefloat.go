@@ -32,6 +32,8 @@ func (f *funcCompiler) fuseFloats(b *ssa.BasicBlock, i int, x *ssa.BinOp) {
 	if t, ok := x.Type().Underlying().(*types.Basic); !ok || t.Kind() != types.Float64 {
 		return
 	}
+	// The right operand is computed directly before x, and the left one before that. A tree of size
+	// 0 means that the operand cannot be fused.
 	right, rightTree := f.fusibleOperand(b, i-1, x.Y)
 	left, leftTree := f.fusibleOperand(b, i-1-rightTree.size, x.X)
 	mul := func(t fusedFloat) bool { return t.kind == fusedMul }

@@ -49,6 +49,8 @@ func isCounted(loop []*node) bool {
 	return testsCounter(loop, loop[len(loop)-1]) || (!slices.Contains(loop, first.target) && testsCounter(loop, first))
 }
 
+// testsCounter reports whether jump reads a register that the loop changes as in "i += k". A jump
+// such as opAddKIfLt can do that addition itself.
 func testsCounter(loop []*node, jump *node) bool {
 	return slices.ContainsFunc(loop, func(n *node) bool {
 		adds := n.op == opAddK || n.op == opAdd || n == jump
@@ -58,8 +60,9 @@ func testsCounter(loop []*node, jump *node) bool {
 
 // hoistFrom reorders the nodes from the head of a loop to its last jump.
 //
-// An instruction that may panic must not overtake a jump, a store or another possible panic. So in
-// "for j := range n { s += a[i][j] * b[i][j] }" the row a[i] can leave the loop, but b[i] cannot.
+// A harmless instruction only writes its result, and can move from anywhere. An instruction that
+// may panic must not overtake a jump, a store or another possible panic. So in "for j := range n {
+// s += a[i][j] * b[i][j] }" the row a[i] can leave the loop, but b[i] cannot.
 func (o *optimizer) hoistFrom(loop []*node) {
 	head, counted := loop[0], isCounted(loop)
 	writers := map[reg]int{}
@@ -71,6 +74,7 @@ func (o *optimizer) hoistFrom(loop []*node) {
 	isInvariant := func(n *node) bool {
 		varies := !o.inFrame(n.reads...) || slices.ContainsFunc(n.reads, func(r reg) bool { return writers[r] > 0 })
 		sharesResult := slices.ContainsFunc(n.writes, func(r reg) bool { return writers[r] > 1 })
+		// If a result register is live at the head, the loop still reads its earlier value.
 		if varies || sharesResult || o.anyLive(head.live, n.writes...) {
 			return false
 		}
@@ -93,7 +97,7 @@ func (o *optimizer) hoistFrom(loop []*node) {
 		}
 		before, o.changed = append(before, n), true
 		for _, r := range n.writes {
-			writers[r] = 0
+			writers[r] = 0 // its readers may now be invariant too
 		}
 	}
 	copy(loop, append(before, inside...))

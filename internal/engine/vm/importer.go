@@ -30,7 +30,7 @@ type Importer struct {
 	pkgs       map[string]*types.Package
 	provided   map[string]*types.Package // packages that the user of the importer supplied
 	fromSource map[string]*sourcePackage
-	symbols    Symbols                // see UseLayouts
+	symbols    Symbols                // run-time types whose layouts the imported structs get, or nil
 	adjusted   map[*types.Package]int // number of members when the layouts were last adjusted
 }
 
@@ -164,6 +164,7 @@ func (im *Importer) Build(pkg *types.Package, files []*ast.File, info *types.Inf
 		for _, q := range p.Imports() {
 			add(q)
 		}
+		// The second test fails if p is a provided package with the same path.
 		if s := im.fromSource[p.Path()]; s != nil && im.pkgs[p.Path()] == p {
 			prog.CreatePackage(p, s.files, s.info, true).Build()
 			return

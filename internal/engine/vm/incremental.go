@@ -89,14 +89,16 @@ func (p *Incremental) check(file *ast.File, scope []types.Object, views map[stri
 	info := NewInfo()
 	var first error
 	conf := types.Config{Importer: p.importerWith(views), DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes, Context: p.typeContext, Error: func(err error) {
-		if strings.HasSuffix(err.Error(), "not exported by package "+viewName) {
+		if strings.HasSuffix(err.Error(), "not exported by package "+viewName) { // a view allows this
 			return
 		}
+		// LoadWithViews can repair an unexportedLiteral, so that error takes precedence.
 		if first == nil || strings.Contains(err.Error(), unexportedLiteral) {
 			first = err
 		}
 	}}
 	_ = types.NewChecker(&conf, p.fset, pkg, info).Files([]*ast.File{file}) // conf.Error has recorded the first error
+	// A view is no package of the program, so package ssa must not see it as an import.
 	pkg.SetImports(slices.DeleteFunc(pkg.Imports(), func(q *types.Package) bool { return q.Name() == viewName }))
 	return pkg, info, first
 }

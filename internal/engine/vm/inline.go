@@ -15,7 +15,8 @@ const (
 	maxSearchedFuncs  = 200  // functions in which mayRecurse looks for a call
 )
 
-// reserve reports whether the frame may grow for an inlined call or a local variable.
+// reserve reports whether the frame may grow for v, an inlined call or a local variable. If so, the
+// first call for v takes the size from f.spareRegisters.
 func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
 	if need := size.ptr + size.num; !f.reserved[v] && need <= f.spareRegisters {
 		f.reserved[v] = true
@@ -83,7 +84,8 @@ func isSmall(fn *ssa.Function) bool {
 	return true
 }
 
-// planCall decides whether a call needs no frame, because it is inlined or has an operation.
+// planCall decides whether a call needs no frame, because it is inlined or has an operation, as
+// math.Sqrt has opSqrtF. It records the answer in f.frameless.
 func (f *funcCompiler) planCall(x *ssa.Call) {
 	fn, ok := x.Call.Value.(*ssa.Function)
 	if !ok || f.mode != modeFast {
@@ -111,6 +113,8 @@ func (f *funcCompiler) planCall(x *ssa.Call) {
 
 // canInline reports whether the instructions of a function work in the frame of another function.
 func (c *funcCode) canInline() bool {
+	// The body ends at recoverIndex. An opaque instruction does not name its registers in its
+	// operands, so they cannot be moved.
 	return c.recoverIndex <= maxInlinedInstrs && !slices.ContainsFunc(c.instrs[:c.recoverIndex], func(i instr) bool {
 		switch i.op {
 		case opCall, opRunDefers, opNew, opLoadBoxed, opStoreBoxed:
@@ -127,7 +131,7 @@ func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
 	f.nextFree = f.nextFree.plus(callee.frameSize)
 	args := x.Call.Args
 	if callee.recvShape != nil {
-		args = slices.Concat(args[1:], args[:1])
+		args = slices.Concat(args[1:], args[:1]) // the receiver comes last
 	}
 	at := frame
 	for _, a := range args {
@@ -149,7 +153,7 @@ func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
 		emitted := f.emit(f.relocated(i, callee, frame))
 		f.code.origins[emitted] = o
 	}
-	f.barrier = len(f.code.instrs)
+	f.barrier = len(f.code.instrs) // a jump target, so nothing may be merged across it
 	f.emitMove(f.resultOf(x), frame, callee.resultSize)
 }
 

@@ -28,7 +28,7 @@ func (f *funcCompiler) compileMakeInterface(dst regs, x ssa.Value, to *vmType) {
 	}
 	v := f.operand(x)
 	switch {
-	case rtype.IsDirectIface(t.runtimeType) && t.boxed:
+	case rtype.IsDirectIface(t.runtimeType) && t.boxed: // such as an array of one pointer
 		f.emit(instr{op: opLoadPtr, a: (dst.ptr + 1) * 8, b: v.ptr * 8})
 	case rtype.IsDirectIface(t.runtimeType):
 		f.emit(instr{op: opMoveP, a: (dst.ptr + 1) * 8, b: v.ptr * 8})
@@ -45,6 +45,7 @@ func (f *funcCompiler) compileMakeInterface(dst regs, x ssa.Value, to *vmType) {
 
 // boxedConst returns the data word of an interface value that contains a constant.
 func (f *funcCompiler) boxedConst(c *ssa.Const, t *vmType) rtype.Pointer {
+	// Such a value is a single pointer, and as a constant it is nil.
 	if rtype.IsDirectIface(t.runtimeType) {
 		return nil
 	}
@@ -118,7 +119,7 @@ func (f *funcCompiler) compileTypeAssert(x *ssa.TypeAssert) {
 	}
 	i := instr{op: opIsType, a: ok * 8, b: v.ptr * 8, d: f.typeIndex(to)}
 	if from.hasMethods() {
-		i.x = 1
+		i.x = 1 // the type word is an itab
 	}
 	f.emit(i)
 	no := f.emit(instr{op: opIfNot, b: ok * 8})

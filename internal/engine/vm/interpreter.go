@@ -59,7 +59,7 @@ next: // execute the instruction at ip
 	{
 		i := rtype.As[instr](ip)
 		switch i.entry { // cases for the least and the greatest byte save a check of the range
-		case opLabel, math.MaxUint8:
+		case opLabel, math.MaxUint8: // neither occurs in finished code
 			goto unknownOp
 		case opMoveP:
 			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](pregs, i.b)
@@ -356,6 +356,7 @@ next: // execute the instruction at ip
 			if x >= *rtype.At[uint64](nregs, i.d) {
 				goto indexOutOfRange
 			}
+			// A slice header has 24 bytes.
 			row := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*24))
 			y := *rtype.At[uint64](nregs, i.e)
 			if y >= row.len {
@@ -569,7 +570,7 @@ next: // execute the instruction at ip
 				goto indexOutOfRange
 			}
 			p := *rtype.At[rtype.Pointer](pregs, i.b)
-			if i.op >= opMulAdd21F {
+			if i.op >= opMulAdd21F { // the first factor is in an inner slice
 				row := rtype.As[sliceHeader](rtype.Add(p, int(x)*24))
 				x = *rtype.At[uint64](nregs, i.e)
 				if x >= row.len {
@@ -900,7 +901,7 @@ next: // execute the instruction at ip
 					for k := range x.shape.size.num {
 						*rtype.At[uint64](nregs, (i.b+s.argSize.num+k)*8) = *rtype.At[uint64](w[1], k*8)
 					}
-				case recvEmpty:
+				case recvEmpty: // nothing to copy
 				default:
 					goto dynamicCall
 				}
@@ -950,7 +951,7 @@ next: // execute the instruction at ip
 			*rtype.At[uint64](nregs, i.a) = uint64(int64(i.b))
 			fallthrough // opReturn does not use ip
 		case opReturn:
-			if f.flags != 0 {
+			if f.flags != 0 { // most frames have no flags
 				goto leaveFlaggedFrame
 			}
 			t.top--
@@ -978,6 +979,7 @@ next: // execute the instruction at ip
 			t.pc = rtype.Address(ip)
 			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
 			v := c.numerics[i.e](*rtype.At[rtype.Pointer](pregs, i.d), *rtype.At[uint64](nregs, i.b), *rtype.At[uint64](nregs, i.c))
+			// N a = v, with nregs and ip read from memory, because a call has come in between.
 			*rtype.At[uint64](saved[2], rtype.As[instr](saved[0]).a) = v
 			goto afterGoCall
 		case opConcat:
@@ -1014,6 +1016,8 @@ enterCallee: // call callee, whose arguments are in place
 		}
 		i, top := rtype.As[instr](ip), t.top
 		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
+		// Deep in a recursion, a function whose frame has grown through inlining runs its fallback,
+		// a second compilation with a small frame.
 		if top >= deepStack && callee.isWideRecursion {
 			compact := callee.fallback.Load()
 			if compact == nil {
@@ -1024,6 +1028,8 @@ enterCallee: // call callee, whose arguments are in place
 		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || top+2 > len(t.frames) { // !t.hasRoom
 			goto prepareCallee
 		}
+		// A panic runs this wrapper as a deferred call, and the wrapped function must be able to
+		// recover that panic.
 		if f.deferPanic != nil && f.code.isWrapper {
 			goto prepareCallee
 		}
@@ -1130,6 +1136,7 @@ func panicIndex(i *instr, nregs rtype.Pointer) {
 	if !i.indexesArray() {
 		l = *rtype.At[uint64](nregs, i.d)
 	}
+	// Bit 0 of operand x is set if the index is unsigned. Bit 1 is the same for a second index.
 	panic(rtype.BoundsError(*rtype.At[uint64](nregs, i.c), i.x&1 == 0, int(l), rtype.BoundsIndex))
 }
 
@@ -1235,7 +1242,7 @@ func (t *thread) startNextDefer(c *funcCode) int {
 		t.callNative(d.target, p, n)
 		return nativeDeferDone
 	}
-	t.push(d.target, p, n).flags = flagDeferred
+	t.push(d.target, p, n).flags = flagDeferred // the caller's pc stays at opRunDefers
 	return deferFramePushed
 }
 

@@ -143,6 +143,7 @@ func printlnFn(t *thread, pregs, nregs rtype.Pointer) {
 }
 
 func printfFn(t *thread, pregs, nregs rtype.Pointer) {
+	// The format takes one register of each kind, so the arguments begin at regs{1, 1}.
 	n, err := fmt.Fprintf(t.machine.options.Stdout, stringAtOffsets(pregs, nregs, 0, 0), sliceAt[any](pregs, nregs, regs{1, 1})...)
 	setPrintResults(pregs, nregs, n, err)
 }
@@ -237,6 +238,7 @@ func waitGroupGo(m *Machine, fn *ssa.Function) nativeFunc {
 	prepare := callOfParameter(m, fn)
 	return func(t *thread, pregs, _ rtype.Pointer) {
 		call := prepare(t, pregs)
+		// The receiver comes after the func().
 		group := rtype.As[sync.WaitGroup](nonNilReceiver(rtype.Add(pregs, 8)))
 		group.Add(1)
 		m.startGoroutine(t.run, call, group.Done)
@@ -249,8 +251,8 @@ func afterFunc(m *Machine, fn *ssa.Function) nativeFunc {
 	prepare := callOfParameter(m, fn)
 	return func(t *thread, pregs, nregs rtype.Pointer) {
 		call, r := prepare(t, pregs), t.run
-		r.mapUses.Store(sharedMapUses())
-		r.timers.Add(1) // for ever, because the program can reset the timer at any time
+		r.mapUses.Store(sharedMapUses()) // a second goroutine may come, so check maps for races
+		r.timers.Add(1)                  // for ever, because the program can reset the timer at any time
 		x := time.AfterFunc(time.Duration(*rtype.At[int64](nregs, 0)), func() {
 			if !r.stop.Load() {
 				m.startGoroutine(r, call, nil)
@@ -280,8 +282,8 @@ var atomicPointerMethods = map[string]func(*Machine, *ssa.Function) nativeFunc{
 // cloneMap implements the function that maps.Clone calls. The map is in an interface value.
 func cloneMap(t *thread, pregs, _ rtype.Pointer) {
 	m := reflect.ValueOf(interfaceAt(pregs, 0, false))
-	if t.run.mapUses.Load() != nil {
-		defer t.beginMapUse(m.UnsafePointer(), false)()
+	if t.run.mapUses.Load() != nil { // the run has several goroutines
+		defer t.beginMapUse(m.UnsafePointer(), false)() // a read
 	}
 	n := reflect.MakeMapWithSize(m.Type(), m.Len())
 	for it := m.MapRange(); it.Next(); {
@@ -316,7 +318,7 @@ func errorsAsType(m *Machine, fn *ssa.Function) nativeFunc {
 	t := m.typeOf(fn.TypeArgs()[0])
 	return func(_ *thread, pregs, nregs rtype.Pointer) {
 		target := reflect.New(t.reflectType)
-		err, _ := interfaceAt(pregs, 0, true).(error)
+		err, _ := interfaceAt(pregs, 0, true).(error) // true: the type word is an itab
 		ok := errors.As(err, target.Interface())
 		t.load(pregs, nregs, target.UnsafePointer())
 		setBool(nregs, t.size.num*8, ok)

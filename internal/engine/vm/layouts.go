@@ -27,7 +27,7 @@ func (im *Importer) adjustLayouts() {
 		return
 	}
 	for path, p := range im.pkgs {
-		if im.adjusted[p] == p.Scope().Len() {
+		if im.adjusted[p] == p.Scope().Len() { // no new members
 			continue
 		}
 		im.adjusted[p] = p.Scope().Len()
@@ -54,7 +54,7 @@ func adjustLayout(t types.Type, rt reflect.Type) {
 	fields, tags := standInFields(pkg, rt), make([]string, rt.NumField())
 	for i := range s.NumFields() {
 		f, ok := rt.FieldByName(s.Field(i).Name())
-		if !ok || len(f.Index) > 1 || f.Name == "_" {
+		if !ok || len(f.Index) > 1 || f.Name == "_" { // missing, promoted or blank
 			continue
 		}
 		adjustLayout(s.Field(i).Type(), f.Type)
@@ -68,7 +68,7 @@ func adjustLayout(t types.Type, rt reflect.Type) {
 // sameLayout reports whether a value of type t has the same parts in the same places as a value of
 // type rt. It does not follow pointers.
 func sameLayout(t types.Type, rt reflect.Type) bool {
-	if kindOf(t) != rt.Kind() {
+	if kindOf(t) != rt.Kind() { // a stand-in has an unsafe.Pointer for any pointer
 		return kindOf(t) == reflect.UnsafePointer && isPointerWord(rt.Kind())
 	}
 	switch u := t.Underlying().(type) {

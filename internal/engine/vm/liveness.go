@@ -10,10 +10,11 @@ import (
 // values and their operands, which the register allocator tries to put into the same registers.
 type liveness struct {
 	compiler        *funcCompiler
-	index           map[ssa.Value]int
-	liveIn, liveOut []bitset // by index of the block
-	lastRead        []map[ssa.Value]int
-	definedAt       map[ssa.Value]int // index of the defining instruction in its block; -1 for phis, -2 for parameters
+	index           map[ssa.Value]int // number of each candidate in the bitsets
+	liveIn, liveOut []bitset          // by index of the block
+	// For each block: the index of the last instruction that reads a value.
+	lastRead  []map[ssa.Value]int
+	definedAt map[ssa.Value]int // index of the defining instruction in its block; -1 for phis, -2 for parameters
 }
 
 // bitset is a set of candidates or registers.
@@ -53,7 +54,7 @@ func (f *funcCompiler) eachReadOf(v ssa.Value, yield func(ssa.Value)) {
 	switch x := v.(type) {
 	case *ssa.Const, *ssa.Global, *ssa.Function, *ssa.Builtin:
 		return
-	case *ssa.Phi:
+	case *ssa.Phi: // counts as fused, but has registers
 	case ssa.Instruction:
 		if f.fused[x] {
 			f.eachRead(x, yield)
@@ -171,7 +172,7 @@ func (l *liveness) interfere(a, b ssa.Value) bool {
 	// where b is defined.
 	ab, bb := l.definingBlock(a), l.definingBlock(b)
 	switch {
-	case ab == bb && l.definedAt[a] == l.definedAt[b]:
+	case ab == bb && l.definedAt[a] == l.definedAt[b]: // two phis, or two parameters
 		return true
 	case ab == bb:
 		if l.definedAt[a] > l.definedAt[b] {

@@ -70,6 +70,7 @@ func (o *optimizer) promoteLocals() {
 	}
 	replacements := map[*node][]instr{}
 	for _, n := range o.nodes {
+		// n is an opNew with reserved registers, and nothing can read the address before n has run.
 		if n.local != nil && !o.anyLive(o.nodes[0].live, n.writes...) {
 			for user, list := range o.inRegisters(n, users[n.writes[0]]) {
 				replacements[user], o.changed = list, true
@@ -102,7 +103,7 @@ func (o *optimizer) inRegisters(alloc *node, users []*node) map[*node][]instr {
 			list = l.zeroes()
 		case usesTwice || !n.dereferences(address) || n.op == opLoadBoxed:
 			return nil
-		case n.op == opFieldAddr:
+		case n.op == opFieldAddr: // only a nil check if nobody uses the result; it is dropped
 			if o.anyLive(n.live, n.writes...) {
 				return nil
 			}
@@ -158,7 +159,7 @@ func (l *local) access(n *node) []instr {
 		case loadOps[x.kind]:
 			list = append(list, moveInstr(n.writes[k], r))
 		case storeOps[x.kind]:
-			list = append(list, moveInstr(r, n.reads[k+1]))
+			list = append(list, moveInstr(r, n.reads[k+1])) // reads[0] is the address
 		case opArrayLoad64:
 			return []instr{{op: opRegisterLoad, x: n.x, a: n.a, b: at.num * 8, c: n.c, d: n.d}}
 		case opArrayStore64:

@@ -57,6 +57,7 @@ func (tt *typeTable) recordLocalType(root *ssa.Function, t types.Type, seen map[
 	switch t := t.(type) {
 	case *types.Named:
 		o, syntax := t.Obj(), root.Syntax()
+		// Only a type that is declared inside root counts.
 		if o.Pkg() == nil || o.Pos() < syntax.Pos() || o.Pos() >= syntax.End() {
 			return
 		}
@@ -90,7 +91,7 @@ func (tt *typeTable) recordLocalType(root *ssa.Function, t types.Type, seen map[
 // typeName returns the name of a type in package reflect. For a type that is declared in a generic
 // function, the type arguments of the function come before those of the type.
 func (tt *typeTable) typeName(t *types.Named) string {
-	owner := tt.genericOwners[t.Obj()]
+	owner := tt.genericOwners[t.Obj()] // the instance of the function that declares t
 	if owner == nil {
 		if t.TypeArgs().Len() == 0 || len(tt.genericOwners) == 0 {
 			return typeString(t)

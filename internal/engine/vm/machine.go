@@ -77,9 +77,9 @@ type Machine struct {
 
 	currentRun      atomic.Pointer[run] // the latest run; calls from native code belong to it
 	watched         <-chan struct{}     // identifies the context of Watch; nil without one
-	callbacks       atomic.Int64
-	threads         sync.Pool
-	spareThread     *thread // see callback.newThread
+	callbacks       atomic.Int64        // calls from native code that are in progress
+	threads         sync.Pool           // unused threads
+	spareThread     *thread             // an unused thread for a callback that runs alone
 	programCounters pcTable
 	callbackPanics  callbackPanics
 	nativeNames     sync.Map // rtype.Pointer → string: the names of native functions that are used as values
@@ -127,7 +127,7 @@ func (m *Machine) globalAddr(g *ssa.Global) rtype.Pointer {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if q := m.globals[g]; q != nil {
+	if q := m.globals[g]; q != nil { // another goroutine was faster
 		return q
 	}
 	m.globals[g] = p
@@ -154,6 +154,7 @@ func (m *Machine) Close() {
 // neither recover nor see it.
 type stopPanic struct{}
 
+// errExitZero is the error of a run whose program has called os.Exit(0).
 var errExitZero = errors.New("exit 0")
 
 // ExitError is returned if the program calls os.Exit with a code other than 0.

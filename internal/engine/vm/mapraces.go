@@ -46,13 +46,14 @@ func (t *thread) beginMapUse(m rtype.Pointer, write bool) (done func()) {
 	address := rtype.Address(m)
 	place := t.run.mapUses.Load().entry(address)
 	for {
-		was := place.Load()
-		use := was + mapReader
+		was := place.Load()    // 0 if the entry is free
+		use := was + mapReader // one more reader
 		switch {
 		case was == 0 && write:
 			use = address | mapWriter
 		case was == 0:
 			use = address | mapReader
+		// Another map has the entry, or its count of readers is full.
 		case was&mapAddressMask != address || !write && was >= maxMapReaders && was < mapWriter: // wait until the entry is free
 			t.checkStop()
 			runtime.Gosched()
@@ -71,7 +72,7 @@ func endMapUse(place *atomic.Uint64) {
 	for {
 		was := place.Load()
 		now := was - mapReader
-		if was >= mapWriter || now < mapReader {
+		if was >= mapWriter || now < mapReader { // the writer, or the last reader
 			now = 0
 		}
 		if place.CompareAndSwap(was, now) {

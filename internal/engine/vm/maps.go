@@ -13,8 +13,8 @@ import (
 
 // This file compiles the operations on maps, and range statements over maps and strings. They call
 // the Go runtime's own map functions. Once a run has several goroutines (run.mapUses is not nil),
-// each operation registers itself with beginMapUse, which detects concurrent writes before the
-// runtime would end the process.
+// each operation registers itself with beginMapUse, whose second argument is true for a write. That
+// function detects concurrent writes before the runtime would end the process.
 
 // mapType contains what the operations on maps need to know about a map type.
 type mapType struct {
@@ -38,7 +38,7 @@ func (f *funcCompiler) mapType(t types.Type) *mapType {
 	mt := &mapType{runtimeType: f.typeOf(t).runtimeType, key: f.typeOf(m.Key()), elem: f.typeOf(m.Elem())}
 	b, ok := m.Key().Underlying().(*types.Basic)
 	switch {
-	case !ok || sizes.Sizeof(m.Elem()) > rtype.MaxInlineMapElem:
+	case !ok || sizes.Sizeof(m.Elem()) > rtype.MaxInlineMapElem: // keyOther
 	case b.Info()&types.IsString != 0:
 		mt.keyKind = keyStr
 	case b.Info()&types.IsInteger != 0 && sizes.Sizeof(b) == 8:
@@ -97,7 +97,7 @@ func (t *thread) operandMemory(s *shape, pregs, nregs rtype.Pointer, at regs, wh
 func (f *funcCompiler) compileMakeMap(x *ssa.MakeMap) {
 	mt := f.mapType(x.Type())
 	dst := f.resultOf(x)
-	n := int32(-1)
+	n := int32(-1) // byte offset of the register with the size hint, or -1
 	if x.Reserve != nil {
 		n = f.operand(x.Reserve).num * 8
 	}
@@ -118,13 +118,14 @@ const maxMapReserve = 1 << 20
 func (f *funcCompiler) compileLookup(x *ssa.Lookup) {
 	dst := f.resultOf(x)
 	if _, ok := x.X.Type().Underlying().(*types.Map); !ok {
+		// The operand is a string.
 		v, n := f.operand(x.X), f.operand(x.Index)
 		f.emit(instr{op: opIndexLoadStr, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.ptr * 8, c: n.num * 8, d: v.num * 8})
 		return
 	}
 	mt := f.mapType(x.X.Type())
 	m, key := f.operand(x.X).ptr*8, f.operand(x.Index)
-	ok := int32(-1)
+	ok := int32(-1) // byte offset of the register for ok in "v, ok := m[k]", or -1
 	if x.CommaOk {
 		ok = (dst.num + mt.elem.size.num) * 8
 	}
@@ -238,7 +239,7 @@ func (f *funcCompiler) compileDelete(x, key ssa.Value) {
 		}
 		kv := rtype.Value(mt.key.runtimeType, t.operandMemory(mt.key.shape, pregs, nregs, k, 0))
 		if v := mapValue(mt, pregs, m); !v.IsNil() {
-			v.SetMapIndex(kv, reflect.Value{})
+			v.SetMapIndex(kv, reflect.Value{}) // deletes the key
 		} else {
 			rtype.MapAccess(mt.runtimeType, nil, rtype.ValueAddr(kv)) // Go panics for a key that cannot be hashed, even if the map is nil
 		}
@@ -275,6 +276,8 @@ type rangeIterator struct {
 }
 
 func (f *funcCompiler) compileRange(x *ssa.Range) {
+	// The iterator has no Go type from which resultOf could take a size. It needs one pointer
+	// register.
 	f.valueRegs[x] = f.nextFree
 	f.nextFree.ptr++
 	dst, v := f.resultOf(x).ptr*8, f.operand(x.X)
@@ -310,6 +313,7 @@ func (f *funcCompiler) compileNext(x *ssa.Next) {
 	}
 	mt := f.mapType(x.Iter.(*ssa.Range).X.Type())
 	tuple := x.Type().(*types.Tuple)
+	// The result is the tuple (ok, key, value). Package ssa gives an unused part the invalid type.
 	used := func(i int) *vmType {
 		if b, ok := tuple.At(i).Type().(*types.Basic); ok && b.Kind() == types.Invalid {
 			return nil

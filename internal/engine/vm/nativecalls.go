@@ -10,22 +10,22 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// bindNative returns the native function for a function without a body. It panics with a
-// *compileError if the VM does not offer that function.
+// bindNative returns the native function for a function without a body, or the VM's own replacement
+// for it, an intrinsic. It panics with a *compileError if the VM does not offer that function.
 func (m *Machine) bindNative(c *funcCode) nativeFunc {
 	fn := c.fn
 	obj, _ := fn.Object().(*types.Func)
 	if obj == nil || obj.Pkg() == nil {
-		if obj != nil && obj.Name() == "Error" {
+		if obj != nil && obj.Name() == "Error" { // the method of error has no package
 			return callErrorMethod
 		}
-		if fn.Name() == "init" {
+		if fn.Name() == "init" { // a native package is initialised already
 			return func(*thread, rtype.Pointer, rtype.Pointer) {}
 		}
 		panic(&compileError{msg: "the vm engine has no code for the function " + fn.String()})
 	}
 	name := obj.FullName()
-	if o := fn.Origin(); o != nil {
+	if o := fn.Origin(); o != nil { // fn is an instance of the generic function o
 		name = o.Object().(*types.Func).FullName()
 	}
 	if why := refusedFuncs[name]; why != "" {
@@ -67,8 +67,10 @@ func (m *Machine) nativeFuncValue(fn *ssa.Function) reflect.Value {
 	}
 	if r := fn.Signature.Recv(); r != nil {
 		t := m.typeOf(r.Type())
+		// The VM has built the type if cells cannot import its package. The methods of such a type
+		// lead back into the VM, so this method would call itself.
 		if _, built := m.types.methodSets.Load(t.runtimeType); built {
-			return reflect.Value{} // the type is from a package that cells cannot import, and its methods would call themselves
+			return reflect.Value{}
 		}
 		x, _ := t.reflectType.MethodByName(obj.Name())
 		return x.Func

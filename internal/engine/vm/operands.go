@@ -201,9 +201,10 @@ func (i *instr) registers() (reads, writes []reg) {
 	return reads, writes
 }
 
-// address is for an instruction that checks a pointer for nil and adds a constant offset to it. It
-// returns the index of the pointer's operand, and the operand with the offset. For other
-// instructions the offset is nil.
+// address returns the two operands of an instruction that checks a pointer for nil and adds a
+// constant offset to it: the index of the operand with the pointer, and the address of the operand
+// with the offset. For other instructions, offset is nil. The ranges below depend on the order in
+// which the operations are declared.
 func (i *instr) address() (pointer int, offset *int32) {
 	switch {
 	case i.op >= opLoadI8 && i.op <= opLoadBoxed, i.op == opFieldAddr:

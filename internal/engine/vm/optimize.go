@@ -61,6 +61,8 @@ func newNode(i instr, o origin) *node {
 	return n
 }
 
+// set replaces the instruction of n. An opaque instruction, such as the call of a Go closure, does
+// not name its registers in its operands, so the compiler has recorded them in n.uses.
 func (n *node) set(i instr) {
 	n.instr = i
 	if i.isOpaque() {
@@ -71,7 +73,7 @@ func (n *node) set(i instr) {
 }
 
 func (n *node) class() opClass {
-	if n.isOpaque() && n.storesPart {
+	if n.isOpaque() && n.storesPart { // a closure that changes only fields and elements
 		return classStores
 	}
 	return opInfos[n.op].class
@@ -83,7 +85,8 @@ func (n *node) onlyComputes() bool {
 	return c == classPure || c == classChecks || c == classLoads
 }
 
-// isHarmless reports whether a node only writes its result, wherever it runs.
+// isHarmless reports whether a node only writes its result and cannot panic, wherever it runs. A
+// load that names its variable qualifies, because that address is never nil.
 func (n *node) isHarmless() bool {
 	return n.class() == classPure || (n.class() == classLoads && n.variable != nil)
 }
@@ -96,8 +99,10 @@ func (n *node) mayChange(load *node) bool {
 		return false
 	case c != classStores && c != classStoresNumber:
 		return c == classAnything
-	case c == classStoresNumber && load.writes[0].isPtr():
+	case c == classStoresNumber && load.writes[0].isPtr(): // a number never replaces a pointer
 		return false
+	// A named variable changes only through a store that names it, or through a pointer. It is
+	// never a field or an element.
 	case load.variable != nil:
 		return n.variable == load.variable || (n.variable == nil && !n.storesPart)
 	}
@@ -171,7 +176,7 @@ func (o *optimizer) decode() {
 	c := o.code
 	count := len(c.instrs)
 	forward, backward, nodes := make([]*node, count), make([]*node, count), make([]*node, count)
-	o.recovery = &node{}
+	o.recovery = &node{} // a zero node is a label
 	forward[0], forward[c.recoverIndex] = &node{}, o.recovery
 	for at, i := range c.instrs {
 		n := newNode(i, c.origins[at])
@@ -242,6 +247,7 @@ func (o *optimizer) anyLive(live bitset, list ...reg) bool {
 // analyze drops the removed nodes, and computes the live registers of the others.
 func (o *optimizer) analyze() {
 	o.nodes = slices.DeleteFunc(o.nodes, func(n *node) bool { return n.removed })
+	// A reg numbers the registers of both kinds alternately.
 	words := int(2*max(o.code.frameSize.ptr, o.code.frameSize.num))/64 + 1
 	for _, n := range o.nodes {
 		if n.live == nil {
@@ -289,7 +295,7 @@ func (o *optimizer) stepBack(live bitset, n *node) {
 // removeDead removes the instructions that cannot panic and whose results nobody needs.
 func (o *optimizer) removeDead() {
 	live := make(bitset, len(o.recovery.live))
-	next := o.recovery
+	next := o.recovery // the node after n; a label for the last one
 	for _, n := range slices.Backward(o.nodes) {
 		o.addSuccessors(live, n)
 		unused := n.onlyComputes() && !o.anyLive(live, n.writes...)

@@ -46,7 +46,7 @@ type usedValue struct {
 // describe completes the origins of the code for an ssa instruction, which begins at index first.
 func (f *funcCompiler) describe(in ssa.Instruction, first int) {
 	for at := first; at < len(f.code.instrs); at++ {
-		if f.code.origins[at].inlined != nil {
+		if f.code.origins[at].inlined != nil { // has the facts from the callee
 			continue
 		}
 		o := &facts{}
@@ -70,7 +70,7 @@ func (f *funcCompiler) opaqueUses() *opaqueUses {
 	temporaries := regs{f.frameSize.ptr - f.tempUsed.ptr, f.frameSize.num - f.tempUsed.num}
 	u := &opaqueUses{writes: appendRegs(nil, temporaries, f.tempUsed)}
 	for _, v := range f.usedValues {
-		size := regs{ptr: 1}
+		size := regs{ptr: 1} // of the iterator of a range statement
 		if _, isIterator := v.value.(*ssa.Range); !isIterator {
 			size = f.sizeOf(v.value.Type())
 		}
@@ -80,7 +80,7 @@ func (f *funcCompiler) opaqueUses() *opaqueUses {
 			u.reads = appendRegs(u.reads, v.at, size)
 		}
 	}
-	u.reads = append(u.reads, u.writes...)
+	u.reads = append(u.reads, u.writes...) // a result may keep its old value
 	return u
 }
 

@@ -27,8 +27,9 @@ type goexitPanic struct{}
 
 // startPanic records a new panic with the value r.
 func (t *thread) startPanic(r any) {
-	p := &panicking{value: r, deferFrame: -1}
+	p := &panicking{value: r, deferFrame: -1} // no deferred call runs yet
 	switch r.(type) {
+	// These end the run, and the program cannot recover them.
 	case stopPanic, *ResourceError, *compileError, *ExitError, *PanicError:
 		p.skipDefers = true
 	case goexitPanic:
@@ -60,6 +61,7 @@ func (t *thread) unwind(base int) {
 				f.pc = f.code.recoverIndex * instrSize
 				return
 			}
+			// Turn the recovered panic back into the Goexit that it had replaced.
 			p.recovered, p.resumeGoexit, p.goexit, p.value = false, false, true, goexitPanic{}
 		}
 		if !p.skipDefers {
@@ -68,7 +70,7 @@ func (t *thread) unwind(base int) {
 				if t.startPanicDefer(d, p) {
 					return
 				}
-				p = t.panics[len(t.panics)-1]
+				p = t.panics[len(t.panics)-1] // the native function may have started a new panic
 				continue
 			}
 		}
@@ -106,7 +108,7 @@ func (t *thread) startPanicDefer(d *deferred, p *panicking) bool {
 	}()
 	t.inNativeDefer = true
 	defer func() { t.inNativeDefer = false }()
-	if d.target.code.isAdapter {
+	if d.target.code.isAdapter { // it only calls another function, which may recover p
 		defer t.machine.callbackPanics.expect(p)()
 	}
 	pregs, nregs := t.registersAt(firstPtr, firstNum)
@@ -191,6 +193,8 @@ func (t *thread) leaveThread(p *panicking) {
 	if t.isCallback && p.skipDefers { // native code such as package fmt may recover the panic, so the run must record it first
 		t.run.fail(t.run.panicToError(p.value))
 	}
+	// nestedCalls is positive while native code such as sort.Slice calls the program in this
+	// thread.
 	if t.isCallback || t.nestedCalls > 0 || p.skipDefers || p.goexit {
 		panic(p.value)
 	}
@@ -232,7 +236,7 @@ func (t *thread) instrIndex(i int) int {
 	if t.frames[i+1].flags&flagDeferred != 0 { // this frame will execute the same instruction again
 		return f.pc / instrSize
 	}
-	return f.pc/instrSize - 1
+	return f.pc/instrSize - 1 // f.pc is the instruction after the call
 }
 
 // maxTraceCalls is the greatest number of calls in a stack trace.

@@ -18,7 +18,7 @@ func (o *optimizer) propagate() {
 	var out []*node
 	arriving := map[*node]available{} // the instructions that are available on all ways to a label
 	arrive := func(label *node) {
-		others, ok := arriving[label]
+		others, ok := arriving[label] // a second way to the label keeps only what both have
 		arriving[label] = slices.DeleteFunc(slices.Clone(known), func(n *node) bool {
 			return ok && !slices.Contains(others, n)
 		})
@@ -34,6 +34,7 @@ func (o *optimizer) propagate() {
 			known = arriving[n]
 		}
 		o.replace(n, known.withSources(n.instr))
+		// These instructions panic only for a nil pointer.
 		if (n.op >= opLoadI8 && n.op <= opLoadIface) || n.op == opFieldAddr {
 			n.checked = known.provesNotNil(n.reads[0])
 		}
@@ -134,6 +135,8 @@ func (o *optimizer) reuse(known available, n *node) []*node {
 	return []*node{n}
 }
 
+// withoutResult returns i with its result registers set to 0, so that two instructions are equal if
+// they compute the same.
 func withoutResult(i instr) instr {
 	for k, letter := range opInfos[i.op].operands {
 		switch letter {

@@ -68,8 +68,8 @@ func (f *funcCompiler) coalescePhis() {
 	}
 }
 
-// maxCandidates is the greatest number of candidates for which the compiler computes liveness,
-// which takes quadratic time.
+// maxCandidates is the greatest number of candidates, the phis and their operands, for which the
+// compiler computes liveness, which takes quadratic time.
 const maxCandidates = 2000
 
 // canCoalesce reports whether a value has registers of its own.
@@ -77,7 +77,7 @@ func (f *funcCompiler) canCoalesce(v ssa.Value) bool {
 	switch v.(type) {
 	case *ssa.Phi, *ssa.Parameter:
 		return true
-	case *ssa.Range:
+	case *ssa.Range: // compileRange assigns its register
 		return false
 	}
 	in, ok := v.(ssa.Instruction)
@@ -153,6 +153,7 @@ func (f *funcCompiler) placeCallValues(b *ssa.BasicBlock) {
 		return
 	}
 	uses := f.usesInBlock(b)
+	// try gives v the registers of s, unless one of the earlier stays needs them at the same time.
 	var stays []occupancy
 	try := func(v ssa.Value, s occupancy) {
 		for _, o := range stays {
@@ -284,6 +285,8 @@ func (f *funcCompiler) isUsedOutside(v ssa.Value, b *ssa.BasicBlock, deep int) b
 	return false
 }
 
+// maxAliasDepth is the longest chain of fused instructions that isUsedOutside follows. A value with
+// a longer chain counts as used outside.
 const maxAliasDepth = 8
 
 // placeResults computes the results of a function directly in the registers where the caller
@@ -319,6 +322,8 @@ func (f *funcCompiler) registersFreeAfter(b *ssa.BasicBlock, place int, at, size
 			if f.inParameterRegisters(v) {
 				free = false
 			}
+			// Both occupancies get the same time, 0 to 1, so that only their registers are
+			// compared.
 			if x, ok := f.resultRegs[v]; ok && (occupancy{0, 1, x, f.shapeOf(v).size}).overlaps(occupancy{0, 1, at, size}) {
 				free = false
 			}

@@ -26,8 +26,8 @@ type run struct {
 
 	// Most runs are short and need no channels, so these are made on demand.
 	mu             sync.Mutex
-	done           chan struct{} // see stopped
-	question       chan struct{} // see questioned
+	done           chan struct{} // closed when the run is stopped
+	question       chan struct{} // closed to wake the waiting callbacks
 	goroutineCount int           // goroutines of the program, without the first one
 	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
 	deadlockDetector
@@ -52,7 +52,7 @@ func (r *run) end(f *failure) {
 		close(r.done)
 	}
 	r.mu.Unlock()
-	r.askDoubtful()
+	r.askDoubtful() // wakes the waiting callbacks, which do not watch r.done
 	if r.onStuck != nil && !r.firstOver.Load() {
 		time.AfterFunc(r.stopTimeout, r.reportStuck)
 	}
@@ -73,13 +73,13 @@ func (r *run) stopped() <-chan struct{} {
 
 // goroutineStarted and goroutineEnded count the goroutines of the program.
 func (r *run) goroutineStarted() {
-	r.mapUses.Store(sharedMapUses())
+	r.mapUses.Store(sharedMapUses()) // from now on, maps are checked for races
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.noGoroutines == nil {
 		r.noGoroutines = make(chan struct{}, 1)
 	}
-	r.others.Add(1)
+	r.others.Add(1) // the same count, for the deadlock detector
 	r.goroutineCount++
 }
 
@@ -190,6 +190,7 @@ func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err err
 // likeNew reports whether the run can be reused for another call: it has not been stopped, has had
 // only one goroutine, has no timer, and has never waited.
 func (r *run) likeNew() bool {
+	// A second goroutine sets mapUses, and each wait counts in transitions.
 	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
 }
 
@@ -363,7 +364,7 @@ func (r *run) inNewGoroutine(f func(r *run) error) (err error, stuck bool) {
 func (r *run) inCallerGoroutine(f func(r *run) error) error {
 	err := f(r)
 	if !r.firstOver.CompareAndSwap(false, true) {
-		select {}
+		select {} // reportStuck has delivered the result
 	}
 	return err
 }

@@ -91,14 +91,14 @@ func (t *thread) callStack() []codeLocation {
 		f := &t.frames[i]
 		calls = appendCalls(calls[:0], codeLocation{f.code, max(t.instrIndex(i), 0)})
 		for _, l := range calls {
-			if !l.code.isWrapper {
+			if !l.code.isWrapper { // like Go, hide the functions that only forward a call
 				out = append(out, l)
 			}
 		}
 		if f.code.isWrapper {
 			continue
 		}
-		if f.flags&flagUnwinding != 0 && f.deferPanic != nil {
+		if f.flags&flagUnwinding != 0 && f.deferPanic != nil { // a panic runs this frame
 			out = append(out, codeLocation{code: panicCode})
 			return append(out, f.deferPanic.callStack...)
 		}
@@ -144,6 +144,7 @@ func addRuntimeIntrinsics() {
 			pc = t.machine.programCounters.pcOf(list[skip])
 			file, line = t.fileLine(list[skip])
 		}
+		// The results are pc, file, line and ok.
 		*rtype.At[uint64](nregs, 0) = pc
 		setString(pregs, rtype.Add(nregs, 8), regs{}, file)
 		*rtype.At[int64](nregs, 16) = int64(line)
@@ -153,6 +154,8 @@ func addRuntimeIntrinsics() {
 		pcs := rtype.Slice[uintptr](*rtype.At[rtype.Pointer](pregs, 0), int(*rtype.At[uint64](nregs, 8)))
 		n := 0
 		list := t.callStack()
+		// The argument skip counts runtime.Callers itself, which is not in the list. It has the
+		// index -1 here.
 		for i := int(*rtype.At[int64](nregs, 0)) - 1; i < len(list) && n < len(pcs); i++ {
 			pcs[n] = uintptr(basePC)
 			if i >= 0 {

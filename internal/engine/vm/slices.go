@@ -19,10 +19,10 @@ func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
 		l, k := *rtype.At[int64](nregs, n), *rtype.At[int64](nregs, c)
 		most := uint64(t.machine.limits.Memory) / size
 		if l < 0 || uint64(l) > most {
-			_ = make([]byte, minusOne)
+			_ = make([]byte, minusOne) // panics: len out of range
 		}
 		if k < l || uint64(k) > most {
-			_ = make([]byte, 0, minusOne)
+			_ = make([]byte, 0, minusOne) // panics: cap out of range
 		}
 		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = rtype.NewArray(elem.runtimeType, int(k))
 		*rtype.At[[2]uint64](nregs, dst.num*8) = [2]uint64{uint64(l), uint64(k)}
@@ -37,7 +37,7 @@ func (f *funcCompiler) compileSlice(x *ssa.Slice) {
 	dst, v := f.resultOf(x), f.operand(x.X)
 	bound := func(v ssa.Value) int32 {
 		if v == nil {
-			return -1
+			return -1 // the bound is left out
 		}
 		return f.operand(v).num * 8
 	}
@@ -54,6 +54,7 @@ func (f *funcCompiler) compileSlice(x *ssa.Slice) {
 	default:
 		kind = sliceOfString
 	}
+	// Package ssa turns make with a constant capacity into a new array and a slice of it.
 	if a, ok := x.X.(*ssa.Alloc); ok && a.Comment == "makeslice" {
 		kind = sliceOfMake
 	}
@@ -172,6 +173,7 @@ func (f *funcCompiler) compileSliceToArray(dst regs, x ssa.Value, to *vmType, n 
 // compileAppend emits append(x, y...), where y is a slice or a string.
 func (f *funcCompiler) compileAppend(dst regs, x, y ssa.Value) {
 	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
+	// The source is append(x, v), with exactly one value.
 	if v, _ := singleAppend(&ssa.CallCommon{Args: []ssa.Value{x, y}}); v != nil {
 		a, e := f.operand(x), f.operand(v)
 		if o, ok := appendOps[onlyScalarKind(elem)]; ok && fitsOperandX(f.typeIndex(elem)) {
@@ -231,7 +233,9 @@ func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer
 	}
 	p, capacity := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
 	at := rtype.Add(p, int(n)*int(scalarSize[elem.scalars[0].kind]))
-	if i.op == opAppendPtr { // in the registers of the other kind, operand d may be beyond the end
+	// Operand d is added only to the registers of its own kind. In the other kind, the sum could
+	// point past the end.
+	if i.op == opAppendPtr {
 		elem.store(at, rtype.Add(pregs, int(i.d)), nregs)
 	} else {
 		elem.store(at, pregs, rtype.Add(nregs, int(i.d)))

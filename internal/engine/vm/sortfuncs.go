@@ -32,6 +32,7 @@ func addSortIntrinsics() {
 
 func sortIntrinsic(by func(x any, less func(i, j int) bool)) func(*Machine, *ssa.Function) nativeFunc {
 	return sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
+		// The slice, as an any, takes two pointer registers, and the function less the third.
 		x, f := emptyInterfaceAt(pregs, 0), *rtype.At[rtype.Pointer](pregs, 16)
 		if callee, ok := vmFuncOf(f); ok {
 			t.withGoFunc(callee, func(less func(i, j int) bool) { by(x, less) })
@@ -76,7 +77,7 @@ func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 		// this. With the flag set, the caller's interpreter loads its register addresses again.
 		t.registersMoved = true
 	}()
-	p, n := t.frameEnd()
+	p, n := t.frameEnd() // the callee's first registers; its result replaces t.nums[n]
 	do(func(i, j int) bool {
 		t.checkStop()
 		t.nums[n], t.nums[n+1] = uint64(i), uint64(j)

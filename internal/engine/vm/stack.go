@@ -32,7 +32,8 @@ type charge struct{ ptr, num int }
 
 func (c charge) plus(r regs) charge { return charge{c.ptr + int(r.ptr), c.num + int(r.num)} }
 
-// hasRoom reports whether the thread can simply push a frame of c that begins at p and n.
+// hasRoom reports whether the thread can push a frame of c without growing. The frame begins at
+// pointer register p and number register n.
 func (t *thread) hasRoom(c *funcCode, p, n int) bool {
 	return p+c.needPtrs <= t.ptrEnd && n+c.needNums <= t.numEnd && t.top+2 <= len(t.frames)
 }

@@ -21,7 +21,7 @@ func unevaluatedInstrs(fn *ssa.Function) map[ssa.Instruction]bool {
 	for _, b := range fn.Blocks {
 		for _, in := range b.Instrs {
 			load, ok := in.(*ssa.UnOp)
-			if !ok || load.Op != token.MUL || len(*load.Referrers()) > 0 {
+			if !ok || load.Op != token.MUL || len(*load.Referrers()) > 0 { // not an unused load
 				continue
 			}
 			if _, ok := load.Type().Underlying().(*types.Array); !ok {
@@ -138,6 +138,7 @@ func isOperandOfStar(recv ssa.Value, s *ast.SelectorExpr) bool {
 	if _, ok := recv.Type().Underlying().(*types.Pointer); !ok {
 		return false
 	}
+	// Only its position shows whether a load or a field is p itself, or was derived from *p.
 	switch x := recv.(type) {
 	case *ssa.UnOp:
 		return x.Pos().IsValid() && x.Pos() != ast.Unparen(s.X).Pos()
@@ -200,6 +201,7 @@ func runtimeName(fn *ssa.Function) string {
 	if p := fn.Parent(); p != nil {
 		return runtimeName(p) + literalSuffix(fn, p)
 	}
+	// Package ssa marks a method expression with "$thunk", and a method value with "$bound".
 	name := strings.TrimSuffix(fn.RelString(nil), "$thunk")
 	name = strings.Replace(name, "$bound", "-fm", 1)
 	if strings.HasPrefix(name, "(") { // a method
@@ -211,6 +213,7 @@ func runtimeName(fn *ssa.Function) string {
 		}
 		return path + "." + typ + "." + method
 	}
+	// The first init function is "main.init#1" in package ssa, and "main.init.0" in Go.
 	if pkg, n, ok := strings.Cut(name, "init#"); ok && strings.HasSuffix(pkg, ".") {
 		at := 0
 		_, _ = fmt.Sscan(n, &at)
@@ -223,7 +226,7 @@ func runtimeName(fn *ssa.Function) string {
 	return name
 }
 
-// cutLast splits s at the last c that is outside of brackets.
+// cutLast splits s at the last c that comes before any bracket.
 func cutLast(s string, c byte) (before, after string) {
 	end := len(s)
 	if i := strings.IndexByte(s, '['); i >= 0 {

@@ -13,16 +13,18 @@ type thread struct {
 	run            *run // the run to which the thread belongs
 	ptrs           []rtype.Pointer
 	nums           []uint64
-	ptrEnd, numEnd int      // registers that frames may use without a call of ensureRegisters
-	charges        []charge // for each frame with flagCharged: the sum of the charges up to it
-	frames         []frame  // the frames above top are zero
-	top            int      // index of the innermost frame, or -1
-	pc             uint64   // address of the instruction that may panic
+	ptrEnd, numEnd int // registers that frames may use without a call of ensureRegisters
+	// For each frame with flagCharged: the registers that the frames up to it would need without
+	// optimisations. The limit of the stack applies to this sum.
+	charges        []charge
+	frames         []frame // the frames above top are zero
+	top            int     // index of the innermost frame, or -1
+	pc             uint64  // address of the instruction that may panic
 	panics         []*panicking
 	isCallback     bool          // native code called the VM
 	registersMoved bool          // the registers have a new address since the current instruction began
 	isFirst        bool          // this is the first goroutine of its run
-	lockTriedAt    atomic.Uint64 // number of transitions of the run before the last attempt to get a lock
+	lockTriedAt    atomic.Uint64 // run.transitions before the last attempt to get a lock
 	callbackNumber int64         // number of callbacks in progress when this one began, including itself
 	nestedCalls    int           // depth of calls from native code into this thread
 	// A panic is running a deferred native function. If this function is recover itself, it must
@@ -139,13 +141,15 @@ func (t *thread) placeArguments(d *deferred) (p, n int) {
 // push adds a frame for a call whose arguments begin at registers p and n.
 func (t *thread) push(callee target, p, n int) *frame {
 	c := callee.code
+	// Deep in a recursion, a function whose frame has grown through inlining runs its fallback, a
+	// second compilation with a small frame.
 	if t.top >= deepStack && c.isWideRecursion {
 		c = c.ensureFallback().code
 	}
 	if !t.hasRoom(c, p, n) {
 		c = t.makeRoom(c, p, n)
 	}
-	if callee.closure != nil {
+	if callee.closure != nil { // the captured variables follow the parameters
 		copyFew(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
 		copyFew(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
 	}

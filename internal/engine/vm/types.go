@@ -42,11 +42,11 @@ type typeTable struct {
 	reflectTypes  typeutil.Map // types.Type → reflect.Type
 	methodSets    sync.Map     // rtype.Type → *methodSet, for types that the table has built
 	staticTypes   sync.Map     // rtype.Type → types.Type
-	depth         int
+	depth         int          // nested calls of reflectType
 	pending       []pendingMethods
 	genericOwners map[*types.TypeName]*ssa.Function // types declared in instances of generic functions → the instance
 	builders      []*rtype.TypeBuilder
-	scanned       map[*types.Package]bool
+	scanned       map[*types.Package]bool // native packages that were searched for unexported types
 	unexported    map[*types.TypeName]reflect.Type
 }
 
@@ -87,7 +87,7 @@ func (m *Machine) typeOf(t types.Type) *vmType {
 	rt := tt.reflectType(t)
 	x := &vmType{goType: t, reflectType: rt, runtimeType: rtype.TypeOf(rt)}
 	x.shape = tt.shapeOf(t, x.runtimeType)
-	if x.hasArray {
+	if x.hasArray { // unoptimised code (modePlain) boxes all arrays
 		x.plain = &vmType{goType: t, reflectType: rt, runtimeType: x.runtimeType, shape: boxedShape(x.runtimeType)}
 	}
 	tt.types.Set(t, x)
@@ -268,7 +268,7 @@ func (tt *typeTable) makeType(t types.Type) reflect.Type {
 			return reflect.TypeFor[any]()
 		}
 		f := rtype.NewInterfaceBuilder(typeString(t), "main", false)
-		tt.reflectTypes.Set(t, f.Type())
+		tt.reflectTypes.Set(t, f.Type()) // before the methods, which may mention t
 		tt.setInterfaceMethods(f, t)
 		return f.Type()
 	case *types.Struct:
@@ -402,6 +402,7 @@ func (tt *typeTable) structFields(s *types.Struct) []rtype.Field {
 // structType returns the run-time type of an unnamed struct. Package reflect can create it if the
 // struct has no embedded fields, so that it is identical to the same type in native code.
 func (tt *typeTable) structType(s *types.Struct) reflect.Type {
+	// own is set if package reflect cannot create the type, so that the VM must build it.
 	own := false
 	for v := range s.Fields() {
 		own = own || v.Embedded() || v.Name() == "_" || !token.IsExported(v.Name()) && v.Exported()

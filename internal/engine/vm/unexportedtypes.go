@@ -28,7 +28,7 @@ func (tt *typeTable) scanPackage(p *types.Package) {
 		switch o := p.Scope().Lookup(n).(type) {
 		case *types.Var, *types.Const:
 			if v := tt.machine.symbols.Var(p.Path(), n); v.IsValid() {
-				tt.matchType(o.Type(), v.Type().Elem())
+				tt.matchType(o.Type(), v.Type().Elem()) // v is the variable's address
 			}
 		case *types.Func:
 			if v := tt.machine.symbols.Func(p.Path(), n); v.IsValid() {

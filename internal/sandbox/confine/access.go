@@ -4,10 +4,10 @@ import "slices"
 
 // Access has the folders for which one command differs from others. All paths are real.
 type Access struct {
-	Own      []string // it can change these, although they lie in a hidden folder
-	Granted  []string // these stay mounted while it runs
+	Own      []string // the command can change these, although they lie in a hidden folder
+	Granted  []string // kept open while it runs, so that no automounter removes them
 	ReadOnly []string
-	Writable []string // also inside ReadOnly
+	Writable []string // writable even if they lie inside a folder of ReadOnly
 }
 
 // sameGrants reports whether two commands have the same access apart from Own. The worker renames

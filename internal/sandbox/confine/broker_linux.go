@@ -21,7 +21,8 @@ type Broker struct {
 	// to give such a file away succeed without an effect. tar and cp then work, and root needs no
 	// privileges to go on using the file.
 	IsPrivate func(path string) bool
-	// OnDeviation, unless it is nil, learns of a deviation before the caller gets its answer.
+	// OnDeviation, unless it is nil, learns of a deviation, an answer that differs from the
+	// kernel's, before the caller gets its answer.
 	OnDeviation func(Deviations)
 	// MayReach reports whether a process or thread may be signalled, or have its limits, priority
 	// or CPU affinity changed. A number below -1 stands for a process group.
@@ -63,7 +64,7 @@ func (b Broker) Serve(listener int) {
 				if errors.Is(err, unix.EINTR) {
 					continue
 				}
-				return err != nil
+				return err != nil // false waits until the listener is readable again
 			}
 			if state[0].Revents&(unix.POLLHUP|unix.POLLNVAL) != 0 {
 				return true
@@ -81,7 +82,7 @@ func control(listener int, operation uintptr, argument unsafe.Pointer) error {
 		switch _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(listener), operation, uintptr(argument)); errno {
 		case 0:
 			return nil
-		case unix.EINTR:
+		case unix.EINTR: // try again
 		default:
 			return errno
 		}
@@ -121,8 +122,9 @@ func (b Broker) answer(listener int, r *request) response {
 			index = int(adjustments[i].pid)
 		}
 		pid := int(int32(r.args[index]))
-		permitted = b.MayReach != nil && pid != -1 && b.MayReach(pid)
-		if !permitted && pid != -1 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) { // scripts wait for this answer
+		permitted = b.MayReach != nil && pid != -1 && b.MayReach(pid) // -1 stands for all processes.
+		// Scripts poll with "kill -0" until a process is gone, so a missing one must give ESRCH.
+		if !permitted && pid != -1 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
 			return response{id: r.id, errno: -int32(unix.ESRCH)}
 		}
 	}

@@ -65,6 +65,7 @@ var changes = append([]change{
 	{unix.SYS_UTIMENSAT, byFolder, 3, changeTimes(time.Nanosecond)},
 }, archChanges...)
 
+// askFor adds rules that pass the calls to the broker.
 func (f *filter) askFor(list []change) {
 	for _, c := range list {
 		f.answer(ask, c.call)
@@ -77,6 +78,7 @@ func changeOf(call uint32) (change, bool) {
 			return list[i], true
 		}
 	}
+	// The filter passes truncate to the broker only where Landlock is too old to govern it.
 	return truncation, call == truncation.call
 }
 
@@ -115,6 +117,7 @@ var ownPaths = map[string]string{"/proc/self/": "/", "/proc/thread-self/": "/", 
 
 // open opens the file that a request names, and returns the remaining arguments.
 func (c change) open(r *request) (fd int, args []uint64, err error) {
+	// start is the caller's descriptor at which a relative path begins.
 	start, args, flags := int32(unix.AT_FDCWD), r.args[:], uint64(0)
 	if c.flags != noFlags {
 		flags = r.args[c.flags]
@@ -196,7 +199,7 @@ func (r *request) readText(address uint64) (string, error) {
 	return "", unix.ENAMETOOLONG
 }
 
-// changeMode never lets a file run with the rights of its owner or group.
+// changeMode carries out chmod. It never lets a file run with the rights of its owner or group.
 func changeMode(t target, args []uint64) error {
 	const setID = unix.S_ISUID | unix.S_ISGID
 	mode := uint32(args[0]) & 0o7777
@@ -207,9 +210,9 @@ func changeMode(t target, args []uint64) error {
 	return unix.Chmod(t.path, mode)
 }
 
-// changeOwner does only what needs no privileges.
+// changeOwner carries out chown, as far as that needs no privileges.
 func changeOwner(t target, args []uint64) error {
-	user, group := int(int32(args[0])), int(int32(args[1]))
+	user, group := int(int32(args[0])), int(int32(args[1])) // -1 keeps the present one
 	if user != -1 && user != os.Geteuid() || group != -1 && group != os.Getegid() {
 		t.broker.recordDeviation(OtherOwner)
 	}
@@ -234,7 +237,7 @@ func changeOwner(t target, args []uint64) error {
 // in seconds and a fraction in the given unit. If the unit is a second, there is no fraction.
 func changeTimes(unit time.Duration) func(target, []uint64) error {
 	return func(t target, args []uint64) error {
-		if args[0] == 0 {
+		if args[0] == 0 { // a nil pointer means the present time
 			return unix.UtimesNanoAt(unix.AT_FDCWD, t.path, nil, 0)
 		}
 		size := 16

@@ -32,8 +32,9 @@ func commandFilter(landlock int) filter {
 	if landlock < signalLandlock {
 		f.askForSignals(uint32(unix.Getpgrp()))
 	}
-	f.askFor(changes)
-	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0)) // only reads a limit
+	f.askFor(changes) // of modes, owners and times
+	// Without a new limit (argument 2 is nil), the call only reads.
+	f.answerIf(allow, unix.SYS_PRLIMIT64, arg(2).is(0), arg(2).upperHalf().is(0))
 	// A process may adjust itself (ID 0). The Broker decides about any other single process.
 	for _, a := range adjustments {
 		f.answerIf(allow, a.call, append([]condition{arg(a.pid).is(0)}, a.only...)...)
@@ -41,7 +42,7 @@ func commandFilter(landlock int) filter {
 		f.answer(fail(unix.EPERM), a.call)
 	}
 	f.askFor(attributeChanges)
-	// Tools use the older calls instead.
+	// After ENOSYS, tools fall back on the older calls, which the broker handles.
 	f.answer(fail(unix.ENOSYS), unix.SYS_SETXATTRAT, unix.SYS_REMOVEXATTRAT)
 	f.answer(fail(unix.ENOSYS), unix.SYS_IO_URING_SETUP) // its operations pass no filter
 	return f.otherwise(allow)
@@ -49,13 +50,14 @@ func commandFilter(landlock int) filter {
 
 // EnterSupervision confines the calling thread and all that it starts. They lose all capabilities,
 // and can inspect only each other. If the kernel can ensure it, they can also signal only each
-// other. maxLandlock is as in ProgramRules.
+// other. maxLandlock, unless it is 0, limits the version of Landlock for tests.
 func EnterSupervision(maxLandlock int) error {
 	version, err := needLandlock(maxLandlock)
 	if err != nil {
 		return err
 	}
-	// Every set of rules forbids moves between folders unless it permits them.
+	// Every Landlock ruleset forbids moves between folders (landlockFS2) unless it permits them. So
+	// this one permits them everywhere.
 	rules, err := newScopedRuleset(landlockFS2, version)
 	if err != nil {
 		return err

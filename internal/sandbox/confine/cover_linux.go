@@ -53,7 +53,7 @@ func Cover(hidden, readOnly, copied []string) error {
 	for _, path := range longestFirst(hidden) {
 		if st, err := os.Stat(path); err == nil && st.IsDir() {
 			folders = append(folders, path)
-		} else if err := bindReadOnly(os.DevNull, path); err != nil {
+		} else if err := bindReadOnly(os.DevNull, path); err != nil { // a hidden file
 			return fmt.Errorf("mount %s: %w", path, err)
 		}
 	}
@@ -96,6 +96,7 @@ func coverWithCopies(files []string, place string) error {
 	return os.NewSyscallError("umount", unix.Unmount(place, unix.MNT_DETACH))
 }
 
+// longestFirst sorts paths so that each comes before the folders above it, and drops duplicates.
 func longestFirst(paths []string) []string {
 	return slices.Compact(slices.SortedFunc(slices.Values(paths), func(a, b string) int { return cmp.Or(len(b)-len(a), cmp.Compare(a, b)) }))
 }

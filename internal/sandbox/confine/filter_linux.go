@@ -90,6 +90,7 @@ func (f *filter) answerIf(a action, call uint32, conditions ...condition) {
 		}
 		body = append(test, body...)
 	}
+	// Another call skips the body and the final load, because its number is still loaded.
 	*f = append(append(append(*f, compare(call, 0, len(body)+1)), body...), load(dataCall))
 }
 

@@ -27,6 +27,7 @@ func watchMounts() (*mountWatch, error) {
 // changed reports whether a mount has changed since the start of the watch.
 func (w *mountWatch) changed() bool {
 	for !w.seen {
+		// The kernel reports POLLPRI on mountinfo once for a change, so w.seen keeps the answer.
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(w.fd), Events: unix.POLLPRI}}, 0)
 		if !errors.Is(err, unix.EINTR) {
 			w.seen = n != 0
@@ -42,5 +43,5 @@ func (w *mountWatch) close() { _ = unix.Close(w.fd) }
 // Landlock then no longer finds its rule.
 func forgetsInodes(folder string) bool {
 	var st unix.Statfs_t
-	return unix.Statfs(folder, &st) == nil && st.Type == unix.V9FS_MAGIC
+	return unix.Statfs(folder, &st) == nil && st.Type == unix.V9FS_MAGIC // the file system 9p
 }

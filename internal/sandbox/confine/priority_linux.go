@@ -14,8 +14,9 @@ import (
 const (
 	childNice = 5    // lowers the priority of children, because the node must keep its deadlines
 	oomScore  = 1000 // makes the kernel kill children first if memory is short
-	// autogroupPause is the time between two attempts to change an autogroup. Without privileges,
-	// the kernel permits one change in 100 ms on the whole machine.
+	// autogroupPause is the time between two attempts to change an autogroup, the kernel's
+	// scheduling group for a session. Without privileges, the kernel permits one change in 100 ms
+	// on the whole machine.
 	autogroupPause = 20 * time.Millisecond
 )
 
@@ -28,7 +29,7 @@ var autogroupTurn sync.Mutex
 func LowerPriority(p *os.Process) {
 	own := 0
 	if inverted, err := unix.Getpriority(unix.PRIO_PROCESS, 0); err == nil {
-		own = 20 - inverted
+		own = 20 - inverted // the system call returns 20 minus the nice value
 	}
 	_ = unix.Setpriority(unix.PRIO_PGRP, p.Pid, max(own, 0)+childNice)
 	_ = os.WriteFile("/proc/"+strconv.Itoa(p.Pid)+"/oom_score_adj", []byte(strconv.Itoa(oomScore)), 0)

@@ -62,7 +62,7 @@ var networkCalls = []uint32{
 // programFilter returns the filter of the program in the process pid.
 func programFilter(pid uint32, network bool, landlock int) filter {
 	f := newFilter()
-	if landlock < truncateLandlock {
+	if landlock < truncateLandlock { // this version does not govern truncation
 		f.guardTruncation()
 	}
 	// RLIMIT_DATA counts neither shared memory nor stacks and huge pages.
@@ -79,7 +79,7 @@ func programFilter(pid uint32, network bool, landlock int) filter {
 	const thread = unix.CLONE_THREAD | unix.CLONE_FILES
 	f.answerIf(ask, unix.SYS_CLONE, arg(0).masked(thread|cloneNamespaces).is(thread))
 	f.answer(ask, unix.SYS_EXECVE)
-	f.askFor(changes)
+	f.askFor(changes)                                   // of modes, owners and times
 	f.answer(fail(unix.EOPNOTSUPP), unix.SYS_FALLOCATE) // it fills a disk faster than anybody can measure
 	f.answer(fail(unix.ENOTTY), unix.SYS_IOCTL)
 	if network {
@@ -105,7 +105,7 @@ func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
 	}
 	add(restrict.Optional, readRights, libraryFiles...)
 	if r.Network {
-		plan.Denied.Network = 0
+		plan.Denied.Network = 0 // Landlock takes no TCP rights away
 		add(restrict.Optional, readRights, networkFiles...)
 	}
 	add(restrict.Executable, readRights|unix.LANDLOCK_ACCESS_FS_EXECUTE, r.Executable)
@@ -115,8 +115,8 @@ func (r ProgramRules) Plan(pid int) (restrict.Plan, error) {
 	return plan, nil
 }
 
-// needLandlock returns the version of Landlock to use, or an error if that is too old. limit can
-// be 0.
+// needLandlock returns the version of Landlock to use, or an error if that is too old. The
+// parameter limit, unless it is 0, is the highest version to use.
 func needLandlock(limit int) (int, error) {
 	version, err := landlockVersion()
 	if err != nil {

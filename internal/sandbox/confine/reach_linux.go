@@ -37,11 +37,11 @@ type CommandRules struct {
 
 	// These describe the files at the last call of Enter.
 	access  Access
-	folders []identity        // of access
-	stamps  map[string]stamp  // of the folders on the ways
+	folders []identity        // of access.Own and access.Granted
+	stamps  map[string]stamp  // of the folders above the protected paths
 	mounts  map[string]uint64 // mount IDs of the permitted paths
 	watch   *mountWatch
-	held    []int // see hold
+	held    []int // files that stay open, so that their rules last
 }
 
 // identity tells files apart.
@@ -170,6 +170,8 @@ func (c *CommandRules) Remounted() string {
 	return ""
 }
 
+// allowSurroundings permits all files outside the protected paths. Inside them, it permits reading
+// the read-only paths, and changing the writable ones.
 func (c *CommandRules) allowSurroundings(set *restrict.Ruleset) error {
 	protected := slices.Concat(c.Hidden, c.ReadOnly, c.access.ReadOnly)
 	if len(protected) == 0 {
@@ -199,7 +201,8 @@ func (c *CommandRules) allowSurroundings(set *restrict.Ruleset) error {
 	return nil
 }
 
-// allowEntries permits the entries of a folder, except those with one of the paths or identities.
+// allowEntries permits the entries of a folder, except for links and for entries with one of the
+// given paths or identities.
 func (c *CommandRules) allowEntries(set *restrict.Ruleset, folder string, paths []string, excluded map[identity]bool) {
 	entries, _ := os.ReadDir(folder) // what cannot be listed stays out of reach
 	forgetful := forgetsInodes(folder)

@@ -42,8 +42,8 @@ func (f *filter) allowRuntime(pid uint32) {
 	// F_SETOWN is missing, because it lets a descriptor send signals to any process.
 	f.answerIf(allow, unix.SYS_FCNTL, arg(1).is(unix.F_GETFD, unix.F_SETFD, unix.F_GETFL, unix.F_SETFL))
 	f.answerIf(allow, unix.SYS_PRCTL, arg(0).is(unix.PR_SET_VMA)) // the runtime names its memory areas
-	// A child asks whether its output has unread bytes (FIONREAD), see
-	// protocol.MayBeginDirectMessage.
+	// A child may ask whether its standard output or standard error has unread bytes (TIOCINQ, also
+	// called FIONREAD).
 	f.answerIf(allow, unix.SYS_IOCTL, arg(0).is(1, 2), arg(1).is(unix.TIOCINQ))
 }
 

@@ -22,7 +22,8 @@ var signalCalls = map[uint32]int{
 	unix.SYS_KILL: 0, unix.SYS_TKILL: 0, unix.SYS_TGKILL: 0, unix.SYS_RT_SIGQUEUEINFO: 0, unix.SYS_RT_TGSIGQUEUEINFO: 0, unix.SYS_FCNTL: 2,
 }
 
-// askForSignals passes signals to the broker. group is a process group that nobody may enter.
+// askForSignals passes signals to the broker. group is the supervisor's process group. No process
+// may enter it, because a process can signal its own group without asking.
 func (f *filter) askForSignals(group uint32) {
 	f.answerIf(fail(unix.EPERM), unix.SYS_SETPGID, arg(1).is(group))
 	f.answerIf(allow, unix.SYS_KILL, arg(0).is(0)) // the caller's own group
@@ -43,6 +44,7 @@ var truncation = change{unix.SYS_TRUNCATE, byPath, noFlags, func(t target, args 
 
 // guardTruncation prevents that a process truncates a file which it cannot open for writing.
 func (f *filter) guardTruncation() {
+	// O_TRUNC truncates a file even if the call does not open it for writing.
 	for call, flags := range openCalls {
 		f.answerIf(fail(unix.EACCES), call, arg(flags).masked(unix.O_TRUNC|unix.O_ACCMODE).is(unix.O_TRUNC|unix.O_RDONLY, unix.O_TRUNC|unix.O_ACCMODE))
 	}

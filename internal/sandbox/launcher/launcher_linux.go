@@ -29,6 +29,7 @@ func launch(fd int) {
 		_ = l.send(Answer{Text: err.Error(), Cause: cause})
 		return
 	}
+	// An order without Args only tries the confinement.
 	if l.send(Answer{}, listeners...) != nil || len(order.Args) == 0 {
 		return
 	}

@@ -70,6 +70,8 @@ func Stat(pid int) (parent int, cpu time.Duration) {
 	if len(words) < 15 {
 		return 0, 0
 	}
+	// Word 1 is the parent. Words 11 to 14 are the user and system time of the process, and of its
+	// reaped children.
 	parent, _ = strconv.Atoi(words[1])
 	for _, word := range words[11:15] {
 		n, _ := strconv.ParseInt(word, 10, 64)

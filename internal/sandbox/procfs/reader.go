@@ -20,8 +20,8 @@ type Reader struct {
 	buf    [usualBytes]byte
 }
 
-// Open returns the reader of a child that has not been reaped. After an error, the reader can lack
-// the memory.
+// Open returns the reader of a child that has not been reaped. After an error the reader is still
+// usable, but Size and Shares return zeros.
 func Open(pid int) (*Reader, error) {
 	r := &Reader{pid: pid, status: -1}
 	var err error
@@ -86,7 +86,7 @@ func (r *Reader) Status() Status {
 		return StatusOf(r.pid)
 	}
 	n := readStart(r.status, r.buf[:])
-	if n == len(r.buf) {
+	if n == len(r.buf) { // the buffer may have cut the text
 		return parseStatus(readAll(r.status))
 	}
 	return parseStatus(r.buf[:n])
@@ -126,6 +126,7 @@ func (r *Reader) ResetPeak() bool {
 		return false
 	}
 	defer r.mu.Unlock()
+	// "5" is the kernel's command for that.
 	return os.WriteFile(Path(r.pid, "clear_refs"), []byte("5"), 0) == nil
 }
 

@@ -15,7 +15,7 @@ type Status struct {
 	Threads  int64
 	// These have bit n-1 for signal n.
 	Pending uint64 // sent to the process, and not handled yet. A signal that has killed it remains
-	Caught  uint64 // have a handler; all if the system does not show them
+	Caught  uint64 // have a handler; all bits are set if the system does not show handlers
 }
 
 // StatusOf returns the status of a process.
@@ -113,11 +113,11 @@ func Inherited() Inheritance {
 	return Inheritance(PeakOf(&own))
 }
 
-// FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the
-// inheritance hides it.
+// FinalPeak returns the peak of a child that has been reaped, in bytes. It returns 0 if the figure
+// may be only the inherited peak.
 func (i Inheritance) FinalPeak(used *syscall.Rusage) int64 {
 	peak := PeakOf(used)
-	if peak <= int64(i)/8*9 { // the kernel counts pages only approximately
+	if peak <= int64(i)/8*9 { // an eighth more: the kernel counts pages only approximately
 		return 0
 	}
 	return peak

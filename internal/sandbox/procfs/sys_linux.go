@@ -25,6 +25,7 @@ func readStart(fd int, b []byte) int {
 func processorTime(pid int) time.Duration {
 	const exactClock = 2 // as in clock_getcpuclockid
 	var t unix.Timespec
+	// Linux encodes the ID of a process's CPU clock as ^pid<<3, plus the kind of the clock.
 	_, _, _ = unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(^pid<<3|exactClock), uintptr(unsafe.Pointer(&t)), 0)
 	return time.Duration(t.Nano())
 }

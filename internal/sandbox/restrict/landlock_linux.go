@@ -16,8 +16,8 @@ const (
 	sysAddRule       = 445
 	sysRestrictSelf  = 446
 
-	workingFolder     = -100 // AT_FDCWD
-	openPath          = 0x200000
+	workingFolder     = -100     // AT_FDCWD
+	openPath          = 0x200000 // O_PATH
 	resolveNoSymlinks = 4
 	rulePathBeneath   = 1
 
@@ -77,7 +77,8 @@ func (r *Ruleset) AllowAll(access uint64, paths ...string) error {
 	return nil
 }
 
-// AllowOpen is like Allow for a descriptor. It leaves out the rights for folders if that is a file.
+// AllowOpen is like Allow for a descriptor. If the descriptor names a file, it leaves out the
+// rights for folders.
 func (r *Ruleset) AllowOpen(fd int, access uint64) error {
 	rule := struct { // struct landlock_path_beneath_attr
 		access uint64
@@ -85,7 +86,7 @@ func (r *Ruleset) AllowOpen(fd int, access uint64) error {
 	}{access: access & r.denied, parent: int32(fd)}
 	_, _, errno := syscall.Syscall6(sysAddRule, uintptr(r.fd), rulePathBeneath, uintptr(unsafe.Pointer(&rule)), 0, 0, 0)
 	switch {
-	case errno == syscall.EINVAL && access&^fileRights != 0:
+	case errno == syscall.EINVAL && access&^fileRights != 0: // fd is no folder
 		return r.AllowOpen(fd, access&fileRights)
 	case errno != 0:
 		return errno

@@ -50,8 +50,9 @@ func (r *Ruleset) EnterUnprivileged() error {
 	if _, _, errno := syscall.Syscall6(syscall.SYS_PRCTL, setNoNewPrivileges, 1, 0, 0, 0, 0); errno != 0 {
 		return fmt.Errorf("the kernel refuses no_new_privs: %w", errno)
 	}
-	// The systemd units forbid capset, and give no capabilities.
+	// farm's systemd units forbid capset, and give no capabilities. So call it only if necessary.
 	if HasCapabilities() {
+		// Setting the zero value drops all capabilities.
 		if errno := new(capabilities).exchange(syscall.SYS_CAPSET); errno != 0 {
 			return fmt.Errorf("the kernel refuses to drop the capabilities: %w", errno)
 		}
@@ -59,8 +60,8 @@ func (r *Ruleset) EnterUnprivileged() error {
 	return r.Enter()
 }
 
-// Install applies a seccomp filter to the calling thread. The meaning of the result depends on the
-// flags.
+// Install applies a seccomp filter to the calling thread. With the flag newListener, the result is
+// the listener. With TSYNC, it is 0 or the ID of a thread that could not take the filter.
 func Install(filter []syscall.SockFilter, flags uintptr) (int, error) {
 	p := syscall.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	n, _, errno := syscall.Syscall(sysSeccomp(), setModeFilter, flags, uintptr(unsafe.Pointer(&p)))

@@ -33,8 +33,8 @@ func TakeOver(name string, run func(link int)) {
 	syscall.Exit(0)
 }
 
-// closeOnExecAbove keeps the descriptors that the worker has inherited by accident from programs
-// and commands.
+// closeOnExecAbove marks all descriptors above last as close-on-exec. The worker may have inherited
+// such descriptors by accident, and programs and commands must not get them.
 func closeOnExecAbove(last int) {
 	if closeOnExecFrom(last + 1) {
 		return

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// init runs on the main thread, whose settings the new run keeps. After an error, the process
-// continues with large stacks.
+// init lowers the stack limit and executes this binary again, if Setting asks for that. The new run
+// finds the low limit, and goes on. init runs on the main thread, whose settings the new run keeps.
+// After an error, the process continues with large stacks.
 func init() {
 	var stack syscall.Rlimit
 	if os.Getenv(variable) == "" || syscall.Getrlimit(syscall.RLIMIT_STACK, &stack) != nil || stack.Cur <= Bytes {

@@ -51,6 +51,7 @@ var assumptions = []assumption{
 
 // checkAssumptions returns an error for the first assumption that does not hold.
 func checkAssumptions(list []assumption) error {
+	// A wrong assumption may read a bad address, which must panic and not end the process.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	for _, a := range list {
 		if !holdsWithoutPanic(a) {
@@ -125,6 +126,8 @@ func sameFields(a, b reflect.Type) bool {
 	return same
 }
 
+// commonFieldsHold compares abiType with abi.Type, the first field of the struct behind a
+// reflect.Type. In GCData, each bit marks a word with a pointer: the second word of the sample.
 func commonFieldsHold() bool {
 	t := abiOf[sampleStruct]()
 	return sameFields(reflect.TypeFor[abiType](), reflect.TypeOf(reflect.TypeFor[int]()).Elem().Field(0).Type) &&
@@ -154,6 +157,7 @@ func componentsHold() bool {
 	s, a := (*abiStruct)(unsafe.Pointer(abiOf[sampleStruct]())), (*abiArray)(unsafe.Pointer(abiOf[sampleArray]()))
 	f, i := (*abiFunc)(unsafe.Pointer(abiOf[sampleFunc]())), (*abiInterface)(unsafe.Pointer(abiOf[sampleInterface]()))
 	params := (*[3]*abiType)(unsafe.Add(unsafe.Pointer(f), unsafe.Sizeof(*f)+unsafe.Sizeof(abiUncommon{})))
+	// A byte of flags, then the name and the tag, each after a byte with its length.
 	const nameBytes = 2 + len("sampleStruct") + 1 + len(`k:"v"`)
 	return len(s.Fields) == 2 && s.Fields[1].Offset == 8 && s.Fields[0].Typ == unsafe.Pointer(abiOf[int]()) &&
 		unsafe.String(s.Fields[1].Name, nameBytes) == unsafe.String(encodeName("sampleStruct", `k:"v"`, false, true), nameBytes) &&

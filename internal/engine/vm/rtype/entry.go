@@ -37,7 +37,7 @@ func NewWordFuncMaker(t reflect.Type, s *Signature) *FuncMaker {
 // NewWordFuncMaker begin, or 0 if the processor or the version of Go has none. The code saves the
 // registers of the processor, and calls enterWithWords.
 var wordEntryCode = func() uintptr {
-	if !usesSignatures {
+	if !usesSignatures { // this version of Go is not in callVersions
 		return 0
 	}
 	return wordEntry()
@@ -57,10 +57,11 @@ func enterWithWords(f *Func, r *processorRegisters) { //nolint:unused // machine
 	var w Words
 	// w is on the stack, so its pointers need no write barrier, and can be copied like numbers.
 	words := (*[2*maxIntWords + maxFloatWords]uint64)(unsafe.Pointer(&w))
-	s := (*Signature)(f.head.stack)
+	s := (*Signature)(f.head.stack) // NewWordFuncMaker has stored it there
 	ints := s.args.ints
 	for i := range ints {
 		x, v := &ints[i], r.ints[i]
+		// The caller leaves the high bits of a narrow integer undefined, so extend it to 64 bits.
 		switch unused := x.unused & 63; {
 		case unused == 0:
 		case x.signed:

@@ -93,7 +93,7 @@ func FuncOf(p Pointer) *Func {
 	if code != makeFuncCode {
 		return nil
 	}
-	if back := (*makeFuncValue)(p).fn; back.code == callbackCode {
+	if back := (*makeFuncValue)(p).fn; back.code == callbackCode { // made by this package
 		return back.self
 	}
 	return nil
@@ -131,6 +131,7 @@ func IsAdapter(p Pointer) bool {
 
 // GoroutineID returns the number of the current goroutine. It takes about a microsecond.
 func GoroutineID() (n uint64) {
+	// A stack trace begins with "goroutine 17 [running]:".
 	var b [64]byte
 	for _, c := range b[len("goroutine "):runtime.Stack(b[:], false)] {
 		if c < '0' || c > '9' {

@@ -54,6 +54,7 @@ func TypeOf(t reflect.Type) Type { return words(t)[1] }
 // Reflect returns the reflect.Type of a run-time type.
 func Reflect(t Type) reflect.Type {
 	r := reflect.TypeFor[int]()
+	// Every reflect.Type has the same type word, and the run-time type as its data word.
 	wordsOf(&r)[1] = t
 	return r
 }
@@ -104,6 +105,8 @@ func ItabType(tab Pointer) Type {
 func Itab(inter, t Type) Pointer {
 	var dst [2]unsafe.Pointer
 	var v any
+	// Convert an any of type t to inter. Only the itab of the result matters, so any data word will
+	// do.
 	*wordsOf(&v) = [2]unsafe.Pointer{t, unsafe.Pointer(&dst)}
 	ifaceE2I(inter, v, unsafe.Pointer(&dst))
 	return dst[0]
@@ -220,10 +223,11 @@ func BoundsError(x uint64, signed bool, y int, kind uint8) error {
 // boundsErrorType returns the type runtime.boundsError.
 func boundsErrorType() (t reflect.Type) {
 	defer func() { t = reflect.TypeOf(recover()) }()
-	_ = make([]int, zero)[zero]
+	_ = make([]int, zero)[zero] // panics with such an error
 	return nil
 }
 
+// zero is a variable so that the compiler does not reject the index in boundsErrorType.
 var zero int
 
 // boundsError has the layout of runtime.boundsError.

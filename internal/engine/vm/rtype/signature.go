@@ -110,7 +110,7 @@ func (l *wordList) addOperand(t reflect.Type, o Operand) bool {
 	if t.Size() > 8*uintptr(o.Ptrs+o.Nums) || !l.add(t, &o) {
 		return false
 	}
-	usesAll := o.Ptrs == 0 && o.Nums == 0
+	usesAll := o.Ptrs == 0 && o.Nums == 0 // l.add has counted them down
 	fitsProcessor := len(l.ints) <= maxIntWords && len(l.floats) <= maxFloatWords
 	return usesAll && fitsProcessor
 }
@@ -125,7 +125,7 @@ func (l *wordList) add(t reflect.Type, rest *Operand) bool {
 			}
 		}
 	case reflect.Array:
-		return t.Len() == 0
+		return t.Len() == 0 // other arrays get no direct call
 	case reflect.Pointer, reflect.UnsafePointer, reflect.Map, reflect.Chan, reflect.Func:
 		l.ints = append(l.ints, rest.takePointer())
 	case reflect.Interface:
@@ -198,6 +198,7 @@ func (s *Signature) Call(fn, ptrs, nums Pointer) {
 				n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7], n[8], f[0], f[1], f[2], f[3], f[4], f[5], f[6], f[7])
 	}
 	for i, w := range s.results.ints {
+		// The callee leaves the high bits of a narrow integer undefined, so extend it to 64 bits.
 		switch unused := w.unused & 63; {
 		case w.bank == pointerBank:
 			*(*Pointer)(unsafe.Add(ptrs, w.offset)) = *(*Pointer)(unsafe.Pointer(&n[i]))

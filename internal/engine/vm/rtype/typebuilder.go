@@ -30,6 +30,7 @@ type abiType struct {
 }
 
 const (
+	// The bits of abiType.TFlag.
 	flagUncommon      = 1 << 0
 	flagExtraStar     = 1 << 1
 	flagNamed         = 1 << 2
@@ -160,6 +161,8 @@ func uvarint(b []byte, n int) []byte {
 	return append(b, byte(n))
 }
 
+// nameOff and typeOff register a name or a type with the Go runtime. They return the number by
+// which a run-time type refers to it.
 func nameOff(s string, exported bool) int32 {
 	return addReflectOff(unsafe.Pointer(encodeName(s, "", exported, false)))
 }
@@ -206,11 +209,11 @@ func NewTypeBuilder(text, pkg string, named bool, l Layout, methods, ptrMethods 
 		t.PtrBytes = l.Pointers[n-1] + 8
 		mask := make([]byte, (t.PtrBytes/8+63)/64*8) // the Go runtime reads whole words
 		for _, off := range l.Pointers {
-			mask[off/64] |= 1 << (off / 8 % 8)
+			mask[off/64] |= 1 << (off / 8 % 8) // one bit for each word
 		}
 		t.GCData = &mask[0]
 	}
-	if t.Size == 8 && t.PtrBytes == 8 {
+	if t.Size == 8 && t.PtrBytes == 8 { // a single pointer, which an interface holds directly
 		t.TFlag |= flagDirect
 	}
 	f.setPlaceholder(l)
@@ -349,9 +352,9 @@ func (f *TypeBuilder) SetMethods(ptr bool, methods []Method) error {
 		return nil
 	}
 	list := unsafe.Slice((*abiMethod)(unsafe.Add(unsafe.Pointer(u), u.Moff)), len(methods))
-	x := 0
+	x := 0 // exported methods
 	for i, m := range methods {
-		a := abiMethod{Mtyp: typeOff(m.Type), Ifn: -1, Tfn: -1}
+		a := abiMethod{Mtyp: typeOff(m.Type), Ifn: -1, Tfn: -1} // -1: the method has no code
 		a.Name = nameOff(m.Name, m.InterfaceCall != nil)
 		if m.InterfaceCall != nil {
 			x++

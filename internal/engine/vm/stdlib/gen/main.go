@@ -168,6 +168,7 @@ func members(w *bytes.Buffer, id string, p *types.Package) bool {
 		case *types.Var:
 			fmt.Fprintf(&v, "case %q:\nreturn &%s\n", n, x)
 		case *types.Const:
+			// Such a constant is listed as a variable, so that the VM can find its unexported type.
 			if named, ok := o.Type().(*types.Named); ok && !named.Obj().Exported() && named.NumMethods() > 0 {
 				fmt.Fprintf(&v, "case %q:\nreturn new(%s)\n", n, x)
 			}
