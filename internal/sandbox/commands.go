@@ -63,7 +63,6 @@ func NewCommands(rules CommandRules) *Commands {
 
 // protection resolves the protected paths, and divides them between mounts and Landlock. If the
 // parameter mounts is true, mounts cover the paths that exist and contain no work folder.
-// it was started for a command that wanted mounts
 func (c *Commands) protection(mounts bool) (p protection) {
 	for _, path := range c.work {
 		p.Hidden = append(p.Hidden, realPath(path))
@@ -126,7 +125,7 @@ type pair struct {
 	link      *link
 	protected protection
 	inodes    []uint64       // of the protected paths, at the pair's start
-	mounts    bool           // it was started for a command that wanted them
+	mounts    bool           // it was started for a command that wanted mounts
 	settings  []settingsFile // root's ssh settings, of which its commands see copies
 	folder    uint64         // inode of the folder of its last command, whose rules it still has
 }

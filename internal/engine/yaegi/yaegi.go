@@ -136,6 +136,7 @@ func nativeSymbols(opt InterpreterOptions) interp.Exports {
 		}
 		ex[p+"//"+path.Base(p)] = m
 	}
+	// Yaegi reads wrapperTypes from this special entry.
 	ex["."] = map[string]reflect.Value{"MapTypes": reflect.ValueOf(wrapperTypes)}
 	return ex
 }

@@ -44,7 +44,7 @@ func File(imports map[string]string, decls []ast.Decl, pos token.Pos) *ast.File 
 }
 
 // VarToAssignments turns "var x T = v" into an assignment. Without a value, it assigns the zero
-// value.
+// value, in the block { var __zero T; x = __zero }.
 func VarToAssignments(vs *ast.ValueSpec) []ast.Stmt {
 	var lhs []ast.Expr
 	for _, n := range vs.Names {
@@ -71,7 +71,7 @@ func VarToAssignments(vs *ast.ValueSpec) []ast.Stmt {
 // WithoutBody returns the declaration without its function body, which suffices to check its users.
 func WithoutBody(d ast.Decl) ast.Decl {
 	fd, ok := d.(*ast.FuncDecl)
-	if !ok || IsGeneric(d) {
+	if !ok || IsGeneric(d) { // the type checker demands the body of a generic function
 		return d
 	}
 	x := *fd

@@ -53,7 +53,8 @@ func copyValue(v reflect.Value, replace func(ast.Node) ast.Node) reflect.Value {
 	return v
 }
 
-// SetPositions sets all positions in a tree to pos.
+// SetPositions sets all valid positions in a tree to pos. It leaves token.NoPos, which means that a
+// token such as "..." is absent.
 func SetPositions(n ast.Node, pos token.Pos) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if n == nil {

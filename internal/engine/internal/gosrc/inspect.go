@@ -25,6 +25,7 @@ func IsGeneric(d ast.Decl) bool {
 		if x.Recv == nil || x.Type.TypeParams != nil {
 			return x.Type.TypeParams != nil
 		}
+		// A method is generic if its receiver has type parameters, as in (l *List[T]).
 		g := false
 		ast.Inspect(x.Recv, func(n ast.Node) bool {
 			switch n.(type) {
@@ -61,7 +62,8 @@ func MayHaveEffects(x ast.Expr) bool {
 	return found
 }
 
-// ValueOf returns the final expression of a cell from the statement that evaluates it.
+// ValueOf returns the final expression of a cell from the statement that evaluates it, which is the
+// expression itself or "_ = expression".
 func ValueOf(last ast.Stmt) ast.Expr {
 	if s, ok := last.(*ast.AssignStmt); ok {
 		return s.Rhs[0]

@@ -100,7 +100,7 @@ func TypeString(t types.Type, pkg func(*types.Package) string) string {
 		}
 		w.WriteString(o.Name())
 		for i := range t.TypeArgs().Len() {
-			w.WriteString([]string{"[", ", "}[min(i, 1)])
+			w.WriteString([]string{"[", ", "}[min(i, 1)]) // "[" before the first argument
 			w.WriteType(t.TypeArgs().At(i))
 		}
 		if t.TypeArgs().Len() > 0 {
@@ -150,7 +150,7 @@ func (b *TypeWriter) WriteType(t types.Type) {
 		b.writeInterface(t)
 	default:
 		b.Bad(t)
-		b.WriteString("int")
+		b.WriteString("int") // a placeholder; Bad has reported the type
 	}
 }
 

@@ -31,11 +31,11 @@ func (l *lowerer) isCellInterface(t types.Type) bool {
 // type, it adds a check of the type's name.
 func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	from, to := l.typeOf(n.X), l.typeOf(n.Type)
-	kind, panicsFor := "to", from
+	kind, panicsFor := "to", from // panicsFor is nil if a failure must not panic
 	if t, ok := l.info.TypeOf(n).(*types.Tuple); ok && t.Len() > 1 {
 		kind, panicsFor = "is", nil
 	}
-	if l.needsTag(to) {
+	if l.needsTag(to) { // yaegi's run-time type does not identify it
 		n.X = callFunc(l.onlyFunc(to, panicsFor), n.X, n.Pos())
 	}
 	var fn string
@@ -54,8 +54,8 @@ func (l *lowerer) lowerAssertion(cur *astutil.Cursor, n *ast.TypeAssertExpr) {
 	cur.Replace(x)
 }
 
-// assertEmptyFunc is assertFunc for an empty interface, to which yaegi asserts no value without
-// methods.
+// assertEmptyFunc is assertFunc for an assertion to an empty interface, as in x.(any). Yaegi would
+// let that assertion fail for a value without methods.
 func (l *lowerer) assertEmptyFunc(kind string, from, to types.Type) string {
 	value := "x"
 	if convert, ok := l.converterFunc(from, to, false); ok {
@@ -102,8 +102,9 @@ func (l *lowerer) assertsToStandard(from, to types.Type) bool {
 }
 
 // namedCases returns the part of a generated assertion that decides by the name of the type of x,
-// if the host knows that name. The parameter yes is the statement for success, which returns v. The
-// callback no returns the statement for a failure with the given error text.
+// if the host knows that name. It has a test for each type with methods that x can hold. The
+// parameter yes is the statement for success, which returns v. The callback no returns the
+// statement for a failure with the given error text.
 func (l *lowerer) namedCases(from, to types.Type, yes string, no func(text string) string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\tvar held interface{} = x\n\tname := %s.NameOf(held)\n\t_ = name\n", hostName)
@@ -165,7 +166,7 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 	var b strings.Builder
 	no := func(string) string { return "return nil, false" }
 	yes := "return v, true"
-	head := fmt.Sprintf("(x %s) (%s, bool)", source, target)
+	head := fmt.Sprintf("(x %s) (%s, bool)", source, target) // the signature of the kind "is"
 	if kind == "to" {
 		no = conversionPanic
 		yes = "return v"
@@ -173,7 +174,7 @@ func (l *lowerer) assertFunc(kind string, from, to types.Type, pos token.Pos) (s
 	}
 	fmt.Fprintf(&b, "\tif x == nil { %s }\n", no("interface is nil, not "+shown))
 	b.WriteString(l.namedCases(from, to, yes, no))
-	subject := "x"
+	subject := "x" // the generated variable that formCases tests
 	switch {
 	case l.isStandardInterface(to):
 		fmt.Fprintf(&b, "\tvar e interface{} = %s.Compiled(held)\n\tv, ok := e.(%s)\n\tif ok { %s }\n", hostName, target, yes)

@@ -12,7 +12,8 @@ import (
 // This file rewrites assignments and declarations of variables. Its usual remedy is a temporary: "x
 // = f()" becomes "t := f(); x = t", because yaegi would write the result straight into x.
 
-// needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines.
+// needsOwnCopy reports whether each iteration needs a new copy of the variable that id defines: the
+// statement can run again, and a closure or a pointer keeps the variable.
 func (s *stmtLowerer) needsOwnCopy(id *ast.Ident) bool {
 	o := s.l.info.Defs[id]
 	return s.mayRepeat() && o != nil && id.Name != "_" && s.captured[o]
@@ -22,7 +23,7 @@ func (s *stmtLowerer) assignStmt(x *ast.AssignStmt) []ast.Stmt {
 	switch {
 	case x.Tok == token.DEFINE:
 		return s.defineStmt(x)
-	case x.Tok != token.ASSIGN:
+	case x.Tok != token.ASSIGN: // an operation such as +=
 		pre := s.callInTargetFirst(x)
 		if callsFuncLit(x.Rhs[0]) { // yaegi would read the target before the call
 			x.Rhs[0] = s.evaluateNow(&pre, x.Rhs[0])
@@ -51,6 +52,8 @@ func (s *stmtLowerer) defineStmt(x *ast.AssignStmt) []ast.Stmt {
 	var after []ast.Stmt
 	for i, lhs := range x.Lhs {
 		id, ok := lhs.(*ast.Ident)
+		// A new variable that needs its own copy, or that receives from a channel, is defined from
+		// a temporary after the statement.
 		if !ok || id.Name == "_" || s.l.info.Defs[id] == nil || !s.needsOwnCopy(id) && !receivesFromChan(x.Rhs) {
 			continue
 		}
@@ -80,7 +83,7 @@ func (s *stmtLowerer) redeclare(x *ast.AssignStmt) (list []ast.Stmt) {
 	}
 	for i, lhs := range x.Lhs {
 		switch {
-		case allBlank(x.Lhs[i : i+1]):
+		case allBlank(x.Lhs[i : i+1]): // nothing to assign
 		case s.isRedeclared(lhs):
 			list = append(list, assign(lhs, values[i]))
 		default:
@@ -198,8 +201,8 @@ func (s *stmtLowerer) assignThroughTemps(x *ast.AssignStmt) (list []ast.Stmt) {
 	if allBlank(x.Lhs) {
 		_, isCall := ast.Unparen(x.Rhs[0]).(*ast.CallExpr)
 		switch {
-		case isCall:
-		case len(x.Lhs) == 2:
+		case isCall: // "_ = f()" stays
+		case len(x.Lhs) == 2: // "_, _ = m[k]" becomes "t, _ := m[k]"
 			x.Lhs[0], x.Tok = s.l.newTemp(x.Pos()), token.DEFINE
 		case isOperation(x.Rhs[0]): // yaegi would compute it in the blank
 			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
@@ -266,6 +269,8 @@ func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
 	default:
 		return false
 	}
+	// Only a call gets here. It needs a temporary if the callee could see the target: anything but
+	// a local variable that nothing captures.
 	id, ok := x.Lhs[0].(*ast.Ident)
 	if !ok {
 		return true
@@ -316,6 +321,7 @@ func (s *stmtLowerer) isFuncCall(x ast.Expr) bool {
 // isFoldedConstant reports whether an argument is a constant that foldConstant has replaced by a
 // converted literal.
 func (s *stmtLowerer) isFoldedConstant(a ast.Expr) bool {
+	// l.types has the types of generated expressions only.
 	if s.l.types[a] == nil {
 		return false
 	}

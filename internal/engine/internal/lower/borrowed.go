@@ -28,7 +28,7 @@ func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type
 // the name stays, because the fields would give B another run-time type.
 func (l *lowerer) writeStruct(n *ast.TypeSpec) {
 	o := l.info.Defs[n.Name]
-	if o == nil || n.Assign.IsValid() {
+	if o == nil || n.Assign.IsValid() { // an alias stays
 		return
 	}
 	from, isNamed := l.definedFrom[o.Type()].(*types.Named)
@@ -37,7 +37,8 @@ func (l *lowerer) writeStruct(n *ast.TypeSpec) {
 		origin = l.definedFrom[origin]
 	}
 	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin) {
-		l.usesHelpers = true // a later cell can change the fields
+		// A later cell can change the fields, so this keeps the lowered code out of the cache.
+		l.usesHelpers = true
 		n.Type = gosrc.MustParseExpr(l.typeSource(origin), n.Type.Pos())
 	}
 }

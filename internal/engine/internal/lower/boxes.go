@@ -26,7 +26,7 @@ var openers = map[string]string{
 
 // openBoxes passes an operand that can hold boxes through a function of the host, which takes the
 // values out. The parameter use names that function: "Printed" for package fmt, or a value of
-// openers. Further texts go to the host's check of the operand, see doubtText.
+// openers. Further texts, such as the verb, are arguments for the host's check of the operand.
 func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")
@@ -36,6 +36,7 @@ func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
 		l.showToHost(&x, "Doubt"+use, texts...)
 		return callFunc(l.operandFunc(use), x, x.Pos())
 	}
+	// After "type D time.Duration", yaegi gives D the methods of time.Duration.
 	if l.borrowsMethods(l.typeOf(x), map[types.Type]bool{}) {
 		l.tagOperand(&x)
 	}
@@ -114,6 +115,8 @@ func (l *lowerer) operandFunc(use string) string {
 // methodFinder returns a generated function that returns a method of a boxed value. Yaegi finds
 // such a method by its name alone, and the result has the method's own signature.
 func (l *lowerer) methodFinder(pos token.Pos) *ast.Ident {
+	// The generated interface declares each method without parameters, because only the name
+	// counts.
 	methods, cases := "", ""
 	for _, m := range []string{"Error", "String", "Format", "GoString", "MarshalJSON", "MarshalText", "UnmarshalJSON", "UnmarshalText"} {
 		methods += m + "(); "
@@ -154,8 +157,8 @@ func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 	return false
 }
 
-// compareBoxes lets the host compare two empty interfaces, or one with a value whose type it can
-// confuse with another.
+// compareBoxes lets the host compare two empty interfaces. It does the same for an empty interface
+// and a value whose type has the form of a declared type, such as int after "type C int".
 func (l *lowerer) compareBoxes(n *ast.BinaryExpr) {
 	x, y := l.typeOf(n.X), l.typeOf(n.Y)
 	bothEmpty := isEmptyInterface(x) && isEmptyInterface(y)

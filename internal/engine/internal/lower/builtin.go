@@ -50,7 +50,7 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 		l.lowerPrint(cur, n, name)
 	case "panic":
 		l.copyPanicValue(&n.Args[0])
-		l.checkPanicValue(&n.Args[0], cur.Name() == "Call")
+		l.checkPanicValue(&n.Args[0], cur.Name() == "Call") // the field Call of a defer or go
 	case "clear":
 		cur.Replace(hostCall("Clear", n.Args[0]))
 	case "recover":
@@ -64,8 +64,8 @@ func (l *lowerer) lowerBuiltin(cur *astutil.Cursor, n *ast.CallExpr, name string
 // call can change.
 func (l *lowerer) copyPanicValue(x *ast.Expr) {
 	switch t := l.typeOf(*x); {
-	case !l.info.Types[*x].Addressable() || hasNoState(t):
-	case l.hasSource(t):
+	case !l.info.Types[*x].Addressable() || hasNoState(t): // nothing can change it
+	case l.hasSource(t): // generated code can name the type
 		*x = l.copied(*x, t)
 	default:
 		*x = hostCall("Load", &ast.UnaryExpr{OpPos: (*x).Pos(), Op: token.AND, X: *x})
@@ -176,9 +176,11 @@ func (l *lowerer) lowerNew(cur *astutil.Cursor, n *ast.CallExpr) {
 	}
 }
 
-// lowerMake creates a one-directional channel by converting a bidirectional one.
+// lowerMake rewrites make for some slices, and for a one-directional channel, which it creates by
+// converting a bidirectional one.
 func (l *lowerer) lowerMake(cur *astutil.Cursor, n *ast.CallExpr) {
 	t := l.info.TypeOf(n)
+	// A slice whose capacity is not constant needs a check at run time.
 	if slice, ok := t.Underlying().(*types.Slice); ok && len(n.Args) == 3 && l.info.Types[n.Args[2]].Value == nil {
 		l.lowerMakeSlice(cur, n, slice)
 		return
@@ -206,8 +208,8 @@ func (l *lowerer) lowerMakeSlice(cur *astutil.Cursor, n *ast.CallExpr, slice *ty
 	cur.Replace(out)
 }
 
-// lowerLen returns the length of an array behind a pointer without reading the array, because the
-// pointer may be nil.
+// lowerLen rewrites len or cap of a pointer to an array so that it does not read the array, because
+// the pointer may be nil.
 func (l *lowerer) lowerLen(cur *astutil.Cursor, n *ast.CallExpr) {
 	t := l.typeOf(n.Args[0])
 	p, ok := t.Underlying().(*types.Pointer)

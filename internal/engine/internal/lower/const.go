@@ -12,7 +12,8 @@ import (
 )
 
 // foldConstant replaces constant expressions by literals, because yaegi has no constants beyond 64
-// bits and gives some constants the wrong type. It runs before the children of a node are visited.
+// bits and gives some constants the wrong type. It runs before the children of a node are visited,
+// and reports whether they must be visited.
 func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	x, ok := cur.Node().(ast.Expr)
 	if !ok {
@@ -25,6 +26,7 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 			return true
 		}
 	}
+	// The name after a dot, and the name of a field in a literal, are no operands.
 	if cur.Name() == "Sel" || cur.Name() == "Key" && isStructKey(cur.Parent(), l.info) {
 		return true
 	}
@@ -46,7 +48,8 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	if isShiftCount(cur) { // the count may be written as a floating-point constant
 		tv.Type, tv.Value = types.Typ[types.Uint], constant.ToInt(tv.Value)
 	}
-	if sel, ok := x.(*ast.SelectorExpr); ok && isTypedConstant(l.info.Uses[sel.Sel]) && !isShiftCount(cur) { // yaegi has it, with its type
+	// Yaegi has a constant such as time.Second itself, with its type.
+	if sel, ok := x.(*ast.SelectorExpr); ok && isTypedConstant(l.info.Uses[sel.Sel]) && !isShiftCount(cur) {
 		return true
 	}
 	lit := l.constantLiteral(tv.Type, tv.Value, x.Pos())
@@ -123,7 +126,7 @@ func (l *lowerer) constantLiteral(t types.Type, v constant.Value, pos token.Pos)
 		return callFunc(l.typeSource(t), lit, pos)
 	}
 	switch basic.Kind() {
-	case types.Bool, types.String, types.Int, types.Float64, types.Complex128:
+	case types.Bool, types.String, types.Int, types.Float64, types.Complex128: // default types
 		return lit
 	case types.UntypedRune:
 		return callFunc("rune", lit, pos)

@@ -32,6 +32,7 @@ func moveDefault(body *ast.BlockStmt) {
 // placeDefault is moveDefault for a switch that can have fallthrough.
 func (l *lowerer) placeDefault(s *ast.SwitchStmt) {
 	i := earlyDefault(s.Body)
+	// The default clause cannot move if it, or the clause before it, ends with fallthrough.
 	if i >= 0 && slices.ContainsFunc(s.Body.List[max(i-1, 0):i+1], fallsThrough) {
 		l.numberClauses(s, i)
 		return

@@ -42,7 +42,8 @@ func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
 // "RefuseHidden", detail is the name of a type that compiled code sees wrongly. For "RefuseResult",
 // it describes what yaegi does.
 func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
-	l.usesHelpers = true // each cell that reaches this code must see it again
+	// Keep this code out of the cache: each cell that reaches it must record the refusal again.
+	l.usesHelpers = true
 	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
 }
 
@@ -62,7 +63,7 @@ func (l *lowerer) showToHost(x *ast.Expr, check string, texts ...string) {
 
 // declaredTypes returns the concrete types of the namespace, and the local ones of the code.
 func (l *lowerer) declaredTypes() []types.Type {
-	l.usesHelpers = true // a later cell can declare more
+	l.usesHelpers = true // a later cell can declare more, so do not cache this code
 	if l.declared != nil {
 		return l.declared
 	}
@@ -85,12 +86,12 @@ func (l *lowerer) declaredTypes() []types.Type {
 // declaredTypes. It adds a definition without code, whose hash covers the facts about these types
 // on which that code depends.
 func (l *lowerer) pinDeclaredForms() {
-	if l.declared == nil {
+	if l.declared == nil { // no code has asked for declaredTypes
 		return
 	}
 	forms := map[string]bool{}
 	for _, t := range l.declared {
-		forms[""] = true
+		forms[""] = true // marks that there is any declared type
 		if b, ok := t.Underlying().(*types.Basic); ok {
 			forms[b.Name()] = true
 		}
@@ -98,8 +99,9 @@ func (l *lowerer) pinDeclaredForms() {
 	l.addHelper(gosrc.Reserved+"forms", gosrc.HashOf(append([]string{"forms"}, slices.Sorted(maps.Keys(forms))...)...), "")
 }
 
-// isFormOfDeclared reports whether a value of a type of the namespace can look like one of the
-// concrete type t.
+// isFormOfDeclared reports whether a type of the namespace may have the same form as the concrete
+// type t, as C has the form of int after "type C int". It is false if t itself is a type of the
+// namespace.
 func (l *lowerer) isFormOfDeclared(t types.Type) bool {
 	if n, isNamed := types.Unalias(t).(*types.Named); t == nil || (isNamed && n.Obj().Pkg() == l.pkg) {
 		return false
@@ -181,7 +183,7 @@ func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 		return
 	}
 	l.usesTags = true
-	if !l.isGlobal(key) {
+	if !l.isGlobal(key) { // no generated function can name a local type
 		l.unseenKeys = append(l.unseenKeys, l.place((*x).Pos()).Value)
 		return
 	}

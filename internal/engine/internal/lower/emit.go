@@ -83,6 +83,8 @@ func (se *sourceEmitter) emit() (u Unit, _ error) {
 		}
 		ed := se.printDecl(lw, d.Node)
 		se.lowered[d.Key] = ed
+		// Later cells can reuse the code only if it needs no instances or helpers, which the cache
+		// does not hold.
 		if !se.usesInstances[d] && !lw.usesHelpers {
 			se.Cache[d.Key] = ed
 		}
@@ -112,6 +114,8 @@ func (se *sourceEmitter) emit() (u Unit, _ error) {
 		once += "\n" + ed.code
 		maps.Copy(fn.imports, ed.imports)
 	}
+	// The entry function tells the host about the cell's tags (the prologue), and then calls the
+	// function with the statements.
 	u.Code = fmt.Sprintf("%s\n//line %s:1\nfunc %s() {\n\tdefer %s.Leave()\n\t%s%s()\n}%s",
 		fn.code, se.GeneratedFile, se.Func, hostName, lw.prologue(len(se.methods) > 0), body, once)
 	u.Defs, u.Tagged = se.sourceDefs(lw, fn), lw.tagged
@@ -128,6 +132,8 @@ func (se *sourceEmitter) isLoaded(name string) bool {
 
 // printDecl returns the code of a lowered declaration that other code can refer to.
 func (se *sourceEmitter) printDecl(lw *lowerer, n ast.Decl) *Code {
+	// A function with floating-point parameters is split in two, to keep the sign of a zero. first
+	// is the source of the part that keeps the original name.
 	first := lw.moveToExactFunc(n)
 	ed := se.print(n)
 	ed.code += se.addImports(ed.imports, first)
@@ -155,7 +161,7 @@ func (se *sourceEmitter) importsOf(n ast.Node) map[string]string {
 			}
 		} else if m == hostName {
 			out[m] = HostPath
-		} else if p := reservedPath(m); p != "" {
+		} else if p := reservedPath(m); p != "" { // a package that only generated code uses
 			out[m] = p
 		} else if !token.IsIdentifier(m) { // generated source in the place of a name
 			maps.Copy(out, se.importsOf(gosrc.MustParseExpr(m, se.NoPos)))
@@ -266,6 +272,8 @@ func (se *sourceEmitter) lowerInstances(lw *lowerer) error {
 			code = append(code, ed.code)
 			maps.Copy(imports, ed.imports)
 		}
+		// A recursive struct needs a variable of its type right after its declaration, and some
+		// promoted methods need a method that forwards to them.
 		code[0] += lw.firstUses(in.key)
 		code = append(code, se.addImports(imports, lw.forwarders(in.key)))
 		se.instances = append(se.instances, Def{Key: in.key, Hash: in.hash, Code: strings.Join(code, "\n")})

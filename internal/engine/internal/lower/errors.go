@@ -36,7 +36,7 @@ func (l *lowerer) errorsAs(n *ast.CallExpr) {
 	if !ok || l.isStandardInterface(p.Elem()) {
 		return // the target is a standard interface, which compiled Go types implement
 	}
-	if l.isLostStruct(p.Elem()) {
+	if l.isLostStruct(p.Elem()) { // yaegi cannot get a struct back out of an error
 		l.refuse(n.Args[1].Pos(), "errors.As for a struct", whyLost)
 		return
 	}
@@ -46,7 +46,7 @@ func (l *lowerer) errorsAs(n *ast.CallExpr) {
 	}
 	text := l.typeSource(p.Elem())
 	test := fmt.Sprintf("\tfound, ok := %s.(%s)\n\tif ok { *target = found; return true }\n", l.assertedOperand("e", p.Elem()), text)
-	l.omitTags(p) // a method As gets the target as it is
+	l.omitTags(p) // a method As gets the target in an any, without a tag
 	if l.isCellInterface(p.Elem()) {
 		is, ok := l.assertFunc("is", anyType, p.Elem(), n.Pos())
 		if !ok {
@@ -98,6 +98,8 @@ func (l *lowerer) errorTreeFunc(what, param, arg string, n *ast.CallExpr, test f
 		return fmt.Sprintf("\tif e == nil { return false }\n%s%s\tlinks := %s.Links(e)\n\tfor i := 0; i < len(links); i++ { if %s(links[i], %s) { return true } }\n\treturn false\n",
 			test(self), next, hostName, self, arg)
 	}
+	// The function calls itself, but its name is a hash of its body. So hash the body with a
+	// placeholder for the name.
 	name, h := helperName(what, param, body("self"))
 	l.addHelper(name, h, fmt.Sprintf("func %s(e interface{}, %s) bool {\n%s}", name, param, body(name)))
 	return name, l.err == nil

@@ -44,7 +44,7 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.typeNilKey(n)
 		l.writeIndirection(n)
 	case *ast.SelectorExpr:
-		if cur.Name() != "Fun" {
+		if cur.Name() != "Fun" { // not called here; lowerCall handles calls
 			l.doubtOptional(n, nil)
 		}
 		l.writeEmbeddedFields(cur, n)
@@ -52,7 +52,7 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 		l.lowerMethodValue(cur, n)
 		l.keepMethodsOfField(cur, n)
 	case *ast.TypeAssertExpr:
-		if n.Type != nil {
+		if n.Type != nil { // nil in the x.(type) of a type switch
 			l.refuseAssertionTarget(n.Type)
 		}
 		l.refuseLostAssertion(n)
@@ -110,6 +110,8 @@ func (l *lowerer) lowerCall(cur *astutil.Cursor, n *ast.CallExpr) {
 			l.lowerBuiltin(cur, n, b.Name())
 			return
 		}
+		// The generic library in lib/ calls the built-in function min through an instance of a
+		// stand-in, because a namespace can hide the name.
 		if strings.HasPrefix(id.Name, gosrc.Reserved+libraryMin+"_") {
 			l.lowerBuiltin(cur, n, "min")
 			return

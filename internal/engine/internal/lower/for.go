@@ -26,6 +26,7 @@ func (s *stmtLowerer) forStmt(x *ast.ForStmt) []ast.Stmt {
 		before, x.Init = s.stmt(x.Init), nil
 	}
 	before = append(before, s.lowerPost(x)...)
+	// The header has room for one init statement. More go before the loop, in a block.
 	if len(before) > 1 {
 		return inBlock(before, x)
 	}

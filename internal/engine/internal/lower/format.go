@@ -62,7 +62,8 @@ func enclosingBody(around []ast.Node) *ast.BlockStmt {
 	return nil
 }
 
-// formatAgain returns an expression without effects for the value of a format.
+// formatAgain returns an expression that gives the value of a format a second time, without side
+// effects: the variable that keepFormat has made, or else a copy of the format.
 func (l *lowerer) formatAgain(format ast.Expr) ast.Expr {
 	if name, ok := l.keptFormats[format]; ok {
 		return ident(name, format.Pos())

@@ -25,11 +25,13 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 	c := x.Call
 	params := &ast.FieldList{Opening: pos, Closing: pos}
 	var args []ast.Expr
+	// pass makes e an argument of the outer literal, and returns the parameter that stands for it.
 	pass := func(e ast.Expr, t types.Type) ast.Expr {
 		if t == nil {
 			s.l.refuse(e.Pos(), "a go statement with an operand of this type", "the engine yaegi does not support it: use a function literal")
 			return e
 		}
+		// A value such as binary.BigEndian needs no copy, and its type has no name to write.
 		if hasNoState(t) && !s.l.hasSource(t) && !containsCall(e) {
 			return e
 		}
@@ -40,7 +42,7 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 		return copyIdent(p)
 	}
 	switch f := ast.Unparen(c.Fun).(type) {
-	case *ast.FuncLit:
+	case *ast.FuncLit: // stays inside the goroutine
 	case *ast.SelectorExpr:
 		if sel := s.l.info.Selections[f]; sel == nil {
 			break // a function of a package
@@ -72,6 +74,7 @@ func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
 // deferStmt evaluates the arguments of a deferred call at the defer statement. Yaegi would read
 // them when it makes the call.
 func (s *stmtLowerer) deferStmt(x *ast.DeferStmt) []ast.Stmt {
+	// recoverers has the variables that hold a function literal which calls recover.
 	recoversInVain := s.l.recoverers[s.l.namedVar(x.Call.Fun)]
 	pre := s.evaluateCallParts(x.Call)
 	after := s.restoreReceiver(x.Call)
@@ -116,6 +119,7 @@ func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre
 	}
 	lit, ok := ast.Unparen(x.Call.Fun).(*ast.FuncLit)
 	recovers := ok && gosrc.Mentions(lit)["recover"]
+	// Other deferred calls of this function may have to run after this one.
 	othersWait := s.hasDeferred || s.loopDepth > 0 || s.jumpsBackOver(x.Pos())
 	s.hasDeferred = true
 	switch {
@@ -204,6 +208,8 @@ func (l *lowerer) namedVar(x ast.Expr) (v *types.Var) {
 // of a defer statement.
 func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
 	var pre []ast.Stmt
+	// now evaluates x before the statement. It takes two definitions, because only a simple one (u
+	// := t) makes new memory in a loop.
 	now := func(x ast.Expr) ast.Expr {
 		t, u := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
 		pre = append(pre, define(t, x), define(u, copyIdent(t)))
@@ -225,7 +231,7 @@ func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
 		tv := s.l.info.Types[a]
 		_, lit := a.(*ast.BasicLit)
 		switch {
-		case tv.IsNil() || tv.IsType() || tv.Value != nil || lit:
+		case tv.IsNil() || tv.IsType() || tv.Value != nil || lit: // cannot change
 		default:
 			c.Args[i] = now(a)
 		}

@@ -23,7 +23,7 @@ func (m *specializer) inline(id *ast.Ident, sc *sourceScope) ast.Expr {
 	if lib == nil || lib.funcs[o.Name()] == nil || !needsLiteral {
 		return nil
 	}
-	if o.Name() == libraryMin {
+	if o.Name() == libraryMin { // lib/'s stand-in for the built-in function
 		m.refuseHiddenName("min")
 		return ident("min", id.Pos())
 	}
@@ -37,7 +37,7 @@ func (m *specializer) inline(id *ast.Ident, sc *sourceScope) ast.Expr {
 	fd := m.specializeFunc(lib.funcs[o.Name()], instance{args: args}, inner)
 	lit := &ast.FuncLit{Type: fd.Type, Body: fd.Body}
 	gosrc.SetPositions(lit, id.Pos())
-	m.uses++
+	m.uses++ // the surrounding declaration counts as using an instance
 	return lit
 }
 

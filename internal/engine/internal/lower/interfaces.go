@@ -32,7 +32,8 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 		l.markUnboxed(n)
 		switch n := n.(type) {
 		case *ast.AssignStmt:
-			if c, ok := around[len(around)-1].(*ast.CommClause); !ok || c.Comm != ast.Stmt(n) { // see communication
+			// A receive in a case of a select is converted when the select is lowered.
+			if c, ok := around[len(around)-1].(*ast.CommClause); !ok || c.Comm != ast.Stmt(n) {
 				l.copyValues(n.Rhs, targetTypes(l, n.Lhs))
 			}
 		case *ast.ValueSpec:
@@ -56,6 +57,8 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 			l.tagCompared(&n.X, y)
 			l.tagCompared(&n.Y, x)
 		case *ast.CaseClause:
+			// The parent of a clause is the body of the switch. Its Tag is its value, not a tag of
+			// a type.
 			if s, ok := around[len(around)-2].(*ast.SwitchStmt); ok && s.Tag != nil {
 				l.tagCases(s, n)
 			}
@@ -135,7 +138,7 @@ func (l *lowerer) copyValues(values []ast.Expr, targets []types.Type) {
 		for i, to := range targets {
 			l.copyOperand(&values[i], to)
 		}
-	case 1:
+	case 1: // one value for several targets, such as a call with several results
 		l.convertResults(&values[0], targets)
 	}
 }
@@ -169,6 +172,7 @@ func (l *lowerer) copyArguments(n *ast.CallExpr) {
 		l.tagKey(&n.Args[1], l.underlying(n.Args[0]))
 		return
 	}
+	// The callee is compiled code that must get its operands without tags.
 	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.keepsTags(n)
 	if len(n.Args) == 1 && !compiled && !fun.IsBuiltin() {
 		if results, ok := l.typeOf(n.Args[0]).(*types.Tuple); ok {
@@ -264,6 +268,7 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 	case l.isCellInterface(to):
 		l.omitTagsForMethods(from, to)
 	}
+	// Only a type that yaegi's run-time type does not identify needs the steps below.
 	if !l.needsTag(from) {
 		return
 	}
@@ -280,7 +285,7 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 // copied returns an expression for a copy of x, whose type is t, in new memory.
 func (l *lowerer) copied(x ast.Expr, t types.Type) ast.Expr {
 	text := l.typeSource(t)
-	param, start := exactParam(t, text)
+	param, start := exactParam(t, text) // the parameter v, passed so that a zero keeps its sign
 	call := callFunc(l.generate("copy", fmt.Sprintf("(%s) *%s { %sreturn &v }", param, text, start), t), x, x.Pos())
 	l.setType(call, types.NewPointer(t))
 	out := &ast.StarExpr{Star: x.Pos(), X: call}

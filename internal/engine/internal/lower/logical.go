@@ -42,6 +42,7 @@ func (l *lowerer) guardConditions(root ast.Node) {
 	})
 }
 
+// guardCondition guards a condition that is an assertion or a conversion, which cannot branch.
 func (l *lowerer) guardCondition(x *ast.Expr) {
 	switch n := ast.Unparen(*x).(type) {
 	case *ast.TypeAssertExpr:
@@ -53,6 +54,7 @@ func (l *lowerer) guardCondition(x *ast.Expr) {
 	}
 }
 
+// guarded returns true && x.
 func (l *lowerer) guarded(x ast.Expr) ast.Expr {
 	return &ast.BinaryExpr{X: l.trueLike(x), OpPos: x.Pos(), Op: token.LAND, Y: x}
 }

@@ -22,23 +22,24 @@ type lowerer struct {
 	imports     map[string]string // local name → path
 	at          token.Pos         // the place that is being lowered
 	err         error
-	temps       int                       // number of temporary variables so far
-	types       map[ast.Expr]types.Type   // types of generated expressions
-	helpers     []Def                     // generated functions that lowered code calls
-	helperAdded map[string]bool           // names in helpers
-	usesHelpers bool                      // whether the current unit uses helpers
+	temps       int                     // number of temporary variables so far
+	types       map[ast.Expr]types.Type // types of generated expressions
+	helpers     []Def                   // generated functions that lowered code calls
+	helperAdded map[string]bool         // names in helpers
+	// The lowered code depends on helpers or on other facts of this unit, so it must not be cached.
+	usesHelpers bool
 	usesTags    bool                      // whether the current unit makes or reads tags
 	untagged    map[string]bool           // names of the types whose values can lack a tag
-	skipping    map[*ast.SwitchStmt]bool  // results of skipsOperand
+	skipping    map[*ast.SwitchStmt]bool  // switches of which yaegi would not compute an operand
 	recoverers  map[*types.Var]bool       // variables and fields with a function literal that calls recover
 	immediate   map[*ast.FuncLit]bool     // generated literals that are called at once, and so capture nothing
 	unboxed     map[ast.Expr]bool         // operands that enter an empty interface without a box
-	tagged      map[string][]types.Type   // see Unit.Tagged
-	refusals    []string                  // calls of the host; see refuseAtStart
+	tagged      map[string][]types.Type   // types that enter empty interfaces, by name
+	refusals    []string                  // calls of the host that refuse the cell before it runs
 	unseenKeys  []string                  // places of the map keys that the host cannot examine
-	keptFormats map[ast.Expr]string       // see keepFormat: format → variable
-	definedFrom map[types.Type]types.Type // result of findDefinitions
-	declared    []types.Type              // result of declaredTypes
+	keptFormats map[ast.Expr]string       // format with side effects → variable with its value
+	definedFrom map[types.Type]types.Type // after "type B A": B → A
+	declared    []types.Type              // cached result of declaredTypes
 	isLoaded    func(name string) bool    // reports whether a type of the package is loaded into the engine
 }
 

@@ -46,7 +46,7 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 	full := f.Pkg().Path() + "." + gosrc.MemberName(f)
 	if i, ok := reflectors[full]; ok && i < len(n.Args) {
 		l.refuseMisread(full, n.Args[i])
-		if use := openers[full]; use != "" {
+		if use := openers[full]; use != "" { // the host's function that prepares the operand
 			n.Args[i] = l.openBoxes(n.Args[i], use)
 			return
 		}
@@ -65,6 +65,7 @@ func (l *lowerer) lowerPackageCall(n *ast.CallExpr, sel *ast.SelectorExpr) {
 	case "reflect.DeepEqual":
 		l.refuseDeepEqual(n)
 	case "text/template.Template.Funcs": // the template passes fields to these functions
+		// Values of any type can then be in an empty interface without a tag.
 		l.omitTagsNamed(everyType)
 	case "errors.As":
 		l.errorsAs(n)
@@ -97,6 +98,7 @@ func (l *lowerer) checkFarmCall(n *ast.CallExpr, full string) {
 // refuseMisread refuses an argument of a function that inspects it by reflection if the function
 // would see something else than the cell's type.
 func (l *lowerer) refuseMisread(full string, arg ast.Expr) {
+	// Only a template can call any method of its operand.
 	if why := l.misreadReason(l.typeOf(arg), strings.HasPrefix(full, "text/"), map[types.Type]bool{}); why != "" {
 		l.refuse(arg.Pos(), full+" of this type", why)
 	}
@@ -259,7 +261,7 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 	}
 	operands := n.Args[first:]
 	var verbs []verb
-	known := formatIndex < 0
+	known := formatIndex < 0 // whether the verb of each operand is known here
 	var text string
 	if formatIndex >= 0 {
 		text, known = l.constantFormat(n.Args[formatIndex])
@@ -276,6 +278,7 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 		if results, ok := t.(*types.Tuple); ok {
 			l.refuseFormattedResults(a, results)
 		}
+		// Print and its like, and a format whose verbs are unknown, count as %v.
 		v := verb{char: 'v'}
 		hasVerbs := formatIndex >= 0 && known
 		if hasVerbs && i < len(verbs) {
@@ -300,7 +303,7 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 		case v.char == 'w' || (isErrorType(t) && x == a):
 			x, _ = l.toStandardInterface(x, l.errorTypeOf(x), errorType)
 			x = hostCall("Err", x) // otherwise fmt does not recognize the error
-		case x != a:
+		case x != a: // rewritten already
 		case !known:
 			x = l.openForAnyFormat(n, formatIndex, i, x, t)
 		default:
@@ -310,7 +313,7 @@ func (l *lowerer) lowerFormatCall(n *ast.CallExpr, formatIndex, first int) {
 			x = hostCall("Unspaced", x)
 		}
 		n.Args[first+i] = x
-		if edit != 0 && v.at > 0 {
+		if edit != 0 && v.at > 0 { // replace the verb in the format
 			text = text[:v.at] + string(edit) + text[v.at+1:]
 			changed = true
 		}
@@ -328,7 +331,7 @@ func (l *lowerer) appendsText(n *ast.CallExpr) bool {
 // openForAnyFormat prepares operand i of a call whose verbs are not known before it runs.
 func (l *lowerer) openForAnyFormat(n *ast.CallExpr, formatIndex, i int, x ast.Expr, t types.Type) ast.Expr {
 	switch {
-	case types.IsInterface(t):
+	case types.IsInterface(t): // any tag is inside it already
 	case l.needsTag(t):
 		l.tagOperand(&x)
 	default:
@@ -361,7 +364,7 @@ func (l *lowerer) doubtVerb(x ast.Expr, verbs []verb, i int) {
 
 // rejectsVerb reports whether t is or contains a basic type of the cell for which a verb is wrong.
 func (l *lowerer) rejectsVerb(t types.Type, char byte, seen map[types.Type]bool) bool {
-	accepted := "vTp"
+	accepted := "vTp" // these verbs suit every type
 	if l.hasFormatMethod(t) {
 		accepted += "sqxXw"
 	}

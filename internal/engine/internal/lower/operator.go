@@ -93,6 +93,8 @@ func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
 	if types.IsInterface(x) || types.IsInterface(y) || x == types.Typ[types.UntypedNil] || y == types.Typ[types.UntypedNil] {
 		return
 	}
+	// Only arrays and channels need a conversion. A bidirectional channel converts to the other
+	// operand's type, and an unnamed array to the named one.
 	switch a := x.Underlying().(type) {
 	case *types.Array:
 	case *types.Chan:
@@ -136,6 +138,7 @@ func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
 	pos := n.X.Pos()
 	same := &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{n.X, n.Y}, Rparen: pos}
 	l.setType(same, types.Typ[types.Bool])
+	// The operator stays, so a != b becomes same(a, b) != true.
 	n.X, n.Y = same, ident("true", pos)
 }
 
@@ -255,8 +258,8 @@ func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
 	l.compareByCall(n, hostCall("Equal", operands...))
 }
 
-// compareByCall replaces the operands of a comparison by a call that reports whether they are
-// equal.
+// compareByCall replaces the operands of a comparison by the call equal and the constant true. So a
+// != b becomes equal(a, b) != true.
 func (l *lowerer) compareByCall(n *ast.BinaryExpr, equal ast.Expr) {
 	n.X, n.Y = equal, ident("true", n.X.Pos())
 	l.setType(n.X, types.Typ[types.Bool])

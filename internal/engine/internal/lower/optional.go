@@ -35,7 +35,7 @@ var seekers = map[string][]string{
 	"archive/tar":      append([]string{"Seek"}, fileSystemMethods...),
 	"archive/zip":      fileSystemMethods,
 	"bufio":            {"WriteTo", "ReadFrom", "WriteString"},
-	"bufio.NewScanner": {},
+	"bufio.NewScanner": {}, // looks for none, unlike the rest of its package
 	"compress/bzip2":   {"ReadByte"},
 	"compress/flate":   {"ReadByte"},
 	"compress/gzip":    {"ReadByte"},
@@ -96,8 +96,8 @@ func optionalMethods(f *types.Func, t types.Type) (list []string) {
 	return list
 }
 
-// doubtOptional examines the use of a compiled function. call is nil if the function becomes a
-// value.
+// doubtOptional adds the checks for a use of a compiled function that may look for optional
+// methods. The parameter call is nil if the function becomes a value.
 func (l *lowerer) doubtOptional(n *ast.SelectorExpr, call *ast.CallExpr) {
 	f, ok := l.info.Uses[n.Sel].(*types.Func)
 	if !ok || f.Pkg() == nil || f.Pkg() == l.pkg {
@@ -168,7 +168,7 @@ func (l *lowerer) lowerScanners(n *ast.CallExpr, f *types.Func) {
 		case t == nil:
 		case isList || isEmptyInterface(t) || l.hasSeveralResults(a):
 			l.doubtDeclared(n.Fun.(*ast.SelectorExpr), []string{"Scan"}, isScanner)
-		case i > 0 && isScanner(t):
+		case i > 0 && isScanner(t): // argument 0 is the input
 			n.Args[i], _ = l.toStandardInterface(a, t, scanner)
 		}
 	}

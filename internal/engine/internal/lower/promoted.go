@@ -26,6 +26,7 @@ func (l *lowerer) forwarders(name string) string {
 			continue
 		}
 		receiver := name
+		// Only the pointer type has the method.
 		if types.NewMethodSet(o.Type()).Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
 			receiver = "*" + name
 		}
@@ -52,6 +53,7 @@ func returning(sig *types.Signature, call string) string {
 
 // embeddedPath returns the names of the fields that lead to a promoted method, each with a dot.
 func embeddedPath(t types.Type, m *types.Selection) (path string) {
+	// Index has the embedded fields on the way, and last the method itself.
 	for _, i := range m.Index()[:len(m.Index())-1] {
 		f := structOf(t).Field(i)
 		if !f.Exported() && f.Pkg().Path() != "main" {
@@ -91,6 +93,7 @@ func withoutPointer(t types.Type) types.Type {
 // to. A method of a standard type must mention no package except io, because yaegi may lack it.
 func (l *lowerer) isForwarded(t types.Type, m *types.Selection) bool {
 	n, ok := withoutPointer(t).(*types.Named)
+	// A local type can declare no methods. A method with one index is not promoted.
 	if !ok || n.Obj().Parent() != l.pkg.Scope() || len(m.Index()) < 2 || !canWritePath(t, m) {
 		return false
 	}

@@ -46,6 +46,7 @@ func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 	case *types.Signature:
 		return s.rangeFunc(x, u)
 	}
+	// Only a range over a string that uses the positions needs the rewrite.
 	if b, ok := t.Underlying().(*types.Basic); ok && b.Info()&types.IsString != 0 && x.Key != nil && !allBlank([]ast.Expr{x.Key}) {
 		return s.rangeString(x)
 	}
@@ -61,6 +62,7 @@ func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 		return s.rangeAssign(x)
 	}
 	var head []ast.Stmt
+	// ownCopy gives each iteration a new copy of a variable that a closure or a pointer keeps.
 	ownCopy := func(e ast.Expr) ast.Expr {
 		id, ok := e.(*ast.Ident)
 		if !ok || id.Name == "_" || !s.captured[s.l.info.Defs[id]] {
@@ -157,6 +159,7 @@ func (s *stmtLowerer) rangeInt(x *ast.RangeStmt, t types.Type) []ast.Stmt {
 // bytes for invalid UTF-8.
 func (s *stmtLowerer) rangeString(x *ast.RangeStmt) []ast.Stmt {
 	all, starts := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
+	// number of the character, its position, its value
 	n, k, v := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
 	pre := []ast.Stmt{define(all, callFunc("string", x.X, x.X.Pos())), define(starts, hostCall("Starts", copyIdent(all)))}
 	head := []ast.Stmt{define(k, indexExpr(starts, n))}

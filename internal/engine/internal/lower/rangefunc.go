@@ -86,6 +86,7 @@ func (s *stmtLowerer) rewriteReturns(x *ast.RangeStmt) (*returnRewrite, bool) {
 		t := s.l.newTemp(pos)
 		temps = append(temps, t)
 		v := declareVar(t, text, nil)
+		// The variable begins as zero.
 		v.(*ast.DeclStmt).Decl.(*ast.GenDecl).Specs[0].(*ast.ValueSpec).Values = nil
 		b.before = append(b.before, v)
 	}
@@ -103,7 +104,7 @@ func (s *stmtLowerer) rewriteReturns(x *ast.RangeStmt) (*returnRewrite, bool) {
 
 // storeResults returns the statements that assign the results of a return statement to variables.
 func (s *stmtLowerer) storeResults(r *ast.ReturnStmt, temps []*ast.Ident) (list []ast.Stmt) {
-	if len(r.Results) == 0 {
+	if len(r.Results) == 0 { // a bare return gives the named results
 		for i, t := range temps {
 			if v := s.sig.Results().At(i); v.Name() != "_" {
 				list = append(list, assign(copyIdent(t), ident(s.l.nameOf(v), r.Pos())))
@@ -133,6 +134,7 @@ func replaceReturns(b *ast.BlockStmt, f func(*ast.ReturnStmt) ast.Stmt) {
 	}, nil)
 }
 
+// yieldResult returns "return true" if the loop goes on, and otherwise "return false".
 func yieldResult(more bool, pos token.Pos) ast.Stmt {
 	name := "false"
 	if more {
@@ -145,7 +147,7 @@ func yieldResult(more bool, pos token.Pos) ast.Stmt {
 // or a branch to an outer label.
 func (s *stmtLowerer) findUnsupportedExit(x *ast.RangeStmt) (out ast.Stmt) {
 	own := s.labels[x]
-	inner := map[string]bool{own: own != ""}
+	inner := map[string]bool{own: own != ""} // labels of the loop and inside it
 	ast.Inspect(x.Body, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncLit:

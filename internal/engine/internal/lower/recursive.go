@@ -23,6 +23,7 @@ func (l *lowerer) firstUses(names ...string) (code string) {
 			continue
 		}
 		parts := structsBehind(o.Type()) // they can be declared later, and must come first
+		// A struct that leads to fewer structs comes first, so each follows those that it mentions.
 		slices.SortStableFunc(parts, func(a, b types.Type) int { return len(structsBehind(a)) - len(structsBehind(b)) })
 		for i, t := range parts {
 			if part := t.(*types.Named).Obj(); l.needsFirstUse(part) {

@@ -21,7 +21,7 @@ func (l *lowerer) rename(id *ast.Ident) {
 	if _, isType := o.(*types.TypeName); isType && isBooleanName(o.Name()) {
 		l.refuse(id.Pos(), "a type with the name "+id.Name, "the engine yaegi needs that name: choose another one")
 	}
-	if id.Name == o.Name() {
+	if id.Name == o.Name() { // not renamed yet
 		id.Name = l.nameOf(o)
 	}
 }
@@ -40,7 +40,7 @@ func (l *lowerer) renameGuard(s *ast.TypeSwitchStmt) {
 // nameOf returns the name of an object in lowered code.
 func (l *lowerer) nameOf(o types.Object) string {
 	name := o.Name()
-	if field, ok := o.(*types.Var); ok && field.Embedded() {
+	if field, ok := o.(*types.Var); ok && field.Embedded() { // follows the name of its type
 		if t, ok := withoutPointer(field.Type()).(*types.Named); ok && t.Obj().Name() == name {
 			return l.nameOf(t.Obj())
 		}
@@ -82,7 +82,7 @@ func (l *lowerer) hiddenBy(o types.Object) (count int) {
 	}
 	for scope := o.Parent().Parent(); scope != nil; scope = scope.Parent() {
 		switch outer := scope.Lookup(o.Name()); outer.(type) {
-		case nil:
+		case nil: // this scope lacks the name
 		case *types.TypeName, *types.PkgName:
 			count++
 		default:

@@ -12,7 +12,8 @@ import (
 // Yaegi has one piece of memory for each expression in a call of a function, and reuses it in every
 // iteration of a loop. This file corrects the expressions that need new memory when they run again.
 
-// renewLiterals replaces &T{…} by &[]T{T{…}}[0] under a node, unless T is a struct.
+// renewLiterals replaces &T{…} by &[]T{T{…}}[0] under a node, so that each evaluation gets new
+// memory. Yaegi does that itself if T is a struct.
 func (l *lowerer) renewLiterals(root ast.Node) {
 	for n := range ast.Preorder(root) {
 		address, ok := n.(*ast.UnaryExpr)
@@ -45,7 +46,7 @@ func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
 		out = append(out, st)
 		value, found, source := commaOK(st)
 		results, isTuple := s.l.typeOf(source).(*types.Tuple)
-		if !isTuple || value.Name == "_" {
+		if !isTuple || value.Name == "_" { // for other statements, source is nil and no tuple
 			continue
 		}
 		if found.Name == "_" {

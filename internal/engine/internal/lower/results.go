@@ -20,6 +20,7 @@ import (
 // parameters of a function, even after convertResults.
 func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool {
 	hasFloat := slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
+	// In these two cases, convertResults leaves the call as it is.
 	staysUnconverted := hasFloat || l.isCellInterface(results.At(0).Type())
 	for i := range results.Len() {
 		from := results.At(i).Type()
@@ -42,6 +43,7 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 		return
 	}
 	results := l.typeOf(n.Args[0]).(*types.Tuple)
+	// The results leave the variadic parameter without arguments, so it must become nil.
 	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1
 	if f := l.namedFunc(n.Fun); f != nil && f.Pkg() != l.pkg {
 		return
@@ -59,7 +61,7 @@ func (l *lowerer) separateArguments(n *ast.CallExpr) {
 	lit := gosrc.MustParseExpr("func() "+l.resultList(sig)+" {}", pos).(*ast.FuncLit)
 	lit.Body.List = append(list, last)
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, sig.Results(), false))
-	l.immediate[lit] = true
+	l.immediate[lit] = true // called at once, so it captures nothing
 	n.Fun, n.Args = lit, nil
 }
 

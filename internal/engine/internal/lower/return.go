@@ -71,7 +71,7 @@ func (l *lowerer) isolateResults(n ast.Decl) {
 	pos, results := d.Body.Pos(), f.Signature().Results()
 	lit := &ast.FuncLit{Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos}, Results: d.Type.Results}, Body: d.Body}
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, results, false))
-	l.immediate[lit] = true
+	l.immediate[lit] = true // called at once, so it captures nothing
 	call := &ast.CallExpr{Fun: lit, Lparen: d.Body.Rbrace, Rparen: d.Body.Rbrace}
 	l.setType(call, results)
 	if results.Len() == 1 {
@@ -128,7 +128,7 @@ func zeroLiteral(t types.Type, pos token.Pos) ast.Expr {
 		return ident("nil", pos)
 	case *types.Basic:
 		switch {
-		case t != types.Type(u):
+		case t != types.Type(u): // a named type
 			return nil
 		case u.Info()&types.IsInteger != 0:
 			return &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: "0"}
@@ -154,6 +154,7 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 	if sharesResults || s.convertsResults(x, targets) {
 		return s.separateResults(x)
 	}
+	// several results, each with its own expression
 	apart := len(x.Results) > 1 && len(targets) == len(x.Results)
 	needsTemp := func(i int) bool {
 		converts := len(targets) == len(x.Results) && isOperationToInterface(x.Results[i], targets[i])
@@ -162,6 +163,8 @@ func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
 		}
 		return s.needsEarlyEvaluation(x.Results[i]) || s.isStoredWrongly(x.Results[i])
 	}
+	// If a later result is computed early, or by a built-in function, evaluate all calls first, so
+	// that they keep their order.
 	for i := 1; apart && i < len(x.Results); i++ {
 		r := x.Results[i]
 		overtakesCalls := (needsTemp(i) && containsCall(r)) || receivesFromChan([]ast.Expr{r})

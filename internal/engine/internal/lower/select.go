@@ -20,13 +20,13 @@ import (
 func (s *stmtLowerer) selectStmt(x *ast.SelectStmt) []ast.Stmt {
 	var pre []ast.Stmt
 	out := &ast.SwitchStmt{Switch: x.Pos(), Body: &ast.BlockStmt{Lbrace: x.Body.Lbrace, Rbrace: x.Body.Rbrace}}
-	args := []ast.Expr{ident("true", x.Pos())}
+	args := []ast.Expr{ident("true", x.Pos())} // the select blocks, unless it has a default
 	number := 0
 	for _, c := range x.Body.List {
 		c := c.(*ast.CommClause)
 		clause := &ast.CaseClause{Case: c.Case, Colon: c.Colon}
 		out.Body.List = append(out.Body.List, clause)
-		if c.Comm == nil {
+		if c.Comm == nil { // the default clause
 			args[0] = ident("false", x.Pos())
 			clause.Body = s.list(c.Body)
 			continue
@@ -80,7 +80,7 @@ func (s *stmtLowerer) communication(pre *[]ast.Stmt, comm ast.Stmt) (ch, value, 
 			send.Value = s.evaluateNow(pre, send.Value)
 		}
 		*pre = append(*pre, declareVar(v, text, send.Value))
-		return ch, addressOf(v), ident("true", comm.Pos()), nil
+		return ch, addressOf(v), ident("true", comm.Pos()), nil // true in place of &ok marks a send
 	}
 	*pre = append(*pre, declareVar(v, text, nil))
 	second := s.l.newTemp(comm.Pos())

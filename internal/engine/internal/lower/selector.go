@@ -22,7 +22,7 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) 
 	if sel == nil || sel.Kind() == types.MethodExpr {
 		return
 	}
-	if len(sel.Index()) < 2 {
+	if len(sel.Index()) < 2 { // not promoted
 		if sel.Kind() == types.FieldVal && sel.Obj().Pkg() == l.pkg && hidesMember(sel.Recv(), n.Sel.Name) {
 			l.refuse(n.Sel.Pos(), "a field with the name of an embedded field's member", cannotRun+": give it another name")
 		}
@@ -47,7 +47,7 @@ func (l *lowerer) writeEmbeddedFields(cur *astutil.Cursor, n *ast.SelectorExpr) 
 		l.setType(x, t)
 	}
 	isMethod := sel.Kind() == types.MethodVal
-	isValue := !isMethod || cur.Name() != "Fun"
+	isValue := !isMethod || cur.Name() != "Fun" // a field, or a method that is not called here
 	isForwarded := isMethod && l.isForwarded(sel.Recv(), sel)
 	switch {
 	case (isValue && canWritePath(sel.Recv(), sel)) || isForwarded || hidesMember(sel.Recv(), n.Sel.Name):
@@ -185,6 +185,7 @@ func (l *lowerer) lowerMethodValue(cur *astutil.Cursor, n *ast.SelectorExpr) {
 // host makes the method value, because yaegi can count the receiver among its parameters.
 func (l *lowerer) bindCompiled(cur *astutil.Cursor, n *ast.SelectorExpr, x ast.Expr, t types.Type) {
 	named, ok := types.Unalias(withoutPointer(t)).(*types.Named)
+	// If the method value takes the address of its receiver, there is nothing to copy.
 	if !ok || named.Obj().Pkg() == l.pkg || l.addressed(n) != nil {
 		return
 	}
@@ -230,7 +231,7 @@ func (l *lowerer) boundReceiver(n *ast.SelectorExpr, sel *types.Selection) (ast.
 		return star.X, types.NewPointer(t)
 	case wantPtr && !isPtr:
 		return &ast.UnaryExpr{OpPos: n.Pos(), Op: token.AND, X: n.X}, types.NewPointer(t)
-	case !wantPtr && isPtr && len(path) == 1:
+	case !wantPtr && isPtr && len(path) == 1: // a value method that is not promoted
 		return &ast.StarExpr{Star: n.Pos(), X: n.X}, t.Underlying().(*types.Pointer).Elem()
 	}
 	return n.X, t

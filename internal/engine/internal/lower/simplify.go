@@ -58,6 +58,7 @@ func (l *lowerer) simplify(n ast.Node) {
 		case *ast.SwitchStmt:
 			fillSwitch(n.Body)
 			l.placeDefault(n)
+			// Decide this now, before foldConstant replaces the constants. switchStmt reads it.
 			l.skipping[n] = n.Tag != nil && l.skipsOperand(n)
 			if n.Tag == nil {
 				for _, s := range n.Body.List {
@@ -116,7 +117,7 @@ func (l *lowerer) writeKeys(n *ast.CompositeLit) {
 	if isStruct && slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return f.Name() == "_" }) {
 		return // a blank field has no key
 	}
-	index := int64(0)
+	index := int64(0) // of the next element of an array or slice
 	for i, element := range n.Elts {
 		pos := element.Pos()
 		switch pair, keyed := element.(*ast.KeyValueExpr); {

@@ -28,8 +28,8 @@ type specializer struct {
 	uses         int               // number of calls of instanceName
 	queue        []instance
 	instances    []specializedDecl
-	typeArgs     []ast.Decl          // see typeArgsPrefix
-	fields       map[*ast.Field]bool // see isField
+	typeArgs     []ast.Decl          // variables whose types record the instances' type arguments
+	fields       map[*ast.Field]bool // the fields of all structs, filled on demand
 	err          error
 }
 
@@ -51,7 +51,7 @@ type sourceScope struct {
 	info    *types.Info
 	pkg     *types.Package
 	params  map[*types.TypeParam]string
-	library bool
+	library bool // the tree comes from lib/, not from the namespace
 	inlined bool // whether the copy stands where the cell uses it, and so can mention local types
 }
 
@@ -70,11 +70,14 @@ func (se *sourceEmitter) specialize() error {
 		se.RunOnce[i] = gosrc.CopyTree(x, m.replacer(sc))
 		decls = append(decls, se.RunOnce[i])
 	}
+	// Writing a type puts the instances that it mentions into the queue.
 	for _, v := range slices.Concat(se.Vars, se.Out) {
 		m.typeSource(v.Type, sc)
 	}
 	m.specializeQueue()
-	needed := len(m.instances) // the others can mention types that the engine does not load
+	// The engine gets only the instances so far. Later ones serve the type check, and can mention
+	// types that the engine does not load.
+	needed := len(m.instances)
 	decls = slices.Concat(decls, m.replaceInDecls(sc, false), m.varDecls(sc))
 	m.specializeQueue()
 	if m.err != nil {
@@ -90,6 +93,7 @@ func (se *sourceEmitter) specialize() error {
 	file := gosrc.File(imports, decls, se.NoPos)
 	pkg, info, list := se.Check(file)
 	for _, e := range list {
+		// The final expression is the result of the cell, so it is used.
 		if se.Trailing != nil && e.Pos == se.Trailing.Pos() && strings.Contains(e.Msg, "is not used") {
 			continue
 		}
@@ -443,6 +447,7 @@ func (m *specializer) specializeLibraryFunc(in instance) {
 	}
 	sc := &sourceScope{info: p.info, pkg: p.pkg, library: true}
 	n := m.specializeFunc(fd, in, sc)
+	// SetPositions changes the tree, and all compilers share the library's nodes.
 	n = gosrc.CopyTree(n, func(n ast.Node) ast.Node { return nil })
 	gosrc.SetPositions(n, m.cell.NoPos)
 	m.instances = append(m.instances, specializedDecl{key: in.name, hash: gosrc.HashOf("library", in.name), nodes: []ast.Decl{n}})

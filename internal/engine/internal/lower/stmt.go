@@ -10,7 +10,7 @@ import (
 // stmtLowerer lowers the statements of one function.
 type stmtLowerer struct {
 	l           *lowerer
-	captured    map[types.Object]bool   // see lowerer.capturedVars
+	captured    map[types.Object]bool   // variables that a closure or a pointer keeps
 	sig         *types.Signature        // signature of the function
 	loopDepth   int                     // number of enclosing loops in the function
 	labels      map[ast.Stmt]string     // labels of loops and switches
@@ -44,7 +44,7 @@ func (s *stmtLowerer) funcBody(b *ast.BlockStmt, ft *ast.FuncType, sig *types.Si
 	ast.Inspect(b, func(n ast.Node) bool {
 		switch n.(type) {
 		case *ast.ForStmt, *ast.RangeStmt:
-			s.l.renewLiterals(n)
+			s.l.renewLiterals(n) // &T{…} needs new memory in each iteration
 			ast.Inspect(n, func(m ast.Node) bool {
 				if id, ok := m.(*ast.Ident); ok && s.l.info.Defs[id] != nil {
 					inner.inLoop[s.l.info.Defs[id]] = true
@@ -145,7 +145,7 @@ func (s *stmtLowerer) stmt(st ast.Stmt) []ast.Stmt {
 		return s.returnStmt(x)
 	case *ast.AssignStmt:
 		s.funcLiterals(x)
-		return s.zeroMisses(s.assignStmt(x))
+		return s.zeroMisses(s.assignStmt(x)) // zeroMisses repairs "v, ok := m[k]" in a loop
 	case *ast.DeclStmt:
 		s.funcLiterals(x)
 		return s.zeroMisses(s.declStmt(x))
@@ -163,6 +163,7 @@ func (s *stmtLowerer) labeledStmt(x *ast.LabeledStmt) []ast.Stmt {
 	r := s.stmt(x.Stmt)
 	switch old.(type) {
 	case *ast.ForStmt, *ast.RangeStmt, *ast.SwitchStmt, *ast.TypeSwitchStmt, *ast.SelectStmt:
+		// The loop or switch is the last of the statements that replace it, possibly in a block.
 		list := r
 		if block, ok := r[0].(*ast.BlockStmt); ok && block.List[len(block.List)-1] == old {
 			list = block.List
@@ -176,6 +177,7 @@ func (s *stmtLowerer) labeledStmt(x *ast.LabeledStmt) []ast.Stmt {
 		if len(gotos) == 0 {
 			return r
 		}
+		// The goto statements get a new label, which goes before the first statement.
 		x.Label = s.l.newTemp(x.Pos())
 		for _, label := range gotos {
 			label.Name = x.Label.Name

@@ -12,7 +12,8 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// switchStmt replaces a switch by comparisons where yaegi would find no match.
+// switchStmt replaces a switch by comparisons where yaegi would find no match. Here a tag is the
+// value of the switch, as in ast.SwitchStmt, and not the tag of a type.
 func (s *stmtLowerer) switchStmt(x *ast.SwitchStmt) []ast.Stmt {
 	s.funcLiterals(x.Tag)
 	s.lowerClauses(x.Body)
@@ -35,6 +36,7 @@ func (s *stmtLowerer) switchStmt(x *ast.SwitchStmt) []ast.Stmt {
 		return s.liftInit(&x.Init, x)
 	}
 	t := s.l.typeOf(x.Tag)
+	// skipping marks the switches for which skipsOperand is true.
 	compares := t != nil && (s.needsComparisons(t) || s.l.skipping[x])
 	if !compares {
 		return s.liftInit(&x.Init, x)
@@ -116,6 +118,8 @@ func (s *stmtLowerer) typeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		for _, c := range x.Body.List {
 			c := c.(*ast.CaseClause)
 			o := s.l.info.Implicits[c]
+			// A closure or a pointer keeps the clause's variable, so each iteration needs a new
+			// copy.
 			if o != nil && s.mayRepeat() && s.captured[o] {
 				id := a.Lhs[0].(*ast.Ident)
 				t := s.l.newTemp(id.Pos())
@@ -164,6 +168,8 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		value = ast.Unparen(a.X).(*ast.TypeAssertExpr).X
 	}
 	from := s.l.typeOf(value)
+	// own becomes true if a case has an interface or a type of the cell, about which yaegi can be
+	// wrong. standard is true if the value has a standard interface type.
 	own, interfaces, standard := false, false, s.l.isStandardInterface(from)
 	mentioned := []types.Type{from}
 	for _, c := range x.Body.List {
@@ -179,7 +185,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 	if !own && s.yaegiFindsCase(x, from) {
 		return nil
 	}
-	all := value
+	all := value // the operand in its original type
 	var pre []ast.Stmt
 	if x.Init != nil {
 		pre = s.stmt(x.Init)
@@ -189,7 +195,7 @@ func (s *stmtLowerer) lowerTypeSwitch(x *ast.TypeSwitchStmt) []ast.Stmt {
 		pre = append(pre, define(whole, value))
 		all, value, from = copyIdent(whole), callFunc(s.l.operandFunc("Any"), copyIdent(whole), x.Pos()), anyType
 	}
-	t, k := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
+	t, k := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos()) // the operand, and the number of its case
 	if !standard {
 		all = copyIdent(t)
 	}
@@ -232,8 +238,8 @@ func (s *stmtLowerer) yaegiFindsCase(x *ast.TypeSwitchStmt, from types.Type) boo
 }
 
 // clauseValue returns the value that the variable of a type switch has in a clause. A clause with
-// one type asserts the expression value to it. Any other clause gets the expression all, the
-// operand in its original type.
+// one type asserts the parameter value to that type. Any other clause gets the parameter all, which
+// is the operand in its original type.
 func (s *stmtLowerer) clauseValue(c *ast.CaseClause, value, all ast.Expr, from types.Type) ast.Expr {
 	if len(c.List) != 1 || s.l.info.Types[c.List[0]].IsNil() {
 		return all
@@ -262,6 +268,7 @@ type caseFinder struct {
 
 func (w *caseFinder) addCase(i int, list []ast.Expr) {
 	for _, e := range list {
+		// ok is the name of a generated variable, which the length of the code makes unique.
 		t, ok := w.l.typeOf(e), fmt.Sprintf("__ok%d", w.tests.Len())
 		switch {
 		case w.l.info.Types[e].IsNil():
@@ -279,7 +286,8 @@ func (w *caseFinder) addCase(i int, list []ast.Expr) {
 	}
 }
 
-// function returns the function. mentioned has the types of the value and the cases.
+// function generates the function, and returns its name or literal. mentioned has the types of the
+// value and the cases.
 func (w *caseFinder) function(mentioned []types.Type) string {
 	code := fmt.Sprintf("(__x %s) int {\n%s%s\treturn -1\n}", w.l.typeSource(w.from), w.nilCase, w.tests.String())
 	return w.l.generate("which", code, mentioned...)

@@ -81,7 +81,7 @@ func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if !l.needsTag(t) {
 		return "", false
 	}
-	global := l.isGlobal(t)
+	global := l.isGlobal(t) // a generated declaration can name t
 	if _, isFunc := t.Underlying().(*types.Signature); isFunc && !global {
 		l.omitTags(t)
 		return "", false
@@ -145,7 +145,8 @@ func (l *lowerer) addTagged(t types.Type) {
 }
 
 func (l *lowerer) omitTagsNamed(name string) {
-	l.usesHelpers = true // each cell that reaches this code must see it again
+	// Keep this code out of the cache: each cell that reaches it must record the name again.
+	l.usesHelpers = true
 	if l.untagged == nil {
 		l.untagged = map[string]bool{}
 	}
@@ -293,7 +294,7 @@ func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
 			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmptyInterface(v.Type()) }) {
 				l.omitTagsNamed(everyType)
 			}
-		case !isEmptyInterface(param) || l.info.Types[a].IsNil():
+		case !isEmptyInterface(param) || l.info.Types[a].IsNil(): // has no tag
 		case isList:
 			n.Args[i] = hostCall("UntaggedList", a)
 		case isEmptyInterface(t):
@@ -315,8 +316,8 @@ func (l *lowerer) onlyFunc(t, from types.Type) string {
 	return l.generate("only", code)
 }
 
-// assertedOperand returns the source of the operand x for an assertion to the concrete type t with
-// two results.
+// assertedOperand returns the source of the operand for "v, ok := x.(T)", where T is the concrete
+// type t. If t needs a tag, the operand passes through the host, which checks the tag.
 func (l *lowerer) assertedOperand(x string, t types.Type) string {
 	if !l.needsTag(t) {
 		return x
@@ -331,6 +332,7 @@ func (l *lowerer) prologue(hasMethods bool) string {
 		fmt.Fprintf(&b, "%s.SetFinder(%s); ", hostName, l.methodFinder(token.NoPos).Name)
 	}
 	for _, name := range l.pkg.Scope().Names() {
+		// Such a variable records the type arguments of an instance of a generic type.
 		if instance, ok := strings.CutPrefix(name, typeArgsPrefix); ok {
 			fmt.Fprintf(&b, "%s.NameInstance(%q, %q); ", hostName, instance, l.typeName(l.pkg.Scope().Lookup(instance).Type()))
 		}

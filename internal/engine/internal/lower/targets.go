@@ -18,6 +18,7 @@ import (
 // two elements.
 func (s *stmtLowerer) isPlainAssignment(x *ast.AssignStmt) bool {
 	for i, target := range x.Lhs {
+		// A target that is also among the values would panic there, before any assignment.
 		isRead := slices.ContainsFunc(x.Rhs, func(r ast.Expr) bool { return types.ExprString(r) == types.ExprString(target) })
 		panicsLate := i > 0 && s.mayPanic(target) && !isRead
 		if panicsLate || s.isMapElement(target) || containsCall(target) || !s.isPlainValue(x.Rhs[i], s.l.typeOf(target)) {
@@ -79,8 +80,8 @@ func (l *lowerer) isPackage(id *ast.Ident) bool {
 	return ok
 }
 
-// fixTargets evaluates the pointers, slices, maps and indexes in the targets of an assignment, so
-// that no assigned value can change another target.
+// fixTargets returns statements that evaluate the pointers, slices, maps and indexes in the targets
+// of an assignment, so that no assigned value can change another target.
 func (s *stmtLowerer) fixTargets(x *ast.AssignStmt) (pre []ast.Stmt) {
 	for i, target := range x.Lhs {
 		x.Lhs[i] = s.fixTarget(&pre, target)

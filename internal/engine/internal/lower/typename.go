@@ -52,9 +52,10 @@ func (l *lowerer) declaredName(t *types.Named) string {
 		return o.Name()
 	}
 	args := l.pkg.Scope().Lookup(typeArgsPrefix + o.Name())
-	if args == nil {
+	if args == nil { // not an instance of a generic type
 		return types.TypeString(t, (*types.Package).Name)
 	}
+	// The instance of List has a name such as "__List_1a2b3c4d5e".
 	generic := o.Name()[len(gosrc.Reserved):strings.LastIndexByte(o.Name(), '_')]
 	return o.Pkg().Name() + "." + generic + "[" + strings.Join(l.typeNames(args.Type().(*types.Signature).Params()), ",") + "]"
 }

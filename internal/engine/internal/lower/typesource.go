@@ -51,7 +51,7 @@ func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local
 	w.Named = func(w *gosrc.TypeWriter, t *types.Named) {
 		o := t.Obj()
 		switch {
-		case o.Pkg() == nil || o.Pkg().Path() == "main":
+		case o.Pkg() == nil || o.Pkg().Path() == "main": // predeclared, or of the namespace
 			local = local || isLocal(o)
 			w.WriteString(l.nameOf(o))
 		case o.Exported() && t.TypeArgs().Len() == 0 && l.canImport(o):

@@ -32,7 +32,8 @@ func (l *lowerer) lowerVariadic(cur *astutil.Cursor, n *ast.CallExpr) {
 		return
 	}
 	_, deferred := cur.Parent().(*ast.DeferStmt)
-	omitsList := len(n.Args) == last && !slices.ContainsFunc(n.Args, l.hasSeveralResults) // see separateArguments
+	// separateArguments handles f(g()), where g has several results.
+	omitsList := len(n.Args) == last && !slices.ContainsFunc(n.Args, l.hasSeveralResults)
 	if omitsList && (deferred || !l.getsNilList(n.Fun)) {
 		l.convertArguments(n.Args, sig)
 		n.Args, n.Ellipsis = append(n.Args, l.nilOf(list, n.Rparen)), n.Rparen
@@ -89,7 +90,9 @@ func (s *stmtLowerer) deferWithList(x *ast.DeferStmt) (pre []ast.Stmt) {
 		c.Ellipsis = token.NoPos
 		return nil
 	}
-	if f := s.l.namedFunc(c.Fun); f != nil && f.Pkg() == s.l.pkg { // it recovers for the function that has made its value
+	// In yaegi, recover acts for the function that has made the function value. So make the value
+	// here, outside the literal.
+	if f := s.l.namedFunc(c.Fun); f != nil && f.Pkg() == s.l.pkg {
 		t := s.l.newTemp(x.Pos())
 		pre, c.Fun = []ast.Stmt{define(t, c.Fun)}, copyIdent(t)
 	}

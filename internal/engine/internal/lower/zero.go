@@ -73,6 +73,7 @@ func (l *lowerer) keepNegativeZero(n *ast.CallExpr, id *ast.Ident, sig *types.Si
 		}
 		return
 	}
+	// Call the second function directly, because a call of the first would lose the sign.
 	id.Name = exactPrefix + id.Name
 	for i, a := range n.Args {
 		if losesSign(sig, i) && (l.isConstant(a) || l.types[a] != nil) { // the type of a constant may be gone
@@ -87,8 +88,8 @@ func (l *lowerer) isConstant(x ast.Expr) bool {
 }
 
 // exactParam returns the parameter and the first statement of a generated function that receives
-// its argument in the variable v. A value with floating-point numbers travels in a variadic
-// parameter, which keeps the sign of a zero.
+// its argument in the variable v. The argument has the type t, whose source is text. A value with
+// floating-point numbers travels in a variadic parameter, which keeps the sign of a zero.
 func exactParam(t types.Type, text string) (param, start string) {
 	if holdsFloat(t) {
 		return "list ..." + text, "v := list[0]; "

@@ -15,6 +15,8 @@ func (g *generator) callText(f function) string {
 		last := len(params) - 1
 		params = slices.Concat(params[:last], slices.Repeat([]*goType{params[last].elem}, g.intN(3)))
 	}
+	// both(a, b) passes two results on as the arguments. It is generic, so its types must not be
+	// local.
 	forwards := len(params) == 2 && spread == "" && params[0].isGlobal() && params[1].isGlobal()
 	if forwards && g.oneIn(2) {
 		return fmt.Sprintf("%s(both(%s, %s))", f.name, bare(g.expr(params[0], 1)), bare(g.expr(params[1], 1)))
@@ -31,6 +33,7 @@ func (g *generator) call(f function) {
 	for _, t := range f.results {
 		target := "_"
 		if assigns {
+			// A direct place stays the same memory, whatever the call changes.
 			if p, ok := g.findPlace(func(p place) bool { return p.direct && p.addressable && p.typ.text == t.text }); ok {
 				target = p.text
 			}
@@ -87,7 +90,7 @@ func (g *generator) deferLiteral() {
 			g.line("caught(%d, recover())", g.nextTag())
 		}
 		for range 1 + g.intN(2) {
-			g.statement = statement{panicAllowed: g.rarely()}
+			g.statement = statement{panicAllowed: g.rarely()} // yaegi refuses such a panic
 			g.guarded(g.assignment)
 		}
 		if g.rarely() {

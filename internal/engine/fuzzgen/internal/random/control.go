@@ -72,7 +72,7 @@ func (g *generator) loopWith(body func()) {
 	}
 	g.line("for %s {", head.text)
 	g.block(func() {
-		if head.overFunc && !g.rarely() {
+		if head.overFunc && !g.rarely() { // yaegi refuses a branch to an outer label here
 			g.branches = nil
 		}
 		g.branches = append(g.branches, "break", "continue")
@@ -122,7 +122,7 @@ func (g *generator) loopHead() loopHead {
 // rangeOverList returns the header of a loop over a slice, an array or a pointer to an array.
 func (g *generator) rangeOverList(i, x string) loopHead {
 	t := g.typeWith(2, func(t *goType) bool { return t.kind == kSlice || t.kind == kArray })
-	if t == tInt {
+	if t == tInt { // typeWith has found no such type
 		t = arrayOf(2, g.anyType(1))
 	}
 	g.tracing = g.tracing && t.kind == kSlice
@@ -161,7 +161,7 @@ func (g *generator) switchStmt() {
 	}
 	g.line("switch %s%s {", init, tag)
 	clauses := 1 + g.intN(3)
-	defaultAt := g.intN(clauses + 2)
+	defaultAt := g.intN(clauses + 2) // beyond the last clause means no default
 	for i := range clauses {
 		g.beginStmt()
 		switch {

@@ -21,7 +21,7 @@ func (g *generator) expr(t *goType, d int) string {
 		return g.intExpr(t, d)
 	case t.kind == kFloat:
 		return g.floatExpr(t, d)
-	case t.base != nil && (t.isSimple() || g.oneIn(2)):
+	case t.base != nil && (t.isSimple() || g.oneIn(2)): // a declared type, defined from base
 		return t.convert(g.expr(t.base, d))
 	}
 	switch t.kind {
@@ -124,7 +124,7 @@ func (g *generator) divisor(t *goType, d int) string {
 	case g.mayPanic():
 		return g.expr(t, d-1)
 	}
-	return fmt.Sprintf("(%s | 1)", g.expr(t, d-1))
+	return fmt.Sprintf("(%s | 1)", g.expr(t, d-1)) // never zero
 }
 
 func (g *generator) intExpr(t *goType, d int) string {
@@ -158,6 +158,7 @@ func (g *generator) intExpr(t *goType, d int) string {
 	return g.binary(t, d, "+", "-", "*", "&", "|", "^", "&^")
 }
 
+// extreme returns a call of min, max or the generic function sum.
 func (g *generator) extreme(t *goType, d int) string {
 	name := pick(g.choices, "min", "max")
 	if t.isGlobal() && g.oneIn(3) {
@@ -175,7 +176,7 @@ func (g *generator) methodCall(d int) string {
 	}
 	t := g.declaredType(func(t *goType) bool { return t.receiver == byValue })
 	switch {
-	case t != tInt && g.oneIn(4):
+	case t != tInt && g.oneIn(4): // tInt means that no declared type fits
 		return fmt.Sprintf("%s.M(%s, %s)", t.text, g.value(t, d-1), g.value(tInt, d-1))
 	case g.mayPanic():
 		return fmt.Sprintf("%s.M(%s)", g.expr(tIface, d-1), g.value(tInt, d-1))

@@ -68,7 +68,7 @@ func sharedFor(src string) string {
 		words := word.FindAllString(strings.Join(added, " "), -1)
 		isNeeded := func(decl string) bool {
 			name := declaredName.FindStringSubmatch(decl)
-			return name == nil || slices.Contains(words, name[1])
+			return name == nil || slices.Contains(words, name[1]) // constants and variables always stay
 		}
 		added = filter(rest, isNeeded)
 		rest = slices.DeleteFunc(rest, isNeeded)

@@ -45,7 +45,7 @@ func (g *generator) placesOf(v variable) (list []place) {
 		}
 	}
 	walk(v.place(), 0)
-	if v.fixed && v.typ.kind == kPointer { // it is not nil
+	if v.fixed && v.typ.kind == kPointer { // it is not nil, so its parts lose the guard "v != nil"
 		for i := range list[1:] {
 			list[i+1].guards = list[i+1].guards[1:]
 		}

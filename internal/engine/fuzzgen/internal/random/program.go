@@ -102,12 +102,14 @@ func (g *generator) globalName(prefix string) string {
 	return g.newName(fmt.Sprint(prefix, g.id, "_"))
 }
 
+// nextTag returns a new number, which makes a name unique or marks a line of the output.
 func (g *generator) nextTag() int {
 	g.next++
 	return g.next
 }
 
-// rarely decides whether the program gets a construct that yaegi refuses.
+// rarely decides whether the program gets a construct that yaegi refuses. It is seldom true, so
+// that most programs also run there.
 func (g *generator) rarely() bool { return g.oneIn(16) }
 
 // beginStmt decides what the expressions of the next statement may do.
@@ -169,6 +171,7 @@ func (g *generator) newType(name string) *goType {
 		t.fields = append(t.fields, f)
 		g.line("\t%s %s", f.name, f.typ.text)
 	}
+	// Perhaps embed a declared struct. declaredType returns tInt if there is none.
 	if e := g.declaredType(func(t *goType) bool { return t.kind == kStruct }); e != tInt && g.oneIn(2) {
 		f := structField{name: e.text, typ: pick(g.choices, e, e, pointerTo(e)), embedded: true}
 		t.fields = append(t.fields, f)

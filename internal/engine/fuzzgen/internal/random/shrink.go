@@ -38,6 +38,8 @@ func Shrink(p Program, fails func(Program) bool) Program {
 		}
 		progress = false
 		for _, e := range edits(string(p)) {
+			// Offsets move with each edit, so an edit is known by its text and the 20 bytes before
+			// it.
 			key := string(p[max(e.start-20, 0):e.end]) + e.text
 			if _, ok := tried[key]; ok {
 				continue
@@ -62,11 +64,15 @@ func edits(src string) (list []edit) {
 		return nil
 	}
 	offset := func(pos token.Pos) int { return fset.Position(pos).Offset - len(start) }
+	// replace adds the edit that replaces n by the source between from and to. An empty range
+	// deletes n.
 	replace := func(n ast.Node, from, to token.Pos) {
 		list = append(list, edit{offset(n.Pos()), offset(n.End()), src[offset(from):offset(to)]})
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		if s, ok := n.(*ast.IfStmt); ok && limit.MatchString(src[offset(s.Cond.Pos()):offset(s.Cond.End())]) {
+			// A limit may only go together with the code that it guards. The test that ends a loop
+			// must stay.
 			if !strings.HasPrefix(src[offset(s.Cond.Pos()):], "!turn()") {
 				replace(s, s.Pos(), s.Pos())
 			}

@@ -140,7 +140,7 @@ func (g *generator) assignment() string {
 	}
 	t, target := p.typ, bare(p.text)
 	switch {
-	case g.oneIn(2):
+	case g.oneIn(2): // a plain assignment
 	case t.kind == kInt:
 		return target + g.intOperation(t)
 	case t.kind == kFloat:

@@ -120,6 +120,8 @@ func (t *goType) convert(x string) string {
 	return t.text + "(" + bare(x) + ")"
 }
 
+// isSimple reports whether t is a number, string or bool. Like isInterface, it depends on the order
+// of the kinds.
 func (t *goType) isSimple() bool { return t.kind <= kBool }
 
 func (t *goType) isInterface() bool { return t.kind >= kAny }

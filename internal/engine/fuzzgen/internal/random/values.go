@@ -74,7 +74,7 @@ func (g *generator) concrete(iface *goType, d int) string {
 	}
 	t := g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
 	switch {
-	case t == tInt:
+	case t == tInt: // no declared type has the method M
 		return g.expr(pairOf(tInt, tBool), d-1)
 	case t.acceptsNil:
 		return g.expr(pointerTo(t), d-1)
@@ -98,6 +98,8 @@ func (g *generator) address(t *goType) string {
 	return "new(" + t.text + ")"
 }
 
+// leaf returns an expression without operators: mostly a place, and otherwise a literal or a
+// constant.
 func (g *generator) leaf(t *goType) string {
 	if !g.oneIn(6) {
 		if p, ok := g.findPlace(ofType(t)); ok {

@@ -131,6 +131,7 @@ func missingInYaegi(pkg *types.Package) (out []string) {
 	if packages.IsGonum(pkg.Path()) {
 		return nil
 	}
+	// Yaegi's key is the import path followed by the name of the package, as in "math/big/big".
 	syms := stdlib.Symbols[pkg.Path()+"/"+path.Base(pkg.Path())]
 	if pkg.Path() == "math/rand/v2" {
 		syms = stdlib.Symbols["math/rand/v2/rand"]

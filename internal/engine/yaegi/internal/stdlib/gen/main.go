@@ -68,9 +68,9 @@ func (g *generator) value(pkg, name string, v reflect.Value) string {
 	switch {
 	case v.CanAddr():
 		return "variable{&" + g.qualified(pkg, name) + "}"
-	case strings.HasPrefix(name, "_"):
+	case strings.HasPrefix(name, "_"): // the wrapper of an interface
 		return "(" + g.typeName(v.Type()) + ")(nil)"
-	case v.Kind() == reflect.Pointer && v.IsNil():
+	case v.Kind() == reflect.Pointer && v.IsNil(): // yaegi's form of a type
 		return "(*" + g.qualified(pkg, name) + ")(nil)"
 	case !isUntyped:
 		return g.qualified(pkg, name)
@@ -125,7 +125,7 @@ func (g *generator) signature(t reflect.Type) (signature, arguments string) {
 // wrapper returns the declaration of a wrapper. Each method M calls the field WM.
 func (g *generator) wrapper(t reflect.Type) string {
 	var fields, methods strings.Builder
-	for i := 1; i < t.NumField(); i++ {
+	for i := 1; i < t.NumField(); i++ { // field 0 is IValue
 		f := t.Field(i)
 		signature, arguments := g.signature(f.Type)
 		body := fmt.Sprintf("w.%s(%s)", f.Name, arguments)
