@@ -32,6 +32,7 @@ func addSortIntrinsics() {
 
 func sortIntrinsic(by func(x any, less func(i, j int) bool)) func(*Machine, *ssa.Function) nativeFunc {
 	return sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
+		// The slice, as an any, takes two pointer registers, and the function less the third.
 		x, f := emptyInterfaceAt(pregs, 0), *rtype.At[rtype.Pointer](pregs, 16)
 		if callee, ok := vmFuncOf(f); ok {
 			t.withGoFunc(callee, func(less func(i, j int) bool) { by(x, less) })
@@ -65,11 +66,18 @@ func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 	pc := t.pc
 	if t.top >= 0 { // there is no frame if a goroutine begins with this call
 		caller := &t.frames[t.top]
-		caller.pc = int(pc-caller.code.base) + instrSize
+		returnAddress := int(pc-caller.code.base) + instrSize // the instruction after this call
+		caller.pc = returnAddress
 	}
 	t.nestedCalls++
-	defer func() { t.pc, t.nestedCalls, t.registersMoved = pc, t.nestedCalls-1, true }() // a nested execute may have cleared registersMoved
-	p, n := t.frameEnd()
+	defer func() {
+		t.pc = pc
+		t.nestedCalls--
+		// The callee may have enlarged the stack, and t.interpret clears the flag that records
+		// this. With the flag set, the caller's interpreter loads its register addresses again.
+		t.registersMoved = true
+	}()
+	p, n := t.frameEnd() // the callee's first registers; its result replaces t.nums[n]
 	do(func(i, j int) bool {
 		t.checkStop()
 		t.nums[n], t.nums[n+1] = uint64(i), uint64(j)
