@@ -52,6 +52,7 @@ func duringSnapshot(l loss) func(context.Context, *run, *rand.Rand) (string, err
 			return "", err
 		}
 		lost := l.choose(x.cluster.members(), leader, n)
+		// The leaders since n has started, each of which may send one snapshot.
 		leaders := 1 + max(x.highestTerm(ctx), firstTerm) - firstTerm
 		if l.leader {
 			leaders++
@@ -79,8 +80,8 @@ func (x *run) leaveBehind(ctx context.Context, n *node) error {
 	if err := x.kill(n); err != nil {
 		return err
 	}
-	released := time.Now().Add(laggingTime)
-	w, stop := x.startRewriter(ctx)
+	released := time.Now().Add(laggingTime) // from then on the leader keeps no entries for n
+	w, stop := x.startRewriter(ctx)         // it writes large variables without a pause
 	err := w.await(ctx, x, laggingWrites)
 	stop()
 	return errors.Join(err, sleep(ctx, time.Until(released)))
@@ -93,6 +94,7 @@ func (x *run) beginSlowSnapshot(ctx context.Context, n *node, from int64) (speed
 	if err := os.WriteFile(slow, nil, 0o600); err != nil {
 		return nil, err
 	}
+	// From its first pass on, the failpoint slows the node down while the file exists.
 	if err := x.cluster.spawn(n, failpoint.Variable+"=snapshot.receive:1:slow:"+slow); err != nil {
 		return nil, err
 	}

@@ -25,15 +25,16 @@ const (
 	pieceBytes     = 64 << 10    // size of each variable, small enough for the Raft log
 	shrunkState    = 64 << 20    // greatest size of a state file after that namespace is removed
 	folderLimit    = 1 << 30     // bytes that the folder of a node must not reach meanwhile
-	// missedWrites is the number of rewrites for which the node is down. They have 384 MiB. A
-	// leader keeps at most 256 MiB of its Raft log for a follower, so the node needs a snapshot.
+	// missedWrites is the number of rewrites for which the node is down. Together they write 384
+	// MiB. A leader keeps at most 256 MiB of its Raft log for a follower, so the node needs a
+	// snapshot.
 	missedWrites = 48
 	// pausedWrites is the number of rewrites for which the node stands still during that snapshot.
-	// They have 192 MiB, and a leader usually keeps only 64 MiB. So it must notice that the node
-	// will need these entries.
+	// Together they write 192 MiB, and a leader usually keeps only 64 MiB. So the leader must
+	// notice that the node will need these entries.
 	pausedWrites = 24
-	// A node must catch up with snapshotsPerTerm snapshots for each leader. It needs the second one
-	// only if it gets less processor time than the others.
+	// A node must catch up with at most snapshotsPerTerm snapshots from each leader. It needs the
+	// second snapshot only if it gets less processor time than the other nodes.
 	snapshotsPerTerm = 2
 	measureEvery     = 50 * time.Millisecond
 )
@@ -150,6 +151,7 @@ func (w *rewriter) await(ctx context.Context, x *run, writes int) error {
 // awaitCaughtUp waits until a node has applied all entries that the leader had applied just before.
 // That may take any time, as long as the node comes closer.
 func (x *run) awaitCaughtUp(ctx context.Context, n *node) error {
+	// closest is the smallest number of entries by which the node has lagged so far.
 	for closest := uint64(math.MaxUint64); closest > 0; {
 		err := x.waitUntil(ctx, n.id+" comes closer to the leader", func() bool {
 			l := x.cluster.leader(ctx)

@@ -72,7 +72,7 @@ func (x *run) check(ctx context.Context) error {
 		return err
 	}
 	x.checkUsage(ctx)
-	x.report.Refused = x.mostRefused
+	x.report.Refused = x.mostRefused // late reports of replaced attempts
 	if x.scenario.needsRefusals && x.mostRefused == 0 {
 		x.violate(promiseOnce, "farm refused no late report; either the lost workers reported nothing, or farm accepted their reports")
 	}
@@ -159,7 +159,7 @@ func (x *run) resolve(ctx context.Context, cl *tasks.Client, ops []*Op) (map[str
 				mu.Lock()
 				ends[o.Task] = i
 				mu.Unlock()
-			case errors.Is(err, tasks.ErrNotFound):
+			case errors.Is(err, tasks.ErrNotFound): // the task stays absent from ends
 			default:
 				x.violate(promiseLive, "task %s in namespace %q did not end: %v", o.Task, o.Namespace, err)
 			}
@@ -171,7 +171,7 @@ func (x *run) resolve(ctx context.Context, cl *tasks.Client, ops []*Op) (map[str
 
 // checkTasks checks the outcome of each task separately.
 func (x *run) checkTasks(ops []*Op, ends map[string]*tasks.Info) {
-	n, unexpected := 0, 0
+	n, unexpected := 0, 0 // unexpected counts the tasks that died with their child process
 	for _, o := range ops {
 		if o.Task == "" {
 			continue
@@ -190,6 +190,7 @@ func (x *run) checkTasks(ops []*Op, ends map[string]*tasks.Info) {
 		if x.checkOutcome(o, i) {
 			unexpected++
 		}
+		// A move returns the sum of both accounts.
 		if o.Kind == opMove && i.State == tasks.Succeeded && string(i.Value) != fmt.Sprint(bankTotal) {
 			x.violate(promiseTransaction, "a transfer in %s returned the wrong sum %s", o.Namespace, i.Value)
 		}
@@ -218,7 +219,7 @@ func (x *run) checkOutcome(o *Op, i *tasks.Info) bool {
 		if o.Kind == opKill && i.Attempt < 2 {
 			x.violate(promiseBlame, "task %s kills its process and has a retry, but ended after %d attempt", o.Task, i.Attempt)
 		}
-	case kind == "lost" && len(i.Causes) > lossesAllowed:
+	case kind == "lost" && len(i.Causes) > lossesAllowed: // farm may give up such a task
 	case kind == "dependency" && o.Kind == opNext: // checkAfter checks these tasks
 	case kind == "crash" && x.childrenKilled.Load() > 0:
 		return true
@@ -249,6 +250,7 @@ func (x *run) checkValues(ctx context.Context, cl *tasks.Client, ops []*Op, ends
 				moved[o.Namespace] += o.Arg
 			}
 		case opAppend:
+			// This assignment creates the entry.
 			lists[o.Namespace] = lists[o.Namespace][:len(lists[o.Namespace]):len(lists[o.Namespace])]
 			if done {
 				lists[o.Namespace] = append(lists[o.Namespace], o.Arg)
@@ -256,6 +258,7 @@ func (x *run) checkValues(ctx context.Context, cl *tasks.Client, ops []*Op, ends
 		}
 	}
 	var err error
+	// The function "is" checks that the variable ns.key has the value want.
 	is := func(promise, ns, key string, want any) {
 		b, _ := json.Marshal(want)
 		v, e := cl.Namespace(ns).Variable(ctx, key)
@@ -311,8 +314,8 @@ func (x *run) checkStale(ops []*Op) {
 			}
 			return b.op.N - a.op.N
 		})
-		known, since := 0, time.Duration(0)
-		floor := map[*Op]int{}
+		known, since := 0, time.Duration(0) // the greatest value returned so far, and its time
+		floor := map[*Op]int{}              // for each open call: known at its start
 		for _, e := range events {
 			if !e.ends {
 				floor[e.op] = known

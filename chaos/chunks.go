@@ -31,10 +31,11 @@ import (
 // job misses the failpoint if the leader changes.
 const maxCrashJobs = 5
 
+// armedPath returns the file whose existence activates the failpoint of a node.
 func armedPath(n *node) string { return n.dir + ".armed" }
 
 // restartArmed restarts a node with a failpoint that is active only while the file armedPath(n)
-// exists.
+// exists. The setting has the form NAME:PASS:ACTION, as in "chunk.write:1:full".
 func (x *run) restartArmed(ctx context.Context, n *node, setting string) error {
 	return x.restartInTurn(ctx, []*node{n}, failpoint.Variable+"="+setting+":"+armedPath(n))
 }
@@ -208,17 +209,19 @@ func backUpRemoval(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err := x.runLargeJob(ctx, r, nil); err != nil {
 		return "", err
 	}
-	j := x.largeJobs[0]
+	j := x.largeJobs[0] // the oldest job, which removeAndAwaitSpace removes
 	if err := os.Mkdir(j.dir, 0o700); err != nil {
 		return "", err
 	}
 	limited, cancel := context.WithTimeout(ctx, 3*healthLimit)
 	defer cancel()
-	logged := map[*node]int64{}
+	logged := map[*node]int64{} // the size of each log file before the backup
 	for _, n := range x.cluster.members() {
 		logged[n] = x.cluster.logSize(n)
 	}
-	sent := false // buffers can hold the rest of a backup
+	// sent tells whether the node had sent the whole backup by the end of the removal. Buffers can
+	// hold the unread rest.
+	sent := false
 	backup, err := x.backUpDuring(limited, j.dir, func() error {
 		err := x.removeAndAwaitSpace(ctx)
 		sent = slices.ContainsFunc(x.cluster.members(), func(n *node) bool { return x.cluster.logged(n, logged[n], "a backup was sent") })

@@ -25,8 +25,8 @@ type throughNotebook struct {
 	key    string
 }
 
-// adapt keeps only the number of inputs. %map ends at its first failure, and stores its results in
-// a variable instead of folding them.
+// adapt keeps only the number of inputs of a plan. %map ends at its first failure, and stores its
+// results in a variable instead of folding them.
 func (*throughNotebook) adapt(p jobPlan) jobPlan { return jobPlan{Inputs: p.Inputs} }
 
 func (k *throughNotebook) start(ctx context.Context, j *clientJob) error {
@@ -41,6 +41,7 @@ func (k *throughNotebook) start(ctx context.Context, j *clientJob) error {
 	}
 	ctx, k.hangUp = context.WithTimeout(ctx, 2*healthLimit)
 	k.shell = zmq4.NewDealer(ctx, zmq4.WithDialerRetry(pollEvery), zmq4.WithDialerMaxRetries(int(healthLimit/pollEvery)), zmq4.WithLogger(log.New(io.Discard, "", 0)))
+	// With the transport "ipc", a socket has the path IP-PORT. Port 1 is the shell channel.
 	if err := k.shell.Dial("ipc://" + j.path("k-1")); err != nil {
 		return err
 	}
@@ -58,6 +59,8 @@ func (k *throughNotebook) send(code string) error {
 	if err != nil {
 		return err
 	}
+	// A Jupyter message has a header, a parent header, metadata and content. A delimiter and the
+	// signature of these four parts precede them.
 	parts := [][]byte{fmt.Appendf(nil, `{"msg_id": %q, "msg_type": "execute_request"}`, rand.Text()), []byte("{}"), []byte("{}"), content}
 	mac := hmac.New(sha256.New, []byte(k.key))
 	for _, part := range parts {
@@ -87,6 +90,7 @@ func (*throughNotebook) find(ctx context.Context, j *clientJob) (id, gate string
 	var notes struct {
 		Maps map[string]struct{ Job, Copy string }
 	}
+	// The kernel keeps its notes as JSON in a namespace beside the notebook's.
 	if j.farm().Namespace(j.name+".pxmem").Get(ctx, "notes", &text) != nil || json.Unmarshal([]byte(text), &notes) != nil {
 		return "", ""
 	}

@@ -101,12 +101,14 @@ func (throughHTTP) start(_ context.Context, j *clientJob) error {
 	if len(starts) == 0 {
 		return errors.Join(errors.New("the first node has no HTTP address"), err)
 	}
+	// Each start logs an address, and the last one is valid.
 	return j.spawnOrder(webVariable + "=" + string(starts[len(starts)-1][1]))
 }
 
 // kill kills the client. Sometimes it also kills the node, which submits the inputs on behalf of
 // the client.
 func (throughHTTP) kill(ctx context.Context, j *clientJob, r *rand.Rand) error {
+	// The node dies about once for each job.
 	if err := j.killProcess(); err != nil || r.IntN(clientKills) > 0 {
 		return err
 	}

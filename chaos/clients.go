@@ -21,8 +21,8 @@ import (
 // clientKills is the number of kills during one job.
 const clientKills = 3
 
-// stepSource declares the function of the job. Its format verbs take the name of the gate variable
-// and the distance between failing inputs.
+// stepSource declares the function of the job. Its format verbs take the name of the gate variable,
+// and jobPlan.FailEvery.
 const stepSource = `
 func Step(n int) (int, error) {
 	farm.Wait(%s > n)
@@ -46,7 +46,7 @@ func Mix(n int) int {
 // jobPlan is a generated job.
 type jobPlan struct {
 	Inputs, Chunk int
-	FailEvery     int // 0: no input fails
+	FailEvery     int // n: each nth input fails; 0: none
 	Fold          bool
 }
 
@@ -162,7 +162,7 @@ func killKernel(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 // killClients runs a job without and with kills of its client, and compares the outcomes.
 func killClients(ctx context.Context, x *run, r *rand.Rand, through jobInterface) (string, error) {
 	plan := through.adapt(jobPlan{Inputs: 200 + r.IntN(200), Chunk: 4 + r.IntN(16), FailEvery: r.IntN(2) * (20 + r.IntN(100)), Fold: r.IntN(3) > 0})
-	var delivered [2]string
+	var delivered [2]string // without and with kills
 	for i, kills := range []int{0, clientKills} {
 		j := &clientJob{jobPlan: plan, x: x, name: fmt.Sprint("client-", x.lastNumber.Add(1))}
 		outcome, got, err := j.run(ctx, through, kills, r)
@@ -181,7 +181,8 @@ func killClients(ctx context.Context, x *run, r *rand.Rand, through jobInterface
 	return fmt.Sprintf("%+v", plan), nil
 }
 
-// run runs the job. The first kill follows its creation, and each other one a move of its gate.
+// run runs the job, and kills its client the given number of times. The first kill follows the
+// creation of the job. Before each further kill, the gate lets more inputs pass.
 func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r *rand.Rand) (outcome, delivered string, err error) {
 	if err := os.MkdirAll(j.path(""), 0o700); err != nil {
 		return "", "", err
@@ -224,7 +225,7 @@ func (j *clientJob) run(ctx context.Context, through jobInterface, kills int, r 
 	return outcome, delivered, err
 }
 
-// moveGate lets the inputs below a position pass, and waits until about half of them have a result.
+// moveGate lets the inputs below the position "to" pass, and waits until 60% of them have a result.
 func (j *clientJob) moveGate(ctx context.Context, id, gate string, to int) error {
 	if err := j.farm().Namespace(gate).Set(ctx, "Gate", to); err != nil {
 		return err
@@ -261,7 +262,7 @@ func (namedJobs) finish(ctx context.Context, j *clientJob) (outcome, delivered s
 		return "", "", err
 	}
 	code, _ := j.client.exitStatus()
-	if code != 0 && j.FailEvery == 0 {
+	if code != 0 && j.FailEvery == 0 { // with failing inputs, the client may exit with an error
 		return "", "", j.clientError()
 	}
 	printed, err := os.ReadFile(j.path("stdout"))

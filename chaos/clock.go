@@ -13,9 +13,9 @@ import (
 // clockSlack is the accepted error of calendar times in these checks. It covers slow answers.
 const clockSlack = 30 * time.Second
 
-// clockJumps first changes the leader's wall clock, which must not change the calendar time.
-// Then it changes the clocks of all nodes, and the calendar time must follow. Delays of tasks
-// must not change in either case.
+// clockJumps first changes the leader's wall clock. That must not change the calendar time, which
+// is the date and time that the farm shows and that schedules use. Then it changes the clocks of
+// all nodes, and the calendar time must follow. Delays of tasks must not change in either case.
 func clockJumps(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	n, err := x.awaitLeader(ctx)
 	if err != nil {

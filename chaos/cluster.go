@@ -28,7 +28,9 @@ import (
 // operation must only fail a check if it is wrong, not if it is late.
 const (
 	healthLimit = 90 * time.Second // for the cluster to become healthy after a fault
-	servedLimit = 45 * time.Second // for the cluster to serve clients again; well below their patience
+	// servedLimit is for the cluster to serve clients again. It is well below their timeout, the
+	// constant patience.
+	servedLimit = 45 * time.Second
 	stopLimit   = 30 * time.Second // for a node to stop after SIGTERM
 	askLimit    = 2 * time.Second  // for one question to a node
 	pollEvery   = 25 * time.Millisecond
@@ -81,6 +83,7 @@ func startCluster(ctx context.Context, o clusterOptions) (c *cluster, err error)
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return nil, err
 	}
+	// With an old release the farm is open, and has no token.
 	if c.token, err = credential.LocalSecret(o.dir, o.oldBinary != ""); err != nil {
 		return nil, err
 	}
@@ -126,6 +129,7 @@ func (c *cluster) fillFolders() error {
 		if err := os.MkdirAll(last.dir, 0o700); err != nil {
 			return err
 		}
+		// Without the right to mount, the folder stays an ordinary one.
 		last.smallDisk = disk.MountMemory("farm-chaos", last.dir, smallDiskBytes) == nil
 	}
 	return nil
@@ -183,9 +187,11 @@ func (c *cluster) spawn(n *node, env ...string) error {
 	}
 	binary, more := c.command(n)
 	cmd := exec.Command(binary, slices.Concat(args, more, c.options.args)...)
+	// Each node watches two files, with which faults can shift its clock and make its writes hang.
 	cmd.Env = append(os.Environ(), clock.Variable+"="+c.clockPath(n), failpoint.Variable+"=log.before-write:1:stall:"+c.stallPath(n))
 	if c.token == nil {
-		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true") // a node of the last release would refuse the flag
+		// This is a variable, because the last release would refuse the corresponding flag.
+		cmd.Env = append(cmd.Env, "FARM_NODE_OPEN=true")
 	}
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stdout, cmd.Stderr = log, log
@@ -241,6 +247,7 @@ func (c *cluster) pids() []int {
 	return out
 }
 
+// owner returns the name of the node or machine with a process ID, or "".
 func (c *cluster) owner(pid int) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -307,7 +314,7 @@ func (c *cluster) leader(ctx context.Context) *node {
 	return nil
 }
 
-// follower returns a random running node that is not the leader.
+// follower returns a random running node that is not the leader. pick returns a number below n.
 func (c *cluster) follower(ctx context.Context, pick func(n int) int) (*node, error) {
 	l := c.leader(ctx)
 	if l == nil {
@@ -406,7 +413,7 @@ func (c *cluster) awaitHealthy(ctx context.Context) error {
 func (c *cluster) exitDescription(n *node) string {
 	code, sig := n.proc.exitStatus()
 	text := fmt.Sprintf("exit code %d", code)
-	if code < 0 {
+	if code < 0 { // a signal has killed the process
 		text = "signal " + sig.String()
 	}
 	return text + c.logTail(n)

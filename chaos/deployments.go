@@ -50,6 +50,7 @@ type service struct {
 }
 
 // stamp returns the text by which the methods of an edition name their program and their settings.
+// Edition 3 has the stamp "1/3".
 func stamp(edition int) string { return fmt.Sprint(edition%objectBuilds, "/", edition) }
 
 // checkPrograms returns an error if this machine cannot build or run the program of the service.
@@ -102,7 +103,7 @@ func (x *run) beginPhase(stamps ...string) error {
 func (x *run) deploy(ctx context.Context, back bool) error {
 	s, admin := &x.service, x.load.clients[0]
 	n := len(s.switches)
-	edition, present := n, n
+	edition, present := n, n // a new edition is numbered by the switches before it
 	if n > 0 {
 		present = s.switches[n-1].Arg
 	}
@@ -126,7 +127,7 @@ func (x *run) deploy(ctx context.Context, back bool) error {
 			Program:  s.programs[edition%objectBuilds],
 			Args:     map[string]string{"edition": strconv.Itoa(edition)},
 			Grants:   []string{"read:gates"},
-			Slots:    edition % 2 * ownSlots,
+			Slots:    edition % 2 * ownSlots, // 0 uses the ordinary slots
 		})
 	}
 	if err != nil {
@@ -152,10 +153,11 @@ func whileDeploying(other func(context.Context, *run, *rand.Rand) (string, error
 		if err := x.startHold(ctx, &running); err != nil {
 			return "", err
 		}
-		back := len(x.service.switches)%3 == 2
+		back := len(x.service.switches)%3 == 2 // every third switch is a rollback
 		operated := make(chan error, 1)
 		running.Go(func() { operated <- errors.Join(x.deploy(ctx, back), x.removeObjects(ctx), x.retryDeclined(ctx)) })
-		// A rollback takes milliseconds, and the upload of a program much longer.
+		// The other fault strikes after 1 to 256 ms, because a rollback takes milliseconds, and the
+		// upload of a program much longer.
 		if err := sleep(ctx, time.Millisecond<<r.IntN(9)); err != nil {
 			return "", err
 		}
@@ -174,7 +176,7 @@ func whileDeploying(other func(context.Context, *run, *rand.Rand) (string, error
 // startHold starts a call that cannot end before the next deployment has returned. Two timers and a
 // reply of the same object become due while it runs, and wait behind it.
 func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
-	const delay = 1000
+	const delay = 1000 // milliseconds
 	name := fmt.Sprint("probe-", x.lastNumber.Add(1))
 	call := func(o Op) {
 		limited, cancel := context.WithTimeout(ctx, healthLimit)
@@ -185,6 +187,7 @@ func (x *run) startHold(ctx context.Context, running *sync.WaitGroup) error {
 	call(Op{Kind: opArm, Task: tasks.NewID(), Arg: delay})
 	call(Op{Kind: opSleep, Task: tasks.NewID(), Arg: delay})
 	call(Op{Kind: opAsk, Task: tasks.NewID(), Arg: delay, To: "object-0"})
+	// Arg is the phase that begins when the deployment has returned.
 	hold := Op{Kind: opHold, Task: tasks.NewID(), Arg: len(x.service.phases) + 1}
 	running.Go(func() { call(hold) })
 	return x.waitUntil(ctx, "a call of the old version runs", func() bool {
@@ -222,10 +225,11 @@ func (x *run) removeObjects(ctx context.Context) error {
 	return nil
 }
 
-// retryDeclined retries all calls of Decline in bulk, which must repeat none of them.
+// retryDeclined retries all calls of the method Decline in bulk. Farm must repeat none of them: a
+// token with the role "call" has made them, so their errors are final answers.
 func (x *run) retryDeclined(ctx context.Context) error {
 	for id, err := range x.load.clients[0].RetryAll(ctx, tasks.Filter{Method: opDecline}) {
-		if id == "" {
+		if id == "" { // an error of the whole selection
 			return err
 		}
 		if err == nil {

@@ -28,8 +28,8 @@ const (
 	exitDiverged   = 72 // exit code when this node's state differs from its peers'
 )
 
-// failAt restarts a node with a failpoint and waits until the node ends. The exit code must
-// be one of codes.
+// failAt restarts a node with a failpoint and waits until the node ends. The setting has the form
+// NAME:PASS:ACTION, as in "log.before-write:7:error". The exit code must be one of codes.
 func (x *run) failAt(ctx context.Context, n *node, setting string, codes ...int) (string, error) {
 	if err := x.kill(n); err != nil {
 		return "", err
@@ -178,7 +178,7 @@ func (x *run) damage(ctx context.Context, n *node, file string, how func(path st
 // leader has all acknowledged entries. Otherwise the node could lose the end of its log, and then
 // help to elect a node that never had those entries. farm does not promise to survive that.
 func (x *run) awaitOtherLeader(ctx context.Context, killed *node) error {
-	if all := len(x.cluster.members()); 2*(all-1) <= all {
+	if all := len(x.cluster.members()); 2*(all-1) <= all { // the others are no majority
 		return nil
 	}
 	return x.waitUntil(ctx, "another node leads", func() bool {
@@ -187,8 +187,8 @@ func (x *run) awaitOtherLeader(ctx context.Context, killed *node) error {
 	})
 }
 
-// awaitReadyOrRefusal waits until a started node is ready, or has ended because of damage. In
-// the second case it returns the message that the node logged.
+// awaitReadyOrRefusal waits until a started node is ready, or has ended because of damage. In the
+// second case it returns the message that the node has logged after the byte offset "from".
 func (x *run) awaitReadyOrRefusal(ctx context.Context, n *node, from int64) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
@@ -222,6 +222,7 @@ func (x *run) damageMessage(n *node, from int64) (said string) {
 	return shorten(said)
 }
 
+// shorten returns at most 160 bytes of a log line, from its error on if it has one.
 func shorten(s string) string {
 	if i := strings.Index(s, "error="); i >= 0 {
 		s = s[i+len("error="):]
@@ -245,7 +246,7 @@ func damageTarget(dir, what string) (string, error) {
 	if what == "state" {
 		return filepath.Join(dir, "state.db"), nil
 	}
-	if path := filepath.Join(dir, "raft", "raft.db"); exists(path) {
+	if path := filepath.Join(dir, "raft", "raft.db"); exists(path) { // the log store "boltdb"
 		return path, nil
 	}
 	parts, err := fs.Glob(os.DirFS(dir), "raft/wal/*.wal")
@@ -387,10 +388,12 @@ func installSnapshot(ctx context.Context, x *run, r *rand.Rand) (string, error) 
 	if err := x.kill(n); err != nil {
 		return "", err
 	}
+	// Write until the leader has taken several snapshots beyond the entries that it keeps.
 	if err := x.manyEntries(ctx, was.Applied+keptEntries+4*snapshotEntries); err != nil {
 		return "", err
 	}
 	for _, point := range []string{"snapshot.receive", "restore.built", "restore.renamed"} {
+		// The node dies at the first pass.
 		if err := x.cluster.spawn(n, failpoint.Variable+"="+point+":1"); err != nil {
 			return "", err
 		}

@@ -69,7 +69,7 @@ func crashSuccessor(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 		return "", err
 	}
 	followers := slices.DeleteFunc(x.cluster.members(), func(n *node) bool { return n == leader })
-	armed := leader.dir + ".successor"
+	armed := leader.dir + ".successor" // the failpoint is active only while this file exists
 	if err := x.restartInTurn(ctx, followers, failpoint.Variable+"=vote.before-write:1:kill:"+armed); err != nil {
 		return "", err
 	}
@@ -88,7 +88,7 @@ func crashSuccessor(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	if err := errors.Join(err, os.Remove(armed)); err != nil {
 		return "", err
 	}
-	// An election at the same time can kill more than one.
+	// Restart each dead follower. An election at the same time can kill more than one.
 	var died []string
 	err = x.waitUntil(ctx, "the dead nodes run again", func() bool {
 		followers = slices.DeleteFunc(followers, func(n *node) bool {
@@ -105,12 +105,13 @@ func crashSuccessor(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	}
 	limited, cancel := context.WithTimeout(ctx, healthLimit)
 	defer cancel()
-	for _, h := range running { // before the next restart or election makes workers repeat their reports
+	// Check now, because a restart or an election would make the workers repeat their reports.
+	for _, h := range running {
 		if info, err := h.Wait(limited); info == nil && ctx.Err() == nil {
 			x.violate(promiseLive, "task %s did not end after a failed transfer of the leadership: %v", h.ID, err)
 			break
 		}
 	}
 	evidence := fmt.Sprintf("%v died; %s still leads: %v", died, leader.id, x.cluster.leader(ctx) == leader)
-	return evidence, x.restartInTurn(ctx, followers)
+	return evidence, x.restartInTurn(ctx, followers) // the survivors still have the failpoint
 }

@@ -191,8 +191,8 @@ func (x *run) killAndRestart(ctx context.Context, r *rand.Rand, nodes ...*node) 
 	return fmt.Sprintf("processes %s → %s", before, processIDs(nodes)), nil
 }
 
-// awaitAcknowledgement waits until the cluster acknowledges a call that began after the fault, and
-// records how long that took. The channel comes from history.nextAck.
+// awaitAcknowledgement waits until the cluster acknowledges a write that began after the call of
+// history.nextAck from which the channel comes. It records how long that took.
 func (x *run) awaitAcknowledgement(ctx context.Context, acked <-chan time.Duration) error {
 	select {
 	case d := <-acked:
@@ -236,7 +236,7 @@ func killContext(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	}
 	return fmt.Sprintf("killed process %d", victim), x.waitUntil(ctx, "the child process ends", func() bool {
 		s, err := readProcessStat(victim)
-		return err != nil || s.state == 'Z'
+		return err != nil || s.state == 'Z' // it is gone, or a zombie
 	})
 }
 
@@ -351,7 +351,7 @@ func (x *run) followerRunning(ctx context.Context, h *tasks.Submitted) (n *node,
 			return nil, err
 		}
 	}
-	// The worker must still report the started attempt to the new leader.
+	// Give the worker time to report the started attempt to the new leader.
 	return n, sleep(ctx, 700*time.Millisecond)
 }
 
@@ -536,6 +536,7 @@ func lossyLinks(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	err := sleep(ctx, 3*time.Second)
 	if err == nil {
 		err = x.waitUntil(ctx, "some data is lost and a connection breaks", func() bool {
+			// The counts of delayed data and of broken connections.
 			return x.cluster.net.stalls.Load() > stalls && x.cluster.net.resets.Load() > resets
 		})
 	}
@@ -676,6 +677,7 @@ func addNode(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 
 // addAndKill adds a node whose log hangs at its first write, so that it receives no entries.
 // Then it kills another node. The new node does not vote yet, so the cluster must continue.
+// In a large cluster it removes a node instead.
 func addAndKill(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	old := x.cluster.members()
 	if len(old) > 4 {
@@ -750,6 +752,7 @@ func (x *run) replace(ctx context.Context, n *node) (string, error) {
 	if err := x.cluster.removeMember(ctx, n); err != nil {
 		return "", err
 	}
+	// The folder of a small disk is a mount point, which cannot be removed.
 	if err := os.RemoveAll(n.dir); err != nil && !n.smallDisk {
 		return "", err
 	}

@@ -18,13 +18,13 @@ import (
 // fileWork describes one of these jobs.
 type fileWork struct {
 	kind   string
-	inputs int // in the full form of the scenario
+	inputs int // number of inputs, unless the scenario is short
 	// prepare writes the code and the inputs into the client's folder, and returns the client's
 	// arguments.
 	prepare func(j *fileJob) (verb string, args []string, err error)
-	// body returns what the file of an input has before its last line.
+	// body returns the content of an input's file before its last line.
 	body func(n int) []byte
-	// printed returns what the client must print, given the results.
+	// printed returns the expected output of the client, given the results.
 	printed func(lines []string) string
 }
 
@@ -85,8 +85,8 @@ func Add(line string) string {
 func main() {}
 `
 
-// commandScript starts a process in another session while it waits. Only the worker ends that
-// process.
+// commandScript is the script of the command job. While it waits, it starts a process in another
+// session, which only the worker can end.
 const commandScript = `#!/bin/sh
 echo begun >$1.out
 gate=gates/JOB.$(($1 / PHASE))

@@ -41,7 +41,7 @@ type fileJob struct {
 	id      string
 	dir     string // of the client
 	inputs  int
-	strikes []strike // each one ends a phase
+	strikes []strike // one for each phase but the last
 	args    []string
 	client  *childProcess
 }
@@ -149,6 +149,7 @@ func (j *fileJob) strikeAll(ctx context.Context, r *rand.Rand) (killed []string,
 		if err := j.openGate(phase); err != nil {
 			return killed, err
 		}
+		// The results of all earlier phases, and up to half of this one.
 		goal := uint64(max(phase*j.phaseInputs()+r.IntN(j.phaseInputs()/2), 1))
 		if err := j.awaitPhase(ctx, goal); err != nil {
 			return killed, err
@@ -303,7 +304,8 @@ func processesIn(dir, text string) (found []string) {
 	return found
 }
 
-// leftovers returns the inputs and outputs of tasks in a folder.
+// leftovers returns the paths of all files NAME.in and NAME.out below a folder. These are the
+// inputs and outputs of tasks.
 func leftovers(dir string) (found []string) {
 	_ = filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error { // folders vanish meanwhile
 		if ext := filepath.Ext(path); ext == ".in" || ext == ".out" {
@@ -360,7 +362,7 @@ func (j *fileJob) checkResults(ctx context.Context) (*tasks.Job, error) {
 	}
 	j.report("in the client's folder", j.outputProblems(filepath.Join(j.dir, "out"), lines))
 	j.report("in a later download", j.outputProblems(filepath.Join(j.dir, "later"), lines))
-	work := x.cluster.workPath("")
+	work := x.cluster.workPath("") // the parent of all work folders
 	return job, errors.Join(
 		j.awaitNone(ctx, "processes", func() []string { return processesIn(work, "sleep") }),
 		j.awaitNone(ctx, "files on the machines", func() []string { return leftovers(work) }))
@@ -373,6 +375,7 @@ func (j *fileJob) checkRelease(ctx context.Context) error {
 	for n := range j.inputs {
 		name := strconv.Itoa(n) + ".out"
 		var err error
+		// Only the program has input files.
 		if outputs, err = appendHashes(outputs, filepath.Join(j.dir, "later"), name); err == nil && j.fileWork == &programWork {
 			inputs, err = appendHashes(inputs, j.dir, inputName(n))
 		}
@@ -417,6 +420,7 @@ func (j *fileJob) countStored(ctx context.Context, hashes []byte) (stored int, e
 			if err != nil || r.Error != nil {
 				return false
 			}
+			// The reply lists the chunks that the leader lacks.
 			stored += (len(part) - len(r.Hashes)) / chunk.HashBytes
 			return true
 		})

@@ -39,6 +39,7 @@ type handlerInput struct {
 // Worker serves handlers or runs a client, and never returns, if the harness started this process
 // for that purpose. Otherwise it does nothing. The main function of the farm command calls it.
 func Worker() {
+	// runOrder does not return in a client process of the scenario "clients".
 	runOrder()
 	addrs := os.Getenv(workerVariable)
 	if addrs == "" {

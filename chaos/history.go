@@ -46,7 +46,8 @@ func (o *Op) acked() bool {
 	return o.Outcome == answered || o.Outcome == failed || o.Outcome == submitted
 }
 
-// ended reports whether the client knows the outcome of its task.
+// ended reports whether the client knows the outcome of its task. An opAppend is answered at its
+// submission, so its client does not.
 func (o *Op) ended() bool { return o.acked() && o.Outcome != submitted && o.Kind != opAppend }
 
 // history stores every call of a run. It also writes each call to a file, as one line before
@@ -102,6 +103,7 @@ func (h *history) answer(o *Op, fill func(*Op)) {
 	h.longestGap = max(h.longestGap, o.Return-h.lastAck)
 	h.lastAck = o.Return
 	h.waiters = slices.DeleteFunc(h.waiters, func(w *ackWaiter) bool {
+		// An earlier call or a read does not end the wait.
 		if o.Call < w.after || o.Kind == opRead || o.Kind == opPull || o.Kind == opPeek {
 			return false
 		}

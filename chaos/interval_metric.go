@@ -51,6 +51,7 @@ func (c *cluster) fastPathRounds(ctx context.Context, n *node) (float64, bool) {
 // metrics returns the metrics of a node, or nil if it does not answer.
 func (c *cluster) metrics(ctx context.Context, n *node) []byte {
 	log, _ := os.ReadFile(c.logPath(n)) // a missing log has no address
+	// Each start logs an HTTP address, and the last one is valid.
 	starts := webAddress().FindAllSubmatch(log, -1)
 	if len(starts) == 0 {
 		return nil

@@ -91,6 +91,7 @@ func storeIntervalPackage() string {
 func storeIntervalCell() string {
 	cell := fmt.Sprintf(storeIntervalSource, blockWidth)
 	cell = regexp.MustCompile(`(?s)type Part struct \{(.*?)\}`).ReplaceAllString(cell, "var ($1)")
+	// farm.To(name).Send((*Part).SetLeft, v) becomes farm.Send(name, "SetLeft", v).
 	cell = regexp.MustCompile(`farm\.To\((.*)\)\.Send\(\(\*Part\)\.(\w+)`).ReplaceAllString(cell, `farm.Send($1, "$2"`)
 	return strings.NewReplacer("(p *Part) ", "", "p.", "").Replace(cell)
 }

@@ -46,7 +46,7 @@ type storeIntervalRun struct {
 	task  tasks.Task    // one round, with the ID of the loop
 	seen  *tasks.Loop   // the newest known state
 	every time.Duration // StoreEvery of the loop, except in awaitStore
-	// Numbers of the states that were compared, and of the kills that came upon a store.
+	// compared counts the checked states, and killedStores the kills during a store.
 	compared, killedStores int
 }
 
@@ -86,7 +86,7 @@ func duringStoreIntervals(code storeIntervalCode, every time.Duration) faultFunc
 		if err := s.finishUnderKills(ctx, r); err != nil {
 			return "", err
 		}
-		if s.seen.Losses == 0 {
+		if s.seen.Losses == 0 { // Losses counts the lost store intervals, which messages call stretches
 			return "", errors.New("no kill has cost the loop a stretch")
 		}
 		x.checked("loop %s: %d stored states have one round in all members, the bits of one process, "+
@@ -115,8 +115,8 @@ func (s *storeIntervalRun) start(ctx context.Context, rounds int, every time.Dur
 	return err
 }
 
-// isAhead reports whether a loop runs on working copies. A loop that stores each round is at most
-// one round ahead of its stored round.
+// isAhead reports whether a loop runs on working copies. l.Done is its last stored round. A loop
+// that stores each round is at most one round ahead of that.
 func isAhead(l *tasks.Loop) bool { return l.RunningRound > l.Done+1 && !l.Storing }
 
 // survive lets the loop meet a kill between two stores, and one during a store. It then stops the
@@ -153,6 +153,7 @@ func (s *storeIntervalRun) finishUnderKills(ctx context.Context, r *rand.Rand) e
 	if err := s.start(ctx, s.seen.Done+finalRounds, s.every); err != nil {
 		return err
 	}
+	// killedAfter is the stored round at the last kill. The next kill waits for a further store.
 	for killedAfter := -1; ; killedAfter = s.seen.Done {
 		isDue := func(l *tasks.Loop) bool { return l.State == tasks.Succeeded || (isAhead(l) && l.Done > killedAfter) }
 		if err := s.await(ctx, "begins a stretch or ends", isDue); err != nil {
@@ -167,7 +168,8 @@ func (s *storeIntervalRun) finishUnderKills(ctx context.Context, r *rand.Rand) e
 	}
 }
 
-// look updates seen, and reports whether the farm has answered.
+// look asks the farm for the state of the loop, stores it in s.seen, and reports whether the farm
+// has answered.
 func (s *storeIntervalRun) look(ctx context.Context) bool {
 	l, err := s.farm.Loop(ctx, s.task.ID)
 	if err != nil {

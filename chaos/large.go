@@ -35,7 +35,7 @@ func crashUpload(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	point := uploadFailpoints[r.IntN(len(uploadFailpoints))]
 	all := x.cluster.members()
 	n := all[r.IntN(len(all))]
-	at := 1 + r.IntN(3)
+	at := 1 + r.IntN(3) // the pass at which the node dies
 	if point == "report.carried" {
 		at = 1 // a second large report from this node could take long
 	}
@@ -76,7 +76,7 @@ func (x *run) writeLarge(ctx context.Context) (stop func() []*largeValue) {
 				mu.Unlock()
 				ns := cl.Namespace(v.namespace)
 				var err error
-				if i == 0 {
+				if i == 0 { // one writer sets the value as a client, the other one in a cell
 					err = ns.Set(ctx, "s", strings.Repeat(v.text, largeRepeats))
 				} else {
 					cell := fmt.Sprintf("import \"strings\"\ns := strings.Repeat(%q, %d)", v.text, largeRepeats)
@@ -107,7 +107,7 @@ func (x *run) checkLarge(ctx context.Context, values []*largeValue) (acked int, 
 		i, err := ns.Exec(ctx, fmt.Sprintf("import \"strings\"\ns == strings.Repeat(%q, %d)", v.text, largeRepeats))
 		var te *tasks.TaskError
 		switch {
-		case err == nil && string(i.Value) == "true":
+		case err == nil && string(i.Value) == "true": // the value is intact
 		case err == nil:
 			x.violate(promiseIntact, "the large value of %s has changed", v.namespace)
 		case errors.As(err, &te) && te.Kind == "compile" && !v.acked: // the value was never set

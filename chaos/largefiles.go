@@ -78,7 +78,7 @@ func (x *run) newLargeJob(r *rand.Rand) (*largeJob, error) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, b, 0o600)); err != nil {
 			return nil, err
 		}
-		for pair := range slices.Chunk(b, 2) {
+		for pair := range slices.Chunk(b, 2) { // the expected output, as "dd conv=swab" makes it
 			slices.Reverse(pair)
 		}
 		j.inputs, j.outputs[name+".out"] = append(j.inputs, name), b

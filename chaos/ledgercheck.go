@@ -32,7 +32,7 @@ var ledgerModel = porcupine.Model{
 		if !slices.EqualFunc(o.Accounts, o.Seen, func(a int, seen Account) bool { return accounts[a] == seen }) {
 			return false, state
 		}
-		if o.Kind != opAudit && o.Kind != opPull {
+		if o.Kind != opAudit && o.Kind != opPull { // these two only read
 			accounts[o.Accounts[0]], accounts[o.Accounts[1]] = afterTransfer(o.Seen[0], o.Seen[1], o.Arg)
 		}
 		return true, accounts
@@ -68,7 +68,7 @@ func (x *run) checkLedgers(ctx context.Context, cl *tasks.Client, ops []*Op, end
 	if len(names) == 0 {
 		return nil
 	}
-	for kind := range banking {
+	for kind := range banking { // all kinds of calls on ledgers; opAbort always fails
 		if kinds[kind] == 0 && kind != opAbort && x.scenario.Traffic.Mix[kind] > 0 {
 			x.violate(promiseLive, "no call of the kind %s succeeded", kind)
 		}
@@ -94,7 +94,7 @@ func settle(ctx context.Context, cl *tasks.Client, o *Op, end *tasks.Info) (bool
 	switch {
 	case o.Outcome == answered:
 		return true, nil
-	case o.Kind == opUpdate:
+	case o.Kind == opUpdate: // it has no task, but sets a variable as its receipt
 		receipts, key := receiptOf(o)
 		if _, err := cl.Namespace(receipts).Variable(ctx, key); !errors.Is(err, tasks.ErrNotFound) {
 			return true, err
@@ -116,11 +116,12 @@ func (x *run) checkLedgerHistory(effective []*Op) error {
 	for _, o := range effective {
 		p := porcupine.Operation{ClientId: o.Client, Input: o, Call: int64(o.Call), Return: int64(o.Return)}
 		if o.Outcome != answered {
-			p.Return = end
+			p.Return = end // without an answer, it can have taken effect at any later time
 		} else if o.Sender != "" && !follows(o, byTask[o.Sender]) {
 			x.violate(promiseWaits, "task %s did not wait for the messages of task %s", o.Task, o.Sender)
 		}
-		if o.Kind != opReceive { // it fits everywhere, and would only lengthen the search
+		// opReceive uses no account, so it fits everywhere and would only lengthen the search.
+		if o.Kind != opReceive {
 			byLedger[o.Namespace] = append(byLedger[o.Namespace], p)
 		}
 	}
@@ -132,8 +133,8 @@ func (x *run) checkLedgerHistory(effective []*Op) error {
 	return nil
 }
 
-// follows reports whether a waiting task can have run after its sender, which is nil if it had no
-// effect. A reply has the same accounts as its sender.
+// follows reports whether a waiting task can have run after its sender. sender is nil if it had no
+// effect. An opReply uses the same accounts as its sender, so it must have seen more changes.
 func follows(waiter, sender *Op) bool {
 	if sender == nil || waiter.Return < sender.Call {
 		return false

@@ -26,7 +26,7 @@ var counterModel = porcupine.Model{
 	Step: func(state, input, output any) (bool, any) {
 		s, in, out := state.(counterState), input.(Op), output.(int)
 		switch in.Kind {
-		case opRead, opGet, opPeek:
+		case opRead, opGet, opPeek: // they return the number
 		case opBigGet:
 			return out == s.letter, s
 		case opSet:
@@ -39,7 +39,7 @@ var counterModel = porcupine.Model{
 			if s.number == in.Expected {
 				s.number = in.Arg
 			}
-		default:
+		default: // all other kinds add 1
 			s.number++
 		}
 		return out == s.number, s
@@ -103,6 +103,7 @@ func (x *run) checkModel(model porcupine.Model, promise, object string, calls []
 func modelOperation(o *Op, i *tasks.Info, end int64) (porcupine.Operation, bool) {
 	kinds := []string{opAdd, opLong, opDelayed, opTwice, opText, opRead, opSet, opGet, opSwap, opBig, opBigGet, opCount, opPeek}
 	p := porcupine.Operation{ClientId: o.Client, Input: *o, Call: int64(o.Call), Output: o.Value, Return: int64(o.Return)}
+	// The namespaces "queue-N" have a list, and no number.
 	if !slices.Contains(kinds, o.Kind) || strings.HasPrefix(o.Namespace, "queue-") {
 		return p, false
 	}

@@ -24,6 +24,7 @@ func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 6*healthLimit)
 	defer cancel()
 	killed := x.localCommand(ctx, j.dir, j.localArgs(j.id)...)
+	// The command dies at the first pass of this failpoint.
 	killed.Env = append(killed.Env, failpoint.Variable+"=upload.staged:1")
 	out, _ := killed.CombinedOutput() // the files prove the crash
 	staged := len(j.localFiles("*", "staged-*"))
@@ -34,7 +35,7 @@ func crashStaged(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		return "", err
 	}
 
-	damaged := j.localFiles("n1", "*")
+	damaged := j.localFiles("n1", "*") // all chunks of the node n1
 	for _, path := range damaged {
 		if _, err := flipBit(r)(path); err != nil {
 			return "", err

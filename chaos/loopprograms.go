@@ -7,7 +7,7 @@ import "slices"
 // keeps the compiler from fusing it with an addition. Their results must therefore be equal in each
 // bit.
 
-// blockWidth is the number of elements of X in one context.
+// blockWidth is the number of elements of the list X in each member of the group.
 const blockWidth = 32
 
 // loopProgram is an iterative computation of the list X.

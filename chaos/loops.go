@@ -61,9 +61,10 @@ func duringLoops(p loopProgram, kills ...faultFunc) faultFunc {
 }
 
 func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err error) {
-	contexts := x.scenario.contexts
+	contexts := x.scenario.contexts // the number of members, each a namespace
 	l = &loopRun{clientJob: clientJob{x: x, name: fmt.Sprint(p.name, x.lastNumber.Add(1))}}
 	l.selection = fmt.Sprintf("%s-{0..%d}", l.name, contexts-1)
+	// Whole iterations of conjugateGradient, for each program.
 	l.rounds = gradientPhases * max(loopParts/contexts/gradientPhases, minLoopIterations)
 	if l.group, err = l.farm().Select(ctx, l.selection); err != nil {
 		return nil, err
@@ -77,7 +78,7 @@ func beginProgram(ctx context.Context, x *run, p loopProgram) (l *loopRun, err e
 
 // loop runs one loop, and returns the round of the kill. The first loop ends by a vote.
 func (l *loopRun) loop(ctx context.Context, kill faultFunc, r *rand.Rand) (killedIn int, err error) {
-	limit, agreed := l.rounds, 0
+	limit, agreed := l.rounds, 0 // agreed is the round in which all members vote to stop, or 0
 	if l.done == 0 {
 		limit, agreed = endlessRounds, l.rounds
 	}

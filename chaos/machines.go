@@ -131,7 +131,7 @@ func (x *run) endMachine(ctx context.Context, m *machine, sig syscall.Signal) er
 	err := x.waitUntil(ctx, "its child processes end", func() bool {
 		children = slices.DeleteFunc(children, func(pid int) bool {
 			s, err := readProcessStat(pid)
-			return err != nil || s.state == 'Z'
+			return err != nil || s.state == 'Z' // it is gone, or a zombie
 		})
 		return len(children) == 0
 	})
@@ -177,8 +177,9 @@ func (x *run) checkMachines(ctx context.Context, ends map[string]*tasks.Info) er
 // ---- faults ----
 
 // mishap is a fault of the machine that runs a marathon, which is a long task that saves
-// checkpoints. The task must continue on another machine. The mishap calls meanwhile while the
-// machine is out of action, and returns its evidence when the farm has as many machines as before.
+// checkpoints. The task must continue on another machine. The mishap calls the function "meanwhile"
+// while the machine is out of action. It returns its evidence when the farm has as many machines as
+// before.
 type mishap func(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error)
 
 // onMachine returns the fault in which a mishap strikes a machine during a marathon and a map. If
@@ -278,6 +279,8 @@ const patientSteps = quickSteps + 14
 // stops the machine with SIGTERM. After SIGKILL the farm would wait again, because the proxy hides
 // the death of the process.
 func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, meanwhile func() error) (string, error) {
+	// passes waits until the marathon has saved so many steps, or its first attempt is over
+	// (moved).
 	passes := func(steps int) error {
 		return x.waitUntil(ctx, "the long task goes on", func() bool { return m.observe(ctx) && (m.moved() || len(m.saved) >= steps) })
 	}
@@ -287,7 +290,7 @@ func interruptMachine(ctx context.Context, x *run, r *rand.Rand, m *marathon, me
 	x.cluster.net.set(rule{cut: true}, x.machineLinks(m.machine)...)
 	err := x.waitUntil(ctx, "the farm waits for the long task", func() bool {
 		w, _ := x.cluster.listedWorker(ctx, m.machine.name)
-		return m.observe(ctx) && (m.moved() || w.GetAwaited() > 0)
+		return m.observe(ctx) && (m.moved() || w.GetAwaited() > 0) // attempts for which farm waits
 	})
 	if err == nil {
 		err = meanwhile()

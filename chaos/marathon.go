@@ -74,7 +74,7 @@ func (m *marathon) observe(ctx context.Context) bool {
 	m.info = i
 	if i.Progress != nil && i.Progress.Done > int64(len(m.saved)) {
 		m.saved = append(m.saved, make([]int, int(i.Progress.Done)-len(m.saved))...)
-		m.saved[len(m.saved)-1] = int(i.Progress.Total)
+		m.saved[len(m.saved)-1] = int(i.Progress.Total) // the task reports its attempt as the total
 	}
 	return true
 }
@@ -148,8 +148,9 @@ func (x *run) checkMarathon(ctx context.Context, m *marathon) (evidence string, 
 	return fmt.Sprintf("attempt %d of the long task continued after step %d", m.info.Attempt, slices.Index(steps, m.info.Attempt)), nil
 }
 
-// stepsProblem describes how the steps that a marathon's last attempt has returned contradict the
-// acknowledged ones, or returns "".
+// stepsProblem compares the steps that a marathon has returned with the acknowledged ones in saved.
+// Both lists have the attempt of each step, and last is the final attempt. It returns a description
+// of a contradiction, or "".
 func stepsProblem(steps, saved []int, last int) string {
 	switch {
 	case !slices.IsSorted(steps):

@@ -17,7 +17,8 @@ import (
 // client is the name of the harness's clients in a link.
 const client = "client"
 
-// link is one direction of a connection. Its ends are node IDs or client.
+// link is one direction of a connection. Each end is a node ID, the name of a machine, or the
+// constant client.
 type link struct{ from, to string }
 
 // rule describes the faults of a link. When a rule ends, the delayed data arrives, as if a
@@ -44,9 +45,9 @@ const (
 // network contains the proxies of a cluster and the rules of their links. Each node and each
 // proxy has its own loopback address.
 type network struct {
-	prefix string // first three bytes of all addresses: 127.A.B.
-	owner  func(pid int) string
-	pids   func() []int
+	prefix string               // first three bytes of all addresses: 127.A.B.
+	owner  func(pid int) string // returns the node or machine with a process ID
+	pids   func() []int         // returns the processes of all nodes and machines
 
 	mu        sync.Mutex
 	rules     map[link]rule
@@ -56,7 +57,7 @@ type network struct {
 	listeners []net.Listener
 	running   sync.WaitGroup
 
-	stalls, resets atomic.Int64
+	stalls, resets atomic.Int64 // chunks that rule.loss has delayed, and rule.reset has broken
 }
 
 // newNetwork reserves an unused part of the loopback network.
@@ -78,7 +79,7 @@ func (n *network) nodeAddr(host, port int) string {
 }
 func (n *network) proxyAddr(host, port int) string { return n.nodeAddr(host+proxyFrom, port) }
 
-// serve starts a proxy for one port of node to.
+// serve starts a proxy for one port of the node with the ID "to".
 func (n *network) serve(to string, host, port int) error {
 	l, err := net.Listen("tcp", n.proxyAddr(host, port))
 	if err != nil {
@@ -261,8 +262,8 @@ func (n *network) pass(p *pipe, l link, size int) bool {
 	}
 }
 
-// openedBy returns the node that opened a connection to a proxy, or client. It looks for the
-// socket's inode among the open files of the nodes.
+// openedBy returns the node or machine that opened a connection to a proxy, or the constant client.
+// It looks for the socket's inode among the open files of their processes.
 func (n *network) openedBy(c *net.TCPConn) string {
 	inode := socketInode(c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr))
 	if inode == "" {

@@ -13,9 +13,10 @@ import (
 )
 
 // This file checks the scenario "objects". Each method appends a line to the variable Log of its
-// object: its name, the number of the client's call, the edition of its code, and the phase that
-// the harness has published (see service). From these logs and the recorded calls follows which
-// methods, timers and replies must have run, and with which code.
+// object: its name, the number of the client's call, the edition of its code, and the present
+// phase. An edition is a program with its settings. A new phase begins before and after each
+// deployment. These logs and the recorded calls determine which methods, timers and replies must
+// have run, and with which code.
 
 // The methods that messages call: Ring by the named timer, Wake by a timer without a name, Serve by
 // a request, and Hear by its reply.
@@ -61,6 +62,7 @@ func (x *run) checkObjects(ctx context.Context, cl *tasks.Client, ops []*Op, end
 			continue
 		}
 		l := life{Namespace: o.Namespace}
+		// Close returns the log of the removed object.
 		if err := ends[o.Task].Decode(&l.Log); err != nil {
 			return err
 		}
@@ -112,7 +114,7 @@ func (a *objectAudit) check(lives []life) {
 			continue
 		}
 		a.missing[invocation{o.Kind, o.N}] = o.Namespace
-		if o.Kind == opAsk && o.N%2 == 0 { // Serve declines the others
+		if o.Kind == opAsk && o.N%2 == 0 { // Serve declines the requests with odd numbers
 			a.missing[invocation{lineServe, o.N}] = o.To
 		}
 	}
@@ -152,7 +154,7 @@ func (a *objectAudit) checkVersions(l life) (invocations []invocation) {
 func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 	var latestStart time.Duration
 	for i, e := range invocations {
-		if promiseOfMessage[e.method] != "" {
+		if promiseOfMessage[e.method] != "" { // checkMessages checks timers and replies
 			continue
 		}
 		if a.missing[e] != namespace {
@@ -163,10 +165,10 @@ func (a *objectAudit) checkCalls(namespace string, invocations []invocation) {
 		o := a.ops[e.op]
 		latestStart = max(latestStart, o.Call)
 		switch {
-		case e.method == lineServe || o.Outcome != answered:
+		case e.method == lineServe || o.Outcome != answered: // no client has seen an answer
 		case o.Return < latestStart:
 			a.violate(promiseOrder, "in %s, call %d follows a call that began after its answer", namespace, o.N)
-		case o.Kind != opClose && o.Value != i+1:
+		case o.Kind != opClose && o.Value != i+1: // a method returns the number of its line
 			a.violate(promiseOnce, "call %d has line %d in %s, but its answer was %d", o.N, i+1, namespace, o.Value)
 		}
 	}

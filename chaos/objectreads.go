@@ -22,8 +22,8 @@ const (
 	opPeek  = "peek"  // get the sum with a read
 )
 
-// largeCounter is an object that is too large for reads to run beside its calls, so they take
-// turns.
+// largeCounter is an object that is too large for reads to run beside its calls. So its reads and
+// calls take turns.
 const largeCounter = "object-large"
 
 var counterObjects = []string{"object-small", largeCounter}
@@ -46,7 +46,7 @@ func (l *load) count(ctx context.Context, cl *tasks.Client, o *Op) (worker strin
 	return i.Worker
 }
 
-// peek reads a counter through the client whose token has the role call.
+// peek reads a counter through the client whose token has the role "call".
 func (l *load) peek(ctx context.Context, o *Op) {
 	l.history.call(o)
 	t := tasks.Method(objectType+"Peek", o.N)
@@ -97,7 +97,7 @@ func (l *load) answerPeek(o *Op, value []byte, err error) {
 // number.
 func (a *objectAudit) checkReads() (reads int) {
 	for _, o := range a.ops {
-		if o.Line != "" {
+		if o.Line != "" { // a read returns a line like those in an object's log
 			a.checkVersions(life{Namespace: o.Namespace, Log: []string{o.Line}})
 			reads++
 		}
@@ -132,8 +132,8 @@ func peekOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	})
 }
 
-// countElsewhere counts until another worker than the given one has done it, and returns that
-// worker.
+// countElsewhere adds 1 to a counter again and again, until a worker other than the avoided one
+// runs the call. It returns that worker.
 func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, avoided string) (worker string, err error) {
 	err = x.waitUntil(ctx, "another worker holds "+namespace, func() bool {
 		limited, cancel := context.WithTimeout(ctx, patience)
@@ -144,8 +144,8 @@ func (x *run) countElsewhere(ctx context.Context, cl *tasks.Client, namespace, a
 	return worker, err
 }
 
-// moveCounters drains the home worker of each counter until the counter has changed elsewhere. The
-// former home worker then takes reads again, and still has the old sum.
+// moveCounters drains the worker that holds each counter, until the counter has changed on another
+// worker. The first worker then takes reads again, and must not answer with its old sum.
 func moveCounters(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	admin := x.load.clients[0]
 	var moves []string

@@ -39,14 +39,15 @@ func (o *Op) onObject() bool { return strings.HasPrefix(o.Kind, objectType) }
 func (l *load) objectCall(ctx context.Context, o *Op, r *rand.Rand) {
 	numbers := r.Perm(objectNamespaces)
 	o.Namespace, o.Task = fmt.Sprint("object-", numbers[0]), tasks.NewID()
-	o.Arg = r.IntN(2) * r.IntN(objectDelay)
+	o.Arg = r.IntN(2) * r.IntN(objectDelay) // half of the calls have no delay
 	if o.Kind == opAsk {
 		o.To = fmt.Sprint("object-", numbers[1])
 	}
 	l.callMethod(ctx, o)
 }
 
-// callMethod calls a method through the client whose token has the role call, and records it.
+// callMethod calls a method through the client whose token has the role "call", and records the
+// call.
 func (l *load) callMethod(ctx context.Context, o *Op) {
 	l.history.call(o)
 	args := []any{o.N, o.Arg}

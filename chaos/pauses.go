@@ -26,7 +26,7 @@ func (x *run) pause(ctx context.Context, n *node, d time.Duration, meanwhile fun
 	defer func() { _ = n.proc.signal(syscall.SIGCONT) }() // for all errors below
 	err := x.waitUntil(ctx, "the process is stopped", func() bool {
 		s, err := readProcessStat(n.proc.pid())
-		return err == nil && s.state == 'T'
+		return err == nil && s.state == 'T' // stopped by a signal
 	})
 	if err == nil {
 		err = errors.Join(meanwhile(), sleep(ctx, d))
@@ -99,7 +99,8 @@ func readOldLeader(ctx context.Context, x *run, _ *rand.Rand) (string, error) {
 	return fmt.Sprintf("%s; %d of %d reads that waited for it found the newest task", evidence, found.Load(), oldLeaderReads), err
 }
 
-// zombieTime is longer than an election, the grace period and the lease of workers together.
+// A zombie is a worker that farm considers lost, but that continues later. zombieTime, the length
+// of its pause, is longer than an election, the grace period and the lease of workers together.
 const (
 	zombieTime = 6 * time.Second
 	zombieTask = 4 * time.Second // long enough to run on another worker when the paused one continues
@@ -149,6 +150,7 @@ func pauseWorker(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	// This error is reported after the checks of the tasks.
 	late := x.waitUntil(ctx, "farm refuses a late report", func() bool { return x.lateReports(ctx) > before })
 	again := 0
 	for _, h := range held {
@@ -173,7 +175,8 @@ func pauseWorker(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 }
 
 // lateReports returns the sum of the late reports that the running nodes have refused. The nodes
-// count separately, so only the difference between two calls is useful.
+// count separately, so only the difference between two calls is useful. It also updates
+// x.mostRefused.
 func (x *run) lateReports(ctx context.Context) (sum uint64) {
 	for _, n := range x.cluster.running() {
 		if i, err := x.cluster.info(ctx, n); err == nil {

@@ -28,12 +28,12 @@ func purseOf(n int) (series string, values map[string]any) {
 	return fmt.Sprintf("purse-%d", n), map[string]any{"m": purseTotal}
 }
 
-// pay makes a payment from the namespace of o to another one. prepare limits the creation of the
-// receiver, and ctx the payment itself.
+// pay makes a payment from the namespace of o to another one. The context "prepare" limits the
+// creation of the receiver, and ctx the payment itself.
 func (l *load) pay(prepare, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
 	fromSeries, _, _ := strings.Cut(o.Namespace, ".")
 	series, values := purseOf(r.IntN(purses))
-	if series == fromSeries {
+	if series == fromSeries { // take the next purse; the last character of a series is its number
 		series, values = purseOf((int(fromSeries[len(fromSeries)-1]-'0') + 1) % purses)
 	}
 	var err error
@@ -65,7 +65,7 @@ func paymentSource(o *Op) string {
 // succeeded, and that the sum of all money is correct.
 func (x *run) checkPayments(ctx context.Context, cl *tasks.Client, ops []*Op, ends map[string]*tasks.Info) error {
 	balance := map[string]int{}
-	lost, n := 0, 0
+	lost, n := 0, 0 // lost is the money whose receiving task has failed
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	limit := make(chan struct{}, parallelCalls)
@@ -79,6 +79,7 @@ func (x *run) checkPayments(ctx context.Context, cl *tasks.Client, ops []*Op, en
 		paid := i != nil && i.State == tasks.Succeeded
 		n++
 		mu.Lock()
+		// Create both entries, so that a namespace without a successful payment is checked too.
 		balance[o.Namespace] += 0
 		balance[o.To] += 0
 		if paid {
@@ -121,10 +122,10 @@ func (x *run) checkPayments(ctx context.Context, cl *tasks.Client, ops []*Op, en
 	return nil
 }
 
-// checkSubmittedTask checks the task that the task of o submitted. That task must exist exactly if
-// paid is true. It reports whether it succeeded.
+// checkSubmittedTask checks the subtask that the task of o has submitted. The subtask must exist
+// exactly if paid is true. checkSubmittedTask reports whether the subtask has succeeded.
 func (x *run) checkSubmittedTask(ctx context.Context, cl *tasks.Client, o *Op, paid bool) bool {
-	id := o.Task + "/1"
+	id := o.Task + "/1" // the ID of a task's first subtask
 	i, err := cl.Wait(ctx, id)
 	var te *tasks.TaskError
 	switch {

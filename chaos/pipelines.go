@@ -38,8 +38,8 @@ const totalScript = `#!/bin/sh
 while read input n id; do echo $input $n $id $(cat $n.square); done
 `
 
-// totalOf returns the output that a plain loop over the later stages makes of the first stage's
-// output.
+// totalOf returns the expected output of the last stage, computed with a plain loop from the output
+// of the first stage.
 func totalOf(cleaned string) string {
 	var total strings.Builder
 	n := 0
@@ -51,8 +51,8 @@ func totalOf(cleaned string) string {
 	return total.String()
 }
 
-// pipeline is a run of these stages. Its embedded fileJob has the ID of the second stage, but the
-// client process of that job waits for the last stage.
+// pipeline is a run of these stages. Its embedded fileJob has the ID of the second stage, and so
+// watches the progress of that stage. Its client process runs the last stage.
 type pipeline struct {
 	*fileJob
 	clean, total string // IDs of the other stages
@@ -67,6 +67,7 @@ func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	n := x.lastNumber.Add(1)
 	p := &pipeline{clean: fmt.Sprint("clean-", n), total: fmt.Sprint("total-", n)}
 	id := fmt.Sprint("square-", n)
+	// A strike usually kills something when a gate has opened. This one takes a backup instead.
 	backUp := strike{"nothing, for a backup", func(_ *fileJob, ctx context.Context, _ *rand.Rand) error { return p.backUp(ctx) }}
 	p.fileJob = &fileJob{fileWork: &commandWork, x: x, id: id, dir: filepath.Join(x.dir, id), inputs: 1_000,
 		strikes: []strike{strikeMachine, strikeLeader, backUp, strikeClient, strikeLeader, strikeFollower}}
@@ -91,6 +92,7 @@ func duringPipeline(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	return fmt.Sprintf("%d inputs; killed: %s", p.inputs, strings.Join(killed, ", ")), nil
 }
 
+// gates returns the beginning of the paths of the gate files.
 func (p *pipeline) gates() string { return filepath.Join(p.x.cluster.gatesPath(), p.id) }
 
 // submit submits the first two stages, and starts the client of the last one.

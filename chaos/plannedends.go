@@ -22,8 +22,8 @@ var (
 	endsOfNodes    = []faultFunc{rollingRestart, drainNodes, stopNodesTogether}
 )
 
-// throughPlannedEnds returns the fault that runs the loop, with every as its StoreEvery, and lets
-// it meet each of the given ends.
+// throughPlannedEnds returns the fault that runs the loop of storeIntervalSource, and lets it meet
+// each of the given ends. The duration "every" is the loop's StoreEvery.
 func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faultFunc) faultFunc {
 	return func(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 		s, err := prepareStoreIntervals(ctx, x, code, every)
@@ -31,7 +31,7 @@ func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faul
 			return "", err
 		}
 		for _, end := range ends {
-			if err := s.compareAhead(ctx); err != nil {
+			if err := s.compareAhead(ctx); err != nil { // waits until the loop has unstored rounds
 				return "", err
 			}
 			evidence, err := end(ctx, x, r)
@@ -41,7 +41,7 @@ func throughPlannedEnds(code storeIntervalCode, every time.Duration, ends []faul
 			if err := s.awaitProgress(ctx); err != nil {
 				return "", err
 			}
-			if s.seen.Losses > 0 {
+			if s.seen.Losses > 0 { // lost store intervals, which messages call stretches
 				x.violate(promiseDurable, "loop %s has lost a stretch at a planned end (%s): %s", s.task.ID, evidence, s.seen.LastLoss)
 				break
 			}

@@ -16,7 +16,7 @@ import (
 	"farm/internal/base/process"
 )
 
-// childProcess is one run of a node or a handler worker.
+// childProcess is one run of a node, a machine, a handler worker or a client.
 type childProcess struct {
 	cmd    *exec.Cmd
 	exited chan struct{}
@@ -115,6 +115,7 @@ func childProcesses(pid int) []int {
 		if err != nil {
 			continue
 		}
+		// The state Z is a zombie.
 		if s, err := readProcessStat(child); err == nil && s.parent == pid && s.state != 'Z' {
 			out = append(out, child)
 		}

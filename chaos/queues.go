@@ -131,7 +131,7 @@ func (l *load) pauseRepeatedly(ctx context.Context, r *rand.Rand) {
 		from, err1 := l.logTime(ctx, c)
 		_ = sleep(ctx, time.Duration(200+r.IntN(600))*time.Millisecond)
 		to, err2 := l.logTime(ctx, c)
-		sound := time.Now().After(doubtful)
+		sound := time.Now().After(doubtful) // no late copy can have ended this pause
 		begun = time.Now()
 		l.resume(ctx, c)
 		if time.Since(begun) > firstTryLimit {
@@ -156,6 +156,7 @@ func (l *load) resume(ctx context.Context, c *tasks.Client) {
 // logTime returns a time of the log's clock. It is not before the time of any acknowledged
 // command, and not after the time of any later command.
 func (l *load) logTime(ctx context.Context, c *tasks.Client) (time.Time, error) {
+	// A task that never runs yields the log time of its submission.
 	h, err := c.Submit(ctx, tasks.Task{Source: "1", Delay: time.Hour})
 	if err != nil {
 		return time.Time{}, err
@@ -193,11 +194,13 @@ func (l *load) queueCall(ctx context.Context, c *tasks.Client, o *Op, r *rand.Ra
 		default:
 			long = true
 		}
-		x.Unique.Key += "-" + string(x.Unique.While) // so that all tasks with one key hold it in the same way
+		x.Unique.Key += "-" + string(x.Unique.While) // each way to hold a key has keys of its own
 		if x.Unique.For > 0 {
 			x.Unique.Key += "for"
 		}
-		if long { // so that workers die with the owner of a key, and others ask for the key during its next attempt
+		// A long task: its worker can die while it owns the key, and other calls ask for the key
+		// during its next attempt.
+		if long {
 			x = handlerTask(handlerInput{N: o.Arg, Duration: uniqueTask}, x, r)
 		} else {
 			x = l.cellOrHandler(o, x, r)
@@ -378,6 +381,7 @@ func (x *run) checkLimit(what string, most *int, rate *tasks.Rate, list []*tasks
 	if rate == nil {
 		return
 	}
+	// The list is sorted by start time. Any burst+1 starts must span at least one interval.
 	interval, burst := rate.Per/time.Duration(rate.Count), max(rate.Burst, 1)
 	for k := burst; k < len(list); k++ {
 		if d := list[k].Started.Sub(list[k-burst].Started); d < interval {
@@ -409,6 +413,7 @@ func (x *run) checkPriorities(list []*tasks.Info) {
 	n := 0
 	for k, a := range list {
 		for _, b := range list[k+1:] {
+			// Compare only if b was waiting when a started.
 			if b.Attempt != 1 || a.Handler != b.Handler || !b.Submitted.Before(a.Started) || !a.Started.Before(b.Started) {
 				continue
 			}
@@ -514,7 +519,7 @@ func (x *run) checkAfter(i *tasks.Info, good int, first, last time.Time) {
 	switch i.AfterWhen {
 	case tasks.AnySucceeded:
 		from, can = first, good > 0
-	case tasks.AllFinished:
+	case tasks.AllFinished: // the task can always run
 	default:
 		can = good == len(i.After)
 	}
@@ -541,6 +546,7 @@ func (x *run) checkSchedules(ctx context.Context, cl *tasks.Client) error {
 		done, times := 0, 0
 		for at := first; !at.After(s.Last); at = at.Add(everyTick) {
 			times++
+			// The ID that a schedule gives its task.
 			id := name + "." + at.UTC().Format("20060102T150405Z")
 			i, err := cl.Wait(limited, id)
 			switch {

@@ -55,7 +55,7 @@ func (x *run) beginsOn(ctx context.Context, witness *tasks.Submitted, victim *no
 			return false
 		}
 		onVictim := i.State == tasks.Running && i.Attempt == 1 && i.Worker == victim.id
-		placed = onVictim && i.Progress != nil
+		placed = onVictim && i.Progress != nil // its progress proves that it has begun
 		return placed || !onVictim
 	})
 	return placed, err

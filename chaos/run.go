@@ -43,11 +43,11 @@ type run struct {
 	history        *history
 	load           *load
 	report         *Report
-	lastNumber     atomic.Int64 // last number used in the name of a namespace
+	lastNumber     atomic.Int64 // last number used in the name of a namespace or job
 	damagesFound   atomic.Int64 // number of times that farm found damage
 	childrenKilled atomic.Int64 // number of child processes that the harness killed
 
-	ownBefore    Usage          // usage before the first fault, without that for child processes
+	ownBefore    Usage          // before the first fault, without child processes
 	mostRefused  uint64         // greatest number of late reports that one node has refused
 	lateCounters []*lateCounter // counters of pauseWorker, for checkLateCounters
 	largeJobs    []*largeJob    // jobs that the farm must still have, the oldest first
@@ -237,7 +237,7 @@ func (x *run) injectFaults(ctx context.Context) error {
 		if err := x.injectFault(ctx, name, rand.New(rand.NewPCG(x.options.Seed, r.Uint64()))); err != nil {
 			return err
 		}
-		x.lateReports(ctx)
+		x.lateReports(ctx) // updates x.mostRefused before a later fault restarts the node
 	}
 	if last := x.scenario.lastFault; last != "" {
 		return x.injectFault(ctx, last, r)
@@ -328,7 +328,7 @@ func (x *run) tearDown(failure error) error {
 	var err error
 	if x.cluster != nil {
 		err = x.cluster.stop()
-		if err == nil && len(x.report.Checks) > 0 {
+		if err == nil && len(x.report.Checks) > 0 { // the run has come as far as its checks
 			x.checkFolders()
 		}
 		x.cluster.unmount()

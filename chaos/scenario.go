@@ -18,7 +18,7 @@ type Scenario struct {
 	args          []string // additional arguments of the nodes
 	workers       int      // number of handler workers
 	machines      int      // number of worker machines
-	contexts      int      // number of namespaces in a loop
+	contexts      int      // number of namespaces in the group of a loop
 	files         bool     // the machines run programs and commands
 	deploys       bool     // the traffic calls deployed objects; needs files
 	builds        bool     // a fault builds a program; needs files

@@ -26,8 +26,8 @@ const (
 	sickRetries = 2
 )
 
-// toolScript writes its input in capitals, and then once more as it is. It ends with exit code 0
-// whatever happens.
+// toolScript writes its input in capitals, and then once more unchanged. It exits with code 0 even
+// after SIGHUP, when its output is incomplete.
 const toolScript = `#!/bin/sh
 trap 'echo partial; exit 0' HUP
 out=${1#in/}.out
@@ -100,7 +100,8 @@ func sickInput(n int) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "a line of input %d\n", n), lines)
 }
 
-// sickJob is a job on machines of which the first have one illness each.
+// sickJob is a job with sick machines. machines[i] has illnesses[i], and the remaining machines are
+// healthy.
 type sickJob struct {
 	fileJob
 	machines []*machine
@@ -111,6 +112,7 @@ func withSickMachines(ctx context.Context, x *run, r *rand.Rand) (string, error)
 	id := fmt.Sprint("sick-", x.lastNumber.Add(1))
 	j := &sickJob{fileJob{x: x, id: id, dir: filepath.Join(x.dir, id)}, x.cluster.runningMachines()}
 	r.Shuffle(len(j.machines), func(a, b int) { j.machines[a], j.machines[b] = j.machines[b], j.machines[a] })
+	// The illnesses from before the job.
 	if err := errors.Join(j.writeFiles(), j.infect(ctx, false)); err != nil {
 		return "", err
 	}
@@ -119,7 +121,7 @@ func withSickMachines(ctx context.Context, x *run, r *rand.Rand) (string, error)
 		return "", err
 	}
 	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
-	if err := j.infect(ctx, true); err != nil {
+	if err := j.infect(ctx, true); err != nil { // the illnesses that strike midway
 		return "", err
 	}
 	evidence, err := j.awaitCauses(ctx)
@@ -154,6 +156,7 @@ func (j *sickJob) infect(ctx context.Context, midway bool) error {
 			continue
 		}
 		if midway {
+			// The tool sleeps at its gate.
 			waits := func(*tasks.Job) bool { return len(processesIn(c.workPath(m.name), "sleep")) > 0 }
 			if _, err := j.await(ctx, m.name+" runs the tool", waits); err != nil {
 				return err
@@ -173,6 +176,7 @@ func (j *sickJob) awaitCauses(ctx context.Context) (string, error) {
 	for i, ill := range illnesses {
 		var causes []string
 		name, at := j.machines[i].name, -1
+		// Compare whole words, because "machine-1" is a part of "machine-10".
 		names := func(cause string) bool {
 			return slices.Contains(strings.FieldsFunc(cause, func(r rune) bool { return strings.ContainsRune(" ;:", r) }), name)
 		}

@@ -96,14 +96,15 @@ const (
 	silenceCell = 9 * time.Second // duration of the cells that run during the silence
 )
 
-// checkSilence starts cells on a node and on others, and makes that node silent for a while. Only
-// the cells of the silent node may run again and have the lost worker as a cause.
+// checkSilence starts cells on the node n and on others, and calls the function silence, which
+// makes n silent for a while. Only the cells of n may run again and have the lost worker as a
+// cause.
 func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string, error)) (string, error) {
 	var cells []*tasks.Submitted
 	on := map[string]string{} // node ID by task ID
 	nodes := map[string]bool{}
 	var err error
-	for err == nil && (!nodes[n.id] || len(nodes) < 2) {
+	for err == nil && (!nodes[n.id] || len(nodes) < 2) { // until cells run on n and on another node
 		var h *tasks.Submitted
 		h, err = x.load.clients[0].Submit(ctx, x.load.withEngine(tasks.Task{Source: fmt.Sprintf("import \"time\"\ntime.Sleep(%d)", silenceCell), Retries: payRetries}))
 		if err != nil {
@@ -135,8 +136,8 @@ func (x *run) checkSilence(ctx context.Context, n *node, silence func() (string,
 		if err != nil {
 			return "", fmt.Errorf("task %s: %w", h.ID, err)
 		}
-		// A healthy worker can return a cell before it starts, and the silent node can then receive
-		// it.
+		// A cell of another node may have the loss of n as a cause too: a healthy worker can return
+		// the cell before it starts, and n can then receive it.
 		otherCause := func(cause string) bool { return !strings.Contains(cause, "worker "+n.id+" was lost") }
 		switch {
 		case on[h.ID] == n.id && i.Attempt > 1:

@@ -54,6 +54,7 @@ type socketAnswer struct {
 
 // queryInode asks the kernel about one socket. Some kernels do not answer such questions.
 func queryInode(local, remote *net.TCPAddr) (string, error) {
+	// With all bits set, States accepts each state, and Cookie each socket.
 	q := socketQuestion{Family: syscall.AF_INET, Protocol: syscall.IPPROTO_TCP, States: math.MaxUint32, ID: socketID{Cookie: math.MaxUint64}}
 	q.Header = syscall.NlMsghdr{Len: uint32(binary.Size(q)), Type: sockDiagByFamily, Flags: syscall.NLM_F_REQUEST}
 	binary.BigEndian.PutUint16(q.ID.LocalPort[:], uint16(local.Port))
@@ -102,7 +103,7 @@ func searchInode(local, remote *net.TCPAddr) string {
 			continue
 		}
 		if f := strings.Fields(line); len(f) > 9 {
-			return f[9]
+			return f[9] // the column "inode"
 		}
 	}
 	return ""

@@ -73,6 +73,7 @@ func withStragglers(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	}
 	defer func() { _ = j.client.terminate(syscall.SIGKILL, stopLimit) }()
 	for _, m := range machines[:len(midways)] {
+		// The tool sleeps at its gate.
 		waits := func(*tasks.Job) bool { return len(processesIn(x.cluster.workPath(m.name), "sleep")) > 0 }
 		if _, err := j.await(ctx, m.name+" runs the tool", waits); err != nil {
 			return "", err

@@ -28,7 +28,7 @@ const (
 	opBounce  = "bounce"  // the same, but panic at the end
 	opSet     = "set"     // write r without a task
 	opGet     = "get"     // read r
-	opSwap    = "swap"    // set r to Arg if it equals Expected
+	opSwap    = "swap"    // set r to Op.Arg if it equals Op.Expected
 	opAppend  = "append"  // append a number to a list, as one of many waiting tasks
 	opFail    = "fail"    // n++, then panic
 	opTimeout = "timeout" // n++, then loop forever
@@ -81,7 +81,7 @@ type load struct {
 	Traffic
 	history *history
 	clients []*tasks.Client
-	caller  *tasks.Client // its token has the role call; nil unless the scenario deploys
+	caller  *tasks.Client // its token has the role "call"; nil unless the scenario deploys
 	violate func(promise, format string, args ...any)
 	seed    uint64
 
@@ -114,7 +114,7 @@ func (l *load) start(ctx context.Context) {
 	for _, k := range []string{opAdd, opLong, opDelayed, opTwice, opRead, opMove, opPay, opBounce, opSet, opGet, opSwap, opAppend, opFail, opTimeout, opKill, opBig, opBigGet, opAgain, opText,
 		opHandler, opQueued, opUnique, opAfter, opTransfer, opAbort, opUpdate, opHandlerTx, opSend, opAudit, opPull,
 		opArm, opDisarm, opSleep, opDecline, opAsk, opClose, opCount, opPeek} {
-		for range l.Mix[k] {
+		for range l.Mix[k] { // each kind as often as its frequency, for a weighted choice
 			kinds = append(kinds, k)
 		}
 	}
@@ -204,6 +204,7 @@ func (l *load) makeCall(ctx context.Context, id int, r *rand.Rand, kind string) 
 		limit = impatience
 	}
 	c := l.clients[id%len(l.clients)]
+	// The preparation of a call always has the long timeout.
 	prepare, cancelPrepare := context.WithTimeout(ctx, patience)
 	defer cancelPrepare()
 	series, values := seriesOf(kind, r)
@@ -290,6 +291,7 @@ func cellSource(o *Op) string {
 	case opTimeout:
 		return "n++\nfor {\n}"
 	case opKill:
+		// A panic in a goroutine ends the process.
 		return "import \"time\"\nn++\ngo func() { panic(\"boom\") }()\ntime.Sleep(5 * time.Second)"
 	case opBig:
 		return fmt.Sprintf("import \"strings\"\nif s != \"\" && strings.Count(s, s[:1]) != %d {\n\tpanic(\"torn\")\n}\ns = strings.Repeat(%q, %d)\nn++\nn", bigBytes, letter(o.Arg), bigBytes)
@@ -355,7 +357,7 @@ func (l *load) answer(o *Op, err error, i *tasks.Info) {
 	l.history.answer(o, func(o *Op) {
 		var te *tasks.TaskError
 		switch {
-		case err == nil && i == nil:
+		case err == nil && i == nil: // a call without a task
 			o.Outcome = answered
 		case err == nil && o.Kind == opClose: // checkObjects reads the result
 			o.Outcome, o.Attempt = answered, i.Attempt
@@ -484,6 +486,7 @@ func (l *load) checkSame(o *Op, i *tasks.Info) {
 	}
 }
 
+// clientsOrNone returns all clients. l is nil if the run has failed before its creation.
 func (l *load) clientsOrNone() []*tasks.Client {
 	if l == nil {
 		return nil

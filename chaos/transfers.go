@@ -40,7 +40,8 @@ const (
 // banking is a mix of the calls on ledgers. Each opSend includes an opReceive and an opReply.
 var banking = map[string]int{opTransfer: 10, opAbort: 2, opUpdate: 5, opHandlerTx: 5, opSend: 4, opAudit: 4, opPull: 10}
 
-// Account is the state of an account. Changes makes all its states different.
+// Account is the state of an account. Changes counts its transfers, so no two of its states are
+// equal.
 type Account struct{ Money, Changes int }
 
 // afterTransfer returns two accounts after a transfer of amount, or of all the money if there is
@@ -97,8 +98,8 @@ func accountNames(ledger string, accounts []int) (names []string) {
 }
 
 // ledgerCall makes a call on a ledger. ctx can have a very short timeout, so the steps that must
-// not be given up use patient. The cells use the default engine, because yaegi cannot import
-// namespaces.
+// not be given up use the context "patient". The cells use the default engine, because yaegi cannot
+// import namespaces.
 func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, r *rand.Rand) {
 	var err error
 	o.Namespace, err = l.present(fmt.Sprint("ledger-", r.IntN(ledgers)), func(name string) error {
@@ -119,7 +120,7 @@ func (l *load) ledgerCall(patient, ctx context.Context, c *tasks.Client, o *Op, 
 	}
 	o.Accounts = r.Perm(ledgerAccounts)
 	if o.Kind != opAudit && o.Kind != opPull {
-		o.Accounts = o.Accounts[:3]
+		o.Accounts = o.Accounts[:3] // the payer, the receiver, and one that is only read
 	}
 	switch o.Kind {
 	case opPull:
@@ -150,7 +151,7 @@ func ledgerTask(o *Op) tasks.Task {
 		imports = append(imports, fmt.Sprintf("mailbox %q", "ns/"+o.To))
 	}
 	args := map[string]string{"amount": fmt.Sprint(o.Arg), "mailbox": o.To, "sender": o.Sender}
-	if o.Arg%3 == 0 {
+	if o.Arg%3 == 0 { // a third of the transfers are slow
 		args["pause"] = slowTransfer.String()
 	}
 	return tasks.Task{ID: o.Task, Args: args,
@@ -182,7 +183,8 @@ func (l *load) converse(ctx context.Context, c *tasks.Client, send *Op) {
 	}
 	l.runOnLedger(ctx, c, l.history.call(send))
 	waiting.Wait()
-	// The check cannot be left to the end of the run, because the next message would wake the task.
+	// This check cannot wait for the end of the run, because the next message to the mailbox would
+	// wake the task.
 	if send.Outcome == answered && receive.Outcome == unknown && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		l.violate(promiseWaits, "task %s still waits for the messages of task %s", receive.Task, send.Task)
 	}
@@ -221,7 +223,8 @@ type transferOrder struct {
 
 // execute makes the transfer, and returns the accounts before it.
 func (o transferOrder) execute(ctx context.Context, tx *tasks.Tx) ([]Account, error) {
-	if o.Amount%2 == 0 { // otherwise each Get is a request
+	// Half of the transfers load all accounts at once; otherwise each Get is a request.
+	if o.Amount%2 == 0 {
 		if err := tx.Load("Account", o.Accounts...); err != nil {
 			return nil, err
 		}

@@ -14,7 +14,7 @@ const (
 	maxDisk       = 2 << 30
 )
 
-// A node needs this much for each of its child processes.
+// The files and goroutines that a node needs for each of its child processes.
 const (
 	childFiles      = 6
 	childGoroutines = 4
@@ -39,7 +39,7 @@ func (x *run) usage(ctx context.Context) (all, own Usage) {
 	return all, own
 }
 
-// atLeast returns the greater of each two figures.
+// atLeast returns the maximum of u and other in each field.
 func (u Usage) atLeast(other Usage) Usage {
 	return Usage{
 		Nodes:      max(u.Nodes, other.Nodes),

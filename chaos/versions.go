@@ -95,13 +95,14 @@ func finishUpgrade(ctx context.Context, x *run, r *rand.Rand) (string, error) {
 	err = x.waitUntil(ctx, "the feature level rises on "+n.id, func() bool {
 		ask, cancel := context.WithTimeout(ctx, askLimit)
 		defer cancel()
+		// Stale asks for the node's own state. Without an answer, the level reads as 0.
 		own, _ := api.NewFarmClient(n.conn).One(ask, &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}})
 		return own.GetStatus().GetLevel() > uint64(released.Last.Level)
 	})
 	if err != nil {
 		return "", err
 	}
-	from := x.cluster.logSize(n)
+	from := x.cluster.logSize(n) // search the log file only from here on
 	if err := x.restartAs(ctx, releasedBuild, n); err != nil {
 		return "", err
 	}

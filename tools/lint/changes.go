@@ -17,7 +17,7 @@ const baseline = "1fb10ffb8"
 // changes has the lines in which a checkout differs from a commit, without their white space.
 type changes struct {
 	added   map[string]map[int]string // by path and line number
-	removed map[string]bool           // of all files
+	removed map[string]bool           // the texts of the removed lines of all files
 }
 
 // hasNewLine reports whether a range of lines has a new or changed one. A line that has only moved
@@ -68,7 +68,7 @@ func (c changes) readDiff(diff string) {
 		case hunk != nil:
 			inHeader = false
 			line, _ = strconv.Atoi(hunk[1])
-		case inHeader: // its last line has the new path
+		case inHeader: // the last line of a file's header has the new path
 			path = strings.TrimSpace(strings.TrimPrefix(text, "+++ b/"))
 		case text[0] == '-':
 			c.removed[withoutSpace(text[1:])] = true

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// wordingFiles begins the paths of the only files that may read the wording of farm's own errors.
+// wordingFiles is the path prefix of the only files that may read the wording of farm's own errors.
 const wordingFiles = "internal/work/warning/wording"
 
 // testSupport lists the folders whose code checks farm. Like tests, it may expect certain messages.
@@ -112,6 +112,7 @@ func textMatches(file *ast.File) []textMatch {
 		}
 		scopes = append(scopes, s)
 	}
+	// Repeat until a pass marks no further variable.
 	for flow.grown = true; flow.grown; {
 		flow.grown = false
 		for _, s := range scopes {
@@ -150,7 +151,7 @@ func (s *scope) follow() {
 		switch n := node.(type) {
 		case *ast.AssignStmt:
 			for i, target := range n.Lhs {
-				s.assign(target, n.Rhs[min(i, len(n.Rhs)-1)])
+				s.assign(target, n.Rhs[min(i, len(n.Rhs)-1)]) // one call can have several targets
 			}
 		case *ast.ValueSpec:
 			for i, value := range n.Values {
@@ -249,7 +250,7 @@ func (s *scope) isText(e ast.Expr) bool {
 }
 
 func (s *scope) returnsText(call *ast.CallExpr) bool {
-	_, toBytes := call.Fun.(*ast.ArrayType)
+	_, toBytes := call.Fun.(*ast.ArrayType) // a conversion such as []byte(text)
 	switch pkg, name := calleeOf(call); {
 	case len(call.Args) == 0:
 		return textName.MatchString(name)
@@ -289,7 +290,7 @@ func (s *scope) matches(node ast.Node) bool {
 }
 
 // compares reports whether one expression is the text of an error, and the other one can have
-// words.
+// words. A name such as "msg" counts as such a text if b is a literal.
 func (s *scope) compares(a, b ast.Expr) bool {
 	_, name := nameOf(a)
 	_, literal := b.(*ast.BasicLit)
@@ -304,7 +305,7 @@ func wordless(e ast.Expr) bool {
 		return e.Name == "nil"
 	case *ast.BasicLit:
 		text, err := strconv.Unquote(e.Value)
-		return err != nil || strings.TrimSpace(text) == ""
+		return err != nil || strings.TrimSpace(text) == "" // a number cannot be unquoted
 	}
 	return false
 }

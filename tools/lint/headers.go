@@ -31,8 +31,9 @@ func headerOf(node ast.Node) (header, bool) {
 	return h, h.init != nil
 }
 
-// hidesStatement reports whether the header has an effect that outlasts its statement. A header may
-// declare variables, and it may assign the error or the "ok" that it tests.
+// hidesStatement reports whether the header has an effect that outlasts its statement, as in "if
+// n++; n > 3". A header may declare variables, and it may assign the error or the "ok" that it
+// tests.
 func (h header) hidesStatement() bool {
 	assignment, ok := h.init.(*ast.AssignStmt)
 	if !ok {

@@ -27,7 +27,7 @@ func namedFields(file sourceFile) []finding {
 			if !ok {
 				continue
 			}
-			typ, isRow := literal.Type, literal.Type == nil
+			typ, isRow := literal.Type, literal.Type == nil // a row is an element that omits its type
 			if isRow {
 				typ = implied[literal]
 			}

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// warmRounds spread the contexts over the workers before the measurement. They include a
-	// fast-path run.
+	// warmRounds spread the contexts (namespaces) over the workers before the measurement. They
+	// include rounds on the fast path, which need no tasks in the log.
 	warmRounds = 3
 	// maxDeviation allows for the rounding of floating-point numbers.
 	maxDeviation = 1e-9
@@ -23,7 +23,7 @@ const (
 type timedLoop struct {
 	Type    string // of the receiver
 	Cell    string // a file of the package that replaces the methods of Type, or empty
-	Size    int    // the argument of Fill
+	Size    int    // the argument of Fill, which prepares each context
 	Seconds int    // after this time the loop is stopped
 
 	StoresEachTask bool // as with --store-every 1ms
@@ -61,6 +61,7 @@ func (s step) measureLoop(ctx context.Context, client *tasks.Client, folder stri
 	if err != nil {
 		return 0, err
 	}
+	// Deviation returns the numerical error of a context after that many rounds.
 	deviations, err := tasks.CallEach[float64](ctx, view, call("Deviation", warmRounds+rounds))
 	if err == nil && !(slices.Max(deviations) <= maxDeviation) { // also for NaN
 		err = fmt.Errorf("after %d rounds, the contexts have the errors %v", rounds, deviations)

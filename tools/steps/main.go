@@ -27,16 +27,17 @@ import (
 // step is a cell or a method that runs repeatedly in some contexts. Afterwards, the expression
 // Check must be true, or the last call must have returned Want.
 type step struct {
-	Contexts, Runs int
+	Contexts, Runs int // numbers of namespaces, and of timed runs
 	Scatter        int // numbers to scatter, instead of a cell
-	Go             struct{ Setup, Step, Check string }
+	// Go has the cells that run before the timed runs, in each run, and afterwards.
+	Go struct{ Setup, Step, Check string }
 	// If Rounds is not 0, each run repeats the cell with its messages that many times. The farm
 	// runs this loop, unless Driven is set: then this program submits each round.
 	Rounds int
 	Driven bool
 	Loop   *timedLoop // instead of a cell or a method
 	Method struct {
-		Setup, Step string
+		Setup, Step string // methods of Actor: before the runs, and in each run
 		Want        int
 		// If Batches is not 0, the namespaces have a deployment. Each run then has AtOnce callers,
 		// and each caller calls each namespace Batches times.

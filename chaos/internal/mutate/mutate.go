@@ -50,7 +50,7 @@ func (c *Combination) Add(edits []Edit) error {
 		if err != nil {
 			return err
 		}
-		if !slices.Equal(original.between, faulty.between) {
+		if !slices.Equal(original.between, faulty.between) { // the text outside the bodies
 			return fmt.Errorf("the fault changes %s outside the bodies of functions", name)
 		}
 		for i, f := range faulty.functions {

@@ -54,7 +54,8 @@ func (s *sourceFile) text() string {
 	return text.String()
 }
 
-// addFault lets the function run another body if the fault with a number is turned on.
+// addFault lets the function run another body if the numbered fault is turned on. It puts a test of
+// the variable switchName before the original body.
 func (f *function) addFault(fault int, body string) {
 	if body == f.body {
 		return

@@ -86,9 +86,10 @@ func testLastFailure(t *testing.T, s *suite) {
 	for _, c := range []struct {
 		how     string
 		options tasks.Task
-		last    []bool
-		failed  int // the attempt after which the function runs; 0: none
+		last    []bool // Attempt.Last in each attempt
+		failed  int    // the attempt after which the function runs; 0: none
 	}{
+		// A negative backoff retries at once.
 		{"fails", tasks.Task{Retries: 2, Backoff: -1}, []bool{false, false, true}, 3},
 		{"fails", tasks.Task{}, []bool{true}, 1},
 		{"panic", tasks.Task{}, []bool{true}, 1},
@@ -106,6 +107,7 @@ func testLastFailure(t *testing.T, s *suite) {
 		}
 		var want []string
 		if c.failed > 0 {
+			// The function has recorded the attempt, the input, err != nil and ctx.Err().
 			want = []string{fmt.Sprint(c.failed, `"`+c.how+`"`, true, nil)}
 		}
 		if got := failures[c.options.ID]; !slices.Equal(got, want) || (err != nil) != (c.failed > 0) {
@@ -125,7 +127,7 @@ func testAfterResults(t *testing.T, s *suite) {
 			if err := other.Decode(&x); err != nil {
 				return 0, err
 			}
-			n = 10*n + x
+			n = 10*n + x // the results 1, 2 and 3 give 123
 		}
 		return n, err
 	})

@@ -23,6 +23,7 @@ func testCheckpoint(t *testing.T, s *suite) {
 	attempts := make(chan *tasks.Attempt, 5)
 	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		a := tasks.FromContext(ctx)
+		// Only attempt 1 begins with -Inf, which must survive.
 		p := progress{Inf: math.Inf(a.Number - 2)}
 		if found, err := a.LoadCheckpoint(ctx, &p); err != nil || found != (a.Number > 1) {
 			return "", tasks.DoNotRetry(fmt.Errorf("found %v: %w", found, err))
@@ -77,6 +78,7 @@ func testCheckpointLimits(t *testing.T, s *suite) {
 				t.Errorf("got %v, want %v %s", err, want, text)
 			}
 		}
+		// 16 bytes are left for the encoding.
 		largest, loaded := strings.Repeat("x", tasks.MaxCheckpoint-16), ""
 		check(a.SaveCheckpoint(ctx, largest), nil, "")
 		check(a.SaveCheckpoint(ctx, strings.Repeat("x", tasks.MaxCheckpoint)), tasks.ErrLimit, "1048576 bytes")
@@ -92,6 +94,7 @@ func testCheckpointLimits(t *testing.T, s *suite) {
 		}
 		check(err, tasks.ErrLimit, "too often")
 		var last int
+		// The try n-1 was refused.
 		if _, err := a.LoadCheckpoint(ctx, &last); err != nil || last != n-2 || n < 10 {
 			t.Errorf("after %d tries the checkpoint is %d, %v", n, last, err)
 		}

@@ -134,6 +134,7 @@ func receive[T any](t *testing.T, what string, c <-chan T) (v T) {
 // newHandlerName returns a new name for a handler.
 func newHandlerName() string { return "h-" + tasks.NewID() }
 
+// failure returns the TaskError in err, and ends the test if there is none.
 func failure(t *testing.T, err error) *tasks.TaskError {
 	t.Helper()
 	var e *tasks.TaskError
@@ -320,6 +321,7 @@ func testTimeout(t *testing.T, s *suite) {
 
 func testWatch(t *testing.T, s *suite) {
 	mux, name := tasks.NewMux(), newHandlerName()
+	// Each value in seen lets the handler go on.
 	began, seen := make(chan string, 1), make(chan string, 2)
 	handle(mux, name, func(ctx context.Context, _ int) (string, error) {
 		a := tasks.FromContext(ctx)
@@ -586,7 +588,9 @@ func testNameTaken(t *testing.T, s *suite) {
 	receive(t, "the handler begins", began)
 	mux2 := tasks.NewMux()
 	handle(mux2, name, func(context.Context, int) (string, error) { return "second", nil })
-	time.Sleep(time.Millisecond) // the time of its start tells a worker from the previous one, and a fake clock may not have moved
+	// Farm tells two workers with one name apart by their start times, and a fake clock may not
+	// have moved.
+	time.Sleep(time.Millisecond)
 	second := s.serve(t, mux2, o)
 	if i, err := h.Wait(t.Context()); err != nil || string(i.Value) != `"second"` {
 		t.Fatalf("%+v, %v", i, err)
@@ -616,6 +620,7 @@ func testDrainedWorker(t *testing.T, s *suite) {
 	if i, err := h.Get(t.Context()); err != nil || i.State != tasks.Queued {
 		t.Fatalf("%+v, %v", i, err)
 	}
+	// The argument true ends the drain.
 	if st, err := s.DrainWorker(t.Context(), w.name, true); err != nil || st.State != "ready" {
 		t.Fatalf("%+v, %v", st, err)
 	}

@@ -22,8 +22,8 @@ func testContent(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The first two changes leave the work the same. Each other key is the word that the conflict
-	// must name.
+	// The changes "" and "no input" leave the work the same. Each other key is the word that the
+	// conflict must name.
 	for what, change := range map[string]func(*tasks.Task){
 		"":          func(t *tasks.Task) { t.Retries, t.Timeout, t.Priority = 3, time.Hour, 1 },
 		"no input":  func(t *tasks.Task) { t.Input = json.RawMessage(` { "b": [1.50], "a": 1 } `) },

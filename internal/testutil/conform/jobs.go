@@ -71,6 +71,7 @@ func testRemoveJob(t *testing.T, s *suite) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// inspect checks why the job waits, and that it stores about leastBytes.
 	inspect := func(cause string, leastBytes int64) {
 		t.Helper()
 		if j, err := s.InspectJob(ctx, id); err != nil || j.Waiting.Cause != cause || j.StoredBytes < leastBytes || j.StoredBytes > leastBytes+1000 {

@@ -81,6 +81,8 @@ func testParked(t *testing.T, s *suite) {
 		t.Errorf("dropped: %v", err)
 	}
 	mended.Store(true)
+	// The test has waited for these tasks, so each has the caution "seen". A bulk retry leaves such
+	// tasks out unless the filter accepts that caution.
 	if got := ids(t, s.RetryAll(t.Context(), tasks.Filter{Queue: q, Accept: []string{"seen"}})); !sameIDs(got, idsOf(list)) {
 		t.Errorf("retried %q", got)
 	}

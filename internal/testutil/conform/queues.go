@@ -182,8 +182,7 @@ func testUnique(t *testing.T, s *suite) {
 	if first.Duplicate || !second.Duplicate || second.ID != first.ID {
 		t.Errorf("%+v and %+v", first, second)
 	}
-	// The first task is running, so it no longer holds a WhileQueued key, and a second task can be
-	// created.
+	// A task holds a WhileQueued key only until it starts, so a later task can take the key again.
 	queued := tasks.Unique{Key: "queued " + name, While: tasks.WhileQueued}
 	for range 2 {
 		if h := s.submit(t, name, "", tasks.Task{Unique: queued}); h.Duplicate {
@@ -193,7 +192,8 @@ func testUnique(t *testing.T, s *suite) {
 		}
 	}
 	close(release)
-	// Run returns the result of the task that holds the key.
+	// Run returns the result of the task that holds the key. That is "first", unless the first task
+	// has already ended.
 	handler := tasks.Declare[string, string](name, tasks.Task{Unique: only})
 	if info, err := s.Run(t.Context(), handler.Task("third")); err != nil || (string(info.Value) != `"first"` && string(info.Value) != `"third"`) {
 		t.Errorf("%+v, %v", info, err)

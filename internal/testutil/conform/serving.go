@@ -51,7 +51,7 @@ func testClosedClient(t *testing.T, s *suite) {
 	begun := make(chan string, 2)
 	handle(mux, name, func(ctx context.Context, _ int) (int, error) {
 		begun <- tasks.FromContext(ctx).Task
-		if len(begun) == 1 {
+		if len(begun) == 1 { // the first attempt: nothing receives from begun
 			<-ctx.Done()
 			return 0, context.Cause(ctx)
 		}

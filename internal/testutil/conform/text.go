@@ -33,6 +33,7 @@ func testInvalidText(t *testing.T, s *suite) {
 	}
 	begun, release := make(chan struct{}), make(chan struct{})
 	mux := tasks.NewMux()
+	// The task "beside" runs during all refusals, and must keep its first attempt.
 	handle(mux, "beside", func(ctx context.Context, _ int) (int, error) {
 		close(begun)
 		select {

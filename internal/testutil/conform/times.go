@@ -47,7 +47,7 @@ func testBackoff(t *testing.T, s *suite) {
 	if i, err := h.Wait(t.Context()); failure(t, err).Message != "try 3" || i.Attempt != 3 {
 		t.Errorf("%+v, %v", i, err)
 	}
-	at := s.submit(t, name, "", tasks.Task{Retries: 1, Backoff: -1})
+	at := s.submit(t, name, "", tasks.Task{Retries: 1, Backoff: -1}) // it retries at once
 	first = receive(t, "an attempt", tries)
 	s.eventually(t, "its retry", func() bool {
 		if i, err := at.Get(t.Context()); err == nil && i.NotBefore.After(first) {
@@ -132,7 +132,7 @@ func testAfter(t *testing.T, s *suite) {
 			if err != nil || i.State != tasks.Queued || !slices.Equal(i.Awaits, []string{first.ID}) || i.AfterWhen != c.when || !strings.Contains(i.Waiting, first.ID) {
 				t.Errorf("%q: %+v, %v", c.when, i, err)
 			}
-			defer func() {
+			defer func() { // the task can end only after close(release)
 				if i, err := h.Wait(t.Context()); err != nil || i.State != c.want {
 					t.Errorf("%q: %+v, %v", c.when, i, err)
 				}

@@ -51,7 +51,7 @@ func Copies(file []byte, structure []int) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		r := rand.New(rand.NewPCG(seeds.Chosen(), 0))
 		used := len(bytes.TrimRight(file, "\x00"))
-		var bits []int
+		var bits []int // positions of the bits to invert
 		for _, at := range structure {
 			if tier.IsNightly && file[at] != 0 {
 				for bit := range 8 {
@@ -94,11 +94,12 @@ func ReadBolt(t *testing.T, path string) (file []byte, structure []int) {
 		t.Fatal(err)
 	}
 	size := os.Getpagesize()
-	const pagesAt = 56 // in a meta page
+	const pagesAt = 56 // in a meta page: the offset of the number of used pages
 	pages := max(binary.NativeEndian.Uint64(file[pagesAt:]), binary.NativeEndian.Uint64(file[size+pagesAt:]))
 	file = file[:int(pages)*size]
 	for at := 0; at < len(file); at += size {
-		if binary.NativeEndian.Uint64(file[at:]) == uint64(at/size) { // otherwise it continues another page
+		// A page begins with its number, unless it continues the previous page.
+		if binary.NativeEndian.Uint64(file[at:]) == uint64(at/size) {
 			structure = appendPage(structure, file, at)
 		}
 	}
@@ -135,7 +136,7 @@ func appendPage(offsets []int, file []byte, at int) []int {
 		add(at, count*elementBytes)
 		for e := at; e < at+count*elementBytes; e += elementBytes {
 			key, keyBytes := e+number(e+4), number(e+8)
-			if number(e) == 0 { // no bucket
+			if number(e) == 0 { // without flags, the value is not a bucket
 				add(key+keyBytes-1, 1)
 				continue
 			}

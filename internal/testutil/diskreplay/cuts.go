@@ -16,7 +16,7 @@ type Recording struct {
 
 // Cut is a moment at which the process can die or the power can fail.
 type Cut struct {
-	// Marks has the texts that the recorded code has passed to its function mark before the cut.
+	// Marks has the texts that the recorded code has passed to its parameter "mark" before the cut.
 	Marks []string
 	// Before describes the next change, which is missing or incomplete.
 	Before string
@@ -68,11 +68,11 @@ func (r *Recording) Cuts(t testing.TB) iter.Seq[*Cut] {
 				marks = append(marks, string(c.data))
 				continue
 			case syncFile, syncFolder:
-				if !cut(c.String(), false, true) {
+				if !cut(c.String(), false, true) { // the power fails
 					return
 				}
 			default:
-				if !cut(c.String(), false, false) {
+				if !cut(c.String(), false, false) { // the process is killed
 					return
 				}
 			}

@@ -173,7 +173,7 @@ func (d *disk) store(root string, powerFailed bool) error {
 		files = d.synced
 	}
 	for _, path := range slices.Sorted(maps.Keys(files)) {
-		if files[filepath.Dir(path)] == nil {
+		if files[filepath.Dir(path)] == nil { // its folder is lost
 			continue
 		}
 		f, to := files[path], filepath.Join(root, path)

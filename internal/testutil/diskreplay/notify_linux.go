@@ -31,6 +31,8 @@ var refused = []uint32{unix.SYS_COPY_FILE_RANGE, unix.SYS_SENDFILE, unix.SYS_SPL
 // until the process at the other end of the socket has answered.
 func handOverNotifications(socket int) error {
 	program := []unix.SockFilter{{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}} // loads the number of the system call
+	// For each call, answer adds a comparison and a return. Jf skips the return if the numbers
+	// differ.
 	answer := func(calls []uint32, with uint32) {
 		for _, call := range calls {
 			program = append(program,
@@ -130,7 +132,7 @@ func ioctl(fd int, request uintptr, argument unsafe.Pointer) error {
 
 // recorder converts system calls to changes of the folder.
 type recorder struct {
-	dir, marks string
+	dir, marks string // paths of the recorded folder, and of the file that receives the marks
 	changes    []change
 }
 
@@ -144,7 +146,7 @@ func (r *recorder) add(path string, c change) {
 // see records the change that a system call is about to make, if it is inside the folder.
 func (r *recorder) see(call *notification) error {
 	p := processID(call.pid)
-	a := call.parms
+	a := call.parms // the arguments, in the order of each call's manual page
 	switch uint32(call.call) {
 	case unix.SYS_OPENAT:
 		flags := int(a[2])
@@ -177,7 +179,7 @@ func (r *recorder) see(call *notification) error {
 		r.add(from, change{kind: kind, to: to})
 		return errors.Join(err1, err2)
 	}
-	path := p.open(a[0])
+	path := p.open(a[0]) // all remaining calls begin with a file descriptor
 	if _, inside := relative(r.dir, path); !inside && path != r.marks {
 		return nil
 	}
@@ -196,7 +198,7 @@ func (r *recorder) seeFile(call uint32, p processID, path string, a [6]uint64) e
 			r.changes = append(r.changes, change{kind: mark, data: data})
 			return nil
 		}
-		at := int64(a[3])
+		at := int64(a[3]) // only pwrite has an offset
 		if call == unix.SYS_WRITE {
 			if at, err = p.position(a[0]); err != nil {
 				return err
@@ -264,8 +266,8 @@ func (p processID) memory(address uint64, size int) ([]byte, error) {
 	defer f.Close()
 	b := make([]byte, size)
 	n, err := f.ReadAt(b, int64(address))
-	if n > 0 && size == unix.PathMax { // the path can be at the end of the mapped memory
-		err = nil // a path may end just before the end of the memory
+	if n > 0 && size == unix.PathMax { // a path, whose length is unknown
+		err = nil // it may end just before the end of the mapped memory
 	}
 	return b[:n], err
 }

@@ -31,8 +31,8 @@ const (
 func Record(t testing.TB, prepare func(dir string) error, code func(dir string, mark func(string)) error) *Recording {
 	t.Helper()
 	switch os.Getenv(testVariable) {
-	case "":
-	case t.Name():
+	case "": // this is the parent
+	case t.Name(): // this is the child
 		runRecorded(code)
 	default:
 		t.Skip("another test records in this process")

@@ -85,7 +85,7 @@ func hasPassed(deadline time.Time) bool { return !deadline.IsZero() && !time.Now
 func (c *conn) waitLocked(deadline time.Time) {
 	if !deadline.IsZero() {
 		timer := time.AfterFunc(time.Until(deadline), func() {
-			c.changed.L.Lock() // Wait has begun when the lock is free
+			c.changed.L.Lock() // the lock is free only after Wait has begun, so the wake-up is not lost
 			defer c.changed.L.Unlock()
 			c.changed.Broadcast()
 		})

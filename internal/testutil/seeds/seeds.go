@@ -17,7 +17,7 @@ import (
 	"farm/internal/testutil/tier"
 )
 
-// usual is the seed without RAPID_SEED. For rapid, 0 means a random one.
+// usual is the seed without RAPID_SEED. It is not 0, because for rapid 0 means a random seed.
 const usual = 1
 
 var chosen uint64 = usual
@@ -49,7 +49,7 @@ func Count(few, all int) int {
 // others.
 func Range(few, all int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		first := (chosen - usual) << 32
+		first := (chosen - usual) << 32 // each chosen seed has a range of its own
 		for i := range uint64(Count(few, all)) {
 			if !yield(first + i) {
 				return

@@ -15,7 +15,7 @@ func Declarations() []string { return []string{declarations, variables} }
 func VariableNames() []string {
 	var out []string
 	for _, m := range variableName.FindAllStringSubmatch(variables, -1) {
-		out = append(out, m[1]+m[2])
+		out = append(out, m[1]+m[2]) // one of the two groups is empty
 	}
 	return out
 }

@@ -19,14 +19,14 @@ import (
 // likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
 const likeScheduled = ".run-"
 
-// expectedHearing says whether a client has waited for a task.
+// expectedHearing records whether a client has waited for a task.
 type expectedHearing struct {
-	isRelied bool // its sender relies on it, so a client's wait leaves it unheard
+	isRelied bool // another task has sent it and relies on it, so a client's wait leaves it unheard
 	awaited  bool // farm knows that a client has waited
 	replaced bool // a retry of its job has replaced the task
 }
 
-// hasCaller reports whether a client has made the call, and without a delay.
+// hasCaller reports whether a client, and not an object, has made the call, and without a delay.
 func (k *expectedTask) hasCaller() bool {
 	return k.call.sender == "" && !k.call.isTimer
 }
@@ -36,6 +36,9 @@ func (k *expectedTask) isHeard() bool {
 	if k.call == nil {
 		return k.awaited
 	}
+	// A request is a call whose sender gets a reply. It is declined if its method has returned an
+	// error. isFront marks the call of a web front, and replied a request whose reply gets its
+	// outcome.
 	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == record.Failed
 	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
 }
@@ -51,6 +54,7 @@ func (c *checker) hearCommands(e *Event) []record.Command {
 		return nil
 	}
 	id := ids[uint64(e.N)%uint64(len(ids))]
+	// Order tells this submission of the ID from later ones.
 	return []record.Command{&record.Hear{ID: id, Order: c.state.Task(id).Order}}
 }
 
@@ -65,6 +69,7 @@ func (c *checker) followHearing(x *record.Hear) {
 	}
 }
 
+// isObjectsTimer reports whether a task is a delayed call that a method has sent.
 func (k *expectedTask) isObjectsTimer() bool {
 	return k.call != nil && k.call.sender != "" && k.call.isTimer
 }
@@ -117,7 +122,7 @@ func (o *operator) checkSeen(problems []*api.Problem) {
 
 // dueAfterRetry returns the time before which a retried task must not start.
 func (k *expectedTask) dueAfterRetry() int64 {
-	if k.isObjectsTimer() && k.highest == 0 {
+	if k.isObjectsTimer() && k.highest == 0 { // a timer that has never had an attempt
 		return k.due
 	}
 	return 0
@@ -141,7 +146,7 @@ func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
 func (o *operator) checkAftermath() {
 	o.checkSeen(o.problems())
 	o.checkRetriesWithoutCautions()
-	o.checkRemovedFailures(o.inState("unconfirmed"))
+	o.checkRemovedFailures(o.inState("unconfirmed")) // a filter of "farm task list", like "unheard"
 	o.checkWeeksLater()
 	o.checkRemovedFailures(o.inState("unheard"))
 	o.checkRemovedFailures(o.owedReplies())
@@ -176,6 +181,7 @@ func (o *operator) checkWeeksLater() {
 	o.checkOwed(o.problems())
 	unheard := o.inState("unheard")
 	for _, k := range before {
+		// A bound call is a named timer or a reply. The second loop checks those.
 		isMessage := k.call != nil && k.call.sender != "" && !k.call.isBound()
 		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, k) {
 			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)

@@ -56,6 +56,7 @@ func (n *node) checkCalendar() {
 // was corrected backwards.
 func (n *node) rewind(s *scheduler.State) (out []*record.FireSchedule) {
 	for _, x := range s.Schedules() {
+		// Each simulated schedule fires at the multiples of everyTick.
 		if next := (max(n.today(), x.Last)/everyTick + 1) * everyTick; !x.Paused && next < x.Next {
 			out = append(out, &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
 		}

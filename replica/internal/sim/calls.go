@@ -44,7 +44,7 @@ type expectedCall struct {
 	reply     *expectedTask // in a request: the reply that waits for it
 
 	declined bool   // its last attempt has returned an error
-	replied  bool   // of a request: its end is the outcome for its reply
+	replied  bool   // of a request: it has ended, and its reply gets that end as the outcome
 	unwanted bool   // of a named timer or a reply: its object has replaced it, or was removed
 	orphaned bool   // its object has sent it to itself, and was removed
 	removed  bool   // by the operator
@@ -108,7 +108,7 @@ func (c *checker) followOperator(cmd record.Command, r record.Result) {
 		}
 		c.compareDeployments(c.state)
 	case *record.Detach:
-		if k := c.findCall(x.ID); k != nil && k.final == 0 {
+		if k := c.findCall(x.ID); k != nil && k.final == 0 { // final is 0 while the task is unfinished
 			c.detached[k.id] = true
 		}
 	case *record.Hear:
@@ -137,8 +137,9 @@ func (c *checker) findCall(id string) *expectedTask {
 }
 
 // checkRetry checks that farm refuses the retry of a failed or cancelled call exactly if it must.
+// selected means that a filter has chosen the call, as in a bulk retry.
 func (c *checker) checkRetry(k *expectedTask, selected bool, r record.Result) {
-	var check, reason string
+	var check, reason string // both stay empty if farm has no reason to refuse the retry
 	switch {
 	case selected && k.call.isFront:
 		check, reason = "answer", "its answer is final"
@@ -147,6 +148,7 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r record.Result) {
 	case k.call.unwanted:
 		check, reason = "timer", "its object has replaced it or was removed"
 	case selected && k.call.orphaned && c.version(k.namespace) == 0:
+		// Version 0: the object does not exist.
 		check, reason = "timer", "it would revive its object"
 	case k.call.request.needsRepair():
 		check, reason = "reply", "its request has no outcome"
@@ -159,8 +161,8 @@ func (c *checker) checkRetry(k *expectedTask, selected bool, r record.Result) {
 	case check != "":
 		c.w.stats.guarded++
 	case selected && k.call.orphaned: // farm can refuse it for a new object with the same name too
-	case r.Full:
-	case c.isServed(k):
+	case r.Full: // farm may refuse any retry for lack of space
+	case c.isServed(k): // a deployment has the method, so nothing excuses the refusal
 		c.w.fail("retry", "call %s cannot be retried: %s", k.id, r.Detail)
 	}
 }
@@ -182,7 +184,7 @@ func (c *checker) followMethod(k *expectedTask, x *record.Complete) {
 	if k.call == nil {
 		return
 	}
-	if k.pool != nil {
+	if k.pool != nil { // the call has used a slot of its deployment
 		k.pool.measured[x.Worker] = true
 	}
 	if x.Status == record.Stopped { // it may not have started
@@ -211,7 +213,7 @@ func (c *checker) addMessages(k *expectedTask, x *record.Complete) {
 		call := c.addCall(m)
 		call.sender, call.inherited = k.namespace, c.programFor(k)
 		if slices.Contains(x.Replies, m.ID) {
-			call.request = c.tasks[m.Options.After[0]]
+			call.request = c.tasks[m.Options.After[0]] // a reply depends on its request
 			call.request.call.reply = c.tasks[m.ID]
 		}
 	}
@@ -221,7 +223,7 @@ func (c *checker) addMessages(k *expectedTask, x *record.Complete) {
 				other.call.unwanted, other.call.mustEnd = true, "its object has replaced the timer"
 			}
 		}
-		if change.Task != "" {
+		if change.Task != "" { // a change without a task only cancels the timer
 			c.tasks[change.Task].call.name = change.Name
 		}
 	}
@@ -260,11 +262,14 @@ func (c *checker) callEnded(k *expectedTask, t *record.Task) {
 	heard, final := t.Heard()
 	call.saysFinal = final
 	isRight := heard == wantHeard && final == wantFinal
-	if !isRight && !call.isBound() { // a removal ends after its bound calls, so checkCancellations checks these
+	// A removal cancels its bound calls before it ends itself, so the model does not know the
+	// reason yet; checkCancellations checks those calls.
+	if !isRight && !call.isBound() {
 		c.w.fail("answer", "call %s has heard=%t and final=%t, want %t and %t", k.id, heard, final, wantHeard, wantFinal)
 	}
 	callerHasError := k.hasCaller() && call.declined && !c.detached[k.id]
 	wantParked := !callerHasError && !call.replied
+	// A failed call is parked exactly if its failure is not an answer.
 	if k.final == record.Failed && t.Answered() == wantParked {
 		c.w.fail("answer", "call %s has parked=%t, want %t: %q", k.id, !t.Answered(), wantParked, t.Causes)
 	}
@@ -283,7 +288,8 @@ func (c *checker) followObjectChange(by *expectedTask, t *record.Task) {
 	if o, remark := c.w.operator, t.TimerRemark(); o != nil && remark != "" {
 		c.w.after(settling, func() { o.follow(advice{text: remark, task: by.id}) })
 	}
-	endsTimers := by.kind == record.Drop && len(by.body) > 0
+	endsTimers := by.kind == record.Drop && len(by.body) > 0 // the body of opDropAll
+	// endsOwn tells whether the calls end that the object has sent to itself.
 	endsOwn := closes || (removes && c.state.Level >= since.RestoredTimers)
 	var left []string
 	for _, k := range c.calls {
@@ -292,15 +298,17 @@ func (c *checker) followObjectChange(by *expectedTask, t *record.Task) {
 			k.call.orphaned = true
 		}
 		switch {
-		case k.namespace != by.namespace:
+		case k.namespace != by.namespace: // a call of another object
 		case removes && isBound, endsOwn && isOwn, endsTimers && k.call.isTimer:
 			k.call.unwanted, k.call.mustEnd = isBound, "task "+by.id+" has removed its object"
 		case k.final == 0 && k.due > c.clock && k.highest == 0 && k.call.mustEnd == "":
+			// A timer that stays.
 			left = append(left, k.id)
 		}
 	}
 	tells := c.namesLiveCall(t.TimerRemark())
-	if closes && by.call.isFront { // it cannot see the calls of others, so it gets only their number
+	// A web front may not see the calls of others, so the remark has only their number.
+	if closes && by.call.isFront {
 		tells = t.TimerRemark() != ""
 	}
 	if len(left) > 0 && !tells {
@@ -328,6 +336,7 @@ func (c *checker) checkCancellations() {
 	}
 	c.cancelled = nil
 	for _, k := range c.calls {
+		// A work budget can postpone the cancellation of a waiting call to a later entry.
 		endsLater := k.current == nil && c.hasPendingChanges()
 		if k.final == 0 && k.call.mustEnd != "" && !endsLater {
 			c.w.fail("timer", "call %s can still run, although %s", k.id, k.call.mustEnd)

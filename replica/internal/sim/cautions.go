@@ -39,6 +39,7 @@ func (o *operator) retryWithoutCautions(advice) {
 // harmOfRetry returns the damage that the retry of a failed task could do according to the model,
 // or "".
 func (o *operator) harmOfRetry(k *expectedTask) string {
+	// The task has had no attempt and is not due yet, but a retry would drop its delay.
 	isEarly := k.highest == 0 && k.due > o.state.Clock && k.dueAfterRetry() == 0
 	switch {
 	case k.isHeard(), k.unique != nil:
@@ -48,13 +49,15 @@ func (o *operator) harmOfRetry(k *expectedTask) string {
 	case k.deadline != 0 && k.deadline <= o.state.Clock:
 		return "run after its deadline"
 	case k.namespace != "" && k.kind != record.Drop && o.version(k.namespace) == 0:
+		// Version 0: no such namespace.
 		return "run in a removed object"
 	}
 	return ""
 }
 
-// isOrdinaryMessage reports whether a task is a message with code, whose retry depends on no other
-// task.
+// isOrdinaryMessage reports whether a task is a call that a method has sent, that a deployment
+// still serves, and whose retry depends on no other task. A bound call is a named timer or a reply.
+// An orphaned call was sent to itself by an object that has been removed since.
 func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
 	if k.call == nil || k.call.sender == "" || k.step != nil {
 		return false
@@ -73,6 +76,7 @@ func (o *operator) hasLaterEvent(k *expectedTask, codes []string) bool {
 		case caution.Late:
 			return k.retries == 0
 		case caution.NoNamespace:
+			// Both numbers count submissions.
 			return k.retries == 0 && o.namespaces[k.namespace].createdAfter < k.number
 		case caution.Overtaken:
 			return !o.hasSucceededMessage(k.call.sender, k.namespace)
@@ -131,7 +135,7 @@ func (o *operator) completeMessages() {
 		retriesBefore[k] = k.retries
 		o.send(o.retryInBulk(k))
 	}
-	o.w.faultsEnd = o.w.now
+	o.w.faultsEnd = o.w.now // restarts the time limit of runUntilFinished
 	o.w.runUntilFinished()
 	_, stillFailed := o.failedTasks()
 	for _, k := range messages {

@@ -35,7 +35,7 @@ type checker struct {
 	unfinishedTasks int           // number of unfinished tasks
 	lastEnd         time.Duration // when the last task became final
 	results         []byte        // encoded results of the present entry
-	effects         []byte
+	effects         []byte        // encoded effects of the present entry
 	queues          expectedQueues
 	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
 	changes         []namespaceChange // namespaces to compare with the model after this command
@@ -74,7 +74,7 @@ type expectedTask struct {
 	position  int        // position in its namespace; 0 while the task waits for its time or its dependencies
 	current   *attemptID // the attempt that may report, or nil
 	epoch     uint64     // epoch of that attempt
-	highest   uint32     // highest attempt number so far
+	highest   uint32     // highest attempt number so far; 0 before the first attempt
 	started   bool       // the task has been assigned since its submission or retry
 	givenUp   bool       // a client or the operator has cancelled it at some time
 	retries   int        // number of retries of the final task
@@ -97,13 +97,15 @@ type expectedTask struct {
 	expectedFailedAttempts
 	expectedRace
 	expectedHearing
-	step   *expectedStep // nil unless it is a part or message of a step
-	call   *expectedCall // nil unless it calls a method
-	pool   *expectedPool // whose slot its last attempt has used; nil for an ordinary slot
-	final  record.TaskState
-	result string // outcome and causes after the end
+	step   *expectedStep    // nil unless it is a part or message of a step
+	call   *expectedCall    // nil unless it calls a method
+	pool   *expectedPool    // whose slot its last attempt has used; nil for an ordinary slot
+	final  record.TaskState // 0 while the task is unfinished
+	result string           // outcome and causes after the end
 
-	batchOrder uint64 // in the rest of a batch that has yielded: the Order of that batch
+	// batchOrder is set if the task has the unstarted inputs of a batch that has yielded. It is the
+	// Order of that batch.
+	batchOrder uint64
 }
 
 // expectedNamespace is the expected content of a namespace, with its history.
@@ -130,11 +132,11 @@ type expectedJob struct {
 	sealed    bool
 	cancelled bool
 	ended     bool
-	round     uint64
+	round     uint64          // number of the newest retry of the job
 	most      uint32          // attempts that can run at once; 0: no limit
 	stopAfter int             // failed inputs that stop it; 0: no limit
-	failed    []uint64        // positions of the inputs that count for that
-	tasks     []string        // IDs of the tasks that count
+	failed    []uint64        // positions of the inputs that count towards stopAfter
+	tasks     []string        // IDs of its tasks, without folds and replaced tasks
 	owed      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
 	folded    map[string]bool // tasks whose fold succeeded
 
@@ -191,7 +193,7 @@ func (c *checker) namespace(name string) *expectedNamespace {
 	return d
 }
 
-// version returns the expected version of a namespace.
+// version returns the expected version of a namespace, or 0 if it does not exist.
 func (c *checker) version(space string) uint64 {
 	if d := c.namespaces[space]; d != nil {
 		return d.version()
@@ -209,11 +211,13 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	if c.w.plan.pipelines {
 		return c.commitToPipelines(index, now, cmds)
 	}
-	c.checkPatience() // before the entry too, because it may end a wait that was too long
+	// Check the waits for silent workers before the entry too, because the entry may end a wait
+	// that has lasted too long.
+	c.checkPatience()
 	workBudget := workBudgetOf(c.state.Memory())
 	var restarted *reloadedState
 	if c.w.plan.steps && index%reloadEvery == 0 {
-		restarted = c.reloaded()
+		restarted = c.reloaded() // a copy of the state as after a restart, which must decide the same
 	}
 	c.advance(now)
 	c.clock = max(c.clock, now)
@@ -221,9 +225,9 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 		c.w.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
 	}
 	c.enqueueDue()
-	c.followEffects(nil, record.Result{}, c.state.Effects())
+	c.followEffects(nil, record.Result{}, c.state.Effects()) // the effects of the passing time
 	for _, sent := range cmds {
-		cmd, isFront := withoutToken(sent)
+		cmd, isFront := withoutToken(sent) // isFront: the command has come with a token
 		before := c.priorState(cmd)
 		r := c.state.Step(sent)
 		workBudget = max(workBudget, workBudgetOf(c.state.Memory()))
@@ -385,10 +389,13 @@ func (c *checker) priorState(cmd record.Command) (b priorState) {
 		if t := c.state.Task(x.Task); t != nil {
 			b.failed = t.Failures
 		}
+		// Epoch and base version matter only for a task with a home: a namespace, and no imports.
 		b.valid = k != nil && k.has(attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
 			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
 		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r record.ContentVersion) bool { return r != c.state.ContentVersion(r.Namespace) })
-		b.outdated = b.outdated && !(b.valid && k.inAdvance) // see checkAdvanceReport
+		// A transaction that was assigned in advance, behind another one, is exempt;
+		// checkAdvanceReport checks its reads.
+		b.outdated = b.outdated && !(b.valid && k.inAdvance)
 	}
 	return b
 }
@@ -435,16 +442,19 @@ func (c *checker) checkStep(cmd record.Command, r record.Result, b priorState) {
 // checkReport checks the result of a report. ok means that farm has accepted it.
 func (c *checker) checkReport(x *record.Complete, ok bool, b priorState) {
 	if ok && b.valid {
+		// The report of one of two racing attempts may leave the task to the other attempt.
 		if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
 			return
 		}
 		c.checkAdvanceReport(c.tasks[x.Task], x)
-		if c.followDiscarded(x, b) {
+		if c.followDiscarded(x, b) { // farm lacks the memory for the outcome
 			return
 		}
 		c.followMethod(c.tasks[x.Task], x)
 		c.followMishap(c.tasks[x.Task], x, b.failed)
 	}
+	// k.work.shares() is true for a transaction on accounts. The list mishaps has the statuses of
+	// failed attempts that may be repeated.
 	if !ok {
 		c.w.stats.Refused++
 	} else if !b.valid {
@@ -480,7 +490,8 @@ func (c *checker) followCommand(cmd record.Command, b priorState) {
 	case *record.OrderWorker:
 		c.followOrder(x, b)
 	case *record.WorkerUp:
-		if c.workers[x.Worker] == x.Incarnation { // it has only returned with lost attempts
+		// A known incarnation registers again only to bring lost attempts back.
+		if c.workers[x.Worker] == x.Incarnation {
 			c.endSilence(x.Worker)
 			return
 		}
@@ -488,6 +499,7 @@ func (c *checker) followCommand(cmd record.Command, b priorState) {
 		delete(c.waits.silent, x.Worker)
 		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
 		c.updateWorker(cmd)
+		// The argument guess is true, because nobody knows which attempts had started.
 		c.checkLosses(b, true, "worker "+x.Worker+" started again")
 	case *record.OpenJob:
 		c.jobs[x.ID] = &expectedJob{fold: x.Fold, owed: map[string]bool{}, folded: map[string]bool{}}
@@ -536,7 +548,10 @@ func (c *checker) checkSuspects(worker string) {
 // worker. guess is true if the leader did not know which attempts had started. what describes the
 // event, for messages.
 func (c *checker) checkLosses(b priorState, guess bool, what string) {
+	// Of the worker's attempts, charged count as a loss of their task. Of these, started had really
+	// begun, and suspects belong to tasks that had to run alone.
 	charged, started, suspects := 0, 0, 0
+	// A pool is the additional slots of a deployment.
 	slots, pools := int(b.slots), map[*expectedPool]bool{}
 	for _, a := range b.attempts {
 		if pool := c.tasks[a.task].pool; pool != nil && !pools[pool] {
@@ -544,12 +559,12 @@ func (c *checker) checkLosses(b priorState, guess bool, what string) {
 			slots += pool.slots
 		}
 		t := c.state.Task(a.task)
-		now := uint32(0)
+		now := uint32(0) // the losses of the task after the command
 		if t != nil {
 			now = t.Losses
 		}
 		switch {
-		case now == b.losses[a.task]:
+		case now == b.losses[a.task]: // farm does not blame the task
 		case now != b.losses[a.task]+1:
 			c.w.fail("blame", "%s: the number of losses of task %s became %d, after %d", what, a.task, now, b.losses[a.task])
 		case !guess && !c.started[*a]:
@@ -625,13 +640,13 @@ func (c *checker) addChildren(k *expectedTask) {
 		}
 	}
 	for _, x := range list {
-		if c.losesKey(k, &x) {
+		if c.losesKey(k, &x) { // another task holds the unique key
 			continue
 		}
 		if t := c.state.Task(x.id); t == nil {
 			c.w.fail("once", "task %s succeeded, but its submitted task %s does not exist", k.id, x.id)
 		}
-		if c.tasks[x.id] != nil {
+		if c.tasks[x.id] != nil { // several tasks can submit the same ID
 			continue
 		}
 		c.w.stats.Spawned++
@@ -699,7 +714,8 @@ func (c *checker) followEffects(cmd record.Command, r record.Result, effects []r
 			}
 		case record.TaskEnded:
 			c.taskEnded(e.Task)
-			if k := c.tasks[e.Task.ID]; k.step != nil && k.endedBadly() { // an unfinished resumption can reach it at once
+			// A resumption of its step that is still in progress can retry the task at once.
+			if k := c.tasks[e.Task.ID]; k.step != nil && k.endedBadly() {
 				c.followResumption(k)
 			}
 		case record.JobEnded:
@@ -817,7 +833,7 @@ func (c *checker) taskEnded(t *record.Task) {
 		j.countFailure(k)
 	}
 	switch {
-	case j == nil || j.fold == "" || t.State != record.Succeeded:
+	case j == nil || j.fold == "" || t.State != record.Succeeded: // nothing to fold
 	case k.fold != "" && j.folded[k.fold]:
 		c.w.fail("once", "the result of task %s was folded again, by task %s", k.fold, k.id)
 	case k.fold != "":
@@ -833,11 +849,11 @@ func (c *checker) taskEnded(t *record.Task) {
 // followEnd updates the namespaces, the object and the step of a task that became final.
 func (c *checker) followEnd(k *expectedTask, t *record.Task) {
 	c.followCut(k, t)
-	if k.step.hasStoreIntervals() { // see checkIntervalLoop
+	if k.step.hasStoreIntervals() { // checkIntervalLoop checks the namespaces of that loop
 		return
 	}
 	switch {
-	case c.undoes[k.id] != nil:
+	case c.undoes[k.id] != nil: // the task undoes a step in one member
 		c.restoreEnded(k)
 	case t.State == record.Succeeded:
 		c.applySuccess(k)
@@ -905,6 +921,8 @@ func (c *checker) applySuccess(k *expectedTask) {
 	if k.meetsLoop {
 		last = d.lastOfClients
 	}
+	// Each of the four flags means that the task has left the queue of its namespace for a while,
+	// or has entered it late. Later tasks may then pass it.
 	if k.position < last && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
 		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
 	}
@@ -917,7 +935,7 @@ func (c *checker) applySuccess(k *expectedTask) {
 	}
 	version, money := d.version(), moneyIn(d.items)
 	kind, before := k.kind, d.items
-	if k.work.op == opClose {
+	if k.work.op == opClose { // a method that removes its object
 		kind = record.Drop
 	}
 	switch kind {
@@ -946,10 +964,11 @@ func (c *checker) applySuccess(k *expectedTask) {
 		x := changeOf(k.work.op, name, d.items)
 		d.apply(&x)
 	}
-	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money // drops, restores and forks
+	// Drops, restores and forks change the total of the money.
+	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money
 	c.followChange(k, k.namespace, version)
 	if c.version(k.namespace) != version {
-		c.addLayer(k, before)
+		c.addLayer(k, before) // for the checks of a later undo
 	}
 }
 
@@ -1001,6 +1020,7 @@ func (c *checker) checkAnswer(cmd record.Command, r record.Result) {
 		return
 	}
 	isUndone := x.Step != "" && c.steps[x.Step].undone
+	// For a duplicate, r.Detail can name the task that holds the unique key.
 	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil && !isUndone {
 		c.w.fail("durable", "task %s was acknowledged, but is not in the log", x.ID)
 	}
@@ -1030,7 +1050,7 @@ func (c *checker) checkRead(id string, t *record.Task, final string, lives int) 
 	case final != "" && c.tasks[id].retries != lives: // the task was retried meanwhile
 	case t == nil && final != "":
 		c.w.fail("durable", "task %s was final, but does not exist", id)
-	case t == nil:
+	case t == nil: // the task may not have been submitted yet
 	case final != "" && resultText(t) != final:
 		c.w.fail("once", "a client read %s as %s, want %s", id, resultText(t), final)
 	}

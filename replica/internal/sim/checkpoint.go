@@ -39,11 +39,13 @@ func (k *worker) useCheckpoints(x *execution) {
 	}
 	seen, c := x.seen(), k.w.checker
 	before := c.checkpoints.newest[x.Task]
-	k.ask(x, nil, func(loaded []byte) {
+	k.ask(x, nil, func(loaded []byte) { // nil data asks for a load
 		switch now := c.checkpoints.newest[x.Task]; {
 		case len(loaded) > 0 && !bytes.HasPrefix(loaded, seen):
 			k.w.fail("progress", "attempt %d of task %s has read %q, but gets the checkpoint %q", x.Number, x.Task, seen, loaded)
-		case now != before || !c.isCurrent(x.id()): // the answer may be older or newer
+		case now != before || !c.isCurrent(x.id()):
+			// The checkpoint has changed meanwhile, or the attempt is void: any answer may be
+			// right.
 		case len(loaded) > 0 && (now == nil || !bytes.Equal(loaded, now.Data)):
 			k.w.fail("progress", "attempt %d of task %s gets %q, which is not its newest checkpoint", x.Number, x.Task, loaded)
 		case len(loaded) > 0:
@@ -64,7 +66,9 @@ func (x *execution) seen() (b []byte) {
 	if x.Namespace != nil {
 		b = fmt.Append(b, x.cachedItems())
 	}
-	if x.Shared != nil { // without the times of the content versions, which a transaction in a series does not know
+	// For a transaction, the versions of its namespaces count, but not their times: a transaction
+	// in a series does not know these.
+	if x.Shared != nil {
 		versions := map[string]uint64{}
 		for _, n := range x.Shared.Namespaces {
 			versions[n.Stamp.Namespace] = n.Stamp.Version
@@ -100,7 +104,7 @@ func (k *worker) save(x *execution, seen []byte, n int, previous *api.Checkpoint
 func (k *worker) ask(x *execution, data []byte, done func(loaded []byte)) *attempts.CheckpointCall {
 	return k.tracker.AskCheckpoint(x.Attempt, 0, data, nil, func(r *api.CheckpointReply) {
 		switch {
-		case r.Error != nil:
+		case r.Error != nil: // the attempt does without further checkpoints
 		case r.Wait > 0:
 			k.after(time.Duration(r.Wait), func() { k.ask(x, data, done) })
 		default:
@@ -119,7 +123,7 @@ func (n *node) handleCheckpoints(l *link, requests []*api.CheckpointRequest) {
 		var reply *api.CheckpointReply
 		var c *record.SaveCheckpoint
 		n.machine.View(func(s *scheduler.State) { reply, c = l.session.Checkpoint(s, q, n.logTime()) })
-		if c == nil {
+		if c == nil { // the request needs no log entry
 			answer(reply)
 			continue
 		}
@@ -187,6 +191,7 @@ func (c *checker) followCheckpoint(cmd record.Command) {
 		}
 		c.checkpoints.follow(k, saver, x)
 	case *record.Replace:
+		// The replacement takes over the checkpoint.
 		if old := c.checkpoints.newest[x.Task]; old != nil && len(x.Checkpoints) > 0 {
 			c.checkpoints.newest[x.Items[0].ID] = &record.SaveCheckpoint{Data: old.Data}
 		}
@@ -205,7 +210,9 @@ func (c *checker) checkCheckpoints() {
 			delete(c.checkpoints.newest, id)
 			want = nil
 		}
-		// Read the scheduler's record of the checkpoint directly. The data follow its first byte.
+		// Read the scheduler's record of the checkpoint directly. Its key is
+		// record.CheckpointDataPrefix, the task ID and eight zero bytes. The data follow the first
+		// byte of its value.
 		stored := c.records["d/"+id+"/\x00\x00\x00\x00\x00\x00\x00\x00"]
 		if size, _ := c.state.CheckpointsOf(id); size != uint64(len(want)) || !bytes.Equal(stored[min(len(stored), 1):], want) {
 			c.w.fail("progress", "task %s has the checkpoint %q and counts %d bytes, want %q", id, stored, size, want)

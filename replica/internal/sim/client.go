@@ -28,7 +28,7 @@ type clientCall struct {
 //
 //nolint:gocyclo // one case for each event
 func (w *world) inject(e *Event) {
-	w.record("-- %s", strings.Join(strings.Fields(e.String())[1:], " "))
+	w.record("-- %s", strings.Join(strings.Fields(e.String())[1:], " ")) // the event without its time
 	if slices.Contains(faults, e.Do) {
 		w.stats.Faults++
 	}
@@ -45,6 +45,7 @@ func (w *world) inject(e *Event) {
 				return w.commitCommand(e)
 			}
 			c := e.submitCommand(w.checker.version(e.NS))
+			// Half of the clients wait for their task or job.
 			c.Awaited = hashOf(cmp.Or(e.Job, e.ID))%2 == 0
 			return e.withToken(c)
 		})
@@ -99,6 +100,7 @@ func (w *world) inject(e *Event) {
 	case doStop:
 		w.callFarm("stop "+e.Who, func() record.Command { return &record.OrderWorker{Worker: e.Who, Order: record.OrderStop} })
 	case doDepose:
+		// In a plan with only planned ends, the leader first lets its loops leave the fast path.
 		if n := w.leader; n != nil && w.plan.hasOnlyPlannedEnds() {
 			w.withoutFastPaths(n, w.now+handOverTime, func() { w.deposeNow(n) })
 		} else if n != nil {
@@ -180,7 +182,7 @@ func (k *worker) injectFault(e *Event) {
 func (n *node) injectFault(e *Event) {
 	switch e.Do {
 	case doCrash:
-		n.crash(e.N == 1)
+		n.crash(e.N == 1) // with N=1, during a write of the state file
 		n.w.after(e.For, n.restart)
 	case doLag:
 		n.lagUntil = max(n.lagUntil, n.w.now+e.For)
@@ -251,6 +253,7 @@ func (w *world) try(c *clientCall) {
 			}
 		})
 	}
+	// The leader first lets those loops store whose rounds the command would cost.
 	send := func() { n.afterStores(c.cmd, w.now+storeTimeout, propose) }
 	n.after(w.randomDuration(w.rnd, 100*time.Microsecond, 5*time.Millisecond), send)
 	if !w.plan.Calm && w.rnd.IntN(10) == 0 { // the message arrives twice
@@ -284,7 +287,7 @@ func (w *world) read(id string, tries int) {
 		return
 	}
 	index := uint64(len(w.log))
-	final, lives := w.checker.outcome(id)
+	final, lives := w.checker.outcome(id) // lives is the number of retries so far
 	var look func()
 	look = func() {
 		if n.applied < index {

@@ -30,8 +30,10 @@ type expectedVersion struct {
 // expectedPool models the slots that a deployment has on each worker. Patterns that one command has
 // deployed with the same number of slots share a pool.
 type expectedPool struct {
-	slots    int
-	measured map[string]bool // workers that have reported a call, and may get more than fit
+	slots int
+	// measured has the workers that have reported a call. Farm may give these more calls than they
+	// have slots.
+	measured map[string]bool
 }
 
 // covers reports whether a pattern includes a name or another pattern. Each simulated pattern ends
@@ -58,6 +60,7 @@ func (e expectedDeployments) previous(pattern string) (list []record.Deployment)
 		return nil
 	}
 	for _, other := range slices.Sorted(maps.Keys(e)) {
+		// The patterns that one command has deployed roll back together.
 		if versions := e[other]; len(versions) > 1 && e.of(other).command == e.of(pattern).command {
 			list = append(list, versions[len(versions)-2].Deployment)
 		}
@@ -71,6 +74,7 @@ func (c *checker) followDeploy(x *record.Deploy) {
 	parts, newest := append([]record.Deploy{*x}, x.Others...), uint64(0)
 	for i := range parts {
 		pattern := parts[i].Deployment.Pattern
+		// Widens names a narrower pattern that this one replaces. Its versions move here.
 		for _, v := range c.deployments[parts[i].Widens] {
 			v.Pattern = pattern
 			c.deployments[pattern] = append(c.deployments[pattern], v)
@@ -93,7 +97,7 @@ func (c *checker) followDeploy(x *record.Deploy) {
 	for _, k := range c.calls {
 		if v := c.deployments.of(k.namespace); v != nil && v.command == x {
 			delete(c.returns.lost, k.id) // its lost attempt has the old code
-			k.hasMishap = false          // the new code can try the same worker
+			k.hasMishap = false          // the new code can try a worker on which the old code has failed
 		}
 	}
 }
@@ -154,7 +158,7 @@ func (c *checker) checkCode(k *expectedTask, in *api.Assign) {
 // poolFor returns the slots that a task uses, or nil for the ordinary slots.
 func (c *checker) poolFor(k *expectedTask) *expectedPool {
 	v := c.deployments.of(k.namespace)
-	if k.call == nil || v == nil || v.Slots == 0 || k.asks() {
+	if k.call == nil || v == nil || v.Slots == 0 || k.asks() { // asks: for resources or a duration
 		return nil
 	}
 	return v.pool
@@ -182,6 +186,7 @@ func (c *checker) checkSlot(k *expectedTask, worker string) {
 	for _, ahead := range c.tasks { // the order does not matter
 		switch {
 		case ahead == k || ahead.current == nil || ahead.namespace != k.namespace:
+			// Only another assigned task of the namespace is ahead of k.
 		case actsOutside:
 			c.w.fail("outside", "call %s can use the network, but starts on changes that have not committed", k.id)
 		case ahead.pool != k.pool:
@@ -203,7 +208,8 @@ func (c *checker) checkFreeSlots() {
 	if c.hasPendingChanges() {
 		return
 	}
-	hasLostWorkers := func(t *record.Task) bool { return t.Losses > 0 } // it may run alone
+	// Such a task may run alone on its worker.
+	hasLostWorkers := func(t *record.Task) bool { return t.Losses > 0 }
 	for _, name := range objects {
 		t := c.state.Head(name)
 		if t == nil || t.Attempt > 0 {

@@ -26,16 +26,16 @@ import (
 
 // Operations of the tasks that the effects create.
 const (
-	opEffect = "effect" // adds n to gotKey
+	opEffect = "effect" // appends its number work.n to gotKey
 	opEstate = "estate" // brings the money of a removed member to the next one
 )
 
 const (
 	sentKey        = "sent"
 	gotKey         = "got"
-	effectReceiver = "w"
-	callsPerEffect = 60
-	awaitedEvery   = 3 // replaces callsPerEffect in a store interval while an event waits for an effect
+	effectReceiver = "w" // a namespace outside the loop's group
+	callsPerEffect = 60  // on average
+	awaitedEvery   = 3   // replaces callsPerEffect in a store interval while an event waits for an effect
 	plateProgram   = "plate program"
 	// chosenPrefix begins the IDs that the calls choose.
 	chosenPrefix = intervalLoopID + "-"
@@ -51,11 +51,11 @@ const selfCancelRound = 20
 // removalMark follows the name of a call in the result of deedsIn if that call removes its member.
 const removalMark = "gone "
 
-// removingDeed returns the name (see execution.deed) of the call that removes a member in a round,
-// or "". Only the first member removes itself. That member has no named timers and no requests,
-// because a removal would cancel them.
+// removingDeed returns the name of the call that removes a member in a round, or "". Such a name, a
+// deed, is an operation and a round, as in "pay11". Only the first member removes itself. That
+// member has no named timers and no requests, because a removal would cancel them.
 func (p *Plan) removingDeed(round, position, size int) string {
-	isGreeted := round%size == position
+	isGreeted := round%size == position // in each round, all members greet the same member
 	switch {
 	case !p.effects || position != 0:
 	case round%7 == 0 && !isGreeted:
@@ -87,6 +87,7 @@ func (d *planner) addCrashesAroundEffects() {
 		if d.below(3) == 0 {
 			e.Do, e.Who = doCrash, fmt.Sprint("n", 1+d.below(d.plan.Nodes))
 		}
+		// MOMENT@ROUND: e.At counts from that moment.
 		e.When = fmt.Sprint(oneOf(d, atEffect, atStore), "@", 2+d.below(20))
 		d.add(e)
 	}
@@ -124,8 +125,9 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	isAwaited := slices.ContainsFunc(w.waiting, func(e *Event) bool { return e.waitsFor(atEffect, place.Round) })
 	isFrequent := isAwaited && x.InStoreInterval()
 	isDue := luck>>4%callsPerEffect == 0 || (isFrequent && luck>>4%awaitedEvery == 0)
-	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != "" // its sentKey might never commit
-	if !w.plan.effects || place.Position < 0 || !isDue || isErased {
+	// The member is removed in this round, so its sentKey might never commit.
+	isErased := w.plan.removingDeed(place.Round, place.Position, len(place.Group)) != ""
+	if !w.plan.effects || place.Position < 0 || !isDue || isErased { // position -1: outside the group
 		return ""
 	}
 	send := func(namespace string) *api.Submit {
@@ -134,6 +136,8 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 		return x.sendInLoop(r, namespace, work{op: opEffect, n: w.lastEffect})
 	}
 	delay := int64(chosenBy(fmt.Sprint(luck), time.Microsecond, w.plan.Task, 20*w.plan.Task))
+	// Named timers and replies are bound to their member, and end with it. So the first member,
+	// which removes itself, has none.
 	own, mayBind := place.Group[place.Position], place.Position > 0
 	// The five kinds: a named timer, a request with a reply, a chosen ID, a unique key, a timer.
 	switch kind := luck >> 16 % 5; {
@@ -154,7 +158,7 @@ func (x *execution) addEffect(r *api.Complete) (sent string) {
 	default:
 		send(effectReceiver).Delay = delay
 	}
-	w.reach(atEffect, place.Round)
+	w.reach(atEffect, place.Round) // starts the events that wait for this moment
 	return sent
 }
 

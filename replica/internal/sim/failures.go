@@ -52,7 +52,8 @@ func (x *execution) failAsPlanned(r *api.Complete) bool {
 
 // checkFailedRound checks a call that begins for the second time. After a final failure, the failed
 // call may not run again. If the failure has dropped a store interval, the same holds for all calls
-// of the failed round and of later rounds. An ordinary round, in contrast, goes on as far as it can.
+// of the failed round and of later rounds. An ordinary round, in contrast, goes on as far as it
+// can.
 func (w *world) checkFailedRound(x *execution) {
 	f := &w.failure
 	if !f.isFinal || x.Place().Round < f.round {

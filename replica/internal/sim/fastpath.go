@@ -18,7 +18,8 @@ import (
 const (
 	// piecesPerFault is the average number of batches and answers between two such faults.
 	piecesPerFault = 20
-	// longCallTime is more than the leader waits for a superstep.
+	// longCallTime is the duration of a rare slow call. It is longer than the leader waits for a
+	// superstep.
 	longCallTime = 6 * time.Second
 	// handOverTime is the longest time for which a leader waits for its fast-path runs, as in
 	// package dispatch.
@@ -45,6 +46,7 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 	if len(pieces) == 0 {
 		return
 	}
+	// The simulation has one goroutine, so any lock will do.
 	commands, err := n.sessionTable.ReceivePieces(l.session, pieces, n.w.mono(), &sync.Mutex{})
 	if err != nil {
 		n.w.fail("panic", "%s refuses an answer of %s: %v", n.id, l.worker.id, err)
@@ -60,6 +62,7 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 // leadership. The random delay decides whether the message arrives before that.
 func (l *link) mayBreakSuperstep() {
 	w, random := l.node.w, l.worker.rnd
+	// Calm and undisturbed plans have no such faults, nor has a farm whose faults are over.
 	if w.plan.Calm || w.plan.undisturbed || w.healthy || random.IntN(piecesPerFault) > 0 {
 		return
 	}
@@ -85,17 +88,18 @@ func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
 	}
 	n.sessionTable.HoldFastPaths(true)
 	switch {
-	case !n.sessionTable.RunsFastPaths():
+	case !n.sessionTable.RunsFastPaths(): // all loops have left the fast path
 	case w.now < deadline:
 		n.after(5*time.Millisecond, func() { w.withoutFastPaths(n, deadline, end) })
 		return
 	default:
-		w.hasHastyEnd = true
+		w.hasHastyEnd = true // so this planned end may cost a store interval
 	}
 	end()
 }
 
-// workOf returns the work of an attempt. On the fast path, the attempt has it only in decoded form.
+// workOf returns the simulated operation of an attempt. On the fast path, the attempt has no
+// encoded body, so workOf encodes a.Work for readWork.
 func workOf(a *attempts.Attempt) work {
 	if a.OnFastPath {
 		return readWork(mustMarshal(a.Work))
@@ -109,8 +113,8 @@ func (x *execution) isLongCall() bool {
 	return x.OnFastPath && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
 }
 
-// stopsCallOf reports whether the worker is stopping a call on the fast path in the namespace of an
-// attempt. The task of that attempt reports the outcome of such calls.
+// stopsCallOf reports whether the worker is stopping a call on the fast path in the namespace of
+// the attempt a. The task of a reports the outcome of such calls, so it may go on meanwhile.
 func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
 	for call := range k.stopping { // the order does not matter
 		if call.OnFastPath && call.Namespace == a.Namespace {
@@ -126,7 +130,7 @@ func (c *checker) followFastPath(x *record.AdvanceFastPath, r record.Result) {
 		return
 	}
 	c.w.stats.fastPaths++
-	if len(x.End.Unheard) > 0 {
+	if len(x.End.Unheard) > 0 { // workers whose last answer the leader has not used
 		c.w.stats.unheard++
 	}
 }

@@ -21,14 +21,16 @@ type finishedRounds struct {
 	byMember [len(intervalLoopGroup)]int // complete rounds in the newest variables
 
 	begun     map[string]bool // calls that have begun, by execution.callName
-	mayRepeat bool            // the loop has met selfCancelRound, which it must repeat
+	mayRepeat bool            // a member has removed itself in selfCancelRound, which the loop must repeat
 
-	urgentBy int // an urgent task must start before count exceeds it; 0 if none waits
+	urgentBy int // an urgent task must start before count exceeds urgentBy; 0 if none waits
 }
 
 // checkRepetition checks that a call which a worker begins repeats no finished round.
 func (w *world) checkRepetition(x *execution) {
 	f, round := &w.finishedRounds, x.Place().Round
+	// Only an undisturbed plan is free of random faults. Round 0 means that the leader has found no
+	// step for the task.
 	if !w.plan.undisturbed || round == 0 {
 		return
 	}
@@ -40,7 +42,7 @@ func (w *world) checkRepetition(x *execution) {
 	if f.mayRepeat {
 		return
 	}
-	isFinished := x.work.op == opTurn && round <= f.count && w.failure.count == 0
+	isFinished := x.work.op == opTurn && round <= f.count && w.failure.count == 0 // opTurn is the part
 	if isFinished || !slices.ContainsFunc(w.plan.Events, Event.disturbsLoop) {
 		w.fail("finished", "the call %s runs again, although the loop had finished %d rounds, and nothing has crashed; the last loss is %q",
 			x.callName(), f.count, w.checker.state.StepInfo(intervalLoopID, nil).LastLoss)
@@ -48,16 +50,20 @@ func (w *world) checkRepetition(x *execution) {
 }
 
 // disturbsLoop reports whether an event of an undisturbed plan may cut off a round that is not
-// finished.
+// finished. That holds for the events that wait for a moment of the loop.
 func (e Event) disturbsLoop() bool { return e.When != "" }
 
 // countFinishedRounds updates the counts after a successful call.
 func (w *world) countFinishedRounds(x *execution) {
 	f, place := &w.finishedRounds, x.Place()
+	// Two kinds of calls do not count: those outside the group, and opEstate, which passes on the
+	// money of a removed member.
 	if place.Position < 0 || x.work.op == opEstate {
 		return
 	}
 	f.byMember[place.Position] = place.Round - 1
+	// The deeds are the names of the member's calls in this round. Its last call finishes the
+	// round.
 	if deeds := w.plan.deedsIn(place.Round, place.Position, len(place.Group)); strings.HasPrefix(deeds[len(deeds)-1], x.deed()+" ") {
 		f.byMember[place.Position] = place.Round
 	}

@@ -38,7 +38,7 @@ func (k *worker) blindAttempt(x *execution) bool {
 	if x.Assign.Folder == "" || k.id != "w2" || k.w.healthy {
 		return false
 	}
-	x.sickness = sickBlind
+	x.sickness = sickBlind // worker.report turns this into the ending ELSEWHERE
 	k.after(time.Millisecond, func() { k.finish(x) })
 	return true
 }
@@ -67,8 +67,9 @@ func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures 
 	}
 }
 
-// meets reports whether a worker may get a task with a need. The end of the pause for an unseen
-// folder is not exact: if surely is true, meets assumes the latest end, and otherwise the earliest.
+// meets reports whether a worker may get a task with a need. A worker that has not seen a folder
+// gets no such tasks for a pause of inexact length. If surely is true, meets assumes the longest
+// pause, and otherwise the shortest.
 func (c *checker) meets(worker, need string, surely bool) bool {
 	w := c.expectedWorkers[worker]
 	if !kinds.IsFolderNeed(need) {

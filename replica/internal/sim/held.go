@@ -28,11 +28,14 @@ func (d *planner) addContention() {
 		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("ship", n), Op: opTransfer, Queue: queue}
 		switch rnd.IntN(8) {
 		case 0, 1:
+			// Pause, resume or limit the queue.
 			e.Do, e.ID, e.Queue, e.Op = doQueue, queue, "", []string{opPause, opResume, opLimit, opKeys}[rnd.IntN(4)]
 			e.N, e.For, e.Try = int64(rnd.IntN(3)), time.Duration(rnd.IntN(2))*2*d.plan.Task, rnd.IntN(3)
 		case 2:
+			// An ordinary task in one of the contended namespaces.
 			e.NS, e.Queue = "d", []string{"", queue}[rnd.IntN(2)]
 		default:
+			// A handler that writes the namespace d, e or both, without having declared them.
 			e.Needs, e.Omits, e.Key, e.Writes = "handler:h", omitImports, "x", []string{"d", "e", "de"}[rnd.IntN(3)]
 		}
 		d.add(e)
@@ -57,15 +60,16 @@ func (c *checker) mayPass(k, older *expectedTask, name string) bool {
 	if older.current != nil {
 		return false
 	}
+	// k may have come back to its places.
 	returned := c.mayStandAside(k) && slices.ContainsFunc(k.needs, isHandler)
-	givenUp := c.mayStandAside(older) && older.reserves(name)
+	givenUp := c.mayStandAside(older) && older.reserves(name) // older may have given up its place
 	return returned || givenUp
 }
 
 // checkHeld checks after an entry that no task of a paused queue stops a namespace with a reserved
 // place.
 func (c *checker) checkHeld() {
-	if c.hasPendingChanges() {
+	if c.hasPendingChanges() { // a work budget has left changes for the next entry
 		return
 	}
 	for _, name := range letters(accounts) {
@@ -74,7 +78,9 @@ func (c *checker) checkHeld() {
 			continue
 		}
 		isBehind := slices.ContainsFunc(t.QueuedIn(), func(other string) bool { return c.state.Head(other) != t })
-		if isBehind && c.state.Memory().Max > 0 { // beyond a work budget, it steps aside only at its turn
+		// With small work budgets, a task may stand aside only when it is first in all its
+		// namespaces.
+		if isBehind && c.state.Memory().Max > 0 {
 			continue
 		}
 		if k := c.tasks[t.ID]; k != nil && k.reserves(name) && c.queues.of(k.queue).paused {

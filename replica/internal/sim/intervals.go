@@ -29,14 +29,16 @@ const (
 	newsReceiver      = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery         = 9
 	thankEvery        = 2
-	detourEvery       = 6 // in these rounds a message has an option, so a fast-path run ends and the next one opens on its working copies
+	// In the rounds that detourEvery divides, a message has a timeout. That option ends the
+	// fast-path run, and the next run opens on the same working copies.
+	detourEvery = 6
 )
 
 // Operations of the interval loop.
 const (
 	opTurn  = "turn"  // the part
-	opPay   = "pay"   // adds n to the money
-	opGreet = "greet" // goes from position n to one member, which changes with the rounds
+	opPay   = "pay"   // adds work.n to the variable totalKey
+	opGreet = "greet" // goes from position work.n to one member, which changes with the rounds
 	opThank = "thank" // is the answer to opGreet, in each round that thankEvery divides
 	opNews  = "news"  // is the message to newsReceiver
 )
@@ -73,7 +75,7 @@ func (d *planner) addIntervalLoop() {
 // plan with only planned ends it is longer than the loop, so that each end meets an open store
 // interval. 0 leaves the choice to farm.
 func (p *Plan) storeEvery() time.Duration {
-	if p.unflagged {
+	if p.unflagged { // as without --store-every
 		return 0
 	}
 	if p.hasOnlyPlannedEnds() {
@@ -95,12 +97,12 @@ func (p *Plan) workingCopyLimits() attempts.WorkingCopyLimits {
 func (k *worker) runInIntervalLoop(x *execution, report *attempts.Report) {
 	luck, r := hashOf(fmt.Sprint(x.Task, x.Number)), report.Complete
 	switch {
-	case x.Place().Round == 0: // as in runInStep
+	case x.Place().Round == 0: // the task has already ended, so the leader has found no step for it
 		r.Ending = api.Ending_STOPPED
 		return
 	case x.failAsPlanned(r):
 		return
-	case k.w.plan.undisturbed:
+	case k.w.plan.undisturbed: // such a plan has none of the random faults below
 	case luck%300 == 0:
 		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/300%2]
 		return
@@ -109,7 +111,7 @@ func (k *worker) runInIntervalLoop(x *execution, report *attempts.Report) {
 			if luck%120 == 1 && k.link != nil { // the leader does not hear which namespaces have left
 				k.link.cut()
 			}
-			k.tracker.Limits.Own = 1
+			k.tracker.Limits.Own = 1 // one byte, so that no working copy fits
 			k.tracker.Evict(0)
 			k.tracker.Limits = k.w.plan.workingCopyLimits()
 		})
@@ -141,6 +143,8 @@ func (x *execution) runCall(report *attempts.Report, amount int) {
 			x.sendInLoop(r, place.Group[x.work.n], work{op: opThank})
 		}
 	}
+	// In a plan with effects, the first member sometimes removes itself. opEstate passes its money
+	// on, so that the total stays 0.
 	if x.deed() == x.worker.w.plan.removingDeed(place.Round, place.Position, size) {
 		x.sendInLoop(r, place.Group[1], work{op: opEstate, n: total})
 		r.Removes = true
@@ -187,6 +191,7 @@ func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
 		if (sender+round)%size == position {
 			add(opPay, "")
 		}
+		// The removal cancels the member's greeting to itself.
 		isCancelled := isRemoved && sender == position
 		if round%size == position && !isCancelled {
 			add(opGreet, "by"+strconv.Itoa(sender))
@@ -220,6 +225,7 @@ func unbrokenNews(rounds int) (deeds string) {
 	return deeds
 }
 
+// hasStoreIntervals reports whether a step is the interval loop. x can be nil.
 func (x *expectedStep) hasStoreIntervals() bool { return x != nil && x.id == intervalLoopID }
 
 // findIntervalTasks adds the tasks that the loop has created in a command. Some may have ended
@@ -235,7 +241,7 @@ func (c *checker) findIntervalTasks(effects []record.Effect) {
 			list = append(list, e.Task)
 		}
 	}
-	for _, t := range append(list, c.state.Live("", "", 1<<30)...) {
+	for _, t := range append(list, c.state.Live("", "", 1<<30)...) { // all live tasks
 		isOwn := strings.HasPrefix(t.ID, intervalLoopID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
 		if c.tasks[t.ID] == nil && isOwn {
 			c.addToStep(x, t.ID, t.Namespace, readWork(t.ReadBody()))
@@ -256,6 +262,7 @@ func (c *checker) checkIntervalLoop(x *expectedStep) {
 		c.adoptNamespace(name)
 	}
 	got := c.state.StepInfo(x.id, nil)
+	// No earlier loop has had this ID.
 	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, x)
 	if got == nil || x.isGivenUp() {
 		return
@@ -274,7 +281,7 @@ func (c *checker) checkIntervalLoop(x *expectedStep) {
 	}
 	c.w.stats.dropped += int(got.Losses) - x.loop.losses
 	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)
-	isCommitting := got.Storing && got.Cells == 0
+	isCommitting := got.Storing && got.Cells == 0 // Cells counts the live parts
 	if isFirstRun && !isCommitting {
 		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStoreInterval(x))
 	}
@@ -297,7 +304,7 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 	compare(newsReceiver, []string{unbrokenNews(int(done)), unbrokenNews(int(done) + 1)})
 	sum, unbroken := 0, x.loop.unbroken
 	for position, name := range x.group {
-		if len(unbroken[int(done)]) == position {
+		if len(unbroken[int(done)]) == position { // fills the cache, one member after the other
 			unbroken[int(done)] = append(unbroken[int(done)], c.w.plan.unbrokenMember(int(done), position, len(x.group)))
 		}
 		compare(name, unbroken[int(done)][position])

@@ -28,15 +28,15 @@ func (d *planner) addStoppedMap() {
 	for i := range inputs {
 		e := Event{At: at + time.Duration(30+rnd.IntN(40))*time.Millisecond, Do: doSubmit, ID: fmt.Sprint(id, ".", i), Op: opAppend, Job: id}
 		if rnd.IntN(3) == 0 {
-			e.Op, e.N = opFail, 1
+			e.Op, e.N = opFail, 1 // it fails once, and has no retry
 		}
 		d.add(e)
 	}
 	d.add(Event{At: at + time.Second, Do: doSealJob, ID: id, N: inputs})
 }
 
-// mapPosition returns the position of the input of a task with the ID JOB.POSITION, or of its
-// replacement.
+// mapPosition returns the position of a task's input. The task has an ID such as "map.3", or
+// "map.3/r1" if it is a replacement.
 func mapPosition(task, job string) (position uint64, ok bool) {
 	number, ok := strings.CutPrefix(task, job+".")
 	number, _, _ = strings.Cut(number, "/")
@@ -75,6 +75,8 @@ func (c *checker) checkStop(j *expectedJob, x *record.Job) {
 		position, _ := mapPosition(id, x.ID)
 		byPosition[position] = c.tasks[id]
 	}
+	// j.failed[j.stopAfter-1] is the input at which a plain loop would stop. Only a user may have
+	// cancelled an input up to there (givenUp).
 	for position := range j.failed[j.stopAfter-1] + 1 {
 		k := byPosition[position]
 		if x.Stop.At != j.failed[j.stopAfter-1] || k == nil || (k.final == record.Cancelled && !k.givenUp) {

@@ -45,7 +45,9 @@ func (n *node) uploadChunks(c *record.Complete) {
 	if c.LargeResult == nil {
 		return
 	}
-	mayExpire := !n.w.plan.hasOnlyPlannedEnds() // the next report of a working copy would overtake this one, and cost the store interval
+	// With only planned ends, no store interval may be lost. But the next report of a working copy
+	// would overtake the delayed report, and that would cost the store interval.
+	mayExpire := !n.w.plan.hasOnlyPlannedEnds()
 	if lost := c.Task + c.Worker; hashOf("lost "+lost)%4 == 0 && !n.w.chunksLost[lost] && mayExpire {
 		n.w.chunksLost[lost] = true
 		return
@@ -101,6 +103,7 @@ func (c *checker) checkChunks() {
 		return
 	}
 	stored := 0
+	// The records of chunks.
 	c.records.Scan("p/", "", func(string, []byte) bool { stored++; return true })
 	if uploads, _ := c.state.Uploads(); stored != len(refs)+uploads {
 		c.w.fail("chunks", "the state has %d chunks, want %d of results and %d recent uploads", stored, len(refs), uploads)

@@ -47,6 +47,7 @@ func (d *planner) addPlannedEnds() {
 	for range 1 + d.below(4) {
 		at = oneOf(d, at, d.at())
 		who := fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))
+		// For is the time until its restart.
 		d.add(Event{At: at, Do: doLeave, Who: who, For: oneOf(d, 100*time.Millisecond, 2*time.Second, 8*time.Second)})
 	}
 }
@@ -54,7 +55,7 @@ func (d *planner) addPlannedEnds() {
 // isUnplanned reports whether an event can cost a loop its store interval.
 func isUnplanned(e Event) bool {
 	isFault := slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
-	return isFault || e.Op == opDie
+	return isFault || e.Op == opDie // opDie is a task that kills its worker
 }
 
 // hasOnlyPlannedEnds reports whether workers leave, and nothing else may cost a store interval.
@@ -68,7 +69,7 @@ func (k *worker) leave(back time.Duration) {
 	if !k.up || k.tracker.Draining {
 		return
 	}
-	k.tracker.Draining = true
+	k.tracker.Draining = true // then all attempts that wait for a slot go back to the leader
 	k.announceEnd()
 	k.tracker.ReturnWaiting(time.Time{})
 	k.endWhenDrained(k.w.now+drainTimeout, back)
@@ -82,7 +83,7 @@ func (k *worker) endWhenDrained(over, back time.Duration) {
 	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasWorkingCopies()
 	switch {
 	case k.w.now >= over:
-		k.w.hasHastyEnd = true
+		k.w.hasHastyEnd = true // so this planned end may cost a store interval
 		k.tracker.DropsWorkingCopies = true
 		k.tracker.ReturnWaiting(time.Time{})
 		k.tracker.ReturnUnfinished(func(*attempts.Attempt) bool { return true })
@@ -141,6 +142,7 @@ func (w *world) shutDown(back time.Duration) {
 	}
 	n := w.leader
 	w.faultsEnd = max(w.faultsEnd, w.now+storeTimeout)
+	// A nil command stands for the stop of a node, before which all loops store.
 	n.afterStores(nil, w.now+storeTimeout, func() { w.withoutFastPaths(n, w.now+handOverTime, stop) })
 }
 
@@ -150,7 +152,7 @@ func (w *world) isInPlannedEnd() bool {
 		if !k.up {
 			return false
 		}
-		return k.stopped || k.isRetiring || k.tracker.Draining
+		return k.stopped || k.isRetiring || k.tracker.Draining // stopped: its process is paused
 	}
 	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
 }
@@ -158,12 +160,13 @@ func (w *world) isInPlannedEnd() bool {
 // continuesWorkingCopy reports whether a task runs on a working copy that its worker already has. A
 // draining or silent worker may get only such tasks.
 func (c *checker) continuesWorkingCopy(task string) bool {
-	return c.workingCopyOf(task).Count > 0
+	return c.workingCopyOf(task).Count > 0 // earlier tasks of the store interval in this namespace
 }
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans
 // have the stricter check in checkRepetition.
 func (c *checker) checkNewLoss(x *record.StepInfo) {
+	// These are parts of the texts with which farm blames a loss on the end of a worker or leader.
 	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
 	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
 	if blamesEnd && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() && !c.w.plan.undisturbed {

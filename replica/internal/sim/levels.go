@@ -23,7 +23,7 @@ const doRaise = "raise"
 func (d *planner) addRaise() {
 	rnd := rand.New(rand.NewPCG(d.plan.Seed, 1)) // a separate generator, so that the rest of the plan stays the same
 	switch rnd.IntN(4) {
-	case 0:
+	case 0: // the farm stays at the level of the last release
 	case 1, 2:
 		d.add(Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doRaise})
 	default:
@@ -35,7 +35,7 @@ func (d *planner) addRaise() {
 // level of the last release, or the newest level if the plan needs that.
 func (w *world) raiseToFloor() {
 	commands := []record.Command{&record.RaiseLevel{Level: record.FloorLevel}}
-	if w.plan.effects || w.plan.pipelines { // the last release refuses them
+	if w.plan.effects || w.plan.pipelines { // the level of the last release allows neither
 		commands = append(commands, &record.RaiseLevel{Level: record.NewestLevel}, &record.AdoptWork{})
 	}
 	w.append(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})

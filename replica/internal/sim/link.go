@@ -17,7 +17,7 @@ type link struct {
 	node        *node
 	worker      *worker
 	incarnation uint64
-	life        int // node.life when the stream was opened
+	life        int // node.life, which grows with each start and crash, when the stream was opened
 	opened      time.Time
 
 	session *leases.Session
@@ -25,7 +25,7 @@ type link struct {
 	sending bool
 	ended   bool              // the node ended it
 	broken  bool              // it is broken, so no more messages arrive in either direction
-	started map[string]uint32 // started attempts that the worker reported to the node
+	started map[string]uint32 // by task: the attempt whose start the worker has reported
 
 	onTheirWay       int           // messages that the node has sent and the worker has not handled
 	toWorker, toNode time.Duration // arrival times of the last messages
@@ -46,7 +46,7 @@ func (l *link) End(why error) {
 	}
 	l.ended = true
 	if errors.Is(why, leases.ErrStopped) {
-		l.node.w.after(0, func() { l.worker.do(l.obeyStop) })
+		l.node.w.after(0, func() { l.worker.do(l.obeyStop) }) // an operator has stopped the worker
 	}
 	l.node.w.after(l.node.messageDelay(), func() { l.worker.do(func() { l.worker.unlink(l) }) })
 }
@@ -145,6 +145,7 @@ func (n *node) receive(l *link, m *api.FromWorker) {
 		if ok {
 			n.uploadChunks(c)
 		}
+		// A batch that has yielded or can be divided needs new tasks, its parts, for its inputs.
 		if ok && (c.Yield != nil || (n.w.plan.pipelines && apiconv.MayDivide(c))) {
 			n.machine.View(func(s *scheduler.State) { apiconv.AddParts(s, c) })
 		}
@@ -175,6 +176,7 @@ func (n *node) admitWorker(l *link, h *api.Hello) {
 	held := leases.Held(h)
 	up := func() {
 		n.propose(&record.WorkerUp{Worker: h.Worker, Incarnation: h.Incarnation, Node: h.Node, Slots: h.Slots, Has: h.Has, Offer: offer, Held: held}, func(r record.Result, err error) {
+			// Farm refuses an incarnation that an operator has stopped.
 			if r.Code == record.Conflict {
 				err = leases.ErrStopped
 			}

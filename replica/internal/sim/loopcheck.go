@@ -21,7 +21,7 @@ type expectedLoop struct {
 	// mayCut means that the loop was once stopped at a feature level at which a stop can drop a round.
 	mayCut bool
 	round  int               // the newest round that has begun
-	seen   int               // round of the newest part; checkLoop lets round follow it
+	seen   int               // round of the newest part; checkLoop raises round to seen
 	left   map[string][]work // work that remains in the present round, by namespace
 	losses int               // store intervals that the loop has lost
 	agreed bool              // all members vote to stop in the present round
@@ -53,9 +53,9 @@ func (c *checker) followCut(k *expectedTask, t *record.Task) {
 	}
 	x, l := k.step, k.step.loop
 	switch got := c.state.StepInfo(x.id, nil); {
-	case !t.IsDropped():
+	case !t.IsDropped(): // cancelled, but not together with a dropped round
 		k.givenUp = k.givenUp || (got != nil && got.Failures > 0)
-	case x.hasStoreIntervals():
+	case x.hasStoreIntervals(): // the checker has no model of the interval loop's rounds
 	case len(l.left) == 0: // a further part of the dropped round
 		k.givenUp, k.isDropped = true, true
 	default:
@@ -69,7 +69,7 @@ func (c *checker) followCut(k *expectedTask, t *record.Task) {
 
 // findParts adds the new parts of a loop.
 func (c *checker) findParts(x *expectedStep) {
-	if c.state.StepInfo(x.id, nil).Cells == 0 {
+	if c.state.StepInfo(x.id, nil).Cells == 0 { // Cells counts the live parts
 		return
 	}
 	for position, id := range c.state.StepDetails(x.id, nil).CellIDs {
@@ -93,7 +93,7 @@ func (c *checker) checkLoop(x *expectedStep) {
 		l.left, l.agreed = unbrokenRound(codeOf(x.id), x.group, c.w.plan.Seed, l.round)
 		c.w.stats.rounds++
 	}
-	done := l.round - min(len(l.left), 1)
+	done := l.round - min(len(l.left), 1) // the present round is done only if no work is left
 	unfinished, failures := len(x.unfinished()), len(x.failures())
 	got := c.state.StepInfo(x.id, nil)
 	countsAgree := int(got.Done) == done && got.Cells+got.Messages == unfinished && int(got.Failures) == failures
@@ -109,7 +109,7 @@ func (c *checker) checkLoop(x *expectedStep) {
 func (c *checker) checkLoopOrder(k *expectedTask) {
 	left := k.step.loop.left
 	i := slices.Index(left[k.namespace], k.work)
-	if i < 0 || (i > 0 && k.namespace != "") {
+	if i < 0 || (i > 0 && k.namespace != "") { // tasks without a namespace have no order
 		c.w.fail("unbroken", "task %s does %v in %q, but an unbroken run goes on with %v", k.id, k.work, k.namespace, left[k.namespace])
 	}
 	left[k.namespace] = slices.Delete(left[k.namespace], i, i+1)
@@ -138,6 +138,7 @@ func (c *checker) checkRemains() {
 			return c.tasks[id].endedBadly() && key == "gl/m "+c.tasks[id].namespace+" /"+sender
 		}
 		isOfKeptMessage := slices.ContainsFunc(kept, isInKey) || slices.ContainsFunc(kept, isItsRoute)
+		// spent: the tasks of loops that farm has removed.
 		if slices.ContainsFunc(c.spent, isInKey) && !isOfKeptMessage {
 			c.w.fail("growth", "the record %q outlasts its task", key)
 		}
@@ -152,7 +153,8 @@ func (o *operator) checkLoopsSeen(problems []*api.Problem) {
 	for _, x := range o.allSteps {
 		namesIt := func(p *api.Problem) bool { return p.Kind == string(problem.Loop) && p.Subject == x.id }
 		needsRepair := x.loop != nil && !x.isGivenUp() && len(x.failures()) > 0
-		// A loop that catches up has yet to fail.
+		// A loop that catches up repeats the rounds before its failed one, and shows the failure
+		// only afterwards.
 		if needsRepair && !o.state.StepInfo(x.id, nil).CatchesUp && !slices.ContainsFunc(problems, namesIt) {
 			o.w.fail("unseen", "loop %s has a failed task, but the status has %v", x.id, problems)
 		}

@@ -30,8 +30,7 @@ const (
 	doTrials = "trials" // apply Op to all copies of the model at once; the IDs begin with ID
 )
 
-// opReceipt does the same as opAppend, and submits two mails, so that it enlarges the memory
-// budget.
+// opReceipt does the same as opAppend, and submits two mails, so that its success uses more memory.
 const opReceipt = "receipt"
 
 func mailOf(id string) child { return child{id: id, work: work{op: opLook}, queue: mailQueue} }
@@ -57,7 +56,7 @@ func (d *planner) addMemory() {
 	for n, op := range []string{opFork, opPatch, opRestore, opDrop}[:own.below(5)] {
 		d.add(Event{At: at + time.Duration(n+1)*time.Second, Do: doTrials, ID: op, Op: op})
 	}
-	for n := range 2 { // their mails are a backlog of subtasks
+	for n := range 2 { // the mails of these tasks form a backlog of subtasks
 		d.add(Event{At: at + settling, Do: doSubmit, ID: fmt.Sprint("early", n), Op: opReceipt})
 	}
 	at += own.at() / 3
@@ -89,6 +88,7 @@ func (w *world) injectForMemory(e *Event) {
 	case doTrials:
 		for i := range trials {
 			change := Event{ID: fmt.Sprint(e.ID, i), NS: fmt.Sprint("trial", i), Op: e.Op, Arg: doModel}
+			// A restore goes back to version 1.
 			w.proposeOnce(change.submitCommand(1))
 		}
 	}
@@ -177,6 +177,7 @@ func (c *checker) hasBacklog(x *record.Submit) bool {
 	const largestTask = 3 << 10
 	o := cmp.Or(x.Options, &record.TaskOptions{})
 	live := c.liveOf(c.ownerOf(o.Queue, x.Namespace, o.Needs, isMethod(x)))
+	// A task is awake if it is due, has had an attempt, or has dependencies.
 	isAwake := func(k *expectedTask) bool { return k.due <= c.clock || k.highest > 0 || len(k.after) > 0 }
 	return slices.ContainsFunc(live, isAwake) || uint64(len(live))*largestTask >= c.state.Memory().Max/2
 }
@@ -184,9 +185,10 @@ func (c *checker) hasBacklog(x *record.Submit) bool {
 // checkAdmission checks that a full farm refuses the mails, and nothing of an owner without a
 // backlog.
 func (c *checker) checkAdmission(x *record.Submit, r record.Result, percent uint64) {
-	const severalShares = 8
+	const severalShares = 8 // so many mails are certainly a large backlog
 	isMail := x.Options != nil && x.Options.Queue == mailQueue
 	switch {
+	// From 100% on farm may refuse an owner with a backlog, and from 150% on any owner.
 	case r.Full && percent < 100, r.Full && percent < 150 && !c.hasBacklog(x):
 		c.w.fail("owner", "task %s has no backlog, but is refused at %d%% of the memory: %s", x.ID, percent, r.Detail)
 	case r.Full:
@@ -201,11 +203,13 @@ func (c *checker) checkAdmission(x *record.Submit, r record.Result, percent uint
 // followDiscarded reports whether farm has discarded a successful attempt for lack of memory.
 func (c *checker) followDiscarded(x *record.Complete, b priorState) bool {
 	t, k := c.state.Task(x.Task), c.tasks[x.Task]
+	// Farm discards attempts only from 125% of its memory on.
 	if x.Status != record.Success || b.percent < 125 || t == nil || t.State == record.Succeeded {
 		return false
 	}
 	code, _ := t.Refusal()
 	waits := t.State == record.Queued && t.NotBefore > c.clock && !t.Blocked()
+	// A transaction can fail instead of waiting.
 	failsInLine := code == record.Limit && len(k.imports) > 0 && b.percent >= 150
 	if !waits && !failsInLine && t.State != record.Cancelled {
 		return false

@@ -47,7 +47,7 @@ func chosenBy[T any](text string, choices ...T) T {
 func send(r *api.Complete, namespace string, ops ...string) *api.Submit {
 	id := fmt.Sprint(r.Task, "/", len(r.Submits)+1)
 	k := work{op: chosenBy(id+" operation", ops...), n: 1}
-	if strings.Count(id, "/") >= maxDepth {
+	if strings.Count(id, "/") >= maxDepth { // each generation of messages adds a slash to the ID
 		k.op = opAppend
 	}
 	m := message(id, namespace, typeOf(namespace), k)
@@ -75,7 +75,7 @@ func (k *worker) runMethod(x *execution, report *attempts.Report) {
 		timer.Delay = delay
 		r.Timers = []*api.TimerChange{{Name: name, Task: timer.Id}}
 	case op == opDisarm:
-		r.Timers = []*api.TimerChange{{Name: name}}
+		r.Timers = []*api.TimerChange{{Name: name}} // a change without a task cancels the timer
 	case op == opAsk:
 		k.addRequest(r, own)
 	}
@@ -84,7 +84,7 @@ func (k *worker) runMethod(x *execution, report *attempts.Report) {
 
 // addRequest adds a request and its reply to the report of a method.
 func (k *worker) addRequest(r *api.Complete, sender string) {
-	receivers := objects[:2]
+	receivers := objects[:2] // the orders; the other two objects are seats
 	if typeOf(sender) == typeOf(receivers[0]) {
 		receivers = objects[2:]
 	}

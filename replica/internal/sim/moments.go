@@ -29,8 +29,8 @@ const (
 // (a sprint in protobuf), and with "drafted-" only for a task in a store interval.
 var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet: "message", opThank: "answer"}
 
-// followAssignment reports the moment of a task that runs no code, but opens the fast path, reports
-// its rounds, or stores a member.
+// followAssignment starts the events that wait for the assignment of a task that runs no code. Such
+// a task opens the fast path, reports its rounds, or stores a member.
 func (w *world) followAssignment(place *api.StepPlace) {
 	switch round := int(place.GetRound()); {
 	case place.GetOpensSprint() != 0:
@@ -42,7 +42,7 @@ func (w *world) followAssignment(place *api.StepPlace) {
 	}
 }
 
-// followCall reports the moments of a call that a worker begins.
+// followCall starts the events that wait for a call that a worker begins.
 func (w *world) followCall(a *attempts.Attempt, op string) {
 	name, round := superstepNames[op], a.Place().Round
 	w.reach(name, round)

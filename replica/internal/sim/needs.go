@@ -57,6 +57,7 @@ func (d *planner) addNeeds() {
 		if again && e.Op == opAppend && own.IntN(4) == 0 {
 			e.Op, e.N, e.Try = opFail, 1, 0 // so that a retry succeeds
 		}
+		// A task fails for good if its N failures exceed its Try retries.
 		if e.Op == opPermanent || e.Op == opFail && e.N > int64(e.Try) {
 			failing = append(failing, *e)
 		}
@@ -161,7 +162,7 @@ func (c *checker) checkWorker(k *expectedTask, worker string) {
 		c.w.fail("drain", "task %s was assigned to the draining worker %s", k.id, worker)
 	}
 	c.checkSlot(k, worker)
-	if k.pool != nil {
+	if k.pool != nil { // checkSlot has checked the slots of a deployment
 		return
 	}
 	// A worker can get attempts in advance: up to most for each slot, but only mostLong if its
@@ -217,7 +218,7 @@ func (c *checker) taskRetried(id string) {
 		c.w.fail("retry", "task %s was retried, although its state was %s", id, c.finalState(id))
 	}
 	c.w.stats.Retried++
-	last := k.highest
+	last := k.highest               // the number of its last attempt
 	if k.step.hasStoreIntervals() { // a task that replaces a failed one of a dropped store interval continues its count
 		last = max(last, 1)
 	}

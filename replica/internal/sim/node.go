@@ -23,11 +23,11 @@ import (
 	"farm/scheduler/record"
 )
 
-const never = time.Hour // prevents flushes by the machine itself
+const never = time.Hour // as FlushEvery, so that only the simulation writes the state file
 
 var silent = slog.New(slog.DiscardHandler)
 
-// Times of a node, as in package replica.
+// Times and limits of a node, as in package replica.
 const (
 	leaseTime   = 3 * time.Second
 	graceTime   = time.Second
@@ -74,7 +74,7 @@ type node struct {
 
 	leadingSince time.Duration
 	heard        map[string]time.Duration // last message of each worker in this leadership
-	sawEnd       map[workerLife]bool      // dead workers whose end is certain, see link.hangUp
+	sawEnd       map[workerLife]bool      // dead workers whose system has closed the connection
 }
 
 type proposal struct {
@@ -117,7 +117,7 @@ func (n *node) open() {
 	n.clock = logtime.Clock{}
 	m.View(func(s *scheduler.State) { n.clock.Saw(s, n.w.elapsed()) })
 	n.sessionTable = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime})
-	n.applied = n.onDisk()
+	n.applied = n.onDisk() // the index that its state file has reached
 	if n.applied < n.deletedLog {
 		n.w.fail("disk", "the state of %s ends at entry %d, but its log begins after entry %d", n.id, n.applied, n.deletedLog)
 	}
@@ -496,7 +496,7 @@ func (n *node) tick() {
 	for _, c := range reviewed {
 		n.proposeReviewed(c)
 	}
-	if n.ticks%4 == 0 {
+	if n.ticks%4 == 0 { // a heartbeat
 		for _, o := range n.w.nodes {
 			if o != n && n.w.leader == n {
 				o.after(o.messageDelay(), o.learnCommitted)
@@ -537,7 +537,9 @@ func (n *node) proposeReviewed(command record.Command) {
 // checkBlame checks that WorkerLost names every attempt that the worker reported as started and
 // that has not ended.
 func (n *node) checkBlame(c *record.WorkerLost) {
-	if c.Guess || n.w.plan.pipelines { // there the ID of a started task can return
+	// With Guess, the leader does not know which attempts have started. In a pipeline, a new task
+	// can have the ID of a task that has started.
+	if c.Guess || n.w.plan.pipelines {
 		return
 	}
 	began := map[record.AttemptRef]bool{}
@@ -621,7 +623,7 @@ func writeUsedPages(path string, image []byte) error {
 // flush writes the state to disk and compares its hash with those of other nodes.
 func (n *node) flush() {
 	if n.up {
-		n.w.compareHash(n.id, n.machine)
+		n.w.compareHash(n.id, n.machine) // computing the hash writes the state file
 		n.checkMachine()
 	}
 }
@@ -646,7 +648,7 @@ func (n *node) snapshot(keep uint64) {
 		n.w.fail("disk", "%s: %v", n.id, err)
 	}
 	defer s.Release()
-	conf := raft.DecodeConfiguration(n.w.log[0].data)
+	conf := raft.DecodeConfiguration(n.w.log[0].data) // the first entry has the members
 	sink, err := n.machine.Snapshots().Create(raft.SnapshotVersionMax, n.applied, n.w.log[n.applied-1].term, conf, 1, nil)
 	if err == nil {
 		err = s.Persist(sink)

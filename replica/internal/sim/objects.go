@@ -31,8 +31,8 @@ const (
 
 // The callers of methods, besides a client that has all rights and waits.
 const (
-	byFront    = "front" // its token has the role call
-	byDetached = "detached"
+	byFront    = "front"    // its token has the role call
+	byDetached = "detached" // it does not wait for the answer
 )
 
 // Operations of the operator.
@@ -49,8 +49,8 @@ const (
 	opDropAll   = "drop-all" // of doSubmit: like opDrop, and cancels the timers
 )
 
-// objects has the namespaces of orders and seats. The last one has no deployment until a pattern is
-// widened.
+// objects has the namespaces of two orders and two seats. "s-2" has no deployment until the pattern
+// "s-1*" is widened to "s-*".
 var objects = []string{"o-1", "o-2", "s-1", "s-2"}
 
 // typeOf returns the type whose methods belong in a namespace.
@@ -119,7 +119,7 @@ func (d *planner) addCall(at time.Duration, namespace string) {
 		e.For = time.Duration(1+d.below(3000)) * time.Millisecond
 		e.Who = chosenBy(e.ID, "", byDetached)
 	case 8:
-		e.Arg = typeOf(oneOf(d, objects...))
+		e.Arg = typeOf(oneOf(d, objects...)) // perhaps a method of the wrong type
 	case 9:
 		e.Op, e.N, e.Try, e.Backoff = opFail, 1, 1, 100*time.Millisecond
 	case 10:
@@ -129,7 +129,7 @@ func (d *planner) addCall(at time.Duration, namespace string) {
 			e.Asks = oneOf(d, asks...)
 		}
 	case 13:
-		e.ID += likeScheduled + "1"
+		e.ID += likeScheduled + "1" // an ID that looks as if a schedule had made it
 	}
 	d.add(e)
 }
@@ -191,7 +191,8 @@ func (w *world) injectForObjects(e *Event) {
 	case doRollback:
 		commands = w.deployCommands(w.checker.deployments.previous(e.NS), false)
 	case doUndeploy:
-		commands = append(commands, &record.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil}) // an operator waits for that advice
+		// An operator uses --force only after farm has advised it.
+		commands = append(commands, &record.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil})
 	case doToken:
 		grant := front
 		if e.Who == byOwner {
@@ -223,7 +224,8 @@ func (e *Event) withToken(c *record.Submit) record.Command {
 	return record.WithToken(record.TokenID(front.Name, front.Key), c)
 }
 
-// withoutToken is the opposite of withToken.
+// withoutToken returns the command inside a wrapper of withToken. isFront is true if there was a
+// wrapper.
 func withoutToken(c record.Command) (inner record.Command, isFront bool) {
 	if as, ok := c.(*record.As); ok {
 		return as.Command, true
@@ -248,6 +250,7 @@ func (w *world) callCommand(e *Event) *record.Submit {
 
 // deployments returns the new versions of a deploy event.
 func (e *Event) deployments() (list []record.Deployment) {
+	// The program's content is its ID.
 	content := chunk.Manifest{Size: uint64(len(e.ID)), Chunks: []chunk.Hash{chunk.HashOf([]byte(e.ID))}}
 	for _, word := range splitList(e.NS) {
 		d := record.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
@@ -289,14 +292,16 @@ func (w *world) deployCommands(versions []record.Deployment, force bool) []recor
 func (w *world) operatorCommands(e *Event) (list []record.Command) {
 	for _, k := range w.checker.calls {
 		switch endedBadly := k.endedBadly(); {
-		case e.ID != "" && e.ID != k.id:
+		case e.ID != "" && e.ID != k.id: // the event names another call
 		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0, e.Op == opCancel && k.needsRepair():
 			list = append(list, &record.Cancel{ID: k.id})
 		case e.Op == opDetach && k.final == 0:
 			list = append(list, &record.Detach{ID: k.id})
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
 			list = append(list, &record.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
-		case k.call.sender == "": // a repeated call of its client would create a removed call again
+		case k.call.sender == "":
+			// Never remove the call of a client: the client could repeat it, and so create it
+			// again.
 		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
 			list = append(list, &record.PurgeTask{ID: k.id})
 		}

@@ -29,6 +29,7 @@ func (d *planner) addAdvice() {
 		}
 	}
 	for _, at := range times {
+		// A client waits for a failed task.
 		d.add(Event{At: d.at(), Do: doOperate, Op: opHear, N: int64(d.below(100))})
 		d.add(Event{At: at, Do: doOperate, Op: opAdvice})
 	}
@@ -89,6 +90,7 @@ func (o *operator) problems() []*api.Problem {
 	if m := o.state.Memory(); m.Max > 0 {
 		f.Limits, f.Backlog = []*api.LimitUsage{{Name: m.Name, Used: m.Used, Max: m.Max}}, o.state.LargestBacklog()
 	}
+	// Like Now above, each age lies problem.MaxWait ahead.
 	for _, straggler := range overview.Stalling {
 		straggler.Age += int64(problem.MaxWait)
 	}

@@ -14,7 +14,7 @@ import (
 // attempt has run, up to a limit that the worker can state: its patience. The checks compute bounds
 // for that wait from the age of the attempt, and count only time in which the farm had a leader.
 
-// opLong is the same as append, but takes N seconds.
+// opLong does the same as opAppend, but takes Event.N seconds.
 const opLong = "long"
 
 const (
@@ -55,7 +55,7 @@ func (d *planner) addLongTasks() {
 	d.add(Event{At: at + 16*time.Second, Do: doRead, ID: "long0"}) // the faults end soon after the last event
 }
 
-// patience returns the limit that the worker states in its Hello.
+// patience returns the limit that the worker states in its Hello, or 0 for farm's default.
 func (k *worker) patience() time.Duration {
 	if slices.Index(k.w.workers, k)%2 == 1 {
 		return ownPatience
@@ -76,9 +76,9 @@ type expectedWaits struct {
 	worked   time.Duration // the part of it in which the leader could commit and apply entries
 	steady   time.Duration // time for which the leader has been working without a break
 	signs    map[workerLife]signOfLife
-	limits   map[workerLife]time.Duration
-	since    map[attemptID]int64 // log time from which an attempt could run
-	follower map[attemptID]bool  // it was behind another attempt after the previous entry
+	limits   map[workerLife]time.Duration // the patience that each worker has stated
+	since    map[attemptID]int64          // log time from which an attempt could run
+	follower map[attemptID]bool           // it was behind another attempt after the previous entry
 	silent   map[string]*expectedSilence
 }
 
@@ -139,7 +139,7 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 	if slices.ContainsFunc(w.Has, isHandler) {
 		extra = handlerWait
 	} else if limit == 0 {
-		limit = 5 * time.Minute
+		limit = 5 * time.Minute // farm's default
 	}
 	n.checkWaitForStoreInterval(w, awaited, limit)
 	k := n.w.worker(c.Worker)
@@ -151,7 +151,7 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 		least := min(time.Duration(sign.logTime-e.since[id])-ageError, limit)
 		most := min(time.Duration(n.logTime()-e.since[id])-(n.w.now-max(n.heard[c.Worker], n.leadingSince))+ageError, limit)
 		switch silence := e.led - sign.led; {
-		case e.follower[id] || t.Cancelling:
+		case e.follower[id] || t.Cancelling: // farm need not wait for these
 		case i < 0 && known && least > leaseTime && silence < least-ageError && !n.w.checker.drainEndsWait(w) && k.runs(id):
 			n.w.fail("patience", "task %s had run for %v on %s, but farm gives it up after %v of silence", t.ID, least, c.Worker, silence)
 		case i >= 0 && !w.Silent() && (most <= leaseTime || time.Duration(awaited[i].Left) > most+extra):
@@ -165,6 +165,7 @@ func (n *node) checkWaits(c *record.WorkerLost, awaited []record.AwaitedAttempt)
 // checkWaitForStoreInterval checks that the leader waits no longer for a store interval than it has
 // run.
 func (n *node) checkWaitForStoreInterval(w *record.Worker, awaited []record.AwaitedAttempt, limit time.Duration) {
+	// The wait for a store interval has the ID of its loop in place of a task ID.
 	i := slices.IndexFunc(awaited, func(a record.AwaitedAttempt) bool { return a.Task == intervalLoopID })
 	if i < 0 || w.Silent() {
 		return
@@ -208,12 +209,14 @@ func (c *checker) followSilence(x *record.WorkerSilent, b priorState) {
 			}
 		}
 	}
+	// Check the attempts that the worker keeps. Only the others remain for checkLosses.
 	b.attempts = slices.DeleteFunc(b.attempts, func(a *attemptID) bool {
 		t := c.state.Task(a.task)
 		i := slices.IndexFunc(x.Awaited, func(o record.AwaitedAttempt) bool { return o.Task == a.task && o.Number == a.number })
 		kept := t.LiveAttempt(a.number) != nil
 		switch _, awaitsStoreInterval := left[intervalLoopID]; {
 		case kept && awaitsStoreInterval && c.isInStoreInterval(t):
+			// It shares the wait for its store interval.
 		case kept && (i < 0 || t.Losses != b.losses[a.task]):
 			c.w.fail("patience", "the silent worker %s keeps task %s with %d losses; the leader waits for %v", x.Worker, t.ID, t.Losses, x.Awaited)
 		case kept:
@@ -224,7 +227,7 @@ func (c *checker) followSilence(x *record.WorkerSilent, b priorState) {
 		return kept
 	})
 	c.checkLosses(b, x.Guess, "worker "+x.Worker+" fell silent")
-	if len(left) == 0 {
+	if len(left) == 0 { // farm waits for nothing, so the worker is lost
 		delete(c.workers, x.Worker)
 		delete(c.waits.silent, x.Worker)
 	} else if c.waits.silent[x.Worker] == nil {
@@ -273,6 +276,7 @@ func (c *checker) checkPatience() {
 			if ofStoreInterval, awaitsStoreInterval := silence.left[intervalLoopID]; awaitsStoreInterval && c.isInStoreInterval(t) {
 				left, awaited, mayFollow = ofStoreInterval, true, true
 			}
+			// Each new leader may repeat a part of the wait.
 			repeated := time.Duration(c.w.stats.Leaders-silence.leaders) * (unsavedWait + leaseTime)
 			onlyFollows := e.follower[id] && !mayFollow
 			switch waited := e.worked - silence.worked; {

@@ -138,6 +138,7 @@ func (c *checker) followStageCommand(cmd record.Command) {
 
 // addStage computes the results of a new job with a plain loop.
 func (c *checker) addStage(open *record.OpenJob) {
+	// The client has put its event into the job's source, as a line of a transcript.
 	var spec api.JobSpec
 	var p Plan
 	if proto.Unmarshal(open.Body, &spec) != nil || p.parseLine(strings.Fields(spec.Source)) != nil {
@@ -158,7 +159,7 @@ func (c *checker) addStage(open *record.OpenJob) {
 				products = append(products, earlier.want[position])
 			case record.FromAll:
 				products = append(products, earlier.want...)
-			case record.AfterAll:
+			case record.AfterAll: // the stage only waits, and gets no products
 			}
 		}
 		x.want = append(x.want, stageResult(x.Key, position, products))
@@ -181,6 +182,7 @@ func (c *checker) followStageEffects() {
 		case e.Kind == record.JobEnded:
 			c.stageEnded(e.Job)
 		case e.Kind == record.TaskEnded && e.Task.FoldOf == "" && e.Task.State.Final():
+			// Folds have no inputs.
 			c.inputsEnded(e.Task)
 		}
 	}
@@ -215,13 +217,13 @@ func (c *checker) inputsEnded(t *record.Task) {
 	if len(x.earlier) > 0 && t.ReusedFrom() != "" {
 		c.w.stats.reused++
 	}
-	isRetry := strings.Contains(t.ID, "/")
+	isRetry := strings.Contains(t.ID, "/") // a replacement extends the ID of its task
 	if len(x.earlier) > 0 && !isRetry && span.Count < x.batchSize(span.First) {
 		c.w.stats.split++
 	}
 	for i := range int(span.Count) {
 		position, failure := span.First+uint64(i), v.Error
-		if len(v.Failed) > 0 {
+		if len(v.Failed) > 0 { // the task lists its failed inputs, so its error is not that of all
 			failure = nil
 		}
 		if at := slices.IndexFunc(v.Failed, func(f *api.InputError) bool { return int(f.Index) == i }); at >= 0 {
@@ -363,6 +365,7 @@ func (c *checker) checkPipelineRemovals() {
 	if err := r.state.CheckRecords(func() error { return nil }); err != nil {
 		c.w.fail("stage", "after the removal of all jobs: %v", err)
 	}
+	// The records that link a job to an earlier one.
 	r.records.Scan("jl/", "", func(key string, _ []byte) bool {
 		c.w.fail("stage", "the link %s outlives all jobs", key)
 		return false

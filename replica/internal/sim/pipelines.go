@@ -28,11 +28,14 @@ const (
 	doStage     = "stage"
 	doRetryJob  = "retry-job"  // ID: retry the job with its pipeline
 	doRemoveJob = "remove-job" // ID
-	doBreak     = "break"      // input N of the code Key fails for the time For; with opDie it takes its batch with it
-	doLeap      = "leap"       // For passes at once, so that finished jobs expire
+	// doBreak lets input N of the code Key fail for the time For. With opDie, its whole batch
+	// fails.
+	doBreak = "break"
+	doLeap  = "leap" // For passes at once, so that finished jobs expire
 )
 
-// opCommand is a job with one input in each task, which asks for earlier results.
+// opCommand is a job of commands. It has one input in each task, and reuses the results that the
+// same code has had in an earlier job.
 const opCommand = "command"
 
 const commandNeed = "kind:" + string(kinds.Command)
@@ -55,7 +58,7 @@ func drawPipelines(seed uint64) *Plan {
 		edited.Key = oneOf(d, edited.Key+"."+run, run+edited.Key, edited.Key)
 		at += d.at() / 2
 	}
-	for range d.below(4) / 2 * (1 + d.below(2)) {
+	for range d.below(4) / 2 * (1 + d.below(2)) { // none in half of the plans, otherwise one or two
 		d.add(Event{At: d.at(), Do: doLeap, For: oneOf(d, 2*24*time.Hour, 30*24*time.Hour)})
 	}
 	for range d.below(10) {
@@ -106,7 +109,7 @@ func (d *planner) addPipeline(at time.Duration, run string, stages []Event) {
 	for _, e := range stages {
 		e.At, e.ID, e.After, e.NS = at, named(e.ID), named(e.After), named(e.NS)
 		d.add(e)
-		for range d.below(6) / 4 * (1 + d.below(3)) {
+		for range d.below(6) / 4 * (1 + d.below(3)) { // none for most stages, otherwise up to three
 			d.add(Event{At: at, Do: doBreak, Key: e.Key, N: int64(d.below(int(e.N) + 1)), Op: oneOf(d, opFail, opFail, opDie), For: d.at() / 2})
 		}
 		for _, verb := range []string{doCancelJob, doRetryJob, doRetryJob, doRemoveJob} {
@@ -194,6 +197,7 @@ func (w *world) continueStage(id string) {
 		w.pipelines.submitting = map[string]bool{}
 	}
 	x, j := w.checker.stage(id), w.checker.state.Job(id)
+	// LacksEnd: the job may lack further inputs.
 	if x == nil || !j.LacksEnd() || (j.Sealed && !w.healthy) {
 		return
 	}
@@ -205,7 +209,7 @@ func (w *world) continueStage(id string) {
 		w.continueStage(id)
 	}
 	switch {
-	case j.Sealed:
+	case j.Sealed: // it was cancelled before it had all inputs, so it is resumed first
 		w.retryPipeline(id, true, func() { w.after(tickTime, func() { next(true) }) })
 	case j.Inputs < x.inputs:
 		w.askOnce(w.batchOf(x, j.Inputs), next)

@@ -17,7 +17,7 @@ import (
 // stageResult is the function of each stage. Its result depends on the code, the position and all
 // products.
 func stageResult(code string, position uint64, products []string) string {
-	meaning, _, _ := strings.Cut(code, ".")
+	meaning, _, _ := strings.Cut(code, ".") // "f1" and its edit "f1.x" give the same results
 	return fmt.Sprint(hashOf(fmt.Sprint(meaning, position, products)))
 }
 
@@ -26,7 +26,8 @@ func stageResult(code string, position uint64, products []string) string {
 func (k *worker) startInStage(x *execution) {
 	x.ofStage = &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: outcome("void"), Done: 1}
 	t := k.w.checker.state.Task(x.Task)
-	mayCount := t != nil && !t.State.Final() && t.Attempt == x.Number // a lost attempt can continue
+	// The attempt may count even if it is lost at present, because it can continue.
+	mayCount := t != nil && !t.State.Final() && t.Attempt == x.Number
 	if mayCount && !x.Assign.Fold {
 		k.runBatch(x, t)
 	}
@@ -68,13 +69,13 @@ func (k *worker) runBatch(x *execution, t *record.Task) {
 func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint64) (results []string, failure *api.TaskError) {
 	pipelines := k.w.checker.state.Pipelines
 	for i, e := range pipelines.EarlierOf(t) {
-		from, missing := uint64(0), stage.earlier[i].inputs
+		from, missing := uint64(0), stage.earlier[i].inputs // first position and number of the products
 		switch e.Use {
 		case record.FromEach:
 			from, missing = position, 1
 		case record.AfterAll:
 			missing = 0
-		case record.FromAll:
+		case record.FromAll: // keeps the values above
 		}
 		for p := range pipelines.Products(t, i, from) {
 			if p.Skip != "" {
@@ -86,7 +87,7 @@ func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint6
 				break
 			}
 		}
-		if missing > 0 && stage.earlier[i].isOverdue {
+		if missing > 0 && stage.earlier[i].isOverdue { // the earlier job's tasks may have expired
 			return nil, &api.TaskError{Kind: "dependency", Message: "expired"}
 		}
 		if missing > 0 {

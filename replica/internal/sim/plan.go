@@ -19,7 +19,7 @@ type Plan struct {
 	Nodes  int
 	Slots  []int         // number of slots of each worker
 	Has    []string      // comma-separated labels and handlers of each worker; empty if no worker has any
-	Offers bool          // workers have resources and lifetimes, see worker.offer
+	Offers bool          // workers have resources and lifetimes
 	Task   time.Duration // typical duration of an attempt
 	Calm   bool          // without random delays, and with one command in each entry
 	Events []Event       // sorted by At
@@ -29,10 +29,10 @@ type Plan struct {
 	// pipelines means that all work belongs to the stages of pipelines. The checker then models
 	// jobs and their inputs (expectedStage), and no single tasks.
 	pipelines bool
-	// In an undisturbed plan, only the events disturb the interval loop, and no crash comes before
-	// a doFail. Each moment for which an event waits must come.
+	// An undisturbed plan has no random faults: only its events disturb the interval loop. No crash
+	// comes before a doFail. Each moment for which an event waits must come.
 	undisturbed bool
-	unflagged   bool // the interval loop leaves its store interval to farm
+	unflagged   bool // the interval loop runs as without --store-every
 	effects     bool // the interval loop also sets timers and sends requests
 }
 
@@ -77,7 +77,7 @@ const (
 	doLimitFailures = "limit-failures" // ID N
 	doRetry         = "retry"          // ID N Arg: retry task Arg of job ID in round N
 	doRead          = "read"           // ID
-	doQueue         = "queue"          // ID Op N For Try, see opPause
+	doQueue         = "queue"          // ID Op N For Try: pause, resume or limit the queue ID
 	doKill          = "kill"           // worker Who dies and starts again after For
 	doPause         = "pause"          // worker Who stops for For
 	doCut           = "cut"            // worker Who has no connections for For
@@ -178,6 +178,7 @@ func (d *planner) add(e Event) { d.plan.Events = append(d.plan.Events, e) }
 
 func (d *planner) namespace() string { return string(rune('a' + d.below(3))) }
 
+// task returns the ID of an earlier task, or of the next one.
 func (d *planner) task() string { return fmt.Sprint("t", 1+d.below(d.ids+1)) }
 
 // addClientCalls adds calls of a client. It often adds several at once, so that tasks must wait.
@@ -228,7 +229,7 @@ func (d *planner) addSubmit(at time.Duration, ns string) {
 	case 10, 11:
 		e.For = time.Duration(d.below(3000)) * time.Millisecond
 	case 12, 13:
-		e.Op, e.N = opSpawn, int64(d.below(3)/2)
+		e.Op, e.N = opSpawn, int64(d.below(3)/2) // one in three fails once
 	case 14:
 		e.Op = opRefused
 	}
@@ -393,6 +394,7 @@ func (e *Event) fields() []planField {
 	}
 }
 
+// nonzero returns text as a string, or "" if v is the zero value.
 func nonzero[T comparable](v T, text any) string {
 	var zero T
 	if v == zero {
@@ -449,6 +451,7 @@ func (p *Plan) parseLine(words []string) (err error) {
 		}
 	case "has":
 		for _, list := range words[1:] {
+			// "nothing" stands for an empty list.
 			p.Has = append(p.Has, strings.TrimPrefix(list, "nothing"))
 		}
 	default:

@@ -70,7 +70,8 @@ func (e *Event) submitOptions() *record.TaskOptions {
 	return o
 }
 
-// parseUnique returns the unique key in Event.Unique, or nil.
+// parseUnique parses a value of Event.Unique, such as "u1/queued" or "u1/2s". It returns nil for
+// "".
 func parseUnique(text string) *record.UniqueKey {
 	key, long, ok := strings.Cut(text, "/")
 	switch d, err := time.ParseDuration(long); {
@@ -162,6 +163,7 @@ func (f *expectedQueues) set(c *record.SetQueue) {
 
 // checkLimits checks the limits after an assignment.
 func (c *checker) checkLimits(k *expectedTask) {
+	// The task only stores or reports the rounds of a loop, so no limit applies.
 	if k.step.hasStoreIntervals() && c.runsNoCode(k.id) {
 		return
 	}
@@ -192,6 +194,7 @@ func (c *checker) checkLimit(id string, most uint32, every record.Rate, belongs 
 		return
 	}
 	interval := every.Period / int64(every.Count)
+	// slack is the time by which a burst may run ahead of the rate.
 	slack := max(int64(every.Burst)-1, 0) * interval
 	if grain := int64(20 * time.Millisecond); interval < grain {
 		slack = max(slack, grain)
@@ -210,7 +213,8 @@ func (h *keyOwner) holds(clock int64) bool {
 	switch {
 	case h == nil:
 		return false
-	case h.while == record.WhilePeriod || h.until > clock: // a parent can pass on its period
+	case h.while == record.WhilePeriod || h.until > clock:
+		// A task can inherit the period of its parent.
 		return h.until > clock
 	case h.while == record.WhileQueued:
 		return !h.task.started && h.task.final == 0
@@ -231,6 +235,7 @@ func (c *checker) checkUnique(x *record.Submit, r record.Result) {
 	case r.Code == record.OK:
 		c.queues.owners[u.Key] = &keyOwner{c.tasks[x.ID], u.While, c.clock + u.Period}
 	case r.Code == record.Duplicate && r.Detail != "" && (!h.holds(c.clock) || h.task.id != r.Detail):
+		// r.Detail names the holder of the key.
 		c.w.fail("unique", "farm refused task %s as a duplicate of %s, which does not hold the unique key %s", x.ID, r.Detail, u.Key)
 	}
 }

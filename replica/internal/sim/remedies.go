@@ -14,7 +14,7 @@ import (
 // remark, which is a note in the result of a task. The operator matches the words of the advice, so
 // the history fails if farm advises an action that the table lacks.
 
-// advice is a text of farm, with its subject.
+// advice is a text from a problem in the status, from a refusal or from a remark, with its subject.
 type advice struct {
 	text    string
 	kind    problem.Kind   // of a problem
@@ -114,7 +114,8 @@ func (o *operator) readRefusal(cmd record.Command, detail string) {
 	}
 }
 
-// argumentOf returns the end of a quoted command in the text.
+// argumentOf returns the argument of a quoted command in the text. For the command "farm queue
+// resume", that is q1 in `use "farm queue resume q1"`.
 func (a advice) argumentOf(command string) string {
 	_, rest, _ := strings.Cut(a.text, command+" ")
 	argument, _, _ := strings.Cut(rest, `"`)
@@ -188,6 +189,8 @@ func (o *operator) endDrains(advice) {
 	}
 }
 
+// cancelStuck cancels the waiting tasks of a problem whose subject has the form "QUEUE: REASON". It
+// spares the timers and replies of objects.
 func (o *operator) cancelStuck(a advice) {
 	queue, reason, _ := strings.Cut(a.subject, ": ")
 	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
@@ -198,6 +201,7 @@ func (o *operator) cancelStuck(a advice) {
 	}
 }
 
+// repairRequest retries or removes the request for which the reply a.task waits.
 func (o *operator) repairRequest(a advice) {
 	request := advice{task: o.tasks[a.task].call.request.id}
 	if o.rnd.IntN(2) == 0 {
@@ -207,6 +211,7 @@ func (o *operator) repairRequest(a advice) {
 	}
 }
 
+// giveUpReply cancels and then removes the reply that waits for the request a.task.
 func (o *operator) giveUpReply(a advice) {
 	reply := advice{task: o.tasks[a.task].call.reply.id}
 	o.cancel(reply)

@@ -19,7 +19,7 @@ import (
 
 // ---- generated events ----
 
-// asks contains the possible values of Event.Asks.
+// asks contains the possible values of Event.Asks, in the form CPUs/GiB/GPUs/seconds.
 var asks = []string{"1/0/0/0", "2/1/0/0", "4/0/0/0", "4/8/0/0", "0/6/0/0", "0/0/1/0", "1/0/2/0", "0/0/0/2", "2/0/0/4"}
 
 // addResources adds offers and requirements to every third plan. It has its own random generator,
@@ -102,6 +102,7 @@ func (c *checker) checkBooking(k *expectedTask, worker string, units int, more b
 		c.w.stats.Booked++
 	}
 	asking := slices.DeleteFunc(slices.Clone(c.asking), func(o *expectedTask) bool { return o.attemptOn(worker) == nil })
+	// Tasks with the same slot() follow each other in one slot.
 	if !more && slices.ContainsFunc(asking, func(o *expectedTask) bool { return o.slot() == k.slot() }) {
 		c.w.fail("book", "task %s shares a slot of %s, although a task in that slot has requirements", k.id, worker)
 	}
@@ -150,7 +151,7 @@ func (c *checker) checkPassing(effects []record.Effect) {
 	}
 	// Tasks without counted resources do not delay a requirement for such resources.
 	hinders := func(t *record.Task) bool {
-		if c.tasks[t.ID].pool != nil {
+		if c.tasks[t.ID].pool != nil { // it uses a slot of its deployment
 			return false
 		}
 		return len(large.Options.Requires.Counted) == 0 || len(c.tasks[t.ID].requires.Counted) > 0
@@ -166,6 +167,8 @@ func (c *checker) checkPassing(effects []record.Effect) {
 	if len(refilled) == 0 {
 		return
 	}
+	// first is the earliest time at which a suitable worker will be empty. firstSpared is the same
+	// among the workers that have got no new task.
 	first, firstSpared := int64(math.MaxInt64), int64(math.MaxInt64)
 	for _, w := range c.state.Workers() {
 		if !c.couldRun(w, large) {
@@ -175,6 +178,7 @@ func (c *checker) checkPassing(effects []record.Effect) {
 		for _, t := range c.state.Assigned(w.ID) {
 			// With its new task, any worker would look like the one that is empty last.
 			if hinders(t) && !slices.Contains(refilled[w.ID], t.ID) {
+				// Ten minutes if the duration is unknown.
 				empty = max(empty, t.Began()+cmp.Or(c.tasks[t.ID].requires.Duration, t.Timeout, int64(10*time.Minute)))
 			}
 		}
@@ -200,9 +204,10 @@ func (c *checker) startsBefore(t, other *record.Task) bool {
 	return c.placeOf(t) < c.placeOf(other)
 }
 
-// oldestWithRequirement returns the oldest queued task with requirements and the highest priority,
-// if only capacity keeps it from starting, now and after the previous step. Otherwise it returns
-// nil, also if keys may take turns before it.
+// oldestWithRequirement returns the oldest queued task with requirements and the highest priority.
+// It returns nil unless only a lack of capacity keeps that task from starting, both now and after
+// the previous command. It also returns nil if a task with a key waits ahead of it, because keys
+// take turns.
 func (c *checker) oldestWithRequirement() *record.Task {
 	var oldest *record.Task
 	waited := false
@@ -213,6 +218,8 @@ func (c *checker) oldestWithRequirement() *record.Task {
 			continue
 		}
 		q := c.queues.of(k.queue)
+		// The task waits only for capacity if no namespace, time, dependency, pause or limit can
+		// hold it back.
 		if t.Namespace == "" && !t.IsTransaction() && t.NotBefore <= c.clock && t.Awaits() == nil && k.key == "" && !q.paused && q.most == 0 && q.every.Count == 0 && c.jobLimit(k) == 0 {
 			k.waitingAfter = t.Attempt + 1
 		}

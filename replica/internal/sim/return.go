@@ -25,7 +25,8 @@ func (d *planner) addLateReturns() {
 	}
 	between := func(lo, hi time.Duration) time.Duration { return lo + time.Duration(rnd.Int64N(int64(hi-lo))) }
 	at, away := between(time.Second, span), between(leaseTime+time.Second, 2*leaseTime)
-	if at > away+time.Second { // farm waits for this one, and gives up the younger ones of its worker
+	// Add an old attempt, for which farm waits while it gives up the worker's younger attempts.
+	if at > away+time.Second {
 		d.add(Event{At: at - away - time.Second, Do: doSubmit, ID: "awaited", Op: opLong, N: 10})
 	}
 	for i := range 2 + rnd.IntN(4) {
@@ -64,10 +65,12 @@ func (l *link) obeyStop() {
 
 // expectedReturns holds the facts about lost attempts and about the orders of operators.
 type expectedReturns struct {
-	lost     map[string]lostAttempt // by task, until the task has another attempt or ends, or its worker names it
-	assigned map[string]int         // number of assignments to each worker
-	drained  map[string]bool        // by an operator
-	endsWait map[string]bool        // the drain came during the present silence
+	// lost is by task. An entry stays until the task has another attempt or ends, or until the
+	// worker returns with the attempt.
+	lost     map[string]lostAttempt
+	assigned map[string]int  // number of assignments to each worker
+	drained  map[string]bool // by an operator
+	endsWait map[string]bool // by worker: it was drained while farm was waiting for it
 	stopped  map[workerLife]bool
 }
 
@@ -109,6 +112,8 @@ func (c *checker) mustContinue(id attemptID) bool {
 		return false
 	}
 	q := c.queues.of(k.queue)
+	// No concurrency limit may apply. A task with namespaces must also find them unchanged, in a
+	// history without transactions (sharers).
 	return c.jobLimit(k) == 0 && q.most == 0 && q.mostKey == 0 && (len(x.versions) == 0 || len(c.bank.sharers) == 0 && maps.Equal(x.versions, c.versionsOf(k)))
 }
 
@@ -129,6 +134,7 @@ func (c *checker) checkReturn(x *record.WorkerUp, r record.Result) {
 		if id.worker != x.Worker || id.incarnation != x.Incarnation || (t.State == record.Running && t.Attempt == id.number) {
 			continue
 		}
+		// Held lists the attempts that the worker still has.
 		if !slices.Contains(x.Held, record.AttemptRef{Task: task, Number: id.number}) {
 			continue
 		}
@@ -152,7 +158,7 @@ func (c *checker) checkResumed(e *record.Effect) {
 		c.w.fail("blame", "task %s continues with %d losses, want %d", id.task, e.Task.Losses, x.losses)
 	}
 	delete(c.returns.lost, id.task)
-	couldSee := k.couldSee
+	couldSee := k.couldSee // checkTurn clears it, but the attempt is still the same
 	k.resumedAside = c.mayStandAside(k)
 	c.checkTurn(k)
 	k.current, k.couldSee, k.expectedRace = &id, couldSee, expectedRace{}
@@ -201,7 +207,8 @@ func (c *checker) followOrder(x *record.OrderWorker, b priorState) {
 	}
 }
 
-// drainEndsWait reports whether farm need not wait for a worker because of a drain.
+// drainEndsWait reports whether farm need not wait for a worker because of a drain. That holds if
+// the worker drains by itself, or if an operator has drained it during its present silence.
 func (c *checker) drainEndsWait(w *record.Worker) bool {
 	return c.expectedWorkers[w.ID].drain && (!c.returns.drained[w.ID] || w.Silent() && c.returns.endsWait[w.ID])
 }

@@ -43,6 +43,7 @@ func (d *planner) addSeries(at time.Duration) {
 		}
 		switch d.below(40) {
 		case 0, 1, 2:
+			// The first attempt fails.
 			e.N, e.Backoff = 1, time.Duration(d.below(2))*100*time.Millisecond
 		case 3, 4, 5:
 			e.Op = opOverdraw
@@ -56,7 +57,7 @@ func (d *planner) addSeries(at time.Duration) {
 				d.add(Event{At: at + stallTime*3/4, Do: doCut, Who: fmt.Sprint("w", 1+d.below(len(d.plan.Slots))), For: stallTime / 2})
 			}
 		case 9:
-			e.Reads, e.Writes = e.Writes[:1], e.Writes[1:]
+			e.Reads, e.Writes = e.Writes[:1], e.Writes[1:] // each letter is a namespace
 		case 10, 11:
 			d.add(Event{At: during(), Do: doCancel, ID: e.ID})
 		case 12:
@@ -74,7 +75,7 @@ func (d *planner) addSeries(at time.Duration) {
 
 // ---- checks ----
 
-// declared returns the namespaces of a task that the log has named so far, sorted.
+// declared returns the task's own namespace and the imports that the log has named so far, sorted.
 func (k *expectedTask) declared() []string {
 	return slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(k.imports)), splitList(k.namespace)...)))
 }
@@ -84,7 +85,7 @@ func (k *expectedTask) slot() string {
 	if k.series != "" {
 		return k.series
 	}
-	return k.home()
+	return k.home() // its namespace, unless it is a transaction
 }
 
 // joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing
@@ -104,6 +105,7 @@ func (c *checker) joinSeries(k *expectedTask, e *record.Effect) {
 		c.w.fail("series", "transaction %s of %q follows %s of %q on %s", k.id, k.declared(), before.id, before.declared(), e.Worker)
 	}
 	before.series = k.series
+	// The sharers are all transactions. A blocked one waits for a change of its namespaces.
 	for _, o := range c.bank.sharers {
 		if o.blocked && slices.ContainsFunc(o.declared(), func(name string) bool { return slices.Contains(k.declared(), name) }) {
 			c.w.fail("series", "transaction %s is assigned in advance, although %s waits for one of its namespaces", k.id, o.id)

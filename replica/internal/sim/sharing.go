@@ -17,7 +17,7 @@ import (
 // Each namespace is an account with money, and has a name of one letter. So the string "bd" stands
 // for the namespaces b and d.
 
-// Operations of tasks that share namespaces. Those on workers first fail N times.
+// Operations of tasks that share namespaces. Those that run on workers first fail Event.N times.
 const (
 	opTransfer = "transfer" // moves money between its own namespace and Writes; without these it only observes
 	opWait     = "wait"     // a transfer whose condition is true for half of all contents of its namespaces
@@ -60,7 +60,8 @@ func (d *planner) addSharing() {
 			}
 		}
 	}
-	if d.plan.Task < 50*time.Millisecond { // workers get no long attempts in advance
+	// Series need short tasks: workers get no long ones in advance.
+	if d.plan.Task < 50*time.Millisecond {
 		for range 2 + d.below(5) {
 			d.addSeries(d.at())
 		}
@@ -72,6 +73,7 @@ func (d *planner) addSharer(at time.Duration) {
 	e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", d.ids), Op: opTransfer, Try: d.below(3), Omits: []string{"", "", omitImports, omitWrites}[d.below(4)]}
 	names := letters(accounts)
 	d.rnd.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	// Up to one namespace of its own, two for reading and two for writing, all different.
 	e.NS, e.Reads, e.Writes = strings.Join(names[:d.below(2)], ""), strings.Join(names[1:1+d.below(3)], ""), strings.Join(names[3:3+d.below(3)], "")
 	d.addTiming(&e)
 	switch d.below(12) {
@@ -86,7 +88,7 @@ func (d *planner) addSharer(at time.Duration) {
 		e.Op = opWait
 	case 5:
 		e.Op = opSend
-	case 6:
+	case 6: // a client computes the transfer
 		e = Event{At: at, Do: doSubmit, ID: e.ID, Op: opCommit, Reads: e.Reads, Writes: names[0] + e.Writes}
 	case 7:
 		e.N, e.Backoff = int64(1+d.below(2)), time.Duration(d.below(500))*time.Millisecond
@@ -148,7 +150,7 @@ func moneyIn(items map[string]string) int {
 func (c contents) transfer(task, names string) (writes []record.Write) {
 	for i, name := range letters(names) {
 		amount := int(1 + hashOf(task)%9)
-		if i == 0 {
+		if i == 0 { // it pays the amount to each of the others
 			amount *= 1 - len(names)
 		}
 		d := changeOf(opAppend, task, c[name])
@@ -183,7 +185,7 @@ func (w *world) commitCommand(e *Event) *record.Submit {
 
 // viewOf returns the namespaces with which an attempt starts.
 func (k *worker) viewOf(x *execution) view {
-	if slices.Contains(k.has, "handler:h") {
+	if slices.Contains(k.has, "handler:h") { // a handler reads through the leader
 		return k.w.readCommitted(x.work)
 	}
 	v := view{contents: contents{}}
@@ -211,8 +213,9 @@ func (x *execution) reportShared(r *attempts.Report) {
 	case len(lacking) > 0:
 		r.Ending, a.Reads = api.Ending_INCOMPLETE, append(a.Reads, &api.Stamp{Namespace: lacking[0]})
 	case x.work.op == opWait && hashOf(x.Task+r.Cause)>>8%2 == 0:
+		// r.Cause is the fingerprint of the contents that it has read.
 		r.Ending = api.Ending_BLOCKED
-	case x.Namespace != nil:
+	case x.Namespace != nil: // a task without imports, in a cached namespace
 		addChanges(r, &v.transfer(x.Task, x.Namespace.Name)[0].Delta)
 	default:
 		for _, w := range v.transfer(x.Task, x.Shared.GetOwn()+x.work.writes) {

@@ -50,7 +50,8 @@ type expectedSharing struct {
 	resumedAside bool // its attempt has continued after a loss, perhaps without its reserved places
 }
 
-// home returns the namespace with which a task is placed on a worker.
+// home returns the namespace with which a task is placed on a worker. A transaction, which has
+// imports, has none.
 func (k *expectedTask) home() string {
 	if len(k.imports) > 0 {
 		return ""
@@ -103,6 +104,7 @@ func (c *checker) needsPlace(k *expectedTask, name string) bool {
 		return false
 	}
 	d := c.namespace(name)
+	// createdAfter and number both count submissions.
 	return (written || k.conflicts >= record.MaxConflicts) && d.version() > 0 && d.createdAfter < k.number
 }
 
@@ -155,7 +157,9 @@ func (k *expectedTask) isAheadOf(o *expectedTask) bool {
 	switch {
 	case k.current != nil:
 		return true
-	case k.blocked, k.backedOff, k.joinsLate, k.waited && o.home() != "": // the step that wakes k can first assign o in advance
+	case k.blocked, k.backedOff, k.joinsLate, k.waited && o.home() != "":
+		// k has left its lines, or has entered them late. After a wait, the command that wakes k
+		// can first assign o in advance.
 		return false
 	}
 	return k.position > 0 && k.position < o.position
@@ -163,7 +167,7 @@ func (k *expectedTask) isAheadOf(o *expectedTask) bool {
 
 // followSharedReport follows an accepted report that is not a failure.
 func (c *checker) followSharedReport(k *expectedTask, x *record.Complete, b priorState) {
-	k.saw = x.Cause
+	k.saw = x.Cause // simulated workers put the fingerprint of their reads there
 	t := c.state.Task(k.id)
 	switch {
 	case t.State == record.Succeeded:
@@ -223,7 +227,7 @@ func (c *checker) followChange(by *expectedTask, name string, was uint64) {
 	switch d := c.namespace(name); was {
 	case d.version():
 		return
-	case 0:
+	case 0: // the task has created the namespace
 		d.createdAfter = c.lastNumber
 	}
 	for _, k := range c.bank.sharers {
@@ -259,11 +263,11 @@ func (c *checker) checkMoney() {
 func (c *checker) checkSharers() {
 	for _, k := range c.bank.sharers {
 		switch {
-		case k.final != 0:
-		case c.state.Task(k.id).Blocked() && c.hasPendingChanges():
+		case k.final != 0: // it has ended
+		case c.state.Task(k.id).Blocked() && c.hasPendingChanges(): // a later entry may wake it
 		case c.state.Task(k.id).Blocked() != k.blocked:
 			c.w.fail("wake", "task %s of %q is blocked: %v, want %v", k.id, k.uses(), !k.blocked, k.blocked)
-		case k.current != nil && k.namespace+k.work.writes == "":
+		case k.current != nil && k.namespace+k.work.writes == "": // a running observer
 			k.couldSee = append(k.couldSee, c.contentsFor(k).fingerprint())
 		}
 	}

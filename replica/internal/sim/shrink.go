@@ -31,6 +31,7 @@ type shrinking struct {
 
 func (s *shrinking) over() bool { return time.Now().After(s.until) }
 
+// size measures the best plan. Shrink goes on while the size changes.
 func (s *shrinking) size() int {
 	n := len(s.best.Events)*10 + s.best.Nodes + len(s.best.Slots)
 	if !s.best.Calm {
@@ -85,11 +86,12 @@ func (s *shrinking) simpler() {
 			break
 		}
 	}
+	// Remove the last worker as long as the plan still fails. Workers with labels or handlers stay.
 	for len(s.best.Slots) > 1 && len(s.best.Has) == 0 && s.with(func(p *Plan) { p.Slots = p.Slots[:len(p.Slots)-1] }) {
 	}
 	s.with(func(p *Plan) {
 		for i := range p.Events {
-			p.Events[i].Try = 0
+			p.Events[i].Try = 0 // no retries
 		}
 	})
 	for i := range s.best.Events { // remove the time before each event

@@ -96,7 +96,7 @@ func (k *worker) sickReport(x *execution) attempts.Report {
 	ending := map[string]api.Ending{sickFailing: api.Ending_FAILURE, sickFull: api.Ending_UNFIT, sickSignalled: api.Ending_DISTURBED,
 		sickBlind: api.Ending_ELSEWHERE}[x.sickness]
 	r := &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Base: x.Base, Ending: ending, Cause: x.sickness}
-	if x.work.shares() { // as in worker.report
+	if x.work.shares() { // the checker expects the fingerprint of a transaction's reads as its cause
 		r.Cause = x.view.fingerprint()
 	}
 	return attempts.Report{Complete: r}
@@ -116,7 +116,7 @@ type expectedFailedAttempts struct {
 // followMishap checks the accepted report of an attempt. The task had the given number of failures
 // before it.
 func (c *checker) followMishap(k *expectedTask, x *record.Complete, failures uint32) {
-	if x.Status == record.Elsewhere {
+	if x.Status == record.Elsewhere { // the worker does not see the task's folder
 		c.followElsewhere(k, x, failures)
 	}
 	if !slices.Contains(mishaps, x.Status) {
@@ -154,6 +154,7 @@ func (c *checker) checkFault(k *expectedTask, t *record.Task, x *record.Complete
 func (c *checker) countAvoidedWorkers() {
 	for _, w := range c.state.Workers() {
 		c.w.stats.SetAside += len(c.state.QuarantinedFor(w))
+		// The job's inputs keep failing there, so it gets only probes.
 		if c.state.Rests(w.ID, spoiledJob) {
 			c.w.stats.Rested++
 		}

@@ -14,8 +14,8 @@ import (
 // straggler, gets a second attempt on another worker. The two attempts race, and the first success
 // counts.
 
-// doSlow makes a worker (Who) slow: each later attempt of a job (Job) takes longer by a time (For).
-// ID limits that to one task.
+// doSlow makes the worker Event.Who slow: each later attempt of the job Event.Job takes longer by
+// Event.For. Event.ID, if set, limits that to one task.
 const doSlow = "slow"
 
 // doSpeculate gives job ID the record.SpeculationMode N.
@@ -92,7 +92,7 @@ func (d *planner) addStragglers() {
 func (k *worker) delayOf(x *execution) time.Duration {
 	for _, e := range slices.Backward(k.slowFor) {
 		coversTask := e.ID == "" || e.ID == x.Task
-		if e.Job == x.Assign.Job && !x.Assign.Fold && coversTask {
+		if e.Job == x.Assign.Job && !x.Assign.Fold && coversTask { // the newest matching event counts
 			return e.For
 		}
 	}
@@ -163,8 +163,9 @@ func (c *checker) checkSecondStart(k *expectedTask, e *record.Effect) {
 	c.checkLimits(k)
 }
 
-// followRace checks the accepted report of one of two attempts. It returns false if the report
-// decides the task, like the report of a single attempt.
+// followRace checks the accepted report of one of two attempts. It returns true if the task goes on
+// with the other attempt. It returns false if the report decides the task, like the report of a
+// single attempt.
 func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) bool {
 	t := c.state.Task(k.id)
 	failed := x.Status == record.Failure || x.Status == record.Permanent
@@ -220,6 +221,7 @@ func (c *checker) checkGivenWay(k *expectedTask) {
 		q := c.queues.of(o.queue)
 		unlimited := !q.paused && q.most == 0 && q.every.Count == 0 && o.key == "" && c.jobLimit(o) == 0
 		plain := t.Namespace == "" && !t.IsTransaction() && !o.asks() && !c.avoidsWorkers(o)
+		// LoneTask is a suspect, beside which w runs nothing.
 		if unlimited && plain && c.state.Waiting(t) && c.couldRun(w, t) && w.LoneTask() == "" {
 			c.w.fail("second", "task %s waits, although %s runs the second attempt of task %s", t.ID, w.ID, k.id)
 		}

@@ -58,7 +58,8 @@ func (x *expectedStep) unfinished() []*expectedTask {
 
 func (x *expectedStep) failures() []*expectedTask {
 	return slices.DeleteFunc(slices.Clone(x.tasks), func(k *expectedTask) bool {
-		isDismissed := x.hasStoreIntervals() && k.final == record.Cancelled && !k.givenUp // by the removal of its member
+		// The removal of its member has cancelled it, and no user.
+		isDismissed := x.hasStoreIntervals() && k.final == record.Cancelled && !k.givenUp
 		return !k.endedBadly() || isDismissed || k.isDropped
 	})
 }
@@ -75,7 +76,7 @@ func (x *expectedStep) expectsMore() bool {
 func (c *checker) followStepCommand(cmd record.Command, r record.Result) {
 	switch x := cmd.(type) {
 	case *record.OpenStep:
-		if r.Code == record.Duplicate && x.Rounds == 0 {
+		if r.Code == record.Duplicate && x.Rounds == 0 { // a plain step
 			c.w.fail("adopt", "step %s takes the tasks of another step for its own", x.ID)
 		}
 		if r.Code == record.OK {
@@ -125,13 +126,13 @@ func (c *checker) followStepChange(x *expectedStep, change record.StepChange, r 
 	switch {
 	case change == record.UndoStep:
 		c.followUndo(x, r)
-	case r.Code != record.OK:
+	case r.Code != record.OK: // a refused change has no effect
 	case change == record.StopStep, change == record.CutRound:
 		x.loop.stopped, x.loop.mayCut = true, c.state.Level >= since.CutRounds
 	case change == record.RemoveStep:
 		x.removed = true
 	default:
-		for position, part := range x.parts {
+		for position, part := range x.parts { // a seal: no further parts will come
 			x.excused[position] = x.excused[position] || part == nil
 		}
 	}
@@ -177,7 +178,7 @@ func (c *checker) addToStep(x *expectedStep, id, namespace string, w work) {
 
 // addStepMessages is addChildren for a task of a step.
 func (c *checker) addStepMessages(k *expectedTask) {
-	if k.step.hasStoreIntervals() { // see findIntervalTasks
+	if k.step.hasStoreIntervals() { // findIntervalTasks adds the messages of that loop
 		return
 	}
 	for _, m := range k.work.messagesIn(k.step.group, k.id) {
@@ -218,7 +219,7 @@ func (c *checker) followResumption(k *expectedTask) {
 // endsWithItsNamespace reports whether a task is a message of a namespace to itself, and that
 // namespace is being removed.
 func (c *checker) endsWithItsNamespace(k *expectedTask) bool {
-	sender := c.tasks[k.id[:max(strings.LastIndex(k.id, "/"), 0)]]
+	sender := c.tasks[k.id[:max(strings.LastIndex(k.id, "/"), 0)]] // a message has the ID SENDER/N
 	if sender == nil || sender.namespace != k.namespace || k.step.loop != nil {
 		return false
 	}
@@ -301,7 +302,7 @@ func (c *checker) checkSteps() {
 
 // forgetIfRemoved reports whether farm has removed a task of a step, and checks that it may.
 func (c *checker) forgetIfRemoved(k *expectedTask) bool {
-	if k.final == 0 || c.records["t/"+k.id] != nil {
+	if k.final == 0 || c.records["t/"+k.id] != nil { // "t/" begins the records of tasks
 		return false
 	}
 	switch x := k.step; {

@@ -72,7 +72,7 @@ func drawSteps(seed uint64) *Plan {
 		d.preventFastPaths()
 		d.addPlannedEnds()
 	}
-	if seed%4 == 2 {
+	if seed%4 == 2 { // keep only planned ends, which must cost no store interval
 		d.plan.Events = slices.DeleteFunc(d.plan.Events, isUnplanned)
 	}
 	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
@@ -106,7 +106,7 @@ func (d *planner) addPlainSteps() {
 func (d *planner) addPlainClient(open Event) {
 	d.add(open)
 	at := open.At
-	for position := range len(open.NS) - d.below(5)/4 {
+	for position := range len(open.NS) - d.below(5)/4 { // one client in five omits the last part
 		at += 20*time.Millisecond + d.at()/50
 		d.add(Event{At: at, Do: doPart, ID: open.ID, N: int64(position)})
 	}
@@ -134,15 +134,15 @@ func (d *planner) addLoop(id string) {
 	}
 }
 
-// addLoopInFullFarm lets an undisturbed loop run while the memory shrinks, often far below the
-// memory budget.
+// addLoopInFullFarm adds a loop with which no user meddles. It runs while the limit of the memory
+// shrinks, often far below the usage.
 func (d *planner) addLoopInFullFarm() {
 	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doShrink })
 	if i < 0 {
 		return
 	}
 	shrink := &d.plan.Events[i]
-	shrink.N = oneOf(d, shrink.N, 400)
+	shrink.N = oneOf(d, shrink.N, 400) // the usage in percent of the new limit
 	d.add(Event{At: shrink.At - settling - tickTime, Do: doStep, ID: "full", NS: "ijk", N: 5})
 }
 
@@ -156,10 +156,10 @@ func (w *world) injectForSteps(e *Event) {
 		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
 	case e.Do == doChange:
 		w.send(&record.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
-	case x == nil:
+	case x == nil: // the step has not been opened
 	case e.Do == doMeddle:
 		w.meddle(x, e)
-	case x.loop == nil && uint64(e.N) < uint64(len(x.group)):
+	case x.loop == nil && uint64(e.N) < uint64(len(x.group)): // doPart
 		part := partCommand(x.id)
 		part.ID = w.checker.state.StepDetails(x.id, nil).CellIDs[e.N]
 		part.Namespace, part.Step = x.group[e.N], x.id
@@ -183,7 +183,9 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 	if rounds > 0 || resume {
 		c.Task = partCommand(id)
 	}
-	if id != intervalLoopID && rounds > 0 { // any stated limit keeps the rounds ordinary, and this is the usual one
+	// A stated limit of losses keeps a loop from using store intervals. This value equals the
+	// default.
+	if id != intervalLoopID && rounds > 0 {
 		c.Task.Options = &record.TaskOptions{FailAfterLosses: record.MaxLosses + 1}
 	}
 	if id == intervalLoopID && rounds > 0 {
@@ -225,13 +227,14 @@ func (w *world) repeatLoop(x *expectedStep, resume bool) {
 func (c *checker) completeSteps() {
 	for _, x := range c.allSteps {
 		switch {
-		case x.isGivenUp():
+		case x.isGivenUp(): // undone or removed
 		case x.loop == nil:
 			lacksPart := slices.Contains(x.parts, nil) || x.resumed // a resumption expects the failed parts again
 			if len(x.unfinished()) > 0 && lacksPart {
 				c.w.send(&record.ChangeStep{ID: x.id, Change: record.SealStep})
 			}
-		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == record.Running: // see checkFailedLoop
+		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == record.Running:
+			// The loop must first fail, for checkFailedLoop.
 		case len(x.failures()) > 0, x.hasStoreIntervals() && c.hasLostOwner():
 			c.w.repeatLoop(x, true)
 		case x.loop.stopped && !x.loop.isComplete():

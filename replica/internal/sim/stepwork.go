@@ -22,7 +22,7 @@ const (
 
 var nextInStep = map[string]string{opPart: opHalo, opHalo: opRelay}
 
-// outsiders has the receivers that belong to no group. The last one stands for a private task.
+// outsiders has the receivers that belong to no group. "" stands for a task without a namespace.
 var outsiders = []string{"x", "y", ""}
 
 func (k work) isOfStep() bool { return k.op == opPart || k.op == opHalo || k.op == opRelay }
@@ -30,6 +30,7 @@ func (k work) isOfStep() bool { return k.op == opPart || k.op == opHalo || k.op 
 // draw returns a number that depends only on the work and the arguments.
 func (k work) draw(purpose ...any) int { return int(hashOf(fmt.Sprintln(purpose, k.n)) >> 4) }
 
+// codeOf returns the work that the parts of a step have in common.
 func codeOf(step string) work { return work{op: opPart, n: work{}.draw(step)} }
 
 // at returns the work that the code of a step does in one part.
@@ -57,8 +58,9 @@ func (k work) messagesIn(group []string, sender string) (list []child) {
 // too, which farm must ignore.
 func (k *worker) runInStep(x *execution, report *attempts.Report) {
 	own, place, r := x.work, x.Place(), report.Complete
-	if place.Round == 0 && own.op != opRelay { // a relay can outlast the undo of its step
-		// The leader finds no step for a task that has ended in the entry of its assignment.
+	if place.Round == 0 && own.op != opRelay { // a relay can stay as an ordinary task after an undo
+		// Round 0 means that the leader has found no step for the task. That happens if the task
+		// has ended in the log entry that assigned it.
 		r.Ending = api.Ending_STOPPED
 		return
 	}
@@ -86,7 +88,7 @@ func (k *worker) runInStep(x *execution, report *attempts.Report) {
 func unbrokenRound(code work, group []string, seed uint64, round int) (order map[string][]work, agreed bool) {
 	type task struct {
 		child
-		sender int // position of the last member on its way
+		sender int // position of the last member in the chain of messages that led to the task
 	}
 	var superstep []task
 	for position, name := range group {

@@ -12,6 +12,7 @@ import (
 // isUpToDate reports whether the worker has received all that the leader has to tell it.
 func (l *link) isUpToDate() bool {
 	isOpen := l.session != nil && !l.ended && !l.broken
+	// node.life changes with each crash and start.
 	nodeLeads := l.node.up && l.node.life == l.life && l.node.leading
 	return isOpen && nodeLeads && len(l.out) == 0 && l.onTheirWay == 0
 }
@@ -28,6 +29,7 @@ func (k *worker) checkStopped() {
 			return
 		}
 		for _, a := range k.tracker.Attempts() {
+			// It has ended, or is being stopped.
 			if a.State == attempts.Reported || k.stopping[a] || k.stopsCallOf(a) {
 				continue
 			}

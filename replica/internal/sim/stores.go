@@ -19,8 +19,8 @@ const (
 	storePoll         = 10 * time.Millisecond
 )
 
-// afterStores calls the function then when the loops that cmd concerns have stored, or at the
-// deadline. A nil cmd stands for the stop of a node.
+// afterStores asks the loops that cmd concerns to store. It calls the function "then" when they
+// have stored, or at the deadline. A nil cmd stands for the stop of a node.
 func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func()) {
 	need := n.storesBefore(cmd)
 	if len(need.Loops) == 0 || n.w.now >= deadline {
@@ -36,11 +36,11 @@ func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func
 	})
 }
 
-// awaitStores polls until the loops have stored, and calls the function then. If the time until
-// comes first, it calls repeat instead.
+// awaitStores polls until the loops have stored, and then calls the function "then". If the time
+// "until" comes first, it calls repeat instead.
 func (n *node) awaitStores(cmd record.Command, until time.Duration, repeat, then func()) {
 	switch {
-	case n.storesBefore(cmd).Awaited == "":
+	case n.storesBefore(cmd).Awaited == "": // no loop has yet to store
 		then()
 	case n.w.now >= until:
 		repeat()
@@ -55,8 +55,8 @@ func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
 	return need
 }
 
-// runsNoCode reports whether a task only reports what a member of a loop has done. The pause and
-// the limits of its queue do not apply to such a task.
+// runsNoCode reports whether a task only stores a member of a loop, or reports its rounds on the
+// fast path. The pause and the limits of its queue do not apply to such a task.
 func (c *checker) runsNoCode(id string) bool {
 	d := c.workingCopyOf(id)
 	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)

@@ -37,11 +37,13 @@ func keyOfTick(id string) string {
 
 // nextTick returns the tasks that a link submits.
 func nextTick(parent string) []child {
-	if strings.Count(parent, "/") == maxDepth {
+	if strings.Count(parent, "/") == maxDepth { // each link adds a slash to the ID
 		return nil
 	}
 	id := parent + "/1"
-	link := work{op: opTick, n: strings.Count(id, "/")} // a key for a period does not pass to the same work
+	// Each link has another n, because a key with a period does not pass to a task with the same
+	// work.
+	link := work{op: opTick, n: strings.Count(id, "/")}
 	return []child{{id: id, work: link, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
 }
 

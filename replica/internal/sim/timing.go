@@ -27,7 +27,7 @@ func (e *Event) timingOf() (o record.Timing) {
 	o.Backoff, o.BackoffMax, o.Within = int64(e.Backoff), 4*int64(e.Backoff), int64(e.Within)
 	if e.After != "" {
 		o.After = strings.Split(e.After, ",")
-		o.AfterWhen = record.When(1 + e.N%3)
+		o.AfterWhen = record.When(1 + e.N%3) // AllSucceeded, AnySucceeded or AllFinished
 	}
 	return o
 }
@@ -111,9 +111,10 @@ func (c *checker) checkStart(k *expectedTask) {
 }
 
 // addFailure computes the earliest start of the next attempt after a failure. The backoff doubles
-// up to twice, and farm may shorten it by a quarter.
+// with the second and the third failure, and farm may shorten it by a quarter.
 func (c *checker) addFailure(k *expectedTask) {
 	k.failures++
+	// A transaction leaves its namespace queues meanwhile.
 	k.backedOff = k.backedOff || k.backoff > 0 && len(k.imports) > 0
 	d := k.backoff
 	for n := 1; n < k.failures && n < 3; n++ {
@@ -138,7 +139,7 @@ func (c *checker) endedByScheduler(k *expectedTask, t *record.Task) bool {
 // releaseDependents passes the end of a task to the tasks that depend on it. Tasks that may
 // start now get their positions in the order of submission.
 func (c *checker) releaseDependents(x *expectedTask) {
-	if x.needsRepair() {
+	if x.needsRepair() { // the reply of a parked request waits for an operator
 		return
 	}
 	var free []*expectedTask
@@ -153,7 +154,7 @@ func (c *checker) releaseDependents(x *expectedTask) {
 	}
 	slices.SortFunc(free, func(a, b *expectedTask) int { return a.number - b.number })
 	for _, k := range free {
-		k.joinsLate = c.hasPendingChanges()
+		k.joinsLate = c.hasPendingChanges() // a work budget may postpone its release
 		if k.due <= c.clock {
 			c.lastPosition++
 			k.position = c.lastPosition
@@ -164,6 +165,7 @@ func (c *checker) releaseDependents(x *expectedTask) {
 // checkOverdue checks that no unfinished task is past its deadline, and that no task waits for
 // dependencies that are already decided.
 func (c *checker) checkOverdue() {
+	// A work budget can leave these tasks to a later entry.
 	if c.hasPendingChanges() {
 		return
 	}

@@ -19,13 +19,13 @@ type layer struct {
 	before map[string]string // the earlier items; nil if the namespace did not exist
 
 	repairs  *expectedStep // in a repair: the failed loop
-	openings int           // expectedStep.openings of that loop at the time of the repair
+	openings int           // how often that loop had been opened at the time of the repair
 }
 
 // addLayer follows a task that has changed its namespace.
 func (c *checker) addLayer(k *expectedTask, before map[string]string) {
 	x, list := k.step, c.layers[k.namespace]
-	if x != nil && !slices.Contains(x.group, k.namespace) {
+	if x != nil && !slices.Contains(x.group, k.namespace) { // an undo restores only the members
 		x = nil
 	}
 	if x != nil && len(list) > 0 && list[len(list)-1].step == x {
@@ -43,7 +43,7 @@ func (c *checker) addLayer(k *expectedTask, before map[string]string) {
 func failedLoopBelow(list []layer) *expectedStep {
 	for _, l := range slices.Backward(list) {
 		switch x := l.step; {
-		case l.repairs != nil:
+		case l.repairs != nil: // look below a repair
 		case x != nil && x.loop != nil && len(x.failures()) > 0:
 			return x
 		default:
@@ -81,6 +81,8 @@ func (c *checker) canRestore(x *expectedStep, name string) bool {
 		return false
 	}
 	last := list[len(list)-1]
+	// A repair may be on top only if the loop has been opened again since, or has no failed task
+	// any more.
 	return last.step == x || last.openings < x.openings || len(x.failures()) == 0
 }
 
@@ -147,7 +149,8 @@ func (c *checker) isBusy(x *expectedStep) bool {
 // restoreEnded follows a task that undoes a step in one member.
 func (c *checker) restoreEnded(k *expectedTask) {
 	x, name := c.undoes[k.id], k.namespace
-	if x.removed && c.steps[x.id].undone { // the task names its step only by the ID
+	// The task names its step only by the ID, which a newer step may have taken.
+	if x.removed && c.steps[x.id].undone {
 		x = c.steps[x.id]
 	}
 	switch isPossible := c.canRestore(x, name); {

@@ -45,9 +45,13 @@ func (e *Event) body() []byte {
 	return b
 }
 
+// readWork decodes the body of a task. The operation is the body itself, or lies in an api.Work: in
+// its Source, or in the input of a method. Any other body means opAppend.
 func readWork(body []byte) (k work) {
 	var sent api.Work
-	if len(body) > 0 && body[0] == '\n' && proto.Unmarshal(body, &sent) == nil { // a task from another task, or a call in a job
+	// The byte '\n' is the protobuf tag of Source. Such a body belongs to a task that another task
+	// has submitted, or to a call in a job.
+	if len(body) > 0 && body[0] == '\n' && proto.Unmarshal(body, &sent) == nil {
 		body = []byte(sent.Source)
 	} else if kinds.CallIn(body) != "" && proto.Unmarshal(body, &sent) == nil && len(sent.Inputs) == 1 {
 		body = sent.Inputs[0]
@@ -79,7 +83,7 @@ type child struct {
 
 // Limits for the IDs and namespaces of children.
 const (
-	childNamespaces = 5 // three namespaces, and two private ones
+	childNamespaces = 5 // choices: the namespaces a, b and c, and twice no namespace
 	sharedIDs       = 5 // number of IDs that several tasks submit
 	maxDepth        = 3 // maximum depth of tasks that submit tasks
 )
@@ -205,7 +209,7 @@ func (e *Event) submitCommand(version uint64) *record.Submit {
 	case opPatch:
 		p := record.Delta{Put: []record.Item{{Key: e.Arg, Value: []byte(e.ID)}}}
 		if e.N == 1 {
-			p.Require = []record.Item{{Key: e.Arg}}
+			p.Require = []record.Item{{Key: e.Arg}} // a nil value requires that the item is absent
 		}
 		c.Kind, c.Body = record.Patch, p.Encode()
 	case opBatch:
@@ -213,7 +217,7 @@ func (e *Event) submitCommand(version uint64) *record.Submit {
 	case opDrop:
 		c.Kind = record.Drop
 	case opDropAll:
-		c.Kind, c.Body = record.Drop, []byte{1}
+		c.Kind, c.Body = record.Drop, []byte{1} // with this body, a drop also cancels the timers
 	case opRestore:
 		c.Kind, c.Body = record.Restore, record.RestoreBody(version-min(version, uint64(e.N)))
 	case opFork:
@@ -233,7 +237,7 @@ func (e *Event) retryCommand(end record.TaskState) *record.Replace {
 	}
 	it := record.Replacement{ID: fmt.Sprintf("%s/r%d", e.Arg, e.N), Body: work{op: opAppend}.body()}
 	c.Items = []record.Replacement{it}
-	c.Checkpoints = []uint32{0}
+	c.Checkpoints = []uint32{0} // the replacement takes over the checkpoint of input 0
 	return c
 }
 

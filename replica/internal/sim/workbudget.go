@@ -25,7 +25,7 @@ func (r meteredRecords) Put(key string, value []byte) {
 
 func (r meteredRecords) Delete(key string) {
 	*r.bytes += len(key)
-	if strings.HasPrefix(key, "i/") {
+	if strings.HasPrefix(key, "i/") { // an item of a namespace
 		*r.bytes += len(r.Get(key))
 	}
 	r.mapRecords.Delete(key)
@@ -33,7 +33,7 @@ func (r meteredRecords) Delete(key string) {
 
 // workBudgetOf returns the bytes of one work budget, as the manual states them.
 func workBudgetOf(account record.LimitUsage) int {
-	const most, part = 4 << 20, 64
+	const most, part = 4 << 20, 64 // a 64th of the memory, and at most 4 MiB
 	if account.Max == 0 {
 		return most
 	}
@@ -45,6 +45,9 @@ func workBudgetOf(account record.LimitUsage) int {
 func (c *checker) checkEntryBytes(size, commands, workBudget int) {
 	const backgroundOps, backgroundOpsOfNamespaces, copies, taskBytes = 16, 4, 6, 2 << 10
 	c.state.Settle()
+	// The bound allows several copies of the entry, a task for each command, and for each
+	// background operation its work budget and one excess. modelBytes is the largest value of a
+	// namespace.
 	bound := copies*size + commands*taskBytes + backgroundOps*(workBudget+taskBytes) + backgroundOpsOfNamespaces*modelBytes
 	if c.entryBytes > bound {
 		c.w.fail("portion", "an entry of %d bytes changes %d bytes of the state, want at most %d", size, c.entryBytes, bound)
@@ -62,5 +65,5 @@ func (c *checker) hasPendingChanges() bool {
 		return false
 	}
 	next := c.state.NextDeadline()
-	return next != 0 && next <= c.clock
+	return next != 0 && next <= c.clock // the scheduler asks for a Tick that is already due
 }

@@ -40,7 +40,7 @@ type worker struct {
 	sending bool
 
 	tracker     *attempts.Tracker
-	running     int                        // in the ordinary slots
+	running     int                        // attempts outside the slots of deployments
 	stopping    map[*attempts.Attempt]bool // running attempts that were cancelled
 	lastReports []*api.Complete            // last reports, also of earlier lives
 }
@@ -238,7 +238,7 @@ func (k *worker) beat() {
 func (k *worker) welcome() {
 	k.ready = true
 	if len(k.out.Returns)+len(k.out.Forgot) > 0 {
-		k.addMessage(func(*api.FromWorker) {})
+		k.addMessage(func(*api.FromWorker) {}) // sends the corrections that are already in k.out
 	}
 	if k.resized { // the leader may have an old number
 		k.reportSlots()
@@ -337,7 +337,7 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 	x := &execution{Attempt: a, worker: k, work: workOf(a)}
 	x.delay = k.delayOf(x)
 	k.tracker.Start(a, x, k.now())
-	if !a.Pooled {
+	if !a.Pooled { // a pooled attempt uses a slot of its deployment
 		k.running++
 	}
 	if k.w.plan.pipelines {
@@ -351,11 +351,11 @@ func (k *worker) startAttempt(a *attempts.Attempt) {
 		k.w.checkRepetition(x)
 		k.w.followCall(a, x.work.op)
 	} else if t := k.w.checker.state.Task(a.Task); t != nil && t.Priority > 0 {
-		k.w.finishedRounds.urgentBy = 0
+		k.w.finishedRounds.urgentBy = 0 // the urgent task has started in time
 	}
 	k.useCheckpoints(x)
 	k.w.checker.instructions[x.id()] = a.Assign
-	if k.blindAttempt(x) || k.sickAttempt(x) {
+	if k.blindAttempt(x) || k.sickAttempt(x) { // the worker lacks the task's folder, or is faulty
 		return
 	}
 	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)
@@ -418,7 +418,7 @@ func (k *worker) report(x *execution) attempts.Report {
 	// Operations that fail or snooze do so in their first n attempts.
 	again := int(x.Number) <= x.work.n
 	r.Cause = "not yet"
-	if x.work.shares() { // the cause tells the checker what the attempt has read
+	if x.work.shares() { // for a transaction, the cause tells the checker what it has read
 		r.Cause = x.view.fingerprint()
 	}
 	switch {
@@ -440,12 +440,12 @@ func (k *worker) report(x *execution) attempts.Report {
 		k.runInIntervalLoop(x, &report)
 	case x.work.isOfStep():
 		k.runInStep(x, &report)
-	case in.Kind != "":
+	case in.Kind != "": // the call of a method in a program
 		k.runMethod(x, &report)
 	case x.Namespace != nil:
 		addChanges(&report, k.changes(x))
 	}
-	k.enlarge(r)
+	k.enlarge(r) // sometimes turns the result into chunks
 	k.lastReports = append(k.lastReports, r)
 	k.lastReports = k.lastReports[max(0, len(k.lastReports)-5):]
 	return report
@@ -491,7 +491,7 @@ func (k *worker) evict() {
 	if k.w.plan.Calm || k.w.healthy || k.rnd.IntN(40) > 0 || k.w.plan.hasOnlyPlannedEnds() {
 		return
 	}
-	k.tracker.Evict(k.tracker.MemoryBytes - 1)
+	k.tracker.Evict(k.tracker.MemoryBytes - 1) // one byte too little, so that something must go
 }
 
 // ---- wrong reports ----

@@ -355,7 +355,7 @@ func (w *world) run() (err error) {
 	w.start()
 	w.faultsEnd = settling
 	for i := range w.plan.Events {
-		if e := &w.plan.Events[i]; e.When != "" {
+		if e := &w.plan.Events[i]; e.When != "" { // it waits for a moment of the interval loop
 			w.waiting = append(w.waiting, e)
 		} else {
 			w.schedule(e, e.At)
@@ -381,6 +381,7 @@ func (w *world) healWhenDue() {
 	switch {
 	case w.now < w.faultsEnd:
 		w.at(w.faultsEnd, w.healWhenDue)
+	// In an undisturbed plan, each event must happen and each planned end must complete.
 	case w.plan.undisturbed && (len(w.waiting) > 0 || w.isInPlannedEnd()):
 		w.after(settling, w.healWhenDue)
 	default:
@@ -424,9 +425,9 @@ func (w *world) start() {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
 	w.append(logEntry{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
-	w.raiseToFloor()
+	w.raiseToFloor() // the feature level of the last release
 	if w.plan.objects || w.plan.undisturbed || w.plan.effects || w.plan.pipelines {
-		w.prepareObjects()
+		w.prepareObjects() // secures the farm, and uploads the programs of the plan
 	}
 	w.elect()
 	for _, k := range w.workers {
@@ -490,8 +491,8 @@ func (w *world) replay() {
 	w.compareHash("a replay of the log from nothing", m)
 }
 
-// logs returns those committed entries from index after+1 up to index to that a state machine
-// receives.
+// logs returns the committed entries from index after+1 up to and including index "to". It leaves
+// out the no-ops, which a state machine does not receive.
 func (w *world) logs(after, to uint64) []*raft.Log {
 	var out []*raft.Log
 	for i := after + 1; i <= to; i++ {

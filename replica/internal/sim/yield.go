@@ -20,7 +20,7 @@ const opBatch = "batch"
 
 // makeBatch gives the submission of a map's task its inputs.
 func (e *Event) makeBatch(c *record.Submit) {
-	first, _ := mapPosition(e.ID, e.Job)
+	first, _ := mapPosition(e.ID, e.Job) // the POSITION in the ID
 	inputs := min(max(e.N, 1), mapjob.UsualBatch)
 	body, err := proto.Marshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
 	if err != nil {
@@ -42,7 +42,7 @@ func inputsIn(body []byte) uint64 {
 // reportBatch lets each attempt of a batch stop at another input.
 func (x *execution) reportBatch(r *api.Complete) {
 	inputs := inputsIn(x.Assign.Work)
-	if x.Assign.MayYield {
+	if x.Assign.MayYield { // the leader allows the worker to leave inputs unstarted
 		r.Unstarted = hashOf(fmt.Sprint(x.Task, x.Number)) % uint32(inputs)
 	}
 	r.Done = inputs - uint64(r.Unstarted)
