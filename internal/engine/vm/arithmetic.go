@@ -78,10 +78,9 @@ func (f *funcCompiler) compileBinOp(dst regs, o token.Token, x, y ssa.Value, t t
 // compileInteger emits an operation of intOps. It puts a small constant into the instruction if the
 // operation has such a form, and for that swaps the operands of a commutative operation.
 func (f *funcCompiler) compileInteger(dst int32, o token.Token, x, y ssa.Value) {
-	if k, ok := f.smallConst(x); ok && (o == token.ADD || o == token.MUL || o == token.AND) {
+	if _, ok := f.smallConst(x); ok && (o == token.ADD || o == token.MUL || o == token.AND) {
 		if _, both := f.smallConst(y); !both {
 			x, y = y, x
-			_ = k
 		}
 	}
 	left := f.operand(x).num * 8

@@ -231,7 +231,7 @@ func testUniqueWhile(t *testing.T, s *suite) {
 	}
 	moment := tasks.Task{Unique: tasks.Unique{Key: "moment-" + name, For: 200 * time.Millisecond}}
 	was := time.Now()
-	first = s.submit(t, name, "a", moment)
+	s.submit(t, name, "a", moment)
 	s.eventually(t, "the key is free", func() bool { return !s.submit(t, name, "b", moment).Duplicate })
 	if d := time.Since(was); d < 200*time.Millisecond-20*time.Millisecond {
 		t.Errorf("it was free after %v", d)
@@ -246,7 +246,6 @@ func testUniqueWhile(t *testing.T, s *suite) {
 	if _, err := holds.Wait(t.Context()); err != nil {
 		t.Error(err)
 	}
-	_ = first
 	if _, err := submit(t.Context(), s.Client, name, "", tasks.Task{Unique: tasks.Unique{While: tasks.WhileQueued}}); !errors.Is(err, tasks.ErrInvalid) {
 		t.Errorf("without a key: %v", err)
 	}

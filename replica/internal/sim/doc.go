@@ -103,6 +103,9 @@
 //	                slots correctly; no call waits while its deployment has a free slot
 //	drain           a draining worker receives only tasks that continue its working copies, also after a restart; a stopped
 //	                one never returns
+//	book            no worker is overbooked in slots, CPUs, memory or GPUs
+//	lifetime        no task goes to a worker that ends before the task can
+//	folder          a worker that has not seen the folder of a task costs that task no retry
 //	labels          a worker has all labels and handlers that its tasks need, and workers with
 //	                handlers receive no cells
 //	snooze          postponing a task does not count as a failure
@@ -129,14 +132,14 @@
 //	                wants it; a removal or a restore names the open requests
 //	owner           a full farm refuses a large backlog, and stops no queue, handler or deployment without one
 //	release         while memory is free, the tasks that wait for it run again
-//	work budget     the bytes that an entry writes and deletes stay within its work budgets
+//	portion         the bytes that an entry writes and deletes stay within its work budgets
 //	halo            no message of a step runs in a member before its part, unless that has failed or its client has
 //	                given up; farm warns of exactly these members
 //	adopt           a step takes no task of another step, even if their IDs extend one another
 //	round           a round begins when all tasks of the last one have succeeded, unless the loop is stopped or
 //	                complete, or all members have voted; clients see the true progress
 //	unbroken        each namespace runs the tasks of a loop in the order of a run without faults
-//	store interval  a loop that stores only now and then commits only states that an unbroken loop could have, with the
+//	stretch         a loop that stores only now and then commits only states that an unbroken loop could have, with the
 //	                same total of random transfers; no other task runs in a member between two stores; a planned
 //	                end costs no store interval. Two thirds of these loops use the fast path, and faults follow their batches
 //	finished        without a crash, no worker begins a round again that all members have finished, whichever planned

@@ -25,7 +25,6 @@ func HashOf(parts ...string) (h [16]byte) {
 		d.Write(n[:])
 		d.Write([]byte(p))
 	}
-	d.Sum(n[:0:0])
 	copy(h[:], d.Sum(nil))
 	return h
 }
