@@ -231,7 +231,7 @@ func (s *State) endRetryStep(j *record.Job) {
 // resumeJob begins the retry of a cancelled job, or one that takes over from an interrupted retry.
 func (s *State) resumeJob(c *record.Replace, j *record.Job) record.Result {
 	switch {
-	case c.Round <= j.Round || !j.Cancelled && !j.Resuming: // Round counts the retries of the job
+	case c.Round <= j.Round || (!j.Cancelled && !j.Resuming): // Round counts the retries of the job
 		return record.Result{Code: record.Duplicate}
 	case c.Round != j.Round+1:
 		return record.Refuse(record.Stale, "round %d is not the next one of job %s", c.Round, j.ID)

@@ -200,7 +200,7 @@ func (s *snapshot) evaluate(ctx context.Context, t Task) (*Info, error) {
 		return nil, err
 	}
 	info, err := s.c.awaitFinal(ctx, r.GetTask())
-	if s.pinned && err == nil || info == nil { // a success at a pinned index needs no check
+	if (s.pinned && err == nil) || info == nil { // a success at a pinned index needs no check
 		return info, err
 	}
 	if _, err := s.request(ctx, check); err != nil { // a change can also be the reason for a failure

@@ -184,7 +184,7 @@ func (r *exportReader) fail() { r.b, r.bad = nil, true }
 
 func (r *exportReader) uint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	if n <= 0 || n > 1 && r.b[n-1] == 0 { // a last byte of 0 means that a shorter form exists
+	if n <= 0 || (n > 1 && r.b[n-1] == 0) { // a last byte of 0 means that a shorter form exists
 		r.fail()
 		return 0
 	}

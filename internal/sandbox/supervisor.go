@@ -125,7 +125,7 @@ func supervise(fd int) {
 	for {
 		select {
 		case o, ok := <-s.orders:
-			if !ok || o.Run != nil && !s.run(o) { // an order without Run has come too late
+			if !ok || (o.Run != nil && !s.run(o)) { // an order without Run has come too late
 				return
 			}
 			idle = time.After(keepStarter)

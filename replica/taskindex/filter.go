@@ -140,7 +140,8 @@ func (f *filter) hasLive(t *record.Task, reasons scheduler.WaitReasons) bool {
 	wait := reasons.Of(t)
 	// These cheap conditions come first, because they can change and so the census cannot rule out
 	// a task by them.
-	if !accepts(f.waiting, wait.Text) || (f.text != "" || f.retrying) && len(t.Causes) == 0 {
+	needsCause := f.text != "" || f.retrying
+	if !accepts(f.waiting, wait.Text) || (needsCause && len(t.Causes) == 0) {
 		return false
 	}
 	var buffer [maxNames]name

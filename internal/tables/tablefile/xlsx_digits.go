@@ -53,7 +53,7 @@ func digitPatternOf(code string) *digitPattern {
 		p.texts[len(p.texts)-1] += text
 	}
 	// A format with a fraction and a text, such as 00.0" kg", shows a measure and not a code.
-	if p.zeros < 2 || inFraction && strings.TrimSpace(strings.Join(p.texts, "")) != "" {
+	if p.zeros < 2 || (inFraction && strings.TrimSpace(strings.Join(p.texts, "")) != "") {
 		return nil
 	}
 	return p

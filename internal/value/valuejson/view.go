@@ -33,7 +33,7 @@ func View(data []byte, index int, lim ViewLimits) (j json.RawMessage, err error)
 	if index < 0 || index >= len(roots) {
 		return nil, fmt.Errorf("value: root %d of %d", index, len(roots))
 	}
-	v.seen[shownPart{index, 0, 1, false}] = "$" // the root, to which a pointer can lead back
+	v.seen[shownPart{obj: index, n: 1}] = "$" // the root, to which a pointer can lead back
 	v.Offset = v.Objects[index].Offset
 	v.show(roots[index], "$", 0)
 	return v.out, nil
