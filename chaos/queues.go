@@ -405,8 +405,11 @@ func (x *run) checkPauses(list []*tasks.Info) {
 
 // checkPriorities checks the order in the queue with priorities. Of two waiting tasks that the
 // same workers can run, the one with the higher priority must start first, or the older one
-// if the priorities are equal. The check ignores retried and postponed tasks where their
-// first attempt may have started in the right order.
+// if the priorities are equal.
+//
+// Started is the start of the last attempt. So the overtaken task must be in its first attempt, or
+// it may have started in time before. The order by age also counts only for a first attempt of the
+// overtaking task.
 func (x *run) checkPriorities(list []*tasks.Info) {
 	list = filterTasks(list, func(i *tasks.Info) bool { return i.Queue == queueRanked })
 	asked := x.load.requests.tasks
@@ -414,12 +417,14 @@ func (x *run) checkPriorities(list []*tasks.Info) {
 	for k, a := range list {
 		for _, b := range list[k+1:] {
 			// Compare only if b was waiting when a started.
-			if b.Attempt != 1 || a.Handler != b.Handler || !b.Submitted.Before(a.Started) || !a.Started.Before(b.Started) {
+			wasWaiting := b.Attempt == 1 && b.Submitted.Before(a.Started) && a.Started.Before(b.Started)
+			if !wasWaiting || a.Handler != b.Handler {
 				continue
 			}
 			n++
 			pa, pb := asked[a.ID].Priority, asked[b.ID].Priority
-			if pa < pb || pa == pb && b.Submitted.Before(a.Submitted) && a.Attempt == 1 {
+			overtookOlder := pa == pb && b.Submitted.Before(a.Submitted) && a.Attempt == 1
+			if pa < pb || overtookOlder {
 				x.violate(promiseLimits, "task %s with priority %d, submitted at %v, started before the waiting task %s with priority %d, submitted at %v", a.ID, pa, a.Submitted, b.ID, pb, b.Submitted)
 			}
 		}
@@ -515,17 +520,17 @@ func (x *run) checkTimes(list []*tasks.Info, ends map[string]*tasks.Info) {
 // checkAfter checks a task with dependencies. good is the number of successful dependencies,
 // first the time of the first success, and last the time when all dependencies had finished.
 func (x *run) checkAfter(i *tasks.Info, good int, first, last time.Time) {
-	from, can := last, true
+	from, canRun := last, true
 	switch i.AfterWhen {
 	case tasks.AnySucceeded:
-		from, can = first, good > 0
+		from, canRun = first, good > 0
 	case tasks.AllFinished: // the task can always run
 	default:
-		can = good == len(i.After)
+		canRun = good == len(i.After)
 	}
 	refused := i.Error != nil && i.Error.Kind == "dependency"
 	switch {
-	case refused == can:
+	case refused && canRun, !refused && !canRun:
 		x.violate(promiseTimes, "task %s is %s (%v), which contradicts its %d dependencies with condition %q, of which %d succeeded", i.ID, i.State, i.Error, len(i.After), i.AfterWhen, good)
 	case !refused && i.Started.Before(from):
 		x.violate(promiseTimes, "task %s started %v before its dependencies permitted it", i.ID, from.Sub(i.Started))

@@ -276,9 +276,9 @@ func TestWrongReferences(t *testing.T) {
 	sound := succeeds(os.ReadFile("testdata/format1.json"))(t)
 	original := succeeds(Parse(sound))(t)
 	damaged := succeeds(Parse(sound))(t)
-	refs := structRefs(damaged.Structs)
+	refs := detachStructRefs(damaged.Structs)
 	for i := range damaged.Types {
-		refs = append(refs, typeRefs(&damaged.Types[i])...)
+		refs = append(refs, detachTypeRefs(&damaged.Types[i])...)
 	}
 	for _, r := range refs {
 		before := *r

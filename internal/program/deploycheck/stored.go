@@ -46,9 +46,9 @@ func Parse(text []byte) (*schema.Description, error) {
 
 // isSound reports whether each reference has its type, and whether no struct embeds itself.
 func isSound(d *schema.Description) bool {
-	refs := structRefs(d.Structs)
+	refs := detachStructRefs(d.Structs)
 	for i := range d.Types {
-		refs = append(refs, typeRefs(&d.Types[i])...)
+		refs = append(refs, detachTypeRefs(&d.Types[i])...)
 	}
 	if slices.ContainsFunc(refs, func(r *schema.Ref) bool { return *r < 0 || int(*r) >= len(d.Types) }) {
 		return false
@@ -91,9 +91,9 @@ func Decode(stored []byte) (*schema.Description, error) {
 	return Parse(text)
 }
 
-// typeRefs returns the references of a type. It gives the type its own lists, so the caller can
-// change them.
-func typeRefs(t *schema.Type) []*schema.Ref {
+// detachTypeRefs replaces the lists of a type by copies, and returns pointers to its references.
+// The caller can change these without changing a type that has shared the lists.
+func detachTypeRefs(t *schema.Type) []*schema.Ref {
 	t.Fields, t.Holds, t.Former = slices.Clone(t.Fields), slices.Clone(t.Holds), slices.Clone(t.Former)
 	refs := []*schema.Ref{&t.Key, &t.Elem}
 	for i := range t.Fields {
@@ -102,11 +102,12 @@ func typeRefs(t *schema.Type) []*schema.Ref {
 	return slices.Concat(refs, addresses(t.Holds), addresses(t.Former))
 }
 
-// structRefs is typeRefs for structs with methods.
-func structRefs(list []schema.Struct) (refs []*schema.Ref) {
+// detachStructRefs is detachTypeRefs for structs with methods.
+func detachStructRefs(list []schema.Struct) (refs []*schema.Ref) {
 	for i := range list {
 		s := &list[i]
-		s.Methods, refs = slices.Clone(s.Methods), append(refs, &s.Fields)
+		s.Methods = slices.Clone(s.Methods)
+		refs = append(refs, &s.Fields)
 		for j := range s.Methods {
 			s.Methods[j].Params = slices.Clone(s.Methods[j].Params)
 			refs = append(refs, addresses(s.Methods[j].Params)...)
@@ -124,9 +125,10 @@ func addresses(list []schema.Ref) (refs []*schema.Ref) {
 	return refs
 }
 
-// copyTypes adds the types that some structs use to another description, and returns the structs
-// with these copies. The order of the copies depends only on the structs, so equal programs get
-// equal descriptions.
+// copyTypes copies the types that from.Structs use into the other description, and returns
+// from.Structs with references to the copies. The copies have former fields and removed constants
+// only with keepFormer. Their order depends only on the structs, so equal programs get equal
+// descriptions.
 func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 	structs := slices.Clone(from.Structs)
 	copies := map[schema.Ref]schema.Ref{0: 0} // 0 stands for no type
@@ -139,22 +141,25 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 			*r = copies[*r]
 		}
 	}
-	redirect(structRefs(structs))
+	redirect(detachStructRefs(structs))
 	for i := 0; i < len(originals); i++ {
 		t := from.Types[originals[i]]
 		if !keepFormer {
 			t.Former = nil
 			t.Constants = slices.DeleteFunc(slices.Clone(t.Constants), func(c schema.Constant) bool { return c.Removed })
 		}
-		redirect(typeRefs(&t))
+		redirect(detachTypeRefs(&t))
 		to.Types[copies[originals[i]]] = t
 	}
 	return structs
 }
 
-// join returns a copy of the next description that also has the present types, and the present
-// structs. After a rollback, the next description has former fields and removed constants. join
-// drops them, because the present description has the current ones.
+// join puts the types of two programs into one description, so that they can be compared. The first
+// result is a copy of the next description, with the types of the present one added. The second
+// result has the present structs, which refer to the added types.
+//
+// A rollback deploys a stored description, which can list former fields and removed constants. join
+// omits these, because the present description has the up-to-date lists.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
 	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
 	d.Structs = copyTypes(d, next, false)

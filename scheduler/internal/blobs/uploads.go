@@ -20,6 +20,16 @@ import (
 // each chunk. The chunks with leases have limits, for the whole farm and for each uploader, so that
 // senders which never finish cannot fill the disks.
 
+// The bytes of a chunk are either in the Upload command, or in a file on each node (Upload.InFile).
+// Such a "chunk in a file" is unrelated to attached files and output files. Nodes may remove a file
+// whose upload was never committed. So an upload carries the log index at which it began
+// (UploadIndex), and the state refuses it if that index is below the low-water mark, which the
+// command FenceUploads raises.
+
+// The level StatedKinds, although named for kinds of work, also begins four rules of this file: an
+// empty upload renews a lease, a worker at its limit loses its oldest chunks, one worker can exceed
+// the limit of the farm, and full disks limit output files.
+
 // Lease keeps a chunk without references for a while.
 type Lease struct {
 	Hash      chunk.Hash
@@ -72,10 +82,7 @@ func uploadLimitsAt(level uint64) uploadLimits {
 	return limit
 }
 
-// Upload stores a chunk, or extends its lease. The running attempts of a worker never need the
-// whole limit of an uploader. So at that limit, the oldest chunks of a worker belong to attempts
-// that have ended without a result, and Upload drops them. A report that still needs one of them
-// gets the answer Missing.
+// Upload stores a chunk, or extends its lease.
 func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level uint64) record.Result {
 	if u.InFile() {
 		if r := b.Chunks.admitFile(u, level); r.Code != record.OK {
@@ -87,7 +94,12 @@ func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level
 		return b.Chunks.renew(u.Hash, now)
 	}
 	limit := uploadLimitsAt(level)
-	if level >= since.StatedKinds && b.Chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes && workers.Get(u.Owner) != nil {
+	// The limit of an uploader is more than the running attempts of a worker need. If a worker
+	// reaches it, its oldest chunks are thus left over from attempts that have ended without a
+	// result, and can go. A report that still needs one of them gets the answer Missing.
+	isAtLimit := b.Chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes
+	isWorker := workers.Get(u.Owner) != nil
+	if level >= since.StatedKinds && isAtLimit && isWorker {
 		b.Chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
 	}
 	return b.Chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
@@ -133,6 +145,8 @@ func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) upl
 		return limit
 	}
 	own := b.Chunks.uploaders[owner]
+	// The loop only asks whether the owner has sent the most, so the random order of the map cannot
+	// change the result. The mark on the next line tells that to TestPurity.
 	for id, sent := range b.Chunks.uploaders { // only maxima
 		ahead := sent > own || (sent == own && id < owner)
 		if ahead && busy(id) {
@@ -193,15 +207,20 @@ func (c *ChunkStore) uploadFits(u *record.Upload, limit uploadLimits) record.Res
 const MaxUploadBytesWhenFull = 64 << 20
 
 // UploadsWhenFull reports whether a farm with full disks accepts a chunk of an uploader. It accepts
-// those of running attempts, unless they may be output files that exceed the space that nodes keep
-// for them.
+// only chunks of workers, so that running attempts can finish. From MaxUploadBytesWhenFull on, it
+// also refuses a worker with a task that can keep output files, because the chunk may belong to
+// such a file.
 func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint64) bool {
 	if level < since.StatedKinds {
 		return owner != ""
 	}
 	w := workers.Get(owner)
-	return w != nil && (b.Chunks.leasedBytes < MaxUploadBytesWhenFull ||
-		!slices.ContainsFunc(w.Tasks, func(t *record.Task) bool { return t != nil && t.Options.WorkKind().Has(kinds.KeptFiles) }))
+	if w == nil {
+		return false
+	}
+	hasRoomForFiles := b.Chunks.leasedBytes < MaxUploadBytesWhenFull
+	canKeepFiles := func(t *record.Task) bool { return t != nil && t.Options.WorkKind().Has(kinds.KeptFiles) }
+	return hasRoomForFiles || !slices.ContainsFunc(w.Tasks, canKeepFiles)
 }
 
 // Needed reports whether a client must send a chunk before it refers to it.
@@ -277,8 +296,10 @@ func (c *ChunkStore) EndUploadsOfJob(job string, level uint64) {
 	}
 }
 
-// DropRepeatedInput removes the uploads of a submission that repeats a task which has released its
-// input. A job that is submitted again would otherwise reach the limits of uploads.
+// DropRepeatedInput follows a submission that repeats an existing task. If that task has released
+// its attachments, it keeps only their manifests, and the client has uploaded the chunks of the
+// input again in vain. DropRepeatedInput ends their leases, because a job that is submitted again
+// would otherwise reach the limits of uploads.
 func (b *Store) DropRepeatedInput(t *record.Task, c *record.Submit) {
 	if a := c.Options.AttachedOrNil(); a != nil && a.Input != nil && t.LacksAttachments() && record.SameAttachments(a, t.Options.Attached) {
 		b.Chunks.endLeases(a.Input)

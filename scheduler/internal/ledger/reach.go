@@ -7,11 +7,16 @@ import (
 	"farm/internal/base/wire"
 )
 
+// A command runs in a group of namespaces, the first of which is its home. Its messages, timers and
+// writes can also change namespaces outside that group, where it leaves receipts of the kind
+// Outside. The reach of the command lists those namespaces.
+
 // MaxReach limits the result of Reach.
 const MaxReach = 256
 
-// Author names a command wherever it takes effect: the key of its receipts, and its home, which is
-// the first namespace of its group. It is the key of the command's receipts of the kind Outside.
+// Author returns the name by which namespaces outside its group know a command. For example, a
+// command whose receipt has the key "setup" in its home "a" is the author "setup a". Its receipts
+// of the kind Outside have that whole name as their key.
 func Author(key, home string) string { return key + " " + home }
 
 // SplitAuthor is the opposite of Author.
@@ -27,8 +32,9 @@ func reachKey(author string) string {
 	return reachPrefix + home + "/" + key
 }
 
-// Reach returns the namespaces in which an author has left a receipt of the kind Outside. The list
-// outlasts these receipts, so that the author's command notices their loss.
+// Reach returns the namespaces in which an author has left a receipt of the kind Outside. A
+// namespace stays in the list when it loses that receipt, so that a repetition of the command can
+// notice the loss.
 func (s *Store) Reach(author string) []string {
 	if b := s.rec.Get(reachKey(author)); b != nil {
 		return readStrings(wire.NewReader(b[1:]))
@@ -64,10 +70,12 @@ func (s *Store) Outliving(author string) []string {
 	return slices.DeleteFunc(s.Reach(author), func(namespace string) bool { return s.Of(namespace).Find(author) == nil })
 }
 
-// Receivers returns the namespaces that still have effects of the commands with a home, even after
-// its removal.
+// Receivers returns the namespaces that still have effects of the commands with a given home. It
+// also works after the removal of the home namespace.
 func (s *Store) Receivers(home string) (list []string) {
-	const maxAuthors = 10_000 // a service with IDs has many more, and the log waits
+	// A service that gives each command an ID can have far more authors. The scan has a limit,
+	// because no other log entry is applied while it runs.
+	const maxAuthors = 10_000
 	var authors []string
 	prefix := reachKey(Author("", home))
 	s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
@@ -80,19 +88,23 @@ func (s *Store) Receivers(home string) (list []string) {
 	return list
 }
 
-// tidyReachOf follows the removal of a receipt from a namespace. A reach goes with the last receipt
-// of its author.
+// tidyReachOf follows the removal of a receipt from a namespace. It deletes the reach of the
+// receipt's author once that command has no receipt left, either in its home or outside its group.
 func (s *Store) tidyReachOf(r *Receipt, namespace string) {
 	author := r.Key
 	switch {
-	// Such work has no reach.
 	case r.Kind == OtherWork, r.Kind == Single && !r.Sent:
+		// Work without an ID has no reach, nor has a cell, call or set that has sent nothing.
 		return
 	case r.Kind != Outside:
-		author = Author(r.Key, namespace)
+		author = Author(r.Key, namespace) // only an Outside receipt has the author as its key
 	}
 	key, home := SplitAuthor(author)
-	if s.Reach(author) != nil && s.Of(home).Find(key) == nil && len(s.Outliving(author)) == 0 {
+	if s.Reach(author) == nil {
+		return
+	}
+	hasHomeReceipt := s.Of(home).Find(key) != nil
+	if !hasHomeReceipt && len(s.Outliving(author)) == 0 {
 		s.SetReach(author, nil)
 	}
 }

@@ -20,6 +20,13 @@
 //	store interval    the workers keep the changes as working copies, until a store commits them
 //	fast path         the rounds of a store interval run without tasks, and without the log
 //
+// A member can vote to end its loop, which succeeds when all members have voted. Step.Done is the
+// stored round: the last one whose changes are committed.
+//
+// A feature level is the version of the rules that all nodes of a farm apply. Package since names
+// the level at which each rule begins. The older rules remain for farms and log entries below that
+// level.
+//
 // # The types
 //
 //	Store             the open steps in memory, and the closed ones on disk

@@ -96,7 +96,7 @@ func (x *Step) appendTagged(b []byte) []byte {
 	if e := &x.StoreInterval.buffered; e.count > 0 {
 		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.append(nil))
 	}
-	if c := &x.StoreInterval.catchUp; *c != (recovery{}) {
+	if c := &x.StoreInterval.catchUp; *c != (catchUpPlan{}) {
 		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.append(nil))
 	}
 	if x.exit != (exitPlan{}) {
@@ -250,12 +250,12 @@ func (m *shortage) read(r *wire.Reader) { m.text, m.rounds = r.String(), r.Uint(
 
 func (p *fastPathRun) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.phase)), p.Number), p.first)
-	b = wire.AppendUint(wire.AppendUint(b, p.told), p.superstep)
+	b = wire.AppendUint(wire.AppendUint(b, p.acceptedCommands), p.superstep)
 	return record.AppendStrings(b, p.unheard)
 }
 
 func readFastPath(r *wire.Reader) fastPathRun {
-	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), first: r.Uint(), told: r.Uint(),
+	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), first: r.Uint(), acceptedCommands: r.Uint(),
 		superstep: r.Uint(), unheard: record.ReadStrings(r)}
 }
 
@@ -310,14 +310,14 @@ func readBufferedEffects(r *wire.Reader) bufferedEffects {
 	return bufferedEffects{count: r.Uint(), bytes: r.Uint()}
 }
 
-func (c *recovery) append(b []byte) []byte {
+func (c *catchUpPlan) append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.last), c.failedAttempts), c.ordinaryUntil)
 	b = wire.AppendUint(wire.AppendUint(b, c.round), c.position)
 	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.inPart), c.usesRetry), c.isSkipped)
 }
 
-func readCatchUp(r *wire.Reader) recovery {
-	return recovery{last: r.Uint(), failedAttempts: r.Uint(), ordinaryUntil: r.Uint(), round: r.Uint(), position: r.Uint(),
+func readCatchUp(r *wire.Reader) catchUpPlan {
+	return catchUpPlan{last: r.Uint(), failedAttempts: r.Uint(), ordinaryUntil: r.Uint(), round: r.Uint(), position: r.Uint(),
 		inPart: r.Bool(), usesRetry: r.Bool(), isSkipped: r.Bool()}
 }
 

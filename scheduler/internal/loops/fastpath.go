@@ -7,15 +7,17 @@ import (
 	"farm/scheduler/record"
 )
 
-// Any loss drops a whole store interval, so nothing within an interval must last, and its rounds
-// need no log. From the level FastPathRounds on, they run on the fast path: the leader passes the
-// supersteps on in memory (package leases), and the workers make the calls. The state sees two
-// rounds of tasks, and neither runs code:
+// The loss of one working copy drops the whole store interval (see loss.go). So nothing within an
+// interval needs to be durable, and its rounds need no log. From the feature level
+// since.FastPathRounds on, they run on the fast path: the leader passes the supersteps on in memory
+// (package leases), and the workers make the calls. The state sees two rounds of tasks, and neither
+// runs code:
 //
-//	opening           one task for each member places and loads it, and is the pattern of its calls
+//	opening           one task for each member chooses a worker and loads the member there; the
+//	                  member's calls on the fast path are modelled on that task
 //	on the fast path  the loop has no task; AdvanceFastPath brings output, values and the round
 //	reporting         the parts of the last round report what their members have done in it: a
-//	                  value, files, a vote, a failure, and the messages that are not delivered yet
+//	                  value, files, a vote to end the loop, a failure, and undelivered messages
 //
 // So a fast-path run has a single way out, and the rules of the log deal with everything unusual.
 // Suppose that c3 sends a message with a priority in the second superstep of round 40. The leader
@@ -23,17 +25,21 @@ import (
 // superstep, and the log delivers them in the usual order. Round 41 can open the next fast-path
 // run, on the same working copies.
 
+// In texts for users, a fast-path run is a "sprint", and a superstep is a "wave".
+
 // fastPathRun has the stored facts about the fast-path run of a loop. It is zero while there is
 // none.
 type fastPathRun struct {
-	phase  fastPathPhase
-	Number uint64 // no other fast-path run of the farm has it
-	first  uint64 // its first round
-	told   uint64 // number of the AdvanceFastPath commands that the state has accepted
+	phase            fastPathPhase
+	Number           uint64 // no other fast-path run of the farm has it
+	first            uint64 // its first round
+	acceptedCommands uint64 // how many AdvanceFastPath commands the state has accepted
 
 	// These fields describe the end of the run.
-	superstep uint64   // the last one that has run outside the log
-	unheard   []string // workers whose call outputs of that superstep come with their reports
+	superstep uint64 // the last one that has run outside the log
+	// unheard has the workers whose answers to that superstep the leader has not used. The outputs
+	// of their calls come with the reports of their parts instead.
+	unheard []string
 }
 
 // fastPathPhase is the stage of a fast-path run: opening, on the fast path, or reporting.
@@ -77,23 +83,26 @@ func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now 
 }
 
 // DescribeFastPath returns what the leader must know about the fast-path run of a loop, as far as
-// the loop decides that alone. It reports whether the leader runs one, or has just ended it.
+// the loop decides that alone. The second result is true while the run is on the fast path or
+// reporting.
 func (x *Step) DescribeFastPath() (v record.FastPathInfo, exists bool) {
 	h := &x.StoreInterval
 	if !h.IsIn(OnFastPath) && !h.IsIn(ReportingFastPath) {
 		return v, false
 	}
-	v = record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.told, Ended: h.IsIn(ReportingFastPath)}
+	v = record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.acceptedCommands, Ended: h.IsIn(ReportingFastPath)}
 	v.Attached = x.Task.Options.Attached
 	if !v.Ended {
-		v.Last, v.Until, v.Stops = x.lastOfStoreInterval(), h.dueAt(), x.StopsAfterRound() || x.cut.isOrdered()
+		v.Last, v.Until = x.lastOfStoreInterval(), h.dueAt()
+		// A cut is the order to give up a round that a stopping loop cannot complete.
+		v.Stops = x.StopsAfterRound() || x.cut.isOrdered()
 	}
 	return v, true
 }
 
 // JudgeFastPath completes the description of an active fast-path run. It sets Lost if a member has
-// lost its worker. It sets EndsWithRound if a worker ends soon, or if the rounds are too slow for a
-// drain.
+// lost its worker. It sets EndsWithRound if the loop must store soon: a worker's lifetime may not
+// suffice for another round, or a round takes about as long as a worker's --drain-timeout.
 func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
 	homeWorkers, areAll := d.homeWorkersOf(x)
 	if !areAll {
@@ -115,14 +124,19 @@ func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) rec
 	}
 	h := &x.StoreInterval
 	// The leader numbers its commands for one run from 1. c.Lost is the cause of a loss, or empty.
-	lost, isNext := c.Lost, c.Serial == h.FastPath.told+1
+	isNext := c.Serial == h.FastPath.acceptedCommands+1
+	lost := c.Lost // the state can find a cause of its own below
 	switch {
-	case !isNext && lost != "": // a new leader need not know the last command of its predecessor
-	case c.Serial <= h.FastPath.told:
+	case !isNext && c.Lost != "":
+		// A loss counts with any number, because a new leader need not know the last command of its
+		// predecessor. The progress in such a command is ignored.
+	case c.Serial <= h.FastPath.acceptedCommands:
 		return record.Result{Code: record.Duplicate}
 	case !isNext || !fits(c, x):
 		lost = "the leader has miscounted the rounds since the last store"
-	case c.Round > x.Rounds: // the state has not known this round when it accepted the new number, and no working copy can go back
+	case c.Round > x.Rounds:
+		// A command has lowered x.Rounds while the leader was further than the state knew. The
+		// working copies cannot go back to the new last round.
 		lost = "a command has lowered its rounds below the round that it had reached"
 	default:
 		l.recordProgress(x, c, at)
@@ -149,9 +163,9 @@ func fits(c *record.AdvanceFastPath, x *Step) bool {
 
 func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Moment) {
 	h := &x.StoreInterval
-	h.FastPath.told++
+	h.FastPath.acceptedCommands++
 	if c.Round > x.Round {
-		h.explain(NoCause) // a round has ended without a store
+		h.explain(NoCause) // the round was not stored, so there is no cause of a store to show
 		h.Pace.Round = RecentPeak(h.Pace.Round, c.Slowest)
 	}
 	l.counts.FastPathRounds += c.Round - x.Round
@@ -229,7 +243,7 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 	h := &x.StoreInterval
 	cause := "the messages and the output of namespace " + t.Namespace + " in one wave did not fit into the log at once"
 	h.Backoff.Skip(x.Round)
-	h.beginShortage(cause)
+	h.beginShortage(cause) // the next rounds are ordinary ones, and the user sees why
 	if c.Oversized {
 		return cause + ": " + c.Cause
 	}
@@ -239,11 +253,11 @@ func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked re
 // CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
 // needs the number of its members on each worker. No rule reads these numbers.
 func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
-	if x.fastPathShows == x.StoreInterval.IsIn(OnFastPath) {
+	if x.areMembersCounted == x.StoreInterval.IsIn(OnFastPath) {
 		return
 	}
-	x.fastPathShows = !x.fastPathShows
-	if !x.fastPathShows {
+	x.areMembersCounted = !x.areMembersCounted
+	if !x.areMembersCounted {
 		for _, w := range d.workers.All() {
 			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
 		}
@@ -260,7 +274,7 @@ func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
 // before the leader has given up its fast-path runs still holds their members.
 func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
 	for _, x := range d.steps.loops {
-		if !x.fastPathShows {
+		if !x.areMembersCounted {
 			continue
 		}
 		for _, name := range x.Group {

@@ -54,7 +54,7 @@ type storeIntervals struct {
 
 	Pace    pace
 	cadence cadence
-	catchUp recovery
+	catchUp catchUpPlan
 	losses
 }
 

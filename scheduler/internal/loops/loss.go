@@ -12,7 +12,15 @@ import (
 // loop continues after its stored round. Each loss halves the interval, and each store doubles it
 // again.
 //
-// A task that fails drops the store interval too, and the loop then catches up (see recovery).
+// A task that fails drops the store interval too, and the loop then catches up (see catchUpPlan).
+// Each of these words has one meaning:
+//
+//	abandon  enter the phase Lost, for any reason
+//	lose     abandon, count that as a loss, and halve the next interval
+//	discard  remove what is left of an abandoned interval, in the phase Discarding
+//	dropped  in the phase Lost or Discarding; to drop is to abandon and then discard
+//	spoilt   unfit for a store because of one of its tasks, for example one that has failed
+//	void     said of a task that ends without a record
 
 // losses has the facts about a loop's dropped store intervals.
 type losses struct {
@@ -25,8 +33,10 @@ type losses struct {
 	retriedRound uint64 // below the level DefaultStoreIntervals: the round of the last failure that has used a retry
 	retries      uint64 // used in that round
 
-	// A repeated round has new task IDs. The parts after renamedAfter have suffix in place of the
-	// step's serial, and the parts of that round have keptSuffix. Both are 0 before the first loss.
+	// A repeated round needs new task IDs. The ID of a part is LOOP/rROUND-POSITION-SUFFIX, such as
+	// "sim/r17-0-5", and the suffix is at first the serial of the step. After a discard, the rounds
+	// after renamedAfter use suffix, and the round renamedAfter itself keeps keptSuffix. All three
+	// are 0 before the first discard.
 	renamedAfter, suffix, keptSuffix uint64
 }
 
@@ -82,7 +92,10 @@ func (l *Store) IsDropped(t *record.Task) bool {
 func (l *Store) EndDiscard(x *Step, suffix, level uint64) {
 	h := &x.StoreInterval
 	h.renamedAfter, h.keptSuffix, h.suffix = x.Done, x.suffixOf(x.Done), suffix
-	h.proven = x.isCatchingUp() && h.inRow == 0 // an ordinary round could fail halfway
+	// A loop normally has to prove itself with a successful ordinary round before its next store
+	// interval. A loop that catches up without a loss is exempt, because an ordinary round could
+	// fail halfway, with the changes of only some members committed.
+	h.proven = x.isCatchingUp() && h.inRow == 0
 	h.Pace.Since = 0
 	h.Enter(Closed)
 	l.RollBackHistory(x, x.Done, level)
@@ -91,17 +104,18 @@ func (l *Store) EndDiscard(x *Step, suffix, level uint64) {
 	x.Refusal, x.Refused, x.Stalled = "", false, nil
 }
 
-// DropSpoilt gives up a store interval that cannot take the report of one of its tasks, and reports
+// DropSpoilt drops a store interval that cannot take the report of one of its tasks, and reports
 // whether it has. checked is the result of the report's checks.
 func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complete, checked record.Result, at record.Moment) bool {
-	hasRunCode := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
+	// Catching up needs its feature level, and follows only a task that has run code.
+	canCatchUp := at.Level >= since.DefaultStoreIntervals && !x.IsStoreTask(t)
 	hasRetry := c.Status == record.Failure && checked.Code == record.OK && t.Retries > 0 && !t.Cancelling
 	switch {
-	case hasRunCode && d.outgrowsStoreInterval(x, t, c, d.namespaces.Get(t.Namespace)):
+	case canCatchUp && d.outgrowsStoreInterval(x, t, c, d.namespaces.Get(t.Namespace)):
 		// With MaxRounds, all further rounds are ordinary, until the loop gets other code.
 		d.steps.RepeatRound(x, record.MaxRounds, at.Now)
 		return true
-	case hasRunCode && hasRetry:
+	case canCatchUp && hasRetry:
 		d.steps.retryInStoreInterval(x, t, c, at.Now)
 		return true
 	}
@@ -109,8 +123,8 @@ func (d *WorkingCopyHomes) DropSpoilt(x *Step, t *record.Task, c *record.Complet
 	if cause == "" {
 		return false
 	}
-	if hasRunCode && c.Status == record.WorkingCopyLost { // the round may be to blame, for example if it needs too much memory
-		x.catchUpToRound(x.Round)
+	if canCatchUp && c.Status == record.WorkingCopyLost { // the round may be to blame, for example if it needs too much memory
+		x.planCatchUp(x.Round)
 	}
 	d.steps.LoseStoreInterval(x, cause, at.Now)
 	return true
@@ -131,15 +145,17 @@ func (x *Step) lossInReport(t *record.Task, c *record.Complete, checked record.R
 		return fmt.Sprintf("worker %s had outdated variables of namespace %s", t.Worker, t.Namespace)
 	case x.IsStoreTask(t) && (checked.Code != record.OK || c.Status != record.Success):
 		return fmt.Sprintf("namespace %s could not be stored: %s%s", t.Namespace, checked.Detail, c.Cause)
-	case c.Status == record.Failure && checked.Code == record.OK && x.usesRetry(t):
+	case c.Status == record.Failure && checked.Code == record.OK && x.takeRetry(t):
 		return fmt.Sprintf("a task in namespace %s has failed in round %d, and had a retry left: %s", t.Namespace, x.Round, c.Cause)
 	}
 	return ""
 }
 
-// usesRetry reports whether a task that fails has a retry left, and counts it. The task does not
-// outlive its store interval, so all failures of one round share the count.
-func (x *Step) usesRetry(t *record.Task) bool {
+// takeRetry uses up a retry of a task that fails, and reports whether one was left. The task does
+// not outlive its store interval, so all failures of one round share the count. This is the rule
+// below the level DefaultStoreIntervals. From that level on, DropSpoilt passes a task with a retry
+// to retryInStoreInterval before it gets here.
+func (x *Step) takeRetry(t *record.Task) bool {
 	h := &x.StoreInterval
 	if h.retriedRound != x.Round {
 		h.retriedRound, h.retries = x.Round, 0
@@ -158,15 +174,19 @@ func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
 	case x.IsStoreTask(t) && t.State == record.Succeeded:
+		// The task has only stored a working copy.
 		t.Link().Void = true
 	case x.IsStoreTask(t):
+		// The store lacks this member, so the loop repeats the interval.
 		t.Link().Void = true
 		l.LoseStoreInterval(x, "the task that stores namespace "+t.Namespace+" has failed or was cancelled", at.Now)
 	case l.IsDropped(t), x.OpensFastPath(t) && t.State == record.Succeeded:
+		// The work of the task is dropped, or it has run no code.
 		t.Link().Void = true
 	case t.State != record.Succeeded && h.CanBeLost():
 		l.failInStoreInterval(x, t, at)
 	case t.State == record.Failed && h.catchUp.isSkipped && x.ContinuesFailure(t):
+		// The user has skipped this message, and it has failed again in the repeated round.
 		t.Link().Void, h.catchUp.isSkipped = true, false
 	}
 }
@@ -177,18 +197,18 @@ func (l *Store) leaveStoreInterval(x *Step, t *record.Task, at record.Moment) {
 //
 // Suppose that the last store has round 10, and a task fails in round 17. That task stays as the
 // failure of the loop, because random code might not fail again. The loop repeats the rounds 11 to
-// 16, and only then counts as failed. Round 17 runs again, as an ordinary round, after a repair or
-// if the task has a retry left.
+// 16, and only then counts as failed. Round 17 runs again, as an ordinary round, if the user
+// repairs the failure or the task has a retry left.
 //
 // Random code can also fail while the loop catches up. That is a miss, and the first error stays.
 // Each miss halves the rounds up to the next store, and the loop gives up when a single round keeps
 // failing.
 
-// recovery has the facts about the last store interval that a task has spoilt. It is zero below the
+// catchUpPlan has the facts about the last store interval that a task has spoilt. It is zero below the
 // level DefaultStoreIntervals.
-type recovery struct {
+type catchUpPlan struct {
 	last           uint64 // the loop catches up until it has stored this round
-	failedAttempts uint64 // misses; each store subtracts one
+	failedAttempts uint64 // number of misses; each store subtracts one
 	ordinaryUntil  uint64 // no later round up to this one is in a store interval
 
 	// The repeated round has new tasks. These fields let one of them continue the task that has
@@ -203,8 +223,8 @@ const (
 	// RoundsAfterFailure is the number of ordinary rounds after a failed attempt. In these, a retry
 	// costs one task and no store interval.
 	RoundsAfterFailure = 10
-	// Each miss halves the rounds up to the next store. When only one round is left, the loop
-	// tolerates three further misses, which is the exponent in triesOfRound.
+	// triesOfRound lets the loop tolerate three misses when only one round is left: 8 can be halved
+	// three times before the next halving gives 0. See planCatchUp.
 	triesOfRound = 1 << 3
 )
 
@@ -214,17 +234,21 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 	h := &x.StoreInterval
 	switch {
 	case at.Level < since.DefaultStoreIntervals:
+		// The older rule: the loop fails at once, and does not catch up.
 		h.failedRound = x.Round
-	case h.failedRound == 0:
-		x.catchUpToRound(x.Round)
+	case !x.hasFailedRound():
+		// The first failure keeps its record, as the failure of the loop.
+		x.planCatchUp(x.Round)
 		x.rememberFailure(t, false)
 		h.failedRound = x.Round
 	case t.State == record.Cancelled:
+		// The first failure stays. The loop catches up at most to the round before this one.
 		t.Link().Void = true
 		h.catchUp.last = min(h.catchUp.last, x.Round-1)
 	default:
+		// A miss: the first failure stays, and the loop tries fewer rounds.
 		t.Link().Void = true
-		x.catchUpToRound(x.Round)
+		x.planCatchUp(x.Round)
 	}
 	l.AbandonStoreInterval(x, at.Now)
 }
@@ -233,16 +257,16 @@ func (l *Store) failInStoreInterval(x *Step, t *record.Task, at record.Moment) {
 // checkpoint repeats without using that retry, because the checkpoint goes with its task.
 func (l *Store) retryInStoreInterval(x *Step, t *record.Task, c *record.Complete, now int64) {
 	// An attempt that has saved a checkpoint reports Undraftable.
-	if x.StoreInterval.failedRound == 0 && !c.Undraftable {
+	if !x.hasFailedRound() && !c.Undraftable {
 		x.rememberFailure(t, true)
 	}
 	l.RepeatRound(x, x.Round+RoundsAfterFailure, now)
 }
 
-// RepeatRound drops a store interval whose present round must run as an ordinary one. That is no
-// loss.
+// RepeatRound drops a store interval whose present round must run as an ordinary one. The interval
+// enters the phase Lost, but that is not counted as a loss, and halves no interval.
 func (l *Store) RepeatRound(x *Step, ordinaryUntil uint64, now int64) {
-	x.catchUpToRound(ordinaryUntil)
+	x.planCatchUp(ordinaryUntil)
 	l.AbandonStoreInterval(x, now)
 }
 
@@ -254,30 +278,36 @@ func (x *Step) rememberFailure(t *record.Task, usesRetry bool) {
 	c.usesRetry, c.isSkipped = usesRetry, false
 }
 
-// catchUpToRound plans the rounds after the end of a store interval whose present round is spoilt.
-// That round and those up to ordinaryUntil will be ordinary ones.
-func (x *Step) catchUpToRound(ordinaryUntil uint64) {
+// planCatchUp plans the rounds after the end of a store interval whose present round is spoilt. The
+// loop catches up to the round before it. The spoilt round and those up to ordinaryUntil will be
+// ordinary ones.
+func (x *Step) planCatchUp(ordinaryUntil uint64) {
 	c := &x.StoreInterval.catchUp
-	if x.StoreInterval.failedRound == 0 {
+	if !x.hasFailedRound() {
 		c.last, c.failedAttempts = x.Round-1, 0
 		c.stayOrdinary(ordinaryUntil)
 		return
 	}
 	c.failedAttempts++
-	// This is a miss. Once the halvings leave no try, the loop ends its catching up.
-	if !x.isCatchingUp() || (c.last-x.Done)*triesOfRound>>c.failedAttempts == 0 {
+	// This is a miss. Each miss halves the tries, and the loop stops catching up when none is left.
+	// With one round to go, that happens at the fourth miss, and with two at the fifth.
+	hasTryLeft := x.isCatchingUp() && ((c.last-x.Done)*triesOfRound)>>c.failedAttempts > 0
+	if !hasTryLeft {
 		c.last = x.Done
 	}
 }
 
 // stayOrdinary keeps the rounds up to the given one out of store intervals.
-func (c *recovery) stayOrdinary(round uint64) { c.ordinaryUntil = max(c.ordinaryUntil, round) }
+func (c *catchUpPlan) stayOrdinary(round uint64) { c.ordinaryUntil = max(c.ordinaryUntil, round) }
+
+// hasFailedRound reports whether a failure in a dropped round stands as the failure of the loop.
+func (x *Step) hasFailedRound() bool { return x.StoreInterval.failedRound != 0 }
 
 func (x *Step) isCatchingUp() bool { return x.StoreInterval.catchUp.last > x.Done }
 
 // defersFailure reports whether a loop catches up before its failure counts.
 func (x *Step) defersFailure() bool {
-	return x.isCatchingUp() && x.StoreInterval.failedRound != 0 && x.Failed == 1
+	return x.isCatchingUp() && x.hasFailedRound() && x.Failed == 1
 }
 
 // ReachedRound returns the newest round that a loop has begun, even if it has gone back to catch
@@ -327,8 +357,9 @@ func (l *Store) IsSpoilt(t *record.Task) bool {
 		return false
 	}
 	h := &l.StepOf(t).StoreInterval
-	// Sent and suffix are both values of Counters.Order, so a lower Sent means that the task has
-	// joined the loop before the end of the last discard.
+	// Sent and suffix are both taken from Counters.Order, the rising number that orders the tasks
+	// of the farm. So a lower Sent means that the task has joined the loop before the end of the
+	// last discard.
 	return h.failedRound != 0 && (h.Phase != Closed || t.Link().Sent < h.suffix)
 }
 

@@ -34,17 +34,17 @@ type Step struct {
 	Trace           record.StepTrace // what the receipts must know about it
 
 	// The other fields exist only in an open step, and follow from the records.
-	Positions     map[string]int                      // the index in Group of each member
-	expected      int                                 // members with partExpected
-	Live, Parts   int                                 // live tasks, and the parts among them
-	lateParts     int                                 // parts that are deferred tasks
-	Released      int                                 // live tasks that are not buffered, and have no open dependency
-	inSuperstep   map[uint64]int                      // live tasks of a loop by their superstep
-	buffered      map[int]*heap.Heap[bufferedMessage] // the buffered messages by their gate
-	counted       uint64                              // its bytes in the memory budget
-	fastPathShows bool                                // its members are counted in Worker.FastPathMembers
-	wakeIndex     heap.Position                       // in Store.byWake
-	dirty         bool                                // it is in Store.dirty
+	Positions         map[string]int                      // the index in Group of each member
+	expected          int                                 // members with partExpected
+	Live, Parts       int                                 // live tasks, and the parts among them
+	lateParts         int                                 // parts that are deferred tasks
+	Released          int                                 // live tasks that are not buffered, and have no open dependency
+	inSuperstep       map[uint64]int                      // live tasks of a loop by their superstep
+	buffered          map[int]*heap.Heap[bufferedMessage] // the buffered messages by their gate
+	counted           uint64                              // its bytes in the memory budget
+	areMembersCounted bool                                // its members are counted in Worker.FastPathMembers
+	wakeIndex         heap.Position                       // in Store.byWake
+	dirty             bool                                // it is in Store.dirty
 
 	// Work for advanceStep.
 	pending bool     // it is in Store.pending

@@ -62,9 +62,12 @@ func (c *Conn) checkAdmitted(ctx context.Context, addr string, channel *credenti
 	// taken the port of a single node.
 	first := c.cluster == "" // no node has answered this client yet
 	if !first && slices.Contains(c.givenAddrs, addr) {
+		// A successor is another farm that now answers at the addresses of this client's farm.
 		c.successor.Record(addr, err)
 		if c.successor.Err() != nil && c.session == nil {
-			c.setSession(nil) // wakes up a worker in WorkerAddresses
+			// The session stays nil, but setSession also wakes up all who wait for a session. So a
+			// worker that waits in WorkerAddresses learns of the successor.
+			c.setSession(nil)
 		}
 	}
 	c.mu.Unlock()
@@ -113,10 +116,13 @@ func (c *Conn) recordDials(connected bool, fastest time.Duration) {
 	if connected {
 		c.successor = credential.Successor{}
 	}
+	neededLongerLimit := connected && fastest >= connectTimeout
+	allTimedOut := fastest >= connectTimeout<<c.slowDials // the present connectLimit
 	switch {
-	case connected && fastest >= connectTimeout:
-		// slowDials stays, because a worker needs a second connection.
-	case fastest >= connectTimeout<<c.slowDials: // all attempts have exceeded connectLimit
+	case neededLongerLimit:
+		// The longer limit stays. A worker opens a second connection after this one, which would
+		// probably exceed the initial limit too.
+	case allTimedOut:
 		c.slowDials = min(c.slowDials+1, maxSlowDials)
 	default:
 		c.slowDials = 0

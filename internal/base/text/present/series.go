@@ -33,8 +33,10 @@ func (s *Series) at(i int) (x, y float64) {
 // Elements that are not numbers become NaN. SeriesOf returns an error for other values, and never
 // returns a part of the numbers.
 func SeriesOf(name string, v Value) ([]Series, error) {
+	// A value has two forms: the one for people, which can be cut short, and v.JSON, which is
+	// complete but lacks unexported fields. A list that is cut short uses v.JSON instead.
 	data, cut := v.forPeople()
-	if cut && isList(v.JSON) { // the JSON is complete, except for unexported fields
+	if cut && isList(v.JSON) {
 		data, cut = v.JSON, false
 	}
 	switch {
@@ -54,7 +56,7 @@ func SeriesOf(name string, v Value) ([]Series, error) {
 		}
 	}
 	switch {
-	case c.narrow:
+	case c.tooManyColumns:
 		return nil, fmt.Errorf("cannot draw %s: it has more than %d columns of numbers; select some", name, MaxColumns)
 	case c.numbers > MaxNumbers:
 		return nil, fmt.Errorf("cannot draw %s: it has more than %s numbers", name, Count(MaxNumbers))
@@ -62,19 +64,20 @@ func SeriesOf(name string, v Value) ([]Series, error) {
 		return nil, fmt.Errorf("cannot draw %s: a chart needs a list of numbers, a list of structs with numbers, a matrix, or a map of lists", name)
 	}
 	list := c.result()
+	// Plain numbers, which are in no field or column, have the empty key.
 	if i := slices.Index(c.keys, ""); i >= 0 {
 		list[i].Name = name
 	}
 	return list, nil
 }
 
-// FieldSeries returns a series for each of the first MaxColumns fields of the values that have
-// numbers. Values without fields form a series without a name.
+// FieldSeries returns a series for each field that is a number in some of the values, up to
+// MaxColumns series. Values that are plain numbers form a series without a name.
 func FieldSeries(list []json.RawMessage) []Series {
 	var c columns
 	for _, row := range list {
 		if isList(row) {
-			row = nil
+			row = nil // a list has no fields, so its row is a gap in each series
 		}
 		c.addRow(row)
 	}
@@ -83,16 +86,16 @@ func FieldSeries(list []json.RawMessage) []Series {
 
 // columns collects numbers in series.
 type columns struct {
-	keys    []string // JSON of the names
-	series  []Series
-	rows    int
-	numbers int
-	narrow  bool // some numbers have no series
+	keys           []string // JSON of the names
+	series         []Series
+	rows           int
+	numbers        int
+	tooManyColumns bool // a column beyond MaxColumns was left out
 }
 
 func (c *columns) addRow(row []byte) {
 	if !isList(row) && !isObject(row) {
-		c.add(nil, c.rows, row)
+		c.add(nil, c.rows, row) // a plain value has no members for the loop below
 	}
 	i := 0
 	for key, field := range shownMembers(row) {
@@ -123,7 +126,7 @@ func (c *columns) add(key []byte, row int, value []byte) {
 	if i < 0 {
 		i = len(c.keys)
 		if i == MaxColumns {
-			c.narrow = true
+			c.tooManyColumns = true
 			return
 		}
 		c.keys, c.series = append(c.keys, string(key)), append(c.series, Series{Name: cellText(key)})

@@ -25,7 +25,8 @@ const (
 	maxFileInputBytes = 256 << 20
 )
 
-// InputFiles describes all inputs of a map with InputFiles.
+// InputFiles lists the inputs of a map in which each input has its own files. It is the type of
+// Plan.Listed. The function Map.InputFiles names the files of one input.
 type InputFiles struct {
 	Inputs []json.RawMessage
 	stored []int64 // for each input: the size of its bundle, or 0 if an earlier input has the same files
@@ -83,7 +84,9 @@ func hashOfNames(entries []bundle.Entry) chunk.Hash {
 	return chunk.HashOf(names)
 }
 
-// ScanInput returns the bundle of an input and its entries, or nil if the input has no files.
+// ScanInput lists the files of an input, which travel as one archive, the bundle. It returns the
+// parcel that can upload this bundle, and the entries of the bundle. Both are nil if the input has
+// no files to send.
 func (m *Plan) ScanInput(position uint64, input json.RawMessage) (*payload.Parcel, []bundle.Entry, error) {
 	what := "the files of " + warning.InputName(position)
 	paths, err := m.InputFiles(input)
@@ -146,18 +149,20 @@ func (m *Plan) checkSpace(ctx context.Context) error {
 func (m *Plan) followJob(ctx context.Context) error {
 	job, err := m.farm.Job(ctx, m.ID)
 	if errors.Is(err, conn.ErrNotFound) {
-		m.Attributes = true
+		m.Attributes = true // the job is new, and new jobs keep modes and times
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	m.Attributes = job.Spec.GetFileAttributes()
+	// A job keeps its created files on request (the field KeepFiles), or by default.
+	jobKeeps, mapKeeps := job.Spec.KeepsFiles(), m.Spec.KeepsFiles()
 	switch {
-	case job.Spec.KeepsFiles() && !m.Spec.KeepsFiles():
+	case jobKeeps && !mapKeeps:
 		return fmt.Errorf("%w: %s, but with different choice of keeping output files: %s", conn.ErrConflict, warning.ExistingID("job", m.ID, job.State), warning.AnotherID)
-	case job.Spec.KeepsFiles() && job.Spec.KeepFiles != m.Spec.KeepFiles:
-		// Both keep files: one on request (the field KeepFiles), the other by default.
+	case jobKeeps && job.Spec.KeepFiles != m.Spec.KeepFiles:
+		// Both keep files, but only one of them on request. The map follows the job.
 		followed := *m.Map
 		followed.Spec = proto.CloneOf(m.Spec)
 		followed.Spec.KeepFiles = job.Spec.KeepFiles

@@ -1,5 +1,5 @@
 // Package record has the calls that read and change the records of a job and of its tasks. The
-// stages of a job share them with the methods of tasks.Client, which only translate the answers
+// parts of package job share them with the methods of tasks.Client, which only translate the answers
 // into their own types.
 package record
 

@@ -12,21 +12,25 @@ import (
 	"farm/tasks/internal/conn"
 )
 
-// pipelineLevel is the feature level from which a farm has pipelines. An earlier farm would ignore
-// the earlier jobs of a stage.
+// pipelineLevel is the feature level from which a farm has pipelines. A pipeline is a chain of
+// jobs, its stages, in which a job uses the results of earlier ones. A farm below this level would
+// ignore that a job names such earlier jobs.
 const pipelineLevel = 12
 
 // A farm that has just been upgraded raises its level a moment after its start. A client asks for
 // the level at most levelTries times, with a pause of levelPause.
 const levelTries, levelPause = 50, 100 * time.Millisecond
 
+// shortCall tells Conn.Do that the answer waits for no task, so the whole call has a timeout.
+const shortCall = false
+
 // CheckPipelines returns an error unless the farm has pipelines.
 func (f Farm) CheckPipelines(ctx context.Context) error {
 	isOld := func(n *api.NodeInfo) bool { return n.Reachable && n.Level < pipelineLevel }
 	for try := 0; ; try++ {
-		// The level never falls, so the first try accepts the answer of any node (Stale). Later
-		// tries set Own, with which the leader asks the members for their levels.
-		r, err := f.Conn.Do(ctx, &api.Call{Stale: try == 0, Op: &api.Call_Status{Status: &api.GetStatus{Own: try > 0}}}, false)
+		// The level never falls, so the first try accepts what any node knows (Stale). Later tries
+		// go to the leader. Without Stale, Own makes the leader ask the members for their levels.
+		r, err := f.Conn.Do(ctx, &api.Call{Stale: try == 0, Op: &api.Call_Status{Status: &api.GetStatus{Own: try > 0}}}, shortCall)
 		status := r.GetStatus()
 		switch {
 		case err != nil || status.GetLevel() >= pipelineLevel:
@@ -51,7 +55,7 @@ func (f Farm) InputTasks(ctx context.Context, job Job) iter.Seq2[*api.Task, erro
 	return func(yield func(*api.Task, error) bool) {
 		for first := uint64(0); first < job.Inputs; {
 			q := &api.ListMapTasks{Job: job.Id, First: first, Inputs: inputsPerPage, OnlyInputs: true}
-			r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, false)
+			r, err := f.Conn.Do(ctx, &api.Call{Op: &api.Call_ListMapTasks{ListMapTasks: q}}, shortCall)
 			if err == nil && len(r.GetTasks().GetTasks()) == 0 {
 				err = fmt.Errorf("%w: farm does not have the task of input %d", conn.ErrNotFound, first)
 			}
