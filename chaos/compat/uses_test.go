@@ -25,7 +25,7 @@ var corrected = map[string]string{
 	`\+ refused: .*farm.Input: JSON would drop the field`:   "the subtask got a zero for the field",
 	`\+ refused: .*its MarshalBinary loses the field`:       "the stored value lacked the data of that field",
 	`by cell-result\n- .*\n\+ \d`:                           "the result of a cell has lost unexported fields, types and shared memory",
-	`read by GatherJSON\n- .*\n\+ \[`:                       "the JSON of a variable has lacked its unexported fields",
+	`read by GatherJSON\n- .*\n\+ (\[|\d+ bytes)`:           "the JSON of a variable has lacked its unexported fields",
 	`\+ refused: .*which each reader of the variable would`: "Set has published unexported fields",
 	`\+ refused: .*so it would clear its data`:              "JSON has cleared the data that it lacks",
 	`^not-stored.* by SetJSON .*\n- .*\n\+ .*has no field`:  "SetJSON has dropped a key without a place",
