@@ -16,32 +16,33 @@ import (
 // after the log entry that revokes its token. Commands without a token come from the nodes
 // themselves, or from the clients of an open farm, and have all rights.
 //
-// A token needs the role for a command, and its patterns must cover every object that the command
-// touches or could receive data from. Functions such as coversSubmit find these objects, and ask
-// the [record.Token] about each.
+// A token has a role, allowances and patterns. The role must permit the command. To start a program
+// or a shell command, the token also needs the allowance for that kind of work. The patterns must
+// cover every object that the command touches or could receive data from. Functions such as
+// coversSubmit find these objects, and ask the [record.Token] about each.
 
-// stepAccess applies a command about tokens or trust.
-func (s *State) stepAccess(c record.Command) (r record.Result) {
-	a, at := &s.access, s.moment()
-	switch c := c.(type) {
+// applyAccessCommand applies a command about tokens or trust.
+func (s *State) applyAccessCommand(cmd record.Command) (r record.Result) {
+	control, at := &s.access, s.moment()
+	switch cmd := cmd.(type) {
 	case *record.CreateToken:
-		r = a.CreateToken(c, s.outdatedTokens(), at)
+		r = control.CreateToken(cmd, s.outdatedTokens(), at)
 	case *record.RemoveToken:
-		r = a.RemoveToken(c, at)
+		r = control.RemoveToken(cmd, at)
 	case *record.HandOverToken:
-		r = s.handOverToken(c)
+		r = s.handOverToken(cmd)
 	case *record.RenewToken:
-		r = a.RenewToken(c, at)
+		r = control.RenewToken(cmd, at)
 	case *record.Secure:
-		r = a.Secure(c, at)
+		r = control.Secure(cmd, at)
 	case *record.Rotate:
-		r = a.Rotate(c, at)
+		r = control.Rotate(cmd, at)
 	case *record.Enroll:
-		r = a.Enroll(c, at)
+		r = control.Enroll(cmd, at)
 	case *record.ChangeMember:
-		r = a.ChangeMember(c, at)
+		r = control.ChangeMember(cmd, at)
 	default:
-		panic(fmt.Sprintf("scheduler: Step of %T", c))
+		panic(fmt.Sprintf("scheduler: Step of %T", cmd))
 	}
 	s.followTokens()
 	return r
@@ -49,108 +50,109 @@ func (s *State) stepAccess(c record.Command) (r record.Result) {
 
 // outdatedTokens returns the tokens that have expired long ago, and whose rights no work needs.
 func (s *State) outdatedTokens() []*record.Token {
-	list := s.access.Tokens.Where(func(t *record.Token) bool { return t.Expired(s.Clock - record.ExpiredTokenRetention) })
-	if len(list) == 0 || s.Level < since.LastingRights {
-		return list
+	longAgo := s.Clock - record.ExpiredTokenRetention
+	outdated := s.access.Tokens.Where(func(t *record.Token) bool { return t.Expired(longAgo) })
+	if len(outdated) == 0 || s.Level < since.LastingRights {
+		return outdated
 	}
 	needed := map[string]bool{}
-	// forExpiredTokens selects all work that can still run or create tasks.
-	for w := range s.lasting(forExpiredTokens) {
-		needed[s.access.Tokens.OwnerOf(w.by)] = true // after a hand-over, the successor
+	for work := range s.lastingWorkFor(forExpiredTokens) { // all that can still run or create tasks
+		needed[s.access.Tokens.OwnerOf(work.by)] = true // after a hand-over, the successor
 	}
-	return slices.DeleteFunc(list, func(t *record.Token) bool { return needed[t.ID] })
+	return slices.DeleteFunc(outdated, func(t *record.Token) bool { return needed[t.ID] })
 }
 
-// Permits checks that a token may request a command. An empty token may request all commands.
-func (s *State) Permits(token string, c record.Command) record.Result {
-	if token == "" {
+// Permits checks that a token may request a command. A command without a token is always permitted.
+func (s *State) Permits(tokenID string, cmd record.Command) record.Result {
+	if tokenID == "" {
 		return record.Result{Code: record.OK}
 	}
-	t, r := s.access.ValidToken(token, s.Clock)
+	token, r := s.access.ValidToken(tokenID, s.Clock)
 	if r.Code != record.OK {
 		return r
 	}
-	return s.permits(t, c)
+	return s.permits(token, cmd)
 }
 
-// permitsWork is Permits for a command that an accepted task of the token requests.
-func (s *State) permitsWork(token string, c record.Command) record.Result {
-	if token == "" {
+// permitsWork is Permits for a command that an accepted task of the token requests. The task keeps
+// its rights when the token expires.
+func (s *State) permitsWork(tokenID string, cmd record.Command) record.Result {
+	if tokenID == "" {
 		return record.Result{Code: record.OK}
 	}
-	t, r := s.access.TokenOfWork(token, s.Clock, s.Level)
+	token, r := s.access.TokenOfWork(tokenID, s.Clock, s.Level)
 	if r.Code != record.OK {
 		return r
 	}
-	return s.permits(t, c)
+	return s.permits(token, cmd)
 }
 
 // permits checks the role, the allowances and the patterns of a token against a command.
-func (s *State) permits(t *record.Token, c record.Command) record.Result {
-	if call, ok := c.(*record.Submit); ok && t.Role == record.RoleCall {
-		return s.permitsCall(t, call)
+func (s *State) permits(token *record.Token, cmd record.Command) record.Result {
+	if call, ok := cmd.(*record.Submit); ok && token.Role == record.RoleCall {
+		return s.permitsCall(token, call)
 	}
-	row := commandSpecOf(c) // the command spec
-	right := row.rightFor(c)
-	if right == 0 {
+	spec := commandSpecOf(cmd)
+	right := spec.rightFor(cmd)
+	if right == noRight {
 		return record.Refuse(record.Denied, "only nodes can request this command")
 	}
-	r := t.May(right)
-	if work := row.workStarted(s, c); !work.exempt { // the kind of work may need an allowance
-		r = record.FirstRefusal(r, s.access.MayStartKind(t, work.options, s.Level))
+	r := token.May(right)
+	if work := spec.workStarted(s, cmd); !work.exempt { // the kind of work may need an allowance
+		r = record.FirstRefusal(r, s.access.MayStartKind(token, work.options, s.Level))
 	}
 	// Even a token without patterns is checked for a WorkerUp, because no token may take the name
 	// of another worker.
-	_, isWorker := c.(*record.WorkerUp)
-	if r.Code != record.OK || (t.Unrestricted() && !isWorker) {
+	_, isWorker := cmd.(*record.WorkerUp)
+	if r.Code != record.OK || (token.Unrestricted() && !isWorker) {
 		return r
 	}
-	return row.coversCommand(s, t, c)
+	return spec.coversCommand(s, token, cmd)
 }
 
 // PermitsNamespace checks that the tasks of a token may use a namespace.
-func (s *State) PermitsNamespace(token, name string) record.Result {
-	if token == "" {
+func (s *State) PermitsNamespace(tokenID, name string) record.Result {
+	if tokenID == "" {
 		return record.Result{Code: record.OK}
 	}
-	t, r := s.access.TokenOfWork(token, s.Clock, s.Level)
+	token, r := s.access.TokenOfWork(tokenID, s.Clock, s.Level)
 	if r.Code != record.OK {
 		return r
 	}
-	return t.CoversNamespace(name)
+	return token.CoversNamespace(name)
 }
 
 // coversRetry checks that the token may run a task again.
-func (s *State) coversRetry(t *record.Token, c *record.Retry) record.Result {
-	x := s.Task(c.ID)
-	if x == nil {
+func (s *State) coversRetry(token *record.Token, cmd *record.Retry) record.Result {
+	task := s.Task(cmd.ID)
+	if task == nil {
 		return record.Result{Code: record.OK}
 	}
-	r := s.mayRunAgain(t, x)
-	u := x.Options.UniqueOrNil()
-	if u == nil || u.While == record.WhilePeriod || s.Level < since.ScopedUniqueKeys {
+	r := s.coversTaskToRetry(token, task)
+	unique := task.Options.UniqueOrNil()
+	if unique == nil || unique.While == record.WhilePeriod || s.Level < since.ScopedUniqueKeys {
 		return r // the retry does not take a unique key
 	}
-	return record.FirstRefusal(r, s.coversUniqueKey(t, u.Key))
+	return record.FirstRefusal(r, s.coversUniqueKey(token, unique.Key))
 }
 
 // coversSubmit checks a new task, and all existing objects from which it could receive data.
-func (s *State) coversSubmit(t *record.Token, c *record.Submit) record.Result {
-	r := record.FirstRefusal(t.CoversWork(c.Kind, c.Namespace, c.Options), t.CoversTask(s.Task(c.ID)))
-	if c.Job != "" {
-		r = record.FirstRefusal(r, t.CoversJob(s.Job(c.Job)))
+func (s *State) coversSubmit(token *record.Token, cmd *record.Submit) record.Result {
+	r := record.FirstRefusal(token.CoversWork(cmd.Kind, cmd.Namespace, cmd.Options), token.CoversTask(s.Task(cmd.ID)))
+	if cmd.Job != "" {
+		r = record.FirstRefusal(r, token.CoversJob(s.Job(cmd.Job)))
 	}
-	if c.Kind == record.Fork {
+	if cmd.Kind == record.Fork {
 		// The Body names the namespace that is copied.
-		r = record.FirstRefusal(r, t.CoversNamespace(wire.NewReader(c.Body).String()))
+		r = record.FirstRefusal(r, token.CoversNamespace(wire.NewReader(cmd.Body).String()))
 	}
-	if u := c.Options.UniqueOrNil(); u != nil {
-		r = record.FirstRefusal(r, s.coversUniqueKey(t, u.Key))
+	if u := cmd.Options.UniqueOrNil(); u != nil {
+		r = record.FirstRefusal(r, s.coversUniqueKey(token, u.Key))
 	}
-	if c.Options != nil {
+	if cmd.Options != nil {
 		// submitAllowed refuses more than MaxAfter dependencies.
-		for _, id := range c.Options.After[:min(len(c.Options.After), record.MaxAfter)] {
-			r = record.FirstRefusal(r, t.CoversTask(s.Task(id)))
+		for _, id := range cmd.Options.After[:min(len(cmd.Options.After), record.MaxAfter)] {
+			r = record.FirstRefusal(r, token.CoversTask(s.Task(id)))
 		}
 	}
 	return r
@@ -158,94 +160,113 @@ func (s *State) coversSubmit(t *record.Token, c *record.Submit) record.Result {
 
 // coversUniqueKey checks that the token applies to the task that holds a unique key, if there is
 // one.
-func (s *State) coversUniqueKey(t *record.Token, key string) record.Result {
-	h, held := s.uniqueKeys.Owner(key)
-	if !held || h.Expired(s.Clock) {
+func (s *State) coversUniqueKey(token *record.Token, key string) record.Result {
+	holder, held := s.uniqueKeys.Owner(key)
+	if !held || holder.Expired(s.Clock) {
 		return record.Result{Code: record.OK}
 	}
-	r := t.CoversTask(s.Task(h.Task))
-	if s.Level >= since.ScopedUniqueKeys && (r.Code != record.OK || (h.Scope != nil && !t.Sees(*h.Scope))) {
-		return record.Refuse(record.Denied, "token %s does not apply to the task that holds the unique key %s: use another key", t.ID, key)
+	r := token.CoversTask(s.Task(holder.Task))
+	if s.Level < since.ScopedUniqueKeys {
+		return r
+	}
+	// A key can outlast the record of its task, so the key has the scope of that task too.
+	if r.Code != record.OK || (holder.Scope != nil && !token.Sees(*holder.Scope)) {
+		return record.Refuse(record.Denied, "token %s does not apply to the task that holds the unique key %s: use another key", token.ID, key)
 	}
 	return r
 }
 
 // FeedsHandlerOf reports whether a running task of the token's handlers depends on a task. The
 // handler may then read that task to get its result.
-func (s *State) FeedsHandlerOf(t *record.Token, id string) bool {
+func (s *State) FeedsHandlerOf(token *record.Token, dependency string) bool {
 	// Only a token that serves handlers in all queues qualifies.
-	if t.May(record.MayWork).Code != record.OK || !record.MatchesAll(t.Queues) {
+	if token.May(record.MayWork).Code != record.OK || !record.MatchesAll(token.Queues) {
 		return false
 	}
-	for _, w := range s.workers.All() {
-		// Hosted tells whether the worker runs handlers.
-		if kinds.Hosted(w.Has) && t.CoversHandlers(w.Has).Code == record.OK &&
-			slices.ContainsFunc(w.Tasks, func(x *record.Task) bool {
-				return x != nil && slices.Contains(x.Timing().After, id) && s.InputOf(x, id) != nil
-			}) {
+	needsResult := func(t *record.Task) bool {
+		return t != nil && slices.Contains(t.Timing().After, dependency) && s.InputOf(t, dependency) != nil
+	}
+	for _, worker := range s.workers.All() {
+		runsHandlersOfToken := kinds.Hosted(worker.Has) && token.CoversHandlers(worker.Has).Code == record.OK
+		if runsHandlersOfToken && slices.ContainsFunc(worker.Tasks, needsResult) {
 			return true
 		}
 	}
 	return false
 }
 
-// InputOf returns the task whose result t needs as a dependency or for a fold. It returns nil if
-// that task is gone, also if its ID now belongs to a task that the token of t must not read.
-func (s *State) InputOf(t *record.Task, id string) *record.Task {
-	x := s.Task(id)
-	switch token := s.Token(s.access.Tokens.OwnerOf(t.By)); {
-	case x != nil && active.HasTakenFoldedID(x, t, s.Level): // x is a later task that has reused the ID
-		return nil
-	case x == nil || t.By == "" || x.By == t.By || t.Job != "" && x.Job == t.Job:
-		// Nothing to check, or the same token or job.
-	// If the token of t is gone, a task that is younger than t cannot be its input.
-	case token != nil && token.CoversTask(x).Code != record.OK, token == nil && x.Submitted > t.Submitted:
+// InputOf returns the task with an ID, whose result the dependent task needs as a dependency or for
+// a fold. It returns nil if that task is gone, or if the ID now belongs to a task that the
+// dependent task's token must not read.
+func (s *State) InputOf(dependent *record.Task, id string) *record.Task {
+	input := s.Task(id)
+	if input == nil {
 		return nil
 	}
-	return x
+	if active.HasTakenFoldedID(input, dependent, s.Level) { // a later task has reused the ID
+		return nil
+	}
+	hasSameJob := dependent.Job != "" && input.Job == dependent.Job
+	if dependent.By == "" || input.By == dependent.By || hasSameJob {
+		return input
+	}
+	token := s.Token(s.access.Tokens.OwnerOf(dependent.By))
+	if token != nil && token.CoversTask(input).Code != record.OK {
+		return nil
+	}
+	// Without a token to ask, only the age can tell: a younger task cannot be the input.
+	if token == nil && input.Submitted > dependent.Submitted {
+		return nil
+	}
+	return input
 }
 
-// permitsCall is permits for a submission of a token with the role "call". The leader has checked
-// the rest of the body.
-func (s *State) permitsCall(t *record.Token, c *record.Submit) record.Result {
+// permitsCall is permits for a token with the role "call", which may only call deployed methods. It
+// checks which method the body names. The leader has checked the rest of the body.
+func (s *State) permitsCall(token *record.Token, cmd *record.Submit) record.Result {
 	switch {
-	case c.Kind != record.Run || !c.CallsMethod() || c.Options.HasProgram():
-		return t.OnlyCalls()
-	case !c.HasOnlyOptionsOfCallers():
-		return record.Refuse(record.Denied, "token %s has the role call, whose only options are the ID, queue, key, timeout, deadline and retention of a call", t.ID)
-	case record.IsScheduledID(c.ID): // the schedule would skip that run
-		return record.Refuse(record.Denied, "token %s has the role call, so it cannot use the ID %s, which has the form of a schedule's task", t.ID, c.ID)
+	case cmd.Kind != record.Run || !cmd.CallsMethod() || cmd.Options.HasProgram():
+		return token.OnlyCalls()
+	case !cmd.HasOnlyOptionsOfCallers():
+		return record.Refuse(record.Denied, "token %s has the role call, whose only options are the ID, queue, key, timeout, deadline and retention of a call", token.ID)
+	case record.IsScheduledID(cmd.ID): // the schedule would skip that run
+		return record.Refuse(record.Denied, "token %s has the role call, so it cannot use the ID %s, which has the form of a schedule's task", token.ID, cmd.ID)
 	}
-	return record.FirstRefusal(t.CoversCallBody(c.Body), s.coversSubmit(t, c))
+	return record.FirstRefusal(token.CoversCallBody(cmd.Body), s.coversSubmit(token, cmd))
 }
 
-// mayPassKind checks that the attempt of the task t can submit c, if c is work that needs an
-// allowance. The token of t is not enough, because a worker has written the report. A program can
-// submit itself, with the grants that it has. A handler can submit the kinds that the token of its
-// worker allows.
-func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
-	if c.Options == nil || c.Options.Work == "" || s.deployments.StartsNoOwnCode(c, s.Level) {
+// permitsSubtaskKind checks that a running task may submit a subtask whose kind of work needs an
+// allowance. The parent's token is not enough, because a worker has written the report. A program
+// can submit itself, with the grants that it has. A handler can submit the kinds that the token of
+// its worker allows.
+func (s *State) permitsSubtaskKind(parent *record.Task, child *record.Submit) record.Result {
+	if child.Options == nil || child.Options.Work == "" || s.deployments.StartsNoOwnCode(child, s.Level) {
 		// A cell, a handler or a deployed call.
 		return record.Result{Code: record.OK}
 	}
-	switch k, parent := c.Options.WorkKind(), t.Options.WorkKind(); {
-	// access.Actor is the token of the reporting worker. It is empty in an open farm.
-	case k.Right != kinds.ByAllowance, parent.Name == kinds.Handler && s.access.Actor == "":
+	kind, parentKind := child.Options.WorkKind(), parent.Options.WorkKind()
+	switch {
+	case kind.Right != kinds.ByAllowance:
 		return record.Result{Code: record.OK}
-	case parent.Name == kinds.Handler:
-		worker, r := s.ValidToken(s.access.Actor)
+	// access.Actor is the token of the reporting worker. It is empty in an open farm.
+	case parentKind.Name == kinds.Handler && s.access.Actor == "":
+		return record.Result{Code: record.OK}
+	case parentKind.Name == kinds.Handler:
+		workerToken, r := s.ValidToken(s.access.Actor)
 		if r.Code != record.OK {
 			return r
 		}
-		return worker.MayStart(k)
-	case parent != k || !k.Has(kinds.Executables):
-		return record.Refuse(record.Denied, "a task of the kind %s cannot submit %s", parent.Name, k.Name.Plural())
+		return workerToken.MayStart(kind)
+	case parentKind != kind || !kind.Has(kinds.Executables):
+		return record.Refuse(record.Denied, "a task of the kind %s cannot submit %s", parentKind.Name, kind.Name.Plural())
 	}
-	if own, asked := s.AttachmentsOf(t), c.AttachmentsIn(s.jobs.FindOpen(c.Job)); own == nil || asked == nil ||
-		!record.SameAttachments(&record.Attachments{Program: own.Program}, &record.Attachments{Program: asked.Program}) {
+	own, asked := s.AttachmentsOf(parent), child.AttachmentsIn(s.jobs.FindOpen(child.Job))
+	isSameProgram := own != nil && asked != nil &&
+		record.SameAttachments(&record.Attachments{Program: own.Program}, &record.Attachments{Program: asked.Program})
+	if !isSameProgram {
 		return record.Refuse(record.Denied, "a program can submit only its own functions")
 	}
-	if need := record.LackedGrant(t.Needs(), c.Options.Needs); need != "" {
+	if need := record.LackedGrant(parent.Needs(), child.Options.Needs); need != "" {
 		return record.Refuse(record.Denied, "a program cannot pass on %q, which it does not have", need)
 	}
 	return record.Result{Code: record.OK}
@@ -254,31 +275,32 @@ func (s *State) mayPassKind(t *record.Task, c *record.Submit) record.Result {
 // adminRules is the command spec of the commands that need the role "admin" for the whole farm. The
 // type rules explains the fields.
 var adminRules = rules[record.Command]{
-	right:     mayManage[record.Command],
-	covers:    noPatterns[record.Command],
-	starts:    startsNothing[record.Command],
-	lends:     no,
-	adds:      never[record.Command],
-	backlog:   never[record.Command],
-	holds:     holdsNothing[record.Command],
-	audit:     nothing[record.Command], // commands about tokens and trust add their own events
-	review:    nothing[record.Command],
-	continues: never[record.Command],
-	paused:    pauseAccepts[record.Command],
+	needsRight:     mayManage[record.Command],
+	checkPatterns:  refusePatterns[record.Command],
+	startsWork:     startsNothing[record.Command],
+	lendsRights:    no,
+	needsDisk:      never[record.Command],
+	needsMemory:    never[record.Command],
+	holdsFiles:     holdsNoFiles[record.Command],
+	audit:          doNothing[record.Command], // commands about tokens and trust add their own events
+	reviewStranded: doNothing[record.Command],
+	continuesLater: never[record.Command],
+	inPause:        pauseAccepts[record.Command],
 }
 
+// enrollRules is the command spec of Enroll, with which a node joins a secured farm.
 var enrollRules = rules[*record.Enroll]{
-	right:     func(*record.Enroll) record.Right { return record.MayJoin },
-	covers:    anyPatterns[*record.Enroll], // a node has no patterns
-	starts:    startsNothing[*record.Enroll],
-	lends:     no,
-	adds:      never[*record.Enroll],
-	backlog:   never[*record.Enroll],
-	holds:     holdsNothing[*record.Enroll],
-	audit:     nothing[*record.Enroll], // enroll adds the event
-	review:    nothing[*record.Enroll],
-	continues: never[*record.Enroll],
-	paused:    pauseAccepts[*record.Enroll],
+	needsRight:     func(*record.Enroll) record.Right { return record.MayJoin },
+	checkPatterns:  allowPatterns[*record.Enroll], // a node has no patterns
+	startsWork:     startsNothing[*record.Enroll],
+	lendsRights:    no,
+	needsDisk:      never[*record.Enroll],
+	needsMemory:    never[*record.Enroll],
+	holdsFiles:     holdsNoFiles[*record.Enroll],
+	audit:          doNothing[*record.Enroll], // access.Control.Enroll adds the event
+	reviewStranded: doNothing[*record.Enroll],
+	continuesLater: never[*record.Enroll],
+	inPause:        pauseAccepts[*record.Enroll],
 }
 
 // Token returns the token with an ID, even if it has expired, or nil.
@@ -298,8 +320,8 @@ func (s *State) ValidToken(id string) (*record.Token, record.Result) {
 	return s.access.ValidToken(id, s.Clock)
 }
 
-// AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
-func (s *State) AuditEvents(after uint64, limit int) (out []access.AuditEvent) {
+// AuditEvents returns at most limit events of the audit log, beginning behind the given number.
+func (s *State) AuditEvents(after uint64, limit int) []access.AuditEvent {
 	return s.access.AuditEvents(after, limit)
 }
 

@@ -5,12 +5,12 @@ import "farm/scheduler/record"
 // A replica applies a log entry in three calls: Advance with the time of the entry, Step for each
 // command in it, and Effects for what the leader must do. Every command takes the same way:
 //
-//	Step              looks up the command spec, runs the checks below, and calls the command's rule
-//	stepAs            first checks the token's rights, if a client of a secured farm has sent it
-//	pauseForCommand   refuses new work while a restored farm is paused
-//	roomForCommand    refuses new work and data while the disks are full
-//	memoryForCommand  refuses work that adds to a backlog while the memory budget is full
-//	Effects           returns what the rules have asked of the leader
+//	Step            looks up the command spec, runs the checks below, and calls the command's rule
+//	stepAs          first checks the token's rights, if a client of a secured farm has sent it
+//	checkPause      refuses new work while a restored farm is paused
+//	checkDiskSpace  refuses new work and data while the disks are full
+//	checkMemory     refuses work that adds to a backlog while the memory budget is full
+//	Effects         returns what the rules have asked of the leader
 //
 // Step also refuses a command that names files which the farm lacks.
 //
@@ -25,95 +25,96 @@ import "farm/scheduler/record"
 // attempt, and pending changes of the tasks that the command meets are carried out first.
 //
 //nolint:gocyclo,funlen // one case for each command
-func (s *State) Step(c record.Command) record.Result {
-	if as, ok := c.(*record.As); ok {
+func (s *State) Step(cmd record.Command) record.Result {
+	if as, ok := cmd.(*record.As); ok {
 		return s.stepAs(as)
 	}
-	spec := commandSpecOf(c)
-	if r := s.pauseForCommand(spec, c); r.Code != record.OK {
+	spec := commandSpecOf(cmd)
+	if r := s.checkPause(spec, cmd); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.roomForCommand(spec, c), s.memoryForCommand(spec, c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.checkDiskSpace(spec, cmd), s.checkMemory(spec, cmd)); r.Code != record.OK {
 		return r
 	}
-	if r := s.blobs.CanHold(spec.heldOptions(s, c), s.Level); r.Code != record.OK {
+	if r := s.blobs.CanHold(spec.heldOptions(s, cmd), s.Level); r.Code != record.OK {
 		return r
 	}
+	// Call the rule of the command.
 	var r record.Result
-	switch c := c.(type) {
+	switch cmd := cmd.(type) {
 	case *record.Submit:
-		r = s.submit(c, s.access.Actor)
+		r = s.submit(cmd, s.access.Actor)
 	case *record.Complete:
-		r = s.complete(c)
+		r = s.complete(cmd)
 	case *record.Hear:
-		r = s.retention.Hear(c)
+		r = s.retention.Hear(cmd)
 	case *record.Detach:
-		r = s.detach(c)
+		r = s.detach(cmd)
 	case *record.Cancel:
-		r = s.cancel(c)
+		r = s.cancel(cmd)
 	case *record.Retry:
-		r = s.retry(c)
+		r = s.retry(cmd)
 	case *record.RemoveTask:
-		r = s.removeTask(c)
+		r = s.removeTask(cmd)
 	case *record.PurgeTask:
-		r = s.purge(c)
+		r = s.purge(cmd)
 	case *record.Return:
-		s.correctEnd(c)
-		s.homeWorkers.FollowReturn(c, s.moment())
-		r = s.returnAttempts(c)
+		s.correctWorkerEnd(cmd)
+		s.homeWorkers.FollowReturn(cmd, s.moment())
+		r = s.returnAttempts(cmd)
 	case *record.WorkerUp:
-		r = s.welcomeWorker(c)
+		r = s.workerUp(cmd)
 	case *record.WorkerLost:
-		s.homeWorkers.FollowLoss(c, s.moment())
-		r = s.loseResumably(c.Worker, func() record.Result { return s.workerLost(c) })
+		s.homeWorkers.FollowLoss(cmd, s.moment())
+		r = s.loseResumably(cmd.Worker, func() record.Result { return s.workerLost(cmd) })
 	case *record.WorkerSilent:
-		r = s.loseResumably(c.Worker, func() record.Result { return s.workerSilent(c) })
+		r = s.loseResumably(cmd.Worker, func() record.Result { return s.workerSilent(cmd) })
 	case *record.WorkerHeard:
-		r = s.workerHeard(c)
+		r = s.workerHeard(cmd)
 	case *record.WorkerOffers:
-		r = s.workers.ReplaceOffer(c, s.Level)
+		r = s.workers.ReplaceOffer(cmd, s.Level)
 	case *record.OrderWorker:
-		r = s.orderWorker(c)
+		r = s.orderWorker(cmd)
 	case *record.WorkerHost:
-		r = s.setWorkerHost(c)
+		r = s.setWorkerHost(cmd)
 	case *record.DrainWorker:
-		r = s.workers.Drain(c)
+		r = s.workers.Drain(cmd)
 	case *record.WorkerSlots:
-		r = s.workers.SetSlots(c)
+		r = s.workers.SetSlots(cmd)
 	case *record.OpenStep:
-		r = s.openStep(c)
+		r = s.openStep(cmd)
 	case *record.ChangeStep:
-		r = s.changeStep(c)
+		r = s.changeStep(cmd)
 	case *record.AdvanceFastPath:
-		r = s.steps.AdvanceFastPath(c, s.moment())
+		r = s.steps.AdvanceFastPath(cmd, s.moment())
 	case *record.StoreLoops:
-		r = s.steps.StoreLoops(c, s.moment())
+		r = s.steps.StoreLoops(cmd, s.moment())
 	case *record.ReceiveFiles:
-		r = s.steps.ReceiveFiles(c, s.Level)
+		r = s.steps.ReceiveFiles(cmd, s.Level)
 	case *record.FreeFiles:
-		r = s.retention.FreeFiles(c, s.full != "", s.moment())
+		r = s.retention.FreeFiles(cmd, s.fullReason != "", s.moment())
 	case *record.OpenJob:
-		r = s.openJob(c)
+		r = s.openJob(cmd)
 	case *record.SealJob:
-		r = s.sealJob(c)
+		r = s.sealJob(cmd)
 	case *record.CancelJob:
-		r = s.cancelJob(c)
+		r = s.cancelJob(cmd)
 	case *record.LimitJob:
-		r = s.limitJob(c)
+		r = s.limitJob(cmd)
 	case *record.AttendJob:
-		r = s.attendJob(c)
+		r = s.attendJob(cmd)
 	case *record.RaiseRetries:
-		r = s.raiseRetries(c)
+		r = s.raiseRetries(cmd)
 	case *record.LimitFailures:
-		r = s.limitFailures(c)
+		r = s.limitFailures(cmd)
 	case *record.SpeculateJob:
-		r = s.speculateJob(c)
+		r = s.speculateJob(cmd)
 	case *record.RemoveJob:
-		r = s.removeJob(c)
+		r = s.removeJob(cmd)
 	case *record.Replace:
-		r = s.replace(c)
+		r = s.replace(cmd)
 	case *record.KeepReceipt:
-		r = s.keepReceipt(c)
+		r = s.keepReceipt(cmd)
 	case *record.AdoptWork:
 		r = s.receipts.AdoptWork(s.moment())
 	case *record.Speculate:
@@ -121,60 +122,61 @@ func (s *State) Step(c record.Command) record.Result {
 	case *record.Tick:
 		r = record.Result{Code: record.OK}
 	case *record.FoundCluster:
-		r = s.foundCluster(c)
+		r = s.foundCluster(cmd)
 	case *record.Upload:
-		r = s.blobs.Upload(c, &s.workers, s.Clock, s.Level)
+		r = s.blobs.Upload(cmd, &s.workers, s.Clock, s.Level)
 	case *record.EndUploads:
 		r = s.blobs.Chunks.EndUploads(s.Level)
 	case *record.FenceUploads:
-		r = s.blobs.Chunks.RaiseLowWaterMark(c, s.Level)
+		r = s.blobs.Chunks.RaiseLowWaterMark(cmd, s.Level)
 	case *record.SetQueue:
-		r = s.queues.SetQueue(c, s.access.Actor)
+		r = s.queues.SetQueue(cmd, s.access.Actor)
 	case *record.PutSchedule:
-		r = s.putSchedule(c)
+		r = s.putSchedule(cmd)
 	case *record.ChangeSchedule:
-		r = s.changeSchedule(c)
+		r = s.changeSchedule(cmd)
 	case *record.FireSchedule:
-		r = s.fireSchedule(c)
+		r = s.fireSchedule(cmd)
 	case *record.Deploy:
-		r = s.deploy(c)
+		r = s.deploy(cmd)
 	case *record.RemoveDeployment:
-		r = s.removeDeployment(c)
+		r = s.removeDeployment(cmd)
 	case *record.RaiseLevel:
-		r = s.raiseLevel(c)
+		r = s.raiseLevel(cmd)
 	case *record.SetShift:
-		r = s.setShift(c)
+		r = s.setShift(cmd)
 	case *record.SetFull:
-		r = s.setFull(c)
+		r = s.setFull(cmd)
 	case *record.SetMemory:
-		r = s.memory.SetLimit(c, s.Level)
+		r = s.memory.SetLimit(cmd, s.Level)
 	case *record.ConfirmBackup:
-		r = s.confirmBackup(c)
+		r = s.confirmBackup(cmd)
 	case *record.EndPause:
-		r = s.endPause(c)
+		r = s.endPause(cmd)
 	case *record.NodeStarted:
-		r = s.nodeStarted(c)
+		r = s.nodeStarted(cmd)
 	case *record.SaveCheckpoint:
-		r = s.saveCheckpoint(c)
+		r = s.saveCheckpoint(cmd)
 	default:
-		r = s.stepAccess(c) // the remaining commands are about tokens and trust
+		r = s.applyAccessCommand(cmd) // the remaining commands are about tokens and trust
 	}
+	// Apply what follows from the command.
 	if r.Code == record.OK {
 		if s.access.Trust().Stage != record.StageOpen { // an open farm has no audit log
-			spec.auditCommand(s, c)
+			spec.auditCommand(s, cmd)
 		}
-		spec.reviewPlaces(s, c) // moves the transactions that have lost or gained their last worker
+		spec.reviewAfter(s, cmd) // moves the transactions that have lost or gained their last worker
 		// The rules of loops react to the command.
-		s.homeWorkers.FollowObstacles(c, s.moment())
-		s.cutter.FollowCommand(c, s.moment())
-		s.slotReservations.FollowCommand(c, s.moment())
+		s.homeWorkers.FollowObstacles(cmd, s.moment())
+		s.cutter.FollowCommand(cmd, s.moment())
+		s.slotReservations.FollowCommand(cmd, s.moment())
 	}
 	s.assignReady()
 	s.blobs.Chunks.RemoveOrphans()
 	s.memory.RecountChanged(s.Level)
 	isAccepted := r.Code == record.OK || r.Code == record.Duplicate
-	if s.pause.on && isAccepted && spec.duringPause(s, c) == removesInPause {
-		// A later entry may have to continue the removal.
+	if s.pause.on && isAccepted && spec.duringPause(s, cmd) == removesInPause {
+		// A paused farm must note whether a later entry has to continue the removal.
 		s.reviewRemovals()
 	}
 	return r
@@ -183,26 +185,27 @@ func (s *State) Step(c record.Command) record.Result {
 // stepAs applies a command with the rights of a token. The check is part of applying the command,
 // so no command takes effect after the log entry that revokes its token. Commands without a token
 // come from the nodes themselves, or from the clients of an open farm, and have all rights.
-func (s *State) stepAs(c *record.As) record.Result {
-	if r := s.Permits(c.Token, c.Command); r.Code != record.OK {
+func (s *State) stepAs(cmd *record.As) record.Result {
+	if r := s.Permits(cmd.Token, cmd.Command); r.Code != record.OK {
 		return r
 	}
-	s.access.Actor = c.Token
-	r := s.Step(c.Command)
+	s.access.Actor = cmd.Token
+	r := s.Step(cmd.Command)
 	s.access.Actor = ""
 	return r
 }
 
-// pauseForCommand refuses a command that a paused farm does not accept.
-func (s *State) pauseForCommand(spec commandSpec, c record.Command) record.Result {
+// checkPause refuses a command that a paused farm does not accept.
+func (s *State) checkPause(spec commandSpec, cmd record.Command) record.Result {
 	if !s.pause.on {
 		return record.Result{Code: record.OK}
 	}
-	if spec.duringPause(s, c) == refusedInPause {
-		return pausedFarm()
+	if spec.duringPause(s, cmd) == refusedInPause {
+		return refuseInPause()
 	}
-	// The only new task that comes here is a Drop, whose client would wait for the whole pause.
-	drop, isSubmit := c.(*record.Submit)
+	// The only new task that a paused farm accepts is a Drop, which removes a namespace. Behind
+	// other tasks, its client would wait for the whole pause.
+	drop, isSubmit := cmd.(*record.Submit)
 	if isSubmit && !s.retention.IsRepetition(drop, s.Level) && s.hasTasksAhead(drop.Namespace) {
 		const text = `the farm is paused, so the tasks of %s cannot finish first: see "farm task list --ns %[1]s"`
 		return record.Crowded(text, drop.Namespace)
@@ -210,41 +213,44 @@ func (s *State) pauseForCommand(spec commandSpec, c record.Command) record.Resul
 	return record.Result{Code: record.OK}
 }
 
-// roomForCommand refuses a command that adds tasks or data while the farm takes no new work.
-func (s *State) roomForCommand(spec commandSpec, c record.Command) record.Result {
-	if s.full == "" || !spec.addsData(s, c) {
+// checkDiskSpace refuses a command that adds tasks or data while the disks are full.
+func (s *State) checkDiskSpace(spec commandSpec, cmd record.Command) record.Result {
+	if s.fullReason == "" || !spec.addsData(s, cmd) {
 		return record.Result{Code: record.OK}
 	}
-	return record.Crowded("the farm takes no new work: %s", s.full)
+	return record.Crowded("the farm takes no new work: %s", s.fullReason)
 }
 
-// memoryForCommand refuses a command that adds to a backlog while the memory is full.
-func (s *State) memoryForCommand(spec commandSpec, c record.Command) record.Result {
-	if !s.memoryIsFull() || !spec.waitsForMemory(s, c) {
+// checkMemory refuses a command that adds to a backlog while the memory is full.
+func (s *State) checkMemory(spec commandSpec, cmd record.Command) record.Result {
+	if !s.memoryIsFull() || !spec.waitsForMemory(s, cmd) {
 		return record.Result{Code: record.OK}
 	}
-	return s.lackOfMemory(s.access.Actor)
+	return s.refuseForMemory(s.access.Actor)
 }
 
 // Effects returns the effects since the last call, in order. The slice is valid until the next
 // Step.
 func (s *State) Effects() []record.Effect {
-	e := s.effects
-	// The rest of the array has the effects of the previous call, which would keep finished tasks
-	// and their log entries in memory.
-	clear(e[len(e):min(max(len(e), s.effectsTaken), cap(e))])
-	s.effects, s.effectsTaken = e[:0], len(e)
-	return e
+	effects := s.effects
+	// The array is used again. Its rest can have effects of the previous call, which would keep
+	// finished tasks and their log entries in memory.
+	staleEnd := min(max(len(effects), s.effectsTaken), cap(effects))
+	clear(effects[len(effects):staleEnd])
+	s.effects = effects[:0]
+	s.effectsTaken = len(effects)
+	return effects
 }
 
+// emit asks the leader to act on an effect after the log entry.
 func (s *State) emit(e record.Effect) { s.effects = append(s.effects, e) }
 
 // Advance sets the clock to now (unix nanoseconds) and applies a portion of everything that is due.
 // The clock never runs backwards. Call Advance with the time of each log entry before its commands.
 func (s *State) Advance(now int64) {
-	s.entry = record.WorkBudgetUse{Order: s.Order} // the work budgets begin anew
-	s.pending.Avoids = false
-	s.offerTurns() // to the tasks that the last entry has left first in their queues
+	s.entryWork = record.WorkBudgetUse{Order: s.Order} // the work budgets begin anew
+	s.pending.Avoids = false                           // assignCandidates sets it again if a decision is still left
+	s.offerTurns()                                     // to the tasks that the last entry has left first in their queues
 	// Lag is the time by which the starts of delayed tasks are behind the clock. startDelayed
 	// resets it when it has caught up.
 	s.pending.Lag += max(now-s.Clock, 0)
@@ -254,7 +260,7 @@ func (s *State) Advance(now int64) {
 	if s.pause.on {
 		s.expireRatesAndLifetimes() // a replica that loads its state would find them expired too
 		s.expireTokens()
-		s.continueRemovals()
+		s.continueRemovalsInPause()
 	} else {
 		s.applyDue(previous)
 	}
@@ -269,7 +275,7 @@ func (s *State) Advance(now int64) {
 
 // applyDue applies a portion of everything that is due. previous is the time of the entry before.
 func (s *State) applyDue(previous int64) {
-	s.redateMore()
+	s.continueRedating()
 	s.startDelayed()
 	s.endMemoryWaits(previous)
 	s.expireRatesAndLifetimes()
@@ -278,21 +284,21 @@ func (s *State) applyDue(previous int64) {
 	s.health.Advance(s.Clock)
 	s.workers.ExpireUnseen(s.Clock)
 	s.failOverdue()
-	s.cancelMoreCalls()
-	s.removeMore()
+	s.continueCancellations()
+	s.continueJobRemoval()
 	s.retention.Expire(s.moment())
-	s.blobs.Expire(s.Clock, s.full != "")
-	s.foldMore()
+	s.blobs.Expire(s.Clock, s.fullReason != "")
+	s.continueJobs()
 	s.steps.WakeDue(s.Clock, s.memory.WorkBudget())
 	s.steps.Histories.Sweep(s.Clock)
 	s.receipts.Sweep()
 }
 
-// expireRatesAndLifetimes lets the placement follow the clock. A worker whose remaining lifetime
-// has become too short can strand transactions.
+// expireRatesAndLifetimes lets the rate limits and the lifetimes of workers follow the clock. A
+// worker whose remaining lifetime has become too short can leave transactions without any worker.
 func (s *State) expireRatesAndLifetimes() {
 	if s.placement.Expire() {
-		s.reviewPlaces()
+		s.reviewStranded()
 	}
 }
 
@@ -305,44 +311,47 @@ func (s *State) expireTokens() {
 
 // NextDeadline returns the next time (unix nanoseconds) at which the state changes without a
 // command. The leader must propose a Tick then. 0 means that there is none.
-func (s *State) NextDeadline() (at int64) {
+func (s *State) NextDeadline() (earliest int64) {
 	if s.pause.on {
-		return s.nextDeadlineInPause()
+		if s.pause.removing {
+			return s.Clock
+		}
+		return s.access.Tokens.NextExpiry() // nothing else expires in a pause
 	}
-	next := func(t int64) {
-		if at == 0 || t < at {
-			at = t
+	consider := func(t int64) {
+		if earliest == 0 || t < earliest {
+			earliest = t
 		}
 	}
-	if t := s.delayed.First(); t != nil {
-		next(t.NotBefore)
+	if task := s.delayed.First(); task != nil {
+		consider(task.NotBefore)
 	}
-	s.blobs.EachDeadline(next)
-	if t := s.deadlines.First(); t != nil {
-		next(t.Deadline())
+	s.blobs.EachDeadline(consider)
+	if task := s.deadlines.First(); task != nil {
+		consider(task.Deadline())
 	}
 	if due := s.retention.NextExpiry(s.moment()); due != 0 {
-		next(due)
+		consider(due)
 	}
 	if due := s.placement.NextDeadline(); due != 0 {
-		next(due)
+		consider(due)
 	}
-	s.health.EachDeadline(next)
+	s.health.EachDeadline(consider)
 	if due := s.nextMemoryReview(); due != 0 {
-		next(due)
+		consider(due)
 	}
-	s.workers.EachDeadline(next)
+	s.workers.EachDeadline(consider)
 	if due := s.access.Tokens.NextExpiry(); due != 0 {
-		next(due)
+		consider(due)
 	}
-	s.steps.EachDeadline(next)
-	s.slotReservations.EachDeadline(next)
+	s.steps.EachDeadline(consider)
+	s.slotReservations.EachDeadline(consider)
 	if due := s.steps.Histories.NextExpiry(s.Clock); due != 0 {
-		next(due)
+		consider(due)
 	}
 	// Work that earlier entries have left is due at once.
-	if len(s.folding) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.receipts.NeedsSweep() {
-		next(s.Clock)
+	if len(s.jobsToContinue) > 0 || s.removals.Len() > 0 || s.pending.Remains() || s.receipts.NeedsSweep() {
+		consider(s.Clock)
 	}
-	return at
+	return earliest
 }

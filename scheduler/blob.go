@@ -12,6 +12,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// The attachments of work are its program and its files, which are stored in chunks. To hold them
+// means to keep these chunks from being removed.
+//
 // A task, a job or a schedule holds its attachments while it can still run: a task until it
 // succeeds, a retry of its job replaces it, or it is removed; a job until it succeeds or expires.
 // Their records keep the manifests, so that a repeated client call can be compared. A task holds
@@ -22,49 +25,51 @@ import (
 
 // AttachmentsOf returns the attachments of a task together with those that it gets from its job or
 // its deployment, or nil.
-func (s *State) AttachmentsOf(t *record.Task) *record.Attachments {
-	if d := t.Deployment(); d != nil {
-		if own := t.Options.Attached.OnlyInput(); own != nil {
-			return own.Inherit(d.Attached, t.Options.WorkKind())
+func (s *State) AttachmentsOf(task *record.Task) *record.Attachments {
+	if d := task.Deployment(); d != nil {
+		if input := task.Options.Attached.OnlyInput(); input != nil {
+			return input.Inherit(d.Attached, task.Options.WorkKind())
 		}
 		return d.Attached
 	}
-	if t.Options == nil || t.Options.Work == "" || t.Job == "" {
+	if task.Options == nil || task.Options.Work == "" || task.Job == "" {
 		// A cell, a handler, or no task of a job.
-		return t.Options.AttachedOrNil()
+		return task.Options.AttachedOrNil()
 	}
-	j := s.Job(t.Job)
-	if j == nil || j.Created > t.Submitted { // a later job can have the same ID
-		return t.Options.Attached
+	job := s.Job(task.Job)
+	if job == nil || job.Created > task.Submitted { // a later job can have the same ID
+		return task.Options.Attached
 	}
-	return t.Options.Attached.Inherit(j.Attached, t.Options.WorkKind())
+	return task.Options.Attached.Inherit(job.Attached, task.Options.WorkKind())
 }
 
 // jobWorkAllowed checks the kind and the attachments of a new job.
-func (s *State) jobWorkAllowed(c *record.OpenJob) record.Result {
-	o := c.Options()
-	if r := record.FirstRefusal(s.access.KindAllowed(o, s.Level), c.Attached.PlainAllowed(s.Level)); r.Code != record.OK {
+func (s *State) jobWorkAllowed(cmd *record.OpenJob) record.Result {
+	options := cmd.Options()
+	if r := record.FirstRefusal(s.access.KindAllowed(options, s.Level), cmd.Attached.PlainAllowed(s.Level)); r.Code != record.OK {
 		return r
 	}
-	if c.Attached != nil && c.Attached.Input != nil {
+	if cmd.Attached != nil && cmd.Attached.Input != nil {
 		return record.Refuse(record.Invalid, "a job cannot have input files: they belong to its tasks")
 	}
-	return s.blobs.AdmitAttachments(c.Attached, o.WorkKind(), &blobs.NewFiles{}, s.Level)
+	return s.blobs.AdmitAttachments(cmd.Attached, options.WorkKind(), &blobs.NewFiles{}, s.Level)
 }
 
 // userRecordsPerCall is the number of records that one call of ChunkUsers reads.
 const userRecordsPerCall = 256
 
-// userPrefixes begin the keys of the records that can refer to chunks, in ascending order. The
-// literal ones are those of finished jobs (h/), items (i/), open jobs (j/), live tasks (q/),
-// finished tasks (t/) and the undo records of versions (u/).
-var userPrefixes = []string{loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix, "h/", "i/", "j/", "q/", "t/", "u/"}
+// userPrefixes begin the keys of the records that can refer to chunks, in ascending order.
+var userPrefixes = []string{
+	loops.HistoryFilesPrefix, record.ReaderCopyPrefix, loops.StagedPrefix, record.SavedPrefix,
+	finishedJobPrefix, itemPrefix, openJobPrefix, liveTaskPrefix, finishedTaskPrefix, undoPrefix,
+}
 
 // ChunkUsers names the jobs, tasks, namespaces and other work that refer to one of the chunks, as
-// in "job render". A name can occur more than once. Each call reads only some records: from is
-// empty for the first call, and next for a further one. next is empty after the last call.
-func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []string, next string) {
-	add := func(user string, values []*chunk.Manifest) {
+// in "job render". A name can occur more than once. Each call reads only some records. The first
+// call has an empty cursor, and each further call passes the result next of the call before. next
+// is empty after the last call.
+func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, cursor string) (users []string, next string) {
+	addIfUser := func(user string, values []*chunk.Manifest) {
 		for _, m := range values {
 			if m != nil && slices.ContainsFunc(m.Chunks, func(h chunk.Hash) bool { return chunks[h] }) {
 				users = append(users, user)
@@ -72,71 +77,73 @@ func (s *State) ChunkUsers(chunks map[chunk.Hash]bool, from string) (users []str
 			}
 		}
 	}
-	read := 0
+	recordsRead := 0
 	for _, prefix := range userPrefixes {
-		s.rec.Scan(prefix, max(prefix, from), func(key string, b []byte) bool {
-			if read == userRecordsPerCall {
+		s.rec.Scan(prefix, max(prefix, cursor), func(key string, b []byte) bool {
+			if recordsRead == userRecordsPerCall {
 				next = key
 				return false
 			}
-			read++
-			add(s.valuesOfRecord(prefix, key[len(prefix):], b))
+			recordsRead++
+			user, values := s.valuesOfRecord(prefix, key[len(prefix):], b)
+			addIfUser(user, values)
 			return true
 		})
 		if next != "" {
 			return users, next
 		}
 	}
-	for w := range s.lasting(forChunkUsers) { // deployments, schedules and steps, in the last call
-		add(w.label(), w.held.Manifests())
+	for work := range s.lastingWorkFor(forChunkUsers) { // deployments, schedules and steps, in the last call
+		addIfUser(work.label(), work.held.Manifests())
 	}
 	return users, ""
 }
 
-// valuesOfRecord returns the values in chunks that a record keeps, and the name of their user.
+// valuesOfRecord returns the values in chunks that a record keeps, and the name of their user. name
+// is the key of the record without its prefix.
 func (s *State) valuesOfRecord(prefix, name string, b []byte) (user string, values []*chunk.Manifest) {
 	namespace, _, _ := strings.Cut(name, "/")
 	switch prefix {
 	case loops.HistoryFilesPrefix:
 		bundle := loops.ReadBundleRecord(b)
 		return "loop " + bundle.Loop, []*chunk.Manifest{&bundle.Files}
-	case "i/":
-		it, _ := namespaces.ReadItem(b)
-		return "namespace " + namespace, []*chunk.Manifest{it.Manifest}
+	case itemPrefix:
+		item, _ := namespaces.ReadItem(b)
+		return "namespace " + namespace, []*chunk.Manifest{item.Manifest}
 	case record.ReaderCopyPrefix:
 		return "the history of namespace " + namespace, []*chunk.Manifest{namespaces.CopiedItem(prefix+name, b).Manifest}
 	case loops.StagedPrefix: // the changes of a loop that a store has yet to commit
-		member, c := loops.DecodeStaged(b)
-		for _, it := range c.Put {
-			values = append(values, it.Manifest)
+		member, delta := loops.DecodeStaged(b)
+		for _, item := range delta.Put {
+			values = append(values, item.Manifest)
 		}
 		return "the store of namespace " + member, values
-	case "u/", record.SavedPrefix:
-		for _, it := range namespaces.MustUndo(b).Previous {
-			values = append(values, it.Manifest)
+	case undoPrefix, record.SavedPrefix:
+		for _, item := range namespaces.MustUndo(b).Previous {
+			values = append(values, item.Manifest)
 		}
 		return "the history of namespace " + namespace, values
-	case "h/", "j/":
-		if j := s.Job(name); !j.Released {
-			values = j.Attached.Manifests()
+	case finishedJobPrefix, openJobPrefix:
+		if job := s.Job(name); !job.Released {
+			values = job.Attached.Manifests()
 		}
 		return "job " + name, values
 	}
-	t := s.Task(name) // the prefix is "q/" or "t/"
-	if t.Job != "" {
-		return "job " + t.Job, keptValues(t, &s.checkpoints)
+	task := s.Task(name) // the remaining prefixes are those of live and finished tasks
+	if task.Job != "" {
+		return "job " + task.Job, keptValues(task, &s.checkpoints)
 	}
-	return "task " + name, keptValues(t, &s.checkpoints)
+	return "task " + name, keptValues(task, &s.checkpoints)
 }
 
-// keptValues returns the values in chunks that a task keeps. Some can be nil.
-func keptValues(t *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
-	values := append(checkpoints.FilesOf(t.ID), t.LargeResult, t.OutputFiles())
-	if t.Holds() {
-		values = append(values, t.Options.Attached.Manifests()...)
+// keptValues returns the values in chunks that a task keeps. Some elements can be nil.
+func keptValues(task *record.Task, checkpoints *blobs.Checkpoints) []*chunk.Manifest {
+	values := append(checkpoints.FilesOf(task.ID), task.LargeResult, task.OutputFiles())
+	if task.Holds() {
+		values = append(values, task.Options.Attached.Manifests()...)
 	}
-	if t.Kind == record.PatchChunks && !t.State.Final() {
-		blobs.EachManifest(t.Body, func(m *chunk.Manifest) { values = append(values, m) })
+	if task.Kind == record.PatchChunks && !task.State.Final() {
+		blobs.EachManifest(task.Body, func(m *chunk.Manifest) { values = append(values, m) })
 	}
 	return values
 }
@@ -156,7 +163,7 @@ func (s *State) UploadLowWaterMark() uint64 { return s.blobs.Chunks.LowWaterMark
 
 // RoomForUpload returns the refusal that an upload gets because of full disks, or the code OK.
 func (s *State) RoomForUpload(u *record.Upload) record.Result {
-	return s.roomForCommand(&uploadRules, u)
+	return s.checkDiskSpace(&uploadRules, u)
 }
 
 // FileSpace returns the present space for files.

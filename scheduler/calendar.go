@@ -25,76 +25,78 @@ func (s *State) Today() int64 { return s.Clock + s.Shift }
 
 // setShift corrects the calendar. The dates of the tasks follow within the work budget, and a
 // further correction is refused until they all have.
-func (s *State) setShift(c *record.SetShift) record.Result {
-	if c.Shift == s.Shift {
+func (s *State) setShift(cmd *record.SetShift) record.Result {
+	if cmd.Shift == s.Shift {
 		return record.Result{Code: record.Duplicate}
 	}
-	switch r := &s.pending.Redating; {
-	case r.By == 0: // no earlier correction is pending
+	// The range has the live tasks whose dates must still move, and by how much.
+	redating := &s.pending.Redating
+	switch {
+	case redating.By == 0: // no earlier correction is pending
 		// A later calendar brings each date closer in log time.
-		*r = record.RedatingRange{By: s.Shift - c.Shift, UpTo: s.Order}
-	case s.pause.on && r.Behind == 0: // the last correction waits for the end of the pause
-		r.Add(s.Shift - c.Shift)
+		*redating = record.RedatingRange{By: s.Shift - cmd.Shift, UpTo: s.Order}
+	case s.pause.on && redating.Behind == 0: // the last correction has not begun, so the two add up
+		redating.Add(s.Shift - cmd.Shift)
 	default:
 		return record.Refuse(record.Conflict, "the last correction of the calendar has not reached all tasks yet")
 	}
-	s.Shift = c.Shift
+	s.Shift = cmd.Shift
 	if !s.pause.on {
-		s.redateMore()
+		s.continueRedating()
 		s.startDelayed()
 		s.failOverdue()
 	}
 	return record.Result{Code: record.OK}
 }
 
-// redateMore moves the dates of a portion of the tasks.
-func (s *State) redateMore() {
-	r := &s.pending.Redating
-	if r.By == 0 {
+// continueRedating applies a pending correction of the calendar to a portion of the tasks.
+func (s *State) continueRedating() {
+	redating := &s.pending.Redating
+	if redating.By == 0 {
 		return
 	}
-	last, more := s.LiveFrom(r.Behind, math.MaxInt, func(t *record.Task) bool {
-		s.redate(t)
-		return s.mayDo(record.Redating)
+	last, more := s.LiveFrom(redating.Behind, math.MaxInt, func(task *record.Task) bool {
+		s.redate(task)
+		return s.hasBudgetFor(record.Redating)
 	})
-	r.Behind = last
+	redating.Behind = last
 	if !more {
-		*r = record.RedatingRange{}
+		*redating = record.RedatingRange{}
 	}
 }
 
 // redate moves the dates of a task if the correction has not reached it yet. The caller must then
 // take the task out of pending.Redating: by advancing Behind, or by giving the task a new Order.
-func (s *State) redate(t *record.Task) {
-	hasDates := t.AwaitsDate(s.due()) || t.HasDateDeadline()
-	if hasDates && s.pending.Redating.Contains(t) {
-		s.entry.Spend(record.Redating, t)
-		s.moveDates(t, s.pending.Redating.By)
+func (s *State) redate(task *record.Task) {
+	hasDates := task.AwaitsDate(s.delayClock()) || task.HasDateDeadline()
+	if hasDates && s.pending.Redating.Contains(task) {
+		s.entryWork.Spend(record.Redating, task)
+		s.moveDates(task, s.pending.Redating.By)
 	}
 }
 
-// moveDates moves the log times that stand for calendar times of a live task.
-func (s *State) moveDates(t *record.Task, by int64) {
-	s.touch(t)
-	if t.AwaitsDate(s.due()) {
-		delayed := t.IsDelayed() // not if it still waits for other tasks
+// moveDates adds an offset to the start time and the deadline of a live task, as far as its client
+// has given them as calendar times.
+func (s *State) moveDates(task *record.Task, offset int64) {
+	s.touch(task)
+	if task.AwaitsDate(s.delayClock()) {
+		delayed := task.IsDelayed() // not if it still waits for other tasks
 		if delayed {
-			s.delayed.Remove(t)
+			s.delayed.Remove(task)
 		}
-		t.Options.At = max(t.Options.At+by, 1) // 0 would mean that there is no time
-		t.NotBefore = t.Options.At
-		// The task must count as delayed until startDelayed reaches it. due is the time up to which
-		// delays have ended.
+		task.Options.At = max(task.Options.At+offset, 1) // 0 would mean that there is no time
+		task.NotBefore = task.Options.At
+		// The task must count as delayed until startDelayed reaches it.
 		if s.Level >= since.WorkBudgets {
-			t.NotBefore = max(t.NotBefore, s.due()+1)
+			task.NotBefore = max(task.NotBefore, s.delayClock()+1)
 		}
 		if delayed {
-			s.delayed.Add(t)
+			s.delayed.Add(task)
 		}
 	}
-	if t.HasDateDeadline() {
-		s.deadlines.Remove(t)
-		t.Options.Deadline = max(t.Options.Deadline+by, 1)
-		s.deadlines.Add(t)
+	if task.HasDateDeadline() {
+		s.deadlines.Remove(task)
+		task.Options.Deadline = max(task.Options.Deadline+offset, 1)
+		s.deadlines.Add(task)
 	}
 }

@@ -13,10 +13,15 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file looks for damage in the records. Some records exist only because other records refer to
+// them. For these it collects the references in a set, and takes each record that it finds off that
+// set. A record without a reference is a problem, and so is a reference that is left over.
+
 // CheckRecords reads the data that Load leaves on disk: finished tasks and jobs, retention classes,
 // items, chunks, files and checkpoints. It returns the first problem, or the first error of stop,
 // which it calls for each record. Like all reads, it panics if it cannot decode an item.
 func (s *State) CheckRecords(stop func() error) (err error) {
+	// each checks the records with a prefix. It does nothing after the first error.
 	each := func(prefix string, check func(key string, b []byte) error) {
 		if err != nil {
 			return
@@ -30,40 +35,41 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 			return err == nil
 		})
 	}
-	each("p/", checkChunkRecord) // chunks
+	// Check the chunks, and that the values of namespaces have all their chunks.
+	each(chunkPrefix, checkChunkRecord)
 	each(record.ChunkFilePrefix, s.blobs.Chunks.CheckFileRecord)
-	each("i/", func(_ string, b []byte) error { // items of namespaces
-		it, _ := namespaces.ReadItem(b)
-		return s.blobs.Chunks.CheckComplete(it.Manifest)
+	each(itemPrefix, func(_ string, b []byte) error {
+		item, _ := namespaces.ReadItem(b)
+		return s.blobs.Chunks.CheckComplete(item.Manifest)
 	})
 	each(record.ReaderCopyPrefix, func(key string, b []byte) error {
 		return s.blobs.Chunks.CheckComplete(namespaces.CopiedItem(key, b).Manifest)
 	})
 	// These records have the changes of loops that a store has yet to commit.
 	each(loops.StagedPrefix, func(_ string, b []byte) error {
-		_, c := loops.DecodeStaged(b)
-		if r := s.blobs.Chunks.DeltaExists(&c); r.Code != record.OK {
+		_, delta := loops.DecodeStaged(b)
+		if r := s.blobs.Chunks.DeltaExists(&delta); r.Code != record.OK {
 			return errors.New(r.Detail)
 		}
 		return nil
 	})
 	each(loops.EffectsPrefix, decodes(loops.DecodeEffects))
-	// Collect what the live tasks and other work refer to. The finished tasks ("t/") and jobs
-	// ("h/") add theirs, and each record that is found is taken off these lists.
-	held, bodies, histories := s.liveHolds(), bodySizes{}, historyRecords{}
-	for _, t := range s.live.Where((*record.Task).HasFurtherRecords) {
-		bodies.add(t)
-		histories.add(t)
+	// Collect what live and finished tasks refer to, and compare that with the records.
+	held := s.liveHolds()
+	bodies, histories := bodySizes{}, historyRecords{}
+	for _, task := range s.live.Where((*record.Task).HasFurtherRecords) {
+		bodies.add(task)
+		histories.add(task)
 	}
-	each("t/", func(_ string, b []byte) error {
-		t, err := record.DecodeTask(b)
+	each(finishedTaskPrefix, func(_ string, b []byte) error {
+		task, err := record.DecodeTask(b)
 		if err != nil {
 			return err
 		}
-		held.addTask(t)
-		bodies.add(t)
-		histories.add(t)
-		return s.blobs.Chunks.CheckComplete(t.LargeResult)
+		held.addTask(task)
+		bodies.add(task)
+		histories.add(task)
+		return s.blobs.Chunks.CheckComplete(task.LargeResult)
 	})
 	each(record.BodyPrefix, bodies.check)
 	if err == nil && len(bodies) > 0 {
@@ -74,12 +80,14 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	if err == nil && len(histories) > 0 {
 		return fmt.Errorf("%d records of earlier attempts are missing", len(histories))
 	}
+	// Check the other kinds of records. Finished jobs and the histories of loops hold further
+	// files.
 	each(active.ReusablePrefix, active.NewReusableTasks(s.rec).Check)
 	each(blobs.CheckpointPrefix, s.checkpoints.CheckData)
-	each("h/", func(_ string, b []byte) error {
-		j, err := record.DecodeJob(b)
+	each(finishedJobPrefix, func(_ string, b []byte) error {
+		job, err := record.DecodeJob(b)
 		if err == nil {
-			held.addJob(j)
+			held.addJob(job)
 		}
 		return err
 	})
@@ -92,22 +100,23 @@ func (s *State) CheckRecords(stop func() error) (err error) {
 	each(record.LaterEventPrefix, decodes(record.DecodeLaterEvent))
 	s.retention.Check(each)
 	ledger.Check(each)
-	var bytes uint64
+	// Compare the files that all work holds with their stored reference counts.
+	var heldBytes uint64
 	each(blobs.HoldPrefix, func(key string, b []byte) error {
-		h := held[key]
+		hold := held[key]
 		delete(held, key)
-		if n, err := record.ReadNumber(b); err != nil || n != h.references || h.manifest == nil {
-			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", h.references)
+		if references, err := record.ReadNumber(b); err != nil || references != hold.references || hold.manifest == nil {
+			return fmt.Errorf("%d tasks, jobs and schedules hold these files, but the record has another number", hold.references)
 		}
-		bytes += h.manifest.Size
-		return s.blobs.Chunks.CheckComplete(h.manifest)
+		heldBytes += hold.manifest.Size
+		return s.blobs.Chunks.CheckComplete(hold.manifest)
 	})
 	spares, _ := s.blobs.Files.Spares() // files that nothing holds, but that stay for reuse
-	for _, x := range spares {
-		each(blobs.SpareKey(blobs.ValueID(x)), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(x) })
+	for _, spare := range spares {
+		each(blobs.SpareKey(blobs.ValueID(spare)), func(string, []byte) error { return s.blobs.Chunks.CheckComplete(spare) })
 	}
-	if err == nil && (len(held) > 0 || bytes != s.blobs.Files.Bytes()) {
-		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes(), bytes, len(held))
+	if err == nil && (len(held) > 0 || heldBytes != s.blobs.Files.Bytes()) {
+		return fmt.Errorf("record %q: it counts %d bytes of files instead of %d, and %d values lack their record", blobs.FileBytesKey, s.blobs.Files.Bytes(), heldBytes, len(held))
 	}
 	if err != nil {
 		return err
@@ -123,45 +132,46 @@ func decodes[T any](decode func([]byte) (T, error)) func(key string, b []byte) e
 	}
 }
 
-// holds has the values that tasks, jobs and schedules hold as files, by the keys of their records.
-type holds map[string]holdCount
+// heldFiles has the programs and files that tasks, jobs and schedules hold, by the keys of their
+// reference counts.
+type heldFiles map[string]holdCount
 
 type holdCount struct {
 	manifest   *chunk.Manifest
 	references uint64
 }
 
-func (h holds) add(list ...*chunk.Manifest) {
+func (h heldFiles) add(list ...*chunk.Manifest) {
 	for _, m := range list {
 		key := blobs.HoldKey(blobs.ValueID(m))
-		h[key] = holdCount{m, h[key].references + 1}
+		h[key] = holdCount{manifest: m, references: h[key].references + 1}
 	}
 }
 
-func (h holds) addTask(t *record.Task) {
-	if t.Holds() {
-		h.add(t.Options.Attached.Manifests()...)
+func (h heldFiles) addTask(task *record.Task) {
+	if task.Holds() {
+		h.add(task.Options.Attached.Manifests()...)
 	}
-	if m := t.OutputFiles(); m != nil {
+	if m := task.OutputFiles(); m != nil {
 		h.add(m)
 	}
 }
 
-func (h holds) addJob(j *record.Job) {
-	if !j.Released {
-		h.add(j.Attached.Manifests()...)
+func (h heldFiles) addJob(job *record.Job) {
+	if !job.Released {
+		h.add(job.Attached.Manifests()...)
 	}
 }
 
 // liveHolds returns the values that checkpoints hold, and those of the work in memory: live tasks,
 // open jobs, steps, schedules and deployments.
-func (s *State) liveHolds() holds {
-	h := holds{}
-	for w := range s.lasting(forHolds) {
-		h.add(w.held.Manifests()...)
+func (s *State) liveHolds() heldFiles {
+	held := heldFiles{}
+	for work := range s.lastingWorkFor(forHolds) {
+		held.add(work.held.Manifests()...)
 	}
-	h.add(s.checkpoints.AllFiles()...)
-	return h
+	held.add(s.checkpoints.AllFiles()...)
+	return held
 }
 
 func checkChunkRecord(key string, b []byte) error {
@@ -174,9 +184,9 @@ func checkChunkRecord(key string, b []byte) error {
 // bodySizes has the sizes of the bodies that tasks refer to, by the keys of their records.
 type bodySizes map[string]uint64
 
-func (l bodySizes) add(t *record.Task) {
-	if t.Separate != nil {
-		l[t.Separate.Key()] = t.Separate.Size
+func (l bodySizes) add(task *record.Task) {
+	if task.Separate != nil {
+		l[task.Separate.Key()] = task.Separate.Size
 	}
 }
 
@@ -193,8 +203,8 @@ func (l bodySizes) check(key string, b []byte) error {
 // historyRecords has the keys of the records of earlier attempts to which tasks refer.
 type historyRecords map[string]bool
 
-func (l historyRecords) add(t *record.Task) {
-	for _, key := range t.HistoryKeys() {
+func (l historyRecords) add(task *record.Task) {
+	for _, key := range task.HistoryKeys() {
 		l[key] = true
 	}
 }

@@ -21,25 +21,29 @@ import (
 // has chosen all the rest. So the caller needs no allowance for programs, and the subtasks have the
 // rights of that other token.
 
-// beginCall prepares a task that becomes live, before it joins the placement.
-func (s *State) beginCall(t *record.Task) {
-	if t.CallsMethod() {
-		t.Options.Deployment = s.DeploymentOf(t.Namespace)
-		s.messages.Add(t)
+// registerCall gives the call of a method its deployment, and lists it among the messages of its
+// namespace. Call it when a task becomes live, before the task joins the placement.
+func (s *State) registerCall(task *record.Task) {
+	if task.CallsMethod() {
+		task.Options.Deployment = s.DeploymentOf(task.Namespace)
+		s.messages.Add(task)
 	}
 }
 
-// permitsSubtask checks the token of a subtask.
-func (s *State) permitsSubtask(parent *record.Task, c *record.Submit) record.Result {
-	r, d := s.permitsWork(parent.SubtaskToken(), c), parent.Deployment()
-	if r.Code == record.OK || d == nil {
+// permitsSubtask checks the rights of a subtask. The subtasks of a deployed method have those of
+// the token that has deployed the program.
+func (s *State) permitsSubtask(parent *record.Task, child *record.Submit) record.Result {
+	r := s.permitsWork(parent.SubtaskToken(), child)
+	sender := parent.Deployment()
+	if r.Code == record.OK || sender == nil {
 		return r
 	}
-	receiver := s.deployments.For(c)
-	staysInService := d == receiver || d.SwitchesWith(receiver)
+	receiver := s.deployments.For(child)
+	staysInService := sender == receiver || sender.SwitchesWith(receiver)
 	// If the deploying token is gone, the messages within its service still pass.
-	if _, lasts := s.access.TokenOfWork(d.By, s.Clock, s.Level); lasts.Code != record.OK && staysInService {
-		r = s.coversSubmit(receiver.RemainingRights(), c)
+	_, validity := s.access.TokenOfWork(sender.By, s.Clock, s.Level)
+	if validity.Code != record.OK && staysInService {
+		r = s.coversSubmit(receiver.RemainingRights(), child)
 	}
 	if r.Code != record.OK {
 		r.Detail += "; a deployed method has the rights of the token that has deployed it"
@@ -53,95 +57,98 @@ type neededMethod struct {
 	advice         string // for the end of a refusal; can be empty
 }
 
-// findCaller names a loop, one of the calls, or a schedule in the namespaces of the pattern, whose
-// method is wanted. A loop comes before its parts, because cancelling those would make it fail.
-func (s *State) findCaller(pattern string, calls []*record.Task, wanted func(method string) bool) (found neededMethod) {
-	for w := range s.lasting(forCallers) {
-		method := kinds.CallIn(w.next.Body)
-		if !wanted(method) || !w.callsIn(pattern) {
+// findCaller returns work in the namespaces of the pattern that calls a matching method. It prefers
+// a loop, then one of the live calls, and then a schedule. A loop comes before its parts, because
+// cancelling those would make it fail.
+func (s *State) findCaller(pattern string, calls []*record.Task, matches func(method string) bool) (needed neededMethod) {
+	for work := range s.lastingWorkFor(forCallers) {
+		method := kinds.CallIn(work.next.Body)
+		if !matches(method) || !work.callsIn(pattern) {
 			continue
 		}
-		found = neededMethod{caller: w.label(), method: method, advice: w.howToStop()}
-		if w.kind == lastingLoop { // a schedule is named only if no live call needs a method
-			return found
+		needed = neededMethod{caller: work.label(), method: method, advice: work.howToStop()}
+		if work.kind == lastingLoop {
+			return needed
 		}
-		break
+		break // the work is a schedule, which is the result only if no live call matches
 	}
-	for _, t := range calls {
+	for _, task := range calls {
 		// Calls that are being cancelled do not count.
-		if method := kinds.CallIn(t.ReadBody()); wanted(method) && s.pending.CancellationOf(t) == nil {
-			return neededMethod{caller: "the waiting task " + t.ID, method: method}
+		if method := kinds.CallIn(task.ReadBody()); matches(method) && s.pending.CancellationOf(task) == nil {
+			return neededMethod{caller: "the waiting task " + task.ID, method: method}
 		}
 	}
-	return found
+	return needed
 }
 
-// switchCalls gives live calls a new version, or none. No attempt of an earlier one can succeed
-// afterwards.
-func (s *State) switchCalls(calls []*record.Task, d *record.Deployment) {
-	for _, t := range calls { // first, because the booking of an attempt depends on its version
-		switch {
-		case t.State != record.Running:
-		case t.IsTransaction(): // only the report of a faulty worker makes a call one
-			s.revokeTransaction(t)
-		default:
-			s.revokeWithSuccessors(t)
+// switchCalls gives live calls a new version of their deployment, or none if version is nil. No
+// attempt of an earlier version can succeed afterwards.
+func (s *State) switchCalls(calls []*record.Task, version *record.Deployment) {
+	// Revoke the attempts first, because the booking of an attempt depends on its version.
+	for _, call := range calls {
+		if call.State != record.Running {
+			continue
+		}
+		if call.IsTransaction() { // only the report of a faulty worker makes a call a transaction
+			s.revokeTransaction(call)
+		} else {
+			s.revokeWithSuccessors(call)
 		}
 	}
-	for _, t := range slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() }) {
-		if t.Options.Resumable != nil {
-			t.DropResumable()
-			s.touch(t)
+	for _, call := range slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() }) {
+		if call.Options.Resumable != nil { // a lost attempt of the old version must not continue
+			call.DropResumable()
+			s.touch(call)
 		}
-		t.Options.Deployment = d
-		s.memory.Backlogs.Move(t)
-		s.placement.SetAvoided(&t.Placing, nil) // SetRequirement needs a task that avoids no worker
-		s.placement.SetPool(&t.Placing, t.DeployedPool())
-		t.UpdateRequirement(s.placement)
-		s.updateBars(t) // which tokens' workers must not get it
-		s.updateSide(t) // with which other calls it takes turns
+		call.Options.Deployment = version
+		s.memory.Backlogs.Move(call)
+		s.placement.SetAvoided(&call.Placing, nil) // UpdateRequirement needs a task that avoids no worker
+		s.placement.SetPool(&call.Placing, call.DeployedPool())
+		call.UpdateRequirement(s.placement)
+		s.updateBars(call)   // which tokens' workers must not get it
+		s.updateShares(call) // with which other calls it takes turns
 	}
-	s.reviewPlaces() // transactions may have lost or gained their last worker
+	s.reviewStranded() // transactions may have lost or gained their last worker
 }
 
-// A read of a deployed object has no task and no command. These queries give it the rights and the
+// A read of a deployed object has no task and no command. TakesRead gives it the rights and the
 // workers that a call in the default queue would have.
 
 // TakesRead reports whether a worker may get a read of a namespace, however busy it is.
-func (s *State) TakesRead(w *record.Worker, d *record.Deployment, namespace string) bool {
-	lacks := func(need string) bool { return !slices.Contains(w.Has, need) }
-	if w.Drain || w.Slots == 0 || slices.ContainsFunc(d.Needs, lacks) {
+func (s *State) TakesRead(worker *record.Worker, deployment *record.Deployment, namespace string) bool {
+	lacks := func(need string) bool { return !slices.Contains(worker.Has, need) }
+	if worker.Drain || worker.Slots == 0 || slices.ContainsFunc(deployment.Needs, lacks) {
 		return false
 	}
-	if d.Requires != nil && !w.Offer.Covers(d.Requires.Amounts) {
+	if deployment.Requires != nil && !worker.Offer.Covers(deployment.Requires.Amounts) {
 		return false
 	}
-	if w.By == "" { // only a worker machine has a token
+	if worker.By == "" { // only a worker machine has a token
 		return true
 	}
-	token := s.access.Tokens.Get(w.By)
+	token := s.access.Tokens.Get(worker.By)
 	return token != nil && (!token.LimitsWorkers() || token.Admits(&record.Task{Kind: record.Run, Namespace: namespace}))
 }
 
-// stopAheadAfter follows attempts that a worker has returned for lack of a slot. The worker then
+// stopAssigningAhead handles attempts that a worker has returned for lack of a slot. The worker
 // gets no more attempts in advance for the slots that these use: its ordinary slots, or the pool of
 // a deployment.
-func (s *State) stopAheadAfter(w *record.Worker, returned []record.AttemptRef) {
+func (s *State) stopAssigningAhead(worker *record.Worker, returned []record.AttemptRef) {
 	if len(returned) == 0 {
-		s.workers.StopAhead(w)
+		s.workers.StopAhead(worker)
 	}
-	for _, a := range returned {
-		var o placement.Pool
-		if t := s.tasks.Live(a.Task); t != nil {
-			o = t.Placing.Pool()
+	for _, attempt := range returned {
+		var pool placement.Pool // the zero value stands for the ordinary slots
+		if task := s.tasks.Live(attempt.Task); task != nil {
+			pool = task.Placing.Pool()
 		}
-		s.workers.StopAheadIn(w, o)
+		s.workers.StopAheadIn(worker, pool)
 	}
 }
 
-// dropAverages removes the workers' average durations for the pools of slots that no deployment has
-// any longer.
-func (s *State) dropAverages() {
+// dropUnusedAverages removes the workers' average durations for the pools of slots that no
+// deployment has any longer.
+func (s *State) dropUnusedAverages() {
 	pools := map[string]bool{}
 	for _, d := range s.deployments.Present() {
 		pools[d.Pool.Name] = true
@@ -159,39 +166,40 @@ func (s *State) dropAverages() {
 const fewCalls = 8
 
 // cancelCalls begins a cancellation, and returns the calls that later entries will end.
-func (s *State) cancelCalls(n active.PendingEvent, calls []*record.Task) (left []*record.Task) {
-	n.UpTo = s.Order // younger tasks are not affected
-	for len(calls) > 0 && (len(calls) <= fewCalls || s.mayDo(record.Cancelling)) {
-		s.cancelCall(active.TakeFirst(&calls), &n)
+func (s *State) cancelCalls(cancellation active.PendingEvent, calls []*record.Task) (left []*record.Task) {
+	cancellation.UpTo = s.Order // younger tasks are not affected
+	for len(calls) > 0 && (len(calls) <= fewCalls || s.hasBudgetFor(record.Cancelling)) {
+		s.cancelCall(active.TakeFirst(&calls), &cancellation)
 	}
 	if len(calls) == 0 {
 		return nil
 	}
-	s.pending.Cancelled.Push(n)
-	for _, t := range s.runningWhere(n.Cancels) { // running calls cannot wait for a later entry
-		s.cancelCall(t, &n)
+	s.pending.Cancelled.Push(cancellation)
+	for _, task := range s.runningWhere(cancellation.Cancels) { // running calls cannot wait for a later entry
+		s.cancelCall(task, &cancellation)
 	}
 	return slices.DeleteFunc(calls, func(t *record.Task) bool { return t.State.Final() })
 }
 
 // cancelCall cancels a live call at once, also if it runs.
-func (s *State) cancelCall(t *record.Task, n *active.PendingEvent) {
-	s.entry.Spend(record.Cancelling, t)
-	if t.State == record.Running {
-		s.revokeWithSuccessors(t)
+func (s *State) cancelCall(task *record.Task, cancellation *active.PendingEvent) {
+	s.entryWork.Spend(record.Cancelling, task)
+	if task.State == record.Running {
+		s.revokeWithSuccessors(task)
 	}
-	s.live.ApplyCause(t, n, s.Level)
-	s.finish(t, record.Cancelled, nil)
+	s.live.ApplyCause(task, cancellation, s.Level)
+	s.finish(task, record.Cancelled, nil /* outcome */)
 }
 
-// cancelMoreCalls continues the cancellations.
-func (s *State) cancelMoreCalls() {
-	for behind := uint64(0); !s.pending.Cancelled.IsEmpty() && s.mayDo(record.Cancelling); {
-		n := s.pending.Cancelled.First()
+// continueCancellations cancels further calls of the oldest pending cancellation.
+func (s *State) continueCancellations() {
+	var searched uint64 // Order up to which no call is left
+	for !s.pending.Cancelled.IsEmpty() && s.hasBudgetFor(record.Cancelling) {
+		cancellation := s.pending.Cancelled.First()
 		var next *record.Task
-		behind, _ = s.LiveFrom(behind, math.MaxInt, func(t *record.Task) bool {
-			if n.Cancels(t) {
-				next = t
+		searched, _ = s.LiveFrom(searched, math.MaxInt, func(task *record.Task) bool {
+			if cancellation.Cancels(task) {
+				next = task
 			}
 			return next == nil
 		})
@@ -199,10 +207,12 @@ func (s *State) cancelMoreCalls() {
 			s.pending.Cancelled.Pop()
 			return // the next event waits for the next entry, because each search can visit all tasks
 		}
-		s.cancelCall(next, n)
+		s.cancelCall(next, cancellation)
 	}
 }
 
 // StillCancels reports whether later log entries will cancel more tasks because of a command that
 // the state has applied.
-func (s *State) StillCancels(c record.Command) bool { return commandSpecOf(c).stillCancels(s, c) }
+func (s *State) StillCancels(cmd record.Command) bool {
+	return commandSpecOf(cmd).stillContinues(s, cmd)
+}

@@ -59,7 +59,14 @@
 // interfaces, and the order of the calls is the order of the changes.
 //
 // Each command also has a command spec, which states its right, its need of space and its audit
-// event. The type [rules] has the columns, and a test fails for an empty one.
+// event. The type [rules] explains its fields, and a test fails for an empty field.
+//
+// # Words in the names of functions
+//
+//   - A rule is the function that applies one command, such as openJob for OpenJob.
+//   - A name that ends in Allowed, or begins with check, permits or covers, is a check. It returns
+//     a [record.Result] with the code OK, or the refusal.
+//   - A method of a component that begins with Follow tells that component about an event.
 //
 // # Three ways through the code
 //

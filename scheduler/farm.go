@@ -10,58 +10,59 @@ import (
 // its nodes, its last backup and its disk space.
 
 // foundCluster gives a new farm its ID.
-func (s *State) foundCluster(c *record.FoundCluster) record.Result {
+func (s *State) foundCluster(cmd *record.FoundCluster) record.Result {
 	switch {
-	case !record.ValidName(c.Cluster):
-		return record.Refuse(record.Invalid, "a cluster id is not a name: %q", c.Cluster)
+	case !record.ValidName(cmd.Cluster):
+		return record.Refuse(record.Invalid, "a cluster id is not a name: %q", cmd.Cluster)
 	case s.cluster != "":
 		return record.Result{Code: record.Duplicate, Detail: s.cluster}
 	}
-	s.cluster = c.Cluster
-	s.rec.Put(pagesMark, []byte{record.RecordVersion})
-	s.rec.Put(parkedMark, []byte{record.RecordVersion})
+	s.cluster = cmd.Cluster
+	s.rec.Put(pagesMarkKey, []byte{record.RecordVersion})
+	s.rec.Put(parkedMarkKey, []byte{record.RecordVersion})
 	return record.Result{Code: record.OK}
 }
 
-// pagesMark is the key of the record that marks a farm whose list of finished tasks is stored in
+// pagesMarkKey is the key of the record that marks a farm whose list of finished tasks is stored in
 // pages. Each released farm has it, and Load refuses a state without it.
-const pagesMark = "F"
+const pagesMarkKey = "F"
 
-// parkedMark is the key of the record that marks a farm that counts its parked tasks: the failed
+// parkedMarkKey is the key of the record that marks a farm that counts its parked tasks: the failed
 // ones that await a retry or a removal.
-const parkedMark = "P"
+const parkedMarkKey = "P"
 
 // raiseLevel raises the feature level, and adapts the state to the rules that begin with it.
-func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
-	if c.Level <= s.Level {
+func (s *State) raiseLevel(cmd *record.RaiseLevel) record.Result {
+	if cmd.Level <= s.Level {
 		return record.Result{Code: record.Duplicate}
 	}
 	before := s.Level
-	s.Level = c.Level
-	s.endEarlyCancellations()
-	if before < since.FairTokens && s.Level >= since.FairTokens {
-		s.beginTurns() // the jobs of different tokens take turns from now on
-	}
+	s.Level = cmd.Level
+	s.endQueuedCancellations()
 	reaches := func(level uint64) bool { return before < level && s.Level >= level }
-	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
-		s.beginSides() // these levels change with whom a task takes turns
+	if reaches(since.FairTokens) {
+		s.deriveJobShares() // the jobs of different tokens take turns from now on
 	}
-	if before < since.OwnLongLivedMemory && s.Level >= since.OwnLongLivedMemory {
+	if reaches(since.ServedCallers) || reaches(since.RevisedShares) || reaches(since.CommonTurns) {
+		s.deriveAllShares() // these levels change with whom a task takes turns
+	}
+	if reaches(since.OwnLongLivedMemory) {
 		s.memory.Backlogs.SplitByDeployment(s.live.Where((*record.Task).CallsMethod))
 	}
-	if before < since.RetentionByOutcome && s.Level >= since.RetentionByOutcome {
+	if reaches(since.RetentionByOutcome) {
 		s.retention.BeginOutcomes()
 	}
-	if before < since.SkippedSupersteps && s.Level >= since.SkippedSupersteps {
-		for _, x := range s.steps.OpenLoops() { // a loop may stand still before an empty superstep
-			s.steps.Changed(x, x.Active) // lets it advance, and keeps the time of its last event
+	if reaches(since.SkippedSupersteps) {
+		for _, step := range s.steps.OpenLoops() { // a loop may stand still before an empty superstep
+			s.steps.Changed(step, step.Active) // lets it advance, and keeps the time of its last event
 		}
 	}
 	if reaches(since.GenuineParts) {
 		s.steps.WakeBuffering(s.Clock)
 	}
-	for _, w := range s.workers.All() {
-		w.FindSuspect(s.Level) // a task that may have killed workers must run alone
+	// Recompute what the components derive from their records and the level.
+	for _, worker := range s.workers.All() {
+		worker.FindSuspect(s.Level) // a task that may have killed workers must run alone
 	}
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
@@ -71,7 +72,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 	if s.Level >= since.ClientFolders {
 		s.workers.SeekFolders(s.Level)
 	}
-	if before < since.OwnAllocations && s.Level >= since.OwnAllocations {
+	if reaches(since.OwnAllocations) {
 		s.placement.ShareAllocations()
 		s.placement.UpdateServed()
 	}
@@ -81,7 +82,7 @@ func (s *State) raiseLevel(c *record.RaiseLevel) record.Result {
 
 // reviewAtNewLevel applies the rules of a new level to the queued transactions.
 func (s *State) reviewAtNewLevel(*record.RaiseLevel) {
-	s.reviewPlaces()
+	s.reviewStranded()
 	s.reviewClaims(func(*record.Task) bool { return true })
 }
 
@@ -103,22 +104,24 @@ type startRecord struct {
 func startKey(node string) string { return "N/" + node }
 
 // nodeStarted records the start of a node, unless its data folder is an outdated copy.
-func (s *State) nodeStarted(c *record.NodeStarted) record.Result {
-	if !record.ValidName(c.Node) || len(c.Instance) > record.MaxIDBytes || len(c.New.Mark) > record.MaxIDBytes || c.New.Number == 0 {
+func (s *State) nodeStarted(cmd *record.NodeStarted) record.Result {
+	if !record.ValidName(cmd.Node) || len(cmd.Instance) > record.MaxIDBytes || len(cmd.New.Mark) > record.MaxIDBytes || cmd.New.Number == 0 {
 		return record.Refuse(record.Invalid, "a field of the start is out of range")
 	}
-	switch is := s.StartOf(c.Node, c.Instance); is {
-	case c.New:
+	recorded := s.StartOf(cmd.Node, cmd.Instance)
+	if recorded == cmd.New {
 		return record.Result{Code: record.Duplicate}
-	case c.Last, record.Start{}: // the state has the folder's last start, or none
-	default:
-		return record.Refuse(record.Stale, "the newest start of node %s has number %d, this folder knows number %d", c.Node, is.Number, c.Last.Number)
 	}
-	if s.rec.Get(startKey(c.Node)) == nil {
+	// The state must have the last start that the folder knows, or no start of that folder.
+	if recorded != cmd.Last && recorded != (record.Start{}) {
+		return record.Refuse(record.Stale, "the newest start of node %s has number %d, this folder knows number %d", cmd.Node, recorded.Number, cmd.Last.Number)
+	}
+	if s.rec.Get(startKey(cmd.Node)) == nil {
 		removeOldestStart(s.rec)
 	}
-	b := wire.AppendString([]byte{record.RecordVersion}, c.Instance)
-	s.rec.Put(startKey(c.Node), wire.AppendInt(c.New.Append(b), s.Clock))
+	b := wire.AppendString([]byte{record.RecordVersion}, cmd.Instance)
+	b = cmd.New.Append(b)
+	s.rec.Put(startKey(cmd.Node), wire.AppendInt(b, s.Clock))
 	return record.Result{Code: record.OK}
 }
 
@@ -129,8 +132,8 @@ func (s *State) StartOf(node, instance string) record.Start {
 	if b == nil {
 		return record.Start{}
 	}
-	if x := decodeStart(b); x.instance == instance {
-		return x.start
+	if newest := decodeStart(b); newest.instance == instance {
+		return newest.start
 	}
 	return record.Start{}
 }
@@ -140,33 +143,36 @@ func decodeStart(b []byte) startRecord {
 	if v := r.Byte(); v != record.RecordVersion {
 		panic(&record.VersionError{What: "record of a node's start", Got: v, Want: record.RecordVersion})
 	}
-	return startRecord{r.String(), record.ReadStart(r), r.Int()}
+	return startRecord{instance: r.String(), start: record.ReadStart(r), at: r.Int()}
 }
 
 // removeOldestStart removes the record of the node that started longest ago, if there are
 // MaxNodes.
 func removeOldestStart(rec record.Records) {
-	n, oldest, at := 0, "", int64(0)
+	var count int
+	var oldestKey string
+	var oldestAt int64
 	rec.Scan(startKey(""), "", func(key string, b []byte) bool {
-		if x := decodeStart(b); n == 0 || x.at < at {
-			oldest, at = key, x.at
+		if start := decodeStart(b); count == 0 || start.at < oldestAt {
+			oldestKey, oldestAt = key, start.at
 		}
-		n++
+		count++
 		return true
 	})
-	if n >= MaxNodes {
-		rec.Delete(oldest)
+	if count >= MaxNodes {
+		rec.Delete(oldestKey)
 	}
 }
 
 // lastBackupKey is the key of the record with the date of the newest complete backup.
 const lastBackupKey = "Bl"
 
-func (s *State) confirmBackup(c *record.ConfirmBackup) record.Result {
+// confirmBackup records the date of a complete backup.
+func (s *State) confirmBackup(cmd *record.ConfirmBackup) record.Result {
 	if s.Level < since.ConfirmedBackups {
 		return record.Refuse(record.Conflict, "the date of a backup needs feature level %d", since.ConfirmedBackups)
 	}
-	s.rec.Put(lastBackupKey, wire.AppendInt([]byte{record.RecordVersion}, min(c.Taken, s.Today())))
+	s.rec.Put(lastBackupKey, wire.AppendInt([]byte{record.RecordVersion}, min(cmd.Taken, s.Today())))
 	return record.Result{Code: record.OK}
 }
 
@@ -191,35 +197,37 @@ func (s *State) LastBackup() int64 {
 const fullKey = "D"
 
 // Full returns the reason why the farm takes no new work, or "".
-func (s *State) Full() string { return s.full }
+func (s *State) Full() string { return s.fullReason }
 
-func (s *State) setFull(c *record.SetFull) record.Result {
+// setFull sets the reason why the farm takes no new work. An empty reason ends that state.
+func (s *State) setFull(cmd *record.SetFull) record.Result {
 	switch {
-	case len(c.Reason) > record.MaxFullReason:
-		return record.Refuse(record.Invalid, "the reason has %d bytes, the limit is %d", len(c.Reason), record.MaxFullReason)
-	case c.Reason == s.full:
+	case len(cmd.Reason) > record.MaxFullReason:
+		return record.Refuse(record.Invalid, "the reason has %d bytes, the limit is %d", len(cmd.Reason), record.MaxFullReason)
+	case cmd.Reason == s.fullReason:
 		return record.Result{Code: record.Duplicate}
-	case c.Reason == "":
+	case cmd.Reason == "":
 		s.rec.Delete(fullKey)
 	default:
-		s.rec.Put(fullKey, wire.AppendString([]byte{record.RecordVersion}, c.Reason))
+		s.rec.Put(fullKey, wire.AppendString([]byte{record.RecordVersion}, cmd.Reason))
 	}
-	s.full = c.Reason
+	s.fullReason = cmd.Reason
 	return record.Result{Code: record.OK}
 }
 
-func (s *State) loadFull() error {
-	b := s.rec.Get(fullKey)
+// loadFullReason returns the reason that setFull has stored, or "".
+func loadFullReason(rec record.Records) (string, error) {
+	b := rec.Get(fullKey)
 	if b == nil {
-		return nil
+		return "", nil
 	}
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "disk space record", Got: v, Want: record.RecordVersion}
+		return "", &record.VersionError{What: "disk space record", Got: v, Want: record.RecordVersion}
 	}
-	s.full = r.String()
-	return r.Done()
+	reason := r.String()
+	return reason, r.Done()
 }
 
 // assignsTasks reports whether workers can get tasks at all.
-func (s *State) assignsTasks() bool { return s.full == "" && !s.pause.on }
+func (s *State) assignsTasks() bool { return s.fullReason == "" && !s.pause.on }

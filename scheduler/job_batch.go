@@ -9,82 +9,96 @@ import (
 	"farm/scheduler/since"
 )
 
-// A task of a map has many inputs, but the fate of one input must not depend on the others. If an
-// attempt cannot give each input its own outcome, for example because its process ran out of
+// A task of a map has a batch of inputs, but the fate of one input must not depend on the others.
+// If an attempt cannot give each input its own outcome, for example because its process ran out of
 // memory, the task is divided. It keeps its first inputs, and new tasks get the others. The attempt
 // has no effect, and uses no retry. [record.KeptPlace] explains when the parts start.
 //
-// The scheduler cannot read bodies, so the leader adds the parts to each report that may need them.
+// The parts of a division are the task itself, which is parts[0], and the new tasks. They have
+// nothing to do with the parts of a step. The scheduler cannot read bodies, so the leader adds the
+// parts to each report that may need them.
 
 // divides reports whether an attempt that ends with the given status divides its task.
-func (s *State) divides(t *record.Task, status record.Status, parts []record.Part) bool {
-	isFailedAttempt := status == record.Failure || status == record.Permanent || status == record.Blocked || status == record.Snoozed
-	return isFailedAttempt && s.partsAllowed(t, parts)
+func (s *State) divides(task *record.Task, status record.Status, parts []record.Part) bool {
+	lacksSuccess := status == record.Failure || status == record.Permanent || status == record.Blocked || status == record.Snoozed
+	return lacksSuccess && s.partsAllowed(task, parts)
 }
 
 // partsAllowed reports whether a task of a map can become these parts.
-func (s *State) partsAllowed(t *record.Task, parts []record.Part) bool {
+func (s *State) partsAllowed(task *record.Task, parts []record.Part) bool {
 	switch {
 	case len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.DividedTasks:
 		return false
+	case parts[0].ID != task.ID:
+		return false
 	// Only a client's task without a namespace can be divided, and only in an open job.
-	case s.jobs.FindOpen(t.Job) == nil || t.Namespace != "" || t.Parent != "" || parts[0].ID != t.ID:
+	case s.jobs.FindOpen(task.Job) == nil || task.Namespace != "" || task.Parent != "":
 		return false
 	case s.tasks.Len()+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
-	for i, p := range parts {
-		if len(p.Body) > record.MaxBodyBytes || p.Span.Count == 0 || p.Span.First > record.MaxPosition || p.Span.Count > record.MaxPosition {
+	for i, part := range parts {
+		hasValidSpan := part.Span.Count > 0 && part.Span.First <= record.MaxPosition && part.Span.Count <= record.MaxPosition
+		if len(part.Body) > record.MaxBodyBytes || !hasValidSpan {
 			return false
 		}
-		if i > 0 && (taken[p.ID] || !record.ValidID(p.ID, s.Level) || !strings.HasPrefix(p.ID, t.Job+".") || s.Task(p.ID) != nil) {
-			return false
+		if i > 0 { // a new task, which needs a free ID within the job
+			if !record.ValidID(part.ID, s.Level) || !strings.HasPrefix(part.ID, task.Job+".") {
+				return false
+			}
+			if taken[part.ID] || s.Task(part.ID) != nil {
+				return false
+			}
+			if s.Level >= since.RecordedDescent && s.steps.HasOpenLoop(part.ID) {
+				return false
+			}
 		}
-		if i > 0 && s.Level >= since.RecordedDescent && s.steps.HasOpenLoop(p.ID) {
-			return false
-		}
-		taken[p.ID] = true
+		taken[part.ID] = true
 	}
 	return true
 }
 
 // divide ends an attempt without effect, and queues the parts of its task.
-func (s *State) divide(t *record.Task, c *record.Complete, parts []record.Part) {
-	// The observer sees an attempt without effect.
-	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
-	s.blocked.DropCondition(t)
-	if s.endIfCancelling(t) {
+func (s *State) divide(task *record.Task, report *record.Complete, parts []record.Part) {
+	s.retention.Observer.Reported(task, withoutEffect(report))
+	s.blocked.DropCondition(task)
+	if s.endIfCancelling(task) {
 		return
 	}
 	// The checkpoints go, because the inputs would otherwise get one attempt more than they have in
 	// tasks of their own.
-	s.checkpoints.Remove(t.ID)
-	j := s.jobs.FindOpen(t.Job)
-	j.Total += uint64(len(parts) - 1)
-	s.jobs.Touch(j)
-	s.requeue(t)
-	t.Priority = t.HurriedPriority(s.Level)
-	s.setBody(t, parts[0].Body)
-	if t.Span().Count > 0 { // not every task records the range of its inputs
-		t.Options.Span = parts[0].Span
+	s.checkpoints.Remove(task.ID)
+	job := s.jobs.FindOpen(task.Job)
+	job.Total += uint64(len(parts) - 1)
+	s.jobs.Touch(job)
+	s.requeue(task)
+	task.Priority = task.HurriedPriority(s.Level)
+	s.setBody(task, parts[0].Body)
+	if task.Span().Count > 0 { // not every task records the range of its inputs
+		task.Options.Span = parts[0].Span
 	}
-	t.SetInputs(parts[0].Span.Count, s.placement)
-	s.enqueue(t)
-	s.addParts(t, parts[1:], t.Priority)
+	task.SetInputs(parts[0].Span.Count, s.placement)
+	s.enqueue(task)
+	s.addParts(task, parts[1:], task.Priority)
 }
 
-// addParts creates the tasks that take over inputs of t.
-func (s *State) addParts(t *record.Task, parts []record.Part, priority int32) {
-	for _, p := range parts {
-		n := s.copyTask(t, p.ID, p.Body)
-		n.Priority = priority
-		inheritPlace(n, t, p.Span.First, s.Level)
-		if t.Span().Count > 0 {
-			n.Options.Span = p.Span
+// withoutEffect returns the report that the observer gets for a discarded attempt.
+func withoutEffect(report *record.Complete) *record.Complete {
+	return &record.Complete{Status: record.Incomplete, Duration: report.Duration}
+}
+
+// addParts creates the tasks that take over inputs of the whole task.
+func (s *State) addParts(whole *record.Task, parts []record.Part, priority int32) {
+	for _, part := range parts {
+		added := s.copyTask(whole, part.ID, part.Body)
+		added.Priority = priority
+		inheritPlace(added, whole, part.Span.First, s.Level)
+		if whole.Span().Count > 0 {
+			added.Options.Span = part.Span
 		}
-		n.SetInputs(p.Span.Count, s.placement)
-		s.addTask(n)
+		added.SetInputs(part.Span.Count, s.placement)
+		s.addTask(added)
 	}
 }
 
@@ -109,56 +123,57 @@ func inheritPlace(part, whole *record.Task, position, level uint64) {
 // scheduler cannot create the new tasks, it discards the attempt, which uses no retry.
 
 // mayYield reports whether the scheduler can create the tasks for the unstarted inputs of a report.
-func (s *State) mayYield(t *record.Task, c *record.Complete) bool {
-	parts := c.Yield.Parts
-	if s.Level < since.YieldingBatches || !s.partsAllowed(t, parts) {
+func (s *State) mayYield(task *record.Task, report *record.Complete) bool {
+	parts := report.Yield.Parts
+	if s.Level < since.YieldingBatches || !s.partsAllowed(task, parts) {
 		return false
 	}
-	isCancelled := t.Cancelling || s.jobs.FindOpen(t.Job).Cancelled
+	isCancelled := task.Cancelling || s.jobs.FindOpen(task.Job).Cancelled
 	// A subtask of the same report must not have the ID of a new part.
 	takesID := func(child *record.Submit) bool {
-		return slices.ContainsFunc(parts[1:], func(p record.Part) bool { return p.ID == child.ID })
+		return slices.ContainsFunc(parts[1:], func(part record.Part) bool { return part.ID == child.ID })
 	}
-	return !isCancelled && !slices.ContainsFunc(c.Submits, takesID)
+	return !isCancelled && !slices.ContainsFunc(report.Submits, takesID)
 }
 
 // yield shortens a running task, and queues the tasks for its other inputs.
-func (s *State) yield(t *record.Task, y *record.Yield) {
-	kept, others := y.Parts[0], y.Parts[1:]
-	w := s.workers.Get(t.Worker)
-	w.Bytes -= t.AttemptBytes()
-	s.setBody(t, kept.Body)
-	w.Bytes += t.AttemptBytes()
-	if t.Span().Count > 0 {
-		t.Options.Span = kept.Span
+func (s *State) yield(task *record.Task, yielded *record.Yield) {
+	kept, others := yielded.Parts[0], yielded.Parts[1:]
+	// The worker counts the bytes of its attempts, which change with the body.
+	worker := s.workers.Get(task.Worker)
+	worker.Bytes -= task.AttemptBytes()
+	s.setBody(task, kept.Body)
+	worker.Bytes += task.AttemptBytes()
+	if task.Span().Count > 0 {
+		task.Options.Span = kept.Span
 	}
-	s.touch(t)
+	s.touch(task)
 
-	j := s.jobs.FindOpen(t.Job)
-	j.Total += uint64(len(others))
-	s.jobs.Touch(j)
-	priority := t.Priority
-	if y.Hurries {
-		priority = t.HurriedPriority(s.Level)
+	job := s.jobs.FindOpen(task.Job)
+	job.Total += uint64(len(others))
+	s.jobs.Touch(job)
+	priority := task.Priority
+	if yielded.Hurries {
+		priority = task.HurriedPriority(s.Level)
 	}
-	s.addParts(t, others, priority)
+	s.addParts(task, others, priority)
 }
 
 // discardAttempt accepts a report without any of its results, and lets the task run again.
-func (s *State) discardAttempt(t *record.Task, c *record.Complete) {
-	s.emit(s.namespaces.Acceptance(t))
-	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
-	s.blocked.DropCondition(t)
-	if !s.endIfCancelling(t) {
-		s.requeueWithSuccessors(t)
+func (s *State) discardAttempt(task *record.Task, report *record.Complete) {
+	s.emit(s.namespaces.Acceptance(task))
+	s.retention.Observer.Reported(task, withoutEffect(report))
+	s.blocked.DropCondition(task)
+	if !s.endIfCancelling(task) {
+		s.requeueWithSuccessors(task)
 	}
 }
 
-// factsInJob returns the TaskFacts for a new task that derives from the task of, which belongs to a
-// job: its fold task, one of its parts, or its replacement in a retry.
-func factsInJob(of *record.Task, level uint64) record.TaskFacts {
+// factsInJob returns the TaskFacts for a new task that derives from a task of a job: its fold task,
+// one of its parts, or its replacement in a retry.
+func factsInJob(original *record.Task, level uint64) record.TaskFacts {
 	if level < since.RecordedSources {
 		return record.TaskFacts{}
 	}
-	return record.TaskFacts{Source: source.Job, Awaited: of.Facts.Awaited}
+	return record.TaskFacts{Source: source.Job, Awaited: original.Facts.Awaited}
 }

@@ -16,134 +16,144 @@ import (
 // An ordered job creates them in the order of its inputs, so sums of floating-point numbers and
 // lists are the same in each run. The results of a task that finishes early wait in [active.Jobs]
 // until their turn. Other jobs create each fold task at once.
+//
+// Later sections of this file cover the task that begins a fold, the guard against changes by other
+// jobs, and the division of a fold task that fails.
 
-// foldResults creates the fold task for the results of t, at once or in its turn. It returns
+// foldResults creates the fold task for the results of a task, at once or in its turn. It returns
 // false if the job is cancelled. A retry of the job then folds the results.
-func (s *State) foldResults(j *record.Job, t *record.Task) bool {
+func (s *State) foldResults(job *record.Job, task *record.Task) bool {
 	switch {
-	case j.Fold == "":
+	case job.Fold == "":
 		return true
-	case j.Cancelled:
+	case job.Cancelled:
 		return false
-	case j.FoldsInTurn():
-		s.jobs.QueueResults(j, t, true, s.Level)
+	case job.FoldsInTurn():
+		s.jobs.QueueResults(job, task, true /* results */, s.Level)
 		return true
 	}
-	j.Folds++
-	s.createFoldTask(j, t)
+	job.Folds++
+	s.createFoldTask(job, task)
 	return true
 }
 
-// createFoldTask creates the fold task for the results of t.
-func (s *State) createFoldTask(j *record.Job, t *record.Task) {
-	s.retention.FreeFoldID(t, s.moment())
-	s.addTask(&record.Task{ID: record.FoldID(t.ID), Namespace: j.Fold, Job: j.ID, FoldOf: t.ID, Kind: record.Run, Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority,
-		Depth: t.Depth, By: j.By, Options: foldOptions(t, j.Fold), Facts: factsInJob(t, s.Level)})
+// createFoldTask creates the fold task for the results of a finished task.
+func (s *State) createFoldTask(job *record.Job, task *record.Task) {
+	s.retention.FreeFoldID(task, s.moment())
+	s.addTask(&record.Task{
+		ID: record.FoldID(task.ID), Namespace: job.Fold, Job: job.ID, FoldOf: task.ID, Kind: record.Run,
+		Timeout: task.Timeout, Retries: task.Retries, Priority: task.Priority, Depth: task.Depth,
+		By: job.By, Options: foldOptions(task, job.Fold), Facts: factsInJob(task, s.Level),
+	})
 }
 
 // awaitsFold reports whether a finished task must stay because its job has yet to fold its results.
-func (s *State) awaitsFold(t *record.Task) bool {
-	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.HasLiveFold(t.ID, s.Level)
-	return s.jobs.HasWaitingResults(t.ID) || hasLiveFold
+func (s *State) awaitsFold(task *record.Task) bool {
+	hasLiveFold := s.Level >= since.DistinctFolds && s.retention.HasLiveFold(task.ID, s.Level)
+	return s.jobs.HasWaitingResults(task.ID) || hasLiveFold
 }
 
 // MaxFoldsAhead is the number of fold tasks that an ordered job can have at a time. Other
 // results wait in records, which need less memory than tasks.
 const MaxFoldsAhead = 64
 
-// maxFoldSteps is the number of waiting records that one call of foldNext removes.
-const maxFoldSteps = 256
+// maxResultsPerCall is the greatest number of waiting results that one call of foldNext takes.
+const maxResultsPerCall = 256
 
 // foldNext creates fold tasks for the next results of an ordered job, as far as they exist.
-func (s *State) foldNext(j *record.Job) {
-	for step := 0; j.FoldTasks() < MaxFoldsAhead; step++ {
-		next, found := s.jobs.NextResult(j, s.Level)
+func (s *State) foldNext(job *record.Job) {
+	for taken := 0; job.FoldTasks() < MaxFoldsAhead; taken++ {
+		next, found := s.jobs.NextResult(job, s.Level)
 		if !found {
 			return
 		}
-		if step == maxFoldSteps {
-			s.folding[j.ID] = true // foldMore continues in the next log entry
+		if taken == maxResultsPerCall {
+			s.jobsToContinue[job.ID] = true
 			return
 		}
-		if task, hasResults := s.jobs.TakeResult(j, next); hasResults {
-			s.createFoldTask(j, s.Task(task))
+		if taskID, hasResults := s.jobs.TakeResult(job, next); hasResults {
+			s.createFoldTask(job, s.Task(taskID))
 		}
 	}
 }
 
 // stopFolding removes the waiting results of a cancelled job, or as many as the work budget allows.
 // A retry of the job folds them.
-func (s *State) stopFolding(j *record.Job) {
-	if !j.FoldsInTurn() {
+func (s *State) stopFolding(job *record.Job) {
+	if !job.FoldsInTurn() {
 		return
 	}
 	// A result that is dropped makes its task unfinished, so that a retry finds and folds it.
-	dropped := func(task string, inputs uint64) {
-		s.entry.Spent[record.Cancelling] += record.TaskMemory
-		if t := s.Task(task); j.Counted() {
-			t.InputsDone = inputs // the task's record does not contain this number
-			if s.Level >= since.SpanlessFailures {
-				t.InputsDone = max(inputs, 1) // a task without a span has no count, but it has results
-			}
-			if s.Level >= since.WholeJobs && !s.unfinished.Has(j.ID, t) {
-				t.InputsDone = 0 // no failed input is left, so OnlyUnfolded must be true
-			}
-			s.unfinished.Add(j, t, true) // true: its results are not folded yet
+	markUnfinished := func(taskID string, inputs uint64) {
+		s.entryWork.Spent[record.Cancelling] += record.TaskMemory
+		task := s.Task(taskID) // a copy, whose InputsDone only serves unfinished.Add
+		if !job.Counted() {
+			return
 		}
+		task.InputsDone = inputs // the task's record does not contain this number
+		if s.Level >= since.SpanlessFailures {
+			task.InputsDone = max(inputs, 1) // a task without a span has no count, but it has results
+		}
+		if s.Level >= since.WholeJobs && !s.unfinished.Has(job.ID, task) {
+			task.InputsDone = 0 // no failed input is left, so OnlyUnfolded must be true
+		}
+		s.unfinished.Add(job, task, true /* owed */)
 	}
-	s.jobs.DropResults(j, dropped, func() bool { return s.mayDo(record.Cancelling) })
+	hasBudget := func() bool { return s.hasBudgetFor(record.Cancelling) }
+	s.jobs.DropResults(job, markUnfinished, hasBudget)
 	if s.Level < since.WholeJobs {
 		// Mark the position as lost, so that a retry folds results as they come.
-		j.FoldAt = record.LastPosition - 1
+		job.FoldAt = record.LastPosition - 1
 	}
-	delete(s.folding, j.ID)
-	if j.DropsResults(s.Level) || j.WantsDigest() {
-		s.folding[j.ID] = true
+	delete(s.jobsToContinue, job.ID)
+	if job.DropsResults(s.Level) || job.WantsDigest() {
+		s.jobsToContinue[job.ID] = true
 	}
 }
 
-// foldMore continues the work of jobs that has exceeded an earlier log entry: creating fold tasks,
-// dropping results, cancelling tasks, and computing the digest of a stage, a hash of the earlier
-// jobs of its pipeline.
-func (s *State) foldMore() {
-	if len(s.folding) == 0 {
+// continueJobs continues the work of jobs that has exceeded an earlier log entry: creating fold
+// tasks, dropping results, cancelling tasks, and computing the digest of a stage, a hash of the
+// earlier jobs of its pipeline.
+func (s *State) continueJobs() {
+	if len(s.jobsToContinue) == 0 {
 		return
 	}
-	for _, j := range s.OpenJobs() {
+	for _, job := range s.OpenJobs() {
 		// A paused farm only continues cancellations.
-		isPutOff := s.pause.on && !j.CancelsInPortions(s.Level)
-		if s.folding[j.ID] && !isPutOff {
-			delete(s.folding, j.ID)
-			if j.DropsResults(s.Level) {
-				s.stopFolding(j)
-			}
-			if j.WantsDigest() {
-				s.pipelines.ContinueDigest(j)
-				if j.WantsDigest() {
-					s.folding[j.ID] = true
-				} else {
-					// Wake the tasks that wait for the digest.
-					s.dependencies.Announce(j, s.Order, &s.pending.Ended)
-				}
-			}
-			// followUp cancels the next tasks of the job, if it has given up any.
-			s.stopping = append(s.stopping, j)
-			s.endJob(j) // calls foldNext
+		isPutOff := s.pause.on && !job.CancelsInPortions(s.Level)
+		if !s.jobsToContinue[job.ID] || isPutOff {
+			continue
 		}
+		delete(s.jobsToContinue, job.ID) // each kind of work adds the job again if some is left
+		if job.DropsResults(s.Level) {
+			s.stopFolding(job)
+		}
+		if job.WantsDigest() {
+			s.pipelines.ContinueDigest(job)
+			if job.WantsDigest() {
+				s.jobsToContinue[job.ID] = true
+			} else {
+				// Wake the tasks that wait for the digest.
+				s.dependencies.Announce(job, s.Order, &s.pending.Ended)
+			}
+		}
+		// followUp cancels the next tasks of the job, if it has given up any.
+		s.jobsToSweep = append(s.jobsToSweep, job)
+		s.finishJobIfDone(job) // creates the next fold tasks too
 	}
 }
 
-// loadFolding finds the jobs that foldMore had to continue when the state was written.
-func (s *State) loadFolding() {
-	for _, j := range s.OpenJobs() {
-		if j.CancelsInPortions(s.Level) || j.WantsDigest() {
-			s.folding[j.ID] = true
+// loadJobsToContinue finds the jobs that continueJobs had to continue when the state was written.
+func (s *State) loadJobsToContinue() {
+	for _, job := range s.OpenJobs() {
+		if job.CancelsInPortions(s.Level) || job.WantsDigest() {
+			s.jobsToContinue[job.ID] = true
 		}
-		if !j.FoldsInTurn() || j.Resuming || j.FoldTasks() >= MaxFoldsAhead {
+		if !job.FoldsInTurn() || job.Resuming || job.FoldTasks() >= MaxFoldsAhead {
 			continue
 		}
-		if _, found := s.jobs.NextResult(j, s.Level); found {
-			s.folding[j.ID] = true
+		if _, found := s.jobs.NextResult(job, s.Level); found {
+			s.jobsToContinue[job.ID] = true
 		}
 	}
 }
@@ -153,79 +163,80 @@ func (s *State) loadFolding() {
 // meanwhile, and lets their results wait in records, as an ordered job does. If the task does not
 // succeed, the job is cancelled. The retry of the job then runs the task again.
 
-// awaitBegin lets a new job follow the task that begins its fold, if there is one.
-func (s *State) awaitBegin(j *record.Job) {
-	if s.Level < since.JobRules || j.Fold == "" {
+// awaitBegin lets a new job wait for the task that begins its fold, if there is one.
+func (s *State) awaitBegin(job *record.Job) {
+	if s.Level < since.JobRules || job.Fold == "" {
 		return
 	}
-	if t := s.tasks.BeginTask(j); t != nil {
-		s.followBegin(j, t)
+	if begin := s.tasks.BeginTask(job); begin != nil {
+		s.applyBeginState(job, begin)
 	}
 }
 
 // recordEndOfBegin tells a job that a task has ended, if that task begins its fold.
-func (s *State) recordEndOfBegin(t *record.Task) {
-	id, ok := strings.CutSuffix(t.ID, names.BeginSuffix)
+func (s *State) recordEndOfBegin(task *record.Task) {
+	id, ok := strings.CutSuffix(task.ID, names.BeginSuffix)
 	if !ok {
 		return
 	}
-	if j := s.jobs.FindOpen(id); j != nil && j.Begin == record.BeginLive {
-		s.followBegin(j, t)
+	if job := s.jobs.FindOpen(id); job != nil && job.Begin == record.BeginLive {
+		s.applyBeginState(job, task)
 	}
 }
 
-// followBegin updates an open job for the state of the task that begins its fold.
-func (s *State) followBegin(j *record.Job, t *record.Task) {
-	s.jobs.Touch(j)
-	switch t.State {
+// applyBeginState updates an open job for the state of the task that begins its fold.
+func (s *State) applyBeginState(job *record.Job, begin *record.Task) {
+	s.jobs.Touch(job)
+	switch begin.State {
 	case record.Succeeded:
-		j.Begin = record.BeginDone
-		j.Guard.Begin(t)
+		job.Begin = record.BeginDone
+		job.Guard.Begin(begin)
 	case record.Failed:
-		j.Begin, j.FirstError = record.BeginFailed, t.ID
+		job.Begin = record.BeginFailed
+		job.FirstError = begin.ID
 	case record.Cancelled:
-		j.Begin = record.BeginCancelled
+		job.Begin = record.BeginCancelled
 	default:
-		j.Begin = record.BeginLive
+		job.Begin = record.BeginLive
 	}
-	if j.LacksBegin() && !j.Cancelled {
-		s.markCancelled(j)
-		j.Stop.SweepFrom = 1 // cancel all its live tasks, from the first Order on
-		s.stopping = append(s.stopping, j)
+	if job.LacksBegin() && !job.Cancelled {
+		s.markCancelled(job)
+		job.Stop.SweepFrom = firstOrder // cancel all its live tasks
+		s.jobsToSweep = append(s.jobsToSweep, job)
 	}
-	s.endJob(j)
+	s.finishJobIfDone(job)
 }
 
 // cancelBegin cancels the task that begins the fold of a job, unless it belongs to another token.
-func (s *State) cancelBegin(j *record.Job) {
-	if j.Begin != record.BeginLive {
+func (s *State) cancelBegin(job *record.Job) {
+	if job.Begin != record.BeginLive {
 		return
 	}
-	if t := s.tasks.BeginTask(j); t.By == j.By {
-		s.cancelTask(t)
+	if begin := s.tasks.BeginTask(job); begin.By == job.By {
+		s.cancelTask(begin)
 	}
 }
 
 // repeatBegin retries the task that begins the fold of a finished job, if that task has failed or
-// was cancelled. It returns that task, or nil if the job lacks no such task. If it returns a task,
-// the caller must begin the retry of the job, and then call followBegin.
-func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
-	if !j.LacksBegin() {
+// was cancelled. It returns that task, or nil if there was nothing to retry. If it returns a task,
+// the caller must begin the retry of the job, and then call applyBeginState.
+func (s *State) repeatBegin(job *record.Job) (begin *record.Task, r record.Result) {
+	if !job.LacksBegin() {
 		return nil, record.Result{Code: record.OK}
 	}
-	t = s.tasks.BeginTask(j)
-	if t == nil || (t.By != j.By && t.State != record.Succeeded) {
-		return nil, record.Refuse(record.Conflict, "job %s no longer has the task that begins its fold: use another ID", j.ID)
+	begin = s.tasks.BeginTask(job)
+	if begin == nil || (begin.By != job.By && begin.State != record.Succeeded) {
+		return nil, record.Refuse(record.Conflict, "job %s no longer has the task that begins its fold: use another ID", job.ID)
 	}
-	if t.State == record.Failed || t.State == record.Cancelled {
-		if r := s.retry(&record.Retry{ID: t.ID}); r.Code != record.OK {
+	if begin.State == record.Failed || begin.State == record.Cancelled {
+		if r := s.retry(&record.Retry{ID: begin.ID}); r.Code != record.OK {
 			return nil, r
 		}
 	}
-	if j.FirstError == t.ID {
-		j.FirstError = ""
+	if job.FirstError == begin.ID {
+		job.FirstError = ""
 	}
-	return s.Task(t.ID), record.Result{Code: record.OK}
+	return s.Task(begin.ID), record.Result{Code: record.OK}
 }
 
 // The total of a fold is in variables of a namespace that other jobs can use too. Each variable
@@ -243,74 +254,77 @@ func (s *State) repeatBegin(j *record.Job) (t *record.Task, r record.Result) {
 // assignments.
 
 // newFoldGuard returns the guard of a new job, or nil if it has none.
-func newFoldGuard(c *record.OpenJob, level uint64) *record.FoldGuard {
-	if !c.Guarded || c.Fold == "" || level < since.GuardedFolds {
+func newFoldGuard(cmd *record.OpenJob, level uint64) *record.FoldGuard {
+	if !cmd.Guarded || cmd.Fold == "" || level < since.GuardedFolds {
 		return nil
 	}
-	return &record.FoldGuard{Variables: slices.Compact(slices.Sorted(slices.Values(c.Variables)))}
+	return &record.FoldGuard{Variables: slices.Compact(slices.Sorted(slices.Values(cmd.Variables)))}
 }
 
 // guardFold records the changes of a task that begins or continues a fold. Call it before a
 // successful report takes effect.
-func (s *State) guardFold(t *record.Task, c *record.Complete) {
-	if s.Level < since.GuardedFolds || t.Namespace == "" {
+func (s *State) guardFold(task *record.Task, report *record.Complete) {
+	if s.Level < since.GuardedFolds || task.Namespace == "" {
 		return
 	}
-	begun, named := strings.CutSuffix(t.ID, names.BeginSuffix)
+	jobID, hasBeginID := strings.CutSuffix(task.ID, names.BeginSuffix)
 	switch {
-	case named && t.Job == "": // the task JOB.begin, which does not belong to its job
-		change := record.JobChange{Job: begun, Seq: t.Seq}
-		for _, name := range s.namespaces.ChangedVariables(t.Namespace, c.OwnDelta(t)) {
-			s.namespaces.PutVariableUse(t.Namespace, name, record.VariableUse{Newest: change, Reset: change})
+	case hasBeginID && task.Job == "": // the task JOB.begin, which does not belong to its job
+		change := record.JobChange{Job: jobID, Seq: task.Seq}
+		for _, name := range s.namespaces.ChangedVariables(task.Namespace, report.OwnDelta(task)) {
+			s.namespaces.PutVariableUse(task.Namespace, name, record.VariableUse{Newest: change, Reset: change})
 		}
-	case t.FoldOf != "" && c.InputsDone > 0:
-		s.guardFoldTask(t, c.OwnDelta(t))
+	case task.FoldOf != "" && report.InputsDone > 0:
+		s.guardFoldTask(task, report.OwnDelta(task))
 	}
 }
 
-func (s *State) guardFoldTask(t *record.Task, delta *record.Delta) {
-	changed := s.namespaces.ChangedVariables(t.Namespace, delta)
-	if j := s.jobs.FindOpen(t.Job); j != nil && j.Guard != nil {
-		g := j.Guard
-		g.Disturbance, g.Since = s.NextDisturbance(j), t.Seq
+// guardFoldTask updates the guard of a job before its fold task commits, and records the job as the
+// last to change the variables of the delta.
+func (s *State) guardFoldTask(task *record.Task, delta *record.Delta) {
+	changed := s.namespaces.ChangedVariables(task.Namespace, delta)
+	if job := s.jobs.FindOpen(task.Job); job != nil && job.Guard != nil {
+		guard := job.Guard
+		guard.Disturbance = s.NextDisturbance(job)
+		guard.Since = task.Seq
 		if len(changed) > 0 {
 			// This is the version that the report is about to make.
-			g.Version = s.namespaces.GetOrEmpty(t.Namespace).Version + 1
+			guard.Version = s.namespaces.GetOrEmpty(task.Namespace).Version + 1
 		}
-		if !g.Fresh { // the job has not reset the variables, so it must learn their names
-			g.Learn(changed)
+		if !guard.Fresh { // the job has not reset the variables, so it must learn their names
+			guard.Learn(changed)
 		}
-		s.jobs.Touch(j)
+		s.jobs.Touch(job)
 	}
 	for _, name := range changed {
-		u := s.namespaces.VariableUse(t.Namespace, name)
-		u.Newest = record.JobChange{Job: t.Job, Seq: t.Seq}
-		s.namespaces.PutVariableUse(t.Namespace, name, u)
+		use := s.namespaces.VariableUse(task.Namespace, name)
+		use.Newest = record.JobChange{Job: task.Job, Seq: task.Seq}
+		s.namespaces.PutVariableUse(task.Namespace, name, use)
 	}
 }
 
 // NextDisturbance returns the disturbance that the fold of a job has, or would have after a further
 // result.
-func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
-	g := j.Guard
+func (s *State) NextDisturbance(job *record.Job) record.Disturbance {
+	guard := job.Guard
 	switch {
-	case g == nil || g.Since == 0: // no task of the job has changed the namespace yet
+	case guard == nil || guard.Since == 0: // no task of the job has changed the namespace yet
 		return record.Disturbance{}
-	case j.Disturbed():
-		return g.Disturbance
+	case job.Disturbed():
+		return guard.Disturbance
 	}
-	for _, name := range g.Variables {
-		u := s.namespaces.VariableUse(j.Fold, name)
-		last := u.Reset
-		if g.Fresh { // a job that has reset the variables shares them with no other
-			last = u.Newest
+	for _, name := range guard.Variables {
+		use := s.namespaces.VariableUse(job.Fold, name)
+		last := use.Reset
+		if guard.Fresh { // a job that has reset the variables shares them with no other
+			last = use.Newest
 		}
-		if last.Seq > g.Since {
+		if last.Seq > guard.Since {
 			return record.Disturbance{Job: last.Job}
 		}
 	}
 	// Only a removal lowers the version.
-	return record.Disturbance{Removed: s.namespaces.GetOrEmpty(j.Fold).Version < g.Version}
+	return record.Disturbance{Removed: s.namespaces.GetOrEmpty(job.Fold).Version < guard.Version}
 }
 
 // A fold task takes the results of a batch in one transaction. If that fails, the task is divided,
@@ -321,50 +335,61 @@ func (s *State) NextDisturbance(j *record.Job) record.Disturbance {
 // of the job. All of them keep their [record.KeptPlace] in the wait for a worker.
 
 // dividesFold reports whether an attempt that ends with the given status divides a fold task.
-func (s *State) dividesFold(t *record.Task, status record.Status, parts []record.Part) bool {
+func (s *State) dividesFold(task *record.Task, status record.Status, parts []record.Part) bool {
 	switch {
-	case t.FoldOf == "" || len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.JobRules:
+	case task.FoldOf == "" || len(parts) < 2 || len(parts) > record.MaxParts || s.Level < since.JobRules:
 		return false
-	case status != record.Failure && status != record.Permanent, t.Cancelling:
+	case status != record.Failure && status != record.Permanent:
 		return false
-	case s.jobs.FindOpen(t.Job) == nil || parts[0].ID != t.ID || s.tasks.Len()+len(parts) > maxLive(s.Level):
+	case task.Cancelling:
+		return false
+	case s.jobs.FindOpen(task.Job) == nil || parts[0].ID != task.ID || s.tasks.Len()+len(parts) > maxLive(s.Level):
 		return false
 	}
 	taken := map[string]bool{}
-	for i, p := range parts {
-		named := strings.HasPrefix(p.ID, t.FoldOf+"/") && record.IsFoldID(p.ID)
-		if len(p.Body) > record.MaxBodyBytes || (i > 0 && (!named || taken[p.ID] || s.Task(p.ID) != nil)) {
+	for i, part := range parts {
+		if len(part.Body) > record.MaxBodyBytes {
 			return false
 		}
-		taken[p.ID] = true
+		if i > 0 { // a new task, which needs a free ID; parts[0] is the task itself
+			hasFoldID := strings.HasPrefix(part.ID, task.FoldOf+"/") && record.IsFoldID(part.ID)
+			if !hasFoldID || taken[part.ID] || s.Task(part.ID) != nil {
+				return false
+			}
+		}
+		taken[part.ID] = true
 	}
 	return true
 }
 
 // divideFold ends an attempt without effect, and queues the parts of its task.
-func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Part) {
-	s.retention.Observer.Reported(t, &record.Complete{Status: record.Incomplete, Duration: c.Duration})
-	s.blocked.DropCondition(t)
-	s.requeueWithSuccessors(t)
-	s.setBody(t, parts[0].Body)
-	j := s.jobs.FindOpen(t.Job)
-	behind := s.live.Where(func(x *record.Task) bool {
-		return x.Job == j.ID && x.FoldOf != "" && x.Order >= t.Order && x.State == record.Queued && !x.IsDelayed()
+func (s *State) divideFold(task *record.Task, report *record.Complete, parts []record.Part) {
+	s.retention.Observer.Reported(task, withoutEffect(report))
+	s.blocked.DropCondition(task)
+	s.requeueWithSuccessors(task)
+	s.setBody(task, parts[0].Body)
+	job := s.jobs.FindOpen(task.Job)
+	// These are the task itself and the fold tasks behind it.
+	laterFolds := s.live.Where(func(t *record.Task) bool {
+		isFoldOfJob := t.Job == job.ID && t.FoldOf != ""
+		return isFoldOfJob && t.Order >= task.Order && t.State == record.Queued && !t.IsDelayed()
 	})
-	j.Folds += uint64(len(parts) - 1)
-	s.jobs.Touch(j)
-	for _, p := range parts[1:] {
-		n := s.copyTask(t, p.ID, p.Body)
+	job.Folds += uint64(len(parts) - 1)
+	s.jobs.Touch(job)
+	for _, part := range parts[1:] {
+		added := s.copyTask(task, part.ID, part.Body)
 		// The namespace queue orders fold tasks, so they need no position.
-		inheritPlace(n, t, 0, s.Level)
-		s.addTask(n)
+		inheritPlace(added, task, 0 /* position */, s.Level)
+		s.addTask(added)
 	}
-	for _, x := range behind {
-		s.dequeue(x)
-		inheritPlace(x, x, 0, s.Level) // the new Order only moves it within its namespace queue
-		s.renew(x)                     // a new Order, behind the parts
-		s.touch(x)
-		s.arrive(x)
+	for _, later := range laterFolds {
+		s.dequeue(later)
+		// A new Order puts the task behind the parts in its namespace queue. In the wait for a
+		// worker, it keeps the place of its old Order.
+		inheritPlace(later, later, 0 /* position */, s.Level)
+		s.renewOrder(later)
+		s.touch(later)
+		s.enqueueOrDefer(later)
 	}
 }
 
@@ -375,13 +400,14 @@ func (s *State) divideFold(t *record.Task, c *record.Complete, parts []record.Pa
 //
 // A retry of the job tries each result. A retry of the task gets its chance too, because the user
 // may have mended the fold.
-func (s *State) FoldIsGivenUp(t *record.Task) bool {
-	if t.FoldOf == "" || s.Level < since.ResumedFolds {
+func (s *State) FoldIsGivenUp(task *record.Task) bool {
+	if task.FoldOf == "" || s.Level < since.ResumedFolds {
 		return false
 	}
-	j := s.jobs.FindOpen(t.Job)
-	isBroken := j != nil && j.Round == 0 && j.Folded == 0 && j.FoldFailed >= record.MaxVainFolds
+	job := s.jobs.FindOpen(task.Job)
+	// Round counts the retries of the job.
+	isBroken := job != nil && job.Round == 0 && job.Folded == 0 && job.FoldFailed >= record.MaxVainFolds
 	// A retry resets Failures, but keeps the earlier outcomes.
-	isRetried := t.Failures == 0 && len(t.Earlier)+t.History.Outcomes() > 0
+	isRetried := task.Failures == 0 && len(task.Earlier)+task.History.Outcomes() > 0
 	return isBroken && !isRetried
 }

@@ -96,7 +96,7 @@ func TestManyFoldsWaitForOne(t *testing.T) {
 		}
 		s.reload()
 		got = append(got, s.runFolds()...)
-		if at := s.state.NextDeadline(); len(s.state.folding) > 0 && at > s.state.Clock {
+		if at := s.state.NextDeadline(); len(s.state.jobsToContinue) > 0 && at > s.state.Clock {
 			t.Fatalf("nobody goes on before %d", at)
 		}
 		s.wait(1)

@@ -8,36 +8,40 @@ import (
 // These are the command specs of the commands about jobs. The type rules explains the fields.
 
 var openJobRules = rules[*record.OpenJob]{
-	right:     mayRun[*record.OpenJob],
-	covers:    (*State).coversOpenJob,
-	starts:    (*State).workOfOpenJob,
-	lends:     no,
-	adds:      (*State).isNewJob,
-	backlog:   (*State).openJobWaits,
-	holds:     admitsItsValues[*record.OpenJob],
-	audit:     nothing[*record.OpenJob],
-	review:    nothing[*record.OpenJob],
-	continues: never[*record.OpenJob],
-	paused:    pauseRefuses[*record.OpenJob],
+	needsRight:     mayRun[*record.OpenJob],
+	checkPatterns:  (*State).coversOpenJob,
+	startsWork:     (*State).workOfOpenJob,
+	lendsRights:    no,
+	needsDisk:      (*State).isNewJob,
+	needsMemory:    (*State).openJobWaits,
+	holdsFiles:     ruleChecksFiles[*record.OpenJob],
+	audit:          doNothing[*record.OpenJob],
+	reviewStranded: doNothing[*record.OpenJob],
+	continuesLater: never[*record.OpenJob],
+	inPause:        pauseRefuses[*record.OpenJob],
 }
 
-func (s *State) coversOpenJob(t *record.Token, c *record.OpenJob) record.Result {
-	r := record.FirstRefusal(t.CoversFold(c.Fold), t.CoversJob(s.Job(c.ID)))
-	for _, e := range c.Earlier[:min(len(c.Earlier), record.MaxEarlierJobs)] { // openJob refuses more
-		r = record.FirstRefusal(r, t.CoversJob(s.Job(e.ID)))
+// coversOpenJob checks that a token applies to the fold, to an existing job with the ID, and to the
+// earlier jobs whose results the job gets.
+func (s *State) coversOpenJob(token *record.Token, cmd *record.OpenJob) record.Result {
+	r := record.FirstRefusal(token.CoversFold(cmd.Fold), token.CoversJob(s.Job(cmd.ID)))
+	for _, earlier := range cmd.Earlier[:min(len(cmd.Earlier), record.MaxEarlierJobs)] { // openJob refuses more
+		r = record.FirstRefusal(r, token.CoversJob(s.Job(earlier.ID)))
 	}
 	return r
 }
 
-func (*State) workOfOpenJob(c *record.OpenJob) startedWork { return startedWork{options: c.Options()} }
+func (*State) workOfOpenJob(cmd *record.OpenJob) startedWork {
+	return startedWork{options: cmd.Options()}
+}
 
-// isNewJob reports whether the command adds data. A repeated command does not.
-func (s *State) isNewJob(c *record.OpenJob) bool { return s.Job(c.ID) == nil }
+// isNewJob reports whether no job has the ID. Otherwise the command is a repetition.
+func (s *State) isNewJob(cmd *record.OpenJob) bool { return s.Job(cmd.ID) == nil }
 
 // openJobWaits reports whether a full memory budget refuses the command. It does if the job is new,
 // and the open jobs have used up their share of the memory.
-func (s *State) openJobWaits(c *record.OpenJob) bool {
-	return s.isNewJob(c) && s.exceedsShare(s.jobs.Footprint())
+func (s *State) openJobWaits(cmd *record.OpenJob) bool {
+	return s.isNewJob(cmd) && s.exceedsShare(s.jobs.Footprint())
 }
 
 // jobCommand is a command that changes one existing job, and starts nothing.
@@ -46,109 +50,116 @@ type jobCommand interface {
 	TargetJob() string
 }
 
-func coversItsJob[C jobCommand](s *State, t *record.Token, c C) record.Result {
-	return t.CoversJob(s.Job(c.TargetJob()))
+func coversItsJob[C jobCommand](s *State, token *record.Token, cmd C) record.Result {
+	return token.CoversJob(s.Job(cmd.TargetJob()))
 }
 
+// jobRules is the spec of the commands that change a setting of a job, or seal it.
 var jobRules = rules[jobCommand]{
-	right:     mayRun[jobCommand],
-	covers:    coversItsJob[jobCommand],
-	starts:    startsNothing[jobCommand],
-	lends:     no,
-	adds:      never[jobCommand],
-	backlog:   never[jobCommand],
-	holds:     holdsNothing[jobCommand],
-	audit:     nothing[jobCommand],
-	review:    nothing[jobCommand],
-	continues: never[jobCommand],
-	paused:    pauseAccepts[jobCommand],
+	needsRight:     mayRun[jobCommand],
+	checkPatterns:  coversItsJob[jobCommand],
+	startsWork:     startsNothing[jobCommand],
+	lendsRights:    no,
+	needsDisk:      never[jobCommand],
+	needsMemory:    never[jobCommand],
+	holdsFiles:     holdsNoFiles[jobCommand],
+	audit:          doNothing[jobCommand],
+	reviewStranded: doNothing[jobCommand],
+	continuesLater: never[jobCommand],
+	inPause:        pauseAccepts[jobCommand],
 }
 
 var cancelJobRules = rules[*record.CancelJob]{
-	right:     mayRun[*record.CancelJob],
-	covers:    coversItsJob[*record.CancelJob],
-	starts:    startsNothing[*record.CancelJob],
-	lends:     no,
-	adds:      never[*record.CancelJob],
-	backlog:   never[*record.CancelJob],
-	holds:     holdsNothing[*record.CancelJob],
-	audit:     (*State).auditCancelJob,
-	review:    nothing[*record.CancelJob],
-	continues: (*State).jobStillCancels,
-	paused:    pauseRemoves[*record.CancelJob],
+	needsRight:     mayRun[*record.CancelJob],
+	checkPatterns:  coversItsJob[*record.CancelJob],
+	startsWork:     startsNothing[*record.CancelJob],
+	lendsRights:    no,
+	needsDisk:      never[*record.CancelJob],
+	needsMemory:    never[*record.CancelJob],
+	holdsFiles:     holdsNoFiles[*record.CancelJob],
+	audit:          (*State).auditCancelJob,
+	reviewStranded: doNothing[*record.CancelJob],
+	continuesLater: (*State).jobStillCancels,
+	inPause:        pauseRemoves[*record.CancelJob],
 }
 
-func (s *State) auditCancelJob(c *record.CancelJob) {
-	s.access.Audit(s.moment(), access.UserEvents, "job.cancel", c.ID, "")
+func (s *State) auditCancelJob(cmd *record.CancelJob) {
+	s.access.Audit(s.moment(), access.UserEvents, "job.cancel", cmd.ID, "")
 }
 
 // jobStillCancels reports whether later log entries must cancel further tasks of the job.
-func (s *State) jobStillCancels(c *record.CancelJob) bool {
-	j := s.jobs.FindOpen(c.ID)
-	return j != nil && j.CancelsInPortions(s.Level)
+func (s *State) jobStillCancels(cmd *record.CancelJob) bool {
+	job := s.jobs.FindOpen(cmd.ID)
+	return job != nil && job.CancelsInPortions(s.Level)
 }
 
 var removeJobRules = rules[*record.RemoveJob]{
-	right:     mayRun[*record.RemoveJob],
-	covers:    (*State).coversRemoveJob,
-	starts:    startsNothing[*record.RemoveJob],
-	lends:     no,
-	adds:      never[*record.RemoveJob],
-	backlog:   never[*record.RemoveJob],
-	holds:     holdsNothing[*record.RemoveJob],
-	audit:     (*State).auditRemoveJob,
-	review:    nothing[*record.RemoveJob],
-	continues: never[*record.RemoveJob], // its client polls State.BeingRemoved instead
-	paused:    pauseRemoves[*record.RemoveJob],
+	needsRight:     mayRun[*record.RemoveJob],
+	checkPatterns:  (*State).coversRemoveJob,
+	startsWork:     startsNothing[*record.RemoveJob],
+	lendsRights:    no,
+	needsDisk:      never[*record.RemoveJob],
+	needsMemory:    never[*record.RemoveJob],
+	holdsFiles:     holdsNoFiles[*record.RemoveJob],
+	audit:          (*State).auditRemoveJob,
+	reviewStranded: doNothing[*record.RemoveJob],
+	continuesLater: never[*record.RemoveJob], // its client polls State.BeingRemoved instead
+	inPause:        pauseRemoves[*record.RemoveJob],
 }
 
-func (s *State) coversRemoveJob(t *record.Token, c *record.RemoveJob) record.Result {
-	return s.coversRemoval(t, c.ID)
+// coversRemoveJob checks that a token applies to the job, also while its removal goes on.
+func (s *State) coversRemoveJob(token *record.Token, cmd *record.RemoveJob) record.Result {
+	if removal := s.removals.Find(cmd.ID); removal != nil {
+		return token.CoversJob(&record.Job{ID: cmd.ID, By: removal.By})
+	}
+	return token.CoversJob(s.Job(cmd.ID))
 }
 
-func (s *State) auditRemoveJob(c *record.RemoveJob) {
-	s.access.Audit(s.moment(), access.UserEvents, "job.remove", c.ID, "")
+func (s *State) auditRemoveJob(cmd *record.RemoveJob) {
+	s.access.Audit(s.moment(), access.UserEvents, "job.remove", cmd.ID, "")
 }
 
+// replaceRules is the spec of Replace, which is one step in the retry of a job. It replaces a
+// failed task by new tasks, which have the token of the old task.
 var replaceRules = rules[*record.Replace]{
-	right:     mayRun[*record.Replace],
-	covers:    (*State).coversReplace,
-	starts:    (*State).workOfReplace,
-	lends:     yes,
-	adds:      (*State).replaceAdds,
-	backlog:   (*State).replaceWaits,
-	holds:     admitsItsValues[*record.Replace],
-	audit:     nothing[*record.Replace],
-	review:    nothing[*record.Replace],
-	continues: never[*record.Replace],
-	paused:    pauseRefuses[*record.Replace],
+	needsRight:     mayRun[*record.Replace],
+	checkPatterns:  (*State).coversReplace,
+	startsWork:     (*State).workOfReplace,
+	lendsRights:    yes,
+	needsDisk:      (*State).replaceAdds,
+	needsMemory:    (*State).replaceWaits,
+	holdsFiles:     ruleChecksFiles[*record.Replace],
+	audit:          doNothing[*record.Replace],
+	reviewStranded: doNothing[*record.Replace],
+	continuesLater: never[*record.Replace],
+	inPause:        pauseRefuses[*record.Replace],
 }
 
-func (s *State) coversReplace(t *record.Token, c *record.Replace) record.Result {
-	r := t.CoversJob(s.Job(c.Job))
-	if x := s.Task(c.Task); x != nil && t.Inherits(x.By) {
+func (s *State) coversReplace(token *record.Token, cmd *record.Replace) record.Result {
+	r := token.CoversJob(s.Job(cmd.Job))
+	if task := s.Task(cmd.Task); task != nil && token.Inherits(task.By) {
 		// The token has taken over the work of the task's token.
-		return record.FirstRefusal(r, s.mayRunAgain(t, x))
+		return record.FirstRefusal(r, s.coversTaskToRetry(token, task))
 	}
 	return r
 }
 
-func (s *State) workOfReplace(c *record.Replace) startedWork {
-	t := s.Task(c.Task)
-	if t == nil {
+func (s *State) workOfReplace(cmd *record.Replace) startedWork {
+	task := s.Task(cmd.Task)
+	if task == nil {
 		return startedWork{}
 	}
-	return startedWork{options: t.Options, owner: t.By}
+	return startedWork{options: task.Options, owner: task.By}
 }
 
 // replaceAdds reports whether the command can add tasks. It cannot if a retry has dealt with its
 // task already.
-func (s *State) replaceAdds(c *record.Replace) bool {
-	t := s.Task(c.Task)
-	return t != nil && s.unfinished.Has(c.Job, t)
+func (s *State) replaceAdds(cmd *record.Replace) bool {
+	task := s.Task(cmd.Task)
+	return task != nil && s.unfinished.Has(cmd.Job, task)
 }
 
 // replaceWaits reports whether a full memory budget refuses the command.
-func (s *State) replaceWaits(c *record.Replace) bool {
-	return s.replaceAdds(c) && s.retryAddsToBacklog(c.Task)
+func (s *State) replaceWaits(cmd *record.Replace) bool {
+	return s.replaceAdds(cmd) && s.retryAddsToBacklog(cmd.Task)
 }

@@ -16,89 +16,94 @@ import (
 // input 70. If input 10 fails afterwards, it cancels those behind input 40 too. When the earlier
 // inputs have ended and are folded, the job ends as cancelled.
 //
-// Each retry of the job counts from 0.
+// Each retry of the job counts its failures from 0. The sweep also serves a job that is cancelled.
 
-func (s *State) limitFailures(c *record.LimitFailures) record.Result {
-	j := s.Job(c.ID)
+// firstOrder is the lowest Task.Order. A sweep that begins there examines all live tasks.
+const firstOrder = 1
+
+// noSweep is the Stop.SweepFrom of a job that has no tasks left to cancel.
+const noSweep = 0
+
+// limitFailures sets the number of failed inputs at which a job stops. 0 means no limit.
+func (s *State) limitFailures(cmd *record.LimitFailures) record.Result {
+	job := s.Job(cmd.ID)
 	switch {
 	case s.Level < since.JobRules:
 		return record.Refuse(record.Invalid, "jobs can have a limit of failed inputs only from feature level %d on", since.JobRules)
-	case c.StopAfter > record.MaxStopAfter:
+	case cmd.StopAfter > record.MaxStopAfter:
 		return record.Refuse(record.Invalid, "the limit of failed inputs is too high: use at most %d", record.MaxStopAfter)
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Stop.After == c.StopAfter:
+	case job == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", cmd.ID)
+	case job.Stop.After == cmd.StopAfter:
 		return record.Result{Code: record.Duplicate}
-	case c.StopAfter > 0 && !j.KnowsInputs():
-		return record.Refuse(record.Conflict, "job %s cannot have a limit of failed inputs, because it is not a map or began below feature level %d", j.ID, since.JobRules)
+	case cmd.StopAfter > 0 && !job.KnowsInputs():
+		return record.Refuse(record.Conflict, "job %s cannot have a limit of failed inputs, because it is not a map or began below feature level %d", job.ID, since.JobRules)
 	}
-	j.Stop.After = c.StopAfter
-	s.jobs.Update(j)
-	if j.Finished != 0 {
-		return record.Result{Code: record.OK}
-	}
-	if !j.Cancelled {
-		s.applyFailureLimit(j)
-		s.endJob(j)
+	job.Stop.After = cmd.StopAfter
+	s.jobs.Update(job)
+	if !isFinished(job) && !job.Cancelled {
+		s.applyFailureLimit(job)
+		s.finishJobIfDone(job)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// countForStop updates the limit of a job after the end of a task.
-func (s *State) countForStop(j *record.Job, t *record.Task) {
-	if j.Stop.Retried > 0 && t.RetriedInput().Count > 0 { // the task has replaced a failed input
-		j.Stop.Retried--
+// countForFailureLimit counts the inputs of a task that has ended without any result.
+func (s *State) countForFailureLimit(job *record.Job, task *record.Task) {
+	if job.Stop.Retried > 0 && task.RetriedInput().Count > 0 { // the task has replaced a failed input
+		job.Stop.Retried--
 	}
-	if t.State == record.Succeeded || t.InputsDone > 0 {
+	if task.State == record.Succeeded || task.InputsDone > 0 {
 		// countFailedInputs counts a task with some results.
 		return
 	}
-	p := t.InputSpan() // none of these inputs has a result
-	for position := p.First; position < p.End() && j.CountsFailureAt(position); position++ {
-		s.countFailure(j, position)
+	span := task.InputSpan() // none of these inputs has a result
+	for position := span.First; position < span.End() && job.CountsFailureAt(position); position++ {
+		s.countFailure(job, position)
 	}
 }
 
 // countFailedInputs counts the failed inputs of a task whose other inputs have results. See
 // Complete.FailedInputs.
-func (s *State) countFailedInputs(t *record.Task, indexes []uint32) {
-	j, p := s.jobs.FindOpen(t.Job), t.InputSpan()
-	if j == nil {
+func (s *State) countFailedInputs(task *record.Task, indexes []uint32) {
+	job, span := s.jobs.FindOpen(task.Job), task.InputSpan()
+	if job == nil {
 		return
 	}
-	j.RecordFailedInputs(indexes, p.Count, s.Level)
+	job.RecordFailedInputs(indexes, span.Count, s.Level)
 	for _, i := range indexes {
-		if position := p.First + uint64(i); position < p.End() && j.CountsFailureAt(position) {
-			s.countFailure(j, position)
+		if position := span.First + uint64(i); position < span.End() && job.CountsFailureAt(position) {
+			s.countFailure(job, position)
 		}
 	}
 }
 
-func (s *State) countFailure(j *record.Job, position uint64) {
-	if s.jobs.CountFailure(j, position) {
-		s.applyFailureLimit(j)
+// countFailure counts the failed input at a position of the job.
+func (s *State) countFailure(job *record.Job, position uint64) {
+	if s.jobs.CountFailure(job, position) {
+		s.applyFailureLimit(job)
 	}
 }
 
 // applyFailureLimit stops a job that has enough failed inputs, or lets it stop earlier.
-func (s *State) applyFailureLimit(j *record.Job) {
-	if s.jobs.StopAtLimit(j) {
-		s.beginSweep(j, 1) // 1: from the first Order on
+func (s *State) applyFailureLimit(job *record.Job) {
+	if s.jobs.StopAtLimit(job) {
+		s.beginSweep(job, firstOrder)
 	}
 }
 
 // beginSweep lets a job that has reached its limit cancel its tasks from an Order on, before the
 // command ends.
-func (s *State) beginSweep(j *record.Job, from uint64) {
-	if !j.Stop.Reached || j.Resuming { // the last step of the retry calls it again
+func (s *State) beginSweep(job *record.Job, from uint64) {
+	if !job.Stop.Reached || job.Resuming { // the last step of a retry calls beginSweep again
 		return
 	}
-	if j.Stop.SweepFrom == 0 || from < j.Stop.SweepFrom {
-		j.Stop.SweepFrom = from
+	if job.Stop.SweepFrom == noSweep || from < job.Stop.SweepFrom {
+		job.Stop.SweepFrom = from
 	}
-	s.jobs.Touch(j)
-	if n := len(s.stopping); n == 0 || s.stopping[n-1] != j { // followUp sweeps the jobs in this list
-		s.stopping = append(s.stopping, j)
+	s.jobs.Touch(job)
+	if n := len(s.jobsToSweep); n == 0 || s.jobsToSweep[n-1] != job { // followUp sweeps the jobs in this list
+		s.jobsToSweep = append(s.jobsToSweep, job)
 	}
 }
 
@@ -106,47 +111,48 @@ func (s *State) beginSweep(j *record.Job, from uint64) {
 // cancels more.
 const maxSwept = 10_000
 
-// sweep cancels the next tasks that a cancelled or stopped job has given up. These are the ones
+// sweepJob cancels the next tasks that a cancelled or stopped job has given up. These are the ones
 // that would start first.
-func (s *State) sweep(j *record.Job) {
-	if j.Stop.SweepFrom == 0 {
+func (s *State) sweepJob(job *record.Job) {
+	if job.Stop.SweepFrom == noSweep {
 		return
 	}
-	var list []*record.Task
-	last, more := s.LiveFrom(j.Stop.SweepFrom-1, math.MaxInt, func(t *record.Task) bool {
-		if t.Job == j.ID && j.CutsOff(t) {
-			list = append(list, t)
-			s.entry.Spend(record.Cancelling, t)
+	var givenUp []*record.Task
+	last, more := s.LiveFrom(job.Stop.SweepFrom-1, math.MaxInt, func(task *record.Task) bool {
+		if task.Job == job.ID && job.CutsOff(task) {
+			givenUp = append(givenUp, task)
+			s.entryWork.Spend(record.Cancelling, task)
 		}
-		return len(list) < maxSwept && s.mayDo(record.Cancelling)
+		return len(givenUp) < maxSwept && s.hasBudgetFor(record.Cancelling)
 	})
-	j.Stop.SweepFrom = 0
+	job.Stop.SweepFrom = noSweep
 	if more {
-		j.Stop.SweepFrom = last + 1
-		s.folding[j.ID] = true // foldMore continues in the next log entry
+		job.Stop.SweepFrom = last + 1
+		s.jobsToContinue[job.ID] = true
 	}
-	s.jobs.Touch(j)
-	for _, t := range list {
-		s.cancelTask(t)
+	s.jobs.Touch(job)
+	for _, task := range givenUp {
+		s.cancelTask(task)
 	}
 	if more && s.Level >= since.WorkBudgets { // running tasks cannot wait for a later entry
-		for _, t := range s.runningWhere(func(t *record.Task) bool { return t.Job == j.ID && !t.Cancelling && j.CutsOff(t) }) {
-			s.cancelTask(t)
+		mustStop := func(t *record.Task) bool { return t.Job == job.ID && !t.Cancelling && job.CutsOff(t) }
+		for _, task := range s.runningWhere(mustStop) {
+			s.cancelTask(task)
 		}
 	}
 }
 
-// endStopped cancels a job that has reached its limit, if nothing is left to do for the inputs up
-// to there.
-func (s *State) endStopped(j *record.Job) {
-	hasTasksLeft := j.Begin == record.BeginLive || j.Succeeded+j.Failed < j.Total || j.FoldTasks() > 0
-	if !j.Stop.Reached || j.Cancelled || hasTasksLeft || !j.HasReceivedUpTo(j.Stop.At) {
+// cancelIfStopped cancels a job that has reached its limit, once all inputs up to the last counted
+// failure have ended and are folded.
+func (s *State) cancelIfStopped(job *record.Job) {
+	hasTasksLeft := job.Begin == record.BeginLive || job.Succeeded+job.Failed < job.Total || job.FoldTasks() > 0
+	if !job.Stop.Reached || job.Cancelled || hasTasksLeft || !job.HasReceivedUpTo(job.Stop.At) {
 		return
 	}
-	if j.Stage != nil && !j.Sealed { // a retry of the pipeline needs all inputs of this stage
+	if job.Stage != nil && !job.Sealed { // a retry of the pipeline needs all inputs of this stage
 		return
 	}
-	if _, found := s.jobs.NextResult(j, s.Level); !found {
-		s.markCancelled(j)
+	if _, found := s.jobs.NextResult(job, s.Level); !found { // no result waits for its fold task
+		s.markCancelled(job)
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"farm/scheduler/since"
 )
 
-// Tokens and loops take turns. Package placement applies the turns, and the scheduler gives each
-// task its owner and its role:
+// So that no user can starve the others, the work of different tokens and loops gets the free slots
+// in turns. Package placement applies the turns. This file tells it the owner and the role of each
+// task:
 //
 //	task                            owner            role
 //	of a job                        the job's token  OfJob
@@ -23,15 +24,17 @@ import (
 //
 // The placement groups the tasks of an owner into shares: sets of tasks that compete for the same
 // workers and limits. No task record has a share, so a replica that loads its state derives the
-// shares again. updateSide must therefore follow each change of a live task that loops.TurnsIn can
-// notice. The record Y/<hash> remembers the last turn of a share.
+// shares again. updateShares must therefore run after each change of a live task that affects
+// [loops.TurnsIn]. The record Y/<hash> remembers the last turn of a share.
 
-// beginTurns gives the live tasks of jobs their shares when the farm has reached the level
+// deriveJobShares gives the live tasks of jobs their shares when the farm has reached the level
 // FairTokens.
-func (s *State) beginTurns() {
+func (s *State) deriveJobShares() {
 	// Only a task that needs a worker has joined the placement.
-	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
-		s.placement.SetTurns(&t.Placing, s.jobs.FindOpen(t.Job).TurnsOf(t, s.Level), t.State == record.Running)
+	for _, task := range s.live.Where(func(t *record.Task) bool { return t.Job != "" && t.Placing.Joined() }) {
+		turns := s.jobs.FindOpen(task.Job).TurnsOf(task, s.Level)
+		isBooked := task.State == record.Running
+		s.placement.SetTurns(&task.Placing, turns, isBooked)
 	}
 }
 
@@ -48,75 +51,79 @@ func (s *State) beginTurns() {
 // while the task runs. So a replica that has just loaded its state counts the same attempts for
 // each side.
 
-// updateSide derives the shares of a live task again. It must follow the end of a caller's wait,
-// and a change of the task's deployment, demand, token or loop.
-func (s *State) updateSide(t *record.Task) {
-	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && t.CallsMethod())
+// updateShares derives the shares of a live task again. Call it when the task's client stops
+// waiting, and after a change of the task's deployment, demand, token or loop.
+func (s *State) updateShares(task *record.Task) {
+	hasShares := s.Level >= since.CommonTurns || (s.Level >= since.ServedCallers && task.CallsMethod())
 	if !hasShares {
 		return
 	}
-	n := s.namespaces.Get(t.Namespace)
-	if n == nil || !n.Has(t) {
-		s.setSide(t, t.OwnSide(s.Level))
+	ns := s.namespaces.Get(task.Namespace)
+	if ns == nil || !ns.Has(task) {
+		s.setSide(task, task.OwnSide(s.Level))
 		return
 	}
-	if s.pulled[n] == t {
-		delete(s.pulled, n)
+	if s.pulledTasks[ns] == task {
+		delete(s.pulledTasks, ns) // updatePulled decides again
 	}
-	n.CountAwaited(t, -1) // uncount it with its old side, and count it with the new one
-	s.setSide(t, t.OwnSide(s.Level))
-	n.CountAwaited(t, 1)
-	s.updatePulled(n)
+	// The namespace counts its awaited calls, so uncount the task while its side changes.
+	ns.CountAwaited(task, -1)
+	s.setSide(task, task.OwnSide(s.Level))
+	ns.CountAwaited(task, 1)
+	s.updatePulled(ns)
 }
 
 // setSide moves a task to a side, unless it has ended.
-func (s *State) setSide(t *record.Task, side placement.Side) {
-	if !t.Placing.Joined() {
+func (s *State) setSide(task *record.Task, side placement.Side) {
+	if !task.Placing.Joined() {
 		return
 	}
-	w := s.workers.Get(t.Worker)
-	isBooked := w != nil && w.IsAssigned(t) // a task that is ending is still Running
-	s.placement.SetTurns(&t.Placing, loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level), isBooked)
+	worker := s.workers.Get(task.Worker)
+	isBooked := worker != nil && worker.IsAssigned(task) // a task that is ending is still Running
+	turns := loops.TurnsIn(task, side, s.jobs.FindOpen(task.Job), s.steps.StepOf(task), s.Level)
+	s.placement.SetTurns(&task.Placing, turns, isBooked)
 }
 
 // updatePulled gives the side Pulled to the first task of a namespace queue while an awaited call
-// stands behind it. It must follow each change of that queue.
-func (s *State) updatePulled(n *record.Namespace) {
-	before, now := s.pulled[n], n.ToPull()
-	if before == now {
+// stands behind it. Call it after each change of that queue.
+func (s *State) updatePulled(ns *record.Namespace) {
+	previous, next := s.pulledTasks[ns], ns.ToPull()
+	if previous == next {
 		return
 	}
-	delete(s.pulled, n)
-	if now != nil { // first, because a share without tasks forgets its last turn
-		s.pulled[n] = now
-		s.setSide(now, placement.Pulled)
+	delete(s.pulledTasks, ns)
+	// The new task joins the side before the old task leaves it, because a share without tasks
+	// forgets its last turn.
+	if next != nil {
+		s.pulledTasks[ns] = next
+		s.setSide(next, placement.Pulled)
 	}
-	if before != nil {
-		s.setSide(before, before.OwnSide(s.Level))
+	if previous != nil {
+		s.setSide(previous, previous.OwnSide(s.Level))
 	}
 }
 
-// beginSides derives the shares of the live tasks again, when the farm has reached a level that
-// changes them.
-func (s *State) beginSides() {
-	mayChange := func(t *record.Task) bool {
-		keepsShares := s.Level < since.CommonTurns || s.jobs.FindOpen(t.Job).HasToken()
-		return t.CallsMethod() || !keepsShares
+// deriveAllShares derives the shares of the live tasks again, when the farm has reached a level
+// that changes them.
+func (s *State) deriveAllShares() {
+	mayChange := func(task *record.Task) bool {
+		keepsShares := s.Level < since.CommonTurns || s.jobs.FindOpen(task.Job).HasToken()
+		return task.CallsMethod() || !keepsShares
 	}
 	tasks := s.live.Where(mayChange)
 	// Take the candidates out of the placement's heaps while their shares change. The newest leave
 	// first and return last, because a heap can then do both without sorting.
 	var candidates []*record.Task
-	for _, t := range slices.Backward(tasks) {
-		if t.Placing.IsCandidate() {
-			candidates = append(candidates, t)
-			s.placement.Dequeue(&t.Placing)
+	for _, task := range slices.Backward(tasks) {
+		if task.Placing.IsCandidate() {
+			candidates = append(candidates, task)
+			s.placement.Dequeue(&task.Placing)
 		}
 	}
-	for _, t := range tasks {
-		s.updateSide(t)
+	for _, task := range tasks {
+		s.updateShares(task)
 	}
-	for _, t := range slices.Backward(candidates) {
-		s.placement.Requeue(&t.Placing)
+	for _, task := range slices.Backward(candidates) {
+		s.placement.Requeue(&task.Placing)
 	}
 }

@@ -282,7 +282,7 @@ func checkShares(s *State) error {
 	}
 	for _, t := range s.live.Where(func(t *record.Task) bool { return t.Placing.Joined() }) {
 		side := t.OwnSide(s.Level)
-		if s.pulled[s.namespaces.Get(t.Namespace)] == t {
+		if s.pulledTasks[s.namespaces.Get(t.Namespace)] == t {
 			side = placement.Pulled
 		}
 		if got, want := t.Placing.Turns(), loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level); got != want {

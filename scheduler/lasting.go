@@ -14,8 +14,8 @@ import (
 // Lasting work is everything in memory that can still run or create tasks after its command. It
 // keeps a token, code and files for that. So a command that takes one of these away must look at
 // all of it: a deployment that drops a method, a hand-over that replaces a token, a restore that
-// ends a key. These checks read one list, and the table lastingChecks tells which kinds each of
-// them gets.
+// ends a key. All these checks iterate over State.lastingWorkFor, and the table lastingChecks tells
+// which kinds of work each check sees.
 
 // lastingKind is a kind of lasting work. A refusal names the first match in this order.
 type lastingKind uint8
@@ -26,11 +26,12 @@ const (
 	lastingDeployment                    // the present version
 	lastingVersion                       // an earlier version, which a rollback can repeat
 	lastingSchedule
-	lastingJob  // an open one
-	lastingTask // a live one
-	lastingKinds
+	lastingJob   // an open job
+	lastingTask  // a live task
+	lastingKinds // the number of kinds
 )
 
+// lastingNouns has the word for each kind in messages.
 var lastingNouns = [lastingKinds]string{"loop", "step", "deployment", "deployment", "schedule", "job", "task"}
 
 // lastingWork is one piece of lasting work, with all that the checks need to know about it.
@@ -40,7 +41,7 @@ type lastingWork struct {
 	by   string              // token that has requested it, which may have been handed over since
 	held *record.Attachments // nil if it holds none
 
-	// A schedule, loop or step creates this task in each of these namespaces. The task can be nil.
+	// A schedule, loop or step creates the task next in each of these namespaces. next can be nil.
 	next       *record.Submit
 	namespaces []string
 
@@ -65,12 +66,12 @@ const (
 	lastingCheckCount
 )
 
-// exempt is a level that no farm reaches, so the check never gets that kind. A comment beside it
+// exempt is a level that no farm reaches, so the check never sees that kind. A comment beside it
 // gives the reason.
 const exempt = math.MaxUint64
 
-// lastingChecks has the feature level from which each check gets each kind. A check that is no rule
-// of Step can get a further kind at FirstLevel. TestEachCheckDecidesEachKind fails for a missing
+// lastingChecks has the feature level from which each check sees each kind. A new kind needs a new
+// level only in the checks that decide a command. TestEachCheckDecidesEachKind fails for a missing
 // entry.
 var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	forCallers: {
@@ -138,11 +139,11 @@ var lastingChecks = [lastingCheckCount][lastingKinds]uint64{
 	},
 }
 
-// lasting returns an iterator over the work that a check needs at the present level.
-func (s *State) lasting(check lastingCheck) func(yield func(lastingWork) bool) {
+// lastingWorkFor returns an iterator over the work that a check needs at the present level.
+func (s *State) lastingWorkFor(check lastingCheck) func(yield func(lastingWork) bool) {
 	return func(yield func(lastingWork) bool) {
-		for kind, from := range lastingChecks[check] {
-			if s.Level >= from && !s.eachLasting(lastingKind(kind), yield) {
+		for kind, firstLevel := range lastingChecks[check] {
+			if s.Level >= firstLevel && !s.eachLasting(lastingKind(kind), yield) {
 				return
 			}
 		}
@@ -165,17 +166,18 @@ func (s *State) eachLasting(kind lastingKind, yield func(lastingWork) bool) bool
 	case lastingJob:
 		return yieldEach(s.OpenJobs(), jobAsLasting, yield)
 	}
-	for t := range s.live.All() { // the remaining kind is lastingTask
-		if !yield(taskAsLasting(t)) {
+	for task := range s.live.All() { // the remaining kind is lastingTask
+		if !yield(taskAsLasting(task)) {
 			return false
 		}
 	}
 	return true
 }
 
+// yieldEach is eachLasting for the records of a list.
 func yieldEach[T any](list []T, describe func(T) lastingWork, yield func(lastingWork) bool) bool {
-	for _, x := range list {
-		if !yield(describe(x)) {
+	for _, item := range list {
+		if !yield(describe(item)) {
 			return false
 		}
 	}
@@ -185,8 +187,8 @@ func yieldEach[T any](list []T, describe func(T) lastingWork, yield func(lasting
 // requesters returns the tokens that have requested the work which a check needs.
 func (s *State) requesters(check lastingCheck) map[string]bool {
 	tokens := map[string]bool{}
-	for w := range s.lasting(check) {
-		tokens[w.by] = true
+	for work := range s.lastingWorkFor(check) {
+		tokens[work.by] = true
 	}
 	return tokens
 }
@@ -194,46 +196,46 @@ func (s *State) requesters(check lastingCheck) map[string]bool {
 // label returns the kind and the name, as in "job render".
 func (w *lastingWork) label() string { return lastingNouns[w.kind] + " " + w.name }
 
-func stepAsLasting(x *loops.Step) lastingWork {
-	w := lastingWork{kind: lastingStep, name: x.ID, by: x.By, next: x.Task, namespaces: x.Group, step: x}
-	if x.IsLoop() {
-		w.kind = lastingLoop
+func stepAsLasting(step *loops.Step) lastingWork {
+	work := lastingWork{kind: lastingStep, name: step.ID, by: step.By, next: step.Task, namespaces: step.Group, step: step}
+	if step.IsLoop() {
+		work.kind = lastingLoop
 	}
-	if x.Holds { // it still holds the program and the files of its task
-		w.held = x.Task.Options.AttachedOrNil()
+	if step.Holds { // it still holds the program and the files of its task
+		work.held = step.Task.Options.AttachedOrNil()
 	}
-	return w
+	return work
 }
 
-func deploymentAsLasting(d *record.Deployment) lastingWork {
-	return lastingWork{kind: lastingDeployment, name: d.Pattern, by: d.By, held: d.Attached, deployment: d}
+func deploymentAsLasting(deployment *record.Deployment) lastingWork {
+	return lastingWork{kind: lastingDeployment, name: deployment.Pattern, by: deployment.By, held: deployment.Attached, deployment: deployment}
 }
 
-func versionAsLasting(d *record.Deployment) lastingWork {
-	w := deploymentAsLasting(d)
-	w.kind = lastingVersion
-	return w
+func versionAsLasting(deployment *record.Deployment) lastingWork {
+	work := deploymentAsLasting(deployment)
+	work.kind = lastingVersion
+	return work
 }
 
-func scheduleAsLasting(x *record.Schedule) lastingWork {
-	return lastingWork{kind: lastingSchedule, name: x.Name, by: x.By, held: x.Task.Options.AttachedOrNil(),
-		next: x.Task, namespaces: []string{x.Task.Namespace}}
+func scheduleAsLasting(schedule *record.Schedule) lastingWork {
+	return lastingWork{kind: lastingSchedule, name: schedule.Name, by: schedule.By, held: schedule.Task.Options.AttachedOrNil(),
+		next: schedule.Task, namespaces: []string{schedule.Task.Namespace}}
 }
 
-func jobAsLasting(j *record.Job) lastingWork {
-	w := lastingWork{kind: lastingJob, name: j.ID, by: j.By, job: j}
-	if !j.Released {
-		w.held = j.Attached
+func jobAsLasting(job *record.Job) lastingWork {
+	work := lastingWork{kind: lastingJob, name: job.ID, by: job.By, job: job}
+	if !job.Released {
+		work.held = job.Attached
 	}
-	return w
+	return work
 }
 
-func taskAsLasting(t *record.Task) lastingWork {
-	w := lastingWork{kind: lastingTask, name: t.ID, by: t.By, task: t}
-	if t.Holds() {
-		w.held = t.Options.Attached
+func taskAsLasting(task *record.Task) lastingWork {
+	work := lastingWork{kind: lastingTask, name: task.ID, by: task.By, task: task}
+	if task.Holds() {
+		work.held = task.Options.Attached
 	}
-	return w
+	return work
 }
 
 // howToStop returns the advice for a loop that stands in the way of a command, or "" for other
@@ -255,21 +257,21 @@ func (w *lastingWork) callsIn(pattern string) bool {
 		return false
 	}
 	return slices.ContainsFunc(w.namespaces, func(name string) bool {
-		return record.CallsMethod(name, "", w.next.Options) && record.Matches(pattern, name)
+		return record.CallsMethod(name, "" /* job */, w.next.Options) && record.Matches(pattern, name)
 	})
 }
 
-// objectionOfOwnCode returns the reason against the new version d if a running loop brings its own
-// program, files or grants, for which d would refuse the loop's next task. Otherwise it returns "".
-// A schedule is no obstacle, because its tasks drop their own code.
-func objectionOfOwnCode(d *record.Deployment, callers iter.Seq[lastingWork]) string {
-	for w := range callers {
-		if w.kind != lastingLoop || !w.callsIn(d.Pattern) {
+// objectionOfOwnCode returns the reason against a new version of a deployment if a running loop
+// brings its own program, files or grants, for which that version would refuse the loop's next
+// task. Otherwise it returns "". A schedule is no obstacle, because its tasks drop their own code.
+func objectionOfOwnCode(deployment *record.Deployment, callers iter.Seq[lastingWork]) string {
+	for work := range callers {
+		if work.kind != lastingLoop || !work.callsIn(deployment.Pattern) {
 			continue
 		}
-		if other := d.DifferenceTo(w.next.Options); other != "" {
+		if difference := deployment.DifferenceTo(work.next.Options); difference != "" {
 			return fmt.Sprintf("%s brings %s, which the new version would refuse: stop the loop first, and after the switch "+
-				"resume it with only the name of its method; --force lets it fail%s", w.label(), other, w.howToStop())
+				"resume it with only the name of its method; --force lets it fail%s", work.label(), difference, work.howToStop())
 		}
 	}
 	return ""

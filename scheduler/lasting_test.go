@@ -262,7 +262,7 @@ func TestLastingWorkUsesItsChunks(t *testing.T) {
 		}
 	}
 	var listed []lastingKind
-	for w := range s.state.lasting(forHolds) {
+	for w := range s.state.lastingWorkFor(forHolds) {
 		listed = append(listed, w.kind)
 	}
 	listed = slices.Compact(listed)

@@ -6,16 +6,19 @@ import (
 	"farm/scheduler/record"
 )
 
-// Limits of the receipts of one namespace. Nothing displaces the lasting receipts, such as those of
-// steps and setups. Of all others, the passing ones, the oldest go first.
+// Work whose ID a user has chosen leaves a receipt in each of its namespaces, so that a script that
+// starts again can skip it. The receipts of one namespace are its ledger. Package receipts has the
+// rules, and this file lets a node read them.
+
+// Limits of the receipts of one namespace. A lasting receipt, such as that of a step or a setup, is
+// never displaced. All other receipts are passing, and the oldest of them go first.
 const (
 	MaxLastingReceipts = ledger.MaxLasting
 	MaxPassingReceipts = ledger.MaxPassing
 	MaxReceiptResult   = ledger.MaxOutcome
 )
 
-// Ledgers answers questions about receipts. Work whose ID a user has chosen leaves a receipt in the
-// ledger of each of its namespaces, so that a script that starts again can skip it.
+// Ledgers answers questions about receipts.
 type Ledgers struct{ book *receipts.Book }
 
 // Ledgers returns a view of the receipts, which is valid until the next Step.
@@ -35,31 +38,31 @@ func (v Ledgers) RanAt(namespace, id string) int64 {
 	return v.book.RanAt(namespace, id)
 }
 
-// SetAt takes a submission that sets a variable, and returns the log time of the receipt with its
-// ID and variable, or 0. The value makes no difference.
-func (v Ledgers) SetAt(c *record.Submit) int64 {
-	return v.book.SetAt(c)
+// SetAt returns the log time at which a submission with the same ID has set the same variable, or 0
+// if no receipt says so. The value makes no difference.
+func (v Ledgers) SetAt(cmd *record.Submit) int64 {
+	return v.book.SetAt(cmd)
 }
 
-// Governs takes a finished task that has set a variable. It reports whether the receipts alone tell
-// if that change still counts as done.
-func (v Ledgers) Governs(t *record.Task) bool {
-	return v.book.Governs(t)
+// Governs reports whether only the receipts can tell if the change of a finished task that sets a
+// variable still counts as done. That is so if the task has not succeeded, or has lost its receipt.
+func (v Ledgers) Governs(task *record.Task) bool {
+	return v.book.Governs(task)
 }
 
 // Export returns the receipts of a namespace for its copy, or nil if it has none.
 func (v Ledgers) Export(namespace string) []byte { return v.book.Export(namespace) }
 
-// ExportPage returns about size bytes of the result of Export, and the name of the next page unless
-// this is the last. page is nil for the first one. ok is false if the namespace was removed since
-// then. The token can be nil.
-func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *record.Token) (b, next []byte, ok bool) {
+// ExportPage returns about size bytes of the result of Export. page is nil for the first call, and
+// the result next of the call before for each further one. next is nil after the last page. ok is
+// false if the namespace was removed since the first page. The token can be nil.
+func (v Ledgers) ExportPage(namespace string, page []byte, size int, token *record.Token) (data, next []byte, ok bool) {
 	return v.book.ExportPage(namespace, page, size, token)
 }
 
-// AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
-// unless that work has a receipt in one of the namespaces, because only then does their removal
-// free the ID.
+// AnewAfterEdit returns the advice to remove the namespaces and start again, for a command whose ID
+// belongs to other work. It returns nil unless that work has a receipt in one of the namespaces,
+// because only then does their removal free the ID.
 func (v Ledgers) AnewAfterEdit(id string, namespaces []string) *record.Anew {
 	return v.book.AnewAfterEdit(id, namespaces)
 }

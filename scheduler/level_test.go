@@ -52,7 +52,7 @@ func TestUnknownEncodingIsRefused(t *testing.T) {
 	s := mustLoad(plainRecords{})
 	s.Step(&record.FoundCluster{Cluster: "c"})
 	records := s.settled()
-	records.Delete(pagesMark)
+	records.Delete(pagesMarkKey)
 	if _, err := Load(records); err == nil || !strings.Contains(err.Error(), "unreleased build") {
 		t.Errorf("a state whose list of finished tasks is not in pages: %v", err)
 	}

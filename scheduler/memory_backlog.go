@@ -8,6 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// A backlog has the live tasks of one owner, such as one handler in one queue, at one depth of
+// subtasks.
+//
 // One dead worker can fill the memory budget with its tasks. If the farm then refused all work,
 // that outage would stop every other service. So a full memory budget stops only the work that adds
 // to a large backlog. A backlog is large if it exceeds its equal share of an allowance, so the
@@ -19,37 +22,39 @@ import (
 // refuses further mails, but takes a new customer with its timer.
 
 const (
-	allowancePart = 8 // divides the limit to give the allowance
-	leastShares   = 8 // of the allowance, so that the first backlog leaves memory for others
-	longLivedPart = 2 // divides the limit to give the size from which long-lived memory is large
+	allowanceDivisor = 8 // the allowance has limit/allowanceDivisor bytes
+	minShares        = 8 // least number of shares in the allowance, so that the first backlog leaves some
+	longLivedDivisor = 2 // long-lived memory is large from limit/longLivedDivisor bytes on
 
-	shortQueue    = 16  // waiting tasks of a namespace behind which a task can still start now
-	fewCandidates = 256 // the same for the tasks that wait for its workers
+	// A task can start now if fewer than shortQueue tasks wait in each of its namespaces, and fewer
+	// than fewCandidates wait for its workers.
+	shortQueue    = 16
+	fewCandidates = 256
 )
 
-// share returns the bytes from which a backlog is large. An upgrade or a smaller node can put the
-// memory budget far above its limit. At twice the limit, all backlogs are large. The failed timers
-// and replies that objects still want do not count for that, because only further work removes
-// them: a deployment with a fix, and retries.
-func (s *State) share() uint64 {
+// backlogShare returns the bytes from which a backlog is large. An upgrade or a smaller node can
+// put the memory budget far above its limit. At twice the limit, all backlogs are large. The failed
+// timers and replies that objects still want do not count for that, because only further work
+// removes them: a deployment with a fix, and retries.
+func (s *State) backlogShare() uint64 {
 	limit := s.memory.Limit().Bytes
 	if s.memoryOfWork()-s.retention.WantedMemory() >= 2*limit {
 		return 0
 	}
-	return limit / allowancePart / uint64(max(s.memory.Backlogs.Len(), leastShares))
+	return limit / allowanceDivisor / uint64(max(s.memory.Backlogs.Len(), minShares))
 }
 
-// spareIn returns the bytes that a backlog or pool of long-lived memory can still take in a full
-// memory budget.
-func (s *State) spareIn(id record.BacklogID) uint64 {
-	share, longLived := s.share(), s.memory.Limit().Bytes/longLivedPart
+// spareBytesIn returns the bytes that a backlog or pool of long-lived memory can still take in a
+// full memory budget.
+func (s *State) spareBytesIn(id record.BacklogID) uint64 {
+	share, longLived := s.backlogShare(), s.memory.Limit().Bytes/longLivedDivisor
 	if s.isFarAboveLimit() {
 		longLived = share
 	}
 	switch id.LongLived {
 	case record.NamespaceLongLived:
 		return bytesBelow(longLived, s.namespaces.Footprint())
-	case record.FailureLongLived:
+	case record.FailureLongLived: // failed timers and replies that their objects still want
 		return bytesBelow(longLived, s.retention.WantedMemory())
 	}
 	spare := bytesBelow(share, s.memory.Backlogs.Get(id).Bytes)
@@ -61,11 +66,12 @@ func (s *State) spareIn(id record.BacklogID) uint64 {
 	return spare
 }
 
+// bytesBelow returns limit minus used, or 0 if that is negative.
 func bytesBelow(limit, used uint64) uint64 { return limit - min(used, limit) }
 
 // addsToBacklog reports whether a submission that needs memory must wait for it.
-func (s *State) addsToBacklog(c *record.Submit) bool {
-	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.deployments.Sketch(c, nil, s.moment()))
+func (s *State) addsToBacklog(cmd *record.Submit) bool {
+	return s.Level < since.OwnBacklogs || s.joinsLargeBacklog(s.deployments.Sketch(cmd, nil /* parent */, s.moment()))
 }
 
 // retryAddsToBacklog is addsToBacklog for a finished task that would run again.
@@ -75,109 +81,115 @@ func (s *State) retryAddsToBacklog(id string) bool {
 
 // exceedsShare is addsToBacklog for a new job or step. All jobs are one backlog, and so are all
 // steps.
-func (s *State) exceedsShare(used uint64) bool {
-	return s.Level < since.OwnBacklogs || used >= s.share()
+func (s *State) exceedsShare(usedBytes uint64) bool {
+	return s.Level < since.OwnBacklogs || usedBytes >= s.backlogShare()
 }
 
 // joinsLargeBacklog reports whether a task would add to a large backlog or pool of long-lived
-// memory. t is a sketch: it does not exist yet, and has only the fields that decide its backlog.
-func (s *State) joinsLargeBacklog(t *record.Task) bool {
+// memory. The task is a sketch: it does not exist yet, and has only the fields that decide its
+// backlog.
+func (s *State) joinsLargeBacklog(task *record.Task) bool {
 	if s.Level < since.OwnLongLivedMemory {
-		return s.joinedBacklog(t, false)
+		return s.legacyJoinsLargeBacklog(task, false /* continuesTimer */)
 	}
-	_, isLarge := s.largeBacklogOf(t, nil)
+	_, isLarge := s.largeBacklogOf(task, nil /* parent */)
 	return isLarge
 }
 
 // sketchOfRetry is like Deployments.Sketch for a finished task that would run again.
 func (s *State) sketchOfRetry(id string) *record.Task {
-	t := s.Task(id) // a copy
-	t.NotBefore = t.StartOfRetry(s.moment())
-	if t.CallsMethod() {
-		t.Options.Deployment = s.DeploymentOf(t.Namespace)
+	task := s.Task(id) // a copy
+	task.NotBefore = task.StartOfRetry(s.moment())
+	if task.CallsMethod() {
+		task.Options.Deployment = s.DeploymentOf(task.Namespace)
 	}
-	return t
+	return task
 }
 
 // largeBacklogOf returns the large backlog or pool of long-lived memory to which a new task would
 // add. parent can be nil.
-func (s *State) largeBacklogOf(t, parent *record.Task) (id record.BacklogID, found bool) {
+func (s *State) largeBacklogOf(task, parent *record.Task) (id record.BacklogID, isLarge bool) {
 	id = record.BacklogID{LongLived: record.NamespaceLongLived}
-	if s.spareIn(id) == 0 && slices.ContainsFunc(t.PlaceNames(), s.namespaces.Lacks) {
+	if s.spareBytesIn(id) == 0 && slices.ContainsFunc(task.PlaceNames(), s.namespaces.Lacks) {
 		// It would create a namespace.
 		return id, true
 	}
-	id = s.memory.BacklogOf(t)
+	id = s.memory.BacklogOf(task)
 	followsTimer := parent != nil && parent.StartsLate()
 	// A new series of timers will reach all depths, and nothing stops it then.
-	if t.StartsLate() && !followsTimer {
+	if task.StartsLate() && !followsTimer {
 		id.Depth = record.AllDepths
 	}
-	return id, s.spareIn(id) == 0 && !s.passesBacklog(t)
+	return id, s.spareBytesIn(id) == 0 && !s.bypassesBacklog(task)
 }
 
-// passesBacklog reports whether a new task would end without joining its large backlog. One stuck
+// bypassesBacklog reports whether a new task would end without joining its large backlog. One stuck
 // namespace or key must not stop the others of its kind.
 //
 // In an outage each task starts at once, fails, and joins the backlog afterwards. A task that
 // blocks does the same. But many blocked tasks are normal, and the new task may be the one that
 // wakes them, so they have a higher threshold.
-func (s *State) passesBacklog(t *record.Task) bool {
-	b := s.memory.Backlogs.Get(s.memory.BacklogOf(t))
-	growsAfterStart := b.Returned >= s.share() || b.Blocked >= s.memory.Limit().Bytes/reservePart
-	return !growsAfterStart && s.canStartNow(t) && !s.isFarAboveLimit()
+func (s *State) bypassesBacklog(task *record.Task) bool {
+	backlog := s.memory.Backlogs.Get(s.memory.BacklogOf(task))
+	// Returned and Blocked count the bytes of the tasks that wait again after an attempt.
+	growsAfterStart := backlog.Returned >= s.backlogShare() || backlog.Blocked >= s.memory.Limit().Bytes/reserveDivisor
+	return !growsAfterStart && s.canStartNow(task) && !s.isFarAboveLimit()
 }
 
 // canStartNow reports whether a new task would wait for at most a few others.
-func (s *State) canStartNow(t *record.Task) bool {
+func (s *State) canStartNow(task *record.Task) bool {
 	isCrowded := func(name string) bool {
-		n := s.namespaces.Get(name)
-		return n != nil && len(n.Tasks)-n.Running+len(s.deferredTasks.In(name)) >= shortQueue
+		ns := s.namespaces.Get(name)
+		return ns != nil && len(ns.Tasks)-ns.Running+len(s.deferredTasks.In(name)) >= shortQueue
 	}
-	if t.NotBefore != 0 || len(t.Timing().After) > 0 || slices.ContainsFunc(t.PlaceNames(), isCrowded) {
+	if task.NotBefore != 0 || len(task.Timing().After) > 0 || slices.ContainsFunc(task.PlaceNames(), isCrowded) {
 		return false
 	}
-	d := placement.Demand{Queue: t.Options.QueueName(), Needs: t.Needs(), JobLimit: placement.JobLimit{Job: t.Job}}
-	if t.Options != nil {
-		d.Key = t.Options.Key
+	demand := placement.Demand{Queue: task.Options.QueueName(), Needs: task.Needs(), JobLimit: placement.JobLimit{Job: task.Job}}
+	if task.Options != nil {
+		demand.Key = task.Options.Key
 	}
-	// Flows tells whether no limit applies, and fewer tasks than the given number wait for the same
-	// workers.
-	return t.Kind != record.Run || s.placement.Flows(d, min(fewCandidates, int(s.share()/record.TaskMemory)+1))
+	if task.Kind != record.Run { // it needs no worker
+		return true
+	}
+	// No limit may hold the task back, and the tasks before it must fit into one share.
+	tasksPerShare := int(s.backlogShare()/record.TaskMemory) + 1
+	return s.placement.Flows(demand, min(fewCandidates, tasksPerShare))
 }
 
 // largeBacklogOfReport returns a large backlog or pool of long-lived memory that the success of a
-// task would enlarge. children are its subtasks, and namespaces is the number of namespaces that it
-// creates.
+// task would enlarge. children are its subtasks.
 //
 // The end of the task pays for one subtask. That is its successor in a series, such as the next
 // tick of a timer. A task that leaves a backlog of two shares pays for any subtask, so that a
 // pipeline can drain. With one share, clients would keep filling the pipeline.
-func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, namespaces int) (id record.BacklogID, found bool) {
+func (s *State) largeBacklogOfReport(task *record.Task, children []*record.Submit, newNamespaces int) (id record.BacklogID, found bool) {
 	var large []record.BacklogID // an element for each subtask or namespace that adds to one
-	if longLived := (record.BacklogID{LongLived: record.NamespaceLongLived}); s.spareIn(longLived) == 0 {
-		large = slices.Repeat([]record.BacklogID{longLived}, namespaces)
+	longLived := record.BacklogID{LongLived: record.NamespaceLongLived}
+	if s.spareBytesIn(longLived) == 0 {
+		large = slices.Repeat([]record.BacklogID{longLived}, newNamespaces)
 	}
-	own, hasSuccessor := s.memory.BacklogOf(t), false
+	ownBacklog := s.memory.BacklogOf(task)
+	hasSuccessor := false // a subtask has taken the place that the task leaves
 	failures := record.BacklogID{LongLived: record.FailureLongLived}
-	isRepair := t.Timing().RetryID != nil // somebody has retried it
-	for _, c := range children {
-		child := s.deployments.Sketch(c, t, s.moment())
-		next := s.memory.BacklogOf(child)
-		continuesTimer := own.Owner.Delayed && next.Owner == own.Owner
-		id, isLarge := s.largeBacklogOf(child, t)
-		refillsBacklog := isLarge && (next == own || s.resumesTimer(next.Owner, t))
+	isRepair := task.Timing().RetryID != nil // somebody has retried it
+	for _, child := range children {
+		sketch := s.deployments.Sketch(child, task, s.moment())
+		childBacklog := s.memory.BacklogOf(sketch)
+		continuesTimer := ownBacklog.Owner.Delayed && childBacklog.Owner == ownBacklog.Owner
+		largeID, isLarge := s.largeBacklogOf(sketch, task)
+		refillsBacklog := isLarge && (childBacklog == ownBacklog || s.resumesTimer(childBacklog.Owner, task))
 		switch {
 		case !hasSuccessor && (continuesTimer || refillsBacklog):
 			hasSuccessor = true
 		case isLarge:
-			large = append(large, id)
-		case c.Binding != nil && !isRepair && s.spareIn(failures) == 0:
+			large = append(large, largeID)
+		case child.Binding != nil && !isRepair && s.spareBytesIn(failures) == 0:
 			// A named timer, request or reply could stay as a failure.
 			large = append(large, failures)
 		}
 	}
-	paysForAny := !hasSuccessor && s.memory.Backlogs.Get(own).Bytes >= 2*s.share()
+	paysForAny := !hasSuccessor && s.memory.Backlogs.Get(ownBacklog).Bytes >= 2*s.backlogShare()
 	if len(large) == 0 || (len(large) == 1 && paysForAny) {
 		return record.BacklogID{}, false
 	}
@@ -187,8 +199,8 @@ func (s *State) largeBacklogOfReport(t *record.Task, children []*record.Submit, 
 // resumesTimer reports whether a subtask takes the place of a timer among its ancestors. For
 // example, a timer asks another object, and the reply sets the next timer. Several descendants can
 // claim that place, so the rule ends far above the limit.
-func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
-	if !next.Delayed || s.isFarAboveLimit() {
+func (s *State) resumesTimer(childOwner record.OwnerKey, parent *record.Task) bool {
+	if !childOwner.Delayed || s.isFarAboveLimit() {
 		return false
 	}
 	timer := s.tasks.LastTimerOf(parent)
@@ -196,8 +208,8 @@ func (s *State) resumesTimer(next record.OwnerKey, parent *record.Task) bool {
 		return false
 	}
 	owner := s.memory.BacklogOf(timer).Owner
-	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.CallsMethod() { // a finished call has none
+	if d := s.DeploymentOf(timer.Namespace); d != nil && timer.CallsMethod() { // a finished call does not know its deployment
 		owner.Deployment = d.Pattern
 	}
-	return owner == next
+	return owner == childOwner
 }

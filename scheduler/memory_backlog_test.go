@@ -80,7 +80,7 @@ func TestManyBacklogsShareTheAllowance(t *testing.T) {
 			accepted = accepted || r.Code == record.OK
 		}
 	}
-	if used := f.state.Memory().Used; used > shopMemory+shopMemory/allowancePart {
+	if used := f.state.Memory().Used; used > shopMemory+shopMemory/allowanceDivisor {
 		t.Errorf("the account has %d bytes", used)
 	}
 }
@@ -167,7 +167,7 @@ func TestRefusalHidesForeignBacklog(t *testing.T) {
 	f.fillWith(&record.Submit{Kind: record.Run, Options: &record.TaskOptions{Queue: "acme"}})
 	for queue, want := range map[string]bool{"acme": true, "rival": false} {
 		token := s.create(record.Grant{Name: queue, Role: record.RoleRun, Namespaces: allNames, Queues: []string{queue}}, 0)
-		if detail := s.state.lackOfMemory(token).Detail; strings.Contains(detail, "acme") != want {
+		if detail := s.state.refuseForMemory(token).Detail; strings.Contains(detail, "acme") != want {
 			t.Errorf("token %s gets: %s", queue, detail)
 		}
 	}
@@ -246,7 +246,7 @@ func TestBlockedTasksLeaveRoomForTheirWakers(t *testing.T) {
 		}
 		return r.Code == record.OK
 	}
-	for f.state.Memory().Used < 3*f.state.share() {
+	for f.state.Memory().Used < 3*f.state.backlogShare() {
 		block()
 	}
 	f.fillWith(handlerTask("", "mail"))

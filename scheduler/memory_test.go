@@ -157,7 +157,7 @@ func TestSubtasksWaitForMemory(t *testing.T) {
 		if x.State == record.Queued {
 			postponed++
 		}
-		if most := roots + roots/longLivedPart + fanOut; f.state.tasks.Len() > most {
+		if most := roots + roots/longLivedDivisor + fanOut; f.state.tasks.Len() > most {
 			t.Fatalf("%d tasks are live, want at most %d", f.state.tasks.Len(), most)
 		}
 	}

@@ -6,18 +6,18 @@ import (
 	"farm/scheduler/record"
 )
 
-// The queries here read the content of namespaces. A reader of a loop must not see the middle of a
-// round, so it asks the view that AfterRounds returns. A reader of an earlier log index begins with
-// LoadNamespaces.
+// The queries here read the content of namespaces. Two functions return a State that is only a view
+// for these queries: LoadNamespaces shows an earlier log index, and AfterRounds hides the middle of
+// a loop's round.
 
 // Namespace returns a namespace, or nil. It also returns one that does not exist yet but has
 // waiting tasks.
 func (s *State) Namespace(name string) *record.Namespace { return s.namespaces.Get(name) }
 
-// Namespaces returns up to limit existing namespaces in the order of their names. The first one
-// is from, or the next one after it.
-func (s *State) Namespaces(from string, limit int) []*record.Namespace {
-	return s.namespaces.List(from, limit)
+// Namespaces returns up to limit existing namespaces in the order of their names. The list begins
+// at firstName, or at the next name after it.
+func (s *State) Namespaces(firstName string, limit int) []*record.Namespace {
+	return s.namespaces.List(firstName, limit)
 }
 
 // Head returns the first waiting or running task of a namespace, or nil.
@@ -43,29 +43,28 @@ func (s *State) Outdated(reads []record.ContentVersion) string {
 // Item returns the value of an item and the version that last changed it. The value is nil if
 // there is no such item. Item joins the chunks of a large value.
 func (s *State) Item(ns, key string) (value []byte, version uint64) {
-	it, version, there := s.namespaces.Item(ns, key)
-	if !there {
+	item, version, ok := s.namespaces.Item(ns, key)
+	if !ok {
 		return nil, 0
 	}
-	return s.namespaces.JoinChunks(&it), version
+	return s.namespaces.JoinChunks(&item), version
 }
 
-// Items calls fn for the items of a namespace that changed after version since, by key. It
-// joins the chunks of large values; StoredItems does not.
-func (s *State) Items(ns string, since uint64, fn func(key string, value []byte, version uint64)) {
-	s.StoredItems(ns, since, func(it record.Item, v uint64) { fn(it.Key, s.namespaces.JoinChunks(&it), v) })
+// Items calls fn for the items of a namespace that changed after a version, in the order of their
+// keys. It joins the chunks of large values; StoredItems does not.
+func (s *State) Items(ns string, afterVersion uint64, fn func(key string, value []byte, version uint64)) {
+	s.StoredItems(ns, afterVersion, func(item record.Item, v uint64) { fn(item.Key, s.namespaces.JoinChunks(&item), v) })
 }
 
 // Stored returns an item and the version that last changed it. It does not join the chunks of a
 // large value.
-func (s *State) Stored(ns, key string) (it record.Item, version uint64, there bool) {
+func (s *State) Stored(ns, key string) (item record.Item, version uint64, ok bool) {
 	return s.namespaces.Item(ns, key)
 }
 
-// StoredItems calls fn for the items of a namespace that changed after version since, by key.
-// It does not join the chunks of large values.
-func (s *State) StoredItems(ns string, since uint64, fn func(it record.Item, version uint64)) {
-	s.namespaces.EachItem(ns, since, fn)
+// StoredItems is like Items, but does not join the chunks of large values.
+func (s *State) StoredItems(ns string, afterVersion uint64, fn func(item record.Item, version uint64)) {
+	s.namespaces.EachItem(ns, afterVersion, fn)
 }
 
 // FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
@@ -81,18 +80,18 @@ func (s *State) ChangedItems(ns string, limit int) []namespaces.VersionItems {
 	return s.namespaces.ChangedItems(ns, limit)
 }
 
-// namespaceUsages returns the usages of the limits that apply to each namespace. A token counts
-// only its own namespaces, and nil counts all.
-func (s *State) namespaceUsages(t *record.Token) []record.LimitUsage {
-	return s.namespaces.Usages(s.blocked.Usage(t), t)
+// namespaceUsages returns the usages of the limits that apply to each namespace. It counts only the
+// namespaces to which the token applies, or all if the token is nil.
+func (s *State) namespaceUsages(token *record.Token) []record.LimitUsage {
+	return s.namespaces.Usages(s.blocked.Usage(token), token)
 }
 
 // LoadNamespaces returns a state that answers only queries about the content of the named
 // namespaces, and [State.Part]. Nodes use it for the records of an earlier log index. It returns
 // the same errors as Load.
 func LoadNamespaces(rec record.Records, names []string) (*State, error) {
-	blobs := blobs.New(rec)
-	s := &State{rec: rec, blobs: blobs, namespaces: namespaces.New(rec, blobs.Chunks)}
+	store := blobs.New(rec)
+	s := &State{rec: rec, blobs: store, namespaces: namespaces.New(rec, store.Chunks)}
 	if err := s.namespaces.LoadOnly(names); err != nil {
 		return nil, err
 	}
@@ -102,8 +101,8 @@ func LoadNamespaces(rec record.Records, names []string) (*State, error) {
 // AfterRounds returns a view in which each named member of a running loop has its content after the
 // last whole round. The view answers only queries about the content of these namespaces.
 //
-// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the caller passes the
-// method Membership of the present state.
+// s may be nil, or come from LoadNamespaces. Such a state knows no loops, so the argument
+// membership must be the method Membership of the present state.
 func (s *State) AfterRounds(names []string, membership func(string) Membership) *State {
 	if s == nil {
 		return nil
@@ -111,17 +110,18 @@ func (s *State) AfterRounds(names []string, membership func(string) Membership) 
 	if s.steps.SteersNothing() { // no running loop hides the middle of a round
 		return s
 	}
-	view := s.namespaces.ReaderView(names, exposure(s.rec, membership))
+	view := s.namespaces.ReaderView(names, exposedMembers(s.rec, membership))
 	if view == nil { // none of these namespaces is in the middle of a round
 		return s
 	}
 	return &State{rec: view.Records(), blobs: s.blobs, namespaces: *view}
 }
 
-// exposure returns a function that tells which members of loops show the middle of a round after
-// all, because a transaction holds them. The answers of a scan must not change between its pages,
-// so they come from its ScanMoment.
-func exposure(rec record.Records, membership func(string) Membership) func(name string) bool {
+// exposedMembers returns a function that tells which members of loops show the middle of a round
+// after all, because a transaction holds them. A scan reads many namespaces in pages, and its
+// answers must not change between these pages. So they come from the ScanMoment that was taken at
+// its start.
+func exposedMembers(rec record.Records, membership func(string) Membership) func(name string) bool {
 	if past, ok := rec.(recordsOfMoment); ok && past.Moment() != nil {
 		return func(name string) bool { return past.Moment().Exposed[name] }
 	}

@@ -43,6 +43,7 @@ func (p *farmPause) load(b []byte) error {
 	return r.Done()
 }
 
+// setPause changes the pause, and stores it.
 func (s *State) setPause(p farmPause) {
 	s.pause = p
 	if !p.on {
@@ -52,6 +53,7 @@ func (s *State) setPause(p farmPause) {
 	s.rec.Put(pauseKey, wire.AppendBool([]byte{record.RecordVersion}, p.removing))
 }
 
+// endPause lets a paused farm run again.
 func (s *State) endPause(*record.EndPause) record.Result {
 	if !s.pause.on {
 		return record.Result{Code: record.Duplicate}
@@ -65,17 +67,17 @@ func (s *State) endPause(*record.EndPause) record.Result {
 // endPauseRules is the command spec of EndPause: it answers the questions that Step asks about each
 // command.
 var endPauseRules = rules[*record.EndPause]{
-	right:     mayManage[*record.EndPause],
-	covers:    noPatterns[*record.EndPause],    // a token with patterns is refused
-	starts:    startsNothing[*record.EndPause], // all work keeps the rights of its own token
-	lends:     no,                              // so no token lends its rights
-	adds:      never[*record.EndPause],         // full disks do not refuse it
-	backlog:   never[*record.EndPause],         // nor does a full memory budget
-	holds:     holdsNothing[*record.EndPause],  // it refers to no files
-	audit:     (*State).auditEndPause,
-	review:    nothing[*record.EndPause], // no transaction gains or loses a worker by it
-	continues: never[*record.EndPause],   // no later entry cancels tasks because of it
-	paused:    pauseAccepts[*record.EndPause],
+	needsRight:     mayManage[*record.EndPause],
+	checkPatterns:  refusePatterns[*record.EndPause], // a token with patterns is refused
+	startsWork:     startsNothing[*record.EndPause],  // all work keeps the rights of its own token
+	lendsRights:    no,                               // so no token lends its rights
+	needsDisk:      never[*record.EndPause],          // full disks do not refuse it
+	needsMemory:    never[*record.EndPause],          // nor does a full memory budget
+	holdsFiles:     holdsNoFiles[*record.EndPause],   // it refers to no files
+	audit:          (*State).auditEndPause,
+	reviewStranded: doNothing[*record.EndPause], // no transaction gains or loses a worker by it
+	continuesLater: never[*record.EndPause],     // no later entry cancels tasks because of it
+	inPause:        pauseAccepts[*record.EndPause],
 }
 
 func (s *State) auditEndPause(*record.EndPause) {
@@ -97,7 +99,7 @@ func pauseRefuses[C record.Command](*State, C) pauseRule { return refusedInPause
 
 func pauseRemoves[C record.Command](*State, C) pauseRule { return removesInPause }
 
-func pausedFarm() record.Result {
+func refuseInPause() record.Result {
 	return record.Crowded(`the farm is paused after a restore, and takes no new work or data until "farm restore --unpause"`)
 }
 
@@ -105,59 +107,52 @@ func pausedFarm() record.Result {
 // which a paused farm accepts, can cause three of them: Hastening starts due timers that a new task
 // would overtake, Informing tells dependents that a task has ended, and Waking queues blocked
 // tasks. All other operations that a pause stops begin in applyDue, which does not run.
-func (p *farmPause) putsOff(c record.BackgroundOp) bool {
-	return p.on && (c == record.Hastening || c == record.Informing || c == record.Waking)
+func (p *farmPause) putsOff(op record.BackgroundOp) bool {
+	return p.on && (op == record.Hastening || op == record.Informing || op == record.Waking)
 }
 
 // holdsTurn reports whether a task that needs no worker, such as a Patch, must stay first in its
 // namespace queue instead of being carried out. A paused farm carries out only a Drop, once a
 // client has asked for a removal. isNew means that the current entry has submitted the task.
-func (p *farmPause) holdsTurn(t *record.Task, isNew bool) bool {
-	isAskedRemoval := t.Kind == record.Drop && (isNew || p.removing)
+func (p *farmPause) holdsTurn(task *record.Task, isNew bool) bool {
+	isAskedRemoval := task.Kind == record.Drop && (isNew || p.removing)
 	return p.on && !isAskedRemoval
 }
 
-// continueRemovals is all that a paused farm does in place of applyDue.
-func (s *State) continueRemovals() {
+// continueRemovalsInPause is all that a paused farm does in place of applyDue.
+func (s *State) continueRemovalsInPause() {
 	if !s.pause.removing {
 		return
 	}
-	s.cancelMoreCalls() // the calls of removed deployments and namespaces
-	s.removeMore()      // the tasks of removed jobs
-	s.foldMore()        // in a pause, it only goes on cancelling jobs
-	if x := s.steps.FirstEnding(); x != nil {
-		// Make the step pending, so that advanceStep removes its next tasks. Passing x.Active
-		// leaves the time of its last event as it is.
-		s.steps.Changed(x, x.Active)
+	s.continueCancellations() // the calls of removed deployments and namespaces
+	s.continueJobRemoval()    // the tasks of removed jobs
+	s.continueJobs()          // in a pause, it only goes on cancelling jobs
+	if step := s.steps.FirstEnding(); step != nil {
+		// The step is being undone or removed. Make it pending, so that advanceStep removes its
+		// next tasks. Passing step.Active leaves the time of its last event as it is.
+		s.steps.Changed(step, step.Active)
 	}
 }
 
 // reviewRemovals records whether the next entry of a paused farm must continue a removal.
 func (s *State) reviewRemovals() {
 	isDropFirst := func(t *record.Task) bool { return t.Kind == record.Drop && s.Head(t.Home()) == t }
-	stillCancels := func(j *record.Job) bool { return j.CancelsInPortions(s.Level) }
+	stillCancels := func(job *record.Job) bool { return job.CancelsInPortions(s.Level) }
 	jobsRemain := s.removals.Len() > 0 || slices.ContainsFunc(s.OpenJobs(), stillCancels)
 	// pending.Turns has the tasks that are first in their namespace queues, but wait for a later
 	// entry.
 	namespacesRemain := !s.pending.Cancelled.IsEmpty() || slices.ContainsFunc(s.pending.Turns, isDropFirst)
-	s.setPause(farmPause{on: true, removing: jobsRemain || namespacesRemain || s.steps.FirstEnding() != nil})
+	stepsRemain := s.steps.FirstEnding() != nil
+	s.setPause(farmPause{on: true, removing: jobsRemain || namespacesRemain || stepsRemain})
 }
 
 // putOffStep takes the place of advanceStep in a paused farm. The step wakes when the pause ends.
-func (s *State) putOffStep(x *loops.Step) {
-	// x.Stalled lists the namespaces in which a message has just failed. No record stores that
+func (s *State) putOffStep(step *loops.Step) {
+	// step.Stalled lists the namespaces in which a message has just failed. No record stores that
 	// list, so the messages behind these failures must be buffered now.
-	s.bufferStalled(x)
-	x.Gates = nil                       // the members whose messages may be due; the wake checks them all
-	s.steps.SetWake(x, max(s.Clock, 1)) // due at once; 0 would mean never
-}
-
-// nextDeadlineInPause is NextDeadline for a paused farm.
-func (s *State) nextDeadlineInPause() int64 {
-	if s.pause.removing {
-		return s.Clock
-	}
-	return s.access.Tokens.NextExpiry()
+	s.bufferStalled(step)
+	step.Gates = nil                       // the members whose messages may be due; the wake checks them all
+	s.steps.SetWake(step, max(s.Clock, 1)) // due at once; 0 would mean never
 }
 
 // awaitedUnpause is the end of a sentence for people that begins with "the task waits for". It is

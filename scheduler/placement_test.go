@@ -37,7 +37,7 @@ func checkWorkers(s *State) error {
 			hasCapacity = hasCapacity && load < int(w.Slots) // nothing is booked in advance beside such a task
 		}
 		for _, c := range candidates(s) {
-			couldStart := s.full == "" && hasCapacity && fitting(w, c) && !avoids(s, w, c) && s.canStart(c)
+			couldStart := s.fullReason == "" && hasCapacity && fitting(w, c) && !avoids(s, w, c) && s.canStart(c)
 			if couldStart && !sharesLimitWithRequirement(s, c) {
 				return fmt.Errorf("worker %s has room and what %s needs, which waits", w.ID, c.ID)
 			}
@@ -138,10 +138,10 @@ func checkReady(s *State) error {
 		}
 	}
 	for _, n := range s.namespaces.TableForTests() {
-		if len(n.Tasks) > 0 && n.Tasks[0].InBackoff(s.due()) != s.isDelayed(n.Tasks[0]) {
-			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.Tasks[0].InBackoff(s.due()))
+		if len(n.Tasks) > 0 && n.Tasks[0].InBackoff(s.delayClock()) != s.isDelayed(n.Tasks[0]) {
+			return fmt.Errorf("the head of namespace %s waits: %v", n.Name, n.Tasks[0].InBackoff(s.delayClock()))
 		}
-		if n.Running == 0 && len(n.Tasks) > 0 && !n.Tasks[0].InBackoff(s.due()) && !n.Tasks[0].IsTransaction() {
+		if n.Running == 0 && len(n.Tasks) > 0 && !n.Tasks[0].InBackoff(s.delayClock()) && !n.Tasks[0].IsTransaction() {
 			want++
 			if n.Tasks[0].Kind != record.Run {
 				return fmt.Errorf("task %s needs no worker and waits", n.Tasks[0].ID)
@@ -159,5 +159,5 @@ func checkReady(s *State) error {
 	if len(s.workerless) != 0 {
 		return fmt.Errorf("a patch or drop was left undone")
 	}
-	return s.delayed.Check(s.due())
+	return s.delayed.Check(s.delayClock())
 }

@@ -186,7 +186,7 @@ func checkTasks(s *State) error {
 		if t.Awaiting || t.Blocked() || t.Stranded || t.Granted() || (t.State == record.Queued && t.BehindIn() != nil) {
 			places++
 		}
-		if (n == nil || !t.InBackoff(s.due())) && !t.Blocked() {
+		if (n == nil || !t.InBackoff(s.delayClock())) && !t.Blocked() {
 			places += count(s.delayed.List(), func(x *record.Task) bool { return x == t })
 		}
 		if n == nil && t.Placing.IsCandidate() {
@@ -237,7 +237,7 @@ func (h *history) checkNamespaces(s *State) error {
 				return fmt.Errorf("namespace %s: task %s does not run where it is", name, t.ID)
 			}
 		}
-		if int(n.Delayed) != count(s.delayed.List(), func(t *record.Task) bool { return t.Home() == name && !t.InBackoff(s.due()) })+s.awaitingIn(name) {
+		if int(n.Delayed) != count(s.delayed.List(), func(t *record.Task) bool { return t.Home() == name && !t.InBackoff(s.delayClock()) })+s.awaitingIn(name) {
 			return fmt.Errorf("namespace %s: delayed tasks are miscounted", name)
 		}
 		sp := h.namespace(name)

@@ -31,32 +31,33 @@ func (s *State) IsLive(id string) bool { return s.tasks.Live(id) != nil }
 
 // TaskWithPrefix returns a task of a namespace whose ID begins with a prefix, or nil. Of the
 // finished tasks with that prefix, it only looks at the one with the first ID.
-func (s *State) TaskWithPrefix(namespace, prefix string) (found *record.Task) {
+func (s *State) TaskWithPrefix(namespace, prefix string) *record.Task {
 	hasPrefix := func(t *record.Task) bool { return strings.HasPrefix(t.ID, prefix) }
 	for _, list := range [][]*record.Task{s.namespaces.GetOrEmpty(namespace).Tasks, s.deferredTasks.In(namespace)} {
 		if i := slices.IndexFunc(list, hasPrefix); i >= 0 {
 			return list[i]
 		}
 	}
-	s.rec.Scan("t/"+prefix, "", func(_ string, rec []byte) bool { // "t/" has the finished tasks
-		if t := record.MustTask(rec); t.Namespace == namespace {
-			found = t
+	var finished *record.Task
+	s.rec.Scan(finishedTaskPrefix+prefix, "", func(_ string, b []byte) bool {
+		if task := record.MustTask(b); task.Namespace == namespace {
+			finished = task
 		}
 		return false
 	})
-	if found != nil {
-		found.In(s.rec) // it can read a record, so it waits for the end of the scan
+	if finished != nil {
+		finished.In(s.rec) // In can read a record, which must not happen during the scan
 	}
-	return found
+	return finished
 }
 
 // UniqueHolder returns the ID of the task that holds a unique key, or "".
 func (s *State) UniqueHolder(key string) string {
-	h, there := s.uniqueKeys.Owner(key)
-	if !there || h.Expired(s.Clock) {
+	holder, ok := s.uniqueKeys.Owner(key)
+	if !ok || holder.Expired(s.Clock) {
 		return ""
 	}
-	return h.Task
+	return holder.Task
 }
 
 // Job returns an open or finished job, or nil. The caller must not change it.
@@ -66,10 +67,10 @@ func (s *State) Job(id string) *record.Job { return s.jobs.Find(id) }
 // of [active.Pipelines] describe them.
 type PipelineQueries interface {
 	IsOpenStage(job string) bool
-	EarlierOf(t *record.Task) []record.EarlierJob
-	Products(t *record.Task, index int, from uint64) iter.Seq[record.Product]
-	Of(j *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
-	ToRetry(j *record.Job, sees func(*record.Job) bool) []active.PipelineJob
+	EarlierOf(task *record.Task) []record.EarlierJob
+	Products(task *record.Task, index int, from uint64) iter.Seq[record.Product]
+	Of(job *record.Job, limit int, sees func(*record.Job) bool) []active.PipelineJob
+	ToRetry(job *record.Job, sees func(*record.Job) bool) []active.PipelineJob
 }
 
 // Workers returns the workers, sorted by ID.
@@ -80,12 +81,12 @@ func (s *State) Worker(id string) *record.Worker { return s.workers.Get(id) }
 
 // Assigned returns the tasks of a worker in the order of their assignment. For a second attempt,
 // the list has the result of Task.SecondAttempt.
-func (s *State) Assigned(worker string) []*record.Task {
-	w := s.workers.Get(worker)
-	if w == nil {
+func (s *State) Assigned(workerID string) []*record.Task {
+	worker := s.workers.Get(workerID)
+	if worker == nil {
 		return nil
 	}
-	return w.AssignedTasks()
+	return worker.AssignedTasks()
 }
 
 // Part returns the bytes of a chunk, or nil if it does not exist.
@@ -96,7 +97,7 @@ func (s *State) Part(h chunk.Hash) []byte { return s.blobs.Chunks.Read(h) }
 func (s *State) Needed(h chunk.Hash) bool { return s.blobs.Chunks.Needed(h, s.Clock) }
 
 // Uploads returns the number and the bytes of the chunks without references.
-func (s *State) Uploads() (parts int, bytes uint64) {
+func (s *State) Uploads() (chunks int, bytes uint64) {
 	return s.blobs.Chunks.Uploads()
 }
 
@@ -131,12 +132,21 @@ func (s *State) Queue(name string) record.QueueInfo {
 }
 
 func queueInfo(queue *placement.Queue, finished *retention.Store) record.QueueInfo {
-	q := queue.State()
-	return record.QueueInfo{Name: q.Name, Parked: finished.ParkedIn(q.Name), By: q.By, Paused: q.Paused, Limits: settingsOf(q.Limits), KeyLimits: settingsOf(q.KeyLimits),
-		Waiting: q.Tasks - q.Running - q.Deferred, Running: q.Running, Delayed: q.Deferred, Limited: q.Limited, Keys: q.Keys}
+	state := queue.State()
+	return record.QueueInfo{
+		Name:      state.Name,
+		By:        state.By,
+		Paused:    state.Paused,
+		Limits:    settingsOf(state.Limits),
+		KeyLimits: settingsOf(state.KeyLimits),
+		Waiting:   state.Tasks - state.Running - state.Deferred,
+		Running:   state.Running,
+		Delayed:   state.Deferred,
+		Limited:   state.Limited,
+		Parked:    finished.ParkedIn(state.Name),
+		Keys:      state.Keys,
+	}
 }
-
-// ---- records ----
 
 func settingsOf(l placement.Limits) record.LimiterSettings {
 	return record.LimiterSettings{Concurrency: l.Concurrency, Rate: record.Rate(l.Rate)}
@@ -153,12 +163,12 @@ func (s *State) Room(queue, namespace string) int {
 
 // RoomFor is like Room, but also knows how many tasks like this one a full memory budget admits. It
 // reads no body.
-func (s *State) RoomFor(c *record.Submit) int {
-	free := s.roomByNumber(c.Options.QueueName(), c.Namespace)
+func (s *State) RoomFor(cmd *record.Submit) int {
+	free := s.roomByNumber(cmd.Options.QueueName(), cmd.Namespace)
 	switch {
 	case !s.memoryIsFull():
 		return free
-	case s.addsToBacklog(c):
+	case s.addsToBacklog(cmd):
 		return 0
 	}
 	return min(free, shortQueue) // only a few, which can start without joining a backlog
@@ -170,8 +180,8 @@ func (s *State) roomByNumber(queue, namespace string) int {
 	if q := s.placement.Queue(queue); q != nil {
 		free = min(free, record.MaxLive-q.Tasks())
 	}
-	if n := s.namespaces.Get(namespace); n != nil {
-		free = min(free, record.MaxNamespaceQueue-len(n.Tasks))
+	if ns := s.namespaces.Get(namespace); ns != nil {
+		free = min(free, record.MaxNamespaceQueue-len(ns.Tasks))
 	}
 	return max(free, 0)
 }
@@ -184,15 +194,18 @@ type Counts struct{ Queued, Running, Succeeded, Failed, Cancelled uint64 }
 
 // Counts returns the number of tasks by state.
 func (s *State) Counts() Counts {
-	run := uint64(s.workers.Running() - s.secondAttempts) // a task with two attempts counts once
-	return Counts{Queued: uint64(s.tasks.Len()) - run, Running: run, Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled}
+	running := uint64(s.workers.Running() - s.secondAttempts) // a task with two attempts counts once
+	return Counts{
+		Queued: uint64(s.tasks.Len()) - running, Running: running,
+		Succeeded: s.ended.succeeded, Failed: s.ended.failed, Cancelled: s.ended.cancelled,
+	}
 }
 
 // Waiting reports whether a task could start if a worker had capacity, its turn had come and no
 // limit held it back. QueueInfo.Waiting counts these tasks.
-func (s *State) Waiting(t *record.Task) bool {
+func (s *State) Waiting(task *record.Task) bool {
 	// Joined means that it needs a worker, and Awaiting that it waits for other tasks or its step.
-	return t.State == record.Queued && t.Placing.Joined() && !t.Awaiting && !t.Blocked() && t.NotBefore <= s.due()
+	return task.State == record.Queued && task.Placing.Joined() && !task.Awaiting && !task.Blocked() && task.NotBefore <= s.delayClock()
 }
 
 // TakeLost returns the lost attempts since the last call. Call it after each entry, like Effects.
@@ -204,8 +217,8 @@ func (s *State) TakeLost() (lost []record.LostAttempt) {
 // Its time does not depend on the number of keys.
 func (s *State) QueueCounts() (out []record.QueueInfo) {
 	for _, q := range s.placement.Queues() {
-		i := queueInfo(q, &s.retention)
-		out = append(out, record.QueueInfo{Name: i.Name, Paused: i.Paused, Waiting: i.Waiting, Running: i.Running, Delayed: i.Delayed, Parked: i.Parked})
+		info := queueInfo(q, &s.retention)
+		out = append(out, record.QueueInfo{Name: info.Name, Paused: info.Paused, Waiting: info.Waiting, Running: info.Running, Delayed: info.Delayed, Parked: info.Parked})
 	}
 	for i, name := range s.retention.QueuesWithParked() {
 		if s.placement.Queue(name) == nil && i < record.MaxQueues {
@@ -218,47 +231,48 @@ func (s *State) QueueCounts() (out []record.QueueInfo) {
 // LimitUsages returns the usage of the limits of the state.
 func (s *State) LimitUsages() []record.LimitUsage {
 	p := s.placement
-	queueTasks, queueKeys := record.Usage("queue_tasks", 0, record.MaxLive), record.Usage("queue_keys", 0, record.MaxKeys)
+	queueTasks := record.Usage("queue_tasks", 0, record.MaxLive)
+	queueKeys := record.Usage("queue_keys", 0, record.MaxKeys)
 	for _, q := range p.Queues() {
-		x := q.State()
-		queueTasks.Add(x.Name, uint64(x.Tasks))
-		queueKeys.Add(x.Name, uint64(x.Keys))
+		state := q.State()
+		queueTasks.Add(state.Name, uint64(state.Tasks))
+		queueKeys.Add(state.Name, uint64(state.Keys))
 	}
-	list := append(s.namespaceUsages(nil), s.retention.Usages(s.moment(), s.steps.Histories.OutputBytes())...)
+	usages := append(s.namespaceUsages(nil /* token */), s.retention.Usages(s.moment(), s.steps.Histories.OutputBytes())...)
 	if memory := s.Memory(); memory.Max > 0 {
-		list = append(list, memory)
+		usages = append(usages, memory)
 	}
 	uploads, files := s.blobs.Usages(s.Level)
 	checkpoints, checkpointBytes := s.checkpoints.Usages()
-	list = append(list, queueTasks, queueKeys,
+	usages = append(usages, queueTasks, queueKeys,
 		record.Usage("tasks", s.tasks.Len(), maxLive(s.Level)),
 		record.Usage("queues", len(p.Queues()), record.MaxQueues),
 		record.Usage("keys", p.Keys(), active.MaxKeys(s.Level)),
 		record.Usage("unique_keys", s.uniqueKeys.Len(), maxUniques(s.Level)),
 		record.Usage("needs", p.NeedsSets(), active.MaxNeedsSets),
-		// The argument of Requirements selects only the tasks with a key.
-		record.Usage("requirements", p.Requirements(false), active.MaxRequirements),
-		record.Usage("keyed_requirements", p.Requirements(true), active.MaxKeyedRequirements),
+		record.Usage("requirements", p.Requirements(false /* keyed */), active.MaxRequirements),
+		record.Usage("keyed_requirements", p.Requirements(true /* keyed */), active.MaxKeyedRequirements),
 		record.Usage("namespaces", s.namespaces.Count(), record.NamespaceLimit(s.Level)),
 		uploads, files, checkpoints, checkpointBytes,
 		record.Usage("jobs", s.jobs.CountOpen(), record.MaxJobs),
 		record.Usage("schedules", s.schedules.Len(), record.MaxSchedules),
 		record.Usage("workers", len(s.workers.All()), workers.Limit(s.Level)),
 	)
-	return append(list, s.access.Usages()...)
+	return append(usages, s.access.Usages()...)
 }
 
 // LimitUsagesSeenBy returns the usages of the namespaces to which a token applies. It counts only
 // those that use more than half of a limit. If the token is nil, it returns LimitUsages.
-func (s *State) LimitUsagesSeenBy(t *record.Token) []record.LimitUsage {
-	if t == nil {
+func (s *State) LimitUsagesSeenBy(token *record.Token) []record.LimitUsage {
+	if token == nil {
 		return s.LimitUsages()
 	}
-	return s.namespaceUsages(t)
+	return s.namespaceUsages(token)
 }
 
-// RealRetention returns the real retention at a log time. It returns nil below the level
-// RetentionByOutcome, where the state does not know it.
+// RealRetention returns how long the farm really keeps finished tasks at a log time, since a limit
+// can displace them before they expire. It returns nil below the level RetentionByOutcome, where
+// the state does not know that.
 func (s *State) RealRetention(now int64) *record.RealRetention {
 	if s.Level < since.RetentionByOutcome {
 		return nil

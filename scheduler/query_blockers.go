@@ -22,15 +22,16 @@ import (
 // OfTask is like State.WaitsFor, but names the work in the way as far as a token sees it. It
 // returns "" if it has nothing to add. The token can be nil. now is the log time, or 0 if that is
 // unknown.
-func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) string {
-	r := w.blockersFor(token)
-	if t.State == record.Running && max(now, w.state.Clock)-t.Started >= notableWait {
-		if first := r.inTheWayOnWorker(t); len(first) > 0 {
-			return r.describeBusy(w.state.workers.Get(t.Worker), first[0])
+func (w WaitReasons) OfTask(task *record.Task, token *record.Token, now int64) string {
+	finder := w.blockersFor(token)
+	hasWaitedLong := max(now, w.state.Clock)-task.Started >= notableWait
+	if task.State == record.Running && hasWaitedLong {
+		if occupants := finder.inTheWayOnWorker(task); len(occupants) > 0 {
+			return finder.describeBusy(w.state.workers.Get(task.Worker), occupants[0])
 		}
 	}
-	if behind := r.describeAhead(t); behind != "" {
-		return w.describer.WaitsFor(&t.Placing) + behind
+	if behind := finder.describeAhead(task); behind != "" {
+		return w.describer.WaitsFor(&task.Placing) + behind
 	}
 	return ""
 }
@@ -39,19 +40,22 @@ func (w WaitReasons) OfTask(t *record.Task, token *record.Token, now int64) stri
 // without tasks waits for nothing, and neither does one that has just made progress. token and now
 // are as in OfTask.
 func (w WaitReasons) OfRound(id string, token *record.Token, now int64) string {
-	x := w.state.steps.Get(id)
-	// x.Released counts the loop's live tasks that wait for no other task, and x.Active is the time
-	// of its last event.
-	if x == nil || !x.IsLoop() || x.Released == 0 || max(now, w.state.Clock)-x.Active < notableWait {
+	step := w.state.steps.Get(id)
+	if step == nil || !step.IsLoop() {
 		return ""
 	}
-	r := w.blockersFor(token)
-	tasks := slices.DeleteFunc(w.state.nextTasksOf(x), token.Hides)
-	cause := cmp.Or(r.describeWorkers(x, tasks), r.describeNamespaceQueues(x), r.describeQueued(tasks))
+	// Released counts the loop's live tasks that wait for no other task, and Active is the time of
+	// its last event.
+	if step.Released == 0 || max(now, w.state.Clock)-step.Active < notableWait {
+		return ""
+	}
+	finder := w.blockersFor(token)
+	tasks := slices.DeleteFunc(w.state.nextTasksOf(step), token.Hides)
+	cause := cmp.Or(finder.describeWorkers(step, tasks), finder.describeNamespaceQueues(step), finder.describeQueued(tasks))
 	if cause == "" {
 		return ""
 	}
-	return fmt.Sprintf("round %d waits for %s", x.Round, cause)
+	return fmt.Sprintf("round %d waits for %s", step.Round, cause)
 }
 
 // notableWait is the time from which a round or an assigned task is said to wait. Shorter waits are
@@ -78,14 +82,14 @@ func (w WaitReasons) blockersFor(token *record.Token) *blockers {
 
 // describeWorkers describes a worker that has a task of a loop, but is silent or runs only other
 // work.
-func (r *blockers) describeWorkers(x *loops.Step, tasks []*record.Task) string {
-	isOwn := func(t *record.Task) bool { return r.state.steps.StepOf(t) == x }
-	for _, t := range tasks {
-		if t.State == record.Running && r.isSilent(t) {
-			return "worker " + t.Worker + ", which is silent"
+func (b *blockers) describeWorkers(step *loops.Step, tasks []*record.Task) string {
+	isOfLoop := func(t *record.Task) bool { return b.state.steps.StepOf(t) == step }
+	for _, task := range tasks {
+		if task.State == record.Running && b.isSilent(task) {
+			return "worker " + task.Worker + ", which is silent"
 		}
-		if first := r.inTheWayOnWorker(t); len(first) > 0 && !slices.ContainsFunc(first, isOwn) {
-			return r.describeBusy(r.state.workers.Get(t.Worker), first[0])
+		if occupants := b.inTheWayOnWorker(task); len(occupants) > 0 && !slices.ContainsFunc(occupants, isOfLoop) {
+			return b.describeBusy(b.state.workers.Get(task.Worker), occupants[0])
 		}
 	}
 	return ""
@@ -93,71 +97,77 @@ func (r *blockers) describeWorkers(x *loops.Step, tasks []*record.Task) string {
 
 // describeNamespaceQueues describes a namespace of the group in which a task of the loop stands
 // behind other work.
-func (r *blockers) describeNamespaceQueues(x *loops.Step) string {
-	isOwn := func(t *record.Task) bool { return r.state.steps.StepOf(t) == x }
-	for _, name := range x.Group {
-		first := r.state.Head(name)
-		if first == nil || isOwn(first) || !slices.ContainsFunc(r.state.namespaces.Get(name).Tasks, isOwn) {
+func (b *blockers) describeNamespaceQueues(step *loops.Step) string {
+	isOfLoop := func(t *record.Task) bool { return b.state.steps.StepOf(t) == step }
+	for _, name := range step.Group {
+		first := b.state.Head(name)
+		if first == nil || isOfLoop(first) || !slices.ContainsFunc(b.state.namespaces.Get(name).Tasks, isOfLoop) {
 			continue
 		}
-		if first.State == record.Running && !r.token.Hides(first) {
-			return fmt.Sprintf("namespace %s, where %s runs on worker %s", name, r.nameOf(first), first.Worker)
+		if first.State == record.Running && !b.token.Hides(first) {
+			return fmt.Sprintf("namespace %s, where %s runs on worker %s", name, b.nameOf(first), first.Worker)
 		}
-		return fmt.Sprintf("namespace %s, where %s is first", name, r.nameOf(first))
+		return fmt.Sprintf("namespace %s, where %s is first", name, b.nameOf(first))
 	}
 	return ""
 }
 
-// describeQueued describes why a loop has no task on any worker. The status reports stuck tasks by
-// their queue, and a rate is a wait that the user has asked for.
-func (r *blockers) describeQueued(tasks []*record.Task) string {
+// describeQueued describes why none of a loop's next tasks is on a worker. It leaves out stuck
+// tasks, which "farm status" reports by their queue, and waits for a rate limit, which the user has
+// asked for.
+func (b *blockers) describeQueued(tasks []*record.Task) string {
 	if slices.ContainsFunc(tasks, func(t *record.Task) bool { return t.State == record.Running }) {
 		return ""
 	}
-	for _, t := range tasks {
-		switch reason := r.Of(t); {
-		case reason.Stuck, !t.Placing.IsCandidate(): // the status reports it, or it is not its turn yet
+	for _, task := range tasks {
+		reason := b.Of(task)
+		if reason.Stuck || !task.Placing.IsCandidate() {
+			continue
+		}
+		switch {
 		case reason.Code == waiting.Busy:
-			return r.describeServers(t) + r.describeAhead(t)
-		case reason.Limited && !t.Placing.HasRate():
-			return r.describer.WaitsFor(&t.Placing)
+			return b.describeBusyWorkers(task) + b.describeAhead(task)
+		case reason.Limited && !task.Placing.HasRate():
+			return b.describer.WaitsFor(&task.Placing)
 		}
 	}
 	return ""
 }
 
-// describeServers names a busy worker for which a queued task waits. A token with patterns does not
-// see the workers of other tasks.
-func (r *blockers) describeServers(t *record.Task) string {
-	servers := r.state.placement.Servers(&t.Placing)
+// describeBusyWorkers names a busy worker for which a queued task waits. A token with patterns does
+// not see the workers of other tasks.
+func (b *blockers) describeBusyWorkers(task *record.Task) string {
+	servers := b.state.placement.Servers(&task.Placing) // the workers that have what the task needs
 	for _, server := range servers {
-		w := server.Owner.(*record.Worker)
-		running := r.occupantsOf(workerSlots{w, t.Placing.Pool()})
+		worker := server.Owner.(*record.Worker)
+		running := b.occupantsOf(workerSlots{worker, task.Placing.Pool()})
+		if len(running) == 0 {
+			continue
+		}
 		switch {
-		case len(running) == 0: // this worker is not busy
-		case r.token.HasPatterns():
-			return "a worker, such as one that runs " + r.nameOf(running[0])
+		case b.token.HasPatterns():
+			return "a worker, such as one that runs " + b.nameOf(running[0])
 		case len(servers) == 1:
-			return r.describeBusy(w, running[0])
+			return b.describeBusy(worker, running[0])
 		default:
-			return fmt.Sprintf("one of %d workers, such as %s, which runs %s", len(servers), w.ID, r.nameOf(running[0]))
+			return fmt.Sprintf("one of %d workers, such as %s, which runs %s", len(servers), worker.ID, b.nameOf(running[0]))
 		}
 	}
-	return r.describer.WaitsFor(&t.Placing)
+	return b.describer.WaitsFor(&task.Placing)
 }
 
-func (r *blockers) describeBusy(w *record.Worker, running *record.Task) string {
-	return "worker " + w.ID + ", which runs " + r.nameOf(running)
+func (b *blockers) describeBusy(worker *record.Worker, running *record.Task) string {
+	return "worker " + worker.ID + ", which runs " + b.nameOf(running)
 }
 
 // inTheWayOnWorker returns the tasks that run on the worker of an assigned task, if these leave it
 // no slot or resources.
-func (r *blockers) inTheWayOnWorker(t *record.Task) []*record.Task {
-	if t.State != record.Running || !r.beginsSeries(t) || r.isSilent(t) {
+func (b *blockers) inTheWayOnWorker(task *record.Task) []*record.Task {
+	if task.State != record.Running || !b.needsOwnSlot(task) || b.isSilent(task) {
 		return nil
 	}
-	running := r.occupantsOf(workerSlots{r.state.workers.Get(t.Worker), t.Placing.Pool()})
-	if slices.Contains(running, t) {
+	running := b.occupantsOf(workerSlots{b.state.workers.Get(task.Worker), task.Placing.Pool()})
+	if slices.Contains(running, task) {
 		return nil
 	}
 	return running
@@ -165,34 +175,35 @@ func (r *blockers) inTheWayOnWorker(t *record.Task) []*record.Task {
 
 // isSilent reports whether the farm waits for the silent worker of an assigned task. That is the
 // only case in which WaitsFor has a text for a running task.
-func (r *blockers) isSilent(t *record.Task) bool { return r.state.WaitsFor(t) != "" }
+func (b *blockers) isSilent(task *record.Task) bool { return b.state.WaitsFor(task) != "" }
 
-// beginsSeries reports whether an assigned task needs a slot. It does not if it follows an earlier
+// needsOwnSlot reports whether an assigned task needs a slot. It does not if it follows an earlier
 // task of its namespace, or an earlier transaction, in the slot of that task.
-func (r *blockers) beginsSeries(t *record.Task) bool {
-	return t.Predecessor() == nil && (t.Home() == "" || r.state.Head(t.Home()) == t)
+func (b *blockers) needsOwnSlot(task *record.Task) bool {
+	return task.Predecessor() == nil && (task.Home() == "" || b.state.Head(task.Home()) == task)
 }
 
 // occupantsOf returns the assigned tasks that have a slot and their resources, the oldest first.
-func (r *blockers) occupantsOf(at workerSlots) []*record.Task {
-	if running, known := r.occupants[at]; known {
+func (b *blockers) occupantsOf(slots workerSlots) []*record.Task {
+	if running, known := b.occupants[slots]; known {
 		return running
 	}
 	var running []*record.Task
 	var used resources.Sum
-	w := at.worker
-	for _, t := range w.AssignedTasks() {
-		if t.Placing.Pool() != at.pool || !r.beginsSeries(t) {
+	worker := slots.worker
+	for _, task := range worker.AssignedTasks() {
+		if task.Placing.Pool() != slots.pool || !b.needsOwnSlot(task) {
 			continue
 		}
-		asked := t.Requirement().Amounts
-		hasResources := len(running) == 0 || !at.pool.IsOrdinary() || used.Fits(w.Offer.Amounts, int(w.Slots), asked)
-		if len(running) < w.Place.SlotsIn(at.pool) && hasResources {
-			running = append(running, t)
+		// The worker starts its tasks in this order, as far as slots and resources are left.
+		asked := task.Requirement().Amounts
+		hasResources := len(running) == 0 || !slots.pool.IsOrdinary() || used.Fits(worker.Offer.Amounts, int(worker.Slots), asked)
+		if len(running) < worker.Place.SlotsIn(slots.pool) && hasResources {
+			running = append(running, task)
 			used.Add(asked)
 		}
 	}
-	r.occupants[at] = running
+	b.occupants[slots] = running
 	return running
 }
 
@@ -200,54 +211,55 @@ func (r *blockers) occupantsOf(at workerSlots) []*record.Task {
 // result is a clause for the end of its reason, such as "; it is behind job night, which has a
 // higher priority". It is "" if the task gets its turn anyway, or if it only waits for earlier
 // single tasks, which is the ordinary case.
-func (r *blockers) describeAhead(t *record.Task) string {
-	if !t.Placing.IsCandidate() || r.Of(t).Code != waiting.Busy {
+func (b *blockers) describeAhead(task *record.Task) string {
+	if !task.Placing.IsCandidate() || b.Of(task).Code != waiting.Busy {
 		return ""
 	}
-	if kept := r.describeKept(t); kept != "" {
+	if kept := b.describeKeptSlots(task); kept != "" {
 		return kept
 	}
 	var ahead []*record.Task
-	for _, other := range r.state.placement.Ahead(&t.Placing) {
+	for _, other := range b.state.placement.Ahead(&task.Placing) {
 		ahead = append(ahead, other.Owner.(*record.Task))
 	}
-	if len(ahead) > 0 && ahead[0].Priority > t.Priority {
-		return "; it is behind " + r.nameOf(ahead[0]) + ", which has a higher priority"
+	if len(ahead) > 0 && ahead[0].Priority > task.Priority {
+		return "; it is behind " + b.nameOf(ahead[0]) + ", which has a higher priority"
 	}
-	switch job := t.EarlierJobOfItsToken(ahead); {
-	case job != nil && t.By == "":
-		return "; it is behind " + r.nameOf(job) + ", which only a higher --priority passes"
-	case job != nil:
-		return "; it is behind " + r.nameOf(job) + " of the same token, which only a higher --priority passes"
+	ofJob := task.EarlierJobOfItsToken(ahead) // a task of that job, or nil
+	switch {
+	case ofJob != nil && task.By == "":
+		return "; it is behind " + b.nameOf(ofJob) + ", which only a higher --priority passes"
+	case ofJob != nil:
+		return "; it is behind " + b.nameOf(ofJob) + " of the same token, which only a higher --priority passes"
 	}
 	for i, other := range ahead {
 		// A single task belongs to no job or loop. It can stand behind a job of its token.
 		waitsForJob := other.IsSingle() && other.EarlierJobOfItsToken(ahead[:i]) != nil
-		if t.Placing.MustFollow(&other.Placing) || (waitsForJob && t.Placing.SharesLimit(&other.Placing)) {
-			return "; it is behind " + r.nameOf(other) + ", which has the same key, limit or counted resource"
+		if task.Placing.MustFollow(&other.Placing) || (waitsForJob && task.Placing.SharesLimit(&other.Placing)) {
+			return "; it is behind " + b.nameOf(other) + ", which has the same key, limit or counted resource"
 		}
 	}
 	return ""
 }
 
-// describeKept is like describeAhead, but names a loop that keeps the slots which a task could use.
-// It names a loop with a higher priority even while these slots are busy, because the task would
-// not get them afterwards either. It names another loop only if the worker has a free slot.
-func (r *blockers) describeKept(t *record.Task) string {
-	if !r.state.placement.KeepsSlots() || !t.Placing.Pool().IsOrdinary() {
+// describeKeptSlots is like describeAhead, but names a loop that keeps the slots which a task could
+// use. It names a loop with a higher priority even while these slots are busy, because the task
+// would not get them afterwards either. It names another loop only if the worker has a free slot.
+func (b *blockers) describeKeptSlots(task *record.Task) string {
+	if !b.state.placement.KeepsSlots() || !task.Placing.Pool().IsOrdinary() {
 		return ""
 	}
-	for _, server := range r.state.placement.Servers(&t.Placing) {
-		x := r.state.slotReservations.LoopInTheWay(server.Owner.(*record.Worker), t)
-		if x == nil {
+	for _, server := range b.state.placement.Servers(&task.Placing) {
+		step := b.state.slotReservations.LoopInTheWay(server.Owner.(*record.Worker), task)
+		if step == nil {
 			continue
 		}
-		name := "loop " + x.ID
-		if r.anonymous || !loops.SeesStep(r.token, x) {
+		name := "loop " + step.ID
+		if b.anonymous || !loops.SeesStep(b.token, step) {
 			name = "another loop"
 		}
 		switch {
-		case x.SlotReservation.Priority > t.Priority:
+		case step.SlotReservation.Priority > task.Priority:
 			return "; " + name + " has a higher priority, and keeps its slots between rounds"
 		case server.HasFreeSlot():
 			return "; " + name + " keeps the free slots for its next round"
@@ -258,16 +270,22 @@ func (r *blockers) describeKept(t *record.Task) string {
 
 // nameOf names the job, loop or task to which a live task belongs, or only its kind if the reader
 // may not see it.
-func (r *blockers) nameOf(t *record.Task) string {
-	j, x := r.state.jobs.FindOpen(t.Job), r.state.steps.StepOf(t)
-	kind, id, isVisible := "task", t.ID, !r.token.Hides(t)
+func (b *blockers) nameOf(task *record.Task) string {
+	job, step := b.state.jobs.FindOpen(task.Job), b.state.steps.StepOf(task)
+	var kind, id string
+	var isVisible bool
 	switch {
-	case j != nil:
-		kind, id, isVisible = "job", j.ID, r.token == nil || r.token.CoversJob(j).Code == record.OK
-	case x != nil && x.IsLoop():
-		kind, id, isVisible = "loop", x.ID, loops.SeesStep(r.token, x)
+	case job != nil:
+		kind, id = "job", job.ID
+		isVisible = b.token == nil || b.token.CoversJob(job).Code == record.OK
+	case step != nil && step.IsLoop():
+		kind, id = "loop", step.ID
+		isVisible = loops.SeesStep(b.token, step)
+	default:
+		kind, id = "task", task.ID
+		isVisible = !b.token.Hides(task)
 	}
-	if r.anonymous || !isVisible {
+	if b.anonymous || !isVisible {
 		return "another " + kind
 	}
 	return kind + " " + id

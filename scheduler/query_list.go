@@ -14,15 +14,17 @@ import (
 // Live returns up to limit tasks that are not final, sorted by their Order. It filters them by
 // namespace and job unless ns or job is empty.
 func (s *State) Live(ns, job string, limit int) []*record.Task {
-	out := s.live.Where(func(t *record.Task) bool { return (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) })
+	out := s.live.Where(func(task *record.Task) bool {
+		return (ns == "" || task.Namespace == ns) && (job == "" || task.Job == job)
+	})
 	return out[:min(limit, len(out))]
 }
 
-// LiveFrom calls fn in ascending order for live tasks whose Order is greater than behind. It
-// stops after look tasks, or if fn returns false. last is the Order of the last task, and more
-// reports whether others follow.
-func (s *State) LiveFrom(behind uint64, look int, fn func(*record.Task) bool) (last uint64, more bool) {
-	return s.live.Page(behind, look, fn)
+// LiveFrom calls fn in ascending order for the live tasks whose Order is greater than afterOrder.
+// It stops after limit tasks, or if fn returns false. last is the Order of the last visited task,
+// and more reports whether others follow.
+func (s *State) LiveFrom(afterOrder uint64, limit int, fn func(*record.Task) bool) (last uint64, more bool) {
+	return s.live.Page(afterOrder, limit, fn)
 }
 
 // LiveAt returns the live task with the given Order, or nil.
@@ -33,20 +35,20 @@ func (s *State) LiveAt(order uint64) *record.Task {
 // Finished returns up to limit finished tasks, the newest first. It filters them like Live.
 func (s *State) Finished(ns, job string, limit int) []*record.Task {
 	var out []*record.Task
-	_, _ = s.FinishedFrom("", math.MaxInt, func(t *record.Task) bool { // the empty position is always valid
-		if len(out) < limit && (ns == "" || t.Namespace == ns) && (job == "" || t.Job == job) {
-			out = append(out, t)
+	_, _ = s.FinishedFrom("", math.MaxInt, func(task *record.Task) bool { // the empty position is always valid
+		if len(out) < limit && (ns == "" || task.Namespace == ns) && (job == "" || task.Job == job) {
+			out = append(out, task)
 		}
 		return len(out) < limit
 	})
 	return out
 }
 
-// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if
-// fn returns false. from is a position that an earlier call returned, or "" for the newest
-// task. next is the position after the last task, or "" at the end. Error: ErrPlace.
-func (s *State) FinishedFrom(from string, look int, fn func(*record.Task) bool) (next string, err error) {
-	next, ok := s.retention.FinishedFrom(from, look, s.moment(), fn)
+// FinishedFrom calls fn for finished tasks, the newest first. It stops after limit tasks, or if fn
+// returns false. from is a position that an earlier call returned, or "" for the newest task. next
+// is the position after the last task, or "" at the end. Error: ErrPlace.
+func (s *State) FinishedFrom(from string, limit int, fn func(*record.Task) bool) (next string, err error) {
+	next, ok := s.retention.FinishedFrom(from, limit, s.moment(), fn)
 	if !ok {
 		return "", ErrPlace
 	}

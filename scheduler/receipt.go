@@ -16,6 +16,8 @@ import (
 //	rq/k/<token>/<key>   the note
 //	rq/n/<slot>          the key of the record in that slot of the ring
 //	rq                   the number of receipts so far
+//
+// These receipts of client calls have nothing to do with the receipts in the ledger of a namespace.
 
 // Limits of receipts.
 const (
@@ -23,29 +25,33 @@ const (
 	MaxReceiptBytes = 128 // of a key, and of a note
 )
 
-const receiptCountKey = "rq"
+const (
+	receiptCountKey   = "rq"
+	receiptSlotPrefix = "rq/n/"
+)
 
 func receiptKey(token, key string) string { return "rq/k/" + token + "/" + key }
 
-func (s *State) keepReceipt(c *record.KeepReceipt) record.Result {
+// keepReceipt stores a note for the token of the command, unless its key has one already.
+func (s *State) keepReceipt(cmd *record.KeepReceipt) record.Result {
 	switch {
 	case s.Level < since.Receipts:
 		return record.Refuse(record.Invalid, "the farm keeps receipts only from feature level %d on", since.Receipts)
-	case c.Key == "" || c.Note == "" || max(len(c.Key), len(c.Note)) > MaxReceiptBytes:
+	case cmd.Key == "" || cmd.Note == "" || max(len(cmd.Key), len(cmd.Note)) > MaxReceiptBytes:
 		return record.Refuse(record.Invalid, "the key and the note of a receipt must have 1 to %d bytes", MaxReceiptBytes)
-	case s.Receipt(s.access.Actor, c.Key) != "":
+	case s.Receipt(s.access.Actor, cmd.Key) != "":
 		return record.Result{Code: record.Duplicate}
 	}
 	count, err := record.ReadNumber(s.rec.Get(receiptCountKey))
 	if err != nil {
 		panic("scheduler: the number of receipts: " + err.Error())
 	}
-	slot := string(binary.BigEndian.AppendUint64([]byte("rq/n/"), count%MaxReceipts))
+	slot := string(binary.BigEndian.AppendUint64([]byte(receiptSlotPrefix), count%MaxReceipts))
 	if oldest := s.rec.Get(slot); oldest != nil {
 		s.rec.Delete(string(oldest[1:])) // the first byte is the format
 	}
-	key := receiptKey(s.access.Actor, c.Key)
-	s.rec.Put(key, append([]byte{record.RecordVersion}, c.Note...))
+	key := receiptKey(s.access.Actor, cmd.Key)
+	s.rec.Put(key, append([]byte{record.RecordVersion}, cmd.Note...))
 	s.rec.Put(slot, append([]byte{record.RecordVersion}, key...))
 	s.rec.Put(receiptCountKey, wire.AppendUint([]byte{record.RecordVersion}, count+1))
 	return record.Result{Code: record.OK}

@@ -17,6 +17,8 @@ import (
 //	carryOutVerdict  applies the changes, and lets the task end, run again or be divided
 //	keepChanges      makes the changes the next version of the namespace
 //	endAttempt       decides by the status whether the task finishes or tries again
+//	applySuccess     lets the writes, subtasks and files of a success take effect
+//	applyFailure     lets a failed task try again, or fail for good
 //	createSubtasks   creates the tasks that the attempt has submitted
 //	finish           makes the task final, and tells its step, its job and its dependents
 //	unassign         frees the worker's slot
@@ -33,140 +35,145 @@ import (
 // [State.assignReady] starts the tasks that the report has released.
 
 // complete applies the report of a worker.
-func (s *State) complete(c *record.Complete) record.Result {
-	for _, child := range c.Submits {
-		s.makeWayFor(child) // ends or starts the tasks whose pending changes concern the subtask
+func (s *State) complete(report *record.Complete) record.Result {
+	for _, child := range report.Submits {
+		s.applyPendingFor(child)
 	}
-	t := s.tasks.Live(c.Task)
-	if t.SecondAttempt() != nil {
-		return s.completeOneOfTwo(t, c)
+	task := s.tasks.Live(report.Task)
+	if task.SecondAttempt() != nil {
+		return s.completeOneOfTwo(task, report)
 	}
-	return s.completeCurrent(t, c)
+	return s.completeCurrent(task, report)
 }
 
-// completeCurrent applies a report if it belongs to the current attempt of t, which can be nil.
-func (s *State) completeCurrent(t *record.Task, c *record.Complete) record.Result {
-	if t == nil || t.State != record.Running || t.Attempt != c.Attempt || t.Worker != c.Worker || t.Incarnation != c.Incarnation {
-		return record.Refuse(record.Stale, "attempt %d of task %s is not the current one", c.Attempt, c.Task)
+// completeCurrent applies a report if it belongs to the current attempt of the task. The task is
+// nil if it is not live.
+func (s *State) completeCurrent(task *record.Task, report *record.Complete) record.Result {
+	isCurrent := task != nil && task.State == record.Running &&
+		task.Attempt == report.Attempt && task.Worker == report.Worker && task.Incarnation == report.Incarnation
+	if !isCurrent {
+		return record.Refuse(record.Stale, "attempt %d of task %s is not the current one", report.Attempt, report.Task)
 	}
-	if s.namespaces.FollowsPostponed(t) {
+	if s.namespaces.FollowsPostponed(task) {
 		// The report of an earlier task of its namespace must come again first.
-		return s.postponeReport(t)
+		return s.postponeReport(task)
 	}
-	n := s.namespaces.Get(t.Home())
-	if n != nil && (n.Tasks[0] != t || n.Epoch != c.Epoch || n.Version != c.BaseVersion) {
+	ns := s.namespaces.Get(task.Home())
+	if ns != nil && (ns.Tasks[0] != task || ns.Epoch != report.Epoch || ns.Version != report.BaseVersion) {
 		// The attempt is current, but it did not start from the current version of the
 		// namespace. The task runs again, and this attempt does not count as a failure.
-		s.revokeNamespace(n)
-		return record.Refuse(record.Stale, "namespace %s is at epoch %d version %d, the attempt began from epoch %d version %d", n.Name, n.Epoch, n.Version, c.Epoch, c.BaseVersion)
+		s.revokeNamespace(ns)
+		return record.Refuse(record.Stale, "namespace %s is at epoch %d version %d, the attempt began from epoch %d version %d", ns.Name, ns.Epoch, ns.Version, report.Epoch, report.BaseVersion)
 	}
-	if t.InAdvance() { // a transaction that ran behind earlier ones, before they had committed
-		if !t.ContinuesSeries(c.BaseVersion) { // likewise, it did not start from the current versions
-			s.revokeTransaction(t)
-			return record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", c.Attempt, c.Task)
+	if task.InAdvance() { // a transaction that ran behind earlier ones, before they had committed
+		if !task.ContinuesSeries(report.BaseVersion) { // likewise, it did not start from the current versions
+			s.revokeTransaction(task)
+			return record.Refuse(record.Stale, "attempt %d of task %s did not begin from the current versions of its namespaces", report.Attempt, report.Task)
 		}
-		s.namespaces.CompleteContentVersions(t, c.Access)
+		s.namespaces.CompleteContentVersions(task, report.Access)
 	}
-	if s.exceedsEntry(c, n) { // the log entry has changed too many bytes already
-		return s.postponeReport(t)
+	if s.exceedsEntry(report, ns) { // the log entry has changed too many bytes already
+		return s.postponeReport(task)
 	}
-	s.endPostponement(t)
+	s.endPostponement(task)
 	// The arguments are evaluated now, before the changes.
 	defer s.spendBytes(record.Reporting, s.namespaces.ChangedBytes())
-	return s.applyReport(t, c, n)
+	return s.applyReport(task, report, ns)
 }
 
-// applyReport applies the report of a current attempt. n is the namespace in which it has run, or
+// applyReport applies the report of a current attempt. ns is the namespace in which it has run, or
 // nil.
-func (s *State) applyReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Result {
-	v := s.judgeReport(t, c, n)
-	if v.Checked.Code == record.Missing {
-		return v.Checked // the attempt stays current, and the worker reports it again
+func (s *State) applyReport(task *record.Task, report *record.Complete, ns *record.Namespace) record.Result {
+	verdict := s.judgeReport(task, report, ns)
+	if verdict.Checked.Code == record.Missing {
+		return verdict.Checked // the attempt stays current, and the worker reports it again
 	}
-	if r, isDealtWith := s.applyToStoreInterval(t, c, n, v); isDealtWith {
+	if r, handled := s.applyToStoreInterval(task, report, ns, verdict); handled {
 		return r
 	}
-	s.revokeLoser(t, c) // the other attempt, if the task has two
-	s.jobs.RecordUsage(t, c.Usage, s.Level)
-	if c.Yield != nil { // the batch has left inputs unstarted
-		if !s.mayYield(t, c) {
-			s.discardAttempt(t, c)
-			return record.Result{Code: record.OK, Order: t.Order}
+	s.revokeLoser(task, report) // the other attempt, if the task has two
+	s.jobs.RecordUsage(task, report.Usage, s.Level)
+	if report.Yield != nil { // the batch has left inputs unstarted
+		if !s.mayYield(task, report) {
+			s.discardAttempt(task, report)
+			return record.Result{Code: record.OK, Order: task.Order}
 		}
-		s.yield(t, c.Yield)
+		s.yield(task, report.Yield)
 	}
-	s.carryOutVerdict(t, n, v)
-	return record.Result{Code: record.OK, Order: t.Order}
+	s.carryOutVerdict(task, ns, verdict)
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
-// judgeReport decides about the report of a current attempt. n is the namespace in which it has
+// judgeReport decides about the report of a current attempt. ns is the namespace in which it has
 // run, or nil.
-func (s *State) judgeReport(t *record.Task, c *record.Complete, n *record.Namespace) record.Verdict {
-	if r := s.completeAllowed(c, n); r.Code != record.OK {
-		return refusedVerdict(c, r, r.Detail)
+func (s *State) judgeReport(task *record.Task, report *record.Complete, ns *record.Namespace) record.Verdict {
+	if r := s.completeAllowed(report, ns); r.Code != record.OK {
+		return refusedVerdict(report, r, r.Detail)
 	}
-	v := record.Verdict{Report: c, Parts: c.Parts, Checked: s.steps.StoreIntervalsAllow(t, c, s.moment())}
-	if v.Checked.Code == record.OK {
+	// Each check runs only if those before it have passed.
+	verdict := record.Verdict{Report: report, Parts: report.Parts, Checked: s.steps.StoreIntervalsAllow(task, report, s.moment())}
+	if verdict.Checked.Code == record.OK {
 		// This checks the imports and the waits of a transaction.
-		v.Rerun, v.RerunBy, v.Checked = s.checkSharing(t, c)
+		verdict.Rerun, verdict.RerunBy, verdict.Checked = s.checkSharing(task, report)
 	}
-	if v.Checked.Code == record.OK && v.Succeeds() {
-		v.Rerun, v.RerunBy, v.Checked = s.keepChannelOrder(t, c.Condition)
+	if verdict.Checked.Code == record.OK && verdict.Succeeds() {
+		// A message must not overtake an earlier one on its way into a channel.
+		verdict.Rerun, verdict.RerunBy, verdict.Checked = s.keepChannelOrder(task, report.Condition)
 	}
-	if v.Checked.Code == record.OK {
-		v.Children, v.Checked = s.outputsAllowed(t, c, v.Succeeds())
+	if verdict.Checked.Code == record.OK {
+		verdict.Children, verdict.Checked = s.outputsAllowed(task, report, verdict.Succeeds())
 	}
-	if r := v.Checked; r.Code != record.OK {
-		return refusedVerdict(c, r, r.Code.String()+record.KindMark+r.Detail)
+	if r := verdict.Checked; r.Code != record.OK {
+		return refusedVerdict(report, r, r.Code.String()+record.KindMark+r.Detail)
 	}
-	return v
+	return verdict
 }
 
 // refusedVerdict returns the verdict by which an attempt fails for good, because a check has
 // refused its report.
-func refusedVerdict(c *record.Complete, checked record.Result, cause string) record.Verdict {
-	failure := &record.Complete{Status: record.Permanent, Cause: cause, Outcome: c.Outcome, Duration: c.Duration, Notes: c.Notes}
-	return record.Verdict{Checked: checked, Report: failure, Parts: c.Parts}
+func refusedVerdict(report *record.Complete, checked record.Result, cause string) record.Verdict {
+	failure := &record.Complete{Status: record.Permanent, Cause: cause, Outcome: report.Outcome, Duration: report.Duration, Notes: report.Notes}
+	return record.Verdict{Checked: checked, Report: failure, Parts: report.Parts}
 }
 
 // completeAllowed checks the report of a current attempt. If it refuses the report, the attempt
 // fails for this reason.
-func (s *State) completeAllowed(c *record.Complete, n *record.Namespace) record.Result {
-	hasInvalidWait := c.Wait < 0 || c.Wait > record.MaxDelay
-	hasEffects := !c.Delta.Empty() || len(c.Submits) > 0
+func (s *State) completeAllowed(report *record.Complete, ns *record.Namespace) record.Result {
+	hasInvalidWait := report.Wait < 0 || report.Wait > record.MaxDelay
+	hasEffects := !report.Delta.Empty() || len(report.Submits) > 0
 	switch {
-	case !c.Status.Known(s.Level):
+	case !report.Status.Known(s.Level):
 		return record.Refuse(record.Invalid, "the worker reported an unknown status")
-	case c.Status == record.Elsewhere && s.tasks.Live(c.Task).Options.Folder() == "":
+	case report.Status == record.Elsewhere && s.tasks.Live(report.Task).Options.Folder() == "":
 		return record.Refuse(record.Invalid, "the worker reported a missing folder, but the task needs none")
-	case c.Status == record.Snoozed && n != nil:
+	case report.Status == record.Snoozed && ns != nil:
 		return record.Refuse(record.Invalid, "a task in a namespace cannot be put off")
-	case c.Status == record.Snoozed && (hasInvalidWait || hasEffects):
+	case report.Status == record.Snoozed && (hasInvalidWait || hasEffects):
 		return record.Refuse(record.Invalid, "a task can be put off for 0 to %d seconds", record.MaxDelay/record.Second)
-	case len(c.Outcome) > record.MaxOutcome:
-		c.Outcome = nil // so that the failure does not store it
+	case len(report.Outcome) > record.MaxOutcome:
+		report.Outcome = nil // so that the failure does not store it
 		return record.Refuse(record.Limit, "the outcome is over the limit of %d bytes", record.MaxOutcome)
 	}
-	if r := s.blobs.LargeResultAllowed(c.LargeResult, s.Level); r.Code != record.OK {
+	if r := s.blobs.LargeResultAllowed(report.LargeResult, s.Level); r.Code != record.OK {
 		return r
 	}
 	switch {
-	case c.Status != record.Success:
+	case report.Status != record.Success:
 		return record.Result{Code: record.OK}
-	case c.Removes:
-		return s.tasks.OwnRemovalAllowed(c, n, s.Level)
-	case n == nil && !c.Delta.Empty(): // a private task is one without a home namespace
+	case report.Removes: // a method removes its own namespace
+		return s.tasks.OwnRemovalAllowed(report, ns, s.Level)
+	case ns == nil && !report.Delta.Empty(): // a private task is one without a home namespace
 		return record.Refuse(record.Invalid, "a private task reported a change of a namespace")
-	case n == nil:
+	case ns == nil:
 		return record.Result{Code: record.OK}
 	}
-	if r := c.Delta.Check(maxDeltaAt(s.Level), s.Level); r.Code != record.OK {
+	if r := report.Delta.Check(maxDeltaAt(s.Level), s.Level); r.Code != record.OK {
 		return r
 	}
-	if r := s.namespaces.ChangeFits(n, &c.Delta); r.Code != record.OK {
+	if r := s.namespaces.ChangeFits(ns, &report.Delta); r.Code != record.OK {
 		return r
 	}
-	return s.blobs.Chunks.DeltaExists(&c.Delta)
+	return s.blobs.Chunks.DeltaExists(&report.Delta)
 }
 
 // maxDeltaAt returns the greatest size of the changes of one task, in bytes.
@@ -177,356 +184,391 @@ func maxDeltaAt(level uint64) uint64 {
 	return record.MaxDeltaBytes
 }
 
-// outputsAllowed checks the files, tasks and folded results that a report leaves behind, and
-// returns these tasks.
-func (s *State) outputsAllowed(t *record.Task, c *record.Complete, succeeds bool) (children []*record.Submit, r record.Result) {
-	if !succeeds && !keepsFailedFiles(t, c, s.Level) {
+// outputsAllowed checks the files and the subtasks that a report leaves behind, and returns the
+// submissions that create a task. It also refuses the success of a fold that is given up.
+func (s *State) outputsAllowed(task *record.Task, report *record.Complete, succeeds bool) (children []*record.Submit, r record.Result) {
+	if !succeeds && !keepsFailedFiles(task, report, s.Level) {
 		return nil, record.Result{Code: record.OK}
 	}
-	if succeeds && s.FoldIsGivenUp(t) {
+	if succeeds && s.FoldIsGivenUp(task) {
 		return nil, record.Refuse(record.Limit, "the fold has failed for its first %d results, so it takes no others; a retry of the job tries each result", record.MaxVainFolds)
 	}
-	r = s.blobs.OutputFilesAllowed(t, c, s.Level)
+	r = s.blobs.OutputFilesAllowed(task, report, s.Level)
 	if r.Code != record.OK || !succeeds {
 		return nil, r
 	}
-	submits, r := s.retention.BoundSubmits(t, c, s.Level)
+	// Replies and named timers get the bindings that tie them to their object.
+	submits, r := s.retention.BoundSubmits(task, report, s.Level)
 	if r.Code != record.OK {
 		return nil, r
 	}
-	children, r = s.submitsAllowed(t, submits)
-	return children, record.FirstRefusal(r, s.memoryForOrdered(t, c, children))
+	children, r = s.submitsAllowed(task, submits)
+	return children, record.FirstRefusal(r, s.checkMemoryOfOrdered(task, report, children))
 }
 
 // keepsFailedFiles reports whether a report has files, and a failure that ends its running task.
-func keepsFailedFiles(t *record.Task, c *record.Complete, level uint64) bool {
-	if c.Files == nil || level < since.AccountedFiles {
+func keepsFailedFiles(task *record.Task, report *record.Complete, level uint64) bool {
+	if report.Files == nil || level < since.AccountedFiles {
 		return false
 	}
-	return t.EndsWith(c.Status)
+	return task.EndsWith(report.Status)
 }
 
-// carryOutVerdict ends a running attempt. n is the namespace in which it has run, or nil.
-func (s *State) carryOutVerdict(t *record.Task, n *record.Namespace, v record.Verdict) {
-	c := v.Report
-	s.workers.MeasureReport(t, c.Status, t.WeightOf(c.Duration, s.Level))
-	// memoryForOrdered has already checked a task that must keep its order.
-	if v.Succeeds() && !t.MustKeepOrder() {
-		if wait := s.waitOfReport(t, c, v.Children); wait != nil {
-			s.emit(s.namespaces.Acceptance(t))
-			s.awaitMemory(t, wait)
+// carryOutVerdict ends a running attempt. ns is the namespace in which it has run, or nil.
+func (s *State) carryOutVerdict(task *record.Task, ns *record.Namespace, verdict record.Verdict) {
+	report := verdict.Report
+	s.workers.MeasureReport(task, report.Status, task.WeightOf(report.Duration, s.Level))
+	// checkMemoryOfOrdered has already checked a task that must keep its order.
+	if verdict.Succeeds() && !task.MustKeepOrder() {
+		if wait := s.memoryWaitFor(task, report, verdict.Children); wait != nil {
+			s.emit(s.namespaces.Acceptance(task))
+			s.awaitMemory(task, wait)
 			return
 		}
 	}
-	if !v.Rerun {
-		c = s.followReport(t, c) // the health of the workers can change the report
+	if !verdict.Rerun {
+		report = s.updateHealth(task, report) // the health of the workers can change the report
 	}
-	if v.Succeeds() {
-		s.guardFold(t, c)
-		if n != nil {
-			s.keepChanges(n, t, c)
+	if verdict.Succeeds() {
+		s.guardFold(task, report)
+		if ns != nil {
+			s.keepChanges(ns, task, report)
 		}
 	}
-	s.emit(s.namespaces.Acceptance(t)) // after the changes, because it names the new version
+	s.emit(s.namespaces.Acceptance(task)) // after the changes, because it names the new version
 	switch {
-	case s.divides(t, c.Status, v.Parts):
-		s.divide(t, c, v.Parts)
-	case s.dividesFold(t, c.Status, v.Parts):
-		s.divideFold(t, c, v.Parts)
-	case v.Rerun:
-		s.rerun(t, c, v.RerunBy)
+	case s.divides(task, report.Status, verdict.Parts):
+		s.divide(task, report, verdict.Parts)
+	case s.dividesFold(task, report.Status, verdict.Parts):
+		s.divideFold(task, report, verdict.Parts)
+	case verdict.Rerun:
+		s.rerun(task, report, verdict.RerunBy)
 	default:
-		s.endAttempt(t, c, v.Children)
+		s.endAttempt(task, report, verdict.Children)
 	}
 }
 
 // keepChanges applies the delta of a task that succeeds in a namespace, or counts it for the
 // working copy.
-func (s *State) keepChanges(n *record.Namespace, t *record.Task, c *record.Complete) {
-	if !s.steps.CountInWorkingCopy(t, c, s.Level) {
-		s.change(n, t, &c.Delta)
+func (s *State) keepChanges(ns *record.Namespace, task *record.Task, report *record.Complete) {
+	if !s.steps.CountInWorkingCopy(task, report, s.Level) {
+		s.applyDelta(ns, task, &report.Delta)
 	}
 }
 
-// change applies the delta of a task to a namespace. An empty delta makes no new version.
-func (s *State) change(n *record.Namespace, t *record.Task, c *record.Delta) {
-	if c.Empty() {
+// applyDelta applies the delta of a task to a namespace. An empty delta makes no new version.
+func (s *State) applyDelta(ns *record.Namespace, task *record.Task, delta *record.Delta) {
+	if delta.Empty() {
 		return
 	}
-	s.updateMarkers(n, t, c) // first, because followChange marks the namespace as changed by the step
-	s.receipts.FollowChange(n, t, c)
-	s.steps.UpdateUndoLog(&s.namespaces, n, t, c, &s.counters)
-	s.gate.FollowChange(n, t, c, s.moment())
-	s.namespaces.Apply(n, t.ID, c, s.Clock)
-	s.blocked.MarkChanged(n.Name)
+	// The markers come first, because UpdateUndoLog marks the namespace as changed by the step.
+	s.updateMarkers(ns, task, delta)
+	s.receipts.FollowChange(ns, task, delta)
+	s.steps.UpdateUndoLog(&s.namespaces, ns, task, delta, &s.counters)
+	s.gate.FollowChange(ns, task, delta, s.moment())
+	s.namespaces.Apply(ns, task.ID, delta, s.Clock)
+	s.blocked.MarkChanged(ns.Name)
 }
 
 // endAttempt finishes a task after its report was accepted, or lets it try again.
-func (s *State) endAttempt(t *record.Task, c *record.Complete, children []*record.Submit) {
-	s.retention.Observer.Reported(t, c)
-	s.blocked.DropCondition(t)
-	s.jobs.TallyReport(t, c, s.Level)
-	s.steps.AddToHistory(t, c, s.moment())
-	t.InputsDone = c.InputsDone
-	if keepsFailedFiles(t, c, s.Level) {
-		s.blobs.HoldOutputFiles(t, c.Files, false)
+func (s *State) endAttempt(task *record.Task, report *record.Complete, children []*record.Submit) {
+	s.retention.Observer.Reported(task, report)
+	s.blocked.DropCondition(task)
+	s.jobs.TallyReport(task, report, s.Level)
+	s.steps.AddToHistory(task, report, s.moment())
+	task.InputsDone = report.InputsDone // only the last attempt counts, so a task that runs again resets it
+	if keepsFailedFiles(task, report, s.Level) {
+		s.blobs.HoldOutputFiles(task, report.Files, false /* byDefault */)
 	}
-	switch c.Status {
+	switch report.Status {
 	case record.Success:
-		if c.Access != nil {
-			s.applyWrites(t, c.Access)
-		}
-		s.steps.CountVote(t, c)
-		s.recordDuplicates(t, c.Submits, children)
-		s.tasks.RecordPassedKey(t, children, s.moment()) // if a subtask takes over its unique key
-		s.retention.ExplainEndedSubtasks(t, c.Submits, children, s.Level)
-		s.createSubtasks(t, c, children)
-		if len(c.Submits) > 0 && t.Options != nil { // a task that reuses the result would not submit them
-			t.Options.Fingerprint = nil
-		}
-		t.RecordNamedFiles(c.Named)
-		t.LargeResult = c.LargeResult
-		s.blobs.KeepOutputFiles(t, c.Files, c.HasDefaultFiles(s.Level), s.Clock)
-		s.jobs.CountDiscarded(t, c.Discarded, s.Level)
-		if c.Removes {
-			s.remarkOnRemoval(t, t.Namespace)
-			s.remarkOnEndedRequests(t, t.Namespace)
-			s.followOwnRemoval(t)
-		}
-		s.finish(t, record.Succeeded, c.Outcome)
-		if c.Removes {
-			s.removeOwnNamespace(t)
-		}
+		s.applySuccess(task, report, children)
 	case record.Stopped:
-		s.finish(t, record.Cancelled, c.Outcome)
-	case record.Snoozed:
-		t.InputsDone = 0 // only the last attempt counts
-		t.ExplainSnooze(c.Cause, s.Level)
-		s.snooze(t, c.Wait)
-	case record.Unfit, record.Disturbed:
-		t.InputsDone = 0
-		s.returnFaulted(t, c)
-	case record.Elsewhere:
-		t.InputsDone = 0
-		s.returnElsewhere(t, c.Cause)
+		s.finish(task, record.Cancelled, report.Outcome)
+	case record.Snoozed: // the handler wants to run again later
+		task.InputsDone = 0
+		task.ExplainSnooze(report.Cause, s.Level)
+		s.snooze(task, report.Wait)
+	case record.Unfit, record.Disturbed: // a fault of the worker
+		task.InputsDone = 0
+		s.returnFaulted(task, report)
+	case record.Elsewhere: // the worker does not see the folder of the task
+		task.InputsDone = 0
+		s.returnElsewhere(task, report.Cause)
 	default: // Failure or Permanent
-		// The retries that the task has used in a lost store interval count too.
-		t.Failures += 1 + s.steps.TakeUsedRetries(t)
-		f := record.DecodeFailure(c.Cause)
-		t.AddFailure(f, c.Cause)
-		hasRetry := t.Failures <= t.RetriesAfter(f.Kind) && s.steps.StoreIntervalOf(t) == nil // a store interval repeats as a whole
-		if c.Status == record.Failure && hasRetry && !t.Cancelling {
-			t.InputsDone = 0
-			t.KeepOutcome(c.Outcome, s.Level)
-			s.retryAfterBackoff(t)
-		} else {
-			t.LargeResult = c.LargeResult // results of the inputs that did not fail
-			if c.InputsDone > 0 {
-				s.jobs.CountDiscarded(t, c.Discarded, s.Level)
-			}
-			s.countFailedInputs(t, c.FailedInputs)
-			s.finish(t, record.Failed, c.Outcome)
-		}
+		s.applyFailure(task, report)
 	}
 }
 
+// applySuccess lets the writes, subtasks and files of a successful attempt take effect, and
+// finishes its task.
+func (s *State) applySuccess(task *record.Task, report *record.Complete, children []*record.Submit) {
+	if report.Access != nil { // the task is a transaction
+		s.applyWrites(task, report.Access)
+	}
+	s.steps.CountVote(task, report) // the members of a loop can vote to stop it
+
+	s.recordDuplicates(task, report.Submits, children)
+	s.tasks.RecordPassedKey(task, children, s.moment()) // if a subtask takes over its unique key
+	s.retention.ExplainEndedSubtasks(task, report.Submits, children, s.Level)
+	s.createSubtasks(task, report, children)
+	if len(report.Submits) > 0 && task.Options != nil {
+		// No task may reuse the result, because it would not submit the subtasks.
+		task.Options.Fingerprint = nil
+	}
+
+	task.RecordNamedFiles(report.Named)
+	task.LargeResult = report.LargeResult
+	s.blobs.KeepOutputFiles(task, report.Files, report.HasDefaultFiles(s.Level), s.Clock)
+	s.jobs.CountDiscarded(task, report.Discarded, s.Level)
+
+	// A method can remove its own namespace. The remarks of the task must be complete before it
+	// finishes, but the namespace goes only afterwards.
+	if report.Removes {
+		s.remarkOnRemoval(task, task.Namespace)
+		s.remarkOnEndedRequests(task, task.Namespace)
+		s.prepareOwnRemoval(task)
+	}
+	s.finish(task, record.Succeeded, report.Outcome)
+	if report.Removes {
+		s.removeOwnNamespace(task)
+	}
+}
+
+// applyFailure counts a failed attempt. The task tries again if it has a retry left, and fails
+// otherwise.
+func (s *State) applyFailure(task *record.Task, report *record.Complete) {
+	// The retries that the task has used in a lost store interval count too.
+	task.Failures += 1 + s.steps.TakeUsedRetries(task)
+	failure := record.DecodeFailure(report.Cause)
+	task.AddFailure(failure, report.Cause)
+	// A task in a store interval gets no retry of its own, because the interval repeats as a whole.
+	hasRetry := task.Failures <= task.RetriesAfter(failure.Kind) && s.steps.StoreIntervalOf(task) == nil
+	if report.Status == record.Failure && hasRetry && !task.Cancelling {
+		task.InputsDone = 0
+		task.KeepOutcome(report.Outcome, s.Level)
+		s.retryAfterBackoff(task)
+		return
+	}
+	task.LargeResult = report.LargeResult // results of the inputs that did not fail
+	if report.InputsDone > 0 {
+		s.jobs.CountDiscarded(task, report.Discarded, s.Level)
+	}
+	s.countFailedInputs(task, report.FailedInputs)
+	s.finish(task, record.Failed, report.Outcome)
+}
+
 // createSubtasks creates the checked subtasks of a successful report, with its timers and replies.
-func (s *State) createSubtasks(t *record.Task, c *record.Complete, children []*record.Submit) {
-	replaced := s.retention.RecordBindings(t, c) // the named timers that the report replaces or cancels
-	t.SentNothing = true
-	for _, child := range t.HurrySubtasks(children, s.memoryIsFull()) { // before the task, and perhaps its job, becomes final
+// Call it before finish, which could otherwise end the task's job.
+func (s *State) createSubtasks(task *record.Task, report *record.Complete, children []*record.Submit) {
+	replaced := s.retention.RecordBindings(task, report) // the named timers that the report replaces or cancels
+	task.SentNothing = true
+	// While the memory is full, subtasks can get a higher priority, so that started work ends
+	// first.
+	for _, child := range task.HurrySubtasks(children, s.memoryIsFull()) {
 		s.retention.FreeIDOfSubtask(child, s.moment())
-		if s.createTask(child, t, t.SubtaskToken()).Origin() != "" { // only a message has an origin
-			t.SentNothing = false
+		subtask := s.createTask(child, task, task.SubtaskToken())
+		if subtask.Origin() != "" { // only a message has an origin
+			task.SentNothing = false
 		}
 	}
-	s.cancelReplaced(t, replaced)
+	s.cancelReplaced(task, replaced)
 }
 
 // finish makes a task final. In the same entry it stores the finished record, updates the job,
 // and creates a fold task if necessary.
-func (s *State) finish(t *record.Task, st record.TaskState, outcome []byte) {
-	if t.State == record.Running {
-		s.unassign(t)
+func (s *State) finish(task *record.Task, final record.TaskState, outcome []byte) {
+	// Take the task from its worker and out of all waits, and release what it has used there.
+	if task.State == record.Running {
+		s.unassign(task)
 	}
-	t.DropResumable()
-	s.blocked.DropCondition(t)
-	s.dequeue(t)
-	s.deadlines.Remove(t)
-	s.placement.Leave(&t.Placing)
-	s.otherTimers.Remove(t)
-	s.messages.EndCall(t)
-	t.DropFailedAttempts()
-	t.DropPlace()
-	s.memory.Waits.Remove(t)
-	s.uniqueKeys.Release(t, false) // false: the task has ended
-	if t.Kind == record.PatchChunks {
-		s.blobs.Chunks.UnpinBody(t.Body)
+	task.DropResumable()
+	s.blocked.DropCondition(task)
+	s.dequeue(task)
+	s.deadlines.Remove(task)
+	s.placement.Leave(&task.Placing)
+	s.otherTimers.Remove(task)
+	s.messages.EndCall(task)
+	task.DropFailedAttempts()
+	task.DropPlace()
+	s.memory.Waits.Remove(task)
+	s.uniqueKeys.Release(task, false /* begun */)
+	if task.Kind == record.PatchChunks {
+		s.blobs.Chunks.UnpinBody(task.Body)
 	}
-	s.blobs.Chunks.Pin(t.LargeResult)
-	t.State, t.Outcome, t.Finished = st, outcome, s.Clock
-	if j := s.pipelines.StageOf(t); j != nil {
-		s.dependencies.Await(t, "") // drops the event for which it has waited
-		if st == record.Failed {
-			t.CountSkipped(j)
+	// Give the task its result, and tell its pipeline, its reply and its step.
+	s.blobs.Chunks.Pin(task.LargeResult)
+	task.State = final
+	task.Outcome = outcome
+	task.Finished = s.Clock
+	if job := s.pipelines.StageOf(task); job != nil {
+		s.dependencies.Await(task, "") // drops the event for which it has waited
+		if final == record.Failed {
+			task.CountSkipped(job)
 		}
 	}
-	t.RecallCauses() // the clients that wait for the task read its causes without the lock
-	s.markReplied(t)
-	s.retention.Bindings().MarkEnded(t)
-	s.steps.FollowEnd(t, s.Clock)
-	s.leaveStep(t)
-	s.memory.Count(t)
-	switch st {
+	task.RecallCauses() // reads them from the disk now, because waiting clients do not have the lock
+	s.markReplied(task)
+	s.retention.Bindings().MarkEnded(task)
+	s.steps.FollowEnd(task, s.Clock)
+	s.leaveStep(task)
+	s.memory.Count(task)
+
+	// Count the task for the statistics of the farm.
+	switch final {
 	case record.Succeeded:
 		s.ended.succeeded++
-		s.receipts.FollowSuccess(t)
+		s.receipts.FollowSuccess(task)
 	case record.Failed:
-		isOutdated := s.Level >= since.OutdatedUncounted && t.Outdated()
-		if !isOutdated && !t.OnlySkipped() {
+		isOutdated := s.Level >= since.OutdatedUncounted && task.Outdated()
+		if !isOutdated && !task.OnlySkipped() {
 			s.ended.failed++
 		}
 	default:
 		// A void task belongs to a store or to a lost store interval, and does not count.
-		if s.Level < since.UncountedDrops || !t.IsVoid() {
+		if s.Level < since.UncountedDrops || !task.IsVoid() {
 			s.ended.cancelled++
 		}
 	}
-	s.tasks.Remove(t)
-	s.live.Remove(t)
-	s.dependencies.Add(t, -1)
-	if t.Stored {
-		s.rec.Delete("q/" + t.ID) // the record of the live task
+	// Move the task from the live ones to the finished ones.
+	s.tasks.Remove(task)
+	s.live.Remove(task)
+	s.dependencies.Add(task, -1)
+	if task.Stored {
+		s.rec.Delete(liveTaskPrefix + task.ID)
 	}
-	s.storeFinished(t)
-	s.emit(record.Effect{Kind: record.TaskEnded, Task: t})
-	s.dependencies.End(t)
-	if t.Job != "" {
-		s.countJob(s.jobs.FindOpen(t.Job), t)
-	} else if t.Namespace != "" {
-		s.recordEndOfBegin(t)
+	s.storeFinished(task)
+
+	// Tell the leader, the dependents and the job.
+	s.emit(record.Effect{Kind: record.TaskEnded, Task: task})
+	s.dependencies.End(task)
+	if task.Job != "" {
+		s.countTaskInJob(s.jobs.FindOpen(task.Job), task)
+	} else if task.Namespace != "" {
+		s.recordEndOfBegin(task) // the task may have begun the fold of a job
 	}
 }
 
 // unassign takes a running task from its worker. The task keeps its position in its namespace,
 // unless it is a transaction.
-func (s *State) unassign(t *record.Task) {
-	s.endSpeculation(t)
-	s.retention.Observer.Unassigned(t)
-	served := uint64(0) // if not 0, its key or owner gets its next turn behind all others
-	if (s.Level >= since.FairKeys && t.Placing.HasKey()) || s.placement.TakesTurns(&t.Placing) {
+func (s *State) unassign(task *record.Task) {
+	s.endSpeculation(task)
+	s.retention.Observer.Unassigned(task)
+	// Keys and owners that take turns get their next turn behind all others. With 0, they keep it.
+	var turnOrder uint64
+	if (s.Level >= since.FairKeys && task.Placing.HasKey()) || s.placement.TakesTurns(&task.Placing) {
 		s.Order++
-		served = s.Order
+		turnOrder = s.Order
 	}
-	series := t.Series()
+	series := task.Series()
 	shared := len(series) > 1 // another attempt still uses the slot
-	if n := s.namespaces.Get(t.Home()); n != nil {
-		n.Running--
-		shared = n.Running > 0
+	if ns := s.namespaces.Get(task.Home()); ns != nil {
+		ns.Running--
+		shared = ns.Running > 0
 	}
-	s.placement.Release(s.workers.Detach(t, shared, s.Level), served)
-	if len(series) > 1 && series[0] == t {
+	s.placement.Release(s.workers.Detach(task, shared, s.Level), turnOrder)
+	if len(series) > 1 && series[0] == task {
 		s.restartAge(series[1]) // the next transaction of the series begins only now
 	}
-	if t.InAdvance() {
-		t.Options.Sharing.InAdvance = false
+	if task.InAdvance() {
+		task.Options.Sharing.InAdvance = false
 	}
-	s.leavePlaces(t)
+	s.leavePlaces(task)
 }
 
 // leavePlaces removes a transaction from its namespace queues. It must not be a candidate.
-func (s *State) leavePlaces(t *record.Task) {
-	places := t.Places
-	t.Places, t.Stranded = nil, false
-	if t.Granted() {
-		t.Options.Sharing.Granted = false
+func (s *State) leavePlaces(task *record.Task) {
+	places := task.Places
+	task.Places, task.Stranded = nil, false
+	if task.Granted() {
+		task.Options.Sharing.Granted = false
 	}
-	if t.Standing() != record.InNamespaceQueues {
-		s.setStanding(t, record.InNamespaceQueues)
+	if task.Standing() != record.InNamespaceQueues {
+		s.setStanding(task, record.InNamespaceQueues)
 	}
-	s.leaveNamespaceQueues(t, places)
+	s.leaveNamespaceQueues(task, places)
 }
 
 // leaveNamespaceQueues removes a transaction from some namespace queues, and lets these continue.
-func (s *State) leaveNamespaceQueues(t *record.Task, places []*record.Namespace) {
-	for _, n := range places {
-		n.Remove(t)
+func (s *State) leaveNamespaceQueues(task *record.Task, places []*record.Namespace) {
+	for _, ns := range places {
+		ns.Remove(task)
 	}
-	for _, n := range places {
-		// Deferred tasks may have their turn now, because the messages behind a cell that has left
-		// are not due.
-		s.deferredTasks.MarkChanged(n.Name)
-		s.enqueueNamespace(n)
-		s.removeIfUnused(n)
+	for _, ns := range places {
+		// The deferred tasks of the namespace may have their turn now.
+		s.deferredTasks.MarkChanged(ns.Name)
+		s.enqueueNamespace(ns)
+		s.removeIfUnused(ns)
 	}
 }
 
 // dequeue removes a task from all queues.
-func (s *State) dequeue(t *record.Task) {
-	if t.Blocked() {
-		s.blocked.Remove(t)
-		s.delayed.DropWaitLimit(t)
+func (s *State) dequeue(task *record.Task) {
+	if task.Blocked() {
+		s.blocked.Remove(task)
+		s.delayed.DropWaitLimit(task)
 		return
 	}
-	held := t.Awaiting // it waits for other tasks or its step, outside the namespace queue
-	if held {
-		s.stopWaiting(t)
+	wasAwaiting := task.Awaiting // it waits for other tasks or its step, outside the namespace queue
+	if wasAwaiting {
+		s.stopWaiting(task)
 	}
-	if t.Home() == "" {
-		s.delayed.Remove(t)
-		s.placement.Dequeue(&t.Placing)
-		s.leavePlaces(t)
+	if task.Home() == "" { // a task without a namespace, or a transaction
+		s.delayed.Remove(task)
+		s.placement.Dequeue(&task.Placing)
+		s.leavePlaces(task)
 		return
 	}
-	n := s.namespaces.Get(t.Home())
-	if t.IsDelayed() {
-		s.delayed.Remove(t)
+	ns := s.namespaces.Get(task.Home())
+	if task.IsDelayed() {
+		s.delayed.Remove(task)
 		// A task in its backoff stays in the queue, and Delayed does not count it.
-		if !t.InBackoff(s.due()) {
-			n.Delayed--
+		if !task.InBackoff(s.delayClock()) {
+			ns.Delayed--
 		}
 	}
-	if held {
-		s.removeIfUnused(n)
+	if wasAwaiting {
+		s.removeIfUnused(ns)
 		return
 	}
-	n.Dequeue(s.placement)
-	if n.Running > 0 && n.Tasks[0] == t {
-		s.restartAge(n.Tasks[1]) // it was assigned in advance
+	ns.Dequeue(s.placement) // its first task is no longer a candidate
+	if ns.Running > 0 && ns.Tasks[0] == task {
+		s.restartAge(ns.Tasks[1]) // it was assigned in advance
 	}
-	n.Remove(t)
-	s.enqueueNamespace(n)
-	s.removeIfUnused(n)
+	ns.Remove(task)
+	s.enqueueNamespace(ns)
+	s.removeIfUnused(ns)
 }
 
 // removeIfUnused removes a namespace that no task has changed and for which none waits.
-func (s *State) removeIfUnused(n *record.Namespace) {
-	isInUse := len(n.Tasks) > 0 || n.Delayed > 0 || n.Exists()
-	if isInUse || n.Gone || s.steps.IntervalIn(n.Name) != nil {
+func (s *State) removeIfUnused(ns *record.Namespace) {
+	isInUse := len(ns.Tasks) > 0 || ns.Delayed > 0 || ns.Exists()
+	if isInUse || ns.Gone || s.steps.IntervalIn(ns.Name) != nil {
 		return
 	}
-	s.namespaces.Remove(n)
-	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: n.Name})
+	s.namespaces.Remove(ns)
+	s.emit(record.Effect{Kind: record.NamespaceRemoved, Namespace: ns.Name})
 }
 
 // storeFinished keeps a task that has just become final. The messages of a loop would displace all
 // other tasks, so they stay only while another task needs their result.
-func (s *State) storeFinished(t *record.Task) {
+func (s *State) storeFinished(task *record.Task) {
 	// A message with a Binding is a timer, request or reply, whose object may still need it.
-	isSpent := t.IsSpentMessage() && !s.dependencies.HasDependents(t.ID) && t.Options.Binding == nil
-	if t.State == record.Succeeded {
-		record.LaterEventList{Rec: s.rec}.NoteSuccess(t, s.Level)
+	isSpent := task.IsSpentMessage() && !s.dependencies.HasDependents(task.ID) && task.Options.Binding == nil
+	if task.State == record.Succeeded {
+		// The success can speak against the retry of an earlier failure.
+		record.LaterEventList{Rec: s.rec}.NoteSuccess(task, s.Level)
 	}
-	if t.IsVoid() || isSpent {
-		s.blobs.Chunks.Unpin(t.LargeResult)
-		s.retention.ReleaseFinished(t, s.moment())
+	if task.IsVoid() || isSpent {
+		s.blobs.Chunks.Unpin(task.LargeResult)
+		s.retention.ReleaseFinished(task, s.moment())
 		return
 	}
 	// Watch for later events that would speak against a retry of the task.
-	if t.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
-		record.LaterEventList{Rec: s.rec}.Watch(t, s.namespaces.GetOrEmpty(t.Namespace))
+	if task.State != record.Succeeded && s.Level >= since.RecordedLaterEvents {
+		record.LaterEventList{Rec: s.rec}.Watch(task, s.namespaces.GetOrEmpty(task.Namespace))
 	}
-	rec := s.encoder.record(t)
-	s.rec.Put("t/"+t.ID, rec)
-	s.retention.RetainTask(t, t.RetainedBytes(len(rec)), s.moment())
+	encoded := s.encoder.record(task)
+	s.rec.Put(finishedTaskPrefix+task.ID, encoded)
+	s.retention.RetainTask(task, task.RetainedBytes(len(encoded)), s.moment())
 }

@@ -6,41 +6,43 @@ import "farm/scheduler/record"
 // about it: who may request it, whether it needs space, and what follows its success. A spec stands
 // beside the rules of its subject, and commandSpecOf finds it.
 //
-// Commands with the same answers share a command spec. No column has a default, so the author of a
+// Commands with the same answers share a command spec. No field has a default, so the author of a
 // command decides each question. TestEachCommandHasASpec fails for a command without a spec, and
-// for an empty column.
+// for an empty field.
 
 // rules is the command spec for commands of the type C.
 type rules[C record.Command] struct {
-	// right returns the rights of which a token needs one, or 0 if no token may request the
-	// command.
-	right func(C) record.Right
-	// covers checks that the patterns of a token match everything that the command uses.
-	covers func(*State, *record.Token, C) record.Result
-	// starts returns the work that the command makes run, now or later.
-	starts func(*State, C) startedWork
-	// lends is yes if that work can have the rights of another token than the client's.
-	lends decision
+	// needsRight returns the rights of which a token needs one, or noRight if no token may request
+	// the command.
+	needsRight func(C) record.Right
+	// checkPatterns checks that the patterns of a token match everything that the command uses.
+	checkPatterns func(*State, *record.Token, C) record.Result
+	// startsWork returns the work that the command makes run, now or later.
+	startsWork func(*State, C) startedWork
+	// lendsRights is yes if that work can have the rights of another token than the client's.
+	lendsRights decision
 
-	// adds reports whether the command adds new tasks or data, which full disks forbid.
-	adds func(*State, C) bool
-	// backlog reports whether the command must wait while the memory budget is full.
-	backlog func(*State, C) bool
-	// holds returns the options whose programs and files the command will hold, so that Step checks
-	// them before anything changes. It returns nil for a command that is refused or repeats another
-	// one. Clients upload only after the answer Missing, and such a command needs no upload.
-	holds func(*State, C) *record.TaskOptions
+	// needsDisk reports whether the command adds new tasks or data, which full disks forbid.
+	needsDisk func(*State, C) bool
+	// needsMemory reports whether the command must wait while the memory budget is full.
+	needsMemory func(*State, C) bool
+	// holdsFiles returns the options whose programs and files the command will hold, so that Step
+	// checks them before anything changes. It returns nil for a command that is refused or repeats
+	// another one. Clients upload only after the answer Missing, and such a command needs no
+	// upload.
+	holdsFiles func(*State, C) *record.TaskOptions
 
 	// audit adds the event of a command that has succeeded in a secured farm.
 	audit func(*State, C)
-	// review moves the transactions that a successful command has stranded or freed. A transaction
-	// is stranded while no worker could run it, and then leaves its namespace queues.
-	review func(*State, C)
-	// continues reports whether later log entries will cancel more tasks because of the command.
-	continues func(*State, C) bool
+	// reviewStranded moves the transactions that a successful command has stranded or freed. A
+	// transaction is stranded while no worker could run it, and then leaves its namespace queues.
+	reviewStranded func(*State, C)
+	// continuesLater reports whether later log entries will cancel, remove or resume more tasks
+	// because of the command.
+	continuesLater func(*State, C) bool
 
-	// paused returns what a paused farm does with the command.
-	paused func(*State, C) pauseRule
+	// inPause returns what a paused farm does with the command.
+	inPause func(*State, C) pauseRule
 }
 
 // decision is a bool whose zero value means that nobody has decided.
@@ -58,8 +60,8 @@ type startedWork struct {
 	exempt  bool                // the client needs no allowance for it, as for the call of a deployed method
 }
 
-// commandSpec is a rules value of any type. Its methods take only the commands of that command
-// spec.
+// commandSpec hides the type parameter of rules, so that Step can use the spec of any command. Each
+// method calls one field of rules, and panics for a command of another spec.
 type commandSpec interface {
 	rightFor(record.Command) record.Right
 	coversCommand(*State, *record.Token, record.Command) record.Result
@@ -69,15 +71,15 @@ type commandSpec interface {
 	waitsForMemory(*State, record.Command) bool
 	heldOptions(*State, record.Command) *record.TaskOptions
 	auditCommand(*State, record.Command)
-	reviewPlaces(*State, record.Command)
-	stillCancels(*State, record.Command) bool
+	reviewAfter(*State, record.Command)
+	stillContinues(*State, record.Command) bool
 	duringPause(*State, record.Command) pauseRule
 }
 
-// commandSpecOf returns the command spec of a command. No token may request a type of another
-// package, and Step does not apply it.
-func commandSpecOf(c record.Command) commandSpec {
-	switch c.(type) {
+// commandSpecOf returns the command spec of a command. A command that another package has declared
+// gets nodeRules, so no token may request it.
+func commandSpecOf(cmd record.Command) commandSpec {
+	switch cmd.(type) {
 	case *record.ChangeMember, *record.ConfirmBackup, *record.CreateToken, *record.HandOverToken,
 		*record.RemoveToken, *record.RenewToken, *record.Rotate, *record.Secure:
 		return &adminRules
@@ -146,109 +148,116 @@ func commandSpecOf(c record.Command) commandSpec {
 	return &nodeRules
 }
 
-func (r *rules[C]) rightFor(c record.Command) record.Right { return r.right(c.(C)) }
+func (r *rules[C]) rightFor(cmd record.Command) record.Right { return r.needsRight(cmd.(C)) }
 
-func (r *rules[C]) coversCommand(s *State, t *record.Token, c record.Command) record.Result {
-	return r.covers(s, t, c.(C))
+func (r *rules[C]) coversCommand(s *State, token *record.Token, cmd record.Command) record.Result {
+	return r.checkPatterns(s, token, cmd.(C))
 }
 
-func (r *rules[C]) workStarted(s *State, c record.Command) startedWork { return r.starts(s, c.(C)) }
-
-func (r *rules[C]) canLend() bool { return r.lends == yes }
-
-func (r *rules[C]) addsData(s *State, c record.Command) bool { return r.adds(s, c.(C)) }
-
-func (r *rules[C]) waitsForMemory(s *State, c record.Command) bool { return r.backlog(s, c.(C)) }
-
-func (r *rules[C]) heldOptions(s *State, c record.Command) *record.TaskOptions {
-	return r.holds(s, c.(C))
+func (r *rules[C]) workStarted(s *State, cmd record.Command) startedWork {
+	return r.startsWork(s, cmd.(C))
 }
 
-func (r *rules[C]) auditCommand(s *State, c record.Command) { r.audit(s, c.(C)) }
+func (r *rules[C]) canLend() bool { return r.lendsRights == yes }
 
-func (r *rules[C]) reviewPlaces(s *State, c record.Command) { r.review(s, c.(C)) }
+func (r *rules[C]) addsData(s *State, cmd record.Command) bool { return r.needsDisk(s, cmd.(C)) }
 
-func (r *rules[C]) stillCancels(s *State, c record.Command) bool { return r.continues(s, c.(C)) }
+func (r *rules[C]) waitsForMemory(s *State, cmd record.Command) bool {
+	return r.needsMemory(s, cmd.(C))
+}
 
-func (r *rules[C]) duringPause(s *State, c record.Command) pauseRule { return r.paused(s, c.(C)) }
+func (r *rules[C]) heldOptions(s *State, cmd record.Command) *record.TaskOptions {
+	return r.holdsFiles(s, cmd.(C))
+}
 
-// ---- functions that many command specs have in a column ----
+func (r *rules[C]) auditCommand(s *State, cmd record.Command) { r.audit(s, cmd.(C)) }
 
-func onlyNodes[C record.Command](C) record.Right { return 0 }
+func (r *rules[C]) reviewAfter(s *State, cmd record.Command) { r.reviewStranded(s, cmd.(C)) }
+
+func (r *rules[C]) stillContinues(s *State, cmd record.Command) bool {
+	return r.continuesLater(s, cmd.(C))
+}
+
+func (r *rules[C]) duringPause(s *State, cmd record.Command) pauseRule { return r.inPause(s, cmd.(C)) }
+
+// noRight is the right of a command that no token may request.
+const noRight record.Right = 0
+
+// Many command specs use the following functions for their fields.
+
+func onlyNodes[C record.Command](C) record.Right { return noRight }
 func mayRun[C record.Command](C) record.Right    { return record.MayRun }
 func mayManage[C record.Command](C) record.Right { return record.MayManage }
 
-// anyPatterns fills the column "covers" for a command that uses no names.
-func anyPatterns[C record.Command](*State, *record.Token, C) record.Result {
+// allowPatterns is the checkPatterns of a command that uses no names.
+func allowPatterns[C record.Command](*State, *record.Token, C) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-// noPatterns fills the column "covers" for a command that concerns the whole farm. It always
-// refuses, because Step asks that column only about tokens with patterns.
-func noPatterns[C record.Command](_ *State, t *record.Token, _ C) record.Result {
-	return record.Refuse(record.Denied, "token %s is limited by patterns, so it cannot request this command", t.ID)
+// refusePatterns is the checkPatterns of a command that concerns the whole farm. It always refuses,
+// because Step calls checkPatterns only for tokens with patterns.
+func refusePatterns[C record.Command](_ *State, token *record.Token, _ C) record.Result {
+	return record.Refuse(record.Denied, "token %s is limited by patterns, so it cannot request this command", token.ID)
 }
 
-// admitsItsValues fills the column "holds" for a command whose own rule checks the programs and
-// files that it then holds. Missing is one of several answers of that rule. Released levels fix the
-// order of these answers, so Step must not check earlier.
-func admitsItsValues[C record.Command](*State, C) *record.TaskOptions { return nil }
+// ruleChecksFiles is the holdsFiles of a command whose own rule checks the programs and files that
+// it then holds. Missing is one of several answers of that rule. Released levels fix the order of
+// these answers, so Step must not check earlier.
+func ruleChecksFiles[C record.Command](*State, C) *record.TaskOptions { return nil }
 
-func holdsNothing[C record.Command](*State, C) *record.TaskOptions { return nil }
+func holdsNoFiles[C record.Command](*State, C) *record.TaskOptions { return nil }
 func startsNothing[C record.Command](*State, C) startedWork        { return startedWork{} }
 func never[C record.Command](*State, C) bool                       { return false }
-func nothing[C record.Command](*State, C)                          {}
-
-// ---- commands of the nodes ----
+func doNothing[C record.Command](*State, C)                        {}
 
 // nodeRules is the command spec of the commands that only nodes request, and that pass in a full
 // farm. The tasks of FireSchedule are checked one by one, and the command inside an As has its own
 // spec.
 var nodeRules = rules[record.Command]{
-	right:     onlyNodes[record.Command],
-	covers:    noPatterns[record.Command],
-	starts:    startsNothing[record.Command],
-	lends:     no,
-	adds:      never[record.Command],
-	backlog:   never[record.Command],
-	holds:     holdsNothing[record.Command],
-	audit:     nothing[record.Command],
-	review:    nothing[record.Command],
-	continues: never[record.Command],
-	paused:    pauseAccepts[record.Command],
+	needsRight:     onlyNodes[record.Command],
+	checkPatterns:  refusePatterns[record.Command],
+	startsWork:     startsNothing[record.Command],
+	lendsRights:    no,
+	needsDisk:      never[record.Command],
+	needsMemory:    never[record.Command],
+	holdsFiles:     holdsNoFiles[record.Command],
+	audit:          doNothing[record.Command],
+	reviewStranded: doNothing[record.Command],
+	continuesLater: never[record.Command],
+	inPause:        pauseAccepts[record.Command],
 }
 
 var raiseLevelRules = rules[*record.RaiseLevel]{
-	right:     onlyNodes[*record.RaiseLevel],
-	covers:    noPatterns[*record.RaiseLevel],
-	starts:    startsNothing[*record.RaiseLevel],
-	lends:     no,
-	adds:      never[*record.RaiseLevel],
-	backlog:   never[*record.RaiseLevel],
-	holds:     holdsNothing[*record.RaiseLevel],
-	audit:     nothing[*record.RaiseLevel],
-	review:    (*State).reviewAtNewLevel,
-	continues: never[*record.RaiseLevel],
-	paused:    pauseAccepts[*record.RaiseLevel],
+	needsRight:     onlyNodes[*record.RaiseLevel],
+	checkPatterns:  refusePatterns[*record.RaiseLevel],
+	startsWork:     startsNothing[*record.RaiseLevel],
+	lendsRights:    no,
+	needsDisk:      never[*record.RaiseLevel],
+	needsMemory:    never[*record.RaiseLevel],
+	holdsFiles:     holdsNoFiles[*record.RaiseLevel],
+	audit:          doNothing[*record.RaiseLevel],
+	reviewStranded: (*State).reviewAtNewLevel,
+	continuesLater: never[*record.RaiseLevel],
+	inPause:        pauseAccepts[*record.RaiseLevel],
 }
 
 var uploadRules = rules[*record.Upload]{
-	right:     onlyNodes[*record.Upload],
-	covers:    noPatterns[*record.Upload],
-	starts:    startsNothing[*record.Upload],
-	lends:     no,
-	adds:      (*State).uploadAdds,
-	backlog:   never[*record.Upload], // chunks are on disk
-	holds:     holdsNothing[*record.Upload],
-	audit:     nothing[*record.Upload],
-	review:    nothing[*record.Upload],
-	continues: never[*record.Upload],
-	paused:    pauseRefuses[*record.Upload],
+	needsRight:     onlyNodes[*record.Upload],
+	checkPatterns:  refusePatterns[*record.Upload],
+	startsWork:     startsNothing[*record.Upload],
+	lendsRights:    no,
+	needsDisk:      (*State).uploadAdds,
+	needsMemory:    never[*record.Upload], // chunks are on disk
+	holdsFiles:     holdsNoFiles[*record.Upload],
+	audit:          doNothing[*record.Upload],
+	reviewStranded: doNothing[*record.Upload],
+	continuesLater: never[*record.Upload],
+	inPause:        pauseRefuses[*record.Upload],
 }
 
 // uploadAdds reports whether full disks refuse an upload. They do not if the chunk exists, or if a
 // running attempt needs it for its report.
-func (s *State) uploadAdds(c *record.Upload) bool {
-	_, there := s.blobs.Chunks.Count(c.Hash)
-	return !there && !s.blobs.UploadsWhenFull(c.Owner, &s.workers, s.Level)
+func (s *State) uploadAdds(cmd *record.Upload) bool {
+	_, exists := s.blobs.Chunks.Count(cmd.Hash)
+	return !exists && !s.blobs.UploadsWhenFull(cmd.Owner, &s.workers, s.Level)
 }

@@ -6,6 +6,7 @@ import (
 
 	"farm/scheduler/internal/active"
 	"farm/scheduler/internal/placement"
+	"farm/scheduler/internal/workers"
 	"farm/scheduler/record"
 	"farm/scheduler/since"
 )
@@ -23,23 +24,23 @@ import (
 func (s *State) speculate() record.Result {
 	switch {
 	case s.Level < since.Speculation:
-		return noSpeculation()
-	case s.full != "": // no task starts then
+		return speculationUnsupported()
+	case s.fullReason != "": // no task starts then
 		return record.Result{Code: record.OK}
 	}
-	for _, t := range s.withSecondAttempts() {
-		if s.mustGiveWay(t, s.Clock) {
-			s.revokeSecond(t, "returned: the second attempt gave way to other work")
+	for _, task := range s.withSecondAttempts() {
+		if s.mustGiveWay(task, s.Clock) {
+			s.revokeSecond(task, "returned: the second attempt gave way to other work")
 			s.assignReady()
-		} else if s.isMisplaced(t, s.Clock) {
-			t.Speculation().Mishaps++ // a task gets only a limited number of useless second attempts
-			s.revokeSecond(t, "returned: the second attempt was slow too, and a better machine had room")
+		} else if s.isMisplaced(task, s.Clock) {
+			task.Speculation().Mishaps++ // a task gets only a limited number of useless second attempts
+			s.revokeSecond(task, "returned: the second attempt was slow too, and a better machine had room")
 			s.assignReady()
 		}
 	}
 	started := 0
-	for t, w := range s.secondStarts(s.Clock) {
-		s.startSecond(t, w)
+	for task, worker := range s.secondStarts(s.Clock) {
+		s.startSecond(task, worker)
 		started++
 		if started == record.MaxSecondStarts {
 			break
@@ -54,10 +55,11 @@ func (s *State) SpeculationDue(now int64) bool {
 	if !s.MaySpeculate() {
 		return false
 	}
-	if slices.ContainsFunc(s.withSecondAttempts(), func(t *record.Task) bool { return s.mustGiveWay(t, now) || s.isMisplaced(t, now) }) {
+	mustRevoke := func(t *record.Task) bool { return s.mustGiveWay(t, now) || s.isMisplaced(t, now) }
+	if slices.ContainsFunc(s.withSecondAttempts(), mustRevoke) {
 		return true
 	}
-	for range s.secondStarts(now) {
+	for range s.secondStarts(now) { // any start is enough
 		return true
 	}
 	return false
@@ -65,18 +67,18 @@ func (s *State) SpeculationDue(now int64) bool {
 
 // MaySpeculate reports whether the farm has jobs that could get second attempts now.
 func (s *State) MaySpeculate() bool {
-	return s.Level >= since.Speculation && s.full == "" && s.jobs.CountOpen() > 0
+	return s.Level >= since.Speculation && s.fullReason == "" && s.jobs.CountOpen() > 0
 }
 
-// withSecondAttempts returns the tasks that have a second attempt, the newest of these first.
+// withSecondAttempts returns the tasks that have a second attempt, the newest second attempt first.
 func (s *State) withSecondAttempts() (list []*record.Task) {
 	if s.secondAttempts == 0 {
 		return nil
 	}
-	for _, w := range s.workers.All() {
-		for _, t := range w.Tasks {
-			if t.SecondAttempt() != nil {
-				list = append(list, t)
+	for _, worker := range s.workers.All() {
+		for _, task := range worker.Tasks {
+			if task.SecondAttempt() != nil {
+				list = append(list, task)
 			}
 		}
 	}
@@ -85,102 +87,146 @@ func (s *State) withSecondAttempts() (list []*record.Task) {
 }
 
 // mustGiveWay reports whether a task has a second attempt that keeps a candidate waiting, or that
-// only a lower level has allowed.
-func (s *State) mustGiveWay(t *record.Task, now int64) bool {
-	a := t.SecondAttempt()
-	if a == nil {
+// its job has not asked for. Only a lower feature level starts such attempts.
+func (s *State) mustGiveWay(task *record.Task, now int64) bool {
+	second := task.SecondAttempt()
+	if second == nil {
 		return false
 	}
-	isUnasked := s.Level >= since.AskedSpeculation && !s.jobs.FindOpen(t.Job).Speculation.Covers(t, s.Level)
+	isUnasked := s.Level >= since.AskedSpeculation && !s.jobs.FindOpen(task.Job).Speculation.Covers(task, s.Level)
 	// Obstructs tells whether the attempt keeps a candidate from the worker.
-	return isUnasked || s.workers.Get(a.Worker).Place.Obstructs(&a.Placing, now)
+	return isUnasked || s.workers.Get(second.Worker).Place.Obstructs(&second.Placing, now)
 }
 
 // isMisplaced reports whether a task has a second attempt that is a straggler too, on a machine
 // that may hang, while a proven worker has capacity. A worker is proven if it has results in the
 // job, and is on another machine than the first attempt. The task must be able to get a further
 // second attempt.
-func (s *State) isMisplaced(t *record.Task, now int64) bool {
-	a, j := t.SecondAttempt(), s.jobs.FindOpen(t.Job)
-	if s.Level < since.SickMachines || a == nil || t.Speculation().Mishaps+1 >= active.MaxMishaps || !j.Straggles(a, now, s.Level) {
+func (s *State) isMisplaced(task *record.Task, now int64) bool {
+	second, job := task.SecondAttempt(), s.jobs.FindOpen(task.Job)
+	if s.Level < since.SickMachines || second == nil {
 		return false
 	}
-	second := s.workers.Get(a.Worker)
-	if s.isProvenElsewhere(second, t) {
+	mayTryAgain := task.Speculation().Mishaps+1 < active.MaxMishaps
+	if !mayTryAgain || !job.Straggles(second, now, s.Level) {
 		return false
 	}
-	return slices.ContainsFunc(s.workers.All(), func(w *record.Worker) bool {
-		return w.Place.HasFreeSlot() && !w.SharesHost(second) && s.isProvenElsewhere(w, t) && s.mayRunSecond(w, t, now)
+	secondWorker := s.workers.Get(second.Worker)
+	if s.isProvenElsewhere(secondWorker, task) {
+		return false
+	}
+	return slices.ContainsFunc(s.workers.All(), func(worker *record.Worker) bool {
+		return worker.Place.HasFreeSlot() && !worker.SharesHost(secondWorker) && s.isProvenElsewhere(worker, task) && s.mayRunSecond(worker, task, now)
 	})
 }
 
-// isProvenElsewhere reports whether a worker has results in the job of a running task, and another
-// machine than that task.
-func (s *State) isProvenElsewhere(w *record.Worker, t *record.Task) bool {
-	return w.ID != t.Worker && s.jobs.FindOpen(t.Job).Tallies.HasResults(w.ID) && !w.SharesHost(s.workers.Get(t.Worker))
+// isProvenElsewhere reports whether a worker has results in the job of a running task, and is on
+// another machine than that task.
+func (s *State) isProvenElsewhere(worker *record.Worker, task *record.Task) bool {
+	return worker.ID != task.Worker && s.jobs.FindOpen(task.Job).Tallies.HasResults(worker.ID) && !worker.SharesHost(s.workers.Get(task.Worker))
 }
 
 // secondStarts yields the stragglers that can get a second attempt, the oldest first, each with its
 // worker. The caller can start each attempt before it takes the next.
 func (s *State) secondStarts(now int64) func(yield func(*record.Task, *record.Worker) bool) {
 	return func(yield func(*record.Task, *record.Worker) bool) {
-		idle := slices.DeleteFunc(slices.Clone(s.workers.All()), func(w *record.Worker) bool { return !w.Place.HasFreeSlot() })
+		idle := slices.DeleteFunc(slices.Clone(s.workers.All()), func(worker *record.Worker) bool { return !worker.Place.HasFreeSlot() })
 		if len(idle) == 0 {
 			return
 		}
 		stragglers, surveys := s.findStragglers(now)
-		for _, t := range stragglers {
-			survey := surveys[t.Job]
-			// misses counts the job's stragglers that have found no worker.
-			if survey.misses == record.MaxMisses || !t.Placing.BelowLimits(now) {
+		for _, task := range stragglers {
+			survey := surveys[task.Job]
+			// Give up on a job for which the search has failed too often.
+			if survey.misses == record.MaxMisses || !task.Placing.BelowLimits(now) {
 				continue
 			}
-			w := s.workerForSecond(t, survey, idle, now)
-			if w == nil {
+			worker := s.workerForSecond(task, survey, idle, now)
+			if worker == nil {
 				survey.misses++
 				continue
 			}
-			if !yield(t, w) {
+			if !yield(task, worker) {
 				return
 			}
-			survey.trustedAtWork = survey.trustedAtWork || survey.suspicionOf(w) == trusted
+			if survey.suspicionOf(worker) == trusted {
+				survey.trustedAtWork = true
+			}
 		}
 	}
 }
 
-// The suspicions: reasons to expect a useless second attempt on a worker, the weakest first.
+// suspicion is a reason to expect a useless second attempt on a worker. A higher value is a
+// stronger reason.
+type suspicion int
+
 const (
-	trusted = iota
-	hasStraggler
-	wasOvertaken // one of its attempts has lost against a second one
-	onlyFails    // it has failures in the job, and no result
+	trusted      suspicion = iota
+	hasStraggler           // it runs a straggler of the job
+	wasOvertaken           // one of its attempts has lost against a second one
+	onlyFails              // it has failures in the job, and no result
 )
+
+// jobSurvey describes the workers of a job with stragglers.
+type jobSurvey struct {
+	job            *record.Job
+	health         *workers.Health
+	suspicions     map[string]suspicion // by worker
+	hostSuspicions map[uint64]suspicion // the strongest reason against each machine
+	trustedAtWork  bool                 // a trusted worker runs a task of the job, so it will soon have a slot or a straggler
+	misses         int                  // stragglers for which no worker was found
+}
+
+// suspicionOf returns the strongest reason against a worker. Until the worker has results, the
+// reasons against its machine count too.
+func (s *jobSurvey) suspicionOf(worker *record.Worker) suspicion {
+	if s.job.Tallies.HasResults(worker.ID) {
+		return s.suspicions[worker.ID]
+	}
+	return max(s.suspicions[worker.ID], s.hostSuspicions[worker.Host])
+}
+
+// suspect records a reason against a worker, which can be nil.
+func (s *jobSurvey) suspect(worker *record.Worker, reason suspicion) {
+	if worker == nil {
+		return
+	}
+	s.suspicions[worker.ID] = max(s.suspicions[worker.ID], reason)
+	if host := s.health.HostOf(worker); host != 0 {
+		s.hostSuspicions[host] = max(s.hostSuspicions[host], reason)
+	}
+}
 
 // findStragglers returns the stragglers that may have a second attempt, the oldest first. It also
 // returns a survey for each of their jobs, which has the suspicions against the workers.
 func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys map[string]*jobSurvey) {
 	surveys = map[string]*jobSurvey{}
-	for _, w := range s.workers.All() {
-		for _, t := range w.Tasks {
-			if now-t.Began() < record.MinStraggler || !t.HasInputsOfJob() || !s.jobs.FindOpen(t.Job).Straggles(t, now, s.Level) {
+	for _, worker := range s.workers.All() {
+		for _, task := range worker.Tasks {
+			if now-task.Began() < record.MinStraggler || !task.HasInputsOfJob() || !s.jobs.FindOpen(task.Job).Straggles(task, now, s.Level) {
 				continue
 			}
-			if surveys[t.Job] == nil {
-				surveys[t.Job] = s.newSurvey(s.jobs.FindOpen(t.Job))
+			if surveys[task.Job] == nil {
+				surveys[task.Job] = s.newSurvey(s.jobs.FindOpen(task.Job))
 			}
-			surveys[t.Job].suspect(w, hasStraggler)
-			if s.tasks.MayHaveSecond(t, now, s.Level) {
-				stragglers = append(stragglers, t)
+			surveys[task.Job].suspect(worker, hasStraggler)
+			if s.tasks.MayHaveSecond(task, now, s.Level) {
+				stragglers = append(stragglers, task)
 			}
 		}
 	}
 	if len(stragglers) == 0 {
 		return nil, nil
 	}
-	for _, w := range s.workers.All() {
-		for _, t := range w.Tasks {
-			if v := surveys[t.WorkJob()]; v != nil && v.suspicionOf(w) == trusted && t.HasInputsOfJob() && !w.Capacity().Drain {
-				v.trustedAtWork = true // so a trusted worker will soon have a free slot, or a straggler
+	// Find the jobs for which it pays to wait for a trusted worker.
+	for _, worker := range s.workers.All() {
+		for _, task := range worker.Tasks {
+			survey := surveys[task.WorkJob()]
+			if survey == nil || survey.suspicionOf(worker) != trusted {
+				continue
+			}
+			if task.HasInputsOfJob() && !worker.Capacity().Drain {
+				survey.trustedAtWork = true
 			}
 		}
 	}
@@ -188,98 +234,105 @@ func (s *State) findStragglers(now int64) (stragglers []*record.Task, surveys ma
 	return stragglers, surveys
 }
 
-func (s *State) newSurvey(j *record.Job) *jobSurvey {
-	v := &jobSurvey{job: j, health: &s.health, suspicions: map[string]int{}, hostSuspicions: map[uint64]int{}}
-	for _, id := range j.Speculation.Overtaken {
-		v.suspect(s.workers.Get(id), wasOvertaken)
+// newSurvey returns a survey with the suspicions that the record of a job has.
+func (s *State) newSurvey(job *record.Job) *jobSurvey {
+	survey := &jobSurvey{job: job, health: &s.health, suspicions: map[string]suspicion{}, hostSuspicions: map[uint64]suspicion{}}
+	for _, id := range job.Speculation.Overtaken {
+		survey.suspect(s.workers.Get(id), wasOvertaken)
 	}
-	for _, x := range j.Tallies {
-		if x.Failures > 0 && x.Done == 0 {
-			v.suspect(s.workers.Get(x.Worker), onlyFails)
+	for _, tally := range job.Tallies {
+		if tally.Failures > 0 && tally.Done == 0 {
+			survey.suspect(s.workers.Get(tally.Worker), onlyFails)
 		}
 	}
-	return v
+	return survey
 }
 
 // workerForSecond chooses the worker for the second attempt of a straggler, or returns nil. It
 // takes a suspected worker only if it cannot expect a trusted one. Among equals it prefers one on
 // another machine, then one that has results of the job, and then the emptiest. After a useless
 // second attempt, it waits for a proven worker of another machine, if the farm has one.
-func (s *State) workerForSecond(t *record.Task, v *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
-	j, first := s.jobs.FindOpen(t.Job), s.workers.Get(t.Worker)
-	rank := func(w *record.Worker) []int { // lower is better
-		beside, untried := 0, 1
-		if w.SharesHost(first) {
-			beside = 1
+func (s *State) workerForSecond(task *record.Task, survey *jobSurvey, idle []*record.Worker, now int64) (best *record.Worker) {
+	job, firstWorker := s.jobs.FindOpen(task.Job), s.workers.Get(task.Worker)
+	rank := func(worker *record.Worker) []int { // lower is better
+		sameHost, untried := 0, 1
+		if worker.SharesHost(firstWorker) {
+			sameHost = 1
 		}
-		if j.Tallies.HasResults(w.ID) {
+		if job.Tallies.HasResults(worker.ID) {
 			untried = 0
 		}
-		return []int{v.suspicionOf(w), beside, untried, w.Place.Load() - int(w.Slots)}
+		freeSlots := int(worker.Slots) - worker.Place.Load()
+		return []int{int(survey.suspicionOf(worker)), sameHost, untried, -freeSlots}
 	}
-	isProven := func(w *record.Worker) bool { return s.isProvenElsewhere(w, t) && !t.HasFailedOn(w) }
-	needsProven := s.Level >= since.SickMachines && t.Speculation().Mishaps > 0 &&
-		s.placement.HasWorker(&t.Placing, func(p *placement.Worker) bool { return isProven(p.Owner.(*record.Worker)) })
-	for _, w := range idle {
-		if needsProven && !isProven(w) {
+	isProven := func(worker *record.Worker) bool {
+		return s.isProvenElsewhere(worker, task) && !task.HasFailedOn(worker)
+	}
+	needsProven := s.Level >= since.SickMachines && task.Speculation().Mishaps > 0 &&
+		s.placement.HasWorker(&task.Placing, func(p *placement.Worker) bool { return isProven(p.Owner.(*record.Worker)) })
+	for _, worker := range idle {
+		if needsProven && !isProven(worker) {
 			continue
 		}
-		if w.SharesHost(first) && j.Speculation.Mode != record.SpeculateAlways {
+		// The machine may be why the first attempt is slow, so only SpeculateAlways uses it again.
+		if worker.SharesHost(firstWorker) && job.Speculation.Mode != record.SpeculateAlways {
 			continue
 		}
-		eligible := v.suspicionOf(w) == trusted || !v.trustedAtWork
-		better := best == nil || slices.Compare(rank(w), rank(best)) < 0
-		if eligible && better && s.mayRunSecond(w, t, now) {
-			best = w
+		eligible := survey.suspicionOf(worker) == trusted || !survey.trustedAtWork
+		better := best == nil || slices.Compare(rank(worker), rank(best)) < 0
+		if eligible && better && s.mayRunSecond(worker, task, now) {
+			best = worker
 		}
 	}
 	return best
 }
 
 // mayRunSecond reports whether a worker can start a second attempt of a task at the log time now.
-func (s *State) mayRunSecond(w *record.Worker, t *record.Task, now int64) bool {
-	return w.ID != t.Worker && !t.HasFailedOn(w) && w.Place.CanSpare(&t.Placing, now) && s.mayReceiveInputs(w, t)
+func (s *State) mayRunSecond(worker *record.Worker, task *record.Task, now int64) bool {
+	return worker.ID != task.Worker && !task.HasFailedOn(worker) && worker.Place.CanSpare(&task.Placing, now) && s.mayReceiveInputs(worker, task)
 }
 
-func (s *State) speculateJob(c *record.SpeculateJob) record.Result {
-	j := s.Job(c.ID)
+// speculateJob sets which tasks of a job may get second attempts.
+func (s *State) speculateJob(cmd *record.SpeculateJob) record.Result {
+	job := s.Job(cmd.ID)
 	switch {
 	case s.Level < since.Speculation:
-		return noSpeculation()
-	case c.Mode > record.SpeculateNever:
+		return speculationUnsupported()
+	case cmd.Mode > record.SpeculateNever:
 		return record.Refuse(record.Invalid, "the mode of speculation is unknown")
-	case j == nil:
-		return record.Refuse(record.NotFound, "there is no job %s", c.ID)
-	case j.Speculation.Mode == c.Mode:
+	case job == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", cmd.ID)
+	case job.Speculation.Mode == cmd.Mode:
 		return record.Result{Code: record.Duplicate}
-	// The worker would take the attempts for work that the job's token alone has started.
-	case c.Mode == record.SpeculateAlways && s.access.IsOutsider(j.By, s.Level):
-		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", c.ID)
+	// Further attempts would run with the rights of the job's token, and the worker could not tell
+	// that another token has caused them.
+	case cmd.Mode == record.SpeculateAlways && s.access.IsOutsider(job.By, s.Level):
+		return record.Refuse(record.Denied, "only the token that has opened job %s can allow its second attempts", cmd.ID)
 	}
-	j.Speculation.Mode = c.Mode
-	s.jobs.Update(j)
-	if j.Finished != 0 {
+	job.Speculation.Mode = cmd.Mode
+	s.jobs.Update(job)
+	if isFinished(job) {
 		return record.Result{Code: record.OK}
 	}
-	for _, t := range s.withSecondAttempts() {
-		if t.Job == j.ID && !j.Speculation.Covers(t, s.Level) {
-			s.revokeSecond(t, "returned: its job no longer allows second attempts")
+	for _, task := range s.withSecondAttempts() {
+		if task.Job == job.ID && !job.Speculation.Covers(task, s.Level) {
+			s.revokeSecond(task, "returned: its job no longer allows second attempts")
 		}
 	}
 	return record.Result{Code: record.OK}
 }
 
-func noSpeculation() record.Result {
+func speculationUnsupported() record.Result {
 	return record.Refuse(record.Invalid, "tasks can have second attempts only from feature level %d on", since.Speculation)
 }
 
 // AwaitsConsent reports whether a running task could get a second attempt at the log time now if
 // its job asked for that.
-func (s *State) AwaitsConsent(t *record.Task, now int64) bool {
-	j := s.jobs.FindOpen(t.Job)
-	// SpeculateCells means that the job has not asked.
-	if j == nil || j.Speculation.Mode != record.SpeculateCells || j.Speculation.Covers(t, s.Level) || t.WritesGrantedFolder() {
+func (s *State) AwaitsConsent(task *record.Task, now int64) bool {
+	job := s.jobs.FindOpen(task.Job)
+	// SpeculateCells is the default mode, so the job has neither asked nor refused.
+	if job == nil || job.Speculation.Mode != record.SpeculateCells || job.Speculation.Covers(task, s.Level) || task.WritesGrantedFolder() {
 		return false
 	}
-	return j.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(t, now, s.Level)
+	return job.Concurrency != 1 && len(s.workers.All()) > 1 && s.tasks.MayHaveSecond(task, now, s.Level)
 }

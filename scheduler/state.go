@@ -21,6 +21,22 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file has State, and moves it between memory and its records: Load builds it from the
+// records, and Settle writes the changes back.
+
+// These are the keys, and the prefixes of keys, that several files use. docs/develop/format.md
+// lists all keys.
+const (
+	countersKey        = "m" // the counters of the whole farm
+	liveTaskPrefix     = "q/"
+	finishedTaskPrefix = "t/"
+	openJobPrefix      = "j/"
+	finishedJobPrefix  = "h/"
+	itemPrefix         = "i/" // the items of namespaces
+	undoPrefix         = "u/" // the values that a version of a namespace has replaced
+	chunkPrefix        = "p/" // the chunks that are stored in records
+)
+
 // State is the replicated state of a farm. It is not safe for concurrent use. The package
 // documentation shows its layers, and [record.TaskState] explains how tasks move through it.
 type State struct {
@@ -32,7 +48,7 @@ type State struct {
 	assignments uint64                                        // number of attempts that workers have got
 	ended       struct{ succeeded, failed, cancelled uint64 } // tasks, since the farm was founded
 	cluster     string                                        // ID of the farm
-	full        string                                        // reason why the disks allow no new work, or ""
+	fullReason  string                                        // reason why the disks allow no new work, or ""
 	pause       farmPause                                     // a restored farm can begin paused
 	memory      active.MemoryBudget
 
@@ -59,8 +75,9 @@ type State struct {
 	secondAttempts int                    // number of stragglers that run twice
 	schedules      active.Schedules
 	deployments    active.Deployments
-	// pulled has the task of each namespace that takes the turn of a waiting call behind it.
-	pulled map[*record.Namespace]*record.Task
+	// pulledTasks has the first task of each namespace queue in which a call with a waiting client
+	// stands further back. See updatePulled.
+	pulledTasks map[*record.Namespace]*record.Task
 	// Pipelines lets a node read the links between jobs.
 	Pipelines PipelineQueries
 
@@ -89,17 +106,17 @@ type State struct {
 	workerless []*record.Namespace // namespaces whose first task needs no worker
 	commits    []*record.Task      // tasks of the kind Commit that are first in their queues
 	heldBack   []*record.Task      // transactions that are first, but that a limit holds back
-	// extensible has the namespaces whose running transactions may be followed by further ones on
-	// the same worker.
-	extensible []*record.Namespace
-	cancelled  []*record.Task // tasks that were revoked while they were being cancelled
-	stopping   []*record.Job  // jobs that may have to cancel tasks
+	// seriesToExtend has the namespaces whose running transactions may be followed by further ones
+	// on the same worker.
+	seriesToExtend []*record.Namespace
+	toCancel       []*record.Task // queued tasks that must end as cancelled
+	jobsToSweep    []*record.Job  // jobs that may have to cancel tasks
 
 	// Work that can take several log entries.
 
-	entry   record.WorkBudgetUse  // what the current entry has done
-	pending active.PendingChanges // what later entries must do
-	folding map[string]bool       // jobs whose fold, cancellation or digest foldMore must continue
+	entryWork      record.WorkBudgetUse  // what the current entry has used of its work budgets
+	pending        active.PendingChanges // what later entries must do
+	jobsToContinue map[string]bool       // IDs of the jobs that have work left for continueJobs
 
 	// What the caller collects with Effects and Settle.
 
@@ -118,6 +135,7 @@ type State struct {
 // counters lets State embed the counters without exporting them as a whole.
 type counters = record.Counters
 
+// moment returns the facts about the whole farm that the rules of components and records need.
 func (s *State) moment() record.Moment {
 	return record.Moment{Level: s.Level, Now: s.Clock, Today: s.Today(), Cluster: s.cluster, Paused: s.pause.on}
 }
@@ -126,39 +144,40 @@ func (s *State) moment() record.Moment {
 // with the key of the record.
 func Load(rec record.Records) (*State, error) {
 	s := emptyState(rec)
+	// load and each do nothing after the first error, which stays in err.
 	var err error
 	load := func(part func() error) {
 		if err == nil {
 			err = part()
 		}
 	}
-	each := func(prefix string, fn func([]byte) error) { // like load, for each record with a prefix
+	each := func(prefix string, fn func([]byte) error) {
 		if err != nil {
 			return
 		}
 		rec.Scan(prefix, "", func(key string, value []byte) bool {
-			if e := fn(value); e != nil {
-				err = fmt.Errorf("record %q: %w", key, e)
+			if problem := fn(value); problem != nil {
+				err = fmt.Errorf("record %q: %w", key, problem)
 			}
 			return err == nil
 		})
 	}
-	if b := rec.Get("m"); b != nil { // the counters of the whole farm
+	if b := rec.Get(countersKey); b != nil {
 		if err = s.decodeCounters(b); err != nil {
-			return nil, fmt.Errorf("record \"m\": %w", err)
+			return nil, fmt.Errorf("record %q: %w", countersKey, err)
 		}
 	}
 	s.placement.SetTime(s.Clock)
 	if err = s.pending.Load(); err != nil {
 		return nil, err
 	}
-	if err = s.loadFull(); err != nil {
+	if s.fullReason, err = loadFullReason(rec); err != nil {
 		return nil, fmt.Errorf("record %q: %w", fullKey, err)
 	}
 	if err = s.health.LoadWorks(); err != nil {
 		return nil, err
 	}
-	if s.cluster != "" && rec.Get(pagesMark) == nil {
+	if s.cluster != "" && rec.Get(pagesMarkKey) == nil {
 		return nil, errors.New("an unreleased build of farm founded this farm, and no release can read its data")
 	}
 	if err = s.access.Load(); err != nil {
@@ -167,6 +186,7 @@ func Load(rec record.Records) (*State, error) {
 	if err = s.retention.LoadList(); err != nil {
 		return nil, err
 	}
+	// The components come before the live tasks, which refer to them.
 	each(pauseKey, s.pause.load)
 	load(s.memory.Load)
 	load(func() error { return s.access.Tokens.Load(s.Clock) })
@@ -189,13 +209,13 @@ func Load(rec record.Records) (*State, error) {
 	load(s.jobs.LoadWaitingResults)
 	load(s.pending.LoadEvents)
 	var live []*record.Task
-	each("q/", func(b []byte) error { // the live tasks
-		t, e := record.DecodeTask(b)
-		if e == nil {
-			t.LeaveRecord()
-			live = append(live, t)
+	each(liveTaskPrefix, func(b []byte) error {
+		task, problem := record.DecodeTask(b)
+		if problem == nil {
+			task.LeaveRecord() // copies its bytes out of the record
+			live = append(live, task)
 		}
-		return e
+		return problem
 	})
 	if err = cmp.Or(err, s.receipts.Load()); err != nil {
 		return nil, err
@@ -211,47 +231,51 @@ func Load(rec record.Records) (*State, error) {
 
 // emptyState returns a state that has loaded none of its records.
 func emptyState(rec record.Records) *State {
-	p := placement.New(active.QueueRecords(rec))
-	store := blobs.New(rec)
+	placer := placement.New(active.QueueRecords(rec))
+	blobStore := blobs.New(rec)
 	s := &State{
-		rec:          rec,
-		pending:      active.NewPendingChanges(rec),
-		uniqueKeys:   active.NewUniqueKeys(rec),
-		blobs:        store,
-		namespaces:   namespaces.New(rec, store.Chunks),
-		access:       access.New(rec),
-		schedules:    active.NewSchedules(rec),
-		deployments:  active.NewDeployments(rec),
-		otherTimers:  active.NewOtherTimers(),
-		messages:     active.NewMessages(),
-		dependencies: active.NewDependencies(),
-		blocked:      active.NewBlockedTasks(),
-		unfinished:   active.NewUnfinishedTasks(rec),
-		workers:      workers.NewList(rec, p),
-		queues:       active.NewQueues(rec, p),
-		placement:    p,
-		pulled:       map[*record.Namespace]*record.Task{},
-		tasks:        active.NewTasks(rec),
-		live:         active.NewOrderedTasks(),
-		jobs:         active.NewJobs(rec),
-		memory:       active.NewMemoryBudget(rec),
-		removals:     active.NewRemovals(rec),
-		folding:      map[string]bool{},
+		rec:            rec,
+		pending:        active.NewPendingChanges(rec),
+		uniqueKeys:     active.NewUniqueKeys(rec),
+		blobs:          blobStore,
+		namespaces:     namespaces.New(rec, blobStore.Chunks),
+		access:         access.New(rec),
+		schedules:      active.NewSchedules(rec),
+		deployments:    active.NewDeployments(rec),
+		otherTimers:    active.NewOtherTimers(),
+		messages:       active.NewMessages(),
+		dependencies:   active.NewDependencies(),
+		blocked:        active.NewBlockedTasks(),
+		unfinished:     active.NewUnfinishedTasks(rec),
+		workers:        workers.NewList(rec, placer),
+		queues:         active.NewQueues(rec, placer),
+		placement:      placer,
+		pulledTasks:    map[*record.Namespace]*record.Task{},
+		tasks:          active.NewTasks(rec),
+		live:           active.NewOrderedTasks(),
+		jobs:           active.NewJobs(rec),
+		memory:         active.NewMemoryBudget(rec),
+		removals:       active.NewRemovals(rec),
+		jobsToContinue: map[string]bool{},
 	}
+	// These components keep pointers to other fields of the state.
 	s.health = workers.NewHealth(&s.workers, &s.Level)
 	s.checkpoints = blobs.NewCheckpoints(rec, &s.blobs.Files)
 	s.steps = loops.NewStore(rec, &s.blobs.Files)
 	s.deferredTasks = loops.NewDeferredTasks(&s.steps, s.tasks, &s.namespaces)
 	s.pipelines = active.NewPipelines(rec, s.tasks, &s.jobs)
 	s.Pipelines = &s.pipelines
-	live := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.pipelines)
-	s.retention = retention.New(rec, live, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
+	liveWork := active.NewLiveWork(s.tasks, &s.live, &s.dependencies, &s.jobs, &s.pipelines)
+	s.retention = retention.New(rec, liveWork, &s.steps, &s.deployments, &s.blobs, &s.checkpoints)
 	s.gate = loops.NewGroupGate(&s.steps, &s.namespaces, &s.deferredTasks, &s.blocked, &s.live)
-	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, p, &s.namespaces, s.tasks, &s.full)
-	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, p, &s.access.Tokens, &s.health, &s.deployments, &s.counters)
+	s.homeWorkers = loops.NewWorkingCopyHomes(&s.steps, &s.workers, placer, &s.namespaces, s.tasks, &s.fullReason)
+	s.slotReservations = loops.NewSlotReservations(&s.homeWorkers, placer, &s.access.Tokens, &s.health, &s.deployments, &s.counters)
 	s.cutter = loops.NewRoundCutter(&s.homeWorkers, &s.live, &s.checkpoints, &s.counters)
-	s.receipts = receipts.New(rec, receipts.Parts{Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
-		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate, Counters: &s.counters, Blobs: &s.blobs, Access: &s.access})
+	s.receipts = receipts.New(rec, receipts.Parts{
+		Tasks: s.tasks, Steps: &s.steps, Retention: &s.retention, Namespaces: &s.namespaces,
+		Live: &s.live, Deployments: &s.deployments, Budget: &s.memory, Gate: &s.gate,
+		Counters: &s.counters, Blobs: &s.blobs, Access: &s.access,
+	})
 	s.Level = record.FirstLevel
 	return s
 }
@@ -259,9 +283,9 @@ func emptyState(rec record.Records) *State {
 // loadLive puts the decoded live tasks into their lists and queues.
 func (s *State) loadLive(live []*record.Task) error {
 	slices.SortFunc(live, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	for _, t := range live {
-		if err := s.loadTask(t.In(s.rec)); err != nil {
-			return fmt.Errorf("record %q: %w", "q/"+t.ID, err)
+	for _, task := range live {
+		if err := s.loadTask(task.In(s.rec)); err != nil {
+			return fmt.Errorf("record %q: %w", liveTaskPrefix+task.ID, err)
 		}
 	}
 	s.loadCandidates(live)
@@ -272,112 +296,117 @@ func (s *State) loadLive(live []*record.Task) error {
 	if s.Level >= since.ExactPlacement {
 		s.placement.SetExact()
 	}
-	s.loadFolding()
+	s.loadJobsToContinue()
 	s.memory.LoadTasks(live, s.Level)
 	return nil
 }
 
 // loadTask puts a live task where its record says that it waits or runs.
-func (s *State) loadTask(t *record.Task) error {
-	if s.steps.StepOf(t) != nil {
-		s.steps.CountLive(t, 1)
-	} else if t.Link() != nil {
-		return fmt.Errorf("belongs to unknown step %q", t.Link().ID)
+func (s *State) loadTask(task *record.Task) error {
+	if s.steps.StepOf(task) != nil {
+		s.steps.CountLive(task, 1)
+	} else if task.Link() != nil {
+		return fmt.Errorf("belongs to unknown step %q", task.Link().ID)
 	}
-	t.Stored = true
-	s.tasks.Add(t)
-	s.live.Add(t)
-	s.dependencies.Add(t, 1)
-	s.otherTimers.Add(t)
-	s.beginCall(t)
-	s.joinPlacement(t)
-	n := s.namespaces.Get(t.Home())
-	if t.State == record.Running {
-		w := s.workers.Get(t.Worker)
-		if w == nil || w.Incarnation != t.Incarnation {
-			return fmt.Errorf("runs on unknown worker %q", t.Worker)
+	task.Stored = true
+	s.tasks.Add(task)
+	s.live.Add(task)
+	s.dependencies.Add(task, 1)
+	s.otherTimers.Add(task)
+	s.registerCall(task)
+	s.joinPlacement(task)
+	ns := s.namespaces.Get(task.Home())
+	if task.State == record.Running { // book its attempt again
+		worker := s.workers.Get(task.Worker)
+		if worker == nil || worker.Incarnation != task.Incarnation {
+			return fmt.Errorf("runs on unknown worker %q", task.Worker)
 		}
-		shared := n != nil && n.Running > 0 // it uses the slot of an earlier task
-		if t.InAdvance() {                  // earlier transactions of its series are already in the namespace queues
-			first := s.Head(t.Options.Imports()[0].Name)
+		// shared means that the attempt uses the slot of an earlier task. The tasks are loaded by
+		// their Order, so the earlier ones are in their namespace queues already.
+		shared := ns != nil && ns.Running > 0
+		if task.InAdvance() {
+			first := s.Head(task.Options.Imports()[0].Name)
 			shared = first != nil && first.State == record.Running
 		}
-		s.placement.LoadBooking(s.workers.Attach(t, w, shared, s.Level))
-		if n != nil {
-			n.Running++
+		s.placement.LoadBooking(s.workers.Attach(task, worker, shared, s.Level))
+		if ns != nil {
+			ns.Running++
 		}
-		if err := s.loadSecond(t); err != nil {
+		if err := s.loadSecond(task); err != nil {
 			return err
 		}
 	}
-	s.deadlines.Add(t)
+	s.deadlines.Add(task)
+
+	// Put the task into the list or queue in which it waits.
 	switch {
-	case t.Home() != "" && n == nil:
-		return fmt.Errorf("belongs to unknown namespace %q", t.Namespace)
-	case t.Blocked():
-		s.blocked.Add(t)
-		if t.NotBefore > s.due() {
-			s.delayed.Add(t)
+	case task.Home() != "" && ns == nil:
+		return fmt.Errorf("belongs to unknown namespace %q", task.Namespace)
+	case task.Blocked():
+		s.blocked.Add(task)
+		if task.NotBefore > s.delayClock() { // its wait has a time limit
+			s.delayed.Add(task)
 		}
-	case t.IsBuffered():
-		s.bufferMessage(s.steps.StepOf(t), t)
-	case t.IsDeferredTask():
-		t.Awaiting = true
-		s.namespaces.CountAwaiting(t, 1)
-		s.deferredTasks.Insert(t)
-	case t.Awaits() != nil:
-		s.startWaiting(t)
+	case task.IsBuffered():
+		s.bufferMessage(s.steps.StepOf(task), task)
+	case task.IsDeferredTask():
+		task.Awaiting = true
+		s.namespaces.CountAwaiting(task, 1)
+		s.deferredTasks.Insert(task)
+	case task.Awaits() != nil:
+		s.startWaiting(task)
 	// A task in its backoff stays in its namespace queue, so only other delays come here.
-	case t.NotBefore > s.due() && (n == nil || !t.InBackoff(s.due())):
-		s.delay(t)
-	case t.IsTransaction():
-		return s.loadPlaces(t)
-	case n == nil && t.State == record.Queued:
-		s.addCandidate(t)
-	case n != nil:
-		n.Insert(t)
+	case task.NotBefore > s.delayClock() && (ns == nil || !task.InBackoff(s.delayClock())):
+		s.delay(task)
+	case task.IsTransaction():
+		return s.loadPlaces(task)
+	case ns == nil && task.State == record.Queued:
+		s.addCandidate(task)
+	case ns != nil:
+		ns.Insert(task)
 	}
 	return nil
 }
 
 // loadPlaces adds a transaction to its namespace queues while the state is loaded.
-func (s *State) loadPlaces(t *record.Task) error {
-	t.Stranded = t.Strands(s.Level)
-	if t.Stranded {
+func (s *State) loadPlaces(task *record.Task) error {
+	task.Stranded = task.Strands(s.Level)
+	if task.Stranded {
 		return nil
 	}
-	for _, name := range t.PlaceNames() {
-		n := s.namespaces.Get(name)
-		if n == nil {
+	for _, name := range task.PlaceNames() {
+		ns := s.namespaces.Get(name)
+		if ns == nil {
 			return fmt.Errorf("has a place in unknown namespace %q", name)
 		}
-		n.Insert(t)
-		t.Places = append(t.Places, n)
+		ns.Insert(task)
+		task.Places = append(task.Places, ns)
 	}
-	if t.State == record.Queued && t.Standing().Claims() { // it holds a reserved share of its limits
-		s.placement.Claim(&t.Placing)
+	if task.State == record.Queued && task.Standing().Claims() { // it holds a reserved share of its limits
+		s.placement.Claim(&task.Placing)
 	}
-	if len(t.Places) == 0 {
-		s.enqueueIfFirst(t)
+	if len(task.Places) == 0 {
+		s.enqueueIfFirst(task)
 	}
 	return nil
 }
 
-// loadCandidates queues the first tasks of the namespace queues, once these are complete.
+// loadCandidates lets the first task of each namespace queue go on. All live tasks must be in their
+// queues.
 func (s *State) loadCandidates(live []*record.Task) {
-	for _, t := range live {
-		isFirst := t.State == record.Queued && len(t.Places) > 0 && t.BehindIn() == nil
+	for _, task := range live {
+		isFirstTransaction := task.State == record.Queued && len(task.Places) > 0 && task.BehindIn() == nil
 		switch {
 		// The transaction must take a claim on its limits or step aside, and only a log entry may
 		// do that.
-		case isFirst && s.Level >= since.WorkBudgets && t.NeedsClaim(s.Level):
-			s.pending.Turns = append(s.pending.Turns, t)
-		case isFirst:
-			s.enqueueIfFirst(t)
-		case t.State == record.Queued && s.Head(t.Home()) == t:
-			s.enqueueNamespace(s.namespaces.Get(t.Namespace))
-		case s.Head(t.Home()) == t: // it runs
-			s.updatePulled(s.namespaces.Get(t.Namespace))
+		case isFirstTransaction && s.Level >= since.WorkBudgets && task.NeedsClaim(s.Level):
+			s.pending.Turns = append(s.pending.Turns, task)
+		case isFirstTransaction:
+			s.enqueueIfFirst(task)
+		case task.State == record.Queued && s.Head(task.Home()) == task:
+			s.enqueueNamespace(s.namespaces.Get(task.Namespace))
+		case s.Head(task.Home()) == task: // it runs
+			s.updatePulled(s.namespaces.Get(task.Namespace))
 		}
 	}
 }
@@ -394,23 +423,24 @@ func (s *State) loadTotals() error {
 	return s.blobs.Files.LoadTotals()
 }
 
-// touch marks a live task that the current command changes.
-func (s *State) touch(t *record.Task) {
-	s.memory.Touch(t)
-	if !t.Dirty {
-		t.Dirty = true
-		s.dirtyTasks = append(s.dirtyTasks, t)
+// touch marks a live task as changed, so that the memory budget counts it again and Settle writes
+// it.
+func (s *State) touch(task *record.Task) {
+	s.memory.Touch(task)
+	if !task.Dirty {
+		task.Dirty = true
+		s.dirtyTasks = append(s.dirtyTasks, task)
 	}
 }
 
 // Settle writes all changed objects to the records. The final content of the records does not
 // depend on how often Settle is called.
 func (s *State) Settle() {
-	for _, t := range s.dirtyTasks {
-		t.Dirty = false
-		if !t.State.Final() {
-			s.rec.Put("q/"+t.ID, s.encoder.record(t))
-			t.Stored = true
+	for _, task := range s.dirtyTasks {
+		task.Dirty = false
+		if !task.State.Final() {
+			s.rec.Put(liveTaskPrefix+task.ID, s.encoder.record(task))
+			task.Stored = true
 		}
 	}
 	s.namespaces.Settle()
@@ -422,7 +452,7 @@ func (s *State) Settle() {
 	s.retention.Settle()
 	s.pending.Settle()
 	s.dirtyTasks = active.Emptied(s.dirtyTasks)
-	s.rec.Put("m", s.encodeCounters())
+	s.rec.Put(countersKey, s.encodeCounters())
 }
 
 // Unsettled returns the number of objects that the next Settle writes.
@@ -442,10 +472,10 @@ func (s *State) Unsettled() int {
 //
 // A task that fn has counted can end before the flush. So the caller should cap its sum at limit,
 // the memory of all live tasks.
-func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, bytes int)) (changed, limit int) {
-	for _, t := range s.dirtyTasks[skip:] {
-		if !t.State.Final() {
-			fn("q/", t.ID, int(t.Counted))
+func (s *State) UnsettledTasks(skip int, fn func(prefix, id string, size int)) (changed, limit int) {
+	for _, task := range s.dirtyTasks[skip:] {
+		if !task.State.Final() {
+			fn(liveTaskPrefix, task.ID, int(task.Counted))
 		}
 	}
 	return len(s.dirtyTasks), int(s.memory.TaskBytes())
@@ -456,36 +486,35 @@ type taskEncoder struct{ buffer []byte }
 
 const (
 	taskBufferBytes  = 64 << 10
-	usualRecordBytes = 1 << 10 // usual greatest size of a record without body and outcome, in bytes
+	usualRecordBytes = 1 << 10 // most records without their body and outcome are smaller
 )
 
 // record encodes a task. The result has no spare capacity.
-func (e *taskEncoder) record(t *record.Task) []byte {
-	need := len(t.Body) + len(t.Outcome) + usualRecordBytes
+func (e *taskEncoder) record(task *record.Task) []byte {
+	need := len(task.Body) + len(task.Outcome) + usualRecordBytes
 	switch {
 	case need > taskBufferBytes/8: // a large record gets an allocation of its own
-		return t.Append(make([]byte, 0, need))
+		return task.Append(make([]byte, 0, need))
 	case cap(e.buffer)-len(e.buffer) < need:
 		e.buffer = make([]byte, 0, taskBufferBytes)
 	}
-	at, capacity := len(e.buffer), cap(e.buffer)
-	b := t.Append(e.buffer)
+	start, capacity := len(e.buffer), cap(e.buffer)
+	b := task.Append(e.buffer)
 	if cap(b) != capacity { // the record did not fit, and append allocated a new array
-		return bytes.Clone(b[at:])
+		return bytes.Clone(b[start:])
 	}
 	e.buffer = b
-	return b[at:len(b):len(b)]
+	return b[start:len(b):len(b)]
 }
 
-// numbers returns the numbers in the record "m", in their order.
-func (s *State) numbers() []*uint64 {
-	c := &s.counters
-	first, next, bytes := s.retention.ListCounters() // of the list of finished tasks
-	return []*uint64{&c.Level, &c.Order, &s.assignments, &c.Epoch, first, next, bytes,
+// storedNumbers returns the numbers in the record of the counters, in their order.
+func (s *State) storedNumbers() []*uint64 {
+	first, next, listBytes := s.retention.ListCounters() // of the list of finished tasks
+	return []*uint64{&s.Level, &s.Order, &s.assignments, &s.Epoch, first, next, listBytes,
 		&s.ended.succeeded, &s.ended.failed, &s.ended.cancelled}
 }
 
-// shiftedVersion is the format of the record "m" if the calendar differs from log time.
+// shiftedVersion is the format of the record of the counters if the calendar differs from log time.
 const shiftedVersion = 2
 
 func (s *State) encodeCounters() []byte {
@@ -494,29 +523,28 @@ func (s *State) encodeCounters() []byte {
 		b = wire.AppendInt([]byte{shiftedVersion}, s.Shift)
 	}
 	b = wire.AppendInt(b, s.Clock)
-	for _, n := range s.numbers() {
+	for _, n := range s.storedNumbers() {
 		b = wire.AppendUint(b, *n)
 	}
 	return wire.AppendString(b, s.cluster)
 }
 
 func (s *State) decodeCounters(b []byte) error {
-	c := &s.counters
 	r := wire.NewReader(b)
 	switch v := r.Byte(); v {
 	case record.RecordVersion: // no shift
 	case shiftedVersion:
-		c.Shift = r.Int()
+		s.Shift = r.Int()
 	default:
 		return &record.VersionError{What: "state record", Got: v, Want: shiftedVersion}
 	}
-	c.Clock = r.Int()
-	for _, n := range s.numbers() {
+	s.Clock = r.Int()
+	for _, n := range s.storedNumbers() {
 		*n = r.Uint()
 	}
 	s.cluster = r.String()
-	if c.Level > record.NewestLevel {
-		return record.LevelError(c.Level)
+	if s.Level > record.NewestLevel {
+		return record.LevelError(s.Level)
 	}
 	return r.Done()
 }

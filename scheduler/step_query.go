@@ -10,45 +10,49 @@ import (
 	"farm/scheduler/record"
 )
 
+// These queries describe steps and loops to their clients. None changes the state. A plain step is
+// one without rounds.
+
 // StepInfo returns a step, or nil if there is none that the token sees. A nil token sees all.
 func (s *State) StepInfo(id string, token *record.Token) *record.StepInfo {
-	x := s.steps.Find(id)
-	if x == nil || !loops.SeesStep(token, x) {
+	step := s.steps.Find(id)
+	if step == nil || !loops.SeesStep(token, step) {
 		return nil
 	}
-	return s.describeStep(x)
+	return s.describeStep(step)
 }
 
-func (s *State) describeStep(x *loops.Step) *record.StepInfo {
-	v := x.Describe()
-	v.State = s.loopState(x)
-	v.Blocked = cmp.Or(s.steps.DescribeSuperstepBlock(x, &s.blocked), s.describeStandstill(x))
-	return v
+func (s *State) describeStep(step *loops.Step) *record.StepInfo {
+	info := step.Describe()
+	info.State = s.loopState(step)
+	info.Blocked = cmp.Or(s.steps.DescribeSuperstepBlock(step, &s.blocked), s.describeStandstill(step))
+	return info
 }
 
 // loopState returns StepInfo.State. A loop has failed only when nothing of it can run any more, so
 // that one resumption finds all failures.
-func (s *State) loopState(x *loops.Step) record.TaskState {
+func (s *State) loopState(step *loops.Step) record.TaskState {
 	switch {
-	case !x.IsLoop():
+	case !step.IsLoop():
 		return 0 // only a loop has a state
-	case x.Undone || x.Ending:
+	case step.Undone || step.Ending:
 		return record.Cancelled
-	case x.HasSucceeded():
+	case step.HasSucceeded():
 		return record.Succeeded
-	case x.IsStopped():
+	case step.IsStopped():
 		return record.Cancelled
-	case x.StoreInterval.Phase != loops.Closed: // uncommitted rounds are under way
+	case step.StoreInterval.Phase != loops.Closed: // uncommitted rounds are under way
 		return record.Running
-	case !x.NeedsRepair() || x.ResumeFrom != 0, x.LacksParts() && x.Refusal == "":
-		// Nothing has failed, a resumption goes on, or parts are still to come.
+	case !step.NeedsRepair() || step.ResumeFrom != 0: // nothing has failed, or a resumption goes on
+		return record.Running
+	case step.LacksParts() && step.Refusal == "": // parts are still to come
 		return record.Running
 	}
-	canRun := func(t *record.Task) bool {
-		return s.steps.StepOf(t) == x && (!t.Awaiting || t.IsDeferredTask()) && !t.Blocked()
+	canRun := func(task *record.Task) bool {
+		return s.steps.StepOf(task) == step && (!task.Awaiting || task.IsDeferredTask()) && !task.Blocked()
 	}
 	// Released counts the live tasks that the loop does not buffer.
-	if x.Released > 0 && s.live.Any(canRun) {
+	if step.Released > 0 && s.live.Any(canRun) {
 		return record.Running
 	}
 	return record.Failed
@@ -57,51 +61,57 @@ func (s *State) loopState(x *loops.Step) record.TaskState {
 // describeStandstill describes a round that can never go on, or returns "". Such a round has no
 // task in a namespace queue, and no event or timeout will give it one. The check looks only at that
 // symptom, so it also notices a fault in the rules of loops.
-func (s *State) describeStandstill(x *loops.Step) string {
-	isGivenUp := x.Ending || x.Undone
-	isInRound := x.IsLoop() && x.Round > x.Done && !isGivenUp // Round has begun, and Done has ended
-	hasOtherReason := x.NeedsRepair() || x.Refusal != "" || s.pause.on
-	if !isInRound || hasOtherReason || x.MayAdvance() {
+func (s *State) describeStandstill(step *loops.Step) string {
+	isGivenUp := step.Ending || step.Undone
+	isInRound := step.IsLoop() && step.Round > step.Done && !isGivenUp // the newest round has not ended
+	hasOtherReason := step.NeedsRepair() || step.Refusal != "" || s.pause.on
+	if !isInRound || hasOtherReason || step.MayAdvance() {
 		return ""
 	}
-	waiting := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
-	if len(waiting) == 0 {
-		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, x.Round, x.ID)
+	live := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == step })
+	if len(live) == 0 {
+		return fmt.Sprintf(`round %d has no task, and does not end; "farm task remove %s" gives up the loop`, step.Round, step.ID)
 	}
-	if slices.ContainsFunc(waiting, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
+	if slices.ContainsFunc(live, func(t *record.Task) bool { return s.steps.AwaitsWorkOutside(t, s.tasks) }) {
 		return ""
 	}
 	return fmt.Sprintf("no task of round %d can start, because they wait for each other, such as task %s; cancel them, or remove the loop",
-		x.Round, waiting[0].ID)
+		step.Round, live[0].ID)
 }
 
-// StepDetails is like StepInfo, but reads records for each namespace.
+// StepDetails is like StepInfo, but adds the failures, and for each member its part and what an
+// undo would do. That reads records for each member.
 func (s *State) StepDetails(id string, token *record.Token) *record.StepDetails {
-	x := s.steps.Find(id)
-	if x == nil || !loops.SeesStep(token, x) {
+	step := s.steps.Find(id)
+	if step == nil || !loops.SeesStep(token, step) {
 		return nil
 	}
-	v := &record.StepDetails{StepInfo: *s.describeStep(x), Succeeded: x.PositionsWith(loops.PartSucceeded), Overtaken: x.PositionsWith(loops.PartOvertaken)}
-	v.Changed = loops.MembersToRestore(&s.namespaces, x)
-	aside := s.deferredTasks.ReceiversAside() // namespaces for which a message waits outside the queue
-	for i, name := range x.Group {
-		v.CellIDs = append(v.CellIDs, x.PartID(x.Round, i))
-		v.Obstacles = append(v.Obstacles, s.undoAllowed(x, i, aside[name]).Detail)
+	details := &record.StepDetails{
+		StepInfo:  *s.describeStep(step),
+		Succeeded: step.PositionsWith(loops.PartSucceeded),
+		Overtaken: step.PositionsWith(loops.PartOvertaken),
+		Changed:   loops.MembersToRestore(&s.namespaces, step),
 	}
-	v.Repaired, v.RanAt = x.Repaired, s.Ledgers().RanAt(x.Group[0], x.ID)
-	if x.Failed > 0 {
-		v.Failed = loops.FailedInStep(s.tasks, x, 0, maxListedFailures)
-	} else if !x.IsLoop() {
-		v.Failed = loops.FailedInStep(s.tasks, x, 0, 1)
+	hasWaitingMessage := s.deferredTasks.ReceiversAside() // by namespace
+	for i, name := range step.Group {
+		details.CellIDs = append(details.CellIDs, step.PartID(step.Round, i))
+		details.Obstacles = append(details.Obstacles, s.undoAllowed(step, i, hasWaitingMessage[name]).Detail)
 	}
-	for _, t := range v.Failed {
+	details.Repaired = step.Repaired
+	details.RanAt = s.Ledgers().RanAt(step.Group[0], step.ID)
+	if step.Failed > 0 {
+		details.Failed = loops.FailedInStep(s.tasks, step, 0 /* from */, maxListedFailures)
+	} else if !step.IsLoop() { // a plain step does not count its failures, so look for one
+		details.Failed = loops.FailedInStep(s.tasks, step, 0 /* from */, 1 /* limit */)
+	}
+	for _, task := range details.Failed {
 		// The task has failed in a lost store interval. Its round was dropped, but clients must
 		// know it as a part.
-		if t.IsPart() && s.steps.IsSpoilt(t) {
-			v.CellIDs[x.Positions[t.Namespace]] = t.ID
+		if task.IsPart() && s.steps.IsSpoilt(task) {
+			details.CellIDs[step.Positions[task.Namespace]] = task.ID
 		}
 	}
-	return v
+	return details
 }
 
 // maxListedFailures is the greatest length of StepDetails.Failed.
@@ -109,28 +119,29 @@ const maxListedFailures = 100
 
 // StepsIn reports whether a namespace has a live part of a plain step, and returns the loops
 // with this namespace that are in the middle of a round.
-func (s *State) StepsIn(namespace string) (hasPart bool, loops []string) {
-	for _, x := range s.steps.OpenLoops() {
-		isUnfinished := x.Round > x.Done || x.IsPausing() || x.Failed > 0 // a failure in a store interval has dropped its round
-		if _, inGroup := x.Positions[namespace]; inGroup && isUnfinished && !x.Undone {
-			loops = append(loops, x.ID)
+func (s *State) StepsIn(namespace string) (hasPart bool, loopIDs []string) {
+	for _, step := range s.steps.OpenLoops() {
+		isUnfinished := step.Round > step.Done || step.IsPausing() || step.Failed > 0 // a failure in a store interval has dropped its round
+		if _, inGroup := step.Positions[namespace]; inGroup && isUnfinished && !step.Undone {
+			loopIDs = append(loopIDs, step.ID)
 		}
 	}
-	return s.steps.HasPartIn(namespace), loops
+	return s.steps.HasPartIn(namespace), loopIDs
 }
 
-// RoundOf returns the round of a live task from 1, the group of its step, and the position of its
-// namespace there or -1. The round is 0 if the task has no step.
-func (s *State) RoundOf(t *record.Task) (round uint64, position int, group []string) {
-	x := s.steps.StepOf(t)
-	if x == nil {
+// RoundOf returns the round of a live task, counted from 1, the position of its namespace in the
+// group of its step, and that group. The position is -1 outside the group. The round is 0 if the
+// task has no step.
+func (s *State) RoundOf(task *record.Task) (round uint64, position int, group []string) {
+	step := s.steps.StepOf(task)
+	if step == nil {
 		return 0, -1, nil
 	}
-	position, inGroup := x.Positions[t.Namespace]
+	position, inGroup := step.Positions[task.Namespace]
 	if !inGroup {
 		position = -1
 	}
-	return max(x.Round, 1), position, x.Group // a plain step counts as round 1
+	return max(step.Round, 1), position, step.Group // a plain step counts as round 1
 }
 
 // MessageQueries answers the questions of a step's client about its messages. It reads the state,
@@ -157,8 +168,9 @@ func (q MessageQueries) Blocked(origins []string) (count int) {
 		isAsked[id] = id != ""
 	}
 	for _, name := range q.blocked.Namespaces() {
-		for _, t := range q.blocked.In(name) {
-			if isAsked[t.Origin()] && !t.IsDelayed() && t.Namespaces()[0] == name { // a transaction is in several lists
+		for _, task := range q.blocked.In(name) {
+			// A transaction is in the lists of all its namespaces, and counts only in the first.
+			if isAsked[task.Origin()] && !task.IsDelayed() && task.Namespaces()[0] == name {
 				count++
 			}
 		}
@@ -169,22 +181,23 @@ func (q MessageQueries) Blocked(origins []string) (count int) {
 // FilesOfStep returns at most limit messages of a plain step that have created files within its
 // group, and the cursor of the following ones or "". The first call has an empty cursor.
 func (q MessageQueries) FilesOfStep(id, cursor string, limit int) (list []*record.Task, next string) {
-	x := q.steps.Find(id)
-	if x == nil {
+	step := q.steps.Find(id)
+	if step == nil {
 		return nil, ""
 	}
-	return q.withFiles(record.FilesOfStep(x.Serial), cursor, limit)
+	return q.withFiles(record.FilesOfStep(step.Serial), cursor, limit)
 }
 
 // FilesOfPart is like FilesOfStep for the messages to the namespace of a part.
 func (q MessageQueries) FilesOfPart(id, cursor string, limit int) (list []*record.Task, next string) {
-	t := q.tasks.Find(id)
-	if !t.IsPart() {
+	task := q.tasks.Find(id)
+	if !task.IsPart() {
 		return nil, ""
 	}
-	return q.withFiles(record.FilesOfReceiver(t.Link().Serial, t.Namespace), cursor, limit)
+	return q.withFiles(record.FilesOfReceiver(task.Link().Serial, task.Namespace), cursor, limit)
 }
 
+// withFiles returns a page of the messages that the records with a prefix list.
 func (q MessageQueries) withFiles(prefix, cursor string, limit int) (list []*record.Task, next string) {
 	var ids []string
 	q.tasks.Records().Scan(prefix, prefix+cursor, func(key string, b []byte) bool {

@@ -6,48 +6,51 @@ import (
 	"farm/scheduler/since"
 )
 
-// These are the command specs of steps and loops, and the checks of their tokens.
+// These are the command specs of steps and loops, and the checks of their tokens. The type rules
+// explains the fields. A plain step is one without rounds.
 
 var openStepRules = rules[*record.OpenStep]{
-	right:     mayRun[*record.OpenStep],
-	covers:    (*State).coversOpenStep,
-	starts:    (*State).workOfOpenStep,
-	lends:     no, // the task and the token of a step change together
-	adds:      (*State).isNewStep,
-	backlog:   (*State).openStepWaits,
-	holds:     admitsItsValues[*record.OpenStep],
-	audit:     nothing[*record.OpenStep],
-	review:    nothing[*record.OpenStep],
-	continues: (*State).stepStillResumes,
-	paused:    pauseRefuses[*record.OpenStep],
+	needsRight:     mayRun[*record.OpenStep],
+	checkPatterns:  (*State).coversOpenStep,
+	startsWork:     (*State).workOfOpenStep,
+	lendsRights:    no, // the task and the token of a step change together
+	needsDisk:      (*State).isNewStep,
+	needsMemory:    (*State).openStepWaits,
+	holdsFiles:     ruleChecksFiles[*record.OpenStep],
+	audit:          doNothing[*record.OpenStep],
+	reviewStranded: doNothing[*record.OpenStep],
+	continuesLater: (*State).stepStillResumes,
+	inPause:        pauseRefuses[*record.OpenStep],
 }
 
 // coversOpenStep checks the patterns of a token against the command.
-func (s *State) coversOpenStep(t *record.Token, c *record.OpenStep) record.Result {
-	r := record.FirstRefusal(t.CoversGroup(c.Group), s.coversStep(t, c.ID))
-	if c.Task == nil || len(c.Group) == 0 {
+func (s *State) coversOpenStep(token *record.Token, cmd *record.OpenStep) record.Result {
+	r := record.FirstRefusal(token.CoversGroup(cmd.Group), s.coversStep(token, cmd.ID))
+	if cmd.Task == nil || len(cmd.Group) == 0 {
 		return r
 	}
-	return record.FirstRefusal(r, t.CoversWork(record.Run, c.Group[0], c.Task.Options))
+	return record.FirstRefusal(r, token.CoversWork(record.Run, cmd.Group[0], cmd.Task.Options))
 }
 
 // coversStep checks that a token with patterns may change a step. It is not enough that the token
 // sees the group, because messages can leave the group. So the step must be the token's own, or
-// have lost its token. A plain step can also pass through coversOpenTasks.
-func (s *State) coversStep(t *record.Token, id string) record.Result {
-	x := s.steps.Find(id)
-	if x == nil {
+// have lost its token. For a plain step, it is also enough that the token applies to all its live
+// and failed tasks.
+func (s *State) coversStep(token *record.Token, id string) record.Result {
+	step := s.steps.Find(id)
+	if step == nil {
 		return record.Result{Code: record.OK}
 	}
-	_, owner := s.access.ValidToken(s.access.Tokens.OwnerOf(x.By), s.Clock)
-	isOrphan := x.By != "" && owner.Code != record.OK
-	isOwn := t.SeesJob(x.By) || isOrphan // SeesJob fits a step too: it only compares the tokens
-	switch {
-	case !loops.SeesStep(t, x): // refused below
-	case isOwn, !x.IsLoop() && s.coversOpenTasks(t, x):
+	_, validity := s.access.ValidToken(s.access.Tokens.OwnerOf(step.By), s.Clock)
+	isOrphan := step.By != "" && validity.Code != record.OK
+	isOwn := token.SeesJob(step.By) || isOrphan // SeesJob fits a step too: it only compares the tokens
+	if !loops.SeesStep(token, step) {
+		return token.Outside("step", id)
+	}
+	if isOwn || (!step.IsLoop() && s.coversOpenTasks(token, step)) {
 		return record.Result{Code: record.OK}
 	}
-	return t.Outside("step", id)
+	return token.Outside("step", id)
 }
 
 // maxCheckedFailures limits the records that coversOpenTasks reads.
@@ -55,95 +58,98 @@ const maxCheckedFailures = 1000
 
 // coversOpenTasks reports whether a token applies to all live and failed tasks of a step. It
 // could then cancel or remove each of them. The right to retry one is checked in resumeFailed.
-func (s *State) coversOpenTasks(token *record.Token, x *loops.Step) bool {
-	failed := loops.FailedInStep(s.tasks, x, 0, maxCheckedFailures+1)
-	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, x)
+func (s *State) coversOpenTasks(token *record.Token, step *loops.Step) bool {
+	failed := loops.FailedInStep(s.tasks, step, 0 /* from */, maxCheckedFailures+1)
+	return len(failed) <= maxCheckedFailures && token.CoversTasks(failed) && s.coversLiveTasks(token, step)
 }
 
-func (s *State) coversLiveTasks(token *record.Token, x *loops.Step) bool {
-	return x.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }))
+// coversLiveTasks reports whether a token applies to all live tasks of a step.
+func (s *State) coversLiveTasks(token *record.Token, step *loops.Step) bool {
+	return step.Live == 0 || token.CoversTasks(s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == step }))
 }
 
 // workOfOpenStep returns the task of the command. A task without a program of its own needs no
 // allowance here, because each part is checked too.
-func (*State) workOfOpenStep(c *record.OpenStep) startedWork {
-	if c.Task == nil {
+func (*State) workOfOpenStep(cmd *record.OpenStep) startedWork {
+	if cmd.Task == nil {
 		return startedWork{}
 	}
-	return startedWork{options: c.Task.Options, exempt: !c.Task.Options.HasProgram()}
+	return startedWork{options: cmd.Task.Options, exempt: !cmd.Task.Options.HasProgram()}
 }
 
-func (s *State) isNewStep(c *record.OpenStep) bool { return s.steps.Find(c.ID) == nil }
+func (s *State) isNewStep(cmd *record.OpenStep) bool { return s.steps.Find(cmd.ID) == nil }
 
 // openStepWaits reports whether a full memory budget refuses the command. It does if the step is
 // new, and the open steps have used up their share of the memory.
-func (s *State) openStepWaits(c *record.OpenStep) bool {
-	return s.isNewStep(c) && s.exceedsShare(s.steps.Footprint())
+func (s *State) openStepWaits(cmd *record.OpenStep) bool {
+	return s.isNewStep(cmd) && s.exceedsShare(s.steps.Footprint())
 }
 
 // stepStillResumes reports whether later log entries will retry further failed tasks of the step.
-func (s *State) stepStillResumes(c *record.OpenStep) bool {
-	x := s.steps.Get(c.ID)
-	return x != nil && x.ResumeFrom != 0
+func (s *State) stepStillResumes(cmd *record.OpenStep) bool {
+	step := s.steps.Get(cmd.ID)
+	return step != nil && step.ResumeFrom != 0
 }
 
 var changeStepRules = rules[*record.ChangeStep]{
-	right:     mayRun[*record.ChangeStep],
-	covers:    (*State).coversChangeStep,
-	starts:    startsNothing[*record.ChangeStep],
-	lends:     no,
-	adds:      never[*record.ChangeStep],
-	backlog:   never[*record.ChangeStep],
-	holds:     holdsNothing[*record.ChangeStep],
-	audit:     nothing[*record.ChangeStep],
-	review:    nothing[*record.ChangeStep],
-	continues: (*State).stepStillEnds,
-	paused:    (*State).changeStepInPause,
+	needsRight:     mayRun[*record.ChangeStep],
+	checkPatterns:  (*State).coversChangeStep,
+	startsWork:     startsNothing[*record.ChangeStep],
+	lendsRights:    no,
+	needsDisk:      never[*record.ChangeStep],
+	needsMemory:    never[*record.ChangeStep],
+	holdsFiles:     holdsNoFiles[*record.ChangeStep],
+	audit:          doNothing[*record.ChangeStep],
+	reviewStranded: doNothing[*record.ChangeStep],
+	continuesLater: (*State).stepStillRemoves,
+	inPause:        (*State).changeStepInPause,
 }
 
 // coversChangeStep also checks the tasks that an undo or a removal would end. Even a token's own
 // step can have messages beyond its patterns: a colleague's part or a deployed method can send
 // them. The undo of a plain step leaves such a message alone if it has failed, see removeFailed.
-func (s *State) coversChangeStep(t *record.Token, c *record.ChangeStep) record.Result {
-	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
-		return s.coversSkip(t, s.Task(c.ID))
+func (s *State) coversChangeStep(token *record.Token, cmd *record.ChangeStep) record.Result {
+	if cmd.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
+		return s.coversSkip(token, s.Task(cmd.ID))
 	}
-	x := s.steps.Find(c.ID)
-	endsTasks := c.Change == record.UndoStep || c.Change == record.RemoveStep || (c.Change == record.CutRound && s.Level >= since.CutRounds)
-	if x == nil || !endsTasks || !loops.SeesStep(t, x) {
-		return s.coversStep(t, c.ID)
+	step := s.steps.Find(cmd.ID)
+	isCut := cmd.Change == record.CutRound && s.Level >= since.CutRounds // it gives up the present round
+	endsTasks := cmd.Change == record.UndoStep || cmd.Change == record.RemoveStep || isCut
+	if step == nil || !endsTasks || !loops.SeesStep(token, step) {
+		return s.coversStep(token, cmd.ID)
 	}
-	switch ownsAllTasks := t.SeesJob(x.By) && !x.Shared; { // Shared: it can have tasks of other tokens
-	case ownsAllTasks, !x.IsLoop() && s.coversLiveTasks(t, x):
+	ownsAllTasks := token.SeesJob(step.By) && !step.Shared // a shared step can have tasks of other tokens
+	switch {
+	case ownsAllTasks, !step.IsLoop() && s.coversLiveTasks(token, step):
 		return record.Result{Code: record.OK}
-	case !x.IsLoop():
-		return t.Outside("all unfinished tasks of step", c.ID)
-	case !s.coversOpenTasks(t, x):
-		return t.Outside("all unfinished and failed tasks of step", c.ID)
+	case !step.IsLoop():
+		return token.Outside("all unfinished tasks of step", cmd.ID)
+	case !s.coversOpenTasks(token, step):
+		return token.Outside("all unfinished and failed tasks of step", cmd.ID)
 	}
-	return s.coversStep(t, c.ID)
+	return s.coversStep(token, cmd.ID)
 }
 
 // coversSkip checks that a token with patterns applies to a message, which can be nil, and to its
 // loop.
-func (s *State) coversSkip(t *record.Token, message *record.Task) record.Result {
+func (s *State) coversSkip(token *record.Token, message *record.Task) record.Result {
 	if message.Link() == nil {
 		return record.Result{Code: record.OK} // the command finds no message
 	}
-	return record.FirstRefusal(t.CoversTask(message), s.coversStep(t, message.Link().ID))
+	return record.FirstRefusal(token.CoversTask(message), s.coversStep(token, message.Link().ID))
 }
 
-// stepStillEnds reports whether later log entries will remove further tasks of the step.
-func (s *State) stepStillEnds(c *record.ChangeStep) bool {
-	x := s.steps.Get(c.ID)
-	return x != nil && x.Ending
+// stepStillRemoves reports whether later log entries will remove further tasks of the step.
+func (s *State) stepStillRemoves(cmd *record.ChangeStep) bool {
+	step := s.steps.Get(cmd.ID)
+	return step != nil && step.Ending
 }
 
-func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
-	if c.Change == record.UndoStep { // its client could not restore the namespaces
+func (*State) changeStepInPause(cmd *record.ChangeStep) pauseRule {
+	if cmd.Change == record.UndoStep { // its client could not restore the namespaces
 		return refusedInPause
 	}
-	if c.Change == record.RemoveStep || c.Change == record.SkipMessage {
+	if cmd.Change == record.RemoveStep || cmd.Change == record.SkipMessage {
 		return removesInPause
 	}
 	return acceptedInPause
@@ -152,15 +158,17 @@ func (*State) changeStepInPause(c *record.ChangeStep) pauseRule {
 // receiveFilesRules is the spec of ReceiveFiles. That command allows FreeFiles to remove the files
 // of a loop, so it needs a token that could remove the loop itself.
 var receiveFilesRules = rules[*record.ReceiveFiles]{
-	right:     mayRun[*record.ReceiveFiles],
-	covers:    func(s *State, t *record.Token, c *record.ReceiveFiles) record.Result { return s.coversStep(t, c.Loop) },
-	starts:    startsNothing[*record.ReceiveFiles],
-	lends:     no,
-	adds:      never[*record.ReceiveFiles],
-	backlog:   never[*record.ReceiveFiles],
-	holds:     holdsNothing[*record.ReceiveFiles],
-	audit:     nothing[*record.ReceiveFiles],
-	review:    nothing[*record.ReceiveFiles],
-	continues: never[*record.ReceiveFiles],
-	paused:    pauseAccepts[*record.ReceiveFiles],
+	needsRight: mayRun[*record.ReceiveFiles],
+	checkPatterns: func(s *State, token *record.Token, cmd *record.ReceiveFiles) record.Result {
+		return s.coversStep(token, cmd.Loop)
+	},
+	startsWork:     startsNothing[*record.ReceiveFiles],
+	lendsRights:    no,
+	needsDisk:      never[*record.ReceiveFiles],
+	needsMemory:    never[*record.ReceiveFiles],
+	holdsFiles:     holdsNoFiles[*record.ReceiveFiles],
+	audit:          doNothing[*record.ReceiveFiles],
+	reviewStranded: doNothing[*record.ReceiveFiles],
+	continuesLater: never[*record.ReceiveFiles],
+	inPause:        pauseAccepts[*record.ReceiveFiles],
 }

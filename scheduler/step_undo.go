@@ -18,41 +18,42 @@ import (
 // own, whose delta planChange computes from the [record.UndoLog] of that namespace.
 
 // changeStep seals, stops, undoes or removes a step, or skips a failed message of a loop.
-func (s *State) changeStep(c *record.ChangeStep) record.Result {
+func (s *State) changeStep(cmd *record.ChangeStep) record.Result {
 	if s.Level < since.RecordedSteps {
-		return noSteps()
+		return stepsUnsupported()
 	}
-	if c.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
-		return s.skipMessage(s.Task(c.ID))
+	if cmd.Change == record.SkipMessage && s.Level >= since.SkippedMessages {
+		return s.skipMessage(s.Task(cmd.ID))
 	}
-	x := s.steps.Find(c.ID)
-	if r := s.stepChangeAllowed(c, x); r.Code != record.OK {
+	step := s.steps.Find(cmd.ID)
+	if r := s.stepChangeAllowed(cmd, step); r.Code != record.OK {
 		return r
 	}
-	s.steps.Reopen(x, s.Clock)
-	switch c.Change {
+	s.steps.Reopen(step, s.Clock)
+	switch cmd.Change {
 	case record.SealStep:
-		x.Seal()
+		step.Seal() // its client submits no further parts
 	case record.InterruptStep:
-		x.Interrupted = !x.IsLoop()
-	case record.StopStep:
-		x.Stop()
-		s.cutter.FollowStop(x, s.moment())
-	case record.CutRound:
-		x.Stop()
-		x.OrderCut(s.Clock + cutGrace)
+		step.Interrupted = !step.IsLoop() // its client has cancelled the parts, as after Ctrl-C
+	case record.StopStep: // the loop stops after its round
+		step.Stop()
+		s.cutter.FollowStop(step, s.moment())
+	case record.CutRound: // the loop stops, and gives up its round
+		step.Stop()
+		step.OrderCut(s.Clock + cutGrace)
 	default: // UndoStep or RemoveStep
-		// Ending makes advanceStep remove its tasks.
-		x.Ending, x.Undone = true, c.Change == record.UndoStep
-		x.Sealed, x.ResumeFrom = false, 0
-		s.steps.AbandonStoreInterval(x, s.Clock)
-		// Once more than failed parts has been taken back, the ID cannot run again.
-		x.TookBack = x.TookBack || x.IsLoop() || x.Live > 0 || len(loops.MembersToRestore(&s.namespaces, x)) > 0
-		if !x.IsLoop() {
-			x.UndoneBy = s.access.Actor
+		step.Ending = true // advanceStep removes its tasks
+		step.Undone = cmd.Change == record.UndoStep
+		step.Sealed = false
+		step.ResumeFrom = 0
+		s.steps.AbandonStoreInterval(step, s.Clock)
+		// The ID can run again only if the undo takes back nothing but failed parts.
+		step.TookBack = step.TookBack || step.IsLoop() || step.Live > 0 || len(loops.MembersToRestore(&s.namespaces, step)) > 0
+		if !step.IsLoop() {
+			step.UndoneBy = s.access.Actor
 		}
-		if x.Undone {
-			s.receipts.BeginUndo(x)
+		if step.Undone {
+			s.receipts.BeginUndo(step)
 		}
 	}
 	return record.Result{Code: record.OK}
@@ -63,38 +64,40 @@ func (s *State) changeStep(c *record.ChangeStep) record.Result {
 const cutGrace = record.Second
 
 // stepChangeAllowed checks a command against its step, which can be nil.
-func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Result {
-	isCut := c.Change == record.CutRound && s.Level >= since.CutRounds
-	needsLoop := c.Change == record.StopStep || c.Change == record.RemoveStep || isCut
-	isInterruption := c.Change == record.InterruptStep && s.Level >= since.RestartedScripts
+func (s *State) stepChangeAllowed(cmd *record.ChangeStep, step *loops.Step) record.Result {
+	isCut := cmd.Change == record.CutRound && s.Level >= since.CutRounds
+	needsLoop := cmd.Change == record.StopStep || cmd.Change == record.RemoveStep || isCut
+	isInterruption := cmd.Change == record.InterruptStep && s.Level >= since.RestartedScripts
+	isKnown := (cmd.Change >= record.SealStep && cmd.Change <= record.RemoveStep) || isInterruption || isCut
 	switch {
-	case c.Change < record.SealStep, c.Change > record.RemoveStep && !isInterruption && !isCut:
+	case !isKnown:
 		return record.Refuse(record.Invalid, "unknown change of a step")
-	case needsLoop && (x == nil || !x.IsLoop()):
-		return record.Refuse(record.NotFound, "there is no loop %.200s", c.ID)
-	case x == nil:
-		return record.Refuse(record.NotFound, "there is no step %.200s", c.ID)
-	case c.Change == record.SealStep || c.Change == record.StopStep || isInterruption:
+	case needsLoop && (step == nil || !step.IsLoop()):
+		return record.Refuse(record.NotFound, "there is no loop %.200s", cmd.ID)
+	case step == nil:
+		return record.Refuse(record.NotFound, "there is no step %.200s", cmd.ID)
+	case cmd.Change == record.SealStep || cmd.Change == record.StopStep || isInterruption:
 		return record.Result{Code: record.OK}
 	case isCut:
-		return s.homeWorkers.CutAllowed(x)
+		return s.homeWorkers.CutAllowed(step)
 	}
-	if r := x.OtherEndAllowed(c, s.Level); r.Code != record.OK {
+	// The command is an undo or a removal, for which no task of the step may run.
+	if r := step.OtherEndAllowed(cmd, s.Level); r.Code != record.OK {
 		return r
 	}
-	running := s.runningWhere(func(t *record.Task) bool { return s.steps.StepOf(t) == x })
-	if len(running) > 0 || x.StoreInterval.Phase == loops.Committing || x.StoreInterval.IsIn(loops.OnFastPath) {
-		if x.IsLoop() {
-			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, x.ID)
+	running := s.runningWhere(func(t *record.Task) bool { return s.steps.StepOf(t) == step })
+	if len(running) > 0 || step.StoreInterval.Phase == loops.Committing || step.StoreInterval.IsIn(loops.OnFastPath) {
+		if step.IsLoop() {
+			return record.Refuse(record.Conflict, `loop %s still runs: stop it with "farm task cancel %[1]s", and wait for the end of its round`, step.ID)
 		}
 		return record.Refuse(record.Conflict, "task %s has not ended: wait for it, or cancel it", running[0].ID)
 	}
-	if c.Change != record.UndoStep {
+	if cmd.Change != record.UndoStep {
 		return record.Result{Code: record.OK}
 	}
-	aside := s.deferredTasks.ReceiversAside() // namespaces for which a message waits outside the queue
-	for i, name := range x.Group {
-		if r := s.undoAllowed(x, i, aside[name]); r.Code != record.OK {
+	hasWaitingMessage := s.deferredTasks.ReceiversAside() // by namespace
+	for i, name := range step.Group {
+		if r := s.undoAllowed(step, i, hasWaitingMessage[name]); r.Code != record.OK {
 			return record.Refuse(r.Code, "%s: %s", name, r.Detail)
 		}
 	}
@@ -102,81 +105,86 @@ func (s *State) stepChangeAllowed(c *record.ChangeStep, x *loops.Step) record.Re
 }
 
 // undoAllowed checks that an undo would restore a namespace of the group, and lose no other work
-// there. hasAside means that a message to it waits for a loop, and could run between the undo and
-// the restore.
-func (s *State) undoAllowed(x *loops.Step, position int, hasAside bool) record.Result {
-	n, flags := s.namespaces.Get(x.Group[position]), x.Members[position]
-	if loop := s.steps.SteeringLoop(x.Group[position]); loop != x && loop.IsSteerable() {
-		return record.RefuseReplacement(loop.ID, x.Group[position])
+// there. hasWaitingMessage means that a message to that namespace waits for a loop, and could run
+// between the undo and the restore.
+func (s *State) undoAllowed(step *loops.Step, position int, hasWaitingMessage bool) record.Result {
+	ns, flags := s.namespaces.Get(step.Group[position]), step.Members[position]
+	if loop := s.steps.SteeringLoop(step.Group[position]); loop != step && loop.IsSteerable() {
+		return record.RefuseReplacement(loop.ID, step.Group[position])
 	}
 	if flags&loops.MemberRemoved != 0 {
 		return record.Refuse(record.Conflict, "the step has removed it with its history, so only a backup has its earlier content")
 	}
-	if n == nil {
+	if ns == nil {
 		return record.Result{Code: record.OK}
 	}
-	if x.Trace.IsRestored && flags&loops.MemberReceipt != 0 && n.Exists() {
+	if step.Trace.IsRestored && flags&loops.MemberReceipt != 0 && ns.Exists() {
 		// The step was rebuilt from receipts, which have no earlier content.
 		return record.Refuse(record.Conflict, `only a receipt is left of the step, which an undo cannot use: use "farm ns restore", or remove the namespace`)
 	}
-	isOtherWork := func(t *record.Task) bool { return s.steps.StepOf(t) != x }
-	hasDeferredTasks := hasAside || slices.ContainsFunc(s.deferredTasks.In(n.Name), isOtherWork)
-	if hasDeferredTasks || slices.ContainsFunc(n.Tasks, isOtherWork) {
+	isOtherWork := func(t *record.Task) bool { return s.steps.StepOf(t) != step }
+	hasDeferredTasks := hasWaitingMessage || slices.ContainsFunc(s.deferredTasks.In(ns.Name), isOtherWork)
+	if hasDeferredTasks || slices.ContainsFunc(ns.Tasks, isOtherWork) {
 		return record.Refuse(record.Conflict, "it has unfinished tasks: wait for them, or cancel them")
 	}
-	if !x.IsLoop() && flags&loops.PartSucceeded == 0 {
-		if t := s.Task(x.PartID(0, position)); t != nil && t.Link() == nil {
-			return record.Refuse(record.Conflict, `task %s was submitted outside the step: use "farm ns restore"`, t.ID)
+	if !step.IsLoop() && flags&loops.PartSucceeded == 0 {
+		// A single task can have taken the ID of the part. Its changes do not belong to the step.
+		if task := s.Task(step.PartID(0 /* round */, position)); task != nil && task.Link() == nil {
+			return record.Refuse(record.Conflict, `task %s was submitted outside the step: use "farm ns restore"`, task.ID)
 		}
 	}
-	if flags&loops.MemberChanged == 0 || !n.Exists() {
+	if flags&loops.MemberChanged == 0 || !ns.Exists() {
 		return record.Result{Code: record.OK} // nothing to restore
 	}
-	return loops.CanUndo(&s.namespaces, n, x, s.Level)
+	return loops.CanUndo(&s.namespaces, ns, step, s.Level)
 }
 
 // removalsPerScan is the number of failed tasks that endTasksOf reads at once. It is large, because
 // each scan sorts the keys that have changed since the last write to disk.
 const removalsPerScan = 64 * failuresPerScan
 
-// endTasksOf removes a portion of the waiting and failed tasks of a step. They must not stay as
-// failed tasks, because a retry would add some work of an undone step to the correct result.
-func (s *State) endTasksOf(x *loops.Step) {
-	for s.mayDo(record.Stepping) {
-		if x.Live > 0 {
-			s.cancelTasksOf(x)
+// endTasksOf removes a portion of the waiting and failed tasks of a step that is being undone or
+// removed. They must not stay as failed tasks, because a retry would add some work of an undone
+// step to the correct result. After the last task, it completes the undo or the removal.
+func (s *State) endTasksOf(step *loops.Step) {
+	for s.hasBudgetFor(record.Stepping) {
+		if step.Live > 0 {
+			s.cancelTasksOf(step)
 			continue
 		}
 		// While a step ends, ResumeFrom is the StepLink.Sent of the next failed task to remove.
-		failed := loops.FailedIDs(s.tasks, x, x.ResumeFrom, removalsPerScan)
+		failed := loops.FailedIDs(s.tasks, step, step.ResumeFrom, removalsPerScan)
 		for i, id := range failed {
 			// The removal of a request can give the step a live reply.
-			mustYield := x.Live > 0 || !s.mayDo(record.Stepping)
+			mustYield := step.Live > 0 || !s.hasBudgetFor(record.Stepping)
 			// A portion ends only at a multiple of failuresPerScan, because stored logs must replay
 			// in the same portions.
 			if i%failuresPerScan == 0 && mustYield {
 				break
 			}
-			t := s.tasks.Find(id)
-			s.entry.Spend(record.Stepping, t)
-			x.ResumeFrom = t.Link().Sent + 1
-			s.removeFailed(x, t)
+			task := s.tasks.Find(id)
+			s.entryWork.Spend(record.Stepping, task)
+			step.ResumeFrom = task.Link().Sent + 1
+			s.removeFailed(step, task)
 		}
 		if len(failed) > 0 {
 			continue
 		}
-		if !x.Undone && !s.retention.ForgetPartsWithFiles(x, &s.entry, s.memory.WorkBudget(), s.moment()) {
+		// No task is left. A removal also takes the finished parts that have files.
+		if !step.Undone && !s.retention.ForgetPartsWithFiles(step, &s.entryWork, s.memory.WorkBudget(), s.moment()) {
 			// A later entry removes the rest.
 			return
 		}
-		x.Ending, x.Failed, x.ResumeFrom = false, 0, 0
-		if x.IsLoop() {
-			s.steps.RemoveMarkers(x)
+		step.Ending = false
+		step.Failed = 0
+		step.ResumeFrom = 0
+		if step.IsLoop() {
+			s.steps.RemoveMarkers(step)
 		}
-		if !x.Undone {
-			s.receipts.SaveRounds(x)
-			x.ReleaseCode(&s.blobs, s.Clock)
-			s.steps.Remove(x)
+		if !step.Undone {
+			s.receipts.SaveRounds(step)
+			step.ReleaseCode(&s.blobs, s.Clock)
+			s.steps.Remove(step)
 		}
 		return
 	}
@@ -184,142 +192,147 @@ func (s *State) endTasksOf(x *loops.Step) {
 
 // cancelTasksOf cancels a portion of the live tasks of a step that ends, or of a round that is cut,
 // the newest first. When only the messages are left that outlast an undo, it lets these go.
-func (s *State) cancelTasksOf(x *loops.Step) {
-	isDoomed := (*record.Task).IsCutOff
-	if x.Ending {
-		isDoomed = func(t *record.Task) bool { return !x.OutlastsUndo(t, s.tasks, s.Level) }
+func (s *State) cancelTasksOf(step *loops.Step) {
+	mustCancel := (*record.Task).IsCutOff
+	if step.Ending {
+		mustCancel = func(t *record.Task) bool { return !step.OutlastsUndo(t, s.tasks, s.Level) }
 	}
-	doomed := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x && isDoomed(t) })
-	if len(doomed) == 0 && x.Ending {
-		s.releaseMessagesOf(x)
+	toCancel := s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == step && mustCancel(t) })
+	if len(toCancel) == 0 && step.Ending {
+		s.releaseMessagesOf(step)
 	}
-	for _, t := range slices.Backward(doomed) {
-		if !s.mayDo(record.Stepping) {
+	for _, task := range slices.Backward(toCancel) {
+		if !s.hasBudgetFor(record.Stepping) {
 			return
 		}
-		s.entry.Spend(record.Stepping, t)
+		s.entryWork.Spend(record.Stepping, task)
 		switch {
 		// The message fails, because the status would not show a cancellation.
-		case t.State == record.Queued && x.UndoKeeps(t, s.tasks, s.Level):
-			s.fail(t, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
-		case !t.State.Final():
-			s.cancelTask(t)
+		case task.State == record.Queued && step.UndoKeeps(task, s.tasks, s.Level):
+			s.fail(task, source.Dependency, "an undo has restored the receiver but not the sender: retry the message if it is still wanted")
+		case !task.State.Final():
+			s.cancelTask(task)
 		}
 	}
 }
 
-// releaseMessagesOf takes a portion of the live messages out of an undone step. Those of a loop
-// first enter their namespace queues, in the order of their supersteps.
-func (s *State) releaseMessagesOf(x *loops.Step) {
-	for x.NextOfLoop() != nil && s.mayDo(record.Stepping) {
-		s.releaseMessage(x.NextOfLoop())
+// releaseMessagesOf takes a portion of the live messages out of an undone step, so that they go on
+// as ordinary tasks. Those of a loop first enter their namespace queues, in the order of their
+// supersteps.
+func (s *State) releaseMessagesOf(step *loops.Step) {
+	for step.NextOfLoop() != nil && s.hasBudgetFor(record.Stepping) {
+		s.releaseMessage(step.NextOfLoop())
 	}
-	for _, t := range s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == x }) {
-		if !s.mayDo(record.Stepping) {
+	for _, task := range s.live.Where(func(t *record.Task) bool { return s.steps.StepOf(t) == step }) {
+		if !s.hasBudgetFor(record.Stepping) {
 			return
 		}
-		s.entry.Spend(record.Stepping, t)
-		s.steps.CountLive(t, -1)
-		t.Options.Step = nil
+		s.entryWork.Spend(record.Stepping, task)
+		s.steps.CountLive(task, -1)
+		task.Options.Step = nil
 		if s.Level >= since.CommonTurns { // it no longer takes the turns of a loop
-			s.updateSide(t)
+			s.updateShares(task)
 		}
-		s.touch(t)
-		x.Kept++
+		s.touch(task)
+		step.Kept++
 	}
 }
 
 // removeFailed removes a failed task of a step that ends. A message beyond the patterns of the
 // undo's token stays, like the step's other changes outside its group.
-func (s *State) removeFailed(x *loops.Step, t *record.Task) {
-	if x.UndoKeeps(t, s.tasks, s.Level) {
-		x.KeepFailed(t, s.rec)
+func (s *State) removeFailed(step *loops.Step, task *record.Task) {
+	if step.UndoKeeps(task, s.tasks, s.Level) {
+		step.KeepFailed(task, s.rec)
 		return
 	}
-	if s.permitsWork(x.UndoneBy, &record.RemoveTask{ID: t.ID}).Code != record.OK {
+	if s.permitsWork(step.UndoneBy, &record.RemoveTask{ID: task.ID}).Code != record.OK {
 		return
 	}
-	if t.Source() == source.Request {
-		s.linkReply(s.tasks.Live(t.Binding().Reply), t)
+	if task.Source() == source.Request { // its reply joins the step, and so ends with it
+		s.linkReply(s.tasks.Live(task.Binding().Reply), task)
 	}
-	x.TookBack = x.TookBack || !t.IsPart()
-	if s.Level >= since.KeptMessages && x.Undone && !t.IsPart() {
-		x.Removed++
+	step.TookBack = step.TookBack || !task.IsPart()
+	if s.Level >= since.KeptMessages && step.Undone && !task.IsPart() {
+		step.Removed++
 	}
-	s.retention.ForgetFinished(t, s.moment())
+	s.retention.ForgetFinished(task, s.moment())
 }
 
-// followOwnRemoval updates the step of a method that is about to remove its namespace. The undo log
-// goes with the namespace. loops.WasReset takes a missing undo log for a reset by somebody else, so
-// it is asked now, for the last time.
-func (s *State) followOwnRemoval(t *record.Task) {
-	s.receipts.FollowOwnRemoval(t)
-	x := s.steps.StepOf(t)
-	if x == nil {
+// prepareOwnRemoval updates the step of a method that is about to remove its own namespace. The
+// undo log goes with the namespace. Afterwards loops.WasReset would take the missing log for a
+// reset by somebody else, so its answer is recorded now.
+func (s *State) prepareOwnRemoval(task *record.Task) {
+	s.receipts.FollowOwnRemoval(task)
+	step := s.steps.StepOf(task)
+	if step == nil {
 		return
 	}
-	position, inGroup := x.Positions[t.Namespace]
+	position, inGroup := step.Positions[task.Namespace]
 	if !inGroup {
 		return
 	}
-	if loops.WasReset(&s.namespaces, x, position) {
-		x.Members[position] |= loops.MemberReset
+	if loops.WasReset(&s.namespaces, step, position) {
+		step.Members[position] |= loops.MemberReset
 	}
-	x.Members[position] &^= loops.MemberChanged
-	x.Members[position] |= loops.MemberRemoved
+	step.Members[position] &^= loops.MemberChanged
+	step.Members[position] |= loops.MemberRemoved
 }
 
-// updateMarkers updates the markers that loops have left in a namespace, before a task changes it.
-func (s *State) updateMarkers(n *record.Namespace, t *record.Task, c *record.Delta) {
-	s.steps.UpdateMarkers(&s.namespaces, n, t, c, s.tasks, &s.counters)
+// updateMarkers updates the markers of a namespace before a task changes it. At the levels without
+// receipts, a loop leaves a marker in each of its members, which remembers the variables that the
+// loop has changed.
+func (s *State) updateMarkers(ns *record.Namespace, task *record.Task, delta *record.Delta) {
+	s.steps.UpdateMarkers(&s.namespaces, ns, task, delta, s.tasks, &s.counters)
 }
 
 // planChange returns the delta of a task that needs no worker. It is like namespaces.Store.Plan,
 // but also handles a Fork, and a Restore that undoes a step.
-func (s *State) planChange(n *record.Namespace, t *record.Task) (record.Delta, record.Result) {
-	d, id := &s.namespaces, t.UndoneStep(s.Level)
+func (s *State) planChange(ns *record.Namespace, task *record.Task) (record.Delta, record.Result) {
+	store := &s.namespaces
+	undoneID := task.UndoneStep(s.Level) // the step that a Restore undoes, or ""
 	switch {
-	case t.Kind == record.Fork:
-		return planFork(d, n, t, &s.gate)
-	case id == "":
-		return d.Plan(n, t, s.Level)
+	case task.Kind == record.Fork:
+		return planFork(store, ns, task, &s.gate)
+	case undoneID == "":
+		return store.Plan(ns, task, s.Level)
 	}
-	x := s.steps.Find(id)
+	step := s.steps.Find(undoneID)
 	switch {
-	case x == nil || !x.Undone:
-		return record.Delta{}, record.Refuse(record.Conflict, "step %.200s is not being undone", id)
-	case !n.Exists():
-		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", n.Name)
+	case step == nil || !step.Undone:
+		return record.Delta{}, record.Refuse(record.Conflict, "step %.200s is not being undone", undoneID)
+	case !ns.Exists():
+		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", ns.Name)
 	}
-	if r := loops.CanUndo(d, n, x, s.Level); r.Code != record.OK {
+	if r := loops.CanUndo(store, ns, step, s.Level); r.Code != record.OK {
 		return record.Delta{}, r
 	}
-	l := d.UndoLogOf(n)
-	return d.Difference(n, d.ContentBefore(l, loops.EntryToUndo(l, x))), record.Result{Code: record.OK}
+	undoLog := store.UndoLogOf(ns)
+	before := store.ContentBefore(undoLog, loops.EntryToUndo(undoLog, step))
+	return store.Difference(ns, before), record.Result{Code: record.OK}
 }
 
 // planFork returns the change that copies another namespace, as its readers see it, to a namespace
 // that does not exist yet.
-func planFork(d *namespaces.Store, n *record.Namespace, t *record.Task, gate *loops.GroupGate) (record.Delta, record.Result) {
-	r := wire.NewReader(t.Body)
+func planFork(store *namespaces.Store, ns *record.Namespace, task *record.Task, gate *loops.GroupGate) (record.Delta, record.Result) {
+	r := wire.NewReader(task.Body)
 	name := r.String()
 	// If the original belongs to a running loop, copy its content after the last whole round.
-	source := cmp.Or(d.ReaderView([]string{name}, gate.Exposes), d)
-	from := source.Get(name)
+	view := cmp.Or(store.ReaderView([]string{name}, gate.Exposes), store)
+	original := view.Get(name)
 	switch {
 	case r.Done() != nil || !record.ValidName(name):
 		return record.Delta{}, record.Refuse(record.Invalid, "this is no namespace to fork")
-	case n.Exists():
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
-	case from == nil || !from.Exists():
+	case ns.Exists():
+		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", ns.Name)
+	case original == nil || !original.Exists():
 		return record.Delta{}, record.Refuse(record.NotFound, "there is no namespace %s", name)
-	case from.Bytes-from.ChunkedBytes > record.MaxForkBytes:
-		return record.Delta{}, record.Refuse(record.Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, from.Bytes-from.ChunkedBytes, record.MaxForkBytes)
+	case original.Bytes-original.ChunkedBytes > record.MaxForkBytes:
+		return record.Delta{}, record.Refuse(record.Limit, "namespace %s holds %d bytes besides its large values, the limit of a fork is %d", name, original.Bytes-original.ChunkedBytes, record.MaxForkBytes)
 	}
-	c := record.Delta{Put: make([]record.Item, 0, from.Items)}
-	source.EachItem(name, 0, func(it record.Item, _ uint64) { c.Put = append(c.Put, it) })
-	if c.Empty() {
+	delta := record.Delta{Put: make([]record.Item, 0, original.Items)}
+	view.EachItem(name, 0 /* afterVersion */, func(it record.Item, _ uint64) { delta.Put = append(delta.Put, it) })
+	if delta.Empty() {
 		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s is empty", name)
 	}
-	return c, record.Result{Code: record.OK}
+	return delta, record.Result{Code: record.OK}
 }

@@ -12,7 +12,7 @@ import (
 
 // viewsOfState are the types that may refer to State. The first two last only for one command or
 // query, and the others have functions instead of data.
-var viewsOfState = []string{"batch", "WaitReasons", "rules", "commandSpec"}
+var viewsOfState = []string{"submitBatch", "WaitReasons", "rules", "commandSpec"}
 
 // TestPartsDoNotKnowState checks that no part of the state has a State in a field, or receives one.
 func TestPartsDoNotKnowState(t *testing.T) {

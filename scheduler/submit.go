@@ -23,7 +23,7 @@ import (
 //	addTask         stores its body, and holds its files
 //	makeLive        gives it its Order, and lets it wait for the tasks on which it depends
 //	enqueueWhenDue  lets it wait for its step and its start time
-//	arrive          lets it wait behind the buffered messages of steps, or queues it
+//	enqueueOrDefer  lets it wait behind the buffered messages of steps, or queues it
 //
 // The way continues at [State.enqueue]. A task that must wait leaves the way, and the end of its
 // wait calls the next function. The subtasks of a report pass submitAllowed and createTask too.
@@ -32,80 +32,81 @@ import (
 
 // submit applies a Submit. by is the ID of the client's token, or "". The client chooses the ID of
 // the task, so a repeated submission finds its task and gets the code Duplicate.
-func (s *State) submit(c *record.Submit, by string) record.Result {
-	if c.Kind == record.Commit && s.tasks.Continues(c, by, s.Level) {
-		// It renews or completes a reservation.
-		return s.continueReservation(s.tasks.Live(c.ID), c.Body)
+func (s *State) submit(cmd *record.Submit, by string) record.Result {
+	if cmd.Kind == record.Commit && s.tasks.Continues(cmd, by, s.Level) {
+		// The client renews or completes a reservation: a Commit that waits for its Body.
+		return s.continueReservation(s.tasks.Live(cmd.ID), cmd.Body)
 	}
 	// existing is the task that answers the submission. replaced is a record with the same ID that
 	// a new task can replace. Both can be nil.
-	existing, replaced := s.retention.FindForClient(c, s.Level)
-	answer, existing, isAnswered := s.receipts.AnswerTask(c, existing, s.Token(by), s.moment())
+	existing, replaced := s.retention.FindForClient(cmd, s.Level)
+	answer, existing, isAnswered := s.receipts.AnswerTask(cmd, existing, s.Token(by), s.moment())
 	if isAnswered {
 		return answer
 	}
-	if t := existing; t != nil { // the ID is taken, usually by an earlier try of this submission
-		if c.Step != "" && t.IsOfOtherStep(c.Step) {
-			return loops.TakenByStep(t)
+	if existing != nil { // the ID is taken, usually by an earlier try of this submission
+		if cmd.Step != "" && existing.IsOfOtherStep(cmd.Step) {
+			return loops.TakenByStep(existing)
 		}
-		if c.Job != t.Job && s.retention.HoldOf(t, s.Level) == record.Refusing {
+		if cmd.Job != existing.Job && s.retention.HoldOf(existing, s.Level) == record.Refusing {
 			// A removed failure that its job still needs.
-			return keptByJob(t)
+			return refuseKeptByJob(existing)
 		}
-		s.blobs.DropRepeatedInput(t, c)
-		return record.Result{Code: record.Duplicate, Order: t.Order}
+		s.blobs.DropRepeatedInput(existing, cmd)
+		return record.Result{Code: record.Duplicate, Order: existing.Order}
 	}
-	if s.steps.HasOpenLoop(c.ID) {
-		return takenByLoop(c.ID)
+	if s.steps.HasOpenLoop(cmd.ID) {
+		return refuseLoopID(cmd.ID)
 	}
-	s.makeWayFor(c) // ends or starts the tasks whose pending changes concern c
-	if s.comesTooEarly(c) {
+	// The submission is new. Check that it fits the work that exists.
+	s.applyPendingFor(cmd)
+	if s.comesTooEarly(cmd) {
 		return record.Refuse(record.NotFound, "the task must follow another one, which does not exist")
 	}
-	if c.Job != "" {
-		j := s.Job(c.Job)
-		if r := record.FirstRefusal(j.InputsAllowed(c), s.pipelines.InputsAllowed(j, c)); r.Code != record.OK {
+	if cmd.Job != "" {
+		job := s.Job(cmd.Job)
+		if r := record.FirstRefusal(job.InputsAllowed(cmd), s.pipelines.InputsAllowed(job, cmd)); r.Code != record.OK {
 			return r
 		}
 	}
-	if r := record.FirstRefusal(s.steps.PartAllowed(c), s.deployments.OwnCodeAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.steps.PartAllowed(cmd), s.deployments.OwnCodeAllowed(cmd)); r.Code != record.OK {
 		return r
 	}
-	if r := s.steps.ReplacementAllowed(c); r.Code != record.OK {
+	if r := s.steps.ReplacementAllowed(cmd); r.Code != record.OK {
 		return r
 	}
-	c = s.withProgram(c, nil)
-	// The task of a pipeline's stage can reuse a result only when it has the results of the earlier
-	// jobs.
-	isOfStage := s.pipelines.IsOpenStage(c.Job)
-	if c.Options.FingerprintOrNil() != nil && c.FingerprintAllowed(s.Level).Code == record.OK {
-		c = c.WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level)
-		if earlier := s.reusableFor(c); earlier != nil && !isOfStage {
-			return s.submitReusing(c, earlier, replaced, by)
+	cmd = s.withProgram(cmd, nil /* parent */)
+	// A submission with a fingerprint may get the result of a finished task with the same work. The
+	// task of a pipeline's stage can do so only when it has the results of the earlier jobs.
+	isOfStage := s.pipelines.IsOpenStage(cmd.Job)
+	if cmd.Options.FingerprintOrNil() != nil && cmd.FingerprintAllowed(s.Level).Code == record.OK {
+		cmd = cmd.WithWholeFingerprint(s.jobs.FindOpen(cmd.Job), by, s.Level)
+		if earlier := s.reusableFor(cmd); earlier != nil && !isOfStage {
+			return s.submitReusing(cmd, earlier, replaced, by)
 		}
 	}
-	if r := s.submitAllowed(c, nil, nil); r.Code != record.OK {
+	if r := s.submitAllowed(cmd, nil /* parent */, nil /* batch */); r.Code != record.OK {
 		return r
 	}
-	if u := c.Options.UniqueOrNil(); u != nil {
-		if r := s.uniqueAllowed(u); r.Code != record.OK {
+	if unique := cmd.Options.UniqueOrNil(); unique != nil {
+		if r := s.uniqueAllowed(unique); r.Code != record.OK {
 			return r
 		}
 	}
-	if c.Kind == record.Drop {
-		if r := s.newBatch().removalAllowed(c, by); r.Code != record.OK {
+	if cmd.Kind == record.Drop {
+		if r := s.newBatch().removalAllowed(cmd, by); r.Code != record.OK {
 			return r
 		}
 	}
-	if len(c.Timers) > 0 {
-		return s.newBatch().importWithTimers(c, replaced, by)
+	if len(cmd.Timers) > 0 { // the import of a namespace from a backup
+		return s.newBatch().importWithTimers(cmd, replaced, by)
 	}
 	s.retention.FreeID(replaced, s.moment())
-	t := s.createTask(c, nil, by)
+	task := s.createTask(cmd, nil /* parent */, by)
 	if !isOfStage {
-		s.jobs.ApplyFingerprint(t, s.Level)
+		s.jobs.ApplyFingerprint(task, s.Level)
 	}
-	return record.Result{Code: record.OK, Order: t.Order}
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
 // comesTooEarly reports whether a submission follows a task that does not exist.
@@ -114,104 +115,107 @@ func (s *State) submit(c *record.Submit, by string) record.Result {
 // order. A client that sends many at once, and needs their order, lets each name the task before
 // it, and sends those again that have come too early. A submission whose unique key is held creates
 // no task, and so needs no turn.
-func (s *State) comesTooEarly(c *record.Submit) bool {
-	if c.Follows == "" || s.Level < since.FollowingTasks || s.Task(c.Follows) != nil {
+func (s *State) comesTooEarly(cmd *record.Submit) bool {
+	if cmd.Follows == "" || s.Level < since.FollowingTasks || s.Task(cmd.Follows) != nil {
 		return false
 	}
-	u := c.Options.UniqueOrNil()
-	return u == nil || s.UniqueHolder(u.Key) == ""
+	unique := cmd.Options.UniqueOrNil()
+	return unique == nil || s.UniqueHolder(unique.Key) == ""
 }
 
-// withProgram returns a submission with all that follows from its program. If the task parent
-// submits a program, that program inherits the attachments of parent, as far as it does not get
-// them from their common job. A program for only one architecture needs a worker with that
-// architecture. A call of a deployed method loses its own program. parent can be nil.
-func (s *State) withProgram(c *record.Submit, parent *record.Task) *record.Submit {
-	if s.deployments.For(c) != nil {
-		return s.deployments.WithoutCode(c)
+// withProgram returns the submission with all that follows from its program, and does not change
+// the original. parent can be nil.
+//
+//   - A call of a deployed method loses its own program.
+//   - The subtask of a program inherits the attachments of its parent, as far as it does not get
+//     them from their common job.
+//   - A program for only one architecture needs a worker with that architecture.
+func (s *State) withProgram(cmd *record.Submit, parent *record.Task) *record.Submit {
+	if s.deployments.For(cmd) != nil {
+		return s.deployments.WithoutCode(cmd)
 	}
-	if c.Options == nil || c.Options.Work == "" || !c.Options.WorkKind().Has(kinds.Executables) {
-		return c
+	if cmd.Options == nil || cmd.Options.Work == "" || !cmd.Options.WorkKind().Has(kinds.Executables) {
+		return cmd
 	}
-	x, o := *c, *c.Options
-	x.Options = &o
-	if parent != nil && parent.Options.WorkKind() == o.WorkKind() {
-		from := parent.Options.Attached
-		if c.Job != parent.Job || parent.Deployment() != nil {
-			from = s.AttachmentsOf(parent)
+	completed, options := *cmd, *cmd.Options
+	completed.Options = &options
+	if parent != nil && parent.Options.WorkKind() == options.WorkKind() {
+		inherited := parent.Options.Attached
+		if cmd.Job != parent.Job || parent.Deployment() != nil {
+			inherited = s.AttachmentsOf(parent)
 		}
-		o.Attached = o.Attached.Inherit(from, o.WorkKind())
+		options.Attached = options.Attached.Inherit(inherited, options.WorkKind())
 	}
-	if a := x.AttachmentsIn(s.jobs.FindOpen(c.Job)); a != nil && len(a.Program) == 1 {
-		need := kinds.ArchCapability(a.Program[0].Arch)
-		if i, found := slices.BinarySearch(o.Needs, need); !found {
-			o.Needs = slices.Insert(slices.Clone(o.Needs), i, need)
+	if attached := completed.AttachmentsIn(s.jobs.FindOpen(cmd.Job)); attached != nil && len(attached.Program) == 1 {
+		need := kinds.ArchCapability(attached.Program[0].Arch)
+		if i, found := slices.BinarySearch(options.Needs, need); !found {
+			options.Needs = slices.Insert(slices.Clone(options.Needs), i, need)
 		}
 	}
-	return &x
+	return &completed
 }
 
-// submitAllowed checks a submission. For a submission by a task, parent is that task, and b has
-// the earlier submissions of the same report.
-func (s *State) submitAllowed(c *record.Submit, parent *record.Task, b *batch) record.Result {
+// submitAllowed checks a submission. For a subtask, parent is the task that submits it, and batch
+// has the earlier submissions of the same report. Both are nil for the submission of a client.
+func (s *State) submitAllowed(cmd *record.Submit, parent *record.Task, batch *submitBatch) record.Result {
+	hasValidID := record.ValidID(cmd.ID, s.Level) || record.DerivedFrom(parent, cmd.ID)
 	switch {
-	case !record.ValidID(c.ID, s.Level) && !record.DerivedFrom(parent, c.ID),
-		c.Namespace != "" && !record.ValidName(c.Namespace):
-		return record.Refuse(record.Invalid, "a task id or namespace is not a name: %q, %q", c.ID, c.Namespace)
-	case c.Kind < record.Run || c.Kind > record.Commit || c.Timeout < 0 || c.Delay < 0 || c.Delay > s.moment().Horizon() || c.Retries > record.MaxRetries:
+	case !hasValidID, cmd.Namespace != "" && !record.ValidName(cmd.Namespace):
+		return record.Refuse(record.Invalid, "a task id or namespace is not a name: %q, %q", cmd.ID, cmd.Namespace)
+	case cmd.Kind < record.Run || cmd.Kind > record.Commit || cmd.Timeout < 0 || cmd.Delay < 0 || cmd.Delay > s.moment().Horizon() || cmd.Retries > record.MaxRetries:
 		return record.Refuse(record.Invalid, "a field of the task is out of range")
-	case c.Kind != record.Run && c.Kind != record.Commit && c.Namespace == "":
+	case cmd.Kind != record.Run && cmd.Kind != record.Commit && cmd.Namespace == "":
 		return record.Refuse(record.Invalid, "this kind of task needs a namespace")
-	case len(c.Body) > record.MaxBodyBytes:
-		return record.Refuse(record.Limit, "the task's body has %d bytes, the limit is %d", len(c.Body), record.MaxBodyBytes)
+	case len(cmd.Body) > record.MaxBodyBytes:
+		return record.Refuse(record.Limit, "the task's body has %d bytes, the limit is %d", len(cmd.Body), record.MaxBodyBytes)
 	}
-	if r := s.roomFor(c.Namespace); r.Code != record.OK {
+	if r := s.checkTaskLimits(cmd.Namespace); r.Code != record.OK {
 		return r
 	}
-	if c.Kind == record.Run {
-		if r := s.queues.LengthAllowed(c.Options); r.Code != record.OK {
+	if cmd.Kind == record.Run {
+		if r := s.queues.LengthAllowed(cmd.Options); r.Code != record.OK {
 			return r
 		}
 	}
-	var j *record.Job
-	if c.Job != "" {
-		j = s.jobs.FindOpen(c.Job)
+	var job *record.Job
+	if cmd.Job != "" {
+		job = s.jobs.FindOpen(cmd.Job)
 		switch {
-		case j == nil:
-			return record.Refuse(record.NotFound, "there is no open job %s", c.Job)
-		case j.Sealed && (parent == nil || parent.Job != c.Job):
-			return record.Refuse(record.Conflict, "job %s is sealed", c.Job)
-		case j.Cancelled: // a job that is not cancelled accepts more tasks from its own tasks
-			return record.Refuse(record.Conflict, "job %s is cancelled", c.Job)
+		case job == nil:
+			return record.Refuse(record.NotFound, "there is no open job %s", cmd.Job)
+		case job.Sealed && (parent == nil || parent.Job != cmd.Job): // its own tasks can still add subtasks
+			return record.Refuse(record.Conflict, "job %s is sealed", cmd.Job)
+		case job.Cancelled:
+			return record.Refuse(record.Conflict, "job %s is cancelled", cmd.Job)
 		}
 	}
-	if r := record.FirstRefusal(s.optionsAllowed(c), s.importsAllowed(c)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.optionsAllowed(cmd), s.importsAllowed(cmd)); r.Code != record.OK {
 		return r
 	}
-	if r := record.FirstRefusal(s.timesAllowed(c, b), s.retention.KeepAllowed(c.Options)); r.Code != record.OK {
+	if r := record.FirstRefusal(s.timesAllowed(cmd, batch), s.retention.KeepAllowed(cmd.Options)); r.Code != record.OK {
 		return r
 	}
-	if c.Kind == record.PatchChunks {
-		return record.FirstRefusal(s.codeAllowed(c, j, b), s.blobs.PatchAllowed(c, s.Level))
+	if cmd.Kind == record.PatchChunks {
+		return record.FirstRefusal(s.codeAllowed(cmd, job, batch), s.blobs.PatchAllowed(cmd, s.Level))
 	}
-	return s.codeAllowed(c, j, b)
+	return s.codeAllowed(cmd, job, batch)
 }
 
-// roomFor checks that one more task fits into the state and into a namespace. An empty name
+// checkTaskLimits checks that one more task fits into the state and into a namespace. An empty name
 // means no namespace.
-func (s *State) roomFor(space string) record.Result {
+func (s *State) checkTaskLimits(namespace string) record.Result {
 	if s.tasks.Len() >= maxLive(s.Level) {
 		return record.NoRoom("%d tasks are waiting or running, which is the limit", s.tasks.Len())
 	}
-	if space == "" {
+	if namespace == "" {
 		return record.Result{Code: record.OK}
 	}
-	n := s.namespaces.Get(space)
-	if n == nil && s.namespaces.Count() >= record.NamespaceLimit(s.Level) {
+	ns := s.namespaces.Get(namespace)
+	if ns == nil && s.namespaces.Count() >= record.NamespaceLimit(s.Level) {
 		return record.Refuse(record.Limit, "there are %d namespaces, which is the limit", s.namespaces.Count())
 	}
-	if n != nil && len(n.Tasks) >= record.MaxNamespaceQueue {
-		return record.NoRoom("%s", fullNamespaceQueue(n.Name, len(n.Tasks), s.Level))
+	if ns != nil && len(ns.Tasks) >= record.MaxNamespaceQueue {
+		return record.NoRoom("%s", fullNamespaceQueue(ns.Name, len(ns.Tasks), s.Level))
 	}
 	return record.Result{Code: record.OK}
 }
@@ -234,77 +238,83 @@ func fullNamespaceQueue(name string, tasks int, level uint64) string {
 }
 
 // optionsAllowed checks the options of a submission, also against the state.
-func (s *State) optionsAllowed(c *record.Submit) record.Result {
-	o := c.Options
-	if r := record.FirstRefusal(o.Allowed(s.moment().Horizon()), s.access.KindAllowed(o, s.Level)); r.Code != record.OK || o == nil {
+func (s *State) optionsAllowed(cmd *record.Submit) record.Result {
+	options := cmd.Options
+	if r := record.FirstRefusal(options.Allowed(s.moment().Horizon()), s.access.KindAllowed(options, s.Level)); r.Code != record.OK || options == nil {
 		return r
 	}
-	if c.Kind != record.Run && (o.Queue != "" || o.Key != "" || len(o.Needs) > 0 || o.Work != "" || o.Requires != nil) {
+	asksForWorker := options.Queue != "" || options.Key != "" || len(options.Needs) > 0 || options.Work != "" || options.Requires != nil
+	if cmd.Kind != record.Run && asksForWorker {
 		return record.Refuse(record.Invalid, "no worker carries this kind of task out: it has no queue, key or needs")
 	}
-	if c.Job != "" && o.Unique != nil {
+	if cmd.Job != "" && options.Unique != nil {
 		return record.Refuse(record.Invalid, "a task of a job cannot have a unique key")
 	}
-	if r := record.FirstRefusal(o.LossLimitAllowed(s.Level), c.FingerprintAllowed(s.Level)); r.Code != record.OK {
+	if r := record.FirstRefusal(options.LossLimitAllowed(s.Level), cmd.FingerprintAllowed(s.Level)); r.Code != record.OK {
 		return r
 	}
-	if r := o.Attached.PlainAllowed(s.Level); r.Code != record.OK {
+	if r := options.Attached.PlainAllowed(s.Level); r.Code != record.OK {
 		return r
 	}
-	return record.FirstRefusal(s.queues.RequirementsAllowed(o, s.Level), s.queues.TaskAllowed(o, s.Level))
+	return record.FirstRefusal(s.queues.RequirementsAllowed(options, s.Level), s.queues.TaskAllowed(options, s.Level))
 }
 
 // timesAllowed checks the times and dependencies of a submission against the state.
-func (s *State) timesAllowed(c *record.Submit, b *batch) record.Result {
-	if c.Options == nil {
+func (s *State) timesAllowed(cmd *record.Submit, batch *submitBatch) record.Result {
+	if cmd.Options == nil {
 		return record.Result{Code: record.OK}
 	}
-	o := &c.Options.Timing
+	timing := &cmd.Options.Timing
 	horizon := s.moment().Horizon()
-	switch most := s.Today() + horizon; {
-	case o.Deadline > most:
-		return record.Refuse(record.Invalid, "the deadline of the task is more than %d days ahead", horizon/record.Second/24/3600)
-	case o.At > most:
-		return record.Refuse(record.Invalid, "the time at which the task is to start is more than %d days ahead", horizon/record.Second/24/3600)
+	const day = 24 * 3600 * record.Second
+	latest := s.Today() + horizon
+	switch {
+	case timing.Deadline > latest:
+		return record.Refuse(record.Invalid, "the deadline of the task is more than %d days ahead", horizon/day)
+	case timing.At > latest:
+		return record.Refuse(record.Invalid, "the time at which the task is to start is more than %d days ahead", horizon/day)
 	}
-	return s.afterAllowed(c.ID, o, b)
+	return s.dependenciesAllowed(cmd.ID, timing, batch)
 }
 
-// codeAllowed checks the attachments of a submission, and that it has code to run. j is its open
-// job, and b is as for submitAllowed.
-func (s *State) codeAllowed(c *record.Submit, j *record.Job, b *batch) record.Result {
-	if c.CallsMethod() {
-		if r := s.deployments.CallAllowed(c.Namespace, c.Options, c.Body, s.Level); r.Code != record.OK {
+// codeAllowed checks the attachments of a submission, and that it has code to run. job is its open
+// job, and batch is as for submitAllowed.
+func (s *State) codeAllowed(cmd *record.Submit, job *record.Job, batch *submitBatch) record.Result {
+	if cmd.CallsMethod() {
+		if r := s.deployments.CallAllowed(cmd.Namespace, cmd.Options, cmd.Body, s.Level); r.Code != record.OK {
 			return r
 		}
 	}
-	if r := attachmentsAllowed(&s.blobs, c, b, s.Level); r.Code != record.OK || s.deployments.For(c) != nil {
+	if r := attachmentsAllowed(&s.blobs, cmd, batch, s.Level); r.Code != record.OK {
 		return r
 	}
-	return c.ProgramAllowed(j)
+	if s.deployments.For(cmd) != nil { // the deployment has the program
+		return record.Result{Code: record.OK}
+	}
+	return cmd.ProgramAllowed(job)
 }
 
 // attachmentsAllowed checks the attachments of a submission. earlier has the earlier submissions of
 // the same report, and can be nil.
-func attachmentsAllowed(b *blobs.Store, c *record.Submit, earlier *batch, level uint64) record.Result {
-	o := c.Options
-	if o.AttachedOrNil() == nil {
+func attachmentsAllowed(store *blobs.Store, cmd *record.Submit, earlier *submitBatch, level uint64) record.Result {
+	options := cmd.Options
+	if options.AttachedOrNil() == nil {
 		return record.Result{Code: record.OK}
 	}
 	added := &blobs.NewFiles{}
 	if earlier != nil {
 		added = &earlier.files
 	}
-	return b.AdmitAttachments(o.Attached, o.WorkKind(), added, level)
+	return store.AdmitAttachments(options.Attached, options.WorkKind(), added, level)
 }
 
 // uniqueAllowed checks that no task holds a unique key. Otherwise the result has the code
-// Duplicate and names the owner.
-func (s *State) uniqueAllowed(u *record.UniqueKey) record.Result {
-	if id := s.UniqueHolder(u.Key); id != "" {
+// Duplicate, and its Detail is the ID of that task.
+func (s *State) uniqueAllowed(unique *record.UniqueKey) record.Result {
+	if id := s.UniqueHolder(unique.Key); id != "" {
 		r := record.Result{Code: record.Duplicate, Detail: id}
-		if t := s.Task(id); t != nil {
-			r.Order = t.Order
+		if task := s.Task(id); task != nil {
+			r.Order = task.Order
 		}
 		return r
 	}
@@ -325,190 +335,203 @@ func maxUniques(level uint64) int {
 
 // createTask creates the task of a submission that is allowed. parent is the task that submitted
 // it, or nil for a client's submission.
-func (s *State) createTask(c *record.Submit, parent *record.Task, by string) *record.Task {
-	t := &record.Task{ID: c.ID, Namespace: c.Namespace, Job: c.Job, Kind: c.Kind, Body: c.Body, Timeout: c.Timeout,
-		Retries: c.Retries, Priority: c.Priority, By: by, Attempt: c.Attempts}
-	if !c.Options.None() {
-		t.Options = c.Options.Clone()
-		t.Options.Binding = c.Binding
+func (s *State) createTask(cmd *record.Submit, parent *record.Task, by string) *record.Task {
+	task := &record.Task{
+		ID: cmd.ID, Namespace: cmd.Namespace, Job: cmd.Job, Kind: cmd.Kind, Body: cmd.Body, By: by,
+		Timeout: cmd.Timeout, Retries: cmd.Retries, Priority: cmd.Priority, Attempt: cmd.Attempts,
 	}
-	if c.Delay > 0 {
-		t.NotBefore = s.Clock + c.Delay
+	if !cmd.Options.None() {
+		task.Options = cmd.Options.Clone()
+		task.Options.Binding = cmd.Binding
+	}
+	if cmd.Delay > 0 {
+		task.NotBefore = s.Clock + cmd.Delay
 	}
 	if parent != nil {
-		t.Parent, t.Depth = parent.ID, c.DepthOf(parent, s.moment())
+		task.Parent = parent.ID
+		task.Depth = cmd.DepthOf(parent, s.moment())
 	}
-	setTimes(t, s.tasks, s.moment())
-	t.RecordSource(c, parent, s.moment()) // why the task exists, and whether a client waits
+	setTimes(task, s.tasks, s.moment())
+	// Record where the task comes from, which decides its rights, its order and its receipts.
+	task.RecordSource(cmd, parent, s.moment()) // why the task exists, and whether a client waits
 	if parent != nil {
-		s.access.InheritOutsiders(t, parent, s.Level)
-		t.RecordSentFrom(parent, s.Level)
-		s.namespaces.MarkOwnMessage(t, parent, s.Level)
-		t.SetOrigin(c, parent, s.moment())
+		s.access.InheritOutsiders(task, parent, s.Level)
+		task.RecordSentFrom(parent, s.Level)
+		s.namespaces.MarkOwnMessage(task, parent, s.Level)
+		task.SetOrigin(cmd, parent, s.moment())
 	}
-	t.MarkUnrelatedID(parent, s.Level)
-	t.MarkLateStart(s.Clock)
-	s.access.MarkCaller(t) // what the caller of a deployed method may do
-	s.linkToStep(t, c, parent)
-	if c.Naming != (record.Naming{}) && parent == nil {
-		t.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: c.Naming})
+	task.MarkUnrelatedID(parent, s.Level)
+	task.MarkLateStart(s.Clock)
+	s.access.MarkCaller(task) // what the caller of a deployed method may do
+	s.linkToStep(task, cmd, parent)
+	if cmd.Naming != (record.Naming{}) && parent == nil { // how its ID relates to receipts
+		task.EnsureOptions().SetLedgerFacts(&record.LedgerFacts{Naming: cmd.Naming})
 	}
-	if s.steps.StepOf(t).ContinuesFailure(t) {
+	if s.steps.StepOf(task).ContinuesFailure(task) {
 		// It may replace a task that has failed in a lost store interval.
-		t.Attempt = max(t.Attempt, 1)
+		task.Attempt = max(task.Attempt, 1)
 	}
 	if parent != nil {
-		s.deferredTasks.RecordRoute(t, parent)
-		t.RecordSender(parent, s.Level)
-		s.receipts.FollowSubtask(t, parent)
+		s.deferredTasks.RecordRoute(task, parent)
+		task.RecordSender(parent, s.Level)
+		s.receipts.FollowSubtask(task, parent)
 	}
-	if c.Kind == record.PatchChunks {
-		s.blobs.Chunks.PinBody(t.Body)
+	// Take what the task uses: the chunks of its body, its count in its job, and its unique key.
+	if cmd.Kind == record.PatchChunks {
+		s.blobs.Chunks.PinBody(task.Body)
 	}
-	if c.Job != "" {
-		j := s.jobs.FindOpen(c.Job)
-		j.Total++
-		j.Receive(c, s.Level)
-		j.Inputs += c.Inputs
+	if cmd.Job != "" {
+		job := s.jobs.FindOpen(cmd.Job)
+		job.Total++
+		job.Receive(cmd, s.Level)
+		job.Inputs += cmd.Inputs
 		if parent != nil {
-			j.Spawned++
+			job.Spawned++
 		}
-		if j.CutsOff(t) { // the job has stopped before these inputs
-			s.beginSweep(j, s.Order+1) // s.Order+1 is the Order that the task is about to get
+		if job.CutsOff(task) { // the job has stopped before these inputs
+			s.beginSweep(job, s.Order+1) // s.Order+1 is the Order that the task is about to get
 		}
-		s.jobs.Touch(j)
+		s.jobs.Touch(job)
 	}
-	if t.Options.UniqueOrNil() != nil {
-		s.uniqueKeys.Hold(t, s.Clock, s.Level)
+	if task.Options.UniqueOrNil() != nil {
+		s.uniqueKeys.Hold(task, s.Clock, s.Level)
 	}
-	s.addTask(t)
-	return t
+	s.addTask(task)
+	return task
 }
 
-// setTimes computes the log times of a submitted task.
-func setTimes(t *record.Task, tasks active.Tasks, at record.Moment) {
-	o := t.Options
-	if o == nil {
+// setTimes converts the start time and the deadline of a submitted task from calendar time to log
+// time. It also records the present states of the task's dependencies.
+func setTimes(task *record.Task, tasks active.Tasks, at record.Moment) {
+	options := task.Options
+	if options == nil {
 		return
 	}
-	if start := o.At; start > 0 {
-		o.At = 0
+	if start := options.At; start > 0 {
+		options.At = 0
 		start = at.LogTime(start)
-		if start > at.Now && start > t.NotBefore {
-			t.NotBefore = start
+		if start > at.Now && start > task.NotBefore {
+			task.NotBefore = start
 			if at.Level >= since.Calendar {
-				o.At = start // kept, so that a correction of the calendar can move it
+				options.At = start // kept, so that a correction of the calendar can move it
 			}
 		}
 	}
-	if o.Deadline > 0 {
-		o.Deadline = at.LogTime(o.Deadline)
+	if options.Deadline > 0 {
+		options.Deadline = at.LogTime(options.Deadline)
 	}
-	t.SetDeadline(at.Now)
-	recordEndStates(t, tasks)
+	task.SetDeadline(at.Now)
+	recordEndStates(task, tasks)
 }
 
 // addTask makes a new task live, with a copy of its body.
-func (s *State) addTask(t *record.Task) {
-	s.setBody(t, t.Body)
-	t.Submitted = s.Clock
-	s.blobs.Hold(t.Options.AttachedOrNil())
-	s.makeLive(t)
+func (s *State) addTask(task *record.Task) {
+	s.setBody(task, task.Body)
+	task.Submitted = s.Clock
+	s.blobs.Hold(task.Options.AttachedOrNil())
+	s.makeLive(task)
 }
 
-// setBody stores a copy of the body of a task. A task that is new must become live next.
-func (s *State) setBody(t *record.Task, body []byte) {
-	// s.Order+1 is the Order that makeLive gives a new task.
-	x := record.SeparateBody{Number: s.Order + 1, Size: uint64(len(body)), Rec: s.rec}
-	isNew := t.Order == 0
-	switch {
-	case t.Separate != nil:
-		x.Number = t.Separate.Number
-	case !isNew || len(body) < record.SeparateBodyBytes || t.Kind != record.Run || s.Level < since.SeparateBodies:
-		t.Body = bytes.Clone(body)
+// setBody gives a task a copy of a body. A large body of a new task goes into a record of its own,
+// so that it needs no memory. A task that is new must become live next.
+func (s *State) setBody(task *record.Task, body []byte) {
+	isNew := task.Order == 0
+	getsRecord := isNew && len(body) >= record.SeparateBodyBytes && task.Kind == record.Run && s.Level >= since.SeparateBodies
+	if task.Separate == nil && !getsRecord {
+		task.Body = bytes.Clone(body)
 		return
 	}
-	t.Body, t.Separate = nil, new(x)
-	s.rec.Put(x.Key(), append([]byte{record.RecordVersion}, body...))
-	t.KeepMethod()
+	number := s.Order + 1 // the Order that makeLive gives a new task
+	if task.Separate != nil {
+		number = task.Separate.Number
+	}
+	task.Body = nil
+	task.Separate = &record.SeparateBody{Number: number, Size: uint64(len(body)), Rec: s.rec}
+	s.rec.Put(task.Separate.Key(), append([]byte{record.RecordVersion}, body...))
+	task.KeepMethod() // the name of its method stays in memory
 }
 
 // makeLive makes a new or finished task Queued behind all others, and begins its first wait.
-func (s *State) makeLive(t *record.Task) {
+func (s *State) makeLive(task *record.Task) {
 	s.Order++
-	t.Order = s.Order
-	t.State = record.Queued
-	s.tasks.Add(t)
-	s.live.Add(t)
-	s.dependencies.Add(t, 1)
-	s.otherTimers.Add(t)
-	s.beginCall(t)
-	s.steps.EnterStep(t, s.Clock)
-	s.joinPlacement(t)
-	s.touch(t)
-	if t.Home() != "" {
-		s.namespaces.Open(t.Namespace, s.Clock)
+	task.Order = s.Order
+	task.State = record.Queued
+	s.tasks.Add(task)
+	s.live.Add(task)
+	s.dependencies.Add(task, 1)
+	s.otherTimers.Add(task)
+	s.registerCall(task)
+	s.steps.EnterStep(task, s.Clock)
+	s.joinPlacement(task)
+	s.touch(task)
+	if task.Home() != "" {
+		s.namespaces.Open(task.Namespace, s.Clock)
 	}
-	s.deadlines.Add(t)
-	switch {
-	case s.isOverdue(t):
-		s.failAtDeadline(t)
-	case s.awaitsEarlier(t): // a task of a pipeline has ended, or waits for earlier jobs
-	case !s.mustWait(t): // for the tasks on which it depends
-		s.enqueueWhenDue(t)
+	s.deadlines.Add(task)
+	if s.isOverdue(task) {
+		s.failAtDeadline(task)
+		return
+	}
+	// The task can have to wait for the earlier jobs of its pipeline, and for its dependencies.
+	// Both calls can also end it.
+	if !s.awaitsEarlier(task) && !s.mustWait(task) {
+		s.enqueueWhenDue(task)
 	}
 }
 
 // joinPlacement tells the placement what a live task needs of a worker, and which limits apply to
 // it. The task cannot start before addCandidate.
-func (s *State) joinPlacement(t *record.Task) {
-	if t.Kind != record.Run {
+func (s *State) joinPlacement(task *record.Task) {
+	if task.Kind != record.Run {
 		return
 	}
-	d := s.jobs.LimitsOf(t, s.Level)
-	d.Needs, d.Avoid = s.access.Tokens.NeedsOf(t), s.health.Avoided(t)
-	d.Pool = t.DeployedPool()
+	demand := s.jobs.LimitsOf(task, s.Level)
+	demand.Needs = s.access.Tokens.NeedsOf(task)
+	demand.Avoid = s.health.Avoided(task)
+	demand.Pool = task.DeployedPool()
 	// The side tells whether a client waits for a deployed call. It is 0 for other tasks.
-	if side := t.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
-		d.Turns = loops.TurnsIn(t, side, s.jobs.FindOpen(t.Job), s.steps.StepOf(t), s.Level)
+	if side := task.OwnSide(s.Level); side != 0 || s.Level >= since.CommonTurns {
+		demand.Turns = loops.TurnsIn(task, side, s.jobs.FindOpen(task.Job), s.steps.StepOf(task), s.Level)
 	}
-	t.Placing.Owner = t
-	s.placement.Join(&t.Placing, d)
+	task.Placing.Owner = task
+	s.placement.Join(&task.Placing, demand)
 }
 
 // enqueueWhenDue queues a task at once, or when its time comes and its step releases it.
-func (s *State) enqueueWhenDue(t *record.Task) {
-	if s.buffersMessage(t) {
+func (s *State) enqueueWhenDue(task *record.Task) {
+	if s.buffersMessage(task) {
 		return
 	}
-	if t.NotBefore > s.due() {
-		s.delay(t)
+	if task.NotBefore > s.delayClock() {
+		s.delay(task)
 		return
 	}
-	s.arrive(t)
+	s.enqueueOrDefer(task)
 }
 
 // delay lets a task wait until its NotBefore. startDelayed ends the wait.
-func (s *State) delay(t *record.Task) {
-	s.delayed.Add(t)
-	if t.Home() != "" {
-		s.namespaces.Get(t.Namespace).Delayed++
+func (s *State) delay(task *record.Task) {
+	s.delayed.Add(task)
+	if task.Home() != "" {
+		s.namespaces.Get(task.Namespace).Delayed++
 	}
 }
 
-// arrive queues a task that enters its namespace queues for the first time. If the task would pass
-// a buffered message, a round or a store, it becomes a deferred task instead, and waits outside
-// these queues. A fold task follows only a store and other fold tasks, because divideFold puts them
-// into their order.
-func (s *State) arrive(t *record.Task) {
-	place := s.steps.PlaceOf(t)
-	follows := s.deferredTasks.HasFoldFor(t)
-	if t.FoldOf == "" {
-		follows = s.deferredTasks.MustFollow(t, place, s.Level)
+// enqueueOrDefer queues a task that enters its namespace queues for the first time. If the task
+// would pass a buffered message, a round or a store, it becomes a deferred task instead, and waits
+// outside these queues. A fold task follows only a store and other fold tasks, because divideFold
+// puts them into their order.
+func (s *State) enqueueOrDefer(task *record.Task) {
+	place := s.steps.PlaceOf(task)
+	var mustFollow bool
+	if task.FoldOf != "" {
+		mustFollow = s.deferredTasks.HasFoldFor(task)
+	} else {
+		mustFollow = s.deferredTasks.MustFollow(task, place, s.Level)
 	}
-	if !follows {
-		s.enqueue(t)
+	if !mustFollow {
+		s.enqueue(task)
 		return
 	}
-	s.deferTask(t, place)
+	s.deferTask(task, place)
 }

@@ -146,7 +146,7 @@ func TestFirstFailuresInAllocationsPause(t *testing.T) {
 		submit("first")
 		s.end("first", record.Failure)
 		s.wantState("first", want)
-		s.wait(machinePause)
+		s.wait(brokenMachineBackoff)
 		s.end("first", record.Success)
 		submit("later")
 		s.end("later", record.Failure)
@@ -162,7 +162,7 @@ func TestJobWithoutLabelsPausesInAnAllocation(t *testing.T) {
 		s.do(&record.Submit{ID: "first", Job: "j", Kind: record.Run, Inputs: 1, Retries: 1})
 		s.end("first", record.Failure)
 		s.wantState("first", want)
-		s.wait(machinePause)
+		s.wait(brokenMachineBackoff)
 		s.wantState("first", record.Running)
 	}
 }

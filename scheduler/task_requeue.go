@@ -18,117 +18,121 @@ import (
 // requeueWithSuccessors queues a running task again. It also revokes the later tasks of the same
 // namespace or series, because they build on this one. It does nothing for a task that is already
 // revoked.
-func (s *State) requeueWithSuccessors(t *record.Task) {
-	if t.State != record.Running {
+func (s *State) requeueWithSuccessors(task *record.Task) {
+	if task.State != record.Running {
 		return
 	}
-	if t.Home() == "" { // no home worker has later tasks of its namespace
-		s.requeue(t)
-		if t.InBackoff(s.due()) {
-			s.delay(t)
+	if task.Home() == "" { // a task without a namespace, or a transaction
+		s.requeue(task)
+		if task.InBackoff(s.delayClock()) {
+			s.delay(task)
 			return
 		}
-		s.enqueue(t)
+		s.enqueue(task)
 		return
 	}
-	n := s.namespaces.Get(t.Home())
-	for n.Running > 0 && n.Tasks[n.Running-1] != t {
-		s.revoke(n.Tasks[n.Running-1])
+	ns := s.namespaces.Get(task.Home())
+	for ns.Running > 0 && ns.Tasks[ns.Running-1] != task {
+		s.revoke(ns.Tasks[ns.Running-1])
 	}
-	s.requeue(t)
-	s.enqueueNamespace(n)
+	s.requeue(task)
+	s.enqueueNamespace(ns)
 }
 
 // requeue changes a running task to queued. It keeps its position in its namespace. The caller
 // must queue it for assignment.
-func (s *State) requeue(t *record.Task) {
-	s.revokeFollowers(t)
-	s.unassign(t)
-	t.State = record.Queued
-	s.touch(t)
-	if n := s.namespaces.Get(t.Home()); n != nil {
-		s.sortRequeued(n)
+func (s *State) requeue(task *record.Task) {
+	s.revokeFollowers(task)
+	s.unassign(task)
+	task.State = record.Queued
+	s.touch(task)
+	if ns := s.namespaces.Get(task.Home()); ns != nil {
+		index := sortRequeued(ns)
+		s.endClaimsBehind(ns, index)
 	}
 }
 
-// sortRequeued moves the first queued task, which has just been running, behind older ones.
-func (s *State) sortRequeued(n *record.Namespace) {
-	i := n.Running
-	for ; i+1 < len(n.Tasks) && n.Tasks[i+1].Order < n.Tasks[i].Order; i++ {
-		n.Tasks[i], n.Tasks[i+1] = n.Tasks[i+1], n.Tasks[i]
+// sortRequeued moves the first queued task of a namespace, which has just been running, behind
+// older ones. It returns the new index of that task.
+func sortRequeued(ns *record.Namespace) int {
+	i := ns.Running
+	for ; i+1 < len(ns.Tasks) && ns.Tasks[i+1].Order < ns.Tasks[i].Order; i++ {
+		ns.Tasks[i], ns.Tasks[i+1] = ns.Tasks[i+1], ns.Tasks[i]
 	}
-	s.endClaimsBehind(n, i)
+	return i
 }
 
 // enqueueAgain queues a task that already has a position in its namespace.
-func (s *State) enqueueAgain(t *record.Task) {
-	if t.Home() == "" {
-		s.enqueue(t)
+func (s *State) enqueueAgain(task *record.Task) {
+	if task.Home() == "" {
+		s.enqueue(task)
 		return
 	}
-	s.enqueueNamespace(s.namespaces.Get(t.Namespace))
+	s.enqueueNamespace(s.namespaces.Get(task.Namespace))
 }
 
 // revoke takes a running task back from its worker, and tells the worker.
-func (s *State) revoke(t *record.Task) {
-	s.revokeFollowers(t) // first, or the worker would return them
-	s.emit(record.Effect{Kind: record.Revoked, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()})
-	s.requeue(t)
-	if t.Cancelling && s.Level >= since.RevokedCancellations {
-		s.cancelled = append(s.cancelled, t)
+func (s *State) revoke(task *record.Task) {
+	s.revokeFollowers(task) // the rest of its series comes first, or the worker would return those tasks
+	s.emit(record.Effect{Kind: record.Revoked, Task: task, Worker: task.Worker, Incarnation: task.Incarnation, Attempt: task.Attempt, Namespace: task.Home()})
+	s.requeue(task)
+	if task.Cancelling && s.Level >= since.RevokedCancellations {
+		s.toCancel = append(s.toCancel, task)
 	}
 }
 
 // revokeWithSuccessors revokes a running task and the later tasks of its namespace that build
 // on it.
-func (s *State) revokeWithSuccessors(t *record.Task) {
-	n := s.namespaces.Get(t.Home())
+func (s *State) revokeWithSuccessors(task *record.Task) {
+	ns := s.namespaces.Get(task.Home())
 	switch {
-	case n == nil:
-		s.revoke(t)
-	case n.Tasks[0] == t:
-		s.revokeNamespace(n)
+	case ns == nil:
+		s.revoke(task)
+	case ns.Tasks[0] == task:
+		s.revokeNamespace(ns)
 	default:
-		for t.State == record.Running {
-			s.revoke(n.Tasks[n.Running-1])
+		for task.State == record.Running {
+			s.revoke(ns.Tasks[ns.Running-1])
 		}
 	}
 }
 
 // revokeNamespace revokes all running tasks of a namespace and ends its placement.
-func (s *State) revokeNamespace(n *record.Namespace) {
-	for n.Running > 0 {
-		s.revoke(n.Tasks[n.Running-1])
+func (s *State) revokeNamespace(ns *record.Namespace) {
+	for ns.Running > 0 {
+		s.revoke(ns.Tasks[ns.Running-1])
 	}
-	n.Worker, n.Incarnation = "", 0
-	s.namespaces.Touch(n)
-	s.enqueueNamespace(n)
+	ns.Worker, ns.Incarnation = "", 0
+	s.namespaces.Touch(ns)
+	s.enqueueNamespace(ns)
 }
 
 // returnAttempts applies a Return. It ignores the attempts that are no longer current.
-func (s *State) returnAttempts(c *record.Return) record.Result {
-	w := s.workers.Get(c.Worker)
-	if w == nil || w.Incarnation != c.Incarnation {
-		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", c.Incarnation, c.Worker)
+func (s *State) returnAttempts(cmd *record.Return) record.Result {
+	worker := s.workers.Get(cmd.Worker)
+	if worker == nil || worker.Incarnation != cmd.Incarnation {
+		return record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", cmd.Incarnation, cmd.Worker)
 	}
-	if !c.LacksNamespace { // the worker had no free slot
-		s.stopAheadAfter(w, c.Attempts)
+	if !cmd.LacksNamespace { // the worker had no free slot
+		s.stopAssigningAhead(worker, cmd.Attempts)
 	}
-	for _, a := range c.Attempts {
-		switch t := s.tasks.AttemptOn(w, a); {
-		case t == nil: // the attempt is no longer current
-		case s.hasCompetitor(t): // the task has a second attempt, which goes on
-			s.endOneOfTwo(s.tasks.Live(t.ID), a.Number, record.Revoked, "")
-		default:
-			s.revokeFollowers(t)
-			if s.endIfCancelling(t) {
-				continue
-			}
-			isCutShort := s.countReturn(w, t)
-			s.requeueWithSuccessors(t)
-			if isCutShort {
-				t.RecordNeededTime(w, s.placement, s.moment())
-			}
+	for _, ref := range cmd.Attempts {
+		task := s.tasks.AttemptOn(worker, ref)
+		if task == nil { // the attempt is no longer current
+			continue
+		}
+		if s.isOneOfTwo(task) { // the other attempt goes on
+			s.endOneOfTwo(s.tasks.Live(task.ID), ref.Number, record.Revoked, "" /* cause */)
+			continue
+		}
+		s.revokeFollowers(task)
+		if s.endIfCancelling(task) {
+			continue
+		}
+		isCutShort := s.countReturn(worker, task)
+		s.requeueWithSuccessors(task)
+		if isCutShort {
+			task.RecordNeededTime(worker, s.placement, s.moment())
 		}
 	}
 	return record.Result{Code: record.OK}
@@ -142,40 +146,41 @@ func (s *State) returnAttempts(c *record.Return) record.Result {
 // new allocation. The task may still finish in less time, if it keeps a restart file. So the need
 // falls to the lifetime of each new allocation that is too short.
 
-// offerWholeLifetime lets the waiting tasks that insist on more time take a new allocation, since
-// no later one will have more.
-func (s *State) offerWholeLifetime(w *record.Worker) {
-	if s.Level < since.ThriftyAllocations || w.Offer.Ends == 0 || !w.IsAllocation() {
+// lowerNeededTimes lets the waiting tasks that insist on more time take a new allocation, since no
+// later allocation will have more.
+func (s *State) lowerNeededTimes(worker *record.Worker) {
+	if s.Level < since.ThriftyAllocations || worker.Offer.Ends == 0 || !worker.IsAllocation() {
 		return
 	}
-	left := w.Offer.Ends - s.Clock - placement.EndMargin
-	// Offer the seconds that are left, without the time for which the worker counts as new, but at
-	// least three quarters of them.
-	offered := uint32(min(max((left-min(left/4, record.FreshTime))/record.Second, 1), record.MaxAhead/record.Second))
-	for t := range s.live.All() {
-		if t.State != record.Queued {
+	left := worker.Offer.Ends - s.Clock - placement.EndMargin
+	// A task that needed all the time that is left would no longer fit a moment later. So leave out
+	// the time for which the worker counts as new, but at most a quarter.
+	usable := left - min(left/4, record.FreshTime)
+	offered := uint32(min(max(usable/record.Second, 1), record.MaxAhead/record.Second)) // in seconds
+	for task := range s.live.All() {
+		if task.State != record.Queued {
 			continue
 		}
-		if o := t.Timing(); o.CutShort.Insists && o.Needed > offered && t.Placing.Fits(&w.Place) {
-			o.Needed = offered
-			s.touch(t)
-			t.UpdateRequirement(s.placement)
+		if timing := task.Timing(); timing.CutShort.Insists && timing.Needed > offered && task.Placing.Fits(&worker.Place) {
+			timing.Needed = offered
+			s.touch(task)
+			task.UpdateRequirement(s.placement)
 		}
 	}
 }
 
 // snooze queues a running task without a namespace again, after a wait in nanoseconds.
-func (s *State) snooze(t *record.Task, wait int64) {
-	if s.endIfCancelling(t) {
+func (s *State) snooze(task *record.Task, wait int64) {
+	if s.endIfCancelling(task) {
 		return
 	}
-	s.requeue(t)
-	t.NotBefore = s.Clock + wait
-	if t.NotBefore > s.due() {
-		s.delay(t)
+	s.requeue(task)
+	task.NotBefore = s.Clock + wait
+	if task.NotBefore > s.delayClock() {
+		s.delay(task)
 		return
 	}
-	s.enqueue(t)
+	s.enqueue(task)
 }
 
 // A failed task waits before its next attempt. The wait doubles with each failure, up to a
@@ -189,64 +194,65 @@ func (s *State) snooze(t *record.Task, wait int64) {
 // meanwhile.
 
 // retryAfterBackoff queues a failed task again, after its backoff.
-func (s *State) retryAfterBackoff(t *record.Task) {
-	wait := t.Backoff()
+func (s *State) retryAfterBackoff(task *record.Task) {
+	wait := task.Backoff()
 	if s.fullBackoffs {
-		wait = t.FullBackoff()
+		wait = task.FullBackoff()
 	}
-	wait = max(wait, s.pauseForAnotherMachine(t))
+	wait = max(wait, s.minBackoff(task))
 	if wait > 0 {
-		t.NotBefore = s.Clock + wait
+		task.NotBefore = s.Clock + wait
 	}
-	t.Ready = s.Clock
-	s.requeueWithSuccessors(t)
+	task.Ready = s.Clock
+	s.requeueWithSuccessors(task)
 }
 
 // KeepFullBackoffs stops the shortening of waits, so that a test knows when a retry starts. The
 // setting is not stored, so a state that has replicas must not get it.
 func (s *State) KeepFullBackoffs() { s.fullBackoffs = true }
 
-// machinePause is the least backoff of an input that fails in an allocation before its job has a
-// result. All allocations can be on one broken machine, and the client needs this time to take them
-// out of use.
-const machinePause = 5 * record.Second
+// brokenMachineBackoff is the least backoff of an input that fails in an allocation before its job
+// has a result. All allocations can be on one broken machine, and the client needs this time to
+// take them out of use.
+const brokenMachineBackoff = 5 * record.Second
 
-// pauseForAnotherMachine returns the least backoff of a task whose attempt has just failed.
-func (s *State) pauseForAnotherMachine(t *record.Task) int64 {
+// minBackoff returns the least backoff of a task whose attempt has just failed.
+func (s *State) minBackoff(task *record.Task) int64 {
 	if s.Level < since.ThriftyAllocations {
 		return 0
 	}
-	inAllocations := t.Options != nil && slices.ContainsFunc(t.Options.Needs, func(need string) bool { return record.IsAllocationLabel(need, s.Level) })
-	if w := s.workers.Get(t.Worker); s.Level >= since.PausesInAllAllocations && w != nil && w.IsAllocation() {
+	isAllocationLabel := func(need string) bool { return record.IsAllocationLabel(need, s.Level) }
+	inAllocations := task.Options != nil && slices.ContainsFunc(task.Options.Needs, isAllocationLabel)
+	if worker := s.workers.Get(task.Worker); s.Level >= since.PausesInAllAllocations && worker != nil && worker.IsAllocation() {
 		inAllocations = true
 	}
-	if j := s.jobs.TalliedJob(t, s.Level); inAllocations && j != nil && j.Tallies.Sum().Done == 0 {
+	if job := s.jobs.TalliedJob(task, s.Level); inAllocations && job != nil && job.Tallies.Sum().Done == 0 {
 		// No input of the job has a result yet.
-		return machinePause
+		return brokenMachineBackoff
 	}
 	return 0
 }
 
 // delayNamespace delays a namespace if its first task waits for its next attempt. It returns
 // false otherwise.
-func (s *State) delayNamespace(n *record.Namespace) bool {
-	t := n.Tasks[0]
-	if !t.InBackoff(s.due()) {
+func (s *State) delayNamespace(ns *record.Namespace) bool {
+	task := ns.Tasks[0]
+	if !task.InBackoff(s.delayClock()) {
 		return false
 	}
-	if !t.IsDelayed() {
-		s.delayed.Add(t)
+	if !task.IsDelayed() {
+		s.delayed.Add(task)
 	}
 	return true
 }
 
 // endBackoff lets a task in its backoff or delay continue as if its time had come.
-func (s *State) endBackoff(t *record.Task) {
-	delayed := t.IsDelayed()
-	s.delayed.Remove(t)
-	t.NotBefore = s.due() // due is the time up to which delays have ended
-	s.touch(t)
+func (s *State) endBackoff(task *record.Task) {
+	delayed := task.IsDelayed()
+	s.delayed.Remove(task)
+	task.NotBefore = s.delayClock()
+	s.touch(task)
 	if delayed {
-		s.endDelay(t)
+		s.endDelay(task)
 	}
 }

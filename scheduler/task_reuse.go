@@ -18,106 +18,117 @@ import (
 // that key.
 
 // reusableFor returns the finished task whose result a submission gets, or nil.
-func (s *State) reusableFor(c *record.Submit) *record.Task {
-	f := c.Options.Fingerprint
-	if !f.Reuse {
+func (s *State) reusableFor(cmd *record.Submit) *record.Task {
+	fingerprint := cmd.Options.Fingerprint
+	if !fingerprint.Reuse {
 		return nil
 	}
-	ids := active.NewReusableTasks(s.rec).List(f.Key())
-	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.FindOpen(c.Job)) {
+	ids := active.NewReusableTasks(s.rec).List(fingerprint.Key()) // the finished tasks with the same work
+	if s.Level >= since.SeparateRuns && s.tasks.MayHaveServed(ids, s.jobs.FindOpen(cmd.Job)) {
 		// No two inputs of a job may get their result from the same run.
 		return nil
 	}
 	for _, id := range slices.Backward(ids) {
-		// An outdated repeat has copied an input that has run again since.
-		if t := s.Task(id); t.Satisfies(f, s.Level) && !s.tasks.IsOutdatedRepeat(t) {
-			return t
+		// An outdated repeat has copied the result of an equal input of its job, which has run
+		// again since.
+		if task := s.Task(id); task.Satisfies(fingerprint, s.Level) && !s.tasks.IsOutdatedRepeat(task) {
+			return task
 		}
 	}
 	return nil
 }
 
-// submitReusing creates a task with the result of an earlier one. The farm need not have its input
-// files.
-func (s *State) submitReusing(c *record.Submit, earlier, replaced *record.Task, by string) record.Result {
-	x, o := *c, *c.Options
-	x.Options, o.Attached = &o, c.Options.Attached.WithoutInput()
-	if r := s.submitAllowed(&x, nil, nil); r.Code != record.OK {
+// submitReusing creates a task that succeeds at once, with the result of an earlier task. The farm
+// need not have the input files of the submission. replaced is a finished task whose ID the new
+// task takes, or nil.
+func (s *State) submitReusing(cmd *record.Submit, earlier, replaced *record.Task, by string) record.Result {
+	options := *cmd.Options
+	options.Attached = options.Attached.WithoutInput()
+	withoutInput := *cmd
+	withoutInput.Options = &options
+	if r := s.submitAllowed(&withoutInput, nil /* parent */, nil /* batch */); r.Code != record.OK {
 		return r
 	}
 	s.retention.FreeID(replaced, s.moment())
-	t := s.createTask(&x, nil, by)
-	byDefault := s.Level >= since.DefaultFiles && !c.Options.Fingerprint.KeepsFiles
-	s.blobs.KeepOutputFiles(t, earlier.OutputFiles(), byDefault, s.Clock)
+	task := s.createTask(&withoutInput, nil /* parent */, by)
+	// byDefault means that the client has not asked for the output files.
+	byDefault := s.Level >= since.DefaultFiles && !cmd.Options.Fingerprint.KeepsFiles
+	s.blobs.KeepOutputFiles(task, earlier.OutputFiles(), byDefault, s.Clock)
 	// The task records all its attachments, so that a repeated client call can be compared, but
 	// holds none.
-	t.Options.Attached, t.Options.Released = c.Options.Attached, c.Options.Attached != nil
-	s.blobs.DropRepeatedInput(t, c)
-	s.jobs.PassResult(earlier, t, s.Level)
-	s.finish(t, record.Succeeded, bytes.Clone(earlier.Outcome))
-	return record.Result{Code: record.OK, Order: t.Order}
+	task.Options.Attached = cmd.Options.Attached
+	task.Options.Released = cmd.Options.Attached != nil
+	s.blobs.DropRepeatedInput(task, cmd)
+	s.jobs.PassResult(earlier, task, s.Level)
+	s.finish(task, record.Succeeded, bytes.Clone(earlier.Outcome))
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
 // WouldReuse returns the finished task whose result a submission with the given token would get
 // now, or nil. It returns nil for the stage of a pipeline, whose fingerprint depends on results
 // that may not exist yet.
-func (s *State) WouldReuse(c *record.Submit, by string) *record.Task {
-	if c.Options.FingerprintOrNil() == nil || s.pipelines.IsOpenStage(c.Job) {
+func (s *State) WouldReuse(cmd *record.Submit, by string) *record.Task {
+	if cmd.Options.FingerprintOrNil() == nil || s.pipelines.IsOpenStage(cmd.Job) {
 		return nil
 	}
-	return s.reusableFor(s.withProgram(c, nil).WithWholeFingerprint(s.jobs.FindOpen(c.Job), by, s.Level))
+	return s.reusableFor(s.withProgram(cmd, nil /* parent */).WithWholeFingerprint(s.jobs.FindOpen(cmd.Job), by, s.Level))
 }
 
 // Superseded reports whether a later task with the same work has ended the reuse of a successful
 // one.
-func (s *State) Superseded(t *record.Task) bool {
-	if !t.Reusable() {
+func (s *State) Superseded(task *record.Task) bool {
+	if !task.Reusable() {
 		return false
 	}
-	ids := active.NewReusableTasks(s.rec).List(t.Options.Fingerprint.Key())
-	if slices.Contains(ids, t.ID) {
+	ids := active.NewReusableTasks(s.rec).List(task.Options.Fingerprint.Key())
+	if slices.Contains(ids, task.ID) {
 		return false
 	}
-	// A listed task that has its result from the same run has only taken the place of t.
-	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != cmp.Or(t.ReusedFrom(), t.ID)
+	// A listed task that has its result from the same run does not supersede this task.
+	run := cmp.Or(task.ReusedFrom(), task.ID)
+	return len(ids) == 0 || s.Task(ids[0]).ReusedFrom() != run
 }
 
 // passesKey reports whether a task that is about to succeed gives its unique key to a subtask.
-func (s *State) passesKey(t *record.Task, c *record.Submit) bool {
-	own, key := t.Options.UniqueOrNil(), c.Options.Unique.Key
-	if s.Level < since.PassedKeys || own == nil || own.Key != key || s.UniqueHolder(key) != t.ID {
+func (s *State) passesKey(parent *record.Task, child *record.Submit) bool {
+	parentKey, key := parent.Options.UniqueOrNil(), child.Options.Unique.Key
+	if s.Level < since.PassedKeys || parentKey == nil || parentKey.Key != key || s.UniqueHolder(key) != parent.ID {
 		return false
 	}
-	// A period rules out the same work before its end. A crawler would otherwise follow the link of
-	// a page to itself for ever.
-	repeats := active.StartsInPeriod(t, c, s.moment()) && s.deployments.HasWorkOf(t, c)
+	// A key for a period does not pass to the same work within that period. A crawler would
+	// otherwise follow the link of a page to itself for ever.
+	repeats := active.StartsInPeriod(parent, child, s.moment()) && s.deployments.HasWorkOf(parent, child)
 	return !repeats
 }
 
 // recordDuplicates records which submissions of a successful report create no task, because another
 // task holds their unique key. children are the submissions that do create one. Call it before
 // these exist.
-func (s *State) recordDuplicates(t *record.Task, submits, children []*record.Submit) {
+func (s *State) recordDuplicates(parent *record.Task, submits, children []*record.Submit) {
 	if s.Level < since.RecordedDuplicates || len(submits) == len(children) {
 		return
 	}
-	for _, c := range submits {
-		u := c.Options.UniqueOrNil()
-		sameID := func(child *record.Submit) bool { return child.ID == c.ID }
-		if u == nil || s.retention.HolderOf(c.ID, s.Level) != nil || slices.ContainsFunc(children, sameID) {
+	for _, submitted := range submits {
+		unique := submitted.Options.UniqueOrNil()
+		sameID := func(child *record.Submit) bool { return child.ID == submitted.ID }
+		if unique == nil || s.retention.HolderOf(submitted.ID, s.Level) != nil || slices.ContainsFunc(children, sameID) {
 			continue
 		}
-		owner, sibling := s.UniqueHolder(u.Key), active.WithUniqueKey(children, u.Key)
+		owner := s.UniqueHolder(unique.Key)
+		sibling := active.WithUniqueKey(children, unique.Key) // a subtask of the same report
 		if sibling != nil {
 			owner = sibling.ID
 		}
-		t.EnsureOptions().AddDuplicate(c.ID, owner)
+		parent.EnsureOptions().AddDuplicate(submitted.ID, owner)
+		if s.Level < since.PassedKeys {
+			continue
+		}
+		// Explain the two cases in which nobody does the work of the subtask.
 		switch {
-		case s.Level < since.PassedKeys: // these levels add no cause
-		case s.heldByOtherHandler(c, sibling):
-			t.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", c.ID, owner))
-		case owner == t.ID:
-			t.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", c.ID))
+		case s.heldByOtherHandler(submitted, sibling):
+			parent.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because task %s of another handler holds its unique key", submitted.ID, owner))
+		case owner == parent.ID:
+			parent.AddCause(fmt.Sprintf("dropped: subtask %s does not run, because it repeats this task within the period of its unique key", submitted.ID))
 		}
 	}
 }
@@ -125,17 +136,17 @@ func (s *State) recordDuplicates(t *record.Task, submits, children []*record.Sub
 // heldByOtherHandler reports whether the task that holds the unique key of a subtask has another
 // handler, so that nobody does the work of the subtask. sibling is the submission of the same
 // report that gets the key, or nil.
-func (s *State) heldByOtherHandler(c, sibling *record.Submit) bool {
+func (s *State) heldByOtherHandler(child, sibling *record.Submit) bool {
 	var needs []string
-	switch h, _ := s.uniqueKeys.Owner(c.Options.Unique.Key); {
+	switch holder, _ := s.uniqueKeys.Owner(child.Options.Unique.Key); {
 	case sibling != nil:
 		needs = sibling.Options.Needs
-	case h.Scope != nil:
-		needs = h.Scope.Needs
-	case s.Task(h.Task) != nil:
-		needs = s.Task(h.Task).Scope().Needs
+	case holder.Scope != nil:
+		needs = holder.Scope.Needs
+	case s.Task(holder.Task) != nil:
+		needs = s.Task(holder.Task).Scope().Needs
 	default:
 		return false
 	}
-	return kinds.HandlerIn(needs) != kinds.HandlerIn(c.Options.Needs)
+	return kinds.HandlerIn(needs) != kinds.HandlerIn(child.Options.Needs)
 }

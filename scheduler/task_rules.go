@@ -6,86 +6,95 @@ import (
 )
 
 // This file has the command specs of the commands about tasks and queues. The type [rules] explains
-// the columns.
+// their fields.
 
 var submitRules = rules[*record.Submit]{
-	right:     mayRun[*record.Submit], // permitsCall checks a token with the role "call" instead
-	covers:    (*State).coversSubmit,
-	starts:    (*State).workOfSubmit,
-	lends:     no,
-	adds:      (*State).submitAdds,
-	backlog:   (*State).submitWaits,
-	holds:     admitsItsValues[*record.Submit],
-	audit:     (*State).auditSubmit,
-	review:    nothing[*record.Submit],
-	continues: never[*record.Submit],
-	paused:    (*State).submitInPause,
+	needsRight:     mayRun[*record.Submit], // permitsCall checks a token with the role "call" instead
+	checkPatterns:  (*State).coversSubmit,
+	startsWork:     (*State).workOfSubmit,
+	lendsRights:    no,
+	needsDisk:      (*State).submitAdds,
+	needsMemory:    (*State).submitWaits,
+	holdsFiles:     ruleChecksFiles[*record.Submit],
+	audit:          (*State).auditSubmit,
+	reviewStranded: doNothing[*record.Submit],
+	continuesLater: never[*record.Submit],
+	inPause:        (*State).submitInPause,
 }
 
-func (s *State) workOfSubmit(c *record.Submit) startedWork {
-	return startedWork{options: c.Options, exempt: s.deployments.StartsNoOwnCode(c, s.Level)}
+// workOfSubmit returns the task of a submission. The call of a deployed method brings no code, so
+// it needs no allowance.
+func (s *State) workOfSubmit(cmd *record.Submit) startedWork {
+	return startedWork{options: cmd.Options, exempt: s.deployments.StartsNoOwnCode(cmd, s.Level)}
 }
 
 // submitAdds reports whether a submission adds a task or data, which full disks forbid. A repeated
 // client call does not, because it only gets an answer.
-func (s *State) submitAdds(c *record.Submit) bool {
-	if c.Kind == record.Commit && !commitGrows(c.Body, s.Level) {
+func (s *State) submitAdds(cmd *record.Submit) bool {
+	if cmd.Kind == record.Commit && !commitGrows(cmd.Body, s.Level) {
 		return false
 	}
-	return !s.retention.IsRepetition(c, s.Level) && s.namespaces.Grows(c)
+	return !s.retention.IsRepetition(cmd, s.Level) && s.namespaces.Grows(cmd)
 }
 
 // submitWaits reports whether a full memory budget refuses a submission.
-func (s *State) submitWaits(c *record.Submit) bool { return s.needsMemory(c) && s.addsToBacklog(c) }
+func (s *State) submitWaits(cmd *record.Submit) bool {
+	return s.needsMemory(cmd) && s.addsToBacklog(cmd)
+}
 
 // submitInPause tells what a paused farm does with a submission. It accepts a Drop, and a repeated
 // client call, which adds nothing.
-func (s *State) submitInPause(c *record.Submit) pauseRule {
+func (s *State) submitInPause(cmd *record.Submit) pauseRule {
 	switch {
-	case c.Kind == record.Drop:
+	case cmd.Kind == record.Drop:
 		return removesInPause
-	case s.retention.IsRepetition(c, s.Level):
+	case s.retention.IsRepetition(cmd, s.Level):
 		return acceptedInPause
 	}
 	return refusedInPause
 }
 
-func (s *State) auditSubmit(c *record.Submit) {
-	if verb := record.AuditedKinds[c.Kind]; verb != "" {
-		s.access.Audit(s.moment(), access.UserEvents, "namespace."+verb, c.Namespace, "task "+c.ID)
+// auditSubmit adds an audit event for a task that replaces or removes a namespace.
+func (s *State) auditSubmit(cmd *record.Submit) {
+	if verb := record.AuditedKinds[cmd.Kind]; verb != "" {
+		s.access.Audit(s.moment(), access.UserEvents, "namespace."+verb, cmd.Namespace, "task "+cmd.ID)
 	}
 }
 
+// retryRules is the spec of Retry. The task keeps its token, so that token lends its rights to the
+// client.
 var retryRules = rules[*record.Retry]{
-	right:     mayRun[*record.Retry],
-	covers:    (*State).coversRetry,
-	starts:    (*State).workOfRetry,
-	lends:     yes,
-	adds:      (*State).retryAdds,
-	backlog:   (*State).retryWaits,
-	holds:     admitsItsValues[*record.Retry],
-	audit:     nothing[*record.Retry],
-	review:    nothing[*record.Retry],
-	continues: never[*record.Retry],
-	paused:    pauseRefuses[*record.Retry],
+	needsRight:     mayRun[*record.Retry],
+	checkPatterns:  (*State).coversRetry,
+	startsWork:     (*State).workOfRetry,
+	lendsRights:    yes,
+	needsDisk:      (*State).retryAdds,
+	needsMemory:    (*State).retryWaits,
+	holdsFiles:     ruleChecksFiles[*record.Retry],
+	audit:          doNothing[*record.Retry],
+	reviewStranded: doNothing[*record.Retry],
+	continuesLater: never[*record.Retry],
+	inPause:        pauseRefuses[*record.Retry],
 }
 
-func (s *State) workOfRetry(c *record.Retry) startedWork {
-	t := s.Task(c.ID)
-	if t == nil {
+func (s *State) workOfRetry(cmd *record.Retry) startedWork {
+	task := s.Task(cmd.ID)
+	if task == nil {
 		return startedWork{}
 	}
-	return startedWork{options: t.Options, owner: t.By, exempt: s.deployments.RunsNoOwnCode(t.Namespace, t.Job, t.Options, s.Level)}
+	return startedWork{options: task.Options, owner: task.By, exempt: s.deployments.RunsNoOwnCode(task.Namespace, task.Job, task.Options, s.Level)}
 }
 
 // retryAdds reports whether a Retry would make a finished task live again.
-func (s *State) retryAdds(c *record.Retry) bool {
-	t := s.Task(c.ID)
-	return t != nil && t.State.Final() && t.State != record.Succeeded
+func (s *State) retryAdds(cmd *record.Retry) bool {
+	task := s.Task(cmd.ID)
+	return task != nil && task.State.Final() && task.State != record.Succeeded
 }
 
 // retryWaits reports whether a full memory budget refuses a Retry.
-func (s *State) retryWaits(c *record.Retry) bool { return s.retryAdds(c) && s.retryAddsToBacklog(c.ID) }
+func (s *State) retryWaits(cmd *record.Retry) bool {
+	return s.retryAdds(cmd) && s.retryAddsToBacklog(cmd.ID)
+}
 
 // taskCommand is a command that changes one existing task, and starts nothing.
 type taskCommand interface {
@@ -93,75 +102,75 @@ type taskCommand interface {
 	TargetTask() string
 }
 
-func coversItsTask[C taskCommand](s *State, t *record.Token, c C) record.Result {
-	return t.CoversTask(s.Task(c.TargetTask()))
+func coversItsTask[C taskCommand](s *State, token *record.Token, cmd C) record.Result {
+	return token.CoversTask(s.Task(cmd.TargetTask()))
 }
 
 var taskRules = rules[taskCommand]{
-	right:     mayRun[taskCommand],
-	covers:    coversItsTask[taskCommand],
-	starts:    startsNothing[taskCommand],
-	lends:     no,
-	adds:      never[taskCommand],
-	backlog:   never[taskCommand],
-	holds:     holdsNothing[taskCommand],
-	audit:     nothing[taskCommand],
-	review:    nothing[taskCommand],
-	continues: never[taskCommand],
-	paused:    pauseAccepts[taskCommand],
+	needsRight:     mayRun[taskCommand],
+	checkPatterns:  coversItsTask[taskCommand],
+	startsWork:     startsNothing[taskCommand],
+	lendsRights:    no,
+	needsDisk:      never[taskCommand],
+	needsMemory:    never[taskCommand],
+	holdsFiles:     holdsNoFiles[taskCommand],
+	audit:          doNothing[taskCommand],
+	reviewStranded: doNothing[taskCommand],
+	continuesLater: never[taskCommand],
+	inPause:        pauseAccepts[taskCommand],
 }
 
 var detachRules = rules[*record.Detach]{
-	right:     func(*record.Detach) record.Right { return record.MayRun | record.MayCall },
-	covers:    coversItsTask[*record.Detach],
-	starts:    startsNothing[*record.Detach],
-	lends:     no,
-	adds:      never[*record.Detach],
-	backlog:   never[*record.Detach],
-	holds:     holdsNothing[*record.Detach],
-	audit:     nothing[*record.Detach],
-	review:    nothing[*record.Detach],
-	continues: never[*record.Detach],
-	paused:    pauseAccepts[*record.Detach],
+	needsRight:     func(*record.Detach) record.Right { return record.MayRun | record.MayCall },
+	checkPatterns:  coversItsTask[*record.Detach],
+	startsWork:     startsNothing[*record.Detach],
+	lendsRights:    no,
+	needsDisk:      never[*record.Detach],
+	needsMemory:    never[*record.Detach],
+	holdsFiles:     holdsNoFiles[*record.Detach],
+	audit:          doNothing[*record.Detach],
+	reviewStranded: doNothing[*record.Detach],
+	continuesLater: never[*record.Detach],
+	inPause:        pauseAccepts[*record.Detach],
 }
 
 var keepReceiptRules = rules[*record.KeepReceipt]{
-	right:     mayRun[*record.KeepReceipt],
-	covers:    anyPatterns[*record.KeepReceipt], // each token has its own receipts
-	starts:    startsNothing[*record.KeepReceipt],
-	lends:     no,
-	adds:      never[*record.KeepReceipt],
-	backlog:   never[*record.KeepReceipt],
-	holds:     holdsNothing[*record.KeepReceipt],
-	audit:     nothing[*record.KeepReceipt],
-	review:    nothing[*record.KeepReceipt],
-	continues: never[*record.KeepReceipt],
-	paused:    pauseAccepts[*record.KeepReceipt],
+	needsRight:     mayRun[*record.KeepReceipt],
+	checkPatterns:  allowPatterns[*record.KeepReceipt], // each token has its own receipts
+	startsWork:     startsNothing[*record.KeepReceipt],
+	lendsRights:    no,
+	needsDisk:      never[*record.KeepReceipt],
+	needsMemory:    never[*record.KeepReceipt],
+	holdsFiles:     holdsNoFiles[*record.KeepReceipt],
+	audit:          doNothing[*record.KeepReceipt],
+	reviewStranded: doNothing[*record.KeepReceipt],
+	continuesLater: never[*record.KeepReceipt],
+	inPause:        pauseAccepts[*record.KeepReceipt],
 }
 
 var setQueueRules = rules[*record.SetQueue]{
-	right:     func(*record.SetQueue) record.Right { return record.MayConfigure },
-	covers:    (*State).coversSetQueue,
-	starts:    startsNothing[*record.SetQueue],
-	lends:     no,
-	adds:      never[*record.SetQueue],
-	backlog:   never[*record.SetQueue],
-	holds:     holdsNothing[*record.SetQueue],
-	audit:     (*State).auditSetQueue,
-	review:    (*State).reviewQueue,
-	continues: never[*record.SetQueue],
-	paused:    pauseAccepts[*record.SetQueue],
+	needsRight:     func(*record.SetQueue) record.Right { return record.MayConfigure },
+	checkPatterns:  (*State).coversSetQueue,
+	startsWork:     startsNothing[*record.SetQueue],
+	lendsRights:    no,
+	needsDisk:      never[*record.SetQueue],
+	needsMemory:    never[*record.SetQueue],
+	holdsFiles:     holdsNoFiles[*record.SetQueue],
+	audit:          (*State).auditSetQueue,
+	reviewStranded: (*State).reviewQueue,
+	continuesLater: never[*record.SetQueue],
+	inPause:        pauseAccepts[*record.SetQueue],
 }
 
-func (*State) coversSetQueue(t *record.Token, c *record.SetQueue) record.Result {
-	return t.CoversQueue(c.Name)
+func (*State) coversSetQueue(token *record.Token, cmd *record.SetQueue) record.Result {
+	return token.CoversQueue(cmd.Name)
 }
 
-func (s *State) auditSetQueue(c *record.SetQueue) {
-	s.access.Audit(s.moment(), access.UserEvents, "queue.set", c.Name, c.Describe())
+func (s *State) auditSetQueue(cmd *record.SetQueue) {
+	s.access.Audit(s.moment(), access.UserEvents, "queue.set", cmd.Name, cmd.Describe())
 }
 
 // reviewQueue lets the transactions of a queue react to its new limits.
-func (s *State) reviewQueue(c *record.SetQueue) {
-	s.reviewClaims(func(t *record.Task) bool { return t.Options.QueueName() == c.Name })
+func (s *State) reviewQueue(cmd *record.SetQueue) {
+	s.reviewClaims(func(t *record.Task) bool { return t.Options.QueueName() == cmd.Name })
 }

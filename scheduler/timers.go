@@ -14,7 +14,7 @@ import (
 
 // The timers of a namespace are its live tasks with a delay or a start time, whoever has submitted
 // them. They are no items, so a restore of a version leaves them, and a fork lacks them. The task
-// of such a change names them in a remark.
+// of such a change names them in its remark, a text for people.
 //
 // A timer that outlasts its namespace creates it again. So each removal ends the timers and
 // messages that the namespace has sent to itself. The timers of others may still be wanted, such as
@@ -24,14 +24,15 @@ import (
 
 // Timers returns the timers of a namespace, the next one first.
 func (s *State) Timers(namespace string) []*record.Task {
-	return s.pendingIn(namespace, (*record.Task).IsTimerOfNamespace)
+	return s.messagesAndTimers(namespace, (*record.Task).IsTimerOfNamespace)
 }
 
-// pendingIn returns the wanted messages and timers of a namespace, without those that are being
-// cancelled.
-func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []*record.Task {
-	list := slices.DeleteFunc(slices.Concat(s.messages.In(namespace), s.otherTimers.In(namespace)), func(t *record.Task) bool {
-		return !isWanted(t) || t.Cancelling || s.pending.CancellationOf(t) != nil
+// messagesAndTimers returns the selected live messages and timers of a namespace, the next one
+// first. It leaves out those that are being cancelled.
+func (s *State) messagesAndTimers(namespace string, selects func(*record.Task) bool) []*record.Task {
+	list := slices.Concat(s.messages.In(namespace), s.otherTimers.In(namespace))
+	list = slices.DeleteFunc(list, func(t *record.Task) bool {
+		return !selects(t) || t.Cancelling || s.pending.CancellationOf(t) != nil
 	})
 	slices.SortFunc(list, func(a, b *record.Task) int {
 		return cmp.Or(cmp.Compare(a.NotBefore, b.NotBefore), cmp.Compare(a.Order, b.Order))
@@ -39,49 +40,53 @@ func (s *State) pendingIn(namespace string, isWanted func(*record.Task) bool) []
 	return list
 }
 
-// removalAllowed refuses a new Drop that would leave timers.
-func (b *batch) removalAllowed(c *record.Submit, by string) record.Result {
+// removalAllowed refuses a new Drop that would leave the timers of others. by is the client's
+// token.
+func (b *submitBatch) removalAllowed(cmd *record.Submit, by string) record.Result {
 	s := b.s
-	if len(c.Body) > 0 || s.Level < since.EndedTimers {
+	cancelsTimers := len(cmd.Body) > 0
+	if cancelsTimers || s.Level < since.EndedTimers {
 		return record.Result{Code: record.OK}
 	}
-	left := s.pendingIn(c.Namespace, func(t *record.Task) bool { return t.IsTimerOfNamespace() && !t.IsOwnMessage() })
+	left := s.messagesAndTimers(cmd.Namespace, func(t *record.Task) bool { return t.IsTimerOfNamespace() && !t.IsOwnMessage() })
 	if len(left) == 0 {
 		return record.Result{Code: record.OK}
 	}
+	// The stand-in task only carries the token, which decides the timers that the text may name.
+	timers := s.access.TimerList(&record.Task{By: by}, left, s.moment())
 	return record.Refuse(record.Conflict, `namespace %s would return because of %s; to cancel its timers too, run "farm ns remove --cancel %[1]s", or use DropWithTimers in Go`,
-		// The stand-in task only carries the token, which decides the timers that the text may
-		// name.
-		c.Namespace, s.access.TimerList(&record.Task{By: by}, left, s.moment()))
+		cmd.Namespace, timers)
 }
 
 // drop carries out a task of the kind Drop.
-func (s *State) drop(n *record.Namespace, t *record.Task) record.Result {
-	if s.Level < since.ReportedTimers || len(t.Body) == 0 {
+func (s *State) drop(ns *record.Namespace, task *record.Task) record.Result {
+	if s.Level < since.ReportedTimers || len(task.Body) == 0 {
 		// The Drop does not cancel the timers of others.
-		s.endOwnWork(n.Name, t)
-		s.clearNamespace(n, t)
-		s.remarkOnRemoval(t, n.Name)
+		s.endOwnMessages(ns.Name, task)
+		s.clearNamespace(ns, task)
+		s.remarkOnRemoval(task, ns.Name)
 		return record.Result{Code: record.OK}
 	}
-	ending := s.pendingIn(n.Name, (*record.Task).EndsWithTimers)
-	if slices.ContainsFunc(ending, func(x *record.Task) bool { return !s.access.Reaches(t, x, s.moment()) }) {
-		return record.Refuse(record.Denied, "token %s does not apply to all timers of %s: use a token for their queues", t.By, n.Name)
+	// The Drop cancels all timers, so its token must apply to each of them.
+	ending := s.messagesAndTimers(ns.Name, (*record.Task).EndsWithTimers)
+	if slices.ContainsFunc(ending, func(t *record.Task) bool { return !s.access.Reaches(task, t, s.moment()) }) {
+		return record.Refuse(record.Denied, "token %s does not apply to all timers of %s: use a token for their queues", task.By, ns.Name)
 	}
-	if timers := s.Timers(n.Name); len(timers) > 0 {
-		t.AddRemark("the removal of %s has cancelled %s", n.Name, s.access.TimerList(t, timers, s.moment()))
+	if timers := s.Timers(ns.Name); len(timers) > 0 {
+		task.AddRemark("the removal of %s has cancelled %s", ns.Name, s.access.TimerList(task, timers, s.moment()))
 	}
-	s.remarkOnEndedRequests(t, n.Name)
+	s.remarkOnEndedRequests(task, ns.Name)
 	// Forget its named timers and replies. Their live tasks are among its own messages.
-	s.retention.Bindings().Clear(n.Name)
-	s.cancelCalls(active.PendingEvent{Name: n.Name, Remover: t.ID, State: active.WithTimers}, ending) // the Drop is first in the namespace queue, so none of them starts
-	s.clearNamespace(n, t)
+	s.retention.Bindings().Clear(ns.Name)
+	// The Drop is first in the namespace queue, so none of these tasks starts meanwhile.
+	s.cancelCalls(active.PendingEvent{Name: ns.Name, Remover: task.ID, State: active.WithTimers}, ending)
+	s.clearNamespace(ns, task)
 	return record.Result{Code: record.OK}
 }
 
-// endOwnWork ends the messages that a namespace has sent to itself, because another task removes
-// the namespace.
-func (s *State) endOwnWork(namespace string, remover *record.Task) {
+// endOwnMessages ends the messages that a namespace has sent to itself, because another task
+// removes the namespace.
+func (s *State) endOwnMessages(namespace string, remover *record.Task) {
 	s.remarkOnEndedRequests(remover, namespace)
 	hadBindings := s.retention.Bindings().Clear(namespace) // its named timers and replies
 	removal := active.PendingEvent{Name: namespace, Remover: remover.ID, State: active.OnlyOwn}
@@ -97,57 +102,57 @@ func (s *State) endOwnWork(namespace string, remover *record.Task) {
 // removeOwnNamespace removes the namespace of a method that has just succeeded, with the messages
 // that the namespace has sent to itself. The other tasks continue in an empty namespace, as after a
 // task of the kind Drop.
-func (s *State) removeOwnNamespace(t *record.Task) {
-	s.retention.Bindings().Clear(t.Namespace) // their live tasks are among its own messages
-	n := s.namespaces.Get(t.Namespace)
-	if n == nil { // it has never had an item, and no task waits there
+func (s *State) removeOwnNamespace(task *record.Task) {
+	s.retention.Bindings().Clear(task.Namespace) // their live tasks are among its own messages
+	ns := s.namespaces.Get(task.Namespace)
+	if ns == nil { // it has never had an item, and no task waits there
 		return
 	}
-	for n.Running > 0 { // they build on the home worker's copy
-		s.revoke(n.Tasks[n.Running-1])
+	for ns.Running > 0 { // tasks that were assigned in advance build on the removed content
+		s.revoke(ns.Tasks[ns.Running-1])
 	}
-	s.clearNamespace(n, t)
-	n.Created = s.Clock // of the next namespace with this name, if the record stays
-	removal := active.PendingEvent{Name: n.Name, Remover: t.ID}
+	s.clearNamespace(ns, task)
+	ns.Created = s.Clock // if waiting tasks keep the record, it stands for a new namespace
+	removal := active.PendingEvent{Name: ns.Name, Remover: task.ID}
 	s.cancelCalls(removal, removal.TasksIn(s.messages, s.otherTimers))
-	s.enqueueNamespace(n)
-	s.removeIfUnused(n)
-	s.access.AuditDrop(t, n.Name, s.moment())
+	s.enqueueNamespace(ns)
+	s.removeIfUnused(ns)
+	s.access.AuditDrop(task, ns.Name, s.moment())
 }
 
 // remarkOnRemoval names the timers that outlast a namespace which a task removes. The task is about
 // to succeed.
-func (s *State) remarkOnRemoval(t *record.Task, namespace string) {
+func (s *State) remarkOnRemoval(remover *record.Task, namespace string) {
 	if s.Level < since.ReportedTimers {
 		return
 	}
-	left := s.pendingIn(namespace, func(x *record.Task) bool {
-		isCancelledNext := t.CallsMethod() && x.IsOwnMessage() // by removeOwnNamespace
-		return x != t && x.IsTimerOfNamespace() && !isCancelledNext
+	left := s.messagesAndTimers(namespace, func(timer *record.Task) bool {
+		isCancelledNext := remover.CallsMethod() && timer.IsOwnMessage() // by removeOwnNamespace
+		return timer != remover && timer.IsTimerOfNamespace() && !isCancelledNext
 	})
 	if len(left) > 0 {
-		t.AddRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless "farm task cancel" ends it`, namespace, s.access.TimerList(t, left, s.moment()))
+		remover.AddRemark(`the removal of %s leaves %s; a timer can create the namespace again, unless "farm task cancel" ends it`, namespace, s.access.TimerList(remover, left, s.moment()))
 	}
 }
 
 // remarkOnContent names the timers that do not belong to the content which a Restore or a Fork has
 // just written.
-func (s *State) remarkOnContent(t *record.Task) {
-	replacesContent := t.Kind == record.Restore || t.Kind == record.Fork
+func (s *State) remarkOnContent(task *record.Task) {
+	replacesContent := task.Kind == record.Restore || task.Kind == record.Fork
 	if s.Level < since.ReportedTimers || !replacesContent {
 		return
 	}
-	if t.Kind == record.Fork {
-		original := wire.NewReader(t.Body).String()
+	if task.Kind == record.Fork {
+		original := wire.NewReader(task.Body).String()
 		if lacked := s.Timers(original); len(lacked) > 0 {
-			t.AddRemark("the copy %s lacks the timers of %s, which has %s", t.Namespace, original, s.access.TimerList(t, lacked, s.moment()))
+			task.AddRemark("the copy %s lacks the timers of %s, which has %s", task.Namespace, original, s.access.TimerList(task, lacked, s.moment()))
 		}
 	}
-	switch own := s.Timers(t.Namespace); {
-	case len(own) > 0:
-		t.AddRemark("%s has other content now, but keeps its %s", t.Namespace, s.access.TimerList(t, own, s.moment()))
-	case t.Kind == record.Restore && s.DeploymentOf(t.Namespace) != nil:
-		t.AddRemark("%s has no timer, and a restore brings none back", t.Namespace)
+	switch timers := s.Timers(task.Namespace); {
+	case len(timers) > 0:
+		task.AddRemark("%s has other content now, but keeps its %s", task.Namespace, s.access.TimerList(task, timers, s.moment()))
+	case task.Kind == record.Restore && s.DeploymentOf(task.Namespace) != nil:
+		task.AddRemark("%s has no timer, and a restore brings none back", task.Namespace)
 	}
 }
 
@@ -168,98 +173,105 @@ func (s *State) remarkOnContent(t *record.Task) {
 
 // importWithTimers creates the task of a submission with Timers, and these timers. replaced is a
 // finished task whose ID the new task takes, or nil.
-func (b *batch) importWithTimers(c *record.Submit, replaced *record.Task, by string) record.Result {
+func (b *submitBatch) importWithTimers(cmd *record.Submit, replaced *record.Task, by string) record.Result {
 	s := b.s
-	if r := b.importAllowed(c); r.Code != record.OK {
+	if r := b.importAllowed(cmd); r.Code != record.OK {
 		return r
 	}
 	var timers []record.RestoredTimer
-	for i, x := range c.Timers {
-		r := b.admitTimer(&x, c, fmt.Sprintf("%s/%d", c.ID, i+1), by)
+	for i, timer := range cmd.Timers {
+		newID := fmt.Sprintf("%s/%d", cmd.ID, i+1)
+		r := b.admitTimer(&timer, cmd, newID, by)
 		switch r.Code {
 		case record.OK:
-			timers = append(timers, x)
+			timers = append(timers, timer)
 		case record.Duplicate: // the farm has the timer already
+			continue
 		default:
-			return record.Refuse(r.Code, "timer %.200s: %s", c.Timers[i].Task.ID, r.Detail)
+			return record.Refuse(r.Code, "timer %.200s: %s", cmd.Timers[i].Task.ID, r.Detail)
 		}
 	}
 	s.retention.FreeID(replaced, s.moment())
-	t := s.createTask(c, nil, by)
-	for _, x := range timers {
-		if old := s.Task(x.Task.ID); old != nil {
+	task := s.createTask(cmd, nil /* parent */, by)
+	for _, timer := range timers {
+		if old := s.Task(timer.Task.ID); old != nil {
 			s.removeFinished(old)
 		}
-		if x.Name != "" {
-			s.retention.Bindings().Set(c.Namespace, x.Name, x.Task.ID)
+		if timer.Name != "" {
+			s.retention.Bindings().Set(cmd.Namespace, timer.Name, timer.Task.ID)
 		}
-		s.access.RecordStarter(s.createTask(x.Task, x.ParentIn(t), x.By), s.Level)
+		created := s.createTask(timer.Task, timer.ParentIn(task), timer.By)
+		s.access.RecordStarter(created, s.Level)
 	}
-	return record.Result{Code: record.OK, Order: t.Order}
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
 // importAllowed checks that the items of an import with timers cannot fail at their turn, and that
 // no earlier namespace with this name has left a series of timers.
-func (b *batch) importAllowed(c *record.Submit) record.Result {
+func (b *submitBatch) importAllowed(cmd *record.Submit) record.Result {
 	s := b.s
-	isPatch := c.Kind == record.Patch || c.Kind == record.PatchChunks
+	isPatch := cmd.Kind == record.Patch || cmd.Kind == record.PatchChunks
 	if s.Level < since.RestoredTimers || !isPatch {
 		return record.Refuse(record.Invalid, "only an import can bring timers, from feature level %d on", since.RestoredTimers)
 	}
-	n := s.namespaces.GetOrEmpty(c.Namespace)
-	if n.Exists() {
-		return record.Refuse(record.Conflict, "namespace %s exists", n.Name)
+	ns := s.namespaces.GetOrEmpty(cmd.Namespace)
+	if ns.Exists() {
+		return record.Refuse(record.Conflict, "namespace %s exists", ns.Name)
 	}
 	restored := map[string]bool{}
-	for _, x := range c.Timers {
-		restored[x.Task.ID] = true
+	for _, timer := range cmd.Timers {
+		restored[timer.Task.ID] = true
 	}
 	isLeftOver := func(t *record.Task) bool { return t.IsOwnMessage() && !restored[t.ID] }
-	if s.hasTasksAhead(n.Name) || len(s.pendingIn(n.Name, isLeftOver)) > 0 {
-		return record.Refuse(record.Conflict, `namespace %s still has tasks of its own: see "farm task list --ns %[1]s"`, n.Name)
+	if s.hasTasksAhead(ns.Name) || len(s.messagesAndTimers(ns.Name, isLeftOver)) > 0 {
+		return record.Refuse(record.Conflict, `namespace %s still has tasks of its own: see "farm task list --ns %[1]s"`, ns.Name)
 	}
-	_, r := s.namespaces.PlanPatch(n, &record.Task{Kind: c.Kind, Body: c.Body}, s.Level)
+	_, r := s.namespaces.PlanPatch(ns, &record.Task{Kind: cmd.Kind, Body: cmd.Body}, s.Level)
 	return r
 }
 
-// admitTimer checks a timer of the import c, and gives it the submission and the token with which
-// it begins. The code is Duplicate if the farm has the timer already. newID serves if the timer
-// cannot keep its ID.
-func (b *batch) admitTimer(x *record.RestoredTimer, c *record.Submit, newID, by string) record.Result {
-	s, t := b.s, *x.Task
-	if !x.IsValid(c.Namespace, s.Level) {
-		return record.Refuse(record.Invalid, "it is no timer of namespace %s", c.Namespace)
+// admitTimer checks one timer of an import, and gives it the submission and the token with which it
+// begins. The code is Duplicate if the farm has the timer already. newID serves if the timer cannot
+// keep its ID.
+func (b *submitBatch) admitTimer(timer *record.RestoredTimer, cmd *record.Submit, newID, by string) record.Result {
+	s := b.s
+	submission := *timer.Task
+	if !timer.IsValid(cmd.Namespace, s.Level) {
+		return record.Refuse(record.Invalid, "it is no timer of namespace %s", cmd.Namespace)
 	}
-	isDue := t.Options == nil || t.Options.At == 0 // it has become due since the backup, and must run
-	old := s.Task(t.ID)
-	isSame := old != nil && old.Namespace == t.Namespace && old.Job == "" && old.Link() == nil
-	isReplaceable := isSame && old.Source() != source.Request && old.Options.QueueName() == t.Options.QueueName()
+	// A timer without a start time has become due since the backup, and must run.
+	isDue := submission.Options == nil || submission.Options.At == 0
+	old := s.Task(submission.ID)
+	isSame := old != nil && old.Namespace == submission.Namespace && old.Job == "" && old.Link() == nil
+	isReplaceable := isSame && old.Source() != source.Request && old.Options.QueueName() == submission.Options.QueueName()
+	isStillLive := isSame && !old.State.Final()
 	switch {
-	case isSame && !old.State.Final() && (old.Cancelling || s.pending.CancellationOf(old) != nil):
+	case isStillLive && (old.Cancelling || s.pending.CancellationOf(old) != nil):
 		return record.Crowded("its cancellation has not ended yet: try again")
-	case isSame && !old.State.Final(), isSame && old.Attempt > 0 && !isDue:
+	case isStillLive, isSame && old.Attempt > 0 && !isDue:
 		return record.Result{Code: record.Duplicate}
-	case isReplaceable && old.State != record.Succeeded: // it keeps its ID, and replaces that record
-	case isDue || old != nil || s.steps.HasOpenLoop(t.ID):
-		t.ID = newID
 	}
-	if u := t.Options.UniqueOrNil(); u != nil && s.IsLive(s.UniqueHolder(u.Key)) {
-		return record.Result{Code: record.Duplicate} // its series goes on
+	replacesOld := isReplaceable && old.State != record.Succeeded // the timer then keeps its ID
+	if !replacesOld && (isDue || old != nil || s.steps.HasOpenLoop(submission.ID)) {
+		submission.ID = newID
 	}
-	if b.has(t.ID) || t.ID == c.ID || (t.ID == newID && s.Task(newID) != nil) {
-		return record.Refuse(record.Conflict, "the ID %s is in use", t.ID)
+	if u := submission.Options.UniqueOrNil(); u != nil && s.IsLive(s.UniqueHolder(u.Key)) {
+		return record.Result{Code: record.Duplicate} // a later timer of its series has the key
 	}
-	t.Delay = 1 // one nanosecond, so that it is a timer even if it is due
-	if x.Name != "" {
-		t.Binding = &record.Binding{Timer: x.Name}
+	if b.has(submission.ID) || submission.ID == cmd.ID || (submission.ID == newID && s.Task(newID) != nil) {
+		return record.Refuse(record.Conflict, "the ID %s is in use", submission.ID)
 	}
-	x.Task = s.withProgram(&t, nil)
-	x.By = s.access.OwnerOfRestored(x.By, by, s.moment())
-	withValidID := *x.Task // submitAllowed would refuse the ID of a subtask
-	withValidID.ID = c.ID
-	r := record.FirstRefusal(s.Permits(by, x.Task), s.submitAllowed(&withValidID, nil, b))
+	submission.Delay = 1 // one nanosecond, so that it is a timer even if it is due
+	if timer.Name != "" {
+		submission.Binding = &record.Binding{Timer: timer.Name}
+	}
+	timer.Task = s.withProgram(&submission, nil /* parent */)
+	timer.By = s.access.OwnerOfRestored(timer.By, by, s.moment())
+	withValidID := *timer.Task // submitAllowed would refuse the ID of a subtask
+	withValidID.ID = cmd.ID
+	r := record.FirstRefusal(s.Permits(by, timer.Task), s.submitAllowed(&withValidID, nil /* parent */, b))
 	if r.Code != record.OK {
 		return r
 	}
-	return b.add(x.Task)
+	return b.add(timer.Task)
 }

@@ -98,7 +98,7 @@ func TestRemovalCancelsTimersInPortions(t *testing.T) {
 	}
 	timers := s.state.Timers("acct-1")
 	s.state.Advance(s.state.Clock + 1)
-	s.state.entry.Spent[record.Cancelling] = s.state.memory.WorkBudget()
+	s.state.entryWork.Spent[record.Cancelling] = s.state.memory.WorkBudget()
 	s.want(record.OK, s.web, cancellingDrop())
 	s.wantState("change", record.Succeeded)
 	s.wantState("cell", record.Queued)

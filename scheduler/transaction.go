@@ -22,27 +22,29 @@ import (
 // first attempt then corrects it.
 
 // importsAllowed checks the imports of a submission.
-func (s *State) importsAllowed(c *record.Submit) record.Result {
-	list := c.Options.Imports()
+func (s *State) importsAllowed(cmd *record.Submit) record.Result {
+	imports := cmd.Options.Imports()
 	switch {
-	case len(list) > 0 && s.Level < since.Transactions:
-		return noTransactions()
-	case len(list) > record.MaxImports:
-		return tooManyImports(len(list))
-	case len(list) > 0 && c.Kind != record.Run && c.Kind != record.Commit, c.Kind == record.Commit && (len(list) == 0 || c.Namespace != ""):
-		// A Commit needs imports, and has no namespace of its own.
+	case len(imports) > 0 && s.Level < since.Transactions:
+		return transactionsUnsupported()
+	case len(imports) > record.MaxImports:
+		return tooManyImports(len(imports))
+	case cmd.Kind == record.Commit && (len(imports) == 0 || cmd.Namespace != ""),
+		cmd.Kind != record.Commit && cmd.Kind != record.Run && len(imports) > 0:
+		// A Commit needs imports, and has no namespace of its own. Of the other kinds, only Run can
+		// have imports.
 		return record.Refuse(record.Invalid, "the imports do not suit this kind of task")
 	}
-	for i, im := range list {
+	for i, imported := range imports {
 		switch {
-		case !record.ValidName(im.Name):
-			return record.Refuse(record.Invalid, "the task imports %q, which is not a valid name of a namespace", im.Name)
-		case im.Name == c.Namespace:
-			return record.Refuse(record.Invalid, "the task runs in namespace %s, so it cannot import it: use its variables without a prefix", im.Name)
-		case i > 0 && list[i-1].Name >= im.Name:
+		case !record.ValidName(imported.Name):
+			return record.Refuse(record.Invalid, "the task imports %q, which is not a valid name of a namespace", imported.Name)
+		case imported.Name == cmd.Namespace:
+			return record.Refuse(record.Invalid, "the task runs in namespace %s, so it cannot import it: use its variables without a prefix", imported.Name)
+		case i > 0 && imports[i-1].Name >= imported.Name:
 			return record.Refuse(record.Invalid, "the imports of the task are not sorted")
-		case im.Written:
-			if r := s.roomFor(im.Name); r.Code != record.OK {
+		case imported.Written:
+			if r := s.checkTaskLimits(imported.Name); r.Code != record.OK {
 				return r
 			}
 		}
@@ -50,67 +52,70 @@ func (s *State) importsAllowed(c *record.Submit) record.Result {
 	return record.Result{Code: record.OK}
 }
 
-func noTransactions() record.Result {
+func transactionsUnsupported() record.Result {
 	return record.Refuse(record.Invalid, "transactions need feature level %d", since.Transactions)
 }
 
-func tooManyImports(n int) record.Result {
-	return record.Refuse(record.Limit, "the task uses %d namespaces, the limit is %d", n, record.MaxImports)
+func tooManyImports(count int) record.Result {
+	return record.Refuse(record.Limit, "the task uses %d namespaces, the limit is %d", count, record.MaxImports)
 }
 
-// commit carries out a task of the kind Commit.
-func (s *State) commit(t *record.Task) record.Result {
-	r := wire.NewReader(t.Body)
-	a := record.ReadAccess(r)
-	if r.Done() != nil {
+// commit carries out a task of the kind Commit: a transaction that a client has computed itself.
+// Its Body has the reads and the writes.
+func (s *State) commit(task *record.Task) record.Result {
+	body := wire.NewReader(task.Body)
+	access := record.ReadAccess(body)
+	if body.Done() != nil {
 		return malformedTransaction()
 	}
-	if r := s.accessAllowed(t, a); r.Code != record.OK {
+	if r := s.accessAllowed(task, access); r.Code != record.OK {
 		return r
 	}
-	if name := s.conflict(t, a); name != "" {
+	if name := s.findConflict(task, access); name != "" {
 		return record.Refuse(record.Conflict, "namespace %s was changed meanwhile", name)
 	}
-	if r := s.namespaces.WritesFit(a, s.Level); r.Code != record.OK {
+	if r := s.namespaces.WritesFit(access, s.Level); r.Code != record.OK {
 		return r
 	}
-	s.applyWrites(t, a)
+	s.applyWrites(task, access)
 	return record.Result{Code: record.OK}
 }
 
-// accessAllowed checks that a task may use the namespaces of an access, and that the writes are
-// valid.
-func (s *State) accessAllowed(t *record.Task, a *record.Access) record.Result {
-	if a.Drops() && s.Level < since.RemovingCommits {
+// accessAllowed checks that a task may use the namespaces that it has read and written, and that
+// the writes are valid.
+func (s *State) accessAllowed(task *record.Task, access *record.Access) record.Result {
+	if access.Drops() && s.Level < since.RemovingCommits {
 		return malformedTransaction() // the answer of earlier releases, which cannot read it
 	}
-	names := a.NewNames(t)
-	if n := len(t.Options.Imports()) + len(names); n > record.MaxImports {
-		return tooManyImports(n)
+	newNames := access.NewNames(task) // the namespaces that are not among its imports yet
+	if count := len(task.Options.Imports()) + len(newNames); count > record.MaxImports {
+		return tooManyImports(count)
 	}
-	for _, name := range names {
+	for _, name := range newNames {
 		if !record.ValidName(name) {
 			return record.Refuse(record.Invalid, "the task uses %q, which is not a valid name of a namespace", name)
 		}
-		if r := s.PermitsNamespace(t.By, name); r.Code != record.OK {
+		if r := s.PermitsNamespace(task.By, name); r.Code != record.OK {
 			return r
 		}
 	}
-	size, total := 0, uint64(0)
-	for i := range a.Writes {
-		w := &a.Writes[i]
-		if i > 0 && a.Writes[i-1].Namespace >= w.Namespace {
+	var smallBytes int // without the values in chunks
+	var totalBytes uint64
+	for i := range access.Writes {
+		write := &access.Writes[i]
+		if i > 0 && access.Writes[i-1].Namespace >= write.Namespace {
 			return record.Refuse(record.Invalid, "the changed namespaces are not sorted")
 		}
-		if r := w.Delta.Check(record.MaxTransactionBytes, s.Level); r.Code != record.OK {
+		if r := write.Delta.Check(record.MaxTransactionBytes, s.Level); r.Code != record.OK {
 			return r
 		}
-		size, total = size+w.Delta.Size(), total+w.Delta.Total()
+		smallBytes += write.Delta.Size()
+		totalBytes += write.Delta.Total()
 	}
-	if size > record.MaxChangeBytes || total > record.MaxTransactionBytes {
-		return record.Refuse(record.Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", total, size, record.MaxTransactionBytes, record.MaxChangeBytes)
+	if smallBytes > record.MaxChangeBytes || totalBytes > record.MaxTransactionBytes {
+		return record.Refuse(record.Limit, "the transaction changes %d bytes, of which %d are in small values; the limits are %d and %d", totalBytes, smallBytes, record.MaxTransactionBytes, record.MaxChangeBytes)
 	}
-	return s.removalsFit(a)
+	return s.removalsFit(access)
 }
 
 func malformedTransaction() record.Result {
@@ -118,63 +123,63 @@ func malformedTransaction() record.Result {
 }
 
 // applyWrites applies the writes of a task that is about to succeed.
-func (s *State) applyWrites(t *record.Task, a *record.Access) {
-	s.namespaces.SkipUndo(!s.historyFits(t, a)) // a very large transaction keeps no replaced values
-	for i := range a.Writes {
-		w := &a.Writes[i]
-		if w.Drop {
-			s.dropInCommit(t, w.Namespace)
-			s.remarkOnRemoval(t, w.Namespace)
+func (s *State) applyWrites(task *record.Task, access *record.Access) {
+	s.namespaces.SkipUndo(!s.historyFits(task, access)) // a very large transaction keeps no replaced values
+	for i := range access.Writes {
+		write := &access.Writes[i]
+		if write.Drop {
+			s.dropInCommit(task, write.Namespace)
+			s.remarkOnRemoval(task, write.Namespace)
 		}
-		if !w.Delta.Empty() {
-			s.change(s.namespaces.Open(w.Namespace, s.Clock), t, &w.Delta)
+		if !write.Delta.Empty() {
+			s.applyDelta(s.namespaces.Open(write.Namespace, s.Clock), task, &write.Delta)
 		}
 	}
 	s.namespaces.SkipUndo(false)
-	t.AddImports(a)
+	task.AddImports(access)
 }
 
-// dropInCommit removes a namespace for a transaction. State.conflict has checked that no other task
-// is first in its namespace queue, so none runs there. The tasks that wait in the namespace queue
-// continue in an empty namespace, as after a task of the kind Drop.
-func (s *State) dropInCommit(t *record.Task, name string) {
-	s.endOwnWork(name, t)
-	n := s.namespaces.Get(name)
-	if n == nil || !n.Exists() {
+// dropInCommit removes a namespace for a transaction. State.findConflict has checked that no other
+// task is first in its namespace queue, so none runs there. The tasks that wait in the namespace
+// queue continue in an empty namespace, as after a task of the kind Drop.
+func (s *State) dropInCommit(task *record.Task, name string) {
+	s.endOwnMessages(name, task)
+	ns := s.namespaces.Get(name)
+	if ns == nil || !ns.Exists() {
 		return
 	}
-	s.clearNamespace(n, t)
-	n.Created = s.Clock // of the next namespace with this name, if the record stays
-	s.removeIfUnused(n)
-	s.access.AuditDrop(t, name, s.moment())
+	s.clearNamespace(ns, task)
+	ns.Created = s.Clock // if waiting tasks keep the record, it stands for a new namespace
+	s.removeIfUnused(ns)
+	s.access.AuditDrop(task, name, s.moment())
 }
 
 // commitGrows reports whether the Body of a Commit can add data. It cannot if it only removes
 // namespaces.
 func commitGrows(body []byte, level uint64) bool {
-	a := record.ReadAccess(wire.NewReader(body))
-	if level < since.RemovingCommits || !a.Drops() {
+	access := record.ReadAccess(wire.NewReader(body))
+	if level < since.RemovingCommits || !access.Drops() {
 		return true
 	}
-	return slices.ContainsFunc(a.Writes, func(w record.Write) bool { return !w.OnlyDrops() })
+	return slices.ContainsFunc(access.Writes, func(write record.Write) bool { return !write.OnlyDrops() })
 }
 
-// foldOptions returns the options of the task that folds the results of t into a namespace. Both
-// run the same program, so they have the same imports. A fold must have no backoff, during which
-// later results would overtake it. It does no harm to repeat a fold, so it inherits the loss limit
-// of t only if that is above the default.
-func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
-	var o record.TaskOptions
-	if t.IsTransaction() && !t.Uses(namespace) {
-		o.Sharing = &record.Sharing{Imports: slices.Clone(t.Options.Imports())}
+// foldOptions returns the options of the fold task that takes a task's results into a namespace, or
+// nil. Both tasks run the same program, so they have the same imports. A fold must have no backoff,
+// during which later results would overtake it. It does no harm to repeat a fold, so it inherits
+// the loss limit only if that is above the default.
+func foldOptions(task *record.Task, namespace string) *record.TaskOptions {
+	var options record.TaskOptions
+	if task.IsTransaction() && !task.Uses(namespace) {
+		options.Sharing = &record.Sharing{Imports: slices.Clone(task.Options.Imports())}
 	}
-	if t.ToleratesLosses() {
-		o.FailAfterLosses = t.Options.FailAfterLosses
+	if task.ToleratesLosses() {
+		options.FailAfterLosses = task.Options.FailAfterLosses
 	}
-	if o.None() {
+	if options.None() {
 		return nil
 	}
-	return new(o)
+	return new(options)
 }
 
 // A reservation is a task of the kind Commit that has no Body yet. With it, a client whose
@@ -184,24 +189,16 @@ func foldOptions(t *record.Task, namespace string) *record.TaskOptions {
 // reservation, which renews the deadline. So the places of a dead client are soon free.
 
 // continueReservation renews a reservation, or gives it its Body.
-func (s *State) continueReservation(t *record.Task, body []byte) record.Result {
-	s.deadlines.Remove(t)
-	t.SetDeadline(s.Clock)
-	s.deadlines.Add(t)
-	s.touch(t)
-	t.Body = bytes.Clone(body)
-	if len(t.Places) > 0 || t.Granted() { // otherwise it waits for its start time or for other tasks
-		s.enqueueIfFirst(t)
+func (s *State) continueReservation(task *record.Task, body []byte) record.Result {
+	s.deadlines.Remove(task)
+	task.SetDeadline(s.Clock)
+	s.deadlines.Add(task)
+	s.touch(task)
+	task.Body = bytes.Clone(body)
+	if len(task.Places) > 0 || task.Granted() { // otherwise it waits for its start time or for other tasks
+		s.enqueueIfFirst(task)
 	}
-	return record.Result{Code: record.OK, Order: t.Order}
-}
-
-// grant lets a reservation hold the namespaces in whose queues it is first.
-func (s *State) grant(t *record.Task) {
-	if !t.Granted() {
-		t.Options.Sharing.Granted = true
-		s.touch(t)
-	}
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
 // A series consists of running transactions that use the same namespaces, have a place in each of
@@ -219,56 +216,62 @@ func (s *State) grant(t *record.Task) {
 
 // scheduleSeries makes followUp look for transactions that can follow the first task of a namespace
 // queue. That must wait until the command has put all tasks into their namespace queues.
-func (s *State) scheduleSeries(n *record.Namespace) {
-	if s.Level >= since.TransactionSeries && len(n.Tasks) > 1 && len(n.Tasks[0].Series()) > 0 {
-		s.extensible = append(s.extensible, n)
+func (s *State) scheduleSeries(ns *record.Namespace) {
+	if s.Level >= since.TransactionSeries && len(ns.Tasks) > 1 && len(ns.Tasks[0].Series()) > 0 {
+		s.seriesToExtend = append(s.seriesToExtend, ns)
 	}
 }
 
 // extendSeries assigns further transactions to the worker of the running transaction that is first
 // in a namespace queue. It does for a series what assignMore does for ordinary tasks.
-func (s *State) extendSeries(n *record.Namespace) {
-	if len(n.Tasks) == 0 || !s.assignsTasks() {
+func (s *State) extendSeries(ns *record.Namespace) {
+	if len(ns.Tasks) == 0 || !s.assignsTasks() {
 		return
 	}
-	first := n.Tasks[0]
+	first := ns.Tasks[0]
 	if first.State != record.Running || !first.SuitsSeries() {
 		return
 	}
-	w := s.workers.Get(first.Worker)
-	if !w.RunsSeries() || slices.ContainsFunc(first.Places, s.blocked.PreventsSeries) {
+	worker := s.workers.Get(first.Worker)
+	if !worker.RunsSeries() || slices.ContainsFunc(first.Places, s.blocked.PreventsSeries) {
 		return
 	}
 	// Ahead is the number of attempts that the worker gets in advance.
-	for i := len(first.Series()); i < len(n.Tasks) && i <= w.Ahead(); i++ {
-		t, before := n.Tasks[i], n.Tasks[i-1]
-		// t must have the same namespaces, and stand at the same index in each of their queues.
-		isNext := len(t.Places) == len(first.Places) && !slices.ContainsFunc(first.Places, func(p *record.Namespace) bool { return i >= len(p.Tasks) || p.Tasks[i] != t })
+	for i := len(first.Series()); i < len(ns.Tasks) && i <= worker.Ahead(); i++ {
+		task, previous := ns.Tasks[i], ns.Tasks[i-1]
+		// The task must have the same namespaces, and stand at the same index in each of their
+		// queues.
+		lacksTask := func(place *record.Namespace) bool { return i >= len(place.Tasks) || place.Tasks[i] != task }
+		isNext := len(task.Places) == len(first.Places) && !slices.ContainsFunc(first.Places, lacksTask)
 		// A suspect may have killed workers, and runs alone.
-		if !isNext || !t.SuitsSeries() || t.Order < before.Order || t.Attempt >= maxInAdvance || t.Suspect(s.Level) {
+		if !isNext || !task.SuitsSeries() || task.Order < previous.Order || task.Attempt >= maxInAdvance || task.Suspect(s.Level) {
 			return
 		}
-		if !w.Place.CanFollow(&t.Placing) || !s.mayGetInAdvance(w, t) {
+		if !worker.Place.CanFollow(&task.Placing) || !s.mayGetInAdvance(worker, task) {
 			return
 		}
-		t.Options.Sharing.InAdvance = true
-		s.assign(t, w, true)
+		task.Options.Sharing.InAdvance = true
+		s.assign(task, worker, true /* shared */)
 	}
 }
 
 // revokeFollowers takes the later transactions of a task's series back, the last one first.
-func (s *State) revokeFollowers(t *record.Task) {
-	for series := t.Series(); len(series) > 1 && series[len(series)-1] != t; series = t.Series() {
+func (s *State) revokeFollowers(task *record.Task) {
+	for {
+		series := task.Series()
+		if len(series) <= 1 || series[len(series)-1] == task {
+			return
+		}
 		s.revokeTransaction(series[len(series)-1])
 	}
 }
 
 // revokeTransaction takes a transaction back from its worker, and returns it to its namespace
 // queues.
-func (s *State) revokeTransaction(t *record.Task) {
-	s.revoke(t)
-	if s.endIfCancelling(t) {
+func (s *State) revokeTransaction(task *record.Task) {
+	s.revoke(task)
+	if s.endIfCancelling(task) {
 		return
 	}
-	s.enqueue(t)
+	s.enqueue(task)
 }

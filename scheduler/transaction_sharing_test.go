@@ -235,7 +235,7 @@ func (h *history) followTransaction(t *record.Task, c record.Command) {
 func checkLines(s *State) error {
 	for id, t := range liveTasks(s) {
 		var is, want []string
-		if t.IsTransaction() && !t.Blocked() && !t.Awaiting && t.NotBefore <= s.due() {
+		if t.IsTransaction() && !t.Blocked() && !t.Awaiting && t.NotBefore <= s.delayClock() {
 			want = t.PlaceNames()
 		}
 		// checkMachinesAreUsed knows which tasks the token of a worker keeps from it.
@@ -309,7 +309,7 @@ func checkTasksInNamespaceQueues(s *State) error {
 func checkBlocked(s *State) error {
 	want := map[string][]*record.Task{}
 	for _, t := range s.live.Where((*record.Task).Blocked) {
-		if t.IsDelayed() != (t.NotBefore > s.due()) {
+		if t.IsDelayed() != (t.NotBefore > s.delayClock()) {
 			return fmt.Errorf("task %s does not wait for its time", t.ID)
 		}
 		for _, name := range t.Namespaces() {
@@ -321,7 +321,7 @@ func checkBlocked(s *State) error {
 			return fmt.Errorf("%d tasks wait for %s, %d are noted", len(list), name, len(s.blocked.In(name)))
 		}
 	}
-	if len(want) != len(s.blocked.Namespaces()) || s.blocked.HasChanged() || s.blocked.HasHandOver() || len(s.commits)+len(s.extensible) > 0 {
+	if len(want) != len(s.blocked.Namespaces()) || s.blocked.HasChanged() || s.blocked.HasHandOver() || len(s.commits)+len(s.seriesToExtend) > 0 {
 		return fmt.Errorf("blocked tasks, changes or commits are left over")
 	}
 	return nil

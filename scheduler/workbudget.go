@@ -15,59 +15,66 @@ import (
 //
 // For example, 100,000 mails reach their deadline at noon. The first entry after noon fails 2,000
 // of them, and each later entry fails 2,000 more before it applies its own commands. If a mail
-// worker connects meanwhile, mustHold keeps the other mails from starting.
+// worker connects meanwhile, awaitsPendingChange keeps the other mails from starting.
 //
 // The pending changes follow from the records, so a replica that loads its state in between
 // continues like the others. Changes of running tasks need no work budgets, because the slots of
 // the workers limit their number.
 
-// mayDo reports whether the current entry can go on with a background operation.
-func (s *State) mayDo(c record.BackgroundOp) bool {
-	return s.Level < since.WorkBudgets || (s.entry.Spent[c] < s.memory.WorkBudget() && !s.pause.putsOff(c))
+// hasBudgetFor reports whether the current entry can go on with a background operation.
+func (s *State) hasBudgetFor(op record.BackgroundOp) bool {
+	if s.Level < since.WorkBudgets {
+		return true
+	}
+	return s.entryWork.Spent[op] < s.memory.WorkBudget() && !s.pause.putsOff(op)
 }
 
-// mustHold reports whether a pending change keeps a task from starting. That change will either end
-// the task, or wake older tasks that must run before it.
-func (s *State) mustHold(t *record.Task) bool {
+// awaitsPendingChange reports whether a pending change keeps a task from starting. That change will
+// either end the task, or wake older tasks that must run before it.
+func (s *State) awaitsPendingChange(task *record.Task) bool {
 	if s.Level < since.WorkBudgets {
 		return false
 	}
 	// The task is being cancelled, is past its deadline, or belongs to a job or a removal that will
 	// cancel it.
-	isDoomed := t.Cancelling || s.isOverdue(t) || s.jobs.AwaitsSweep(t) || s.pending.CancellationOf(t) != nil
-	followsWake := s.pending.WakesIn(t) && !s.pause.on // a removal cannot wait for the end of a pause
-	return isDoomed || s.steps.IsEnding(t) || followsWake || s.steps.ReadsCommitting(t)
+	isDoomed := task.Cancelling || s.isOverdue(task) || s.jobs.AwaitsSweep(task) || s.pending.CancellationOf(task) != nil
+	// Blocked tasks of its namespaces must wake first. A paused farm wakes none, and its removals
+	// cannot wait for that.
+	followsWake := s.pending.WakesIn(task) && !s.pause.on
+	// A step that ends will remove its tasks, and a store may not have reached all members yet.
+	return isDoomed || s.steps.IsEnding(task) || followsWake || s.steps.ReadsCommitting(task)
 }
 
-// endEarlyCancellations ends the queued tasks that are being cancelled, when the level rises. Below
-// the level RevokedCancellations, such a task could return to its queue. mustHold would keep it
-// there for ever, and with it the tasks behind it.
-func (s *State) endEarlyCancellations() {
+// endQueuedCancellations ends the queued tasks that are being cancelled, when the level rises.
+// Below the level RevokedCancellations, such a task could return to its queue. awaitsPendingChange
+// would keep it there for ever, and with it the tasks behind it.
+func (s *State) endQueuedCancellations() {
 	if s.Level >= since.WorkBudgets {
 		waiting := s.live.Where(func(t *record.Task) bool { return t.Cancelling && t.State == record.Queued })
-		s.cancelled = append(s.cancelled, waiting...)
+		s.toCancel = append(s.toCancel, waiting...)
 	}
 }
 
 // putsOffAvoiding reports whether a later entry must decide about a candidate. A retry can wait for
 // a better worker than the one that is free, and that decision changes its record.
-func (s *State) putsOffAvoiding(t *record.Task) bool {
-	if s.mayDo(record.Avoiding) {
+func (s *State) putsOffAvoiding(task *record.Task) bool {
+	if s.hasBudgetFor(record.Avoiding) {
 		return false
 	}
-	x := t.FailedAttempts()
+	failed := task.FailedAttempts()
 	// Only a task that has failed somewhere, and does not avoid those workers yet, needs a
 	// decision.
-	return len(x.List) > 0 && x.Hold == record.NotHeld
+	return len(failed.List) > 0 && failed.Hold == record.NotHeld
 }
 
 // runningWhere returns the selected running tasks, the newest first. A background operation that
-// ends tasks must end these at once, because mustHold cannot stop a task that a worker already has.
+// ends tasks must end these at once, because awaitsPendingChange cannot stop a task that a worker
+// already has.
 func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Task) {
-	for _, w := range s.workers.All() {
-		for _, t := range w.Tasks {
-			if selects(t) && s.tasks.Live(t.ID) == t { // a second attempt is a copy
-				list = append(list, t)
+	for _, worker := range s.workers.All() {
+		for _, task := range worker.Tasks {
+			if selects(task) && s.tasks.Live(task.ID) == task { // a second attempt is a copy
+				list = append(list, task)
 			}
 		}
 	}
@@ -75,49 +82,52 @@ func (s *State) runningWhere(selects func(*record.Task) bool) (list []*record.Ta
 	return list
 }
 
-// takesTurn reports whether the current entry can still handle a task that is first in its
-// namespace queue and needs no worker to leave it. Otherwise the task stays first, and the next
-// entry asks again. The end of one cell can release 100,000 patches that wait behind it.
-func (s *State) takesTurn(t *record.Task) bool {
-	// The current entry has submitted it. The size of the entry limits the number of such tasks,
-	// but not the bytes that they change.
-	isNew := t.Order > s.entry.Order
-	mayGo := (isNew || s.mayDo(record.Turning)) && !s.pause.holdsTurn(t, isNew)
-	if !mayGo || !s.mayDo(t.Kind.BackgroundOp()) || s.mustHold(t) {
-		s.pending.Turns = append(s.pending.Turns, t)
+// tryTakeTurn reports whether the current entry can still handle a task that is first in its
+// namespace queue and needs no worker to leave it, and charges the work budget if so. Otherwise the
+// task stays first, and the next entry asks again. The end of one cell can release 100,000 patches
+// that wait behind it.
+func (s *State) tryTakeTurn(task *record.Task) bool {
+	// A new task is one that the current entry has submitted. The size of the entry limits the
+	// number of such tasks, but not the bytes that they change.
+	isNew := task.Order > s.entryWork.Order
+	mayGo := (isNew || s.hasBudgetFor(record.Turning)) && !s.pause.holdsTurn(task, isNew)
+	if !mayGo || !s.hasBudgetFor(task.Kind.BackgroundOp()) || s.awaitsPendingChange(task) {
+		s.pending.Turns = append(s.pending.Turns, task)
 		return false
 	}
 	if !isNew {
-		s.entry.Spend(record.Turning, t)
+		s.entryWork.Spend(record.Turning, task)
 	}
 	return true
 }
 
-// offerTurns begins an entry with the tasks that takesTurn has put off. It sorts them by their
+// offerTurns begins an entry with the tasks that tryTakeTurn has put off. It sorts them by their
 // Order, because a replica that has just loaded its state knows no other order.
 func (s *State) offerTurns() {
-	list := s.pending.Turns
+	tasks := s.pending.Turns
 	s.pending.Turns = nil
-	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	for _, t := range slices.Compact(list) {
+	slices.SortFunc(tasks, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
+	for _, task := range slices.Compact(tasks) {
+		if task.State != record.Queued { // it has ended meanwhile
+			continue
+		}
 		switch {
-		case t.State != record.Queued: // it has ended meanwhile
-		case len(t.Places) > 0 || t.Kind == record.Commit:
-			s.enqueueIfFirst(t)
-		case s.Head(t.Home()) == t:
-			s.enqueueNamespace(s.namespaces.Get(t.Namespace))
+		case len(task.Places) > 0 || task.Kind == record.Commit:
+			s.enqueueIfFirst(task)
+		case s.Head(task.Home()) == task:
+			s.enqueueNamespace(s.namespaces.Get(task.Namespace))
 		}
 	}
 }
 
-// loadTurns queues the tasks that Load has found first in their namespace queues and that need no
-// worker. The next log entry carries them out.
+// loadTurns leaves the tasks that Load has found first in their namespace queues, and that need no
+// worker, to the next log entry.
 func (s *State) loadTurns() {
 	if s.Level < since.WorkBudgets {
 		return
 	}
-	for _, n := range s.workerless {
-		s.pending.Turns = append(s.pending.Turns, n.Tasks[0])
+	for _, ns := range s.workerless {
+		s.pending.Turns = append(s.pending.Turns, ns.Tasks[0])
 	}
 	s.pending.Turns = append(s.pending.Turns, s.commits...)
 	s.workerless, s.commits = nil, nil
@@ -134,58 +144,61 @@ func (s *State) loadTurns() {
 
 // spendBytes charges a background operation with the changes of namespaces since an earlier value
 // of ChangedBytes.
-func (s *State) spendBytes(c record.BackgroundOp, before uint64) {
+func (s *State) spendBytes(op record.BackgroundOp, before uint64) {
 	if s.Level >= since.WeighedChanges {
-		s.entry.Spent[c] += s.namespaces.ChangedBytes() - before
+		s.entryWork.Spent[op] += s.namespaces.ChangedBytes() - before
 	}
 }
 
-// exceedsEntry reports whether a report must come again in a later entry. n is its namespace, or
-// nil. An ordinary report never must, because the size of the entry limits its work.
-func (s *State) exceedsEntry(c *record.Complete, n *record.Namespace) bool {
-	if s.mayDo(record.Reporting) || c.Status != record.Success {
+// exceedsEntry reports whether a report must come again in a later entry, because the work budget
+// is used up and the report is heavy: it removes a namespace, or replaces far more bytes than it
+// brings. For all other reports, the size of the entry limits the work. ns is the namespace of the
+// report, or nil.
+func (s *State) exceedsEntry(report *record.Complete, ns *record.Namespace) bool {
+	if s.hasBudgetFor(record.Reporting) || report.Status != record.Success {
 		return false
 	}
-	var own, replaced uint64
-	add := func(n *record.Namespace, d *record.Delta) {
-		_, whole := s.namespaces.Replaced(n, d)  // the replaced values that are not in chunks
-		whole += s.namespaces.ResavedBytes(n, d) // the copies that an undo log would write again
-		own, replaced = own+uint64(d.Size()), replaced+whole
+	var writtenBytes, replacedBytes uint64
+	add := func(ns *record.Namespace, delta *record.Delta) {
+		_, whole := s.namespaces.Replaced(ns, delta)  // the replaced values that are not in chunks
+		whole += s.namespaces.ResavedBytes(ns, delta) // the copies that an undo log would write again
+		writtenBytes += uint64(delta.Size())
+		replacedBytes += whole
 	}
-	removes := c.Removes
-	if n != nil {
-		add(n, &c.Delta)
+	removes := report.Removes
+	if ns != nil {
+		add(ns, &report.Delta)
 	}
-	if a := c.Access; a != nil {
-		removes = removes || a.Drops()
-		for i := range a.Writes {
-			add(s.namespaces.GetOrEmpty(a.Writes[i].Namespace), &a.Writes[i].Delta)
+	if access := report.Access; access != nil {
+		removes = removes || access.Drops()
+		for i := range access.Writes {
+			add(s.namespaces.GetOrEmpty(access.Writes[i].Namespace), &access.Writes[i].Delta)
 		}
 	}
-	return removes || replaced > 2*own+s.memory.WorkBudget()/record.LightPart
+	return removes || replacedBytes > 2*writtenBytes+s.memory.WorkBudget()/record.LightPart
 }
 
 // postponeReport asks the worker to repeat a report. The worker may have run the next tasks of the
 // namespace already. Their reports would look stale, and all these tasks would run a second time.
 // So the task records the postponement, which then applies to the reports behind it too.
-func (s *State) postponeReport(t *record.Task) record.Result {
-	if t.Home() != "" || len(t.Places) > 0 {
-		t.EnsureOptions().Postponed = true
-		s.touch(t)
+func (s *State) postponeReport(task *record.Task) record.Result {
+	if task.Home() != "" || len(task.Places) > 0 {
+		task.EnsureOptions().Postponed = true
+		s.touch(task)
 	}
 	return record.Result{Code: record.Missing, Passing: true}
 }
 
 // endPostponement undoes postponeReport, if the task was postponed.
-func (s *State) endPostponement(t *record.Task) {
-	if !t.IsPostponed() {
+func (s *State) endPostponement(task *record.Task) {
+	if !task.IsPostponed() {
 		return
 	}
-	t.Options.Postponed = false
-	if t.Options.None() {
-		t.Options = nil // as after decoding
+	task.Options.Postponed = false
+	if task.Options.None() {
+		task.Options = nil // as after decoding
 	}
-	s.touch(t)
+	s.touch(task)
 }
 
 // historyFits reports whether a transaction keeps its replaced values.
@@ -194,15 +207,16 @@ func (s *State) endPostponement(t *record.Task) {
 // could exhaust a node. Such a transaction therefore keeps no replaced values, and cannot be
 // undone, like a change beyond MaxUndoBytes. Keeping a part would not be safe, because reading the
 // other values fills the heap with gaps.
-func (s *State) historyFits(t *record.Task, a *record.Access) bool {
+func (s *State) historyFits(task *record.Task, access *record.Access) bool {
 	budget := s.historyBudget()
-	// The left side is the most that the writes can keep, with a second copy for a step.
-	if uint64(len(a.Writes))*2*record.MaxUndoBytes <= budget {
+	// Each write can keep at most MaxUndoBytes, and a step keeps a second copy.
+	worstCase := uint64(len(access.Writes)) * 2 * record.MaxUndoBytes
+	if worstCase <= budget {
 		return true
 	}
 	var needed uint64
-	for i := 0; i < len(a.Writes) && needed <= budget; i++ {
-		needed += s.historyBytes(t, &a.Writes[i])
+	for i := 0; i < len(access.Writes) && needed <= budget; i++ {
+		needed += s.historyBytes(task, &access.Writes[i])
 	}
 	return needed <= budget
 }
@@ -215,29 +229,30 @@ func (s *State) historyBudget() uint64 {
 }
 
 // historyBytes returns the bytes of replaced values that a write of a task would keep.
-func (s *State) historyBytes(t *record.Task, w *record.Write) uint64 {
-	_, whole := s.namespaces.Replaced(s.namespaces.GetOrEmpty(w.Namespace), &w.Delta)
-	if w.Drop || whole > record.MaxUndoBytes { // no undo record keeps these
+func (s *State) historyBytes(task *record.Task, write *record.Write) uint64 {
+	_, replaced := s.namespaces.Replaced(s.namespaces.GetOrEmpty(write.Namespace), &write.Delta)
+	if write.Drop || replaced > record.MaxUndoBytes { // no undo record keeps these
 		return 0
 	}
-	if x := s.steps.StepOf(t); x != nil {
-		if _, inGroup := x.Positions[w.Namespace]; inGroup { // the step saves a second copy
-			return 2 * whole
+	if step := s.steps.StepOf(task); step != nil {
+		if _, inGroup := step.Positions[write.Namespace]; inGroup { // the step saves a second copy
+			return 2 * replaced
 		}
 	}
-	return whole
+	return replaced
 }
 
 // removalsFit refuses a transaction that removes so many items that a node cannot hold their keys.
-func (s *State) removalsFit(a *record.Access) record.Result {
+func (s *State) removalsFit(access *record.Access) record.Result {
 	var items uint64
-	for i := range a.Writes {
-		if w := &a.Writes[i]; w.Drop {
-			items += s.namespaces.GetOrEmpty(w.Namespace).Items
+	for i := range access.Writes {
+		if write := &access.Writes[i]; write.Drop {
+			items += s.namespaces.GetOrEmpty(write.Namespace).Items
 		}
 	}
-	if most := max(s.memory.NodeMemory(s.Level), record.BaseMemory) / record.RecordBytes; items > most {
-		return record.Refuse(record.Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.Limit().Node, most)
+	maxItems := max(s.memory.NodeMemory(s.Level), record.BaseMemory) / record.RecordBytes
+	if items > maxItems {
+		return record.Refuse(record.Limit, "the transaction removes %d items, but node %s can remove only %d at once: divide the transaction", items, s.memory.Limit().Node, maxItems)
 	}
 	return record.Result{Code: record.OK}
 }
@@ -251,34 +266,34 @@ func (s *State) removalsFit(a *record.Access) record.Result {
 // The timer that closes an auction is due, but 100,000 others start before it. A late bid would
 // join the namespace queue of the auction first, and win.
 
-// makeWayFor makes the pending changes that concern a submission. It can end tasks, so it must come
-// before the checks of that submission.
-func (s *State) makeWayFor(c *record.Submit) {
+// applyPendingFor makes the pending changes that concern a submission. It can end tasks, so it must
+// come before the checks of that submission.
+func (s *State) applyPendingFor(cmd *record.Submit) {
 	first := s.deadlines.First()
 	someAreOverdue := first != nil && s.isOverdue(first)
-	if u := c.Options.UniqueOrNil(); u != nil && (someAreOverdue || s.pending.Remains()) {
+	if u := cmd.Options.UniqueOrNil(); u != nil && (someAreOverdue || s.pending.Remains()) {
 		if owner := s.tasks.Live(s.UniqueHolder(u.Key)); owner != nil { // the submission would be lost as its duplicate
 			s.endIfDoomed(owner)
 		}
 	}
 	// More timers are due than one entry can start, or the calendar is being corrected.
 	timersAreBehind := s.pending.Lag > 0 || s.pending.Redating.By != 0
-	if timersAreBehind && c.Delay == 0 && s.mayDo(record.Hastening) {
-		s.startTimersAhead(s.deployments.Sketch(c, nil, s.moment()))
+	if timersAreBehind && cmd.Delay == 0 && s.hasBudgetFor(record.Hastening) {
+		s.startTimersAhead(s.deployments.Sketch(cmd, nil /* parent */, s.moment()))
 	}
 }
 
 // endIfDoomed ends a queued task that a later entry would end, and reports whether it did.
-func (s *State) endIfDoomed(t *record.Task) bool {
-	switch cancellation := s.pending.CancellationOf(t); {
-	case s.Level < since.WorkBudgets || t.State != record.Queued:
+func (s *State) endIfDoomed(task *record.Task) bool {
+	switch cancellation := s.pending.CancellationOf(task); {
+	case s.Level < since.WorkBudgets || task.State != record.Queued:
 		return false
 	case cancellation != nil:
-		s.cancelCall(t, cancellation)
-	case s.jobs.AwaitsSweep(t):
-		s.cancelTask(t)
-	case s.isOverdue(t):
-		s.failAtDeadline(t)
+		s.cancelCall(task, cancellation)
+	case s.jobs.AwaitsSweep(task):
+		s.cancelTask(task)
+	case s.isOverdue(task):
+		s.failAtDeadline(task)
 	default:
 		return false
 	}
@@ -287,30 +302,31 @@ func (s *State) endIfDoomed(t *record.Task) bool {
 
 // startTimersAhead queues the due timers in the namespaces of a new task, which would otherwise
 // overtake them.
-func (s *State) startTimersAhead(t *record.Task) {
+func (s *State) startTimersAhead(task *record.Task) {
 	var due []*record.Task
-	for _, name := range t.PlaceNames() {
-		for _, x := range s.delayed.TimersIn(name) {
-			if x.IsDelayed() && x.Attempt == 0 && s.startOf(x) <= s.Clock {
-				due = append(due, x)
+	for _, name := range task.PlaceNames() {
+		for _, timer := range s.delayed.TimersIn(name) {
+			// A task that has had an attempt is in its backoff, and no timer.
+			if timer.IsDelayed() && timer.Attempt == 0 && s.startOf(timer) <= s.Clock {
+				due = append(due, timer)
 			}
 		}
 	}
 	slices.SortFunc(due, func(a, b *record.Task) int {
 		return cmp.Or(cmp.Compare(s.startOf(a), s.startOf(b)), cmp.Compare(a.Order, b.Order))
 	})
-	for _, x := range due {
-		if x.IsDelayed() && s.mayDo(record.Hastening) { // it can be in the list twice
-			s.entry.Spend(record.Hastening, x)
-			s.endBackoff(x)
+	for _, timer := range due {
+		if timer.IsDelayed() && s.hasBudgetFor(record.Hastening) { // it can be in the list twice
+			s.entryWork.Spend(record.Hastening, timer)
+			s.endBackoff(timer)
 		}
 	}
 }
 
 // startOf returns the start time of a delayed task, including a pending correction of the calendar.
-func (s *State) startOf(t *record.Task) int64 {
-	if t.AwaitsDate(s.due()) && s.pending.Redating.Contains(t) {
-		return t.NotBefore + s.pending.Redating.By
+func (s *State) startOf(task *record.Task) int64 {
+	if task.AwaitsDate(s.delayClock()) && s.pending.Redating.Contains(task) {
+		return task.NotBefore + s.pending.Redating.By
 	}
-	return t.AskedStart()
+	return task.AskedStart()
 }

@@ -19,14 +19,14 @@ import (
 func (s *State) hasPendingChanges() bool {
 	first := s.deadlines.First()
 	someAreOverdue := first != nil && s.isOverdue(first)
-	remains := s.pending.Remains() || len(s.folding) > 0 || someAreOverdue
+	remains := s.pending.Remains() || len(s.jobsToContinue) > 0 || someAreOverdue
 	return s.Level >= since.WorkBudgets && remains
 }
 
 // useUpWorkBudgets lets the rest of the entry do no background operation that changes tasks.
 func (s *State) useUpWorkBudgets() {
 	for c := range record.Copying {
-		s.entry.Spent[c] = active.MaxWorkBudget
+		s.entryWork.Spent[c] = active.MaxWorkBudget
 	}
 }
 

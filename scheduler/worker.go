@@ -11,217 +11,224 @@ import (
 // operator can drain a worker or stop it. [workers.List] keeps the workers, and the rules here do
 // what such an event means for their tasks.
 
-// welcomeWorker registers a worker, and lets its lost attempts continue.
-func (s *State) welcomeWorker(c *record.WorkerUp) record.Result {
-	r := s.workerUp(c)
-	if (r.Code == record.OK || r.Code == record.Duplicate) && s.resumeHeld(c) {
+// workerUp registers a worker, and lets its lost attempts continue.
+func (s *State) workerUp(cmd *record.WorkerUp) record.Result {
+	r := s.registerWorker(cmd)
+	if (r.Code == record.OK || r.Code == record.Duplicate) && s.resumeHeldAttempts(cmd) {
 		r.Code = record.OK
 	}
 	return r
 }
 
-func (s *State) workerUp(c *record.WorkerUp) record.Result {
-	w, isRestart, r := s.workers.Admit(c, s.Level)
+// registerWorker adds a worker, or replaces its earlier incarnation.
+func (s *State) registerWorker(cmd *record.WorkerUp) record.Result {
+	worker, isRestart, r := s.workers.Admit(cmd, s.Level)
 	if r.Code != record.OK {
 		return r
 	}
 	if isRestart {
-		// With true, the attempts that fill the worker's slots count as begun.
-		s.loseWorker(w, nil, true, "the worker was started again")
-		w.Patience, w.Awaited = 0, nil
-		s.health.SetHost(w, 0)
+		// Nobody knows which attempts had begun, so guess that those in the worker's slots had.
+		s.loseWorker(worker, nil /* began */, true /* guess */, "the worker was started again")
+		worker.Patience, worker.Awaited = 0, nil // the farm no longer waits for it
+		s.health.SetHost(worker, 0)              // its machine is unknown again
 	}
-	s.workers.Register(w, c, s.Level)
-	s.access.BindToToken(w, s.Level)
-	s.workers.Activate(w, c.Offer)
-	if c.Host != 0 && s.Level >= since.SickMachines {
-		s.health.SetHost(w, c.Host)
+	s.workers.Register(worker, cmd, s.Level)
+	s.access.BindToToken(worker, s.Level)
+	s.workers.Activate(worker, cmd.Offer)
+	if cmd.Host != 0 && s.Level >= since.SickMachines {
+		s.health.SetHost(worker, cmd.Host)
 	}
-	s.offerWholeLifetime(w) // tasks that wait for a worker with more time may take it
-	s.homeWorkers.CountReturnedFastPathMembers(w)
+	s.lowerNeededTimes(worker) // tasks that wait for a worker with more time may take it
+	s.homeWorkers.CountReturnedFastPathMembers(worker)
 	return record.Result{Code: record.OK}
 }
 
-func (s *State) setWorkerHost(c *record.WorkerHost) record.Result {
+// setWorkerHost records the machine of a worker, and the time for which it drains before it stops.
+func (s *State) setWorkerHost(cmd *record.WorkerHost) record.Result {
 	if s.Level < since.Speculation {
-		return noSpeculation()
+		return speculationUnsupported()
 	}
-	w, r := s.workers.Current(c.Worker, c.Incarnation)
-	if w == nil {
+	worker, r := s.workers.Current(cmd.Worker, cmd.Incarnation)
+	if worker == nil {
 		return r
 	}
 	if s.Level >= since.RequestedStores {
-		w.DrainTimeout = c.DrainTimeout
+		worker.DrainTimeout = cmd.DrainTimeout
 	}
-	s.health.SetHost(w, c.Host)
-	s.workers.Touch(w)
+	s.health.SetHost(worker, cmd.Host)
+	s.workers.Touch(worker)
 	return record.Result{Code: record.OK}
 }
 
-// orderWorker applies an OrderWorker.
-func (s *State) orderWorker(c *record.OrderWorker) record.Result {
-	r := s.workers.OrderAllowed(c, s.Level)
+// orderWorker applies an operator's order to drain a worker, to end its drain, or to stop it.
+func (s *State) orderWorker(cmd *record.OrderWorker) record.Result {
+	r := s.workers.OrderAllowed(cmd, s.Level)
 	if r.Code != record.OK {
 		return r
 	}
-	if c.Order != record.OrderStop {
-		s.workers.OrderDrain(c.Worker, c.Order == record.OrderDrain, s.Clock)
+	if cmd.Order != record.OrderStop {
+		s.workers.OrderDrain(cmd.Worker, cmd.Order == record.OrderDrain, s.Clock)
 		return r
 	}
-	w := s.workers.Get(c.Worker)
-	s.emit(record.Effect{Kind: record.WorkerStopped, Worker: w.ID, Incarnation: w.Incarnation})
-	s.returnAll(w)
-	s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
-	s.workers.OrderStop(w, s.Clock)
+	worker := s.workers.Get(cmd.Worker)
+	s.emit(record.Effect{Kind: record.WorkerStopped, Worker: worker.ID, Incarnation: worker.Incarnation})
+	s.returnAll(worker)
+	s.workerLost(&record.WorkerLost{Worker: worker.ID, Incarnation: worker.Incarnation})
+	s.workers.OrderStop(worker, s.Clock)
 	return r
 }
 
 // returnAll returns the attempts of a worker that must end, as the worker itself would. A silent
 // one may go on with them, so they are lost instead.
-func (s *State) returnAll(w *record.Worker) {
-	if w.Silent() {
+func (s *State) returnAll(worker *record.Worker) {
+	if worker.Silent() {
 		return
 	}
-	s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true})
-	c := &record.Return{Worker: w.ID, Incarnation: w.Incarnation}
-	for _, t := range w.AssignedTasks() {
-		c.Attempts = append(c.Attempts, record.AttemptRef{Task: t.ID, Number: t.Attempt})
+	s.workers.Drain(&record.DrainWorker{Worker: worker.ID, Drain: true})
+	returned := &record.Return{Worker: worker.ID, Incarnation: worker.Incarnation}
+	for _, task := range worker.AssignedTasks() {
+		returned.Attempts = append(returned.Attempts, record.AttemptRef{Task: task.ID, Number: task.Attempt})
 	}
-	s.returnAttempts(c)
+	s.returnAttempts(returned)
 }
 
 // maxEndError is the time by which Offer.Ends can be later than the real end of a worker, because
 // the worker's first message was delayed on its way.
 const maxEndError = 60 * record.Second
 
-// correctEnd follows the attempts that a worker returns. If one of them would only just have ended
-// in time, the worker has less time than the state assumes, and must not get the task again.
-func (s *State) correctEnd(c *record.Return) {
-	w := s.workers.Get(c.Worker)
-	if w == nil || w.Incarnation != c.Incarnation || w.Offer.Ends == 0 {
+// correctWorkerEnd shortens the expected lifetime of a worker that returns attempts. If one of them
+// would only just have ended in time, the worker has less time than the state assumes, and must not
+// get the task again.
+func (s *State) correctWorkerEnd(cmd *record.Return) {
+	worker := s.workers.Get(cmd.Worker)
+	if worker == nil || worker.Incarnation != cmd.Incarnation || worker.Offer.Ends == 0 {
 		return
 	}
-	for _, a := range c.Attempts {
-		if t := s.tasks.AttemptOn(w, a); t != nil {
-			d := t.Requirements().ForPlacement().Duration
-			if spare := w.Offer.Ends - s.Clock - d; d > 0 && spare > 0 && spare < maxEndError {
-				// The task would only just have fitted.
-				s.workers.SetOffer(w, record.Offer{Amounts: w.Offer.Amounts, Ends: s.Clock + d})
-			}
+	for _, ref := range cmd.Attempts {
+		task := s.tasks.AttemptOn(worker, ref)
+		if task == nil {
+			continue
+		}
+		duration := task.Requirements().ForPlacement().Duration // 0 if the task has stated none
+		spare := worker.Offer.Ends - s.Clock - duration
+		if duration > 0 && spare > 0 && spare < maxEndError {
+			s.workers.SetOffer(worker, record.Offer{Amounts: worker.Offer.Amounts, Ends: s.Clock + duration})
 		}
 	}
 }
 
 // mayGetInAdvance reports whether a worker can get a task that would share the slot of an earlier
 // one.
-func (s *State) mayGetInAdvance(w *record.Worker, t *record.Task) bool {
+func (s *State) mayGetInAdvance(worker *record.Worker, task *record.Task) bool {
 	// The task would begin on the uncommitted changes of the earlier one. If these never commit,
 	// farm cannot undo what the task has done outside the farm.
-	if s.Level >= since.CommittedSideEffects && t.CanActOutside(w) {
+	if s.Level >= since.CommittedSideEffects && task.CanActOutside(worker) {
 		return false
 	}
-	if t.Tenant() == 0 && w.Place.OwesKeptSlot(t.Priority) {
+	if task.Tenant() == 0 && worker.Place.OwesKeptSlot(task.Priority) {
 		// The task belongs to no loop, and the worker must keep a slot for one.
 		return false
 	}
 	// A laden worker has too many attempts in advance, or too large ones.
-	return !s.workers.IsLaden(w, s.Level) && !s.mustHold(t) && s.mayReceiveInputs(w, t)
+	return !s.workers.IsLaden(worker, s.Level) && !s.awaitsPendingChange(task) && s.mayReceiveInputs(worker, task)
 }
 
-// mayServe fills the field "right" in the spec of a command that a worker sends.
+// The rest of this file has the command specs about workers. The type rules explains the fields.
+
+// mayServe is the needsRight in the spec of a command that a worker sends.
 func mayServe[C record.Command](C) record.Right { return record.MayWork | record.MayCompute }
 
-// reviewWorkers is the field "review" in the spec of a command that can change which tasks have a
+// reviewWorkers is the reviewStranded in the spec of a command that can change which tasks have a
 // worker.
-func reviewWorkers[C record.Command](s *State, _ C) { s.reviewServed() }
+func reviewWorkers[C record.Command](s *State, _ C) { s.reviewStrandedIfNeeded() }
 
 // reportRules is the spec of the commands that belong to a running attempt. Its subtasks are
 // checked one by one.
 var reportRules = rules[record.Command]{
-	right:     mayServe[record.Command],
-	covers:    anyPatterns[record.Command], // a worker can report only its own attempts
-	starts:    startsNothing[record.Command],
-	lends:     no,
-	adds:      never[record.Command],
-	backlog:   never[record.Command],
-	holds:     admitsItsValues[record.Command],
-	audit:     nothing[record.Command],
-	review:    nothing[record.Command],
-	continues: never[record.Command],
-	paused:    pauseAccepts[record.Command],
+	needsRight:     mayServe[record.Command],
+	checkPatterns:  allowPatterns[record.Command], // a worker can report only its own attempts
+	startsWork:     startsNothing[record.Command],
+	lendsRights:    no,
+	needsDisk:      never[record.Command],
+	needsMemory:    never[record.Command],
+	holdsFiles:     ruleChecksFiles[record.Command],
+	audit:          doNothing[record.Command],
+	reviewStranded: doNothing[record.Command],
+	continuesLater: never[record.Command],
+	inPause:        pauseAccepts[record.Command],
 }
 
 var workerUpRules = rules[*record.WorkerUp]{
-	right:     mayServe[*record.WorkerUp],
-	covers:    (*State).coversWorkerUp,
-	starts:    startsNothing[*record.WorkerUp],
-	lends:     no,
-	adds:      never[*record.WorkerUp],
-	backlog:   never[*record.WorkerUp],
-	holds:     holdsNothing[*record.WorkerUp],
-	audit:     nothing[*record.WorkerUp],
-	review:    reviewWorkers[*record.WorkerUp],
-	continues: never[*record.WorkerUp],
-	paused:    pauseAccepts[*record.WorkerUp],
+	needsRight:     mayServe[*record.WorkerUp],
+	checkPatterns:  (*State).coversWorkerUp,
+	startsWork:     startsNothing[*record.WorkerUp],
+	lendsRights:    no,
+	needsDisk:      never[*record.WorkerUp],
+	needsMemory:    never[*record.WorkerUp],
+	holdsFiles:     holdsNoFiles[*record.WorkerUp],
+	audit:          doNothing[*record.WorkerUp],
+	reviewStranded: reviewWorkers[*record.WorkerUp],
+	continuesLater: never[*record.WorkerUp],
+	inPause:        pauseAccepts[*record.WorkerUp],
 }
 
-func (s *State) coversWorkerUp(t *record.Token, c *record.WorkerUp) record.Result {
-	return s.access.CoversWorker(t, c, s.Worker(c.Worker), s.Level)
+func (s *State) coversWorkerUp(token *record.Token, cmd *record.WorkerUp) record.Result {
+	return s.access.CoversWorker(token, cmd, s.Worker(cmd.Worker), s.Level)
 }
 
 // workerRules is the spec of the commands with which the leader reports a change of a worker.
 var workerRules = rules[record.Command]{
-	right:     onlyNodes[record.Command],
-	covers:    noPatterns[record.Command],
-	starts:    startsNothing[record.Command],
-	lends:     no,
-	adds:      never[record.Command],
-	backlog:   never[record.Command],
-	holds:     holdsNothing[record.Command],
-	audit:     nothing[record.Command],
-	review:    reviewWorkers[record.Command],
-	continues: never[record.Command],
-	paused:    pauseAccepts[record.Command],
+	needsRight:     onlyNodes[record.Command],
+	checkPatterns:  refusePatterns[record.Command],
+	startsWork:     startsNothing[record.Command],
+	lendsRights:    no,
+	needsDisk:      never[record.Command],
+	needsMemory:    never[record.Command],
+	holdsFiles:     holdsNoFiles[record.Command],
+	audit:          doNothing[record.Command],
+	reviewStranded: reviewWorkers[record.Command],
+	continuesLater: never[record.Command],
+	inPause:        pauseAccepts[record.Command],
 }
 
 var drainWorkerRules = rules[*record.DrainWorker]{
-	right:     mayManage[*record.DrainWorker],
-	covers:    noPatterns[*record.DrainWorker],
-	starts:    startsNothing[*record.DrainWorker],
-	lends:     no,
-	adds:      never[*record.DrainWorker],
-	backlog:   never[*record.DrainWorker],
-	holds:     holdsNothing[*record.DrainWorker],
-	audit:     (*State).auditDrainWorker,
-	review:    reviewWorkers[*record.DrainWorker],
-	continues: never[*record.DrainWorker],
-	paused:    pauseAccepts[*record.DrainWorker],
+	needsRight:     mayManage[*record.DrainWorker],
+	checkPatterns:  refusePatterns[*record.DrainWorker],
+	startsWork:     startsNothing[*record.DrainWorker],
+	lendsRights:    no,
+	needsDisk:      never[*record.DrainWorker],
+	needsMemory:    never[*record.DrainWorker],
+	holdsFiles:     holdsNoFiles[*record.DrainWorker],
+	audit:          (*State).auditDrainWorker,
+	reviewStranded: reviewWorkers[*record.DrainWorker],
+	continuesLater: never[*record.DrainWorker],
+	inPause:        pauseAccepts[*record.DrainWorker],
 }
 
-func (s *State) auditDrainWorker(c *record.DrainWorker) {
+func (s *State) auditDrainWorker(cmd *record.DrainWorker) {
 	if s.access.Actor != "" { // otherwise a worker stops by itself
-		s.access.AuditDrain(c.Worker, c.Drain, s.moment())
+		s.access.AuditDrain(cmd.Worker, cmd.Drain, s.moment())
 	}
 }
 
 var orderWorkerRules = rules[*record.OrderWorker]{
-	right:     mayManage[*record.OrderWorker],
-	covers:    noPatterns[*record.OrderWorker],
-	starts:    startsNothing[*record.OrderWorker],
-	lends:     no,
-	adds:      never[*record.OrderWorker],
-	backlog:   never[*record.OrderWorker],
-	holds:     holdsNothing[*record.OrderWorker],
-	audit:     (*State).auditOrderWorker,
-	review:    reviewWorkers[*record.OrderWorker],
-	continues: never[*record.OrderWorker],
-	paused:    pauseAccepts[*record.OrderWorker],
+	needsRight:     mayManage[*record.OrderWorker],
+	checkPatterns:  refusePatterns[*record.OrderWorker],
+	startsWork:     startsNothing[*record.OrderWorker],
+	lendsRights:    no,
+	needsDisk:      never[*record.OrderWorker],
+	needsMemory:    never[*record.OrderWorker],
+	holdsFiles:     holdsNoFiles[*record.OrderWorker],
+	audit:          (*State).auditOrderWorker,
+	reviewStranded: reviewWorkers[*record.OrderWorker],
+	continuesLater: never[*record.OrderWorker],
+	inPause:        pauseAccepts[*record.OrderWorker],
 }
 
-func (s *State) auditOrderWorker(c *record.OrderWorker) {
-	if c.Order == record.OrderStop {
-		s.access.Audit(s.moment(), access.AdminEvents, "worker.stop", c.Worker, "")
+func (s *State) auditOrderWorker(cmd *record.OrderWorker) {
+	if cmd.Order == record.OrderStop {
+		s.access.Audit(s.moment(), access.AdminEvents, "worker.stop", cmd.Worker, "")
 		return
 	}
-	s.access.AuditDrain(c.Worker, c.Order == record.OrderDrain, s.moment())
+	s.access.AuditDrain(cmd.Worker, cmd.Order == record.OrderDrain, s.moment())
 }

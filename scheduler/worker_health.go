@@ -14,35 +14,41 @@ import (
 // apply its decisions to the waiting tasks, and queue a task again whose attempt was not to blame.
 // A worker is judged for each "work": the tasks with the same job, token, needs and resources.
 
-// followReport updates the health of the workers for the accepted report of a running task, before
-// the attempt ends. It returns the report that counts.
-func (s *State) followReport(t *record.Task, c *record.Complete) *record.Complete {
+// updateHealth updates the health of the workers for the accepted report of a running task, before
+// the attempt ends. It returns the report that counts: a Failure replaces an Unfit if no fit worker
+// is left.
+func (s *State) updateHealth(task *record.Task, report *record.Complete) *record.Complete {
 	if s.Level < since.SickWorkers {
-		return c
+		return report
 	}
 	var tallied *record.Job // the job that counts the failure against the worker, or nil
-	if c.Status == record.Failure {
-		tallied = s.jobs.TalliedJob(t, s.Level)
+	if report.Status == record.Failure {
+		tallied = s.jobs.TalliedJob(task, s.Level)
 	}
-	return s.health.FollowReport(t, c, tallied, s.Clock)
+	return s.health.FollowReport(task, report, tallied, s.Clock)
 }
 
-// followHealth applies the changes of the workers' health to the tasks.
-func (s *State) followHealth() {
-	if !s.health.ApplyMarks() { // no worker's marks have changed
+// applyHealthChanges tells the placement which workers each task must avoid, if a quarantine or a
+// cooldown has begun or ended.
+func (s *State) applyHealthChanges() {
+	if !s.health.ApplyMarks() { // no task must avoid other workers than before
 		return
 	}
 	tasks := make([]*placement.Task, 0, s.tasks.Len())
-	for t := range s.live.All() {
-		if t.Placing.Joined() {
-			tasks = append(tasks, &t.Placing)
+	for task := range s.live.All() {
+		if task.Placing.Joined() {
+			tasks = append(tasks, &task.Placing)
 		}
 	}
-	s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid { return s.health.Avoided(t.Owner.(*record.Task)) })
+	s.placement.SetAllAvoided(tasks, func(t *placement.Task) []placement.Avoid {
+		return s.health.Avoided(t.Owner.(*record.Task))
+	})
 }
 
 // QuarantinedFor returns the works for which a worker is quarantined.
-func (s *State) QuarantinedFor(w *record.Worker) []workers.Quarantine { return s.health.Quarantines(w) }
+func (s *State) QuarantinedFor(worker *record.Worker) []workers.Quarantine {
+	return s.health.Quarantines(worker)
+}
 
 // Rests reports whether a worker cools down for a job, because the job's inputs keep failing there.
 // It then gets these inputs only as probes, which test whether it has recovered.
@@ -51,34 +57,35 @@ func (s *State) Rests(worker, job string) bool {
 }
 
 // returnFaulted queues a running task again after a fault of its worker.
-func (s *State) returnFaulted(t *record.Task, c *record.Complete) {
-	s.revokeFollowers(t)
-	if s.endIfCancelling(t) {
+func (s *State) returnFaulted(task *record.Task, report *record.Complete) {
+	s.revokeFollowers(task)
+	if s.endIfCancelling(task) {
 		return
 	}
-	cause := c.Cause                  // the cause of an Unfit attempt names the worker already
-	if c.Status == record.Disturbed { // a passing fault of the worker
-		cause += " on worker " + t.Worker
-		s.checkpoints.CountCutShort(t)
+	cause := report.Cause                  // the cause of an Unfit attempt names the worker already
+	if report.Status == record.Disturbed { // a passing fault of the worker
+		cause += " on worker " + task.Worker
+		s.checkpoints.CountCutShort(task)
 	}
-	t.AddCause("returned: " + cause)
-	t.Ready = s.Clock
-	w := s.workers.Get(t.Worker)
-	s.requeueWithSuccessors(t)
-	if c.Status == record.Disturbed {
-		t.RecordNeededTime(w, s.placement, s.moment())
+	task.AddCause("returned: " + cause)
+	task.Ready = s.Clock
+	worker := s.workers.Get(task.Worker)
+	s.requeueWithSuccessors(task)
+	if report.Status == record.Disturbed {
+		task.RecordNeededTime(worker, s.placement, s.moment())
 	}
 }
 
 // returnElsewhere queues a running task again whose worker does not see the client's folder in
 // which the task must run.
-func (s *State) returnElsewhere(t *record.Task, cause string) {
-	s.workers.AddUnseen(t, cause, s.Clock)
-	s.returnFaulted(t, &record.Complete{Status: record.Elsewhere, Cause: cause})
+func (s *State) returnElsewhere(task *record.Task, cause string) {
+	s.workers.AddUnseen(task, cause, s.Clock)
+	s.returnFaulted(task, &record.Complete{Status: record.Elsewhere, Cause: cause})
 }
 
-// WhyUnseen names the workers that have lately not seen the folder of a need, with the cause of the
-// first one. It returns "" if there is none.
+// WhyUnseen names the workers that have lately reported a client's folder as missing, with the
+// cause of the first one. The argument is the need by which tasks ask for that folder. It returns
+// "" if there is no such worker.
 func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(need) }
 
 // A worker that stops returns its running attempts, which costs their tasks nothing. So a task that
@@ -90,20 +97,20 @@ func (s *State) WhyUnseen(need string) string { return s.placement.WhyUnseen(nee
 // returns an attempt earlier if it has no slot for it.
 const cutShortAfter = record.Second / 2
 
-// countReturn counts the current attempt of a task if its worker returns it because the worker
-// stops, and reports whether it has.
-func (s *State) countReturn(w *record.Worker, t *record.Task) bool {
-	ran := s.Clock - t.Began()
+// countReturn counts the current attempt of a task as cut short, if its worker returns it because
+// the worker stops. It reports whether it has counted the attempt.
+func (s *State) countReturn(worker *record.Worker, task *record.Task) bool {
+	ranFor := s.Clock - task.Began()
 	// A task behind another one in the same slot has not begun.
-	if s.Level < since.Resources || !w.Drain || ran < cutShortAfter || s.namespaces.FollowsInSlot(t) {
+	if s.Level < since.Resources || !worker.Drain || ranFor < cutShortAfter || s.namespaces.FollowsInSlot(task) {
 		return false
 	}
-	s.checkpoints.CountCutShort(t)
-	// A circling task has been cut short so often that it may never end.
-	if seconds := (ran + record.Second/2) / record.Second; t.Circling() {
-		t.AddCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
+	s.checkpoints.CountCutShort(task)
+	seconds := (ranFor + record.Second/2) / record.Second // rounded
+	if task.Circling() {                                  // it has been cut short so often that it may never end
+		task.AddCause(fmt.Sprintf("returned: workers keep stopping before the task ends, this time after %d s", seconds))
 	} else {
-		t.AddCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))
+		task.AddCause(fmt.Sprintf("returned: its worker stopped when it had run for %d s", seconds))
 	}
 	return true
 }

@@ -15,62 +15,66 @@ import (
 // work of a worker that is only unreachable: the farm waits for a silent worker, and lets the
 // attempts of a returning worker continue.
 
-func (s *State) workerLost(c *record.WorkerLost) record.Result {
-	w, r := s.workers.Current(c.Worker, c.Incarnation)
-	if w == nil {
+// workerLost takes all tasks from a worker, and removes it.
+func (s *State) workerLost(cmd *record.WorkerLost) record.Result {
+	worker, r := s.workers.Current(cmd.Worker, cmd.Incarnation)
+	if worker == nil {
 		return r
 	}
-	s.loseWorker(w, c.Began, c.Guess, c.Cause)
-	s.workers.Remove(w)
+	s.loseWorker(worker, cmd.Began, cmd.Guess, cmd.Cause)
+	s.workers.Remove(worker)
 	return record.Result{Code: record.OK}
 }
 
-// loseWorker takes all tasks from a lost worker. began and guess are as in record.WorkerLost.
-func (s *State) loseWorker(w *record.Worker, began []record.AttemptRef, guess bool, cause string) {
-	w.FastPathMembers = nil
-	s.health.Forget(w)
-	s.workers.ForgetUnseen(w)
-	s.loseCompetitors(w, nil, cause)
-	tasks := w.AssignedTasks()
-	s.blame(w, w.Begun(tasks, began, guess), func(*record.Task) bool { return false }, cause)
-	for _, n := range s.namespaces.LostWith(w, tasks, s.Level) {
-		s.revokeNamespace(n)
+// loseWorker takes all tasks from a lost worker. began names the attempts that are known to have
+// started. If guess is set, the first attempts that fill the worker's slots count as begun too.
+func (s *State) loseWorker(worker *record.Worker, began []record.AttemptRef, guess bool, cause string) {
+	worker.FastPathMembers = nil
+	s.health.Forget(worker)
+	s.workers.ForgetUnseen(worker)
+	s.loseRedundantAttempts(worker, nil /* kept */, cause)
+	tasks := worker.AssignedTasks()
+	spareNone := func(*record.Task) bool { return false }
+	s.blameLoss(worker, worker.Begun(tasks, began, guess), spareNone, cause)
+	for _, ns := range s.namespaces.LostWith(worker, tasks, s.Level) {
+		s.revokeNamespace(ns)
 	}
 	s.requeueLost(tasks)
 }
 
-// blame counts the loss of a worker against the tasks that may have caused it, unless they are
+// blameLoss counts the loss of a worker against the tasks that may have caused it, unless they are
 // spared.
-func (s *State) blame(w *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
+func (s *State) blameLoss(worker *record.Worker, begun []*record.Task, spared func(*record.Task) bool, cause string) {
 	s.workers.RecordLost(slices.DeleteFunc(slices.Clone(begun), spared), s.Clock)
-	for _, t := range slices.DeleteFunc(blamed(begun, s.Level), spared) {
-		t.Losses++
-		t.AddCause("worker " + w.ID + " was lost: " + cause)
-		s.touch(t)
+	for _, task := range slices.DeleteFunc(tasksToBlame(begun, s.Level), spared) {
+		task.Losses++
+		task.AddCause("worker " + worker.ID + " was lost: " + cause)
+		s.touch(task)
 	}
 }
 
-// blamed returns the tasks against which the loss of a worker counts. begun has the tasks that had
-// started there. A suspect is a task that has lost so many workers that it may be the cause.
+// tasksToBlame returns the tasks against which the loss of a worker counts. begun has the tasks
+// that had started there. A suspect is a task that has lost so many workers that it may be the
+// cause.
 //
 // Without suspects, all tasks are blamed, and otherwise only the suspects. But a task with a high
 // loss limit may have lost as many workers without being a suspect. Such a task is blamed instead
 // of the suspects.
-func blamed(begun []*record.Task, level uint64) []*record.Task {
+func tasksToBlame(begun []*record.Task, level uint64) []*record.Task {
 	var suspects, tolerant []*record.Task
-	enough := uint32(record.SuspectLosses)
-	for _, t := range begun {
-		if t.Suspect(level) {
-			suspects = append(suspects, t)
-			enough = min(enough, t.Losses)
+	fewestLosses := uint32(record.SuspectLosses)
+	for _, task := range begun {
+		if task.Suspect(level) {
+			suspects = append(suspects, task)
+			fewestLosses = min(fewestLosses, task.Losses)
 		}
 	}
 	if len(suspects) == 0 {
 		return begun
 	}
-	for _, t := range begun {
-		if !t.Suspect(level) && t.Losses >= enough {
-			tolerant = append(tolerant, t)
+	for _, task := range begun {
+		if !task.Suspect(level) && task.Losses >= fewestLosses {
+			tolerant = append(tolerant, task)
 		}
 	}
 	if len(tolerant) > 0 {
@@ -82,18 +86,18 @@ func blamed(begun []*record.Task, level uint64) []*record.Task {
 // requeueLost queues or ends the tasks that a worker has lost. Those in namespaces must have been
 // revoked.
 func (s *State) requeueLost(tasks []*record.Task) {
-	for _, t := range tasks {
-		if t.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
+	for _, task := range tasks {
+		if task.State.Final() { // it was being cancelled, and an earlier transaction of its series has revoked it
 			continue
 		}
-		if t.Home() == "" {
-			s.requeueWithSuccessors(t)
+		if task.Home() == "" {
+			s.requeueWithSuccessors(task)
 		}
-		if s.endIfCancelling(t) {
+		if s.endIfCancelling(task) {
 			continue
 		}
-		if t.SettleLoss(tasks) {
-			s.finish(t, record.Failed, nil)
+		if task.SettleLoss(tasks) { // it has reached its limit of losses
+			s.finish(task, record.Failed, nil /* outcome */)
 		}
 	}
 }
@@ -109,84 +113,96 @@ func (s *State) requeueLost(tasks []*record.Task) {
 
 // Awaited returns the attempts of a silent worker that have not ended, and likewise its store
 // intervals.
-func (s *State) Awaited(w *record.Worker) []record.AwaitedAttempt {
-	hasEnded := func(a record.AwaitedAttempt) bool {
-		return s.tasks.AttemptOn(w, a.AttemptRef) == nil && !s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level)
+func (s *State) Awaited(worker *record.Worker) []record.AwaitedAttempt {
+	hasEnded := func(awaited record.AwaitedAttempt) bool {
+		return s.tasks.AttemptOn(worker, awaited.AttemptRef) == nil && !s.homeWorkers.NamesStoreIntervalOn(awaited, worker, s.Level)
 	}
-	return slices.DeleteFunc(slices.Clone(w.Awaited), hasEnded)
+	return slices.DeleteFunc(slices.Clone(worker.Awaited), hasEnded)
 }
 
 // workerSilent takes all attempts from a silent worker, except those for which the farm waits.
-func (s *State) workerSilent(c *record.WorkerSilent) record.Result {
-	// w is nil for a stale incarnation, and below the level Patience.
-	w, r := s.workers.Patient(c.Worker, c.Incarnation, s.Level)
-	if w == nil {
+func (s *State) workerSilent(cmd *record.WorkerSilent) record.Result {
+	// There is no worker for a stale incarnation, and below the level Patience.
+	worker, r := s.workers.Patient(cmd.Worker, cmd.Incarnation, s.Level)
+	if worker == nil {
 		return r
 	}
-	if !w.Silent() {
-		s.workers.BeginSilence(w)
+	if !worker.Silent() {
+		s.workers.BeginSilence(worker)
 	}
-	kept := map[*record.Task]bool{}
-	w.Awaited = nil
-	for _, a := range c.Awaited {
-		if t := s.tasks.AttemptOn(w, a.AttemptRef); t != nil && !kept[t] && !t.Cancelling && !s.namespaces.FollowsInSlot(t) {
-			kept[t] = true
-			w.Awaited = append(w.Awaited, a)
-		} else if s.homeWorkers.NamesStoreIntervalOn(a, w, s.Level) {
-			// The entry stands for a loop with working copies there.
-			w.Awaited = append(w.Awaited, a)
-			s.workers.MarkHomesChanged()
-		}
+	kept := s.recordAwaited(worker, cmd)
+	if !worker.Silent() { // nothing is left to wait for
+		return s.workerLost(&cmd.WorkerLost)
 	}
-	for _, t := range w.Tasks {
-		if loops.WaitForStoreInterval(w, s.steps.StoreIntervalOf(t)) != nil && !t.Cancelling {
-			kept[t] = true
-		}
-	}
-	if !w.Silent() { // nothing is left to wait for
-		return s.workerLost(&c.WorkerLost)
-	}
-	s.workers.Changed(w)
-	s.loseCompetitors(w, kept, c.Cause)
-	tasks := w.AssignedTasks()
+	s.workers.Changed(worker)
+
+	// Take all other attempts away.
+	s.loseRedundantAttempts(worker, kept, cmd.Cause)
+	tasks := worker.AssignedTasks()
 	// A task is spared if it shares the slot of an awaited attempt.
 	spared := func(t *record.Task) bool { return kept[s.namespaces.FirstInSlot(t)] }
-	s.blame(w, w.Begun(tasks, c.Began, c.Guess), spared, c.Cause)
+	s.blameLoss(worker, worker.Begun(tasks, cmd.Began, cmd.Guess), spared, cmd.Cause)
 	tasks = slices.DeleteFunc(tasks, func(t *record.Task) bool { return kept[t] })
-	for _, t := range tasks {
-		switch {
-		case !w.IsAssigned(t): // it was revoked together with an earlier task
-		case t.Home() != "":
-			s.revokeWithSuccessors(t)
-		default: // tell the worker, which may have a new session already
-			s.revokeFollowers(t)
-			s.emit(record.Effect{Kind: record.Revoked, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	for _, task := range tasks {
+		if !worker.IsAssigned(task) { // it was revoked together with an earlier task
+			continue
 		}
+		if task.Home() != "" {
+			s.revokeWithSuccessors(task)
+			continue
+		}
+		// requeueLost queues the task. Tell the worker, which may have a new session already.
+		s.revokeFollowers(task)
+		s.emit(record.Effect{Kind: record.Revoked, Task: task, Worker: worker.ID, Incarnation: worker.Incarnation, Attempt: task.Attempt})
 	}
 	s.requeueLost(tasks)
 	return r
 }
 
+// recordAwaited records what the farm waits for on a silent worker. It returns the attempts that
+// the worker keeps: those that the leader awaits, and those of an awaited store interval.
+func (s *State) recordAwaited(worker *record.Worker, cmd *record.WorkerSilent) map[*record.Task]bool {
+	kept := map[*record.Task]bool{}
+	worker.Awaited = nil
+	for _, awaited := range cmd.Awaited {
+		task := s.tasks.AttemptOn(worker, awaited.AttemptRef)
+		if task != nil && !kept[task] && !task.Cancelling && !s.namespaces.FollowsInSlot(task) {
+			kept[task] = true
+			worker.Awaited = append(worker.Awaited, awaited)
+		} else if s.homeWorkers.NamesStoreIntervalOn(awaited, worker, s.Level) {
+			// The entry stands for a loop with working copies there.
+			worker.Awaited = append(worker.Awaited, awaited)
+			s.workers.MarkHomesChanged()
+		}
+	}
+	for _, task := range worker.Tasks {
+		if loops.WaitForStoreInterval(worker, s.steps.StoreIntervalOf(task)) != nil && !task.Cancelling {
+			kept[task] = true
+		}
+	}
+	return kept
+}
+
 // workerHeard ends the silence of a worker that has connected again.
-func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
-	w, r := s.workers.Patient(c.Worker, c.Incarnation, s.Level)
-	if w == nil {
+func (s *State) workerHeard(cmd *record.WorkerHeard) record.Result {
+	worker, r := s.workers.Patient(cmd.Worker, cmd.Incarnation, s.Level)
+	if worker == nil {
 		return r
 	}
-	if c.Patience < 0 || c.Patience > record.MaxPatience {
+	if cmd.Patience < 0 || cmd.Patience > record.MaxPatience {
 		return record.Refuse(record.Invalid, "the patience of a worker is at most %d hours", record.MaxPatience/record.Second/3600)
 	}
-	w.Patience, w.Awaited = c.Patience, nil
-	if w.Drain {
+	worker.Patience, worker.Awaited = cmd.Patience, nil
+	if worker.Drain {
 		s.workers.MarkHomesChanged()
 	}
-	s.workers.Changed(w)
-	for _, a := range c.Resent {
-		// Started stays, because priorities, limits, pauses and unique keys were checked at that
-		// time.
-		if t := s.tasks.AttemptOn(w, a); t != nil && s.Clock-t.Began() > record.Second {
-			t.EnsureOptions().Resent = s.Clock - t.Started
-			s.ageChanged(t)
+	s.workers.Changed(worker)
+	for _, ref := range cmd.Resent {
+		// The leader has sent the attempt again, so its age counts from now. Started stays, because
+		// priorities, limits, pauses and unique keys were checked at that time.
+		if task := s.tasks.AttemptOn(worker, ref); task != nil && s.Clock-task.Began() > record.Second {
+			task.EnsureOptions().Resent = s.Clock - task.Started
+			s.ageChanged(task)
 		}
 	}
 	return r
@@ -194,35 +210,36 @@ func (s *State) workerHeard(c *record.WorkerHeard) record.Result {
 
 // restartAge records that a task that was assigned in advance begins only now, if it was assigned
 // long ago. Other tasks keep their time, which saves a write.
-func (s *State) restartAge(t *record.Task) {
-	if s.Level >= since.Patience && s.Clock-t.Began() > record.Second {
-		t.SetStarted(s.Clock)
-		s.ageChanged(t)
+func (s *State) restartAge(task *record.Task) {
+	if s.Level >= since.Patience && s.Clock-task.Began() > record.Second {
+		task.SetStarted(s.Clock)
+		s.ageChanged(task)
 	}
 }
 
-// ageChanged follows a change of the time from which an attempt's age counts. The expected end of
-// the attempt changes with it.
-func (s *State) ageChanged(t *record.Task) {
-	s.touch(s.tasks.Live(t.ID)) // t can be a second attempt
-	if w := s.workers.Get(t.Worker); t.State == record.Running {
-		w.AddBusy(t)
-		s.placement.SetCapacity(&w.Place, w.Capacity())
+// ageChanged updates the worker of an attempt whose age counts from another time now. The expected
+// end of the attempt changes with that time.
+func (s *State) ageChanged(task *record.Task) {
+	s.touch(s.tasks.Live(task.ID)) // the argument can be a second attempt, which has no record
+	if worker := s.workers.Get(task.Worker); task.State == record.Running {
+		worker.AddBusy(task)
+		s.placement.SetCapacity(&worker.Place, worker.Capacity())
 	}
 }
 
 // describeAwaitedAttempt describes the wait for a task of the worker, or returns "" if it is not
 // silent. loop is the loop in whose store interval the task runs, or nil.
-func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) string {
+func describeAwaitedAttempt(worker *record.Worker, task *record.Task, loop *loops.Step) string {
 	describe := func(then string, left int64) string {
-		return "its worker " + w.ID + ", which is silent; " + then + " within " + strconv.FormatInt((left+record.Second-1)/record.Second, 10) + " s"
+		seconds := (left + record.Second - 1) / record.Second // rounded up
+		return "its worker " + worker.ID + ", which is silent; " + then + " within " + strconv.FormatInt(seconds, 10) + " s"
 	}
-	if a := loops.WaitForStoreInterval(w, loop); a != nil {
-		return describe("the loop repeats its rounds", a.Left)
+	if awaited := loops.WaitForStoreInterval(worker, loop); awaited != nil {
+		return describe("the loop repeats its rounds", awaited.Left)
 	}
-	for _, a := range w.Awaited {
-		if a.Task == t.ID {
-			return describe("another attempt follows", a.Left)
+	for _, awaited := range worker.Awaited {
+		if awaited.Task == task.ID {
+			return describe("another attempt follows", awaited.Left)
 		}
 	}
 	return ""
@@ -246,107 +263,116 @@ func describeAwaitedAttempt(w *record.Worker, t *record.Task, loop *loops.Step) 
 //     its resources.
 
 // loseResumably calls lose, which takes attempts from a worker, and makes these attempts resumable.
-func (s *State) loseResumably(worker string, lose func() record.Result) record.Result {
-	w := s.workers.Get(worker)
-	if w == nil || s.Level < since.ReturningWorkers {
+func (s *State) loseResumably(workerID string, lose func() record.Result) record.Result {
+	worker := s.workers.Get(workerID)
+	if worker == nil || s.Level < since.ReturningWorkers {
 		return lose()
 	}
-	tasks := w.AssignedTasks()
+	tasks := worker.AssignedTasks()
+	// Remember what the loss is about to overwrite.
 	losses, inAdvance := make([]uint32, len(tasks)), make([]bool, len(tasks))
-	for i, t := range tasks {
-		losses[i], inAdvance[i] = t.Losses, t.InAdvance()
+	for i, task := range tasks {
+		losses[i], inAdvance[i] = task.Losses, task.InAdvance()
 	}
 	r := lose()
-	for i, t := range tasks {
-		if t.State == record.Queued {
-			t.EnsureOptions().Resumable = &record.Resumable{Seq: s.assignments, ContentVersions: s.namespaces.ContentVersionsOf(t), Blamed: t.Losses > losses[i], InAdvance: inAdvance[i]}
-			s.touch(t)
+	for i, task := range tasks {
+		if task.State == record.Queued {
+			task.EnsureOptions().Resumable = &record.Resumable{
+				Seq:             s.assignments,
+				ContentVersions: s.namespaces.ContentVersionsOf(task),
+				Blamed:          task.Losses > losses[i],
+				InAdvance:       inAdvance[i],
+			}
+			s.touch(task)
 		}
 	}
 	return r
 }
 
-// resumeHeld decides on the resumable attempts that a worker has named when it registered, and
-// reports whether there were any.
-func (s *State) resumeHeld(c *record.WorkerUp) bool {
+// resumeHeldAttempts decides on the resumable attempts that a worker has named when it registered,
+// and reports whether there were any.
+func (s *State) resumeHeldAttempts(cmd *record.WorkerUp) bool {
 	var tasks []*record.Task
-	for _, a := range c.Held {
-		if t := s.tasks.Live(a.Task); t.Resumable(c.Worker, c.Incarnation, a.Number) {
-			tasks = append(tasks, t)
+	for _, ref := range cmd.Held {
+		if task := s.tasks.Live(ref.Task); task.Resumable(cmd.Worker, cmd.Incarnation, ref.Number) {
+			tasks = append(tasks, task)
 		}
 	}
 	if len(tasks) == 0 || s.pause.on {
 		return false
 	}
 	slices.SortFunc(tasks, func(a, b *record.Task) int { return cmp.Compare(a.Seq, b.Seq) })
-	w := s.workers.Get(c.Worker)
-	newest := uint64(0)
-	for _, t := range w.Tasks {
-		newest = max(newest, t.Seq)
+	worker := s.workers.Get(cmd.Worker)
+	newestSeq := uint64(0)
+	for _, task := range worker.Tasks {
+		newestSeq = max(newestSeq, task.Seq)
 	}
-	drain := w.Drain
-	w.Drain, w.Awaited = false, nil // so that stranded transactions return to their namespace queues
-	s.workers.Changed(w)
-	s.reviewServed()
-	for _, t := range slices.Compact(tasks) {
-		lost := t.Options.Resumable
-		t.DropResumable()
-		s.touch(t)
-		if lost.InAdvance && t.Standing() == record.Aside { // an attempt of a series needs all its places
+	// Suspend a drain meanwhile, so that stranded transactions return to their namespace queues.
+	wasDraining := worker.Drain
+	worker.Drain = false
+	worker.Awaited = nil
+	s.workers.Changed(worker)
+	s.reviewStrandedIfNeeded()
+	for _, task := range slices.Compact(tasks) {
+		lost := task.Options.Resumable
+		task.DropResumable()
+		s.touch(task)
+		if lost.InAdvance && task.Standing() == record.Aside { // an attempt of a series needs all its places
 			continue
 		}
 		// The worker must have got no task since the loss, and the task's namespaces must be
 		// unchanged.
-		if lost.Seq >= newest && lost.ContentVersions == s.namespaces.ContentVersionsOf(t) && s.keepsTurn(t) && w.Place.CanResume(&t.Placing) && s.mayReceiveInputs(w, t) {
-			s.resume(t, w, lost)
+		isUnchanged := lost.Seq >= newestSeq && lost.ContentVersions == s.namespaces.ContentVersionsOf(task)
+		if isUnchanged && s.keepsTurn(task) && worker.Place.CanResume(&task.Placing) && s.mayReceiveInputs(worker, task) {
+			s.resume(task, worker, lost)
 		}
 	}
-	w.Drain = drain
-	if drain {
+	worker.Drain = wasDraining
+	if wasDraining {
 		s.workers.MarkHomesChanged()
 	}
-	s.workers.Changed(w)
+	s.workers.Changed(worker)
 	return true
 }
 
 // keepsTurn reports whether the namespace queues allow the last attempt of a queued task to
 // continue.
-func (s *State) keepsTurn(t *record.Task) bool {
-	n := s.namespaces.Get(t.Home())
+func (s *State) keepsTurn(task *record.Task) bool {
+	ns := s.namespaces.Get(task.Home())
 	switch {
-	case s.mustHold(t):
+	case s.awaitsPendingChange(task):
 		return false
-	case n == nil:
-		return t.Placing.IsCandidate()
-	case n.Epoch != t.Epoch: // the namespace was placed again since
+	case ns == nil:
+		return task.Placing.IsCandidate()
+	case ns.Epoch != task.Epoch: // the namespace was placed again since
 		return false
-	case n.Running == 0:
-		return t.Placing.IsCandidate()
+	case ns.Running == 0:
+		return task.Placing.IsCandidate()
 	}
 	// It must come directly behind the running tasks, which were assigned before it.
-	return n.Running < len(n.Tasks) && n.Tasks[n.Running] == t && n.Tasks[n.Running-1].Seq < t.Seq
+	return ns.Running < len(ns.Tasks) && ns.Tasks[ns.Running] == task && ns.Tasks[ns.Running-1].Seq < task.Seq
 }
 
 // resume makes a queued task Running with its last attempt.
-func (s *State) resume(t *record.Task, w *record.Worker, lost *record.Resumable) {
-	s.placement.Dequeue(&t.Placing)
-	t.State = record.Running
+func (s *State) resume(task *record.Task, worker *record.Worker, lost *record.Resumable) {
+	s.placement.Dequeue(&task.Placing)
+	task.State = record.Running
 	if lost.Blamed {
-		t.Losses--
-		t.RecallCauses()
-		t.Causes = append([]string(nil), t.Causes[:len(t.Causes)-1]...) // without the cause of the loss
+		task.Losses--
+		task.RecallCauses()
+		task.Causes = append([]string(nil), task.Causes[:len(task.Causes)-1]...) // without the cause of the loss
 	}
 	if lost.InAdvance {
-		t.Options.Sharing.InAdvance = true
+		task.Options.Sharing.InAdvance = true
 	}
 	shared := false
-	if n := s.namespaces.Get(t.Home()); n != nil {
-		shared = n.Running > 0
-		n.Running++
-		n.Worker, n.Incarnation = w.ID, w.Incarnation
-		s.namespaces.Touch(n)
+	if ns := s.namespaces.Get(task.Home()); ns != nil {
+		shared = ns.Running > 0
+		ns.Running++
+		ns.Worker, ns.Incarnation = worker.ID, worker.Incarnation
+		s.namespaces.Touch(ns)
 	}
-	s.health.Release(t)
-	s.placement.Resume(s.workers.Attach(t, w, shared, s.Level))
-	s.emit(record.Effect{Kind: record.Resumed, Task: t, Worker: w.ID, Incarnation: w.Incarnation, Attempt: t.Attempt})
+	s.health.Release(task)
+	s.placement.Resume(s.workers.Attach(task, worker, shared, s.Level))
+	s.emit(record.Effect{Kind: record.Resumed, Task: task, Worker: worker.ID, Incarnation: worker.Incarnation, Attempt: task.Attempt})
 }

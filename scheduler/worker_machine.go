@@ -11,10 +11,11 @@ import (
 // with patterns that does not admit it, which keeps it from the workers of that token. These rules
 // keep the bars up to date, and remove the worker machines whose token has ended.
 
-// updateBars follows a change of a live task's imports or stored bars.
-func (s *State) updateBars(t *record.Task) {
-	s.placement.ChangeNeeds().Set(&t.Placing, s.access.Tokens.NeedsOf(t))
-	s.placement.SetAvoided(&t.Placing, s.health.Avoided(t))
+// updateBars derives the bars of a live task again. Call it after a change of the task's imports or
+// of Sharing.Barred.
+func (s *State) updateBars(task *record.Task) {
+	s.placement.ChangeNeeds().Set(&task.Placing, s.access.Tokens.NeedsOf(task))
+	s.placement.SetAvoided(&task.Placing, s.health.Avoided(task))
 }
 
 // followTokens applies a change of the tokens to workers and tasks, if the command has made one.
@@ -29,87 +30,92 @@ func (s *State) followTokens() {
 	s.workers.Regroup()
 	s.updateAllBars()
 	s.placement.UpdateServed()
-	s.reviewPlaces()
+	s.reviewStranded()
 }
 
-// updateAllBars follows a change of the limited tokens.
+// updateAllBars derives the bars of all live tasks again, after a change of the tokens with
+// patterns.
 func (s *State) updateAllBars() {
 	change := s.placement.ChangeNeeds()
 	var last *record.Task
 	var needs []string
-	for t := range s.live.All() {
-		if !t.Placing.Joined() {
+	for task := range s.live.All() {
+		if !task.Placing.Joined() {
 			continue
 		}
-		if last == nil || !sameBars(t, last) { // neighbouring tasks often have the same needs
-			last, needs = t, s.access.Tokens.NeedsOf(t)
+		if last == nil || !sameBars(task, last) { // neighbouring tasks often have the same needs
+			last, needs = task, s.access.Tokens.NeedsOf(task)
 		}
-		change.Set(&t.Placing, needs)
+		change.Set(&task.Placing, needs)
 	}
 }
 
 // sameBars reports whether NeedsOf obviously returns the same for two tasks that a worker runs.
 func sameBars(a, b *record.Task) bool {
-	plain := func(o *record.TaskOptions) bool { return o == nil || (o.Sharing == nil && len(o.Needs) == 0) }
-	return plain(a.Options) && plain(b.Options) && a.Namespace == b.Namespace && a.Options.QueueName() == b.Options.QueueName()
+	isPlain := func(o *record.TaskOptions) bool { return o == nil || (o.Sharing == nil && len(o.Needs) == 0) }
+	return isPlain(a.Options) && isPlain(b.Options) && a.Namespace == b.Namespace && a.Options.QueueName() == b.Options.QueueName()
 }
 
 // dismissWorkers removes the worker machines whose token has ended. Their tasks are queued again
 // without blame.
 func (s *State) dismissWorkers() {
 	var ended []*record.Worker
-	for _, w := range s.workers.All() {
-		if w.By == "" { // not a worker machine
+	for _, worker := range s.workers.All() {
+		if worker.By == "" { // not a worker machine
 			continue
 		}
-		if _, r := s.ValidToken(w.By); r.Code != record.OK {
-			ended = append(ended, w)
-			s.workers.Drain(&record.DrainWorker{Worker: w.ID, Drain: true}) // so that none receives the tasks of another
+		if _, r := s.ValidToken(worker.By); r.Code != record.OK {
+			ended = append(ended, worker)
+			s.workers.Drain(&record.DrainWorker{Worker: worker.ID, Drain: true}) // so that none receives the tasks of another
 		}
 	}
-	for _, w := range ended {
-		s.emit(record.Effect{Kind: record.WorkerDismissed, Worker: w.ID, Incarnation: w.Incarnation})
-		s.workerLost(&record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation})
+	for _, worker := range ended {
+		s.emit(record.Effect{Kind: record.WorkerDismissed, Worker: worker.ID, Incarnation: worker.Incarnation})
+		s.workerLost(&record.WorkerLost{Worker: worker.ID, Incarnation: worker.Incarnation})
 	}
-	if len(ended) > 0 && s.placement.UpdateServed() {
-		s.reviewPlaces()
+	if len(ended) > 0 {
+		s.reviewStrandedIfNeeded()
 	}
 }
 
 // mayReceiveInputs reports whether a worker may have the results that a task folds or depends on.
-func (s *State) mayReceiveInputs(w *record.Worker, t *record.Task) bool {
-	if w.By == "" { // not a worker machine
+func (s *State) mayReceiveInputs(worker *record.Worker, task *record.Task) bool {
+	if worker.By == "" { // not a worker machine
 		return true
 	}
-	token := s.access.Tokens.Get(w.By)
+	token := s.access.Tokens.Get(worker.By)
 	if token == nil || !token.LimitsWorkers() {
 		return true
 	}
-	foreign := func(id string) bool {
-		x := s.InputOf(t, id)
-		return x != nil && !token.Admits(x)
+	isForbidden := func(id string) bool {
+		input := s.InputOf(task, id)
+		return input != nil && !token.Admits(input)
 	}
-	for i := range s.pipelines.EarlierOf(t) {
-		if x := s.pipelines.FirstProducer(t, i); x != nil && !token.Admits(x) { // the tasks of a map have the same queue and handler
+	// The tasks of an earlier job have the same queue and handler, so the first stands for all.
+	for i := range s.pipelines.EarlierOf(task) {
+		if input := s.pipelines.FirstProducer(task, i); input != nil && !token.Admits(input) {
 			return false
 		}
 	}
-	return (t.FoldOf == "" || !foreign(t.FoldOf)) && !slices.ContainsFunc(t.Timing().After, foreign)
+	if task.FoldOf != "" && isForbidden(task.FoldOf) {
+		return false
+	}
+	return !slices.ContainsFunc(task.Timing().After, isForbidden)
 }
 
-// bar keeps a task away from the workers of a token. The token record.EarlyWorkers stands for the
-// workers of releases that cannot load its large variables. The task was a candidate, and becomes
-// one again.
-func (s *State) bar(t *record.Task, token string) {
-	x := t.Sharing()
-	// Tokens that no longer exist leave the list.
-	x.Barred = append(slices.DeleteFunc(x.Barred, func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.Get(id) == nil }), token)
-	s.touch(t)
-	s.updateBars(t)
-	if len(t.Places) > 0 && t.Strands(s.Level) { // no worker is left that could run the transaction
-		s.dequeue(t)
-		s.takePlaces(t)
+// barFromWorkers keeps a task away from the workers of a token. The token record.EarlyWorkers
+// stands for the workers of releases that cannot load its large variables. The task was a
+// candidate, and becomes one again.
+func (s *State) barFromWorkers(task *record.Task, token string) {
+	sharing := task.Sharing()
+	isGone := func(id string) bool { return id != record.EarlyWorkers && s.access.Tokens.Get(id) == nil }
+	sharing.Barred = append(slices.DeleteFunc(sharing.Barred, isGone), token)
+	s.touch(task)
+	s.updateBars(task)
+	if len(task.Places) > 0 && task.Strands(s.Level) { // no worker is left that could run the transaction
+		s.dequeue(task)
+		s.takePlaces(task)
 		return
 	}
-	s.addCandidate(t)
+	s.addCandidate(task)
 }
