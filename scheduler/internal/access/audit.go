@@ -13,7 +13,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// AuditEvent is an entry of the audit log. Its texts are part of the state.
+// AuditEvent is an entry of the audit log, which records who has changed tokens, nodes, deployments
+// and namespaces. Its texts are part of the replicated state, so all releases must write the same
+// words.
 type AuditEvent struct {
 	Number uint64 // position in the audit log, from 1
 	Time   int64  // calendar time
@@ -31,7 +33,7 @@ type eventClass byte
 const (
 	AdminEvents eventClass = iota
 	UserEvents
-	eventClasses
+	eventClasses // their number
 )
 
 // Limits of the audit log.
@@ -41,45 +43,50 @@ const (
 )
 
 // Audit adds an event for the current command.
-func (a *Control) Audit(at record.Moment, class eventClass, action, object, detail string) {
+func (c *Control) Audit(at record.Moment, class eventClass, action, object, detail string) {
 	if len(detail) > maxAuditDetail {
 		detail = detail[:maxAuditDetail] + "…"
 	}
-	a.auditLog.add(class, AuditEvent{Time: at.Today, By: a.Actor, Action: action, Object: object, Detail: detail})
+	c.auditLog.add(class, AuditEvent{Time: at.Today, By: c.Actor, Action: action, Object: object, Detail: detail})
 }
 
-// AuditDeployment adds the event for a new version.
-func (a *Control) AuditDeployment(d *record.Deployment, at record.Moment) {
-	if a.trust.Stage == record.StageOpen {
+// AuditDeployment adds the event for a new version of a deployment, unless the farm is open.
+func (c *Control) AuditDeployment(deployment *record.Deployment, at record.Moment) {
+	if c.trust.Stage == record.StageOpen {
 		return
 	}
-	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", d.Version, d.Source)
-	if d.Restores != 0 {
-		action, detail = "deployment.rollback", fmt.Sprintf("%s, like version %d", detail, d.Restores)
+	action, detail := "deployment.deploy", fmt.Sprintf("version %d of %s", deployment.Version, deployment.Source)
+	if isRollback := deployment.Restores != 0; isRollback {
+		action = "deployment.rollback"
+		detail = fmt.Sprintf("%s, like version %d", detail, deployment.Restores)
 	}
-	a.Audit(at, UserEvents, action, d.Pattern, strings.Join(append([]string{detail}, kinds.GrantsIn(d.Needs)...), ", "))
+	details := append([]string{detail}, kinds.GrantsIn(deployment.Needs)...)
+	c.Audit(at, UserEvents, action, deployment.Pattern, strings.Join(details, ", "))
 }
 
-// AuditDrop adds the event for a namespace that a transaction has removed. The command can have
-// another token than the task.
-func (a *Control) AuditDrop(t *record.Task, name string, at record.Moment) {
-	if a.trust.Stage != record.StageOpen {
-		a.auditLog.add(UserEvents, AuditEvent{Time: at.Today, By: t.By, Action: "namespace." + record.AuditedKinds[record.Drop], Object: name, Detail: "task " + t.ID})
+// AuditDrop adds the event for a namespace that a transaction has removed, unless the farm is open.
+// The event names the token of the task, because the current command can have another one.
+func (c *Control) AuditDrop(task *record.Task, namespace string, at record.Moment) {
+	if c.trust.Stage == record.StageOpen {
+		return
 	}
+	action := "namespace." + record.AuditedKinds[record.Drop]
+	c.auditLog.add(UserEvents, AuditEvent{Time: at.Today, By: task.By, Action: action, Object: namespace, Detail: "task " + task.ID})
 }
 
-// AuditDrain adds the event for the beginning or the end of a drain.
-func (a *Control) AuditDrain(worker string, drains bool, at record.Moment) {
-	a.Audit(at, AdminEvents, "node.drain", worker, fmt.Sprintf("draining=%t", drains))
+// AuditDrain adds the event that a worker begins or ceases to drain.
+func (c *Control) AuditDrain(worker string, drains bool, at record.Moment) {
+	c.Audit(at, AdminEvents, "node.drain", worker, fmt.Sprintf("draining=%t", drains))
 }
 
 // AuditEvents returns the first kept events whose numbers are greater than after, at most limit.
-func (a *Control) AuditEvents(after uint64, limit int) []AuditEvent {
-	return a.auditLog.after(after, limit)
+func (c *Control) AuditEvents(after uint64, limit int) []AuditEvent {
+	return c.auditLog.eventsAfter(after, limit)
 }
 
-// auditLog keeps the newest events of each class in the records A/<class><position>. The record "A"
-// has the counters.
+// auditLog keeps the newest events of each class in the records A/<class><position>. A position
+// counts the events of one class from 0, whereas AuditEvent.Number counts those of all classes. The
+// record "A" has the counters.
 type auditLog struct {
 	rec   record.Records
 	count [eventClasses]uint64 // events so far, including the expired ones
@@ -91,35 +98,40 @@ func eventKey(class eventClass, position uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte{'A', '/', byte(class)}, position))
 }
 
-// add gives an event the next number and stores it.
-func (l *auditLog) add(class eventClass, e AuditEvent) {
+// add gives an event the next number, and stores it. If its class is full, the oldest event of that
+// class is deleted.
+func (l *auditLog) add(class eventClass, event AuditEvent) {
 	position := l.count[class]
 	l.count[class]++
-	b := wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]+l.count[UserEvents])
-	b = wire.AppendInt(b, e.Time)
-	for _, text := range []string{e.By, e.Action, e.Object, e.Detail} {
+	number := l.count[AdminEvents] + l.count[UserEvents]
+	b := wire.AppendUint([]byte{record.RecordVersion}, number)
+	b = wire.AppendInt(b, event.Time)
+	for _, text := range []string{event.By, event.Action, event.Object, event.Detail} {
 		b = wire.AppendString(b, text)
 	}
 	l.rec.Put(eventKey(class, position), b)
 	if position >= MaxAuditEvents {
 		l.rec.Delete(eventKey(class, position-MaxAuditEvents))
 	}
-	l.rec.Put(auditKey, wire.AppendUint(wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents]), l.count[UserEvents]))
+	counters := wire.AppendUint([]byte{record.RecordVersion}, l.count[AdminEvents])
+	l.rec.Put(auditKey, wire.AppendUint(counters, l.count[UserEvents]))
 }
 
-// after returns up to limit events that follow the event with a number.
-func (l *auditLog) after(number uint64, limit int) (out []AuditEvent) {
+// eventsAfter returns up to limit events that follow the event with the given number. It reads that
+// many from each class, and merges them.
+func (l *auditLog) eventsAfter(number uint64, limit int) (events []AuditEvent) {
 	for class := range eventClasses {
-		end := l.count[class]
 		// The kept events have the positions from first up to end, and their numbers rise.
+		end := l.count[class]
 		first := end - min(end, MaxAuditEvents)
-		from := first + uint64(sort.Search(int(end-first), func(i int) bool { return l.event(class, first+uint64(i)).Number > number }))
+		isWanted := func(offset int) bool { return l.event(class, first+uint64(offset)).Number > number }
+		from := first + uint64(sort.Search(int(end-first), isWanted))
 		for position := from; position < min(end, from+uint64(limit)); position++ {
-			out = append(out, l.event(class, position))
+			events = append(events, l.event(class, position))
 		}
 	}
-	slices.SortFunc(out, func(a, b AuditEvent) int { return cmp.Compare(a.Number, b.Number) })
-	return out[:min(len(out), limit)]
+	slices.SortFunc(events, func(a, b AuditEvent) int { return cmp.Compare(a.Number, b.Number) })
+	return events[:min(len(events), limit)]
 }
 
 func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
@@ -127,7 +139,7 @@ func (l *auditLog) event(class eventClass, position uint64) AuditEvent {
 	if v := r.Byte(); v != record.RecordVersion {
 		panic(&record.VersionError{What: "audit event", Got: v, Want: record.RecordVersion})
 	}
-	return AuditEvent{r.Uint(), r.Int(), r.String(), r.String(), r.String(), r.String()}
+	return AuditEvent{Number: r.Uint(), Time: r.Int(), By: r.String(), Action: r.String(), Object: r.String(), Detail: r.String()}
 }
 
 func (l *auditLog) load() error {

@@ -8,17 +8,18 @@ import (
 	"farm/scheduler/since"
 )
 
-// Work passes from one token to another in three ways. In each, the new token must be able to
-// submit that work itself.
+// Each task, job and schedule belongs to the token that has submitted it, and has its rights. Such
+// work passes to another token in three ways. In each, the new token must be able to submit that
+// work itself.
 //
 //   - An administrator hands over one schedule, or all work of a token.
-//   - A token repeats the client call for a schedule whose token has ended, or whose token it
-//     replaces.
-//   - A token retries a task whose token was revoked.
+//   - A token repeats the client call that has created a schedule, and the token of that schedule
+//     has ended, or is an older one with the same rights (TakesOverSchedule).
+//   - A token retries a task whose token was revoked (Orphaned).
 //
 // A token can have millions of tasks, so the hand-over of a token changes no task and no job. These
-// keep the ID of the revoked token, and handOvers leads from that ID to the successor, whose rights
-// they have from then on.
+// keep the ID of the revoked token, the predecessor. handOvers maps that ID to the new token, the
+// successor, whose rights they have from then on.
 
 // SuccessorPrefix begins the key of the record with the predecessors of a token.
 const SuccessorPrefix = "TH/"
@@ -38,52 +39,55 @@ type handOvers struct {
 
 // OwnerOf returns the ID of the token that now owns the work of the given token: its successor
 // after a hand-over, and otherwise that token itself.
-func (l *TokenList) OwnerOf(by string) string {
-	if successor, ok := l.handOvers.successors[by]; ok {
+func (l *TokenList) OwnerOf(id string) string {
+	if successor, ok := l.handOvers.successors[id]; ok {
 		return successor
 	}
-	return by
+	return id
 }
 
 // HandOverAllowed checks the two tokens of a hand-over.
-func (a *Control) HandOverAllowed(c *record.HandOverToken, at record.Moment) record.Result {
-	successor, owner := a.Tokens.byID[c.To], a.Tokens.OwnerOf(c.From)
+func (c *Control) HandOverAllowed(cmd *record.HandOverToken, at record.Moment) record.Result {
+	successor := c.Tokens.byID[cmd.To]
+	owner := c.Tokens.OwnerOf(cmd.From)
 	switch {
 	case at.Level < since.InheritedWork:
 		return record.Refuse(record.Invalid, "handing over a token needs feature level %d: upgrade all nodes", since.InheritedWork)
-	case !record.ValidName(c.From): // includes the keys of nodes, whose IDs can return
-		return record.Refuse(record.Invalid, "%.200q is not the ID of a token", c.From)
+	case !record.ValidName(cmd.From): // also refuses the ID of a node's key, which a later node can have again
+		return record.Refuse(record.Invalid, "%.200q is not the ID of a token", cmd.From)
 	case successor == nil:
-		return record.Refuse(record.NotFound, "there is no token %.200s", c.To)
-	case c.From == c.To:
-		return record.Refuse(record.Invalid, "token %s cannot be handed over to itself", c.To)
-	case owner == c.To:
+		return record.Refuse(record.NotFound, "there is no token %.200s", cmd.To)
+	case cmd.From == cmd.To:
+		return record.Refuse(record.Invalid, "token %s cannot be handed over to itself", cmd.To)
+	case owner == cmd.To:
 		return record.Result{Code: record.Duplicate}
-	case owner != c.From:
-		return record.Refuse(record.Conflict, "the work of token %s belongs to token %s: hand over that token", c.From, owner)
-	case c.From == a.Actor:
-		return record.Refuse(record.Conflict, "token %s cannot revoke itself: use another token with the role admin", c.From)
+	case owner != cmd.From:
+		return record.Refuse(record.Conflict, "the work of token %s belongs to token %s: hand over that token", cmd.From, owner)
+	case cmd.From == c.Actor:
+		return record.Refuse(record.Conflict, "token %s cannot revoke itself: use another token with the role admin", cmd.From)
 	case successor.Expired(at.Now):
-		return record.Refuse(record.Conflict, "token %s has expired", c.To)
+		return record.Refuse(record.Conflict, "token %s has expired", cmd.To)
 	case successor.May(record.MayRun|record.MayCall).Code != record.OK:
-		return record.Refuse(record.Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, c.To, successor.Role)
+		return record.Refuse(record.Conflict, `token %s has the role %s, which cannot own work: use the role run or admin, or "farm token remove"`, cmd.To, successor.Role)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// HandOver revokes the token c.From, and makes c.To its successor. HandOverAllowed must have
-// accepted the command. busy has the tokens that have requested unfinished work.
-func (a *Control) HandOver(c *record.HandOverToken, busy map[string]bool, at record.Moment) record.Result {
-	tokens := &a.Tokens
-	successor := tokens.byID[c.To]
-	predecessors := trimPredecessors(slices.Concat(successor.Predecessors, tokens.handOvers.predecessors[c.From], []string{c.From}), busy)
+// HandOver revokes the token cmd.From, and makes cmd.To its successor. HandOverAllowed must have
+// accepted the command. busy has the IDs of the tokens that have submitted unfinished work.
+func (c *Control) HandOver(cmd *record.HandOverToken, busy map[string]bool, at record.Moment) record.Result {
+	tokens := &c.Tokens
+	successor := tokens.byID[cmd.To]
+	// The successor also inherits the work that the revoked token has inherited.
+	predecessors := slices.Concat(successor.Predecessors, tokens.handOvers.predecessors[cmd.From], []string{cmd.From})
+	predecessors = trimPredecessors(predecessors, busy)
 	if len(predecessors) > MaxPredecessors {
-		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", c.To, MaxPredecessors)
+		return record.Refuse(record.Limit, "token %s would have unfinished work of more than %d earlier tokens, which is the limit: use another token", cmd.To, MaxPredecessors)
 	}
-	if tokens.byID[c.From] != nil {
-		a.RemoveToken(&record.RemoveToken{ID: c.From}, at)
+	if tokens.byID[cmd.From] != nil {
+		c.RemoveToken(&record.RemoveToken{ID: cmd.From}, at)
 	}
-	tokens.inherit(*successor, c.From, predecessors)
+	tokens.inherit(*successor, cmd.From, predecessors)
 	tokens.forgetRevokedSuccessors(busy)
 	return record.Result{Code: record.OK}
 }
@@ -102,8 +106,8 @@ func trimPredecessors(list []string, busy map[string]bool) (kept []string) {
 	return kept
 }
 
-// inherit replaces a successor by a copy with new predecessors. These include the predecessors of
-// the token that was handed over.
+// inherit stores the new predecessors of a successor, and deletes the record of the token with the
+// ID from, which was handed over. The successor is a copy, because a stored token never changes.
 func (l *TokenList) inherit(successor record.Token, from string, predecessors []string) {
 	l.handOvers.remove(from)
 	l.handOvers.put(successor.ID, predecessors)
@@ -123,29 +127,32 @@ func (l *TokenList) forgetRevokedSuccessors(busy map[string]bool) {
 }
 
 // TakesOverSchedule reports whether the token of the current command, which has repeated the client
-// call for a schedule, becomes the token of that schedule.
-func (a *Control) TakesOverSchedule(x *record.Schedule, at record.Moment) bool {
-	actor := a.Tokens.Get(a.Actor)
-	if at.Level < since.InheritedWork || actor == nil || x.By == "" {
+// call for a schedule, becomes the token of that schedule. It does if the present token is revoked
+// or expired, or is an older one with the same rights.
+func (c *Control) TakesOverSchedule(schedule *record.Schedule, at record.Moment) bool {
+	actor := c.Tokens.Get(c.Actor)
+	if at.Level < since.InheritedWork || actor == nil || schedule.By == "" {
 		return false
 	}
-	owner, r := a.ValidToken(x.By, at.Now)
+	owner, r := c.ValidToken(schedule.By, at.Now)
 	return r.Code != record.OK || actor.Replaces(owner)
 }
 
 // Orphaned reports whether the token of a task was revoked, and has no successor.
-func (a *Control) Orphaned(t *record.Task, at record.Moment) bool {
-	if at.Level < since.InheritedWork || t.By == "" {
+func (c *Control) Orphaned(task *record.Task, at record.Moment) bool {
+	if at.Level < since.InheritedWork || task.By == "" {
 		return false
 	}
-	_, r := a.TokenOfWork(t.By, at.Now, at.Level)
+	_, r := c.TokenOfWork(task.By, at.Now, at.Level)
 	return r.Code != record.OK
 }
 
+// put replaces the predecessors of a successor, in memory and in its record.
 func (h *handOvers) put(successor string, predecessors []string) {
 	h.remove(successor)
 	h.index(successor, predecessors)
-	h.rec.Put(SuccessorPrefix+successor, record.AppendStrings(wire.AppendString([]byte{record.RecordVersion}, successor), predecessors))
+	b := wire.AppendString([]byte{record.RecordVersion}, successor)
+	h.rec.Put(SuccessorPrefix+successor, record.AppendStrings(b, predecessors))
 }
 
 func (h *handOvers) index(successor string, predecessors []string) {
@@ -179,6 +186,7 @@ func (h *handOvers) load(b []byte) error {
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a hand-over", Got: v, Want: record.RecordVersion}
 	}
-	h.index(r.String(), record.ReadStrings(r))
+	successor := r.String()
+	h.index(successor, record.ReadStrings(r))
 	return r.Done()
 }

@@ -9,97 +9,109 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file keeps other tokens from using the rights of a task's token, in two ways: with outsider
+// flags, and with confinements.
+//
 // A worker can run the programs and commands of one token without the sandbox. But a task keeps its
-// token when another token retries it, and the tasks of a schedule or of a handler have the token
-// of their origin. Such a task records that another token, an outsider, was involved, and its
-// worker then does not take it for the work of its token alone.
+// token when another token retries it. The tasks of a schedule and the subtasks of a handler also
+// inherit their token. So a task has flags which record that another token, an outsider, was
+// involved. A worker runs a task with such a flag in the sandbox.
 //
 // For example, Ann's command has failed on her own machine, which runs her work without the
 // sandbox. If Bob retries that task, he decides that it runs a second time, so it gets the flag
 // OutsiderStarted, and Ann's worker treats it like the work of a stranger. A retry by Ann removes
 // the flag. But if a handler on Bob's worker has submitted the command for a task of Ann, Bob has
 // chosen its text. It has the flag OutsiderChose, which stays through every retry.
+//
+// A worker that serves handlers chooses the subtasks in its reports. The confinement of a subtask
+// lists the tokens of the workers that have submitted it or its ancestors. The subtask can use only
+// the namespaces to which all these tokens apply.
 
 // IsOutsider reports whether the current command comes from another token than the given owner of
 // some work. It returns false below the level that records outsiders.
-func (a *Control) IsOutsider(owner string, level uint64) bool {
-	return level >= since.NotedOutsiders && a.Actor != "" && a.Actor != owner
+func (c *Control) IsOutsider(owner string, level uint64) bool {
+	return level >= since.NotedOutsiders && c.Actor != "" && c.Actor != owner
 }
 
-// afterStart returns the outsider flags that some work has after the current command has started
-// it.
-func (a *Control) afterStart(o *record.TaskOptions, owner string, level uint64) record.Outsiders {
-	parts := o.OutsiderParts()
+// outsidersAfterStart returns the outsider flags that the work of an owner has after the current
+// command has started it.
+func (c *Control) outsidersAfterStart(options *record.TaskOptions, owner string, level uint64) record.Outsiders {
+	flags := options.OutsiderParts()
 	switch {
-	// The flags matter only for work that can lead to a program or command. Actor is the token of
-	// the current command, and empty for the commands of nodes.
-	case !record.LeadsToMachineCode(o), a.Actor == "":
-		return parts
-	case a.IsOutsider(owner, level):
-		return parts | record.OutsiderStarted
+	case !record.LeadsToMachineCode(options): // only programs, commands and their parents need flags
+		return flags
+	case c.Actor == "": // the command has no token, for example because it is a node's
+		return flags
+	case c.IsOutsider(owner, level):
+		return flags | record.OutsiderStarted
 	}
-	return parts &^ record.OutsiderStarted
+	return flags &^ record.OutsiderStarted
 }
 
-// RecordStarter records who runs a task again.
-func (a *Control) RecordStarter(t *record.Task, level uint64) {
-	if t.Options != nil {
-		t.Options.Outsiders = a.afterStart(t.Options, t.By, level)
+// RecordStarter updates the outsider flags of a task that the current command retries.
+func (c *Control) RecordStarter(task *record.Task, level uint64) {
+	if task.Options != nil {
+		task.Options.Outsiders = c.outsidersAfterStart(task.Options, task.By, level)
 	}
 }
 
-// InheritOutsiders passes the outsider flags of a task on to a new subtask. The bearer of a
-// worker's token chooses what its handlers submit, and so is an outsider too.
-func (a *Control) InheritOutsiders(child, parent *record.Task, level uint64) {
+// InheritOutsiders passes the outsider flags of a task on to a new subtask. If the parent is a
+// handler, its worker has chosen the subtask, so the token of that worker can be an outsider too.
+func (c *Control) InheritOutsiders(child, parent *record.Task, level uint64) {
 	if !record.LeadsToMachineCode(child.Options) {
 		return
 	}
 	child.Options.Outsiders |= parent.Options.OutsiderParts()
-	if parent.Options.WorkKind().Name == kinds.Handler && a.IsOutsider(parent.By, level) {
+	if parent.Options.WorkKind().Name == kinds.Handler && c.IsOutsider(parent.By, level) {
 		child.Options.Outsiders |= record.OutsiderChose
 	}
 }
 
-// StartedTask returns the task of a schedule that the current command runs or resumes.
-func (a *Control) StartedTask(x *record.Schedule, level uint64) *record.Submit {
-	return x.Task.WithOutsiders(a.afterStart(x.Task.Options, x.By, level))
+// StartedTask returns the task of a schedule with the outsider flags that it has after the current
+// command has run or resumed the schedule.
+func (c *Control) StartedTask(schedule *record.Schedule, level uint64) *record.Submit {
+	return schedule.Task.WithOutsiders(c.outsidersAfterStart(schedule.Task.Options, schedule.By, level))
 }
 
-// HandedTask returns the task of a schedule that the current command hands over to a token. A token
-// that takes a schedule itself accepts its work.
-func (a *Control) HandedTask(x *record.Schedule, token string, level uint64) *record.Submit {
+// HandedTask returns the task of a schedule with the outsider flags that it has after the current
+// command has handed the schedule over to a new owner.
+func (c *Control) HandedTask(schedule *record.Schedule, newOwner string, level uint64) *record.Submit {
+	const noOutsiders = 0
 	switch {
-	case a.Actor == token:
-		return x.Task.WithOutsiders(0)
-	case a.IsOutsider(token, level) && x.By != token:
-		return x.Task.WithOutsiders(record.OutsiderChose)
+	case c.Actor == newOwner: // a token that takes a schedule itself accepts its work
+		return schedule.Task.WithOutsiders(noOutsiders)
+	case c.IsOutsider(newOwner, level) && schedule.By != newOwner:
+		return schedule.Task.WithOutsiders(record.OutsiderChose)
 	}
-	return x.Task
+	return schedule.Task
 }
 
-// ConfinementBelow returns the confinement for the subtasks in the current report: the tokens that
-// must all apply to their namespaces. It adds the token of the reporting worker to the confinement
-// of the parent. nil limits nothing.
-func (a *Control) ConfinementBelow(parent *record.Task, level uint64) *record.Confinement {
-	if level < since.ConfinedSubtasks || parent.Deployment() != nil { // no caller chooses what a deployed method submits
+// ConfinementBelow returns the confinement for the subtasks in the current report: that of their
+// parent, with the token of the reporting worker added. The result nil limits nothing.
+func (c *Control) ConfinementBelow(parent *record.Task, level uint64) *record.Confinement {
+	if level < since.ConfinedSubtasks {
 		return nil
 	}
-	return parent.Options.Confinement().With(a.Tokens.Get(a.Actor))
+	if parent.Deployment() != nil { // no caller chooses what a deployed method submits
+		return nil
+	}
+	return parent.Options.Confinement().With(c.Tokens.Get(c.Actor))
 }
 
 // WidenConfinement gives a retried task further namespaces, if a token that confines it has been
 // replaced by one with the same name and further patterns. The newest such token counts.
-func (a *Control) WidenConfinement(t *record.Task, now int64) {
-	k := t.Options.Confinement()
-	if k == nil {
+func (c *Control) WidenConfinement(task *record.Task, now int64) {
+	confinement := task.Options.Confinement()
+	if confinement == nil {
 		return
 	}
-	tokens := slices.Clone(k.Tokens)
-	for i, x := range k.Tokens {
-		extensions := a.Tokens.Where(func(y *record.Token) bool { return x.IsExtendedBy(y) && !y.Expired(now) })
-		if len(extensions) > 0 {
-			tokens[i].Namespaces = slices.MaxFunc(extensions, func(y, z *record.Token) int { return cmp.Compare(y.Created, z.Created) }).Namespaces
+	byAge := func(a, b *record.Token) int { return cmp.Compare(a.Created, b.Created) }
+	widened := slices.Clone(confinement.Tokens) // other tasks share the confinement
+	for i, old := range confinement.Tokens {
+		replacements := c.Tokens.Where(func(t *record.Token) bool { return old.IsExtendedBy(t) && !t.Expired(now) })
+		if len(replacements) > 0 {
+			widened[i].Namespaces = slices.MaxFunc(replacements, byAge).Namespaces
 		}
 	}
-	t.Options.Confined = &record.Confinement{Tokens: tokens}
+	task.Options.Confined = &record.Confinement{Tokens: widened}
 }

@@ -10,190 +10,220 @@ import (
 	"farm/scheduler/since"
 )
 
+// The trust is the record with which nodes recognise each other, and prove to clients that they
+// belong to the farm. It has the keys of the nodes (its members), the certificate authority, and
+// the stage of security. A farm passes these stages in order:
+//
+//	StageOpen      everybody has all rights
+//	StageNodes     the nodes know each other's keys
+//	StageTokens    the authority and tokens exist, but clients need no token yet
+//	StageSecured   each connection needs the key of a member or a token
+//
+// This file has the commands that change the trust.
+
 // trustKey is the key of the record of the trust.
 const trustKey = "S"
 
 // Trust returns the keys of the farm, and its stage of security.
-func (a *Control) Trust() *record.Trust { return a.trust }
+func (c *Control) Trust() *record.Trust { return c.trust }
 
 // Secure raises the stage of security, and does the work of each stage that it passes.
-func (a *Control) Secure(c *record.Secure, at record.Moment) record.Result {
-	from := a.trust.Stage
-	passes := func(stage record.Stage) bool { return from < stage && stage <= c.Stage }
+func (c *Control) Secure(cmd *record.Secure, at record.Moment) record.Result {
+	from := c.trust.Stage
+	enters := func(stage record.Stage) bool { return from < stage && stage <= cmd.Stage }
+	hasBadMembers := enters(record.StageNodes) && (len(cmd.Members) == 0 || len(cmd.Members) > record.MaxMembers)
+	lacksKeys := enters(record.StageTokens) && (len(cmd.Authority.PrivateKey) == 0 || cmd.Admin == record.Fingerprint{})
 	switch {
 	case at.Level < since.Security:
 		return record.Refuse(record.Conflict, "some nodes run a version of farm without security: upgrade all nodes first")
-	case c.Stage <= from:
+	case cmd.Stage <= from:
 		return record.Result{Code: record.Duplicate}
-	case c.Stage > record.StageSecured, passes(record.StageNodes) && (len(c.Members) == 0 || len(c.Members) > record.MaxMembers),
-		passes(record.StageTokens) && (len(c.Authority.PrivateKey) == 0 || c.Admin == record.Fingerprint{}):
+	case cmd.Stage > record.StageSecured || hasBadMembers || lacksKeys:
 		return record.Refuse(record.Invalid, "a field of the command to secure the farm is out of range")
 	}
-	a.changeTrust(func(t *record.Trust) {
-		t.Stage = c.Stage
-		if passes(record.StageNodes) {
-			for _, m := range c.Members {
-				t.Members = append(t.Members, record.Member{Node: m.Node, Instance: m.Instance, Key: m.Key, Enrolled: at.Now, Joined: true})
-				a.Audit(at, AdminEvents, "node.enroll", m.Node, describeKey(m.Key))
+	c.changeTrust(func(trust *record.Trust) {
+		trust.Stage = cmd.Stage
+		if enters(record.StageNodes) {
+			for _, m := range cmd.Members {
+				trust.Members = append(trust.Members, record.Member{Node: m.Node, Instance: m.Instance, Key: m.Key, Enrolled: at.Now, Joined: true})
+				c.Audit(at, AdminEvents, "node.enroll", m.Node, describeKey(m.Key))
 			}
 		}
-		if passes(record.StageTokens) {
-			t.AddAuthority(c.Authority)
+		if enters(record.StageTokens) {
+			trust.AddAuthority(cmd.Authority)
 		}
 	})
-	if passes(record.StageTokens) {
-		a.createFirstToken(c.Admin, at)
+	if enters(record.StageTokens) {
+		c.createFirstToken(cmd.Admin, at)
 	}
-	if passes(record.StageSecured) {
-		a.Audit(at, AdminEvents, "farm.secure", at.Cluster, "")
+	if enters(record.StageSecured) {
+		c.Audit(at, AdminEvents, "farm.secure", at.Cluster, "")
 	}
 	return record.Result{Code: record.OK}
 }
 
-// createFirstToken creates the token of a farm that has no usable one.
-func (a *Control) createFirstToken(key record.Fingerprint, at record.Moment) record.Result {
-	return a.CreateToken(&record.CreateToken{Grant: AdminGrant(record.FirstToken, key)}, nil, at)
+// createFirstToken creates a token with all rights, for a farm that has no usable token.
+func (c *Control) createFirstToken(key record.Fingerprint, at record.Moment) record.Result {
+	return c.CreateToken(&record.CreateToken{Grant: AdminGrant(record.FirstToken, key)}, nil, at)
 }
 
-// Rotate replaces the certificate authority, unless a valid token would then trust no certificate
-// of the chain.
-func (a *Control) Rotate(c *record.Rotate, at record.Moment) record.Result {
-	// The chain keeps only the last MaxAuthorities, and a token trusts the one of its own
-	// generation.
-	stranded := a.Tokens.Where(func(t *record.Token) bool {
-		return t.Generation+record.MaxAuthorities <= c.Generation && !t.Expired(at.Now)
+// Rotate makes a new certificate authority the next generation. It refuses if that would lock out a
+// token that has not expired.
+func (c *Control) Rotate(cmd *record.Rotate, at record.Moment) record.Result {
+	// A token trusts the authority of the generation in which it was created. The chain of
+	// certificates leads from the newest authority to that one, but keeps only MaxAuthorities.
+	lockedOut := c.Tokens.Where(func(token *record.Token) bool {
+		return token.Generation+record.MaxAuthorities <= cmd.Generation && !token.Expired(at.Now)
 	})
 	switch {
-	case a.trust.Stage < record.StageTokens:
+	case c.trust.Stage < record.StageTokens:
 		return refuseOpen()
-	case c.Generation <= a.trust.Generation:
+	case cmd.Generation <= c.trust.Generation:
 		return record.Result{Code: record.Duplicate}
-	case c.Generation != a.trust.Generation+1 || len(c.Authority.PrivateKey) == 0:
-		return record.Refuse(record.Invalid, "authority %d cannot follow authority %d", c.Generation, a.trust.Generation)
-	case len(stranded) > 0:
-		return record.Refuse(record.Limit, "token %s has lasted for %d authorities, which is the limit: replace it first", stranded[0].ID, record.MaxAuthorities)
+	case cmd.Generation != c.trust.Generation+1 || len(cmd.Authority.PrivateKey) == 0:
+		return record.Refuse(record.Invalid, "authority %d cannot follow authority %d", cmd.Generation, c.trust.Generation)
+	case len(lockedOut) > 0:
+		return record.Refuse(record.Limit, "token %s has lasted for %d authorities, which is the limit: replace it first", lockedOut[0].ID, record.MaxAuthorities)
 	}
-	a.changeTrust(func(t *record.Trust) { t.AddAuthority(c.Authority) })
-	a.Audit(at, AdminEvents, "authority.rotate", at.Cluster, fmt.Sprintf("generation %d", c.Generation))
+	c.changeTrust(func(trust *record.Trust) { trust.AddAuthority(cmd.Authority) })
+	c.Audit(at, AdminEvents, "authority.rotate", at.Cluster, fmt.Sprintf("generation %d", cmd.Generation))
 	return record.Result{Code: record.OK}
 }
 
-// Enroll adds the key of a node that wants to join.
-func (a *Control) Enroll(c *record.Enroll, at record.Moment) record.Result {
-	token := a.Tokens.byID[a.Actor]
+// Enroll adds the key of a node that wants to join. The member counts as joined only after a
+// ChangeMember.
+func (c *Control) Enroll(cmd *record.Enroll, at record.Moment) record.Result {
+	token := c.Tokens.byID[c.Actor]
 	switch {
-	case a.trust.Stage < record.StageTokens:
+	case c.trust.Stage < record.StageTokens:
 		return refuseOpen()
-	case !record.ValidName(c.Node) || len(c.Instance) > record.MaxIDBytes || a.Tokens.byKey[c.Key] != nil:
+	case !record.ValidName(cmd.Node) || len(cmd.Instance) > record.MaxIDBytes || c.Tokens.byKey[cmd.Key] != nil:
 		return record.Refuse(record.Invalid, "the ID, instance or key of the node is invalid")
-	case a.trust.Member(c.Key) != nil:
+	case c.trust.Member(cmd.Key) != nil:
 		return record.Result{Code: record.Duplicate}
 	case token != nil && token.Once && token.Used:
 		return record.Refuse(record.Denied, "token %s is for one node, and another node has used it", token.ID)
-	case len(a.trust.Members) >= record.MaxMembers:
+	case len(c.trust.Members) >= record.MaxMembers:
 		return record.Refuse(record.Limit, "the farm knows the keys of %d nodes, which is the limit", record.MaxMembers)
 	}
 	if token != nil {
 		used := *token
 		used.Used = true
-		a.Tokens.Put(&used)
+		c.Tokens.Put(&used)
 	}
-	a.changeTrust(func(t *record.Trust) {
-		t.Members = append(t.Members, record.Member{Node: c.Node, Instance: c.Instance, Key: c.Key, Enrolled: at.Now, Joined: false})
+	c.changeTrust(func(trust *record.Trust) {
+		trust.Members = append(trust.Members, record.Member{Node: cmd.Node, Instance: cmd.Instance, Key: cmd.Key, Enrolled: at.Now, Joined: false})
 	})
-	a.Audit(at, AdminEvents, "node.enroll", c.Node, describeKey(c.Key))
+	c.Audit(at, AdminEvents, "node.enroll", cmd.Node, describeKey(cmd.Key))
 	return record.Result{Code: record.OK}
 }
 
-// ChangeMember follows a change in the configuration of Raft.
-func (a *Control) ChangeMember(c *record.ChangeMember, at record.Moment) record.Result {
-	m := a.trust.Member(c.Key)
-	if m == nil || (c.Change == record.MemberJoined && m.Joined) {
+// ChangeMember updates the members and the audit log when Raft adds or removes a node.
+func (c *Control) ChangeMember(cmd *record.ChangeMember, at record.Moment) record.Result {
+	member := c.trust.Member(cmd.Key)
+	if member == nil || (cmd.Change == record.MemberJoined && member.Joined) {
 		return record.Result{Code: record.Duplicate}
 	}
-	switch c.Change {
+	switch cmd.Change {
 	case record.MemberJoined:
-		a.changeTrust(func(t *record.Trust) {
-			t.Members = slices.DeleteFunc(t.Members, func(old record.Member) bool { return old.Node == m.Node && old.Joined })
-			t.Member(c.Key).Joined = true
+		c.changeTrust(func(trust *record.Trust) {
+			// The earlier keys of the node become invalid.
+			trust.Members = slices.DeleteFunc(trust.Members, func(old record.Member) bool { return old.Node == member.Node && old.Joined })
+			trust.Member(cmd.Key).Joined = true
 		})
-		a.Audit(at, AdminEvents, "node.join", m.Node, describeKey(m.Key))
+		c.Audit(at, AdminEvents, "node.join", member.Node, describeKey(member.Key))
 	case record.MemberLeaving:
-		a.Audit(at, AdminEvents, "node.remove", m.Node, "")
+		c.Audit(at, AdminEvents, "node.remove", member.Node, "")
 	case record.MemberLeft:
-		a.changeTrust(func(t *record.Trust) {
-			t.Members = slices.DeleteFunc(t.Members, func(x record.Member) bool { return x == *m })
+		c.changeTrust(func(trust *record.Trust) {
+			trust.Members = slices.DeleteFunc(trust.Members, func(other record.Member) bool { return other == *member })
 		})
-		a.Audit(at, AdminEvents, "node.revoke", m.Node, describeKey(m.Key))
+		c.Audit(at, AdminEvents, "node.revoke", member.Node, describeKey(member.Key))
 	default:
 		return record.Refuse(record.Invalid, "unknown change of a member")
 	}
 	return record.Result{Code: record.OK}
 }
 
-// KeepRightsOfNodes adds a token for each member whose key has requested unfinished work, which
-// would lose its rights together with the member. hasWork has the tokens of all such work.
-func (a *Control) KeepRightsOfNodes(hasWork map[string]bool) {
-	for _, m := range a.trust.Members {
+// KeepRightsOfNodes precedes RestoreFarm, which removes the members. The key of a node counts as a
+// token, so unfinished work that was submitted with that key would lose its rights.
+// KeepRightsOfNodes adds a token in place of each such key. hasWork has the IDs of the tokens with
+// unfinished work.
+func (c *Control) KeepRightsOfNodes(hasWork map[string]bool) {
+	for _, m := range c.trust.Members {
 		if id := record.NodePrefix + m.Node; hasWork[id] {
-			a.retire(record.Token{ID: id, Grant: AdminGrant(m.Node, m.Key), Created: m.Enrolled})
+			c.putWithoutLogin(record.Token{ID: id, Grant: AdminGrant(m.Node, m.Key), Created: m.Enrolled})
 		}
 	}
 }
 
-// RestoreFarm makes the new node the only member, and replaces the authority if c has one.
-func (a *Control) RestoreFarm(c *record.FarmRestore, at record.Moment) record.Result {
-	if c.Authority == nil && a.trust.Stage < record.StageTokens { // at StageNodes no further node could join
-		a.trust = &record.Trust{}
-		a.rec.Delete(trustKey)
+// RestoreFarm adapts the trust of a backup to the new farm, whose only member is the new node. If
+// the command brings an authority, RestoreFarm secures the farm anew, with one usable token.
+func (c *Control) RestoreFarm(cmd *record.FarmRestore, at record.Moment) record.Result {
+	if cmd.Authority == nil && c.trust.Stage < record.StageTokens {
+		// The new farm is open. At StageNodes no further node could join, because that needs a
+		// token.
+		c.trust = &record.Trust{}
+		c.rec.Delete(trustKey)
 		return record.Result{Code: record.OK}
 	}
-	a.Audit(at, AdminEvents, "farm.restore", c.Cluster, "from a backup of "+at.Cluster)
-	m := c.Member
-	m.Enrolled, m.Joined = at.Now, true
-	a.changeTrust(func(t *record.Trust) { t.Members = []record.Member{m} })
-	a.Audit(at, AdminEvents, "node.enroll", m.Node, describeKey(m.Key))
-	if c.Authority == nil {
+	c.Audit(at, AdminEvents, "farm.restore", cmd.Cluster, "from a backup of "+at.Cluster)
+	member := cmd.Member
+	member.Enrolled = at.Now
+	member.Joined = true
+	c.changeTrust(func(trust *record.Trust) { trust.Members = []record.Member{member} })
+	c.Audit(at, AdminEvents, "node.enroll", member.Node, describeKey(member.Key))
+	if cmd.Authority == nil {
 		return record.Result{Code: record.OK}
 	}
-	a.changeTrust(func(t *record.Trust) {
-		t.Stage, t.Chain = record.StageSecured, nil
-		t.AddAuthority(*c.Authority)
+	c.changeTrust(func(trust *record.Trust) {
+		trust.Stage = record.StageSecured
+		trust.Chain = nil
+		trust.AddAuthority(*cmd.Authority)
 	})
-	earlier := a.Tokens.All()
-	for _, t := range earlier {
-		a.Tokens.remove(t)
+	return c.replaceTokens(cmd.Admin, at)
+}
+
+// replaceTokens makes a new token with all rights the only usable one. The earlier tokens that can
+// own work stay without their keys, and the others are removed.
+func (c *Control) replaceTokens(adminKey record.Fingerprint, at record.Moment) record.Result {
+	earlier := c.Tokens.All()
+	for _, token := range earlier {
+		c.Tokens.remove(token)
 	}
 	// The new token comes first, because the earlier ones can fill MaxTokens.
-	r := a.createFirstToken(c.Admin, at)
-	for _, t := range earlier {
-		if t.May(record.MayRun|record.MayCall).Code == record.OK { // other tokens own no work
-			a.retire(*t)
+	result := c.createFirstToken(adminKey, at)
+	for _, token := range earlier {
+		if canOwnWork := token.May(record.MayRun|record.MayCall).Code == record.OK; canOwnWork {
+			c.putWithoutLogin(*token)
 		}
 	}
-	a.Tokens.findNextExpiry(at.Now)
-	return r
+	c.Tokens.updateNextExpiry(at.Now)
+	return result
 }
 
-// retire stores a token with which nobody can connect. Its tasks and schedules keep its rights, and
-// its name becomes free for a new token.
-func (a *Control) retire(t record.Token) {
+// putWithoutLogin stores a token with which nobody can connect. Its tasks and schedules keep its
+// rights, and its name becomes free for a new token.
+func (c *Control) putWithoutLogin(token record.Token) {
 	const prefix = "restored-"
-	name := prefix + strings.TrimPrefix(t.Name, prefix)
-	t.Name, t.By, t.Generation = name[:min(len(name), record.MaxTokenName)], record.RestoredBy, a.trust.Generation
-	// A key is the hash of a public key, and no public key has this hash.
-	t.Key = chunk.HashOf([]byte("this text is longer than a public key: " + t.ID))
-	a.Tokens.Put(&t)
+	name := prefix + strings.TrimPrefix(token.Name, prefix)
+	token.Name = name[:min(len(name), record.MaxTokenName)]
+	token.By = record.RestoredBy
+	token.Generation = c.trust.Generation
+	// Token.Key is the hash of a public key. The hash of a longer text matches no client.
+	token.Key = chunk.HashOf([]byte("this text is longer than a public key: " + token.ID))
+	c.Tokens.Put(&token)
 }
 
-// changeTrust replaces the trust by a changed copy.
-func (a *Control) changeTrust(change func(*record.Trust)) {
-	t := *a.trust
-	t.Version++
-	t.Members = slices.Clone(t.Members)
-	change(&t)
-	a.trust = &t
-	a.rec.Put(trustKey, t.Encode())
+// changeTrust replaces the trust by a changed copy, because callers of Trust may keep the old
+// value.
+func (c *Control) changeTrust(change func(*record.Trust)) {
+	trust := *c.trust
+	trust.Version++
+	trust.Members = slices.Clone(trust.Members)
+	change(&trust)
+	c.trust = &trust
+	c.rec.Put(trustKey, trust.Encode())
 }
 
 func refuseOpen() record.Result {

@@ -10,188 +10,205 @@ import (
 )
 
 // Backlogs divides the bytes of the live tasks by their owner and their depth. The owner
-// ([record.OwnerKey]) is a kind of work, such as one handler in one queue. The depth is the level
-// of a subtask below the task of a client. Each pair of the two is a backlog. When the memory is
-// full, the scheduler refuses only the work that would add to a large backlog.
+// ([record.OwnerKey]) is a kind of work, such as one handler in one queue. The depth is the number
+// of a task's ancestors, which is 0 for the task of a client. Each pair of the two is a backlog.
+// When the memory is full, the scheduler refuses only the work that would add to a large backlog.
 type Backlogs struct {
-	byKey        map[record.OwnerKey]*record.BacklogOwner
-	last         *record.BacklogOwner // caches the result of open; in byKey only if it has tasks
-	emptied      *record.BacklogOwner // the last one that has left byKey, to which it often returns soon
-	number       int                  // of backlogs with at least one task
-	byDeployment bool                 // the farm has the level OwnLongLivedMemory
+	byKey        map[record.OwnerKey]*record.BacklogOwner // the owners that have tasks
+	nonEmpty     int                                      // number of backlogs with at least one task
+	byDeployment bool                                     // each deployment is an owner, as from the level OwnLongLivedMemory on
+
+	// These caches spare ensureOwner a lookup or an allocation.
+	lastUsed    *record.BacklogOwner // its last result
+	lastEmptied *record.BacklogOwner // the owner that has last left byKey, and often returns soon
 }
 
 // Get returns the size of a backlog, which is zero if it has no tasks.
-func (l *Backlogs) Get(id record.BacklogID) record.Backlog {
-	if o := l.byKey[id.Owner]; o != nil {
-		return o.ByDepth[id.Depth]
+func (b *Backlogs) Get(id record.BacklogID) record.Backlog {
+	if owner := b.byKey[id.Owner]; owner != nil {
+		return owner.ByDepth[id.Depth]
 	}
 	return record.Backlog{}
 }
 
 // Len returns the number of backlogs with at least one task.
-func (l *Backlogs) Len() int { return l.number }
+func (b *Backlogs) Len() int { return b.nonEmpty }
 
 // Largest returns the owner with the most bytes. It is empty without live tasks.
-func (l *Backlogs) Largest() *record.BacklogOwner {
-	most := &record.BacklogOwner{}
-	for _, o := range l.byKey { // only maxima
-		if o.Exceeds(most) {
-			most = o
+func (b *Backlogs) Largest() *record.BacklogOwner {
+	largest := &record.BacklogOwner{}
+	for _, owner := range b.byKey { // only maxima
+		if owner.Exceeds(largest) {
+			largest = owner
 		}
 	}
-	return most
+	return largest
 }
 
 // BacklogOf returns the backlog that a task has or would join.
-func (m *MemoryBudget) BacklogOf(t *record.Task) record.BacklogID {
-	return record.BacklogID{Owner: m.Backlogs.keyOf(t), Depth: min(t.Depth, record.DeepestBacklog)}
+func (m *MemoryBudget) BacklogOf(task *record.Task) record.BacklogID {
+	return record.BacklogID{Owner: m.Backlogs.keyOf(task), Depth: min(task.Depth, record.DeepestBacklog)}
 }
 
-func (l *Backlogs) keyOf(t *record.Task) record.OwnerKey {
-	k := record.OwnerKey{Queue: t.Options.QueueName(), NeedsWorker: t.Kind == record.Run, InJob: t.Job != "",
-		InNamespace: t.Namespace != "", Delayed: t.StartsLate()}
-	if o := t.Options; o != nil {
-		k.Work, k.Handler = o.Work, kinds.HandlerIn(o.Needs)
+// keyOf returns the key of the owner of a task.
+func (b *Backlogs) keyOf(task *record.Task) record.OwnerKey {
+	key := record.OwnerKey{
+		Queue:       task.Options.QueueName(),
+		NeedsWorker: task.Kind == record.Run,
+		InJob:       task.Job != "",
+		InNamespace: task.Namespace != "",
+		Delayed:     task.StartsLate(),
 	}
-	if d := t.Deployment(); d != nil && l.byDeployment {
-		k.Deployment = d.Pattern
+	if options := task.Options; options != nil {
+		key.Work, key.Handler = options.Work, kinds.HandlerIn(options.Needs)
 	}
-	k.Timers = l.byDeployment && k.Delayed && t.CallsMethod()
-	return k
+	if d := task.Deployment(); d != nil && b.byDeployment {
+		key.Deployment = d.Pattern
+	}
+	key.Timers = b.byDeployment && key.Delayed && task.CallsMethod()
+	return key
 }
 
 // Sketch returns a task with just those fields of a submission that decide about its backlog. So a
 // rule can ask where the task would count before it exists. parent can be nil.
-func (l *Deployments) Sketch(c *record.Submit, parent *record.Task, at record.Moment) *record.Task {
-	t := &record.Task{Namespace: c.Namespace, Job: c.Job, Kind: c.Kind}
-	if c.Options != nil {
-		t.Options = c.Options.Clone()
-		t.Options.Deployment = l.For(c)
+func (d *Deployments) Sketch(cmd *record.Submit, parent *record.Task, at record.Moment) *record.Task {
+	task := &record.Task{Namespace: cmd.Namespace, Job: cmd.Job, Kind: cmd.Kind}
+	if cmd.Options != nil {
+		task.Options = cmd.Options.Clone()
+		task.Options.Deployment = d.For(cmd)
 	}
-	if c.Delay > 0 || t.Timing().At > at.Today {
+	if cmd.Delay > 0 || task.Timing().At > at.Today {
 		// Any time in the future makes the task count as delayed.
-		t.NotBefore = at.Now + 1
+		task.NotBefore = at.Now + 1
 	}
 	if parent != nil {
-		t.Depth = c.DepthOf(parent, at)
+		task.Depth = cmd.DepthOf(parent, at)
 	}
-	return t
+	return task
 }
 
-// LastTimerOf returns the nearest timer among a task and its last ancestors, or nil. The chain of
-// tasks with which a timer sets itself again can include tasks without a delay: a message, or a
-// task whose start time has passed.
-func (l Tasks) LastTimerOf(t *record.Task) *record.Task {
+// LastTimerOf returns the task if it is a timer, and otherwise the nearest timer among its last
+// DeepestBacklog ancestors, or nil. A rule uses it to recognise a timer that sets itself again.
+// That can happen through tasks without a delay, such as a message, or a task whose start time has
+// passed.
+func (ts Tasks) LastTimerOf(task *record.Task) *record.Task {
 	for range record.DeepestBacklog + 1 {
-		if t == nil || t.StartsLate() {
-			return t
+		if task == nil || task.StartsLate() {
+			return task
 		}
-		t = l.Find(t.Parent)
+		task = ts.Find(task.Parent)
 	}
 	return nil
 }
 
 // Move counts the call of a method in the backlog of the deployment that it has now. The size of
 // the call stays the same.
-func (l *Backlogs) Move(t *record.Task) {
-	if l.byDeployment {
-		l.count(t, uint64(t.Counted))
+func (b *Backlogs) Move(task *record.Task) {
+	if b.byDeployment {
+		b.recount(task, uint64(task.Counted))
 	}
 }
 
-// SplitByDeployment gives each deployment backlogs of its own, and moves the live calls there. It
-// follows the rise to the level OwnLongLivedMemory.
-func (l *Backlogs) SplitByDeployment(calls []*record.Task) {
-	l.byDeployment = true
-	for _, t := range calls {
-		l.Move(t)
+// SplitByDeployment gives each deployment backlogs of its own, and moves the live calls there. The
+// scheduler calls it when the farm reaches the level OwnLongLivedMemory.
+func (b *Backlogs) SplitByDeployment(calls []*record.Task) {
+	b.byDeployment = true
+	for _, task := range calls {
+		b.Move(task)
 	}
 }
 
-// count replaces the bytes that a task has in its backlog, t.Counted, by the given bytes. These are
-// 0 for a task that is not live.
-func (l *Backlogs) count(t *record.Task, bytes uint64) {
-	owner, part := t.CountedFor, t.CountedAs
-	t.CountedFor, t.CountedAs = nil, t.BacklogPart()
+// recount moves a task to its present backlog, with the given bytes. These are 0 for a task that is
+// not live. The task remembers where it has counted so far (CountedFor, CountedAs), and with how
+// many bytes (Counted). The caller must update Counted.
+func (b *Backlogs) recount(task *record.Task, bytes uint64) {
+	oldOwner, oldPart := task.CountedFor, task.CountedAs
+	task.CountedFor = nil
+	task.CountedAs = task.BacklogPart()
+	// Adding comes first, so that the owner of a single task does not leave byKey in between.
 	if bytes > 0 {
-		t.CountedFor = l.open(l.keyOf(t))
-		l.add(t.CountedFor, t.Depth, 1, bytes, t.CountedAs)
+		task.CountedFor = b.ensureOwner(b.keyOf(task))
+		b.add(task.CountedFor, task.Depth, 1, bytes, task.CountedAs)
 	}
-	if owner != nil {
+	if oldOwner != nil {
 		// The negated unsigned number wraps around, so adding it subtracts the old bytes.
-		l.add(owner, t.Depth, -1, -uint64(t.Counted), part)
+		b.add(oldOwner, task.Depth, -1, -uint64(task.Counted), oldPart)
 	}
 }
 
-// open returns the owner for a key, and creates it if necessary.
-func (l *Backlogs) open(key record.OwnerKey) *record.BacklogOwner {
-	if l.last == nil || l.last.Key != key {
-		l.last = l.byKey[key]
+// ensureOwner returns the owner for a key, and creates it if necessary. The caller must add a task
+// to it.
+func (b *Backlogs) ensureOwner(key record.OwnerKey) *record.BacklogOwner {
+	owner := b.lastUsed
+	if owner == nil || owner.Key != key {
+		owner = b.byKey[key]
 	}
-	if l.last == nil && l.emptied != nil && l.emptied.Key == key {
-		l.last = l.emptied
+	if owner == nil && b.lastEmptied != nil && b.lastEmptied.Key == key {
+		owner = b.lastEmptied
 	}
-	if l.last == nil {
-		l.last = &record.BacklogOwner{Key: key, Name: key.Describe(0)}
+	if owner == nil {
+		owner = &record.BacklogOwner{Key: key, Name: key.Describe(0)}
 	}
-	if l.last.ByDepth[record.AllDepths].Tasks == 0 {
-		l.byKey[key] = l.last
+	if owner.ByDepth[record.AllDepths].Tasks == 0 { // it is new, or has left byKey
+		b.byKey[key] = owner
 	}
-	return l.last
+	b.lastUsed = owner
+	return owner
 }
 
-func (l *Backlogs) add(o *record.BacklogOwner, depth uint32, tasks int, bytes uint64, part record.BacklogPart) {
-	b, sum := &o.ByDepth[min(depth, record.DeepestBacklog)], &o.ByDepth[record.AllDepths]
-	if b.Tasks == 0 {
-		l.number++
+// add changes one backlog of an owner, and the owner's total. tasks is 1 or -1.
+func (b *Backlogs) add(owner *record.BacklogOwner, depth uint32, tasks int, bytes uint64, part record.BacklogPart) {
+	backlog := &owner.ByDepth[min(depth, record.DeepestBacklog)]
+	total := &owner.ByDepth[record.AllDepths]
+	if backlog.Tasks == 0 {
+		b.nonEmpty++
 	}
-	b.Add(tasks, bytes, part)
-	sum.Add(tasks, bytes, part)
-	if b.Tasks == 0 {
-		l.number--
+	backlog.Add(tasks, bytes, part)
+	total.Add(tasks, bytes, part)
+	if backlog.Tasks == 0 {
+		b.nonEmpty--
 	}
-	if sum.Tasks == 0 {
-		delete(l.byKey, o.Key)
-		l.emptied = o
+	if total.Tasks == 0 {
+		delete(b.byKey, owner.Key)
+		b.lastEmptied = owner
 	}
 }
 
-// MemoryWaits has the tasks whose attempt was discarded because their subtasks or namespaces did
-// not fit. It groups them by the backlog that has stopped them. The order of the groups differs
-// between replicas.
+// MemoryWaits has the tasks that wait for memory: their last attempt was discarded, because its
+// subtasks or namespaces did not fit. It groups them by the backlog that must shrink first. The
+// order of the groups differs between replicas.
 type MemoryWaits struct{ groups []*MemoryWaiters }
 
 // Add enters a task, unless it has no MemoryWait.
-func (m *MemoryWaits) Add(t *record.Task) {
-	if !t.HasMemoryWait() {
+func (m *MemoryWaits) Add(task *record.Task) {
+	if !task.HasMemoryWait() {
 		return
 	}
-	i := m.groupOf(t)
+	i := m.groupOf(task)
 	if i < 0 {
 		i = len(m.groups)
-		m.groups = append(m.groups, &MemoryWaiters{Backlog: *t.MemoryWait.Backlog})
+		m.groups = append(m.groups, &MemoryWaiters{Backlog: *task.MemoryWait.Backlog})
 	}
-	t.MemoryWait.Backlog = &m.groups[i].Backlog
-	heap.Push(&m.groups[i].tasks, memoryWaiter{t})
+	task.MemoryWait.Backlog = &m.groups[i].Backlog // the tasks of a group share one copy
+	heap.Push(&m.groups[i].tasks, memoryWaiter{task})
 }
 
 // Remove removes the MemoryWait of a task, if it has one.
-func (m *MemoryWaits) Remove(t *record.Task) {
-	if !t.HasMemoryWait() {
+func (m *MemoryWaits) Remove(task *record.Task) {
+	if !task.HasMemoryWait() {
 		return
 	}
-	i := m.groupOf(t)
-	heap.Remove(&m.groups[i].tasks, memoryWaiter{t})
+	i := m.groupOf(task)
+	heap.Remove(&m.groups[i].tasks, memoryWaiter{task})
 	if len(m.groups[i].tasks) == 0 {
 		m.groups = slices.Delete(m.groups, i, i+1)
 	}
-	t.MemoryWait = nil
+	task.MemoryWait = nil
 }
 
-// Any reports whether tasks wait for a backlog that selects accepts.
+// Any reports whether tasks wait for a backlog for which the function returns true.
 func (m *MemoryWaits) Any(selects func(record.BacklogID) bool) bool {
-	return slices.ContainsFunc(m.groups, func(l *MemoryWaiters) bool { return selects(l.Backlog) })
+	return slices.ContainsFunc(m.groups, func(group *MemoryWaiters) bool { return selects(group.Backlog) })
 }
 
 // ByAge returns the waiters of each backlog, those with the oldest task first. The caller can
@@ -202,8 +219,9 @@ func (m *MemoryWaits) ByAge() []*MemoryWaiters {
 	return groups
 }
 
-func (m *MemoryWaits) groupOf(t *record.Task) int {
-	return slices.IndexFunc(m.groups, func(l *MemoryWaiters) bool { return l.Backlog == *t.MemoryWait.Backlog })
+// groupOf returns the index of the group for the backlog that a task waits for, or -1.
+func (m *MemoryWaits) groupOf(task *record.Task) int {
+	return slices.IndexFunc(m.groups, func(group *MemoryWaiters) bool { return group.Backlog == *task.MemoryWait.Backlog })
 }
 
 // MemoryWaiters are the tasks that wait for one backlog to shrink.
@@ -213,13 +231,14 @@ type MemoryWaiters struct {
 }
 
 // First returns the oldest task, or nil.
-func (l *MemoryWaiters) First() *record.Task {
-	if len(l.tasks) == 0 {
+func (w *MemoryWaiters) First() *record.Task {
+	if len(w.tasks) == 0 {
 		return nil
 	}
-	return l.tasks[0].task
+	return w.tasks[0].task
 }
 
+// memoryWaiter is a task in the heap of a MemoryWaiters.
 type memoryWaiter struct{ task *record.Task }
 
 func (w memoryWaiter) Before(o memoryWaiter) bool { return w.task.Order < o.task.Order }

@@ -8,35 +8,38 @@ import (
 // DelayedTasks has the live tasks that wait for the log time Task.NotBefore: timers, tasks with a
 // delay or a backoff, and blocked tasks with a time limit.
 type DelayedTasks struct {
-	byTime      heap.Heap[delayedItem]
-	byNamespace map[string][]*record.Task // the index of TimersIn; nil unless more tasks are due than one entry can start
+	byTime heap.Heap[delayedItem]
+	// byNamespace is the index for TimersIn. It is nil unless more tasks are due than one log entry
+	// can start.
+	byNamespace map[string][]*record.Task
 }
 
 // Add lets a task wait until its NotBefore.
-func (d *DelayedTasks) Add(t *record.Task) {
-	heap.Push(&d.byTime, delayedItem{t})
-	d.index(t)
-	if !t.Blocked() { // a blocked task is counted already
-		t.Placing.CountDeferred(1)
+func (d *DelayedTasks) Add(task *record.Task) {
+	heap.Push(&d.byTime, delayedItem{task})
+	d.addToIndex(task)
+	// The task counts among the waiting ones of its queue. A blocked task does so already.
+	if !task.Blocked() {
+		task.Placing.CountDeferred(1)
 	}
 }
 
 // Remove ends the delay of a task. It does nothing if the task is not delayed.
-func (d *DelayedTasks) Remove(t *record.Task) {
-	if !t.IsDelayed() {
+func (d *DelayedTasks) Remove(task *record.Task) {
+	if !task.IsDelayed() {
 		return
 	}
-	heap.Remove(&d.byTime, delayedItem{t})
-	if !t.Blocked() {
-		t.Placing.CountDeferred(-1)
+	heap.Remove(&d.byTime, delayedItem{task})
+	if !task.Blocked() {
+		task.Placing.CountDeferred(-1)
 	}
 }
 
 // DropWaitLimit removes the time limit of a blocked task whose wait ends before that time.
-func (d *DelayedTasks) DropWaitLimit(t *record.Task) {
-	if t.IsDelayed() {
-		d.Remove(t)
-		t.NotBefore, t.Options.At = 0, 0
+func (d *DelayedTasks) DropWaitLimit(task *record.Task) {
+	if task.IsDelayed() {
+		d.Remove(task)
+		task.NotBefore, task.Options.At = 0, 0
 	}
 }
 
@@ -48,7 +51,8 @@ func (d *DelayedTasks) First() *record.Task {
 	return d.byTime[0].task
 }
 
-// DueBytes returns the footprint of the tasks whose time has come. It stops counting above a limit.
+// DueBytes returns the memory footprint of the tasks whose time has come. It stops counting as soon
+// as the sum exceeds the limit.
 func (d *DelayedTasks) DueBytes(now int64, limit int) int { return d.dueBytesFrom(0, now, limit) }
 
 // dueBytesFrom is DueBytes for item i of the heap and the items below it.
@@ -62,23 +66,27 @@ func (d *DelayedTasks) dueBytesFrom(i int, now int64, limit int) int {
 }
 
 // TimersIn returns the tasks that will join the queue of a namespace at their time, in any order.
-// The index is not updated on a removal, so the result can have tasks that no longer wait.
+// With them, a rule keeps a new task from overtaking timers that are due but have not started. The
+// first call builds an index. Remove does not update it, so the result can have tasks that no
+// longer wait.
 func (d *DelayedTasks) TimersIn(name string) []*record.Task {
 	if d.byNamespace == nil {
 		d.byNamespace = map[string][]*record.Task{}
-		for _, x := range d.byTime {
-			d.index(x.task)
+		for _, item := range d.byTime {
+			d.addToIndex(item.task)
 		}
 	}
 	return d.byNamespace[name]
 }
 
-func (d *DelayedTasks) index(t *record.Task) {
-	if d.byNamespace == nil || t.Attempt > 0 {
+// addToIndex adds a task to byNamespace, if that index exists. A task that has had an attempt is no
+// timer.
+func (d *DelayedTasks) addToIndex(task *record.Task) {
+	if d.byNamespace == nil || task.Attempt > 0 {
 		return
 	}
-	for _, name := range t.PlaceNames() {
-		d.byNamespace[name] = append(d.byNamespace[name], t)
+	for _, name := range task.PlaceNames() {
+		d.byNamespace[name] = append(d.byNamespace[name], task)
 	}
 }
 
@@ -88,8 +96,8 @@ func (d *DelayedTasks) DropIndex() { d.byNamespace = nil }
 // List returns the delayed tasks, in an order that differs between replicas. It serves tests.
 func (d *DelayedTasks) List() []*record.Task {
 	list := make([]*record.Task, len(d.byTime))
-	for i, x := range d.byTime {
-		list[i] = x.task
+	for i, item := range d.byTime {
+		list[i] = item.task
 	}
 	return list
 }
@@ -98,42 +106,43 @@ func (d *DelayedTasks) List() []*record.Task {
 // would repeat all methods of record.Task for the heap, in many packages.
 type delayedItem struct{ task *record.Task }
 
-// Before orders delayed tasks by their time, then by submission.
+// Before orders delayed tasks by their start time. A correction of the calendar can give many tasks
+// the same time, so the time that their clients have asked for comes next, and then the submission.
 func (d delayedItem) Before(o delayedItem) bool {
 	if d.task.NotBefore != o.task.NotBefore {
 		return d.task.NotBefore < o.task.NotBefore
 	}
-	if mine, other := d.task.AskedStart(), o.task.AskedStart(); mine != other {
-		return mine < other
+	if a, b := d.task.AskedStart(), o.task.AskedStart(); a != b {
+		return a < b
 	}
 	return d.task.Order < o.task.Order
 }
 
 func (d delayedItem) Position() *heap.Position { return &d.task.DelayIndex }
 
-// Deadlines contains the live tasks that have a deadline.
+// Deadlines contains the live tasks that have a deadline, at which they fail.
 type Deadlines struct{ byTime heap.Heap[deadlineItem] }
 
 // Add adds a live task if it has a deadline.
-func (l *Deadlines) Add(t *record.Task) {
-	if t.Deadline() > 0 {
-		heap.Push(&l.byTime, deadlineItem{t})
+func (d *Deadlines) Add(task *record.Task) {
+	if task.Deadline() > 0 {
+		heap.Push(&d.byTime, deadlineItem{task})
 	}
 }
 
 // Remove takes a task out of the table, if it has a deadline.
-func (l *Deadlines) Remove(t *record.Task) {
-	if t.Deadline() > 0 {
-		heap.Remove(&l.byTime, deadlineItem{t})
+func (d *Deadlines) Remove(task *record.Task) {
+	if task.Deadline() > 0 {
+		heap.Remove(&d.byTime, deadlineItem{task})
 	}
 }
 
 // First returns the task with the earliest deadline, or nil.
-func (l *Deadlines) First() *record.Task {
-	if len(l.byTime) == 0 {
+func (d *Deadlines) First() *record.Task {
+	if len(d.byTime) == 0 {
 		return nil
 	}
-	return l.byTime[0].task
+	return d.byTime[0].task
 }
 
 // deadlineItem is a live task in the heap of deadlines. Like delayedItem, it does not embed its

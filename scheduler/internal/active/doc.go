@@ -53,7 +53,7 @@
 // Some verbs have the same meaning everywhere. Load reads the records of a table once, after its
 // constructor. Settle writes what commands have changed, for the tables that do not write at once.
 // A method whose name ends with Allowed changes no table, and returns the refusal of a command.
-// Check compares a table with a count from the beginning.
+// Check, for tests, recomputes the content of a table, and compares the two.
 //
 // A table never ends or assigns a task, emits an effect, or calls a rule. It reads no clock: the
 // time and the feature level are arguments. Where the order of its contents can differ between

@@ -9,152 +9,167 @@ import (
 	"farm/scheduler/since"
 )
 
-// A job limits the attempts of its tasks, and keeps figures about them: what each worker has done,
-// and how much processor time and memory the attempts have used. These verbs follow an attempt from
-// its assignment to its report. Those that change a job also touch it.
+// A job limits the attempts of its tasks, and keeps figures about them: a tally of what each worker
+// has done, and the processor time and memory that the attempts have used. The methods of this file
+// follow an attempt from its assignment to its report. Those that change a job also call Touch, so
+// that the job is stored.
 
-// LimitsOf returns the part of a task's placement.Demand that limits and orders its attempts: the
-// queue, key, requirement, limit of the job, and turns. It leaves out the needs.
-func (l *Jobs) LimitsOf(t *record.Task, level uint64) placement.Demand {
-	j := l.open[t.Job]
-	d := placement.Demand{JobLimit: j.LimitOf(t), Turns: j.TurnsOf(t, level)}
-	if o := t.Options; o != nil {
-		d.Queue, d.Key, d.Requirement = o.Queue, o.Key, t.Requirement()
+// LimitsOf returns the part of a task's placement.Demand that limits and orders its attempts: its
+// queue and key, its resources, the limit of its job, and how it takes turns with other work. It
+// leaves out the needs.
+func (js *Jobs) LimitsOf(task *record.Task, level uint64) placement.Demand {
+	job := js.open[task.Job] // can be nil
+	demand := placement.Demand{JobLimit: job.LimitOf(task), Turns: job.TurnsOf(task, level)}
+	if options := task.Options; options != nil {
+		demand.Queue, demand.Key = options.Queue, options.Key
+		demand.Requirement = task.Requirement()
 	}
-	return d
+	return demand
 }
 
-// IsUntriedAdvance reports whether a worker would get a task in advance, although it has no result
-// in the task's job. If the worker is broken, it would fail all such tasks before a cooldown could
-// begin. The rule leaves out cells, because they need nothing of their machine.
-func (l *Jobs) IsUntriedAdvance(t *record.Task, w *record.Worker, level uint64) bool {
-	if w.Place.Load() < int(w.Slots) || w.Ahead() == 0 || t.Home() != "" || !record.LeadsToMachineCode(t.Options) {
+// IsUntriedAdvance reports whether a worker would get a task in advance, while all its slots are
+// busy, although it has not delivered a result for the task's job. The scheduler avoids that,
+// because a broken worker would fail all such tasks before a cooldown could begin.
+func (js *Jobs) IsUntriedAdvance(task *record.Task, worker *record.Worker, level uint64) bool {
+	isInAdvance := worker.Place.Load() >= int(worker.Slots) && worker.Ahead() != 0
+	if !isInAdvance {
 		return false
 	}
-	j := l.TalliedJob(t, level)
-	return j != nil && j.Tallies.LacksResults(w.ID)
+	// The rule leaves out the tasks of a namespace, which follow its home worker, and cells, which
+	// need nothing of their machine.
+	if task.Home() != "" || !record.LeadsToMachineCode(task.Options) {
+		return false
+	}
+	job := js.TalliedJob(task, level)
+	return job != nil && job.Tallies.LacksResults(worker.ID)
 }
 
-// StartInJob gives a task that has just been assigned the LeastRetries of its job, and opens the
-// tally of its worker.
-func (l *Jobs) StartInJob(t *record.Task, level uint64) {
-	if j := l.TalliedJob(t, level); j != nil {
-		t.Retries = max(t.Retries, j.LeastRetries)
-		l.openTally(j, t.Worker)
+// StartInJob must follow the assignment of a task. It raises the retries of the task to the minimum
+// of its job, and creates the tally of its worker.
+func (js *Jobs) StartInJob(task *record.Task, level uint64) {
+	if job := js.TalliedJob(task, level); job != nil {
+		task.Retries = max(task.Retries, job.LeastRetries)
+		js.ensureTally(job, task.Worker)
 	}
 }
 
 // TalliedJob returns the job in whose Tallies a task counts, or nil.
-func (l *Jobs) TalliedJob(t *record.Task, level uint64) *record.Job {
-	// Subtasks, which have a Parent, count in no tally.
-	if level < since.RestingWorkers || t.WorkJob() == "" || t.Parent != "" {
+func (js *Jobs) TalliedJob(task *record.Task, level uint64) *record.Job {
+	// Only the tasks of inputs count. WorkJob is empty for a fold task, and a subtask has a Parent.
+	if level < since.RestingWorkers || task.WorkJob() == "" || task.Parent != "" {
 		return nil
 	}
-	return l.open[t.Job]
+	return js.open[task.Job]
 }
 
-// openTally returns the Tally of a worker, or nil if the job has MaxTallies others.
-func (l *Jobs) openTally(j *record.Job, worker string) *record.Tally {
-	i, found := j.Tallies.Index(worker)
+// ensureTally returns the Tally of a worker, and creates it if necessary. It returns nil if the job
+// has MaxTallies others.
+func (js *Jobs) ensureTally(job *record.Job, worker string) *record.Tally {
+	i, found := job.Tallies.Index(worker)
+	if !found {
+		if len(job.Tallies) == record.MaxTallies {
+			return nil
+		}
+		job.Tallies = slices.Insert(job.Tallies, i, record.Tally{Worker: worker})
+		js.Touch(job)
+	}
+	return &job.Tallies[i]
+}
+
+// TallyReport counts the report with which an attempt ends in the tally of its worker.
+func (js *Jobs) TallyReport(task *record.Task, report *record.Complete, level uint64) {
+	job := js.TalliedJob(task, level)
+	if job == nil {
+		return
+	}
+	tally := js.ensureTally(job, task.Worker)
+	if tally == nil {
+		return
+	}
+	js.Touch(job)
+	inputsDone := report.InputsDone
 	switch {
-	case found:
-	case len(j.Tallies) == record.MaxTallies:
-		return nil
-	default:
-		j.Tallies = slices.Insert(j.Tallies, i, record.Tally{Worker: worker})
-		l.Touch(j)
-	}
-	return &j.Tallies[i]
-}
-
-// TallyReport counts the report with which an attempt ends.
-func (l *Jobs) TallyReport(t *record.Task, c *record.Complete, level uint64) {
-	j := l.TalliedJob(t, level)
-	if j == nil {
-		return
-	}
-	x := l.openTally(j, t.Worker)
-	if x == nil {
-		return
-	}
-	l.Touch(j)
-	done := c.InputsDone
-	switch c.Status {
-	case record.Success:
-		done = max(done, 1)
-	case record.Failure, record.Permanent, record.Unfit:
-		// Inputs that a stage skips, because an earlier job lacks their results, are no failures.
-		if !j.OnlySkips(t, c) {
-			x.Failures++
+	case report.Status == record.Success:
+		inputsDone = max(inputsDone, 1)
+	case isFailure(report.Status):
+		// Inputs that a stage of a pipeline skips, because an earlier job lacks their results, are
+		// no failures.
+		if !job.OnlySkips(task, report) {
+			tally.Failures++
 		}
-		// EndsWith is false if the task will run again.
-		if !t.EndsWith(c.Status) {
-			return // its results are dropped
+		if runsAgain := !task.EndsWith(report.Status); runsAgain {
+			return // the results of this attempt are dropped
 		}
 	default:
 		return
 	}
-	if done > 0 {
-		x.Done += done
-		x.Attempts++
-		x.Micros = min(x.Micros+uint64(max(c.Duration, 0))/1000, math.MaxInt64)
+	if inputsDone > 0 {
+		const nanosPerMicro = 1000
+		tally.Done += inputsDone
+		tally.Attempts++
+		tally.Micros = min(tally.Micros+uint64(max(report.Duration, 0))/nanosPerMicro, math.MaxInt64)
 	}
 }
 
-// TallyFailure counts an attempt that has ended with a status while its task goes on with another
-// one.
-func (l *Jobs) TallyFailure(t *record.Task, worker string, status record.Status, level uint64) {
-	j := l.TalliedJob(t, level)
-	hasFailed := status == record.Failure || status == record.Permanent || status == record.Unfit
-	if j == nil || !hasFailed {
+// isFailure reports whether an attempt with a status has failed, or could not start on its worker.
+func isFailure(status record.Status) bool {
+	return status == record.Failure || status == record.Permanent || status == record.Unfit
+}
+
+// TallyFailure is TallyReport for an attempt that ends while another attempt of its task goes on.
+// Only a failure counts then.
+func (js *Jobs) TallyFailure(task *record.Task, worker string, status record.Status, level uint64) {
+	job := js.TalliedJob(task, level)
+	if job == nil || !isFailure(status) {
 		return
 	}
-	if x := l.openTally(j, worker); x != nil {
-		x.Failures++
-		l.Touch(j)
+	if tally := js.ensureTally(job, worker); tally != nil {
+		tally.Failures++
+		js.Touch(job)
 	}
 }
 
 // RecordUsage stores the usage in the accepted report of a task, and adds it to the task's job. The
 // peak of a job leaves out its folds, because they do not get the memory for which the job asks.
-func (l *Jobs) RecordUsage(t *record.Task, u record.AttemptUsage, level uint64) {
-	u = u.Plausible()
-	if level < since.RecordedUsage || !u.Known() {
+func (js *Jobs) RecordUsage(task *record.Task, usage record.AttemptUsage, level uint64) {
+	usage = usage.Plausible()
+	if level < since.RecordedUsage || !usage.Known() {
 		return
 	}
-	t.Usage = u
-	j := l.open[t.Job]
-	if j == nil {
+	task.Usage = usage
+	job := js.open[task.Job]
+	if job == nil {
 		return
 	}
-	j.CPUMicros = min(j.CPUMicros+u.CPUMicros, math.MaxInt64)
-	if t.FoldOf == "" {
-		j.PeakKiB = max(j.PeakKiB, u.PeakKiB)
+	job.CPUMicros = min(job.CPUMicros+usage.CPUMicros, math.MaxInt64)
+	if task.FoldOf == "" {
+		job.PeakKiB = max(job.PeakKiB, usage.PeakKiB)
 	}
-	l.Touch(j)
+	js.Touch(job)
 }
 
 // CountDiscarded adds to its job the number of files that a task has created but not kept. Call it
 // when the task ends with results. Each input gets its result only once, so retries and repeated
 // attempts count nothing twice.
-func (l *Jobs) CountDiscarded(t *record.Task, d record.DiscardedFiles, level uint64) {
-	if d == (record.DiscardedFiles{}) || level < since.AccountedFiles {
+func (js *Jobs) CountDiscarded(task *record.Task, discarded record.DiscardedFiles, level uint64) {
+	if discarded == (record.DiscardedFiles{}) || level < since.AccountedFiles {
 		return
 	}
-	// The fingerprint keeps the number too, for the jobs that reuse this result.
-	if f := t.Options.FingerprintOrNil(); f != nil {
-		own := *f
-		own.Discarded = d
-		t.Options.Fingerprint = &own
+	// The fingerprint, by which other jobs reuse this result, keeps the number too. A fingerprint
+	// never changes, so the task gets a copy.
+	if f := task.Options.FingerprintOrNil(); f != nil {
+		changed := *f
+		changed.Discarded = discarded
+		task.Options.Fingerprint = &changed
 	}
-	if j := l.open[t.Job]; j != nil {
-		j.Discarded.Count += min(d.Count, math.MaxInt64-j.Discarded.Count)
-		j.Discarded.More = j.Discarded.More || d.More
-		l.Touch(j)
+	if job := js.open[task.Job]; job != nil {
+		job.Discarded.Count += min(discarded.Count, math.MaxInt64-job.Discarded.Count)
+		job.Discarded.More = job.Discarded.More || discarded.More
+		js.Touch(job)
 	}
 }
 
-// Limits of second attempts.
+// Limits of second attempts. A slow task can get one beside its first attempt, on another worker.
 const (
 	// MaxMishaps is the number of attempts that can fail or be lost beside another one, until the
 	// task gets no more second attempts.
@@ -164,14 +179,17 @@ const (
 	secondPause = record.Second
 )
 
-// MayHaveSecond reports whether the state of a task allows a second attempt at the log time now. t
-// can be a second attempt itself.
-func (l Tasks) MayHaveSecond(t *record.Task, now int64, level uint64) bool {
-	x := t.Speculation()
+// MayHaveSecond reports whether the state of a task allows a second attempt at the log time now.
+// The argument can be the record of a second attempt itself, which gets none.
+func (ts Tasks) MayHaveSecond(task *record.Task, now int64, level uint64) bool {
+	speculation := task.Speculation()
 	// A second attempt has the ID of its task, but is not the record in byID.
-	single := l.byID[t.ID] == t && x.Second == nil
-	private := t.Namespace == "" && len(t.Places) == 0 && t.Options.Folder() == ""
-	// A suspect task may have caused the loss of workers, and must run alone.
-	repeatable := t.LossLimit() > 1 && !t.Suspect(level) && x.Mishaps < MaxMishaps
-	return single && private && repeatable && !t.Cancelling && now >= x.Ended+secondPause
+	isOnlyAttempt := ts.byID[task.ID] == task && speculation.Second == nil
+	// Two attempts must not share a namespace, or a folder of the client.
+	isPrivate := task.Namespace == "" && len(task.Places) == 0 && task.Options.Folder() == ""
+	// A task that survives no lost attempt must not run twice. A suspect task may have caused the
+	// loss of workers, and must run alone.
+	isRepeatable := task.LossLimit() > 1 && !task.Suspect(level) && speculation.Mishaps < MaxMishaps
+	hasPaused := now >= speculation.Ended+secondPause
+	return isOnlyAttempt && isPrivate && isRepeatable && !task.Cancelling && hasPaused
 }

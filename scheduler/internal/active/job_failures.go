@@ -6,10 +6,12 @@ import (
 	"farm/scheduler/record"
 )
 
-// A job can stop after a number of failed inputs, which [record.Stop] holds. What counts is the
-// order of the inputs, and not the order of the reports. So an open job has a record for each
-// failed input that counts. The key has the position with inverted bits, so a scan finds the last
-// failed input first:
+// A job can stop after a number of failed inputs. Job.Stop has that limit (After), the failures so
+// far (Failed), and once the limit is Reached, the position of the last input to run (At).
+//
+// What counts is the order of the inputs, and not the order of the reports. So an open job has a
+// record for each failed input that counts. The key has the position with inverted bits, so a scan
+// finds the last failed input first:
 //
 //	x/<job>/<position>
 //
@@ -17,105 +19,109 @@ import (
 // fails afterwards, the record of 70 goes, and the job stops at 40.
 
 // CountFailure counts the failure of an input, and reports whether it is a new one.
-func (l *Jobs) CountFailure(j *record.Job, position uint64) bool {
-	key := failureKey(j.ID, position)
-	if l.rec.Get(key) != nil {
+func (js *Jobs) CountFailure(job *record.Job, position uint64) bool {
+	key := failureKey(job.ID, position)
+	if js.rec.Get(key) != nil {
 		return false
 	}
-	l.rec.Put(key, []byte{record.RecordVersion})
-	j.Stop.Failed++
+	js.rec.Put(key, []byte{record.RecordVersion})
+	job.Stop.Failed++
 	return true
 }
 
 // StopAtLimit reports whether a job has enough failed inputs to stop. If so, it sets the position
 // of the stop, and forgets the failures behind that position.
-func (l *Jobs) StopAtLimit(j *record.Job) bool {
-	if j.Stop.After == 0 || j.Stop.Failed < j.Stop.After {
+func (js *Jobs) StopAtLimit(job *record.Job) bool {
+	hasLimit := job.Stop.After != 0
+	if !hasLimit || job.Stop.Failed < job.Stop.After {
 		return false
 	}
-	for ; j.Stop.Failed > j.Stop.After; j.Stop.Failed-- {
-		l.rec.Delete(failureKey(j.ID, l.lastFailure(j.ID)))
+	for ; job.Stop.Failed > job.Stop.After; job.Stop.Failed-- {
+		js.rec.Delete(failureKey(job.ID, js.lastFailure(job.ID)))
 	}
-	j.Stop.Reached, j.Stop.At = true, l.lastFailure(j.ID)
+	job.Stop.Reached = true
+	job.Stop.At = js.lastFailure(job.ID)
 	return true
 }
 
 // lastFailure returns the greatest position of a failed input that counts. There must be one.
-func (l *Jobs) lastFailure(job string) (position uint64) {
-	l.rec.Scan(failurePrefix(job), "", func(key string, _ []byte) bool {
-		position = ^binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
+func (js *Jobs) lastFailure(jobID string) (position uint64) {
+	js.rec.Scan(failurePrefix(jobID), "", func(key string, _ []byte) bool {
+		position = ^trailingNumber(key)
 		return false
 	})
 	return position
 }
 
-// UncountFailedTask no longer counts the inputs of a task that runs again.
-func (l *Jobs) UncountFailedTask(j *record.Job, t *record.Task) {
-	p := t.InputSpan()
-	for position := p.First; position < p.End() && j.Stop.Failed > 0; position++ {
-		if key := failureKey(j.ID, position); l.rec.Get(key) != nil {
-			l.rec.Delete(key)
-			j.Stop.Failed--
+// UncountFailedTask takes back CountFailure for the inputs of a task that runs again.
+func (js *Jobs) UncountFailedTask(job *record.Job, task *record.Task) {
+	inputs := task.InputSpan()
+	for position := inputs.First; position < inputs.End() && job.Stop.Failed > 0; position++ {
+		if key := failureKey(job.ID, position); js.rec.Get(key) != nil {
+			js.rec.Delete(key)
+			job.Stop.Failed--
 		}
 	}
 }
 
-// ForgetFailures lets a job count its failed inputs from 0.
-func (l *Jobs) ForgetFailures(j *record.Job) {
-	l.removeFailures(j)
-	j.Stop = record.Stop{After: j.Stop.After, Retried: j.Stop.Retried}
+// ForgetFailures lets a job count its failed inputs from 0. It keeps the limit, and the number of
+// live tasks that replace failed inputs.
+func (js *Jobs) ForgetFailures(job *record.Job) {
+	js.removeFailures(job)
+	job.Stop = record.Stop{After: job.Stop.After, Retried: job.Stop.Retried}
 }
 
 // EndFailures removes the records of the failed inputs of a job that ends. A job that has reached
 // its limit keeps their number, as the reason for its stop.
-func (l *Jobs) EndFailures(j *record.Job) {
-	l.removeFailures(j)
-	j.Stop.SweepFrom = 0
-	if !j.Stop.Reached {
-		j.Stop.Failed = 0
+func (js *Jobs) EndFailures(job *record.Job) {
+	js.removeFailures(job)
+	job.Stop.SweepFrom = 0 // no live task is left to cancel
+	if !job.Stop.Reached {
+		job.Stop.Failed = 0
 	}
 }
 
 // removeFailures removes the records of a job's failed inputs.
-func (l *Jobs) removeFailures(j *record.Job) {
-	if j.Stop.Failed == 0 {
+func (js *Jobs) removeFailures(job *record.Job) {
+	if job.Stop.Failed == 0 {
 		return
 	}
 	var keys []string
-	l.rec.Scan(failurePrefix(j.ID), "", func(key string, _ []byte) bool {
+	js.rec.Scan(failurePrefix(job.ID), "", func(key string, _ []byte) bool {
 		keys = append(keys, key)
 		return true
 	})
 	for _, key := range keys {
-		l.rec.Delete(key)
+		js.rec.Delete(key)
 	}
 }
 
-func failurePrefix(job string) string { return "x/" + job + "/" }
+func failurePrefix(jobID string) string { return "x/" + jobID + "/" }
 
-func failureKey(job string, position uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(failurePrefix(job)), ^position))
+func failureKey(jobID string, position uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(failurePrefix(jobID)), ^position))
 }
 
 // AwaitsSweep reports whether a later log entry will cancel a task, because its job is cancelled or
 // has stopped before its inputs.
-func (l *Jobs) AwaitsSweep(t *record.Task) bool {
-	j := l.open[t.Job]
+func (js *Jobs) AwaitsSweep(task *record.Task) bool {
+	job := js.open[task.Job]
 	// SweepFrom is not 0 while live tasks of the job may still have to be cancelled.
-	return j != nil && j.Stop.SweepFrom != 0 && j.CutsOff(t)
+	return job != nil && job.Stop.SweepFrom != 0 && job.CutsOff(task)
 }
 
 // StillStopping refuses a retry in a job that has reached its limit, but has not ended.
-func StillStopping(j *record.Job) record.Result {
-	return record.Refuse(record.Conflict, "job %s has reached its limit of failed inputs: wait for its end, and retry it then", j.ID)
+func StillStopping(job *record.Job) record.Result {
+	return record.Refuse(record.Conflict, "job %s has reached its limit of failed inputs: wait for its end, and retry it then", job.ID)
 }
 
-// SealStopped records that a job which has ended at its limit has all its inputs. The job can reach
-// its limit and end before the client's SealJob arrives.
-func (l *Jobs) SealStopped(c *record.SealJob) {
-	j := l.Find(c.ID)
-	if j.Stop.Reached && j.AtCancel == record.EndMissing && c.Inputs == j.Inputs {
-		j.AtCancel = record.EndReceived
-		l.rec.Put("h/"+j.ID, j.Append(nil))
+// SealStopped applies the SealJob of a job that has ended already, by which the client says that it
+// has submitted all inputs. A job can reach its limit and end before that command arrives. The job
+// then learns that it lacks no inputs, so that it can be retried.
+func (js *Jobs) SealStopped(cmd *record.SealJob) {
+	job := js.Find(cmd.ID)
+	if job.Stop.Reached && job.AtCancel == record.EndMissing && cmd.Inputs == job.Inputs {
+		job.AtCancel = record.EndReceived
+		js.rec.Put(finishedJobPrefix+job.ID, job.Append(nil))
 	}
 }

@@ -10,8 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// An ordered job folds results in the order of its inputs. A task that finishes before its turn
-// waits as a record, which needs less memory than a fold task:
+// The fold of a job combines its results in the variables of a namespace: each task with results
+// gets a fold task there. An ordered job folds results in the order of its inputs. A task that
+// finishes before its turn waits as a foldEntry in a record, which needs less memory than a fold
+// task:
 //
 //	o/<job>/<position of its first input>
 //
@@ -19,47 +21,58 @@ import (
 // inputs each, and j.10 ends first. QueueResults stores it, but NextResult finds nothing at
 // position 0. When j.0 has ended too, TakeResult returns j.0 and then j.10, and FoldAt is 20.
 //
-// A task without results has a record too, which only passes the turn on. Results without a
-// position are folded last, from record.LastPosition on. [record.FoldProgress] explains the results
-// of a retry; below the level ResumedFolds they have no position.
+// A task without results has an entry too, which only passes the turn on. Results without a turn
+// are folded last, at positions from record.LastPosition on.
+//
+// After a retry of the job, results can arrive for positions that the fold has passed. They are
+// folded next, in their order, and Job.Progress.RetriedEnd is the position behind the last of them.
+// Below the level ResumedFolds they have no turn.
 
-// finishedSpan is a finished task that waits for its turn to be folded.
-type finishedSpan struct {
-	task    string
-	count   uint64 // number of its inputs
-	results bool   // false: all its inputs failed, so there is nothing to fold
+// allFoldsPrefix begins the keys of the entries of all folds.
+const allFoldsPrefix = "o/"
+
+// foldEntry is a finished task that waits for its turn to be folded.
+type foldEntry struct {
+	task       string
+	inputs     uint64 // number of its inputs
+	hasResults bool   // false: all its inputs failed, so there is nothing to fold
 }
 
-// QueueResults stores a finished task until its turn in the fold. results is false if the task has
-// none; its record then only passes the turn on.
-func (l *Jobs) QueueResults(j *record.Job, t *record.Task, results bool, level uint64) {
-	span := j.TurnOf(t, level)
-	position := span.First
+// QueueResults stores a finished task until its turn in the fold. If the task has no results, its
+// entry only passes the turn on.
+func (js *Jobs) QueueResults(job *record.Job, task *record.Task, hasResults bool, level uint64) {
+	inputs := job.TurnOf(task, level)
+	position := inputs.First
+	hasTurn := job.Ordered && inputs.Count > 0
+	isPassed := position < job.FoldAt
 	// The task belongs to a retry if it has no span of its own, or if the fold has passed it.
-	retried := j.KeepsPositions(level) && (t.Span().Count == 0 || position < j.FoldAt)
-	switch {
-	case span.Count == 0 || !j.Ordered: // it has no turn
-		position = record.LastPosition + t.Order
-	case position < j.FoldAt && (!retried || !results): // its turn has passed
-		position = record.LastPosition + t.Order
-	default:
-		if there := l.rec.Get(orderKey(j.ID, position)); there != nil && mustFinishedSpan(there).results {
-			position = record.LastPosition + t.Order // another task had the same input
-		}
+	isRetried := job.KeepsPositions(level) && (task.Span().Count == 0 || isPassed)
+	mayComeLate := isRetried && hasResults
+	// Results can wait at the position already, if another task had the same input.
+	if !hasTurn || (isPassed && !mayComeLate) || js.hasResultsAt(job, position) {
+		position = record.LastPosition + task.Order
 	}
-	if position >= record.LastPosition && !results {
-		return
+	isFoldedLast := position >= record.LastPosition
+	if isFoldedLast && !hasResults {
+		return // there is nothing to fold, and no turn to pass on
 	}
-	if results {
-		j.Folds++
-		j.Waiting++
-		l.unfolded[t.ID] = true
+	if hasResults {
+		job.Folds++
+		job.Waiting++
+		js.unfolded[task.ID] = true
 	}
-	if retried && position < record.LastPosition {
-		j.Progress.RetriedEnd = max(j.Progress.RetriedEnd, position+1)
+	if isRetried && !isFoldedLast {
+		job.Progress.RetriedEnd = max(job.Progress.RetriedEnd, position+1)
 	}
-	l.rec.Put(orderKey(j.ID, position), (&finishedSpan{t.ID, span.Count, results}).record())
-	l.Touch(j)
+	entry := foldEntry{task: task.ID, inputs: inputs.Count, hasResults: hasResults}
+	js.rec.Put(foldKey(job.ID, position), entry.encode())
+	js.Touch(job)
+}
+
+// hasResultsAt reports whether an entry with results waits at a position.
+func (js *Jobs) hasResultsAt(job *record.Job, position uint64) bool {
+	b := js.rec.Get(foldKey(job.ID, position))
+	return b != nil && mustDecodeFoldEntry(b).hasResults
 }
 
 // WaitingResult is the record of the task whose turn in a fold has come.
@@ -69,53 +82,55 @@ type WaitingResult struct {
 }
 
 // NextResult returns the record that the fold of a job can take now, if there is one.
-func (l *Jobs) NextResult(j *record.Job, level uint64) (next WaitingResult, found bool) {
-	next.key, next.value = l.nextFinished(j, level)
+func (js *Jobs) NextResult(job *record.Job, level uint64) (next WaitingResult, found bool) {
+	next.key, next.value = js.nextFoldEntry(job, level)
 	return next, next.value != nil
 }
 
-// nextFinished returns the record of the next task in the order of inputs, or nil if that task
-// has not finished. If no more inputs can come, it returns the first remaining record.
-func (l *Jobs) nextFinished(j *record.Job, level uint64) (key string, b []byte) {
-	if j.HoldsFold(level) {
+// nextFoldEntry returns the record of the entry whose turn has come, or nil if the fold must wait.
+func (js *Jobs) nextFoldEntry(job *record.Job, level uint64) (key string, b []byte) {
+	if job.HoldsFold(level) { // the fold has not begun, or waits for retried inputs, for example
 		return "", nil
 	}
-	key, b = l.passedRecord(j)
+	key, b = js.passedFoldEntry(job)
 	if b == nil {
-		key = orderKey(j.ID, j.FoldAt)
-		b = l.rec.Get(key)
+		key = foldKey(job.ID, job.FoldAt)
+		b = js.rec.Get(key)
 	}
-	if j.Ordered && j.Stop.Reached && positionOf(key) > j.Stop.At {
+	// A job that has reached its limit of failures folds nothing beyond the position of that stop.
+	if position := trailingNumber(key); job.Ordered && job.Stop.Reached && position > job.Stop.At {
 		return "", nil
 	}
 	if b != nil {
 		return key, b
 	}
-	// An ordered job passes over no gap while a task for it can still come or end, nor after a
-	// stop.
-	if j.Ordered && (!j.Sealed || j.Stop.Reached || j.FoldAt < j.Inputs && j.Succeeded+j.Failed < j.Total) {
+	// The next position has no entry. An ordered job passes over such a gap only if no task can
+	// fill it any more, and never after a stop.
+	hasLiveTasks := job.Succeeded+job.Failed < job.Total
+	gapCanFill := !job.Sealed || (job.FoldAt < job.Inputs && hasLiveTasks)
+	if job.Ordered && (gapCanFill || job.Stop.Reached) {
 		return "", nil
 	}
-	return l.firstFinished(j)
+	return js.firstFoldEntry(job)
 }
 
-// passedRecord returns the first waiting record if the fold has already passed its position, and
+// passedFoldEntry returns the first waiting record if the fold has already passed its position, and
 // otherwise nil.
-func (l *Jobs) passedRecord(j *record.Job) (key string, b []byte) {
+func (js *Jobs) passedFoldEntry(job *record.Job) (key string, b []byte) {
 	// RetriedEnd is 0 unless results of retried inputs wait. Only these can be behind the fold.
-	if j.Progress.RetriedEnd == 0 {
+	if job.Progress.RetriedEnd == 0 {
 		return "", nil
 	}
-	key, b = l.firstFinished(j)
-	if b == nil || positionOf(key) >= j.FoldAt {
+	key, b = js.firstFoldEntry(job)
+	if isPassed := b != nil && trailingNumber(key) < job.FoldAt; !isPassed {
 		return "", nil
 	}
 	return key, b
 }
 
-// firstFinished returns the waiting record of a job that has the lowest position, or nil.
-func (l *Jobs) firstFinished(j *record.Job) (key string, b []byte) {
-	l.rec.Scan(orderPrefix(j.ID), "", func(k string, value []byte) bool {
+// firstFoldEntry returns the waiting record of a job that has the lowest position, or nil.
+func (js *Jobs) firstFoldEntry(job *record.Job) (key string, b []byte) {
+	js.rec.Scan(foldPrefix(job.ID), "", func(k string, value []byte) bool {
 		key, b = k, value
 		return false
 	})
@@ -124,108 +139,106 @@ func (l *Jobs) firstFinished(j *record.Job) (key string, b []byte) {
 
 // TakeResult removes the record that NextResult has returned, and passes the turn on. If the task
 // has results, the caller must create its fold task.
-func (l *Jobs) TakeResult(j *record.Job, next WaitingResult) (task string, hasResults bool) {
-	f := mustFinishedSpan(next.value)
-	l.rec.Delete(next.key)
-	position := positionOf(next.key)
+func (js *Jobs) TakeResult(job *record.Job, next WaitingResult) (taskID string, hasResults bool) {
+	entry := mustDecodeFoldEntry(next.value)
+	js.rec.Delete(next.key)
+	position := trailingNumber(next.key)
 	if position < record.LastPosition {
-		j.FoldAt = max(j.FoldAt, position+f.count)
+		job.FoldAt = max(job.FoldAt, position+entry.inputs)
 	}
-	if position+1 >= j.Progress.RetriedEnd {
-		j.Progress.RetriedEnd = 0
+	if position+1 >= job.Progress.RetriedEnd { // no further retried input waits
+		job.Progress.RetriedEnd = 0
 	}
-	l.Touch(j)
-	if f.results {
-		delete(l.unfolded, f.task)
-		j.Waiting--
+	js.Touch(job)
+	if entry.hasResults {
+		delete(js.unfolded, entry.task)
+		job.Waiting--
 	}
-	return f.task, f.results
+	return entry.task, entry.hasResults
 }
 
-// DropResults removes the waiting records of a cancelled job. It calls dropped with each task that
-// has results, and with the number of its inputs. While results remain, it stops as soon as mayGoOn
-// returns false.
-func (l *Jobs) DropResults(j *record.Job, dropped func(task string, inputs uint64), mayGoOn func() bool) {
+// DropResults removes the waiting entries of a cancelled job. It calls the function dropped with
+// each task that has results, and with the number of its inputs. If mayGoOn returns false, it
+// leaves the remaining results to a later call.
+func (js *Jobs) DropResults(job *record.Job, dropped func(taskID string, inputs uint64), mayGoOn func() bool) {
 	var keys []string
-	l.rec.Scan(orderPrefix(j.ID), "", func(key string, value []byte) bool {
+	js.rec.Scan(foldPrefix(job.ID), "", func(key string, value []byte) bool {
 		keys = append(keys, key)
-		if f := mustFinishedSpan(value); f.results {
-			delete(l.unfolded, f.task)
-			j.Waiting--
-			j.Folds--
-			dropped(f.task, f.count)
+		if entry := mustDecodeFoldEntry(value); entry.hasResults {
+			delete(js.unfolded, entry.task)
+			job.Waiting--
+			job.Folds--
+			dropped(entry.task, entry.inputs)
 		}
-		return j.Waiting == 0 || mayGoOn()
+		return job.Waiting == 0 || mayGoOn()
 	})
 	for _, key := range keys {
-		l.rec.Delete(key)
+		js.rec.Delete(key)
 	}
-	l.Touch(j)
-	j.Progress.RetriedEnd = 0
+	js.Touch(job)
+	job.Progress.RetriedEnd = 0
 }
 
 // HasWaitingResults reports whether the results of a finished task wait for their turn in a fold.
-func (l *Jobs) HasWaitingResults(task string) bool { return l.unfolded[task] }
+func (js *Jobs) HasWaitingResults(taskID string) bool { return js.unfolded[taskID] }
 
 // LoadWaitingResults finds the finished tasks whose results wait for their turn.
-func (l *Jobs) LoadWaitingResults() error {
-	return record.LoadEach(l.rec, "o/", func(b []byte) error {
-		f, err := readFinishedSpan(b)
-		if f.results {
-			l.unfolded[f.task] = true
+func (js *Jobs) LoadWaitingResults() error {
+	return record.LoadEach(js.rec, allFoldsPrefix, func(b []byte) error {
+		entry, err := decodeFoldEntry(b)
+		if entry.hasResults {
+			js.unfolded[entry.task] = true
 		}
 		return err
 	})
 }
 
-func orderPrefix(job string) string { return "o/" + job + "/" }
+func foldPrefix(jobID string) string { return allFoldsPrefix + jobID + "/" }
 
-func orderKey(job string, position uint64) string {
-	return string(binary.BigEndian.AppendUint64([]byte(orderPrefix(job)), position))
+func foldKey(jobID string, position uint64) string {
+	return string(binary.BigEndian.AppendUint64([]byte(foldPrefix(jobID)), position))
 }
 
-// positionOf returns the position in the key of a finishedSpan.
-func positionOf(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
-
-func (f *finishedSpan) record() []byte {
-	b := wire.AppendUint([]byte{record.RecordVersion}, f.count)
-	return wire.AppendString(wire.AppendBool(b, f.results), f.task)
+func (e *foldEntry) encode() []byte {
+	b := wire.AppendUint([]byte{record.RecordVersion}, e.inputs)
+	return wire.AppendString(wire.AppendBool(b, e.hasResults), e.task)
 }
 
-func readFinishedSpan(b []byte) (f finishedSpan, err error) {
+func decodeFoldEntry(b []byte) (entry foldEntry, err error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
-		return f, &record.VersionError{What: "record of a result to be folded", Got: v, Want: record.RecordVersion}
+		return entry, &record.VersionError{What: "record of a result to be folded", Got: v, Want: record.RecordVersion}
 	}
-	f = finishedSpan{count: r.Uint(), results: r.Bool(), task: r.String()}
-	return f, r.Done()
+	entry = foldEntry{inputs: r.Uint(), hasResults: r.Bool(), task: r.String()}
+	return entry, r.Done()
 }
 
-// mustFinishedSpan decodes a record and panics on an error.
-func mustFinishedSpan(b []byte) finishedSpan {
-	f, err := readFinishedSpan(b)
+// mustDecodeFoldEntry decodes a record and panics on an error.
+func mustDecodeFoldEntry(b []byte) foldEntry {
+	entry, err := decodeFoldEntry(b)
 	if err != nil {
 		panic(fmt.Sprintf("scheduler: record of a result to be folded: %v", err))
 	}
-	return f
+	return entry
 }
 
-// BeginTask returns the task that begins the fold of a job, or nil.
-func (l Tasks) BeginTask(j *record.Job) *record.Task {
-	if t := l.Find(names.BeginID(j.ID)); t != nil && t.Namespace == j.Fold && t.Job == "" {
-		return t
+// BeginTask returns the task that resets the variables of a job's fold before the first result, or
+// nil.
+func (ts Tasks) BeginTask(job *record.Job) *record.Task {
+	if task := ts.Find(names.BeginID(job.ID)); task != nil && task.Namespace == job.Fold && task.Job == "" {
+		return task
 	}
 	return nil
 }
 
 // The ID of a fold task follows from the ID of the task whose results it folds, and the fold task
-// can outlive that task. For example, a nightly job submits the task "a" with a Keep of one hour.
-// In the next night "a" is free, but "a/fold" stays for a week. Two tasks must never share a
-// record, so from the level DistinctFolds on:
+// can outlive that task. For example, a nightly job submits the task "a", which the farm keeps for
+// one hour. In the next night "a" is free, but "a/fold" stays for a week. Two tasks must never
+// share a record, so from the level DistinctFolds on:
 //
 //   - A new fold task removes the finished one with its ID.
-//   - A task cannot be removed while a live task has its FoldID.
-//   - A fold task never gets the results of a later task.
+//   - A task cannot be removed while a live task folds its results (HasFoldOf).
+//   - A fold task never gets the results of a later task (HasTakenFoldedID).
 //
 // Below that level, the new fold task overwrites the record, and retention has two entries for it.
 
@@ -233,25 +246,25 @@ func (l Tasks) BeginTask(j *record.Job) *record.Task {
 // retry of a job replaces it by "a/fold/r1", and a part such as "a/0-3/fold" can outlast it. Below
 // the level CountedFolds only "a/fold" counts, so the other fold tasks fail if the results expire
 // first.
-func (l *LiveWork) HasFoldOf(task string, level uint64) bool {
+func (w *LiveWork) HasFoldOf(taskID string, level uint64) bool {
 	if level >= since.CountedFolds {
-		return l.ordered.folds[task] > 0
+		return w.ordered.folds[taskID] > 0
 	}
-	return l.Tasks.byID[record.FoldID(task)] != nil
+	return w.Tasks.byID[record.FoldID(taskID)] != nil
 }
 
-// LacksResultsToFold reports whether t is a fold task whose results are no longer kept.
-func (l Tasks) LacksResultsToFold(t *record.Task, level uint64) bool {
-	if t.FoldOf == "" {
+// LacksResultsToFold reports whether a task is a fold task whose results are no longer kept.
+func (ts Tasks) LacksResultsToFold(task *record.Task, level uint64) bool {
+	if task.FoldOf == "" {
 		return false
 	}
-	from := l.Find(t.FoldOf)
-	return from == nil || HasTakenFoldedID(from, t, level)
+	source := ts.Find(task.FoldOf)
+	return source == nil || HasTakenFoldedID(source, task, level)
 }
 
-// HasTakenFoldedID reports whether x is a later task with the ID of the task whose results a fold
-// task needs.
-func HasTakenFoldedID(x, fold *record.Task, level uint64) bool {
-	isLater := x.Job != fold.Job || x.Submitted > fold.Submitted
-	return level >= since.DistinctFolds && x.ID == fold.FoldOf && isLater
+// HasTakenFoldedID reports whether a task has the ID of the task whose results a fold task needs,
+// but is another and later task.
+func HasTakenFoldedID(task, fold *record.Task, level uint64) bool {
+	isLater := task.Job != fold.Job || task.Submitted > fold.Submitted
+	return level >= since.DistinctFolds && task.ID == fold.FoldOf && isLater
 }

@@ -8,7 +8,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// Removals has the removed jobs of which tasks may remain. Each has a record R/<job>.
+// Removals has the removed jobs of which finished tasks may remain. A job can have millions of
+// them, so each log entry removes only a portion. Until that is done, the record R/<job> has the
+// progress.
 type Removals struct {
 	rec  record.Records
 	list []*Removal // sorted by Job
@@ -20,53 +22,56 @@ const removalPrefix = "R/"
 func NewRemovals(rec record.Records) Removals { return Removals{rec: rec} }
 
 // Load reads the unfinished removals.
-func (l *Removals) Load() error { return record.LoadEach(l.rec, removalPrefix, l.load) }
+func (rs *Removals) Load() error { return record.LoadEach(rs.rec, removalPrefix, rs.load) }
 
-func (l *Removals) load(b []byte) error {
+func (rs *Removals) load(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a removal", Got: v, Want: record.RecordVersion}
 	}
-	l.Add(&Removal{Job: r.String(), By: r.String(), Created: r.Int(), Began: r.Int(), Stage: removalStage(r.Byte()), Entry: r.Uint(), Key: r.String()})
+	rs.Add(&Removal{
+		Job: r.String(), By: r.String(), Created: r.Int(), Began: r.Int(),
+		Stage: removalStage(r.Byte()), Entry: r.Uint(), Key: r.String(),
+	})
 	return r.Done()
 }
 
 // Add enters a new removal. Update must follow.
-func (l *Removals) Add(x *Removal) {
-	i, _ := l.search(x.Job)
-	l.list = slices.Insert(l.list, i, x)
+func (rs *Removals) Add(removal *Removal) {
+	i, _ := rs.search(removal.Job)
+	rs.list = slices.Insert(rs.list, i, removal)
 }
 
 // Update stores the progress of a removal, or forgets a complete one.
-func (l *Removals) Update(x *Removal) {
-	if x.Stage != RemovalDone {
-		l.rec.Put(removalPrefix+x.Job, x.record())
+func (rs *Removals) Update(removal *Removal) {
+	if removal.Stage != RemovalDone {
+		rs.rec.Put(removalPrefix+removal.Job, removal.encode())
 		return
 	}
-	l.rec.Delete(removalPrefix + x.Job)
-	i, _ := l.search(x.Job)
-	l.list = slices.Delete(l.list, i, i+1)
+	rs.rec.Delete(removalPrefix + removal.Job)
+	i, _ := rs.search(removal.Job)
+	rs.list = slices.Delete(rs.list, i, i+1)
 }
 
-func (l *Removals) search(job string) (int, bool) {
-	return slices.BinarySearchFunc(l.list, job, func(x *Removal, job string) int { return strings.Compare(x.Job, job) })
+func (rs *Removals) search(job string) (int, bool) {
+	return slices.BinarySearchFunc(rs.list, job, func(removal *Removal, job string) int { return strings.Compare(removal.Job, job) })
 }
 
 // Len returns the number of unfinished removals.
-func (l *Removals) Len() int { return len(l.list) }
+func (rs *Removals) Len() int { return len(rs.list) }
 
 // First returns the removal with the lowest ID, or nil.
-func (l *Removals) First() *Removal {
-	if len(l.list) == 0 {
+func (rs *Removals) First() *Removal {
+	if len(rs.list) == 0 {
 		return nil
 	}
-	return l.list[0]
+	return rs.list[0]
 }
 
 // Find returns the unfinished removal of a job, or nil.
-func (l *Removals) Find(job string) *Removal {
-	if i, found := l.search(job); found {
-		return l.list[i]
+func (rs *Removals) Find(job string) *Removal {
+	if i, found := rs.search(job); found {
+		return rs.list[i]
 	}
 	return nil
 }
@@ -74,8 +79,10 @@ func (l *Removals) Find(job string) *Removal {
 // Removal is the progress of the removal of one job. Package retention advances it through the
 // places in which finished tasks can be.
 type Removal struct {
-	Job, By        string
-	Created, Began int64 // all its tasks have ended between these times
+	Job, By string // the IDs of the job and of its token
+	// Created is the log time of the job's creation, and Began that of the command to remove it.
+	// All its tasks have ended between the two.
+	Created, Began int64
 	Stage          removalStage
 	Entry          uint64 // with RemovingListed: number of the next entry of the list
 	Key            string // with RemovingClassEntries and RemovingKept: the next key
@@ -85,58 +92,61 @@ type Removal struct {
 type removalStage uint8
 
 // Package retention keeps a finished task in its list, in a retention class or among its kept
-// tasks. A removal searches these in this order, because tasks never move the other way.
+// tasks. A removal searches these in this order, because tasks never move the other way. Records
+// store the numbers of the stages, so RemovingClassEntries has the last one although it comes
+// second.
 const (
-	RemovingListed removalStage = iota
-	RemovingKept
-	RemovingRecords
+	RemovingListed  removalStage = iota // the list
+	RemovingKept                        // the kept tasks
+	RemovingRecords                     // the job's own records; see RemoveRecords
 	RemovalDone
-	RemovingClassEntries // follows RemovingListed from the level RetentionByOutcome on
+	RemovingClassEntries // the retention classes, from the level RetentionByOutcome on
 )
 
 // RemovalWork is the number of records and chunks after which a log entry stops removing.
 const RemovalWork = 2000
 
-func (x *Removal) record() []byte {
-	b := wire.AppendString(wire.AppendString([]byte{record.RecordVersion}, x.Job), x.By)
-	b = wire.AppendInt(wire.AppendInt(b, x.Created), x.Began)
-	return wire.AppendString(wire.AppendUint(append(b, byte(x.Stage)), x.Entry), x.Key)
+func (r *Removal) encode() []byte {
+	b := wire.AppendString(wire.AppendString([]byte{record.RecordVersion}, r.Job), r.By)
+	b = wire.AppendInt(wire.AppendInt(b, r.Created), r.Began)
+	return wire.AppendString(wire.AppendUint(append(b, byte(r.Stage)), r.Entry), r.Key)
 }
 
 // Owns reports whether a task goes with the job. That includes the subtasks of its inputs, even if
 // they have not joined the job. Their IDs are derived from the job's ID, so they would collide with
 // the subtasks of a new job with that ID. [record.Task.DescendsFrom] recognizes them.
-func (x *Removal) Owns(t *record.Task, level uint64) bool {
+func (r *Removal) Owns(task *record.Task, level uint64) bool {
 	switch {
-	case t == nil: // its record is gone
+	case task == nil: // its record is gone
 		return false
-	case t.Submitted < x.Created: // it belongs to an earlier job with the same ID
+	case task.Submitted < r.Created: // it belongs to an earlier job with the same ID
 		return false
-	case t.Job != "":
-		return t.Job == x.Job
+	case task.Job != "":
+		return task.Job == r.Job
 	}
-	return t.By == x.By && t.DescendsFrom(x.Job, level)
+	return task.By == r.By && task.DescendsFrom(r.Job, level)
 }
 
-// RemoveRecords removes a portion of the job's records of unfinished tasks ("e/") and of waiting
-// results ("o/"), and returns their number.
-func (x *Removal) RemoveRecords(rec record.Records) (work int) {
-	for _, prefix := range []string{"e/" + x.Job + "/", orderPrefix(x.Job)} {
+// RemoveRecords removes a portion of the records that the job has in UnfinishedTasks and for its
+// fold, and returns their number. If none was left, the removal is done.
+func (r *Removal) RemoveRecords(rec record.Records) (work int) {
+	for _, prefix := range []string{unfinishedPrefix(r.Job), foldPrefix(r.Job)} {
 		for _, key := range FirstKeys(rec, prefix, "") {
 			rec.Delete(key)
 			work++
 		}
 	}
 	if work == 0 {
-		x.Stage = RemovalDone
+		r.Stage = RemovalDone
 	}
 	return work
 }
 
-// KeysPerScan is large, because each scan of the records has a high fixed cost.
+// KeysPerScan limits the result of FirstKeys. It is large, because each scan of the records has a
+// high fixed cost.
 const KeysPerScan = RemovalWork / 2
 
-// FirstKeys returns up to KeysPerScan keys with a prefix that are not below from.
+// FirstKeys returns the first KeysPerScan keys with a prefix, beginning at the key from.
 func FirstKeys(rec record.Records, prefix, from string) (keys []string) {
 	rec.Scan(prefix, from, func(key string, _ []byte) bool {
 		keys = append(keys, key)

@@ -9,73 +9,81 @@ import (
 	"farm/scheduler/since"
 )
 
-// UnfinishedTasks has the finished tasks that a retry of their job must handle: those that have not
-// succeeded, and those whose results are not folded. Each has a record e/<job>/<order>, and none is
-// in memory.
+// The retry of a job replaces each task that has not succeeded by new tasks, one for each input
+// without a result. It also folds the results that the job has not folded yet. The retries of a job
+// are its rounds, and Job.Round is the number of the newest. This file has the list of the tasks
+// that a retry must handle, and the checks of a retry.
+
+// UnfinishedTasks has the tasks that have ended, but whose work is unfinished: they have not
+// succeeded, or their results are not folded. Each has a record e/<job>/<order>, and none is in
+// memory. Only a job that counts its inputs records such tasks.
 type UnfinishedTasks struct{ rec record.Records }
 
 // NewUnfinishedTasks returns the table in the given records.
 func NewUnfinishedTasks(rec record.Records) UnfinishedTasks { return UnfinishedTasks{rec} }
 
-// CountInputs updates a job that counts its inputs after the end of a task. It records the task if
-// a retry must handle it. owed means that the task has results which are not folded.
-func (l UnfinishedTasks) CountInputs(j *record.Job, t *record.Task, owed bool) {
-	if t.FoldOf == "" && t.Parent == "" { // tasks from other tasks have no inputs of the job
-		j.Done += t.InputsDone
+// CountInputs must follow the end of a task in a job that counts its inputs. It counts the inputs
+// that have got results, and records the task if a retry must handle it.
+func (u UnfinishedTasks) CountInputs(job *record.Job, task *record.Task, hasUnfoldedResults bool) {
+	if task.FoldOf == "" && task.Parent == "" { // fold tasks and subtasks have no inputs of the job
+		job.Done += task.InputsDone
 	}
-	if t.State != record.Succeeded || owed {
-		l.Add(j, t, owed)
+	if task.State != record.Succeeded || hasUnfoldedResults {
+		u.Add(job, task, hasUnfoldedResults)
 	}
 }
 
 // Add records a task for a retry of its job. The record is removed when the task is
 // replaced or the job expires.
-func (l UnfinishedTasks) Add(j *record.Job, t *record.Task, owed bool) {
-	b := wire.AppendBool([]byte{record.RecordVersion}, owed)
-	b = wire.AppendBool(b, t.State != record.Succeeded && t.InputsDone > 0)
-	l.rec.Put(unfinishedKey(j.ID, t.Order), wire.AppendString(b, t.ID))
+func (u UnfinishedTasks) Add(job *record.Job, task *record.Task, hasUnfoldedResults bool) {
+	hasPartlyFailed := task.State != record.Succeeded && task.InputsDone > 0
+	b := wire.AppendBool([]byte{record.RecordVersion}, hasUnfoldedResults)
+	b = wire.AppendBool(b, hasPartlyFailed)
+	u.rec.Put(unfinishedKey(job.ID, task.Order), wire.AppendString(b, task.ID))
 }
 
 // Has reports whether a retry of the job must handle a task.
-func (l UnfinishedTasks) Has(job string, t *record.Task) bool {
-	return l.rec.Get(unfinishedKey(job, t.Order)) != nil
+func (u UnfinishedTasks) Has(jobID string, task *record.Task) bool {
+	return u.rec.Get(unfinishedKey(jobID, task.Order)) != nil
 }
 
-// Get returns the record of a task. there is false if no retry of the job must handle it.
-func (l UnfinishedTasks) Get(job string, t *record.Task) (u record.Unfinished, there bool) {
-	key := unfinishedKey(job, t.Order)
-	b := l.rec.Get(key)
+// Get returns the record of a task. found is false if no retry of the job must handle it.
+func (u UnfinishedTasks) Get(jobID string, task *record.Task) (entry record.Unfinished, found bool) {
+	key := unfinishedKey(jobID, task.Order)
+	b := u.rec.Get(key)
 	if b == nil {
-		return u, false
+		return entry, false
 	}
-	return mustUnfinished(key, b), true
+	return mustDecodeUnfinished(key, b), true
 }
 
-// List returns up to limit tasks of a job whose Order is at least from.
-func (l UnfinishedTasks) List(job string, from uint64, limit int) []record.Unfinished {
-	var out []record.Unfinished
-	l.rec.Scan("e/"+job+"/", unfinishedKey(job, from), func(key string, value []byte) bool {
-		if len(out) < limit {
-			out = append(out, mustUnfinished(key, value))
+// List returns the first tasks of a job, up to the limit. The parameter from is the lowest Order.
+func (u UnfinishedTasks) List(jobID string, from uint64, limit int) []record.Unfinished {
+	var entries []record.Unfinished
+	u.rec.Scan(unfinishedPrefix(jobID), unfinishedKey(jobID, from), func(key string, value []byte) bool {
+		if len(entries) < limit {
+			entries = append(entries, mustDecodeUnfinished(key, value))
 		}
-		return len(out) < limit
+		return len(entries) < limit
 	})
-	return out
+	return entries
 }
 
 // Remove forgets the task of a job with the given Order.
-func (l UnfinishedTasks) Remove(job string, order uint64) { l.rec.Delete(unfinishedKey(job, order)) }
+func (u UnfinishedTasks) Remove(jobID string, order uint64) {
+	u.rec.Delete(unfinishedKey(jobID, order))
+}
 
 // maxRemovedUnfinished is the number of unfinished tasks that one call of RemoveExpired
 // removes, to limit the work for a log entry.
 const maxRemovedUnfinished = 64
 
-// RemoveExpired removes the records of unfinished tasks of an expired job. It returns false if
-// more are left.
-func (l UnfinishedTasks) RemoveExpired(job string) bool {
-	list := l.List(job, 0, maxRemovedUnfinished)
-	for _, u := range list {
-		l.Remove(job, u.Order)
+// RemoveExpired removes a portion of the records of an expired job. It returns false if more may be
+// left.
+func (u UnfinishedTasks) RemoveExpired(jobID string) bool {
+	list := u.List(jobID, 0, maxRemovedUnfinished)
+	for _, entry := range list {
+		u.Remove(jobID, entry.Order)
 	}
 	return len(list) < maxRemovedUnfinished
 }
@@ -83,130 +91,145 @@ func (l UnfinishedTasks) RemoveExpired(job string) bool {
 // RetryAloneAllowed checks whether a failed task of a job can be retried on its own. This is
 // impossible if other tasks have replaced it. It is also impossible if some of its inputs have
 // results, because the job would fold them twice.
-func (l UnfinishedTasks) RetryAloneAllowed(j *record.Job, t *record.Task) record.Result {
-	// Only a job that counts its inputs records its unfinished tasks.
-	if !j.Counted() {
+func (u UnfinishedTasks) RetryAloneAllowed(job *record.Job, task *record.Task) record.Result {
+	if !job.Counted() { // it records no unfinished tasks
 		return record.Result{Code: record.OK}
 	}
-	u, there := l.Get(j.ID, t)
-	if !there {
-		return record.Refuse(record.Conflict, "other tasks replaced task %s when its job %s was retried", t.ID, j.ID)
+	entry, found := u.Get(job.ID, task)
+	if !found {
+		return record.Refuse(record.Conflict, "other tasks replaced task %s when its job %s was retried", task.ID, job.ID)
 	}
-	if u.HasResults() {
-		return record.Refuse(record.Conflict, `task %s has results for some of its inputs: use "farm job retry %s"`, t.ID, j.ID)
+	if entry.HasResults() {
+		return record.Refuse(record.Conflict, `task %s has results for some of its inputs: use "farm job retry %s"`, task.ID, job.ID)
 	}
 	return record.Result{Code: record.OK}
 }
 
 // CountLostResults counts a failed fold for a job that ends although some results have expired
 // before a retry could fold them.
-func (l UnfinishedTasks) CountLostResults(j *record.Job, level uint64) {
-	// Round is the number of retries of the job. If the job has no failure but still an unfinished
-	// task, no retry could fold that task's results.
-	if level >= since.WholeJobs && j.Round > 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && len(l.List(j.ID, 0, 1)) > 0 {
-		j.Folds++
-		j.FoldFailed++
+func (u UnfinishedTasks) CountLostResults(job *record.Job, level uint64) {
+	wasRetried := job.Round > 0
+	if level < since.WholeJobs || !wasRetried || job.NeedsRetry() {
+		return
+	}
+	// The job has no failure. So if it still has an unfinished task, no retry could fold its
+	// results.
+	if len(u.List(job.ID, 0, 1)) > 0 {
+		job.Folds++
+		job.FoldFailed++
 	}
 }
 
 // Scan calls visit with the tasks of a job by their Order, until it returns false.
-func (l UnfinishedTasks) Scan(job string, visit func(record.Unfinished) bool) {
-	l.rec.Scan("e/"+job+"/", "", func(key string, value []byte) bool { return visit(mustUnfinished(key, value)) })
+func (u UnfinishedTasks) Scan(jobID string, visit func(record.Unfinished) bool) {
+	u.rec.Scan(unfinishedPrefix(jobID), "", func(key string, value []byte) bool { return visit(mustDecodeUnfinished(key, value)) })
 }
 
-func unfinishedKey(job string, order uint64) string {
-	return "e/" + job + "/" + string(binary.BigEndian.AppendUint64(nil, order))
+func unfinishedKey(jobID string, order uint64) string {
+	return unfinishedPrefix(jobID) + string(binary.BigEndian.AppendUint64(nil, order))
 }
 
-func mustUnfinished(key string, value []byte) record.Unfinished {
+func unfinishedPrefix(jobID string) string { return "e/" + jobID + "/" }
+
+func mustDecodeUnfinished(key string, value []byte) record.Unfinished {
 	r := wire.NewReader(value)
-	r.Byte()
-	u := record.Unfinished{Owed: r.Bool(), Part: r.Bool(), Task: r.String()}
-	if r.Done() != nil || len(key) < 8 {
+	r.Byte() // the format
+	entry := record.Unfinished{Owed: r.Bool(), Part: r.Bool(), Task: r.String()}
+	if r.Done() != nil || len(key) < keyNumberBytes {
 		panic("scheduler: a failed task of a job: " + r.Done().Error())
 	}
-	u.Order = binary.BigEndian.Uint64([]byte(key[len(key)-8:]))
-	return u
+	entry.Order = trailingNumber(key)
+	return entry
 }
 
-// RoundAllowed checks whether a retry of a job can begin or continue with task t. The retries of a
-// job are its rounds, and Job.Round is the number of the newest.
-func (l *Jobs) RoundAllowed(c *record.Replace, j *record.Job, t *record.Task, level uint64) record.Result {
-	switch {
-	case level >= since.WholeJobs && j.Cancelled && j.LacksEnd():
-		return record.Refuse(record.Conflict, "job %s is cancelled, and lacks the end of its input", j.ID)
-	case level >= since.WholeJobs && j.Cancelled && c.Round == j.Round:
-		return record.Refuse(record.Conflict, "job %s was cancelled during its retry", j.ID)
-	case j.LacksBegin():
-		return record.Refuse(record.Conflict, "the fold of job %s has not begun", j.ID)
-	case j.Stop.Reached && !j.Resuming && j.Finished == 0:
-		return StillStopping(j)
-	// RetryUpTo is the Order of the newest task that the present retry can replace.
-	case c.Round == j.Round && c.Round > 0 && t.Order <= j.RetryUpTo:
-		return record.Result{Code: record.OK}
-	case c.Round != j.Round+1:
-		return record.Refuse(record.Stale, "round %d of job %s is not for task %s", c.Round, j.ID, t.ID)
+// RoundAllowed checks whether a Replace for a task can continue the present retry of its job, or
+// begin the next one.
+func (js *Jobs) RoundAllowed(cmd *record.Replace, job *record.Job, task *record.Task, level uint64) record.Result {
+	if level >= since.WholeJobs && job.Cancelled {
+		if job.LacksEnd() {
+			return record.Refuse(record.Conflict, "job %s is cancelled, and lacks the end of its input", job.ID)
+		}
+		if cmd.Round == job.Round {
+			return record.Refuse(record.Conflict, "job %s was cancelled during its retry", job.ID)
+		}
 	}
-	return l.NextRoundAllowed(j)
+	switch {
+	case job.LacksBegin():
+		return record.Refuse(record.Conflict, "the fold of job %s has not begun", job.ID)
+	// Resuming is set while a retry brings back the tasks of a cancelled job.
+	case job.Stop.Reached && !job.Resuming && isOpen(job):
+		return StillStopping(job)
+	// The command continues the present retry, which can replace the tasks up to the Order
+	// RetryUpTo.
+	case cmd.Round == job.Round && cmd.Round > 0 && task.Order <= job.RetryUpTo:
+		return record.Result{Code: record.OK}
+	case cmd.Round != job.Round+1:
+		return record.Refuse(record.Stale, "round %d of job %s is not for task %s", cmd.Round, job.ID, task.ID)
+	}
+	return js.NextRoundAllowed(job)
 }
 
 // NextRoundAllowed checks whether another retry of a job can begin.
-func (l *Jobs) NextRoundAllowed(j *record.Job) record.Result {
+func (js *Jobs) NextRoundAllowed(job *record.Job) record.Result {
 	switch {
-	// Resuming is set while a retry brings back the tasks of a cancelled job.
-	case !j.Sealed && !j.Resuming:
-		return record.Refuse(record.Conflict, "job %s is still being submitted", j.ID)
-	case j.Cancelled && j.Finished == 0:
-		return record.Refuse(record.Conflict, "job %s is being cancelled", j.ID)
-	case j.Finished != 0 && len(l.open) >= record.MaxJobs:
-		return record.Crowded("%d jobs are open, which is the limit", len(l.open))
+	case !job.Sealed && !job.Resuming:
+		return record.Refuse(record.Conflict, "job %s is still being submitted", job.ID)
+	case job.Cancelled && isOpen(job):
+		return record.Refuse(record.Conflict, "job %s is being cancelled", job.ID)
+	case !isOpen(job) && len(js.open) >= record.MaxJobs: // the retry would open it again
+		return record.Crowded("%d jobs are open, which is the limit", len(js.open))
 	}
 	return record.Result{Code: record.OK}
 }
 
 // LeftToRetry reports whether the current retry of a job has not handled all tasks yet.
-func (l Tasks) LeftToRetry(j *record.Job, level uint64) (left bool) {
-	l.rec.Scan("e/"+j.ID+"/", "", func(key string, value []byte) bool {
-		u := mustUnfinished(key, value)
-		left = u.Order <= j.RetryUpTo && l.TaskToRetry(u, level) != nil
-		return !left && u.Order <= j.RetryUpTo
+func (ts Tasks) LeftToRetry(job *record.Job, level uint64) (left bool) {
+	ts.rec.Scan(unfinishedPrefix(job.ID), "", func(key string, value []byte) bool {
+		entry := mustDecodeUnfinished(key, value)
+		if entry.Order > job.RetryUpTo { // this and all later tasks belong to the next retry
+			return false
+		}
+		left = ts.TaskToRetry(entry, level) != nil
+		return !left
 	})
 	return left
 }
 
 // TaskToRetry is like UnfinishedTask, but also returns nil for a fold task whose results are no
 // longer kept.
-func (l Tasks) TaskToRetry(u record.Unfinished, level uint64) *record.Task {
-	t := l.UnfinishedTask(u)
-	if t == nil || l.LacksResultsToFold(t, level) {
+func (ts Tasks) TaskToRetry(entry record.Unfinished, level uint64) *record.Task {
+	task := ts.UnfinishedTask(entry)
+	if task == nil || ts.LacksResultsToFold(task, level) {
 		return nil
 	}
-	return t
+	return task
 }
 
-// UnfinishedTask returns the task of u, or nil if it was removed. Another task can have the same ID
-// by then.
-func (l Tasks) UnfinishedTask(u record.Unfinished) *record.Task {
-	if t := l.Find(u.Task); t != nil && t.Order == u.Order {
-		return t
+// UnfinishedTask returns the task of an entry, or nil if that task was removed. Another task can
+// have the same ID by then.
+func (ts Tasks) UnfinishedTask(entry record.Unfinished) *record.Task {
+	if task := ts.Find(entry.Task); task != nil && task.Order == entry.Order {
+		return task
 	}
 	return nil
 }
 
-// Resized returns the requirements of the tasks that replace t, or nil if they keep those of t. The
-// retry of a job can ask for other CPUs and memory, so that inputs which ran out of memory get
-// more. A fold asks for nothing.
-func (l Queues) Resized(c *record.Replace, t *record.Task, level uint64) (*record.Requirements, record.Result) {
-	if !c.Resizes() || len(c.Items) == 0 || t.FoldOf != "" {
+// Resized returns the requirements of the tasks that replace a task, or nil if they keep its
+// requirements. The retry of a job can ask for other CPUs and memory, so that inputs which ran out
+// of memory get more. A fold task asks for nothing.
+func (q Queues) Resized(cmd *record.Replace, task *record.Task, level uint64) (*record.Requirements, record.Result) {
+	if !cmd.Resizes() || len(cmd.Items) == 0 || task.FoldOf != "" {
 		return nil, record.Result{Code: record.OK}
 	}
-	o := record.TaskOptions{Requires: &record.Requirements{}}
-	if old := t.Requirements(); old != nil {
-		o.Requires.Amounts, o.Requires.Duration = old.Amounts, old.Duration
+	requires := &record.Requirements{}
+	if old := task.Requirements(); old != nil {
+		requires.Amounts, requires.Duration = old.Amounts, old.Duration
 	}
-	if t.Options != nil {
-		o.Key = t.Options.Key
+	requires.CPUs = cmp.Or(cmd.CPUs, requires.CPUs)
+	requires.Memory = cmp.Or(cmd.Memory, requires.Memory)
+	options := record.TaskOptions{Requires: requires}
+	if task.Options != nil {
+		options.Key = task.Options.Key // tasks with keys have a lower limit of different requirements
 	}
-	o.Requires.CPUs, o.Requires.Memory = cmp.Or(c.CPUs, o.Requires.CPUs), cmp.Or(c.Memory, o.Requires.Memory)
-	return o.Requires, l.RequirementsAllowed(&o, level)
+	return requires, q.RequirementsAllowed(&options, level)
 }

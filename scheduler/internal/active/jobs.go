@@ -23,140 +23,150 @@ type Jobs struct {
 	unfolded  map[string]bool // IDs of the finished tasks whose results wait for their turn in a fold
 }
 
+const (
+	openJobPrefix     = "j/"
+	finishedJobPrefix = "h/"
+)
+
+// isOpen reports whether a job has not finished. Job.Finished is the log time of its end.
+func isOpen(job *record.Job) bool { return job.Finished == 0 }
+
 // NewJobs returns a table without open jobs.
 func NewJobs(rec record.Records) Jobs {
 	return Jobs{rec: rec, open: map[string]*record.Job{}, unfolded: map[string]bool{}}
 }
 
 // Load reads the open jobs.
-func (l *Jobs) Load() error {
-	return record.LoadEach(l.rec, "j/", func(b []byte) error {
-		j, err := record.DecodeJob(b)
+func (js *Jobs) Load() error {
+	return record.LoadEach(js.rec, openJobPrefix, func(b []byte) error {
+		job, err := record.DecodeJob(b)
 		if err == nil {
-			j.Stored = true
-			l.Add(j)
+			job.Stored = true
+			js.Add(job)
 		}
 		return err
 	})
 }
 
-// Add enters an open job. The caller must touch a new one.
-func (l *Jobs) Add(j *record.Job) {
-	l.open[j.ID] = j
-	l.bodyBytes += uint64(len(j.Body))
+// Add enters an open job. If the job is new, the caller must also call Touch.
+func (js *Jobs) Add(job *record.Job) {
+	js.open[job.ID] = job
+	js.bodyBytes += uint64(len(job.Body))
 }
 
 // Touch marks an open job that the current command changes, so that Settle writes it.
-func (l *Jobs) Touch(j *record.Job) {
-	if !j.Dirty {
-		j.Dirty = true
-		l.dirty = append(l.dirty, j)
+func (js *Jobs) Touch(job *record.Job) {
+	if !job.Dirty {
+		job.Dirty = true
+		js.dirty = append(js.dirty, job)
 	}
 }
 
 // Update records a change of an open or finished job. A finished one is written at once, because
-// it is only a copy of its record.
-func (l *Jobs) Update(j *record.Job) {
-	if j.Finished != 0 {
-		l.rec.Put("h/"+j.ID, j.Append(nil))
+// the table does not keep it in memory.
+func (js *Jobs) Update(job *record.Job) {
+	if !isOpen(job) {
+		js.rec.Put(finishedJobPrefix+job.ID, job.Append(nil))
 		return
 	}
-	l.Touch(j)
+	js.Touch(job)
 }
 
 // Close moves a job that has just finished from memory into its record, and returns the size of
 // that record.
-func (l *Jobs) Close(j *record.Job) (size uint64) {
-	delete(l.open, j.ID)
-	l.bodyBytes -= uint64(len(j.Body))
-	// A job that ends before its first Settle has no record "j/".
-	if j.Stored {
-		l.rec.Delete("j/" + j.ID)
+func (js *Jobs) Close(job *record.Job) (size uint64) {
+	delete(js.open, job.ID)
+	js.bodyBytes -= uint64(len(job.Body))
+	if job.Stored { // a job that ends before its first Settle has no record yet
+		js.rec.Delete(openJobPrefix + job.ID)
 	}
-	b := j.Append(nil)
-	l.rec.Put("h/"+j.ID, b)
+	b := job.Append(nil)
+	js.rec.Put(finishedJobPrefix+job.ID, b)
 	return uint64(len(b))
 }
 
-// Reopen undoes Close for a retry. The caller must touch the job.
-func (l *Jobs) Reopen(j *record.Job) {
-	l.rec.Delete("h/" + j.ID)
-	j.Finished, j.Stored = 0, false
-	l.Add(j)
+// Reopen undoes Close for a retry. The caller must also call Touch.
+func (js *Jobs) Reopen(job *record.Job) {
+	js.rec.Delete(finishedJobPrefix + job.ID)
+	job.Finished = 0
+	job.Stored = false
+	js.Add(job)
 }
 
 // Settle writes the open jobs that have been touched.
-func (l *Jobs) Settle() {
-	for _, j := range l.dirty {
-		j.Dirty = false
-		if j.Finished == 0 {
-			l.rec.Put("j/"+j.ID, j.Append(nil))
-			j.Stored = true
+func (js *Jobs) Settle() {
+	for _, job := range js.dirty {
+		job.Dirty = false
+		if isOpen(job) {
+			js.rec.Put(openJobPrefix+job.ID, job.Append(nil))
+			job.Stored = true
 		}
 	}
-	l.dirty = Emptied(l.dirty)
+	js.dirty = Emptied(js.dirty)
 }
 
 // Unsettled returns the number of jobs that the next Settle examines.
-func (l *Jobs) Unsettled() int { return len(l.dirty) }
+func (js *Jobs) Unsettled() int { return len(js.dirty) }
 
 // FindOpen returns an open job, or nil.
-func (l *Jobs) FindOpen(id string) *record.Job { return l.open[id] }
+func (js *Jobs) FindOpen(id string) *record.Job { return js.open[id] }
 
 // Find returns an open or finished job, or nil.
-func (l *Jobs) Find(id string) *record.Job {
-	if j := l.open[id]; j != nil {
-		return j
+func (js *Jobs) Find(id string) *record.Job {
+	if job := js.open[id]; job != nil {
+		return job
 	}
-	b := l.rec.Get("h/" + id)
+	b := js.rec.Get(finishedJobPrefix + id)
 	if b == nil {
 		return nil
 	}
-	return mustFinishedJob(b)
+	return mustDecodeFinishedJob(b)
 }
 
-func mustFinishedJob(b []byte) *record.Job {
-	j, err := record.DecodeJob(b)
+func mustDecodeFinishedJob(b []byte) *record.Job {
+	job, err := record.DecodeJob(b)
 	if err != nil {
 		panic("scheduler: finished job: " + err.Error())
 	}
-	return j
+	return job
 }
 
 // HasFinished reports whether a finished job has the ID.
-func (l *Jobs) HasFinished(id string) bool { return l.rec.Get("h/"+id) != nil }
+func (js *Jobs) HasFinished(id string) bool { return js.rec.Get(finishedJobPrefix+id) != nil }
 
-// AllOpen returns the open jobs by ID.
-func (l *Jobs) AllOpen() []*record.Job {
-	out := make([]*record.Job, 0, len(l.open))
-	for _, j := range l.open { // sorted below
-		out = append(out, j)
+// AllOpen returns the open jobs, sorted by ID.
+func (js *Jobs) AllOpen() []*record.Job {
+	jobs := make([]*record.Job, 0, len(js.open))
+	for _, job := range js.open { // sorted below
+		jobs = append(jobs, job)
 	}
-	slices.SortFunc(out, func(a, b *record.Job) int { return strings.Compare(a.ID, b.ID) })
-	return out
+	slices.SortFunc(jobs, func(a, b *record.Job) int { return strings.Compare(a.ID, b.ID) })
+	return jobs
 }
 
-// Finished returns up to limit finished jobs by ID, beginning with from.
-func (l *Jobs) Finished(from string, limit int) (out []*record.Job) {
-	l.rec.Scan("h/", "h/"+from, func(_ string, b []byte) bool {
-		out = append(out, mustFinishedJob(b))
-		return len(out) < limit
+// Finished returns up to limit finished jobs, sorted by ID. The parameter from is the lowest ID.
+func (js *Jobs) Finished(from string, limit int) (jobs []*record.Job) {
+	js.rec.Scan(finishedJobPrefix, finishedJobPrefix+from, func(_ string, b []byte) bool {
+		jobs = append(jobs, mustDecodeFinishedJob(b))
+		return len(jobs) < limit
 	})
-	return out
+	return jobs
 }
 
 // CountOpen returns the number of open jobs.
-func (l *Jobs) CountOpen() int { return len(l.open) }
+func (js *Jobs) CountOpen() int { return len(js.open) }
 
 // Footprint returns the bytes that the open jobs count in the memory budget.
-func (l *Jobs) Footprint() uint64 { return l.bodyBytes + uint64(len(l.open)*record.JobMemory) }
+func (js *Jobs) Footprint() uint64 { return js.bodyBytes + uint64(len(js.open)*record.JobMemory) }
 
 // NeedsRecordOf reports whether the removal of a finished task must leave its record to its job. A
 // retry of the job needs the records of its failed and cancelled tasks ([record.Handling]).
-func (l *Jobs) NeedsRecordOf(t *record.Task, level uint64) bool {
-	if level < since.KeptFailures || t.Job == "" || t.State == record.Succeeded {
+func (js *Jobs) NeedsRecordOf(task *record.Task, level uint64) bool {
+	if level < since.KeptFailures || task.Job == "" || task.State == record.Succeeded {
 		return false
 	}
-	j := l.Find(t.Job)
-	return j != nil && j.Counted() && j.Created <= t.Submitted // a later job can have the same ID
+	job := js.Find(task.Job)
+	// A later job can have the same ID. Only a job that counts its inputs records its failed tasks.
+	isOwnJob := job != nil && job.Created <= task.Submitted
+	return isOwnJob && job.Counted()
 }

@@ -11,10 +11,11 @@ import (
 	"farm/scheduler/record"
 )
 
-// PendingChanges has the unfinished changes that the records of the tasks do not show. For example,
-// a task ends after its entry has used up the work budget for dependents. Their records still name
-// it as unfinished, so a replica that restarts now would let them wait for ever. The end is
-// therefore stored as a pending event, until a later entry passes it on.
+// PendingChanges has the work that a log entry has left to later ones, because it has used up a
+// work budget, as far as the records of the tasks do not show that work. For example, a task ends,
+// but its entry cannot inform further dependents. Their records still name it as unfinished, so a
+// replica that restarts now would let them wait for ever. The end is therefore stored as a pending
+// event, until a later entry passes it on.
 //
 // These records exist only while changes are pending:
 //
@@ -31,8 +32,8 @@ type PendingChanges struct {
 	stored   bool                 // the record L exists
 
 	Ended     EventQueue     // tasks whose dependents do not know of their end
-	Changed   EventQueue     // namespaces whose blocked tasks are not awake
-	Cancelled EventQueue     // patterns of namespaces whose calls must end
+	Changed   EventQueue     // changed namespaces whose blocked tasks have yet to be woken
+	Cancelled EventQueue     // removed namespaces and deployments whose tasks have yet to be cancelled
 	Followed  EventQueue     // namespaces whose first deferred task has its turn
 	Turns     []*record.Task // tasks that are first in their namespace queues, but must wait for a later entry; not stored
 }
@@ -42,7 +43,9 @@ const PendingKey = "L"
 
 // NewPendingChanges returns a table without pending changes.
 func NewPendingChanges(rec record.Records) PendingChanges {
-	queue := func(prefix string) EventQueue { return EventQueue{rec: rec, prefix: prefix, names: map[string]int{}} }
+	queue := func(prefix string) EventQueue {
+		return EventQueue{rec: rec, prefix: prefix, countByName: map[string]int{}}
+	}
 	return PendingChanges{rec: rec, Ended: queue("Le/"), Changed: queue("Lw/"), Cancelled: queue("Lc/"), Followed: queue("Lf/")}
 }
 
@@ -58,14 +61,15 @@ func (p *PendingChanges) load(b []byte) error {
 	if b == nil {
 		return nil
 	}
-	in := wire.NewReader(b)
-	if v := in.Byte(); v != record.RecordVersion {
+	r := wire.NewReader(b)
+	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of the remaining work", Got: v, Want: record.RecordVersion}
 	}
-	p.Lag, p.stored = in.Int(), true
-	p.Redating = record.RedatingRange{By: in.Int(), Behind: in.Uint(), UpTo: in.Uint()}
-	p.Avoids = in.Bool()
-	return in.Done()
+	p.stored = true
+	p.Lag = r.Int()
+	p.Redating = record.RedatingRange{By: r.Int(), Behind: r.Uint(), UpTo: r.Uint()}
+	p.Avoids = r.Bool()
+	return r.Done()
 }
 
 // LoadEvents reads the events of all four queues.
@@ -102,41 +106,43 @@ func (p *PendingChanges) Remains() bool {
 // WakesIn reports whether a namespace of a task has yet to wake its blocked tasks. Suppose that one
 // task opens a gate, and the next one closes it. The tasks that wait for the open gate must run in
 // between, so the second task must not start yet.
-func (p *PendingChanges) WakesIn(t *record.Task) bool {
-	return len(p.Changed.list) > 0 && slices.ContainsFunc(t.Namespaces(), p.Changed.Has)
+func (p *PendingChanges) WakesIn(task *record.Task) bool {
+	return len(p.Changed.list) > 0 && slices.ContainsFunc(task.Namespaces(), p.Changed.Has)
 }
 
 // PendingEvent is an event that has happened, but has not reached all the tasks that it concerns.
 type PendingEvent struct {
-	number  uint64 // position in its queue
-	Name    string // of a task, a namespace or a pattern
-	UpTo    uint64 // tasks with a higher Order have come after the event
-	State   byte   // how a task has ended, or the kind of a cancellation, such as WithTimers
-	Remover string // task that has removed the namespace, or empty
+	number uint64 // position in its queue
+	Name   string // of the task, the namespace or the pattern that the event is about
+	UpTo   uint64 // tasks with a higher Order have come after the event
+	// State tells how the task has ended, in the queue Ended. In the queue Cancelled, it selects
+	// the tasks that the removal of a namespace cancels, as WithTimers does.
+	State   byte
+	Remover string // in the queue Cancelled: the task that has removed the namespace; empty for a deployment
 }
 
 // EventQueue stores pending events, the oldest first.
 type EventQueue struct {
-	rec    record.Records
-	prefix string
-	list   []PendingEvent
-	names  map[string]int // number of events with each name
+	rec         record.Records
+	prefix      string
+	list        []PendingEvent
+	countByName map[string]int // number of events with each name
 }
 
 // Push appends an event, and stores it.
-func (q *EventQueue) Push(n PendingEvent) {
+func (q *EventQueue) Push(event PendingEvent) {
 	if len(q.list) > 0 {
-		n.number = q.list[len(q.list)-1].number + 1
+		event.number = q.list[len(q.list)-1].number + 1
 	}
-	b := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, n.number), n.Name)
-	b = append(wire.AppendUint(b, n.UpTo), n.State)
-	q.rec.Put(q.key(n), wire.AppendString(b, n.Remover))
-	q.add(n)
+	b := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, event.number), event.Name)
+	b = append(wire.AppendUint(b, event.UpTo), event.State)
+	q.rec.Put(q.key(event), wire.AppendString(b, event.Remover))
+	q.add(event)
 }
 
-func (q *EventQueue) add(n PendingEvent) {
-	q.list = append(q.list, n)
-	q.names[n.Name]++
+func (q *EventQueue) add(event PendingEvent) {
+	q.list = append(q.list, event)
+	q.countByName[event.Name]++
 }
 
 // First returns the oldest event. The queue must not be empty.
@@ -144,21 +150,21 @@ func (q *EventQueue) First() *PendingEvent { return &q.list[0] }
 
 // Pop removes the oldest event. The queue must not be empty.
 func (q *EventQueue) Pop() PendingEvent {
-	n := TakeFirst(&q.list)
-	q.rec.Delete(q.key(n))
-	q.names[n.Name]--
-	if q.names[n.Name] == 0 {
-		delete(q.names, n.Name)
+	event := TakeFirst(&q.list)
+	q.rec.Delete(q.key(event))
+	q.countByName[event.Name]--
+	if q.countByName[event.Name] == 0 {
+		delete(q.countByName, event.Name)
 	}
-	return n
+	return event
 }
 
-func (q *EventQueue) key(n PendingEvent) string {
-	return string(binary.BigEndian.AppendUint64([]byte(q.prefix), n.number))
+func (q *EventQueue) key(event PendingEvent) string {
+	return string(binary.BigEndian.AppendUint64([]byte(q.prefix), event.number))
 }
 
 // Has reports whether the queue has an event with a name.
-func (q *EventQueue) Has(name string) bool { return q.names[name] > 0 }
+func (q *EventQueue) Has(name string) bool { return q.countByName[name] > 0 }
 
 func (q *EventQueue) load(b []byte) error {
 	r := wire.NewReader(b)
@@ -172,71 +178,76 @@ func (q *EventQueue) load(b []byte) error {
 // IsEmpty reports whether the queue has no event.
 func (q *EventQueue) IsEmpty() bool { return len(q.list) == 0 }
 
-// The values of PendingEvent.State for the removal of a namespace. With 0, a method has removed its
-// own namespace, which cancels the messages to itself.
+// The values of PendingEvent.State for the removal of a namespace. Records store these numbers.
 const (
+	ownRemoval = 0 // a method has removed its own namespace, which cancels the messages to itself
 	WithTimers = 1 // it cancels all timers
 	OnlyBound  = 8 // it cancels the bound tasks, which are named timers and replies; only below the level EndedTimers
 	OnlyOwn    = 9 // it cancels the messages of the namespace to itself, except for those that a loop runs or ends
 )
 
 // CancellationOf returns the unfinished cancellation that will end a task, or nil.
-func (p *PendingChanges) CancellationOf(t *record.Task) *PendingEvent {
+func (p *PendingChanges) CancellationOf(task *record.Task) *PendingEvent {
 	for i := range p.Cancelled.list {
-		if n := &p.Cancelled.list[i]; n.Cancels(t) {
-			return n
+		if event := &p.Cancelled.list[i]; event.Cancels(task) {
+			return event
 		}
 	}
 	return nil
 }
 
-// Cancels reports whether a task belongs to a cancellation.
-func (n *PendingEvent) Cancels(t *record.Task) bool {
+// Cancels reports whether an event of the queue Cancelled ends a task.
+func (e *PendingEvent) Cancels(task *record.Task) bool {
 	switch {
-	case t.Order > n.UpTo:
+	case task.Order > e.UpTo:
 		return false
-	// Without a Remover, the event is the removal of a deployment, and Name is its pattern.
-	case n.Remover == "":
-		return t.CallsMethod() && record.Matches(n.Name, t.Namespace)
-	case t.Namespace != n.Name:
+	case e.removesDeployment():
+		return task.CallsMethod() && record.Matches(e.Name, task.Namespace)
+	case task.Namespace != e.Name:
 		return false
-	case n.State == WithTimers:
-		return t.EndsWithTimers()
-	case n.State == OnlyBound:
-		return t.Source().Bound()
-	case n.State == OnlyOwn:
-		isRemover := t.ID == n.Remover // a transaction has not ended when it removes a namespace
-		belongsToLoop := t.Link() != nil && t.Link().InLoop && !t.Source().Bound()
-		return t.IsOwnMessage() && !isRemover && !belongsToLoop
+	case e.State == WithTimers:
+		return task.EndsWithTimers()
+	case e.State == OnlyBound:
+		return task.Source().Bound()
+	case e.State == OnlyOwn:
+		isRemover := task.ID == e.Remover // a transaction has not ended when it removes a namespace
+		belongsToLoop := task.Link() != nil && task.Link().InLoop && !task.Source().Bound()
+		return task.IsOwnMessage() && !isRemover && !belongsToLoop
 	}
-	return t.IsOwnMessage()
+	return task.IsOwnMessage() // the State is ownRemoval
 }
+
+// removesDeployment reports whether the event is the removal of the deployment whose pattern is
+// Name.
+func (e *PendingEvent) removesDeployment() bool { return e.Remover == "" }
 
 // TasksIn returns the tasks that the removal of a namespace is about to cancel, by their Order.
-func (n PendingEvent) TasksIn(messages Messages, others OtherTimers) []*record.Task {
-	// The cancellation has not begun, so it concerns all present tasks. n is a copy.
-	n.UpTo = math.MaxUint64
-	list := slices.DeleteFunc(slices.Concat(messages.byNamespace[n.Name], others.byNamespace[n.Name]), func(t *record.Task) bool { return !n.Cancels(t) })
-	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	return list
+func (e PendingEvent) TasksIn(messages Messages, others OtherTimers) []*record.Task {
+	// The cancellation has not begun, so it concerns all present tasks. The receiver is a copy.
+	e.UpTo = math.MaxUint64
+	tasks := slices.Concat(messages.In(e.Name), others.In(e.Name))
+	tasks = slices.DeleteFunc(tasks, func(task *record.Task) bool { return !e.Cancels(task) })
+	slices.SortFunc(tasks, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
+	return tasks
 }
 
-// ApplyCause records the reason of a cancellation in a task that ends in this entry.
-func (l *OrderedTasks) ApplyCause(t *record.Task, n *PendingEvent, level uint64) {
-	t.AddCause(n.cause())
-	if n.isOwnRemoval() {
-		l.dismissMessage(t, level)
+// ApplyCause prepares a task that an event cancels in this log entry. It adds the reason to the
+// causes of the task, which are its notes for the user.
+func (o *OrderedTasks) ApplyCause(task *record.Task, event *PendingEvent, level uint64) {
+	task.AddCause(event.cause())
+	if event.isOwnRemoval() {
+		o.dismissMessage(task, level)
 	}
 }
 
 // isOwnRemoval reports whether a method has removed its own namespace.
-func (n *PendingEvent) isOwnRemoval() bool {
-	return n.Remover != "" && n.State == 0
+func (e *PendingEvent) isOwnRemoval() bool {
+	return !e.removesDeployment() && e.State == ownRemoval
 }
 
-func (n *PendingEvent) cause() string {
-	if n.Remover == "" {
+func (e *PendingEvent) cause() string {
+	if e.removesDeployment() {
 		return "its deployment was removed"
 	}
-	return "task " + n.Remover + " has removed the namespace"
+	return "task " + e.Remover + " has removed the namespace"
 }

@@ -12,8 +12,14 @@ import (
 )
 
 // A stage is a job that names earlier jobs, and the product of an input is its result with its
-// created files. A task of a stage depends on positions, and not on tasks: it needs the products of
-// its own inputs. So each job of a pipeline can divide, yield and retry its batches in any way.
+// created files. A stage uses each earlier job in one of three ways:
+//
+//	FromEach   each input gets the product at its own position
+//	FromAll    each input gets all products
+//	AfterAll   the stage only waits for the success of the job
+//
+// Each task of a job has a batch of consecutive inputs. A task of a stage depends on positions, and
+// not on tasks, so each job can divide and retry its batches in any way.
 //
 // The task looks at its earlier jobs when it becomes live. If it must wait, Timing.After names one
 // thing: a live task that has one of its positions, or the end of a job. After that event it looks
@@ -21,43 +27,43 @@ import (
 //
 //   - It is skipped, because none of its inputs has a product, or because a whole job has not
 //     succeeded.
-//   - It reuses a result. Only now does its fingerprint cover the products, so reuse goes by their
-//     content.
+//   - It reuses the result of an earlier task with the same fingerprint. That fingerprint includes
+//     a hash of the products, so it is complete only now.
 //   - It is queued. If some inputs lack a product, its worker reports these as skipped.
 
-// Look examines the earlier jobs for a task of the stage j. The result says whether the task is
+// Look examines the earlier jobs for a task of a stage. The result says whether the task is
 // skipped, must wait, or has its products.
-func (p *Pipelines) Look(j *record.Job, t *record.Task) (found record.StageLookup) {
-	found.Skip, found.Awaits = p.lookAtWholeJobs(j)
+func (p *Pipelines) Look(job *record.Job, task *record.Task) (found record.StageLookup) {
+	found.Skip, found.Awaits = p.checkWholeJobs(job)
 	if found.Skip != "" || found.Awaits != "" {
 		return found
 	}
 	// A task that can reuse a result needs the digest: the hash of the products that all inputs of
 	// the stage share.
-	if t.Options.Fingerprint != nil {
-		if j.Stage.Digest.State == record.DigestUnwanted {
-			p.ContinueDigest(j)
+	if task.Options.Fingerprint != nil {
+		if job.Stage.Digest.State == record.DigestUnwanted {
+			p.ContinueDigest(job)
 		}
-		if j.Stage.Digest.State != record.DigestComplete {
-			return record.StageLookup{Awaits: jobEndPrefix + j.ID}
+		if job.Stage.Digest.State != record.DigestComplete {
+			return record.StageLookup{Awaits: jobEndPrefix + job.ID}
 		}
-		found.Sum = j.Stage.Digest.Sum
+		found.Sum = job.Stage.Digest.Sum
 	}
-	p.lookAtPositions(j, t, &found)
+	p.checkPositions(job, task, &found)
 	return found
 }
 
-// lookAtWholeJobs looks at the earlier jobs that must succeed as a whole: those whose products all
-// inputs get (FromAll), and those for which the stage only waits (AfterAll). It returns the reason
-// to skip a task, or the event for which the task must wait.
-func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
-	for _, e := range j.Stage.Earlier {
-		if e.Use == record.FromEach {
+// checkWholeJobs examines the earlier jobs that must succeed as a whole (FromAll and AfterAll). It
+// returns the reason to skip a task, or the event for which the task must wait. Both are empty if
+// all these jobs have succeeded.
+func (p *Pipelines) checkWholeJobs(job *record.Job) (skip, awaits string) {
+	for _, ref := range job.Stage.Earlier {
+		if ref.Use == record.FromEach {
 			continue
 		}
-		switch earlier := p.earlierJob(e); {
-		case earlier.Finished == 0:
-			awaits = cmp.Or(awaits, jobEndPrefix+e.ID)
+		switch earlier := p.earlierJob(ref); {
+		case isOpen(earlier):
+			awaits = cmp.Or(awaits, jobEndPrefix+ref.ID)
 		case !earlier.HasSucceeded():
 			return "job " + earlier.FirstCause() + " has not succeeded", ""
 		}
@@ -70,207 +76,218 @@ func (p *Pipelines) lookAtWholeJobs(j *record.Job) (skip, awaits string) {
 const digestPortion = 4 << 20
 
 // ContinueDigest hashes the next digestPortion of the products that all inputs of a stage share.
-func (p *Pipelines) ContinueDigest(j *record.Job) {
-	p.jobs.Touch(j)
-	d := &j.Stage.Digest
-	d.State = record.DigestWanted
-	spent := 0
-	for ; d.Job < len(j.Stage.Earlier); d.Job, d.Position = d.Job+1, 0 {
-		e := j.Stage.Earlier[d.Job]
-		if e.Use == record.FromEach {
+func (p *Pipelines) ContinueDigest(job *record.Job) {
+	p.jobs.Touch(job)
+	digest := &job.Stage.Digest
+	digest.State = record.DigestWanted
+	spentBytes := 0
+	// digest.Job is the index of the next earlier job, and digest.Position that of its next input.
+	for ; digest.Job < len(job.Stage.Earlier); digest.Job, digest.Position = digest.Job+1, 0 {
+		ref := job.Stage.Earlier[digest.Job]
+		if ref.Use == record.FromEach {
 			continue
 		}
-		earlier := p.earlierJob(e)
-		for x := range p.productsOf(earlier, record.Span{First: d.Position, Count: earlier.Inputs - d.Position}, record.Span{}) {
-			if spent >= digestPortion && x.Position == x.Batch.First {
+		earlier := p.earlierJob(ref)
+		remaining := record.Span{First: digest.Position, Count: earlier.Inputs - digest.Position}
+		var noHint record.Span
+		for product := range p.productsOf(earlier, remaining, noHint) {
+			// A portion ends only between two batches, so that each batch is decoded once.
+			if beginsBatch := product.Position == product.Batch.First; beginsBatch && spentBytes >= digestPortion {
 				return
 			}
-			if e.Use == record.FromAll {
-				d.Sum = x.HashAfter(d.Sum)
-			} else { // farm does not know what the job has changed, so each new run counts
-				d.Sum = x.Task.HashRunAfter(d.Sum)
+			if ref.Use == record.FromAll {
+				digest.Sum = product.HashAfter(digest.Sum)
+			} else { // with AfterAll, farm does not know what the job has changed, so each new run counts
+				digest.Sum = product.Task.HashRunAfter(digest.Sum)
 			}
-			d.Position++
-			spent += record.TaskMemory + len(x.Task.Outcome)/int(x.Batch.Count)
+			digest.Position++
+			spentBytes += record.TaskMemory + len(product.Task.Outcome)/int(product.Batch.Count)
 		}
-		d.EndJob(e, earlier)
+		digest.EndJob(ref, earlier)
 	}
-	d.State = record.DigestComplete
+	digest.State = record.DigestComplete
 }
 
-// lookAtPositions looks at the earlier jobs from which each input gets the product at its own
-// position (FromEach).
-func (p *Pipelines) lookAtPositions(j *record.Job, t *record.Task, found *record.StageLookup) {
-	own := t.InputSpan()
-	var skips []string // by the index of the input; nil while none is skipped
-	for i, e := range j.Stage.Earlier {
-		if e.Use != record.FromEach {
-			break // they come first
+// checkPositions examines the earlier jobs from which each input of a task gets the product at its
+// own position (FromEach), and completes the result of Look.
+func (p *Pipelines) checkPositions(job *record.Job, task *record.Task, found *record.StageLookup) {
+	inputs := task.InputSpan()
+	var skipReasons []string // by the index of the input; nil while none is skipped
+	for i, ref := range job.Stage.Earlier {
+		if ref.Use != record.FromEach {
+			break // the jobs with FromEach come first
 		}
-		earlier := p.earlierJob(e)
+		earlier := p.earlierJob(ref)
+		// LastBatch and Facts.Batches remember the batches that were found, as hints for later
+		// searches.
 		found.Facts.Batches = append(found.Facts.Batches, record.Span{})
-		var last *record.Task
-		for x := range p.productsOf(earlier, own, j.Stage.LastBatch[i]) {
-			j.Stage.LastBatch[i] = x.Batch
-			if x.Task != last {
-				last = x.Task
+		var lastProducer *record.Task
+		for product := range p.productsOf(earlier, inputs, job.Stage.LastBatch[i]) {
+			job.Stage.LastBatch[i] = product.Batch
+			if product.Task != lastProducer { // each task that was read counts for the work budget
+				lastProducer = product.Task
 				found.Cost += record.TaskMemory
 			}
-			if x.Position == own.First {
-				found.Facts.Batches[i] = x.Batch
-				found.EnterWith(&x, earlier, j)
+			index := product.Position - inputs.First
+			if index == 0 {
+				found.Facts.Batches[i] = product.Batch
+				found.EnterWith(&product, earlier, job) // the task keeps this input's place in the queue
 			}
 			switch {
-			case !x.Task.State.Final():
-				found.Awaits = x.Task.ID // the last one is likely to end last, so the task seldom looks in vain
-			case x.Skip != "":
-				if skips == nil {
-					skips = make([]string, own.Count)
+			case !product.Task.State.Final():
+				// The last live task is likely to end last, so the task seldom looks again in vain.
+				found.Awaits = product.Task.ID
+			case product.Skip != "":
+				if skipReasons == nil {
+					skipReasons = make([]string, inputs.Count)
 				}
-				skips[x.Position-own.First] = cmp.Or(skips[x.Position-own.First], x.Skip)
-			case t.Options.Fingerprint != nil:
-				found.Sum = x.HashAfter(found.Sum)
+				skipReasons[index] = cmp.Or(skipReasons[index], product.Skip)
+			case task.Options.Fingerprint != nil:
+				found.Sum = product.HashAfter(found.Sum)
 			}
 		}
 	}
 	// The whole task is skipped only if all its inputs are, and for the same reason.
-	hasOneReason := len(slices.Compact(skips)) == 1
+	hasOneReason := len(slices.Compact(skipReasons)) == 1
 	if found.Awaits == "" && hasOneReason {
-		found.Skip = skips[0]
+		found.Skip = skipReasons[0]
 	}
 }
 
 // InputsAllowed checks that a client's submission to a stage has positions that the earlier jobs
-// have too. j can be nil.
-func (p *Pipelines) InputsAllowed(j *record.Job, c *record.Submit) record.Result {
-	if j == nil || j.Stage == nil || j.Finished != 0 {
+// have too. The job can be nil.
+func (p *Pipelines) InputsAllowed(job *record.Job, cmd *record.Submit) record.Result {
+	if job == nil || job.Stage == nil || !isOpen(job) {
 		return record.Result{Code: record.OK}
 	}
-	span := c.MapSpan()
-	if span.Count == 0 || span.Count > maxBatch || c.Kind != record.Run || len(c.Options.After) > 0 {
-		return record.Refuse(record.Invalid, "job %s has earlier jobs, so it takes only the tasks of a map", j.ID)
+	span := cmd.MapSpan()
+	isBatch := span.Count > 0 && span.Count <= maxBatch && cmd.Kind == record.Run
+	if !isBatch || len(cmd.Options.After) > 0 {
+		return record.Refuse(record.Invalid, "job %s has earlier jobs, so it takes only the tasks of a map", job.ID)
 	}
-	if paired := p.pairedJob(j); paired != nil && span.End() > paired.Inputs {
-		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", j.ID, paired.ID, paired.Inputs)
+	if paired := p.pairedJob(job); paired != nil && span.End() > paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s takes its inputs from job %s, which has only %d", job.ID, paired.ID, paired.Inputs)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// SealAllowed checks that a stage has all inputs of its earlier jobs.
-func (p *Pipelines) SealAllowed(j *record.Job) record.Result {
-	if paired := p.pairedJob(j); paired != nil && j.Inputs != paired.Inputs {
-		return record.Refuse(record.Conflict, "job %s has %d inputs, but it takes them from job %s, which has %d", j.ID, j.Inputs, paired.ID, paired.Inputs)
+// SealAllowed checks that a stage whose client has submitted all inputs has one for each input of
+// its earlier jobs with FromEach.
+func (p *Pipelines) SealAllowed(job *record.Job) record.Result {
+	if paired := p.pairedJob(job); paired != nil && job.Inputs != paired.Inputs {
+		return record.Refuse(record.Conflict, "job %s has %d inputs, but it takes them from job %s, which has %d", job.ID, job.Inputs, paired.ID, paired.Inputs)
 	}
 	return record.Result{Code: record.OK}
 }
 
 // pairedJob returns the first earlier job that an open job uses with FromEach, or nil.
-func (p *Pipelines) pairedJob(j *record.Job) *record.Job {
-	for _, e := range j.EarlierJobs() {
-		if e.Use == record.FromEach {
-			return p.earlierJob(e)
+func (p *Pipelines) pairedJob(job *record.Job) *record.Job {
+	for _, ref := range job.EarlierJobs() {
+		if ref.Use == record.FromEach {
+			return p.earlierJob(ref)
 		}
 	}
 	return nil
 }
 
 // StageOf returns the open job of a task that has inputs of a stage, and otherwise nil.
-func (p *Pipelines) StageOf(t *record.Task) *record.Job {
-	if !p.IsOpenStage(t.Job) || t.FoldOf != "" || t.Parent != "" {
+func (p *Pipelines) StageOf(task *record.Task) *record.Job {
+	if !p.IsOpenStage(task.Job) || task.FoldOf != "" || task.Parent != "" {
 		return nil
 	}
-	return p.jobs.open[t.Job]
+	return p.jobs.open[task.Job]
 }
 
 // IsOpenStage reports whether a job is open, and has earlier jobs.
-func (p *Pipelines) IsOpenStage(job string) bool {
-	if len(p.holds) == 0 {
+func (p *Pipelines) IsOpenStage(id string) bool {
+	if len(p.holds) == 0 { // each open stage holds its earlier jobs, so there is none
 		return false
 	}
-	j := p.jobs.open[job]
-	return j != nil && j.Stage != nil
+	job := p.jobs.open[id]
+	return job != nil && job.Stage != nil
 }
 
 // EarlierOf returns the earlier jobs of a live task. It returns nil unless the task has inputs of a
 // stage.
-func (p *Pipelines) EarlierOf(t *record.Task) []record.EarlierJob {
-	if j := p.StageOf(t); j != nil {
-		return j.Stage.Earlier
+func (p *Pipelines) EarlierOf(task *record.Task) []record.EarlierJob {
+	if job := p.StageOf(task); job != nil {
+		return job.Stage.Earlier
 	}
 	return nil
 }
 
 // DescribeWait returns the words that follow "waits for" in the description of a task of a stage.
-func (p *Pipelines) DescribeWait(t *record.Task) string {
-	if _, task := p.awaitedJob(t); task != "" {
-		return p.DescribeJobWait(t) + ", where task " + task + " has not ended"
+func (p *Pipelines) DescribeWait(task *record.Task) string {
+	if _, awaited := p.awaitedJob(task); awaited != "" {
+		return p.DescribeJobWait(task) + ", where task " + awaited + " has not ended"
 	}
-	return p.DescribeJobWait(t)
+	return p.DescribeJobWait(task)
 }
 
 // DescribeJobWait is DescribeWait without the task, so that the tasks of a stage share the text.
-func (p *Pipelines) DescribeJobWait(t *record.Task) string {
-	job, _ := p.awaitedJob(t)
-	if job == t.Job {
+func (p *Pipelines) DescribeJobWait(task *record.Task) string {
+	job, _ := p.awaitedJob(task)
+	if job == task.Job {
 		return "a comparison of the results of its earlier jobs"
 	}
 	return "job " + job
 }
 
-// awaitedJob returns the job for which a task of a stage waits, and the task there, unless it waits
-// for the whole job. The job is its own while that computes its digest. Both are empty for other
-// tasks.
-func (p *Pipelines) awaitedJob(t *record.Task) (job, task string) {
-	awaited := t.Awaits()
-	if len(awaited) == 0 || p.StageOf(t) == nil {
+// awaitedJob returns the job for which a task of a stage waits. That is its own job while that
+// computes its digest. taskID is the awaited task in that job, or empty if the task waits for the
+// whole job. Both are empty for other tasks.
+func (p *Pipelines) awaitedJob(task *record.Task) (jobID, taskID string) {
+	awaited := task.Awaits()
+	if len(awaited) == 0 || p.StageOf(task) == nil {
 		return "", ""
 	}
-	if job, isWhole := strings.CutPrefix(awaited[0], jobEndPrefix); isWhole {
-		return job, ""
+	if jobID, isWhole := strings.CutPrefix(awaited[0], jobEndPrefix); isWhole {
+		return jobID, ""
 	}
 	return jobOfInput(awaited[0]), awaited[0]
 }
 
 // Products returns the products that a task gets from the job with an index in EarlierOf, from a
 // position on. It ends early at an input whose task the farm no longer keeps.
-func (p *Pipelines) Products(t *record.Task, index int, from uint64) iter.Seq[record.Product] {
-	e := p.EarlierOf(t)[index]
-	j := p.earlierJob(e)
-	var wanted, hint record.Span
-	switch e.Use {
+func (p *Pipelines) Products(task *record.Task, index int, from uint64) iter.Seq[record.Product] {
+	ref := p.EarlierOf(task)[index]
+	earlier := p.earlierJob(ref)
+	var wanted, hint record.Span // wanted stays empty for AfterAll
+	switch ref.Use {
 	case record.FromEach:
-		wanted, hint = t.InputSpan(), t.StageFacts().BatchIn(index)
+		wanted = task.InputSpan()
+		hint = task.StageFacts().BatchIn(index)
 	case record.FromAll:
-		wanted.Count = j.Inputs
-	case record.AfterAll:
+		wanted.Count = earlier.Inputs
 	}
 	from = min(max(from, wanted.First), wanted.End())
-	return p.productsOf(j, record.Span{First: from, Count: wanted.End() - from}, hint)
+	return p.productsOf(earlier, record.Span{First: from, Count: wanted.End() - from}, hint)
 }
 
 // FirstProducer returns the task that has the first of the Products of a task, or nil.
-func (p *Pipelines) FirstProducer(t *record.Task, index int) *record.Task {
-	for x := range p.Products(t, index, 0) {
-		return x.Task
+func (p *Pipelines) FirstProducer(task *record.Task, index int) *record.Task {
+	for product := range p.Products(task, index, 0) {
+		return product.Task
 	}
 	return nil
 }
 
-// productsOf returns the products at some positions of a job. hint may be the batch that has the
-// first one.
-func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq[record.Product] {
+// productsOf returns the products at the wanted positions of a job. It ends early if a batch is
+// missing. The hint is a guess at the batch that has the first position, and can be empty or wrong.
+func (p *Pipelines) productsOf(job *record.Job, wanted, hint record.Span) iter.Seq[record.Product] {
 	return func(yield func(record.Product) bool) {
 		var batch *record.StoredOutcome
-		var has record.Span
+		var batchSpan record.Span
 		for position := wanted.First; position < wanted.End(); position++ {
-			if position >= has.End() {
-				t := p.batchAt(j, position, hint)
-				if t == nil {
+			if position >= batchSpan.End() {
+				task := p.batchAt(job, position, hint)
+				if task == nil {
 					return
 				}
-				batch, has = &record.StoredOutcome{Task: t}, t.InputSpan()
+				batch = &record.StoredOutcome{Task: task}
+				batchSpan = task.InputSpan()
 			}
-			if !yield(p.productAt(j, batch, has, position)) {
+			if !yield(p.productAt(job, batch, batchSpan, position)) {
 				return
 			}
 		}
@@ -280,27 +297,29 @@ func (p *Pipelines) productsOf(j *record.Job, wanted, hint record.Span) iter.Seq
 // maxBatch is the greatest number of inputs that clients put into one task.
 const maxBatch = 4096
 
-// batchAt returns the task of a map that has a position, or nil. Its ID names its first position,
-// so the search goes backwards.
-func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *record.Task {
+// batchAt returns the task of a map whose batch has a position, or nil. The ID of such a task is
+// "<job>.<first position>". So unless the hint is right, batchAt tries the IDs from that position
+// downwards.
+func (p *Pipelines) batchAt(job *record.Job, position uint64, hint record.Span) *record.Task {
 	beginningAt := func(first uint64) *record.Task {
-		t := p.tasks.Find(j.ID + "." + strconv.FormatUint(first, 10))
-		if t == nil || t.Job != j.ID || t.Submitted < j.Created { // an earlier job can have had the same ID
+		task := p.tasks.Find(job.ID + "." + strconv.FormatUint(first, 10))
+		if task == nil || task.Job != job.ID || task.Submitted < job.Created { // an older job can have had the same ID
 			return nil
 		}
-		return t
+		return task
 	}
 	if hint.First <= position && position < hint.End() {
-		if t := beginningAt(hint.First); t != nil && position < t.InputSpan().End() { // it may have been divided since
-			return t
+		// The batch may have been divided since.
+		if task := beginningAt(hint.First); task != nil && position < task.InputSpan().End() {
+			return task
 		}
 	}
-	for back := range min(position+1, maxBatch) {
-		if t := beginningAt(position - back); t != nil {
-			if position >= t.InputSpan().End() {
+	for distance := range min(position+1, maxBatch) {
+		if task := beginningAt(position - distance); task != nil {
+			if position >= task.InputSpan().End() {
 				return nil
 			}
-			return t
+			return task
 		}
 	}
 	return nil
@@ -308,33 +327,47 @@ func (p *Pipelines) batchAt(j *record.Job, position uint64, hint record.Span) *r
 
 // productAt returns the product of an input in its batch, or after a failure that of its newest
 // retry.
-func (p *Pipelines) productAt(j *record.Job, batch *record.StoredOutcome, has record.Span, position uint64) record.Product {
-	x := record.Product{Position: position, Task: batch.Task, Index: int(position - has.First), Batch: has, Stored: batch}
-	isLacking, reason := batch.Lack(x.Index)
-	if !isLacking {
-		return x
+func (p *Pipelines) productAt(job *record.Job, batch *record.StoredOutcome, batchSpan record.Span, position uint64) record.Product {
+	product := record.Product{Position: position, Task: batch.Task, Index: int(position - batchSpan.First), Batch: batchSpan, Stored: batch}
+	lacksResult, skipReason := batch.Lack(product.Index)
+	if !lacksResult {
+		return product
 	}
-	// Retry number 2 of the job gives input 3 of the batch "j.0" the task "j.0/3/r2". A batch with
-	// one input gets "j.0/r2". The newest retry counts.
-	for round := j.Round; round > 0 && batch.Task.State.Final(); round-- {
-		id := fmt.Sprintf("%s/%d/r%d", batch.Task.ID, x.Index, round)
-		if has.Count == 1 {
-			id = fmt.Sprintf("%s/r%d", batch.Task.ID, round)
-		}
-		if again := p.tasks.Find(id); again != nil && again.Replaces(batch.Task) {
-			x.Task, x.Index, x.Stored = again, 0, &record.StoredOutcome{Task: again}
-			isLacking, reason = x.Stored.Lack(0)
-			break
+	if retry := p.newestRetry(job, batch.Task, batchSpan, product.Index); retry != nil {
+		product.Task = retry
+		product.Index = 0 // a retry has only this input
+		product.Stored = &record.StoredOutcome{Task: retry}
+		lacksResult, skipReason = product.Stored.Lack(product.Index)
+		if !lacksResult {
+			return product
 		}
 	}
 	switch {
-	case !isLacking:
-	case reason != "": // it names the first cause
-		x.Skip = reason
-	case x.Task.State == record.Cancelled:
-		x.Skip = "this input was cancelled in job " + j.ID
-	default: // the leader can also meet a retry that has begun since
-		x.Skip = "this input has failed in job " + j.ID
+	case skipReason != "": // this job has skipped the input too, and the reason names the first cause
+		product.Skip = skipReason
+	case product.Task.State == record.Cancelled:
+		product.Skip = "this input was cancelled in job " + job.ID
+	default: // the task has failed, or is still live, which the caller can see in product.Task
+		product.Skip = "this input has failed in job " + job.ID
 	}
-	return x
+	return product
+}
+
+// newestRetry returns the newest task with which a retry of the job has replaced the input with an
+// index in a batch, or nil. Retry number 2 gives input 3 of the batch "j.0" the task "j.0/3/r2". A
+// batch with one input gets "j.0/r2".
+func (p *Pipelines) newestRetry(job *record.Job, batch *record.Task, batchSpan record.Span, index int) *record.Task {
+	if !batch.State.Final() {
+		return nil
+	}
+	for round := job.Round; round > 0; round-- {
+		id := fmt.Sprintf("%s/%d/r%d", batch.ID, index, round)
+		if batchSpan.Count == 1 {
+			id = fmt.Sprintf("%s/r%d", batch.ID, round)
+		}
+		if retry := p.tasks.Find(id); retry != nil && retry.Replaces(batch) {
+			return retry
+		}
+	}
+	return nil
 }

@@ -15,8 +15,9 @@ import (
 //
 //	jl/<earlier>/<later>   a link, for as long as the later job is kept
 //
-// A link holds the earlier job and its tasks until the later one has succeeded, because a retry can
-// need them again. [Pipelines.Look] has the rules for the tasks of a stage.
+// A link holds the earlier job: the farm keeps that job and its tasks until the later one has
+// succeeded, because a retry can need them again. [Pipelines.Look] has the rules for the tasks of a
+// stage.
 
 // Pipelines has the links between jobs, and answers the leader's questions about them.
 type Pipelines struct {
@@ -35,110 +36,120 @@ func NewPipelines(rec record.Records, tasks Tasks, jobs *Jobs) Pipelines {
 func (p *Pipelines) Load() error { return record.LoadEach(p.rec, linkPrefix, p.load) }
 
 func (p *Pipelines) load(b []byte) error {
-	l, err := decodeJobLink(b)
-	if l.holds {
-		p.holds[l.earlier]++
+	link, err := decodeJobLink(b)
+	if link.holds {
+		p.holds[link.earlier]++
 	}
 	return err
 }
 
 // OpenAllowed checks the earlier jobs of a new job. They exist before it, so there are no cycles.
-func (p *Pipelines) OpenAllowed(c *record.OpenJob, level uint64) record.Result {
+func (p *Pipelines) OpenAllowed(cmd *record.OpenJob, level uint64) record.Result {
+	byUse := func(a, b record.EarlierJob) int { return cmp.Compare(a.Use, b.Use) }
 	switch {
-	case len(c.Earlier) > 0 && level < since.StagedJobs:
+	case len(cmd.Earlier) > 0 && level < since.StagedJobs:
 		return record.Refuse(record.Invalid, "jobs can have earlier jobs only from feature level %d on", since.StagedJobs)
-	case len(c.Earlier) > record.MaxEarlierJobs:
-		return record.Refuse(record.Limit, "the job names %d earlier jobs, the limit is %d", len(c.Earlier), record.MaxEarlierJobs)
-	}
-	if !slices.IsSortedFunc(c.Earlier, func(a, b record.EarlierJob) int { return cmp.Compare(a.Use, b.Use) }) {
+	case len(cmd.Earlier) > record.MaxEarlierJobs:
+		return record.Refuse(record.Limit, "the job names %d earlier jobs, the limit is %d", len(cmd.Earlier), record.MaxEarlierJobs)
+	case !slices.IsSortedFunc(cmd.Earlier, byUse):
 		return record.Refuse(record.Invalid, "the earlier jobs are not in the order of their uses")
 	}
-	var joined *record.Job
-	for _, e := range c.Earlier {
-		j := p.jobs.Find(e.ID)
-		switch {
-		case e.Use < record.FromEach || e.Use > record.AfterAll || e.Created != 0:
-			return record.Refuse(record.Invalid, "the use of job %s is unknown", e.ID)
-		case j == nil:
-			return record.Refuse(record.NotFound, "there is no job %s", e.ID)
-		case j.LacksEnd():
-			return record.Refuse(record.Conflict, "job %s lacks the end of its input, so no job can follow it: "+
-				"wait until its command has submitted all inputs, or repeat that command with --id %[1]s", e.ID)
-		case e.Use != record.AfterAll && !j.IsMap():
-			return record.Refuse(record.Invalid, "job %s is no map, so it has no results for inputs", e.ID)
-		case e.Use != record.FromEach:
-		case joined != nil && joined.Inputs != j.Inputs:
-			return record.Refuse(record.Invalid, "job %s has %d inputs and job %s has %d, so farm cannot pair them", joined.ID, joined.Inputs, j.ID, j.Inputs)
-		default:
-			joined = j
+	var paired *record.Job // the last job with the use FromEach
+	for _, ref := range cmd.Earlier {
+		earlier := p.jobs.Find(ref.ID)
+		if r := earlierJobAllowed(ref, earlier); r.Code != record.OK {
+			return r
 		}
+		if ref.Use != record.FromEach {
+			continue
+		}
+		// Each input of the stage gets the product at its position from all these jobs.
+		if paired != nil && paired.Inputs != earlier.Inputs {
+			return record.Refuse(record.Invalid, "job %s has %d inputs and job %s has %d, so farm cannot pair them", paired.ID, paired.Inputs, earlier.ID, earlier.Inputs)
+		}
+		paired = earlier
 	}
 	return record.Result{Code: record.OK}
 }
 
-// Link makes a new job a stage.
-func (p *Pipelines) Link(j *record.Job, earlier []record.EarlierJob) {
+// earlierJobAllowed checks one reference to an earlier job. The job is nil if it does not exist.
+func earlierJobAllowed(ref record.EarlierJob, earlier *record.Job) record.Result {
+	isKnownUse := record.FromEach <= ref.Use && ref.Use <= record.AfterAll
+	switch {
+	case !isKnownUse || ref.Created != 0: // only Link sets Created
+		return record.Refuse(record.Invalid, "the use of job %s is unknown", ref.ID)
+	case earlier == nil:
+		return record.Refuse(record.NotFound, "there is no job %s", ref.ID)
+	case earlier.LacksEnd():
+		return record.Refuse(record.Conflict, "job %s lacks the end of its input, so no job can follow it: "+
+			"wait until its command has submitted all inputs, or repeat that command with --id %[1]s", ref.ID)
+	case ref.Use != record.AfterAll && !earlier.IsMap():
+		return record.Refuse(record.Invalid, "job %s is no map, so it has no results for inputs", ref.ID)
+	}
+	return record.Result{Code: record.OK}
+}
+
+// Link makes a new job a stage, and links its earlier jobs to it.
+func (p *Pipelines) Link(job *record.Job, earlier []record.EarlierJob) {
 	if len(earlier) == 0 {
 		return
 	}
-	j.Stage = &record.JobStage{Earlier: slices.Clone(earlier)}
-	for i, e := range earlier {
-		l := jobLink{earlier: e.ID, later: j.ID, created: p.jobs.Find(e.ID).Created, holds: true}
-		j.Stage.Earlier[i].Created = l.created
-		if p.rec.Get(l.key()) == nil { // a stage can use one job in two ways
-			p.rec.Put(l.key(), l.record())
-			p.holds[e.ID]++
+	job.Stage = &record.JobStage{Earlier: slices.Clone(earlier)}
+	for i, ref := range earlier {
+		link := jobLink{earlier: ref.ID, later: job.ID, created: p.jobs.Find(ref.ID).Created, holds: true}
+		job.Stage.Earlier[i].Created = link.created
+		if p.rec.Get(link.key()) == nil { // a stage can use one job in two ways
+			p.rec.Put(link.key(), link.encode())
+			p.holds[ref.ID]++
 		}
 	}
 }
 
 // RecordCause sets JobStage.Cause of a job that ends. That is the earlier job which is to blame for
-// its skipped inputs, or empty if it has none, or has failures of its own.
-func (p *Pipelines) RecordCause(j *record.Job) {
-	if j.Stage == nil {
+// its skipped inputs. The cause is empty if the job has skipped no input, or has failures of its
+// own.
+func (p *Pipelines) RecordCause(job *record.Job) {
+	if job.Stage == nil {
 		return
 	}
-	j.Stage.Cause = ""
-	hasOwnFailure := j.Failed-j.CancelledTasks > j.Stage.SkippedTasks
-	if j.Stage.Skipped == 0 || hasOwnFailure {
+	job.Stage.Cause = ""
+	hasOwnFailure := job.Failed-job.CancelledTasks > job.Stage.SkippedTasks
+	if job.Stage.Skipped == 0 || hasOwnFailure {
 		return
 	}
-	for _, e := range j.Stage.Earlier {
-		earlier := p.earlierJob(e)
+	for _, ref := range job.Stage.Earlier {
+		earlier := p.earlierJob(ref)
 		// Disturbed means that the total of the job's fold is known to be wrong.
 		if earlier.NeedsRetry() || earlier.Disturbed() {
-			j.Stage.Cause = earlier.FirstCause()
+			job.Stage.Cause = earlier.FirstCause()
 			return
 		}
 	}
 }
 
-// Release ends the holds of a job that no retry can open again.
-func (p *Pipelines) Release(j *record.Job) {
-	for _, e := range j.EarlierJobs() {
-		// This link does not hold, and replaces the stored one that does.
-		l := jobLink{earlier: e.ID, later: j.ID, created: e.Created}
-		if !mustJobLink(p.rec.Get(l.key())).holds {
+// Release ends the holds of a job that no retry can open again. Its links stay.
+func (p *Pipelines) Release(job *record.Job) {
+	for _, ref := range job.EarlierJobs() {
+		released := jobLink{earlier: ref.ID, later: job.ID, created: ref.Created, holds: false}
+		if stored := mustDecodeJobLink(p.rec.Get(released.key())); !stored.holds {
 			continue
 		}
-		p.rec.Put(l.key(), l.record())
-		p.holds[e.ID]--
-		if p.holds[e.ID] == 0 {
-			delete(p.holds, e.ID)
-		}
+		p.rec.Put(released.key(), released.encode())
+		record.AddToCount(p.holds, ref.ID, -1)
 	}
 }
 
-// Unlink removes the links of a job whose record goes.
-func (p *Pipelines) Unlink(j *record.Job) {
-	p.Release(j)
-	for _, e := range j.EarlierJobs() {
-		p.rec.Delete((&jobLink{earlier: e.ID, later: j.ID}).key())
+// Unlink removes the links from the earlier jobs of a job whose record is being removed.
+func (p *Pipelines) Unlink(job *record.Job) {
+	p.Release(job)
+	for _, ref := range job.EarlierJobs() {
+		link := jobLink{earlier: ref.ID, later: job.ID}
+		p.rec.Delete(link.key())
 	}
 }
 
 // IsHeld reports whether a later job may still need a job and its tasks.
-func (p *Pipelines) IsHeld(job string) bool { return p.holds[job] > 0 }
+func (p *Pipelines) IsHeld(jobID string) bool { return p.holds[jobID] > 0 }
 
 // HoldsTask reports whether an ID is that of a task in a job that is held. It reads no record.
 func (p *Pipelines) HoldsTask(id string) bool {
@@ -153,23 +164,23 @@ func jobOfInput(id string) string {
 }
 
 // RemovalAllowed checks that no stage holds a job.
-func (p *Pipelines) RemovalAllowed(j *record.Job) record.Result {
-	if !p.IsHeld(j.ID) {
+func (p *Pipelines) RemovalAllowed(job *record.Job) record.Result {
+	if !p.IsHeld(job.ID) {
 		return record.Result{Code: record.OK}
 	}
-	links := p.linksFrom(j)
-	later := links[slices.IndexFunc(links, func(l jobLink) bool { return l.holds })].later
+	links := p.linksFrom(job)
+	later := links[slices.IndexFunc(links, func(link jobLink) bool { return link.holds })].later
 	if p.jobs.open[later] != nil {
-		return record.Refuse(record.Conflict, "job %s needs job %s, and has not ended: wait for it, or cancel and remove it first", later, j.ID)
+		return record.Refuse(record.Conflict, "job %s needs job %s, and has not ended: wait for it, or cancel and remove it first", later, job.ID)
 	}
-	return record.Refuse(record.Conflict, `job %s needs job %s for a retry: "farm job remove %[1]s" must come first`, later, j.ID)
+	return record.Refuse(record.Conflict, `job %s needs job %s for a retry: "farm job remove %[1]s" must come first`, later, job.ID)
 }
 
 // linksFrom returns the links to the stages that name a job.
-func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
-	p.rec.Scan(linkPrefix+j.ID+"/", "", func(_ string, b []byte) bool {
-		if l := mustJobLink(b); l.created == j.Created {
-			links = append(links, l)
+func (p *Pipelines) linksFrom(job *record.Job) (links []jobLink) {
+	p.rec.Scan(linkPrefix+job.ID+"/", "", func(_ string, b []byte) bool {
+		if link := mustDecodeJobLink(b); link.created == job.Created {
+			links = append(links, link)
 		}
 		return true
 	})
@@ -178,9 +189,9 @@ func (p *Pipelines) linksFrom(j *record.Job) (links []jobLink) {
 
 // earlierJob returns the job that a stage names. It returns nil if the farm no longer has that job,
 // which is possible only after the stage has succeeded.
-func (p *Pipelines) earlierJob(e record.EarlierJob) *record.Job {
-	if j := p.jobs.Find(e.ID); j != nil && j.Created == e.Created {
-		return j
+func (p *Pipelines) earlierJob(ref record.EarlierJob) *record.Job {
+	if job := p.jobs.Find(ref.ID); job != nil && job.Created == ref.Created {
+		return job
 	}
 	return nil
 }
@@ -190,13 +201,13 @@ const linkPrefix = "jl/"
 // jobLink is the record of a link.
 type jobLink struct {
 	earlier, later string
-	created        int64 // of the earlier job
-	holds          bool
+	created        int64 // Job.Created of the earlier job, whose ID another job can have by now
+	holds          bool  // the later job may still need the earlier one
 }
 
 func (l *jobLink) key() string { return linkPrefix + l.earlier + "/" + l.later }
 
-func (l *jobLink) record() []byte {
+func (l *jobLink) encode() []byte {
 	b := wire.AppendString(wire.AppendString([]byte{record.RecordVersion}, l.earlier), l.later)
 	return wire.AppendBool(wire.AppendInt(b, l.created), l.holds)
 }
@@ -206,102 +217,108 @@ func decodeJobLink(b []byte) (jobLink, error) {
 	if v := r.Byte(); v != record.RecordVersion {
 		return jobLink{}, &record.VersionError{What: "link between jobs", Got: v, Want: record.RecordVersion}
 	}
-	l := jobLink{earlier: r.String(), later: r.String(), created: r.Int(), holds: r.Bool()}
-	return l, r.Done()
+	link := jobLink{earlier: r.String(), later: r.String(), created: r.Int(), holds: r.Bool()}
+	return link, r.Done()
 }
 
-func mustJobLink(b []byte) jobLink {
-	l, err := decodeJobLink(b)
+func mustDecodeJobLink(b []byte) jobLink {
+	link, err := decodeJobLink(b)
 	if err != nil {
 		panic("scheduler: link between jobs: " + err.Error())
 	}
-	return l
+	return link
 }
 
-// PipelineJob is a job in the pipeline of another one.
+// PipelineJob is a job in the result of Of or ToRetry.
 type PipelineJob struct {
 	*record.Job
-	Precedes bool // it is that job, or an earlier one
+	Precedes bool // it is the job at which the search has begun, or one of its ancestors
 }
 
-// Of returns the pipeline of a job: its earlier and later jobs, and what those need in turn. Each
-// one follows its earlier jobs. The search takes at most limit later jobs. sees selects the jobs
-// that the caller knows.
-func (p *Pipelines) Of(j *record.Job, limit int, sees func(*record.Job) bool) []PipelineJob {
-	w := p.newWalk(sees)
-	w.addWithEarlier(j, true)
-	for later := []*record.Job{j}; len(later) > 0 && limit > 0; later = later[1:] {
-		for _, next := range w.laterJobs(later[0]) {
-			if w.seen[next.ID] || limit == 0 {
+// Of returns the pipeline of a job: its earlier and later jobs, and the earlier jobs of all these.
+// Each job in the list follows its earlier jobs. The search takes at most limit later jobs, and
+// leaves out the jobs that are not visible to the client.
+func (p *Pipelines) Of(job *record.Job, limit int, isVisible func(*record.Job) bool) []PipelineJob {
+	w := p.walkFrom(job, isVisible)
+	// This is a breadth-first search through the later jobs.
+	for queue := []*record.Job{job}; len(queue) > 0 && limit > 0; queue = queue[1:] {
+		for _, later := range w.laterJobs(queue[0]) {
+			if w.seen[later.ID] || limit == 0 {
 				continue
 			}
 			limit--
-			w.addWithEarlier(next, false)
-			later = append(later, next)
+			w.addWithEarlier(later)
+			queue = append(queue, later)
 		}
 	}
-	return w.list
+	return w.found
 }
 
-// ToRetry returns the jobs that a retry of one must include, so that its pipeline can succeed:
-// those that Of finds from this job, and from each further one that has not succeeded. It leaves
-// out a later job that a user has cancelled, and what follows it. Each job follows its earlier
-// jobs.
-func (p *Pipelines) ToRetry(j *record.Job, sees func(*record.Job) bool) []PipelineJob {
-	w := p.newWalk(sees)
-	w.addWithEarlier(j, true)
-	followed := map[string]bool{}
-	var follow func(*record.Job)
-	follow = func(earlier *record.Job) {
-		if followed[earlier.ID] {
+// ToRetry returns the jobs that the retry of a job must include, so that its pipeline can succeed.
+// The search is that of Of, but it also takes the later jobs of each found job that needs a retry.
+// The result leaves out other jobs that have succeeded, and a later job that a user has cancelled,
+// with what follows it. Each job in the list follows its earlier jobs.
+func (p *Pipelines) ToRetry(job *record.Job, isVisible func(*record.Job) bool) []PipelineJob {
+	w := p.walkFrom(job, isVisible)
+	isExpanded := map[string]bool{}
+	var addLaterJobs func(*record.Job)
+	addLaterJobs = func(earlier *record.Job) {
+		if isExpanded[earlier.ID] {
 			return
 		}
-		followed[earlier.ID] = true
-		for _, next := range w.laterJobs(earlier) {
-			if w.seen[next.ID] || w.mayJoin(next) {
-				w.addWithEarlier(next, false)
-				follow(next)
+		isExpanded[earlier.ID] = true
+		for _, later := range w.laterJobs(earlier) {
+			if w.seen[later.ID] || w.mayJoinRetry(later) {
+				w.addWithEarlier(later)
+				addLaterJobs(later)
 			}
 		}
 	}
-	follow(j)
-	for i := 0; i < len(w.list); i++ { // follow extends the list
-		if x := w.list[i]; x.NeedsRetry() {
-			follow(x.Job)
+	addLaterJobs(job)
+	for i := 0; i < len(w.found); i++ { // addLaterJobs extends the list
+		if member := w.found[i]; member.NeedsRetry() {
+			addLaterJobs(member.Job)
 		}
 	}
-	return slices.DeleteFunc(w.list, func(x PipelineJob) bool { return x.ID != j.ID && x.HasSucceeded() })
+	return slices.DeleteFunc(w.found, func(member PipelineJob) bool { return member.ID != job.ID && member.HasSucceeded() })
 }
 
 // walk collects the jobs of a pipeline.
 type walk struct {
 	*Pipelines
-	sees func(*record.Job) bool
-	seen map[string]bool
-	list []PipelineJob
+	isVisible func(*record.Job) bool
+	seen      map[string]bool // IDs of the jobs that addWithEarlier has got
+	found     []PipelineJob
 }
 
-func (p *Pipelines) newWalk(sees func(*record.Job) bool) *walk {
-	return &walk{Pipelines: p, sees: sees, seen: map[string]bool{}}
+// walkFrom returns a walk that has found a job and its ancestors.
+func (p *Pipelines) walkFrom(job *record.Job, isVisible func(*record.Job) bool) *walk {
+	w := &walk{Pipelines: p, isVisible: isVisible, seen: map[string]bool{}}
+	w.addWithEarlier(job)
+	for i := range w.found {
+		w.found[i].Precedes = true
+	}
+	return w
 }
 
-func (w *walk) addWithEarlier(j *record.Job, precedes bool) {
-	if w.seen[j.ID] {
+// addWithEarlier adds the ancestors of a job, and then the job, unless the walk has them.
+func (w *walk) addWithEarlier(job *record.Job) {
+	if w.seen[job.ID] {
 		return
 	}
-	w.seen[j.ID] = true
-	for _, e := range j.EarlierJobs() {
-		if earlier := w.earlierJob(e); earlier != nil && w.sees(earlier) {
-			w.addWithEarlier(earlier, precedes)
+	w.seen[job.ID] = true
+	for _, ref := range job.EarlierJobs() {
+		if earlier := w.earlierJob(ref); earlier != nil && w.isVisible(earlier) {
+			w.addWithEarlier(earlier)
 		}
 	}
-	w.list = append(w.list, PipelineJob{j, precedes})
+	w.found = append(w.found, PipelineJob{Job: job})
 }
 
 // laterJobs returns the stages that name a job, the oldest first.
-func (w *walk) laterJobs(j *record.Job) (list []*record.Job) {
-	for _, l := range w.linksFrom(j) {
-		if later := w.jobs.Find(l.later); w.sees(later) {
+func (w *walk) laterJobs(job *record.Job) (list []*record.Job) {
+	for _, link := range w.linksFrom(job) {
+		if later := w.jobs.Find(link.later); w.isVisible(later) {
 			list = append(list, later)
 		}
 	}
@@ -309,19 +326,21 @@ func (w *walk) laterJobs(j *record.Job) (list []*record.Job) {
 	return list
 }
 
-// mayJoin reports whether a retry may take a later job. The retry would also resume the earlier
-// jobs of j. So a user must have cancelled neither j nor any of its earlier jobs that the walk has
-// not found yet.
-func (w *walk) mayJoin(j *record.Job) bool {
+// mayJoinRetry reports whether a retry may include a later job. The retry would also resume the
+// ancestors of that job. So a user must have cancelled neither the job nor any of its ancestors
+// that the walk has not found yet.
+func (w *walk) mayJoinRetry(job *record.Job) bool {
 	checked := map[string]bool{}
-	var isGivenUp func(*record.Job) bool
-	isGivenUp = func(x *record.Job) bool {
-		if x == nil || w.seen[x.ID] || checked[x.ID] {
+	var needsCancelledJob func(*record.Job) bool
+	needsCancelledJob = func(candidate *record.Job) bool {
+		if candidate == nil || w.seen[candidate.ID] || checked[candidate.ID] {
 			return false
 		}
-		checked[x.ID] = true
-		cancelledByUser := x.Cancelled && !x.Stop.Reached && x.Begin != record.BeginFailed
-		return cancelledByUser || slices.ContainsFunc(x.EarlierJobs(), func(e record.EarlierJob) bool { return isGivenUp(w.earlierJob(e)) })
+		checked[candidate.ID] = true
+		// The farm itself cancels a job that reaches its limit of failures, or whose fold cannot
+		// begin.
+		cancelledByUser := candidate.Cancelled && !candidate.Stop.Reached && candidate.Begin != record.BeginFailed
+		return cancelledByUser || slices.ContainsFunc(candidate.EarlierJobs(), func(ref record.EarlierJob) bool { return needsCancelledJob(w.earlierJob(ref)) })
 	}
-	return !isGivenUp(j)
+	return !needsCancelledJob(job)
 }

@@ -8,8 +8,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// Queues applies the limits of queues, keys, needs and requirements. The placement counts these, so
-// this table only checks commands against it, and loads its records.
+// Queues checks commands against the limits on the numbers of queues, keys, sets of needs and
+// requirements. A key groups tasks of a queue under limits of their own. Needs are the capabilities
+// that a task demands of its worker, and requirements are its CPUs, memory, further resources and
+// duration. The placement has all of these and counts them, so this table has no data of its own.
 type Queues struct {
 	rec       record.Records
 	placement *placement.Placement
@@ -21,16 +23,16 @@ func NewQueues(rec record.Records, p *placement.Placement) Queues {
 }
 
 // SetQueue applies the command SetQueue. by is the token of the command.
-func (l Queues) SetQueue(c *record.SetQueue, by string) record.Result {
-	if !record.ValidName(c.Name) {
-		return record.Refuse(record.Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", c.Name, record.MaxIDBytes)
+func (q Queues) SetQueue(cmd *record.SetQueue, by string) record.Result {
+	if !record.ValidName(cmd.Name) {
+		return record.Refuse(record.Invalid, "%q is not a valid name of a queue: use 1 to %d letters, digits, '.', '_' and '-'", cmd.Name, record.MaxIDBytes)
 	}
-	for _, n := range []*uint32{c.Concurrency, c.KeyConcurrency} {
-		if n != nil && *n > record.MaxLive {
+	for _, concurrency := range []*uint32{cmd.Concurrency, cmd.KeyConcurrency} {
+		if concurrency != nil && *concurrency > record.MaxLive {
 			return record.Refuse(record.Invalid, "the limit of running attempts is too high: use at most %d", record.MaxLive)
 		}
 	}
-	for _, rate := range []*record.Rate{c.Rate, c.KeyRate} {
+	for _, rate := range []*record.Rate{cmd.Rate, cmd.KeyRate} {
 		if rate == nil {
 			continue
 		}
@@ -38,56 +40,60 @@ func (l Queues) SetQueue(c *record.SetQueue, by string) record.Result {
 			return r
 		}
 	}
-	if r := l.queueAllowed(c.Name); r.Code != record.OK {
+	if r := q.queueAllowed(cmd.Name); r.Code != record.OK {
 		return r
 	}
-	var to placement.Settings
-	if q := l.placement.Queue(c.Name); q != nil {
-		to = q.State().Settings
+	// The fields that are nil in the command keep their values.
+	var settings placement.Settings
+	if queue := q.placement.Queue(cmd.Name); queue != nil {
+		settings = queue.State().Settings
 	}
-	to.By = by
-	if c.Paused != nil {
-		to.Paused = *c.Paused
+	settings.By = by
+	if cmd.Paused != nil {
+		settings.Paused = *cmd.Paused
 	}
-	setLimits(&to.Limits, c.Concurrency, c.Rate)
-	setLimits(&to.KeyLimits, c.KeyConcurrency, c.KeyRate)
-	l.placement.SetQueue(c.Name, to, c.KeyConcurrency != nil || c.KeyRate != nil)
+	setLimits(&settings.Limits, cmd.Concurrency, cmd.Rate)
+	setLimits(&settings.KeyLimits, cmd.KeyConcurrency, cmd.KeyRate)
+	changesKeyLimits := cmd.KeyConcurrency != nil || cmd.KeyRate != nil
+	q.placement.SetQueue(cmd.Name, settings, changesKeyLimits)
 	return record.Result{Code: record.OK}
 }
 
 // setLimits changes the limits that are not nil.
-func setLimits(l *placement.Limits, concurrency *uint32, rate *record.Rate) {
+func setLimits(limits *placement.Limits, concurrency *uint32, rate *record.Rate) {
 	if concurrency != nil {
-		l.Concurrency = *concurrency
+		limits.Concurrency = *concurrency
 	}
 	if rate != nil {
-		l.Rate = placement.Rate(*rate)
+		limits.Rate = placement.Rate(*rate)
 	}
 }
 
 // TaskAllowed checks that the queue, the key and the needs of a new task stay within the limits on
 // their numbers.
-func (l Queues) TaskAllowed(o *record.TaskOptions, level uint64) record.Result {
-	p, name := l.placement, o.QueueName()
-	if r := l.queueAllowed(name); r.Code != record.OK {
+func (q Queues) TaskAllowed(options *record.TaskOptions, level uint64) record.Result {
+	name := options.QueueName()
+	if r := q.queueAllowed(name); r.Code != record.OK {
 		return r
 	}
-	switch q := p.Queue(name); {
-	case o.Key == "" || q.HasKey(o.Key):
-	case p.Keys() >= MaxKeys(level):
-		return record.Crowded("%d keys are in use, which is the limit", p.Keys())
-	case q != nil && q.Keys() >= record.MaxKeys:
-		return record.Crowded("%d keys are in use in queue %s, which is the limit", q.Keys(), name)
+	queue := q.placement.Queue(name) // nil if it is new
+	if hasNewKey := options.Key != "" && !queue.HasKey(options.Key); hasNewKey {
+		if q.placement.Keys() >= MaxKeys(level) {
+			return record.Crowded("%d keys are in use, which is the limit", q.placement.Keys())
+		}
+		if queue != nil && queue.Keys() >= record.MaxKeys {
+			return record.Crowded("%d keys are in use in queue %s, which is the limit", queue.Keys(), name)
+		}
 	}
-	if p.NeedsSets() >= MaxNeedsSets && !p.HasNeeds(o.Needs) {
-		return record.Crowded("waiting and running tasks have %d different sets of needs, which is the limit", p.NeedsSets())
+	if q.placement.NeedsSets() >= MaxNeedsSets && !q.placement.HasNeeds(options.Needs) {
+		return record.Crowded("waiting and running tasks have %d different sets of needs, which is the limit", q.placement.NeedsSets())
 	}
 	return record.Result{Code: record.OK}
 }
 
 // queueAllowed checks that a queue exists or can be created.
-func (l Queues) queueAllowed(name string) record.Result {
-	if n := len(l.placement.Queues()); n >= record.MaxQueues && l.placement.Queue(name) == nil {
+func (q Queues) queueAllowed(name string) record.Result {
+	if n := len(q.placement.Queues()); n >= record.MaxQueues && q.placement.Queue(name) == nil {
 		return record.Refuse(record.Limit, "there are %d queues, which is the limit", n)
 	}
 	return record.Result{Code: record.OK}
@@ -106,9 +112,9 @@ const MaxNeedsSets = 1_000
 
 // LengthAllowed refuses a task with these options if its queue is full. Below the level
 // QueueLimits, MaxLive is the limit of all queues together.
-func (l Queues) LengthAllowed(o *record.TaskOptions) record.Result {
-	if n := l.placement.Queue(o.QueueName()).Tasks(); n >= record.MaxLive {
-		return record.NoRoom("%d tasks of queue %s are waiting or running, which is the limit of a queue", n, o.QueueName())
+func (q Queues) LengthAllowed(options *record.TaskOptions) record.Result {
+	if n := q.placement.Queue(options.QueueName()).Tasks(); n >= record.MaxLive {
+		return record.NoRoom("%d tasks of queue %s are waiting or running, which is the limit of a queue", n, options.QueueName())
 	}
 	return record.Result{Code: record.OK}
 }
@@ -119,41 +125,51 @@ const (
 	MaxKeyedRequirements = 500 // of tasks with keys, because each start and end of such a task examines all of them
 )
 
-// RequirementsAllowed checks the requirements of a submission, also against the state.
-func (l Queues) RequirementsAllowed(o *record.TaskOptions, level uint64) record.Result {
-	switch r := o.Requires; {
-	case r == nil:
+// RequirementsAllowed checks that the requirements of a submission are valid, and stay within the
+// limits on their number.
+func (q Queues) RequirementsAllowed(options *record.TaskOptions, level uint64) record.Result {
+	requires := options.Requires
+	if requires == nil {
 		return record.Result{Code: record.OK}
-	case level < since.Resources:
+	}
+	if level < since.Resources {
 		return record.Refuse(record.Invalid, "tasks can ask for resources and state a duration only from feature level %d on", since.Resources)
-	case r.Check() != nil || r.Duration < 0 || r.Duration > record.MaxAhead || (r.Duration == 0 && r.None()):
+	}
+	isEmpty := requires.Duration == 0 && requires.None()
+	if requires.Check() != nil || requires.Duration < 0 || requires.Duration > record.MaxAhead || isEmpty {
 		return record.Refuse(record.Invalid, "the resources or the duration of the task are out of range")
 	}
-	return l.AddRequirements(&NewRequirements{}, o)
+	return q.AddRequirements(&NewRequirements{}, options)
 }
 
-// NewRequirements collects the requirements that the submissions of one command would add. all has
-// the requirements that no live task has, and keyed those that no live task with a key has.
-type NewRequirements struct{ all, keyed []placement.RequirementKey }
+// NewRequirements collects the requirements that the submissions of one command would add.
+type NewRequirements struct {
+	all   []placement.RequirementKey // those that no live task has
+	keyed []placement.RequirementKey // those that no live task with a key has
+}
 
-// AddRequirements adds the requirements in o, and checks the limits.
-func (l Queues) AddRequirements(to *NewRequirements, o *record.TaskOptions) record.Result {
-	if o.Requires == nil {
+// AddRequirements enters the requirements of one submission in added, and checks that all of them
+// together stay within the limits.
+func (q Queues) AddRequirements(added *NewRequirements, options *record.TaskOptions) record.Result {
+	if options.Requires == nil {
 		return record.Result{Code: record.OK}
 	}
-	key := new(o.Requires.ForPlacement()).Key()
-	// add returns the number of requirements after the addition, or 0 if this one is not new.
-	add := func(list *[]placement.RequirementKey, keyed bool) int {
-		if l.placement.HasRequirement(key, keyed) || slices.Contains(*list, key) {
-			return 0
+	forPlacement := options.Requires.ForPlacement()
+	requirement := forPlacement.Key()
+	// addExceeds adds the requirement to a list if it is new, and reports whether that exceeds a
+	// limit.
+	addExceeds := func(list *[]placement.RequirementKey, onlyKeyed bool, limit int) bool {
+		if q.placement.HasRequirement(requirement, onlyKeyed) || slices.Contains(*list, requirement) {
+			return false
 		}
-		*list = append(*list, key)
-		return l.placement.Requirements(keyed) + len(*list)
+		*list = append(*list, requirement)
+		return q.placement.Requirements(onlyKeyed)+len(*list) > limit
 	}
-	switch {
-	case add(&to.all, false) > MaxRequirements:
+	const ofAllTasks, ofKeyedTasks = false, true
+	if addExceeds(&added.all, ofAllTasks, MaxRequirements) {
 		return record.Crowded("waiting and running tasks have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxRequirements)
-	case o.Key != "" && add(&to.keyed, true) > MaxKeyedRequirements:
+	}
+	if options.Key != "" && addExceeds(&added.keyed, ofKeyedTasks, MaxKeyedRequirements) {
 		return record.Crowded("waiting and running tasks with keys have %d different combinations of CPUs, memory, resources and duration, which is the limit: round the amounts up to fewer sizes", MaxKeyedRequirements)
 	}
 	return record.Result{Code: record.OK}

@@ -10,20 +10,22 @@ import (
 	"farm/scheduler/since"
 )
 
-// A program or command of a job can have a fingerprint. When it succeeds, the state records it
-// under that fingerprint, for as long as it keeps the task. A later task with the same fingerprint
-// can then ask for its result. It gets a copy of the outcome and references of its own to the
-// files, and succeeds in the command that submits it. From then on, it does not depend on the
-// earlier task.
+// A program or command of a job can have a fingerprint, a hash of its code and inputs. When it
+// succeeds, the state records it under that fingerprint, for as long as it keeps the task. A later
+// task with the same fingerprint can then ask for its result. It gets a copy of the outcome and
+// references of its own to the files, and succeeds in the command that submits it. From then on, it
+// does not depend on the earlier task.
 //
-// A run serves at most one input of a job, because a job with equal inputs asks for as many runs,
-// as for the replicates of a simulation.
+// One run gives its result to at most one input of a job. A job with equal inputs wants a run for
+// each of them, for example for the replicates of a simulation.
 //
-// A run that has changed files outside the farm serves only while these files are as it has left
-// them. Its worker reports their state, and the client of the later task states the present one.
+// The result of a run that has changed files outside the farm is reused only while these files are
+// as it has left them. Its worker reports their state, and the client of the later task states the
+// present one.
 
-// ReusableTasks has a record r/<key> with the IDs of the newest successful tasks that have this
-// key, the oldest first.
+// ReusableTasks has a record r/<key> for the key of each fingerprint, with the IDs of its newest
+// successful tasks, the oldest first. The first task has run itself, unless the record has lost it.
+// The others have reused its result.
 type ReusableTasks struct{ rec record.Records }
 
 const (
@@ -35,34 +37,35 @@ const (
 )
 
 // NewReusableTasks returns the table in the given records.
-func NewReusableTasks(rec record.Records) ReusableTasks { return ReusableTasks{rec} }
+func NewReusableTasks(rec record.Records) ReusableTasks { return ReusableTasks{rec: rec} }
 
-// Add records a task that has just become final. A computed result replaces the earlier ones,
-// because something that farm cannot see may have changed. A failed run can have replaced their
-// outputs too.
-func (l ReusableTasks) Add(t *record.Task, level uint64) {
-	// From names the task whose result was reused, so without it the task has run itself.
-	if f := t.Options.FingerprintOrNil(); f != nil && f.From == "" && (t.Reusable() || t.EndsReuse(level)) {
-		l.put(f.Key(), nil)
+// Add records a task that has just become final. A task that has run itself ends the reuse of the
+// earlier results, because something that farm cannot see may have changed. Even a failed run can
+// have replaced their output files.
+func (r ReusableTasks) Add(task *record.Task, level uint64) {
+	fingerprint := task.Options.FingerprintOrNil()
+	hasRunItself := fingerprint != nil && fingerprint.From == "" // From is the task whose result it has reused
+	if hasRunItself && (task.Reusable() || task.EndsReuse(level)) {
+		r.forgetAll(fingerprint.Key())
 	}
-	if t.Reusable() {
-		sum := t.Options.Fingerprint.Key()
-		ids := append(l.List(sum), t.ID)
-		l.put(sum, ids[max(len(ids)-maxReusable, 0):])
+	if task.Reusable() {
+		key := fingerprint.Key()
+		ids := append(r.List(key), task.ID)
+		r.put(key, ids[max(len(ids)-maxReusable, 0):])
 	}
 }
 
 // Remove forgets a finished task.
-func (l ReusableTasks) Remove(t *record.Task) {
-	if t.Reusable() {
-		sum := t.Options.Fingerprint.Key()
-		l.put(sum, slices.DeleteFunc(l.List(sum), func(id string) bool { return id == t.ID }))
+func (r ReusableTasks) Remove(task *record.Task) {
+	if task.Reusable() {
+		key := task.Options.Fingerprint.Key()
+		r.put(key, slices.DeleteFunc(r.List(key), func(id string) bool { return id == task.ID }))
 	}
 }
 
 // List returns the IDs of the tasks with a key, the oldest first.
-func (l ReusableTasks) List(sum chunk.Hash) []string {
-	b := l.rec.Get(reusableKey(sum))
+func (r ReusableTasks) List(key chunk.Hash) []string {
+	b := r.rec.Get(reusableKey(key))
 	if b == nil {
 		return nil
 	}
@@ -73,27 +76,30 @@ func (l ReusableTasks) List(sum chunk.Hash) []string {
 	return ids
 }
 
-func (l ReusableTasks) put(sum chunk.Hash, ids []string) {
+func (r ReusableTasks) put(key chunk.Hash, ids []string) {
 	if len(ids) == 0 {
-		l.rec.Delete(reusableKey(sum))
+		r.forgetAll(key)
 		return
 	}
-	l.rec.Put(reusableKey(sum), record.AppendStrings([]byte{record.RecordVersion}, ids))
+	r.rec.Put(reusableKey(key), record.AppendStrings([]byte{record.RecordVersion}, ids))
 }
 
+// forgetAll ends the reuse of all tasks with a key.
+func (r ReusableTasks) forgetAll(key chunk.Hash) { r.rec.Delete(reusableKey(key)) }
+
 // Check returns an error unless a record names only tasks that belong there.
-func (l ReusableTasks) Check(key string, b []byte) error {
+func (r ReusableTasks) Check(key string, b []byte) error {
 	ids, err := decodeReusable(b)
 	for _, id := range ids {
-		t, err := record.DecodeTask(l.rec.Get("t/" + id))
-		if err != nil || !t.Reusable() || reusableKey(t.Options.Fingerprint.Key()) != key {
+		task, err := record.DecodeTask(r.rec.Get(taskPrefix + id))
+		if err != nil || !task.Reusable() || reusableKey(task.Options.Fingerprint.Key()) != key {
 			return fmt.Errorf("there is no successful task %s with this fingerprint", id)
 		}
 	}
 	return err
 }
 
-func reusableKey(sum chunk.Hash) string { return ReusablePrefix + string(sum[:]) }
+func reusableKey(key chunk.Hash) string { return ReusablePrefix + string(key[:]) }
 
 func decodeReusable(b []byte) ([]string, error) {
 	r := wire.NewReader(b)
@@ -104,61 +110,71 @@ func decodeReusable(b []byte) ([]string, error) {
 	return ids, r.Done()
 }
 
-// MayHaveServed reports whether the run behind a record of reusable tasks may have given a result
-// to a job. j can be nil.
-func (l Tasks) MayHaveServed(ids []string, j *record.Job) bool {
-	if j == nil {
+// MayHaveServed reports whether a job may have got the result already that the tasks with these IDs
+// share. The IDs are a result of ReusableTasks.List. The job can be nil.
+func (ts Tasks) MayHaveServed(ids []string, job *record.Job) bool {
+	if job == nil {
 		return false
 	}
 	for i, id := range ids {
-		t := l.Find(id)
-		if t.Finished < j.Created {
+		task := ts.Find(id)
+		if task.Finished < job.Created {
 			continue
 		}
-		// The record has lost the tasks before this one, and they may have belonged to the job.
-		followsLostTasks := i == 0 && t.ReusedFrom() != ""
-		if t.Job == j.ID || followsLostTasks {
+		// If the first task has reused its result, the record has lost the tasks before it, and
+		// they may have belonged to the job.
+		followsLostTasks := i == 0 && task.ReusedFrom() != ""
+		if task.Job == job.ID || followsLostTasks {
 			return true
 		}
 	}
 	return false
 }
 
-// IsOutdatedRepeat reports whether a task has repeated an input of its job, and the first of these
-// inputs has run again since.
-func (l Tasks) IsOutdatedRepeat(t *record.Task) bool {
-	f := t.Options.Fingerprint
+// IsOutdatedRepeat reports whether a task has repeated an earlier input of its job, and the first
+// of these equal inputs has run again since, in another job.
+func (ts Tasks) IsOutdatedRepeat(task *record.Task) bool {
+	fingerprint := task.Options.Fingerprint
 	// Repeat is the number of the job's earlier inputs with the same work.
-	if f.Terms.Repeat == 0 {
+	if fingerprint.Terms.Repeat == 0 {
 		return false
 	}
-	return !slices.ContainsFunc(ReusableTasks{l.rec}.List(f.Sum), func(id string) bool { return l.Find(id).Job == t.Job })
+	// The first of equal inputs has the plain Sum as its key. A new run replaces all IDs there.
+	idsOfFirst := NewReusableTasks(ts.rec).List(fingerprint.Sum)
+	return !slices.ContainsFunc(idsOfFirst, func(id string) bool { return ts.Find(id).Job == task.Job })
 }
 
 // PassResult prepares a live task to succeed with the outcome of an earlier one.
-func (l *Jobs) PassResult(earlier, t *record.Task, level uint64) {
-	f := *earlier.Options.Fingerprint
-	if f.From == "" {
-		f.From = earlier.ID
+func (js *Jobs) PassResult(earlier, task *record.Task, level uint64) {
+	fingerprint := *earlier.Options.Fingerprint
+	if hasRunItself := fingerprint.From == ""; hasRunItself {
+		fingerprint.From = earlier.ID
 		if level >= since.StagedJobs {
-			f.RanAt = earlier.Finished
+			fingerprint.RanAt = earlier.Finished
 		}
 	}
-	t.Options.Fingerprint, t.LargeResult, t.InputsDone = &f, earlier.LargeResult, 1
-	j := l.open[t.Job]
-	j.Reuse = record.JobReuse{Asked: true, Inputs: j.Reuse.Inputs + 1}
-	l.CountDiscarded(t, f.Discarded, level)
+	task.Options.Fingerprint = &fingerprint
+	task.LargeResult = earlier.LargeResult
+	task.InputsDone = 1
+	job := js.open[task.Job]
+	job.Reuse = record.JobReuse{Asked: true, Inputs: job.Reuse.Inputs + 1}
+	js.CountDiscarded(task, fingerprint.Discarded, level)
 }
 
-// ApplyFingerprint applies the fingerprint of a submitted task that must run.
-func (l *Jobs) ApplyFingerprint(t *record.Task, level uint64) {
-	f := t.Options.FingerprintOrNil()
-	if f != nil && f.Reuse {
-		j := l.open[t.Job]
-		j.Reuse.Asked = true
-		l.Touch(j)
+// ApplyFingerprint handles a submitted task that has found no result to reuse, and must run. Its
+// job notes whether it has asked for one. The run can replace the output files of earlier tasks, so
+// their reuse may end now.
+func (js *Jobs) ApplyFingerprint(task *record.Task, level uint64) {
+	fingerprint := task.Options.FingerprintOrNil()
+	if fingerprint == nil {
+		return
 	}
-	if f != nil && t.EndsReuse(level) {
-		ReusableTasks{l.rec}.put(f.Key(), nil)
+	if fingerprint.Reuse {
+		job := js.open[task.Job]
+		job.Reuse.Asked = true
+		js.Touch(job)
+	}
+	if task.EndsReuse(level) {
+		NewReusableTasks(js.rec).forgetAll(fingerprint.Key())
 	}
 }

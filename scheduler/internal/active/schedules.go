@@ -9,12 +9,15 @@ import (
 	"farm/scheduler/record"
 )
 
-// Schedules has all schedules in memory, and writes each change to the record s/<name>.
+// Schedules has all schedules, which submit a task at calendar times. It keeps them in memory, and
+// writes each change to the record s/<name>.
 type Schedules struct {
 	rec    record.Records
 	byName map[string]*record.Schedule
-	due    heap.Heap[dueSchedule] // schedules that are not paused
+	due    heap.Heap[dueSchedule] // schedules that are not paused, by their next time
 }
+
+const schedulePrefix = "s/"
 
 // NewSchedules returns a table without schedules.
 func NewSchedules(rec record.Records) Schedules {
@@ -22,88 +25,91 @@ func NewSchedules(rec record.Records) Schedules {
 }
 
 // Load reads all schedules.
-func (l *Schedules) Load() error { return record.LoadEach(l.rec, "s/", l.load) }
+func (s *Schedules) Load() error { return record.LoadEach(s.rec, schedulePrefix, s.load) }
 
-func (l *Schedules) load(b []byte) error {
+func (s *Schedules) load(b []byte) error {
 	r := wire.NewReader(b)
-	by, v := record.ReadOwner(r)
-	if v != record.RecordVersion && v != record.SkippedVersion {
-		return &record.VersionError{What: "schedule record", Got: v, Want: record.SkippedVersion}
+	by, version := record.ReadOwner(r)
+	// SkippedVersion is the format that ends with the fields about skipped times.
+	if version != record.RecordVersion && version != record.SkippedVersion {
+		return &record.VersionError{What: "schedule record", Got: version, Want: record.SkippedVersion}
 	}
-	x := &record.Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: record.CatchUp(r.Byte())}
+	schedule := &record.Schedule{By: by, Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: record.CatchUp(r.Byte())}
 	var err error
-	if x.Task, err = record.ReadTemplate(r); err != nil {
+	if schedule.Task, err = record.ReadTemplate(r); err != nil {
 		return err
 	}
-	x.Paused, x.Revision, x.Created, x.Next, x.Last = r.Bool(), r.Uint(), r.Int(), r.Int(), r.Int()
-	x.LastTask, x.Fired, x.Problem = r.String(), r.Uint(), r.String()
-	if v == record.SkippedVersion {
-		x.Skipped, x.LastSkip = r.Uint(), r.String()
+	schedule.Paused, schedule.Revision = r.Bool(), r.Uint()
+	schedule.Created, schedule.Next, schedule.Last = r.Int(), r.Int(), r.Int()
+	schedule.LastTask, schedule.Fired, schedule.Problem = r.String(), r.Uint(), r.String()
+	if version == record.SkippedVersion {
+		schedule.Skipped, schedule.LastSkip = r.Uint(), r.String()
 	}
 	if err := r.Done(); err != nil {
 		return err
 	}
-	l.add(x)
+	s.add(schedule)
 	return nil
 }
 
-// Put adds a schedule or updates a changed one. x can be a copy of the existing schedule.
-func (l *Schedules) Put(x *record.Schedule) {
-	if old := l.byName[x.Name]; old != nil {
-		heap.Remove(&l.due, dueSchedule{old})
+// Put adds a schedule or updates a changed one. The argument can be a copy of the existing
+// schedule.
+func (s *Schedules) Put(schedule *record.Schedule) {
+	if old := s.byName[schedule.Name]; old != nil {
+		heap.Remove(&s.due, dueSchedule{old})
 	}
 	// A copy still has the position of its original.
-	x.HeapIndex = 0
-	l.add(x)
-	l.rec.Put("s/"+x.Name, x.Record())
+	schedule.HeapIndex = 0
+	s.add(schedule)
+	s.rec.Put(schedulePrefix+schedule.Name, schedule.Record())
 }
 
-func (l *Schedules) add(x *record.Schedule) {
-	l.byName[x.Name] = x
-	if !x.Paused {
-		heap.Push(&l.due, dueSchedule{x})
+func (s *Schedules) add(schedule *record.Schedule) {
+	s.byName[schedule.Name] = schedule
+	if !schedule.Paused {
+		heap.Push(&s.due, dueSchedule{schedule})
 	}
 }
 
 // Remove deletes a schedule.
-func (l *Schedules) Remove(x *record.Schedule) {
-	heap.Remove(&l.due, dueSchedule{x})
-	delete(l.byName, x.Name)
-	l.rec.Delete("s/" + x.Name)
+func (s *Schedules) Remove(schedule *record.Schedule) {
+	heap.Remove(&s.due, dueSchedule{schedule})
+	delete(s.byName, schedule.Name)
+	s.rec.Delete(schedulePrefix + schedule.Name)
 }
 
 // Find returns a schedule, or nil.
-func (l *Schedules) Find(name string) *record.Schedule { return l.byName[name] }
+func (s *Schedules) Find(name string) *record.Schedule { return s.byName[name] }
 
 // Len returns the number of schedules.
-func (l *Schedules) Len() int { return len(l.byName) }
+func (s *Schedules) Len() int { return len(s.byName) }
 
-// All returns the schedules by name.
-func (l *Schedules) All() []*record.Schedule {
-	out := make([]*record.Schedule, 0, len(l.byName))
-	for _, x := range l.byName { // sorted below
-		out = append(out, x)
+// All returns the schedules, sorted by name.
+func (s *Schedules) All() []*record.Schedule {
+	schedules := make([]*record.Schedule, 0, len(s.byName))
+	for _, schedule := range s.byName { // sorted below
+		schedules = append(schedules, schedule)
 	}
-	slices.SortFunc(out, func(a, b *record.Schedule) int { return strings.Compare(a.Name, b.Name) })
-	return out
+	slices.SortFunc(schedules, func(a, b *record.Schedule) int { return strings.Compare(a.Name, b.Name) })
+	return schedules
 }
 
 // Next returns the calendar time at which the next schedule is due, or 0.
-func (l *Schedules) Next() int64 {
-	if len(l.due) == 0 {
+func (s *Schedules) Next() int64 {
+	if len(s.due) == 0 {
 		return 0
 	}
-	return l.due[0].Next
+	return s.due[0].Next
 }
 
 // dueSchedule is a schedule in the heap Schedules.due.
 type dueSchedule struct{ *record.Schedule }
 
-func (x dueSchedule) Before(o dueSchedule) bool {
-	if x.Next != o.Next {
-		return x.Next < o.Next
+func (d dueSchedule) Before(o dueSchedule) bool {
+	if d.Next != o.Next {
+		return d.Next < o.Next
 	}
-	return x.Name < o.Name
+	return d.Name < o.Name
 }
 
-func (x dueSchedule) Position() *heap.Position { return &x.HeapIndex }
+func (d dueSchedule) Position() *heap.Position { return &d.HeapIndex }

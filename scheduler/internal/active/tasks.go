@@ -17,49 +17,54 @@ type Tasks struct {
 	byID map[string]*record.Task // the live tasks
 }
 
+// taskPrefix and an ID form the key of a finished task's record.
+const taskPrefix = "t/"
+
 // NewTasks returns a table without live tasks.
 func NewTasks(rec record.Records) Tasks { return Tasks{rec: rec, byID: map[string]*record.Task{}} }
 
 // Add enters a task that becomes live.
-func (l Tasks) Add(t *record.Task) { l.byID[t.ID] = t }
+func (ts Tasks) Add(task *record.Task) { ts.byID[task.ID] = task }
 
 // Remove forgets a task that has ended. The caller stores it as a finished one.
-func (l Tasks) Remove(t *record.Task) { delete(l.byID, t.ID) }
+func (ts Tasks) Remove(task *record.Task) { delete(ts.byID, task.ID) }
 
 // Live returns a live task, or nil.
-func (l Tasks) Live(id string) *record.Task { return l.byID[id] }
+func (ts Tasks) Live(id string) *record.Task { return ts.byID[id] }
 
 // Find returns a live or finished task, or nil.
-func (l Tasks) Find(id string) *record.Task {
-	if t := l.byID[id]; t != nil {
-		return t
+func (ts Tasks) Find(id string) *record.Task {
+	if task := ts.byID[id]; task != nil {
+		return task
 	}
-	b := l.rec.Get("t/" + id)
+	b := ts.rec.Get(taskPrefix + id)
 	if b == nil {
 		return nil
 	}
-	return record.MustTask(b).In(l.rec)
+	return record.MustTask(b).In(ts.rec) // In lets the task read its further records
 }
 
 // Len returns the number of live tasks.
-func (l Tasks) Len() int { return len(l.byID) }
+func (ts Tasks) Len() int { return len(ts.byID) }
 
 // Records returns the records in which the finished tasks and their indexes are.
-func (l Tasks) Records() record.Records { return l.rec }
+func (ts Tasks) Records() record.Records { return ts.rec }
 
 // AttemptOn returns the record of an attempt that the worker has, or nil.
-func (l Tasks) AttemptOn(w *record.Worker, a record.AttemptRef) *record.Task {
-	if t := l.byID[a.Task].LiveAttempt(a.Number); t != nil && w.IsAssigned(t) {
-		return t
+func (ts Tasks) AttemptOn(worker *record.Worker, attempt record.AttemptRef) *record.Task {
+	if task := ts.byID[attempt.Task].LiveAttempt(attempt.Number); task != nil && worker.IsAssigned(task) {
+		return task
 	}
 	return nil
 }
 
-// Continues reports whether the submission of a Commit renews or completes a reservation. A
-// reservation is a live task without a body that holds the namespaces of a client's transaction.
-func (l Tasks) Continues(c *record.Submit, by string, level uint64) bool {
-	t := l.byID[c.ID]
-	return level >= since.Reservations && t != nil && t.Reserves() && t.By == by && len(c.Body) <= record.MaxBodyBytes
+// Continues reports whether a submission renews or completes a reservation of the token by. A
+// client that runs a transaction itself first submits a reservation: a live task without a body
+// that holds the namespaces. It then sends its changes under the same ID.
+func (ts Tasks) Continues(cmd *record.Submit, by string, level uint64) bool {
+	task := ts.byID[cmd.ID]
+	isOwnReservation := level >= since.Reservations && task != nil && task.Reserves() && task.By == by
+	return isOwnReservation && len(cmd.Body) <= record.MaxBodyBytes
 }
 
 // OrderedTasks has the live tasks by Task.Order, so that rules and queries can read them in order
@@ -69,9 +74,9 @@ type OrderedTasks struct {
 	entries []orderEntry
 	gaps    int // number of entries without a task
 
-	descendants map[string]int // number of subtasks with a derived ID, by the ID of their first ancestor
-	byOrigin    map[string]int // number of messages, by their origin
-	byAuthor    map[string]int // number of subtasks outside steps, by LedgerFacts.Author
+	descendants map[string]int // number of subtasks with an ID such as "a/1/2", by its root "a"
+	byOrigin    map[string]int // number of messages, by the client's task that has caused them
+	byAuthor    map[string]int // number of subtasks outside steps, by their author; see HasAuthor
 	folds       map[string]int // number of fold tasks, by the ID of the task whose results they fold
 }
 
@@ -86,59 +91,58 @@ func NewOrderedTasks() OrderedTasks {
 }
 
 // Add appends a task. Its Order must be the highest.
-func (l *OrderedTasks) Add(t *record.Task) {
-	l.countDescendant(t, 1)
-	l.CountMessage(t, 1)
-	l.countFold(t, 1)
-	t.LiveIndex = int32(len(l.entries))
-	l.entries = append(l.entries, orderEntry{t.Order, t})
+func (o *OrderedTasks) Add(task *record.Task) {
+	o.countReferences(task, 1)
+	task.LiveIndex = int32(len(o.entries))
+	o.entries = append(o.entries, orderEntry{order: task.Order, task: task})
 }
 
-// leastGaps is the number of gaps from which the list is compacted.
-const leastGaps = 64
+// minGapsToCompact keeps a short list from being compacted all the time.
+const minGapsToCompact = 64
 
-// Remove takes a task out of the list.
-func (l *OrderedTasks) Remove(t *record.Task) {
-	l.countDescendant(t, -1)
-	l.CountMessage(t, -1)
-	l.countFold(t, -1)
-	l.entries[t.LiveIndex].task = nil
-	l.gaps++
-	if l.gaps < max(leastGaps, len(l.entries)/2) {
-		return
+// Remove takes a task out of the list. When half of the entries are gaps, it compacts the list.
+func (o *OrderedTasks) Remove(task *record.Task) {
+	o.countReferences(task, -1)
+	o.entries[task.LiveIndex].task = nil
+	o.gaps++
+	if o.gaps >= max(minGapsToCompact, len(o.entries)/2) {
+		o.compact()
 	}
-	kept := l.entries[:0]
-	for _, e := range l.entries {
-		if e.task != nil {
-			e.task.LiveIndex = int32(len(kept))
-			kept = append(kept, e)
+}
+
+// compact closes the gaps in the list.
+func (o *OrderedTasks) compact() {
+	kept := o.entries[:0]
+	for _, entry := range o.entries {
+		if entry.task != nil {
+			entry.task.LiveIndex = int32(len(kept))
+			kept = append(kept, entry)
 		}
 	}
-	clear(l.entries[len(kept):])
-	l.entries, l.gaps = kept, 0
+	clear(o.entries[len(kept):])
+	o.entries = kept
+	o.gaps = 0
 }
 
-func (l *OrderedTasks) countDescendant(t *record.Task, by int) {
-	if author := t.LedgerFacts().Author; author != "" {
-		record.AddToCount(l.byAuthor, author, by)
+// countReferences adds delta, which is 1 or -1, to each count in which a task belongs.
+func (o *OrderedTasks) countReferences(task *record.Task, delta int) {
+	if author := task.LedgerFacts().Author; author != "" {
+		record.AddToCount(o.byAuthor, author, delta)
 	}
-	root, _, derived := strings.Cut(t.ID, "/")
-	if derived && t.Parent != "" {
-		record.AddToCount(l.descendants, root, by)
+	if root, _, isDerived := strings.Cut(task.ID, "/"); isDerived && task.Parent != "" {
+		record.AddToCount(o.descendants, root, delta)
 	}
-}
-
-func (l *OrderedTasks) countFold(t *record.Task, by int) {
-	if t.FoldOf != "" {
-		record.AddToCount(l.folds, t.FoldOf, by)
+	o.CountMessage(task, delta)
+	if task.FoldOf != "" {
+		record.AddToCount(o.folds, task.FoldOf, delta)
 	}
 }
 
 // All yields the live tasks in order. The caller must not add or remove tasks meanwhile.
-func (l *OrderedTasks) All() iter.Seq[*record.Task] {
+func (o *OrderedTasks) All() iter.Seq[*record.Task] {
 	return func(yield func(*record.Task) bool) {
-		for _, e := range l.entries {
-			if e.task != nil && !yield(e.task) {
+		for _, entry := range o.entries {
+			if entry.task != nil && !yield(entry.task) {
 				return
 			}
 		}
@@ -146,64 +150,65 @@ func (l *OrderedTasks) All() iter.Seq[*record.Task] {
 }
 
 // Where returns the live tasks for which keep returns true, in order.
-func (l *OrderedTasks) Where(keep func(*record.Task) bool) []*record.Task {
-	var out []*record.Task
-	for _, e := range l.entries {
-		if e.task != nil && keep(e.task) {
-			out = append(out, e.task)
+func (o *OrderedTasks) Where(keep func(*record.Task) bool) []*record.Task {
+	var tasks []*record.Task
+	for _, entry := range o.entries {
+		if entry.task != nil && keep(entry.task) {
+			tasks = append(tasks, entry.task)
 		}
 	}
-	return out
+	return tasks
 }
 
 // Any reports whether selects returns true for a live task.
-func (l *OrderedTasks) Any(selects func(*record.Task) bool) bool {
-	return slices.ContainsFunc(l.entries, func(e orderEntry) bool { return e.task != nil && selects(e.task) })
+func (o *OrderedTasks) Any(selects func(*record.Task) bool) bool {
+	return slices.ContainsFunc(o.entries, func(entry orderEntry) bool { return entry.task != nil && selects(entry.task) })
 }
 
 // At returns the live task with the given Order, or nil.
-func (l *OrderedTasks) At(order uint64) *record.Task {
-	at, found := l.search(order)
+func (o *OrderedTasks) At(order uint64) *record.Task {
+	i, found := o.search(order)
 	if !found {
 		return nil
 	}
-	return l.entries[at].task
+	return o.entries[i].task
 }
 
-// Page calls fn in ascending order for the live tasks whose Order is greater than behind. It stops
-// after look tasks, or if fn returns false. last is the Order of the last task, and more reports
-// whether others follow.
-func (l *OrderedTasks) Page(behind uint64, look int, fn func(*record.Task) bool) (last uint64, more bool) {
-	at, _ := l.search(behind + 1)
-	last = behind
-	on := true
-	for _, e := range l.entries[at:] {
-		switch {
-		case e.task == nil:
+// Page calls visit in ascending order for the live tasks whose Order is greater than after. It
+// stops at the limit, or when visit returns false. last is the Order of the last visited task, and
+// more reports whether others follow.
+func (o *OrderedTasks) Page(after uint64, limit int, visit func(*record.Task) bool) (last uint64, more bool) {
+	start, _ := o.search(after + 1)
+	last = after
+	wantsMore := true
+	for _, entry := range o.entries[start:] {
+		if entry.task == nil {
 			continue
-		case look == 0 || !on:
+		}
+		if limit == 0 || !wantsMore {
 			return last, true
 		}
-		look--
-		last, on = e.order, fn(e.task)
+		limit--
+		last = entry.order
+		wantsMore = visit(entry.task)
 	}
 	return last, false
 }
 
-func (l *OrderedTasks) search(order uint64) (int, bool) {
-	return slices.BinarySearchFunc(l.entries, order, func(e orderEntry, order uint64) int { return cmp.Compare(e.order, order) })
+func (o *OrderedTasks) search(order uint64) (int, bool) {
+	return slices.BinarySearchFunc(o.entries, order, func(entry orderEntry, order uint64) int { return cmp.Compare(entry.order, order) })
 }
 
 // HasDescendants reports whether a live subtask has derived its ID from the given one, directly or
 // through other subtasks.
-func (l *OrderedTasks) HasDescendants(id string) bool { return l.descendants[id] > 0 }
+func (o *OrderedTasks) HasDescendants(id string) bool { return o.descendants[id] > 0 }
 
 // HasAuthor reports whether a live subtask outside steps does the work of an author, which is a
 // client's task or step with a chosen ID.
-func (l *OrderedTasks) HasAuthor(author string) bool { return l.byAuthor[author] > 0 }
+func (o *OrderedTasks) HasAuthor(author string) bool { return o.byAuthor[author] > 0 }
 
 // HasAnyAuthor reports whether HasAuthor is true for some author.
-func (l *OrderedTasks) HasAnyAuthor() bool { return len(l.byAuthor) > 0 }
+func (o *OrderedTasks) HasAnyAuthor() bool { return len(o.byAuthor) > 0 }
 
 // LiveWork is the view through which package retention learns whether unfinished work still needs a
 // finished task or job.
@@ -222,10 +227,10 @@ func NewLiveWork(tasks Tasks, ordered *OrderedTasks, dependencies *Dependencies,
 }
 
 // AwaitsFoldTask reports whether the results of a finished task wait for their turn in a fold.
-func (l *LiveWork) AwaitsFoldTask(task string) bool { return l.Jobs.HasWaitingResults(task) }
+func (w *LiveWork) AwaitsFoldTask(task string) bool { return w.Jobs.HasWaitingResults(task) }
 
 // HasDependents reports whether a live task depends on a task.
-func (l *LiveWork) HasDependents(task string) bool { return l.dependencies.HasDependents(task) }
+func (w *LiveWork) HasDependents(task string) bool { return w.dependencies.HasDependents(task) }
 
 // HasDescendants reports whether a live subtask has derived its ID from the ID of a task.
-func (l *LiveWork) HasDescendants(task string) bool { return l.ordered.HasDescendants(task) }
+func (w *LiveWork) HasDescendants(task string) bool { return w.ordered.HasDescendants(task) }

@@ -18,10 +18,6 @@
 // A chunk that loses its last reference remains until the end of the command, which can pin it
 // again. The scheduler then calls [ChunkStore.RemoveOrphans].
 //
-// A feature level is the version of the rules that all nodes of a farm apply. Package since names
-// the level at which each rule begins. The older rules remain for farms and log entries below that
-// level.
-//
 // The package only counts references. It does not know who holds a value, and never looks into one.
 // [ChunkStore], [FileStore] and [Checkpoints] each list their records.
 package blobs

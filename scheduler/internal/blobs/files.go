@@ -11,10 +11,13 @@ import (
 	"farm/scheduler/record"
 )
 
-// FileStore counts the references to the values that tasks, jobs and schedules hold as files. The
-// hash of its manifest identifies a value. A value without references can stay for a while as a
-// spare. A value refers to its chunks only once, so a further task with a large program costs one
-// record:
+// FileStore counts the references to the values that tasks, jobs and schedules hold as files:
+// programs, and bundles of attached or created files. The hash of its manifest identifies a value.
+// A value pins its chunks only once, so a further task with a large program changes only one
+// record.
+//
+// A value without references can stay for a while as a spare, so that a later task can use it
+// without a new upload. The records are:
 //
 //	a          the bytes of all values with references
 //	a/<hash>   the number of references to a value
@@ -23,7 +26,7 @@ type FileStore struct {
 	rec          record.Records
 	chunks       *ChunkStore
 	bytes        uint64   // of all values with references
-	defaultBytes uint64   // the part of bytes that is kept only by default
+	defaultBytes uint64   // the part of bytes that nobody has asked to keep; see defaultBytesKey
 	spares       []*spare // in the order of compareSpares
 	spareBytes   uint64
 }
@@ -60,39 +63,42 @@ func (f *FileStore) Bytes() uint64 { return f.bytes }
 
 // Spares returns the spares in the order of their ends, and their size together.
 func (f *FileStore) Spares() (values []*chunk.Manifest, bytes uint64) {
-	for _, x := range f.spares {
-		values = append(values, &x.manifest)
+	for _, s := range f.spares {
+		values = append(values, &s.manifest)
 	}
 	return values, f.spareBytes
 }
 
-// NewFiles contains the values to which a command gives their first reference.
+// NewFiles collects the values to which one command will give their first reference, so that they
+// count against the limit together, and each only once.
 type NewFiles struct {
 	ids   []chunk.Hash
 	bytes uint64
 }
 
-// admit checks that the state can hold a value of at most limit bytes, and adds it to those of the
-// command. of names the value in messages.
-func (f *FileStore) admit(m *chunk.Manifest, limit uint64, of string, added *NewFiles) record.Result {
+// admit checks that a value has at most maxBytes, that it fits into the state, and that its chunks
+// exist. It enters a new value in added. The parameter what names the value in a refusal. m can be
+// nil.
+func (f *FileStore) admit(m *chunk.Manifest, maxBytes uint64, what string, added *NewFiles) record.Result {
 	switch {
 	case m == nil:
 		return record.Result{Code: record.OK}
-	case m.Size > limit:
-		return record.Refuse(record.Limit, "%s: %d bytes are over the limit of %d", of, m.Size, limit)
+	case m.Size > maxBytes:
+		return record.Refuse(record.Limit, "%s: %d bytes are over the limit of %d", what, m.Size, maxBytes)
 	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > chunk.MostChunks(m.Size):
-		return record.Refuse(record.Invalid, "%s: %d bytes cannot have %d chunks", of, m.Size, len(m.Chunks))
+		return record.Refuse(record.Invalid, "%s: %d bytes cannot have %d chunks", what, m.Size, len(m.Chunks))
 	}
 	id := ValueID(m)
 	if f.References(id) > 0 || slices.Contains(added.ids, id) {
-		return record.Result{Code: record.OK}
+		return record.Result{Code: record.OK} // it needs no further space
 	}
 	if stored := f.WantedBytes() + added.bytes; stored+m.Size > record.MaxFileBytes {
 		return record.Refuse(record.Limit, `no room for %s: the farm stores %d MiB of files, and the limit is %d MiB; `+
-			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, of, stored>>20, record.MaxFileBytes>>20)
+			`remove the tasks of finished jobs with "farm task remove", or use a granted folder`, what, stored>>20, record.MaxFileBytes>>20)
 	}
-	added.ids, added.bytes = append(added.ids, id), added.bytes+m.Size
-	return f.chunks.manifestExists(m, of)
+	added.ids = append(added.ids, id)
+	added.bytes += m.Size
+	return f.chunks.chunksExist(m, what)
 }
 
 // References returns the number of references to a value. It panics if the record is damaged.
@@ -104,7 +110,8 @@ func (f *FileStore) References(id chunk.Hash) uint64 {
 	return n
 }
 
-// hold adds a reference to a value, whose chunks must exist. m can be nil.
+// hold adds a reference to a value, whose chunks must exist. The value then no longer counts as
+// kept by default. m can be nil.
 func (f *FileStore) hold(m *chunk.Manifest) {
 	if m == nil {
 		return
@@ -115,57 +122,64 @@ func (f *FileStore) hold(m *chunk.Manifest) {
 }
 
 // addReference adds a reference to a value, and reports whether it is the first.
-func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) bool {
-	n := f.References(id)
-	f.putNumber(HoldKey(id), n+1)
-	if n > 0 {
+func (f *FileStore) addReference(id chunk.Hash, m *chunk.Manifest) (isFirst bool) {
+	refs := f.References(id)
+	f.putNumber(HoldKey(id), refs+1)
+	if refs > 0 {
 		return false
 	}
 	f.bytes += m.Size
 	f.putNumber(FileBytesKey, f.bytes)
-	if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
-		f.removeSpare(i)
+	if i := f.indexOfSpare(id); i >= 0 {
+		f.removeSpare(i) // a spare has pinned its chunks already
 	} else {
-		// Unlike a spare, a new value has not pinned its chunks yet.
 		f.chunks.Pin(m)
 	}
 	return true
 }
 
-// Release removes a reference to a value. After the last one, the value is a spare until the given
-// time. If that is 0, or if the value is too large for a spare, its chunks are released at once. m
-// can be nil.
-func (f *FileStore) Release(m *chunk.Manifest, until int64) {
+// noSpare is the argument of Release for a value that must not stay as a spare.
+const noSpare = 0
+
+// Release removes a reference to a value. After the last one, the value stays as a spare until the
+// log time spareUntil. If that is 0, or if the value is too large for a spare, its chunks are
+// released at once. m can be nil.
+func (f *FileStore) Release(m *chunk.Manifest, spareUntil int64) {
 	if m == nil {
 		return
 	}
 	id := ValueID(m)
-	n := f.References(id)
-	if n == 0 {
+	refs := f.References(id)
+	if refs == 0 {
 		panic("scheduler: files have no reference to remove")
 	}
-	f.putNumber(HoldKey(id), n-1)
-	if n > 1 {
+	f.putNumber(HoldKey(id), refs-1)
+	if refs > 1 {
 		return
 	}
 	f.unmarkDefault(id, m.Size)
 	f.bytes -= m.Size
 	f.putNumber(FileBytesKey, f.bytes)
-	if until == 0 || m.Size > record.MaxSpareBytes {
+	if spareUntil == noSpare || m.Size > record.MaxSpareBytes {
 		f.chunks.Unpin(m)
 		return
 	}
-	f.insertSpare(&spare{id, until, *m})
-	f.rec.Put(SpareKey(id), m.AppendTo(wire.AppendInt([]byte{record.RecordVersion}, until)))
+	f.insertSpare(&spare{id: id, until: spareUntil, manifest: *m})
+	f.rec.Put(SpareKey(id), m.AppendTo(wire.AppendInt([]byte{record.RecordVersion}, spareUntil)))
 	for len(f.spares) > record.MaxSpares || f.spareBytes > record.MaxSpareBytes {
 		f.expireSpare()
 	}
 }
 
-func (f *FileStore) insertSpare(x *spare) {
-	i, _ := slices.BinarySearchFunc(f.spares, x, compareSpares)
-	f.spares = slices.Insert(f.spares, i, x)
-	f.spareBytes += x.manifest.Size
+// indexOfSpare returns the index of a value in spares, or -1.
+func (f *FileStore) indexOfSpare(id chunk.Hash) int {
+	return slices.IndexFunc(f.spares, func(s *spare) bool { return s.id == id })
+}
+
+func (f *FileStore) insertSpare(s *spare) {
+	i, _ := slices.BinarySearchFunc(f.spares, s, compareSpares)
+	f.spares = slices.Insert(f.spares, i, s)
+	f.spareBytes += s.manifest.Size
 }
 
 // removeSpare removes a spare, but not its references to chunks.
@@ -175,7 +189,7 @@ func (f *FileStore) removeSpare(i int) {
 	f.spares = slices.Delete(f.spares, i, i+1)
 }
 
-// expireSpare releases the chunks of the oldest spare.
+// expireSpare removes the spare that ends first, and releases its chunks.
 func (f *FileStore) expireSpare() {
 	f.chunks.Unpin(&f.spares[0].manifest)
 	f.removeSpare(0)
@@ -188,17 +202,17 @@ func (f *FileStore) expireSpares(now int64, all bool) {
 	}
 }
 
-// DropSpares releases the chunks of those attachments that are spares. a can be nil.
-func (f *FileStore) DropSpares(a *record.Attachments) {
-	for _, m := range a.Manifests() {
-		id := ValueID(m)
-		if i := slices.IndexFunc(f.spares, func(x *spare) bool { return x.id == id }); i >= 0 {
+// DropSpares releases the chunks of those attachments that are spares. The attachments can be nil.
+func (f *FileStore) DropSpares(attached *record.Attachments) {
+	for _, m := range attached.Manifests() {
+		if i := f.indexOfSpare(ValueID(m)); i >= 0 {
 			f.chunks.Unpin(m)
 			f.removeSpare(i)
 		}
 	}
 }
 
+// putNumber stores a number. The number 0 has no record.
 func (f *FileStore) putNumber(key string, n uint64) {
 	if n == 0 {
 		f.rec.Delete(key)
@@ -212,9 +226,9 @@ func (f *FileStore) loadSpare(b []byte) error {
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of a spare", Got: v, Want: record.RecordVersion}
 	}
-	x := &spare{until: r.Int(), manifest: chunk.ReadManifest(r)}
-	x.id = ValueID(&x.manifest)
-	f.insertSpare(x)
+	s := &spare{until: r.Int(), manifest: chunk.ReadManifest(r)}
+	s.id = ValueID(&s.manifest)
+	f.insertSpare(s)
 	return r.Done()
 }
 
@@ -257,7 +271,9 @@ func (f *FileStore) WantedBytes() uint64 { return f.bytes - f.defaultBytes }
 // the given space.
 func (f *FileStore) defaultRoom(space uint64) uint64 {
 	space = min(space, record.MaxDefaultFileBytes)
-	return min(space-min(f.defaultBytes, space), record.MaxFileBytes-min(f.bytes, record.MaxFileBytes))
+	leftOfSpace := space - min(f.defaultBytes, space)
+	leftForAllFiles := record.MaxFileBytes - min(f.bytes, record.MaxFileBytes)
+	return min(leftOfSpace, leftForAllFiles)
 }
 
 // admitDefault checks that default files fit. m can be nil.
@@ -278,7 +294,7 @@ func (f *FileStore) HoldCreated(m *chunk.Manifest, byDefault bool) {
 		return
 	}
 	id := ValueID(m)
-	if f.addReference(id, m) {
+	if isFirst := f.addReference(id, m); isFirst {
 		f.putNumber(defaultKey(id), m.Size)
 		f.defaultBytes += m.Size
 		f.putNumber(defaultBytesKey, f.defaultBytes)
@@ -313,23 +329,26 @@ func (f *FileStore) CheckDefaults() (err error) {
 	return err
 }
 
-// FileSpace describes the space for files. It is valid as long as its state does not change.
+// FileSpace is a view of a FileStore, through which the leader learns how many further files fit.
+// It is valid as long as the state does not change.
 type FileSpace struct{ files *FileStore }
 
 // Room returns the bytes of further programs and files that MaxFileBytes permits.
-func (x FileSpace) Room() uint64 {
-	return record.MaxFileBytes - min(x.files.WantedBytes(), record.MaxFileBytes)
+func (s FileSpace) Room() uint64 {
+	return record.MaxFileBytes - min(s.files.WantedBytes(), record.MaxFileBytes)
 }
 
-// ForDefault returns Complete.DefaultSpace for disks with some usable bytes. It is never 0. Uploads
-// count as free space, because they can be the very files that ask for space.
-func (x FileSpace) ForDefault(usable uint64) uint64 {
-	space := x.files.defaultBytes + x.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)
+// ForDefault returns the space for all default files, as the leader states it in
+// Complete.DefaultSpace. usable is the free space on the disks. The result is never 0, because that
+// would mean files which somebody has asked to keep.
+func (s FileSpace) ForDefault(usable uint64) uint64 {
+	// Uploads count as free space, because they can be the very files that ask for space.
+	space := s.files.defaultBytes + s.files.chunks.leasedBytes + min(usable, record.MaxFileBytes)
 	return max(min(space/2, record.MaxDefaultFileBytes), 1)
 }
 
 // DefaultRoom returns the bytes of further default files that fit into a result of ForDefault.
-func (x FileSpace) DefaultRoom(space uint64) uint64 { return x.files.defaultRoom(space) }
+func (s FileSpace) DefaultRoom(space uint64) uint64 { return s.files.defaultRoom(space) }
 
 // Space returns the present space for files.
 func (f *FileStore) Space() FileSpace { return FileSpace{f} }

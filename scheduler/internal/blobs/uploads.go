@@ -19,13 +19,17 @@ import (
 // A value arrives chunk by chunk, before the command that refers to it. Until then a lease keeps
 // each chunk. The chunks with leases have limits, for the whole farm and for each uploader, so that
 // senders which never finish cannot fill the disks.
-
+//
+// After an interrupted upload, the chunks usually stay until their leases end, so that the sender
+// can continue. Some rules end leases early. A sender that still refers to such a chunk gets the
+// answer Missing, and sends it again.
+//
 // The bytes of a chunk are either in the Upload command, or in a file on each node (Upload.InFile).
 // Such a "chunk in a file" is unrelated to attached files and output files. Nodes may remove a file
 // whose upload was never committed. So an upload carries the log index at which it began
 // (UploadIndex), and the state refuses it if that index is below the low-water mark, which the
 // command FenceUploads raises.
-
+//
 // The level StatedKinds, although named for kinds of work, also begins four rules of this file: an
 // empty upload renews a lease, a worker at its limit loses its oldest chunks, one worker can exceed
 // the limit of the farm, and full disks limit output files.
@@ -66,51 +70,47 @@ const (
 
 // uploadLimits are the limits of the chunks without references.
 type uploadLimits struct {
-	chunks               int
-	bytes, uploaderBytes uint64
-	chunkBytes           uint64 // of one chunk
+	chunks        int    // their number
+	bytes         uint64 // their size together
+	uploaderBytes uint64 // the same for one uploader
+	chunkBytes    uint64 // the size of one chunk
 }
 
 func uploadLimitsAt(level uint64) uploadLimits {
-	limit := uploadLimits{chunks: MaxUploads, bytes: MaxUploadBytes, uploaderBytes: MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
+	limits := uploadLimits{chunks: MaxUploads, bytes: MaxUploadBytes, uploaderBytes: MaxUploaderBytes, chunkBytes: chunk.MaxBytes}
 	if level >= since.LargeFiles {
-		limit.chunks, limit.bytes, limit.uploaderBytes = maxLargeUploads, MaxLargeUploadBytes, maxLargeUploaderBytes
+		limits.chunks, limits.bytes, limits.uploaderBytes = maxLargeUploads, MaxLargeUploadBytes, maxLargeUploaderBytes
 	}
 	if level >= since.LongChunks {
-		limit.chunkBytes = chunk.MaxLongBytes
+		limits.chunkBytes = chunk.MaxLongBytes
 	}
-	return limit
+	return limits
 }
 
 // Upload stores a chunk, or extends its lease.
-func (b *Store) Upload(u *record.Upload, workers *workers.List, now int64, level uint64) record.Result {
-	if u.InFile() {
-		if r := b.Chunks.admitFile(u, level); r.Code != record.OK {
+func (s *Store) Upload(upload *record.Upload, workerList *workers.List, now int64, level uint64) record.Result {
+	if upload.InFile() {
+		if r := s.Chunks.admitChunkFile(upload, level); r.Code != record.OK {
 			return r
 		}
 	}
-	// An upload without bytes only extends the lease.
-	if u.Size() == 0 && level >= since.StatedKinds {
-		return b.Chunks.renew(u.Hash, now)
+	if level >= since.StatedKinds {
+		if upload.Size() == 0 { // it only extends the lease
+			return s.Chunks.renew(upload.Hash, now)
+		}
+		if isWorker := workerList.Get(upload.Owner) != nil; isWorker {
+			s.Chunks.makeRoomForWorker(upload.Owner, uploadLimitsAt(level))
+		}
 	}
-	limit := uploadLimitsAt(level)
-	// The limit of an uploader is more than the running attempts of a worker need. If a worker
-	// reaches it, its oldest chunks are thus left over from attempts that have ended without a
-	// result, and can go. A report that still needs one of them gets the answer Missing.
-	isAtLimit := b.Chunks.uploaders[u.Owner]+limit.chunkBytes > limit.uploaderBytes
-	isWorker := workers.Get(u.Owner) != nil
-	if level >= since.StatedKinds && isAtLimit && isWorker {
-		b.Chunks.endOldestLeases(u.Owner, limit.uploaderBytes)
-	}
-	return b.Chunks.upload(u, now, b.limitsFor(u.Owner, workers, level))
+	return s.Chunks.storeChunk(upload, now, s.limitsFor(upload.Owner, workerList, level))
 }
 
-// admitFile checks the upload of a chunk in a file.
-func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
+// admitChunkFile checks the upload of a chunk in a file.
+func (c *ChunkStore) admitChunkFile(upload *record.Upload, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case u.UploadIndex < c.number(record.LowWaterMarkKey):
+	case upload.UploadIndex < c.LowWaterMark():
 		return record.Refuse(record.Stale, "the nodes may have removed the chunk before it was committed: send it again")
 	}
 	return record.Result{Code: record.OK}
@@ -118,86 +118,94 @@ func (c *ChunkStore) admitFile(u *record.Upload, level uint64) record.Result {
 
 // RaiseLowWaterMark applies a FenceUploads. From then on, the state refuses a chunk in a file whose
 // upload has begun below that log index.
-func (c *ChunkStore) RaiseLowWaterMark(f *record.FenceUploads, level uint64) record.Result {
+func (c *ChunkStore) RaiseLowWaterMark(cmd *record.FenceUploads, level uint64) record.Result {
 	switch {
 	case level < since.ChunkFiles:
 		return record.Refuse(record.Invalid, "chunks in files need feature level %d", since.ChunkFiles)
-	case f.Below <= c.number(record.LowWaterMarkKey):
+	case cmd.Below <= c.LowWaterMark():
 		return record.Result{Code: record.Duplicate}
 	}
-	c.putNumber(record.LowWaterMarkKey, f.Below)
+	c.putNumber(record.LowWaterMarkKey, cmd.Below)
 	return record.Result{Code: record.OK}
 }
 
 // LowWaterMark returns the lowest upload index that the state accepts.
-func (c *ChunkStore) LowWaterMark() uint64 { return c.number(record.LowWaterMarkKey) }
+func (c *ChunkStore) LowWaterMark() uint64 { return c.readNumber(record.LowWaterMarkKey) }
 
 // limitsFor returns the limits up to which the farm accepts a chunk of an uploader. Many workers
 // could fill the space for unused chunks with the beginnings of their values, and then wait for
-// each other. So the worker that has sent the most can go beyond it.
-func (b *Store) limitsFor(owner string, workers *workers.List, level uint64) uploadLimits {
-	busy := func(id string) bool {
-		w := workers.Get(id)
+// each other. So among the workers that run tasks, the one that has sent the most can go beyond it.
+func (s *Store) limitsFor(owner string, workerList *workers.List, level uint64) uploadLimits {
+	isBusy := func(id string) bool {
+		w := workerList.Get(id)
 		return w != nil && w.Assigned() > 0 && !w.Silent()
 	}
-	limit := uploadLimitsAt(level)
-	if level < since.StatedKinds || b.Chunks.leasedBytes+limit.chunkBytes <= limit.bytes || !busy(owner) {
-		return limit
+	limits := uploadLimitsAt(level)
+	farmHasRoom := s.Chunks.leasedBytes+limits.chunkBytes <= limits.bytes
+	if level < since.StatedKinds || farmHasRoom || !isBusy(owner) {
+		return limits
 	}
-	own := b.Chunks.uploaders[owner]
+	ownerBytes := s.Chunks.leasedByUploader[owner]
 	// The loop only asks whether the owner has sent the most, so the random order of the map cannot
 	// change the result. The mark on the next line tells that to TestPurity.
-	for id, sent := range b.Chunks.uploaders { // only maxima
-		ahead := sent > own || (sent == own && id < owner)
-		if ahead && busy(id) {
-			return limit
+	for id, sent := range s.Chunks.leasedByUploader { // only maxima
+		isAhead := sent > ownerBytes || (sent == ownerBytes && id < owner)
+		if isAhead && isBusy(id) {
+			return limits
 		}
 	}
-	limit.bytes += limit.uploaderBytes
-	return limit
+	limits.bytes += limits.uploaderBytes
+	return limits
 }
 
-// endedLeaseBytes is the space that endOldestLeases makes, so that few uploads examine all leases.
-const endedLeaseBytes = 32 << 20
-
-func (c *ChunkStore) endOldestLeases(owner string, limit uint64) {
-	own := c.leasesOf(owner)
-	for i := 0; c.uploaders[owner] > limit-endedLeaseBytes; i++ {
-		c.endLease(own[i])
+// makeRoomForWorker ends the oldest leases of a worker that has reached its limit. That limit is
+// more than its running attempts need. So its oldest chunks are left over from attempts that have
+// ended without a result.
+func (c *ChunkStore) makeRoomForWorker(worker string, limits uploadLimits) {
+	if c.leasedByUploader[worker]+limits.chunkBytes <= limits.uploaderBytes {
+		return
+	}
+	// leasesOf examines all leases, so one call makes room for many uploads.
+	const roomBytes = 32 << 20
+	leases := c.leasesOf(worker)
+	for i := 0; c.leasedByUploader[worker] > limits.uploaderBytes-roomBytes; i++ {
+		c.endLease(leases[i])
 	}
 }
 
-// upload stores a chunk, or extends the lease of an existing one. limit is the result of limitsFor.
-func (c *ChunkStore) upload(u *record.Upload, now int64, limit uploadLimits) record.Result {
+// storeChunk stores a chunk, or extends the lease of an existing one. limits is the result of
+// limitsFor.
+func (c *ChunkStore) storeChunk(upload *record.Upload, now int64, limits uploadLimits) record.Result {
 	switch {
-	case u.Owner != "" && !record.ValidName(u.Owner):
-		return record.Refuse(record.Invalid, "%q is not a valid name of an uploader", u.Owner)
-	case u.Size() == 0:
+	case upload.Owner != "" && !record.ValidName(upload.Owner):
+		return record.Refuse(record.Invalid, "%q is not a valid name of an uploader", upload.Owner)
+	case upload.Size() == 0:
 		return record.Refuse(record.Invalid, "a chunk is empty")
-	case u.Size() > limit.chunkBytes:
-		return record.Refuse(record.Limit, "a chunk has %d bytes, the limit is %d", u.Size(), limit.chunkBytes)
+	case upload.Size() > limits.chunkBytes:
+		return record.Refuse(record.Limit, "a chunk has %d bytes, the limit is %d", upload.Size(), limits.chunkBytes)
 	}
-	if _, there := c.Count(u.Hash); there {
-		return c.renew(u.Hash, now)
+	if _, exists := c.Count(upload.Hash); exists {
+		return c.renew(upload.Hash, now)
 	}
-	if r := c.uploadFits(u, limit); r.Code != record.OK {
+	if r := c.uploadFits(upload, limits); r.Code != record.OK {
 		return r
 	}
-	c.putBytes(u)
-	c.putCount(u.Hash, ChunkCount{Size: u.Size()})
-	c.startLease(&Lease{Hash: u.Hash, Owner: u.Owner, Size: u.Size()}, now)
+	c.putBytes(upload)
+	c.putCount(upload.Hash, ChunkCount{Size: upload.Size()})
+	c.startLease(&Lease{Hash: upload.Hash, Owner: upload.Owner, Size: upload.Size()}, now)
 	return record.Result{Code: record.OK}
 }
 
-func (c *ChunkStore) uploadFits(u *record.Upload, limit uploadLimits) record.Result {
-	n := u.Size()
+// uploadFits checks that a new chunk stays within the limits.
+func (c *ChunkStore) uploadFits(upload *record.Upload, limits uploadLimits) record.Result {
+	size := upload.Size()
 	switch {
-	case len(c.leases) >= limit.chunks:
+	case len(c.leases) >= limits.chunks:
 		return record.NoRoom("%d uploaded chunks are not used yet, which is the limit: try again later", len(c.leases))
-	case c.leasedBytes+n > limit.bytes:
-		return record.NoRoom("uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limit.bytes)
-	case c.uploaders[u.Owner]+n > limit.uploaderBytes:
-		return record.NoRoom("chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.uploaders[u.Owner], u.Owner, limit.uploaderBytes)
+	case c.leasedBytes+size > limits.bytes:
+		return record.NoRoom("uploaded chunks with %d bytes are not used yet, the limit is %d: try again later", c.leasedBytes, limits.bytes)
+	case c.leasedByUploader[upload.Owner]+size > limits.uploaderBytes:
+		return record.NoRoom("chunks with %d bytes from %q are not used yet, the limit is %d: try again later", c.leasedByUploader[upload.Owner], upload.Owner, limits.uploaderBytes)
 	}
 	return record.Result{Code: record.OK}
 }
@@ -210,20 +218,21 @@ const MaxUploadBytesWhenFull = 64 << 20
 // only chunks of workers, so that running attempts can finish. From MaxUploadBytesWhenFull on, it
 // also refuses a worker with a task that can keep output files, because the chunk may belong to
 // such a file.
-func (b *Store) UploadsWhenFull(owner string, workers *workers.List, level uint64) bool {
+func (s *Store) UploadsWhenFull(owner string, workerList *workers.List, level uint64) bool {
 	if level < since.StatedKinds {
 		return owner != ""
 	}
-	w := workers.Get(owner)
+	w := workerList.Get(owner)
 	if w == nil {
 		return false
 	}
-	hasRoomForFiles := b.Chunks.leasedBytes < MaxUploadBytesWhenFull
-	canKeepFiles := func(t *record.Task) bool { return t != nil && t.Options.WorkKind().Has(kinds.KeptFiles) }
+	hasRoomForFiles := s.Chunks.leasedBytes < MaxUploadBytesWhenFull
+	canKeepFiles := func(task *record.Task) bool { return task != nil && task.Options.WorkKind().Has(kinds.KeptFiles) }
 	return hasRoomForFiles || !slices.ContainsFunc(w.Tasks, canKeepFiles)
 }
 
-// Needed reports whether a client must send a chunk before it refers to it.
+// Needed reports whether a client must send a chunk before it refers to it. It must if the chunk is
+// missing, or if less than half of its lease is left, so that it could expire too early.
 func (c *ChunkStore) Needed(h chunk.Hash, now int64) bool {
 	if l := c.leases[h]; l != nil {
 		return l.Until-now < record.UploadLease/2
@@ -237,7 +246,7 @@ func (c *ChunkStore) Lease(h chunk.Hash) *Lease { return c.leases[h] }
 // Uploads returns the number and the bytes of the chunks without references.
 func (c *ChunkStore) Uploads() (chunks int, bytes uint64) { return len(c.leases), c.leasedBytes }
 
-// renew starts the lease of a chunk again. Without a lease, the result is Duplicate.
+// renew starts the lease of a chunk again. The code is Duplicate if the chunk has no lease.
 func (c *ChunkStore) renew(h chunk.Hash, now int64) record.Result {
 	l := c.leases[h]
 	if l == nil {
@@ -248,10 +257,11 @@ func (c *ChunkStore) renew(h chunk.Hash, now int64) record.Result {
 	return record.Result{Code: record.OK}
 }
 
+// startLease lets a lease last for UploadLease from now on, and stores it.
 func (c *ChunkStore) startLease(l *Lease, now int64) {
 	l.Until = now + record.UploadLease
 	c.AddLease(l)
-	c.rec.Put(LeaseKey(l.Hash), l.record())
+	c.rec.Put(LeaseKey(l.Hash), l.encode())
 }
 
 // AddLease counts a lease in memory. It does not store the lease.
@@ -259,7 +269,7 @@ func (c *ChunkStore) AddLease(l *Lease) {
 	c.leases[l.Hash] = l
 	heap.Push(&c.leasesByEnd, l)
 	c.leasedBytes += l.Size
-	c.uploaders[l.Owner] += l.Size
+	c.leasedByUploader[l.Owner] += l.Size
 }
 
 // expire ends the leases whose time is over, and removes their chunks.
@@ -269,10 +279,6 @@ func (c *ChunkStore) expire(now int64) {
 	}
 	c.RemoveOrphans()
 }
-
-// An interrupted upload leaves chunks without references. They usually stay until their leases end,
-// so that the sender can continue. A sender that refers to them after an earlier end gets the
-// answer Missing, and sends them again.
 
 // EndUploads ends all leases.
 func (c *ChunkStore) EndUploads(level uint64) record.Result {
@@ -288,7 +294,7 @@ func (c *ChunkStore) EndUploads(level uint64) record.Result {
 // EndUploadsOfJob ends the leases of the chunks that were sent for a job.
 func (c *ChunkStore) EndUploadsOfJob(job string, level uint64) {
 	owner := names.JobUploader(job)
-	if level < since.EndedUploads || c.uploaders[owner] == 0 {
+	if level < since.EndedUploads || c.leasedByUploader[owner] == 0 {
 		return
 	}
 	for _, l := range c.leasesOf(owner) {
@@ -296,13 +302,15 @@ func (c *ChunkStore) EndUploadsOfJob(job string, level uint64) {
 	}
 }
 
-// DropRepeatedInput follows a submission that repeats an existing task. If that task has released
+// DropRepeatedInput handles a submission that repeats an existing task. If that task has released
 // its attachments, it keeps only their manifests, and the client has uploaded the chunks of the
 // input again in vain. DropRepeatedInput ends their leases, because a job that is submitted again
 // would otherwise reach the limits of uploads.
-func (b *Store) DropRepeatedInput(t *record.Task, c *record.Submit) {
-	if a := c.Options.AttachedOrNil(); a != nil && a.Input != nil && t.LacksAttachments() && record.SameAttachments(a, t.Options.Attached) {
-		b.Chunks.endLeases(a.Input)
+func (s *Store) DropRepeatedInput(task *record.Task, cmd *record.Submit) {
+	attached := cmd.Options.AttachedOrNil()
+	hasInput := attached != nil && attached.Input != nil
+	if hasInput && task.LacksAttachments() && record.SameAttachments(attached, task.Options.Attached) {
+		s.Chunks.endLeases(attached.Input)
 	}
 }
 
@@ -321,22 +329,23 @@ func (c *ChunkStore) endLease(l *Lease) {
 	c.orphans = append(c.orphans, l.Hash)
 }
 
+// removeLease removes a lease from the memory and the records, and leaves its chunk alone.
 func (c *ChunkStore) removeLease(l *Lease) {
 	delete(c.leases, l.Hash)
 	heap.Remove(&c.leasesByEnd, l)
 	c.leasedBytes -= l.Size
-	c.uploaders[l.Owner] -= l.Size
-	if c.uploaders[l.Owner] == 0 {
-		delete(c.uploaders, l.Owner)
+	c.leasedByUploader[l.Owner] -= l.Size
+	if c.leasedByUploader[l.Owner] == 0 {
+		delete(c.leasedByUploader, l.Owner)
 	}
 	c.rec.Delete(LeaseKey(l.Hash))
 }
 
 // leasesOf returns the leases of an uploader, the oldest first.
 func (c *ChunkStore) leasesOf(owner string) []*Lease {
-	own := slices.DeleteFunc(slices.Clone(c.leasesByEnd), func(l *Lease) bool { return l.Owner != owner })
-	slices.SortFunc(own, compareLeases)
-	return own
+	leases := slices.DeleteFunc(slices.Clone(c.leasesByEnd), func(l *Lease) bool { return l.Owner != owner })
+	slices.SortFunc(leases, compareLeases)
+	return leases
 }
 
 // CheckLeases returns an error unless the sums for each uploader agree with the leases.
@@ -345,9 +354,9 @@ func (c *ChunkStore) CheckLeases() error {
 	for _, l := range c.leasesByEnd {
 		sums[l.Owner] += l.Size
 	}
-	isWrong := func(l *Lease) bool { return c.leases[l.Hash] != l || c.uploaders[l.Owner] != sums[l.Owner] }
-	if len(c.leases) != len(c.leasesByEnd) || len(c.uploaders) != len(sums) || slices.ContainsFunc(c.leasesByEnd, isWrong) {
-		return fmt.Errorf("%d leases have the sizes %v, but %d are counted with %v", len(c.leasesByEnd), sums, len(c.leases), c.uploaders)
+	isWrong := func(l *Lease) bool { return c.leases[l.Hash] != l || c.leasedByUploader[l.Owner] != sums[l.Owner] }
+	if len(c.leases) != len(c.leasesByEnd) || len(c.leasedByUploader) != len(sums) || slices.ContainsFunc(c.leasesByEnd, isWrong) {
+		return fmt.Errorf("%d leases have the sizes %v, but %d are counted with %v", len(c.leasesByEnd), sums, len(c.leases), c.leasedByUploader)
 	}
 	return nil
 }
@@ -358,7 +367,7 @@ const leasePrefix = "l/"
 // LeaseKey returns the key of the record with the lease of a chunk.
 func LeaseKey(h chunk.Hash) string { return leasePrefix + string(h[:]) }
 
-func (l *Lease) record() []byte {
+func (l *Lease) encode() []byte {
 	b := wire.AppendInt([]byte{record.RecordVersion}, l.Until)
 	b = wire.AppendUint(b, l.Size)
 	b = wire.AppendString(b, l.Owner)

@@ -25,61 +25,67 @@ type Item[T any] interface {
 // that can reach the type.
 type Heap[T Item[T]] []T
 
-// First returns the first item for which accept returns true. It does not examine all items after
-// that one.
+// First returns the first item for which accept returns true. It skips the subtrees that cannot
+// have an earlier item than the best match so far.
 func First[T Item[T]](h Heap[T], accept func(T) bool) (first T, found bool) {
-	if i := firstBelow(h, 0, -1, accept); i >= 0 {
+	if i := firstBelow(h, 0, noIndex, accept); i != noIndex {
 		return h[i], true
 	}
 	return first, false
 }
 
-// firstBelow returns the index of the first accepted item among i and its descendants, or best if
-// that is earlier.
+// noIndex means that a search has found no item.
+const noIndex = -1
+
+// firstBelow returns the index of the first accepted item in the subtree at index i. best is the
+// index of the best match so far, or noIndex, and is the result if the subtree has no earlier
+// match.
 func firstBelow[T Item[T]](h Heap[T], i, best int, accept func(T) bool) int {
-	switch {
-	case i >= len(h), best >= 0 && h[best].Before(h[i]):
+	if i >= len(h) || (best != noIndex && h[best].Before(h[i])) {
 		return best
-	case accept(h[i]):
+	}
+	if accept(h[i]) {
 		return i
 	}
-	return firstBelow(h, 2*i+2, firstBelow(h, 2*i+1, best, accept), accept)
+	best = firstBelow(h, 2*i+1, best, accept)
+	return firstBelow(h, 2*i+2, best, accept)
 }
 
-// Push adds x, which must not be in the heap.
-func Push[T Item[T]](h *Heap[T], x T) {
-	*h = append(*h, x)
+// Push adds an item, which must not be in the heap.
+func Push[T Item[T]](h *Heap[T], item T) {
+	*h = append(*h, item)
 	up(*h, len(*h)-1)
 }
 
-// Remove removes x. It does nothing if x is not in the heap.
-func Remove[T Item[T]](h *Heap[T], x T) {
-	at := x.Position()
-	if !at.InHeap() {
+// Remove removes an item. It does nothing if the item is not in the heap.
+func Remove[T Item[T]](h *Heap[T], item T) {
+	position := item.Position()
+	if !position.InHeap() {
 		return
 	}
 	items := *h
-	i, last := int(*at)-1, len(items)-1
+	i, last := int(*position)-1, len(items)-1
 	items[i] = items[last]
 	clear(items[last:])
 	*h = items[:last]
-	*at = 0
-	if i < last {
+	*position = 0
+	if i < last { // the last item has filled the gap, and may belong above or below it
 		down(*h, i)
 		up(*h, i)
 	}
 }
 
-// Update moves x to its current position, or removes it if in is false.
-func Update[T Item[T]](h *Heap[T], x T, in bool) {
-	Remove(h, x)
-	if in {
-		Push(h, x)
+// Update restores the order after an item has changed. If belongs is true, it adds or moves the
+// item, and otherwise removes it.
+func Update[T Item[T]](h *Heap[T], item T, belongs bool) {
+	Remove(h, item)
+	if belongs {
+		Push(h, item)
 	}
 }
 
-// Walk calls visit for the top of a heap, and then for the items below each one for which it has
-// returned true.
+// Walk calls visit for the items of a heap, each parent before its children. If visit returns
+// false, Walk skips the descendants of that item.
 func Walk[T Item[T]](h Heap[T], visit func(T) bool) { walk(h, 0, visit) }
 
 func walk[T Item[T]](h Heap[T], i int, visit func(T) bool) {
@@ -89,6 +95,7 @@ func walk[T Item[T]](h Heap[T], i int, visit func(T) bool) {
 	}
 }
 
+// up moves the item at index i towards the top, until it is not before its parent.
 func up[T Item[T]](h Heap[T], i int) {
 	for i > 0 && h[i].Before(h[(i-1)/2]) {
 		swap(h, i, (i-1)/2)
@@ -97,20 +104,21 @@ func up[T Item[T]](h Heap[T], i int) {
 	storePosition(h, i)
 }
 
+// down moves the item at index i away from the top, until no child is before it.
 func down[T Item[T]](h Heap[T], i int) {
 	for {
-		c := 2*i + 1
-		if c >= len(h) {
+		child := 2*i + 1
+		if child >= len(h) {
 			break
 		}
-		if c+1 < len(h) && h[c+1].Before(h[c]) {
-			c++
+		if child+1 < len(h) && h[child+1].Before(h[child]) {
+			child++
 		}
-		if !h[c].Before(h[i]) {
+		if !h[child].Before(h[i]) {
 			break
 		}
-		swap(h, i, c)
-		i = c
+		swap(h, i, child)
+		i = child
 	}
 	storePosition(h, i)
 }

@@ -8,57 +8,69 @@ import (
 	"farm/internal/base/wire"
 )
 
+// Receipts accompany their namespace into a fork, an export and an import. Export encodes a ledger
+// as a copy, DecodeCopy checks that copy, and Store.Import gives it to the new namespace. A copy
+// consists of:
+//
+//	the format, and the version of the namespace
+//	the record of the ledger, with its length
+//	the record of each entry, with its length, in any order
+
 // Limits of a copy. Each ledger obeys them.
 const (
 	MaxCopyBytes = MaxLastingBytes + MaxPassingBytes + 32<<20 // the rest is for its names
 	maxEntries   = 2 * (MaxLasting + MaxPassing)
 	maxKeyBytes  = 1 << 10
 	maxRounds    = 1_000_000_000
+	maxCounter   = 1 << 60 // for positions and versions, so that further counting cannot overflow
 )
 
-// Export returns the ledger for a copy of its namespace, which has the given version. complete can
-// bring each receipt up to date.
-func (l *Ledger) Export(version uint64, complete func(*Receipt)) []byte {
-	b, _, _ := l.ExportPage(version, nil, math.MaxInt, complete)
+// Export returns the copy of the ledger. version is that of its namespace. Export calls update with
+// each receipt before it encodes it, so that the caller can bring the receipt up to date.
+func (l *Ledger) Export(version uint64, update func(*Receipt)) []byte {
+	b, _, _ := l.ExportPage(version, nil, math.MaxInt, update)
 	return b
 }
 
-// ExportPage is like Export, but returns about size bytes, and the name of the next page unless
-// this is the last. page is nil for the first one. ok is false if the page belongs to another
-// ledger.
+// ExportPage is like Export, but returns only about size bytes. pageToken is nil for the first
+// page, and otherwise the nextToken of the page before. nextToken is nil after the last page. ok is
+// false if the token belongs to another ledger.
 //
 // The first page has the names and the newest entries. Only such entries change, so the pages fit
 // together even if the namespace works on between them.
-func (l *Ledger) ExportPage(version uint64, page []byte, size int, complete func(*Receipt)) (b, next []byte, ok bool) {
-	end := l.next
-	// The name of a page has the number of its ledger, and the position below which its entries
-	// lie.
-	if in := wire.NewReader(page); len(page) == 0 {
-		b = wire.AppendBytes(wire.AppendUint([]byte{format}, version), l.record())
-	} else if in.Uint() != l.number {
-		return nil, nil, false
+func (l *Ledger) ExportPage(version uint64, pageToken []byte, size int, update func(*Receipt)) (page, nextToken []byte, ok bool) {
+	end := l.next // the entries of the page lie below this position
+	if len(pageToken) == 0 {
+		page = wire.AppendBytes(wire.AppendUint([]byte{format}, version), l.encode())
 	} else {
+		// A token has the number of its ledger, and then the end.
+		in := wire.NewReader(pageToken)
+		if in.Uint() != l.number {
+			return nil, nil, false
+		}
 		end = in.Uint()
 	}
 	var entries []*Receipt
-	total := uint64(len(b))
-	l.entriesFrom(0, func(r *Receipt) bool {
-		if r.position >= end {
+	pageBytes := uint64(len(page))
+	l.scanEntries(0, func(entry *Receipt) bool {
+		if entry.position >= end {
 			return false
 		}
-		entries, total = append(entries, r), total+r.storedBytes
+		entries = append(entries, entry)
+		pageBytes += entry.storedBytes
 		// The page keeps the newest entries that fit, and leaves the older ones to the next page.
-		for total > uint64(size) && len(entries) > 1 {
-			entries, total = entries[1:], total-entries[0].storedBytes
-			next = appendNumbers(next[:0], l.number, entries[0].position)
+		for pageBytes > uint64(size) && len(entries) > 1 {
+			pageBytes -= entries[0].storedBytes
+			entries = entries[1:]
+			nextToken = appendNumbers(nextToken[:0], l.number, entries[0].position)
 		}
 		return true
 	})
-	for _, r := range entries {
-		complete(r)
-		b = wire.AppendBytes(b, r.record())
+	for _, entry := range entries {
+		update(entry)
+		page = wire.AppendBytes(page, entry.encode())
 	}
-	return b, next, true
+	return page, nextToken, true
 }
 
 // Copy is a decoded result of Export.
@@ -67,8 +79,8 @@ type Copy struct {
 	entries []*Receipt
 }
 
-// DecodeCopy checks all that a ledger relies on, because the bytes come from a client. The error is
-// wire.ErrCorrupt.
+// DecodeCopy decodes a result of Export. It checks all that a ledger relies on, because the bytes
+// come from a client. The error is wire.ErrCorrupt.
 func DecodeCopy(b []byte) (*Copy, error) {
 	in := wire.NewReader(b)
 	if in.Byte() != format {
@@ -79,89 +91,124 @@ func DecodeCopy(b []byte) (*Copy, error) {
 	if err != nil {
 		return nil, err
 	}
-	const greatest = 1 << 60 // so that further counting cannot overflow
-	isBeyond := func(index uint64) bool { return index >= uint64(len(l.names)) }
-	usesUnknownName := func(n name) bool { return slices.ContainsFunc(n.uses, isBeyond) }
-	isTooLarge := len(b) > MaxCopyBytes || len(l.Lacks) > maxKeyBytes
-	if isTooLarge || len(l.indexOf) != len(l.names) || slices.ContainsFunc(l.names, usesUnknownName) || max(l.next, l.versionBase, version) > greatest {
+	isTooLarge := len(b) > MaxCopyBytes || len(l.Lacks) > maxKeyBytes || max(l.next, l.versionBase, version) > maxCounter
+	if isTooLarge || !l.hasValidNames() {
 		return nil, wire.ErrCorrupt
 	}
-	l.versionBase, l.skippedAt = l.versionBase+version, 0
-	l.lasting, l.passing, l.recent, l.hasRetired, l.displaced = amount{}, amount{}, nil, false, 0
-	c, hasKey := &Copy{ledger: l}, map[string]bool{}
-	lacksName := func(t touch) bool { return isBeyond(t.index) }
-	// No entry can have the position 0.
-	hasPosition := map[uint64]bool{0: true}
+	l.detachFromOriginal(version)
+	entries, err := l.decodeEntries(in)
+	if err != nil {
+		return nil, err
+	}
+	return &Copy{ledger: l, entries: entries}, in.Done()
+}
+
+// hasValidNames reports whether the names are distinct, and refer only to each other.
+func (l *Ledger) hasValidNames() bool {
+	usesUnknownName := func(name trackedName) bool { return slices.ContainsFunc(name.uses, l.lacksName) }
+	return len(l.indexOf) == len(l.names) && !slices.ContainsFunc(l.names, usesUnknownName)
+}
+
+func (l *Ledger) lacksName(index uint64) bool { return index >= uint64(len(l.names)) }
+
+// detachFromOriginal resets the fields of a decoded ledger that hold only in the original
+// namespace, which had the given version.
+func (l *Ledger) detachFromOriginal(version uint64) {
+	l.versionBase += version                  // the versions of the new namespace begin again
+	l.orderAtSkip, l.displacedOrder = 0, 0    // they refer to the tasks of the original
+	l.lasting, l.passing = amount{}, amount{} // Import counts the entries again
+	l.recentVersions = nil                    // no restore can return to a version of the original
+	l.hasRetired = false
+}
+
+// decodeEntries reads and checks the entries in a copy of the ledger, and sorts them by position.
+func (l *Ledger) decodeEntries(in *wire.Reader) ([]*Receipt, error) {
+	var entries []*Receipt
+	hasKey := map[string]bool{}
+	hasPosition := map[uint64]bool{0: true} // no entry can have the position 0
+	isToUnknownName := func(access nameAccess) bool { return l.lacksName(access.index) }
 	for len(in.Rest()) > 0 {
-		r, err := decodeReceipt(in.Bytes())
+		entry, err := decodeReceipt(in.Bytes())
 		if err != nil {
 			return nil, err
 		}
-		isRepeated := hasPosition[r.position] || (r.Kind != OtherWork && hasKey[r.Key])
-		isTooLarge := len(r.Key) > maxKeyBytes || len(r.Result.Outcome) > MaxOutcome || r.Rounds.Done > maxRounds || len(c.entries) == maxEntries
-		if r.position >= l.next || isRepeated || isTooLarge || r.Kind > Outside || slices.ContainsFunc(r.touches, lacksName) {
+		isRepeated := hasPosition[entry.position] || (entry.Kind != OtherWork && hasKey[entry.Key])
+		isTooLarge := len(entry.Key) > maxKeyBytes || len(entry.Result.Outcome) > MaxOutcome || entry.Rounds.Done > maxRounds
+		isOutOfRange := entry.position >= l.next || entry.Kind > Outside || slices.ContainsFunc(entry.accesses, isToUnknownName)
+		if isRepeated || isTooLarge || isOutOfRange || len(entries) == maxEntries {
 			return nil, wire.ErrCorrupt
 		}
-		hasPosition[r.position], hasKey[r.Key] = true, true
-		r.Order, r.storedBytes = 0, 0 // it refers to the tasks of the original
-		c.entries = append(c.entries, r)
+		hasPosition[entry.position] = true
+		hasKey[entry.Key] = true
+		entry.Order = 0       // it refers to the tasks of the original
+		entry.storedBytes = 0 // the new ledger has not stored it yet
+		entries = append(entries, entry)
 	}
-	slices.SortFunc(c.entries, func(a, b *Receipt) int { return cmp.Compare(a.position, b.position) })
-	return c, in.Done()
+	slices.SortFunc(entries, func(a, b *Receipt) int { return cmp.Compare(a.position, b.position) })
+	return entries, nil
 }
 
-// Import gives the ledger of a copy to a namespace that has none, before its first version. The
-// copy can have receipts of the kind Outside, from commands in other groups. The namespace joins
-// the reach of such a command only if it has the name of the original, and if mayUse accepts the
-// command's home.
-func (s *Store) Import(namespace string, c *Copy, mayUse func(namespace string) bool) {
-	l, isRestored := c.ledger, c.ledger.namespace == namespace
-	if !isRestored {
-		l.copiedBelow, l.hasSkippedCopy = l.next, false
+// Import gives the ledger of a copy to a namespace that has none, before its first version.
+//
+// The copy can have receipts of the kind Outside, which commands in other groups have left. Such a
+// command lists the namespaces that it has changed in its reach ([Store.Reach]). The new namespace
+// joins that list only if it has the name of the original, and if mayUse accepts the command's
+// home, the first namespace of its group.
+func (s *Store) Import(namespace string, imported *Copy, mayUse func(namespace string) bool) {
+	l := imported.ledger
+	hasSameName := l.namespace == namespace
+	if !hasSameName {
+		l.copiedBelow = l.next
+		l.hasSkippedCopy = false
 	}
+	// Lacks must not name another home, whose receivers a refusal would show to the client.
 	if key, _ := SplitAuthor(l.Lacks); key != "" {
 		l.Lacks = Author(key, namespace)
 	}
-	staysInReach := func(r *Receipt) bool {
-		_, home := SplitAuthor(r.Key)
-		return isRestored && mayUse(home)
+	staysInReach := func(receipt *Receipt) bool {
+		_, home := SplitAuthor(receipt.Key)
+		return hasSameName && mayUse(home)
 	}
-	c.forgetOutsideWriters(staysInReach)
+	imported.forgetOutsideWriters(staysInReach)
 	s.add(l, namespace)
-	for _, r := range c.entries {
-		switch {
-		case r.Kind != Outside || !isRestored:
-			l.Put(r)
-		case staysInReach(r): // otherwise the receipt goes, so that the next message of its author extends the reach
-			l.Put(r)
-			s.Extend(r.Key, namespace)
+	for _, entry := range imported.entries {
+		if entry.Kind != Outside || !hasSameName {
+			l.Put(entry)
+			continue
+		}
+		// Outside the reach the receipt is dropped, so that the next message of its command extends
+		// the reach.
+		if staysInReach(entry) {
+			l.Put(entry)
+			s.Extend(entry.Key, namespace)
 		}
 	}
 }
 
 // SharesIDs reports whether the ledger is a copy, and a script uses IDs that the tasks and steps of
-// the original can still have. That is so if r, or a receipt that was skipped earlier, stems from
-// the original. r can be nil.
-func (l *Ledger) SharesIDs(r *Receipt) bool {
-	return l.hasSkippedCopy || (r != nil && r.position < l.copiedBelow)
+// the original can still have. That is so if the given receipt, which can be nil, or one that was
+// skipped earlier stems from the original.
+func (l *Ledger) SharesIDs(receipt *Receipt) bool {
+	return l.hasSkippedCopy || (receipt != nil && receipt.position < l.copiedBelow)
 }
 
-// forgetOutsideWriters lets no replay wait for the commands that have reached the original from
-// outside, but not the copy.
+// forgetOutsideWriters handles the commands in other groups that have changed the original, but do
+// not have the copy in their reach. No replay will skip their receipts in the copy, so no check may
+// expect them as the writers of names.
 func (c *Copy) forgetOutsideWriters(staysInReach func(*Receipt) bool) {
-	isOutside := map[uint64]bool{}
+	isOutOfReach := map[uint64]bool{}
 	forget := func(writer *uint64) {
-		if isOutside[*writer] {
+		if isOutOfReach[*writer] {
 			*writer = 0
 		}
 	}
-	for _, r := range c.entries {
-		isOutside[r.position] = r.Kind == Outside && !staysInReach(r)
-		for i := range r.writers {
-			forget(&r.writers[i])
+	for _, entry := range c.entries {
+		isOutOfReach[entry.position] = entry.Kind == Outside && !staysInReach(entry)
+		for i := range entry.writers {
+			forget(&entry.writers[i])
 		}
-		for i := range r.touches {
-			forget(&r.touches[i].before.writer)
+		for i := range entry.accesses {
+			forget(&entry.accesses[i].before.writer)
 		}
 	}
 	for i := range c.ledger.names {

@@ -2,22 +2,24 @@
 // may skip a command. It is a part of the replicated state, and obeys the rules of package
 // scheduler.
 //
-// A command with a chosen ID leaves a [Receipt] in each namespace in which it takes effect. The
-// receipts of a namespace form its [Ledger], like the table of applied migrations in a database.
-// Each has a position, and these rise.
+// In this package, a command is a cell, call, set, step or loop of a user's script, and no command
+// of the log. A command with a chosen ID leaves a [Receipt] in each namespace in which it takes
+// effect. The receipts of a namespace form its [Ledger], like the table of applied migrations in a
+// database. Work without an ID is "other work", and its changes between two receipts share one
+// entry. The entries of a ledger, both receipts and those for other work, have rising positions.
 //
 // # Replays
 //
 // A script that starts again skips its commands, so the variables stay as its last start has left
-// them. That is right if the script asks for the same commands in the same order, and nothing else
-// has changed the variables. To know that, the ledger follows each name (a variable or a
-// declaration) through the replay. The name has a writer, which is the position of the last entry
+// them. Such a replay is right if the script asks for the same commands in the same order, and
+// nothing else has changed the variables. To know that, the ledger tracks each name (a variable or
+// a declaration) through the replay. The name has a writer, which is the position of the last entry
 // that has changed it. It also has a replayed writer, which it would have if the skipped commands
 // had really run.
 //
 // Suppose that the script is "setup: x := 0", "double: x *= 2" and the loop "grow: x++". The
 // receipt of grow records that x came from double. In each of these later starts, grow gets a
-// [Finding]:
+// [Finding], which is a reason not to skip it:
 //
 //	the script                            at grow
 //	lacks double                          the replayed writer is setup, so double is LeftOut

@@ -52,7 +52,7 @@ func TestSingleTasksDisplaceOnlyEachOther(t *testing.T) {
 		}
 	}
 	if l.passing.count >= MaxPassing || !l.MayHaveDisplaced(3) || l.MayHaveDisplaced(l.next-1) {
-		t.Errorf("the ledger has %d passing receipts, and has displaced those up to %d", l.passing.count, l.displaced)
+		t.Errorf("the ledger has %d passing receipts, and has displaced those up to %d", l.passing.count, l.displacedOrder)
 	}
 }
 

@@ -3,8 +3,6 @@ package ledger
 import (
 	"slices"
 	"strings"
-
-	"farm/internal/base/wire"
 )
 
 // A command runs in a group of namespaces, the first of which is its home. Its messages, timers and
@@ -25,8 +23,8 @@ func SplitAuthor(author string) (key, home string) {
 	return key, home
 }
 
-// reachKey begins with the home of the author, so that Receivers can find all commands with one
-// home.
+// reachKey returns the key of the record with the reach of an author. The home comes first, so that
+// Receivers can scan all commands with one home.
 func reachKey(author string) string {
 	key, home := SplitAuthor(author)
 	return reachPrefix + home + "/" + key
@@ -37,7 +35,7 @@ func reachKey(author string) string {
 // notice the loss.
 func (s *Store) Reach(author string) []string {
 	if b := s.rec.Get(reachKey(author)); b != nil {
-		return readStrings(wire.NewReader(b[1:]))
+		return readStrings(readerAfterFormat(b))
 	}
 	return nil
 }
@@ -51,8 +49,8 @@ func (s *Store) SetReach(author string, namespaces []string) {
 	s.rec.Put(reachKey(author), appendStrings([]byte{format}, namespaces))
 }
 
-// Extend adds a namespace to the reach of an author, and reports whether the list was below its
-// limit.
+// Extend adds a namespace to the reach of an author. It returns false if the reach lacks the
+// namespace and is full.
 func (s *Store) Extend(author, namespace string) bool {
 	reach := s.Reach(author)
 	if slices.Contains(reach, namespace) {
@@ -72,7 +70,7 @@ func (s *Store) Outliving(author string) []string {
 
 // Receivers returns the namespaces that still have effects of the commands with a given home. It
 // also works after the removal of the home namespace.
-func (s *Store) Receivers(home string) (list []string) {
+func (s *Store) Receivers(home string) (namespaces []string) {
 	// A service that gives each command an ID can have far more authors. The scan has a limit,
 	// because no other log entry is applied while it runs.
 	const maxAuthors = 10_000
@@ -83,26 +81,27 @@ func (s *Store) Receivers(home string) (list []string) {
 		return len(authors) < maxAuthors
 	})
 	for _, author := range authors {
-		list = append(list, s.Outliving(author)...)
+		namespaces = append(namespaces, s.Outliving(author)...)
 	}
-	return list
+	return namespaces
 }
 
-// tidyReachOf follows the removal of a receipt from a namespace. It deletes the reach of the
-// receipt's author once that command has no receipt left, either in its home or outside its group.
-func (s *Store) tidyReachOf(r *Receipt, namespace string) {
-	author := r.Key
+// deleteUnusedReach must follow the removal of a receipt from a namespace. It deletes the reach of
+// the receipt's author once that command has no receipt left, either in its home or outside its
+// group.
+func (s *Store) deleteUnusedReach(receipt *Receipt, namespace string) {
+	author := receipt.Key
 	switch {
-	case r.Kind == OtherWork, r.Kind == Single && !r.Sent:
+	case receipt.Kind == OtherWork, receipt.Kind == Single && !receipt.Sent:
 		// Work without an ID has no reach, nor has a cell, call or set that has sent nothing.
 		return
-	case r.Kind != Outside:
-		author = Author(r.Key, namespace) // only an Outside receipt has the author as its key
+	case receipt.Kind != Outside:
+		author = Author(receipt.Key, namespace) // only an Outside receipt has the author as its key
 	}
-	key, home := SplitAuthor(author)
 	if s.Reach(author) == nil {
 		return
 	}
+	key, home := SplitAuthor(author)
 	hasHomeReceipt := s.Of(home).Find(key) != nil
 	if !hasHomeReceipt && len(s.Outliving(author)) == 0 {
 		s.SetReach(author, nil)

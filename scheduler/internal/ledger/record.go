@@ -2,17 +2,25 @@ package ledger
 
 import "slices"
 
-// maxSpans limits name.superseded, the earlier definitions of a name that commands have used.
-const maxSpans = 8
+// This file records what work does to the names (variables and declarations) of a namespace, so
+// that replay.go can later decide whether a script may skip a command. For a command with a chosen
+// ID, Begin records what its source reads and defines, and Apply what it has really changed.
+// DefineOther and ApplyOther do the same for "other work", which has no ID and gets no receipt.
+//
+// Each name has a writer: the position of the last entry that has changed it. Its replayed writer
+// is the one that it would have if the commands that a script has skipped had really run.
 
-// Work describes a command whose receipt begins.
+// maxSuperseded limits the length of trackedName.superseded.
+const maxSuperseded = 8
+
+// Work describes a command for Begin and Adopt.
 type Work struct {
-	Cell          // for a set, it defines the variable
-	Method string // a method can use all names
-	IsSet  bool
+	Cell          // the names in its source; for a set, the variable counts as defined
+	Method string // the method that it calls, or empty; a method can use all names
+	IsSet  bool   // it only sets a variable
 	// IsUnordered means that the command has run at the same time as an earlier one.
 	IsUnordered bool
-	// Lasts asks for the lifetime of a step's receipt.
+	// Lasts asks for a receipt that no limit displaces, as a step needs.
 	Lasts bool
 	// Names returns all names of the namespace.
 	Names func() []string
@@ -21,327 +29,376 @@ type Work struct {
 // Change is the change of one name.
 type Change struct {
 	Name          string
-	Existed       bool
+	Existed       bool // before the change
 	IsDeclaration bool
 	// Sums returns hashes of the content before and after the change.
 	Sums func() (before, after uint64)
 }
 
-// list returns the index of a name, and adds it if necessary.
-func (l *Ledger) list(key string, position uint64) int {
-	index, isListed := l.indexOf[key]
-	if !isListed {
+// ensureName returns the index of a name in Ledger.names. A new name is tracked from the given
+// position on.
+func (l *Ledger) ensureName(ident string, position uint64) int {
+	index, isTracked := l.indexOf[ident]
+	if !isTracked {
 		index = len(l.names)
-		l.names, l.indexOf[key] = append(l.names, name{key: key, first: position}), index
+		l.names = append(l.names, trackedName{ident: ident, knownFrom: position})
+		l.indexOf[ident] = index
 	}
 	return index
 }
 
-// touchName returns the touch of a name, and creates it if necessary.
-func (l *Ledger) touchName(r *Receipt, index int) *touch {
-	if t := r.touchOf(index); t != nil {
-		return t
+// ensureAccess returns the access of an entry to a name, and creates it if necessary.
+func (l *Ledger) ensureAccess(entry *Receipt, index int) *nameAccess {
+	if access := entry.accessTo(index); access != nil {
+		return access
 	}
-	r.touches = append(r.touches, touch{index: uint64(index), before: l.names[index].nameState})
-	return &r.touches[len(r.touches)-1]
+	entry.accesses = append(entry.accesses, nameAccess{index: uint64(index), before: l.names[index].nameState})
+	return &entry.accesses[len(entry.accesses)-1]
 }
 
-// place gives a new entry its position.
-func (l *Ledger) place(r *Receipt, version uint64) {
-	r.position, r.version, r.before = l.next, l.versionBase+version, l.landmarks
+// assignPosition makes a new entry the last one of the ledger. version is the first version of the
+// namespace that includes it.
+func (l *Ledger) assignPosition(entry *Receipt, version uint64) {
+	entry.position = l.next
+	entry.version = l.versionBase + version
+	entry.before = l.landmarks
 	l.next++
-	l.noteVersion(r)
+	l.recordVersionStart(entry)
 }
 
-// choosesToLast reports whether the receipt of some work will be a lasting one.
-func (l *Ledger) choosesToLast(r *Receipt, w *Work) bool {
-	// Such work can fill 1/share of the limits of lasting receipts.
-	var share uint64
-	switch {
-	case r.Until != 0:
+// willLast reports whether the receipt of some work becomes a lasting one, which no limit
+// displaces.
+func (l *Ledger) willLast(receipt *Receipt, work *Work) bool {
+	if expires := receipt.Until != 0; expires {
 		return false
-	case w.Lasts:
+	}
+	isSetup := len(work.Defines) > 0 || (receipt.isFirstCall && l.firstMethod == "")
+	var share uint64 // such work can fill 1/share of the limits of lasting receipts
+	switch {
+	case work.Lasts:
 		share = 1
-	case w.IsSet:
+	case work.IsSet:
 		share = setShare
-	case len(w.Defines) > 0, r.isFirstCall && l.firstMethod == "":
+	case isSetup:
 		share = setupShare
 	default:
 		return false
 	}
-	return l.lasting.isBelow(MaxLasting/share, MaxLastingBytes/share) || r.Kind == Step || r.Kind == Loop
+	return l.lasting.isBelow(MaxLasting/share, MaxLastingBytes/share) || receipt.isStepOrLoop()
 }
 
-// Begin prepares a new receipt before its first change. version is the first one of the namespace
-// that includes it. The caller must Put it.
-func (l *Ledger) Begin(r *Receipt, w *Work, version uint64) {
-	l.place(r, version)
-	// The cursor is the receipt that the script has last run or skipped, so it lies before newest
-	// during a replay. An overdue command was submitted by an earlier start, and runs only now. An
-	// early one is new, and comes before a step or loop that the replay has yet to reach.
-	r.isOverdue = r.Order <= l.skippedAt && l.cursor < l.newest // otherwise the replay has reached it
-	r.isEarly, r.isUnordered = l.cursor < l.lastStep && !r.isOverdue, w.IsUnordered
-	if r.isEarly {
-		l.detour = span{after: l.cursor, upTo: r.position - 1}
+// Begin prepares a new receipt before the first change of its command. version is the first version
+// of the namespace that includes the receipt. The caller must Put it.
+func (l *Ledger) Begin(receipt *Receipt, work *Work, version uint64) {
+	l.assignPosition(receipt, version)
+
+	// The cursor is the receipt that the script has last run or skipped, so it lies before the
+	// newest one during a replay. An overdue command was submitted by an earlier start of the
+	// script, and runs only now. An early one is new, and comes before a step or loop that the
+	// replay has yet to reach.
+	isInReplay := l.cursor < l.newest
+	receipt.isOverdue = isInReplay && receipt.Order <= l.orderAtSkip
+	receipt.isEarly = l.cursor < l.lastStep && !receipt.isOverdue
+	receipt.isUnordered = work.IsUnordered
+	if receipt.isEarly {
+		l.detour = span{after: l.cursor, upTo: receipt.position - 1} // the receipts that it passes over
 	}
-	r.isFirstCall = w.Method != "" && r.Kind != Loop && (l.firstMethod == "" || l.firstMethod == w.Method)
-	r.lasts = l.choosesToLast(r, w)
+
+	// The first method that a script calls counts as setting up the variables, also in later calls.
+	callsFirstMethod := work.Method != "" && (l.firstMethod == "" || l.firstMethod == work.Method)
+	receipt.isFirstCall = callsFirstMethod && receipt.Kind != Loop
+	receipt.lasts = l.willLast(receipt, work)
 	if l.firstMethod == "" {
-		l.firstMethod = w.Method
+		l.firstMethod = work.Method
 	}
-	if l.hasUnlisted && (r.Kind == Step || r.Kind == Loop) {
-		for _, key := range w.Names() {
-			l.list(key, r.position)
+
+	l.recordSource(receipt, work)
+
+	l.newest = receipt.position
+	l.otherWork = 0 // further work without an ID needs a new entry
+	if !receipt.isOverdue {
+		l.cursor = receipt.position
+	}
+	if receipt.Kind == Loop {
+		l.lastLoop = receipt.position
+	}
+}
+
+// recordSource records which names the code of a command reads and defines.
+func (l *Ledger) recordSource(receipt *Receipt, work *Work) {
+	// A step or loop depends on all names, including those that other work has added.
+	if l.hasUntrackedNames && receipt.isStepOrLoop() {
+		for _, ident := range work.Names() {
+			l.ensureName(ident, receipt.position)
 		}
-		l.hasUnlisted = false
+		l.hasUntrackedNames = false
 	}
-	for _, index := range l.indexesOf(w.Reads) {
-		l.read(r, index)
+	for _, index := range l.indexesOf(work.Reads) {
+		l.recordRead(receipt, index)
 	}
-	if r.Kind == Step || r.Kind == Loop {
-		l.recordWriters(r)
+	if receipt.isStepOrLoop() {
+		l.recordWriters(receipt)
 	}
-	for _, key := range w.Defines {
+	for _, ident := range work.Defines {
 		if len(l.names) < MaxNames {
-			l.define(r, l.list(key, r.position))
+			l.recordDefinition(receipt, l.ensureName(ident, receipt.position))
 		}
 	}
-	l.noteUses(w.Uses)
-	if w.Method != "" {
-		l.useAll(r)
-	}
-	l.newest, l.others = r.position, 0
-	if !r.isOverdue {
-		l.cursor = r.position
-	}
-	if r.Kind == Loop {
-		l.lastLoop = r.position
+	l.recordUses(work.Uses)
+	// A method can use each name. A call of the first method defines the variables instead; see
+	// recordWrite.
+	if work.Method != "" && !receipt.isFirstCall {
+		l.recordUseOfAll(receipt)
 	}
 }
 
 // recordWriters sets Receipt.writers. An interrupted replay of an older script can have left names
 // whose replayed writer is behind their writer, and which the new script never replays. Such a name
 // gets the writer 0, which any replay satisfies, unless the command reads it.
-func (l *Ledger) recordWriters(r *Receipt) {
-	r.writers = make([]uint64, len(l.names))
+func (l *Ledger) recordWriters(receipt *Receipt) {
+	receipt.writers = make([]uint64, len(l.names))
 	for i := range l.names {
-		if n := &l.names[i]; n.replayed >= n.writer || r.isOverdue || r.touchOf(i) != nil {
-			r.writers[i] = n.writer
+		name := &l.names[i]
+		isReplayed := name.replayedWriter >= name.writer
+		if isReplayed || receipt.isOverdue || receipt.accessTo(i) != nil {
+			receipt.writers[i] = name.writer
 		}
 	}
 }
 
-// useAll records that a command can have used each name. A call of the first method sets the
-// variables up, and so uses only those that it does not change; see Apply.
-func (l *Ledger) useAll(r *Receipt) {
-	if r.isFirstCall {
-		return
-	}
+// recordUseOfAll records that a command can have used each name.
+func (l *Ledger) recordUseOfAll(receipt *Receipt) {
 	for i := range l.names {
-		l.names[i].lastUse = max(l.names[i].lastUse, r.position)
+		l.names[i].lastUse = max(l.names[i].lastUse, receipt.position)
 	}
 }
 
-// indexesOf returns the indexes of those names that the ledger lists.
-func (l *Ledger) indexesOf(keys []string) (indexes []uint64) {
-	for _, key := range keys {
-		if index, isListed := l.indexOf[key]; isListed {
+// indexesOf returns the indexes of those names that the ledger tracks.
+func (l *Ledger) indexesOf(idents []string) (indexes []uint64) {
+	for _, ident := range idents {
+		if index, isTracked := l.indexOf[ident]; isTracked {
 			indexes = append(indexes, uint64(index))
 		}
 	}
 	return indexes
 }
 
-// read records that a command uses a name, and with it the names in its definition.
-func (l *Ledger) read(r *Receipt, index uint64) {
-	n := &l.names[index]
-	// This also ends the recursion for definitions that use each other.
-	if n.lastUse == r.position {
-		return
+// recordRead records that a command uses a name, and with it the names in its definition.
+func (l *Ledger) recordRead(receipt *Receipt, index uint64) {
+	name := &l.names[index]
+	if name.lastUse == receipt.position {
+		return // recorded already, which also ends the recursion for definitions that use each other
 	}
-	l.touchName(r, int(index)).reads, n.lastUse = true, r.position
-	for _, used := range n.uses {
-		l.read(r, used)
+	l.ensureAccess(receipt, int(index)).reads = true
+	name.lastUse = receipt.position
+	for _, used := range name.uses {
+		l.recordRead(receipt, used)
 	}
 }
 
-// noteUses sets name.uses for new definitions.
-func (l *Ledger) noteUses(list []Use) {
-	for _, u := range list {
-		_, isListed := l.indexOf[u.By]
-		used := l.indexesOf(u.Names)
-		if !isListed && (len(used) == 0 || len(l.names) >= MaxNames) {
+// recordUses stores which tracked names each new definition refers to, for recordRead.
+func (l *Ledger) recordUses(uses []Use) {
+	for _, use := range uses {
+		_, isTracked := l.indexOf[use.By]
+		used := l.indexesOf(use.Names)
+		if !isTracked && (len(used) == 0 || len(l.names) >= MaxNames) {
 			continue
 		}
-		n := &l.names[l.list(u.By, l.next)]
-		if u.IsMethod {
-			used = slices.Compact(slices.Sorted(slices.Values(append(used, n.uses...))))
+		name := &l.names[l.ensureName(use.By, l.next)]
+		if use.IsMethod { // a type keeps its earlier methods
+			used = slices.Compact(slices.Sorted(slices.Values(append(used, name.uses...))))
 		}
-		n.uses = used
+		name.uses = used
 	}
 }
 
-// define records that an entry gives a name a value that does not depend on its earlier one.
-func (l *Ledger) define(r *Receipt, index int) {
-	t, n := l.touchName(r, index), &l.names[index]
-	if t.defines {
+// recordDefinition records that an entry gives a name a value that does not depend on its earlier
+// one.
+func (l *Ledger) recordDefinition(receipt *Receipt, index int) {
+	access := l.ensureAccess(receipt, index)
+	if access.defines {
 		return
 	}
-	if n.lastUse > n.definer {
-		n.superseded = append(n.superseded, span{after: n.definer, upTo: n.lastUse})
+	name := &l.names[index]
+	if wasUsed := name.lastUse > name.definer; wasUsed {
+		name.superseded = append(name.superseded, span{after: name.definer, upTo: name.lastUse})
 	}
-	if len(n.superseded) > maxSpans { // the joined span can only add findings
-		n.superseded[1].after = n.superseded[0].after
-		n.superseded = keepNewest(n.superseded, maxSpans)
+	if len(name.superseded) > maxSuperseded {
+		// Join the two oldest spans. A wider span can cause a needless refusal, but no wrong skip.
+		name.superseded[1].after = name.superseded[0].after
+		name.superseded = keepNewest(name.superseded, maxSuperseded)
 	}
-	t.defines = true
-	n.definer, n.early, n.accepted = r.position, 0, 0
-	if !r.isOverdue {
-		n.replayed = n.writer
+	access.defines = true
+	name.definer = receipt.position
+	// The earlier value no longer matters, so neither does what the replay has done to it.
+	name.earlyReceipt, name.acceptedUpTo = 0, 0
+	if !receipt.isOverdue {
+		name.replayedWriter = name.writer
 	}
 }
 
 // Apply records changes of a receipt's command. It reports whether the caller must Put the receipt.
 //
 // Messages, timers and further rounds can come after the commands that follow in the script. Their
-// order among these is chance, and no replay could repeat it. So they make nobody the writer of a
-// name.
-func (l *Ledger) Apply(r *Receipt, changes []Change, version uint64) (hasChanged bool) {
-	// l.others is not 0 if work without an ID has followed the newest receipt.
-	isLate := r.isUnordered || r.position != l.newest || l.others != 0
-	for _, c := range changes {
-		_, isListed := l.indexOf[c.Name]
-		if !isListed && len(l.names) >= MaxNames {
+// order among these is chance, and no replay could repeat it. So such late changes leave the
+// writers of the names as they are.
+func (l *Ledger) Apply(receipt *Receipt, changes []Change, version uint64) (hasChanged bool) {
+	isLastEntry := receipt.position == l.newest && l.otherWork == 0
+	isLate := receipt.isUnordered || !isLastEntry
+	for _, change := range changes {
+		_, isTracked := l.indexOf[change.Name]
+		if !isTracked && len(l.names) >= MaxNames {
 			continue
 		}
-		index := l.list(c.Name, r.position)
-		if !isLate && l.names[index].writer != r.position {
-			l.write(r, index, c)
+		index := l.ensureName(change.Name, receipt.position)
+		if !isLate && l.names[index].writer != receipt.position {
+			l.recordWrite(receipt, index, change)
 			hasChanged = true
 		}
 		l.names[index].version = l.versionBase + version
 	}
-	if hasChanged && r.isEarly {
-		l.markEarly(r)
+	if hasChanged && receipt.isEarly {
+		l.markEarly(receipt)
 	}
-	l.touch()
+	l.markDirty()
 	return hasChanged
 }
 
-// write makes a receipt the writer of a name.
-func (l *Ledger) write(r *Receipt, index int, c Change) {
-	if c.IsDeclaration || !c.Existed || r.isFirstCall {
-		l.define(r, index)
+// recordWrite makes a receipt the writer of a name.
+func (l *Ledger) recordWrite(receipt *Receipt, index int, change Change) {
+	if change.IsDeclaration || !change.Existed || receipt.isFirstCall {
+		l.recordDefinition(receipt, index)
 	}
-	t, n := l.touchName(r, index), &l.names[index]
-	t.changes = true
-	n.writer = r.position
-	if !r.isOverdue {
-		n.replayed = r.position
+	access := l.ensureAccess(receipt, index)
+	access.changes = true
+	name := &l.names[index]
+	name.writer = receipt.position
+	if !receipt.isOverdue {
+		name.replayedWriter = receipt.position
 	}
-	if !t.defines {
-		n.lastUse = r.position
+	if !access.defines { // the change builds on the present definition
+		name.lastUse = receipt.position
 	}
-	// The spoiler of a name is the entry that has replaced its value out of turn, or without an ID.
-	if c.Existed && r.isEarly {
-		n.spoiler, n.accepted = r.position, 0
+	if change.Existed && receipt.isEarly {
+		name.setConflictingWriter(receipt.position)
 	}
-	if c.Existed && (r.Kind == Step || r.Kind == Loop) {
-		l.lastStep = r.position
-	}
-}
-
-// markEarly records that a receipt comes before earlier ones in the present replay.
-func (l *Ledger) markEarly(r *Receipt) {
-	for _, t := range r.touches {
-		l.names[t.index].early = r.position
+	if change.Existed && receipt.isStepOrLoop() {
+		l.lastStep = receipt.position
 	}
 }
 
-// ApplyOther records the changes of a task without a receipt. A name that gets back the content
-// which the newest receipt has left counts as unchanged.
+// setConflictingWriter records that an entry has changed the name without an ID, or before its turn
+// in a replay. The user has not accepted the new value.
+func (n *trackedName) setConflictingWriter(position uint64) {
+	n.conflictingWriter = position
+	n.acceptedUpTo = 0
+}
+
+// markEarly records in the names of a receipt that it comes before its turn in the present replay.
+func (l *Ledger) markEarly(receipt *Receipt) {
+	for _, access := range receipt.accesses {
+		l.names[access.index].earlyReceipt = receipt.position
+	}
+}
+
+// ApplyOther records the changes of a task without a receipt. All such changes between two receipts
+// share one entry of the kind OtherWork. A name that gets back the content which the newest receipt
+// has left counts as unchanged.
 func (l *Ledger) ApplyOther(task string, changes []Change, version uint64) {
-	var r *Receipt
-	hasChanged := false
-	for _, c := range changes {
-		index, isListed := l.indexOf[c.Name]
-		if !isListed {
-			l.hasUnlisted = true
+	var entry *Receipt // of the kind OtherWork; read or created on demand
+	mustPut := false
+	for _, change := range changes {
+		index, isTracked := l.indexOf[change.Name]
+		if !isTracked {
+			l.hasUntrackedNames = true
 			continue
 		}
-		if r == nil && l.others != 0 {
-			r = l.at(l.others)
+		if entry == nil && l.otherWork != 0 {
+			entry = l.entryAt(l.otherWork)
 		}
-		n := &l.names[index]
-		switch isMarked := r != nil && r.touchOf(index) != nil; {
-		case isMarked:
-			hasChanged = l.heal(r, index, c) || hasChanged
-		case c.Existed:
-			r, hasChanged = l.spoil(r, index, task, c, version), true
+		switch isInEntry := entry != nil && entry.accessTo(index) != nil; {
+		case isInEntry:
+			if l.dropIfReverted(entry, index, change) {
+				mustPut = true
+			}
+		case change.Existed:
+			if entry == nil {
+				entry = l.beginOtherWork(version)
+			}
+			l.addOtherChange(entry, index, task, change)
+			mustPut = true
 		}
-		n.replayed, n.version = n.writer, l.versionBase+version
+		name := &l.names[index]
+		name.replayedWriter = name.writer
+		name.version = l.versionBase + version
 	}
-	if hasChanged {
-		l.Put(r)
+	if mustPut {
+		l.Put(entry)
 	}
-	l.touch()
+	l.markDirty()
 }
 
-// spoil adds a name to the entry for other work, which is work without an ID, and returns that
-// entry. r is nil if there is none yet.
-func (l *Ledger) spoil(r *Receipt, index int, task string, c Change, version uint64) *Receipt {
-	if r == nil {
-		r = &Receipt{Kind: OtherWork}
-		l.place(r, version)
-		l.others = r.position
-	}
-	t, n := l.touchName(r, index), &l.names[index]
-	t.changes, t.task = true, task
-	t.sum, _ = c.Sums()
-	n.writer, n.spoiler, n.accepted = r.position, r.position, 0
-	return r
+// beginOtherWork prepares a new entry of the kind OtherWork.
+func (l *Ledger) beginOtherWork(version uint64) *Receipt {
+	entry := &Receipt{Kind: OtherWork}
+	l.assignPosition(entry, version)
+	l.otherWork = entry.position
+	return entry
 }
 
-// heal takes a name out of the entry for other work if it has its earlier content again, and
-// reports that.
-func (l *Ledger) heal(r *Receipt, index int, c Change) bool {
-	t := r.touchOf(index)
-	if _, sum := c.Sums(); sum != t.sum {
+// addOtherChange adds the change of a name to an entry of the kind OtherWork.
+func (l *Ledger) addOtherChange(entry *Receipt, index int, task string, change Change) {
+	access := l.ensureAccess(entry, index)
+	access.changes = true
+	access.task = task
+	access.earlierSum, _ = change.Sums()
+	name := &l.names[index]
+	name.writer = entry.position
+	name.setConflictingWriter(entry.position)
+}
+
+// dropIfReverted reports whether a change gives a name the content that it had before an entry of
+// the kind OtherWork. If so, it takes the name out of that entry.
+func (l *Ledger) dropIfReverted(entry *Receipt, index int, change Change) bool {
+	access := entry.accessTo(index)
+	if _, sum := change.Sums(); sum != access.earlierSum {
 		return false
 	}
-	l.names[index].nameState = t.before
-	r.touches = slices.DeleteFunc(r.touches, func(t touch) bool { return t.index == uint64(index) })
+	l.names[index].nameState = access.before
+	entry.accesses = slices.DeleteFunc(entry.accesses, func(a nameAccess) bool { return a.index == uint64(index) })
 	return true
 }
 
 // DefineOther records the definitions of a task without a receipt, even those that have changed
 // nothing. In a replay, they give their names the values that these would have in a first start.
-func (l *Ledger) DefineOther(c Cell) {
-	for _, index := range l.indexesOf(c.Defines) {
-		n := &l.names[index]
-		n.replayed, n.early = n.writer, 0
+func (l *Ledger) DefineOther(cell Cell) {
+	for _, index := range l.indexesOf(cell.Defines) {
+		l.names[index].resetReplay()
 	}
-	l.noteUses(c.Uses)
-	l.touch()
+	l.recordUses(cell.Uses)
+	l.markDirty()
 }
 
-// Adopt adds the receipt of work from before the ledger. Its position is its Order. Nothing is
-// known about its changes, so it may have used each name.
-func (l *Ledger) Adopt(r *Receipt, w *Work) {
-	r.position, r.lasts = r.Order, l.choosesToLast(r, w)
-	for _, index := range l.indexesOf(w.Defines) {
-		if l.names[index].first == 0 {
-			r.touches = append(r.touches, touch{index: index, defines: true})
+// Adopt adds a receipt for work that has run before the farm kept receipts. Its position is its
+// Order. Nothing is known about its changes, so it may have used each name.
+func (l *Ledger) Adopt(receipt *Receipt, work *Work) {
+	receipt.position = receipt.Order
+	receipt.lasts = l.willLast(receipt, work)
+	for _, index := range l.indexesOf(work.Defines) {
+		if predatesLedger := l.names[index].knownFrom == 0; predatesLedger {
+			receipt.accesses = append(receipt.accesses, nameAccess{index: index, defines: true})
 		}
 	}
 	for i := range l.names {
-		if n := &l.names[i]; n.definer == 0 {
-			n.lastUse = max(n.lastUse, r.position)
+		if name := &l.names[i]; name.definer == 0 { // its definition predates the ledger
+			name.lastUse = max(name.lastUse, receipt.position)
 		}
 	}
-	l.newest, l.cursor = max(l.newest, r.position), max(l.cursor, r.position)
-	if r.Kind == Loop {
-		l.lastLoop, l.lastStep = max(l.lastLoop, r.position), max(l.lastStep, r.position)
+	l.newest = max(l.newest, receipt.position)
+	l.cursor = max(l.cursor, receipt.position)
+	if receipt.Kind == Loop {
+		l.lastLoop = max(l.lastLoop, receipt.position)
+		l.lastStep = max(l.lastStep, receipt.position)
 	}
-	l.Put(r)
+	l.Put(receipt)
 }

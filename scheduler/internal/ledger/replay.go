@@ -2,196 +2,266 @@ package ledger
 
 import "slices"
 
+// In a replay, a script starts again and asks for commands that have receipts. The scheduler calls
+// Check to learn whether it may skip such a command, and Skip when it does. Accept overrides the
+// findings of Check if the user resumes nevertheless. CheckGain, Successors and Reopen serve a
+// script that asks a loop for more rounds than before.
+//
+// All checks compare positions of entries. Each name (a variable or a declaration) has:
+//
+//	writer              the last entry that has changed it
+//	replayedWriter      its writer if the skipped commands had really run; Skip advances it
+//	conflictingWriter   the last entry that has changed it without an ID, or before its turn
+//	earlyReceipt        a receipt that has used it before its turn in the present replay
+//
+// For example, the script "x := 0", "x *= 2", "x++" has left the receipts 1, 2 and 3. A replay
+// skips the first command, so the replayed writer of x is 1. If it then asks for the third one,
+// which has got x from receipt 2, Check finds that receipt 2 is left out.
+
 // Reason tells why a command must not be skipped.
 type Reason uint8
 
-// The causes of findings.
+// The reasons of findings. The culprit is the work that makes a skip wrong.
 const (
-	Changed Reason = iota + 1 // the culprit has changed the name since the command has run
-	LeftOut                   // the culprit has changed the name before the command, but not in the present replay
-	BuiltOn                   // the culprit has used the result of a loop that would now gain rounds
+	noReason Reason = iota
+	Changed         // the culprit has changed the name since the command has run
+	LeftOut         // the culprit has changed the name before the command, but not in the present replay
+	BuiltOn         // the culprit has used the result of a loop that would now gain rounds
 )
 
 // Finding tells why the namespace does not have the content that a script expects.
 type Finding struct {
 	Reason Reason
 	Name   string // empty for BuiltOn
-	// The culprit is a receipt with a kind and a key, or for OtherWork a task. Key is empty if its
-	// entry is displaced.
+	// Kind and Key are those of the culprit's receipt. For OtherWork, Key is the ID of a task. Key
+	// is empty if the ledger no longer has the entry.
 	Kind Kind
 	Key  string
 }
 
-func (l *Ledger) finding(reason Reason, index int, culprit uint64) *Finding {
-	f := &Finding{Reason: reason, Name: l.names[index].key}
-	if r := l.at(culprit); r != nil {
-		f.Kind, f.Key = r.Kind, r.Key
-		if t := r.touchOf(index); t != nil && r.Kind == OtherWork {
-			f.Key = t.task
+// newFinding returns a finding for the name with an index. culprit is the position of an entry.
+func (l *Ledger) newFinding(reason Reason, index int, culprit uint64) *Finding {
+	finding := &Finding{Reason: reason, Name: l.names[index].ident}
+	if entry := l.entryAt(culprit); entry != nil {
+		finding.Kind, finding.Key = entry.Kind, entry.Key
+		if access := entry.accessTo(index); access != nil && entry.Kind == OtherWork {
+			finding.Key = access.task
 		}
 	}
-	return f
+	return finding
 }
 
-// concerns reports whether the checks of a receipt look at a name. They do if the name was known at
-// that receipt, and the user has not accepted its present value.
-func (n *name) concerns(r *Receipt) bool { return n.first <= r.position && n.accepted < r.position }
+// isCheckedFor reports whether the checks of a receipt look at a name. They do if the name was
+// known at that receipt, and the user has not accepted its present value.
+func (n *trackedName) isCheckedFor(receipt *Receipt) bool {
+	return n.knownFrom <= receipt.position && n.acceptedUpTo < receipt.position
+}
 
-// isSuperseded reports whether a later definition has replaced the one at a position, which was
-// still in use there.
-func (n *name) isSuperseded(position uint64) bool {
+// isSuperseded reports whether the definition that the name had at a position was still in use
+// there, and a later definition has replaced it.
+func (n *trackedName) isSuperseded(position uint64) bool {
 	return slices.ContainsFunc(n.superseded, func(s span) bool { return s.has(position) })
 }
 
-// judge returns the reason and the position of a culprit if a name does not fit a receipt, and
-// otherwise zeros. It compares positions. name.spoiler is the last entry that has replaced the
-// value without an ID or out of turn, and name.early a later receipt that the present replay has
-// put before this one.
-func (l *Ledger) judge(r *Receipt, index int) (Reason, uint64) {
-	n, t := &l.names[index], r.touchOf(index)
-	// writer is the entry from which the command has got the name.
-	var writer uint64
-	if index < len(r.writers) {
-		writer = r.writers[index]
-	} else if t != nil {
-		writer = t.before.writer
-	}
-	// A script can set a parameter without an ID between two steps. The second one finds out
-	// whether it does so again.
-	isLeftToLaterStep := n.spoiler == n.writer && n.spoiler < l.lastStep
-	switch {
-	case !n.concerns(r):
-	case n.spoiler > r.position && !isLeftToLaterStep:
-		return Changed, n.spoiler
-	// The command replaces the value without reading it, so the earlier writers do not matter.
-	case t != nil && t.defines && !t.reads:
-	case n.early > r.position:
-		return Changed, n.early
-	case t != nil && t.reads && n.spoiler > r.position && n.replayed == n.spoiler: // that work has moved before the command
-		return Changed, n.spoiler
-	case n.replayed < writer:
-		return LeftOut, writer
-	case n.replayed > r.position && n.isSuperseded(r.position), l.detour.has(r.position) && n.replayed > l.detour.upTo:
-		return Changed, n.replayed
-	}
-	return 0, 0
+// isRedefinedEarly reports whether the replay has already passed a command after a position, and
+// the name no longer has the definition that was in use at that position.
+func (n *trackedName) isRedefinedEarly(position uint64) bool {
+	return n.replayedWriter > position && n.isSuperseded(position)
 }
 
-// Check returns nil if a script may skip the command of a receipt, or return to its loop. A step
-// leaves the names that it has not touched to a later loop, so that the refusal comes from the
-// command with the work.
-func (l *Ledger) Check(r *Receipt) *Finding {
-	hasPassedLoop := l.detour.has(r.position) && l.lastLoop > l.detour.upTo
-	precedesLoop := r.Kind == Step && l.lastLoop > r.position && !hasPassedLoop
+// resetReplay lets the present value of the name count as the one that the replay has reached.
+func (n *trackedName) resetReplay() {
+	n.replayedWriter = n.writer
+	n.earlyReceipt = 0
+}
+
+// checkName tells why the name with an index does not fit a receipt, and returns the position of
+// the culprit. It returns noReason if the name fits.
+func (l *Ledger) checkName(receipt *Receipt, index int) (reason Reason, culprit uint64) {
+	name := &l.names[index]
+	if !name.isCheckedFor(receipt) {
+		return noReason, 0
+	}
+	access := receipt.accessTo(index) // nil if the command has not used the name
+
+	// expectedWriter is the entry from which the command has got the name.
+	var expectedWriter uint64
+	if index < len(receipt.writers) {
+		expectedWriter = receipt.writers[index]
+	} else if access != nil {
+		expectedWriter = access.before.writer
+	}
+
+	hasLaterConflict := name.conflictingWriter > receipt.position
+	// A script can set a parameter without an ID between two steps. That is no finding for the
+	// first step: the check of the second one finds out whether the replay sets the parameter
+	// again.
+	isLeftToLaterStep := name.conflictingWriter == name.writer && name.conflictingWriter < l.lastStep
+	// But the replay must not move that change before a command that reads the parameter.
+	readsEarlyChange := access != nil && access.reads && name.replayedWriter == name.conflictingWriter
+	// The replay has passed over this receipt, and has since reached a later change of the name.
+	isChangedInDetour := l.detour.has(receipt.position) && name.replayedWriter > l.detour.upTo
+
+	switch {
+	case hasLaterConflict && !isLeftToLaterStep:
+		return Changed, name.conflictingWriter
+	case access != nil && access.replacesUnread(): // the order of the other writers does not matter
+		return noReason, 0
+	case name.earlyReceipt > receipt.position:
+		return Changed, name.earlyReceipt
+	case hasLaterConflict && readsEarlyChange:
+		return Changed, name.conflictingWriter
+	case name.replayedWriter < expectedWriter:
+		return LeftOut, expectedWriter
+	case name.isRedefinedEarly(receipt.position) || isChangedInDetour:
+		return Changed, name.replayedWriter
+	}
+	return noReason, 0
+}
+
+// Check returns nil if a script may skip the command of a receipt, or return to its loop. Otherwise
+// it returns the finding for the first name that does not fit.
+func (l *Ledger) Check(receipt *Receipt) *Finding {
+	// If the replay has yet to reach a loop, a step checks only the names that it has used. The
+	// loop checks the others, so that the refusal names the command whose work is at stake.
+	hasPassedLoop := l.detour.has(receipt.position) && l.lastLoop > l.detour.upTo
+	precedesLoop := receipt.Kind == Step && l.lastLoop > receipt.position && !hasPassedLoop
 	for i := range l.names {
-		if precedesLoop && r.touchOf(i) == nil {
+		if precedesLoop && receipt.accessTo(i) == nil {
 			continue
 		}
-		if reason, culprit := l.judge(r, i); reason != 0 {
-			return l.finding(reason, i, culprit)
+		if reason, culprit := l.checkName(receipt, i); reason != noReason {
+			return l.newFinding(reason, i, culprit)
 		}
 	}
 	return nil
 }
 
-// Skip records that a script has asked for the command of a receipt again. If a name does not fit,
-// that stays visible to the next step. order is the newest Receipt.Order that the farm has given
-// out.
-func (l *Ledger) Skip(r *Receipt, order uint64) {
-	// The command reads a name whose writer the present replay has left out.
-	lacksInput := slices.ContainsFunc(r.touches, func(t touch) bool {
-		n := &l.names[t.index]
-		return t.reads && n.concerns(r) && n.replayed < t.before.writer
-	})
-	for _, t := range r.touches {
-		n := &l.names[t.index]
-		after := t.before.writer
-		if t.changes {
-			after = r.position
+// Skip records that a script has asked for the command of a receipt again. A single task is skipped
+// without a Check, so a name that does not fit stays visible to the check of the next step. order
+// is the newest Receipt.Order that the farm has given out.
+func (l *Ledger) Skip(receipt *Receipt, order uint64) {
+	l.replayAccesses(receipt)
+
+	// The cursor is the receipt that the script has last run or skipped. If a step or loop lies
+	// between the cursor and this receipt, the replay passes over it, and so begins a detour.
+	passesOverStep := receipt.before.lastStep > l.cursor
+	startsAgain := receipt.position <= l.cursor && !l.detour.has(receipt.position)
+	switch {
+	case passesOverStep:
+		if receipt.changesNames() {
+			l.markEarly(receipt)
 		}
-		switch {
-		case n.accepted >= r.position:
-			n.replayed = n.writer
-		case lacksInput && t.changes: // a later command can still replay that input, but this result would differ
-			n.replayed = min(n.replayed, t.before.writer)
-		case t.defines && !t.reads:
-			n.replayed, n.early = after, 0
-		// The replay has left out the earlier writer, which must stay visible.
-		case n.replayed < t.before.writer:
-		case n.replayed > r.position && n.isSuperseded(r.position):
-			n.early = max(n.early, n.replayed)
-		case t.changes:
-			n.replayed = after
-		}
-	}
-	// The script has not asked for a step or loop that has run before this receipt.
-	passesStep := r.before.lastStep > l.cursor
-	if passesStep && r.changesNames() {
-		l.markEarly(r)
-	}
-	if passesStep {
-		l.detour = span{after: l.cursor, upTo: r.position - 1}
-	} else if r.position <= l.cursor && !l.detour.has(r.position) { // another start begins
+		l.detour = span{after: l.cursor, upTo: receipt.position - 1}
+	case startsAgain:
 		l.detour = span{}
 	}
-	l.cursor, l.skippedAt, l.hasSkippedCopy = r.position, order, l.SharesIDs(r)
-	l.touch()
+	l.cursor = receipt.position
+	l.orderAtSkip = order
+	l.hasSkippedCopy = l.SharesIDs(receipt)
+	l.markDirty()
 }
 
-// Accept lets all present receipts pass with the names that do not fit one of them, and with those
-// that other work has changed. r can be nil.
-func (l *Ledger) Accept(r *Receipt) {
-	for i := range l.names {
-		n := &l.names[i]
-		isInDoubt := n.spoiler != 0 || n.early != 0
-		if r != nil && !isInDoubt {
-			reason, _ := l.judge(r, i)
-			isInDoubt = reason != 0
+// replayAccesses gives the names of a skipped command the replayed writers that they would have if
+// the command had run.
+func (l *Ledger) replayAccesses(receipt *Receipt) {
+	// The command reads a name whose writer the present replay has left out.
+	lacksInput := slices.ContainsFunc(receipt.accesses, func(access nameAccess) bool {
+		name := &l.names[access.index]
+		return access.reads && name.isCheckedFor(receipt) && name.replayedWriter < access.before.writer
+	})
+	for _, access := range receipt.accesses {
+		name := &l.names[access.index]
+		writerAfter := access.before.writer
+		if access.changes {
+			writerAfter = receipt.position
 		}
-		if isInDoubt {
-			n.accepted, n.replayed, n.early, n.spoiler = l.next-1, n.writer, 0, 0
+		switch {
+		case name.acceptedUpTo >= receipt.position: // the user has accepted the present value
+			name.replayedWriter = name.writer
+		case lacksInput && access.changes:
+			// The result would differ, even if a later command still replays that input. So this
+			// change counts as left out.
+			name.replayedWriter = min(name.replayedWriter, access.before.writer)
+		case access.replacesUnread():
+			name.replayedWriter = writerAfter
+			name.earlyReceipt = 0
+		case name.replayedWriter < access.before.writer:
+			continue // the replay has left out the earlier writer, which must stay visible
+		case name.isRedefinedEarly(receipt.position):
+			name.earlyReceipt = max(name.earlyReceipt, name.replayedWriter)
+		case access.changes:
+			name.replayedWriter = writerAfter
 		}
 	}
-	l.others, l.Lacks = 0, "" // a further change by other work needs a new entry
-	l.touch()
+}
+
+// Accept records that the user accepts the present values of the names that are in doubt, for all
+// present receipts. These are the names that were changed without an ID or before their turn, and
+// those that do not fit the given receipt, which can be nil.
+func (l *Ledger) Accept(receipt *Receipt) {
+	for i := range l.names {
+		name := &l.names[i]
+		isInDoubt := name.conflictingWriter != 0 || name.earlyReceipt != 0
+		if receipt != nil && !isInDoubt {
+			reason, _ := l.checkName(receipt, i)
+			isInDoubt = reason != noReason
+		}
+		if isInDoubt {
+			name.acceptedUpTo = l.next - 1
+			name.conflictingWriter = 0
+			name.resetReplay()
+		}
+	}
+	l.otherWork = 0 // a further change without an ID needs a new entry
+	l.Lacks = ""
+	l.markDirty()
 }
 
 // CheckGain returns nil if further rounds of a loop would find the names as the loop has left them.
-func (l *Ledger) CheckGain(r *Receipt) *Finding {
+func (l *Ledger) CheckGain(loop *Receipt) *Finding {
 	for i := range l.names {
-		n := &l.names[i]
-		isOfLoop := n.definer <= r.position || n.isSuperseded(r.position)
-		if n.concerns(r) && n.writer > r.position && isOfLoop {
-			return l.finding(Changed, i, n.writer)
+		name := &l.names[i]
+		// The loop does not depend on a name that was defined later, unless it has used an earlier
+		// definition.
+		mayMatter := name.definer <= loop.position || name.isSuperseded(loop.position)
+		if name.isCheckedFor(loop) && name.writer > loop.position && mayMatter {
+			return l.newFinding(Changed, i, name.writer)
 		}
 	}
 	return nil
 }
 
-// Successors returns the receipts after that of a loop which has ended. They have seen its old
-// result, so their commands must run again if it gains rounds. The finding names one that cannot.
-func (l *Ledger) Successors(loop *Receipt) (later []*Receipt, f *Finding) {
-	buildsOnOlderValue := func(t touch) bool { return t.changes && !t.defines && t.before.writer <= loop.position }
-	l.entriesFrom(loop.position+1, func(r *Receipt) bool {
-		hasLastingEffect := r.Kind == Loop || r.Kind == Outside || r.Sent || r.IsAdopted()
-		switch {
-		case r.Kind == OtherWork:
-		case hasLastingEffect, slices.ContainsFunc(r.touches, buildsOnOlderValue):
-			f = &Finding{Reason: BuiltOn, Kind: r.Kind, Key: r.Key}
-		default:
-			later = append(later, r)
+// Successors returns the receipts after that of a loop which has ended. Their commands have seen
+// its old result, so they must run again if the loop gains rounds. The finding names a command that
+// cannot run again, because its effect would count twice.
+func (l *Ledger) Successors(loop *Receipt) (later []*Receipt, finding *Finding) {
+	buildsOnOlderValue := func(access nameAccess) bool {
+		return access.changes && !access.defines && access.before.writer <= loop.position
+	}
+	l.scanEntries(loop.position+1, func(entry *Receipt) bool {
+		if entry.Kind == OtherWork {
+			return true
 		}
-		return f == nil
+		hasLastingEffect := entry.Kind == Loop || entry.Kind == Outside || entry.Sent || entry.IsAdopted()
+		if hasLastingEffect || slices.ContainsFunc(entry.accesses, buildsOnOlderValue) {
+			finding = &Finding{Reason: BuiltOn, Kind: entry.Kind, Key: entry.Key}
+			return false
+		}
+		later = append(later, entry)
+		return true
 	})
-	return later, f
+	return later, finding
 }
 
-// Reopen removes the result of Successors, so that the loop is the newest receipt again.
+// Reopen removes the receipts that Successors has returned, so that their commands run again, and
+// the loop has the newest receipt.
 func (l *Ledger) Reopen(loop *Receipt, later []*Receipt) {
-	for _, r := range later {
-		l.Remove(r)
+	for _, receipt := range later {
+		l.Remove(receipt)
 	}
-	l.newest, l.lastStep = loop.position, min(l.lastStep, loop.position)
+	l.newest = loop.position
+	l.lastStep = min(l.lastStep, loop.position)
 }
 
 // Newest returns the newest receipt, or nil. The ledger can be nil.
@@ -199,5 +269,5 @@ func (l *Ledger) Newest() *Receipt {
 	if l == nil {
 		return nil
 	}
-	return l.at(l.newest)
+	return l.entryAt(l.newest)
 }
