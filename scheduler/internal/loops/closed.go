@@ -1,7 +1,6 @@
 package loops
 
 import (
-	"cmp"
 	"encoding/binary"
 	"math"
 	"slices"
@@ -10,8 +9,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// A step that is over leaves the memory, but its record stays on disk for a while. A client that
-// repeats its command then learns that the step has run, and a stopped loop can continue.
+// A step that is over is closed: it leaves the memory, but its record stays on disk for a while. A
+// client that repeats its command then learns that the step has run, and a stopped loop can
+// continue. Close also writes an expiry record, whose key sorts by the time at which expire forgets
+// the step.
 
 // Closed plain steps and closed loops are two classes, so that many steps displace no loop. The
 // command of a forgotten loop would run all its rounds again.
@@ -21,78 +22,93 @@ const (
 	stepClasses
 )
 
-// Limits of closed steps, and the figures of open ones in the memory budget.
+// Limits of closed steps.
 const (
 	maxClosedStepBytes = 256 << 20 // of each class
 	closedStepOverhead = 256       // bytes that each counts besides its records
 	maxExpiredSteps    = 64        // of each class in one log entry
-	StepMemory         = 1 << 10
 )
+
+// StepMemory is what an open step counts in the memory budget, besides its group and its task.
+const StepMemory = 1 << 10
 
 // closedSteps has the totals of a class.
 type closedSteps struct {
-	bytes uint64
-	next  int64 // no step expires before this log time; 0 if the class is empty
+	bytes      uint64
+	nextExpiry int64 // no step expires before this log time; 0 if the class is empty
 }
 
 // Close moves a step to the disk.
-func (l *Store) Close(x *Step, now int64) {
-	l.unload(x)
-	l.Histories.close(x, now)
-	x.Wake = now + x.retention()
-	b := x.Record()
-	size := uint64(closedStepOverhead + len(b) + len(l.rec.Get(StepGroupPrefix+x.ID)))
-	l.rec.Put(ClosedStepPrefix+x.ID, b)
-	l.rec.Put(x.expiryKey(), wire.AppendUint([]byte{record.RecordVersion}, size))
-	total := &l.closed[x.class()]
+func (s *Store) Close(step *Step, now int64) {
+	s.unload(step)
+	s.Histories.close(step, now)
+	step.Wake = now + step.retention() // the Wake of a closed step is its expiry
+	b := step.Record()
+	size := uint64(closedStepOverhead + len(b) + len(s.records.Get(StepGroupPrefix+step.ID)))
+	s.records.Put(ClosedStepPrefix+step.ID, b)
+	s.records.Put(step.expiryKey(), wire.AppendUint([]byte{record.RecordVersion}, size))
+	total := &s.closed[step.class()]
 	total.bytes += size
-	total.next = min(cmp.Or(total.next, x.Wake), x.Wake)
-	l.storeTotals()
+	if total.nextExpiry == 0 || step.Wake < total.nextExpiry {
+		total.nextExpiry = step.Wake
+	}
+	s.saveTotals()
 }
 
-// stoppedLoopKeep is so long that only maxClosedStepBytes displaces a stopped loop. farm has told
-// the user that the same command continues the loop, and that command would start again with
+// stoppedLoopRetention is so long that only maxClosedStepBytes displaces a stopped loop. farm has
+// told the user that the same command continues the loop, and that command would start again with
 // round 1.
-const stoppedLoopKeep = 50 * 365 * 24 * 3600 * record.Second
+const stoppedLoopRetention = 50 * 365 * 24 * 3600 * record.Second
 
 // retention returns the time for which the farm remembers a closed step.
-func (x *Step) retention() int64 {
+func (s *Step) retention() int64 {
+	if s.IsLoop() {
+		if s.Undone || s.HasSucceeded() {
+			return record.MaxKeep
+		}
+		return stoppedLoopRetention
+	}
 	hasReceipt := func(flags MemberFlags) bool { return flags&MemberReceipt != 0 }
 	lacksPart := func(flags MemberFlags) bool { return flags&PartSucceeded == 0 }
-	// Only the record tells an interrupted step from one whose receipts were removed.
-	isInterrupted := !x.Undone && slices.ContainsFunc(x.Members, hasReceipt) && slices.ContainsFunc(x.Members, lacksPart)
+	isInterrupted := !s.Undone && slices.ContainsFunc(s.Members, hasReceipt) && slices.ContainsFunc(s.Members, lacksPart)
 	switch {
-	// An interrupted step stays as long as a stopped loop. Escaped means that a step has had an
-	// effect outside all namespaces, which no receipt shows.
-	case !x.IsLoop() && isInterrupted:
-	case !x.IsLoop() && !x.Trace.Escaped:
-		return record.Retention
-	case !x.IsLoop(), x.Undone, x.HasSucceeded():
+	case isInterrupted:
+		// Only the record tells an interrupted step from a step whose receipts were removed.
+		return stoppedLoopRetention
+	case s.Trace.Escaped:
+		// The step has had an effect outside all namespaces, which no receipt shows.
 		return record.MaxKeep
 	}
-	return stoppedLoopKeep
+	return record.Retention
 }
 
-func (x *Step) class() byte {
-	if x.IsLoop() {
+func (s *Step) class() byte {
+	if s.IsLoop() {
 		return loopClass
 	}
 	return plainClass
 }
 
-func (x *Step) expiryKey() string {
-	return string(binary.BigEndian.AppendUint64(append([]byte(stepExpiryPrefix), x.class()), uint64(x.Wake))) + x.ID
+// expiryKey returns the key of the expiry record of a closed step. After the prefix, it has one
+// byte for the class, eight for the expiry, and the ID.
+func (s *Step) expiryKey() string {
+	key := append([]byte(stepExpiryPrefix), s.class())
+	key = binary.BigEndian.AppendUint64(key, uint64(s.Wake))
+	return string(key) + s.ID
 }
 
-func splitStepExpiry(key string) (class byte, at int64, id string) {
+// splitStepExpiry is the opposite of Step.expiryKey.
+func splitStepExpiry(key string) (class byte, expiry int64, id string) {
+	const timeBytes = 8
 	key = key[len(stepExpiryPrefix):]
-	return key[0], int64(binary.BigEndian.Uint64([]byte(key[1:9]))), key[9:]
+	class, rest := key[0], key[1:]
+	return class, int64(binary.BigEndian.Uint64([]byte(rest[:timeBytes]))), rest[timeBytes:]
 }
 
-// ExpiryOf returns the time at which the farm forgets a step, without reading its group. An open
-// step never expires.
-func (l *Store) ExpiryOf(id string) int64 {
-	if b := l.rec.Get(ClosedStepPrefix + id); b != nil {
+// ExpiryOf returns the time at which the farm forgets a step, without reading its group. It returns
+// math.MaxInt64 unless the step is closed.
+func (s *Store) ExpiryOf(id string) int64 {
+	if b := s.records.Get(ClosedStepPrefix + id); b != nil {
 		// The first byte is the format. The Wake of a closed step is its expiry.
 		return readStepHead(wire.NewReader(b[1:])).Wake
 	}
@@ -101,80 +117,83 @@ func (l *Store) ExpiryOf(id string) int64 {
 
 // expire forgets some closed steps whose time is over, or the oldest ones of a class that is too
 // large.
-func (l *Store) expire(now int64) {
+func (s *Store) expire(now int64) {
 	for class := range byte(stepClasses) {
-		total := &l.closed[class]
+		total := &s.closed[class]
 		isCrowded := total.bytes > maxClosedStepBytes
-		if total.bytes == 0 || (total.next > now && !isCrowded) {
+		if total.bytes == 0 || (total.nextExpiry > now && !isCrowded) {
 			continue
 		}
+		// The scan leaves nextExpiry at the first step that stays.
 		var keys []string
-		l.rec.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
-			_, total.next, _ = splitStepExpiry(key)
-			if len(keys) == maxExpiredSteps || (total.next > now && !isCrowded) {
+		s.records.Scan(stepExpiryPrefix+string([]byte{class}), "", func(key string, _ []byte) bool {
+			_, total.nextExpiry, _ = splitStepExpiry(key)
+			if len(keys) == maxExpiredSteps || (total.nextExpiry > now && !isCrowded) {
 				return false
 			}
 			keys = append(keys, key)
 			return true
 		})
-		l.forgetClosed(keys)
-		l.storeTotals()
+		s.forgetClosed(keys)
+		s.saveTotals()
 	}
 }
 
-// maxUnmarked limits the work of one log entry. Once the entry has removed the markers from so many
-// namespaces, it forgets no further loop with markers.
+// maxUnmarked limits the work of one log entry. Forgetting a loop removes its loop marker from each
+// member. Once the entry has removed so many markers, it forgets no further loop.
 const maxUnmarked = 1000
 
 // forgetClosed removes the closed steps with the given expiry keys. It stops early at maxUnmarked.
-func (l *Store) forgetClosed(expiryKeys []string) {
+func (s *Store) forgetClosed(expiryKeys []string) {
 	unmarked := 0
 	for _, key := range expiryKeys {
-		class, at, id := splitStepExpiry(key)
+		class, expiry, id := splitStepExpiry(key)
 		if unmarked >= maxUnmarked {
-			l.closed[class].next = at
+			s.closed[class].nextExpiry = expiry
 			return
 		}
 		if class == loopClass {
-			unmarked += l.RemoveMarkers(l.Find(id))
+			unmarked += s.RemoveMarkers(s.Find(id))
 		}
-		l.rec.Delete(StepGroupPrefix + l.removeClosed(key))
+		s.records.Delete(StepGroupPrefix + s.removeClosed(key))
 	}
 }
 
 // removeClosed removes the records that Close has written, and returns the ID of their step.
-func (l *Store) removeClosed(expiryKey string) string {
+func (s *Store) removeClosed(expiryKey string) string {
 	class, _, id := splitStepExpiry(expiryKey)
-	total := &l.closed[class]
-	total.bytes -= wire.NewReader(l.rec.Get(expiryKey)[1:]).Uint()
+	total := &s.closed[class]
+	// The record has its format in the first byte, and then the size of the step.
+	total.bytes -= wire.NewReader(s.records.Get(expiryKey)[1:]).Uint()
 	if total.bytes == 0 {
-		total.next = 0
+		total.nextExpiry = 0
 	}
-	l.rec.Delete(expiryKey)
-	l.rec.Delete(ClosedStepPrefix + id)
-	l.storeTotals()
+	s.records.Delete(expiryKey)
+	s.records.Delete(ClosedStepPrefix + id)
+	s.saveTotals()
 	return id
 }
 
-func (l *Store) storeTotals() {
-	if l.closed == [stepClasses]closedSteps{} {
-		l.rec.Delete(stepTotalsKey)
+func (s *Store) saveTotals() {
+	if s.closed == [stepClasses]closedSteps{} {
+		s.records.Delete(stepTotalsKey)
 		return
 	}
 	b := []byte{record.RecordVersion}
-	for _, total := range l.closed {
-		b = wire.AppendInt(wire.AppendUint(b, total.bytes), total.next)
+	for _, total := range s.closed {
+		b = wire.AppendUint(b, total.bytes)
+		b = wire.AppendInt(b, total.nextExpiry)
 	}
-	l.rec.Put(stepTotalsKey, b)
+	s.records.Put(stepTotalsKey, b)
 }
 
-func (l *Store) loadTotals(b []byte) error {
+func (s *Store) loadTotals(b []byte) error {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return &record.VersionError{What: "record of closed steps", Got: v, Want: record.RecordVersion}
 	}
-	for i := range l.closed {
-		l.closed[i] = closedSteps{bytes: r.Uint(), next: r.Int()}
+	for i := range s.closed {
+		s.closed[i] = closedSteps{bytes: r.Uint(), nextExpiry: r.Int()}
 	}
 	return r.Done()
 }

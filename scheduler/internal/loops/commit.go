@@ -18,7 +18,8 @@ import (
 // member reports its working copy as a delta, which Stage keeps in a record. The last report
 // decides the store. TakeStaged then hands the deltas out, over several log entries if they are
 // large, and CloseInterval counts the rounds as done. A loss before the decision drops the staged
-// deltas.
+// deltas. The second half of this file keeps the effects, such as timers, that must wait for a
+// store.
 
 // StagedPrefix begins the key of a reported delta. The number of the store interval and the
 // position of the member follow.
@@ -30,90 +31,93 @@ const StagedPrefix = "Ss/"
 const StorePortions = 8
 
 // beginStore lets State.advanceStore create the tasks that report the working copies.
-func (l *Store) beginStore(x *Step, at record.Moment) {
-	x.StoreInterval.Enter(Storing)
-	x.StoreInterval.FastPath = fastPathRun{}
-	x.StoreInterval.startClock(at)
-	l.Changed(x, at.Now)
+func (s *Store) beginStore(step *Step, at record.Moment) {
+	step.StoreInterval.Enter(Storing)
+	step.StoreInterval.FastPath = fastPathRun{}
+	step.StoreInterval.startClock(at)
+	s.Changed(step, at.Now)
 }
 
 // StoreID returns the ID of the task that reports the working copy of a member.
-func (x *Step) StoreID(position int) string {
-	return x.ID + "/s" + strconv.FormatUint(x.StoreInterval.Number, 36) + "-" + strconv.Itoa(position)
+func (s *Step) StoreID(position int) string {
+	return s.ID + "/s" + strconv.FormatUint(s.StoreInterval.Number, 36) + "-" + strconv.Itoa(position)
 }
 
-// IsStoreTask reports whether a live task of a loop only reports a working copy. The round's parts
-// have ended by then.
-func (x *Step) IsStoreTask(t *record.Task) bool {
-	return x.StoreInterval.Phase == Storing && t.IsPart()
+// IsStoreTask reports whether a live task of a loop only reports a working copy. Such a task is
+// linked like a part, but the real parts of the round have ended by then.
+func (s *Step) IsStoreTask(task *record.Task) bool {
+	return s.StoreInterval.Phase == Storing && task.IsPart()
 }
 
 // Stage keeps the checked delta of a member in a record until the store is decided or lost.
-func (l *Store) Stage(x *Step, member string, c *record.Delta, chunks *blobs.ChunkStore) {
-	for _, it := range c.Put {
-		chunks.Pin(it.Manifest)
+func (s *Store) Stage(step *Step, member string, delta *record.Delta, chunks *blobs.ChunkStore) {
+	for _, item := range delta.Put {
+		chunks.Pin(item.Manifest)
 	}
 	b := wire.AppendString([]byte{record.RecordVersion}, member)
-	l.rec.Put(x.stagedKey(x.Positions[member]), wire.AppendBytes(b, c.Encode()))
+	s.records.Put(step.stagedKey(step.Positions[member]), wire.AppendBytes(b, delta.Encode()))
 }
 
-func (x *Step) stagedKey(position int) string {
-	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), x.StoreInterval.Number)
+func (s *Step) stagedKey(position int) string {
+	key := binary.BigEndian.AppendUint64([]byte(StagedPrefix), s.StoreInterval.Number)
 	return string(binary.BigEndian.AppendUint32(key, uint32(position)))
 }
 
-// TakeStaged removes the delta of a member, if there is one. It first passes the delta to use.
-func (l *Store) TakeStaged(x *Step, position int, chunks *blobs.ChunkStore, use func(*record.Delta)) {
-	key := x.stagedKey(position)
-	b := l.rec.Get(key)
+// TakeStaged passes the staged delta of a member to the function use, and then removes it. It does
+// nothing if the member has no staged delta.
+func (s *Store) TakeStaged(step *Step, position int, chunks *blobs.ChunkStore, use func(*record.Delta)) {
+	key := step.stagedKey(position)
+	b := s.records.Get(key)
 	if b == nil {
 		return
 	}
-	_, c := DecodeStaged(b)
-	use(&c)
-	for _, it := range c.Put {
-		chunks.Unpin(it.Manifest)
+	_, delta := DecodeStaged(b)
+	use(&delta)
+	for _, item := range delta.Put {
+		chunks.Unpin(item.Manifest)
 	}
-	l.rec.Delete(key)
+	s.records.Delete(key)
 }
 
-// DecodeStaged reads the record that Stage has written. It panics if that is damaged.
-func DecodeStaged(b []byte) (namespace string, c record.Delta) {
+// DecodeStaged reads the record that Stage has written. It panics if the record is damaged.
+func DecodeStaged(b []byte) (namespace string, delta record.Delta) {
 	r := wire.NewReader(b)
 	version, namespace := r.Byte(), r.String()
-	c, err := record.DecodeDelta(r.Bytes())
+	delta, err := record.DecodeDelta(r.Bytes())
 	if version != record.RecordVersion || err != nil || r.Done() != nil {
 		panic("scheduler: the record of a store is damaged")
 	}
-	return namespace, c
+	return namespace, delta
 }
 
 // ReleaseMembers forgets the working copies of a store interval that ends.
-func (l *Store) ReleaseMembers(x *Step) {
-	x.StoreInterval.workingCopies = nil
-	for _, name := range x.Group {
-		delete(l.members, name)
+func (s *Store) ReleaseMembers(step *Step) {
+	step.StoreInterval.acceptedTasks = nil
+	for _, name := range step.Group {
+		delete(s.intervalByMember, name)
 	}
 }
 
 // CloseInterval ends a store interval whose deltas are all applied. The rounds before the present
 // one then count as done. State.advanceLoop adds the present round if it is complete.
-func (l *Store) CloseInterval(x *Step, at record.Moment) {
-	h := &x.StoreInterval
-	h.Enter(Closed)
-	if h.Pace.Since != 0 {
-		h.adaptStoreEvery(at.Now - h.Pace.Since)
+func (s *Store) CloseInterval(step *Step, at record.Moment) {
+	interval := &step.StoreInterval
+	interval.Enter(Closed)
+	if interval.Pace.isRunning() {
+		interval.adaptLength(at.Now - interval.Pace.Since)
 	}
-	x.measureStore(at)
-	h.Pace.stopClock(at.Now, &h.Pace.store)
+	step.measureStore(at)
+	interval.Pace.stopClock(at.Now, &interval.Pace.store)
 	// An interval with more than one round has been worth its store.
-	if hasPaid := x.Round > x.Done+1; hasPaid && at.Level >= since.DefaultStoreIntervals {
-		h.Wanted = NoCause // so the next round begins a store interval
+	if hasSeveralRounds := step.Round > step.Done+1; hasSeveralRounds && at.Level >= since.DefaultStoreIntervals {
+		interval.Wanted = NoCause // so the next round begins a store interval
 	}
-	h.catchUp.failedAttempts -= min(h.catchUp.failedAttempts, 1)
-	h.halvings -= min(h.halvings, 1)
-	h.inRow = 0
-	l.storeRounds(x, x.Round-1, at)
+	// Misses and losses have shortened the intervals (see loss.go). Each store takes one of each
+	// back.
+	interval.catchUp.misses -= min(interval.catchUp.misses, 1)
+	interval.halvings -= min(interval.halvings, 1)
+	interval.lossesInRow = 0
+	s.markRoundsDone(step, step.Round-1, at)
 }
 
 // A timer, a request or a task with a chosen ID acts as soon as it exists, so a store interval must
@@ -143,8 +147,8 @@ func (l *Store) CloseInterval(x *Step, at record.Moment) {
 // removal of its namespace. A record keeps them until the store.
 type Effects struct {
 	Sender *record.Task     // as it was at its report
-	Report *record.Complete // only with the effects
-	pinned []*record.Submit // the subtasks whose arguments stay in the farm meanwhile
+	Report *record.Complete // has only the fields with effects
+	pinned []*record.Submit // carry the large arguments of the subtasks, whose chunks stay pinned
 }
 
 // bufferedEffects counts the records of Effects in a store interval, and their bytes.
@@ -160,32 +164,32 @@ const maxBufferedBytes = StorePortions * active.MaxWorkBudget
 
 // BuffersEffects reports whether the effects of a successful task in a store interval must wait for
 // the store.
-func (x *Step) BuffersEffects(t *record.Task, c *record.Complete, at record.Moment) bool {
-	followsOthers := x.StoreInterval.buffered.count > 0 && len(c.Submits) > 0
-	return at.Level >= since.DefaultStoreIntervals && (followsOthers || earlyEffect(t, c, at) != "")
+func (s *Step) BuffersEffects(task *record.Task, report *record.Complete, at record.Moment) bool {
+	followsOthers := s.StoreInterval.effects.count > 0 && len(report.Submits) > 0
+	return at.Level >= since.DefaultStoreIntervals && (followsOthers || earlyEffect(task, report, at) != "")
 }
 
 // earlyEffect names something that a report would do before the next store, or returns "".
-func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
+func earlyEffect(task *record.Task, report *record.Complete, at record.Moment) string {
 	switch {
-	case c.Status == record.Blocked:
+	case report.Status == record.Blocked:
 		return "wait in farm.Wait"
 	// An Incomplete attempt could not start, and asks for namespaces to import. Only a transaction
 	// has an Access.
-	case c.Status == record.Incomplete, c.Status == record.Success && c.Access != nil:
+	case report.Status == record.Incomplete, report.Status == record.Success && report.Access != nil:
 		return "import namespaces"
-	case c.Status != record.Success:
+	case report.Status != record.Success:
 		return ""
-	case c.Removes:
+	case report.Removes:
 		return "remove its namespaces"
-	case len(c.Replies) > 0:
+	case len(report.Replies) > 0:
 		return "send requests"
-	case len(c.Timers) > 0:
+	case len(report.Timers) > 0:
 		return "set or cancel timers"
 	}
-	for _, child := range c.Submits {
+	for _, child := range report.Submits {
 		switch {
-		case child.IsTimerLink(t, at):
+		case child.IsTimerLink(task, at):
 			return "set or cancel timers"
 		// Only an ID that is derived from the parent's ID has a slash.
 		case !strings.Contains(child.ID, "/"):
@@ -201,129 +205,141 @@ func earlyEffect(t *record.Task, c *record.Complete, at record.Moment) string {
 
 // BufferEffects keeps the effects of a successful task, and returns the verdict for the rest of its
 // report.
-func (l *Store) BufferEffects(x *Step, t *record.Task, v record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
-	h, c, sender := &x.StoreInterval, v.Report, *t
-	x.CountFastPathSupersteps(&sender, t)
-	e := Effects{Sender: &sender, Report: &record.Complete{Status: record.Success, Submits: c.Submits, Timers: c.Timers, Replies: c.Replies, Removes: c.Removes}}
-	for _, child := range v.Children {
+func (s *Store) BufferEffects(step *Step, task *record.Task, verdict record.Verdict, chunks *blobs.ChunkStore) record.Verdict {
+	report := verdict.Report
+	sender := *task
+	step.CountFastPathSupersteps(&sender, task) // the subtasks will get their depth from this copy
+	effects := Effects{
+		Sender: &sender,
+		Report: &record.Complete{
+			Status:  record.Success,
+			Submits: report.Submits, Timers: report.Timers, Replies: report.Replies, Removes: report.Removes,
+		},
+	}
+	for _, child := range verdict.Children {
 		if input := child.Options.AttachedOrNil().OnlyInput(); input != nil {
 			chunks.Pin(input.Input)
 			// This Submit is never submitted. It only carries the attachment in the record.
-			e.pinned = append(e.pinned, &record.Submit{Kind: record.Run, Options: &record.TaskOptions{Attached: input}})
+			effects.pinned = append(effects.pinned, &record.Submit{Kind: record.Run, Options: &record.TaskOptions{Attached: input}})
 		}
 	}
-	entry := e.record()
-	l.rec.Put(x.effectsKey(h.buffered.count), entry)
-	h.buffered.count++
-	h.buffered.bytes += uint64(len(entry))
+	encoded := effects.record()
+	buffered := &step.StoreInterval.effects
+	s.records.Put(step.effectsKey(buffered.count), encoded)
+	buffered.count++
+	buffered.bytes += uint64(len(encoded))
 
-	rest := *c
-	rest.Submits, rest.Timers, rest.Replies, rest.Removes = nil, nil, nil, false
-	return record.Verdict{Report: &rest, Checked: v.Checked}
+	rest := *report
+	rest.Submits, rest.Timers, rest.Replies = nil, nil, nil
+	rest.Removes = false
+	return record.Verdict{Report: &rest, Checked: verdict.Checked}
 }
 
 // StoreForEffects begins a store if a superstep has ended whose tasks have buffered effects, and
 // reports whether it has.
-func (l *Store) StoreForEffects(x *Step, at record.Moment) bool {
-	hasEndedSuperstep := !x.LacksParts() && x.inSuperstep[x.Superstep] == 0
-	if !hasEndedSuperstep || x.StoreInterval.buffered.count == 0 {
+func (s *Store) StoreForEffects(step *Step, at record.Moment) bool {
+	hasEndedSuperstep := !step.LacksParts() && step.liveBySuperstep[step.Superstep] == 0
+	if !hasEndedSuperstep || step.StoreInterval.effects.count == 0 {
 		return false
 	}
-	x.StoreInterval.Wanted = byEffect
-	x.StoreInterval.explain(byEffect)
-	l.beginStore(x, at)
+	step.StoreInterval.Wanted = byEffect
+	step.StoreInterval.recordCause(byEffect)
+	s.beginStore(step, at)
 	return true
 }
 
 // TakeEffects removes the buffered effects of a store interval, and returns them in the order of
 // their reports. The chunks of their arguments last until the end of the command. It panics if a
 // record is damaged.
-func (l *Store) TakeEffects(x *Step, chunks *blobs.ChunkStore) (list []Effects) {
-	for i := range x.StoreInterval.buffered.count {
-		e, err := DecodeEffects(l.rec.Get(x.effectsKey(i)))
+func (s *Store) TakeEffects(step *Step, chunks *blobs.ChunkStore) (list []Effects) {
+	for i := range step.StoreInterval.effects.count {
+		effects, err := DecodeEffects(s.records.Get(step.effectsKey(i)))
 		if err != nil {
 			panic("scheduler: record of withheld effects: " + err.Error())
 		}
-		l.rec.Delete(x.effectsKey(i))
-		for _, child := range e.pinned {
+		s.records.Delete(step.effectsKey(i))
+		for _, child := range effects.pinned {
 			chunks.Unpin(child.Options.Attached.Input)
 		}
-		list = append(list, e)
+		list = append(list, effects)
 	}
-	x.StoreInterval.buffered = bufferedEffects{}
+	step.StoreInterval.effects = bufferedEffects{}
 	return list
 }
 
-func (x *Step) effectsKey(index uint64) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(EffectsPrefix), x.StoreInterval.Number), index))
+func (s *Step) effectsKey(index uint64) string {
+	key := binary.BigEndian.AppendUint64([]byte(EffectsPrefix), s.StoreInterval.Number)
+	return string(binary.BigEndian.AppendUint64(key, index))
 }
 
 func (e *Effects) record() []byte {
 	b := wire.AppendBytes([]byte{record.RecordVersion}, e.Sender.Append(nil))
-	return record.AppendSubmits(wire.AppendBytes(b, e.Report.AppendTo(nil)), e.pinned)
+	b = wire.AppendBytes(b, e.Report.AppendTo(nil))
+	return record.AppendSubmits(b, e.pinned)
 }
 
 // DecodeEffects reads a record with EffectsPrefix.
-func DecodeEffects(b []byte) (e Effects, err error) {
+func DecodeEffects(b []byte) (effects Effects, err error) {
 	r := wire.NewReader(bytes.Clone(b))
 	if v := r.Byte(); v != record.RecordVersion {
-		return e, &record.VersionError{What: "record of withheld effects", Got: v, Want: record.RecordVersion}
+		return effects, &record.VersionError{What: "record of withheld effects", Got: v, Want: record.RecordVersion}
 	}
-	if e.Sender, err = record.DecodeTask(r.Bytes()); err != nil {
-		return e, err
+	if effects.Sender, err = record.DecodeTask(r.Bytes()); err != nil {
+		return effects, err
 	}
-	c, err := record.DecodeCommand(wire.NewReader(r.Bytes()))
+	cmd, err := record.DecodeCommand(wire.NewReader(r.Bytes()))
 	if err != nil {
-		return e, err
+		return effects, err
 	}
-	report, isReport := c.(*record.Complete)
+	report, isReport := cmd.(*record.Complete)
 	if !isReport {
-		return e, wire.ErrCorrupt
+		return effects, wire.ErrCorrupt
 	}
-	e.Report = report
-	if e.pinned, err = record.ReadSubmits(r); err != nil {
-		return e, err
+	effects.Report = report
+	if effects.pinned, err = record.ReadSubmits(r); err != nil {
+		return effects, err
 	}
-	return e, r.Done()
+	return effects, r.Done()
 }
 
-// outgrowsStoreInterval reports whether a task has done what no store interval can buffer. n is its
-// namespace.
-//
-// A task that waits or lacks an import has spoilt its working copy, but workers begin no working
-// copy with such code (Complete.Undraftable). A buffered removal would cancel the messages of its
-// namespace to itself too late. The calls of a fast-path run are no tasks, so no subtask can depend
-// on them.
-func (d *WorkingCopyHomes) outgrowsStoreInterval(x *Step, t *record.Task, c *record.Complete, n *record.Namespace) bool {
+// outgrowsStoreInterval reports whether a task has done what no store interval can buffer. ns is
+// the namespace of the task. Complete.Undraftable is the worker's own finding that the task does
+// not fit into a store interval.
+func (h *WorkingCopyHomes) outgrowsStoreInterval(step *Step, task *record.Task, report *record.Complete, ns *record.Namespace) bool {
 	switch {
-	case c.Status == record.Blocked, c.Status == record.Incomplete:
+	case report.Status == record.Blocked, report.Status == record.Incomplete:
+		// The task waits or lacks an import, which spoils its working copy. That is rare, because
+		// workers begin no working copy if they see such code.
 		return true
-	case c.Status == record.WorkingCopyLost:
-		return c.Undraftable
-	case c.Status != record.Success:
+	case report.Status == record.WorkingCopyLost:
+		return report.Undraftable
+	case report.Status != record.Success:
 		return false
-	case x.ReportsFastPath(t) && x.DependsOnCall(c.Submits):
+	case step.ReportsFastPath(task) && step.DependsOnCall(report.Submits):
+		// The calls of a fast-path run are no tasks, so no subtask can depend on them.
 		return true
-	case !c.Removes:
-		return x.StoreInterval.buffered.bytes > maxBufferedBytes && len(c.Submits) > 0
+	case !report.Removes:
+		return step.StoreInterval.effects.bytes > maxBufferedBytes && len(report.Submits) > 0
 	}
-	next := x.FirstBuffered(loopGate)
-	isSuperstepReleased := next == nil || next.Link().Superstep > x.Superstep
-	// The task removes its namespace. It is the first of n.Tasks, so the others would follow it.
-	meetsOwnMessage := c.Undraftable || !isSuperstepReleased || slices.ContainsFunc(n.Tasks[1:], (*record.Task).IsOwnMessage)
-	return meetsOwnMessage || !d.workers.Get(t.Worker).KnowsFallbacks()
+	// The task removes its namespace. That must cancel the messages of the namespace to itself, and
+	// a buffered removal would come too late. Such a message can still wait at the gate, or in the
+	// namespace queue behind the task.
+	next := step.FirstBuffered(loopGate)
+	isSuperstepReleased := next == nil || next.Link().Superstep > step.Superstep
+	mayHaveOwnMessage := report.Undraftable || !isSuperstepReleased || slices.ContainsFunc(ns.Tasks[1:], (*record.Task).IsOwnMessage)
+	return mayHaveOwnMessage || !h.workers.Get(task.Worker).KnowsFallbacks()
 }
 
 // DependsOnCall reports whether one of the subtasks in a report depends on a task of the loop that
 // is not among them.
-func (x *Step) DependsOnCall(subtasks []*record.Submit) bool {
+func (s *Step) DependsOnCall(subtasks []*record.Submit) bool {
 	isEarlier := map[string]bool{}
-	isCall := func(id string) bool { return strings.HasPrefix(id, x.ID+"/") && !isEarlier[id] }
-	for _, c := range subtasks {
-		if c.Options != nil && slices.ContainsFunc(c.Options.Timing.After, isCall) {
+	isCall := func(id string) bool { return strings.HasPrefix(id, s.ID+"/") && !isEarlier[id] }
+	for _, subtask := range subtasks {
+		if subtask.Options != nil && slices.ContainsFunc(subtask.Options.Timing.After, isCall) {
 			return true
 		}
-		isEarlier[c.ID] = true
+		isEarlier[subtask.ID] = true
 	}
 	return false
 }

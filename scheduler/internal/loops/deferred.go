@@ -28,10 +28,11 @@ import (
 // its own Order. A part inherits the place of the first message that waits for it. So it is ahead
 // of all deferred tasks of that message, and no cycle can form.
 //
-// Other work in the group of a running loop waits here too, until the GroupGate lets it in.
+// Other work in the group of a running loop is deferred too, until the GroupGate lets it in.
 //
 // A loop can buffer a message for hours, and after a failure until its repair, which may need the
-// receiver. So the later messages on that route wait aside, where they delay no other task.
+// receiver. So the later messages on that route wait aside: they are listed only under their route,
+// and not under their namespace, so they delay no other task.
 
 // DeferredTasks has the deferred tasks and the messages that they can wait for. All of it follows
 // from the records of the tasks.
@@ -40,214 +41,232 @@ type DeferredTasks struct {
 	tasks      active.Tasks
 	namespaces *namespaces.Store
 
-	byNamespace map[string][]*record.Task // by their place, without those that wait aside
-	gates       map[string][]*Step        // the plain steps that buffer messages to a namespace
+	byNamespace    map[string][]*record.Task // the deferred tasks, sorted by place, without those that wait aside
+	bufferingSteps map[string][]*Step        // the plain steps that buffer messages to a namespace
 
-	ofSteps routeList // the buffered messages of plain steps
-	ofLoops routeList // loop messages that have entered no namespace queue yet, and the deferred tasks that wait aside for them
+	stepRoutes routeList // the buffered messages of plain steps
+	loopRoutes routeList // loop messages that have entered no namespace queue yet, and the deferred tasks that wait aside for them
 
 	changed []string // namespace queues whose first deferred task may have its turn; empty between commands
 }
 
 // NewDeferredTasks returns an empty list. The state fills it while it loads the live tasks.
-func NewDeferredTasks(steps *Store, tasks active.Tasks, namespaces *namespaces.Store) DeferredTasks {
-	return DeferredTasks{steps: steps, tasks: tasks, namespaces: namespaces,
-		byNamespace: map[string][]*record.Task{}, gates: map[string][]*Step{}, ofSteps: routeList{}, ofLoops: routeList{}}
+func NewDeferredTasks(steps *Store, tasks active.Tasks, nsStore *namespaces.Store) DeferredTasks {
+	return DeferredTasks{
+		steps:          steps,
+		tasks:          tasks,
+		namespaces:     nsStore,
+		byNamespace:    map[string][]*record.Task{},
+		bufferingSteps: map[string][]*Step{},
+		stepRoutes:     routeList{},
+		loopRoutes:     routeList{},
+	}
 }
 
 // RecordRoute records the sender of a new subtask outside all steps, if that subtask may have to
 // follow a buffered message of the same sender.
-func (f *DeferredTasks) RecordRoute(t, parent *record.Task) {
-	r := record.Route{From: parent.Namespace, To: t.Namespace}
-	hasBuffered := len(f.ofSteps[r])+len(f.ofLoops[r]) > 0
-	// StartsLate means a delay or a start time. Named timers and replies are Bound.
-	if hasBuffered && t.Link() == nil && !t.StartsLate() && !t.Source().Bound() {
-		t.EnsureOptions().Sending = &record.Sending{From: r.From}
+func (d *DeferredTasks) RecordRoute(task, parent *record.Task) {
+	route := record.Route{From: parent.Namespace, To: task.Namespace}
+	hasBuffered := len(d.stepRoutes[route])+len(d.loopRoutes[route]) > 0
+	// A task with a delay or a start time has no turn to keep. Neither has a named timer or a
+	// reply, whose sources are Bound.
+	if hasBuffered && task.Link() == nil && !task.StartsLate() && !task.Source().Bound() {
+		task.EnsureOptions().Sending = &record.Sending{From: route.From}
 	}
 }
 
 // PlaceOf returns the place that a task which is not buffered would have among the deferred tasks.
-func (l *Store) PlaceOf(t *record.Task) uint64 {
-	if x := l.StepOf(t); x != nil && t.IsPart() && !x.IsLoop() {
-		if first := x.FirstBuffered(x.gateOf(t)); first != nil {
-			return min(first.Link().Sent, t.Order)
+func (s *Store) PlaceOf(task *record.Task) uint64 {
+	if step := s.StepOf(task); step != nil && task.IsPart() && !step.IsLoop() {
+		if first := step.FirstBuffered(step.gateOf(task)); first != nil {
+			return min(first.Link().Sent, task.Order)
 		}
 	}
-	return t.Order
+	return task.Order
 }
 
 // MustFollow reports whether a task with the given place must be deferred. It would otherwise pass
 // a buffered message or a deferred task, or interrupt the round or the store interval of a loop.
-func (f *DeferredTasks) MustFollow(t *record.Task, place, level uint64) bool {
+func (d *DeferredTasks) MustFollow(task *record.Task, place, level uint64) bool {
 	switch {
-	case f.steps.storeIntervalBefore(t) != nil, f.steps.roundBefore(t) != nil:
+	case d.steps.intervalBlocking(task) != nil, d.steps.roundBlocking(task) != nil:
 		return true
-	case level < since.OrderedMessages, f.isIdle(), f.steps.StoreIntervalOf(t) != nil:
+	case level < since.OrderedMessages, d.hasNothingToFollow():
+		return false
+	case d.steps.StoreIntervalOf(task) != nil: // the deferred tasks wait for the end of its interval
 		return false
 	}
-	if f.waitsAside(t) || f.ofSteps.hasEarlier(t) {
+	if d.waitsAside(task) || d.stepRoutes.hasEarlier(task) {
 		return true
 	}
-	return slices.ContainsFunc(t.OrderedNamespaces(), func(name string) bool {
-		return f.hasEarlierIn(name, t, place) || f.hasDueMessage(name, place, level)
+	return slices.ContainsFunc(task.OrderedNamespaces(), func(name string) bool {
+		return d.hasEarlierIn(name, task, place) || d.hasDueMessage(name, place, level)
 	})
 }
 
-// isIdle reports whether no task could have to follow.
-func (f *DeferredTasks) isIdle() bool { return len(f.byNamespace)+len(f.gates)+len(f.ofLoops) == 0 }
+// hasNothingToFollow reports whether no task is deferred, and no step buffers a message that a
+// later task could pass.
+func (d *DeferredTasks) hasNothingToFollow() bool {
+	return len(d.byNamespace)+len(d.bufferingSteps)+len(d.loopRoutes) == 0
+}
 
-// waitsAside reports whether a task is behind the message of a loop. Loops order their own
-// messages.
-func (f *DeferredTasks) waitsAside(t *record.Task) bool {
-	return !t.Sending().OfLoop && f.ofLoops.hasEarlier(t)
+// waitsAside reports whether the buffered message of a loop is ahead of a task on its route. The
+// messages of loops never wait aside, because their gate orders them.
+func (d *DeferredTasks) waitsAside(task *record.Task) bool {
+	return !task.Sending().OfLoop && d.loopRoutes.hasEarlier(task)
 }
 
 // hasEarlierIn reports whether a task with the given place must follow a deferred task for a
 // namespace queue.
-func (f *DeferredTasks) hasEarlierIn(name string, t *record.Task, place uint64) bool {
-	for _, earlier := range f.byNamespace[name] {
+func (d *DeferredTasks) hasEarlierIn(name string, task *record.Task, place uint64) bool {
+	for _, earlier := range d.byNamespace[name] {
 		if earlier.Sending().Place >= place {
 			break
 		}
-		if !f.steps.mayPass(t, earlier) {
+		if !d.steps.mayPass(task, earlier) {
 			return true
 		}
 	}
 	return false
 }
 
-// hasDueMessage reports whether a plain step buffers a due message to a namespace before a place.
-func (f *DeferredTasks) hasDueMessage(name string, place, level uint64) bool {
-	return slices.ContainsFunc(f.gates[name], func(x *Step) bool {
-		position := x.Positions[name]
-		if x.FirstBuffered(position).Link().Sent >= place {
+// hasDueMessage reports whether a plain step buffers a message to a namespace that is due, and was
+// sent before the given place.
+func (d *DeferredTasks) hasDueMessage(name string, place, level uint64) bool {
+	return slices.ContainsFunc(d.bufferingSteps[name], func(step *Step) bool {
+		position := step.Positions[name]
+		if step.FirstBuffered(position).Link().Sent >= place {
 			return false
 		}
-		part := x.livePart(position, f.tasks, level)
+		part := step.livePart(position, d.tasks, level)
 		// Places has the namespaces in whose queues a transaction stands.
-		isTransactionInNamespaceQueues := f.steps.StepOf(part) == x && len(part.Places) > 0
-		return isTransactionInNamespaceQueues || x.partReleases(position, f.tasks, f.namespaces, level)
+		isTransactionInNamespaceQueues := d.steps.StepOf(part) == step && len(part.Places) > 0
+		return isTransactionInNamespaceQueues || step.partAllowsMessages(position, d.tasks, d.namespaces, level)
 	})
 }
 
-// HasFoldFor reports whether a fold task must follow earlier ones that have waited for a store.
-func (f *DeferredTasks) HasFoldFor(t *record.Task) bool {
+// HasFoldFor reports whether a task is a fold task, and an earlier fold task for its namespace is
+// deferred. That happens during a store interval, and the folds must keep their order.
+func (d *DeferredTasks) HasFoldFor(task *record.Task) bool {
 	isFold := func(t *record.Task) bool { return t.FoldOf != "" }
-	return isFold(t) && slices.ContainsFunc(f.byNamespace[t.Namespace], isFold)
+	return isFold(task) && slices.ContainsFunc(d.byNamespace[task.Namespace], isFold)
 }
 
 // Insert lists a task that has just been deferred, or is being loaded. It must have its
 // Sending.Place.
-func (f *DeferredTasks) Insert(t *record.Task) {
-	f.add(t)
-	f.steps.countLatePart(t, 1)
+func (d *DeferredTasks) Insert(task *record.Task) {
+	d.add(task)
+	d.steps.countDeferredPart(task, 1)
 }
 
-// add lists a task that has its place.
-func (f *DeferredTasks) add(t *record.Task) {
-	isAside := f.waitsAside(t)
-	if isAside || t.Sending().InSuperstep {
-		f.ofLoops.add(t)
+// add lists a deferred task under its route, under its namespaces, or under both.
+// Sending.InSuperstep marks the message of a loop that has not been in a namespace queue yet.
+func (d *DeferredTasks) add(task *record.Task) {
+	isAside := d.waitsAside(task)
+	if isAside || task.Sending().InSuperstep {
+		d.loopRoutes.add(task)
 	}
 	if isAside {
 		return
 	}
-	for _, name := range t.OrderedNamespaces() {
-		insertSorted(f.byNamespace, name, t, comparePlaces)
+	for _, name := range task.OrderedNamespaces() {
+		insertSorted(d.byNamespace, name, task, comparePlaces)
 	}
 }
 
-// countLatePart adds by to Step.lateParts if a deferred task is the part of a plain step.
-func (l *Store) countLatePart(t *record.Task, by int) {
-	if t.IsPart() && !t.Link().InLoop {
-		l.StepOf(t).lateParts += by
+// countDeferredPart updates Step.deferredParts if a task that is deferred (change is 1) or ceases
+// to be (-1) is the part of a plain step.
+func (s *Store) countDeferredPart(task *record.Task, change int) {
+	if task.IsPart() && !task.Link().InLoop {
+		s.StepOf(task).deferredParts += change
 	}
 }
 
-// MarkChanged lets the first deferred task for a namespace queue ask for its turn before the
-// command ends.
-func (f *DeferredTasks) MarkChanged(name string) {
-	if len(f.byNamespace[name]) > 0 {
-		f.changed = append(f.changed, name)
+// MarkChanged records that the first deferred task for a namespace may have its turn now. The
+// scheduler checks that before the command ends.
+func (d *DeferredTasks) MarkChanged(name string) {
+	if len(d.byNamespace[name]) > 0 {
+		d.changed = append(d.changed, name)
 	}
 }
 
-// HasChanged reports whether the first deferred task for some namespace may have its turn.
-func (f *DeferredTasks) HasChanged() bool { return len(f.changed) > 0 }
+// HasChanged reports whether TakeChanged has a namespace to return.
+func (d *DeferredTasks) HasChanged() bool { return len(d.changed) > 0 }
 
-// TakeChanged returns such a namespace, in the order of MarkChanged.
-func (f *DeferredTasks) TakeChanged() string { return active.TakeFirst(&f.changed) }
+// TakeChanged removes the oldest namespace that MarkChanged has recorded, and returns it.
+func (d *DeferredTasks) TakeChanged() string { return active.TakeFirst(&d.changed) }
 
 // Leave takes a task that waits no longer from its gate, the deferred tasks and its route.
-func (f *DeferredTasks) Leave(t *record.Task) {
-	if t.IsBuffered() {
-		f.LeaveGate(t)
+func (d *DeferredTasks) Leave(task *record.Task) {
+	if task.IsBuffered() {
+		d.LeaveGate(task)
 	}
-	if t.IsDeferredTask() {
-		f.Remove(t)
-		f.steps.countLatePart(t, -1)
+	if task.IsDeferredTask() {
+		d.Remove(task)
+		d.steps.countDeferredPart(task, -1)
 	}
-	f.leaveRoute(t)
+	d.leaveRoute(task)
 }
 
 // Remove takes a deferred task off its lists, and clears its place.
-func (f *DeferredTasks) Remove(t *record.Task) {
-	for _, name := range t.OrderedNamespaces() {
-		removeSorted(f.byNamespace, name, t, comparePlaces)
-		f.MarkChanged(name)
+func (d *DeferredTasks) Remove(task *record.Task) {
+	for _, name := range task.OrderedNamespaces() {
+		removeSorted(d.byNamespace, name, task, comparePlaces)
+		d.MarkChanged(name)
 	}
-	t.Options.Sending.Place = 0
+	task.Options.Sending.Place = 0
 }
 
-// leaveRoute removes a task from ofLoops, if it is there. The deferred tasks that have waited aside
-// only for that task then join the others.
-func (f *DeferredTasks) leaveRoute(t *record.Task) {
-	r := t.Route()
-	removeSorted(f.ofLoops, r, t, compareOrders)
-	for len(f.ofLoops[r]) > 0 && !f.ofLoops[r][0].Sending().InSuperstep {
-		next := f.ofLoops[r][0]
-		removeSorted(f.ofLoops, r, next, compareOrders)
-		f.add(next)
-		f.MarkChanged(r.To)
+// leaveRoute removes a task from loopRoutes, if it is there. The deferred tasks that have waited
+// aside only for that task then join the others.
+func (d *DeferredTasks) leaveRoute(task *record.Task) {
+	route := task.Route()
+	removeSorted(d.loopRoutes, route, task, compareOrders)
+	for len(d.loopRoutes[route]) > 0 && !d.loopRoutes[route][0].Sending().InSuperstep {
+		next := d.loopRoutes[route][0]
+		removeSorted(d.loopRoutes, route, next, compareOrders)
+		d.add(next)
+		d.MarkChanged(route.To)
 	}
 }
 
 // In returns the deferred tasks for a namespace in their order, without those that wait aside. The
 // caller must not change the list.
-func (f *DeferredTasks) In(namespace string) []*record.Task { return f.byNamespace[namespace] }
+func (d *DeferredTasks) In(namespace string) []*record.Task { return d.byNamespace[namespace] }
 
 // HasWaiting reports whether a deferred task, or a buffered message of a plain step, waits for a
 // namespace.
-func (f *DeferredTasks) HasWaiting(namespace string) bool {
-	return len(f.byNamespace[namespace])+len(f.gates[namespace]) > 0
+func (d *DeferredTasks) HasWaiting(namespace string) bool {
+	return len(d.byNamespace[namespace])+len(d.bufferingSteps[namespace]) > 0
 }
 
 // ReceiversAside returns a map that is true for each namespace for which a deferred task waits
 // aside.
-func (f *DeferredTasks) ReceiversAside() map[string]bool {
+func (d *DeferredTasks) ReceiversAside() map[string]bool {
 	names := map[string]bool{}
-	for r, list := range f.ofLoops { // only maxima
-		names[r.To] = names[r.To] || slices.ContainsFunc(list, f.waitsAside)
+	for route, list := range d.loopRoutes { // only maxima
+		names[route.To] = names[route.To] || slices.ContainsFunc(list, d.waitsAside)
 	}
 	return names
 }
 
 // IsEmpty reports whether no task is deferred, and no route has a buffered message.
-func (f *DeferredTasks) IsEmpty() bool { return f.isIdle() && len(f.ofSteps) == 0 }
+func (d *DeferredTasks) IsEmpty() bool { return d.hasNothingToFollow() && len(d.stepRoutes) == 0 }
 
-// routeList has tasks by their route, and then by their Order.
+// routeList has a list of tasks for each route, sorted by their Order.
 type routeList map[record.Route][]*record.Task
 
-func (l routeList) add(t *record.Task) {
-	if r := t.Route(); r.From != "" {
-		insertSorted(l, r, t, compareOrders)
+// add lists a task under its route, unless its sender has no namespace.
+func (l routeList) add(task *record.Task) {
+	if route := task.Route(); route.From != "" {
+		insertSorted(l, route, task, compareOrders)
 	}
 }
 
-// hasEarlier reports whether an earlier task has the route of t.
-func (l routeList) hasEarlier(t *record.Task) bool {
-	list := l[t.Route()]
-	return len(list) > 0 && list[0].Order < t.Order
+// hasEarlier reports whether the list has an earlier task with the same route.
+func (l routeList) hasEarlier(task *record.Task) bool {
+	list := l[task.Route()]
+	return len(list) > 0 && list[0].Order < task.Order
 }
 
 func compareOrders(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) }
@@ -257,23 +276,26 @@ func comparePlaces(a, b *record.Task) int {
 }
 
 // insertSorted adds a task to one of the sorted lists, unless it is there.
-func insertSorted[K comparable](lists map[K][]*record.Task, key K, t *record.Task, order func(a, b *record.Task) int) {
-	if at, found := slices.BinarySearchFunc(lists[key], t, order); !found {
-		lists[key] = slices.Insert(lists[key], at, t)
+func insertSorted[K comparable](lists map[K][]*record.Task, key K, task *record.Task, compare func(a, b *record.Task) int) {
+	if i, found := slices.BinarySearchFunc(lists[key], task, compare); !found {
+		lists[key] = slices.Insert(lists[key], i, task)
 	}
 }
 
 // removeSorted removes a task from one of the sorted lists, if it is there.
-func removeSorted[K comparable](lists map[K][]*record.Task, key K, t *record.Task, order func(a, b *record.Task) int) {
+func removeSorted[K comparable](lists map[K][]*record.Task, key K, task *record.Task, compare func(a, b *record.Task) int) {
 	list := lists[key]
-	switch at, found := slices.BinarySearchFunc(list, t, order); {
-	case !found:
+	i, found := slices.BinarySearchFunc(list, task, compare)
+	if !found {
+		return
+	}
+	switch {
 	case len(list) == 1:
 		delete(lists, key)
-	case at == 0: // most tasks leave at the front
+	case i == 0: // most tasks leave at the front, which needs no copying
 		list[0] = nil
 		lists[key] = list[1:]
 	default:
-		lists[key] = slices.Delete(list, at, at+1)
+		lists[key] = slices.Delete(list, i, i+1)
 	}
 }

@@ -12,47 +12,63 @@ import (
 // nothing.
 
 // SeesStep reports whether a token applies to all parts of a step. A nil token sees all steps.
-func SeesStep(t *record.Token, x *Step) bool {
-	if t == nil || t.Unrestricted() {
+func SeesStep(token *record.Token, step *Step) bool {
+	if token == nil || token.Unrestricted() {
 		return true
 	}
-	seesTask := x.Task == nil || t.Sees(record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options))
-	return seesTask && t.CoversGroup(x.Group).Code == record.OK
+	seesTask := step.Task == nil || token.Sees(record.ScopeOf(step.By, record.Run, step.Group[0], step.Task.Options))
+	return seesTask && token.CoversGroup(step.Group).Code == record.OK
 }
 
 // Describe returns a step for its clients, without the fields State and Blocked, which depend on
 // its live tasks.
-func (x *Step) Describe() *record.StepInfo {
-	return &record.StepInfo{ID: x.ID, Group: x.Group, Task: x.Task, Began: x.Began, Active: x.Active,
-		Cells: x.Parts, Messages: x.Live - x.Parts, Undone: x.IsUndoneForGood(), Removed: x.Removed, Kept: x.Kept,
-		Rounds: x.Rounds, Done: x.Done, Stopping: x.Stopping, Agreed: x.Agreed, Failures: x.Failed, Refusal: x.Refusal,
-		Steerable: x.IsSteerable(), Cutting: x.cut.isOrdered(), RoundTime: x.StoreInterval.Pace.Round, StoreIntervalInfo: x.describeStoreIntervals()}
+func (s *Step) Describe() *record.StepInfo {
+	return &record.StepInfo{
+		ID: s.ID, Group: s.Group, Task: s.Task, Began: s.Began, Active: s.Active,
+		Cells: s.Parts, Messages: s.Live - s.Parts,
+		Undone: s.IsUndoneForGood(), Removed: s.Removed, Kept: s.Kept,
+		Rounds: s.Rounds, Done: s.Done, RoundTime: s.StoreInterval.Pace.Round,
+		Stopping: s.Stopping, Agreed: s.Agreed, Cutting: s.cut.isOrdered(),
+		Failures: s.Failed, Refusal: s.Refusal, Steerable: s.IsSteerable(),
+		StoreIntervalInfo: s.describeStoreIntervals(),
+	}
 }
 
-func (x *Step) describeStoreIntervals() record.StoreIntervalInfo {
-	h := &x.StoreInterval
-	v := record.StoreIntervalInfo{StoreEvery: h.every, StoredAt: h.storedAt, RunningRound: x.Round, Storing: h.Phase == Storing || h.Phase == Committing,
-		Losses: h.Count, LossesInRow: h.inRow, LastLoss: h.LastLoss}
-	if x.Failed > 0 {
-		v.FailedRound, v.CatchesUp = h.failedRound, x.defersFailure()
+func (s *Step) describeStoreIntervals() record.StoreIntervalInfo {
+	interval := &s.StoreInterval
+	info := record.StoreIntervalInfo{
+		StoreEvery:   interval.length,
+		IsDefault:    interval.cadence.isDefault,
+		StoredAt:     interval.storedAt,
+		RunningRound: s.Round,
+		Storing:      interval.Phase == Storing || interval.Phase == Committing,
+		Losses:       interval.Count,
+		LossesInRow:  interval.lossesInRow,
+		LastLoss:     interval.LastLoss,
 	}
-	v.IsDefault = h.cadence.isDefault
-	// every is the length of a store interval, or 0 if the loop has none. streak counts the
-	// successive rounds that have each needed a store.
-	if h.every != 0 && h.streak >= ExplainedStreak {
-		v.StoresBecause = storeCauses[h.cause]
+	if s.Failed > 0 {
+		info.FailedRound = interval.failedRound
+		info.CatchesUp = s.defersFailure()
 	}
-	// The first reports of a round have the sizes of only some members, so the text waits for its
-	// end.
-	if h.every != 0 && h.shortage.lasts() && h.cause == ByShortage {
-		v.StoresBecause = h.shortage.text
+	if !interval.isEnabled() {
+		return info
 	}
-	return v
+	if interval.causeStreak >= ExplainedStreak {
+		info.StoresBecause = storeCauses[interval.lastCause]
+	}
+	// A shortage of memory is shown when a round has ended with that cause. The earlier reports of
+	// the round know the sizes of only some members.
+	if interval.shortage.isActive() && interval.lastCause == ByShortage {
+		info.StoresBecause = interval.shortage.reason
+	}
+	return info
 }
 
 // ExplainedStreak is the number of successive stored rounds from which the user learns their cause.
 const ExplainedStreak = 3
 
+// storeCauses has the texts that tell the user why a loop stores each round. A cause that is
+// missing here needs no explanation, or brings its own text.
 var storeCauses = map[StoreCause]string{
 	ByOtherWork:    "other tasks use its namespaces",
 	byMessage:      "its messages leave the group, or need other code or resources than its cells",
@@ -74,25 +90,26 @@ var storeCauses = map[StoreCause]string{
 }
 
 // MayAdvance reports whether a step has a task that can run, or an event or timeout is on its way.
-func (x *Step) MayAdvance() bool {
-	return x.Released > 0 || x.Wake != 0 || x.pending || x.StoreInterval.IsIn(OnFastPath)
+func (s *Step) MayAdvance() bool {
+	return s.Released > 0 || s.Wake != 0 || s.pending || s.StoreInterval.IsIn(OnFastPath)
 }
 
 // DescribeSuperstepBlock returns a text if all tasks of a superstep are in farm.Wait while the loop
 // buffers messages, and otherwise "". Only a task outside the loop could end that wait.
-func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn *active.BlockedTasks) string {
-	if !x.IsLoop() || len(x.buffered) == 0 {
+func (s *Store) DescribeSuperstepBlock(step *Step, blockedIn *active.BlockedTasks) string {
+	if !step.IsLoop() || len(step.bufferedByGate) == 0 {
 		return ""
 	}
 	var blocked []*record.Task
-	for _, name := range x.Group {
-		for _, t := range blockedIn.In(name) {
-			if l.StepOf(t) == x && t.Namespace == name && !t.IsDelayed() {
-				blocked = append(blocked, t)
+	for _, name := range step.Group {
+		for _, task := range blockedIn.In(name) {
+			if s.StepOf(task) == step && task.Namespace == name && !task.IsDelayed() {
+				blocked = append(blocked, task)
 			}
 		}
 	}
-	if len(blocked) == 0 || len(blocked) < x.Released {
+	// Released counts all tasks of the loop that could run.
+	if len(blocked) == 0 || len(blocked) < step.Released {
 		return ""
 	}
 	return fmt.Sprintf("task %s waits in farm.Wait, and the later messages of the round wait for it; "+
@@ -101,38 +118,38 @@ func (l *Store) DescribeSuperstepBlock(x *Step, blockedIn *active.BlockedTasks) 
 
 // AwaitsWorkOutside reports whether a task depends on a live task outside its step, whose end can
 // let it start.
-func (l *Store) AwaitsWorkOutside(t *record.Task, tasks active.Tasks) bool {
-	return slices.ContainsFunc(t.Options.After, func(id string) bool {
+func (s *Store) AwaitsWorkOutside(task *record.Task, tasks active.Tasks) bool {
+	return slices.ContainsFunc(task.Options.After, func(id string) bool {
 		other := tasks.Live(id)
-		return other != nil && l.StepOf(other) != l.StepOf(t)
+		return other != nil && s.StepOf(other) != s.StepOf(task)
 	})
 }
 
 // DescribeBuffered returns the words that follow "waits for" in the description of a buffered
 // message.
-func (l *Store) DescribeBuffered(t *record.Task) string {
-	switch x := l.StepOf(t); {
-	case x.NeedsRepair():
-		return "the repair of loop " + x.ID
-	case x.IsLoop():
-		return "the earlier tasks of its round in loop " + x.ID
+func (s *Store) DescribeBuffered(task *record.Task) string {
+	switch step := s.StepOf(task); {
+	case step.NeedsRepair():
+		return "the repair of loop " + step.ID
+	case step.IsLoop():
+		return "the earlier tasks of its round in loop " + step.ID
 	default:
-		return "the cell of step " + x.ID + " in its namespace"
+		return "the cell of step " + step.ID + " in its namespace"
 	}
 }
 
 // DescribeDeferredTask returns the words that follow "waits for" in the description of a deferred
 // task.
-func (f *DeferredTasks) DescribeDeferredTask(t *record.Task) string {
-	if x := f.steps.storeIntervalBefore(t); x != nil {
-		return "loop " + x.ID + ", which stores its variables after the present round"
+func (d *DeferredTasks) DescribeDeferredTask(task *record.Task) string {
+	if step := d.steps.intervalBlocking(task); step != nil {
+		return "loop " + step.ID + ", which stores its variables after the present round"
 	}
-	if x := f.steps.roundBefore(t); x != nil {
-		return "the end of the present round of loop " + x.ID
+	if step := d.steps.roundBlocking(task); step != nil {
+		return "the end of the present round of loop " + step.ID
 	}
-	for _, l := range []routeList{f.ofSteps, f.ofLoops} {
-		if l.hasEarlier(t) {
-			return "the earlier message " + l[t.Route()][0].ID + " of its sender"
+	for _, routes := range []routeList{d.stepRoutes, d.loopRoutes} {
+		if routes.hasEarlier(task) {
+			return "the earlier message " + routes[task.Route()][0].ID + " of its sender"
 		}
 	}
 	return "earlier messages that a step withholds from its namespace"

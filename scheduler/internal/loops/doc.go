@@ -45,8 +45,8 @@
 //
 // A step is open, and in memory, while it has live tasks or expects some. An event, such as the end
 // of a task, only changes numbers and calls [Store.Changed]. Before the command ends, the scheduler
-// takes each changed step with [Store.TakePending], and State.advanceStep draws the consequences,
-// or as many as the work budget of the log entry permits. For a loop, it calls these verbs:
+// takes each changed step with [Store.TakePending], and State.advanceStep does the work that is
+// due, or as much as the work budget of the log entry permits. For a loop, it calls these methods:
 //
 //	begin a round     GroupGate.BetweenRounds, Step.ChooseInterval, Store.OpenInterval,
 //	                  SlotReservations.LayOut, Step.BeginRound
@@ -56,9 +56,9 @@
 //	store             Store.Stage, Store.TakeStaged, Store.CloseInterval
 //	lose an interval  Store.LoseStoreInterval, Step.BeginDiscard, Store.EndDiscard
 //
-// A method whose name begins with Follow reacts to an event. [Store.Settle] writes the changed
-// steps. The packages retention and receipts read steps too, and receipts can rebuild a step that
-// the farm has forgotten.
+// A method whose name begins with Follow is an event handler: the scheduler calls it at the event
+// in its name. [Store.Settle] writes the changed steps. The packages retention and receipts read
+// steps too, and receipts can rebuild a step that the farm has forgotten.
 //
 // # Records
 //

@@ -9,6 +9,8 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file lets a loop store its working copies before their workers end.
+//
 // Every planned end of a worker begins with a drain: an operator's order, SIGTERM, the stop of its
 // node, and the end of its lifetime. From the level PlannedEnds on, a draining worker still gets
 // the tasks that continue its working copies, and the loop stores after the present round. The next
@@ -17,8 +19,8 @@ import (
 //
 // A drain can be shorter than a round. So a loop also measures its rounds and stores, and stores
 // while they still fit into the lifetime of each home worker. Suppose that a round takes two
-// seconds and a store a minute. The loop then stores after the first round that ends less than 124
-// seconds before a home worker does.
+// seconds and a store a minute. The loop then stores after the first round that ends less than 127
+// seconds before a home worker does: twice the time of a round and a store, plus EndMargin.
 //
 // SIGTERM comes without notice, and leaves only the worker's drain timeout. So from the level
 // RequestedStores on, a loop stores after each round that would not fit into that time.
@@ -50,18 +52,26 @@ const (
 )
 
 // startClock begins to measure a round or a store.
-func (h *storeIntervals) startClock(at record.Moment) {
-	if at.Level >= since.PlannedEnds && h.every != 0 {
-		h.Pace.Since = at.Now
+func (si *storeIntervals) startClock(at record.Moment) {
+	if at.Level >= since.PlannedEnds && si.isEnabled() {
+		si.Pace.Since = at.Now
 	}
 }
 
-// elapsed returns the time since startClock, or 0.
-func (p *pace) elapsed(now int64) int64 { return now - cmp.Or(p.Since, now) }
+// isRunning reports whether the clock measures a round or a store.
+func (p *pace) isRunning() bool { return p.Since != 0 }
 
-// stopClock adds the time since startClock to some estimates of the pace.
+// elapsed returns the time since startClock, or 0 if the clock does not run.
+func (p *pace) elapsed(now int64) int64 {
+	if !p.isRunning() {
+		return 0
+	}
+	return now - p.Since
+}
+
+// stopClock ends a measurement, and lets each given estimate learn from it.
 func (p *pace) stopClock(now int64, estimates ...*int64) {
-	if p.Since == 0 {
+	if !p.isRunning() {
 		return
 	}
 	for _, estimate := range estimates {
@@ -70,200 +80,207 @@ func (p *pace) stopClock(now int64, estimates ...*int64) {
 	p.Since = 0
 }
 
-// RecentPeak adds a measurement to an estimate that rises at once, and falls slowly.
+// RecentPeak returns an estimate after a further measurement. The estimate rises at once, and falls
+// slowly.
 func RecentPeak(estimate, took int64) int64 { return max(took, estimate-estimate/paceMemory) }
 
 // measureStore records the duration of a store that has ended. It must precede stopClock.
-func (x *Step) measureStore(at record.Moment) {
+func (s *Step) measureStore(at record.Moment) {
 	if at.Level >= since.RequestedStores {
-		x.exit.lastStore = x.StoreInterval.Pace.elapsed(at.Now)
+		s.earlyStore.lastStoreDuration = s.StoreInterval.Pace.elapsed(at.Now)
 	}
 }
 
 // EndsTooSoon reports whether a worker may end before a loop has run another round and stored it.
-func (x *Step) EndsTooSoon(w *record.Worker, at record.Moment) bool {
-	// The worker has no limit on its lifetime.
-	if w.Offer.Ends == 0 {
+func (s *Step) EndsTooSoon(worker *record.Worker, at record.Moment) bool {
+	if hasLifetime := worker.Offer.Ends != 0; !hasLifetime {
 		return false
 	}
 	needed := EarlyEndMargin
-	if w.WaitsForStores(at.Level) {
+	if worker.WaitsForStores(at.Level) {
 		needed = EndMargin
 	}
 	if at.Level >= since.PlannedEnds {
-		stated := x.Task.Options.Requires.ForPlacement().Duration // the store's tasks have it too
-		needed += x.timeToStore() + stated
+		// A task that states its duration starts only on a worker that lives so long. The tasks of
+		// the store state the same duration as the parts.
+		stated := s.Task.Options.Requires.ForPlacement().Duration
+		needed += s.timeForRoundAndStore() + stated
 	}
-	return w.EndsBefore(at.Now + needed)
+	return worker.EndsBefore(at.Now + needed)
 }
 
-// timeToStore returns a cautious estimate of the time for another round and a store.
-func (x *Step) timeToStore() int64 {
-	return paceFactor * (x.StoreInterval.Pace.Round + x.StoreInterval.Pace.store)
+// timeForRoundAndStore returns a cautious estimate of the time for another round and a store.
+func (s *Step) timeForRoundAndStore() int64 {
+	return paceFactor * (s.StoreInterval.Pace.Round + s.StoreInterval.Pace.store)
 }
 
 // mayGetEndingWorker reports whether the first round of a store interval could take a member to a
 // worker that ends too soon.
-func (x *Step) mayGetEndingWorker(workers []*record.Worker, at record.Moment) bool {
-	isRisky := func(w *record.Worker) bool {
-		return !w.Drain && x.EndsTooSoon(w, at) && w.Place.Meets(x.Task.Options.Needs)
+func (s *Step) mayGetEndingWorker(workers []*record.Worker, at record.Moment) bool {
+	isRisky := func(worker *record.Worker) bool {
+		return !worker.Drain && s.EndsTooSoon(worker, at) && worker.Place.Meets(s.Task.Options.Needs)
 	}
 	return at.Level >= since.PlannedEnds && slices.ContainsFunc(workers, isRisky)
 }
 
-// RoundUntil returns the log time until which a worker should live that starts a task of a loop,
-// or 0.
-func (l *Store) RoundUntil(t *record.Task, now int64) int64 {
-	if x := l.StepOf(t); x != nil && x.StoreInterval.Pace.Round > 0 {
-		return now + x.StoreInterval.Pace.Round
+// RoundUntil returns the log time until which the worker for a task of a loop should live: one
+// round from now. It returns 0 if the task has no loop, or the loop has measured no round.
+func (s *Store) RoundUntil(task *record.Task, now int64) int64 {
+	if step := s.StepOf(task); step != nil && step.StoreInterval.Pace.Round > 0 {
+		return now + step.StoreInterval.Pace.Round
 	}
 	return 0
 }
 
-// judgeRound asks for a store if an uncommitted round has taken too long for a drain. The next
+// wantStoreIfSlow asks for a store if an uncommitted round has taken too long for a drain. The next
 // round runs as tasks and not on the fast path, because the state learns too late of the rounds of
 // a fast-path run.
-func (d *WorkingCopyHomes) judgeRound(x *Step, took int64, level uint64) {
-	h := &x.StoreInterval
-	isTooSlow := func(w *record.Worker) bool { return x.outlastsDrain(w, took) }
-	if level >= since.RequestedStores && d.hasHomeWorker(x, isTooSlow) {
-		h.want(bySlowRound)
-		h.Backoff.Skip(x.Round + 1)
+func (h *WorkingCopyHomes) wantStoreIfSlow(step *Step, took int64, level uint64) {
+	interval := &step.StoreInterval
+	isTooSlow := func(worker *record.Worker) bool { return step.outlastsDrain(worker, took) }
+	if level >= since.RequestedStores && h.hasHomeWorker(step, isTooSlow) {
+		interval.wantStore(bySlowRound)
+		interval.Backoff.Skip(step.Round + 1)
 	}
 }
 
 // outlastsDrain reports whether a round of the given duration needs a store, because the stop of a
 // worker or of the nodes could cut the next one off. A round beyond the worker's drain timeout
 // always needs a store. A round that only comes close to the timeout gets one if stores are cheap.
-func (x *Step) outlastsDrain(w *record.Worker, round int64) bool {
-	timeout := cmp.Or(w.DrainTimeout, record.DefaultDrainTimeout)
-	isTight := round+round/roundSpread+x.exit.lastStore > min(timeout, record.DefaultDrainTimeout)
-	isCheap := x.exit.lastStore <= round/cheapStore
-	return round > timeout || (isTight && isCheap)
+func (s *Step) outlastsDrain(worker *record.Worker, roundTime int64) bool {
+	storeTime := s.earlyStore.lastStoreDuration
+	timeout := cmp.Or(worker.DrainTimeout, record.DefaultDrainTimeout)
+	isTight := roundTime+roundTime/roundSpread+storeTime > min(timeout, record.DefaultDrainTimeout)
+	isCheap := storeTime <= roundTime/cheapStore
+	return roundTime > timeout || (isTight && isCheap)
 }
 
 // UnstoredOn returns the number of working copies for whose store a draining worker waits.
-func (d *WorkingCopyHomes) UnstoredOn(w *record.Worker, level uint64) (count int) {
+func (h *WorkingCopyHomes) UnstoredOn(worker *record.Worker, level uint64) (count int) {
 	if level < since.PlannedEnds {
 		return 0
 	}
-	for _, x := range d.steps.loops {
-		if !d.isHeldByPause(x, level) {
-			count += d.workingCopiesOn(x, w)
+	for _, step := range h.steps.loops {
+		if !h.isHeldByPause(step, level) {
+			count += h.workingCopiesOn(step, worker)
 		}
 	}
 	return count
 }
 
-// FollowReturn gives up the store intervals whose tasks a draining worker returns, because its time
-// is over. It would only return them again. A worker that lacks a namespace reports its own cause.
-func (d *WorkingCopyHomes) FollowReturn(c *record.Return, at record.Moment) {
-	w := d.workers.Draining(c.Worker, c.Incarnation)
-	if at.Level < since.PlannedEnds || w == nil || c.LacksNamespace {
+// FollowReturn gives up the store intervals whose tasks a draining worker returns. The time of that
+// worker is over, so it would only return the tasks again. A worker that lacks a namespace reports
+// its own cause instead.
+func (h *WorkingCopyHomes) FollowReturn(cmd *record.Return, at record.Moment) {
+	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
+	if at.Level < since.PlannedEnds || worker == nil || cmd.LacksNamespace {
 		return
 	}
-	for _, a := range c.Attempts {
-		if t := d.tasks.AttemptOn(w, a); t != nil && d.steps.HasWorkingCopy(t) {
-			d.loseToEarlyEnd(d.steps.StepOf(t), w, at)
+	for _, attempt := range cmd.Attempts {
+		if task := h.tasks.AttemptOn(worker, attempt); task != nil && h.steps.HasWorkingCopy(task) {
+			h.loseToStoppedWorker(h.steps.StepOf(task), worker, at)
 		}
 	}
 }
 
 // FollowLoss gives up the store intervals with a working copy on a worker that has announced its
 // end, and is gone.
-func (d *WorkingCopyHomes) FollowLoss(c *record.WorkerLost, at record.Moment) {
-	w := d.workers.Draining(c.Worker, c.Incarnation)
-	if at.Level < since.PlannedEnds || w == nil || w.Order.Drained {
+func (h *WorkingCopyHomes) FollowLoss(cmd *record.WorkerLost, at record.Moment) {
+	worker := h.workers.Draining(cmd.Worker, cmd.Incarnation)
+	if at.Level < since.PlannedEnds || worker == nil || worker.Order.Drained {
 		return
 	}
-	for _, x := range d.steps.loops {
-		if d.workingCopiesOn(x, w) > 0 {
-			d.loseToEarlyEnd(x, w, at)
+	for _, step := range h.steps.loops {
+		if h.workingCopiesOn(step, worker) > 0 {
+			h.loseToStoppedWorker(step, worker, at)
 		}
 	}
 }
 
-// loseToEarlyEnd gives up a store interval, and names the way to give the next worker enough time.
-func (d *WorkingCopyHomes) loseToEarlyEnd(x *Step, w *record.Worker, at record.Moment) {
+// loseToStoppedWorker gives up a store interval, and names the way to give the next worker enough
+// time.
+func (h *WorkingCopyHomes) loseToStoppedWorker(step *Step, worker *record.Worker, at record.Moment) {
 	remedy := "give it a longer --drain-timeout"
 	switch {
-	case d.isHeldByPause(x, at.Level):
+	case h.isHeldByPause(step, at.Level):
 		remedy = "the queue was paused, so stop the loop before such a pause"
-	case w.Node != "":
+	case worker.Node != "":
 		remedy = `a node waits only briefly, so first use "farm node drain"`
-	case !w.WaitsForStores(at.Level):
+	case !worker.WaitsForStores(at.Level):
 		remedy = `its release does not wait, so first use "farm worker drain"`
 	}
-	d.steps.LoseStoreInterval(x, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", w.ID, x.Round, remedy), at.Now)
+	h.steps.LoseStoreInterval(step, fmt.Sprintf("worker %s has stopped before round %d was stored: %s", worker.ID, step.Round, remedy), at.Now)
 }
 
-// A draining worker waits for the store of its working copies, and that store needs a
-// complete round. A round is stranded if one of its tasks has no worker to run on. The placement
-// would notice that only when a further worker joins, so the loop gives such a store interval up by
-// itself.
+// A draining worker waits for the store of its working copies, and that store needs a complete
+// round. A round is stranded if one of its tasks has no worker to run on. The task would wait until
+// a further worker joins, and the draining worker with it. So the loop gives such a store interval
+// up.
 
-// FollowObstacles follows each accepted command.
-func (d *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
-	switch c := command.(type) {
+// FollowObstacles is called after each accepted command. It reacts to whatever could keep a loop
+// from storing: a changed queue, full disks, slow rounds on the fast path, and stranded rounds.
+func (h *WorkingCopyHomes) FollowObstacles(command record.Command, at record.Moment) {
+	switch cmd := command.(type) {
 	case *record.SetQueue, *record.SetFull:
-		d.workers.MarkHomesChanged()
+		h.workers.MarkHomesChanged() // TakeBound then checks which tasks must pass the obstacle
 	case *record.AdvanceFastPath:
-		if x := d.steps.open[c.Loop]; x.StoreInterval.IsIn(OnFastPath) {
-			d.judgeRound(x, c.Slowest, at.Level)
+		if step := h.steps.open[cmd.Loop]; step.StoreInterval.IsIn(OnFastPath) {
+			h.wantStoreIfSlow(step, cmd.Slowest, at.Level)
 		}
 	}
-	d.dropStranded(command, at)
+	h.dropStranded(command, at)
 }
 
-// dropStranded gives up the stranded store intervals for which a worker waits.
-func (d *WorkingCopyHomes) dropStranded(c record.Command, at record.Moment) {
-	if at.Level < since.PlannedEnds || !d.mayStrand(c) {
+// dropStranded gives up the stranded store intervals for which a draining worker waits.
+func (h *WorkingCopyHomes) dropStranded(cmd record.Command, at record.Moment) {
+	if at.Level < since.PlannedEnds || !h.mayStrand(cmd) {
 		return
 	}
-	for _, x := range d.steps.loops {
-		waits := func(w *record.Worker) bool { return w.Drain && d.workingCopiesOn(x, w) > 0 }
+	for _, step := range h.steps.loops {
+		awaitsStore := func(w *record.Worker) bool { return w.Drain && h.workingCopiesOn(step, w) > 0 }
+		if !step.StoreInterval.CanBeLost() || !slices.ContainsFunc(h.workers.All(), awaitsStore) {
+			continue
+		}
 		switch {
-		case !x.StoreInterval.CanBeLost() || !slices.ContainsFunc(d.workers.All(), waits):
-		case d.lacksWorkerForFirstRound(x): // no complete round is dropped, so this is no loss
-			d.steps.AbandonStoreInterval(x, at.Now)
-		// With nil, workingCopiesOn counts the working copies whose worker is gone.
-		case d.workingCopiesOn(x, nil) > 0:
-			d.steps.LoseStoreInterval(x, "a worker with some of its namespaces was lost while another one drained", at.Now)
+		case h.lacksWorkerForFirstRound(step): // no complete round is dropped, so this is no loss
+			h.steps.AbandonStoreInterval(step, at.Now)
+		case h.hasOrphanedWorkingCopy(step):
+			h.steps.LoseStoreInterval(step, "a worker with some of its namespaces was lost while another one drained", at.Now)
 		}
 	}
 }
 
 // mayStrand reports whether a command can take a worker from a store interval, or give a draining
 // worker a new working copy.
-func (d *WorkingCopyHomes) mayStrand(command record.Command) bool {
-	switch c := command.(type) {
+func (h *WorkingCopyHomes) mayStrand(command record.Command) bool {
+	switch cmd := command.(type) {
 	case *record.DrainWorker, *record.OrderWorker, *record.WorkerLost, *record.WorkerSilent, *record.WorkerUp, *record.RaiseLevel:
 		return true
 	case *record.Return:
-		return d.workers.Draining(c.Worker, c.Incarnation) != nil
+		return h.workers.Draining(cmd.Worker, cmd.Incarnation) != nil
 	case *record.Complete:
-		// c.WorkingCopy counts the earlier tasks on the working copy, so with 0 this task has begun
-		// it.
-		return c.StoreInterval != 0 && c.WorkingCopy == 0 && d.workers.Draining(c.Worker, c.Incarnation) != nil
+		// WorkingCopy is the number of earlier tasks on the working copy.
+		beginsWorkingCopy := cmd.StoreInterval != 0 && cmd.WorkingCopy == 0
+		return beginsWorkingCopy && h.workers.Draining(cmd.Worker, cmd.Incarnation) != nil
 	}
 	return false
 }
 
 // lacksWorkerForFirstRound reports whether a member has yet to begin its working copy, and no
 // worker would take it.
-func (d *WorkingCopyHomes) lacksWorkerForFirstRound(x *Step) bool {
-	own := x.Task.Options
-	takesMembers := func(w *record.Worker) bool {
-		return !w.Drain && w.Slots > 0 && w.Place.Meets(own.Needs) && w.Offer.Covers(own.Requires.ForPlacement().Amounts)
+func (h *WorkingCopyHomes) lacksWorkerForFirstRound(step *Step) bool {
+	options := step.Task.Options
+	takesMembers := func(worker *record.Worker) bool {
+		return !worker.Drain && worker.Slots > 0 && worker.Place.Meets(options.Needs) && worker.Offer.Covers(options.Requires.ForPlacement().Amounts)
 	}
-	if slices.ContainsFunc(d.workers.All(), takesMembers) {
+	if slices.ContainsFunc(h.workers.All(), takesMembers) {
 		return false
 	}
-	for position, tasks := range x.StoreInterval.workingCopies {
-		if tasks > 0 {
+	for position, accepted := range step.StoreInterval.acceptedTasks {
+		if hasWorkingCopy := accepted > 0; hasWorkingCopy {
 			continue
 		}
-		if t := d.namespaces.Head(x.Group[position]); t == nil || t.State != record.Running {
+		if task := h.namespaces.Head(step.Group[position]); task == nil || task.State != record.Running {
 			return true
 		}
 	}

@@ -9,36 +9,46 @@ import (
 	"farm/scheduler/record"
 )
 
-// The progress of a step is one record: a fixed beginning, and then a tag and a value for each
-// feature that the step uses. Its group and its task rarely change, so Store.Define writes them to
-// a second record. All of these formats are frozen.
+// This file encodes and decodes the records of a step. The progress is one record: a fixed
+// beginning, and then a tag and a value for each feature that the step uses. Its group and its task
+// rarely change, so Store.Define writes them to a second record. All of these formats are frozen.
+// After Record and Decode, the file has a pair of functions for each tagged value: append writes
+// the fields, and read takes them in the same order.
 
 // Record returns the encoded progress of a step.
-func (x *Step) Record() []byte {
-	b := wire.AppendString([]byte{record.RecordVersion}, x.ID)
-	b = wire.AppendString(wire.AppendString(b, x.By), x.Refusal)
-	b = wire.AppendString(b, x.UndoneBy)
-	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, x.Began), x.Active), x.Wake)
-	for _, n := range x.numbers() {
+func (s *Step) Record() []byte {
+	b := wire.AppendString([]byte{record.RecordVersion}, s.ID)
+	b = wire.AppendString(b, s.By)
+	b = wire.AppendString(b, s.Refusal)
+	b = wire.AppendString(b, s.UndoneBy)
+	b = wire.AppendInt(b, s.Began)
+	b = wire.AppendInt(b, s.Active)
+	b = wire.AppendInt(b, s.Wake)
+	for _, n := range s.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	for _, flag := range x.flags() {
+	for _, flag := range s.flags() {
 		b = wire.AppendBool(b, *flag)
 	}
-	b = wire.AppendBytes(b, x.Members)
-	tagged := x.appendTagged(nil)
+	b = wire.AppendBytes(b, s.Members)
+	tagged := s.appendTagged(nil)
 	// Removed and Kept have no tags, so they are present whenever tagged fields follow.
-	if x.Removed+x.Kept > 0 || len(tagged) > 0 {
-		b = wire.AppendUint(wire.AppendUint(b, x.Removed), x.Kept)
+	if s.Removed+s.Kept > 0 || len(tagged) > 0 {
+		b = wire.AppendUint(b, s.Removed)
+		b = wire.AppendUint(b, s.Kept)
 	}
 	return append(b, tagged...)
 }
 
-// numbers and flags return fields in the order of the record.
+// numbers returns the numeric fields in the order of the record.
 func (p *Progress) numbers() []*uint64 {
-	return []*uint64{&p.Serial, &p.lastChange, &p.Resumed, &p.ResumeFrom, &p.Rounds, &p.Round, &p.Done, &p.Created, &p.Superstep, &p.Failed, &p.AloneAt}
+	return []*uint64{
+		&p.Serial, &p.lastChangeOrder, &p.Resumed, &p.ResumeFrom,
+		&p.Rounds, &p.Round, &p.Done, &p.Created, &p.Superstep, &p.Failed, &p.AloneAt,
+	}
 }
 
+// flags returns the boolean fields in the order of the record.
 func (p *Progress) flags() []*bool {
 	return []*bool{&p.Alone, &p.Sealed, &p.Holds, &p.Ending, &p.Undone, &p.Stopping, &p.Agreed, &p.Refused, &p.Shared, &p.TookBack}
 }
@@ -55,143 +65,152 @@ const (
 	tagFastPathBackoff = 31
 	tagSlotReservation = 35
 	tagCadence         = 40
-	tagBuffered        = 41
+	tagBufferedEffects = 41
 	tagCatchUp         = 42
-	tagExit            = 50
+	tagEarlyStore      = 50
 	tagSteering        = 55
 	tagCut             = 65
 	tagTrace           = 70
 )
 
 // appendTagged appends a tag and a value for each further field, by ascending tags.
-func (x *Step) appendTagged(b []byte) []byte {
-	if x.StoreInterval.IsUsed() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagStoreInterval), x.StoreInterval.append(nil))
+func (s *Step) appendTagged(b []byte) []byte {
+	interval := &s.StoreInterval
+	if interval.IsUsed() {
+		b = appendField(b, tagStoreInterval, interval.append(nil))
 	}
-	if p := &x.StoreInterval.Pace; *p != (pace{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagPace), p.append(nil))
+	if interval.Pace != (pace{}) {
+		b = appendField(b, tagPace, interval.Pace.append(nil))
 	}
-	if x.StoreInterval.shortage.lasts() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagShortage), x.StoreInterval.shortage.append(nil))
+	if interval.shortage.isActive() {
+		b = appendField(b, tagShortage, interval.shortage.append(nil))
 	}
-	if x.Continued != 0 || x.Interrupted || x.Repaired {
-		value := wire.AppendBool(wire.AppendBool(wire.AppendUint(nil, x.Continued), x.Interrupted), x.Repaired)
-		b = wire.AppendBytes(wire.AppendUint(b, tagRestart), value)
+	if s.Continued != 0 || s.Interrupted || s.Repaired {
+		value := wire.AppendUint(nil, s.Continued)
+		value = wire.AppendBool(value, s.Interrupted)
+		value = wire.AppendBool(value, s.Repaired)
+		b = appendField(b, tagRestart, value)
 	}
-	if x.HadStoreEvery {
-		b = wire.AppendBytes(wire.AppendUint(b, tagHadStoreEvery), nil)
+	if s.HadStoreEvery {
+		b = appendField(b, tagHadStoreEvery, nil) // the tag alone means true
 	}
-	if p := &x.StoreInterval.FastPath; p.phase != noFastPath {
-		b = wire.AppendBytes(wire.AppendUint(b, tagFastPath), p.append(nil))
+	if interval.FastPath.phase != noFastPath {
+		b = appendField(b, tagFastPath, interval.FastPath.append(nil))
 	}
-	if r := &x.StoreInterval.Backoff; *r != (fastPathBackoff{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagFastPathBackoff), r.append(nil))
+	if interval.Backoff != (fastPathBackoff{}) {
+		b = appendField(b, tagFastPathBackoff, interval.Backoff.append(nil))
 	}
-	if x.SlotReservation.exists() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagSlotReservation), x.SlotReservation.append(nil))
+	if s.SlotReservation.exists() {
+		b = appendField(b, tagSlotReservation, s.SlotReservation.append(nil))
 	}
-	if c := &x.StoreInterval.cadence; *c != (cadence{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCadence), c.append(nil))
+	if interval.cadence != (cadence{}) {
+		b = appendField(b, tagCadence, interval.cadence.append(nil))
 	}
-	if e := &x.StoreInterval.buffered; e.count > 0 {
-		b = wire.AppendBytes(wire.AppendUint(b, tagBuffered), e.append(nil))
+	if interval.effects.count > 0 {
+		b = appendField(b, tagBufferedEffects, interval.effects.append(nil))
 	}
-	if c := &x.StoreInterval.catchUp; *c != (catchUpPlan{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCatchUp), c.append(nil))
+	if interval.catchUp != (catchUpPlan{}) {
+		b = appendField(b, tagCatchUp, interval.catchUp.append(nil))
 	}
-	if x.exit != (exitPlan{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagExit), x.exit.append(nil))
+	if s.earlyStore != (earlyStorePlan{}) {
+		b = appendField(b, tagEarlyStore, s.earlyStore.append(nil))
 	}
-	if x.steering.phase != unsteered {
-		b = wire.AppendBytes(wire.AppendUint(b, tagSteering), x.steering.append(nil))
+	if s.steering.phase != unsteered {
+		b = appendField(b, tagSteering, s.steering.append(nil))
 	}
-	if x.cut.isOrdered() {
-		b = wire.AppendBytes(wire.AppendUint(b, tagCut), x.cut.append(nil))
+	if s.cut.isOrdered() {
+		b = appendField(b, tagCut, s.cut.append(nil))
 	}
-	if x.Trace != (record.StepTrace{}) {
-		b = wire.AppendBytes(wire.AppendUint(b, tagTrace), x.Trace.Append(nil))
+	if s.Trace != (record.StepTrace{}) {
+		b = appendField(b, tagTrace, s.Trace.Append(nil))
 	}
 	return b
 }
 
+func appendField(b []byte, tag uint64, value []byte) []byte {
+	b = wire.AppendUint(b, tag)
+	return wire.AppendBytes(b, value)
+}
+
 // Decode reads the result of Step.Record, and the record of that step's group.
-func (l *Store) Decode(b []byte) (x *Step, err error) {
+func (s *Store) Decode(b []byte) (step *Step, err error) {
 	r := wire.NewReader(b)
 	if v := r.Byte(); v != record.RecordVersion {
 		return nil, &record.VersionError{What: "step record", Got: v, Want: record.RecordVersion}
 	}
-	x = readStepHead(r)
-	for _, n := range x.numbers() {
+	step = readStepHead(r)
+	for _, n := range step.numbers() {
 		*n = r.Uint()
 	}
-	for _, flag := range x.flags() {
+	for _, flag := range step.flags() {
 		*flag = r.Bool()
 	}
-	x.Members = bytes.Clone(r.Bytes())
+	step.Members = bytes.Clone(r.Bytes())
 	if len(r.Rest()) > 0 {
-		x.Removed, x.Kept = r.Uint(), r.Uint()
+		step.Removed, step.Kept = r.Uint(), r.Uint()
 	}
 	for len(r.Rest()) > 0 && r.Err() == nil {
-		if err := x.readTagged(r.Uint(), wire.NewReader(r.Bytes())); err != nil {
+		if err := step.readTagged(r.Uint(), wire.NewReader(r.Bytes())); err != nil {
 			return nil, err
 		}
 	}
 
 	// The second record has the group, the task and the loan.
-	definition := wire.NewReader(l.rec.Get(StepGroupPrefix + x.ID))
+	definition := wire.NewReader(s.records.Get(StepGroupPrefix + step.ID))
 	version := definition.Byte()
-	x.Group = record.ReadStrings(definition)
-	if x.Task, err = record.ReadStepTask(definition); err != nil {
+	step.Group = record.ReadStrings(definition)
+	if step.Task, err = record.ReadStepTask(definition); err != nil {
 		return nil, err
 	}
-	x.Task, x.Loan = x.Task.AsStepTask(), readLoan(definition)
-	if version != record.RecordVersion || len(x.Group) != len(x.Members) {
+	step.Task = step.Task.AsStepTask()
+	step.Loan = readLoan(definition)
+	if version != record.RecordVersion || len(step.Group) != len(step.Members) {
 		return nil, wire.ErrCorrupt
 	}
-	return x, cmp.Or(r.Done(), definition.Done())
+	return step, cmp.Or(r.Done(), definition.Done())
 }
 
 // readStepHead reads the texts and the times with which a record begins after its format.
 func readStepHead(r *wire.Reader) *Step {
-	x := &Step{ID: r.String()}
-	x.By, x.Refusal, x.UndoneBy = r.String(), r.String(), r.String()
-	x.Began, x.Active, x.Wake = r.Int(), r.Int(), r.Int()
-	return x
+	step := &Step{ID: r.String()}
+	step.By, step.Refusal, step.UndoneBy = r.String(), r.String(), r.String()
+	step.Began, step.Active, step.Wake = r.Int(), r.Int(), r.Int()
+	return step
 }
 
 // readTagged is the opposite of appendTagged for one field.
-func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
+func (s *Step) readTagged(tag uint64, value *wire.Reader) error {
 	switch tag {
 	case tagStoreInterval:
-		x.StoreInterval.read(value)
+		s.StoreInterval.read(value)
 	case tagPace:
-		x.StoreInterval.Pace = readPace(value)
+		s.StoreInterval.Pace = readPace(value)
 	case tagShortage:
-		x.StoreInterval.shortage.read(value)
+		s.StoreInterval.shortage.read(value)
 	case tagRestart:
-		x.Continued, x.Interrupted, x.Repaired = value.Uint(), value.Bool(), value.Bool()
+		s.Continued, s.Interrupted, s.Repaired = value.Uint(), value.Bool(), value.Bool()
 	case tagHadStoreEvery:
-		x.HadStoreEvery = true
+		s.HadStoreEvery = true
 	case tagFastPath:
-		x.StoreInterval.FastPath = readFastPath(value)
+		s.StoreInterval.FastPath = readFastPath(value)
 	case tagFastPathBackoff:
-		x.StoreInterval.Backoff = readFastPathBackoff(value)
+		s.StoreInterval.Backoff = readFastPathBackoff(value)
 	case tagSlotReservation:
-		x.SlotReservation.read(value)
+		s.SlotReservation.read(value)
 	case tagCadence:
-		x.StoreInterval.cadence = readCadence(value)
-	case tagBuffered:
-		x.StoreInterval.buffered = readBufferedEffects(value)
+		s.StoreInterval.cadence = readCadence(value)
+	case tagBufferedEffects:
+		s.StoreInterval.effects = readBufferedEffects(value)
 	case tagCatchUp:
-		x.StoreInterval.catchUp = readCatchUp(value)
-	case tagExit:
-		x.exit = readExitPlan(value)
+		s.StoreInterval.catchUp = readCatchUp(value)
+	case tagEarlyStore:
+		s.earlyStore = readEarlyStorePlan(value)
 	case tagCut:
-		x.cut = readCut(value)
+		s.cut = readCut(value)
 	case tagTrace:
-		x.Trace = readStepTrace(value)
+		s.Trace = readStepTrace(value)
 	case tagSteering:
-		x.steering = readSteering(value)
+		s.steering = readSteering(value)
 	default:
 		return wire.ErrCorrupt
 	}
@@ -200,191 +219,244 @@ func (x *Step) readTagged(tag uint64, value *wire.Reader) error {
 
 // IsUsed reports whether a loop has or has had store intervals. Otherwise it stores nothing about
 // them.
-func (h *storeIntervals) IsUsed() bool { return h.every != 0 || h.Number != 0 || h.cadence.hasDefault }
+func (si *storeIntervals) IsUsed() bool {
+	return si.isEnabled() || si.Number != 0 || si.cadence.allowsDefault
+}
 
-// numbers returns fields in the order of the record.
-func (h *storeIntervals) numbers() []*uint64 {
+// numbers returns the numeric fields in the order of the record.
+func (si *storeIntervals) numbers() []*uint64 {
 	return []*uint64{
-		(*uint64)(&h.Phase), &h.Number, &h.Cursor, (*uint64)(&h.Wanted), (*uint64)(&h.cause), &h.streak,
-		&h.Count, &h.inRow, &h.halvings, &h.failedRound, &h.retriedRound, &h.retries, &h.renamedAfter, &h.suffix, &h.keptSuffix,
+		(*uint64)(&si.Phase), &si.Number, &si.Cursor, (*uint64)(&si.Wanted), (*uint64)(&si.lastCause), &si.causeStreak,
+		&si.Count, &si.lossesInRow, &si.halvings, &si.failedRound, &si.retriedRound, &si.retries,
+		&si.renamedAfter, &si.suffix, &si.keptSuffix,
 	}
 }
 
-func (h *storeIntervals) append(b []byte) []byte {
-	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.every), h.storedAt), h.began)
-	b = wire.AppendString(wire.AppendBool(b, h.proven), h.LastLoss)
-	for _, n := range h.numbers() {
+func (si *storeIntervals) append(b []byte) []byte {
+	b = wire.AppendInt(b, si.length)
+	b = wire.AppendInt(b, si.storedAt)
+	b = wire.AppendInt(b, si.began)
+	b = wire.AppendBool(b, si.hasSuccessfulRound)
+	b = wire.AppendString(b, si.LastLoss)
+	for _, n := range si.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	b = wire.AppendUint(b, uint64(len(h.workingCopies)))
-	for _, count := range h.workingCopies {
+	b = wire.AppendUint(b, uint64(len(si.acceptedTasks)))
+	for _, count := range si.acceptedTasks {
 		b = wire.AppendUint(b, count)
 	}
 	return b
 }
 
-func (h *storeIntervals) read(r *wire.Reader) {
-	h.every, h.storedAt, h.began = r.Int(), r.Int(), r.Int()
-	h.proven, h.LastLoss = r.Bool(), r.String()
-	for _, n := range h.numbers() {
+func (si *storeIntervals) read(r *wire.Reader) {
+	si.length, si.storedAt, si.began = r.Int(), r.Int(), r.Int()
+	si.hasSuccessfulRound, si.LastLoss = r.Bool(), r.String()
+	for _, n := range si.numbers() {
 		*n = r.Uint()
 	}
 	for range r.Count() {
-		h.workingCopies = append(h.workingCopies, r.Uint())
+		si.acceptedTasks = append(si.acceptedTasks, r.Uint())
 	}
 }
 
 func (p *pace) append(b []byte) []byte {
-	return wire.AppendInt(wire.AppendInt(wire.AppendInt(b, p.Since), p.Round), p.store)
+	b = wire.AppendInt(b, p.Since)
+	b = wire.AppendInt(b, p.Round)
+	return wire.AppendInt(b, p.store)
 }
 
 func readPace(r *wire.Reader) pace {
 	return pace{Since: r.Int(), Round: r.Int(), store: r.Int()}
 }
 
-func (m *shortage) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(b, m.text), m.rounds)
+func (s *shortage) append(b []byte) []byte {
+	b = wire.AppendString(b, s.reason)
+	return wire.AppendUint(b, s.roundsLeft)
 }
 
-func (m *shortage) read(r *wire.Reader) { m.text, m.rounds = r.String(), r.Uint() }
+func (s *shortage) read(r *wire.Reader) { s.reason, s.roundsLeft = r.String(), r.Uint() }
 
-func (p *fastPathRun) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, uint64(p.phase)), p.Number), p.first)
-	b = wire.AppendUint(wire.AppendUint(b, p.acceptedCommands), p.superstep)
-	return record.AppendStrings(b, p.unheard)
+func (f *fastPathRun) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(f.phase))
+	b = wire.AppendUint(b, f.Number)
+	b = wire.AppendUint(b, f.firstRound)
+	b = wire.AppendUint(b, f.acceptedCommands)
+	b = wire.AppendUint(b, f.lastSuperstep)
+	return record.AppendStrings(b, f.unheardWorkers)
 }
 
 func readFastPath(r *wire.Reader) fastPathRun {
-	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), first: r.Uint(), acceptedCommands: r.Uint(),
-		superstep: r.Uint(), unheard: record.ReadStrings(r)}
+	return fastPathRun{phase: fastPathPhase(r.Uint()), Number: r.Uint(), firstRound: r.Uint(), acceptedCommands: r.Uint(),
+		lastSuperstep: r.Uint(), unheardWorkers: record.ReadStrings(r)}
 }
 
-func (r *fastPathBackoff) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, r.until), r.misses)
+func (f *fastPathBackoff) append(b []byte) []byte {
+	b = wire.AppendUint(b, f.untilRound)
+	return wire.AppendUint(b, f.shortRuns)
 }
 
 func readFastPathBackoff(r *wire.Reader) fastPathBackoff {
-	return fastPathBackoff{until: r.Uint(), misses: r.Uint()}
+	return fastPathBackoff{untilRound: r.Uint(), shortRuns: r.Uint()}
 }
 
-func (h *slotReservation) append(b []byte) []byte {
-	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, h.reviewed), h.idleSince), h.spreadAt)
-	b = record.AppendAmounts(wire.AppendInt(wire.AppendBool(b, h.mustLeave), int64(h.Priority)), h.each)
-	b = wire.AppendUint(b, uint64(len(h.Allocations)))
-	for _, s := range h.Allocations {
-		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, s.Worker), uint64(s.Slots)), uint64(s.Share))
-		b = wire.AppendUint(wire.AppendBool(b, s.anchored), uint64(s.Usable))
+func (sr *slotReservation) append(b []byte) []byte {
+	b = wire.AppendInt(b, sr.reviewedAt)
+	b = wire.AppendInt(b, sr.idleSince)
+	b = wire.AppendInt(b, sr.spreadAt)
+	b = wire.AppendBool(b, sr.mustLeave)
+	b = wire.AppendInt(b, int64(sr.Priority))
+	b = record.AppendAmounts(b, sr.perPart)
+	b = wire.AppendUint(b, uint64(len(sr.Allocations)))
+	for _, alloc := range sr.Allocations {
+		b = wire.AppendString(b, alloc.Worker)
+		b = wire.AppendUint(b, uint64(alloc.Slots))
+		b = wire.AppendUint(b, uint64(alloc.Share))
+		b = wire.AppendBool(b, alloc.anchored)
+		b = wire.AppendUint(b, uint64(alloc.Usable))
 	}
 	// The presence of this last field stands for crowded.
-	if h.crowded {
-		b = wire.AppendUint(b, uint64(h.crowdSlots))
+	if sr.crowded {
+		b = wire.AppendUint(b, uint64(sr.crowdSlots))
 	}
 	return b
 }
 
-func (h *slotReservation) read(r *wire.Reader) {
-	h.reviewed, h.idleSince, h.spreadAt = r.Int(), r.Int(), r.Int()
-	h.mustLeave, h.Priority, h.each = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
+func (sr *slotReservation) read(r *wire.Reader) {
+	sr.reviewedAt, sr.idleSince, sr.spreadAt = r.Int(), r.Int(), r.Int()
+	sr.mustLeave, sr.Priority, sr.perPart = r.Bool(), int32(r.Int()), record.ReadAmounts(r)
 	for range r.Count() {
-		h.Allocations = append(h.Allocations, allocation{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())})
+		alloc := allocation{Worker: r.String(), Slots: int(r.Uint()), Share: int(r.Uint()), anchored: r.Bool(), Usable: int(r.Uint())}
+		sr.Allocations = append(sr.Allocations, alloc)
 	}
 	if len(r.Rest()) > 0 {
-		h.crowded, h.crowdSlots = true, int(r.Uint())
+		sr.crowded, sr.crowdSlots = true, int(r.Uint())
 	}
 }
 
 func (c *cadence) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.hasDefault), c.isDefault), c.hasNoticed)
-	return wire.AppendInt(wire.AppendInt(wire.AppendUint(wire.AppendInt(b, c.wasted), c.changed), c.busy), c.longest)
+	b = wire.AppendBool(b, c.allowsDefault)
+	b = wire.AppendBool(b, c.isDefault)
+	b = wire.AppendBool(b, c.hasWarned)
+	b = wire.AppendInt(b, c.wastedTime)
+	b = wire.AppendUint(b, c.changedBytes)
+	b = wire.AppendInt(b, c.totalDuration)
+	return wire.AppendInt(b, c.longestDuration)
 }
 
 func readCadence(r *wire.Reader) cadence {
-	return cadence{hasDefault: r.Bool(), isDefault: r.Bool(), hasNoticed: r.Bool(), wasted: r.Int(), changed: r.Uint(), busy: r.Int(), longest: r.Int()}
+	return cadence{
+		allowsDefault: r.Bool(), isDefault: r.Bool(), hasWarned: r.Bool(), wastedTime: r.Int(),
+		changedBytes: r.Uint(), totalDuration: r.Int(), longestDuration: r.Int(),
+	}
 }
 
 func (e *bufferedEffects) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, e.count), e.bytes)
+	b = wire.AppendUint(b, e.count)
+	return wire.AppendUint(b, e.bytes)
 }
 
 func readBufferedEffects(r *wire.Reader) bufferedEffects {
 	return bufferedEffects{count: r.Uint(), bytes: r.Uint()}
 }
 
-func (c *catchUpPlan) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.last), c.failedAttempts), c.ordinaryUntil)
-	b = wire.AppendUint(wire.AppendUint(b, c.round), c.position)
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(b, c.inPart), c.usesRetry), c.isSkipped)
+func (p *catchUpPlan) append(b []byte) []byte {
+	b = wire.AppendUint(b, p.targetRound)
+	b = wire.AppendUint(b, p.misses)
+	b = wire.AppendUint(b, p.ordinaryUntil)
+	b = wire.AppendUint(b, p.failureRound)
+	b = wire.AppendUint(b, p.failurePosition)
+	b = wire.AppendBool(b, p.failedInPart)
+	b = wire.AppendBool(b, p.usesRetry)
+	return wire.AppendBool(b, p.isSkipped)
 }
 
 func readCatchUp(r *wire.Reader) catchUpPlan {
-	return catchUpPlan{last: r.Uint(), failedAttempts: r.Uint(), ordinaryUntil: r.Uint(), round: r.Uint(), position: r.Uint(),
-		inPart: r.Bool(), usesRetry: r.Bool(), isSkipped: r.Bool()}
+	return catchUpPlan{
+		targetRound: r.Uint(), misses: r.Uint(), ordinaryUntil: r.Uint(),
+		failureRound: r.Uint(), failurePosition: r.Uint(),
+		failedInPart: r.Bool(), usesRetry: r.Bool(), isSkipped: r.Bool(),
+	}
 }
 
-func (e *exitPlan) append(b []byte) []byte {
-	return wire.AppendInt(wire.AppendInt(b, e.ordinaryUntil), e.lastStore)
+func (e *earlyStorePlan) append(b []byte) []byte {
+	b = wire.AppendInt(b, e.ordinaryUntil)
+	return wire.AppendInt(b, e.lastStoreDuration)
 }
 
-func readExitPlan(r *wire.Reader) exitPlan {
-	return exitPlan{ordinaryUntil: r.Int(), lastStore: r.Int()}
+func readEarlyStorePlan(r *wire.Reader) earlyStorePlan {
+	return earlyStorePlan{ordinaryUntil: r.Int(), lastStoreDuration: r.Int()}
 }
 
-func (g *steering) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(g.phase)), g.hasCopies), g.isMixed)
-	b = g.pause.append(wire.AppendInt(b, g.opensAt))
-	b = wire.AppendUint(b, uint64(len(g.changes)))
-	for i := range g.changes {
-		b = g.changes[i].append(b)
+func (s *steering) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(s.phase))
+	b = wire.AppendBool(b, s.hasReaderCopies)
+	b = wire.AppendBool(b, s.hasOtherChanges)
+	b = wire.AppendInt(b, s.opensAt)
+	b = s.pause.append(b)
+	b = wire.AppendUint(b, uint64(len(s.changes)))
+	for i := range s.changes {
+		b = s.changes[i].append(b)
 	}
 	return b
 }
 
 func readSteering(r *wire.Reader) steering {
-	g := steering{phase: steerPhase(r.Uint()), hasCopies: r.Bool(), isMixed: r.Bool(), opensAt: r.Int(), pause: readLoopPause(r)}
+	s := steering{phase: steerPhase(r.Uint()), hasReaderCopies: r.Bool(), hasOtherChanges: r.Bool(), opensAt: r.Int(), pause: readLoopPause(r)}
 	for range r.Count() {
-		g.changes = append(g.changes, readGroupChange(r))
+		s.changes = append(s.changes, readGroupChange(r))
 	}
-	return g
+	return s
 }
 
 func (p *loopPause) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendInt(wire.AppendInt(wire.AppendUint(b, p.upTo), p.began), p.active), p.isOneChange)
-	return wire.AppendBytes(record.AppendStrings(b, p.steps), p.outdated)
+	b = wire.AppendUint(b, p.lastOrder)
+	b = wire.AppendInt(b, p.began)
+	b = wire.AppendInt(b, p.lastEvent)
+	b = wire.AppendBool(b, p.isOneChange)
+	b = record.AppendStrings(b, p.awaitedSteps)
+	return wire.AppendBytes(b, p.outdatedSets)
 }
 
 func readLoopPause(r *wire.Reader) loopPause {
-	p := loopPause{upTo: r.Uint(), began: r.Int(), active: r.Int(), isOneChange: r.Bool(), steps: record.ReadStrings(r)}
-	p.outdated = append(p.outdated, r.Bytes()...)
-	return p
+	pause := loopPause{lastOrder: r.Uint(), began: r.Int(), lastEvent: r.Int(), isOneChange: r.Bool(), awaitedSteps: record.ReadStrings(r)}
+	pause.outdatedSets = append(pause.outdatedSets, r.Bytes()...) // a copy, which stays nil without bytes
+	return pause
 }
 
 func (c *groupChange) append(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(b, c.author), c.when)
-	return wire.AppendBytes(record.AppendStrings(b, c.variables), c.members)
+	b = wire.AppendString(b, c.author)
+	b = wire.AppendString(b, c.when)
+	b = record.AppendStrings(b, c.variables)
+	return wire.AppendBytes(b, c.members)
 }
 
 func readGroupChange(r *wire.Reader) groupChange {
 	return groupChange{author: r.String(), when: r.String(), variables: record.ReadStrings(r), members: slices.Clone(r.Bytes())}
 }
 
-func (c *cut) append(b []byte) []byte { return wire.AppendInt(wire.AppendUint(b, c.round), c.at) }
+func (c *roundCut) append(b []byte) []byte {
+	b = wire.AppendUint(b, c.round)
+	return wire.AppendInt(b, c.dueAt)
+}
 
-func readCut(r *wire.Reader) cut { return cut{round: r.Uint(), at: r.Int()} }
+func readCut(r *wire.Reader) roundCut { return roundCut{round: r.Uint(), dueAt: r.Int()} }
 
 func readStepTrace(r *wire.Reader) record.StepTrace {
 	return record.StepTrace{HasSent: r.Bool(), Escaped: r.Bool(), RevivesOnly: r.Bool(), IsRestored: r.Bool()}
 }
 
+// append ends the record that Store.Define writes. An empty loan adds no bytes.
 func (l *loan) append(b []byte) []byte {
-	if len(l.work) == 0 && !l.varies {
+	if len(l.fields) == 0 && !l.varies {
 		return b
 	}
-	return wire.AppendBool(wire.AppendBytes(b, l.work), l.varies)
+	b = wire.AppendBytes(b, l.fields)
+	return wire.AppendBool(b, l.varies)
 }
 
 func readLoan(r *wire.Reader) loan {
 	if len(r.Rest()) == 0 {
 		return loan{}
 	}
-	return loan{work: bytes.Clone(r.Bytes()), varies: r.Bool()}
+	return loan{fields: bytes.Clone(r.Bytes()), varies: r.Bool()}
 }

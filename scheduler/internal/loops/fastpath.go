@@ -19,11 +19,12 @@ import (
 //	reporting         the parts of the last round report what their members have done in it: a
 //	                  value, files, a vote to end the loop, a failure, and undelivered messages
 //
-// So a fast-path run has a single way out, and the rules of the log deal with everything unusual.
-// Suppose that c3 sends a message with a priority in the second superstep of round 40. The leader
-// ends the fast-path run with that superstep. The parts of round 40 then submit all messages of the
-// superstep, and the log delivers them in the usual order. Round 41 can open the next fast-path
-// run, on the same working copies.
+// OpenFastPath, BeginFastPath and endFastPath begin these three phases. A fast-path run thus has a
+// single way out, and the rules of the log deal with everything unusual. Suppose that c3 sends a
+// message with a priority in the second superstep of round 40. The leader ends the fast-path run
+// with that superstep. The parts of round 40 then submit all messages of the superstep, and the log
+// delivers them in the usual order. Round 41 can open the next fast-path run, on the same working
+// copies.
 
 // In texts for users, a fast-path run is a "sprint", and a superstep is a "wave".
 
@@ -32,14 +33,14 @@ import (
 type fastPathRun struct {
 	phase            fastPathPhase
 	Number           uint64 // no other fast-path run of the farm has it
-	first            uint64 // its first round
+	firstRound       uint64 // its first round
 	acceptedCommands uint64 // how many AdvanceFastPath commands the state has accepted
 
 	// These fields describe the end of the run.
-	superstep uint64 // the last one that has run outside the log
-	// unheard has the workers whose answers to that superstep the leader has not used. The outputs
-	// of their calls come with the reports of their parts instead.
-	unheard []string
+	lastSuperstep uint64 // the last superstep that has run outside the log
+	// unheardWorkers has the workers whose answers to that superstep the leader has not used. The
+	// outputs of their calls come with the reports of their parts instead.
+	unheardWorkers []string
 }
 
 // fastPathPhase is the stage of a fast-path run: opening, on the fast path, or reporting.
@@ -54,137 +55,154 @@ const (
 )
 
 // IsIn reports whether a store interval that goes on has a fast-path run in the given phase.
-func (h *storeIntervals) IsIn(phase fastPathPhase) bool {
-	return h.Phase == Computing && h.FastPath.phase == phase
+func (si *storeIntervals) IsIn(phase fastPathPhase) bool {
+	return si.Phase == Computing && si.FastPath.phase == phase
 }
 
 // OpenFastPath lets the tasks of the round that has just begun open a fast-path run, with a number
 // that the farm has never used.
-func (x *Step) OpenFastPath(number uint64) {
-	x.StoreInterval.FastPath = fastPathRun{phase: OpeningFastPath, Number: number, first: x.Round}
+func (s *Step) OpenFastPath(number uint64) {
+	s.StoreInterval.FastPath = fastPathRun{phase: OpeningFastPath, Number: number, firstRound: s.Round}
 }
 
 // OpensFastPath reports whether a live task of a loop, which can be nil, opens a fast-path run.
-func (x *Step) OpensFastPath(t *record.Task) bool {
-	return x != nil && x.StoreInterval.IsIn(OpeningFastPath) && t.IsPart()
+func (s *Step) OpensFastPath(task *record.Task) bool {
+	return s != nil && s.StoreInterval.IsIn(OpeningFastPath) && task.IsPart()
 }
 
-// BeginFastPath follows the success of all opening tasks, and reports whether the leader takes
-// over. If a worker that has joined meanwhile hinders that, the round begins again in the log.
-func (d *WorkingCopyHomes) BeginFastPath(x *Step, tokens *access.TokenList, now int64) bool {
-	homeWorkers, _ := d.homeWorkersOf(x) // the leader notices a lost one
-	if slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return HindersFastPath(tokens, w, x) }) {
-		d.steps.AbandonStoreInterval(x, now)
+// BeginFastPath is called when all opening tasks have succeeded, and reports whether the leader
+// takes over. If a worker that has joined meanwhile hinders that, the round begins again in the
+// log.
+func (h *WorkingCopyHomes) BeginFastPath(step *Step, tokens *access.TokenList, now int64) bool {
+	homeWorkers, _ := h.homeWorkersOf(step) // the leader notices a lost worker through JudgeFastPath
+	hinders := func(w *record.Worker) bool { return HindersFastPath(tokens, w, step) }
+	if slices.ContainsFunc(homeWorkers, hinders) {
+		h.steps.AbandonStoreInterval(step, now)
 		return false
 	}
-	x.StoreInterval.FastPath.phase = OnFastPath
-	x.StoreInterval.Pace.Since = 0 // the leader measures the rounds
+	step.StoreInterval.FastPath.phase = OnFastPath
+	step.StoreInterval.Pace.Since = 0 // the leader measures the rounds
 	return true
 }
 
 // DescribeFastPath returns what the leader must know about the fast-path run of a loop, as far as
-// the loop decides that alone. The second result is true while the run is on the fast path or
+// the loop decides that alone. The run exists for the leader while it is on the fast path or
 // reporting.
-func (x *Step) DescribeFastPath() (v record.FastPathInfo, exists bool) {
-	h := &x.StoreInterval
-	if !h.IsIn(OnFastPath) && !h.IsIn(ReportingFastPath) {
-		return v, false
+func (s *Step) DescribeFastPath() (info record.FastPathInfo, exists bool) {
+	interval := &s.StoreInterval
+	if !interval.IsIn(OnFastPath) && !interval.IsIn(ReportingFastPath) {
+		return info, false
 	}
-	v = record.FastPathInfo{Loop: x.ID, Number: h.FastPath.Number, Group: x.Group, Round: x.Round, Told: h.FastPath.acceptedCommands, Ended: h.IsIn(ReportingFastPath)}
-	v.Attached = x.Task.Options.Attached
-	if !v.Ended {
-		v.Last, v.Until = x.lastOfStoreInterval(), h.dueAt()
+	info = record.FastPathInfo{
+		Loop:     s.ID,
+		Number:   interval.FastPath.Number,
+		Group:    s.Group,
+		Round:    s.Round,
+		Told:     interval.FastPath.acceptedCommands,
+		Ended:    interval.IsIn(ReportingFastPath),
+		Attached: s.Task.Options.Attached,
+	}
+	if !info.Ended {
+		info.Last = s.lastOfStoreInterval()
+		info.Until = interval.dueAt()
 		// A cut is the order to give up a round that a stopping loop cannot complete.
-		v.Stops = x.StopsAfterRound() || x.cut.isOrdered()
+		info.Stops = s.StopsAfterRound() || s.cut.isOrdered()
 	}
-	return v, true
+	return info, true
 }
 
 // JudgeFastPath completes the description of an active fast-path run. It sets Lost if a member has
 // lost its worker. It sets EndsWithRound if the loop must store soon: a worker's lifetime may not
 // suffice for another round, or a round takes about as long as a worker's --drain-timeout.
-func (d *WorkingCopyHomes) JudgeFastPath(x *Step, v *record.FastPathInfo, at record.Moment) {
-	homeWorkers, areAll := d.homeWorkersOf(x)
-	if !areAll {
-		name := x.Group[slices.IndexFunc(x.Group, func(name string) bool { return d.HomeOf(name) == nil })]
-		v.Lost = DescribeLostHomeWorker(name)
+func (h *WorkingCopyHomes) JudgeFastPath(step *Step, info *record.FastPathInfo, at record.Moment) {
+	homeWorkers, allHaveHome := h.homeWorkersOf(step)
+	if !allHaveHome {
+		position := slices.IndexFunc(step.Group, func(name string) bool { return h.HomeOf(name) == nil })
+		info.Lost = DescribeLostHomeWorker(step.Group[position])
 		return
 	}
-	if x.StoreInterval.Wanted == bySlowRound || slices.ContainsFunc(homeWorkers, func(w *record.Worker) bool { return x.EndsTooSoon(w, at) }) {
-		v.EndsWithRound = true
+	endsTooSoon := func(w *record.Worker) bool { return step.EndsTooSoon(w, at) }
+	if step.StoreInterval.Wanted == bySlowRound || slices.ContainsFunc(homeWorkers, endsTooSoon) {
+		info.EndsWithRound = true
 	}
 }
 
 // AdvanceFastPath applies the leader's account of a fast-path run: its progress, its end or its
 // loss.
-func (l *Store) AdvanceFastPath(c *record.AdvanceFastPath, at record.Moment) record.Result {
-	x := l.open[c.Loop]
-	if x == nil || !x.StoreInterval.IsIn(OnFastPath) || x.StoreInterval.FastPath.Number != c.FastPath {
-		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", c.Loop)
+func (s *Store) AdvanceFastPath(cmd *record.AdvanceFastPath, at record.Moment) record.Result {
+	step := s.open[cmd.Loop]
+	if step == nil || !step.StoreInterval.IsIn(OnFastPath) || step.StoreInterval.FastPath.Number != cmd.FastPath {
+		return record.Refuse(record.Stale, "loop %.200s is not in that sprint", cmd.Loop)
 	}
-	h := &x.StoreInterval
-	// The leader numbers its commands for one run from 1. c.Lost is the cause of a loss, or empty.
-	isNext := c.Serial == h.FastPath.acceptedCommands+1
-	lost := c.Lost // the state can find a cause of its own below
+	// The leader numbers its commands for one run from 1.
+	accepted := step.StoreInterval.FastPath.acceptedCommands
+	isNext := cmd.Serial == accepted+1
+	var lossCause string
 	switch {
-	case !isNext && c.Lost != "":
+	case !isNext && cmd.Lost != "":
 		// A loss counts with any number, because a new leader need not know the last command of its
 		// predecessor. The progress in such a command is ignored.
-	case c.Serial <= h.FastPath.acceptedCommands:
+		lossCause = cmd.Lost
+	case cmd.Serial <= accepted:
 		return record.Result{Code: record.Duplicate}
-	case !isNext || !fits(c, x):
-		lost = "the leader has miscounted the rounds since the last store"
-	case c.Round > x.Rounds:
-		// A command has lowered x.Rounds while the leader was further than the state knew. The
-		// working copies cannot go back to the new last round.
-		lost = "a command has lowered its rounds below the round that it had reached"
+	case !isNext || !isPlausible(cmd, step):
+		lossCause = "the leader has miscounted the rounds since the last store"
+	case cmd.Round > step.Rounds:
+		// A command has lowered the number of rounds while the leader was further than the state
+		// knew. The working copies cannot go back to the new last round.
+		lossCause = "a command has lowered its rounds below the round that it had reached"
 	default:
-		l.recordProgress(x, c, at)
+		s.recordProgress(step, cmd, at)
+		lossCause = cmd.Lost // usually empty
 	}
-	if lost != "" {
-		l.LoseStoreInterval(x, lost, at.Now)
-	} else if c.End != nil {
-		l.endFastPath(x, c.End, at)
+	if lossCause != "" {
+		s.LoseStoreInterval(step, lossCause, at.Now)
+	} else if cmd.End != nil {
+		s.endFastPath(step, cmd.End, at)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// fits reports whether the numbers of a command are possible in the fast-path run of a loop.
-func fits(c *record.AdvanceFastPath, x *Step) bool {
-	isMisplaced := func(n record.FastPathOutput) bool {
-		return n.Round < x.StoreInterval.FastPath.first || n.Round > c.Round || n.Position >= uint64(len(x.Group))
-	}
-	if c.End != nil && (c.End.Superstep >= record.MaxMessageDepth || c.End.Elapsed < 0) {
+// isPlausible reports whether the numbers of a command are possible in the fast-path run of a loop.
+func isPlausible(cmd *record.AdvanceFastPath, step *Step) bool {
+	if cmd.End != nil && (cmd.End.Superstep >= record.MaxMessageDepth || cmd.End.Elapsed < 0) {
 		return false
 	}
+	isOutOfRange := func(output record.FastPathOutput) bool {
+		isInRun := step.StoreInterval.FastPath.firstRound <= output.Round && output.Round <= cmd.Round
+		return !isInRun || output.Position >= uint64(len(step.Group))
+	}
 	// Notes has the outputs of the calls.
-	return c.Round >= x.Round && !slices.ContainsFunc(c.Notes, isMisplaced)
+	return cmd.Round >= step.Round && !slices.ContainsFunc(cmd.Notes, isOutOfRange)
 }
 
-func (l *Store) recordProgress(x *Step, c *record.AdvanceFastPath, at record.Moment) {
-	h := &x.StoreInterval
-	h.FastPath.acceptedCommands++
-	if c.Round > x.Round {
-		h.explain(NoCause) // the round was not stored, so there is no cause of a store to show
-		h.Pace.Round = RecentPeak(h.Pace.Round, c.Slowest)
+// recordProgress takes the round and the outputs of the calls from a checked command.
+func (s *Store) recordProgress(step *Step, cmd *record.AdvanceFastPath, at record.Moment) {
+	interval := &step.StoreInterval
+	interval.FastPath.acceptedCommands++
+	if cmd.Round > step.Round {
+		interval.recordCause(NoCause) // the round was not stored, so there is no cause of a store to show
+		interval.Pace.Round = RecentPeak(interval.Pace.Round, cmd.Slowest)
 	}
-	l.counts.FastPathRounds += c.Round - x.Round
-	l.counts.FastPathMessages += c.DirectMessages
-	x.Round = c.Round
-	l.addCallOutputs(x, c.Notes, at.Level)
-	l.Changed(x, at.Now)
+	s.counts.FastPathRounds += cmd.Round - step.Round
+	s.counts.FastPathMessages += cmd.DirectMessages
+	step.Round = cmd.Round
+	s.addCallOutputs(step, cmd.Notes, at.Level)
+	s.Changed(step, at.Now)
 }
 
 // endFastPath lets State.createParts create the parts that report the present round.
-func (l *Store) endFastPath(x *Step, end *record.FastPathEnd, at record.Moment) {
-	h := &x.StoreInterval
-	h.FastPath.phase, h.FastPath.superstep, h.FastPath.unheard = ReportingFastPath, end.Superstep, end.Unheard
-	h.Backoff.followFastPath(h.FastPath.first, x.Round)
+func (s *Store) endFastPath(step *Step, end *record.FastPathEnd, at record.Moment) {
+	interval := &step.StoreInterval
+	interval.FastPath.phase = ReportingFastPath
+	interval.FastPath.lastSuperstep = end.Superstep
+	interval.FastPath.unheardWorkers = end.Unheard
+	interval.Backoff.recordRun(interval.FastPath.firstRound, step.Round)
 	// The present round has begun on the fast path. Since must not be 0, which means unmeasured.
-	h.Pace.Since = max(at.Now-end.Elapsed, 1)
-	x.resetRound()
+	interval.Pace.Since = max(at.Now-end.Elapsed, 1)
+	step.resetRound()
 	if end.IsFull {
-		l.addNotice(x, FullSuperstepNotice, at.Level)
+		s.addNotice(step, FullSuperstepNotice, at.Level)
 	}
 }
 
@@ -194,9 +212,9 @@ const FullSuperstepNotice = "the messages of a round are too many or too large t
 	"send fewer or smaller messages in each round"
 
 // ReportsFastPath reports whether a live task is a part of the last round of a fast-path run, which
-// only reports what its member has done. x can be nil.
-func (x *Step) ReportsFastPath(t *record.Task) bool {
-	return x != nil && x.StoreInterval.IsIn(ReportingFastPath) && t.IsPart()
+// only reports what its member has done. s can be nil.
+func (s *Step) ReportsFastPath(task *record.Task) bool {
+	return s != nil && s.StoreInterval.IsIn(ReportingFastPath) && task.IsPart()
 }
 
 // Limits of the messages that the part of a fast-path run's last round reports. They stem from many
@@ -209,8 +227,8 @@ const (
 
 // SubmitLimits returns the greatest number of submissions in the report of a task, and their
 // greatest size.
-func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
-	if l.StepOf(t).ReportsFastPath(t) {
+func (s *Store) SubmitLimits(task *record.Task, level uint64) (count, bytes int) {
+	if s.StepOf(task).ReportsFastPath(task) {
 		return MaxUndelivered, MaxUndeliveredBytes
 	}
 	return record.SubmitLimit(level), record.MaxSubmitBytes
@@ -218,9 +236,9 @@ func (l *Store) SubmitLimits(t *record.Task, level uint64) (count, bytes int) {
 
 // CountFastPathSupersteps adds the supersteps that have run outside the log to the depth of a new
 // message. So an endless exchange of messages ends at the same superstep as without the fast path.
-func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
-	if x.ReportsFastPath(parent) {
-		message.Depth += uint32(x.StoreInterval.FastPath.superstep)
+func (s *Step) CountFastPathSupersteps(message, parent *record.Task) {
+	if s.ReportsFastPath(parent) {
+		message.Depth += uint32(s.StoreInterval.FastPath.lastSuperstep)
 	}
 }
 
@@ -231,55 +249,57 @@ func (x *Step) CountFastPathSupersteps(message, parent *record.Task) {
 // failure of the loop. The log therefore repeats these rounds itself, and judges each call. The
 // next fast-path run may end in the same way, so the loop first stores some ordinary rounds, as
 // after a shortage of memory.
-func (x *Step) lossAroundFastPath(t *record.Task, c *record.Complete, checked record.Result) string {
-	hasRunCode := len(c.Submits) > 0 || c.Files != nil
-	if x.OpensFastPath(t) && hasRunCode {
-		return "worker " + t.Worker + " has run code in a task that only loads namespace " + t.Namespace
+func (s *Step) lossAroundFastPath(task *record.Task, report *record.Complete, checked record.Result) string {
+	hasRunCode := len(report.Submits) > 0 || report.Files != nil
+	if s.OpensFastPath(task) && hasRunCode {
+		return "worker " + task.Worker + " has run code in a task that only loads namespace " + task.Namespace
 	}
-	isOversized := c.Oversized || checked.Code == record.Limit
-	if !x.ReportsFastPath(t) || !isOversized {
+	isOversized := report.Oversized || checked.Code == record.Limit
+	if !s.ReportsFastPath(task) || !isOversized {
 		return ""
 	}
-	h := &x.StoreInterval
-	cause := "the messages and the output of namespace " + t.Namespace + " in one wave did not fit into the log at once"
-	h.Backoff.Skip(x.Round)
-	h.beginShortage(cause) // the next rounds are ordinary ones, and the user sees why
-	if c.Oversized {
-		return cause + ": " + c.Cause
+	interval := &s.StoreInterval
+	cause := "the messages and the output of namespace " + task.Namespace + " in one wave did not fit into the log at once"
+	interval.Backoff.Skip(s.Round)
+	interval.beginShortage(cause) // the next rounds are ordinary ones, and the user sees why
+	if report.Oversized {
+		return cause + ": " + report.Cause
 	}
 	return cause + ": " + checked.Detail
 }
 
-// CountFastPathMembers follows each change of a step. A fast-path run has no tasks, so Worker.Busy
-// needs the number of its members on each worker. No rule reads these numbers.
-func (d *WorkingCopyHomes) CountFastPathMembers(x *Step) {
-	if x.areMembersCounted == x.StoreInterval.IsIn(OnFastPath) {
+// CountFastPathMembers updates Worker.FastPathMembers after each change of a step. A fast-path run
+// has no tasks, so Worker.Busy needs the number of its members on each worker. No rule reads these
+// numbers.
+func (h *WorkingCopyHomes) CountFastPathMembers(step *Step) {
+	isOnFastPath := step.StoreInterval.IsIn(OnFastPath)
+	if step.isCountedOnWorkers == isOnFastPath {
 		return
 	}
-	x.areMembersCounted = !x.areMembersCounted
-	if !x.areMembersCounted {
-		for _, w := range d.workers.All() {
-			w.FastPathMembers = slices.DeleteFunc(w.FastPathMembers, func(id string) bool { return id == x.ID })
+	step.isCountedOnWorkers = isOnFastPath
+	if !isOnFastPath {
+		for _, worker := range h.workers.All() {
+			worker.FastPathMembers = slices.DeleteFunc(worker.FastPathMembers, func(id string) bool { return id == step.ID })
 		}
 		return
 	}
-	for _, name := range x.Group {
-		if w := d.HomeOf(name); w != nil {
-			w.FastPathMembers = append(w.FastPathMembers, x.ID)
+	for _, name := range step.Group {
+		if worker := h.HomeOf(name); worker != nil {
+			worker.FastPathMembers = append(worker.FastPathMembers, step.ID)
 		}
 	}
 }
 
-// CountReturnedFastPathMembers follows the registration of a worker. A lost worker that returns
-// before the leader has given up its fast-path runs still holds their members.
-func (d *WorkingCopyHomes) CountReturnedFastPathMembers(w *record.Worker) {
-	for _, x := range d.steps.loops {
-		if !x.areMembersCounted {
+// CountReturnedFastPathMembers fills Worker.FastPathMembers when a worker registers. A lost worker
+// that returns before the leader has given up its fast-path runs still holds their members.
+func (h *WorkingCopyHomes) CountReturnedFastPathMembers(worker *record.Worker) {
+	for _, step := range h.steps.loops {
+		if !step.isCountedOnWorkers {
 			continue
 		}
-		for _, name := range x.Group {
-			if d.HomeOf(name) == w {
-				w.FastPathMembers = append(w.FastPathMembers, x.ID)
+		for _, name := range step.Group {
+			if h.HomeOf(name) == worker {
+				worker.FastPathMembers = append(worker.FastPathMembers, step.ID)
 			}
 		}
 	}

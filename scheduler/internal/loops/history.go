@@ -1,7 +1,6 @@
 package loops
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -17,38 +16,40 @@ import (
 //
 // A history follows three events: AddToHistory for each report, CommitHistory when rounds are
 // stored, and RollBackHistory when a store interval is dropped. No rule of tasks reads it. It stays
-// on disk, so it needs no memory, and a replica that restarts loads only the expiries.
+// on disk, so it needs no memory, and a replica that restarts loads only the expiries. This file
+// has these events, and the head record with the counters. The other history_*.go files have the
+// content, the queries and the expiry.
 
 // History is a copy of the head record of a loop's history. Whoever changes it must call Save.
 type History struct {
-	rec   record.Records
-	Files *blobs.FileStore
+	records record.Records
+	Files   *blobs.FileStore
 	historyID
-	until int64 // log time at which it expires; 0 while the loop is open
+	expiresAt int64 // log time at which it expires; 0 while the loop is open
 
-	// The entries from firstEntry up to nextEntry exist.
+	// The output has the entries from firstEntry up to nextEntry, with a size of outputBytes.
 	firstEntry, nextEntry, outputBytes uint64
 
-	Value, storedValue roundValue // the newest of all rounds, and of the stored rounds
-	stride             uint64     // rounds from one point of the series to the next
+	Value, storedValue roundValue // the newest value of all rounds, and of the stored rounds
+	stride             uint64     // rounds between two earlier values that the history keeps
 
 	// A bundle has the files that one task has created. The bundles from firstPending up to
 	// nextBundle belong to rounds that are not stored yet.
 	firstPending, nextBundle uint64
-	bundles, FileBytes       uint64 // totals of the stored rounds
-	lostBundles              uint64 // 1 + the number of the newest bundle that the limit has removed
+	storedBundles, FileBytes uint64 // number and size of the bundles of the stored rounds
+	lostBelow                uint64 // the limits have removed the bundles below this number
 	lostRound                uint64 // files of the rounds up to this one can be missing
 
 	// These fields are zero below the level YieldingFiles.
-	Loop         string // its ID
+	Loop         string // the ID of the loop
 	received     uint64 // a client has received the bundles below this number
-	gaveWay      uint64 // 1 + the number of the newest bundle removed because of full disks
-	gaveWayRound uint64 // the round of that bundle
+	gaveWay      uint64 // the bundles below this number were removed because of full disks
+	gaveWayRound uint64 // the round of the newest such bundle
 }
 
 // Histories holds the histories of all loops.
 type Histories struct {
-	rec      record.Records
+	records  record.Records
 	files    *blobs.FileStore
 	expiring []historyExpiry // in the order of compareExpiries
 }
@@ -74,194 +75,218 @@ const (
 
 // AddToHistory records the accepted report of a task, if the task belongs to a loop. An
 // attempt that the worker has given back leaves nothing.
-func (l *Store) AddToHistory(t *record.Task, c *record.Complete, at record.Moment) {
-	x := l.StepOf(t)
-	hasEnded := c.Status == record.Success || c.Status == record.Failure || c.Status == record.Permanent || c.Status == record.Stopped
-	if x == nil || !x.IsLoop() || !hasEnded || at.Level < since.LoopHistories {
+func (s *Store) AddToHistory(task *record.Task, report *record.Complete, at record.Moment) {
+	step := s.StepOf(task)
+	status := report.Status
+	hasEnded := status == record.Success || status == record.Failure || status == record.Permanent || status == record.Stopped
+	if step == nil || !step.IsLoop() || !hasEnded || at.Level < since.LoopHistories {
 		return
 	}
-	o := record.ReadOutcome(c.Outcome)
-	if x.ReportsFastPath(t) { // the texts of the round come as call outputs
-		l.addCallOutputs(x, x.unheardCallOutputs(t, c), at.Level)
-		o = record.OutcomeParts{Value: o.Value, FileNames: o.FileNames}
+	outcome := record.ReadOutcome(report.Outcome)
+	if step.ReportsFastPath(task) {
+		// The texts of that round come with its single calls, so those of the part would count
+		// twice.
+		s.addCallOutputs(step, step.unheardCallOutputs(task, report), at.Level)
+		outcome = record.OutcomeParts{Value: outcome.Value, FileNames: outcome.FileNames}
 	}
-	isSuccessfulPart := c.Status == record.Success && t.IsPart()
-	hasValue := isSuccessfulPart && len(o.Value) > 0 && t.Namespace == x.Group[0]
-	keepsFiles := t.IsPart() || (at.Level >= since.LentToMessages && x.Has(t.Namespace))
-	hasFiles := c.Status == record.Success && keepsFiles && c.Files != nil
-	if !hasValue && !hasFiles && !o.HasText() {
+	isSuccessfulPart := status == record.Success && task.IsPart()
+	hasValue := isSuccessfulPart && len(outcome.Value) > 0 && task.Namespace == step.Group[0]
+	keepsFiles := task.IsPart() || (at.Level >= since.LentToMessages && step.Has(task.Namespace))
+	hasFiles := status == record.Success && keepsFiles && report.Files != nil
+	if !hasValue && !hasFiles && !outcome.HasText() {
 		return
 	}
-	j := l.Histories.Ensure(x, at.Level)
-	if o.HasText() {
-		from := record.LoopHistoryEntry{Round: x.Round, Scope: t.Scope()}
-		j.addOutput(from, &o)
-		j.addWarnings(o.Warnings(from, t.IsPart()))
+	history := s.Histories.Ensure(step, at.Level)
+	if outcome.HasText() {
+		origin := record.LoopHistoryEntry{Round: step.Round, Scope: task.Scope()}
+		history.addOutput(origin, &outcome)
+		history.addWarnings(outcome.Warnings(origin, task.IsPart()))
 	}
 	if hasValue {
-		j.AddValue(x.Round, o.Value, t.ScopeOfValue(at.Level))
+		history.AddValue(step.Round, outcome.Value, task.ScopeOfValue(at.Level))
 	}
 	if hasFiles {
-		b := &record.LoopHistoryBundle{Round: x.Round, Namespace: t.Namespace, Files: *c.Files, Loop: x.ID, Names: string(o.FileNames)}
-		if at.Level >= since.YieldingFiles {
-			b.Created = at.Now
+		bundle := &record.LoopHistoryBundle{
+			Round: step.Round, Namespace: task.Namespace, Loop: step.ID,
+			Files: *report.Files, Names: string(outcome.FileNames),
 		}
-		j.AddBundle(b, c.HasDefaultFiles(at.Level))
+		if at.Level >= since.YieldingFiles {
+			bundle.Created = at.Now
+		}
+		history.AddBundle(bundle, report.HasDefaultFiles(at.Level))
 	}
-	j.Save()
+	history.Save()
 }
 
 // addCallOutputs is like AddToHistory for the calls of a fast-path run.
-func (l *Store) addCallOutputs(x *Step, outputs []record.FastPathOutput, level uint64) {
+func (s *Store) addCallOutputs(step *Step, outputs []record.FastPathOutput, level uint64) {
 	if len(outputs) == 0 {
 		return
 	}
-	j := l.Histories.Ensure(x, level)
-	valueScope := string(x.scopeOfCall(0, true).AppendKey(nil))
-	for _, n := range outputs {
-		o := record.ReadOutcome(n.Outcome)
-		if o.HasText() {
-			from := record.LoopHistoryEntry{Round: n.Round, Scope: x.scopeOfCall(n.Position, n.IsPart)}
-			j.addOutput(from, &o)
-			j.addWarnings(o.Warnings(from, n.IsPart))
+	history := s.Histories.Ensure(step, level)
+	valueScope := string(step.scopeOfFirstPart().AppendKey(nil))
+	for _, call := range outputs {
+		outcome := record.ReadOutcome(call.Outcome)
+		if outcome.HasText() {
+			origin := record.LoopHistoryEntry{Round: call.Round, Scope: step.scopeOfCall(call.Position, call.IsPart)}
+			history.addOutput(origin, &outcome)
+			history.addWarnings(outcome.Warnings(origin, call.IsPart))
 		}
-		if n.IsPart && n.Position == 0 && len(o.Value) > 0 {
-			j.AddValue(n.Round, o.Value, valueScope)
+		if call.IsPart && call.Position == 0 && len(outcome.Value) > 0 {
+			history.AddValue(call.Round, outcome.Value, valueScope)
 		}
 	}
-	j.Save()
+	history.Save()
 }
 
-// scopeOfCall returns the scope that a call of a fast-path run would have as a task.
-func (x *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
-	return record.ScopeOf(x.By, record.Run, x.Group[position], x.CallOptions(isPart))
+// scopeOfCall returns the scope that a call of a fast-path run would have as a task. A scope
+// decides which tokens see an entry.
+func (s *Step) scopeOfCall(position uint64, isPart bool) record.Scope {
+	return record.ScopeOf(s.By, record.Run, s.Group[position], s.CallOptions(isPart))
+}
+
+// scopeOfFirstPart returns the scope of the parts in the first member.
+func (s *Step) scopeOfFirstPart() record.Scope {
+	return record.ScopeOf(s.By, record.Run, s.Group[0], s.CallOptions(true))
 }
 
 // unheardCallOutputs returns the outputs of the last superstep's calls, which a part reports in
 // Complete.Notes. It returns nil if the leader has already passed on the outputs of that worker
 // with AdvanceFastPath.
-func (x *Step) unheardCallOutputs(t *record.Task, c *record.Complete) (outputs []record.FastPathOutput) {
-	p := &x.StoreInterval.FastPath
-	if !slices.Contains(p.unheard, t.Worker) {
+func (s *Step) unheardCallOutputs(task *record.Task, report *record.Complete) (outputs []record.FastPathOutput) {
+	run := &s.StoreInterval.FastPath
+	if !slices.Contains(run.unheardWorkers, task.Worker) {
 		return nil
 	}
-	for _, outcome := range c.Notes {
-		outputs = append(outputs, record.FastPathOutput{Round: x.Round, Position: t.Link().Sender, IsPart: p.superstep == 0, Outcome: outcome})
+	for _, outcome := range report.Notes {
+		isPart := run.lastSuperstep == 0
+		outputs = append(outputs, record.FastPathOutput{Round: s.Round, Position: task.Link().Sender, IsPart: isPart, Outcome: outcome})
 	}
 	return outputs
 }
 
 // addNotice adds a warning from farm itself to the history of a loop.
-func (l *Store) addNotice(x *Step, text string, level uint64) {
-	j := l.Histories.Ensure(x, level)
-	j.addWarnings([]record.LoopHistoryEntry{{Round: x.Round, Kind: record.EntryNotice, Text: text, Scope: x.scopeOfCall(0, true)}})
-	j.Save()
+func (s *Store) addNotice(step *Step, text string, level uint64) {
+	history := s.Histories.Ensure(step, level)
+	history.addWarnings([]record.LoopHistoryEntry{{Round: step.Round, Kind: record.EntryNotice, Text: text, Scope: step.scopeOfFirstPart()}})
+	history.Save()
 }
 
-// CommitHistory records that the rounds of a loop up to the given one are stored. Their files
-// count from now on.
-func (l *Store) CommitHistory(x *Step, round, level uint64) {
+// CommitHistory records that the rounds of a loop up to the given one are stored. Clients can read
+// their files from now on.
+func (s *Store) CommitHistory(step *Step, round, level uint64) {
 	if level < since.LoopHistories {
 		return
 	}
-	j := l.Histories.Ensure(x, level)
-	if j.Value.round <= round {
-		j.storedValue = j.Value
+	history := s.Histories.Ensure(step, level)
+	if history.Value.round <= round {
+		history.storedValue = history.Value
 	}
-	j.StoreBundles(round)
-	j.Save()
+	history.StoreBundles(round)
+	history.Save()
 }
 
 // RollBackHistory records that the rounds after the stored one were dropped, and will repeat. It
 // forgets their values, files and warnings. Their output stays, and is followed by an entry that
 // says so.
-func (l *Store) RollBackHistory(x *Step, stored, level uint64) {
+func (s *Store) RollBackHistory(step *Step, storedRound, level uint64) {
 	if level < since.LoopHistories {
 		return
 	}
-	j := l.Histories.Ensure(x, level)
-	j.dropValues(stored)
-	j.dropPendingBundles()
-	j.dropWarnings(stored)
-	j.addEntry(record.LoopHistoryEntry{Round: stored, Kind: record.EntryDropped})
-	j.Save()
+	history := s.Histories.Ensure(step, level)
+	history.dropValues(storedRound)
+	history.dropPendingBundles()
+	history.dropWarnings(storedRound)
+	history.addEntry(record.LoopHistoryEntry{Round: storedRound, Kind: record.EntryDropped})
+	history.Save()
 }
 
 // Ensure returns the loop history of an open loop, which begins with the current round if there is
 // none.
-func (l *Histories) Ensure(x *Step, level uint64) *History {
-	j := l.Find(x.Serial)
-	if j == nil {
-		first := max(x.Round, 1)
-		j = &History{rec: l.rec, Files: l.files, historyID: historyID{x.Serial, first}, stride: strideFor(first), lostRound: first - 1}
+func (hs *Histories) Ensure(step *Step, level uint64) *History {
+	history := hs.Find(step.Serial)
+	if history == nil {
+		first := max(step.Round, 1)
+		history = &History{
+			records:   hs.records,
+			Files:     hs.files,
+			historyID: historyID{Serial: step.Serial, firstRound: first},
+			stride:    strideFor(first),
+			lostRound: first - 1,
+		}
 	}
 	if level >= since.YieldingFiles {
-		j.Loop = x.ID
+		history.Loop = step.ID
 	}
-	return j
+	return history
 }
 
 // Find returns the history of a loop, or nil.
-func (l *Histories) Find(serial uint64) *History {
-	b := l.rec.Get(historyHeadKey(serial))
+func (hs *Histories) Find(serial uint64) *History {
+	b := hs.records.Get(historyHeadKey(serial))
 	if b == nil {
 		return nil
 	}
-	return l.decode(serial, b)
+	return hs.decode(serial, b)
 }
 
 // OfStep returns the loop history of any step, or nil.
-func (l *Histories) OfStep(x *Step) *History {
-	if !x.IsLoop() {
+func (hs *Histories) OfStep(step *Step) *History {
+	if !step.IsLoop() {
 		return nil
 	}
-	return l.Find(x.Serial)
+	return hs.Find(step.Serial)
 }
 
 // All returns the loop histories of all loops. MaxOpenLoops and maxClosedLoopHistories limit their
 // number.
-func (l *Histories) All() (list []*History) {
-	l.rec.Scan(historyHeadPrefix, "", func(key string, b []byte) bool {
-		list = append(list, l.decode(numberInKey(key), b))
+func (hs *Histories) All() (list []*History) {
+	hs.records.Scan(historyHeadPrefix, "", func(key string, b []byte) bool {
+		list = append(list, hs.decode(numberInKey(key), b))
 		return true
 	})
 	return list
 }
 
 // Save writes the head record.
-func (j *History) Save() {
-	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), j.until)
-	for _, n := range j.numbers() {
+func (h *History) Save() {
+	b := wire.AppendInt(append(make([]byte, 0, 64), record.RecordVersion), h.expiresAt)
+	for _, n := range h.numbers() {
 		b = wire.AppendUint(b, *n)
 	}
-	b = wire.AppendString(wire.AppendString(b, j.Value.text), j.storedValue.text)
-	if j.Loop != "" { // only from level 11 on
-		b = wire.AppendString(wire.AppendString(wire.AppendString(b, j.Value.Scope), j.storedValue.Scope), j.Loop)
-		b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, j.received), j.gaveWay), j.gaveWayRound)
+	b = wire.AppendString(b, h.Value.text)
+	b = wire.AppendString(b, h.storedValue.text)
+	if h.Loop != "" { // only from the level YieldingFiles on
+		b = wire.AppendString(b, h.Value.Scope)
+		b = wire.AppendString(b, h.storedValue.Scope)
+		b = wire.AppendString(b, h.Loop)
+		b = wire.AppendUint(b, h.received)
+		b = wire.AppendUint(b, h.gaveWay)
+		b = wire.AppendUint(b, h.gaveWayRound)
 	}
-	j.rec.Put(historyHeadKey(j.Serial), b)
+	h.records.Put(historyHeadKey(h.Serial), b)
 }
 
 // numbers returns the numeric fields in the order of the record.
-func (j *History) numbers() []*uint64 {
-	return []*uint64{&j.firstRound, &j.firstEntry, &j.nextEntry, &j.outputBytes, &j.Value.round, &j.storedValue.round, &j.stride,
-		&j.firstPending, &j.nextBundle, &j.bundles, &j.FileBytes, &j.lostBundles, &j.lostRound}
+func (h *History) numbers() []*uint64 {
+	return []*uint64{&h.firstRound, &h.firstEntry, &h.nextEntry, &h.outputBytes, &h.Value.round, &h.storedValue.round, &h.stride,
+		&h.firstPending, &h.nextBundle, &h.storedBundles, &h.FileBytes, &h.lostBelow, &h.lostRound}
 }
 
-func (l *Histories) decode(serial uint64, b []byte) *History {
-	j := &History{rec: l.rec, Files: l.files, historyID: historyID{Serial: serial}}
+func (hs *Histories) decode(serial uint64, b []byte) *History {
+	history := &History{records: hs.records, Files: hs.files, historyID: historyID{Serial: serial}}
 	readHistoryRecord(b, func(r *wire.Reader) {
-		j.until = r.Int()
-		for _, n := range j.numbers() {
+		history.expiresAt = r.Int()
+		for _, n := range history.numbers() {
 			*n = r.Uint()
 		}
-		j.Value.text, j.storedValue.text = r.String(), r.String()
+		history.Value.text, history.storedValue.text = r.String(), r.String()
 		if len(r.Rest()) > 0 {
-			j.Value.Scope, j.storedValue.Scope, j.Loop = r.String(), r.String(), r.String()
-			j.received, j.gaveWay, j.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
+			history.Value.Scope, history.storedValue.Scope, history.Loop = r.String(), r.String(), r.String()
+			history.received, history.gaveWay, history.gaveWayRound = r.Uint(), r.Uint(), r.Uint()
 		}
 	})
-	return j
+	return history
 }
 
 // readHistoryRecord lets a function read the fields of a record. It panics if the record is
@@ -277,137 +302,20 @@ func readHistoryRecord(b []byte, read func(*wire.Reader)) {
 	}
 }
 
+// key returns the prefix followed by the encoded historyID.
 func (id historyID) key(prefix string) string {
-	return string(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte(prefix), id.Serial), id.firstRound))
+	key := binary.BigEndian.AppendUint64([]byte(prefix), id.Serial)
+	return string(binary.BigEndian.AppendUint64(key, id.firstRound))
 }
 
 func (id historyID) numberedKey(prefix string, n uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(id.key(prefix)), n))
 }
 
-// numberInKey is the opposite of numberedKey.
+// numberInKey returns the number in the last eight bytes of a result of numberedKey or
+// historyHeadKey.
 func numberInKey(key string) uint64 { return binary.BigEndian.Uint64([]byte(key[len(key)-8:])) }
 
 func historyHeadKey(serial uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(historyHeadPrefix), serial))
-}
-
-// The record of a closed loop stays for a year or more. Its history can hold gigabytes, and so
-// stays only as long as the loop's last parts. Its records are then removed in portions.
-
-// historyExpiry is the loop history of a closed or removed loop.
-type historyExpiry struct {
-	until int64 // log time
-	historyID
-}
-
-// Limits of the expiry of loop histories.
-const (
-	maxClosedLoopHistories = 4096 // beyond it, the loop history with the earliest expiry is removed at once
-	SweptRecords           = 1024 // in one log entry
-)
-
-// close lets the loop history of a step expire, if the step has one.
-func (l *Histories) close(x *Step, now int64) {
-	if j := l.OfStep(x); j != nil {
-		j.until = now + cmp.Or(x.Task.Options.Keep, record.Retention)
-		j.Save()
-		l.addExpiry(historyExpiry{j.until, j.historyID})
-	}
-}
-
-// reopen is the opposite of close.
-func (l *Histories) reopen(x *Step) {
-	if j := l.OfStep(x); j != nil {
-		l.removeExpiry(historyExpiry{j.until, j.historyID})
-		j.until = 0
-		j.Save()
-	}
-}
-
-// remove lets the loop history of an open step expire at once.
-func (l *Histories) remove(x *Step) {
-	if j := l.OfStep(x); j != nil {
-		l.rec.Delete(historyHeadKey(j.Serial))
-		l.addExpiry(historyExpiry{x.Active, j.historyID})
-	}
-}
-
-// NextExpiry returns the log time from which Sweep has work, or 0.
-func (l *Histories) NextExpiry(now int64) int64 {
-	switch {
-	case len(l.expiring) == 0:
-		return 0
-	case len(l.expiring) > maxClosedLoopHistories:
-		// The time 0 would mean that there is no work.
-		return max(now, 1)
-	}
-	return max(l.expiring[0].until, now, 1)
-}
-
-// Sweep removes a portion of the records of expired loop histories.
-func (l *Histories) Sweep(now int64) {
-	for budget := SweptRecords; budget > 0 && len(l.expiring) > 0 && l.NextExpiry(now) <= now; budget-- {
-		e := l.expiring[0]
-		if j := l.Find(e.Serial); j != nil && j.historyID == e.historyID {
-			l.rec.Delete(historyHeadKey(e.Serial)) // first, so that nobody sees a part of the loop history
-		}
-		for _, prefix := range sweptPrefixes {
-			budget -= l.sweepPart(e.historyID, prefix, budget)
-		}
-		if budget > 0 {
-			l.removeExpiry(e)
-		}
-	}
-}
-
-// sweptPrefixes begin the keys of the records that are swept.
-var sweptPrefixes = []string{HistoryFilesPrefix, historyNamesPrefix, historyOutputPrefix, historyValuePrefix, historyWarningPrefix}
-
-// sweepPart removes at most limit records, and returns their number.
-func (l *Histories) sweepPart(id historyID, prefix string, limit int) int {
-	var keys []string
-	l.rec.Scan(id.key(prefix), "", func(key string, _ []byte) bool {
-		keys = append(keys, key)
-		return len(keys) < limit
-	})
-	keys = keys[:min(len(keys), limit)]
-	for _, key := range keys {
-		if prefix == HistoryFilesPrefix {
-			// With the time 0, the files leave no spare.
-			l.files.Release(&ReadBundleRecord(l.rec.Get(key)).Files, 0)
-		}
-		l.rec.Delete(key)
-	}
-	return len(keys)
-}
-
-func (l *Histories) addExpiry(e historyExpiry) {
-	l.insertExpiry(e)
-	b := wire.AppendInt([]byte{record.RecordVersion}, e.until)
-	l.rec.Put(e.key(historyExpiryPrefix), wire.AppendUint(wire.AppendUint(b, e.Serial), e.firstRound))
-}
-
-func (l *Histories) insertExpiry(e historyExpiry) {
-	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
-	l.expiring = slices.Insert(l.expiring, at, e)
-}
-
-func (l *Histories) removeExpiry(e historyExpiry) {
-	at, _ := slices.BinarySearchFunc(l.expiring, e, compareExpiries)
-	l.expiring = slices.Delete(l.expiring, at, at+1)
-	l.rec.Delete(e.key(historyExpiryPrefix))
-}
-
-func (l *Histories) loadExpiry(b []byte) error {
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of a journal", Got: v, Want: record.RecordVersion}
-	}
-	l.insertExpiry(historyExpiry{r.Int(), historyID{r.Uint(), r.Uint()}})
-	return r.Done()
-}
-
-func compareExpiries(a, b historyExpiry) int {
-	return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.Serial, b.Serial), cmp.Compare(a.firstRound, b.firstRound))
 }

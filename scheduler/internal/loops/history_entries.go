@@ -7,58 +7,63 @@ import (
 	"farm/scheduler/record"
 )
 
-// The output of a loop is a list of numbered entries, of which the oldest go when the list is too
-// large. Its warnings are one record, which keeps the first few of each kind.
+// This file keeps the texts in the history of a loop. The output is a list of numbered entries, of
+// which the oldest go when the list is too large. The warnings are one record, which keeps the
+// first few of each kind. Each entry has the scope of its task, which decides which tokens see it.
 
-// addOutput adds the standard output and standard error of a task as entries. from has the round
+// addOutput adds the standard output and standard error of a task as entries. origin has the round
 // and the scope for these entries.
-func (j *History) addOutput(from record.LoopHistoryEntry, o *record.OutcomeParts) {
+func (h *History) addOutput(origin record.LoopHistoryEntry, outcome *record.OutcomeParts) {
 	add := func(kind string, text []byte) {
-		from.Kind, from.Text = kind, string(text)
-		j.addEntry(from)
+		entry := origin
+		entry.Kind, entry.Text = kind, string(text)
+		h.addEntry(entry)
 	}
-	if len(o.Stdout) > 0 {
-		add(record.EntryStdout, o.Stdout)
+	if len(outcome.Stdout) > 0 {
+		add(record.EntryStdout, outcome.Stdout)
 	}
-	if len(o.Stderr) > 0 {
-		add(record.EntryStderr, o.Stderr)
+	if len(outcome.Stderr) > 0 {
+		add(record.EntryStderr, outcome.Stderr)
 	}
-	if o.StdoutCut || o.StderrCut {
+	if outcome.StdoutCut || outcome.StderrCut {
 		add(record.EntryCut, nil)
 	}
 }
 
-func (j *History) addEntry(e record.LoopHistoryEntry) {
+// addEntry appends an entry to the output, and removes the oldest entries beyond the limit.
+func (h *History) addEntry(e record.LoopHistoryEntry) {
 	b := e.Append([]byte{record.RecordVersion})
-	j.rec.Put(j.numberedKey(historyOutputPrefix, j.nextEntry), b)
-	j.nextEntry++
-	j.outputBytes += uint64(len(b)) + record.EntryOverhead
-	for j.outputBytes > record.MaxLoopHistoryOutput {
-		oldest := j.numberedKey(historyOutputPrefix, j.firstEntry)
-		j.outputBytes -= uint64(len(j.rec.Get(oldest))) + record.EntryOverhead
-		j.rec.Delete(oldest)
-		j.firstEntry++
+	h.records.Put(h.numberedKey(historyOutputPrefix, h.nextEntry), b)
+	h.nextEntry++
+	h.outputBytes += uint64(len(b)) + record.EntryOverhead
+	for h.outputBytes > record.MaxLoopHistoryOutput {
+		oldest := h.numberedKey(historyOutputPrefix, h.firstEntry)
+		h.outputBytes -= uint64(len(h.records.Get(oldest))) + record.EntryOverhead
+		h.records.Delete(oldest)
+		h.firstEntry++
 	}
 }
 
 // addWarnings keeps the first occurrence of each warning, because most of them repeat in every
 // round. Each kind has its own limit, so the warnings that the code prints displace none of farm's.
-func (j *History) addWarnings(added []record.LoopHistoryEntry) {
+func (h *History) addWarnings(added []record.LoopHistoryEntry) {
 	if len(added) == 0 {
 		return
 	}
-	list := j.Warnings()
-	before := len(list)
-	for _, w := range added {
-		if !slices.ContainsFunc(list, w.Repeats) && CountKind(list, w.Kind) == record.MaxWarningsOfKind {
-			w = record.LoopHistoryEntry{Round: w.Round, Kind: record.EntryMoreWarnings}
+	kept := h.Warnings()
+	before := len(kept)
+	for _, warning := range added {
+		// A new warning beyond the limit becomes the notice that there are more, which is kept
+		// once.
+		if !slices.ContainsFunc(kept, warning.Repeats) && CountKind(kept, warning.Kind) == record.MaxWarningsOfKind {
+			warning = record.LoopHistoryEntry{Round: warning.Round, Kind: record.EntryMoreWarnings}
 		}
-		if !slices.ContainsFunc(list, w.Repeats) {
-			list = append(list, w)
+		if !slices.ContainsFunc(kept, warning.Repeats) {
+			kept = append(kept, warning)
 		}
 	}
-	if len(list) > before {
-		j.setWarnings(list)
+	if len(kept) > before {
+		h.setWarnings(kept)
 	}
 }
 
@@ -73,8 +78,8 @@ func CountKind(list []record.LoopHistoryEntry, kind string) (n int) {
 }
 
 // Warnings returns the warnings in the order of their arrival.
-func (j *History) Warnings() (list []record.LoopHistoryEntry) {
-	b := j.rec.Get(j.key(historyWarningPrefix))
+func (h *History) Warnings() (list []record.LoopHistoryEntry) {
+	b := h.records.Get(h.key(historyWarningPrefix))
 	if b == nil {
 		return nil
 	}
@@ -86,20 +91,22 @@ func (j *History) Warnings() (list []record.LoopHistoryEntry) {
 	return list
 }
 
-func (j *History) setWarnings(list []record.LoopHistoryEntry) {
+func (h *History) setWarnings(list []record.LoopHistoryEntry) {
 	if len(list) == 0 {
-		j.rec.Delete(j.key(historyWarningPrefix))
+		h.records.Delete(h.key(historyWarningPrefix))
 		return
 	}
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(list)))
 	for i := range list {
 		b = list[i].Append(b)
 	}
-	j.rec.Put(j.key(historyWarningPrefix), b)
+	h.records.Put(h.key(historyWarningPrefix), b)
 }
 
-func (j *History) dropWarnings(stored uint64) {
-	j.setWarnings(slices.DeleteFunc(j.Warnings(), func(w record.LoopHistoryEntry) bool { return w.Round > stored }))
+// dropWarnings forgets the warnings after the stored round.
+func (h *History) dropWarnings(storedRound uint64) {
+	isDropped := func(warning record.LoopHistoryEntry) bool { return warning.Round > storedRound }
+	h.setWarnings(slices.DeleteFunc(h.Warnings(), isDropped))
 }
 
 func readHistoryEntry(r *wire.Reader) record.LoopHistoryEntry {
@@ -109,96 +116,4 @@ func readHistoryEntry(r *wire.Reader) record.LoopHistoryEntry {
 // readScopeKey is the opposite of Scope.AppendKey.
 func readScopeKey(r *wire.Reader) record.Scope {
 	return record.Scope{By: r.String(), Namespace: r.String(), Queue: r.String(), Needs: record.ReadStrings(r), Imports: record.ReadStrings(r)}
-}
-
-// A loop history keeps the newest value of the first namespace's part, and a series of earlier
-// values that are numbers. The series has the rounds 1, 1+stride, 1+2*stride and so on. When it
-// would exceed MaxPoints, the stride doubles, and every second point goes. So after 1,000 rounds it
-// has all rounds, and after a million every 1,024th.
-
-// roundValue is the value of a part. The round is 0 if there is none.
-type roundValue struct {
-	round uint64
-	text  string
-	Scope string // of the part, from Scope.AppendKey; empty below the level ScopedValues
-}
-
-// Limits of the values in a history.
-const (
-	MaxPoints      = 1000
-	maxValueBytes  = 100 // of the newest value; a longer one is cut
-	maxNumberBytes = 32
-)
-
-// AddValue records a value, which is not empty.
-func (j *History) AddValue(round uint64, value []byte, scope string) {
-	// Each doubling of the stride deletes every second point.
-	for ; j.stride < strideFor(round); j.stride *= 2 {
-		for i := uint64(1); i < MaxPoints; i += 2 {
-			j.rec.Delete(j.numberedKey(historyValuePrefix, 1+i*j.stride))
-		}
-	}
-	j.Value = roundValue{round: round, text: record.ClipText(value, maxValueBytes), Scope: scope}
-	if j.hasPointFor(round) && isNumber(value) {
-		j.rec.Put(j.numberedKey(historyValuePrefix, round), j.Value.pointRecord())
-	}
-}
-
-// strideFor returns the smallest stride whose series reaches a round.
-func strideFor(round uint64) uint64 {
-	stride := uint64(1)
-	for round > MaxPoints*stride {
-		stride *= 2
-	}
-	return stride
-}
-
-func (j *History) hasPointFor(round uint64) bool { return (round-1)%j.stride == 0 }
-
-// isNumber reports whether a value in JSON is a short number. The text "-Inf" is none.
-func isNumber(value []byte) bool {
-	isDigit := func(c byte) bool { return '0' <= c && c <= '9' }
-	hasStart := value[0] == '-' || isDigit(value[0])
-	return hasStart && isDigit(value[len(value)-1]) && len(value) <= maxNumberBytes
-}
-
-// dropValues forgets the values after the stored round.
-func (j *History) dropValues(stored uint64) {
-	// This is the number of points among the rounds 1 to stored.
-	pointsKept := (stored + j.stride - 1) / j.stride
-	for round := 1 + pointsKept*j.stride; round <= j.Value.round; round += j.stride {
-		j.rec.Delete(j.numberedKey(historyValuePrefix, round))
-	}
-	j.Value = j.storedValue
-}
-
-// series returns the points, and then the newest value if that is a further number.
-func (j *History) series() (list []roundValue) {
-	j.rec.Scan(j.key(historyValuePrefix), "", func(key string, record []byte) bool {
-		list = append(list, readPoint(key, record))
-		return true
-	})
-	if newest := j.Value; newest.round > 0 && !j.hasPointFor(newest.round) && isNumber([]byte(newest.text)) {
-		list = append(list, newest)
-	}
-	return list
-}
-
-// scopedPointVersion is the format of a point with a scope.
-const scopedPointVersion = 2
-
-func (v roundValue) pointRecord() []byte {
-	if v.Scope == "" {
-		return append([]byte{record.RecordVersion}, v.text...)
-	}
-	return append(wire.AppendString([]byte{scopedPointVersion}, v.Scope), v.text...)
-}
-
-func readPoint(key string, record []byte) roundValue {
-	v, r := roundValue{round: numberInKey(key)}, wire.NewReader(record)
-	if r.Byte() == scopedPointVersion {
-		v.Scope = r.String()
-	}
-	v.text = string(r.Rest())
-	return v
 }

@@ -8,16 +8,17 @@ import (
 )
 
 // A bundle has the files that one part or message has created, and the loop history holds these
-// bundles. A client writes the bundles in their order, and so gets the newest file of each name.
-// The scheduler cannot look into a bundle, but the worker reports a hash of its names. A bundle
-// replaces the earlier one of its namespace with the same names, so a checkpoint that each round
-// writes again needs its space only once.
+// bundles. They are numbered, and pending until their round is stored. A client writes the bundles
+// in their order, and so gets the newest file of each name. The scheduler cannot look into a
+// bundle, but the worker reports a hash of its names. A bundle replaces the earlier one of its
+// namespace with the same names, so a checkpoint that each round writes again needs its space only
+// once.
 //
 // Beyond the limits, the oldest bundles go. A file is therefore the newest of its name or missing,
 // but never outdated.
 //
-// When the disks are full, the bundles that a client has received can give way (GiveWay). Only a
-// client whose token may change the loop counts as having received its files.
+// When the disks are full, GiveWay removes the bundles that a client has received. Only a client
+// whose token may change the loop counts as having received its files.
 
 // Limits of the files of one loop. The files of its newest stored round stay in any case.
 const (
@@ -30,151 +31,163 @@ const (
 	extraRemovals = 1024
 )
 
+// releaseAtOnce is the time for FileStore.Release with which files do not stay for a later reuse.
+const releaseAtOnce = 0
+
 // AddBundle holds the files of a round that is not stored yet. byDefault means that nobody has
 // asked to keep them.
-func (j *History) AddBundle(b *record.LoopHistoryBundle, byDefault bool) {
-	record := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, b.Round), b.Namespace)
-	record = wire.AppendString(wire.AppendString(record, b.Loop), b.Names)
-	record = b.Files.AppendTo(record)
-	if b.Created != 0 {
-		record = wire.AppendInt(record, b.Created)
+func (h *History) AddBundle(bundle *record.LoopHistoryBundle, byDefault bool) {
+	encoded := wire.AppendString(wire.AppendUint([]byte{record.RecordVersion}, bundle.Round), bundle.Namespace)
+	encoded = wire.AppendString(wire.AppendString(encoded, bundle.Loop), bundle.Names)
+	encoded = bundle.Files.AppendTo(encoded)
+	if bundle.Created != 0 {
+		encoded = wire.AppendInt(encoded, bundle.Created)
 	}
-	j.rec.Put(j.numberedKey(HistoryFilesPrefix, j.nextBundle), record)
-	j.Files.HoldCreated(&b.Files, byDefault)
-	j.nextBundle++
+	h.records.Put(h.numberedKey(HistoryFilesPrefix, h.nextBundle), encoded)
+	h.Files.HoldCreated(&bundle.Files, byDefault)
+	h.nextBundle++
 }
 
-// StoreBundles lets the pending bundles up to a round count, and then applies the limits.
-func (j *History) StoreBundles(round uint64) {
-	removals := extraRemovals
-	for ; j.firstPending < j.nextBundle; j.firstPending++ {
-		b := j.bundle(j.firstPending)
-		if b.Round > round {
+// StoreBundles turns the pending bundles up to a round into stored bundles. If there were any, it
+// then removes the oldest bundles beyond the limits.
+func (h *History) StoreBundles(round uint64) {
+	added := 0
+	for ; h.firstPending < h.nextBundle; h.firstPending++ {
+		bundle := h.bundle(h.firstPending)
+		if bundle.Round > round {
 			break
 		}
-		j.removeSuperseded(b, j.firstPending)
-		j.bundles++
-		j.FileBytes += b.Files.Size
-		removals++
+		h.removeSuperseded(bundle, h.firstPending)
+		h.storedBundles++
+		h.FileBytes += bundle.Files.Size
+		added++
 	}
-	hasAdded := removals > extraRemovals
-	for ; hasAdded && removals > 0 && j.hasTooManyFiles(); removals-- {
-		n := j.oldestBundle()
-		b := j.bundle(n)
-		if b.Round >= round {
-			return
-		}
-		j.removeStored(b, n)
-		j.lostBundles, j.lostRound = n+1, b.Round
-	}
-}
-
-// removeSuperseded removes the bundle whose files all have a newer version in the bundle with
-// number n.
-func (j *History) removeSuperseded(b *record.LoopHistoryBundle, n uint64) {
-	// Names is the hash of the file names. Without it, no earlier bundle is known to be outdated.
-	if b.Names == "" {
+	if added == 0 {
 		return
 	}
-	if record := j.rec.Get(j.namesKey(b)); record != nil {
+	for removals := added + extraRemovals; removals > 0 && h.hasTooManyFiles(); removals-- {
+		number := h.oldestBundle()
+		bundle := h.bundle(number)
+		if bundle.Round >= round { // the newest stored round keeps its files
+			return
+		}
+		h.removeStored(bundle, number)
+		h.lostBelow = number + 1
+		h.lostRound = bundle.Round
+	}
+}
+
+// removeSuperseded removes the earlier bundle with the same namespace and file names as a new
+// bundle. It then records the number of the new bundle under these names.
+func (h *History) removeSuperseded(bundle *record.LoopHistoryBundle, number uint64) {
+	// Names is the hash of the file names. Without it, no earlier bundle is known to be outdated.
+	if bundle.Names == "" {
+		return
+	}
+	if encoded := h.records.Get(h.namesKey(bundle)); encoded != nil {
 		var earlier uint64
-		readHistoryRecord(record, func(r *wire.Reader) { earlier = r.Uint() })
-		j.removeStored(j.bundle(earlier), earlier)
+		readHistoryRecord(encoded, func(r *wire.Reader) { earlier = r.Uint() })
+		h.removeStored(h.bundle(earlier), earlier)
 	}
-	j.rec.Put(j.namesKey(b), wire.AppendUint([]byte{record.RecordVersion}, n))
+	h.records.Put(h.namesKey(bundle), wire.AppendUint([]byte{record.RecordVersion}, number))
 }
 
-func (j *History) hasTooManyFiles() bool {
-	isFarmCrowded := j.Files.WantedBytes() > record.MaxFileBytes-fileReserve
-	exceedsOwnLimit := j.FileBytes > maxLoopHistoryFileBytes || j.bundles > maxLoopHistoryBundles
-	return j.bundles > 0 && (exceedsOwnLimit || isFarmCrowded)
+func (h *History) hasTooManyFiles() bool {
+	isFarmCrowded := h.Files.WantedBytes() > record.MaxFileBytes-fileReserve
+	exceedsOwnLimit := h.FileBytes > maxLoopHistoryFileBytes || h.storedBundles > maxLoopHistoryBundles
+	return h.storedBundles > 0 && (exceedsOwnLimit || isFarmCrowded)
 }
 
-func (j *History) removeStored(b *record.LoopHistoryBundle, n uint64) {
-	j.rec.Delete(j.numberedKey(HistoryFilesPrefix, n))
-	j.rec.Delete(j.namesKey(b))
-	j.Files.Release(&b.Files, 0)
-	j.bundles--
-	j.FileBytes -= b.Files.Size
+func (h *History) removeStored(bundle *record.LoopHistoryBundle, number uint64) {
+	h.records.Delete(h.numberedKey(HistoryFilesPrefix, number))
+	h.records.Delete(h.namesKey(bundle))
+	h.Files.Release(&bundle.Files, releaseAtOnce)
+	h.storedBundles--
+	h.FileBytes -= bundle.Files.Size
 }
 
-func (j *History) dropPendingBundles() {
-	for ; j.firstPending < j.nextBundle; j.firstPending++ {
-		j.Files.Release(&j.bundle(j.firstPending).Files, 0)
-		j.rec.Delete(j.numberedKey(HistoryFilesPrefix, j.firstPending))
+func (h *History) dropPendingBundles() {
+	for ; h.firstPending < h.nextBundle; h.firstPending++ {
+		h.Files.Release(&h.bundle(h.firstPending).Files, releaseAtOnce)
+		h.records.Delete(h.numberedKey(HistoryFilesPrefix, h.firstPending))
 	}
 }
 
-// ReceiveFiles records that a client has written the bundles of a loop up to some number. They can
-// then give way.
-func (l *Store) ReceiveFiles(c *record.ReceiveFiles, level uint64) record.Result {
+// ReceiveFiles records that a client has written the bundles of a loop up to some number. GiveWay
+// may then remove them.
+func (s *Store) ReceiveFiles(cmd *record.ReceiveFiles, level uint64) record.Result {
 	if level < since.YieldingFiles {
 		return record.Refuse(record.Invalid, "the farm records received files only from feature level %d on", since.YieldingFiles)
 	}
-	var j *History
-	if x := l.Find(c.Loop); x != nil {
-		j = l.Histories.OfStep(x)
+	var history *History
+	if step := s.Find(cmd.Loop); step != nil {
+		history = s.Histories.OfStep(step)
 	}
+	// The client names the history by its encoded historyID, which is its key without a prefix.
 	switch {
-	case j == nil || j.key("") != c.LoopHistory:
-		return record.Refuse(record.NotFound, "there is no loop %.200s with these files", c.Loop)
-	case c.NextBundle > j.firstPending:
-		return record.Refuse(record.Invalid, "loop %s has stored only %d bundles of files", c.Loop, j.firstPending)
-	case c.NextBundle <= j.received:
+	case history == nil || history.key("") != cmd.LoopHistory:
+		return record.Refuse(record.NotFound, "there is no loop %.200s with these files", cmd.Loop)
+	case cmd.NextBundle > history.firstPending:
+		return record.Refuse(record.Invalid, "loop %s has stored only %d bundles of files", cmd.Loop, history.firstPending)
+	case cmd.NextBundle <= history.received:
 		return record.Result{Code: record.Duplicate}
 	}
-	j.Loop, j.received = c.Loop, c.NextBundle
-	j.Save()
+	history.Loop, history.received = cmd.Loop, cmd.NextBundle
+	history.Save()
 	return record.Result{Code: record.OK}
 }
 
 // OldestReceived returns the oldest bundle if a client has received it, and otherwise nil.
-func (j *History) OldestReceived() *record.LoopHistoryBundle {
-	if j.bundles == 0 || j.gaveWay >= j.received {
+func (h *History) OldestReceived() *record.LoopHistoryBundle {
+	if h.storedBundles == 0 || h.gaveWay >= h.received {
 		return nil
 	}
-	n := j.oldestBundle()
-	if n >= j.received {
+	number := h.oldestBundle()
+	if number >= h.received {
 		return nil
 	}
-	b := j.bundle(n)
-	b.Number = n
-	return b
+	bundle := h.bundle(number)
+	bundle.Number = number
+	return bundle
 }
 
 // GiveWay removes the result of OldestReceived, because the disks are full.
-func (j *History) GiveWay(b *record.LoopHistoryBundle) {
-	j.removeStored(b, b.Number)
-	j.gaveWay, j.gaveWayRound = b.Number+1, b.Round
-	j.Save()
+func (h *History) GiveWay(bundle *record.LoopHistoryBundle) {
+	h.removeStored(bundle, bundle.Number)
+	h.gaveWay = bundle.Number + 1
+	h.gaveWayRound = bundle.Round
+	h.Save()
 }
 
 // oldestBundle returns the number of the oldest bundle. The loop history must have one.
-func (j *History) oldestBundle() (n uint64) {
-	j.rec.Scan(j.key(HistoryFilesPrefix), j.numberedKey(HistoryFilesPrefix, max(j.lostBundles, j.gaveWay)), func(key string, _ []byte) bool {
-		n = numberInKey(key)
+func (h *History) oldestBundle() (number uint64) {
+	from := h.numberedKey(HistoryFilesPrefix, max(h.lostBelow, h.gaveWay)) // all earlier bundles are gone
+	h.records.Scan(h.key(HistoryFilesPrefix), from, func(key string, _ []byte) bool {
+		number = numberInKey(key)
 		return false
 	})
-	return n
+	return number
 }
 
-func (j *History) bundle(n uint64) *record.LoopHistoryBundle {
-	return ReadBundleRecord(j.rec.Get(j.numberedKey(HistoryFilesPrefix, n)))
+func (h *History) bundle(number uint64) *record.LoopHistoryBundle {
+	return ReadBundleRecord(h.records.Get(h.numberedKey(HistoryFilesPrefix, number)))
 }
 
-func (j *History) namesKey(b *record.LoopHistoryBundle) string {
-	return string(wire.AppendString([]byte(j.key(historyNamesPrefix)), b.Names)) + b.Namespace
+// namesKey returns the key of the record that has the number of the newest bundle with the same
+// namespace and file names.
+func (h *History) namesKey(bundle *record.LoopHistoryBundle) string {
+	return string(wire.AppendString([]byte(h.key(historyNamesPrefix)), bundle.Names)) + bundle.Namespace
 }
 
-// ReadBundleRecord reads a record with HistoryFilesPrefix. It panics if that is damaged.
+// ReadBundleRecord reads a record with HistoryFilesPrefix. It panics if the record is damaged.
 func ReadBundleRecord(entry []byte) *record.LoopHistoryBundle {
-	b := &record.LoopHistoryBundle{}
+	bundle := &record.LoopHistoryBundle{}
 	readHistoryRecord(entry, func(r *wire.Reader) {
-		b.Round, b.Namespace, b.Loop, b.Names = r.Uint(), r.String(), r.String(), r.String()
-		b.Files = chunk.ReadManifest(r)
+		bundle.Round, bundle.Namespace, bundle.Loop, bundle.Names = r.Uint(), r.String(), r.String(), r.String()
+		bundle.Files = chunk.ReadManifest(r)
 		if len(r.Rest()) > 0 {
-			b.Created = r.Int()
+			bundle.Created = r.Int()
 		}
 	})
-	return b
+	return bundle
 }

@@ -11,69 +11,77 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file answers the queries of clients for the history of a loop. ReadHistory returns one page
+// of the output and of the bundles of files, and leaves out what the token of the client must not
+// see. Nothing here changes the state.
+
 // maxLoopHistoryPage is the size in bytes at which a list of a LoopHistory is cut off.
 const maxLoopHistoryPage = 512 << 10
 
 // ReadHistory answers a query for the history of a loop. It returns nil if the token sees no such
 // loop.
-func (l *Store) ReadHistory(id string, token *record.Token, q record.LoopHistoryQuery, namespaces *namespaces.Store, tasks active.Tasks,
+func (s *Store) ReadHistory(id string, token *record.Token, query record.LoopHistoryQuery, nsStore *namespaces.Store, tasks active.Tasks,
 	level uint64) *record.LoopHistory {
-	x := l.Find(id)
-	if x == nil || !x.IsLoop() || !SeesStep(token, x) {
+	step := s.Find(id)
+	if step == nil || !step.IsLoop() || !SeesStep(token, step) {
 		return nil
 	}
-	j := l.Histories.Find(x.Serial)
-	if j == nil { // it has expired, or the level is too low
-		return &record.LoopHistory{LostRound: x.Done, LacksFiles: x.Done > 0, BeginsLate: x.Done > 0}
+	history := s.Histories.Find(step.Serial)
+	if history == nil { // it has expired, or the level is too low
+		hasRounds := step.Done > 0
+		return &record.LoopHistory{LostRound: step.Done, LacksFiles: hasRounds, BeginsLate: hasRounds}
 	}
-	v := &record.LoopHistory{Warnings: j.Warnings(), FileBytes: j.FileBytes, LostRound: j.lostRound}
-	v.BeginsLate = j.firstRound > 1
-	if q.Output {
-		j.readOutput(v, q)
+	answer := &record.LoopHistory{Warnings: history.Warnings(), FileBytes: history.FileBytes, LostRound: history.lostRound}
+	answer.BeginsLate = history.firstRound > 1
+	if query.Output {
+		history.readOutput(answer, query)
 	}
-	v.Space = j.space(q, level)
-	j.readValues(v, newValueFilter(token, x, j, namespaces, tasks), q.Series)
-	if q.Files {
-		j.readBundles(v, q.FromBundle)
+	answer.Space = history.space(query, level)
+	history.readValues(answer, newValueFilter(token, step, history, nsStore, tasks), query.Series)
+	if query.Files {
+		history.readBundles(answer, query.FromBundle)
 	}
-	v.Warnings = slices.DeleteFunc(v.Warnings, token.HidesEntry)
-	v.Output = slices.DeleteFunc(v.Output, token.HidesEntry)
-	return v
+	answer.Warnings = slices.DeleteFunc(answer.Warnings, token.HidesEntry)
+	answer.Output = slices.DeleteFunc(answer.Output, token.HidesEntry)
+	return answer
 }
 
-func (j *History) readOutput(v *record.LoopHistory, q record.LoopHistoryQuery) {
-	v.FirstEntry = min(max(q.FromEntry, j.firstEntry), j.nextEntry)
-	if q.LastEntries > 0 && j.nextEntry-v.FirstEntry > q.LastEntries {
-		v.FirstEntry = j.nextEntry - q.LastEntries
+// readOutput fills in one page of the output. A query can ask for only the last entries.
+func (h *History) readOutput(answer *record.LoopHistory, query record.LoopHistoryQuery) {
+	answer.FirstEntry = min(max(query.FromEntry, h.firstEntry), h.nextEntry)
+	if query.LastEntries > 0 && h.nextEntry-answer.FirstEntry > query.LastEntries {
+		answer.FirstEntry = h.nextEntry - query.LastEntries
 	}
 	size := 0
-	for v.NextEntry = v.FirstEntry; v.NextEntry < j.nextEntry && size < maxLoopHistoryPage; v.NextEntry++ {
-		entry := j.rec.Get(j.numberedKey(historyOutputPrefix, v.NextEntry))
-		readHistoryRecord(entry, func(r *wire.Reader) { v.Output = append(v.Output, readHistoryEntry(r)) })
+	for answer.NextEntry = answer.FirstEntry; answer.NextEntry < h.nextEntry && size < maxLoopHistoryPage; answer.NextEntry++ {
+		entry := h.records.Get(h.numberedKey(historyOutputPrefix, answer.NextEntry))
+		readHistoryRecord(entry, func(r *wire.Reader) { answer.Output = append(answer.Output, readHistoryEntry(r)) })
 		size += len(entry) + record.EntryOverhead
 	}
-	v.MoreOutput = v.NextEntry < j.nextEntry
+	answer.MoreOutput = answer.NextEntry < h.nextEntry
 }
 
-func (j *History) space(q record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
-	v := record.LoopHistorySpace{Received: j.received, GaveWayRound: j.gaveWayRound, OutputBytes: j.outputBytes}
-	// A bundle gives way when the disks are full, and a client has received it.
-	v.GaveWay = q.Files && q.FromBundle < j.gaveWay
+// space describes the space that the history takes, and what it has lost to full disks.
+func (h *History) space(query record.LoopHistoryQuery, level uint64) record.LoopHistorySpace {
+	space := record.LoopHistorySpace{Received: h.received, GaveWayRound: h.gaveWayRound, OutputBytes: h.outputBytes}
+	// GaveWay means that some of the requested bundles were removed because the disks were full.
+	space.GaveWay = query.Files && query.FromBundle < h.gaveWay
 	if level >= since.YieldingFiles {
 		// Without a prefix, the key is the encoded historyID. The client repeats it in
 		// ReceiveFiles.
-		v.ID = j.key("")
+		space.ID = h.key("")
 	}
-	return v
+	return space
 }
 
-// readValues fills in the newest value that a filter passes, and if asked, the series.
-func (j *History) readValues(v *record.LoopHistory, filter *valueFilter, withSeries bool) {
-	newest := j.Value
+// readValues fills in the newest value that the filter does not hide. With withSeries, it also
+// fills in the series of earlier values.
+func (h *History) readValues(answer *record.LoopHistory, filter *valueFilter, withSeries bool) {
+	newest := h.Value
 	hidesNewest := newest.round > 0 && filter.hides(newest)
 	var series []roundValue
 	if withSeries || hidesNewest {
-		series = slices.DeleteFunc(j.series(), filter.hides)
+		series = slices.DeleteFunc(h.series(), filter.hides)
 	}
 	switch {
 	case hidesNewest && len(series) > 0:
@@ -81,31 +89,33 @@ func (j *History) readValues(v *record.LoopHistory, filter *valueFilter, withSer
 	case hidesNewest:
 		newest = roundValue{}
 	}
-	v.Value, v.ValueRound = newest.text, newest.round
+	answer.Value, answer.ValueRound = newest.text, newest.round
 	if !withSeries {
 		return
 	}
 	for _, point := range series {
-		v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, point.round), append(v.SeriesValues, point.text)
+		answer.SeriesRounds = append(answer.SeriesRounds, point.round)
+		answer.SeriesValues = append(answer.SeriesValues, point.text)
 	}
 }
 
-func (j *History) readBundles(v *record.LoopHistory, from uint64) {
-	v.LacksFiles = from < j.lostBundles || (from == 0 && j.lostRound > 0)
-	v.NextBundle = j.firstPending
+// readBundles fills in one page of the stored bundles, beginning with the given number.
+func (h *History) readBundles(answer *record.LoopHistory, from uint64) {
+	answer.LacksFiles = from < h.lostBelow || (from == 0 && h.lostRound > 0)
+	answer.NextBundle = h.firstPending
 	size := 0
-	j.rec.Scan(j.key(HistoryFilesPrefix), j.numberedKey(HistoryFilesPrefix, from), func(key string, entry []byte) bool {
-		n := numberInKey(key)
+	h.records.Scan(h.key(HistoryFilesPrefix), h.numberedKey(HistoryFilesPrefix, from), func(key string, entry []byte) bool {
+		number := numberInKey(key)
 		switch {
-		case n >= j.firstPending:
+		case number >= h.firstPending: // its round is not stored yet
 			return false
 		case size >= maxLoopHistoryPage:
-			v.NextBundle, v.MoreBundles = n, true
+			answer.NextBundle, answer.MoreBundles = number, true
 			return false
 		}
-		b := ReadBundleRecord(entry)
-		b.Number = n
-		v.Bundles = append(v.Bundles, b)
+		bundle := ReadBundleRecord(entry)
+		bundle.Number = number
+		answer.Bundles = append(answer.Bundles, bundle)
 		size += len(entry) + record.EntryOverhead
 		return true
 	})
@@ -125,29 +135,33 @@ func (j *History) readBundles(v *record.LoopHistory, from uint64) {
 type valueFilter struct {
 	token        *record.Token // can be nil
 	newestRound  uint64
-	seesNewest   bool // the value of that round, if it has no scope
-	seesUnscoped bool // all other values without a scope
+	seesNewest   bool // the token sees the value of newestRound, if that value has no scope
+	seesUnscoped bool // the token sees all other values without a scope
 }
 
-func newValueFilter(token *record.Token, x *Step, j *History, namespaces *namespaces.Store, tasks active.Tasks) *valueFilter {
-	f := &valueFilter{token: token, newestRound: j.Value.round}
-	if !token.HasPatterns() {
-		return f
+func newValueFilter(token *record.Token, step *Step, history *History, nsStore *namespaces.Store, tasks active.Tasks) *valueFilter {
+	filter := &valueFilter{token: token, newestRound: history.Value.round}
+	if !token.HasPatterns() { // it sees everything
+		return filter
 	}
 	// This is the widest scope that a part can have had. A Shared loop has tasks of several tokens.
-	widest := record.ScopeOf(x.By, record.Run, x.Group[0], x.Task.Options)
-	if x.Shared {
+	widest := record.ScopeOf(step.By, record.Run, step.Group[0], step.Task.Options)
+	if step.Shared {
 		widest.By = ""
 	}
-	widest.Imports = append(widest.Imports, namespaces.ImportsOf(x.Group[0])...)
+	widest.Imports = append(widest.Imports, nsStore.ImportsOf(step.Group[0])...)
+	// Removed imports do not matter to the token that has run the parts, or that sees all
+	// namespaces.
 	seesAnyImport := widest.By == token.ID || record.MatchesAll(token.Namespaces)
-	f.seesUnscoped = token.Sees(widest) && (seesAnyImport || keepsImportsOf(namespaces, x))
-	f.seesNewest = f.seesUnscoped
-	if part := tasks.Find(x.PartID(j.Value.round, 0)); part != nil && part.IsPart() && part.State == record.Succeeded {
-		f.seesNewest = token.Sees(part.Scope())
-		f.seesUnscoped = f.seesUnscoped && f.seesNewest
+	filter.seesUnscoped = token.Sees(widest) && (seesAnyImport || keepsImportsOf(nsStore, step))
+	filter.seesNewest = filter.seesUnscoped
+	// While the farm has the part with the newest value, the exact scope of that value is known.
+	newestPart := tasks.Find(step.PartID(history.Value.round, 0))
+	if newestPart != nil && newestPart.IsPart() && newestPart.State == record.Succeeded {
+		filter.seesNewest = token.Sees(newestPart.Scope())
+		filter.seesUnscoped = filter.seesUnscoped && filter.seesNewest
 	}
-	return f
+	return filter
 }
 
 func (f *valueFilter) hides(v roundValue) bool {
@@ -164,56 +178,58 @@ func (f *valueFilter) hides(v roundValue) bool {
 
 // keepsImportsOf reports whether the first namespace of a loop surely has all imports that the
 // parts of the loop have used.
-func keepsImportsOf(d *namespaces.Store, x *Step) bool {
-	if record.LeadsToMachineCode(x.Task.Options) { // a method cannot import
+func keepsImportsOf(nsStore *namespaces.Store, step *Step) bool {
+	if record.LeadsToMachineCode(step.Task.Options) { // a method cannot import
 		return true
 	}
-	n := d.Get(x.Group[0])
-	if n == nil || !n.Exists() || n.Created > x.Began {
+	ns := nsStore.Get(step.Group[0])
+	if ns == nil || !ns.Exists() || ns.Created > step.Began {
 		return false
 	}
-	var versionBefore uint64 // of the loop, or a lower one
-	steps := d.UndoLogOf(n).Steps
-	if i := slices.IndexFunc(steps, func(step record.UndoLogStep) bool { return step.Serial == x.Serial }); i >= 0 {
-		versionBefore = steps[i].Base
+	// The undo log can tell the version from before the loop. Otherwise 0 is the safe guess.
+	var versionBefore uint64
+	entries := nsStore.UndoLogOf(ns).Steps
+	if i := slices.IndexFunc(entries, func(entry record.UndoLogStep) bool { return entry.Serial == step.Serial }); i >= 0 {
+		versionBefore = entries[i].Base
 	}
 	// Cleared is the version in which an item was last removed.
-	return n.Cleared <= versionBefore
+	return ns.Cleared <= versionBefore
 }
 
-// LoopsBySpace returns the IDs of at most limit loops that a token sees, by the space that their
-// histories take.
-func (l *Store) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (ids []string) {
-	list := l.Histories.All()
+// LoopsBySpace returns the IDs of at most limit loops that a token sees, sorted by the space that
+// their histories take, the largest first.
+func (s *Store) LoopsBySpace(token *record.Token, onlyClosed bool, limit int) (ids []string) {
+	list := s.Histories.All()
 	slices.SortFunc(list, func(a, b *History) int {
 		return cmp.Or(cmp.Compare(b.FileBytes, a.FileBytes), cmp.Compare(b.outputBytes, a.outputBytes), cmp.Compare(b.Serial, a.Serial))
 	})
-	for _, j := range list {
+	for _, history := range list {
 		if len(ids) == limit {
 			break
 		}
-		if isOpen := j.until == 0; isOpen && onlyClosed {
+		if isOpen := history.expiresAt == 0; isOpen && onlyClosed {
 			continue
 		}
-		if x := l.Find(j.loopID()); x != nil && x.Serial == j.Serial && SeesStep(token, x) {
-			ids = append(ids, x.ID)
+		if step := s.Find(history.loopID()); step != nil && step.Serial == history.Serial && SeesStep(token, step) {
+			ids = append(ids, step.ID)
 		}
 	}
 	return ids
 }
 
-// loopID returns the ID of the loop, or "" if no record has it.
-func (j *History) loopID() string {
-	if j.Loop == "" && j.bundles > 0 {
-		return j.bundle(j.oldestBundle()).Loop
+// loopID returns the ID of the loop, or "" if no record has it. Below the level YieldingFiles, only
+// the bundles have the ID.
+func (h *History) loopID() string {
+	if h.Loop == "" && h.storedBundles > 0 {
+		return h.bundle(h.oldestBundle()).Loop
 	}
-	return j.Loop
+	return h.Loop
 }
 
 // OutputBytes returns the size of the output of all loops.
-func (l *Histories) OutputBytes() (bytes uint64) {
-	for _, j := range l.All() {
-		bytes += j.outputBytes
+func (hs *Histories) OutputBytes() (bytes uint64) {
+	for _, history := range hs.All() {
+		bytes += history.outputBytes
 	}
 	return bytes
 }

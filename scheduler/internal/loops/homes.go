@@ -20,68 +20,69 @@ import (
 
 // WorkingCopyHomes knows which workers have the working copies of the loops. It has no records.
 type WorkingCopyHomes struct {
-	steps      *Store
-	workers    *workers.List
-	placement  *placement.Placement
-	namespaces *namespaces.Store
-	tasks      active.Tasks
-	full       *string        // why the disks are full, or empty
-	bound      []*record.Task // can have tasks that are no longer bound candidates
+	steps          *Store
+	workers        *workers.List
+	placement      *placement.Placement
+	namespaces     *namespaces.Store
+	tasks          active.Tasks
+	diskFullReason *string        // empty unless the disks are full
+	bound          []*record.Task // the bound candidates; TakeBound filters out the outdated entries
 }
 
-// NewWorkingCopyHomes returns the view of the workers for the loops in a store. full points to the
-// reason why the disks are full, which is empty while they are not.
-func NewWorkingCopyHomes(steps *Store, list *workers.List, p *placement.Placement, namespaces *namespaces.Store, tasks active.Tasks, full *string) WorkingCopyHomes {
-	return WorkingCopyHomes{steps: steps, workers: list, placement: p, namespaces: namespaces, tasks: tasks, full: full}
+// NewWorkingCopyHomes returns the view of the workers for the loops in a store. diskFullReason
+// points to a text that is empty while the disks have space.
+func NewWorkingCopyHomes(steps *Store, list *workers.List, p *placement.Placement, nsStore *namespaces.Store, tasks active.Tasks,
+	diskFullReason *string) WorkingCopyHomes {
+	return WorkingCopyHomes{steps: steps, workers: list, placement: p, namespaces: nsStore, tasks: tasks, diskFullReason: diskFullReason}
 }
 
 // HomeOf returns the home worker of a namespace, or nil.
-func (d *WorkingCopyHomes) HomeOf(name string) *record.Worker {
-	if homeWorker := d.workers.HomeWorker(d.namespaces.Get(name)); homeWorker != nil {
+func (h *WorkingCopyHomes) HomeOf(name string) *record.Worker {
+	if homeWorker := h.workers.HomeWorker(h.namespaces.Get(name)); homeWorker != nil {
 		return homeWorker.Owner.(*record.Worker)
 	}
 	return nil
 }
 
-// homeWorkersOf returns the workers with members of a loop, and reports whether each member has
-// one.
-func (d *WorkingCopyHomes) homeWorkersOf(x *Step) (homeWorkers []*record.Worker, areAll bool) {
+// homeWorkersOf returns the home workers of a loop's members. It returns nil and false if a member
+// has no home worker.
+func (h *WorkingCopyHomes) homeWorkersOf(step *Step) (homeWorkers []*record.Worker, allHaveHome bool) {
 	seen := map[*record.Worker]bool{}
-	for _, name := range x.Group {
-		w := d.HomeOf(name)
-		if w == nil {
+	for _, name := range step.Group {
+		worker := h.HomeOf(name)
+		if worker == nil {
 			return nil, false
 		}
-		if !seen[w] {
-			seen[w] = true
-			homeWorkers = append(homeWorkers, w)
+		if !seen[worker] {
+			seen[worker] = true
+			homeWorkers = append(homeWorkers, worker)
 		}
 	}
 	return homeWorkers, true
 }
 
 // hasHomeWorker reports whether a worker with a member of a loop matches.
-func (d *WorkingCopyHomes) hasHomeWorker(x *Step, matches func(*record.Worker) bool) bool {
-	return slices.ContainsFunc(x.Group, func(name string) bool {
-		w := d.HomeOf(name)
-		return w != nil && matches(w)
+func (h *WorkingCopyHomes) hasHomeWorker(step *Step, matches func(*record.Worker) bool) bool {
+	return slices.ContainsFunc(step.Group, func(name string) bool {
+		worker := h.HomeOf(name)
+		return worker != nil && matches(worker)
 	})
 }
 
-// workingCopiesOn returns the number of working copies that a loop would lose with a worker. If w
-// is nil, it counts the working copies whose worker is gone.
-func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int) {
-	h := &x.StoreInterval
-	if !h.CanBeLost() {
+// workingCopiesOn returns the number of working copies that a loop would lose with a worker. With a
+// nil worker, it counts the working copies whose worker is gone.
+func (h *WorkingCopyHomes) workingCopiesOn(step *Step, worker *record.Worker) (count int) {
+	interval := &step.StoreInterval
+	if !interval.CanBeLost() {
 		return 0
 	}
-	for position, tasks := range h.workingCopies {
-		if tasks == 0 || d.HomeOf(x.Group[position]) != w {
+	for position, accepted := range interval.acceptedTasks {
+		if accepted == 0 || h.HomeOf(step.Group[position]) != worker {
 			continue
 		}
 		// The members below Cursor have got their store tasks. Once such a task has ended, the
 		// state has the content of the working copy.
-		isReported := h.Phase == Storing && uint64(position) < h.Cursor && d.tasks.Live(x.StoreID(position)) == nil
+		isReported := interval.Phase == Storing && uint64(position) < interval.Cursor && h.tasks.Live(step.StoreID(position)) == nil
 		if !isReported {
 			count++
 		}
@@ -89,36 +90,41 @@ func (d *WorkingCopyHomes) workingCopiesOn(x *Step, w *record.Worker) (count int
 	return count
 }
 
+// hasOrphanedWorkingCopy reports whether a loop has a working copy whose worker is gone.
+func (h *WorkingCopyHomes) hasOrphanedWorkingCopy(step *Step) bool {
+	return h.workingCopiesOn(step, nil) > 0
+}
+
 // FollowCandidate lists a candidate if it is bound.
-func (d *WorkingCopyHomes) FollowCandidate(t *record.Task, level uint64) {
-	if d.isBound(t, level) {
-		d.bound = append(d.bound, t)
+func (h *WorkingCopyHomes) FollowCandidate(task *record.Task, level uint64) {
+	if h.isBound(task, level) {
+		h.bound = append(h.bound, task)
 	}
 }
 
-// TakeBound empties the list, and returns the bound candidates in the order that they have after
-// Load.
-func (d *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
-	homesChanged := d.workers.TakeHomesChanged()
-	if len(d.bound) == 0 && !homesChanged { // every command asks
+// TakeBound returns the bound candidates, and empties their list. It sorts them by their Order, so
+// that a node which has just loaded its state gets the same result.
+func (h *WorkingCopyHomes) TakeBound(level uint64) []*record.Task {
+	homesChanged := h.workers.TakeHomesChanged()
+	if len(h.bound) == 0 && !homesChanged { // every command asks
 		return nil
 	}
-	list := d.bound
-	if homesChanged {
-		list = d.firstTasks()
+	bound := h.bound
+	if homesChanged { // a change of a worker, a queue or the disks can have bound any candidate
+		bound = h.headsOfMembers()
 	}
-	d.bound = nil
-	list = slices.DeleteFunc(list, func(t *record.Task) bool { return !t.Placing.IsCandidate() || !d.isBound(t, level) })
-	slices.SortFunc(list, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
-	return slices.Compact(list)
+	h.bound = nil
+	bound = slices.DeleteFunc(bound, func(task *record.Task) bool { return !task.Placing.IsCandidate() || !h.isBound(task, level) })
+	slices.SortFunc(bound, func(a, b *record.Task) int { return cmp.Compare(a.Order, b.Order) })
+	return slices.Compact(bound)
 }
 
-// firstTasks returns the first task in the queue of each member of an open store interval.
-func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
-	for _, x := range d.steps.loops {
-		for position := range x.StoreInterval.workingCopies {
-			if t := d.namespaces.Head(x.Group[position]); t != nil {
-				list = append(list, t)
+// headsOfMembers returns the first task in the queue of each member of an open store interval.
+func (h *WorkingCopyHomes) headsOfMembers() (list []*record.Task) {
+	for _, step := range h.steps.loops {
+		for position := range step.StoreInterval.acceptedTasks {
+			if task := h.namespaces.Head(step.Group[position]); task != nil {
+				list = append(list, task)
 			}
 		}
 	}
@@ -127,59 +133,66 @@ func (d *WorkingCopyHomes) firstTasks() (list []*record.Task) {
 
 // isBound reports whether a task must continue a working copy although the placement would not
 // offer it to the home worker.
-func (d *WorkingCopyHomes) isBound(t *record.Task, level uint64) bool {
-	if level < since.PlannedEnds || !d.steps.HasWorkingCopy(t) {
+func (h *WorkingCopyHomes) isBound(task *record.Task, level uint64) bool {
+	if level < since.PlannedEnds || !h.steps.HasWorkingCopy(task) {
 		return false
 	}
-	w := d.HomeOf(t.Namespace)
-	if w != nil && w.Silent() {
-		return WaitForStoreInterval(w, d.steps.StepOf(t)) != nil
+	worker := h.HomeOf(task.Namespace)
+	if worker == nil {
+		return false
 	}
-	return w != nil && (w.Drain || d.PassesFullDisks(level) || d.PassesQueue(t, level))
+	if worker.Silent() {
+		return WaitForStoreInterval(worker, h.steps.StepOf(task)) != nil
+	}
+	return worker.Drain || h.PassesFullDisks(level) || h.PassesQueue(task, level)
 }
 
 // PassesQueue reports whether a task with a working copy starts despite the pause or the limits of
 // its queue.
-func (d *WorkingCopyHomes) PassesQueue(t *record.Task, level uint64) bool {
-	return t.IsPart() && d.steps.StepOf(t).RunsNoCode(level) && d.restricts(t.Options)
+func (h *WorkingCopyHomes) PassesQueue(task *record.Task, level uint64) bool {
+	return task.IsPart() && h.steps.StepOf(task).RunsNoCode(level) && h.queueRestricts(task.Options)
 }
 
 // RunsNoCode reports whether the parts of a loop now only report what its members have done. They
 // need neither its token nor the consent of its queue.
-func (x *Step) RunsNoCode(level uint64) bool {
-	return level >= since.RequestedStores && (x.StoreInterval.Phase == Storing || x.StoreInterval.IsIn(ReportingFastPath))
+func (s *Step) RunsNoCode(level uint64) bool {
+	return level >= since.RequestedStores && (s.StoreInterval.Phase == Storing || s.StoreInterval.IsIn(ReportingFastPath))
 }
 
-// restricts reports whether a pause or a limit applies to the tasks with some options.
-func (d *WorkingCopyHomes) restricts(o *record.TaskOptions) bool {
-	return d.placement.Queue(o.QueueName()).Restricts(o.Key)
+// queueRestricts reports whether a pause or a limit applies to the tasks with some options.
+func (h *WorkingCopyHomes) queueRestricts(options *record.TaskOptions) bool {
+	return h.placement.Queue(options.QueueName()).Restricts(options.Key)
 }
 
 // PassesFullDisks reports whether the tasks with working copies start although the disks are full.
 // Full disks cannot wait for a store, so the rest of the round and the store count as running
 // attempts.
-func (d *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
-	return level >= since.RequestedStores && *d.full != ""
+func (h *WorkingCopyHomes) PassesFullDisks(level uint64) bool {
+	return level >= since.RequestedStores && *h.diskFullReason != ""
 }
 
 // TakesNextTask reports whether the home worker of a working copy gets the task that continues it.
 // A home worker that is quarantined for this work gets the task too, and TakesNextTask then
 // requests a store.
-func (d *WorkingCopyHomes) TakesNextTask(t *record.Task, at record.Moment) bool {
-	w := d.HomeOf(t.Namespace)
+func (h *WorkingCopyHomes) TakesNextTask(task *record.Task, at record.Moment) bool {
+	worker := h.HomeOf(task.Namespace)
 	switch {
-	case w == nil:
+	case worker == nil:
 		return false
-	case w.Place.Suits(&t.Placing), d.isBound(t, at.Level) && w.Place.SuitsDespiteDrain(&t.Placing):
+	case worker.Place.Suits(&task.Placing):
 		return true
-	case at.Level < since.RequestedStores, w.Silent(), w.Slots == 0:
+	case h.isBound(task, at.Level) && worker.Place.SuitsDespiteDrain(&task.Placing):
+		return true
+	case at.Level < since.RequestedStores, worker.Silent(), worker.Slots == 0:
 		return false
 	}
-	asked := t.Requirements().ForPlacement()
-	if !t.Placing.Fits(&w.Place) || !w.Offer.Covers(asked.Amounts) || w.EndsBefore(at.Now+asked.Duration) {
+	asked := task.Requirements().ForPlacement()
+	if !task.Placing.Fits(&worker.Place) || !worker.Offer.Covers(asked.Amounts) || worker.EndsBefore(at.Now+asked.Duration) {
 		return false
 	}
-	d.steps.requestStore(d.steps.StepOf(t), at.Now)
+	// The worker could run the task, and the placement only avoids it. After the store, the member
+	// can move.
+	h.steps.requestStore(h.steps.StepOf(task), at.Now)
 	return true
 }
 
@@ -189,75 +202,86 @@ func DescribeLostHomeWorker(member string) string {
 }
 
 // WorkingCopyOf returns what the assignment of a running task tells its worker about loops.
-func (d *WorkingCopyHomes) WorkingCopyOf(t *record.Task, level uint64) (v record.WorkingCopy) {
-	v.NonLoopSlots, v.StoreIntervalSlots = d.allowance(t)
-	x := d.steps.StepOf(t)
-	if x == nil || !x.Has(t.Namespace) {
-		return v
+func (h *WorkingCopyHomes) WorkingCopyOf(task *record.Task, level uint64) (info record.WorkingCopy) {
+	info.NonLoopSlots, info.StoreIntervalSlots = h.slotAllowance(task)
+	step := h.steps.StepOf(task)
+	if step == nil || !step.Has(task.Namespace) {
+		return info
 	}
 	// Lent has the arguments and the request to keep files that a message gets from its step.
-	v.Lent = x.lentTo(t, d.tasks, level)
-	h := &x.StoreInterval
-	w := d.workers.Get(t.Worker)
-	mayActOutside := h.cadence.isDefault && w != nil && t.CanActOutside(w)
-	if (h.every != 0 && !mayActOutside) || h.IsOpen() {
-		v.Cell, v.FallsBack, v.IsDefault = x.Task, level >= since.DefaultStoreIntervals, h.cadence.isDefault
+	info.Lent = step.lentTo(task, h.tasks, level)
+	interval := &step.StoreInterval
+	worker := h.workers.Get(task.Worker)
+	// A loop that may get store intervals says so in its ordinary rounds too. The worker then
+	// reports whether the code and the variables would suit a working copy.
+	mayActOutside := interval.cadence.isDefault && worker != nil && task.CanActOutside(worker)
+	if (interval.isEnabled() && !mayActOutside) || interval.IsOpen() {
+		info.Cell = step.Task
+		info.FallsBack = level >= since.DefaultStoreIntervals
+		info.IsDefault = interval.cadence.isDefault
 	}
-	if h.IsOpen() {
-		ahead := slices.Index(d.namespaces.GetOrEmpty(t.Namespace).Tasks, t) // these were assigned before it
-		v.StoreInterval, v.Stores = h.Number, x.IsStoreTask(t)
-		// Count is the number of tasks that the working copy must have run before this one.
-		v.Count = h.workingCopies[x.Positions[t.Namespace]] + uint64(max(ahead, 0))
+	if interval.IsOpen() {
+		info.StoreInterval = interval.Number
+		info.Stores = step.IsStoreTask(task)
+		// Count is the number of tasks that the working copy must have run before this one: the
+		// accepted tasks, and the running tasks ahead of it in the namespace queue.
+		ahead := slices.Index(h.namespaces.GetOrEmpty(task.Namespace).Tasks, task)
+		info.Count = interval.acceptedTasks[step.Positions[task.Namespace]] + uint64(max(ahead, 0))
 	}
-	if x.OpensFastPath(t) {
-		v.OpensFastPath = h.FastPath.Number
+	if step.OpensFastPath(task) {
+		info.OpensFastPath = interval.FastPath.Number
 	}
-	if x.ReportsFastPath(t) {
-		v.ReportsFastPath, v.LastSuperstep = h.FastPath.Number, h.FastPath.superstep
+	if step.ReportsFastPath(task) {
+		info.ReportsFastPath = interval.FastPath.Number
+		info.LastSuperstep = interval.FastPath.lastSuperstep
 		// Unheard means that the report must bring the outputs of the last superstep's calls.
-		v.Unheard = slices.Contains(h.FastPath.unheard, t.Worker)
+		info.Unheard = slices.Contains(interval.FastPath.unheardWorkers, task.Worker)
 	}
-	return v
+	return info
 }
 
 // isHeldByPause reports whether a loop cannot store before somebody resumes its queue.
-func (d *WorkingCopyHomes) isHeldByPause(x *Step, level uint64) bool {
-	if !d.isPaused(x) || x.RunsNoCode(level) {
+func (h *WorkingCopyHomes) isHeldByPause(step *Step, level uint64) bool {
+	if !h.isPaused(step) || step.RunsNoCode(level) {
 		return false
 	}
 	isQueued := func(name string) bool {
-		t := d.namespaces.Head(name)
-		return t != nil && t.State == record.Queued
+		task := h.namespaces.Head(name)
+		return task != nil && task.State == record.Queued
 	}
-	return level < since.RequestedStores || slices.ContainsFunc(x.Group, isQueued)
+	// From the level RequestedStores on, a store passes the pause, so only a queued task holds it
+	// up.
+	return level < since.RequestedStores || slices.ContainsFunc(step.Group, isQueued)
 }
 
 // isPaused reports whether the queue of a loop's parts is paused.
-func (d *WorkingCopyHomes) isPaused(x *Step) bool { return d.isQueuePaused(x.Task.Options.QueueName()) }
+func (h *WorkingCopyHomes) isPaused(step *Step) bool {
+	return h.isQueuePaused(step.Task.Options.QueueName())
+}
 
-func (d *WorkingCopyHomes) isQueuePaused(name string) bool {
-	q := d.placement.Queue(name)
+func (h *WorkingCopyHomes) isQueuePaused(name string) bool {
+	q := h.placement.Queue(name)
 	return q != nil && q.IsPaused()
 }
 
 // The loss of a working copy costs all rounds of its store interval, however young the running
 // attempts are. So from the level AwaitedStoreIntervals on, the farm waits for the store intervals
-// of a silent worker as for long attempts. Such an AwaitedAttempt has the ID of
-// the loop, and the number 0.
+// of a silent worker as for long attempts. Worker.Awaited then has an entry with the ID of the loop
+// in place of a task, and with the attempt number 0.
 //
 // The worker keeps all attempts of an awaited store interval, and gets the next tasks of its
 // working copies like a draining worker. It receives them when it connects again.
 
 // IntervalsOn returns the log times at which the store intervals with a working copy on a worker
 // have begun, by the ID of their loop. It returns nil below the level AwaitedStoreIntervals.
-func (d *WorkingCopyHomes) IntervalsOn(w *record.Worker, level uint64) map[string]int64 {
+func (h *WorkingCopyHomes) IntervalsOn(worker *record.Worker, level uint64) map[string]int64 {
 	if level < since.AwaitedStoreIntervals {
 		return nil
 	}
 	began := map[string]int64{}
-	for _, x := range d.steps.loops {
-		if d.workingCopiesOn(x, w) > 0 {
-			began[x.ID] = x.StoreInterval.began
+	for _, step := range h.steps.loops {
+		if h.workingCopiesOn(step, worker) > 0 {
+			began[step.ID] = step.StoreInterval.began
 		}
 	}
 	return began
@@ -265,17 +289,21 @@ func (d *WorkingCopyHomes) IntervalsOn(w *record.Worker, level uint64) map[strin
 
 // NamesStoreIntervalOn reports whether an awaited attempt stands for a store interval that needs
 // the worker.
-func (d *WorkingCopyHomes) NamesStoreIntervalOn(a record.AwaitedAttempt, w *record.Worker, level uint64) bool {
-	x := d.steps.open[a.Task]
-	return level >= since.AwaitedStoreIntervals && a.Number == 0 && x != nil && d.workingCopiesOn(x, w) > 0
+func (h *WorkingCopyHomes) NamesStoreIntervalOn(awaited record.AwaitedAttempt, worker *record.Worker, level uint64) bool {
+	step := h.steps.open[awaited.Task]
+	return level >= since.AwaitedStoreIntervals && awaited.Number == 0 && step != nil && h.workingCopiesOn(step, worker) > 0
 }
 
-// WaitForStoreInterval returns the wait for the store interval of a loop on a silent worker, or
-// nil. x can be nil.
-func WaitForStoreInterval(w *record.Worker, x *Step) *record.AwaitedAttempt {
-	i := slices.IndexFunc(w.Awaited, func(a record.AwaitedAttempt) bool { return x != nil && a.AttemptRef == record.AttemptRef{Task: x.ID} })
-	if i < 0 {
+// WaitForStoreInterval returns the entry in Worker.Awaited for the store interval of a loop, or
+// nil. step can be nil.
+func WaitForStoreInterval(worker *record.Worker, step *Step) *record.AwaitedAttempt {
+	if step == nil {
 		return nil
 	}
-	return &w.Awaited[i]
+	for i := range worker.Awaited {
+		if worker.Awaited[i].AttemptRef == (record.AttemptRef{Task: step.ID}) {
+			return &worker.Awaited[i]
+		}
+	}
+	return nil
 }

@@ -30,31 +30,34 @@ import (
 // storeIntervals has the stored facts about the store intervals of one loop. It is zero for a loop
 // that never had any.
 type storeIntervals struct {
-	every    int64 // the length of an interval; 0 if all rounds are ordinary
-	storedAt int64 // log time at which Done has last grown
-	proven   bool  // a round has succeeded since the start, the last loss and the last resumption
+	length             int64 // duration of an interval; 0 if all rounds are ordinary
+	storedAt           int64 // log time at which Done has last grown
+	hasSuccessfulRound bool  // a round has succeeded since the start, the last loss and the last resumption
 
 	// These fields describe the open store interval.
 	Phase         storeIntervalPhase
-	Number        uint64     // no other store interval of the farm has it
-	began         int64      // log time
-	workingCopies []uint64   // accepted tasks, by position
-	Cursor        uint64     // members that the phase has dealt with, from position 0 on
-	Wanted        StoreCause // a reason that a task has given; from the level DefaultStoreIntervals on, also in an ordinary round
-	buffered      bufferedEffects
+	Number        uint64   // no other store interval of the farm has it
+	began         int64    // log time
+	acceptedTasks []uint64 // number of accepted tasks, by position; a member with 0 has no working copy yet
+	Cursor        uint64   // number of members that the phase has dealt with, from position 0 on
+	// Wanted is the reason for which the present round needs a store, or NoCause. From the level
+	// DefaultStoreIntervals on, an ordinary round sets it too, and so keeps the next round
+	// ordinary.
+	Wanted  StoreCause
+	effects bufferedEffects // see commit.go
 
 	// These fields explain a slow loop to its user.
-	cause  StoreCause // of the last early store or ordinary round
-	streak uint64     // successive rounds that were stored for some cause
+	lastCause   StoreCause // of the last early store or ordinary round
+	causeStreak uint64     // number of successive rounds that were stored for some cause
 
 	shortage shortage // a lack of memory that keeps the rounds ordinary
 
-	FastPath fastPathRun
-	Backoff  fastPathBackoff
+	FastPath fastPathRun     // the rounds that run without tasks
+	Backoff  fastPathBackoff // keeps rounds off the fast path
 
-	Pace    pace
-	cadence cadence
-	catchUp catchUpPlan
+	Pace    pace        // the durations of rounds and stores
+	cadence cadence     // the facts that decide a default length
+	catchUp catchUpPlan // the rounds to repeat after a failure
 	losses
 }
 
@@ -71,217 +74,226 @@ const (
 	Discarding                    // the tasks and deltas of a lost store interval are being removed
 )
 
+// isEnabled reports whether the loop may begin store intervals.
+func (si *storeIntervals) isEnabled() bool { return si.length != 0 }
+
 // IsOpen reports whether the members may have working copies.
-func (h *storeIntervals) IsOpen() bool { return h.Phase != Closed && h.Phase != Discarding }
+func (si *storeIntervals) IsOpen() bool { return si.Phase != Closed && si.Phase != Discarding }
 
 // CanBeLost reports whether a store interval is open, and its store is not decided.
-func (h *storeIntervals) CanBeLost() bool { return h.Phase == Computing || h.Phase == Storing }
+func (si *storeIntervals) CanBeLost() bool { return si.Phase == Computing || si.Phase == Storing }
 
 // Enter begins a phase with the first member.
-func (h *storeIntervals) Enter(phase storeIntervalPhase) { h.Phase, h.Cursor = phase, 0 }
+func (si *storeIntervals) Enter(phase storeIntervalPhase) { si.Phase, si.Cursor = phase, 0 }
 
-// dueAt returns the log time from which the open store interval begins no further round. Recent
-// losses have halved the interval h.halvings times.
-func (h *storeIntervals) dueAt() int64 { return h.began + h.every>>h.halvings }
+// dueAt returns the log time from which the open store interval begins no further round. Each
+// recent loss has halved the interval.
+func (si *storeIntervals) dueAt() int64 { return si.began + (si.length >> si.halvings) }
 
 // StoreCause is a reason to store before the interval is over.
 type StoreCause uint64
 
 // The causes are stored, so their numbers never change. storeCauses has the texts for users.
 const (
-	NoCause StoreCause = iota
-	ByOtherWork
-	byMessage
-	ByFiles
-	ByDeployment
-	ByEndingWorker
-	ByFullMemory
-	ByShortage
-	ByDrainingWorker
-	bySpareWorker
+	NoCause          StoreCause = iota
+	ByOtherWork                 // another task needs a member
+	byMessage                   // a message cannot run on a working copy
+	ByFiles                     // a task has created files
+	ByDeployment                // a member has a deployment
+	ByEndingWorker              // the lifetime or the token of a worker ends soon
+	ByFullMemory                // the memory budget is full
+	ByShortage                  // the working copies do not fit into a worker
+	ByDrainingWorker            // a home worker drains
+	bySpareWorker               // further workers could take members
 
-	byTurn StoreCause = 15
+	byTurn StoreCause = 15 // other work has its turn in the slots or limits of the loop
 
-	byEffect        StoreCause = 20
-	byLongRound     StoreCause = 21
-	byRepeatedRound StoreCause = 22
-	byEarlyWorker   StoreCause = 23
-	byOpenWorker    StoreCause = 24
-	byRequest       StoreCause = 50
-	bySlowRound     StoreCause = 51
-	byLimit         StoreCause = 52
+	byEffect        StoreCause = 20 // a task has an effect, such as a timer, that needs a store first
+	byLongRound     StoreCause = 21 // one round is as long as the interval
+	byRepeatedRound StoreCause = 22 // a recent round has failed, or had to be repeated
+	byEarlyWorker   StoreCause = 23 // a worker runs an earlier release
+	byOpenWorker    StoreCause = 24 // a worker has no sandbox
+	byRequest       StoreCause = 50 // a command or a stop could cost the rounds, see request.go
+	bySlowRound     StoreCause = 51 // a round would not fit into the drain of a worker
+	byLimit         StoreCause = 52 // the queue of the loop has limits
 )
 
-// want records the first reason to store after the present round.
-func (h *storeIntervals) want(cause StoreCause) {
-	if h.Wanted == NoCause {
-		h.Wanted = cause
+// wantStore records the first reason to store after the present round.
+func (si *storeIntervals) wantStore(cause StoreCause) {
+	if si.Wanted == NoCause {
+		si.Wanted = cause
 	}
 }
 
-// explain records the cause for which a round was stored, or that it had none.
-func (h *storeIntervals) explain(cause StoreCause) {
-	h.cause = cause
-	h.streak++
+// recordCause records the cause for which a round was stored, or that it had none.
+func (si *storeIntervals) recordCause(cause StoreCause) {
+	si.lastCause = cause
+	si.causeStreak++
 	if cause == NoCause {
-		h.streak = 0
+		si.causeStreak = 0
 	}
 }
 
-// ConsiderInterval precedes each round outside a store interval. It reports whether the loop may
-// have intervals now, and returns the reason for which the last round has needed a store. From the
-// level DefaultStoreIntervals on, it also clears that reason.
-func (x *Step) ConsiderInterval(level uint64) (lastRound StoreCause, isPossible bool) {
-	h := &x.StoreInterval
-	lastRound = h.Wanted
+// ConsiderInterval is called before each round outside a store interval. It reports whether the
+// loop may have intervals now, and returns the reason for which the last round has needed a store.
+// From the level DefaultStoreIntervals on, it also clears that reason.
+func (s *Step) ConsiderInterval(level uint64) (lastRound StoreCause, isPossible bool) {
+	interval := &s.StoreInterval
+	lastRound = interval.Wanted
 	if level >= since.DefaultStoreIntervals {
-		h.Wanted = NoCause
+		interval.Wanted = NoCause
 	}
-	return lastRound, h.every != 0 && h.proven
+	return lastRound, interval.isEnabled() && interval.hasSuccessfulRound
 }
 
 // ChooseInterval reports whether the next round begins a store interval. Otherwise it records the
 // reason for the user. cause is the obstacle that the caller has found, or NoCause, and lastRound
 // comes from ConsiderInterval.
-func (x *Step) ChooseInterval(cause, lastRound StoreCause, workers []*record.Worker, at record.Moment) bool {
-	if cause == NoCause && x.mayGetEndingWorker(workers, at) {
+func (s *Step) ChooseInterval(cause, lastRound StoreCause, workers []*record.Worker, at record.Moment) bool {
+	if cause == NoCause && s.mayGetEndingWorker(workers, at) {
 		cause = ByEndingWorker
 	}
 	if cause == NoCause && at.Level >= since.DefaultStoreIntervals {
-		cause = x.fallback(lastRound, workers)
+		cause = s.fallbackCause(lastRound, workers)
 	}
-	if cause != NoCause && lastRound == byLongRound { // the store would not be early, so it needs no explanation
+	// A round as long as the interval is stored anyway, so the user need not hear of an obstacle.
+	if cause != NoCause && lastRound == byLongRound {
 		cause = byLongRound
 	}
 	if cause != NoCause {
-		x.StoreInterval.explain(cause)
+		s.StoreInterval.recordCause(cause)
 	}
 	return cause == NoCause
 }
 
 // OpenInterval begins a store interval with a number that the farm has never used.
-func (l *Store) OpenInterval(x *Step, number uint64, now int64) {
-	h := &x.StoreInterval
-	h.Number, h.began, h.Wanted = number, now, NoCause
-	h.workingCopies = make([]uint64, len(x.Group))
-	h.Enter(Computing)
-	l.addMembers(x)
+func (s *Store) OpenInterval(step *Step, number uint64, now int64) {
+	interval := &step.StoreInterval
+	interval.Number, interval.began, interval.Wanted = number, now, NoCause
+	interval.acceptedTasks = make([]uint64, len(step.Group))
+	interval.Enter(Computing)
+	s.indexInterval(step)
 }
 
-// addMembers lists the group of a loop whose store interval is open.
-func (l *Store) addMembers(x *Step) {
-	for _, name := range x.Group {
-		l.members[name] = x
+// indexInterval adds the members of a loop whose store interval is open to intervalByMember.
+func (s *Store) indexInterval(step *Step) {
+	for _, name := range step.Group {
+		s.intervalByMember[name] = step
 	}
 }
 
 // IntervalIn returns the loop whose open store interval includes a namespace, or nil.
-func (l *Store) IntervalIn(namespace string) *Step { return l.members[namespace] }
+func (s *Store) IntervalIn(namespace string) *Step { return s.intervalByMember[namespace] }
 
 // StoreIntervalOf returns the loop of a live task if that task runs on a working copy. Only members
 // run tasks in a store interval, because the loop stores before any other message enters a
 // namespace queue.
-func (l *Store) StoreIntervalOf(t *record.Task) *Step {
-	if x := l.StepOf(t); x != nil && x.StoreInterval.IsOpen() {
-		return x
+func (s *Store) StoreIntervalOf(task *record.Task) *Step {
+	if step := s.StepOf(task); step != nil && step.StoreInterval.IsOpen() {
+		return step
 	}
 	return nil
 }
 
 // HasWorkingCopy reports whether a task must continue a working copy. The first task of a store
 // interval can run anywhere.
-func (l *Store) HasWorkingCopy(t *record.Task) bool {
-	x := l.StoreIntervalOf(t)
-	return x != nil && x.StoreInterval.workingCopies[x.Positions[t.Namespace]] > 0
+func (s *Store) HasWorkingCopy(task *record.Task) bool {
+	step := s.StoreIntervalOf(task)
+	return step != nil && step.StoreInterval.acceptedTasks[step.Positions[task.Namespace]] > 0
 }
 
 // MisplacesWorkingCopy reports whether a task would begin a working copy or a fast-path run on a
 // worker that cannot keep it. Such a worker has joined after the store interval began.
-func (l *Store) MisplacesWorkingCopy(t *record.Task, w *record.Worker) bool {
-	x := l.StoreIntervalOf(t)
-	if x == nil {
+func (s *Store) MisplacesWorkingCopy(task *record.Task, worker *record.Worker) bool {
+	step := s.StoreIntervalOf(task)
+	if step == nil {
 		return false
 	}
-	return (x.OpensFastPath(t) && !w.KnowsFastPaths()) || x.objectionTo(w) != NoCause
+	return (step.OpensFastPath(task) && !worker.KnowsFastPaths()) || step.objectionTo(worker) != NoCause
 }
 
 // Only committed state may act outside the group of a loop. A message waits for its superstep
-// anyway, so a store can come before it. But some effects begin with the report itself, and no drop
-// could take them back. Below the level DefaultStoreIntervals, they fail their task. From then on,
-// they wait for the store as Effects.
+// anyway, so a store can come before it. But some effects, such as timers, begin with the report
+// itself, and dropping the interval could not take them back. Below the level
+// DefaultStoreIntervals, they fail their task. From then on, they wait for the store as Effects.
 
 // StoreIntervalsAllow checks the report of any task against the rules for the members of a loop
 // with store intervals.
-func (l *Store) StoreIntervalsAllow(t *record.Task, c *record.Complete, at record.Moment) record.Result {
-	x := l.StepOf(t)
-	if x == nil || !x.Has(t.Namespace) {
+func (s *Store) StoreIntervalsAllow(task *record.Task, report *record.Complete, at record.Moment) record.Result {
+	step := s.StepOf(task)
+	if step == nil || !step.Has(task.Namespace) {
 		return record.Result{Code: record.OK}
 	}
-	h := &x.StoreInterval
-	if h.every == 0 && !h.IsOpen() {
+	interval := &step.StoreInterval
+	if !interval.isEnabled() && !interval.IsOpen() {
 		return record.Result{Code: record.OK}
 	}
-	if h.IsOpen() && !x.IsStoreTask(t) && !c.Delta.Empty() {
+	if interval.IsOpen() && !step.IsStoreTask(task) && !report.Delta.Empty() {
 		return record.Refuse(record.Invalid, "the worker reported variables between two stores")
 	}
-	if deed := earlyEffect(t, c, at); deed != "" && at.Level < since.DefaultStoreIntervals {
-		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", deed)
+	if effect := earlyEffect(task, report, at); effect != "" && at.Level < since.DefaultStoreIntervals {
+		return record.Refuse(record.Invalid, "a loop with --store-every (StoreEvery) cannot %s: resume it without that flag", effect)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// CountInWorkingCopy follows the success of any task in a namespace. It reports whether the task
-// has run on a working copy, which then has its changes.
-func (l *Store) CountInWorkingCopy(t *record.Task, c *record.Complete, level uint64) bool {
-	l.judgeForFastPath(t, c, level)
-	x := l.StoreIntervalOf(t)
-	if x == nil {
+// CountInWorkingCopy is called when any task has succeeded in a namespace. It reports whether the
+// task has run on a working copy, which then has its changes.
+func (s *Store) CountInWorkingCopy(task *record.Task, report *record.Complete, level uint64) bool {
+	s.backOffIfUnsuited(task, report, level)
+	step := s.StoreIntervalOf(task)
+	if step == nil {
 		return false
 	}
-	h := &x.StoreInterval
-	h.workingCopies[x.Positions[t.Namespace]]++
-	if c.Files != nil { // frames and models should not wait for the interval
-		h.want(ByFiles)
+	interval := &step.StoreInterval
+	interval.acceptedTasks[step.Positions[task.Namespace]]++
+	if report.Files != nil { // frames and models should not wait for the interval
+		interval.wantStore(ByFiles)
 	}
 	return true
 }
 
-// FollowMessage asks for a store before the superstep of a new message, unless that can run on a
-// working copy.
-func (x *Step) FollowMessage(t *record.Task, level uint64) {
-	h, fallsBack := &x.StoreInterval, level >= since.DefaultStoreIntervals
-	matters := h.Phase == Computing || (fallsBack && h.every != 0)
-	if !matters {
+// FollowMessage asks for a store before the superstep of a new message, unless the message can run
+// on a working copy.
+func (s *Step) FollowMessage(message *record.Task, level uint64) {
+	interval := &s.StoreInterval
+	// From this level on, a loop falls back to ordinary rounds, so the messages of such a round
+	// decide about the next interval too.
+	fallsBack := level >= since.DefaultStoreIntervals
+	needsCheck := interval.Phase == Computing || (fallsBack && interval.isEnabled())
+	if !needsCheck {
 		return
 	}
-	bringsCode := fallsBack && hasSource(t.Body) // no worker has checked whether it can wait
-	if bringsCode || !x.suitsWorkingCopy(t) {
-		h.Wanted = byMessage
+	// No worker has checked whether new source code can wait, or has other unsuitable effects.
+	bringsCode := fallsBack && hasSource(message.Body)
+	if bringsCode || !s.suitsWorkingCopy(message) {
+		interval.Wanted = byMessage
 	}
 }
 
 // suitsWorkingCopy reports whether a message stays in the group, and can run wherever the parts
 // can.
-func (x *Step) suitsWorkingCopy(t *record.Task) bool {
-	own, part := t.Options, x.Task.Options
-	if !x.Has(t.Namespace) || t.IsTransaction() || own.Work != part.Work {
+func (s *Step) suitsWorkingCopy(message *record.Task) bool {
+	options, partOptions := message.Options, s.Task.Options
+	if !s.Has(message.Namespace) || message.IsTransaction() || options.Work != partOptions.Work {
 		return false
 	}
 	isFurtherNeed := func(need string) bool {
-		_, isArch := kinds.ArchOf(need) // it comes with the program of the parts
-		return !isArch && !kinds.IsLevel(need) && !slices.Contains(part.Needs, need)
+		_, isArch := kinds.ArchOf(need) // the program of the parts needs the same architecture
+		return !isArch && !kinds.IsLevel(need) && !slices.Contains(partOptions.Needs, need)
 	}
-	// Sending.Requires is set if the message asks for resources of its own.
-	asksForMore := t.Sending().Requires != nil || slices.ContainsFunc(own.Needs, isFurtherNeed)
-	return !asksForMore && len(own.After) == 0
+	asksForResources := message.Sending().Requires != nil
+	asksForMore := asksForResources || slices.ContainsFunc(options.Needs, isFurtherNeed)
+	hasDependencies := len(options.After) > 0
+	return !asksForMore && !hasDependencies
 }
 
 // hasSource reports whether an encoded api.Work has source, and not only the call of a stored
 // function.
-func hasSource(body []byte) (has bool) {
+func hasSource(body []byte) (found bool) {
 	const sourceField = 1
-	record.ReadFields(body, func(field uint64, _ []byte, _ bool) { has = has || field == sourceField })
-	return has
+	record.ReadFields(body, func(field uint64, _ []byte, _ bool) { found = found || field == sourceField })
+	return found
 }
 
 // The committed items of a member are outdated while it has a working copy. So any other task for
@@ -290,24 +302,26 @@ func hasSource(body []byte) (has bool) {
 // are ordinary while a member has such a task.
 //
 // Below the level RequestedStores, a few tasks enter a namespace queue in other ways, for example
-// folds. joinNamespaceQueue then gives up the store interval, so a forgotten way costs time but
+// folds. State.endIntervalFor then gives up the store interval, so such a task costs time but
 // changes no result.
 
 // AwaitsStore reports whether a task must wait for the store of another loop.
-func (l *Store) AwaitsStore(t *record.Task, level uint64) bool {
-	// Only a fold task has a FoldOf.
-	return (t.FoldOf == "" || level >= since.RequestedStores) && l.storeIntervalBefore(t) != nil
+func (s *Store) AwaitsStore(task *record.Task, level uint64) bool {
+	if isFold := task.FoldOf != ""; isFold && level < since.RequestedStores {
+		return false
+	}
+	return s.intervalBlocking(task) != nil
 }
 
-// storeIntervalBefore returns another loop whose open store interval keeps a task out of its
+// intervalBlocking returns another loop whose open store interval keeps a task out of its
 // namespace queues, or nil.
-func (l *Store) storeIntervalBefore(t *record.Task) *Step {
-	if len(l.members) == 0 {
+func (s *Store) intervalBlocking(task *record.Task) *Step {
+	if len(s.intervalByMember) == 0 {
 		return nil
 	}
-	for _, name := range t.OrderedNamespaces() {
-		if x := l.members[name]; x != nil && x != l.StepOf(t) {
-			return x
+	for _, name := range task.OrderedNamespaces() {
+		if step := s.intervalByMember[name]; step != nil && step != s.StepOf(task) {
+			return step
 		}
 	}
 	return nil
@@ -315,29 +329,33 @@ func (l *Store) storeIntervalBefore(t *record.Task) *Step {
 
 // HasOtherWork reports whether other work uses or waits for a member of a loop. The loop itself
 // must have no live task.
-func (f *DeferredTasks) HasOtherWork(x *Step, name string) bool {
-	if other := f.steps.members[name]; other != nil && other != x {
+func (d *DeferredTasks) HasOtherWork(step *Step, name string) bool {
+	if other := d.steps.intervalByMember[name]; other != nil && other != step {
 		return true
 	}
-	return f.namespaces.Head(name) != nil || (f.HasWaiting(name) && !x.postponesSteering())
+	if d.namespaces.Head(name) != nil {
+		return true
+	}
+	// While the loop catches up after a failure, waiting work cannot enter anyway.
+	return d.HasWaiting(name) && !step.postponesSteering()
 }
 
 // ReadsCommitting reports whether a transaction could see a store that is applied only in part.
-func (l *Store) ReadsCommitting(t *record.Task) bool {
+func (s *Store) ReadsCommitting(task *record.Task) bool {
 	isCommitting := func(name string) bool {
-		x := l.members[name]
-		return x != nil && x.StoreInterval.Phase == Committing
+		step := s.intervalByMember[name]
+		return step != nil && step.StoreInterval.Phase == Committing
 	}
-	return len(l.members) > 0 && t.IsTransaction() && slices.ContainsFunc(t.Namespaces(), isCommitting)
+	return len(s.intervalByMember) > 0 && task.IsTransaction() && slices.ContainsFunc(task.Namespaces(), isCommitting)
 }
 
 // LoseDeployedStoreIntervals gives up the store intervals with a member that has just got a
 // deployment. From the level RequestedStores on, the leader has waited for their stores.
-func (l *Store) LoseDeployedStoreIntervals(deploymentOf func(string) *record.Deployment, now int64) {
+func (s *Store) LoseDeployedStoreIntervals(deploymentOf func(string) *record.Deployment, now int64) {
 	isDeployed := func(name string) bool { return deploymentOf(name) != nil }
-	for _, x := range l.loops {
-		if x.StoreInterval.CanBeLost() && slices.ContainsFunc(x.Group, isDeployed) {
-			l.LoseStoreInterval(x, "a deployment has taken over one of its namespaces", now)
+	for _, step := range s.loops {
+		if step.StoreInterval.CanBeLost() && slices.ContainsFunc(step.Group, isDeployed) {
+			s.LoseStoreInterval(step, "a deployment has taken over one of its namespaces", now)
 		}
 	}
 }

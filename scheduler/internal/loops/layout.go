@@ -13,13 +13,13 @@ import (
 
 // Members can move only between two store intervals. So each interval begins by giving its members
 // their home workers, in proportion to the usable slots of the allocations. An allocation is the
-// part of one worker that the loop has reserved, and a site is a worker on which the loop can have
-// an allocation. Most messages go to a neighbour in the group, so each worker gets a block of
-// positions.
+// part of one worker that the loop has reserved (see reservation.go), and a site is a worker on
+// which the loop can have an allocation. Most messages go to a neighbour in the group, so each
+// worker gets a block of positions.
 //
 // New blocks would move about half of the members whenever a worker comes or goes. So the loop
 // first tries to repair the present layout, which moves only the members that some worker has too
-// many:
+// many. In this example, each letter is the worker of one member, and c has just joined:
 //
 //	present   aaaaaaaaaaaa bbbbbbbbbbbb
 //	repaired  aaaaaaaacccc bbbbbbbbcccc
@@ -30,67 +30,70 @@ import (
 // A worker that joins during a store interval, or that other work leaves, would idle until the next
 // store. So the loop stores early if a new layout would shorten its rounds.
 
-// layout has the index of an allocation for each position of a group, or homeless.
+// layout has, for each position of a group, the index of its site or noSite.
 type layout []int
 
-const homeless = -1
+// noSite marks a member that has yet to get its site.
+const noSite = -1
 
 const (
 	// SpreadAfter is the age from which a store interval ends for a better layout. It limits the
-	// stores that a series of new workers or of short visitors can cause.
+	// stores that a series of new workers or of short tasks of other work can cause.
 	SpreadAfter = 30 * record.Second
 	// repayingFactor decides when large members are worth moving. The loop must use the new layout
 	// at least so many times as long as the move takes.
 	repayingFactor = 10
-	// A repaired layout has at most maxRunsPerAllocation runs of neighbours for each allocation,
-	// and their mean length is at least minRun.
+	// A run is a sequence of neighbours on one worker. A repaired layout may have
+	// maxRunsPerAllocation runs for each allocation, as long as their mean length is at least
+	// minRun.
 	maxRunsPerAllocation = 3
 	minRun               = 4
 )
 
-// PrepareStoreInterval reviews a loop whose next round could begin a store interval. It returns nil
-// for other loops.
-func (f *SlotReservations) PrepareStoreInterval(x *Step, at record.Moment) *Review {
-	// A store interval needs a length, and a round that has succeeded before it.
-	if x.StoreInterval.every == 0 || !x.StoreInterval.proven {
+// PrepareStoreInterval renews the slot reservation of a loop whose next round could begin a store
+// interval, and returns that review for LayOut. It returns nil for other loops.
+func (r *SlotReservations) PrepareStoreInterval(step *Step, at record.Moment) *Review {
+	if !step.StoreInterval.isEnabled() || !step.StoreInterval.hasSuccessfulRound {
 		return nil
 	}
-	defer f.leaveLimitToOthers(x, at)
-	if !f.mayReserve(x, at) {
+	defer r.leaveLimitToOthers(step, at)
+	if !r.mayReserve(step, at) {
 		if at.Level >= since.FirmAnchors { // the last interval's reasons to store have ended
-			f.release(x)
+			r.release(step)
 		}
 		return nil
 	}
-	d := f.survey(x, at)
-	f.divide(d, at)
-	return d
+	review := r.beginReview(step, at)
+	r.divideSlots(review, at)
+	return review
 }
 
-// LayOut gives the members their home workers, if a store interval has begun. d is the result of
-// PrepareStoreInterval.
-func (f *SlotReservations) LayOut(d *Review, at record.Moment) {
-	if d == nil || !d.loop.StoreInterval.IsOpen() || !d.canLayOut() {
+// LayOut gives the members their home workers, if a store interval has begun. review is the result
+// of PrepareStoreInterval.
+func (r *SlotReservations) LayOut(review *Review, at record.Moment) {
+	if review == nil || !review.loop.StoreInterval.IsOpen() || !review.canLayOut() {
 		return
 	}
-	x := d.loop
-	sites := slices.DeleteFunc(slices.Clone(d.sites), func(s *site) bool { return s.Usable == 0 })
-	quotas := quotasOf(sites, len(x.Group))
-	homes := f.presentLayout(x, sites).repaired(quotas)
-	if homes.isScattered(len(sites)) && f.blocksRepayMoves(x, len(sites)) {
+	step := review.loop
+	sites := slices.DeleteFunc(slices.Clone(review.sites), func(s *site) bool { return s.Usable == 0 })
+	quotas := quotasOf(sites, len(step.Group))
+	homes := r.presentLayout(step, sites).repaired(quotas)
+	if homes.isScattered(len(sites)) && r.blocksRepayMoves(step, len(sites)) {
 		homes = blocksOf(quotas)
 	}
-	for position, i := range homes {
-		f.namespaces.SetHomeWorker(f.namespaces.Open(x.Group[position], at.Now), sites[i].on, &f.counters.Epoch)
+	for position, siteIndex := range homes {
+		ns := r.namespaces.Open(step.Group[position], at.Now)
+		r.namespaces.SetHomeWorker(ns, sites[siteIndex].worker, &r.counters.Epoch)
 	}
-	f.divide(f.survey(x, at), at)
+	// Review again, so that the reservation fits the new homes.
+	r.divideSlots(r.beginReview(step, at), at)
 }
 
 // canLayOut reports whether each member could move to each usable slot.
-func (d *Review) canLayOut() bool {
+func (r *Review) canLayOut() bool {
 	isUsable := func(s *site) bool { return s.Usable > 0 }
-	isPartial := func(s *site) bool { return s.Usable > 0 && !s.suitsAll }
-	return slices.ContainsFunc(d.sites, isUsable) && !slices.ContainsFunc(d.sites, isPartial)
+	isPartial := func(s *site) bool { return s.Usable > 0 && !s.suitsAllMembers }
+	return slices.ContainsFunc(r.sites, isUsable) && !slices.ContainsFunc(r.sites, isPartial)
 }
 
 // quotasOf returns the number of members for each site, in proportion to its usable slots. Each
@@ -101,28 +104,35 @@ func quotasOf(sites []*site, members int) []int {
 	for _, s := range sites {
 		slots += s.Usable
 	}
-	quotas, order, left := make([]int, len(sites)), make([]int, len(sites)), members
+	quotas := make([]int, len(sites))
+	ranking := make([]int, len(sites)) // indexes of sites
+	leftOver := members
 	for i, s := range sites {
-		quotas[i], order[i] = members*s.Usable/slots, i
-		left -= quotas[i]
+		quotas[i] = members * s.Usable / slots
+		ranking[i] = i
+		leftOver -= quotas[i]
 	}
-	turns := func(i int) int { return turnsFor(quotas[i]+1, sites[i].Usable) }
-	surplus := func(i int) int { return min(max(sites[i].members-quotas[i], 0), 1) }
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Or(turns(a)-turns(b), surplus(b)-surplus(a)) })
-	for _, i := range order[:left] {
+	turnsWithOneMore := func(i int) int { return turnsFor(quotas[i]+1, sites[i].Usable) }
+	// hasSurplus is 1 if the site now holds more members than its quota, and otherwise 0.
+	hasSurplus := func(i int) int { return min(max(sites[i].members-quotas[i], 0), 1) }
+	slices.SortStableFunc(ranking, func(a, b int) int {
+		return cmp.Or(turnsWithOneMore(a)-turnsWithOneMore(b), hasSurplus(b)-hasSurplus(a))
+	})
+	for _, i := range ranking[:leftOver] {
 		quotas[i]++
 	}
 	return quotas
 }
 
-func (f *SlotReservations) presentLayout(x *Step, sites []*site) layout {
+// presentLayout returns the sites on which the members of a loop live now.
+func (r *SlotReservations) presentLayout(step *Step, sites []*site) layout {
 	indexes := map[*record.Worker]int{}
 	for i, s := range sites {
-		indexes[s.on] = i
+		indexes[s.worker] = i
 	}
-	homes := slices.Repeat(layout{homeless}, len(x.Group))
-	for position, name := range x.Group {
-		if i, hasAllocation := indexes[f.HomeOf(name)]; hasAllocation {
+	homes := slices.Repeat(layout{noSite}, len(step.Group))
+	for position, name := range step.Group {
+		if i, hasAllocation := indexes[r.HomeOf(name)]; hasAllocation {
 			homes[position] = i
 		}
 	}
@@ -132,28 +142,31 @@ func (f *SlotReservations) presentLayout(x *Step, sites []*site) layout {
 // repaired returns a layout that meets the quotas with the fewest moves. A member that moves joins
 // the member before it if it can.
 func (l layout) repaired(quotas []int) layout {
-	homes, left := slices.Clone(l), slices.Clone(quotas)
-	for position, i := range homes {
-		if i == homeless || left[i] == 0 {
-			homes[position] = homeless
+	homes := slices.Clone(l)
+	vacancies := slices.Clone(quotas)
+	// Each site keeps its first members, up to its quota.
+	for position, home := range homes {
+		if home == noSite || vacancies[home] == 0 {
+			homes[position] = noSite
 			continue
 		}
-		left[i]--
+		vacancies[home]--
 	}
-	next := 0
-	for position, i := range homes {
-		if i != homeless {
+	// The other members fill the vacancies.
+	firstVacant := 0
+	for position, home := range homes {
+		if home != noSite {
 			continue
 		}
-		for left[next] == 0 {
-			next++
+		for vacancies[firstVacant] == 0 {
+			firstVacant++
 		}
-		i = next
-		if position > 0 && left[homes[position-1]] > 0 {
-			i = homes[position-1]
+		home = firstVacant
+		if position > 0 && vacancies[homes[position-1]] > 0 {
+			home = homes[position-1]
 		}
-		homes[position] = i
-		left[i]--
+		homes[position] = home
+		vacancies[home]--
 	}
 	return homes
 }
@@ -161,18 +174,24 @@ func (l layout) repaired(quotas []int) layout {
 // isScattered reports whether a layout separates many more neighbours than blocks would.
 func (l layout) isScattered(allocations int) bool {
 	runs := len(slices.Compact(slices.Clone(l)))
-	return runs > max(allocations, min(maxRunsPerAllocation*allocations, len(l)/minRun))
+	tolerated := min(maxRunsPerAllocation*allocations, len(l)/minRun)
+	return runs > max(allocations, tolerated) // blocks have one run for each allocation
 }
 
 // blocksRepayMoves reports whether new blocks are worth moving the members of a loop. Large members
 // move only if the last round has sent messages, and enough rounds are left.
-func (f *SlotReservations) blocksRepayMoves(x *Step, workers int) bool {
-	bytes := f.largeBytes(x)
-	rounds := repayingFactor * resources.MoveCost(bytes/int64(workers)) / max(x.StoreInterval.Pace.Round, 1)
-	// The parts run in superstep 0, so a later superstep shows that the round had messages.
-	return bytes == 0 || (x.Superstep > 0 && uint64(rounds) <= x.Rounds-x.Done)
+func (r *SlotReservations) blocksRepayMoves(step *Step, siteCount int) bool {
+	bytes := r.largeBytes(step)
+	if bytes == 0 {
+		return true
+	}
+	moveTime := resources.MoveCost(bytes / int64(siteCount)) // the workers load their members in parallel
+	neededRounds := repayingFactor * moveTime / max(step.StoreInterval.Pace.Round, 1)
+	hadMessages := step.Superstep > 0 // the parts run in superstep 0
+	return hadMessages && uint64(neededRounds) <= step.Rounds-step.Done
 }
 
+// blocksOf returns the layout that gives each site one block of neighbours.
 func blocksOf(quotas []int) (homes layout) {
 	for i, count := range quotas {
 		homes = append(homes, slices.Repeat(layout{i}, count)...)
@@ -183,38 +202,39 @@ func blocksOf(quotas []int) (homes layout) {
 // beginsWorkingCopyOnHomeWorker reports whether the first task of a member in a store interval
 // waits for its home worker. A worker returns a task that waits for too long, and after MaxStays
 // returns any worker can take it.
-func (x *Step) beginsWorkingCopyOnHomeWorker(t *record.Task, prefer *placement.Preference) bool {
-	h := prefer.HomeWorker
-	if h == nil || prefer.Alone || t.Attempt >= namespaces.MaxStays {
+func (s *Step) beginsWorkingCopyOnHomeWorker(task *record.Task, prefer *placement.Preference) bool {
+	home := prefer.HomeWorker
+	if home == nil || prefer.Alone || task.Attempt >= namespaces.MaxStays {
 		return false
 	}
-	return x.SlotReservation.AllocationOn(h.ID).Usable > 0 && h.Suits(&t.Placing)
+	return s.SlotReservation.AllocationOn(home.ID).Usable > 0 && home.Suits(&task.Placing)
 }
 
 // gainsFromLayout reports whether a new layout would shorten the rounds of an open store interval.
 // Members that wait for a slot in the first round may move to faster workers. So an uneven layout
 // counts only if it leaves a slot unused, or doubles the rounds.
-func (d *Review) gainsFromLayout() bool {
-	// strayed means that a member lives on a worker that is no site.
-	if !d.loop.StoreInterval.IsOpen() || d.strayed || !d.canLayOut() {
+func (r *Review) gainsFromLayout() bool {
+	if !r.loop.StoreInterval.IsOpen() || r.hasMemberOffSite || !r.canLayOut() {
 		return false
 	}
 	usable := func(s *site) int { return s.Usable }
-	present, best := d.mostTurns(usable), turnsFor(len(d.loop.Group), d.sum(usable))
-	hasUnusedSlot := slices.ContainsFunc(d.sites, func(s *site) bool { return s.Usable > s.members })
-	return best < present && (hasUnusedSlot || 2*best <= present)
+	// A round takes as long as the busiest slot needs to run its members in turn.
+	presentTurns := r.mostTurns(usable)
+	bestTurns := turnsFor(len(r.loop.Group), r.sumOverSites(usable))
+	hasUnusedSlot := slices.ContainsFunc(r.sites, func(s *site) bool { return s.Usable > s.members })
+	return bestTurns < presentTurns && (hasUnusedSlot || 2*bestTurns <= presentTurns)
 }
 
 // spreadDelay returns the age from which the store interval of a loop ends for a better layout.
-func (f *SlotReservations) spreadDelay(x *Step) int64 {
-	return max(SpreadAfter, repayingFactor*resources.MoveCost(f.largeBytes(x)/int64(len(x.Group))))
+func (r *SlotReservations) spreadDelay(step *Step) int64 {
+	return max(SpreadAfter, repayingFactor*resources.MoveCost(r.largeBytes(step)/int64(len(step.Group))))
 }
 
 // largeBytes returns the size of the large members of a loop.
-func (f *SlotReservations) largeBytes(x *Step) (bytes int64) {
-	for _, name := range x.Group {
-		if n := f.namespaces.Get(name); n != nil && f.namespaces.IsLarge(n) {
-			bytes += int64(n.Bytes)
+func (r *SlotReservations) largeBytes(step *Step) (bytes int64) {
+	for _, name := range step.Group {
+		if ns := r.namespaces.Get(name); ns != nil && r.namespaces.IsLarge(ns) {
+			bytes += int64(ns.Bytes)
 		}
 	}
 	return bytes

@@ -12,25 +12,24 @@ import (
 	"farm/scheduler/since"
 )
 
-// The receivers of a step are the same program as its parts. So a message within the group gets the
-// arguments of the step, and its files are kept if those of the parts are. Both are fields of the
-// body, an api.Work. No message stores a copy: the leader puts the lent fields before the body of
-// each assignment. A decoder merges two encodings that follow each other, so the message's own
-// fields prevail.
+// A step lends some settings of its parts to its messages, because both belong to the same program.
+// So a message within the group gets the arguments of the step, and its files are kept if those of
+// the parts are. Both are fields of the body, an api.Work. No message stores a copy: the leader
+// puts the lent fields before the body of each assignment. A decoder merges two encodings that
+// follow each other, so the message's own fields prevail.
 //
 // A loop lends the fields of its task, and its history takes the files. A plain step has no task,
 // and its parts can expire before its messages. So it records their fields as its loan. Its
-// messages hold their files themselves, and records list them for the client:
-//
-//	gf/<serial of the step><receiver> <order>    the ID of a message that has kept or discarded files
+// messages keep their files themselves, and package record lists these messages for the client (see
+// record.FilesOfStep).
 
 // loan has the fields that a plain step lends to its messages.
 type loan struct {
-	work   []byte // from lentWork
+	fields []byte // from encodeLoan
 	varies bool   // the parts differ, so each message gets the fields of its receiver's part
 }
 
-// Numbers of the lent fields of an api.Work.
+// Protobuf numbers of the lent fields of an api.Work.
 const (
 	FieldArgs            = 4
 	fieldKeepFiles       = 502
@@ -38,49 +37,52 @@ const (
 	fieldLeftovers       = 2461 // 0 or 1 for a program
 )
 
-// recordLoan follows the submission of a part, before the step counts it.
-func (l *Store) recordLoan(x *Step, part *record.Submit, level uint64) {
-	if level < since.LentToMessages || x.IsLoop() || x.Loan.varies {
+// recordLoan updates the loan of a plain step for a new part, before the step counts that part.
+func (s *Store) recordLoan(step *Step, part *record.Submit, level uint64) {
+	if level < since.LentToMessages || step.IsLoop() || step.Loan.varies {
 		return
 	}
-	switch work := lentWork(part.Body); {
-	case bytes.Equal(work, x.Loan.work):
+	switch fields := encodeLoan(part.Body); {
+	case bytes.Equal(fields, step.Loan.fields):
 		return
-	case x.expected == len(x.Group): // the step has no other part
-		x.Loan.work = work
+	case step.expectedParts == len(step.Group): // the step has no other part
+		step.Loan.fields = fields
 	default:
-		x.Loan.varies = true
+		step.Loan.varies = true
 	}
-	l.Define(x)
+	s.Define(step)
 }
 
 // Follow replaces the lent fields by those of the task with which a client resumes the step.
 func (l *loan) Follow(task *record.Submit, level uint64) {
 	if level >= since.LentToMessages {
-		l.work = lentWork(task.Body)
+		l.fields = encodeLoan(task.Body)
 	}
 }
 
-// lentTo returns WorkingCopy.Lent for a task of the step in its group.
-func (x *Step) lentTo(t *record.Task, tasks active.Tasks, level uint64) []byte {
+// lentTo returns the encoded fields that a step lends to one of its tasks in the group. The
+// assignment carries them as WorkingCopy.Lent.
+func (s *Step) lentTo(task *record.Task, tasks active.Tasks, level uint64) []byte {
 	switch {
-	case t.IsPart():
+	case task.IsPart():
 		return nil
-	case x.IsLoop() && level < since.LentToMessages: // the loop history would not take the files
-		arguments, _ := lentFields(x.Task.Body)
+	case s.IsLoop() && level < since.LentToMessages: // the loop history would not take the files
+		arguments, _ := lentFields(s.Task.Body)
 		return arguments
-	case x.IsLoop():
-		return lentWork(x.Task.Body)
-	case !x.Loan.varies:
-		return x.Loan.work
+	case s.IsLoop():
+		return encodeLoan(s.Task.Body)
+	case !s.Loan.varies:
+		return s.Loan.fields
 	}
-	if part := tasks.Find(x.PartID(0, x.Positions[t.Namespace])); part.IsPart() {
-		return lentWork(part.ReadBody())
+	// The parts differ, so the part of the receiver lends its fields, unless it has expired.
+	if part := tasks.Find(s.PartID(noRound, s.Positions[task.Namespace])); part.IsPart() {
+		return encodeLoan(part.ReadBody())
 	}
-	return x.Loan.work
+	return s.Loan.fields
 }
 
-func lentWork(body []byte) []byte {
+// encodeLoan returns all lent fields of a body as an encoded api.Work.
+func encodeLoan(body []byte) []byte {
 	arguments, files := lentFields(body)
 	return append(arguments, files...)
 }
@@ -89,57 +91,67 @@ func lentWork(body []byte) []byte {
 // api.Work. Equal arguments give equal bytes. fieldLeftovers only states the default for created
 // files and is no request to keep them, so it counts among the arguments.
 func lentFields(body []byte) (arguments, files []byte) {
-	// The arguments are a protobuf map, whose entries can come in any order. A protobuf tag is the
-	// number of its field, shifted by three bits, and its wire type.
+	// The arguments are a protobuf map, whose entries can come in any order.
 	var entries [][]byte
 	isValid := record.ReadFields(body, func(field uint64, content []byte, isSet bool) {
 		switch {
 		case field == FieldArgs:
 			entries = append(entries, content)
 		case isSet && field == fieldLeftovers:
-			arguments = wire.AppendUint(wire.AppendUint(nil, field<<3|record.VarintField), 1)
+			arguments = appendTrue(nil, field)
 		case isSet && (field == fieldKeepFiles || field == fieldKeepFailedFiles):
-			files = wire.AppendUint(wire.AppendUint(files, field<<3|record.VarintField), 1)
+			files = appendTrue(files, field)
 		}
 	})
-	if !isValid { // the part fails
+	if !isValid { // the part will fail, so it lends nothing
 		return nil, nil
 	}
 	slices.SortStableFunc(entries, bytes.Compare)
 	for _, entry := range entries {
-		arguments = wire.AppendBytes(wire.AppendUint(arguments, FieldArgs<<3|record.BytesField), entry)
+		arguments = appendProtoTag(arguments, FieldArgs, record.BytesField)
+		arguments = wire.AppendBytes(arguments, entry)
 	}
 	return arguments, files
 }
 
+// appendProtoTag appends the tag with which a protobuf field begins.
+func appendProtoTag(b []byte, field, wireType uint64) []byte {
+	return wire.AppendUint(b, field<<3|wireType)
+}
+
+// appendTrue appends a protobuf field with the value 1.
+func appendTrue(b []byte, field uint64) []byte {
+	return wire.AppendUint(appendProtoTag(b, field, record.VarintField), 1)
+}
+
 // LendOptions gives a message of a loop the timeout, the retries and the resources of the parts,
 // unless it has its own.
-func (x *Step) LendOptions(t *record.Task, level uint64) {
-	if t.Namespace == "" {
+func (s *Step) LendOptions(task *record.Task, level uint64) {
+	if task.Namespace == "" {
 		return
 	}
-	x.LendRetries(t, level)
-	t.Timeout = cmp.Or(t.Timeout, x.Task.Timeout)
-	t.Options.Requires = cmp.Or(t.Options.Requires, x.Task.Options.Requires)
-	t.Options.Needs = x.WithLevel(t.Options.Needs)
+	s.LendRetries(task, level)
+	task.Timeout = cmp.Or(task.Timeout, s.Task.Timeout)
+	task.Options.Requires = cmp.Or(task.Options.Requires, s.Task.Options.Requires)
+	task.Options.Needs = s.WithLevel(task.Options.Needs)
 }
 
 // LendRetries gives a task without retries those of its step. It also gets their backoff, unless it
 // has its own, because otherwise a short outage would use up all retries at once.
-func (x *Step) LendRetries(t *record.Task, level uint64) {
-	if level < since.LentRetries || t.Retries > 0 || x.Task.Retries == 0 {
+func (s *Step) LendRetries(task *record.Task, level uint64) {
+	if level < since.LentRetries || task.Retries > 0 || s.Task.Retries == 0 {
 		return
 	}
-	t.BorrowRetries(x.Task.Retries, level)
-	if from := x.Task.Options; t.Options.BackoffMax == 0 {
-		t.Options.Backoff, t.Options.BackoffMax = from.Backoff, from.BackoffMax
+	task.BorrowRetries(s.Task.Retries, level)
+	if partOptions := s.Task.Options; task.Options.BackoffMax == 0 {
+		task.Options.Backoff, task.Options.BackoffMax = partOptions.Backoff, partOptions.BackoffMax
 	}
 }
 
 // WithLevel returns the needs together with the feature level that a worker must support for the
 // tasks of a loop.
-func (x *Step) WithLevel(needs []string) []string {
-	if x.StoreInterval.every != 0 || x.StoreInterval.IsOpen() {
+func (s *Step) WithLevel(needs []string) []string {
+	if s.StoreInterval.isEnabled() || s.StoreInterval.IsOpen() {
 		return kinds.WithLevel(needs, since.StoredIntervals)
 	}
 	return kinds.WithLevel(needs, since.RecordedSteps)

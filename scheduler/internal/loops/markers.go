@@ -21,131 +21,150 @@ import (
 // day++. The user stops it after round 5, and starts the script again. The loop would then end on
 // day 35.
 //
-// So the marker of a loop follows the variables that the loop has changed:
+// So the marker of a loop tracks the variables that the loop has changed. UpdateMarkers records
+// each change, and VariablesAllowRepeat judges the repeated command of the loop:
 //
 //	other work has                                     the loop's command
 //	overwritten some of these variables                warns, and continues
 //	given all of them their content before round 1     is refused, if a setup has run again
 //	put back the values that the loop had left         continues
 //
-// From the level SteeredLoops on, the marker of a running or failed loop follows only a repeated
-// setup.
+// From the level SteeredLoops on, the marker of a running or failed loop records only a repeated
+// setup. A setup is the work that has prepared the variables before round 1.
 //
 // A loop that still runs builds on a reset value at once. So the reset counts until other work
 // changes the variable again, or until a command has continued the loop in spite of the warning.
 
 // HasMarkers reports whether the farm remembers a loop, and has not replaced the markers by
 // receipts.
-func (l *Store) HasMarkers() bool {
-	return l.Adoption.KeepsMarks() && (len(l.loops) > 0 || l.closed[loopClass].bytes > 0)
+func (s *Store) HasMarkers() bool {
+	return s.Adoption.KeepsMarks() && (len(s.loops) > 0 || s.closed[loopClass].bytes > 0)
 }
 
 // addMarkerForPart gives a member the marker of its loop in the first round. A namespace that the
-// loop never changes needs the marker too, or its setup would expire.
-func (l *Store) addMarkerForPart(x *Step, position int, level uint64) {
-	if level < since.RestartedScripts || x.Round != 1 || !l.Adoption.KeepsMarks() {
+// loop never changes needs the marker too, because the marker keeps the tasks of its setup from
+// expiring.
+func (s *Store) addMarkerForPart(step *Step, position int, level uint64) {
+	if level < since.RestartedScripts || step.Round != 1 || !s.Adoption.KeepsMarks() {
 		return
 	}
-	name := x.Group[position]
-	if markers := l.MarkersIn(name); MarkerOf(markers, x) == nil {
-		l.putMarkers(name, withMarker(markers, x, position))
+	name := step.Group[position]
+	if markers := s.MarkersIn(name); MarkerOf(markers, step) == nil {
+		s.putMarkers(name, withMarker(markers, step, position))
 	}
 }
 
-// withMarker adds the marker of a loop to the markers of a namespace in its group.
-func withMarker(markers []*record.LoopMarker, x *Step, position int) []*record.LoopMarker {
-	hasChangedIt := x.Members[position]&MemberChanged != 0 // before this level, or under a marker that MaxMarks has pushed out
-	markers = append(markers, &record.LoopMarker{ID: x.ID, Serial: x.Serial, Opened: x.opened(), IsPartial: hasChangedIt})
+// withMarker adds the marker of a loop to the markers of a namespace in its group. Beyond MaxMarks,
+// the oldest marker goes.
+func withMarker(markers []*record.LoopMarker, step *Step, position int) []*record.LoopMarker {
+	// The new marker misses the changes from before the level RestartedScripts, and those of an
+	// earlier marker that has been pushed out.
+	missesChanges := step.Members[position]&MemberChanged != 0
+	markers = append(markers, &record.LoopMarker{ID: step.ID, Serial: step.Serial, Opened: step.lastOpenOrder(), IsPartial: missesChanges})
 	return markers[max(len(markers)-record.MaxMarks, 0):]
 }
 
-// opened returns Counters.Order at the newest command that has begun or continued a loop.
-func (x *Step) opened() uint64 { return max(x.Serial, x.Continued) }
+// lastOpenOrder returns Counters.Order at the newest command that has begun or continued a loop.
+func (s *Step) lastOpenOrder() uint64 { return max(s.Serial, s.Continued) }
 
 // UpdateMarkers updates the loop markers of a namespace before a task changes it.
-func (l *Store) UpdateMarkers(d *namespaces.Store, n *record.Namespace, t *record.Task, c *record.Delta, tasks active.Tasks, counters *record.Counters) {
-	if counters.Level < since.RestartedScripts || !l.HasMarkers() || c.Empty() {
+func (s *Store) UpdateMarkers(nsStore *namespaces.Store, ns *record.Namespace, task *record.Task, delta *record.Delta, tasks active.Tasks,
+	counters *record.Counters) {
+	if counters.Level < since.RestartedScripts || !s.HasMarkers() || delta.Empty() {
 		return
 	}
-	markers, hasChanged := l.MarkersIn(n.Name), false
-	if x := l.StepOf(t); x != nil && x.IsLoop() && x.Has(n.Name) {
-		if MarkerOf(markers, x) == nil {
-			markers, hasChanged = withMarker(markers, x, x.Positions[n.Name]), true
+	markers := s.MarkersIn(ns.Name)
+	hasChanged := false
+	// The task of a loop adds its variables to the marker of that loop.
+	if loop := s.StepOf(task); loop != nil && loop.IsLoop() && loop.Has(ns.Name) {
+		if MarkerOf(markers, loop) == nil {
+			markers = withMarker(markers, loop, loop.Positions[ns.Name])
+			hasChanged = true
 		}
-		m := MarkerOf(markers, x)
-		isFirstChange := len(m.Variables) == 0 && !m.IsPartial && !m.KnowsSetups
+		marker := MarkerOf(markers, loop)
+		isFirstChange := len(marker.Variables) == 0 && !marker.IsPartial && !marker.KnowsSetups
 		if counters.Level >= since.RecordedSetups && isFirstChange {
-			m.Setups = d.FindSetups(n.Name, markers, tasks)
-			m.KnowsSetups, hasChanged = true, true
+			marker.Setups = nsStore.FindSetups(ns.Name, markers, tasks)
+			marker.KnowsSetups = true
+			hasChanged = true
 		}
-		hasChanged = markOwnChange(d, m, x, n, c) || hasChanged
+		hasChanged = markOwnChange(nsStore, marker, loop, ns, delta) || hasChanged
 	}
-	for _, m := range markers {
-		// The tasks of a loop are no other work for its own marker.
-		if k := t.Link(); k != nil && k.Serial == m.Serial {
+	for _, marker := range markers {
+		if !s.isOtherWork(marker, ns, task, delta, counters.Level) {
 			continue
 		}
-		x := l.steered[n.Name]
-		isSteering := x != nil && x.Serial == m.Serial && m.IsSteeredBy(t, c, x.IsSteerable())
-		isOwnTimer := counters.Level >= since.SteeredLoops && strings.HasPrefix(t.Parent, m.ID+"/")
-		if isSteering || isOwnTimer {
-			continue
-		}
-		hasChanged = d.MarkOtherWork(m, n, t, c, counters.Order) || hasChanged
+		hasChanged = nsStore.MarkOtherWork(marker, ns, task, delta, counters.Order) || hasChanged
 		if counters.Level >= since.RecordedSetups {
-			hasChanged = d.MarkOtherVariables(m, n, t, c) || hasChanged
+			hasChanged = nsStore.MarkOtherVariables(marker, ns, task, delta) || hasChanged
 		}
 	}
 	if hasChanged {
-		l.putMarkers(n.Name, markers)
+		s.putMarkers(ns.Name, markers)
 	}
+}
+
+// isOtherWork reports whether a marker records the change of a task as other work. The tasks and
+// timers of its own loop do not count, and neither does a change that steers the later rounds.
+func (s *Store) isOtherWork(marker *record.LoopMarker, ns *record.Namespace, task *record.Task, delta *record.Delta, level uint64) bool {
+	if link := task.Link(); link != nil && link.Serial == marker.Serial {
+		return false
+	}
+	loop := s.steeredByMember[ns.Name]
+	isSteering := loop != nil && loop.Serial == marker.Serial && marker.IsSteeredBy(task, delta, loop.IsSteerable())
+	isOwnTimer := level >= since.SteeredLoops && strings.HasPrefix(task.Parent, marker.ID+"/")
+	return !isSteering && !isOwnTimer
 }
 
 // markOwnChange adds a change of the loop itself to its marker, and reports whether the marker has
 // changed.
-func markOwnChange(d *namespaces.Store, m *record.LoopMarker, x *Step, n *record.Namespace, c *record.Delta) (hasChanged bool) {
-	hasChanged = m.Opened != x.opened()
-	if hasChanged { // the continued loop can read the new variables, so their next change counts
-		m.Others = slices.DeleteFunc(m.Others, record.OtherVariable.IsNew)
+func markOwnChange(nsStore *namespaces.Store, marker *record.LoopMarker, step *Step, ns *record.Namespace, delta *record.Delta) (hasChanged bool) {
+	if wasContinued := marker.Opened != step.lastOpenOrder(); wasContinued {
+		// The continued loop can read the variables that other work has created. They leave the
+		// list, so that their next change is recorded.
+		marker.Others = slices.DeleteFunc(marker.Others, record.OtherVariable.IsNew)
+		marker.Opened = step.lastOpenOrder()
+		hasChanged = true
 	}
-	m.Opened = x.opened()
 	add := func(key string) {
-		at, isKnown := m.FindVariable(key)
+		if !strings.HasPrefix(key, record.VariablePrefix) {
+			return
+		}
+		i, isListed := marker.FindVariable(key)
 		switch {
-		case !strings.HasPrefix(key, record.VariablePrefix):
-		case !isKnown && len(m.Variables) == record.MaxMarkedVariables:
-			hasChanged = hasChanged || !m.IsPartial
-			m.IsPartial = true
-		case !isKnown:
-			m.Variables = slices.Insert(m.Variables, at, record.MarkedVariable{Key: key, First: d.SumOfItem(n.Name, key)})
+		case !isListed && len(marker.Variables) == record.MaxMarkedVariables:
+			hasChanged = hasChanged || !marker.IsPartial
+			marker.IsPartial = true
+		case !isListed:
+			marker.Variables = slices.Insert(marker.Variables, i, record.MarkedVariable{Key: key, First: nsStore.SumOfItem(ns.Name, key)})
 			hasChanged = true
-		case m.Variables[at].Overwriter != "":
-			v := &m.Variables[at]
+		case marker.Variables[i].Overwriter != "":
+			variable := &marker.Variables[i]
 			// Overwriter is the task of other work that has changed the variable. The loop now
 			// builds on that value, which Absorbed records.
-			v.Absorbed = v.Overwriter
-			v.ForgetOverwriter()
+			variable.Absorbed = variable.Overwriter
+			variable.ForgetOverwriter()
 			hasChanged = true
 		}
 	}
-	for _, key := range c.Delete {
+	for _, key := range delta.Delete {
 		add(key)
 	}
-	for i := range c.Put {
-		add(c.Put[i].Key)
+	for i := range delta.Put {
+		add(delta.Put[i].Key)
 	}
 	return hasChanged
 }
 
 // RemovalOfMarked returns the delta for UpdateMarkers before a task removes a namespace.
-func (l *Store) RemovalOfMarked(name string) *record.Delta {
+func (s *Store) RemovalOfMarked(name string) *record.Delta {
 	removal := &record.Delta{}
-	if !l.HasMarkers() {
+	if !s.HasMarkers() {
 		return removal
 	}
-	for _, m := range l.MarkersIn(name) {
-		for _, v := range m.Variables {
-			removal.Delete = append(removal.Delete, v.Key)
+	for _, marker := range s.MarkersIn(name) {
+		for _, variable := range marker.Variables {
+			removal.Delete = append(removal.Delete, variable.Key)
 		}
 	}
 	removal.Sort()
@@ -157,31 +176,33 @@ func (l *Store) RemovalOfMarked(name string) *record.Delta {
 //
 // A script can reset the variables on purpose between two loops, as after a warm-up. When it starts
 // again, it must get past the first loop to reach the second.
-func (l *Store) VariablesAllowRepeat(x *Step, hasEnded bool, namespaces *namespaces.Store, level uint64) record.Result {
-	if level < since.RestartedScripts || l.Adoption.HasBegun() {
+func (s *Store) VariablesAllowRepeat(step *Step, hasEnded bool, nsStore *namespaces.Store, level uint64) record.Result {
+	if level < since.RestartedScripts || s.Adoption.HasBegun() {
 		return record.Result{Code: record.OK}
 	}
-	reset := l.findReset(x, namespaces)
-	if reset == nil || (hasEnded && l.precedesLoop(reset)) {
+	reset := s.findReset(step, nsStore)
+	if reset == nil || (hasEnded && s.hasLoopSince(reset)) {
 		return record.Result{Code: record.OK}
 	}
 	const (
-		cause = "task %s has put the variables of loop %s back to their content from before round 1, so its result would be wrong: "
-		again = "to begin again, give the loop a new ID; with an ID of its own, a setup runs only once"
+		cause   = "task %s has put the variables of loop %s back to their content from before round 1, so its result would be wrong: "
+		restart = "to begin again, give the loop a new ID; with an ID of its own, a setup runs only once"
 	)
-	if reset.Overwriter == "" {
-		return record.Refuse(record.Conflict, cause+`the loop has run on since, so it is too late to take back that setup; stop it with "farm task cancel %[2]s", and `+again,
-			reset.Absorbed, x.ID)
+	if hasBuiltOnReset := reset.Overwriter == ""; hasBuiltOnReset {
+		return record.Refuse(record.Conflict,
+			cause+`the loop has run on since, so it is too late to take back that setup; stop it with "farm task cancel %[2]s", and `+restart,
+			reset.Absorbed, step.ID)
 	}
 	takeBack := `take back that setup with "farm ns undo", or restore each namespace`
-	if namespaces.GetOrEmpty(reset.namespace).Version > reset.Version { // a removal ends the history
+	if nsStore.GetOrEmpty(reset.namespace).Version > reset.Version { // a removal ends the history
 		takeBack += fmt.Sprintf(` as in "farm ns restore --version %d %s"`, reset.Version, reset.namespace)
 	}
-	return record.Refuse(record.Conflict, cause+"to keep its rounds, %s, and repeat only the loop's command; "+again, reset.Overwriter, x.ID, takeBack)
+	return record.Refuse(record.Conflict, cause+"to keep its rounds, %s, and repeat only the loop's command; "+restart,
+		reset.Overwriter, step.ID, takeBack)
 }
 
-// overwrite is a variable of a loop that other work has changed.
-type overwrite struct {
+// overwrittenVariable is a variable of a loop that other work has changed.
+type overwrittenVariable struct {
 	record.MarkedVariable
 	namespace string
 }
@@ -189,47 +210,47 @@ type overwrite struct {
 // findReset returns one of the overwritten variables if other work has given all variables of a
 // loop their first content, and a setup has run again. Otherwise it returns nil. It prefers a
 // variable on which the loop has built since.
-func (l *Store) findReset(x *Step, namespaces *namespaces.Store) (found *overwrite) {
-	for position, name := range x.Group {
-		m := MarkerOf(l.MarkersIn(name), x)
-		if m == nil && x.Members[position]&MemberChanged == 0 {
+func (s *Store) findReset(step *Step, nsStore *namespaces.Store) (reset *overwrittenVariable) {
+	for position, name := range step.Group {
+		marker := MarkerOf(s.MarkersIn(name), step)
+		if marker == nil && step.Members[position]&MemberChanged == 0 {
 			continue
 		}
 		// Without a complete list of the loop's variables, no reset is certain.
-		if m == nil || m.IsPartial {
+		if marker == nil || marker.IsPartial {
 			return nil
 		}
-		for _, v := range m.Variables {
+		for _, variable := range marker.Variables {
 			// First is the checksum of the content before the loop's first change, and ResetAt is
 			// Counters.Order when other work has put that content back.
-			wasReset := v.ResetAt >= x.opened()
-			if !wasReset && namespaces.SumOfItem(name, v.Key) != v.First {
+			wasReset := variable.ResetAt >= step.lastOpenOrder()
+			if !wasReset && nsStore.SumOfItem(name, variable.Key) != variable.First {
 				return nil
 			}
-			isPreferred := found == nil || v.Overwriter == ""
+			isPreferred := reset == nil || variable.Overwriter == ""
 			// Culprit is the task that has overwritten the variable. RepeatedBy is set if a
 			// repeated setup has changed it last.
-			isBySetup := v.Culprit() != "" && (v.RepeatedBy != "" || !m.KnowsSetups)
+			isBySetup := variable.Culprit() != "" && (variable.RepeatedBy != "" || !marker.KnowsSetups)
 			if wasReset && isBySetup && isPreferred {
-				found = &overwrite{v, name}
+				reset = &overwrittenVariable{MarkedVariable: variable, namespace: name}
 			}
 		}
 	}
-	return found
+	return reset
 }
 
-// precedesLoop reports whether another loop has begun in the namespace of a variable since its
+// hasLoopSince reports whether another loop has begun in the namespace of a variable since its
 // reset.
-func (l *Store) precedesLoop(reset *overwrite) bool {
-	return slices.ContainsFunc(l.MarkersIn(reset.namespace), func(m *record.LoopMarker) bool { return m.Serial > reset.ResetAt })
+func (s *Store) hasLoopSince(reset *overwrittenVariable) bool {
+	return slices.ContainsFunc(s.MarkersIn(reset.namespace), func(marker *record.LoopMarker) bool { return marker.Serial > reset.ResetAt })
 }
 
 // RemoveMarkers removes the markers of a loop, and returns their number.
-func (l *Store) RemoveMarkers(x *Step) (count int) {
-	for _, name := range x.Group {
-		markers := l.MarkersIn(name)
-		if own := MarkerOf(markers, x); own != nil {
-			l.putMarkers(name, slices.DeleteFunc(markers, func(m *record.LoopMarker) bool { return m == own }))
+func (s *Store) RemoveMarkers(step *Step) (count int) {
+	for _, name := range step.Group {
+		markers := s.MarkersIn(name)
+		if marker := MarkerOf(markers, step); marker != nil {
+			s.putMarkers(name, slices.DeleteFunc(markers, func(other *record.LoopMarker) bool { return other == marker }))
 			count++
 		}
 	}
@@ -237,8 +258,8 @@ func (l *Store) RemoveMarkers(x *Step) (count int) {
 }
 
 // MarkersIn returns a copy of the markers in a namespace. It panics if their record is damaged.
-func (l *Store) MarkersIn(namespace string) []*record.LoopMarker {
-	b := l.rec.Get(record.MarkersPrefix + namespace)
+func (s *Store) MarkersIn(namespace string) []*record.LoopMarker {
+	b := s.records.Get(record.MarkersPrefix + namespace)
 	if b == nil {
 		return nil
 	}
@@ -250,36 +271,44 @@ func (l *Store) MarkersIn(namespace string) []*record.LoopMarker {
 }
 
 // MarkerOf returns the marker of a loop in a list, or nil.
-func MarkerOf(markers []*record.LoopMarker, x *Step) *record.LoopMarker {
-	for _, m := range markers {
-		if m.Serial == x.Serial {
-			return m
+func MarkerOf(markers []*record.LoopMarker, step *Step) *record.LoopMarker {
+	for _, marker := range markers {
+		if marker.Serial == step.Serial {
+			return marker
 		}
 	}
 	return nil
 }
 
-func (l *Store) putMarkers(namespace string, markers []*record.LoopMarker) {
+func (s *Store) putMarkers(namespace string, markers []*record.LoopMarker) {
 	if len(markers) == 0 {
-		l.rec.Delete(record.MarkersPrefix + namespace)
+		s.records.Delete(record.MarkersPrefix + namespace)
 		return
 	}
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(markers)))
-	for _, m := range markers {
-		b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, m.ID), m.Serial), m.Opened)
-		b = wire.AppendUint(wire.AppendBool(b, m.IsPartial), uint64(len(m.Variables)))
-		for _, v := range m.Variables {
-			b = wire.AppendUint(wire.AppendString(b, v.Key), uint64(v.First))
-			b = wire.AppendUint(wire.AppendUint(wire.AppendString(b, v.Overwriter), v.Version), uint64(v.Left))
-			b = wire.AppendUint(wire.AppendString(b, v.Absorbed), v.ResetAt)
+	for _, marker := range markers {
+		b = wire.AppendString(b, marker.ID)
+		b = wire.AppendUint(b, marker.Serial)
+		b = wire.AppendUint(b, marker.Opened)
+		b = wire.AppendBool(b, marker.IsPartial)
+		b = wire.AppendUint(b, uint64(len(marker.Variables)))
+		for _, variable := range marker.Variables {
+			b = wire.AppendString(b, variable.Key)
+			b = wire.AppendUint(b, uint64(variable.First))
+			b = wire.AppendString(b, variable.Overwriter)
+			b = wire.AppendUint(b, variable.Version)
+			b = wire.AppendUint(b, uint64(variable.Left))
+			b = wire.AppendString(b, variable.Absorbed)
+			b = wire.AppendUint(b, variable.ResetAt)
 		}
 	}
+	// The fields of the level RecordedSetups follow only if some marker uses them.
 	if slices.ContainsFunc(markers, func(m *record.LoopMarker) bool { return m.KnowsSetups || len(m.Others) > 0 }) {
-		for _, m := range markers {
-			b = m.AppendSetups(b)
+		for _, marker := range markers {
+			b = marker.AppendSetups(b)
 		}
 	}
-	l.rec.Put(record.MarkersPrefix+namespace, b)
+	s.records.Put(record.MarkersPrefix+namespace, b)
 }
 
 // DecodeMarkers reads a record with record.MarkersPrefix.
@@ -289,18 +318,18 @@ func DecodeMarkers(b []byte) (markers []*record.LoopMarker, err error) {
 		return nil, &record.VersionError{What: "record of a namespace's loops", Got: v, Want: record.RecordVersion}
 	}
 	for range r.Count() {
-		m := &record.LoopMarker{ID: r.String(), Serial: r.Uint(), Opened: r.Uint(), IsPartial: r.Bool()}
+		marker := &record.LoopMarker{ID: r.String(), Serial: r.Uint(), Opened: r.Uint(), IsPartial: r.Bool()}
 		for range r.Count() {
-			v := record.MarkedVariable{Key: r.String(), First: record.ContentSum(r.Uint())}
-			v.Overwriter, v.Version, v.Left = r.String(), r.Uint(), record.ContentSum(r.Uint())
-			v.Absorbed, v.ResetAt = r.String(), r.Uint()
-			m.Variables = append(m.Variables, v)
+			variable := record.MarkedVariable{Key: r.String(), First: record.ContentSum(r.Uint())}
+			variable.Overwriter, variable.Version, variable.Left = r.String(), r.Uint(), record.ContentSum(r.Uint())
+			variable.Absorbed, variable.ResetAt = r.String(), r.Uint()
+			marker.Variables = append(marker.Variables, variable)
 		}
-		markers = append(markers, m)
+		markers = append(markers, marker)
 	}
 	if len(r.Rest()) > 0 {
-		for _, m := range markers {
-			m.ReadSetups(r)
+		for _, marker := range markers {
+			marker.ReadSetups(r)
 		}
 	}
 	return markers, r.Done()

@@ -20,121 +20,135 @@ import (
 //
 // The command itself keeps its rules. A node that stops asks in the same way for all loops.
 //
-// A round can hang, and a revocation must not. So the leader waits only for a while, and the tasks
-// that store pass whatever has come meanwhile (see RunsNoCode).
+// A round can hang, and a revocation must not. So the leader waits only for a while, and then
+// proposes the command anyway. The tasks of a store still run after it, because they need neither
+// the token nor the consent of the queue (see RunsNoCode).
 
-// exitPlan has the facts with which a loop stores in time. It is zero below the level
-// RequestedStores.
-type exitPlan struct {
-	ordinaryUntil int64 // log time before which no round runs on working copies
-	lastStore     int64 // duration of the last store; unlike pace.store, never with the code of a round
+// earlyStorePlan has the facts with which a loop stores before a command or a stop could cost its
+// rounds. It is zero below the level RequestedStores.
+type earlyStorePlan struct {
+	ordinaryUntil     int64 // log time before which no round runs on working copies
+	lastStoreDuration int64 // unlike pace.store, it never includes the time of a round
 }
 
 // StoresBefore returns the stores that must precede a command. A nil command stands for the stop of
 // a node.
-func (d *WorkingCopyHomes) StoresBefore(c record.Command, tokens *access.TokenList, level uint64) (n record.NeededStores) {
-	concerns := d.concernOf(c, tokens)
-	if level < since.RequestedStores || concerns == nil {
-		return n
+func (h *WorkingCopyHomes) StoresBefore(cmd record.Command, tokens *access.TokenList, level uint64) (needed record.NeededStores) {
+	isThreatened := h.threatenedBy(cmd, tokens)
+	if level < since.RequestedStores || isThreatened == nil {
+		return needed
 	}
-	for _, x := range d.steps.loops {
-		if !x.mayHaveWorkingCopies() || !concerns(x) {
+	for _, step := range h.steps.loops {
+		if !step.mayHaveWorkingCopies() || !isThreatened(step) {
 			continue
 		}
-		n.Loops = append(n.Loops, x.ID)
-		if !n.HasRounds && d.canStillStore(x) {
-			n.Awaited, n.Storing = x.ID, x.StoreInterval.Phase == Storing
-			n.HasRounds = x.hasUnstoredRounds() || x.StoreInterval.IsIn(OnFastPath) // the log lags behind a fast-path run
+		needed.Loops = append(needed.Loops, step.ID)
+		// The result names one loop to wait for, if possible one with complete rounds to lose.
+		if !needed.HasRounds && h.canStillStore(step) {
+			needed.Awaited = step.ID
+			needed.Storing = step.StoreInterval.Phase == Storing
+			// The log lags behind a fast-path run, so the state may not know its rounds yet.
+			needed.HasRounds = step.hasUnstoredRounds() || step.StoreInterval.IsIn(OnFastPath)
 		}
 	}
-	return n
+	return needed
 }
 
-// concernOf returns a function that reports whether a command could cost a loop its store interval.
-// It returns nil for most commands.
-func (d *WorkingCopyHomes) concernOf(command record.Command, tokens *access.TokenList) func(*Step) bool {
-	usesWorkerOf := func(x *Step, token string) bool {
-		return d.hasHomeWorker(x, func(w *record.Worker) bool { return w.By == token })
+// threatenedBy returns a function that reports whether a command could cost a loop its store
+// interval. It returns nil for most commands.
+func (h *WorkingCopyHomes) threatenedBy(command record.Command, tokens *access.TokenList) func(*Step) bool {
+	usesWorkerOf := func(step *Step, token string) bool {
+		return h.hasHomeWorker(step, func(worker *record.Worker) bool { return worker.By == token })
 	}
-	switch c := command.(type) {
+	switch cmd := command.(type) {
 	case nil:
 		return func(*Step) bool { return true }
 	case *record.Deploy:
-		return func(x *Step) bool { return slices.ContainsFunc(x.Group, c.TakesOver) }
-	case *record.OpenStep: // only the leader knows the round of a fast-path run, and no working copy can go back
-		return func(x *Step) bool { return x.ID == c.ID && x.Round <= c.Rounds && c.Rounds < x.Rounds }
+		return func(step *Step) bool { return slices.ContainsFunc(step.Group, cmd.TakesOver) }
+	case *record.OpenStep:
+		// The command lowers the number of rounds. A fast-path run may be beyond the new last round
+		// already, and no working copy can go back.
+		return func(step *Step) bool {
+			return step.ID == cmd.ID && step.Round <= cmd.Rounds && cmd.Rounds < step.Rounds
+		}
 	case *record.SetQueue:
-		return func(x *Step) bool { return c.Restricts() && x.usesQueue(c.Name) }
+		return func(step *Step) bool { return cmd.Restricts() && step.usesQueue(cmd.Name) }
 	case *record.RemoveToken:
-		return func(x *Step) bool { return tokens.OwnerOf(x.By) == c.ID || usesWorkerOf(x, c.ID) }
+		return func(step *Step) bool { return tokens.OwnerOf(step.By) == cmd.ID || usesWorkerOf(step, cmd.ID) }
 	case *record.HandOverToken:
-		return func(x *Step) bool { return usesWorkerOf(x, c.From) }
+		return func(step *Step) bool { return usesWorkerOf(step, cmd.From) }
 	case *record.OrderWorker:
-		isStopped := func(w *record.Worker) bool { return c.Order == record.OrderStop && w.ID == c.Worker && !w.Silent() }
-		return func(x *Step) bool { return d.hasHomeWorker(x, isStopped) }
+		isStopped := func(worker *record.Worker) bool {
+			return cmd.Order == record.OrderStop && worker.ID == cmd.Worker && !worker.Silent()
+		}
+		return func(step *Step) bool { return h.hasHomeWorker(step, isStopped) }
 	}
 	return nil
 }
 
 // usesQueue reports whether the parts of a loop, or their messages without options, belong to a
 // queue.
-func (x *Step) usesQueue(name string) bool {
-	return name == record.DefaultQueue || name == x.Task.Options.QueueName()
+func (s *Step) usesQueue(name string) bool {
+	return name == record.DefaultQueue || name == s.Task.Options.QueueName()
 }
 
 // mayHaveWorkingCopies reports whether a loop has working copies, or can begin some without a
 // further command.
-func (x *Step) mayHaveWorkingCopies() bool {
-	return x.StoreInterval.CanBeLost() || (x.StoreInterval.every != 0 && x.NeedsItsToken() && !x.HasFailed())
+func (s *Step) mayHaveWorkingCopies() bool {
+	return s.StoreInterval.CanBeLost() || (s.StoreInterval.isEnabled() && s.NeedsItsToken() && !s.HasFailed())
 }
 
 // canStillStore reports whether a loop has working copies, and has lost none of their workers.
-func (d *WorkingCopyHomes) canStillStore(x *Step) bool {
-	hasWorkingCopies := slices.ContainsFunc(x.StoreInterval.workingCopies, func(tasks uint64) bool { return tasks > 0 })
-	// With nil, workingCopiesOn counts the working copies whose worker is gone.
-	return x.StoreInterval.CanBeLost() && hasWorkingCopies && d.workingCopiesOn(x, nil) == 0
+func (h *WorkingCopyHomes) canStillStore(step *Step) bool {
+	hasWorkingCopies := slices.ContainsFunc(step.StoreInterval.acceptedTasks, func(accepted uint64) bool { return accepted > 0 })
+	return step.StoreInterval.CanBeLost() && hasWorkingCopies && !h.hasOrphanedWorkingCopy(step)
 }
 
 // StoreLoops lets loops store after their present round, and keeps their rounds ordinary for
 // record.StoreHold.
-func (l *Store) StoreLoops(c *record.StoreLoops, at record.Moment) record.Result {
+func (s *Store) StoreLoops(cmd *record.StoreLoops, at record.Moment) record.Result {
 	if at.Level < since.RequestedStores {
 		return record.Refuse(record.Invalid, "a store can be requested only from feature level %d on", since.RequestedStores)
 	}
-	for _, id := range c.Loops {
-		if x := l.open[id]; x != nil && x.mayHaveWorkingCopies() {
-			l.requestStore(x, at.Now)
+	for _, id := range cmd.Loops {
+		if step := s.open[id]; step != nil && step.mayHaveWorkingCopies() {
+			s.requestStore(step, at.Now)
 		}
 	}
 	return record.Result{Code: record.OK}
 }
 
-func (l *Store) requestStore(x *Step, now int64) {
-	x.exit.ordinaryUntil = now + record.StoreHold
-	l.Touch(x)
+// requestStore lets a loop store after its present round: ThreatTo returns byRequest from now on,
+// for record.StoreHold.
+func (s *Store) requestStore(step *Step, now int64) {
+	step.earlyStore.ordinaryUntil = now + record.StoreHold
+	s.Touch(step)
 }
 
 // ThreatTo returns the reason why a loop's next round or its store could be held up, or NoCause.
-func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.Moment) StoreCause {
+func (h *WorkingCopyHomes) ThreatTo(step *Step, control *access.Control, at record.Moment) StoreCause {
 	if at.Level < since.RequestedStores {
 		return NoCause
 	}
 	isRevoked := false
-	if x.By != "" {
-		_, r := access.TokenOfWork(x.By, at.Now, at.Level)
-		isRevoked = r.Code != record.OK
+	if step.By != "" {
+		_, result := control.TokenOfWork(step.By, at.Now, at.Level)
+		isRevoked = result.Code != record.OK
 	}
-	tokenEndsSoon := func(w *record.Worker) bool { // the farm then dismisses the worker
-		token := access.Tokens.Get(w.By)
-		return token != nil && token.Expired(at.Now+EndMargin+x.timeToStore())
+	tokenEndsSoon := func(worker *record.Worker) bool { // the farm then dismisses the worker
+		token := control.Tokens.Get(worker.By)
+		return token != nil && token.Expired(at.Now+EndMargin+step.timeForRoundAndStore())
 	}
+	isRequested := at.Now < step.earlyStore.ordinaryUntil
+	areDisksFull := *h.diskFullReason != ""
+	someTokenExpires := control.Tokens.NextExpiry() != 0
 	switch {
-	// d.full is not empty while the disks are full.
-	case at.Now < x.exit.ordinaryUntil, isRevoked, *d.full != "", d.isPaused(x):
+	case isRequested, isRevoked, areDisksFull, h.isPaused(step):
 		return byRequest
-	case access.Tokens.NextExpiry() != 0 && d.hasHomeWorker(x, tokenEndsSoon):
+	case someTokenExpires && h.hasHomeWorker(step, tokenEndsSoon):
 		return ByEndingWorker
-	case x.StoreInterval.cadence.isDefault && d.restricts(x.Task.Options): // other tasks could use up the limit for hours
+	case step.StoreInterval.cadence.isDefault && h.queueRestricts(step.Task.Options):
+		// Other tasks could use up the limit of the queue for hours.
 		return byLimit
 	}
 	return NoCause
@@ -142,22 +156,23 @@ func (d *WorkingCopyHomes) ThreatTo(x *Step, access *access.Control, at record.M
 
 // StoreBeforePausedMessage asks for a store before the superstep of a new message whose queue is
 // paused.
-func (d *WorkingCopyHomes) StoreBeforePausedMessage(x *Step, t *record.Task, level uint64) {
-	if level >= since.RequestedStores && x.StoreInterval.Phase == Computing && d.isQueuePaused(t.Options.QueueName()) {
-		x.StoreInterval.Wanted = byMessage
+func (h *WorkingCopyHomes) StoreBeforePausedMessage(step *Step, task *record.Task, level uint64) {
+	if level >= since.RequestedStores && step.StoreInterval.Phase == Computing && h.isQueuePaused(task.Options.QueueName()) {
+		step.StoreInterval.Wanted = byMessage
 	}
 }
 
-// overdraft is the multiple of its limit up to which the memory budget takes the messages of
-// working copies.
-const overdraft = 2
+// memoryOverdraftFactor is the multiple of its limit up to which the memory budget takes the
+// messages of working copies.
+const memoryOverdraftFactor = 2
 
-// TakesDespiteMemory reports whether a report counts although its messages should wait for memory.
-// A working copy cannot take its task back, so the loop stores before their superstep instead.
-func (l *Store) TakesDespiteMemory(t *record.Task, used, limit, level uint64) bool {
-	if level < since.RequestedStores || !l.HasWorkingCopy(t) || used >= overdraft*limit {
+// TakesDespiteMemory reports whether the farm accepts a report although the memory budget has no
+// room for its messages. A working copy cannot take its task back, so the loop stores before the
+// superstep of these messages instead. used and limit are those of the memory budget.
+func (s *Store) TakesDespiteMemory(task *record.Task, used, limit, level uint64) bool {
+	if level < since.RequestedStores || !s.HasWorkingCopy(task) || used >= memoryOverdraftFactor*limit {
 		return false
 	}
-	l.StoreIntervalOf(t).StoreInterval.Wanted = byMessage
+	s.StoreIntervalOf(task).StoreInterval.Wanted = byMessage
 	return true
 }

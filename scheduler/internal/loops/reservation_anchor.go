@@ -1,7 +1,6 @@
 package loops
 
 import (
-	"cmp"
 	"slices"
 
 	"farm/scheduler/internal/placement"
@@ -15,133 +14,141 @@ import (
 // which is its anchor. No priority takes that slot or its resources, no review gives it up, and no
 // other task starts within the limits of the loop's queues.
 //
-// The loop pays for this by leaving. Suppose that an urgent job arrives at a worker with four
-// slots. It gets three at once, and the next review sees that it waits for the fourth. The loop
-// ends its round in that slot and stores. It begins no further store interval there for as long as
-// the job waits.
+// In return, the loop stores and leaves the worker when other work waits for its anchor
+// (slotReservation.mustLeave). Suppose that an urgent job arrives at a worker with four slots. It
+// gets three at once, and the next review sees that it waits for the fourth. The loop ends its
+// round in that slot and stores. It begins no further store interval there for as long as the job
+// waits.
 //
 // Two loops never share an anchor. If loops outnumber their slots, they run ordinary rounds.
 
 // HoldsAnchors reports whether a loop has working copies, or begins some, that only a store can
 // save.
-func (x *Step) HoldsAnchors(level uint64) bool {
-	return level >= since.FirmAnchors && x.StoreInterval.CanBeLost()
+func (s *Step) HoldsAnchors(level uint64) bool {
+	return level >= since.FirmAnchors && s.StoreInterval.CanBeLost()
 }
 
-// followLevel begins the rules of this file when the farm has reached their level, or has loaded
-// its state.
-func (f *SlotReservations) followLevel() {
-	if f.counters.Level >= since.FirmAnchors {
-		f.placement.HoldAnchors()
+// enableAnchors tells the placement to follow the rules for anchors, if the farm has their level.
+// It is called when the level rises, and when the state is loaded.
+func (r *SlotReservations) enableAnchors() {
+	if r.counters.Level >= since.FirmAnchors {
+		r.placement.HoldAnchors()
 	}
 }
 
 // FollowAssignment anchors a working copy that begins on a worker which the last review has not
 // foreseen.
-func (f *SlotReservations) FollowAssignment(t *record.Task) {
-	x := f.steps.StoreIntervalOf(t)
-	if x == nil || t.State != record.Running || !x.HoldsAnchors(f.counters.Level) {
+func (r *SlotReservations) FollowAssignment(task *record.Task) {
+	step := r.steps.StoreIntervalOf(task)
+	if step == nil || task.State != record.Running || !step.HoldsAnchors(r.counters.Level) {
 		return
 	}
-	if x.SlotReservation.AllocationOn(t.Worker).anchored {
+	if step.SlotReservation.AllocationOn(task.Worker).anchored {
 		return
 	}
-	// set adds the missing anchor.
-	f.set(x, x.SlotReservation.clone())
+	// replace adds the missing anchor.
+	r.replace(step, step.SlotReservation.clone())
 }
 
-// anchorWorkingCopies completes a new slot reservation of a loop, whatever has decided about its
-// other allocations.
-func (f *SlotReservations) anchorWorkingCopies(x *Step, h *slotReservation) {
-	if !x.HoldsAnchors(f.counters.Level) {
+// anchorWorkingCopies adds an anchor to a new slot reservation for each worker with a working copy
+// of the loop.
+func (r *SlotReservations) anchorWorkingCopies(step *Step, reservation *slotReservation) {
+	if !step.HoldsAnchors(r.counters.Level) {
 		return
 	}
-	_, workingCopies := f.countMembers(x)
-	for _, w := range f.workers.All() {
-		if workingCopies[w] > 0 {
-			h.anchor(x, w.ID)
+	_, workingCopies := r.countMembers(step)
+	for _, worker := range r.workers.All() {
+		if workingCopies[worker] > 0 {
+			reservation.anchor(step, worker.ID)
 		}
 	}
 }
 
 // anchor adds an anchor to the allocation on a worker, which it creates if necessary.
-func (h *slotReservation) anchor(x *Step, worker string) {
-	if len(h.Allocations) == 0 {
-		h.Priority, h.each = x.Task.Priority, x.Task.Options.Requires.ForPlacement().Amounts
+func (sr *slotReservation) anchor(step *Step, workerID string) {
+	if len(sr.Allocations) == 0 {
+		sr.Priority = step.Task.Priority
+		sr.perPart = step.Task.Options.Requires.ForPlacement().Amounts
 	}
-	i, found := slices.BinarySearchFunc(h.Allocations, worker, func(s allocation, id string) int { return cmp.Compare(s.Worker, id) })
+	i, found := sr.search(workerID)
 	if !found {
-		h.Allocations = slices.Insert(h.Allocations, i, allocation{Worker: worker})
+		sr.Allocations = slices.Insert(sr.Allocations, i, allocation{Worker: workerID})
 	}
-	h.Allocations[i].anchored, h.Allocations[i].Slots = true, max(h.Allocations[i].Slots, 1)
+	alloc := &sr.Allocations[i]
+	alloc.anchored = true
+	alloc.Slots = max(alloc.Slots, 1)
 }
 
 // liftAnchors ends the anchors of a loop whose store interval has ended.
-func (f *SlotReservations) liftAnchors(x *Step, at record.Moment) {
-	isAnchored := func(s allocation) bool { return s.anchored }
-	if at.Level < since.FirmAnchors || x.StoreInterval.CanBeLost() || !slices.ContainsFunc(x.SlotReservation.Allocations, isAnchored) {
+func (r *SlotReservations) liftAnchors(step *Step, at record.Moment) {
+	isAnchored := func(alloc allocation) bool { return alloc.anchored }
+	if at.Level < since.FirmAnchors || step.StoreInterval.CanBeLost() || !slices.ContainsFunc(step.SlotReservation.Allocations, isAnchored) {
 		return
 	}
-	h := x.SlotReservation.clone()
-	for i := range h.Allocations {
-		h.Allocations[i].anchored = false
+	reservation := step.SlotReservation.clone()
+	for i := range reservation.Allocations {
+		reservation.Allocations[i].anchored = false
 	}
-	f.set(x, h)
+	r.replace(step, reservation)
 }
 
 // awaitsResumption reports whether a paused queue has stopped a loop within a round. No slot would
 // bring its store nearer, and anchors would block the work for which somebody has paused the queue.
-func (f *SlotReservations) awaitsResumption(x *Step) bool {
-	return f.settingsOf(x).Paused && f.placement.UsedBy(x.AsTenant()) == 0 && !x.StoreInterval.IsIn(OnFastPath)
+func (r *SlotReservations) awaitsResumption(step *Step) bool {
+	return r.settingsOf(step).Paused && r.placement.UsedBy(step.AsTenant()) == 0 && !step.StoreInterval.IsIn(OnFastPath)
 }
 
 // keepOnlyAnchors gives up all other allocations of a loop. No share then decides when the loop
 // must leave, so it leaves for any waiting task that has at least its priority.
-func (f *SlotReservations) keepOnlyAnchors(x *Step, at record.Moment) {
-	f.set(x, slotReservation{reviewed: at.Now})
-	x.SlotReservation.mustLeave = f.anchorsHinderCompetitor(x)
+func (r *SlotReservations) keepOnlyAnchors(step *Step, at record.Moment) {
+	r.replace(step, slotReservation{reviewedAt: at.Now})
+	step.SlotReservation.mustLeave = r.anchorsHinderCompetitor(step)
 }
 
-// anchorsHinderCompetitor reports whether an anchor of a loop keeps a task with at least its
-// priority waiting.
-func (f *SlotReservations) anchorsHinderCompetitor(x *Step) bool {
-	if !x.HoldsAnchors(f.counters.Level) {
+// anchorsHinderCompetitor reports whether an anchor of a loop keeps a competitor waiting. A
+// competitor stands for similar tasks that lack only a slot, and have at least the priority of the
+// loop.
+func (r *SlotReservations) anchorsHinderCompetitor(step *Step) bool {
+	if !step.HoldsAnchors(r.counters.Level) {
 		return false
 	}
-	keep := placement.Keep{Priority: x.SlotReservation.Priority, Each: x.SlotReservation.each}
+	keep := placement.Keep{Priority: step.SlotReservation.Priority, Each: step.SlotReservation.perPart}
 	// Only the first task of each competitor matters here, so the count can stop at 1.
-	for _, r := range f.placement.Competitors(x.Task.Priority, 1) {
-		t := r.First.Owner.(*record.Task)
-		hinders := func(s allocation) bool {
-			w := f.workers.Get(s.Worker)
-			if !s.anchored || w == nil || !w.Place.Suits(r.First) {
+	for _, competitor := range r.placement.Competitors(step.Task.Priority, 1) {
+		task := competitor.First.Owner.(*record.Task)
+		hinders := func(alloc allocation) bool {
+			worker := r.workers.Get(alloc.Worker)
+			if !alloc.anchored || worker == nil || !worker.Place.Suits(competitor.First) {
 				return false
 			}
 			// A suspect task must run alone, so any anchor on the worker hinders it.
-			return t.Suspect(f.counters.Level) || w.Place.AwaitsAnchor(r.First, x.AsTenant(), keep)
+			return task.Suspect(r.counters.Level) || worker.Place.AwaitsAnchor(competitor.First, step.AsTenant(), keep)
 		}
-		if t.Tenant() != x.AsTenant() && slices.ContainsFunc(x.SlotReservation.Allocations, hinders) {
+		if task.Tenant() != step.AsTenant() && slices.ContainsFunc(step.SlotReservation.Allocations, hinders) {
 			return true
 		}
 	}
 	return false
 }
 
-// vacateForCompetitors gives up whole sites, which are the workers that suit the loop, for the
-// tasks that an anchor would hinder, although the site has slots to spare. These are urgent tasks
-// that need much of a worker, and tasks that must run alone.
-func (d *Review) vacateForCompetitors() {
-	keep := placement.Keep{Priority: d.loop.Task.Priority, Each: d.each}
-	for _, r := range d.competitors {
-		t, left := r.First.Owner.(*record.Task), r.Count
-		for _, s := range slices.Backward(d.sites) {
-			if left == 0 || !s.suits(r.First) {
+// vacateForCompetitors gives up whole workers for the waiting tasks that an anchor would hinder
+// even if the worker has slots to spare. These are urgent tasks that need much of a worker, and
+// suspect tasks, which must run alone. Each such task gets one of the review's sites, from the last
+// one on.
+func (r *Review) vacateForCompetitors() {
+	keep := placement.Keep{Priority: r.loop.Task.Priority, Each: r.perPart}
+	for _, competitor := range r.competitors {
+		task := competitor.First.Owner.(*record.Task)
+		unserved := competitor.Count
+		for _, s := range slices.Backward(r.sites) {
+			if unserved == 0 || !s.suits(competitor.First) {
 				continue
 			}
-			isOutranked := t.Priority > keep.Priority && s.on.Place.AwaitsAnchor(r.First, d.loop.AsTenant(), keep)
-			if isOutranked || t.Suspect(d.level) {
-				s.Usable, s.outranked = 0, true
-				left--
+			isOutranked := task.Priority > keep.Priority && s.worker.Place.AwaitsAnchor(competitor.First, r.loop.AsTenant(), keep)
+			if isOutranked || task.Suspect(r.level) {
+				s.Usable = 0
+				s.outranked = true
+				unserved--
 			}
 		}
 	}
@@ -149,32 +156,35 @@ func (d *Review) vacateForCompetitors() {
 
 // KeepsLimitFrom reports whether a candidate must wait for a store, because it would use up a limit
 // that the rest of the store interval needs. The loop then stores after its round.
-func (f *SlotReservations) KeepsLimitFrom(t *record.Task) (keeps bool) {
-	if len(f.steps.members) == 0 || !t.Placing.Limited() || f.steps.StoreIntervalOf(t) != nil {
+func (r *SlotReservations) KeepsLimitFrom(task *record.Task) (mustWait bool) {
+	if len(r.steps.intervalByMember) == 0 || !task.Placing.Limited() || r.steps.StoreIntervalOf(task) != nil {
 		return false
 	}
-	for _, x := range f.steps.loops {
-		o := x.Task.Options
-		sharesLimit := t.Placing.SharesLimitWith(o.QueueName(), o.Key) || t.Placing.SharesLimitWith(record.DefaultQueue, "")
-		if !sharesLimit || !x.HoldsAnchors(f.counters.Level) || len(x.SlotReservation.Allocations) == 0 {
+	for _, step := range r.steps.loops {
+		options := step.Task.Options
+		// The parts count in the queue of the loop, and messages without options in the default
+		// queue.
+		sharesLimit := task.Placing.SharesLimitWith(options.QueueName(), options.Key) || task.Placing.SharesLimitWith(record.DefaultQueue, "")
+		if !sharesLimit || !step.HoldsAnchors(r.counters.Level) || len(step.SlotReservation.Allocations) == 0 {
 			continue
 		}
-		keeps = true
-		if x.StoreInterval.Wanted == NoCause {
-			x.StoreInterval.Wanted = byTurn
-			f.steps.Touch(x)
+		mustWait = true
+		if step.StoreInterval.Wanted == NoCause {
+			step.StoreInterval.Wanted = byTurn
+			r.steps.Touch(step)
 		}
 	}
-	return keeps
+	return mustWait
 }
 
-// leaveLimitToOthers lets a loop without tasks run an ordinary round if other tasks wait within its
-// limits.
-func (f *SlotReservations) leaveLimitToOthers(x *Step, at record.Moment) {
-	o := x.Task.Options
-	isAwaited := func(queue, key string) bool { return f.placement.Queue(queue).HasCandidatesUnderLimit(key) }
-	if at.Level >= since.FirmAnchors && (isAwaited(o.QueueName(), o.Key) || isAwaited(record.DefaultQueue, "")) {
-		x.SlotReservation.mustLeave = true
-		f.steps.Touch(x)
+// leaveLimitToOthers keeps the next round of a loop ordinary if other tasks wait under the limits
+// of its queues. A store interval would keep these tasks waiting until its store (see
+// KeepsLimitFrom).
+func (r *SlotReservations) leaveLimitToOthers(step *Step, at record.Moment) {
+	options := step.Task.Options
+	isAwaited := func(queue, key string) bool { return r.placement.Queue(queue).HasCandidatesUnderLimit(key) }
+	if at.Level >= since.FirmAnchors && (isAwaited(options.QueueName(), options.Key) || isAwaited(record.DefaultQueue, "")) {
+		step.SlotReservation.mustLeave = true
+		r.steps.Touch(step)
 	}
 }

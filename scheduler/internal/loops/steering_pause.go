@@ -1,15 +1,15 @@
 package loops
 
 import (
-	"fmt"
 	"math"
-	"math/bits"
 	"slices"
-	"strings"
 
 	"farm/scheduler/record"
 )
 
+// A loop pauses between two rounds for the other work that waits at its gate (see steering.go).
+// BetweenRounds begins and ends such a pause.
+//
 // A pause lasts as long as its work is in the queues of the members, because the next parts would
 // wait there anyway. For anything else it waits only SteerGracePeriod after the last event: for the
 // messages of a step that have left the group or wait in farm.Wait, and for an outdated set. A set
@@ -19,12 +19,12 @@ import (
 // loopPause describes the work for which a loop waits between two rounds. It is zero without a
 // pause.
 type loopPause struct {
-	upTo        uint64   // Counters.Order at its beginning
-	began       int64    // log time
-	active      int64    // log time of its last event
-	isOneChange bool     // all its work is one change of the group, which readers see only when it is complete
-	steps       []string // the plain steps that it awaits, sorted
-	outdated    []byte   // by position, the number of sets that the leader plans again; can be nil
+	lastOrder    uint64   // Counters.Order at its beginning
+	began        int64    // log time
+	lastEvent    int64    // log time of its last event
+	isOneChange  bool     // all its work is one change of the group, which readers see only when it is complete
+	awaitedSteps []string // the sorted IDs of the plain steps that it awaits
+	outdatedSets []byte   // by position, the number of sets that the leader plans again; can be nil
 }
 
 const (
@@ -35,49 +35,59 @@ const (
 	pauseReview = record.Second
 )
 
-// BetweenRounds follows the end of a round, and each event of a pause. It reports whether the next
-// round can begin, and returns the tasks that must be cancelled. order is Counters.Order.
-// isInforming means that a later entry will release the further tasks that depend on one which has
-// ended.
-func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at record.Moment) (continues bool, abandoned []*record.Task) {
-	g.steer(x, at.Level)
-	h := &x.steering
-	switch {
-	case h.phase == unsteered:
+// BetweenRounds is called at the end of a round, and after each event of a pause. It reports
+// whether the next round can begin, and returns the tasks that must be cancelled. order is
+// Counters.Order. hasPendingDependents means that a task has ended, and that a later entry has yet
+// to release some of the tasks that depend on it.
+func (g *GroupGate) BetweenRounds(loop *Step, order uint64, hasPendingDependents bool, at record.Moment) (continues bool, abandoned []*record.Task) {
+	g.beginSteering(loop, at.Level)
+	steering := &loop.steering
+	if steering.phase == unsteered {
 		return true, nil
-	// With upTo 0, the pause has not begun, because the loop has only waited for isInforming.
-	case h.phase == pausing && h.pause.upTo != 0:
-		if g.hasWork(x, at.Now) {
+	}
+	// Without a lastOrder, the loop has only waited for pending dependents so far.
+	if hasPauseBegun := steering.phase == pausing && steering.pause.lastOrder != 0; hasPauseBegun {
+		if g.pauseHasWork(loop, at.Now) {
 			return false, nil
 		}
-		g.showPresent(x, at)
-		h.phase, h.pause = inRound, loopPause{}
+		g.publishChanges(loop, at)
+		steering.phase = inRound
+		steering.pause = loopPause{}
 		return true, nil
 	}
-	g.showPresent(x, at)
-	h.phase, h.opensAt = inRound, 0
-	if x.postponesSteering() {
+
+	// A round has ended. See whether any work needs a pause.
+	g.publishChanges(loop, at)
+	steering.phase = inRound
+	steering.opensAt = 0
+	if loop.postponesSteering() {
 		return true, nil
 	}
-	w := g.survey(x, at.Now)
+	work := g.findWaitingWork(loop, at.Now)
 	switch {
-	case len(w.abandoned) > 0: // the loop looks again when they are gone
-		for _, t := range w.abandoned {
-			g.steps.abandon(t, x)
+	case len(work.abandoned) > 0: // the loop looks again when they are gone
+		for _, task := range work.abandoned {
+			g.steps.prepareCancellation(task, loop)
 		}
-		g.steps.Changed(x, at.Now)
-		return false, w.abandoned
-	case len(w.changes) == 0 || w.isIncomplete:
+		g.steps.Changed(loop, at.Now)
+		return false, work.abandoned
+	case len(work.changes) == 0 || work.isIncomplete:
 		return true, nil
-	case isInforming: // some members can still lack their sets
-		h.phase = pausing
+	case hasPendingDependents: // some members can still lack their sets
+		steering.phase = pausing
 		return false, nil
 	}
-	slices.Sort(w.steps)
-	h.phase, h.pause = pausing, loopPause{upTo: order, began: at.Now, active: at.Now, steps: w.steps}
-	h.pause.isOneChange = len(w.changes) == 1 && w.isOfGroup
-	g.offerTurns(x)
-	g.steps.Changed(x, at.Now)
+	slices.Sort(work.steps)
+	steering.phase = pausing
+	steering.pause = loopPause{
+		lastOrder:    order,
+		began:        at.Now,
+		lastEvent:    at.Now,
+		isOneChange:  len(work.changes) == 1 && work.isOfGroup,
+		awaitedSteps: work.steps,
+	}
+	g.wakeDeferredTasks(loop)
+	g.steps.Changed(loop, at.Now)
 	return false, nil
 }
 
@@ -85,284 +95,179 @@ func (g *GroupGate) BetweenRounds(x *Step, order uint64, isInforming bool, at re
 type waitingWork struct {
 	changes      map[string]bool // the IDs from changeOf
 	isOfGroup    bool            // one of the changes can have several tasks
-	steps        []string
-	isIncomplete bool           // the client of a step is still submitting its parts
-	abandoned    []*record.Task // the parts of steps whose other parts will not come
+	steps        []string        // the IDs of the plain steps among the changes
+	isIncomplete bool            // the client of a step is still submitting its parts
+	abandoned    []*record.Task  // the parts of steps whose other parts will not come
 }
 
-// survey finds the work that waits at the gate of a loop, and the steps that are under way in its
-// group.
-func (g *GroupGate) survey(x *Step, now int64) (w waitingWork) {
+// findWaitingWork finds the work that waits at the gate of a loop, and the steps that are under way
+// in its group.
+func (g *GroupGate) findWaitingWork(loop *Step, now int64) (work waitingWork) {
+	// lacksParts tells for each step so far whether some member of the loop still expects its part.
 	lacksParts := map[*Step]bool{}
-	addStep := func(y *Step) {
-		if _, isKnown := lacksParts[y]; !isKnown {
-			lacksParts[y] = slices.ContainsFunc(y.PositionsWith(partExpected), func(i int) bool { return x.Has(y.Group[i]) })
-			w.steps = append(w.steps, y.ID)
+	addStep := func(step *Step) {
+		if _, isKnown := lacksParts[step]; !isKnown {
+			isInLoop := func(position int) bool { return loop.Has(step.Group[position]) }
+			lacksParts[step] = slices.ContainsFunc(step.PositionsWith(partExpected), isInLoop)
+			work.steps = append(work.steps, step.ID)
 		}
 	}
-	add := func(t *record.Task) {
-		if w.changes == nil {
-			w.changes = map[string]bool{}
+	addTask := func(task *record.Task) {
+		if work.changes == nil {
+			work.changes = map[string]bool{}
 		}
-		id, isOfGroup := changeOf(t)
-		w.changes[id], w.isOfGroup = true, w.isOfGroup || isOfGroup
-		if y := g.steps.StepOf(t); y != nil {
-			addStep(y)
+		id, isOfGroup := changeOf(task)
+		work.changes[id] = true
+		work.isOfGroup = work.isOfGroup || isOfGroup
+		if step := g.steps.StepOf(task); step != nil {
+			addStep(step)
 		}
 	}
-	for _, name := range x.Group {
-		for _, t := range g.deferred.byNamespace[name] {
-			if g.steps.loopAround(t) != x {
+	for _, name := range loop.Group {
+		for _, task := range g.deferred.byNamespace[name] {
+			if g.steps.steeringLoopOf(task) != loop {
 				continue
 			}
-			add(t)
-			switch y := g.steps.StepOf(t); {
-			case !t.IsPart() || !lacksParts[y]:
-			case y.Sealed || y.Active+SteerGracePeriod <= now:
-				w.abandoned = append(w.abandoned, t)
-			default:
-				w.isIncomplete = true
+			addTask(task)
+			step := g.steps.StepOf(task)
+			if !task.IsPart() || !lacksParts[step] {
+				continue
+			}
+			if hasClientLeft := step.Sealed || step.Active+SteerGracePeriod <= now; hasClientLeft {
+				work.abandoned = append(work.abandoned, task)
+			} else {
+				work.isIncomplete = true
 			}
 		}
-		if n := g.namespaces.Get(name); n != nil {
-			for _, t := range n.Tasks {
-				if t.Link() != nil && g.steps.loopAround(t) == x {
-					add(t)
+		// A step with tasks in the namespace queue is under way already.
+		if ns := g.namespaces.Get(name); ns != nil {
+			for _, task := range ns.Tasks {
+				if task.Link() != nil && g.steps.steeringLoopOf(task) == loop {
+					addTask(task)
 				}
 			}
 		}
 	}
-	return w
+	return work
 }
 
-// changeOf returns a text that all tasks of one change have in common.
-func changeOf(t *record.Task) (id string, isOfGroup bool) {
-	switch after := t.Timing().After; {
-	case t.Link() != nil:
-		return t.Link().ID, true
-	case t.IsSet() && len(after) > 0:
+// changeOf returns an ID that all tasks of one change have in common, and reports whether that
+// change can have several tasks.
+func changeOf(task *record.Task) (id string, isOfGroup bool) {
+	switch after := task.Timing().After; {
+	case task.Link() != nil:
+		return task.Link().ID, true
+	case task.IsSet() && len(after) > 0:
 		// The sets of one group all depend on the same task.
 		return after[0], true
 	}
-	return t.ID, false
+	return task.ID, false
 }
 
-// abandon prepares the cancellation of a part whose step will never reach all members of a loop.
-// The same command runs the part again.
-func (l *Store) abandon(t *record.Task, loop *Step) {
-	if t.Cancelling { // a transaction waits for several namespace queues
+// prepareCancellation marks a part whose step will never reach all members of a loop. If the user
+// repeats the command of the step, the part runs again.
+func (s *Store) prepareCancellation(task *record.Task, loop *Step) {
+	if task.Cancelling { // a transaction is listed once for each of its namespaces
 		return
 	}
-	l.StepOf(t).Interrupted, t.Cancelling = true, true
-	t.AddRemark("the step has not reached all namespaces of loop %s, so it has run in none of them", loop.ID)
+	s.StepOf(task).Interrupted = true
+	task.Cancelling = true
+	task.AddRemark("the step has not reached all namespaces of loop %s, so it has run in none of them", loop.ID)
 }
 
-// admits reports whether a task can run in the present pause of a loop: if it was submitted before
-// the pause, is a subtask, belongs to an awaited step, or replaces an outdated set.
-func (x *Step) admits(t *record.Task) bool {
-	p := &x.steering.pause
-	return t.Order <= p.upTo || t.Parent != "" || p.awaitsStepOf(t) || x.replacesOutdated(t)
+// pauseAdmits reports whether a task can run in the present pause of a loop: if it was submitted
+// before the pause, is a subtask, belongs to an awaited step, or replaces an outdated set.
+func (s *Step) pauseAdmits(task *record.Task) bool {
+	pause := &s.steering.pause
+	return task.Order <= pause.lastOrder || task.Parent != "" || pause.awaitsStepOf(task) || s.replacesOutdated(task)
 }
 
 // awaitsStepOf reports whether a task belongs to one of the steps of a pause.
-func (p *loopPause) awaitsStepOf(t *record.Task) bool {
-	if t.Link() == nil {
+func (p *loopPause) awaitsStepOf(task *record.Task) bool {
+	if task.Link() == nil {
 		return false
 	}
-	_, found := slices.BinarySearch(p.steps, t.Link().ID)
+	_, found := slices.BinarySearch(p.awaitedSteps, task.Link().ID)
 	return found
 }
 
-// replacesOutdated reports whether a task can be the next try of a set. A removal or a new type
-// fits only one version of its namespace, so the first try has always come too late if the round
-// has changed that namespace.
-func (x *Step) replacesOutdated(t *record.Task) bool {
-	position, inGroup := x.Positions[t.Namespace]
-	outdated := x.steering.pause.outdated
-	return outdated != nil && inGroup && t.IsSet() && outdated[position] != 0
+// replacesOutdated reports whether a task can be the next try of a set. A set that removes a
+// variable or changes its type fits only one version of its namespace, so the first try has always
+// come too late if the round has changed that namespace.
+func (s *Step) replacesOutdated(task *record.Task) bool {
+	position, inGroup := s.Positions[task.Namespace]
+	outdated := s.steering.pause.outdatedSets
+	return outdated != nil && inGroup && task.IsSet() && outdated[position] != 0
 }
 
-// FollowEnd tells the pausing loops about the end of a task.
-func (l *Store) FollowEnd(t *record.Task, now int64) {
-	if len(l.steered) == 0 || (t.Link() != nil && t.Link().InLoop) {
+// FollowEnd tells the pausing loops about the end of a task, which is a sign of life from the work
+// that they await.
+func (s *Store) FollowEnd(task *record.Task, now int64) {
+	if len(s.steeredByMember) == 0 || (task.Link() != nil && task.Link().InLoop) {
 		return
 	}
-	if t.Link() != nil {
-		for _, x := range l.loops {
-			if x.steering.pause.awaitsStepOf(t) {
-				x.steering.pause.active = now
-				l.Changed(x, now)
+	// A task of an awaited step counts wherever it has run.
+	if task.Link() != nil {
+		for _, loop := range s.loops {
+			if loop.steering.pause.awaitsStepOf(task) {
+				loop.steering.pause.lastEvent = now
+				s.Changed(loop, now)
 			}
 		}
 	}
-	x := l.loopAround(t)
-	if x == nil || !x.IsPausing() || t.Parent != "" || t.Started == 0 {
+	// Any other task counts if a client has submitted it, and it has run in the group.
+	loop := s.steeringLoopOf(task)
+	if loop == nil || !loop.IsPausing() || task.Parent != "" || task.Started == 0 {
 		return
 	}
-	p := &x.steering.pause
-	isNextTry := x.replacesOutdated(t) && t.Submitted >= p.began
-	switch {
-	case isNextTry && t.Outdated():
-	case isNextTry:
-		p.outdated[x.Positions[t.Namespace]]--
-	case t.IsSet() && t.Outdated():
-		if p.outdated == nil {
-			p.outdated = make([]byte, len(x.Group))
-		}
-		count := &p.outdated[x.Positions[t.Namespace]]
-		// The count stops at 255.
-		*count = min(*count, math.MaxUint8-1) + 1
-	}
-	p.active = now
-	l.Changed(x, now)
+	loop.countOutdatedSet(task)
+	loop.steering.pause.lastEvent = now
+	s.Changed(loop, now)
 }
 
-// hasWork reports whether the pause of a loop must go on.
-func (g *GroupGate) hasWork(x *Step, now int64) bool {
-	p := &x.steering.pause
+// countOutdatedSet updates the number of sets whose next try the pause of a loop awaits, after a
+// task has ended.
+func (s *Step) countOutdatedSet(task *record.Task) {
+	pause := &s.steering.pause
+	position := s.Positions[task.Namespace]
+	if isNextTry := s.replacesOutdated(task) && task.Submitted >= pause.began; isNextTry {
+		if !task.Outdated() { // otherwise a further try follows
+			pause.outdatedSets[position]--
+		}
+		return
+	}
+	if !task.IsSet() || !task.Outdated() {
+		return
+	}
+	if pause.outdatedSets == nil {
+		pause.outdatedSets = make([]byte, len(s.Group))
+	}
+	if pause.outdatedSets[position] < math.MaxUint8 {
+		pause.outdatedSets[position]++
+	}
+}
+
+// pauseHasWork reports whether the pause of a loop must go on.
+func (g *GroupGate) pauseHasWork(loop *Step, now int64) bool {
+	pause := &loop.steering.pause
 	// The messages of single tasks do not count, because they can follow each other for ever.
-	isAwaited := func(t *record.Task) bool { return g.steps.loopAround(t) == x && (t.Parent == "" || p.awaitsStepOf(t)) }
-	if g.anyQueueHas(x, isAwaited) {
+	isAwaited := func(task *record.Task) bool {
+		return g.steps.steeringLoopOf(task) == loop && (task.Parent == "" || pause.awaitsStepOf(task))
+	}
+	if g.anyQueueHas(loop, isAwaited) {
 		return true
 	}
-	if p.active+SteerGracePeriod <= now {
+	if pause.lastEvent+SteerGracePeriod <= now {
 		return false
 	}
 	isLive := func(id string) bool {
-		y := g.steps.open[id]
-		return y != nil && y.Live > 0
+		step := g.steps.open[id]
+		return step != nil && step.Live > 0
 	}
 	hasDeferredTask := func(name string) bool {
 		list := g.deferred.byNamespace[name]
-		return len(list) > 0 && list[0].Order <= p.upTo && g.steps.loopAround(list[0]) == x
+		return len(list) > 0 && list[0].Order <= pause.lastOrder && g.steps.steeringLoopOf(list[0]) == loop
 	}
-	awaitsSet := len(p.outdated) > 0 && slices.Max(p.outdated) > 0
-	return awaitsSet || slices.ContainsFunc(p.steps, isLive) || slices.ContainsFunc(x.Group, hasDeferredTask)
-}
-
-// The history of a loop has one entry for each change of its group, however many tasks that change
-// has:
-//
-//	before round 41, a set has changed rate in all namespaces
-//
-// The entry is a part of the output, and the newest such entries are also kept beside the warnings.
-
-// groupChange has the effects of one change so far.
-type groupChange struct {
-	author    string   // as the text names it
-	when      string   // likewise
-	variables []string // the first ones, including declarations; one more than namedChanges stands for all others
-	members   []byte   // a bit for each position
-}
-
-// maxGroupChanges is the number of changes that a loop collects at once, and that it keeps beside
-// its warnings.
-const maxGroupChanges = 8
-
-// namedChanges is the number of variables that the text of a change names.
-const namedChanges = 5
-
-// recordChange adds the delta of other work in a member to the changes of a loop.
-func (l *Store) recordChange(x *Step, member string, t *record.Task, c *record.Delta, level uint64) {
-	author, names := authorOf(t), NamesIn(c)
-	if author == "" || len(names) == 0 {
-		return
-	}
-	h := &x.steering
-	at := slices.IndexFunc(h.changes, func(earlier groupChange) bool {
-		return earlier.author == author && (!t.IsSet() || earlier.variables[0] == names[0])
-	})
-	if at < 0 {
-		if len(h.changes) == maxGroupChanges {
-			l.flushChanges(x, level)
-		}
-		when := fmt.Sprint("before round ", x.Done+1)
-		if x.Round > x.Done && x.Created > 0 {
-			when = fmt.Sprint("during round ", x.Round)
-		}
-		at = len(h.changes)
-		h.changes = append(h.changes, groupChange{author: author, when: when, members: make([]byte, (len(x.Group)+7)/8)})
-	}
-	change, position := &h.changes[at], x.Positions[member]
-	change.members[position/8] |= 1 << (position % 8)
-	for _, name := range names {
-		if len(change.variables) <= namedChanges && !slices.Contains(change.variables, name) {
-			change.variables = append(change.variables, name)
-		}
-	}
-}
-
-// authorOf returns the words for the work to which a task belongs. It returns "" for timers and for
-// the messages of single tasks, which can come in every round.
-func authorOf(t *record.Task) string {
-	switch k := t.Link(); {
-	case k != nil && k.InLoop:
-		return ""
-	case k != nil:
-		return "step " + k.ID
-	case t.Parent != "":
-		return ""
-	case t.IsSet():
-		return "a set"
-	}
-	return "task " + t.ID
-}
-
-// NamesIn returns the variables and declarations that a delta changes.
-func NamesIn(c *record.Delta) (names []string) {
-	add := func(key string) {
-		// "d/" begins the key of a declaration, and is as long as VariablePrefix.
-		if strings.HasPrefix(key, record.VariablePrefix) || strings.HasPrefix(key, "d/") {
-			names = append(names, key[len(record.VariablePrefix):])
-		}
-	}
-	for i := range c.Put {
-		add(c.Put[i].Key)
-	}
-	for _, key := range c.Delete {
-		add(key)
-	}
-	return names
-}
-
-// flushChanges moves the changes that a loop has collected to its history.
-func (l *Store) flushChanges(x *Step, level uint64) {
-	changes := x.steering.changes
-	x.steering.changes = nil
-	if len(changes) == 0 || l.open[x.ID] != x {
-		return
-	}
-	j := l.Histories.Ensure(x, level)
-	kept := j.Warnings()
-	for i := range changes {
-		e := record.LoopHistoryEntry{Round: x.Done, Kind: record.EntryChanged, Text: changes[i].describe(x.Group)}
-		j.addEntry(e)
-		if CountKind(kept, record.EntryChanged) == maxGroupChanges {
-			oldest := slices.IndexFunc(kept, func(e record.LoopHistoryEntry) bool { return e.Kind == record.EntryChanged })
-			kept = slices.Delete(kept, oldest, oldest+1)
-		}
-		kept = append(kept, e)
-	}
-	j.setWarnings(kept)
-	j.Save()
-}
-
-// describe returns the text of a change in a group.
-func (c *groupChange) describe(group []string) string {
-	names := strings.Join(c.variables[:min(len(c.variables), namedChanges)], ", ")
-	if len(c.variables) > namedChanges {
-		names += " and more"
-	}
-	var members []string
-	for i, mask := range c.members {
-		// Each pass takes the lowest bit that is set, and then clears it.
-		for ; mask != 0; mask &= mask - 1 {
-			members = append(members, group[8*i+bits.TrailingZeros8(mask)])
-		}
-	}
-	place := record.SomeOf(members, " and ")
-	if len(members) == len(group) && len(group) > 1 {
-		place = "all namespaces"
-	}
-	return fmt.Sprintf("%s, %s has changed %s in %s", c.when, c.author, names, place)
+	awaitsSet := len(pause.outdatedSets) > 0 && slices.Max(pause.outdatedSets) > 0
+	return awaitsSet || slices.ContainsFunc(pause.awaitedSteps, isLive) || slices.ContainsFunc(loop.Group, hasDeferredTask)
 }

@@ -7,88 +7,94 @@ import (
 	"farm/scheduler/record"
 )
 
-// A change takes two steps. The checks come first, and write nothing. Apply and Clear then cannot
-// fail, so a transaction changes all its namespaces or none.
+// This file changes the items of a namespace, in two steps. Plan, WritesFit and ChangeFits check a
+// delta, and write nothing. Apply and Clear then cannot fail, so a transaction changes all its
+// namespaces or none.
 
-// Plan returns the change that a task of the kind Patch, PatchChunks or Restore asks for.
-func (s *Store) Plan(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
-	if t.Kind == record.Restore {
-		return s.planRestore(n, t, level)
+// Delta.At is the version that a namespace must have, plus 1. Two of its values are special.
+const (
+	atAnyVersion   = 0
+	atNewNamespace = 1 // version 0: the namespace must not exist
+)
+
+// Plan returns the delta that a task of the kind Patch, PatchChunks or Restore asks for. Such a
+// task runs no code: a patch has its delta in its body, and a restore names an earlier version.
+func (s *Store) Plan(ns *record.Namespace, task *record.Task, level uint64) (record.Delta, record.Result) {
+	if task.Kind == record.Restore {
+		return s.planRestore(ns, task, level)
 	}
-	return s.PlanPatch(n, t, level)
+	return s.PlanPatch(ns, task, level)
 }
 
-// PlanPatch returns the change in the body of a task if its conditions hold.
-func (s *Store) PlanPatch(n *record.Namespace, t *record.Task, level uint64) (record.Delta, record.Result) {
-	c, err := record.DecodeDelta(t.Body)
-	if err != nil || c.HasChunks() != (t.Kind == record.PatchChunks) {
+// PlanPatch returns the delta in the body of a task, if that delta fits and its conditions hold.
+func (s *Store) PlanPatch(ns *record.Namespace, task *record.Task, level uint64) (record.Delta, record.Result) {
+	delta, err := record.DecodeDelta(task.Body)
+	if err != nil || delta.HasChunks() != (task.Kind == record.PatchChunks) {
 		return record.Delta{}, record.Refuse(record.Invalid, "the patch is malformed")
 	}
-	if r := c.Check(record.MaxImportBytes, level); r.Code != record.OK {
+	if r := delta.Check(record.MaxImportBytes, level); r.Code != record.OK {
 		return record.Delta{}, r
 	}
-	if r := s.ChangeFits(n, &c); r.Code != record.OK {
+	if r := s.ChangeFits(ns, &delta); r.Code != record.OK {
 		return record.Delta{}, r
 	}
-	// At is the version that the namespace must have, plus 1, or 0 for any version. So with 1 the
-	// namespace must be new.
-	if c.At == 1 && n.Exists() {
-		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", n.Name)
+	if delta.At == atNewNamespace && ns.Exists() {
+		return record.Delta{}, record.Refuse(record.Conflict, "namespace %s exists", ns.Name)
 	}
-	if !s.conditionsHold(n, &c) {
+	if !s.conditionsHold(ns, &delta) {
 		return record.Delta{}, record.Refuse(record.Conflict, "the namespace was changed meanwhile")
 	}
-	return c, record.Result{Code: record.OK}
+	return delta, record.Result{Code: record.OK}
 }
 
 // conditionsHold reports whether a namespace is as a delta requires it.
-func (s *Store) conditionsHold(n *record.Namespace, c *record.Delta) bool {
-	for _, it := range c.Require {
-		is, _, there := s.Item(n.Name, it.Key)
+func (s *Store) conditionsHold(ns *record.Namespace, delta *record.Delta) bool {
+	for _, required := range delta.Require {
+		current, _, exists := s.Item(ns.Name, required.Key)
 		// A required item must begin with Value. If Value is nil, the item must be absent.
-		if there != (it.Value != nil) || (there && !s.HasPrefix(&is, it.Value)) {
+		if exists != (required.Value != nil) || (exists && !s.HasPrefix(&current, required.Value)) {
 			return false
 		}
 	}
-	return c.At == 0 || c.At == n.Version+1
+	return delta.At == atAnyVersion || delta.At == ns.Version+1
 }
 
 // Grows reports whether a submitted task can add data. Removing cannot, and neither can a patch
 // whose items are no larger than the current ones.
-func (s *Store) Grows(c *record.Submit) bool {
-	if c.Kind != record.Patch {
-		return c.Kind != record.Drop
+func (s *Store) Grows(submit *record.Submit) bool {
+	if submit.Kind != record.Patch {
+		return submit.Kind != record.Drop
 	}
-	x, err := record.DecodeDelta(c.Body)
+	delta, err := record.DecodeDelta(submit.Body)
 	if err != nil {
 		return true
 	}
-	was := 0
-	for _, it := range x.Put {
-		was += len(it.Key) + len(s.rec.Get(ItemKey(c.Namespace, it.Key)))
+	currentBytes := 0
+	for _, item := range delta.Put {
+		currentBytes += len(item.Key) + len(s.records.Get(ItemKey(submit.Namespace, item.Key)))
 	}
-	return x.Size() > was
+	return delta.Size() > currentBytes
 }
 
-// WritesFit checks that the state has room for the writes, and has their chunks.
-func (s *Store) WritesFit(a *record.Access, level uint64) record.Result {
-	count := len(s.byName)
-	for i := range a.Writes {
-		w := &a.Writes[i]
-		if w.OnlyDrops() {
+// WritesFit checks that the state has room for the writes of a transaction, and has their chunks.
+func (s *Store) WritesFit(access *record.Access, level uint64) record.Result {
+	namespaceCount := len(s.byName)
+	for i := range access.Writes {
+		write := &access.Writes[i]
+		if write.OnlyDrops() {
 			continue
 		}
-		if s.byName[w.Namespace] == nil {
-			count++
+		if s.byName[write.Namespace] == nil {
+			namespaceCount++
 		}
-		n := s.GetOrEmpty(w.Namespace)
-		if !n.Exists() && count > record.NamespaceLimit(level) {
+		ns := s.GetOrEmpty(write.Namespace)
+		if !ns.Exists() && namespaceCount > record.NamespaceLimit(level) {
 			return record.Refuse(record.Limit, "there are %d namespaces, which is the limit", record.NamespaceLimit(level))
 		}
-		if w.Drop {
-			n = &record.Namespace{} // none of the present items counts
+		if write.Drop {
+			ns = &record.Namespace{} // none of the present items counts
 		}
-		if r := record.FirstRefusal(s.ChangeFits(n, &w.Delta), s.chunks.DeltaExists(&w.Delta)); r.Code != record.OK {
+		if r := record.FirstRefusal(s.ChangeFits(ns, &write.Delta), s.chunks.DeltaExists(&write.Delta)); r.Code != record.OK {
 			return r
 		}
 	}
@@ -96,32 +102,37 @@ func (s *Store) WritesFit(a *record.Access, level uint64) record.Result {
 }
 
 // ChangeFits refuses a delta after which a namespace would have too many items or bytes.
-func (s *Store) ChangeFits(n *record.Namespace, c *record.Delta) record.Result {
-	if n.Items+uint64(len(c.Put)) > record.MaxItems && n.Items+s.newItems(n, c) > record.MaxItems {
-		return record.Refuse(record.Limit, "namespace %s has %d items, the limit is %d", n.Name, n.Items, record.MaxItems)
+func (s *Store) ChangeFits(ns *record.Namespace, delta *record.Delta) record.Result {
+	mayHaveTooManyItems := ns.Items+uint64(len(delta.Put)) > record.MaxItems
+	if mayHaveTooManyItems && ns.Items+s.countNewItems(ns, delta) > record.MaxItems {
+		return record.Refuse(record.Limit, "namespace %s has %d items, the limit is %d", ns.Name, ns.Items, record.MaxItems)
 	}
-	// whole counts the values that are not in chunks. Both sums still include the replaced items,
-	// so the usual small change needs no read of them.
-	after, whole := n.Bytes+c.Total(), n.Bytes-n.ChunkedBytes+uint64(c.Size())
-	if after <= record.MaxNamespaceBytes && whole <= record.MaxWholeBytes {
+	// Whole values are those that are not in chunks. At first, both sums still include the replaced
+	// items, so the usual small change need not read them.
+	wholeBefore := ns.Bytes - ns.ChunkedBytes
+	wholeAfter := wholeBefore + uint64(delta.Size())
+	bytesAfter := ns.Bytes + delta.Total()
+	if bytesAfter <= record.MaxNamespaceBytes && wholeAfter <= record.MaxWholeBytes {
 		return record.Result{Code: record.OK}
 	}
-	less, lessWhole := s.Replaced(n, c)
-	after -= less
-	if after > record.MaxNamespaceBytes {
-		return record.Refuse(record.Limit, "namespace %s holds %d bytes and would hold %d, the limit is %d", n.Name, n.Bytes, after, record.MaxNamespaceBytes)
+	replacedBytes, replacedWhole := s.Replaced(ns, delta)
+	bytesAfter -= replacedBytes
+	if bytesAfter > record.MaxNamespaceBytes {
+		return record.Refuse(record.Limit, "namespace %s holds %d bytes and would hold %d, the limit is %d",
+			ns.Name, ns.Bytes, bytesAfter, record.MaxNamespaceBytes)
 	}
-	whole -= lessWhole
-	if whole > record.MaxWholeBytes && whole > n.Bytes-n.ChunkedBytes {
-		return record.Refuse(record.Limit, "namespace %s would hold %d bytes of values that are not in parts, the limit is %d", n.Name, whole, record.MaxWholeBytes)
+	wholeAfter -= replacedWhole
+	if wholeAfter > record.MaxWholeBytes && wholeAfter > wholeBefore {
+		return record.Refuse(record.Limit, "namespace %s would hold %d bytes of values that are not in parts, the limit is %d",
+			ns.Name, wholeAfter, record.MaxWholeBytes)
 	}
 	return record.Result{Code: record.OK}
 }
 
-// newItems returns the number of put items that the namespace does not have yet.
-func (s *Store) newItems(n *record.Namespace, c *record.Delta) (count uint64) {
-	for _, it := range c.Put {
-		if s.rec.Get(ItemKey(n.Name, it.Key)) == nil {
+// countNewItems returns the number of put items that the namespace does not have yet.
+func (s *Store) countNewItems(ns *record.Namespace, delta *record.Delta) (count uint64) {
+	for _, item := range delta.Put {
+		if s.records.Get(ItemKey(ns.Name, item.Key)) == nil {
 			count++
 		}
 	}
@@ -130,69 +141,70 @@ func (s *Store) newItems(n *record.Namespace, c *record.Delta) (count uint64) {
 
 // Replaced returns the bytes of the items that a change removes or replaces. whole counts only
 // items that are not in chunks.
-func (s *Store) Replaced(n *record.Namespace, c *record.Delta) (bytes, whole uint64) {
+func (s *Store) Replaced(ns *record.Namespace, delta *record.Delta) (bytes, whole uint64) {
 	count := func(key string) {
-		if it, _, there := s.Item(n.Name, key); there {
-			bytes += uint64(len(key)) + it.Size()
-			whole += uint64(len(key) + len(it.Value))
+		if item, _, exists := s.Item(ns.Name, key); exists {
+			bytes += uint64(len(key)) + item.Size()
+			whole += uint64(len(key) + len(item.Value))
 		}
 	}
-	for _, k := range c.Delete {
-		count(k)
+	for _, key := range delta.Delete {
+		count(key)
 	}
-	for i := range c.Put {
-		if k := c.Put[i].Key; !slices.Contains(c.Delete, k) {
-			count(k)
+	for i := range delta.Put {
+		if key := delta.Put[i].Key; !slices.Contains(delta.Delete, key) {
+			count(key)
 		}
 	}
 	return bytes, whole
 }
 
-// Apply makes the next version of a namespace from the delta of a task. The delta must have been
-// checked.
-func (s *Store) Apply(n *record.Namespace, task string, c *record.Delta, now int64) {
-	if !n.Exists() {
-		sorted.Put(&s.existing, n.Name, struct{}{})
+// Apply makes the next version of a namespace from the delta of a task, and adds the replaced items
+// to the history. The delta must have been checked.
+func (s *Store) Apply(ns *record.Namespace, taskID string, delta *record.Delta, now int64) {
+	if !ns.Exists() {
+		sorted.Put(&s.existing, ns.Name, struct{}{})
 	}
-	before := sizeOf(n)
-	n.Version++
-	n.Changed = s.changeTime(now)
-	u := &Undo{made: now, Task: task, Complete: !s.skipsUndo, skipped: s.skipsUndo}
-	for _, k := range c.Delete {
-		if old, _, there := s.Item(n.Name, k); there {
-			u.AddPrevious(old)
-			s.rec.Delete(ItemKey(n.Name, k))
-			countItem(n, &old, -1)
+	before := sizeOf(ns)
+	ns.Version++
+	ns.Changed = s.changeTime(now)
+	undo := &Undo{madeAt: now, Task: taskID, Complete: !s.skipsUndo, skipped: s.skipsUndo}
+	for _, key := range delta.Delete {
+		if old, _, exists := s.Item(ns.Name, key); exists {
+			undo.AddPrevious(old)
+			s.records.Delete(ItemKey(ns.Name, key))
+			countItem(ns, &old, -1)
 			s.chunks.Unpin(old.Manifest)
-			n.Cleared = n.Version
+			ns.Cleared = ns.Version
 		}
 	}
-	for i := range c.Put {
-		it := &c.Put[i]
-		s.chunks.Pin(it.Manifest)
-		old, _, there := s.Item(n.Name, it.Key)
-		if there {
-			countItem(n, &old, -1)
+	for i := range delta.Put {
+		item := &delta.Put[i]
+		s.chunks.Pin(item.Manifest)
+		old, _, exists := s.Item(ns.Name, item.Key)
+		if exists {
+			countItem(ns, &old, -1)
 			s.chunks.Unpin(old.Manifest)
 		} else {
-			old = record.Item{Key: it.Key}
+			old = record.Item{Key: item.Key} // without a value, so a restore removes the item
 		}
-		u.AddPrevious(old)
-		countItem(n, it, 1)
-		s.rec.Put(ItemKey(n.Name, it.Key), it.Record(n.Version))
+		undo.AddPrevious(old)
+		countItem(ns, item, 1)
+		s.records.Put(ItemKey(ns.Name, item.Key), item.Record(ns.Version))
 	}
-	s.changedBytes += uint64(c.Size() + u.size + (u.changed+1)*record.RecordBytes)
-	s.addUndo(n, u)
-	s.usage.countSize(n, before)
-	s.Touch(n)
+	changedRecords := undo.changedItems + 1 // the items, and the undo record
+	s.changedBytes += uint64(delta.Size() + undo.size + changedRecords*record.RecordBytes)
+	s.addUndo(ns, undo)
+	s.usage.countSize(ns, before)
+	s.Touch(ns)
 }
 
 // countItem adds an item to the sizes of the namespace (sign 1) or subtracts it (-1).
-func countItem(n *record.Namespace, it *record.Item, sign int64) {
-	n.Items += uint64(sign)
-	n.Bytes += uint64(sign * int64(uint64(len(it.Key))+it.Size()))
-	if it.Manifest != nil {
-		n.ChunkedBytes += uint64(sign * int64(it.Manifest.Size))
+func countItem(ns *record.Namespace, item *record.Item, sign int64) {
+	ns.Items += uint64(sign)
+	ns.Bytes += uint64(sign * int64(uint64(len(item.Key))+item.Size()))
+	if item.Manifest != nil {
+		ns.ChunkedBytes += uint64(sign * int64(item.Manifest.Size))
 	}
 }
 
@@ -200,48 +212,58 @@ func countItem(n *record.Namespace, it *record.Item, sign int64) {
 // undo them. A transaction does so if the nodes have too little memory for its history.
 func (s *Store) SkipUndo(skip bool) { s.skipsUndo = skip }
 
-// Clear removes the items and the history of a namespace, and ends its placement.
-func (s *Store) Clear(n *record.Namespace, now int64, level uint64) {
-	if n.Exists() {
-		s.retireContentVersion(n, now, level)
-		sorted.Delete(&s.existing, n.Name)
-		if watcher, ok := s.rec.(removalWatcher); ok {
-			watcher.NamespaceRemoved(n.Name)
+// Clear removes the items and the history of a namespace, and takes it from its home worker.
+func (s *Store) Clear(ns *record.Namespace, now int64, level uint64) {
+	if ns.Exists() {
+		s.retireContentVersion(ns, now, level)
+		sorted.Delete(&s.existing, ns.Name)
+		if watcher, ok := s.records.(removalWatcher); ok {
+			watcher.NamespaceRemoved(ns.Name)
 		}
 	}
-	s.RemoveUndoLog(n)
-	keys := s.variableUseKeys(n.Name, level)
-	// held collects the items with chunks. Only records in the format PartsVersion have such items.
-	var held []record.Item
-	s.rec.Scan(ItemKey(n.Name, ""), "", func(k string, rec []byte) bool {
-		keys = append(keys, k)
-		s.changedBytes += uint64(len(rec) + record.RecordBytes)
-		if rec[0] == record.PartsVersion {
-			it, _ := ReadItem(rec)
-			held = append(held, it)
-		}
-		return true
-	})
-	s.rec.Scan("u/"+n.Name+"/", "", func(k string, rec []byte) bool {
-		keys = append(keys, k)
-		s.changedBytes += uint64(len(rec) + record.RecordBytes)
-		if rec[0] == record.PartsVersion {
-			held = append(held, MustUndo(rec).Previous...)
-		}
-		return true
-	})
-	for _, k := range keys {
-		s.rec.Delete(k)
-	}
-	for i := range held {
-		s.chunks.Unpin(held[i].Manifest)
-	}
-	before := sizeOf(n)
-	n.Version, n.Items, n.Bytes, n.ChunkedBytes, n.Cleared = 0, 0, 0, 0, 0
-	s.usage.countSize(n, before)
-	n.Worker, n.Incarnation = "", 0
-	s.Touch(n)
+	s.RemoveUndoLog(ns)
+	s.deleteContent(ns.Name, level)
+	before := sizeOf(ns)
+	ns.Version, ns.Cleared = 0, 0
+	ns.Items, ns.Bytes, ns.ChunkedBytes = 0, 0, 0
+	s.usage.countSize(ns, before)
+	ns.Worker, ns.Incarnation = "", 0
+	s.Touch(ns)
 }
+
+// deleteContent deletes the items, the undo records and the variable uses of a namespace, and
+// releases their chunks.
+func (s *Store) deleteContent(namespace string, level uint64) {
+	keys := s.variableUseKeys(namespace, level)
+	var pinned []record.Item
+	s.records.Scan(ItemKey(namespace, ""), "", func(key string, encoded []byte) bool {
+		keys = append(keys, key)
+		s.changedBytes += uint64(len(encoded) + record.RecordBytes)
+		if refersToChunks(encoded) {
+			item, _ := ReadItem(encoded)
+			pinned = append(pinned, item)
+		}
+		return true
+	})
+	s.records.Scan(undoPrefix+namespace+"/", "", func(key string, encoded []byte) bool {
+		keys = append(keys, key)
+		s.changedBytes += uint64(len(encoded) + record.RecordBytes)
+		if refersToChunks(encoded) {
+			pinned = append(pinned, MustUndo(encoded).Previous...)
+		}
+		return true
+	})
+	for _, key := range keys {
+		s.records.Delete(key)
+	}
+	for i := range pinned {
+		s.chunks.Unpin(pinned[i].Manifest)
+	}
+}
+
+// refersToChunks reports whether the record of an item, or an undo record, has a value in chunks.
+// The first byte of a record is its format.
+func refersToChunks(encoded []byte) bool { return encoded[0] == record.PartsVersion }
 
 // removalWatcher is implemented by Records that serve scans of an earlier log index. Such a scan
 // must still find the namespaces that were removed since.

@@ -11,9 +11,13 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file decides when a namespace moves to another home worker. A small namespace goes wherever
+// the placement sends its next task.
+//
 // A large namespace stays on its home worker, even if the home worker is busy and another worker
 // has capacity. The home worker gets the task in advance, and returns it when the task has waited
-// as long as a move would take. After MaxStays such attempts, the task goes to any worker.
+// as long as a move would take. Such an attempt is a stay. After MaxStays stays, the task goes to
+// any worker.
 //
 // That rule alone could leave all large namespaces on one worker, where they wait for each other in
 // every step. So a namespace also moves if that spreads the large namespaces more evenly, and if
@@ -26,76 +30,83 @@ const (
 	repayingSteps = 100 // steps whose saved waits must repay a move
 )
 
-// PreferHomeWorker returns the worker for the first task of a namespace. chosen is the choice of
-// the placement. chosen can be nil, and n too unless prefer has a HomeWorker.
-func (s *Store) PreferHomeWorker(n *record.Namespace, t *record.Task, chosen *placement.Worker, prefer placement.Preference, level uint64) *placement.Worker {
-	h := prefer.HomeWorker
-	wouldMove := chosen != nil && h != nil && h != chosen
-	// A bound task can run only on its home worker.
-	if wouldMove && prefer.Bound {
-		return h
-	}
-	if level < since.StayingNamespaces || !wouldMove || n.Bytes < s.largeBytes {
+// PreferHomeWorker returns the worker for the first task of a namespace: either its home worker, or
+// the worker that the placement has chosen. chosen is nil if the placement has found no worker. ns
+// can be nil unless prefer has a HomeWorker.
+func (s *Store) PreferHomeWorker(ns *record.Namespace, task *record.Task, chosen *placement.Worker, prefer placement.Preference,
+	level uint64) *placement.Worker {
+	home := prefer.HomeWorker
+	wouldMove := chosen != nil && home != nil && home != chosen
+	if !wouldMove {
 		return chosen
 	}
-	// An attempt that has ended without a failure counts as a stay: a wait on the home worker.
-	hasWaited := t.Attempt >= t.Failures+MaxStays
-	canWait := h.CanQueue(&t.Placing, record.MaxPrefetch) && h.LetsQueue(&t.Placing, prefer.Loop)
-	if hasWaited || prefer.Alone || slices.Contains(prefer.Unwanted, h.ID) || !canWait {
+	if prefer.Bound { // the task can run only on its home worker
+		return home
+	}
+	if level < since.StayingNamespaces || !s.IsLarge(ns) {
 		return chosen
 	}
-	isOfLoop := level >= since.PlannedEnds && t.Link() != nil && t.Link().InLoop
+	// Each earlier attempt that has not failed counts as a stay.
+	hasUsedUpStays := task.Attempt >= task.Failures+MaxStays
+	canWait := home.CanQueue(&task.Placing, record.MaxPrefetch) && home.LetsQueue(&task.Placing, prefer.Loop)
+	if hasUsedUpStays || prefer.Alone || slices.Contains(prefer.Unwanted, home.ID) || !canWait {
+		return chosen
+	}
+	from, to := home.Owner.(*record.Worker), chosen.Owner.(*record.Worker)
 	// A loop leaves a home worker that would end within the round, which lasts until prefer.Until.
-	if isOfLoop && h.Owner.(*record.Worker).EndsBefore(prefer.Until) && !chosen.Owner.(*record.Worker).EndsBefore(prefer.Until) {
+	isOfLoop := task.Link() != nil && task.Link().InLoop
+	if level >= since.PlannedEnds && isOfLoop && from.EndsBefore(prefer.Until) && !to.EndsBefore(prefer.Until) {
 		return chosen
 	}
-	if s.spreadingPays(n, t.Placing.Pool(), h.Owner.(*record.Worker), chosen.Owner.(*record.Worker)) {
+	if s.spreadingPays(ns, task.Placing.Pool(), from, to) {
 		return chosen
 	}
-	return h
+	return home
 }
 
 // spreadingPays reports whether a large namespace should leave its busy home worker for a worker
 // with fewer large namespaces.
-func (s *Store) spreadingPays(n *record.Namespace, o placement.Pool, from, to *record.Worker) bool {
+func (s *Store) spreadingPays(ns *record.Namespace, pool placement.Pool, from, to *record.Worker) bool {
 	fromSlots, toSlots := int64(from.Slots), int64(to.Slots)
 	fromLarge, toLarge := s.LargeOn(from), s.LargeOn(to)
 	crowded := fromLarge > fromSlots
 	// After the move, the target has fewer large namespaces per slot than the source has now.
 	spreads := (toLarge+1)*fromSlots < fromLarge*toSlots
-	wait := from.AverageIn(o) * int64(from.Place.LoadIn(o)) / fromSlots
-	return crowded && spreads && wait >= resources.MoveCost(int64(n.Bytes))/repayingSteps
+	// Each step waits for the tasks that are ahead on the home worker.
+	waitPerStep := from.AverageIn(pool) * int64(from.Place.LoadIn(pool)) / fromSlots
+	repays := waitPerStep >= resources.MoveCost(int64(ns.Bytes))/repayingSteps
+	return crowded && spreads && repays
 }
 
 // SetHomeWorker gives a namespace without running tasks its home worker. A change of the worker
 // begins a new epoch, and raises lastEpoch.
-func (s *Store) SetHomeWorker(n *record.Namespace, w *record.Worker, lastEpoch *uint64) {
-	if n.Worker != w.ID || n.Incarnation != w.Incarnation {
+func (s *Store) SetHomeWorker(ns *record.Namespace, worker *record.Worker, lastEpoch *uint64) {
+	if ns.Worker != worker.ID || ns.Incarnation != worker.Incarnation {
 		*lastEpoch++
-		n.Epoch = *lastEpoch
-		n.Worker, n.Incarnation = w.ID, w.Incarnation
-		s.Touch(n)
+		ns.Epoch = *lastEpoch
+		ns.Worker, ns.Incarnation = worker.ID, worker.Incarnation
+		s.Touch(ns)
 	}
 }
 
-// LostWith returns the namespaces that lose their home with a worker, by name. tasks are the tasks
-// of that worker.
+// LostWith returns the namespaces that lose their home when a worker is lost, sorted by name. tasks
+// are the tasks of that worker.
 //
 // From the level LastingHomeWorkers on, these are only the namespaces in which the worker runs
 // tasks. The others, which can be all namespaces, keep naming the lost incarnation. No other
 // incarnation matches that name, so their next task begins a new epoch. If the same incarnation
 // returns first, it continues as after a broken connection.
-func (s *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (lost []*record.Namespace) {
+func (s *Store) LostWith(worker *record.Worker, tasks []*record.Task, level uint64) (lost []*record.Namespace) {
 	if level >= since.LastingHomeWorkers {
-		for _, t := range tasks {
-			if s.Head(t.Home()) == t {
-				lost = append(lost, s.Get(t.Home()))
+		for _, task := range tasks {
+			if s.Head(task.Home()) == task {
+				lost = append(lost, s.Get(task.Home()))
 			}
 		}
 	} else {
-		for _, n := range s.byName { // sorted below
-			if n.Worker == w.ID && n.Incarnation == w.Incarnation {
-				lost = append(lost, n)
+		for _, ns := range s.byName { // sorted below
+			if ns.Worker == worker.ID && ns.Incarnation == worker.Incarnation {
+				lost = append(lost, ns)
 			}
 		}
 	}
@@ -104,52 +115,59 @@ func (s *Store) LostWith(w *record.Worker, tasks []*record.Task, level uint64) (
 }
 
 // CannotLoad reports whether a task uses a namespace with a variable that is too large for the
-// release of a worker.
-func (s *Store) CannotLoad(w *record.Worker, t *record.Task, level uint64) bool {
+// release of a worker. Releases without the level LargeVariables load at most EarlyVariableBytes.
+func (s *Store) CannotLoad(worker *record.Worker, task *record.Task, level uint64) bool {
 	// The worker of a node supports the farm's level, and a worker with handlers runs no cells.
-	if level < since.LargeVariables || w.Node != "" || w.ServesHandlers() {
+	if level < since.LargeVariables || worker.Node != "" || worker.ServesHandlers() {
 		return false
 	}
-	tooLarge := func(name string) (found bool) {
-		n := s.Get(name)
-		if n == nil || n.ChunkedBytes <= record.EarlyVariableBytes || slices.Contains(w.Has, kinds.LevelCapability(since.LargeVariables)) {
+	hasTooLargeItem := func(name string) (isTooLarge bool) {
+		ns := s.Get(name)
+		if ns == nil || ns.ChunkedBytes <= record.EarlyVariableBytes {
 			return false
 		}
-		s.EachItem(name, 0, func(it record.Item, _ uint64) { found = found || it.Size() > record.EarlyVariableBytes })
-		return found
+		if slices.Contains(worker.Has, kinds.LevelCapability(since.LargeVariables)) {
+			return false
+		}
+		s.EachItem(name, 0, func(item record.Item, _ uint64) {
+			isTooLarge = isTooLarge || item.Size() > record.EarlyVariableBytes
+		})
+		return isTooLarge
 	}
-	return tooLarge(t.Namespace) || slices.ContainsFunc(t.Options.ImportNames(), tooLarge)
+	return hasTooLargeItem(task.Namespace) || slices.ContainsFunc(task.Options.ImportNames(), hasTooLargeItem)
 }
 
-// IsLarge reports whether a move of a namespace costs so much that its tasks rather wait.
-func (s *Store) IsLarge(n *record.Namespace) bool { return n.Bytes >= s.largeBytes }
+// IsLarge reports whether a move of a namespace costs so much that its tasks wait for the home
+// worker instead.
+func (s *Store) IsLarge(ns *record.Namespace) bool { return ns.Bytes >= s.largeBytes }
 
 // LargeOn returns the number of large namespaces of which a worker is the home worker.
-func (s *Store) LargeOn(w *record.Worker) int64 {
-	return s.largeOn[record.HomeWorkerKey{Worker: w.ID, Incarnation: w.Incarnation}]
+func (s *Store) LargeOn(worker *record.Worker) int64 {
+	return s.largeOn[record.HomeWorkerKey{Worker: worker.ID, Incarnation: worker.Incarnation}]
 }
 
 // countLarge updates largeOn after a change of the size or the home worker of a namespace.
-func (s *Store) countLarge(n *record.Namespace) {
-	var was, is record.HomeWorkerKey
-	if n.CountedOn != nil {
-		was = *n.CountedOn
+func (s *Store) countLarge(ns *record.Namespace) {
+	var before, after record.HomeWorkerKey // the zero key: the namespace counts on no worker
+	if ns.CountedOn != nil {
+		before = *ns.CountedOn
 	}
-	if n.Bytes >= s.largeBytes {
-		is = record.HomeWorkerKey{Worker: n.Worker, Incarnation: n.Incarnation}
+	if ns.Bytes >= s.largeBytes {
+		after = record.HomeWorkerKey{Worker: ns.Worker, Incarnation: ns.Incarnation}
 	}
-	if is == was {
+	if after == before {
 		return
 	}
-	// If the namespace was not counted, was is the zero key, whose entry goes again at once.
-	s.largeOn[was]--
-	if s.largeOn[was] <= 0 {
-		delete(s.largeOn, was)
+	// If the namespace was not counted, this creates an entry for the zero key, and deletes it
+	// again.
+	s.largeOn[before]--
+	if s.largeOn[before] <= 0 {
+		delete(s.largeOn, before)
 	}
-	n.CountedOn = nil
-	if is.Worker != "" {
-		s.largeOn[is]++
-		n.CountedOn = new(is)
+	ns.CountedOn = nil
+	if after.Worker != "" {
+		s.largeOn[after]++
+		ns.CountedOn = new(after)
 	}
 }
 
@@ -161,8 +179,8 @@ func (s *Store) AdaptLarge(level uint64) {
 	}
 	s.largeBytes = resources.StayingBytes
 	var large []string
-	for name, n := range s.byName { // sorted below
-		if n.Bytes >= s.largeBytes {
+	for name, ns := range s.byName { // sorted below
+		if ns.Bytes >= s.largeBytes {
 			large = append(large, name)
 		}
 	}

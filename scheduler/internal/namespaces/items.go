@@ -12,34 +12,48 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file reads the items of a namespace, and compares deltas with them. Each item is one record.
+// A large value is in chunks, and the record then has only its manifest.
+
+// itemPrefix begins the key of an item's record. See ItemKey.
+const itemPrefix = "i/"
+
+// The engine of a namespace chooses the keys of its items, and a prefix tells their kind. See
+// record.NameIn for variables and declarations.
+const (
+	importItemPrefix = "i/"       // an import; the match with itemPrefix has no meaning
+	engineItem       = "h/engine" // the name of the engine
+)
+
 // Item returns an item of a namespace and the version that last changed it.
-func (s *Store) Item(ns, key string) (it record.Item, version uint64, there bool) {
-	rec := s.rec.Get(ItemKey(ns, key))
+func (s *Store) Item(namespace, key string) (item record.Item, version uint64, exists bool) {
+	rec := s.records.Get(ItemKey(namespace, key))
 	if rec == nil {
-		return it, 0, false
+		return item, 0, false
 	}
-	it, version = ReadItem(rec)
-	it.Key = key
-	return it, version, true
+	item, version = ReadItem(rec)
+	item.Key = key
+	return item, version, true
 }
 
-// EachItem calls fn for the items of a namespace that changed after version since, by key.
-func (s *Store) EachItem(ns string, since uint64, fn func(it record.Item, version uint64)) {
-	prefix := ItemKey(ns, "")
-	s.rec.Scan(prefix, "", func(k string, rec []byte) bool {
-		if it, v := ReadItem(rec); v > since {
-			it.Key = k[len(prefix):]
-			fn(it, v)
+// EachItem calls fn for the items of a namespace whose last change is newer than afterVersion, in
+// the order of their keys. With 0, it visits all items.
+func (s *Store) EachItem(namespace string, afterVersion uint64, fn func(item record.Item, version uint64)) {
+	prefix := ItemKey(namespace, "")
+	s.records.Scan(prefix, "", func(key string, rec []byte) bool {
+		if item, v := ReadItem(rec); v > afterVersion {
+			item.Key = key[len(prefix):]
+			fn(item, v)
 		}
 		return true
 	})
 }
 
 // FirstKey returns the key that sorts first among the items of a namespace, or "" if it has none.
-func (s *Store) FirstKey(ns string) (key string) {
-	prefix := ItemKey(ns, "")
-	s.rec.Scan(prefix, "", func(k string, _ []byte) bool {
-		key = k[len(prefix):]
+func (s *Store) FirstKey(namespace string) (key string) {
+	prefix := ItemKey(namespace, "")
+	s.records.Scan(prefix, "", func(recordKey string, _ []byte) bool {
+		key = recordKey[len(prefix):]
 		return false
 	})
 	return key
@@ -47,40 +61,39 @@ func (s *Store) FirstKey(ns string) (key string) {
 
 // ItemKey returns the key of the record of an item. With an empty item, it returns the prefix of
 // all items of a namespace.
-func ItemKey(ns, item string) string { return "i/" + ns + "/" + item }
+func ItemKey(namespace, item string) string { return itemPrefix + namespace + "/" + item }
 
 // ReadItem decodes the record of an item, which does not contain the key. Value refers to rec,
 // and is nil only for values in chunks.
-func ReadItem(rec []byte) (it record.Item, version uint64) {
+func ReadItem(rec []byte) (item record.Item, version uint64) {
 	r := wire.NewReader(rec)
-	switch v := r.Byte(); v {
+	switch format := r.Byte(); format {
 	case record.RecordVersion:
 		version = r.Uint()
-		it.Value = r.Rest()
-		if it.Value == nil {
-			it.Value = []byte{}
+		item.Value = r.Rest()
+		if item.Value == nil {
+			item.Value = []byte{}
 		}
-	case record.PartsVersion:
+	case record.PartsVersion: // the value is in chunks
 		version = r.Uint()
-		m := chunk.ReadManifest(r)
-		it.Manifest = &m
+		item.Manifest = new(chunk.ReadManifest(r))
 		if r.Done() != nil {
 			panic("scheduler: item record: " + r.Err().Error())
 		}
 	default:
-		panic(&record.VersionError{What: "item record", Got: v, Want: record.PartsVersion})
+		panic(&record.VersionError{What: "item record", Got: format, Want: record.PartsVersion})
 	}
-	return it, version
+	return item, version
 }
 
 // JoinChunks returns the complete value of an item.
-func (s *Store) JoinChunks(it *record.Item) []byte {
-	if it.Manifest == nil {
-		return it.Value
+func (s *Store) JoinChunks(item *record.Item) []byte {
+	if item.Manifest == nil {
+		return item.Value
 	}
-	b, err := chunk.Join(*it.Manifest, it.Manifest.Size, s.chunks.ReadAnywhere)
+	b, err := chunk.Join(*item.Manifest, item.Manifest.Size, s.chunks.ReadAnywhere)
 	if err != nil {
-		panic("scheduler: item " + it.Key + ": " + err.Error())
+		panic("scheduler: item " + item.Key + ": " + err.Error())
 	}
 	return b
 }
@@ -88,20 +101,20 @@ func (s *Store) JoinChunks(it *record.Item) []byte {
 // HasPrefix reports whether the value of an item begins with the given bytes. For a value in
 // chunks, it reads only the first chunk. The leader never puts the first chunk of a variable into a
 // file, so every node can read it.
-func (s *Store) HasPrefix(it *record.Item, with []byte) bool {
-	if it.Manifest == nil {
-		return bytes.HasPrefix(it.Value, with)
+func (s *Store) HasPrefix(item *record.Item, prefix []byte) bool {
+	if item.Manifest == nil {
+		return bytes.HasPrefix(item.Value, prefix)
 	}
-	return bytes.HasPrefix(s.chunks.Read(it.Manifest.Chunks[0]), with)
+	return bytes.HasPrefix(s.chunks.Read(item.Manifest.Chunks[0]), prefix)
 }
 
-// ImportsOf returns the namespaces that the code in a namespace can use. The item of an import has
-// a byte for its format, and then the path.
+// ImportsOf returns the namespaces that the code in a namespace imports.
 func (s *Store) ImportsOf(namespace string) (names []string) {
-	// The keys of imports begin with "i/", and the import path of a namespace with "ns/".
-	s.rec.Scan(ItemKey(namespace, "i/"), "", func(_ string, record []byte) bool {
-		it, _ := ReadItem(record)
-		r := wire.NewReader(s.JoinChunks(&it))
+	s.records.Scan(ItemKey(namespace, importItemPrefix), "", func(_ string, encoded []byte) bool {
+		item, _ := ReadItem(encoded)
+		// The value has a byte for its format, and then the import path, such as "fmt" or
+		// "ns/bank".
+		r := wire.NewReader(s.JoinChunks(&item))
 		r.Byte()
 		if name, isNamespace := strings.CutPrefix(r.String(), "ns/"); isNamespace {
 			names = append(names, name)
@@ -112,57 +125,59 @@ func (s *Store) ImportsOf(namespace string) (names []string) {
 }
 
 // NamesOf returns the variables and declarations of a namespace.
-func (s *Store) NamesOf(n *record.Namespace) (list []string) {
-	if n.Items == 0 {
+func (s *Store) NamesOf(ns *record.Namespace) (names []string) {
+	if ns.Items == 0 {
 		return nil
 	}
-	prefix := ItemKey(n.Name, "")
-	s.rec.Scan(prefix, "", func(key string, _ []byte) bool {
+	prefix := ItemKey(ns.Name, "")
+	s.records.Scan(prefix, "", func(key string, _ []byte) bool {
 		if name, _ := record.NameIn(key[len(prefix):]); name != "" {
-			list = append(list, name)
+			names = append(names, name)
 		}
 		return true
 	})
-	return list
+	return names
 }
 
 // ChangesOf returns the variables and declarations to which a delta gives another content.
-func (s *Store) ChangesOf(n *record.Namespace, c *record.Delta) (list []ledger.Change) {
-	add := func(key string, now *record.Item) {
+func (s *Store) ChangesOf(ns *record.Namespace, delta *record.Delta) (changes []ledger.Change) {
+	add := func(key string, after *record.Item) {
 		name, isDeclaration := record.NameIn(key)
 		if name == "" {
 			return
 		}
 		var before *record.Item
-		if it, _, exists := s.Item(n.Name, key); exists {
-			before = &it
+		if item, _, exists := s.Item(ns.Name, key); exists {
+			before = &item
 		}
-		isSame := before == now || (before != nil && now != nil && before.Same(now))
-		if !isSame {
-			sums := func() (uint64, uint64) { return uint64(record.SumOf(before)), uint64(record.SumOf(now)) }
-			list = append(list, ledger.Change{Name: name, Existed: before != nil, IsDeclaration: isDeclaration, Sums: sums})
+		staysAbsent := before == nil && after == nil
+		staysEqual := before != nil && after != nil && before.Same(after)
+		if !staysAbsent && !staysEqual {
+			// A checksum reads the whole value, so the ledger computes it only on demand.
+			sums := func() (uint64, uint64) { return uint64(record.SumOf(before)), uint64(record.SumOf(after)) }
+			changes = append(changes, ledger.Change{Name: name, Existed: before != nil, IsDeclaration: isDeclaration, Sums: sums})
 		}
 	}
-	for _, key := range c.Delete {
+	for _, key := range delta.Delete {
 		add(key, nil)
 	}
-	for i := range c.Put {
-		add(c.Put[i].Key, &c.Put[i])
+	for i := range delta.Put {
+		add(delta.Put[i].Key, &delta.Put[i])
 	}
-	return list
+	return changes
 }
 
 // ChangedVariables returns the variables that a delta would remove or give another value.
-func (s *Store) ChangedVariables(namespace string, c *record.Delta) (changed []string) {
-	for _, key := range c.Delete {
+func (s *Store) ChangedVariables(namespace string, delta *record.Delta) (changed []string) {
+	for _, key := range delta.Delete {
 		if name, ok := strings.CutPrefix(key, record.VariablePrefix); ok {
 			changed = append(changed, name)
 		}
 	}
-	for i := range c.Put {
-		it := &c.Put[i]
-		name, ok := strings.CutPrefix(it.Key, record.VariablePrefix)
-		if ok && !s.hasItem(namespace, it) {
+	for i := range delta.Put {
+		item := &delta.Put[i]
+		name, ok := strings.CutPrefix(item.Key, record.VariablePrefix)
+		if ok && !s.hasItem(namespace, item) {
 			changed = append(changed, name)
 		}
 	}
@@ -170,36 +185,41 @@ func (s *Store) ChangedVariables(namespace string, c *record.Delta) (changed []s
 }
 
 // hasItem reports whether a namespace has an item with exactly this value.
-func (s *Store) hasItem(namespace string, it *record.Item) bool {
-	old, _, there := s.Item(namespace, it.Key)
-	if old.Manifest != nil && it.Manifest != nil {
-		return slices.Equal(old.Manifest.Chunks, it.Manifest.Chunks)
+func (s *Store) hasItem(namespace string, item *record.Item) bool {
+	old, _, exists := s.Item(namespace, item.Key)
+	if old.Manifest != nil && item.Manifest != nil {
+		return slices.Equal(old.Manifest.Chunks, item.Manifest.Chunks)
 	}
-	return there && old.Manifest == it.Manifest && bytes.Equal(old.Value, it.Value)
+	areBothWhole := old.Manifest == nil && item.Manifest == nil
+	return exists && areBothWhole && bytes.Equal(old.Value, item.Value)
 }
 
-// VariableUse returns the last changes of a variable by the folds of jobs. With them, a fold
-// notices that another job has changed its total.
+// VariableUse returns the last changes of a variable by the folds of jobs. A fold adds the results
+// of a job up in a variable, and notices from these changes that another job has changed its total.
 func (s *Store) VariableUse(namespace, variable string) record.VariableUse {
-	b := s.rec.Get(variableUseKey(namespace, variable))
+	b := s.records.Get(variableUseKey(namespace, variable))
 	if b == nil {
 		return record.VariableUse{}
 	}
-	r := wire.NewReader(b[1:])
-	u := record.VariableUse{Newest: record.JobChange{Job: r.String(), Seq: r.Uint()}, Reset: record.JobChange{Job: r.String(), Seq: r.Uint()}}
+	r := wire.NewReader(b[1:]) // the first byte is the format
+	use := record.VariableUse{
+		Newest: record.JobChange{Job: r.String(), Seq: r.Uint()},
+		Reset:  record.JobChange{Job: r.String(), Seq: r.Uint()},
+	}
 	if err := r.Done(); err != nil {
 		panic("scheduler: the use of a variable by jobs: " + err.Error())
 	}
-	return u
+	return use
 }
 
 // PutVariableUse stores the value that VariableUse returns.
-func (s *Store) PutVariableUse(namespace, variable string, u record.VariableUse) {
+func (s *Store) PutVariableUse(namespace, variable string, use record.VariableUse) {
 	b := []byte{record.RecordVersion}
-	for _, c := range [...]record.JobChange{u.Newest, u.Reset} {
-		b = wire.AppendUint(wire.AppendString(b, c.Job), c.Seq)
+	for _, c := range [...]record.JobChange{use.Newest, use.Reset} {
+		b = wire.AppendString(b, c.Job)
+		b = wire.AppendUint(b, c.Seq)
 	}
-	s.rec.Put(variableUseKey(namespace, variable), b)
+	s.records.Put(variableUseKey(namespace, variable), b)
 }
 
 func variableUseKey(namespace, variable string) string { return "fv/" + namespace + "/" + variable }
@@ -209,7 +229,7 @@ func (s *Store) variableUseKeys(namespace string, level uint64) (keys []string) 
 	if level < since.GuardedFolds {
 		return nil
 	}
-	s.rec.Scan(variableUseKey(namespace, ""), "", func(key string, _ []byte) bool {
+	s.records.Scan(variableUseKey(namespace, ""), "", func(key string, _ []byte) bool {
 		keys = append(keys, key)
 		return true
 	})

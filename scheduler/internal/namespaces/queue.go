@@ -7,105 +7,111 @@ import (
 
 // The namespace queue (record.Namespace.Tasks) has the tasks of a namespace in the order of their
 // turns. Running tasks come first. The rules of package scheduler fill the queue, and the functions
-// here answer questions about it.
+// here answer questions about the queue and its tasks.
 
 // Head returns the first task in the queue of a namespace, or nil.
-func (s *Store) Head(ns string) *record.Task {
-	if n := s.byName[ns]; n != nil && len(n.Tasks) > 0 {
-		return n.Tasks[0]
+func (s *Store) Head(namespace string) *record.Task {
+	if ns := s.byName[namespace]; ns != nil && len(ns.Tasks) > 0 {
+		return ns.Tasks[0]
 	}
 	return nil
 }
 
-// CountQueue records the length of a namespace queue that may have changed.
-func (s *Store) CountQueue(n *record.Namespace) {
-	s.usage.tasks.Move(n.Name, uint64(n.CountedTasks), uint64(len(n.Tasks)))
-	n.CountedTasks = int32(len(n.Tasks))
-	if len(n.Tasks) == 0 {
-		n.Tasks = nil // an idle namespace must not keep the array of its longest namespace queue
+// CountQueue records the length of a namespace queue that may have changed, for the usage of its
+// limit.
+func (s *Store) CountQueue(ns *record.Namespace) {
+	s.usage.tasks.Move(ns.Name, uint64(ns.CountedTasks), uint64(len(ns.Tasks)))
+	ns.CountedTasks = int32(len(ns.Tasks))
+	if len(ns.Tasks) == 0 {
+		ns.Tasks = nil // an idle namespace must not keep the array of its longest namespace queue
 	}
 }
 
-// CountAwaiting counts a task that begins (by is 1) or ceases (-1) to wait for other tasks, in its
-// queue and in its namespace.
-func (s *Store) CountAwaiting(t *record.Task, by int) {
-	t.Placing.CountDeferred(by)
-	if n := s.Get(t.Home()); n != nil {
-		n.Delayed += int32(by)
+// CountAwaiting counts a task that begins to wait outside its namespace queue (change is 1), or
+// ceases to (-1). The task counts in its named queue in the placement, and in its namespace.
+func (s *Store) CountAwaiting(task *record.Task, change int) {
+	task.Placing.CountDeferred(change)
+	if ns := s.Get(task.Home()); ns != nil {
+		ns.Delayed += int32(change)
 	}
 }
 
-// FirstInSlot returns the first of the running tasks that share a slot with t, which must run. The
-// tasks of one namespace share a slot, and so do the transactions of a series, each of which was
-// assigned in advance while an earlier one ran.
-func (s *Store) FirstInSlot(t *record.Task) *record.Task {
+// FirstInSlot returns the first of the tasks that share the slot of a running task. The tasks of
+// one namespace share a slot. So do the transactions of a series, each of which was assigned in
+// advance while an earlier one ran.
+func (s *Store) FirstInSlot(task *record.Task) *record.Task {
 	switch {
-	case t.InAdvance():
+	case task.InAdvance():
 		// Places has the namespaces in whose queues the transaction stands.
-		return t.Places[0].Tasks[0]
-	case t.Home() != "":
-		return s.Head(t.Namespace)
+		return task.Places[0].Tasks[0]
+	case task.Home() != "": // it runs on the home worker of a namespace
+		return s.Head(task.Namespace)
 	}
-	return t
+	return task
 }
 
 // FollowsInSlot reports whether a running task is behind another one in its namespace or series.
-func (s *Store) FollowsInSlot(t *record.Task) bool { return s.FirstInSlot(t) != t }
+func (s *Store) FollowsInSlot(task *record.Task) bool { return s.FirstInSlot(task) != task }
 
-// FollowsPostponed reports whether a running task is behind a task whose report the worker must
-// repeat in a later log entry.
-func (s *Store) FollowsPostponed(t *record.Task) bool {
-	n := t.BehindIn()
-	if t.Home() != "" {
-		n = s.Get(t.Home())
+// FollowsPostponed reports whether a running task is behind a task whose report is postponed, so
+// that the worker must repeat it in a later log entry.
+func (s *Store) FollowsPostponed(task *record.Task) bool {
+	ns := task.BehindIn() // for a transaction of a series
+	if task.Home() != "" {
+		ns = s.Get(task.Home())
 	}
-	if n == nil {
+	if ns == nil {
 		return false
 	}
-	first := n.Tasks[0]
-	return first != t && first.State == record.Running && first.IsPostponed()
+	first := ns.Tasks[0]
+	return first != task && first.State == record.Running && first.IsPostponed()
 }
 
 // Acceptance returns the effect that answers the report of a running task, with the version that
 // its namespace has now.
-func (s *Store) Acceptance(t *record.Task) record.Effect {
-	e := record.Effect{Kind: record.ReportAccepted, Task: t, Worker: t.Worker, Incarnation: t.Incarnation, Attempt: t.Attempt, Namespace: t.Home()}
-	if n := s.Get(t.Home()); n != nil {
-		e.Version = n.Version
+func (s *Store) Acceptance(task *record.Task) record.Effect {
+	effect := record.Effect{
+		Kind: record.ReportAccepted, Task: task, Attempt: task.Attempt,
+		Worker: task.Worker, Incarnation: task.Incarnation, Namespace: task.Home(),
 	}
-	return e
+	if ns := s.Get(task.Home()); ns != nil {
+		effect.Version = ns.Version
+	}
+	return effect
 }
 
-// MarkOwnMessage marks a new subtask if a task sends it to its own namespace. The record of the
-// parent expires long before a yearly timer, so it cannot tell that later.
-func (s *Store) MarkOwnMessage(t, parent *record.Task, level uint64) {
-	if t.Namespace == "" || t.Namespace != parent.Namespace {
+// MarkOwnMessage sets OwnMessage in a new subtask that its parent sends to its own namespace. The
+// subtask must remember that itself: it can be a yearly timer, and the record of the parent expires
+// long before.
+func (s *Store) MarkOwnMessage(task, parent *record.Task, level uint64) {
+	if task.Namespace == "" || task.Namespace != parent.Namespace {
 		return
 	}
-	betweenMethods := t.CallsMethod() && parent.CallsMethod()
-	if (level >= since.Deployments && betweenMethods) || (level >= since.EndedTimers && t.Job == "") {
-		t.EnsureOptions().OwnMessage = true
+	betweenMethods := task.CallsMethod() && parent.CallsMethod()
+	if (level >= since.Deployments && betweenMethods) || (level >= since.EndedTimers && task.Job == "") {
+		task.EnsureOptions().OwnMessage = true
 	}
-	if level >= since.FinalAnswers && betweenMethods && s.ContentVersion(t.Namespace).Version > 0 {
-		t.Options.Caller |= record.CallerHasItems
+	// OutlastsObject needs to know whether the sender has existed.
+	if level >= since.FinalAnswers && betweenMethods && s.ContentVersion(task.Namespace).Version > 0 {
+		task.Options.Caller |= record.CallerHasItems
 	}
 }
 
 // OutlastsObject reports whether an object, which is a namespace with methods, has sent a task to
 // itself and has been removed since. An object that has never had items looks like a removed one,
 // so MarkOwnMessage sets CallerHasItems if the sender had items.
-func (s *Store) OutlastsObject(t *record.Task) bool {
-	n := s.Get(t.Namespace)
-	isTheSame := n != nil && n.Exists() && n.Created <= t.Submitted
-	return t.CallerIs(record.CallerHasItems) && !isTheSame
+func (s *Store) OutlastsObject(task *record.Task) bool {
+	ns := s.Get(task.Namespace)
+	isSameObject := ns != nil && ns.Exists() && ns.Created <= task.Submitted
+	return task.CallerIs(record.CallerHasItems) && !isSameObject
 }
 
 // RetryCreatesNamespace reports whether the retry of a task would run in a namespace that does not
 // exist.
-func (s *Store) RetryCreatesNamespace(t *record.Task) bool {
-	if t.Namespace == "" || t.Kind == record.Drop {
+func (s *Store) RetryCreatesNamespace(task *record.Task) bool {
+	if task.Namespace == "" || task.Kind == record.Drop {
 		return false
 	}
-	n := s.Get(t.Namespace)
-	return n == nil || !n.Exists()
+	ns := s.Get(task.Namespace)
+	return ns == nil || !ns.Exists()
 }

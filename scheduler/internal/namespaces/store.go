@@ -11,14 +11,19 @@ import (
 	"farm/scheduler/record"
 )
 
-// Store holds all namespaces. Their items and versions are only in the records.
+// namespacePrefix is followed by the name of a namespace, in the key of its record.Namespace.
+const namespacePrefix = "n/"
+
+// Store holds all namespaces. Each record.Namespace is in memory, but items and earlier versions
+// are only in the records on disk. Whoever changes a namespace calls Touch, and Settle later writes
+// all touched namespaces.
 type Store struct {
-	rec       record.Records
-	chunks    *blobs.ChunkStore
-	byName    map[string]*record.Namespace
-	nameBytes int                 // total length of the keys of byName
-	dirty     []*record.Namespace // the next Settle writes them
-	dropped   int64               // the time in the record droppedKey, or 0
+	records      record.Records
+	chunks       *blobs.ChunkStore
+	byName       map[string]*record.Namespace
+	nameBytes    int                 // total length of the keys of byName
+	dirty        []*record.Namespace // the next Settle writes them
+	lastDropTime int64               // keeps content versions unique, see droppedKey; can be 0
 
 	largeOn    map[record.HomeWorkerKey]int64 // number of large namespaces on each home worker
 	largeBytes uint64                         // size from which a namespace is large
@@ -27,14 +32,20 @@ type Store struct {
 	skipsUndo    bool   // the current change keeps no replaced values
 
 	// Only queries read these indexes.
-	existing sorted.Map[string, struct{}] // names of the namespaces that exist
+	existing sorted.Map[string, struct{}] // names of the namespaces that have a version
 	usage    namespaceUsage
 }
 
 // New returns a store that has loaded none of its records.
-func New(rec record.Records, chunks *blobs.ChunkStore) Store {
-	return Store{rec: rec, chunks: chunks, byName: map[string]*record.Namespace{}, largeOn: map[record.HomeWorkerKey]int64{},
-		largeBytes: resources.CostlyMoveBytes, usage: newNamespaceUsage()}
+func New(records record.Records, chunks *blobs.ChunkStore) Store {
+	return Store{
+		records:    records,
+		chunks:     chunks,
+		byName:     map[string]*record.Namespace{},
+		largeOn:    map[record.HomeWorkerKey]int64{},
+		largeBytes: resources.CostlyMoveBytes,
+		usage:      newNamespaceUsage(),
+	}
 }
 
 // Get returns a namespace, or nil.
@@ -42,8 +53,8 @@ func (s *Store) Get(name string) *record.Namespace { return s.byName[name] }
 
 // GetOrEmpty returns a namespace, or an empty one that is not in the store.
 func (s *Store) GetOrEmpty(name string) *record.Namespace {
-	if n := s.byName[name]; n != nil {
-		return n
+	if ns := s.byName[name]; ns != nil {
+		return ns
 	}
 	return &record.Namespace{Name: name}
 }
@@ -54,8 +65,8 @@ func (s *Store) Lacks(name string) bool { return s.byName[name] == nil }
 // Count returns the number of namespaces, including those that only have waiting tasks.
 func (s *Store) Count() int { return len(s.byName) }
 
-// List returns up to limit existing namespaces in the order of their names. The first one is from,
-// or the next one after it.
+// List returns up to limit existing namespaces in the order of their names, without the names that
+// sort before from.
 func (s *Store) List(from string, limit int) (list []*record.Namespace) {
 	for _, name := range sorted.Keys(&s.existing, from, limit) {
 		list = append(list, s.Get(name))
@@ -65,39 +76,39 @@ func (s *Store) List(from string, limit int) (list []*record.Namespace) {
 
 // Open returns a namespace, and creates it if necessary.
 func (s *Store) Open(name string, now int64) *record.Namespace {
-	n := s.byName[name]
-	if n == nil {
-		n = &record.Namespace{Name: name, Created: now}
-		s.byName[name] = n
+	ns := s.byName[name]
+	if ns == nil {
+		ns = &record.Namespace{Name: name, Created: now}
+		s.byName[name] = ns
 		s.nameBytes += len(name)
-		s.Touch(n)
+		s.Touch(ns)
 	}
-	return n
+	return ns
 }
 
 // Remove removes a namespace that has neither items nor tasks.
-func (s *Store) Remove(n *record.Namespace) {
-	n.Gone = true
-	delete(s.byName, n.Name)
-	s.nameBytes -= len(n.Name)
-	s.rec.Delete("n/" + n.Name)
+func (s *Store) Remove(ns *record.Namespace) {
+	ns.Gone = true
+	delete(s.byName, ns.Name)
+	s.nameBytes -= len(ns.Name)
+	s.records.Delete(namespacePrefix + ns.Name)
 }
 
 // Touch marks a changed namespace, so that the next Settle writes it.
-func (s *Store) Touch(n *record.Namespace) {
-	s.countLarge(n)
-	if !n.Dirty {
-		n.Dirty = true
-		s.dirty = append(s.dirty, n)
+func (s *Store) Touch(ns *record.Namespace) {
+	s.countLarge(ns)
+	if !ns.Dirty {
+		ns.Dirty = true
+		s.dirty = append(s.dirty, ns)
 	}
 }
 
 // Settle writes the changed namespaces to the records.
 func (s *Store) Settle() {
-	for _, n := range s.dirty {
-		n.Dirty = false
-		if !n.Gone {
-			s.rec.Put("n/"+n.Name, n.Append(nil))
+	for _, ns := range s.dirty {
+		ns.Dirty = false
+		if !ns.Gone {
+			s.records.Put(namespacePrefix+ns.Name, ns.Append(nil))
 		}
 	}
 	s.dirty = active.Emptied(s.dirty)
@@ -106,38 +117,42 @@ func (s *Store) Settle() {
 // Unsettled returns the number of namespaces that the next Settle writes.
 func (s *Store) Unsettled() int { return len(s.dirty) }
 
-// Load reads the namespaces. each calls its function for every record with a prefix.
+// Load reads the namespaces. The function each must call load with every record whose key has the
+// prefix.
 func (s *Store) Load(each func(prefix string, load func([]byte) error)) {
-	each("n/", s.loadNamespace)
+	each(namespacePrefix, s.loadNamespace)
 	each(droppedKey, s.loadDropped)
 	each(record.UndoLogPrefix, s.loadUndoLog)
 }
 
+// loadNamespace decodes the result of record.Namespace.Append, and adds the namespace to the store.
 func (s *Store) loadNamespace(b []byte) error {
 	r := wire.NewReader(b)
-	v := r.Byte()
-	if v != record.RecordVersion && v != record.PartsVersion {
-		return &record.VersionError{What: "namespace record", Got: v, Want: record.PartsVersion}
+	format := r.Byte()
+	if format != record.RecordVersion && format != record.PartsVersion {
+		return &record.VersionError{What: "namespace record", Got: format, Want: record.PartsVersion}
 	}
-	n := &record.Namespace{Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
-		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int()}
-	if v == record.PartsVersion {
-		n.ChunkedBytes = r.Uint()
+	ns := &record.Namespace{
+		Name: r.String(), Version: r.Uint(), Epoch: r.Uint(), Worker: r.String(), Incarnation: r.Uint(),
+		Items: r.Uint(), Bytes: r.Uint(), Cleared: r.Uint(), Created: r.Int(), Changed: r.Int(),
 	}
-	s.byName[n.Name] = n
-	s.nameBytes += len(n.Name)
-	if n.Exists() {
-		sorted.Put(&s.existing, n.Name, struct{}{})
+	if format == record.PartsVersion { // the namespace has values in chunks
+		ns.ChunkedBytes = r.Uint()
 	}
-	s.usage.countSize(n, size{})
-	s.countLarge(n)
+	s.byName[ns.Name] = ns
+	s.nameBytes += len(ns.Name)
+	if ns.Exists() {
+		sorted.Put(&s.existing, ns.Name, struct{}{})
+	}
+	s.usage.countSize(ns, size{})
+	s.countLarge(ns)
 	return r.Done()
 }
 
 // Loaded completes Load, once the live tasks are in their namespace queues.
 func (s *Store) Loaded(level uint64) {
-	for _, n := range s.byName { // only maxima
-		s.CountQueue(n)
+	for _, ns := range s.byName { // only maxima
+		s.CountQueue(ns)
 	}
 	s.AdaptLarge(level)
 }
@@ -145,7 +160,7 @@ func (s *Store) Loaded(level uint64) {
 // LoadOnly reads the named namespaces, for a store that only answers queries about their content.
 func (s *Store) LoadOnly(names []string) error {
 	for _, name := range names {
-		if b := s.rec.Get("n/" + name); b != nil {
+		if b := s.records.Get(namespacePrefix + name); b != nil {
 			if err := s.loadNamespace(b); err != nil {
 				return fmt.Errorf("namespace %s: %w", name, err)
 			}
@@ -154,9 +169,9 @@ func (s *Store) LoadOnly(names []string) error {
 	return nil
 }
 
-// Records returns the records as the store reads them. In a [Store.ReaderView], the copies hide the
-// present items.
-func (s *Store) Records() record.Records { return s.rec }
+// Records returns the records as the store reads them. In a [Store.ReaderView], the members of a
+// loop have their items from before the present round.
+func (s *Store) Records() record.Records { return s.records }
 
 // TableForTests returns the map of all namespaces. Tests visit it to check invariants, and fill it
 // to reach a limit. No rule may use it.
@@ -167,20 +182,21 @@ func (s *Store) Footprint() uint64 {
 	return uint64(s.Count()*record.NamespaceMemory + record.Allocated(s.nameBytes))
 }
 
-// Usages returns the greatest use that a namespace makes of each limit. blocked has the numbers of
-// blocked tasks. The token is as for [record.Fullest.Usage].
-func (s *Store) Usages(blocked record.LimitUsage, t *record.Token) []record.LimitUsage {
-	u := &s.usage
+// Usages returns the greatest use that a namespace makes of each limit. blocked is the usage of the
+// limit on blocked tasks, which only joins the list. A token restricts the result to its own
+// namespaces, and can be nil.
+func (s *Store) Usages(blocked record.LimitUsage, token *record.Token) []record.LimitUsage {
+	usage := &s.usage
 	return []record.LimitUsage{
-		u.tasks.Usage("namespace_tasks", t),
+		usage.tasks.Usage("namespace_tasks", token),
 		blocked,
-		u.items.Usage("namespace_items", t),
-		u.bytes.Usage("namespace_bytes", t),
-		u.wholeBytes.Usage("namespace_unchunked_bytes", t),
+		usage.items.Usage("namespace_items", token),
+		usage.bytes.Usage("namespace_bytes", token),
+		usage.wholeBytes.Usage("namespace_unchunked_bytes", token),
 	}
 }
 
-// namespaceUsage follows the fullest namespaces for each limit.
+// namespaceUsage tracks the fullest namespaces for each limit.
 type namespaceUsage struct{ tasks, items, bytes, wholeBytes record.Fullest }
 
 func newNamespaceUsage() namespaceUsage {
@@ -193,16 +209,17 @@ func newNamespaceUsage() namespaceUsage {
 }
 
 // countSize records the size of a namespace after a change of its items.
-func (u *namespaceUsage) countSize(n *record.Namespace, before size) {
-	now := sizeOf(n)
-	u.items.Move(n.Name, before.items, now.items)
-	u.bytes.Move(n.Name, before.bytes, now.bytes)
-	u.wholeBytes.Move(n.Name, before.wholeBytes, now.wholeBytes)
+func (u *namespaceUsage) countSize(ns *record.Namespace, before size) {
+	after := sizeOf(ns)
+	u.items.Move(ns.Name, before.items, after.items)
+	u.bytes.Move(ns.Name, before.bytes, after.bytes)
+	u.wholeBytes.Move(ns.Name, before.wholeBytes, after.wholeBytes)
 }
 
-// size has the amounts of a namespace that depend on its items.
+// size has the amounts of a namespace that depend on its items. wholeBytes is the part of bytes
+// that is not in chunks.
 type size struct{ items, bytes, wholeBytes uint64 }
 
-func sizeOf(n *record.Namespace) size {
-	return size{n.Items, n.Bytes, n.Bytes - n.ChunkedBytes}
+func sizeOf(ns *record.Namespace) size {
+	return size{items: ns.Items, bytes: ns.Bytes, wholeBytes: ns.Bytes - ns.ChunkedBytes}
 }

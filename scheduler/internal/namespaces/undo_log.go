@@ -10,48 +10,56 @@ import (
 
 // The undo log of a namespace has one entry for each of its last steps and loops, with the items as
 // they were before that step. So a user can undo a step that has made more versions than the
-// history keeps. The rules of steps decide when an entry begins, and the functions here store it.
+// history keeps. Package loops decides when an entry begins, and the functions here store it. One
+// record lists the entries, and each entry has a further record with its saved items, in the
+// encoding of [Undo].
 
-// UndoLogOf returns a copy of the undo log, which is empty if there is no record. It panics if that
-// is damaged.
-func (s *Store) UndoLogOf(n *record.Namespace) *record.UndoLog {
-	if !n.HasUndoLog {
-		return &record.UndoLog{Namespace: n.Name}
+// UndoLogOf returns a copy of the undo log, which is empty if there is no record. It panics if the
+// record is damaged.
+func (s *Store) UndoLogOf(ns *record.Namespace) *record.UndoLog {
+	if !ns.HasUndoLog {
+		return &record.UndoLog{Namespace: ns.Name}
 	}
-	l, err := decodeUndoLog(s.rec.Get(record.UndoLogPrefix + n.Name))
+	log, err := decodeUndoLog(s.records.Get(record.UndoLogPrefix + ns.Name))
 	if err != nil {
 		panic("scheduler: trail record: " + err.Error())
 	}
-	return l
+	return log
 }
 
 // PutUndoLog stores the undo log of a namespace.
-func (s *Store) PutUndoLog(n *record.Namespace, l *record.UndoLog) {
-	b := wire.AppendUint(wire.AppendString([]byte{record.RecordVersion}, n.Name), l.Since)
-	b = wire.AppendUint(b, uint64(len(l.Steps)))
-	for _, x := range l.Steps {
-		b = wire.AppendUint(wire.AppendUint(b, x.Serial), x.Base)
-		b = wire.AppendBool(wire.AppendUint(b, x.InChunks), x.Complete)
+func (s *Store) PutUndoLog(ns *record.Namespace, log *record.UndoLog) {
+	b := wire.AppendString([]byte{record.RecordVersion}, ns.Name)
+	b = wire.AppendUint(b, log.Since)
+	b = wire.AppendUint(b, uint64(len(log.Steps)))
+	for _, entry := range log.Steps {
+		b = wire.AppendUint(b, entry.Serial)
+		b = wire.AppendUint(b, entry.Base)
+		b = wire.AppendUint(b, entry.InChunks)
+		b = wire.AppendBool(b, entry.Complete)
 	}
-	if slices.ContainsFunc(l.Steps, func(x record.UndoLogStep) bool { return x.IsRepair }) {
-		for _, x := range l.Steps {
-			b = wire.AppendBool(b, x.IsRepair)
+	// An entry can be the user's repair of a failed loop. Without one, the record omits these
+	// flags.
+	if slices.ContainsFunc(log.Steps, func(entry record.UndoLogStep) bool { return entry.IsRepair }) {
+		for _, entry := range log.Steps {
+			b = wire.AppendBool(b, entry.IsRepair)
 		}
 	}
-	s.rec.Put(record.UndoLogPrefix+n.Name, b)
-	n.HasUndoLog = true
+	s.records.Put(record.UndoLogPrefix+ns.Name, b)
+	ns.HasUndoLog = true
 }
 
+// loadUndoLog checks a record during Load, and sets HasUndoLog in its namespace.
 func (s *Store) loadUndoLog(b []byte) error {
-	l, err := decodeUndoLog(b)
+	log, err := decodeUndoLog(b)
 	if err != nil {
 		return err
 	}
-	n := s.Get(l.Namespace)
-	if n == nil {
+	ns := s.Get(log.Namespace)
+	if ns == nil {
 		return wire.ErrCorrupt
 	}
-	n.HasUndoLog = true
+	ns.HasUndoLog = true
 	return nil
 }
 
@@ -60,142 +68,148 @@ func decodeUndoLog(b []byte) (*record.UndoLog, error) {
 	if v := r.Byte(); v != record.RecordVersion {
 		return nil, &record.VersionError{What: "record of a namespace's steps", Got: v, Want: record.RecordVersion}
 	}
-	l := &record.UndoLog{Namespace: r.String(), Since: r.Uint()}
+	log := &record.UndoLog{Namespace: r.String(), Since: r.Uint()}
 	for range r.Count() {
-		l.Steps = append(l.Steps, record.UndoLogStep{Serial: r.Uint(), Base: r.Uint(), InChunks: r.Uint(), Complete: r.Bool()})
+		log.Steps = append(log.Steps, record.UndoLogStep{Serial: r.Uint(), Base: r.Uint(), InChunks: r.Uint(), Complete: r.Bool()})
 	}
 	if len(r.Rest()) > 0 {
-		for i := range l.Steps {
-			l.Steps[i].IsRepair = r.Bool()
+		for i := range log.Steps {
+			log.Steps[i].IsRepair = r.Bool()
 		}
 	}
-	return l, r.Done()
+	return log, r.Done()
 }
 
 // OnlyImports reports whether a delta only adds imports, as `import "fmt"; fmt.Println(x)` does.
 // Such a cell only inspects the namespace, and counts as no work. It joins the newest step, and is
 // undone with it.
-func (s *Store) OnlyImports(n *record.Namespace, c *record.Delta) bool {
-	// The keys of imports begin with "i/". The item "h/engine" has the name of the namespace's
-	// engine.
-	isWork := func(it record.Item) bool { return !strings.HasPrefix(it.Key, "i/") && it.Key != "h/engine" }
-	return len(c.Delete) == 0 && !slices.ContainsFunc(c.Put, isWork) && s.newItems(n, c) == uint64(len(c.Put))
+func (s *Store) OnlyImports(ns *record.Namespace, delta *record.Delta) bool {
+	isWork := func(item record.Item) bool {
+		return !strings.HasPrefix(item.Key, importItemPrefix) && item.Key != engineItem
+	}
+	if len(delta.Delete) > 0 || slices.ContainsFunc(delta.Put, isWork) {
+		return false
+	}
+	return s.countNewItems(ns, delta) == uint64(len(delta.Put))
 }
 
-// SaveItems saves those items of a delta that the newest step has not changed yet, and stores the
-// undo log.
-func (s *Store) SaveItems(l *record.UndoLog, n *record.Namespace, c *record.Delta) {
-	if !l.Newest().Complete {
+// SaveItems saves the present state of the items that a delta is about to change, unless the newest
+// step has saved them already. If it saves an item, it also stores the undo log.
+func (s *Store) SaveItems(log *record.UndoLog, ns *record.Namespace, delta *record.Delta) {
+	if !log.Newest().Complete {
 		return
 	}
-	saved := s.SavedItems(l, len(l.Steps)-1)
-	if added := s.unsavedItems(n, c, saved); len(added) > 0 {
-		s.AddSaved(l, n, saved, added)
+	saved := s.SavedItems(log, len(log.Steps)-1)
+	if added := s.unsavedItems(ns, delta, saved); len(added) > 0 {
+		s.AddSaved(log, ns, saved, added)
 	}
 }
 
-// unsavedItems returns the present state of the items that a delta changes and a sorted list lacks.
-func (s *Store) unsavedItems(n *record.Namespace, c *record.Delta, saved []record.Item) (list []record.Item) {
+// unsavedItems returns the present state of the items that a delta changes, without those in the
+// sorted list saved. An item that does not exist gets only its key.
+func (s *Store) unsavedItems(ns *record.Namespace, delta *record.Delta, saved []record.Item) (unsaved []record.Item) {
 	add := func(key string) {
 		if record.HasItem(saved, key) {
 			return
 		}
-		it, _, there := s.Item(n.Name, key)
-		if !there {
-			it = record.Item{Key: key}
+		item, _, exists := s.Item(ns.Name, key)
+		if !exists {
+			item = record.Item{Key: key}
 		}
-		list = append(list, it)
+		unsaved = append(unsaved, item)
 	}
-	for _, key := range c.Delete {
+	for _, key := range delta.Delete {
 		add(key)
 	}
-	for i := range c.Put {
-		add(c.Put[i].Key)
+	for i := range delta.Put {
+		add(delta.Put[i].Key)
 	}
-	return list
+	return unsaved
 }
 
-// AddSaved adds items to the saved ones of the newest step, and stores the undo log.
-func (s *Store) AddSaved(l *record.UndoLog, n *record.Namespace, saved, added []record.Item) {
-	step := l.Newest()
-	// Base is the version before the step. With 0 the step has created the namespace, and cannot be
-	// undone.
-	u := &Undo{Complete: step.Base > 0 && !s.skipsUndo}
+// AddSaved adds items to the saved items of the newest step, and stores the undo log.
+func (s *Store) AddSaved(log *record.UndoLog, ns *record.Namespace, saved, added []record.Item) {
+	entry := log.Newest()
+	// Base is the version before the step. A step that has created the namespace cannot be undone.
+	existedBefore := entry.Base > 0
+	undo := &Undo{Complete: existedBefore && !s.skipsUndo}
 	all := record.Delta{Put: slices.Concat(saved, added)}
 	all.Sort()
-	for _, it := range all.Put {
-		u.AddPrevious(it)
+	for _, item := range all.Put {
+		undo.AddPrevious(item) // clears Complete if the items are too large
 	}
-	step.Complete, step.InChunks = u.Complete, u.previousInChunks
-	if u.Complete {
-		for _, it := range added {
-			s.chunks.Pin(it.Manifest)
+	entry.Complete, entry.InChunks = undo.Complete, undo.previousInChunks
+	if undo.Complete {
+		for _, item := range added {
+			s.chunks.Pin(item.Manifest)
 		}
-		s.rec.Put(l.SavedKey(step.Serial), u.Record())
-		s.changedBytes += uint64(u.size)
-		l.Steps[len(l.Steps)-1] = step
+		s.records.Put(log.SavedKey(entry.Serial), undo.Record())
+		s.changedBytes += uint64(undo.size)
+		log.Steps[len(log.Steps)-1] = entry
 	} else {
-		s.CutUndoLog(l, 0, len(l.Steps))
 		// The newest step cannot be undone, so neither can the earlier ones. Only its entry stays.
-		l.Steps = append(l.Steps, step)
+		s.CutUndoLog(log, 0, len(log.Steps))
+		log.Steps = append(log.Steps, entry)
 	}
-	for l.IsTooLong() {
-		s.CutUndoLog(l, 0, 1)
+	for log.IsTooLong() {
+		s.CutUndoLog(log, 0, 1)
 	}
-	s.PutUndoLog(n, l)
+	s.PutUndoLog(ns, log)
 }
 
-// ResavedBytes returns the size of the saved items that a delta may make SaveItems write again.
-func (s *Store) ResavedBytes(n *record.Namespace, c *record.Delta) uint64 {
-	if !n.HasUndoLog {
+// ResavedBytes returns the size of the saved items that SaveItems would write again for a delta.
+// One further item makes it rewrite the whole record of the newest step.
+func (s *Store) ResavedBytes(ns *record.Namespace, delta *record.Delta) uint64 {
+	if !ns.HasUndoLog {
 		return 0
 	}
-	l := s.UndoLogOf(n)
-	b := s.rec.Get(l.SavedKey(l.Newest().Serial))
-	if b == nil || len(s.unsavedItems(n, c, MustUndo(b).Previous)) == 0 {
+	log := s.UndoLogOf(ns)
+	b := s.records.Get(log.SavedKey(log.Newest().Serial))
+	if b == nil || len(s.unsavedItems(ns, delta, MustUndo(b).Previous)) == 0 {
 		return 0
 	}
 	return uint64(len(b))
 }
 
-// SavedItems returns the items of an entry, sorted by key.
-func (s *Store) SavedItems(l *record.UndoLog, at int) []record.Item {
-	if b := s.rec.Get(l.SavedKey(l.Steps[at].Serial)); b != nil {
+// SavedItems returns the saved items of the entry at an index, sorted by key.
+func (s *Store) SavedItems(log *record.UndoLog, index int) []record.Item {
+	if b := s.records.Get(log.SavedKey(log.Steps[index].Serial)); b != nil {
 		return MustUndo(b).Previous
 	}
 	return nil
 }
 
-// ContentBefore returns the items that the entries from an index on have changed, as they were
-// before.
-func (s *Store) ContentBefore(l *record.UndoLog, from int) map[string]record.Item {
+// ContentBefore returns the items that an entry and all later entries have changed, as they were
+// before that entry. from is its index.
+func (s *Store) ContentBefore(log *record.UndoLog, from int) map[string]record.Item {
 	items := map[string]record.Item{}
-	for at := len(l.Steps) - 1; at >= from; at-- {
-		for _, it := range s.SavedItems(l, at) {
-			items[it.Key] = it
+	for i := len(log.Steps) - 1; i >= from; i-- {
+		for _, item := range s.SavedItems(log, i) {
+			items[item.Key] = item
 		}
 	}
 	return items
 }
 
-// CutUndoLog removes a range of steps with their saved items. The caller stores the undo log.
-func (s *Store) CutUndoLog(l *record.UndoLog, from, to int) {
-	for _, x := range l.Steps[from:to] {
-		if x.InChunks > 0 {
-			s.unpinPrevious(MustUndo(s.rec.Get(l.SavedKey(x.Serial))))
+// CutUndoLog removes the entries log.Steps[from:to] with their saved items. The caller stores the
+// undo log.
+func (s *Store) CutUndoLog(log *record.UndoLog, from, to int) {
+	for _, entry := range log.Steps[from:to] {
+		if entry.InChunks > 0 {
+			s.unpinPrevious(MustUndo(s.records.Get(log.SavedKey(entry.Serial))))
 		}
-		s.rec.Delete(l.SavedKey(x.Serial))
+		s.records.Delete(log.SavedKey(entry.Serial))
 	}
-	l.Steps = slices.Delete(l.Steps, from, to)
+	log.Steps = slices.Delete(log.Steps, from, to)
 }
 
 // RemoveUndoLog removes the undo log of a namespace with its saved items.
-func (s *Store) RemoveUndoLog(n *record.Namespace) {
-	if !n.HasUndoLog {
+func (s *Store) RemoveUndoLog(ns *record.Namespace) {
+	if !ns.HasUndoLog {
 		return
 	}
-	l := s.UndoLogOf(n)
-	s.CutUndoLog(l, 0, len(l.Steps))
-	s.rec.Delete(record.UndoLogPrefix + n.Name)
-	n.HasUndoLog = false
+	log := s.UndoLogOf(ns)
+	s.CutUndoLog(log, 0, len(log.Steps))
+	s.records.Delete(record.UndoLogPrefix + ns.Name)
+	ns.HasUndoLog = false
 }

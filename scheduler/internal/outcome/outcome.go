@@ -1,9 +1,10 @@
 // Package outcome reads the results in the stored outcome of a task, which is an encoded
 // api.Outcome.
 //
-// Only pipelines need that: a later stage waits, is skipped or is reused because of single inputs
-// of an earlier one. Package api cannot serve, because what it decodes changes with each version,
-// and replicas must agree. The fields here never change.
+// Only pipelines need these results: whether a task of a later job waits, is skipped or reuses a
+// result depends on single inputs of an earlier job. The generated decoder of package api cannot
+// serve, because what it decodes changes with each version, and replicas must agree. The fields
+// that this package reads never change.
 package outcome
 
 import (
@@ -12,7 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Fields of api.Outcome, api.InputError and api.TaskError.
+// Protobuf field numbers of api.Outcome, api.InputError and api.TaskError.
 const (
 	outcomeValue     = 1
 	outcomeError     = 7
@@ -29,93 +30,99 @@ const (
 	errorMessage = 2
 )
 
-// Outcome refers to the bytes from which it was read.
+// Outcome has the results of one task, which can have a batch of inputs. Its slices refer to the
+// bytes from which it was read.
 type Outcome struct {
-	Value     []byte
-	Error     Error
-	Failed    map[int]Error // by the index of the input
+	Value     []byte        // the result of the task itself
+	Error     Error         // the error of the task itself
+	Failed    map[int]Error // the errors of single inputs, by their index in the batch
 	Discarded bool          // the task has not kept its created files
 
+	// These lists have the results of a batch by the index of the input. Each list is one form of
+	// the results, from the field of api.Outcome with the same name. results has JSON.
 	results, encoded, exact [][]byte
 }
 
 // Error is the error of a task or of one input.
 type Error struct{ Kind, Message string }
 
-// Read returns the fields up to the first one that is damaged.
+// Read decodes an outcome. It stops at the first damaged field, and returns what precedes it.
 func Read(b []byte) *Outcome {
 	o := &Outcome{}
-	for number, f := range fields(b) {
+	for number, value := range fields(b) {
 		switch number {
 		case outcomeValue:
-			o.Value = f.bytes
+			o.Value = value.bytes
 		case outcomeError:
-			o.Error = readError(f.bytes)
+			o.Error = readError(value.bytes)
 		case outcomeResults:
-			o.results = append(o.results, f.bytes)
+			o.results = append(o.results, value.bytes)
 		case outcomeFailed:
-			o.addFailed(f.bytes)
+			o.addFailed(value.bytes)
 		case outcomeEncoded:
-			o.encoded = append(o.encoded, f.bytes)
+			o.encoded = append(o.encoded, value.bytes)
 		case outcomeDiscarded:
-			o.Discarded = len(f.bytes) > 0
+			o.Discarded = len(value.bytes) > 0
 		case outcomeExact:
-			o.exact = append(o.exact, f.bytes)
+			o.exact = append(o.exact, value.bytes)
 		}
 	}
 	return o
 }
 
 // Result returns the JSON of an input's result in a batch, or nil.
-func (o *Outcome) Result(index int) []byte { return at(o.results, index) }
+func (o *Outcome) Result(index int) []byte { return elementOrNil(o.results, index) }
 
 // Forms returns all stored forms of an input's result, of which some are nil.
 func (o *Outcome) Forms(index int) [4][]byte {
-	return [...][]byte{o.Value, at(o.results, index), at(o.encoded, index), at(o.exact, index)}
+	return [...][]byte{o.Value, elementOrNil(o.results, index), elementOrNil(o.encoded, index), elementOrNil(o.exact, index)}
 }
 
-func at(list [][]byte, index int) []byte {
+func elementOrNil(list [][]byte, index int) []byte {
 	if index >= len(list) {
 		return nil
 	}
 	return list[index]
 }
 
+// addFailed decodes an api.InputError, and adds it to Failed.
 func (o *Outcome) addFailed(b []byte) {
 	var index int
-	var e Error
-	for number, f := range fields(b) {
+	var failure Error
+	for number, value := range fields(b) {
 		switch number {
 		case inputIndex:
-			index = int(uint32(f.number))
+			index = int(uint32(value.varint))
 		case inputError:
-			e = readError(f.bytes)
+			failure = readError(value.bytes)
 		}
 	}
 	if o.Failed == nil {
 		o.Failed = map[int]Error{}
 	}
-	o.Failed[index] = e
+	o.Failed[index] = failure
 }
 
-func readError(b []byte) (e Error) {
-	for number, f := range fields(b) {
+// readError decodes an api.TaskError.
+func readError(b []byte) (failure Error) {
+	for number, value := range fields(b) {
 		switch number {
 		case errorKind:
-			e.Kind = string(f.bytes)
+			failure.Kind = string(value.bytes)
 		case errorMessage:
-			e.Message = string(f.bytes)
+			failure.Message = string(value.bytes)
 		}
 	}
-	return e
+	return failure
 }
 
-// field is the value of a field, which is zero unless it has bytes or a varint.
+// field is the value of a protobuf field. It is zero unless the wire type is bytes or varint.
 type field struct {
 	bytes  []byte
-	number uint64
+	varint uint64
 }
 
+// fields iterates over the fields of an encoded message, up to the first damaged field.
 func fields(b []byte) iter.Seq2[protowire.Number, field] {
 	return func(yield func(protowire.Number, field) bool) {
 		for len(b) > 0 {
@@ -124,15 +131,15 @@ func fields(b []byte) iter.Seq2[protowire.Number, field] {
 				return
 			}
 			_, _, tagSize := protowire.ConsumeTag(b)
-			var f field
+			var value field
 			switch kind {
 			case protowire.BytesType:
-				f.bytes, _ = protowire.ConsumeBytes(b[tagSize:])
+				value.bytes, _ = protowire.ConsumeBytes(b[tagSize:])
 			case protowire.VarintType:
-				f.number, _ = protowire.ConsumeVarint(b[tagSize:])
-			default:
+				value.varint, _ = protowire.ConsumeVarint(b[tagSize:])
+			default: // no field of interest has another wire type
 			}
-			if !yield(number, f) {
+			if !yield(number, value) {
 				return
 			}
 			b = b[size:]
