@@ -2,31 +2,28 @@ package placement
 
 import "slices"
 
-// These queries find the work that stands between a candidate and a worker.
+// These queries explain a wait to users: they find the work that stands between a candidate and a
+// worker. Candidates that wait for the same workers and limits share a subqueue (see bucket.go), so
+// the first candidate of each subqueue stands for the rest.
 
 // Ahead returns the first candidate of each subqueue that comes before the given one, and competes
 // with it for a worker. The list is in the order of priority and submission.
-func (p *Placement) Ahead(t *Task) (list []*Task) {
-	if !t.IsCandidate() {
+func (p *Placement) Ahead(task *Task) (ahead []*Task) {
+	if !task.IsCandidate() {
 		return nil
 	}
-	for _, set := range p.needsList {
+	for _, set := range p.orderedSets {
 		for _, sub := range set.subqueues {
-			// A subqueue is in a heap while it has a candidate that neither its key nor its job
-			// holds back.
-			waitsForWorker := sub.heapIndex.InHeap() && !sub.queue.limiter.blocked
-			if waitsForWorker && sub.best().Before(candidate{t}) && sub.best().Task.competesWith(t) {
-				list = append(list, sub.best().Task)
+			if !sub.waitsOnlyForWorker() {
+				continue
+			}
+			if first := sub.best(); first.Before(candidate{task}) && first.Task.competesWith(task) {
+				ahead = append(ahead, first.Task)
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b *Task) int {
-		if (candidate{a}).Before(candidate{b}) {
-			return -1
-		}
-		return 1
-	})
-	return list
+	slices.SortFunc(ahead, compareCandidates)
+	return ahead
 }
 
 // competesWith reports whether a candidate could take a slot that another one can use.
@@ -34,27 +31,28 @@ func (t *Task) competesWith(other *Task) bool {
 	if !t.Served() || t.Pool() != other.Pool() {
 		return false
 	}
+	// The two groups must have a worker in common.
 	return t.group() == other.group() || slices.ContainsFunc(other.group().workers, t.group().has)
 }
 
 // MustFollow reports whether a task must wait for an earlier task of another owner, instead of
-// taking turns with it. The reason is that both have the same key, limited queue or counted
-// resource. See mayPass.
-func (t *Task) MustFollow(other *Task) bool {
-	own := t.shares()
-	return own.ofOwner != nil && own.mustFollow(other.shares()) && t.SharesLimit(other)
+// taking turns with it. Owners, which are tokens and loops, usually take turns. But only two jobs
+// do so if their tasks have the same key, limited queue or counted resource; see owner.go.
+func (t *Task) MustFollow(earlier *Task) bool {
+	hasOwner := t.shares().ofOwner != nil
+	return hasOwner && t.shares().mustFollow(earlier.shares()) && t.SharesLimit(earlier)
 }
 
 // SharesLimit reports whether two tasks have the same key, limited queue or counted resource.
 func (t *Task) SharesLimit(other *Task) bool {
-	own, theirs := t.bucket.subqueue, other.bucket.subqueue
+	queue := t.bucket.subqueue.queue
 	hasSameKey := t.bucket.key != nil && t.bucket.key == other.bucket.key
-	hasSameLimit := own.queue == theirs.queue && !own.queue.settings.Limits.none()
-	return hasSameKey || hasSameLimit || t.requirement().sharesCounted(other.requirement())
+	hasSameLimitedQueue := queue == other.bucket.subqueue.queue && !queue.settings.Limits.isUnlimited()
+	return hasSameKey || hasSameLimitedQueue || t.requirement().sharesCounted(other.requirement())
 }
 
-// Servers returns the workers that take a task when they have capacity, by ID.
-func (p *Placement) Servers(t *Task) []*Worker {
-	isUnfit := func(w *Worker) bool { return !w.serves(t.requirement(), p.now) }
-	return slices.DeleteFunc(slices.Clone(t.group().workers), isUnfit)
+// Servers returns the workers that could run a task if they had no other work, sorted by ID.
+func (p *Placement) Servers(task *Task) []*Worker {
+	isUnfit := func(w *Worker) bool { return !w.serves(task.requirement(), p.now) }
+	return slices.DeleteFunc(slices.Clone(task.group().workers), isUnfit)
 }

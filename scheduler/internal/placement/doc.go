@@ -2,9 +2,9 @@
 // labels and the offers of workers, the queues, keys and jobs with their limits, and the needs and
 // requirements of tasks.
 //
-// It never reads a clock, depends on map order, encodes a record, refuses a command or knows a
-// feature level or a namespace. The rest of the scheduler does the last four, and calls it in this
-// order:
+// The package reads no clock, and does not depend on the order of maps. It leaves the encoding of
+// records, the refusal of commands, feature levels and namespaces to its caller, which is the rest
+// of the scheduler. A task passes these methods of [Placement]:
 //
 //	Join      a task has become live
 //	Enqueue   it is a candidate: it can start as soon as a worker and the limits allow that
@@ -13,7 +13,8 @@
 //	Leave     the task has ended
 //
 // The calls of Next and Take until Next returns nil are one round of assignments. The scheduler
-// runs such a round after each command.
+// runs such a round after each command. A function whose name begins with "open" returns an object,
+// and creates the object if necessary.
 //
 // # Workers
 //
@@ -50,16 +51,18 @@
 //
 // Within one priority, the order of submission decides, with three exceptions. The keys of a queue
 // take turns (byTurn). Tokens and loops take turns ([Role]). And calls for which a client waits
-// take turns with timers and messages ([Side]). A [Share] counts the turns of the last two.
+// take turns with timers and messages ([Side]). A [Share] counts the turns of a token, a loop or a
+// side.
 //
 // # Requirements
 //
 // Tasks that ask for resources or state a duration have a subqueue for each [Requirement]. A worker
 // can have capacity for one requirement and not for another, so these subqueues are not in the heap
-// of their group, but in Placement.asking. Next searches that heap for the best one that has a
-// worker, with an index over the workers of each group. The time for this grows at worst with the
-// number of different requirements, but not with the number of tasks. A large requirement reserves
-// a worker, so that small tasks cannot starve it. Each round derives these reservations again.
+// of their group, but in Placement.requirementSubqueues. Next searches that heap for the best
+// subqueue that has a worker, with an index over the workers of each group. The time for this grows
+// at worst with the number of different requirements, but not with the number of tasks. A large
+// requirement reserves a worker, so that small tasks cannot starve it. Each round derives these
+// reservations again.
 //
 // # Queries
 //

@@ -8,6 +8,11 @@ import (
 	"farm/internal/work/kinds"
 )
 
+// A command with --here runs in the user's own folder, so its tasks need a worker that sees this
+// folder (kinds.FolderNeed). Nobody knows that in advance. A worker with SeeksFolders therefore
+// meets every such need, until it has looked for the folder in vain, and the caller lists the need
+// in Worker.Unseen.
+
 // Unseen is a folder that a worker has looked for in vain.
 type Unseen struct {
 	Need  string // see kinds.FolderNeed
@@ -15,57 +20,60 @@ type Unseen struct {
 	Until int64  // log time at which the caller lets the worker look again
 }
 
-// unseen returns the index of a need in Worker.Unseen, or -1.
-func (w *Worker) unseen(need string) int {
+// indexOfUnseen returns the index of a need in Worker.Unseen, or -1.
+func (w *Worker) indexOfUnseen(need string) int {
 	return slices.IndexFunc(w.Unseen, func(u Unseen) bool { return u.Need == need })
 }
 
-// maySee reports whether a need names a folder for which the worker has not looked in vain.
+// maySee reports whether a need names a folder that the worker may be able to see.
 func (w *Worker) maySee(need string) bool {
-	return w.SeeksFolders && kinds.IsFolderNeed(need) && w.unseen(need) < 0
+	return w.SeeksFolders && kinds.IsFolderNeed(need) && w.indexOfUnseen(need) < 0
 }
 
-// maxNamed is the number of further workers that WhyUnseen names.
-const maxNamed = 8
+// maxNamedWorkers is the number of further workers that WhyUnseen names.
+const maxNamedWorkers = 8
 
 // WhyUnseen names the workers that have not seen the folder of a need, with the cause of the first
-// one, or returns "".
+// such worker. It returns "" if there is none.
 func (p *Placement) WhyUnseen(need string) string { return whyUnseen(need, p.workers) }
 
 func whyUnseen(need string, workers []*Worker) (text string) {
-	var others []string
-	for _, w := range workers {
-		switch i := w.unseen(need); {
-		case i < 0:
-		case text == "":
-			text = strings.ToValidUTF8(w.Unseen[i].Cause, "") // the caller may have cut a character
-		default:
-			others = append(others, w.ID)
+	var otherIDs []string
+	for _, worker := range workers {
+		i := worker.indexOfUnseen(need)
+		if i < 0 {
+			continue
+		}
+		if text == "" {
+			text = strings.ToValidUTF8(worker.Unseen[i].Cause, "") // the caller may have cut a character
+		} else {
+			otherIDs = append(otherIDs, worker.ID)
 		}
 	}
-	if len(others) > maxNamed {
-		others = append(others[:maxNamed], fmt.Sprintf("and %d more", len(others)-maxNamed))
+	if len(otherIDs) > maxNamedWorkers {
+		otherIDs = append(otherIDs[:maxNamedWorkers], fmt.Sprintf("and %d more", len(otherIDs)-maxNamedWorkers))
 	}
-	if len(others) > 0 {
-		text += "; nor can " + strings.Join(others, ", ")
+	if len(otherIDs) > 0 {
+		text += "; nor can " + strings.Join(otherIDs, ", ")
 	}
 	return text
 }
 
-// missingFolder describes the wait of tasks without a worker if some lack nothing but their folder,
-// and otherwise returns "".
+// missingFolder describes the wait of tasks whose needs no worker meets, if some worker meets all
+// needs but that for the folder. Otherwise it returns "".
 func missingFolder(needs []string, workers []*Worker) string {
 	need := kinds.FolderIn(needs)
 	if need == "" {
 		return ""
 	}
-	others := slices.DeleteFunc(slices.Clone(needs), kinds.IsFolderNeed)
-	workers = slices.DeleteFunc(slices.Clone(workers), func(w *Worker) bool { return !w.fits(others) })
-	if len(workers) == 0 {
+	otherNeeds := slices.DeleteFunc(slices.Clone(needs), kinds.IsFolderNeed)
+	fitting := slices.DeleteFunc(slices.Clone(workers), func(w *Worker) bool { return !w.fits(otherNeeds) })
+	if len(fitting) == 0 {
 		return ""
 	}
-	if why := whyUnseen(need, workers); why != "" {
+	if why := whyUnseen(need, fitting); why != "" {
 		return "a worker that sees the folder of --here, there is none: " + why
 	}
+	// No worker has looked for the folder, so all of them lack SeeksFolders.
 	return "a worker that knows --here, there is none: all have an earlier version of farm"
 }

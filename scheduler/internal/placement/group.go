@@ -7,15 +7,19 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
+// The needs of a task, such as labels and handlers, decide which workers can run it. The tasks with
+// the same needs share a needsSet, and the sets that the same workers satisfy share a workerGroup.
+// So the choice of a worker compares no needs. Groups split and merge as workers come and go.
+
 // needsSet is a set of needs that live tasks have, or a spare one.
 type needsSet struct {
 	needs     []string
-	avoids    *avoidance // nil unless its tasks avoid workers
-	pool      Pool
+	avoidance *avoidance  // nil unless its tasks avoid workers
+	pool      Pool        // slots that its tasks use
 	key       string      // identifies the pool, the needs and the rules
-	subqueues []*subqueue // one for each queue, requirement and job with such tasks; none in a spare set
+	subqueues []*subqueue // of the tasks with these needs; none in a spare set
 	group     *workerGroup
-	served    bool // a worker of the group takes work, as of the last UpdateServed
+	served    bool // a worker of the group is in service, as of the last UpdateServed
 }
 
 // maxSpareSets is the number of sets of needs that are kept after their last task. A new set must
@@ -25,25 +29,27 @@ const maxSpareSets = 16
 // workerGroup is a set of workers that satisfy the same sets of needs. No two groups have the same
 // workers and pool.
 type workerGroup struct {
-	pool      Pool                   // of all its sets
-	workers   []*Worker              // by ID
-	open      heap.Heap[*membership] // those of them with capacity, the freest first
-	takers    int                    // workers that accept tasks, now or when they have a free slot
-	reserved  [classes]int           // reserved workers
-	index     *index                 // nil unless requirements search the group
-	sets      []*needsSet
-	ready     heap.Heap[*subqueue]
-	turns     heap.Heap[byTurn[*subqueue]]
-	full      bool          // no worker had capacity at the last attempt to assign a task, and none has gained capacity since
+	pool             Pool                   // of all its sets
+	workers          []*Worker              // sorted by ID
+	withCapacity     heap.Heap[*membership] // the workers with capacity, the freest first
+	workersInService int                    // number of the workers that take tasks, now or later
+	reservedWorkers  [numClasses]int        // number of the workers that requirements have reserved
+	index            *workerIndex           // nil unless requirements search the group
+	sets             []*needsSet
+	ready            heap.Heap[*subqueue]         // the subqueues of the sets that wait only for a worker
+	keyTurns         heap.Heap[byTurn[*subqueue]] // the ready subqueues with keys; see turn.go
+	// full means that Take has found no worker with capacity, and none has gained capacity since.
+	full      bool
 	heapIndex heap.Position // position in Placement.readyGroups
-	turnIndex heap.Position // position in Placement.turns
+	turnIndex heap.Position // position in Placement.keyTurns
 }
 
 func needsKey(needs []string) string { return strings.Join(needs, "\x00") }
 
-// openNeedsSet returns a set, and creates it if necessary. avoids can be nil.
-func (p *Placement) openNeedsSet(needs []string, avoids *avoidance, o Pool) *needsSet {
-	key := o.key() + needsKey(needs) + avoids.key()
+// openNeedsSet returns a set, and reuses a spare one or creates it if necessary. avoiding is nil
+// unless the tasks avoid workers.
+func (p *Placement) openNeedsSet(needs []string, avoiding *avoidance, pool Pool) *needsSet {
+	key := pool.key() + needsKey(needs) + avoiding.key()
 	set := p.needsSets[key]
 	if set != nil {
 		return set
@@ -52,31 +58,32 @@ func (p *Placement) openNeedsSet(needs []string, avoids *avoidance, o Pool) *nee
 		set = p.spareSets[i]
 		p.spareSets = slices.Delete(p.spareSets, i, i+1)
 	} else {
-		set = &needsSet{needs: needs, avoids: avoids, pool: o, key: key}
+		set = &needsSet{needs: needs, avoidance: avoiding, pool: pool, key: key}
 		p.moveSet(set, p.groupFor(set))
 	}
-	if avoids != nil {
-		p.avoiding = append(p.avoiding, set)
+	if avoiding != nil {
+		p.avoidingSets = append(p.avoidingSets, set)
 	}
 	p.needsSets[key] = set
-	p.needsList = append(p.needsList, set)
-	set.served = set.group.takers > 0
+	p.orderedSets = append(p.orderedSets, set)
+	set.served = set.group.workersInService > 0
 	return set
 }
 
-// removeEmptyNeedsSet turns a set without tasks into a spare one, or removes it if it avoids
-// workers.
+// removeEmptyNeedsSet turns a set into a spare one if it has no tasks. An empty set that avoids
+// workers is removed instead, because only sets with tasks follow the changes of their rules.
 func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 	if len(set.subqueues) > 0 {
 		return
 	}
 	delete(p.needsSets, set.key)
-	p.needsList = without(p.needsList, set)
-	if g := set.group; !slices.ContainsFunc(g.sets, func(s *needsSet) bool { return len(s.subqueues) > 0 }) {
-		g.full = false // like a new group, so that spare sets influence no decision
+	p.orderedSets = without(p.orderedSets, set)
+	hasTasks := func(s *needsSet) bool { return len(s.subqueues) > 0 }
+	if !slices.ContainsFunc(set.group.sets, hasTasks) {
+		set.group.full = false // like a new group, so that spare sets influence no decision
 	}
-	if set.avoids != nil {
-		p.avoiding = without(p.avoiding, set)
+	if set.avoidance != nil {
+		p.avoidingSets = without(p.avoidingSets, set)
 		p.leaveGroup(set)
 		return
 	}
@@ -90,33 +97,34 @@ func (p *Placement) removeEmptyNeedsSet(set *needsSet) {
 // groupFor finds or creates the worker group for a set of needs. It first decides which workers the
 // set avoids.
 func (p *Placement) groupFor(set *needsSet) *workerGroup {
-	if set.avoids != nil {
-		set.avoids.heed(set.needs, p.workers)
+	if set.avoidance != nil {
+		set.avoidance.chooseActiveRules(set.needs, p.workers)
 	}
-	var fit []*Worker
-	for _, w := range p.workers {
-		if set.admits(w) {
-			fit = append(fit, w)
+	var admitted []*Worker
+	for _, worker := range p.workers {
+		if set.admits(worker) {
+			admitted = append(admitted, worker)
 		}
 	}
-	if i := slices.IndexFunc(p.groups, func(g *workerGroup) bool { return g.is(fit, set.pool) }); i >= 0 {
+	if i := slices.IndexFunc(p.groups, func(g *workerGroup) bool { return g.hasExactly(admitted, set.pool) }); i >= 0 {
 		return p.groups[i]
 	}
-	return p.newGroup(fit, set.pool)
+	return p.newGroup(admitted, set.pool)
 }
 
-func (g *workerGroup) is(workers []*Worker, o Pool) bool {
-	return g.pool == o && slices.Equal(g.workers, workers)
+func (g *workerGroup) hasExactly(workers []*Worker, pool Pool) bool {
+	return g.pool == pool && slices.Equal(g.workers, workers)
 }
 
-// newGroup creates a group of workers, which must be sorted by ID. It must get a set of needs.
-func (p *Placement) newGroup(workers []*Worker, o Pool) *workerGroup {
-	g := &workerGroup{pool: o}
-	for _, w := range workers {
-		g.add(w)
+// newGroup creates a group of workers, which must be sorted by ID. The caller must move a set of
+// needs into the group.
+func (p *Placement) newGroup(workers []*Worker, pool Pool) *workerGroup {
+	group := &workerGroup{pool: pool}
+	for _, worker := range workers {
+		group.add(worker)
 	}
-	p.groups = append(p.groups, g)
-	return g
+	p.groups = append(p.groups, group)
+	return group
 }
 
 // moveSet moves a set of needs with its candidates to another group.
@@ -124,7 +132,8 @@ func (p *Placement) moveSet(set *needsSet, to *workerGroup) {
 	if set.group != nil {
 		p.leaveGroup(set)
 	}
-	set.group, to.sets = to, append(to.sets, set)
+	set.group = to
+	to.sets = append(to.sets, set)
 	for _, sub := range set.subqueues {
 		p.updateSubqueue(sub)
 	}
@@ -132,88 +141,89 @@ func (p *Placement) moveSet(set *needsSet, to *workerGroup) {
 
 // leaveGroup takes a set of needs out of its group, and removes the group if it has no other set.
 func (p *Placement) leaveGroup(set *needsSet) {
-	g := set.group
+	group := set.group
 	for _, sub := range set.subqueues {
 		if sub.requirement == nil {
-			heap.Remove(&g.ready, sub)
-			heap.Remove(&g.turns, byTurn[*subqueue]{sub})
+			heap.Remove(&group.ready, sub)
+			heap.Remove(&group.keyTurns, byTurn[*subqueue]{sub})
 		}
 	}
-	p.updateGroup(g)
-	g.sets = without(g.sets, set)
-	if len(g.sets) > 0 {
+	p.updateGroup(group)
+	group.sets = without(group.sets, set)
+	if len(group.sets) > 0 {
 		return
 	}
-	p.groups = without(p.groups, g)
-	for _, w := range g.workers {
-		w.memberships = without(w.memberships, w.membershipIn(g))
+	p.groups = without(p.groups, group)
+	for _, worker := range group.workers {
+		worker.memberships = without(worker.memberships, worker.membershipIn(group))
 	}
 }
 
 // joinGroups adds a worker to the groups whose needs it satisfies. If it satisfies only some sets
-// of a group, these get a new group.
-func (p *Placement) joinGroups(w *Worker) {
-	for _, g := range p.groups { // without the groups that the loop appends
-		fit := slices.DeleteFunc(slices.Clone(g.sets), func(set *needsSet) bool { return !set.admits(w) })
-		if len(fit) == 0 {
+// of a group, the group splits: these sets get a new group, which also has the worker.
+func (p *Placement) joinGroups(worker *Worker) {
+	for _, group := range p.groups { // without the groups that the loop appends
+		satisfied := slices.DeleteFunc(slices.Clone(group.sets), func(set *needsSet) bool { return !set.admits(worker) })
+		if len(satisfied) == 0 {
 			continue
 		}
-		if len(fit) < len(g.sets) {
-			g = p.newGroup(g.workers, g.pool)
-			for _, set := range fit {
-				p.moveSet(set, g)
+		if len(satisfied) < len(group.sets) {
+			group = p.newGroup(group.workers, group.pool)
+			for _, set := range satisfied {
+				p.moveSet(set, group)
 			}
 		}
-		g.add(w)
+		group.add(worker)
 	}
 }
 
 // leaveGroups takes a worker out of its groups, and merges each of them with a group that differed
 // from it only in this worker.
-func (p *Placement) leaveGroups(w *Worker) {
-	for len(w.memberships) > 0 {
-		g := w.memberships[0].group
-		g.remove(w)
-		i := slices.IndexFunc(p.groups, func(o *workerGroup) bool { return o != g && o.is(g.workers, g.pool) })
+func (p *Placement) leaveGroups(worker *Worker) {
+	for len(worker.memberships) > 0 {
+		group := worker.memberships[0].group
+		group.remove(worker)
+		isTwin := func(other *workerGroup) bool { return other != group && other.hasExactly(group.workers, group.pool) }
+		i := slices.IndexFunc(p.groups, isTwin)
 		if i < 0 {
 			continue
 		}
-		for twin := p.groups[i]; len(g.sets) > 0; {
-			p.moveSet(g.sets[0], twin)
+		twin := p.groups[i]
+		for len(group.sets) > 0 { // the group goes away with its last set
+			p.moveSet(group.sets[0], twin)
 		}
 	}
 }
 
-// reopenGroups forgets which groups are full. Before SetExact, the decisions depend on which groups
-// are known to be full.
-func (p *Placement) reopenGroups() {
-	for _, g := range p.groups {
-		if g.full {
-			g.full = false
-			p.updateGroup(g)
+// reopenAllGroups forgets which groups are full, so that Next offers their candidates again.
+func (p *Placement) reopenAllGroups() {
+	for _, group := range p.groups {
+		if group.full {
+			group.full = false
+			p.updateGroup(group)
 		}
 	}
 }
 
-// updateGroups returns the groups of a worker to their heap if the worker has capacity now.
-func (p *Placement) updateGroups(w *Worker) {
-	for _, m := range w.memberships {
-		if g := m.group; g.full && w.hasCapacityIn(g.pool) {
-			g.full = false
-			p.updateGroup(g)
+// reopenGroupsOf ends the state "full" of the groups in which a worker has capacity now.
+func (p *Placement) reopenGroupsOf(worker *Worker) {
+	for _, m := range worker.memberships {
+		if group := m.group; group.full && worker.hasCapacityIn(group.pool) {
+			group.full = false
+			p.updateGroup(group)
 		}
 	}
 }
 
-// UpdateServed updates the result of Task.Served after workers have changed. It reports whether
-// that has changed for a set of needs or a requirement.
+// UpdateServed updates the results of Task.Served after workers have changed. It reports whether
+// the result has changed for any set of needs or requirement.
 func (p *Placement) UpdateServed() (changed bool) {
 	changed = p.updateAvoidance()
 	changed = p.updateServers() || changed
-	for _, set := range p.needsList {
-		was := set.served
-		set.served = set.group.takers > 0
-		changed = changed || set.served != was
+	for _, set := range p.orderedSets {
+		wasServed := set.served
+		set.served = set.group.workersInService > 0
+		changed = changed || set.served != wasServed
 	}
 	return changed
 }

@@ -1,14 +1,15 @@
 package placement
 
-// The tasks of a job with a limit have subqueues of their own, which leave their heaps while the
-// job is at its limit. A job can span queues and keys. Jobs without a limit are unknown here, and
-// no job has a durable part.
+// A job can limit the number of its running tasks, or be held, so that no task starts. The tasks of
+// such a job have subqueues of their own (see bucket.go), which Next does not see while the job's
+// limiter is blocked. A job can span queues and keys. Jobs without a limit are unknown here, and
+// the Store keeps nothing about jobs.
 
 // JobLimit is the limit that the tasks of a job share. The zero value is no limit.
 type JobLimit struct {
 	Job         string
 	Concurrency uint32 // attempts that can be booked at the same time
-	Held        bool   // none can be booked
+	Held        bool   // no attempt can be booked
 }
 
 // job has the tasks with the same JobLimit.
@@ -28,7 +29,7 @@ func (p *Placement) openJob(limit JobLimit) *job {
 	j := p.jobs[limit]
 	if j == nil {
 		j = &job{name: limit.Job, held: limit.Held, limits: Limits{Concurrency: limit.Concurrency}}
-		j.limiter.job, j.limiter.blocked = j, limit.Held
+		j.limiter = limiter{job: j, blocked: limit.Held}
 		p.jobs[limit] = j
 	}
 	return j
@@ -39,21 +40,21 @@ func (p *Placement) leaveJob(sub *subqueue) {
 	j := sub.job
 	j.subqueues = without(j.subqueues, sub)
 	if len(j.subqueues) == 0 {
-		delete(p.jobs, JobLimit{j.name, j.limits.Concurrency, j.held})
+		delete(p.jobs, JobLimit{Job: j.name, Concurrency: j.limits.Concurrency, Held: j.held})
 	}
 }
 
-// isHeld reports whether no task of the job can start. j can be nil.
+// isHeld reports whether the job is held. The receiver can be nil.
 func (j *job) isHeld() bool { return j != nil && j.held }
 
-// heldByJob reports whether the subqueue belongs to a job that is at its limit.
-func (sub *subqueue) heldByJob() bool { return sub.job != nil && sub.job.limiter.blocked }
+// isBlockedByJob reports whether the subqueue belongs to a job that is held or at its limit.
+func (sub *subqueue) isBlockedByJob() bool { return sub.job != nil && sub.job.limiter.blocked }
 
-// heldByJobs returns the number of candidates that the limit of their job holds back, and not that
-// of their key.
-func (q *Queue) heldByJobs() (n int) {
+// countBlockedByJobs returns the number of candidates that their job blocks, without those that
+// their key blocks too.
+func (q *Queue) countBlockedByJobs() (n int) {
 	for _, sub := range q.subqueues {
-		if sub.heldByJob() {
+		if sub.isBlockedByJob() {
 			for _, b := range sub.ready {
 				n += len(b.candidates)
 			}
@@ -62,18 +63,20 @@ func (q *Queue) heldByJobs() (n int) {
 	return n
 }
 
-// SetJobLimit replaces the limit of a task that has joined. It stays a candidate if it was. A
-// booked task counts for the new limit, even if it exceeds it.
-func (p *Placement) SetJobLimit(t *Task, limit JobLimit, booked bool) {
-	from, to := t.bucket.subqueue, p.openJob(limit)
-	if from.job == to {
+// SetJobLimit replaces the limit of a task that has joined. A candidate stays a candidate. A booked
+// task counts for the new limit, even if the job then exceeds that limit.
+func (p *Placement) SetJobLimit(task *Task, limit JobLimit, booked bool) {
+	subKey := task.bucket.subqueue.key()
+	oldJob, newJob := subKey.job, p.openJob(limit)
+	if oldJob == newJob {
 		return
 	}
-	if booked && from.job != nil {
-		p.endAttempt(&from.job.limiter)
+	if booked && oldJob != nil {
+		p.endAttempt(&oldJob.limiter)
 	}
-	if booked && to != nil {
-		p.startAttempt(&to.limiter)
+	if booked && newJob != nil {
+		p.startAttempt(&newJob.limiter)
 	}
-	p.move(t, p.openBucket(subqueueKey{queue: from.queue, needs: from.needs, requirement: from.requirement, job: to, share: from.share}, t.bucket.key))
+	subKey.job = newJob
+	p.move(task, p.openBucket(subKey, task.bucket.key))
 }

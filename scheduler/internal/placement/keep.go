@@ -7,40 +7,53 @@ import (
 )
 
 // A loop has no task between two supersteps, but it needs its slots again a moment later. So it can
-// keep slots of a worker, with the resources of its tasks. The caller decides how many (Keep), and
-// names the loop of each booking and of each candidate. A kept slot is idle while no task of the
-// loop is booked on it.
+// keep slots of a worker, with the resources of its tasks. The caller decides how many (a Keep),
+// and names the loop of each booking and of each candidate. A loop that keeps or uses slots of a
+// worker is a tenant of that worker.
 //
-// Idle slots count as load for the tasks from which they are kept. These tasks also get nothing in
-// advance on a worker that would start them in the next free slot. A worker with Capacity.Divides
-// can hold such tasks back itself.
+// A kept slot is idle while no task of its loop is booked on it. For the tasks from which it is
+// kept, an idle slot counts as load. These tasks are also not assigned in advance, because the
+// worker would start them in the next free slot, unless it has Capacity.Divides.
 //
-// The heaps know nothing of this, so a farm without such loops pays nothing. Take looks for a
-// worker on which the candidate leaves the kept slots free. If there is none, Next skips the
-// candidate's subqueue for the rest of the round. [Worker.RoomFor] has the numbers from which the
-// caller divides the slots.
+// The heaps of candidates know nothing of this, so a farm without such loops pays nothing. Take
+// looks for a worker on which the candidate leaves the kept slots free. If there is none, Next
+// skips the candidate's subqueue for the rest of the round.
+//
+// This file records what the tenants keep and use. Three other files apply these records:
+//
+//	keep_room.go    counts the tasks that fit beside kept slots
+//	keep_choice.go  chooses the worker of a candidate
+//	keep_anchor.go  has the rules that apply after HoldAnchors
 
 // Loop names a loop. The zero value stands for the tasks outside loops.
 type Loop uint64
 
-// Keep is the part of a worker that a loop keeps. Tasks of a higher priority can use all but the
-// anchor, which is the one slot that the loop needs to store its working copies there.
+// noLoop is the Loop of the tasks outside loops.
+const noLoop Loop = 0
+
+// Keep is the part of a worker that a loop keeps. Tasks of a lower priority get none of its slots,
+// and tasks of the same priority only the slots beyond its share. Tasks of a higher priority can
+// use all but the anchor, which is the one slot that the loop needs to store its working copies
+// there.
 type Keep struct {
 	Priority int32
 	Each     resources.Amounts // what each task of the loop asks for
 	Slots    int               // kept from lower priorities
 	Share    int               // the part of Slots that is also kept from the same priority
 	// Anchored keeps one slot from the same priority even if Share is 0, and after HoldAnchors from
-	// all priorities. Other loops can plan with that slot, because this loop is ready to leave it.
+	// all priorities. RoomFor does not count the anchor as a share, because the loop gives it up
+	// with its next store.
 	Anchored bool
-	// Crowded means that the loop keeps its Share in common with the other such loops of its
-	// priority. Together they keep at most CrowdSlots.
+	// Crowded means that the loops of this priority outnumber the slots. These loops form a crowd,
+	// which keeps their shares in common: from the tasks outside loops, but not from each other. The
+	// crowd keeps at most CrowdSlots.
 	Crowded    bool
 	CrowdSlots int
 }
 
-// from returns the number of slots that are kept from the tasks with a priority.
-func (k *Keep) from(priority int32) int {
+// slotsKeptFrom returns the number of slots that the loop keeps for itself from the tasks with a
+// priority. The slots of a crowd, and an anchor against higher priorities, are counted elsewhere.
+func (k *Keep) slotsKeptFrom(priority int32) int {
 	switch {
 	case priority < k.Priority:
 		return k.Slots
@@ -52,142 +65,159 @@ func (k *Keep) from(priority int32) int {
 	return k.Share
 }
 
-// tenant is a loop that keeps or uses slots of one worker, with these slots.
-type tenant struct {
-	Keep
-	loop   Loop
-	used   int            // booked slots
-	booked resources.Sum  // of these slots
-	lines  map[string]int // booked attempts by Booking.Line
+// isInCrowd reports whether the loop belongs to the crowd with a priority.
+func (k *Keep) isInCrowd(priority int32) bool { return k.Crowded && k.Priority == priority }
+
+// anchors returns the number of the loop's anchors on the worker.
+func (k *Keep) anchors() int {
+	if k.Anchored {
+		return 1
+	}
+	return 0
 }
 
-func (k *tenant) bookings() occupancy { return occupancy{k.used, k.booked} }
+// loopTenant is what one loop keeps and uses of one worker.
+type loopTenant struct {
+	Keep
+	loop           Loop
+	usedSlots      int            // booked slots
+	booked         resources.Sum  // resources of these slots
+	attemptsByLine map[string]int // booked attempts in each namespace (Booking.Line)
+}
+
+func (t *loopTenant) bookings() occupancy { return occupancy{slots: t.usedSlots, sum: t.booked} }
 
 // tenancy has the tenants of all workers.
 type tenancy struct {
 	// byWorker has the IDs of workers as keys. So a Keep outlasts its worker, like the caller's
 	// record of it.
-	byWorker map[string][]*tenant
-	keeps    int          // tenants that keep slots
-	used     map[Loop]int // booked slots on all workers
-	shares   map[Loop]int // slots that a loop keeps for itself from its own priority, on all workers
-	awaited  []*Worker    // those with isAwaitedByLarger
+	byWorker   map[string][]*loopTenant
+	keepCount  int          // number of the tenants that keep slots
+	usedSlots  map[Loop]int // booked slots on all workers
+	shareSlots map[Loop]int // slots that a loop keeps for itself from its own priority, on all workers
+	awaited    []*Worker    // the workers with isAwaitedByLarger
 
 	holdsAnchors bool // HoldAnchors has been called
 }
 
-func (w *Worker) tenants() []*tenant { return w.in.tenancy.byWorker[w.ID] }
+func (w *Worker) tenants() []*loopTenant { return w.placement.tenancy.byWorker[w.ID] }
 
 // find returns a tenant, or nil.
-func (y *tenancy) find(worker string, loop Loop) *tenant {
-	for _, k := range y.byWorker[worker] {
-		if k.loop == loop {
-			return k
+func (t *tenancy) find(workerID string, loop Loop) *loopTenant {
+	for _, tenant := range t.byWorker[workerID] {
+		if tenant.loop == loop {
+			return tenant
 		}
 	}
 	return nil
 }
 
-func (y *tenancy) open(worker string, loop Loop) *tenant {
-	k := y.find(worker, loop)
-	if k == nil {
-		k = &tenant{loop: loop, lines: map[string]int{}}
-		y.byWorker[worker] = append(y.byWorker[worker], k)
+// open returns a tenant, and creates it if necessary.
+func (t *tenancy) open(workerID string, loop Loop) *loopTenant {
+	tenant := t.find(workerID, loop)
+	if tenant == nil {
+		tenant = &loopTenant{loop: loop, attemptsByLine: map[string]int{}}
+		t.byWorker[workerID] = append(t.byWorker[workerID], tenant)
 	}
-	return k
+	return tenant
 }
 
-func (y *tenancy) removeIfUnused(worker string, k *tenant) {
-	if k.Slots > 0 || k.used > 0 {
+func (t *tenancy) removeIfUnused(workerID string, tenant *loopTenant) {
+	if tenant.Slots > 0 || tenant.usedSlots > 0 {
 		return
 	}
-	y.byWorker[worker] = without(y.byWorker[worker], k)
-	if len(y.byWorker[worker]) == 0 {
-		delete(y.byWorker, worker)
+	t.byWorker[workerID] = without(t.byWorker[workerID], tenant)
+	if len(t.byWorker[workerID]) == 0 {
+		delete(t.byWorker, workerID)
 	}
 }
 
 // SetKeep replaces what a loop keeps of a worker, which need not exist. The zero Keep keeps
 // nothing.
-func (p *Placement) SetKeep(worker string, loop Loop, keep Keep) {
-	y := &p.tenancy
-	k := y.open(worker, loop)
-	// min is 1 if the tenant keeps any slot, so this counts a tenant that begins or ceases to do
-	// so.
-	y.keeps += min(keep.Slots, 1) - min(k.Slots, 1)
-	addTo(y.shares, loop, keep.from(keep.Priority)-k.from(k.Priority))
-	k.Keep = keep
-	y.removeIfUnused(worker, k)
-	if i, found := indexOf(p.workers, &Worker{ID: worker}); found && y.holdsAnchors {
+func (p *Placement) SetKeep(workerID string, loop Loop, keep Keep) {
+	tenant := p.tenancy.open(workerID, loop)
+	old := tenant.Keep
+	if old.Slots > 0 {
+		p.tenancy.keepCount--
+	}
+	if keep.Slots > 0 {
+		p.tenancy.keepCount++
+	}
+	addToCount(p.tenancy.shareSlots, loop, keep.slotsKeptFrom(keep.Priority)-old.slotsKeptFrom(old.Priority))
+	tenant.Keep = keep
+	p.tenancy.removeIfUnused(workerID, tenant)
+	if i, found := searchWorkers(p.workers, &Worker{ID: workerID}); found && p.tenancy.holdsAnchors {
 		p.updateWorker(p.workers[i]) // its capacity can depend on the kept slots
 	}
 }
 
-// count adds a booking to its loop, or removes it if by is -1. Booking.Shared is of no use here,
-// because the tasks in one slot can belong to different loops.
-func (y *tenancy) count(b Booking, by int) {
-	if b.Loop == 0 || !b.Task.Pool().IsOrdinary() {
+// countBooking adds a booking to its loop if delta is 1, and removes it if delta is -1. It cannot
+// rely on Booking.Shared, because the tasks in one slot can belong to different loops.
+func (t *tenancy) countBooking(booking Booking, delta int) {
+	if booking.Loop == noLoop || !booking.Task.Pool().IsOrdinary() {
 		return
 	}
-	k := y.open(b.Worker.ID, b.Loop)
-	if b.Line != "" {
-		before := k.lines[b.Line]
-		addTo(k.lines, b.Line, by)
+	tenant := t.open(booking.Worker.ID, booking.Loop)
+	if booking.Line != "" {
+		before := tenant.attemptsByLine[booking.Line]
+		addToCount(tenant.attemptsByLine, booking.Line, delta)
 		// The attempts of one namespace share a slot, so only the first and the last one count.
-		if before > 0 && before+by > 0 {
+		if before > 0 && before+delta > 0 {
 			return
 		}
 	}
-	k.used += by
-	k.booked = k.booked.Plus(b.Task.requirement().Amounts, by)
-	addTo(y.used, b.Loop, by)
-	y.removeIfUnused(b.Worker.ID, k)
+	tenant.usedSlots += delta
+	tenant.booked = tenant.booked.Plus(booking.Task.requirement().Amounts, delta)
+	addToCount(t.usedSlots, booking.Loop, delta)
+	t.removeIfUnused(booking.Worker.ID, tenant)
 }
 
-func addTo[K comparable](counts map[K]int, key K, by int) {
-	counts[key] += by
+// addToCount changes a count, and leaves no count of 0 in the map.
+func addToCount[K comparable](counts map[K]int, key K, delta int) {
+	counts[key] += delta
 	if counts[key] == 0 {
 		delete(counts, key)
 	}
 }
 
 // KeepsSlots reports whether any loop keeps a slot.
-func (p *Placement) KeepsSlots() bool { return p.tenancy.keeps > 0 }
+func (p *Placement) KeepsSlots() bool { return p.tenancy.keepCount > 0 }
 
 // UsedBy returns the number of slots that the tasks of a loop have booked on all workers.
-func (p *Placement) UsedBy(loop Loop) int { return p.tenancy.used[loop] }
+func (p *Placement) UsedBy(loop Loop) int { return p.tenancy.usedSlots[loop] }
 
 // IsUsedBy reports whether a task of a loop has booked a slot of the worker, or shares one.
 func (w *Worker) IsUsedBy(loop Loop) bool {
-	k := w.in.tenancy.find(w.ID, loop)
-	return k != nil && k.used > 0
+	tenant := w.placement.tenancy.find(w.ID, loop)
+	return tenant != nil && tenant.usedSlots > 0
 }
 
 // LoopsKeepingFrom returns the loops that keep slots of the worker from the tasks with a priority,
 // in ascending order.
 func (w *Worker) LoopsKeepingFrom(priority int32) (loops []Loop) {
-	for _, k := range w.tenants() {
-		isKept := k.from(priority) > 0 || (k.isInCrowd(priority) && k.Share > 0)
-		if isKept || (k.Anchored && w.in.tenancy.holdsAnchors) {
-			loops = append(loops, k.loop)
+	for _, tenant := range w.tenants() {
+		keepsInCrowd := tenant.isInCrowd(priority) && tenant.Share > 0
+		keepsAnchor := tenant.Anchored && w.placement.tenancy.holdsAnchors
+		if tenant.slotsKeptFrom(priority) > 0 || keepsInCrowd || keepsAnchor {
+			loops = append(loops, tenant.loop)
 		}
 	}
 	slices.Sort(loops)
 	return loops
 }
 
-// OwesKeptSlot reports whether a loop waits for a slot that it keeps from the tasks with a
-// priority. No such task may then follow in a booked slot.
+// OwesKeptSlot reports whether tasks occupy a slot of the worker that a loop keeps from the given
+// priority. The next slot that becomes free then belongs to the loop, so no task with that priority
+// may be assigned in advance to follow in a booked slot.
 func (w *Worker) OwesKeptSlot(priority int32) bool {
-	if w.in.tenancy.keeps == 0 {
+	if !w.placement.KeepsSlots() || !w.keepsSlotsFrom(priority, noLoop) {
 		return false
 	}
-	// The loop 0 stands for a task outside all loops.
-	if !w.keepsFrom(priority, 0) {
-		return false
+	var wanted int // slots that are booked or kept
+	if w.placement.tenancy.holdsAnchors {
+		wanted = w.takenFromNonLoopTasks(priority, noLoop).slots + w.runningNonLoopBookings(priority).slots
+	} else {
+		wanted = w.bookings().plusIdle(w, selectKeptFrom(priority, noLoop)).slots
 	}
-	if w.in.tenancy.holdsAnchors {
-		return w.takenFromNonLoopTasks(priority, 0).slots+w.runningNonLoopTasks(priority).slots > int(w.capacity.Slots)
-	}
-	return w.present().withIdle(w, keptFrom(priority, 0)).slots > int(w.capacity.Slots)
+	return wanted > int(w.capacity.Slots)
 }

@@ -8,75 +8,86 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
-// These functions count the tasks that fit on a worker beside its bookings and kept slots. That
-// number is the room on the worker. They do not change the Placement, so queries can use them.
+// A loop can keep slots of a worker between its tasks, and is then a tenant of that worker (see
+// keep.go). The functions in this file count the tasks that fit on a worker beside its bookings and
+// kept slots. That number is the room on the worker. They add up an occupancy, and then ask it with
+// roomOn. They change nothing, so the caller can use them to plan what each loop keeps.
 
 // occupancy is a real or an assumed load of one worker.
 type occupancy struct {
 	slots int
-	sum   resources.Sum
+	sum   resources.Sum // resources of the tasks in these slots
 }
 
-// keptSlots selects some of the slots that a tenant keeps.
-type keptSlots func(*tenant) int
+// slotSelector returns how many of the slots that a tenant keeps count for a question.
+type slotSelector func(*loopTenant) int
 
-// lowest is a priority from which all slots are kept.
-const lowest = math.MinInt32
+// selectNone selects no kept slot.
+func selectNone(*loopTenant) int { return 0 }
 
-// keptFrom selects the slots that other loops keep from a task with the given priority and loop.
-func keptFrom(priority int32, loop Loop) keptSlots {
-	return func(k *tenant) int {
-		if k.loop == loop {
+// lowestPriority is a priority from which all slots are kept.
+const lowestPriority = math.MinInt32
+
+// selectKeptFrom selects the slots that other loops keep from a task with the given priority and
+// loop.
+func selectKeptFrom(priority int32, loop Loop) slotSelector {
+	return func(tenant *loopTenant) int {
+		if tenant.loop == loop {
 			return 0
 		}
-		return k.from(priority)
+		return tenant.slotsKeptFrom(priority)
 	}
 }
 
-func (w *Worker) hasKept(kept keptSlots) bool {
-	return slices.ContainsFunc(w.tenants(), func(k *tenant) bool { return kept(k) > 0 })
+// hasKept reports whether any tenant of the worker keeps a selected slot.
+func (w *Worker) hasKept(kept slotSelector) bool {
+	return slices.ContainsFunc(w.tenants(), func(t *loopTenant) bool { return kept(t) > 0 })
 }
 
-// present returns the bookings of a worker.
-func (w *Worker) present() occupancy { return occupancy{w.load, w.sum} }
+// bookings returns the bookings of a worker.
+func (w *Worker) bookings() occupancy { return occupancy{slots: w.load, sum: w.resourceSum} }
 
-func (o occupancy) plus(each resources.Amounts, count int) occupancy {
+// plusTasks adds a number of tasks, each of which asks for the given resources. A negative number
+// adds nothing.
+func (o occupancy) plusTasks(each resources.Amounts, count int) occupancy {
 	if count <= 0 {
 		return o
 	}
-	return occupancy{o.slots + count, o.sum.Plus(each, count)}
+	return occupancy{slots: o.slots + count, sum: o.sum.Plus(each, count)}
 }
 
-func (o occupancy) with(other occupancy) occupancy {
+func (o occupancy) plus(other occupancy) occupancy {
 	if other.slots == 0 {
 		return o
 	}
-	return occupancy{o.slots + other.slots, o.sum.With(&other.sum)}
+	return occupancy{slots: o.slots + other.slots, sum: o.sum.With(&other.sum)}
 }
 
-// withIdle adds the selected slots that no task of their loop has booked.
-func (o occupancy) withIdle(w *Worker, kept keptSlots) occupancy {
-	for _, k := range w.tenants() {
-		o = o.plus(k.Each, kept(k)-k.used)
+// plusIdle adds the selected slots that no task of their loop has booked.
+func (o occupancy) plusIdle(worker *Worker, kept slotSelector) occupancy {
+	for _, tenant := range worker.tenants() {
+		o = o.plusTasks(tenant.Each, kept(tenant)-tenant.usedSlots)
 	}
 	return o
 }
 
-// withAll adds all selected slots.
-func (o occupancy) withAll(w *Worker, kept keptSlots) occupancy {
-	for _, k := range w.tenants() {
-		o = o.plus(k.Each, kept(k))
+// plusKept adds all selected slots, whether they are booked or idle.
+func (o occupancy) plusKept(worker *Worker, kept slotSelector) occupancy {
+	for _, tenant := range worker.tenants() {
+		o = o.plusTasks(tenant.Each, kept(tenant))
 	}
 	return o
 }
 
-// roomOn returns the number of further tasks that could run on a worker at once.
-func (o occupancy) roomOn(w *Worker, each resources.Amounts) int {
-	slots := int(w.capacity.Slots)
-	return max(min(slots-o.slots, o.sum.Room(w.offer.Amounts, slots, each)), 0)
+// roomOn returns the number of further tasks with the given resources that could run at once on a
+// worker with this occupancy.
+func (o occupancy) roomOn(worker *Worker, each resources.Amounts) int {
+	slots := int(worker.capacity.Slots)
+	return max(min(slots-o.slots, o.sum.Room(worker.offer.Amounts, slots, each)), 0)
 }
 
-// Room has the numbers of a loop's tasks that could run on a worker at once.
+// Room has the number of a loop's tasks that could run on a worker at once, under four assumptions
+// about the other work.
 type Room struct {
 	Open     int // beside the loops of higher priorities
 	Unshared int // beside those loops, and the shares of the other loops with the same priority
@@ -89,128 +100,126 @@ type Room struct {
 // RoomFor returns the room for a loop whose tasks have the given priority, and ask for the given
 // resources.
 func (w *Worker) RoomFor(loop Loop, priority int32, each resources.Amounts) Room {
-	kept := keptFrom(priority, loop)
-	higher := func(k *tenant) int {
-		if k.Priority == priority {
+	kept := selectKeptFrom(priority, loop)
+	keptByHigher := func(t *loopTenant) int {
+		if t.Priority == priority {
 			return 0
 		}
-		return kept(k)
+		return kept(t)
 	}
-	shared := func(k *tenant) int {
-		if k.Priority == priority && k.loop != loop {
-			return k.Share
+	keptByHigherOrShared := func(t *loopTenant) int {
+		if t.Priority == priority && t.loop != loop {
+			return t.Share
 		}
-		return kept(k)
+		return kept(t)
 	}
-	others := w.present()
-	if own := w.in.tenancy.find(w.ID, loop); own != nil {
-		others = occupancy{max(w.load-own.used, 0), w.sum.Minus(&own.booked)}
-	}
-	shares := occupancy{}.withAll(w, shared)
+	otherShares := occupancy{}.plusKept(w, keptByHigherOrShared)
 	room := Room{
-		Excess:   shares.slots - int(w.capacity.Slots),
-		Open:     occupancy{}.withAll(w, higher).roomOn(w, each),
-		Unshared: shares.roomOn(w, each),
-		Vacant:   others.roomOn(w, each),
-		Free:     others.withIdle(w, kept).roomOn(w, each),
+		Open:     occupancy{}.plusKept(w, keptByHigher).roomOn(w, each),
+		Unshared: otherShares.roomOn(w, each),
+		Excess:   otherShares.slots - int(w.capacity.Slots),
 	}
 	// Under the rules for anchors, the tasks that only wait on the worker do not count.
-	if w.in.tenancy.holdsAnchors {
-		nonLoopTasks := w.runningNonLoopTasks(lowest)
-		room.Vacant = nonLoopTasks.with(w.takenByLoops(loop, nothingKept)).roomOn(w, each)
-		room.Free = w.runningNonLoopTasks(priority).with(w.takenFromNonLoopTasks(priority, loop)).roomOn(w, each)
+	if w.placement.tenancy.holdsAnchors {
+		room.Vacant = w.runningNonLoopBookings(lowestPriority).plus(w.takenByLoops(loop, selectNone)).roomOn(w, each)
+		room.Free = w.runningNonLoopBookings(priority).plus(w.takenFromNonLoopTasks(priority, loop)).roomOn(w, each)
+		return room
 	}
+	otherBookings := w.bookings()
+	if tenant := w.placement.tenancy.find(w.ID, loop); tenant != nil {
+		otherBookings = occupancy{slots: max(w.load-tenant.usedSlots, 0), sum: w.resourceSum.Minus(&tenant.booked)}
+	}
+	room.Vacant = otherBookings.roomOn(w, each)
+	room.Free = otherBookings.plusIdle(w, kept).roomOn(w, each)
 	return room
 }
 
 // RoomBeside returns the number of a loop's tasks that leave room on the worker for a candidate
 // with the same priority, and for the other loops.
-func (w *Worker) RoomBeside(t *Task, loop Loop, each resources.Amounts) int {
-	return occupancy{}.plus(t.requirement().Amounts, 1).withAll(w, keptFrom(t.priority, loop)).roomOn(w, each)
+func (w *Worker) RoomBeside(task *Task, loop Loop, each resources.Amounts) int {
+	ofCandidate := occupancy{}.plusTasks(task.requirement().Amounts, 1)
+	return ofCandidate.plusKept(w, selectKeptFrom(task.priority, loop)).roomOn(w, each)
 }
 
 // Peers returns the loops with the given priority that keep slots of the worker, in no particular
 // order.
 func (w *Worker) Peers(priority int32) (loops []Loop) {
-	for _, k := range w.tenants() {
-		if k.Slots > 0 && k.Priority == priority {
-			loops = append(loops, k.loop)
+	for _, tenant := range w.tenants() {
+		if tenant.Slots > 0 && tenant.Priority == priority {
+			loops = append(loops, tenant.loop)
 		}
 	}
 	return loops
 }
 
-// Claimants is like Peers, without the loops that only use slots which nobody else wants.
+// Claimants is like Peers, but returns only the loops that have a share of the worker or belong to
+// its crowd. The others only use slots that nobody else wants.
 func (w *Worker) Claimants(priority int32) (loops []Loop) {
-	for _, k := range w.tenants() {
-		if k.Priority == priority && (k.Share > 0 || k.Crowded) {
-			loops = append(loops, k.loop)
+	for _, tenant := range w.tenants() {
+		if tenant.Priority == priority && (tenant.Share > 0 || tenant.Crowded) {
+			loops = append(loops, tenant.loop)
 		}
 	}
 	return loops
 }
 
-// couldTake reports whether the kept slots leave room for a candidate once all other tasks have
-// ended, and the loops of lower priorities have left.
-func (w *Worker) couldTake(t *Task, loop Loop) bool {
-	kept := keptFrom(t.priority, loop)
-	o := occupancy{}.withAll(w, kept)
+// hasRoomOnceEmpty reports whether the kept slots leave room for a candidate once all other tasks
+// have ended, and the loops of lower priorities have left.
+func (w *Worker) hasRoomOnceEmpty(task *Task, loop Loop) bool {
+	taken := occupancy{}.plusKept(w, selectKeptFrom(task.priority, loop))
 	// A crowd consists of loops that outnumber their slots, and keep some in common.
-	if member, common := w.crowd(t.priority); member != nil && loop == 0 {
-		o = o.plus(member.Each, common)
+	if member, crowdSlots := w.crowd(task.priority); member != nil && loop == noLoop {
+		taken = taken.plusTasks(member.Each, crowdSlots)
 	}
-	return o.slots == 0 || w.hasShareOf(loop) || o.roomOn(w, t.requirement().Amounts) > 0
+	return taken.slots == 0 || w.hasShareOf(loop) || taken.roomOn(w, task.requirement().Amounts) > 0
 }
 
+// hasShareOf reports whether a loop keeps slots of the worker for itself, even from its own
+// priority.
 func (w *Worker) hasShareOf(loop Loop) bool {
-	k := w.in.tenancy.find(w.ID, loop)
-	return k != nil && k.Share > 0 && !k.Crowded
+	tenant := w.placement.tenancy.find(w.ID, loop)
+	return tenant != nil && tenant.Share > 0 && !tenant.Crowded
 }
 
 // IsShutOut reports whether the kept slots leave no room for a candidate on any worker that could
 // run it.
 func (t *Task) IsShutOut(loop Loop) bool {
-	return !slices.ContainsFunc(t.group().workers, func(w *Worker) bool { return w.Suits(t) && w.couldTake(t, loop) })
+	return !slices.ContainsFunc(t.group().workers, func(w *Worker) bool { return w.Suits(t) && w.hasRoomOnceEmpty(t, loop) })
 }
 
-// IsExcludedBy reports whether tasks with these rules avoid the worker while they have another one.
-func (w *Worker) IsExcludedBy(rules []Avoid) bool { return w.excludedBy(rules) }
+// ---- the candidates that want the slots of loops ----
 
 // Competitor stands for the candidates of one subqueue that compete with a loop: they lack only an
 // ordinary slot or resources.
 type Competitor struct {
-	First *Task
-	Count int
+	First *Task // the best candidate
+	Count int   // number of the candidates
 }
 
-// Competitors returns the candidates with at least the given priority, the best ones first. It
-// counts at most the given number of candidates for each competitor.
-func (p *Placement) Competitors(priority int32, most int) (list []Competitor) {
-	for _, set := range p.needsList {
+// Competitors returns the competitors with at least the given priority, the best one first. Each
+// Count stops at the given limit.
+func (p *Placement) Competitors(priority int32, limit int) (list []Competitor) {
+	for _, set := range p.orderedSets {
 		for _, sub := range set.subqueues {
 			if sub.wantsSlot() && sub.best().Task.priority >= priority {
-				list = append(list, Competitor{sub.best().Task, sub.countFrom(priority, most)})
+				list = append(list, Competitor{First: sub.best().Task, Count: sub.countAtLeast(priority, limit)})
 			}
 		}
 	}
-	slices.SortFunc(list, func(a, b Competitor) int {
-		if (candidate{a.First}).Before(candidate{b.First}) {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(list, func(a, b Competitor) int { return compareCandidates(a.First, b.First) })
 	return list
 }
 
-// countFrom returns the number of ready candidates with at least the given priority, up to a limit.
-func (sub *subqueue) countFrom(priority int32, most int) (count int) {
-	counts := func(c candidate) bool { return count < most && c.Task.priority >= priority }
-	heap.Walk(sub.ready, func(b *bucket) bool {
-		if !counts(b.best()) {
+// countAtLeast returns the number of ready candidates with at least the given priority, up to a
+// limit. Nothing below a candidate in a heap has a higher priority, so both walks can stop early.
+func (sub *subqueue) countAtLeast(priority int32, limit int) (count int) {
+	isCounted := func(c candidate) bool { return count < limit && c.Task.priority >= priority }
+	heap.Walk(sub.ready, func(b *bucket) (descend bool) {
+		if !isCounted(b.best()) {
 			return false
 		}
-		heap.Walk(b.candidates, func(c candidate) bool {
-			if !counts(c) {
+		heap.Walk(b.candidates, func(c candidate) (descend bool) {
+			if !isCounted(c) {
 				return false
 			}
 			count++
@@ -224,11 +233,8 @@ func (sub *subqueue) countFrom(priority int32, most int) (count int) {
 // HasCompetitors reports whether a candidate has a worker, and lacks only an ordinary slot or
 // resources.
 func (p *Placement) HasCompetitors() bool {
-	isCompetitor := func(sub *subqueue) bool { return sub.wantsSlot() && sub.best().Task.Served() }
-	return slices.ContainsFunc(p.needsList, func(set *needsSet) bool { return slices.ContainsFunc(set.subqueues, isCompetitor) })
+	return p.hasSubqueue(func(sub *subqueue) bool { return sub.wantsSlot() && sub.best().Task.Served() })
 }
 
 // wantsSlot reports whether the limits let a candidate of the subqueue start in an ordinary slot.
-func (sub *subqueue) wantsSlot() bool {
-	return sub.heapIndex.InHeap() && !sub.queue.limiter.blocked && sub.pool().IsOrdinary()
-}
+func (sub *subqueue) wantsSlot() bool { return sub.waitsOnlyForWorker() && sub.pool().IsOrdinary() }

@@ -2,9 +2,28 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// grain is the precision of rates in nanoseconds. The leader checks the clock about this often, so
+// Each queue, key and limited job has a limiter, which applies a limit of concurrent attempts and a
+// rate. While a limit is reached, the limiter is blocked, and its tasks leave the heaps in which
+// Next looks for candidates (see bucket.go). The end of an attempt or a timer unblocks it.
+//
+// A rate is the generic cell rate algorithm (GCRA). Each attempt moves the time at which the next
+// one is due by an interval. An attempt may start earlier than that by a slack, which allows
+// bursts.
+
+// Units of log time. The scheduler may not import the package time.
+const (
+	nanosPerMillisecond = int64(1e6)
+	nanosPerSecond      = int64(1e9)
+)
+
+// ratePrecision is the precision of rates. The leader checks the clock about this often, so
 // attempts that are due within this time can start together.
-const grain = int64(20e6)
+const ratePrecision = 20 * nanosPerMillisecond
+
+// waitsForEvent is the limiter.blockedUntil of a limiter that time does not unblock.
+const waitsForEvent = 0
+
+func divideRoundingUp(n, divisor int64) int64 { return (n + divisor - 1) / divisor }
 
 // Rate allows Count attempts in each Period, and up to Burst at once. A Count of 0 means no limit.
 type Rate struct {
@@ -21,49 +40,48 @@ type Limits struct {
 
 // Interval returns the nanoseconds between two attempts. It rounds up, so that a period never
 // has more than Count attempts, except for those that Slack allows.
-func (r *Rate) Interval() int64 { return (r.Period + int64(r.Count) - 1) / int64(r.Count) }
+func (r *Rate) Interval() int64 { return divideRoundingUp(r.Period, int64(r.Count)) }
 
 // Slack returns the nanoseconds by which an attempt can be early. This makes bursts possible.
 func (r *Rate) Slack() int64 {
-	t := r.Interval()
-	slack := (max(int64(r.Burst), 1) - 1) * t
-	if t < grain {
-		slack = max(slack, grain)
+	interval := r.Interval()
+	slack := (max(int64(r.Burst), 1) - 1) * interval
+	if interval < ratePrecision {
+		slack = max(slack, ratePrecision)
 	}
 	return slack
 }
 
-func (b *Limits) none() bool { return b.Concurrency == 0 && b.Rate.Count == 0 }
+func (l *Limits) isUnlimited() bool { return l.Concurrency == 0 && l.Rate.Count == 0 }
 
-// limiter applies the limits of a queue, a key or a job. While a limit is reached, it is blocked,
-// and its buckets are not in their heaps.
+// limiter applies the limits of a queue, a key or a job.
 type limiter struct {
-	queue   *Queue // nil for a job
-	key     *key   // nil: limiter of the queue itself, or of a job
-	job     *job   // nil for a queue or key
-	running int    // booked attempts
-	kept    int    // candidates with a reservation, which count as if they had started
-	claimed int    // tasks with a claim, which count in the same way
-	waiting int    // candidates in its buckets; 0 for a job, which has no rate
-	// next is the time at which the next attempt would be due if all had started evenly (the
-	// theoretical arrival time of the GCRA algorithm). 0 means that none has started.
-	next      int64
-	blocked   bool          // can be outdated while no candidate waits
-	until     int64         // if blocked: time at which it unblocks itself; 0: only an event unblocks it
-	heapIndex heap.Position // position in Placement.timers
+	queue     *Queue // nil for a job
+	key       *key   // nil: limiter of the queue itself, or of a job
+	job       *job   // nil for a queue or key
+	running   int    // booked attempts
+	reserving int    // candidates that have reserved a worker, which count as if they had started
+	claimed   int    // tasks with a claim, which count in the same way
+	waiting   int    // candidates in its buckets; 0 for a job, which has no rate
+	// nextDue is the time at which the next attempt would be due if all had started evenly (the
+	// theoretical arrival time of the GCRA). 0 means that none has started.
+	nextDue      int64
+	blocked      bool          // can be outdated while no candidate waits
+	blockedUntil int64         // if blocked: time at which it unblocks itself, or waitsForEvent
+	heapIndex    heap.Position // position in Placement.rateTimers
 }
 
 // Before orders the limiters by the time at which they unblock, then by name.
-func (l *limiter) Before(o *limiter) bool {
+func (l *limiter) Before(other *limiter) bool {
 	switch {
-	case l.until != o.until:
-		return l.until < o.until
-	case l.queue != o.queue:
-		return l.queue.name < o.queue.name
-	case l.key == nil || o.key == nil:
-		return l.key == nil && o.key != nil
+	case l.blockedUntil != other.blockedUntil:
+		return l.blockedUntil < other.blockedUntil
+	case l.queue != other.queue:
+		return l.queue.name < other.queue.name
+	case l.key == nil || other.key == nil:
+		return l.key == nil && other.key != nil
 	}
-	return l.key.name < o.key.name
+	return l.key.name < other.key.name
 }
 
 func (l *limiter) Position() *heap.Position { return &l.heapIndex }
@@ -82,64 +100,62 @@ func (l *limiter) limits() *Limits {
 func (l *limiter) paused() bool { return l.key == nil && l.job == nil && l.queue.settings.Paused }
 
 // check reports whether a limit is reached. until is the time at which a rate allows the next
-// attempt, or 0.
+// attempt, or waitsForEvent.
 func (l *limiter) check(now int64) (blocked bool, until int64) {
-	b, coming := l.limits(), l.kept+l.claimed
+	limits := l.limits()
+	promised := l.reserving + l.claimed // attempts that count before they start
 	switch {
-	case l.job.isHeld():
-		return true, 0
-	case l.paused():
-		return true, 0
-	case b.Concurrency > 0 && l.running+coming >= int(b.Concurrency):
-		return true, 0
-	case b.Rate.Count == 0:
+	case l.job.isHeld(), l.paused():
+		return true, waitsForEvent
+	case limits.Concurrency > 0 && l.running+promised >= int(limits.Concurrency):
+		return true, waitsForEvent
+	case limits.Rate.Count == 0:
 		return false, 0
 	}
-	// early is the time by which the next attempt may precede l.next. Each coming attempt uses up
-	// one interval of it.
-	early := b.Rate.Slack() - int64(coming)*b.Rate.Interval()
+	// Each promised attempt uses up one interval of the slack.
+	slack := limits.Rate.Slack() - int64(promised)*limits.Rate.Interval()
 	switch {
-	case max(l.next, now)-early <= now:
+	case max(l.nextDue, now)-slack <= now:
 		return false, 0
-	case early < 0 || l.kept > 0: // the coming attempts take the whole burst, or the round ends first
-		return true, 0
+	case slack < 0: // the promised attempts take the whole burst, however much time passes
+		return true, waitsForEvent
+	case l.reserving > 0: // the reservations end with this round, which updates the limiter
+		return true, waitsForEvent
 	}
-	return true, l.next - early
+	return true, l.nextDue - slack
+}
+
+// allowsStart reports whether no limit is reached. Unlike the field blocked, it is never outdated.
+func (l *limiter) allowsStart(now int64) bool {
+	blocked, _ := l.check(now)
+	return !blocked
 }
 
 // IsWithinLimits reports whether the limits of its queue, key and job let a candidate start. It is
 // for a task whose worker the caller chooses itself, before the first Next of a command.
-func (p *Placement) IsWithinLimits(t *Task) bool {
-	allows := func(l *limiter) bool {
-		blocked, _ := l.check(p.now)
-		return !blocked
-	}
-	sub, k := t.bucket.subqueue, t.bucket.key
-	switch {
-	case !allows(&sub.queue.limiter):
-		return false
-	case k != nil && !allows(&k.limiter):
-		return false
-	}
-	return sub.job == nil || allows(&sub.job.limiter)
+func (p *Placement) IsWithinLimits(task *Task) bool {
+	sub, k := task.bucket.subqueue, task.bucket.key
+	return sub.queue.limiter.allowsStart(p.now) &&
+		(k == nil || k.limiter.allowsStart(p.now)) &&
+		(sub.job == nil || sub.job.limiter.allowsStart(p.now))
 }
 
 // startAttempt counts an attempt that was booked.
 func (p *Placement) startAttempt(l *limiter) {
 	l.running++
-	b := l.limits()
-	if b.none() {
+	limits := l.limits()
+	if limits.isUnlimited() {
 		return
 	}
-	if b.Rate.Count > 0 {
-		l.next = max(l.next, p.now) + b.Rate.Interval()
-		p.touchLimiter(l)
+	if limits.Rate.Count > 0 {
+		l.nextDue = max(l.nextDue, p.now) + limits.Rate.Interval()
+		p.markLimiterDirty(l)
 	}
 	p.updateLimiter(l)
 }
 
-// endAttempt counts the end of an attempt. The rate is not restored, because the attempt may have
-// started.
+// endAttempt counts the end of an attempt. The attempt still counts for the rate, even if it was
+// revoked, because its worker may have started it.
 func (p *Placement) endAttempt(l *limiter) {
 	l.running--
 	if l.blocked {
@@ -151,63 +167,66 @@ func (p *Placement) endAttempt(l *limiter) {
 // buckets.
 func (p *Placement) updateLimiter(l *limiter) {
 	blocked, until := l.check(p.now)
-	heap.Remove(&p.timers, l)
-	l.until = until
+	heap.Remove(&p.rateTimers, l)
+	l.blockedUntil = until
 	if until > 0 && l.waiting > 0 {
-		heap.Push(&p.timers, l)
+		heap.Push(&p.rateTimers, l)
 	}
 	if blocked == l.blocked {
 		return
 	}
-	// countKeyHeld counts only while the limiter is blocked, so just one of these two calls acts.
-	l.countKeyHeld(-l.waiting)
+	// countBlockedByKey counts only while the limiter is blocked, so just one of its two calls acts.
+	l.countBlockedByKey(-l.waiting)
 	l.blocked = blocked
-	l.countKeyHeld(l.waiting)
-	if l.job != nil {
+	l.countBlockedByKey(l.waiting)
+
+	switch {
+	case l.job != nil:
 		for _, sub := range l.job.subqueues {
 			p.updateSubqueue(sub)
 		}
-		return
-	}
-	if l.key == nil {
+	case l.key != nil:
+		for _, b := range l.key.buckets {
+			p.updateBucket(b)
+		}
+		for _, b := range l.key.requirementBuckets {
+			p.updateBucket(b)
+		}
+	default:
 		for _, sub := range l.queue.subqueues {
-			if sub.requirement == nil {
+			if sub.requirement == nil { // the others stay in their heap while the queue is blocked
 				p.updateSubqueue(sub)
 			}
 		}
-		return
-	}
-	for _, b := range l.key.buckets {
-		p.updateBucket(b)
-	}
-	for _, b := range l.key.asking {
-		p.updateBucket(b)
 	}
 }
 
-func (p *Placement) countWaitingFor(l *limiter, by int) {
-	l.waiting += by
-	l.countKeyHeld(by)
+// countWaitingFor adds delta to the candidates of a limiter. A blocked limiter has a timer only
+// while candidates wait, so it needs an update.
+func (p *Placement) countWaitingFor(l *limiter, delta int) {
+	l.waiting += delta
+	l.countBlockedByKey(delta)
 	if l.blocked {
 		p.updateLimiter(l)
 	}
 }
 
-// countKeyHeld adds by to Queue.keyHeld if the limiter belongs to a key and is blocked.
-func (l *limiter) countKeyHeld(by int) {
+// countBlockedByKey adds delta to Queue.blockedByKeys if the limiter belongs to a key and is
+// blocked.
+func (l *limiter) countBlockedByKey(delta int) {
 	if l.key != nil && l.blocked {
-		l.queue.keyHeld += by
+		l.queue.blockedByKeys += delta
 	}
 }
 
 // applyLimits updates a limiter after its limits have changed. The next attempt waits no longer
 // than the new rate requires.
 func (p *Placement) applyLimits(l *limiter) {
-	if r := l.limits().Rate; r.Count == 0 {
-		l.next = 0
+	if rate := l.limits().Rate; rate.Count == 0 {
+		l.nextDue = 0
 	} else {
-		l.next = min(l.next, p.now+r.Slack()+r.Interval())
+		l.nextDue = min(l.nextDue, p.now+rate.Slack()+rate.Interval())
 	}
-	p.touchLimiter(l)
+	p.markLimiterDirty(l)
 	p.updateLimiter(l)
 }

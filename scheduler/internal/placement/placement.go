@@ -2,56 +2,70 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
+// This file has the state of the package, and the two steps of an assignment: Next chooses a task,
+// and Take chooses its worker. doc.go introduces the terms, and draws the tree of heaps in which
+// the candidates wait.
+
 // Placement contains the workers, the queues with their keys and limits, and the candidates. It is
 // not safe for concurrent use.
 type Placement struct {
 	store Store
 	now   int64 // log time
-	exact bool  // SetExact has been called
 
+	// The caller switches these rules on when its feature level has them.
+	exact             bool // SetExact has been called
 	sharesAllocations bool // ShareAllocations has been called
 
-	workers     []*Worker // by ID
+	// Workers. A group has the workers that satisfy the same needs.
+	workers     []*Worker // sorted by ID
 	groups      []*workerGroup
-	readyGroups heap.Heap[*workerGroup]
-	turns       heap.Heap[byTurn[*workerGroup]] // the ready groups that have keys, by the turns of these
-	skipped     []*subqueue                     // those that Next passes over until EndSkips
+	readyGroups heap.Heap[*workerGroup]         // groups that may have capacity for a candidate
+	keyTurns    heap.Heap[byTurn[*workerGroup]] // the ready groups with keys, by the turns of the keys
+	skipped     []*subqueue                     // Next passes over these until EndSkips
 	tenancy     tenancy                         // the slots that loops keep and use
 
+	// Tasks that ask for resources or state a duration; see requirement.go and reserve.go.
 	requirements      map[RequirementKey]*requirement
-	keyedRequirements int                  // requirements that tasks with a key have
-	asking            heap.Heap[*subqueue] // subqueues with a requirement and a ready bucket that no job holds, also while their queue is blocked
-	expiries          heap.Heap[byEnd]     // subqueues with a duration whose server has an end
-	changedOffers     []*Worker            // workers that UpdateServed must examine for requirements
-	gains             gains
-	reservations      []reservation // workers that large candidates have reserved in this round
-	reserved          [classes]int  // their number
+	keyedRequirements int // number of the requirements that tasks with a key have
+	// requirementSubqueues has the subqueues with a requirement and a ready bucket, unless they are
+	// suspended. They stay in this heap while their queue is blocked.
+	requirementSubqueues heap.Heap[*subqueue]
+	serverExpiries       heap.Heap[byEnd] // subqueues whose duration will become too long for all workers
+	changedOffers        []*Worker        // workers that UpdateServed must examine for requirements
+	gains                gainLog
+	reservations         []reservation   // workers that large candidates have reserved in this round
+	reservationCount     [numClasses]int // number of these reservations in each class
 
-	queues []*Queue // by name
-	keys   int      // number of keys in all queues
-	jobs   map[JobLimit]*job
-	shares map[Share]*share
-	owners map[string]*owner // tokens and loops with live tasks
-	sides  [sides]side       // by Side
-	idle   heap.Heap[*key]
-	timers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
+	// Queues, keys and jobs with their limits; see limiter.go.
+	queues     []*Queue // sorted by name
+	keyCount   int      // number of keys in all queues
+	jobs       map[JobLimit]*job
+	idleKeys   heap.Heap[*key]     // keys without tasks, which stay as long as their rates matter
+	rateTimers heap.Heap[*limiter] // limiters with waiting tasks that time will unblock
 
-	singles        owner // the subqueues with the role Single, of all owners
-	ofJobsAndLoops int   // number of the other subqueues with an owner
+	// Claims, which count for these limits in advance; see claim.go.
+	claimQueue *Queue            // has no name and no limits, and is not in queues
+	claims     map[*Task]*bucket // leads to the limiters of each task with a claim
 
-	claimants *Queue            // has no name and no limits, and is not in queues
-	claims    map[*Task]*bucket // leads to the limiters of each task with a claim
+	// Owners and sides, which take turns; see share.go.
+	shares              map[Share]*share
+	owners              map[string]*owner // tokens and loops with live tasks
+	sides               [numSides]side    // by Side
+	singles             owner             // the subqueues with the role Single, of all owners
+	jobAndLoopSubqueues int               // number of the other subqueues with an owner
 
+	// Live tasks, grouped by what they wait for; see bucket.go and group.go.
 	subqueues      map[subqueueKey]*subqueue
 	buckets        map[bucketKey]*bucket
-	defaultBucket  *bucket              // bucket of tasks without needs, queue and key
+	defaultBucket  *bucket              // bucket of tasks with an empty Demand
 	spareBuckets   []*bucket            // the oldest first; see maxSpareBuckets
-	needsSets      map[string]*needsSet // by needsKey
-	needsList      []*needsSet          // the same in the order of creation
+	needsSets      map[string]*needsSet // by needsSet.key
+	orderedSets    []*needsSet          // the same sets in the order of creation
 	spareSets      []*needsSet          // sets without tasks, the oldest first; see maxSpareSets
-	avoiding       []*needsSet          // those of needsList whose tasks avoid workers
-	changedWorkers []*Worker            // workers that UpdateServed must examine for these sets
+	avoidingSets   []*needsSet          // the part of orderedSets whose tasks avoid workers
+	changedWorkers []*Worker            // workers that UpdateServed must examine for avoidingSets
 
+	// Changes that Settle must write to the store.
 	dirtyQueues []*Queue
 	dirtyKeys   []*key
 	dirtyShares []*share
@@ -59,88 +73,102 @@ type Placement struct {
 
 // New returns a Placement with no workers and only the default queue.
 func New(store Store) *Placement {
-	p := &Placement{store: store, buckets: map[bucketKey]*bucket{}, subqueues: map[subqueueKey]*subqueue{}, needsSets: map[string]*needsSet{},
-		requirements: map[RequirementKey]*requirement{}, jobs: map[JobLimit]*job{}, shares: map[Share]*share{}, owners: map[string]*owner{}}
-	p.defaultBucket = p.openBucket(subqueueKey{queue: p.openQueue(DefaultQueue), needs: p.openNeedsSet(nil, nil, Pool{})}, nil)
-	p.tenancy = tenancy{byWorker: map[string][]*tenant{}, used: map[Loop]int{}, shares: map[Loop]int{}}
-	p.claimants, p.claims = &Queue{}, map[*Task]*bucket{}
-	p.claimants.limiter.queue = p.claimants
+	p := &Placement{
+		store:        store,
+		buckets:      map[bucketKey]*bucket{},
+		subqueues:    map[subqueueKey]*subqueue{},
+		needsSets:    map[string]*needsSet{},
+		requirements: map[RequirementKey]*requirement{},
+		jobs:         map[JobLimit]*job{},
+		shares:       map[Share]*share{},
+		owners:       map[string]*owner{},
+		claimQueue:   &Queue{},
+		claims:       map[*Task]*bucket{},
+		tenancy:      tenancy{byWorker: map[string][]*loopTenant{}, usedSlots: map[Loop]int{}, shareSlots: map[Loop]int{}},
+	}
+	p.claimQueue.limiter.queue = p.claimQueue
+	queue := p.openQueue(DefaultQueue)
+	noNeeds := p.openNeedsSet(nil, nil, Pool{})
+	p.defaultBucket = p.openBucket(subqueueKey{queue: queue, needsSet: noNeeds}, nil)
 	return p
 }
 
 // SetTime sets the log time in nanoseconds. It must not run backwards.
 func (p *Placement) SetTime(now int64) { p.now = now }
 
-// SetExact makes all further decisions independent of the groups that Take has found to be full. A
-// Placement that was just loaded does not know these groups, so only after SetExact does it always
-// decide like one that has kept running. No task can have a requirement before SetExact.
+// SetExact makes all further decisions independent of workerGroup.full, which caches that Take has
+// found no capacity in a group. A Placement that was just loaded lacks this cache, so only after
+// SetExact does it always decide like a Placement that has kept running. No task can have a
+// requirement before SetExact.
 func (p *Placement) SetExact() {
 	p.exact = true
-	for _, w := range p.workers {
-		p.updateWorker(w)
+	for _, worker := range p.workers {
+		p.updateWorker(worker)
 	}
 }
 
 // Expire unblocks the queues and keys whose rates allow the next attempt. It also removes the keys
-// without tasks whose rates no longer matter. It reports whether time has changed a result of
-// Task.Served.
-func (p *Placement) Expire() (unserved bool) {
-	for len(p.timers) > 0 && p.timers[0].until <= p.now {
-		p.updateLimiter(p.timers[0])
+// without tasks whose rates no longer matter. It reports whether the duration of a task has become
+// too long for all workers, which changes the result of Task.Served.
+func (p *Placement) Expire() (servedChanged bool) {
+	for len(p.rateTimers) > 0 && p.rateTimers[0].blockedUntil <= p.now {
+		p.updateLimiter(p.rateTimers[0])
 	}
-	for len(p.idle) > 0 && p.idle[0].limiter.next <= p.now {
-		p.removeIdleKey(p.idle[0])
+	for len(p.idleKeys) > 0 && p.idleKeys[0].limiter.nextDue <= p.now {
+		p.removeIdleKey(p.idleKeys[0])
 	}
 	return p.expireServers()
 }
 
 // NextDeadline returns the next time at which a rate allows a candidate to start, or at which a
 // duration becomes too long for all workers. It returns 0 if there is none.
-func (p *Placement) NextDeadline() (at int64) {
-	if len(p.timers) > 0 {
-		at = p.timers[0].until
+func (p *Placement) NextDeadline() (deadline int64) {
+	if len(p.rateTimers) > 0 {
+		deadline = p.rateTimers[0].blockedUntil
 	}
-	if len(p.expiries) > 0 && (at == 0 || p.expiries[0].sub.servedUntil < at) {
+	if len(p.serverExpiries) > 0 && (deadline == 0 || p.serverExpiries[0].sub.servedUntil < deadline) {
 		// At servedUntil itself, the worker still lives long enough.
-		at = p.expiries[0].sub.servedUntil + 1
+		deadline = p.serverExpiries[0].sub.servedUntil + 1
 	}
-	return at
+	return deadline
 }
 
 // Next returns the best candidate that the limits allow and for which a worker may have capacity,
-// or nil. Keys take turns if fair is set. Pass the candidate to Take, and continue until Next
-// returns nil.
-func (p *Placement) Next(fair bool) *Task {
-	t := p.nextInOrder(fair)
-	if t == nil || !p.TakesTurns(t) || !p.isOpen(t.bucket.subqueue) {
-		return t
+// or nil. The keys of a queue take turns if fairKeys is set. Pass the candidate to Take, and
+// continue until Next returns nil.
+func (p *Placement) Next(fairKeys bool) *Task {
+	task := p.nextInOrder(fairKeys)
+	if task == nil || !p.TakesTurns(task) || !p.canProceed(task.bucket.subqueue) {
+		return task
 	}
-	if p.hasCompetitorSide(t) {
-		t = p.nextOfSides(t, fair, p.isOpen)
+	// Another side or owner may have the turn, and then replaces the task with a task of its own.
+	if p.hasCompetitorSide(task) {
+		task = p.nextBySideTurn(task, fairKeys, p.canProceed)
 	}
-	if p.hasCompetitorOwner(t) {
-		t = p.nextOfOwners(t, fair)
+	if p.hasCompetitorOwner(task) {
+		task = p.nextByOwnerTurn(task, fairKeys)
 	}
-	return t
+	return task
 }
 
 // nextInOrder is Next without the turns of owners and sides.
-func (p *Placement) nextInOrder(fair bool) *Task {
-	if len(p.asking) > 0 || len(p.reservations) > 0 {
-		return p.nextOfAll(fair)
+func (p *Placement) nextInOrder(fairKeys bool) *Task {
+	if len(p.requirementSubqueues) > 0 || len(p.reservations) > 0 {
+		return p.nextWithRequirements(fairKeys)
 	}
 	if len(p.readyGroups) == 0 {
 		return nil
 	}
-	g := p.readyGroups[0]
-	c := g.best()
-	keysTakeTurns := fair && c.Task.bucket.key != nil
-	// A candidate without a worker must not begin a turn. Take will mark its group as full.
-	beginsTurn := keysTakeTurns && (!p.exact || g.freest() != nil)
-	if beginsTurn {
-		c = p.turns[0].item.next().best()
+	group := p.readyGroups[0]
+	first := group.best().Task
+	if !fairKeys || first.bucket.key == nil {
+		return first
 	}
-	return c.Task
+	// A candidate without a worker must not hand a turn to any key. Take will mark its group as full.
+	if p.exact && group.freest() == nil {
+		return first
+	}
+	return p.keyTurns[0].item.bucketInTurn().best().Task
 }
 
 // Preference influences the choice of a worker.
@@ -149,9 +177,9 @@ type Preference struct {
 	Alone      bool    // the task must run alone
 	// Unwanted has the IDs of workers that get the task only if no other one has capacity.
 	Unwanted []string
-	Until    int64 // log time before which a worker that ends is unwanted too
+	Until    int64 // a worker that ends before this log time is unwanted too
 
-	Loop  Loop // whose kept slots the task can use
+	Loop  Loop // loop whose kept slots the task can use, or 0
 	Bound bool // the caller gives the task to its home worker, even if another loop keeps its slots
 	// Instant means that a bound task runs no code, so that it delays no other work.
 	Instant bool
@@ -160,64 +188,64 @@ type Preference struct {
 // Take chooses the worker for the result of Next, and dequeues the task. It returns nil if no
 // worker has capacity. Next then skips the tasks for these workers until one of them gains
 // capacity. A task with a requirement reserves a worker instead.
-func (p *Placement) Take(t *Task, prefer Preference) (w *Worker) {
-	switch {
-	// No kept slot concerns the task.
-	case p.tenancy.keeps == 0, !t.Pool().IsOrdinary():
-	case !prefer.Bound:
-		return p.takeBesideKeeps(t, prefer)
-	case prefer.HomeWorker != nil && prefer.HomeWorker.putsOff(t, prefer):
-		p.Skip(t)
-		return nil
-	}
-	if sub := t.bucket.subqueue; sub.requirement != nil {
-		w = p.chooseFor(sub, prefer)
-		if w == nil && prefer.Bound && p.tenancy.holdsAnchors { // a reservation could block the anchor of another loop
-			p.Skip(t)
+func (p *Placement) Take(task *Task, prefer Preference) (worker *Worker) {
+	if p.KeepsSlots() && task.Pool().IsOrdinary() { // loops keep only ordinary slots
+		if !prefer.Bound {
+			return p.takeBesideKeeps(task, prefer)
+		}
+		if prefer.HomeWorker != nil && prefer.HomeWorker.postponesBound(task, prefer) {
+			p.Skip(task)
 			return nil
 		}
-		if w == nil {
-			p.reserve(t, p.toReserve(sub))
+	}
+	if sub := task.bucket.subqueue; sub.requirement != nil {
+		worker = p.chooseFor(sub, prefer)
+		if worker == nil && prefer.Bound && p.tenancy.holdsAnchors {
+			p.Skip(task) // a reservation could block a slot that another loop needs for its store
+			return nil
+		}
+		if worker == nil {
+			p.reserve(task, p.workerToReserve(sub))
 			return nil
 		}
 	} else {
-		w = t.group().chooseWorker(prefer)
-		if w == nil {
-			p.markFull(t.group())
+		worker = task.group().chooseWorker(prefer)
+		if worker == nil {
+			p.markFull(task.group())
 			return nil
 		}
 	}
-	w = p.insteadOf(w, t, prefer)
-	p.Dequeue(t)
-	return w
+	worker = p.insteadOf(worker, task, prefer)
+	p.Dequeue(task)
+	return worker
 }
 
-func (p *Placement) markFull(g *workerGroup) {
-	g.full = true
-	p.updateGroup(g)
+// markFull hides the candidates of a group from Next until a worker of the group gains capacity.
+func (p *Placement) markFull(group *workerGroup) {
+	group.full = true
+	p.updateGroup(group)
 }
 
-// chooseWorker returns the worker for a candidate, or nil if none has capacity. A task stays with
-// its home worker if that has a free slot, or if no worker has one. Otherwise the worker with the
-// most free slots gets the candidate, and the first one by ID among equals. A candidate that must
-// run alone gets the worker with the lowest load instead.
+// chooseWorker returns the worker for a candidate without a requirement, or nil if no worker has
+// capacity. The best worker has the most free slots, or the lowest load if the candidate must run
+// alone, and is the first by ID among equals. A home worker with capacity can take precedence.
 func (g *workerGroup) chooseWorker(prefer Preference) *Worker {
 	best := g.freest()
 	if prefer.Alone {
 		best = g.leastLoaded()
 	}
-	if h := prefer.HomeWorker; h != nil && g.has(h) && h.hasCapacityIn(g.pool) && g.keeps(h, best) {
-		return h
+	if home := prefer.HomeWorker; home != nil && g.has(home) && home.hasCapacityIn(g.pool) && g.prefersHomeWorker(home, best) {
+		return home
 	}
 	return best
 }
 
 // Keys returns the number of keys of all queues.
-func (p *Placement) Keys() int { return p.keys }
+func (p *Placement) Keys() int { return p.keyCount }
 
 // NeedsSets returns the number of different sets of needs of the live tasks that avoid no worker.
 // The empty set always counts.
-func (p *Placement) NeedsSets() int { return len(p.needsSets) - len(p.avoiding) }
+func (p *Placement) NeedsSets() int { return len(p.needsSets) - len(p.avoidingSets) }
 
-// HasNeeds reports whether NeedsSets counts a set of needs.
+// HasNeeds reports whether the given needs are among the sets that NeedsSets counts.
 func (p *Placement) HasNeeds(needs []string) bool { return p.needsSets[needsKey(needs)] != nil }

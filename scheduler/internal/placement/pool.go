@@ -2,13 +2,14 @@ package placement
 
 import "strconv"
 
-// The tasks of a pool use slots that each worker has for them alone, beside its ordinary slots.
-// They take nothing of the worker's offer, so they neither wait for requirements and reservations
-// nor delay them. A task with a requirement needs a part of that offer, and therefore uses an
-// ordinary slot even if its Demand names a pool.
+// A pool gives some tasks, the calls of a deployment, slots of their own on each worker, beside its
+// ordinary slots. These tasks take nothing of the resources that the worker offers, so they neither
+// wait for tasks with requirements nor delay them. A task with a requirement needs a part of that
+// offer, and therefore uses an ordinary slot even if its Demand names a pool.
 //
-// The pool is a part of a needsSet, and only sets with the same pool share a workerGroup. So a
-// group is full if the slots of its pool are, and its tasks then cost the others nothing.
+// The pool is a part of a needsSet, and only sets with the same pool share a workerGroup (see
+// group.go). So a group is full if the slots of its pool are, and its tasks then cost the others
+// nothing.
 
 // Pool names a number of slots on each worker. The zero value stands for the ordinary slots.
 type Pool struct {
@@ -17,20 +18,22 @@ type Pool struct {
 }
 
 // IsOrdinary reports whether the pool is the zero value.
-func (o Pool) IsOrdinary() bool { return o.Slots == 0 }
+func (p Pool) IsOrdinary() bool { return p.Slots == 0 }
 
 // key returns the beginning of needsSet.key.
-func (o Pool) key() string {
-	if o.IsOrdinary() {
+func (p Pool) key() string {
+	if p.IsOrdinary() {
 		return ""
 	}
-	return "\x00" + strconv.Itoa(int(o.Slots)) + " " + o.Name + "\x00" // no need is empty
+	// No need is empty, so the key of a set without a pool does not begin with a zero byte and a
+	// digit.
+	return "\x00" + strconv.Itoa(int(p.Slots)) + " " + p.Name + "\x00"
 }
 
 // poolUse is the state of a pool on one worker.
 type poolUse struct {
 	load  int // booked slots, including those in advance
-	ahead int // like Capacity.Ahead
+	ahead int // attempts that the worker gets in advance for each one that it runs in parallel
 }
 
 // Pool returns the pool whose slots the task uses.
@@ -45,28 +48,31 @@ func (sub *subqueue) pool() Pool {
 	if sub.requirement != nil {
 		return Pool{}
 	}
-	return sub.needs.pool
+	return sub.needsSet.pool
 }
 
-// SetPool replaces Demand.Pool of a task that is not booked, unless it has not joined.
-func (p *Placement) SetPool(t *Task, o Pool) {
-	if t.bucket == nil || t.bucket.subqueue.needs.pool == o {
+// SetPool replaces Demand.Pool of a task that is not booked. It does nothing if the task has not
+// joined.
+func (p *Placement) SetPool(task *Task, pool Pool) {
+	if task.bucket == nil || task.bucket.subqueue.needsSet.pool == pool {
 		return
 	}
-	at := t.bucket.subqueue.key()
-	at.needs = p.openNeedsSet(at.needs.needs, newAvoidance(at.needs.rules(), at.requirement), o)
-	p.move(t, p.openBucket(at, t.bucket.key))
+	subKey := task.bucket.subqueue.key()
+	subKey.needsSet = p.openNeedsSet(subKey.needsSet.needs, newAvoidance(subKey.needsSet.rules(), subKey.requirement), pool)
+	p.move(task, p.openBucket(subKey, task.bucket.key))
 }
 
 // SetAheadIn is like SetCapacity for the attempts that a worker gets in advance in a pool.
-func (p *Placement) SetAheadIn(w *Worker, pool string, ahead int) {
-	if use := w.pools[pool]; use.ahead != ahead {
-		w.setUse(pool, poolUse{load: use.load, ahead: ahead})
-		p.updateWorker(w)
+func (p *Placement) SetAheadIn(worker *Worker, pool string, ahead int) {
+	if use := worker.pools[pool]; use.ahead != ahead {
+		worker.setPoolUse(pool, poolUse{load: use.load, ahead: ahead})
+		p.updateWorker(worker)
 	}
 }
 
-func (w *Worker) setUse(pool string, use poolUse) {
+// setPoolUse replaces the state of a pool. It keeps no zero value, and creates the map only when
+// needed.
+func (w *Worker) setPoolUse(pool string, use poolUse) {
 	switch {
 	case use == poolUse{}:
 		delete(w.pools, pool)
@@ -78,54 +84,55 @@ func (w *Worker) setUse(pool string, use poolUse) {
 }
 
 // LoadIn is Load for the slots of a pool.
-func (w *Worker) LoadIn(o Pool) int {
-	if o.IsOrdinary() {
+func (w *Worker) LoadIn(pool Pool) int {
+	if pool.IsOrdinary() {
 		return w.load
 	}
-	return w.pools[o.Name].load
+	return w.pools[pool.Name].load
 }
 
 // SlotsIn returns the number of slots that the worker has for a pool.
-func (w *Worker) SlotsIn(o Pool) int {
-	if o.IsOrdinary() {
+func (w *Worker) SlotsIn(pool Pool) int {
+	if pool.IsOrdinary() {
 		return int(w.capacity.Slots)
 	}
-	return int(o.Slots)
+	return int(pool.Slots)
 }
 
-func (w *Worker) freeIn(o Pool) int { return w.SlotsIn(o) - w.LoadIn(o) }
+func (w *Worker) freeSlotsIn(pool Pool) int { return w.SlotsIn(pool) - w.LoadIn(pool) }
 
-// computingIn returns the number of a pool's attempts that the worker runs at once if they never
-// wait.
-func (w *Worker) computingIn(o Pool) int { return int(min(o.Slots, w.capacity.Slots)) }
+// parallelismIn returns the number of a pool's attempts that can compute at once on the worker. A
+// pool can have more slots than that, for attempts that wait for something.
+func (w *Worker) parallelismIn(pool Pool) int { return int(min(pool.Slots, w.capacity.Slots)) }
 
 // hasCapacityIn is hasCapacity for the slots of a pool.
-func (w *Worker) hasCapacityIn(o Pool) bool {
-	if o.IsOrdinary() {
+func (w *Worker) hasCapacityIn(pool Pool) bool {
+	if pool.IsOrdinary() {
 		return w.hasCapacity()
 	}
-	use := w.pools[o.Name]
-	return w.takes() && w.accepts() && use.load < int(o.Slots)+w.computingIn(o)*use.ahead
+	use := w.pools[pool.Name]
+	return w.isInService() && w.acceptsTasks() && use.load < int(pool.Slots)+w.parallelismIn(pool)*use.ahead
 }
 
-// keeps reports whether a task stays with its home worker, which has capacity, although another
-// worker is the best one.
-func (g *workerGroup) keeps(homeWorker, best *Worker) bool {
-	o := g.pool
-	if o.IsOrdinary() {
-		return homeWorker.freeSlots() > 0 || best.freeSlots() <= 0
+// prefersHomeWorker reports whether a task stays with its home worker, which has capacity, although
+// another worker is the best one. In ordinary slots, it moves only from a full worker to a free
+// slot.
+func (g *workerGroup) prefersHomeWorker(home, best *Worker) bool {
+	pool := g.pool
+	if pool.IsOrdinary() {
+		return home.freeSlots() > 0 || best.freeSlots() <= 0
 	}
-	// A free slot of a pool promises no free processor. So the home worker may only lead by what it
-	// can do at once or in advance.
-	lead := homeWorker.LoadIn(o) - best.LoadIn(o)
-	return lead < homeWorker.computingIn(o)*(1+homeWorker.pools[o.Name].ahead)
+	// A free slot of a pool promises no free processor. So the load of the home worker may exceed
+	// that of the best worker only by the attempts that it computes at once or gets in advance.
+	extraLoad := home.LoadIn(pool) - best.LoadIn(pool)
+	return extraLoad < home.parallelismIn(pool)*(1+home.pools[pool.Name].ahead)
 }
 
 // WaitingFor returns the next candidate of each subqueue that lacks only a slot of the pool, and
 // could run on the worker.
-func (w *Worker) WaitingFor(o Pool) (list []*Task) {
+func (w *Worker) WaitingFor(pool Pool) (list []*Task) {
 	for _, m := range w.memberships {
-		if m.group.pool != o {
+		if m.group.pool != pool {
 			continue
 		}
 		for _, sub := range m.group.ready {

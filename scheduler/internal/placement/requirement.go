@@ -9,6 +9,15 @@ import (
 	"farm/scheduler/internal/heap"
 )
 
+// A task can require CPUs, memory, counted resources such as GPUs, and a duration for which its
+// worker must still live. The tasks with one requirement have subqueues of their own (see
+// bucket.go). This file answers two questions for such a subqueue, with the index of its worker
+// group (see index.go):
+//
+//   - On which worker can a task start now? If there is none, the task reserves a worker (see
+//     reserve.go).
+//   - Is any worker large enough at all? The subqueue remembers one such worker, its server.
+
 // Requirement is what a task asks of its worker, besides a slot and its needs.
 type Requirement struct {
 	resources.Amounts
@@ -23,7 +32,7 @@ type Offer struct {
 
 // EndMargin is the time by which a worker must outlive the duration of a task. It covers the way of
 // the task to the worker, which would return a task that has become too long.
-const EndMargin = int64(1e9)
+const EndMargin = 1 * nanosPerSecond
 
 // RequirementKey is the same for equal requirements. The empty requirement has the zero value.
 type RequirementKey struct {
@@ -34,189 +43,210 @@ type RequirementKey struct {
 
 // Key returns the key of the requirement.
 func (r *Requirement) Key() RequirementKey {
-	return RequirementKey{cpus: r.CPUs, memory: r.Memory, duration: r.Duration, counted: strings.Join(resources.FormatCounted(r.Counted), ",")}
+	countedText := strings.Join(resources.FormatCounted(r.Counted), ",")
+	return RequirementKey{cpus: r.CPUs, memory: r.Memory, duration: r.Duration, counted: countedText}
 }
 
-// requirement is a Requirement that live tasks have.
+// requirement is a Requirement that live tasks have. All these tasks share one instance.
 type requirement struct {
 	Requirement
-	key       RequirementKey
-	class     class
-	least     extent // what a worker must have at least, without the end
-	subqueues int
-	keyed     int // buckets with a key
+	key           RequirementKey
+	class         class
+	baseExtent    extent // what a worker must have at least, apart from its lifetime
+	subqueueCount int    // subqueues with this requirement
+	keyedBuckets  int    // number of their buckets with a key
 }
 
-// class divides the requirements into those without and with counted resources.
+// class divides the requirements into those without and with counted resources. The two classes
+// reserve workers by different rules.
 type class uint8
 
 const (
 	uncounted class = iota
 	counted
-	classes
+	numClasses
 )
 
-// nothing is the requirement of tasks that have none.
-var nothing = &requirement{}
+// noRequirement is the requirement of tasks that have none.
+var noRequirement = &requirement{}
 
 // Requirements returns the number of different requirements of live tasks, without the empty one.
-// With keyed, only tasks with a key count.
-func (p *Placement) Requirements(keyed bool) int {
-	if keyed {
+// If onlyKeyed is set, only tasks with a key count.
+func (p *Placement) Requirements(onlyKeyed bool) int {
+	if onlyKeyed {
 		return p.keyedRequirements
 	}
 	return len(p.requirements)
 }
 
 // HasRequirement reports whether Requirements counts a requirement.
-func (p *Placement) HasRequirement(key RequirementKey, keyed bool) bool {
-	r := p.requirements[key]
-	return r != nil && (!keyed || r.keyed > 0)
+func (p *Placement) HasRequirement(key RequirementKey, onlyKeyed bool) bool {
+	req := p.requirements[key]
+	return req != nil && (!onlyKeyed || req.keyedBuckets > 0)
 }
 
-// countKeyed adds by to the buckets with a key that have a requirement, which can be nil.
-func (p *Placement) countKeyed(r *requirement, by int) {
-	if r != nil {
-		// This counts the requirement when it gains its first such bucket, or loses its last one.
-		p.keyedRequirements += min(r.keyed+by, 1) - min(r.keyed, 1)
-		r.keyed += by
+// countKeyedBuckets adds delta to requirement.keyedBuckets. The requirement can be nil.
+func (p *Placement) countKeyedBuckets(req *requirement, delta int) {
+	if req == nil {
+		return
+	}
+	if req.keyedBuckets > 0 {
+		p.keyedRequirements--
+	}
+	req.keyedBuckets += delta
+	if req.keyedBuckets > 0 {
+		p.keyedRequirements++
 	}
 }
 
 // openRequirement returns the shared form of a requirement, or nil for the empty one.
-func (p *Placement) openRequirement(r *Requirement) *requirement {
-	if r.Duration == 0 && r.None() {
+func (p *Placement) openRequirement(asked *Requirement) *requirement {
+	if asked.Duration == 0 && asked.None() {
 		return nil
 	}
-	key := r.Key()
-	x := p.requirements[key]
-	if x == nil {
-		x = &requirement{Requirement: *r, key: key, least: extent{int64(r.CPUs) * resources.WholeCPU, r.Memory, 0, r.Units(), 0}}
-		if r.Memory > 0 {
-			// That axis concerns only tasks that ask for no memory, so any value must cover it.
-			x.least[spareMemoryAxis] = math.MinInt64
-		}
-		if len(r.Counted) > 0 {
-			x.class = counted
-		}
-		p.requirements[key] = x
+	key := asked.Key()
+	if req := p.requirements[key]; req != nil {
+		return req
 	}
-	return x
+	req := &requirement{Requirement: *asked, key: key}
+	req.baseExtent = extent{
+		cpuAxis:     int64(asked.CPUs) * resources.WholeCPU,
+		memoryAxis:  asked.Memory,
+		countedAxis: asked.Units(),
+	}
+	if asked.Memory > 0 {
+		// That axis concerns only tasks that ask for no memory, so any value must cover it.
+		req.baseExtent[spareMemoryAxis] = math.MinInt64
+	}
+	if len(asked.Counted) > 0 {
+		req.class = counted
+	}
+	p.requirements[key] = req
+	return req
 }
 
-// needs returns the extent that a worker must have at least.
-func (r *requirement) needs(now int64) extent {
-	e := r.least
+// minExtent returns the extent that a worker must have at least.
+func (r *requirement) minExtent(now int64) extent {
+	e := r.baseExtent
 	if r.Duration > 0 {
 		e[endAxis] = now + r.Duration + EndMargin
 	}
 	return e
 }
 
-// requirement returns the requirement of a task that has joined.
+// requirement returns the requirement of a task that has joined, or noRequirement.
 func (t *Task) requirement() *requirement {
-	if r := t.bucket.subqueue.requirement; r != nil {
-		return r
+	if req := t.bucket.subqueue.requirement; req != nil {
+		return req
 	}
-	return nothing
+	return noRequirement
 }
 
 // ---- which worker has capacity ----
 
-// end returns the time at which the worker ends.
-func (w *Worker) end() int64 {
+// endTime returns the time at which the worker ends.
+func (w *Worker) endTime() int64 {
 	if w.offer.Ends == 0 {
 		return math.MaxInt64
 	}
 	return w.offer.Ends
 }
 
-func (w *Worker) outlives(r *requirement, now int64) bool {
-	return r.Duration == 0 || now+r.Duration+EndMargin <= w.end()
+// outlives reports whether the worker lives long enough for a task that starts now.
+func (w *Worker) outlives(req *requirement, now int64) bool {
+	return req.Duration == 0 || now+req.Duration+EndMargin <= w.endTime()
 }
 
 // serves reports whether the worker could take a task with the requirement if it were empty.
-func (w *Worker) serves(r *requirement, now int64) bool {
-	return w.takes() && w.outlives(r, now) && w.offer.Covers(r.Amounts)
+func (w *Worker) serves(req *requirement, now int64) bool {
+	return w.isInService() && w.outlives(req, now) && w.offer.Covers(req.Amounts)
 }
 
 // hasSlot reports whether an attempt could start at once as far as slots and reservations go.
 func (w *Worker) hasSlot() bool {
 	// Only a reservation for counted resources leaves slots to others, and it keeps one for itself.
-	if r := w.reserved; r != nil {
-		return w.accepts() && r.class == counted && w.freeSlots() > 1
+	if req := w.reservedFor; req != nil {
+		return w.acceptsTasks() && req.class == counted && w.freeSlots() > 1
 	}
-	return w.accepts() && w.freeSlots() > 0
+	return w.acceptsTasks() && w.freeSlots() > 0
 }
 
 // canStart reports whether a task with the requirement could start on the worker at once.
-func (w *Worker) canStart(r *requirement, now int64) bool {
+func (w *Worker) canStart(req *requirement, now int64) bool {
 	if !w.hasSlot() {
 		return false
 	}
-	isOpen := w.reserved == nil || r.class == uncounted
-	return isOpen && w.outlives(r, now) && w.sum.Fits(w.offer.Amounts, int(w.capacity.Slots), r.Amounts)
+	if w.reservedFor != nil && req.class == counted {
+		return false // a reserved worker has no counted resources for other tasks
+	}
+	return w.outlives(req, now) && w.resourceSum.Fits(w.offer.Amounts, int(w.capacity.Slots), req.Amounts)
 }
 
-// gains has the last workers that may have gained capacity. A subqueue for which no worker had
-// capacity only needs to examine those that have followed. That saves time, and influences no
-// decision.
-type gains struct {
+// gainLog is a ring buffer of the last workers that may have gained capacity. If no worker had
+// capacity for a subqueue, only the workers that have entered the log since then can have any. That
+// saves time, and influences no decision.
+type gainLog struct {
 	workers [64]*Worker
-	count   int
+	count   int // entries so far, including the overwritten ones
 }
 
-// recordGain must follow each change that can give a worker capacity for a requirement.
-func (p *Placement) recordGain(w *Worker) {
-	if g := &p.gains; len(p.requirements) > 0 {
-		g.workers[g.count%len(g.workers)] = w
-		g.count++
+// recordGain must be called after each change that can give a worker capacity for a requirement.
+func (p *Placement) recordGain(worker *Worker) {
+	if gains := &p.gains; len(p.requirements) > 0 {
+		gains.workers[gains.count%len(gains.workers)] = worker
+		gains.count++
 	}
 }
 
 // firstWithCapacity returns the first worker by ID on which a task of a subqueue with a requirement
-// can start, or nil. Such tasks fill one worker after the other, so that others stay free for large
-// ones.
-func (p *Placement) firstWithCapacity(sub *subqueue) (w *Worker) {
-	g, r := sub.needs.group, sub.requirement
-	index, needs := g.openIndex(), r.needs(p.now)
-	if index.root().free.covers(&needs) && p.mayHaveCapacity(sub) {
-		// Node 1 is the root.
-		w = index.firstFree(1, &needs, r, p.now)
+// can start, or nil. Such tasks fill one worker after the other, so that other workers stay free
+// for large tasks.
+func (p *Placement) firstWithCapacity(sub *subqueue) (worker *Worker) {
+	index := sub.needsSet.group.openIndex()
+	minExtent := sub.requirement.minExtent(p.now)
+	if index.root().free.covers(&minExtent) && p.mayHaveCapacity(sub) {
+		worker = index.firstFree(rootNode, &minExtent, sub.requirement, p.now)
 	}
-	sub.noCapacity, sub.noCapacityAt = w == nil, p.gains.count
-	return w
+	sub.noCapacity = worker == nil
+	sub.noCapacityAt = p.gains.count
+	return worker
 }
 
+// mayHaveCapacity returns false if the last search for a subqueue has failed, and the gainLog shows
+// that a new one would fail too.
 func (p *Placement) mayHaveCapacity(sub *subqueue) bool {
-	g := &p.gains
-	if !sub.noCapacity || g.count-sub.noCapacityAt > len(g.workers) {
+	gains := &p.gains
+	isOverwritten := gains.count-sub.noCapacityAt > len(gains.workers)
+	if !sub.noCapacity || isOverwritten {
 		return true
 	}
-	for i := sub.noCapacityAt; i < g.count; i++ {
-		if w := g.workers[i%len(g.workers)]; w.canStart(sub.requirement, p.now) && sub.needs.group.has(w) {
+	for i := sub.noCapacityAt; i < gains.count; i++ {
+		worker := gains.workers[i%len(gains.workers)]
+		if worker.canStart(sub.requirement, p.now) && sub.needsSet.group.has(worker) {
 			return true
 		}
 	}
 	return false
 }
 
-// chooseFor is like workerGroup.chooseWorker for a subqueue with a requirement.
+// chooseFor returns the worker for a candidate with a requirement, or nil if none has capacity. The
+// home worker comes first.
 func (p *Placement) chooseFor(sub *subqueue, prefer Preference) *Worker {
-	g, canStart := sub.needs.group, func(w *Worker) bool { return w.canStart(sub.requirement, p.now) }
-	if h := prefer.HomeWorker; h != nil && g.has(h) && canStart(h) {
-		return h
+	group := sub.needsSet.group
+	canStart := func(w *Worker) bool { return w.canStart(sub.requirement, p.now) }
+	if home := prefer.HomeWorker; home != nil && group.has(home) && canStart(home) {
+		return home
 	}
-	return g.emptiestFor(p.firstWithCapacity(sub), prefer, canStart)
+	return group.leastLoadedIfAlone(p.firstWithCapacity(sub), prefer, canStart)
 }
 
-// emptiestFor returns the best worker, which can be nil. For a task that must run alone, it returns
-// the worker with the lowest load on which that task can start.
-func (g *workerGroup) emptiestFor(best *Worker, prefer Preference, canStart func(*Worker) bool) *Worker {
+// leastLoadedIfAlone returns the best worker so far, which can be nil. For a task that must run
+// alone, it instead returns the worker with the lowest load on which that task can start.
+func (g *workerGroup) leastLoadedIfAlone(best *Worker, prefer Preference, canStart func(*Worker) bool) *Worker {
 	if prefer.Alone && best != nil {
-		for _, w := range g.workers {
-			if w.load < best.load && canStart(w) {
-				best = w
+		for _, worker := range g.workers {
+			if worker.load < best.load && canStart(worker) {
+				best = worker
 			}
 		}
 	}
@@ -225,33 +255,42 @@ func (g *workerGroup) emptiestFor(best *Worker, prefer Preference, canStart func
 
 // ---- whether any worker is large enough ----
 
-// byEnd is a subqueue in Placement.expiries. Like candidate, it embeds nothing.
+// byEnd is a subqueue in Placement.serverExpiries. Like candidate, it is a wrapper that embeds
+// nothing, so that Go compiles fewer methods for the generic heap.
 type byEnd struct{ sub *subqueue }
 
 func (a byEnd) Before(b byEnd) bool      { return a.sub.servedUntil < b.sub.servedUntil }
-func (a byEnd) Position() *heap.Position { return &a.sub.endIndex }
+func (a byEnd) Position() *heap.Position { return &a.sub.expiryIndex }
 
 // findServer updates subqueue.server: among the workers that could run the subqueue's tasks if they
 // were empty, the one that ends last. It reports whether the subqueue has gained or lost its
 // server.
-func (p *Placement) findServer(sub *subqueue) bool {
-	r, had := sub.requirement, sub.server != nil
-	s := search{needs: r.needs(p.now), accept: func(w *Worker) bool { return w.serves(r, p.now) },
-		extent: func(n *node) *extent { return &n.offered }, cost: func(n *node) int64 { return -max(n.offered[endAxis], 0) }}
-	sub.server = sub.needs.group.openIndex().cheapest(&s)
-	heap.Remove(&p.expiries, byEnd{sub})
-	if w := sub.server; w != nil && r.Duration > 0 && w.offer.Ends != 0 {
-		sub.servedUntil = w.offer.Ends - r.Duration - EndMargin
-		heap.Push(&p.expiries, byEnd{sub})
+func (p *Placement) findServer(sub *subqueue) (servedChanged bool) {
+	req := sub.requirement
+	hadServer := sub.server != nil
+	search := workerSearch{
+		minExtent: req.minExtent(p.now),
+		extentOf:  func(n *indexNode) *extent { return &n.offered },
+		// The latest end is the cheapest. max keeps the negation of noExtent from overflowing.
+		cost:   func(n *indexNode) int64 { return -max(n.offered[endAxis], 0) },
+		accept: func(w *Worker) bool { return w.serves(req, p.now) },
 	}
-	return had != (sub.server != nil)
+	sub.server = sub.needsSet.group.openIndex().cheapest(&search)
+	hasServer := sub.server != nil
+	heap.Remove(&p.serverExpiries, byEnd{sub})
+	if hasServer && req.Duration > 0 && sub.server.offer.Ends != 0 {
+		sub.servedUntil = sub.server.offer.Ends - req.Duration - EndMargin
+		heap.Push(&p.serverExpiries, byEnd{sub})
+	}
+	return hadServer != hasServer
 }
 
-// markOfferChanged must follow each change of a worker's groups, offer, or result of takes.
-func (p *Placement) markOfferChanged(w *Worker) {
-	p.markAvoidanceChanged(w)
+// markOfferChanged notes a worker for UpdateServed. It must be called after each change of the
+// worker's groups, offer, or result of isInService.
+func (p *Placement) markOfferChanged(worker *Worker) {
+	p.markAvoidanceChanged(worker)
 	if len(p.requirements) > 0 && len(p.changedOffers) <= maxChangedOffers {
-		p.changedOffers = append(p.changedOffers, w)
+		p.changedOffers = append(p.changedOffers, worker)
 	}
 }
 
@@ -259,32 +298,36 @@ func (p *Placement) markOfferChanged(w *Worker) {
 // again.
 const maxChangedOffers = 8
 
-// updateServers follows the calls of markOfferChanged, and reports whether a subqueue has gained or
-// lost its server.
-func (p *Placement) updateServers() (changed bool) {
+// updateServers applies the changes that markOfferChanged has noted, and reports whether a subqueue
+// has gained or lost its server.
+func (p *Placement) updateServers() (servedChanged bool) {
 	if len(p.changedOffers) == 0 {
 		return false
 	}
-	for _, set := range p.needsList {
+	searchesAll := len(p.changedOffers) > maxChangedOffers
+	for _, set := range p.orderedSets {
 		for _, sub := range set.subqueues {
-			matters := func(w *Worker) bool {
-				outlastsServer := sub.server == nil || w.end() > sub.server.end()
+			if sub.requirement == nil {
+				continue
+			}
+			mayChangeServer := func(w *Worker) bool {
+				outlastsServer := sub.server == nil || w.endTime() > sub.server.endTime()
 				return w == sub.server || (outlastsServer && w.serves(sub.requirement, p.now))
 			}
-			if sub.requirement != nil && (len(p.changedOffers) > maxChangedOffers || slices.ContainsFunc(p.changedOffers, matters)) {
-				changed = p.findServer(sub) || changed
+			if searchesAll || slices.ContainsFunc(p.changedOffers, mayChangeServer) {
+				servedChanged = p.findServer(sub) || servedChanged
 			}
 		}
 	}
 	p.changedOffers = p.changedOffers[:0]
-	return changed
+	return servedChanged
 }
 
-// expireServers takes the server from the subqueues whose duration no worker has left. It reports
-// whether there was one.
+// expireServers looks for new servers for the subqueues whose server no longer lives long enough.
+// It reports whether a subqueue has lost its server.
 func (p *Placement) expireServers() (changed bool) {
-	for len(p.expiries) > 0 && p.expiries[0].sub.servedUntil < p.now {
-		changed = p.findServer(p.expiries[0].sub) || changed
+	for len(p.serverExpiries) > 0 && p.serverExpiries[0].sub.servedUntil < p.now {
+		changed = p.findServer(p.serverExpiries[0].sub) || changed
 	}
 	return changed
 }

@@ -176,13 +176,13 @@ func checkRequirements(p *Placement) error {
 		return fmt.Errorf("tasks with keys have %d requests, counted %d", len(keyed), p.Requirements(true))
 	}
 	for _, r := range p.requirements {
-		if r.subqueues == 0 || r.subqueues != subqueues[r] {
-			return fmt.Errorf("the request %v has %d subqueues, counted %d", r.Requirement, subqueues[r], r.subqueues)
+		if r.subqueueCount == 0 || r.subqueueCount != subqueues[r] {
+			return fmt.Errorf("the request %v has %d subqueues, counted %d", r.Requirement, subqueues[r], r.subqueueCount)
 		}
 	}
 	for i, g := range p.groups {
-		if len(p.reservations) > 0 || g.reserved != [classes]int{} {
-			return fmt.Errorf("group %d has the reservations %v after the round", i, g.reserved)
+		if len(p.reservations) > 0 || g.reservedWorkers != [numClasses]int{} {
+			return fmt.Errorf("group %d has the reservations %v after the round", i, g.reservedWorkers)
 		}
 		if kept := g.index; kept != nil {
 			g.index = nil
@@ -227,7 +227,7 @@ func TestUnusedIndexIsDropped(t *testing.T) {
 	x := addTask(p, 1, Demand{Requirement: Requirement{Duration: second}})
 	p.Release(*start(p, Preference{}), 0)
 	p.Leave(x)
-	for range minUnused + 1 {
+	for range minUnusedUpdates + 1 {
 		p.SetCapacity(w, Capacity{Slots: 1})
 	}
 	if p.groups[0].index != nil {

@@ -1,10 +1,14 @@
 package placement
 
-// Owners and sides take turns by the same rule. The next turn belongs to the share with the fewest
-// running attempts, and among equals to the share that has waited longest.
+// Two kinds of parties take turns for the workers: owners, which are tokens and loops (see
+// owner.go), and sides, which separate the calls that a client waits for from other work (see
+// side.go). The tasks of a party that compete for the same workers and limits are a share, and this
+// file counts the turns of shares.
 //
-// Only present attempts count, so nobody collects credit or debt. They count separately for each
-// share, because work on some workers or in one queue must not cost an owner its turn elsewhere.
+// The next turn belongs to the share with the fewest running attempts, and among equals to the
+// share that has waited longest (share.turnBefore). Only present attempts count, so nobody collects
+// credit or debt. They count separately for each share, because work on some workers or in one
+// queue must not cost an owner its turn elsewhere.
 
 // Share names the tasks of an owner or a side that compete for the same workers and limits. The
 // zero value takes no turns.
@@ -14,7 +18,7 @@ type Share struct {
 	Needs   string // the same for equal needs
 	Counted bool   // the tasks ask for counted resources
 
-	Side Side   // instead of Owner
+	Side Side   // set instead of Owner for the share of a side
 	Pool string // name of the slots of its tasks
 }
 
@@ -28,17 +32,18 @@ type Turns struct {
 // ShareRecord is the durable part of a share. A share has none while Served is 0.
 type ShareRecord struct {
 	Share
-	Served uint64 // order that Release gave when its last attempt ended
+	Served uint64 // turn order that Release gave when its last attempt ended
 }
 
 // share has the live tasks with the same Share.
 type share struct {
 	ShareRecord
-	owner     *owner
-	subqueues int
-	running   int // booked attempts
+	owner         *owner // the owner or the side to which it belongs
+	subqueueCount int
+	running       int // booked attempts
 
-	dirty, stored bool
+	dirty  bool // it is in Placement.dirtyShares, so Settle will write it
+	stored bool // the Store has its record
 }
 
 // shares is the form of Turns that a subqueue keeps. Both pointers can be nil.
@@ -47,13 +52,13 @@ type shares struct {
 	role            Role
 }
 
-func (p *Placement) openShares(t Turns) shares {
-	return shares{ofOwner: p.openShare(t.OfOwner), ofSide: p.openShare(t.OfSide), role: t.Role}
+func (p *Placement) openShares(turns Turns) shares {
+	return shares{ofOwner: p.openShare(turns.OfOwner), ofSide: p.openShare(turns.OfSide), role: turns.Role}
 }
 
 // openShare returns a share, and creates it if necessary. It returns nil for the zero value.
 func (p *Placement) openShare(name Share) *share {
-	if name.Owner == "" && name.Side == 0 {
+	if name.Owner == "" && name.Side == noSide {
 		return nil
 	}
 	s := p.shares[name]
@@ -66,7 +71,7 @@ func (p *Placement) openShare(name Share) *share {
 
 // openOwner returns the owner or the side of a share, and creates it if necessary.
 func (p *Placement) openOwner(name Share) *owner {
-	if name.Side != 0 {
+	if name.Side != noSide {
 		return &p.sides[name.Side].owner
 	}
 	if p.owners[name.Owner] == nil {
@@ -77,35 +82,36 @@ func (p *Placement) openOwner(name Share) *owner {
 
 // joinShares adds a new subqueue to its shares.
 func (p *Placement) joinShares(sub *subqueue) {
-	for _, s := range [...]*share{sub.share.ofOwner, sub.share.ofSide} {
+	for _, s := range [...]*share{sub.shares.ofOwner, sub.shares.ofSide} {
 		if s != nil {
 			s.owner = p.openOwner(s.Share)
 			s.owner.subqueues = append(s.owner.subqueues, sub)
-			s.subqueues++
+			s.subqueueCount++
 		}
 	}
 	switch {
-	case sub.share.role == Single:
+	case sub.shares.role == Single:
 		p.singles.subqueues = append(p.singles.subqueues, sub)
-	case sub.share.ofOwner != nil:
-		p.ofJobsAndLoops++
-		p.limitSpareBuckets(0) // their owners would count as competitors
+	case sub.shares.ofOwner != nil:
+		p.jobAndLoopSubqueues++
+		p.limitSpareBuckets(0) // the owners of empty buckets would count as competitors of this one
 	}
 }
 
 // leaveShares is the opposite of joinShares.
 func (p *Placement) leaveShares(sub *subqueue) {
-	p.leaveShare(sub, sub.share.ofOwner)
-	p.leaveShare(sub, sub.share.ofSide)
+	p.leaveShare(sub, sub.shares.ofOwner)
+	p.leaveShare(sub, sub.shares.ofSide)
 	switch {
-	case sub.share.role == Single:
+	case sub.shares.role == Single:
 		p.singles.subqueues = without(p.singles.subqueues, sub)
-	case sub.share.ofOwner != nil:
-		p.ofJobsAndLoops--
+	case sub.shares.ofOwner != nil:
+		p.jobAndLoopSubqueues--
 	}
 }
 
-// leaveShare removes a share or owner that has no other subqueue. s can be nil.
+// leaveShare takes a subqueue out of a share, which can be nil. It removes the share and its owner
+// if they have no other subqueue.
 func (p *Placement) leaveShare(sub *subqueue, s *share) {
 	if s == nil {
 		return
@@ -114,8 +120,8 @@ func (p *Placement) leaveShare(sub *subqueue, s *share) {
 	if len(s.owner.subqueues) == 0 {
 		delete(p.owners, s.Owner)
 	}
-	s.subqueues--
-	if s.subqueues > 0 {
+	s.subqueueCount--
+	if s.subqueueCount > 0 {
 		return
 	}
 	delete(p.shares, s.Share)
@@ -130,7 +136,7 @@ func (t *Task) Turns() Turns {
 	return Turns{OfOwner: s.ofOwner.name(), Role: s.role, OfSide: s.ofSide.name()}
 }
 
-func (t *Task) shares() shares { return t.bucket.subqueue.share }
+func (t *Task) shares() shares { return t.bucket.subqueue.shares }
 
 func (s *share) name() Share {
 	if s == nil {
@@ -139,10 +145,11 @@ func (s *share) name() Share {
 	return s.Share
 }
 
-// SetTurns replaces the shares of a task that has joined. It stays a candidate or booked if it was.
-func (p *Placement) SetTurns(t *Task, turns Turns, booked bool) {
-	at := t.bucket.subqueue.key()
-	from, to := at.share, p.openShares(turns)
+// SetTurns replaces the shares of a task that has joined. A candidate stays a candidate, and a
+// booked task stays booked.
+func (p *Placement) SetTurns(task *Task, turns Turns, booked bool) {
+	subKey := task.bucket.subqueue.key()
+	from, to := subKey.shares, p.openShares(turns)
 	if from == to {
 		return
 	}
@@ -150,54 +157,62 @@ func (p *Placement) SetTurns(t *Task, turns Turns, booked bool) {
 		from.countRunning(-1)
 		to.countRunning(1)
 	}
-	at.share = to
-	p.move(t, p.openBucket(at, t.bucket.key))
+	subKey.shares = to
+	p.move(task, p.openBucket(subKey, task.bucket.key))
 }
 
-func (s shares) countRunning(by int) {
+func (s shares) countRunning(delta int) {
 	if s.ofOwner != nil {
-		s.ofOwner.running += by
+		s.ofOwner.running += delta
 	}
 	if s.ofSide != nil {
-		s.ofSide.running += by
+		s.ofSide.running += delta
 	}
+}
+
+// hasOwnerOf reports whether both have an owner, and the same one.
+func (s shares) hasOwnerOf(other shares) bool {
+	return s.ofOwner != nil && other.ofOwner != nil && s.ofOwner.owner == other.ofOwner.owner
 }
 
 // TakesTurns reports whether a task that has joined competes with other owners or sides.
-func (p *Placement) TakesTurns(t *Task) bool {
-	return p.hasCompetitorOwner(t) || p.hasCompetitorSide(t)
+func (p *Placement) TakesTurns(task *Task) bool {
+	return p.hasCompetitorOwner(task) || p.hasCompetitorSide(task)
 }
 
-// releaseShares counts the end of an attempt. served is as in Release.
-func (p *Placement) releaseShares(t *Task, served uint64) {
-	s := t.shares()
+// releaseShares counts the end of an attempt. turnOrder is as in Release. A share without
+// competitors records no turn, which saves a write to the Store.
+func (p *Placement) releaseShares(task *Task, turnOrder uint64) {
+	s := task.shares()
 	s.countRunning(-1)
-	if served > 0 && p.hasCompetitorOwner(t) {
-		p.setServed(s.ofOwner, served)
+	if turnOrder > 0 && p.hasCompetitorOwner(task) {
+		p.setServed(s.ofOwner, turnOrder)
 	}
-	if served > 0 && p.hasCompetitorSide(t) {
-		p.setServed(s.ofSide, served)
+	if turnOrder > 0 && p.hasCompetitorSide(task) {
+		p.setServed(s.ofSide, turnOrder)
 	}
 }
 
-func (p *Placement) setServed(s *share, served uint64) {
-	s.Served = served
+func (p *Placement) setServed(s *share, turnOrder uint64) {
+	s.Served = turnOrder
 	if !s.dirty {
 		s.dirty = true
 		p.dirtyShares = append(p.dirtyShares, s)
 	}
 }
 
-// turnBefore reports whether a candidate with the share s has its turn before a competitor with its
-// own share.
-func (s *share) turnBefore(t *Task, ofCompetitor *share, competitor *Task) bool {
-	if s.running != ofCompetitor.running {
-		return s.running < ofCompetitor.running
+// turnBefore reports whether a candidate of this share has its turn before a candidate of another
+// share.
+func (s *share) turnBefore(task *Task, other *share, otherTask *Task) bool {
+	if s.running != other.running {
+		return s.running < other.running
 	}
 	// A share has waited since the end of its last attempt, or since its candidate's submission if
 	// that is later.
-	if x, y := max(s.Served, t.place.Order), max(ofCompetitor.Served, competitor.place.Order); x != y {
-		return x < y
+	waitsSince := max(s.Served, task.place.Order)
+	otherWaitsSince := max(other.Served, otherTask.place.Order)
+	if waitsSince != otherWaitsSince {
+		return waitsSince < otherWaitsSince
 	}
-	return t.place.Before(competitor.place)
+	return task.place.Before(otherTask.place)
 }

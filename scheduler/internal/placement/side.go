@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Work for which a client waits takes turns with work for which nobody waits. Each of them is a
-// side, and the tasks of a side have shares as the tasks of an owner do. If the next candidate has
-// a side, Next compares it with the next candidates of the other sides at its priority. It returns
-// the one whose share has the fewest running attempts, and among equals the one whose share has
-// waited longest.
+// Work for which a client waits takes turns with work for which nobody waits. Each kind of work is
+// a side. A Share counts the turns of a side, like those of a token or loop (see share.go). If the
+// next candidate has a side, Next compares it with the next candidates of the other sides at its
+// priority. It returns the one whose share has the fewest running attempts, and among equals the
+// one whose share has waited longest.
 //
 // Suppose that ten slots run slow timers, and thousands more wait. The call of a client gets the
 // next free slot, because no call runs. While calls keep coming, they get up to five slots, however
@@ -23,106 +23,112 @@ type Side uint8
 
 // The sides.
 const (
-	Awaited Side = iota + 1 // a client waits for the task
-	// Pulled tasks stand in the way of an awaited one. They are a side of their own, because they
-	// are older than the calls: one call behind 10,000 messages would take the turns of all other
-	// calls.
+	noSide  Side = iota
+	Awaited      // a client waits for the task
+	// Pulled tasks stand before an awaited task in its namespace queue. They are a side of their
+	// own, because they are older than the awaited tasks: 10,000 messages in front of one call would
+	// otherwise take the turns of all other calls.
 	Pulled
 	Background // nobody waits for the task
-	sides
+	numSides
 )
 
 // side has the subqueues of all shares with the same Side.
 type side struct {
-	owner
-	candidates int
+	owner          // has the subqueues, so that nextOfOwner also works for a side
+	candidates int // number of the candidates in these subqueues
 }
 
 // Side returns the side of the task's share, or 0.
 func (t *Task) Side() Side {
 	if t.bucket == nil {
-		return 0
+		return noSide
 	}
 	return t.bucket.subqueue.side()
 }
 
 func (sub *subqueue) side() Side {
-	if sub.share.ofSide == nil {
-		return 0
+	if sub.shares.ofSide == nil {
+		return noSide
 	}
-	return sub.share.ofSide.Side
+	return sub.shares.ofSide.Side
 }
 
 // hasCompetitorSide reports whether a task has a side, and another side has candidates.
-func (p *Placement) hasCompetitorSide(t *Task) bool {
-	own := t.Side()
-	if own == 0 {
+func (p *Placement) hasCompetitorSide(task *Task) bool {
+	taskSide := task.Side()
+	if taskSide == noSide {
 		return false
 	}
 	all := p.sides[Awaited].candidates + p.sides[Pulled].candidates + p.sides[Background].candidates
-	return all > p.sides[own].candidates
+	return all > p.sides[taskSide].candidates
 }
 
-// nextOfSides returns the candidate whose turn it is. first is the candidate that would be next
-// without sides. fair means that keys take turns. Only the subqueues that isOpen accepts compete.
-func (p *Placement) nextOfSides(first *Task, fair bool, isOpen func(*subqueue) bool) *Task {
-	mayPass := func(sub *subqueue) bool { return isOpen(sub) && p.keepsQueueOrder(sub, first) }
-	best := first
-	for s := Awaited; s < sides; s++ {
+// nextBySideTurn returns the candidate of the side whose turn it is. first is the candidate that
+// would be next without sides, and fairKeys is as in Next. Only the eligible subqueues compete.
+func (p *Placement) nextBySideTurn(first *Task, fairKeys bool, isEligible func(*subqueue) bool) *Task {
+	mayPassFirst := func(sub *subqueue) bool { return isEligible(sub) && p.keepsQueueOrder(sub, first) }
+	winner := first
+	for s := Awaited; s < numSides; s++ {
 		if s == first.Side() {
 			continue
 		}
-		t := p.nextOf(&p.sides[s].owner, first.priority, fair, mayPass)
-		if t != nil && p.firstOfKey(t) != t { // the rest of its side need not wait for that key
-			t = cmp.Or(p.firstWithoutKey(s, first.priority, isOpen), t)
+		contender := p.nextOfOwner(&p.sides[s].owner, first.priority, fairKeys, mayPassFirst)
+		if contender == nil {
+			continue
 		}
-		if t != nil && t.shares().ofSide.turnBefore(t, best.shares().ofSide, best) {
-			best = t
+		// If the contender must wait for an earlier task of its key, the rest of its side need not.
+		if p.firstOfKey(contender) != contender {
+			contender = cmp.Or(p.firstWithoutKey(s, first.priority, isEligible), contender)
+		}
+		if contender.shares().ofSide.turnBefore(contender, winner.shares().ofSide, winner) {
+			winner = contender
 		}
 	}
-	return p.firstOfKey(best)
+	return p.firstOfKey(winner)
 }
 
-// keepsQueueOrder reports whether a subqueue can take the turn of a candidate without passing
-// a task within the limits of its queue.
+// keepsQueueOrder reports whether a subqueue can take the turn from a candidate without passing any
+// task with which it shares the limits of a queue.
 func (p *Placement) keepsQueueOrder(sub *subqueue, passed *Task) bool {
-	q := sub.queue
-	if q.settings.Limits.none() {
+	queue := sub.queue
+	if queue.settings.Limits.isUnlimited() {
 		return true
 	}
-	isEarlier := func(other *subqueue) bool { return p.isOpen(other) && other.Before(sub) }
-	return q != passed.bucket.subqueue.queue && !slices.ContainsFunc(q.subqueues, isEarlier)
+	isEarlier := func(other *subqueue) bool { return p.canProceed(other) && other.Before(sub) }
+	return queue != passed.bucket.subqueue.queue && !slices.ContainsFunc(queue.subqueues, isEarlier)
 }
 
-// firstOfKey returns the candidate that gets the turn of the given one. If its key has a limit,
-// that is the earliest candidate of the key.
-func (p *Placement) firstOfKey(t *Task) *Task {
-	first, k := t.bucket, t.bucket.key
-	if k == nil || k.limiter.limits().none() {
-		return t
+// firstOfKey returns the earliest candidate with the key of a task if that key has a limit, and
+// otherwise the task itself. The result gets the task's turn, so that the key keeps its order.
+func (p *Placement) firstOfKey(task *Task) *Task {
+	k := task.bucket.key
+	if k == nil || k.limiter.limits().isUnlimited() {
+		return task
 	}
-	for _, b := range slices.Concat(k.buckets, k.asking) {
-		if len(b.candidates) > 0 && b.Before(first) && p.isOpen(b.subqueue) {
-			first = b
+	earliest := task.bucket
+	for _, b := range slices.Concat(k.buckets, k.requirementBuckets) {
+		if len(b.candidates) > 0 && b.Before(earliest) && p.canProceed(b.subqueue) {
+			earliest = b
 		}
 	}
-	return first.best().Task
+	return earliest.best().Task
 }
 
 // firstWithoutKey returns the earliest candidate of a side that has the priority, no key, and no
-// limit of its queue, or nil. Candidates with other keys need no such help, because keys take
-// turns.
-func (p *Placement) firstWithoutKey(s Side, priority int32, isOpen func(*subqueue) bool) *Task {
+// limit of its queue, or nil. It leaves out the candidates with other keys, because the turns of
+// keys already let those pass.
+func (p *Placement) firstWithoutKey(s Side, priority int32, isEligible func(*subqueue) bool) *Task {
 	var first *Task
 	for _, sub := range p.sides[s].subqueues {
 		b := p.buckets[bucketKey{subqueue: sub}]
-		if b == nil || len(b.candidates) == 0 || !sub.queue.settings.Limits.none() {
+		if b == nil || len(b.candidates) == 0 || !sub.queue.settings.Limits.isUnlimited() {
 			continue
 		}
-		t := b.best().Task
-		isEarliest := first == nil || t.place.Before(first.place)
-		if t.priority == priority && isEarliest && isOpen(sub) {
-			first = t
+		task := b.best().Task
+		isEarliest := first == nil || task.place.Before(first.place)
+		if task.priority == priority && isEarliest && isEligible(sub) {
+			first = task
 		}
 	}
 	return first
@@ -137,28 +143,31 @@ func (s shares) owesSide(competitor shares) bool {
 }
 
 // OwesSlot reports whether another side or owner has the next turn in the slot of a booked task. No
-// task with the given priority may then follow in that slot, or a long series would keep it to its
-// end.
+// task with the given priority may then be assigned in advance to follow in that slot, or a long
+// series of such tasks would keep the slot until the series ends.
 func (w *Worker) OwesSlot(booked *Task, priority int32) bool {
-	if !booked.Joined() || !w.in.TakesTurns(booked) {
+	if !booked.Joined() || !w.placement.TakesTurns(booked) {
 		return false
 	}
-	own := booked.shares()
+	bookedShares := booked.shares()
 	hasTurn := func(sub *subqueue) bool {
-		return sub.best().Task.priority >= priority && (own.owesSide(sub.share) || own.owesOwner(sub.share))
+		isOwed := bookedShares.owesSide(sub.shares) || bookedShares.owesOwner(sub.shares)
+		return isOwed && sub.best().Task.priority >= priority
 	}
+	// The slot is owed only to a candidate that finds no other one: either all workers of its group
+	// are full, or loops keep their free slots.
 	for _, m := range w.memberships {
-		g := m.group
-		if g.pool != booked.Pool() {
+		group := m.group
+		if group.pool != booked.Pool() {
 			continue
 		}
-		isKeptOut := func(sub *subqueue) bool {
-			return hasTurn(sub) && g.freestBesideKeeps(sub.best().Task, Preference{}) == nil
-		}
-		if g.freest() == nil && slices.ContainsFunc(g.ready, hasTurn) {
+		if group.freest() == nil && slices.ContainsFunc(group.ready, hasTurn) {
 			return true
 		}
-		if w.in.tenancy.keeps > 0 && g.pool.IsOrdinary() && slices.ContainsFunc(g.ready, isKeptOut) {
+		isKeptOutByLoops := func(sub *subqueue) bool {
+			return hasTurn(sub) && group.freestBesideKeeps(sub.best().Task, Preference{}) == nil
+		}
+		if w.placement.KeepsSlots() && group.pool.IsOrdinary() && slices.ContainsFunc(group.ready, isKeptOutByLoops) {
 			return true
 		}
 	}

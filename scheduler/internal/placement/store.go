@@ -1,5 +1,10 @@
 package placement
 
+// The caller rebuilds most of a Placement from its own records of tasks and workers. Only the
+// settings of queues, the state of rates and the last turns of keys and shares need records here. A
+// change marks its queue, key or share as dirty, and Settle writes all of these at once. The Load
+// methods read the records back, and Loaded completes the loading.
+
 // Store keeps the durable part of queues, keys and shares.
 type Store interface {
 	PutQueue(QueueRecord)
@@ -14,23 +19,26 @@ type Store interface {
 type QueueRecord struct {
 	Name string
 	Settings
-	Next int64 // the memory of its rate, see limiter.next
+	Next int64 // log time at which its rate makes the next attempt due; see limiter.nextDue
 }
 
 // KeyRecord is the durable part of a key. A key has none while Next and Served are 0.
 type KeyRecord struct {
 	Queue, Name string
-	Next        int64  // the memory of its rate, see limiter.next
-	Served      uint64 // order that Release gave when its last attempt ended
+	Next        int64  // log time at which its rate makes the next attempt due; see limiter.nextDue
+	Served      uint64 // turn order that Release gave when its last attempt ended
 }
 
-func (q *Queue) record() QueueRecord { return QueueRecord{q.name, q.settings, q.limiter.next} }
+func (q *Queue) record() QueueRecord {
+	return QueueRecord{Name: q.name, Settings: q.settings, Next: q.limiter.nextDue}
+}
 
 func (k *key) record() KeyRecord {
-	return KeyRecord{k.limiter.queue.name, k.name, k.limiter.next, k.served}
+	return KeyRecord{Queue: k.limiter.queue.name, Name: k.name, Next: k.limiter.nextDue, Served: k.lastTurn}
 }
 
-func (p *Placement) touchLimiter(l *limiter) {
+// markLimiterDirty notes that Settle must write the key or the queue of a limiter.
+func (p *Placement) markLimiterDirty(l *limiter) {
 	if k := l.key; k != nil {
 		if !k.dirty {
 			k.dirty = true
@@ -38,29 +46,30 @@ func (p *Placement) touchLimiter(l *limiter) {
 		}
 		return
 	}
-	if q := l.queue; !q.dirty {
-		q.dirty = true
-		p.dirtyQueues = append(p.dirtyQueues, q)
+	if queue := l.queue; !queue.dirty {
+		queue.dirty = true
+		p.dirtyQueues = append(p.dirtyQueues, queue)
 	}
 }
 
 // Settle writes the changed queues, keys and shares to the Store.
 func (p *Placement) Settle() {
-	for _, q := range p.dirtyQueues {
-		q.dirty = false
-		if !q.gone && !q.plain() {
-			p.store.PutQueue(q.record())
-			q.stored = true
+	for _, queue := range p.dirtyQueues {
+		queue.dirty = false
+		if !queue.removed && !queue.isUnrestricted() {
+			p.store.PutQueue(queue.record())
+			queue.stored = true
 		}
 	}
 	for _, k := range p.dirtyKeys {
 		k.dirty = false
-		switch {
-		case k.gone:
-		case k.limiter.next > 0 || k.served > 0:
+		if k.removed {
+			continue
+		}
+		if k.limiter.nextDue > 0 || k.lastTurn > 0 {
 			p.store.PutKey(k.record())
 			k.stored = true
-		case k.stored:
+		} else if k.stored {
 			p.store.DeleteKey(k.limiter.queue.name, k.name)
 			k.stored = false
 		}
@@ -68,12 +77,14 @@ func (p *Placement) Settle() {
 	for _, s := range p.dirtyShares {
 		s.dirty = false
 		// A share without subqueues has been removed since its change.
-		if s.subqueues > 0 {
+		if s.subqueueCount > 0 {
 			p.store.PutShare(s.ShareRecord)
 			s.stored = true
 		}
 	}
-	p.dirtyQueues, p.dirtyKeys, p.dirtyShares = p.dirtyQueues[:0], p.dirtyKeys[:0], p.dirtyShares[:0]
+	p.dirtyQueues = p.dirtyQueues[:0]
+	p.dirtyKeys = p.dirtyKeys[:0]
+	p.dirtyShares = p.dirtyShares[:0]
 }
 
 // Unsettled returns the number of queues, keys and shares that have changed since the last Settle.
@@ -82,33 +93,37 @@ func (p *Placement) Unsettled() int {
 }
 
 // LoadQueue adds a queue from the Store, before any task joins.
-func (p *Placement) LoadQueue(r QueueRecord) {
-	q := p.openQueue(r.Name)
-	q.stored, q.settings, q.limiter.next = true, r.Settings, r.Next
+func (p *Placement) LoadQueue(record QueueRecord) {
+	queue := p.openQueue(record.Name)
+	queue.stored = true
+	queue.settings = record.Settings
+	queue.limiter.nextDue = record.Next
 }
 
 // LoadKey adds a key from the Store, before any task joins.
-func (p *Placement) LoadKey(r KeyRecord) {
-	k := p.openKey(p.openQueue(r.Queue), r.Name)
-	k.stored, k.limiter.next, k.served = true, r.Next, r.Served
+func (p *Placement) LoadKey(record KeyRecord) {
+	k := p.openKey(p.openQueue(record.Queue), record.Name)
+	k.stored = true
+	k.limiter.nextDue = record.Next
+	k.lastTurn = record.Served
 }
 
 // LoadShare adds a share from the Store, before any task joins.
-func (p *Placement) LoadShare(r ShareRecord) {
-	p.shares[r.Share] = &share{ShareRecord: r, stored: true}
+func (p *Placement) LoadShare(record ShareRecord) {
+	p.shares[record.Share] = &share{ShareRecord: record, stored: true}
 }
 
 // Loaded blocks the queues, keys and jobs whose limits are reached. Call it when all records, tasks
 // and bookings are loaded.
 func (p *Placement) Loaded() {
-	for _, q := range p.queues {
-		p.updateLimiter(&q.limiter)
-		for _, sub := range q.subqueues {
+	for _, queue := range p.queues {
+		p.updateLimiter(&queue.limiter)
+		for _, sub := range queue.subqueues {
 			if sub.job != nil {
 				p.updateLimiter(&sub.job.limiter)
 			}
 		}
-		for _, k := range q.keysByName() {
+		for _, k := range queue.keysByName() {
 			p.updateLimiter(&k.limiter)
 			p.removeIdleKey(k)
 		}

@@ -2,21 +2,23 @@ package placement
 
 import "farm/scheduler/internal/heap"
 
-// Keys of a queue take turns. If the best candidate has a key, Next does not simply
-// return it. It returns a task of the key that has the fewest running attempts. Among equals, the
-// key that has waited longest is next. A key with many waiting tasks therefore does not delay
-// the others, and tasks without keys start as if there were no keys.
+// The keys of a queue take turns. If the best candidate has a key, Next does not simply return it.
+// It returns a task of the key that has the fewest running attempts. Among equals, the key that has
+// waited longest is next. A key with many waiting tasks therefore does not delay the others, and
+// tasks without keys start as if there were no keys.
 //
-// These turns have heaps of their own beside those that order the candidates. They contain only
-// buckets with keys:
+// These turns have a tree of heaps of their own, beside the tree that orders the candidates (see
+// bucket.go). It contains only buckets with keys:
 //
-//	Placement.turns        worker groups
-//	  workerGroup.turns    subqueues
-//	    subqueue.turns     buckets with keys
+//	Placement.keyTurns        worker groups
+//	  workerGroup.keyTurns    subqueues
+//	    subqueue.keyTurns     buckets with keys
 //
-// A key can have hundreds of buckets with requirements, so a change of the key must be cheap for
-// each. Subqueues with a requirement are therefore in no heap by turns, and their own heaps ignore
-// reservations. See nextTurn.
+// A candidate with a requirement can reserve a worker, and its key then comes last for the rest of
+// the round (see reserve.go). But a key can have hundreds of buckets with requirements, so a change
+// of the key must be cheap for each. Subqueues with a requirement are therefore not in
+// workerGroup.keyTurns, and their own heaps ignore reservations. Placement.bucketInTurn searches
+// these subqueues instead.
 
 // byTurn is an item in a heap that is ordered by the turns of keys.
 type byTurn[T ranked[T]] struct{ item T }
@@ -31,77 +33,100 @@ type ranked[T any] interface {
 func (b byTurn[T]) Before(o byTurn[T]) bool  { return b.item.turnBefore(o.item) }
 func (b byTurn[T]) Position() *heap.Position { return b.item.turnPosition() }
 
-func (b *bucket) turnBefore(o *bucket) bool { return b.before(o, b.subqueue.requirement == nil) }
+// turnRule says whether a reservation counts in a comparison of turns.
+type turnRule bool
 
-// before compares the turns of two buckets. If reservations is true, a key whose candidate has
-// reserved a worker comes last.
-func (b *bucket) before(o *bucket, reservations bool) bool {
-	mine, other := b.best().Task, o.best().Task
-	if mine.priority != other.priority {
-		return mine.priority > other.priority
+const (
+	reservingKeysLast  turnRule = true // a key whose candidate has reserved a worker comes last
+	ignoreReservations turnRule = false
+)
+
+func (b *bucket) turnBefore(other *bucket) bool {
+	if b.subqueue.requirement != nil {
+		return b.hasTurnBefore(other, ignoreReservations)
 	}
-	if keeps := o.key.limiter.kept > 0; reservations && keeps != (b.key.limiter.kept > 0) {
-		return keeps
+	return b.hasTurnBefore(other, reservingKeysLast)
+}
+
+// hasTurnBefore reports whether the key of the bucket has its turn before the key of another one.
+func (b *bucket) hasTurnBefore(other *bucket, rule turnRule) bool {
+	task, otherTask := b.best().Task, other.best().Task
+	if task.priority != otherTask.priority {
+		return task.priority > otherTask.priority
 	}
-	if b.key.limiter.running != o.key.limiter.running {
-		return b.key.limiter.running < o.key.limiter.running
+	reserves, otherReserves := b.key.limiter.reserving > 0, other.key.limiter.reserving > 0
+	if rule == reservingKeysLast && reserves != otherReserves {
+		return otherReserves
+	}
+	if b.key.limiter.running != other.key.limiter.running {
+		return b.key.limiter.running < other.key.limiter.running
 	}
 	// A key has waited since the end of its last attempt, or since its candidate's submission if
 	// that is later.
-	if x, y := max(b.key.served, mine.place.Order), max(o.key.served, other.place.Order); x != y {
-		return x < y
+	waitsSince := max(b.key.lastTurn, task.place.Order)
+	otherWaitsSince := max(other.key.lastTurn, otherTask.place.Order)
+	if waitsSince != otherWaitsSince {
+		return waitsSince < otherWaitsSince
 	}
-	return mine.place.Before(other.place)
+	return task.place.Before(otherTask.place)
 }
 
 func (b *bucket) turnPosition() *heap.Position { return &b.turnIndex }
 
-func (sub *subqueue) next() *bucket                { return sub.turns[0].item }
-func (sub *subqueue) turnBefore(o *subqueue) bool  { return sub.next().turnBefore(o.next()) }
+func (sub *subqueue) bucketInTurn() *bucket { return sub.keyTurns[0].item }
+func (sub *subqueue) turnBefore(other *subqueue) bool {
+	return sub.bucketInTurn().turnBefore(other.bucketInTurn())
+}
 func (sub *subqueue) turnPosition() *heap.Position { return &sub.turnIndex }
 
-func (g *workerGroup) next() *bucket                  { return g.turns[0].item.next() }
-func (g *workerGroup) turnBefore(o *workerGroup) bool { return g.next().turnBefore(o.next()) }
-func (g *workerGroup) turnPosition() *heap.Position   { return &g.turnIndex }
+func (g *workerGroup) bucketInTurn() *bucket { return g.keyTurns[0].item.bucketInTurn() }
+func (g *workerGroup) turnBefore(other *workerGroup) bool {
+	return g.bucketInTurn().turnBefore(other.bucketInTurn())
+}
+func (g *workerGroup) turnPosition() *heap.Position { return &g.turnIndex }
 
-// changeRunning changes the number of running attempts of a key. The heaps by turns compare
-// this number, so the buckets of the key leave them during the change.
+// changeRunning calls a function that changes the number of running attempts of a key, and restores
+// the heaps that compare this number.
 func (p *Placement) changeRunning(k *key, change func()) {
-	p.changeTurn(k, change)
-	for _, b := range k.asking { // each is the only changed item of its heap
+	p.changeKeyTurn(k, change)
+	// Each of these buckets is the only changed item of its heap, so it can move afterwards.
+	for _, b := range k.requirementBuckets {
 		b.updateTurn()
 	}
 }
 
-// changeTurn is changeRunning without the buckets that have a requirement.
-func (p *Placement) changeTurn(k *key, change func()) {
-	k.counting = true
+// changeKeyTurn calls a function that changes the turn of a key. The key's buckets without a
+// requirement leave the tree meanwhile, because several subqueues of one heap can depend on the
+// key, and a heap can repair only one item at a time.
+func (p *Placement) changeKeyTurn(k *key, change func()) {
+	k.isChangingTurn = true // updateTurn removes the buckets
 	for _, b := range k.buckets {
 		b.updateTurn()
 		p.updateSubqueueTurn(b.subqueue)
 	}
 	change()
-	k.counting = false
+	k.isChangingTurn = false // updateTurn puts them back
 	for _, b := range k.buckets {
 		b.updateTurn()
 		p.updateSubqueueTurn(b.subqueue)
 	}
 }
 
-// updateTurn puts a bucket into the heap by turns of its subqueue, or removes it.
+// updateTurn puts a bucket at its place in subqueue.keyTurns, or removes it from that heap.
 func (b *bucket) updateTurn() {
-	if b.key != nil {
-		isOpen := len(b.candidates) > 0 && !b.key.limiter.blocked
-		heap.Update(&b.subqueue.turns, byTurn[*bucket]{b}, isOpen && (!b.key.counting || b.subqueue.requirement != nil))
+	if b.key == nil {
+		return
 	}
+	isTakenOut := b.key.isChangingTurn && b.subqueue.requirement == nil
+	heap.Update(&b.subqueue.keyTurns, byTurn[*bucket]{b}, b.isReady() && !isTakenOut)
 }
 
 func (p *Placement) updateSubqueueTurn(sub *subqueue) {
-	g := sub.needs.group
-	heap.Update(&g.turns, byTurn[*subqueue]{sub}, len(sub.turns) > 0 && !sub.queue.limiter.blocked && !sub.isHeld())
-	p.updateGroupTurn(g)
+	group := sub.needsSet.group
+	heap.Update(&group.keyTurns, byTurn[*subqueue]{sub}, len(sub.keyTurns) > 0 && !sub.queue.limiter.blocked && !sub.isSuspended())
+	p.updateGroupTurn(group)
 }
 
-func (p *Placement) updateGroupTurn(g *workerGroup) {
-	heap.Update(&p.turns, byTurn[*workerGroup]{g}, len(g.turns) > 0 && !g.full)
+func (p *Placement) updateGroupTurn(group *workerGroup) {
+	heap.Update(&p.keyTurns, byTurn[*workerGroup]{group}, len(group.keyTurns) > 0 && !group.full)
 }

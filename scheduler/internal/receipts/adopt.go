@@ -14,259 +14,331 @@ import (
 	"farm/scheduler/since"
 )
 
+// Work that has run before the farm had receipts has none, so a script that starts again would
+// repeat that work once its tasks have expired. The adoption gives it receipts afterwards, as far
+// as the stored records still show what it has done. It runs once, in portions, and in four phases:
+//
+//	AdoptingTasks    adoptTask        finished tasks, parts of steps, and their messages
+//	AdoptingLoops    adoptLoop        loops, with the changes that their markers have recorded
+//	AdoptingChanges  adoptChanges     later changes by work without an ID, from the histories
+//	RemovingMarks                     deletes the loop markers, which the receipts replace
+
 // adoptionKey is the key of the record of an adoption, which exists from the first AdoptWork on.
 const adoptionKey = "Ia"
 
-// adoptedAtOnce is the number of records that one AdoptWork reads. The group of a loop counts too.
-const adoptedAtOnce = 4096
+// adoptionBudget limits the work of one AdoptWork. Most records cost 1; see adoptRecord.
+const adoptionBudget = 4096
 
-// AdoptWork carries out a [record.AdoptWork]. It adopts a portion of the work that has run before
-// the farm had receipts, which means giving it receipts, and stores its progress. The phases read
-// the finished tasks, the loops and the histories of the namespaces, and finally remove the loop
-// markers.
+// phasePrefixes has the prefix of the records that each phase scans.
+var phasePrefixes = [...]string{
+	record.AdoptingTasks:   finishedTaskPrefix,
+	record.AdoptingLoops:   loops.StepGroupPrefix,
+	record.AdoptingChanges: ledger.NamespacePrefix,
+	record.RemovingMarks:   record.MarkersPrefix,
+}
+
+// AdoptWork carries out a [record.AdoptWork]. It does the next portion of the adoption, and stores
+// its progress.
 func (b *Book) AdoptWork(at record.Moment) record.Result {
-	a := &b.steps.Adoption
+	adoption := &b.steps.Adoption
 	switch {
 	case at.Level < since.NamespaceReceipts:
 		return record.Refuse(record.Invalid, "namespaces keep receipts only from feature level %d on", since.NamespaceReceipts)
-	case a.Phase == record.Adopted:
+	case adoption.Phase == record.Adopted:
 		return record.Result{Code: record.Duplicate}
 	}
-	a.Phase = max(a.Phase, record.AdoptingTasks)
-	for budget := adoptedAtOnce; budget > 0 && a.Phase < record.Adopted; {
-		// Each phase scans the records with one prefix.
-		prefix := [...]string{record.AdoptingTasks: "t/", record.AdoptingLoops: loops.StepGroupPrefix, record.AdoptingChanges: ledger.NamespacePrefix, record.RemovingMarks: record.MarkersPrefix}[a.Phase]
+	adoption.Phase = max(adoption.Phase, record.AdoptingTasks)
+	for budget := adoptionBudget; budget > 0 && adoption.Phase < record.Adopted; {
+		prefix := phasePrefixes[adoption.Phase]
 		b.Settle() // the scan must find the new ledgers
+		// The keys are collected first, because their adoption changes records.
 		var keys []string
-		b.rec.Scan(prefix, a.Next, func(key string, _ []byte) bool {
+		b.rec.Scan(prefix, adoption.Next, func(key string, _ []byte) bool {
 			keys = append(keys, key)
 			return len(keys) < budget
 		})
 		for _, key := range keys {
-			if budget > 0 {
-				budget -= b.adoptRecord(a.Phase, key[len(prefix):])
-				a.Next = key + "\x00"
+			if budget <= 0 {
+				break
 			}
+			budget -= b.adoptRecord(adoption.Phase, key[len(prefix):])
+			adoption.Next = key + "\x00" // the smallest key after this one
 		}
-		if budget > 0 {
-			a.Phase, a.Next = a.Phase+1, ""
+		if budget > 0 { // so the phase has no further record
+			adoption.Phase++
+			adoption.Next = ""
 		}
 	}
-	b.rec.Put(adoptionKey, wire.AppendString([]byte{record.RecordVersion, byte(a.Phase)}, a.Next))
+	b.rec.Put(adoptionKey, wire.AppendString([]byte{record.RecordVersion, byte(adoption.Phase)}, adoption.Next))
 	return record.Result{Code: record.OK}
 }
 
-// adoptRecord deals with one record of a phase, and returns its cost.
+// adoptRecord deals with one record of a phase, and returns its cost. id is its key without the
+// prefix: the ID of a task or step, or the name of a namespace.
 func (b *Book) adoptRecord(phase record.AdoptionPhase, id string) (cost int) {
-	switch root, _, _ := strings.Cut(id, "/"); {
-	case phase == record.RemovingMarks:
-		b.rec.Delete(record.MarkersPrefix + id)
-	case phase == record.AdoptingChanges:
+	switch phase {
+	case record.AdoptingTasks:
+		if hasChosenRoot(id) {
+			b.adoptTask(b.tasks.Find(id))
+		}
+	case record.AdoptingLoops:
+		if !hasChosenRoot(id) {
+			break
+		}
+		if step := b.steps.Find(id); step.IsLoop() && !step.Undone && !step.Ending {
+			b.adoptLoop(step)
+			return len(step.Group)
+		}
+	case record.AdoptingChanges:
 		b.adoptChanges(b.namespaces.GetOrEmpty(id))
 		return record.HistoryVersions
-	// Work with a generated ID gets no receipt.
-	case !record.IsChosen(root):
-	case phase == record.AdoptingTasks:
-		b.adoptTask(b.tasks.Find(id))
-	default:
-		x := b.steps.Find(id)
-		if x.IsLoop() && !x.Undone && !x.Ending {
-			b.adoptLoop(x)
-			return len(x.Group)
-		}
+	case record.RemovingMarks:
+		b.rec.Delete(record.MarkersPrefix + id)
 	}
 	return 1
 }
 
-// adoptTask gives a finished task its receipt, if its namespace still has its effect.
-func (b *Book) adoptTask(t *record.Task) {
-	if t.State != record.Succeeded || t.Facts.HasReceipt || t.Job != "" {
-		return
-	}
-	if t.Parent != "" {
-		b.adoptSubtask(t)
-		return
-	}
-	key, _, x := b.earlierAuthor(t)
-	n := b.namespaces.GetOrEmpty(t.Namespace)
-	if key == "" || b.findOrFree(n.Name, key) != nil {
-		return
-	}
-	if existsSince(n, t.Finished) {
-		r := &ledger.Receipt{Key: key, Kind: ledger.Single, Order: t.Order, At: t.Finished, HasRun: true,
-			Request: requestOf(t.ID, t.ReadBody(), t.Options), Result: record.ResultOf(t)}
-		w := workOfTask(t)
-		if d, err := record.DecodeDelta(t.Body); t.IsSet() && err == nil {
-			w = ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: loops.NamesIn(&d)}}
-		}
-		if keep := t.Timing().Keep; keep != 0 && keep < record.Retention { // the manual of release 0.11 has advised a longer one for setups
-			r.Until = t.Finished + keep
-		}
-		// No limit may displace the receipt of a step's task.
-		w.Lasts = t.Link() != nil
-		if w.Lasts && (x == nil || !x.IsSingle()) {
-			r.Kind = ledger.Step
-		}
-		l := b.ledgerFor(n)
-		l.Adopt(r, &w)
-		l.Trim(b.lacksMemory())
-	} else if t.Source() == source.Call || t.CallsMethod() { // it may have removed the namespace itself
-		return
-	}
-	// The record is from a level that stored no facts.
-	if t.Facts.Source == 0 {
-		t.Facts = t.InferredFacts()
-	}
-	t.Facts.HasReceipt = true
-	if record.ActsOutside(t.Needs()) {
-		setEscaped(t)
-	}
-	b.rec.Put("t/"+t.ID, t.Append(nil))
+// rootOf returns the ID of the client's task from which a subtask descends, or any other ID as it
+// is.
+func rootOf(id string) string {
+	root, _, _ := strings.Cut(id, "/")
+	return root
 }
 
-// earlierAuthor is like authorOf for a finished task of a client. It returns the key of the
+// hasChosenRoot reports whether work has a chosen ID, or descends from such work. Work with a
+// generated ID gets no receipt.
+func hasChosenRoot(id string) bool { return record.IsChosen(rootOf(id)) }
+
+// adoptTask gives a finished task its receipt, if its namespace still has its effect.
+func (b *Book) adoptTask(task *record.Task) {
+	if task.State != record.Succeeded || task.Facts.HasReceipt || task.Job != "" {
+		return
+	}
+	if task.Parent != "" {
+		b.adoptSubtask(task)
+		return
+	}
+	key, _, step := b.authorOfFinished(task)
+	ns := b.namespaces.GetOrEmpty(task.Namespace)
+	if key == "" || b.findOrDropExpired(ns.Name, key) != nil {
+		return
+	}
+	if existsSince(ns, task.Finished) {
+		b.addAdoptedReceipt(ns, task, key, step)
+	} else if task.Source() == source.Call || task.CallsMethod() { // it may have removed the namespace itself
+		return
+	}
+	// HasReceipt is also set if the namespace was removed. The task then counts as one that has lost
+	// its receipt, and can run again.
+	if task.Facts.Source == 0 { // the record is from a level that stored no facts
+		task.Facts = task.InferredFacts()
+	}
+	task.Facts.HasReceipt = true
+	if record.ActsOutside(task.Needs()) {
+		setEscaped(task)
+	}
+	b.putFinished(task)
+}
+
+// addAdoptedReceipt adds the receipt of a client's finished task to its namespace. step is nil
+// unless the task is a part of a step that the farm still has.
+func (b *Book) addAdoptedReceipt(ns *record.Namespace, task *record.Task, key string, step *loops.Step) {
+	receipt := &ledger.Receipt{
+		Key:     key,
+		Kind:    ledger.Single,
+		Order:   task.Order,
+		At:      task.Finished,
+		HasRun:  true,
+		Request: requestOf(task.ID, task.ReadBody(), task.Options),
+		Result:  record.ResultOf(task),
+	}
+	work := workOfTask(task)
+	if delta, err := record.DecodeDelta(task.Body); task.IsSet() && err == nil {
+		work = ledger.Work{IsSet: true, Cell: ledger.Cell{Defines: loops.NamesIn(&delta)}}
+	}
+	// Only a short Keep makes the receipt expire. The manual of release 0.11 advises a long one for
+	// setups, whose receipts must stay.
+	if keep := task.Timing().Keep; keep != 0 && keep < record.Retention {
+		receipt.Until = task.Finished + keep
+	}
+	isPart := task.Link() != nil
+	work.Lasts = isPart // no limit may displace the receipt of a step
+	if isPart && (step == nil || !step.IsSingle()) {
+		receipt.Kind = ledger.Step
+	}
+	l := b.ledgerFor(ns)
+	l.Adopt(receipt, &work)
+	l.Trim(b.lacksMemory())
+}
+
+// authorOfFinished is like authorOf for a finished task of a client. It returns the key of the
 // receipt, the first namespace of the group, and the step if the farm still has it. The key is
-// empty if it gets no receipt.
-func (b *Book) earlierAuthor(t *record.Task) (key, home string, x *loops.Step) {
-	k := t.Link()
-	if k == nil {
-		key, home = b.authorOf(t)
+// empty if the task gets no receipt.
+func (b *Book) authorOfFinished(task *record.Task) (key, home string, step *loops.Step) {
+	link := task.Link()
+	if link == nil {
+		key, home = b.authorOf(task)
 		return key, home, nil
 	}
-	x = b.steps.Find(k.ID)
-	switch {
-	case k.InLoop || !record.IsChosen(k.ID):
+	step = b.steps.Find(link.ID)
+	if link.InLoop || !record.IsChosen(link.ID) { // adoptLoop deals with loops
 		return "", "", nil
-	case x != nil && x.Serial == k.Serial && x.Undone:
-		return "", "", nil
-	case x != nil && x.Serial == k.Serial:
-		return b.stepKey(x), x.Group[0], x
-	case k.ID == t.ID:
-		return k.ID, t.Namespace, nil
 	}
-	if first := b.tasks.Find(group.TaskID(k.ID, 0)); first != nil {
-		home = first.Namespace
+	if step != nil && step.Serial == link.Serial { // and not a later step with the same ID
+		if step.Undone {
+			return "", "", nil
+		}
+		return b.stepKey(step), step.Group[0], step
 	}
-	return k.ID + groupSuffix, cmp.Or(home, t.Namespace), nil
+	// The step has expired, so only its parts tell about it.
+	if link.ID == task.ID { // the step has begun in one namespace
+		return link.ID, task.Namespace, nil
+	}
+	if firstPart := b.tasks.Find(group.TaskID(link.ID, 0)); firstPart != nil {
+		home = firstPart.Namespace
+	}
+	return link.ID + groupSuffix, cmp.Or(home, task.Namespace), nil
 }
 
 // existsSince reports whether a namespace has existed since a log time.
-func existsSince(n *record.Namespace, since int64) bool { return n.Exists() && n.Created <= since }
+func existsSince(ns *record.Namespace, moment int64) bool { return ns.Exists() && ns.Created <= moment }
 
-// adoptSubtask records the effect of a finished subtask outside the group of its command.
-func (b *Book) adoptSubtask(t *record.Task) {
-	rootID, _, _ := strings.Cut(t.ID, "/")
-	root := b.tasks.Find(rootID)
-	if root == nil || root.Parent != "" || root.Order > t.Order || root.Namespace == t.Namespace {
+// adoptSubtask records where a finished subtask has had its effect: in the group of its command, in
+// another namespace, or outside all namespaces.
+func (b *Book) adoptSubtask(task *record.Task) {
+	root := b.tasks.Find(rootOf(task.ID))
+	// A root that is younger than the subtask only reuses the ID.
+	if root == nil || root.Parent != "" || root.Order > task.Order || root.Namespace == task.Namespace {
 		return
 	}
-	key, home, x := b.earlierAuthor(root)
-	author, n := ledger.Author(key, home), b.namespaces.GetOrEmpty(t.Namespace)
-	switch {
-	case key == "":
-	case x != nil && slices.Contains(x.Group, t.Namespace):
-		b.steps.Reopen(x, b.counters.Clock)
-		x.Trace.HasSent = true
-	case t.Namespace == "", b.deployments.Of(t.Namespace) != nil:
-		b.markEscape(key)
-	case !existsSince(n, t.Finished), b.findOrFree(n.Name, author) != nil:
-	case b.ledgers.Extend(author, n.Name):
-		r := &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: t.Order, At: t.Finished, HasRun: true}
-		b.ledgerFor(n).Adopt(r, &ledger.Work{Lasts: t.Link() != nil})
-	default:
-		b.markEscape(key)
+	key, home, step := b.authorOfFinished(root)
+	if key == "" {
+		return
 	}
+	if step != nil && slices.Contains(step.Group, task.Namespace) {
+		b.steps.Reopen(step, b.counters.Clock)
+		step.Trace.HasSent = true
+		return
+	}
+	if task.Namespace == "" || b.deployments.Of(task.Namespace) != nil { // no receipt can show the effect
+		b.markEscape(key)
+		return
+	}
+	author := ledger.Author(key, home)
+	ns := b.namespaces.GetOrEmpty(task.Namespace)
+	if !existsSince(ns, task.Finished) || b.findOrDropExpired(ns.Name, author) != nil {
+		return // the effect is gone, or has its receipt already
+	}
+	if !b.ledgers.Extend(author, ns.Name) { // the command has changed too many namespaces
+		b.markEscape(key)
+		return
+	}
+	receipt := &ledger.Receipt{Key: author, Kind: ledger.Outside, Order: task.Order, At: task.Finished, HasRun: true}
+	b.ledgerFor(ns).Adopt(receipt, &ledger.Work{Lasts: task.Link() != nil})
 }
 
-// adoptLoop gives a loop its receipts. It has kept none of its messages, so any could have left its
-// group.
-func (b *Book) adoptLoop(x *loops.Step) {
-	key, isOpen := b.stepKey(x), b.steps.IsOpen(x)
-	for position, name := range x.Group {
-		n := b.namespaces.GetOrEmpty(name)
-		if x.Members[position]&loops.MemberReceipt != 0 || (x.Round == 0 && x.Members[position]&loops.MemberChanged == 0) {
+// farmImportKey is the key of the item with which a namespace imports package farm.
+const farmImportKey = "i/farm"
+
+// adoptLoop gives a loop its receipts.
+func (b *Book) adoptLoop(loop *loops.Step) {
+	key := b.stepKey(loop)
+	isOpen := b.steps.IsOpen(loop)
+	for position, name := range loop.Group {
+		ns := b.namespaces.GetOrEmpty(name)
+		hasChanged := loop.Members[position]&loops.MemberChanged != 0
+		if hasLeftReceipt(loop, position) || (loop.Round == 0 && !hasChanged) {
 			continue
 		}
-		if x.Members[position]&loops.MemberChanged != 0 {
-			x.Members[position] |= loops.MemberReceipt
+		if hasChanged { // if the member was removed since, it then counts as one that has lost its receipt
+			loop.Members[position] |= loops.MemberReceipt
 		}
-		if !existsSince(n, x.Active) || b.findOrFree(name, key) != nil {
+		if !existsSince(ns, loop.Active) || b.findOrDropExpired(name, key) != nil {
 			continue
 		}
-		x.Members[position] |= loops.MemberReceipt
-		// Code can send messages only if it imports package farm, or is a method.
-		_, _, importsFarm := b.namespaces.Item(name, "i/farm")
-		isMethod := record.CallsMethod(name, "", x.Task.Options)
-		x.Trace.Escaped = x.Trace.Escaped || importsFarm || isMethod
-		r := &ledger.Receipt{Key: key, Kind: ledger.Loop, Order: x.Serial, At: x.Active, Request: requestOf(x.ID, x.Task.Body, x.Task.Options)}
-		if !isOpen && b.tasks.Find(x.PartID(x.Done, position)) == nil { // its command has printed no result since that part expired
-			r.Rounds, r.HasRun = x.RoundsAt(position), x.HasSucceeded()
+		loop.Members[position] |= loops.MemberReceipt
+		// A loop keeps none of its messages, so any of them could have left its group. Code can send
+		// messages only if it imports package farm, or is a method.
+		_, _, importsFarm := b.namespaces.Item(name, farmImportKey)
+		isMethod := record.CallsMethod(name, noJob, loop.Task.Options)
+		loop.Trace.Escaped = loop.Trace.Escaped || importsFarm || isMethod
+
+		receipt := &ledger.Receipt{Key: key, Kind: ledger.Loop, Order: loop.Serial, At: loop.Active, Request: requestOfLoop(loop)}
+		// SaveRounds below would mark the result of an expired last part as too large. With these
+		// fields, a succeeded loop keeps an empty result, as its command has printed since the
+		// expiry.
+		if !isOpen && b.tasks.Find(loop.PartID(loop.Done, position)) == nil {
+			receipt.Rounds = loop.RoundsAt(position)
+			receipt.HasRun = loop.HasSucceeded()
 		}
-		l := b.ledgerFor(n)
-		l.Adopt(r, &ledger.Work{Lasts: true})
-		b.adoptMark(l, n, loops.MarkerOf(b.steps.MarkersIn(name), x))
+		l := b.ledgerFor(ns)
+		l.Adopt(receipt, &ledger.Work{Lasts: true})
+		b.adoptLoopMarker(l, ns, loops.MarkerOf(b.steps.MarkersIn(name), loop))
 	}
 	if isOpen {
-		b.steps.Touch(x)
+		b.steps.Touch(loop)
 		return
 	}
-	b.SaveRounds(x)
-	b.rec.Put(loops.ClosedStepPrefix+x.ID, x.Record())
+	b.SaveRounds(loop)
+	b.rec.Put(loops.ClosedStepPrefix+loop.ID, loop.Record())
 }
 
-// adoptMark tells a ledger which variables work without an ID has changed since a loop, according
-// to the marker of that loop. m can be nil.
-func (b *Book) adoptMark(l *ledger.Ledger, n *record.Namespace, m *record.LoopMarker) {
-	if m == nil {
+// adoptLoopMarker tells a ledger which variables work without an ID has changed since a loop. The
+// loop's marker, which can be nil, has recorded that in the namespace.
+func (b *Book) adoptLoopMarker(l *ledger.Ledger, ns *record.Namespace, marker *record.LoopMarker) {
+	if marker == nil {
 		return
 	}
-	// LacksName is true for a task with a generated ID. left is the checksum of the content that
-	// the loop had left.
-	spoil := func(key, task string, left record.ContentSum) {
-		if task != "" && group.LacksName(task) {
-			change := ledger.Change{Name: key[len(record.VariablePrefix):], Existed: true, Sums: func() (uint64, uint64) { return uint64(left), 0 }}
-			l.ApplyOther(task, []ledger.Change{change}, n.Version)
+	recordOverwrite := func(itemKey, taskID string, leftByLoop record.ContentSum) {
+		if taskID == "" || !group.LacksName(taskID) { // a task with a chosen ID has a receipt of its own
+			return
 		}
+		sums := func() (before, after uint64) { return uint64(leftByLoop), 0 }
+		change := ledger.Change{Name: itemKey[len(record.VariablePrefix):], Existed: true, Sums: sums}
+		l.ApplyOther(taskID, []ledger.Change{change}, ns.Version)
 	}
-	for _, v := range m.Variables {
-		spoil(v.Key, v.Culprit(), v.Left)
+	for _, variable := range marker.Variables {
+		recordOverwrite(variable.Key, variable.Culprit(), variable.Left)
 	}
-	for _, v := range m.Others {
-		if !v.IsNew() {
-			spoil(v.Key, v.Task, v.Left)
+	for _, variable := range marker.Others {
+		if !variable.IsNew() {
+			recordOverwrite(variable.Key, variable.Task, variable.Left)
 		}
 	}
 }
 
-// adoptChanges passes on the names that work without an ID has changed since the newest receipt of
-// a namespace, as far as its history shows them. A loop has its marker for that.
-func (b *Book) adoptChanges(n *record.Namespace) {
-	l := b.ledgers.Of(n.Name)
+// adoptChanges tells a ledger which names work without an ID has changed since its newest receipt,
+// as far as the history of the namespace shows them. After a loop, adoptLoopMarker has done that.
+func (b *Book) adoptChanges(ns *record.Namespace) {
+	l := b.ledgers.Of(ns.Name)
 	newest := l.Newest()
 	if newest == nil || !newest.IsAdopted() || newest.Kind == ledger.Loop {
 		return
 	}
-	var keys []string
-	left, culprits := map[string]record.Item{}, map[string]string{} // by the keys of items
-	for _, v := range b.namespaces.History(n.Name) {
-		if v.Made <= newest.At {
+	// Go back through the versions since the receipt. Both maps have the keys of items.
+	leftByReceipt := map[string]record.Item{} // the content before the oldest of these versions
+	changedBy := map[string]string{}          // the newest task without an ID that has changed the item
+	var changedKeys []string                  // the keys of changedBy, in a fixed order
+	for _, version := range b.namespaces.History(ns.Name) {
+		if version.Made <= newest.At {
 			break
 		}
-		for _, it := range b.namespaces.UndoOf(n.Name, v.Number).Previous {
-			left[it.Key] = it
-			if group.LacksName(v.Task) && culprits[it.Key] == "" {
-				keys, culprits[it.Key] = append(keys, it.Key), v.Task
+		for _, item := range b.namespaces.UndoOf(ns.Name, version.Number).Previous {
+			leftByReceipt[item.Key] = item
+			if group.LacksName(version.Task) && changedBy[item.Key] == "" {
+				changedKeys = append(changedKeys, item.Key)
+				changedBy[item.Key] = version.Task
 			}
 		}
 	}
-	for _, key := range keys {
+	for _, key := range changedKeys {
 		name, _ := record.NameIn(key)
-		before := left[key]
-		now, _, _ := b.namespaces.Item(n.Name, key)
-		hasExisted := before.Value != nil || before.Manifest != nil
-		if name != "" && hasExisted && !before.Same(&now) {
-			change := ledger.Change{Name: name, Existed: true, Sums: func() (uint64, uint64) { return uint64(record.SumOf(&before)), 0 }}
-			l.ApplyOther(culprits[key], []ledger.Change{change}, n.Version)
+		left := leftByReceipt[key]
+		present, _, _ := b.namespaces.Item(ns.Name, key)
+		hasExisted := left.Value != nil || left.Manifest != nil
+		if name != "" && hasExisted && !left.Same(&present) {
+			sums := func() (before, after uint64) { return uint64(record.SumOf(&left)), 0 }
+			l.ApplyOther(changedBy[key], []ledger.Change{{Name: name, Existed: true, Sums: sums}}, ns.Version)
 		}
 	}
 }

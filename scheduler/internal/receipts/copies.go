@@ -11,55 +11,66 @@ import (
 	"farm/scheduler/record"
 )
 
-// Receipts belong to the content of their namespace. They travel with it into a fork or an export,
-// and leave with the changes that a restore or an undo takes back. Otherwise a script would skip a
-// command whose effect is gone, or repeat one whose effect is there.
+// A receipt records that work with a chosen ID, a command, has taken effect in a namespace, so that
+// a script which starts again can skip it. The receipts of a namespace, its ledger, therefore
+// belong to its content. They travel with it into a fork or an export, and leave with the changes
+// that a restore or an undo takes back. Otherwise a script would skip a command whose effect is
+// gone, or repeat a command whose effect is there.
 
 // FollowReplacement lets the receipts follow the content: a fork gets those of its original, and a
-// restore or undo takes away those whose effect it removes. It precedes the change of a task of the
-// kind Restore or Fork.
-func (b *Book) FollowReplacement(n *record.Namespace, t *record.Task, c *record.Delta, level uint64) {
-	l := b.ledgers.Of(n.Name)
-	switch undone := t.UndoneStep(level); {
-	case t.Kind == record.Fork:
-		// The body of a fork begins with the name of its original.
-		if exported := b.Export(wire.NewReader(t.Body).String()); exported != nil {
-			b.mustImport(n.Name, exported)
+// restore or undo takes away those whose effect it removes. It must be called before the change of
+// a task of the kind Restore or Fork, and ignores other tasks.
+func (b *Book) FollowReplacement(ns *record.Namespace, task *record.Task, delta *record.Delta, level uint64) {
+	if task.Kind == record.Fork {
+		original := wire.NewReader(task.Body).String() // the body begins with that name
+		if exported := b.Export(original); exported != nil {
+			b.importIntoFork(ns.Name, exported)
 		}
-	case t.Kind != record.Restore || l == nil:
-	case undone != "":
-		b.followUndo(n, t, b.steps.Find(undone), c)
-	case !c.Empty():
-		// The body of a restore begins with the version to restore.
-		l.Restore(t.ID, wire.NewReader(t.Body).Uint(), b.namespaces.ChangesOf(n, c), n.Version+1)
+		return
+	}
+	l := b.ledgers.Of(ns.Name)
+	if task.Kind != record.Restore || l == nil {
+		return
+	}
+	if stepID := task.UndoneStep(level); stepID != "" { // an undo is a special restore
+		b.followUndo(ns, task, b.steps.Find(stepID), delta)
+	} else if !delta.Empty() {
+		restoredVersion := wire.NewReader(task.Body).Uint() // the body begins with that number
+		l.Restore(task.ID, restoredVersion, b.namespaces.ChangesOf(ns, delta), ns.Version+1)
 	}
 }
 
-func (b *Book) mustImport(namespace string, exported []byte) {
-	c, err := ledger.DecodeCopy(exported)
+// importIntoFork gives a fork the exported receipts of its original. The commands of other groups
+// have sent no message to the fork, so none of them counts it among its receivers.
+func (b *Book) importIntoFork(namespace string, exported []byte) {
+	decoded, err := ledger.DecodeCopy(exported)
 	if err != nil {
 		panic("scheduler: copy of a ledger: " + err.Error())
 	}
-	b.ledgers.Import(namespace, c, func(string) bool { return false })
+	noCommand := func(string) bool { return false }
+	b.ledgers.Import(namespace, decoded, noCommand)
 	b.namespaces.CountChangedBytes(len(exported))
 }
 
-// followUndo follows the task that takes back a step in one namespace.
-func (b *Book) followUndo(n *record.Namespace, t *record.Task, x *loops.Step, c *record.Delta) {
-	l, changes := b.ledgers.Of(n.Name), b.namespaces.ChangesOf(n, c)
-	if r := l.Find(b.stepKey(x)); r != nil {
-		l.Undo(r, changes, n.Version+1)
+// followUndo updates the ledger of a namespace for the task that takes back a step there.
+func (b *Book) followUndo(ns *record.Namespace, task *record.Task, step *loops.Step, delta *record.Delta) {
+	l := b.ledgers.Of(ns.Name)
+	changes := b.namespaces.ChangesOf(ns, delta)
+	if receipt := l.Find(b.stepKey(step)); receipt != nil {
+		l.Undo(receipt, changes, ns.Version+1)
 		return
 	}
-	l.UndoOther(t.ID, changes, n.Version+1)
+	l.UndoOther(task.ID, changes, ns.Version+1)
 }
 
-// BeginUndo removes the receipts of a step from the members that its undo will not restore.
-func (b *Book) BeginUndo(x *loops.Step) {
-	key := b.stepKey(x)
-	for position, name := range x.Group {
-		if r := b.ledgers.Of(name).Find(key); r != nil && x.Members[position]&loops.MemberChanged == 0 {
-			b.ledgers.Of(name).Remove(r)
+// BeginUndo removes the receipts of a step from the members that the step has not changed. The undo
+// restores only the others, where followUndo removes the receipts.
+func (b *Book) BeginUndo(step *loops.Step) {
+	key := b.stepKey(step)
+	for position, name := range step.Group {
+		l := b.ledgers.Of(name)
+		if receipt := l.Find(key); receipt != nil && step.Members[position]&loops.MemberChanged == 0 {
+			l.Remove(receipt)
 		}
 	}
 }
@@ -73,57 +84,75 @@ func (b *Book) Export(namespace string) []byte {
 	return l.Export(b.namespaces.GetOrEmpty(namespace).Version, b.updateRounds)
 }
 
-// ExportPage returns about size bytes of the result of Export, and the name of the next page unless
-// this is the last. page is nil for the first one. ok is false if the namespace was removed since
-// then. The token can be nil.
-func (b *Book) ExportPage(namespace string, page []byte, size int, token *record.Token) (content, next []byte, ok bool) {
+// ExportPage returns the result of Export in pages of about size bytes. cursor is nil for the first
+// page, and afterwards the result next, which is nil after the last page. ok is false if the
+// namespace was removed since the first page. The token of the reader can be nil.
+func (b *Book) ExportPage(namespace string, cursor []byte, size int, token *record.Token) (content, next []byte, ok bool) {
 	l := b.ledgers.Of(namespace)
 	if l == nil {
-		return nil, nil, len(page) == 0
+		isFirstPage := len(cursor) == 0
+		return nil, nil, isFirstPage
 	}
-	return l.ExportPage(b.namespaces.GetOrEmpty(namespace).Version, page, size, func(r *ledger.Receipt) {
-		b.updateRounds(r)
-		if r.Result.Imports && token != nil && !token.Unrestricted() { // it can show a namespace beyond the token's patterns
-			r.Result.Outcome, r.Result.IsLarge = nil, true
+	return l.ExportPage(b.namespaces.GetOrEmpty(namespace).Version, cursor, size, func(receipt *ledger.Receipt) {
+		b.updateRounds(receipt)
+		if mustHideOutcome(receipt, token) {
+			receipt.Result.Outcome = nil
+			receipt.Result.IsLarge = true // marks an outcome that the receipt lacks
 		}
 	})
 }
 
-// updateRounds gives the copy of a receipt the present rounds of its open loop.
-func (b *Book) updateRounds(r *ledger.Receipt) {
-	if x := b.steps.Get(strings.TrimSuffix(r.Key, groupSuffix)); r.Kind == ledger.Loop && x != nil && x.Serial == r.Order {
-		r.Rounds = x.RoundsAt(int(r.Rounds.Place))
-		// Torn means that the copy can have a part of a round. It has none if readers see whole
-		// rounds.
-		r.Rounds.IsTorn = r.Rounds.IsTorn && !x.ShowsWholeRounds()
-	}
+// mustHideOutcome reports whether the outcome in a receipt could show a token a namespace beyond
+// its patterns, because the task has read other namespaces. The token can be nil.
+func mustHideOutcome(receipt *ledger.Receipt, token *record.Token) bool {
+	return receipt.Result.Imports && token != nil && !token.Unrestricted()
 }
 
-// TakeReceipts takes the receipts out of the change of an import. The copy is nil if the change has
-// none.
-func (b *Book) TakeReceipts(c *record.Delta) (*ledger.Copy, record.Result) {
-	isReceipts := func(it record.Item) bool { return it.Key == record.ReceiptsItem && it.Manifest != nil }
-	// At is 1 if the change requires a new namespace, as an import does.
-	if c.At != 1 || !b.isOn() || !slices.ContainsFunc(c.Put, isReceipts) {
+// updateRounds gives the copy of a receipt the present rounds of its loop, if that loop is open.
+// The stored receipt gets them only when the loop closes.
+func (b *Book) updateRounds(receipt *ledger.Receipt) {
+	loop := b.steps.Get(strings.TrimSuffix(receipt.Key, groupSuffix))
+	if receipt.Kind != ledger.Loop || loop == nil || loop.Serial != receipt.Order {
+		return
+	}
+	receipt.Rounds = loop.RoundsAt(int(receipt.Rounds.Place))
+	// Torn means that the copy can have a part of a round. It has none if readers see whole rounds.
+	receipt.Rounds.IsTorn = receipt.Rounds.IsTorn && !loop.ShowsWholeRounds()
+}
+
+// TakeReceipts removes the item with the exported receipts from the delta of an import, and decodes
+// it. The copy is nil if the delta has no such item.
+func (b *Book) TakeReceipts(delta *record.Delta) (*ledger.Copy, record.Result) {
+	isImport := delta.At == 1 // At is the required version plus 1, and an import needs a new namespace
+	if !isImport || !b.keepsReceipts() {
 		return nil, record.Result{Code: record.OK}
 	}
-	exported, _ := chunk.Join(*c.Put[slices.IndexFunc(c.Put, isReceipts)].Manifest, record.MaxReceiptsBytes, b.blobs.Chunks.Read) // nil does not decode
-	c.Put = slices.DeleteFunc(c.Put, isReceipts)
+	hasReceipts := func(item record.Item) bool { return item.Key == record.ReceiptsItem && item.Manifest != nil }
+	i := slices.IndexFunc(delta.Put, hasReceipts)
+	if i < 0 {
+		return nil, record.Result{Code: record.OK}
+	}
+	// If Join fails, it returns nil, which DecodeReceipts refuses.
+	exported, _ := chunk.Join(*delta.Put[i].Manifest, record.MaxReceiptsBytes, b.blobs.Chunks.Read)
+	delta.Put = slices.DeleteFunc(delta.Put, hasReceipts)
 	b.namespaces.CountChangedBytes(len(exported))
 	return record.DecodeReceipts(exported)
 }
 
-// FollowImport gives a namespace the result of TakeReceipts. It follows the first change of that
-// namespace, which t has made. The namespace can have receipts for the messages of commands in
-// other groups. Such a command counts the imported namespace among its receivers only if it has its
-// old name, and if the token of t can use the first namespace of the command's group.
-func (b *Book) FollowImport(n *record.Namespace, t *record.Task, receipts *ledger.Copy) {
-	if receipts == nil || !n.Exists() {
+// FollowImport gives a namespace the result of TakeReceipts, after the task of the import has
+// created that namespace.
+//
+// Some of the receipts can be for messages from the commands of other groups. Such a command counts
+// the imported namespace among its receivers only if the namespace has its old name, and if the
+// task's token can use the command's home, which is the first namespace of its group.
+func (b *Book) FollowImport(ns *record.Namespace, task *record.Task, receipts *ledger.Copy) {
+	if receipts == nil || !ns.Exists() {
 		return
 	}
-	token := b.access.Tokens.Get(t.By)
-	b.Clear(n.Name)
-	b.ledgers.Import(n.Name, receipts, func(name string) bool {
-		return t.By == "" || (token != nil && token.CoversNamespace(name).Code == record.OK)
-	})
+	token := b.access.Tokens.Get(task.By)
+	mayUseHome := func(home string) bool {
+		return task.By == "" || (token != nil && token.CoversNamespace(home).Code == record.OK)
+	}
+	b.Clear(ns.Name)
+	b.ledgers.Import(ns.Name, receipts, mayUseHome)
 }

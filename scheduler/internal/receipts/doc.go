@@ -9,6 +9,9 @@
 // starts again a month later. The receipt answers that submission, and x keeps its value. If the
 // user has removed the namespace meanwhile, the receipt is gone too, and the cell runs again.
 //
+// The namespaces of the group are its members, and the first one is the home of the command. A step
+// without rounds is a plain step.
+//
 // The messages, timers and writes of a command count as its work. Outside its group they leave
 // receipts too. With these, the command knows whether an effect has outlived the removal of its own
 // namespaces, and would happen twice.
@@ -33,7 +36,7 @@
 // The receipts of State.Receipt are unrelated to both packages. They are notes that make HTTP
 // requests repeatable.
 //
-// # Verbs
+// # When the scheduler calls it
 //
 // The rules of package scheduler call a [Book] at three moments:
 //

@@ -9,18 +9,20 @@ import (
 	"farm/scheduler/record"
 )
 
-// A repeated script must end as it would in an empty farm, or be refused. The refusal names the
-// first cause that it finds, and carries the advice (record.Anew) with which the script can begin
-// anew.
+// A script that starts again must end as it would in an empty farm, or be refused. This file
+// decides that for the command of a step or loop, whose receipts a Replay has found (see
+// replay.go). Each describe method looks for one cause of a refusal, and returns its text or "".
+// The refusal names the first cause, and carries the advice (record.Anew) with which the script can
+// begin anew.
 
-// replayAllowed refuses a command that would not end as it does in an empty farm. isStuck means
-// that its effect is gone from some members, and that it cannot run again.
-func (p *Replay) replayAllowed(isStuck bool) record.Result {
+// checkReplay refuses a command that would not end as it does in an empty farm. isStuck means that
+// its effect is gone from some members, and that it cannot run again.
+func (r *Replay) checkReplay(isStuck bool) record.Result {
 	cause := ""
 	if isStuck {
-		cause = p.describeLoss()
+		cause = r.describeLoss()
 	}
-	for _, describe := range []func() string{p.describeLostReceiver, p.describeHalfRun, p.describeFinding} {
+	for _, describe := range []func() string{r.describeLostReceiver, r.describeHalfRun, r.describeFinding} {
 		if cause == "" {
 			cause = describe()
 		}
@@ -28,193 +30,219 @@ func (p *Replay) replayAllowed(isStuck bool) record.Result {
 	if cause == "" {
 		return record.Result{Code: record.OK}
 	}
-	r := record.Refuse(record.Conflict, "%s", cause)
-	r.Anew = p.advice()
-	r.Anew.Missing = p.missingParts()
-	return r
+	refusal := record.Refuse(record.Conflict, "%s", cause)
+	refusal.Anew = r.advice()
+	refusal.Anew.Missing = r.missingParts()
+	return refusal
 }
 
-func (p *Replay) title() string {
-	if p.isLoop() {
-		return "loop " + p.command.ID
+// title names the command for people.
+func (r *Replay) title() string {
+	if r.isLoop() {
+		return "loop " + r.command.ID
 	}
-	return "step " + p.command.ID
+	return "step " + r.command.ID
 }
 
-func (p *Replay) describeLoss() string {
-	if author := p.lackedTask(); author != "" {
+// describeLoss explains why a command whose effect is gone cannot run again.
+func (r *Replay) describeLoss() string {
+	if author := r.skippedTaskWithoutEffect(); author != "" {
 		return fmt.Sprintf("%s would run without the effect of %s: a removal, undo or restore has taken that away, but the task has had effects elsewhere, and does not run again",
-			p.title(), title(ledger.Single, author))
+			r.title(), describeWork(ledger.Single, author))
 	}
-	lost := p.lost
-	if len(lost) == 0 {
-		lost = p.earlierGroup()
+	lost := r.lostMembers
+	if len(lost) == 0 { // the whole group has lost the effect, and nothing is left to tell which members had it
+		lost = r.earlierGroup()
 	}
-	remains := "outside the namespaces, or in unfinished tasks"
-	if names := slices.Concat(p.staying(), p.ledgers.Outliving(p.author())); len(names) > 0 {
-		remains = "in " + record.SomeOf(names, " and ")
+	remainsWhere := "outside the namespaces, or in unfinished tasks"
+	if withEffect := slices.Concat(r.membersWithEffect(), r.ledgers.Outliving(r.author())); len(withEffect) > 0 {
+		remainsWhere = "in " + record.SomeOf(withEffect, " and ")
 	}
 	return fmt.Sprintf("a removal, undo or restore has taken the effect of %s out of %s, but it remains %s, and would happen twice there",
-		p.title(), record.SomeOf(lost, " and "), remains)
+		r.title(), record.SomeOf(lost, " and "), remainsWhere)
 }
 
 // describeLostReceiver names the namespaces outside the group that have lost the effects of the
-// command, or returns "".
-func (p *Replay) describeLostReceiver() string {
-	// found is the number of the command's receipts in its group.
-	if p.found == 0 {
+// command's messages, or returns "". A skipped command would not send these messages again.
+func (r *Replay) describeLostReceiver() string {
+	if r.receiptCount == 0 {
 		return ""
 	}
-	author := p.author()
-	lost := slices.DeleteFunc(p.ledgers.Reach(author), func(name string) bool { return p.ledgers.Of(name).Find(author) != nil })
+	author := r.author()
+	hasReceipt := func(name string) bool { return r.ledgers.Of(name).Find(author) != nil }
+	lost := slices.DeleteFunc(r.ledgers.Reach(author), hasReceipt)
 	if len(lost) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("a removal, undo or restore has taken the messages of %s out of %s, and they do not come again", p.title(), record.SomeOf(lost, " and "))
+	return fmt.Sprintf("a removal, undo or restore has taken the messages of %s out of %s, and they do not come again", r.title(), record.SomeOf(lost, " and "))
 }
 
 // describeHalfRun names the members in which the command has stopped at a point from which it
 // cannot continue, or returns "".
-func (p *Replay) describeHalfRun() string {
-	hasRecord := p.step != nil && !p.isInCopies()
-	var names []string
-	for position, r := range p.receipts {
-		switch {
-		case r == nil:
-		case r.Kind == ledger.Loop && r.Rounds.IsTorn && !hasRecord:
-			return fmt.Sprintf("%s was removed or copied in the middle of round %d, of which its namespaces have a part", p.title(), r.Rounds.Done+1)
-		case r.Kind != ledger.Loop && !r.HasRun && (!hasRecord || p.step.Parts == 0):
-			names = append(names, p.command.Group[position])
+func (r *Replay) describeHalfRun() string {
+	var overtaken []string // members that have got messages, while their own part has not run
+	for position, receipt := range r.receipts {
+		if receipt == nil {
+			continue
+		}
+		if receipt.Kind == ledger.Loop {
+			if receipt.Rounds.IsTorn && !r.hasRecord() { // only the record could complete the round
+				return fmt.Sprintf("%s was removed or copied in the middle of round %d, of which its namespaces have a part", r.title(), receipt.Rounds.Done+1)
+			}
+			continue
+		}
+		hasLiveParts := r.hasRecord() && r.step.Parts != 0
+		if !receipt.HasRun && !hasLiveParts {
+			overtaken = append(overtaken, r.command.Group[position])
 		}
 	}
-	if len(names) == 0 {
+	if len(overtaken) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("messages of %s have changed %s before its own task there, which would see their changes", p.title(), record.SomeOf(names, " and "))
+	return fmt.Sprintf("messages of %s have changed %s before its own task there, which would see their changes", r.title(), record.SomeOf(overtaken, " and "))
 }
 
-// describeFinding describes the first name that does not fit a receipt, or returns "".
-func (p *Replay) describeFinding() string {
-	gains, hadEnded := p.gainsRounds()
+// describeFinding asks the ledgers whether other work has changed a variable or declaration on
+// which the command relies. It describes the first such finding, or returns "".
+func (r *Replay) describeFinding() string {
+	gainsRounds, hadEnded := r.gainsRounds()
 	var first *ledger.Finding
-	var names []string
-	p.each(func(namespace string, l *ledger.Ledger, r *ledger.Receipt) bool {
-		f := l.Check(r)
-		if f == nil && gains {
-			f = l.CheckGain(r)
+	var affected []string // namespaces with the same finding
+	r.eachReceipt(func(namespace string, l *ledger.Ledger, receipt *ledger.Receipt) {
+		finding := l.Check(receipt)
+		if finding == nil && gainsRounds {
+			finding = l.CheckGain(receipt)
 		}
-		if f == nil && gains && hadEnded {
-			_, f = l.Successors(r)
+		if finding == nil && gainsRounds && hadEnded { // later commands have seen the loop's old result
+			_, finding = l.Successors(receipt)
 		}
 		if first == nil {
-			first = f
+			first = finding
 		}
-		if f != nil && f.Reason == first.Reason && f.Name == first.Name {
-			names = append(names, namespace)
+		if finding != nil && finding.Reason == first.Reason && finding.Name == first.Name {
+			affected = append(affected, namespace)
 		}
-		return true
 	})
 	if first == nil {
 		return ""
 	}
-	culprit, where := title(first.Kind, first.Key), record.SomeOf(names, " and ")
+	culprit := describeWork(first.Kind, first.Key)
+	where := record.SomeOf(affected, " and ")
 	switch first.Reason {
 	case ledger.LeftOut:
-		return fmt.Sprintf("%s has run after %s had changed %s in %s, but this start of the script has not repeated that", p.title(), culprit, first.Name, where)
+		return fmt.Sprintf("%s has run after %s had changed %s in %s, but this start of the script has not repeated that", r.title(), culprit, first.Name, where)
 	case ledger.BuiltOn:
-		return fmt.Sprintf("%s cannot gain rounds, because %s has built on its result in %s", p.title(), culprit, where)
+		return fmt.Sprintf("%s cannot gain rounds, because %s has built on its result in %s", r.title(), culprit, where)
 	}
-	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, p.title())
+	return fmt.Sprintf("%s has changed %s in %s since %s ran", culprit, first.Name, where, r.title())
 }
 
 // advice returns what the user must stop and remove so that the script can begin anew: the group of
 // the command, and the namespaces that the commands of this group have reached or will reach.
-func (p *Replay) advice() *record.Anew {
-	// KeepsID means that the removal does not free the ID: the step has had an effect outside all
-	// namespaces, or an undo has kept some of its messages.
-	a := &record.Anew{KeepsID: p.step != nil && (p.step.Trace.Escaped || p.step.Kept > 0), NeedsNewIDs: p.isInCopies()}
-	names := slices.Concat(p.command.Group, p.earlierGroup(), p.ledgers.Outliving(p.author()), p.ledgers.Outliving(p.lackedTask()))
-	isHome := map[string]bool{}
-	for _, name := range p.command.Group {
-		names, isHome[name] = append(names, p.ledgers.Receivers(name)...), true
-		if l := p.ledgers.Of(name); l != nil && l.SharesIDs(l.Find(p.key)) {
-			a.NeedsNewIDs = true
+func (r *Replay) advice() *record.Anew {
+	anew := &record.Anew{
+		// No removal frees the ID if the step has had an effect outside all namespaces, or if an undo
+		// has kept some of its messages.
+		KeepsID: r.step != nil && (r.step.Trace.Escaped || r.step.Kept > 0),
+		// In a fork or import, the IDs still belong to the work in the original namespaces.
+		NeedsNewIDs: r.isInCopies(),
+	}
+	affected := slices.Concat(r.command.Group, r.earlierGroup(), r.ledgers.Outliving(r.author()), r.ledgers.Outliving(r.skippedTaskWithoutEffect()))
+	isMember := map[string]bool{}
+	for _, name := range r.command.Group {
+		isMember[name] = true
+		affected = append(affected, r.ledgers.Receivers(name)...)
+		if l := r.ledgers.Of(name); l != nil && l.SharesIDs(l.Find(r.key)) {
+			anew.NeedsNewIDs = true
 		}
 	}
-	a.NeedsNewIDs = a.NeedsNewIDs || !isHome[p.earlierGroup()[0]] // the record belongs to another group
-	for _, t := range p.unfinishedWork(isHome) {
-		if p.namespaces.GetOrEmpty(t.Namespace).Exists() && p.deployments.Of(t.Namespace) == nil {
-			names = append(names, t.Namespace)
+	if earlierHome := r.earlierGroup()[0]; !isMember[earlierHome] { // the record belongs to another group
+		anew.NeedsNewIDs = true
+	}
+	// Timers and messages will still have effects, unless the user can remove their namespaces.
+	for _, task := range r.unfinishedWork(isMember) {
+		if r.namespaces.GetOrEmpty(task.Namespace).Exists() && r.deployments.Of(task.Namespace) == nil {
+			affected = append(affected, task.Namespace)
 		} else {
-			a.NeedsNewIDs = true
+			anew.NeedsNewIDs = true
 		}
 	}
+	anew.Remove, anew.Stop = r.toRemoveAndStop(affected)
+	return anew
+}
+
+// toRemoveAndStop returns the given namespaces that exist, each once, and the IDs of the loops that
+// run in them.
+func (b *Book) toRemoveAndStop(namespaces []string) (existing, loopIDs []string) {
 	isListed := map[string]bool{}
-	for _, name := range names {
-		if isListed[name] || !p.namespaces.GetOrEmpty(name).Exists() {
+	for _, name := range namespaces {
+		if isListed[name] || !b.namespaces.GetOrEmpty(name).Exists() {
 			continue
 		}
-		isListed[name], a.Remove = true, append(a.Remove, name)
-		if loop := p.steps.SteeringLoop(name); loop.IsSteerable() && !slices.Contains(a.Stop, loop.ID) {
-			a.Stop = append(a.Stop, loop.ID)
+		isListed[name] = true
+		existing = append(existing, name)
+		if loop := b.steps.SteeringLoop(name); loop.IsSteerable() && !slices.Contains(loopIDs, loop.ID) {
+			loopIDs = append(loopIDs, loop.ID)
 		}
 	}
-	return a
+	return existing, loopIDs
 }
 
 // unfinishedWork returns the timers and other live subtasks of the commands whose home, the first
-// namespace of their group, is in isHome.
-func (b *Book) unfinishedWork(isHome map[string]bool) []*record.Task {
+// namespace of their group, is among the given ones.
+func (b *Book) unfinishedWork(homes map[string]bool) []*record.Task {
 	if !b.live.HasAnyAuthor() {
 		return nil
 	}
-	return b.live.Where(func(t *record.Task) bool {
-		_, home := ledger.SplitAuthor(t.LedgerFacts().Author)
-		return isHome[home]
+	return b.live.Where(func(task *record.Task) bool {
+		_, home := ledger.SplitAuthor(task.LedgerFacts().Author)
+		return homes[home]
 	})
 }
 
 // missingParts returns the members in which a plain step has not succeeded yet.
-func (p *Replay) missingParts() (names []string) {
-	if p.isLoop() {
+func (r *Replay) missingParts() (missing []string) {
+	if r.isLoop() || r.isEffectGone() {
 		return nil
 	}
 	hasRun := map[string]bool{}
-	for _, name := range p.lost {
+	for _, name := range r.lostMembers {
 		hasRun[name] = true
 	}
-	if p.step != nil && !p.isInCopies() {
-		for _, position := range p.step.PositionsWith(loops.PartSucceeded) {
-			hasRun[p.step.Group[position]] = true
+	if r.hasRecord() {
+		for _, position := range r.step.PositionsWith(loops.PartSucceeded) {
+			hasRun[r.step.Group[position]] = true
 		}
 	}
-	isGone := p.isGone()
-	for position, r := range p.receipts {
-		name := p.command.Group[position]
-		if isDone := isGone || hasRun[name] || (r != nil && r.HasRun); !isDone {
-			names = append(names, name)
+	for position, receipt := range r.receipts {
+		name := r.command.Group[position]
+		if !hasRun[name] && (receipt == nil || !receipt.HasRun) {
+			missing = append(missing, name)
 		}
 	}
-	return names
+	return missing
 }
 
 // AnewAfterEdit returns the advice for a command whose ID belongs to other work. It returns nil
 // unless that work has a receipt in one of the namespaces, because only then does their removal
 // free the ID.
 func (b *Book) AnewAfterEdit(id string, namespaces []string) *record.Anew {
-	if !slices.ContainsFunc(namespaces, func(name string) bool { return b.RanAt(name, id) != 0 }) {
+	hasRunIn := func(name string) bool { return b.RanAt(name, id) != 0 }
+	if !slices.ContainsFunc(namespaces, hasRunIn) {
 		return nil
 	}
-	p := &Replay{Book: b, command: &record.OpenStep{ID: id, Group: namespaces}, step: b.steps.Find(id), key: id}
-	if p.step != nil {
-		p.key, p.receipts = b.stepKey(p.step), make([]*ledger.Receipt, len(namespaces))
-		p.findReceipts()
-		p.findOriginal()
-		p.command.Group = slices.Concat(p.earlierGroup(), namespaces)
+	// The advice is that for a replay of the earlier work.
+	replay := &Replay{Book: b, command: &record.OpenStep{ID: id, Group: namespaces}, step: b.steps.Find(id), key: id}
+	if replay.step != nil {
+		replay.key = b.stepKey(replay.step)
+		replay.receipts = make([]*ledger.Receipt, len(namespaces))
+		replay.findReceipts()
+		replay.findOriginal()
+		replay.command.Group = slices.Concat(replay.earlierGroup(), namespaces)
 	}
-	a := p.advice()
-	if t := b.tasks.Find(id); t != nil && t.LedgerFacts().Escaped {
-		a.KeepsID = true
+	anew := replay.advice()
+	if task := b.tasks.Find(id); task != nil && task.LedgerFacts().Escaped {
+		anew.KeepsID = true
 	}
-	return a
+	return anew
 }

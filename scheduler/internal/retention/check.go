@@ -10,51 +10,58 @@ import (
 	"farm/scheduler/record"
 )
 
+// Each finished task and job has one entry: in the list, in a retention class, or among the kept
+// tasks (see doc.go). These functions verify the entries and their totals against the records.
+// Check is for the state files and backups of real farms, and CheckInvariants for tests.
+
 // Check checks that the retention classes agree with their totals, and with the finished tasks and
-// jobs.
+// jobs. It reports its errors through each.
 func (r *Store) Check(each eachRecord) {
-	found := map[string]Amount{}
+	// An entry of a class has two equal records: in the order of expiry, and in the order of ends.
+	foundByClass := map[string]Amount{}
 	each(expiryPrefix, func(key string, b []byte) error {
-		e, err := decodeClassEntry(key, b)
+		entry, err := decodeClassEntry(key, b)
 		switch {
 		case err != nil:
 			return err
-		case key != e.expiryKey() || !bytes.Equal(b, r.rec.Get(e.endKey())):
+		case key != entry.expiryKey() || !bytes.Equal(b, r.rec.Get(entry.endKey())):
 			return errors.New("the entry does not match its key, or its record in the order of ends")
-		case r.classes.byName[e.class] == nil:
-			return errors.New("the shelf of the entry has no record")
+		case r.classes.byName[entry.class] == nil:
+			return errors.New("the shelf of the entry has no record") // messages call a class a shelf
 		}
-		found[e.class] = found[e.class].plus(Amount{1, e.size})
-		return r.checkEnd(&e.listEntry)
+		foundByClass[entry.class] = foundByClass[entry.class].plus(Amount{Count: 1, Bytes: entry.size})
+		return r.checkEnd(&entry.listEntry)
 	})
 	each(endPrefix, func(key string, b []byte) error {
-		e, err := decodeClassEntry(key, b)
+		entry, err := decodeClassEntry(key, b)
 		if err != nil {
 			return err
 		}
-		if key != e.endKey() || !bytes.Equal(b, r.rec.Get(e.expiryKey())) {
+		if key != entry.endKey() || !bytes.Equal(b, r.rec.Get(entry.expiryKey())) {
 			return errors.New("the entry does not match its key, or its record in the order of expiry")
 		}
 		return nil
 	})
 	each(classPrefix, func(key string, _ []byte) error {
 		name := key[len(classPrefix):]
-		return checkAmount(r.classes.total(name), found[name])
+		return checkAmount(r.classes.total(name), foundByClass[name])
 	})
+	// A longer retention period of a job must not outlast that job.
 	each(jobKeepPrefix, func(key string, b []byte) error {
-		job := key[len(jobKeepPrefix):]
-		if r.live.Jobs.FindOpen(job) == nil && r.rec.Get("h/"+job) == nil {
+		jobID := key[len(jobKeepPrefix):]
+		if r.live.Jobs.FindOpen(jobID) == nil && r.rec.Get(jobPrefix+jobID) == nil {
 			return errors.New("the job does not exist")
 		}
 		_, err := record.ReadNumber(b)
 		return err
 	})
+	// The list has a total for its tasks of jobs.
 	each(outcomesKey, func(string, []byte) error {
 		var results Amount
-		list := listReader{from: &r.list}
+		reader := listReader{list: &r.list}
 		for n := r.list.first; n < r.list.next; n++ {
-			if l := list.at(n); l.isResult() {
-				results.add(l.size, 1)
+			if entry := reader.entry(n); entry.isResult() {
+				results.add(entry.size, 1)
 			}
 		}
 		return checkAmount(r.list.results, results)
@@ -67,21 +74,23 @@ type eachRecord func(prefix string, check func(key string, b []byte) error)
 
 // checkEnd checks that the task or job of an entry exists, and has ended at its time. Their records
 // must be readable.
-func (r *Store) checkEnd(l *listEntry) error {
-	if record.IsFoldID(l.id) { // it may be overwritten, and the backups of earlier releases must stay usable
+func (r *Store) checkEnd(entry *listEntry) error {
+	// In earlier releases, a later fold can overwrite the record of a fold task with the same ID.
+	// Their backups must stay usable.
+	if record.IsFoldID(entry.id) {
 		return nil
 	}
-	if r.rec.Get(l.key()) == nil {
-		return fmt.Errorf("record %q is missing", l.key())
+	if r.rec.Get(entry.key()) == nil {
+		return fmt.Errorf("record %q is missing", entry.key())
 	}
 	var ended int64
-	if l.kind == listedJob {
-		ended = r.job(l.id).Finished
+	if entry.kind == listedJob {
+		ended = r.job(entry.id).Finished
 	} else {
-		ended = r.task(l.id).Finished
+		ended = r.task(entry.id).Finished
 	}
-	if ended != l.at {
-		return fmt.Errorf("record %q has ended at another time", l.key())
+	if ended != entry.at {
+		return fmt.Errorf("record %q has ended at another time", entry.key())
 	}
 	return nil
 }
@@ -102,7 +111,7 @@ func (r *Store) CheckInvariants(now int64) error {
 	if err := cmp.Or(listErr, keptErr, classErr); err != nil {
 		return err
 	}
-	if stored := r.countRecords("t/") + r.countRecords("h/"); listed+kept+inClasses != stored {
+	if stored := r.countRecords(taskPrefix) + r.countRecords(jobPrefix); listed+kept+inClasses != stored {
 		return fmt.Errorf("%d finished are stored, but %d are listed, %d kept and %d in classes", stored, listed, kept, inClasses)
 	}
 	return nil
@@ -111,20 +120,25 @@ func (r *Store) CheckInvariants(now int64) error {
 // checkList checks the bytes and the pages of the list, and returns the number of its tasks and
 // jobs.
 func (r *Store) checkList() (count uint64, err error) {
-	f := &r.list
-	list, size := listReader{from: f}, uint64(0)
-	for n := f.first; n < f.next; n++ {
-		if l := list.at(n); l.kind != listedNothing {
+	list := &r.list
+	reader := listReader{list: list}
+	var size uint64
+	for n := list.first; n < list.next; n++ {
+		if entry := reader.entry(n); entry.kind != listedGap {
 			count++
-			size += r.retainedSize(l.key(), l.size)
+			size += r.expectedSize(entry.key(), entry.size)
 		}
 	}
-	if size != f.bytes {
-		return 0, fmt.Errorf("the list has %d bytes, but counts %d", size, f.bytes)
+	if size != list.bytes {
+		return 0, fmt.Errorf("the list has %d bytes, but counts %d", size, list.bytes)
 	}
-	full := f.next/PageEntries - f.first/PageEntries // without the last page, which may not be written yet
-	if pages := r.countRecords("F/"); pages < full || pages > full+min(f.next%PageEntries, 1) {
-		return 0, fmt.Errorf("%d pages are stored, for the entries %d to %d", pages, f.first, f.next)
+	minPages := list.next/PageEntries - list.first/PageEntries
+	maxPages := minPages
+	if list.next%PageEntries != 0 { // the incomplete last page may not be written yet
+		maxPages++
+	}
+	if pages := r.countRecords(pagePrefix); pages < minPages || pages > maxPages {
+		return 0, fmt.Errorf("%d pages are stored, for the entries %d to %d", pages, list.first, list.next)
 	}
 	return count, nil
 }
@@ -132,18 +146,18 @@ func (r *Store) checkList() (count uint64, err error) {
 // checkKept checks the kept tasks, and returns their number.
 func (r *Store) checkKept(now int64) (count uint64, err error) {
 	var found Amount
-	r.rec.Scan("k/", "", func(key string, _ []byte) bool {
-		id := key[len("k/"):]
-		k, t := r.kept.byID[id], r.task(id)
-		isFinished := k != nil && t != nil && t.State.Final()
-		if !isFinished || k.until < t.Finished+t.Timing().Keep || k.until <= now {
-			err = fmt.Errorf("task %s is kept as %+v", id, k)
+	r.rec.Scan(keptPrefix, "", func(key string, _ []byte) bool {
+		id := key[len(keptPrefix):]
+		kept, task := r.kept.byID[id], r.task(id)
+		isFinished := kept != nil && task != nil && task.State.Final()
+		if !isFinished || kept.until < task.Finished+task.Timing().Keep || kept.until <= now {
+			err = fmt.Errorf("task %s is kept as %+v", id, kept)
 			return false
 		}
-		found.add(r.retainedSize("t/"+id, k.size), 1)
+		found.add(r.expectedSize(taskPrefix+id, kept.size), 1)
 		return true
 	})
-	inHeap := Amount{uint64(len(r.kept.byExpiry)), r.kept.bytes}
+	inHeap := Amount{Count: uint64(len(r.kept.byExpiry)), Bytes: r.kept.bytes}
 	return found.Count, cmp.Or(err, checkAmount(r.kept.total(), found), checkAmount(inHeap, found))
 }
 
@@ -157,50 +171,51 @@ func (r *Store) checkClasses() (count uint64, err error) {
 		})
 	}
 	r.Check(each)
-	var lasting Amount
+	var keptFailures Amount
 	destinations := map[string]bool{}
 	each(expiryPrefix, func(key string, b []byte) error {
 		count++
-		e := mustClassEntry(key, b)
-		size := r.retainedSize(e.key(), e.size)
-		if isLastingClass(e.class) {
-			size = lastingBytes(r.task(e.id), size)
-			lasting.add(size, 1)
-			destinations[e.class] = true
+		entry := mustClassEntry(key, b)
+		size := r.expectedSize(entry.key(), entry.size)
+		if isKeptFailureClass(entry.class) {
+			size = keptFailureBytes(r.task(entry.id), size)
+			keptFailures.add(size, 1)
+			destinations[entry.class] = true
 		}
-		if e.size != size {
-			return fmt.Errorf("the entry %+v has a wrong size", e)
+		if entry.size != size {
+			return fmt.Errorf("the entry %+v has a wrong size", entry)
 		}
 		return nil
 	})
 	if err == nil && len(destinations) != r.classes.destinations {
 		err = fmt.Errorf("it counts %d destinations instead of %d", r.classes.destinations, len(destinations))
 	}
-	return count, cmp.Or(err, checkAmount(r.classes.lasting, lasting))
+	return count, cmp.Or(err, checkAmount(r.classes.keptFailures, keptFailures))
 }
 
-// retainedSize returns the size that the entry for a record must have. counted is the size that it
-// has.
-func (r *Store) retainedSize(key string, counted uint64) uint64 {
+// expectedSize returns the size that the entry for a record must have: that of the task or job at
+// its end. counted is the size that the entry has, which is the result if the true size is no
+// longer known.
+func (r *Store) expectedSize(key string, counted uint64) uint64 {
 	b := r.rec.Get(key)
-	if !strings.HasPrefix(key, "t/") {
+	if !strings.HasPrefix(key, taskPrefix) {
 		return uint64(len(b))
 	}
-	t := record.MustTask(b)
+	task := record.MustTask(b)
 	// A retry has replaced the task, or a user has dismissed it.
-	if t.Handling != record.Unhandled {
+	if task.Handling != record.Unhandled {
 		return counted // the record has changed since its end, and may have lost its files
 	}
 	size := uint64(len(b))
-	if t.Options != nil && t.Options.ExpiredMessage { // this flag comes after the end of the task
-		t.Options.ExpiredMessage = false
-		size = uint64(len(t.Append(nil)))
+	if task.Options != nil && task.Options.ExpiredMessage { // this flag comes after the end of the task
+		task.Options.ExpiredMessage = false
+		size = uint64(len(task.Append(nil)))
 	}
-	if t.LargeResult != nil {
-		size += t.LargeResult.Size
+	if task.LargeResult != nil {
+		size += task.LargeResult.Size
 	}
 	// A large body and the history of the attempts have records of their own.
-	return size + t.Separate.Bytes() + t.History.Bytes()
+	return size + task.Separate.Bytes() + task.History.Bytes()
 }
 
 func (r *Store) countRecords(prefix string) (count uint64) {

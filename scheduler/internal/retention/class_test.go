@@ -31,7 +31,7 @@ func TestClassesLikeSortedList(t *testing.T) {
 				slices.SortFunc(all, compareExpiry)
 			default:
 				k := []int{0, rnd.IntN(len(all))}[rnd.IntN(2)]
-				classes.take(listedTask, all[k].id, all[k].at)
+				classes.removeIfPresent(listedTask, all[k].id, all[k].at)
 				all = slices.Delete(all, k, k+1)
 			}
 			if first := classes.first(); len(all) > 0 && *first != all[0] {
@@ -52,7 +52,7 @@ func checkNewestFirst(t *testing.T, a *classSet, want []classEntry, limit int) {
 	slices.SortStableFunc(want, func(a, b classEntry) int { return cmp.Compare(b.at, a.at) })
 	for last := (listEntry{at: record.Retention}); len(want) > 0; {
 		n := min(limit, len(want))
-		if got := a.tasksBehind(last.at, last.id, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {
+		if got := a.tasksOlderThan(last.at, last.id, limit); len(got) < n || !reflect.DeepEqual(got[:n], want[:n]) {
 			t.Fatalf("behind %v: %v, want %v", last, got, want[:n])
 		}
 		last, want = want[n-1].listEntry, want[n:]
@@ -77,7 +77,7 @@ func TestManyDestinationsAreBounded(t *testing.T) {
 	}
 	fill("uns=c1x", 1000)
 	if !r.IsDestinationFull(mail) || r.IsDestinationFull("uns=c0") {
-		t.Errorf("with %+v in all, the limit is %+v", r.classes.lasting, r.lastingLimit())
+		t.Errorf("with %+v in all, the limit is %+v", r.classes.keptFailures, r.destinationLimit())
 	}
 }
 
@@ -92,7 +92,7 @@ func reloaded(t *testing.T, old *classSet) *classSet {
 		}
 		return true
 	})
-	if err := classes.loaded(); err != nil {
+	if err := classes.finishLoading(); err != nil {
 		t.Fatal(err)
 	}
 	return &classes

@@ -33,14 +33,15 @@
 //
 // Keep is a retention period that the submission has asked for. A parked task is a failed task that
 // awaits a retry or a removal. A kept failure is a parked message, timer or subtask, which never
-// expires; the code calls it lasting.
+// expires. Despite their names, tasks with Keep and kept failures are in retention classes, and not
+// among the kept tasks.
 //
 // The tasks of jobs begin in the list, and move to their class only if the list would displace
-// them. So does work that has ended at a lower level. Below that level there are no classes, and
-// tasks with Keep are kept tasks. They remain so after an upgrade, and nothing displaces them any
-// more.
+// them. So does work that has ended below the level RetentionByOutcome. Below that level there are
+// no classes, and tasks with Keep are kept tasks. They remain so after an upgrade, and nothing
+// displaces them any more.
 //
-// # Verbs
+// # When the scheduler calls it
 //
 // The rules of package scheduler call these methods of [Store]:
 //

@@ -6,133 +6,144 @@ import (
 	"farm/scheduler/since"
 )
 
-// No index leads from a job to its finished tasks. So the removal of a job searches all entries
-// since the creation of the job: first the list, then the classes, then the kept tasks. Entries
+// The removal of a job also removes its finished tasks, but no index leads from the job to them.
+// Each has an entry in the list, in a retention class or among the kept tasks (see doc.go). So the
+// removal searches all entries since the creation of the job, in this order of the places. Entries
 // move only in that direction, so none escapes the search, although it takes many log entries.
+//
+// An active.Removal has the progress of the search. Each function here does one portion, and
+// returns its work: about the number of records that it has touched, up to active.RemovalWork.
 
-// RemoveTasksOfJob searches a portion of the finished tasks for those of a removed job, and returns
-// its work. The stage of the removal tells where: in the list, in the classes, or among the kept
-// tasks.
-func (r *Store) RemoveTasksOfJob(x *active.Removal, at record.Moment) (work int) {
-	switch x.Stage {
+// RemoveTasksOfJob searches a portion of the finished tasks for those of a removed job, and removes
+// them.
+func (r *Store) RemoveTasksOfJob(removal *active.Removal, at record.Moment) (work int) {
+	switch removal.Stage {
 	case active.RemovingListed:
-		return r.removeListed(x, at)
+		return r.removeListed(removal, at)
 	case active.RemovingClassEntries:
-		return r.removeClassEntry(x, at)
+		return r.removeClassEntries(removal, at)
 	}
-	return r.removeKept(x, at)
+	return r.removeKept(removal, at)
 }
 
-// FirstEntrySince returns the number of an entry of the list before which all have ended earlier
-// than a log time. The removal of a job begins its search there.
+// FirstEntrySince returns the number of a list entry, such that all entries before it have ended
+// earlier than a log time. The removal of a job begins its search there.
 func (r *Store) FirstEntrySince(at int64) uint64 { return r.list.firstSince(at) }
 
-// removeListed searches one page of the list of finished tasks, and returns its work.
-func (r *Store) removeListed(x *active.Removal, at record.Moment) (work int) {
-	f := &r.list
-	x.Entry = max(x.Entry, f.first)
-	if x.Entry >= f.next {
-		leaveList(x, at.Level)
+// removeListed searches one page of the list of finished tasks.
+func (r *Store) removeListed(removal *active.Removal, at record.Moment) (work int) {
+	list := &r.list
+	removal.Entry = max(removal.Entry, list.first)
+	if removal.Entry >= list.next {
+		advanceBeyondList(removal, at.Level)
 		return 0
 	}
-	page, freed := x.Entry/PageEntries, false
-	list := f.page(page)
-	for i := x.Entry % PageEntries; i < uint64(len(list)) && work < active.RemovalWork; i++ {
-		l := &list[i]
-		if l.at > x.Began {
-			leaveList(x, at.Level)
+	page := removal.Entry / PageEntries
+	entries := list.page(page)
+	isPageChanged := false
+	for i := removal.Entry % PageEntries; i < uint64(len(entries)) && work < active.RemovalWork; i++ {
+		entry := &entries[i]
+		if entry.at > removal.Began { // all tasks of the job have ended earlier
+			advanceBeyondList(removal, at.Level)
 			break
 		}
-		x.Entry++
+		removal.Entry++
 		work++
-		if l.isTask() && x.Owns(r.task(l.id), at.Level) {
-			work += r.removeWithJob(l.id, at)
-			f.count(l, -1)
-			*l, freed = listEntry{kind: listedNothing, at: l.at}, true
+		if entry.isTask() && removal.Owns(r.task(entry.id), at.Level) {
+			work += r.removeWithJob(entry.id, at)
+			list.count(entry, -1)
+			*entry = listEntry{kind: listedGap, at: entry.at}
+			isPageChanged = true
 		}
 	}
-	if freed {
-		f.replacePage(page, list)
+	if isPageChanged {
+		list.replacePage(page, entries)
 	}
 	return work
 }
 
-// leaveList begins the stage after active.RemovingListed.
-func leaveList(x *active.Removal, level uint64) {
-	x.Stage = active.RemovingKept
-	if level >= since.RetentionByOutcome {
-		x.Stage, x.Key = active.RemovingClassEntries, keySince(x.Created)
+// advanceBeyondList begins the stage after active.RemovingListed.
+func advanceBeyondList(removal *active.Removal, level uint64) {
+	if level < since.RetentionByOutcome { // there are no classes yet
+		removal.Stage = active.RemovingKept
+		return
 	}
+	removal.Stage = active.RemovingClassEntries
+	removal.Key = keySince(removal.Created)
 }
 
-// removeClassEntry searches some tasks in the retention classes, and returns its work.
-func (r *Store) removeClassEntry(x *active.Removal, at record.Moment) (work int) {
-	list := r.classes.tasksFrom(x.Key, x.Began, active.KeysPerScan)
-	for _, e := range list {
+// removeClassEntries searches some tasks in the retention classes.
+func (r *Store) removeClassEntries(removal *active.Removal, at record.Moment) (work int) {
+	entries := r.classes.tasksFrom(removal.Key, removal.Began, active.KeysPerScan)
+	for _, entry := range entries {
 		if work >= active.RemovalWork {
 			return work
 		}
-		x.Key = keyAfter(&e.listEntry)
+		removal.Key = keyAfter(&entry.listEntry)
 		work++
-		if x.Owns(r.task(e.id), at.Level) {
-			r.classes.remove(e)
-			work += r.removeWithJob(e.id, at)
+		if removal.Owns(r.task(entry.id), at.Level) {
+			r.classes.remove(entry)
+			work += r.removeWithJob(entry.id, at)
 		}
 	}
-	if len(list) < active.KeysPerScan {
-		x.Stage, x.Key = active.RemovingKept, ""
+	if len(entries) < active.KeysPerScan { // these were the last ones
+		removal.Stage = active.RemovingKept
+		removal.Key = ""
 	}
 	return work
 }
 
-// removeKept searches some kept tasks, and returns its work.
-func (r *Store) removeKept(x *active.Removal, at record.Moment) (work int) {
-	keys := active.FirstKeys(r.rec, "k/", x.Key)
+// removeKept searches some kept tasks.
+func (r *Store) removeKept(removal *active.Removal, at record.Moment) (work int) {
+	keys := active.FirstKeys(r.rec, keptPrefix, removal.Key)
 	for _, key := range keys {
 		if work >= active.RemovalWork {
 			return work
 		}
-		// This is the lowest key that follows.
-		x.Key = key + "\x00"
+		removal.Key = key + "\x00" // the lowest key that follows
 		work++
-		if k := r.kept.byID[key[len("k/"):]]; k.ended >= x.Created && x.Owns(r.task(k.id), at.Level) {
-			r.kept.remove(k)
-			work += r.removeWithJob(k.id, at)
+		kept := r.kept.byID[key[len(keptPrefix):]]
+		if kept.ended >= removal.Created && removal.Owns(r.task(kept.id), at.Level) {
+			r.kept.remove(kept)
+			work += r.removeWithJob(kept.id, at)
 		}
 	}
-	if len(keys) < active.KeysPerScan {
-		x.Stage, x.Key = active.RemovingRecords, ""
+	if len(keys) < active.KeysPerScan { // these were the last ones
+		removal.Stage = active.RemovingRecords
+		removal.Key = ""
 	}
 	return work
 }
 
-// removeWithJob removes a finished task. It also frees the attachments that would otherwise stay
-// for a while as spares. It returns the work for its chunks, history and body, counted in records.
-func (r *Store) removeWithJob(id string, at record.Moment) (chunks int) {
-	t := r.removeFinished(id)
-	r.ReleaseFinished(t, at)
-	r.blobs.Files.DropSpares(t.Options.AttachedOrNil())
-	for _, m := range append(t.Options.AttachedOrNil().Manifests(), t.OutputFiles(), t.LargeResult) {
-		if m != nil {
-			chunks += len(m.Chunks)
+// removeWithJob removes a finished task. It also frees the attachments at once, which would
+// otherwise stay for a while as spares for later tasks. It returns the work for the task's chunks,
+// history and body.
+func (r *Store) removeWithJob(id string, at record.Moment) (work int) {
+	task := r.removeFinished(id)
+	r.ReleaseFinished(task, at)
+	attached := task.Options.AttachedOrNil()
+	r.blobs.Files.DropSpares(attached)
+	for _, manifest := range append(attached.Manifests(), task.OutputFiles(), task.LargeResult) {
+		if manifest != nil {
+			work += len(manifest.Chunks)
 		}
 	}
-	return chunks + t.History.Outcomes() + int(t.Separate.Bytes())/bodyBytesPerWork
+	return work + task.History.Outcomes() + int(task.Separate.Bytes())/bodyBytesPerWork
 }
 
-// bodyBytesPerWork is the part of a large body that counts like a record, because the hash of the
-// state needs its bytes.
+// bodyBytesPerWork is the number of bytes of a large body that count like one record. Their removal
+// takes time, because it must update the hash of the state with these bytes.
 const bodyBytesPerWork = 16 << 10
 
 // RemoveJobEntry takes a finished job out of retention, because it is opened again or removed.
-func (r *Store) RemoveJobEntry(j *record.Job) { r.removeEntry(listedJob, j.ID, j.Finished) }
+func (r *Store) RemoveJobEntry(job *record.Job) { r.removeEntry(listedJob, job.ID, job.Finished) }
 
 // DeleteJob removes the record of a finished job that cannot be opened again.
 func (r *Store) DeleteJob(id string, at record.Moment) {
 	if at.Level >= since.StagedJobs {
 		r.live.Pipelines.Unlink(r.job(id))
 	}
-	r.rec.Delete("h/" + id)
+	r.rec.Delete(jobPrefix + id)
 	if at.Level >= since.RetentionByOutcome {
 		r.rec.Delete(jobKeepPrefix + id)
 	}

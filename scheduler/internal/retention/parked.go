@@ -9,8 +9,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// parkedTasks counts the parked tasks of each queue. A parked task is a failed task that is kept,
-// so that it can be retried or removed:
+// A parked task is a failed task that stays so that a user can retry or remove it. This file counts
+// the parked tasks, records that somebody has seen or handled a failure, and remembers the failures
+// that have expired early.
+
+// parkedTasks counts the parked tasks of each queue, in these records:
 //
 //	P            marks a farm that counts them, which is each farm that has an ID
 //	P/<queue>    the number of parked tasks, if it is not 0
@@ -19,32 +22,32 @@ type parkedTasks struct {
 	byQueue map[string]uint64
 }
 
-func parkedKey(queue string) string { return "P/" + queue }
+const parkedPrefix = "P/"
 
-// add adds by, which is 1 or -1, to the number of parked tasks if the finished task t is parked.
-func (p *parkedTasks) add(t *record.Task, by int) {
-	if !t.Parked() {
+// count adds delta, which is 1 or -1, to the number of its queue if a finished task is parked.
+func (p *parkedTasks) count(task *record.Task, delta int) {
+	if !task.Parked() {
 		return
 	}
-	name := t.Options.QueueName()
-	n := p.byQueue[name] + uint64(by)
-	if n == 0 {
-		delete(p.byQueue, name)
-		p.rec.Delete(parkedKey(name))
+	queue := task.Options.QueueName()
+	count := p.byQueue[queue] + uint64(delta)
+	if count == 0 {
+		delete(p.byQueue, queue)
+		p.rec.Delete(parkedPrefix + queue)
 		return
 	}
-	p.byQueue[name] = n
-	p.rec.Put(parkedKey(name), wire.AppendUint([]byte{record.RecordVersion}, n))
+	p.byQueue[queue] = count
+	p.rec.Put(parkedPrefix+queue, wire.AppendUint([]byte{record.RecordVersion}, count))
 }
 
 func (p *parkedTasks) load() (err error) {
-	p.rec.Scan(parkedKey(""), "", func(key string, b []byte) bool {
+	p.rec.Scan(parkedPrefix, "", func(key string, b []byte) bool {
 		r := wire.NewReader(b)
-		if v := r.Byte(); v != record.RecordVersion {
-			err = &record.VersionError{What: "record of parked tasks", Got: v, Want: record.RecordVersion}
+		if version := r.Byte(); version != record.RecordVersion {
+			err = &record.VersionError{What: "record of parked tasks", Got: version, Want: record.RecordVersion}
 			return false
 		}
-		p.byQueue[key[len(parkedKey("")):]] = r.Uint()
+		p.byQueue[key[len(parkedPrefix):]] = r.Uint()
 		err = r.Done()
 		return err == nil
 	})
@@ -66,44 +69,48 @@ func (r *Store) QueuesWithParked() []string {
 
 // Hear records that a client has seen the failure of a task, so that the farm no longer reports it
 // as unheard.
-func (r *Store) Hear(c *record.Hear) record.Result {
-	t := r.task(c.ID)
-	if t == nil || t.Order != c.Order || t.Hearing() != source.Unheard || !t.Source().NeedsHearing() {
+func (r *Store) Hear(cmd *record.Hear) record.Result {
+	task := r.task(cmd.ID)
+	// With another Order, the client has seen an earlier task with this ID.
+	if task == nil || task.Order != cmd.Order || task.Hearing() != source.Unheard || !task.Source().NeedsHearing() {
 		return record.Result{Code: record.Duplicate}
 	}
-	if t.Facts.Source == 0 { // a record of an earlier level cannot store that fact
+	if task.Facts.Source == 0 { // a record of an earlier level cannot store that fact
 		return record.Result{Code: record.Duplicate}
 	}
-	t.Facts.Awaited = true // the record keeps its size, and the task stays parked
-	r.rec.Put("t/"+t.ID, t.Append(nil))
-	r.announceChange(t)
-	return record.Result{Code: record.OK, Order: t.Order}
+	task.Facts.Awaited = true // the record keeps its size, and the task stays parked
+	r.putTask(task)
+	r.announceChange(task)
+	return record.Result{Code: record.OK, Order: task.Order}
 }
 
 // MarkReplaced records that a retry of its job has replaced a finished task.
-func (r *Store) MarkReplaced(t *record.Task, level uint64) {
-	if level >= since.KeptFailures && t.State == record.Failed && t.Handling == record.Unhandled {
-		r.setHandling(t, record.Replaced)
+func (r *Store) MarkReplaced(task *record.Task, level uint64) {
+	if level >= since.KeptFailures && task.State == record.Failed && task.Handling == record.Unhandled {
+		r.setHandling(task, record.Replaced)
 	}
 }
 
 // DismissFailure removes a failed task for its user, although the job keeps its record for a retry.
 // The created files go, unless some inputs of the task have results.
-func (r *Store) DismissFailure(t *record.Task) {
-	if t.OutputFiles() != nil && t.InputsDone == 0 {
-		r.blobs.Files.Release(t.Options.Files, 0)
-		t.Options.Files = nil
+func (r *Store) DismissFailure(task *record.Task) {
+	if task.OutputFiles() != nil && task.InputsDone == 0 {
+		r.blobs.Files.Release(task.Options.Files, releaseAtOnce)
+		task.Options.Files = nil
 	}
-	r.setHandling(t, record.Dismissed)
+	r.setHandling(task, record.Dismissed)
 }
 
-// setHandling changes the record of a finished task, which keeps its place and its expiry.
-func (r *Store) setHandling(t *record.Task, x record.Handling) {
-	r.parked.add(t, -1)
-	t.Handling = x
-	r.rec.Put("t/"+t.ID, t.Append(nil))
-	r.announceChange(t)
+// setHandling marks a finished task as replaced or dismissed, so that it is no longer parked. Its
+// entry keeps its place and its expiry.
+func (r *Store) setHandling(task *record.Task, handling record.Handling) {
+	r.parked.count(task, -1)
+	task.Handling = handling
+	r.putTask(task)
+	r.announceChange(task)
 }
+
+// ---- failures that a later success repairs ----
 
 // A user repairs the file for which a command has failed, and runs the command again as a new job.
 // Once that input has succeeded, the old failure is no problem any more. From the level
@@ -119,23 +126,22 @@ func (r *Store) setHandling(t *record.Task, x record.Handling) {
 // maxRepaired is the number of failures that one success examines.
 const maxRepaired = 64
 
-// dismissRepaired dismisses the earlier failures of an input whose task has just ended, if that has
-// succeeded.
-func (r *Store) dismissRepaired(t *record.Task, level uint64) {
-	f := t.Options.FingerprintOrNil()
-	if t.State != record.Succeeded || !f.HasInput() || len(r.parked.byQueue) == 0 {
+// dismissRepaired dismisses the earlier failures of an input if a task has just succeeded for it.
+func (r *Store) dismissRepaired(task *record.Task, level uint64) {
+	fingerprint := task.Options.FingerprintOrNil()
+	if task.State != record.Succeeded || !fingerprint.HasInput() || len(r.parked.byQueue) == 0 {
 		return
 	}
-	var ids []string
-	r.rec.Scan(f.FailuresOfInput(), "", func(_ string, b []byte) bool {
-		ids = append(ids, string(b[1:])) // the first byte is the format
-		return len(ids) < maxRepaired
+	var failedIDs []string
+	r.rec.Scan(fingerprint.FailuresOfInput(), "", func(_ string, value []byte) bool {
+		failedIDs = append(failedIDs, decodeID(value))
+		return len(failedIDs) < maxRepaired
 	})
-	for _, id := range ids {
+	for _, id := range failedIDs {
 		failed := r.task(id)
-		isEarlier := failed.Job != t.Job && failed.Finished <= t.Submitted
-		isSameInput := failed.Hearing() != source.Unheard || failed.Options.Fingerprint.Sum == f.Sum
-		if !isEarlier || !isSameInput {
+		isOfEarlierJob := failed.Job != task.Job && failed.Finished <= task.Submitted
+		isHeardOrIdentical := failed.Hearing() != source.Unheard || failed.Options.Fingerprint.Sum == fingerprint.Sum
+		if !isOfEarlierJob || !isHeardOrIdentical {
 			continue
 		}
 		r.rec.Delete(failed.FailedInputKey())
@@ -145,9 +151,12 @@ func (r *Store) dismissRepaired(t *record.Task, level uint64) {
 	}
 }
 
-// A Keep also applies to a failed task, because users rely on it to free an ID or to erase an
-// input. If it is shorter than Retention, the failure may go before anybody has seen it. So the
-// state counts such tasks, and the status reports them for as long as it would have reported the
+// ---- failures that have expired early ----
+
+// A submission can state its own retention period, its Keep. That also applies to a failed task,
+// because users rely on it to free an ID or to erase an input. If it is shorter than
+// record.Retention, the failure may go before anybody has seen it. So the state counts such tasks
+// for each token and queue, and the status reports them for as long as it would have reported the
 // newest one.
 
 // expiredKey is the key of the record with all ExpiredFailures.
@@ -164,35 +173,49 @@ type expiredFailures struct {
 }
 
 // ExpiredFailures returns the failed tasks that would still exist at a log time without their Keep.
-func (r *Store) ExpiredFailures(now int64) []record.ExpiredFailures { return r.expired.current(now) }
+func (r *Store) ExpiredFailures(now int64) []record.ExpiredFailures {
+	return r.expiredFailures.current(now)
+}
 
-// record counts a task that has just expired, if it has failed less than Retention ago and has a
-// Keep.
-func (e *expiredFailures) record(t *record.Task, at record.Moment) {
-	if at.Level < since.RecordedExpiries || !t.Parked() || t.Timing().Keep == 0 || t.Finished+record.Retention <= at.Now {
+// count counts a task that has just expired, if it is parked, and only its Keep has made it go
+// before the usual time.
+func (e *expiredFailures) count(task *record.Task, at record.Moment) {
+	if at.Level < since.RecordedExpiries || !task.Parked() {
 		return
 	}
-	x := record.ExpiredFailures{By: t.By, Queue: t.Options.QueueName(), Count: 1, Task: t.ID, Ended: t.Finished}
+	if task.Timing().Keep == 0 || task.Finished+record.Retention <= at.Now {
+		return
+	}
+	// The new item replaces the one for the same token and queue, and comes last.
+	added := record.ExpiredFailures{By: task.By, Queue: task.Options.QueueName(), Count: 1, Task: task.ID, Ended: task.Finished}
+	hasSameScope := func(other record.ExpiredFailures) bool { return other.By == added.By && other.Queue == added.Queue }
 	list := e.current(at.Now)
-	if i := slices.IndexFunc(list, func(o record.ExpiredFailures) bool { return o.By == x.By && o.Queue == x.Queue }); i >= 0 {
-		x.Count, x.Ended = list[i].Count+1, max(x.Ended, list[i].Ended)
+	if i := slices.IndexFunc(list, hasSameScope); i >= 0 {
+		added.Count += list[i].Count
+		added.Ended = max(added.Ended, list[i].Ended)
 		list = slices.Delete(list, i, i+1)
 	}
-	list = append(list, x)
+	list = append(list, added)
 	e.list = list[max(len(list)-MaxExpiredScopes, 0):]
+	e.rec.Put(expiredKey, e.encode())
+}
 
+func (e *expiredFailures) encode() []byte {
 	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(e.list)))
-	for _, x := range e.list {
-		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, x.By), x.Queue), x.Count)
-		b = wire.AppendInt(wire.AppendString(b, x.Task), x.Ended)
+	for _, failures := range e.list {
+		b = wire.AppendString(b, failures.By)
+		b = wire.AppendString(b, failures.Queue)
+		b = wire.AppendUint(b, failures.Count)
+		b = wire.AppendString(b, failures.Task)
+		b = wire.AppendInt(b, failures.Ended)
 	}
-	e.rec.Put(expiredKey, b)
+	return b
 }
 
 func (e *expiredFailures) load(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of expired failures", Got: v, Want: record.RecordVersion}
+	if version := r.Byte(); version != record.RecordVersion {
+		return &record.VersionError{What: "record of expired failures", Got: version, Want: record.RecordVersion}
 	}
 	for range r.Count() {
 		e.list = append(e.list, record.ExpiredFailures{By: r.String(), Queue: r.String(), Count: r.Uint(), Task: r.String(), Ended: r.Int()})
@@ -202,5 +225,6 @@ func (e *expiredFailures) load(b []byte) error {
 
 // current returns a copy of the list, without the failures that are older than Retention.
 func (e *expiredFailures) current(now int64) []record.ExpiredFailures {
-	return slices.DeleteFunc(slices.Clone(e.list), func(x record.ExpiredFailures) bool { return x.Ended+record.Retention <= now })
+	isOld := func(f record.ExpiredFailures) bool { return f.Ended+record.Retention <= now }
+	return slices.DeleteFunc(slices.Clone(e.list), isOld)
 }

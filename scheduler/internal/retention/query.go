@@ -13,107 +13,116 @@ import (
 	"farm/scheduler/since"
 )
 
-// FinishedFrom calls fn for finished tasks, the newest first. It stops after look tasks, or if fn
-// returns false. from is a position that an earlier call has returned, or "" for the newest task.
-// next is the position after the last task, or "" at the end. ok is false if from is no position.
-func (r *Store) FinishedFrom(from string, look int, at record.Moment, fn func(*record.Task) bool) (next string, ok bool) {
-	p := listPosition{below: r.list.next, ended: at.Now + 1}
+// These queries list the finished tasks, and report how full their places are. A finished task has
+// an entry in one of three places (see doc.go). Most are in the list, in the order of their ends.
+// The others, in retention classes or among the kept tasks, are the unlisted ones here.
+
+// FinishedFrom calls visit for finished tasks, the newest first. It stops after maxEntries entries,
+// not all of which need to be tasks, or if visit returns false. from is a position that an earlier
+// call has returned, or "" for the newest task. next is the position after the last task, or "" at
+// the end. ok is false if from is no position.
+func (r *Store) FinishedFrom(from string, maxEntries int, at record.Moment, visit func(*record.Task) bool) (next string, ok bool) {
+	position := listPosition{below: r.list.next, ended: at.Now + 1}
 	if from != "" {
-		p, ok = parseListPosition(from)
+		position, ok = parseListPosition(from)
 		if !ok {
 			return "", false
 		}
-		p.below = min(p.below, r.list.next)
+		position.below = min(position.below, r.list.next)
 	}
-	unlisted := r.unlistedBehind(p, look)
-	list := listReader{from: &r.list}
-	for ; look > 0; look-- {
-		var l listEntry
-		if p.below > r.list.first {
-			l = *list.at(p.below - 1)
-		} else if len(unlisted) == 0 {
-			return "", true
+	// Merge the list, from its end, with the unlisted tasks.
+	unlisted := r.unlistedOlderThan(position, maxEntries)
+	reader := listReader{list: &r.list}
+	for range maxEntries {
+		hasListed := position.below > r.list.first
+		if !hasListed && len(unlisted) == 0 {
+			break
 		}
-		if len(unlisted) > 0 && (p.below <= r.list.first || unlisted[0].at > l.at) {
-			p.ended, p.id = unlisted[0].at, unlisted[0].id
-			l, unlisted = unlisted[0], unlisted[1:]
+		var entry listEntry
+		if hasListed {
+			entry = *reader.entry(position.below - 1)
+		}
+		if len(unlisted) > 0 && (!hasListed || unlisted[0].at > entry.at) {
+			entry, unlisted = unlisted[0], unlisted[1:]
+			position.ended, position.id = entry.at, entry.id
 		} else {
-			p.below--
+			position.below--
 		}
-		hasRecord := l.isTask() && !r.isOverwritten(l.id, l.at, at)
-		if hasRecord && !fn(record.MustTask(r.rec.Get(l.key())).In(r.rec)) {
+		hasRecord := entry.isTask() && !r.isOverwritten(entry.id, entry.at, at)
+		if hasRecord && !visit(record.MustTask(r.rec.Get(entry.key())).In(r.rec)) {
 			break
 		}
 	}
-	if p.below <= r.list.first && len(unlisted) == 0 {
+	if position.below <= r.list.first && len(unlisted) == 0 {
 		return "", true
 	}
-	return p.String(), true
+	return position.String(), true
 }
 
-// listPosition is a position in the sequence of finished tasks, the newest first. It consists
-// of a number in the list of finished tasks, and the end and ID of a task that is not in
-// that list. The next page has the tasks behind both.
+// listPosition is the progress of FinishedFrom in both sequences that it merges.
 type listPosition struct {
-	below uint64
-	ended int64
-	id    string
+	below uint64 // the entries of the list with lower numbers are still to come
+	ended int64  // end of the last unlisted task so far
+	id    string // ID of that task
 }
 
 func (p listPosition) String() string { return fmt.Sprintf("%d.%d.%s", p.below, p.ended, p.id) }
 
-func parseListPosition(s string) (p listPosition, ok bool) {
-	below, rest, hasEnd := strings.Cut(s, ".")
-	ended, id, hasID := strings.Cut(rest, ".")
-	p.id = id
-	var err error
-	if p.below, err = strconv.ParseUint(below, 10, 64); err != nil || !hasEnd || !hasID {
-		return p, false
-	}
-	p.ended, err = strconv.ParseInt(ended, 10, 64)
-	return p, err == nil
+// parseListPosition is the opposite of listPosition.String.
+func parseListPosition(text string) (position listPosition, ok bool) {
+	belowText, rest, hasEnd := strings.Cut(text, ".")
+	endedText, id, hasID := strings.Cut(rest, ".")
+	below, belowErr := strconv.ParseUint(belowText, 10, 64)
+	ended, endedErr := strconv.ParseInt(endedText, 10, 64)
+	ok = hasEnd && hasID && belowErr == nil && endedErr == nil
+	return listPosition{below: below, ended: ended, id: id}, ok
 }
 
-// unlistedBehind returns the tasks behind a position that are not in the list, the newest first. It
-// returns all of them, or more than look. Only the first look tasks of the result are sure to have
-// no gaps between them.
-func (r *Store) unlistedBehind(p listPosition, look int) (list []listEntry) {
-	order := func(a, b listEntry) int { return cmp.Or(cmp.Compare(b.at, a.at), strings.Compare(a.id, b.id)) }
-	for _, e := range r.classes.tasksBehind(p.ended, p.id, min(look, math.MaxInt-1)+1) {
-		list = append(list, e.listEntry)
+// unlistedOlderThan returns the unlisted tasks that follow a position, the newest first. It returns
+// all of them, or more than count, so that the caller knows that some are left. Only the first
+// count tasks of the result are sure to have no gaps between them.
+func (r *Store) unlistedOlderThan(position listPosition, count int) (entries []listEntry) {
+	newestFirst := func(a, b listEntry) int { return cmp.Or(cmp.Compare(b.at, a.at), strings.Compare(a.id, b.id)) }
+	oneMore := min(count, math.MaxInt-1) + 1
+	for _, entry := range r.classes.tasksOlderThan(position.ended, position.id, oneMore) {
+		entries = append(entries, entry.listEntry)
 	}
-	for _, k := range r.kept.byExpiry {
-		if l := (listEntry{kind: listedTask, at: k.ended, id: k.id}); order(l, listEntry{at: p.ended, id: p.id}) > 0 {
-			list = append(list, l)
+	last := listEntry{at: position.ended, id: position.id}
+	for _, kept := range r.kept.byExpiry {
+		entry := listEntry{kind: listedTask, at: kept.ended, id: kept.id}
+		if newestFirst(entry, last) > 0 {
+			entries = append(entries, entry)
 		}
 	}
-	slices.SortFunc(list, order)
-	return list
+	slices.SortFunc(entries, newestFirst)
+	return entries
 }
 
-// ListedBefore returns the IDs of the tasks in one page of the list, the newest first. They have
-// numbers under below. next is that bound for the next page, or 0 at the end.
-func (r *Store) ListedBefore(below uint64) (ids []string, next uint64) {
-	list := listReader{from: &r.list}
-	for n := min(below, r.list.next); n > r.list.first; {
+// ListedBefore returns the IDs of the tasks in one page of the list, the newest first. It begins
+// with the last entry whose number is less than bound. next is the bound for the next call, or 0 at
+// the end.
+func (r *Store) ListedBefore(bound uint64) (ids []string, next uint64) {
+	reader := listReader{list: &r.list}
+	for n := min(bound, r.list.next); n > r.list.first; {
 		n--
-		if l := list.at(n); l.isTask() {
-			ids = append(ids, l.id)
+		if entry := reader.entry(n); entry.isTask() {
+			ids = append(ids, entry.id)
 		}
-		if n%PageEntries == 0 {
+		if n%PageEntries == 0 { // the first entry of its page
 			return ids, n
 		}
 	}
 	return ids, 0
 }
 
-// ClassEntriesFrom returns the IDs of some tasks in the classes that have ended until a log time,
-// the oldest first. from is empty, or the previous value of next, which is empty at the end.
-func (r *Store) ClassEntriesFrom(from string, until int64) (ids []string, next string) {
-	for _, e := range r.classes.tasksFrom(from, until, active.KeysPerScan) {
-		ids = append(ids, e.id)
-		if len(ids) == active.KeysPerScan {
-			next = keyAfter(&e.listEntry)
+// ClassEntriesFrom returns the IDs of some tasks in the classes that have ended at a log time or
+// earlier, the oldest first. from is empty, or the previous value of next, which is empty at the
+// end.
+func (r *Store) ClassEntriesFrom(from string, lastEnd int64) (ids []string, next string) {
+	for _, entry := range r.classes.tasksFrom(from, lastEnd, active.KeysPerScan) {
+		ids = append(ids, entry.id)
+		if len(ids) == active.KeysPerScan { // more can follow
+			next = keyAfter(&entry.listEntry)
 		}
 	}
 	return ids, next
@@ -122,8 +131,8 @@ func (r *Store) ClassEntriesFrom(from string, until int64) (ids []string, next s
 // KeptIDs returns the IDs of the kept tasks.
 func (r *Store) KeptIDs() []string {
 	ids := make([]string, len(r.kept.byExpiry))
-	for i, k := range r.kept.byExpiry {
-		ids[i] = k.id
+	for i, kept := range r.kept.byExpiry {
+		ids[i] = kept.id
 	}
 	return ids
 }
@@ -132,46 +141,48 @@ func (r *Store) KeptIDs() []string {
 // shorter than record.Retention where a limit has displaced entries.
 func (r *Store) RealRetention(now int64) *record.RealRetention {
 	// A cut is the log time at which the newest displaced entry had ended, or 0 if there is none.
-	stayAfter := func(cut int64) int64 {
+	retentionWith := func(cut int64) int64 {
 		if cut == 0 {
 			return record.Retention
 		}
 		return min(now-cut, record.Retention)
 	}
-	times := &record.RealRetention{Tasks: stayAfter(r.list.cutTasks), Jobs: stayAfter(r.list.cutResults), Failed: record.Retention}
+	times := &record.RealRetention{Tasks: retentionWith(r.list.cutTasks), Jobs: retentionWith(r.list.cutResults), Failed: record.Retention}
 	for _, c := range r.classes.byExpiry {
-		if stay := stayAfter(c.cut); stay < record.Retention {
-			times.Failed = min(times.Failed, stay)
-			times.Queues = append(times.Queues, record.QueueRetention{Queue: strings.TrimPrefix(c.name, failureClass), Failed: stay})
+		if period := retentionWith(c.cut); period < record.Retention { // only classes of parked tasks have cuts
+			times.Failed = min(times.Failed, period)
+			times.Queues = append(times.Queues, record.QueueRetention{Queue: strings.TrimPrefix(c.name, failureClass), Failed: period})
 		}
 	}
 	slices.SortFunc(times.Queues, func(a, b record.QueueRetention) int { return strings.Compare(a.Queue, b.Queue) })
 	return times
 }
 
-// Usages returns the usage of the limits of finished tasks. The output of loops stays for as long
-// as their last parts, so it counts among the kept bytes. It has its own limits, and KeepAllowed
-// leaves it out.
+// Usages returns the usage of the limits of finished tasks. loopOutput is the size of the output of
+// loops, which stays for as long as their last parts. It is shown among the kept bytes, but has its
+// own limits, and KeepAllowed leaves it out.
 func (r *Store) Usages(at record.Moment, loopOutput uint64) (list []record.LimitUsage) {
+	const displacesOldest, refusesNew = true, false // what happens at a limit
 	add := func(name string, used, limit Amount, expires bool) {
 		list = append(list,
 			record.LimitUsage{Name: name + "_tasks", Used: used.Count, Max: limit.Count, Expires: expires},
 			record.LimitUsage{Name: name + "_bytes", Used: used.Bytes, Max: limit.Bytes, Expires: expires})
 	}
-	add("finished", r.list.total(), r.Limits.Class, true)
+	add("finished", r.list.total(), r.Limits.Class, displacesOldest)
 	if at.Level < since.RetentionByOutcome {
-		add("kept", r.kept.total(), r.Limits.Kept, true)
+		add("kept", r.kept.total(), r.Limits.Kept, displacesOldest)
 		return list
 	}
-	add("kept", r.classes.total(keepClass).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, false)
-	add("result", r.results(), r.Limits.Class, true)
-	add("failed", r.classes.failures, r.Limits.Failures, true)
-	var fullest Amount
+	add("kept", r.classes.total(keepClass).plus(Amount{Bytes: loopOutput}), r.Limits.Keep, refusesNew)
+	add("result", r.resultsTotal(), r.Limits.Class, displacesOldest)
+	add("failed", r.classes.parked, r.Limits.Failures, displacesOldest)
+	var fullestQueue Amount
 	for _, c := range r.classes.byExpiry {
-		if c.hasFailures() {
-			fullest = Amount{max(fullest.Count, c.Count), max(fullest.Bytes, c.Bytes)}
+		if c.hasParkedTasks() {
+			fullestQueue.Count = max(fullestQueue.Count, c.Count)
+			fullestQueue.Bytes = max(fullestQueue.Bytes, c.Bytes)
 		}
 	}
-	add("queue_failed", fullest, r.Limits.Class, true)
+	add("queue_failed", fullestQueue, r.Limits.Class, displacesOldest)
 	return append(list, r.LastingUsages()...)
 }

@@ -15,65 +15,66 @@ const maxBlock = 512
 // It has functions instead of methods, because Go compiles the methods of a generic type again in
 // each package that can reach it.
 type Map[K cmp.Ordered, V any] struct {
-	// Only a single block can be empty. Two neighbours have more than maxBlock/2 entries together,
-	// so the memory follows the number of entries.
+	// blocks has the entries in the order of their keys. A block can be empty only if it is the only
+	// one. Two neighbours have more than maxBlock/2 entries together, so the memory stays
+	// proportional to the number of entries.
 	blocks [][]entry[K, V]
 }
 
 type entry[K cmp.Ordered, V any] struct {
-	value V // first, because an empty last field would need padding
+	value V // before the key, because Go pads a struct whose last field is empty, as in a set
 	key   K
 }
 
 // find returns the block of a key and its position there, or the place for a new entry with that
 // key.
-func find[K cmp.Ordered, V any](m *Map[K, V], key K) (block, at int, found bool) {
+func find[K cmp.Ordered, V any](m *Map[K, V], key K) (block, position int, found bool) {
 	if len(m.blocks) == 0 {
 		return 0, 0, false
 	}
 	// This is the last block whose first key is not greater than key, or else the first block.
 	block = sort.Search(len(m.blocks)-1, func(i int) bool { return key < m.blocks[i+1][0].key })
 	entries := m.blocks[block]
-	at = sort.Search(len(entries), func(i int) bool { return key <= entries[i].key })
-	return block, at, at < len(entries) && entries[at].key == key
+	position = sort.Search(len(entries), func(i int) bool { return key <= entries[i].key })
+	return block, position, position < len(entries) && entries[position].key == key
 }
 
 // Get returns the value of a key, or the zero value.
 func Get[K cmp.Ordered, V any](m *Map[K, V], key K) (value V) {
-	if block, at, found := find(m, key); found {
-		return m.blocks[block][at].value
+	if block, position, found := find(m, key); found {
+		return m.blocks[block][position].value
 	}
 	return value
 }
 
 // Put sets the value of a key.
 func Put[K cmp.Ordered, V any](m *Map[K, V], key K, value V) {
-	block, at, found := find(m, key)
+	block, position, found := find(m, key)
 	if found {
-		m.blocks[block][at].value = value
+		m.blocks[block][position].value = value
 		return
 	}
 	if len(m.blocks) == 0 {
 		m.blocks = append(m.blocks, nil)
 	}
-	entries := slices.Insert(m.blocks[block], at, entry[K, V]{value, key})
+	entries := slices.Insert(m.blocks[block], position, entry[K, V]{value: value, key: key})
 	if len(entries) <= maxBlock {
 		m.blocks[block] = entries
 		return
 	}
-	// Both halves are copies, because keys that arrive in order would leave each first half with
-	// twice the capacity.
+	// Split the block. The first half is copied too: if keys arrive in order, it never grows again,
+	// and would waste the capacity of the whole block.
 	half := len(entries) / 2
 	m.blocks = slices.Replace(m.blocks, block, block+1, slices.Clone(entries[:half]), slices.Clone(entries[half:]))
 }
 
 // Delete removes a key, if the map has it.
 func Delete[K cmp.Ordered, V any](m *Map[K, V], key K) {
-	block, at, found := find(m, key)
+	block, position, found := find(m, key)
 	if !found {
 		return
 	}
-	m.blocks[block] = slices.Delete(m.blocks[block], at, at+1)
+	m.blocks[block] = slices.Delete(m.blocks[block], position, position+1)
 	joinIfSmall(m, block)
 	joinIfSmall(m, block-1)
 }
@@ -106,15 +107,15 @@ func Max[K cmp.Ordered, V any](m *Map[K, V]) (key K) {
 // Keys returns up to limit keys in ascending order. The first one is from, or the next one after
 // it.
 func Keys[K cmp.Ordered, V any](m *Map[K, V], from K, limit int) (keys []K) {
-	block, at, _ := find(m, from)
+	block, position, _ := find(m, from)
 	for _, entries := range m.blocks[block:] {
-		for _, e := range entries[at:] {
+		for _, e := range entries[position:] {
 			if len(keys) >= limit {
 				return keys
 			}
 			keys = append(keys, e.key)
 		}
-		at = 0
+		position = 0
 	}
 	return keys
 }
