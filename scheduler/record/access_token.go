@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file has the record of a token, the commands that create, renew and revoke tokens, and [As],
+// which wraps each command that a token has requested. The file access.go decides what a token may
+// do.
+
 // Limits of tokens.
 const (
 	MaxTokens        = 10_000
@@ -50,8 +54,9 @@ type Grant struct {
 	// for any text. With RoleCall, Handlers has the patterns of methods.
 	Namespaces, Queues, Handlers []string
 	Once                         bool // only one node can join with it
-	// Allow has the sorted names of the kinds of work that the token may start although they need
-	// an allowance. It needs the level StatedKinds.
+	// Allow has the token's allowances: the sorted names of the kinds of work, "command" and
+	// "program", that a token may start only with such a permission. It needs the level
+	// StatedKinds.
 	Allow []string
 }
 
@@ -69,10 +74,16 @@ type RemoveToken struct{ ID string }
 
 // AppendTo implements Command.
 func (c *CreateToken) AppendTo(b []byte) []byte {
-	if len(c.Allow) == 0 {
-		return wire.AppendInt(c.Grant.Append(append(b, cmdCreateToken)), c.Lifetime)
+	cmdType := byte(cmdCreateToken)
+	if len(c.Allow) > 0 {
+		cmdType = cmdCreateTokenAllow
 	}
-	return AppendStrings(wire.AppendInt(c.Grant.Append(append(b, cmdCreateAllowed)), c.Lifetime), c.Allow)
+	b = c.Grant.Append(append(b, cmdType))
+	b = wire.AppendInt(b, c.Lifetime)
+	if len(c.Allow) > 0 {
+		b = AppendStrings(b, c.Allow)
+	}
+	return b
 }
 
 // AppendTo implements Command.
@@ -84,7 +95,9 @@ func (c *RemoveToken) AppendTo(b []byte) []byte {
 func (g *Grant) Append(b []byte) []byte {
 	b = append(wire.AppendString(b, g.Name), g.Key[:]...)
 	b = wire.AppendString(b, string(g.Role))
-	b = AppendStrings(AppendStrings(AppendStrings(b, g.Namespaces), g.Queues), g.Handlers)
+	b = AppendStrings(b, g.Namespaces)
+	b = AppendStrings(b, g.Queues)
+	b = AppendStrings(b, g.Handlers)
 	return wire.AppendBool(b, g.Once)
 }
 
@@ -113,22 +126,25 @@ func (g *Grant) Check(level uint64) Result {
 		return Refuse(Limit, "a token can have at most %d patterns of each kind", MaxPatterns)
 	}
 	for i, name := range g.Allow {
+		needsAllowance := kinds.Of(name, "").Right == kinds.ByAllowance
+		isInOrder := i == 0 || g.Allow[i-1] < name
 		switch {
 		case g.Role.rights()&(MayRun|MayWork) == 0:
 			return Refuse(Invalid, "a token with the role %s starts no work, so it cannot have an allowance", g.Role)
-		// Each name must be a kind that needs an allowance, and must sort behind the name before
-		// it.
-		case kinds.Of(name, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= name:
+		case !needsAllowance || !isInOrder:
 			return Refuse(Invalid, "a token cannot have an allowance for %.64q: use command and program, sorted, each once", name)
 		}
 	}
-	for _, p := range slices.Concat(g.Namespaces, g.Queues, g.Handlers) {
-		if !ValidName(strings.ReplaceAll(p, "*", "x")) { // any letter can stand in for the star
-			return Refuse(Invalid, "%.200q is not a valid pattern: use a name, with '*' for any text", p)
+	for _, pattern := range slices.Concat(g.Namespaces, g.Queues, g.Handlers) {
+		if !isValidPattern(pattern) {
+			return Refuse(Invalid, "%.200q is not a valid pattern: use a name, with '*' for any text", pattern)
 		}
 	}
 	return Result{Code: OK}
 }
+
+// isValidPattern reports whether a pattern is a valid name if a letter stands in for each star.
+func isValidPattern(pattern string) bool { return ValidName(strings.ReplaceAll(pattern, "*", "x")) }
 
 // Describe returns the role, the allowances and the patterns in words.
 func (g *Grant) Describe() string {
@@ -152,31 +168,11 @@ func (t *Token) Expired(now int64) bool { return t.Expires != 0 && now >= t.Expi
 // the node follows. Such a client call has all rights.
 const NodePrefix = "node:"
 
-// ownedVersion is the format of a task, job, schedule or queue that a token has requested. The ID
-// of the token follows, and then a record of any other format.
-const ownedVersion = 32
-
-// AppendOwner begins a record with the token that has requested it, if there is one.
-func AppendOwner(b []byte, by string) []byte {
-	if by == "" {
-		return b
-	}
-	return wire.AppendString(append(b, ownedVersion), by)
-}
-
-// ReadOwner reads the result of AppendOwner, and the format of the record that follows.
-func ReadOwner(r *wire.Reader) (by string, format byte) {
-	format = r.Byte()
-	if format != ownedVersion {
-		return "", format
-	}
-	return r.String(), r.Byte()
-}
-
 // RenewedLifetime is the time for which a token is valid after a renewal.
 const RenewedLifetime = 5 * 60 * Second
 
-// RenewToken lets a token expire after RenewedLifetime. It needs the level RenewedTokens.
+// RenewToken extends the life of a short-lived token, so that it expires RenewedLifetime from now.
+// It needs the level RenewedTokens.
 type RenewToken struct{ ID string }
 
 // AppendTo implements Command.
@@ -184,28 +180,10 @@ func (c *RenewToken) AppendTo(b []byte) []byte {
 	return wire.AppendString(append(b, cmdRenewToken), c.ID)
 }
 
-// Renewable reports whether the creator of a token can renew it at a log time.
+// Renewable reports whether the creator of a token can renew it at a log time. That needs the token
+// of a worker machine that expires within RenewedLifetime.
 func (t *Token) Renewable(now int64) bool {
 	return t.Role == RoleWorker && t.Expires != 0 && t.Expires <= now+RenewedLifetime
-}
-
-// Describe lists the settings that the command changes.
-func (c *SetQueue) Describe() string {
-	var words []string
-	if c.Paused != nil {
-		words = append(words, fmt.Sprintf("paused=%t", *c.Paused))
-	}
-	limits := func(prefix string, concurrency *uint32, rate *Rate) {
-		if concurrency != nil {
-			words = append(words, fmt.Sprintf("%sconcurrency=%d", prefix, *concurrency))
-		}
-		if rate != nil {
-			words = append(words, fmt.Sprintf("%srate=%d/%dms %[1]sburst=%[4]d", prefix, rate.Count, rate.Period/(Second/1000), rate.Burst))
-		}
-	}
-	limits("", c.Concurrency, c.Rate)
-	limits("key-", c.KeyConcurrency, c.KeyRate)
-	return strings.Join(words, " ")
 }
 
 // LimitsWorkers reports whether the workers of the token get only some of the tasks.
@@ -213,32 +191,77 @@ func (g *Grant) LimitsWorkers() bool { return g.Role == RoleWorker && !g.Unrestr
 
 // Admits reports whether the workers of a token with patterns may receive the data of a task.
 // Unlike coversNames, it formats no refusal, because it runs for each task and token.
-func (t *Token) Admits(x *Task) bool {
-	if x.Kind == Run && !MatchesAny(t.Queues, x.Options.QueueName()) {
+func (t *Token) Admits(task *Task) bool {
+	if task.Kind == Run && !MatchesAny(t.Queues, task.Options.QueueName()) {
 		return false
 	}
-	if x.Namespace != "" && !MatchesAny(t.Namespaces, x.Namespace) {
+	if task.Namespace != "" && !MatchesAny(t.Namespaces, task.Namespace) {
 		return false
 	}
-	for _, im := range x.Options.Imports() {
+	for _, im := range task.Options.Imports() {
 		if !MatchesAny(t.Namespaces, im.Name) {
 			return false
 		}
 	}
-	if x.Options != nil && kinds.Hosted(x.Options.Needs) { // the task calls a handler
-		return t.CoversHandlers(x.Options.Needs).Code == OK
+	if task.Options != nil && kinds.Hosted(task.Options.Needs) { // the task calls a handler
+		return t.CoversHandlers(task.Options.Needs).Code == OK
 	}
 	// A task without any namespace has only its queue for a pattern to match. So the token must be
 	// limited to some queues, or apply to all namespaces.
-	return x.Namespace != "" || x.IsTransaction() || MatchesAll(t.Namespaces) || !MatchesAll(t.Queues)
+	return task.Namespace != "" || task.IsTransaction() || MatchesAll(t.Namespaces) || !MatchesAll(t.Queues)
 }
 
-// Barred returns the tokens whose workers must not get the task because of the results that it
-// receives. The list can also have the entry EarlyWorkers, which stands for the workers of releases
-// that cannot load its large variables.
+// Barred returns the tokens whose workers must not get the task, because the task receives results
+// that these tokens may not see. The list can also have the entry EarlyWorkers.
 func (t *Task) Barred() []string {
 	if t.Options == nil || t.Options.Sharing == nil {
 		return nil
 	}
 	return t.Options.Sharing.Barred
+}
+
+// EarlyWorkers can stand in Sharing.Barred, the list of the tokens whose workers must not get a
+// task. No token has this ID. It keeps the task from the workers of releases without the level
+// LargeVariables.
+const EarlyWorkers = "(early workers)"
+
+// As is a command that the bearer of a token has requested.
+type As struct {
+	Token   string // ID of the token
+	Command Command
+}
+
+// WithToken returns a command as the client call of a token. If token is empty, it returns c.
+func WithToken(token string, c Command) Command {
+	if token == "" {
+		return c
+	}
+	return &As{token, c}
+}
+
+// WithoutToken returns the command inside an As, or c itself.
+func WithoutToken(c Command) Command {
+	if as, ok := c.(*As); ok {
+		return as.Command
+	}
+	return c
+}
+
+// AppendTo implements Command.
+func (c *As) AppendTo(b []byte) []byte {
+	b = append(b, CmdAs)
+	b = wire.AppendString(b, c.Token)
+	return c.Command.AppendTo(b)
+}
+
+func readAs(r *wire.Reader) (Command, error) {
+	token, cmdType := r.String(), r.Byte()
+	if token == "" || cmdType == CmdAs {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := decodeExtensible(r, cmdType)
+	if err != nil {
+		return nil, err
+	}
+	return &As{token, c}, nil
 }

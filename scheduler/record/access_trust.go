@@ -8,7 +8,11 @@ import (
 	"farm/internal/work/names"
 )
 
-// Stage is the progress of a farm from open to secured. It never decreases.
+// A secured farm has a certificate authority, and knows the key of each node. [Trust] is the record
+// of both, and the commands in this file change it.
+
+// Stage is the progress of a farm from open to secured, and has nothing to do with the stages of a
+// pipeline. It never decreases.
 type Stage uint8
 
 // The stages of security.
@@ -106,8 +110,8 @@ func (t *Trust) HasNode(node string) bool {
 // AddAuthority makes an authority the newest generation.
 func (t *Trust) AddAuthority(a Authority) {
 	t.Generation++
-	// Prepend the certificate, and keep at most MaxAuthorities.
-	t.Chain = append([][]byte{bytes.Clone(a.Certificate)}, t.Chain[:min(len(t.Chain), MaxAuthorities-1)]...)
+	kept := t.Chain[:min(len(t.Chain), MaxAuthorities-1)]
+	t.Chain = append([][]byte{bytes.Clone(a.Certificate)}, kept...)
 	t.PrivateKey = bytes.Clone(a.PrivateKey)
 }
 
@@ -119,42 +123,49 @@ func (c *Secure) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *Rotate) AppendTo(b []byte) []byte {
-	return c.Authority.append(wire.AppendUint(append(b, cmdRotate), c.Generation))
+	b = append(b, cmdRotate)
+	b = wire.AppendUint(b, c.Generation)
+	return c.Authority.append(b)
 }
 
 // AppendTo implements Command.
 func (c *Enroll) AppendTo(b []byte) []byte {
-	return append(wire.AppendString(wire.AppendString(append(b, cmdEnroll), c.Node), c.Instance), c.Key[:]...)
+	b = append(b, cmdEnroll)
+	b = wire.AppendString(b, c.Node)
+	b = wire.AppendString(b, c.Instance)
+	return append(b, c.Key[:]...)
 }
 
 // AppendTo implements Command.
 func (c *ChangeMember) AppendTo(b []byte) []byte {
-	return append(append(append(b, cmdChangeMember), c.Key[:]...), byte(c.Change))
+	b = append(b, cmdChangeMember)
+	b = append(b, c.Key[:]...)
+	return append(b, byte(c.Change))
 }
 
-// readSecurity reads a command about tokens or trust. It returns nil for other types.
-func readSecurity(kind byte, r *wire.Reader) Command {
-	switch kind {
+// readSecurityCommand reads a command about tokens or trust. It returns nil for other types.
+func readSecurityCommand(cmdType byte, r *wire.Reader) Command {
+	switch cmdType {
 	case cmdCreateToken:
-		return &CreateToken{ReadGrant(r), r.Int()}
-	case cmdCreateAllowed:
-		c := &CreateToken{ReadGrant(r), r.Int()}
+		return &CreateToken{Grant: ReadGrant(r), Lifetime: r.Int()}
+	case cmdCreateTokenAllow:
+		c := &CreateToken{Grant: ReadGrant(r), Lifetime: r.Int()}
 		c.Allow = ReadStrings(r)
 		return c
 	case cmdRemoveToken:
 		return &RemoveToken{r.String()}
 	case cmdHandOverToken:
-		return &HandOverToken{r.String(), r.String()}
+		return &HandOverToken{From: r.String(), To: r.String()}
 	case cmdRenewToken:
 		return &RenewToken{r.String()}
 	case cmdSecure:
-		return &Secure{Stage(r.Byte()), readMembers(r), Authority{r.Bytes(), r.Bytes()}, readFingerprint(r)}
+		return &Secure{Stage: Stage(r.Byte()), Members: readMembers(r), Authority: readAuthority(r), Admin: readFingerprint(r)}
 	case cmdRotate:
-		return &Rotate{r.Uint(), Authority{r.Bytes(), r.Bytes()}}
+		return &Rotate{Generation: r.Uint(), Authority: readAuthority(r)}
 	case cmdEnroll:
-		return &Enroll{r.String(), r.String(), readFingerprint(r)}
+		return &Enroll{Node: r.String(), Instance: r.String(), Key: readFingerprint(r)}
 	case cmdChangeMember:
-		return &ChangeMember{readFingerprint(r), MemberChange(r.Byte())}
+		return &ChangeMember{Key: readFingerprint(r), Change: MemberChange(r.Byte())}
 	}
 	return nil
 }
@@ -163,10 +174,16 @@ func (a Authority) append(b []byte) []byte {
 	return wire.AppendBytes(wire.AppendBytes(b, a.Certificate), a.PrivateKey)
 }
 
+func readAuthority(r *wire.Reader) Authority {
+	return Authority{Certificate: r.Bytes(), PrivateKey: r.Bytes()}
+}
+
 func appendMembers(b []byte, list []Member) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, m := range list {
-		b = append(wire.AppendString(wire.AppendString(b, m.Node), m.Instance), m.Key[:]...)
+		b = wire.AppendString(b, m.Node)
+		b = wire.AppendString(b, m.Instance)
+		b = append(b, m.Key[:]...)
 		b = wire.AppendBool(wire.AppendInt(b, m.Enrolled), m.Joined)
 	}
 	return b
@@ -174,7 +191,7 @@ func appendMembers(b []byte, list []Member) []byte {
 
 func readMembers(r *wire.Reader) (list []Member) {
 	for n := r.Count(); n > 0 && r.Err() == nil; n-- {
-		list = append(list, Member{r.String(), r.String(), readFingerprint(r), r.Int(), r.Bool()})
+		list = append(list, Member{Node: r.String(), Instance: r.String(), Key: readFingerprint(r), Enrolled: r.Int(), Joined: r.Bool()})
 	}
 	return list
 }
@@ -184,8 +201,8 @@ func (t *Trust) Encode() []byte {
 	b := append(wire.AppendUint([]byte{RecordVersion}, t.Version), byte(t.Stage))
 	b = wire.AppendUint(appendMembers(b, t.Members), t.Generation)
 	b = wire.AppendUint(b, uint64(len(t.Chain)))
-	for _, c := range t.Chain {
-		b = wire.AppendBytes(b, c)
+	for _, certificate := range t.Chain {
+		b = wire.AppendBytes(b, certificate)
 	}
 	return wire.AppendBytes(b, t.PrivateKey)
 }
@@ -196,8 +213,8 @@ func DecodeTrust(b []byte) (*Trust, error) {
 		return &Trust{}, nil
 	}
 	r := wire.NewReader(bytes.Clone(b))
-	if v := r.Byte(); v != RecordVersion {
-		return nil, &VersionError{"trust record", v, RecordVersion}
+	if format := r.Byte(); format != RecordVersion {
+		return nil, &VersionError{What: "trust record", Got: format, Want: RecordVersion}
 	}
 	t := &Trust{Version: r.Uint(), Stage: Stage(r.Byte()), Members: readMembers(r), Generation: r.Uint()}
 	for range r.Count() {

@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// A program or a command needs files on its worker: an executable, and bundles, which are archives
+// of files. The farm stores each as a large value in chunks. Tasks, jobs and deployments have only
+// the manifests of these values, as their [Attachments].
+
 // Attachments are the stored values that a program or a command needs on its worker. They need the
 // level StatedKinds. Tasks share them, so they never change.
 type Attachments struct {
@@ -28,7 +32,7 @@ type Executable struct {
 	Content chunk.Manifest
 }
 
-// AttachedVersion is the format byte before the attachments in the record of a job.
+// AttachedVersion is the prefix of the attachments in the record of a job.
 const AttachedVersion = 34
 
 // append encodes the attachments. a can be nil.
@@ -37,21 +41,22 @@ func (a *Attachments) append(b []byte) []byte {
 		a = &Attachments{}
 	}
 	b = wire.AppendUint(b, uint64(len(a.Program)))
-	for _, x := range a.Program {
-		b = x.Content.AppendTo(wire.AppendString(b, x.Arch))
+	for _, executable := range a.Program {
+		b = executable.Content.AppendTo(wire.AppendString(b, executable.Arch))
 	}
-	return appendBundle(appendBundle(b, a.Shared, a.PlainShared), a.Input, a.PlainInput)
+	b = appendBundle(b, a.Shared, a.PlainShared)
+	return appendBundle(b, a.Input, a.PlainInput)
 }
 
 // ReadAttachments decodes attachments. It returns nil if there are none.
 func ReadAttachments(r *wire.Reader) *Attachments {
 	a := &Attachments{}
 	for range r.Count() {
-		a.Program = append(a.Program, Executable{r.String(), chunk.ReadManifest(r)})
+		a.Program = append(a.Program, Executable{Arch: r.String(), Content: chunk.ReadManifest(r)})
 	}
 	a.Shared, a.PlainShared = readBundle(r)
 	a.Input, a.PlainInput = readBundle(r)
-	if a.Parts() == 0 {
+	if a.isEmpty() {
 		return nil
 	}
 	return a
@@ -66,6 +71,11 @@ func (a *Attachments) Parts() kinds.Parts {
 	return kinds.Executables.If(len(a.Program) > 0) | kinds.Bundles.If(a.Shared != nil || a.Input != nil)
 }
 
+func (a *Attachments) isEmpty() bool { return a.Parts() == 0 }
+
+// hasProgram reports whether the attachments, which can be nil, have an executable.
+func (a *Attachments) hasProgram() bool { return a.Parts()&kinds.Executables != 0 }
+
 // Manifests returns the manifests of all values. a can be nil.
 func (a *Attachments) Manifests() (list []*chunk.Manifest) {
 	if a == nil {
@@ -74,7 +84,8 @@ func (a *Attachments) Manifests() (list []*chunk.Manifest) {
 	for i := range a.Program {
 		list = append(list, &a.Program[i].Content)
 	}
-	return slices.DeleteFunc(append(list, a.Shared, a.Input, a.PlainShared, a.PlainInput), func(m *chunk.Manifest) bool { return m == nil })
+	list = append(list, a.Shared, a.Input, a.PlainShared, a.PlainInput)
+	return slices.DeleteFunc(list, func(m *chunk.Manifest) bool { return m == nil })
 }
 
 // SameAttachments reports whether two attachments have the same values, apart from plain twins.
@@ -85,24 +96,24 @@ func SameAttachments(a, b *Attachments) bool {
 
 // Inherit returns the attachments, completed with the program and the shared bundle of a job,
 // deployment or parent, as far as the kind of work can have these. a and from can be nil.
-func (a *Attachments) Inherit(from *Attachments, k *kinds.Kind) *Attachments {
-	if from == nil || !k.Has(kinds.Bundles) { // the kind can have no files
+func (a *Attachments) Inherit(from *Attachments, kind *kinds.Kind) *Attachments {
+	if from == nil || !kind.Has(kinds.Bundles) { // the kind can have no files
 		return a
 	}
-	var x Attachments
+	var merged Attachments
 	if a != nil {
-		x = *a
+		merged = *a
 	}
-	if len(x.Program) == 0 && k.Has(kinds.Executables) {
-		x.Program = from.Program
+	if len(merged.Program) == 0 && kind.Has(kinds.Executables) {
+		merged.Program = from.Program
 	}
-	if x.Shared == nil {
-		x.Shared, x.PlainShared = from.Shared, from.PlainShared
+	if merged.Shared == nil {
+		merged.Shared, merged.PlainShared = from.Shared, from.PlainShared
 	}
-	if x.Parts() == 0 {
+	if merged.isEmpty() {
 		return nil
 	}
-	return &x
+	return &merged
 }
 
 // AttachedOrNil returns the attachments in the options. o can be nil.
@@ -114,40 +125,41 @@ func (o *TaskOptions) AttachedOrNil() *Attachments {
 }
 
 // AttachmentsIn returns the attachments of a submission, together with the program and the shared
-// bundle that it inherits from j, its open job. j can be nil, but c.Options cannot.
-func (c *Submit) AttachmentsIn(j *Job) *Attachments {
-	if j == nil {
+// bundle that it inherits from its open job. job can be nil, but c.Options cannot.
+func (c *Submit) AttachmentsIn(job *Job) *Attachments {
+	if job == nil {
 		return c.Options.Attached
 	}
-	return c.Options.Attached.Inherit(j.Attached, c.Options.WorkKind())
+	return c.Options.Attached.Inherit(job.Attached, c.Options.WorkKind())
 }
 
-// ProgramAllowed checks that a submission has a program if its kind needs one. j is its open job,
+// ProgramAllowed checks that a submission has a program if its kind needs one. job is its open job,
 // or nil.
-func (c *Submit) ProgramAllowed(j *Job) Result {
+func (c *Submit) ProgramAllowed(job *Job) Result {
 	if c.Options == nil || c.Options.Work == "" { // a cell or a handler
 		return Result{Code: OK}
 	}
-	// The result of &^ is not 0 if the kind needs executables and the attachments have none.
-	if k := c.Options.WorkKind(); k.Needs&kinds.Executables&^c.AttachmentsIn(j).Parts() != 0 {
-		return Refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", k.Name)
+	kind := c.Options.WorkKind()
+	missing := kind.Needs &^ c.AttachmentsIn(job).Parts()
+	if missing&kinds.Executables != 0 {
+		return Refuse(Invalid, "a task of the kind %s needs a compiled program, or a job that has one", kind.Name)
 	}
 	return Result{Code: OK}
 }
 
-// Options returns options with the kind of the job's tasks.
-func (c *OpenJob) Options() *TaskOptions { return &TaskOptions{Work: c.Work} }
-
 // AreArguments reports whether the attachments are the large arguments of a message: a cell with an
-// input bundle and nothing else. k is the kind of the task. a can be nil.
-func (a *Attachments) AreArguments(k *kinds.Kind, level uint64) bool {
-	return level >= since.LargeMessages && k.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
+// input bundle and nothing else. a can be nil.
+func (a *Attachments) AreArguments(kind *kinds.Kind, level uint64) bool {
+	return level >= since.LargeMessages && kind.Name == kinds.Cell && len(a.Manifests()) == 1 && a.Input != nil
 }
 
 // HasMethodArguments reports whether a submission calls a method with attached arguments.
 func (c *Submit) HasMethodArguments(level uint64) bool {
-	a := c.Options.AttachedOrNil()
-	return level >= since.Methods && c.Namespace != "" && c.Options.WorkKind().Name == kinds.Program && a != nil && a.Input != nil
+	if level < since.Methods || c.Namespace == "" || c.Options.WorkKind().Name != kinds.Program {
+		return false
+	}
+	attached := c.Options.AttachedOrNil()
+	return attached != nil && attached.Input != nil
 }
 
 // Holds reports whether a task has attachments that it has not released, so that the farm must keep
@@ -159,11 +171,11 @@ func (t *Task) Holds() bool { return t.Options.AttachedOrNil() != nil && !t.Opti
 func (t *Task) LacksAttachments() bool { return t.Options != nil && t.Options.Released }
 
 // size returns the bytes of all values. a can be nil.
-func (a *Attachments) size() (bytes uint64) {
+func (a *Attachments) size() (size uint64) {
 	for _, m := range a.Manifests() {
-		bytes += m.Size
+		size += m.Size
 	}
-	return bytes
+	return size
 }
 
 // StoredBytes returns the size of the job's body, and of the attachments that it still holds.
@@ -177,17 +189,17 @@ func (j *Job) StoredBytes() uint64 {
 // StoredBytes returns the size of the task's body, outcomes, result and files. Tasks can share the
 // chunks of the last two.
 func (t *Task) StoredBytes() uint64 {
-	bytes := t.RetainedBytes(len(t.Body) + len(t.Outcome))
+	size := t.RetainedBytes(len(t.Body) + len(t.Outcome))
 	for i := range t.Earlier {
-		bytes += uint64(len(t.Earlier[i].Outcome))
+		size += uint64(len(t.Earlier[i].Outcome))
 	}
 	if t.Holds() {
-		bytes += t.Options.Attached.size()
+		size += t.Options.Attached.size()
 	}
 	if m := t.OutputFiles(); m != nil {
-		bytes += m.Size
+		size += m.Size
 	}
-	return bytes
+	return size
 }
 
 // OutputFiles returns the bundle of the files that a task has created, or nil.
@@ -196,18 +208,6 @@ func (t *Task) OutputFiles() *chunk.Manifest {
 		return nil
 	}
 	return t.Options.Files
-}
-
-// decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they
-// belong.
-func decodeJobWork(r *wire.Reader) (Command, error) {
-	work, attached, t := r.String(), ReadAttachments(r), r.Byte()
-	if work == "" && attached == nil || t != cmdOpenJob && t != cmdOpenOrdered {
-		return nil, wire.ErrCorrupt
-	}
-	c := readPlain(t, r).(*OpenJob)
-	c.Work, c.Attached = work, attached
-	return c, r.Err()
 }
 
 // A bundle with attributes can have a plain twin, which has the same files without their
@@ -261,13 +261,14 @@ func appendBundle(b []byte, bundle, plain *chunk.Manifest) []byte {
 	case plain == nil:
 		return bundle.AppendTo(append(b, singleBundle))
 	}
-	return plain.AppendTo(bundle.AppendTo(append(b, twinBundles)))
+	b = append(b, twinBundles)
+	b = bundle.AppendTo(b)
+	return plain.AppendTo(b)
 }
 
 // readBundle is the opposite of appendBundle.
 func readBundle(r *wire.Reader) (bundle, plain *chunk.Manifest) {
-	if rest := r.Rest(); len(rest) > 0 && rest[0] == twinBundles {
-		r.Byte()
+	if skipPrefix(r, twinBundles) {
 		bundle = new(chunk.ReadManifest(r))
 		return bundle, new(chunk.ReadManifest(r))
 	}

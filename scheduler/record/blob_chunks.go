@@ -32,6 +32,7 @@ const (
 	EarlyVariableBytes = 64 << 20
 )
 
+// maxValueAt returns the greatest size of one value at a feature level.
 func maxValueAt(level uint64) uint64 {
 	if level < since.LargeVariables {
 		return EarlyValueBytes
@@ -55,8 +56,8 @@ const (
 	SpareTime     = 24 * 3600 * Second
 )
 
-// MaxDefaultFileBytes is the space on large disks for the created files that the farm keeps by
-// default, although no client has asked for them.
+// MaxDefaultFileBytes limits the files that tasks have created, and that the farm keeps by default,
+// although no client has asked for them. Small disks get a lower limit.
 const MaxDefaultFileBytes = MaxFileBytes / 2
 
 // HasDefaultFiles reports whether the files of a report are kept only by default.
@@ -82,34 +83,58 @@ func appendLargeResult(b []byte, m *chunk.Manifest) []byte {
 
 // decodeLargeResult decodes a manifest and the Complete to which it belongs.
 func decodeLargeResult(r *wire.Reader) (Command, error) {
-	m, t := chunk.ReadManifest(r), r.Byte()
+	manifest, cmdType := chunk.ReadManifest(r), r.Byte()
 	// These prefixes come before cmdLargeResult in an encoded Complete, and never after it.
-	if t == cmdLargeResult || t == CmdCounted || t == cmdParts || t == cmdConditioned {
+	if cmdType == cmdLargeResult || cmdType == CmdCounted || cmdType == cmdParts || cmdType == cmdConditioned {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := DecodeCommandOfType(r, t)
+	report, err := decodeCompleteOfType(r, cmdType)
 	if err != nil {
 		return nil, err
 	}
-	x, ok := c.(*Complete)
-	if !ok {
-		return nil, wire.ErrCorrupt
-	}
-	x.LargeResult = &m
-	return x, nil
+	report.LargeResult = &manifest
+	return report, nil
 }
 
 // RetainedBytes returns the size that a finished task has for the limits of retention.
-// record is the size of its record.
-func (t *Task) RetainedBytes(record int) uint64 {
+// recordBytes is the size of its record.
+func (t *Task) RetainedBytes(recordBytes int) uint64 {
 	// A large body and the outcomes of earlier attempts have records of their own.
-	n := uint64(record) + t.Separate.Bytes() + t.History.Bytes()
+	n := uint64(recordBytes) + t.Separate.Bytes() + t.History.Bytes()
 	if t.LargeResult != nil {
 		n += t.LargeResult.Size
 	}
 	return n
 }
 
+// Upload stores a chunk of a large value before the command that refers to it. The leader has
+// checked that Hash is the hash of Bytes. Repeating an upload extends the lease of the chunk. A
+// chunk without references is removed after UploadLease. From the level StatedKinds, an Upload
+// without Bytes only extends the lease.
+type Upload struct {
+	// Owner is the worker that sends the chunk. For a client it is empty or, from the level
+	// StatedKinds on, any name that no worker has.
+	Owner string
+	Hash  chunk.Hash
+	Bytes []byte
+	// FileBytes is the size of a chunk that the nodes have stored as a file. It replaces Bytes, and
+	// needs an UploadIndex and the level ChunkFiles.
+	FileBytes   uint64
+	UploadIndex uint64 // the state refuses the file if this number is below the mark of FenceUploads
+}
+
+// AppendTo implements Command.
+func (c *Upload) AppendTo(b []byte) []byte {
+	if c.InFile() {
+		return c.appendFile(b)
+	}
+	b = wire.AppendString(append(b, cmdUpload), c.Owner)
+	b = append(b, c.Hash[:]...)
+	return wire.AppendBytes(b, c.Bytes)
+}
+
+// The keys of the records about chunk files.
+//
 // From the level ChunkFiles on, the bytes of a large chunk are in a file on each node, and the
 // state has only its size. References and leases are the same as for other chunks. Step never reads
 // such a file, because a node can lack it.
@@ -145,6 +170,7 @@ func (c *Upload) Size() uint64 {
 	return uint64(len(c.Bytes))
 }
 
+// appendFile encodes the Upload of a chunk that is in a file.
 func (c *Upload) appendFile(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdUploadFile), c.Owner)
 	b = append(b, c.Hash[:]...)

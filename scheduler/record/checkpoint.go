@@ -34,11 +34,13 @@ type SaveCheckpoint struct {
 
 // AppendTo implements Command.
 func (c *SaveCheckpoint) AppendTo(b []byte) []byte {
-	t := byte(cmdSaveCheckpoint)
+	cmdType := byte(cmdSaveCheckpoint)
 	if c.Files != nil {
-		t = cmdSaveWithFiles
+		cmdType = cmdSaveWithFiles
 	}
-	b = wire.AppendUint(wire.AppendString(append(b, t), c.Task), uint64(c.Attempt))
+	b = append(b, cmdType)
+	b = wire.AppendString(b, c.Task)
+	b = wire.AppendUint(b, uint64(c.Attempt))
 	b = wire.AppendUint(wire.AppendString(b, c.Worker), c.Incarnation)
 	b = wire.AppendUint(wire.AppendUint(b, c.Epoch), c.BaseVersion)
 	b = wire.AppendBytes(wire.AppendUint(b, uint64(c.Input)), c.Basis)
@@ -49,10 +51,13 @@ func (c *SaveCheckpoint) AppendTo(b []byte) []byte {
 	return b
 }
 
-func readSaveCheckpoint(r *wire.Reader, t byte) *SaveCheckpoint {
-	a := CheckpointAccess{r.String(), uint32(r.Uint()), r.String(), r.Uint(), r.Uint(), r.Uint(), uint32(r.Uint()), r.Bytes()}
-	c := &SaveCheckpoint{CheckpointAccess: a, Number: r.Uint(), Data: r.Bytes()}
-	if t == cmdSaveWithFiles {
+func readSaveCheckpoint(r *wire.Reader, cmdType byte) *SaveCheckpoint {
+	access := CheckpointAccess{
+		Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(),
+		Epoch: r.Uint(), BaseVersion: r.Uint(), Input: uint32(r.Uint()), Basis: r.Bytes(),
+	}
+	c := &SaveCheckpoint{CheckpointAccess: access, Number: r.Uint(), Data: r.Bytes()}
+	if cmdType == cmdSaveWithFiles {
 		c.Files = new(chunk.ReadManifest(r))
 	}
 	return c

@@ -34,21 +34,21 @@ const (
 
 // decodeExtensible is like DecodeCommandOfType, but also accepts the type byte cmdExtended. An
 // extension is the outermost prefix of a command: only the token of an As can come before it.
-func decodeExtensible(r *wire.Reader, t byte) (Command, error) {
-	if t != cmdExtended {
-		return DecodeCommandOfType(r, t)
+func decodeExtensible(r *wire.Reader, cmdType byte) (Command, error) {
+	if cmdType != cmdExtended {
+		return DecodeCommandOfType(r, cmdType)
 	}
 	// Skip the fields for now, because they can be set only when the command exists.
 	fields := r.Rest()
 	for range r.Count() {
-		r.Uint()
-		r.Bytes()
+		r.Uint()  // the tag
+		r.Bytes() // the value
 	}
-	t = r.Byte()
-	if t == CmdAs { // would allow endless nesting
+	cmdType = r.Byte()
+	if cmdType == CmdAs { // would allow endless nesting
 		return nil, wire.ErrCorrupt
 	}
-	c, err := DecodeCommandOfType(r, t)
+	c, err := DecodeCommandOfType(r, cmdType)
 	if err != nil {
 		return nil, err
 	}
@@ -64,26 +64,27 @@ func readExtension(r *wire.Reader, c Command) error {
 	if count == 0 {
 		return wire.ErrCorrupt
 	}
-	var last uint64
+	var lastTag uint64
 	for range count {
 		tag := r.Uint()
 		value := wire.NewReader(r.Bytes())
 		if tag > extNewest {
-			return &VersionError{What: "command field", Got: byte(min(tag, 255)), Want: extNewest}
+			return &VersionError{What: "command field", Got: clampToByte(tag), Want: extNewest}
 		}
-		if tag <= last || !setExtension(c, tag, value) { // tags must ascend
+		if tag <= lastTag || !setExtension(c, tag, value) { // tags must ascend
 			return wire.ErrCorrupt
 		}
 		if err := value.Done(); err != nil {
 			return err
 		}
-		last = tag
+		lastTag = tag
 	}
 	return nil
 }
 
 // setExtension reads the value of a field, and returns false if the command cannot have it.
-// A call through an interface would allocate a reader for each field.
+// A zero value is corrupt too, because appendExtension never writes one. The function has a type
+// switch, because a call through an interface would allocate a reader for each field.
 func setExtension(c Command, tag uint64, value *wire.Reader) bool {
 	switch c := c.(type) {
 	case *Submit:
@@ -108,6 +109,7 @@ type extensionWriter struct {
 	countAt int // index of the number of fields in out; 0 before the first field
 }
 
+// put appends one field. The first field also begins the extension.
 func (w *extensionWriter) put(tag uint64, value []byte) {
 	if w.countAt == 0 {
 		w.out = append(w.out, cmdExtended, 0)
@@ -145,7 +147,7 @@ func (c *Submit) setExtension(tag uint64, value *wire.Reader) bool {
 		return !c.Awaited // appendExtension never writes both tags
 	case extStep:
 		c.Step = value.String()
-		return c.Step != "" // appendExtension never writes a zero value
+		return c.Step != ""
 	case extTimers:
 		c.Timers = readRestoredTimers(value)
 		return len(c.Timers) > 0

@@ -2,8 +2,9 @@ package record
 
 import "farm/internal/base/wire"
 
-// OpenJob creates a job. Tasks that are submitted with its ID belong to it. If Fold is set,
-// each task of the job that succeeds also creates a fold task in the namespace Fold.
+// OpenJob creates a job. Tasks that are submitted with its ID belong to it. If Fold is set, each
+// task of the job that succeeds also creates a fold task, which adds its results to the variables
+// of the namespace Fold.
 type OpenJob struct {
 	ID   string
 	Body []byte // data that workers need to run the tasks of the job; Step does not read it
@@ -27,12 +28,15 @@ type OpenJob struct {
 
 // AppendTo implements Command.
 func (c *OpenJob) AppendTo(b []byte) []byte {
+	// The optional fields come first, each behind its prefix.
 	b = c.appendExtension(b)
 	if c.Guarded {
 		b = AppendStrings(append(b, cmdGuarded), c.Variables)
 	}
 	if c.Work != "" || c.Attached != nil {
-		b = c.Attached.append(wire.AppendString(append(b, cmdJobWork), c.Work))
+		b = append(b, cmdJobWork)
+		b = wire.AppendString(b, c.Work)
+		b = c.Attached.append(b)
 	}
 	if c.Ordered {
 		b = append(b, cmdOpenOrdered)
@@ -44,17 +48,53 @@ func (c *OpenJob) AppendTo(b []byte) []byte {
 	return wire.AppendString(b, c.Fold)
 }
 
+// Options returns options with the kind of the job's tasks.
+func (c *OpenJob) Options() *TaskOptions { return &TaskOptions{Work: c.Work} }
+
+// decodeJobWork decodes the kind and the attachments of a job, and the OpenJob to which they
+// belong.
+func decodeJobWork(r *wire.Reader) (Command, error) {
+	work, attached, cmdType := r.String(), ReadAttachments(r), r.Byte()
+	isEmpty := work == "" && attached == nil
+	isOpenJob := cmdType == cmdOpenJob || cmdType == cmdOpenOrdered
+	if isEmpty || !isOpenJob {
+		return nil, wire.ErrCorrupt
+	}
+	c := readSimpleCommand(cmdType, r).(*OpenJob)
+	c.Work, c.Attached = work, attached
+	return c, r.Err()
+}
+
+// decodeGuarded decodes the variables of a fold, and the OpenJob to which they belong.
+func decodeGuarded(r *wire.Reader) (Command, error) {
+	variables, cmdType := ReadStrings(r), r.Byte()
+	if cmdType != cmdOpenJob && cmdType != cmdOpenOrdered && cmdType != cmdJobWork {
+		return nil, wire.ErrCorrupt
+	}
+	cmd, err := DecodeCommandOfType(r, cmdType)
+	if err != nil {
+		return nil, err
+	}
+	c := cmd.(*OpenJob)
+	c.Guarded, c.Variables = true, variables
+	return c, nil
+}
+
 // SealJob ends the submission of a job. Total is the number of tasks that the client submitted.
 type SealJob struct {
 	ID    string
 	Total uint64
-	// Inputs, if not 0, is compared in place of Total. It needs the level WholeJobs.
+	// Inputs, if not 0, is the number of inputs that the client submitted. Step then compares the
+	// inputs of the job with it, and ignores Total. It needs the level WholeJobs.
 	Inputs uint64
 }
 
 // AppendTo implements Command.
 func (c *SealJob) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(appendCount(b, c.Inputs), cmdSealJob), c.ID), c.Total)
+	b = appendCount(b, c.Inputs)
+	b = append(b, cmdSealJob)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendUint(b, c.Total)
 }
 
 // CancelJob seals a job and cancels its tasks.

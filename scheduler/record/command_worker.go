@@ -1,9 +1,9 @@
 package record
 
-import (
-	"farm/internal/base/wire"
-	"farm/internal/chunk"
-)
+import "farm/internal/base/wire"
+
+// This file has the commands with which workers register, change their capacity, give attempts
+// back, or are declared lost.
 
 // WorkerUp registers a worker or a new incarnation of it. Tasks that the older incarnation had
 // are queued again. Repeating the command changes nothing.
@@ -24,17 +24,18 @@ type WorkerUp struct {
 
 // AppendTo implements Command.
 func (c *WorkerUp) AppendTo(b []byte) []byte {
+	// The optional fields come first, each behind its prefix.
 	if c.Host != 0 {
 		b = wire.AppendUint(append(b, cmdOnHost), c.Host)
 	}
 	if len(c.Held) > 0 {
-		b = appendAttempts(append(b, cmdHeld), c.Held)
+		b = appendAttempts(append(b, cmdHeldAttempts), c.Held)
 	}
 	if !c.Offer.none() {
 		b = c.Offer.append(append(b, cmdOffering))
 	}
 	if len(c.Has) > 0 {
-		b = append(b, cmdWorkerWith)
+		b = append(b, cmdWorkerUpLabels)
 	} else {
 		b = append(b, cmdWorkerUp)
 	}
@@ -46,6 +47,59 @@ func (c *WorkerUp) AppendTo(b []byte) []byte {
 		b = AppendStrings(b, c.Has)
 	}
 	return b
+}
+
+func readWorkerUp(cmdType byte, r *wire.Reader) *WorkerUp {
+	c := &WorkerUp{Worker: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint())}
+	if cmdType == cmdWorkerUpLabels {
+		c.Has = ReadStrings(r)
+	}
+	return c
+}
+
+// isWorkerUpType reports whether the fields of a WorkerUp follow a type byte, without a further
+// prefix.
+func isWorkerUpType(cmdType byte) bool { return cmdType == cmdWorkerUp || cmdType == cmdWorkerUpLabels }
+
+// decodeOnHost decodes a host and the WorkerUp to which it belongs.
+func decodeOnHost(r *wire.Reader) (Command, error) {
+	host, cmdType := r.Uint(), r.Byte()
+	canFollow := cmdType == cmdHeldAttempts || cmdType == cmdOffering || isWorkerUpType(cmdType)
+	if host == 0 || !canFollow {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, cmdType)
+	if up, ok := c.(*WorkerUp); ok {
+		up.Host = host
+	}
+	return c, err
+}
+
+// decodeHeld decodes the attempts that a worker holds, and the WorkerUp to which they belong.
+func decodeHeld(r *wire.Reader) (Command, error) {
+	held, cmdType := readAttempts(r), r.Byte()
+	canFollow := cmdType == cmdOffering || isWorkerUpType(cmdType)
+	if len(held) == 0 || !canFollow {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, cmdType)
+	if up, ok := c.(*WorkerUp); ok {
+		up.Held = held
+	}
+	return c, err
+}
+
+// decodeOffering decodes an offer and the WorkerUp to which it belongs.
+func decodeOffering(r *wire.Reader) (Command, error) {
+	offer, cmdType := readOffer(r), r.Byte()
+	if offer.none() || !isWorkerUpType(cmdType) {
+		return nil, wire.ErrCorrupt
+	}
+	c, err := DecodeCommandOfType(r, cmdType)
+	if up, ok := c.(*WorkerUp); ok {
+		up.Offer = offer
+	}
+	return c, err
 }
 
 // WorkerLost removes an incarnation of a worker, because the leader no longer considers it
@@ -64,6 +118,7 @@ type WorkerLost struct {
 // AppendTo implements Command.
 func (c *WorkerLost) AppendTo(b []byte) []byte { return c.append(append(b, cmdWorkerLost)) }
 
+// append encodes the fields without a type byte, because WorkerSilent has them too.
 func (c *WorkerLost) append(b []byte) []byte {
 	b = wire.AppendString(b, c.Worker)
 	b = wire.AppendUint(b, c.Incarnation)
@@ -85,7 +140,9 @@ type WorkerSlots struct {
 
 // AppendTo implements Command.
 func (c *WorkerSlots) AppendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(append(b, cmdSlots), c.Worker), c.Incarnation)
+	b = append(b, cmdWorkerSlots)
+	b = wire.AppendString(b, c.Worker)
+	b = wire.AppendUint(b, c.Incarnation)
 	return wire.AppendUint(b, uint64(c.Slots))
 }
 
@@ -98,7 +155,9 @@ type DrainWorker struct {
 
 // AppendTo implements Command.
 func (c *DrainWorker) AppendTo(b []byte) []byte {
-	return wire.AppendBool(wire.AppendString(append(b, cmdWorkerIdle), c.Worker), c.Drain)
+	b = append(b, cmdDrainWorker)
+	b = wire.AppendString(b, c.Worker)
+	return wire.AppendBool(b, c.Drain)
 }
 
 // Return gives back attempts that a worker has not started or will not finish, so that other
@@ -135,33 +194,7 @@ func appendAttempts(b []byte, list []AttemptRef) []byte {
 
 func readAttempts(r *wire.Reader) (list []AttemptRef) {
 	for range r.Count() {
-		list = append(list, AttemptRef{r.String(), uint32(r.Uint())})
+		list = append(list, AttemptRef{Task: r.String(), Number: uint32(r.Uint())})
 	}
 	return list
-}
-
-// Upload stores a chunk of a large value before the command that refers to it. The leader has
-// checked that Hash is the hash of Bytes. Repeating an upload extends the lease of the chunk. A
-// chunk without references is removed after UploadLease. From the level StatedKinds, an Upload
-// without Bytes only extends the lease.
-type Upload struct {
-	// Owner is the worker that sends the chunk. For a client it is empty or, from the level
-	// StatedKinds on, any name that no worker has.
-	Owner string
-	Hash  chunk.Hash
-	Bytes []byte
-	// FileBytes is the size of a chunk that the nodes have stored as a file. It replaces Bytes, and
-	// needs an UploadIndex and the level ChunkFiles.
-	FileBytes   uint64
-	UploadIndex uint64 // the state refuses the file if this number is below the mark of FenceUploads
-}
-
-// AppendTo implements Command.
-func (c *Upload) AppendTo(b []byte) []byte {
-	if c.InFile() {
-		return c.appendFile(b)
-	}
-	b = wire.AppendString(append(b, cmdUpload), c.Owner)
-	b = append(b, c.Hash[:]...)
-	return wire.AppendBytes(b, c.Bytes)
 }

@@ -3,7 +3,6 @@ package record
 import (
 	"encoding/binary"
 	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
@@ -12,6 +11,10 @@ import (
 
 // Deployment is one version of a deployment, which gives the namespaces of a pattern one program.
 // Callers must not change it.
+//
+// The "present" version is the one that runs the calls, and the farm keeps some earlier versions
+// for a rollback. From the level Services on, one command can deploy several patterns, which then
+// form a "service".
 //
 // No name matches two patterns. So a namespace never passes from one deployment to another, and the
 // version with which a client compares a new one is the only code that has run there.
@@ -43,7 +46,7 @@ type Deployment struct {
 	// Head and Pool are set only in a present version. Head is the pattern up to its first star,
 	// and Pool is the result of NewPool.
 	Head string
-	Pool placement.Pool // of a present version, see NewPool
+	Pool placement.Pool
 }
 
 // Limits of deployments.
@@ -63,7 +66,9 @@ type Deploy struct {
 	Deployment Deployment
 	Base       uint64   // present version according to the client, or 0
 	Changed    []string // methods that cannot take all arguments of the version Base
-	Force      bool     // accept waiting calls, loops and schedules that the new version cannot run, and leave out patterns of a service
+	// Force accepts waiting calls, loops and schedules that the new version cannot run. With Force,
+	// the command can also leave out patterns of a service.
+	Force bool
 
 	// The following fields need the level Services.
 	Widens string   // pattern of the deployment whose versions the new pattern takes over, or empty
@@ -89,12 +94,14 @@ func (c *Deploy) AppendTo(b []byte) []byte {
 
 // AppendTo implements Command.
 func (c *RemoveDeployment) AppendTo(b []byte) []byte {
-	return wire.AppendBool(wire.AppendString(append(b, cmdRemoveDeployment), c.Pattern), c.Force)
+	b = append(b, cmdRemoveDeployment)
+	b = wire.AppendString(b, c.Pattern)
+	return wire.AppendBool(b, c.Force)
 }
 
 // readDeploymentCommand continues readJobCommand with the commands that concern a deployment.
-func readDeploymentCommand(t byte, r *wire.Reader) Command {
-	switch t {
+func readDeploymentCommand(cmdType byte, r *wire.Reader) Command {
+	switch cmdType {
 	case cmdDeploy:
 		return &Deploy{Deployment: ReadDeployment(r), Base: r.Uint(), Changed: ReadStrings(r), Force: r.Bool()}
 	case cmdDeployService:
@@ -102,9 +109,10 @@ func readDeploymentCommand(t byte, r *wire.Reader) Command {
 	case cmdRemoveDeployment:
 		return &RemoveDeployment{Pattern: r.String(), Force: r.Bool()}
 	}
-	return readSecurity(t, r)
+	return readSecurityCommand(cmdType, r)
 }
 
+// append encodes a version without the fields of the level Services.
 func (d *Deployment) append(b []byte) []byte {
 	b = wire.AppendString(b, d.Pattern)
 	b = wire.AppendUint(b, d.Version)
@@ -130,16 +138,16 @@ func (d *Deployment) AppendContent(b []byte) []byte {
 
 // ReadDeployment decodes a version without the fields of the level Services.
 func ReadDeployment(r *wire.Reader) Deployment {
-	d := Deployment{Pattern: r.String(), Version: r.Uint(), Created: r.Int(), Restores: r.Uint(),
+	deployment := Deployment{Pattern: r.String(), Version: r.Uint(), Created: r.Int(), Restores: r.Uint(),
 		By: r.String(), Source: r.String(), Needs: ReadStrings(r)}
 	if r.Bool() {
-		d.Requires = readRequirements(r)
+		deployment.Requires = readRequirements(r)
 	}
-	d.Attached = ReadAttachments(r)
-	d.Body = r.Bytes()
-	d.Methods = ReadStrings(r)
-	d.Description = r.Bytes()
-	return d
+	deployment.Attached = ReadAttachments(r)
+	deployment.Body = r.Bytes()
+	deployment.Methods = ReadStrings(r)
+	deployment.Description = r.Bytes()
+	return deployment
 }
 
 // DeploymentPrefix begins the keys of the versions of all deployments.
@@ -162,9 +170,9 @@ func (d *Deployment) Record() []byte {
 // PartsAllowed checks that a new version has a pattern, a program and methods that fit together.
 func (d *Deployment) PartsAllowed() Result {
 	switch {
-	case !ValidName(strings.ReplaceAll(d.Pattern, "*", "x")):
+	case !isValidPattern(d.Pattern):
 		return Refuse(Invalid, "invalid namespace pattern %.200q: use a name, in which '*' stands for any text", d.Pattern)
-	case d.Attached.Parts()&kinds.Executables == 0:
+	case !d.Attached.hasProgram():
 		return Refuse(Invalid, "a deployment needs a compiled program")
 	// A deployment can have no input bundle, no files in the format of old releases, and no need
 	// for the folder of a client.
@@ -247,6 +255,7 @@ func (c *Deploy) NeedsServices() bool {
 	return c.Widens != "" || len(c.Others) > 0 || c.Deployment.hasServiceFields()
 }
 
+// appendService encodes a command that has fields of the level Services.
 func (c *Deploy) appendService(b []byte) []byte {
 	b = c.appendPart(append(b, cmdDeployService))
 	b = wire.AppendUint(b, uint64(len(c.Others)))
@@ -265,6 +274,7 @@ func readService(r *wire.Reader) *Deploy {
 	return &c
 }
 
+// appendPart encodes the fields that each pattern of a service has for itself.
 func (c *Deploy) appendPart(b []byte) []byte {
 	b = c.Deployment.appendServiceFields(c.Deployment.append(b))
 	b = wire.AppendUint(b, c.Base)
@@ -273,9 +283,9 @@ func (c *Deploy) appendPart(b []byte) []byte {
 }
 
 func readDeployPart(r *wire.Reader) Deploy {
-	d := ReadDeployment(r)
-	d.ReadServiceFields(r)
-	return Deploy{Deployment: d, Base: r.Uint(), Changed: ReadStrings(r), Widens: r.String()}
+	deployment := ReadDeployment(r)
+	deployment.ReadServiceFields(r)
+	return Deploy{Deployment: deployment, Base: r.Uint(), Changed: ReadStrings(r), Widens: r.String()}
 }
 
 func (d *Deployment) hasServiceFields() bool {

@@ -1,24 +1,25 @@
 package record
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
 )
 
+// A call of a deployed method is a task that names only the method and its arguments. It gets its
+// program, its needs and the rights of its subtasks from the present version of its [Deployment].
+
 // CallsMethod reports whether a task or submission with these fields runs a program in its
-// namespace. o can be nil.
-func CallsMethod(namespace, job string, o *TaskOptions) bool {
-	if o == nil || o.Work == "" { // a cell or a handler
+// namespace. options can be nil.
+func CallsMethod(namespace, job string, options *TaskOptions) bool {
+	if options == nil || options.Work == "" { // a cell or a handler
 		return false
 	}
-	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(o.Work), InNamespace: namespace != "", InJob: job != ""})
+	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(options.Work), InNamespace: namespace != "", InJob: job != ""})
 }
 
 // CallsMethod reports whether the submission runs a program in its namespace.
@@ -28,7 +29,7 @@ func (c *Submit) CallsMethod() bool { return CallsMethod(c.Namespace, c.Job, c.O
 func (t *Task) CallsMethod() bool { return CallsMethod(t.Namespace, t.Job, t.Options) }
 
 // HasProgram reports whether options bring their own program. o can be nil.
-func (o *TaskOptions) HasProgram() bool { return o.AttachedOrNil().Parts()&kinds.Executables != 0 }
+func (o *TaskOptions) HasProgram() bool { return o.AttachedOrNil().hasProgram() }
 
 // Deployment returns the version that runs a live task, or nil.
 func (t *Task) Deployment() *Deployment {
@@ -48,15 +49,15 @@ func BelongsToCode(need string) bool {
 // Needs returns the labels, handlers and grants that the worker of a live task must have. The
 // caller must not change them.
 func (t *Task) Needs() []string {
-	d := t.Deployment()
+	deployment := t.Deployment()
 	switch {
 	case t.Options == nil:
 		return nil
-	case d == nil:
+	case deployment == nil:
 		return t.Options.Needs
 	}
 	// Add the call's other needs to the needs of the deployment, and keep the list sorted.
-	needs := d.Needs
+	needs := deployment.Needs
 	for _, need := range t.Options.Needs {
 		if i, found := slices.BinarySearch(needs, need); !found && !BelongsToCode(need) {
 			needs = slices.Insert(slices.Clone(needs), i, need)
@@ -67,13 +68,15 @@ func (t *Task) Needs() []string {
 
 // DifferenceTo compares the options of a call with the version. It returns "other code", "other
 // files" or "further grants" if the call brings something that the version lacks, and otherwise "".
-func (d *Deployment) DifferenceTo(o *TaskOptions) string {
-	switch own := o.Attached; {
-	case o.HasProgram() && !IsSameProgram(own.Program, d.Attached.Program):
+func (d *Deployment) DifferenceTo(options *TaskOptions) string {
+	attached := options.Attached
+	bringsFiles := attached != nil && attached.Shared != nil
+	switch {
+	case options.HasProgram() && !IsSameProgram(attached.Program, d.Attached.Program):
 		return "other code"
-	case own != nil && own.Shared != nil && !SameAttachments(&Attachments{Shared: own.Shared}, &Attachments{Shared: d.Attached.Shared}):
+	case bringsFiles && !SameAttachments(&Attachments{Shared: attached.Shared}, &Attachments{Shared: d.Attached.Shared}):
 		return "other files"
-	case LackedGrant(d.Needs, o.Needs) != "":
+	case LackedGrant(d.Needs, options.Needs) != "":
 		return "further grants"
 	}
 	return ""
@@ -81,18 +84,18 @@ func (d *Deployment) DifferenceTo(o *TaskOptions) string {
 
 // IsSameProgram reports whether two programs have a common architecture, and are equal for all
 // common ones.
-func IsSameProgram(a, b []Executable) (common bool) {
+func IsSameProgram(a, b []Executable) (same bool) {
 	for i := range a {
-		j := slices.IndexFunc(b, func(x Executable) bool { return x.Arch == a[i].Arch })
+		j := slices.IndexFunc(b, func(other Executable) bool { return other.Arch == a[i].Arch })
 		if j < 0 {
 			continue
 		}
 		if !slices.Equal(a[i].Content.Chunks, b[j].Content.Chunks) {
 			return false
 		}
-		common = true
+		same = true
 	}
-	return common
+	return same
 }
 
 // OnlyInput returns the attached arguments of a call, or nil. a can be nil.
@@ -105,8 +108,8 @@ func (a *Attachments) OnlyInput() *Attachments {
 
 // SubtaskToken returns the token whose rights the subtasks of a live task have.
 func (t *Task) SubtaskToken() string {
-	if d := t.Deployment(); d != nil {
-		return d.By
+	if deployment := t.Deployment(); deployment != nil {
+		return deployment.By
 	}
 	return t.By
 }
@@ -117,120 +120,12 @@ func (d *Deployment) RemainingRights() *Token {
 	return &Token{ID: d.By, Grant: Grant{Role: RoleRun, Namespaces: []string{d.Pattern}, Queues: []string{"*"}}}
 }
 
-// CoversMethod checks that a token with the role call applies to a method.
-func (t *Token) CoversMethod(method string) Result {
-	return t.covers("method", t.Handlers, method)
-}
+// Deployed calls are divided into sides, which take turns on the workers. So a backlog of calls for
+// which nobody waits does not delay a client. The sides are Awaited, Background, and Pulled for a
+// task that stands before an awaited call in its namespace queue.
 
-// A deployment with Slots has a pool in the placement, so its calls neither take the ordinary slots
-// of a worker nor wait for them. A pool is a separate set of slots on each worker.
-//
-// A worker has an average duration for each pool. With a common average, calls that wait for a
-// server would end the work in advance for all other tasks, and quick tasks would let those calls
-// pile up on one worker.
-
-// PoolAverage is like Worker.Average for the calls of a deployment with slots.
-type PoolAverage struct {
-	Pool    string
-	Average int64
-}
-
-// PooledVersion precedes the format of a worker's record, and is followed by its averages.
-const PooledVersion = 191
-
-// NewPool returns the slots for the calls of a version. The patterns of a service share them. The
-// name has the number of the version, because the first pattern can leave its service. It has the
-// number of slots, because a rollback can give the patterns different numbers. In a shared pool,
-// the calls with the higher number could take all slots.
-func (d *Deployment) NewPool() placement.Pool {
-	if d.Slots == 0 {
-		return placement.Pool{}
-	}
-	first := d.Pattern
-	if len(d.Together) > 0 {
-		first = d.Together[0]
-	}
-	return placement.Pool{Name: fmt.Sprint(first, " ", d.Version, " ", d.Slots), Slots: d.Slots}
-}
-
-// DeployedPool returns the pool of a live task's deployment, or the ordinary slots.
-func (t *Task) DeployedPool() placement.Pool {
-	if d := t.Deployment(); d != nil {
-		return d.Pool
-	}
-	return placement.Pool{}
-}
-
-// OwnSlots returns the name and the number of its deployment's slots if a live task uses one of
-// them, and otherwise zeros.
-func (t *Task) OwnSlots() (pool string, slots uint32) {
-	o := t.Placing.Pool()
-	return o.Name, o.Slots
-}
-
-// FindAverage returns the index that a pool has or would get in Averages, and whether it is there.
-func (w *Worker) FindAverage(pool string) (int, bool) {
-	return slices.BinarySearchFunc(w.Averages, pool, func(a PoolAverage, pool string) int { return strings.Compare(a.Pool, pool) })
-}
-
-// AverageIn returns the smoothed duration of an attempt in a pool. Before the first report, it
-// allows no work in advance.
-func (w *Worker) AverageIn(o placement.Pool) int64 {
-	if o.IsOrdinary() {
-		return w.Average
-	}
-	if i, found := w.FindAverage(o.Name); found {
-		return w.Averages[i].Average
-	}
-	return Lookahead
-}
-
-// AheadFor returns the number of attempts that the worker gets in advance for each of the slots
-// that a task uses.
-func (w *Worker) AheadFor(t *Task) int {
-	return max(AheadAt(w.AverageIn(t.Placing.Pool())), w.aheadAsNonLoopTask(t))
-}
-
-func (w *Worker) appendAverages(b []byte) []byte {
-	if len(w.Averages) == 0 {
-		return b
-	}
-	b = wire.AppendUint(append(b, PooledVersion), uint64(len(w.Averages)))
-	for _, a := range w.Averages {
-		b = wire.AppendInt(wire.AppendString(b, a.Pool), a.Average)
-	}
-	return b
-}
-
-// Thresholds of SlotHolders, in nanoseconds.
-const (
-	slowCall = int64(5e6) // shorter calls queue for the nodes rather than for slots
-	LongWait = 2 * Second // a worker reports its use of processors only once a second
-)
-
-// SlotHolders returns one running call of each deployment whose slow calls have slots of the worker
-// for which other calls have waited for some time. now is a log time.
-func (w *Worker) SlotHolders(now int64) (occupants []*Task) {
-	hasWaited := func(candidate *placement.Task) bool {
-		t := candidate.Owner.(*Task)
-		return t.Deployment() != nil && now-max(t.Submitted, t.NotBefore) >= LongWait
-	}
-	examined := map[*Deployment]bool{}
-	for _, t := range w.Tasks {
-		d, o := t.Deployment(), t.Placing.Pool()
-		if d == nil || examined[d] || t.Requirements() != nil {
-			continue
-		}
-		if w.AverageIn(o) < slowCall && now-t.Began() < LongWait {
-			continue
-		}
-		examined[d] = true
-		if w.Place.LoadIn(o) >= w.Place.SlotsIn(o) && slices.ContainsFunc(w.Place.WaitingFor(o), hasWaited) {
-			occupants = append(occupants, t)
-		}
-	}
-	return occupants
-}
+// noSide is the side of the tasks that take no such turns.
+const noSide placement.Side = 0
 
 // OwnSide returns the side with which a deployed call takes turns: Awaited if a client waits for
 // it, and otherwise Background. It returns 0 for other tasks. It ignores that the task may have the
@@ -238,7 +133,7 @@ func (w *Worker) SlotHolders(now int64) (occupants []*Task) {
 func (t *Task) OwnSide(level uint64) placement.Side {
 	switch {
 	case level < since.ServedCallers || t.Deployment() == nil:
-		return 0
+		return noSide
 	case t.Source() == source.Call && t.isAwaited():
 		return placement.Awaited
 	}
@@ -248,7 +143,7 @@ func (t *Task) OwnSide(level uint64) placement.Side {
 // ShareIn returns the share of a task without a job in a side. A share is a set of tasks that take
 // turns together. All queues have the same share, because their tasks compete for the same slots.
 func (t *Task) ShareIn(side placement.Side) placement.Share {
-	if side == 0 {
+	if side == noSide {
 		return placement.Share{}
 	}
 	share := placement.Share{Side: side, Needs: strings.Join(t.Needs(), "\x00")}
@@ -258,11 +153,11 @@ func (t *Task) ShareIn(side placement.Side) placement.Share {
 	return share
 }
 
-// CountAwaited adds by, which is 1 or -1, to the awaited calls of the namespace queue, if the task
-// is such a call.
-func (n *Namespace) CountAwaited(t *Task, by int32) {
-	if t.Placing.Side() == placement.Awaited && t.Namespace == n.Name {
-		n.awaited += by
+// CountAwaited adds delta, which is 1 or -1, to the awaited calls of the namespace queue, if the
+// task is such a call.
+func (n *Namespace) CountAwaited(task *Task, delta int32) {
+	if task.Placing.Side() == placement.Awaited && task.Namespace == n.Name {
+		n.awaited += delta
 	}
 }
 
@@ -274,10 +169,9 @@ func (n *Namespace) ToPull() *Task {
 	if n.awaited == 0 {
 		return nil
 	}
-	switch t := n.Tasks[0]; {
-	case t.Kind != Run, t.Job != "", t.IsTransaction(), t.Placing.Side() == placement.Awaited:
+	first := n.Tasks[0]
+	if first.Kind != Run || first.Job != "" || first.IsTransaction() || first.Placing.Side() == placement.Awaited {
 		return nil
-	default:
-		return t
 	}
+	return first
 }

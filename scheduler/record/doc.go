@@ -14,12 +14,20 @@
 // for the layers of the scheduler. All other packages must only read a record that the state
 // returns.
 //
+// Three conventions apply throughout. A parameter "level" is the feature level of the farm, and
+// "the level X" in a comment is the constant since.X. A method that "checks" something returns a
+// [Result] whose code is OK, or the refusal. Times and durations are nanoseconds, unless their
+// names say otherwise.
+//
 // # Encodings
 //
 // Each release must read what earlier releases have stored. So a type byte, a tag or a format
 // number never changes its meaning, and is never used again. A record begins with its format, and a
 // command with its type. A new field of a command gets a tag in the command's extension, and a new
 // option of a task gets a tag in [TaskOptions]. Both take no bytes while they are zero.
+//
+// The other optional fields have a prefix: a byte that announces the field, and that stands before
+// the format of the record or the type of the command.
 //
 // A decoder returns a [VersionError] for data of a newer release, and wire.ErrCorrupt for damaged
 // data. docs/develop/format.md lists the key and the fields of each record.

@@ -2,6 +2,9 @@ package record
 
 import "farm/internal/base/wire"
 
+// This file has the commands that concern the farm as a whole: its clock, its nodes, its disks, and
+// its backups.
+
 // Tick only advances the clock of the state.
 type Tick struct{}
 
@@ -43,12 +46,12 @@ type Start struct {
 }
 
 // Append appends the encoding of the start.
-func (x Start) Append(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(b, x.Number), x.Mark)
+func (s Start) Append(b []byte) []byte {
+	return wire.AppendString(wire.AppendUint(b, s.Number), s.Mark)
 }
 
 // ReadStart reads the result of [Start.Append].
-func ReadStart(r *wire.Reader) Start { return Start{r.Uint(), r.String()} }
+func ReadStart(r *wire.Reader) Start { return Start{Number: r.Uint(), Mark: r.String()} }
 
 // SetFull sets or clears the reason why the farm takes no new work.
 type SetFull struct {
@@ -57,7 +60,7 @@ type SetFull struct {
 	Reason string
 }
 
-// MaxFullReason is the size of SetFull.Reason in bytes.
+// MaxFullReason is the greatest size of SetFull.Reason in bytes.
 const MaxFullReason = 4 << 10
 
 // AppendTo implements Command.
@@ -75,7 +78,7 @@ func (c *ConfirmBackup) AppendTo(b []byte) []byte {
 	return wire.AppendInt(append(b, cmdConfirmBackup), c.Taken)
 }
 
-// FarmRestore describes the new farm into which RestoreFarm turns the state of a backup.
+// FarmRestore describes the new farm into which State.RestoreFarm turns the state of a backup.
 type FarmRestore struct {
 	Cluster     string
 	Taken, Now  int64 // calendar times of the backup and of the restore
@@ -83,9 +86,10 @@ type FarmRestore struct {
 	// Paused makes the new farm begin paused. The backup of a paused farm always gives a paused
 	// farm.
 	Paused bool
-	// Skip returns the first time of a schedule after a calendar time, and the number of its times
-	// from Schedule.Next until then.
-	Skip func(x *Schedule, after int64) (next int64, missed uint64, err error)
+	// Skip lets a schedule skip the times between the backup and the restore. It returns the first
+	// time of the schedule after a calendar time, and the number of its times from Schedule.Next
+	// until then.
+	Skip func(schedule *Schedule, after int64) (next int64, missed uint64, err error)
 
 	Member Member // the only node
 	// Authority, if set, secures the farm anew, and Admin is the key of its only usable token.
@@ -110,9 +114,3 @@ type EndPause struct{}
 
 // AppendTo implements Command.
 func (c *EndPause) AppendTo(b []byte) []byte { return append(b, cmdEndPause) }
-
-// CancelsInPortions reports whether later entries must cancel tasks of a job, or drop its results.
-func (j *Job) CancelsInPortions(level uint64) bool {
-	// SweepFrom is not 0 while a cancelled or stopped job has tasks left to cancel.
-	return j.Stop.SweepFrom != 0 || j.DropsResults(level)
-}

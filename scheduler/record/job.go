@@ -15,6 +15,8 @@ import (
 // A job is open from OpenJob until it is sealed, and all its tasks and fold tasks have ended. A
 // retry can open it again. Job.Round counts these retries, and has nothing to do with the rounds of
 // a loop.
+//
+// The files job_*.go have the rules for its inputs, its fold, its end and its retries.
 type Job struct {
 	ID         string
 	Body       []byte // what workers need to run its tasks
@@ -91,7 +93,7 @@ type Job struct {
 
 	Stage *JobStage // nil unless the job has earlier jobs
 
-	Released bool // the job no longer holds Attached
+	Released bool // the job no longer keeps the chunks of Attached
 	Dirty    bool // it has changed since its record was written
 	Stored   bool // it has a record as an open job
 }
@@ -104,19 +106,19 @@ func (j *Job) Counted() bool { return j.Inputs > 0 }
 // for a job without tasks.
 func (j *Job) IsMap() bool { return j.Counted() || j.Total == 0 }
 
-// HasSucceeded reports whether a job has ended, and has all its results and a right total. A job is
-// Disturbed if another job or a removal has spoilt the variables of its fold.
-func (j *Job) HasSucceeded() bool {
-	return j.Finished != 0 && !j.Cancelled && j.Failed+j.FoldFailed == 0 && !j.Disturbed()
-}
+// HasSucceeded reports whether a job has ended, and has all its results, and no other job or
+// removal has spoilt the variables of its fold.
+func (j *Job) HasSucceeded() bool { return j.hasEnded() && !j.NeedsRetry() && !j.Disturbed() }
+
+func (j *Job) hasEnded() bool { return j.Finished != 0 }
 
 // NeedsRetry reports whether the job is cancelled, or has a task that has not succeeded.
 func (j *Job) NeedsRetry() bool { return j.Cancelled || j.Failed+j.FoldFailed > 0 }
 
 // CancelledCount returns a pointer to CancelledFolds for a fold task, and to CancelledTasks for any
 // other task.
-func (j *Job) CancelledCount(t *Task) *uint64 {
-	if t.FoldOf != "" {
+func (j *Job) CancelledCount(task *Task) *uint64 {
+	if task.FoldOf != "" {
 		return &j.CancelledFolds
 	}
 	return &j.CancelledTasks
@@ -124,9 +126,9 @@ func (j *Job) CancelledCount(t *Task) *uint64 {
 
 // UncountCancelled removes a task that a retry handles from the job's cancelled tasks, if it is
 // one.
-func (j *Job) UncountCancelled(t *Task) {
-	if n := j.CancelledCount(t); t.State == Cancelled && *n > 0 {
-		*n--
+func (j *Job) UncountCancelled(task *Task) {
+	if count := j.CancelledCount(task); task.State == Cancelled && *count > 0 {
+		*count--
 	}
 }
 
@@ -143,12 +145,14 @@ type LimitJob struct {
 
 // AppendTo implements Command.
 func (c *LimitJob) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(b, cmdLimitJob), c.ID), uint64(c.Concurrency))
+	b = append(b, cmdLimitJob)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendUint(b, uint64(c.Concurrency))
 }
 
 // LimitOf returns the limit that applies to a task of the job. j can be nil.
-func (j *Job) LimitOf(t *Task) placement.JobLimit {
-	if j == nil || t.FoldOf != "" { // the limit does not apply to fold tasks
+func (j *Job) LimitOf(task *Task) placement.JobLimit {
+	if j == nil || task.FoldOf != "" { // the limit does not apply to fold tasks
 		return placement.JobLimit{}
 	}
 	return placement.JobLimit{Job: j.ID, Concurrency: j.Concurrency, Held: j.Attendance == Held}
@@ -174,11 +178,13 @@ type AttendJob struct {
 
 // AppendTo implements Command.
 func (c *AttendJob) AppendTo(b []byte) []byte {
-	return append(wire.AppendString(append(b, cmdAttendJob), c.ID), byte(c.Attendance))
+	b = append(b, cmdAttendJob)
+	b = wire.AppendString(b, c.ID)
+	return append(b, byte(c.Attendance))
 }
 
-// EndHold follows the end of the job. A held job becomes Attended, so that the tasks of a later
-// retry can start.
+// EndHold must be called when the job ends. A held job becomes Attended, so that the tasks of a
+// later retry can start.
 func (j *Job) EndHold() {
 	if j.Attendance == Held {
 		j.Attendance = Attended
@@ -206,31 +212,33 @@ func (c *SealJob) TargetJob() string { return c.ID }
 // TargetJob returns the ID of the job that the command changes.
 func (c *SpeculateJob) TargetJob() string { return c.ID }
 
-// HasToken reports whether a job takes turns for a token. j can be nil.
+// The tasks of different tokens take turns on the workers, so that one user's large job does not
+// hold up the others. The placement groups the tasks into shares for that. A share has the tasks of
+// one owner that compete for the same workers and limits.
+
+// HasToken reports whether a token has opened the job. j can be nil.
 func (j *Job) HasToken() bool { return j != nil && j.By != "" }
 
-// TurnsOf returns the share with which a task takes turns for the token of its job. A share has the
-// tasks of one owner that compete for the same workers and limits. j can be nil.
-func (j *Job) TurnsOf(t *Task, level uint64) placement.Turns {
+// TurnsOf returns the share with which a task takes turns for the token of its job. j can be nil.
+func (j *Job) TurnsOf(task *Task, level uint64) placement.Turns {
 	if !j.HasToken() || level < since.FairTokens {
 		return placement.Turns{}
 	}
-	s := placement.Share{Owner: j.By, Queue: t.Options.QueueName()}
-	if o := t.Options; o != nil {
-		s.Needs = strings.Join(o.Needs, "\x00")
-		// Counted has further resources, such as GPUs.
-		s.Counted = o.Requires != nil && len(o.Requires.Counted) > 0
+	share := placement.Share{Owner: j.By, Queue: task.Options.QueueName()}
+	if options := task.Options; options != nil {
+		share.Needs = strings.Join(options.Needs, "\x00")
+		share.Counted = options.Requires != nil && len(options.Requires.Counted) > 0 // such as GPUs
 	}
-	return placement.Turns{OfOwner: s}
+	return placement.Turns{OfOwner: share}
 }
 
-// ShareOf returns the share of a single task or a loop's task among the tasks of its owner.
+// ShareOf returns the share of a task outside jobs among the tasks of its owner.
 func (t *Task) ShareOf(owner string) placement.Share {
-	s := placement.Share{Owner: owner, Queue: t.Options.QueueName(), Needs: strings.Join(t.Needs(), "\x00")}
+	share := placement.Share{Owner: owner, Queue: t.Options.QueueName(), Needs: strings.Join(t.Needs(), "\x00")}
 	if r := t.Requirements(); r != nil {
-		s.Counted = len(r.Counted) > 0
+		share.Counted = len(r.Counted) > 0
 	} else {
-		s.Pool = t.DeployedPool().Name
+		share.Pool = t.DeployedPool().Name
 	}
-	return s
+	return share
 }

@@ -9,8 +9,9 @@ import (
 )
 
 // The task of a map is a batch of inputs. It can become several tasks, which are its parts: it is
-// divided if its attempt fails as a whole, and it yields if its inputs are slow. The scheduler
-// cannot read bodies, so the leader puts the parts into the report.
+// divided if its attempt fails as a whole, and it yields, which means that it leaves its unstarted
+// inputs to other tasks, if its inputs are slow. These parts have nothing to do with the parts of a
+// step. The scheduler cannot read bodies, so the leader puts the parts into the report.
 
 // Part is one of the tasks into which a task is divided. The first part is that task itself.
 type Part struct {
@@ -34,14 +35,14 @@ func appendPartList(b []byte, parts []Part) []byte {
 	b = wire.AppendUint(b, uint64(len(parts)))
 	for _, p := range parts {
 		b = wire.AppendBytes(wire.AppendString(b, p.ID), p.Body)
-		b = wire.AppendUint(wire.AppendUint(b, p.Span.First), p.Span.Count)
+		b = p.Span.append(b)
 	}
 	return b
 }
 
 func readPartList(r *wire.Reader) (parts []Part) {
 	for range r.Count() {
-		parts = append(parts, Part{r.String(), r.Bytes(), Span{r.Uint(), r.Uint()}})
+		parts = append(parts, Part{ID: r.String(), Body: r.Bytes(), Span: readSpan(r)})
 	}
 	return parts
 }
@@ -49,21 +50,17 @@ func readPartList(r *wire.Reader) (parts []Part) {
 // decodeParts decodes the parts of a task and the Complete to which they belong.
 func decodeParts(r *wire.Reader) (Command, error) {
 	parts := readPartList(r)
-	t := r.Byte()
+	cmdType := r.Byte()
 	// No prefix that comes before cmdParts in an encoded command can come after it.
-	if len(parts) == 0 || t == cmdParts || t == cmdConditioned || t == CmdAs {
+	if len(parts) == 0 || cmdType == cmdParts || cmdType == cmdConditioned || cmdType == CmdAs {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := DecodeCommandOfType(r, t)
+	report, err := decodeCompleteOfType(r, cmdType)
 	if err != nil {
 		return nil, err
 	}
-	x, ok := c.(*Complete)
-	if !ok {
-		return nil, wire.ErrCorrupt
-	}
-	x.Parts = parts
-	return x, nil
+	report.Parts = parts
+	return report, nil
 }
 
 // Yield is the part of a report whose attempt has not started all inputs of its task.
@@ -101,7 +98,8 @@ func readYield(r *wire.Reader) *Yield {
 // Below the level KeptPlaces, a part waits with its own Order and a higher priority. It keeps both
 // when the level rises, because no record has the earlier values, and passes them on to its parts.
 
-// KeptPlace is the place of a live task that does not wait with its own Order.
+// KeptPlace is the position among the waiting tasks that a live task has taken over from another
+// task, in place of its own Order.
 type KeptPlace struct {
 	Order    uint64 // of the undivided task
 	Position uint64 // of the part's first input in its job; 0 in a fold, whose namespace queue has the order

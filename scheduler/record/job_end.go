@@ -5,6 +5,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file has the ways in which a job ends early or goes away: its limit of failed inputs, the
+// handling of its failed tasks, and its removal. A "position" is the number of an input in its job.
+
 // Stop is the limit of a job's failed inputs, and its progress towards that limit.
 type Stop struct {
 	After   uint32 // number of failed inputs that stops the job; 0: no number does
@@ -19,9 +22,13 @@ type Stop struct {
 // MaxStopAfter is the greatest limit of failed inputs.
 const MaxStopAfter = 100_000
 
-func (p *Stop) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendUint(wire.AppendUint(b, uint64(p.After)), uint64(p.Failed)), p.Reached)
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, p.At), p.SweepFrom), p.Retried)
+func (s *Stop) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(s.After))
+	b = wire.AppendUint(b, uint64(s.Failed))
+	b = wire.AppendBool(b, s.Reached)
+	b = wire.AppendUint(b, s.At)
+	b = wire.AppendUint(b, s.SweepFrom)
+	return wire.AppendUint(b, s.Retried)
 }
 
 func readStop(r *wire.Reader) Stop {
@@ -38,7 +45,9 @@ type LimitFailures struct {
 
 // AppendTo implements Command.
 func (c *LimitFailures) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(b, cmdLimitFailures), c.ID), uint64(c.StopAfter))
+	b = append(b, cmdLimitFailures)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendUint(b, uint64(c.StopAfter))
 }
 
 // CountsFailureAt reports whether a failure of the input at a position counts towards the job's
@@ -49,8 +58,8 @@ func (j *Job) CountsFailureAt(position uint64) bool {
 
 // RecordRetried records that a task of the job has become live. Until the tasks that replace failed
 // inputs have ended, it is unknown where the job stops, so its fold waits for them.
-func (j *Job) RecordRetried(t *Task, level uint64) {
-	if level >= since.JobRules && t.RetriedInput().Count > 0 { // the task replaces a failed input
+func (j *Job) RecordRetried(task *Task, level uint64) {
+	if level >= since.JobRules && !task.RetriedInput().isEmpty() { // the task replaces a failed input
 		j.Stop.Retried++
 	}
 }
@@ -58,33 +67,21 @@ func (j *Job) RecordRetried(t *Task, level uint64) {
 // CutsOff reports whether a job gives up a task. A cancelled job gives up all. A job that has
 // reached its limit of failed inputs keeps its fold tasks, and the tasks that begin at or before
 // Stop.At.
-func (j *Job) CutsOff(t *Task) bool {
+func (j *Job) CutsOff(task *Task) bool {
 	if j.Cancelled {
 		return true
 	}
-	if !j.Stop.Reached || t.FoldOf != "" {
+	if !j.Stop.Reached || task.FoldOf != "" {
 		return false
 	}
-	p := t.InputSpan()
-	return p.Count == 0 || p.First > j.Stop.At // a subtask has no inputs, so Count is 0
+	inputs := task.InputSpan() // empty for a subtask
+	return inputs.isEmpty() || inputs.First > j.Stop.At
 }
 
-func appendFailedInputs(b []byte, indexes []uint32) []byte {
-	if len(indexes) == 0 {
-		return b
-	}
-	b = wire.AppendUint(append(b, cmdFailedInputs), uint64(len(indexes)))
-	for _, i := range indexes {
-		b = wire.AppendUint(b, uint64(i))
-	}
-	return b
-}
-
-func readFailedInputs(r *wire.Reader) (indexes []uint32) {
-	for range r.Count() {
-		indexes = append(indexes, uint32(r.Uint()))
-	}
-	return indexes
+// CancelsInPortions reports whether later entries must cancel tasks of a job, or drop its results.
+func (j *Job) CancelsInPortions(level uint64) bool {
+	// SweepFrom is not 0 while a cancelled or stopped job has tasks left to cancel.
+	return j.Stop.SweepFrom != 0 || j.DropsResults(level)
 }
 
 // A job needs its failed and cancelled tasks. A failed batch has the results of its other inputs,
@@ -98,8 +95,8 @@ func readFailedInputs(r *wire.Reader) (indexes []uint32) {
 //
 // [IDHold] says whether a new task can take the ID of a removed one.
 //
-// Below the level KeptFailures, a replaced task stays parked, which means that it still awaits a
-// retry or a removal. A removal then deletes the record.
+// A failed task is "parked" while it awaits a retry or a removal. Below the level KeptFailures, a
+// replaced task stays parked, and a removal deletes its record.
 
 // Handling records how a failed or cancelled task of a job was dealt with, if at all.
 type Handling uint8
@@ -111,36 +108,35 @@ const (
 	Dismissed          // a user has removed it, so it is not parked, and only its job lists it
 )
 
-// handlingVersion is the prefix of a Handling in the record of its task.
+// prefixHandling is the prefix of a Handling in the record of its task.
 //
 // Every reader of a task's record must look for each such prefix, in a fixed order. So do not add
 // another one. The next field of a task gets a tag instead, like the fields of RunState.
-const handlingVersion = 112
+const prefixHandling = 112
 
-func (x Handling) append(b []byte) []byte {
-	if x == Unhandled {
+func (h Handling) append(b []byte) []byte {
+	if h == Unhandled {
 		return b
 	}
-	return append(b, handlingVersion, byte(x))
+	return append(b, prefixHandling, byte(h))
 }
 
 // readHandling returns Unhandled if the record of a task does not continue with the prefix.
 func readHandling(r *wire.Reader) (Handling, error) {
-	if rest := r.Rest(); len(rest) == 0 || rest[0] != handlingVersion {
+	if !skipPrefix(r, prefixHandling) {
 		return Unhandled, nil
 	}
-	r.Byte()
-	x := Handling(r.Byte())
-	if x == Unhandled || x > Dismissed {
-		return x, wire.ErrCorrupt
+	handling := Handling(r.Byte())
+	if handling == Unhandled || handling > Dismissed {
+		return handling, wire.ErrCorrupt
 	}
-	return x, nil
+	return handling, nil
 }
 
-// ListedFor reports whether a list of tasks can show a task with this handling. hasJob and hasState
-// tell whether the list is filtered by a job, and by a state.
-func (x Handling) ListedFor(hasJob, hasState bool) bool {
-	return x != Dismissed || (hasJob && !hasState)
+// ListedFor reports whether a list of tasks can show a task with this handling. The arguments tell
+// by what the list is filtered.
+func (h Handling) ListedFor(byJob, byState bool) bool {
+	return h != Dismissed || (byJob && !byState)
 }
 
 // RemoveJob removes a finished job with its tasks and everything that they hold. If the removal has
@@ -152,7 +148,7 @@ func (c *RemoveJob) AppendTo(b []byte) []byte {
 	return wire.AppendString(append(b, cmdRemoveJob), c.ID)
 }
 
-// IDHold is the outcome of a submission whose ID belongs to an earlier task.
+// IDHold tells how firmly an earlier task holds its ID against a new submission with the same ID.
 type IDHold uint8
 
 // The values of IDHold.

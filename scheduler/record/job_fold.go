@@ -9,6 +9,14 @@ import (
 	"farm/scheduler/since"
 )
 
+// The fold of a job combines the results of its inputs in the variables of one namespace. A first
+// task can reset these variables, which "begins" the fold. Each batch with results then gets a fold
+// task in that namespace. An ordered job folds its results in the order of the inputs, so a result
+// can wait in a record for its turn.
+//
+// This file has the rules for the beginning, then those for the order, and at last the [FoldGuard],
+// by which a job notices that other work has changed its variables.
+
 // FoldID returns the ID of the fold task for a task. Clients cannot use such an ID, because
 // their names have no '/'.
 func FoldID(id string) string { return id + "/fold" }
@@ -61,8 +69,8 @@ func (j *Job) FoldTasks() uint64 { return j.Folds - j.Waiting - j.Folded - j.Fol
 const MaxVainFolds = 1000
 
 // After a retry, an ordered job goes on with the first input whose result it has not folded. A task
-// that replaces a failed input stores its result at the position of that input, which can be behind
-// Job.FoldAt. The fold waits until all such tasks have ended, and then takes the records behind
+// that replaces a failed input stores its result at the position of that input, which can be below
+// Job.FoldAt. The fold waits until all such tasks have ended, and then takes the records below
 // FoldAt first.
 //
 // So a job that has stopped at a failure folds in the order of its inputs. If the fold had already
@@ -74,7 +82,7 @@ type FoldProgress struct {
 	// inputs have results.
 	OutOfOrder bool
 
-	RetriedEnd uint64 // position behind the waiting records of retried inputs; 0 if there are none
+	RetriedEnd uint64 // position after the waiting records of retried inputs; 0 if there are none
 	// batch and part locate the furthest fold task that has succeeded. batch is the position of the
 	// first input of its batch, and part is the result of LastFolded for it.
 	batch, part uint64
@@ -84,7 +92,9 @@ func (p FoldProgress) append(b []byte) []byte {
 	if p == (FoldProgress{}) {
 		return b
 	}
-	b = wire.AppendUint(wire.AppendBool(append(b, foldProgressVersion), p.OutOfOrder), p.RetriedEnd)
+	b = append(b, prefixFoldProgress)
+	b = wire.AppendBool(b, p.OutOfOrder)
+	b = wire.AppendUint(b, p.RetriedEnd)
 	return wire.AppendUint(wire.AppendUint(b, p.batch), p.part)
 }
 
@@ -97,37 +107,39 @@ func (j *Job) KeepsPositions(level uint64) bool { return j.Ordered && level >= s
 
 // TurnOf returns the inputs at whose position the fold of an ordered job takes the results of a
 // task. It is empty if the task has no turn.
-func (j *Job) TurnOf(t *Task, level uint64) Span {
-	if j.KeepsPositions(level) && t.Span().Count == 0 {
-		return t.RetriedInput()
+func (j *Job) TurnOf(task *Task, level uint64) Span {
+	if j.KeepsPositions(level) && task.Span().isEmpty() {
+		return task.RetriedInput()
 	}
-	return t.Span()
+	return task.Span()
 }
 
 // RecordFolded records the success of a fold task that had results.
-func (j *Job) RecordFolded(t *Task, level uint64) {
+func (j *Job) RecordFolded(task *Task, level uint64) {
 	if !j.KeepsPositions(level) {
 		return
 	}
-	batch, ok := FirstInputOf(t.FoldOf, j.ID)
-	if !ok || t.Depth > 0 { // a subtask has no position
+	batch, ok := FirstInputOf(task.FoldOf, j.ID)
+	if !ok || task.Depth > 0 { // a subtask has no position
 		return
 	}
-	p, part := &j.Progress, LastFolded(t)
-	if batch < p.batch || (batch == p.batch && part < p.part) {
-		p.OutOfOrder = true
+	progress, part := &j.Progress, LastFolded(task)
+	isBeforeFurthest := batch < progress.batch || (batch == progress.batch && part < progress.part)
+	if isBeforeFurthest {
+		progress.OutOfOrder = true
 		return
 	}
-	p.batch, p.part = batch, part
+	progress.batch, progress.part = batch, part
 }
 
 // LastFolded returns a number that orders the fold tasks of one batch. A divided fold task has
 // parts whose IDs end with "/FIRST-LAST/fold", where FIRST and LAST are indexes in the batch.
 // LastFolded returns LAST, which stays true if the part is divided again. For the original task it
 // returns LastPosition, because that task comes after all parts.
-func LastFolded(t *Task) uint64 {
-	_, last, _ := strings.Cut(strings.TrimPrefix(t.ID, t.FoldOf), "-")
-	last, _, _ = strings.Cut(last, "/")
+func LastFolded(task *Task) uint64 {
+	suffix := strings.TrimPrefix(task.ID, task.FoldOf) // "/FIRST-LAST/fold", or "/fold"
+	_, afterDash, _ := strings.Cut(suffix, "-")
+	last, _, _ := strings.Cut(afterDash, "/")
 	index, err := strconv.ParseUint(last, 10, 64)
 	if err != nil {
 		return LastPosition
@@ -135,14 +147,15 @@ func LastFolded(t *Task) uint64 {
 	return index
 }
 
-// RecordFailedInputs records a batch of n inputs that ends with results and failures. A fold takes
-// all results of a task together, so an input that has failed before one of them loses its turn.
-func (j *Job) RecordFailedInputs(indexes []uint32, n, level uint64) {
+// RecordFailedInputs records a batch that ends with results and failures. indexes are those of its
+// failed inputs, and inputs is the size of the batch. A fold takes all results of a task together,
+// so an input that has failed before one of them loses its turn.
+func (j *Job) RecordFailedInputs(indexes []uint32, inputs, level uint64) {
 	if len(indexes) == 0 || !j.KeepsPositions(level) {
 		return
 	}
 	// The failures keep the order only if they are the last inputs of the batch.
-	if uint64(indexes[0])+uint64(len(indexes)) < n {
+	if uint64(indexes[0])+uint64(len(indexes)) < inputs {
 		j.Progress.OutOfOrder = true
 	}
 }
@@ -173,9 +186,9 @@ const maxLearnedVariables = 256
 func (j *Job) Disturbed() bool { return j.Guard != nil && j.Guard.Disturbance != Disturbance{} }
 
 // Begin records the task that has reset the variables. g can be nil.
-func (g *FoldGuard) Begin(t *Task) {
+func (g *FoldGuard) Begin(task *Task) {
 	if g != nil {
-		g.Fresh, g.Since = true, t.Seq
+		g.Fresh, g.Since = true, task.Seq
 	}
 }
 
@@ -189,35 +202,21 @@ func (g *FoldGuard) Learn(variables []string) {
 	}
 }
 
+// append encodes the guard behind its prefix, or nothing if g is nil.
 func (g *FoldGuard) append(b []byte) []byte {
 	if g == nil {
 		return b
 	}
-	b = wire.AppendBool(wire.AppendString(append(b, guardedVersion), g.Job), g.Removed)
+	b = append(b, prefixGuard)
+	b = wire.AppendString(b, g.Job)
+	b = wire.AppendBool(b, g.Removed)
 	b = wire.AppendBool(AppendStrings(b, g.Variables), g.Fresh)
 	return wire.AppendUint(wire.AppendUint(b, g.Since), g.Version)
 }
 
 func readFoldGuard(r *wire.Reader) *FoldGuard {
-	return &FoldGuard{Disturbance: Disturbance{Job: r.String(), Removed: r.Bool()}, Variables: ReadStrings(r), Fresh: r.Bool(), Since: r.Uint(), Version: r.Uint()}
-}
-
-// VariablePrefix begins the key of an item that is a variable.
-const VariablePrefix = "v/"
-
-// decodeGuarded decodes the variables of a fold, and the OpenJob to which they belong.
-func decodeGuarded(r *wire.Reader) (Command, error) {
-	variables, t := ReadStrings(r), r.Byte()
-	if t != cmdOpenJob && t != cmdOpenOrdered && t != cmdJobWork {
-		return nil, wire.ErrCorrupt
-	}
-	cmd, err := DecodeCommandOfType(r, t)
-	if err != nil {
-		return nil, err
-	}
-	c := cmd.(*OpenJob)
-	c.Guarded, c.Variables = true, variables
-	return c, nil
+	disturbance := Disturbance{Job: r.String(), Removed: r.Bool()}
+	return &FoldGuard{Disturbance: disturbance, Variables: ReadStrings(r), Fresh: r.Bool(), Since: r.Uint(), Version: r.Uint()}
 }
 
 // JobChange identifies a change of a variable by a job.
@@ -229,15 +228,3 @@ type JobChange struct {
 // VariableUse is the record of a variable that jobs have changed. Newest is the last change by any
 // job, and Reset the last change by a task that begins a fold.
 type VariableUse struct{ Newest, Reset JobChange }
-
-// OwnDelta returns the change that a report makes to the namespace of its task.
-func (c *Complete) OwnDelta(t *Task) *Delta {
-	if c.Access != nil { // a transaction reports all its changes there
-		for i := range c.Access.Writes {
-			if w := &c.Access.Writes[i]; w.Namespace == t.Namespace {
-				return &w.Delta
-			}
-		}
-	}
-	return &c.Delta
-}

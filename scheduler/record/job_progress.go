@@ -25,9 +25,12 @@ type Tally struct {
 const MaxTallies = 256
 
 // Mean returns the mean time for one input in nanoseconds, or 0.
-func (x Tally) Mean() int64 {
-	const exact = math.MaxInt64 / 1000 // microseconds that fit into nanoseconds
-	return int64(min(x.Micros, exact) * 1000 / max(x.Done, 1))
+func (t Tally) Mean() int64 {
+	const (
+		nanosPerMicro = 1000
+		maxMicros     = math.MaxInt64 / nanosPerMicro // so that the product cannot overflow
+	)
+	return int64(min(t.Micros, maxMicros) * nanosPerMicro / max(t.Done, 1))
 }
 
 // Tallies has a Tally for each worker that has got a task of a job, sorted by the worker's name.
@@ -35,52 +38,52 @@ func (x Tally) Mean() int64 {
 type Tallies []Tally
 
 // Index returns the index that a worker has or would get, and whether it has a Tally.
-func (l Tallies) Index(worker string) (int, bool) {
-	return slices.BinarySearchFunc(l, worker, func(x Tally, worker string) int { return strings.Compare(x.Worker, worker) })
+func (ts Tallies) Index(worker string) (i int, found bool) {
+	return slices.BinarySearchFunc(ts, worker, func(tally Tally, worker string) int { return strings.Compare(tally.Worker, worker) })
 }
 
 // Sum returns the Tally of all workers together.
-func (l Tallies) Sum() (sum Tally) {
-	for _, x := range l {
-		sum.Done += x.Done
-		sum.Attempts += x.Attempts
-		sum.Micros = min(sum.Micros+x.Micros, math.MaxInt64)
-		sum.Failures += x.Failures
+func (ts Tallies) Sum() (sum Tally) {
+	for _, tally := range ts {
+		sum.Done += tally.Done
+		sum.Attempts += tally.Attempts
+		sum.Micros = min(sum.Micros+tally.Micros, math.MaxInt64)
+		sum.Failures += tally.Failures
 	}
 	return sum
 }
 
 // HasResults reports whether a worker is known to have results.
-func (l Tallies) HasResults(worker string) bool {
-	i, found := l.Index(worker)
-	return found && l[i].Done > 0
+func (ts Tallies) HasResults(worker string) bool {
+	i, found := ts.Index(worker)
+	return found && ts[i].Done > 0
 }
 
 // LacksResults reports whether a worker is known to have no results.
-func (l Tallies) LacksResults(worker string) bool {
-	i, found := l.Index(worker)
+func (ts Tallies) LacksResults(worker string) bool {
+	i, found := ts.Index(worker)
 	if !found {
-		return len(l) < MaxTallies // in a full list, a worker without a Tally may have results
+		return len(ts) < MaxTallies // in a full list, a worker without a Tally may have results
 	}
-	return l[i].Done == 0
+	return ts[i].Done == 0
 }
 
-func (l Tallies) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(l)))
-	for _, x := range l {
-		b = wire.AppendString(b, x.Worker)
-		for _, n := range [...]uint64{x.Done, x.Attempts, x.Micros, x.Failures} {
+func (ts Tallies) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(ts)))
+	for _, tally := range ts {
+		b = wire.AppendString(b, tally.Worker)
+		for _, n := range [...]uint64{tally.Done, tally.Attempts, tally.Micros, tally.Failures} {
 			b = wire.AppendUint(b, n)
 		}
 	}
 	return b
 }
 
-func readTallies(r *wire.Reader) (l Tallies) {
+func readTallies(r *wire.Reader) (tallies Tallies) {
 	for range r.Count() {
-		l = append(l, Tally{Worker: r.String(), Done: r.Uint(), Attempts: r.Uint(), Micros: r.Uint(), Failures: r.Uint()})
+		tallies = append(tallies, Tally{Worker: r.String(), Done: r.Uint(), Attempts: r.Uint(), Micros: r.Uint(), Failures: r.Uint()})
 	}
-	return l
+	return tallies
 }
 
 // Pace is the recent speed of a job. It counts only the time in which an attempt of the job ran, so
@@ -93,33 +96,35 @@ type Pace struct {
 
 // A Pace halves Time and Inputs when both exceed these limits, so that the recent past counts more.
 //
-// paceAttempts protects long tasks that run side by side and end together. The first of them adds
-// all their time, and the others add little but their inputs. A halving in between would make the
-// job look faster, so it waits until Time is much longer than one attempt.
+// paceHalvingAttempts protects long tasks that run side by side and end together. The first of them
+// adds all their time, and the others add little but their inputs. A halving in between would make
+// the job look faster, so it waits until Time is much longer than one attempt.
 const (
-	paceTime     = 300 * Second
-	paceInputs   = 64
-	paceAttempts = 8 // times the duration of the last attempt
+	paceHalvingTime     = 300 * Second
+	paceHalvingInputs   = 64
+	paceHalvingAttempts = 8 // times the duration of the last attempt
 )
 
 // Add counts a task that has just ended.
-func (p *Pace) Add(t *Task) {
-	// Leave out tasks that were cancelled or have never started, and fold tasks.
-	if t.State == Cancelled || t.Attempt == 0 || t.FoldOf != "" {
+func (p *Pace) Add(task *Task) {
+	if task.State == Cancelled || !task.hasStarted() || task.isFold() {
 		return
 	}
-	if p.Time > paceTime && p.Inputs > paceInputs && p.Time/paceAttempts > t.Finished-t.Started {
+	took := task.Finished - task.Started
+	if p.Time > paceHalvingTime && p.Inputs > paceHalvingInputs && p.Time/paceHalvingAttempts > took {
 		p.Time, p.Inputs = p.Time/2, p.Inputs/2
 	}
-	p.Time += max(t.Finished-max(t.Started, p.Until), 0) // only the time that no earlier task has added
-	p.Until = t.Finished
-	if t.Parent == "" { // tasks from other tasks have no inputs of the job
-		p.Inputs += max(t.InputsDone, 1)
+	p.Time += max(task.Finished-max(task.Started, p.Until), 0) // only the time that no earlier task has added
+	p.Until = task.Finished
+	if !task.isSubtask() { // subtasks have no inputs of the job
+		p.Inputs += max(task.InputsDone, 1)
 	}
 }
 
 func (p *Pace) append(b []byte) []byte {
-	return wire.AppendInt(wire.AppendInt(wire.AppendUint(b, p.Inputs), p.Time), p.Until)
+	b = wire.AppendUint(b, p.Inputs)
+	b = wire.AppendInt(b, p.Time)
+	return wire.AppendInt(b, p.Until)
 }
 
 func readPace(r *wire.Reader) Pace {
@@ -129,23 +134,22 @@ func readPace(r *wire.Reader) Pace {
 // RecentDurations has the time for one input in each of the last successful tasks of a job, in
 // nanoseconds.
 type RecentDurations struct {
-	list  [timedTasks]int64 // the oldest first
+	list  [maxRecentDurations]int64 // the oldest first
 	count int
 }
 
-// timedTasks is the number of successful tasks from which a job takes its typical duration.
-const timedTasks = 15
+// maxRecentDurations is the number of successful tasks from which a job takes its typical duration.
+const maxRecentDurations = 15
 
 // Add counts a task of the job that has just ended.
-func (d *RecentDurations) Add(t *Task) {
-	// Attempt is 0 if no worker has run the task.
-	if t.State != Succeeded || t.Attempt == 0 || !t.HasInputsOfJob() {
+func (d *RecentDurations) Add(task *Task) {
+	if task.State != Succeeded || !task.hasStarted() || !task.HasInputsOfJob() {
 		return
 	}
-	if d.count == timedTasks {
+	if d.count == maxRecentDurations {
 		d.count = copy(d.list[:], d.list[1:]) // drop the oldest
 	}
-	d.list[d.count] = max((t.Finished-t.Began())/t.inputCount(), 1)
+	d.list[d.count] = max((task.Finished-task.Began())/task.inputCount(), 1)
 	d.count++
 }
 
@@ -158,7 +162,7 @@ func (d *RecentDurations) append(b []byte) []byte {
 }
 
 func readRecentDurations(r *wire.Reader) (d RecentDurations) {
-	d.count = min(r.Count(), timedTasks)
+	d.count = min(r.Count(), maxRecentDurations)
 	for i := range d.count {
 		d.list[i] = r.Int()
 	}
@@ -171,17 +175,17 @@ func (j *Job) TypicalInput() int64 {
 	if j.Durations.count == 0 {
 		return 0
 	}
-	list := j.Durations.list // a copy of the array
-	slices.Sort(list[:j.Durations.count])
-	return list[(j.Durations.count-1)/2]
+	copied := j.Durations.list // an array, so the sort leaves the job unchanged
+	slices.Sort(copied[:j.Durations.count])
+	return copied[(j.Durations.count-1)/2]
 }
 
-// typicalTask returns the time that TypicalInput predicts for all inputs of a task, but at most
+// typicalDuration returns the time that TypicalInput predicts for all inputs of a task, but at most
 // MaxAhead, which is a year. It returns 0 if that time is unknown, as for folds and subtasks.
-func (j *Job) typicalTask(t *Task) int64 {
-	if !t.HasInputsOfJob() {
+func (j *Job) typicalDuration(task *Task) int64 {
+	if !task.HasInputsOfJob() {
 		return 0
 	}
-	inputs := t.inputCount()
+	inputs := task.inputCount()
 	return min(j.TypicalInput(), MaxAhead/inputs) * inputs
 }

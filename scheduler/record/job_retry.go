@@ -7,6 +7,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// "farm job retry" runs the inputs of a job again that have no result. The leader turns it into a
+// series of Replace commands, at least one for each [Unfinished] task. Each retry of a job is
+// called a round.
+
 // Replace is a step in the retry of a job. It replaces a task that did not succeed by new
 // tasks, one for each input without a result. The old task keeps its outcome, but the job
 // does not count it. If results of the old task are not folded yet, Replace also creates the
@@ -49,15 +53,17 @@ const MaxReplacements = 1024
 func (c *Replace) AppendTo(b []byte) []byte {
 	b = c.appendContinued(b)
 	if c.Resizes() {
-		b = wire.AppendInt(wire.AppendUint(append(b, cmdResized), uint64(c.CPUs)), c.Memory)
+		b = append(b, cmdResized)
+		b = wire.AppendUint(b, uint64(c.CPUs))
+		b = wire.AppendInt(b, c.Memory)
 	}
 	b = wire.AppendString(append(b, CmdReplace), c.Job)
 	b = wire.AppendUint(b, c.Round)
 	b = wire.AppendString(b, c.Task)
 	b = wire.AppendBool(b, c.Last)
 	b = wire.AppendUint(b, uint64(len(c.Items)))
-	for _, it := range c.Items {
-		b = wire.AppendBytes(wire.AppendString(b, it.ID), it.Body)
+	for _, item := range c.Items {
+		b = wire.AppendBytes(wire.AppendString(b, item.ID), item.Body)
 	}
 	return b
 }
@@ -65,7 +71,7 @@ func (c *Replace) AppendTo(b []byte) []byte {
 func readReplace(r *wire.Reader) *Replace {
 	c := &Replace{Job: r.String(), Round: r.Uint(), Task: r.String(), Last: r.Bool()}
 	for range r.Count() {
-		c.Items = append(c.Items, Replacement{r.String(), r.Bytes()})
+		c.Items = append(c.Items, Replacement{ID: r.String(), Body: r.Bytes()})
 	}
 	return c
 }
@@ -81,8 +87,8 @@ type Unfinished struct {
 // HasResults reports whether some inputs of the task have results.
 func (u Unfinished) HasResults() bool { return u.Part || u.Owed }
 
-// Replaces reports whether t, which has the ID of a replacement, comes from a retry of old. The
-// Replace that names this ID is then a repetition.
+// Replaces reports whether the task, which has the ID of a Replacement, comes from a retry of old.
+// The Replace that names this ID is then a repetition.
 func (t *Task) Replaces(old *Task) bool { return t.Job == old.Job && t.Order > old.Order }
 
 // InputEnd tells whether a job has received the end of its input.
@@ -96,38 +102,47 @@ const (
 )
 
 // LacksEnd reports whether the job may have further inputs that it has not received.
-func (j *Job) LacksEnd() bool { return !j.Sealed || j.Cancelled && j.AtCancel != EndReceived }
+func (j *Job) LacksEnd() bool {
+	// A cancellation seals the job too, so only AtCancel tells whether its client had done so.
+	return !j.Sealed || (j.Cancelled && j.AtCancel != EndReceived)
+}
 
-// BeginRound begins a retry of the job. upTo is the Order of the newest task.
-func (j *Job) BeginRound(round, upTo, level uint64) {
+// foldAtAfterOldCancel is the value with which a cancellation overwrites Job.FoldAt below the level
+// WholeJobs.
+const foldAtAfterOldCancel = LastPosition - 1
+
+// BeginRound begins a retry of the job. newestOrder is the Order of the newest task.
+func (j *Job) BeginRound(round, newestOrder, level uint64) {
 	if j.Cancelled && level >= since.WholeJobs {
 		j.Sealed, j.Resuming = !j.LacksEnd(), true // the job stays sealed only if it has all its inputs
-		// Below the level WholeJobs, a cancellation has overwritten FoldAt with this value. The
-		// position is lost, so the job folds in order when all tasks have ended.
-		if j.FoldAt == LastPosition-1 {
+		// The position is lost, so the job folds in order when all tasks have ended.
+		if j.FoldAt == foldAtAfterOldCancel {
 			j.FoldAt = 0
 		}
 	}
 	// In an ordered job, retried inputs keep their turn. So the fold must know all of them before
 	// it takes the first.
-	if j.Finished != 0 && j.KeepsPositions(level) {
+	if j.hasEnded() && j.KeepsPositions(level) {
 		j.Resuming = true
 	}
-	j.Round, j.RetryUpTo, j.Cancelled, j.AtCancel = round, upTo, false, EndUnknown
+	j.Round, j.RetryUpTo = round, newestOrder
+	j.Cancelled, j.AtCancel = false, EndUnknown
 }
 
 // The retry of a job can give its tasks another timeout, and lets them continue from the
 // checkpoints of their inputs.
 
-// continues reports whether the command has fields of the level ContinuedRetries.
-func (c *Replace) continues() bool { return c.Timeout != 0 || len(c.Checkpoints) > 0 }
+// hasContinuedFields reports whether the command has fields of the level ContinuedRetries.
+func (c *Replace) hasContinuedFields() bool { return c.Timeout != 0 || len(c.Checkpoints) > 0 }
 
-// appendContinued appends these fields before the rest of the command.
+// appendContinued appends Timeout and Checkpoints behind their prefix, unless both are empty.
 func (c *Replace) appendContinued(b []byte) []byte {
-	if !c.continues() {
+	if !c.hasContinuedFields() {
 		return b
 	}
-	b = wire.AppendUint(wire.AppendInt(append(b, cmdContinued), c.Timeout), uint64(len(c.Checkpoints)))
+	b = append(b, cmdContinued)
+	b = wire.AppendInt(b, c.Timeout)
+	b = wire.AppendUint(b, uint64(len(c.Checkpoints)))
 	for _, input := range c.Checkpoints {
 		b = wire.AppendUint(b, uint64(input))
 	}
@@ -141,11 +156,13 @@ func decodeContinued(r *wire.Reader) (Command, error) {
 	for range r.Count() {
 		checkpoints = append(checkpoints, uint32(r.Uint()))
 	}
-	t := r.Byte()
-	if (timeout == 0 && checkpoints == nil) || (t != CmdReplace && t != cmdResized) {
+	cmdType := r.Byte()
+	isEmpty := timeout == 0 && checkpoints == nil
+	canFollow := cmdType == CmdReplace || cmdType == cmdResized
+	if isEmpty || !canFollow {
 		return nil, wire.ErrCorrupt
 	}
-	cmd, err := DecodeCommandOfType(r, t)
+	cmd, err := DecodeCommandOfType(r, cmdType)
 	if err != nil {
 		return nil, err
 	}
@@ -157,7 +174,7 @@ func decodeContinued(r *wire.Reader) (Command, error) {
 // ContinuedAllowed checks the timeout and the checkpoints of a command.
 func (c *Replace) ContinuedAllowed(level uint64) Result {
 	switch {
-	case c.continues() && level < since.ContinuedRetries:
+	case c.hasContinuedFields() && level < since.ContinuedRetries:
 		return Refuse(Invalid, "a retry can change the timeout and keep checkpoints only from feature level %d on", since.ContinuedRetries)
 	case c.Timeout < 0:
 		return Refuse(Invalid, "the timeout of a retry cannot be negative")
@@ -177,13 +194,15 @@ type RaiseRetries struct {
 
 // AppendTo implements Command.
 func (c *RaiseRetries) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(b, cmdRaiseRetries), c.ID), uint64(c.Retries))
+	b = append(b, cmdRaiseRetries)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendUint(b, uint64(c.Retries))
 }
 
 // Resizes reports whether the command asks for other CPUs or memory.
 func (c *Replace) Resizes() bool { return c.CPUs != 0 || c.Memory != 0 }
 
-// decodeResized decodes the amounts of a Replace, and the Replace.
+// decodeResized decodes the CPUs and the memory of a Replace, and the Replace.
 func decodeResized(r *wire.Reader) (Command, error) {
 	cpus, memory := uint32(r.Uint()), r.Int()
 	if (cpus == 0 && memory == 0) || r.Byte() != CmdReplace {
@@ -210,20 +229,24 @@ func (l ChangedLimits) append(b []byte) []byte {
 	if l == (ChangedLimits{}) {
 		return b
 	}
-	b = wire.AppendInt(append(b, changedLimitsVersion), l.Timeout)
+	b = wire.AppendInt(append(b, prefixChangedLimits), l.Timeout)
 	return wire.AppendInt(wire.AppendUint(b, uint64(l.CPUs)), l.Memory)
-}
-
-// ApplyLimits gives a task that runs for a retry of the job the timeout of the command, and records
-// the command's limits.
-func (j *Job) ApplyLimits(c *Replace, t *Task, level uint64) {
-	t.Timeout = cmp.Or(c.Timeout, t.Timeout)
-	if level >= since.RaisedLimits && t.FoldOf == "" { // a fold task has no inputs
-		l := j.Changed
-		j.Changed = ChangedLimits{cmp.Or(c.Timeout, l.Timeout), cmp.Or(c.CPUs, l.CPUs), cmp.Or(c.Memory, l.Memory)}
-	}
 }
 
 func readChangedLimits(r *wire.Reader) ChangedLimits {
 	return ChangedLimits{Timeout: r.Int(), CPUs: uint32(r.Uint()), Memory: r.Int()}
+}
+
+// ApplyLimits gives a task that runs for a retry of the job the timeout of the command, and records
+// the command's limits.
+func (j *Job) ApplyLimits(cmd *Replace, task *Task, level uint64) {
+	task.Timeout = cmp.Or(cmd.Timeout, task.Timeout)
+	if level >= since.RaisedLimits && !task.isFold() { // a fold task has no inputs
+		old := j.Changed
+		j.Changed = ChangedLimits{
+			Timeout: cmp.Or(cmd.Timeout, old.Timeout),
+			CPUs:    cmp.Or(cmd.CPUs, old.CPUs),
+			Memory:  cmp.Or(cmd.Memory, old.Memory),
+		}
+	}
 }

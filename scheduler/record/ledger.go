@@ -11,9 +11,10 @@ import (
 	"farm/scheduler/internal/ledger"
 )
 
-// Work with a chosen ID leaves a receipt in the ledger of its namespace, so that a script that
-// starts again can skip it. Package internal/receipts has these rules. The types here are the facts
-// that tasks, steps and commands carry for them.
+// A user can choose the ID of a task or step. Such work leaves a receipt in the ledger of its
+// namespace, which is the list of its receipts. So a script that starts again can skip that work,
+// even after the task has expired. Package scheduler/internal/receipts has these rules. The types
+// here are the facts that tasks, steps and commands carry for them.
 
 // LedgerFacts has the rare facts about a task that concern receipts.
 type LedgerFacts struct {
@@ -51,8 +52,12 @@ func (t *Task) LedgerFacts() LedgerFacts {
 func (t *Task) Revival() Revival { return t.LedgerFacts().Revival }
 
 func (f *LedgerFacts) append(b []byte) []byte {
-	b = wire.AppendBool(wire.AppendString(f.Naming.append(b), f.Author), f.Escaped)
-	return wire.AppendBool(wire.AppendBool(wire.AppendInt(b, f.RanAt), f.LacksResult), f.LacksFiles)
+	b = f.Naming.append(b)
+	b = wire.AppendString(b, f.Author)
+	b = wire.AppendBool(b, f.Escaped)
+	b = wire.AppendInt(b, f.RanAt)
+	b = wire.AppendBool(b, f.LacksResult)
+	return wire.AppendBool(b, f.LacksFiles)
 }
 
 func readLedgerFacts(r *wire.Reader) *LedgerFacts {
@@ -62,7 +67,9 @@ func readLedgerFacts(r *wire.Reader) *LedgerFacts {
 }
 
 func (n *Naming) append(b []byte) []byte {
-	return wire.AppendString(wire.AppendString(wire.AppendBool(b, n.NoReceipt), n.Variable), n.SetID)
+	b = wire.AppendBool(b, n.NoReceipt)
+	b = wire.AppendString(b, n.Variable)
+	return wire.AppendString(b, n.SetID)
 }
 
 func readNaming(r *wire.Reader) Naming {
@@ -80,26 +87,29 @@ type StepTrace struct {
 }
 
 // Append appends the encoded facts.
-func (f *StepTrace) Append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.HasSent), f.Escaped), f.RevivesOnly), f.IsRestored)
+func (t *StepTrace) Append(b []byte) []byte {
+	b = wire.AppendBool(b, t.HasSent)
+	b = wire.AppendBool(b, t.Escaped)
+	b = wire.AppendBool(b, t.RevivesOnly)
+	return wire.AppendBool(b, t.IsRestored)
 }
 
 // IsChosen reports whether a user has chosen the ID of a task or step.
 func IsChosen(id string) bool { return !group.IsGenerated(id) && !group.IsGeneratedStep(id) }
 
 // ResultOf returns the part of a task's result that its receipt keeps.
-func ResultOf(t *Task) ledger.Result {
-	r := ledger.Result{HadFiles: t.OutputFiles() != nil, Imports: len(t.Options.Imports()) > 0}
-	r.IsLarge = t.LargeResult != nil || len(t.Outcome) > ledger.MaxOutcome
+func ResultOf(task *Task) ledger.Result {
+	r := ledger.Result{HadFiles: task.OutputFiles() != nil, Imports: len(task.Options.Imports()) > 0}
+	r.IsLarge = task.LargeResult != nil || len(task.Outcome) > ledger.MaxOutcome
 	if !r.IsLarge {
-		r.Outcome = t.Outcome
+		r.Outcome = task.Outcome
 	}
 	return r
 }
 
 // NameIn returns the name of a variable or declaration in the key of an item, or "".
 func NameIn(key string) (name string, isDeclaration bool) {
-	name, isDeclaration = strings.CutPrefix(key, "d/") // "d/" begins the key of a declaration
+	name, isDeclaration = strings.CutPrefix(key, declarationPrefix)
 	if isDeclaration {
 		return name, true
 	}
@@ -130,10 +140,11 @@ func SumOfBytes(b []byte) ContentSum {
 	return ContentSum(binary.BigEndian.Uint64(hash[:]) | 1) // 0 is reserved for a missing item
 }
 
-// Anew tells the user how to let a script begin anew that the receipts of its earlier run refuse.
+// Anew is advice for a user whose script has started again, and was refused because of the receipts
+// of its earlier run. It lists what the user must do so that the script can begin anew.
 type Anew struct {
-	Stop   []string // loops that run in the namespaces
-	Remove []string // namespaces
+	Stop   []string // loops to stop, because they run in the namespaces
+	Remove []string // namespaces to remove
 	// KeepsID means that the refused command has had an effect that no removal of namespaces takes
 	// back. A loop must then be removed too, and a step needs a new ID.
 	KeepsID bool
@@ -146,9 +157,8 @@ type Anew struct {
 // CancelsTimers reports whether the removal of the namespaces must cancel timers that others have
 // set there.
 func (a *Anew) CancelsTimers(timersIn func(namespace string) []*Task) bool {
-	return slices.ContainsFunc(a.Remove, func(name string) bool {
-		return slices.ContainsFunc(timersIn(name), func(t *Task) bool { return !t.IsOwnMessage() })
-	})
+	isSetByOthers := func(timer *Task) bool { return !timer.IsOwnMessage() }
+	return slices.ContainsFunc(a.Remove, func(name string) bool { return slices.ContainsFunc(timersIn(name), isSetByOthers) })
 }
 
 // ReceiptsItem is the key under which the delta of an import has the receipts of its export, and
@@ -178,9 +188,9 @@ func DecodeReceipts(exported []byte) (*ledger.Copy, Result) {
 	return c, Result{Code: OK}
 }
 
-// AdoptWork lets all new work leave receipts, and gives them to a portion of the named tasks and
-// loops that the farm still has. The leader proposes it from the level NamespaceReceipts on, until
-// all have them.
+// AdoptWork migrates a farm to receipts. It lets all new work leave receipts, and "adopts" a
+// portion of the existing tasks and loops with chosen IDs, which means that it gives them receipts.
+// The leader proposes it from the level NamespaceReceipts on, until all are adopted.
 //
 // Until then, two older mechanisms serve instead: [LoopMarker], and a retention class for the tasks
 // that have prepared a loop. Both go afterwards. Nobody knows which variables and declarations an
@@ -218,8 +228,8 @@ func (a *Adoption) KeepsMarks() bool { return a.Phase < RemovingMarks }
 // Load decodes the record of the adoption.
 func (a *Adoption) Load(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != RecordVersion {
-		return &VersionError{"record of the adoption", v, RecordVersion}
+	if format := r.Byte(); format != RecordVersion {
+		return &VersionError{What: "record of the adoption", Got: format, Want: RecordVersion}
 	}
 	*a = Adoption{Phase: AdoptionPhase(r.Byte()), Next: r.String()}
 	return r.Done()

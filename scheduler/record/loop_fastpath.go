@@ -1,16 +1,16 @@
 package record
 
 import (
-	"slices"
-
 	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
 	"farm/scheduler/since"
 )
 
-// FastPathInfo tells the leader how a fast-path run must go on. In such a run, the leader and the
-// workers run the rounds of a loop without tasks and without the log. The changes stay on the
-// workers, as part of a store interval.
+// On the fast path, the leader and the workers run the rounds of a loop without tasks and without
+// the log. The changes stay on the workers, as part of a store interval. The state still decides
+// when such a run must end: the leader reads that in a [FastPathInfo], and reports its progress
+// with [AdvanceFastPath].
+
+// FastPathInfo tells the leader how a fast-path run must go on.
 type FastPathInfo struct {
 	Loop   string   // ID of the loop
 	Number uint64   // identifies the run
@@ -70,23 +70,30 @@ type FastPathEnd struct {
 // AppendTo implements Command.
 func (c *AdvanceFastPath) AppendTo(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdAdvanceFastPath), c.Loop)
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, c.FastPath), c.Serial), c.Round)
-	b = wire.AppendString(wire.AppendInt(wire.AppendUint(b, c.DirectMessages), c.Slowest), c.Lost)
+	b = wire.AppendUint(b, c.FastPath)
+	b = wire.AppendUint(b, c.Serial)
+	b = wire.AppendUint(b, c.Round)
+	b = wire.AppendUint(b, c.DirectMessages)
+	b = wire.AppendInt(b, c.Slowest)
+	b = wire.AppendString(b, c.Lost)
 	b = wire.AppendUint(b, uint64(len(c.Notes)))
-	for _, n := range c.Notes {
-		b = wire.AppendUint(wire.AppendUint(b, n.Round), n.Position)
-		b = wire.AppendBytes(wire.AppendBool(b, n.IsPart), n.Outcome)
+	for _, output := range c.Notes {
+		b = wire.AppendUint(wire.AppendUint(b, output.Round), output.Position)
+		b = wire.AppendBytes(wire.AppendBool(b, output.IsPart), output.Outcome)
 	}
 	b = wire.AppendBool(b, c.End != nil)
-	if e := c.End; e != nil {
-		b = AppendStrings(wire.AppendUint(b, e.Superstep), e.Unheard)
-		b = wire.AppendBool(wire.AppendInt(b, e.Elapsed), e.IsFull)
+	if end := c.End; end != nil {
+		b = AppendStrings(wire.AppendUint(b, end.Superstep), end.Unheard)
+		b = wire.AppendBool(wire.AppendInt(b, end.Elapsed), end.IsFull)
 	}
 	return b
 }
 
 func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
-	c := &AdvanceFastPath{Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(), DirectMessages: r.Uint(), Slowest: r.Int(), Lost: r.String()}
+	c := &AdvanceFastPath{
+		Loop: r.String(), FastPath: r.Uint(), Serial: r.Uint(), Round: r.Uint(),
+		DirectMessages: r.Uint(), Slowest: r.Int(), Lost: r.String(),
+	}
 	for range r.Count() {
 		c.Notes = append(c.Notes, FastPathOutput{Round: r.Uint(), Position: r.Uint(), IsPart: r.Bool(), Outcome: r.Bytes()})
 	}
@@ -98,7 +105,4 @@ func readAdvanceFastPath(r *wire.Reader) *AdvanceFastPath {
 
 // KnowsFastPaths reports whether the release of a worker can take part in a fast-path run, if the
 // farm's level can.
-func (w *Worker) KnowsFastPaths() bool {
-	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FastPathRounds))
-}
+func (w *Worker) KnowsFastPaths() bool { return w.supportsLevel(since.FastPathRounds) }

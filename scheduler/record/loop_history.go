@@ -6,7 +6,12 @@ import (
 	"farm/scheduler/since"
 )
 
-// LoopHistory has the output, warnings, values and files of a loop's rounds.
+// The rounds of a loop leave few tasks that a user could read. So each loop has a loop history,
+// with the output, warnings, values and files of its rounds. Package scheduler/internal/loops
+// stores it. This file has its entries, the query that reads it, and the commands that free its
+// files.
+
+// LoopHistory is the answer to a [LoopHistoryQuery].
 type LoopHistory struct {
 	// Value is the newest value that the part in the first namespace has returned, among the values
 	// that the token sees. It is JSON, unless it was cut or JSON cannot represent it.
@@ -18,6 +23,8 @@ type LoopHistory struct {
 	// BeginsLate is set if the first rounds have run below the level LoopHistories, or if their
 	// history has expired.
 	BeginsLate bool
+
+	// The query chooses which of the following three groups are set.
 
 	Output                []LoopHistoryEntry
 	FirstEntry, NextEntry uint64 // numbers of the first entry that was read, and of the one after the last
@@ -41,7 +48,8 @@ type LoopHistoryQuery struct {
 	LastEntries           uint64 // unless it is 0, the output begins with at most so many entries
 }
 
-// LoopHistorySpace describes the received files of a loop history.
+// LoopHistorySpace describes the space that a loop history takes, and which of its files a client
+// has received.
 type LoopHistorySpace struct {
 	ID       string // for ReceiveFiles; empty below feature level 11
 	Received uint64 // the greatest ReceiveFiles.NextBundle so far
@@ -60,7 +68,8 @@ type LoopHistoryEntry struct {
 	Scope Scope // of the task; zero for an entry that farm has written
 }
 
-// Kinds of entries. LoopEntry in internal/api/farm.proto describes them.
+// Kinds of entries: first those of output, and then those of warnings. LoopEntry in
+// internal/api/farm.proto describes them.
 const (
 	EntryStdout  = "stdout"
 	EntryStderr  = "stderr"
@@ -88,7 +97,9 @@ const (
 
 // Append encodes an entry.
 func (e *LoopHistoryEntry) Append(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, e.Round), e.Kind), e.Text)
+	b = wire.AppendUint(b, e.Round)
+	b = wire.AppendString(b, e.Kind)
+	b = wire.AppendString(b, e.Text)
 	return e.Scope.AppendKey(b)
 }
 
@@ -102,13 +113,9 @@ func (e *LoopHistoryEntry) Repeats(earlier LoopHistoryEntry) bool {
 // HidesEntry reports whether an entry stems from a task beyond the patterns of a token, which can
 // be nil. The messages of a loop can leave its group.
 func (t *Token) HidesEntry(e LoopHistoryEntry) bool {
-	// These entries come from farm, and not from a task.
-	isNote := e.Kind == EntryDropped || e.Kind == EntryMoreWarnings || e.Kind == EntryChanged
-	return t.HasPatterns() && !isNote && !t.Sees(e.Scope)
+	isFromFarm := e.Kind == EntryDropped || e.Kind == EntryMoreWarnings || e.Kind == EntryChanged
+	return t.HasPatterns() && !isFromFarm && !t.Sees(e.Scope)
 }
-
-// HasPatterns reports whether a token, which can be nil, applies only to some namespaces or queues.
-func (t *Token) HasPatterns() bool { return t != nil && !t.Unrestricted() }
 
 // ScopeOfValue returns the encoded scope under which a loop history keeps the value of a part.
 func (t *Task) ScopeOfValue(level uint64) string {
@@ -138,7 +145,9 @@ type ReceiveFiles struct {
 
 // AppendTo implements Command.
 func (c *ReceiveFiles) AppendTo(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(append(b, cmdReceiveFiles), c.Loop), c.LoopHistory)
+	b = append(b, cmdReceiveFiles)
+	b = wire.AppendString(b, c.Loop)
+	b = wire.AppendString(b, c.LoopHistory)
 	return wire.AppendUint(b, c.NextBundle)
 }
 
@@ -149,11 +158,4 @@ type FreeFiles struct{ Bytes uint64 }
 // AppendTo implements Command.
 func (c *FreeFiles) AppendTo(b []byte) []byte {
 	return wire.AppendUint(append(b, cmdFreeFiles), c.Bytes)
-}
-
-// HasValueOrOutput reports whether a command prints something on standard output for a succeeded
-// task.
-func (t *Task) HasValueOrOutput() bool {
-	o := ReadOutcome(t.Outcome)
-	return t.LargeResult != nil || len(o.Value) > 0 || len(o.Stdout) > 0
 }

@@ -7,11 +7,15 @@ import (
 	"farm/scheduler/since"
 )
 
-// WorkingCopy tells a worker on which variables a task of a loop runs, or how a task outside loops
-// shares the worker with loops.
-//
 // During a store interval, the rounds of a loop commit nothing. The worker keeps the changed
 // variables of each namespace as a working copy, until a store commits them.
+//
+// A command that takes a worker, a queue or a program away could cost these rounds. So the leader
+// first asks the affected loops to store ([StoreLoops]). The predicates at the end of this file
+// tell which commands and workers that concerns.
+
+// WorkingCopy is a part of an assignment. It tells a worker on which variables a task of a loop
+// runs, or how a task outside loops shares the worker with loops.
 type WorkingCopy struct {
 	StoreInterval uint64 // 0 if the task starts from the committed items, and reports its changes
 	Count         uint64 // tasks of the store interval that run in the namespace before this one
@@ -23,7 +27,7 @@ type WorkingCopy struct {
 	// the message has its own.
 	Lent      []byte
 	FallsBack bool // the loop falls back to ordinary rounds if the report has Complete.Undraftable
-	IsDefault bool // only with FallsBack: no command has set its interval
+	IsDefault bool // only with FallsBack: the loop has the default store interval
 
 	// A task that opens or reports a fast-path run runs no code. In such a run, the rounds need
 	// neither tasks nor the log. These fields have the number of the run, or 0.
@@ -31,8 +35,8 @@ type WorkingCopy struct {
 	LastSuperstep                  uint64 // of the reported fast-path run
 	Unheard                        bool   // the task's worker is in FastPathEnd.Unheard
 
-	// If NonLoopSlots is not 0, a task outside a store interval starts only while fewer tasks
-	// outside loops run. It also leaves StoreIntervalSlots to store intervals.
+	// If NonLoopSlots is not 0, a task outside a store interval starts only while fewer than that
+	// many tasks outside loops run. It also leaves StoreIntervalSlots slots to store intervals.
 	NonLoopSlots, StoreIntervalSlots int
 }
 
@@ -42,6 +46,19 @@ const MaxStoreEvery = 24 * 3600 * Second
 // ActsOutside reports whether needs include a grant to write to a folder or to use the network.
 func ActsOutside(needs []string) bool {
 	return kinds.MayWrite(needs) || slices.Contains(needs, kinds.Grant{Access: kinds.Network}.Capability())
+}
+
+// CanActOutside reports whether an attempt on the worker could reach the network, or change files
+// that outlast it.
+func (t *Task) CanActOutside(worker *Worker) bool {
+	if t.Options.WorkKind().Name == kinds.Cell { // cells are isolated on each worker
+		return false
+	}
+	_, lacksSandbox := kinds.NoSandboxIn(worker.Has)
+	return lacksSandbox || slices.ContainsFunc(t.Needs(), func(need string) bool {
+		grant, isGrant := kinds.GrantOf(need)
+		return isGrant && grant.Access != kinds.Read
+	})
 }
 
 // StoreLoops asks loops for a store. It needs the level RequestedStores.
@@ -60,7 +77,8 @@ const StoreHold = 3 * Second
 type NeededStores struct {
 	Loops []string // for StoreLoops; empty if the command concerns no loop with store intervals
 
-	// Awaited names one of them that has working copies which it can still store, or is empty.
+	// Awaited names one of these loops that has working copies which it can still store, or is
+	// empty.
 	Awaited   string
 	HasRounds bool // these working copies include a finished round
 	Storing   bool // their store has begun
@@ -78,17 +96,13 @@ func (c *SetQueue) Restricts() bool {
 	return changesLimit || (c.Paused != nil && *c.Paused)
 }
 
-// DefaultDrainTimeout is the time that a stopping node waits for stores, and a worker unless it
-// names another.
+// DefaultDrainTimeout is the time for which a stopping node waits for stores. A stopping worker
+// waits as long, unless it has a Worker.DrainTimeout.
 const DefaultDrainTimeout = 10 * Second
-
-// DrainingVersion is the byte before the rest of the record of a worker with a DrainTimeout.
-const DrainingVersion = 120
 
 // WaitsForStores reports whether a worker that stops keeps running the tasks of its working copies.
 func (w *Worker) WaitsForStores(level uint64) bool {
-	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
-	return level >= since.PlannedEnds && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.PlannedEnds)))
+	return level >= since.PlannedEnds && w.supportsLevel(since.PlannedEnds)
 }
 
 // EndsBefore reports whether the known lifetime of a worker is over before a log time.
@@ -96,12 +110,4 @@ func (w *Worker) EndsBefore(at int64) bool { return w.Offer.Ends != 0 && w.Offer
 
 // KnowsFallbacks reports whether the release of a worker sets Complete.Undraftable, if the farm's
 // level does.
-func (w *Worker) KnowsFallbacks() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.DefaultStoreIntervals))
-}
-
-// dividesSlots reports whether the release of a worker follows WorkingCopy.NonLoopSlots, if the
-// farm's level does.
-func (w *Worker) dividesSlots() bool {
-	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.FirmAnchors))
-}
+func (w *Worker) KnowsFallbacks() bool { return w.supportsLevel(since.DefaultStoreIntervals) }

@@ -9,9 +9,9 @@ import (
 	"farm/internal/work/group"
 )
 
-// From the level RestartedScripts until AdoptWork, a loop leaves a marker in each namespace of its
-// group. So these rules serve only the replay of logs, and farms with a node of release 0.11. The
-// marker is for a script that starts again:
+// A script that has run a loop can be started again. The farm must then decide whether the loop can
+// continue from the variables that its namespaces have now. For that, a loop leaves a marker in
+// each namespace of its group:
 //
 //   - It shows whether other work has overwritten the loop's variables.
 //   - It tells a repeated setup, the work that prepares the variables before round 1, from other
@@ -21,13 +21,18 @@ import (
 //
 // A marker lasts until the loop is forgotten, removed or undone. It outlasts its namespace, because
 // many scripts begin with a removal.
+//
+// Markers exist from the level RestartedScripts on, until [AdoptWork] replaces them by receipts. So
+// these rules serve only the replay of logs, and farms with a node of release 0.11.
+//
+// A "set" is a task that sets a variable without running code, as "farm set" does.
 
 // The records of loop markers, and their limits.
 const (
-	MarkersPrefix = "Sm/" // + namespace: its markers, the oldest first
+	MarkersPrefix = "Sm/" // the namespace follows; the record has its markers, the oldest first
 
-	MaxMarks           = 8   // of a namespace
-	MaxMarkedVariables = 256 // of a marker
+	MaxMarks           = 8   // markers of a namespace
+	MaxMarkedVariables = 256 // variables of a marker
 )
 
 // LoopMarker is the marker of one loop in one namespace.
@@ -38,7 +43,7 @@ type LoopMarker struct {
 	IsPartial bool   // the loop has changed variables that the list lacks
 	Variables []MarkedVariable
 
-	// From the level RecordedSetups on.
+	// The following fields are set from the level RecordedSetups on.
 	KnowsSetups bool            // the loop has first changed the namespace at that level
 	Setups      []ContentSum    // the SetupSum of each task that has prepared the variables
 	Others      []OtherVariable // sorted by key, like variables
@@ -77,7 +82,9 @@ func (m *LoopMarker) AppendSetups(b []byte) []byte {
 	}
 	b = wire.AppendUint(b, uint64(len(m.Others)))
 	for _, v := range m.Others {
-		b = wire.AppendUint(wire.AppendString(wire.AppendString(b, v.Key), v.Task), uint64(v.Left))
+		b = wire.AppendString(b, v.Key)
+		b = wire.AppendString(b, v.Task)
+		b = wire.AppendUint(b, uint64(v.Left))
 	}
 	return b
 }
@@ -96,27 +103,20 @@ func (m *LoopMarker) ReadSetups(r *wire.Reader) {
 	}
 }
 
-// OutcomeOf reports whether a delta changes an item, and returns the new item, or nil for a
-// removal.
-func (c *Delta) OutcomeOf(key string) (it *Item, changes bool) {
-	at, isPut := slices.BinarySearchFunc(c.Put, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
-	if isPut {
-		return &c.Put[at], true
-	}
-	_, isDeleted := slices.BinarySearch(c.Delete, key)
-	return nil, isDeleted
-}
-
-// IsSteeredBy reports whether the change c by the task t steers a running or failed loop: it is
+// IsSteeredBy reports whether the delta of another task steers a running or failed loop: it is
 // meant for the later rounds. The loop history records such a change, and the marker does not.
 //
 // A script that starts again repeats its setup, and that does not steer. After a failure the user
 // has often edited the setup. So in a failed loop, each change of the loop's own variables counts
-// as a setup.
-func (m *LoopMarker) IsSteeredBy(t *Task, c *Delta, isRunning bool) bool {
+// as a setup. The same holds for a marker that does not know the setups.
+func (m *LoopMarker) IsSteeredBy(task *Task, delta *Delta, isRunning bool) bool {
 	repeatsSetup := func(v MarkedVariable) bool {
-		it, changes := c.OutcomeOf(v.Key)
-		return changes && (!isRunning || !m.KnowsSetups || m.RepeatsSetup(t, &v, SumOf(it)))
+		it, changes := delta.OutcomeOf(v.Key)
+		if !changes {
+			return false
+		}
+		eachChangeCounts := !isRunning || !m.KnowsSetups
+		return eachChangeCounts || m.RepeatsSetup(task, &v, SumOf(it))
 	}
 	return !slices.ContainsFunc(m.Variables, repeatsSetup)
 }
@@ -140,9 +140,9 @@ func (v OtherVariable) IsNew() bool { return v.Left == 0 }
 // SetupSum identifies the work by which a task changes a variable. For a cell or method, it is the
 // hash of the code and the arguments. For a set, it is the hash of the variable's key. The body of
 // a set would not do, because it includes the version of the namespace, which differs in each run.
-func SetupSum(t *Task, key string) ContentSum {
-	if t.Kind == Run {
-		return SumOfBytes(t.ReadBody())
+func SetupSum(task *Task, key string) ContentSum {
+	if task.Kind == Run {
+		return SumOfBytes(task.ReadBody())
 	}
 	return SumOfBytes([]byte(key))
 }
@@ -151,8 +151,8 @@ func SetupSum(t *Task, key string) ContentSum {
 // scripts end with such a step. If the script then begins anew in the same namespace, that step
 // must not count as the setup of the new loop.
 //
-// A task without an ID is different, because it can be the reset between two loops. It counts as a
-// setup, unless the first loop has already continued after an earlier reset of that variable.
+// A task without a chosen ID is different, because it can be the reset between two loops. It counts
+// as a setup, unless the first loop has already continued after an earlier reset of that variable.
 func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 	emptied := 0
 	for _, v := range m.Variables {
@@ -171,14 +171,16 @@ func (m *LoopMarker) WasEmptiedBy(version Version) bool {
 // sum identifies the new content of the variable. The removal of a namespace always counts as such
 // a repetition. Many scripts begin with a removal, and it leaves no history in which to look for
 // it.
-func (m *LoopMarker) RepeatsSetup(t *Task, v *MarkedVariable, sum ContentSum) bool {
-	switch k := t.Link(); {
-	case !m.KnowsSetups, k != nil && k.InLoop:
+func (m *LoopMarker) RepeatsSetup(task *Task, v *MarkedVariable, sum ContentSum) bool {
+	link := task.Link()
+	isOfLoop := link != nil && link.InLoop
+	switch {
+	case !m.KnowsSetups || isOfLoop:
 		return false
-	case t.Kind == Drop:
+	case task.Kind == Drop:
 		return true
-	case t.Kind != Run && sum != v.First: // a set with another value
+	case task.Kind != Run && sum != v.First: // a set with another value
 		return false
 	}
-	return slices.Contains(m.Setups, SetupSum(t, v.Key))
+	return slices.Contains(m.Setups, SetupSum(task, v.Key))
 }

@@ -6,9 +6,9 @@ import (
 	"farm/internal/base/wire"
 )
 
-// An outcome is the message Outcome of internal/api/farm.proto. Only steps look into it. The
-// scheduler reads the few fields itself, so that the result can never depend on the version of a
-// library.
+// The outcome of a task has its value, its output and its error. It is the message Outcome of
+// internal/api/farm.proto, from which steps and loop histories need a few fields. The scheduler
+// decodes these fields itself, so that the result can never depend on the version of a library.
 
 // OutcomeParts has the fields of an outcome that a loop history uses. They share its memory.
 type OutcomeParts struct {
@@ -39,15 +39,18 @@ const (
 	BytesField  = 2
 )
 
+// wireTypeBits is the number of low bits that the wire type takes in the tag of a field.
+const wireTypeBits = 3
+
 // maxNamesHash is the greatest length of OutcomeParts.FileNames.
 const maxNamesHash = 32
 
 // ReadOutcome decodes an outcome. It returns the zero value for bytes that are not an outcome.
 func ReadOutcome(b []byte) (o OutcomeParts) {
-	var shown []byte
+	var valueAsText []byte
 	isValid := ReadFields(b, func(field uint64, content []byte, isSet bool) {
 		if field == fieldValueShown {
-			shown = content
+			valueAsText = content
 		}
 		o.set(field, content, isSet)
 	})
@@ -55,22 +58,31 @@ func ReadOutcome(b []byte) (o OutcomeParts) {
 		return OutcomeParts{}
 	}
 	if len(o.Value) == 0 { // the value has no JSON
-		o.Value = shown
+		o.Value = valueAsText
 	}
 	return o
 }
 
+// HasValueOrOutput reports whether the command line prints something on standard output for a
+// succeeded task.
+func (t *Task) HasValueOrOutput() bool {
+	o := ReadOutcome(t.Outcome)
+	return t.LargeResult != nil || len(o.Value) > 0 || len(o.Stdout) > 0
+}
+
 // ReadFields passes the fields of a protocol buffer to a function, and reports whether all were
-// valid. use gets the content of a field with bytes, or for a number whether it is not 0.
-func ReadFields(b []byte, use func(field uint64, content []byte, isSet bool)) bool {
+// valid. visit gets the content of a field with bytes. For a number it gets only isSet, which tells
+// that the number is not 0.
+func ReadFields(b []byte, visit func(field uint64, content []byte, isSet bool)) bool {
 	r := wire.NewReader(b)
-	for len(r.Rest()) > 0 && r.Err() == nil {
-		// The low 3 bits are the wire type, and the rest is the field's number.
-		switch tag := r.Uint(); tag & 7 {
+	for hasMore(r) && r.Err() == nil {
+		tag := r.Uint()
+		field, wireType := tag>>wireTypeBits, tag&(1<<wireTypeBits-1)
+		switch wireType {
 		case VarintField:
-			use(tag>>3, nil, r.Uint() != 0)
+			visit(field, nil, r.Uint() != 0)
 		case BytesField:
-			use(tag>>3, r.Bytes(), false)
+			visit(field, r.Bytes(), false)
 		default:
 			return false
 		}
@@ -106,11 +118,11 @@ func (o *OutcomeParts) HasText() bool {
 
 // Warnings returns the warnings of an outcome, as copies of an entry that names their task. isPart
 // tells whether that task is the part of a loop, and not a message.
-func (o *OutcomeParts) Warnings(from LoopHistoryEntry, isPart bool) (list []LoopHistoryEntry) {
+func (o *OutcomeParts) Warnings(entry LoopHistoryEntry, isPart bool) (list []LoopHistoryEntry) {
 	add := func(kind string, text []byte) {
 		if len(text) > 0 {
-			from.Kind, from.Text = kind, ClipText(text, maxWarningBytes)
-			list = append(list, from)
+			entry.Kind, entry.Text = kind, ClipText(text, maxWarningBytes)
+			list = append(list, entry)
 		}
 	}
 	if isPart {
@@ -120,14 +132,16 @@ func (o *OutcomeParts) Warnings(from LoopHistoryEntry, isPart bool) (list []Loop
 	}
 	add(EntryNotice, o.notice)
 	for line := range bytes.Lines(o.Stderr) {
-		if bytes.HasPrefix(line, []byte("warning: ")) && len(list) < 2*MaxWarningsOfKind {
+		isWarning := bytes.HasPrefix(line, []byte("warning: "))
+		if isWarning && len(list) < 2*MaxWarningsOfKind {
 			add(entryPrinted, bytes.TrimRight(line, "\r\n"))
 		}
 	}
 	return list
 }
 
-// ClipText returns a text, or its beginning and an ellipsis. It keeps the last character whole.
+// ClipText returns a text, or its beginning and an ellipsis. It drops a last character that the
+// limit would cut, and all other invalid UTF-8 of that beginning.
 func ClipText(text []byte, limit int) string {
 	if len(text) <= limit {
 		return string(text)

@@ -8,6 +8,10 @@ import (
 	"farm/internal/chunk"
 )
 
+// Each node keeps all live tasks in memory. The memory budget is an estimate of that memory, on
+// which all nodes agree, and beyond whose limit the farm refuses work. This file computes the
+// footprint of a task, which is the number of bytes that it counts in the budget.
+
 // SetMemory sets the limit of the memory budget. It needs the level CountedMemory.
 type SetMemory struct {
 	Bytes uint64 // 0: no limit
@@ -16,7 +20,9 @@ type SetMemory struct {
 
 // AppendTo implements Command.
 func (c *SetMemory) AppendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(append(b, cmdSetMemory), c.Bytes), c.Node)
+	b = append(b, cmdSetMemory)
+	b = wire.AppendUint(b, c.Bytes)
+	return wire.AppendString(b, c.Node)
 }
 
 // The bytes that objects count in the memory budget, without their texts and lists. They include
@@ -24,27 +30,28 @@ func (c *SetMemory) AppendTo(b []byte) []byte {
 // CountedMemory, so they cannot follow the size of a struct. TestMemoryBudgetFollowsTheHeap
 // compares them with the real memory.
 const (
-	TaskMemory    = 720
-	optionsMemory = 360
-	partMemory    = 160 // an option or a history with an allocation of its own
-	ElementMemory = 48  // an element of a list
+	TaskMemory       = 720
+	optionsMemory    = 360
+	allocationMemory = 160 // an option or a history with an allocation of its own
+	ElementMemory    = 48  // an element of a list
 	// A task with namespaces can need an entry of its own in the index of package taskindex.
-	classMemory     = 500
-	KeyMemory       = 500 // a key of a queue
-	NamespaceMemory = 270
-	KeptMemory      = 240 // a finished task that stays for its object; from the level WantedFailures
-	JobMemory       = 4 << 10
+	indexEntryMemory = 500
+	KeyMemory        = 500 // a key of a queue
+	NamespaceMemory  = 270
+	KeptMemory       = 240 // a finished task that stays for its object; from the level WantedFailures
+	JobMemory        = 4 << 10
 )
 
 // Footprint returns the bytes that a live task counts in the memory budget. It reads only what the
 // task's record has.
 func (t *Task) Footprint() int {
-	n := TaskMemory + TextMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker) + Allocated(len(t.Body)) + t.CauseFootprint()
+	n := TaskMemory + TextMemory(t.ID, t.Namespace, t.Job, t.FoldOf, t.Parent, t.By, t.Worker)
+	n += Allocated(len(t.Body)) + t.CauseFootprint()
 	for i := range t.Earlier {
 		n += ElementMemory + Allocated(len(t.Earlier[i].Outcome))
 	}
 	if t.Namespace != "" || t.IsTransaction() {
-		n += classMemory
+		n += indexEntryMemory
 	}
 	if t.Separate != nil { // its large body has a record of its own
 		n += ElementMemory
@@ -71,39 +78,39 @@ func (t *Task) CauseFootprint() int {
 // Footprint returns the part of [Task.Footprint] for the options.
 func (o *TaskOptions) Footprint() int {
 	n := optionsMemory + TextMemory(o.Queue, o.Key, o.Trace, o.Work, o.Origin, o.SentFrom) + ListMemory(o.Needs)
-	n += 3 * ListMemory(o.After) // State.dependencies has two entries for each
+	n += 3 * ListMemory(o.After) // the list itself, and two entries in State.dependencies for each
 	if o.Unique != nil {
 		n += ElementMemory + TextMemory(o.Unique.Key)
 	}
 	if o.Sharing != nil {
-		n += partMemory
+		n += allocationMemory
 	}
 	for _, im := range o.Imports() {
 		// The name is also in a namespace queue, and in the index of package taskindex.
 		n += 2*ElementMemory + 2*TextMemory(im.Name)
 	}
 	if o.Requires != nil {
-		n += partMemory
+		n += allocationMemory
 	}
-	if x := o.Binding; x != nil {
-		n += partMemory + TextMemory(x.Timer, x.Request, x.Reply, x.Sender)
+	if binding := o.Binding; binding != nil {
+		n += allocationMemory + TextMemory(binding.Timer, binding.Request, binding.Reply, binding.Sender)
 	}
 	// o.Sending is not counted. The other figures cover it, and the messages of a superstep that
 	// have fitted into the budget must still fit.
 	if o.Step != nil {
-		n += partMemory + TextMemory(o.Step.ID)
+		n += allocationMemory + TextMemory(o.Step.ID)
 	}
-	if f := o.Remarks.Get().ledger; f != nil {
-		n += partMemory + TextMemory(f.Author, f.Variable, f.SetID)
+	if facts := o.Remarks.Get().ledger; facts != nil {
+		n += allocationMemory + TextMemory(facts.Author, facts.Variable, facts.SetID)
 	}
-	if f := o.Remarks.Get().stage; f != nil {
-		n += partMemory + len(f.Batches)*ElementMemory
+	if facts := o.Remarks.Get().stage; facts != nil {
+		n += allocationMemory + len(facts.Batches)*ElementMemory
 	}
 	if o.Place != nil {
 		n += ElementMemory
 	}
 	if o.Fingerprint != nil {
-		n += partMemory
+		n += allocationMemory
 	}
 	if o.Confined != nil {
 		for _, token := range o.Confined.Tokens { // after Load, each task has its own copy
@@ -111,11 +118,11 @@ func (o *TaskOptions) Footprint() int {
 		}
 	}
 	if o.failedAttempts != nil {
-		n += partMemory + len(o.failedAttempts.List)*ElementMemory
+		n += allocationMemory + len(o.failedAttempts.List)*ElementMemory
 	}
 	if o.Attached != nil {
 		for _, m := range o.Attached.Manifests() {
-			n += partMemory + len(m.Chunks)*chunk.HashBytes
+			n += allocationMemory + len(m.Chunks)*chunk.HashBytes
 		}
 	}
 	return n
@@ -142,21 +149,21 @@ func (t *Task) MustKeepOrder() bool {
 	if !t.IsTransaction() {
 		return false
 	}
-	// isOrderedIn tells whether the task must run in the order of submission in an import.
+	// The task must run in the order of submission in its own namespace, and in some imports.
 	return t.Namespace != "" || slices.ContainsFunc(t.Options.Imports(), t.isOrderedIn)
 }
 
 // HurrySubtasks returns the subtasks of a report with the priority that they get. While the memory
-// is full, several subtasks start before the siblings of their parent. Otherwise a backlog of such
-// parents would multiply before any subtask ends.
-func (t *Task) HurrySubtasks(children []*Submit, isMemoryFull bool) []*Submit {
-	if len(children) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
-		return children
+// is full, the subtasks of a task that has several start before the siblings of that task.
+// Otherwise a backlog of such parents would multiply before any subtask ends.
+func (t *Task) HurrySubtasks(subtasks []*Submit, isMemoryFull bool) []*Submit {
+	if len(subtasks) < 2 || !isMemoryFull || t.Priority == math.MaxInt32 {
+		return subtasks
 	}
-	hurried := make([]*Submit, len(children))
-	for i, child := range children {
-		hurried[i] = new(*child)
-		hurried[i].Priority = max(child.Priority, t.Priority+1)
+	hurried := make([]*Submit, len(subtasks))
+	for i, subtask := range subtasks {
+		hurried[i] = new(*subtask)
+		hurried[i].Priority = max(subtask.Priority, t.Priority+1)
 	}
 	return hurried
 }

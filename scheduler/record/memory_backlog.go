@@ -3,7 +3,6 @@ package record
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"farm/internal/base/wire"
@@ -61,14 +60,6 @@ const (
 	LastingLongLived
 )
 
-// StartsLate reports whether a task of any source was submitted with a delay or a start time.
-func (t *Task) StartsLate() bool {
-	if t.Attempt == 0 && t.NotBefore != 0 {
-		return true
-	}
-	return t.Options != nil && t.Options.StartsLate
-}
-
 // Backlog is a part of the memory budget.
 type Backlog struct {
 	Tasks    int
@@ -94,7 +85,7 @@ func (t *Task) BacklogPart() BacklogPart {
 	switch {
 	case t.Blocked():
 		return blockedPart
-	case t.State == Queued && t.Attempt > 0:
+	case t.State == Queued && t.hasStarted():
 		return returnedPart
 	case t.IsDelayed():
 		return sleepingPart
@@ -102,12 +93,13 @@ func (t *Task) BacklogPart() BacklogPart {
 	return noPart
 }
 
-// Add adds tasks and their bytes. To subtract, the caller negates both numbers.
+// Add adds tasks and their bytes. To subtract, the caller negates both numbers, and the unsigned
+// sums wrap around.
 func (b *Backlog) Add(tasks int, bytes uint64, part BacklogPart) {
 	b.Tasks += tasks
 	b.Bytes += bytes
 	switch part {
-	case noPart:
+	case noPart: // the task counts only in Bytes
 	case returnedPart:
 		b.Returned += bytes
 	case blockedPart:
@@ -128,11 +120,12 @@ type BacklogOwner struct {
 // texts of Describe, which begin with the number of tasks. Each refusal compares all owners, so
 // Exceeds does not format these texts.
 func (o *BacklogOwner) Exceeds(other *BacklogOwner) bool {
-	switch a, b := &o.ByDepth[AllDepths], &other.ByDepth[AllDepths]; {
-	case a.Bytes != b.Bytes:
-		return a.Bytes > b.Bytes
-	case a.Tasks != b.Tasks:
-		return strconv.Itoa(a.Tasks) < strconv.Itoa(b.Tasks)
+	total, otherTotal := &o.ByDepth[AllDepths], &other.ByDepth[AllDepths]
+	switch {
+	case total.Bytes != otherTotal.Bytes:
+		return total.Bytes > otherTotal.Bytes
+	case total.Tasks != otherTotal.Tasks:
+		return strconv.Itoa(total.Tasks) < strconv.Itoa(otherTotal.Tasks)
 	}
 	return o.Name < other.Name
 }
@@ -142,12 +135,13 @@ func (k OwnerKey) Describe(number int) string {
 	if !k.NeedsWorker {
 		return fmt.Sprintf("%d changes of namespaces", number)
 	}
-	tasks, work := "tasks", kinds.Name(cmp.Or(k.Work, string(kinds.Cell))).Plural()
+	tasks := "tasks"
 	if k.Timers {
 		tasks = "timers"
 	} else if k.Delayed {
 		tasks = "delayed tasks"
 	}
+	work := kinds.Name(cmp.Or(k.Work, string(kinds.Cell))).Plural()
 	switch {
 	case k.Handler != "":
 		work = "handler " + k.Handler
@@ -161,15 +155,16 @@ func (k OwnerKey) Describe(number int) string {
 	return fmt.Sprintf("%d %s of %s in queue %s", number, tasks, work, k.Queue)
 }
 
-// SeesBacklog reports whether a token, which can be nil, applies to all names of a backlog.
-func (t *Token) SeesBacklog(k OwnerKey) bool {
-	if t == nil || t.CoversQueue(k.Queue).Code != OK {
+// SeesBacklog reports whether a token applies to all names of a backlog. It returns false if t is
+// nil.
+func (t *Token) SeesBacklog(key OwnerKey) bool {
+	if t == nil || t.CoversQueue(key.Queue).Code != OK {
 		return false
 	}
-	if k.Deployment != "" && !slices.ContainsFunc(t.Namespaces, func(p string) bool { return Matches(p, k.Deployment) }) {
+	if key.Deployment != "" && !MatchesAny(t.Namespaces, key.Deployment) {
 		return false
 	}
-	return k.Handler == "" || t.CoversHandlers([]string{NeedHandler + k.Handler}).Code == OK
+	return key.Handler == "" || t.CoversHandlers([]string{NeedHandler + key.Handler}).Code == OK
 }
 
 // MemoryWait describes an attempt that was discarded because its subtasks or namespaces did not fit
@@ -180,20 +175,20 @@ type MemoryWait struct {
 	Position heap.Position // among these tasks; not stored
 }
 
-// memoryWaitVersion is the prefix of a MemoryWait in the record of its task.
-const memoryWaitVersion = 102
+// prefixMemoryWait is the prefix of a MemoryWait in the record of its task.
+const prefixMemoryWait = 102
 
 func (w *MemoryWait) append(b []byte) []byte {
 	if w == nil {
 		return b
 	}
-	b = append(b, memoryWaitVersion)
+	b = append(b, prefixMemoryWait)
 	b = append(wire.AppendUint(b, w.Bytes), byte(w.Backlog.LongLived), byte(w.Backlog.Depth))
-	k := &w.Backlog.Owner
-	for _, text := range []string{k.Queue, k.Work, k.Handler, k.Deployment} {
+	key := &w.Backlog.Owner
+	for _, text := range []string{key.Queue, key.Work, key.Handler, key.Deployment} {
 		b = wire.AppendString(b, text)
 	}
-	for _, flag := range []bool{k.NeedsWorker, k.InJob, k.InNamespace, k.Delayed, k.Timers} {
+	for _, flag := range []bool{key.NeedsWorker, key.InJob, key.InNamespace, key.Delayed, key.Timers} {
 		b = wire.AppendBool(b, flag)
 	}
 	return b
@@ -201,10 +196,9 @@ func (w *MemoryWait) append(b []byte) []byte {
 
 // readMemoryWait returns nil if the record of a task does not continue with the prefix.
 func readMemoryWait(r *wire.Reader) *MemoryWait {
-	if next := r.Rest(); len(next) == 0 || next[0] != memoryWaitVersion {
+	if !skipPrefix(r, prefixMemoryWait) {
 		return nil
 	}
-	r.Byte()
 	w := &MemoryWait{Bytes: r.Uint()}
 	w.Backlog = &BacklogID{LongLived: longLivedKind(r.Byte()), Depth: min(uint32(r.Byte()), AllDepths)}
 	w.Backlog.Owner = OwnerKey{Queue: r.String(), Work: r.String(), Handler: r.String(), Deployment: r.String(),
@@ -217,3 +211,14 @@ func (t *Task) HasMemoryWait() bool { return t.MemoryWait != nil }
 
 // AwaitedMemory is the end of a sentence for people that begins with "the task waits for".
 const AwaitedMemory = "memory of the nodes, to create subtasks or namespaces"
+
+// AwaitsRepairs reports whether a task waits because its subtasks would go to a destination with
+// too many failed tasks that await a retry or removal. w can be nil.
+func (w *MemoryWait) AwaitsRepairs() bool { return w != nil && w.Backlog.LongLived == LastingLongLived }
+
+const (
+	// AwaitedRepairs is the end of a sentence for people that begins with "the task waits for".
+	AwaitedRepairs = "fewer failed tasks at the destination of a message or subtask"
+	// LackOfRepairs is the reason why a report has no effect.
+	LackOfRepairs = `the task submits work of which too many failed tasks await a retry or removal: see "farm status"`
+)

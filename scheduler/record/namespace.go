@@ -10,6 +10,9 @@ import (
 	"farm/scheduler/internal/sorted"
 )
 
+// This file has the records of a namespace and of its items, the types that describe its earlier
+// versions, and the helpers with which queries read many namespaces.
+
 // Namespace is a durable dictionary of items. Its tasks change it one at a time.
 type Namespace struct {
 	Name    string
@@ -23,8 +26,8 @@ type Namespace struct {
 	Bytes        uint64 // of keys and values
 	ChunkedBytes uint64 // of values in chunks, included in Bytes
 	Cleared      uint64 // version in which an item was last removed
-	Created      int64  // unix nanoseconds, also Changed
-	Changed      int64
+	Created      int64  // log time
+	Changed      int64  // log time of the last change
 
 	Tasks   []*Task // the namespace queue, in the order of the turns
 	Running int     // tasks that run on the home worker; transactions do not count
@@ -82,8 +85,13 @@ type Item struct {
 	Manifest *chunk.Manifest // manifest of a large value, instead of Value
 }
 
-// PartsVersion is the format of records that refer to chunks: of items, namespaces and undo
-// records.
+// VariablePrefix begins the key of an item that is a variable.
+const VariablePrefix = "v/"
+
+// declarationPrefix begins the key of an item that is a declaration.
+const declarationPrefix = "d/"
+
+// PartsVersion is the format of the records of items, namespaces and undos that refer to chunks.
 const PartsVersion = 2
 
 // Size returns the bytes of the item's value.
@@ -95,11 +103,11 @@ func (it *Item) Size() uint64 {
 }
 
 // Same reports whether two items have equal stored values.
-func (it *Item) Same(o *Item) bool {
-	if it.Manifest == nil || o.Manifest == nil {
-		return it.Manifest == nil && o.Manifest == nil && bytes.Equal(it.Value, o.Value)
+func (it *Item) Same(other *Item) bool {
+	if it.Manifest == nil || other.Manifest == nil {
+		return it.Manifest == nil && other.Manifest == nil && bytes.Equal(it.Value, other.Value)
 	}
-	return it.Manifest.Size == o.Manifest.Size && slices.Equal(it.Manifest.Chunks, o.Manifest.Chunks)
+	return it.Manifest.Size == other.Manifest.Size && slices.Equal(it.Manifest.Chunks, other.Manifest.Chunks)
 }
 
 // Record encodes an item that changed in a version.
@@ -130,7 +138,7 @@ const (
 // must have now.
 func RestoreBody(version uint64) []byte { return wire.AppendUint(nil, version) }
 
-// ForkBody returns the Body of a Fork task that copies the namespace from.
+// ForkBody returns the Body of a Fork task that copies the given namespace.
 func ForkBody(from string) []byte { return wire.AppendString(nil, from) }
 
 // Version is one version of a namespace.
@@ -148,13 +156,14 @@ type ChangedItem struct {
 	Added, Removed bool // both are false if the value changed, or if the history does not tell
 }
 
-// IsNamespaceRecord reports whether LoadNamespaces and its state can read the record with this key.
+// IsNamespaceRecord reports whether scheduler.LoadNamespaces, which loads only some namespaces of a
+// state, can read the record with this key.
 func IsNamespaceRecord(key string) bool {
 	if strings.HasPrefix(key, ChunkFilePrefix) || strings.HasPrefix(key, ReaderCopyPrefix) {
 		return true
 	}
-	// "n/" is a namespace, "i/" an item, "p/" a chunk.
-	return len(key) > 2 && key[1] == '/' && strings.IndexByte("nip", key[0]) >= 0
+	table, name, _ := strings.Cut(key, "/")
+	return name != "" && (table == "n" || table == "i" || table == "p") // a namespace, an item or a chunk
 }
 
 // ScanMoment describes the log index at which a scan of namespaces has begun. It has the facts that
@@ -164,14 +173,14 @@ type ScanMoment struct {
 	// them. The owner of the ScanMoment adds the namespaces that are removed later.
 	Removed []string
 
-	Clock   int64
+	Clock   int64           // log time of the moment
 	Exposed map[string]bool // members of loops whose readers see the middle of a round
 }
 
 // Follows reports whether the last change of a namespace has certainly come before the moment.
-func (m *ScanMoment) Follows(n *Namespace) bool { return n.Changed < m.Clock }
+func (m *ScanMoment) Follows(ns *Namespace) bool { return ns.Changed < m.Clock }
 
-// Fullest follows the greatest use that any namespace makes of one limit, so that no query visits
+// Fullest tracks the greatest use that any namespace makes of one limit, so that no query visits
 // all namespaces. It remembers names only above half of the limit. For the others, it counts how
 // many namespaces have each amount.
 type Fullest struct {
@@ -185,8 +194,8 @@ func (f *Fullest) Move(name string, from, to uint64) {
 	if from == to {
 		return
 	}
-	if others := sorted.Get(&f.amounts, from) - 1; others > 0 {
-		sorted.Put(&f.amounts, from, others)
+	if remaining := sorted.Get(&f.amounts, from) - 1; remaining > 0 {
+		sorted.Put(&f.amounts, from, remaining)
 	} else {
 		sorted.Delete(&f.amounts, from)
 	}
@@ -205,23 +214,18 @@ func (f *Fullest) Move(name string, from, to uint64) {
 
 // Usage returns the usage of the limit as a token with patterns sees it, or the whole usage if the
 // token is nil.
-func (f *Fullest) Usage(limitName string, t *Token) LimitUsage {
-	l := Usage(limitName, 0, f.Limit)
+func (f *Fullest) Usage(limitName string, token *Token) LimitUsage {
+	usage := Usage(limitName, 0, f.Limit)
 	for name, used := range f.crowded { // only maxima
-		if t == nil || MatchesAny(t.Namespaces, name) {
-			l.Add(name, used)
+		if token == nil || MatchesAny(token.Namespaces, name) {
+			usage.Add(name, used)
 		}
 	}
-	if t == nil {
-		l.Used = sorted.Max(&f.amounts)
+	if token == nil {
+		usage.Used = sorted.Max(&f.amounts)
 	}
-	return l
+	return usage
 }
-
-// EarlyWorkers can stand in Sharing.Barred, the list of the tokens whose workers must not get a
-// task. No token has this ID. It keeps the task from the workers of releases without the level
-// LargeVariables.
-const EarlyWorkers = "(early workers)"
 
 // ReaderCopyPrefix begins the keys of the copies that readers see while a loop is in the middle of
 // a round. "Sb/NAMESPACE/" has the copy of a Namespace record, and "Sb/NAMESPACE/KEY" has the copy

@@ -9,7 +9,8 @@ import (
 )
 
 // Delta contains the items that a task adds, changes and removes in its namespace. The
-// lists must be sorted by key. A patch can also have conditions on the current state.
+// lists must be sorted by key. The delta of a Patch task can also have conditions on the current
+// state: Require and At.
 type Delta struct {
 	Require []Item // items whose stored value must begin with Value; if Value is nil, the item must be absent
 	At      uint64 // version that the namespace must have, plus 1; 0: any version
@@ -17,22 +18,22 @@ type Delta struct {
 	Delete  []string
 }
 
-// Sort sorts the lists of the change by key.
-func (c *Delta) Sort() {
+// Sort sorts the lists of the delta by key.
+func (d *Delta) Sort() {
 	byKey := func(a, b Item) int { return strings.Compare(a.Key, b.Key) }
-	slices.SortFunc(c.Require, byKey)
-	slices.SortFunc(c.Put, byKey)
-	slices.Sort(c.Delete)
+	slices.SortFunc(d.Require, byKey)
+	slices.SortFunc(d.Put, byKey)
+	slices.Sort(d.Delete)
 }
 
-// Empty reports whether the change has no effect.
-func (c *Delta) Empty() bool { return len(c.Put) == 0 && len(c.Delete) == 0 }
+// Empty reports whether the delta has no effect.
+func (d *Delta) Empty() bool { return len(d.Put) == 0 && len(d.Delete) == 0 }
 
-// Size returns the bytes of the put items in the change itself. For a value in chunks, it
+// Size returns the bytes of the put items in the delta itself. For a value in chunks, it
 // counts the hashes.
-func (c *Delta) Size() (n int) {
-	for i := range c.Put {
-		it := &c.Put[i]
+func (d *Delta) Size() (n int) {
+	for i := range d.Put {
+		it := &d.Put[i]
 		n += len(it.Key) + len(it.Value)
 		if it.Manifest != nil {
 			n += chunk.HashBytes * len(it.Manifest.Chunks)
@@ -42,119 +43,136 @@ func (c *Delta) Size() (n int) {
 }
 
 // Total returns the bytes of the put items, including values in chunks.
-func (c *Delta) Total() (n uint64) {
-	for i := range c.Put {
-		n += uint64(len(c.Put[i].Key)) + c.Put[i].Size()
+func (d *Delta) Total() (n uint64) {
+	for i := range d.Put {
+		n += uint64(len(d.Put[i].Key)) + d.Put[i].Size()
 	}
 	return n
 }
 
 // HasChunks reports whether a put value is in chunks.
-func (c *Delta) HasChunks() bool {
-	return slices.ContainsFunc(c.Put, func(it Item) bool { return it.Manifest != nil })
+func (d *Delta) HasChunks() bool {
+	return slices.ContainsFunc(d.Put, func(it Item) bool { return it.Manifest != nil })
 }
 
-// Check checks the keys and the limits of a change. total is the limit for all bytes, including
-// values in chunks.
-func (c *Delta) Check(total, level uint64) Result {
-	ordered := func(n int, key func(int) string) bool {
-		for i := range n {
-			if k := key(i); k == "" || len(k) > MaxItemKey || (i > 0 && key(i-1) >= k) {
-				return false
-			}
-		}
-		return true
+// OutcomeOf reports whether a delta changes an item, and returns the new item, or nil for a
+// removal.
+func (d *Delta) OutcomeOf(key string) (it *Item, changes bool) {
+	at, isPut := slices.BinarySearchFunc(d.Put, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
+	if isPut {
+		return &d.Put[at], true
 	}
-	if !ordered(len(c.Put), func(i int) string { return c.Put[i].Key }) || !ordered(len(c.Delete), func(i int) string { return c.Delete[i] }) {
+	_, isDeleted := slices.BinarySearch(d.Delete, key)
+	return nil, isDeleted
+}
+
+// HasItem reports whether a list that is sorted by key has an item.
+func HasItem(items []Item, key string) bool {
+	_, found := slices.BinarySearchFunc(items, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
+	return found
+}
+
+// Check checks the keys and the limits of a delta. maxTotal is the limit for all bytes, including
+// values in chunks.
+func (d *Delta) Check(maxTotal, level uint64) Result {
+	putKey := func(i int) string { return d.Put[i].Key }
+	deletedKey := func(i int) string { return d.Delete[i] }
+	if !areValidKeys(len(d.Put), putKey) || !areValidKeys(len(d.Delete), deletedKey) {
 		return Refuse(Invalid, "the change of the namespace is malformed: its keys are not in order, or have not 1 to %d bytes", MaxItemKey)
 	}
-	if n := c.Size(); n > MaxChangeBytes {
+	if n := d.Size(); n > MaxChangeBytes {
 		return Refuse(Limit, "the change of the namespace has %d bytes that are not in parts, the limit is %d", n, MaxChangeBytes)
 	}
-	for i := range c.Put {
-		switch it := &c.Put[i]; {
+	for i := range d.Put {
+		switch it := &d.Put[i]; {
 		case it.Size() > maxValueAt(level):
 			return Refuse(Limit, "item %s has %d bytes, the limit is %d", it.Key, it.Size(), maxValueAt(level))
 		case it.Manifest != nil && len(it.Manifest.Chunks) == 0:
 			return Refuse(Invalid, "item %s has no parts", it.Key)
 		}
 	}
-	if n := c.Total(); n > total {
-		return Refuse(Limit, "the change of the namespace has %d bytes, the limit is %d", n, total)
+	if n := d.Total(); n > maxTotal {
+		return Refuse(Limit, "the change of the namespace has %d bytes, the limit is %d", n, maxTotal)
 	}
 	return Result{Code: OK}
 }
 
-// Encode returns the change as the Body of a Patch task or, if HasChunks, of a PatchChunks task.
-func (c *Delta) Encode() []byte {
-	b := c.append(nil)
-	if c.HasChunks() {
-		b = c.appendParts(b)
+// areValidKeys reports whether the keys of a list have valid lengths, and ascend strictly.
+func areValidKeys(count int, keyAt func(int) string) bool {
+	for i := range count {
+		key := keyAt(i)
+		isInOrder := i == 0 || keyAt(i-1) < key
+		if key == "" || len(key) > MaxItemKey || !isInOrder {
+			return false
+		}
+	}
+	return true
+}
+
+// Encode returns the delta as the Body of a Patch task or, if HasChunks, of a PatchChunks task.
+func (d *Delta) Encode() []byte {
+	b := d.append(nil)
+	if d.HasChunks() {
+		b = d.appendChunked(b)
 	}
 	return b
 }
 
-// append appends the change without its items in chunks.
-func (c *Delta) append(b []byte) []byte {
-	b = wire.AppendUint(b, c.At)
-	b = wire.AppendUint(b, uint64(len(c.Require)))
-	for _, it := range c.Require {
+// append appends the delta without its items in chunks.
+func (d *Delta) append(b []byte) []byte {
+	b = wire.AppendUint(b, d.At)
+	b = wire.AppendUint(b, uint64(len(d.Require)))
+	for _, it := range d.Require {
 		b = wire.AppendString(b, it.Key)
 		b = wire.AppendBool(b, it.Value != nil)
 		if it.Value != nil {
 			b = wire.AppendBytes(b, it.Value)
 		}
 	}
-	whole := len(c.Put) // counts the items that are not in chunks
-	for i := range c.Put {
-		if c.Put[i].Manifest != nil {
-			whole--
-		}
-	}
-	b = wire.AppendUint(b, uint64(whole))
-	for i := range c.Put {
-		if it := &c.Put[i]; it.Manifest == nil {
+	b = wire.AppendUint(b, uint64(len(d.Put)-d.countChunked()))
+	for i := range d.Put {
+		if it := &d.Put[i]; it.Manifest == nil {
 			b = wire.AppendString(b, it.Key)
 			b = wire.AppendBytes(b, it.Value)
 		}
 	}
-	b = wire.AppendUint(b, uint64(len(c.Delete)))
-	for _, k := range c.Delete {
-		b = wire.AppendString(b, k)
+	return AppendStrings(b, d.Delete)
+}
+
+// appendChunked appends the put items that are in chunks.
+func (d *Delta) appendChunked(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(d.countChunked()))
+	for i := range d.Put {
+		if m := d.Put[i].Manifest; m != nil {
+			b = m.AppendTo(wire.AppendString(b, d.Put[i].Key))
+		}
 	}
 	return b
 }
 
-// appendParts appends the put items that are in chunks.
-func (c *Delta) appendParts(b []byte) []byte {
-	n := 0
-	for i := range c.Put {
-		if c.Put[i].Manifest != nil {
+// countChunked returns the number of put items that are in chunks.
+func (d *Delta) countChunked() (n int) {
+	for i := range d.Put {
+		if d.Put[i].Manifest != nil {
 			n++
 		}
 	}
-	b = wire.AppendUint(b, uint64(n))
-	for i := range c.Put {
-		if m := c.Put[i].Manifest; m != nil {
-			b = m.AppendTo(wire.AppendString(b, c.Put[i].Key))
-		}
-	}
-	return b
+	return n
 }
 
 // DecodeDelta decodes the result of Encode. Error: wire.ErrCorrupt.
 func DecodeDelta(b []byte) (Delta, error) {
 	r := wire.NewReader(b)
-	c := readChange(r)
-	if len(r.Rest()) > 0 { // items in chunks follow
-		c.readParts(r)
+	delta := readDelta(r)
+	if hasMore(r) { // items in chunks follow
+		delta.readChunked(r)
 	}
-	return c, r.Done()
+	return delta, r.Done()
 }
 
-// readChange reads the result of Delta.append.
-func readChange(r *wire.Reader) (c Delta) {
-	c.At = r.Uint()
+// readDelta reads the result of Delta.append.
+func readDelta(r *wire.Reader) (delta Delta) {
+	delta.At = r.Uint()
 	for range r.Count() {
 		it := Item{Key: r.String()}
 		if r.Bool() {
@@ -163,25 +181,22 @@ func readChange(r *wire.Reader) (c Delta) {
 				it.Value = []byte{} // nil would require the item to be absent
 			}
 		}
-		c.Require = append(c.Require, it)
+		delta.Require = append(delta.Require, it)
 	}
 	for range r.Count() {
-		c.Put = append(c.Put, Item{Key: r.String(), Value: r.Bytes()})
+		delta.Put = append(delta.Put, Item{Key: r.String(), Value: r.Bytes()})
 	}
 	for range r.Count() {
-		c.Delete = append(c.Delete, r.String())
+		delta.Delete = append(delta.Delete, r.String())
 	}
-	return c
+	return delta
 }
 
-// readParts reads the result of appendParts into the change.
-func (c *Delta) readParts(r *wire.Reader) {
+// readChunked reads the result of appendChunked into the delta.
+func (d *Delta) readChunked(r *wire.Reader) {
 	for range r.Count() {
-		it := Item{Key: r.String()}
-		m := chunk.ReadManifest(r)
-		it.Manifest = &m
-		c.Put = append(c.Put, it)
+		d.Put = append(d.Put, Item{Key: r.String(), Manifest: new(chunk.ReadManifest(r))})
 	}
-	// Merge the new items with the small ones.
-	slices.SortStableFunc(c.Put, func(a, b Item) int { return strings.Compare(a.Key, b.Key) })
+	// Put must be sorted as a whole.
+	slices.SortStableFunc(d.Put, func(a, b Item) int { return strings.Compare(a.Key, b.Key) })
 }

@@ -2,13 +2,15 @@ package record
 
 import (
 	"cmp"
+	"slices"
 
 	"farm/internal/base/wire"
 	"farm/internal/chunk"
 )
 
 // A stage is a job that names earlier jobs, and jobs that are joined in this way form a pipeline.
-// The result and the created files of an input are its product.
+// Each input of a job has a position, which is its number. The result and the created files of an
+// input are its product.
 
 // MaxEarlierJobs is the number of jobs that a stage can name.
 const MaxEarlierJobs = 16
@@ -46,23 +48,27 @@ type JobStage struct {
 	LastBatch [MaxEarlierJobs]Span
 }
 
-func (x *JobStage) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(appendEarlierJobs(b, x.Earlier), x.Skipped), x.SkippedTasks)
-	b = append(wire.AppendString(b, x.Cause), byte(x.Digest.State))
-	b = wire.AppendUint(wire.AppendUint(b, uint64(x.Digest.Job)), x.Digest.Position)
-	return wire.AppendBytes(b, x.Digest.Sum[:])
+func (s *JobStage) append(b []byte) []byte {
+	b = appendEarlierJobs(b, s.Earlier)
+	b = wire.AppendUint(b, s.Skipped)
+	b = wire.AppendUint(b, s.SkippedTasks)
+	b = append(wire.AppendString(b, s.Cause), byte(s.Digest.State))
+	b = wire.AppendUint(wire.AppendUint(b, uint64(s.Digest.Job)), s.Digest.Position)
+	return wire.AppendBytes(b, s.Digest.Sum[:])
 }
 
 func readStage(r *wire.Reader) *JobStage {
-	x := &JobStage{Earlier: readEarlierJobs(r), Skipped: r.Uint(), SkippedTasks: r.Uint(), Cause: r.String()}
-	x.Digest = digest{State: digestState(r.Byte()), Job: int(r.Uint()), Position: r.Uint(), Sum: readHash(r)}
-	return x
+	stage := &JobStage{Earlier: readEarlierJobs(r), Skipped: r.Uint(), SkippedTasks: r.Uint(), Cause: r.String()}
+	stage.Digest = digest{State: digestState(r.Byte()), Job: int(r.Uint()), Position: r.Uint(), Sum: readHash(r)}
+	return stage
 }
 
 func appendEarlierJobs(b []byte, list []EarlierJob) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, e := range list {
-		b = wire.AppendInt(append(wire.AppendString(b, e.ID), byte(e.Use)), e.Created)
+	for _, ref := range list {
+		b = wire.AppendString(b, ref.ID)
+		b = append(b, byte(ref.Use))
+		b = wire.AppendInt(b, ref.Created)
 	}
 	return b
 }
@@ -116,12 +122,12 @@ func (j *Job) WantsDigest() bool { return j.Stage != nil && j.Stage.Digest.State
 // EndJob adds the end of one earlier job to the hash. The products of that job may not tell all
 // that it has done, for example if it has subtasks. The hash then includes the job's identity, so
 // that each new run of it counts as a change.
-func (d *digest) EndJob(e EarlierJob, earlier *Job) {
-	// The full slice expression makes append copy Sum.
-	b := append(d.Sum[:len(d.Sum):len(d.Sum)], byte(e.Use))
-	foldCounts := e.Use == AfterAll && earlier.Fold != ""
+func (d *digest) EndJob(ref EarlierJob, earlier *Job) {
+	b := append(slices.Clip(d.Sum[:]), byte(ref.Use)) // Clip makes append copy Sum
+	lacksProducts := d.Position < earlier.Inputs
 	hasOtherTasks := earlier.Spawned > 0 || !earlier.IsMap()
-	if d.Position < earlier.Inputs || hasOtherTasks || foldCounts {
+	dependsOnFold := ref.Use == AfterAll && earlier.Fold != ""
+	if lacksProducts || hasOtherTasks || dependsOnFold {
 		b = wire.AppendInt(wire.AppendString(b, earlier.ID), earlier.Created)
 	}
 	d.Sum = chunk.HashOf(b)

@@ -13,18 +13,22 @@ import (
 // A task of a stage needs the products of earlier jobs: the results and created files of their
 // inputs. It looks for them each time that it is queued, and keeps what it has found in StageFacts.
 // An input without a product is skipped, which fails it without an attempt.
+//
+// A task reuses an earlier result if it has the same [WorkFingerprint]. So the fingerprint of a
+// task in a stage also covers a hash of its products.
 
 // StageFacts is what a task of a stage has found. It is replaced, and never changed.
 type StageFacts struct {
-	// entered is the Order of the task with which the first input has entered the pipeline, or 0.
-	entered uint64
+	// entryOrder is the Order of the task with which the first input has entered the pipeline, or
+	// 0.
+	entryOrder uint64
 	// Batches has an element for each earlier job with the use FromEach: the inputs of the task
 	// there that has this task's first position. So the leader need not search.
 	Batches []Span
-	// covers tells that the task's WorkFingerprint includes the products. plain is the hash that
-	// the fingerprint had before.
-	covers bool
-	plain  chunk.Hash
+	// coversProducts tells that the task's WorkFingerprint includes the products. hashBefore is the
+	// hash that the fingerprint had without them.
+	coversProducts bool
+	hashBefore     chunk.Hash
 	// skipped is the number of skipped inputs in a task that has failed. onlySkipped tells that no
 	// other input has failed.
 	skipped     uint64
@@ -32,17 +36,19 @@ type StageFacts struct {
 }
 
 func (f *StageFacts) append(b []byte) []byte {
-	b = wire.AppendBool(Spans(f.Batches).append(wire.AppendUint(b, f.entered)), f.covers)
-	if f.covers {
-		b = wire.AppendBytes(b, f.plain[:])
+	b = wire.AppendUint(b, f.entryOrder)
+	b = Spans(f.Batches).append(b)
+	b = wire.AppendBool(b, f.coversProducts)
+	if f.coversProducts {
+		b = wire.AppendBytes(b, f.hashBefore[:])
 	}
 	return wire.AppendBool(wire.AppendUint(b, f.skipped), f.onlySkipped)
 }
 
 func readStageFacts(r *wire.Reader) StageFacts {
-	f := StageFacts{entered: r.Uint(), Batches: readSpans(r), covers: r.Bool()}
-	if f.covers {
-		f.plain = readHash(r)
+	f := StageFacts{entryOrder: r.Uint(), Batches: readSpans(r), coversProducts: r.Bool()}
+	if f.coversProducts {
+		f.hashBefore = readHash(r)
 	}
 	f.skipped, f.onlySkipped = r.Uint(), r.Bool()
 	return f
@@ -76,7 +82,7 @@ func (t *Task) OnlySkipped() bool { return t.State == Failed && t.StageFacts().o
 
 // WasSkipped reports whether a task has failed without an attempt at any of its inputs, because
 // earlier jobs lack results.
-func (t *Task) WasSkipped() bool { return t.verdict() == source.Skipped }
+func (t *Task) WasSkipped() bool { return t.verdictKind() == source.Skipped }
 
 // StageLookup is what a task of a stage has found in its earlier jobs. If Skip and Awaits are
 // empty, the task has all that it can get.
@@ -87,57 +93,58 @@ type StageLookup struct {
 	Cost         uint64     // for the work budget of the log entry
 }
 
-// EnterWith lets a task keep the place in the queue that its first input had in the earlier stage.
-// So an input passes all stages before later inputs begin, and a broken stage shows early. x is the
-// product of that input in the job earlier, and j is the job of the task. An earlier job of another
-// token gives no such advantage, nor does one that had ended before j was created.
-func (f *StageLookup) EnterWith(x *Product, earlier, j *Job) {
-	overlaps := earlier.Finished == 0 || earlier.Finished >= j.Created
-	if overlaps && earlier.By == j.By {
-		f.Facts.entered = max(f.Facts.entered, cmp.Or(x.Task.StageFacts().entered, x.Task.Order))
+// EnterWith lets a task of the job keep the place in the queue that its first input had in the
+// earlier stage. So an input passes all stages before later inputs begin, and a broken stage shows
+// early. product is what that input has left in the earlier job. An earlier job of another token
+// gives no such advantage, nor does one that had ended before the job was created.
+func (l *StageLookup) EnterWith(product *Product, earlier, job *Job) {
+	overlaps := !earlier.hasEnded() || earlier.Finished >= job.Created
+	if overlaps && earlier.By == job.By {
+		entryOrder := cmp.Or(product.Task.StageFacts().entryOrder, product.Task.Order)
+		l.Facts.entryOrder = max(l.Facts.entryOrder, entryOrder)
 	}
 }
 
 // TakeProducts records in a task that it has its products.
-func (t *Task) TakeProducts(found *StageLookup) {
-	o, facts := t.Options, found.Facts
-	if facts.entered != 0 && o.Place == nil { // a part has the place of its batch
-		o.Place = &KeptPlace{Order: facts.entered, Position: t.InputSpan().First}
+func (t *Task) TakeProducts(lookup *StageLookup) {
+	options, facts := t.Options, lookup.Facts
+	if facts.entryOrder != 0 && options.Place == nil { // a part has the place of its batch
+		options.Place = &KeptPlace{Order: facts.entryOrder, Position: t.InputSpan().First}
 	}
-	if o.Fingerprint != nil {
-		f := *o.Fingerprint
-		covering := t.hashForProducts(&f)
-		facts.covers, facts.plain = true, *covering
-		*covering = chunk.HashOf(slices.Concat(facts.plain[:], found.Sum[:]))
-		o.Fingerprint = &f
+	if options.Fingerprint != nil {
+		fingerprint := *options.Fingerprint // a copy, because tasks share it
+		hash := t.hashForProducts(&fingerprint)
+		facts.coversProducts, facts.hashBefore = true, *hash
+		*hash = chunk.HashOf(slices.Concat(facts.hashBefore[:], lookup.Sum[:]))
+		options.Fingerprint = &fingerprint
 	}
-	o.setStageFacts(facts)
+	options.setStageFacts(facts)
 }
 
 // ForgetProducts undoes TakeProducts, because a retry can find other ones.
 func (t *Task) ForgetProducts() {
 	facts := t.StageFacts()
-	o := t.EnsureOptions()
-	if facts.covers && o.Fingerprint != nil {
-		f := *o.Fingerprint
-		*t.hashForProducts(&f) = facts.plain
-		o.Fingerprint = &f
+	options := t.EnsureOptions()
+	if facts.coversProducts && options.Fingerprint != nil {
+		fingerprint := *options.Fingerprint // a copy, because tasks share it
+		*t.hashForProducts(&fingerprint) = facts.hashBefore
+		options.Fingerprint = &fingerprint
 	}
-	o.setStageFacts(StageFacts{})
+	options.setStageFacts(StageFacts{})
 }
 
 // hashForProducts returns the field of the task's fingerprint that covers products. That is
 // Declared for a command that runs in the folder of its client. There, a run with other products
 // replaces the outputs of the earlier runs, so it must end their reuse.
-func (t *Task) hashForProducts(f *WorkFingerprint) *chunk.Hash {
+func (t *Task) hashForProducts(fingerprint *WorkFingerprint) *chunk.Hash {
 	if t.Options.Folder() != "" {
-		return &f.Declared
+		return &fingerprint.Declared
 	}
-	return &f.Sum
+	return &fingerprint.Sum
 }
 
 // CountSkipped records the skipped inputs of a task that has just failed.
-func (t *Task) CountSkipped(j *Job) {
+func (t *Task) CountSkipped(job *Job) {
 	facts, inputs := t.StageFacts(), t.InputSpan().Count
 	if t.WasSkipped() {
 		facts.skipped, facts.onlySkipped = inputs, true
@@ -146,42 +153,43 @@ func (t *Task) CountSkipped(j *Job) {
 	}
 	if facts.skipped > 0 {
 		t.Options.setStageFacts(facts)
-		j.AddSkipped(t, 1)
+		job.AddSkipped(t, 1)
 	}
 }
 
 // skippedIn returns the number of skipped inputs in the outcome of a failed task, and whether all
 // others have results.
-func skippedIn(o *outcome.Outcome, inputs uint64) (skipped uint64, only bool) {
-	word := FailureWords[source.Skipped]
-	if len(o.Failed) == 0 && o.Error.Kind == word { // the task has failed as a whole
+func skippedIn(decoded *outcome.Outcome, inputs uint64) (skipped uint64, onlySkipped bool) {
+	skippedKind := FailureWords[source.Skipped]
+	if len(decoded.Failed) == 0 && decoded.Error.Kind == skippedKind { // the task has failed as a whole
 		return inputs, true
 	}
 	for i := range int(inputs) {
-		if o.Failed[i].Kind == word {
+		if decoded.Failed[i].Kind == skippedKind {
 			skipped++
 		}
 	}
-	return skipped, skipped > 0 && skipped == uint64(len(o.Failed))
+	return skipped, skipped > 0 && skipped == uint64(len(decoded.Failed))
 }
 
 // OnlySkips reports whether all failed inputs in the report of a failure were skipped.
-func (j *Job) OnlySkips(t *Task, c *Complete) bool {
+func (j *Job) OnlySkips(task *Task, c *Complete) bool {
 	if j.Stage == nil {
 		return false
 	}
-	_, only := skippedIn(outcome.Read(c.Outcome), t.InputSpan().Count)
-	return only
+	_, onlySkipped := skippedIn(outcome.Read(c.Outcome), task.InputSpan().Count)
+	return onlySkipped
 }
 
-// AddSkipped adds by, which is 1 or -1, times the skipped inputs of a failed task to its job.
-func (j *Job) AddSkipped(t *Task, by int) {
+// AddSkipped adds the skipped inputs of a failed task to its job if sign is 1, and subtracts them
+// if it is -1.
+func (j *Job) AddSkipped(task *Task, sign int) {
 	if j.Stage == nil {
 		return
 	}
-	j.Stage.Skipped += uint64(by) * t.StageFacts().skipped // uint64(-1) wraps around, and so subtracts
-	if t.OnlySkipped() {
-		j.Stage.SkippedTasks += uint64(by)
+	j.Stage.Skipped += uint64(sign) * task.StageFacts().skipped // uint64(-1) wraps around, and so subtracts
+	if task.OnlySkipped() {
+		j.Stage.SkippedTasks += uint64(sign)
 	}
 }
 
@@ -198,65 +206,65 @@ type Product struct {
 
 // StoredOutcome reads the outcome of a task when it is first needed.
 type StoredOutcome struct {
-	Task *Task
-	read *outcome.Outcome
+	Task    *Task
+	decoded *outcome.Outcome
 }
 
 func (s *StoredOutcome) get() *outcome.Outcome {
-	if s.read == nil {
-		s.read = outcome.Read(s.Task.Outcome)
+	if s.decoded == nil {
+		s.decoded = outcome.Read(s.Task.Outcome)
 	}
-	return s.read
+	return s.decoded
 }
 
 // Lack reports whether an input of the task is without a result. If it was skipped, reason says
 // why.
 func (s *StoredOutcome) Lack(index int) (isLacking bool, reason string) {
-	t := s.Task
+	task := s.Task
 	switch {
-	case t.State == Succeeded:
+	case task.State == Succeeded:
 		return false, ""
-	case !t.State.Final():
+	case !task.State.Final():
 		return true, ""
-	case t.verdict() == source.Skipped:
-		_, reason = t.Verdict()
+	case task.verdictKind() == source.Skipped:
+		_, reason = task.Verdict()
 		return true, reason
 	}
-	o := s.get()
-	e, hasFailed := o.Failed[index]
-	isRefused := t.State == Failed && len(o.Failed) == 0 // the results of a refused report do not count
-	// The input has a result if it has not failed and the outcome has one for it.
-	if !hasFailed && !isRefused && (t.LargeResult != nil || len(o.Result(index)) > 0) {
+	decoded := s.get()
+	inputError, hasFailed := decoded.Failed[index]
+	isRefused := task.State == Failed && len(decoded.Failed) == 0 // the results of a refused report do not count
+	mayHaveResult := !hasFailed && !isRefused
+	if mayHaveResult && (task.LargeResult != nil || len(decoded.Result(index)) > 0) {
 		return false, ""
 	}
 	if !hasFailed {
-		e = o.Error
+		inputError = decoded.Error // the error of the whole task
 	}
-	if e.Kind == FailureWords[source.Skipped] {
-		return true, e.Message
+	if inputError.Kind == FailureWords[source.Skipped] {
+		return true, inputError.Message
 	}
 	return true, ""
 }
 
 // HashAfter returns a hash of sum and of all that a later stage can see of a product. It leaves out
 // the position and the task, so that equal products of different jobs have the same hash.
-func (x *Product) HashAfter(sum chunk.Hash) chunk.Hash {
-	t, o := x.Task, x.Stored.get()
-	b := wire.AppendBool(sum[:], o.Discarded) // whether the task has discarded created files
-	b = wire.AppendString(b, t.Options.WorkKind().Stated())
-	for _, form := range o.Forms(x.Index) {
+func (p *Product) HashAfter(sum chunk.Hash) chunk.Hash {
+	task, decoded := p.Task, p.Stored.get()
+	b := wire.AppendBool(sum[:], decoded.Discarded) // whether the task has discarded created files
+	b = wire.AppendString(b, task.Options.WorkKind().Stated())
+	for _, form := range decoded.Forms(p.Index) {
 		b = wire.AppendBytes(b, form)
 	}
-	b = wire.AppendBool(b, t.LargeResult != nil)
-	if t.LargeResult != nil {
-		b = wire.AppendUint(t.LargeResult.AppendTo(b), uint64(x.Index))
+	b = wire.AppendBool(b, task.LargeResult != nil)
+	if task.LargeResult != nil {
+		b = wire.AppendUint(task.LargeResult.AppendTo(b), uint64(p.Index))
 	}
-	if files := t.OutputFiles(); files != nil {
+	if files := task.OutputFiles(); files != nil {
 		b = files.AppendTo(b)
 	}
 	sum = chunk.HashOf(b)
-	if t.Options.Folder() != "" { // its files are outside the farm, so each new run counts as a change
-		return t.HashRunAfter(sum)
+	if task.Options.Folder() != "" { // its files are outside the farm, so each new run counts as a change
+		return task.HashRunAfter(sum)
 	}
 	return sum
 }

@@ -2,13 +2,15 @@ package record
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"farm/internal/work/warning/waiting"
 	"farm/scheduler/internal/placement"
 )
 
-// The types in this file are answers to queries. No rule of the state machine depends on them.
+// The types and methods in this file give answers to queries. The state stores none of them.
 
 // LimitUsage is the usage of a limit that fills up over time. For a limit of each queue or
 // namespace, it is the usage of the fullest one.
@@ -27,7 +29,7 @@ func Usage[N int | int64 | uint64](name string, used, limit N) LimitUsage {
 // Add records the usage of a queue or namespace, if it is the fullest one so far. Among equals, the
 // first name wins.
 func (l *LimitUsage) Add(object string, used uint64) {
-	if used > l.Used || used == l.Used && object < l.Object {
+	if used > l.Used || (used == l.Used && object < l.Object) {
 		l.Object, l.Used = object, used
 	}
 }
@@ -61,9 +63,9 @@ type LostAttempt struct {
 
 // AssignedTasks returns the tasks of the worker in the order of their assignment.
 func (w *Worker) AssignedTasks() []*Task {
-	out := slices.Clone(w.Tasks)
-	slices.SortFunc(out, func(a, b *Task) int { return cmp.Compare(a.Seq, b.Seq) })
-	return out
+	tasks := slices.Clone(w.Tasks)
+	slices.SortFunc(tasks, func(a, b *Task) int { return cmp.Compare(a.Seq, b.Seq) })
+	return tasks
 }
 
 // ServesHandlers reports whether the worker runs handlers instead of cells.
@@ -99,15 +101,15 @@ func (t *Task) DescribeBackoff() string {
 
 // DescribePause returns the end of the reason why a task waits in the namespace queue, if the next
 // task to start is another one whose queue is paused. Otherwise it returns "".
-func (n *Namespace) DescribePause(t *Task, p *placement.Placement) string {
+func (n *Namespace) DescribePause(task *Task, p *placement.Placement) string {
 	for _, next := range n.Tasks[n.Running:] {
-		switch {
-		case next.State == Running: // a running transaction, which n.Running does not count
-		case next.ID != t.ID && next.Placing.Joined() && p.Obstacle(&next.Placing) == placement.Paused:
-			return ", behind task " + next.ID + " of queue " + next.Options.QueueName() + ", which is paused"
-		default:
-			return ""
+		if next.State == Running { // a running transaction, which n.Running does not count
+			continue
 		}
+		if next.ID != task.ID && next.Placing.Joined() && p.Obstacle(&next.Placing) == placement.Paused {
+			return ", behind task " + next.ID + " of queue " + next.Options.QueueName() + ", which is paused"
+		}
+		break // only the next task to start matters
 	}
 	return ""
 }
@@ -130,4 +132,18 @@ func (t *Task) EarlierJobOfItsToken(earlier []*Task) *Task {
 // IsSingle reports whether the task takes its turn as part of neither a job nor a loop.
 func (t *Task) IsSingle() bool { return t.Job == "" && !t.hasTurnsOfLoop() }
 
+// hasTurnsOfLoop reports whether the placement lets the task take turns as a part of its loop.
 func (t *Task) hasTurnsOfLoop() bool { return t.Placing.Turns().Role == placement.OfLoop }
+
+// SomeOf lists names for people, as in "a, b, c, d and 3 more". The conjunction must include its
+// spaces.
+func SomeOf(names []string, conjunction string) string {
+	const maxNamed = 4
+	switch n := len(names); {
+	case n == 1:
+		return names[0]
+	case n <= maxNamed:
+		return strings.Join(names[:n-1], ", ") + conjunction + names[n-1]
+	}
+	return fmt.Sprintf("%s%s%d more", strings.Join(names[:maxNamed], ", "), conjunction, len(names)-maxNamed)
+}

@@ -1,9 +1,16 @@
 package record
 
 import (
+	"fmt"
+	"strings"
+
 	"farm/internal/base/wire"
 	"farm/scheduler/internal/placement"
 )
+
+// Each task that needs a worker belongs to a named queue, and can have a key in that queue, such as
+// the name of a customer. An operator can pause a queue, and can limit the concurrency and the rate
+// of the queue and of each key. These queues have nothing to do with namespace queues.
 
 // DefaultQueue is the queue of tasks that name none.
 const DefaultQueue = placement.DefaultQueue
@@ -60,6 +67,25 @@ type SetQueue struct {
 	KeyRate        *Rate
 }
 
+// Describe lists the settings that the command changes.
+func (c *SetQueue) Describe() string {
+	var words []string
+	if c.Paused != nil {
+		words = append(words, fmt.Sprintf("paused=%t", *c.Paused))
+	}
+	addLimits := func(prefix string, concurrency *uint32, rate *Rate) {
+		if concurrency != nil {
+			words = append(words, fmt.Sprintf("%sconcurrency=%d", prefix, *concurrency))
+		}
+		if rate != nil {
+			words = append(words, fmt.Sprintf("%srate=%d/%dms %[1]sburst=%[4]d", prefix, rate.Count, rate.Period/(Second/1000), rate.Burst))
+		}
+	}
+	addLimits("", c.Concurrency, c.Rate)
+	addLimits("key-", c.KeyConcurrency, c.KeyRate)
+	return strings.Join(words, " ")
+}
+
 // Bits for the settings that a SetQueue has in the log.
 const (
 	setsPaused = 1 << iota
@@ -72,51 +98,49 @@ const (
 // AppendTo implements Command.
 func (c *SetQueue) AppendTo(b []byte) []byte {
 	b = wire.AppendString(append(b, cmdSetQueue), c.Name)
-	sets := len(b) // index of the byte with the bits
+	flagsAt := len(b) // the bits are set below, as the settings are appended
 	b = append(b, 0)
 	if c.Paused != nil {
-		b[sets] |= setsPaused
+		b[flagsAt] |= setsPaused
 		b = wire.AppendBool(b, *c.Paused)
 	}
-	number := func(flag byte, n *uint32) {
+	appendNumber := func(flag byte, n *uint32) {
 		if n != nil {
-			b[sets] |= flag
+			b[flagsAt] |= flag
 			b = wire.AppendUint(b, uint64(*n))
 		}
 	}
-	rate := func(flag byte, r *Rate) {
+	appendRate := func(flag byte, r *Rate) {
 		if r != nil {
-			b[sets] |= flag
+			b[flagsAt] |= flag
 			b = r.Append(b)
 		}
 	}
-	number(setsConcurrency, c.Concurrency)
-	rate(setsRate, c.Rate)
-	number(setsKeyConcurrency, c.KeyConcurrency)
-	rate(setsKeyRate, c.KeyRate)
+	appendNumber(setsConcurrency, c.Concurrency)
+	appendRate(setsRate, c.Rate)
+	appendNumber(setsKeyConcurrency, c.KeyConcurrency)
+	appendRate(setsKeyRate, c.KeyRate)
 	return b
 }
 
 func readSetQueue(r *wire.Reader) Command {
 	c := &SetQueue{Name: r.String()}
-	sets := r.Byte()
-	if sets&setsPaused != 0 {
+	flags := r.Byte()
+	if flags&setsPaused != 0 {
 		c.Paused = new(r.Bool())
 	}
-	number := func(flag byte, to **uint32) {
-		if sets&flag != 0 {
-			*to = new(uint32(r.Uint()))
-		}
+	if flags&setsConcurrency != 0 {
+		c.Concurrency = new(uint32(r.Uint()))
 	}
-	rate := func(flag byte, to **Rate) {
-		if sets&flag != 0 {
-			*to = new(ReadRate(r))
-		}
+	if flags&setsRate != 0 {
+		c.Rate = new(ReadRate(r))
 	}
-	number(setsConcurrency, &c.Concurrency)
-	rate(setsRate, &c.Rate)
-	number(setsKeyConcurrency, &c.KeyConcurrency)
-	rate(setsKeyRate, &c.KeyRate)
+	if flags&setsKeyConcurrency != 0 {
+		c.KeyConcurrency = new(uint32(r.Uint()))
+	}
+	if flags&setsKeyRate != 0 {
+		c.KeyRate = new(ReadRate(r))
+	}
 	return c
 }
 
@@ -124,8 +148,8 @@ func readSetQueue(r *wire.Reader) Command {
 const (
 	MaxRateCount  = 1_000_000                // attempts in the period of a rate, and in a burst
 	MaxRatePeriod = 366 * 24 * 3600 * Second // nanoseconds of a period, and of the pause after which a full burst is possible
-	minRatePeriod = int64(1e6)
-	minInterval   = int64(1e3) // nanoseconds between two attempts: a million attempts in a second
+	minRatePeriod = int64(1e6)               // a millisecond
+	minInterval   = int64(1e3)               // nanoseconds between two attempts: a million attempts in a second
 )
 
 // Rate is a limit on the number of attempts that start in a period. Count attempts can start in
@@ -137,6 +161,7 @@ type Rate struct {
 	Burst  uint32
 }
 
+// interval returns the nanoseconds between two attempts.
 func (r *Rate) interval() int64 { return (*placement.Rate)(r).Interval() }
 
 // Allowed checks that a rate is zero, or within the limits of rates.
@@ -154,13 +179,6 @@ func (r *Rate) Allowed() Result {
 	return Result{Code: OK}
 }
 
-// LimiterSettings are the limits of a queue, or of each key of a queue. The zero value has no
-// limits.
-type LimiterSettings struct {
-	Concurrency uint32 // attempts that can be assigned at the same time; 0: no limit
-	Rate        Rate
-}
-
 // Append encodes the rate.
 func (r *Rate) Append(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(r.Count))
@@ -171,4 +189,11 @@ func (r *Rate) Append(b []byte) []byte {
 // ReadRate is the opposite of [Rate.Append].
 func ReadRate(r *wire.Reader) Rate {
 	return Rate{Count: uint32(r.Uint()), Period: r.Int(), Burst: uint32(r.Uint())}
+}
+
+// LimiterSettings are the limits of a queue, or of each key of a queue. The zero value has no
+// limits.
+type LimiterSettings struct {
+	Concurrency uint32 // attempts that can be assigned at the same time; 0: no limit
+	Rate        Rate
 }

@@ -7,6 +7,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// A worker ends each attempt with a report, which is the command [Complete]. It carries the result,
+// the changed variables, the files and the subtasks together, so that Step applies all of them or
+// none. Step first reaches a [Verdict] on the report, and then carries it out.
+
 // Complete reports the end of an attempt. Step accepts it only from a current attempt: task,
 // attempt, worker and incarnation must match, and in a namespace also the epoch and the version
 // from which the attempt started. Otherwise the code is Stale.
@@ -93,6 +97,18 @@ type Complete struct {
 	Undraftable bool
 }
 
+// OwnDelta returns the change that a report makes to the namespace of its task.
+func (c *Complete) OwnDelta(task *Task) *Delta {
+	if c.Access != nil { // a transaction reports all its changes there
+		for i := range c.Access.Writes {
+			if w := &c.Access.Writes[i]; w.Namespace == task.Namespace {
+				return &w.Delta
+			}
+		}
+	}
+	return &c.Delta
+}
+
 // Status is the way in which an attempt ended.
 type Status uint8
 
@@ -125,7 +141,8 @@ const (
 	WorkingCopyLost Status = 36
 )
 
-// Known reports whether a worker may report the status at a feature level.
+// Known reports whether a worker may report the status at a feature level. It returns false for
+// WorkingCopyLost, which package loops handles separately.
 func (s Status) Known(level uint64) bool {
 	switch {
 	case s == Elsewhere:
@@ -143,11 +160,53 @@ func (s Status) Faulted() bool { return s == Unfit || s == Disturbed }
 
 // AppendTo implements Command.
 func (c *Complete) AppendTo(b []byte) []byte {
+	b = c.appendPrefixes(b)
+	hasSubmits := len(c.Submits) > 0
+	listsChunks := hasSubmits || c.Delta.HasChunks() // CmdCompleteSubmits has that list even if it is empty
+	isSnooze := c.Status == Snoozed && c.Delta.Empty() && !hasSubmits
+	switch {
+	case isSnooze:
+		b = append(b, cmdCompleteSnoozed)
+	case hasSubmits:
+		b = append(b, CmdCompleteSubmits)
+	case listsChunks:
+		b = append(b, cmdCompleteChunked)
+	default:
+		b = append(b, CmdComplete)
+	}
+	b = wire.AppendString(b, c.Task)
+	b = wire.AppendUint(b, uint64(c.Attempt))
+	b = wire.AppendString(b, c.Worker)
+	b = wire.AppendUint(b, c.Incarnation)
+	b = wire.AppendUint(b, c.Epoch)
+	b = wire.AppendUint(b, c.BaseVersion)
+	b = append(b, byte(c.Status))
+	b = wire.AppendString(b, c.Cause)
+	b = c.Delta.append(b)
+	if listsChunks {
+		b = c.Delta.appendChunked(b)
+	}
+	b = wire.AppendBytes(b, c.Outcome)
+	b = wire.AppendInt(b, c.Duration)
+	if isSnooze {
+		b = wire.AppendInt(b, c.Wait)
+	}
+	if hasSubmits {
+		b = AppendSubmits(b, c.Submits)
+	}
+	return b
+}
+
+// appendPrefixes appends the optional fields that are set, each behind its prefix. The decoders
+// rely on their order.
+func (c *Complete) appendPrefixes(b []byte) []byte {
 	b = c.appendExtension(b)
 	if c.Condition != (Condition{}) {
 		b = c.Condition.append(append(b, cmdConditioned))
 	}
-	b = appendLargeResult(appendCount(appendParts(b, c.Parts), c.InputsDone), c.LargeResult)
+	b = appendParts(b, c.Parts)
+	b = appendCount(b, c.InputsDone)
+	b = appendLargeResult(b, c.LargeResult)
 	if c.Access != nil {
 		b = c.Access.AppendTo(append(b, cmdAccessed))
 	}
@@ -162,119 +221,130 @@ func (c *Complete) AppendTo(b []byte) []byte {
 		b = append(append(b, cmdNamedFiles), c.Named[:]...)
 	}
 	b = appendFailedInputs(b, c.FailedInputs)
-	b = c.Discarded.append(b, cmdDiscarded)
+	b = c.Discarded.append(b, cmdDiscardedFiles)
 	if c.Files != nil {
 		b = c.Files.AppendTo(append(b, cmdOutputFiles))
 	}
 	if c.Usage.Known() {
 		b = c.Usage.Append(append(b, CmdUsed))
 	}
-	submits := len(c.Submits) > 0
-	inParts := submits || c.Delta.HasChunks() // the encoding lists the items in chunks
-	putOff := c.Status == Snoozed && c.Delta.Empty() && !submits
-	switch {
-	case putOff:
-		b = append(b, cmdCompleteTo)
-	case submits:
-		b = append(b, CmdCompleteSubmits)
-	case inParts:
-		b = append(b, cmdCompleteIn)
-	default:
-		b = append(b, CmdComplete)
+	return b
+}
+
+// readComplete reads a Complete after its type byte, which can also be cmdBindings or a prefix that
+// follows cmdBindings. The earlier prefixes have decoders of their own.
+func readComplete(cmdType byte, r *wire.Reader) (*Complete, error) {
+	if cmdType == cmdBindings {
+		return readBoundComplete(r)
 	}
-	b = wire.AppendString(b, c.Task)
-	b = wire.AppendUint(b, uint64(c.Attempt))
-	b = wire.AppendString(b, c.Worker)
-	b = wire.AppendUint(b, c.Incarnation)
-	b = wire.AppendUint(b, c.Epoch)
-	b = wire.AppendUint(b, c.BaseVersion)
-	b = append(b, byte(c.Status))
-	b = wire.AppendString(b, c.Cause)
-	b = c.Delta.append(b)
-	if inParts {
-		b = c.Delta.appendParts(b)
+	c := &Complete{}
+	cmdType, err := c.readPrefixes(cmdType, r)
+	if err != nil {
+		return nil, err
 	}
-	b = wire.AppendBytes(b, c.Outcome)
-	b = wire.AppendInt(b, c.Duration)
-	if putOff {
-		b = wire.AppendInt(b, c.Wait)
+	if cmdType != CmdComplete && cmdType != cmdCompleteChunked && cmdType != cmdCompleteSnoozed && cmdType != CmdCompleteSubmits {
+		return nil, wire.ErrCorrupt
 	}
-	if submits {
-		b = AppendSubmits(b, c.Submits)
+	c.Task, c.Attempt = r.String(), uint32(r.Uint())
+	c.Worker, c.Incarnation = r.String(), r.Uint()
+	c.Epoch, c.BaseVersion = r.Uint(), r.Uint()
+	c.Status, c.Cause = Status(r.Byte()), r.String()
+	c.Delta = readDelta(r)
+	if cmdType == cmdCompleteChunked || cmdType == CmdCompleteSubmits {
+		c.Delta.readChunked(r)
+	}
+	c.Outcome, c.Duration = r.Bytes(), r.Int()
+	if cmdType == cmdCompleteSnoozed {
+		c.Wait = r.Int()
+	}
+	if cmdType == CmdCompleteSubmits {
+		if c.Submits, err = ReadSubmits(r); err != nil {
+			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// readPrefixes reads the optional fields from cmdRemoving on, and returns the type byte that
+// follows them. next is the byte that the caller has read. A zero value behind a prefix is corrupt,
+// because appendPrefixes never writes one.
+func (c *Complete) readPrefixes(next byte, r *wire.Reader) (cmdType byte, err error) {
+	if next == cmdRemoving {
+		c.Removes = true
+		next = r.Byte()
+	}
+	if next == cmdUntil {
+		c.Until = r.Int()
+		if c.Until == 0 {
+			return 0, wire.ErrCorrupt
+		}
+		next = r.Byte()
+	}
+	if next == cmdNamedFiles {
+		copy(c.Named[:], r.Fixed(len(c.Named)))
+		if c.Named == (chunk.Hash{}) {
+			return 0, wire.ErrCorrupt
+		}
+		next = r.Byte()
+	}
+	if next == cmdFailedInputs {
+		c.FailedInputs = readFailedInputs(r)
+		if len(c.FailedInputs) == 0 {
+			return 0, wire.ErrCorrupt
+		}
+		next = r.Byte()
+	}
+	if next == cmdDiscardedFiles {
+		c.Discarded = ReadDiscarded(r)
+		if c.Discarded == (DiscardedFiles{}) {
+			return 0, wire.ErrCorrupt
+		}
+		next = r.Byte()
+	}
+	if next == cmdOutputFiles {
+		c.Files = new(chunk.ReadManifest(r))
+		next = r.Byte()
+	}
+	if next == CmdUsed {
+		c.Usage = readUsage(r)
+		if !c.Usage.Known() {
+			return 0, wire.ErrCorrupt
+		}
+		next = r.Byte()
+	}
+	return next, nil
+}
+
+// decodeCompleteOfType reads the command behind a prefix that only a Complete can have.
+func decodeCompleteOfType(r *wire.Reader, cmdType byte) (*Complete, error) {
+	c, err := DecodeCommandOfType(r, cmdType)
+	if err != nil {
+		return nil, err
+	}
+	report, ok := c.(*Complete)
+	if !ok {
+		return nil, wire.ErrCorrupt
+	}
+	return report, nil
+}
+
+// appendFailedInputs appends Complete.FailedInputs behind its prefix, or nothing if it is empty.
+func appendFailedInputs(b []byte, indexes []uint32) []byte {
+	if len(indexes) == 0 {
+		return b
+	}
+	b = wire.AppendUint(append(b, cmdFailedInputs), uint64(len(indexes)))
+	for _, i := range indexes {
+		b = wire.AppendUint(b, uint64(i))
 	}
 	return b
 }
 
-// readComplete reads a Complete of any type after its type byte.
-func readComplete(t byte, r *wire.Reader) (*Complete, error) {
-	if t == cmdBindings {
-		return readBoundComplete(r)
+func readFailedInputs(r *wire.Reader) (indexes []uint32) {
+	for range r.Count() {
+		indexes = append(indexes, uint32(r.Uint()))
 	}
-	removes := t == cmdRemoving
-	if removes {
-		t = r.Byte()
-	}
-	var until int64
-	if t == cmdUntil {
-		until, t = r.Int(), r.Byte()
-		if until == 0 {
-			return nil, wire.ErrCorrupt
-		}
-	}
-	var named chunk.Hash
-	if t == cmdNamedFiles {
-		copy(named[:], r.Fixed(len(named)))
-		t = r.Byte()
-		if named == (chunk.Hash{}) {
-			return nil, wire.ErrCorrupt
-		}
-	}
-	var failed []uint32
-	if t == cmdFailedInputs {
-		failed, t = readFailedInputs(r), r.Byte()
-		if len(failed) == 0 {
-			return nil, wire.ErrCorrupt
-		}
-	}
-	var discarded DiscardedFiles
-	if t == cmdDiscarded {
-		discarded, t = ReadDiscarded(r), r.Byte()
-		if discarded == (DiscardedFiles{}) {
-			return nil, wire.ErrCorrupt
-		}
-	}
-	var files *chunk.Manifest
-	if t == cmdOutputFiles {
-		files = new(chunk.ReadManifest(r))
-		t = r.Byte()
-	}
-	var usage AttemptUsage
-	if t == CmdUsed {
-		usage, t = readUsage(r), r.Byte()
-		if !usage.Known() {
-			return nil, wire.ErrCorrupt
-		}
-	}
-	if t != CmdComplete && t != cmdCompleteIn && t != cmdCompleteTo && t != CmdCompleteSubmits {
-		return nil, wire.ErrCorrupt
-	}
-	x := &Complete{Task: r.String(), Attempt: uint32(r.Uint()), Worker: r.String(), Incarnation: r.Uint(), Epoch: r.Uint(), BaseVersion: r.Uint(),
-		Status: Status(r.Byte()), Cause: r.String(), Delta: readChange(r), Usage: usage, Files: files, FailedInputs: failed, Discarded: discarded,
-		Named: named, Until: until, Removes: removes}
-	if t == cmdCompleteIn || t == CmdCompleteSubmits {
-		x.Delta.readParts(r)
-	}
-	x.Outcome, x.Duration = r.Bytes(), r.Int()
-	if t == cmdCompleteTo {
-		x.Wait = r.Int()
-	}
-	if t == CmdCompleteSubmits {
-		var err error
-		if x.Submits, err = ReadSubmits(r); err != nil {
-			return nil, err
-		}
-	}
-	return x, nil
+	return indexes
 }
 
 // DiscardedFiles counts created files that the farm has not kept.
@@ -288,11 +358,15 @@ func (d DiscardedFiles) append(b []byte, prefix byte) []byte {
 	if d == (DiscardedFiles{}) {
 		return b
 	}
-	return wire.AppendBool(wire.AppendUint(append(b, prefix), d.Count), d.More)
+	b = append(b, prefix)
+	b = wire.AppendUint(b, d.Count)
+	return wire.AppendBool(b, d.More)
 }
 
 // ReadDiscarded decodes the files without their prefix.
-func ReadDiscarded(r *wire.Reader) DiscardedFiles { return DiscardedFiles{r.Uint(), r.Bool()} }
+func ReadDiscarded(r *wire.Reader) DiscardedFiles {
+	return DiscardedFiles{Count: r.Uint(), More: r.Bool()}
+}
 
 // Verdict is the scheduler's decision about the report of a current attempt.
 type Verdict struct {
@@ -321,9 +395,6 @@ const (
 	MaxPeakKiB   = resources.MaxMemory / resources.KiB
 )
 
-// usedVersion is the mark before the format of a task or job record that has a usage.
-const usedVersion = 33
-
 // Plausible returns the usage without the figures that are beyond their limits. They count as
 // unknown, because the attempt itself may be correct.
 func (u AttemptUsage) Plausible() AttemptUsage {
@@ -344,25 +415,6 @@ func (u AttemptUsage) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, u.CPUMicros), u.PeakKiB)
 }
 
-func readUsage(r *wire.Reader) AttemptUsage { return AttemptUsage{r.Uint(), r.Uint()} }
-
-// ReadRecordHead reads the owner and the usage before a task or job record, and the format of the
-// record. used reports whether the record has a usage, which can be zero.
-func ReadRecordHead(r *wire.Reader) (by string, u AttemptUsage, used bool, format byte) {
-	by, format = ReadOwner(r)
-	if format != usedVersion {
-		return by, u, false, format
-	}
-	u = readUsage(r)
-	return by, u, true, r.Byte()
-}
-
-// hasUsage reports whether the usage of any attempt is known.
-func (t *Task) hasUsage() bool {
-	for i := range t.Earlier {
-		if t.Earlier[i].Usage.Known() {
-			return true
-		}
-	}
-	return t.Usage.Known()
+func readUsage(r *wire.Reader) AttemptUsage {
+	return AttemptUsage{CPUMicros: r.Uint(), PeakKiB: r.Uint()}
 }

@@ -6,6 +6,9 @@ import (
 	"farm/internal/base/text/unicode15"
 )
 
+// State.Step answers each command with a [Result] for its client, and with a list of [Effect]
+// values for the leader.
+
 // Result is the answer to a command.
 type Result struct {
 	Code   Code
@@ -55,8 +58,8 @@ func (c Code) String() string {
 
 // Refuse returns the result of a command that is not applied. It formats the text in the same way
 // with each version of Go, because the state can store it.
-func Refuse(c Code, format string, args ...any) Result {
-	return Result{Code: c, Detail: unicode15.Sprintf(format, args...)}
+func Refuse(code Code, format string, args ...any) Result {
+	return Result{Code: code, Detail: unicode15.Sprintf(format, args...)}
 }
 
 // NoRoom refuses a submission or an upload that can succeed after others have ended.
@@ -75,11 +78,11 @@ func Crowded(format string, args ...any) Result {
 }
 
 // FirstRefusal returns the first of two results that is not OK, or else the second one.
-func FirstRefusal(a, b Result) Result {
-	if a.Code != OK {
-		return a
+func FirstRefusal(first, second Result) Result {
+	if first.Code != OK {
+		return first
 	}
-	return b
+	return second
 }
 
 // Effect is an action that the leader must take. The pointers refer to the state. Read them

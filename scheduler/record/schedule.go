@@ -3,10 +3,15 @@ package record
 import (
 	"bytes"
 	"fmt"
+	"strings"
 
 	"farm/internal/base/wire"
 	"farm/scheduler/internal/heap"
 )
+
+// A schedule submits a task at recurring times, like cron. Step does not compute these times,
+// because the rules of time zones can differ between nodes. The leader computes them, and proposes
+// a [FireSchedule] when one has come.
 
 // Schedule is a rule that submits a task at times of a calendar. Callers must not change it.
 // Its times are calendar times in unix nanoseconds, except for Created.
@@ -81,6 +86,17 @@ type ChangeSchedule struct {
 	ID     string // with RunNow: the client's ID for the run; with HandOver: the token
 }
 
+// Right returns the right that the change needs.
+func (c *ChangeSchedule) Right() Right {
+	if c.Change == HandOver {
+		return MayManage
+	}
+	return MayRun
+}
+
+// StartsTasks reports whether the change lets the schedule submit tasks.
+func (c *ChangeSchedule) StartsTasks() bool { return c.Change == RunNow || c.Change == Resume }
+
 // FireSchedule submits the task of a schedule once for each of Times, and sets the time of the
 // next task to Next. From must be the current Next of the schedule, so that the command takes
 // effect only once.
@@ -125,8 +141,8 @@ func (c *FireSchedule) AppendTo(b []byte) []byte {
 	b = wire.AppendString(append(w.out, cmdFireSchedule), c.Name)
 	b = wire.AppendInt(wire.AppendUint(b, c.Revision), c.From)
 	b = wire.AppendUint(b, uint64(len(c.Times)))
-	for _, t := range c.Times {
-		b = wire.AppendInt(b, t)
+	for _, at := range c.Times {
+		b = wire.AppendInt(b, at)
 	}
 	return wire.AppendInt(b, c.Next)
 }
@@ -139,13 +155,14 @@ func (c *FireSchedule) setExtension(tag uint64, value *wire.Reader) bool {
 	return c.Missed > 0
 }
 
-// readSchedule reads a command about schedules after its type byte.
-func readSchedule(kind byte, r *wire.Reader) (Command, error) {
-	switch kind {
+// readScheduleCommand reads a command about schedules after its type byte.
+func readScheduleCommand(cmdType byte, r *wire.Reader) (Command, error) {
+	switch cmdType {
 	case CmdPutSchedule:
 		c := &PutSchedule{Name: r.String(), Spec: r.String(), Zone: r.String(), CatchUp: CatchUp(r.Byte())}
 		task, err := ReadTemplate(r)
-		c.Task, c.Next, c.Replace = task, r.Int(), r.Bool()
+		c.Task = task
+		c.Next, c.Replace = r.Int(), r.Bool()
 		return c, err
 	case cmdChangeSchedule:
 		return &ChangeSchedule{Name: r.String(), Change: ScheduleChange(r.Byte()), Next: r.Int(), ID: r.String()}, nil
@@ -168,54 +185,55 @@ func ReadTemplate(r *wire.Reader) (*Submit, error) {
 	if len(b) > 0 && b[0] == CmdPutSchedule {
 		return nil, wire.ErrCorrupt // would allow endless nesting
 	}
-	in := wire.NewReader(b)
-	c, err := DecodeCommand(in)
+	nested := wire.NewReader(b)
+	c, err := DecodeCommand(nested)
 	if err != nil {
 		return nil, err
 	}
-	x, ok := c.(*Submit)
-	if !ok || in.Done() != nil {
+	submit, ok := c.(*Submit)
+	if !ok || nested.Done() != nil {
 		return nil, wire.ErrCorrupt
 	}
-	return x, nil
+	return submit, nil
 }
 
 // SkippedVersion is the record format of a schedule that has counted skipped times.
 const SkippedVersion = 2
 
 // Record encodes the schedule.
-func (x *Schedule) Record() []byte {
-	version := byte(RecordVersion)
-	if x.Skipped > 0 {
-		version = SkippedVersion
+func (s *Schedule) Record() []byte {
+	format := byte(RecordVersion)
+	if s.Skipped > 0 {
+		format = SkippedVersion
 	}
-	b := wire.AppendString(append(AppendOwner(nil, x.By), version), x.Name)
-	b = wire.AppendString(b, x.Spec)
-	b = wire.AppendString(b, x.Zone)
-	b = append(b, byte(x.CatchUp))
-	b = wire.AppendBytes(b, x.Task.AppendTo(nil))
-	b = wire.AppendBool(b, x.Paused)
-	b = wire.AppendUint(b, x.Revision)
-	b = wire.AppendInt(b, x.Created)
-	b = wire.AppendInt(b, x.Next)
-	b = wire.AppendInt(b, x.Last)
-	b = wire.AppendString(b, x.LastTask)
-	b = wire.AppendUint(b, x.Fired)
-	b = wire.AppendString(b, x.Problem)
-	if version == SkippedVersion {
-		b = wire.AppendString(wire.AppendUint(b, x.Skipped), x.LastSkip)
+	b := wire.AppendString(append(AppendOwner(nil, s.By), format), s.Name)
+	b = wire.AppendString(b, s.Spec)
+	b = wire.AppendString(b, s.Zone)
+	b = append(b, byte(s.CatchUp))
+	b = wire.AppendBytes(b, s.Task.AppendTo(nil))
+	b = wire.AppendBool(b, s.Paused)
+	b = wire.AppendUint(b, s.Revision)
+	b = wire.AppendInt(b, s.Created)
+	b = wire.AppendInt(b, s.Next)
+	b = wire.AppendInt(b, s.Last)
+	b = wire.AppendString(b, s.LastTask)
+	b = wire.AppendUint(b, s.Fired)
+	b = wire.AppendString(b, s.Problem)
+	if format == SkippedVersion {
+		b = wire.AppendString(wire.AppendUint(b, s.Skipped), s.LastSkip)
 	}
 	return b
 }
 
 // Same reports whether a command describes the existing schedule.
-func (x *Schedule) Same(c *PutSchedule) bool {
-	// Another token has started or chosen the work. A replacement makes it the work of the
-	// schedule's token again, so it is a change.
-	if c.Replace && x.Task.Options.OutsiderParts() != 0 {
+func (s *Schedule) Same(c *PutSchedule) bool {
+	// If another token has started or chosen the work, a replacement makes it the work of the
+	// schedule's token again. That is a change.
+	if c.Replace && s.Task.Options.OutsiderParts() != 0 {
 		return false
 	}
-	return x.Spec == c.Spec && x.Zone == c.Zone && x.CatchUp == c.CatchUp && bytes.Equal(x.Task.WithOutsiders(0).AppendTo(nil), c.Task.AppendTo(nil))
+	sameTimes := s.Spec == c.Spec && s.Zone == c.Zone && s.CatchUp == c.CatchUp
+	return sameTimes && bytes.Equal(s.Task.WithOutsiders(0).AppendTo(nil), c.Task.AppendTo(nil))
 }
 
 // RunID returns the ID of the task that a RunNow submits. id comes from the client.
@@ -226,61 +244,79 @@ const RunInfix = ".run-"
 
 // RecordSkip counts a time without a task, with the present Problem as its reason, unless
 // levelCountsIt is false. The next run clears Problem, but not LastSkip.
-func (x *Schedule) RecordSkip(levelCountsIt bool) {
+func (s *Schedule) RecordSkip(levelCountsIt bool) {
 	if levelCountsIt {
-		x.Skipped++
-		x.LastSkip = x.Problem
+		s.Skipped++
+		s.LastSkip = s.Problem
 	}
 }
 
 // RecordMissed records the times from Next on that an outage or a restore leaves out.
-func (x *Schedule) RecordMissed(times uint64) {
+func (s *Schedule) RecordMissed(times uint64) {
 	if times == 0 {
 		return
 	}
-	x.Skipped += times
-	x.LastSkip = TickID(x.Name, x.Next) + ": the farm has missed this time"
+	s.Skipped += times
+	s.LastSkip = TickID(s.Name, s.Next) + ": the farm has missed this time"
 	if times > 1 {
-		x.LastSkip += fmt.Sprintf(" and %d more", times-1)
+		s.LastSkip += fmt.Sprintf(" and %d more", times-1)
 	}
 }
 
 // TickID returns the ID of the task that a schedule submits for a time. It contains the time in
 // UTC, for example nightly.20261127T023000Z.
 func TickID(schedule string, at int64) string {
-	days, rest := at/Second/86400, at/Second%86400
-	if rest < 0 {
-		days, rest = days-1, rest+86400
+	const secondsPerDay = 24 * 3600
+	days, seconds := at/Second/secondsPerDay, at/Second%secondsPerDay
+	if seconds < 0 { // before 1970
+		days, seconds = days-1, seconds+secondsPerDay
 	}
-	y, m, d := Civil(days)
-	return fmt.Sprintf("%s.%04d%02d%02dT%02d%02d%02dZ", schedule, y, m, d, rest/3600, rest/60%60, rest%60)
+	year, month, day := Civil(days)
+	return fmt.Sprintf("%s.%04d%02d%02dT%02d%02d%02dZ", schedule, year, month, day, seconds/3600, seconds/60%60, seconds%60)
 }
 
-// Civil converts days since 1970 to a date. It counts years from March, so that a leap day is
-// the last day of a year, and groups them into eras of 400 years.
+// IsScheduledID reports whether an ID looks like the ID of a schedule's task, as TickID and RunID
+// return it.
+func IsScheduledID(id string) bool {
+	const example = ".20261127T023000Z" // the end of a TickID
+	if len(id) > len(example) {
+		suffix := id[len(id)-len(example):]
+		if suffix[0] == '.' && strings.Map(dropDigit, suffix) == ".TZ" {
+			return true
+		}
+	}
+	return strings.Contains(id, RunInfix)
+}
+
+// dropDigit makes strings.Map remove the digits of a text.
+func dropDigit(r rune) rune {
+	if r >= '0' && r <= '9' {
+		return -1
+	}
+	return r
+}
+
+// Civil converts days since 1970 to a date, because the scheduler must not import package time. It
+// is Howard Hinnant's algorithm civil_from_days, which counts years from March, so that a leap day
+// is the last day of a year. The calendar repeats after an era of 400 years.
 func Civil(days int64) (year, month, day int64) {
-	days += 719468       // now counted from 1 March of the year 0
-	era := days / 146097 // the days of 400 years
-	inEra := days - era*146097
-	yearOfEra := (inEra - inEra/1460 + inEra/36524 - inEra/146096) / 365
-	inYear := inEra - (365*yearOfEra + yearOfEra/4 - yearOfEra/100)
-	fromMarch := (5*inYear + 2) / 153
-	day = inYear - (153*fromMarch+2)/5 + 1
-	month = fromMarch + 3
+	const (
+		daysBefore1970 = 719468 // from 1 March of the year 0
+		daysPerEra     = 146097
+	)
+	days += daysBefore1970
+	era := days / daysPerEra
+	dayOfEra := days - era*daysPerEra
+	// Leave out the leap days: one in 4 years, but none in 100 years, but one in 400 years.
+	yearOfEra := (dayOfEra - dayOfEra/1460 + dayOfEra/36524 - dayOfEra/146096) / 365
+	dayOfYear := dayOfEra - (365*yearOfEra + yearOfEra/4 - yearOfEra/100)
+	// From March on, each five months have 153 days.
+	monthFromMarch := (5*dayOfYear + 2) / 153
+	day = dayOfYear - (153*monthFromMarch+2)/5 + 1
+	month = monthFromMarch + 3
 	year = yearOfEra + era*400
-	if month > 12 {
+	if month > 12 { // January or February
 		month, year = month-12, year+1
 	}
 	return year, month, day
 }
-
-// Right returns the right that the change needs.
-func (c *ChangeSchedule) Right() Right {
-	if c.Change == HandOver {
-		return MayManage
-	}
-	return MayRun
-}
-
-// StartsTasks reports whether the change lets the schedule submit tasks.
-func (c *ChangeSchedule) StartsTasks() bool { return c.Change == RunNow || c.Change == Resume }

@@ -9,8 +9,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// JobSpeculation describes the second attempts of a job. A straggler, an attempt that takes much
-// longer than is typical, can get a second attempt on another worker.
+// A straggler is an attempt that takes much longer than is typical for its job. It can get a second
+// attempt on another worker, which is called speculation. The attempt that succeeds first counts. A
+// second attempt is a Task of its own, to which the real task points.
+
+// JobSpeculation describes the second attempts of a job.
 type JobSpeculation struct {
 	Mode     SpeculationMode
 	Started  uint64 // second attempts
@@ -33,12 +36,13 @@ const (
 	SpeculateNever
 )
 
-func (x *JobSpeculation) none() bool { return x.Mode == SpeculateCells && x.Started == 0 }
+// none reports whether the record of the job can leave the speculation out.
+func (s *JobSpeculation) none() bool { return s.Mode == SpeculateCells && s.Started == 0 }
 
-func (x *JobSpeculation) append(b []byte) []byte {
-	b = wire.AppendUint(append(b, byte(x.Mode)), x.Started)
-	b = wire.AppendUint(wire.AppendUint(b, x.Won), x.Needless)
-	return AppendStrings(wire.AppendInt(b, x.Time), x.Overtaken)
+func (s *JobSpeculation) append(b []byte) []byte {
+	b = wire.AppendUint(append(b, byte(s.Mode)), s.Started)
+	b = wire.AppendUint(wire.AppendUint(b, s.Won), s.Needless)
+	return AppendStrings(wire.AppendInt(b, s.Time), s.Overtaken)
 }
 
 func readJobSpeculation(r *wire.Reader) JobSpeculation {
@@ -46,28 +50,28 @@ func readJobSpeculation(r *wire.Reader) JobSpeculation {
 }
 
 // AddTime adds nanoseconds to Time, without an overflow.
-func (x *JobSpeculation) AddTime(d int64) { x.Time += min(d, math.MaxInt64-x.Time) }
+func (s *JobSpeculation) AddTime(nanos int64) { s.Time += min(nanos, math.MaxInt64-s.Time) }
 
 // CountWin counts the success of one of two attempts.
-func (x *JobSpeculation) CountWin(winner, loser *Task) {
+func (s *JobSpeculation) CountWin(winner, loser *Task) {
 	if winner.Attempt < loser.Attempt { // the first attempt has won
-		x.Needless++
+		s.Needless++
 		return
 	}
-	x.Won++
-	others := slices.DeleteFunc(x.Overtaken, func(id string) bool { return id == loser.Worker })
-	// Keep the newest maxOvertaken workers.
-	x.Overtaken = append(others[max(len(others)+1-maxOvertaken, 0):], loser.Worker)
+	s.Won++
+	others := slices.DeleteFunc(s.Overtaken, func(id string) bool { return id == loser.Worker })
+	displaced := max(len(others)+1-maxOvertaken, 0)
+	s.Overtaken = append(others[displaced:], loser.Worker)
 }
 
 // Covers reports whether the mode allows second attempts of a task at a feature level.
-func (x *JobSpeculation) Covers(t *Task, level uint64) bool {
+func (s *JobSpeculation) Covers(task *Task, level uint64) bool {
 	if level >= since.AskedSpeculation {
-		return x.Mode == SpeculateAlways && !t.WritesGrantedFolder()
+		return s.Mode == SpeculateAlways && !task.WritesGrantedFolder()
 	}
-	// Hosted tells whether the needs name a handler.
-	isCell := t.Options == nil || (t.Options.Work == "" && !kinds.Hosted(t.Options.Needs))
-	return x.Mode == SpeculateAlways || (x.Mode == SpeculateCells && isCell)
+	// A cell states no kind of work, and its needs name no handler.
+	isCell := task.Options == nil || (task.Options.Work == "" && !kinds.Hosted(task.Options.Needs))
+	return s.Mode == SpeculateAlways || (s.Mode == SpeculateCells && isCell)
 }
 
 // WritesGrantedFolder reports whether a task may write to a folder of its worker, so that two
@@ -82,8 +86,9 @@ const (
 	MinStraggler = Second
 	// An attempt is a straggler from stragglerHalves/2 times the typical duration on.
 	stragglerHalves = 3
-	// The age of a straggler is multiplied by 1 + steps. There is one step for each needlessPerStep
-	// needless attempts per attempt that has won, and there are at most maxPatienceSteps.
+	// A job whose second attempts seldom win becomes more patient: that age is multiplied by 1 +
+	// steps. There is one step for each needlessPerStep needless attempts per attempt that has won,
+	// and there are at most maxPatienceSteps.
 	needlessPerStep  = 4
 	maxPatienceSteps = 15
 
@@ -94,14 +99,18 @@ const (
 
 // Straggles reports whether an attempt of the job is a straggler that may deserve a second attempt
 // at the log time now. j can be nil.
-func (j *Job) Straggles(t *Task, now int64, level uint64) bool {
-	if j == nil || !j.Speculation.Covers(t, level) {
+func (j *Job) Straggles(task *Task, now int64, level uint64) bool {
+	if j == nil || !j.Speculation.Covers(task, level) {
 		return false
 	}
-	x := &j.Speculation
-	typical := j.typicalTask(t)
-	patience := 1 + int64(min(x.Needless/(x.Won+1)/needlessPerStep, maxPatienceSteps))
-	return typical > 0 && now-t.Began() >= max(typical*stragglerHalves/2, MinStraggler)*patience
+	typical := j.typicalDuration(task)
+	if typical <= 0 { // it is unknown
+		return false
+	}
+	minAge := max(typical*stragglerHalves/2, MinStraggler)
+	needlessPerWin := j.Speculation.Needless / (j.Speculation.Won + 1)
+	patience := 1 + int64(min(needlessPerWin/needlessPerStep, maxPatienceSteps))
+	return now-task.Began() >= minAge*patience
 }
 
 // SpeculateJob sets the SpeculationMode of a job. A finished job keeps it for its retries.
@@ -117,7 +126,9 @@ type Speculate struct{}
 
 // AppendTo implements Command.
 func (c *SpeculateJob) AppendTo(b []byte) []byte {
-	return append(wire.AppendString(append(b, cmdSpeculateJob), c.ID), byte(c.Mode))
+	b = append(b, cmdSpeculateJob)
+	b = wire.AppendString(b, c.ID)
+	return append(b, byte(c.Mode))
 }
 
 // AppendTo implements Command.
@@ -135,14 +146,16 @@ type TaskSpeculation struct {
 	Ended     int64    // log time at which one of two attempts last ended
 }
 
-func (x *TaskSpeculation) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(x.Highest))
-	b = AppendStrings(b, x.FailedOn)
-	b = wire.AppendBool(append(b, x.Mishaps), x.HasFailed)
-	b = wire.AppendInt(b, x.Ended)
-	if a := x.Second; a != nil {
-		b = wire.AppendUint(wire.AppendString(b, a.Worker), a.Incarnation)
-		b = wire.AppendInt(wire.AppendInt(wire.AppendUint(b, a.Seq), a.Started), a.Options.Resent)
+func (s *TaskSpeculation) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(s.Highest))
+	b = AppendStrings(b, s.FailedOn)
+	b = wire.AppendBool(append(b, s.Mishaps), s.HasFailed)
+	b = wire.AppendInt(b, s.Ended)
+	if second := s.Second; second != nil {
+		b = wire.AppendUint(wire.AppendString(b, second.Worker), second.Incarnation)
+		b = wire.AppendUint(b, second.Seq)
+		b = wire.AppendInt(b, second.Started)
+		b = wire.AppendInt(b, second.Options.Resent)
 	}
 	return b
 }
@@ -150,16 +163,16 @@ func (x *TaskSpeculation) append(b []byte) []byte {
 // readTaskSpeculation leaves the record of the second attempt incomplete. [Task.DescribeSecond]
 // completes it.
 func readTaskSpeculation(r *wire.Reader) *TaskSpeculation {
-	x := &TaskSpeculation{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
-	if len(r.Rest()) > 0 {
-		x.Second = &Task{Attempt: x.Highest, Worker: r.String(), Incarnation: r.Uint(), Seq: r.Uint(), Started: r.Int(), Options: &TaskOptions{}}
-		x.Second.Options.Resent = r.Int()
+	s := &TaskSpeculation{Highest: uint32(r.Uint()), FailedOn: ReadStrings(r), Mishaps: r.Byte(), HasFailed: r.Bool(), Ended: r.Int()}
+	if hasMore(r) {
+		s.Second = &Task{Attempt: s.Highest, Worker: r.String(), Incarnation: r.Uint(), Seq: r.Uint(), Started: r.Int(), Options: &TaskOptions{}}
+		s.Second.Options.Resent = r.Int()
 	}
-	return x
+	return s
 }
 
 // NoSpeculation stands for the TaskSpeculation of each task that has none. Nothing changes it.
-var NoSpeculation TaskSpeculation // never changed
+var NoSpeculation TaskSpeculation
 
 // Speculation returns the state of the second attempts of t, which can be nil. The caller must not
 // change that state unless the task has had a second attempt.
@@ -186,8 +199,8 @@ func (t *Task) FailedBeside() string {
 // LiveAttempt returns the task or its SecondAttempt, whichever is running with this number.
 // Otherwise it returns nil. t can be nil.
 func (t *Task) LiveAttempt(number uint32) *Task {
-	if a := t.SecondAttempt(); a != nil && a.Attempt == number {
-		return a
+	if second := t.SecondAttempt(); second != nil && second.Attempt == number {
+		return second
 	}
 	if t != nil && t.State == Running && t.Attempt == number {
 		return t
@@ -212,17 +225,21 @@ func (t *Task) RunsOn(worker string, incarnation uint64) bool {
 func (t *Task) NextAttempt() uint32 { return max(t.Attempt, t.Speculation().Highest) + 1 }
 
 // DescribeSecond copies what a worker needs of the task into the record of its second attempt.
-func (t *Task) DescribeSecond(a *Task) {
-	a.ID, a.Job, a.Kind, a.Body, a.By = t.ID, t.Job, t.Kind, t.Body, t.By
-	a.Separate = t.Separate
-	a.Timeout, a.Retries, a.Failures, a.Losses, a.Priority = t.Timeout, t.Retries, t.Failures, t.Losses, t.Priority
-	a.Order, a.Submitted, a.State = t.Order, t.Submitted, Running
+func (t *Task) DescribeSecond(second *Task) {
+	second.ID, second.Job, second.Kind, second.Body, second.By = t.ID, t.Job, t.Kind, t.Body, t.By
+	second.Separate = t.Separate
+	second.Timeout, second.Retries, second.Priority = t.Timeout, t.Retries, t.Priority
+	second.Failures, second.Losses = t.Failures, t.Losses
+	second.Order, second.Submitted = t.Order, t.Submitted
+	second.State = Running
 	options := *t.Options
-	options.Speculation, options.Resent = nil, a.Timing().Resent
-	a.Options = &options
+	options.Speculation = nil
+	options.Resent = second.Timing().Resent // each attempt has its own
+	second.Options = &options
 }
 
 // HasFailedOn reports whether an attempt of a task has failed on a worker.
-func (t *Task) HasFailedOn(w *Worker) bool {
-	return slices.Contains(t.Speculation().FailedOn, w.ID) || slices.ContainsFunc(t.FailedAttempts().List, func(f FailedOn) bool { return f.Worker == w.ID })
+func (t *Task) HasFailedOn(worker *Worker) bool {
+	isOnWorker := func(attempt FailedOn) bool { return attempt.Worker == worker.ID }
+	return slices.Contains(t.Speculation().FailedOn, worker.ID) || slices.ContainsFunc(t.FailedAttempts().List, isOnWorker)
 }

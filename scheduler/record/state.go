@@ -8,6 +8,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file has what concerns the state as a whole: its store, its counters, its limits and its
+// feature level.
+
 // Records is the durable part of the state: an ordered map. Neither side changes a value after
 // passing it. Implementations need not be safe for concurrent use.
 type Records interface {
@@ -130,5 +133,5 @@ func readRaiseLevel(r *wire.Reader) (Command, error) {
 
 // LevelError is the error for a state or log of a level that this build does not support.
 func LevelError(level uint64) *VersionError {
-	return &VersionError{"the farm's feature level", byte(min(level, 255)), NewestLevel}
+	return &VersionError{What: "the farm's feature level", Got: clampToByte(level), Want: NewestLevel}
 }

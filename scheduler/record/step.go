@@ -12,9 +12,12 @@ import (
 	"farm/scheduler/since"
 )
 
-// StepLink makes a task a part or a message of a step. A step runs one task, its part, in each
-// namespace of a group. The tasks that descend from these parts are its messages, and a loop is a
-// step that repeats. The step of a live task is always open.
+// A step runs one task, its part, in each namespace of a group. The tasks that descend from these
+// parts are its messages. A loop is a step that repeats, and any other step is a "plain" step.
+// Package scheduler/internal/loops has their rules. This file has what a single task knows about
+// its step, and the keys of the records that list such tasks.
+
+// StepLink makes a task a part or a message of a step. The step of a live task is always open.
 type StepLink struct {
 	ID        string
 	Serial    uint64 // number of the step; unlike ID, no later step has the same
@@ -84,10 +87,11 @@ func (t *Task) IsOfOtherStep(id string) bool { return t.Link() != nil && t.Link(
 // IsDropped reports whether the farm has cancelled a task together with its lost store interval.
 func (t *Task) IsDropped() bool { return t.State == Cancelled && t.IsVoid() }
 
-// Tenant returns the loop of a task as the placement names it, or 0 if it has none. t can be nil.
+// Tenant returns the loop of a task, under the number by which the placement keeps slots for it, or
+// 0 if it has none. t can be nil.
 func (t *Task) Tenant() placement.Loop {
-	if k := t.Link(); k != nil && k.InLoop {
-		return placement.Loop(k.Serial)
+	if link := t.Link(); link != nil && link.InLoop {
+		return placement.Loop(link.Serial)
 	}
 	return 0
 }
@@ -104,14 +108,14 @@ func (t *Task) hasFailedInStep() bool {
 func (t *Task) StallsLoop() bool { return t.hasFailedInStep() && t.Link().InLoop }
 
 // IsSpentMessage reports whether a finished task is a message of a loop that no user will ask for.
-// A chosen ID must stay taken.
+// A message with a chosen ID is not spent, because that ID must stay taken.
 func (t *Task) IsSpentMessage() bool {
-	k := t.Link()
-	if k == nil || !k.InLoop || k.Superstep == 0 || t.hasFailedInStep() {
+	link := t.Link()
+	if link == nil || !link.InLoop || t.IsPart() || t.hasFailedInStep() {
 		return false
 	}
-	// Only a derived ID has a '/'.
-	return t.Job == "" && strings.Contains(t.ID, "/") && t.Timing().Keep <= MinKeep
+	hasDerivedID := strings.Contains(t.ID, "/") // no chosen ID has a '/'
+	return t.Job == "" && hasDerivedID && t.Timing().Keep <= MinKeep
 }
 
 // HasMissedPart reports whether a message has failed because the step's part in its namespace had
@@ -135,8 +139,8 @@ func (t *Task) SentUnordered() bool { return t.Options != nil && t.Options.SentU
 // that the loop or an earlier resumption has lent it, which may be more than any worker has.
 func (t *Task) ResumedRequirements(given *Requirements, level uint64) *Requirements {
 	own := t.Sending().Requires
-	// The message is from an earlier level. Only a loop can have lent it requirements, so outside a
-	// loop they are all its own.
+	// A message from below the level OrderedMessages has not recorded its own requirements. Only a
+	// loop can have lent it any, so outside a loop they are all its own.
 	if !t.Sending().KnowsSender() && !t.Link().InLoop {
 		own = t.Options.Requires
 	}
@@ -145,9 +149,6 @@ func (t *Task) ResumedRequirements(given *Requirements, level uint64) *Requireme
 	}
 	return own.atLeast(given)
 }
-
-// Route names the namespaces of a message's sender and of its receiver.
-type Route struct{ From, To string }
 
 // IsDeferredTask reports whether a task waits outside the namespace queues, because it would pass a
 // buffered message, a round or a store.
@@ -177,8 +178,9 @@ func StepFailureKey(serial, sent uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(FailuresOfStep(serial)), sent))
 }
 
-// MarkCreatedFiles decides whether a record lists a message within the group of a plain step, which
-// has just succeeded.
+// MarkCreatedFiles records whether a message has created files, even discarded ones. If so, the
+// finished task is listed under FilesOfStep. The task must be a message within the group of a plain
+// step, and must have just succeeded.
 func (t *Task) MarkCreatedFiles(level uint64) {
 	if level >= since.LentToMessages {
 		t.Link().createdFiles = t.OutputFiles() != nil || len(ReadOutcome(t.Outcome).discarded) > 0
@@ -195,24 +197,27 @@ func FilesOfReceiver(serial uint64, namespace string) string {
 	return FilesOfStep(serial) + namespace + " "
 }
 
+// createdFilesKey returns the key of the record that lists a message with files.
 func (t *Task) createdFilesKey() string {
 	return string(binary.BigEndian.AppendUint64([]byte(FilesOfReceiver(t.Link().Serial, t.Namespace)), t.Order))
 }
 
-func (k *StepLink) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(b, k.ID), k.Serial)
-	b = wire.AppendUint(wire.AppendUint(wire.AppendUint(b, k.Superstep), k.Sender), k.Sent)
-	b = wire.AppendUint(wire.AppendUint(b, k.Rank), k.Parent)
-	b = wire.AppendBool(append(b, byte(k.Phase)), k.InLoop)
-	if k.createdFiles { // only from level 12 on
+func (l *StepLink) append(b []byte) []byte {
+	b = wire.AppendUint(wire.AppendString(b, l.ID), l.Serial)
+	b = wire.AppendUint(b, l.Superstep)
+	b = wire.AppendUint(b, l.Sender)
+	b = wire.AppendUint(b, l.Sent)
+	b = wire.AppendUint(wire.AppendUint(b, l.Rank), l.Parent)
+	b = wire.AppendBool(append(b, byte(l.Phase)), l.InLoop)
+	if l.createdFiles { // only from level 12 on
 		b = wire.AppendBool(b, true)
 	}
 	return b
 }
 
 func readStepLink(r *wire.Reader) *StepLink {
-	k := &StepLink{ID: r.String(), Serial: r.Uint(), Superstep: r.Uint(), Sender: r.Uint(), Sent: r.Uint(),
+	link := &StepLink{ID: r.String(), Serial: r.Uint(), Superstep: r.Uint(), Sender: r.Uint(), Sent: r.Uint(),
 		Rank: r.Uint(), Parent: r.Uint(), Phase: linkPhase(r.Byte()), InLoop: r.Bool()}
-	k.createdFiles = len(r.Rest()) > 0 && r.Bool()
-	return k
+	link.createdFiles = hasMore(r) && r.Bool()
+	return link
 }

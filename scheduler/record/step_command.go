@@ -8,6 +8,10 @@ import (
 	"farm/internal/base/wire"
 )
 
+// This file has the commands that open and change a step or loop (see step.go), and the checks of
+// tokens for them. It ends with the rendezvous, by which the variables that a client sets in a
+// group arrive together.
+
 // OpenStep begins a step, or continues the step with the same ID. It needs feature level 9.
 //
 // If tasks without a step have the IDs of the parts, an earlier client or level has begun the step.
@@ -40,7 +44,7 @@ func (c *OpenStep) Check(level uint64) Result {
 		return Refuse(Invalid, "the loop has %d rounds, the limit is %d", c.Rounds, MaxRounds)
 	case c.Rounds > 0 && !c.Task.suitsLoop():
 		return Refuse(Invalid, "a loop needs a cell or method without a job, unique key, start time, deadline or dependency")
-	case c.Task != nil && !takesTask, c.Task != nil && c.Task.Kind != Run:
+	case c.Task != nil && (!takesTask || c.Task.Kind != Run):
 		return Refuse(Invalid, "only a loop or a resumed step has a task")
 	}
 	seen := make(map[string]bool, len(c.Group))
@@ -58,18 +62,20 @@ func (c *Submit) suitsLoop() bool {
 	if c == nil || c.Job != "" || c.Delay != 0 {
 		return false
 	}
-	o := c.Options
-	if o == nil {
+	options := c.Options
+	if options == nil {
 		return true
 	}
-	hasTimes := o.At != 0 || o.Deadline != 0 || o.Within != 0
-	return !hasTimes && len(o.After) == 0 && o.Unique == nil && o.Fingerprint == nil
+	hasTimes := options.At != 0 || options.Deadline != 0 || options.Within != 0
+	return !hasTimes && len(options.After) == 0 && options.Unique == nil && options.Fingerprint == nil
 }
 
 // AppendTo implements Command.
 func (c *OpenStep) AppendTo(b []byte) []byte {
 	b = c.appendExtension(b)
-	b = AppendStrings(wire.AppendString(append(b, cmdOpenStep), c.ID), c.Group)
+	b = append(b, cmdOpenStep)
+	b = wire.AppendString(b, c.ID)
+	b = AppendStrings(b, c.Group)
 	b = wire.AppendBool(wire.AppendBool(b, c.Watched), c.Resume)
 	return AppendStepTask(wire.AppendUint(b, c.Rounds), c.Task)
 }
@@ -89,15 +95,15 @@ func (c *Submit) AsStepTask() *Submit {
 	if c == nil {
 		return nil
 	}
-	return &Submit{Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout, Retries: c.Retries, Priority: c.Priority,
-		Options: cmp.Or(c.Options, &TaskOptions{}).Clone()}
+	options := cmp.Or(c.Options, &TaskOptions{}).Clone()
+	return &Submit{Kind: c.Kind, Body: bytes.Clone(c.Body), Timeout: c.Timeout, Retries: c.Retries, Priority: c.Priority, Options: options}
 }
 
 // In returns a copy of a submission with an ID and a namespace.
 func (c *Submit) In(id, namespace string) *Submit {
-	x := *c
-	x.ID, x.Namespace = id, namespace
-	return &x
+	copied := *c
+	copied.ID, copied.Namespace = id, namespace
+	return &copied
 }
 
 // AppendStepTask encodes a submission without an extension, or nil.
@@ -114,7 +120,7 @@ func AppendStepTask(b []byte, c *Submit) []byte {
 // ReadStepTask is the opposite of AppendStepTask.
 func ReadStepTask(r *wire.Reader) (c *Submit, err error) {
 	if r.Bool() {
-		c, err = decodeSubmitOf(r, cmdSubmit, cmdSubmitWith)
+		c, err = decodeSubmitOf(r, cmdSubmit, cmdSubmitOptions)
 	}
 	return c, err
 }
@@ -150,7 +156,9 @@ const (
 
 // AppendTo implements Command.
 func (c *ChangeStep) AppendTo(b []byte) []byte {
-	return append(wire.AppendString(append(b, cmdChangeStep), c.ID), byte(c.Change))
+	b = append(b, cmdChangeStep)
+	b = wire.AppendString(b, c.ID)
+	return append(b, byte(c.Change))
 }
 
 // CoversGroup checks that a token applies to all namespaces of a group.
@@ -188,10 +196,10 @@ func (t *Task) IsSet() bool { return t.Kind == Patch || t.Kind == PatchChunks }
 // only reads one. The dependents all get their turn when its client commits it, and fail if that
 // client is gone.
 func Rendezvous(id, namespace string) *Submit {
-	var t Task
-	t.AddImports(&Access{Reads: []ContentVersion{{Namespace: namespace}}})
-	t.EnsureOptions().Within = ReservationLease
-	return &Submit{ID: id, Kind: Commit, Options: t.Options}
+	var task Task // only builds the options
+	task.AddImports(&Access{Reads: []ContentVersion{{Namespace: namespace}}})
+	task.EnsureOptions().Within = ReservationLease
+	return &Submit{ID: id, Kind: Commit, Options: task.Options}
 }
 
 // FollowRendezvous lets a submission that sets a variable wait for the task of Rendezvous.
@@ -199,8 +207,8 @@ func (c *Submit) FollowRendezvous(id string) {
 	c.Options = &TaskOptions{Timing: Timing{After: []string{id}, AfterWhen: AllSucceeded}}
 }
 
-// Rendezvous returns the argument of FollowRendezvous, or "". The task must be one that sets or
-// removes a variable.
+// Rendezvous returns the ID of the rendezvous for which the task waits, or "". The task must be one
+// that sets or removes a variable.
 func (t *Task) Rendezvous() string {
 	if after := t.Timing().After; len(after) > 0 {
 		return after[0]

@@ -2,8 +2,6 @@ package record
 
 import (
 	"encoding/binary"
-	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
 	"farm/scheduler/since"
@@ -16,7 +14,8 @@ import (
 //
 // Any other change empties the undo log, because an undo would lose that work. A set, restore or
 // removal even deletes the undo log's record. From the missing record, a repeated step knows that
-// its effect is gone. The repair of a loop is the exception: it is undone with that loop.
+// its effect is gone. The exception is a repair, which is a cell or set with which a user changes
+// the namespace of a failed loop. It is undone with that loop.
 
 // UndoLog lists the last steps that have changed a namespace.
 type UndoLog struct {
@@ -36,7 +35,7 @@ type UndoLogStep struct {
 
 // The records of undo logs, and their greatest length.
 const (
-	UndoLogPrefix = "Sn/" // + namespace: the undo log
+	UndoLogPrefix = "Sn/" // the namespace follows; the record is its undo log
 	// SavedPrefix is followed by the namespace, "/" and the serial. The record has the saved items
 	// by key, encoded like the undo record of a version.
 	SavedPrefix = "Su/"
@@ -44,17 +43,19 @@ const (
 	MaxUndoLogSteps = 8
 )
 
-// UndoBody returns the Body of a Restore task that takes back a step after UndoStep. It names the
-// version 0, which marks an undo.
-func UndoBody(step string) []byte { return wire.AppendString(RestoreBody(0), step) }
+// UndoBody returns the Body of a Restore task that takes back a step after UndoStep.
+func UndoBody(step string) []byte { return wire.AppendString(RestoreBody(undoVersion), step) }
 
-// UndoneStep returns the argument of UndoBody, or "" for any other task.
+// undoVersion marks a Restore task as an undo. No ordinary restore names this version.
+const undoVersion = 0
+
+// UndoneStep returns the ID of the step that a Restore task takes back, or "" for any other task.
 func (t *Task) UndoneStep(level uint64) string {
 	if level < since.RecordedSteps || t.Kind != Restore {
 		return ""
 	}
 	r := wire.NewReader(t.Body)
-	if r.Uint() != 0 { // an ordinary restore names a version
+	if r.Uint() != undoVersion {
 		return ""
 	}
 	return r.String()
@@ -73,35 +74,29 @@ func (l *UndoLog) SavedKey(serial uint64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(SavedPrefix+l.Namespace+"/"), serial))
 }
 
-// HasItem reports whether a list that is sorted by key has an item.
-func HasItem(sorted []Item, key string) bool {
-	_, found := slices.BinarySearchFunc(sorted, key, func(it Item, key string) int { return strings.Compare(it.Key, key) })
-	return found
-}
-
 // IsTooLong reports whether the oldest entry must go.
 func (l *UndoLog) IsTooLong() bool {
 	var inChunks uint64
-	for _, x := range l.Steps {
-		inChunks += x.InChunks
+	for _, step := range l.Steps {
+		inChunks += step.InChunks
 	}
 	return len(l.Steps) > MaxUndoLogSteps || inChunks > MaxPastBytes
 }
 
 // BeforeRepairs returns the index of the newest entry that is no repair, or -1.
 func (l *UndoLog) BeforeRepairs() int {
-	at := len(l.Steps) - 1
-	for at >= 0 && l.Steps[at].IsRepair {
-		at--
+	i := len(l.Steps) - 1
+	for i >= 0 && l.Steps[i].IsRepair {
+		i--
 	}
-	return at
+	return i
 }
 
 // AddRepair gives the repair by a task outside all steps an entry on the undo log. order is
-// State.Order.
-func (l *UndoLog) AddRepair(n *Namespace, t *Task, order uint64) {
-	if t.Kind != Run {
+// Counters.Order.
+func (l *UndoLog) AddRepair(ns *Namespace, task *Task, order uint64) {
+	if task.Kind != Run {
 		l.Since = order // a set, restore or removal; loops.WasReset finds it by Since
 	}
-	l.Steps = append(l.Steps, UndoLogStep{Serial: t.Order, Base: n.Version, Complete: true, IsRepair: true})
+	l.Steps = append(l.Steps, UndoLogStep{Serial: task.Order, Base: ns.Version, Complete: true, IsRepair: true})
 }

@@ -6,6 +6,8 @@ import (
 	"farm/internal/base/wire"
 )
 
+// This file has the command that creates a task, and the small commands that concern a single task.
+
 // Submit creates a task. The client chooses the ID. If a task with this ID exists, the result
 // has the code Duplicate and describes the existing task.
 type Submit struct {
@@ -65,9 +67,9 @@ func (c *Submit) AppendTo(b []byte) []byte {
 		b = wire.AppendString(append(b, cmdFollowing), c.Follows)
 	}
 	b = appendCount(b, c.Inputs)
-	with := !c.Options.None()
-	if with {
-		b = append(b, cmdSubmitWith)
+	hasOptions := !c.Options.None()
+	if hasOptions {
+		b = append(b, cmdSubmitOptions)
 	} else {
 		b = append(b, cmdSubmit)
 	}
@@ -80,33 +82,45 @@ func (c *Submit) AppendTo(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(c.Retries))
 	b = wire.AppendInt(b, int64(c.Priority))
 	b = wire.AppendInt(b, c.Delay)
-	if with {
+	if hasOptions {
 		b = c.Options.Append(b)
 	}
 	return b
 }
 
+// readSubmit reads a Submit after its type byte, which is cmdSubmit or cmdSubmitOptions.
+func readSubmit(cmdType byte, r *wire.Reader) (c *Submit, err error) {
+	c = &Submit{
+		ID: r.String(), Namespace: r.String(), Job: r.String(), Kind: Kind(r.Byte()), Body: r.Bytes(),
+		Timeout: r.Int(), Retries: uint32(r.Uint()), Priority: int32(r.Int()), Delay: r.Int(),
+	}
+	if cmdType == cmdSubmitOptions {
+		c.Options, err = ReadOptions(r)
+	}
+	return c, err
+}
+
 // decodeFollowing reads a Submit after the type byte cmdFollowing.
 func decodeFollowing(r *wire.Reader) (Command, error) {
-	earlier := r.String()
-	if earlier == "" {
+	follows := r.String()
+	if follows == "" {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitWith, CmdCounted)
+	c, err := decodeSubmitOf(r, cmdSubmit, cmdSubmitOptions, CmdCounted)
 	if err != nil {
 		return nil, err
 	}
-	c.Follows = earlier
+	c.Follows = follows
 	return c, nil
 }
 
 // decodeSubmitOf reads a Submit that must begin with one of the type bytes.
 func decodeSubmitOf(r *wire.Reader, types ...byte) (*Submit, error) {
-	t := r.Byte()
-	if !slices.Contains(types, t) {
+	cmdType := r.Byte()
+	if !slices.Contains(types, cmdType) {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := DecodeCommandOfType(r, t)
+	c, err := DecodeCommandOfType(r, cmdType)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +157,9 @@ type Hear struct {
 
 // AppendTo implements Command.
 func (c *Hear) AppendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendString(append(b, cmdHear), c.ID), c.Order)
+	b = append(b, cmdHear)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendUint(b, c.Order)
 }
 
 // RemoveTask removes a failed or cancelled task, or one with output files. A job keeps the records
@@ -151,7 +167,9 @@ func (c *Hear) AppendTo(b []byte) []byte {
 type RemoveTask struct{ ID string }
 
 // AppendTo implements Command.
-func (c *RemoveTask) AppendTo(b []byte) []byte { return wire.AppendString(append(b, cmdDiscard), c.ID) }
+func (c *RemoveTask) AppendTo(b []byte) []byte {
+	return wire.AppendString(append(b, cmdRemoveTask), c.ID)
+}
 
 // PurgeTask is like RemoveTask, but also removes a task that has succeeded. It needs the level
 // RetentionByOutcome.
@@ -169,7 +187,9 @@ type KeepReceipt struct{ Key, Note string }
 
 // AppendTo implements Command.
 func (c *KeepReceipt) AppendTo(b []byte) []byte {
-	return wire.AppendString(wire.AppendString(append(b, cmdKeepReceipt), c.Key), c.Note)
+	b = append(b, cmdKeepReceipt)
+	b = wire.AppendString(b, c.Key)
+	return wire.AppendString(b, c.Note)
 }
 
 // TargetTask returns the ID of the task that the command changes.

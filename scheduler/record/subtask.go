@@ -11,10 +11,15 @@ import (
 	"farm/scheduler/since"
 )
 
+// A running task can submit further tasks, its subtasks, which begin when its report is accepted. A
+// subtask in a namespace is a message. This file has the limits and the IDs of subtasks, the depth
+// of their chains, and their origin, by which a client finds the failed messages that its task has
+// caused.
+
 // Limits of tasks that submit tasks.
 const (
 	MaxSubmits     = 500     // submissions in one report
-	MaxSubmitBytes = 5 << 18 // 1.25 MiB, of their bodies and names
+	MaxSubmitBytes = 5 << 18 // 1.25 MiB, for their bodies and names
 	MaxDerived     = 40      // bytes of a derived ID after the first '/'
 )
 
@@ -30,9 +35,6 @@ func SubmitLimit(level uint64) int {
 	return MaxBroadcast
 }
 
-// SpawnedVersion is the record format of a job that has tasks from other tasks.
-const SpawnedVersion = 4
-
 // DerivedFrom reports whether id is a valid ID for a subtask of parent that has no chosen ID. Such
 // an ID begins with the ID of the first ancestor, as "a/2/1" does for a subtask of "a/2". Up to
 // MaxDerived bytes of names follow the first '/'. Clients cannot create such an ID, and it is never
@@ -46,14 +48,14 @@ func DerivedFrom(parent *Task, id string) bool {
 	if !ok || len(rest) > MaxDerived {
 		return false
 	}
-	last := ""
+	lastName := ""
 	for name := range strings.SplitSeq(rest, "/") {
-		last = name
+		lastName = name
 		if !ValidName(name) {
 			return false
 		}
 	}
-	return FoldID(root) != root+"/"+last // the last name must not be "fold"
+	return FoldID(root) != root+"/"+lastName // the last name must not be "fold"
 }
 
 // AppendSubmits appends submissions, each encoded as a Submit.
@@ -67,24 +69,24 @@ func AppendSubmits(b []byte, submits []*Submit) []byte {
 
 // ReadSubmits reads the result of AppendSubmits.
 func ReadSubmits(r *wire.Reader) ([]*Submit, error) {
-	var out []*Submit
+	var submits []*Submit
 	for range r.Count() {
 		b := r.Bytes()
 		if len(b) == 0 || b[0] == CmdCompleteSubmits || b[0] == cmdAccessed { // would allow endless nesting
 			return nil, wire.ErrCorrupt
 		}
-		sub := wire.NewReader(b)
-		c, err := DecodeCommand(sub)
+		nested := wire.NewReader(b)
+		c, err := DecodeCommand(nested)
 		if err != nil {
 			return nil, err
 		}
-		x, ok := c.(*Submit)
-		if !ok || sub.Done() != nil {
+		submit, ok := c.(*Submit)
+		if !ok || nested.Done() != nil {
 			return nil, fmt.Errorf("%w: %T inside a report", wire.ErrCorrupt, c)
 		}
-		out = append(out, x)
+		submits = append(submits, submit)
 	}
-	return out, r.Err()
+	return submits, r.Err()
 }
 
 // In a chain, each task submits the next one. These tasks are the links of the chain.
@@ -108,7 +110,8 @@ func (t *Task) DepthAllowed(submits []*Submit, at Moment) Result {
 	if at.Level < since.EndlessTimers {
 		return Refuse(Limit, "the task has %d parents, one above the other, which is the limit: it cannot submit tasks", t.Depth)
 	}
-	if slices.ContainsFunc(submits, func(c *Submit) bool { return !c.IsTimerLink(t, at) }) {
+	startsAtOnce := func(c *Submit) bool { return !c.IsTimerLink(t, at) }
+	if slices.ContainsFunc(submits, startsAtOnce) {
 		return Refuse(Limit, "the task is step %d of a chain, which is the limit: end the recursion, or give its subtasks a delay", t.Depth)
 	}
 	return Result{Code: OK}
@@ -119,7 +122,8 @@ func maxDepth(level uint64, submits []*Submit) uint32 {
 	if level >= since.EndlessTimers {
 		return MaxMessageDepth
 	}
-	if level < since.Transactions || slices.ContainsFunc(submits, func(c *Submit) bool { return c.Namespace == "" }) {
+	lacksNamespace := func(c *Submit) bool { return c.Namespace == "" }
+	if level < since.Transactions || slices.ContainsFunc(submits, lacksNamespace) {
 		return MaxDepth
 	}
 	return MaxMessageDepth
@@ -152,9 +156,10 @@ func (c *Submit) WithoutOldTrace(parent *Task, at Moment) *Submit {
 	if c.Options == nil || !c.restartsChain(parent, at) {
 		return c
 	}
-	x, o := *c, *c.Options
-	o.Trace, x.Options = "", &o
-	return &x
+	copied, options := *c, *c.Options
+	options.Trace = ""
+	copied.Options = &options
+	return &copied
 }
 
 // Origin returns the ID of the client's task that has caused a message, directly or through other
@@ -166,8 +171,9 @@ func (t *Task) Origin() string {
 	return t.Options.Origin
 }
 
-// SetOrigin gives a new subtask the origin of its parent. A task that has neither a parent nor a
-// job becomes the origin itself, if it or the subtask has a namespace.
+// SetOrigin gives a new subtask the origin of its parent. A parent that a client has submitted
+// outside a job becomes the origin itself, if it or the subtask has a namespace. A delayed subtask
+// gets no origin.
 func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
 	// The task is a named timer or a reply. A reply gets its origin when its request ends.
 	if t.Source().Bound() {
@@ -175,7 +181,7 @@ func (t *Task) SetOrigin(c *Submit, parent *Task, at Moment) {
 	}
 	origin := parent.Origin()
 	usesNamespace := parent.Namespace != "" || t.Namespace != ""
-	if parent.Parent == "" && parent.Job == "" && usesNamespace {
+	if !parent.isSubtask() && parent.Job == "" && usesNamespace {
 		origin = parent.ID
 	}
 	if at.Level >= since.MessageOrigins && origin != "" && !c.IsTimerLink(parent, at) {
@@ -200,7 +206,7 @@ func FailuresIn(namespace string) string { return "gn/" + namespace + " " }
 // a failed input, as a failure of its step, and as a failed message. The newest failed message
 // sorts first.
 func (t *Task) ListingKeys() (keys []string) {
-	if k := t.Link(); k != nil && k.createdFiles {
+	if link := t.Link(); link != nil && link.createdFiles {
 		keys = append(keys, t.createdFilesKey())
 	}
 	if t.State == Failed && t.Options.FingerprintOrNil().HasInput() && !t.OnlySkipped() {
@@ -218,80 +224,7 @@ func (t *Task) ListingKeys() (keys []string) {
 }
 
 // StartsInOrder reports whether a client has submitted a task to run at once, so that no later task
-// of its namespace has run before it. No rule depends on it.
+// of its namespace has run before it. No rule depends on the answer.
 func (t *Task) StartsInOrder() bool {
 	return t.Source() == source.Client && len(t.Timing().After) == 0 && t.Timing().RetryID == nil
-}
-
-// Sending records how a message was sent. From the level OrderedMessages on, the messages of steps
-// have it, and so do the tasks that wait behind such messages. It keeps the facts that are gone
-// when the sender's task expires, or when a loop lends the message its own options.
-//
-// For example, a loop has the group shop0 and shop1. Its part in shop0 sends "pay" to the namespace
-// bank, which sends "credit" to a supplier and asks for one licence. The sending of "credit" says:
-//
-//   - From is "bank". While the loop buffers "credit", a later message from the bank to that
-//     supplier waits too.
-//   - Stays is true. An undo of the loop does not restore the bank, so it must keep "credit".
-//   - Requires has the licence, so "credit" still asks for it after a resumption with other
-//     resources.
-type Sending struct {
-	From        string        // namespace of the sender; empty if there is none
-	Requires    *Requirements // as the sender has stated them, without those of a loop or a resumption
-	Stays       bool          // an undo of the step does not take back all changes of the sender
-	OfLoop      bool          // a loop decides its order
-	InSuperstep bool          // with OfLoop: it has not been in a namespace queue yet
-	// Place is not 0 while the task is deferred: it waits outside the namespace queues, so that it
-	// passes no buffered message, round or store. Place orders these tasks, on the scale of
-	// Counters.Order.
-	Place uint64
-}
-
-var noSending Sending // never changed
-
-// Sending returns how a message was sent. A task without that option gets a shared zero value,
-// which nobody may change.
-func (t *Task) Sending() *Sending {
-	if t.Options == nil || t.Options.Sending == nil {
-		return &noSending
-	}
-	return t.Options.Sending
-}
-
-// KnowsSender reports whether the sender is recorded. It is false for a message from below the
-// level OrderedMessages, even if that message has got a Sending since, for its Place.
-func (x *Sending) KnowsSender() bool { return x.From != "" || x.Stays }
-
-// Route returns the namespaces of the sender and the receiver of a message. Messages with the same
-// route keep their order.
-func (t *Task) Route() Route {
-	if t.Namespace == "" {
-		return Route{}
-	}
-	return Route{From: t.Sending().From, To: t.Namespace}
-}
-
-func (x *Sending) append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(b, x.From), x.Place)
-	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.Stays), x.OfLoop), x.InSuperstep)
-	if x.Requires != nil {
-		b = x.Requires.append(b)
-	}
-	return b
-}
-
-func readSending(r *wire.Reader) *Sending {
-	x := &Sending{From: r.String(), Place: r.Uint(), Stays: r.Bool(), OfLoop: r.Bool(), InSuperstep: r.Bool()}
-	if len(r.Rest()) > 0 {
-		x.Requires = readRequirements(r)
-	}
-	return x
-}
-
-// RecordSending marks a message of a step, before a loop lends it any options.
-func (t *Task) RecordSending(from string, stays bool, level uint64) {
-	if level >= since.OrderedMessages {
-		inLoop := t.Link().InLoop
-		t.Options.Sending = &Sending{From: from, Requires: t.Options.Requires, Stays: stays, OfLoop: inLoop, InSuperstep: inLoop}
-	}
 }

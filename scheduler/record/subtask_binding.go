@@ -6,41 +6,48 @@ import (
 	"farm/scheduler/since"
 )
 
+// An object is a namespace of a deployment. Its methods can send three special kinds of messages. A
+// named timer is a delayed message to the object itself, which a later method can replace or cancel
+// by its name. A request is a message that wants a reply, and the reply is a message to the sender
+// that waits for the outcome of the request.
+//
+// A named timer and a reply are "bound" to their object by a record, and cannot run without it.
+
 // TimerChange sets or cancels a named timer of the namespace in which a method has run.
 type TimerChange struct {
 	Name string
 	Task string // ID of a submission of the same report; empty: cancel the timer
 }
 
-// Binding has the role of a message that is a named timer, a request or a reply. A request is a
-// message that wants a reply. Only one of Timer, Request and Reply is set.
+// Binding has the role of a message that is a named timer, a request or a reply. Only one of Timer,
+// Request and Reply is set.
 type Binding struct {
-	Timer   string // of a named timer: its name
-	Request string // of a reply: the ID of its request
-	Reply   string // of a request: the ID of its reply
-	Sender  string // of a request: the namespace of its reply
-	Replied bool   // of a request: it has ended, and its reply has that outcome
-	Ended   bool   // of a named timer or a reply: its object has cancelled it
-	lent    uint32 // of a request: the number of its Retries that come from a step, see RetriesAfter
+	Timer       string // of a named timer: its name
+	Request     string // of a reply: the ID of its request
+	Reply       string // of a request: the ID of its reply
+	Sender      string // of a request: the namespace of its reply
+	Replied     bool   // of a request: it has ended, and its reply has that outcome
+	Ended       bool   // of a named timer or a reply: its object has cancelled it
+	lentRetries uint32 // of a request: the number of its Retries that come from a step, see RetriesAfter
 }
 
-func (x *Binding) append(b []byte) []byte {
-	for _, text := range []string{x.Timer, x.Request, x.Reply, x.Sender} {
+func (bd *Binding) append(b []byte) []byte {
+	for _, text := range []string{bd.Timer, bd.Request, bd.Reply, bd.Sender} {
 		b = wire.AppendString(b, text)
 	}
-	b = wire.AppendBool(wire.AppendBool(b, x.Replied), x.Ended)
-	if x.lent > 0 {
-		b = wire.AppendUint(b, uint64(x.lent))
+	b = wire.AppendBool(wire.AppendBool(b, bd.Replied), bd.Ended)
+	if bd.lentRetries > 0 {
+		b = wire.AppendUint(b, uint64(bd.lentRetries))
 	}
 	return b
 }
 
 func readBinding(r *wire.Reader) *Binding {
-	x := &Binding{Timer: r.String(), Request: r.String(), Reply: r.String(), Sender: r.String(), Replied: r.Bool(), Ended: r.Bool()}
-	if len(r.Rest()) > 0 {
-		x.lent = uint32(r.Uint())
+	binding := &Binding{Timer: r.String(), Request: r.String(), Reply: r.String(), Sender: r.String(), Replied: r.Bool(), Ended: r.Bool()}
+	if hasMore(r) {
+		binding.lentRetries = uint32(r.Uint())
 	}
-	return x
+	return binding
 }
 
 var noBinding Binding // never changed
@@ -57,8 +64,8 @@ func (t *Task) Binding() *Binding {
 // Bindings returns the name of a named timer, the request of a reply, and the reply of a request.
 // At most one is not empty.
 func (t *Task) Bindings() (timer, request, reply string) {
-	x := t.Binding()
-	return x.Timer, x.Request, x.Reply
+	binding := t.Binding()
+	return binding.Timer, binding.Request, binding.Reply
 }
 
 // BindingName returns the name under which a named timer or a reply is bound to its namespace, for
@@ -88,8 +95,8 @@ func (c *Complete) appendBindings(b []byte) []byte {
 		return b
 	}
 	b = wire.AppendUint(append(b, cmdBindings), uint64(len(c.Timers)))
-	for _, x := range c.Timers {
-		b = wire.AppendString(wire.AppendString(b, x.Name), x.Task)
+	for _, timer := range c.Timers {
+		b = wire.AppendString(wire.AppendString(b, timer.Name), timer.Task)
 	}
 	return AppendStrings(b, c.Replies)
 }
@@ -101,11 +108,11 @@ func readBoundComplete(r *wire.Reader) (*Complete, error) {
 		timers = append(timers, TimerChange{Name: r.String(), Task: r.String()})
 	}
 	replies := ReadStrings(r)
-	next := r.Byte()
-	if next == cmdBindings || len(timers)+len(replies) == 0 {
+	cmdType := r.Byte()
+	if cmdType == cmdBindings || len(timers)+len(replies) == 0 {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := readComplete(next, r)
+	c, err := readComplete(cmdType, r)
 	if err != nil {
 		return nil, err
 	}
@@ -117,7 +124,7 @@ func readBoundComplete(r *wire.Reader) (*Complete, error) {
 // method. An error that the method returns is an answer. A request is no longer wanted if it was
 // cancelled, has expired, or has lost a dependency.
 func (t *Task) NeedsRepair() bool {
-	verdict := t.verdict() // the reason if Step has failed the task
+	verdict := t.verdictKind() // set if Step has failed the task without a report
 	isGivenUp := t.Cancelling || verdict == source.Expired || verdict == source.Dependency
 	return t.State == Failed && !isGivenUp && t.Failure().Kind != source.Returned
 }
@@ -128,7 +135,7 @@ func (t *Task) BorrowRetries(retries uint32, level uint64) {
 		return
 	}
 	if level >= since.SingleAnswers && t.Source() == source.Request {
-		t.Options.Binding.lent += retries - t.Retries
+		t.Options.Binding.lentRetries += retries - t.Retries
 	}
 	t.Retries = retries
 }
@@ -142,7 +149,7 @@ func (t *Task) BorrowRetries(retries uint32, level uint64) {
 // sender's, because no record tells them apart.
 func (t *Task) RetriesAfter(kind source.Failure) uint32 {
 	if kind == source.Returned {
-		return t.Retries - t.Binding().lent
+		return t.Retries - t.Binding().lentRetries
 	}
 	return t.Retries
 }

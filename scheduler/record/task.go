@@ -1,15 +1,11 @@
 package record
 
 import (
-	"bytes"
 	"fmt"
 
-	"farm/internal/base/wire"
 	"farm/internal/chunk"
-	"farm/internal/work/kinds"
 	"farm/scheduler/internal/heap"
 	"farm/scheduler/internal/placement"
-	"farm/scheduler/since"
 )
 
 // Task is one piece of requested work. Clients and workers define the content of Body and Outcome.
@@ -253,6 +249,21 @@ func (t *Task) EnsureOptions() *TaskOptions {
 	return t.Options
 }
 
+// dropEmptyOptions removes options of which none is set, so that the task equals its decoded
+// record.
+func (t *Task) dropEmptyOptions() {
+	if t.Options.None() {
+		t.Options = nil
+	}
+}
+
+func (t *Task) isFold() bool { return t.FoldOf != "" }
+
+func (t *Task) isSubtask() bool { return t.Parent != "" }
+
+// hasStarted reports whether the task has ever been assigned to a worker.
+func (t *Task) hasStarted() bool { return t.Attempt > 0 }
+
 // Home returns the namespace with which the task is placed on a worker. It is empty for a task
 // without a namespace, for a transaction, and while the task is blocked.
 func (t *Task) Home() string {
@@ -264,69 +275,3 @@ func (t *Task) Home() string {
 
 // Scope returns the properties that decide which tokens see the task.
 func (t *Task) Scope() Scope { return ScopeOf(t.By, t.Kind, t.Namespace, t.Options) }
-
-// AppendKey appends bytes that are equal only for equal scopes.
-func (x Scope) AppendKey(b []byte) []byte {
-	b = wire.AppendString(wire.AppendString(wire.AppendString(b, x.By), x.Namespace), x.Queue)
-	return AppendStrings(AppendStrings(b, x.Needs), x.Imports)
-}
-
-// The methods below tell people about the call of a method. No rule depends on them.
-
-// Method returns the method that a task calls, or "". Unlike ReadBody, it needs no lock for a
-// finished task.
-func (t *Task) Method() string { return string(t.methodBytes()) } // inlined, so most callers allocate nothing
-
-func (t *Task) methodBytes() []byte {
-	switch {
-	case !t.CallsMethod():
-		return nil
-	case t.Separate != nil:
-		return t.Separate.method
-	}
-	return kinds.CallBytes(t.Body)
-}
-
-// KeepMethod copies the name of the method out of a body that has a record of its own, so that
-// Method need not read that record.
-func (t *Task) KeepMethod() {
-	if t.CallsMethod() {
-		t.Separate.method = bytes.Clone(kinds.CallBytes(t.ReadBody()))
-	}
-}
-
-// RanVersion returns the version of the deployment in the current or last attempt of a task, or 0.
-func (t *Task) RanVersion() uint64 {
-	if t.Options == nil {
-		return 0
-	}
-	return t.Options.ranVersion
-}
-
-// RecordRanVersion records the version of an attempt that begins.
-func (t *Task) RecordRanVersion(level uint64) {
-	if level < since.TracedCalls || !t.CallsMethod() {
-		return
-	}
-	t.Options.ranVersion = 0 // a call with its own program can outlast a deployment
-	if d := t.Deployment(); d != nil {
-		t.Options.ranVersion = d.Version
-	}
-}
-
-// SentFrom returns the namespace whose method has submitted a task. It returns "" if that is the
-// task's own namespace.
-func (t *Task) SentFrom() string {
-	if t.Options == nil {
-		return ""
-	}
-	return t.Options.SentFrom
-}
-
-// RecordSentFrom records in a new subtask the namespace whose method has sent it. The subtask needs
-// its own copy, because its failure is kept for longer than the record of its parent.
-func (t *Task) RecordSentFrom(parent *Task, level uint64) {
-	if level >= since.TracedCalls && parent.CallsMethod() && t.Namespace != parent.Namespace {
-		t.EnsureOptions().SentFrom = parent.Namespace
-	}
-}

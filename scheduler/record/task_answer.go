@@ -5,7 +5,8 @@ import "farm/internal/work/source"
 // An error that a deployed method returns to a waiting client is the answer to that client. The
 // task fails, but nobody has to repair anything: it is not parked, and its worker is not to blame.
 // The table of package source decides which failures are answers, and which others a client may
-// know. A task has the facts about its caller that the table needs.
+// know. This file gives that table the facts about the caller of a task. Its result is the
+// "hearing" of a failure, which says who knows of it.
 
 // callerTraits is the set of the facts about the caller of a deployed method. The call stores them,
 // because it outlasts its token.
@@ -25,16 +26,20 @@ func (t *Task) CallerIs(trait callerTraits) bool {
 	return t.Options != nil && t.Options.Caller&trait != 0
 }
 
+// noHearing is the hearing of a task that has not failed.
+const noHearing source.Hearing = 0
+
 // Hearing returns who knows of the failure of a task: nobody (Unheard), perhaps a client
 // (Unconfirmed), or a caller for whom it is the result (Answer). It returns 0 if the state is not
 // Failed.
 func (t *Task) Hearing() source.Hearing {
 	if t.State != Failed {
-		return 0
+		return noHearing
 	}
 	return t.hearingOf(t.Failure().Kind)
 }
 
+// hearingOf returns who would know of a failure of the given kind.
 func (t *Task) hearingOf(kind source.Failure) source.Hearing {
 	isCallOfLoop := t.IsPart() && t.Link().InLoop && t.Source() == source.Call
 	if isCallOfLoop { // the farm has made the call, so no client can have repeated it
@@ -74,7 +79,7 @@ func (t *Task) Heard() (heard, final bool) {
 	if t.State == Cancelled {
 		hearing = t.hearingOf(source.Other) // a cancellation counts like a failure of no special kind
 	}
-	if hearing == 0 {
+	if hearing == noHearing {
 		return false, false
 	}
 	final = t.AnswerIsFinal()
@@ -90,8 +95,7 @@ func (t *Task) Unreported() bool {
 // mayLackWait reports whether a client may have waited for a task although its record shows no
 // wait.
 func (t *Task) mayLackWait() bool {
-	// Source is 0 in a task from below the level RecordedSources.
-	isUnknown := t.Facts.Source == 0 || t.Facts.unreported
+	isUnknown := !t.Facts.isRecorded() || t.Facts.unreported
 	return isUnknown && t.Source().NeedsHearing()
 }
 
@@ -111,7 +115,7 @@ func (t *Task) MayBeSeen() bool {
 }
 
 // MarkLateStart marks a new call of a client if it has a delay or a start time. Backoffs and
-// retries overwrite NotBefore, so that cannot tell it later.
+// retries overwrite NotBefore, so NotBefore cannot tell that later.
 func (t *Task) MarkLateStart(now int64) {
 	if t.NotBefore > now && t.isClientCall() {
 		t.Options.StartsLate = true

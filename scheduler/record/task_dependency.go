@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// A task can depend on other tasks. Timing.After lists them, Timing.AfterWhen says how they must
+// end, and Timing.EndStates records how they have ended so far. The task waits while that condition
+// is open, starts when it holds, and fails when it can no longer hold.
+
 // When is the condition on the tasks on which a task depends.
 type When uint8
 
@@ -31,21 +35,22 @@ const (
 	IsGone       = 4 // removed; its final state is unknown
 )
 
-func (o *Timing) checkAfter() Result {
-	if len(o.After) == 0 {
-		if o.AfterWhen != 0 {
+// dependenciesAllowed checks After and AfterWhen.
+func (tm *Timing) dependenciesAllowed() Result {
+	if len(tm.After) == 0 {
+		if tm.AfterWhen != 0 {
 			return Refuse(Invalid, "the task waits for no other, and says when")
 		}
 		return Result{Code: OK}
 	}
-	if o.AfterWhen < AllSucceeded || o.AfterWhen > AllFinished {
+	if tm.AfterWhen < AllSucceeded || tm.AfterWhen > AllFinished {
 		return Refuse(Invalid, "the task does not say what must have become of those it waits for")
 	}
-	if len(o.After) > MaxAfter {
-		return Refuse(Limit, "the task waits for %d others, the limit is %d", len(o.After), MaxAfter)
+	if len(tm.After) > MaxAfter {
+		return Refuse(Limit, "the task waits for %d others, the limit is %d", len(tm.After), MaxAfter)
 	}
-	for i, id := range o.After {
-		if slices.Contains(o.After[:i], id) {
+	for i, id := range tm.After {
+		if slices.Contains(tm.After[:i], id) {
 			return Refuse(Invalid, "the task waits for %s twice", id)
 		}
 	}
@@ -53,24 +58,27 @@ func (o *Timing) checkAfter() Result {
 }
 
 // Evaluate returns the state of the condition AfterWhen, given the EndStates so far.
-func (o *Timing) Evaluate() ConditionState {
+func (tm *Timing) Evaluate() ConditionState {
 	live, succeeded := 0, 0
-	for _, e := range []byte(o.EndStates) {
-		switch e {
+	for _, state := range []byte(tm.EndStates) {
+		switch state {
 		case StillLive:
 			live++
 		case HasSucceeded:
 			succeeded++
 		}
 	}
-	all := len(o.EndStates)
+	total := len(tm.EndStates)
 	switch {
-	// The condition holds without dependencies too, where all is 0.
-	case all == 0, o.AfterWhen == AnySucceeded && succeeded > 0, o.AfterWhen == AllFinished && live == 0, succeeded == all:
+	case succeeded == total: // also without any dependency
 		return ConditionHolds
-	// One task has ended without success where all must succeed, or none is left that could fulfil
-	// the condition.
-	case o.AfterWhen == AllSucceeded && live+succeeded < all, live == 0:
+	case tm.AfterWhen == AnySucceeded && succeeded > 0:
+		return ConditionHolds
+	case tm.AfterWhen == AllFinished && live == 0:
+		return ConditionHolds
+	case tm.AfterWhen == AllSucceeded && live+succeeded < total: // one has ended without success
+		return ConditionFailed
+	case live == 0: // none is left that could fulfil the condition
 		return ConditionFailed
 	}
 	return ConditionOpen
@@ -86,14 +94,14 @@ const (
 	ConditionFailed
 )
 
-// Awaits returns the IDs of the tasks for which t still waits.
+// Awaits returns the IDs of the tasks for which the task still waits.
 func (t *Task) Awaits() (ids []string) {
-	o := t.Timing()
-	if t.State != Queued || o.Evaluate() != ConditionOpen {
+	timing := t.Timing()
+	if t.State != Queued || timing.Evaluate() != ConditionOpen {
 		return nil
 	}
-	for i, id := range o.After {
-		if o.EndStates[i] == StillLive {
+	for i, id := range timing.After {
+		if timing.EndStates[i] == StillLive {
 			ids = append(ids, id)
 		}
 	}
@@ -102,27 +110,27 @@ func (t *Task) Awaits() (ids []string) {
 
 // SeeFailedDependency returns a clause for the end of a refusal, which advises a retry of the first
 // dependency that has not succeeded. It returns "" if no retry can help.
-func (o *Timing) SeeFailedDependency() string {
-	i := slices.IndexFunc([]byte(o.EndStates), func(e byte) bool { return e != HasSucceeded && e != StillLive })
-	if i < 0 || o.EndStates[i] == IsGone {
+func (tm *Timing) SeeFailedDependency() string {
+	i := slices.IndexFunc([]byte(tm.EndStates), func(state byte) bool { return state != HasSucceeded && state != StillLive })
+	if i < 0 || tm.EndStates[i] == IsGone {
 		return ""
 	}
-	return fmt.Sprintf(`: "farm task retry %s" must come first`, o.After[i])
+	return fmt.Sprintf(`: "farm task retry %s" must come first`, tm.After[i])
 }
 
 // FailureReason describes why the condition can no longer hold.
-func (o *Timing) FailureReason() string {
-	if o.AfterWhen == AnySucceeded {
-		return fmt.Sprintf("none of the %d tasks it was to run after succeeded", len(o.After))
+func (tm *Timing) FailureReason() string {
+	if tm.AfterWhen == AnySucceeded {
+		return fmt.Sprintf("none of the %d tasks it was to run after succeeded", len(tm.After))
 	}
-	for i, e := range []byte(o.EndStates) {
-		switch e {
+	for i, state := range []byte(tm.EndStates) {
+		switch state {
 		case HasFailed:
-			return fmt.Sprintf("task %s, which it was to run after, failed", o.After[i])
+			return fmt.Sprintf("task %s, which it was to run after, failed", tm.After[i])
 		case WasCancelled:
-			return fmt.Sprintf("task %s, which it was to run after, was cancelled", o.After[i])
+			return fmt.Sprintf("task %s, which it was to run after, was cancelled", tm.After[i])
 		case IsGone:
-			return fmt.Sprintf("task %s, which it was to run after, is no longer kept", o.After[i])
+			return fmt.Sprintf("task %s, which it was to run after, is no longer kept", tm.After[i])
 		}
 	}
 	return ""

@@ -23,8 +23,8 @@ import (
 const (
 	EarlierPrefix = "y/"
 	CausesPrefix  = "yc/"
-	// historyVersion is the mark before the record of a task with such records.
-	historyVersion = 99
+	// prefixHistory is the prefix of a taskHistory in the record of its task.
+	prefixHistory = 99
 )
 
 // EarlierAttempt is an earlier attempt of a task and its outcome.
@@ -43,6 +43,7 @@ func (t *Task) KeepOutcome(outcome []byte, level uint64) {
 	if level < since.KeptOutcomes || len(outcome) == 0 || len(outcome) > MaxEarlierBytes {
 		return
 	}
+	// Drop the oldest outcomes that no longer fit.
 	size := len(outcome)
 	for i := len(t.Earlier) - 1; i >= 0; i-- {
 		size += len(t.Earlier[i].Outcome)
@@ -51,8 +52,9 @@ func (t *Task) KeepOutcome(outcome []byte, level uint64) {
 			break
 		}
 	}
-	// The full slice expression makes append allocate, so copies of the task keep their list.
-	t.Earlier = append(t.Earlier[:len(t.Earlier):len(t.Earlier)], EarlierAttempt{t.Attempt, bytes.Clone(outcome), t.Usage})
+	attempt := EarlierAttempt{Attempt: t.Attempt, Outcome: bytes.Clone(outcome), Usage: t.Usage}
+	// Clip makes append allocate, so copies of the task keep their list.
+	t.Earlier = append(slices.Clip(t.Earlier), attempt)
 }
 
 // StoreHistory moves the earlier outcomes and the long causes of a live task out of memory.
@@ -69,15 +71,16 @@ func (t *Task) StoreHistory(rec Records) {
 	if t.History == nil {
 		t.History = &taskHistory{rec: rec}
 	}
-	for _, e := range t.Earlier {
-		t.History.add(t.ID, e)
+	for _, attempt := range t.Earlier {
+		t.History.add(t.ID, attempt)
 	}
 	t.Earlier = nil
 	if hasLongCauses {
 		all := t.ReadCauses()
 		newest := len(all) - 1
 		rec.Put(CausesPrefix+t.ID, AppendStrings([]byte{RecordVersion}, all[:newest]))
-		t.Causes, t.History.hasCauses = slices.Clone(all[newest:]), true
+		t.Causes = slices.Clone(all[newest:])
+		t.History.hasCauses = true
 	}
 }
 
@@ -108,7 +111,8 @@ func (t *Task) RecallCauses() {
 	if t.History == nil || !t.History.hasCauses {
 		return
 	}
-	t.Causes, t.History.hasCauses = t.ReadCauses(), false
+	t.Causes = t.ReadCauses()
+	t.History.hasCauses = false
 	t.History.rec.Delete(CausesPrefix + t.ID)
 }
 
@@ -127,30 +131,31 @@ func (t *Task) HistoryKeys() (keys []string) {
 type taskHistory struct {
 	first, next uint32 // range of the numbers of the outcomes
 	size        uint32 // of these outcomes, in bytes
-	hasCauses   bool
+	hasCauses   bool   // the record of the older causes exists
 	rec         Records
 }
 
-func earlierKey(task string, number uint32) string {
-	return string(binary.BigEndian.AppendUint32([]byte(EarlierPrefix+task+":"), number))
+func earlierKey(taskID string, number uint32) string {
+	return string(binary.BigEndian.AppendUint32([]byte(EarlierPrefix+taskID+":"), number))
 }
 
 // add stores an attempt, and removes the oldest ones beyond MaxEarlierBytes.
-func (h *taskHistory) add(task string, e EarlierAttempt) {
-	b := wire.AppendUint([]byte{RecordVersion}, uint64(e.Attempt))
-	h.rec.Put(earlierKey(task, h.next), e.Usage.Append(wire.AppendBytes(b, e.Outcome)))
+func (h *taskHistory) add(taskID string, attempt EarlierAttempt) {
+	b := wire.AppendUint([]byte{RecordVersion}, uint64(attempt.Attempt))
+	b = wire.AppendBytes(b, attempt.Outcome)
+	h.rec.Put(earlierKey(taskID, h.next), attempt.Usage.Append(b))
 	h.next++
-	h.size += uint32(len(e.Outcome))
+	h.size += uint32(len(attempt.Outcome))
 	for h.size > MaxEarlierBytes {
-		h.size -= uint32(len(h.read(task, h.first).Outcome))
-		h.rec.Delete(earlierKey(task, h.first))
+		h.size -= uint32(len(h.read(taskID, h.first).Outcome))
+		h.rec.Delete(earlierKey(taskID, h.first))
 		h.first++
 	}
 }
 
 // read returns a stored attempt. It is empty if the state has removed the task.
-func (h *taskHistory) read(task string, number uint32) EarlierAttempt {
-	r := wire.NewReader(h.rec.Get(earlierKey(task, number)))
+func (h *taskHistory) read(taskID string, number uint32) EarlierAttempt {
+	r := wire.NewReader(h.rec.Get(earlierKey(taskID, number)))
 	r.Byte() // the format
 	return EarlierAttempt{Attempt: uint32(r.Uint()), Outcome: r.Bytes(), Usage: readUsage(r)}
 }
@@ -171,46 +176,45 @@ func (h *taskHistory) Outcomes() int {
 	return int(h.next - h.first)
 }
 
-// append encodes the beginning of a task's record. h can be nil.
+// append encodes the history behind its prefix, or nothing if h is nil.
 func (h *taskHistory) append(b []byte) []byte {
 	if h == nil {
 		return b
 	}
-	b = append(b, historyVersion)
+	b = append(b, prefixHistory)
 	for _, n := range [...]uint32{h.first, h.next, h.size} {
 		b = wire.AppendUint(b, uint64(n))
 	}
 	return wire.AppendBool(b, h.hasCauses)
 }
 
-// readTaskHistory returns nil if the record of a task does not continue with the mark.
+// readTaskHistory returns nil if the record of a task does not continue with the prefix.
 func readTaskHistory(r *wire.Reader) *taskHistory {
-	if rest := r.Rest(); len(rest) == 0 || rest[0] != historyVersion {
+	if !skipPrefix(r, prefixHistory) {
 		return nil
 	}
-	r.Byte()
 	return &taskHistory{first: uint32(r.Uint()), next: uint32(r.Uint()), size: uint32(r.Uint()), hasCauses: r.Bool()}
 }
 
-// appendEarlier encodes earlier attempts. used tells whether the task's record has usages.
-func appendEarlier(b []byte, list []EarlierAttempt, used bool) []byte {
+// appendEarlier encodes earlier attempts. hasUsage tells whether the task's record has usages.
+func appendEarlier(b []byte, list []EarlierAttempt, hasUsage bool) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, e := range list {
-		b = wire.AppendBytes(wire.AppendUint(b, uint64(e.Attempt)), e.Outcome)
-		if used {
-			b = e.Usage.Append(b)
+	for _, attempt := range list {
+		b = wire.AppendBytes(wire.AppendUint(b, uint64(attempt.Attempt)), attempt.Outcome)
+		if hasUsage {
+			b = attempt.Usage.Append(b)
 		}
 	}
 	return b
 }
 
-func readEarlier(r *wire.Reader, used bool) (list []EarlierAttempt) {
+func readEarlier(r *wire.Reader, hasUsage bool) (list []EarlierAttempt) {
 	for range r.Count() {
-		e := EarlierAttempt{Attempt: uint32(r.Uint()), Outcome: r.Bytes()}
-		if used {
-			e.Usage = readUsage(r)
+		attempt := EarlierAttempt{Attempt: uint32(r.Uint()), Outcome: r.Bytes()}
+		if hasUsage {
+			attempt.Usage = readUsage(r)
 		}
-		list = append(list, e)
+		list = append(list, attempt)
 	}
 	return list
 }

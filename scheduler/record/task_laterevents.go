@@ -8,10 +8,11 @@ import (
 	"farm/scheduler/since"
 )
 
-// A caution is a fact that speaks against the retry of a failed task. Some cautions depend on
-// events after the failure. For example, a rental sends its bike the message "taken", which fails.
-// It then sends "parked", which succeeds. A retry of "taken" would leave the bike taken for ever.
-// But the history of the bike forgets "parked" after ten versions.
+// Before a user retries a failed task, farm shows its cautions: the facts that speak against the
+// retry. Some cautions depend on events after the failure. For example, a rental and its bike are
+// two objects. The rental sends the bike the message "taken", which fails. It then sends "parked",
+// which succeeds. A retry of "taken" would leave the bike taken for ever. But the history of the
+// bike forgets "parked" after ten versions.
 //
 // So from the level RecordedLaterEvents on, a task that fails or is cancelled watches a few
 // subjects. Each subject has a record for as long as it is watched, with the newest event:
@@ -40,23 +41,24 @@ const (
 // watchedLaterEvents are those with a record.
 var watchedLaterEvents = []LaterEventSet{LaterMessage, KeySuccess, NamespaceRemoval}
 
-// LaterEvents is the option of a task that has failed or was cancelled, or needs its sender for
-// that case. It is replaced, and never changed.
+// LaterEvents is what a task knows about the events after its failure or cancellation. A live
+// message can have it too, only to remember its sender. A task replaces the value, and never
+// changes it.
 type LaterEvents struct {
 	sender  string        // namespace of the cell that has sent the message
-	Watched LaterEventSet // the records count the task
-	known   LaterEventSet // these had happened before a retry
+	Watched LaterEventSet // the events whose records count the task as a watcher
+	known   LaterEventSet // the events that had happened before a retry
 }
 
-func (x *LaterEvents) append(b []byte) []byte {
-	return append(wire.AppendString(b, x.sender), byte(x.Watched), byte(x.known))
+func (e *LaterEvents) append(b []byte) []byte {
+	return append(wire.AppendString(b, e.sender), byte(e.Watched), byte(e.known))
 }
 
 func readLaterEvents(r *wire.Reader) *LaterEvents {
 	return &LaterEvents{sender: r.String(), Watched: LaterEventSet(r.Byte()), known: LaterEventSet(r.Byte())}
 }
 
-// LaterEvents returns a copy of that option, or the zero value.
+// LaterEvents returns a copy of the task's LaterEvents, or the zero value.
 func (t *Task) LaterEvents() LaterEvents {
 	if t.Options == nil || t.Options.laterEvents == nil {
 		return LaterEvents{}
@@ -67,57 +69,58 @@ func (t *Task) LaterEvents() LaterEvents {
 // LaterEventList reads and writes the records of all subjects.
 type LaterEventList struct{ Rec Records }
 
-// Watch lets a task that has just failed or was cancelled watch its subjects. n is its namespace,
+// Watch lets a task that has just failed or was cancelled watch its subjects. ns is its namespace,
 // which need not exist.
-func (l LaterEventList) Watch(t *Task, n *Namespace) {
-	if t.Job != "" { // the task of a job always has a caution anyway
+func (l LaterEventList) Watch(task *Task, ns *Namespace) {
+	if task.Job != "" { // the task of a job always has a caution anyway
 		return
 	}
-	x := t.LaterEvents()
-	if t.sender() != "" {
-		x.Watched |= LaterMessage
+	events := task.LaterEvents()
+	if task.sender() != "" {
+		events.Watched |= LaterMessage
 	}
-	if t.Options.UniqueOrNil() != nil {
-		x.Watched |= KeySuccess
+	if task.Options.UniqueOrNil() != nil {
+		events.Watched |= KeySuccess
 	}
 	// Two kinds of tasks do not watch for the removal of their namespace. Failures that a client
 	// may have seen, named timers and replies are frequent, and have another caution that lasts. A
 	// message to an object that does not exist yet needs its caution only until that object exists.
-	hasLastingCaution := t.MayBeSeen() || t.Source().Bound()
-	if n.Exists() && t.Kind != Drop && !hasLastingCaution {
-		x.Watched |= NamespaceRemoval
+	hasLastingCaution := task.MayBeSeen() || task.Source().Bound()
+	if ns.Exists() && task.Kind != Drop && !hasLastingCaution {
+		events.Watched |= NamespaceRemoval
 	}
-	if x.Watched == 0 {
+	if events.Watched == 0 {
 		return
 	}
-	t.EnsureOptions().laterEvents = &x
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent != 0 {
-			record := l.get(t.subjectOf(laterEvent))
-			record.watchers++
-			l.put(t.subjectOf(laterEvent), record)
-		}
-	}
+	task.EnsureOptions().laterEvents = &events
+	l.addWatcher(task, events.Watched, 1)
 }
 
 // Unwatch is the opposite of Watch. The task keeps what has happened so far, in case it runs again.
-func (l LaterEventList) Unwatch(t *Task) {
-	x := t.LaterEvents()
-	if x.Watched == 0 {
+func (l LaterEventList) Unwatch(task *Task) {
+	events := task.LaterEvents()
+	if events.Watched == 0 {
 		return
 	}
-	known := l.Of(t)
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent != 0 {
-			record := l.get(t.subjectOf(laterEvent))
-			record.watchers--
-			l.put(t.subjectOf(laterEvent), record)
-		}
-	}
-	t.EndWatch(known)
+	known := l.Of(task)
+	l.addWatcher(task, events.Watched, -1)
+	task.EndWatch(known)
 }
 
-// EndWatch follows the removal of a task from the records of its subjects.
+// addWatcher adds delta, which is 1 or -1, to the watchers of the subjects of a task's events.
+func (l LaterEventList) addWatcher(task *Task, watched LaterEventSet, delta int) {
+	for _, event := range watchedLaterEvents {
+		if watched&event != 0 {
+			subject := task.subjectOf(event)
+			record := l.get(subject)
+			record.watchers += uint64(delta) // uint64(-1) wraps around, and so subtracts
+			l.put(subject, record)
+		}
+	}
+}
+
+// EndWatch lets a task keep the known events, once the records of its subjects no longer count it
+// as a watcher.
 func (t *Task) EndWatch(known LaterEventSet) {
 	if t.LaterEvents().Watched != 0 {
 		t.keepLaterEvents(known)
@@ -127,63 +130,65 @@ func (t *Task) EndWatch(known LaterEventSet) {
 // keepLaterEvents adds facts that a task keeps through its retries. The task watches nothing
 // afterwards.
 func (t *Task) keepLaterEvents(known LaterEventSet) {
-	x := LaterEvents{sender: t.LaterEvents().sender, known: t.LaterEvents().known | known}
+	events := LaterEvents{sender: t.LaterEvents().sender, known: t.LaterEvents().known | known}
 	t.EnsureOptions().laterEvents = nil
-	if x != (LaterEvents{}) {
-		t.Options.laterEvents = &x
+	if events != (LaterEvents{}) {
+		t.Options.laterEvents = &events
 	}
 }
 
 // NoteRemoval records that a namespace is removed.
 func (l LaterEventList) NoteRemoval(namespace string, at Moment) {
 	if at.Level >= since.RecordedLaterEvents {
-		l.note(removalSubject(namespace), at.Now, 0)
+		l.recordEvent(removalSubject(namespace), at.Now, 0)
 	}
 }
 
 // NoteSuccess records that a task has succeeded. A message counts even if it has changed no
 // variable: the bike above was still parked when the second message said so.
-func (l LaterEventList) NoteSuccess(t *Task, level uint64) {
+func (l LaterEventList) NoteSuccess(task *Task, level uint64) {
 	if level < since.RecordedLaterEvents {
 		return
 	}
-	if t.sender() != "" {
-		l.note(t.subjectOf(LaterMessage), t.Submitted, t.Order)
+	if task.sender() != "" {
+		l.recordEvent(task.subjectOf(LaterMessage), task.Submitted, task.Order)
 	}
-	if t.Options.UniqueOrNil() != nil {
-		l.note(t.subjectOf(KeySuccess), t.Finished, 0)
+	if task.Options.UniqueOrNil() != nil {
+		l.recordEvent(task.subjectOf(KeySuccess), task.Finished, 0)
 	}
 }
 
-// note records an event if its subject is watched.
-func (l LaterEventList) note(subject string, time int64, order uint64) {
-	if x := l.get(subject); x.watchers > 0 && !x.isAfter(time, order) {
-		l.put(subject, LaterEventRecord{watchers: x.watchers, time: time, order: order})
+// recordEvent records an event if its subject is watched and has no newer one. Only a message has
+// an order, and other events pass 0.
+func (l LaterEventList) recordEvent(subject string, time int64, order uint64) {
+	newest := l.get(subject)
+	if newest.watchers > 0 && !newest.isAfter(time, order) {
+		l.put(subject, LaterEventRecord{watchers: newest.watchers, time: time, order: order})
 	}
 }
 
 // Of returns what has followed the failures of a task.
-func (l LaterEventList) Of(t *Task) LaterEventSet {
-	x := t.LaterEvents()
-	for _, laterEvent := range watchedLaterEvents {
-		if x.Watched&laterEvent == 0 {
+func (l LaterEventList) Of(task *Task) LaterEventSet {
+	events := task.LaterEvents()
+	for _, event := range watchedLaterEvents {
+		if events.Watched&event == 0 {
 			continue
 		}
-		record := l.get(t.subjectOf(laterEvent))
-		hasFollowed := record.time >= t.Finished
-		if laterEvent == LaterMessage {
-			hasFollowed = record.isAfter(t.Submitted, t.Order)
+		record := l.get(task.subjectOf(event))
+		hasFollowed := record.time >= task.Finished
+		if event == LaterMessage {
+			hasFollowed = record.isAfter(task.Submitted, task.Order)
 		}
 		if hasFollowed {
-			x.known |= laterEvent
+			events.known |= event
 		}
 	}
-	return x.known
+	return events.known
 }
 
 // subjectOf returns the key of the record for one of the watchedLaterEvents.
-func (t *Task) subjectOf(x LaterEventSet) string {
-	switch x {
+func (t *Task) subjectOf(event LaterEventSet) string {
+	switch event {
 	case LaterMessage:
 		return LaterEventPrefix + "m " + t.Namespace + " " + t.sender()
 	case KeySuccess:
@@ -231,18 +236,18 @@ type LaterEventRecord struct {
 	order    uint64
 }
 
-func (x LaterEventRecord) isAfter(time int64, order uint64) bool {
-	return cmp.Or(cmp.Compare(x.time, time), cmp.Compare(x.order, order)) > 0
+func (r LaterEventRecord) isAfter(time int64, order uint64) bool {
+	return cmp.Or(cmp.Compare(r.time, time), cmp.Compare(r.order, order)) > 0
 }
 
 // DecodeLaterEvent decodes the record of a subject.
-func DecodeLaterEvent(b []byte) (x LaterEventRecord, err error) {
+func DecodeLaterEvent(b []byte) (newest LaterEventRecord, err error) {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != RecordVersion {
-		return x, &VersionError{"record of the events after a failure", v, RecordVersion}
+	if format := r.Byte(); format != RecordVersion {
+		return newest, &VersionError{What: "record of the events after a failure", Got: format, Want: RecordVersion}
 	}
-	x = LaterEventRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
-	return x, r.Done()
+	newest = LaterEventRecord{watchers: r.Uint(), time: r.Int(), order: r.Uint()}
+	return newest, r.Done()
 }
 
 // get returns the zero value for a subject that nobody watches. It panics if the record is damaged.
@@ -251,18 +256,18 @@ func (l LaterEventList) get(subject string) LaterEventRecord {
 	if b == nil {
 		return LaterEventRecord{}
 	}
-	x, err := DecodeLaterEvent(b)
+	newest, err := DecodeLaterEvent(b)
 	if err != nil {
 		panic("scheduler: events after a failure: " + err.Error())
 	}
-	return x
+	return newest
 }
 
-func (l LaterEventList) put(subject string, x LaterEventRecord) {
-	if x.watchers == 0 {
+func (l LaterEventList) put(subject string, newest LaterEventRecord) {
+	if newest.watchers == 0 {
 		l.Rec.Delete(subject)
 		return
 	}
-	b := wire.AppendUint([]byte{RecordVersion}, x.watchers)
-	l.Rec.Put(subject, wire.AppendUint(wire.AppendInt(b, x.time), x.order))
+	b := wire.AppendUint([]byte{RecordVersion}, newest.watchers)
+	l.Rec.Put(subject, wire.AppendUint(wire.AppendInt(b, newest.time), newest.order))
 }

@@ -55,11 +55,11 @@ const (
 	NeedHandler = kinds.HandlerPrefix
 )
 
-// Limits of labels and handlers: of a task, of a worker, and the bytes of one.
+// Limits of labels and handlers.
 const (
-	MaxNeeds      = 16
-	MaxHas        = 1_024
-	MaxNeedsBytes = MaxIDBytes * 3
+	MaxNeeds      = 16             // that a task needs
+	MaxHas        = 1_024          // that a worker has
+	MaxNeedsBytes = MaxIDBytes * 3 // bytes of one
 )
 
 // Allowed checks the options of a client without the state. horizon is the longest time in
@@ -77,7 +77,8 @@ func (o *TaskOptions) Allowed(horizon int64) Result {
 		return Refuse(Limit, "the task's key has %d bytes, the limit is %d", len(o.Key), MaxKeyBytes)
 	case len(o.Trace) > MaxTraceBytes:
 		return Refuse(Limit, "the task's trace has %d bytes, the limit is %d", len(o.Trace), MaxTraceBytes)
-	case o.Unique != nil:
+	}
+	if o.Unique != nil {
 		if r := o.Unique.allowed(); r.Code != OK {
 			return r
 		}
@@ -88,14 +89,16 @@ func (o *TaskOptions) Allowed(horizon int64) Result {
 	return PropertiesAllowed("the task needs", o.Needs, MaxNeeds)
 }
 
-// PropertiesAllowed checks a list of labels and handlers. what begins the messages.
-func PropertiesAllowed(what string, things []string, most int) Result {
-	if len(things) > most {
-		return Refuse(Limit, "%s %d things, the limit is %d", what, len(things), most)
+// PropertiesAllowed checks a list of labels and handlers. what is the beginning of each refusal,
+// such as "the task needs".
+func PropertiesAllowed(what string, properties []string, limit int) Result {
+	if len(properties) > limit {
+		return Refuse(Limit, "%s %d things, the limit is %d", what, len(properties), limit)
 	}
-	for i, t := range things {
-		if t == "" || len(t) > MaxNeedsBytes || (i > 0 && things[i-1] >= t) {
-			return Refuse(Invalid, "%s %q: names are of 1 to %d bytes, sorted, each once", what, t, MaxNeedsBytes)
+	for i, property := range properties {
+		isInOrder := i == 0 || properties[i-1] < property
+		if property == "" || len(property) > MaxNeedsBytes || !isInOrder {
+			return Refuse(Invalid, "%s %q: names are of 1 to %d bytes, sorted, each once", what, property, MaxNeedsBytes)
 		}
 	}
 	return Result{Code: OK}
@@ -104,18 +107,20 @@ func PropertiesAllowed(what string, things []string, most int) Result {
 // Clone copies the options of a command, whose bytes belong to the log. Of the RunState it copies
 // only the fields about rights, and of Sharing only the imports.
 func (o *TaskOptions) Clone() *TaskOptions {
-	c := &TaskOptions{Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span, Trace: o.Trace, Work: o.Work,
-		Requires: o.Requires, Attached: o.Attached, FailAfterLosses: o.FailAfterLosses, Fingerprint: o.Fingerprint}
-	c.Outsiders, c.Confined = o.Outsiders, o.Confined
-	c.Caller = o.Caller
+	copied := &TaskOptions{
+		Needs: slices.Clone(o.Needs), Queue: o.Queue, Key: o.Key, Timing: o.Timing.clone(), Span: o.Span,
+		Trace: o.Trace, Work: o.Work, FailAfterLosses: o.FailAfterLosses,
+		// Tasks share these three, because they never change.
+		Requires: o.Requires, Attached: o.Attached, Fingerprint: o.Fingerprint,
+	}
+	copied.Outsiders, copied.Confined, copied.Caller = o.Outsiders, o.Confined, o.Caller
 	if o.Unique != nil {
-		u := *o.Unique
-		c.Unique = &u
+		copied.Unique = new(*o.Unique)
 	}
-	if list := o.Imports(); len(list) > 0 {
-		c.Sharing = &Sharing{Imports: slices.Clone(list)}
+	if imports := o.Imports(); len(imports) > 0 {
+		copied.Sharing = &Sharing{Imports: slices.Clone(imports)}
 	}
-	return c
+	return copied
 }
 
 // None reports whether no option is set.
@@ -131,7 +136,15 @@ func (o *TaskOptions) None() bool {
 	return o.Unique == nil && o.Sharing == nil && o.Trace == "" && o.Work == "" && o.Requires == nil && o.Timing.none()
 }
 
-// Tags of options. A tag is never used again for another option.
+// WorkKind returns the kind of work of a task that a worker runs. o can be nil.
+func (o *TaskOptions) WorkKind() *kinds.Kind {
+	if o == nil {
+		return kinds.Of("", "")
+	}
+	return kinds.OfNeeds(o.Work, o.Needs)
+}
+
+// Tags of options, except those of Timing. A tag is never used again for another option.
 const (
 	optNeeds          = 1
 	optQueue          = 2
@@ -161,15 +174,15 @@ const (
 	optOwnMessage     = 196
 	optStartsLate     = 197
 	optOrigin         = 198
-	optExpired        = 199
+	optExpiredMessage = 199
 	optBinding        = 200
 	optStep           = 205
-	optUnordered      = 206
+	optSentUnordered  = 206
 	optSending        = 207
 	optLaterEvents    = 208
 	optDuplicates     = 210
 	optPlace          = 220
-	optNamesake       = 221
+	optUnrelatedID    = 221
 	optReuseTerms     = 225
 	optReusedRun      = 226
 	optSpeculation    = 240
@@ -182,23 +195,24 @@ const (
 func (o *TaskOptions) Append(b []byte) []byte {
 	w := optionWriter{out: append(b, 0)} // the 0 is a placeholder for the number
 	o.write(&w)
-	w.out[len(b)] = byte(w.n) // there are fewer than 128 options, so the number takes one byte
+	w.out[len(b)] = byte(w.count) // there are fewer than 128 options, so the number takes one byte
 	return w.out
 }
 
-// optionWriter encodes options. n is their number.
+// optionWriter encodes options, and counts them.
 type optionWriter struct {
 	out     []byte
-	n       int
+	count   int
 	scratch [128]byte // buffer for the value of one option
 }
 
 func (w *optionWriter) put(tag uint64, value []byte) {
 	w.out = wire.AppendBytes(wire.AppendUint(w.out, tag), value)
-	w.n++
+	w.count++
 }
 
-// write writes the options that are set, by tag.
+// write writes the options that are set. Their tags must ascend, so the calls for the fields of
+// Timing and RunState stand between the others.
 func (o *TaskOptions) write(w *optionWriter) {
 	if len(o.Needs) > 0 {
 		w.put(optNeeds, AppendStrings(w.scratch[:0], o.Needs))
@@ -214,7 +228,7 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 	o.Timing.write(w)
 	if o.Span.Count > 0 {
-		w.put(optSpan, wire.AppendUint(wire.AppendUint(w.scratch[:0], o.Span.First), o.Span.Count))
+		w.put(optSpan, o.Span.append(w.scratch[:0]))
 	}
 	if o.Sharing != nil {
 		w.put(optSharing, o.Sharing.append(w.scratch[:0]))
@@ -264,11 +278,11 @@ func (o *TaskOptions) write(w *optionWriter) {
 	if o.Outsiders != 0 {
 		w.put(optOutsiders, append(w.scratch[:0], byte(o.Outsiders)))
 	}
-	o.writeForPeople(w)
+	o.writeExplanations(w)
 	if o.Confined != nil {
 		w.put(optConfined, o.Confined.append(w.scratch[:0]))
 	}
-	o.writeOfMessage(w)
+	o.writeMessageOptions(w)
 	if pairs := o.Remarks.Get().Duplicates; pairs != nil {
 		w.put(optDuplicates, AppendStrings(nil, pairs))
 	}
@@ -276,9 +290,9 @@ func (o *TaskOptions) write(w *optionWriter) {
 		w.put(optPlace, o.Place.append(w.scratch[:0]))
 	}
 	if o.unrelatedID {
-		w.put(optNamesake, nil)
+		w.put(optUnrelatedID, nil)
 	}
-	o.writeOfReuse(w)
+	o.writeReuseOptions(w)
 	if o.Speculation != nil {
 		w.put(optSpeculation, o.Speculation.append(nil))
 	}
@@ -290,37 +304,38 @@ func (o *TaskOptions) write(w *optionWriter) {
 	}
 }
 
-// writeOfReuse writes the parts of the fingerprint that have tags of their own.
-func (o *TaskOptions) writeOfReuse(w *optionWriter) {
-	f := o.Fingerprint
-	if f == nil {
+// writeReuseOptions writes the parts of the fingerprint that have tags of their own.
+func (o *TaskOptions) writeReuseOptions(w *optionWriter) {
+	fingerprint := o.Fingerprint
+	if fingerprint == nil {
 		return
 	}
-	if f.Terms != (ReuseTerms{}) {
-		w.put(optReuseTerms, f.Terms.append(w.scratch[:0]))
+	if fingerprint.Terms != (ReuseTerms{}) {
+		w.put(optReuseTerms, fingerprint.Terms.append(w.scratch[:0]))
 	}
-	if f.RanAt != 0 {
-		w.put(optReusedRun, wire.AppendInt(w.scratch[:0], f.RanAt))
+	if fingerprint.RanAt != 0 {
+		w.put(optReusedRun, wire.AppendInt(w.scratch[:0], fingerprint.RanAt))
 	}
 }
 
 // ReadOptions decodes the result of [TaskOptions.Append]. Errors: wire.ErrCorrupt, *VersionError.
 func ReadOptions(r *wire.Reader) (*TaskOptions, error) {
-	o, last := &TaskOptions{}, uint64(0)
+	options := &TaskOptions{}
+	var lastTag uint64
 	for range r.Count() {
 		tag, value := r.Uint(), r.Bytes()
 		if r.Err() != nil {
 			break
 		}
-		if tag <= last { // tags must ascend
+		if tag <= lastTag { // tags must ascend
 			return nil, wire.ErrCorrupt
 		}
-		if err := o.set(tag, wire.NewReader(value)); err != nil {
+		if err := options.set(tag, wire.NewReader(value)); err != nil {
 			return nil, err
 		}
-		last = tag
+		lastTag = tag
 	}
-	return o, r.Err()
+	return options, r.Err()
 }
 
 // set decodes the option with a tag.
@@ -337,7 +352,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 	case optSharing:
 		o.Sharing = readSharing(r)
 	case optSpan:
-		o.Span = Span{r.Uint(), r.Uint()}
+		o.Span = readSpan(r)
 	case optTrace:
 		o.Trace = r.String()
 	case optWork:
@@ -350,7 +365,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.FailAfterLosses = int32(r.Int())
 	case optFingerprint:
 		o.Fingerprint = readWorkFingerprint(r)
-	case optReuseTerms:
+	case optReuseTerms: // this tag and the next complete the fingerprint, whose tag is lower
 		if o.Fingerprint == nil {
 			return wire.ErrCorrupt
 		}
@@ -362,7 +377,7 @@ func (o *TaskOptions) set(tag uint64, r *wire.Reader) error {
 		o.Fingerprint.RanAt = r.Int()
 	default:
 		if !o.RunState.set(tag, r) && !o.Timing.set(tag, r) {
-			return &VersionError{What: "task option", Got: byte(min(tag, 255)), Want: optNewest}
+			return &VersionError{What: "task option", Got: clampToByte(tag), Want: optNewest}
 		}
 	}
 	return r.Done()

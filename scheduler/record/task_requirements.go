@@ -2,15 +2,17 @@ package record
 
 import (
 	"cmp"
-	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
 	"farm/internal/work/resources"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
 )
+
+// A task can require CPUs, memory, counted resources such as GPUs, and a duration for which its
+// worker must still live. [Requirements] is what the task has stated, and Task.Requirement is what
+// the placement gets. That can be a longer duration, if a stopping worker has cut an earlier
+// attempt short.
 
 // Requirements are what each attempt of a task needs of its worker. They need the level Resources.
 // Tasks share them, so they never change.
@@ -24,21 +26,20 @@ type Requirements struct {
 // starts.
 func (r *Requirements) TotalDuration() int64 {
 	if r.Duration > 0 && r.Inputs > uint64(MaxAhead/r.Duration) {
-		// MaxAhead is a year; the product could overflow.
-		return MaxAhead
+		return MaxAhead // a year; the product could overflow
 	}
 	return r.Duration * max(int64(r.Inputs), 1)
 }
 
-// ForInputs returns the requirements of a task with n inputs. r can be nil.
-func (r *Requirements) ForInputs(n uint64) *Requirements {
-	if r == nil || r.Duration == 0 || max(n, 1) == max(r.Inputs, 1) {
+// ForInputs returns the requirements of a task with a number of inputs. r can be nil.
+func (r *Requirements) ForInputs(inputs uint64) *Requirements {
+	if r == nil || r.Duration == 0 || max(inputs, 1) == max(r.Inputs, 1) {
 		return r
 	}
-	if n == 1 {
-		n = 0 // Inputs is 0 for a single input
+	if inputs == 1 {
+		inputs = 0 // Inputs is 0 for a single input
 	}
-	return &Requirements{r.Amounts, r.Duration, n}
+	return &Requirements{Amounts: r.Amounts, Duration: r.Duration, Inputs: inputs}
 }
 
 // ForPlacement returns the requirements for the placement. r can be nil.
@@ -54,14 +55,14 @@ func (t *Task) Requirements() *Requirements {
 	if t.Options == nil {
 		return nil
 	}
-	own, d := t.Options.Requires, t.Options.Deployment
+	own, deployment := t.Options.Requires, t.Options.Deployment
 	switch {
-	case d == nil || d.Requires == nil:
+	case deployment == nil || deployment.Requires == nil:
 		return own
 	case own == nil:
-		return d.Requires
+		return deployment.Requires
 	}
-	return own.atLeast(d.Requires)
+	return own.atLeast(deployment.Requires)
 }
 
 // atLeast returns the greater one of each requirement. other is for a single input.
@@ -74,15 +75,15 @@ func (t *Task) Requirement() placement.Requirement {
 	r := t.Requirements().ForPlacement()
 	// A stopping worker has cut an attempt short, and the task waits for a worker that lives for
 	// the time that it has needed.
-	if o := t.Timing(); o.CutShort.Insists {
-		r.Duration = max(r.Duration, int64(o.Needed)*Second)
+	if timing := t.Timing(); timing.CutShort.Insists {
+		r.Duration = max(r.Duration, int64(timing.Needed)*Second)
 	}
 	return r
 }
 
 // SetInputs adapts the requirements of a task that is not running to a new number of inputs.
-func (t *Task) SetInputs(n uint64, p *placement.Placement) {
-	if r := t.Requirements().ForInputs(n); r != t.Requirements() {
+func (t *Task) SetInputs(inputs uint64, p *placement.Placement) {
+	if r := t.Requirements().ForInputs(inputs); r != t.Requirements() {
 		t.Options.Requires = r
 		t.UpdateRequirement(p)
 	}
@@ -101,15 +102,18 @@ const usualTimeout = 600 * Second
 
 // expectedEnd returns the log time by which a running task will probably have ended.
 func (t *Task) expectedEnd() int64 {
-	return t.Began() + cmp.Or(t.Requirements().ForPlacement().Duration, min(t.Timeout, MaxAhead), usualTimeout)
+	stated := t.Requirements().ForPlacement().Duration
+	return t.Began() + cmp.Or(stated, min(t.Timeout, MaxAhead), usualTimeout)
 }
 
 func (r *Requirements) append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendInt(AppendAmounts(b, r.Amounts), r.Duration), r.Inputs)
+	b = AppendAmounts(b, r.Amounts)
+	b = wire.AppendInt(b, r.Duration)
+	return wire.AppendUint(b, r.Inputs)
 }
 
 func readRequirements(r *wire.Reader) *Requirements {
-	return &Requirements{ReadAmounts(r), r.Int(), r.Uint()}
+	return &Requirements{Amounts: ReadAmounts(r), Duration: r.Int(), Inputs: r.Uint()}
 }
 
 // AppendAmounts appends the encoding of CPUs, memory and counted resources.
@@ -135,22 +139,24 @@ func ReadAmounts(r *wire.Reader) resources.Amounts {
 	return a
 }
 
-// RecordNeededTime follows the return of an attempt that a stopping worker has cut short. The task
-// remembers that it needs more time than the attempt had, and prefers workers that have it.
-func (t *Task) RecordNeededTime(w *Worker, p *placement.Placement, at Moment) {
+// RecordNeededTime must be called when a stopping worker has cut an attempt short and returned it.
+// The task remembers that it needs more time than the attempt had, and prefers workers that have
+// it.
+func (t *Task) RecordNeededTime(worker *Worker, p *placement.Placement, at Moment) {
 	if at.Level < since.ThriftyAllocations {
 		return
 	}
-	o := t.Options
-	if o.CutShort.InVain == 0 { // the attempt has saved a checkpoint, from which the task continues
-		o.Needed, o.CutShort.Insists = 0, false
+	options := t.Options
+	if hasSavedCheckpoint := options.CutShort.InVain == 0; hasSavedCheckpoint {
+		// The task continues from there, so the length of the attempt says nothing about the rest.
+		options.Needed, options.CutShort.Insists = 0, false
 	} else {
-		o.Needed = max(o.Needed, secondsAbove(at.Now-t.Began()))
+		options.Needed = max(options.Needed, secondsAbove(at.Now-t.Began()))
 		// The task insists on a worker with that time only if Slurm will start a new one. A task in
 		// a namespace queue would hold up the others, and a task with a high loss limit is meant to
 		// outlast its workers.
 		inNamespaceQueue := t.Home() != "" || t.IsTransaction()
-		o.CutShort.Insists = w.IsAllocation() && !inNamespaceQueue && !t.ToleratesLosses()
+		options.CutShort.Insists = worker.IsAllocation() && !inNamespaceQueue && !t.ToleratesLosses()
 	}
 	t.UpdateRequirement(p)
 }
@@ -165,13 +171,13 @@ const (
 
 // secondsAbove rounds a duration in nanoseconds up to the next number of seconds that has at most
 // neededBits significant bits. For example, 100 s give 104.
-func secondsAbove(d int64) uint32 {
-	seconds := uint32(min(max(d, 0), MaxAhead) / Second)
-	dropped := 0
-	for seconds>>dropped >= 1<<neededBits {
-		dropped++
+func secondsAbove(nanos int64) uint32 {
+	seconds := uint32(min(max(nanos, 0), MaxAhead) / Second)
+	droppedBits := 0
+	for seconds>>droppedBits >= 1<<neededBits {
+		droppedBits++
 	}
-	return (seconds>>dropped + 1) << dropped
+	return (seconds>>droppedBits + 1) << droppedBits
 }
 
 // NeededUntil returns the log time until which a worker should live that starts the task, or 0.
@@ -180,59 +186,4 @@ func (t *Task) NeededUntil(now int64) int64 {
 		return now + int64(needed)*Second
 	}
 	return 0
-}
-
-// AllocationNeed begins the label that a job of "farm run --slurm" requires, and that only the
-// workers in its allocations have. The user has not chosen this label, so two rules differ from
-// other labels: the subtasks in the job inherit it, and the reuse of results ignores it.
-const AllocationNeed = NeedLabel + "slurm-options="
-
-// OwnAllocationNeed is the label of --own-allocation. Each of its workers runs one attempt, and
-// drains from the start of it.
-const OwnAllocationNeed = NeedLabel + "slurm-allocation=own"
-
-// RunsOneAttempt reports whether a worker would return each attempt that it gets in advance.
-func (w *Worker) RunsOneAttempt(level uint64) bool {
-	return level >= since.SingleAttempts && w.Slots == 1 && slices.Contains(w.Has, OwnAllocationNeed)
-}
-
-// NeedsOwnAllocation reports whether the task is an input of a job with --own-allocation.
-func (t *Task) NeedsOwnAllocation() bool {
-	return t.Namespace == "" && t.Options != nil && slices.Contains(t.Options.Needs, OwnAllocationNeed)
-}
-
-func isLabel(need string) bool { return strings.HasPrefix(need, NeedLabel) }
-
-// IsAllocationLabel reports whether the rules of AllocationNeed apply to a need of a task.
-func IsAllocationLabel(need string, level uint64) bool {
-	return level >= since.AllocationLabels && strings.HasPrefix(need, AllocationNeed)
-}
-
-// IsAllocation reports whether --slurm has started the worker, and so starts another one for a task
-// that waits.
-func (w *Worker) IsAllocation() bool {
-	return slices.ContainsFunc(w.Has, func(has string) bool { return strings.HasPrefix(has, AllocationNeed) })
-}
-
-// WithAllocationLabel keeps a subtask of a job in the allocations of its parent, unless it asks for
-// labels or a handler itself.
-func (c *Submit) WithAllocationLabel(parent *Task, level uint64) *Submit {
-	if c.Job == "" || parent.Options == nil {
-		return c
-	}
-	i := slices.IndexFunc(parent.Options.Needs, func(need string) bool { return IsAllocationLabel(need, level) })
-	if i < 0 {
-		return c
-	}
-	x, o := *c, TaskOptions{}
-	if c.Options != nil {
-		o = *c.Options
-	}
-	if kinds.Hosted(o.Needs) || slices.ContainsFunc(o.Needs, isLabel) {
-		return c
-	}
-	o.Needs = append(slices.Clone(o.Needs), parent.Options.Needs[i])
-	slices.Sort(o.Needs)
-	x.Options = &o
-	return &x
 }

@@ -2,12 +2,19 @@ package record
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"farm/internal/base/wire"
+	"farm/internal/work/kinds"
 	"farm/internal/work/source"
 	"farm/scheduler/since"
 )
+
+// A task runs again for two reasons. A user retries it after its end, with the command [Retry]. Or
+// an attempt fails while the task has retries left, and the next attempt follows after a backoff.
+// Each failed attempt leaves a cause, which is a short text of the form "attempt N: KIND: DETAIL",
+// or "attempt N: DETAIL".
 
 // Retry makes a failed or cancelled task live again. The task keeps its ID, its checkpoints and the
 // number of its attempts. Its failures and losses start again at zero, and it is queued behind all
@@ -26,17 +33,19 @@ type Retry struct {
 
 // AppendTo implements Command.
 func (c *Retry) AppendTo(b []byte) []byte {
-	kind := byte(cmdRetry)
+	cmdType := byte(cmdRetry)
 	if c.Selected {
-		kind = cmdRetrySelected
+		cmdType = cmdRetrySelected
 	}
-	return wire.AppendString(wire.AppendString(append(b, kind), c.ID), c.Request)
+	b = append(b, cmdType)
+	b = wire.AppendString(b, c.ID)
+	return wire.AppendString(b, c.Request)
 }
 
 // StartOfRetry returns the NotBefore of a finished task that becomes live again. After the first
 // attempt that field has only the end of a backoff.
 func (t *Task) StartOfRetry(at Moment) int64 {
-	isEarly := t.Attempt == 0 && t.NotBefore > at.Now // the task has ended before its start time
+	isEarly := !t.hasStarted() && t.NotBefore > at.Now // the task has ended before its start time
 	if at.Level >= since.KeptStarts && isEarly && t.Source().KeepsStart() {
 		return t.NotBefore
 	}
@@ -52,32 +61,35 @@ func (t *Task) SetRetryID(retryID string) {
 
 // Backoff returns the nanoseconds to wait after the last failure.
 func (t *Task) Backoff() int64 {
-	d := t.FullBackoff()
-	if spread := uint64(d) / 4; spread > 0 { // up to a quarter less, so that retries spread out
-		d -= int64(hashAttempt(t.ID, t.Attempt) % spread)
+	wait := t.FullBackoff()
+	// Jitter of up to a quarter spreads the retries out. It is a hash, so that all replicas agree.
+	if spread := uint64(wait) / 4; spread > 0 {
+		wait -= int64(hashAttempt(t.ID, t.Attempt) % spread)
 	}
-	return d
+	return wait
 }
 
 // FullBackoff returns the nanoseconds of the wait after the last failure, before Backoff shortens
 // it.
 func (t *Task) FullBackoff() int64 {
-	o := t.Timing()
-	d := o.Backoff
-	for n := uint32(1); n < t.Failures && d < o.BackoffMax; n++ {
-		d *= 2
+	timing := t.Timing()
+	wait := timing.Backoff
+	for n := uint32(1); n < t.Failures && wait < timing.BackoffMax; n++ {
+		wait *= 2
 	}
-	return min(d, o.BackoffMax)
+	return min(wait, timing.BackoffMax)
 }
 
 // hashAttempt returns a hash of a task ID and an attempt.
 func hashAttempt(id string, attempt uint32) uint64 {
-	h := uint64(hashBasis)
+	h := uint64(fnvOffsetBasis)
 	for i := range len(id) {
-		h = (h ^ uint64(id[i])) * hashPrime
+		h = (h ^ uint64(id[i])) * fnvPrime
 	}
-	h = (h ^ uint64(attempt)) * hashPrime
-	h = (h ^ h>>32) * 0x9e3779b97f4a7c15 // the last two lines mix the bits
+	h = (h ^ uint64(attempt)) * fnvPrime
+	// So far this is FNV-1a. Mix its high bits into the low ones, which the caller uses.
+	const goldenRatio = 0x9e3779b97f4a7c15
+	h = (h ^ h>>32) * goldenRatio
 	return h ^ h>>29
 }
 
@@ -89,7 +101,7 @@ func (t *Task) EndsWith(status Status) bool {
 
 // InBackoff reports whether the task waits for its next attempt after a failure or a snooze. In
 // a namespace, such a task is the first one, and it is also in State.delayed.
-func (t *Task) InBackoff(now int64) bool { return t.Attempt > 0 && t.NotBefore > now }
+func (t *Task) InBackoff(now int64) bool { return t.hasStarted() && t.NotBefore > now }
 
 // AddCause records why the current or last attempt failed.
 func (t *Task) AddCause(cause string) { t.AddCauseOf(t.Attempt, cause) }
@@ -103,8 +115,8 @@ func (t *Task) AddCauseOf(attempt uint32, cause string) {
 	if len(t.Causes) == MaxCauses {
 		t.Causes = t.Causes[1:]
 	}
-	// The full slice expression makes append allocate, so copies of the task keep their list.
-	t.Causes = append(t.Causes[:len(t.Causes):len(t.Causes)], cause)
+	// Clip makes append allocate, so copies of the task keep their list.
+	t.Causes = append(slices.Clip(t.Causes), cause)
 	t.Facts.failure = LastFailure{}
 }
 
@@ -112,8 +124,17 @@ func (t *Task) AddCauseOf(attempt uint32, cause string) {
 func (t *Task) AddFailure(f LastFailure, cause string) {
 	t.AddCause(cause)
 	// A task from below the level RecordedSources derives the kind from the text instead.
-	if t.Facts.Source != 0 {
+	if t.Facts.isRecorded() {
 		t.Facts.failure = f
+	}
+}
+
+// ExplainSnooze adds a cause to the task of a handler that has snoozed, which means that it asked
+// to run again later. With that cause, the worker reports that the snooze has discarded subtasks or
+// writes.
+func (t *Task) ExplainSnooze(cause string, level uint64) {
+	if level >= since.RecordedDrops && cause != "" && t.Options.WorkKind().Name == kinds.Handler {
+		t.AddCause(cause)
 	}
 }
 
@@ -135,19 +156,19 @@ func withoutLabel(text string) string {
 // "expired", "dependency", "skipped" or "interrupted", and detail is for people. For other tasks,
 // kind is empty.
 func (t *Task) Verdict() (kind, detail string) {
-	verdict := t.verdict()
+	verdict := t.verdictKind()
 	if verdict == source.Other {
 		return "", ""
 	}
 	return FailureWords[verdict], withoutLabel(t.NewestCause())
 }
 
-// verdict returns the kind of a failure that no worker has reported, and source.Other for all
-// others.
-func (t *Task) verdict() source.Failure {
+// verdictKind returns the kind of a failure that no worker has reported. It returns source.Other
+// for all other tasks, and for a refusal.
+func (t *Task) verdictKind() source.Failure {
 	kind := t.Failure().Kind
-	if t.State != Failed || len(t.Outcome) > 0 || kind == source.Returned || kind == source.Refused {
-		// Only a worker's report has an outcome.
+	isReported := len(t.Outcome) > 0 || kind == source.Returned // only a worker's report has an outcome
+	if t.State != Failed || isReported || kind == source.Refused {
 		return source.Other
 	}
 	return kind
@@ -157,7 +178,7 @@ func (t *Task) verdict() source.Failure {
 // accept the tasks that it submitted. detail is for people. The result has no meaning for a
 // task whose outcome has the reason of its failure. A client can plan a patch again that was
 // refused with Conflict.
-func (t *Task) Refusal() (Code, string) {
+func (t *Task) Refusal() (code Code, detail string) {
 	if t.State != Failed {
 		return 0, ""
 	}

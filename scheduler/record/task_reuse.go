@@ -1,6 +1,7 @@
 package record
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"farm/internal/base/wire"
@@ -8,6 +9,11 @@ import (
 	"farm/internal/work/kinds"
 	"farm/scheduler/since"
 )
+
+// With --reuse, a task of a job takes the result of an earlier task that has done the same work,
+// and does not run. A fingerprint decides what counts as the same work. The client hashes the code
+// and the input, and Submit.WithWholeFingerprint adds what only the state knows. Task.Satisfies
+// then tells whether the earlier result has all that the new task needs.
 
 // WorkFingerprint identifies the work of a task. Tasks share it, so it never changes. It needs the
 // level ReusedResults.
@@ -59,6 +65,28 @@ func (f *WorkFingerprint) Key() chunk.Hash {
 	return chunk.HashOf(wire.AppendUint(slices.Clone(f.Sum[:]), f.Terms.Repeat))
 }
 
+const inputHashBytes = 16
+
+// inputHash returns the value for WorkFingerprint.Input. f must be the fingerprint as the client
+// has sent it, and by is the client's token.
+func (f *WorkFingerprint) inputHash(by string) (input [inputHashBytes]byte) {
+	b := wire.AppendString(slices.Clip(f.Sum[:]), by) // Clip makes the append copy Sum
+	sum := chunk.HashOf(wire.AppendUint(b, f.Terms.Repeat))
+	copy(input[:], sum[:])
+	return input
+}
+
+// HasInput reports whether the field Input is set. f can be nil.
+func (f *WorkFingerprint) HasInput() bool { return f != nil && f.Input != [inputHashBytes]byte{} }
+
+// FailuresOfInput returns the prefix of the records that list the failed tasks with this input.
+func (f *WorkFingerprint) FailuresOfInput() string { return "gi/" + string(f.Input[:]) }
+
+// FailedInputKey returns the key of the record that lists a failed task under its input.
+func (t *Task) FailedInputKey() string {
+	return string(binary.BigEndian.AppendUint64([]byte(t.Options.Fingerprint.FailuresOfInput()), t.Order))
+}
+
 // FingerprintOrNil returns the fingerprint in the options, or nil.
 func (o *TaskOptions) FingerprintOrNil() *WorkFingerprint {
 	if o == nil {
@@ -69,13 +97,16 @@ func (o *TaskOptions) FingerprintOrNil() *WorkFingerprint {
 
 // FingerprintAllowed checks the fingerprint of a submission with options.
 func (c *Submit) FingerprintAllowed(level uint64) Result {
-	switch f := c.Options.Fingerprint; {
-	case f == nil: // nothing to check
-	case level < since.ReusedResults:
+	f := c.Options.Fingerprint
+	if f == nil {
+		return Result{Code: OK}
+	}
+	if level < since.ReusedResults {
 		return Refuse(Invalid, "results can be reused only from feature level %d on", since.ReusedResults)
-	// From, RanAt and Discarded belong to the state, so no client may set them.
-	case level < since.NamedFiles && f.Terms != (ReuseTerms{}), len(f.Terms.Job) > MaxIDBytes,
-		f.From != "", f.RanAt != 0, f.Discarded != (DiscardedFiles{}), !c.CanReuse():
+	}
+	hasEarlyTerms := level < since.NamedFiles && f.Terms != (ReuseTerms{})
+	hasFieldsOfState := f.From != "" || f.RanAt != 0 || f.Discarded != (DiscardedFiles{})
+	if hasEarlyTerms || hasFieldsOfState || len(f.Terms.Job) > MaxIDBytes || !c.CanReuse() {
 		return Refuse(Invalid, "this task cannot have a fingerprint")
 	}
 	return Result{Code: OK}
@@ -84,68 +115,74 @@ func (c *Submit) FingerprintAllowed(level uint64) Result {
 // CanReuse reports whether a submission can have a fingerprint. It must be a program or command
 // with one input of a job, which needs nothing but a worker.
 func (c *Submit) CanReuse() bool {
-	o := c.Options
-	if o == nil || o.Work == "" || c.Job == "" || c.Inputs != 1 || c.Namespace != "" || c.Delay != 0 {
+	options := c.Options
+	if options == nil || options.Work == "" || c.Job == "" || c.Inputs != 1 || c.Namespace != "" || c.Delay != 0 {
 		return false
 	}
-	return o.WorkKind().Has(kinds.Bundles) && len(o.After) == 0 && o.At == 0 && o.Deadline == 0 && o.Within == 0
+	hasTimes := options.At != 0 || options.Deadline != 0 || options.Within != 0
+	return options.WorkKind().Has(kinds.Bundles) && len(options.After) == 0 && !hasTimes
 }
 
-// WithWholeFingerprint returns a submission whose fingerprint covers all of its work. j is its open
-// job, or nil.
-func (c *Submit) WithWholeFingerprint(j *Job, by string, level uint64) *Submit {
-	x, o, f := *c, *c.Options, *c.Options.Fingerprint
-	x.Options, o.Fingerprint = &o, &f
+// WithWholeFingerprint returns a copy of a submission whose fingerprint covers all of its work. job
+// is its open job, or nil, and by is its token.
+func (c *Submit) WithWholeFingerprint(job *Job, by string, level uint64) *Submit {
+	copied, options, fingerprint := *c, *c.Options, *c.Options.Fingerprint
+	copied.Options = &options
+	options.Fingerprint = &fingerprint
 	if level >= since.RepairedInputs {
-		f.Input = f.inputHash(by)
+		fingerprint.Input = fingerprint.inputHash(by)
 	}
-	// Sum covers the token, the kind, the attachments, the grants, the labels that the user has
-	// chosen, and the resources that can change a result.
-	b := wire.AppendString(wire.AppendString(f.Sum[:len(f.Sum):len(f.Sum)], by), o.Work)
-	b = c.AttachmentsIn(j).append(b)
-	b = AppendStrings(b, kinds.GrantsIn(o.Needs))
-	b = AppendStrings(b, slices.DeleteFunc(slices.Clone(o.Needs), func(need string) bool { return !isLabel(need) || IsAllocationLabel(need, level) }))
-	f.Sum = chunk.HashOf(o.Requires.visible().append(b))
-	return &x
+	isNoUserLabel := func(need string) bool { return !isLabel(need) || IsAllocationLabel(need, level) }
+	userLabels := slices.DeleteFunc(slices.Clone(options.Needs), isNoUserLabel)
+	b := wire.AppendString(slices.Clip(fingerprint.Sum[:]), by) // Clip makes the append copy Sum
+	b = wire.AppendString(b, options.Work)
+	b = c.AttachmentsIn(job).append(b)
+	b = AppendStrings(b, kinds.GrantsIn(options.Needs))
+	b = AppendStrings(b, userLabels)
+	b = options.Requires.affectingResult().append(b)
+	fingerprint.Sum = chunk.HashOf(b)
+	return &copied
 }
 
-// visible returns the requirements that can change a result: the CPUs and the counted resources. r
-// can be nil.
-func (r *Requirements) visible() *Requirements {
-	var v Requirements
+// affectingResult returns the requirements that can change a result: the CPUs and the counted
+// resources. r can be nil.
+func (r *Requirements) affectingResult() *Requirements {
+	var kept Requirements
 	if r != nil {
-		v.Amounts = r.Amounts
+		kept.Amounts = r.Amounts
 	}
-	v.CPUs, v.Memory = max(v.CPUs, 1), 0
-	return &v
+	kept.CPUs = max(kept.CPUs, 1) // a task that states none counts as having one
+	kept.Memory = 0
+	return &kept
 }
 
 // SetRequirements replaces the requirements of a new task. Its fingerprint ends if it no longer
 // describes the work.
-func (o *TaskOptions) SetRequirements(q *Requirements) {
-	if o.Requires.visible().CPUs != q.visible().CPUs {
+func (o *TaskOptions) SetRequirements(requires *Requirements) {
+	if o.Requires.affectingResult().CPUs != requires.affectingResult().CPUs {
 		o.Fingerprint = nil
 	}
-	o.Requires = q
+	o.Requires = requires
 }
 
 // Reusable reports whether a finished task can give its result to others.
 func (t *Task) Reusable() bool { return t.State == Succeeded && t.Options.FingerprintOrNil() != nil }
 
-// Satisfies reports whether the result of t has all that a new task needs, whose fingerprint wanted
-// has the same Sum. The leader can adapt a small result to a fold, but not a large one.
+// Satisfies reports whether the task's result has all that a new task needs. wanted is the
+// fingerprint of the new task, and has the same Sum. The leader can adapt a small result to a fold,
+// but not a large one.
 func (t *Task) Satisfies(wanted *WorkFingerprint, level uint64) bool {
-	has := t.Options.Fingerprint
-	sameFiles := has.Declared == wanted.Declared && has.Terms.Named == wanted.Terms.Named
+	offered := t.Options.Fingerprint
+	sameFiles := offered.Declared == wanted.Declared && offered.Terms.Named == wanted.Terms.Named
 	rightJob := wanted.Terms.Job == "" || wanted.Terms.Job == t.Job
-	lacksNoFiles := t.OutputFiles() != nil || has.Discarded == DiscardedFiles{}
-	keepsEnough := has.KeepsFiles || !wanted.KeepsFiles || (lacksNoFiles && level >= since.DefaultFiles)
-	suitsFold := has.ForFold || !wanted.ForFold || t.LargeResult == nil
+	lacksNoFiles := t.OutputFiles() != nil || offered.Discarded == DiscardedFiles{}
+	keepsEnough := offered.KeepsFiles || !wanted.KeepsFiles || (lacksNoFiles && level >= since.DefaultFiles)
+	suitsFold := offered.ForFold || !wanted.ForFold || t.LargeResult == nil
 	return sameFiles && rightJob && keepsEnough && suitsFold
 }
 
-// ReusedFrom returns the ID of the task that has computed the result of t, or "" if t has not
-// reused one.
+// ReusedFrom returns the ID of the task that has computed the task's result, or "" if the result is
+// not reused.
 func (t *Task) ReusedFrom() string {
 	if f := t.Options.FingerprintOrNil(); f != nil {
 		return f.From
@@ -153,13 +190,13 @@ func (t *Task) ReusedFrom() string {
 	return ""
 }
 
-// RecordNamedFiles stores left, a hash of the state in which a successful run has left the files
+// RecordNamedFiles stores a hash of the state in which a successful run has left the files
 // that its command names. The zero hash matches no later task.
-func (t *Task) RecordNamedFiles(left chunk.Hash) {
+func (t *Task) RecordNamedFiles(named chunk.Hash) {
 	if f := t.Options.FingerprintOrNil(); f != nil && f.Terms.Named != (chunk.Hash{}) {
-		own := *f
-		own.Terms.Named = left
-		t.Options.Fingerprint = &own
+		copied := *f
+		copied.Terms.Named = named
+		t.Options.Fingerprint = &copied
 	}
 }
 
@@ -172,7 +209,7 @@ func (t *Task) EndsReuse(level uint64) bool {
 
 // WithoutInput returns the attachments without the files of the input. a and the result can be nil.
 func (a *Attachments) WithoutInput() *Attachments {
-	if a == nil || len(a.Program) == 0 && a.Shared == nil {
+	if a == nil || (len(a.Program) == 0 && a.Shared == nil) {
 		return nil
 	}
 	return &Attachments{Program: a.Program, Shared: a.Shared}
@@ -184,13 +221,17 @@ type JobReuse struct {
 	Inputs uint64 // inputs that have got one; they are among Job.Done
 }
 
-// ReusingVersion is the mark before the format of a job's record with JobReuse.Asked.
+// ReusingVersion is the prefix of JobReuse.Inputs in the record of a job with JobReuse.Asked.
 const ReusingVersion = 41
 
 func (f *WorkFingerprint) append(b []byte) []byte {
 	b = wire.AppendBytes(wire.AppendBytes(b, f.Sum[:]), f.Declared[:])
-	b = wire.AppendBool(wire.AppendBool(wire.AppendBool(b, f.KeepsFiles), f.ForFold), f.Reuse)
-	b = wire.AppendBool(wire.AppendUint(wire.AppendString(b, f.From), f.Discarded.Count), f.Discarded.More)
+	b = wire.AppendBool(b, f.KeepsFiles)
+	b = wire.AppendBool(b, f.ForFold)
+	b = wire.AppendBool(b, f.Reuse)
+	b = wire.AppendString(b, f.From)
+	b = wire.AppendUint(b, f.Discarded.Count)
+	b = wire.AppendBool(b, f.Discarded.More)
 	if f.HasInput() {
 		b = wire.AppendBytes(b, f.Input[:])
 	}
@@ -199,18 +240,19 @@ func (f *WorkFingerprint) append(b []byte) []byte {
 
 func readWorkFingerprint(r *wire.Reader) *WorkFingerprint {
 	f := &WorkFingerprint{}
-	copy(f.Sum[:], r.Bytes())
-	copy(f.Declared[:], r.Bytes())
+	f.Sum, f.Declared = readHash(r), readHash(r)
 	f.KeepsFiles, f.ForFold, f.Reuse, f.From = r.Bool(), r.Bool(), r.Bool(), r.String()
 	f.Discarded = ReadDiscarded(r)
-	if len(r.Rest()) > 0 {
+	if hasMore(r) {
 		copy(f.Input[:], r.Bytes())
 	}
 	return f
 }
 
 func (r *ReuseTerms) append(b []byte) []byte {
-	return wire.AppendString(wire.AppendUint(wire.AppendBytes(b, r.Named[:]), r.Repeat), r.Job)
+	b = wire.AppendBytes(b, r.Named[:])
+	b = wire.AppendUint(b, r.Repeat)
+	return wire.AppendString(b, r.Job)
 }
 
 func readReuseTerms(r *wire.Reader) (terms ReuseTerms) {

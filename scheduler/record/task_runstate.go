@@ -6,9 +6,9 @@ import (
 )
 
 // RunState has the facts that the scheduler has learnt about a task, as opposed to the options that
-// its client has asked for. Most tasks have neither, so it shares the allocation and the tagged
-// encoding of TaskOptions. The small fields of neighbouring groups stand together, so that they
-// fill only two words.
+// its client has asked for. Most tasks have neither facts nor options, so RunState shares the
+// allocation and the tagged encoding of TaskOptions. The small fields of neighbouring groups stand
+// together, so that they fill only two words.
 type RunState struct {
 	// Attempts and what they leave.
 
@@ -67,126 +67,126 @@ type RunState struct {
 
 // none reports whether the RunState adds nothing to the task's record. It need not test Standing,
 // Outsiders, Caller, Binding and SingledOut, which occur only beside an option.
-func (o *RunState) none() bool {
-	explains := o.ranVersion != 0 || o.SentFrom != "" || o.Remarks != nil || o.laterEvents != nil
-	ofMessage := o.OwnMessage || o.StartsLate || o.Origin != "" || o.ExpiredMessage || o.Step != nil || o.SentUnordered
-	ofAttempts := o.Speculation != nil || o.failedAttempts != nil || o.Resumable != nil || o.Postponed || o.Place != nil
-	ofFiles := o.Released || o.Files != nil
-	ofDescent := o.Confined != nil || o.Sending != nil || o.unrelatedID
-	return !explains && !ofMessage && !ofAttempts && !ofFiles && !ofDescent
+func (s *RunState) none() bool {
+	hasExplanations := s.ranVersion != 0 || s.SentFrom != "" || s.Remarks != nil || s.laterEvents != nil
+	hasMessageFacts := s.OwnMessage || s.StartsLate || s.Origin != "" || s.ExpiredMessage || s.Step != nil || s.SentUnordered
+	hasAttemptFacts := s.Speculation != nil || s.failedAttempts != nil || s.Resumable != nil || s.Postponed || s.Place != nil
+	hasFileFacts := s.Released || s.Files != nil
+	hasDescentFacts := s.Confined != nil || s.Sending != nil || s.unrelatedID
+	return !hasExplanations && !hasMessageFacts && !hasAttemptFacts && !hasFileFacts && !hasDescentFacts
 }
 
-// writeOfMessage writes the options that describe a message or a timer.
-func (o *RunState) writeOfMessage(w *optionWriter) {
-	if o.OwnMessage {
+// writeMessageOptions writes the options that describe a message or a timer.
+func (s *RunState) writeMessageOptions(w *optionWriter) {
+	if s.OwnMessage {
 		w.put(optOwnMessage, nil)
 	}
-	if o.StartsLate {
+	if s.StartsLate {
 		w.put(optStartsLate, nil)
 	}
-	if o.Origin != "" {
-		w.put(optOrigin, wire.AppendString(w.scratch[:0], o.Origin))
+	if s.Origin != "" {
+		w.put(optOrigin, wire.AppendString(w.scratch[:0], s.Origin))
 	}
-	if o.ExpiredMessage {
-		w.put(optExpired, nil)
+	if s.ExpiredMessage {
+		w.put(optExpiredMessage, nil)
 	}
-	if o.Binding != nil {
-		w.put(optBinding, o.Binding.append(w.scratch[:0]))
+	if s.Binding != nil {
+		w.put(optBinding, s.Binding.append(w.scratch[:0]))
 	}
-	if o.Step != nil {
-		w.put(optStep, o.Step.append(w.scratch[:0]))
+	if s.Step != nil {
+		w.put(optStep, s.Step.append(w.scratch[:0]))
 	}
-	if o.SentUnordered {
-		w.put(optUnordered, nil)
+	if s.SentUnordered {
+		w.put(optSentUnordered, nil)
 	}
-	if o.Sending != nil {
-		w.put(optSending, o.Sending.append(w.scratch[:0]))
+	if s.Sending != nil {
+		w.put(optSending, s.Sending.append(w.scratch[:0]))
 	}
-	if o.laterEvents != nil {
-		w.put(optLaterEvents, o.laterEvents.append(w.scratch[:0]))
+	if s.laterEvents != nil {
+		w.put(optLaterEvents, s.laterEvents.append(w.scratch[:0]))
 	}
 }
 
-// writeForPeople writes the options that only explain a task.
-func (o *RunState) writeForPeople(w *optionWriter) {
-	if o.ranVersion != 0 {
-		w.put(optRanVersion, wire.AppendUint(w.scratch[:0], o.ranVersion))
+// writeExplanations writes the options that only explain a task.
+func (s *RunState) writeExplanations(w *optionWriter) {
+	if s.ranVersion != 0 {
+		w.put(optRanVersion, wire.AppendUint(w.scratch[:0], s.ranVersion))
 	}
-	if o.SentFrom != "" {
-		w.put(optSentFrom, wire.AppendString(w.scratch[:0], o.SentFrom))
+	if s.SentFrom != "" {
+		w.put(optSentFrom, wire.AppendString(w.scratch[:0], s.SentFrom))
 	}
-	if text := o.Remarks.Get().timers; text != nil {
+	if text := s.Remarks.Get().timers; text != nil {
 		w.put(optTimerRemark, wire.AppendString(w.scratch[:0], *text))
 	}
 }
 
 // set decodes the field with a tag, and reports whether it knows the tag.
-func (o *RunState) set(tag uint64, r *wire.Reader) bool {
+func (s *RunState) set(tag uint64, r *wire.Reader) bool {
 	switch tag {
 	case optStanding:
-		o.Standing = Standing(r.Byte())
+		s.Standing = Standing(r.Byte())
 	case optCaller:
-		o.Caller = callerTraits(r.Byte())
+		s.Caller = callerTraits(r.Byte())
 	case optOutsiders:
-		o.Outsiders = Outsiders(r.Byte())
+		s.Outsiders = Outsiders(r.Byte())
 	case optConfined:
-		o.Confined = readConfinement(r)
+		s.Confined = readConfinement(r)
 	case optDuplicates:
-		o.Remarks = o.Remarks.withDuplicates(ReadStrings(r))
+		s.Remarks = s.Remarks.withDuplicates(ReadStrings(r))
 	case optSpeculation:
-		o.Speculation = readTaskSpeculation(r)
+		s.Speculation = readTaskSpeculation(r)
 	case optSingledOut:
-		o.SingledOut = true
+		s.SingledOut = true
 	case optPostponed:
-		o.Postponed = true
+		s.Postponed = true
 	case optReleased:
-		o.Released = true
+		s.Released = true
 	case optFiles:
-		o.Files = new(chunk.ReadManifest(r))
+		s.Files = new(chunk.ReadManifest(r))
 	case optFailedAttempts:
-		o.failedAttempts = readFailedAttempts(r)
+		s.failedAttempts = readFailedAttempts(r)
 	case optResumable:
-		o.Resumable = readResumable(r)
+		s.Resumable = readResumable(r)
 	case optOwnMessage:
-		o.OwnMessage = true
+		s.OwnMessage = true
 	case optStartsLate:
-		o.StartsLate = true
+		s.StartsLate = true
 	case optOrigin:
-		o.Origin = r.String()
-	case optExpired:
-		o.ExpiredMessage = true
-	case optUnordered:
-		o.SentUnordered = true
+		s.Origin = r.String()
+	case optExpiredMessage:
+		s.ExpiredMessage = true
+	case optSentUnordered:
+		s.SentUnordered = true
 	case optStep:
-		o.Step = readStepLink(r)
+		s.Step = readStepLink(r)
 	case optPlace:
-		o.Place = readKeptPlace(r)
+		s.Place = readKeptPlace(r)
 	case optSending:
-		o.Sending = readSending(r)
+		s.Sending = readSending(r)
 	case optLaterEvents:
-		o.laterEvents = readLaterEvents(r)
+		s.laterEvents = readLaterEvents(r)
 	case optLedger:
-		o.SetLedgerFacts(readLedgerFacts(r))
+		s.SetLedgerFacts(readLedgerFacts(r))
 	case optStage:
-		o.setStageFacts(readStageFacts(r))
-	case optNamesake:
-		o.unrelatedID = true
+		s.setStageFacts(readStageFacts(r))
+	case optUnrelatedID:
+		s.unrelatedID = true
 	case optBinding:
-		o.Binding = readBinding(r)
+		s.Binding = readBinding(r)
 	case optRanVersion:
-		o.ranVersion = r.Uint()
+		s.ranVersion = r.Uint()
 	case optSentFrom:
-		o.SentFrom = r.String()
+		s.SentFrom = r.String()
 	case optTimerRemark:
-		o.Remarks = o.Remarks.withTimers(r.String())
+		s.Remarks = s.Remarks.withTimers(r.String())
 	default:
 		return false
 	}
 	return true
 }
 
-// Remarks are rare facts about a task. They share a pointer, so that the options of all
-// other tasks take less memory. They are replaced, and never changed.
+// Remarks are rare facts about a task. They are behind one pointer, so that the options of all
+// other tasks take less memory. Tasks can share their Remarks, so each change makes a copy.
 type Remarks struct {
 	timers     *string      // text about timers, which a removal, restore or fork leaves for people
 	Duplicates []string     // pairs of IDs: a dropped subtask, and the holder of its unique key
@@ -203,28 +203,28 @@ func (r *Remarks) Get() Remarks {
 }
 
 func (r *Remarks) withTimers(text string) *Remarks {
-	c := r.Get()
-	c.timers = &text
-	return &c
+	copied := r.Get()
+	copied.timers = &text
+	return &copied
 }
 
 func (r *Remarks) withDuplicates(pairs []string) *Remarks {
-	c := r.Get()
-	c.Duplicates = pairs
-	return &c
+	copied := r.Get()
+	copied.Duplicates = pairs
+	return &copied
 }
 
 // SetLedgerFacts replaces the facts about the task that concern receipts.
-func (o *RunState) SetLedgerFacts(f *LedgerFacts) {
-	c := o.Remarks.Get()
-	c.ledger = f
-	o.Remarks = &c
+func (s *RunState) SetLedgerFacts(f *LedgerFacts) {
+	copied := s.Remarks.Get()
+	copied.ledger = f
+	s.Remarks = &copied
 }
 
-func (o *RunState) setStageFacts(f StageFacts) {
-	c := o.Remarks.Get()
-	c.stage = &f
-	o.Remarks = &c
+func (s *RunState) setStageFacts(f StageFacts) {
+	copied := s.Remarks.Get()
+	copied.stage = &f
+	s.Remarks = &copied
 }
 
 // OnlyStage returns the remarks for a task that takes over inputs of this one. They have only the

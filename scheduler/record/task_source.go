@@ -10,10 +10,10 @@ import (
 	"farm/scheduler/since"
 )
 
-// From the level RecordedSources on, a new task records why it exists, whether a client waits for
-// it, and later the kind of its failure. The rules look these facts up in the table of package
-// source. A task from an earlier level never gets such a record, also after the level has risen:
-// InferredFacts works them out as those levels did.
+// From the level RecordedSources on, a new task records its source, which is why it exists, whether
+// a client waits for it, and later the kind of its failure. The rules look these facts up in the
+// table of package source. A task from an earlier level never gets such a record, also after the
+// level has risen: InferredFacts works them out as those levels did.
 
 // TaskFacts has the facts with which the rules look a task up in the table of package source. The
 // zero value means that the task is from an earlier level, and has none recorded.
@@ -25,6 +25,9 @@ type TaskFacts struct {
 	failure    LastFailure
 }
 
+// isRecorded reports whether the task is from the level RecordedSources or a later one.
+func (f TaskFacts) isRecorded() bool { return f.Source != 0 }
+
 // LastFailure is the kind of the newest cause of a task.
 type LastFailure struct {
 	Kind source.Failure
@@ -33,7 +36,7 @@ type LastFailure struct {
 
 // Source returns the reason why the task exists.
 func (t *Task) Source() source.Source {
-	if t.Facts.Source == 0 {
+	if !t.Facts.isRecorded() {
 		return t.InferredFacts().Source
 	}
 	return t.Facts.Source
@@ -41,7 +44,7 @@ func (t *Task) Source() source.Source {
 
 // Failure returns the kind of the task's newest cause.
 func (t *Task) Failure() LastFailure {
-	if t.Facts.Source == 0 {
+	if !t.Facts.isRecorded() {
 		return t.InferredFacts().failure
 	}
 	return t.Facts.failure
@@ -53,7 +56,8 @@ func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
 	if at.Level < since.RecordedSources {
 		return
 	}
-	startsLate, awaited := t.StartsLate(), c.Awaited && !c.Scheduled
+	startsLate := t.StartsLate()
+	awaited := c.Awaited && !c.Scheduled
 	if parent != nil {
 		startsLate = c.IsTimerLink(parent, at)
 		// Only a subtask in its parent's job inherits the wait.
@@ -65,24 +69,25 @@ func (t *Task) RecordSource(c *Submit, parent *Task, at Moment) {
 
 // classify returns the source of a task, given the two facts that its fields do not keep.
 func (t *Task) classify(scheduled, startsLate bool) source.Source {
-	switch x := t.Binding(); {
+	binding := t.Binding()
+	switch {
 	case t.Job != "":
 		return source.Job
-	case x.Timer != "":
+	case binding.Timer != "":
 		return source.NamedTimer
-	case x.Reply != "": // a request names its reply
+	case binding.Reply != "": // a request names its reply
 		return source.Request
-	case x.Request != "": // a reply names its request
+	case binding.Request != "": // a reply names its request
 		return source.Reply
 	case scheduled:
 		return source.Schedule
-	case startsLate && t.Parent != "" && t.CallsMethod():
+	case startsLate && t.isSubtask() && t.CallsMethod():
 		return source.Timer
 	case startsLate:
 		return source.Delayed
-	case t.Parent != "" && t.Namespace != "":
+	case t.isSubtask() && t.Namespace != "":
 		return source.Message
-	case t.Parent != "":
+	case t.isSubtask():
 		return source.Subtask
 	case t.CallsMethod() && !t.Options.HasProgram(): // the call of a deployed method
 		return source.Call
@@ -93,7 +98,7 @@ func (t *Task) classify(scheduled, startsLate bool) source.Source {
 // InferredFacts returns the facts of a task from a level below RecordedSources. Those levels take
 // each ID of a certain form for a schedule's, and do not know who has waited.
 func (t *Task) InferredFacts() TaskFacts {
-	scheduled := t.Parent == "" && IsScheduledID(t.ID)
+	scheduled := !t.isSubtask() && IsScheduledID(t.ID)
 	return TaskFacts{Source: t.classify(scheduled, t.StartsLate()), failure: DecodeFailure(t.NewestCause())}
 }
 
@@ -117,18 +122,18 @@ func DecodeFailure(cause string) LastFailure {
 	}
 	word, _, hasDetail := strings.Cut(cause, KindMark)
 	if code := slices.Index(codeNames[:], word); code > 0 { // index 0 is no code
-		return LastFailure{source.Refused, Code(code)}
+		return LastFailure{Kind: source.Refused, Code: Code(code)}
 	}
-	// FailureWords is indexed by the kind. Only Step gives the kinds from source.Refused on, so a
-	// text cannot claim them.
+	// FailureWords is indexed by the kind. A cause cannot claim the kinds from source.Refused on
+	// with these words, because only Step gives them.
 	if kind := slices.Index(FailureWords[:source.Refused], word); kind > 0 && hasDetail {
 		return LastFailure{Kind: source.Failure(kind)}
 	}
 	return LastFailure{}
 }
 
-// factsVersion is the mark before the rest of the record of a task with TaskFacts.
-const factsVersion = 100
+// prefixFacts is the prefix of the TaskFacts in the record of their task.
+const prefixFacts = 100
 
 // The values of the byte that says whether a client has waited.
 const (
@@ -140,7 +145,7 @@ const (
 )
 
 func (f TaskFacts) append(b []byte) []byte {
-	if f.Source == 0 {
+	if !f.isRecorded() {
 		return b
 	}
 	waited := notWaited
@@ -152,23 +157,24 @@ func (f TaskFacts) append(b []byte) []byte {
 	if f.HasReceipt {
 		waited |= receiptBit
 	}
-	b = append(b, factsVersion, byte(f.Source), waited, byte(f.failure.Kind))
+	b = append(b, prefixFacts, byte(f.Source), waited, byte(f.failure.Kind))
 	if f.failure.Kind == source.Refused {
 		b = append(b, byte(f.failure.Code))
 	}
 	return b
 }
 
-// readTaskFacts returns the zero value if the record of a task does not continue with the mark.
+// readTaskFacts returns the zero value if the record of a task does not continue with the prefix.
 func readTaskFacts(r *wire.Reader) (f TaskFacts, err error) {
-	if rest := r.Rest(); len(rest) == 0 || rest[0] != factsVersion {
+	if !skipPrefix(r, prefixFacts) {
 		return f, nil
 	}
-	r.Byte()
 	f.Source = source.Source(r.Byte())
 	waited := r.Byte()
-	f.HasReceipt, waited = waited&receiptBit != 0, waited&^receiptBit
-	f.Awaited, f.unreported = waited == surelyWaited, waited == mayHaveWaited
+	f.HasReceipt = waited&receiptBit != 0
+	waited &^= receiptBit
+	f.Awaited = waited == surelyWaited
+	f.unreported = waited == mayHaveWaited
 	f.failure.Kind = source.Failure(r.Byte())
 	if f.failure.Kind == source.Refused {
 		f.failure.Code = Code(r.Byte())

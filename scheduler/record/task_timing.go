@@ -36,19 +36,19 @@ type Timing struct {
 	Resent    int64    // time from Task.Started until the worker received the attempt, if it was sent again
 }
 
-// Tags of the options in Timing. They must differ from the other tags of Options.
+// Tags of the options in Timing. They must differ from the other tags of TaskOptions.
 const (
-	optBackoff  = 20
-	optDeadline = 21
-	optWithin   = 22
-	optAt       = 23
-	optKeep     = 24
-	optAfter    = 25
-	optEnded    = 30
-	optRetryID  = 31
-	optCutShort = 32
-	optResent   = 33
-	optNeeded   = 34
+	optBackoff   = 20
+	optDeadline  = 21
+	optWithin    = 22
+	optAt        = 23
+	optKeep      = 24
+	optAfter     = 25
+	optEndStates = 30
+	optRetryID   = 31
+	optCutShort  = 32
+	optResent    = 33
+	optNeeded    = 34
 )
 
 // Limits of times.
@@ -71,95 +71,101 @@ func (at Moment) Horizon() int64 {
 }
 
 // RetriedBy reports whether a client call is the last one that has retried the task.
-func (o *Timing) RetriedBy(retryID string) bool { return o.RetryID != nil && *o.RetryID == retryID }
+func (tm *Timing) RetriedBy(retryID string) bool { return tm.RetryID != nil && *tm.RetryID == retryID }
 
 // allowed checks the options of a client without the state.
-func (o *Timing) allowed(horizon int64) Result {
+func (tm *Timing) allowed(horizon int64) Result {
 	switch {
-	case o.Backoff < 0 || o.BackoffMax < o.Backoff || o.BackoffMax > MaxBackoff:
+	case tm.Backoff < 0 || tm.BackoffMax < tm.Backoff || tm.BackoffMax > MaxBackoff:
 		return Refuse(Invalid, "the backoff of a task is out of range: at most %d hours, the longest wait no shorter than the first", MaxBackoff/Second/3600)
-	case o.Deadline < 0 || o.Within < 0 || o.Within > horizon:
+	case tm.Deadline < 0 || tm.Within < 0 || tm.Within > horizon:
 		return Refuse(Invalid, "the deadline of a task is out of range: at most %d days ahead", horizon/Second/24/3600)
-	case o.At < 0:
+	case tm.At < 0:
 		return Refuse(Invalid, "the time at which a task is to start is out of range")
-	case o.Keep != 0 && (o.Keep < MinKeep || o.Keep > MaxKeep):
+	case tm.Keep != 0 && (tm.Keep < MinKeep || tm.Keep > MaxKeep):
 		return Refuse(Invalid, "a finished task is kept for %d seconds to %d days", MinKeep/Second, MaxKeep/Second/24/3600)
-	case o.EndStates != "" || o.RetryID != nil || o.Resent != 0, o.CutShort != CutShort{} || o.Needed != 0:
+	case tm.hasFieldsOfState():
 		return Refuse(Invalid, "the task comes with options that are not its client's")
 	}
-	return o.checkAfter()
+	return tm.dependenciesAllowed()
 }
 
-// clone copies the options of a command.
-func (o *Timing) clone() Timing {
-	c := *o
-	c.After, c.CutShort, c.Resent = slices.Clone(o.After), CutShort{}, 0
-	c.Needed = 0
-	return c
+// hasFieldsOfState reports whether a field is set that only the state may set.
+func (tm *Timing) hasFieldsOfState() bool {
+	return tm.EndStates != "" || tm.RetryID != nil || tm.Resent != 0 || tm.CutShort != (CutShort{}) || tm.Needed != 0
+}
+
+// clone copies the options, without the facts about earlier attempts.
+func (tm *Timing) clone() Timing {
+	copied := *tm
+	copied.After = slices.Clone(tm.After)
+	copied.CutShort, copied.Needed, copied.Resent = CutShort{}, 0, 0
+	return copied
 }
 
 // none reports whether no option is set.
-func (o *Timing) none() bool {
-	return o.Backoff == 0 && o.BackoffMax == 0 && o.Deadline == 0 && o.Within == 0 && o.At == 0 && o.Keep == 0 &&
-		len(o.After) == 0 && o.EndStates == "" && o.RetryID == nil && o.CutShort.All == 0 && o.Resent == 0
+func (tm *Timing) none() bool {
+	return tm.Backoff == 0 && tm.BackoffMax == 0 && tm.Deadline == 0 && tm.Within == 0 && tm.At == 0 && tm.Keep == 0 &&
+		len(tm.After) == 0 && tm.EndStates == "" && tm.RetryID == nil && tm.CutShort.All == 0 && tm.Resent == 0
 }
 
-func (o *Timing) write(w *optionWriter) {
-	whole := func(tag uint64, v int64) {
+// write writes the options that are set, in the order of their tags.
+func (tm *Timing) write(w *optionWriter) {
+	putInt := func(tag uint64, v int64) {
 		if v != 0 {
 			w.put(tag, wire.AppendInt(w.scratch[:0], v))
 		}
 	}
-	if o.Backoff != 0 || o.BackoffMax != 0 {
-		w.put(optBackoff, wire.AppendInt(wire.AppendInt(w.scratch[:0], o.Backoff), o.BackoffMax))
+	if tm.Backoff != 0 || tm.BackoffMax != 0 {
+		w.put(optBackoff, wire.AppendInt(wire.AppendInt(w.scratch[:0], tm.Backoff), tm.BackoffMax))
 	}
-	whole(optDeadline, o.Deadline)
-	whole(optWithin, o.Within)
-	whole(optAt, o.At)
-	whole(optKeep, o.Keep)
-	if len(o.After) > 0 {
-		w.put(optAfter, AppendStrings(append(w.scratch[:0], byte(o.AfterWhen)), o.After))
+	putInt(optDeadline, tm.Deadline)
+	putInt(optWithin, tm.Within)
+	putInt(optAt, tm.At)
+	putInt(optKeep, tm.Keep)
+	if len(tm.After) > 0 {
+		w.put(optAfter, AppendStrings(append(w.scratch[:0], byte(tm.AfterWhen)), tm.After))
 	}
-	if o.EndStates != "" {
-		w.put(optEnded, append(w.scratch[:0], o.EndStates...))
+	if tm.EndStates != "" {
+		w.put(optEndStates, append(w.scratch[:0], tm.EndStates...))
 	}
-	if o.RetryID != nil {
-		w.put(optRetryID, append(w.scratch[:0], *o.RetryID...))
+	if tm.RetryID != nil {
+		w.put(optRetryID, append(w.scratch[:0], *tm.RetryID...))
 	}
-	if o.CutShort.All > 0 {
-		w.put(optCutShort, append(w.scratch[:0], o.CutShort.All, o.CutShort.InVain))
+	if tm.CutShort.All > 0 {
+		w.put(optCutShort, append(w.scratch[:0], tm.CutShort.All, tm.CutShort.InVain))
 	}
-	whole(optResent, o.Resent)
-	if o.Needed > 0 {
-		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.scratch[:0], uint64(o.Needed)), o.CutShort.Insists))
+	putInt(optResent, tm.Resent)
+	if tm.Needed > 0 {
+		w.put(optNeeded, wire.AppendBool(wire.AppendUint(w.scratch[:0], uint64(tm.Needed)), tm.CutShort.Insists))
 	}
 }
 
 // set decodes the option with a tag. It returns false if the option is not in Timing.
-func (o *Timing) set(tag uint64, r *wire.Reader) bool {
+func (tm *Timing) set(tag uint64, r *wire.Reader) bool {
 	switch tag {
 	case optBackoff:
-		o.Backoff, o.BackoffMax = r.Int(), r.Int()
+		tm.Backoff, tm.BackoffMax = r.Int(), r.Int()
 	case optDeadline:
-		o.Deadline = r.Int()
+		tm.Deadline = r.Int()
 	case optWithin:
-		o.Within = r.Int()
+		tm.Within = r.Int()
 	case optAt:
-		o.At = r.Int()
+		tm.At = r.Int()
 	case optKeep:
-		o.Keep = r.Int()
+		tm.Keep = r.Int()
 	case optAfter:
-		o.AfterWhen, o.After = When(r.Byte()), ReadStrings(r)
-	case optEnded:
-		o.EndStates = string(r.Fixed(len(r.Rest()))) // the value has no length, and takes all bytes
+		tm.AfterWhen, tm.After = When(r.Byte()), ReadStrings(r)
+	case optEndStates:
+		tm.EndStates = string(r.Fixed(len(r.Rest()))) // the value has no length, and takes all bytes
 	case optRetryID:
-		o.RetryID = new(string(r.Fixed(len(r.Rest()))))
+		tm.RetryID = new(string(r.Fixed(len(r.Rest()))))
 	case optCutShort:
-		o.CutShort.All, o.CutShort.InVain = r.Byte(), r.Byte()
+		tm.CutShort.All, tm.CutShort.InVain = r.Byte(), r.Byte()
 	case optNeeded:
-		o.Needed, o.CutShort.Insists = uint32(r.Uint()), r.Bool()
+		tm.Needed, tm.CutShort.Insists = uint32(r.Uint()), r.Bool()
 	case optResent:
-		o.Resent = r.Int()
+		tm.Resent = r.Int()
 	default:
 		return false
 	}
@@ -181,7 +187,7 @@ var noTiming Timing // never changed
 // NotBefore if a correction of the calendar has jumped over it, and the task waits for a later log
 // entry to start it.
 func (t *Task) AskedStart() int64 {
-	if at := t.Timing().At; at != 0 && t.Attempt == 0 {
+	if at := t.Timing().At; at != 0 && !t.hasStarted() {
 		return at
 	}
 	return t.NotBefore
@@ -190,13 +196,21 @@ func (t *Task) AskedStart() int64 {
 // IsDelayed reports whether the task is in the heap of the tasks that wait for a time.
 func (t *Task) IsDelayed() bool { return t.DelayIndex.InHeap() }
 
+// StartsLate reports whether a task of any source was submitted with a delay or a start time.
+func (t *Task) StartsLate() bool {
+	if !t.hasStarted() && t.NotBefore != 0 { // after an attempt, NotBefore is the end of a backoff
+		return true
+	}
+	return t.Options != nil && t.Options.StartsLate
+}
+
 // Deadline returns the log time at which the task fails unless it is final; 0 means never.
 func (t *Task) Deadline() int64 { return t.Timing().Deadline }
 
 // SetDeadline computes a deadline that is relative to now.
 func (t *Task) SetDeadline(now int64) {
-	if o := t.Options; o != nil && o.Within > 0 {
-		o.Deadline = now + o.Within
+	if options := t.Options; options != nil && options.Within > 0 {
+		options.Deadline = now + options.Within
 	}
 }
 
@@ -204,7 +218,7 @@ func (t *Task) SetDeadline(now int64) {
 // deadline that has passed.
 func (t *Task) RenewDeadline(at Moment) {
 	t.SetDeadline(at.Now)
-	if t.Deadline() <= 0 || t.Deadline() > at.Now {
+	if hasPassed := t.Deadline() > 0 && t.Deadline() <= at.Now; !hasPassed {
 		return
 	}
 	t.Options.Deadline = 0

@@ -1,10 +1,9 @@
 package record
 
-import (
-	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
-	"farm/scheduler/since"
-)
+import "farm/internal/base/wire"
+
+// A task can have a unique key, so that the same work is not submitted twice. While the task holds
+// the key, a further submission with that key creates no task.
 
 // UniqueKey is the unique key of a task. If another task holds the key, a Submit gets the code
 // Duplicate, and Detail is the ID of that task.
@@ -41,11 +40,12 @@ func (o *TaskOptions) UniqueOrNil() *UniqueKey {
 }
 
 func (u *UniqueKey) allowed() Result {
+	isKnownWhile := u.While >= WhileQueued && u.While <= WhilePeriod
+	needsPeriod, hasPeriod := u.While == WhilePeriod, u.Period > 0
 	switch {
 	case len(u.Key) == 0 || len(u.Key) > MaxKeyBytes:
 		return Refuse(Invalid, "a unique key has 1 to %d bytes", MaxKeyBytes)
-	// Period must be set with WhilePeriod, and only then.
-	case u.While < WhileQueued || u.While > WhilePeriod || (u.While == WhilePeriod) != (u.Period > 0) || u.Period > MaxUniqueFor:
+	case !isKnownWhile || needsPeriod != hasPeriod || u.Period > MaxUniqueFor:
 		return Refuse(Invalid, "a unique key is held while the task is queued, while it is queued or running, or for up to 366 days")
 	}
 	return Result{Code: OK}
@@ -72,18 +72,11 @@ func (t *Task) DuplicateSubtasks() map[string]string {
 	if t.Options == nil || t.Options.Remarks.Get().Duplicates == nil {
 		return nil
 	}
-	list, owners := t.Options.Remarks.Duplicates, map[string]string{} // the list has pairs of IDs
-	for i := 1; i < len(list); i += 2 {
-		owners[list[i-1]] = list[i]
+	pairs := t.Options.Remarks.Duplicates
+	owners := map[string]string{}
+	for i := 0; i+1 < len(pairs); i += 2 {
+		subtask, owner := pairs[i], pairs[i+1]
+		owners[subtask] = owner
 	}
 	return owners
-}
-
-// ExplainSnooze adds a cause to the task of a handler that has snoozed, which means that it asked
-// to run again later. With that cause, the worker reports that the snooze has discarded subtasks or
-// writes.
-func (t *Task) ExplainSnooze(cause string, level uint64) {
-	if level >= since.RecordedDrops && cause != "" && t.Options.WorkKind().Name == kinds.Handler {
-		t.AddCause(cause)
-	}
 }

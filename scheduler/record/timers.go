@@ -8,6 +8,11 @@ import (
 	"farm/internal/work/source"
 )
 
+// A timer is a task in a namespace that was submitted with a delay or a start time. A timer can
+// outlast the variables for which it was set, so the removal, restore or fork of a namespace must
+// cancel them or tell the user about them. A backup of a namespace includes its timers, as values
+// of [RestoredTimer].
+
 // IsTimerOfNamespace reports whether a live task is a timer of its namespace. The tasks of jobs are
 // not, because they end with their job.
 func (t *Task) IsTimerOfNamespace() bool {
@@ -30,23 +35,24 @@ func (t *Task) TimerRemark() string {
 	return *t.Options.Remarks.timers
 }
 
-// maxRemarkBytes is the size from which a remark names no further namespace.
+// maxRemarkBytes is the size from which a remark grows no further.
 const maxRemarkBytes = 2 << 10
 
 // AddRemark adds a sentence to the result of TimerRemark.
 func (t *Task) AddRemark(format string, args ...any) {
-	before, text := t.TimerRemark(), fmt.Sprintf(format, args...)
+	before := t.TimerRemark()
 	if len(before) >= maxRemarkBytes {
 		return
 	}
+	text := fmt.Sprintf(format, args...)
 	if before != "" {
 		text = before + "; " + text
 	}
 	if len(text) >= maxRemarkBytes {
 		text += "; further namespaces can have timers too"
 	}
-	o := t.EnsureOptions()
-	o.Remarks = o.Remarks.withTimers(text)
+	options := t.EnsureOptions()
+	options.Remarks = options.Remarks.withTimers(text)
 }
 
 // RestoredTimer is a timer, or a waiting message of a namespace to itself, from a backup.
@@ -63,37 +69,40 @@ type RestoredTimer struct {
 // ForRestore returns a task as a timer of a backup, or false if a restore of its namespace does not
 // bring it back. A failed message of the namespace to itself counts as due, because only its retry
 // continues its series. Requests and replies need their other half, and the messages of a step need
-// that step. shift is State.Shift, which converts log times to calendar times.
-func (t *Task) ForRestore(shift int64) (RestoredTimer, bool) {
+// that step. shift is Counters.Shift, which converts log times to calendar times.
+func (t *Task) ForRestore(shift int64) (timer RestoredTimer, ok bool) {
 	needsOthers := t.Source() == source.Request || t.Source() == source.Reply || t.Link() != nil
 	// A parked task has failed, and awaits a retry.
 	isOpen := !t.State.Final() || (t.Parked() && t.IsOwnMessage())
 	if !isOpen || !t.EndsWithTimers() || t.Cancelling || needsOthers {
 		return RestoredTimer{}, false
 	}
-	o := &TaskOptions{}
+	options := &TaskOptions{}
 	if t.Options != nil {
-		o = t.Options.Clone()
+		options = t.Options.Clone()
 	}
-	o.At, o.Within = 0, 0 // Deadline has the end of Within
-	if t.Attempt == 0 && t.NotBefore != 0 {
-		o.At = t.NotBefore + shift
+	options.At = 0
+	options.Within = 0 // Deadline already has its end
+	if !t.hasStarted() && t.NotBefore != 0 {
+		options.At = t.NotBefore + shift
 	}
-	if o.Deadline != 0 {
-		o.Deadline += shift
+	if options.Deadline != 0 {
+		options.Deadline += shift
 	}
 	if !t.Awaiting { // it no longer waits for other tasks
-		o.After, o.AfterWhen = nil, 0
+		options.After, options.AfterWhen = nil, 0
 	}
-	c := &Submit{ID: t.ID, Namespace: t.Namespace, Kind: Run, Body: t.ReadBody(), Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Options: o}
-	return RestoredTimer{Task: c, Name: t.Binding().Timer, Subtask: t.Parent != "", Own: t.IsOwnMessage(), By: t.By}, true
+	c := &Submit{ID: t.ID, Namespace: t.Namespace, Kind: Run, Body: t.ReadBody(), Timeout: t.Timeout, Retries: t.Retries, Priority: t.Priority, Options: options}
+	return RestoredTimer{Task: c, Name: t.Binding().Timer, Subtask: t.isSubtask(), Own: t.IsOwnMessage(), By: t.By}, true
 }
 
 func appendRestoredTimers(b []byte, list []RestoredTimer) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, x := range list {
-		b = wire.AppendString(wire.AppendBytes(b, x.Task.AppendTo(nil)), x.Name)
-		b = wire.AppendString(wire.AppendBool(wire.AppendBool(b, x.Subtask), x.Own), x.By)
+	for _, timer := range list {
+		b = wire.AppendString(wire.AppendBytes(b, timer.Task.AppendTo(nil)), timer.Name)
+		b = wire.AppendBool(b, timer.Subtask)
+		b = wire.AppendBool(b, timer.Own)
+		b = wire.AppendString(b, timer.By)
 	}
 	return b
 }
@@ -101,13 +110,13 @@ func appendRestoredTimers(b []byte, list []RestoredTimer) []byte {
 // readRestoredTimers returns nil if the list is damaged.
 func readRestoredTimers(r *wire.Reader) (list []RestoredTimer) {
 	for range r.Count() {
-		in := wire.NewReader(r.Bytes())
-		kind := in.Byte()
-		if kind != cmdSubmit && kind != cmdSubmitWith { // others would allow endless nesting
+		nested := wire.NewReader(r.Bytes())
+		cmdType := nested.Byte()
+		if cmdType != cmdSubmit && cmdType != cmdSubmitOptions { // others would allow endless nesting
 			return nil
 		}
-		c, err := DecodeCommandOfType(in, kind)
-		if err != nil || in.Done() != nil {
+		c, err := DecodeCommandOfType(nested, cmdType)
+		if err != nil || nested.Done() != nil {
 			return nil
 		}
 		list = append(list, RestoredTimer{Task: c.(*Submit), Name: r.String(), Subtask: r.Bool(), Own: r.Bool(), By: r.String()})
@@ -116,25 +125,25 @@ func readRestoredTimers(r *wire.Reader) (list []RestoredTimer) {
 }
 
 // IsValid reports whether a task could have set the timer in a namespace.
-func (x *RestoredTimer) IsValid(namespace string, level uint64) bool {
-	t := x.Task
-	root, _, _ := strings.Cut(t.ID, "/")
-	hasValidID := ValidID(root, level) && (t.ID == root || DerivedFrom(&Task{ID: root}, t.ID))
-	canHaveName := x.Own && x.Subtask && t.CallsMethod() && ValidID(x.Name, level) && t.Options.Unique == nil
-	isCode := t.Kind == Run && t.Job == "" && t.Namespace == namespace
-	return hasValidID && isCode && (x.Name == "" || canHaveName)
+func (rt *RestoredTimer) IsValid(namespace string, level uint64) bool {
+	submit := rt.Task
+	root, _, _ := strings.Cut(submit.ID, "/")
+	hasValidID := ValidID(root, level) && (submit.ID == root || DerivedFrom(&Task{ID: root}, submit.ID))
+	canHaveName := rt.Own && rt.Subtask && submit.CallsMethod() && ValidID(rt.Name, level) && submit.Options.Unique == nil
+	isCode := submit.Kind == Run && submit.Job == "" && submit.Namespace == namespace
+	return hasValidID && isCode && (rt.Name == "" || canHaveName)
 }
 
 // ParentIn returns a stand-in for the task that has submitted a timer, with the fields that
-// State.createTask reads. The task of the import gives it its ID. The result is nil if a client has
-// submitted the timer.
-func (x *RestoredTimer) ParentIn(imported *Task) *Task {
-	if !x.Subtask {
+// State.createTask reads. imported is the task that restores the namespace, and the stand-in gets
+// its ID. The result is nil if a client has submitted the timer.
+func (rt *RestoredTimer) ParentIn(imported *Task) *Task {
+	if !rt.Subtask {
 		return nil
 	}
 	parent := &Task{ID: imported.ID, Kind: Run, Submitted: imported.Submitted}
-	if x.Own {
-		parent.Namespace, parent.Options = imported.Namespace, &TaskOptions{Work: x.Task.Options.WorkKind().Stated()}
+	if rt.Own {
+		parent.Namespace, parent.Options = imported.Namespace, &TaskOptions{Work: rt.Task.Options.WorkKind().Stated()}
 	}
 	return parent
 }

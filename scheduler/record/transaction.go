@@ -2,17 +2,15 @@ package record
 
 import (
 	"slices"
-	"sort"
 	"strings"
 
 	"farm/internal/base/wire"
-	"farm/internal/work/kinds"
-	"farm/scheduler/since"
 )
 
 // A transaction is a task that imports namespaces besides its own. Its [Sharing] lists them, and
 // the [Access] in its report has the versions that it has read and the changes that it wants to
-// commit. State.importsAllowed and its neighbours have the rules.
+// commit. If another task has changed one of these namespaces meanwhile, that is a conflict, and
+// the transaction runs again. The file transaction.go of package scheduler has the rules.
 
 // Limits of transactions.
 const (
@@ -42,42 +40,47 @@ type Sharing struct {
 	InAdvance bool      // it was assigned while an earlier one of its series ran
 }
 
-func (x *Sharing) append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(x.Imports)))
-	for _, im := range x.Imports {
-		b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, im.Name), im.Written), im.Absent)
+func (s *Sharing) append(b []byte) []byte {
+	b = wire.AppendUint(b, uint64(len(s.Imports)))
+	for _, im := range s.Imports {
+		b = wire.AppendString(b, im.Name)
+		b = wire.AppendBool(b, im.Written)
+		b = wire.AppendBool(b, im.Absent)
 	}
-	b = wire.AppendString(wire.AppendBool(wire.AppendUint(b, uint64(x.Conflicts)), x.Blocked), x.RerunBy)
+	b = wire.AppendUint(b, uint64(s.Conflicts))
+	b = wire.AppendBool(b, s.Blocked)
+	b = wire.AppendString(b, s.RerunBy)
 	// The later fields are optional, from level 3 on. Each is written if it or one behind it is
 	// set.
-	if x.Granted || x.Condition != (Condition{}) || len(x.Barred) > 0 || x.InAdvance {
-		b = x.Condition.append(wire.AppendBool(b, x.Granted))
+	writesBarred := len(s.Barred) > 0 || s.InAdvance
+	if s.Granted || s.Condition != (Condition{}) || writesBarred {
+		b = s.Condition.append(wire.AppendBool(b, s.Granted))
 	}
-	if len(x.Barred) > 0 || x.InAdvance {
-		b = AppendStrings(b, x.Barred)
+	if writesBarred {
+		b = AppendStrings(b, s.Barred)
 	}
-	if x.InAdvance {
+	if s.InAdvance {
 		b = wire.AppendBool(b, true)
 	}
 	return b
 }
 
 func readSharing(r *wire.Reader) *Sharing {
-	x := &Sharing{}
+	s := &Sharing{}
 	for range r.Count() {
-		x.Imports = append(x.Imports, Import{r.String(), r.Bool(), r.Bool()})
+		s.Imports = append(s.Imports, Import{Name: r.String(), Written: r.Bool(), Absent: r.Bool()})
 	}
-	x.Conflicts, x.Blocked, x.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
-	if len(r.Rest()) > 0 {
-		x.Granted, x.Condition = r.Bool(), readCondition(r)
+	s.Conflicts, s.Blocked, s.RerunBy = uint32(r.Uint()), r.Bool(), r.String()
+	if hasMore(r) {
+		s.Granted, s.Condition = r.Bool(), readCondition(r)
 	}
-	if len(r.Rest()) > 0 {
-		x.Barred = ReadStrings(r)
+	if hasMore(r) {
+		s.Barred = ReadStrings(r)
 	}
-	if len(r.Rest()) > 0 {
-		x.InAdvance = r.Bool()
+	if hasMore(r) {
+		s.InAdvance = r.Bool()
 	}
-	return x
+	return s
 }
 
 // Imports returns the imports in the options, which can be nil.
@@ -117,7 +120,7 @@ func (t *Task) Sharing() *Sharing {
 
 // FindImport returns the index at which the imports have or would have a namespace, and whether
 // they have it.
-func (t *Task) FindImport(name string) (int, bool) {
+func (t *Task) FindImport(name string) (i int, found bool) {
 	return slices.BinarySearchFunc(t.Options.Imports(), name, func(im Import, name string) int { return strings.Compare(im.Name, name) })
 }
 
@@ -130,21 +133,31 @@ func (t *Task) Uses(name string) bool {
 // AddImports adds the namespaces of an attempt to the imports of a task that is in no namespace
 // queue.
 func (t *Task) AddImports(a *Access) {
-	add := func(name string, written bool) {
-		switch i, found := t.FindImport(name); {
-		case name == t.Namespace: // the own namespace is no import
-		case !found:
-			t.Sharing().Imports = slices.Insert(t.Sharing().Imports, i, Import{Name: name, Written: written})
-		case written:
-			t.Sharing().Imports[i].Written = true
-		}
-	}
-	for _, r := range a.Reads {
-		add(r.Namespace, false)
+	for _, read := range a.Reads {
+		t.addImport(Import{Name: read.Namespace})
 	}
 	for i := range a.Writes {
-		add(a.Writes[i].Namespace, true)
+		t.addImport(Import{Name: a.Writes[i].Namespace, Written: true})
 	}
+}
+
+// addImport adds an import, or marks an existing one as written.
+func (t *Task) addImport(im Import) {
+	if im.Name == t.Namespace { // the task's own namespace is no import
+		return
+	}
+	i, found := t.FindImport(im.Name)
+	if !found {
+		t.Sharing().Imports = slices.Insert(t.Sharing().Imports, i, im)
+	} else if im.Written {
+		t.Sharing().Imports[i].Written = true
+	}
+}
+
+// hasManyConflicts reports whether the reads of the task were outdated MaxConflicts times since its
+// last wait.
+func (t *Task) hasManyConflicts() bool {
+	return t.Options != nil && t.Options.Sharing != nil && t.Options.Sharing.Conflicts >= MaxConflicts
 }
 
 // Write is the change of one namespace in a transaction.
@@ -165,15 +178,19 @@ type Access struct {
 // AppendTo appends the encoded access. That is also the Body of a Commit task.
 func (a *Access) AppendTo(b []byte) []byte {
 	b = wire.AppendUint(b, uint64(len(a.Reads)))
-	for _, r := range a.Reads {
-		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, r.Namespace), r.Version), r.Changed)
+	for _, read := range a.Reads {
+		b = wire.AppendString(b, read.Namespace)
+		b = wire.AppendUint(b, read.Version)
+		b = wire.AppendInt(b, read.Changed)
 	}
 	b = wire.AppendUint(b, uint64(len(a.Writes)))
 	for i := range a.Writes {
-		w := &a.Writes[i]
-		b = w.Delta.appendParts(w.Delta.append(wire.AppendString(b, w.Namespace)))
+		write := &a.Writes[i]
+		b = wire.AppendString(b, write.Namespace)
+		b = write.Delta.append(b)
+		b = write.Delta.appendChunked(b)
 	}
-	if a.Drops() { // optional, so a mark comes first
+	if a.Drops() { // optional, so a prefix comes first
 		b = append(b, cmdDrops)
 		for i := range a.Writes {
 			b = wire.AppendBool(b, a.Writes[i].Drop)
@@ -184,7 +201,7 @@ func (a *Access) AppendTo(b []byte) []byte {
 
 // Drops reports whether the transaction removes a namespace.
 func (a *Access) Drops() bool {
-	return slices.ContainsFunc(a.Writes, func(w Write) bool { return w.Drop })
+	return slices.ContainsFunc(a.Writes, func(write Write) bool { return write.Drop })
 }
 
 // OnlyDrops reports whether the write removes its namespace and begins no new one.
@@ -194,15 +211,14 @@ func (w *Write) OnlyDrops() bool { return w.Drop && w.Delta.Empty() }
 func ReadAccess(r *wire.Reader) *Access {
 	a := &Access{}
 	for range r.Count() {
-		a.Reads = append(a.Reads, ContentVersion{r.String(), r.Uint(), r.Int()})
+		a.Reads = append(a.Reads, ContentVersion{Namespace: r.String(), Version: r.Uint(), Changed: r.Int()})
 	}
 	for range r.Count() {
-		w := Write{Namespace: r.String(), Delta: readChange(r)}
-		w.Delta.readParts(r)
-		a.Writes = append(a.Writes, w)
+		write := Write{Namespace: r.String(), Delta: readDelta(r)}
+		write.Delta.readChunked(r)
+		a.Writes = append(a.Writes, write)
 	}
-	if rest := r.Rest(); len(rest) > 0 && rest[0] == cmdDrops {
-		r.Byte()
+	if skipPrefix(r, cmdDrops) {
 		for i := range a.Writes {
 			a.Writes[i].Drop = r.Bool()
 		}
@@ -212,8 +228,8 @@ func ReadAccess(r *wire.Reader) *Access {
 
 // decodeAccessed decodes an Access and the Complete to which it belongs.
 func decodeAccessed(r *wire.Reader) (Command, error) {
-	a, t := ReadAccess(r), r.Byte()
-	c, err := readComplete(t, r)
+	a, cmdType := ReadAccess(r), r.Byte()
+	c, err := readComplete(cmdType, r)
 	if err != nil {
 		return nil, err
 	}
@@ -223,21 +239,21 @@ func decodeAccessed(r *wire.Reader) (Command, error) {
 
 // CommitTask returns the submission of a task that applies the writes if the reads are current.
 func (a *Access) CommitTask(id string) *Submit {
-	var t Task
-	t.AddImports(a)
-	return &Submit{ID: id, Kind: Commit, Body: a.AppendTo(nil), Options: t.Options}
+	var task Task // only builds the options
+	task.AddImports(a)
+	return &Submit{ID: id, Kind: Commit, Body: a.AppendTo(nil), Options: task.Options}
 }
 
 // NewNames returns the namespaces of the access that a task does not use yet.
-func (a *Access) NewNames(t *Task) (names []string) {
+func (a *Access) NewNames(task *Task) (names []string) {
 	add := func(name string) {
 		// Uses would accept an empty name for a task without a namespace.
-		if name == "" || !t.Uses(name) {
+		if name == "" || !task.Uses(name) {
 			names = append(names, name)
 		}
 	}
-	for _, r := range a.Reads {
-		add(r.Namespace)
+	for _, read := range a.Reads {
+		add(read.Namespace)
 	}
 	for i := range a.Writes {
 		add(a.Writes[i].Namespace)
@@ -252,14 +268,14 @@ const ReservationLease = 10 * Second
 // Reserve returns the submission of a reservation: a Commit without a Body, which holds its
 // namespaces until its client sends that Body.
 func Reserve(id string, namespaces []string) *Submit {
-	var t Task
+	var task Task // only builds the options
 	a := &Access{}
 	for _, name := range namespaces {
 		a.Writes = append(a.Writes, Write{Namespace: name})
 	}
-	t.AddImports(a)
-	t.EnsureOptions().Within = ReservationLease
-	return &Submit{ID: id, Kind: Commit, Options: t.Options}
+	task.AddImports(a)
+	task.EnsureOptions().Within = ReservationLease
+	return &Submit{ID: id, Kind: Commit, Options: task.Options}
 }
 
 // Reserves reports whether the task is a reservation whose Commit has not arrived.
@@ -270,57 +286,4 @@ func (t *Task) Reserves() bool {
 // Granted reports whether the task is a reservation that holds its namespaces.
 func (t *Task) Granted() bool {
 	return t.Kind == Commit && t.IsTransaction() && t.Options.Sharing.Granted
-}
-
-// InAdvance reports whether a running transaction was assigned while an earlier one of its series
-// ran. A series consists of transactions with the same namespaces, which one worker runs one after
-// the other without waiting for their commits.
-func (t *Task) InAdvance() bool {
-	return t.IsTransaction() && t.Options.Sharing.InAdvance
-}
-
-// Predecessor returns the transaction before a running one in its series, or nil.
-func (t *Task) Predecessor() *Task {
-	series := t.Series()
-	if i, _ := slices.BinarySearchFunc(series, t, CompareInNamespaceQueue); i > 0 {
-		return series[i-1]
-	}
-	return nil
-}
-
-// Series returns the series of a running transaction. It is empty for tasks without places. A
-// change of the namespace queues makes it invalid.
-func (t *Task) Series() []*Task {
-	if len(t.Places) == 0 || t.State != Running {
-		return nil
-	}
-	queue := t.Places[0].Tasks // the running tasks at its front are the series
-	return queue[:sort.Search(len(queue), func(i int) bool { return queue[i].State != Running })]
-}
-
-// SuitsSeries reports whether a task is a cell that has a place in all of its namespaces, and asks
-// for no resources.
-func (t *Task) SuitsSeries() bool {
-	used := len(t.Options.Imports())
-	if t.Namespace != "" {
-		used++
-	}
-	return t.IsTransaction() && len(t.Places) == used && t.Kind == Run && t.Options.Work == "" && t.Requirements() == nil
-}
-
-// RunsSeries reports whether a worker understands series. A node supports the level of the farm,
-// and a worker machine states its levels. Handlers read the committed state.
-func (w *Worker) RunsSeries() bool {
-	return !w.ServesHandlers() && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.TransactionSeries)))
-}
-
-// ContinuesSeries reports whether an attempt that was assigned in advance has its turn, and has
-// begun from the current versions of its namespaces. base is the sum of the versions that its
-// worker has assumed.
-func (t *Task) ContinuesSeries(base uint64) bool {
-	sum := uint64(0)
-	for _, n := range t.Places {
-		sum += n.Version
-	}
-	return t.BehindIn() == nil && sum == base
 }

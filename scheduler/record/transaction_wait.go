@@ -1,9 +1,7 @@
 package record
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"farm/internal/base/wire"
 	"farm/internal/work/kinds"
@@ -18,27 +16,17 @@ func (t *Task) Blocked() bool {
 	return t.Options != nil && t.Options.Sharing != nil && t.Options.Sharing.Blocked
 }
 
-// Supplies reports whether t would change the import of another task. Two tasks that both write an
-// import, such as two readers of a mailbox, compete and do not supply each other.
+// Supplies reports whether the task would change a namespace that another task imports. Two tasks
+// that both write an import, such as two readers of a mailbox, compete and do not supply each
+// other.
 func (t *Task) Supplies(im Import) bool {
 	i, found := t.FindImport(im.Name)
-	return t.Namespace == im.Name || (found && !im.Written && t.Options.Imports()[i].Written)
+	writesIt := found && t.Options.Imports()[i].Written
+	return t.Namespace == im.Name || (writesIt && !im.Written)
 }
 
-// SomeOf lists names for people, as in "a, b, c, d and 3 more". last is the conjunction, with its
-// spaces.
-func SomeOf(names []string, last string) string {
-	const named = 4
-	switch n := len(names); {
-	case n == 1:
-		return names[0]
-	case n <= named:
-		return strings.Join(names[:n-1], ", ") + last + names[n-1]
-	}
-	return fmt.Sprintf("%s%s%d more", strings.Join(names[:named], ", "), last, len(names)-named)
-}
-
-// Condition describes for what an attempt waits, and how it has used channels.
+// Condition describes for what a Blocked attempt waits, and how it has used channels. Code waits
+// with farm.Wait, or by an operation on a channel that is a variable of a namespace.
 type Condition struct {
 	// Guard is equal for attempts that wait under the same circumstances. 0 means unknown.
 	Guard uint64
@@ -60,22 +48,18 @@ func (c *Condition) append(b []byte) []byte {
 }
 
 func readCondition(r *wire.Reader) Condition {
-	return Condition{r.Uint(), r.String(), r.Bool(), r.Bool(), r.Bool(), r.Bool()}
+	return Condition{Guard: r.Uint(), GuardIn: r.String(), Channel: r.Bool(), Closes: r.Bool(), Room: r.Bool(), Sent: r.Bool()}
 }
 
 // decodeConditioned decodes a Condition and the Complete to which it belongs.
 func decodeConditioned(r *wire.Reader) (Command, error) {
-	condition, t := readCondition(r), r.Byte()
-	if condition == (Condition{}) || t == cmdConditioned {
+	condition, cmdType := readCondition(r), r.Byte()
+	if condition == (Condition{}) || cmdType == cmdConditioned {
 		return nil, wire.ErrCorrupt
 	}
-	c, err := DecodeCommandOfType(r, t)
+	report, err := decodeCompleteOfType(r, cmdType)
 	if err != nil {
 		return nil, err
-	}
-	report, ok := c.(*Complete)
-	if !ok {
-		return nil, wire.ErrCorrupt
 	}
 	report.Condition = condition
 	return report, nil
@@ -101,31 +85,40 @@ func (t *Task) GuardIn(name string) uint64 {
 // IsMessage reports whether another task has submitted the task to a namespace.
 func (t *Task) IsMessage() bool { return t.Parent != "" && t.Namespace != "" }
 
-// PassesWoken reports whether t would overtake an older task in the queue of n that has waited for
-// a channel, and has been woken. Once t has had MaxConflicts conflicts, that task counts only if a
-// namespace of t has woken it. A busy import could otherwise wake it during each attempt of t.
-func (t *Task) PassesWoken(n *Namespace) bool {
-	patient := t.Options == nil || t.Options.Sharing == nil || t.Options.Sharing.Conflicts < MaxConflicts
-	for _, o := range n.Tasks[n.Running:] {
-		if o.Order > t.Order && !o.HoldsPlaces() {
-			break
+// PassesWoken reports whether the task would overtake an older task in the queue of a namespace
+// that has waited for a channel, and has been woken. After MaxConflicts conflicts of the task, the
+// older task counts only if one of the task's namespaces has woken it. A busy import could
+// otherwise wake the older task during each attempt.
+func (t *Task) PassesWoken(ns *Namespace) bool {
+	yieldsToAll := !t.hasManyConflicts()
+	for _, other := range ns.Tasks[ns.Running:] {
+		if other.Order > t.Order && !other.HoldsPlaces() {
+			break // all further tasks are newer
 		}
-		// RerunBy is the namespace that has woken o.
-		if c := o.Condition(); o != t && (c.Room || c.Closes) && (patient || t.Uses(o.Options.Sharing.RerunBy)) {
+		condition := other.Condition()
+		waitedForChannel := condition.Room || condition.Closes
+		if other == t || !waitedForChannel {
+			continue
+		}
+		wokenBy := other.Options.Sharing.RerunBy
+		if yieldsToAll || t.Uses(wokenBy) {
 			return true
 		}
 	}
 	return false
 }
 
-// Standing is the relation of a queued transaction to its namespace queues and its limits. A
-// running one keeps its last standing.
+// Standing is the relation of a queued transaction to its namespace queues, and to the limits of
+// its queue, key and job. A running transaction keeps its last standing.
+//
+// A transaction that such a limit holds back would stop all tasks behind it. So it stands aside,
+// which means that it gives up its reserved places. A place in a namespace queue is reserved if the
+// transaction has taken it after a conflict or a wait, and not to keep the order of cells. To
+// return, the transaction takes a claim. A claim counts against the limits like a running attempt,
+// so that the transaction can start at its turn.
 type Standing uint8
 
-// The standings. A place in a namespace queue is reserved if the transaction has taken it after a
-// conflict or a wait, and not to keep the order of cells. A claim counts against the limits of the
-// queue, key and job like a running attempt, so that the transaction can start at its turn. Records
-// have these numbers.
+// The standings. Records have these numbers.
 const (
 	InNamespaceQueues Standing = iota // it has all its places and no claim
 	Aside                             // it has no reserved place
@@ -135,7 +128,7 @@ const (
 )
 
 // Claims reports whether a transaction with this standing holds a claim within its limits.
-func (x Standing) Claims() bool { return x >= Claiming }
+func (s Standing) Claims() bool { return s >= Claiming }
 
 // Standing returns the standing of a transaction, and InNamespaceQueues for other tasks.
 func (t *Task) Standing() Standing {
@@ -157,25 +150,28 @@ func (t *Task) NeedsClaim(level uint64) bool {
 	if level < since.HeldTransactions || !t.Placing.Joined() || !t.Placing.Limited() || t.Standing() != InNamespaceQueues {
 		return false
 	}
-	return slices.ContainsFunc(t.Options.Imports(), func(im Import) bool { return t.wantsPlace(im) && !t.isOrderedIn(im) })
+	isReserved := func(im Import) bool { return t.wantsPlace(im) && !t.isOrderedIn(im) }
+	return slices.ContainsFunc(t.Options.Imports(), isReserved)
 }
 
-// MayClaim reports whether a transaction that is not first in its namespace queues can take a
-// claim.
+// MayClaim reports whether a transaction that still waits for its turn can take a claim. In each
+// queue it must be first, or stand right behind a task that holds its places. Under a rate it may
+// also stand behind a task with a claim.
 //
 // One claim is enough for a limit of concurrency, because each attempt that ends leaves its share
 // of the limit to the next task in the namespace queue. More claims would only stop the other tasks
 // under that limit. A rate gets nothing back when an attempt ends. Without further claims, all
 // waiting tasks would return and step aside again for each start.
 func (t *Task) MayClaim() bool {
-	rated := t.Placing.HasRate()
-	for _, n := range t.Places {
-		at := n.Position(t)
-		if at == 0 {
+	hasRate := t.Placing.HasRate()
+	for _, ns := range t.Places {
+		i := ns.Position(t)
+		if i == 0 {
 			continue
 		}
-		ahead := n.Tasks[at-1]
-		if followsClaim := rated && ahead.Placing.HasClaim(); !followsClaim && !ahead.HoldsPlaces() {
+		ahead := ns.Tasks[i-1]
+		followsClaim := hasRate && ahead.Placing.HasClaim()
+		if !followsClaim && !ahead.HoldsPlaces() {
 			return false
 		}
 	}
@@ -185,6 +181,9 @@ func (t *Task) MayClaim() bool {
 // Strands reports whether a transaction must stay out of its namespace queues, because no worker
 // could run it.
 func (t *Task) Strands(level uint64) bool {
-	// Served is false if no worker with the task's needs accepts tasks.
-	return level >= since.StrandedTransactions && t.State == Queued && t.Placing.Joined() && !t.Placing.Served() && len(t.PlaceNames()) > 0
+	if level < since.StrandedTransactions || t.State != Queued || !t.Placing.Joined() {
+		return false
+	}
+	lacksWorker := !t.Placing.Served() // no worker with the task's needs accepts tasks
+	return lacksWorker && len(t.PlaceNames()) > 0
 }

@@ -45,12 +45,12 @@ type WorkBudgetUse struct {
 	Order uint64 // Counters.Order before the entry
 }
 
-// Spend counts a task for the work budget of a background operation. A step that resumes a failed
-// task stores its outcome again.
-func (u *WorkBudgetUse) Spend(c BackgroundOp, t *Task) {
-	u.Spent[c] += uint64(t.Footprint())
-	if c == Stepping {
-		u.Spent[c] += uint64(len(t.Outcome))
+// Spend counts a task for the work budget of a background operation. For Stepping the outcome
+// counts too, because a step that resumes a failed task stores its outcome again.
+func (u *WorkBudgetUse) Spend(op BackgroundOp, task *Task) {
+	u.Spent[op] += uint64(task.Footprint())
+	if op == Stepping {
+		u.Spent[op] += uint64(len(task.Outcome))
 	}
 }
 
@@ -58,8 +58,10 @@ func (u *WorkBudgetUse) Spend(c BackgroundOp, t *Task) {
 const (
 	RecordBytes = 256 // the cost of a changed record in a node, besides its value
 
-	// LightPart divides the work budget. The quotient is the number of bytes that a report may
-	// always replace beyond twice its own size. A log entry has at most LightPart commands.
+	// A report can replace stored values that are much larger than the report itself, and must then
+	// wait for the work budget. It is light, and never waits, if it removes no namespace and
+	// replaces at most twice its own size plus the work budget divided by LightPart. A log entry
+	// has at most LightPart commands.
 	LightPart = 2048
 
 	StoredCopies = 3         // of each record in a node, until the record is on disk

@@ -10,6 +10,9 @@ import (
 	"farm/scheduler/since"
 )
 
+// This file has the record of a worker, what the worker offers, and the orders that an operator can
+// give it. The files worker_*.go add the tasks that it gets in advance, its health and its loss.
+
 // Worker is a worker in the state.
 type Worker struct {
 	ID          string
@@ -23,14 +26,16 @@ type Worker struct {
 	// Patience is the longest wait for an attempt while the worker is silent, in nanoseconds. 0
 	// means DefaultPatience, or no wait if the worker runs handlers.
 	Patience int64
-	Offer    Offer
+	Offer    Offer  // its resources and its lifetime
 	Host     uint64 // equal for the workers of one machine; 0 if it is unknown
 	// DrainTimeout is the time that its attempts and stores have after SIGTERM. 0 means
 	// DefaultDrainTimeout.
 	DrainTimeout int64
 
-	Awaited []AwaitedAttempt // not empty while it is silent; can have attempts that have ended
-	Order   StandingOrder    // copy of the operator's orders for its name
+	// A worker is silent while its connection is lost, and the farm waits for it. Awaited is then
+	// not empty, and can have attempts that have ended.
+	Awaited []AwaitedAttempt
+	Order   StandingOrder // copy of the operator's orders for its name
 
 	Averages []PoolAverage // sorted by pool
 
@@ -43,7 +48,7 @@ type Worker struct {
 	Place placement.Worker // the part that the placement keeps
 	Dirty bool             // the record must be written
 
-	divides bool // its release divides its slots between loops and other tasks
+	canDivideSlots bool // its release divides its slots between loops and other tasks, see WorkingCopy.NonLoopSlots
 }
 
 // Busy returns the number of attempts that the worker may be running in its ordinary slots. Each
@@ -54,37 +59,52 @@ func (w *Worker) Busy() int { return min(w.Place.Load()+len(w.FastPathMembers), 
 func (w *Worker) Assigned() int { return len(w.Tasks) }
 
 // AddTask adds a task to those that are assigned to the worker.
-func (w *Worker) AddTask(t *Task) {
-	t.WorkerIndex = int32(len(w.Tasks))
-	w.Tasks = append(w.Tasks, t)
-	w.Bytes += t.AttemptBytes()
+func (w *Worker) AddTask(task *Task) {
+	task.WorkerIndex = int32(len(w.Tasks))
+	w.Tasks = append(w.Tasks, task)
+	w.Bytes += task.AttemptBytes()
 }
 
 // RemoveTask is the opposite of AddTask.
-func (w *Worker) RemoveTask(t *Task) {
+func (w *Worker) RemoveTask(task *Task) {
+	// The last task fills the gap.
 	last := len(w.Tasks) - 1
 	moved := w.Tasks[last]
-	w.Tasks[t.WorkerIndex], moved.WorkerIndex = moved, t.WorkerIndex
+	w.Tasks[task.WorkerIndex] = moved
+	moved.WorkerIndex = task.WorkerIndex
 	w.Tasks[last] = nil
 	w.Tasks = w.Tasks[:last]
-	w.Bytes -= t.AttemptBytes()
+	w.Bytes -= task.AttemptBytes()
 }
 
 // IsAssigned reports whether a task is assigned to the worker.
-func (w *Worker) IsAssigned(t *Task) bool {
-	return int(t.WorkerIndex) < len(w.Tasks) && w.Tasks[t.WorkerIndex] == t
+func (w *Worker) IsAssigned(task *Task) bool {
+	return int(task.WorkerIndex) < len(w.Tasks) && w.Tasks[task.WorkerIndex] == task
 }
 
 // Equip sets the labels and handlers of a worker. Placement.AddWorkers applies them.
-func (w *Worker) Equip(has []string) {
-	w.Has = slices.Clone(has)
+func (w *Worker) Equip(properties []string) {
+	w.Has = slices.Clone(properties)
 	w.Place.Owner, w.Place.ID, w.Place.Has = w, w.ID, w.Has
-	w.divides = w.dividesSlots()
+	w.canDivideSlots = w.supportsLevel(since.FirmAnchors)
+}
+
+// supportsLevel reports whether the release of a worker has the rules of a feature level that the
+// farm has. The worker of a node supports the farm's level. Any other worker states its levels in
+// Has.
+func (w *Worker) supportsLevel(level uint64) bool {
+	return w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(level))
 }
 
 // Capacity returns the amount of work that the worker takes. A silent worker takes none.
 func (w *Worker) Capacity() placement.Capacity {
-	return placement.Capacity{Slots: w.Slots, Ahead: w.Ahead(), Drain: w.Drain || w.Silent(), Away: w.Silent() && !w.Drain, Divides: w.divides}
+	return placement.Capacity{
+		Slots:   w.Slots,
+		Ahead:   w.Ahead(),
+		Drain:   w.Drain || w.Silent(),
+		Away:    w.Silent() && !w.Drain,
+		Divides: w.canDivideSlots,
+	}
 }
 
 // Booked returns what the attempts of the worker have asked for together.
@@ -92,30 +112,31 @@ func (w *Worker) Booked() resources.Amounts { return w.Place.Booked().Clone() }
 
 // AddBusy counts a running task for the time at which the worker is expected to be empty. The
 // placement reserves the worker with the earliest such time for a large task.
-func (w *Worker) AddBusy(t *Task) {
-	if !t.Placing.Pool().IsOrdinary() { // no large task waits for the slots of a pool
+func (w *Worker) AddBusy(task *Task) {
+	if !task.Placing.Pool().IsOrdinary() { // no large task waits for the slots of a pool
 		return
 	}
-	busy, end := &w.Place.Busy, t.expectedEnd()
+	busy, end := &w.Place.Busy, task.expectedEnd()
 	busy.All = max(busy.All, end)
-	if t.hasCounted() {
+	if task.needsCountedResources() {
 		busy.Counted = max(busy.Counted, end)
 	}
 }
 
-// hasCounted reports whether a task asks for counted resources, such as GPUs.
-func (t *Task) hasCounted() bool {
+// needsCountedResources reports whether a task asks for counted resources, such as GPUs.
+func (t *Task) needsCountedResources() bool {
 	return t.Requirements() != nil && len(t.Requirements().Counted) > 0
 }
 
 // RemoveBusy updates the times of AddBusy after the removal of a task. It computes them again only
 // if that task was expected to end last, which is rare.
-func (w *Worker) RemoveBusy(t *Task) {
-	if !t.Placing.Pool().IsOrdinary() {
+func (w *Worker) RemoveBusy(task *Task) {
+	if !task.Placing.Pool().IsOrdinary() {
 		return
 	}
-	before, end := w.Place.Busy, t.expectedEnd()
-	if end < before.All && (end < before.Counted || !t.hasCounted()) {
+	before, end := w.Place.Busy, task.expectedEnd()
+	endsLast := end >= before.All || (end >= before.Counted && task.needsCountedResources())
+	if !endsLast {
 		return
 	}
 	w.Place.Busy = placement.Busy{}
@@ -125,11 +146,12 @@ func (w *Worker) RemoveBusy(t *Task) {
 	}
 }
 
-// Append appends the record of the worker. Each optional part begins with a format byte of its own.
+// Append appends the record of the worker. The optional fields before the format each have a
+// prefix.
 func (w *Worker) Append(b []byte) []byte {
 	b = w.appendAverages(AppendOwner(b, w.By))
 	if w.Host != 0 {
-		b = wire.AppendUint(append(b, hostedVersion), w.Host)
+		b = wire.AppendUint(append(b, prefixHost), w.Host)
 	}
 	if w.DrainTimeout != 0 {
 		b = wire.AppendInt(append(b, DrainingVersion), w.DrainTimeout)
@@ -155,47 +177,44 @@ func (w *Worker) Append(b []byte) []byte {
 	return b
 }
 
-// hostedVersion is the format byte before the host in the record of a worker.
-const hostedVersion = 74
+// prefixHost is the prefix of Worker.Host in the record of a worker.
+const prefixHost = 74
+
+// DrainingVersion is the prefix of Worker.DrainTimeout in the record of a worker.
+const DrainingVersion = 120
 
 // DecodeWorker reads the result of Worker.Append.
 func DecodeWorker(b []byte) (*Worker, error) {
 	r := wire.NewReader(b)
-	by, v := ReadOwner(r)
+	by, next := ReadOwner(r) // next is a further prefix, or the format
 	var averages []PoolAverage
-	if v == PooledVersion {
-		averages, v = readAverages(r), r.Byte()
+	if next == PooledVersion {
+		averages, next = readAverages(r), r.Byte()
 	}
 	var host uint64
-	if v == hostedVersion {
-		host, v = r.Uint(), r.Byte()
+	if next == prefixHost {
+		host, next = r.Uint(), r.Byte()
 	}
 	var drainTimeout int64
-	if v == DrainingVersion {
-		drainTimeout, v = r.Int(), r.Byte()
+	if next == DrainingVersion {
+		drainTimeout, next = r.Int(), r.Byte()
 	}
-	if v != RecordVersion && v != OptionsVersion {
-		return nil, &VersionError{What: "worker record", Got: v, Want: OptionsVersion}
+	format := next
+	if format != RecordVersion && format != OptionsVersion {
+		return nil, &VersionError{What: "worker record", Got: format, Want: OptionsVersion}
 	}
-	w := &Worker{ID: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint()), Drain: r.Bool(), Average: r.Int()}
+	worker := &Worker{ID: r.String(), Incarnation: r.Uint(), Node: r.String(), Slots: uint32(r.Uint()), Drain: r.Bool(), Average: r.Int()}
 	var has []string
-	if v == OptionsVersion {
+	if format == OptionsVersion {
 		has = ReadStrings(r)
 	}
-	w.By, w.Host, w.DrainTimeout, w.Averages = by, host, drainTimeout, averages
-	w.Equip(has)
-	w.readPatience(r)
-	if len(r.Rest()) > 0 {
-		w.Offer = readOffer(r)
+	worker.By, worker.Host, worker.DrainTimeout, worker.Averages = by, host, drainTimeout, averages
+	worker.Equip(has)
+	worker.readPatience(r)
+	if hasMore(r) {
+		worker.Offer = readOffer(r)
 	}
-	return w, r.Done()
-}
-
-func readAverages(r *wire.Reader) (list []PoolAverage) {
-	for range r.Count() {
-		list = append(list, PoolAverage{Pool: r.String(), Average: r.Int()})
-	}
-	return list
+	return worker, r.Done()
 }
 
 // Offer is what a worker has for tasks with Requirements.
@@ -214,32 +233,23 @@ type WorkerOffers struct {
 
 // AppendTo implements Command.
 func (c *WorkerOffers) AppendTo(b []byte) []byte {
-	return c.Offer.append(wire.AppendUint(wire.AppendString(append(b, cmdWorkerOffers), c.Worker), c.Incarnation))
+	b = append(b, cmdWorkerOffers)
+	b = wire.AppendString(b, c.Worker)
+	b = wire.AppendUint(b, c.Incarnation)
+	return c.Offer.append(b)
 }
 
 func (o *Offer) none() bool { return o.Ends == 0 && o.None() }
 
 func (o *Offer) append(b []byte) []byte { return wire.AppendInt(AppendAmounts(b, o.Amounts), o.Ends) }
 
-func readOffer(r *wire.Reader) Offer { return Offer{ReadAmounts(r), r.Int()} }
-
-// decodeOffering decodes an offer and the WorkerUp to which it belongs.
-func decodeOffering(r *wire.Reader) (Command, error) {
-	offer, t := readOffer(r), r.Byte()
-	if offer.none() || t != cmdWorkerUp && t != cmdWorkerWith {
-		return nil, wire.ErrCorrupt
-	}
-	c, err := DecodeCommandOfType(r, t)
-	if up, ok := c.(*WorkerUp); ok {
-		up.Offer = offer
-	}
-	return c, err
-}
+func readOffer(r *wire.Reader) Offer { return Offer{Amounts: ReadAmounts(r), Ends: r.Int()} }
 
 // Allowed checks an offer at a feature level.
 func (o *Offer) Allowed(level uint64) Result {
 	switch {
-	case o.none(): // an empty offer is always allowed
+	case o.none():
+		return Result{Code: OK}
 	case level < since.Resources:
 		return Refuse(Invalid, "workers can offer resources and state a lifetime only from feature level %d on", since.Resources)
 	case o.Check() != nil || o.Ends < 0:
@@ -271,7 +281,9 @@ type OrderWorker struct {
 
 // AppendTo implements Command.
 func (c *OrderWorker) AppendTo(b []byte) []byte {
-	return append(wire.AppendString(append(b, cmdOrderWorker), c.Worker), byte(c.Order))
+	b = append(b, cmdOrderWorker)
+	b = wire.AppendString(b, c.Worker)
+	return append(b, byte(c.Order))
 }
 
 // StandingOrder has the orders that apply to a name. The zero value has none.
@@ -291,7 +303,8 @@ type StandingOrder struct {
 // take days, so that drain says nothing about its end.
 func (w *Worker) EndsWait() bool {
 	isAboutToEnd := !w.Order.Drained && !slices.Contains(w.Has, OwnAllocationNeed)
-	return w.Drain && (isAboutToEnd || (w.Silent() && w.Order.EndsWait))
+	isDrainedInSilence := w.Silent() && w.Order.EndsWait
+	return w.Drain && (isAboutToEnd || isDrainedInSilence)
 }
 
 // WorkerHost sets the Host and the DrainTimeout of a worker. It needs the level Speculation.
@@ -321,21 +334,8 @@ func (c *WorkerHost) setExtension(tag uint64, value *wire.Reader) bool {
 	return c.DrainTimeout != 0
 }
 
-// decodeOnHost decodes a host and the WorkerUp to which it belongs.
-func decodeOnHost(r *wire.Reader) (Command, error) {
-	host, t := r.Uint(), r.Byte()
-	if host == 0 || !slices.Contains([]byte{cmdWorkerUp, cmdWorkerWith, cmdOffering, cmdHeld}, t) {
-		return nil, wire.ErrCorrupt
-	}
-	c, err := DecodeCommandOfType(r, t)
-	if up, ok := c.(*WorkerUp); ok {
-		up.Host = host
-	}
-	return c, err
-}
-
 // SharesHost reports whether two workers are known to run on the same machine.
-func (w *Worker) SharesHost(o *Worker) bool { return w.Host != 0 && w.Host == o.Host }
+func (w *Worker) SharesHost(other *Worker) bool { return w.Host != 0 && w.Host == other.Host }
 
 // Folder returns the need by which a command asks to run in the folder of its client, or "". o can
 // be nil.
@@ -349,6 +349,5 @@ func (o *TaskOptions) Folder() string {
 // CanSeekFolders reports whether a worker knows the needs for folders. An older one would use a
 // private folder instead.
 func (w *Worker) CanSeekFolders(level uint64) bool {
-	// The worker of a node supports the farm's level. Any other worker states its levels in Has.
-	return level >= since.ClientFolders && (w.Node != "" || slices.Contains(w.Has, kinds.LevelCapability(since.ClientFolders)))
+	return level >= since.ClientFolders && w.supportsLevel(since.ClientFolders)
 }

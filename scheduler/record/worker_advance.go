@@ -1,8 +1,6 @@
 package record
 
 import (
-	"slices"
-
 	"farm/internal/work/kinds"
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/since"
@@ -39,8 +37,9 @@ func (w *Worker) Ahead() int { return AheadAt(w.Average) }
 
 // AheadAt is Worker.Ahead for an average duration.
 func AheadAt(average int64) int {
-	// One of the attempts that fit into Lookahead is the running one.
-	return int(min(max(Lookahead/max(average, 1)-1, 0), MaxPrefetch))
+	fitting := Lookahead / max(average, 1)
+	ahead := max(fitting-1, 0) // one of the attempts is the running one
+	return int(min(ahead, MaxPrefetch))
 }
 
 // On a worker on which loops keep slots, the tasks outside loops have an average duration of their
@@ -48,18 +47,19 @@ func AheadAt(average int64) int {
 // long task of a loop would keep other tasks from being assigned in advance, and short ones would
 // allow that for tasks that take hours.
 
-// NonLoopPool stands for that average.
+// NonLoopPool is the name under which a worker keeps the average of the tasks outside loops.
 var NonLoopPool = placement.Pool{Name: placement.NonLoopPool, Slots: 1}
 
 // IsNonLoopTaskOn reports whether a task runs beside the slots that loops keep on a worker.
-func (t *Task) IsNonLoopTaskOn(w *Worker) bool {
-	// Tenant is 0 outside loops.
-	return w.Place.DividesSlots() && t.Tenant() == 0 && t.Placing.Pool().IsOrdinary()
+func (t *Task) IsNonLoopTaskOn(worker *Worker) bool {
+	isOfLoop := t.Tenant() != 0
+	return worker.Place.DividesSlots() && !isOfLoop && t.Placing.Pool().IsOrdinary()
 }
 
-// aheadAsNonLoopTask is Worker.Ahead for that average. It returns 0 for other tasks.
-func (w *Worker) aheadAsNonLoopTask(t *Task) int {
-	if !t.IsNonLoopTaskOn(w) {
+// aheadAsNonLoopTask is Worker.Ahead for a task that runs beside the slots of loops. It returns 0
+// for other tasks.
+func (w *Worker) aheadAsNonLoopTask(task *Task) int {
+	if !task.IsNonLoopTaskOn(w) {
 		return 0
 	}
 	return AheadAt(w.AverageIn(NonLoopPool))
@@ -71,16 +71,3 @@ const AttemptOverhead = 2 << 10
 // AttemptBytes returns the size of an attempt. While the task runs, it changes only if a batch
 // leaves its unstarted inputs to other tasks.
 func (t *Task) AttemptBytes() int { return AttemptOverhead + t.BodyBytes() }
-
-// CanActOutside reports whether an attempt on the worker could reach the network, or change files
-// that outlast it.
-func (t *Task) CanActOutside(w *Worker) bool {
-	if t.Options.WorkKind().Name == kinds.Cell { // cells are isolated on each worker
-		return false
-	}
-	_, lacksSandbox := kinds.NoSandboxIn(w.Has)
-	return lacksSandbox || slices.ContainsFunc(t.Needs(), func(need string) bool {
-		g, isGrant := kinds.GrantOf(need)
-		return isGrant && g.Access != kinds.Read
-	})
-}

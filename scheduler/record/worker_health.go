@@ -8,6 +8,11 @@ import (
 	"farm/scheduler/since"
 )
 
+// Package workers keeps tasks away from the workers on which they fail. This file has the data for
+// that. A "work" is a set of similar tasks. A worker gets marks for each work that fails there, and
+// a task remembers its own [FailedAttempts]. A worker is "unfit" for a task if it could not start
+// the attempt or store its result.
+
 // WorkID identifies a work: the tasks that are expected to fail on the same workers. It is a result
 // of [Task.Work].
 type WorkID uint64
@@ -15,7 +20,7 @@ type WorkID uint64
 // Work returns a hash that is equal for the tasks with the same job, token, needs and resources.
 // The needs contain the handler or the kind of work.
 func (t *Task) Work() WorkID {
-	h := hashText(hashText(hashBasis, t.WorkJob()), t.By)
+	h := hashText(hashText(fnvOffsetBasis, t.WorkJob()), t.By)
 	if t.Options == nil {
 		return WorkID(h)
 	}
@@ -30,7 +35,7 @@ func (t *Task) Work() WorkID {
 
 // WorkJob returns the job whose code the task runs, or "".
 func (t *Task) WorkJob() string {
-	if t.FoldOf != "" { // a fold task runs other code than the inputs
+	if t.isFold() { // a fold task runs other code than the inputs
 		return ""
 	}
 	return t.Job
@@ -56,7 +61,7 @@ func (id WorkID) Mark(grade uint64) placement.Mark {
 
 // HostMark returns the mark that all workers of a host have while one of them has FailedMark.
 func (id WorkID) HostMark(host uint64) placement.Mark {
-	return WorkID((uint64(id) ^ host) * hashPrime).Mark(FailedMark)
+	return WorkID((uint64(id) ^ host) * fnvPrime).Mark(FailedMark)
 }
 
 // MaxUnfit is the number of unfit workers at which an attempt fails although further workers
@@ -89,7 +94,8 @@ const (
 	hostFailedAttempt // the host follows
 )
 
-// Hold tells which workers a task avoids besides the quarantined ones.
+// Hold tells which workers a task avoids besides those that pause for its work. A task that has
+// failed before is "held" while it waits for a better worker than the free ones.
 type Hold uint8
 
 // The holds.
@@ -111,18 +117,18 @@ func (t *Task) FailedAttempts() *FailedAttempts {
 }
 
 // AddFailedAttempt records a failure or fault. It replaces an earlier one on the same worker.
-func (t *Task) AddFailedAttempt(f FailedOn) {
-	o := t.EnsureOptions()
-	if o.failedAttempts == nil {
-		o.failedAttempts = &FailedAttempts{}
+func (t *Task) AddFailedAttempt(attempt FailedOn) {
+	options := t.EnsureOptions()
+	if options.failedAttempts == nil {
+		options.failedAttempts = &FailedAttempts{}
 	}
-	x := o.failedAttempts
-	if f.Unfit && !x.WasUnfit(f.Worker) {
-		x.Unfit = min(x.Unfit+1, MaxUnfit)
+	failed := options.failedAttempts
+	if attempt.Unfit && !failed.WasUnfit(attempt.Worker) {
+		failed.Unfit = min(failed.Unfit+1, MaxUnfit)
 	}
-	x.List = slices.DeleteFunc(x.List, func(old FailedOn) bool { return old.Worker == f.Worker })
-	// Keep the newest MaxFailedAttempts.
-	x.List = append(x.List[max(len(x.List)+1-MaxFailedAttempts, 0):], f)
+	failed.List = slices.DeleteFunc(failed.List, func(old FailedOn) bool { return old.Worker == attempt.Worker })
+	displaced := max(len(failed.List)+1-MaxFailedAttempts, 0)
+	failed.List = append(failed.List[displaced:], attempt)
 }
 
 // InheritFailedAttempt lets a task that a client retries prefer another worker than the one on
@@ -136,56 +142,54 @@ func (t *Task) InheritFailedAttempt(from *Task, level uint64) {
 
 // DropFailedAttempts removes the failed attempts of a task that has ended.
 func (t *Task) DropFailedAttempts() {
-	if o := t.Options; o != nil && o.failedAttempts != nil {
-		o.failedAttempts = nil
-		if o.None() {
-			t.Options = nil // as after decoding
-		}
+	if options := t.Options; options != nil && options.failedAttempts != nil {
+		options.failedAttempts = nil
+		t.dropEmptyOptions()
 	}
 }
 
 // WasUnfit reports whether a worker was unfit for the task since its last failure.
-func (x *FailedAttempts) WasUnfit(worker string) bool {
-	return slices.ContainsFunc(x.List, func(f FailedOn) bool { return f.Unfit && f.Worker == worker })
+func (f *FailedAttempts) WasUnfit(worker string) bool {
+	return slices.ContainsFunc(f.List, func(attempt FailedOn) bool { return attempt.Unfit && attempt.Worker == worker })
 }
 
 // BeginRound lets a retry try all workers again.
-func (x *FailedAttempts) BeginRound() {
-	x.Unfit = 0
-	for i := range x.List {
-		x.List[i].Unfit = false
+func (f *FailedAttempts) BeginRound() {
+	f.Unfit = 0
+	for i := range f.List {
+		f.List[i].Unfit = false
 	}
 }
 
 // Workers returns the IDs in the list.
-func (x *FailedAttempts) Workers() (ids []string) {
-	for _, f := range x.List {
-		ids = append(ids, f.Worker)
+func (f *FailedAttempts) Workers() (ids []string) {
+	for _, attempt := range f.List {
+		ids = append(ids, attempt.Worker)
 	}
 	return ids
 }
 
 // Hosts returns the known hosts in the list, each once, the newest first.
-func (x *FailedAttempts) Hosts() (hosts []uint64) {
-	for _, f := range slices.Backward(x.List) {
-		if f.Host != 0 && !slices.Contains(hosts, f.Host) {
-			hosts = append(hosts, f.Host)
+func (f *FailedAttempts) Hosts() (hosts []uint64) {
+	for _, attempt := range slices.Backward(f.List) {
+		if attempt.Host != 0 && !slices.Contains(hosts, attempt.Host) {
+			hosts = append(hosts, attempt.Host)
 		}
 	}
 	return hosts
 }
 
-func (x *FailedAttempts) append(b []byte) []byte {
-	b = append(b, x.Unfit, byte(x.Hold))
-	b = wire.AppendUint(b, uint64(len(x.List)))
-	for _, f := range x.List {
-		b = wire.AppendString(b, f.Worker)
-		b = wire.AppendInt(b, f.At)
+func (f *FailedAttempts) append(b []byte) []byte {
+	b = append(b, f.Unfit, byte(f.Hold))
+	b = wire.AppendUint(b, uint64(len(f.List)))
+	for _, attempt := range f.List {
+		b = wire.AppendString(b, attempt.Worker)
+		b = wire.AppendInt(b, attempt.At)
 		switch {
-		case f.Unfit:
+		case attempt.Unfit:
 			b = append(b, unfitFailedAttempt)
-		case f.Host != 0:
-			b = wire.AppendUint(append(b, hostFailedAttempt), f.Host)
+		case attempt.Host != 0:
+			b = wire.AppendUint(append(b, hostFailedAttempt), attempt.Host)
 		default:
 			b = append(b, plainFailedAttempt)
 		}
@@ -194,16 +198,16 @@ func (x *FailedAttempts) append(b []byte) []byte {
 }
 
 func readFailedAttempts(r *wire.Reader) *FailedAttempts {
-	x := &FailedAttempts{Unfit: r.Byte(), Hold: Hold(r.Byte())}
+	failed := &FailedAttempts{Unfit: r.Byte(), Hold: Hold(r.Byte())}
 	for range r.Count() {
-		f := FailedOn{Worker: r.String(), At: r.Int()}
+		attempt := FailedOn{Worker: r.String(), At: r.Int()}
 		switch r.Byte() {
 		case unfitFailedAttempt:
-			f.Unfit = true
+			attempt.Unfit = true
 		case hostFailedAttempt:
-			f.Host = r.Uint()
+			attempt.Host = r.Uint()
 		}
-		x.List = append(x.List, f)
+		failed.List = append(failed.List, attempt)
 	}
-	return x
+	return failed
 }

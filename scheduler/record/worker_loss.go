@@ -9,22 +9,32 @@ import (
 	"farm/scheduler/since"
 )
 
+// A worker is lost when its lease ends, and its tasks then wait again. This file has what follows
+// for them:
+//
+//   - The loss counts against the tasks that had begun, because one of them may have killed the
+//     worker. A task with several losses is a suspect and runs alone, and fails at its loss limit.
+//   - The farm can first wait for the attempts of a worker that has only lost its connection. Such
+//     a worker is silent.
+//   - A lost attempt is [Resumable]: it continues if its worker returns in time.
+//   - A worker that stops in order returns its attempts, which are then [CutShort].
+
 // Begun returns those of the given tasks that had started when the worker was lost. Only they can
 // be the cause of the loss. began names the attempts that are known to have started. If guess is
 // set, the first tasks that fill the slots count too.
 func (w *Worker) Begun(tasks []*Task, began []AttemptRef, guess bool) (begun []*Task) {
-	named := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
+	isNamed := make(map[AttemptRef]bool, len(began)) // a map, because both lists can have tens of thousands of entries
 	for _, a := range began {
-		named[a] = true
+		isNamed[a] = true
 	}
 	// taken counts the tasks so far in the ordinary slots, and in each deployment's own.
 	taken := map[placement.Pool]int{}
-	for _, t := range tasks {
-		o := t.Placing.Pool()
+	for _, task := range tasks {
+		o := task.Placing.Pool()
 		taken[o]++
 		mayHaveSlot := guess && taken[o] <= w.Place.SlotsIn(o)
-		if named[AttemptRef{t.ID, t.Attempt}] || mayHaveSlot {
-			begun = append(begun, t)
+		if isNamed[AttemptRef{Task: task.ID, Number: task.Attempt}] || mayHaveSlot {
+			begun = append(begun, task)
 		}
 	}
 	return begun
@@ -39,10 +49,10 @@ const (
 
 // LossLimitAllowed checks the option FailAfterLosses of a submission.
 func (o *TaskOptions) LossLimitAllowed(level uint64) Result {
-	switch n := o.FailAfterLosses; {
-	case n != 0 && level < since.LossLimits:
+	switch limit := o.FailAfterLosses; {
+	case limit != 0 && level < since.LossLimits:
 		return Refuse(Invalid, "tasks can have a loss limit only from feature level %d on", since.LossLimits)
-	case n < NoLossLimit || n > MaxLossLimit:
+	case limit < NoLossLimit || limit > MaxLossLimit:
 		return Refuse(Invalid, "the loss limit of the task is out of range")
 	}
 	return Result{Code: OK}
@@ -60,7 +70,7 @@ func (t *Task) LossLimit() uint32 {
 }
 
 // MustNotRepeat reports whether the task has the loss limit 1, and a worker may have begun it.
-func (t *Task) MustNotRepeat() bool { return t.LossLimit() == 1 && t.Attempt > 0 }
+func (t *Task) MustNotRepeat() bool { return t.LossLimit() == 1 && t.hasStarted() }
 
 // ToleratesLosses reports whether the task has a loss limit above the default.
 func (t *Task) ToleratesLosses() bool { return t.LossLimit() > DefaultLossLimit }
@@ -80,7 +90,7 @@ func (t *Task) SettleLoss(lost []*Task) (fails bool) {
 		t.AddCause("worker " + t.Worker + " was lost: it may have begun the task")
 	case t.ToleratesLosses():
 		// The task runs alone if it may drag another task to its loss limit.
-		t.Options.SingledOut = t.Losses >= SuspectLosses && slices.ContainsFunc(lost, (*Task).endangered)
+		t.Options.SingledOut = t.Losses >= SuspectLosses && slices.ContainsFunc(lost, (*Task).isNearLossLimit)
 	}
 	return t.LostTooOften()
 }
@@ -98,27 +108,31 @@ const SuspectLosses = 3
 // that limit. Until then it could make a neighbour with a lower limit fail. Two rules prevent that:
 //
 //   - If it has lost SuspectLosses workers and runs beside a suspect, it is blamed instead.
-//   - If it is lost together with an endangered task, it runs alone until its next loss.
-//     It can then finish if that task is the cause.
+//   - If it is lost together with a task that is near its own limit, it runs alone until its next
+//     loss. It can then finish if that task is the cause.
 
 // Suspect reports whether the task may be the cause of the losses of its workers, and so must run
 // alone.
 func (t *Task) Suspect(level uint64) bool {
-	return level >= since.LoneSuspects && t.Losses > 0 && (t.Losses >= t.aloneFrom() || (t.Options != nil && t.Options.SingledOut))
+	if level < since.LoneSuspects || t.Losses == 0 {
+		return false
+	}
+	isSingledOut := t.Options != nil && t.Options.SingledOut
+	return t.Losses >= t.suspectThreshold() || isSingledOut
 }
 
-// aloneFrom returns the number of losses from which the task is a suspect. Under a low limit, at
-// least its last attempt runs alone.
-func (t *Task) aloneFrom() uint32 {
+// suspectThreshold returns the number of losses from which the task is a suspect. Under a low
+// limit, at least its last attempt runs alone.
+func (t *Task) suspectThreshold() uint32 {
 	if t.ToleratesLosses() {
 		return t.LossLimit() - SuspectLosses
 	}
 	return min(t.LossLimit()-1, SuspectLosses)
 }
 
-// endangered reports whether the task is a suspect because it is close to its loss limit.
-func (t *Task) endangered() bool {
-	return t.Losses > 0 && t.Losses >= t.aloneFrom() && !t.LostTooOften()
+// isNearLossLimit reports whether the task is a suspect because it is close to its loss limit.
+func (t *Task) isNearLossLimit() bool {
+	return t.Losses > 0 && t.Losses >= t.suspectThreshold() && !t.LostTooOften()
 }
 
 // RunsAlone reports whether the task is unfinished and a suspect at a feature level.
@@ -129,9 +143,11 @@ func (w *Worker) LoneTask() (id string) {
 	if !w.Place.Exclusive { // Exclusive is set while it has a suspect
 		return ""
 	}
-	for _, t := range w.Tasks {
-		if t.Suspect(since.LoneSuspects) && (id == "" || t.ID < id) { // the tasks have no particular order
-			id = t.ID
+	for _, task := range w.Tasks {
+		// The tasks have no particular order, so take the suspect with the least ID. The farm has
+		// the level LoneSuspects, or the worker would not be exclusive.
+		if task.Suspect(since.LoneSuspects) && (id == "" || task.ID < id) {
+			id = task.ID
 		}
 	}
 	return id
@@ -139,7 +155,7 @@ func (w *Worker) LoneTask() (id string) {
 
 // FindSuspect updates whether a worker has a suspect.
 func (w *Worker) FindSuspect(level uint64) {
-	w.Place.Exclusive = slices.ContainsFunc(w.Tasks, func(t *Task) bool { return t.Suspect(level) })
+	w.Place.Exclusive = slices.ContainsFunc(w.Tasks, func(task *Task) bool { return task.Suspect(level) })
 }
 
 // Limits of the wait for one attempt of a silent worker, in nanoseconds.
@@ -175,32 +191,39 @@ type WorkerHeard struct {
 
 // AppendTo implements Command.
 func (c *WorkerSilent) AppendTo(b []byte) []byte {
-	return appendAwaited(c.append(append(b, cmdWorkerSilent)), c.Awaited)
+	b = append(b, cmdWorkerSilent)
+	b = c.append(b)
+	return appendAwaited(b, c.Awaited)
 }
 
 // AppendTo implements Command.
 func (c *WorkerHeard) AppendTo(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendString(append(b, cmdWorkerHeard), c.Worker), c.Incarnation)
+	b = append(b, cmdWorkerHeard)
+	b = wire.AppendString(b, c.Worker)
+	b = wire.AppendUint(b, c.Incarnation)
 	return appendAttempts(wire.AppendInt(b, c.Patience), c.Resent)
 }
 
 func appendAwaited(b []byte, list []AwaitedAttempt) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	for _, a := range list {
-		b = wire.AppendInt(wire.AppendUint(wire.AppendString(b, a.Task), uint64(a.Number)), a.Left)
+		b = wire.AppendString(b, a.Task)
+		b = wire.AppendUint(b, uint64(a.Number))
+		b = wire.AppendInt(b, a.Left)
 	}
 	return b
 }
 
 func readAwaited(r *wire.Reader) (list []AwaitedAttempt) {
 	for range r.Count() {
-		list = append(list, AwaitedAttempt{AttemptRef{r.String(), uint32(r.Uint())}, r.Int()})
+		ref := AttemptRef{Task: r.String(), Number: uint32(r.Uint())}
+		list = append(list, AwaitedAttempt{AttemptRef: ref, Left: r.Int()})
 	}
 	return list
 }
 
-// appendPatience adds the part of a worker's record that is only present if it or the offer after
-// it has content.
+// appendPatience appends Patience and Awaited to the record of a worker. They have no prefix, so it
+// can leave them out only if they are empty and no offer follows.
 func (w *Worker) appendPatience(b []byte) []byte {
 	if w.Patience == 0 && !w.Silent() && w.Offer.none() {
 		return b
@@ -209,7 +232,7 @@ func (w *Worker) appendPatience(b []byte) []byte {
 }
 
 func (w *Worker) readPatience(r *wire.Reader) {
-	if len(r.Rest()) > 0 {
+	if hasMore(r) {
 		w.Patience, w.Awaited = r.Int(), readAwaited(r)
 	}
 }
@@ -227,9 +250,7 @@ func (t *Task) SetStarted(now int64) {
 	t.Started = now
 	if t.Timing().Resent != 0 {
 		t.Options.Resent = 0
-		if t.Options.None() {
-			t.Options = nil // as after decoding
-		}
+		t.dropEmptyOptions()
 	}
 }
 
@@ -242,42 +263,33 @@ type Resumable struct {
 	InAdvance       bool   // the attempt was a transaction that was assigned in advance
 }
 
-func (x *Resumable) append(b []byte) []byte {
-	return wire.AppendBool(wire.AppendBool(wire.AppendString(wire.AppendUint(b, x.Seq), x.ContentVersions), x.Blamed), x.InAdvance)
+func (r *Resumable) append(b []byte) []byte {
+	b = wire.AppendUint(b, r.Seq)
+	b = wire.AppendString(b, r.ContentVersions)
+	b = wire.AppendBool(b, r.Blamed)
+	return wire.AppendBool(b, r.InAdvance)
 }
 
 func readResumable(r *wire.Reader) *Resumable {
 	return &Resumable{Seq: r.Uint(), ContentVersions: r.String(), Blamed: r.Bool(), InAdvance: r.Bool()}
 }
 
-// decodeHeld decodes the attempts that a worker holds, and the WorkerUp to which they belong.
-func decodeHeld(r *wire.Reader) (Command, error) {
-	held, t := readAttempts(r), r.Byte()
-	if len(held) == 0 || t != cmdWorkerUp && t != cmdWorkerWith && t != cmdOffering {
-		return nil, wire.ErrCorrupt
-	}
-	c, err := DecodeCommandOfType(r, t)
-	if up, ok := c.(*WorkerUp); ok {
-		up.Held = held
-	}
-	return c, err
-}
-
 // Resumable reports whether an attempt of the task was lost, and may continue if its worker
 // returns. t can be nil.
 func (t *Task) Resumable(worker string, incarnation uint64, attempt uint32) bool {
-	return t != nil && t.Options != nil && t.Options.Resumable != nil && t.Attempt == attempt && t.Worker == worker && t.Incarnation == incarnation
+	if t == nil || t.Options == nil || t.Options.Resumable == nil {
+		return false
+	}
+	return t.Attempt == attempt && t.RunsOn(worker, incarnation)
 }
 
-// DropResumable makes the last attempt of the task void for good.
+// DropResumable rules out that the lost attempt of the task continues.
 func (t *Task) DropResumable() {
 	if t.Options == nil || t.Options.Resumable == nil {
 		return
 	}
 	t.Options.Resumable = nil
-	if t.Options.None() {
-		t.Options = nil // as after decoding
-	}
+	t.dropEmptyOptions()
 }
 
 // A task is circling if stopping workers keep cutting its attempts short, so that it may never

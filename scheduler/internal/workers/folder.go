@@ -9,10 +9,10 @@ import (
 )
 
 // The tasks of a job with --here need the folder of their client. Only a worker can find out
-// whether it sees that folder, so each worker counts as satisfying the need until it ends an
-// attempt as Elsewhere. That is no fault: the task uses no retry, and the health of the worker
-// stays as it is. The worker only gets no tasks for that folder for a time, after which the folder
-// may have been mounted.
+// whether it sees that folder, so each worker counts as satisfying the need until it reports an
+// attempt with the status Elsewhere. That is no fault: the task uses no retry, and the health of
+// the worker stays as it is. The worker only gets no tasks for that folder for a time, after which
+// the folder may have been mounted. Until then the folder is "unseen" for that worker.
 
 const (
 	// UnseenFor is the time for which a worker gets no tasks for a folder that it has not seen.
@@ -27,26 +27,25 @@ const (
 )
 
 // AddUnseen records that the worker of a running task has not seen the folder of that task.
-func (l *List) AddUnseen(t *record.Task, cause string, now int64) {
-	w, need := l.Get(t.Worker), t.Options.Folder()
-	if slices.ContainsFunc(w.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
+func (l *List) AddUnseen(task *record.Task, cause string, now int64) {
+	worker, need := l.Get(task.Worker), task.Options.Folder()
+	if slices.ContainsFunc(worker.Place.Unseen, func(u placement.Unseen) bool { return u.Need == need }) {
 		return
 	}
-	// Round up to a multiple of unseenStep, and drop the oldest folders to make room for one.
-	until := (now + UnseenFor + unseenStep - 1) / unseenStep * unseenStep
-	kept := w.Place.Unseen[max(len(w.Place.Unseen)+1-maxUnseen, 0):]
-	l.setUnseen(w, append(kept, placement.Unseen{Need: need, Cause: cause[:min(len(cause), record.MaxCauseBytes)], Until: until}))
+	folder := placement.Unseen{Need: need, Cause: clipCause(cause), Until: roundUp(now+UnseenFor, unseenStep)}
+	displaced := max(len(worker.Place.Unseen)+1-maxUnseen, 0)
+	l.setUnseen(worker, append(worker.Place.Unseen[displaced:], folder))
 	l.placement.UpdateServed()
 }
 
 // ExpireUnseen lets workers look again for the folders whose time is over.
 func (l *List) ExpireUnseen(now int64) {
-	if l.unseenEnd == 0 || l.unseenEnd > now {
+	if l.nextUnseenExpiry == never || l.nextUnseenExpiry > now {
 		return
 	}
-	for _, w := range l.all {
-		if list := w.Place.Unseen; len(list) > 0 && list[0].Until <= now {
-			l.setUnseen(w, slices.DeleteFunc(list, func(u placement.Unseen) bool { return u.Until <= now }))
+	for _, worker := range l.all {
+		if unseen := worker.Place.Unseen; len(unseen) > 0 && unseen[0].Until <= now {
+			l.setUnseen(worker, slices.DeleteFunc(unseen, func(u placement.Unseen) bool { return u.Until <= now }))
 		}
 	}
 	l.placement.UpdateServed()
@@ -54,69 +53,75 @@ func (l *List) ExpireUnseen(now int64) {
 
 // EachDeadline calls next with the log time at which ExpireUnseen has work, if there is one.
 func (l *List) EachDeadline(next func(int64)) {
-	if l.unseenEnd != 0 {
-		next(l.unseenEnd)
+	if l.nextUnseenExpiry != never {
+		next(l.nextUnseenExpiry)
 	}
 }
 
-// ForgetUnseen removes the unseen folders of a lost worker. Placement.UpdateServed must follow.
-func (l *List) ForgetUnseen(w *record.Worker) { l.setUnseen(w, nil) }
+// ForgetUnseen removes the unseen folders of a lost worker. The caller must then call
+// Placement.UpdateServed.
+func (l *List) ForgetUnseen(worker *record.Worker) { l.setUnseen(worker, nil) }
 
-// SeekFolders follows a rise of the feature level. Each worker whose release can look for the
-// folder of a client then counts as seeing all folders except its unseen ones.
+// SeekFolders must be called after a rise of the feature level. Each worker whose release can look
+// for the folder of a client then counts as seeing all folders except its unseen ones.
 func (l *List) SeekFolders(level uint64) {
-	for _, w := range l.all {
-		if w.Place.SeeksFolders != w.CanSeekFolders(level) {
-			w.Place.SeeksFolders = true
-			l.placement.AddWorkers(&w.Place)
+	for _, worker := range l.all {
+		if worker.Place.SeeksFolders != worker.CanSeekFolders(level) {
+			worker.Place.SeeksFolders = true
+			l.placement.AddWorkers(&worker.Place)
 		}
 	}
 	l.placement.UpdateServed()
 }
 
 // setUnseen replaces and stores the folders that a worker has not seen, the oldest first.
-// Placement.UpdateServed must follow.
-func (l *List) setUnseen(w *record.Worker, list []placement.Unseen) {
-	if len(list) == 0 && len(w.Place.Unseen) == 0 {
+// The caller must then call Placement.UpdateServed.
+func (l *List) setUnseen(worker *record.Worker, unseen []placement.Unseen) {
+	if len(unseen) == 0 && len(worker.Place.Unseen) == 0 {
 		return
 	}
-	w.Place.Unseen = list
-	l.placement.AddWorkers(&w.Place)
-	l.findUnseenEnd()
-	if len(list) == 0 {
-		l.rec.Delete(unseenPrefix + w.ID)
+	worker.Place.Unseen = unseen
+	l.placement.AddWorkers(&worker.Place)
+	l.updateUnseenExpiry()
+	if len(unseen) == 0 {
+		l.rec.Delete(unseenPrefix + worker.ID)
 		return
 	}
-	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
-	b = wire.AppendUint(b, uint64(len(list)))
-	for _, u := range list {
+	b := wire.AppendString([]byte{record.RecordVersion}, worker.ID)
+	b = wire.AppendUint(b, uint64(len(unseen)))
+	for _, u := range unseen {
 		b = wire.AppendString(b, u.Need)
 		b = wire.AppendString(b, u.Cause)
 		b = wire.AppendInt(b, u.Until)
 	}
-	l.rec.Put(unseenPrefix+w.ID, b)
+	l.rec.Put(unseenPrefix+worker.ID, b)
 }
 
-func (l *List) findUnseenEnd() {
-	l.unseenEnd = 0
-	for _, w := range l.all {
-		if list := w.Place.Unseen; len(list) > 0 && (l.unseenEnd == 0 || list[0].Until < l.unseenEnd) {
-			l.unseenEnd = list[0].Until
+// updateUnseenExpiry finds the earliest time at which an unseen folder of any worker expires.
+func (l *List) updateUnseenExpiry() {
+	l.nextUnseenExpiry = never
+	for _, worker := range l.all {
+		if len(worker.Place.Unseen) == 0 {
+			continue
+		}
+		until := worker.Place.Unseen[0].Until // the oldest expires first
+		if l.nextUnseenExpiry == never || until < l.nextUnseenExpiry {
+			l.nextUnseenExpiry = until
 		}
 	}
 }
 
 func (l *List) loadUnseen(b []byte) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of the folders that a worker has not seen", Got: v, Want: record.RecordVersion}
+	if format := r.Byte(); format != record.RecordVersion {
+		return &record.VersionError{What: "record of the folders that a worker has not seen", Got: format, Want: record.RecordVersion}
 	}
-	w := l.Get(r.String())
-	if w == nil {
+	worker := l.Get(r.String())
+	if worker == nil {
 		return wire.ErrCorrupt
 	}
 	for range r.Count() {
-		w.Place.Unseen = append(w.Place.Unseen, placement.Unseen{Need: r.String(), Cause: r.String(), Until: r.Int()})
+		worker.Place.Unseen = append(worker.Place.Unseen, placement.Unseen{Need: r.String(), Cause: r.String(), Until: r.Int()})
 	}
 	return r.Done()
 }

@@ -1,7 +1,6 @@
 package workers
 
 import (
-	"fmt"
 	"slices"
 
 	"farm/internal/base/wire"
@@ -16,7 +15,8 @@ import (
 // retry. But the inputs can be bad instead of the worker, and a worker can be broken for one job
 // only. So Health has a track record for each worker and each work that has failed there. A work
 // ([record.Task.Work]) is a set of similar tasks, such as the tasks of one job or of one handler.
-// Two triggers read it, because tasks with and without retries give different evidence:
+// Two mechanisms, called triggers, can make the worker pause for that work. There are two because
+// tasks with and without retries give different evidence:
 //
 //	              quarantine                            cooldown
 //	evidence      tasks that failed on the worker       many inputs of a job have failed on the
@@ -41,12 +41,12 @@ type Health struct {
 	workers   *List
 	level     *uint64 // feature level of the state
 
-	// tracks has the track records of each worker that has any. For each trigger it lists those in
-	// which that trigger has evidence, the one with the oldest failure first.
-	tracks map[*record.Worker][triggers][]*trackRecord
-	timers [triggers]heap.Heap[*timer] // those that are set
+	// tracks has the track records of each worker that has any. For each trigger it lists the track
+	// records in which that trigger has evidence, sorted by their last failures.
+	tracks map[*record.Worker][numTriggers][]*trackRecord
+	timers [numTriggers]heap.Heap[*timer] // the timers that are set, the earliest first
 
-	pausingWorks []pausingWork
+	pausingWorks []pausingWork               // see pausing.go
 	hostMarks    map[uint64][]placement.Mark // sorted; each worker of the host has them
 
 	// Changes that ApplyMarks has not seen yet.
@@ -57,20 +57,23 @@ type Health struct {
 const (
 	// LongestPause limits one quarantine or cooldown.
 	LongestPause = 600 * record.Second
-	// longestHold limits the time for which one failure counts against a worker.
-	longestHold = 3600 * record.Second
+	// maxFailureAge limits the time for which one failure counts against a worker.
+	maxFailureAge = 3600 * record.Second
 	// MaxTrackRecords limits the works for which one trigger has evidence against one worker. A
 	// further work displaces the one with the oldest failure.
 	MaxTrackRecords = 16
 )
 
-// trigger is a cause for which a worker pauses.
+// never is the log time of a timer or deadline that is not set.
+const never = 0
+
+// trigger is a cause for which a worker pauses. It serves as an index into arrays.
 type trigger uint8
 
 const (
 	quarantine trigger = iota
 	cooldown
-	triggers
+	numTriggers
 )
 
 // trackRecord has the failures of one work on one worker.
@@ -81,25 +84,25 @@ type trackRecord struct {
 
 	failures failures // the evidence for a quarantine; zero if there is none
 	streak   streak   // the evidence for a cooldown; zero if there is none
-	timers   [triggers]timer
+	timers   [numTriggers]timer
 }
 
 // timer is the next time at which a trigger must look at a track record.
 type timer struct {
-	of        *trackRecord
-	at        int64 // log time; 0: never
+	track     *trackRecord
+	at        int64 // log time, or never
 	heapIndex heap.Position
 }
 
-// Before orders timers by their times.
-func (t *timer) Before(o *timer) bool {
+// Before orders timers by their times. It breaks ties, so that all replicas have the same order.
+func (t *timer) Before(other *timer) bool {
 	switch {
-	case t.at != o.at:
-		return t.at < o.at
-	case t.of.worker != o.of.worker:
-		return t.of.worker.ID < o.of.worker.ID
+	case t.at != other.at:
+		return t.at < other.at
+	case t.track.worker != other.track.worker:
+		return t.track.worker.ID < other.track.worker.ID
 	}
-	return t.of.work < o.of.work
+	return t.track.work < other.track.work
 }
 
 // Position implements heap.Item.
@@ -113,18 +116,18 @@ func NewHealth(workers *List, level *uint64) Health {
 		placement: workers.placement,
 		workers:   workers,
 		level:     level,
-		tracks:    map[*record.Worker][triggers][]*trackRecord{},
+		tracks:    map[*record.Worker][numTriggers][]*trackRecord{},
 		hostMarks: map[uint64][]placement.Mark{},
 	}
 }
 
 // FollowReport counts the accepted report of a running task, before the attempt ends. It returns
-// the report that counts for the task: c, or a Failure in place of Unfit if no fit worker is left.
-// If the report is a failure, tallied is the job that counts the results of the task by worker, or
-// nil.
-func (h *Health) FollowReport(t *record.Task, c *record.Complete, tallied *record.Job, now int64) *record.Complete {
-	h.followStreak(t, c, tallied, now)
-	return h.followFailures(t, c, now)
+// the report that counts for the task: the given one, or a Failure in place of Unfit if no fit
+// worker is left. If the report is a failure, tallied is the job that counts the results of the
+// task by worker, or nil.
+func (h *Health) FollowReport(task *record.Task, report *record.Complete, tallied *record.Job, now int64) *record.Complete {
+	h.followForCooldown(task, report, tallied, now)
+	return h.followForQuarantine(task, report, now)
 }
 
 // Advance ends the pauses and marks whose time is over.
@@ -135,7 +138,7 @@ func (h *Health) Advance(now int64) {
 
 // EachDeadline calls next with the log times at which Advance next has work.
 func (h *Health) EachDeadline(next func(int64)) {
-	if at := h.nextReview(); at != 0 {
+	if at := h.nextReview(); at != never {
 		next(at)
 	}
 	if timers := h.timers[cooldown]; len(timers) > 0 {
@@ -144,10 +147,10 @@ func (h *Health) EachDeadline(next func(int64)) {
 }
 
 // Forget removes all track records of a worker.
-func (h *Health) Forget(w *record.Worker) {
+func (h *Health) Forget(worker *record.Worker) {
 	all := func(*trackRecord) bool { return true }
-	h.dropWhere(w, cooldown, all)
-	h.dropWhere(w, quarantine, all)
+	h.dropWhere(worker, cooldown, all)
+	h.dropWhere(worker, quarantine, all)
 }
 
 // ForgetJob removes the streaks of a job that has ended. Before a retry, its user may have removed
@@ -156,245 +159,185 @@ func (h *Health) ForgetJob(job string) {
 	if len(h.tracks) == 0 {
 		return
 	}
-	for _, w := range h.workers.all {
-		h.dropWhere(w, cooldown, func(x *trackRecord) bool { return x.job == job })
+	for _, worker := range h.workers.all {
+		h.dropWhere(worker, cooldown, func(track *trackRecord) bool { return track.job == job })
 	}
 }
 
-// find returns the track record of a work if a trigger has evidence in it, and otherwise nil. w can
-// be nil.
-func (h *Health) find(w *record.Worker, work record.WorkID, by trigger) *trackRecord {
-	for _, x := range h.tracks[w][by] {
-		if x.work == work {
-			return x
+// find returns the track record of a work if a trigger has evidence in it, and otherwise nil.
+// worker can be nil.
+func (h *Health) find(worker *record.Worker, work record.WorkID, trig trigger) *trackRecord {
+	for _, track := range h.tracks[worker][trig] {
+		if track.work == work {
+			return track
 		}
 	}
 	return nil
 }
 
-// open returns the track record in which a trigger counts a further failure of a task, and makes it
-// the newest one of that trigger. isNew means that the trigger had no evidence in it.
-func (h *Health) open(w *record.Worker, t *record.Task, by trigger) (x *trackRecord, isNew bool) {
-	work := t.Work()
-	x = h.find(w, work, by)
-	isNew = x == nil
+// findOrAdd returns the track record in which a trigger counts a further failure of a task, and
+// makes it the newest one of that trigger. isNew means that the trigger had no evidence in it.
+func (h *Health) findOrAdd(worker *record.Worker, task *record.Task, trig trigger) (track *trackRecord, isNew bool) {
+	work := task.Work()
+	track = h.find(worker, work, trig)
+	isNew = track == nil
 	if isNew {
-		x = h.trackRecordOf(w, work, t.WorkJob())
+		track = h.trackRecordOf(worker, work, task.WorkJob())
 	}
-	h.unlist(x, by)
-	if list := h.tracks[w][by]; len(list) == MaxTrackRecords {
-		h.drop(list[0], by)
+	h.unlist(track, trig) // so that it moves to the end of the list
+	if list := h.tracks[worker][trig]; len(list) == MaxTrackRecords {
+		h.dropEvidence(list[0], trig)
 	}
-	h.setList(w, by, append(h.tracks[w][by], x))
-	return x, isNew
+	h.setList(worker, trig, append(h.tracks[worker][trig], track))
+	return track, isNew
 }
 
 // trackRecordOf returns the track record that any trigger has for a work, or else a new one.
-func (h *Health) trackRecordOf(w *record.Worker, work record.WorkID, job string) *trackRecord {
-	for by := range triggers {
-		if x := h.find(w, work, by); x != nil && x.job == job { // two jobs can have the same hash
-			return x
+func (h *Health) trackRecordOf(worker *record.Worker, work record.WorkID, job string) *trackRecord {
+	for trig := range numTriggers {
+		if track := h.find(worker, work, trig); track != nil && track.job == job { // two jobs can have the same hash
+			return track
 		}
 	}
-	x := &trackRecord{worker: w, work: work, job: job}
-	x.timers = [triggers]timer{{of: x}, {of: x}}
-	return x
+	track := &trackRecord{worker: worker, work: work, job: job}
+	for trig := range numTriggers {
+		track.timers[trig].track = track
+	}
+	return track
 }
 
-// setTimer sets the time at which a trigger next looks at a track record. 0 means never.
-func (h *Health) setTimer(x *trackRecord, by trigger, at int64) {
-	x.timers[by].at = at
-	heap.Update(&h.timers[by], &x.timers[by], at != 0)
+// setTimer sets the time at which a trigger next looks at a track record. The time can be never.
+func (h *Health) setTimer(track *trackRecord, trig trigger, at int64) {
+	track.timers[trig].at = at
+	heap.Update(&h.timers[trig], &track.timers[trig], at != never)
 }
 
-// drop removes the evidence of a trigger from a track record. The caller must then call
-// Health.changed.
-func (h *Health) drop(x *trackRecord, by trigger) {
-	h.setTimer(x, by, 0)
-	h.unlist(x, by)
-	if by == quarantine {
-		x.failures = failures{}
+// dropEvidence removes the evidence of a trigger from a track record. The caller must then call
+// Health.markAndStore.
+func (h *Health) dropEvidence(track *trackRecord, trig trigger) {
+	h.setTimer(track, trig, never)
+	h.unlist(track, trig)
+	if trig == quarantine {
+		track.failures = failures{}
 	} else {
-		x.streak = streak{}
+		track.streak = streak{}
 	}
 }
 
 // dropWhere removes the evidence of a trigger from those track records of a worker that match.
-func (h *Health) dropWhere(w *record.Worker, by trigger, matches func(*trackRecord) bool) {
-	if !slices.ContainsFunc(h.tracks[w][by], matches) {
+func (h *Health) dropWhere(worker *record.Worker, trig trigger, matches func(*trackRecord) bool) {
+	if !slices.ContainsFunc(h.tracks[worker][trig], matches) {
 		return
 	}
-	for _, x := range slices.Clone(h.tracks[w][by]) {
-		if matches(x) {
-			h.drop(x, by)
+	for _, track := range slices.Clone(h.tracks[worker][trig]) {
+		if matches(track) {
+			h.dropEvidence(track, trig)
 		}
 	}
-	h.changed(w, by)
+	h.markAndStore(worker, trig)
 }
 
-func (h *Health) unlist(x *trackRecord, by trigger) {
-	h.setList(x.worker, by, slices.DeleteFunc(h.tracks[x.worker][by], func(o *trackRecord) bool { return o == x }))
+// unlist removes a track record from the list that its worker has for a trigger.
+func (h *Health) unlist(track *trackRecord, trig trigger) {
+	h.setList(track.worker, trig, slices.DeleteFunc(h.tracks[track.worker][trig], func(other *trackRecord) bool { return other == track }))
 }
 
-func (h *Health) setList(w *record.Worker, by trigger, list []*trackRecord) {
-	lists := h.tracks[w]
-	lists[by] = list
-	h.tracks[w] = lists
+// setList replaces the list that a worker has for a trigger. A worker with two empty lists leaves
+// the map.
+func (h *Health) setList(worker *record.Worker, trig trigger, list []*trackRecord) {
+	lists := h.tracks[worker]
+	lists[trig] = list
+	h.tracks[worker] = lists
 	if len(lists[quarantine])+len(lists[cooldown]) == 0 {
-		delete(h.tracks, w)
+		delete(h.tracks, worker)
 	}
 }
 
-// changed applies and stores a change of the evidence that a trigger has against a worker.
-func (h *Health) changed(w *record.Worker, by trigger) {
-	h.mark(w)
-	h.store(w, by)
+// markAndStore must follow each change of the evidence that a trigger has against a worker. It
+// updates the marks in the placement, and writes the record.
+func (h *Health) markAndStore(worker *record.Worker, trig trigger) {
+	h.updateMarks(worker)
+	h.storeEvidence(worker, trig)
 }
 
 // Size counts what a Health has in memory, all of which is bounded.
 type Size struct {
 	Failures, Streaks int // most track records of one worker with evidence for each trigger
 	Cooldowns         int // pauses and probes that have not ended
-	Works             int // works whose tasks look out for workers that pause
+	Works             int // works whose tasks avoid the workers that pause
 	Hosts             int // machines with marks
 }
 
 // Size returns the present size.
 func (h *Health) Size() Size {
-	n := Size{Cooldowns: len(h.timers[cooldown]), Works: len(h.pausingWorks), Hosts: len(h.hostMarks)}
+	size := Size{Cooldowns: len(h.timers[cooldown]), Works: len(h.pausingWorks), Hosts: len(h.hostMarks)}
 	for _, lists := range h.tracks { // only maxima
-		n.Failures, n.Streaks = max(n.Failures, len(lists[quarantine])), max(n.Streaks, len(lists[cooldown]))
+		size.Failures = max(size.Failures, len(lists[quarantine]))
+		size.Streaks = max(size.Streaks, len(lists[cooldown]))
 	}
-	return n
+	return size
 }
 
-// formats describes the record in which each trigger stores its evidence against one worker.
-var formats = [triggers]struct {
+// evidenceFormats describes the record in which each trigger stores its evidence against one
+// worker.
+var evidenceFormats = [numTriggers]struct {
 	prefix, what string
 	append       func(*trackRecord, []byte) []byte
-	read         func(*trackRecord, *wire.Reader) (timer int64)
+	read         func(*trackRecord, *wire.Reader) (timerAt int64)
 }{
 	quarantine: {prefix: "H/", what: "record of a worker's failures", append: (*trackRecord).appendFailures, read: (*trackRecord).readFailures},
 	cooldown:   {prefix: "HS/", what: "record of a worker's streaks", append: (*trackRecord).appendStreak, read: (*trackRecord).readStreak},
 }
 
-func (h *Health) store(w *record.Worker, by trigger) {
-	format, list := &formats[by], h.tracks[w][by]
+// storeEvidence writes the record with the evidence of a trigger against a worker, or deletes it if
+// there is none.
+func (h *Health) storeEvidence(worker *record.Worker, trig trigger) {
+	format, list := &evidenceFormats[trig], h.tracks[worker][trig]
 	if len(list) == 0 {
-		h.rec.Delete(format.prefix + w.ID)
+		h.rec.Delete(format.prefix + worker.ID)
 		return
 	}
-	b := wire.AppendString([]byte{record.RecordVersion}, w.ID)
+	b := wire.AppendString([]byte{record.RecordVersion}, worker.ID)
 	b = wire.AppendUint(b, uint64(len(list)))
-	for _, x := range list {
-		b = format.append(x, wire.AppendString(wire.AppendUint(b, uint64(x.work)), x.job))
+	for _, track := range list {
+		b = wire.AppendUint(b, uint64(track.work))
+		b = wire.AppendString(b, track.job)
+		b = format.append(track, b)
 	}
-	h.rec.Put(format.prefix+w.ID, b)
+	h.rec.Put(format.prefix+worker.ID, b)
 }
 
 // Load reads the track records. The workers must have been loaded.
 func (h *Health) Load() error {
-	for by := range triggers {
-		if err := record.LoadEach(h.rec, formats[by].prefix, func(b []byte) error { return h.load(b, by) }); err != nil {
+	for trig := range numTriggers {
+		if err := record.LoadEach(h.rec, evidenceFormats[trig].prefix, func(b []byte) error { return h.loadEvidence(b, trig) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (h *Health) load(b []byte, by trigger) error {
+func (h *Health) loadEvidence(b []byte, trig trigger) error {
 	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: formats[by].what, Got: v, Want: record.RecordVersion}
+	if format := r.Byte(); format != record.RecordVersion {
+		return &record.VersionError{What: evidenceFormats[trig].what, Got: format, Want: record.RecordVersion}
 	}
-	w := h.workers.Get(r.String())
-	if w == nil {
+	worker := h.workers.Get(r.String())
+	if worker == nil {
 		return wire.ErrCorrupt
 	}
 	for range r.Count() {
-		x := h.trackRecordOf(w, record.WorkID(r.Uint()), r.String())
-		h.setTimer(x, by, formats[by].read(x, r))
-		h.setList(w, by, append(h.tracks[w][by], x))
+		track := h.trackRecordOf(worker, record.WorkID(r.Uint()), r.String())
+		timerAt := evidenceFormats[trig].read(track, r)
+		h.setTimer(track, trig, timerAt)
+		h.setList(worker, trig, append(h.tracks[worker][trig], track))
 	}
-	h.mark(w)
+	h.updateMarks(worker)
 	return r.Done()
 }
 
-// MaxPausingWorks limits the works for which workers are quarantined or cool down at the same time.
-// Beyond it, no worker pauses for a further work.
-const MaxPausingWorks = 32
+// roundUp rounds a log time up to a multiple of step.
+func roundUp(at, step int64) int64 { return (at + step - 1) / step * step }
 
-// pausingWork is a work whose tasks avoid the workers that pause for it. Adding or removing such a
-// work moves all its live tasks in the placement, so a work stays in the list for longer than the
-// pauses last.
-type pausingWork struct {
-	work  record.WorkID
-	until int64 // log time
-}
-
-// pausingWorksKey is the key of the record with these works.
-const pausingWorksKey = "H"
-
-// keepPausing keeps a work among the pausing works at least until a time. It returns false if there
-// are too many.
-func (h *Health) keepPausing(work record.WorkID, until int64) bool {
-	i := h.indexOfPausing(work)
-	if i < 0 {
-		if len(h.pausingWorks) == MaxPausingWorks {
-			return false
-		}
-		i = len(h.pausingWorks)
-		h.pausingWorks = append(h.pausingWorks, pausingWork{work: work})
-		h.worksChanged = true
-	}
-	h.pausingWorks[i].until = max(h.pausingWorks[i].until, until)
-	h.storeWorks()
-	return true
-}
-
-func (h *Health) indexOfPausing(work record.WorkID) int {
-	return slices.IndexFunc(h.pausingWorks, func(p pausingWork) bool { return p.work == work })
-}
-
-func (h *Health) expireWorks(now int64) {
-	before := len(h.pausingWorks)
-	h.pausingWorks = slices.DeleteFunc(h.pausingWorks, func(p pausingWork) bool { return p.until <= now })
-	if len(h.pausingWorks) < before {
-		h.worksChanged = true
-		h.storeWorks()
-	}
-}
-
-func (h *Health) storeWorks() {
-	if len(h.pausingWorks) == 0 {
-		h.rec.Delete(pausingWorksKey)
-		return
-	}
-	b := wire.AppendUint([]byte{record.RecordVersion}, uint64(len(h.pausingWorks)))
-	for _, p := range h.pausingWorks {
-		b = wire.AppendInt(wire.AppendUint(b, uint64(p.work)), p.until)
-	}
-	h.rec.Put(pausingWorksKey, b)
-}
-
-// LoadWorks reads the works for which workers pause.
-func (h *Health) LoadWorks() error {
-	if err := h.decodeWorks(h.rec.Get(pausingWorksKey)); err != nil {
-		return fmt.Errorf("record %q: %w", pausingWorksKey, err)
-	}
-	return nil
-}
-
-func (h *Health) decodeWorks(b []byte) error {
-	if b == nil {
-		return nil
-	}
-	r := wire.NewReader(b)
-	if v := r.Byte(); v != record.RecordVersion {
-		return &record.VersionError{What: "record of the works with failing workers", Got: v, Want: record.RecordVersion}
-	}
-	for range r.Count() {
-		h.pausingWorks = append(h.pausingWorks, pausingWork{record.WorkID(r.Uint()), r.Int()})
-	}
-	return r.Done()
-}
+// clipCause returns the part of a cause that a record keeps.
+func clipCause(cause string) string { return cause[:min(len(cause), record.MaxCauseBytes)] }

@@ -7,16 +7,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// Check returns an error unless each streak gives its worker the cooldown mark exactly while its
-// timer is set. Marks derives that mark from the phase, so the timer is an independent witness.
-// The scheduler's tests call Check.
+// Check verifies an invariant of cooldowns for the scheduler's tests: a worker has the cooldown
+// mark of a work exactly while the timer of its streak is set. Marks derives the mark from the
+// phase of the streak and not from the timer, so Check notices if those two disagree.
 func (h *Health) Check() error {
-	for _, w := range h.workers.all {
-		own, _ := h.Marks(w)
-		for _, x := range h.tracks[w][cooldown] {
-			hasMark := slices.Contains(own, x.work.Mark(record.CooldownMark))
-			if until := x.timers[cooldown].at; hasMark != (until != 0) {
-				return fmt.Errorf("the streak of worker %s in job %s has the timer %d, but its cooldown mark is %v", w.ID, x.job, until, hasMark)
+	for _, worker := range h.workers.all {
+		own, _ := h.Marks(worker)
+		for _, track := range h.tracks[worker][cooldown] {
+			hasMark := slices.Contains(own, track.work.Mark(record.CooldownMark))
+			if until := track.timers[cooldown].at; hasMark != (until != never) {
+				return fmt.Errorf("the streak of worker %s in job %s has the timer %d, but its cooldown mark is %v", worker.ID, track.job, until, hasMark)
 			}
 		}
 	}

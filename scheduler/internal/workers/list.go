@@ -16,13 +16,13 @@ type List struct {
 	placement *placement.Placement
 
 	all    []*record.Worker                // sorted by ID
-	dirty  []*record.Worker                // those that the next Settle writes
+	dirty  []*record.Worker                // the workers whose records the next Settle writes
 	orders map[string]record.StandingOrder // by the name of the worker, which can be absent
 
-	running      int                  // attempts that are assigned to all workers
-	lost         []record.LostAttempt // attempts that TakeLost has not returned yet
-	unseenEnd    int64                // log time at which a worker next looks for a folder; 0: never
-	homesChanged bool                 // the next result of TakeHomesChanged
+	running          int                  // attempts that are assigned to all workers
+	lost             []record.LostAttempt // attempts that TakeLost has not returned yet
+	nextUnseenExpiry int64                // log time at which a worker next looks for a folder, or never
+	homesChanged     bool                 // the next result of TakeHomesChanged
 }
 
 // workerPrefix begins the key of the record of a worker.
@@ -44,22 +44,23 @@ func (l *List) Get(id string) *record.Worker {
 	return nil
 }
 
-func (l *List) index(id string) (int, bool) {
-	return slices.BinarySearchFunc(l.all, id, func(w *record.Worker, id string) int { return strings.Compare(w.ID, id) })
+// index returns the index that a worker has or would get in all, and whether it is there.
+func (l *List) index(id string) (i int, found bool) {
+	return slices.BinarySearchFunc(l.all, id, func(worker *record.Worker, id string) int { return strings.Compare(worker.ID, id) })
 }
 
 // Current returns the worker that a command names. It returns nil and the code Stale if that
 // incarnation has ended.
 func (l *List) Current(id string, incarnation uint64) (*record.Worker, record.Result) {
-	w := l.Get(id)
-	if w == nil || w.Incarnation != incarnation {
+	worker := l.Get(id)
+	if worker == nil || worker.Incarnation != incarnation {
 		return nil, record.Refuse(record.Stale, "incarnation %d of worker %s is not the current one", incarnation, id)
 	}
-	return w, record.Result{Code: record.OK}
+	return worker, record.Result{Code: record.OK}
 }
 
-// Patient is like Current, but also checks the feature level for the commands with which the farm
-// waits for a silent worker.
+// Patient is Current for the commands WorkerSilent and WorkerHeard, with which the farm waits for a
+// silent worker. It also refuses them below their feature level.
 func (l *List) Patient(id string, incarnation, level uint64) (*record.Worker, record.Result) {
 	if level < since.Patience {
 		return nil, record.Refuse(record.Invalid, "the farm waits for silent workers only from feature level %d on", since.Patience)
@@ -69,19 +70,19 @@ func (l *List) Patient(id string, incarnation, level uint64) (*record.Worker, re
 
 // Draining returns an incarnation of a worker if it drains, and otherwise nil.
 func (l *List) Draining(id string, incarnation uint64) *record.Worker {
-	if w := l.Get(id); w != nil && w.Incarnation == incarnation && w.Drain {
-		return w
+	if worker := l.Get(id); worker != nil && worker.Incarnation == incarnation && worker.Drain {
+		return worker
 	}
 	return nil
 }
 
-// HomeWorker returns the worker on which a namespace lives, or nil. n can be nil.
-func (l *List) HomeWorker(n *record.Namespace) *placement.Worker {
-	if n == nil || n.Worker == "" {
+// HomeWorker returns the worker on which a namespace lives, or nil. ns can be nil.
+func (l *List) HomeWorker(ns *record.Namespace) *placement.Worker {
+	if ns == nil || ns.Worker == "" {
 		return nil
 	}
-	if w := l.Get(n.Worker); w != nil && w.Incarnation == n.Incarnation {
-		return &w.Place
+	if worker := l.Get(ns.Worker); worker != nil && worker.Incarnation == ns.Incarnation {
+		return &worker.Place
 	}
 	return nil
 }
@@ -97,76 +98,81 @@ func Limit(level uint64) int {
 	return record.MaxWorkers
 }
 
+// A worker registers in three steps. Admit checks the command, Register copies its fields, and
+// Activate lets the placement use the worker.
+
 // Admit checks a registration, and returns the worker with its name, which it adds if there is
-// none. isRestart means that w still is an earlier incarnation, whose tasks the caller must take
-// away. If the code is OK, the caller must then call Register.
-func (l *List) Admit(c *record.WorkerUp, level uint64) (w *record.Worker, isRestart bool, r record.Result) {
-	if !record.ValidName(c.Worker) || c.Slots == 0 || c.Slots > record.MaxSlots || len(c.Node) > record.MaxIDBytes {
+// none. isRestart means that the returned worker still has an earlier incarnation, whose tasks the
+// caller must take away. If the code is OK, the caller must then call Register.
+func (l *List) Admit(cmd *record.WorkerUp, level uint64) (worker *record.Worker, isRestart bool, r record.Result) {
+	if !record.ValidName(cmd.Worker) || cmd.Slots == 0 || cmd.Slots > record.MaxSlots || len(cmd.Node) > record.MaxIDBytes {
 		return nil, false, record.Refuse(record.Invalid, "the worker needs a valid name and 1 to %d slots", record.MaxSlots)
 	}
-	if r := record.FirstRefusal(record.PropertiesAllowed("the worker has", c.Has, record.MaxHas), c.Offer.Allowed(level)); r.Code != record.OK {
+	r = record.FirstRefusal(record.PropertiesAllowed("the worker has", cmd.Has, record.MaxHas), cmd.Offer.Allowed(level))
+	if r.Code != record.OK {
 		return nil, false, r
 	}
-	w = l.Get(c.Worker)
+	worker = l.Get(cmd.Worker)
 	switch {
-	case l.isStopped(c):
-		return nil, false, record.Refuse(record.Conflict, "an operator has stopped worker %s", c.Worker)
-	case w == nil && len(l.all) >= Limit(level):
+	case l.isStopped(cmd):
+		return nil, false, record.Refuse(record.Conflict, "an operator has stopped worker %s", cmd.Worker)
+	case worker == nil && len(l.all) >= Limit(level):
 		return nil, false, record.Refuse(record.Limit, "there are %d workers, which is the limit", len(l.all))
-	case w == nil:
-		w = &record.Worker{ID: c.Worker, Average: record.InitialAverage}
-		i, _ := l.index(w.ID)
-		l.all = slices.Insert(l.all, i, w)
-		return w, false, record.Result{Code: record.OK}
-	case c.Incarnation == w.Incarnation:
+	case worker == nil:
+		worker = &record.Worker{ID: cmd.Worker, Average: record.InitialAverage}
+		i, _ := l.index(worker.ID)
+		l.all = slices.Insert(l.all, i, worker)
+		return worker, false, record.Result{Code: record.OK}
+	case cmd.Incarnation == worker.Incarnation:
 		return nil, false, record.Result{Code: record.Duplicate}
-	case c.Incarnation < w.Incarnation:
-		return nil, false, record.Refuse(record.Stale, "worker %s has a newer incarnation, %d", c.Worker, w.Incarnation)
+	case cmd.Incarnation < worker.Incarnation:
+		return nil, false, record.Refuse(record.Stale, "worker %s has a newer incarnation, %d", cmd.Worker, worker.Incarnation)
 	}
-	return w, true, record.Result{Code: record.OK}
+	return worker, true, record.Result{Code: record.OK}
 }
 
 // Register copies the incarnation, the slots and the labels of a registration to the worker that
 // Admit has returned. The worker gets no tasks until Activate.
-func (l *List) Register(w *record.Worker, c *record.WorkerUp, level uint64) {
-	w.Incarnation, w.Node, w.Slots = c.Incarnation, c.Node, c.Slots
-	l.applyOrder(w)
-	w.Equip(c.Has)
-	w.Place.SeeksFolders = w.CanSeekFolders(level)
+func (l *List) Register(worker *record.Worker, cmd *record.WorkerUp, level uint64) {
+	worker.Incarnation, worker.Node, worker.Slots = cmd.Incarnation, cmd.Node, cmd.Slots
+	l.applyOrder(worker)
+	worker.Equip(cmd.Has)
+	worker.Place.SeeksFolders = worker.CanSeekFolders(level)
 }
 
 // Activate lets the placement use a worker that has registered.
-func (l *List) Activate(w *record.Worker, o record.Offer) {
-	l.Changed(w)
-	l.SetOffer(w, o)
-	l.placement.AddWorkers(&w.Place)
+func (l *List) Activate(worker *record.Worker, offer record.Offer) {
+	l.Changed(worker)
+	l.SetOffer(worker, offer)
+	l.placement.AddWorkers(&worker.Place)
 }
 
 // Regroup tells the placement that any worker may now satisfy other needs.
 func (l *List) Regroup() {
 	all := make([]*placement.Worker, len(l.all))
-	for i, w := range l.all {
-		all[i] = &w.Place
+	for i, worker := range l.all {
+		all[i] = &worker.Place
 	}
 	l.placement.AddWorkers(all...)
 }
 
 // Remove removes a worker that has no tasks.
-func (l *List) Remove(w *record.Worker) {
-	i, _ := l.index(w.ID)
+func (l *List) Remove(worker *record.Worker) {
+	i, _ := l.index(worker.ID)
 	l.all = slices.Delete(l.all, i, i+1)
-	l.placement.RemoveWorker(&w.Place)
-	l.rec.Delete(workerPrefix + w.ID)
+	l.placement.RemoveWorker(&worker.Place)
+	l.rec.Delete(workerPrefix + worker.ID)
 }
 
-// Drain applies a DrainWorker.
-func (l *List) Drain(c *record.DrainWorker) record.Result {
-	w := l.Get(c.Worker)
-	if w == nil {
-		return record.Refuse(record.NotFound, "there is no worker %s", c.Worker)
+// Drain begins or ends the drain of a worker. A worker that drains gets no new tasks.
+func (l *List) Drain(cmd *record.DrainWorker) record.Result {
+	worker := l.Get(cmd.Worker)
+	if worker == nil {
+		return record.Refuse(record.NotFound, "there is no worker %s", cmd.Worker)
 	}
-	w.Drain, l.homesChanged = c.Drain, true
-	l.Changed(w)
+	worker.Drain = cmd.Drain
+	l.homesChanged = true
+	l.Changed(worker)
 	return record.Result{Code: record.OK}
 }
 
@@ -180,61 +186,65 @@ func (l *List) TakeHomesChanged() (changed bool) {
 	return changed
 }
 
-// SetSlots applies a WorkerSlots.
-func (l *List) SetSlots(c *record.WorkerSlots) record.Result {
-	w, r := l.Current(c.Worker, c.Incarnation)
+// SetSlots changes the number of slots of a worker.
+func (l *List) SetSlots(cmd *record.WorkerSlots) record.Result {
+	worker, r := l.Current(cmd.Worker, cmd.Incarnation)
 	switch {
-	case w == nil:
+	case worker == nil:
 		return r
-	case c.Slots > record.MaxSlots:
+	case cmd.Slots > record.MaxSlots:
 		return record.Refuse(record.Invalid, "a worker can have at most %d slots", record.MaxSlots)
 	}
-	w.Slots = c.Slots
-	l.Changed(w)
+	worker.Slots = cmd.Slots
+	l.Changed(worker)
 	return r
 }
 
-// ReplaceOffer applies a WorkerOffers.
-func (l *List) ReplaceOffer(c *record.WorkerOffers, level uint64) record.Result {
-	w, r := l.Current(c.Worker, c.Incarnation)
-	if w == nil {
+// ReplaceOffer checks the resources and the lifetime that a worker offers, and sets them.
+func (l *List) ReplaceOffer(cmd *record.WorkerOffers, level uint64) record.Result {
+	worker, r := l.Current(cmd.Worker, cmd.Incarnation)
+	if worker == nil {
 		return r
 	}
-	r = c.Offer.Allowed(level)
+	r = cmd.Offer.Allowed(level)
 	if r.Code == record.OK && level >= since.Resources {
-		l.SetOffer(w, c.Offer)
+		l.SetOffer(worker, cmd.Offer)
 	}
 	return r
 }
 
 // SetOffer replaces the resources and the lifetime of a worker.
-func (l *List) SetOffer(w *record.Worker, o record.Offer) {
-	w.Offer = o
-	l.placement.SetOffer(&w.Place, placement.Offer(o))
-	l.Touch(w)
+func (l *List) SetOffer(worker *record.Worker, offer record.Offer) {
+	worker.Offer = offer
+	l.placement.SetOffer(&worker.Place, placement.Offer(offer))
+	l.Touch(worker)
 }
 
 // Attach adds a running task to its worker, and returns the booking for the placement. shared means
 // that the task uses the slot of an earlier task of its namespace.
-func (l *List) Attach(t *record.Task, w *record.Worker, shared bool, level uint64) placement.Booking {
-	w.AddTask(t)
-	w.AddBusy(t)
-	// A suspect task may have caused the loss of earlier workers, so it runs alone.
-	w.Place.Exclusive = w.Place.Exclusive || t.Suspect(level)
+func (l *List) Attach(task *record.Task, worker *record.Worker, shared bool, level uint64) placement.Booking {
+	worker.AddTask(task)
+	worker.AddBusy(task)
+	// A suspect task may have caused the loss of earlier workers, so it has its worker to itself.
+	worker.Place.Exclusive = worker.Place.Exclusive || task.Suspect(level)
 	l.running++
-	return placement.Booking{Task: &t.Placing, Worker: &w.Place, Shared: shared, Loop: t.Tenant(), Line: t.Home()}
+	return bookingOf(task, worker, shared)
 }
 
 // Detach is the opposite of Attach.
-func (l *List) Detach(t *record.Task, shared bool, level uint64) placement.Booking {
-	w := l.Get(t.Worker)
-	w.RemoveTask(t)
-	w.RemoveBusy(t)
-	if w.Place.Exclusive {
-		w.FindSuspect(level)
+func (l *List) Detach(task *record.Task, shared bool, level uint64) placement.Booking {
+	worker := l.Get(task.Worker)
+	worker.RemoveTask(task)
+	worker.RemoveBusy(task)
+	if worker.Place.Exclusive {
+		worker.FindSuspect(level)
 	}
 	l.running--
-	return placement.Booking{Task: &t.Placing, Worker: &w.Place, Shared: shared, Loop: t.Tenant(), Line: t.Home()}
+	return bookingOf(task, worker, shared)
+}
+
+func bookingOf(task *record.Task, worker *record.Worker, shared bool) placement.Booking {
+	return placement.Booking{Task: &task.Placing, Worker: &worker.Place, Shared: shared, Loop: task.Tenant(), Line: task.Home()}
 }
 
 // Running returns the number of attempts that are assigned to all workers.
@@ -243,40 +253,44 @@ func (l *List) Running() int { return l.running }
 // SwapAttempts exchanges the first and the second attempt of a task. The second attempt runs beside
 // the first, and has a record.Task of its own. The bookings of both in the placement are alike, so
 // they stay.
-func (l *List) SwapAttempts(t *record.Task) {
-	a := t.SecondAttempt()
-	t.Attempt, a.Attempt = a.Attempt, t.Attempt
-	t.Worker, a.Worker = a.Worker, t.Worker
-	t.Incarnation, a.Incarnation = a.Incarnation, t.Incarnation
-	t.Started, a.Started = a.Started, t.Started
-	t.Options.Resent, a.Options.Resent = a.Options.Resent, t.Options.Resent
-	t.Seq, a.Seq = a.Seq, t.Seq
-	t.WorkerIndex, a.WorkerIndex = a.WorkerIndex, t.WorkerIndex
-	l.Get(t.Worker).Tasks[t.WorkerIndex] = t
-	l.Get(a.Worker).Tasks[a.WorkerIndex] = a
+func (l *List) SwapAttempts(task *record.Task) {
+	second := task.SecondAttempt()
+	task.Attempt, second.Attempt = second.Attempt, task.Attempt
+	task.Worker, second.Worker = second.Worker, task.Worker
+	task.Incarnation, second.Incarnation = second.Incarnation, task.Incarnation
+	task.Started, second.Started = second.Started, task.Started
+	task.Options.Resent, second.Options.Resent = second.Options.Resent, task.Options.Resent
+	task.Seq, second.Seq = second.Seq, task.Seq
+	task.WorkerIndex, second.WorkerIndex = second.WorkerIndex, task.WorkerIndex
+	l.Get(task.Worker).Tasks[task.WorkerIndex] = task
+	l.Get(second.Worker).Tasks[second.WorkerIndex] = second
 }
 
-// MachineAccessAllowed checks that a worker machine reports only on namespaces that it has
-// received. It may name others only to ask for them.
-func (l *List) MachineAccessAllowed(t *record.Task, c *record.Complete) record.Result {
-	// Only a worker machine has a token in By. With the status Incomplete, it asks for namespaces.
-	if w := l.Get(t.Worker); w.By != "" && (c.Status != record.Incomplete || len(c.Access.Writes) > 0) {
-		if names := c.Access.NewNames(t); len(names) > 0 {
-			return record.Refuse(record.Denied, "worker %s reported on namespace %s, which the task does not import", w.ID, names[0])
-		}
+// MachineAccessAllowed checks that a worker machine, which is a worker with a token of its own,
+// reports only on namespaces that it has received. It may name others only to ask for them.
+func (l *List) MachineAccessAllowed(task *record.Task, report *record.Complete) record.Result {
+	worker := l.Get(task.Worker)
+	if worker.By == "" { // it has no token
+		return record.Result{Code: record.OK}
+	}
+	if onlyAsks := report.Status == record.Incomplete && len(report.Access.Writes) == 0; onlyAsks {
+		return record.Result{Code: record.OK}
+	}
+	if names := report.Access.NewNames(task); len(names) > 0 {
+		return record.Refuse(record.Denied, "worker %s reported on namespace %s, which the task does not import", worker.ID, names[0])
 	}
 	return record.Result{Code: record.OK}
 }
 
 // RecordLost records the attempts that a lost worker had begun, for monitoring. It drops the
-// attempts of earlier log entries, in case nobody calls TakeLost.
+// attempts of earlier log times, in case nobody calls TakeLost.
 func (l *List) RecordLost(begun []*record.Task, now int64) {
 	if len(l.lost) > 0 && l.lost[0].Ended != now {
 		l.lost = nil
 	}
-	for _, t := range begun {
-		t.Ready = now
-		l.lost = append(l.lost, record.LostAttempt{Task: t, Number: t.Attempt, Worker: t.Worker, Started: t.Started, Ended: now})
+	for _, task := range begun {
+		task.Ready = now // its wait for the next attempt begins
+		l.lost = append(l.lost, record.LostAttempt{Task: task, Number: task.Attempt, Worker: task.Worker, Started: task.Started, Ended: now})
 	}
 }
 
@@ -287,16 +301,16 @@ func (l *List) TakeLost() (lost []record.LostAttempt) {
 }
 
 // Changed passes the capacity of a worker to the placement, and calls Touch.
-func (l *List) Changed(w *record.Worker) {
-	l.placement.SetCapacity(&w.Place, w.Capacity())
-	l.Touch(w)
+func (l *List) Changed(worker *record.Worker) {
+	l.placement.SetCapacity(&worker.Place, worker.Capacity())
+	l.Touch(worker)
 }
 
 // Touch makes the next Settle write the record of a worker.
-func (l *List) Touch(w *record.Worker) {
-	if !w.Dirty {
-		w.Dirty = true
-		l.dirty = append(l.dirty, w)
+func (l *List) Touch(worker *record.Worker) {
+	if !worker.Dirty {
+		worker.Dirty = true
+		l.dirty = append(l.dirty, worker)
 	}
 }
 
@@ -305,18 +319,18 @@ func (l *List) Unsettled() int { return len(l.dirty) }
 
 // Settle writes the changed workers to their records.
 func (l *List) Settle() {
-	for _, w := range l.dirty {
-		w.Dirty = false
+	for _, worker := range l.dirty {
+		worker.Dirty = false
 		// A worker that was removed since must not get its record back.
-		if l.Get(w.ID) == w {
-			l.rec.Put(workerPrefix+w.ID, w.Append(nil))
+		if l.Get(worker.ID) == worker {
+			l.rec.Put(workerPrefix+worker.ID, worker.Append(nil))
 		}
 	}
 	l.dirty = l.dirty[:0]
 }
 
-// Load reads the workers, their standing orders and the folders that they have not seen. Loaded
-// must follow.
+// Load reads the workers, their standing orders and the folders that they have not seen. The caller
+// must then call Loaded.
 func (l *List) Load() error {
 	if err := record.LoadEach(l.rec, workerPrefix, l.loadWorker); err != nil {
 		return err
@@ -328,25 +342,25 @@ func (l *List) Load() error {
 }
 
 func (l *List) loadWorker(b []byte) error {
-	w, err := record.DecodeWorker(b)
+	worker, err := record.DecodeWorker(b)
 	if err == nil {
-		l.all = append(l.all, w)
+		l.all = append(l.all, worker)
 	}
 	return err
 }
 
 // Loaded passes the loaded workers to the placement.
 func (l *List) Loaded(level uint64) {
-	l.findUnseenEnd()
+	l.updateUnseenExpiry()
 	if level >= since.OwnAllocations {
 		l.placement.ShareAllocations()
 	}
-	for _, w := range l.all {
-		l.placement.SetCapacity(&w.Place, w.Capacity())
-		l.placement.SetOffer(&w.Place, placement.Offer(w.Offer))
-		w.Place.SeeksFolders = w.CanSeekFolders(level)
-		for _, a := range w.Averages {
-			l.placement.SetAheadIn(&w.Place, a.Pool, record.AheadAt(a.Average))
+	for _, worker := range l.all {
+		l.placement.SetCapacity(&worker.Place, worker.Capacity())
+		l.placement.SetOffer(&worker.Place, placement.Offer(worker.Offer))
+		worker.Place.SeeksFolders = worker.CanSeekFolders(level)
+		for _, entry := range worker.Averages {
+			l.placement.SetAheadIn(&worker.Place, entry.Pool, record.AheadAt(entry.Average))
 		}
 	}
 	l.Regroup()

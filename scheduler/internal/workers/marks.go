@@ -6,7 +6,6 @@ import (
 
 	"farm/scheduler/internal/placement"
 	"farm/scheduler/record"
-	"farm/scheduler/since"
 )
 
 // The placement knows nothing about failures. It only knows the marks that a worker has, and the
@@ -19,47 +18,49 @@ import (
 //	unfit        the worker could not start or store an attempt
 //	quarantine   the worker is quarantined
 //	cooldown     the worker cools down, or runs a probe
+//	near         a worker of the same machine has the mark pending (see machine.go)
 //
-// All tasks of the work avoid the last two marks. The others matter only to a task that has failed
-// before. If only workers with marks have a free slot for such a task, it is held: it waits for a
-// better worker while there is one. Tasks are not held earlier, because each combination of avoided
-// workers costs the placement a group.
+// All tasks of the work avoid the marks quarantine and cooldown. The others matter only to a task
+// that has failed before. If only workers with marks have a free slot for such a task, it is held:
+// it waits for a better worker while there is one. Tasks are not held earlier, because each
+// combination of avoided workers costs the placement a group.
 
 // Marks returns the marks that a worker has because of its own track records, and because of all
 // those of its machine. The caller must not change the second list.
-func (h *Health) Marks(w *record.Worker) (own, ofMachine []placement.Mark) {
-	for _, x := range h.tracks[w][quarantine] {
-		f := &x.failures
-		grades := [...]bool{
+func (h *Health) Marks(worker *record.Worker) (own, ofMachine []placement.Mark) {
+	for _, track := range h.tracks[worker][quarantine] {
+		f := &track.failures
+		hasGrade := [...]bool{
 			record.FailedMark:     f.count > 0 && !f.excused,
 			record.PendingMark:    f.pending > 0 && !f.excused,
 			record.SuspectMark:    (f.count >= ManyFailures && !f.excused) || f.unfit,
 			record.UnfitMark:      f.unfit,
 			record.QuarantineMark: f.quarantined,
 		}
-		for grade, has := range grades {
-			if has {
-				own = append(own, x.work.Mark(uint64(grade)))
+		for grade, applies := range hasGrade {
+			if applies {
+				own = append(own, track.work.Mark(uint64(grade)))
 			}
 		}
 	}
-	for _, x := range h.tracks[w][cooldown] {
-		if x.streak.phase == cooling || x.streak.phase == probed {
-			own = append(own, x.work.Mark(record.CooldownMark))
+	for _, track := range h.tracks[worker][cooldown] {
+		if track.streak.phase == cooling || track.streak.phase == probing {
+			own = append(own, track.work.Mark(record.CooldownMark))
 		}
 	}
-	return own, h.hostMarks[w.Host]
+	return own, h.hostMarks[worker.Host]
 }
 
-// mark updates the marks of a worker and of its machine.
-func (h *Health) mark(w *record.Worker) {
-	h.markMachine(w.Host)
-	h.markWorker(w)
+// updateMarks updates the marks of a worker and of its machine.
+func (h *Health) updateMarks(worker *record.Worker) {
+	h.markMachine(worker.Host)
+	h.markWorker(worker)
 }
 
-func (h *Health) markWorker(w *record.Worker) {
-	own, ofMachine := h.Marks(w)
-	if h.placement.SetMarks(&w.Place, slices.Concat(ofMachine, own)) {
+// markWorker passes the present marks of a worker to the placement.
+func (h *Health) markWorker(worker *record.Worker) {
+	own, ofMachine := h.Marks(worker)
+	if h.placement.SetMarks(&worker.Place, slices.Concat(ofMachine, own)) {
 		h.marksChanged = true
 	}
 }
@@ -70,7 +71,8 @@ func (h *Health) ApplyMarks() (rulesChanged bool) {
 	if !h.marksChanged && !h.worksChanged {
 		return false
 	}
-	h.placement.UpdateServed() // no transaction gains or loses its last worker by that
+	// A mark never leaves a task without a worker, so this call strands no transaction.
+	h.placement.UpdateServed()
 	rulesChanged = h.worksChanged
 	h.marksChanged, h.worksChanged = false, false
 	return rulesChanged
@@ -81,172 +83,110 @@ func (h *Health) ApplyMarks() (rulesChanged bool) {
 // the same rules.
 const MaxAvoidingSets = 128
 
-// Hold makes a task that has failed before wait for a better worker than w. It reports whether
-// there is one. The task must not be a candidate.
-func (h *Health) Hold(t *record.Task, w *placement.Worker) bool {
-	x := t.FailedAttempts()
-	if len(x.List) == 0 || x.Hold != record.NotHeld || h.placement.AvoidingSets() >= MaxAvoidingSets {
+// Hold makes a task that has failed before wait for a better worker than the one that the placement
+// has chosen. It reports whether there is such a worker, so that the task is now held. The task
+// must not be a candidate.
+func (h *Health) Hold(task *record.Task, chosen *placement.Worker) bool {
+	failed := task.FailedAttempts()
+	if len(failed.List) == 0 || failed.Hold != record.NotHeld || h.placement.AvoidingSets() >= MaxAvoidingSets {
 		return false
 	}
 	hold := record.HeldByTask
 	if h.placement.AvoidingSets() >= MaxAvoidingSets/2 {
 		hold = record.HeldByWork
 	}
-	rules := h.rules(t, hold)
-	if !h.placement.WouldAvoid(&t.Placing, rules, w) {
+	rules := h.avoidRules(task, hold)
+	if !h.placement.WouldAvoid(&task.Placing, rules, chosen) {
 		return false
 	}
-	x.Hold = hold
-	h.placement.SetAvoided(&t.Placing, rules)
+	failed.Hold = hold
+	h.placement.SetAvoided(&task.Placing, rules)
 	return true
 }
 
 // Release ends the hold of a task that starts.
-func (h *Health) Release(t *record.Task) {
-	if x := t.FailedAttempts(); x.Hold != record.NotHeld {
-		x.Hold = record.NotHeld
-		h.placement.SetAvoided(&t.Placing, h.Avoided(t))
+func (h *Health) Release(task *record.Task) {
+	if failed := task.FailedAttempts(); failed.Hold != record.NotHeld {
+		failed.Hold = record.NotHeld
+		h.placement.SetAvoided(&task.Placing, h.Avoided(task))
 	}
 }
 
 // Avoided returns the rules with which a live task avoids workers.
-func (h *Health) Avoided(t *record.Task) []placement.Avoid {
-	return h.rules(t, t.FailedAttempts().Hold)
+func (h *Health) Avoided(task *record.Task) []placement.Avoid {
+	return h.avoidRules(task, task.FailedAttempts().Hold)
 }
 
-// rules returns the rules of a task for a hold, the most important first.
+// avoidRules returns the rules with which a task avoids workers under a hold, the most important
+// first.
 //
 // A transaction without a worker would lose its place in its namespace queues. So it does not wait
-// for a silent worker, and with a duration it avoids none, because the others may end too soon.
-func (h *Health) rules(t *record.Task, hold record.Hold) (rules []placement.Avoid) {
-	nothingToAvoid := hold == record.NotHeld && len(h.pausingWorks) == 0
-	if nothingToAvoid || (t.IsTransaction() && t.Requirements().ForPlacement().Duration > 0) {
+// for a silent worker. If it states a duration, it avoids no worker at all, because the others may
+// end too soon.
+func (h *Health) avoidRules(task *record.Task, hold record.Hold) (rules []placement.Avoid) {
+	if hold == record.NotHeld && len(h.pausingWorks) == 0 {
 		return nil
 	}
-	work := t.Work()
-	isPausing := h.indexOfPausing(work) >= 0
-	// own adds a rule for each worker on which the task itself has failed, or which was unfit for
-	// it. With HeldByWork it adds none.
-	own := func(unfit bool, grade uint64) {
-		first := len(rules)
-		for _, f := range slices.Backward(t.FailedAttempts().List) {
-			if hold == record.HeldByTask && f.Unfit == unfit {
-				rules = append(rules, placement.Avoid{Worker: f.Worker, Mark: work.Mark(grade)})
-			}
-		}
-		// The last failure comes first, so a task that has failed everywhere changes its worker.
-		// The others are sorted, so that more tasks share a set.
-		slices.SortFunc(rules[min(first+1, len(rules)):], func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
+	if task.IsTransaction() && task.Requirements().ForPlacement().Duration > 0 {
+		return nil
 	}
-	own(true, record.UnfitMark)
+	work := task.Work()
+	isPausing := h.indexOfPausing(work) >= 0
+	if hold == record.HeldByTask {
+		rules = appendOwnRules(rules, task, work, record.UnfitMark)
+	}
 	if isPausing {
 		rules = append(rules, placement.Avoid{Mark: work.Mark(record.QuarantineMark)})
 	}
-	switch hosts := t.FailedAttempts().Hosts(); {
-	case hold == record.NotHeld:
-	case len(hosts) == 0:
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)}, placement.Avoid{Mark: work.Mark(record.PendingMark)})
-		own(false, record.FailedMark)
-	default: // a further worker of a broken machine has no failures yet, so the task's own come first
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)})
-		own(false, record.FailedMark)
-		for _, host := range hosts {
-			if hold == record.HeldByTask {
-				rules = append(rules, placement.Avoid{Mark: work.HostMark(host)})
-			}
-		}
-		rules = append(rules, placement.Avoid{Mark: work.Mark(record.PendingMark)}, placement.Avoid{Mark: work.Mark(record.NearMark)})
+	if hold != record.NotHeld {
+		rules = appendFailureRules(rules, task, work, hold)
 	}
 	if isPausing { // last, because a cooldown has the least evidence
 		rules = append(rules, placement.Avoid{Mark: work.Mark(record.CooldownMark)})
 	}
 	for i := range rules {
 		// The placement ignores an impatient rule while it leaves only silent workers.
-		rules[i].Impatient = t.IsTransaction()
+		rules[i].Impatient = task.IsTransaction()
 	}
 	return rules
 }
 
-// Several workers can run on one machine, as the nodes of a local farm do. They share its libraries
-// and file servers. From the level SickMachines on, the track records of a worker therefore count
-// against the other workers with the same host:
-//
-//   - A retry avoids the machines on which its task has failed, and then the machines on which
-//     other tasks have.
-//   - Beside a worker that is quarantined, one confirmed failure quarantines a worker.
-//   - Beside a worker with a long streak, the first failure of a worker without results is a long
-//     streak.
-//
-// A worker can also be broken alone, for example by its GPU. So its neighbours keep getting new
-// tasks until they have failed themselves.
-
-// HostOf returns the host that shares the blame for the failures of a worker, or 0.
-func (h *Health) HostOf(w *record.Worker) uint64 {
-	if *h.level < since.SickMachines {
-		return 0
-	}
-	return w.Host
-}
-
-// SetHost moves a worker to a host.
-func (h *Health) SetHost(w *record.Worker, host uint64) {
-	before := w.Host
-	w.Host = host
-	h.markMachine(before)
-	h.mark(w)
-}
-
-// MarkMachines gives the workers the marks of their machines, after the feature level has risen.
-func (h *Health) MarkMachines() {
-	for _, w := range h.workers.all {
-		h.markMachine(w.Host)
-	}
-}
-
-// hasNeighbour reports whether a trigger has a track record that matches for the same work on
-// another worker of the same machine.
-func (h *Health) hasNeighbour(x *trackRecord, by trigger, matches func(*trackRecord) bool) bool {
-	return h.HostOf(x.worker) != 0 && slices.ContainsFunc(h.workers.all, func(w *record.Worker) bool {
-		if w == x.worker || !w.SharesHost(x.worker) {
-			return false
+// appendFailureRules appends the rules with which a held task avoids the workers and machines on
+// which tasks of its work have failed.
+func appendFailureRules(rules []placement.Avoid, task *record.Task, work record.WorkID, hold record.Hold) []placement.Avoid {
+	rules = append(rules, placement.Avoid{Mark: work.Mark(record.SuspectMark)})
+	failedHosts := task.FailedAttempts().Hosts()
+	if len(failedHosts) == 0 { // the machines are unknown
+		rules = append(rules, placement.Avoid{Mark: work.Mark(record.PendingMark)})
+		if hold == record.HeldByTask {
+			rules = appendOwnRules(rules, task, work, record.FailedMark)
 		}
-		o := h.find(w, x.work, by)
-		return o != nil && matches(o)
-	})
-}
-
-// markMachine gives all workers of a host the marks that follow from the failures of any of them.
-func (h *Health) markMachine(host uint64) {
-	if host == 0 || *h.level < since.SickMachines {
-		return
+		return rules
 	}
-	var marks []placement.Mark
-	for _, w := range h.workers.all {
-		if w.Host != host {
-			continue
-		}
-		for _, x := range h.tracks[w][quarantine] {
-			if x.failures.count > 0 && !x.failures.excused {
-				marks = append(marks, x.work.HostMark(host))
-			}
-			if x.failures.pending > 0 && !x.failures.excused {
-				// NearMark means that some worker of the machine has the mark "pending".
-				marks = append(marks, x.work.Mark(record.NearMark))
-			}
+	// A further worker of a broken machine has no failures yet. So the workers and machines on
+	// which the task itself has failed matter more than the failures of other tasks.
+	if hold == record.HeldByTask {
+		rules = appendOwnRules(rules, task, work, record.FailedMark)
+		for _, host := range failedHosts {
+			rules = append(rules, placement.Avoid{Mark: work.HostMark(host)})
 		}
 	}
-	slices.Sort(marks)
-	marks = slices.Compact(marks)
-	if slices.Equal(marks, h.hostMarks[host]) {
-		return
-	}
-	h.hostMarks[host] = marks
-	if len(marks) == 0 {
-		delete(h.hostMarks, host)
-	}
-	for _, w := range h.workers.all {
-		if w.Host == host {
-			h.markWorker(w)
+	return append(rules, placement.Avoid{Mark: work.Mark(record.PendingMark)}, placement.Avoid{Mark: work.Mark(record.NearMark)})
+}
+
+// appendOwnRules appends a rule for each worker on which the task itself has failed if the grade is
+// FailedMark, and for each worker that was unfit for it if the grade is UnfitMark.
+func appendOwnRules(rules []placement.Avoid, task *record.Task, work record.WorkID, grade uint64) []placement.Avoid {
+	first := len(rules)
+	wantsUnfit := grade == record.UnfitMark
+	for _, attempt := range slices.Backward(task.FailedAttempts().List) {
+		if attempt.Unfit == wantsUnfit {
+			rules = append(rules, placement.Avoid{Worker: attempt.Worker, Mark: work.Mark(grade)})
 		}
 	}
+	// The last failure comes first, so a task that has failed everywhere changes its worker.
+	// The others are sorted, so that more tasks share a set of rules.
+	others := rules[min(first+1, len(rules)):]
+	slices.SortFunc(others, func(a, b placement.Avoid) int { return strings.Compare(a.Worker, b.Worker) })
+	return rules
 }
