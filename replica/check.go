@@ -22,25 +22,27 @@ func Check(cfg Config) error {
 	return errors.Join(checkLimits(cfg.Data), dataErr, cfg.checkSecret(), cfg.checkListeners(), cfg.checkPeers())
 }
 
-// checkListeners listens at all addresses at the same time. While the node runs, it is no mistake
-// that they are in use.
+// checkListeners tries to listen at all addresses at the same time. An address in use is no mistake
+// if the node of this data folder is running.
 func (c *Config) checkListeners() error {
-	running := folder.Locked(c.Data)
-	flagOf := map[string]string{}
+	type listener struct{ flag, address string }
+	listeners := []listener{{"--listen", c.Listen}, {"--raft", c.Raft}}
+	if c.HTTP.Address != "" && !c.HTTP.Optional {
+		listeners = append(listeners, listener{"--http", c.HTTP.Address})
+	}
+	nodeIsRunning := folder.Locked(c.Data)
+	earlierFlags := map[string]string{} // by their addresses
 	var errs []error
-	for _, a := range []struct{ flag, address string }{{"--listen", c.Listen}, {"--raft", c.Raft}, {"--http", c.HTTP.Address}} {
-		if a.flag == "--http" && (a.address == "" || c.HTTP.Optional) {
-			continue
-		}
-		switch l, err := net.Listen("tcp", a.address); {
+	for _, wanted := range listeners {
+		switch l, err := net.Listen("tcp", wanted.address); {
 		case err == nil:
-			defer l.Close()
-		case flagOf[a.address] != "":
-			errs = append(errs, fmt.Errorf("%s and %s are both %s", flagOf[a.address], a.flag, a.address))
-		case !running || !errors.Is(err, syscall.EADDRINUSE):
-			errs = append(errs, fmt.Errorf("%s: %w", a.flag, err))
+			defer l.Close() // it stays open, so that a later address can collide with it
+		case earlierFlags[wanted.address] != "":
+			errs = append(errs, fmt.Errorf("%s and %s are both %s", earlierFlags[wanted.address], wanted.flag, wanted.address))
+		case !nodeIsRunning || !errors.Is(err, syscall.EADDRINUSE):
+			errs = append(errs, fmt.Errorf("%s: %w", wanted.flag, err))
 		}
-		flagOf[a.address] = a.flag
+		earlierFlags[wanted.address] = wanted.flag
 	}
 	return errors.Join(errs...)
 }
@@ -48,26 +50,33 @@ func (c *Config) checkListeners() error {
 // checkPeers finds settings with which a node starts, but waits for the others without end.
 func (c *Config) checkPeers() error {
 	var errs []error
-	api, raft := cmp.Or(c.Advertise, c.Listen), cmp.Or(c.AdvertiseRaft, c.Raft)
-	for _, a := range slices.Concat(c.Join, []string{c.Advertise, c.AdvertiseRaft}) {
-		_, port, _ := net.SplitHostPort(a)
-		if n, err := strconv.ParseUint(port, 10, 16); a != "" && (err != nil || n == 0) {
-			errs = append(errs, fmt.Errorf("the port of %s is not a number from 1 to 65535", a))
+	apiAddr, raftAddr := cmp.Or(c.Advertise, c.Listen), cmp.Or(c.AdvertiseRaft, c.Raft)
+	for _, address := range slices.Concat(c.Join, []string{c.Advertise, c.AdvertiseRaft}) {
+		if address == "" {
+			continue
+		}
+		_, port, _ := net.SplitHostPort(address)
+		if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 {
+			errs = append(errs, fmt.Errorf("the port of %s is not a number from 1 to 65535", address))
 		}
 	}
-	if slices.Contains(c.Join, raft) {
-		errs = append(errs, fmt.Errorf("--join has the --raft address %s, but needs the --listen addresses of the nodes", raft))
+	if slices.Contains(c.Join, raftAddr) {
+		errs = append(errs, fmt.Errorf("--join has the --raft address %s, but needs the --listen addresses of the nodes", raftAddr))
 	}
-	if nodes := slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Join, []string{api})))); len(nodes) < c.BootstrapExpect {
+	nodes := append(slices.Clone(c.Join), apiAddr)
+	slices.Sort(nodes)
+	nodes = slices.Compact(nodes) // Join can include this node
+	if len(nodes) < c.BootstrapExpect {
 		errs = append(errs, fmt.Errorf("--bootstrap-expect is %d, but this node and --join are only %d", c.BootstrapExpect, len(nodes)))
 	}
-	if len(c.Join) > 0 && !slices.ContainsFunc(c.Join, namesLoopback) && (namesLoopback(api) || namesLoopback(raft)) {
-		errs = append(errs, fmt.Errorf("the machines of --join cannot reach a loopback address, and this node has %s and %s: set --listen and --raft", api, raft))
+	joinsOtherMachines := len(c.Join) > 0 && !slices.ContainsFunc(c.Join, isLoopbackAddress)
+	if joinsOtherMachines && (isLoopbackAddress(apiAddr) || isLoopbackAddress(raftAddr)) {
+		errs = append(errs, fmt.Errorf("the machines of --join cannot reach a loopback address, and this node has %s and %s: set --listen and --raft", apiAddr, raftAddr))
 	}
 	return errors.Join(errs...)
 }
 
-func namesLoopback(address string) bool {
+func isLoopbackAddress(address string) bool {
 	host, _, _ := net.SplitHostPort(address)
 	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }

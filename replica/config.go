@@ -40,11 +40,12 @@ type Config struct {
 	BootstrapExpect int      // number of nodes that found a new cluster together; 0: 1 if Join is empty
 	Slots           int      // attempts that the node's worker runs at once; 0: the number of CPUs
 	NoWork          bool     // the node has no worker, and leaves all cells to other workers; Slots, Labels and Allow have no effect
-	// AdmitWorkers, unless it is nil, keeps all workers waiting for this node as their leader until
-	// it is closed.
+	// AdmitWorkers, unless it is nil, delays the workers that connect to this node as their leader,
+	// until the channel is closed.
 	AdmitWorkers <-chan struct{}
-	// CPUs, Memory in bytes, and the units of counted Resources are what the node's worker offers
-	// to tasks. 0: the CPUs that the process may use, and its memory less a reserve for the node.
+	// CPUs, Memory (in bytes) and Resources are what the node's worker offers to tasks. The
+	// defaults are the CPUs that the process may use, and its memory less a reserve for the node.
+	// Resources has the names of the units of each counted resource, such as the GPUs.
 	CPUs      int
 	Memory    int64
 	Resources map[string][]string
@@ -52,7 +53,8 @@ type Config struct {
 	// resources.
 	NoResources bool
 	// Token is the secret of a new secured farm, or a token with which the node can join a secured
-	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open.
+	// farm. A member of a secured farm no longer needs it. Without it, a new farm is open, which
+	// means that it checks no tokens.
 	Token *credential.Token
 	// RefuseOpen keeps a node without Token from founding a farm. It can still join an open farm,
 	// or continue one.
@@ -60,8 +62,8 @@ type Config struct {
 	// Labels are the labels of the node's worker. Tasks that need a label run only on workers
 	// that have it. kinds.CheckLabel defines which labels are valid.
 	Labels map[string]string
-	// Allow lets the node's worker run programs and commands. They cannot reach Data and the key of
-	// HTTP.
+	// Allow lets the node's worker run programs and commands. They cannot reach Data and
+	// HTTP.KeyFile.
 	Allow    worker.Allowance
 	LogStore string // wal or boltdb; empty: the log store in Data, or wal
 	// The node takes a snapshot after SnapshotEntries new log entries (0: 8192), which it
@@ -98,52 +100,52 @@ type Config struct {
 
 // Validate fills in defaults and returns an error if a setting is invalid.
 func (c *Config) Validate() error {
-	bad := func(format string, args ...any) error {
+	invalid := func(format string, args ...any) error {
 		return fmt.Errorf("%w: %s", ErrConfig, fmt.Sprintf(format, args...))
 	}
 	if c.Data == "" {
-		return bad("the path of the data folder is missing")
+		return invalid("the path of the data folder is missing")
 	}
 	if err := cmp.Or(c.checkAddresses(), c.HTTP.validate(), c.Traces.Validate()); err != nil {
-		return bad("%v", err)
+		return invalid("%v", err)
 	}
 	if c.Heartbeat < 0 {
-		return bad("the heartbeat %v is negative", c.Heartbeat)
+		return invalid("the heartbeat %v is negative", c.Heartbeat)
 	}
 	if limit := time.Duration(record.MaxPatience); c.Patience < 0 || c.Patience > limit {
-		return bad("the patience must be 0 to %v, not %v", limit, c.Patience)
+		return invalid("the patience must be 0 to %v, not %v", limit, c.Patience)
 	}
 	if c.SnapshotEntries < 0 || c.SnapshotEvery < 0 {
-		return bad("the settings for snapshots must not be negative: %d entries, %v", c.SnapshotEntries, c.SnapshotEvery)
+		return invalid("the settings for snapshots must not be negative: %d entries, %v", c.SnapshotEntries, c.SnapshotEvery)
 	}
 	if c.ID != "" && !record.ValidName(c.ID) {
-		return bad("%v", names.Name.Check("node ID", c.ID))
+		return invalid("%v", names.Name.Check("node ID", c.ID))
 	}
 	if c.BootstrapExpect < 0 || c.BootstrapExpect > 9 {
-		return bad("1 to 9 nodes can found a cluster, not %d", c.BootstrapExpect)
+		return invalid("1 to 9 nodes can found a cluster, not %d", c.BootstrapExpect)
 	}
 	if c.BootstrapExpect > 1 && len(c.Join) == 0 {
-		return bad("to found a cluster of %d nodes, give each node the addresses of the others with --join", c.BootstrapExpect)
+		return invalid("to found a cluster of %d nodes, give each node the addresses of the others with --join", c.BootstrapExpect)
 	}
 	if c.BootstrapExpect == 0 && len(c.Join) == 0 {
 		c.BootstrapExpect = 1
 	}
 	if c.Slots < 0 || c.Slots > record.MaxSlots {
-		return bad("a worker can have 1 to %d slots, not %d", record.MaxSlots, c.Slots)
+		return invalid("a worker can have 1 to %d slots, not %d", record.MaxSlots, c.Slots)
 	}
 	if err := c.completeOffer(); err != nil {
-		return bad("%v", err)
+		return invalid("%v", err)
 	}
 	if err := c.allowance().Check(c.secured()); err != nil {
-		return bad("%v", err)
+		return invalid("%v", err)
 	}
-	for k, v := range c.Labels {
-		if err := kinds.CheckLabel(k, v); err != nil {
-			return bad("%v", err)
+	for name, value := range c.Labels {
+		if err := kinds.CheckLabel(name, value); err != nil {
+			return invalid("%v", err)
 		}
 	}
 	if len(c.Labels) > record.MaxHas {
-		return bad("a node can have at most %d labels, not %d", record.MaxHas, len(c.Labels))
+		return invalid("a node can have at most %d labels, not %d", record.MaxHas, len(c.Labels))
 	}
 	if c.fileSystem == nil {
 		c.fileSystem = folder.FileSystem
@@ -152,7 +154,7 @@ func (c *Config) Validate() error {
 		c.level = record.NewestLevel
 	}
 	if c.level < record.FloorLevel {
-		return bad("--hold-level must be at least %[1]d, because this version serves no lower feature level: "+
+		return invalid("--hold-level must be at least %[1]d, because this version serves no lower feature level: "+
 			"raise or remove it. To stay at a lower level, keep release 0.%[1]d", record.FloorLevel)
 	}
 	if c.Logger == nil {
@@ -161,41 +163,46 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// allowance returns Allow with the node's own secrets.
+// allowance returns Allow with the paths of the node's own secrets, which the sandbox must hide.
 func (c *Config) allowance() worker.Allowance {
 	if c.NoWork {
 		return worker.Allowance{}
 	}
-	a := c.Allow
-	a.Secrets = append([]string{c.Data, c.HTTP.KeyFile}, a.Secrets...)
-	return a
+	allowance := c.Allow
+	allowance.Secrets = append([]string{c.Data, c.HTTP.KeyFile}, allowance.Secrets...)
+	return allowance
 }
 
-// secured reports whether the node belongs to a secured farm, or has a token to join one. It reads
-// the data folder only if the answer matters for Allow.
+// secured reports whether the node belongs to a secured farm, or has a token to join one. The
+// answer is only for the check of Allow, so secured spares reading the data folder if Allow has no
+// kinds.
 func (c *Config) secured() bool {
-	if c.Token != nil || len(c.Allow.Kinds) == 0 {
-		return c.Token != nil
+	if c.Token != nil {
+		return true
+	}
+	if len(c.Allow.Kinds) == 0 {
+		return false
 	}
 	secured, _ := folder.Check(c.Data, c.ID, c.LogStore) // the start reports a damaged folder
 	return secured
 }
 
-// completeOffer checks the offer of the node. It sets the defaults of the offer and of Slots.
+// completeOffer checks what the node's worker offers to tasks: CPUs, Memory and Resources. It sets
+// the defaults of CPUs, Memory and Slots.
 func (c *Config) completeOffer() error {
 	stated := offer.Offer{CPUs: c.CPUs, Memory: c.Memory, Units: c.Resources}
 	if err := stated.Check(); err != nil {
 		return err
 	}
-	none := c.NoWork || c.NoResources
-	if none && !stated.Amounts().None() {
+	offersNothing := c.NoWork || c.NoResources
+	if offersNothing && !stated.Amounts().None() {
 		return errors.New("a node with --no-work or --no-resources offers nothing: remove --cpus, --memory and --resource")
 	}
-	o, slots := offer.Detect().Complete(stated, c.Slots, offer.NodeReserve)
+	completed, slots := offer.Detect().Complete(stated, c.Slots, offer.NodeReserve)
 	c.hasDefaultMemory = c.hasDefaultMemory || c.Memory == 0 // Validate can run twice
 	c.Slots = slots
-	if !none {
-		c.CPUs, c.Memory = o.CPUs, o.Memory
+	if !offersNothing {
+		c.CPUs, c.Memory = completed.CPUs, completed.Memory
 	}
 	return nil
 }

@@ -50,9 +50,9 @@ import (
 // Node is a running node. It opens the data folder, starts the parts of the node and stops them in
 // order.
 type Node struct {
-	cfg  Config
-	log  *slog.Logger
-	life *background.Group
+	cfg   Config
+	log   *slog.Logger
+	group *background.Group // has the goroutines of the node; its context ends with the node
 
 	// The parts, in the order of their creation. After a failed start, the later ones are nil.
 	folder   *folder.Folder
@@ -70,7 +70,7 @@ type Node struct {
 	service  *service.Service
 	backups  *backups.Sender
 
-	restarted time.Time // zero if this is the first start from the data folder
+	restartedAt time.Time // zero if this is the first start from the data folder
 
 	webAddr string
 	probes  singleflight.Group // lets simultaneous readiness probes share one question to the leader
@@ -84,14 +84,14 @@ type Node struct {
 	health   *health.Server
 	worker   *worker.Worker // nil with Config.NoWork
 
-	granted     openfiles.Needs // set before the node listens
+	granted     openfiles.Needs // the connections, slots and processes that the limit of open files allows
 	connections atomic.Int64    // open connections of listener
 
 	stopWorker context.CancelFunc
-	workerDone chan struct{}
+	workerDone chan struct{} // closed when the worker has stopped
 	stopping   atomic.Bool
-	done       chan struct{}
-	stopErr    error
+	done       chan struct{} // closed when the node has stopped
+	stopErr    error         // valid when done is closed
 }
 
 // Start starts a node. It returns when the node is a member of a cluster and serves calls. A
@@ -113,14 +113,7 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n := newNode(cfg)
-	err := n.becomeMember(ctx)
-	if err == nil {
-		n.registerData()
-	}
-	if err == nil && !cfg.NoWork {
-		err = n.startWorker()
-	}
-	if err != nil {
+	if err := n.start(ctx); err != nil {
 		return nil, errors.Join(err, n.Stop(context.WithoutCancel(ctx)))
 	}
 	n.health.SetServingStatus("", healthpb.HealthCheckResponse_SERVING)
@@ -128,20 +121,26 @@ func Start(ctx context.Context, cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// registerData lets the user's other workers and nodes hide the data of this node from commands.
-func (n *Node) registerData() {
-	secrets := append([]string{n.cfg.HTTP.KeyFile}, n.cfg.Allow.Secrets...)
-	if err := credential.RegisterNode(n.store.Cluster(), n.cfg.Data, secrets); err != nil { // a service often has no home folder
-		n.log.Debug("other workers of this user will not know the data folder", "error", err)
-	}
-}
-
 func newNode(cfg Config) *Node {
-	n := &Node{cfg: cfg, life: background.NewGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
-	if cfg.HTTP.Address != "" {
-		n.observer.Metrics = monitor.NewMetrics((&metrics{Node: n}).collect)
+	n := &Node{cfg: cfg, group: background.NewGroup(), done: make(chan struct{}), workerDone: make(chan struct{})}
+	if cfg.HTTP.Address != "" { // only the HTTP listener serves metrics
+		collector := &metricsCollector{Node: n}
+		n.observer.Metrics = monitor.NewMetrics(collector.collect)
 	}
 	return n
+}
+
+// start starts the parts of the node, and then its worker. After an error, the caller must stop the
+// parts that have started.
+func (n *Node) start(ctx context.Context) error {
+	if err := n.becomeMember(ctx); err != nil {
+		return err
+	}
+	n.registerDataFolder()
+	if n.cfg.NoWork {
+		return nil
+	}
+	return n.startWorker()
 }
 
 // becomeMember opens the data folder, and waits until the node is a member of a cluster that
@@ -150,7 +149,8 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	if err := n.openData(); err != nil {
 		return err
 	}
-	// Before the node listens, so that nodes which start together do not wait for each other.
+	// Ask the other nodes whether the folder is an outdated copy. This comes before the node
+	// listens, so that nodes which start together do not wait for each other's answers.
 	if err := n.members.CheckOutdated(ctx); err != nil {
 		return err
 	}
@@ -162,20 +162,22 @@ func (n *Node) becomeMember(ctx context.Context) error {
 	}
 	n.startParts()
 	n.serve()
-	n.openWeb()
+	n.serveWebPages()
 	if n.cfg.OnListen != nil {
 		n.cfg.OnListen()
 	}
 	return n.members.Enter(ctx)
 }
 
+// listen opens the listener of the API, with as many connections as the limit of open files allows.
 func (n *Node) listen() error {
-	n.granted = n.grantFiles()
+	n.granted = n.fitIntoFileLimit()
 	var err error
 	if n.listener, err = hosts.Listen(n.cfg.Listen); err != nil {
 		return err
 	}
-	n.listener = netutil.LimitListener(countingListener{slowlink.Listener(n.listener), &n.connections}, n.granted.Connections)
+	counted := countingListener{Listener: slowlink.Listener(n.listener), open: &n.connections}
+	n.listener = netutil.LimitListener(counted, n.granted.Connections)
 	n.store.APIAddr = n.cfg.Advertise
 	if n.store.APIAddr == "" {
 		n.store.APIAddr = n.listener.Addr().String()
@@ -183,16 +185,18 @@ func (n *Node) listen() error {
 	return nil
 }
 
-// readBuffer is the size of gRPC's buffer for each connection, in bytes. It is small, because a
+// readBufferSize is the size of gRPC's buffer for each connection, in bytes. It is small, because a
 // leader can have thousands of them, and TLS has a buffer of its own.
-const readBuffer = 4 << 10
+const readBufferSize = 4 << 10
 
 // pingTimeout is the time that a silent caller has to answer a ping of gRPC. It is the longest
 // lease, so that the lease alone decides when a worker is lost.
 const pingTimeout = leaderstream.MaxPace * dispatch.LeaseTime
 
+// serve starts the three gRPC servers that share the listener: the main server, one for the tokens
+// that may only read, and one that tells refused callers the reason.
 func (n *Node) serve() {
-	codec := route.LimitCalls(text.NewCodec(text.Repair))
+	codec := route.LimitCalls(text.NewCodec(text.Repair)) // it repairs strings with invalid UTF-8
 	options := []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec),
 		grpc.MaxRecvMsgSize(api.MaxMessage),
@@ -201,7 +205,7 @@ func (n *Node) serve() {
 		grpc.ChainUnaryInterceptor(n.router.CheckUnary),
 		grpc.ChainStreamInterceptor(n.router.CheckStream),
 		grpc.StaticStreamWindowSize(streams.Window), grpc.StaticConnWindowSize(streams.ConnectionWindow),
-		grpc.ReadBufferSize(readBuffer),
+		grpc.ReadBufferSize(readBufferSize),
 		grpc.ConnectionTimeout(gate.HandshakeTime),
 		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: ConnectionIdle, Time: 10 * time.Second, Timeout: pingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
@@ -223,18 +227,29 @@ func (n *Node) serve() {
 		healthpb.RegisterHealthServer(server, n.health)
 		reflection.Register(server)
 	}
-	port := n.guard.ProtectAPI(n.listener)
-	n.startServer(n.server.Serve, port)
-	n.startServer(n.readers.Serve, port.Apart()) // the connections of tokens that may only read
-	n.startServer(n.refusals.Serve, port.Refused())
+	// The guard authenticates each connection, and hands it to one of three listeners.
+	protected := n.guard.ProtectAPI(n.listener)
+	n.startServer(n.server.Serve, protected)
+	n.startServer(n.readers.Serve, protected.Apart())
+	n.startServer(n.refusals.Serve, protected.Refused())
 }
 
 func (n *Node) startServer(serve func(net.Listener) error, l net.Listener) {
-	n.life.Go(func() {
-		if err := serve(l); err != nil && n.life.Ctx.Err() == nil {
+	n.group.Go(func() {
+		if err := serve(l); err != nil && n.group.Ctx.Err() == nil {
 			n.log.Error("the API stopped", "error", err)
 		}
 	})
+}
+
+// registerDataFolder records the paths of the data folder and of the node's secrets in the user's
+// home folder. The user's other workers on this machine then hide these paths from the commands
+// that they run.
+func (n *Node) registerDataFolder() {
+	secrets := append([]string{n.cfg.HTTP.KeyFile}, n.cfg.Allow.Secrets...)
+	if err := credential.RegisterNode(n.store.Cluster(), n.cfg.Data, secrets); err != nil { // a service often has no home folder
+		n.log.Debug("other workers of this user will not know the data folder", "error", err)
+	}
 }
 
 // startWorker starts the node's own worker. It gets its tasks from the leader, like every other
@@ -247,16 +262,30 @@ func (n *Node) startWorker() error {
 		}
 	})
 	var err error
-	n.worker, err = worker.New(worker.Setup{ID: n.store.ID, Node: n.store.ID, Incarnation: incarnation, Slots: n.granted.Slots, MaxChildren: n.granted.Processes,
-		CPUs: n.cfg.CPUs, Memory: n.cfg.Memory, LimitsMemory: !n.cfg.hasDefaultMemory, Resources: n.cfg.Resources, Allow: n.cfg.allowance(),
-		Has: kinds.LabelCapabilities(n.cfg.Labels), Dial: n.router.DialLeader, Parts: n.router.OwnChunks(),
-		Limits: worker.Limits{Patience: n.cfg.Patience}, Logger: n.log})
+	n.worker, err = worker.New(worker.Setup{
+		ID:           n.store.ID,
+		Node:         n.store.ID,
+		Incarnation:  incarnation,
+		Slots:        n.granted.Slots,
+		MaxChildren:  n.granted.Processes,
+		CPUs:         n.cfg.CPUs,
+		Memory:       n.cfg.Memory,
+		LimitsMemory: !n.cfg.hasDefaultMemory,
+		Resources:    n.cfg.Resources,
+		Allow:        n.cfg.allowance(),
+		Has:          kinds.LabelCapabilities(n.cfg.Labels),
+		Dial:         n.router.DialLeader,
+		Parts:        n.router.OwnChunks(),
+		Limits:       worker.Limits{Patience: n.cfg.Patience},
+		Logger:       n.log,
+	})
 	if err != nil {
 		return err
 	}
+	// The worker has its own context, because it stops before the other parts.
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopWorker = cancel
-	n.life.Go(func() {
+	n.group.Go(func() {
 		defer close(n.workerDone)
 		if err := n.worker.Run(ctx); err != nil && ctx.Err() == nil {
 			n.log.Error("the worker stopped", "error", err)
@@ -292,10 +321,11 @@ func (n *Node) Err() error {
 // another node takes over the leadership, all streams end, and the data folder is closed. It
 // returns when the node has stopped. If ctx ends earlier, Stop no longer waits for running attempts
 // and for the new leader. Stop may be called more than once.
-func (n *Node) Stop(ctx context.Context) error { return n.stopFor(ctx, nil) }
+func (n *Node) Stop(ctx context.Context) error { return n.stopWithReason(ctx, nil) }
 
-// stopFor stops the node. Err then returns reason.
-func (n *Node) stopFor(ctx context.Context, reason error) error {
+// stopWithReason stops the node, or waits for the stop that has begun. If this call stops the node,
+// Err includes the reason.
+func (n *Node) stopWithReason(ctx context.Context, reason error) error {
 	if n.stopping.CompareAndSwap(false, true) {
 		n.stopErr = errors.Join(reason, n.stop(ctx))
 		close(n.done)
@@ -304,6 +334,7 @@ func (n *Node) stopFor(ctx context.Context, reason error) error {
 	return n.stopErr
 }
 
+// stop carries out the stop. It also follows a failed start, so any part can be nil.
 func (n *Node) stop(ctx context.Context) error {
 	wasServing := n.serving.Swap(false)
 	if n.store != nil && n.store.Raft != nil {
@@ -312,15 +343,39 @@ func (n *Node) stop(ctx context.Context) error {
 	if n.health != nil {
 		n.health.Shutdown()
 	}
+
+	// Loops commit their rounds while the worker stops, see stores.go. storeCtx ends when they have
+	// done so, or after the timeout.
 	began := time.Now()
-	// The context storing ends when the loops have committed their rounds, or after the timeout.
-	storing, release := context.WithTimeout(ctx, store.StoreTimeout)
-	defer release()
+	storeCtx, endStoreWait := context.WithTimeout(ctx, store.StoreTimeout)
+	defer endStoreWait()
 	if wasServing {
-		n.life.Go(func() { n.holdLoops(release) })
+		n.group.Go(func() { n.requestStores(endStoreWait) })
 	}
+	n.stopOwnWorker(ctx)
+	if wasServing {
+		<-storeCtx.Done()
+		n.awaitStoresOfPeers(ctx, began)
+	}
+
+	if n.store != nil && n.store.Leads() {
+		n.endLeadership(ctx)
+	}
+	n.group.Cancel()
+	if n.server != nil {
+		n.server.Stop()
+		n.readers.Stop()
+		n.refusals.Stop()
+	} else if n.listener != nil { // no server has taken over the listener
+		n.listener.Close()
+	}
+	return n.close()
+}
+
+// stopOwnWorker stops the node's worker, if it has one, and waits for it until ctx ends.
+func (n *Node) stopOwnWorker(ctx context.Context) {
 	if n.stopWorker != nil {
-		n.stopWorker() // it returns unstarted tasks while a leader can still accept them
+		n.stopWorker() // the worker returns unstarted tasks while a leader can still accept them
 	}
 	if n.worker != nil {
 		select {
@@ -328,31 +383,20 @@ func (n *Node) stop(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	}
-	if wasServing {
-		<-storing.Done()
-		n.awaitStoresOfPeers(ctx, began)
+}
+
+// endLeadership hands the leadership over to another node, if there is one.
+func (n *Node) endLeadership(ctx context.Context) {
+	n.copies.TidyAlone(ctx) // the only node of a farm removes its unused files now
+	// Rounds on the fast path are not in the log, so they must return to it before the hand-over.
+	err := n.dispatch.WithoutFastPaths(ctx, n.store.Raft.Transfer)
+	if err != nil && !errors.Is(err, consensus.ErrNoPeer) {
+		n.log.Warn("could not hand over the leadership", "error", err)
 	}
-	if n.store != nil && n.store.Leads() {
-		n.copies.TidyAlone(ctx) // lets the only node of a farm remove its unused files
-		// Rounds on the fast path are not in the log, so they must return to it before the
-		// hand-over.
-		if err := n.dispatch.WithoutFastPaths(ctx, n.store.Raft.Transfer); err != nil && !errors.Is(err, consensus.ErrNoPeer) {
-			n.log.Warn("could not hand over the leadership", "error", err)
-		}
-	}
-	n.life.Cancel()
-	if n.server != nil {
-		n.server.Stop()
-		n.readers.Stop()
-		n.refusals.Stop()
-	} else if n.listener != nil {
-		n.listener.Close()
-	}
-	return n.close()
 }
 
 // close closes the log, the state and the data folder, and waits until all goroutines have ended.
-// The caller must first cancel the context and stop the API.
+// The caller must first cancel n.group and stop the API.
 func (n *Node) close() error {
 	if n.web != nil {
 		n.web.Stop()
@@ -364,7 +408,7 @@ func (n *Node) close() error {
 			err = n.store.Raft.Shutdown()
 		}
 	}
-	n.life.Wait()
+	n.group.Wait()
 	n.observer.Tracer.Close()
 	if n.copies != nil {
 		n.copies.Close()

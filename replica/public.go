@@ -11,6 +11,9 @@ import (
 	"farm/replica/internal/security"
 )
 
+// This file makes errors and functions of the packages below replica/internal available to other
+// packages. The functions work on data folders, and need no Node.
+
 // Errors of the functions of this package.
 var (
 	// ErrConfig means that the configuration is invalid.
@@ -37,8 +40,8 @@ var (
 	// ErrOutdated means that the node has started from another copy of the data folder since
 	// this copy was made.
 	ErrOutdated = membership.ErrOutdated
-	// ErrRecover means that Recover has changed nothing, for example because another member still
-	// answers.
+	// ErrRecover means that Recover has refused and changed nothing, for example because another
+	// member still answers.
 	ErrRecover = membership.ErrRecover
 	// ErrSalvage means that the folders of Salvage do not fit together, or lack chunks.
 	ErrSalvage = salvage.ErrRefused
@@ -63,8 +66,8 @@ type Verified struct {
 // Verify checks the data folder of a node that is not running. It opens everything that Start
 // opens, and returns an error for every folder that Start would refuse. It also reads every record
 // of the state, every chunk in a file and every entry of the log. If the log still has its first
-// entry, Verify replays it and compares the states. Finally it tries the entries that the state
-// lacks, in memory. The error can be ErrNoNode, ErrReplay, ErrDataInUse, ErrNewerFormat,
+// entry, Verify replays it and compares the states. Finally it applies the entries that the state
+// lacks, but only in memory. The error can be ErrNoNode, ErrReplay, ErrDataInUse, ErrNewerFormat,
 // fsm.ErrCorrupt, consensus.ErrCorrupt, a panic of the scheduler, or the error of ctx.
 func Verify(ctx context.Context, dir string) (*Verified, error) {
 	v, err := folder.Verify(ctx, dir)
@@ -72,9 +75,9 @@ func Verify(ctx context.Context, dir string) (*Verified, error) {
 }
 
 // Recover makes the node in a data folder the only member of its farm, after all other members were
-// lost for good. The node must not run. lost must name every other member, by its ID or the address
-// of its API, and none of them may answer. New nodes can already wait at their addresses. Log
-// entries that only this node had are kept. Entries that it never received are lost.
+// lost for good. The node must not be running. lost must name every other member, by its ID or the
+// address of its API, and none of them may answer. New nodes can already wait at their addresses.
+// Log entries that only this node had are kept. Entries that it never received are lost.
 //
 // The node gets a new instance (the random number that identifies its data folder), which the lost
 // members do not know. If they return, they cannot reach the node as a member, and they stop when
@@ -86,7 +89,8 @@ func Recover(ctx context.Context, dir string, lost []string) error {
 // Salvaged is the result of Salvage.
 type Salvaged = salvage.Farm
 
-// Salvage reads the data folders of stopped nodes for a backup, and changes none of them. It
-// replays their log up to the first entry at which the scheduler panics. The caller must close the
-// result. The error can be ErrSalvage, or an error of Verify.
+// Salvage rebuilds the state of a farm from the data folders of its stopped nodes, so that the
+// caller can write a backup. It changes no folder. It replays the log up to the first entry at
+// which the scheduler panics. The caller must close the result. The error can be ErrSalvage, or an
+// error of Verify.
 func Salvage(ctx context.Context, dirs []string) (*Salvaged, error) { return salvage.Open(ctx, dirs) }

@@ -19,8 +19,9 @@ type RestoreConfig struct {
 	ID          string // node ID; empty: a random one
 	FailRunning bool   // tasks that were running fail, instead of being queued again
 	Paused      bool   // the new farm begins paused
-	// The backup of a secured farm needs either Secret or KeepTokens. With Secret, that is the only
-	// token with which clients can connect.
+	// The backup of a secured farm needs either Secret or KeepTokens. Secret is a new secret, which
+	// becomes the only token with which clients can connect. With KeepTokens, the tokens of the
+	// backup stay valid.
 	Secret     *credential.Token
 	KeepTokens bool
 	// Inspect, if set, receives the unchanged state of the backup, and reports whether the new farm
@@ -28,7 +29,7 @@ type RestoreConfig struct {
 	Inspect func(*scheduler.State) (pauses bool)
 }
 
-func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
+func (c *RestoreConfig) validate(header *fsm.BackupHeader) error {
 	var problem string
 	switch {
 	case c.Data == "":
@@ -39,9 +40,9 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 		problem = "use either --secret or --keep-tokens"
 	case c.Secret != nil && !c.Secret.Founds():
 		problem = `--secret needs a new file from "farm secret create", not the token of an existing farm`
-	case h.Secured && c.Secret == nil && !c.KeepTokens:
+	case header.Secured && c.Secret == nil && !c.KeepTokens:
 		problem = `the backup is of a secured farm: pass --secret with a new file from "farm secret create", or --keep-tokens`
-	case !h.Secured && c.KeepTokens:
+	case !header.Secured && c.KeepTokens:
 		problem = "the backup is of an open farm, which has no tokens to keep: --secret secures the new farm"
 	default:
 		return nil
@@ -52,9 +53,9 @@ func (c *RestoreConfig) validate(h *fsm.BackupHeader) error {
 // Restore creates a new farm from the snapshot of a backup. It fills the data folder of the only
 // member, which other nodes can join after its start. After an error the folder has no data. The
 // error can be ErrConfig, ErrNotEmpty, ErrDataInUse, or an error of fsm.LoadBackup.
-func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c RestoreConfig) error {
-	if err := c.validate(h); err != nil {
+func Restore(ctx context.Context, header *fsm.BackupHeader, snapshot io.Reader, cfg RestoreConfig) error {
+	if err := cfg.validate(header); err != nil {
 		return err
 	}
-	return folder.Restore(ctx, h, snapshot, folder.Restoration(c))
+	return folder.Restore(ctx, header, snapshot, folder.Restoration(cfg))
 }

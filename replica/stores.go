@@ -12,15 +12,18 @@ import (
 
 // A loop commits its rounds only from time to time, and such a commit is called a store. A store
 // needs a majority of the nodes, and a node that stops cannot know whether the others stop too. So
-// it asks all loops to store, and to commit each further round, until it has gone.
+// the node asks all loops to store, and to commit each further round, until it has gone
+// (requestStores).
 //
-// A farm with a node of release 0.11 takes no such request. There, a node whose own worker has
-// ended only stays a member until the workers of the other stopping nodes have stored too.
+// A farm with a node of release 0.11 accepts no such request. There, each stopping worker stores
+// its own rounds. A node whose worker has ended therefore keeps running, as a part of the majority,
+// until the workers of the other stopping nodes have stored too (awaitStoresOfPeers).
 
 const (
-	// peerSignalTime is the time within which the stops of several nodes count as one event.
-	peerSignalTime = 500 * time.Millisecond
-	storePoll      = 20 * time.Millisecond
+	// peerSignalTime is the time for which a node waits to see whether other nodes with working
+	// copies stop too, because their signals can arrive a little later.
+	peerSignalTime    = 500 * time.Millisecond
+	storePollInterval = 20 * time.Millisecond
 	// answerTime is the time in which the answer to a report reaches its worker.
 	answerTime = 200 * time.Millisecond
 	// leaderTimeout is the time for which the requests can fail before the node assumes that the
@@ -28,65 +31,75 @@ const (
 	leaderTimeout = 3 * time.Second
 )
 
-// holdLoops repeats the request for stores until the node has stopped. It calls release, perhaps
-// several times, when the loops need this node no more.
-func (n *Node) holdLoops(release func()) {
-	defer release()
-	answered := time.Now()
-	for pause := time.Duration(0); background.Sleep(n.life.Ctx, pause); {
-		awaited, err := n.askToStoreLoops()
-		pause = storePoll
+// requestStores repeats the request for stores until the node has stopped. It calls endWait,
+// perhaps several times, when the stop can go on: the loops have stored, or no leader answers.
+func (n *Node) requestStores(endWait func()) {
+	defer endWait()
+	lastAnswer := time.Now()
+	var pause time.Duration
+	for background.Sleep(n.group.Ctx, pause) {
+		awaitedLoop, err := n.askToStoreLoops()
+		pause = storePollInterval
 		switch {
-		case err == nil && awaited == "": // no loop has anything left to store
-			n.letWorkersHear()
-			release()
-			answered, pause = time.Now(), store.StoreRequestEvery
-		case err == nil:
-			answered = time.Now()
-		case time.Since(answered) >= leaderTimeout:
-			release()
+		case err != nil:
+			if time.Since(lastAnswer) >= leaderTimeout {
+				endWait()
+			}
+		case awaitedLoop != "":
+			lastAnswer = time.Now()
+		default: // no loop has anything left to store
+			n.awaitAnswersToWorkers()
+			endWait()
+			lastAnswer = time.Now()
+			pause = store.StoreRequestEvery // often enough to keep the request in force
 		}
 	}
 }
 
-// letWorkersHear delays the stop until the workers of loops know that their stores are accepted.
-func (n *Node) letWorkersHear() {
-	if len(n.store.StoresBefore(nil).Loops) > 0 { // nil stands for the stop of a node
-		background.Sleep(n.life.Ctx, answerTime)
-	}
-}
-
-// askToStoreLoops returns a loop that has yet to store, or "". A farm without loops gets no
-// request.
-func (n *Node) askToStoreLoops() (awaited string, err error) {
-	if len(n.store.StoresBefore(nil).Loops) == 0 { // nil stands for the stop of a node
+// askToStoreLoops sends one request to the leader, and returns the ID of a loop that has yet to
+// store, or "".
+func (n *Node) askToStoreLoops() (awaitedLoop string, err error) {
+	if !n.hasLoopsToStore() {
 		return "", nil
 	}
-	return n.members.AskToStoreLoops(n.life.Ctx)
+	return n.members.AskToStoreLoops(n.group.Ctx)
 }
 
-// awaitStoresOfPeers waits until other nodes have stored their working copies (the uncommitted
-// changes of loops), but no longer than the node could have waited for its own worker. The stop has
-// begun at the given time.
-func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
-	for ctx.Err() == nil && time.Since(began) < n.peerPatience() {
-		background.Sleep(ctx, storePoll)
+// awaitAnswersToWorkers delays the stop until the workers of loops know that their stores are
+// accepted.
+func (n *Node) awaitAnswersToWorkers() {
+	if n.hasLoopsToStore() {
+		background.Sleep(n.group.Ctx, answerTime)
 	}
 }
 
-// peerPatience returns the time for which the working copies of other nodes can delay the stop of
-// this one.
-func (n *Node) peerPatience() (patience time.Duration) {
+// hasLoopsToStore reports whether the farm has loops that must store before a node stops.
+func (n *Node) hasLoopsToStore() bool {
+	return len(n.store.StoresBefore(nil).Loops) > 0 // the nil command stands for the stop of a node
+}
+
+// awaitStoresOfPeers waits until the workers of other nodes have stored their working copies, the
+// uncommitted changes of loops. The time limit counts from the beginning of the stop.
+func (n *Node) awaitStoresOfPeers(ctx context.Context, began time.Time) {
+	for ctx.Err() == nil && time.Since(began) < n.maxWaitForPeers() {
+		background.Sleep(ctx, storePollInterval)
+	}
+}
+
+// maxWaitForPeers returns the time for which the working copies of other nodes can delay the stop
+// of this node. It is 0 if there are no such working copies.
+func (n *Node) maxWaitForPeers() (maxWait time.Duration) {
 	n.store.FSM.View(func(s *scheduler.State) {
 		for _, w := range s.Workers() {
-			if w.Node == "" || w.Node == n.store.ID || s.UnstoredWorkingCopies(w) == 0 {
+			isOfOtherNode := w.Node != "" && w.Node != n.store.ID
+			if !isOfOtherNode || s.UnstoredWorkingCopies(w) == 0 {
 				continue
 			}
-			patience = max(patience, peerSignalTime)
+			maxWait = max(maxWait, peerSignalTime)
 			if w.Drain { // that node is stopping too, or is being drained
-				patience = worker.DefaultDrainTimeout
+				maxWait = worker.DefaultDrainTimeout // as long as this node waits for its own worker
 			}
 		}
 	})
-	return patience
+	return maxWait
 }

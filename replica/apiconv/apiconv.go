@@ -2,10 +2,15 @@
 // scheduler's state into answers for clients. Nodes and package taskstest share it, so that
 // both treat requests in the same way. It is not meant for users.
 //
-// A string named "by" holds the ID of the caller's token, which is empty in an open farm. A map is
-// a job with a list of inputs. Its tasks are batches of consecutive inputs, and the scheduler can
-// divide a batch into parts. A fold task combines the results of one batch into a namespace. A
-// stage is a job that follows earlier jobs in a pipeline.
+// OperationOf is the entry point for most calls. A description is the API's message for a record
+// of the state, such as an api.Task for a record.Task. A string named "by" holds the ID of the
+// caller's token, which is empty in an open farm, that is, in a farm without tokens. The body of a
+// task is an encoded api.Work, and the body of a job is an encoded api.JobSpec.
+//
+// A map is a job with a list of inputs. Its tasks are batches of consecutive inputs, and the
+// scheduler can divide a batch into parts. An input has a position in its job, and an index in its
+// batch. A fold task combines the results of one batch into a namespace. A stage is a job that
+// follows earlier jobs in a pipeline.
 //
 // The package stores no state and never reads a clock. Its callers lock the state and pass the
 // current time.
@@ -17,8 +22,8 @@ import (
 )
 
 // Code returns the error code that a client gets when the scheduler refuses a command.
-func Code(c record.Code) api.Code {
-	switch c {
+func Code(code record.Code) api.Code {
+	switch code {
 	case record.NotFound:
 		return api.Code_NOT_FOUND
 	case record.Conflict, record.Stale:
@@ -33,12 +38,14 @@ func Code(c record.Code) api.Code {
 
 // Refusal returns the error for a result with which the scheduler has refused a command.
 func Refusal(r record.Result) *api.Error {
-	e := &api.Error{Code: Code(r.Code), Message: r.Detail}
-	if r.Passing { // the state is the reason, and not the command
-		e.Reason = api.Reason_NO_ROOM
+	refusal := &api.Error{Code: Code(r.Code), Message: r.Detail}
+	if r.Passing { // the reason is temporary, so the same command can succeed later
+		refusal.Reason = api.Reason_NO_ROOM
 	}
-	if r.Anew != nil { // a step or loop does not fit its receipts; the advice is for clients of release 0.11
-		e.Message += "; to begin anew, remove the namespaces of the script; to go on with the present values, add --resume '{}' (Resume)"
+	// Anew is set if a step or loop conflicts with what an earlier run of its script has left in
+	// the namespaces. The advice is for clients of release 0.11.
+	if r.Anew != nil {
+		refusal.Message += "; to begin anew, remove the namespaces of the script; to go on with the present values, add --resume '{}' (Resume)"
 	}
-	return e
+	return refusal
 }

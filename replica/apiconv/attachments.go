@@ -12,37 +12,43 @@ import (
 	"farm/scheduler/record"
 )
 
-// attachedParts returns the parts of a task that attachments provide. a can be nil.
+// Attachments are the large values that come with a task or job: its program, with one executable
+// for each architecture, a bundle of files that the tasks share, and a bundle of input files. The
+// state holds only their manifests. This file converts attachments in both directions, and compares
+// them.
+
+// attachedParts returns a bit set that tells whether the attachments, which can be nil, have
+// executables and bundles. The set is 0 if they have neither.
 func attachedParts(a *api.Attachments) kinds.Parts {
 	return kinds.Executables.If(len(a.GetProgram()) > 0) | kinds.Bundles.If(a.GetShared() != nil || a.GetInput() != nil)
 }
 
 // attachmentsOf converts the attachments of a request. It returns nil if there are none.
-func attachmentsOf(a *api.Attachments) (x *record.Attachments, err error) {
-	if attachedParts(a) == 0 {
+func attachmentsOf(given *api.Attachments) (attached *record.Attachments, err error) {
+	if attachedParts(given) == 0 {
 		return nil, nil
 	}
-	x = &record.Attachments{}
-	for _, e := range a.Program {
-		m, err := transfer.DecodeManifest(e.GetContent())
-		if m == nil || err != nil {
-			return nil, fmt.Errorf("the program for the architecture %.64q has no valid manifest", e.GetArch())
+	attached = &record.Attachments{}
+	for _, executable := range given.Program {
+		manifest, err := transfer.DecodeManifest(executable.GetContent())
+		if manifest == nil || err != nil {
+			return nil, fmt.Errorf("the program for the architecture %.64q has no valid manifest", executable.GetArch())
 		}
-		x.Program = append(x.Program, record.Executable{Arch: e.Arch, Content: *m})
+		attached.Program = append(attached.Program, record.Executable{Arch: executable.Arch, Content: *manifest})
 	}
-	if x.Shared, err = transfer.DecodeManifest(a.Shared); err != nil {
+	if attached.Shared, err = transfer.DecodeManifest(given.Shared); err != nil {
 		return nil, fmt.Errorf("invalid shared files: %w", err)
 	}
-	if x.Input, err = transfer.DecodeManifest(a.Input); err != nil {
+	if attached.Input, err = transfer.DecodeManifest(given.Input); err != nil {
 		return nil, fmt.Errorf("invalid input files: %w", err)
 	}
-	if x.PlainShared, err = plainTwinOf(x.Shared, a.PlainShared); err != nil {
+	if attached.PlainShared, err = plainTwinOf(attached.Shared, given.PlainShared); err != nil {
 		return nil, fmt.Errorf("invalid shared files: %w", err)
 	}
-	if x.PlainInput, err = plainTwinOf(x.Input, a.PlainInput); err != nil {
+	if attached.PlainInput, err = plainTwinOf(attached.Input, given.PlainInput); err != nil {
 		return nil, fmt.Errorf("invalid input files: %w", err)
 	}
-	return x, nil
+	return attached, nil
 }
 
 // plainTwinOf converts the plain twin of a bundle: the same files without attributes, which clients
@@ -54,14 +60,15 @@ func plainTwinOf(bundle *chunk.Manifest, twin *api.Manifest) (*chunk.Manifest, e
 	return transfer.DecodeManifest(twin)
 }
 
-// Attachments describes attachments for workers and clients. The result for nil is nil.
+// Attachments describes attachments for workers and clients. It returns nil for nil.
 func Attachments(a *record.Attachments) *api.Attachments {
-	return showAttachments(a, transfer.EncodeManifest)
+	return describeAttachments(a, transfer.EncodeManifest)
 }
 
-// attachedSizes is like Attachments, but only the input has its hashes.
-func attachedSizes(a *record.Attachments) *api.Attachments {
-	return showAttachments(a, func(m *chunk.Manifest) *api.Manifest {
+// describeAttachmentSizes is like Attachments, but reduces the manifests of the program and the
+// shared files to their sizes.
+func describeAttachmentSizes(a *record.Attachments) *api.Attachments {
+	return describeAttachments(a, func(m *chunk.Manifest) *api.Manifest {
 		if m == nil {
 			return nil
 		}
@@ -69,25 +76,29 @@ func attachedSizes(a *record.Attachments) *api.Attachments {
 	})
 }
 
-// showAttachments describes attachments. The function show converts the manifests of the program
-// and the shared bundle.
-func showAttachments(a *record.Attachments, show func(*chunk.Manifest) *api.Manifest) *api.Attachments {
+// describeAttachments converts the manifests of the program and the shared files with
+// describeManifest. The manifest of the input files is always complete.
+func describeAttachments(a *record.Attachments, describeManifest func(*chunk.Manifest) *api.Manifest) *api.Attachments {
 	if a == nil {
 		return nil
 	}
-	v := &api.Attachments{Shared: show(a.Shared), Input: transfer.EncodeManifest(a.Input), PlainShared: show(a.PlainShared)}
-	for i := range a.Program {
-		v.Program = append(v.Program, &api.Executable{Arch: a.Program[i].Arch, Content: show(&a.Program[i].Content)})
+	desc := &api.Attachments{
+		Shared:      describeManifest(a.Shared),
+		Input:       transfer.EncodeManifest(a.Input),
+		PlainShared: describeManifest(a.PlainShared),
 	}
-	return v
+	for i := range a.Program {
+		desc.Program = append(desc.Program, &api.Executable{Arch: a.Program[i].Arch, Content: describeManifest(&a.Program[i].Content)})
+	}
+	return desc
 }
 
 // attachedTo returns the attachments in options, which can be nil.
-func attachedTo(o *record.TaskOptions) *record.Attachments {
-	if o == nil {
+func attachedTo(opts *record.TaskOptions) *record.Attachments {
+	if opts == nil {
 		return nil
 	}
-	return o.Attached
+	return opts.Attached
 }
 
 func hasProgram(a *record.Attachments) bool { return a != nil && len(a.Program) > 0 }
@@ -100,41 +111,44 @@ func onlyInput(a *record.Attachments) *record.Attachments {
 	return &record.Attachments{Input: a.Input}
 }
 
-// otherAttachments returns the names of the attachments that differ. a and b can be nil.
-func otherAttachments(a, b *record.Attachments) []string {
+// attachmentDifferences returns the names of the attachments that differ. a and b can be nil.
+func attachmentDifferences(a, b *record.Attachments) []string {
 	if a == b {
 		return nil
 	}
-	var x, y record.Attachments
-	if a != nil {
-		x = *a
+	var none record.Attachments
+	if a == nil {
+		a = &none
 	}
-	if b != nil {
-		y = *b
+	if b == nil {
+		b = &none
 	}
-	return differing(
-		difference{"program", !samePrograms(x.Program, y.Program)},
-		difference{"shared files", !sameValue(x.Shared, y.Shared)},
-		difference{"input files", !sameValue(x.Input, y.Input)})
+	return differenceNames(
+		difference{"program", !samePrograms(a.Program, b.Program)},
+		difference{"shared files", !sameManifest(a.Shared, b.Shared)},
+		difference{"input files", !sameManifest(a.Input, b.Input)})
 }
 
 // samePrograms reports whether two programs have a common architecture, and are equal for all
-// common ones. Clients build for the workers that are present, so the same program can come for
-// other architectures.
+// common architectures. Clients build only for the workers that are present, so the same program
+// can come with other architectures. Two empty programs are the same too.
 func samePrograms(a, b []record.Executable) bool {
-	common := false
-	for _, x := range a {
-		for _, y := range b {
-			if x.Arch == y.Arch && !sameValue(&x.Content, &y.Content) {
+	shareArch := false
+	for _, exeA := range a {
+		for _, exeB := range b {
+			if exeA.Arch != exeB.Arch {
+				continue
+			}
+			if !sameManifest(&exeA.Content, &exeB.Content) {
 				return false
 			}
-			common = common || x.Arch == y.Arch
+			shareArch = true
 		}
 	}
-	return common || len(a)+len(b) == 0
+	return shareArch || len(a)+len(b) == 0
 }
 
-func sameValue(a, b *chunk.Manifest) bool {
+func sameManifest(a, b *chunk.Manifest) bool {
 	if a == nil || b == nil {
 		return a == b
 	}

@@ -8,15 +8,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// attendances has the API's name for each attendance of a job: a client waits for it (attended),
-// has left it to the farm (detached), or none of its inputs may start (held).
-var attendances = []string{record.Attended: "attended", record.Detached: "detached", record.Held: "held"}
+// attendanceNames has the API's name for each attendance, which tells whether a job may run without
+// its client. A client waits for an attended job, and has left a detached job to the farm. No input
+// of a held job may start.
+var attendanceNames = []string{record.Attended: "attended", record.Detached: "detached", record.Held: "held"}
 
-// attendJob returns the command for a request with an attendance.
-func attendJob(q *api.LimitJob) (record.Command, error) {
-	i := slices.Index(attendances, q.Attendance)
+// attendJob returns the command that sets the attendance of a job.
+func attendJob(req *api.LimitJob) (record.Command, error) {
+	i := slices.Index(attendanceNames, req.Attendance)
 	if i < 0 {
-		return nil, fmt.Errorf("invalid attendance %.32q: use attended, detached or held", q.Attendance)
+		return nil, fmt.Errorf("invalid attendance %.32q: use attended, detached or held", req.Attendance)
 	}
-	return &record.AttendJob{ID: q.Id, Attendance: record.Attendance(i)}, nil
+	return &record.AttendJob{ID: req.Id, Attendance: record.Attendance(i)}, nil
 }

@@ -11,39 +11,40 @@ import (
 const MaxChanged = 1000
 
 // TaskCommands returns the commands that a request asks for, one for each task.
-func TaskCommands(q *api.ChangeTasks) ([]record.Command, error) {
-	if len(q.Ids) > MaxChanged {
-		return nil, fmt.Errorf("the request changes %d tasks; the limit is %d", len(q.Ids), MaxChanged)
+func TaskCommands(req *api.ChangeTasks) ([]record.Command, error) {
+	if len(req.Ids) > MaxChanged {
+		return nil, fmt.Errorf("the request changes %d tasks; the limit is %d", len(req.Ids), MaxChanged)
 	}
-	out := make([]record.Command, len(q.Ids))
-	for i, id := range q.Ids {
-		switch q.Change {
+	cmds := make([]record.Command, len(req.Ids))
+	for i, id := range req.Ids {
+		switch req.Change {
 		case "cancel":
-			out[i] = &record.Cancel{ID: id}
+			cmds[i] = &record.Cancel{ID: id}
 		case "retry":
-			out[i] = &record.Retry{ID: id, Request: q.Request}
+			cmds[i] = &record.Retry{ID: id, Request: req.Request}
 		case "drop":
-			out[i] = &record.RemoveTask{ID: id}
+			cmds[i] = &record.RemoveTask{ID: id}
 		case "purge":
-			out[i] = &record.PurgeTask{ID: id}
+			cmds[i] = &record.PurgeTask{ID: id}
 		default:
-			return nil, fmt.Errorf("unknown change %q: use cancel, retry, drop or purge", q.Change)
+			return nil, fmt.Errorf("unknown change %q: use cancel, retry, drop or purge", req.Change)
 		}
 	}
-	return out, nil
+	return cmds, nil
 }
 
 // Refusals returns the errors of the commands that were refused. results has one result for
 // each task of the request.
-func Refusals(q *api.ChangeTasks, results []record.Result) *api.Refusals {
-	out := &api.Refusals{}
-	removes := q.Change == "drop" || q.Change == "purge"
-	for i, r := range results {
-		gone := removes && r.Code == record.NotFound
-		if r.Code == record.OK || r.Code == record.Duplicate || gone {
+func Refusals(req *api.ChangeTasks, results []record.Result) *api.Refusals {
+	refusals := &api.Refusals{}
+	removes := req.Change == "drop" || req.Change == "purge"
+	for i, result := range results {
+		alreadyRemoved := removes && result.Code == record.NotFound
+		if result.Code == record.OK || result.Code == record.Duplicate || alreadyRemoved {
 			continue
 		}
-		out.Refusals = append(out.Refusals, &api.Refusal{Index: uint32(i), Error: &api.Error{Code: Code(r.Code), Message: r.Detail}})
+		reason := &api.Error{Code: Code(result.Code), Message: result.Detail}
+		refusals.Refusals = append(refusals.Refusals, &api.Refusal{Index: uint32(i), Error: reason})
 	}
-	return out
+	return refusals
 }

@@ -20,200 +20,233 @@ import (
 	"farm/scheduler/record"
 )
 
-// An ID stands for content. A request with the ID of an existing task, job or schedule returns the
-// existing object, but only if both describe the same work. The work of a task is its namespace,
-// code, handler, program, command line, inputs, arguments and files. Other options, such as the
-// queue, do not count.
+// Requests are idempotent: a request with the ID of an existing task, job or schedule returns the
+// existing object, but only if both describe the same work. This file compares the two, which it
+// calls "old" and "asked", and writes the message for a conflict.
+//
+// The work of a task is its namespace, code, handler, program, command line, inputs, arguments and
+// files. Other options, such as the queue, do not count.
+
+// difference is one property of a comparison, with its name for the user.
+type difference struct {
+	name    string
+	differs bool
+}
+
+// differenceNames returns the names of the properties that differ.
+func differenceNames(list ...difference) (names []string) {
+	for _, d := range list {
+		if d.differs {
+			names = append(names, d.name)
+		}
+	}
+	return names
+}
+
+// conflictMessage returns the error message about an existing task or job with different work, or
+// "" if there are no differences.
+func conflictMessage(kind, id, state string, differences []string) string {
+	if len(differences) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s, but with different %s: %s", warning.ExistingID(kind, id, state), strings.Join(differences, " and "), warning.AnotherID)
+}
 
 // OtherTask compares a submission with the existing task of the same ID. It returns an error
 // message if they describe different work, and "" otherwise.
-func OtherTask(t *record.Task, c *record.Submit) string {
-	return contentError("task", t.ID, t.State.String(), taskDifferences(t, c))
+func OtherTask(task *record.Task, cmd *record.Submit) string {
+	return conflictMessage("task", task.ID, task.State.String(), taskDifferences(task, cmd))
 }
 
 // taskDifferences returns the names of the properties in which a submission differs from a task.
-func taskDifferences(t *record.Task, c *record.Submit) []string {
+func taskDifferences(task *record.Task, cmd *record.Submit) []string {
+	// A task that is not of the kind Run changes a namespace without a worker, and has no code.
+	oldRuns, askedRuns := task.Kind == record.Run, cmd.Kind == record.Run
 	switch {
-	case (t.Kind == record.Run) != (c.Kind == record.Run): // only tasks of the kind Run need a worker
+	case oldRuns != askedRuns:
 		return []string{"work"}
-	case t.Namespace != c.Namespace:
+	case task.Namespace != cmd.Namespace:
 		return []string{"namespace"}
-	case kindOf(t.Options).Stated() != kindOf(c.Options).Stated():
+	case kindOf(task.Options).Stated() != kindOf(cmd.Options).Stated():
 		return []string{"kind"}
-	case t.Kind != record.Run:
+	case !oldRuns:
 		return nil
 	}
-	had, asked := attachedTo(t.Options), attachedTo(c.Options)
+	old, asked := attachedTo(task.Options), attachedTo(cmd.Options)
 	// If only one call has a program, the other is for a deployment, which chooses the code.
-	if t.Namespace != "" && hasProgram(had) != hasProgram(asked) {
-		had, asked = onlyInput(had), onlyInput(asked)
+	if task.Namespace != "" && hasProgram(old) != hasProgram(asked) {
+		old, asked = onlyInput(old), onlyInput(asked)
 	}
-	return append(otherWork(t.ReadBody(), c.Body), otherAttachments(had, asked)...)
+	return append(otherWork(task.ReadBody(), cmd.Body), attachmentDifferences(old, asked)...)
 }
 
 // OtherKeyHolder returns an error message if a submission cannot take the result of the task that
-// holds its unique key, and "" otherwise. owner is nil if the farm no longer keeps that task.
-func OtherKeyHolder(owner *record.Task, c *record.Submit) string {
-	if owner == nil {
+// holds its unique key, and "" otherwise. holder is nil if the farm no longer keeps that task.
+func OtherKeyHolder(holder *record.Task, cmd *record.Submit) string {
+	if holder == nil {
 		return ""
 	}
-	return kinds.OtherOwner(c.Options.Unique.Key, kinds.HandlerIn(c.Options.Needs), owner.ID, kinds.HandlerIn(owner.Scope().Needs))
+	askedHandler, holderHandler := kinds.HandlerIn(cmd.Options.Needs), kinds.HandlerIn(holder.Scope().Needs)
+	return kinds.OtherOwner(cmd.Options.Unique.Key, askedHandler, holder.ID, holderHandler)
 }
 
-// otherJob compares a request with the existing job of the same ID. It returns an error message
+// jobConflict compares a request with the existing job of the same ID. It returns an error message
 // if they describe different work, and "" otherwise.
-func otherJob(j *record.Job, c *record.OpenJob) string {
+func jobConflict(job *record.Job, cmd *record.OpenJob) string {
+	differences := append(specDifferences(job.Body, cmd.Body), attachmentDifferences(job.Attached, cmd.Attached)...)
+	return conflictMessage("job", job.ID, jobState(job), differences)
+}
+
+// specDifferences returns the names of the properties in which two encoded JobSpec messages differ.
+func specDifferences(oldBody, askedBody []byte) []string {
 	var old, asked api.JobSpec
-	attached := otherAttachments(j.Attached, c.Attached)
-	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
-		return contentError("job", j.ID, jobState(j), attached)
+	if !decodeIfDifferent(oldBody, askedBody, &old, &asked) {
+		return nil
 	}
-	return contentError("job", j.ID, jobState(j), append(differing(
+	bothHaveFoldArgs := len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 // a stored job can lack them
+	return differenceNames(
 		difference{"kind", kinds.Of(old.Kind, old.Handler).Stated() != kinds.Of(asked.Kind, asked.Handler).Stated()},
 		difference{"handler", old.Handler != asked.Handler},
 		difference{"code", old.Source != asked.Source},
 		difference{"function", old.Call != asked.Call},
 		difference{"earlier jobs", !slices.Equal(earlierJobs(&old), earlierJobs(&asked))},
 		difference{"fold", old.FoldNamespace != asked.FoldNamespace || old.FoldCall != asked.FoldCall},
-		difference{"arguments", len(old.FoldArgs) > 0 && len(asked.FoldArgs) > 0 && !maps.Equal(old.FoldArgs, asked.FoldArgs)}, // a stored job can lack them
+		difference{"arguments", bothHaveFoldArgs && !maps.Equal(old.FoldArgs, asked.FoldArgs)},
 		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
 		difference{"place (--here)", !proto.Equal(old.Here, asked.Here)},
 		difference{"choice of keeping output files", old.KeepFiles != asked.KeepFiles || old.KeepFailedFiles != asked.KeepFailedFiles},
-		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)}), attached...))
+		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)})
 }
 
-// keptSettings returns a sentence for each setting of an existing job that a request would change.
-// These are no conflicts, because the results are often the same.
-func keptSettings(j *record.Job, c *record.OpenJob) (sentences []string) {
+// decodeIfDifferent decodes two bodies, and reports whether the caller must compare their fields.
+// It reports false if the bytes are equal, and also if this build cannot read one of the bodies.
+func decodeIfDifferent(oldBody, askedBody []byte, old, asked proto.Message) bool {
+	if bytes.Equal(oldBody, askedBody) {
+		return false
+	}
+	return proto.Unmarshal(oldBody, old) == nil && proto.Unmarshal(askedBody, asked) == nil
+}
+
+// keptSettings returns a warning for each setting that an existing job keeps although a request
+// asks for another value. These differences are no conflicts, because the results are often the
+// same.
+func keptSettings(job *record.Job, cmd *record.OpenJob) (sentences []string) {
 	var old, asked api.JobSpec
-	if bytes.Equal(j.Body, c.Body) || proto.Unmarshal(j.Body, &old) != nil || proto.Unmarshal(c.Body, &asked) != nil {
+	if !decodeIfDifferent(job.Body, cmd.Body, &old, &asked) {
 		return nil
 	}
-	for _, setting := range differing(
+	settings := differenceNames(
 		difference{"refuses inputs with unknown fields", old.Strict && !asked.Strict},
 		difference{"ignores the unknown fields of inputs", !old.Strict && asked.Strict},
 		difference{"folds its results in any order", old.FoldAnyOrder && !asked.FoldAnyOrder},
 		difference{"folds its results in the order of the inputs", !old.FoldAnyOrder && asked.FoldAnyOrder},
-		difference{"has its earlier choice of the engine", asked.Engine != "" && old.Engine != asked.Engine},
-	) {
-		sentences = append(sentences, fmt.Sprintf("job %s exists already, and still %s; a change needs another ID, with which the work would run twice", j.ID, setting))
+		difference{"has its earlier choice of the engine", asked.Engine != "" && old.Engine != asked.Engine})
+	for _, setting := range settings {
+		sentences = append(sentences, fmt.Sprintf("job %s exists already, and still %s; a change needs another ID, with which the work would run twice", job.ID, setting))
 	}
 	return sentences
 }
 
-// otherSchedule returns an error message that names the differences between a request and the
+// scheduleConflict returns an error message that names the differences between a request and the
 // existing schedule, or "". Options count here, because all future tasks would otherwise ignore the
 // change.
-func otherSchedule(old *record.Schedule, c *record.PutSchedule) string {
-	what := differing(
-		difference{"times", old.Spec != c.Spec},
-		difference{"time zone", old.Zone != c.Zone},
-		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(c.Task.Options).Stated()},
-		difference{"namespace", old.Task.Namespace != c.Task.Namespace})
-	what = slices.Concat(what, otherWork(old.Task.Body, c.Task.Body), otherAttachments(attachedTo(old.Task.Options), attachedTo(c.Task.Options)))
-	// Compare the options in the form in which clients see them.
-	a, b := schedule(old).Task, schedule(&record.Schedule{Task: c.Task}).Task
-	options := differing(
-		difference{"catch-up", old.CatchUp != c.CatchUp},
-		difference{"engine", a.Work.GetEngine() != b.Work.GetEngine()})
-	has, asked := taskopts.FromRequest(a), taskopts.FromRequest(b)
-	if (has.Retries > 0) != (asked.Retries > 0) { // retries bring a default backoff
-		asked.Backoff, asked.BackoffMax = has.Backoff, has.BackoffMax
+func scheduleConflict(old *record.Schedule, cmd *record.PutSchedule) string {
+	differences := differenceNames(
+		difference{"times", old.Spec != cmd.Spec},
+		difference{"time zone", old.Zone != cmd.Zone},
+		difference{"kind", kindOf(old.Task.Options).Stated() != kindOf(cmd.Task.Options).Stated()},
+		difference{"namespace", old.Task.Namespace != cmd.Task.Namespace})
+	differences = append(differences, otherWork(old.Task.Body, cmd.Task.Body)...)
+	differences = append(differences, attachmentDifferences(attachedTo(old.Task.Options), attachedTo(cmd.Task.Options))...)
+	if options := scheduleOptionDifferences(old, cmd); len(options) > 0 {
+		differences = append(differences, "options ("+strings.Join(options, ", ")+")")
 	}
-	options = append(options, has.Differences(&asked)...)
-	if len(options) > 0 {
-		what = append(what, "options ("+strings.Join(options, ", ")+")")
-	}
-	if len(what) == 0 {
+	if len(differences) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("schedule %s exists with different %s: replace it, or use another name", c.Name, strings.Join(what, " and "))
+	return fmt.Sprintf("schedule %s exists with different %s: replace it, or use another name", cmd.Name, strings.Join(differences, " and "))
+}
+
+// scheduleOptionDifferences returns the names of the options in which a request differs from the
+// existing schedule. It compares the options in the form in which clients see them.
+func scheduleOptionDifferences(old *record.Schedule, cmd *record.PutSchedule) []string {
+	oldTask, askedTask := requestFor(old.Task), requestFor(cmd.Task)
+	differences := differenceNames(
+		difference{"catch-up", old.CatchUp != cmd.CatchUp},
+		difference{"engine", oldTask.Work.GetEngine() != askedTask.Work.GetEngine()})
+	oldOpts, askedOpts := taskopts.FromRequest(oldTask), taskopts.FromRequest(askedTask)
+	// Retries bring a default backoff, which must not count as a second difference.
+	if (oldOpts.Retries > 0) != (askedOpts.Retries > 0) {
+		askedOpts.Backoff, askedOpts.BackoffMax = oldOpts.Backoff, oldOpts.BackoffMax
+	}
+	return append(differences, oldOpts.Differences(&askedOpts)...)
 }
 
 // ReuseBodies replaces the body of each submission by the body of the existing task with the
 // same ID, if both describe the same work. The scheduler compares the bytes of bodies, but the
 // same message can have different encodings.
 func ReuseBodies(s *scheduler.State, submits []*record.Submit) {
-	for _, c := range submits {
-		if t := s.HolderOf(c.ID); t != nil && OtherTask(t, c) == "" {
-			c.Body = t.ReadBody()
+	for _, cmd := range submits {
+		if task := s.HolderOf(cmd.ID); task != nil && OtherTask(task, cmd) == "" {
+			cmd.Body = task.ReadBody()
 		}
 	}
 }
 
-// keepBody replaces the body in a command by the body of the existing schedule, if both
+// reuseScheduleBody replaces the body in a command by the body of the existing schedule, if both
 // describe the same work. The reason is the same as for ReuseBodies.
-func keepBody(old *record.Schedule, c *record.PutSchedule) {
-	var a, b api.Work
-	if old == nil || proto.Unmarshal(old.Task.Body, &a) != nil || proto.Unmarshal(c.Task.Body, &b) != nil {
+func reuseScheduleBody(old *record.Schedule, cmd *record.PutSchedule) {
+	var oldWork, askedWork api.Work
+	if proto.Unmarshal(old.Task.Body, &oldWork) != nil || proto.Unmarshal(cmd.Task.Body, &askedWork) != nil {
 		return
 	}
-	if !c.Replace && len(otherWork(old.Task.Body, c.Task.Body)) == 0 { // the notation of JSON does not count
-		b.Input, b.Inputs, b.Originals = a.Input, a.Inputs, a.Originals
-		b.KeepFiles, b.Leftovers = a.KeepFiles, a.Leftovers
+	// The same work can still differ in the notation of its JSON, and in whether it keeps files on
+	// request or by default. Only a replacement adopts such changes.
+	if !cmd.Replace && len(otherWork(old.Task.Body, cmd.Task.Body)) == 0 {
+		askedWork.Input, askedWork.Inputs, askedWork.Originals = oldWork.Input, oldWork.Inputs, oldWork.Originals
+		askedWork.KeepFiles, askedWork.Leftovers = oldWork.KeepFiles, oldWork.Leftovers
 	}
-	if proto.Equal(&a, &b) {
-		c.Task.Body = old.Task.Body
+	if proto.Equal(&oldWork, &askedWork) {
+		cmd.Task.Body = old.Task.Body
 	}
 }
 
 // otherWork returns the names of the properties in which two encoded Work messages differ.
-func otherWork(old, asked []byte) []string {
-	var a, b api.Work
-	if bytes.Equal(old, asked) || proto.Unmarshal(old, &a) != nil || proto.Unmarshal(asked, &b) != nil {
-		return nil // this build cannot compare what it cannot read
+func otherWork(oldBody, askedBody []byte) []string {
+	var old, asked api.Work
+	if !decodeIfDifferent(oldBody, askedBody, &old, &asked) {
+		return nil
 	}
-	return differing(
-		difference{"code", a.Source != b.Source},
-		difference{"function", a.Call != b.Call},
-		difference{"handler", a.Handler != b.Handler},
-		difference{"command line", !slices.Equal(a.Argv, b.Argv)},
-		difference{"environment variables", !slices.Equal(a.Env, b.Env)},
-		difference{"choice of keeping output files", !sameFileChoice(&a, &b)},
-		difference{"input", !sameJSON(a.Input, b.Input)},
-		difference{"inputs", !sameInputs(&a, &b)},
-		difference{"arguments", !maps.Equal(a.Args, b.Args)},
-		difference{"files", !maps.EqualFunc(a.Files, b.Files, bytes.Equal)},
-		difference{"value", !proto.Equal(a.Set, b.Set)})
+	return differenceNames(
+		difference{"code", old.Source != asked.Source},
+		difference{"function", old.Call != asked.Call},
+		difference{"handler", old.Handler != asked.Handler},
+		difference{"command line", !slices.Equal(old.Argv, asked.Argv)},
+		difference{"environment variables", !slices.Equal(old.Env, asked.Env)},
+		difference{"choice of keeping output files", !sameFileChoice(&old, &asked)},
+		difference{"input", !sameJSON(old.Input, asked.Input)},
+		difference{"inputs", !sameInputs(&old, &asked)},
+		difference{"arguments", !maps.Equal(old.Args, asked.Args)},
+		difference{"files", !maps.EqualFunc(old.Files, asked.Files, bytes.Equal)},
+		difference{"value", !proto.Equal(old.Set, asked.Set)})
 }
 
-type difference struct {
-	what  string
-	found bool
-}
-
-func differing(list ...difference) (out []string) {
-	for _, d := range list {
-		if d.found {
-			out = append(out, d.what)
-		}
-	}
-	return out
-}
-
-func contentError(kind, id, state string, what []string) string {
-	if len(what) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s, but with different %s: %s", warning.ExistingID(kind, id, state), strings.Join(what, " and "), warning.AnotherID)
-}
-
-// sameInputs reports whether a request b has the inputs of an existing task a. A divided task has
-// kept only the first inputs of its request. An input can agree either as the user gave it, or as
-// it was fitted to the function's parameter.
-func sameInputs(a, b *api.Work) bool {
-	isDivided := a.DividedAfter > 0 || a.Yielded
-	lacksInputs := len(a.Inputs) < len(b.Inputs) && !isDivided
-	if a.First != b.First || len(a.Inputs) > len(b.Inputs) || lacksInputs {
+// sameInputs reports whether a request has the inputs of an existing task. A batch that the farm
+// has divided has kept only the first inputs of its request. An input can agree either as the user
+// gave it, or as the client has converted it for the function's parameter.
+func sameInputs(old, asked *api.Work) bool {
+	isDivided := old.DividedAfter > 0 || old.Yielded
+	lacksInputs := len(old.Inputs) < len(asked.Inputs) && !isDivided
+	if old.First != asked.First || len(old.Inputs) > len(asked.Inputs) || lacksInputs {
 		return false
 	}
-	// The inputs of a message can exist only in farm's own encoding, which Encoded has.
-	lacksJSON := slices.ContainsFunc(a.Inputs, func(j []byte) bool { return len(j) == 0 })
-	if lacksJSON && !slices.EqualFunc(a.Encoded, b.Encoded, bytes.Equal) {
+	// An input of a message can lack its JSON. Then only Encoded has it, in farm's own encoding.
+	lacksJSON := slices.ContainsFunc(old.Inputs, func(input []byte) bool { return len(input) == 0 })
+	if lacksJSON && !slices.EqualFunc(old.Encoded, asked.Encoded, bytes.Equal) {
 		return false
 	}
-	for i := range a.Inputs {
-		if !sameJSON(a.Inputs[i], b.Inputs[i]) && !sameJSON(mapjob.GivenInputs(a)[i], mapjob.GivenInputs(b)[i]) {
+	for i := range old.Inputs {
+		if !sameJSON(old.Inputs[i], asked.Inputs[i]) && !sameJSON(mapjob.GivenInputs(old)[i], mapjob.GivenInputs(asked)[i]) {
 			return false
 		}
 	}
@@ -231,11 +264,11 @@ func sameJSON(a, b []byte) bool {
 }
 
 // decodeJSON returns nil if the text is not valid JSON.
-func decodeJSON(text []byte) (v any) {
+func decodeJSON(text []byte) (value any) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.UseNumber()
-	if d.Decode(&v) != nil {
+	if d.Decode(&value) != nil {
 		return nil
 	}
-	return v
+	return value
 }

@@ -42,7 +42,7 @@ var notCompared = map[string]string{
 	"JobSpec.file_attributes":   "a client takes it from the existing job",
 	"JobSpec.fold_matches_keys": "the leader sets it, and a job of release 0.11 continues without it",
 	"JobSpec.leftovers":         "as in Work; the client refuses to discard the files of a job that keeps them",
-	"JobSpec.attached":          "the state has it apart from the body, see otherAttachments",
+	"JobSpec.attached":          "the state has it apart from the body, see attachmentDifferences",
 	"JobSpec.input_type":        "it follows from the program",
 	"JobSpec.signature":         "it follows from the code, and a job of release 0.11 continues without it",
 }
@@ -56,9 +56,9 @@ func TestEachFieldIsComparedForARepeatedID(t *testing.T) {
 		differs func(old, asked []byte) bool
 	}{
 		"otherWork": {&api.Work{}, func(old, asked []byte) bool { return len(otherWork(old, asked)) > 0 }},
-		"otherJob": {&api.JobSpec{}, func(old, asked []byte) bool {
+		"jobConflict": {&api.JobSpec{}, func(old, asked []byte) bool {
 			j, c := &record.Job{Body: old}, &record.OpenJob{Body: asked}
-			return otherJob(j, c) != "" || len(keptSettings(j, c)) > 0
+			return jobConflict(j, c) != "" || len(keptSettings(j, c)) > 0
 		}},
 	} {
 		described := c.message.ProtoReflect().Descriptor()

@@ -14,117 +14,139 @@ import (
 	"farm/scheduler/record"
 )
 
+// A deployment gives the namespaces of a pattern one program, of which the farm keeps several
+// versions. A service is a set of patterns that switch versions together. This file has the
+// operations on deployments, and then the rules for submissions that call a deployed method.
+
 // deploymentOperation continues OperationOf with the calls that concern deployments.
-func deploymentOperation(c *api.Call) *Operation {
-	switch op := c.Op.(type) {
+func deploymentOperation(call *api.Call) *Operation {
+	switch op := call.Op.(type) {
 	case *api.Call_Deploy:
-		shown := &api.GetDeployment{Pattern: op.Deploy.GetDeployment().GetPattern()}
-		return &Operation{Reply: getDeployment(shown, c.By), Command: func(*scheduler.State, int64) (record.Command, error) {
-			return deploy(op.Deploy)
-		}}
+		newest := &api.GetDeployment{Pattern: op.Deploy.GetDeployment().GetPattern()}
+		return &Operation{
+			Command: func(*scheduler.State, int64) (record.Command, error) { return deploy(op.Deploy) },
+			Reply:   getDeployment(newest, call.By),
+		}
 	case *api.Call_RemoveDeployment:
 		return removeDeployment(op.RemoveDeployment)
 	case *api.Call_GetDeployment:
-		return &Operation{Reply: getDeployment(op.GetDeployment, c.By)}
+		return &Operation{Reply: getDeployment(op.GetDeployment, call.By)}
 	case *api.Call_ListMethods:
-		return &Operation{Reply: listMethods(op.ListMethods.GetNamespace(), c.By)}
+		return &Operation{Reply: listMethods(op.ListMethods.GetNamespace(), call.By)}
 	case *api.Call_ListDeployments:
-		return &Operation{Reply: listDeployments(c.By)}
+		return &Operation{Reply: listDeployments(call.By)}
 	}
-	return securityOperation(c)
+	return securityOperation(call)
 }
 
-// deploy returns the command for a request. An error describes a mistake in the request.
-func deploy(q *api.Deploy) (record.Command, error) {
-	if len(q.GetOthers()) >= kinds.MaxServicePatterns {
+// deploy returns the command that deploys the pattern of a request, together with the other
+// patterns of its service. An error describes a mistake in the request.
+func deploy(req *api.Deploy) (record.Command, error) {
+	if len(req.GetOthers()) >= kinds.MaxServicePatterns {
 		return nil, fmt.Errorf("a service can have %d patterns", kinds.MaxServicePatterns)
 	}
-	c, err := deployPattern(q)
+	cmd, err := deployPattern(req)
 	if err != nil {
 		return nil, err
 	}
-	for _, other := range q.Others {
-		part, err := deployPattern(other)
+	for _, other := range req.Others {
+		otherCmd, err := deployPattern(other)
 		if err != nil {
 			return nil, err
 		}
-		c.Others = append(c.Others, *part)
+		cmd.Others = append(cmd.Others, *otherCmd)
 	}
-	return c, nil
+	return cmd, nil
 }
 
-// deployPattern converts a request without its other patterns.
-func deployPattern(q *api.Deploy) (*record.Deploy, error) {
-	v, p := q.GetDeployment(), q.GetDeployment().GetProgram()
-	if p == nil {
+// deployPattern returns the command for one pattern. It ignores req.Others.
+func deployPattern(req *api.Deploy) (*record.Deploy, error) {
+	asked := req.GetDeployment()
+	program := asked.GetProgram()
+	if program == nil {
 		return nil, errors.New("the deployment has no program")
 	}
-	work := &api.Work{Args: p.Work.GetArgs(), FileAttributes: p.Work.GetFileAttributes()}
-	task, err := Submit(&api.Submit{Kind: string(kinds.Program), Work: work, Needs: p.Needs, Attached: p.Attached,
-		Cpus: p.Cpus, Memory: p.Memory, Resources: p.Resources, Duration: p.Duration})
+	// The program is checked and converted like the submission of a task.
+	work := &api.Work{Args: program.Work.GetArgs(), FileAttributes: program.Work.GetFileAttributes()}
+	task, err := Submit(&api.Submit{Kind: string(kinds.Program), Work: work, Needs: program.Needs, Attached: program.Attached,
+		Cpus: program.Cpus, Memory: program.Memory, Resources: program.Resources, Duration: program.Duration})
 	if err != nil {
 		return nil, err
 	}
-	o := task.Options
-	// The levels become capabilities that a worker must have.
-	needs := kinds.WithLevel(kinds.WithLevel(o.Needs, kinds.MethodsLevel), kinds.DeploymentsLevel)
-	if v.Slots > 0 {
+	opts := task.Options
+	// A worker must support the feature level of each feature that the deployment uses.
+	needs := kinds.WithLevel(opts.Needs, kinds.MethodsLevel)
+	needs = kinds.WithLevel(needs, kinds.DeploymentsLevel)
+	if asked.Slots > 0 {
 		needs = kinds.WithLevel(needs, kinds.OwnSlotsLevel)
 	}
-	if a := o.Attached; a != nil {
-		a.PlainShared = nil // the copy of the bundle without file attributes, which no worker reads
-		if len(a.Program) == 1 {
-			needs = append(needs, kinds.ArchCapability(a.Program[0].Arch))
+	if attached := opts.Attached; attached != nil {
+		attached.PlainShared = nil      // the copy of the bundle without file attributes, which no worker reads
+		if len(attached.Program) == 1 { // the program was built for only one architecture
+			needs = append(needs, kinds.ArchCapability(attached.Program[0].Arch))
 		}
 	}
-	d := record.Deployment{Pattern: v.Pattern, Source: v.Source, Restores: v.Restores, Needs: slices.Compact(slices.Sorted(slices.Values(needs))),
-		Requires: o.Requires, Attached: o.Attached, Body: task.Body, Methods: v.Methods, Description: v.Description,
-		Type: v.Type, Commit: v.Commit, Slots: v.Slots}
-	return &record.Deploy{Deployment: d, Base: q.Base, Changed: q.Changed, Force: q.Force, Widens: q.Widens}, nil
+	deployment := record.Deployment{
+		Pattern:     asked.Pattern,
+		Source:      asked.Source,
+		Restores:    asked.Restores,
+		Needs:       slices.Compact(slices.Sorted(slices.Values(needs))),
+		Requires:    opts.Requires,
+		Attached:    opts.Attached,
+		Body:        task.Body,
+		Methods:     asked.Methods,
+		Description: asked.Description,
+		Type:        asked.Type,
+		Commit:      asked.Commit,
+		Slots:       asked.Slots,
+	}
+	return &record.Deploy{Deployment: deployment, Base: req.Base, Changed: req.Changed, Force: req.Force, Widens: req.Widens}, nil
 }
 
-func removeDeployment(q *api.RemoveDeployment) *Operation {
-	reply := func(*scheduler.State) *api.Reply { return deploymentReply(&api.Deployment{Pattern: q.GetPattern()}) }
-	o := Change(&record.RemoveDeployment{Pattern: q.GetPattern(), Force: q.GetForce()}, reply)
-	o.Removes = true
-	return o
+func removeDeployment(req *api.RemoveDeployment) *Operation {
+	reply := func(*scheduler.State) *api.Reply { return deploymentReply(&api.Deployment{Pattern: req.GetPattern()}) }
+	return removal(&record.RemoveDeployment{Pattern: req.GetPattern(), Force: req.GetForce()}, reply)
 }
 
-func deploymentReply(v *api.Deployment) *api.Reply {
-	return &api.Reply{Result: &api.Reply_Deployment{Deployment: v}}
+func deploymentReply(desc *api.Deployment) *api.Reply {
+	return &api.Reply{Result: &api.Reply_Deployment{Deployment: desc}}
 }
 
 // seesDeployment reports whether the caller's token applies to a whole pattern. The right for one
 // namespace is not enough, because the arguments and files of a deployment can be secrets.
 func seesDeployment(s *scheduler.State, by, pattern string) bool {
-	reader := viewer(s, by)
+	reader := readerToken(s, by)
 	return reader == nil || reader.CoversNamespace(pattern).Code == record.OK
 }
 
-func getDeployment(q *api.GetDeployment, by string) View {
+// getDeployment returns a view of one version of a deployment, with a summary of each earlier
+// version. The version 0 asks for the newest.
+func getDeployment(req *api.GetDeployment, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		if !seesDeployment(s, by, q.GetPattern()) {
-			return Failure(api.Code_DENIED, "token %s does not apply to all namespaces of %.200s", by, q.GetPattern())
+		if !seesDeployment(s, by, req.GetPattern()) {
+			return Failure(api.Code_DENIED, "token %s does not apply to all namespaces of %.200s", by, req.GetPattern())
 		}
-		versions := s.Versions(q.GetPattern())
+		versions := s.Versions(req.GetPattern())
 		if len(versions) == 0 {
-			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", q.GetPattern())
+			return Failure(api.Code_NOT_FOUND, "there is no deployment %.200s", req.GetPattern())
 		}
-		slices.Reverse(versions) // the newest comes first, and the version 0 asks for it
-		at := slices.IndexFunc(versions, func(d *record.Deployment) bool { return q.Version == 0 || d.Version == q.Version })
-		if at < 0 {
+		slices.Reverse(versions) // now the newest comes first
+		index := slices.IndexFunc(versions, func(d *record.Deployment) bool { return req.Version == 0 || d.Version == req.Version })
+		if index < 0 {
 			oldest := versions[len(versions)-1].Version
-			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", q.Pattern, q.Version, oldest, versions[0].Version)
+			return Failure(api.Code_NOT_FOUND, "deployment %s has no version %d: the farm keeps %d to %d", req.Pattern, req.Version, oldest, versions[0].Version)
 		}
-		v := deployment(versions[at], Attachments)
-		v.Description, v.Signatures = versions[at].Description, signatures(versions[at])
-		if q.Version == 0 {
-			v.Together = s.ServiceOf(versions[at]) // the patterns that switch versions together
+		version := versions[index]
+		desc := describeDeployment(version, Attachments)
+		desc.Description = version.Description
+		desc.Signatures = describeSignatures(version)
+		if req.Version == 0 {
+			desc.Together = s.ServiceOf(version)
 		}
-		for _, d := range versions[at+1:] {
-			v.Earlier = append(v.Earlier, deployment(d, attachedSizes))
+		for _, d := range versions[index+1:] {
+			desc.Earlier = append(desc.Earlier, describeDeployment(d, describeAttachmentSizes))
 		}
-		return deploymentReply(v)
+		return deploymentReply(desc)
 	}
 }
 
@@ -133,51 +155,72 @@ func listDeployments(by string) View {
 		list := &api.DeploymentList{}
 		for _, d := range s.Deployments() {
 			if seesDeployment(s, by, d.Pattern) {
-				v := deployment(d, attachedSizes)
-				v.Together = s.ServiceOf(d)
-				list.Deployments = append(list.Deployments, v)
+				desc := describeDeployment(d, describeAttachmentSizes)
+				desc.Together = s.ServiceOf(d)
+				list.Deployments = append(list.Deployments, desc)
 			}
 		}
 		return &api.Reply{Result: &api.Reply_Deployments{Deployments: list}}
 	}
 }
 
-// deployment describes a version for clients, without its description. show converts its
-// attachments.
-func deployment(d *record.Deployment, show func(*record.Attachments) *api.Attachments) *api.Deployment {
-	p := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: show(d.Attached), Work: workOf(d)}
-	showRequirements(p, d.Requires)
-	return &api.Deployment{Pattern: d.Pattern, Version: d.Version, Created: d.Created, By: d.By, Source: d.Source, Restores: d.Restores,
-		Program: p, Methods: d.Methods, Type: d.Type, Together: d.Together, Commit: d.Commit, Slots: d.Slots}
+// describeDeployment describes a version for clients. It omits the field Description, which has the
+// types and methods of the program.
+func describeDeployment(d *record.Deployment, describeAttached func(*record.Attachments) *api.Attachments) *api.Deployment {
+	program := &api.Submit{Kind: string(kinds.Program), Needs: d.Needs, Attached: describeAttached(d.Attached), Work: deploymentWork(d)}
+	addRequirements(program, d.Requires)
+	return &api.Deployment{
+		Pattern:  d.Pattern,
+		Version:  d.Version,
+		Created:  d.Created,
+		By:       d.By,
+		Source:   d.Source,
+		Restores: d.Restores,
+		Program:  program,
+		Methods:  d.Methods,
+		Type:     d.Type,
+		Together: d.Together,
+		Commit:   d.Commit,
+		Slots:    d.Slots,
+	}
 }
 
-// workOf returns the settings that a deployment adds to each call, or nil if this build cannot read
-// them.
-func workOf(d *record.Deployment) *api.Work {
-	w := &api.Work{}
-	if proto.Unmarshal(d.Body, w) != nil {
+// deploymentWork returns the settings that a deployment adds to each call, or nil if this build
+// cannot read them.
+func deploymentWork(d *record.Deployment) *api.Work {
+	work := &api.Work{}
+	if proto.Unmarshal(d.Body, work) != nil {
 		return nil
 	}
-	return w
+	return work
 }
 
-func callsMethod(s *api.Submit) bool {
-	hasOtherCode := s.Work.Source != "" || s.Work.Handler != ""
-	return kinds.CallsMethod(kinds.Target{Kind: kinds.Name(s.Kind), Call: s.Work.Call, HasOtherCode: hasOtherCode, InNamespace: s.Namespace != "", InJob: s.Job != ""})
+// callsMethod reports whether a submission calls a method of a program in a namespace.
+func callsMethod(req *api.Submit) bool {
+	hasOtherCode := req.Work.Source != "" || req.Work.Handler != ""
+	return kinds.CallsMethod(kinds.Target{
+		Kind:         kinds.Name(req.Kind),
+		Call:         req.Work.Call,
+		HasOtherCode: hasOtherCode,
+		InNamespace:  req.Namespace != "",
+		InJob:        req.Job != "",
+	})
 }
 
-// asDeployedCall returns the submission of a program if s has only the names of a namespace and of
-// a method. So cells, handlers and clients can call a deployed method.
-func asDeployedCall(s *api.Submit) *api.Submit {
-	if !callsMethod(s) || len(s.Attached.GetProgram()) > 0 {
-		return s
+// asDeployedCall completes a submission that calls a method without a program of its own: the
+// result has the kind Program, and needs a worker that can run methods. So cells, handlers and
+// clients can call a deployed method with only the names of a namespace and of the method. Other
+// submissions are returned unchanged.
+func asDeployedCall(req *api.Submit) *api.Submit {
+	if !callsMethod(req) || len(req.Attached.GetProgram()) > 0 {
+		return req
 	}
-	// WithLevel adds a capability only if the list lacks it.
-	needs := kinds.WithLevel(s.Needs, kinds.MethodsLevel)
-	if s.Kind != "" && len(needs) == len(s.Needs) { // the usual call needs no copy
-		return s
+	needs := kinds.WithLevel(req.Needs, kinds.MethodsLevel)
+	hasLevelAlready := len(needs) == len(req.Needs)
+	if req.Kind != "" && hasLevelAlready { // the usual call needs no copy
+		return req
 	}
-	call := proto.CloneOf(s)
+	call := proto.CloneOf(req)
 	call.Kind, call.Needs = string(kinds.Program), needs
 	return call
 }
@@ -185,15 +228,19 @@ func asDeployedCall(s *api.Submit) *api.Submit {
 // CheckArguments returns an error if a new call gives an argument another value than the deployment
 // of its namespace does, because the deployment's value would win. If the caller's token cannot
 // read the deployment, every value is refused, so that the caller cannot try guesses.
-func CheckArguments(s *scheduler.State, c *record.Submit, asked map[string]string, by string) error {
-	d := s.DeploymentOf(c.Namespace)
-	if d == nil || kindOf(c.Options).Name != kinds.Program || s.HolderOf(c.ID) != nil {
+func CheckArguments(s *scheduler.State, cmd *record.Submit, asked map[string]string, by string) error {
+	deployment := s.DeploymentOf(cmd.Namespace)
+	if deployment == nil || kindOf(cmd.Options).Name != kinds.Program {
 		return nil
 	}
-	fixed, isSecret := workOf(d).GetArgs(), !seesDeployment(s, by, d.Pattern)
+	if s.HolderOf(cmd.ID) != nil { // the call repeats an existing task
+		return nil
+	}
+	fixed := deploymentWork(deployment).GetArgs()
+	isSecret := !seesDeployment(s, by, deployment.Pattern)
 	for _, name := range slices.Sorted(maps.Keys(asked)) {
 		if value, isFixed := fixed[name]; isFixed && (isSecret || value != asked[name]) {
-			return fmt.Errorf(`the deployment %s sets the argument %.100q, so a call cannot: leave it out, or change it with "farm deploy"`, d.Pattern, name)
+			return fmt.Errorf(`the deployment %s sets the argument %.100q, so a call cannot: leave it out, or change it with "farm deploy"`, deployment.Pattern, name)
 		}
 	}
 	return nil

@@ -9,29 +9,32 @@ import (
 	"farm/scheduler/record"
 )
 
-// withEngineNeed makes a submission with a default engine require a worker that knows this setting
-// (kinds.EngineLevel).
-func withEngineNeed(s *api.Submit) *api.Submit {
-	if s.Work.DefaultEngine == "" {
-		return s
+// A client sends its setting FARM_ENGINE as Work.DefaultEngine. That engine runs a cell which names
+// no engine, if the namespace is private or empty.
+
+// withEngineNeed returns a submission that needs a worker which understands DefaultEngine, if that
+// field is set.
+func withEngineNeed(req *api.Submit) *api.Submit {
+	if req.Work.DefaultEngine == "" {
+		return req
 	}
-	needy := proto.CloneOf(s)
-	needy.Needs = kinds.WithLevel(s.Needs, kinds.EngineLevel)
-	return needy
+	clone := proto.CloneOf(req)
+	clone.Needs = kinds.WithLevel(req.Needs, kinds.EngineLevel)
+	return clone
 }
 
-// withEngineOf returns a repeated submission with the default engine of the existing task of its
-// loop or schedule. The scheduler compares the bytes of the two tasks, so it would otherwise refuse
-// a script that runs again with another FARM_ENGINE.
-func withEngineOf(existing *record.Submit, s *api.Submit) *api.Submit {
+// withEngineOf returns a submission with the default engine of an existing task, that of the loop
+// or schedule which the submission repeats. The scheduler compares the bytes of the two tasks, so
+// it would otherwise refuse a script that runs again with another FARM_ENGINE.
+func withEngineOf(existing *record.Submit, req *api.Submit) *api.Submit {
 	var work api.Work
-	if !taskopts.RunsCell(s) || proto.Unmarshal(existing.Body, &work) != nil {
-		return s // the scheduler reports that the tasks differ
+	if !taskopts.RunsCell(req) || proto.Unmarshal(existing.Body, &work) != nil {
+		return req // the scheduler reports that the tasks differ
 	}
-	if s.Work.DefaultEngine == work.DefaultEngine {
-		return s
+	if req.Work.DefaultEngine == work.DefaultEngine {
+		return req
 	}
-	repeated := proto.CloneOf(s)
+	repeated := proto.CloneOf(req)
 	repeated.Work.DefaultEngine = work.DefaultEngine
 	return repeated
 }

@@ -14,87 +14,130 @@ import (
 )
 
 // A fingerprint is a hash of everything that decides the result of a task. With --reuse, a task
-// takes the result of an earlier task with the same fingerprint instead of running.
+// takes the result of an earlier task with the same fingerprint instead of running. A
+// record.WorkFingerprint has three parts:
+//
+//   - Sum covers the work of the task and the settings of its job. The farm finds earlier tasks
+//     by this hash.
+//   - Declared is for commands that run in the folder of their client (--here). It covers what can
+//     differ between runs that overwrite the same outputs. It is not in Sum, so that such a run
+//     finds the earlier ones, and ends their reuse.
+//   - Terms are further conditions, such as the states of the named files. These are the files that
+//     a command names or declares, and that are not sent with the task.
 
 // AddFingerprint adds the fingerprint to the submission of a program or command of a map. It
 // returns an error if the request asks for reuse, but the task cannot have a fingerprint.
-func AddFingerprint(s *scheduler.State, c *record.Submit, q *api.Submit) error {
-	if !q.Reuse && !c.CanReuse() {
+func AddFingerprint(s *scheduler.State, cmd *record.Submit, req *api.Submit) error {
+	if !req.Reuse && !cmd.CanReuse() {
 		return nil
 	}
-	f, err := fingerprintOf(s, c, q)
+	fingerprint, err := fingerprintOf(s, cmd, req)
 	switch {
 	case err == nil:
-		f.Reuse, c.Options.Fingerprint = q.Reuse, f
-	case q.Reuse: // without a request for reuse, the task simply has no fingerprint
+		fingerprint.Reuse = req.Reuse
+		cmd.Options.Fingerprint = fingerprint
+	case req.Reuse:
 		return err
 	}
-	return nil
+	return nil // without a request for reuse, an error only leaves the task without a fingerprint
 }
 
-func fingerprintOf(s *scheduler.State, c *record.Submit, q *api.Submit) (*record.WorkFingerprint, error) {
-	job, w := s.Job(c.Job), q.Work
-	if !c.CanReuse() || !w.Divisible || job == nil {
+// fingerprintOf returns the fingerprint of a submission, or the reason why it cannot have one.
+func fingerprintOf(s *scheduler.State, cmd *record.Submit, req *api.Submit) (*record.WorkFingerprint, error) {
+	job, work := s.Job(cmd.Job), req.Work
+	isTaskOfMap := work.Divisible && job != nil
+	if !cmd.CanReuse() || !isTaskOfMap {
 		return nil, errors.New("only a program or command with one input of a map can reuse a result")
 	}
 	var spec api.JobSpec
 	if err := proto.Unmarshal(job.Body, &spec); err != nil {
 		return nil, fmt.Errorf("cannot read job %s: %w", job.ID, err)
 	}
-	// Here is set if the commands run in the folder of their client (--here). Declared is a hash of
-	// the files on which the result depends.
-	if spec.Here != nil && q.Reuse && len(w.Declared) == 0 {
+	inClientFolder := spec.Here != nil
+	declaresFiles := len(work.Declared) > 0 // a hash of the files on which the result depends
+	hasPurpose := len(work.Purpose) > 0     // a hash that is equal for command lines which differ only in options
+	if inClientFolder && req.Reuse && !declaresFiles {
 		return nil, errors.New("a command in the folder of its client can reuse a result only if it declares files")
 	}
-	f := &record.WorkFingerprint{KeepsFiles: w.KeepFiles, ForFold: spec.FoldCall != "", Terms: reuseTerms(q)}
-	k := kindOf(c.Options)
-	compared := comparedWork(w)
-	declared := fmt.Appendf(nil, "%x %x %x %x", w.Declared, w.Env, spec.Here.GetEnv(), w.Input)
-	if spec.Here != nil {
-		compared.Env, compared.Input = nil, nil // they count in f.Declared instead
+	fingerprint := &record.WorkFingerprint{KeepsFiles: work.KeepFiles, ForFold: spec.FoldCall != "", Terms: reuseTerms(req)}
+
+	// The fields that are cleared in forSum count in Declared instead.
+	forSum := comparedWork(work)
+	forDeclared := fmt.Appendf(nil, "%x %x %x %x", work.Declared, work.Env, spec.Here.GetEnv(), work.Input)
+	if inClientFolder {
+		forSum.Env, forSum.Input = nil, nil
 	}
-	// Purpose is a hash that is the same for runs which differ only in their options.
-	if len(w.Purpose) > 0 {
-		declared = fmt.Appendf(declared, " %q", w.Argv)
-		compared.Argv = nil
+	if hasPurpose {
+		forDeclared = fmt.Appendf(forDeclared, " %q", work.Argv)
+		forSum.Argv = nil
 	}
-	if len(w.Declared) > 0 || len(w.Purpose) > 0 {
-		f.Declared = chunk.HashOf(declared)
+	if declaresFiles || hasPurpose {
+		fingerprint.Declared = chunk.HashOf(forDeclared)
 	}
-	work, err := proto.MarshalOptions{Deterministic: true}.Marshal(compared)
+
+	encodedWork, err := proto.MarshalOptions{Deterministic: true}.Marshal(forSum)
 	if err != nil {
 		return nil, err
 	}
-	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(&api.Assign{Work: work, Spec: comparedSpec(&spec, k)})
-	f.Sum = chunk.HashOf(b)
-	return f, err
+	// The message Assign serves only to encode the work and the spec together.
+	workAndSpec := &api.Assign{Work: encodedWork, Spec: comparedSpec(&spec, kindOf(cmd.Options))}
+	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(workAndSpec)
+	fingerprint.Sum = chunk.HashOf(encoded)
+	return fingerprint, err
 }
 
-func reuseTerms(q *api.Submit) record.ReuseTerms {
+// comparedWork returns the work of a task without the fields that may differ between tasks with the
+// same result. A new field of Work therefore counts unless it is cleared here. The input counts
+// even if a command line uses only a part of it, because the rest can tell the repetitions of an
+// experiment apart.
+func comparedWork(work *api.Work) *api.Work {
+	work = proto.CloneOf(work)
+	work.First, work.Originals = 0, nil             // the position and the notation of the input
+	work.KeepFiles, work.Declared = false, nil      // the fingerprint has fields for them
+	work.Named, work.Host, work.Repeat = nil, "", 0 // record.ReuseTerms covers the named files and Repeat
+	work.Folders = nil                              // the first job can have created them
+	work.Exported = nil                             // it only decides whether the command starts
+	return work
+}
+
+// comparedSpec returns the settings of a job that can change the results of its tasks.
+func comparedSpec(spec *api.JobSpec, kind *kinds.Kind) *api.JobSpec {
+	switch {
+	case spec.Here != nil:
+		return &api.JobSpec{Here: &api.Here{Folder: spec.Here.Folder, Host: spec.Here.Host}}
+	case kind.Name == kinds.Command:
+		return nil
+	case spec.FoldCall != "": // a program encodes its result in the same way for all folds
+		return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, FoldCall: "any"}
+	}
+	return &api.JobSpec{Call: spec.Call, Strict: spec.Strict}
+}
+
+func reuseTerms(req *api.Submit) record.ReuseTerms {
 	var states []uint64
-	for _, file := range q.Work.GetNamed() {
+	for _, file := range req.Work.GetNamed() {
 		states = append(states, file.State)
 	}
-	return record.ReuseTerms{Named: hashOfStates(states), Repeat: q.Work.GetRepeat(), Job: q.ReuseJob}
+	return record.ReuseTerms{Named: hashOfStates(states), Repeat: req.Work.GetRepeat(), Job: req.ReuseJob}
 }
 
-// NamedFilesLeft returns the state in which an attempt has left its named files: the files that its
-// command names or declares, and that are not sent with the task. It is zero if no later task may
-// rely on it.
-func NamedFilesLeft(c *api.Complete) chunk.Hash {
-	left := c.Outcome.GetLeft()
+// NamedFilesLeft returns a hash of the states in which an attempt has left its named files. The
+// hash is zero if no later task may rely on these states.
+func NamedFilesLeft(report *api.Complete) chunk.Hash {
+	left := report.Outcome.GetLeft()
 	if left.GetUnsteady() != "" { // names a file for which another run could have another effect
 		return chunk.Hash{}
 	}
 	return hashOfStates(left.GetStates())
 }
 
-// showNamedFiles adds to the description of a task what a client with the given token needs to
-// continue its job.
-func showNamedFiles(v *api.Task, s *scheduler.State, t *record.Task, w *api.Work, by string) {
-	v.Superseded = len(w.Purpose) > 0 && s.Superseded(t)
-	hideEnvironment(w, viewer(s, by), t.By, t.Options)
-	v.Named = w.Named
+// addNamedFiles adds to the description of a task what a client needs to decide whether the result
+// is still valid: the named files, and whether a later run of the same work has superseded the
+// task. by is the ID of the client's token.
+func addNamedFiles(desc *api.Task, s *scheduler.State, task *record.Task, work *api.Work, by string) {
+	desc.Superseded = len(work.Purpose) > 0 && s.Superseded(task)
+	hideEnvironment(work, readerToken(s, by), task.By, task.Options)
+	desc.Named = work.Named
 }
 
 // hashOfStates returns zero for an empty list.
@@ -103,29 +146,4 @@ func hashOfStates(states []uint64) chunk.Hash {
 		return chunk.Hash{}
 	}
 	return chunk.HashOf(fmt.Appendf(nil, "%x", states))
-}
-
-// comparedWork returns the work of a task without the fields that may differ in one with the same
-// result. A further field of Work therefore counts until it is named here. The input counts even if
-// a command line uses only a part of it, because the rest can tell replicates apart.
-func comparedWork(w *api.Work) *api.Work {
-	w = proto.CloneOf(w)
-	w.First, w.KeepFiles, w.Declared, w.Originals = 0, false, nil, nil
-	w.Named, w.Host, w.Repeat = nil, "", 0 // record.ReuseTerms has them, apart from the fingerprint
-	w.Folders = nil                        // the first job can have created them
-	w.Exported = nil                       // it only decides whether the command starts
-	return w
-}
-
-// comparedSpec returns the settings of a job that can change the results of its tasks.
-func comparedSpec(spec *api.JobSpec, k *kinds.Kind) *api.JobSpec {
-	switch h := spec.Here; {
-	case h != nil:
-		return &api.JobSpec{Here: &api.Here{Folder: h.Folder, Host: h.Host}}
-	case k.Name == kinds.Command:
-		return nil
-	case spec.FoldCall != "": // a program encodes its result in the same way for all folds
-		return &api.JobSpec{Call: spec.Call, Strict: spec.Strict, FoldCall: "any"}
-	}
-	return &api.JobSpec{Call: spec.Call, Strict: spec.Strict}
 }

@@ -7,26 +7,33 @@ import (
 	"farm/scheduler/record"
 )
 
-// JobWorkers describes what each worker has done for a job. A worker "rests" if inputs keep failing
-// there, so that it gets only one now and then.
-func JobWorkers(s *scheduler.State, j *record.Job) (list []*api.JobWorker) {
-	for _, x := range j.Tallies {
-		list = append(list, &api.JobWorker{Id: x.Worker, Done: x.Done, Failures: x.Failures, Mean: x.Mean(), Rests: s.Rests(x.Worker, j.ID)})
+// JobWorkers describes what each worker has done for a job. Rests is the API's word for a cooldown:
+// the job's inputs keep failing on that worker, so it gets only one now and then.
+func JobWorkers(s *scheduler.State, job *record.Job) (list []*api.JobWorker) {
+	for _, tally := range job.Tallies {
+		list = append(list, &api.JobWorker{
+			Id:       tally.Worker,
+			Done:     tally.Done,
+			Failures: tally.Failures,
+			Mean:     tally.Mean(),
+			Rests:    s.Rests(tally.Worker, job.ID),
+		})
 	}
 	return list
 }
 
-// OnlyInput returns the input of a task of a map, or nil unless it has exactly one.
-func OnlyInput(t *record.Task) []byte {
-	if t.InputSpan().Count != 1 {
+// OnlyInput returns the input of a task of a map as the user gave it, or nil unless the task has
+// exactly one input.
+func OnlyInput(task *record.Task) []byte {
+	if task.InputSpan().Count != 1 {
 		return nil
 	}
-	work, err := Work(t)
+	work, err := Work(task)
 	if err != nil {
 		return nil
 	}
 	if len(work.Inputs) == 1 {
 		return mapjob.GivenInputs(work)[0]
 	}
-	return work.Input
+	return work.Input // the kinds of work without batches have their input here
 }

@@ -14,120 +14,150 @@ import (
 	"farm/scheduler/record"
 )
 
+// A kind of work is a cell, a handler, a program or a command. Package kinds states which parts a
+// task of each kind can have, such as code, an input or a command line, and kinds.Parts is a bit
+// set of these parts. This file checks submissions and jobs against their kind.
+
 // kindOf returns the kind of work of a task that a worker runs. Only the options count, because the
 // scheduler has checked the token's right against them.
-func kindOf(o *record.TaskOptions) *kinds.Kind {
-	if o == nil {
+func kindOf(opts *record.TaskOptions) *kinds.Kind {
+	if opts == nil {
 		return kinds.Of("", "")
 	}
-	return kinds.OfNeeds(o.Work, o.Needs)
+	return kinds.OfNeeds(opts.Work, opts.Needs)
 }
 
 // checkKind returns an error if the parts of a submission do not suit its kind.
-func checkKind(s *api.Submit) error {
-	w := s.Work
-	k := kinds.Of(s.Kind, w.Handler)
-	attached := attachedParts(s.Attached)
-	if w.IsMessage && slices.Contains(s.Needs, kinds.LevelCapability(kinds.ArgumentsLevel)) {
-		attached = 0 // the scheduler checks that they are only the arguments
-	}
-	// Each term is a bit for one part that the submission has.
-	err := k.Check(kinds.Code.If(w.Source != "" || w.Set != nil) | kinds.Function.If(w.Call != "") | kinds.Namespace.If(s.Namespace != "") |
-		kinds.Files.If(len(w.Files) > 0) | kinds.Batch.If(len(w.Inputs) > 0) | kinds.HandlerName.If(w.Handler != "") | kinds.Input.If(len(w.Input) > 0) |
-		kinds.Argv.If(len(w.Argv) > 0) | kinds.Env.If(len(w.Env) > 0) | kinds.KeptFiles.If(w.KeepFiles || w.KeepFailedFiles) | kinds.Grants.If(len(kinds.GrantsIn(s.Needs)) > 0) |
-		attached | k.Needs&kinds.Executables) // only the scheduler knows whether the task inherits a program
-	switch {
-	case err != nil:
+func checkKind(req *api.Submit) error {
+	kind := kinds.Of(req.Kind, req.Work.Handler)
+	// Only the scheduler knows whether the task inherits a program, so a needed program counts as
+	// present.
+	assumed := kind.Needs & kinds.Executables
+	if err := kind.Check(submittedParts(req) | assumed); err != nil {
 		return err
-	case kinds.FolderIn(s.Needs) != "" && (k.Name != kinds.Command || s.Job == ""):
+	}
+	inClientFolder := kinds.FolderIn(req.Needs) != ""
+	isCommandOfJob := kind.Name == kinds.Command && req.Job != ""
+	switch {
+	case inClientFolder && !isCommandOfJob:
 		return errors.New("only the commands of a job can run in the folder of their client")
-	case w.Handler != "":
-		return names.Name.Check("handler name", w.Handler)
-	case kinds.Hosted(s.Needs): // Hosted reports whether the needs name a handler
+	case req.Work.Handler != "":
+		return names.Name.Check("handler name", req.Work.Handler)
+	case kinds.Hosted(req.Needs): // the needs name a handler
 		return errors.New("the task needs a worker with a handler, but does not call that handler")
-	case k.Has(kinds.Argv):
-		return checkProcess(k, s)
+	case kind.Has(kinds.Argv): // a program or a command
+		return checkProcess(kind, req)
 	}
 	return nil
 }
 
+// submittedParts returns the set of the parts that a submission has.
+func submittedParts(req *api.Submit) kinds.Parts {
+	work := req.Work
+	parts := kinds.Code.If(work.Source != "" || work.Set != nil) |
+		kinds.Function.If(work.Call != "") |
+		kinds.Namespace.If(req.Namespace != "") |
+		kinds.Files.If(len(work.Files) > 0) |
+		kinds.Batch.If(len(work.Inputs) > 0) |
+		kinds.HandlerName.If(work.Handler != "") |
+		kinds.Input.If(len(work.Input) > 0) |
+		kinds.Argv.If(len(work.Argv) > 0) |
+		kinds.Env.If(len(work.Env) > 0) |
+		kinds.KeptFiles.If(work.KeepFiles || work.KeepFailedFiles) |
+		kinds.Grants.If(len(kinds.GrantsIn(req.Needs)) > 0)
+	// A message can carry large arguments as an attachment. The scheduler checks that it has no
+	// other attachments.
+	mayAttachArguments := work.IsMessage && slices.Contains(req.Needs, kinds.LevelCapability(kinds.ArgumentsLevel))
+	if mayAttachArguments {
+		return parts
+	}
+	return parts | attachedParts(req.Attached)
+}
+
 // checkProcess returns an error if no worker could start the program or command of a submission.
-func checkProcess(k *kinds.Kind, s *api.Submit) error {
-	for _, need := range kinds.GrantsIn(s.Needs) {
+func checkProcess(kind *kinds.Kind, req *api.Submit) error {
+	for _, need := range kinds.GrantsIn(req.Needs) {
 		if _, ok := kinds.GrantOf(need); !ok {
 			return fmt.Errorf("the task needs the invalid grant %s: use network, read:NAME or write:NAME", names.Quote(need))
 		}
 	}
-	switch w := s.Work; {
-	case s.Namespace != "":
-		return checkMethod(s)
-	case len(w.Inputs) > 1 && (w.KeepFiles || s.Attached.GetInput() != nil):
-		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(w.Inputs))
-	case len(w.Folders) > argv.MaxFolders:
-		return fmt.Errorf("the task names %d folders, the limit is %d", len(w.Folders), argv.MaxFolders)
-	case !k.Has(kinds.Executables):
-		return cmp.Or(argv.Check(w.Argv), argv.CheckEnv(w.Env), argv.CheckNames(w.Exported), checkNotHidden(w.Env))
-	case w.Call != "" && len(w.Argv) > 0:
-		return fmt.Errorf("the task calls the function %s, so it cannot have arguments for the function main", names.Quote(w.Call))
-	case w.Call == "" && len(w.Inputs) > 0:
+	switch work := req.Work; {
+	case req.Namespace != "":
+		return checkMethod(req)
+	case len(work.Inputs) > 1 && (work.KeepFiles || req.Attached.GetInput() != nil):
+		return fmt.Errorf("the task has %d inputs, but one with input files or output files can have only one", len(work.Inputs))
+	case len(work.Folders) > argv.MaxFolders:
+		return fmt.Errorf("the task names %d folders, the limit is %d", len(work.Folders), argv.MaxFolders)
+	case !kind.Has(kinds.Executables): // a command; the later cases are for programs
+		return cmp.Or(argv.Check(work.Argv), argv.CheckEnv(work.Env), argv.CheckNames(work.Exported), checkNotHidden(work.Env))
+	case work.Call != "" && len(work.Argv) > 0:
+		return fmt.Errorf("the task calls the function %s, so it cannot have arguments for the function main", names.Quote(work.Call))
+	case work.Call == "" && len(work.Inputs) > 0:
 		return errors.New("the task has inputs, but names no function of its program")
 	}
-	return argv.Check(append([]string{"program"}, s.Work.Argv...))
+	// The Argv of a program lacks the name with which a command line begins.
+	return argv.Check(append([]string{"program"}, req.Work.Argv...))
 }
 
-// checkMethod is checkProcess for a program with a namespace.
-func checkMethod(s *api.Submit) error {
-	w, need := s.Work, kinds.LevelCapability(kinds.MethodsLevel)
-	// The inputs of a message are the arguments of one call.
-	calls := len(w.Inputs)
-	if w.IsMessage {
+// checkMethod is checkProcess for a program with a namespace, which can only call a method.
+func checkMethod(req *api.Submit) error {
+	work := req.Work
+	calls := len(work.Inputs)
+	if work.IsMessage { // the inputs of a message are the arguments of one call
 		calls = 1
 	}
-	switch err := kinds.CheckMethod(w.Call, s.Job, calls); {
-	case err != nil:
+	if err := kinds.CheckMethod(work.Call, req.Job, calls); err != nil {
 		return err
-	case !slices.Contains(s.Needs, need):
+	}
+	if need := kinds.LevelCapability(kinds.MethodsLevel); !slices.Contains(req.Needs, need) {
 		return fmt.Errorf("a task that calls a method must need %s", need)
-	case len(w.Argv) > 0, s.Reuse, w.ReadAt != 0, !w.IsMessage && s.Attached.GetInput() != nil:
+	}
+	hasInputFiles := !work.IsMessage && req.Attached.GetInput() != nil // a message has its arguments there
+	readsEarlierState := work.ReadAt != 0
+	if len(work.Argv) > 0 || hasInputFiles || req.Reuse || readsEarlierState {
 		return errors.New("the call of a method has no command line, no input files, no reused result and no earlier state")
 	}
 	return nil
 }
 
 // addKind states the kind of a submission in its options, and adds the capability that it needs.
-func addKind(o *record.TaskOptions, s *api.Submit) {
-	k := kinds.Of(s.Kind, s.Work.Handler)
-	o.Work = k.Stated()
-	if need := k.Capability(s.Work.Handler); need != "" {
-		o.Needs = append(slices.Clone(o.Needs), need)
-		slices.Sort(o.Needs)
-		o.Needs = slices.Compact(o.Needs)
+func addKind(opts *record.TaskOptions, req *api.Submit) {
+	kind := kinds.Of(req.Kind, req.Work.Handler)
+	opts.Work = kind.Stated()
+	if need := kind.Capability(req.Work.Handler); need != "" {
+		opts.Needs = append(slices.Clone(opts.Needs), need)
+		slices.Sort(opts.Needs)
+		opts.Needs = slices.Compact(opts.Needs)
 	}
 }
 
 // checkJobKind returns an error unless a job can have this kind of tasks.
 func checkJobKind(spec *api.JobSpec) error {
-	k := kinds.Of(spec.Kind, spec.Handler)
-	parts := kinds.Function.If(spec.Call != "") | kinds.HandlerName.If(spec.Handler != "") | k.Needs&kinds.Input |
-		kinds.Argv.If(len(spec.Argv) > 0) | kinds.KeptFiles.If(spec.KeepFiles) | attachedParts(spec.Attached)
-	switch err := k.CheckKnown(); {
+	kind := kinds.Of(spec.Kind, spec.Handler)
+	assumed := kind.Needs & kinds.Input // the tasks bring their inputs later
+	parts := kinds.Function.If(spec.Call != "") |
+		kinds.HandlerName.If(spec.Handler != "") |
+		kinds.Argv.If(len(spec.Argv) > 0) |
+		kinds.KeptFiles.If(spec.KeepFiles) |
+		attachedParts(spec.Attached) | assumed
+	switch err := kind.CheckKnown(); {
 	case err != nil:
 		return err
-	case spec.Here != nil && k.Name != kinds.Command:
+	case spec.Here != nil && kind.Name != kinds.Command:
 		return errors.New("only commands can run in the folder of their client")
 	case spec.Here != nil:
-		return cmp.Or(here.Check(spec.Here), k.Check(parts))
+		return cmp.Or(here.Check(spec.Here), kind.Check(parts))
 	case spec.Handler != "" && !record.ValidName(spec.Handler):
 		return names.Name.Check("handler name", spec.Handler)
 	}
-	return k.Check(parts)
+	return kind.Check(parts)
 }
 
 // mapInputs returns the inputs of a task of a job. For kinds of work without batches, the single
 // input is in Work.Input.
-func mapInputs(w *api.Work) [][]byte {
-	if w.Divisible && len(w.Input) > 0 {
-		return [][]byte{w.Input}
+func mapInputs(work *api.Work) [][]byte {
+	if work.Divisible && len(work.Input) > 0 { // Divisible is set for all tasks of a map
+		return [][]byte{work.Input}
 	}
-	return w.Inputs
+	return work.Inputs
 }

@@ -18,8 +18,8 @@ import (
 // Otherwise Leftovers is LEFTOVERS_KEEP if they are kept by default. The method KeepsFiles is true
 // in both cases.
 
-// sameFileChoice reports whether two requests agree about the created files. The default suits both
-// other choices.
+// sameFileChoice reports whether two requests agree about keeping the created files. The default
+// agrees with both explicit choices.
 func sameFileChoice(a, b *api.Work) bool {
 	if a.KeepFailedFiles != b.KeepFailedFiles {
 		return false
@@ -29,44 +29,44 @@ func sameFileChoice(a, b *api.Work) bool {
 	return bothOrNeitherAsk || bothKeep
 }
 
-// differsOnlyInDefault reports whether two encoded Work messages are equal, except that one has the
-// default for files.
-func differsOnlyInDefault(old, asked []byte) bool {
-	var a, b api.Work
-	if proto.Unmarshal(old, &a) != nil || proto.Unmarshal(asked, &b) != nil || !sameFileChoice(&a, &b) {
+// differsOnlyInDefault reports whether two encoded Work messages are equal, except that one of them
+// may leave the choice of keeping files to the default.
+func differsOnlyInDefault(oldBody, askedBody []byte) bool {
+	var old, asked api.Work
+	if proto.Unmarshal(oldBody, &old) != nil || proto.Unmarshal(askedBody, &asked) != nil || !sameFileChoice(&old, &asked) {
 		return false
 	}
-	b.KeepFiles, b.Leftovers = a.KeepFiles, a.Leftovers
-	return proto.Equal(&a, &b)
+	asked.KeepFiles, asked.Leftovers = old.KeepFiles, old.Leftovers
+	return proto.Equal(&old, &asked)
 }
 
 // MarkDefaultFiles records in a report that its files are kept only by default, and how much space
 // such files may take. It does nothing if the task has asked to keep its files.
-func MarkDefaultFiles(s *scheduler.State, c *record.Complete, space uint64) {
-	t := s.Task(c.Task)
-	if t == nil || t.State != record.Running || s.Level < since.DefaultFiles {
+func MarkDefaultFiles(s *scheduler.State, report *record.Complete, space uint64) {
+	task := s.Task(report.Task)
+	if task == nil || task.State != record.Running || s.Level < since.DefaultFiles {
 		return
 	}
-	// Lent has the fields of Work that a message inherits from its step or loop. Concatenated
-	// protobuf messages decode as one, in which the later fields win.
-	merged := slices.Concat(s.WorkingCopyOf(t).Lent, t.ReadBody())
+	// A message can inherit the choice. Lent has the fields of Work that it gets from its step or
+	// loop. Concatenated protobuf messages decode as one, in which the later fields win.
+	merged := slices.Concat(s.WorkingCopyOf(task).Lent, task.ReadBody())
 	var work api.Work
 	if proto.Unmarshal(merged, &work) == nil && !work.KeepFiles {
-		c.DefaultSpace = space
+		report.DefaultSpace = space
 	}
 }
 
 // AskForDefaultFiles returns the body of a task for a worker of release 0.11, which keeps files
 // only on request. It turns the default into such a request, except for a task in a namespace and
 // for a batch of several inputs. A batch cannot have KeepFiles.
-func AskForDefaultFiles(s *scheduler.State, t *record.Task, body []byte) []byte {
+func AskForDefaultFiles(s *scheduler.State, task *record.Task, body []byte) []byte {
 	var work api.Work
-	if t.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {
+	if task.Namespace != "" || proto.Unmarshal(body, &work) != nil || len(work.Inputs) > 1 {
 		return body
 	}
-	var spec api.JobSpec
-	if j := s.Job(t.Job); j != nil && work.Leftovers == api.Leftovers_LEFTOVERS_UNSTATED {
-		_ = proto.Unmarshal(j.Body, &spec) // the worker reports a job that cannot be read
+	var spec api.JobSpec // stays empty unless the task leaves the choice to its job
+	if job := s.Job(task.Job); job != nil && work.Leftovers == api.Leftovers_LEFTOVERS_UNSTATED {
+		_ = proto.Unmarshal(job.Body, &spec) // the worker reports a job that cannot be read
 	}
 	if !work.KeepsFiles() && !spec.KeepsFiles() {
 		return body

@@ -19,16 +19,16 @@ const (
 	MaxListed       = 1000    // tasks in one answer
 	DefaultListed   = 100     // tasks in one answer if the request has no limit
 	MaxListBytes    = 4 << 20 // approximate size of the tasks in one answer
-	livePrefix      = "live." // prefix of a list position among the unfinished tasks
+	livePrefix      = "live." // begins a position (ListTasks.From) among the live, that is, unfinished tasks
 	maxFinishedRead = 1000    // finished tasks that are read for one answer, so that the state is not locked for long
 	maxLiveRead     = 2000    // unfinished tasks that are read for one answer; they are in memory
 )
 
-// tasks returns the tasks that match a request. Unfinished tasks come first, in the order of
-// submission. Finished tasks follow, the newest first. An error describes a mistake in the
-// request.
-func tasks(s *scheduler.State, q *api.ListTasks, namespaces *group.Filter) (*api.TaskList, error) {
-	l := lister{q: q, namespaces: namespaces, limit: int(q.Limit), list: &api.TaskList{}}
+// collectTasks returns one page of the tasks that match a request. Unfinished tasks come first, in
+// the order of submission. Finished tasks follow, the newest first. TaskList.Next is the position
+// at which the next page begins. An error describes a mistake in the request.
+func collectTasks(s *scheduler.State, req *api.ListTasks, namespaces *group.Filter) (*api.TaskList, error) {
+	l := lister{req: req, namespaces: namespaces, limit: int(req.Limit), list: &api.TaskList{}}
 	if l.limit == 0 {
 		l.limit = DefaultListed
 	}
@@ -40,111 +40,129 @@ func tasks(s *scheduler.State, q *api.ListTasks, namespaces *group.Filter) (*api
 
 // lister creates one list of tasks.
 type lister struct {
-	q          *api.ListTasks
+	req        *api.ListTasks
 	namespaces *group.Filter
 	limit      int
 	list       *api.TaskList
-	size       int
+	size       int // bytes of the tasks in list
 }
 
-// run adds unfinished tasks, unless the request continues a list behind them. Then it adds
-// finished tasks.
-func (l *lister) run(s *scheduler.State) (err error) {
-	queued, running := record.Queued.String(), record.Running.String()
-	liveOnly := l.q.State == queued || l.q.State == running
-	from := l.q.From
-	// An empty position begins with the unfinished tasks.
-	if rest, live := strings.CutPrefix(from, livePrefix); live || from == "" {
-		from = ""
-		if liveOnly || l.q.State == "" {
-			if done, err := l.addLive(s, rest); err != nil || !done {
-				return err
-			}
+// run adds unfinished tasks, unless the request continues a list behind them. If the page has
+// reached their end, run goes on with the finished tasks.
+func (l *lister) run(s *scheduler.State) error {
+	onlyLive := l.req.State == record.Queued.String() || l.req.State == record.Running.String()
+	wantsLive := onlyLive || l.req.State == ""
+
+	livePosition, continuesLive := strings.CutPrefix(l.req.From, livePrefix)
+	startsWithLive := continuesLive || l.req.From == ""
+	if startsWithLive && wantsLive {
+		if reachedEnd, err := l.addLive(s, livePosition); err != nil || !reachedEnd {
+			return err
 		}
 	}
-	if liveOnly {
+	if onlyLive {
 		return nil
 	}
-	maxRead := maxFinishedRead
-	if l.full() { // read nothing, and only get the position for the next request
-		maxRead = 0
+	if startsWithLive {
+		return l.addFinished(s, "")
 	}
-	l.list.Next, err = s.FinishedFrom(from, maxRead, func(t *record.Task) bool {
-		if l.matches(t) {
-			l.add(s, t)
-		}
-		return !l.full()
-	})
-	return err
+	return l.addFinished(s, l.req.From)
 }
 
 // errPosition means that a request continues a list at an invalid position.
 var errPosition = errors.New("invalid position: use the one from the previous answer")
 
-// addLive adds unfinished tasks that follow the given position. It reports whether the list now
-// has all of them.
-func (l *lister) addLive(s *scheduler.State, position string) (all bool, err error) {
-	var after uint64
+// addLive adds the unfinished tasks that follow a position, which is a Task.Order in decimal, or
+// empty for the start. It reports whether it has reached the last unfinished task.
+func (l *lister) addLive(s *scheduler.State, position string) (reachedEnd bool, err error) {
+	var afterOrder uint64
 	if position != "" {
-		if after, err = strconv.ParseUint(position, 10, 64); err != nil {
+		if afterOrder, err = strconv.ParseUint(position, 10, 64); err != nil {
 			return false, errPosition
 		}
 	}
-	last, more := s.LiveFrom(after, maxLiveRead, func(t *record.Task) bool {
-		if l.matches(t) {
-			l.add(s, t)
-		}
-		return !l.full()
-	})
+	lastOrder, more := s.LiveFrom(afterOrder, maxLiveRead, func(task *record.Task) bool { return l.visit(s, task) })
 	l.list.Next = ""
 	if more {
-		l.list.Next = livePrefix + strconv.FormatUint(last, 10)
+		l.list.Next = livePrefix + strconv.FormatUint(lastOrder, 10)
 	}
 	return !more, nil
+}
+
+// addFinished adds finished tasks from a position on. The empty position is the newest task.
+func (l *lister) addFinished(s *scheduler.State, position string) (err error) {
+	maxRead := maxFinishedRead
+	if l.full() { // read nothing, and only get the position for the next request
+		maxRead = 0
+	}
+	l.list.Next, err = s.FinishedFrom(position, maxRead, func(task *record.Task) bool { return l.visit(s, task) })
+	return err
+}
+
+// visit adds a task if it matches, and reports whether the page has room for more.
+func (l *lister) visit(s *scheduler.State, task *record.Task) (hasRoom bool) {
+	if l.matches(task) {
+		l.add(s, task)
+	}
+	return !l.full()
 }
 
 func (l *lister) full() bool { return len(l.list.Tasks) >= l.limit || l.size >= MaxListBytes }
 
 // matches reports whether a task matches the request.
-func (l *lister) matches(t *record.Task) bool {
-	q := l.q
+func (l *lister) matches(task *record.Task) bool {
+	req := l.req
+	byJob, byState := req.Job != "", req.State != ""
 	switch {
-	case q.State != "" && q.State != t.State.String(), !l.namespaces.Accepts(t.Namespace), q.Job != "" && q.Job != t.Job,
-		q.Queue != "" && q.Queue != queueOf(t), q.Parent != "" && q.Parent != t.Parent, q.By != "" && q.By != t.By:
+	case byState && req.State != task.State.String(),
+		!l.namespaces.Accepts(task.Namespace),
+		byJob && req.Job != task.Job,
+		req.Queue != "" && req.Queue != queueOf(task),
+		req.Parent != "" && req.Parent != task.Parent,
+		req.By != "" && req.By != task.By:
 		return false
-	case t.Outdated(): // another task replaced it, because its change no longer fit
+	case task.Outdated(): // a change for an older version of its namespace, which its client has submitted again
 		return false
-	// Some tasks show only in lists that select a job or a state. A task that was skipped because
-	// earlier jobs lack results has not failed itself, so a list by state shows it only with its
-	// job.
-	case !t.Handling.ListedFor(q.Job != "", q.State != ""), t.OnlySkipped() && q.State != "" && q.Job == "":
+	case !task.Handling.ListedFor(byJob, byState): // a dismissed failure shows only in the unfiltered list of its job
 		return false
-	case q.Key == "" && len(q.Needs) == 0:
-		return true
-	case t.Options == nil || q.Key != "" && q.Key != t.Options.Key:
+	case task.OnlySkipped() && byState && !byJob: // it has not failed itself: earlier jobs lack results
 		return false
 	}
-	for _, n := range q.Needs {
-		if !slices.Contains(t.Options.Needs, n) {
+	return l.matchesOptions(task.Options)
+}
+
+// matchesOptions reports whether the options of a task, which can be nil, have the key and all the
+// needs of the request.
+func (l *lister) matchesOptions(opts *record.TaskOptions) bool {
+	if opts == nil {
+		return l.req.Key == "" && len(l.req.Needs) == 0
+	}
+	if l.req.Key != "" && l.req.Key != opts.Key {
+		return false
+	}
+	for _, need := range l.req.Needs {
+		if !slices.Contains(opts.Needs, need) {
 			return false
 		}
 	}
 	return true
 }
 
-func (l *lister) add(s *scheduler.State, t *record.Task) {
-	v, size := ListedTask(t, l.q.Brief)
-	v.Waiting, v.Alone = s.WaitsFor(t), t.RunsAlone(s.Level)
-	l.list.Tasks, l.size = append(l.list.Tasks, v), l.size+size
+func (l *lister) add(s *scheduler.State, task *record.Task) {
+	desc, size := ListedTask(task, l.req.Brief)
+	desc.Waiting = s.WaitsFor(task)
+	desc.Alone = task.RunsAlone(s.Level)
+	l.list.Tasks = append(l.list.Tasks, desc)
+	l.size += size
 }
 
 // ListedTask returns the description of a task for a list, and its size in bytes. A brief one has
 // no results and no output.
-func ListedTask(t *record.Task, brief bool) (v *api.Task, size int) {
-	v = Task(t)
+func ListedTask(task *record.Task, brief bool) (desc *api.Task, size int) {
+	desc = Task(task)
 	if brief {
-		v.Value, v.ValueShown, v.Results, v.Stdout, v.Stderr = nil, nil, nil, nil, nil
-		v.StdoutEnd, v.StderrEnd, v.Exact = nil, nil, nil
+		desc.Value, desc.ValueShown, desc.Results, desc.Exact = nil, nil, nil, nil
+		desc.Stdout, desc.Stderr, desc.StdoutEnd, desc.StderrEnd = nil, nil, nil, nil
 	}
-	return v, proto.Size(v)
+	return desc, proto.Size(desc)
 }

@@ -1,7 +1,6 @@
 package apiconv
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 
@@ -16,120 +15,126 @@ import (
 
 // The loop history keeps what the rounds of a loop have printed, their values, and their files.
 // Protobuf calls it the journal. Files "give way" when the farm removes them for lack of space,
-// after a client has received them.
+// after a client has received them. The history also notes each change that other work makes to
+// the namespaces of the loop, which is called steering.
 
-// addLoopHistory adds the output, values and files of a loop's rounds. The query can be nil.
-func addLoopHistory(v *api.Step, s *scheduler.State, token *record.Token, q *api.JournalQuery) {
-	if v.Rounds == 0 { // a step that is no loop
+// addLoopHistory adds the newest value, the warnings and the sizes of a loop's history to the
+// description of the loop. A query, which can be nil, asks for output, values and files too.
+func addLoopHistory(desc *api.Step, s *scheduler.State, token *record.Token, query *api.JournalQuery) {
+	if desc.Rounds == 0 { // a step that is no loop
 		return
 	}
-	j := s.LoopHistory(v.Id, token, record.LoopHistoryQuery{
-		Output: q.GetOutput(), FromEntry: q.GetFromEntry(), LastEntries: q.GetLastEntries(),
-		Series: q.GetSeries(), Files: q.GetFiles(), FromBundle: q.GetFromBundle(),
+	history := s.LoopHistory(desc.Id, token, record.LoopHistoryQuery{
+		Output: query.GetOutput(), FromEntry: query.GetFromEntry(), LastEntries: query.GetLastEntries(),
+		Series: query.GetSeries(), Files: query.GetFiles(), FromBundle: query.GetFromBundle(),
 	})
-	// Such an entry describes a change of the loop's namespaces by other work.
-	isChange := func(e record.LoopHistoryEntry) bool { return e.Kind == record.EntryChanged }
-	for _, e := range j.Warnings {
-		if isChange(e) {
-			v.Steering = append(v.Steering, e.Text)
+	// The history has the steering among its warnings, but the description has a field for it.
+	isSteering := func(entry record.LoopHistoryEntry) bool { return entry.Kind == record.EntryChanged }
+	for _, entry := range history.Warnings {
+		if isSteering(entry) {
+			desc.Steering = append(desc.Steering, entry.Text)
 		}
 	}
-	j.Warnings = slices.DeleteFunc(j.Warnings, isChange)
-	if !q.GetKnowsChanges() { // the client would print them as standard output
-		j.Output = slices.DeleteFunc(j.Output, isChange)
+	history.Warnings = slices.DeleteFunc(history.Warnings, isSteering)
+	if !query.GetKnowsChanges() { // an older client would print these entries as standard output
+		history.Output = slices.DeleteFunc(history.Output, isSteering)
 	}
-	v.Value, v.ValueRound, v.Warnings = text.Valid(j.Value), j.ValueRound, loopEntries(j.Warnings)
-	addSpace(v, j)
-	if q == nil {
-		return
+	desc.Value, desc.ValueRound = text.Valid(history.Value), history.ValueRound
+	desc.Warnings = describeLoopEntries(history.Warnings)
+	addLoopSpace(desc, history)
+	if query != nil {
+		desc.Journal = describeJournal(desc, history, query)
 	}
-	v.Journal = &api.LoopJournal{
-		Output: loopEntries(j.Output), FirstEntry: j.FirstEntry, NextEntry: j.NextEntry, MoreOutput: j.MoreOutput,
-		NextBundle: j.NextBundle, MoreFiles: j.MoreBundles, LacksFiles: j.LacksFiles && v.KeepsFiles,
-		Id: []byte(j.Space.ID), ReceivedBundles: j.Space.Received, GaveWay: j.Space.GaveWay,
+}
+
+// describeJournal returns the output, values and files for which a query has asked.
+func describeJournal(loop *api.Step, history *record.LoopHistory, query *api.JournalQuery) *api.LoopJournal {
+	journal := &api.LoopJournal{
+		Id:     []byte(history.Space.ID),
+		Output: describeLoopEntries(history.Output), MoreOutput: history.MoreOutput,
+		FirstEntry: history.FirstEntry, NextEntry: history.NextEntry,
+		NextBundle: history.NextBundle, MoreFiles: history.MoreBundles, LacksFiles: history.LacksFiles && loop.KeepsFiles,
+		ReceivedBundles: history.Space.Received, GaveWay: history.Space.GaveWay,
 	}
 	// If the first rounds have no history (BeginsLate), a FirstEntry of at least 1 tells the client
 	// that output was dropped, and the client shows a note. A client that follows a loop asks from
 	// entry 0 until it gets an entry, and must show that note only once.
-	asksAgain := len(j.Output) == 0 && v.State == record.Running.String()
-	if q.Output && q.FromEntry == 0 && j.BeginsLate && !asksAgain {
-		v.Journal.FirstEntry = max(j.FirstEntry, 1)
+	asksFromStart := query.Output && query.FromEntry == 0
+	willAskAgain := len(history.Output) == 0 && loop.State == record.Running.String()
+	if history.BeginsLate && asksFromStart && !willAskAgain {
+		journal.FirstEntry = max(history.FirstEntry, 1)
 	}
-	for _, b := range j.Bundles {
-		files := &api.LoopFiles{Number: b.Number, Round: b.Round, Namespace: b.Namespace, Files: transfer.EncodeManifest(&b.Files)}
-		v.Journal.Files = append(v.Journal.Files, files)
+	for _, bundle := range history.Bundles {
+		files := &api.LoopFiles{Number: bundle.Number, Round: bundle.Round, Namespace: bundle.Namespace, Files: transfer.EncodeManifest(&bundle.Files)}
+		journal.Files = append(journal.Files, files)
 	}
-	if q.Series {
-		addSeries(v.Journal, j)
+	if query.Series {
+		addSeries(journal, history)
 	}
+	return journal
 }
 
-// addSpace adds the sizes of a loop's files and output. A loop can have files although its present
-// code keeps none.
-func addSpace(v *api.Step, j *record.LoopHistory) {
-	v.FileBytes, v.FilesGaveWayRound, v.OutputBytes = j.FileBytes, j.Space.GaveWayRound, j.Space.OutputBytes
-	if v.KeepsFiles {
-		v.FilesLostRound = j.LostRound
-	}
-}
-
-// loopsBySpace returns the loops of State.LoopsBySpace with the figures of their space.
-func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, limit int) (list []*api.Step) {
-	size := 0
-	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {
-		x := s.StepInfo(id, nil)
-		v := step(x)
-		addSpace(v, s.LoopHistory(id, nil, record.LoopHistoryQuery{}))
-		if size < maxLoopListBytes {
-			v.Namespaces = x.Group
-		}
-		size += proto.Size(v)
-		list = append(list, v)
-	}
-	return list
-}
-
-// LargestLoops returns some loops that a token sees, and that keep the most files. The token can be
-// nil.
-func LargestLoops(s *scheduler.State, token *record.Token, limit int) []*api.Step {
-	return loopsBySpace(s, token, false, limit)
-}
-
-func listFinishedLoops(by string) View {
-	return func(s *scheduler.State) *api.Reply {
-		list := &api.LoopList{Finished: loopsBySpace(s, s.Token(by), true, maxFinishedLoops)}
-		return &api.Reply{Result: &api.Reply_Loops{Loops: list}}
-	}
-}
-
-// receiveFiles returns the command for ChangeStep_RECEIVE.
-func receiveFiles(q *api.ChangeStep) record.Command {
-	return &record.ReceiveFiles{Loop: q.GetId(), LoopHistory: string(q.GetJournal()), NextBundle: q.GetNextBundle()}
-}
-
-func addSeries(v *api.LoopJournal, j *record.LoopHistory) {
-	for i, round := range j.SeriesRounds {
-		if value, err := strconv.ParseFloat(j.SeriesValues[i], 64); err == nil {
-			v.SeriesRounds, v.SeriesValues = append(v.SeriesRounds, round), append(v.SeriesValues, value)
+// addSeries adds the numbers that the rounds of a loop have returned, for a chart.
+func addSeries(journal *api.LoopJournal, history *record.LoopHistory) {
+	for i, round := range history.SeriesRounds {
+		if value, err := strconv.ParseFloat(history.SeriesValues[i], 64); err == nil {
+			journal.SeriesRounds = append(journal.SeriesRounds, round)
+			journal.SeriesValues = append(journal.SeriesValues, value)
 		}
 	}
 }
 
-func loopEntries(list []record.LoopHistoryEntry) (entries []*api.LoopEntry) {
+func describeLoopEntries(list []record.LoopHistoryEntry) (entries []*api.LoopEntry) {
 	for _, e := range list {
 		entries = append(entries, &api.LoopEntry{Round: e.Round, Kind: e.Kind, Namespace: e.Scope.Namespace, Text: []byte(e.Text)})
 	}
 	return entries
 }
 
-// retryLoop returns the command for ChangeStep_RESUME.
-func retryLoop(s *scheduler.State, id, by string) (record.Command, error) {
-	c, r := s.RetryOfLoop(id, by)
-	switch r.Code {
-	case record.OK:
-		return c, nil
-	case record.Denied:
-		return nil, &transfer.RefusedError{Err: &api.Error{Code: api.Code_DENIED, Message: r.Detail}}
+// addLoopSpace adds the sizes of a loop's files and output. A loop can have files although its
+// present code keeps none.
+func addLoopSpace(desc *api.Step, history *record.LoopHistory) {
+	desc.FileBytes, desc.OutputBytes = history.FileBytes, history.Space.OutputBytes
+	desc.FilesGaveWayRound = history.Space.GaveWayRound
+	if desc.KeepsFiles {
+		desc.FilesLostRound = history.LostRound
 	}
-	return nil, errors.New(r.Detail)
+}
+
+// loopsBySpace describes the loops that a token sees and whose histories take the most space, the
+// largest first.
+func loopsBySpace(s *scheduler.State, token *record.Token, onlyFinished bool, limit int) (list []*api.Step) {
+	size := 0
+	for _, id := range s.LoopsBySpace(token, onlyFinished, limit) {
+		info := s.StepInfo(id, nil) // no token is needed, because LoopsBySpace has checked it
+		desc := describeStep(info)
+		addLoopSpace(desc, s.LoopHistory(id, nil, record.LoopHistoryQuery{}))
+		if size < maxLoopListBytes {
+			desc.Namespaces = info.Group
+		}
+		size += proto.Size(desc)
+		list = append(list, desc)
+	}
+	return list
+}
+
+// LargestLoops describes the running or finished loops that keep the most files. It leaves out
+// those that the token does not see. A nil token sees all.
+func LargestLoops(s *scheduler.State, token *record.Token, limit int) []*api.Step {
+	const onlyFinished = false
+	return loopsBySpace(s, token, onlyFinished, limit)
+}
+
+func listFinishedLoops(by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		const onlyFinished = true
+		list := &api.LoopList{Finished: loopsBySpace(s, s.Token(by), onlyFinished, maxFinishedLoops)}
+		return &api.Reply{Result: &api.Reply_Loops{Loops: list}}
+	}
+}
+
+// receiveFiles returns the command that records that a client has received a loop's files up to a
+// bundle, so that they may give way.
+func receiveFiles(req *api.ChangeStep) record.Command {
+	return &record.ReceiveFiles{Loop: req.GetId(), LoopHistory: string(req.GetJournal()), NextBundle: req.GetNextBundle()}
 }

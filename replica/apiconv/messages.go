@@ -8,7 +8,9 @@ import (
 )
 
 // A message is a task that one namespace sends to another. ListMessages tells a client whether the
-// messages that its work has caused are still due, and which ones have failed.
+// messages that its work has caused are still due, that is, unfinished, and which ones have failed.
+// The client asks in two ways: by origins, which are its own tasks that have caused messages, and
+// by the namespaces that receive messages.
 
 // Limits of ListMessages.
 const (
@@ -19,89 +21,101 @@ const (
 
 // listMessages returns a view of the messages that are due or have failed, for the token with the
 // given ID.
-func listMessages(q *api.ListMessages, by string) View {
+func listMessages(req *api.ListMessages, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		if len(q.GetOrigins())+len(q.GetNamespaces()) > MaxListed {
+		if len(req.GetOrigins())+len(req.GetNamespaces()) > MaxListed {
 			return Failure(api.Code_LIMIT, "one request can ask for the messages of %d tasks or namespaces", MaxListed)
 		}
-		token, list := s.Token(by), &api.MessageList{}
-		for _, id := range q.GetOrigins() {
-			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(id)).Code != record.OK {
-				return Failure(api.Code_DENIED, "token %s does not apply to task %s", by, id)
+		token := s.Token(by)
+		list := &api.MessageList{}
+		for _, origin := range req.GetOrigins() {
+			if token != nil && !token.Unrestricted() && token.CoversTask(s.Task(origin)).Code != record.OK {
+				return Failure(api.Code_DENIED, "token %s does not apply to task %s", by, origin)
 			}
-			live, failed, expired := s.MessagesFrom(id, maxFailedMessages-len(list.Failed))
-			list.Due += uint64(live)
-			addFailedMessages(list, failed, token)
-			// The farm has failed messages of this task that it no longer keeps.
-			if expired && len(list.Failed) < maxFailedMessages {
-				list.Failed = append(list.Failed, namelessFailure("the farm no longer keeps this failed message of task "+id))
-			}
+			addMessagesFrom(list, s, origin, token)
 		}
-		if list.Due > 0 {
-			list.Blocked = uint64(s.MessageQueries().Blocked(q.GetOrigins()))
+		if list.Due > 0 { // count the due messages that wait in farm.Wait
+			list.Blocked = uint64(s.MessageQueries().Blocked(req.GetOrigins()))
 		}
-		addMessagesWithFiles(list, q, s.MessageQueries(), token)
-		for _, name := range q.GetNamespaces() {
-			if s.PermitsNamespace(by, name).Code != record.OK {
+		addMessagesWithFiles(list, req, s.MessageQueries(), token)
+		for _, namespace := range req.GetNamespaces() {
+			if s.PermitsNamespace(by, namespace).Code != record.OK {
 				continue
 			}
-			// Readers see no effect of the unfinished tasks of this namespace.
-			if hidesTasks := addSteps(list, s, name); hidesTasks {
-				continue
+			// Messages do not matter to readers while a loop hides the effects of unfinished tasks.
+			if hidesTasks := addUnfinishedSteps(list, s, namespace); !hidesTasks {
+				addMessagesTo(list, s, namespace, token)
 			}
-			due, failed := s.MessagesTo(name, min(1, maxFailedMessages-len(list.Failed)))
-			if due {
-				list.Due++
-			}
-			addFailedMessages(list, failed, token)
 		}
 		return &api.Reply{Result: &api.Reply_Messages{Messages: list}}
 	}
 }
 
-// addMessagesWithFiles adds the messages with files for which a request asks, as far as the token
-// sees them.
-func addMessagesWithFiles(list *api.MessageList, q *api.ListMessages, queries scheduler.MessageQueries, token *record.Token) {
-	var found []*record.Task
-	var next string
-	switch {
-	case q.GetFilesOfStep() != "":
-		found, next = queries.FilesOfStep(q.FilesOfStep, string(q.FilesFrom), maxFileMessages)
-	case q.GetFilesOfPart() != "":
-		found, next = queries.FilesOfPart(q.FilesOfPart, string(q.FilesFrom), maxFileMessages)
+// addMessagesFrom adds the due and the failed messages that a task has caused.
+func addMessagesFrom(list *api.MessageList, s *scheduler.State, origin string, token *record.Token) {
+	due, failed, hasExpiredFailure := s.MessagesFrom(origin, maxFailedMessages-len(list.Failed))
+	list.Due += uint64(due)
+	addFailedMessages(list, failed, token)
+	if hasExpiredFailure && len(list.Failed) < maxFailedMessages {
+		list.Failed = append(list.Failed, namelessFailure("the farm no longer keeps this failed message of task "+origin))
 	}
-	for _, t := range found {
-		if token != nil && !token.Sees(t.Scope()) {
+}
+
+// addMessagesTo adds at most one due and one failed message of a receiving namespace.
+func addMessagesTo(list *api.MessageList, s *scheduler.State, namespace string, token *record.Token) {
+	isDue, failed := s.MessagesTo(namespace, min(1, maxFailedMessages-len(list.Failed)))
+	if isDue {
+		list.Due++
+	}
+	addFailedMessages(list, failed, token)
+}
+
+// addMessagesWithFiles adds one page of the messages of a step or part that have created files, if
+// the request asks for them. It leaves out those that the token does not see.
+func addMessagesWithFiles(list *api.MessageList, req *api.ListMessages, queries scheduler.MessageQueries, token *record.Token) {
+	var messages []*record.Task
+	var cursor string
+	switch {
+	case req.GetFilesOfStep() != "":
+		messages, cursor = queries.FilesOfStep(req.FilesOfStep, string(req.FilesFrom), maxFileMessages)
+	case req.GetFilesOfPart() != "":
+		messages, cursor = queries.FilesOfPart(req.FilesOfPart, string(req.FilesFrom), maxFileMessages)
+	}
+	for _, task := range messages {
+		if token != nil && !token.Sees(task.Scope()) {
 			continue
 		}
-		v := &api.Task{Id: t.ID, Namespace: t.Namespace, State: t.State.String(), Discarded: Task(t).Discarded}
-		if files := t.OutputFiles(); files != nil {
-			v.Files = &api.Manifest{Size: files.Size}
+		desc := &api.Task{Id: task.ID, Namespace: task.Namespace, State: task.State.String(), Discarded: Task(task).Discarded}
+		if files := task.OutputFiles(); files != nil {
+			desc.Files = &api.Manifest{Size: files.Size}
 		}
-		list.WithFiles = append(list.WithFiles, v)
+		list.WithFiles = append(list.WithFiles, desc)
 	}
 	// The cursor names a namespace, which a token that sees no task must not learn.
 	if len(list.WithFiles) > 0 {
-		list.NextFiles = []byte(next)
+		list.NextFiles = []byte(cursor)
 	}
 }
 
 // addFailedMessages adds what a token may know about failed messages. The token is nil in an open
 // farm.
 func addFailedMessages(list *api.MessageList, failed []*record.Task, token *record.Token) {
-	for _, t := range failed {
-		if token != nil && !token.Sees(t.Scope()) { // a deployed method sends with the rights of its deployment
+	for _, task := range failed {
+		// A token can cause messages that it does not see, because a deployed method sends with the
+		// rights of its deployment.
+		if token != nil && !token.Sees(task.Scope()) {
 			list.Failed = append(list.Failed, namelessFailure("the token does not apply to this failed message"))
 			continue
 		}
-		v := &api.Task{Id: t.ID, Namespace: t.Namespace, State: t.State.String()}
-		if e := Task(t).Error; e != nil {
-			v.Error = &api.TaskError{Kind: e.Kind, Message: text.Clip(text.Message(e), maxMessageError)}
+		desc := &api.Task{Id: task.ID, Namespace: task.Namespace, State: task.State.String()}
+		if e := Task(task).Error; e != nil {
+			desc.Error = &api.TaskError{Kind: e.Kind, Message: text.Clip(text.Message(e), maxMessageError)}
 		}
-		list.Failed = append(list.Failed, v)
+		list.Failed = append(list.Failed, desc)
 	}
 }
 
+// namelessFailure returns a placeholder for a failed message that the answer cannot name.
 func namelessFailure(reason string) *api.Task {
 	return &api.Task{State: record.Failed.String(), Error: &api.TaskError{Kind: "error", Message: reason}}
 }

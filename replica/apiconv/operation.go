@@ -16,6 +16,11 @@ import (
 	"farm/scheduler/since"
 )
 
+// OperationOf turns a call of a client into an Operation, which a node runs in three steps: it
+// builds the command, proposes it to the log, and reads the reply from the state. This file has the
+// operations on tasks, jobs, queues and schedules. step.go, deployment.go and security.go have the
+// others.
+
 // Operation is a call that needs only the scheduler's state. It applies at most one command, and
 // then reads the answer.
 type Operation struct {
@@ -23,10 +28,11 @@ type Operation struct {
 	// request, unless it is a *transfer.RefusedError with another code. Command is nil if the
 	// operation only reads.
 	Command func(s *scheduler.State, now int64) (record.Command, error)
-	// Removes reports whether the command removes something. If that does not exist, an earlier
-	// attempt of the same call has removed it.
+	// Removes is set if the command removes something. The result NotFound then counts as a
+	// success, because an earlier attempt of the same call may have removed it.
 	Removes bool
-	Reply   View
+	// Reply reads the answer, after the command was accepted.
+	Reply View
 
 	conflict string // message for a conflict, set by Command; empty: the message of the scheduler
 }
@@ -34,10 +40,23 @@ type Operation struct {
 // View reads the answer to a call from the state. The answer can be an error.
 type View func(*scheduler.State) *api.Reply
 
-// Change returns an operation that applies a command.
-func Change(c record.Command, reply View) *Operation {
-	return &Operation{Reply: reply, Command: func(*scheduler.State, int64) (record.Command, error) { return c, nil }}
+// Change returns an operation that applies a fixed command.
+func Change(cmd record.Command, reply View) *Operation {
+	return &Operation{
+		Command: func(*scheduler.State, int64) (record.Command, error) { return cmd, nil },
+		Reply:   reply,
+	}
 }
+
+// removal is like Change, for a command that removes something.
+func removal(cmd record.Command, reply View) *Operation {
+	operation := Change(cmd, reply)
+	operation.Removes = true
+	return operation
+}
+
+// emptyReply is the view of a call whose answer has no content.
+func emptyReply(*scheduler.State) *api.Reply { return &api.Reply{} }
 
 // Accepted reports whether the scheduler has accepted the command, now or at an earlier attempt.
 func (o *Operation) Accepted(r record.Result) bool {
@@ -53,18 +72,18 @@ func (o *Operation) Explain(r record.Result) record.Result {
 }
 
 // OperationOf returns the operation of a call. Nodes and package taskstest serve each call that has
-// a case here. OperationOf returns nil if a call needs more than the state, for example because it
+// an operation. OperationOf returns nil if a call needs more than the state, for example because it
 // waits for a task or reads a large value.
-func OperationOf(c *api.Call) *Operation {
-	switch op := c.Op.(type) {
+func OperationOf(call *api.Call) *Operation {
+	switch op := call.Op.(type) {
 	case *api.Call_GetTask:
-		return &Operation{Reply: getTask(op.GetTask, c.By)}
+		return &Operation{Reply: getTask(op.GetTask, call.By)}
 	case *api.Call_ListTasks:
 		return &Operation{Reply: listTasks(op.ListTasks)}
 	case *api.Call_ListMessages:
-		return &Operation{Reply: listMessages(op.ListMessages, c.By)}
+		return &Operation{Reply: listMessages(op.ListMessages, call.By)}
 	case *api.Call_GetWork:
-		return &Operation{Reply: getWork(op.GetWork.Task, c.By)}
+		return &Operation{Reply: getWork(op.GetWork.Task, call.By)}
 	case *api.Call_Cancel:
 		return Change(&record.Cancel{ID: op.Cancel.Id}, ShowTask(op.Cancel.Id))
 	case *api.Call_Hear:
@@ -74,9 +93,7 @@ func OperationOf(c *api.Call) *Operation {
 	case *api.Call_RetryTask:
 		return Change(&record.Retry{ID: op.RetryTask.Id, Request: op.RetryTask.Request}, showRetried(op.RetryTask.Id))
 	case *api.Call_DropTask:
-		o := Change(&record.RemoveTask{ID: op.DropTask.Id}, func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: op.DropTask.Id}) })
-		o.Removes = true
-		return o
+		return removal(&record.RemoveTask{ID: op.DropTask.Id}, showTaskID(op.DropTask.Id))
 
 	case *api.Call_OpenJob:
 		return openJob(op.OpenJob)
@@ -93,38 +110,33 @@ func OperationOf(c *api.Call) *Operation {
 		if op.ListMapTasks.GetSkipGap() {
 			return &Operation{Reply: skipGap(op.ListMapTasks)}
 		}
-		return &Operation{Reply: listMapTasks(op.ListMapTasks, c.By)}
+		return &Operation{Reply: listMapTasks(op.ListMapTasks, call.By)}
 	case *api.Call_ListFailures:
 		return &Operation{Reply: listFailures(op.ListFailures)}
 
 	case *api.Call_KeepReceipt:
-		return keepReceipt(op.KeepReceipt, c.By)
+		return keepReceipt(op.KeepReceipt, call.By)
 
 	case *api.Call_StopWorker:
 		return stopWorker(op.StopWorker)
 
 	case *api.Call_Unpause:
-		return unpause()
+		return Change(&record.EndPause{}, emptyReply)
 	case *api.Call_SetQueue:
 		return Change(setQueue(op.SetQueue), listQueues(op.SetQueue.Name))
 	case *api.Call_ListQueues:
 		return &Operation{Reply: listQueues(op.ListQueues.Name)}
 
 	case *api.Call_PutSchedule:
-		return putScheduleOperation(op.PutSchedule, c.By)
+		return putScheduleOperation(op.PutSchedule, call.By)
 	case *api.Call_ChangeSchedule:
-		q := op.ChangeSchedule
-		return &Operation{Reply: changedSchedule(q, c.By), Removes: changes[q.Change] == record.Remove, Command: func(s *scheduler.State, now int64) (record.Command, error) {
-			return changeSchedule(q, s.Schedule(q.Name), now)
-		}}
+		return changeScheduleOperation(op.ChangeSchedule, call.By)
 	case *api.Call_GetSchedule:
-		return &Operation{Reply: showSchedule(op.GetSchedule.Name, c.By)}
+		return &Operation{Reply: showSchedule(op.GetSchedule.Name, call.By)}
 	case *api.Call_ListSchedules:
-		return &Operation{Reply: func(s *scheduler.State) *api.Reply {
-			return &api.Reply{Result: &api.Reply_Schedules{Schedules: &api.ScheduleList{Schedules: schedules(s, c.By)}}}
-		}}
+		return &Operation{Reply: listSchedules(call.By)}
 	}
-	return stepOperation(c)
+	return stepOperation(call) // it passes other calls on to deploymentOperation and securityOperation
 }
 
 // Failure returns an answer with an error.
@@ -134,13 +146,18 @@ func Failure(code api.Code, format string, args ...any) *api.Reply {
 
 // ---- tasks ----
 
-func taskReply(t *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Task{Task: t}} }
+func taskReply(task *api.Task) *api.Reply { return &api.Reply{Result: &api.Reply_Task{Task: task}} }
 
 // ShowTask returns a view of a task.
 func ShowTask(id string) View { return getTask(&api.GetTask{Id: id}, "") }
 
-// showRetried returns a view of a task whose retry was accepted. The retry of a task that has
-// failed in a store interval removes it, because its loop will create that work again.
+// showTaskID returns a view that answers with only the ID of a task.
+func showTaskID(id string) View {
+	return func(*scheduler.State) *api.Reply { return taskReply(&api.Task{Id: id}) }
+}
+
+// showRetried returns a view of a task whose retry was accepted. The task can be gone: if it has
+// failed in a store interval, the retry removes it, because its loop will create that work again.
 func showRetried(id string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if s.Task(id) == nil {
@@ -150,26 +167,29 @@ func showRetried(id string) View {
 	}
 }
 
-func getTask(q *api.GetTask, by string) View {
+// getTask returns a view of a task, with its options and inputs if the request asks for them.
+func getTask(req *api.GetTask, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		t := s.Task(q.Id)
-		if t == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no task %s", q.Id)
+		task := s.Task(req.Id)
+		if task == nil {
+			return Failure(api.Code_NOT_FOUND, "there is no task %s", req.Id)
 		}
-		v := Task(t)
-		v.Waiting, v.Alone, v.Earlier = s.WaitsFor(t), t.RunsAlone(s.Level), earlier(t)
-		v.CheckpointBytes, v.CheckpointSaved = s.CheckpointsOf(t.ID)
-		if q.Options {
-			v.Options = requestOf(t.Options)
-			fromRecord.Copy(v.Options, t)
+		desc := Task(task)
+		desc.Waiting = s.WaitsFor(task)
+		desc.Alone = task.RunsAlone(s.Level)
+		desc.Earlier = describeEarlierAttempts(task)
+		desc.CheckpointBytes, desc.CheckpointSaved = s.CheckpointsOf(task.ID)
+		if req.Options {
+			desc.Options = requestOf(task.Options)
+			fromRecord.Copy(desc.Options, task) // the options that are fields of the task itself
 		}
-		if q.Inputs && t.Kind == record.Run {
-			if work, err := Work(t); err == nil {
-				showInputs(v, work)
-				showNamedFiles(v, s, t, work, by)
+		if req.Inputs && task.Kind == record.Run {
+			if work, err := Work(task); err == nil {
+				addInputs(desc, work)
+				addNamedFiles(desc, s, task, work, by)
 			}
 		}
-		return taskReply(v)
+		return taskReply(desc)
 	}
 }
 
@@ -184,16 +204,17 @@ func ShowKeyHolder(id string) View {
 	}
 }
 
-func listTasks(q *api.ListTasks) View {
-	namespaces, invalid := group.NewFilter(q.GetNamespace()) // before the view, which locks the state
+func listTasks(req *api.ListTasks) View {
+	// The pattern is parsed outside the view, because the state is locked while a view runs.
+	namespaces, patternErr := group.NewFilter(req.GetNamespace())
 	return func(s *scheduler.State) *api.Reply {
-		if invalid != nil {
-			return Failure(api.Code_INVALID, "%v", invalid)
+		if patternErr != nil {
+			return Failure(api.Code_INVALID, "%v", patternErr)
 		}
-		if q.Limit > MaxListed {
-			return Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", q.Limit, MaxListed)
+		if req.Limit > MaxListed {
+			return Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", req.Limit, MaxListed)
 		}
-		list, err := tasks(s, q, namespaces)
+		list, err := collectTasks(s, req, namespaces)
 		if err != nil {
 			return Failure(api.Code_INVALID, "%v", err)
 		}
@@ -205,111 +226,134 @@ func listTasks(q *api.ListTasks) View {
 
 // Unseen returns a text about the workers that lately could not see the folder of a job that runs
 // in its client's folder (--here), or "". The job must have its Spec.
-func Unseen(s *scheduler.State, j *api.Job) string {
-	h := j.Spec.GetHere()
-	if h == nil {
+func Unseen(s *scheduler.State, job *api.Job) string {
+	folder := job.Spec.GetHere()
+	if folder == nil {
 		return ""
 	}
-	return s.WhyUnseen(here.Need(j.Id, h))
+	return s.WhyUnseen(here.Need(job.Id, folder))
 }
 
 // ShowJob returns a view of a job.
 func ShowJob(id string) View {
 	return func(s *scheduler.State) *api.Reply {
-		j := s.Job(id)
-		if j == nil {
+		job := s.Job(id)
+		if job == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no job %s", id)
 		}
-		v := JobWithWork(j)
-		v.Unseen = Unseen(s, v)
+		desc := JobWithWork(job)
+		desc.Unseen = Unseen(s, desc)
 		// Tell if the job's fold cannot be continued, because its total would be wrong.
-		ForeseeDisturbance(s, j, v)
-		return &api.Reply{Result: &api.Reply_Job{Job: v}}
+		ForeseeDisturbance(s, job, desc)
+		return &api.Reply{Result: &api.Reply_Job{Job: desc}}
 	}
 }
 
-func openJob(q *api.OpenJob) *Operation {
-	c := &record.OpenJob{ID: q.Id, Fold: q.Spec.GetFoldNamespace(), Earlier: earlierJobs(q.Spec)}
+// openJob returns the operation that opens a job, or finds the existing job with the same ID. The
+// reply is a conflict if that job has different work.
+func openJob(req *api.OpenJob) *Operation {
+	// The reply compares the existing job with the command, so both functions share it.
+	cmd := &record.OpenJob{ID: req.Id, Fold: req.Spec.GetFoldNamespace(), Earlier: earlierJobs(req.Spec)}
 	command := func(s *scheduler.State, _ int64) (record.Command, error) {
-		if q.Spec == nil {
-			return nil, errors.New("the job has no work")
-		}
-		err := checkJobKind(q.Spec)
-		if err != nil {
+		if err := completeOpenJob(cmd, req.Spec, s.Level); err != nil {
 			return nil, err
 		}
-		if c.Attached, err = attachmentsOf(q.Spec.Attached); err != nil {
-			return nil, err
-		}
-		spec := q.Spec
-		c.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
-		// Below that feature level, the farm keeps files only on request.
-		lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && s.Level < since.DefaultFiles
-		if spec.Attached != nil || c.Fold != "" || lacksDefault {
-			spec = proto.CloneOf(spec)
-			spec.Attached = nil // the state has the manifests only once
-			// A job of release 0.11 lacks this flag, so its fold keeps its old way of matching
-			// keys.
-			spec.FoldMatchesKeys = c.Fold != ""
-		}
-		if lacksDefault { // the job must not claim to keep files
-			spec.Leftovers = api.LeftoversOf(spec.Kind, false)
-		}
-		if c.Body, err = proto.Marshal(spec); err != nil {
-			return nil, fmt.Errorf("cannot encode the job: %w", err)
-		}
-		c.Ordered = c.Fold != "" && !q.Spec.FoldAnyOrder
-		if c.Fold != "" {
-			c.Guarded, c.Variables = true, nsimport.Variables(spec.Source)
-		}
-		return c, nil
+		return cmd, nil
 	}
-	return &Operation{Command: command, Reply: func(s *scheduler.State) *api.Reply {
-		reply := ShowJob(q.Id)(s)
-		if j := s.Job(q.Id); j != nil {
-			if other := otherJob(j, c); other != "" {
-				return Failure(api.Code_CONFLICT, "%s", other)
+	view := func(s *scheduler.State) *api.Reply {
+		reply := ShowJob(req.Id)(s)
+		if job := s.Job(req.Id); job != nil {
+			if conflict := jobConflict(job, cmd); conflict != "" {
+				return Failure(api.Code_CONFLICT, "%s", conflict)
 			}
-			reply.GetJob().KeptSettings = keptSettings(j, c)
+			reply.GetJob().KeptSettings = keptSettings(job, cmd)
 		}
 		return reply
-	}}
+	}
+	return &Operation{Command: command, Reply: view}
 }
 
-func sealJob(q *api.SealJob) *Operation {
-	return Change(&record.SealJob{ID: q.Id, Total: q.Total, Inputs: q.Inputs}, ShowJob(q.Id))
+// completeOpenJob checks the spec of a job, and adds it to the command that opens the job.
+func completeOpenJob(cmd *record.OpenJob, spec *api.JobSpec, level uint64) (err error) {
+	if spec == nil {
+		return errors.New("the job has no work")
+	}
+	if err := checkJobKind(spec); err != nil {
+		return err
+	}
+	if cmd.Attached, err = attachmentsOf(spec.Attached); err != nil {
+		return err
+	}
+	cmd.Work = kinds.Of(spec.Kind, spec.Handler).Stated()
+	if cmd.Body, err = proto.Marshal(specToStore(spec, level)); err != nil {
+		return fmt.Errorf("cannot encode the job: %w", err)
+	}
+	hasFold := cmd.Fold != ""
+	cmd.Ordered = hasFold && !spec.FoldAnyOrder
+	if hasFold { // the job must notice if another job changes the variables of its fold
+		cmd.Guarded = true
+		cmd.Variables = nsimport.Variables(spec.Source)
+	}
+	return nil
 }
 
-func limitJob(q *api.LimitJob) *Operation {
-	return &Operation{Reply: ShowJob(q.GetId()), Command: func(s *scheduler.State, _ int64) (record.Command, error) {
-		if q.GetAttendance() != "" {
-			return attendJob(q)
-		}
-		if q != nil && q.LeastRetries != nil {
-			return &record.RaiseRetries{ID: q.Id, Retries: *q.LeastRetries}, nil
-		}
-		if q != nil && q.Speculate != nil {
-			return speculateJob(s, q.Id, *q.Speculate)
-		}
-		if q != nil && q.StopAfter != nil {
-			return &record.LimitFailures{ID: q.Id, StopAfter: *q.StopAfter}, nil
-		}
-		return &record.LimitJob{ID: q.GetId(), Concurrency: q.GetConcurrency()}, nil
-	}}
+// specToStore returns the spec of a request in the form in which the job stores it.
+func specToStore(spec *api.JobSpec, level uint64) *api.JobSpec {
+	hasFold := spec.FoldNamespace != ""
+	// Below that feature level, the farm keeps created files only on request.
+	lacksDefault := spec.Leftovers == api.Leftovers_LEFTOVERS_KEEP && level < since.DefaultFiles
+	if spec.Attached == nil && !hasFold && !lacksDefault {
+		return spec
+	}
+	stored := proto.CloneOf(spec)
+	stored.Attached = nil // the command has the manifests in a field of its own
+	// A new fold matches the JSON keys of results like those of inputs. A job of release 0.11 lacks
+	// the flag, so that its total does not change.
+	stored.FoldMatchesKeys = hasFold
+	if lacksDefault { // the job must not claim to keep files
+		const keepsFiles = false
+		stored.Leftovers = api.LeftoversOf(spec.Kind, keepsFiles)
+	}
+	return stored
 }
 
-// RemoveJob returns the operation that begins the removal of a job. Its reply is due when
-// State.BeingRemoved is false.
+// sealJob returns the operation with which a client states that it has submitted all tasks of a
+// job.
+func sealJob(req *api.SealJob) *Operation {
+	return Change(&record.SealJob{ID: req.Id, Total: req.Total, Inputs: req.Inputs}, ShowJob(req.Id))
+}
+
+// limitJob returns the operation that changes one setting of a job: the first of the optional
+// fields that is set, or else the concurrency.
+func limitJob(req *api.LimitJob) *Operation {
+	command := func(s *scheduler.State, _ int64) (record.Command, error) {
+		switch {
+		case req.GetAttendance() != "":
+			return attendJob(req)
+		case req != nil && req.LeastRetries != nil:
+			return &record.RaiseRetries{ID: req.Id, Retries: *req.LeastRetries}, nil
+		case req != nil && req.Speculate != nil:
+			return speculateJob(s, req.Id, *req.Speculate)
+		case req != nil && req.StopAfter != nil:
+			return &record.LimitFailures{ID: req.Id, StopAfter: *req.StopAfter}, nil
+		}
+		return &record.LimitJob{ID: req.GetId(), Concurrency: req.GetConcurrency()}, nil
+	}
+	return &Operation{Command: command, Reply: ShowJob(req.GetId())}
+}
+
+// RemoveJob returns the operation that begins the removal of a job. The removal can take several
+// log entries, so the caller should reply only when State.BeingRemoved is false.
 func RemoveJob(id string) *Operation {
 	reply := func(*scheduler.State) *api.Reply { return &api.Reply{Result: &api.Reply_Job{Job: &api.Job{Id: id}}} }
 	return Change(&record.RemoveJob{ID: id}, reply)
 }
 
-func listFailures(q *api.ListFailures) View {
+func listFailures(req *api.ListFailures) View {
 	return func(s *scheduler.State) *api.Reply {
-		list := jobFailures(s, q)
+		list := jobFailures(s, req)
 		if list == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", q.Job)
+			return Failure(api.Code_NOT_FOUND, "there is no job %s", req.Job)
 		}
 		return &api.Reply{Result: &api.Reply_Failures{Failures: list}}
 	}
@@ -317,50 +361,64 @@ func listFailures(q *api.ListFailures) View {
 
 // ---- queues and schedules ----
 
-func unpause() *Operation {
-	return Change(&record.EndPause{}, func(*scheduler.State) *api.Reply { return &api.Reply{} })
-}
-
 func listQueues(name string) View {
 	return func(s *scheduler.State) *api.Reply {
 		return &api.Reply{Result: &api.Reply_Queues{Queues: &api.QueueList{Queues: Queues(s, name)}}}
 	}
 }
 
+func listSchedules(by string) View {
+	return func(s *scheduler.State) *api.Reply {
+		list := &api.ScheduleList{Schedules: describeSchedules(s, by)}
+		return &api.Reply{Result: &api.Reply_Schedules{Schedules: list}}
+	}
+}
+
 func showSchedule(name, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		x := s.Schedule(name)
-		if x == nil {
+		schedule := s.Schedule(name)
+		if schedule == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no schedule %s", name)
 		}
-		v := ownedSchedule(s, x)
-		hideEnvironment(v.Task.Work, viewer(s, by), x.By, x.Task.Options)
-		return &api.Reply{Result: &api.Reply_Schedule{Schedule: v}}
+		desc := describeScheduleWithToken(s, schedule)
+		hideEnvironment(desc.Task.Work, readerToken(s, by), schedule.By, schedule.Task.Options)
+		return &api.Reply{Result: &api.Reply_Schedule{Schedule: desc}}
+	}
+}
+
+func changeScheduleOperation(req *api.ChangeSchedule, by string) *Operation {
+	return &Operation{
+		Command: func(s *scheduler.State, now int64) (record.Command, error) {
+			return changeSchedule(req, s.Schedule(req.Name), now)
+		},
+		Removes: scheduleChanges[req.Change] == record.Remove,
+		Reply:   changedSchedule(req, by),
 	}
 }
 
 // changedSchedule returns a view of the result of a change: the task that the change submitted, the
 // name of the removed schedule, or the changed schedule.
-func changedSchedule(q *api.ChangeSchedule, by string) View {
-	switch changes[q.Change] {
+func changedSchedule(req *api.ChangeSchedule, by string) View {
+	switch scheduleChanges[req.Change] {
 	case record.RunNow:
-		return showRun(q.Name, record.RunID(q.Name, q.Id))
+		return showRun(req.Name, record.RunID(req.Name, req.Id))
 	case record.Remove:
 		return func(*scheduler.State) *api.Reply {
-			return &api.Reply{Result: &api.Reply_Schedule{Schedule: &api.Schedule{Name: q.Name}}}
+			return &api.Reply{Result: &api.Reply_Schedule{Schedule: &api.Schedule{Name: req.Name}}}
 		}
 	}
-	return showSchedule(q.Name, by)
+	return showSchedule(req.Name, by)
 }
 
 // showRun returns a view of the task that a schedule has submitted on request, or of the reason why
 // there is none.
-func showRun(name, id string) View {
+func showRun(name, taskID string) View {
 	return func(s *scheduler.State) *api.Reply {
-		x := s.Schedule(name)
-		if s.Task(id) != nil || x == nil || x.Task.Options == nil || x.Task.Options.Unique == nil {
-			return ShowTask(id)(s)
+		schedule := s.Schedule(name)
+		hasUniqueKey := schedule != nil && schedule.Task.Options != nil && schedule.Task.Options.Unique != nil
+		if s.Task(taskID) != nil || !hasUniqueKey {
+			return ShowTask(taskID)(s)
 		}
-		return Failure(api.Code_CONFLICT, "no new task, because another task has the unique key %q", x.Task.Options.Unique.Key)
+		return Failure(api.Code_CONFLICT, "no new task, because another task has the unique key %q", schedule.Task.Options.Unique.Key)
 	}
 }

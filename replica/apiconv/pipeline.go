@@ -10,6 +10,13 @@ import (
 	"farm/scheduler/record"
 )
 
+// A pipeline is a set of jobs in which later jobs, its stages, depend on earlier ones. A stage
+// takes each result of an earlier job as an input (FromEach), takes all results together (FromAll),
+// or only waits for the job (AfterAll).
+//
+// The functions of this file show only the jobs that a token can read. The token is nil for a
+// caller without limits.
+
 // maxLaterStages is the number of later jobs that the description of a job shows.
 const maxLaterStages = 64
 
@@ -26,87 +33,89 @@ func earlierJobs(spec *api.JobSpec) (list []record.EarlierJob) {
 	return list
 }
 
-// showStage adds the fields of a stage to the description of a job. x can be nil.
-func showStage(v *api.Job, x *record.JobStage) {
-	if x == nil {
+// addStage adds the fields of a stage to the description of a job. stage can be nil.
+func addStage(desc *api.Job, stage *record.JobStage) {
+	if stage == nil {
 		return
 	}
-	v.Skipped, v.SkippedTasks = x.Skipped, x.SkippedTasks
-	for _, e := range x.Earlier {
-		switch e.Use {
+	desc.Skipped, desc.SkippedTasks = stage.Skipped, stage.SkippedTasks
+	for _, earlier := range stage.Earlier {
+		switch earlier.Use {
 		case record.FromEach:
-			v.From = append(v.From, e.ID)
+			desc.From = append(desc.From, earlier.ID)
 		case record.FromAll:
-			v.FromAll = append(v.FromAll, e.ID)
+			desc.FromAll = append(desc.FromAll, earlier.ID)
 		case record.AfterAll:
-			v.After = append(v.After, e.ID)
+			desc.After = append(desc.After, earlier.ID)
 		}
 	}
 }
 
-// seenBy selects the jobs that a token can read. nil stands for a token without limits.
-func seenBy(limited *record.Token) func(*record.Job) bool {
-	return func(j *record.Job) bool { return limited == nil || limited.SeesJob(j.By) }
+// seenBy returns a filter for the jobs that a token can read.
+func seenBy(token *record.Token) func(*record.Job) bool {
+	return func(job *record.Job) bool { return token == nil || token.SeesJob(job.By) }
 }
 
-// ExplainJobAsDependency returns the refusal of a submission, with a better text if the task would
-// wait for a job.
-func ExplainJobAsDependency(s *scheduler.State, q *api.Submit, limited *record.Token, r record.Result) record.Result {
-	for _, id := range q.GetAfter() {
-		if j := s.Job(id); j != nil && seenBy(limited)(j) && s.Task(id) == nil {
-			r.Detail = fmt.Sprintf(`%s is a job, but a task waits only for tasks; start the work with "farm run --after" or "farm map --after", `+
+// ExplainJobAsDependency returns the refusal of a submission, with a better text if the submission
+// names a job among the tasks for which it waits.
+func ExplainJobAsDependency(s *scheduler.State, req *api.Submit, token *record.Token, refusal record.Result) record.Result {
+	for _, id := range req.GetAfter() {
+		if job := s.Job(id); job != nil && seenBy(token)(job) && s.Task(id) == nil {
+			refusal.Detail = fmt.Sprintf(`%s is a job, but a task waits only for tasks; start the work with "farm run --after" or "farm map --after", `+
 				`or first use "farm job wait %[1]s"`, id)
 		}
 	}
-	return r
+	return refusal
 }
 
 // Stages describes the jobs in the pipeline of a job, or returns nil if the job is alone.
-func Stages(s *scheduler.State, j *record.Job, limited *record.Token) (stages []*api.Job) {
-	members := s.Pipelines.Of(j, maxLaterStages, seenBy(limited))
+func Stages(s *scheduler.State, job *record.Job, token *record.Token) (stages []*api.Job) {
+	members := s.Pipelines.Of(job, maxLaterStages, seenBy(token))
 	if len(members) == 1 {
 		return nil
 	}
 	for _, member := range members {
-		v := Job(member.Job)
-		AddWork(s, v)
-		stages = append(stages, v)
+		desc := Job(member.Job)
+		AddWork(s, desc)
+		stages = append(stages, desc)
 	}
 	return stages
 }
 
 // ShowJobWithStages is like ShowJob, but adds the pipeline of the job.
-func ShowJobWithStages(id string, limited *record.Token) View {
+func ShowJobWithStages(id string, token *record.Token) View {
 	return func(s *scheduler.State) *api.Reply {
 		reply := ShowJob(id)(s)
-		if v := reply.GetJob(); v != nil {
-			v.Stages = Stages(s, s.Job(id), limited)
+		if desc := reply.GetJob(); desc != nil {
+			desc.Stages = Stages(s, s.Job(id), token)
 		}
 		return reply
 	}
 }
 
-// PipelineRetries returns a request for each job of a pipeline that the retry of the named job
-// includes, the earliest first. New limits apply to the named job and the earlier ones. A client
-// that only continues its own job gets no further requests.
+// PipelineRetries extends the retry of a job to its pipeline. It returns a request for each job
+// that must be retried, the earliest first. New limits apply to the named job and the earlier ones.
+// A client that only continues its own job (Resume) gets no further requests.
 //
-// Only the round of the named job is known to the client. So a call that a new leader repeats can
-// give the failed inputs of the others one further attempt.
-func PipelineRetries(s *scheduler.State, q *api.RetryJob, limited *record.Token) (requests []*api.RetryJob) {
-	j := s.Job(q.Id)
-	if j == nil || q.Resume {
-		return []*api.RetryJob{q}
+// A request has the number of its retry (Round), which makes it idempotent. The client knows only
+// the number for the named job. So a call that a new leader repeats can give the failed inputs of
+// the other jobs one further attempt.
+func PipelineRetries(s *scheduler.State, req *api.RetryJob, token *record.Token) (requests []*api.RetryJob) {
+	job := s.Job(req.Id)
+	if job == nil || req.Resume {
+		return []*api.RetryJob{req}
 	}
-	for _, member := range s.Pipelines.ToRetry(j, seenBy(limited)) {
+	for _, member := range s.Pipelines.ToRetry(job, seenBy(token)) {
+		if member.ID == job.ID {
+			requests = append(requests, req)
+			continue
+		}
+		if member.LacksEnd() { // it may lack inputs, so only its client can continue it
+			continue
+		}
 		request := &api.RetryJob{}
-		switch {
-		case member.ID == j.ID:
-			requests = append(requests, q)
-			continue
-		case member.LacksEnd(): // only its client can continue it
-			continue
-		case member.Precedes: // an earlier job, which gets the new limits too
-			request = proto.CloneOf(q)
+		if member.Precedes { // an earlier job, which gets the new limits too
+			request = proto.CloneOf(req)
 		}
 		request.Id, request.Round = member.ID, member.Round+1
 		requests = append(requests, request)

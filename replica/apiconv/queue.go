@@ -7,9 +7,9 @@ import (
 )
 
 // setQueue returns the command that changes the settings of a queue.
-func setQueue(q *api.SetQueue) *record.SetQueue {
-	return &record.SetQueue{Name: q.GetName(), Paused: q.Paused, Concurrency: q.Concurrency, KeyConcurrency: q.KeyConcurrency,
-		Rate: rateOf(q.Rate), KeyRate: rateOf(q.KeyRate)}
+func setQueue(req *api.SetQueue) *record.SetQueue {
+	return &record.SetQueue{Name: req.GetName(), Paused: req.Paused, Concurrency: req.Concurrency, KeyConcurrency: req.KeyConcurrency,
+		Rate: rateOf(req.Rate), KeyRate: rateOf(req.KeyRate)}
 }
 
 func rateOf(r *api.Rate) *record.Rate {
@@ -19,7 +19,7 @@ func rateOf(r *api.Rate) *record.Rate {
 	return &record.Rate{Count: r.Count, Period: r.Period, Burst: r.Burst}
 }
 
-func rateView(r record.Rate) *api.Rate {
+func describeRate(r record.Rate) *api.Rate {
 	return &api.Rate{Count: r.Count, Period: r.Period, Burst: r.Burst}
 }
 
@@ -27,21 +27,33 @@ func rateView(r record.Rate) *api.Rate {
 // unused one, and includes the queue's busiest keys.
 func Queues(s *scheduler.State, name string) []*api.Queue {
 	if name != "" {
-		return []*api.Queue{queueView(s.Queue(name))}
+		return []*api.Queue{describeQueue(s.Queue(name))}
 	}
 	var list []*api.Queue
-	for _, i := range s.Queues() {
-		list = append(list, queueView(i))
+	for _, info := range s.Queues() {
+		list = append(list, describeQueue(info))
 	}
 	return list
 }
 
-func queueView(i record.QueueInfo) *api.Queue {
-	v := &api.Queue{Name: i.Name, By: i.By, Paused: i.Paused, Concurrency: i.Limits.Concurrency, Rate: rateView(i.Limits.Rate),
-		KeyConcurrency: i.KeyLimits.Concurrency, KeyRate: rateView(i.KeyLimits.Rate),
-		Waiting: uint64(i.Waiting), Running: uint64(i.Running), Delayed: uint64(i.Delayed), Limited: uint64(i.Limited), Parked: new(uint64(i.Parked)), Keys: uint64(i.Keys)}
-	for _, k := range i.Busiest {
-		v.Busiest = append(v.Busiest, &api.QueueKey{Key: k.Key, Running: uint64(k.Running), Waiting: uint64(k.Waiting)})
+func describeQueue(info record.QueueInfo) *api.Queue {
+	desc := &api.Queue{
+		Name:           info.Name,
+		By:             info.By,
+		Paused:         info.Paused,
+		Concurrency:    info.Limits.Concurrency,
+		Rate:           describeRate(info.Limits.Rate),
+		KeyConcurrency: info.KeyLimits.Concurrency,
+		KeyRate:        describeRate(info.KeyLimits.Rate),
+		Waiting:        uint64(info.Waiting),
+		Running:        uint64(info.Running),
+		Delayed:        uint64(info.Delayed),
+		Limited:        uint64(info.Limited),
+		Parked:         new(uint64(info.Parked)),
+		Keys:           uint64(info.Keys),
 	}
-	return v
+	for _, k := range info.Busiest {
+		desc.Busiest = append(desc.Busiest, &api.QueueKey{Key: k.Key, Running: uint64(k.Running), Waiting: uint64(k.Waiting)})
+	}
+	return desc
 }

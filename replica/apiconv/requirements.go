@@ -6,50 +6,55 @@ import (
 	"farm/scheduler/record"
 )
 
+// A task can require amounts of CPUs, memory and counted resources such as GPUs, and can state how
+// long one input takes. A worker offers such amounts, and can state how long it will live.
+
 // requirementsOf returns the requirements of a submission, or nil if it has none.
-func requirementsOf(s *api.Submit) *record.Requirements {
-	asked := resources.Amounts{CPUs: s.Cpus, Memory: s.Memory, Counted: s.Resources}
-	if asked.None() && s.Duration == 0 {
+func requirementsOf(req *api.Submit) *record.Requirements {
+	asked := resources.Amounts{CPUs: req.Cpus, Memory: req.Memory, Counted: req.Resources}
+	if asked.None() && req.Duration == 0 {
 		return nil
 	}
-	r := &record.Requirements{Amounts: asked.Clone(), Duration: s.Duration}
-	return r.ForInputs(uint64(len(s.Work.Inputs)))
+	r := &record.Requirements{Amounts: asked.Clone(), Duration: req.Duration}
+	return r.ForInputs(uint64(len(req.Work.Inputs)))
 }
 
-// showRequirements is the inverse of requirementsOf. r can be nil.
-func showRequirements(s *api.Submit, r *record.Requirements) {
+// addRequirements is the inverse of requirementsOf: it adds requirements, which can be nil, to a
+// submission.
+func addRequirements(req *api.Submit, r *record.Requirements) {
 	if r != nil {
-		s.Cpus, s.Memory, s.Resources, s.Duration = r.CPUs, r.Memory, r.Counted, r.Duration
+		req.Cpus, req.Memory, req.Resources, req.Duration = r.CPUs, r.Memory, r.Counted, r.Duration
 	}
 }
 
 // Required returns Assign.Resources and Assign.Duration for a task with these requirements, which
 // can be nil.
-func Required(r *record.Requirements) (*api.Resources, int64) {
+func Required(r *record.Requirements) (amounts *api.Resources, duration int64) {
 	if r == nil {
 		return nil, 0
 	}
-	return amounts(r.Amounts), r.TotalDuration()
+	return describeAmounts(r.Amounts), r.TotalDuration()
 }
 
-// amounts returns the message for amounts, or nil if there are none.
-func amounts(a resources.Amounts) *api.Resources {
+// describeAmounts returns the message for amounts, or nil if there are none.
+func describeAmounts(a resources.Amounts) *api.Resources {
 	if a.None() {
 		return nil
 	}
 	return &api.Resources{Cpus: a.CPUs, Memory: a.Memory, Counted: a.Counted}
 }
 
-// maxLifetime is the longest lifetime that the state records, in nanoseconds. It exceeds every
-// duration.
+// maxLifetime is the longest lifetime of a worker that the state records, in nanoseconds. It
+// exceeds every duration that a task can state.
 const maxLifetime = 10 * record.MaxAhead
 
-// Offer returns the offer in a Hello that has arrived at logTime.
-func Offer(h *api.Hello, logTime int64) (o record.Offer) {
-	o.Amounts = resources.Of(h.Offers)
-	if h.Lifetime != 0 {
-		// A worker whose time is over gets at least 1, because 0 means that it never ends.
-		o.Ends = max(logTime+min(max(h.Lifetime, 0), maxLifetime), 1)
+// Offer returns what a worker offers in its Hello, the first message of its session, which has
+// arrived at logTime.
+func Offer(hello *api.Hello, logTime int64) (offer record.Offer) {
+	offer.Amounts = resources.Of(hello.Offers)
+	if hello.Lifetime != 0 { // 0 means no limit, and a negative lifetime is over already
+		lifetime := min(max(hello.Lifetime, 0), maxLifetime)
+		offer.Ends = max(logTime+lifetime, 1) // at least 1, because 0 means that the worker never ends
 	}
-	return o
+	return offer
 }

@@ -3,17 +3,23 @@ package apiconv
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"farm/internal/api"
+	"farm/internal/work/resources"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
-// The state lists the unfinished tasks of a job by their age, and the parts of a batch are younger
-// than the later batches. If the batch j.0 has split off its unstarted inputs as j.10 before its
-// job was cancelled, that list has j.100 before j.10. But a job with a concurrency of 1 must
-// continue with j.10. So a retry first reads the whole list, and then takes the tasks in the order
-// of their inputs.
+// The retry of a job runs its failed and cancelled inputs again. A job can have very many, so the
+// leader calls Retry.NextSteps repeatedly, and proposes the commands between the calls. The retries
+// of a job are numbered. Such a number is called a round, and has nothing to do with loops.
+//
+// The state lists the tasks that a retry must handle, which it calls "unfinished", in the order of
+// their creation. That is not always the order of the inputs. If the batch j.0 has split off its
+// unstarted inputs as j.10 before its job was cancelled, the list has j.100 before j.10. But a job
+// with a concurrency of 1 must continue with j.10. So a retry first reads the whole list, and then
+// takes the tasks in the order of their inputs.
 
 // listedPerRead is the number of unfinished tasks that a retry examines before it unlocks the
 // state.
@@ -24,9 +30,9 @@ const listedPerRead = 1_024
 type Retry struct {
 	Request *api.RetryJob
 
-	from   uint64 // Order at which the reading of the list continues
-	read   []listedTask
-	sorted []listedTask // the tasks that are left to handle, after the whole list was read
+	nextOrder uint64       // Task.Order at which the reading of the list continues
+	collected []listedTask // the tasks that were read so far, while the list is being read
+	pending   []listedTask // the sorted tasks that are left to handle, after the whole list was read
 }
 
 // listedTask is an unfinished task with its inputs. Folds and subtasks have none.
@@ -35,57 +41,107 @@ type listedTask struct {
 	inputs record.Span
 }
 
-// nextTasks returns the next tasks that the retry must handle, which are none while it reads a long
-// list. The result over is true if no others remain. Expired tasks cannot be tried again.
-func (r *Retry) nextTasks(s *scheduler.State, j *record.Job) (list []*record.Task, over bool) {
-	if r.Request.Round < j.Round { // the request repeats an earlier round
-		return nil, true
+// NextSteps returns the next commands of the retry of a job, or the reason why the job cannot be
+// retried. done is true if no other commands follow.
+func (r *Retry) NextSteps(s *scheduler.State) (steps []*record.Replace, done bool, refusal *api.Error) {
+	req := r.Request
+	job := s.Job(req.Id)
+	if job == nil {
+		return nil, true, Failure(api.Code_NOT_FOUND, "there is no job %s", req.Id).Error
 	}
-	if len(r.sorted) == 0 { // more tasks can have failed since the last reading
-		if !r.readMore(s, j) {
-			return nil, false
+	if err := (resources.Amounts{CPUs: req.Cpus, Memory: req.Memory}).Check(); err != nil {
+		return nil, true, Failure(api.Code_INVALID, "%v", err).Error
+	}
+	if req.Timeout < 0 {
+		return nil, true, Failure(api.Code_INVALID, "the timeout %v is negative", time.Duration(req.Timeout)).Error
+	}
+	if req.Round > job.Round { // the round of the request has not begun yet
+		switch {
+		case job.LacksEnd() && !req.Resume: // only a client that sends the remaining inputs can continue
+			return nil, true, Failure(api.Code_CONFLICT, "%s", explainMissingEnd(job)).Error
+		case job.Cancelled || job.Resuming: // Resuming: an earlier retry still brings back cancelled tasks
+			return resumeCommands(s, req, job), false, nil
+		case req.Resume: // the request only asks to continue a cancelled job, and this one is not cancelled
+			return nil, true, nil
 		}
-		sortByInputs(r.read)
-		r.sorted, r.read, r.from = r.read, nil, 0
-		over = len(r.sorted) < failedPerRead
 	}
-	n := min(len(r.sorted), failedPerRead)
-	for _, x := range r.sorted[:n] {
-		if t := s.TaskToRetry(x.Unfinished); t != nil && !r.isForNextRound(j, x.Unfinished) {
-			list = append(list, t)
+	tasks, done := r.nextTasks(s, job)
+	for _, task := range tasks {
+		cmds, err := retryCommands(s, req, job, task)
+		if err != nil {
+			return nil, true, Failure(api.Code_INVALID, "%v", err).Error
 		}
+		steps = append(steps, cmds...)
 	}
-	r.sorted = r.sorted[n:]
-	return list, over
+	return steps, done, nil
 }
 
-// readMore reads a page of the list, and reports whether it was the last one.
-func (r *Retry) readMore(s *scheduler.State, j *record.Job) (isLast bool) {
-	page := s.Unfinished(j.ID, r.from, listedPerRead)
-	for _, u := range page {
-		if r.isForNextRound(j, u) {
+// resumeCommands returns the first commands of the retry of a cancelled job. A command without a
+// task begins the round, and the others bring back the cancelled fold tasks.
+func resumeCommands(s *scheduler.State, req *api.RetryJob, job *record.Job) []*record.Replace {
+	cmds := []*record.Replace{{Job: req.Id, Round: req.Round}}
+	for _, task := range s.CancelledFolds(job) {
+		cmds = append(cmds, replaceWithoutItems(req, task))
+	}
+	return cmds
+}
+
+// nextTasks returns the next tasks that the retry must handle, which are none while it still reads
+// a long list. done is true if no other tasks remain. It leaves out expired tasks, which cannot be
+// tried again.
+func (r *Retry) nextTasks(s *scheduler.State, job *record.Job) (list []*record.Task, done bool) {
+	if r.Request.Round < job.Round { // the request repeats an earlier round
+		return nil, true
+	}
+	if len(r.pending) == 0 {
+		if isLast := r.readMore(s, job); !isLast {
+			return nil, false
+		}
+		sortByInputs(r.collected)
+		r.pending = r.collected
+		r.collected, r.nextOrder = nil, 0
+		// A long list takes several calls, during which more tasks can fail. So it is read again
+		// afterwards, and only a short list ends the retry.
+		done = len(r.pending) < failedPerRead
+	}
+	n := min(len(r.pending), failedPerRead)
+	for _, listed := range r.pending[:n] {
+		if task := s.TaskToRetry(listed.Unfinished); task != nil && !r.isForNextRound(job, listed.Unfinished) {
+			list = append(list, task)
+		}
+	}
+	r.pending = r.pending[n:]
+	return list, done
+}
+
+// readMore adds one page of the list to r.collected, and reports whether it was the last page.
+func (r *Retry) readMore(s *scheduler.State, job *record.Job) (isLast bool) {
+	page := s.Unfinished(job.ID, r.nextOrder, listedPerRead)
+	for _, unfinished := range page {
+		if r.isForNextRound(job, unfinished) {
 			return true
 		}
-		r.from = u.Order + 1
-		if t := s.TaskToRetry(u); t != nil {
-			r.read = append(r.read, listedTask{u, t.InputSpan()})
+		r.nextOrder = unfinished.Order + 1
+		if task := s.TaskToRetry(unfinished); task != nil {
+			r.collected = append(r.collected, listedTask{Unfinished: unfinished, inputs: task.InputSpan()})
 		}
 	}
 	return len(page) < listedPerRead
 }
 
 // isForNextRound reports whether a task was created after this retry began.
-func (r *Retry) isForNextRound(j *record.Job, u record.Unfinished) bool {
-	return r.Request.Round == j.Round && u.Order > j.RetryUpTo
+func (r *Retry) isForNextRound(job *record.Job, unfinished record.Unfinished) bool {
+	return r.Request.Round == job.Round && unfinished.Order > job.RetryUpTo
 }
 
 // sortByInputs sorts the tasks with inputs among themselves. The other tasks keep their indexes.
 func sortByInputs(list []listedTask) {
-	batches := slices.DeleteFunc(slices.Clone(list), func(x listedTask) bool { return x.inputs.Count == 0 })
+	batches := slices.DeleteFunc(slices.Clone(list), func(listed listedTask) bool { return listed.inputs.Count == 0 })
 	slices.SortStableFunc(batches, func(a, b listedTask) int { return cmp.Compare(a.inputs.First, b.inputs.First) })
-	for i, x := range list {
-		if x.inputs.Count > 0 {
-			list[i], batches = batches[0], batches[1:]
+	for i, listed := range list {
+		if listed.inputs.Count > 0 {
+			list[i] = batches[0]
+			batches = batches[1:]
 		}
 	}
 }

@@ -18,6 +18,16 @@ import (
 	"farm/scheduler/since"
 )
 
+// A schedule submits a task at each time of a cron expression, which is called firing. The
+// scheduler does not know cron expressions or time zones. So the leader computes the times here,
+// and puts them into the commands. All times are calendar times in Unix nanoseconds.
+//
+// If the farm was down at some times, the catch-up policy of the schedule decides whether it fires
+// for none, one or all of them.
+//
+// This file first computes times, then builds the commands, and then describes schedules for
+// clients.
+
 // missedAfter is the greatest delay with which a schedule still fires as usual. Later it has
 // missed the time, and its catch-up policy applies. An election is shorter than this delay.
 const missedAfter = time.Minute
@@ -45,20 +55,21 @@ type schedulePlan struct {
 }
 
 func newPlan(spec, zone string) (schedulePlan, error) {
-	s, err := cron.Parse(spec)
+	parsed, err := cron.Parse(spec)
 	if err != nil {
 		return schedulePlan{}, err
 	}
 	loc, err := cron.Zone(zone)
-	return schedulePlan{s, loc}, err
+	return schedulePlan{spec: parsed, zone: loc}, err
 }
 
-// after returns the first time after t, in Unix nanoseconds. If there is none, it returns a
-// time in the far future.
-func (p schedulePlan) after(t int64) int64 {
+// nextAfter returns the schedule's first time after t. If there is none, it returns a time in the
+// far future.
+func (p schedulePlan) nextAfter(t int64) int64 {
 	next := p.spec.Next(time.Unix(0, t).In(p.zone))
 	if next.IsZero() {
-		return t + int64(100*365*24*time.Hour)
+		const century = 100 * 365 * 24 * time.Hour
+		return t + int64(century)
 	}
 	return next.UnixNano()
 }
@@ -69,35 +80,33 @@ func (p schedulePlan) count(first, end int64) uint64 {
 }
 
 // due returns the times for which a schedule must fire now, and its next time afterwards. first
-// is the schedule's current next time.
+// is the earliest time for which it has not fired yet.
 func (p schedulePlan) due(policy record.CatchUp, first, now int64) (times []int64, next int64) {
-	recent := now - int64(missedAfter)
-	switch {
-	case first > recent || policy == record.CatchUpAll: // nothing was missed, or each missed time fires
-	case policy == record.CatchUpOne:
-		last := p.lastBefore(first, now)
-		return []int64{last}, p.after(max(last, now))
-	default: // CatchUpNone skips the missed times
-		first = p.after(recent)
-	}
-	for t := first; ; t = p.after(t) {
-		if t > now || len(times) == record.MaxTicks {
-			return times, t
+	missedUntil := now - int64(missedAfter)
+	if first <= missedUntil && policy != record.CatchUpAll {
+		if policy == record.CatchUpOne { // only the newest time fires
+			last := p.lastUpTo(first, now)
+			return []int64{last}, p.nextAfter(max(last, now))
 		}
-		times = append(times, t)
+		first = p.nextAfter(missedUntil) // CatchUpNone skips the missed times
 	}
+	for next = first; next <= now && len(times) < record.MaxTicks; next = p.nextAfter(next) {
+		times = append(times, next)
+	}
+	return times, next
 }
 
-// lastBefore returns the last time of the schedule up to now. first is the earliest possible
-// result. lastBefore searches the recent past first, because the schedule can have very many times
+// lastUpTo returns the last time of the schedule up to now. first is the earliest possible
+// result. lastUpTo searches the recent past first, because the schedule can have very many times
 // since first.
-func (p schedulePlan) lastBefore(first, now int64) int64 {
-	for _, back := range []time.Duration{time.Hour, 25 * time.Hour, 32 * 24 * time.Hour} {
-		from := now - int64(back)
+func (p schedulePlan) lastUpTo(first, now int64) int64 {
+	// The windows cover hourly, daily and monthly schedules.
+	for _, window := range []time.Duration{time.Hour, 25 * time.Hour, 32 * 24 * time.Hour} {
+		from := now - int64(window)
 		if from < first {
 			break
 		}
-		if last := p.lastFrom(p.after(from), now); last != 0 {
+		if last := p.lastFrom(p.nextAfter(from), now); last != 0 {
 			return last
 		}
 	}
@@ -107,7 +116,7 @@ func (p schedulePlan) lastBefore(first, now int64) int64 {
 // lastFrom returns the last time of the schedule up to now, starting from its time t. It
 // returns 0 if t is after now.
 func (p schedulePlan) lastFrom(t, now int64) (last int64) {
-	for ; t <= now; t = p.after(t) {
+	for ; t <= now; t = p.nextAfter(t) {
 		last = t
 	}
 	return last
@@ -118,96 +127,98 @@ const maxFiredBytes = 4 * record.MaxBodyBytes
 
 // FireSchedule returns the command that fires a schedule for its due times. It returns an error if
 // this build cannot read the schedule.
-func FireSchedule(x *record.Schedule, now int64, level uint64) (*record.FireSchedule, error) {
-	p, err := newPlan(x.Spec, x.Zone)
+func FireSchedule(schedule *record.Schedule, now int64, level uint64) (*record.FireSchedule, error) {
+	plan, err := newPlan(schedule.Spec, schedule.Zone)
 	if err != nil {
 		return nil, err
 	}
-	c := &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next}
-	c.Times, c.Next = p.due(x.CatchUp, x.Next, now)
-	if level >= since.CountedMisses {
-		firstRun := c.Next
-		if len(c.Times) > 0 {
-			firstRun = c.Times[0]
+	cmd := &record.FireSchedule{Name: schedule.Name, Revision: schedule.Revision, From: schedule.Next}
+	cmd.Times, cmd.Next = plan.due(schedule.CatchUp, schedule.Next, now)
+	if level >= since.CountedMisses { // count the times that the catch-up policy skips
+		firstRun := cmd.Next
+		if len(cmd.Times) > 0 {
+			firstRun = cmd.Times[0]
 		}
-		c.Missed = p.count(x.Next, firstRun)
+		cmd.Missed = plan.count(schedule.Next, firstRun)
 	}
-	// Each task stores the body, and the log cannot divide a command. The other times stay due.
-	fitting := maxFiredBytes / max(len(x.Task.Body), 1)
-	if x.CatchUp == record.CatchUpAll && len(c.Times) > fitting {
-		c.Times, c.Next = c.Times[:fitting], c.Times[fitting]
+	// Each task stores its own copy of the body, and the log cannot divide a command. The times
+	// that do not fit stay due for the next command.
+	fitting := maxFiredBytes / max(len(schedule.Task.Body), 1)
+	if schedule.CatchUp == record.CatchUpAll && len(cmd.Times) > fitting {
+		cmd.Next = cmd.Times[fitting]
+		cmd.Times = cmd.Times[:fitting]
 	}
-	return c, nil
+	return cmd, nil
 }
 
 // SkipSchedule returns the first time of a schedule after a given time, and the number of times
 // that it skips to get there. The restore of a backup uses it.
-func SkipSchedule(x *record.Schedule, after int64) (next int64, missed uint64, err error) {
-	p, err := newPlan(x.Spec, x.Zone)
+func SkipSchedule(schedule *record.Schedule, after int64) (next int64, missed uint64, err error) {
+	plan, err := newPlan(schedule.Spec, schedule.Zone)
 	if err != nil {
 		return 0, 0, err
 	}
-	next = p.after(after)
-	return next, p.count(x.Next, next), nil
+	next = plan.nextAfter(after)
+	return next, plan.count(schedule.Next, next), nil
 }
 
 // RewindSchedule returns the command that gives a schedule an earlier next time, after the calendar
 // was set back to now. It returns nil if the next time is right. The schedule does not fire again
 // for times for which it has already fired. The error is the same as for FireSchedule.
-func RewindSchedule(x *record.Schedule, now int64) (*record.FireSchedule, error) {
-	p, err := newPlan(x.Spec, x.Zone)
+func RewindSchedule(schedule *record.Schedule, now int64) (*record.FireSchedule, error) {
+	plan, err := newPlan(schedule.Spec, schedule.Zone)
 	if err != nil {
 		return nil, err
 	}
-	next := p.after(max(now, x.Last))
-	if next >= x.Next {
+	next := plan.nextAfter(max(now, schedule.Last))
+	if next >= schedule.Next {
 		return nil, nil
 	}
-	return &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next}, nil
+	return &record.FireSchedule{Name: schedule.Name, Revision: schedule.Revision, From: schedule.Next, Next: next}, nil
 }
 
 // putScheduleOperation returns the operation that creates or changes a schedule for the caller's
 // token.
-func putScheduleOperation(q *api.PutSchedule, by string) *Operation {
-	name := q.GetSchedule().GetName()
-	o := &Operation{Reply: showSchedule(name, by)}
-	o.Command = func(s *scheduler.State, now int64) (record.Command, error) {
+func putScheduleOperation(req *api.PutSchedule, by string) *Operation {
+	name := req.GetSchedule().GetName()
+	operation := &Operation{Reply: showSchedule(name, by)}
+	operation.Command = func(s *scheduler.State, now int64) (record.Command, error) {
 		old := s.Schedule(name)
-		c, err := putSchedule(q, old, now)
+		cmd, err := putSchedule(req, old, now)
 		if err != nil {
 			return nil, err
 		}
-		if old != nil && !c.Replace {
-			o.conflict = otherSchedule(old, c)
-			return c, nil
+		if old != nil && !cmd.Replace { // the scheduler refuses the command if the two differ
+			operation.conflict = scheduleConflict(old, cmd)
+			return cmd, nil
 		}
-		return c, CheckArguments(s, c.Task, q.Schedule.Task.Work.Args, by)
+		return cmd, CheckArguments(s, cmd.Task, req.Schedule.Task.Work.Args, by)
 	}
-	return o
+	return operation
 }
 
 // putSchedule returns the command that creates or changes a schedule. old is the existing
 // schedule of that name, or nil. An error describes a mistake in the request.
-func putSchedule(q *api.PutSchedule, old *record.Schedule, now int64) (*record.PutSchedule, error) {
-	s := q.GetSchedule()
-	if s.GetTask() == nil {
+func putSchedule(req *api.PutSchedule, old *record.Schedule, now int64) (*record.PutSchedule, error) {
+	schedule := req.GetSchedule()
+	if schedule.GetTask() == nil {
 		return nil, errors.New("the schedule has no task")
 	}
-	if old == nil || old.Zone != s.Zone {
-		if err := cron.CheckNewZone(s.Zone); err != nil {
+	if old == nil || old.Zone != schedule.Zone {
+		if err := cron.CheckNewZone(schedule.Zone); err != nil {
 			return nil, err
 		}
 	}
-	p, err := newPlan(s.Spec, s.Zone)
+	plan, err := newPlan(schedule.Spec, schedule.Zone)
 	if err != nil {
 		return nil, err
 	}
-	catchUp, err := catchUpOf(s.CatchUp, old)
+	catchUp, err := catchUpOf(schedule.CatchUp, old)
 	if err != nil {
 		return nil, err
 	}
-	asked := s.Task
-	if old != nil && !q.Replace {
+	asked := schedule.Task
+	if old != nil && !req.Replace {
 		asked = withEngineOf(old.Task, asked)
 	}
 	task, err := Submit(asked)
@@ -217,84 +228,109 @@ func putSchedule(q *api.PutSchedule, old *record.Schedule, now int64) (*record.P
 	if old != nil {
 		now = max(now, old.Last) // a schedule fires only once for each time, even if the calendar is set back
 	}
-	c := &record.PutSchedule{Name: s.Name, Spec: s.Spec, Zone: s.Zone, CatchUp: catchUp, Task: task,
-		Next: p.after(now), Replace: q.Replace}
-	keepBody(old, c)
-	if old != nil && !c.Replace && attachedTo(task.Options) != nil && otherAttachments(attachedTo(old.Task.Options), task.Options.Attached) == nil {
-		task.Options.Attached = old.Task.Options.Attached // the program can be for further architectures
+	cmd := &record.PutSchedule{Name: schedule.Name, Spec: schedule.Spec, Zone: schedule.Zone, CatchUp: catchUp, Task: task,
+		Next: plan.nextAfter(now), Replace: req.Replace}
+	if old != nil {
+		reuseScheduleBody(old, cmd)
+		reuseScheduleOptions(old, cmd)
 	}
-	if old != nil && old.Task.Options != nil && task.Options != nil && bytes.Equal(old.Task.Body, task.Body) {
-		// Sharing marks the imports that a cell seems to write, and another release can guess
-		// otherwise.
-		task.Options.Sharing = old.Task.Options.Sharing
-	}
-	return c, nil
+	return cmd, nil
 }
 
-// changes has the values of api.ChangeSchedule.Change.
-var changes = map[string]record.ScheduleChange{"pause": record.Pause, "resume": record.Resume, "remove": record.Remove, "run": record.RunNow,
+// reuseScheduleOptions copies into a command the options of the existing schedule that can differ
+// for the same work. The scheduler would take such differences for a conflict.
+func reuseScheduleOptions(old *record.Schedule, cmd *record.PutSchedule) {
+	oldOpts, opts := old.Task.Options, cmd.Task.Options
+	if !cmd.Replace && attachedTo(opts) != nil && attachmentDifferences(attachedTo(oldOpts), opts.Attached) == nil {
+		opts.Attached = oldOpts.Attached // the same program can be built for other architectures
+	}
+	if oldOpts != nil && opts != nil && bytes.Equal(old.Task.Body, cmd.Task.Body) {
+		// Sharing marks the imports that a cell seems to write, and another release can guess
+		// otherwise.
+		opts.Sharing = oldOpts.Sharing
+	}
+}
+
+// scheduleChanges has the values of api.ChangeSchedule.Change.
+var scheduleChanges = map[string]record.ScheduleChange{"pause": record.Pause, "resume": record.Resume, "remove": record.Remove, "run": record.RunNow,
 	"hand-over": record.HandOver}
 
-// changeSchedule returns the command that changes a schedule. x is the existing schedule, or
-// nil. An error describes a mistake in the request.
-func changeSchedule(q *api.ChangeSchedule, x *record.Schedule, now int64) (*record.ChangeSchedule, error) {
-	c := &record.ChangeSchedule{Name: q.Name, Change: changes[q.Change], ID: q.Id}
+// changeSchedule returns the command that changes a schedule. The existing schedule can be nil. An
+// error describes a mistake in the request.
+func changeSchedule(req *api.ChangeSchedule, schedule *record.Schedule, now int64) (*record.ChangeSchedule, error) {
+	cmd := &record.ChangeSchedule{Name: req.Name, Change: scheduleChanges[req.Change], ID: req.Id}
 	switch {
-	case c.Change == 0:
-		return nil, fmt.Errorf("unknown change %q: use pause, resume, remove, run or hand-over", q.Change)
-	case c.Change == record.Resume && x != nil:
-		p, err := newPlan(x.Spec, x.Zone)
+	case cmd.Change == 0: // scheduleChanges lacks the name
+		return nil, fmt.Errorf("unknown change %q: use pause, resume, remove, run or hand-over", req.Change)
+	case cmd.Change == record.Resume && schedule != nil: // the schedule skips the times of its pause
+		plan, err := newPlan(schedule.Spec, schedule.Zone)
 		if err != nil {
 			return nil, err
 		}
-		c.Next = p.after(max(now, x.Last))
+		cmd.Next = plan.nextAfter(max(now, schedule.Last))
 	}
-	return c, nil
+	return cmd, nil
 }
 
-// requestFor returns the request of a submission, without its ID, dates and dependencies.
-func requestFor(t *record.Submit) *api.Submit {
-	v := requestOf(t.Options)
-	fromCommand.Copy(v, t)
-	v.Namespace, v.Work, v.Attached = t.Namespace, &api.Work{}, Attachments(attachedTo(t.Options))
-	if err := proto.Unmarshal(t.Body, v.Work); err != nil {
-		v.Work = nil
+// requestFor is the inverse of Submit, but omits the ID, the dates and the dependencies.
+func requestFor(cmd *record.Submit) *api.Submit {
+	req := requestOf(cmd.Options)
+	fromCommand.Copy(req, cmd)
+	req.Namespace = cmd.Namespace
+	req.Attached = Attachments(attachedTo(cmd.Options))
+	req.Work = &api.Work{}
+	if err := proto.Unmarshal(cmd.Body, req.Work); err != nil {
+		req.Work = nil
 	}
-	return v
+	return req
 }
 
-// schedule describes a schedule for clients. Its task has the options of the original request,
-// except for times that were computed from the log time.
-func schedule(x *record.Schedule) *api.Schedule {
-	return &api.Schedule{Name: x.Name, Spec: x.Spec, Zone: x.Zone, CatchUp: catchUpNames[x.CatchUp], Task: requestFor(x.Task), Paused: x.Paused, Created: x.Created,
-		Next: x.Next, Last: x.Last, LastTask: x.LastTask, Fired: x.Fired, Problem: x.Problem, By: x.By,
-		Skipped: x.Skipped, LastSkip: x.LastSkip}
+// describeSchedule describes a schedule for clients. Its task has the options of the original
+// request, except for times that were computed from the log time.
+func describeSchedule(schedule *record.Schedule) *api.Schedule {
+	return &api.Schedule{
+		Name:     schedule.Name,
+		Spec:     schedule.Spec,
+		Zone:     schedule.Zone,
+		CatchUp:  catchUpNames[schedule.CatchUp],
+		Task:     requestFor(schedule.Task),
+		Paused:   schedule.Paused,
+		Created:  schedule.Created,
+		Next:     schedule.Next,
+		Last:     schedule.Last,
+		LastTask: schedule.LastTask,
+		Fired:    schedule.Fired,
+		Problem:  schedule.Problem,
+		By:       schedule.By,
+		Skipped:  schedule.Skipped,
+		LastSkip: schedule.LastSkip,
+	}
 }
 
-// ownedSchedule is like schedule, but adds the expiry of the schedule's token. A token that has
-// ended shows as a problem at once, and not only when the schedule next fires.
-func ownedSchedule(s *scheduler.State, x *record.Schedule) *api.Schedule {
-	v := schedule(x)
-	if owner := s.Token(x.By); owner != nil {
-		v.TokenExpires = token(s, owner).Expires
+// describeScheduleWithToken is like describeSchedule, but adds the expiry of the schedule's token.
+// A token that has ended shows as a problem at once, and not only when the schedule next fires.
+func describeScheduleWithToken(s *scheduler.State, schedule *record.Schedule) *api.Schedule {
+	desc := describeSchedule(schedule)
+	if owner := s.Token(schedule.By); owner != nil {
+		desc.TokenExpires = describeToken(s, owner).Expires
 	}
-	if _, r := s.ValidToken(x.By); r.Code != record.OK && x.By != "" && !x.Paused {
-		v.Problem = cmp.Or(v.Problem, r.Detail)
+	if _, validity := s.ValidToken(schedule.By); validity.Code != record.OK && schedule.By != "" && !schedule.Paused {
+		desc.Problem = cmp.Or(desc.Problem, validity.Detail)
 	}
-	return v
+	return desc
 }
 
-// schedules describes the schedules that the caller's token sees. It omits the work and the
+// describeSchedules describes the schedules that the caller's token sees. It omits the work and the
 // attachments of their tasks, which can be large.
-func schedules(s *scheduler.State, by string) (list []*api.Schedule) {
-	reader := viewer(s, by)
-	for _, x := range s.Schedules() {
-		if reader != nil && reader.CoversSchedule(x).Code != record.OK {
+func describeSchedules(s *scheduler.State, by string) (list []*api.Schedule) {
+	reader := readerToken(s, by)
+	for _, schedule := range s.Schedules() {
+		if reader != nil && reader.CoversSchedule(schedule).Code != record.OK {
 			continue
 		}
-		v := ownedSchedule(s, x)
-		v.Task.Work, v.Task.Attached = nil, nil
-		list = append(list, v)
+		desc := describeScheduleWithToken(s, schedule)
+		desc.Task.Work, desc.Task.Attached = nil, nil
+		list = append(list, desc)
 	}
 	return list
 }

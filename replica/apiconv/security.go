@@ -12,47 +12,54 @@ import (
 	"farm/scheduler/record"
 )
 
+// In a secured farm, each client has a token: a key, and the rights that the state records for it.
+// The state knows a key only by its fingerprint, a hash. The farm's authority signs the
+// certificates of the nodes. An open farm has neither tokens nor an authority.
+
 // securityOperation returns the operation of a call about tokens, keys, backups or the audit log,
 // or nil.
-func securityOperation(c *api.Call) *Operation {
-	nothing := func(*scheduler.State) *api.Reply { return &api.Reply{} }
-	switch op := c.Op.(type) {
+func securityOperation(call *api.Call) *Operation {
+	switch op := call.Op.(type) {
 	case *api.Call_CreateToken:
 		return createToken(op.CreateToken)
 	case *api.Call_ListTokens:
 		return &Operation{Reply: listTokens(op.ListTokens.GetAfter())}
 	case *api.Call_RemoveToken:
-		o := Change(&record.RemoveToken{ID: op.RemoveToken.GetId()}, nothing)
-		o.Removes = true
-		return o
+		return removal(&record.RemoveToken{ID: op.RemoveToken.GetId()}, emptyReply)
 	case *api.Call_HandOverToken:
-		return Change(&record.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, nothing)
+		return Change(&record.HandOverToken{From: op.HandOverToken.GetFrom(), To: op.HandOverToken.GetTo()}, emptyReply)
 	case *api.Call_RenewToken:
-		return Change(&record.RenewToken{ID: op.RenewToken.GetId()}, nothing)
+		return Change(&record.RenewToken{ID: op.RenewToken.GetId()}, emptyReply)
 	case *api.Call_ConfirmBackup:
-		return Change(&record.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, nothing)
+		return Change(&record.ConfirmBackup{Taken: op.ConfirmBackup.GetTaken()}, emptyReply)
 	case *api.Call_ReadAudit:
 		return &Operation{Reply: readAudit(op.ReadAudit.GetAfter())}
 	case *api.Call_Enroll:
-		return &Operation{Reply: nothing, Command: func(*scheduler.State, int64) (record.Command, error) {
-			key, err := Fingerprint(op.Enroll.GetKey())
-			return &record.Enroll{Node: op.Enroll.GetNode(), Instance: op.Enroll.GetInstance(), Key: key}, err
-		}}
+		return enroll(op.Enroll)
 	}
 	return nil
 }
 
-// viewer returns the token of a request, or nil if it has none. For a token that has just ended, it
-// returns one without any rights.
-func viewer(s *scheduler.State, by string) *record.Token {
+// enroll returns the operation that records the key of a node.
+func enroll(req *api.Enroll) *Operation {
+	command := func(*scheduler.State, int64) (record.Command, error) {
+		key, err := Fingerprint(req.GetKey())
+		return &record.Enroll{Node: req.GetNode(), Instance: req.GetInstance(), Key: key}, err
+	}
+	return &Operation{Command: command, Reply: emptyReply}
+}
+
+// readerToken returns the token with the ID by, or nil if the caller has none. In place of a token
+// that has just expired or was revoked, it returns a token without any rights.
+func readerToken(s *scheduler.State, by string) *record.Token {
 	if by == "" {
 		return nil
 	}
-	t, _ := s.ValidToken(by)
-	return cmp.Or(t, &record.Token{ID: by})
+	token, _ := s.ValidToken(by)
+	return cmp.Or(token, &record.Token{ID: by})
 }
 
-// Fingerprint returns the fingerprint of a key in a request.
+// Fingerprint converts the fingerprint of a key in a request, and checks its length.
 func Fingerprint(b []byte) (f record.Fingerprint, err error) {
 	if len(b) != len(f) {
 		return f, fmt.Errorf("the fingerprint of a key must have %d bytes, not %d", len(f), len(b))
@@ -60,15 +67,16 @@ func Fingerprint(b []byte) (f record.Fingerprint, err error) {
 	return record.Fingerprint(b), nil
 }
 
-func createToken(q *api.CreateToken) *Operation {
-	key, err := Fingerprint(q.GetKey())
-	t := q.GetToken()
-	c := &record.CreateToken{Lifetime: q.GetLifetime(), Grant: record.Grant{Name: t.GetName(), Key: key, Role: record.Role(t.GetRole()),
-		Namespaces: t.GetNamespaces(), Queues: t.GetQueues(), Handlers: t.GetHandlers(), Once: t.GetOnce(), Allow: t.GetAllow()}}
+func createToken(req *api.CreateToken) *Operation {
+	key, keyErr := Fingerprint(req.GetKey())
+	token := req.GetToken()
+	grant := record.Grant{Name: token.GetName(), Key: key, Role: record.Role(token.GetRole()),
+		Namespaces: token.GetNamespaces(), Queues: token.GetQueues(), Handlers: token.GetHandlers(), Once: token.GetOnce(), Allow: token.GetAllow()}
+	cmd := &record.CreateToken{Lifetime: req.GetLifetime(), Grant: grant}
 	return &Operation{
-		Command: func(*scheduler.State, int64) (record.Command, error) { return c, err },
+		Command: func(*scheduler.State, int64) (record.Command, error) { return cmd, keyErr },
 		Reply: func(s *scheduler.State) *api.Reply {
-			return &api.Reply{Result: &api.Reply_Security{Security: Security(s, record.TokenID(c.Name, key))}}
+			return &api.Reply{Result: &api.Reply_Security{Security: Security(s, record.TokenID(cmd.Name, key))}}
 		},
 	}
 }
@@ -79,60 +87,81 @@ const tokensPerPage = 200
 func listTokens(after string) View {
 	return func(s *scheduler.State) *api.Reply {
 		list := &api.TokenList{}
-		for _, t := range s.Tokens() {
-			if t.ID > after && len(list.Tokens) < tokensPerPage {
-				list.Tokens = append(list.Tokens, token(s, t))
+		for _, token := range s.Tokens() {
+			if token.ID > after && len(list.Tokens) < tokensPerPage {
+				list.Tokens = append(list.Tokens, describeToken(s, token))
 			}
 		}
 		return &api.Reply{Result: &api.Reply_Tokens{Tokens: list}}
 	}
 }
 
-func token(s *scheduler.State, t *record.Token) *api.Token {
+func describeToken(s *scheduler.State, token *record.Token) *api.Token {
 	calendar := func(logTime int64) int64 {
-		if logTime == 0 {
+		if logTime == 0 { // no time
 			return 0
 		}
 		return logTime + s.Shift // Shift converts log time to calendar time
 	}
-	return &api.Token{Id: t.ID, Name: t.Name, Role: string(t.Role), Namespaces: t.Namespaces, Queues: t.Queues, Handlers: t.Handlers,
-		Allow: t.Allow, Once: t.Once, Used: t.Used, Created: calendar(t.Created), Expires: calendar(t.Expires), Expired: t.Expired(s.Clock), By: t.By}
+	return &api.Token{
+		Id:         token.ID,
+		Name:       token.Name,
+		Role:       string(token.Role),
+		Namespaces: token.Namespaces,
+		Queues:     token.Queues,
+		Handlers:   token.Handlers,
+		Allow:      token.Allow,
+		Once:       token.Once,
+		Used:       token.Used,
+		Created:    calendar(token.Created),
+		Expires:    calendar(token.Expires),
+		Expired:    token.Expired(s.Clock),
+		By:         token.By,
+	}
 }
 
 func readAudit(after uint64) View {
 	return func(s *scheduler.State) *api.Reply {
 		list := &api.AuditList{}
-		for _, e := range s.AuditEvents(after, MaxListed) {
-			list.Events = append(list.Events, &api.AuditEvent{Number: e.Number, Time: e.Time, By: e.By, Action: e.Action, Object: e.Object, Detail: strings.ToValidUTF8(e.Detail, "")})
+		for _, event := range s.AuditEvents(after, MaxListed) {
+			list.Events = append(list.Events, &api.AuditEvent{
+				Number: event.Number,
+				Time:   event.Time,
+				By:     event.By,
+				Action: event.Action,
+				Object: event.Object,
+				Detail: strings.ToValidUTF8(event.Detail, ""),
+			})
 		}
 		return &api.Reply{Result: &api.Reply_Audit{Audit: list}}
 	}
 }
 
-var stageNames = [...]string{record.StageOpen: "open", record.StageNodes: "open", record.StageTokens: "mixed", record.StageSecured: "secured"}
+// securityModeNames has the mode that clients see in each stage of securing a running farm.
+var securityModeNames = [...]string{record.StageOpen: "open", record.StageNodes: "open", record.StageTokens: "mixed", record.StageSecured: "secured"}
 
-// Security describes the security of the farm, and the token with an ID if it is valid.
-func Security(s *scheduler.State, id string) *api.Security {
+// Security describes how the farm is secured. It adds the token with the given ID if that is valid.
+func Security(s *scheduler.State, tokenID string) *api.Security {
 	trust := s.Trust()
-	v := &api.Security{Mode: stageNames[trust.Stage], Generation: trust.Generation}
-	// Generation counts the farm's authorities, and the chain begins with the newest.
-	if trust.Generation > 0 {
-		v.Authority = (&credential.Authority{Chain: trust.Chain[:1]}).Fingerprints()[0][:]
+	desc := &api.Security{Mode: securityModeNames[trust.Stage], Generation: trust.Generation}
+	if trust.Generation > 0 { // Generation counts the farm's authorities
+		newest := &credential.Authority{Chain: trust.Chain[:1]}
+		desc.Authority = newest.Fingerprints()[0][:]
 	}
-	if t, _ := s.ValidToken(id); t != nil {
-		v.Token = token(s, t)
+	if token, _ := s.ValidToken(tokenID); token != nil {
+		desc.Token = describeToken(s, token)
 	}
-	return v
+	return desc
 }
 
-// OnlyAccessesVariable reports whether a task only reads or sets a variable. Such a task can still
-// run the JSON methods of the variable's type. Their author must not gain the rights of the reader,
-// so the task must submit nothing.
-func OnlyAccessesVariable(t *record.Task) bool {
-	if t == nil || t.By == "" || t.Namespace == "" {
+// OnlyAccessesVariable reports whether a task with a token only reads or sets a variable. Such a
+// task can still run user code: the JSON methods of the variable's type. The author of these
+// methods must not gain the rights of the task's token, so the task must submit nothing.
+func OnlyAccessesVariable(task *record.Task) bool {
+	if task == nil || task.By == "" || task.Namespace == "" {
 		return false
 	}
-	w, err := Work(t)
+	work, err := Work(task)
 	// A source that is a single identifier only reads that variable.
-	return err == nil && (w.Set != nil || gotoken.IsIdentifier(w.Source))
+	return err == nil && (work.Set != nil || gotoken.IsIdentifier(work.Source))
 }

@@ -7,8 +7,9 @@ import (
 	"farm/scheduler/record"
 )
 
-// listMethods shows what a caller must know about a deployment. The settings and the fields stay
-// hidden from it.
+// listMethods returns a view of the methods that the deployment of a namespace has. A token with
+// the right for only this namespace may read it, so the view omits the deployment's settings and
+// the fields of its type.
 func listMethods(namespace, by string) View {
 	return func(s *scheduler.State) *api.Reply {
 		if !seesDeployment(s, by, namespace) {
@@ -18,21 +19,30 @@ func listMethods(namespace, by string) View {
 		if d == nil {
 			return Failure(api.Code_NOT_FOUND, `namespace %.200s has no deployment: use "farm deploy"`, namespace)
 		}
-		versions := s.Versions(d.Pattern) // only these have descriptions
+		// The signatures come from the field Description, which only the results of Versions have.
+		versions := s.Versions(d.Pattern)
+		newest := versions[len(versions)-1]
 		return deploymentReply(&api.Deployment{Pattern: d.Pattern, Version: d.Version, Type: d.Type, Methods: d.Methods,
-			Signatures: signatures(versions[len(versions)-1])})
+			Signatures: describeSignatures(newest)})
 	}
 }
 
-// signatures describes the methods of a version. It returns nil if this build cannot read the
-// description.
-func signatures(d *record.Deployment) (list []*api.Signature) {
+// describeSignatures describes the methods of a version. It returns nil if this build cannot read
+// the description.
+func describeSignatures(d *record.Deployment) (list []*api.Signature) {
 	description, err := deploycheck.Decode(d.Description)
 	if err != nil {
 		return nil
 	}
-	for _, s := range deploycheck.Signatures(description) {
-		list = append(list, &api.Signature{Method: s.Method, Text: s.Text, IsString: s.IsString, Nullable: s.Nullable, Variadic: s.Variadic, Read: s.Read})
+	for _, sig := range deploycheck.Signatures(description) {
+		list = append(list, &api.Signature{
+			Method:   sig.Method,
+			Text:     sig.Text,
+			IsString: sig.IsString,
+			Nullable: sig.Nullable,
+			Variadic: sig.Variadic,
+			Read:     sig.Read,
+		})
 	}
 	return list
 }

@@ -15,7 +15,7 @@ func speculateJob(s *scheduler.State, id string, on bool) (record.Command, error
 	switch {
 	case !on:
 		return &record.SpeculateJob{ID: id, Mode: record.SpeculateNever}, nil
-	case runsHere(s.Job(id)):
+	case runsHere(s.Job(id)): // two attempts would write to the same folder
 		return nil, here.ErrSpeculation
 	}
 	return &record.SpeculateJob{ID: id, Mode: record.SpeculateAlways}, nil
@@ -23,12 +23,14 @@ func speculateJob(s *scheduler.State, id string, on bool) (record.Command, error
 
 // runsHere reports whether the commands of a job, which can be nil, run in the folder of its
 // client.
-func runsHere(j *record.Job) bool {
+func runsHere(job *record.Job) bool {
 	var spec api.JobSpec
-	return j != nil && proto.Unmarshal(j.Body, &spec) == nil && spec.Here != nil
+	return job != nil && proto.Unmarshal(job.Body, &spec) == nil && spec.Here != nil
 }
 
-// showSpeculation adds the second attempts to the description of a job.
-func showSpeculation(v *api.Job, x *record.JobSpeculation) {
-	v.SecondAttempts, v.SecondAttemptsWon, v.ExtraTime = x.Started, x.Won, x.Time
+// addSpeculation adds the second attempts to the description of a job.
+func addSpeculation(desc *api.Job, speculation *record.JobSpeculation) {
+	desc.SecondAttempts = speculation.Started
+	desc.SecondAttemptsWon = speculation.Won
+	desc.ExtraTime = speculation.Time
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,139 +11,163 @@ import (
 	"farm/internal/api/bulk"
 	"farm/internal/chunk/transfer"
 	"farm/internal/work/kinds"
-	"farm/internal/work/resources"
 	"farm/internal/work/warning"
 	"farm/internal/work/warning/caution"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
+// This file describes tasks for clients. Most facts are fields of record.Task. The result, the
+// output and the error are in Task.Outcome, an encoded api.Outcome from the worker's report.
+
 // Task describes a task for clients.
-func Task(t *record.Task) *api.Task {
-	v := &api.Task{Id: t.ID, Namespace: t.Namespace, Job: t.Job, State: t.State.String(), Attempt: t.Attempt, Worker: t.Worker,
-		Submitted: t.Submitted, Started: t.Started, Finished: t.Finished, Causes: causes(t), Order: t.Order, Parent: t.Parent, By: t.By}
-	showOptions(v, t)
+func Task(task *record.Task) *api.Task {
+	desc := &api.Task{
+		Id: task.ID, Namespace: task.Namespace, Job: task.Job, Parent: task.Parent, By: task.By, Order: task.Order,
+		State: task.State.String(), Attempt: task.Attempt, Worker: task.Worker, Causes: describeCauses(task),
+		Submitted: task.Submitted, Started: task.Started, Finished: task.Finished,
+	}
+	addOptions(desc, task)
 	// Heard reports whether the client may know of a failure, and whether that answer is final.
-	v.Heard, v.FinalAnswer = t.Heard()
-	v.Source, v.SentUnordered, v.SentNothing = t.Source().String(), t.SentUnordered(), t.SentNothing
-	if t.State.Final() && t.Attempt == 0 {
-		v.UnusedStart = t.NotBefore
+	desc.Heard, desc.FinalAnswer = task.Heard()
+	desc.Source = task.Source().String()
+	desc.SentUnordered, desc.SentNothing = task.SentUnordered(), task.SentNothing
+	if task.State.Final() && task.Attempt == 0 { // the task has ended before its first attempt
+		desc.UnusedStart = task.NotBefore
 	}
-	v.Cpu, v.PeakMemory = usageFigures(t.Usage)
-	var o api.Outcome
-	if err := bulk.Unmarshal(t.Outcome, &o); err != nil {
-		v.Error = &api.TaskError{Kind: "internal", Message: "cannot read the stored outcome"}
-		return v
+	desc.Cpu, desc.PeakMemory = usageFigures(task.Usage)
+
+	var outcome api.Outcome
+	if err := bulk.Unmarshal(task.Outcome, &outcome); err != nil {
+		desc.Error = &api.TaskError{Kind: "internal", Message: "cannot read the stored outcome"}
+		return desc
 	}
-	// The scheduler may have refused a successful result. Then the task failed, and clients
-	// must not see that result.
-	// A failed batch with o.Failed still has the results of its other inputs.
-	if t.State != record.Failed || len(o.Failed) > 0 {
-		v.Value, v.Type, v.Results, v.Failed = o.Value, o.Type, o.Results, o.Failed
-		v.ValueMissing, v.ValueShown, v.Missing = o.ValueMissing, o.ValueShown, o.Missing
-		if t.Namespace != "" && t.Job == "" && len(o.Encoded) == 1 {
-			v.Encoded = o.Encoded[0]
-		}
-		v.Exact = api.ExactResults(&o, t.Job)
-		v.LargeResult = transfer.EncodeManifest(t.LargeResult)
+	// A failed task can have a result that the scheduler has refused, which clients must not see.
+	// But a batch that names its failed inputs has valid results for the other inputs.
+	if task.State != record.Failed || len(outcome.Failed) > 0 {
+		addResults(desc, task, &outcome)
 	}
-	v.Stdout, v.Stderr, v.StdoutCut, v.StderrCut = o.Stdout, o.Stderr, o.StdoutCut, o.StderrCut
-	v.StdoutBytes, v.StderrBytes, v.Whole, v.Discarded = o.StdoutBytes, o.StderrBytes, o.Whole, o.Discarded
-	v.StdoutEnd, v.StderrEnd = o.StdoutEnd, o.StderrEnd
-	v.Slow = o.Slow
-	v.Error, v.Took, v.Notice, v.Left = o.Error, o.Took, o.Notice, o.Left
-	// Unfollowed names a file that the worker and the client see differently.
-	if path := o.Left.GetUnfollowed(); path != "" && v.ReusedFrom != "" {
-		v.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
+	addOutput(desc, &outcome)
+	desc.Error = outcome.Error
+	desc.Took, desc.Slow = outcome.Took, outcome.Slow
+	desc.Left = outcome.Left // the states in which a command has left the files that it names
+
+	desc.Notice = outcome.Notice
+	if path := outcome.Left.GetUnfollowed(); path != "" && desc.ReusedFrom != "" {
+		desc.Notice = fmt.Sprintf("--reuse cannot follow %.200q, because the worker has another file of that name than this machine", path)
 	}
-	v.Notice = warning.Join(v.Notice, t.TimerRemark())
-	// A task is revived from its receipt, the record of named work, after the original has expired.
-	revival := t.Revival()
-	v.RanAt, v.ResultGone, v.FilesGone = revival.RanAt, revival.LacksResult, revival.LacksFiles
-	if v.ResultGone { // for clients of release 0.11, and for lists
-		v.ValueMissing, v.StdoutCut = "it was too large for the receipt of the task", true
+	desc.Notice = warning.Join(desc.Notice, task.TimerRemark())
+	addRevival(desc, task.Revival())
+	if desc.Error == nil {
+		desc.Error = impliedError(task)
 	}
-	if v.Error == nil {
-		v.Error = impliedError(t)
-	}
-	return v
+	return desc
 }
 
-// Cautions describes the facts that speak against the retry of a task at a log time. It returns nil
-// unless the task has failed or is cancelled. The task can be nil.
-func Cautions(s *scheduler.State, t *record.Task, now int64) *api.Cautions {
-	if t == nil || !t.State.Final() || t.State == record.Succeeded {
-		return nil
+// addOptions copies a task's options into its description.
+func addOptions(desc *api.Task, task *record.Task) {
+	desc.Queue = queueOf(task)
+	if task.State == record.Queued {
+		desc.NotBefore = task.NotBefore
 	}
-	codes, refusal := s.Cautions(t, now)
-	c := &api.Cautions{Codes: codes, Refusal: strings.ToValidUTF8(refusal, "")}
-	if forbidsRetry(t) {
-		c.Codes = append(c.Codes, caution.NoRetry)
+	opts := task.Options
+	if opts == nil {
+		return
 	}
-	// For a task with a unique key, tell what has become of that key since the task ended.
-	switch hasSucceeded, isKnown := s.KeyHasSucceeded(t); {
-	case !isKnown:
-	case hasSucceeded:
-		c.KeySince = caution.KeySucceeded
-	case slices.Contains([]string{"", t.ID}, s.UniqueHolder(t.Options.Unique.Key)):
-		c.KeySince = caution.KeyUnused
-	default:
-		c.KeySince = caution.KeyHeld
+	// Before the first attempt, show the start time of the request. The scheduler can have adjusted
+	// a time that had passed.
+	if desc.NotBefore != 0 && opts.At != 0 && task.Attempt == 0 {
+		desc.NotBefore = opts.At
 	}
-	return c
+	desc.Kind, desc.Needs, desc.Key = opts.Work, opts.Needs, opts.Key
+	desc.Files = transfer.EncodeManifest(task.OutputFiles())
+	desc.ReusedFrom = task.ReusedFrom()
+	desc.Method, desc.DeploymentVersion = task.Method(), task.RanVersion()
+	desc.Timer, desc.RepliesTo, desc.Reply = task.Bindings()
+	desc.DuplicateSubtasks = task.DuplicateSubtasks()
+	if opts.Sharing != nil { // the task shares state with others, as a transaction does
+		desc.Imports = opts.ImportNames()
+		desc.RerunBy, desc.Blocked = opts.Sharing.RerunBy, opts.Sharing.Blocked
+	}
+	if opts.Unique != nil {
+		desc.Unique = opts.Unique.Key
+	}
+	desc.Deadline, desc.Keep = opts.Deadline, opts.Keep
+	// Only dependencies that the user has named are shown. A stage of a pipeline has none.
+	if len(opts.After) > 0 && !task.IsOfStage() {
+		desc.After, desc.AfterWhen = opts.After, conditionNames[opts.AfterWhen]
+		desc.Awaits = task.Awaits()
+	}
 }
 
-// forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. Workers
-// report that as a permanent failure. A handler has only one other permanent failure: a result
-// that exceeds its limit.
-func forbidsRetry(t *record.Task) bool {
-	var o api.Outcome
-	if t.State != record.Failed || kinds.HandlerIn(t.Needs()) == "" || bulk.Unmarshal(t.Outcome, &o) != nil {
-		return false
+// queueOf returns the queue of a task, or "" if the task needs no worker.
+func queueOf(task *record.Task) string {
+	switch {
+	case task.Kind != record.Run:
+		return ""
+	case task.Options == nil || task.Options.Queue == "":
+		return record.DefaultQueue
 	}
-	return o.Permanent && o.Error.GetKind() != "limit"
+	return task.Options.Queue
 }
 
-// Outcome returns the stored form of a report's outcome, with two further fields if there is space.
-// A batch gets its duration (Took), because a map chooses the size of its next batches by it. A
-// permanent failure gets the flag Permanent, which forbidsRetry reads.
-func Outcome(c *api.Complete) ([]byte, error) {
-	const fieldBytes = 16 // bytes for the fields
-	isPermanent, took := c.Ending == api.Ending_PERMANENT && c.Outcome != nil, int64(0)
-	if len(c.Outcome.GetResults()) > 0 {
-		took = c.Took
+// addResults adds the value of a task, or the results of its inputs, to its description.
+func addResults(desc *api.Task, task *record.Task, outcome *api.Outcome) {
+	desc.Value, desc.Type = outcome.Value, outcome.Type
+	desc.ValueMissing, desc.ValueShown = outcome.ValueMissing, outcome.ValueShown
+	desc.Results, desc.Failed, desc.Missing = outcome.Results, outcome.Failed, outcome.Missing
+	// The result of a method can also come in farm's own encoding.
+	if task.Namespace != "" && task.Job == "" && len(outcome.Encoded) == 1 {
+		desc.Encoded = outcome.Encoded[0]
 	}
-	b, err := proto.Marshal(c.Outcome)
-	hasFurther := isPermanent || took != 0
-	if err != nil || !hasFurther || len(b)+fieldBytes > record.MaxOutcome {
-		return b, err
-	}
-	// Concatenated messages decode as one.
-	return proto.MarshalOptions{}.MarshalAppend(b, &api.Outcome{Took: took, Permanent: isPermanent})
+	desc.Exact = api.ExactResults(outcome, task.Job)
+	desc.LargeResult = transfer.EncodeManifest(task.LargeResult)
 }
 
-// causes returns the causes of all failed attempts. The scheduler may have cut a cause in the
-// middle of a character.
-func causes(t *record.Task) []string {
-	out := slices.Clone(t.ReadCauses())
-	for i, c := range out {
-		out[i] = strings.ToValidUTF8(c, "")
+// addOutput adds what a task has printed to its description, and tells of discarded files.
+func addOutput(desc *api.Task, outcome *api.Outcome) {
+	desc.Stdout, desc.Stderr = outcome.Stdout, outcome.Stderr
+	desc.StdoutCut, desc.StderrCut = outcome.StdoutCut, outcome.StderrCut
+	desc.StdoutBytes, desc.StderrBytes = outcome.StdoutBytes, outcome.StderrBytes
+	desc.StdoutEnd, desc.StderrEnd = outcome.StdoutEnd, outcome.StderrEnd
+	desc.Whole = outcome.Whole
+	desc.Discarded = outcome.Discarded
+}
+
+// addRevival completes the description of a revived task. After a task has expired, the farm can
+// recreate it from the receipt that it has left in its namespace. The revival of all other tasks is
+// the zero value.
+func addRevival(desc *api.Task, revival record.Revival) {
+	desc.RanAt = revival.RanAt
+	desc.ResultGone, desc.FilesGone = revival.LacksResult, revival.LacksFiles
+	if desc.ResultGone { // lists and clients of release 0.11 show only the next two fields
+		desc.ValueMissing = "it was too large for the receipt of the task"
+		desc.StdoutCut = true
 	}
-	return out
+}
+
+// describeCauses returns the causes of all failed attempts. The scheduler may have cut a cause in
+// the middle of a character.
+func describeCauses(task *record.Task) []string {
+	causes := slices.Clone(task.ReadCauses())
+	for i, cause := range causes {
+		causes[i] = strings.ToValidUTF8(cause, "")
+	}
+	return causes
 }
 
 // impliedError returns the error of a task that ended without an error from its worker.
-func impliedError(t *record.Task) *api.TaskError {
-	last := warning.LastCause(t.Causes)
+func impliedError(task *record.Task) *api.TaskError {
+	lastCause := warning.LastCause(task.Causes)
 	switch {
-	case t.State == record.Cancelled:
+	case task.State == record.Cancelled:
 		return &api.TaskError{Kind: "cancelled", Message: "cancelled"}
-	case t.State != record.Failed:
+	case task.State != record.Failed:
 		return nil
-	case t.LostTooOften():
-		return &api.TaskError{Kind: "lost", Message: fmt.Sprintf("%s; the task has reached its limit of lost workers, which is %d: --fail-after-losses (FailAfterLosses) sets it", last, t.Losses)}
+	case task.LostTooOften():
+		return &api.TaskError{Kind: "lost", Message: fmt.Sprintf("%s; the task has reached its limit of lost workers, which is %d: --fail-after-losses (FailAfterLosses) sets it", lastCause, task.Losses)}
 	}
-	code, detail := t.Refusal()
+	code, detail := task.Refusal() // why the scheduler has refused the task's report or change
 	switch code {
 	case record.Conflict:
 		return &api.TaskError{Kind: "conflict", Message: warning.WithSafeAdvice(detail)}
@@ -157,168 +180,128 @@ func impliedError(t *record.Task) *api.TaskError {
 	case record.Invalid:
 		return &api.TaskError{Kind: "invalid", Message: detail}
 	}
-	if v := schedulerError(t); v != nil {
-		return v
+	if taskErr := schedulerError(task); taskErr != nil {
+		return taskErr
 	}
-	return &api.TaskError{Kind: "internal", Message: last}
+	return &api.TaskError{Kind: "internal", Message: lastCause}
 }
 
 // schedulerError returns the error of a task that the scheduler itself ended, for example at
 // its deadline. It returns nil for other tasks.
-func schedulerError(t *record.Task) *api.TaskError {
-	kind, detail := t.Verdict()
-	switch {
-	case kind == "":
+func schedulerError(task *record.Task) *api.TaskError {
+	kind, detail := task.Verdict()
+	if kind == "" {
 		return nil
-	case t.Deadline() > 0 && t.Finished >= t.Deadline():
-		detail += deadlineText(t.Deadline())
+	}
+	if task.Deadline() > 0 && task.Finished >= task.Deadline() {
+		detail += deadlineText(task.Deadline())
 	}
 	return &api.TaskError{Kind: kind, Message: detail}
 }
 
-// earlier returns the output, errors and usage of a task's attempts before the last.
-func earlier(t *record.Task) (out []*api.AttemptLog) {
-	for _, e := range t.ReadEarlier() {
-		var o api.Outcome
-		if proto.Unmarshal(e.Outcome, &o) == nil {
-			out = append(out, &api.AttemptLog{Attempt: e.Attempt, Stdout: withEnd(o.Stdout, o.StdoutEnd, o.StdoutBytes), Stderr: withEnd(o.Stderr, o.StderrEnd, o.StderrBytes),
-				Error: o.Error, Usage: Usage(e.Usage)})
+// describeEarlierAttempts returns the output, errors and usage of a task's attempts before the
+// last.
+func describeEarlierAttempts(task *record.Task) (logs []*api.AttemptLog) {
+	for _, attempt := range task.ReadEarlier() {
+		var outcome api.Outcome
+		if proto.Unmarshal(attempt.Outcome, &outcome) == nil {
+			logs = append(logs, &api.AttemptLog{
+				Attempt: attempt.Attempt,
+				Stdout:  joinOutput(outcome.Stdout, outcome.StdoutEnd, outcome.StdoutBytes),
+				Stderr:  joinOutput(outcome.Stderr, outcome.StderrEnd, outcome.StderrBytes),
+				Error:   outcome.Error,
+				Usage:   Usage(attempt.Usage),
+			})
 		}
 	}
-	return out
+	return logs
 }
 
-// withEnd joins the beginning and the end of an output stream, whose whole size is given. A line of
-// text replaces the missing bytes between them.
-func withEnd(beginning, end []byte, total uint64) []byte {
+// joinOutput joins the beginning and the end of an output stream, whose whole size is given. A line
+// of text replaces the missing bytes between them.
+func joinOutput(beginning, end []byte, total uint64) []byte {
 	if kept := uint64(len(beginning) + len(end)); len(end) > 0 && total > kept {
 		beginning = fmt.Appendf(beginning, "\nfarm: %d bytes are missing here\n", total-kept)
 	}
 	return append(beginning, end...)
 }
 
+// Work decodes the work of a task.
+func Work(task *record.Task) (*api.Work, error) {
+	work := &api.Work{}
+	if err := bulk.Unmarshal(task.ReadBody(), work); err != nil {
+		return nil, fmt.Errorf("cannot read the work of task %s: %w", task.ID, err)
+	}
+	return work, nil
+}
+
+// Cautions describes the facts that speak against the retry of a task at a log time. It returns nil
+// unless the task has failed or is cancelled. The task can be nil.
+func Cautions(s *scheduler.State, task *record.Task, now int64) *api.Cautions {
+	if task == nil || !task.State.Final() || task.State == record.Succeeded {
+		return nil
+	}
+	codes, refusal := s.Cautions(task, now)
+	cautions := &api.Cautions{Codes: codes, Refusal: strings.ToValidUTF8(refusal, "")}
+	if forbidsRetry(task) {
+		cautions.Codes = append(cautions.Codes, caution.NoRetry)
+	}
+	// For a task with a unique key, tell what has become of that key since the task ended.
+	hasSucceeded, isKnown := s.KeyHasSucceeded(task)
+	if !isKnown {
+		return cautions
+	}
+	if hasSucceeded {
+		cautions.KeySince = caution.KeySucceeded
+	} else if holder := s.UniqueHolder(task.Options.Unique.Key); holder == "" || holder == task.ID {
+		cautions.KeySince = caution.KeyUnused
+	} else {
+		cautions.KeySince = caution.KeyHeld
+	}
+	return cautions
+}
+
+// forbidsRetry reports whether a handler has failed through tasks.DoNotRetry. Workers
+// report that as a permanent failure. A handler has only one other permanent failure: a result
+// that exceeds its limit.
+func forbidsRetry(task *record.Task) bool {
+	var outcome api.Outcome
+	if task.State != record.Failed || kinds.HandlerIn(task.Needs()) == "" || bulk.Unmarshal(task.Outcome, &outcome) != nil {
+		return false
+	}
+	return outcome.Permanent && outcome.Error.GetKind() != "limit"
+}
+
+// Outcome returns the stored form of a report's outcome. It adds two fields from the report if they
+// fit: a batch gets its duration (Took), because a map chooses the size of its next batches by it.
+// A permanent failure gets the flag Permanent, which forbidsRetry reads.
+func Outcome(report *api.Complete) ([]byte, error) {
+	const addedBytes = 16 // enough for both fields
+	isPermanent := report.Ending == api.Ending_PERMANENT && report.Outcome != nil
+	var took int64
+	if len(report.Outcome.GetResults()) > 0 {
+		took = report.Took
+	}
+	encoded, err := proto.Marshal(report.Outcome)
+	addsFields := isPermanent || took != 0
+	if err != nil || !addsFields || len(encoded)+addedBytes > record.MaxOutcome {
+		return encoded, err
+	}
+	// Concatenated messages decode as one.
+	return proto.MarshalOptions{}.MarshalAppend(encoded, &api.Outcome{Took: took, Permanent: isPermanent})
+}
+
 // Discarded returns the number of created files that the attempt of a report has discarded. More
 // means that the true number can be higher.
-func Discarded(c *api.Complete) record.DiscardedFiles {
-	switch o := c.Outcome; {
-	case o.GetDiscarded() == "":
+func Discarded(report *api.Complete) record.DiscardedFiles {
+	switch outcome := report.Outcome; {
+	case outcome.GetDiscarded() == "": // the field names one of the discarded files
 		return record.DiscardedFiles{}
-	case c.Ending != api.Ending_SUCCESS: // nobody knows which files belong to the inputs with a result
+	case report.Ending != api.Ending_SUCCESS: // nobody knows which files belong to the inputs with a result
 		return record.DiscardedFiles{More: true}
+	case outcome.DiscardedFiles == 0: // the worker has not counted the files
+		return record.DiscardedFiles{Count: 1, More: true}
 	default:
-		return record.DiscardedFiles{Count: max(o.DiscardedFiles, 1), More: o.DiscardedFiles == 0}
+		return record.DiscardedFiles{Count: outcome.DiscardedFiles}
 	}
-}
-
-// queueOf returns the queue of a task, or "" if the task needs no worker.
-func queueOf(t *record.Task) string {
-	switch {
-	case t.Kind != record.Run:
-		return ""
-	case t.Options == nil || t.Options.Queue == "":
-		return record.DefaultQueue
-	}
-	return t.Options.Queue
-}
-
-// showOptions copies a task's options into its description.
-func showOptions(v *api.Task, t *record.Task) {
-	v.Queue = queueOf(t)
-	o := t.Options
-	if t.State == record.Queued {
-		v.NotBefore = t.NotBefore
-	}
-	if o == nil {
-		return
-	}
-	if v.NotBefore != 0 && o.At != 0 && t.Attempt == 0 { // the scheduler can adjust a start time that has passed
-		v.NotBefore = o.At
-	}
-	v.Kind, v.Needs, v.Key = o.Work, o.Needs, o.Key
-	v.Files = transfer.EncodeManifest(t.OutputFiles())
-	v.ReusedFrom = t.ReusedFrom()
-	v.Method, v.DeploymentVersion = t.Method(), t.RanVersion()
-	v.Timer, v.RepliesTo, v.Reply = t.Bindings()
-	v.DuplicateSubtasks = t.DuplicateSubtasks()
-	if o.Sharing != nil {
-		v.Imports, v.RerunBy, v.Blocked = o.ImportNames(), o.Sharing.RerunBy, o.Sharing.Blocked
-	}
-	if o.Unique != nil {
-		v.Unique = o.Unique.Key
-	}
-	v.Deadline, v.Keep = o.Deadline, o.Keep
-	if len(o.After) > 0 && !t.IsOfStage() { // the user has named no tasks for a stage
-		v.After, v.AfterWhen, v.Awaits = o.After, conditionNames[o.AfterWhen], t.Awaits()
-	}
-}
-
-// Job describes a job for clients.
-func Job(j *record.Job) *api.Job {
-	v := &api.Job{Id: j.ID, Total: j.Total, Succeeded: j.Succeeded, Failed: j.Failed, Folds: j.Folds, Folded: j.Folded,
-		Cancelled: j.CancelledTasks, FoldCancelled: j.CancelledFolds, Concurrency: j.Concurrency,
-		DiscardedFiles: j.Discarded.Count, MoreDiscarded: j.Discarded.More,
-		FoldFailed: j.FoldFailed, LastFold: j.LastFold, FirstError: j.FirstError, Created: j.Created, Finished: j.Finished,
-		Inputs: j.Inputs, Done: j.Done, Retries: j.Round, Spawned: j.Spawned, By: j.By,
-		Incomplete: incomplete(j), Cancelling: j.Cancelled && j.Finished == 0, CpuMicros: int64(j.CPUMicros), PeakMemory: int64(j.PeakKiB) * resources.KiB}
-	showRules(v, j)
-	showChangedLimits(v, j)
-	v.Resuming, v.Attendance = j.Resuming, attendances[j.Attendance]
-	v.LeastRetries = j.LeastRetries
-	showSpeculation(v, &j.Speculation)
-	if j.Pace.Time > 0 {
-		v.Rate = float64(j.Pace.Inputs) / time.Duration(j.Pace.Time).Seconds()
-	}
-	v.Reuses, v.Reused = j.Reuse.Asked, j.Reuse.Inputs
-	showVerdict(v, j)
-	showStage(v, j.Stage)
-	return v
-}
-
-// JobWithWork is like Job, but adds what its tasks run unless they are cells.
-func JobWithWork(j *record.Job) *api.Job {
-	v, spec := jobWithSpec(j)
-	v.Signature = spec.Signature
-	if kinds.Of(v.Spec.GetKind(), v.Spec.GetHandler()).Name == kinds.Cell {
-		v.Spec = nil
-	}
-	return v
-}
-
-// InspectedJob is like Job, but adds what its tasks run, and the bytes that the job itself stores.
-// The index of tasks adds the rest.
-func InspectedJob(j *record.Job) *api.Job {
-	v, _ := jobWithSpec(j)
-	v.StoredBytes = j.StoredBytes()
-	return v
-}
-
-// jobWithSpec describes a job with the parts of its spec that clients get. It also returns the
-// whole spec.
-func jobWithSpec(j *record.Job) (*api.Job, *api.JobSpec) {
-	v, spec := Job(j), &api.JobSpec{}
-	if proto.Unmarshal(j.Body, spec) == nil {
-		v.Spec = &api.JobSpec{Kind: spec.Kind, Call: spec.Call, Handler: spec.Handler, Argv: spec.Argv, KeepFiles: spec.KeepFiles,
-			Parameters: spec.Parameters, FileAttributes: spec.FileAttributes, Attached: attachedSizes(j.Attached), Here: spec.Here,
-			KeepFailedFiles: spec.KeepFailedFiles, Leftovers: spec.Leftovers, FoldCall: spec.FoldCall}
-	}
-	return v, spec
-}
-
-// Worker describes a worker for clients. up reports whether the worker is connected, and
-// isolation describes how its child processes are confined. Only the leader knows both.
-func Worker(w *record.Worker, up bool, isolation string) *api.WorkerInfo {
-	state := "away"
-	switch {
-	case w.Drain:
-		state = "draining"
-	case up:
-		state = "ready"
-	}
-	v := &api.WorkerInfo{Id: w.ID, Node: w.Node, Slots: w.Slots, Busy: uint32(w.Busy()), State: state, Assigned: uint32(w.Assigned()), Isolation: isolation, Has: w.Has}
-	v.Offers, v.Booked, v.Ends = amounts(w.Offer.Amounts), amounts(w.Booked()), w.Offer.Ends
-	v.LoneTask = w.LoneTask()
-	if w.Silent() { // the farm waits for the worker to connect again
-		v.Awaited = v.Assigned
-	}
-	return v
 }

@@ -8,14 +8,19 @@ import (
 	"farm/scheduler/since"
 )
 
+// A timer is a waiting task of a namespace, usually with a start time. When a namespace of a backup
+// is imported into a farm, the client sends its timers along, and the farm submits them again.
+
 // RestoredTimer describes a timer of a backup for an import.
-func RestoredTimer(x record.RestoredTimer) *api.RestoredTimer {
-	v, o := requestFor(x.Task), x.Task.Options
-	v.Id, v.At, v.Deadline = x.Task.ID, o.At, o.Deadline
-	if len(o.After) > 0 {
-		v.After, v.AfterWhen = o.After, conditionNames[o.AfterWhen]
+func RestoredTimer(timer record.RestoredTimer) *api.RestoredTimer {
+	req := requestFor(timer.Task) // it lacks the ID, the dates and the dependencies
+	opts := timer.Task.Options
+	req.Id = timer.Task.ID
+	req.At, req.Deadline = opts.At, opts.Deadline
+	if len(opts.After) > 0 {
+		req.After, req.AfterWhen = opts.After, conditionNames[opts.AfterWhen]
 	}
-	return &api.RestoredTimer{Task: v, Name: x.Name, Subtask: x.Subtask, Own: x.Own, By: x.By}
+	return &api.RestoredTimer{Task: req, Name: timer.Name, Subtask: timer.Subtask, Own: timer.Own, By: timer.By}
 }
 
 // RestoredTimers converts the timers of an import. An error describes a mistake in the request.
@@ -23,15 +28,15 @@ func RestoredTimers(timers []*api.RestoredTimer, level uint64) (list []record.Re
 	if len(timers) > 0 && level < since.RestoredTimers {
 		return nil, fmt.Errorf("an import with timers needs feature level %d", since.RestoredTimers)
 	}
-	for _, x := range timers {
-		if x.GetTask().GetJob() != "" {
-			return nil, fmt.Errorf("timer %.200q belongs to a job", x.Task.Id)
+	for _, timer := range timers {
+		if timer.GetTask().GetJob() != "" {
+			return nil, fmt.Errorf("timer %.200q belongs to a job", timer.Task.Id)
 		}
-		task, err := Submit(x.GetTask())
+		task, err := Submit(timer.GetTask())
 		if err != nil {
-			return nil, fmt.Errorf("timer %.200q: %w", x.GetTask().GetId(), err)
+			return nil, fmt.Errorf("timer %.200q: %w", timer.GetTask().GetId(), err)
 		}
-		list = append(list, record.RestoredTimer{Task: task, Name: x.Name, Subtask: x.Subtask, Own: x.Own, By: x.By})
+		list = append(list, record.RestoredTimer{Task: task, Name: timer.Name, Subtask: timer.Subtask, Own: timer.Own, By: timer.By})
 	}
 	return list, nil
 }

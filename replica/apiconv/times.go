@@ -8,72 +8,73 @@ import (
 	"farm/internal/api"
 )
 
-// ShiftTimes converts the times in an answer from log time to calendar time. Schedules, tokens
-// and audit events already have calendar times.
-func ShiftTimes(r *api.Reply, shift int64) {
+// ShiftTimes converts the times in an answer from log time to calendar time, by adding shift
+// nanoseconds. The times at which schedules fire, and those of tokens and audit events, are
+// calendar times already.
+func ShiftTimes(reply *api.Reply, shift int64) {
 	if shift == 0 {
 		return
 	}
-	by := timeShift(shift)
-	switch x := r.Result.(type) {
+	ts := timeShift(shift)
+	switch result := reply.Result.(type) {
 	case *api.Reply_Task:
-		by.moveTask(x.Task)
+		ts.moveTask(result.Task)
 	case *api.Reply_Tasks:
-		by.moveTasks(x.Tasks.Tasks)
+		ts.moveTasks(result.Tasks.Tasks)
 	case *api.Reply_Messages:
-		by.moveTasks(x.Messages.Failed)
-		by.moveTasks(x.Messages.WithFiles)
+		ts.moveTasks(result.Messages.Failed)
+		ts.moveTasks(result.Messages.WithFiles)
 	case *api.Reply_Step:
-		by.moveSteps(x.Step)
+		ts.moveSteps(result.Step)
 	case *api.Reply_Loops:
-		by.moveSteps(x.Loops.Loops...)
-		by.moveSteps(x.Loops.Finished...)
+		ts.moveSteps(result.Loops.Loops...)
+		ts.moveSteps(result.Loops.Finished...)
 	case *api.Reply_Activity:
-		by.moveTasks(slices.Concat(x.Activity.Timers, x.Activity.Unfinished, x.Activity.Latest, x.Activity.Failed))
+		ts.moveTasks(slices.Concat(result.Activity.Timers, result.Activity.Unfinished, result.Activity.Latest, result.Activity.Failed))
 	case *api.Reply_Overview:
-		by.moveOverview(x.Overview)
+		ts.moveOverview(result.Overview)
 	case *api.Reply_Status:
-		for _, w := range x.Status.Workers {
-			by.moveWorker(w)
+		for _, w := range result.Status.Workers {
+			ts.moveWorker(w)
 		}
 	case *api.Reply_Worker:
-		by.moveWorker(x.Worker)
+		ts.moveWorker(result.Worker)
 	case *api.Reply_Attempts:
-		by.move(&x.Attempts.Time, &x.Attempts.Complete)
-		for _, a := range x.Attempts.Spans {
-			by.move(&a.Assigned, &a.Started, &a.Ended)
+		ts.move(&result.Attempts.Time, &result.Attempts.Complete)
+		for _, a := range result.Attempts.Spans {
+			ts.move(&a.Assigned, &a.Started, &a.Ended)
 		}
 	case *api.Reply_Job:
-		by.move(&x.Job.Created, &x.Job.Finished)
+		ts.move(&result.Job.Created, &result.Job.Finished)
 	case *api.Reply_Jobs:
-		for _, j := range x.Jobs.Jobs {
-			by.move(&j.Created, &j.Finished)
+		for _, job := range result.Jobs.Jobs {
+			ts.move(&job.Created, &job.Finished)
 		}
 	case *api.Reply_Schedule:
-		by.move(&x.Schedule.Created)
+		ts.move(&result.Schedule.Created)
 	case *api.Reply_Schedules:
-		for _, s := range x.Schedules.Schedules {
-			by.move(&s.Created)
+		for _, s := range result.Schedules.Schedules {
+			ts.move(&s.Created)
 		}
 	case *api.Reply_Deployment:
-		by.move(&x.Deployment.Created)
-		for _, d := range x.Deployment.Earlier {
-			by.move(&d.Created)
+		ts.move(&result.Deployment.Created)
+		for _, d := range result.Deployment.Earlier {
+			ts.move(&d.Created)
 		}
 	case *api.Reply_Deployments:
-		for _, d := range x.Deployments.Deployments {
-			by.move(&d.Created)
+		for _, d := range result.Deployments.Deployments {
+			ts.move(&d.Created)
 		}
 	case *api.Reply_Namespace:
-		by.move(&x.Namespace.Created, &x.Namespace.Changed)
+		ts.move(&result.Namespace.Created, &result.Namespace.Changed)
 	case *api.Reply_Namespaces:
-		for _, n := range x.Namespaces.Namespaces {
-			by.move(&n.Created, &n.Changed)
+		for _, n := range result.Namespaces.Namespaces {
+			ts.move(&n.Created, &n.Changed)
 		}
 	case *api.Reply_History:
-		by.move(&x.History.RanAt)
-		for _, v := range x.History.Versions {
-			by.move(&v.Made)
+		ts.move(&result.History.RanAt)
+		for _, version := range result.History.Versions {
+			ts.move(&version.Made)
 		}
 	}
 }
@@ -81,44 +82,19 @@ func ShiftTimes(r *api.Reply, shift int64) {
 // timeShift is the number of nanoseconds from log time to calendar time.
 type timeShift int64
 
-func (by timeShift) move(times ...*int64) {
+func (ts timeShift) move(times ...*int64) {
 	for _, t := range times {
 		if *t != 0 { // 0 means no time
-			*t += int64(by)
+			*t += int64(ts)
 		}
 	}
 }
 
-func (by timeShift) moveTask(t *api.Task) {
-	before := deadlineText(t.Deadline)
-	by.move(&t.Submitted, &t.Started, &t.Finished, &t.NotBefore, &t.UnusedStart, &t.Deadline, &t.CheckpointSaved, &t.RanAt)
-	if t.Error != nil {
-		t.Error.Message = strings.Replace(t.Error.Message, before, deadlineText(t.Deadline), 1)
-	}
-}
-
-func (by timeShift) moveOverview(o *api.Overview) {
-	by.move(&o.Time, &o.Start)
-	for _, q := range o.Queues {
-		by.move(&q.Oldest, &q.OldestDue)
-	}
-	for _, g := range slices.Concat(o.Failures, o.Retrying) {
-		by.move(&g.Newest)
-	}
-	for _, g := range []*api.FailureGroup{o.Unheard, o.Unconfirmed, o.Awaited, o.Owed} {
-		if g != nil {
-			by.move(&g.Newest)
-		}
-	}
-	for _, g := range o.Waiting {
-		by.move(&g.Oldest)
-	}
-}
-
-func (by timeShift) moveWorker(w *api.WorkerInfo) {
-	by.move(&w.Ends)
-	for _, a := range w.SetAside {
-		by.move(&a.Until)
+func (ts timeShift) moveTask(task *api.Task) {
+	oldDeadline := deadlineText(task.Deadline)
+	ts.move(&task.Submitted, &task.Started, &task.Finished, &task.NotBefore, &task.UnusedStart, &task.Deadline, &task.CheckpointSaved, &task.RanAt)
+	if task.Error != nil { // the error of an expired task has the deadline in its text
+		task.Error.Message = strings.Replace(task.Error.Message, oldDeadline, deadlineText(task.Deadline), 1)
 	}
 }
 
@@ -127,15 +103,40 @@ func deadlineText(t int64) string {
 	return " (" + time.Unix(0, t).UTC().Format(time.RFC3339) + ")"
 }
 
-func (by timeShift) moveTasks(list []*api.Task) {
-	for _, t := range list {
-		by.moveTask(t)
+func (ts timeShift) moveTasks(list []*api.Task) {
+	for _, task := range list {
+		ts.moveTask(task)
 	}
 }
 
-func (by timeShift) moveSteps(list ...*api.Step) {
-	for _, x := range list {
-		by.move(&x.Began, &x.Active, &x.StoredAt, &x.RanAt)
-		by.moveTasks(x.Failed)
+func (ts timeShift) moveSteps(list ...*api.Step) {
+	for _, step := range list {
+		ts.move(&step.Began, &step.Active, &step.StoredAt, &step.RanAt)
+		ts.moveTasks(step.Failed)
+	}
+}
+
+func (ts timeShift) moveOverview(overview *api.Overview) {
+	ts.move(&overview.Time, &overview.Start)
+	for _, queue := range overview.Queues {
+		ts.move(&queue.Oldest, &queue.OldestDue)
+	}
+	for _, group := range slices.Concat(overview.Failures, overview.Retrying) {
+		ts.move(&group.Newest)
+	}
+	for _, group := range []*api.FailureGroup{overview.Unheard, overview.Unconfirmed, overview.Awaited, overview.Owed} {
+		if group != nil {
+			ts.move(&group.Newest)
+		}
+	}
+	for _, group := range overview.Waiting {
+		ts.move(&group.Oldest)
+	}
+}
+
+func (ts timeShift) moveWorker(w *api.WorkerInfo) {
+	ts.move(&w.Ends)
+	for _, quarantine := range w.SetAside {
+		ts.move(&quarantine.Until)
 	}
 }

@@ -8,11 +8,15 @@ import (
 	"farm/scheduler/record"
 )
 
-// ReportedUsage converts the usage in a report, which can be nil. It rounds up, so that a small
-// figure does not count as unknown, and ignores negative figures.
+// ReportedUsage converts the processor time and the peak memory in a report to the units of the
+// state. The argument can be nil. ReportedUsage rounds up, because 0 means unknown, and ignores
+// negative figures.
 func ReportedUsage(u *api.Usage) record.AttemptUsage {
 	inUnits := func(n int64, unit uint64) uint64 { return (uint64(max(n, 0)) + unit - 1) / unit }
-	return record.AttemptUsage{CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)), PeakKiB: inUnits(u.GetPeakMemory(), resources.KiB)}
+	return record.AttemptUsage{
+		CPUMicros: inUnits(u.GetCpu(), uint64(time.Microsecond)),
+		PeakKiB:   inUnits(u.GetPeakMemory(), resources.KiB),
+	}
 }
 
 // Usage describes a recorded usage for clients. It returns nil if nothing is known.
@@ -20,9 +24,9 @@ func Usage(u record.AttemptUsage) *api.Usage {
 	if u == (record.AttemptUsage{}) {
 		return nil
 	}
-	v := &api.Usage{}
-	v.Cpu, v.PeakMemory = usageFigures(u)
-	return v
+	desc := &api.Usage{}
+	desc.Cpu, desc.PeakMemory = usageFigures(u)
+	return desc
 }
 
 // usageFigures returns a recorded usage in nanoseconds and bytes.

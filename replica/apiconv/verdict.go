@@ -7,40 +7,47 @@ import (
 	"farm/scheduler/record"
 )
 
-// showVerdict adds the state of a job to its description, and what is wrong with its fold. Every
+// A fold combines the results of a job in the variables of a namespace. The fold is guarded if the
+// job notices when another job changes these variables, or the namespace is removed. The fold is
+// then disturbed: its total is known to be wrong, and the job counts as failed.
+
+// addVerdict adds the state of a job to its description, and what is wrong with its fold. Every
 // interface shows this state.
-func showVerdict(v *api.Job, j *record.Job) {
-	v.FoldNamespace, v.FoldGuarded = j.Fold, j.Guard != nil
-	if j.Disturbed() {
-		v.Disturbed = warning.DisturbedFold(j.ID, j.Guard.Job, j.Fold)
+func addVerdict(desc *api.Job, job *record.Job) {
+	desc.FoldNamespace = job.Fold
+	desc.FoldGuarded = job.Guard != nil
+	if job.Disturbed() {
+		desc.Disturbed = warning.DisturbedFold(job.ID, job.Guard.Job, job.Fold)
 	}
-	v.State = jobState(j)
+	desc.State = jobState(job)
 	// OutOfOrder means that a retried result was folded after later ones.
-	v.OutOfOrder = v.State == "succeeded" && j.Progress.OutOfOrder
+	desc.OutOfOrder = desc.State == "succeeded" && job.Progress.OutOfOrder
 }
 
 // jobState returns the state of a job as the API names it.
-func jobState(j *record.Job) string {
+func jobState(job *record.Job) string {
+	hasFinished := job.Finished != 0
 	switch {
-	case j.Finished == 0 && j.Sealed: // a sealed job gets no further tasks from its client
+	case !hasFinished && job.Sealed: // a sealed job gets no further tasks from its client
 		return "running"
-	case j.Finished == 0:
+	case !hasFinished:
 		return "open"
-	case j.Cancelled:
+	case job.Cancelled:
 		return "cancelled"
-	case j.Failed+j.FoldFailed > 0 || j.Disturbed():
+	case job.Failed+job.FoldFailed > 0 || job.Disturbed():
 		return "failed"
 	}
 	return "succeeded"
 }
 
-// ForeseeDisturbance sets v.Disturbed if the job is open or cancelled, and continuing it would
-// disturb its fold. A fold is disturbed if its total is known to be wrong.
-func ForeseeDisturbance(s *scheduler.State, j *record.Job, v *api.Job) {
-	if j.Sealed && !j.Cancelled {
+// ForeseeDisturbance sets desc.Disturbed if a client could continue the job, but a further result
+// would disturb its fold.
+func ForeseeDisturbance(s *scheduler.State, job *record.Job, desc *api.Job) {
+	canContinue := !job.Sealed || job.Cancelled
+	if !canContinue {
 		return
 	}
-	if d := s.NextDisturbance(j); d != (record.Disturbance{}) {
-		v.Disturbed = warning.DisturbedFold(j.ID, d.Job, j.Fold)
+	if d := s.NextDisturbance(job); d != (record.Disturbance{}) {
+		desc.Disturbed = warning.DisturbedFold(job.ID, d.Job, job.Fold)
 	}
 }

@@ -3,7 +3,6 @@ package apiconv
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 
 	"google.golang.org/protobuf/proto"
 
@@ -14,136 +13,86 @@ import (
 	"farm/scheduler/record"
 )
 
-// kindNames has the values of api.TaskWork.Kind that differ from "change", for tasks without a
-// worker.
-var kindNames = map[record.Kind]string{record.Drop: "remove", record.Restore: "restore", record.Fork: "fork"}
+// workerlessKindNames has the values of api.TaskWork.Kind for the tasks that need no worker. The
+// kinds that it lacks are shown as "change".
+var workerlessKindNames = map[record.Kind]string{record.Drop: "remove", record.Restore: "restore", record.Fork: "fork"}
 
 // getWork returns a view of the code and data of a task. by is the ID of the caller's token, or
-// empty. The answer does not name its owner, so the view checks the token itself.
+// empty. The answer does not name the owner of the task, so no later filter could hide it, and the
+// view checks the token itself.
 func getWork(id, by string) View {
 	return func(s *scheduler.State) *api.Reply {
-		t := s.Task(id)
-		if t == nil {
+		task := s.Task(id)
+		if task == nil {
 			return Failure(api.Code_NOT_FOUND, "there is no task %s", id)
 		}
-		job := s.Job(t.Job)
+		job := s.Job(task.Job)
 		if by != "" {
-			token, r := s.ValidToken(by)
-			if r.Code == record.OK {
-				r = token.CoversTask(t)
+			token, verdict := s.ValidToken(by)
+			if verdict.Code == record.OK {
+				verdict = token.CoversTask(task)
 			}
-			if r.Code != record.OK {
-				return Failure(api.Code_DENIED, "%s", r.Detail)
+			if verdict.Code != record.OK {
+				return Failure(api.Code_DENIED, "%s", verdict.Detail)
 			}
-			if token.CoversJob(job).Code != record.OK {
+			if token.CoversJob(job).Code != record.OK { // show nothing that the task inherits from its job
 				job = nil
 			}
 		}
-		v, err := workView(t, job)
+		desc, err := describeWork(task, job)
 		if err != nil {
 			return Failure(api.Code_INVALID, "%v", err)
 		}
-		hideEnvironment(v.Work, viewer(s, by), t.By, t.Options)
+		hideEnvironment(desc.Work, readerToken(s, by), task.By, task.Options)
 		if job != nil {
-			v.Attached = attachedSizes(s.AttachmentsOf(t))
+			desc.Attached = describeAttachmentSizes(s.AttachmentsOf(task))
 		} else {
-			v.Attached = attachedSizes(attachedTo(t.Options))
+			desc.Attached = describeAttachmentSizes(attachedTo(task.Options))
 		}
-		return &api.Reply{Result: &api.Reply_Work{Work: v}}
+		return &api.Reply{Result: &api.Reply_Work{Work: desc}}
 	}
 }
 
-// workView describes the work of a task. Its job can be nil.
-func workView(t *record.Task, job *record.Job) (*api.TaskWork, error) {
-	if t.Kind != record.Run {
-		return &api.TaskWork{Kind: cmp.Or(kindNames[t.Kind], "change")}, nil
+// describeWork describes the work of a task, with the code and files that it gets from its job. The
+// job can be nil.
+func describeWork(task *record.Task, job *record.Job) (*api.TaskWork, error) {
+	if task.Kind != record.Run {
+		return &api.TaskWork{Kind: cmp.Or(workerlessKindNames[task.Kind], "change")}, nil
 	}
-	w, err := Work(t)
+	work, err := Work(task)
 	if err != nil {
 		return nil, err
 	}
 	var spec api.JobSpec
-	if job != nil && job.Created <= t.Submitted { // a later job can have the same ID
+	if job != nil && job.Created <= task.Submitted { // a later job can have the same ID
 		if err := proto.Unmarshal(job.Body, &spec); err != nil {
 			return nil, fmt.Errorf("cannot read job %s: %w", job.ID, err)
 		}
 	}
-	v := &api.TaskWork{Kind: string(kindOf(t.Options).Name), Work: w, Files: map[string]uint64{}}
+	kind := kindOf(task.Options)
+	desc := &api.TaskWork{Kind: string(kind.Name), Work: work, Files: map[string]uint64{}}
 	switch {
-	case w.Set != nil: // a worker sets a variable
+	case work.Set != nil: // a worker sets a variable
 		return &api.TaskWork{Kind: "change"}, nil
-	case !kindOf(t.Options).Has(kinds.Code):
-		spec.Files = nil // they are for the fold
-	case t.FoldOf != "":
-		v.Kind, w.Source, w.Call, w.Args = "fold", spec.Source, spec.FoldCall, spec.FoldArgs
-	case w.Call != "":
-		v.Kind, w.Source = "call", cmp.Or(w.Source, spec.Source)
+	case !kind.Has(kinds.Code): // the task is no cell, so the files of its job are only for the fold
+		spec.Files = nil
+	case task.FoldOf != "": // a fold task, whose code is in its job
+		desc.Kind = "fold"
+		work.Source, work.Call, work.Args = spec.Source, spec.FoldCall, spec.FoldArgs
+	case work.Call != "":
+		desc.Kind = "call"
+		work.Source = cmp.Or(work.Source, spec.Source)
 	}
-	for _, files := range []map[string][]byte{spec.Files, w.Files} {
+	// Clients get the sizes of the files instead of their contents.
+	for _, files := range []map[string][]byte{spec.Files, work.Files} {
 		for name, content := range files {
-			v.Files[name] = uint64(len(content))
+			desc.Files[name] = uint64(len(content))
 		}
 	}
-	w.Files = nil
-	if kindOf(t.Options).Has(kinds.KeptFiles) {
-		w.Leftovers = cmp.Or(w.Leftovers, spec.Leftovers)
+	work.Files = nil
+	if kind.Has(kinds.KeptFiles) { // the job can decide whether the created files are kept
+		work.Leftovers = cmp.Or(work.Leftovers, spec.Leftovers)
 	}
-	w.Inputs, w.Originals = mapjob.GivenInputs(w), nil // show the inputs as the user gave them
-	return v, nil
-}
-
-// listMapTasks returns a view of consecutive tasks of a map. The ID of each task contains the
-// position of its first input, so the number of its inputs leads to the next one.
-func listMapTasks(q *api.ListMapTasks, by string) View {
-	return func(s *scheduler.State) *api.Reply {
-		job := s.Job(q.Job)
-		if job == nil {
-			return Failure(api.Code_NOT_FOUND, "there is no job %s", q.Job)
-		}
-		list, first, size := &api.TaskList{}, q.First, 0
-		t, work := mapTask(s, q.Job, first)
-		// A sealed job has all its tasks, so one that is missing within its inputs is gone.
-		if t == nil && job.Sealed && (first < job.Inputs || first == 0 && job.Total > 0) {
-			return Failure(api.Code_NOT_FOUND, "farm does not have the task of input %d: it has expired, or the job is not a map", first)
-		}
-		for ; t != nil && first-q.First < uint64(q.Inputs) && len(list.Tasks) < MaxListed && size < MaxListBytes; t, work = mapTask(s, q.Job, first) {
-			v := &api.Task{State: t.State.String()}
-			if !q.OnlyInputs {
-				v = Task(t)
-				v.Stdout, v.Stderr, v.StdoutEnd, v.StderrEnd = nil, nil, nil, nil
-				showNamedFiles(v, s, t, work, by)
-				size += len(t.Outcome) + len(v.Files.GetHashes()) + len(v.LargeResult.GetHashes())
-			}
-			showInputs(v, work)
-			v.First = first
-			list.Tasks = append(list.Tasks, v)
-			first, size = first+uint64(len(work.Inputs)), size+t.BodyBytes()
-		}
-		if t != nil || job.Sealed && first < job.Inputs { // the next request reports a missing task
-			list.Next = strconv.FormatUint(first, 10)
-		}
-		return &api.Reply{Result: &api.Reply_Tasks{Tasks: list}}
-	}
-}
-
-// showInputs adds the inputs of a task to its description.
-func showInputs(v *api.Task, w *api.Work) {
-	v.Inputs, v.First = mapInputs(w), w.First
-	if len(w.Originals) > 0 { // the client has fitted the inputs to the function's parameters
-		v.Inputs, v.Fitted = mapjob.GivenInputs(w), w.Inputs
-	}
-}
-
-// mapTask returns the task of a map that begins with input first, or nil.
-func mapTask(s *scheduler.State, job string, first uint64) (*record.Task, *api.Work) {
-	t := s.Task(mapTaskID(job, first))
-	if t == nil || t.Job != job {
-		return nil, nil
-	}
-	work, err := Work(t)
-	if err != nil || len(mapInputs(work)) == 0 {
-		return nil, nil
-	}
-	work.Inputs = mapInputs(work)
-	return t, work
+	work.Inputs, work.Originals = mapjob.GivenInputs(work), nil // show the inputs as the user gave them
+	return desc, nil
 }

@@ -7,15 +7,17 @@ import (
 	"farm/scheduler/record"
 )
 
-// A batch yields when its worker stops early and gives back the inputs that it has not started.
-// They become new tasks, so that idle slots can share the rest of a slow batch.
+// A batch is a task of a job with several inputs. A slow batch yields: its worker ends the attempt
+// early, and gives back the inputs that it has not started. These inputs become new tasks, the
+// parts of the batch, so that idle slots can share them. As in divide.go, the leader computes the
+// parts, and adds them to the worker's report.
 
 // A job should have tasksPerSlot unfinished tasks for each slot after a yield. A job that already
 // has them keeps all slots busy, and more tasks would only cost memory. Its unstarted inputs become
-// leastYielded tasks, which can yield again.
+// minYieldedTasks tasks, which can yield again.
 const (
-	tasksPerSlot = 4
-	leastYielded = 4
+	tasksPerSlot    = 4
+	minYieldedTasks = 4
 )
 
 // maxYieldingAttempts is the number of attempts after which a batch runs all its inputs. A batch
@@ -24,72 +26,76 @@ const (
 const maxYieldingAttempts = 20
 
 // MayYield reports whether the present attempt of a task may yield.
-func MayYield(t *record.Task) bool {
+func MayYield(task *record.Task) bool {
 	// A task without a namespace is private.
-	isPrivateBatch := t.Job != "" && t.Namespace == "" && t.InputSpan().Count > 1
-	return isPrivateBatch && t.Attempt <= maxYieldingAttempts
+	isPrivateBatch := task.Job != "" && task.Namespace == "" && task.InputSpan().Count > 1
+	return isPrivateBatch && task.Attempt <= maxYieldingAttempts
 }
 
-// WillYield reports whether a slow attempt is meant to yield when its running input ends.
-func WillYield(s *scheduler.State, t *record.Task) bool {
-	if !MayYield(t) {
+// WillYield reports whether the present attempt of a task, if it is slow, will yield when its
+// running input ends. Only a batch whose size farm has chosen does so.
+func WillYield(s *scheduler.State, task *record.Task) bool {
+	if !MayYield(task) {
 		return false
 	}
-	work, err := Work(t)
+	work, err := Work(task)
 	return err == nil && mapjob.IsAutomatic(work)
 }
 
-// addYieldedParts completes the Yield of a report, and leaves only the started inputs in the batch.
-// An invalid Yield gets no parts, so that the scheduler discards the attempt.
-func addYieldedParts(s *scheduler.State, j *record.Job, work *api.Work, y *record.Yield) {
-	inputs := len(work.Inputs)
-	if j == nil || uint64(y.Unstarted) >= uint64(inputs) {
+// addYieldedParts adds the parts to the Yield of a report, and leaves only the started inputs in
+// work. An invalid Yield gets no parts, so that the scheduler discards the attempt.
+func addYieldedParts(s *scheduler.State, job *record.Job, work *api.Work, yield *record.Yield) {
+	inputCount := len(work.Inputs)
+	if job == nil || uint64(yield.Unstarted) >= uint64(inputCount) {
 		return
 	}
-	started := inputs - int(y.Unstarted)
+	started := inputCount - int(yield.Unstarted)
 	work.Yielded = true
-	// CutInputs empties work. keep(from, to) then puts that range of the inputs back.
-	keep := mapjob.CutInputs(work)
-	// One part is the batch itself, with its started inputs.
-	bounds := yieldBounds(started, inputs, min(missingTasks(s, j), mostParts(work)-1))
-	for i, from := range bounds[:len(bounds)-1] {
-		keep(from, bounds[i+1])
-		part, err := partOf(j.ID, work)
+	// CutInputs removes all inputs from work, and selectInputs puts one range of them back.
+	selectInputs := mapjob.CutInputs(work)
+	// The first part is the batch itself, with its started inputs. The other parts are new tasks.
+	newTasks := min(wantedTaskCount(s, job), maxPartsOf(work)-1)
+	bounds := yieldBounds(started, inputCount, newTasks)
+	for i := range len(bounds) - 1 {
+		selectInputs(bounds[i], bounds[i+1])
+		part, err := partOf(job.ID, work)
 		if err != nil {
-			y.Parts = nil
+			yield.Parts = nil
 			break
 		}
-		y.Parts = append(y.Parts, part)
-		work.DividedAfter = 0 // the other parts are new tasks
+		yield.Parts = append(yield.Parts, part)
+		work.DividedAfter = 0 // only the batch itself can have been divided before
 	}
-	keep(0, started)
+	selectInputs(0, started)
 }
 
-// missingTasks returns the number of tasks that the unstarted inputs of a batch should become.
-func missingTasks(s *scheduler.State, j *record.Job) int {
+// wantedTaskCount returns the number of tasks that the unstarted inputs of a batch should become.
+func wantedTaskCount(s *scheduler.State, job *record.Job) int {
 	slots := 0
 	for _, w := range s.Workers() {
 		slots += int(w.Slots)
 	}
-	unfinished := int(j.Total - j.Succeeded - j.Failed)
-	return max(tasksPerSlot*slots-unfinished, leastYielded)
+	unfinished := int(job.Total - job.Succeeded - job.Failed)
+	return max(tasksPerSlot*slots-unfinished, minYieldedTasks)
 }
 
-// yieldBounds is like partBounds for a batch that has yielded, with a limit on the number of new
-// tasks.
+// yieldBounds returns the index of the first input of each part, followed by inputCount. The first
+// part has the started inputs, and at most newTasks parts follow.
 //
 // Slow inputs tend to be neighbours, and the last started one was probably slow. So the first half
 // of the new tasks get one input each, and the others share the remaining inputs evenly.
-func yieldBounds(started, inputs, tasks int) []int {
-	tasks = min(tasks, inputs-started)
-	singles := tasks / 2
+func yieldBounds(started, inputCount, newTasks int) []int {
+	newTasks = min(newTasks, inputCount-started)
+	singleTasks := newTasks / 2
 	bounds := []int{0}
-	for i := range singles {
+	for i := range singleTasks {
 		bounds = append(bounds, started+i)
 	}
-	from, even := started+singles, tasks-singles
-	for i := range even + 1 {
-		bounds = append(bounds, from+i*(inputs-from)/even)
+	sharingTasks := newTasks - singleTasks
+	firstShared := started + singleTasks
+	sharedInputs := inputCount - firstShared
+	for i := range sharingTasks + 1 { // the last bound is inputCount
+		bounds = append(bounds, firstShared+i*sharedInputs/sharingTasks)
 	}
 	return bounds
 }

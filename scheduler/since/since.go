@@ -19,14 +19,26 @@
 //
 // The texts of causes and problems are rules too, because the state stores them.
 //
+// Each constant only summarises its rule. The code that reads the constant has the details. These
+// terms occur besides those of docs/develop/terms.md:
+//
+//   - A map is a job with a list of inputs, and a batch is a task with several of them. A fold task
+//     combines the results of one task of a job in a namespace.
+//   - A cause is a text in a task that explains a failure, or has a note for the user.
+//   - A unique key admits only one task at a time, or in a period.
+//   - A worker gets a task in advance if it has no free slot for it yet.
+//   - An allocation is a worker that Slurm has started for a limited time.
+//   - A straggler is a task that runs much longer than the others of its job.
+//   - The undo of a step or loop restores its namespaces to their content before it.
+//
 // A build refuses states, snapshots and log entries above record.NewestLevel before it changes
 // anything.
 package since
 
 // The rules of level 2.
 const (
-	// OrderedFolds is the level from which jobs can be ordered, and from which results do not
-	// expire before they are folded.
+	// OrderedFolds is the level from which jobs can fold their results in the order of the inputs,
+	// and from which results do not expire before they are folded.
 	OrderedFolds = 2
 
 	// LoneSuspects is the level from which a task that has lost several workers runs alone, and
@@ -77,19 +89,19 @@ const (
 	WideIDs = 3
 
 	// LastingRights is the level from which accepted tasks keep the rights of a token that has
-	// expired, and from which schedules can be handed over.
+	// expired, and from which schedules can be handed over to another token.
 	LastingRights = 3
 
-	// ScopedUniqueKeys is the level from which a unique key does not reveal its task to foreign
-	// tokens.
+	// ScopedUniqueKeys is the level from which a duplicate submission does not reveal the task that
+	// holds its unique key to a token that cannot see that task.
 	ScopedUniqueKeys = 3
 
 	// ConfirmedBackups is the level from which the state has the date of the last backup.
 	ConfirmedBackups = 3
 
 	// WholeJobs is the level from which a job records whether it has received the end of its input,
-	// from which a cancelled job can be resumed, and from which a job is sealed by its number of
-	// inputs.
+	// from which a cancelled job can be resumed, and from which a client states the number of
+	// inputs when it seals (closes) a job.
 	WholeJobs = 3
 
 	// DividedTasks is the level from which a task with several inputs can be divided into smaller
@@ -100,19 +112,20 @@ const (
 	// waits.
 	Conditions = 3
 
-	// Reservations is the level from which clients can reserve namespaces.
+	// Reservations is the level from which clients can reserve namespaces, so that no other task
+	// runs there.
 	Reservations = 3
 
 	// StrandedTransactions is the level from which a transaction that no worker could run leaves
 	// its namespace queues.
 	StrandedTransactions = 3
 
-	// TransactionSeries is the level from which a worker gets transactions of one namespace queue
-	// in advance.
+	// TransactionSeries is the level from which a worker gets consecutive transactions of one
+	// namespace queue in advance.
 	TransactionSeries = 3
 
-	// ExactPlacement is the level from which a replica that has just loaded its state places every
-	// task like the others.
+	// ExactPlacement is the level from which a node that has just loaded its state gives every task
+	// to the same worker as the other nodes do.
 	ExactPlacement = 3
 
 	// Patience is the level from which the farm waits for the long attempts of a silent worker.
@@ -126,8 +139,8 @@ const (
 	// program or command, and from which the tasks of a map can call a handler.
 	StatedKinds = 3
 
-	// WorkerMachines is the level from which workers that are no nodes can run cells, and from
-	// which tokens can have the role worker.
+	// WorkerMachines is the level from which workers that do not belong to a node can run cells,
+	// and from which tokens can have the role worker.
 	WorkerMachines = 3
 
 	// Checkpoints is the level from which attempts can save checkpoints.
@@ -149,7 +162,7 @@ const (
 // The rules of level 4.
 const (
 	// ReturningWorkers is the level from which the attempts of a lost worker continue when it
-	// returns, and from which operators can give orders to workers.
+	// returns, and from which operators can order a worker to drain or to stop.
 	ReturningWorkers = 4
 
 	// SickWorkers is the level from which an attempt can end with a fault of its worker, and from
@@ -176,8 +189,9 @@ const (
 	// checkpoints.
 	ContinuedRetries = 4
 
-	// JobRules is the level from which a map knows the inputs that it has received, can have a
-	// limit of failed inputs, and waits for the task that begins its fold.
+	// JobRules is the level from which a map records the positions of the inputs that it has
+	// received, can have a limit of failed inputs, and waits for the task that resets the variables
+	// of its fold.
 	JobRules = 4
 
 	// RemovedJobs is the level from which jobs can be removed.
@@ -198,8 +212,8 @@ const (
 
 // The rules of level 5.
 const (
-	// InheritedWork is the level from which the work of a token can pass to another one. Below it,
-	// that holds only for single schedules.
+	// InheritedWork is the level from which all work of a token can be handed over to another
+	// token. Below it, only single schedules can.
 	InheritedWork = 5
 
 	// NotedOutsiders is the level from which tasks and schedules record that another token has
@@ -214,7 +228,8 @@ const (
 	// again, and from which a job records its ChangedLimits.
 	RaisedLimits = 5
 
-	// GuardedFolds is the level from which a job notices that another one has disturbed its fold.
+	// GuardedFolds is the level from which a job notices that another job has changed the variables
+	// of its fold.
 	GuardedFolds = 5
 
 	// ResumedFolds is the level from which retried inputs keep their position in an ordered fold.
@@ -233,36 +248,37 @@ const (
 	// request to cancel, retry or remove repeatable.
 	Receipts = 5
 
-	// RetentionByOutcome is the level from which a success displaces neither a failed task nor the
-	// results of a job, from which a retention period of a task's own always holds, and from which
-	// tasks expire on an idle farm.
+	// RetentionByOutcome is the level from which a successful task displaces neither a failed task
+	// nor the results of a job from the kept tasks, from which a task's own retention period always
+	// holds, and from which tasks expire on an idle farm.
 	RetentionByOutcome = 5
 
 	// RevokedCancellations is the level from which a task that is being cancelled ends when it is
-	// revoked. Otherwise it waits for its turn and for a worker, which may never come.
+	// revoked. Below it, the task waits for its turn and for a worker, which may never come.
 	RevokedCancellations = 5
 
-	// RecordedDuplicates is the level from which a task records its submissions that created no
-	// task because of a unique key.
+	// RecordedDuplicates is the level from which a task records which of its subtasks were not
+	// created, because another task held their unique key.
 	RecordedDuplicates = 5
 
 	// EndedBackoffs is the level from which a Retry lets a task in its backoff start now.
 	EndedBackoffs = 5
 
-	// SeparateRuns is the level from which no two inputs of a job get their result from the same
-	// run.
+	// SeparateRuns is the level from which no two inputs of a job reuse the result of the same
+	// earlier run.
 	SeparateRuns = 5
 
-	// NamedFiles is the level from which fingerprints have ReuseTerms, and from which each task
-	// that must run ends the reuse of the earlier ones with the same work.
+	// NamedFiles is the level from which the reuse of a result can depend on the files that a
+	// command names (record.ReuseTerms), and from which a task that must run ends the reuse of
+	// earlier tasks with the same work.
 	NamedFiles = 5
 
 	// RestingWorkers is the level from which a job records what each worker has done, and from
 	// which a worker gets a cooldown when the inputs of a job keep failing there.
 	RestingWorkers = 5
 
-	// HeldJobs is the level from which a job records its Attendance, so that its tasks can be held
-	// when its client has ended.
+	// HeldJobs is the level from which a job records whether a client waits for it
+	// (record.Attendance), so that its tasks can be kept from starting when that client has ended.
 	HeldJobs = 5
 
 	// Speculation is the level from which a job records its typical duration, and from which a
@@ -285,22 +301,24 @@ const (
 	WorkNamespaces = 6
 
 	// RecordedDrops is the level from which a task fails if another handler holds the unique key of
-	// its subtask, and from which its causes name other subtasks and writes without an effect.
+	// its subtask, and from which the causes of a task name its other subtasks and writes that had
+	// no effect.
 	RecordedDrops = 6
 
 	// RecordedExpiries is the level from which the state counts the failed tasks that a short Keep
 	// has removed.
 	RecordedExpiries = 6
 
-	// EndedUploads is the level from which unused chunks go with their job, and with the command
-	// EndUploads.
+	// EndedUploads is the level from which chunks that were uploaded but never used are released
+	// with their job, and by the command EndUploads.
 	EndedUploads = 6
 
 	// Methods is the level from which a program can run in a namespace. Its attached input has the
 	// arguments of its method.
 	Methods = 6
 
-	// SeparateBodies is the level from which a large body has a record of its own.
+	// SeparateBodies is the level from which the body (the encoded work) of a task has a record of
+	// its own if it is large.
 	SeparateBodies = 6
 
 	// SickMachines is the level from which failures and stragglers count against all workers of a
@@ -323,15 +341,14 @@ const (
 	// workers of earlier releases get no namespace with a variable above record.EarlyVariableBytes.
 	LargeVariables = 6
 
-	// EarlierCommands is the level from which a worker gets commands in advance by a lookahead of
-	// their own.
+	// EarlierCommands is the level from which a worker gets more short commands in advance.
 	EarlierCommands = 6
 )
 
 // The rules of level 7.
 const (
-	// EndlessTimers is the level from which a chain with delays has no limit of depth, and from
-	// which all other chains have the limit MaxMessageDepth.
+	// EndlessTimers is the level from which a chain of subtasks with delays, such as a repeating
+	// timer, has no limit of depth, and from which all other chains have the limit MaxMessageDepth.
 	EndlessTimers = 7
 
 	// PassedKeys is the level from which a finishing task passes its unique key to its subtask, and
@@ -356,25 +373,26 @@ const (
 	// own.
 	StoredHistory = 7
 
-	// OwnAllocations is the level from which a worker of "farm worker --slurm" meets the label of
-	// each job with its options. So a job can have a label of its own.
+	// OwnAllocations is the level from which a worker of "farm worker --slurm" can run each job
+	// that asks for the same options of Slurm, whatever the label of that job is. So a job can have
+	// a label of its own.
 	OwnAllocations = 7
 
 	// CountedMemory is the level from which the memory budget can have a limit, and from which a
 	// farm can have MaxNamespaces.
 	CountedMemory = 7
 
-	// LastingHomeWorkers is the level from which the loss of a worker leaves its idle namespaces as
-	// they are.
+	// LastingHomeWorkers is the level from which the idle namespaces of a lost worker keep it as
+	// their home worker.
 	LastingHomeWorkers = 7
 
-	// ThriftyAllocations is the level from which a returned task looks for a worker with more time
-	// than it has needed, and from which an input that fails in an allocation waits a few seconds
-	// until its job has a result.
+	// ThriftyAllocations is the level from which a task that a stopping worker has returned prefers
+	// a worker with more time than its attempt had, and from which an input that fails in an
+	// allocation waits a few seconds for its retry while its job has no result yet.
 	ThriftyAllocations = 7
 
-	// SmallerStays is the level from which a namespace waits for its home worker from the size
-	// resources.StayingBytes on.
+	// SmallerStays is the level from which the tasks of a namespace wait for its home worker as
+	// soon as the namespace has resources.StayingBytes.
 	SmallerStays = 7
 
 	// Deployments is the level from which a program can be deployed, and from which a method can
@@ -391,8 +409,8 @@ const (
 	// limit in bytes.
 	BoundedAdvance = 8
 
-	// FinalAnswers is the level from which tokens can have the role call, and from which a call
-	// records how its caller hears of a failure.
+	// FinalAnswers is the level from which tokens can have the role call, and from which a deployed
+	// call records whether its caller learns of a failure.
 	FinalAnswers = 8
 
 	// FollowingTasks is the level from which a submission can name the task that it follows.
@@ -410,16 +428,16 @@ const (
 	// instead of skipping the run.
 	WaitingSchedules = 8
 
-	// Services is the level from which a deployment can have a type, slots and a commit, can switch
-	// together with others, and can be widened.
+	// Services is the level from which a deployment can have a type, slots and the commit of its
+	// source, can switch versions together with others, and can get a wider pattern.
 	Services = 8
 
 	// PausesInAllAllocations is the level from which the wait of ThriftyAllocations, after the
 	// failure of an input, also applies in the allocations of "farm worker --slurm".
 	PausesInAllAllocations = 8
 
-	// RecordedPasses is the level from which a task has a cause if its unique key passes on within
-	// its period.
+	// RecordedPasses is the level from which a task gets a cause, as a note, if it passes its
+	// unique key on to a subtask within the key's period.
 	RecordedPasses = 8
 
 	// SingleAttempts is the level from which a worker of --own-allocation, which runs only one
@@ -433,8 +451,8 @@ const (
 	// object that has sent it.
 	TracedCalls = 8
 
-	// ReportedTimers is the level from which removals, restores and forks name timers, and a
-	// removal can cancel them.
+	// ReportedTimers is the level from which the removal, restore or fork of a namespace reports
+	// its timers, and a removal can cancel them.
 	ReportedTimers = 8
 
 	// BoundMessages is the level from which methods have named timers and replies.
@@ -453,7 +471,8 @@ const (
 	// Broadcasts is the level from which a report can have MaxBroadcast submissions.
 	Broadcasts = 9
 
-	// ServedCallers is the level from which waiting callers take turns with timers and messages.
+	// ServedCallers is the level from which deployed calls for which a client waits take turns with
+	// timers and messages.
 	ServedCallers = 9
 
 	// UniqueSchedules is the level from which a schedule measures the period of its unique key
@@ -463,8 +482,8 @@ const (
 	// DistantTimes is the level from which start times and deadlines can be a hundred years away.
 	DistantTimes = 9
 
-	// RecordedSources is the level from which a task records its source, whether a client waits for
-	// it, and the kind of its failure.
+	// RecordedSources is the level from which a task records its source (what has submitted it),
+	// whether a client waits for it, and the kind of its failure.
 	RecordedSources = 9
 
 	// YieldingBatches is the level from which a batch can leave its unstarted inputs to new tasks.
@@ -473,11 +492,12 @@ const (
 	// KeptStarts is the level from which a retry keeps the start time of an object's timer.
 	KeptStarts = 9
 
-	// WantedFailures is the level from which a failed named timer or reply stays while its object
-	// wants it.
+	// WantedFailures is the level from which a failed named timer or reply does not expire while it
+	// is still bound to its object.
 	WantedFailures = 9
 
-	// ReportedRequests is the level from which removals, restores and forks name open requests.
+	// ReportedRequests is the level from which the removal, restore or fork of a namespace reports
+	// its requests that have no reply yet.
 	ReportedRequests = 9
 
 	// SparedTimers is the level from which a refusal for lack of memory does not advise cancelling
@@ -487,17 +507,20 @@ const (
 	// RecordedSteps is the level from which steps have records, and the farm can repeat them.
 	RecordedSteps = 9
 
-	// OwnLongLivedMemory is the level from which each deployment has its own backlog, long-lived
-	// memory has its own limit, and free memory ends a wait for it.
+	// OwnLongLivedMemory is the level from which each deployment has its own backlog, from which
+	// long-lived memory has its own limit, and from which work that waits for memory goes on when
+	// memory is free.
 	OwnLongLivedMemory = 9
 
 	// WeighedChanges is the level from which work budgets count the bytes of namespaces.
 	WeighedChanges = 9
 
-	// DistinctFolds is the level from which the fold tasks of two tasks with one ID stay apart.
+	// DistinctFolds is the level from which the fold task of a new task is not confused with that
+	// of an earlier task with the same ID.
 	DistinctFolds = 9
 
-	// DistinctReplacements is the level from which the retry of a job never adopts an earlier task.
+	// DistinctReplacements is the level from which the retry of a job refuses the ID for a new task
+	// if an unrelated earlier task has that ID.
 	DistinctReplacements = 9
 )
 
@@ -518,26 +541,30 @@ const (
 	// KeptResources is the level from which a resumed message keeps its own resources.
 	KeptResources = 10
 
-	// SkippedSupersteps is the level from which a loop passes supersteps that have no task.
+	// SkippedSupersteps is the level from which a loop skips any number of consecutive supersteps
+	// that have no task.
 	SkippedSupersteps = 10
 
-	// AdmittedValues is the level from which all files that a schedule holds must keep the limits
-	// of files, also those that a deployment replaces.
+	// AdmittedValues is the level from which the programs and files that a schedule holds must keep
+	// the usual limits, even those that a deployment replaces.
 	AdmittedValues = 10
 
-	// LoopsAsCallers is the level from which a deployment respects the running loops.
+	// LoopsAsCallers is the level from which a running loop counts as a caller of the methods that
+	// a new version of a deployment would change or remove.
 	LoopsAsCallers = 10
 
-	// LastingTokens is the level from which a hand-over checks loops, and from which loops and open
-	// jobs keep their expired tokens.
+	// LastingTokens is the level from which the hand-over of a token's work checks that the new
+	// token has the rights for its loops, and from which loops and open jobs keep their expired
+	// tokens.
 	LastingTokens = 10
 
-	// CountedFolds is the level from which every live fold task keeps its results, whatever its ID
-	// is.
+	// CountedFolds is the level from which every live fold task keeps the results that it folds
+	// from expiring, whatever its own ID is.
 	CountedFolds = 10
 
-	// RecordedDescent is the level from which a job's removal spares the tasks that only have IDs
-	// like its subtasks, and from which no part takes the ID of a loop.
+	// RecordedDescent is the level from which the removal of a job spares unrelated tasks whose IDs
+	// only look like those of its subtasks, and from which no part of a divided batch takes the ID
+	// of a loop.
 	RecordedDescent = 10
 
 	// RevisedShares is the level from which a deployed call changes its share, the set of tasks
@@ -551,19 +578,22 @@ const (
 	// earlier rounds.
 	LoopHistories = 10
 
-	// KeptFailures is the level from which a job keeps the records of its removed failures, and
-	// from which a replaced task is not parked.
+	// KeptFailures is the level from which a job keeps the records of its failed tasks after their
+	// removal, and from which a task that a retry has replaced is no longer kept as an open
+	// failure.
 	KeptFailures = 10
 
 	// SpanlessFailures is the level from which the retry of a cancelled job also repeats the failed
 	// inputs of a batch that does not record the positions of its inputs.
 	SpanlessFailures = 10
 
-	// RestartedScripts is the level from which a loop leaves a marker in its namespaces, and from
-	// which the command of an interrupted step runs its cancelled parts again.
+	// RestartedScripts is the level from which a loop leaves a marker in its namespaces, which a
+	// script finds when it starts again, and from which repeating the command of an interrupted
+	// step runs its cancelled parts again.
 	RestartedScripts = 10
 
-	// UndoneRepairs is the level from which a repaired loop can be undone.
+	// UndoneRepairs is the level from which a loop can be undone after a user has changed its
+	// namespaces to repair it.
 	UndoneRepairs = 10
 
 	// LentRetries is the level from which the messages of a loop get its retries, and resumed tasks
@@ -584,8 +614,8 @@ const (
 	// keeps.
 	FreedIDs = 11
 
-	// SingleAnswers is the level from which the error that a request returns uses no retry that a
-	// step has lent to it.
+	// SingleAnswers is the level from which a request that returns an error is not repeated with
+	// the retries that it has got from its step.
 	SingleAnswers = 11
 
 	// UnrepeatedParts is the level from which an interrupted step does not repeat a part with the
@@ -600,8 +630,9 @@ const (
 	// ScopedValues is the level from which a loop history records which tokens may see each value.
 	ScopedValues = 11
 
-	// YieldingFiles is the level from which full disks can remove the files of loops that a client
-	// has received, and from which the removal of a loop includes its last parts with files.
+	// YieldingFiles is the level from which the farm can remove the files of loops that a client
+	// has received when the disks are full, and from which the removal of a loop includes its last
+	// parts with files.
 	YieldingFiles = 11
 
 	// UncountedDrops is the level from which Counts.Cancelled leaves out the tasks of dropped store
@@ -616,8 +647,8 @@ const (
 	// on purpose.
 	PlannedEnds = 11
 
-	// ReservedSlots is the level from which a running loop keeps slots, lays its members out on
-	// them, and stores early to use other ones.
+	// ReservedSlots is the level from which a running loop keeps slots, spreads its namespaces over
+	// them, and stores early in order to move to other slots.
 	ReservedSlots = 11
 
 	// AwaitedStoreIntervals is the level from which the farm waits for the working copies of a
@@ -636,11 +667,13 @@ const (
 	// discarded attempt costs its store interval.
 	NamedDiscards = 11
 
-	// SeparateEnds is the level from which the undo and the removal of a loop do not overlap.
+	// SeparateEnds is the level from which the undo and the removal of a loop cannot be in progress
+	// at the same time.
 	SeparateEnds = 11
 
-	// RecordedSetups is the level from which the marker of a loop has its setup, and the changes of
-	// the variables that the loop only reads.
+	// RecordedSetups is the level from which the marker that a loop leaves in a namespace records
+	// the work that has set the namespace up, and the changes of the variables that the loop only
+	// reads.
 	RecordedSetups = 11
 
 	// RecordedLaterEvents is the level from which the farm records the events after the failure of
@@ -650,8 +683,8 @@ const (
 
 // The rules of level 12, which is open.
 const (
-	// GenuineParts is the level from which a message with the ID of a part does not pass for that
-	// part.
+	// GenuineParts is the level from which a message that has the ID of a step's part does not
+	// count as that part.
 	GenuineParts = 12
 
 	// FirmAnchors is the level from which no other work takes the last slot beside a working copy,
@@ -662,12 +695,12 @@ const (
 	// from which each loop falls back to ordinary rounds by itself.
 	DefaultStoreIntervals = 12
 
-	// RequestedStores is the level from which a loop stores before anything else that farm decides
-	// could cost its rounds.
+	// RequestedStores is the level from which a loop stores before the farm carries out any
+	// decision that could cost the loop's uncommitted rounds.
 	RequestedStores = 12
 
-	// LentToMessages is the level from which the messages of a plain step get its arguments, and
-	// from which steps and loops keep the files of their messages.
+	// LentToMessages is the level from which the messages of a step that is no loop get its
+	// arguments, and from which steps and loops keep the files of their messages.
 	LentToMessages = 12
 
 	// CountedSupersteps is the level from which the buffered messages of loops count for the limit
@@ -685,15 +718,16 @@ const (
 	// stays until somebody retries or removes it.
 	LastingFailures = 12
 
-	// RepairedInputs is the level from which the success of an input dismisses its failures in
-	// earlier jobs.
+	// RepairedInputs is the level from which the success of an input dismisses the failures of the
+	// same input in earlier jobs.
 	RepairedInputs = 12
 
 	// CountedMisses is the level from which a schedule counts each time that gets no task.
 	CountedMisses = 12
 
 	// EndedTimers is the level from which each removal of a namespace ends the tasks that the
-	// namespace has sent to itself, and from which the timers of others refuse a Drop.
+	// namespace has sent to itself, and from which timers that others have sent there prevent its
+	// removal with Drop.
 	EndedTimers = 12
 
 	// RestoredTimers is the level from which an import can bring timers.

@@ -51,7 +51,7 @@ func Signal(c chan struct{}) {
 type Reminder struct {
 	log     *slog.Logger
 	message string
-	next    time.Time
+	next    time.Time // when the next message is due
 }
 
 // Times of a reminder.
@@ -62,7 +62,7 @@ const (
 
 // NewReminder returns a reminder for a problem that begins now.
 func NewReminder(log *slog.Logger, message string) *Reminder {
-	return &Reminder{log, message, time.Now().Add(RemindAfter)}
+	return &Reminder{log: log, message: message, next: time.Now().Add(RemindAfter)}
 }
 
 // Say logs the problem if a message is due.
@@ -76,5 +76,5 @@ func (r *Reminder) Say(problem error) {
 // Due reports whether Say would log the problem.
 func (r *Reminder) Due() bool { return time.Now().After(r.next) }
 
-// Over records that the problem has passed.
+// Over records that the problem has passed, so that the delay RemindAfter begins again.
 func (r *Reminder) Over() { r.next = time.Now().Add(RemindAfter) }

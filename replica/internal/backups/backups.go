@@ -1,4 +1,9 @@
-// Package backups sends the backups of a node to its clients. It never decides who may have one.
+// Package backups sends the backups of a node to its clients. Package security has checked the
+// client's right before.
+//
+// A backup is a header and a snapshot of the state. While the snapshot is open, the state file
+// cannot reuse the pages that later changes free, and so it grows. The node therefore gives up a
+// backup whose reader stalls, or that keeps too many pages in use.
 package backups
 
 import (
@@ -37,10 +42,11 @@ const (
 const (
 	backupPiece = 256 << 10 // bytes in one message
 	// backupPauseFactor is the pause after each piece, as a multiple of the time that the node took
-	// to read it. So the reads take at most a quarter of one processor, and of the time of the
-	// disk.
+	// to read it. So short reads take a quarter of one processor, and of the time of the disk.
 	backupPauseFactor = 3
-	backupCheckEvery  = 100 * time.Millisecond
+	// backupCheckEvery is the interval at which the node checks the limits of a backup. It is also
+	// the longest pause.
+	backupCheckEvery = 100 * time.Millisecond
 )
 
 // Sender sends the backups of a node.
@@ -53,37 +59,39 @@ type Sender struct {
 	log     *slog.Logger
 }
 
-// New returns the sender of a node's backups. version is the version of the build.
-func New(st *raftstore.Store, data *folder.Folder, others *peers.Pool, files *copies.Keeper, version string, log *slog.Logger) *Sender {
-	return &Sender{store: st, folder: data, peers: others, copies: files, version: version, log: log}
+// New returns the sender of a node's backups. The version of the build goes into their headers.
+func New(st *raftstore.Store, data *folder.Folder, pool *peers.Pool, keeper *copies.Keeper, version string, log *slog.Logger) *Sender {
+	return &Sender{store: st, folder: data, peers: pool, copies: keeper, version: version, log: log}
 }
 
 // Backup sends a caller a backup that contains all acknowledged changes.
-func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
-	ctx := s.Context()
-	if err := n.catchUp(ctx); err != nil {
+func (s *Sender) Backup(caller security.Caller, stream api.Farm_BackupServer) error {
+	ctx := stream.Context()
+	if err := s.catchUp(ctx); err != nil {
 		return err
 	}
-	if err := n.copies.CheckBackupSource(ctx); err != nil {
+	if err := s.copies.CheckBackupSource(ctx); err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	h, snapshot, err := n.store.FSM.OpenBackup(ctx)
+	header, snapshot, err := s.store.FSM.OpenBackup(ctx)
 	if errors.Is(err, fsm.ErrManyBackups) {
-		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", n.store.ID, MaxBackups)
+		return status.Errorf(codes.ResourceExhausted, "node %s is sending %d backups, which is the limit", s.store.ID, MaxBackups)
 	} else if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	defer snapshot.Close()
-	// The caller has neither a token nor a key, so its connection is plain. The backup has the key
-	// of the authority, which must not travel in plain text.
-	if h.Secured && who == (security.Caller{}) {
+	// A caller with neither a token nor a key has a connection without TLS. The backup of a secured
+	// farm has the key of its certificate authority, which must not travel in plain text.
+	isAnonymous := caller == security.Caller{}
+	if header.Secured && isAnonymous {
 		return security.ErrNoToken
 	}
-	h.Version, h.Taken = n.version, n.store.Clock.PeekCalendarTime()
-	log := n.log.With("by", who.By, "to", security.PeerOf(ctx).String(), "index", h.Index)
-	log.Info("a backup begins", "bytes", h.Bytes)
-	data := io.MultiReader(bytes.NewReader(h.Encode()), snapshot)
-	if err := n.SendBackup(ctx, data, s.Send, BackupStall, n.backupSpace(h)); err != nil {
+	header.Version = s.version
+	header.Taken = s.store.Clock.PeekCalendarTime()
+	log := s.log.With("by", caller.By, "to", security.PeerOf(ctx).String(), "index", header.Index)
+	log.Info("a backup begins", "bytes", header.Bytes)
+	data := io.MultiReader(bytes.NewReader(header.Encode()), snapshot)
+	if err := s.SendBackup(ctx, data, stream.Send, BackupStall, s.backupSpace(header)); err != nil {
 		log.Warn("a backup was not completed", "because", errs.Reason(err))
 		return err
 	}
@@ -92,30 +100,32 @@ func (n *Sender) Backup(who security.Caller, s api.Farm_BackupServer) error {
 }
 
 // catchUp waits until the state of this node contains all changes that were acknowledged before.
-func (n *Sender) catchUp(ctx context.Context) error {
+func (s *Sender) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, route.HoldTime)
 	defer cancel()
-	if goal := n.peers.LeaderApplied(ctx, &n.store.Store); goal == 0 || n.store.FSM.WaitApplied(ctx, goal) != nil {
-		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", n.store.ID)
+	leaderApplied := s.peers.LeaderApplied(ctx, &s.store.Store) // 0 without a leader
+	if leaderApplied == 0 || s.store.FSM.WaitApplied(ctx, leaderApplied) != nil {
+		return status.Errorf(codes.Unavailable, "node %s has no contact with a leader, or has not caught up", s.store.ID)
 	}
 	return nil
 }
 
 // backupSpace returns the space that a backup may occupy in the state file, in bytes.
-func (n *Sender) backupSpace(h *fsm.BackupHeader) uint64 {
-	maxBytes := uint64(max(BackupGrowth, h.Bytes))
-	if free, _, err := n.folder.Space(); err == nil {
+func (s *Sender) backupSpace(header *fsm.BackupHeader) uint64 {
+	maxBytes := uint64(max(BackupGrowth, header.Bytes))
+	if free, _, err := s.folder.Space(); err == nil {
 		maxBytes = min(maxBytes, free/2)
 	}
 	return maxBytes
 }
 
-// SendBackup sends data in pieces. It gives up if one piece takes longer than the given time, or if
+// SendBackup sends data in pieces. It gives up if one piece takes longer than maxStall, or if
 // the backup occupies more than maxBytes of the state file. send must return when the stream ends.
-func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, stall time.Duration, maxBytes uint64) error {
+func (s *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.BackupData) error, maxStall time.Duration, maxBytes uint64) error {
 	// PinnedBytes is the space that open backups keep in the state file.
-	limit := n.store.FSM.PinnedBytes() + maxBytes
-	var idleChecks atomic.Int64
+	maxPinned := s.store.FSM.PinnedBytes() + maxBytes
+	// send can block, so it runs in a goroutine while this function checks the limits.
+	var idleChecks atomic.Int64 // checks since the last piece
 	done := make(chan error, 1)
 	go func() {
 		done <- sendPieces(ctx, data, func(m *api.BackupData) error {
@@ -131,15 +141,18 @@ func (n *Sender) SendBackup(ctx context.Context, data io.Reader, send func(*api.
 			return err
 		case <-tick.C:
 		}
-		if time.Duration(idleChecks.Add(1))*backupCheckEvery > stall {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", n.store.ID, stall)
+		stalledFor := time.Duration(idleChecks.Add(1)) * backupCheckEvery
+		if stalledFor > maxStall {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the reader took no data for %v", s.store.ID, maxStall)
 		}
-		if n.store.FSM.PinnedBytes() > limit {
-			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", n.store.ID, maxBytes>>20)
+		if s.store.FSM.PinnedBytes() > maxPinned {
+			return status.Errorf(codes.ResourceExhausted, "node %s gave up, because the changes during the backup need more than %d MiB of its disk: write the backup to a faster place", s.store.ID, maxBytes>>20)
 		}
 	}
 }
 
+// sendPieces sends all data, with pauses that leave the disk and the processor to the node's other
+// work.
 func sendPieces(ctx context.Context, data io.Reader, send func(*api.BackupData) error) error {
 	for {
 		begun := time.Now()
