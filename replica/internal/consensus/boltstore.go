@@ -26,14 +26,17 @@ type boltStore struct {
 // copySuffix ends the name of the file that shrink is writing.
 const copySuffix = ".copy"
 
+// openBoltDB checks the file at path and opens it. It creates a missing file.
 func openBoltDB(path string) (store, error) {
+	// A crash during shrink can have left an incomplete copy.
 	if err := os.Remove(path + copySuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if err := boltfile.Prepare(path); err != nil {
 		return nil, boltError(err)
 	}
-	if err := checkBolt(path, bucketChecks{boltLogBucket: checkEntryKey, boltStableBucket: checkStableValue}); err != nil {
+	checks := bucketChecks{boltLogBucket: checkEntryKey, boltStableBucket: checkStableValue}
+	if err := checkBolt(path, checks); err != nil {
 		return nil, err
 	}
 	s := &boltStore{path: path}
@@ -71,9 +74,9 @@ func (s *boltStore) fileBytes() uint64 {
 
 // shrink replaces the file by a copy without free pages, because bbolt never makes a file smaller.
 // All other calls wait meanwhile. A crash leaves one of the two files, which have the same content.
-// If the copy fails, shrink keeps the file and passes the reason to skipped. After an error the
+// If the copy fails, shrink keeps the file and passes the reason to onSkip. After an error the
 // store is unusable.
-func (s *boltStore) shrink(skipped func(error)) error {
+func (s *boltStore) shrink(onSkip func(error)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.db.Close(); err != nil {
@@ -81,7 +84,7 @@ func (s *boltStore) shrink(skipped func(error)) error {
 	}
 	temporary := s.path + copySuffix
 	if err := copyBolt(temporary, s.path); err != nil {
-		skipped(errors.Join(err, os.Remove(temporary)))
+		onSkip(errors.Join(err, os.Remove(temporary)))
 		return s.open()
 	}
 	if err := os.Rename(temporary, s.path); err != nil {
@@ -103,13 +106,14 @@ func copyBolt(to, from string) error {
 	if err != nil {
 		return errors.Join(err, source.Close())
 	}
-	// The argument 0 sets no limit for the size of the transaction.
-	return errors.Join(bbolt.Compact(target, source, 0), target.Close(), source.Close())
+	const unlimitedTransaction = 0
+	return errors.Join(bbolt.Compact(target, source, unlimitedTransaction), target.Close(), source.Close())
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. The store permits gaps between indexes.
 func (s *boltStore) IsMonotonic() bool { return false }
 
+// Get implements store. It returns nil for a key that does not exist.
 func (s *boltStore) Get(key []byte) ([]byte, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -119,6 +123,8 @@ func (s *boltStore) Get(key []byte) ([]byte, error) {
 	}
 	return v, err
 }
+
+// The remaining methods only pass the call on to db, under the lock.
 
 func (s *boltStore) Set(key, value []byte) error {
 	s.mu.RLock()

@@ -12,7 +12,8 @@ import (
 
 // raft's main loop answers no heartbeat while it stores entries, waits for the state machine, or
 // receives and restores a snapshot. A leader that needs this follower for its majority would step
-// down after its lease. So inbound answers heartbeats while raft is busy with such a message.
+// down after its lease. So inbound, the follower's side of the transport, answers heartbeats while
+// raft is busy with such a message.
 //
 // That is not the shortcut for heartbeats that raft offers, which changes the term and the role
 // beside the main loop. inbound changes nothing, and accepts only heartbeats of the term that raft
@@ -27,26 +28,27 @@ const (
 	stuckAfter = time.Minute
 )
 
-// passLong passes a message to raft, and answers heartbeats until raft has answered it. Other
-// messages wait. So do heartbeats while stuck returns true, and the leader then notices that this
-// node hangs.
-func (in *inbound) passLong(rpc raft.RPC, stuck func(begun time.Time) bool) {
-	sender := rpc.RespChan
+// passWithHeartbeats passes a message to raft, and answers heartbeats until raft has answered that
+// message. Other messages are postponed. While isStuck returns true, heartbeats are postponed too,
+// so that the leader notices that this node hangs.
+func (in *inbound) passWithHeartbeats(rpc raft.RPC, isStuck func(begun time.Time) bool) {
+	// Intercept raft's answer, to learn when raft is free again.
+	replyTo := rpc.RespChan
 	rpc.RespChan = in.answers
-	in.send(in.prepared, rpc)
+	in.send(in.toRaft, rpc)
 	begun := time.Now()
-	in.busy.Reset(busyAfter)
-	defer in.busy.Stop()
+	in.busyTimer.Reset(busyAfter)
+	defer in.busyTimer.Stop()
 	var arrived <-chan raft.RPC // nil until busyAfter is over
 	for {
 		select {
 		case answer := <-in.answers:
-			sender <- answer
+			replyTo <- answer
 			return
-		case <-in.busy.C:
-			arrived = in.outbound.Consumer() // the channel of all incoming messages
+		case <-in.busyTimer.C:
+			arrived = in.fromNetwork()
 		case other := <-arrived:
-			if stuck(begun) || !in.answerHeartbeat(other) {
+			if isStuck(begun) || !in.answerHeartbeat(other) {
 				in.postpone(other)
 			}
 		case <-in.stop:
@@ -55,7 +57,7 @@ func (in *inbound) passLong(rpc raft.RPC, stuck func(begun time.Time) bool) {
 	}
 }
 
-// postpone lets run receive a message again when raft is free.
+// postpone puts a message aside until raft is free, when inbound.run receives it again.
 func (in *inbound) postpone(rpc raft.RPC) {
 	in.spawn(func() { in.send(in.delayed, rpc) })
 }
@@ -76,11 +78,11 @@ func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return lastEntryOf(req) == 0 && req.LeaderCommitIndex == 0
 }
 
-// entriesStuck reports whether a message with entries takes too long.
-func entriesStuck(begun time.Time) bool { return time.Since(begun) > stuckAfter }
+// isAppendStuck reports whether a message with entries takes too long.
+func isAppendStuck(begun time.Time) bool { return time.Since(begun) > stuckAfter }
 
-// installation observes how raft reads a snapshot.
-type installation struct {
+// incomingSnapshot is the data of a snapshot that raft installs. It records how far raft has read.
+type incomingSnapshot struct {
 	data     io.Reader
 	size     int64
 	received atomic.Int64
@@ -88,23 +90,25 @@ type installation struct {
 }
 
 // Read implements io.Reader.
-func (s *installation) Read(p []byte) (int, error) {
+func (s *incomingSnapshot) Read(p []byte) (int, error) {
 	n, err := s.data.Read(p)
 	s.received.Add(int64(n))
 	s.lastRead.Store(new(time.Now()))
 	return n, err
 }
 
-// stuck reports whether the installation makes no progress.
-func (s *installation) stuck(begun time.Time) bool {
-	progress, limit := begun, stuckAfter
+// isStuck reports whether the installation, which started at begun, has made no progress for too
+// long.
+func (s *incomingSnapshot) isStuck(begun time.Time) bool {
+	lastProgress := begun
 	if t := s.lastRead.Load(); t != nil {
-		progress = *t
+		lastProgress = *t
 	}
+	limit := stuckAfter
 	if s.received.Load() == s.size {
 		// The state machine now loads the state, which shows no progress and can read all of it
 		// from the disk.
 		limit += process.WriteAllowance(int(s.size))
 	}
-	return time.Since(progress) > limit
+	return time.Since(lastProgress) > limit
 }

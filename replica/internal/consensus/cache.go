@@ -16,8 +16,8 @@ type cache struct {
 
 	mu      sync.RWMutex
 	entries map[uint64]*raft.Log
-	oldest  uint64 // index of the oldest kept entry; the kept entries have no gap
-	bytes   int
+	oldest  uint64 // index of the oldest cached entry; the cached entries have no gap
+	bytes   int    // size of the data of the cached entries
 }
 
 func newCache(s store, maxEntries, maxBytes int) *cache {
@@ -27,10 +27,10 @@ func newCache(s store, maxEntries, maxBytes int) *cache {
 // GetLog implements raft.LogStore.
 func (c *cache) GetLog(index uint64, l *raft.Log) error {
 	c.mu.RLock()
-	kept := c.entries[index]
+	cached := c.entries[index]
 	c.mu.RUnlock()
-	if kept != nil {
-		*l = *kept
+	if cached != nil {
+		*l = *cached
 		return nil
 	}
 	return c.store.GetLog(index, l)
@@ -47,8 +47,10 @@ func (c *cache) StoreLogs(logs []*raft.Log) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range logs {
-		// The entry leaves a gap, or replaces a kept one.
-		if _, follows := c.entries[l.Index-1]; !follows || c.entries[l.Index] != nil {
+		// The cache holds one run of consecutive entries. An entry that does not extend the run
+		// begins a new run.
+		extendsRun := c.entries[l.Index-1] != nil && c.entries[l.Index] == nil
+		if !extendsRun {
 			c.clear()
 		}
 		if len(c.entries) == 0 {

@@ -22,8 +22,8 @@ const indexBytes = 8 // size of a key in boltLogBucket
 type bucketChecks map[string]func(key, value []byte) error
 
 // checkBolt checks a bbolt file before a log store opens it and writes to it. It checks the
-// structure, the names of the buckets and their keys. After a change of a name or key, the store
-// would report that an entry, the term or the vote was never written.
+// structure, the names of the buckets and their records. If damage to a name or key went unnoticed,
+// the store would report that an entry, the term or the vote was never written.
 func checkBolt(path string, buckets bucketChecks) error {
 	if err := boltfile.Check(context.Background(), path); err != nil {
 		return boltError(err)
@@ -44,6 +44,7 @@ func checkBolt(path string, buckets bucketChecks) error {
 	return errors.Join(err, db.Close())
 }
 
+// checkEntryKey checks the key of a log entry. The entry itself is checked when it is read.
 func checkEntryKey(key, _ []byte) error {
 	if len(key) != indexBytes {
 		return fmt.Errorf("%w: the key of an entry has %d bytes", ErrCorrupt, len(key))
@@ -51,14 +52,15 @@ func checkEntryKey(key, _ []byte) error {
 	return nil
 }
 
-func checkStableValue(key, sealed []byte) error {
-	if !valueSealed(key, sealed) {
+// checkStableValue checks the term or the vote against its checksum, which also covers the key.
+func checkStableValue(key, stored []byte) error {
+	if !isValueIntact(key, stored) {
 		return fmt.Errorf("%w: %q does not match its checksum", ErrCorrupt, key)
 	}
 	return nil
 }
 
-// boltError converts an error of package boltfile.
+// boltError wraps an error of package boltfile in ErrCorrupt if it reports damage.
 func boltError(err error) error {
 	if boltfile.IsDamage(err) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)

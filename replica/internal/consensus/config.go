@@ -22,8 +22,9 @@ type Result = any
 
 // Limits that cannot be configured.
 const (
-	// MinTrailingLogs is the smallest value of Config.TrailingLogs. The log keeps fewer entries if
-	// they are large, or if the disk is nearly full.
+	// MinTrailingLogs is the smallest value of Config.TrailingLogs, the number of entries that raft
+	// keeps after a snapshot. The log keeps fewer entries if they are large, or if the disk is
+	// nearly full.
 	MinTrailingLogs = 10240
 
 	// StallLimit is the longest time that one write to the log or stable store may take. raft
@@ -100,8 +101,8 @@ type Config struct {
 	// stay free. The log becomes shorter when the two come close.
 	Space func() (free, reserve uint64)
 
-	// With shorter timeouts, the cluster replaces a dead leader sooner, but is more likely to
-	// mistake a slow disk for a dead leader.
+	// The next fields are passed on to raft.Config. With shorter timeouts, the cluster replaces a
+	// dead leader sooner, but is more likely to mistake a slow disk for a dead leader.
 	HeartbeatTimeout   time.Duration // default 700 ms
 	ElectionTimeout    time.Duration // default 700 ms
 	LeaderLeaseTimeout time.Duration // default 400 ms
@@ -143,7 +144,7 @@ type Guard interface {
 type hooks struct {
 	transport func(transport) transport
 	store     func(store) store
-	keptBytes uint64
+	keptBytes uint64 // replaces the constant keptBytes
 }
 
 // Stats contains counters and indexes for display. They are not read at the same instant.
@@ -162,7 +163,7 @@ type Stats struct {
 	LogStore          string
 }
 
-// Defaults of Config.
+// Defaults of Config.MaxWaiting and Config.MaxWaitingBytes.
 const (
 	DefaultMaxWaiting      = 1 << 16
 	DefaultMaxWaitingBytes = 64 << 20
@@ -239,7 +240,7 @@ func (c Config) Validate() error {
 	}
 	require(!strings.Contains(c.Address+c.API+c.Instance, "|"), "Config.Address, API or Instance contains '|'")
 	require(len(c.Instance) <= maxInstance, "Config.Instance has %d bytes, but the limit is %d", len(c.Instance), maxInstance)
-	if err := raft.ValidateConfig(c.raft(nil)); err != nil {
+	if err := raft.ValidateConfig(c.raftConfig(nil)); err != nil {
 		require(false, "%v", err)
 	}
 	return errors.Join(errs...)

@@ -27,7 +27,7 @@ import (
 const crashSegment = 16 << 10
 
 // openForCrash opens a log store with small segments.
-func openForCrash(dir, kind string) (*guard, error) {
+func openForCrash(dir, kind string) (*guardedStore, error) {
 	var s store
 	var err error
 	if kind == LogStoreBoltDB {
@@ -38,7 +38,7 @@ func openForCrash(dir, kind string) (*guard, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newGuard(s, StallLimit), nil
+	return newGuardedStore(s, StallLimit), nil
 }
 
 // logState is the content of a log store.
@@ -49,13 +49,13 @@ type logState struct {
 
 // step is a write to the log store, as raft makes it, and its effect on the content.
 type step struct {
-	do     func(*guard) error // if nil, the store is closed and opened again
+	do     func(*guardedStore) error // if nil, the store is closed and opened again
 	change func(*logState)
 }
 
 func storeEntries(from, to uint64, size int) step {
 	return step{
-		func(g *guard) error { return g.StoreLogs(entriesOfSize(from, to, size)) },
+		func(g *guardedStore) error { return g.StoreLogs(entriesOfSize(from, to, size)) },
 		func(s *logState) {
 			for i := from; i <= to; i++ {
 				s.entries[i] = size
@@ -66,7 +66,7 @@ func storeEntries(from, to uint64, size int) step {
 
 func deleteEntries(from, to uint64) step {
 	return step{
-		func(g *guard) error { return g.DeleteRange(from, to) },
+		func(g *guardedStore) error { return g.DeleteRange(from, to) },
 		func(s *logState) {
 			maps.DeleteFunc(s.entries, func(i uint64, _ int) bool { return from <= i && i <= to })
 		},
@@ -75,14 +75,14 @@ func deleteEntries(from, to uint64) step {
 
 func storeVote(name string) step {
 	return step{
-		func(g *guard) error { return g.Set([]byte("vote"), []byte(name)) },
+		func(g *guardedStore) error { return g.Set([]byte("vote"), []byte(name)) },
 		func(s *logState) { s.vote = name },
 	}
 }
 
 // shrinkFile does nothing to a WAL.
 var shrinkFile = step{
-	func(g *guard) (err error) {
+	func(g *guardedStore) (err error) {
 		if s, ok := g.store.(*boltStore); ok {
 			fatal := s.shrink(func(skipped error) { err = skipped })
 			err = errors.Join(err, fatal)
@@ -161,7 +161,7 @@ func stateAfter(steps []step, n int) *logState {
 }
 
 // checkContent returns an error if the content of the store differs from want.
-func checkContent(g *guard, want *logState) error {
+func checkContent(g *guardedStore, want *logState) error {
 	first, err1 := g.FirstIndex()
 	last, err2 := g.LastIndex()
 	vote, err3 := g.Get([]byte("vote"))
@@ -305,7 +305,7 @@ func TestRemainsOfAWriteAreRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	end = (end + frameHeader - 1) &^ (frameHeader - 1)
+	end = (end + frameHeaderSize - 1) &^ (frameHeaderSize - 1)
 	// These are an entry and the list of entries of a full segment, without the commit frame.
 	remains := []byte{segment.FrameEntry, 0, 0, 0, 8, 0, 0, 0, 1, 1, 1, 1, 1, 1, 1, 1, segment.FrameIndex, 0, 0, 0, 4, 0, 0, 0, 9, 9, 9, 9, 0, 0, 0, 0}
 	if _, err := f.WriteAt(remains, end); err != nil {

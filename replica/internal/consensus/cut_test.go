@@ -83,11 +83,11 @@ func (m *member) storedBytes(t *testing.T) uint64 {
 	t.Helper()
 	m.log.cutting.Lock()
 	defer m.log.cutting.Unlock()
-	first, err := m.guard.FirstIndex()
+	first, err := m.guarded.FirstIndex()
 	if base, _ := m.log.bounds(); err != nil || first != base+1 {
 		t.Fatalf("the store begins with entry %d (%v), but the log after entry %d", first, err, base)
 	}
-	return m.log.bytes(0, math.MaxUint64)
+	return m.log.bytesBetween(0, math.MaxUint64)
 }
 
 func TestLimitsOfTheLog(t *testing.T) {
@@ -113,12 +113,12 @@ func TestLogIsCutByBytes(t *testing.T) {
 		m := c.leader()
 		for range 3 {
 			m.write(t, 50, size)
-			if got := m.storedBytes(t); got < testKept-2*size || got > testKept+testKept/cutShare {
+			if got := m.storedBytes(t); got < testKept-2*size || got > testKept+testKept/minCutDivisor {
 				t.Fatalf("the log has %d bytes, want about %d", got, testKept)
 			}
 		}
 		free.Store(1 << 20)
-		eventually(t, "a short log on a full disk", func() bool { return m.storedBytes(t) <= testKept/leastKeptShare })
+		eventually(t, "a short log on a full disk", func() bool { return m.storedBytes(t) <= testKept/minKeptDivisor })
 
 		_, want := m.machine().Chain()
 		if err := m.Shutdown(); err != nil {
@@ -156,9 +156,9 @@ func TestBoltFileShrinks(t *testing.T) {
 		term := m.Stats().Term
 		eventually(t, "a small file", func() bool {
 			m.write(t, 1, 10)
-			return s.fileBytes() <= 2*boltCopy
+			return s.fileBytes() <= 2*maxBoltCopy
 		})
-		if got, err := m.guard.GetUint64(currentTermKey); err != nil || got != term {
+		if got, err := m.guarded.GetUint64(currentTermKey); err != nil || got != term {
 			t.Errorf("the stored term is %d, %v, want %d", got, err, term)
 		}
 	})
@@ -213,7 +213,7 @@ func TestFollowerCatchesUpDuringLargeWrites(t *testing.T) {
 		leader, follower, snapshots, resume := behindTheLog(t, kind)
 		leader.write(t, 24, testKept/8)
 		eventually(t, "the snapshot to move to a file", func() bool {
-			return len(spools(leader)) == 1 && leader.outbound.transfers()[0].snapshot.unread.Load() == 0
+			return len(spools(leader)) == 1 && leader.outbound.snapshotReceivers()[0].snapshot.unread.Load() == 0
 		})
 		resume()
 		leader.write(t, 4, testKept/8)
@@ -223,7 +223,7 @@ func TestFollowerCatchesUpDuringLargeWrites(t *testing.T) {
 		}
 		eventually(t, "a short log", func() bool {
 			leader.flushAndCut(t)
-			return leader.storedBytes(t) <= testKept+testKept/cutShare && len(spools(leader)) == 0
+			return leader.storedBytes(t) <= testKept+testKept/minCutDivisor && len(spools(leader)) == 0
 		})
 	})
 }

@@ -47,7 +47,7 @@ type stateAt struct {
 func (s stateAt) List() ([]*raft.SnapshotMeta, error) { return []*raft.SnapshotMeta{&s.meta}, nil }
 
 // withLog opens a log store for the duration of fn.
-func withLog(dir, kind string, fn func(*guard) error) error {
+func withLog(dir, kind string, fn func(*guardedStore) error) error {
 	g, err := openForCrash(dir, kind)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func withLog(dir, kind string, fn func(*guard) error) error {
 }
 
 // appendInSteps stores entries in several writes.
-func appendInSteps(g *guard, from, to uint64) error {
+func appendInSteps(g *guardedStore, from, to uint64) error {
 	for ; from <= to; from += 3 {
 		if err := g.StoreLogs(damagedEntries(from, min(from+2, to))); err != nil {
 			return err
@@ -68,7 +68,7 @@ func appendInSteps(g *guard, from, to uint64) error {
 // startAndVerify reads a log as Start and then Check do. The log must have the right term and vote,
 // and the right entries up to last. It may have lost entries at its beginning, which the state
 // contains.
-func startAndVerify(g *guard, last uint64) error {
+func startAndVerify(g *guardedStore, last uint64) error {
 	state := stateAt{meta: raft.SnapshotMeta{Index: last, Term: entries(last, last)[0].Term}}
 	if err := prepareStart(g, state); err != nil {
 		return err
@@ -103,7 +103,7 @@ func startAndVerify(g *guard, last uint64) error {
 func tryLog(dir, kind string) error {
 	const later = damagedLast + 9
 	var laterErr error
-	err := withLog(dir, kind, func(g *guard) error {
+	err := withLog(dir, kind, func(g *guardedStore) error {
 		if err := startAndVerify(g, damagedLast); err != nil {
 			return err
 		}
@@ -113,7 +113,7 @@ func tryLog(dir, kind string) error {
 	if err != nil {
 		return err
 	}
-	laterErr = errors.Join(laterErr, withLog(dir, kind, func(g *guard) error { return startAndVerify(g, later) }))
+	laterErr = errors.Join(laterErr, withLog(dir, kind, func(g *guardedStore) error { return startAndVerify(g, later) }))
 	if laterErr != nil {
 		return errors.New("the damage has spread: " + laterErr.Error())
 	}
@@ -123,18 +123,18 @@ func tryLog(dir, kind string) error {
 // segmentStructure returns the offsets of the header of a WAL segment, and of the header and first
 // bytes of each frame.
 func segmentStructure(file []byte) (structure []int) {
-	for at := range segmentHeader {
+	for at := range segmentHeaderSize {
 		structure = append(structure, at)
 	}
-	for at := segmentHeader; at < len(file) && file[at] != 0; {
+	for at := segmentHeaderSize; at < len(file) && file[at] != 0; {
 		size := 0
 		if file[at] != segment.FrameCommit {
 			size = int(binary.LittleEndian.Uint32(file[at+4:]))
 		}
-		for i := range frameHeader + min(size, frameHeader) {
+		for i := range frameHeaderSize + min(size, frameHeaderSize) {
 			structure = append(structure, at+i)
 		}
-		at += frameHeader + (size+frameHeader-1)&^(frameHeader-1)
+		at += frameHeaderSize + (size+frameHeaderSize-1)&^(frameHeaderSize-1)
 	}
 	return structure
 }
@@ -161,7 +161,7 @@ func TestDamageAnywhere(t *testing.T) {
 	forEachStore(t, func(t *testing.T, kind string) {
 		t.Parallel() // it mostly waits for the disk
 		dir := t.TempDir()
-		err := withLog(dir, kind, func(g *guard) error {
+		err := withLog(dir, kind, func(g *guardedStore) error {
 			return errors.Join(g.SetUint64(currentTermKey, 6), appendInSteps(g, 1, damagedLast), g.DeleteRange(1, damagedFirst-1),
 				g.SetUint64(currentTermKey, 7), g.Set(voteKey, []byte("n2")))
 		})

@@ -87,8 +87,8 @@ func proposalError(err error) error {
 	}
 }
 
-// changeError converts an error of a membership change or a transfer, which raft can also refuse
-// for other reasons than a proposal.
+// changeError converts an error of a membership change or a transfer. Unlike for a proposal, an
+// error that is not listed here means that raft has refused the request.
 func changeError(err error) error {
 	switch {
 	case err == nil:
@@ -99,7 +99,7 @@ func changeError(err error) error {
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return fmt.Errorf("%w: %w", ErrUnknown, err)
-	case errors.Is(err, ErrUnknown), errors.Is(err, ErrNotLeader):
+	case errors.Is(err, ErrUnknown), errors.Is(err, ErrNotLeader): // already an error of this package
 		return err
 	default:
 		return fmt.Errorf("consensus: %w", err)

@@ -16,10 +16,10 @@ func timedProposer(t *testing.T, commit time.Duration, busy bool) *proposer {
 		time.AfterFunc(commit, f.answer)
 		return f
 	}, func(err error) { t.Error(err) })
-	p.busy = func() bool { return busy }
+	p.cpuBusy = func() bool { return busy }
 	t.Cleanup(func() {
 		p.close()
-		p.stopped.Wait()
+		p.loops.Wait()
 	})
 	return p
 }

@@ -25,17 +25,20 @@ const (
 
 	kindFile = "log-store" // contains the kind of the log store
 	lockFile = "lock"
+
+	// anyKind requests the kind of log store that the folder contains, or LogStoreWAL for a new
+	// folder.
+	anyKind = ""
 )
 
-// folder is an open and locked Config.Dir.
+// folder is an open and locked Config.Dir, with its log store.
 type folder struct {
 	store
-	kind string
+	kind string // LogStoreWAL or LogStoreBoltDB
 	lock *os.File
 }
 
-// openFolder locks dir and opens its log store. If kind is empty, it opens the kind that dir
-// contains.
+// openFolder creates dir if necessary, locks it and opens its log store. kind can be anyKind.
 func openFolder(dir, kind string, log hclog.Logger) (*folder, error) {
 	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, fmt.Errorf("consensus: %w", err)
@@ -69,7 +72,8 @@ func lockFolder(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("consensus: %w", err)
 	}
-	if err = disk.AwaitLock(f, lockTimeout); err == nil {
+	err = disk.AwaitLock(f, lockTimeout)
+	if err == nil {
 		return f, nil
 	}
 	_ = f.Close() // nothing was written
@@ -80,26 +84,26 @@ func lockFolder(dir string) (*os.File, error) {
 }
 
 // resolveKind returns the kind of log store that dir contains, which must be the requested kind
-// unless that is empty. For a new folder it records the kind durably before anything else is
+// unless that is anyKind. For a new folder it records the kind durably before anything else is
 // stored.
-func resolveKind(dir, asked string) (string, error) {
+func resolveKind(dir, requested string) (string, error) {
 	path := filepath.Join(dir, kindFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		setDefault(&asked, LogStoreWAL)
-		return asked, disk.WriteSynced(path, []byte(asked+"\n"))
+		setDefault(&requested, LogStoreWAL)
+		return requested, disk.WriteSynced(path, []byte(requested+"\n"))
 	}
 	if err != nil {
 		return "", fmt.Errorf("consensus: %w", err)
 	}
-	found := strings.TrimSpace(string(data))
-	if found != LogStoreWAL && found != LogStoreBoltDB {
-		return "", fmt.Errorf("%w: %s names %q", ErrCorrupt, path, found)
+	recorded := strings.TrimSpace(string(data))
+	if recorded != LogStoreWAL && recorded != LogStoreBoltDB {
+		return "", fmt.Errorf("%w: %s names %q", ErrCorrupt, path, recorded)
 	}
-	if asked != "" && asked != found {
-		return "", fmt.Errorf("%w: %s contains %q, but %q was requested", ErrLogStore, dir, found, asked)
+	if requested != anyKind && requested != recorded {
+		return "", fmt.Errorf("%w: %s contains %q, but %q was requested", ErrLogStore, dir, recorded, requested)
 	}
-	return found, nil
+	return recorded, nil
 }
 
 func openStore(dir, kind string, log hclog.Logger) (store, error) {

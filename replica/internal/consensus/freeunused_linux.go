@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// freeUnused frees the disk space that a file has allocated after its last byte that is not zero.
-// The size and content of the file do not change. If the file system does not support this,
-// freeUnused does nothing.
+// freeUnused frees the disk space of the zeros at the end of a file, such as the unused part of a
+// preallocated WAL segment. The size and content of the file do not change. If the file system does
+// not support this, freeUnused does nothing.
 func freeUnused(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

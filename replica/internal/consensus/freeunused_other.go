@@ -2,5 +2,6 @@
 
 package consensus
 
-// freeUnused does nothing, because only Linux supports it.
+// freeUnused does nothing. Only on Linux does it free the disk space of the zeros at the end of a
+// file.
 func freeUnused(string) error { return nil }

@@ -19,9 +19,11 @@ const (
 	// any entry that Config allows, and smaller than the WAL's limit of 64 MiB.
 	maxStoredEntry = 32 << 20
 
-	// sealFormat is the first byte of a seal. Another format would begin with another value.
-	sealFormat = 1
-	sealSize   = 5 // format byte and CRC32C
+	// checksumFormat is the first byte of a stored checksum. Another format would begin with
+	// another value.
+	checksumFormat = 1
+	checksumSize   = 5 // format byte and CRC32C
+	uint64Size     = 8
 
 	// deleteStep is the greatest number of old entries that one write deletes. New entries wait for
 	// that write, and a few large entries can fill a whole file that must be removed.
@@ -34,7 +36,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// errStoreEnded is returned by a guard after its first failure and after Close.
+// errStoreEnded is returned by a guardedStore after its first failure and after Close.
 var errStoreEnded = errors.New("consensus: the log store is closed or has failed")
 
 // store contains the methods that raft needs for its log and its stable values.
@@ -46,44 +48,44 @@ type store interface {
 	Close() error
 }
 
-// guard is a layer between raft and its disk. It adds a checksum, the seal, to each entry and each
-// stable value, and verifies it when raft reads them. It ends the process through fatal if a write
-// fails, if a write takes longer than limit (while the write still hangs), or if stored data is
+// guardedStore is a layer between raft and its disk. It adds a checksum to each entry and each
+// stable value, and verifies the checksum when raft reads them. It ends the process through fatal
+// if a write fails, as soon as a write has taken longer than stallLimit, or if stored data is
 // damaged. raft itself would step down and continue, although a later read could show the failed
 // write.
 //
-// The seal of an entry is in its Extensions, a field that raft reserves for such layers, so the
-// data need not be copied. The seal covers the index, term, type and data. So the guard also
-// detects an intact entry at the wrong index.
+// The checksum of an entry is in its Extensions, a field that raft reserves for such layers, so the
+// data need not be copied. It covers the index, term, type and data, so an intact entry at the
+// wrong index is detected too. The checksum of a stable value is stored before the value.
 //
-// A guard is safe for concurrent use.
-type guard struct {
+// A guardedStore is safe for concurrent use.
+type guardedStore struct {
 	store
-	limit   time.Duration
-	onWrite func(time.Duration) // see Config.OnWrite
+	stallLimit time.Duration
+	onWrite    func(time.Duration) // see Config.OnWrite
 
-	mu     sync.Mutex
-	fatal  func(error) // nil until arm is called: Start returns errors instead
-	failed error       // the first failure
-	closed bool
+	mu           sync.Mutex
+	fatal        func(error) // nil until setFatal is called: Start returns errors instead
+	firstFailure error
+	closed       bool
 }
 
 var (
-	_ raft.LogStore          = (*guard)(nil)
-	_ raft.StableStore       = (*guard)(nil)
-	_ raft.MonotonicLogStore = (*guard)(nil)
+	_ raft.LogStore          = (*guardedStore)(nil)
+	_ raft.StableStore       = (*guardedStore)(nil)
+	_ raft.MonotonicLogStore = (*guardedStore)(nil)
 )
 
-func newGuard(s store, limit time.Duration) *guard {
-	return &guard{store: s, limit: limit}
+func newGuardedStore(s store, limit time.Duration) *guardedStore {
+	return &guardedStore{store: s, stallLimit: limit}
 }
 
-// arm makes failures end the process from now on. If a failure has already happened, arm calls
-// fatal at once.
-func (g *guard) arm(fatal func(error)) {
+// setFatal makes failures end the process from now on. If a failure has already happened, setFatal
+// calls fatal at once.
+func (g *guardedStore) setFatal(fatal func(error)) {
 	g.mu.Lock()
 	g.fatal = fatal
-	failed := g.failed
+	failed := g.firstFailure
 	g.mu.Unlock()
 	if failed != nil {
 		fatal(failed)
@@ -91,73 +93,76 @@ func (g *guard) arm(fatal func(error)) {
 }
 
 // fail calls fatal if this is the first failure. It returns err.
-func (g *guard) fail(err error) error {
+func (g *guardedStore) fail(err error) error {
 	g.mu.Lock()
-	first := g.failed == nil && !g.closed
-	if first {
-		g.failed = err
+	isFirst := g.firstFailure == nil && !g.closed
+	if isFirst {
+		g.firstFailure = err
 	}
 	fatal := g.fatal
 	g.mu.Unlock()
-	if first && fatal != nil {
+	if isFirst && fatal != nil {
 		fatal(err)
 	}
 	return err
 }
 
-// ended returns an error after a failure or after Close, and nil while the guard works.
-func (g *guard) ended() error {
+// checkUsable returns an error after a failure or after Close, and nil while the store works.
+func (g *guardedStore) checkUsable() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.failed != nil:
-		return fmt.Errorf("%w: %w", errStoreEnded, g.failed)
+	case g.firstFailure != nil:
+		return fmt.Errorf("%w: %w", errStoreEnded, g.firstFailure)
 	case g.closed:
 		return errStoreEnded
 	}
 	return nil
 }
 
-func (g *guard) failure() error {
+// failure returns the first failure, or nil.
+func (g *guardedStore) failure() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.failed
+	return g.firstFailure
 }
 
-// write runs the function do, which writes to the store. extra is added to its time limit. The
-// format string what and its args describe the write in errors.
-func (g *guard) write(extra time.Duration, do func() error, what string, args ...any) error {
-	if err := g.ended(); err != nil {
+// write calls do, which writes to the store, and treats an error or a stall as a failure. extraTime
+// is added to stallLimit. format and args describe the write in errors.
+func (g *guardedStore) write(extraTime time.Duration, do func() error, format string, args ...any) error {
+	if err := g.checkUsable(); err != nil {
 		return err
 	}
-	limit := g.limit + extra
-	stop := process.WatchCall(limit, func() {
-		_ = g.fail(fmt.Errorf("%w: %s took longer than %v", ErrStalled, fmt.Sprintf(what, args...), limit))
+	limit := g.stallLimit + extraTime
+	stopWatching := process.WatchCall(limit, func() {
+		_ = g.fail(fmt.Errorf("%w: %s took longer than %v", ErrStalled, fmt.Sprintf(format, args...), limit))
 	})
 	err := do()
-	stop()
+	stopWatching()
 	if err != nil {
-		return g.fail(fmt.Errorf("%w: %s: %w", ErrWrite, fmt.Sprintf(what, args...), err))
+		return g.fail(fmt.Errorf("%w: %s: %w", ErrWrite, fmt.Sprintf(format, args...), err))
 	}
-	return g.ended()
+	return g.checkUsable() // the write may have stalled before it succeeded
 }
 
-func (g *guard) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
+func (g *guardedStore) StoreLog(l *raft.Log) error { return g.StoreLogs([]*raft.Log{l}) }
 
-func (g *guard) StoreLogs(logs []*raft.Log) error {
+// StoreLogs implements raft.LogStore. It stores copies of the entries with their checksums, and
+// leaves the originals unchanged.
+func (g *guardedStore) StoreLogs(logs []*raft.Log) error {
 	if len(logs) == 0 {
 		return nil
 	}
 	copies := make([]raft.Log, len(logs))
-	sealed := make([]*raft.Log, len(logs))
+	withChecksums := make([]*raft.Log, len(logs))
 	bytes := 0
 	for i, l := range logs {
 		if len(l.Data) > maxStoredEntry || len(l.Extensions) > 0 {
 			return g.fail(fmt.Errorf("%w: entry %d has %d bytes of data and %d of extensions", ErrWrite, l.Index, len(l.Data), len(l.Extensions)))
 		}
 		copies[i] = *l
-		copies[i].Extensions = sealEntry(l)
-		sealed[i] = &copies[i]
+		copies[i].Extensions = entryChecksum(l)
+		withChecksums[i] = &copies[i]
 		bytes += len(l.Data)
 	}
 	if g.onWrite != nil {
@@ -167,23 +172,24 @@ func (g *guard) StoreLogs(logs []*raft.Log) error {
 		if err := failpoint.Err("log.before-write"); err != nil {
 			return err
 		}
-		err := g.store.StoreLogs(sealed)
+		err := g.store.StoreLogs(withChecksums)
 		failpoint.Here("log.after-write")
 		return err
 	}, "storing entries %d to %d", logs[0].Index, logs[len(logs)-1].Index)
 }
 
-// DeleteRange deletes the oldest entries in steps, because raft stores new ones at the same time.
-// It deletes the end of the log in one write, so that a crash cannot leave a gap.
-func (g *guard) DeleteRange(from, to uint64) error {
+// DeleteRange implements raft.LogStore. It deletes a long range of the oldest entries in steps, so
+// that raft can store new entries in between. It deletes the end of the log in one write, so that a
+// crash cannot leave a gap.
+func (g *guardedStore) DeleteRange(from, to uint64) error {
 	for to >= from+deleteStep {
-		first, err1 := g.FirstIndex()
-		last, err2 := g.LastIndex()
-		if err := errors.Join(err1, err2); err != nil {
+		first, last, err := storedRange(g)
+		if err != nil {
 			return err
 		}
-		// Use steps only for a long range at the start of the log that leaves the last entry.
-		if from > first || to >= last || to < first+deleteStep {
+		deletesOnlyOldest := from <= first && to < last
+		fitsOneStep := to < first+deleteStep
+		if !deletesOnlyOldest || fitsOneStep {
 			break
 		}
 		from = first + deleteStep
@@ -194,15 +200,26 @@ func (g *guard) DeleteRange(from, to uint64) error {
 	return g.deleteAtOnce(from, to)
 }
 
-func (g *guard) deleteAtOnce(from, to uint64) error {
-	// A range can be too long to multiply.
-	entries := min(max(to, from)-from, uint64(maxDeleteTime/deleteTimePerEntry))
-	return g.write(time.Duration(entries)*deleteTimePerEntry, func() error { return g.store.DeleteRange(from, to) }, "deleting entries %d to %d", from, to)
+// deleteAtOnce deletes a range of entries in one write, whose time limit grows with the range.
+func (g *guardedStore) deleteAtOnce(from, to uint64) error {
+	entries := max(to, from) - from
+	// Limit the count before the multiplication, which could overflow.
+	entries = min(entries, uint64(maxDeleteTime/deleteTimePerEntry))
+	extraTime := time.Duration(entries) * deleteTimePerEntry
+	return g.write(extraTime, func() error { return g.store.DeleteRange(from, to) }, "deleting entries %d to %d", from, to)
+}
+
+// storedRange returns the indexes of the first and the last entry of a log. Both are 0 if the log
+// is empty.
+func storedRange(log raft.LogStore) (first, last uint64, err error) {
+	first, firstErr := log.FirstIndex()
+	last, lastErr := log.LastIndex()
+	return first, last, errors.Join(firstErr, lastErr)
 }
 
 // GetLog returns the unwrapped raft.ErrLogNotFound if the entry does not exist, because raft
 // compares it with ==.
-func (g *guard) GetLog(index uint64, l *raft.Log) error {
+func (g *guardedStore) GetLog(index uint64, l *raft.Log) error {
 	var read raft.Log
 	err := g.store.GetLog(index, &read)
 	if errors.Is(err, raft.ErrLogNotFound) {
@@ -211,7 +228,7 @@ func (g *guard) GetLog(index uint64, l *raft.Log) error {
 	if err != nil {
 		return g.readFailed(fmt.Errorf("%w: entry %d cannot be read: %w", ErrCorrupt, index, err))
 	}
-	if read.Index != index || !entrySealed(&read) {
+	if read.Index != index || !isEntryIntact(&read) {
 		return g.readFailed(fmt.Errorf("%w: entry %d does not match its checksum", ErrCorrupt, index))
 	}
 	read.Extensions = nil
@@ -219,15 +236,16 @@ func (g *guard) GetLog(index uint64, l *raft.Log) error {
 	return nil
 }
 
-// readFailed is like fail, but errors after the end of the guard do not count as failures.
-func (g *guard) readFailed(err error) error {
-	if ended := g.ended(); ended != nil {
-		return ended
+// readFailed is like fail, but if the store is closed or has already failed, it returns that error
+// instead.
+func (g *guardedStore) readFailed(err error) error {
+	if endErr := g.checkUsable(); endErr != nil {
+		return endErr
 	}
 	return g.fail(err)
 }
 
-func (g *guard) FirstIndex() (uint64, error) {
+func (g *guardedStore) FirstIndex() (uint64, error) {
 	i, err := g.store.FirstIndex()
 	if err != nil {
 		return 0, g.readFailed(fmt.Errorf("%w: first index: %w", ErrCorrupt, err))
@@ -235,7 +253,7 @@ func (g *guard) FirstIndex() (uint64, error) {
 	return i, nil
 }
 
-func (g *guard) LastIndex() (uint64, error) {
+func (g *guardedStore) LastIndex() (uint64, error) {
 	i, err := g.store.LastIndex()
 	if err != nil {
 		return 0, g.readFailed(fmt.Errorf("%w: last index: %w", ErrCorrupt, err))
@@ -244,79 +262,82 @@ func (g *guard) LastIndex() (uint64, error) {
 }
 
 // Set stores a stable value: the term or a vote.
-func (g *guard) Set(key, value []byte) error {
-	sealed := append(sealValue(key, value), value...)
-	return g.write(0, func() error {
+func (g *guardedStore) Set(key, value []byte) error {
+	stored := append(checksumOf(key, value), value...)
+	const noExtraTime = 0
+	return g.write(noExtraTime, func() error {
 		failpoint.Here("vote.before-write")
-		return g.store.Set(key, sealed)
+		return g.store.Set(key, stored)
 	}, "storing %q", key)
 }
 
 // Get returns nil for a key that was never set.
-func (g *guard) Get(key []byte) ([]byte, error) {
-	sealed, err := g.store.Get(key)
+func (g *guardedStore) Get(key []byte) ([]byte, error) {
+	stored, err := g.store.Get(key)
 	if err != nil {
 		return nil, g.readFailed(fmt.Errorf("%w: %q cannot be read: %w", ErrCorrupt, key, err))
 	}
-	if sealed == nil {
+	if stored == nil {
 		return nil, nil
 	}
-	if !valueSealed(key, sealed) {
+	if !isValueIntact(key, stored) {
 		return nil, g.readFailed(fmt.Errorf("%w: %q does not match its checksum", ErrCorrupt, key))
 	}
-	return sealed[sealSize:], nil
+	return stored[checksumSize:], nil
 }
 
-func (g *guard) SetUint64(key []byte, value uint64) error {
+func (g *guardedStore) SetUint64(key []byte, value uint64) error {
 	return g.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
 // GetUint64 returns 0 for a key that was never set.
-func (g *guard) GetUint64(key []byte) (uint64, error) {
+func (g *guardedStore) GetUint64(key []byte) (uint64, error) {
 	value, err := g.Get(key)
 	if err != nil || value == nil {
 		return 0, err
 	}
-	if len(value) != 8 {
+	if len(value) != uint64Size {
 		return 0, g.readFailed(fmt.Errorf("%w: %q is not a number", ErrCorrupt, key))
 	}
 	return binary.BigEndian.Uint64(value), nil
 }
 
 // Close closes the store. Later calls return errors, but these do not count as failures.
-func (g *guard) Close() error {
+func (g *guardedStore) Close() error {
 	g.mu.Lock()
-	closed := g.closed
+	wasClosed := g.closed
 	g.closed = true
 	g.mu.Unlock()
-	if closed {
+	if wasClosed {
 		return nil
 	}
 	return g.store.Close()
 }
 
-// sealEntry returns the format byte and the CRC32C of the index, term, type and data.
-func sealEntry(l *raft.Log) []byte {
-	var head [17]byte
+// entryChecksum returns the format byte and the CRC32C of the index, term, type and data.
+func entryChecksum(l *raft.Log) []byte {
+	var head [2*uint64Size + 1]byte
 	binary.BigEndian.PutUint64(head[:], l.Index)
-	binary.BigEndian.PutUint64(head[8:], l.Term)
-	head[16] = byte(l.Type)
-	return appendSeal(crc32.Update(crc32.Checksum(head[:], castagnoli), castagnoli, l.Data))
+	binary.BigEndian.PutUint64(head[uint64Size:], l.Term)
+	head[2*uint64Size] = byte(l.Type)
+	return checksumOf(head[:], l.Data)
 }
 
-func entrySealed(l *raft.Log) bool {
-	return string(l.Extensions) == string(sealEntry(l))
+func isEntryIntact(l *raft.Log) bool {
+	return string(l.Extensions) == string(entryChecksum(l))
 }
 
-// sealValue returns the format byte and the CRC32C of the key and value.
-func sealValue(key, value []byte) []byte {
-	return appendSeal(crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value))
+// isValueIntact reports whether a stable value, as it is stored, matches its checksum.
+func isValueIntact(key, stored []byte) bool {
+	if len(stored) < checksumSize {
+		return false
+	}
+	checksum, value := stored[:checksumSize], stored[checksumSize:]
+	return string(checksum) == string(checksumOf(key, value))
 }
 
-func valueSealed(key, sealed []byte) bool {
-	return len(sealed) >= sealSize && string(sealed[:sealSize]) == string(sealValue(key, sealed[sealSize:]))
-}
-
-func appendSeal(sum uint32) []byte {
-	return binary.BigEndian.AppendUint32([]byte{sealFormat}, sum)
+// checksumOf returns the format byte and the CRC32C of head followed by body.
+func checksumOf(head, body []byte) []byte {
+	sum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, body)
+	return binary.BigEndian.AppendUint32([]byte{checksumFormat}, sum)
 }

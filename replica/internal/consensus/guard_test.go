@@ -20,15 +20,15 @@ import (
 )
 
 // openGuarded opens a log store in dir with an armed guard.
-func openGuarded(t *testing.T, dir, kind string) (*guard, *fatals) {
+func openGuarded(t *testing.T, dir, kind string) (*guardedStore, *fatals) {
 	t.Helper()
 	f, err := openFolder(dir, kind, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newGuard(f, StallLimit)
+	g := newGuardedStore(f, StallLimit)
 	fatal := &fatals{}
-	g.arm(fatal.add)
+	g.setFatal(fatal.add)
 	t.Cleanup(func() { _ = g.Close() })
 	return g, fatal
 }
@@ -68,7 +68,7 @@ func entries(from, to uint64) []*raft.Log {
 	return out
 }
 
-func hasEntries(t *testing.T, g *guard, from, to uint64) {
+func hasEntries(t *testing.T, g *guardedStore, from, to uint64) {
 	t.Helper()
 	if first, err := g.FirstIndex(); err != nil || first != from {
 		t.Errorf("first index is %d, %v, want %d", first, err, from)
@@ -253,12 +253,12 @@ func TestCorruptStableValue(t *testing.T) {
 // The guard also detects a stable value that changes while the store is open.
 func TestGuardDetectsChangedValues(t *testing.T) {
 	m, fatal := newMemory(), &fatals{}
-	g := newGuard(m, StallLimit)
-	g.arm(fatal.add)
+	g := newGuardedStore(m, StallLimit)
+	g.setFatal(fatal.add)
 	if err := g.Set(voteKey, []byte("n1")); err != nil {
 		t.Fatal(err)
 	}
-	m.values[string(voteKey)][sealSize] ^= 1
+	m.values[string(voteKey)][checksumSize] ^= 1
 	if v, err := g.Get(voteKey); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("%q, %v, want ErrCorrupt", v, err)
 	}
@@ -335,15 +335,15 @@ func (m *memoryStore) Close() error                 { return nil }
 
 func TestGuardWriteErrors(t *testing.T) {
 	gone := errors.New("input/output error")
-	for name, write := range map[string]func(g *guard) error{
-		"storing entries 1 to 3":  func(g *guard) error { return g.StoreLogs(entries(1, 3)) },
-		"deleting entries 1 to 2": func(g *guard) error { return g.DeleteRange(1, 2) },
-		`storing "vote"`:          func(g *guard) error { return g.Set([]byte("vote"), nil) },
-		`storing "term"`:          func(g *guard) error { return g.SetUint64([]byte("term"), 1) },
+	for name, write := range map[string]func(g *guardedStore) error{
+		"storing entries 1 to 3":  func(g *guardedStore) error { return g.StoreLogs(entries(1, 3)) },
+		"deleting entries 1 to 2": func(g *guardedStore) error { return g.DeleteRange(1, 2) },
+		`storing "vote"`:          func(g *guardedStore) error { return g.Set([]byte("vote"), nil) },
+		`storing "term"`:          func(g *guardedStore) error { return g.SetUint64([]byte("term"), 1) },
 	} {
 		m, fatal := newMemory(), &fatals{}
-		g := newGuard(m, time.Minute)
-		g.arm(fatal.add)
+		g := newGuardedStore(m, time.Minute)
+		g.setFatal(fatal.add)
 		m.write = func() error { return gone }
 		if err := write(g); !errors.Is(err, ErrWrite) || !errors.Is(err, gone) {
 			t.Errorf("%s: %v", name, err)
@@ -363,9 +363,9 @@ func TestGuardStall(t *testing.T) {
 		m := newMemory()
 		hang := make(chan struct{})
 		m.write = func() error { <-hang; return nil }
-		g := newGuard(m, StallLimit)
+		g := newGuardedStore(m, StallLimit)
 		fatal := make(chan error, 10)
-		g.arm(func(err error) { fatal <- err })
+		g.setFatal(func(err error) { fatal <- err })
 		done := make(chan error, 1)
 		go func() { done <- g.StoreLogs(entries(1, 2)) }()
 		if err := <-fatal; !errors.Is(err, ErrStalled) || !strings.Contains(err.Error(), "storing entries 1 to 2") {
@@ -393,18 +393,18 @@ func TestGuardDetectsChangedEntries(t *testing.T) {
 		"the seal of another index": func(l *raft.Log) error {
 			moved := *l
 			moved.Index = 5
-			l.Extensions = sealEntry(&moved)
+			l.Extensions = entryChecksum(&moved)
 			return nil
 		},
 		"another good entry": func(l *raft.Log) error {
 			*l = *entries(4, 4)[0]
-			l.Extensions = sealEntry(l)
+			l.Extensions = entryChecksum(l)
 			return nil
 		},
 	} {
 		m, fatal := newMemory(), &fatals{}
-		g := newGuard(m, time.Minute)
-		g.arm(fatal.add)
+		g := newGuardedStore(m, time.Minute)
+		g.setFatal(fatal.add)
 		if err := g.StoreLogs(entries(1, 3)); err != nil {
 			t.Fatal(err)
 		}
@@ -416,8 +416,8 @@ func TestGuardDetectsChangedEntries(t *testing.T) {
 		fatal.mustBeOnly(t, ErrCorrupt, "entry 2")
 	}
 	m, fatal := newMemory(), &fatals{}
-	g := newGuard(m, time.Minute)
-	g.arm(fatal.add)
+	g := newGuardedStore(m, time.Minute)
+	g.setFatal(fatal.add)
 	if err := g.Set([]byte("a"), []byte("12345678")); err != nil {
 		t.Fatal(err)
 	}
@@ -428,14 +428,14 @@ func TestGuardDetectsChangedEntries(t *testing.T) {
 	fatal.mustBeOnly(t, ErrCorrupt, `"b"`)
 }
 
-// Before arm is called, the guard only returns errors. arm then reports an earlier failure as
+// Before setFatal is called, the guard only returns errors. It then reports an earlier failure as
 // fatal.
 func TestGuardArmedLate(t *testing.T) {
 	m, fatal := newMemory(), &fatals{}
-	g := newGuard(m, time.Minute)
+	g := newGuardedStore(m, time.Minute)
 	m.write = func() error { return errors.New("full") }
 	_ = g.DeleteRange(1, 1)
-	g.arm(fatal.add)
+	g.setFatal(fatal.add)
 	fatal.mustBeOnly(t, ErrWrite, "full")
 }
 

@@ -12,8 +12,9 @@ import (
 
 // A raft connection begins with a hello from the node that dials: the four bytes "farm", a format
 // byte, the length of an instance as one byte, and the instance of the node that it wants to
-// reach. raft itself does not name the recipient. Without the hello, a leader would write its log
-// to any node that now uses the address of a former member, also to a node of another cluster.
+// reach (see Config.Instance). raft itself does not name the recipient. Without the hello, a leader
+// would write its log to any node that now uses the address of a former member, also to a node of
+// another cluster.
 const (
 	helloMagic   = "farm"
 	helloFormat  = 1
@@ -25,6 +26,7 @@ const (
 // farm.
 var errWrongNode = errors.New("consensus: the connection is not meant for this node")
 
+// writeHello sends the hello for the node with the given instance.
 func writeHello(c net.Conn, instance string) error {
 	if len(instance) > maxInstance {
 		return fmt.Errorf("consensus: the instance has %d bytes, but the limit is %d", len(instance), maxInstance)
@@ -46,31 +48,33 @@ func readHello(c net.Conn, instance string) error {
 	if err := c.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
 		return err
 	}
-	var head [len(helloMagic) + 2]byte
+	var head [len(helloMagic) + 2]byte // the magic, the format and the size of the instance
 	if _, err := io.ReadFull(c, head[:]); err != nil {
 		return fmt.Errorf("%w: no hello: %w", errWrongNode, err)
 	}
-	size := int(head[len(head)-1])
-	if string(head[:len(helloMagic)]) != helloMagic || head[len(helloMagic)] != helloFormat || size > maxInstance {
+	magic := string(head[:len(helloMagic)])
+	format := head[len(helloMagic)]
+	size := int(head[len(helloMagic)+1])
+	if magic != helloMagic || format != helloFormat || size > maxInstance {
 		return fmt.Errorf("%w: unknown format of the hello", errWrongNode)
 	}
-	meant := make([]byte, size)
-	if _, err := io.ReadFull(c, meant); err != nil {
+	recipient := make([]byte, size)
+	if _, err := io.ReadFull(c, recipient); err != nil {
 		return fmt.Errorf("%w: incomplete hello: %w", errWrongNode, err)
 	}
-	if size > 0 && instance != "" && string(meant) != instance {
-		return fmt.Errorf("%w: it is for instance %q, but this is instance %q", errWrongNode, meant, instance)
+	if size > 0 && instance != "" && string(recipient) != instance {
+		return fmt.Errorf("%w: it is for instance %q, but this is instance %q", errWrongNode, recipient, instance)
 	}
 	return c.SetReadDeadline(time.Time{})
 }
 
 // JoinAddress returns the address of a member in the configuration. It contains the raft address,
 // the API address and the instance, separated by '|'.
-func JoinAddress(raft, api, instance string) string {
-	return logtypes.JoinAddress(raft, api, instance)
+func JoinAddress(raftAddress, api, instance string) string {
+	return logtypes.JoinAddress(raftAddress, api, instance)
 }
 
 // SplitAddress returns the fields of an address from JoinAddress. Missing fields are empty.
-func SplitAddress(address string) (raft, api, instance string) {
+func SplitAddress(address string) (raftAddress, api, instance string) {
 	return logtypes.SplitAddress(address)
 }

@@ -14,53 +14,70 @@ const (
 	// A follower takes no entries while more than maxUnapplied bytes of committed ones wait for its
 	// state machine. raft would accept gigabytes, which stay in memory and in the log.
 	maxUnapplied = 32 << 20
-	// unappliedPause is the time after which a follower looks at such a message again.
+	// unappliedPause is the time after which a follower looks again at a message that it has not
+	// taken.
 	unappliedPause = 10 * time.Millisecond
 )
 
-// inbound is the follower's side of the transport. It prepares the leader's messages for raft.
+// inbound is the follower's side of the transport. Its method run receives all messages from the
+// network, and adjusts, delays or answers them before raft sees them.
 //
-// raft assumes that a log reaches far back. If a follower lacks the entry that a message names,
-// raft refuses the message. The leader then sends a snapshot, which can be older than the end of
-// the follower's log, and raft refuses all later messages too (hashicorp/raft #697). inbound
-// prevents both steps.
+// Its main task is to let raft work with a short log. raft assumes that a log reaches far back. If
+// a follower has cut the entry that a message names, raft refuses the message. The leader then
+// sends a snapshot, which can be older than the end of the follower's log, and raft refuses all
+// later messages too (hashicorp/raft #697). skipCommitted prevents the first refusal, and
+// passSnapshot the second.
 type inbound struct {
-	*outbound
-	log       *sizedLog
-	logger    *slog.Logger
-	unapplied func() uint64 // returns the size of the committed entries that are not applied
-	term      func() uint64 // returns the term that raft has stored
-	servers   func() []raft.Server
-	space     func() (free, reserve uint64)
-	spawn     func(func()) // starts a goroutine for which Shutdown waits
-	stop      <-chan struct{}
+	*outbound      // the next layer of the transport
+	log            *sizedLog
+	logger         *slog.Logger
+	unappliedBytes func() uint64                 // returns the size of the committed entries that are not applied
+	term           func() uint64                 // returns the term that raft has stored
+	servers        func() []raft.Server          // returns the members in the newest configuration
+	space          func() (free, reserve uint64) // see Config.Space
+	spawn          func(func())                  // starts a goroutine for which Shutdown waits
+	stop           <-chan struct{}
 
-	delayed  chan raft.RPC // messages that had to wait, and that run receives again
-	prepared chan raft.RPC // messages for raft
+	delayed chan raft.RPC // messages that had to wait, and that run receives again
+	toRaft  chan raft.RPC // messages for raft
 
-	// passLong uses these for one message after the other.
-	answers chan raft.RPCResponse
-	busy    *time.Timer
+	// passWithHeartbeats reuses these for each message.
+	answers   chan raft.RPCResponse
+	busyTimer *time.Timer
 }
 
-// newInbound returns the transport of a node whose state at the start contains the log up to the
-// given index.
-func (r *Raft) newInbound(state uint64) *inbound {
+// newInbound returns the follower's side of the transport. stateIndex is the last entry that the
+// state contains at the start.
+func (r *Raft) newInbound(stateIndex uint64) *inbound {
 	return &inbound{
-		outbound: r.outbound, log: r.log, logger: r.config.Logger, space: r.config.Space, spawn: r.loops.Go, stop: r.stopping,
-		unapplied: func() uint64 { return r.log.bytes(max(state, r.tracker.applied.Load()), r.raft.CommitIndex()) },
-		term:      func() uint64 { return r.raft.CurrentTerm() }, servers: r.servers,
-		delayed: make(chan raft.RPC), prepared: make(chan raft.RPC),
-		answers: make(chan raft.RPCResponse, 1), busy: time.NewTimer(busyAfter),
+		outbound: r.outbound,
+		log:      r.log,
+		logger:   r.config.Logger,
+		unappliedBytes: func() uint64 {
+			applied := max(stateIndex, r.tracker.applied.Load())
+			return r.log.bytesBetween(applied, r.raft.CommitIndex())
+		},
+		term:      func() uint64 { return r.raft.CurrentTerm() }, // r.raft does not exist yet
+		servers:   r.servers,
+		space:     r.config.Space,
+		spawn:     r.loops.Go,
+		stop:      r.stopping,
+		delayed:   make(chan raft.RPC),
+		toRaft:    make(chan raft.RPC),
+		answers:   make(chan raft.RPCResponse, 1),
+		busyTimer: time.NewTimer(busyAfter),
 	}
 }
 
 // Consumer implements raft.Transport.
-func (in *inbound) Consumer() <-chan raft.RPC { return in.prepared }
+func (in *inbound) Consumer() <-chan raft.RPC { return in.toRaft }
+
+// fromNetwork returns the channel on which the messages of other nodes arrive.
+func (in *inbound) fromNetwork() <-chan raft.RPC { return in.outbound.Consumer() }
 
 // run passes messages to raft, one at a time, until the node stops.
 func (in *inbound) run() {
-	arrived := in.outbound.Consumer()
+	arrived := in.fromNetwork()
 	for {
 		var rpc raft.RPC
 		select {
@@ -79,14 +96,14 @@ func (in *inbound) run() {
 		case *raft.RequestVoteRequest:
 			in.passCandidate(rpc, &req.RPCHeader)
 		default:
-			in.send(in.prepared, rpc)
+			in.send(in.toRaft, rpc)
 		}
 	}
 }
 
-// passCandidate passes a request for a vote to raft, also if this node does not know the candidate
-// as a voter. raft would refuse it. But the candidate may have joined while this node was away, and
-// only a leader could say so.
+// passCandidate passes a request for a vote to raft, with the ID of a known voter in place of the
+// candidate's ID. raft refuses a candidate that it does not know as a voter. But the candidate may
+// have joined while this node was away, and only a leader could tell this node so.
 //
 // The safety of Raft does not depend on that check. raft still compares the logs, and refuses while
 // it knows a leader. It records a vote under the address of the candidate, and uses the ID for
@@ -96,9 +113,10 @@ func (in *inbound) passCandidate(rpc raft.RPC, candidate *raft.RPCHeader) {
 	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return s.Suffrage == raft.Voter }); i >= 0 {
 		candidate.ID = []byte(servers[i].ID)
 	}
-	in.send(in.prepared, rpc)
+	in.send(in.toRaft, rpc)
 }
 
+// send sends a message on a channel, unless the node stops first.
 func (in *inbound) send(to chan<- raft.RPC, rpc raft.RPC) {
 	select {
 	case to <- rpc:
@@ -106,9 +124,11 @@ func (in *inbound) send(to chan<- raft.RPC, rpc raft.RPC) {
 	}
 }
 
+// passEntries passes entries or a heartbeat to raft. It delays entries while the state machine is
+// too far behind.
 func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
-	if len(req.Entries) > 0 && in.unapplied() > maxUnapplied {
-		in.spawn(func() { // heartbeats must not wait
+	if len(req.Entries) > 0 && in.unappliedBytes() > maxUnapplied {
+		in.spawn(func() { // in a goroutine, because heartbeats must not wait behind this message
 			time.Sleep(unappliedPause)
 			in.send(in.delayed, rpc)
 		})
@@ -116,21 +136,21 @@ func (in *inbound) passEntries(rpc raft.RPC, req *raft.AppendEntriesRequest) {
 	}
 	base, _ := in.log.bounds() // all entries up to base have been cut from the log
 	skipCommitted(req, base)
-	in.passLong(rpc, entriesStuck)
+	in.passWithHeartbeats(rpc, isAppendStuck)
 }
 
-// skipCommitted removes all references to the entries up to base from a message. These entries are
-// committed, so each leader whose term raft accepts has the same ones.
-//
-// raft commits its own last entry if the leader's commit index is beyond it. The message proves
-// only that the logs are equal up to its last entry, so skipCommitted lowers the commit index to
-// that.
+// skipCommitted removes all references to the entries up to base from a message, because the log no
+// longer has them. These entries are committed, so each leader whose term raft accepts has the same
+// entries.
 func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
+	// raft commits its own last entry if the leader's commit index is beyond that entry. But the
+	// message proves only that the logs are equal up to the last entry of the message.
 	req.LeaderCommitIndex = min(req.LeaderCommitIndex, lastEntryOf(req))
 	if req.PrevLogEntry > base {
 		return
 	}
-	req.Entries = req.Entries[min(base-req.PrevLogEntry, uint64(len(req.Entries))):]
+	alreadyCut := min(base-req.PrevLogEntry, uint64(len(req.Entries)))
+	req.Entries = req.Entries[alreadyCut:]
 	req.PrevLogEntry, req.PrevLogTerm = 0, 0 // so that raft compares no previous entry
 }
 
@@ -138,26 +158,34 @@ func skipCommitted(req *raft.AppendEntriesRequest, base uint64) {
 // has the snapshot's last entry confirms the snapshot, and keeps its state and its log.
 func (in *inbound) passSnapshot(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	free, _ := in.space()
+	// A made-up heartbeat lets raft store the sender's term, which answerHeartbeat needs during the
+	// installation. If raft refuses the heartbeat, the snapshot is of an earlier term. raft would
+	// refuse the snapshot too, but only after reading all of it.
+	heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}
 	switch {
-	// Send raft a made-up heartbeat first. It lets raft store the sender's term, which
-	// answerHeartbeat needs. If raft refuses it, the snapshot is of an earlier term. raft would
-	// refuse that too, but read all of it first.
-	case !in.accepts(&raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term}):
-		in.skipSnapshot(rpc, false, nil)
-	case in.hasEntry(req):
-		in.skipSnapshot(rpc, true, nil)
+	case !in.raftAccepts(heartbeat):
+		in.skipSnapshot(rpc, snapshotRefused, nil)
+	case in.hasLastEntryOf(req):
+		in.skipSnapshot(rpc, snapshotConfirmed, nil)
 	case free < uint64(req.Size):
-		in.skipSnapshot(rpc, false, fmt.Errorf("a copy of the state needs %d MiB, but the disk of the node has %d MiB free: make room on it", req.Size>>20, free>>20))
+		noSpace := fmt.Errorf("a copy of the state needs %d MiB, but the disk of the node has %d MiB free: make room on it", req.Size>>20, free>>20)
+		in.skipSnapshot(rpc, snapshotRefused, noSpace)
 	default:
 		in.logger.Info("this node receives a copy of the state, because it is far behind", "index", req.LastLogIndex, "bytes", req.Size)
-		snapshot := &installation{data: rpc.Reader, size: req.Size}
+		snapshot := &incomingSnapshot{data: rpc.Reader, size: req.Size}
 		rpc.Reader = snapshot
-		in.passLong(rpc, snapshot.stuck)
+		in.passWithHeartbeats(rpc, snapshot.isStuck)
 	}
 }
 
-// skipSnapshot answers a snapshot that raft does not get. confirmed tells the leader that this node
-// has the snapshot's content. refusal can be nil.
+// The answers to a snapshot.
+const (
+	snapshotConfirmed = true // this node has the content of the snapshot
+	snapshotRefused   = false
+)
+
+// skipSnapshot discards a snapshot and answers it in place of raft. refusal is an error for the
+// leader to log, or nil.
 func (in *inbound) skipSnapshot(rpc raft.RPC, confirmed bool, refusal error) {
 	in.spawn(func() {
 		_, _ = io.Copy(io.Discard, rpc.Reader) // the leader reads the answer when it has sent all data
@@ -165,9 +193,9 @@ func (in *inbound) skipSnapshot(rpc raft.RPC, confirmed bool, refusal error) {
 	})
 }
 
-// hasEntry reports whether raft accepts the sender of a snapshot as its leader, and has the
+// hasLastEntryOf reports whether raft accepts the sender of a snapshot as its leader, and has the
 // snapshot's last entry. It asks raft with a message without entries.
-func (in *inbound) hasEntry(snapshot *raft.InstallSnapshotRequest) bool {
+func (in *inbound) hasLastEntryOf(snapshot *raft.InstallSnapshotRequest) bool {
 	for {
 		base, last := in.log.bounds()
 		if snapshot.LastLogIndex > last {
@@ -175,20 +203,21 @@ func (in *inbound) hasEntry(snapshot *raft.InstallSnapshotRequest) bool {
 		}
 		req := &raft.AppendEntriesRequest{RPCHeader: snapshot.RPCHeader, Term: snapshot.Term, PrevLogEntry: snapshot.LastLogIndex, PrevLogTerm: snapshot.LastLogTerm}
 		skipCommitted(req, base)
-		has := in.accepts(req)
-		if now, _ := in.log.bounds(); now == base { // otherwise a cut may have removed the entry
-			return has
+		accepted := in.raftAccepts(req)
+		if baseAfter, _ := in.log.bounds(); baseAfter == base {
+			return accepted
 		}
+		// A cut may have removed the entry meanwhile, so ask again.
 	}
 }
 
-// accepts passes a message without entries to raft, and reports whether raft accepts it.
-func (in *inbound) accepts(req *raft.AppendEntriesRequest) bool {
-	answer := make(chan raft.RPCResponse, 1)
-	in.send(in.prepared, raft.RPC{Command: req, RespChan: answer})
+// raftAccepts passes a message without entries to raft, and reports whether raft accepts it.
+func (in *inbound) raftAccepts(req *raft.AppendEntriesRequest) bool {
+	answers := make(chan raft.RPCResponse, 1)
+	in.send(in.toRaft, raft.RPC{Command: req, RespChan: answers})
 	select {
-	case a := <-answer:
-		resp, ok := a.Response.(*raft.AppendEntriesResponse)
+	case answer := <-answers:
+		resp, ok := answer.Response.(*raft.AppendEntriesResponse)
 		return ok && resp.Success
 	case <-in.stop:
 		return false

@@ -17,7 +17,7 @@ import (
 // scriptedLeader sends the messages of a leader to one follower.
 type scriptedLeader struct {
 	t    *testing.T
-	net  *acks
+	net  *ackTransport
 	to   *member
 	term uint64
 	log  []*raft.Log // entry i is log[i-1]
@@ -158,7 +158,7 @@ func TestLeaderIsBehindTheCutOfAFollower(t *testing.T) {
 			if ok, err := l.sendSnapshot(index); !ok || err != nil {
 				t.Fatalf("the follower refuses a snapshot at entry %d: %v", index, err)
 			}
-			if last, err := l.to.guard.LastIndex(); last != 10 || err != nil || m.Applied() != 8 {
+			if last, err := l.to.guarded.LastIndex(); last != 10 || err != nil || m.Applied() != 8 {
 				t.Fatalf("after a snapshot at entry %d the state ends with entry %d, and the log with %d, %v", index, m.Applied(), last, err)
 			}
 		}

@@ -9,25 +9,33 @@ import (
 	"farm/replica/internal/logtypes"
 )
 
-// barrierRetry is the wait before another barrier, if Config.Prepare has failed, or if raft refused
-// one although this node still leads. That happens during a leadership transfer that fails.
+// A node that has won an election is not ready to lead at once, because its state machine can lack
+// entries of earlier leaders. So it first proposes a barrier: an entry without commands, which raft
+// answers when all earlier entries are applied. Only then does the node report that it leads.
+
+// barrierRetry is the wait before another barrier if Config.Prepare has failed, or if raft has
+// refused the barrier although this node still leads. raft does that during a leadership transfer
+// that then fails.
 const barrierRetry = 50 * time.Millisecond
 
-// readiness describes a leader that has applied an entry of its own term. All entries up to index
-// were applied by then. It is zero if this node does not lead or is not ready.
-type readiness struct{ term, index uint64 }
+// readiness describes a leader whose barrier has succeeded. It is zero if this node does not lead
+// or is not ready.
+type readiness struct {
+	term  uint64
+	index uint64 // of the barrier entry; all earlier entries are applied
+}
 
-// barrier is the result of a barrier entry.
-type barrier struct {
+// barrierResult is the result of a barrier entry.
+type barrierResult struct {
 	readiness
 	err error
 }
 
-// watch follows changes of leadership in raft. It proposes a barrier entry in each term that this
-// node wins, and announces the leadership when that entry has been applied and Config.Prepare has
-// succeeded.
-func (r *Raft) watch() {
-	var answer chan barrier // result of the newest barrier
+// watchLeadership follows changes of leadership in raft. It proposes a barrier entry in each term
+// that this node wins, and announces the leadership when that entry has been applied and
+// Config.Prepare has succeeded.
+func (r *Raft) watchLeadership() {
+	var barrierDone chan barrierResult // result of the newest barrier
 	var retry <-chan time.Time
 	for {
 		select {
@@ -35,25 +43,25 @@ func (r *Raft) watch() {
 			// raft keeps only the newest event. So any event means that the previous leadership is
 			// over.
 			r.leadershipLost()
-			answer, retry = nil, nil
+			barrierDone, retry = nil, nil
 			if leads {
-				answer = r.barrier()
+				barrierDone = r.proposeBarrier()
 			}
-		case b := <-answer:
-			answer = nil
-			if term, ok := r.leads(); !ok || term != b.term {
+		case result := <-barrierDone:
+			barrierDone = nil
+			if term, ok := r.leaderTerm(); !ok || term != result.term {
 				continue // the leadership is over, and LeaderCh will report it
 			}
-			if b.err != nil {
+			if result.err != nil {
 				retry = time.After(barrierRetry)
 				continue
 			}
-			r.ready.Store(&b.readiness)
+			r.ready.Store(&result.readiness)
 			r.reads.recheck()
-			r.announce(logtypes.LeadershipChange{Leader: true, Term: b.term})
+			r.announce(logtypes.LeadershipChange{Leader: true, Term: result.term})
 		case <-retry:
 			retry = nil
-			answer = r.barrier()
+			barrierDone = r.proposeBarrier()
 		case <-r.stopping:
 			r.leadershipLost()
 			return
@@ -61,54 +69,60 @@ func (r *Raft) watch() {
 	}
 }
 
+// leadershipLost clears the readiness, and announces the end of the leadership if its beginning was
+// announced.
 func (r *Raft) leadershipLost() {
-	was := r.ready.Swap(&readiness{})
+	previous := r.ready.Swap(&readiness{})
 	r.reads.recheck() // also if the node was not ready: a read round may wait for the barrier
-	if was.term != 0 {
-		r.announce(logtypes.LeadershipChange{Leader: false, Term: was.term})
+	if previous.term != 0 {
+		r.announce(logtypes.LeadershipChange{Leader: false, Term: previous.term})
 	}
 }
 
-// announce replaces a change that has not been read yet. Only watch calls it.
-func (r *Raft) announce(c logtypes.LeadershipChange) {
+// announce sends a change to the channel of Leadership, in place of a change that has not been read
+// yet. Only watchLeadership calls it, so the send never blocks.
+func (r *Raft) announce(change logtypes.LeadershipChange) {
 	select {
-	case <-r.changes:
+	case <-r.leadershipChanges:
 	default:
 	}
-	r.changes <- c
+	r.leadershipChanges <- change
 }
 
-// barrier proposes a barrier entry, which is answered when all entries before it are applied. It
-// remembers the current term. If the node still leads in that term when the answer comes, the
-// entry belongs to that term.
-func (r *Raft) barrier() chan barrier {
-	term, ok := r.leads()
+// proposeBarrier proposes a barrier entry, and then runs Config.Prepare, both in the background. It
+// returns the channel for the result, or nil if this node does not lead or stops.
+//
+// The result has the term from before the proposal. If the node still leads in that term when the
+// result comes, the entry belongs to that term.
+func (r *Raft) proposeBarrier() chan barrierResult {
+	term, ok := r.leaderTerm()
 	if !ok {
 		return nil
 	}
-	answer := make(chan barrier, 1)
-	err := r.startWait(func() {
-		f := r.raft.Barrier(0)
-		err := f.Error()
+	done := make(chan barrierResult, 1)
+	err := r.goAwaitFuture(func() {
+		future := r.raft.Barrier(noTimeout)
+		err := future.Error()
 		if err == nil && r.config.Prepare != nil {
 			err = r.config.Prepare(r)
 		}
-		b := barrier{readiness{term: term}, err}
-		if f, ok := f.(raft.IndexFuture); ok {
-			b.index = f.Index() // the future of a barrier has an index, although its interface does not
+		result := barrierResult{readiness: readiness{term: term}, err: err}
+		// The future of a barrier has an index, although its declared type does not.
+		if indexed, ok := future.(raft.IndexFuture); ok {
+			result.index = indexed.Index()
 		}
-		answer <- b
+		done <- result
 	})
 	if err != nil {
 		return nil
 	}
-	return answer
+	return done
 }
 
-// leads returns the term in which this node leads, and whether it leads. A term never decreases.
-// So if two reads of the term are equal, the state that was read between them belongs to that
-// term.
-func (r *Raft) leads() (term uint64, ok bool) {
+// leaderTerm returns the term in which raft leads, and whether it leads. The node need not be
+// ready. raft cannot return the role and the term at once. But a term never decreases, so if two
+// reads of the term are equal, the role that was read between them belongs to that term.
+func (r *Raft) leaderTerm() (term uint64, ok bool) {
 	for {
 		term = r.raft.CurrentTerm()
 		if r.raft.State() != raft.Leader {
@@ -123,14 +137,14 @@ func (r *Raft) leads() (term uint64, ok bool) {
 // Leader returns the leader that this node knows, its address in the configuration, and this
 // node's term. The ID is empty if the leader is unknown.
 func (r *Raft) Leader() (id, address string, term uint64) {
-	a, i := r.raft.LeaderWithID()
-	return string(i), string(a), r.raft.CurrentTerm()
+	leaderAddress, leaderID := r.raft.LeaderWithID()
+	return string(leaderID), string(leaderAddress), r.raft.CurrentTerm()
 }
 
 // IsLeader reports whether this node leads and has applied an entry of its term, and returns that
 // term. Another node can have become the leader meanwhile; only ReadBarrier excludes that.
 func (r *Raft) IsLeader() (term uint64, ok bool) {
-	term, ok = r.leads()
+	term, ok = r.leaderTerm()
 	if !ok || r.ready.Load().term != term {
 		return 0, false
 	}
@@ -141,25 +155,27 @@ func (r *Raft) IsLeader() (term uint64, ok bool) {
 // the newest change. So if Leader is true for term 5 and then for term 9, the node lost its
 // leadership of term 5 in between. Shutdown also reports the end of leadership. The channel is
 // never closed. All calls return the same channel, so only one goroutine should read it.
-func (r *Raft) Leadership() <-chan logtypes.LeadershipChange { return r.changes }
+func (r *Raft) Leadership() <-chan logtypes.LeadershipChange { return r.leadershipChanges }
 
 // LeaderChanged returns a channel that receives a value when this node learns of another leader, or
 // that there is none. The channel holds one value. Call Leader to get the new leader. Only one
 // goroutine should read the channel.
-func (r *Raft) LeaderChanged() <-chan struct{} { return r.leaderMoved }
+func (r *Raft) LeaderChanged() <-chan struct{} { return r.leaderChanged }
 
-// observeLeaders sends to LeaderChanged. The observer's filter function does that, so raft needs no
-// channel for observations.
+// observeLeaders makes raft signal the channel of LeaderChanged. The observer's filter does that
+// and drops each observation, so the observer needs no channel and no goroutine.
 func (r *Raft) observeLeaders() {
-	r.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+	filter := func(o *raft.Observation) (keep bool) {
 		if _, ok := o.Data.(raft.LeaderObservation); ok {
 			select {
-			case r.leaderMoved <- struct{}{}:
+			case r.leaderChanged <- struct{}{}:
 			default:
 			}
 		}
-		return false // drop the observation
-	}))
+		return false
+	}
+	const blocking = false
+	r.raft.RegisterObserver(raft.NewObserver(nil, blocking, filter))
 }
 
 // Role returns the role of this node in its current term: "follower", "candidate", "leader" or
@@ -169,7 +185,7 @@ func (r *Raft) Role() string { return strings.ToLower(r.raft.State().String()) }
 // LastContact returns the time at which this node last heard from a leader. For the leader itself,
 // it is the current time.
 func (r *Raft) LastContact() time.Time {
-	if _, ok := r.leads(); ok {
+	if _, ok := r.leaderTerm(); ok {
 		return time.Now()
 	}
 	return r.raft.LastContact()

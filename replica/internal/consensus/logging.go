@@ -10,39 +10,42 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newLogger returns an hclog logger that passes messages of at least the given level on to log.
-func newLogger(log *slog.Logger, least slog.Leveler) hclog.Logger {
+// newLogger returns a logger for raft and raft-wal, which use hclog. It writes nothing itself, and
+// passes messages of at least minLevel on to log.
+func newLogger(log *slog.Logger, minLevel slog.Leveler) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Off})
-	l.RegisterSink(sink{log, least})
+	l.RegisterSink(slogSink{log, minLevel})
 	return l
 }
 
-type sink struct {
-	log   *slog.Logger
-	least slog.Leveler
+// slogSink is an hclog.SinkAdapter that writes to a slog logger.
+type slogSink struct {
+	log      *slog.Logger
+	minLevel slog.Leveler
 }
 
-func (s sink) Accept(name string, level hclog.Level, msg string, args ...any) {
-	to := slogLevel(level)
-	if to < s.least.Level() || !s.log.Enabled(context.Background(), to) {
+// Accept logs one message. args has keys and values in turn, which Accept converts in place.
+func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any) {
+	converted := slogLevel(level)
+	if converted < s.minLevel.Level() || !s.log.Enabled(context.Background(), converted) {
 		return
 	}
-	for i, a := range args {
-		switch a := a.(type) {
+	for i, arg := range args {
+		switch arg := arg.(type) {
 		case hclog.Format: // a format string and its arguments
-			if len(a) > 0 {
-				args[i] = fmt.Sprintf(fmt.Sprint(a[0]), a[1:]...)
+			if len(arg) > 0 {
+				args[i] = fmt.Sprintf(fmt.Sprint(arg[0]), arg[1:]...)
 			}
 		case fmt.Stringer, raft.Server: // keeps the value a string in JSON logs
-			args[i] = fmt.Sprintf("%+v", a)
+			args[i] = fmt.Sprintf("%+v", arg)
 		case string:
 			// Rename raft's key "time", which slog already puts into each line.
-			if i%2 == 0 && a == slog.TimeKey {
+			if isKey := i%2 == 0; isKey && arg == slog.TimeKey {
 				args[i] = "duration"
 			}
 		}
 	}
-	s.log.Log(context.Background(), to, "raft: "+msg, args...)
+	s.log.Log(context.Background(), converted, "raft: "+msg, args...)
 }
 
 func slogLevel(l hclog.Level) slog.Level {

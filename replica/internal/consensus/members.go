@@ -16,6 +16,10 @@ import (
 // has no deadline.
 const changeTimeout = 30 * time.Second
 
+// anyConfiguration lets raft apply a membership change without comparing the index of the newest
+// configuration.
+const anyConfiguration = 0
+
 // Bootstrap founds a cluster of the given servers, which must include this node. All of them
 // become voters. Call it once on one node, or on several nodes with the same servers. It returns
 // ErrAlreadyBootstrapped if the node already has a log, a vote or a term.
@@ -50,7 +54,8 @@ func toServers(servers []raft.Server) (out []logtypes.Server) {
 	return out
 }
 
-// servers does not block, because raft returns this future with its answer.
+// servers returns the members in the newest configuration. It does not block, because the future of
+// GetConfiguration already has its answer.
 func (r *Raft) servers() []raft.Server {
 	return r.raft.GetConfiguration().Configuration().Servers
 }
@@ -61,32 +66,33 @@ func (r *Raft) servers() []raft.Server {
 // errors of Propose.
 func (r *Raft) Add(ctx context.Context, id, address string) error {
 	return r.changeMembers(ctx, func(timeout time.Duration) raft.Future {
-		return r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, timeout)
+		return r.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), anyConfiguration, timeout)
 	})
 }
 
-// Promote makes a server that Servers returned a voter. It does nothing if the server is no longer
-// a member, has another address or already votes. The server must have caught up, because it
+// Promote makes a server from the result of Servers a voter. It does nothing if the server is no
+// longer a member, has another address or already votes. The server must have caught up, because it
 // counts for the majority from then on. If the members change at the same time, Promote fails and
 // changes nothing. The errors are the errors of Add.
-func (r *Raft) Promote(ctx context.Context, s logtypes.Server) error {
+func (r *Raft) Promote(ctx context.Context, server logtypes.Server) error {
 	// raft compares this index with the index of the newest configuration. So it refuses the
 	// change if the members have changed since the check below. The index that GetConfiguration
-	// returns is useless: it is always 0, which means "do not compare".
-	configured := r.tracker.configurationIndex.Load()
-	is := func(m raft.Server) bool {
-		return string(m.ID) == s.ID && string(m.Address) == s.Address && m.Suffrage != raft.Voter
+	// returns is useless: it is always 0, which is anyConfiguration.
+	configurationIndex := r.tracker.configurationIndex.Load()
+	isSameNonvoter := func(m raft.Server) bool {
+		return string(m.ID) == server.ID && string(m.Address) == server.Address && m.Suffrage != raft.Voter
 	}
-	if !slices.ContainsFunc(r.servers(), is) {
+	if !slices.ContainsFunc(r.servers(), isSameNonvoter) {
 		return nil
 	}
-	return r.addVoter(ctx, s, configured)
+	return r.addVoter(ctx, server, configurationIndex)
 }
 
-// addVoter fails if configured is not the index of the newest configuration.
-func (r *Raft) addVoter(ctx context.Context, s logtypes.Server, configured uint64) error {
+// addVoter makes a server a voter. It fails if configurationIndex is not the index of the newest
+// configuration.
+func (r *Raft) addVoter(ctx context.Context, server logtypes.Server, configurationIndex uint64) error {
 	return r.changeMembers(ctx, func(timeout time.Duration) raft.Future {
-		return r.raft.AddVoter(raft.ServerID(s.ID), raft.ServerAddress(s.Address), configured, timeout)
+		return r.raft.AddVoter(raft.ServerID(server.ID), raft.ServerAddress(server.Address), configurationIndex, timeout)
 	})
 }
 
@@ -94,17 +100,19 @@ func (r *Raft) addVoter(ctx context.Context, s logtypes.Server, configured uint6
 // itself steps down when the change is committed.
 func (r *Raft) Remove(ctx context.Context, id string) error {
 	return r.changeMembers(ctx, func(timeout time.Duration) raft.Future {
-		return r.raft.RemoveServer(raft.ServerID(id), 0, timeout)
+		return r.raft.RemoveServer(raft.ServerID(id), anyConfiguration, timeout)
 	})
 }
 
+// changeMembers calls start with the time that raft may take to begin the change, and waits for the
+// result.
 func (r *Raft) changeMembers(ctx context.Context, start func(time.Duration) raft.Future) error {
-	if _, ok := r.leads(); !ok {
+	if _, ok := r.leaderTerm(); !ok {
 		return ErrNotLeader
 	}
 	timeout := changeTimeout
-	if end, ok := ctx.Deadline(); ok {
-		timeout = max(min(timeout, time.Until(end)), time.Millisecond) // a timeout of 0 would mean no timeout
+	if deadline, ok := ctx.Deadline(); ok {
+		timeout = max(min(timeout, time.Until(deadline)), time.Millisecond) // a timeout of 0 would mean no timeout
 	}
 	return changeError(r.waitForFuture(ctx, func() raft.Future { return start(timeout) }))
 }
@@ -113,7 +121,7 @@ func (r *Raft) changeMembers(ctx context.Context, start func(time.Duration) raft
 // longer leads. Meanwhile, proposals fail with ErrNotLeader. A transfer takes at most about two
 // election timeouts. If it fails, this node continues to lead.
 func (r *Raft) Transfer(ctx context.Context) error {
-	if _, ok := r.leads(); !ok {
+	if _, ok := r.leaderTerm(); !ok {
 		return ErrNotLeader
 	}
 	if !r.hasOtherVoter() {
@@ -122,7 +130,6 @@ func (r *Raft) Transfer(ctx context.Context) error {
 	return changeError(r.waitForFuture(ctx, func() raft.Future { return r.raft.LeadershipTransfer() }))
 }
 
-// hasOtherVoter reports whether the cluster has another voter.
 func (r *Raft) hasOtherVoter() bool {
 	for _, s := range r.servers() {
 		if s.Suffrage == raft.Voter && string(s.ID) != r.config.ID {
@@ -132,14 +139,14 @@ func (r *Raft) hasOtherVoter() bool {
 	return false
 }
 
-// waitForFuture waits for a future of raft or the end of the context. If the context ends first, a
-// goroutine continues to wait for the future. Shutdown waits for that goroutine.
+// waitForFuture calls start, and waits for its future or the end of the context. If the context
+// ends first, a goroutine continues to wait for the future. Shutdown waits for that goroutine.
 func (r *Raft) waitForFuture(ctx context.Context, start func() raft.Future) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("consensus: not started: %w", context.Cause(ctx))
 	}
 	answer := make(chan error, 1)
-	if err := r.startWait(func() { answer <- start().Error() }); err != nil {
+	if err := r.goAwaitFuture(func() { answer <- start().Error() }); err != nil {
 		return err
 	}
 	select {

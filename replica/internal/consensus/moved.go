@@ -6,40 +6,44 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// moved contains the current addresses of members that no longer listen at their address in the
-// configuration. Only a leader can change the configuration. If most members have moved, they must
-// find each other before they can elect a leader.
-type moved struct {
-	mu sync.Mutex
-	to map[raft.ServerAddress]string // address in the configuration → host:port
+// movedMembers contains the current addresses of members that no longer listen at their address in
+// the configuration. Only a leader can change the configuration. If most members have moved, they
+// must find each other before they can elect a leader.
+type movedMembers struct {
+	mu        sync.Mutex
+	hostPorts map[raft.ServerAddress]string // address in the configuration → host:port
 }
 
 // resolve returns the host:port to dial for an address in the configuration, and the instance that
 // must answer there.
-func (m *moved) resolve(address raft.ServerAddress) (to, instance string) {
-	to, _, instance = SplitAddress(string(address))
+func (m *movedMembers) resolve(address raft.ServerAddress) (hostPort, instance string) {
+	hostPort, _, instance = SplitAddress(string(address))
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if now := m.to[address]; now != "" {
-		to = now
+	if current := m.hostPorts[address]; current != "" {
+		hostPort = current
 	}
-	return to, instance
+	return hostPort, instance
 }
 
-// RecordAddress records that a member now listens at this address. The record applies until the
-// configuration contains another address for the member. RecordAddress ignores addresses whose
-// instance does not belong to a member.
+// RecordAddress records that a member now listens at an address of the form of JoinAddress. The
+// instance in the address identifies the member, and an unknown instance is ignored. The record
+// applies until the configuration contains another address for the member.
 func (r *Raft) RecordAddress(address string) {
-	to, _, instance := SplitAddress(address)
-	for _, s := range r.servers() {
-		if _, _, of := SplitAddress(string(s.Address)); of != instance || instance == "" {
-			continue
+	hostPort, _, instance := SplitAddress(address)
+	for _, server := range r.servers() {
+		_, _, serverInstance := SplitAddress(string(server.Address))
+		if instance != "" && instance == serverInstance {
+			r.moved.record(server.Address, hostPort)
 		}
-		r.moved.mu.Lock()
-		if r.moved.to == nil {
-			r.moved.to = map[raft.ServerAddress]string{}
-		}
-		r.moved.to[s.Address] = to
-		r.moved.mu.Unlock()
 	}
+}
+
+func (m *movedMembers) record(configured raft.ServerAddress, hostPort string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.hostPorts == nil {
+		m.hostPorts = map[raft.ServerAddress]string{}
+	}
+	m.hostPorts[configured] = hostPort
 }

@@ -8,23 +8,24 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// overlap lets a leader write commands to its disk while its followers write them to theirs. raft
-// sends entries only after StoreLogs has returned, so a commit would wait for two disks in a row.
+// overlap is a layer of the log store that lets a leader write commands to its disk while its
+// followers write them to theirs. raft sends entries only after StoreLogs has returned, so a commit
+// would wait for two disks in a row.
 //
 // On a leader, StoreLogs therefore returns before the write ends. raft counts the leader's copy at
-// once, so its commit index can be ahead of the truth. Three rules keep that from having any
+// once, so it can regard an entry as committed too early. Three rules keep that from having any
 // effect:
 //
 //   - The state machine gets an entry only after its write (see overlapFSM). All results, reads and
 //     snapshots come from the state machine.
 //   - Messages to followers call an entry committed only after its write (see overlapTransport).
 //   - Every other use of the disk waits for the write. A node stores a new term before it votes or
-//     answers another leader, so it never confirms an entry to them that is not durable.
+//     answers another leader, so it never confirms an entry that is not durable.
 //
 // If the leader crashes before the write ends, the followers can have an entry that it lacks. That
 // is an ordinary uncommitted entry: the node leads again only in a later term.
 type overlap struct {
-	*guard
+	*guardedStore
 	replicates func() bool  // reports whether this node leads and has followers
 	spawn      func(func()) // starts a goroutine for which Shutdown waits
 
@@ -40,55 +41,63 @@ type logWrite struct {
 	err   error // valid once done is closed
 }
 
-// wait waits until all stored entries are durable.
-func (o *overlap) wait() error {
+// hasSucceeded reports whether the entries are durable. It does not wait.
+func (w *logWrite) hasSucceeded() bool {
+	select {
+	case <-w.done:
+		return w.err == nil
+	default:
+		return false
+	}
+}
+
+// waitForAll waits until all stored entries are durable.
+func (o *overlap) waitForAll() error {
 	return o.waitFor(math.MaxUint64)
 }
 
 // waitFor waits until the stored entries up to an index are durable.
 func (o *overlap) waitFor(index uint64) error {
-	w := o.newest.Load()
-	if w == nil || index < w.first {
+	write := o.newest.Load()
+	if write == nil || index < write.first {
 		return nil
 	}
-	<-w.done
-	return w.err
+	<-write.done
+	return write.err
 }
 
-// durable returns the highest index, up to the given one, at which no entry waits for the disk.
-func (o *overlap) durable(index uint64) uint64 {
-	w := o.newest.Load()
-	if w == nil {
+// capToDurable lowers an index to the last durable entry, if the entry at that index still waits
+// for the disk or its write has failed.
+func (o *overlap) capToDurable(index uint64) uint64 {
+	write := o.newest.Load()
+	if write == nil || write.hasSucceeded() {
 		return index
 	}
-	select {
-	case <-w.done:
-		if w.err == nil {
-			return index
-		}
-	default:
-	}
-	return min(index, w.first-1)
+	return min(index, write.first-1)
 }
 
 // StoreLog implements raft.LogStore.
 func (o *overlap) StoreLog(l *raft.Log) error { return o.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. Only raft's main loop calls it, and only that loop changes
-// the role of the node. raft acts on entries that are no commands, such as configurations, without
-// the state machine. So StoreLogs waits until those are written.
+// StoreLogs implements raft.LogStore. On a leader with followers, it writes commands in the
+// background. It waits for other entries, such as configurations, because raft acts on them without
+// the state machine.
+//
+// Only raft's main loop calls StoreLogs, and only that loop changes the role of the node, so the
+// role cannot change during the call.
 func (o *overlap) StoreLogs(logs []*raft.Log) error {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return err
 	}
-	if len(logs) == 0 || slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type != raft.LogCommand }) || !o.replicates() {
-		return o.guard.StoreLogs(logs)
+	isNoCommand := func(l *raft.Log) bool { return l.Type != raft.LogCommand }
+	if len(logs) == 0 || slices.ContainsFunc(logs, isNoCommand) || !o.replicates() {
+		return o.guardedStore.StoreLogs(logs)
 	}
-	w := &logWrite{first: logs[0].Index, done: make(chan struct{})}
-	o.newest.Store(w)
+	write := &logWrite{first: logs[0].Index, done: make(chan struct{})}
+	o.newest.Store(write)
 	o.spawn(func() {
-		w.err = o.guard.StoreLogs(logs)
-		close(w.done)
+		write.err = o.guardedStore.StoreLogs(logs)
+		close(write.done)
 	})
 	return nil
 }
@@ -98,47 +107,47 @@ func (o *overlap) GetLog(index uint64, l *raft.Log) error {
 	if err := o.waitFor(index); err != nil {
 		return err
 	}
-	return o.guard.GetLog(index, l)
+	return o.guardedStore.GetLog(index, l)
 }
 
 // FirstIndex implements raft.LogStore.
 func (o *overlap) FirstIndex() (uint64, error) {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return 0, err
 	}
-	return o.guard.FirstIndex()
+	return o.guardedStore.FirstIndex()
 }
 
 // LastIndex implements raft.LogStore.
 func (o *overlap) LastIndex() (uint64, error) {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return 0, err
 	}
-	return o.guard.LastIndex()
+	return o.guardedStore.LastIndex()
 }
 
 // DeleteRange implements raft.LogStore.
 func (o *overlap) DeleteRange(from, to uint64) error {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return err
 	}
-	return o.guard.DeleteRange(from, to)
+	return o.guardedStore.DeleteRange(from, to)
 }
 
 // Set implements raft.StableStore.
 func (o *overlap) Set(key, value []byte) error {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return err
 	}
-	return o.guard.Set(key, value)
+	return o.guardedStore.Set(key, value)
 }
 
 // SetUint64 implements raft.StableStore.
 func (o *overlap) SetUint64(key []byte, value uint64) error {
-	if err := o.wait(); err != nil {
+	if err := o.waitForAll(); err != nil {
 		return err
 	}
-	return o.guard.SetUint64(key, value)
+	return o.guardedStore.SetUint64(key, value)
 }
 
 // overlapFSM passes entries to the state machine when they are durable on this node.
@@ -168,7 +177,7 @@ type overlapTransport struct {
 
 // AppendEntries implements raft.Transport.
 func (t overlapTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	req.LeaderCommitIndex = t.disk.durable(req.LeaderCommitIndex)
+	req.LeaderCommitIndex = t.disk.capToDurable(req.LeaderCommitIndex)
 	return t.transport.AppendEntries(id, to, req, resp)
 }
 
@@ -189,13 +198,12 @@ type overlapPipeline struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p overlapPipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	req.LeaderCommitIndex = p.disk.durable(req.LeaderCommitIndex)
+	req.LeaderCommitIndex = p.disk.capToDurable(req.LeaderCommitIndex)
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// replicates reports whether this node leads and has followers. Without them it has nothing to do
-// during a write.
+// replicates reports whether this node leads and has followers. Without followers, a leader gains
+// nothing from a write in the background.
 func (r *Raft) replicates() bool {
-	// oldestNeeded returns MaxUint64 if no follower is known.
-	return r.raft.State() == raft.Leader && r.outbound.oldestNeeded() != math.MaxUint64
+	return r.raft.State() == raft.Leader && r.outbound.oldestNeeded() != noneNeeded
 }

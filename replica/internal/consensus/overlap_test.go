@@ -85,7 +85,7 @@ func (inmemStore) Close() error      { return nil }
 
 func newTestOverlap(replicates bool) (*overlap, *faultyStore) {
 	disk := &faultyStore{store: inmemStore{raft.NewInmemStore()}}
-	return &overlap{guard: newGuard(disk, time.Hour), replicates: func() bool { return replicates }, spawn: func(f func()) { go f() }}, disk
+	return &overlap{guardedStore: newGuardedStore(disk, time.Hour), replicates: func() bool { return replicates }, spawn: func(f func()) { go f() }}, disk
 }
 
 func TestUsesOfTheDiskWaitForTheWrite(t *testing.T) {
@@ -154,7 +154,7 @@ func TestFailedWriteIsNeverCommitted(t *testing.T) {
 	if r := (overlapFSM{state, o}).Apply(entry); r != nil || state.batches.Load() > 0 {
 		t.Errorf("the entry was applied, with the response %v", r)
 	}
-	if got := o.durable(7); got != 6 {
+	if got := o.capToDurable(7); got != 6 {
 		t.Errorf("followers get the commit index %d, want 6", got)
 	}
 }

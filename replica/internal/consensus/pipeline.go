@@ -8,20 +8,20 @@ import (
 
 var errPipelineRefused = errors.New("consensus: the follower has refused a message of the pipeline")
 
-// pipeline sends messages to a follower without waiting for their answers. Only one goroutine calls
-// AppendEntries.
+// pipeline wraps raft's pipeline, which sends messages to a follower without waiting for their
+// answers. Only one goroutine calls AppendEntries.
 //
 // raft stops reading answers after a refusal, but may send further messages. In raft's own pipeline
-// the second of these blocks for ever, and the follower gets no more entries (hashicorp/raft #612).
-// pipeline returns an error instead of sending that message.
+// the second further message blocks for ever, and the follower gets no more entries (hashicorp/raft
+// #612). The wrapper returns an error instead of sending that message.
 //
-// It needs no goroutine for that. raft's pipeline has two messages in flight: when it has taken a
-// message, the answer to the previous one is complete.
+// The wrapper needs no goroutine to see the answers. raft's pipeline has at most two messages in
+// flight, so when it has taken a message, the answer to the previous message is complete.
 type pipeline struct {
 	raft.AppendPipeline
-	accepted func(*raft.AppendEntriesRequest) // called for messages that the follower has accepted
+	onAccepted func(*raft.AppendEntriesRequest) // called for messages that the follower has accepted
 
-	answered, newest exchange // the last two messages; the answer to the older one is complete
+	previous, newest exchange // the last two messages; the answer to previous is complete
 }
 
 // exchange is a message and the place for its answer.
@@ -32,15 +32,16 @@ type exchange struct {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if x := p.answered; x.req != nil {
-		if !x.resp.Success || x.resp.Term > x.req.Term {
+	if answered := p.previous; answered.req != nil {
+		if !answered.resp.Success || answered.resp.Term > answered.req.Term {
 			return nil, errPipelineRefused
 		}
-		p.accepted(x.req)
+		p.onAccepted(answered.req)
 	}
-	f, err := p.AppendPipeline.AppendEntries(req, resp)
+	future, err := p.AppendPipeline.AppendEntries(req, resp)
 	if err == nil {
-		p.answered, p.newest = p.newest, exchange{req, resp}
+		p.previous = p.newest
+		p.newest = exchange{req, resp}
 	}
-	return f, err
+	return future, err
 }

@@ -12,7 +12,7 @@ import (
 // pipeline must then fail instead of blocking.
 func TestPipelineEndsAfterARefusal(t *testing.T) {
 	for _, refused := range []uint64{1, 2, 5} {
-		from, to := &outbound{acks: newTestTransport(t), needs: map[raft.ServerID]need{}}, newTestTransport(t)
+		from, to := &outbound{ackTransport: newTestTransport(t), needs: map[raft.ServerID]followerNeed{}}, newTestTransport(t)
 		p, err := from.AppendEntriesPipeline("b", to.LocalAddr())
 		if err != nil {
 			t.Fatal(err)

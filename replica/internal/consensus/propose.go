@@ -13,75 +13,129 @@ import (
 	"farm/replica/internal/logtypes"
 )
 
+// Propose adds one encoded command to the log. It returns the state machine's result when a
+// majority has stored the command durably and this node has applied it. Propose copies cmd and is
+// safe for concurrent use.
+//
+// After ErrNotLeader, ErrOverloaded and ErrTooLarge the command was not proposed. After ErrUnknown
+// it may have been. If the context ended the wait, ErrUnknown wraps the context's error.
+func (r *Raft) Propose(ctx context.Context, cmd []byte) (Result, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, fmt.Errorf("consensus: not proposed: %w", context.Cause(ctx))
+	}
+	answer := make(chan commandAnswer, 1)
+	if err := r.ProposeAsync(cmd, func(res Result, err error) { answer <- commandAnswer{res, err} }); err != nil {
+		return nil, err
+	}
+	select {
+	case a := <-answer:
+		return a.result, a.err
+	case <-ctx.Done():
+		return nil, waitInterrupted(ctx)
+	}
+}
+
+// commandAnswer is the answer to one command.
+type commandAnswer struct {
+	result Result
+	err    error
+}
+
+// ProposeAsync is like Propose, but does not wait for the result. If it returns nil, done will be
+// called exactly once with the results of Propose, at the latest before Shutdown returns. If it
+// returns an error, the command was not proposed and done will not be called.
+//
+// One goroutine calls the callbacks of all commands. So done must not block and must not call
+// Shutdown.
+func (r *Raft) ProposeAsync(cmd []byte, done func(Result, error)) error {
+	const noWeight = 0
+	return r.ProposeWeighted(cmd, noWeight, done)
+}
+
+// ProposeWeighted is ProposeAsync for a command that makes the state machine store more than the
+// command's own bytes. The weight estimates these further bytes, and commands share an entry only
+// up to logtypes.MaxEntryWeight.
+func (r *Raft) ProposeWeighted(cmd []byte, weight int, done func(Result, error)) error {
+	if r.raft.State() != raft.Leader { // a shortcut: raft itself checks this again
+		select {
+		case <-r.stopping:
+			return ErrStopped
+		default:
+			return ErrNotLeader
+		}
+	}
+	return r.proposals.add(cmd, weight, done)
+}
+
 // proposer collects commands into log entries. Commands that arrive while earlier entries are in
 // flight wait and share the next entry.
 //
-// New commands go to one buffer while entries are taken from another. When the second buffer is
-// empty, the two are swapped. At most Config.MaxInFlight entries are in flight, so a busier node
-// has fuller entries. Under load it also waits a moment for further commands (see proposer.fill).
+// New commands go to one buffer ("filling") while entries are taken from another ("sending"). When
+// the second buffer is empty, the two are swapped. At most Config.MaxInFlight entries are in
+// flight, so a busier node has fuller entries. Under load it also waits a moment for further
+// commands (see proposer.awaitMoreCommands).
 //
-// The proposer has two goroutines. propose creates entries and passes them to raft. complete waits
-// for raft's answers, in the order of the entries, and calls the callbacks of the commands.
+// The proposer has two goroutines. proposeLoop creates entries and passes them to raft.
+// completeLoop waits for raft's answers, in the order of the entries, and calls the callbacks of
+// the commands.
 type proposer struct {
-	apply    func(entry []byte) raft.ApplyFuture
-	newEntry func(now int64, n int, body []byte) []byte
-	results  func(response any) []Result
-	now      func() int64
-	fatal    func(error)
-	busy     func() bool // reports whether the processors lack spare time
+	apply   func(entry []byte) raft.ApplyFuture // passes an entry to raft
+	fatal   func(error)
+	cpuBusy func() bool // reports whether the processors lack spare time
 
+	// See Config for these fields.
+	newEntry        func(now int64, n int, body []byte) []byte
+	results         func(response any) []Result
+	now             func() int64
 	maxEntryBytes   int
 	maxWaiting      int
 	maxWaitingBytes int
 
-	slots   chan struct{} // contains one value for each entry in flight
-	flights chan *flight  // entries in flight, oldest first
-	closing chan struct{}
-	stopped sync.WaitGroup // the goroutines propose and complete
+	slots    chan struct{}       // contains one value for each entry in flight
+	proposed chan *inFlightEntry // entries in flight, oldest first
+	closing  chan struct{}
+	loops    sync.WaitGroup // proposeLoop and completeLoop
 
 	mu           sync.Mutex
-	arrived      sync.Cond            // signalled when filling gets its first command or is full, or the proposer closes
-	filling      *buffer              // receives new commands
-	waiting      int                  // commands in both buffers
-	waitingBytes int                  // bytes of these commands
-	inFlight     map[*flight]struct{} // entries whose callbacks have not been called
-	forecast     forecast             // predicts how many commands the next entry is worth waiting for
+	arrived      sync.Cond                   // signalled when filling gets its first command or has enough, or the proposer closes
+	filling      *commandBuffer              // receives new commands
+	waiting      int                         // commands in both buffers
+	waitingBytes int                         // bytes of these commands
+	inFlight     map[*inFlightEntry]struct{} // entries whose callbacks have not been called
+	forecast     forecast                    // predicts how many commands the next entry is worth waiting for
 	closed       bool
 	entries      uint64 // proposed so far
 	commands     uint64 // in these entries
 }
 
-// buffer contains encoded commands, one after the other, and their callbacks.
-type buffer struct {
-	body    []byte
-	ends    []int // end of each command in body
-	weights []int
-	done    []func(Result, error)
-	taken   int // number of commands that have been taken
-}
-
-// flight is an entry that raft has received but not answered.
-type flight struct {
-	future   raft.ApplyFuture
-	proposed time.Time
-	done     []func(Result, error)
+// inFlightEntry is an entry that raft has received but not answered.
+type inFlightEntry struct {
+	future     raft.ApplyFuture
+	proposedAt time.Time
+	callbacks  []func(Result, error)
 }
 
 func newProposer(c Config, apply func([]byte) raft.ApplyFuture, fatal func(error)) *proposer {
 	p := &proposer{
-		apply: apply, newEntry: c.NewEntry, results: c.Results, now: c.Now, fatal: fatal,
-		maxEntryBytes: c.MaxEntryBytes, maxWaiting: c.MaxWaiting, maxWaitingBytes: c.MaxWaitingBytes,
-		slots:    make(chan struct{}, c.MaxInFlight),
-		flights:  make(chan *flight, c.MaxInFlight),
-		closing:  make(chan struct{}),
-		busy:     new(process.CPULoad).Busy,
-		filling:  &buffer{},
-		inFlight: map[*flight]struct{}{},
+		apply:           apply,
+		fatal:           fatal,
+		newEntry:        c.NewEntry,
+		results:         c.Results,
+		now:             c.Now,
+		maxEntryBytes:   c.MaxEntryBytes,
+		maxWaiting:      c.MaxWaiting,
+		maxWaitingBytes: c.MaxWaitingBytes,
+		slots:           make(chan struct{}, c.MaxInFlight),
+		proposed:        make(chan *inFlightEntry, c.MaxInFlight),
+		closing:         make(chan struct{}),
+		cpuBusy:         new(process.CPULoad).Busy,
+		filling:         &commandBuffer{},
+		inFlight:        map[*inFlightEntry]struct{}{},
 	}
 	p.arrived.L = &p.mu
-	p.stopped.Add(2)
-	go p.propose()
-	go p.complete()
+	p.loops.Add(2)
+	go p.proposeLoop()
+	go p.completeLoop()
 	return p
 }
 
@@ -103,18 +157,18 @@ func (p *proposer) add(cmd []byte, weight int, done func(Result, error)) error {
 	p.filling.add(cmd, weight, done)
 	p.waiting++
 	p.waitingBytes += len(cmd)
-	if p.filling.len() == 1 || p.full() {
+	if p.filling.len() == 1 || p.hasEnoughCommands() {
 		p.arrived.Signal()
 	}
 	return nil
 }
 
-// propose passes entries to raft until the proposer is closed. Then it refuses the commands that
-// still wait.
-func (p *proposer) propose() {
-	defer p.stopped.Done()
-	defer close(p.flights)
-	sending := &buffer{}
+// proposeLoop passes entries to raft until the proposer is closed. Then it refuses the commands
+// that still wait.
+func (p *proposer) proposeLoop() {
+	defer p.loops.Done()
+	defer close(p.proposed)
+	sending := &commandBuffer{}
 	for p.acquireSlot() {
 		if sending.len() == 0 {
 			sending = p.swapBuffers(sending)
@@ -122,19 +176,21 @@ func (p *proposer) propose() {
 		if sending.len() == 0 { // the proposer is closed
 			break
 		}
-		body, done := sending.take(p.maxEntryBytes)
-		f := &flight{done: done, proposed: time.Now()}
-		p.addFlight(f, len(done), len(body))
-		f.future = p.apply(p.newEntry(p.now(), len(done), body))
-		p.flights <- f
+		body, callbacks := sending.take(p.maxEntryBytes)
+		entry := &inFlightEntry{callbacks: callbacks, proposedAt: time.Now()}
+		p.addInFlight(entry, len(callbacks), len(body))
+		entry.future = p.apply(p.newEntry(p.now(), len(callbacks), body))
+		p.proposed <- entry
 	}
 	p.refuse(sending)
-	p.refuse(p.swapBuffers(&buffer{}))
+	filling := p.swapBuffers(&commandBuffer{})
+	p.refuse(filling)
 }
 
 // acquireSlot waits until another entry may be in flight. It returns false if the proposer is
 // closed.
 func (p *proposer) acquireSlot() bool {
+	// Check closing first, because a select chooses at random if a slot is free too.
 	select {
 	case <-p.closing:
 		return false
@@ -148,94 +204,96 @@ func (p *proposer) acquireSlot() bool {
 	}
 }
 
-// swapBuffers waits until the filling buffer contains commands, replaces it by the given buffer,
-// and returns it. The result is empty only if the proposer is closed.
-func (p *proposer) swapBuffers(empty *buffer) *buffer {
-	empty.reset()
+// swapBuffers waits until the filling buffer contains commands, and returns that buffer. The
+// emptied buffer takes its place. The result is empty only if the proposer is closed.
+func (p *proposer) swapBuffers(emptied *commandBuffer) *commandBuffer {
+	emptied.reset()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.filling.len() == 0 && !p.closed {
 		p.arrived.Wait()
 	}
-	p.fill()
-	full := p.filling
-	p.filling = empty
-	return full
+	p.awaitMoreCommands()
+	filled := p.filling
+	p.filling = emptied
+	return filled
 }
 
-func (p *proposer) addFlight(f *flight, commands, bytes int) {
+// addInFlight records that waiting commands have become an entry in flight.
+func (p *proposer) addInFlight(entry *inFlightEntry, commands, bytes int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting -= commands
 	p.waitingBytes -= bytes
 	p.entries++
 	p.commands += uint64(commands)
-	p.inFlight[f] = struct{}{}
+	p.inFlight[entry] = struct{}{}
 }
 
-func (p *proposer) refuse(b *buffer) {
+// refuse answers all commands in a buffer with ErrStopped.
+func (p *proposer) refuse(b *commandBuffer) {
 	for b.len() > 0 {
-		body, done := b.take(len(b.body))
+		body, callbacks := b.take(len(b.body))
 		p.mu.Lock()
-		p.waiting -= len(done)
+		p.waiting -= len(callbacks)
 		p.waitingBytes -= len(body)
 		p.mu.Unlock()
-		for _, d := range done {
-			d(nil, ErrStopped)
+		for _, callback := range callbacks {
+			callback(nil, ErrStopped)
 		}
 	}
 }
 
-// complete waits for raft's answer to each entry and calls the callbacks of its commands. raft
+// completeLoop waits for raft's answer to each entry and calls the callbacks of its commands. raft
 // answers entries in order, so it is enough to wait for the oldest one.
-func (p *proposer) complete() {
-	defer p.stopped.Done()
-	for f := range p.flights {
-		err := f.future.Error()
-		<-p.slots
-		if !p.removeFlight(f) { // abandon has already called the callbacks
+func (p *proposer) completeLoop() {
+	defer p.loops.Done()
+	for entry := range p.proposed {
+		err := entry.future.Error()
+		<-p.slots                     // frees the slot of the entry
+		if !p.removeInFlight(entry) { // abandon has already called the callbacks
 			continue
 		}
 		if err != nil {
-			f.fail(proposalError(err))
+			entry.fail(proposalError(err))
 			continue
 		}
-		p.answer(f)
+		p.deliverResults(entry)
 	}
 }
 
-// removeFlight removes the flight and reports whether the caller must call its callbacks. It
-// returns true only once for each flight.
-func (p *proposer) removeFlight(f *flight) bool {
+// removeInFlight records that raft has answered an entry, and reports whether the entry was still
+// in flight. Only then must the caller call its callbacks.
+func (p *proposer) removeInFlight(entry *inFlightEntry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, mine := p.inFlight[f]
-	delete(p.inFlight, f)
-	p.forecast.committed(f.proposed)
-	return mine
+	_, wasInFlight := p.inFlight[entry]
+	delete(p.inFlight, entry)
+	p.forecast.recordCommit(entry.proposedAt)
+	return wasInFlight
 }
 
-// answer passes each command its own result.
-func (p *proposer) answer(f *flight) {
-	results := p.results(f.future.Response())
-	if len(results) != len(f.done) {
-		p.fatal(fmt.Errorf("%w: %d results for %d commands", ErrStateMachine, len(results), len(f.done)))
-		f.fail(fmt.Errorf("%w: %w", ErrUnknown, ErrStateMachine))
+// deliverResults passes each command its own result.
+func (p *proposer) deliverResults(entry *inFlightEntry) {
+	results := p.results(entry.future.Response())
+	if len(results) != len(entry.callbacks) {
+		p.fatal(fmt.Errorf("%w: %d results for %d commands", ErrStateMachine, len(results), len(entry.callbacks)))
+		entry.fail(fmt.Errorf("%w: %w", ErrUnknown, ErrStateMachine))
 		return
 	}
-	for i, d := range f.done {
-		d(results[i], nil)
+	for i, callback := range entry.callbacks {
+		callback(results[i], nil)
 	}
 }
 
-func (f *flight) fail(err error) {
-	for _, d := range f.done {
-		d(nil, err)
+func (e *inFlightEntry) fail(err error) {
+	for _, callback := range e.callbacks {
+		callback(nil, err)
 	}
 }
 
 // close refuses new commands and the commands that raft has not received. Entries in flight
-// continue. The WaitGroup stopped is done when raft has answered them.
+// continue. The proposer's goroutines end when raft has answered them.
 func (p *proposer) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -250,12 +308,21 @@ func (p *proposer) close() {
 // any more.
 func (p *proposer) abandon() {
 	p.mu.Lock()
-	left := p.inFlight
-	p.inFlight = map[*flight]struct{}{}
+	unanswered := p.inFlight
+	p.inFlight = map[*inFlightEntry]struct{}{}
 	p.mu.Unlock()
-	for f := range left {
-		f.fail(fmt.Errorf("%w: %w", ErrUnknown, ErrStopped))
+	for entry := range unanswered {
+		entry.fail(fmt.Errorf("%w: %w", ErrUnknown, ErrStopped))
 	}
+}
+
+// commandBuffer contains encoded commands, one after the other, and their callbacks.
+type commandBuffer struct {
+	body      []byte
+	ends      []int // end of each command in body
+	weights   []int // see ProposeWeighted
+	callbacks []func(Result, error)
+	taken     int // number of commands that take has returned
 }
 
 // maxEntryCommands is the greatest number of commands in an entry. The state machine writes an
@@ -263,97 +330,53 @@ func (p *proposer) abandon() {
 // file.
 const maxEntryCommands = 2048
 
-// keptBuffer is the size of the largest buffer, in bytes, that is reused. It has space for all
-// chunks of running uploads.
-const keptBuffer = 16 << 20
+// maxReusedBuffer is the size of the largest buffer, in bytes, that is reused. It is large enough
+// for the small chunks that running uploads send through the log.
+const maxReusedBuffer = 16 << 20
 
-func (b *buffer) len() int { return len(b.done) - b.taken }
+// len returns the number of commands that take has not returned yet.
+func (b *commandBuffer) len() int { return len(b.callbacks) - b.taken }
 
-func (b *buffer) add(cmd []byte, weight int, done func(Result, error)) {
+func (b *commandBuffer) add(cmd []byte, weight int, done func(Result, error)) {
 	b.body = append(b.body, cmd...)
 	b.ends = append(b.ends, len(b.body))
 	b.weights = append(b.weights, weight)
-	b.done = append(b.done, done)
+	b.callbacks = append(b.callbacks, done)
 }
 
-// take returns the commands of the next entry, which has limits for their bytes, number and weight.
-// It takes at least one command unless the buffer is empty. body is valid until the next reset. The
-// caller may keep done.
-func (b *buffer) take(limit int) (body []byte, done []func(Result, error)) {
-	start := 0
-	if b.taken > 0 {
-		start = b.ends[b.taken-1]
-	}
-	firstCommand, end := b.taken, start
-	available := min(len(b.ends), firstCommand+maxEntryCommands)
-	for weight := 0; b.taken < available; b.taken++ {
+// take returns the commands of the next entry, within the limits for their bytes, number and
+// weight. It takes at least one command unless the buffer is empty. body is valid until the next
+// reset. The caller may keep callbacks.
+func (b *commandBuffer) take(maxBytes int) (body []byte, callbacks []func(Result, error)) {
+	first := b.taken
+	start := b.offsetOf(first)
+	stopAt := min(len(b.ends), first+maxEntryCommands)
+	weight := 0
+	for b.taken < stopAt {
 		weight += b.weights[b.taken]
-		fits := b.ends[b.taken]-start <= limit && weight <= logtypes.MaxEntryWeight
-		if !fits && b.taken > firstCommand {
+		fits := b.ends[b.taken]-start <= maxBytes && weight <= logtypes.MaxEntryWeight
+		if !fits && b.taken > first {
 			break
 		}
-		end = b.ends[b.taken]
+		b.taken++
 	}
-	return b.body[start:end], slices.Clone(b.done[firstCommand:b.taken])
+	return b.body[start:b.offsetOf(b.taken)], slices.Clone(b.callbacks[first:b.taken])
 }
 
-func (b *buffer) reset() {
-	if cap(b.body) > keptBuffer {
-		*b = buffer{}
+// offsetOf returns the offset in body at which command i begins.
+func (b *commandBuffer) offsetOf(i int) int {
+	if i == 0 {
+		return 0
+	}
+	return b.ends[i-1]
+}
+
+// reset empties the buffer, and keeps its memory unless that is too large.
+func (b *commandBuffer) reset() {
+	if cap(b.body) > maxReusedBuffer {
+		*b = commandBuffer{}
 		return
 	}
-	clear(b.done) // so that the callbacks can be garbage-collected
-	*b = buffer{body: b.body[:0], ends: b.ends[:0], weights: b.weights[:0], done: b.done[:0]}
-}
-
-// commandAnswer is the answer to one command.
-type commandAnswer struct {
-	result Result
-	err    error
-}
-
-// Propose adds one encoded command to the log. It returns the state machine's result when a
-// majority has stored the command durably and this node has applied it. Propose copies cmd and is
-// safe for concurrent use.
-//
-// After ErrNotLeader, ErrOverloaded and ErrTooLarge the command was not proposed. After ErrUnknown
-// it may have been. If the context ended the wait, ErrUnknown wraps the context's error.
-func (r *Raft) Propose(ctx context.Context, cmd []byte) (Result, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, fmt.Errorf("consensus: not proposed: %w", context.Cause(ctx))
-	}
-	answer := make(chan commandAnswer, 1)
-	if err := r.ProposeAsync(cmd, func(res Result, err error) { answer <- commandAnswer{res, err} }); err != nil {
-		return nil, err
-	}
-	select {
-	case o := <-answer:
-		return o.result, o.err
-	case <-ctx.Done():
-		return nil, waitInterrupted(ctx)
-	}
-}
-
-// ProposeAsync is like Propose, but does not wait for the result. If it returns nil, done will be
-// called exactly once with the results of Propose, at the latest before Shutdown returns. If it
-// returns an error, the command was not proposed and done will not be called.
-//
-// One goroutine calls the callbacks of all commands. So done must not block and must not call
-// Shutdown.
-func (r *Raft) ProposeAsync(cmd []byte, done func(Result, error)) error {
-	return r.ProposeWeighted(cmd, 0, done)
-}
-
-// ProposeWeighted is ProposeAsync for a command that makes the state machine store more than the
-// command's own bytes. The weight estimates these further bytes, and heavy commands share no entry.
-func (r *Raft) ProposeWeighted(cmd []byte, weight int, done func(Result, error)) error {
-	if r.raft.State() != raft.Leader { // a shortcut: raft itself checks this again
-		select {
-		case <-r.stopping:
-			return ErrStopped
-		default:
-			return ErrNotLeader
-		}
-	}
-	return r.proposals.add(cmd, weight, done)
+	clear(b.callbacks) // so that the callbacks can be garbage-collected
+	*b = commandBuffer{body: b.body[:0], ends: b.ends[:0], weights: b.weights[:0], callbacks: b.callbacks[:0]}
 }

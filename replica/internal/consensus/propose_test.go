@@ -80,7 +80,7 @@ func newProposerTest(t *testing.T, change func(c *Config)) *proposerTest {
 // finish closes the proposer. The test must have answered all entries in flight.
 func (p *proposerTest) finish() {
 	p.close()
-	p.stopped.Wait()
+	p.loops.Wait()
 }
 
 func (p *proposerTest) send(t *testing.T, id uint64) error {
@@ -185,7 +185,7 @@ func TestProposerLimits(t *testing.T) {
 	}
 	p.close()
 	second.answer()
-	p.stopped.Wait()
+	p.loops.Wait()
 	if p.waiting != 0 || p.waitingBytes != 0 {
 		t.Errorf("%d commands of %d bytes are counted as waiting at the end", p.waiting, p.waitingBytes)
 	}
@@ -268,7 +268,7 @@ func TestProposerClose(t *testing.T) {
 		t.Errorf("request 1, never answered: %+v", o)
 	}
 	flights[1].answer() // too late: its callbacks must not be called again
-	p.stopped.Wait()
+	p.loops.Wait()
 }
 
 func TestProposeContext(t *testing.T) {
@@ -298,7 +298,7 @@ func TestProposeContext(t *testing.T) {
 }
 
 func TestEntryHasBoundedNumberOfCommands(t *testing.T) {
-	var b buffer
+	var b commandBuffer
 	refused := 0
 	for range 3 * maxEntryCommands {
 		b.add([]byte{1}, 0, func(Result, error) { refused++ })
@@ -313,7 +313,7 @@ func TestEntryHasBoundedNumberOfCommands(t *testing.T) {
 }
 
 func TestEntryHasBoundedWeight(t *testing.T) {
-	var b buffer
+	var b commandBuffer
 	for i, mebibytes := range []int{0, 2, 2, 0, 1, 9, 0, 3} {
 		b.add([]byte{'a' + byte(i)}, mebibytes<<20, nil)
 	}

@@ -16,6 +16,31 @@ import (
 	"farm/replica/internal/logtypes"
 )
 
+// This file assembles, starts and stops a node. raft reaches its log, the network and the state
+// machine through layers, each of which adds one thing. They are listed from raft outwards.
+//
+// The log:
+//
+//	sizedLog          knows the size of each entry, so that the log can be cut by bytes
+//	cache             keeps the newest entries in memory
+//	overlap           lets a leader write in the background
+//	guardedStore      adds checksums, and ends the process if the disk fails
+//	folder.store      a walStore or a boltStore
+//
+// The network:
+//
+//	overlapTransport  calls an entry committed only after its write in the background
+//	inbound           prepares the messages that this node receives
+//	outbound          records which entries each follower needs
+//	ackTransport      records the answers of followers, for read barriers
+//	tcpTransport      sends and receives
+//
+// The state machine:
+//
+//	overlapFSM        applies an entry only after its write in the background
+//	trackingFSM       records the applied index
+//	Config.FSM
+
 const (
 	// maxAppendEntries is the greatest number of entries in one message. With the default
 	// MaxEntryBytes, a message has at most 8 MiB.
@@ -25,40 +50,48 @@ const (
 	// that are slightly behind.
 	cachedEntries = 128
 	cachedBytes   = 32 << 20
-	cachePart     = 32 // divides the memory limit of the Go runtime, for a lower limit on a small node
+	// On a small node, the cache uses at most this fraction of the memory limit of the Go runtime.
+	cacheMemoryDivisor = 32
+
+	// noTimeout lets a call of raft wait for any time until raft takes the request.
+	noTimeout = 0
 )
 
 // Raft is a node of the cluster. Its methods are safe for concurrent use.
 type Raft struct {
-	config      Config // includes the defaults
-	address     string // address of this node in the configuration
-	raft        *raft.Raft
-	folder      *folder
-	guard       *guard
-	log         *sizedLog
-	acks        *acks
-	outbound    *outbound
-	inbound     *inbound
-	moved       moved
-	tracker     *tracker
-	proposals   *proposer
-	reads       *reads
-	leaderMoved chan struct{} // receives a value when the known leader changes
-	changes     chan logtypes.LeadershipChange
-	ready       atomic.Pointer[readiness]
-	fatalOnce   sync.Once
-	campaigning sync.Mutex
-	leave       sync.Once
+	config  Config // includes the defaults
+	address string // address of this node in the configuration
+	raft    *raft.Raft
 
-	stopping chan struct{} // closed when Shutdown starts to stop raft
-	loops    sync.WaitGroup
+	// The layers around raft.
+	folder   *folder
+	guarded  *guardedStore
+	log      *sizedLog
+	acks     *ackTransport
+	outbound *outbound
+	inbound  *inbound
+	moved    movedMembers
+	tracker  *trackingFSM
+
+	proposals *proposer
+	reads     *readRounds
+
+	leaderChanged     chan struct{}                  // see LeaderChanged
+	leadershipChanges chan logtypes.LeadershipChange // see Leadership
+	ready             atomic.Pointer[readiness]      // tells whether this node is ready to lead; never nil
+	fatalOnce         sync.Once
+	campaignMu        sync.Mutex // held during Campaign
+	leaveOnce         sync.Once
+
+	stopping chan struct{}  // closed when Shutdown starts to stop raft
+	loops    sync.WaitGroup // goroutines that end after stopping is closed
 
 	mu       sync.Mutex
 	draining bool           // no goroutine may start to wait for a future
 	futures  sync.WaitGroup // goroutines that wait for a future
 
-	shutdown    sync.Once
-	shutdownErr error
+	shutdownOnce sync.Once
+	shutdownErr  error
 }
 
 // Start opens the folder and starts the node. If the node is not a member of a cluster yet, it
@@ -81,34 +114,48 @@ func Start(c Config) (*Raft, error) {
 	return r, nil
 }
 
-func start(c Config, f *folder, log hclog.Logger) (*Raft, error) {
-	r := &Raft{config: c, folder: f, changes: make(chan logtypes.LeadershipChange, 1), leaderMoved: make(chan struct{}, 1), stopping: make(chan struct{})}
-	net, err := newTransport(c.Bind, c.Instance, c.Guard, &r.moved, log)
+// start starts a node in an open folder. After an error, the caller must close the folder.
+func start(config Config, dir *folder, log hclog.Logger) (*Raft, error) {
+	r := &Raft{
+		config:            config,
+		folder:            dir,
+		leadershipChanges: make(chan logtypes.LeadershipChange, 1),
+		leaderChanged:     make(chan struct{}, 1),
+		stopping:          make(chan struct{}),
+	}
+	tcp, err := newTransport(config.Bind, config.Instance, config.Guard, &r.moved, log)
 	if err != nil {
-		return nil, fmt.Errorf("consensus: listening on %s: %w", c.Bind, err)
+		return nil, fmt.Errorf("consensus: listening on %s: %w", config.Bind, err)
 	}
 	r.ready.Store(&readiness{}) // not ready to lead
-	if err := r.connect(net); err != nil {
-		return nil, errors.Join(err, net.Close())
+	if err := r.wrapTransport(tcp); err != nil {
+		return nil, errors.Join(err, tcp.Close())
 	}
-	r.tracker = &tracker{BatchingFSM: c.FSM, node: c.ID, snapshots: c.Snapshots, recheck: func() { r.reads.recheck() }, restored: r.cutAtSnapshot}
+	r.tracker = &trackingFSM{
+		BatchingFSM: config.FSM,
+		node:        config.ID,
+		snapshots:   config.Snapshots,
+		recheck:     func() { r.reads.recheck() },
+		onRestore:   r.cutAtSnapshot,
+	}
 	r.tracker.readConfigurationIndex()
 	r.reads = r.newReads()
-	if err := r.launch(log); err != nil {
-		return nil, errors.Join(err, net.Close())
+	if err := r.startRaft(log); err != nil {
+		return nil, errors.Join(err, tcp.Close())
 	}
-	r.proposals = newProposer(r.config, func(entry []byte) raft.ApplyFuture { return r.raft.Apply(entry, 0) }, r.fatal)
-	r.loops.Go(r.watch)
+	apply := func(entry []byte) raft.ApplyFuture { return r.raft.Apply(entry, noTimeout) }
+	r.proposals = newProposer(r.config, apply, r.fatal)
+	r.loops.Go(r.watchLeadership)
 	r.loops.Go(r.reads.run)
 	r.loops.Go(r.inbound.run)
 	r.loops.Go(r.limitLog)
-	r.guard.arm(r.fatal)
+	r.guarded.setFatal(r.fatal)
 	return r, nil
 }
 
-// connect determines this node's address, and wraps the transport in the layers that observe the
-// answers of followers.
-func (r *Raft) connect(t *tcpTransport) error {
+// wrapTransport determines this node's address, and wraps the transport in the layers that observe
+// the answers of followers.
+func (r *Raft) wrapTransport(t *tcpTransport) error {
 	address := r.config.Address
 	if address == "" {
 		address = string(t.LocalAddr())
@@ -122,27 +169,29 @@ func (r *Raft) connect(t *tcpTransport) error {
 	if hook := r.config.hooks.transport; hook != nil {
 		inner = hook(inner)
 	}
-	r.acks = &acks{
+	r.acks = &ackTransport{
 		transport: inner,
 		address:   raft.ServerAddress(address),
 		recheck:   func() { r.reads.recheck() },
-		peers:     map[raft.ServerID]ack{},
+		newestAck: map[raft.ServerID]ack{},
 	}
-	r.outbound = &outbound{acks: r.acks, needs: map[raft.ServerID]need{}}
+	r.outbound = &outbound{ackTransport: r.acks, needs: map[raft.ServerID]followerNeed{}}
 	return nil
 }
 
-func (r *Raft) newReads() *reads {
+// newReads connects the read barriers to the node. r.raft does not exist yet, so the functions look
+// it up when they are called.
+func (r *Raft) newReads() *readRounds {
 	self := raft.ServerID(r.config.ID)
-	return &reads{
-		leads:          r.leads,
+	return &readRounds{
+		leads:          r.leaderTerm,
 		ready:          func() readiness { return *r.ready.Load() },
 		commitIndex:    func() uint64 { return r.raft.CommitIndex() },
 		applied:        r.tracker.applied.Load,
 		sendHeartbeats: func() { r.raft.VerifyLeader() },
 		beginRound:     r.acks.beginRound,
-		majority: func(term, round uint64) bool {
-			return r.acks.majority(r.servers(), self, term, round)
+		hasMajority: func(term, round uint64) bool {
+			return r.acks.hasMajority(r.servers(), self, term, round)
 		},
 		changed: make(chan struct{}, 1),
 		wake:    make(chan struct{}, 1),
@@ -150,38 +199,44 @@ func (r *Raft) newReads() *reads {
 	}
 }
 
-// launch starts raft. raft panics if it cannot read some of its data at start. If the guard has
-// found an error in that data, launch returns that error instead of the panic.
-func (r *Raft) launch(log hclog.Logger) (err error) {
+// startRaft repairs the log, wraps it in its layers, and starts raft. raft panics if it cannot read
+// some of its data at start. If guardedStore has found an error in that data, startRaft returns
+// that error instead of the panic.
+func (r *Raft) startRaft(log hclog.Logger) (err error) {
 	var disk store = r.folder.store
 	if hook := r.config.hooks.store; hook != nil {
 		disk = hook(disk)
 	}
-	r.guard = newGuard(disk, StallLimit)
-	r.guard.onWrite = r.config.OnWrite
-	if err := errors.Join(removeSpools(r.config.Dir), prepareStart(r.guard, r.config.Snapshots)); err != nil {
+	r.guarded = newGuardedStore(disk, StallLimit)
+	r.guarded.onWrite = r.config.OnWrite
+	if err := errors.Join(removeSpools(r.config.Dir), prepareStart(r.guarded, r.config.Snapshots)); err != nil {
 		return err
 	}
 	state, err := newestSnapshot(r.config.Snapshots)
 	if err != nil {
 		return err
 	}
-	writes := &overlap{guard: r.guard, replicates: r.replicates, spawn: r.loops.Go}
-	cached := newCache(writes, cachedEntries, int(min(cachedBytes, memory.PartOfLimit(cachePart))))
+	writes := &overlap{guardedStore: r.guarded, replicates: r.replicates, spawn: r.loops.Go}
+	maxCached := int(min(cachedBytes, memory.PartOfLimit(cacheMemoryDivisor)))
+	cached := newCache(writes, cachedEntries, maxCached)
 	if r.log, err = openSizedLog(cached, state, r.config.hooks.keptBytes); err != nil {
 		return err
 	}
-	r.log.needed = r.outbound.oldestNeeded // the log keeps the entries that a follower needs
+	r.log.oldestNeeded = r.outbound.oldestNeeded
 	r.inbound = r.newInbound(state.Index)
 	defer func() {
 		if p := recover(); p != nil {
-			if err = r.guard.failure(); err == nil {
+			err = r.guarded.failure()
+			if err == nil { // the panic has another cause
 				panic(p)
 			}
 		}
 	}()
-	r.raft, err = raft.NewRaft(r.config.raft(log), overlapFSM{r.tracker, writes}, r.log, writes, r.config.Snapshots, overlapTransport{r.inbound, writes})
-	if failed := r.guard.failure(); failed != nil {
+	machine := overlapFSM{BatchingFSM: r.tracker, disk: writes}
+	network := overlapTransport{transport: r.inbound, disk: writes}
+	var stable raft.StableStore = writes
+	r.raft, err = raft.NewRaft(r.config.raftConfig(log), machine, r.log, stable, r.config.Snapshots, network)
+	if failed := r.guarded.failure(); failed != nil {
 		return failed
 	}
 	if err != nil {
@@ -191,8 +246,8 @@ func (r *Raft) launch(log hclog.Logger) (err error) {
 	return nil
 }
 
-// raft returns the configuration for hashicorp/raft.
-func (c Config) raft(log hclog.Logger) *raft.Config {
+// raftConfig returns the configuration for hashicorp/raft.
+func (c Config) raftConfig(log hclog.Logger) *raft.Config {
 	rc := raft.DefaultConfig()
 	rc.LocalID = raft.ServerID(c.ID)
 	rc.HeartbeatTimeout = c.HeartbeatTimeout
@@ -209,7 +264,7 @@ func (c Config) raft(log hclog.Logger) *raft.Config {
 	rc.NoSnapshotRestoreOnStart = true
 	// Only Shutdown may stop raft. If raft stopped itself, some futures would never answer.
 	rc.ShutdownOnRemove = false
-	// raft would not answer entries in the buffer of this channel after a shutdown.
+	// This option would buffer proposals, and raft would not answer them after a shutdown.
 	rc.BatchApplyCh = false
 	return rc
 }
@@ -248,9 +303,9 @@ func (r *Raft) Stats() Stats {
 	return s
 }
 
-// startWait runs wait, which waits for a future of raft, on a goroutine. It returns ErrStopped
+// goAwaitFuture runs wait, which waits for a future of raft, on a goroutine. It returns ErrStopped
 // after Shutdown has set draining, because raft might not answer new futures.
-func (r *Raft) startWait(wait func()) error {
+func (r *Raft) goAwaitFuture(wait func()) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.draining {
@@ -273,10 +328,11 @@ func (r *Raft) startWait(wait func()) error {
 //  4. Stop raft. Close its connections first, because its goroutines wait for them.
 //  5. Close the log store, which nobody uses any more.
 func (r *Raft) Shutdown() error {
-	r.shutdown.Do(func() { r.shutdownErr = r.stop() })
+	r.shutdownOnce.Do(func() { r.shutdownErr = r.stop() })
 	return r.shutdownErr
 }
 
+// stop carries out the steps of Shutdown.
 func (r *Raft) stop() error {
 	r.Leave()
 	r.proposals.close()
@@ -284,22 +340,22 @@ func (r *Raft) stop() error {
 	r.mu.Lock()
 	r.draining = true
 	r.mu.Unlock()
-	drained := within(ShutdownLimit, func() {
-		r.proposals.stopped.Wait()
+	drained := finishesWithin(ShutdownLimit, func() {
+		r.proposals.loops.Wait()
 		r.futures.Wait()
 	})
 	close(r.stopping)
-	done := r.raft.Shutdown()
-	closeErr := r.acks.Close()
-	stopped := within(ShutdownLimit, func() {
-		_ = done.Error() // always nil
+	raftStopped := r.raft.Shutdown()
+	closeErr := r.acks.Close() // closes the connections
+	stopped := finishesWithin(ShutdownLimit, func() {
+		_ = raftStopped.Error() // always nil
 		r.loops.Wait()
 	})
-	r.proposals.abandon()
+	r.proposals.abandon() // answers the commands that raft has left without an answer
 	if !stopped {
 		return ErrStuck
 	}
-	err := errors.Join(closeErr, r.guard.Close(), r.folder.lock.Close())
+	err := errors.Join(closeErr, r.guarded.Close(), r.folder.lock.Close())
 	if !drained {
 		err = errors.Join(ErrStuck, err)
 	}
@@ -316,8 +372,8 @@ func (r *Raft) tryTransfer() {
 	}
 }
 
-// within reports whether do returned in time. If not, do continues on its goroutine.
-func within(limit time.Duration, do func()) bool {
+// finishesWithin reports whether do returned in time. If not, do continues on its goroutine.
+func finishesWithin(limit time.Duration, do func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -89,7 +89,7 @@ func (cl *client) run(c *cluster, base uint64, stop <-chan struct{}) {
 
 func likelyLeader(c *cluster) *member {
 	for _, m := range c.members {
-		if _, ok := m.leads(); ok {
+		if _, ok := m.leaderTerm(); ok {
 			return m
 		}
 	}
@@ -159,7 +159,7 @@ func TestLeaderChangesLoseAndRepeatNothing(t *testing.T) {
 	}
 }
 
-func leads(m *member) bool { _, ok := m.leads(); return ok }
+func leads(m *member) bool { _, ok := m.leaderTerm(); return ok }
 
 // If a client repeats a request with the same ID after an unknown outcome, the request counts
 // once.
@@ -244,7 +244,7 @@ func TestLeadershipAfterBarrier(t *testing.T) {
 			}
 			return next != nil
 		})
-		term, _ := next.leads()
+		term, _ := next.leaderTerm()
 		// The first entry of the new leader is committed, but not applied.
 		eventually(t, "the first entry of the term to be committed", func() bool { return next.Stats().CommitIndex >= next.Stats().LastLogIndex })
 		if _, ok := next.IsLeader(); ok {
@@ -642,7 +642,7 @@ func TestLogThatLostEntries(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g := newGuard(f.store, StallLimit)
+		g := newGuardedStore(f.store, StallLimit)
 		for i := range uint64(5) {
 			if err := g.StoreLog(&raft.Log{Index: i + 1, Term: 1, Data: []byte("x")}); err != nil {
 				t.Fatal(err)

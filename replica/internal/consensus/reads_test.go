@@ -16,7 +16,7 @@ import (
 
 // scripted is a reads whose environment the test controls.
 type scripted struct {
-	*reads
+	*readRounds
 	mu       sync.Mutex
 	term     uint64
 	leading  bool
@@ -30,14 +30,14 @@ type scripted struct {
 
 func newScripted(t *testing.T) *scripted {
 	s := &scripted{term: 5, leading: true, barrier: readiness{5, 10}, commit: 10, accepted: 1 << 60}
-	s.reads = &reads{
+	s.readRounds = &readRounds{
 		leads:          func() (uint64, bool) { s.mu.Lock(); defer s.mu.Unlock(); return s.term, s.leading },
 		ready:          func() readiness { s.mu.Lock(); defer s.mu.Unlock(); return s.barrier },
 		commitIndex:    func() uint64 { s.mu.Lock(); defer s.mu.Unlock(); return s.commit },
 		applied:        func() uint64 { s.mu.Lock(); defer s.mu.Unlock(); return s.last },
 		sendHeartbeats: func() { s.mu.Lock(); defer s.mu.Unlock(); s.sent++ },
 		beginRound:     func() uint64 { s.mu.Lock(); defer s.mu.Unlock(); s.begun++; return s.begun },
-		majority: func(term, round uint64) bool {
+		hasMajority: func(term, round uint64) bool {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return term == 5 && round <= s.accepted
@@ -108,7 +108,7 @@ func TestReadRoundWaitsForEachCondition(t *testing.T) {
 
 func TestRoundFailsIfItsTermEndsWhileItLooks(t *testing.T) {
 	s := newScripted(t)
-	s.reads.applied = func() uint64 {
+	s.readRounds.applied = func() uint64 {
 		s.set(func() { s.term = 6 })
 		return 10
 	}
@@ -122,8 +122,8 @@ func TestRoundFailsIfItsTermEndsWhileItLooks(t *testing.T) {
 func TestRoundRecordsTheCommitIndexFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newScripted(t)
-		begin := s.reads.beginRound
-		s.reads.beginRound = func() uint64 { s.set(func() { s.commit = 99 }); return begin() }
+		begin := s.readRounds.beginRound
+		s.readRounds.beginRound = func() uint64 { s.set(func() { s.commit = 99 }); return begin() }
 		done := make(chan error, 1)
 		go func() { done <- s.runRound() }()
 		select {
@@ -142,7 +142,7 @@ func TestRoundRecordsTheCommitIndexFirst(t *testing.T) {
 func TestTrackerCountsWhatIsApplied(t *testing.T) {
 	f := &toy{seen: map[uint64]toyResult{}}
 	poked := make(chan struct{}, 10)
-	tr := &tracker{BatchingFSM: f, recheck: func() { poked <- struct{}{} }}
+	tr := &trackingFSM{BatchingFSM: f, recheck: func() { poked <- struct{}{} }}
 	release := f.hold()
 	done := make(chan []any, 1)
 	go func() {
@@ -171,11 +171,11 @@ func TestAcksIgnoreMessagesSentBeforeRound(t *testing.T) {
 		{ID: "x", Suffrage: raft.Nonvoter}, {ID: "y", Suffrage: raft.Nonvoter},
 	}
 	wire := &fakeTransport{}
-	a := &acks{transport: wire, recheck: func() {}, peers: map[raft.ServerID]ack{}}
+	a := &ackTransport{transport: wire, recheck: func() {}, newestAck: map[raft.ServerID]ack{}}
 	send := func(id raft.ServerID, term uint64) {
 		_ = a.AppendEntries(id, "", &raft.AppendEntriesRequest{Term: term}, &raft.AppendEntriesResponse{})
 	}
-	has := func(round uint64) bool { return a.majority(servers, "a", term, round) }
+	has := func(round uint64) bool { return a.hasMajority(servers, "a", term, round) }
 
 	wire.answer = func(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		resp.Success, resp.Term = true, req.Term
@@ -225,10 +225,10 @@ func TestAcksIgnoreMessagesSentBeforeRound(t *testing.T) {
 	if has(round + 1) {
 		t.Error("a message counts for a round that began after it was sent")
 	}
-	if a.majority(servers, "x", term, round) {
+	if a.hasMajority(servers, "x", term, round) {
 		t.Error("a node without a vote counts itself")
 	}
-	if !a.majority(servers[:1], "a", term, round+100) {
+	if !a.hasMajority(servers[:1], "a", term, round+100) {
 		t.Error("the only voter is not a majority")
 	}
 }

@@ -24,8 +24,8 @@ const (
 	receiveBuffer = 16 << 10
 )
 
-// requestTypes returns an empty request for the first byte of a message. raft defines these
-// numbers.
+// requestTypes has, for each value of the first byte of a message, a function that returns an empty
+// request. raft defines these numbers.
 var requestTypes = [...]func() any{
 	0: func() any { return &raft.AppendEntriesRequest{} },
 	1: func() any { return &raft.RequestVoteRequest{} },
@@ -34,18 +34,19 @@ var requestTypes = [...]func() any{
 	4: func() any { return &raft.RequestPreVoteRequest{} },
 }
 
-// receiver reads and answers the messages of raft's network transport. The decoder of that
-// transport has no settings, and enlarges an entry in steps of 256 KiB, so it would copy each byte
-// of a full entry five times.
+// receiver reads and answers the incoming messages, in place of raft's network transport. The
+// decoder of that transport has no settings, and enlarges an entry in steps of 256 KiB, so it would
+// copy each byte of a full entry five times. To the transport, the receiver is a listener that
+// never returns a connection.
 //
 // A message is one byte for its type and the request in MessagePack. The bytes of a snapshot follow
 // their request. An answer is the text of an error, which is usually empty, and the response.
 type receiver struct {
 	raft.StreamLayer
 	log     hclog.Logger
-	arrived chan raft.RPC
+	arrived chan raft.RPC // the decoded messages
 	closed  <-chan struct{}
-	cancel  func() // closes closed
+	cancel  func() // closes the channel closed
 }
 
 func newReceiver(stream raft.StreamLayer, log hclog.Logger) *receiver {
@@ -57,43 +58,43 @@ func newReceiver(stream raft.StreamLayer, log hclog.Logger) *receiver {
 // pause.
 func (r *receiver) Accept() (net.Conn, error) {
 	for {
-		c, err := r.StreamLayer.Accept()
+		conn, err := r.StreamLayer.Accept()
 		if err != nil {
 			return nil, err
 		}
-		go r.serve(c)
+		go r.serve(conn)
 	}
 }
 
-// Close also ends the waits for raft.
+// Close closes the listener, and ends the calls of passToRaft.
 func (r *receiver) Close() error {
 	r.cancel()
 	return r.StreamLayer.Close()
 }
 
-func (r *receiver) serve(c net.Conn) {
-	defer c.Close()
-	if err := r.answerAll(c); !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
+func (r *receiver) serve(conn net.Conn) {
+	defer conn.Close()
+	if err := r.answerAll(conn); !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 		r.log.Warn("a connection from a peer has failed", "error", err)
 	}
 }
 
 // answerAll answers the messages of a connection in their order, and returns the error that ends
 // it.
-func (r *receiver) answerAll(c net.Conn) error {
+func (r *receiver) answerAll(conn net.Conn) error {
 	format := &codec.MsgpackHandle{}
 	format.MaxInitLen = decodeAtOnce
-	in, out := bufio.NewReaderSize(c, receiveBuffer), bufio.NewWriter(c)
+	in, out := bufio.NewReaderSize(conn, receiveBuffer), bufio.NewWriter(conn)
 	decoder, encoder := codec.NewDecoder(in, format), codec.NewEncoder(out, format)
 	for {
 		rpc, err := readMessage(in, decoder)
 		if err != nil {
 			return err
 		}
-		if rpc.Reader != nil {
-			rpc.Reader = snapshotData{rpc.Reader, c}
+		if rpc.Reader != nil { // only a snapshot has data after its request
+			rpc.Reader = snapshotData{rpc.Reader, conn}
 		}
-		answer, err := r.ask(rpc)
+		answer, err := r.passToRaft(rpc)
 		if err != nil {
 			return err
 		}
@@ -134,19 +135,19 @@ type snapshotData struct {
 
 // Read implements io.Reader.
 func (s snapshotData) Read(p []byte) (int, error) {
-	// A deadline would also expire while this process is paused.
+	// Use WatchCall, because a deadline would also expire while this process is paused.
 	stop := process.WatchCall(rpcTimeout, func() { _ = s.conn.Close() })
 	defer stop()
 	return s.data.Read(p)
 }
 
-// ask passes a message to raft, and waits for the answer.
-func (r *receiver) ask(rpc raft.RPC) (raft.RPCResponse, error) {
+// passToRaft passes a message to raft, and waits for the answer.
+func (r *receiver) passToRaft(rpc raft.RPC) (raft.RPCResponse, error) {
 	answers := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answers
 	select {
 	case r.arrived <- rpc:
-	case <-r.closed:
+	case <-r.closed: // the next select returns the error
 	}
 	select {
 	case answer := <-answers:
@@ -156,7 +157,7 @@ func (r *receiver) ask(rpc raft.RPC) (raft.RPCResponse, error) {
 	}
 }
 
-// tcpTransport is raft's network transport with a receiver.
+// tcpTransport sends through raft's network transport, and receives through a receiver.
 type tcpTransport struct {
 	*raft.NetworkTransport
 	receiver *receiver

@@ -10,19 +10,16 @@ import (
 	"farm/replica/internal/logtypes"
 )
 
-// Members returns the members in the newest configuration in the folder of a stopped node. state
-// is the node's Config.Snapshots.
-func Members(dir string, state raft.SnapshotStore) ([]logtypes.Server, error) {
-	list, err := state.List()
+// Members returns the members in the newest configuration in the folder of a stopped node.
+// snapshots is the node's Config.Snapshots.
+func Members(dir string, snapshots raft.SnapshotStore) ([]logtypes.Server, error) {
+	state, err := newestSnapshot(snapshots)
 	if err != nil {
 		return nil, err
 	}
-	var newest raft.Configuration
-	if len(list) > 0 {
-		newest = list[0].Configuration
-	}
-	err = Check(dir, state, func(l *raft.Log) error {
-		if l.Type == raft.LogConfiguration && (len(list) == 0 || l.Index > list[0].Index) {
+	newest := state.Configuration
+	err = Check(dir, snapshots, func(l *raft.Log) error {
+		if l.Type == raft.LogConfiguration && l.Index > state.Index {
 			newest = raft.DecodeConfiguration(l.Data)
 		}
 		return nil
@@ -39,18 +36,20 @@ func ServersOf(c raft.Configuration) []logtypes.Server { return toServers(c.Serv
 func MakeOnlyMember(c Config) (err error) {
 	c = c.withDefaults()
 	log := hclog.NewNullLogger()
-	f, err := openFolder(c.Dir, "", log)
+	f, err := openFolder(c.Dir, anyKind, log)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	g := newGuard(f.store, StallLimit)
-	if err := prepareStart(g, c.Snapshots); err != nil {
+	guarded := newGuardedStore(f.store, StallLimit)
+	if err := prepareStart(guarded, c.Snapshots); err != nil {
 		return err
 	}
-	address, unused := raft.NewInmemTransport(raft.ServerAddress(JoinAddress(c.Address, c.API, c.Instance)))
+	// RecoverCluster demands a transport, but sends nothing.
+	address, unusedTransport := raft.NewInmemTransport(raft.ServerAddress(JoinAddress(c.Address, c.API, c.Instance)))
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(c.ID), Address: address}}}
-	if err := raft.RecoverCluster(c.raft(log), c.FSM, g, g, c.Snapshots, unused, alone); err != nil {
+	// guarded is both the log store and the stable store.
+	if err := raft.RecoverCluster(c.raftConfig(log), c.FSM, guarded, guarded, c.Snapshots, unusedTransport, alone); err != nil {
 		return fmt.Errorf("consensus: %w", err)
 	}
 	return nil

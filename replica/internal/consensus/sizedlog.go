@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sort"
 	"sync"
@@ -20,56 +21,43 @@ const entryOverhead = 64
 // committed, and the state on disk contains them.
 type sizedLog struct {
 	store
-	needed func() uint64 // returns the oldest entry that a follower needs
-	grown  chan struct{} // receives a value after each cutStep bytes
+	oldestNeeded func() uint64 // returns the oldest entry that a follower needs
+	grown        chan struct{} // receives a value after each cutStep bytes
 
 	cutting sync.Mutex // held during a cut; lock it before mu
 
-	mu    sync.Mutex
-	base  uint64
-	total []uint64 // total[i] - total[0] is the size of the i entries after base
+	mu     sync.Mutex
+	base   uint64
+	totals []uint64 // running totals: totals[i] - totals[0] is the size of the i entries after base
 }
 
-// newestSnapshot describes the state on disk. Its index is 0 if there is none.
-func newestSnapshot(state raft.SnapshotStore) (*raft.SnapshotMeta, error) {
-	list, err := state.List()
+// newestSnapshot describes the state on disk. It never returns nil: without a state, the index is
+// 0.
+func newestSnapshot(snapshots raft.SnapshotStore) (*raft.SnapshotMeta, error) {
+	list, err := snapshots.List()
 	if err != nil || len(list) == 0 {
 		return &raft.SnapshotMeta{}, err
 	}
 	return list[0], nil
 }
 
-// openSizedLog reads the sizes of the newest entries. It deletes older entries that the state
-// contains, so that a long log does not delay the start: those beyond the given number of bytes,
-// and those that remain from the time before a snapshot.
+// openSizedLog reads the sizes of the newest entries, and deletes the older entries, so that a long
+// log does not delay the start. readNewestSizes decides where the log begins.
 func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, error) {
-	first, err1 := s.FirstIndex()
-	last, err2 := s.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
+	first, last, err := storedRange(s)
+	if err != nil {
 		return nil, err
 	}
-	l := &sizedLog{store: s, grown: make(chan struct{}, 1), base: last, total: []uint64{0}}
-	if last == 0 {
+	l := &sizedLog{store: s, grown: make(chan struct{}, 1), totals: []uint64{0}}
+	if last == 0 { // an empty log continues the state
 		l.base = state.Index
 		return l, nil
 	}
-	var sizes []uint64
-	// Read backwards from the last entry: down to the index of the state in any case, and further
-	// while the entries fit into keep.
-	for bytes := uint64(0); l.base >= first && (l.base >= state.Index || bytes < keep); l.base-- {
-		var e raft.Log
-		err := s.GetLog(l.base, &e)
-		gap := errors.Is(err, raft.ErrLogNotFound) && l.base <= state.Index
-		// This entry and the older ones are left from before a snapshot.
-		if gap || err == nil && e.Index == state.Index && e.Term != state.Term {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("consensus: reading entry %d: %w", l.base, missingIsCorrupt(err))
-		}
-		sizes = append(sizes, sizeOf(&e))
-		bytes += sizeOf(&e)
+	sizes, err := readNewestSizes(s, first, last, state, keep)
+	if err != nil {
+		return nil, err
 	}
+	l.base = last - uint64(len(sizes))
 	for _, size := range slices.Backward(sizes) {
 		l.add(size)
 	}
@@ -79,16 +67,44 @@ func openSizedLog(s store, state *raft.SnapshotMeta, keep uint64) (*sizedLog, er
 	return l, s.DeleteRange(first, l.base)
 }
 
+// readNewestSizes returns the sizes of the entries that the log keeps, the newest first. It reads
+// down to the index of the state in any case, and further while it has fewer than keep bytes. It
+// stops at entries that are left from the time before an installed snapshot.
+func readNewestSizes(s store, first, last uint64, state *raft.SnapshotMeta, keep uint64) (sizes []uint64, err error) {
+	var total uint64
+	for index := last; index >= first; index-- {
+		if index < state.Index && total >= keep {
+			break
+		}
+		var entry raft.Log
+		err := s.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) && index <= state.Index {
+			break // a snapshot has bridged this gap
+		}
+		if err != nil {
+			return nil, fmt.Errorf("consensus: reading entry %d: %w", index, missingIsCorrupt(err))
+		}
+		if entry.Index == state.Index && entry.Term != state.Term {
+			break // a snapshot has replaced this entry and the older ones
+		}
+		sizes = append(sizes, sizeOf(&entry))
+		total += sizeOf(&entry)
+	}
+	return sizes, nil
+}
+
 func sizeOf(e *raft.Log) uint64 { return uint64(len(e.Data)) + entryOverhead }
 
-// add, end and last need mu. end is the total after the last entry.
-func (l *sizedLog) add(size uint64) { l.total = append(l.total, l.end()+size) }
-func (l *sizedLog) end() uint64     { return l.total[len(l.total)-1] }
-func (l *sizedLog) last() uint64    { return l.base + uint64(len(l.total)-1) }
+// The callers of add, lastTotal, last and totalAt must hold mu.
 
-// totalAt returns the total after an entry, or after the nearest one that exists. It needs mu.
+func (l *sizedLog) add(size uint64)   { l.totals = append(l.totals, l.lastTotal()+size) }
+func (l *sizedLog) lastTotal() uint64 { return l.totals[len(l.totals)-1] }
+func (l *sizedLog) last() uint64      { return l.base + uint64(len(l.totals)-1) }
+
+// totalAt returns the running total after an entry, or after the nearest entry that the log has.
 func (l *sizedLog) totalAt(index uint64) uint64 {
-	return l.total[min(max(index, l.base), l.last())-l.base]
+	nearest := min(max(index, l.base), l.last())
+	return l.totals[nearest-l.base]
 }
 
 // bounds returns base and the index of the last entry. They are equal if the log is empty.
@@ -98,25 +114,30 @@ func (l *sizedLog) bounds() (base, last uint64) {
 	return l.base, l.last()
 }
 
-// bytes returns the size of the entries after one index, up to and including another.
-func (l *sizedLog) bytes(after, through uint64) uint64 {
+// bytesBetween returns the size of the entries after one index, up to and including another.
+func (l *sizedLog) bytesBetween(after, through uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.totalAt(max(after, through)) - l.totalAt(after)
 }
 
-// before returns the lowest index after which the log has at most the given bytes.
-func (l *sizedLog) before(bytes uint64) uint64 {
+// bytesAfter returns the size of all entries after an index.
+func (l *sizedLog) bytesAfter(index uint64) uint64 { return l.bytesBetween(index, math.MaxUint64) }
+
+// indexBeforeNewest returns the lowest index after which the log has at most size bytes.
+func (l *sizedLog) indexBeforeNewest(size uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.base + uint64(sort.Search(len(l.total), func(i int) bool { return l.end()-l.total[i] <= bytes }))
+	restFits := func(i int) bool { return l.lastTotal()-l.totals[i] <= size }
+	return l.base + uint64(sort.Search(len(l.totals), restFits))
 }
 
 // IsMonotonic returns false, because raft would otherwise delete the whole log after a snapshot,
 // and continue to believe in its last entry. See Raft.cutAtSnapshot.
 func (l *sizedLog) IsMonotonic() bool { return false }
 
-// GetLog implements raft.LogStore. The WAL would still return deleted entries of its last segment.
+// GetLog implements raft.LogStore. It checks the index itself, because the WAL would still return
+// deleted entries of its last segment.
 func (l *sizedLog) GetLog(index uint64, e *raft.Log) error {
 	if base, _ := l.bounds(); index <= base {
 		return raft.ErrLogNotFound
@@ -137,11 +158,11 @@ func (l *sizedLog) StoreLogs(logs []*raft.Log) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	before := l.end()
+	totalBefore := l.lastTotal()
 	for _, e := range logs {
 		l.add(sizeOf(e))
 	}
-	if l.end()/cutStep != before/cutStep {
+	if crossedStep := l.lastTotal()/cutStep != totalBefore/cutStep; crossedStep {
 		select {
 		case l.grown <- struct{}{}:
 		default:
@@ -151,11 +172,11 @@ func (l *sizedLog) StoreLogs(logs []*raft.Log) error {
 }
 
 // DeleteRange implements raft.LogStore. raft deletes the end of the log after a conflict, and old
-// entries after a snapshot. Of these, DeleteRange keeps those that a follower needs.
+// entries after a snapshot. DeleteRange keeps the old entries that a follower needs.
 func (l *sizedLog) DeleteRange(from, to uint64) error {
 	base, last := l.bounds()
 	if to <= base || to < last { // old entries, and not the end of the log
-		return l.cut(min(to, l.needed()-1))
+		return l.cut(min(to, l.oldestNeeded()-1))
 	}
 	l.cutting.Lock()
 	defer l.cutting.Unlock()
@@ -164,7 +185,8 @@ func (l *sizedLog) DeleteRange(from, to uint64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.total = l.total[:max(from-1, l.base)-l.base+1]
+	newLast := max(from-1, l.base)
+	l.totals = l.totals[:newLast-l.base+1]
 	return nil
 }
 
@@ -176,10 +198,11 @@ func (l *sizedLog) cut(through uint64) error {
 	l.mu.Lock()
 	from, to := l.base+1, min(through, l.last())
 	if through > l.base {
-		l.total, l.base = l.total[to-l.base:], through
+		l.totals = l.totals[to-l.base:]
+		l.base = through
 	}
 	l.mu.Unlock()
-	if from > to {
+	if from > to { // the store has none of these entries
 		return nil
 	}
 	return l.store.DeleteRange(from, to)

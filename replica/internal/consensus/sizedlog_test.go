@@ -26,7 +26,7 @@ func TestSizedLogKnowsItsBytes(t *testing.T) {
 			var err error
 			l, err = openSizedLog(s, state, rapid.Uint64Range(0, 5000).Draw(t, "keep"))
 			must(err)
-			l.needed = func() uint64 { return needed }
+			l.oldestNeeded = func() uint64 { return needed }
 		}
 		restart(t)
 		t.Repeat(map[string]func(*rapid.T){
@@ -68,8 +68,8 @@ func TestSizedLogKnowsItsBytes(t *testing.T) {
 						continue
 					}
 					bytes += sizeOf(&e)
-					if l.bytes(i-1, last) != bytes || l.before(bytes) != i-1 || l.before(bytes-1) != i {
-						t.Fatalf("from entry %d on: %d bytes, want %d; they follow entry %d", i, l.bytes(i-1, last), bytes, l.before(bytes))
+					if l.bytesBetween(i-1, last) != bytes || l.indexBeforeNewest(bytes) != i-1 || l.indexBeforeNewest(bytes-1) != i {
+						t.Fatalf("from entry %d on: %d bytes, want %d; they follow entry %d", i, l.bytesBetween(i-1, last), bytes, l.indexBeforeNewest(bytes))
 					}
 				}
 			},

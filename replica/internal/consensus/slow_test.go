@@ -111,7 +111,7 @@ func TestSlowDiskStoresLargeEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMemory()
 		m.write = func() error { time.Sleep(2 * StallLimit); return nil }
-		g := newGuard(m, StallLimit)
+		g := newGuardedStore(m, StallLimit)
 		if err := g.StoreLogs(entriesOfSize(1, 5, 2<<20)); err != nil {
 			t.Errorf("large entries: %v", err)
 		}
@@ -147,7 +147,7 @@ func (s *slowDeletions) DeleteRange(from, to uint64) error {
 
 func TestSlowDeletionIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGuard(&slowDeletions{first: 1, last: 18432, writing: make(chan struct{}, 1)}, StallLimit)
+		g := newGuardedStore(&slowDeletions{first: 1, last: 18432, writing: make(chan struct{}, 1)}, StallLimit)
 		deleted := make(chan error)
 		go func() { deleted <- g.DeleteRange(1, 8192) }()
 		synctest.Wait()

@@ -14,29 +14,30 @@ var (
 	voteKey        = []byte("LastVoteCand")
 )
 
-// installedReporter is a snapshot store that can report whether the state comes from a snapshot
+// installedReporter is a snapshot store that can report whether the state comes from a snapshot,
 // and no entry was applied since. Only then can the log end before the state does.
 type installedReporter interface{ Installed() bool }
 
-// loggedReporter is a snapshot store that can know an applied entry after the end of the state.
+// loggedReporter is a snapshot store that knows the index of an applied entry, which the state on
+// disk may not contain yet. If the state lacks that entry, the log must have it. Logged returns 0
+// if no such index is known.
 type loggedReporter interface{ Logged() uint64 }
 
 // prepareStart repairs the log after a crash, so that raft can start. It returns ErrCorrupt if the
 // log and the state do not fit together.
-func prepareStart(g *guard, state raft.SnapshotStore) error {
-	index, outdated, err := compareLog(g, state)
+func prepareStart(g *guardedStore, snapshots raft.SnapshotStore) error {
+	stateIndex, outdated, err := compareLog(g, snapshots)
 	if err != nil {
 		return err
 	}
-	first, err1 := g.FirstIndex()
-	last, err2 := g.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
+	first, last, err := storedRange(g)
+	if err != nil {
 		return err
 	}
 	if outdated {
 		return g.DeleteRange(first, last)
 	}
-	if index == 0 && last == 0 {
+	if stateIndex == 0 && last == 0 { // neither a state nor a log
 		return resetTerm(g)
 	}
 	return nil
@@ -45,43 +46,45 @@ func prepareStart(g *guard, state raft.SnapshotStore) error {
 // compareLog checks that no entry is missing between the state and the log. It returns the index
 // of the last entry in the state, and whether the whole log is outdated. That happens if a node
 // dies while it installs a snapshot: its log then ends before the state does.
-func compareLog(g *guard, state raft.SnapshotStore) (index uint64, outdated bool, err error) {
-	list, err := state.List()
+func compareLog(g *guardedStore, snapshots raft.SnapshotStore) (stateIndex uint64, outdated bool, err error) {
+	state, err := newestSnapshot(snapshots)
 	if err != nil {
 		return 0, false, err
 	}
-	if len(list) > 0 {
-		index = list[0].Index
-	}
-	first, err1 := g.FirstIndex()
-	last, err2 := g.LastIndex()
-	if err := errors.Join(err1, err2); err != nil {
+	stateIndex = state.Index
+	first, last, err := storedRange(g)
+	if err != nil {
 		return 0, false, err
 	}
-	if first > index+1 {
-		return 0, false, fmt.Errorf("%w: entries are missing: the log begins with entry %d, but the state ends with entry %d", ErrCorrupt, first, index)
+	if first > stateIndex+1 {
+		return 0, false, fmt.Errorf("%w: entries are missing: the log begins with entry %d, but the state ends with entry %d", ErrCorrupt, first, stateIndex)
 	}
-	if s, ok := state.(loggedReporter); ok && s.Logged() > max(index, last) {
+	if s, ok := snapshots.(loggedReporter); ok && s.Logged() > max(stateIndex, last) {
 		return 0, false, fmt.Errorf("%w: entries are missing: the log ends with entry %d, but the node has applied entry %d", ErrCorrupt, last, s.Logged())
 	}
-	if last >= index {
-		return index, false, nil
+	if last >= stateIndex {
+		return stateIndex, false, nil
 	}
-	if s, ok := state.(installedReporter); !ok || !s.Installed() {
-		return 0, false, fmt.Errorf("%w: entries are missing: the log ends with entry %d, but the state contains entry %d", ErrCorrupt, last, index)
+	// The log ends before the state does, which only an installed snapshot explains.
+	if s, ok := snapshots.(installedReporter); !ok || !s.Installed() {
+		return 0, false, fmt.Errorf("%w: entries are missing: the log ends with entry %d, but the state contains entry %d", ErrCorrupt, last, stateIndex)
 	}
-	return index, last > 0, nil
+	outdated = last > 0 // an empty log has nothing to delete
+	return stateIndex, outdated, nil
 }
 
 // resetTerm sets the term of a node without entries to 0, unless the node has voted. A node that
 // died while it founded a cluster can have a term and nothing else, and raft refuses to found a
 // cluster on a node that has a term. The change is safe: other nodes cannot depend on the term of
 // a node that has neither voted nor stored an entry.
-func resetTerm(g *guard) error {
-	term, err1 := g.GetUint64(currentTermKey)
-	voted, err2 := g.GetUint64(voteTermKey)
-	if err := errors.Join(err1, err2); err != nil || term == 0 || voted > 0 {
+func resetTerm(g *guardedStore) error {
+	term, termErr := g.GetUint64(currentTermKey)
+	voteTerm, voteErr := g.GetUint64(voteTermKey)
+	if err := errors.Join(termErr, voteErr); err != nil {
 		return err
+	}
+	if hasVoted := voteTerm > 0; term == 0 || hasVoted {
+		return nil
 	}
 	return g.SetUint64(currentTermKey, 0)
 }

@@ -9,19 +9,20 @@ import (
 	"farm/internal/base/failpoint"
 )
 
-// tracker is the state machine that raft calls. It counts entries after Config.FSM has applied
-// them. raft's own AppliedIndex counts them before.
-type tracker struct {
+// trackingFSM wraps Config.FSM, and records the index of an entry after Config.FSM has applied it.
+// raft's own AppliedIndex advances before that.
+type trackingFSM struct {
 	raft.BatchingFSM
-	node               string             // ID of this node
+	node               string             // ID of this node, for the failpoint
 	snapshots          raft.SnapshotStore // snapshots of the same state machine
 	applied            atomic.Uint64      // index of the last applied command or configuration
-	configurationIndex atomic.Uint64      // index of the last applied configuration
-	recheck            func()             // called after each batch
-	restored           func() error       // called after a snapshot was installed
+	configurationIndex atomic.Uint64      // index of the last applied configuration; see Raft.Promote
+	recheck            func()             // called after each batch, to wake the read barriers
+	onRestore          func() error       // called after a snapshot was installed
 }
 
-func (t *tracker) ApplyBatch(logs []*raft.Log) []any {
+// ApplyBatch implements raft.BatchingFSM.
+func (t *trackingFSM) ApplyBatch(logs []*raft.Log) []any {
 	failpoint.At("log.before-apply", t.node)
 	responses := t.BatchingFSM.ApplyBatch(logs)
 	for _, l := range logs {
@@ -37,19 +38,20 @@ func (t *tracker) ApplyBatch(logs []*raft.Log) []any {
 }
 
 // Restore implements raft.FSM.
-func (t *tracker) Restore(from io.ReadCloser) error {
+func (t *trackingFSM) Restore(from io.ReadCloser) error {
 	if err := t.BatchingFSM.Restore(from); err != nil {
 		return err
 	}
 	t.readConfigurationIndex()
-	return t.restored()
+	return t.onRestore()
 }
 
 // readConfigurationIndex reads the index of the last configuration from the newest snapshot.
-func (t *tracker) readConfigurationIndex() {
+func (t *trackingFSM) readConfigurationIndex() {
 	if list, err := t.snapshots.List(); err == nil && len(list) > 0 {
 		t.configurationIndex.Store(list[0].ConfigurationIndex)
 	}
 }
 
-func (t *tracker) Apply(l *raft.Log) any { return t.ApplyBatch([]*raft.Log{l})[0] }
+// Apply implements raft.FSM.
+func (t *trackingFSM) Apply(l *raft.Log) any { return t.ApplyBatch([]*raft.Log{l})[0] }

@@ -14,14 +14,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-func newTestTransport(t *testing.T) *acks {
+func newTestTransport(t *testing.T) *ackTransport {
 	t.Helper()
-	n, err := newTransport("127.0.0.1:0", "", nil, &moved{}, hclog.NewNullLogger())
+	n, err := newTransport("127.0.0.1:0", "", nil, &movedMembers{}, hclog.NewNullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = n.Close() })
-	return &acks{transport: n, address: n.LocalAddr() + "|the.api:1", recheck: func() {}, peers: map[raft.ServerID]ack{}}
+	return &ackTransport{transport: n, address: n.LocalAddr() + "|the.api:1", recheck: func() {}, newestAck: map[raft.ServerID]ack{}}
 }
 
 // raft's main loop must receive heartbeats like all other messages.
@@ -53,7 +53,7 @@ func TestStreamClosesItsConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newStream(l, "", &moved{}, hclog.NewNullLogger())
+	s := newStream(l, "", &movedMembers{}, hclog.NewNullLogger())
 	out, err := s.Dial(raft.ServerAddress(l.Addr().String()+"|ignored:9"), time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -71,8 +71,8 @@ func TestStreamClosesItsConnections(t *testing.T) {
 		}
 		_ = c.Close()
 	}
-	if len(s.conns) != 0 || s.inbound != 0 {
-		t.Errorf("%d connections are remembered, %d inbound", len(s.conns), s.inbound)
+	if len(s.conns) != 0 || s.inboundCount != 0 {
+		t.Errorf("%d connections are remembered, %d inbound", len(s.conns), s.inboundCount)
 	}
 	if _, err := s.Dial(raft.ServerAddress(l.Addr().String()), time.Second); err == nil {
 		t.Error("Dial after Close")
@@ -84,9 +84,9 @@ func TestStreamRefusesTooManyConnections(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := newStream(l, "", &moved{}, hclog.NewNullLogger())
+	s := newStream(l, "", &movedMembers{}, hclog.NewNullLogger())
 	defer s.Close()
-	s.inbound = s.maxInbound - 1
+	s.inboundCount = s.maxInbound - 1
 	accepted := make(chan net.Conn, 2)
 	go func() {
 		for {

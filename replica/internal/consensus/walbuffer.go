@@ -11,25 +11,25 @@ import (
 // maxPassedBuffer is the size of the largest write buffer that is passed on to the next segment.
 const maxPassedBuffer = 8 << 20
 
-// leanFiler creates the segments of raft-wal, and moves the write buffer of a full one to the next.
-// raft-wal keeps that buffer as long as the segment, and after large entries the buffer has a good
-// part of the segment's size. The memory of a node would then grow with its log, which grows with
-// its state.
-type leanFiler struct {
+// reusingFiler creates the segments of raft-wal, and moves the write buffer of a full segment to
+// the next segment. raft-wal would keep that buffer as long as the segment exists, and after large
+// entries the buffer has a good part of the segment's size. The memory of a node would then grow
+// with its log, which grows with its state.
+type reusingFiler struct {
 	types.SegmentFiler
-	newest types.SegmentWriter
+	newest types.SegmentWriter // the segment that Create returned last, or nil
 }
 
-func newLeanFiler(dir string) *leanFiler {
-	return &leanFiler{SegmentFiler: segment.NewFiler(dir, walfs.New())}
+func newReusingFiler(dir string) *reusingFiler {
+	return &reusingFiler{SegmentFiler: segment.NewFiler(dir, walfs.New())}
 }
 
 // Create implements types.SegmentFiler. raft-wal calls it with the lock that also guards the
 // writes.
-func (f *leanFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+func (f *reusingFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	var spare []byte
 	if f.newest != nil {
-		if sealed, _, _ := f.newest.Sealed(); sealed { // it returns no errors
+		if sealed, _, _ := f.newest.Sealed(); sealed { // a sealed segment is full; Sealed never fails
 			spare = takeBuffer(f.newest)
 		}
 	}
@@ -45,7 +45,8 @@ func (f *leanFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) 
 	return w, nil
 }
 
-// takeBuffer removes the buffer from a segment, and returns it. The buffer is empty between writes.
+// takeBuffer removes the buffer from a segment, and returns it. It takes only an empty buffer,
+// which is the normal state between writes.
 func takeBuffer(w types.SegmentWriter) (taken []byte) {
 	if buffer := bufferOf(w); len(*buffer) == 0 {
 		taken, *buffer = *buffer, nil

@@ -11,20 +11,21 @@ import (
 	"farm/internal/base/memory"
 )
 
-// leanCodec is raft-wal's own codec, but encodes into borrowed memory. raft-wal passes a new buffer
-// for each entry, and copies its content before StoreLogs returns. So the memory can be reused
-// after each call.
-type leanCodec struct {
+// scratchCodec is raft-wal's own codec, but encodes into reused memory. raft-wal passes Encode a
+// new, empty buffer for each entry, and copies its content before StoreLogs returns. So Encode
+// backs the buffer with scratch memory, and walStore.StoreLogs releases that memory after each
+// call.
+type scratchCodec struct {
 	raftwal.BinaryCodec
 
-	storing sync.Mutex // held during StoreLogs
+	storing sync.Mutex // held during walStore.StoreLogs; guards space
 	space   memory.Scratch
 }
 
 // Encode implements raftwal.Codec.
-func (c *leanCodec) Encode(l *raft.Log, w io.Writer) error {
+func (c *scratchCodec) Encode(l *raft.Log, w io.Writer) error {
 	if b, ok := w.(*bytes.Buffer); ok && b.Len() == 0 {
-		// Make the empty buffer use the borrowed memory.
+		// Make the empty buffer use the scratch memory.
 		*b = *bytes.NewBuffer(c.space.Take(len(l.Data) + len(l.Extensions) + entryOverhead))
 	}
 	return c.BinaryCodec.Encode(l, w)

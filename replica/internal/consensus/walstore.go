@@ -22,11 +22,12 @@ import (
 type walStore struct {
 	*raftwal.WAL
 	meta    *metadb.BoltMetaDB
-	codec   *leanCodec
+	codec   *scratchCodec
 	dir     string
 	trimmed map[string]bool // segments whose unused space has been freed
 }
 
+// openWAL checks and repairs the WAL in dir, and opens it. It creates a missing WAL.
 func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	if err := disk.MkdirAllSynced(dir); err != nil {
 		return nil, err
@@ -42,15 +43,15 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	if err := repairTail(dir, meta, segmentSize); err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
-	// raft-wal syncs the name of a new segment together with its first entries, but not if the WAL
-	// was closed and opened again before.
+	// raft-wal syncs the name of a new segment together with its first entries. It omits that if
+	// the WAL is closed and opened again in between, so sync the names now.
 	if err := disk.SyncFolder(dir); err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
 	w, err := raftwal.Open(dir,
 		raftwal.WithMetaStore(meta),
 		raftwal.WithSegmentSize(segmentSize),
-		raftwal.WithSegmentFiler(newLeanFiler(dir)),
+		raftwal.WithSegmentFiler(newReusingFiler(dir)),
 		raftwal.WithLogger(log))
 	if errors.Is(err, raftwal.ErrCorrupt) {
 		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -58,8 +59,8 @@ func openWAL(dir string, segmentSize int, log hclog.Logger) (store, error) {
 	if err != nil {
 		return nil, errors.Join(err, meta.Close())
 	}
-	s := walStore{w, meta, &leanCodec{}, dir, map[string]bool{}}
-	// Set the codec only now, because Open refuses one with the ID of a built-in format.
+	s := walStore{WAL: w, meta: meta, codec: &scratchCodec{}, dir: dir, trimmed: map[string]bool{}}
+	// Set the codec only now, because Open refuses a codec with the ID of a built-in format.
 	raftwal.WithCodec(s.codec)(w)
 	if err := s.trim(); err != nil {
 		return nil, errors.Join(err, s.Close())
@@ -77,9 +78,9 @@ func (s walStore) GetLog(index uint64, l *raft.Log) (err error) {
 	}()
 	err = s.WAL.GetLog(index, l)
 	if errors.Is(err, os.ErrClosed) {
-		// A reader holds only its own version of raft-wal's list of segments. A cut of a later
-		// version can therefore close the segment during the read. The log is sound, and the
-		// present list shows whether the entry is gone or replaced.
+		// A reader holds only its own version of raft-wal's list of segments. A deletion
+		// can therefore close the segment during the read. The log is sound, and a second read,
+		// with the present list, shows whether the entry is gone or replaced.
 		return s.WAL.GetLog(index, l)
 	}
 	return err
@@ -94,9 +95,11 @@ func (s walStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	// Only a deletion at the end of the log needs a trim.
-	if err := s.WAL.DeleteRange(from, to); err != nil || to < last {
+	if err := s.WAL.DeleteRange(from, to); err != nil {
 		return err
+	}
+	if to < last { // only a deletion at the end of the log ends a segment early
+		return nil
 	}
 	return s.trim()
 }
@@ -104,14 +107,14 @@ func (s walStore) DeleteRange(from, to uint64) error {
 // trim frees the unused space of all segments except the last one, which is still written. The
 // names of the segments are in the order of the log.
 func (s walStore) trim() error {
-	segments, err := fs.Glob(os.DirFS(s.dir), "*.wal") // the folder's own name is no pattern
+	segments, err := fs.Glob(os.DirFS(s.dir), "*.wal") // filepath.Glob would treat s.dir as a pattern too
 	if err != nil || len(segments) == 0 {
 		return err
 	}
-	there := map[string]bool{}
+	exists := map[string]bool{}
 	for _, name := range segments[:len(segments)-1] {
 		path := filepath.Join(s.dir, name)
-		there[path] = true
+		exists[path] = true
 		if s.trimmed[path] {
 			continue
 		}
@@ -120,7 +123,8 @@ func (s walStore) trim() error {
 		}
 		s.trimmed[path] = true
 	}
-	maps.DeleteFunc(s.trimmed, func(path string, _ bool) bool { return !there[path] })
+	// Forget the segments that raft-wal has deleted.
+	maps.DeleteFunc(s.trimmed, func(path string, _ bool) bool { return !exists[path] })
 	return nil
 }
 

@@ -36,7 +36,7 @@ func (s slowSegment) GetLog(index uint64) (*types.PooledBuffer, error) {
 
 func TestSlowReadDuringACutFindsNoDamage(t *testing.T) {
 	dir := t.TempDir()
-	filer, meta := &slowFiler{SegmentFiler: newLeanFiler(dir)}, &metadb.BoltMetaDB{}
+	filer, meta := &slowFiler{SegmentFiler: newReusingFiler(dir)}, &metadb.BoltMetaDB{}
 	w, err := raftwal.Open(dir, raftwal.WithMetaStore(meta), raftwal.WithSegmentSize(1<<20), raftwal.WithSegmentFiler(filer))
 	if err != nil {
 		t.Fatal(err)

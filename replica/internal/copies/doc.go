@@ -2,6 +2,9 @@
 // carry only their hashes. The package never decides which chunks the farm needs: that is in the
 // state.
 //
+// Each node has one [Keeper], which keeper.go starts. A chunk is "lacking" on a node if the state
+// expects a file for it, but the node has no intact file. It is "lost" if no node has such a file.
+//
 // # Invariants
 //
 //  1. Before the leader proposes a chunk, a majority of the voters has its file on disk

@@ -20,6 +20,10 @@ import (
 	"farm/replica/internal/peers"
 )
 
+// A node gets the chunks that it lacks from the other members, in two ways. Read fetches one chunk
+// for a caller that needs it now, and does not store it. repair runs in the background, and stores
+// the chunks that the inventory lists as lacking.
+
 const (
 	// fetchDelay is the time for which a node expects that a new chunk is still on its way from the
 	// leader.
@@ -35,34 +39,35 @@ const (
 // Read returns a chunk that is stored in a file, from another node if necessary. It returns nil if
 // no member has it. The error is errs.ErrUnreachable. Read implements fsm.ChunkKeeper.
 func (k *Keeper) Read(ctx context.Context, h chunk.Hash) ([]byte, error) {
-	b, shortage := k.readOwn(h)
+	b, localErr := k.readLocal(h)
 	if b != nil {
 		return b, nil
 	}
-	found, _, err := k.fetch(ctx, []chunk.Hash{h})
+	found, _, fetchErr := k.fetch(ctx, []chunk.Hash{h})
 	if len(found) == 0 {
-		return nil, cmp.Or(shortage, err)
+		return nil, cmp.Or(localErr, fetchErr)
 	}
 	return found[0].Bytes, nil
 }
 
-// readOwn returns a chunk from the file of this node. If that fails, it records the chunk for the
-// inventory and returns nil. The error is errs.ErrUnreachable if the node is short of file
-// descriptors or memory, because the file can then be intact.
-func (k *Keeper) readOwn(h chunk.Hash) ([]byte, error) {
+// readLocal returns a chunk from the file of this node. If the file is missing or damaged, it asks
+// the inventory to examine the chunk, and returns nil without an error. The error is
+// errs.ErrUnreachable if the node is short of file descriptors or memory, because the file can then
+// be intact.
+func (k *Keeper) readLocal(h chunk.Hash) ([]byte, error) {
 	b, err := k.readFile(h, k.dir.ReadWithChecksum)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) {
 		return nil, fmt.Errorf("%w, or cannot read it now: %w", errs.ErrUnreachable, err)
 	}
 	if err != nil {
-		k.inventory.hint(true, h) // true: the file may be damaged
+		k.inventory.hintDamage(h)
 	}
 	return b, nil
 }
 
-// readFile reads the file of a chunk, and marks it if it is damaged. A local farm lives for only
-// one command, so the inventory alone would forget the damage before the user can send the data
-// again.
+// readFile reads the file of a chunk with the given method of chunkdir.Dir, and leaves a mark on
+// disk if the file is damaged. A local farm can live for only one command, so the inventory alone
+// would forget the damage before the user can send the data again.
 func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) ([]byte, error) {
 	b, err := read(h)
 	if errors.Is(err, chunkdir.ErrDamaged) {
@@ -73,128 +78,140 @@ func (k *Keeper) readFile(h chunk.Hash, read func(chunk.Hash) ([]byte, error)) (
 
 // fetch asks the other members for chunks, and returns those that it got and the missing ones. If
 // some are missing and a member did not answer, the error is errs.ErrUnreachable.
-func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.Chunk, rest []chunk.Hash, err error) {
-	rest = slices.Clone(hashes)
-	for _, s := range k.sources() {
-		got := map[chunk.Hash]bool{}
-		failure := k.fetchFrom(ctx, s, rest, func(h chunk.Hash, b []byte) {
-			got[h] = true
+func (k *Keeper) fetch(ctx context.Context, hashes []chunk.Hash) (found []chunk.Chunk, missing []chunk.Hash, err error) {
+	missing = slices.Clone(hashes)
+	for _, member := range k.otherMembers() {
+		received := map[chunk.Hash]bool{}
+		memberErr := k.fetchFrom(ctx, member, missing, func(h chunk.Hash, b []byte) {
+			received[h] = true
 			found = append(found, chunk.Chunk{Hash: h, Bytes: b})
 		})
-		if failure != nil {
-			err = fmt.Errorf("%w, and node %s did not send it: %s", errs.ErrUnreachable, s.ID, errs.Reason(failure))
+		if memberErr != nil {
+			err = fmt.Errorf("%w, and node %s did not send it: %s", errs.ErrUnreachable, member.ID, errs.Reason(memberErr))
 		}
-		if len(got) > 0 {
-			k.source.Store(s.ID)
+		if len(received) > 0 {
+			k.lastSource.Store(member.ID)
 		}
-		rest = slices.DeleteFunc(rest, func(h chunk.Hash) bool { return got[h] })
-		if len(rest) == 0 {
+		missing = slices.DeleteFunc(missing, func(h chunk.Hash) bool { return received[h] })
+		if len(missing) == 0 {
 			return found, nil, nil
 		}
 	}
-	return found, rest, err
+	return found, missing, err
 }
 
-// sources returns the other members. The one that has last sent a chunk comes first, and otherwise
-// the leader comes last, because it sends the most.
-func (k *Keeper) sources() []logtypes.Server {
-	list := slices.DeleteFunc(k.store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == k.store.ID })
+// otherMembers returns the other members, in the order in which to ask them for chunks. The member
+// that has last sent a chunk comes first. Otherwise the leader comes last, because it already sends
+// the most data.
+func (k *Keeper) otherMembers() []logtypes.Server {
+	members := slices.DeleteFunc(k.store.Raft.Servers(), func(s logtypes.Server) bool { return s.ID == k.store.ID })
 	leader, _, _ := k.store.Raft.Leader()
-	if i := slices.IndexFunc(list, func(s logtypes.Server) bool { return s.ID == leader }); i >= 0 {
-		list[len(list)-1], list[i] = list[i], list[len(list)-1]
+	if i := indexOfMember(members, leader); i >= 0 {
+		last := len(members) - 1
+		members[last], members[i] = members[i], members[last]
 	}
-	last, _ := k.source.Load().(string)
-	if i := slices.IndexFunc(list, func(s logtypes.Server) bool { return s.ID == last }); i > 0 {
-		list[0], list[i] = list[i], list[0]
+	lastSource, _ := k.lastSource.Load().(string)
+	if i := indexOfMember(members, lastSource); i > 0 {
+		members[0], members[i] = members[i], members[0]
 	}
-	return list
+	return members
+}
+
+// indexOfMember returns the position of the member with an ID, or -1.
+func indexOfMember(members []logtypes.Server, id string) int {
+	return slices.IndexFunc(members, func(s logtypes.Server) bool { return s.ID == id })
 }
 
 // fetchFrom downloads those of the chunks that a member has, checks their hashes, and passes each
-// one to the callback.
-func (k *Keeper) fetchFrom(ctx context.Context, s logtypes.Server, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-	if _, err := k.peers.Info(ctx, peers.Member(s)); err != nil { // a frozen node would cost the whole time of a transfer
+// one to onChunk.
+func (k *Keeper) fetchFrom(ctx context.Context, member logtypes.Server, hashes []chunk.Hash, onChunk func(chunk.Hash, []byte)) error {
+	// Begin with a quick call, because a frozen node would cost the whole timeout of a transfer.
+	if _, err := k.peers.Info(ctx, peers.Member(member)); err != nil {
 		return err
 	}
-	conn, err := k.bulk.Conn(peers.Member(s))
+	conn, err := k.bulk.Conn(peers.Member(member))
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferTime+slowlink.Allowance(k.sizeOf(hashes)+memberWindow))
+	// Uploads of up to memberWindow bytes can share the link.
+	ctx, cancel := context.WithTimeout(ctx, transferTime+slowlink.Allowance(k.totalSize(hashes)+memberWindow))
 	defer cancel()
-	return transfer.DownloadWith(ctx, api.NewCopiesClient(conn).Fetch, hashes, have)
+	return transfer.DownloadWith(ctx, api.NewCopiesClient(conn).Fetch, hashes, onChunk)
 }
 
-// sizeOf returns the total size of some chunks that the state has in files.
-func (k *Keeper) sizeOf(hashes []chunk.Hash) (total int) {
+// totalSize returns the total size of some chunks that the state has in files.
+func (k *Keeper) totalSize(hashes []chunk.Hash) (total int) {
 	for _, size := range k.fileSizes(hashes) {
 		total += int(size)
 	}
 	return total
 }
 
-// repair gets the chunks that this node lacks, for at most about repairTime.
+// repair gets the chunks that this node lacks, for at most about repairTime. It returns the last
+// error.
 func (k *Keeper) repair(ctx context.Context) (failure error) {
-	end := time.Now().Add(repairTime)
-	for hashes := range slices.Chunk(k.inventory.due(), chunksPerRepair) {
-		if ctx.Err() != nil || time.Now().After(end) {
+	deadline := time.Now().Add(repairTime)
+	for hashes := range slices.Chunk(k.inventory.dueForFetch(), chunksPerRepair) {
+		if ctx.Err() != nil || time.Now().After(deadline) {
 			break
 		}
-		lost, err := k.repairSome(ctx, hashes)
+		notFound, err := k.repairBatch(ctx, hashes)
 		if err != nil {
 			failure = err
 		}
-		k.inventory.postpone(hashes, lost)
+		k.inventory.recordFetchAttempt(hashes, notFound)
 	}
 	return failure
 }
 
-// repairSome stores chunks from other nodes, and returns those that it has not found.
-func (k *Keeper) repairSome(ctx context.Context, hashes []chunk.Hash) (lost []chunk.Hash, err error) {
+// repairBatch stores chunks from other nodes, and returns those that it has not found.
+func (k *Keeper) repairBatch(ctx context.Context, hashes []chunk.Hash) (notFound []chunk.Hash, err error) {
 	hashes = k.linkFromSiblings(hashes)
 	if len(hashes) == 0 {
 		return nil, nil
 	}
-	if err := k.folder.CheckSpaceForChunks(k.sizeOf(hashes)); err != nil {
+	if err := k.folder.CheckSpaceForChunks(k.totalSize(hashes)); err != nil {
 		return nil, err
 	}
-	found, lost, err := k.fetch(ctx, hashes)
+	found, notFound, err := k.fetch(ctx, hashes)
 	if len(found) == 0 {
-		return lost, err
+		return notFound, err
 	}
 	fetched, size := hashesOf(found)
-	return lost, errors.Join(err, k.write(fetched, size, func() error { return k.dir.Write(found) }))
+	return notFound, errors.Join(err, k.addFiles(fetched, size, func() error { return k.dir.Write(found) }))
 }
 
-// due returns the lacking chunks that the node should try to get now.
-func (v *inventory) due() (hashes []chunk.Hash) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+// dueForFetch returns the lacking chunks that the node should try to get now. It also updates
+// lackingSince.
+func (inv *inventory) dueForFetch() (hashes []chunk.Hash) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	now := time.Now()
-	v.oldest = time.Time{}
-	for h, l := range v.lacking {
-		if v.oldest.IsZero() || l.since.Before(v.oldest) {
-			v.oldest = l.since
+	inv.lackingSince = time.Time{}
+	for h, entry := range inv.lacking {
+		if inv.lackingSince.IsZero() || entry.since.Before(inv.lackingSince) {
+			inv.lackingSince = entry.since
 		}
-		if !l.fetchAt.After(now) {
+		if !entry.fetchAt.After(now) {
 			hashes = append(hashes, h)
 		}
 	}
 	return hashes
 }
 
-// postpone records an attempt to get chunks. Those that have arrived leave the inventory when they
-// are examined.
-func (v *inventory) postpone(hashes, lost []chunk.Hash) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+// recordFetchAttempt records an attempt to get chunks, and delays the next attempt. The chunks that
+// have arrived stay in the inventory until they are examined.
+func (inv *inventory) recordFetchAttempt(hashes, notFound []chunk.Hash) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	for _, h := range hashes {
-		if l, known := v.lacking[h]; known {
-			l.fetchAt, l.sought = time.Now().Add(fetchRetry), slices.Contains(lost, h)
-			v.lacking[h] = l
+		if entry, known := inv.lacking[h]; known {
+			entry.fetchAt = time.Now().Add(fetchRetry)
+			entry.searchFailed = slices.Contains(notFound, h)
+			inv.lacking[h] = entry
 		}
 	}
-	if len(lost) > 0 {
-		background.Signal(v.notFound)
+	if len(notFound) > 0 {
+		background.Signal(inv.searchFailed)
 	}
 }

@@ -15,148 +15,177 @@ import (
 	"farm/scheduler"
 )
 
-// inventory knows which chunks of the state a node lacks. A hint names a chunk whose file should be
-// examined. Anybody can add hints, but only Keeper.examine draws conclusions.
+// inventory knows which chunks of the state a node lacks.
+//
+// Any goroutine can add a hint, which names a chunk whose file should be examined. Only
+// Keeper.takeInventory draws conclusions: it takes the hints, compares their files with the state,
+// and updates lacking. A survey is such a round that examines all chunks and all files.
 type inventory struct {
-	wake     chan struct{}
-	notFound chan struct{} // signals that a search on the other nodes has failed
+	wake         chan struct{} // signals that there are new hints, or that a survey is needed
+	searchFailed chan struct{} // signals that a search on the other nodes has failed
 
-	mu        sync.Mutex
-	hints     map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
-	outdated  bool                // all chunks must be examined
-	examining bool                // hints were taken and are not examined yet
-	doubted   bool                // a waiting hint may change the field lacking, or nothing was examined yet
-	clearing  bool                // hints that had set doubted are being examined
-	checked   uint64              // the field lacking is complete for the log up to this index
-	lacking   map[chunk.Hash]lack
-	digest    chunk.Hash // exclusive or of the keys of lacking
-	oldest    time.Time  // earliest lack.since at the last call of due; zero if there was none
+	mu          sync.Mutex
+	hints       map[chunk.Hash]bool // chunks to examine; true if the file may be damaged
+	needsSurvey bool
+	examining   bool // takeInventory is running
+
+	// Most hints only follow a change of the state. A hint raises a doubt if it suggests that
+	// lacking is wrong: a file may be damaged, or a lacking chunk may have arrived. A new inventory
+	// is in doubt too. AwaitInventory waits until the doubts are resolved.
+	hasDoubt       bool // a doubt waits for takeInventory
+	examiningDoubt bool // the running takeInventory resolves a doubt
+
+	lacking      map[chunk.Hash]lackingChunk
+	checkedIndex uint64     // lacking is complete for the log up to this index
+	digest       chunk.Hash // exclusive or of the keys of lacking, by which nodes compare their sets
+	lackingSince time.Time  // earliest lackingChunk.since at the last call of dueForFetch, or zero
 }
 
-// lack describes a chunk that a node lacks.
-type lack struct {
-	since   time.Time
-	fetchAt time.Time
-	damaged bool // the file exists
-	sought  bool // a search on the other nodes has failed
+// lackingChunk describes a chunk that a node lacks.
+type lackingChunk struct {
+	since        time.Time // when the node noticed that it lacks the chunk
+	fetchAt      time.Time // earliest time for the next attempt to fetch it
+	damaged      bool      // the file exists, but is damaged
+	searchFailed bool      // the last attempt has not found it on the other nodes
 }
 
-// hint asks for chunks to be examined. suspect is true if their files may be damaged.
-func (v *inventory) hint(suspect bool, hashes ...chunk.Hash) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+// hint asks for chunks to be examined.
+func (inv *inventory) hint(hashes ...chunk.Hash) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
 	for _, h := range hashes {
-		v.hints[h] = v.hints[h] || suspect
-		_, lacks := v.lacking[h]
-		v.doubted = v.doubted || suspect || lacks
+		if _, hinted := inv.hints[h]; !hinted {
+			inv.hints[h] = false // no damage is suspected
+		}
+		if _, lacks := inv.lacking[h]; lacks {
+			inv.hasDoubt = true
+		}
 	}
-	background.Signal(v.wake)
+	background.Signal(inv.wake)
+}
+
+// hintDamage asks for a chunk to be examined whose file may be damaged, and must therefore be read.
+func (inv *inventory) hintDamage(h chunk.Hash) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.hints[h] = true
+	inv.hasDoubt = true
+	background.Signal(inv.wake)
 }
 
 // Changed implements fsm.ChunkKeeper. It notes that the state has added or removed a chunk.
-func (k *Keeper) Changed(h chunk.Hash) { k.inventory.hint(false, h) }
+func (k *Keeper) Changed(h chunk.Hash) { k.inventory.hint(h) }
 
 // Replaced implements fsm.ChunkKeeper. It notes that the whole state is new.
 func (k *Keeper) Replaced() {
-	v := &k.inventory
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.outdated = true
-	background.Signal(v.wake)
+	inv := &k.inventory
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.needsSurvey = true
+	background.Signal(inv.wake)
 }
 
-func (v *inventory) hasWork() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.outdated || len(v.hints) > 0 || len(v.lacking) > 0
+func (inv *inventory) hasWork() bool {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return inv.needsSurvey || len(inv.hints) > 0 || len(inv.lacking) > 0
 }
 
-// begin takes the hints.
-func (v *inventory) begin() (hints map[chunk.Hash]bool, outdated bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	hints, outdated = v.hints, v.outdated
-	v.clearing, v.doubted = v.doubted, false
-	v.hints, v.outdated, v.examining = map[chunk.Hash]bool{}, false, true
-	return hints, outdated
+// takeHints begins an examination, and returns its work. finishExamining must follow.
+func (inv *inventory) takeHints() (hints map[chunk.Hash]bool, needsSurvey bool) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	hints, needsSurvey = inv.hints, inv.needsSurvey
+	inv.hints = map[chunk.Hash]bool{}
+	inv.needsSurvey = false
+	inv.examining = true
+	inv.examiningDoubt = inv.hasDoubt
+	inv.hasDoubt = false
+	return hints, needsSurvey
 }
 
-// end records the result of examining the hints that begin returned for an index.
-func (v *inventory) end(index uint64, err error) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.examining, v.clearing = false, false
+// finishExamining ends an examination that has covered the log up to an index. After an error the
+// hints are gone, so a survey must follow.
+func (inv *inventory) finishExamining(index uint64, err error) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	inv.examining, inv.examiningDoubt = false, false
 	if err != nil {
-		v.outdated = true
+		inv.needsSurvey = true
 		return
 	}
-	v.checked = max(v.checked, index)
+	inv.checkedIndex = max(inv.checkedIndex, index)
 }
 
-func (v *inventory) get(h chunk.Hash) lack {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.lacking[h]
+// lookup returns the entry of a lacking chunk, and the zero value for any other chunk.
+func (inv *inventory) lookup(h chunk.Hash) lackingChunk {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return inv.lacking[h]
 }
 
-func (v *inventory) all() []chunk.Hash {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return slices.Collect(maps.Keys(v.lacking))
+func (inv *inventory) lackingHashes() []chunk.Hash {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return slices.Collect(maps.Keys(inv.lacking))
 }
 
-func (v *inventory) add(h chunk.Hash, damaged bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	l, known := v.lacking[h]
+func (inv *inventory) addLacking(h chunk.Hash, damaged bool) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	entry, known := inv.lacking[h]
 	if !known {
-		l = lack{since: time.Now(), fetchAt: time.Now().Add(fetchDelay)}
-		subtle.XORBytes(v.digest[:], v.digest[:], h[:])
+		entry = lackingChunk{since: time.Now(), fetchAt: time.Now().Add(fetchDelay)}
+		subtle.XORBytes(inv.digest[:], inv.digest[:], h[:])
 	}
-	l.damaged = damaged
-	v.lacking[h] = l
+	entry.damaged = damaged
+	inv.lacking[h] = entry
 }
 
-func (v *inventory) remove(h chunk.Hash) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if _, known := v.lacking[h]; !known {
+func (inv *inventory) removeLacking(h chunk.Hash) {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	if _, known := inv.lacking[h]; !known {
 		return
 	}
-	delete(v.lacking, h)
-	subtle.XORBytes(v.digest[:], v.digest[:], h[:])
-	if len(v.lacking) == 0 {
-		// Make a new map, because an empty one keeps its memory.
-		v.lacking, v.oldest = map[chunk.Hash]lack{}, time.Time{}
+	delete(inv.lacking, h)
+	subtle.XORBytes(inv.digest[:], inv.digest[:], h[:])
+	if len(inv.lacking) == 0 {
+		inv.lacking = map[chunk.Hash]lackingChunk{} // an emptied map would keep its memory
+		inv.lackingSince = time.Time{}
 	}
 }
 
 // takeInventory examines the chunks that have hints. If survey is true, it also compares all files
 // with the state.
 func (k *Keeper) takeInventory(ctx context.Context, survey bool) error {
-	index := k.store.FSM.Applied() // all changes up to here have their hints
-	hints, outdated := k.inventory.begin()
-	found := false
-	examine := func(hashes []chunk.Hash) error {
-		for some := range slices.Chunk(hashes, hashesPerView) {
-			found = k.examine(some, hints) || found
+	index := k.store.FSM.Applied() // read before the hints, so that they cover all changes up to index
+	hints, needsSurvey := k.inventory.takeHints()
+	foundNeeded := false
+	examineAll := func(hashes []chunk.Hash) error {
+		for batch := range slices.Chunk(hashes, hashesPerView) {
+			if k.examine(batch, hints) {
+				foundNeeded = true
+			}
 		}
 		return ctx.Err()
 	}
-	err := examine(slices.Collect(maps.Keys(hints)))
-	if survey || outdated {
+	err := examineAll(slices.Collect(maps.Keys(hints)))
+	if survey || needsSurvey {
 		// Examine the chunks that were lacking, those of the state, and those in the folder.
-		err = errors.Join(err, examine(k.inventory.all()), k.store.FSM.EachChunkFile(examine), k.dir.List(examine))
+		err = errors.Join(err, examineAll(k.inventory.lackingHashes()), k.store.FSM.EachChunkFile(examineAll), k.dir.List(examineAll))
 	}
-	if found { // the writer of a file may not have synced its name yet
+	// A file that counts as present must survive a crash, but its writer may not have synced the
+	// folder yet.
+	if foundNeeded {
 		err = errors.Join(err, k.dir.Sync())
 	}
-	k.inventory.end(index, err)
+	k.inventory.finishExamining(index, err)
 	return err
 }
 
-// fileSizes returns the size that the state has for the file of each chunk, or 0. The list is empty
-// if the state is closed.
+// fileSizes returns, for each chunk, the size of the file that the state expects, or 0 if the state
+// expects none. The list is empty if the state is closed.
 func (k *Keeper) fileSizes(hashes []chunk.Hash) (sizes []uint64) {
 	k.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
@@ -166,39 +195,42 @@ func (k *Keeper) fileSizes(hashes []chunk.Hash) (sizes []uint64) {
 	return sizes
 }
 
-// examine compares the files of chunks with the state. It reads the suspects, and trusts the size
-// of other files. It reports whether it has found a file that the state needs.
-func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (found bool) {
-	for i, wanted := range k.fileSizes(hashes) {
+// examine compares the files of chunks with the state, and updates the inventory and the set of
+// unused files. It reads the files of the suspects, and trusts any other file of the right size. It
+// reports whether it has found an intact file that the state needs.
+func (k *Keeper) examine(hashes []chunk.Hash, suspects map[chunk.Hash]bool) (foundNeeded bool) {
+	for i, stateSize := range k.fileSizes(hashes) {
 		h := hashes[i]
 		size, exists := k.dir.Size(h)
-		if wanted == 0 { // the state has no file for this chunk
-			k.inventory.remove(h)
+		if stateSize == 0 { // the state expects no file for this chunk
+			k.inventory.removeLacking(h)
 			if exists {
 				k.unused[h] = struct{}{}
 			}
 			continue
 		}
 		delete(k.unused, h)
-		if exists && k.intact(h, suspects[h] || size != wanted) {
-			k.inventory.remove(h)
-			found = true
+		suspect := suspects[h] || size != stateSize
+		if exists && k.isIntact(h, suspect) {
+			k.inventory.removeLacking(h)
+			foundNeeded = true
 		} else {
-			k.inventory.add(h, exists)
+			damaged := exists
+			k.inventory.addLacking(h, damaged)
 		}
 	}
-	return found
+	return foundNeeded
 }
 
-// intact reports whether an existing file is sound. It reads the file only if that is suspect, or
-// was damaged before.
-func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
-	known := k.inventory.get(h).damaged
-	if !suspect && !known {
+// isIntact reports whether an existing file is undamaged. It reads the file only if the file is
+// suspect, or was damaged before. It logs new damage, and starts a scrub.
+func (k *Keeper) isIntact(h chunk.Hash, suspect bool) bool {
+	wasDamaged := k.inventory.lookup(h).damaged
+	if !suspect && !wasDamaged {
 		return true
 	}
 	_, err := k.readFile(h, k.dir.Read)
-	if err != nil && !known {
+	if err != nil && !wasDamaged {
 		k.log.Warn("the file of a chunk is damaged: this node fetches the chunk from another one", "error", err)
 		background.Signal(k.damageFound)
 		k.lastDamage.Store(new(time.Now()))
@@ -209,37 +241,39 @@ func (k *Keeper) intact(h chunk.Hash, suspect bool) bool {
 // AwaitInventory waits a short time if Report would be out of date: after the start of the node,
 // after a failed read, and while lacking chunks may have arrived.
 func (k *Keeper) AwaitInventory(ctx context.Context) {
-	const limit, pause = 3 * tendPause, 2 * time.Millisecond
+	const limit = 3 * minRoundPause
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for k.inventory.inDoubt() {
-		if !background.Sleep(ctx, pause) {
+		if !background.Sleep(ctx, pollEvery) {
 			return
 		}
 	}
 }
 
-func (v *inventory) inDoubt() bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.doubted || v.clearing
+func (inv *inventory) inDoubt() bool {
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	return inv.hasDoubt || inv.examiningDoubt
 }
 
 // Report describes the chunks that this node lacks.
 func (k *Keeper) Report() *api.CopiesReport {
-	applied, shared := k.store.FSM.Applied(), k.inLocalFarm()
-	v := &k.inventory
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if len(v.hints) == 0 && !v.outdated && !v.examining {
-		v.checked = max(v.checked, applied)
+	applied := k.store.FSM.Applied()
+	shared := k.inLocalFarm()
+	inv := &k.inventory
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	// With nothing to examine, the inventory is complete for all applied entries.
+	if len(inv.hints) == 0 && !inv.needsSurvey && !inv.examining {
+		inv.checkedIndex = max(inv.checkedIndex, applied)
 	}
-	r := &api.CopiesReport{Checked: v.checked, Lacking: uint64(len(v.lacking)), Shared: shared}
-	if r.Lacking > 0 {
-		r.Digest = slices.Clone(v.digest[:])
+	report := &api.CopiesReport{Checked: inv.checkedIndex, Lacking: uint64(len(inv.lacking)), Shared: shared}
+	if report.Lacking > 0 {
+		report.Digest = slices.Clone(inv.digest[:])
 	}
-	if !v.oldest.IsZero() {
-		r.LackingFor = int64(time.Since(v.oldest))
+	if !inv.lackingSince.IsZero() {
+		report.LackingFor = int64(time.Since(inv.lackingSince))
 	}
-	return r
+	return report
 }

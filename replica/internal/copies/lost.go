@@ -1,7 +1,6 @@
 package copies
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,6 +13,10 @@ import (
 	"farm/scheduler"
 )
 
+// A chunk is lost if the state needs it, but no node has an intact file of it. Only a sender can
+// repair that, by sending the same bytes again. This file tells senders which chunks to send again
+// (Absent), and tells people which jobs, tasks and namespaces use a lost chunk: its "users".
+
 const (
 	// maxLostUsers is the number of users of lost chunks that a node names.
 	maxLostUsers = 10
@@ -21,7 +24,7 @@ const (
 	// lostUsersPauseFactor times its duration.
 	lostUsersEvery       = 3 * time.Second
 	lostUsersPauseFactor = 20
-	// quickSearch limits the search for which a status waits.
+	// quickSearch limits the search for which a request for the status of the node waits.
 	quickSearch = 200 * time.Millisecond
 	// distrustTime is the time after finding a damaged file in which Absent reads each file.
 	distrustTime = 10 * time.Minute
@@ -32,48 +35,57 @@ const (
 // just found a damaged file, which is seldom the only one.
 //
 // A leader that cannot write would ask for the same chunks for ever. It returns only the chunks
-// that it has sought in vain.
+// that it has not found on the other nodes either.
 func (k *Keeper) Absent(hashes []chunk.Hash) []chunk.Hash {
-	distrust := k.hasRecentDamage()
-	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool { return k.holds(h, wanted, distrust) })
+	mustRead := k.hasRecentDamage()
+	return k.selectLacking(hashes, func(h chunk.Hash, stateSize uint64) bool { return k.needsNoResend(h, stateSize, mustRead) })
 }
 
-// holds reports whether a sender need not send a chunk again. wanted is the size that the state has
-// for its file. If distrust is true, holds reads the file even if it has that size.
-func (k *Keeper) holds(h chunk.Hash, wanted uint64, distrust bool) bool {
-	known := k.inventory.get(h)
-	if size, _ := k.dir.Size(h); size == wanted && !known.damaged && !distrust {
+// needsNoResend reports whether a sender can omit a chunk. stateSize is the size that the state
+// expects for its file. If mustRead is true, needsNoResend reads the file even if it has that size.
+func (k *Keeper) needsNoResend(h chunk.Hash, stateSize uint64, mustRead bool) bool {
+	entry := k.inventory.lookup(h)
+	if size, _ := k.dir.Size(h); size == stateSize && !entry.damaged && !mustRead {
 		return true
 	}
-	b, _ := k.readOwn(h) // a chunk that is sent needlessly does no harm
+	// Ignore the error, because a chunk that is sent needlessly does no harm.
+	if b, _ := k.readLocal(h); b != nil {
+		return true
+	}
 	// If this leader cannot write, another upload is useless, unless no other node has the chunk
 	// either.
-	return b != nil || (k.unwritable.Load() && !known.sought)
+	return k.unwritable.Load() && !entry.searchFailed
 }
 
 func (k *Keeper) hasRecentDamage() bool {
-	found := k.lastDamage.Load()
-	return found != nil && time.Since(*found) < distrustTime
+	foundAt := k.lastDamage.Load()
+	return foundAt != nil && time.Since(*foundAt) < distrustTime
 }
 
-// ReadOrLost is Read with the error transfer.Lost for a chunk that the farm still needs. Only a
-// leader can tell such a chunk from a removed one, so another node returns nil for both.
+// ReadOrLost is like Read, but returns the error transfer.Lost if no node has a chunk that the farm
+// still needs. Only a leader can tell such a chunk from a removed one, so another node returns nil
+// for both.
 func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 	if b, err := k.Read(ctx, h); b != nil || err != nil || !k.store.Leads() {
 		return b, err
 	}
+	// Only a current state can tell whether the chunk was removed.
 	if err := k.store.Barrier(ctx); err != nil {
 		return nil, fmt.Errorf("%w: %w", errs.ErrUnreachable, err)
 	}
-	// The list has one size, or none if the node stops.
-	needed := func() bool { return cmp.Or(k.fileSizes([]chunk.Hash{h})...) > 0 }
-	if !needed() {
+	if !k.stateExpectsFile(h) {
 		return nil, nil
 	}
-	if b, err := k.Read(ctx, h); b != nil || err != nil || !needed() { // it can have been removed and sent again
+	// Try again, because the chunk can have been removed and sent again since the first read.
+	if b, err := k.Read(ctx, h); b != nil || err != nil || !k.stateExpectsFile(h) {
 		return b, err
 	}
 	return nil, transfer.Lost(h)
+}
+
+func (k *Keeper) stateExpectsFile(h chunk.Hash) bool {
+	sizes := k.fileSizes([]chunk.Hash{h}) // empty if the node stops
+	return len(sizes) > 0 && sizes[0] > 0
 }
 
 // LostUsers names the first jobs, tasks, namespaces and schedules with a chunk that this node
@@ -82,43 +94,46 @@ func (k *Keeper) ReadOrLost(ctx context.Context, h chunk.Hash) ([]byte, error) {
 func (k *Keeper) LostUsers(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, quickSearch)
 	defer cancel()
-	users := k.findUsers(ctx)
-	if earlier, ok := k.lostUsers.Load().([]string); ok && ctx.Err() != nil {
-		return earlier
+	users := k.findLostUsers(ctx)
+	if lastResult, ok := k.lostUsers.Load().([]string); ok && ctx.Err() != nil {
+		return lastResult
 	}
 	return users
 }
 
-// watchLost searches for the users of lost chunks whenever the node has sought such chunks, until
-// ctx ends.
+// watchLost searches for the users of lost chunks whenever the node has failed to fetch a chunk,
+// until ctx ends.
 func (k *Keeper) watchLost(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.inventory.notFound:
+		case <-k.inventory.searchFailed:
 		}
 		begun := time.Now()
-		k.lostUsers.Store(k.findUsers(ctx))
+		k.lostUsers.Store(k.findLostUsers(ctx))
 		background.Sleep(ctx, max(lostUsersEvery, lostUsersPauseFactor*time.Since(begun)))
 	}
 }
 
-// findUsers reads the state some records at a time, so that log entries need not wait long.
-func (k *Keeper) findUsers(ctx context.Context) (users []string) {
-	chunks := map[chunk.Hash]bool{}
-	for _, h := range k.inventory.all() {
-		chunks[h] = true
+// findLostUsers returns the sorted names of at most maxLostUsers users of lacking chunks, and
+// "others" if there are more. It reads the state some records at a time, so that log entries need
+// not wait long.
+func (k *Keeper) findLostUsers(ctx context.Context) (users []string) {
+	lacking := map[chunk.Hash]bool{}
+	for _, h := range k.inventory.lackingHashes() {
+		lacking[h] = true
 	}
-	for from := ""; ctx.Err() == nil; {
+	cursor := "" // empty at the beginning and at the end of the state
+	for ctx.Err() == nil {
 		k.store.FSM.View(func(s *scheduler.State) {
 			var more []string
-			more, from = s.ChunkUsers(chunks, from)
+			more, cursor = s.ChunkUsers(lacking, cursor)
 			users = append(users, more...)
 		})
 		slices.Sort(users)
 		users = slices.Compact(users)
-		if from == "" || len(users) > maxLostUsers {
+		if cursor == "" || len(users) > maxLostUsers {
 			break
 		}
 	}
@@ -128,13 +143,13 @@ func (k *Keeper) findUsers(ctx context.Context) (users []string) {
 	return users
 }
 
-// HasLosses reports whether the node lacks a chunk that it has sought on the other nodes in vain.
+// HasLosses reports whether the node lacks a chunk that it has not found on the other nodes either.
 func (k *Keeper) HasLosses() bool {
-	v := &k.inventory
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	for _, l := range v.lacking {
-		if l.sought {
+	inv := &k.inventory
+	inv.mu.Lock()
+	defer inv.mu.Unlock()
+	for _, entry := range inv.lacking {
+		if entry.searchFailed {
 			return true
 		}
 	}

@@ -10,59 +10,69 @@ import (
 	"farm/internal/chunk"
 )
 
-// checkedTime is the longest time for which a node trusts an unchanged file that it has read for an
-// offer. Long uploads and the jobs of one program offer the same chunks many times.
-const checkedTime = time.Hour
+// Before an upload, a sender offers the hashes of its chunks, and sends only the chunks that the
+// leader wants. This file decides which of the chunks that the state already has the leader wants
+// again.
 
-// checkedFiles remembers the files that were intact when a sender offered their chunks.
-type checkedFiles struct {
+// verifiedTime is the longest time for which a node trusts an unchanged file that it has read for
+// an offer. Long uploads and the jobs of one program offer the same chunks many times.
+const verifiedTime = time.Hour
+
+// verifiedFiles remembers the files that were intact when a sender offered their chunks.
+type verifiedFiles struct {
 	mu       sync.Mutex
-	since    time.Time
-	modified map[chunk.Hash]time.Time
+	since    time.Time                // when modified was last cleared
+	modified map[chunk.Hash]time.Time // modification time of each file when it was read
 }
 
-func (c *checkedFiles) has(h chunk.Hash, modified time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if time.Since(c.since) >= checkedTime {
-		c.since, c.modified = time.Now(), map[chunk.Hash]time.Time{}
+// has reports whether a file with this modification time was verified. It forgets all files every
+// verifiedTime.
+func (v *verifiedFiles) has(h chunk.Hash, modified time.Time) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if time.Since(v.since) >= verifiedTime {
+		v.since = time.Now()
+		v.modified = map[chunk.Hash]time.Time{}
 	}
-	return c.modified[h].Equal(modified)
+	return v.modified[h].Equal(modified)
 }
 
-func (c *checkedFiles) add(h chunk.Hash, modified time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.modified[h] = modified
+// add records a verified file. A call of has must come first, because it creates the map.
+func (v *verifiedFiles) add(h chunk.Hash, modified time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.modified[h] = modified
 }
 
 // Wanted returns the offered chunks that the state has in files, but that are missing or damaged on
 // this node. Unlike Absent, it reads their files, because the sender can still replace a damaged
 // one, and may delete its own copy afterwards.
 func (k *Keeper) Wanted(ctx context.Context, hashes []chunk.Hash) []chunk.Hash {
-	return k.without(hashes, func(h chunk.Hash, wanted uint64) bool {
+	return k.selectLacking(hashes, func(h chunk.Hash, stateSize uint64) bool {
 		info, err := os.Stat(k.dir.Path(h))
 		// The file is missing, or has not changed since it was read.
-		if err != nil || k.checked.has(h, info.ModTime()) {
-			return k.holds(h, wanted, k.hasRecentDamage())
+		if err != nil || k.verified.has(h, info.ModTime()) {
+			return k.needsNoResend(h, stateSize, k.hasRecentDamage())
 		}
-		if ctx.Err() != nil || !k.holds(h, wanted, true) {
+		// After the end of ctx, ask for the chunk instead of reading its file.
+		const mustRead = true
+		if ctx.Err() != nil || !k.needsNoResend(h, stateSize, mustRead) {
 			return false
 		}
-		k.checked.add(h, info.ModTime())
+		k.verified.add(h, info.ModTime())
 		return true
 	})
 }
 
-// without returns the given chunks that the state has in files, except those for which held is
-// true.
-func (k *Keeper) without(hashes []chunk.Hash, held func(h chunk.Hash, size uint64) bool) (rest []chunk.Hash) {
-	for some := range slices.Chunk(hashes, hashesPerView) {
-		for i, size := range k.fileSizes(some) {
-			if size > 0 && !held(some[i], size) {
-				rest = append(rest, some[i])
+// selectLacking returns the given chunks for which the state expects a file, and for which isHeld
+// returns false. isHeld receives the expected size.
+func (k *Keeper) selectLacking(hashes []chunk.Hash, isHeld func(h chunk.Hash, size uint64) bool) (lacking []chunk.Hash) {
+	for batch := range slices.Chunk(hashes, hashesPerView) {
+		for i, size := range k.fileSizes(batch) {
+			if size > 0 && !isHeld(batch[i], size) {
+				lacking = append(lacking, batch[i])
 			}
 		}
 	}
-	return rest
+	return lacking
 }

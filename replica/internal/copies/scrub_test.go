@@ -46,7 +46,7 @@ func TestScrubFindsDamage(t *testing.T) {
 			if step.want {
 				want[damaged] = true
 			}
-			if suspects, _ := k.inventory.begin(); !maps.Equal(suspects, want) {
+			if suspects, _ := k.inventory.takeHints(); !maps.Equal(suspects, want) {
 				t.Errorf("%s, the suspects are %v, want %v", step.what, suspects, want)
 			}
 		}

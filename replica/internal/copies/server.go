@@ -12,17 +12,17 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
-// The protobuf messages have older words: a ticket is an upload index, and Fence raises the
-// low-water mark.
+// The protobuf messages have older words: a ticket is an upload index, a part is a chunk, and Fence
+// raises the low-water mark.
 
 // server answers the calls of other nodes.
 type server struct {
 	api.UnimplementedCopiesServer
-	k *Keeper
+	keeper *Keeper
 }
 
 // Server returns the keeper's service for other nodes.
-func (k *Keeper) Server() api.CopiesServer { return server{k: k} }
+func (k *Keeper) Server() api.CopiesServer { return server{keeper: k} }
 
 func parseHashes(b []byte) ([]chunk.Hash, error) {
 	hashes, err := chunk.ParseHashes(b)
@@ -32,74 +32,82 @@ func parseHashes(b []byte) ([]chunk.Hash, error) {
 	return hashes, nil
 }
 
-// Store implements api.CopiesServer.
-func (s server) Store(_ context.Context, q *api.StoreCopies) (*api.CopiesStored, error) {
-	hashes, err := parseHashes(q.Hashes)
+// Store implements api.CopiesServer. The leader calls it to store the chunks of an upload on this
+// node.
+func (s server) Store(_ context.Context, req *api.StoreCopies) (*api.CopiesStored, error) {
+	hashes, err := parseHashes(req.Hashes)
 	if err != nil {
 		return nil, err
 	}
-	me := s.k.store
-	otherFolder := q.Instance != "" && q.Instance != me.Instance
-	if q.Node != me.ID || otherFolder { // the leader would count the copy for a member that lacks it
+	self := s.keeper.store
+	otherFolder := req.Instance != "" && req.Instance != self.Instance
+	if req.Node != self.ID || otherFolder { // the leader would count the copy for a member that lacks it
 		return nil, status.Error(codes.FailedPrecondition, "another node or data folder has its address")
 	}
-	failpoint.At("chunk.before-store", me.ID)
-	if q.LinkFrom != "" { // a node of a local farm links the sender's files
-		return &api.CopiesStored{}, s.link(q, hashes)
+	failpoint.At("chunk.before-store", self.ID)
+	if req.LinkFrom != "" { // a node of a local farm links the sender's files
+		return &api.CopiesStored{}, s.link(req, hashes)
 	}
-	if len(q.Parts) != len(hashes) {
-		return nil, status.Errorf(codes.InvalidArgument, "the request has %d chunks for %d hashes", len(q.Parts), len(hashes))
+	if len(req.Parts) != len(hashes) {
+		return nil, status.Errorf(codes.InvalidArgument, "the request has %d chunks for %d hashes", len(req.Parts), len(hashes))
 	}
 	chunks := make([]chunk.Chunk, len(hashes))
-	for i, b := range q.Parts {
+	for i, b := range req.Parts {
 		chunks[i] = chunk.New(b)
 		if len(b) > chunk.MaxLongBytes || chunks[i].Hash != hashes[i] {
 			return nil, status.Error(codes.InvalidArgument, "a chunk is too large, or does not match its hash")
 		}
 	}
-	return &api.CopiesStored{}, s.k.keep(q.Ticket, chunks)
+	return &api.CopiesStored{}, s.keeper.storeLocally(req.Ticket, chunks)
 }
 
-func (s server) link(q *api.StoreCopies, hashes []chunk.Hash) error {
-	from := s.k.sibling(q.LinkFrom)
+// link stores the chunks of an upload as hard links to the files of the leader (see siblings.go).
+func (s server) link(req *api.StoreCopies, hashes []chunk.Hash) error {
+	from := s.keeper.siblingChunks(req.LinkFrom)
 	if from == nil {
 		return status.Error(codes.FailedPrecondition, "the nodes share no folder")
 	}
-	s.k.promises.give(q.Ticket, hashes)
-	return s.k.link(from, hashes)
+	s.keeper.promises.give(req.Ticket, hashes)
+	return s.keeper.link(from, hashes)
 }
 
-// Fetch implements api.CopiesServer.
-func (s server) Fetch(_ context.Context, q *api.GetParts) (*api.PartsFound, error) {
-	hashes, err := parseHashes(q.Hashes)
+// Fetch implements api.CopiesServer. It returns the first requested chunks, as many as fit into a
+// message. A chunk that this node lacks is empty in the reply.
+func (s server) Fetch(_ context.Context, req *api.GetParts) (*api.PartsFound, error) {
+	hashes, err := parseHashes(req.Hashes)
 	if err != nil {
 		return nil, err
 	}
-	found := &api.PartsFound{}
-	for size := 0; len(found.Parts) < len(hashes) && size < transfer.MessageBytes; {
-		b, err := s.k.readOwn(hashes[len(found.Parts)])
+	reply := &api.PartsFound{}
+	size := 0
+	for _, h := range hashes {
+		if size >= transfer.MessageBytes {
+			break
+		}
+		b, err := s.keeper.readLocal(h)
 		if err != nil {
 			return nil, status.Error(codes.Unavailable, err.Error())
 		}
-		found.Parts = append(found.Parts, b)
+		reply.Parts = append(reply.Parts, b)
 		size += len(b)
 	}
-	return found, nil
+	return reply, nil
 }
 
-// Fence implements api.CopiesServer.
-func (s server) Fence(ctx context.Context, q *api.FenceRequest) (*api.FenceReply, error) {
-	if err := s.k.raiseLowWaterMark(ctx, q.Ticket); err != nil {
+// Fence implements api.CopiesServer. A node asks the leader to raise the low-water mark above an
+// upload index, so that it can remove files.
+func (s server) Fence(ctx context.Context, req *api.FenceRequest) (*api.FenceReply, error) {
+	if err := s.keeper.raiseLowWaterMark(ctx, req.Ticket); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return &api.FenceReply{Applied: s.k.store.FSM.Applied()}, nil
+	return &api.FenceReply{Applied: s.keeper.store.FSM.Applied()}, nil
 }
 
-// Tidy implements api.CopiesServer.
+// Tidy implements api.CopiesServer. A local farm calls it before it stops its nodes.
 func (s server) Tidy(ctx context.Context, _ *api.TidyRequest) (*api.TidyReply, error) {
-	s.k.stopsLocal.Store(true)
-	s.k.endUploads(ctx)
-	if err := s.k.Tidy(ctx); err != nil {
+	s.keeper.localFarmStops.Store(true)
+	s.keeper.endUploads(ctx)
+	if err := s.keeper.Tidy(ctx); err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
 	return &api.TidyReply{}, nil

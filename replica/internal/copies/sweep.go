@@ -15,6 +15,12 @@ import (
 	"farm/scheduler/record"
 )
 
+// A sweep removes the files that the state does not need. But a file of a running upload is not in
+// the state yet, so the node promises to keep each file that it stores for an upload. The promise
+// ends when the state's low-water mark has passed the upload index, because the state then refuses
+// that upload. A node that waits for that asks the leader to raise the mark. doc.go has the whole
+// argument.
+
 const (
 	// sweepEvery is the least time between two attempts of a node to raise the low-water mark and
 	// remove files.
@@ -26,8 +32,12 @@ const (
 // promises has the files that a node must keep for uploads, whatever its state says.
 type promises struct {
 	mu            sync.Mutex            // also held while a file is removed
-	uploadIndexes map[chunk.Hash]uint64 // the highest upload index for each file; the low-water mark has not passed it
-	earlier       uint64                // no upload index from before the start of the node is higher; 0 while that is unknown
+	uploadIndexes map[chunk.Hash]uint64 // the highest promised upload index of each file
+
+	// beforeStart replaces the promises that the node has forgotten in a restart, and applies to
+	// all files. No upload index from before the start is higher. It is 0 until a leader has told
+	// its index.
+	beforeStart uint64
 }
 
 // give promises to keep files. It must come before they are written.
@@ -45,21 +55,21 @@ func (p *promises) exist() bool {
 	return len(p.uploadIndexes) > 0
 }
 
-func (p *promises) knowsEarlier() bool {
+func (p *promises) knowsBeforeStart() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.earlier != 0
+	return p.beforeStart != 0
 }
 
-// highest returns the highest upload index that keeps a file. applied must be an index that the
-// leader has confirmed since the start of this node.
-func (p *promises) highest(applied uint64) uint64 {
+// highest returns the highest promised upload index. leaderApplied must be an index that the leader
+// has confirmed since the start of this node. The first call records it as beforeStart.
+func (p *promises) highest(leaderApplied uint64) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.earlier == 0 {
-		p.earlier = applied
+	if p.beforeStart == 0 {
+		p.beforeStart = leaderApplied
 	}
-	highest := p.earlier
+	highest := p.beforeStart
 	for _, uploadIndex := range p.uploadIndexes {
 		highest = max(highest, uploadIndex)
 	}
@@ -75,29 +85,32 @@ func (p *promises) expire(lowWaterMark uint64) {
 
 // removeUnlessKept removes a file with the given function if the low-water mark has passed all
 // promises for it, and reports whether it has called that function.
-func (p *promises) removeUnlessKept(h chunk.Hash, lowWaterMark uint64, remove func(chunk.Hash) error) (bool, error) {
+func (p *promises) removeUnlessKept(h chunk.Hash, lowWaterMark uint64, remove func(chunk.Hash) error) (attempted bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.earlier == 0 || max(p.earlier, p.uploadIndexes[h]) >= lowWaterMark {
+	promised := max(p.beforeStart, p.uploadIndexes[h])
+	if p.beforeStart == 0 || promised >= lowWaterMark {
 		return false, nil
 	}
 	return true, remove(h)
 }
 
-// needsSweep reports whether files or promises wait for their end.
+// needsSweep reports whether the node has unused files to remove, or promises to expire.
 func (k *Keeper) needsSweep() bool { return len(k.unused) > 0 || k.promises.exist() }
 
-// sweep removes the files that neither the state nor an upload needs.
+// sweep removes the files that neither the state nor an upload needs. It returns the last error.
 func (k *Keeper) sweep(ctx context.Context) (failure error) {
 	k.promises.expire(k.lowWaterMark())
 	for hashes := range slices.Chunk(slices.Collect(maps.Keys(k.unused)), hashesPerView) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
+		// Ask again, because the state may have changed, and because backups and pins also need
+		// files.
 		unused, lowWaterMark := k.store.FSM.UnusedChunkFiles(hashes)
 		for _, h := range unused {
-			over, err := k.promises.removeUnlessKept(h, lowWaterMark, k.dir.Remove)
-			if over {
+			attempted, err := k.promises.removeUnlessKept(h, lowWaterMark, k.dir.Remove)
+			if attempted {
 				delete(k.unused, h) // after an error, the next survey finds the file again
 			}
 			if err != nil {
@@ -119,7 +132,8 @@ func (k *Keeper) lowWaterMark() (lowWaterMark uint64) {
 // requestLowWaterMark asks the leader to raise the low-water mark above the promises of this node,
 // and waits until the node has applied that.
 func (k *Keeper) requestLowWaterMark(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*peers.Timeout)
+	const steps = 3 // get the leader's index, ask the leader, and apply its command
+	ctx, cancel := context.WithTimeout(ctx, steps*peers.Timeout)
 	defer cancel()
 	applied := k.peers.LeaderApplied(ctx, &k.store.Store)
 	if applied == 0 {
@@ -133,11 +147,11 @@ func (k *Keeper) requestLowWaterMark(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		r, err := api.NewCopiesClient(conn).Fence(ctx, &api.FenceRequest{Ticket: uploadIndex})
+		reply, err := api.NewCopiesClient(conn).Fence(ctx, &api.FenceRequest{Ticket: uploadIndex})
 		if err != nil {
 			return err
 		}
-		applied = r.Applied
+		applied = reply.Applied
 	}
 	return k.store.FSM.WaitApplied(ctx, applied)
 }
@@ -145,11 +159,15 @@ func (k *Keeper) requestLowWaterMark(ctx context.Context) error {
 // raiseLowWaterMark raises the low-water mark above an upload index, as far as the running uploads
 // of this leader allow.
 func (k *Keeper) raiseLowWaterMark(ctx context.Context, uploadIndex uint64) error {
-	// The mark can only rise to the applied index. If uploadIndex equals that index, the first
-	// command is needed to advance the log, and only the second one passes uploadIndex.
+	// The mark can rise only to the applied index, which may equal uploadIndex. The first command
+	// then merely advances the applied index, and a second command raises the mark above
+	// uploadIndex.
 	for range 2 {
 		below := k.uploads.lowestUploadIndex(k.store.FSM.Applied)
-		if lowWaterMark := k.lowWaterMark(); lowWaterMark > uploadIndex || lowWaterMark >= below {
+		lowWaterMark := k.lowWaterMark()
+		highEnough := lowWaterMark > uploadIndex
+		canRise := lowWaterMark < below
+		if highEnough || !canRise {
 			return nil
 		}
 		if err := k.store.Commit(ctx, &record.FenceUploads{Below: below}); err != nil {

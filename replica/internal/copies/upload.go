@@ -40,17 +40,18 @@ var errDeposed = errors.New("this node is not the leader")
 type uploads struct {
 	mu            sync.Mutex
 	uploadIndexes map[uint64]int                 // number of uploads with each upload index
-	windows       map[string]*semaphore.Weighted // by the ID of a member
+	windows       map[string]*semaphore.Weighted // limits the bytes on their way to each member, by its ID
 }
 
 // upload is one message of chunks on its way to the nodes.
 type upload struct {
 	chunks      []chunk.Chunk
 	hashes      []chunk.Hash
-	size        int
+	size        int // of all chunks, in bytes
 	uploadIndex uint64
-	members     []logtypes.Server
-	written     chan struct{} // closed when this node has tried to store the chunks
+	members     []logtypes.Server // at the beginning of the upload
+	written     chan struct{}     // closed when this node has tried to store the chunks
+	localErr    error             // result of that try; valid once written is closed
 }
 
 // Upload stores the chunks of one message on a majority of the voters. Then it calls commit, which
@@ -82,11 +83,12 @@ func (k *Keeper) Upload(ctx context.Context, chunks []chunk.Chunk, commit func(u
 }
 
 func (k *Keeper) leadsIn(term uint64) bool {
-	now, leads := k.store.Raft.IsLeader()
-	return leads && now == term
+	currentTerm, leads := k.store.Raft.IsLeader()
+	return leads && currentTerm == term
 }
 
-// begin returns the upload index of a new upload.
+// begin registers a new upload, and returns its upload index. It reads the applied index under the
+// lock, so that lowestUploadIndex cannot miss the upload.
 func (u *uploads) begin(applied func() uint64) uint64 {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -115,21 +117,22 @@ func (u *uploads) lowestUploadIndex(applied func() uint64) uint64 {
 	return lowest
 }
 
-// windowOf returns the window of a member, and forgets those of former members.
+// windowOf returns the window of a member, and forgets those of former members when it adds a
+// window.
 func (u *uploads) windowOf(id string, members []logtypes.Server) *semaphore.Weighted {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.windows[id] == nil {
 		maps.DeleteFunc(u.windows, func(id string, _ *semaphore.Weighted) bool {
-			return !slices.ContainsFunc(members, func(s logtypes.Server) bool { return s.ID == id })
+			return indexOfMember(members, id) < 0
 		})
 		u.windows[id] = semaphore.NewWeighted(memberWindow)
 	}
 	return u.windows[id]
 }
 
-// answer is the result of storing an upload on one member.
-type answer struct {
+// storeResult is the result of storing an upload on one member.
+type storeResult struct {
 	member logtypes.Server
 	err    error
 }
@@ -139,55 +142,61 @@ type answer struct {
 func (k *Keeper) replicate(ctx context.Context, u *upload) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan answer, len(u.members))
-	var ownErr error
-	for _, s := range u.members {
-		if s.ID == k.store.ID {
-			continue
+	results := make(chan storeResult, len(u.members))
+	for _, member := range u.members {
+		if member.ID != k.store.ID {
+			k.life.Go(func() { results <- storeResult{member, k.storeOn(ctx, member, u)} })
 		}
-		k.life.Go(func() {
-			// A node of the same local farm can link the files, once this node has written them.
-			if k.sibling(s.ID) != nil {
-				<-u.written
-				if ownErr == nil && k.send(ctx, s, u, true) == nil {
-					answers <- answer{s, nil}
-					return
-				}
-			}
-			answers <- answer{s, k.send(ctx, s, u, false)}
-		})
 	}
-	ownErr = k.keep(u.uploadIndex, u.chunks)
+	u.localErr = k.storeLocally(u.uploadIndex, u.chunks)
 	close(u.written)
-	if i := slices.IndexFunc(u.members, func(s logtypes.Server) bool { return s.ID == k.store.ID }); i >= 0 {
-		answers <- answer{u.members[i], ownErr}
+	if i := indexOfMember(u.members, k.store.ID); i >= 0 {
+		results <- storeResult{u.members[i], u.localErr}
 	}
-	err := k.awaitMajority(ctx, u.members, answers)
+	err := k.awaitMajority(ctx, u.members, results)
 	if err == nil {
-		k.unwritable.Store(ownErr != nil)
+		k.unwritable.Store(u.localErr != nil)
 	}
 	return err
 }
 
-// awaitMajority reads the answers of the members until a majority of the voters has succeeded, or
+// The two ways in which send passes chunks to a member.
+const (
+	sendLinks = true
+	sendBytes = false
+)
+
+// storeOn stores an upload on another member. A node of the same local farm links the files, once
+// this node has written them. If that fails, it gets the bytes like any other node.
+func (k *Keeper) storeOn(ctx context.Context, member logtypes.Server, u *upload) error {
+	if k.siblingChunks(member.ID) != nil {
+		<-u.written
+		if u.localErr == nil && k.send(ctx, member, u, sendLinks) == nil {
+			return nil
+		}
+	}
+	return k.send(ctx, member, u, sendBytes)
+}
+
+// awaitMajority reads the results of the members until a majority of the voters has succeeded, or
 // no longer can.
-func (k *Keeper) awaitMajority(ctx context.Context, members []logtypes.Server, answers <-chan answer) error {
+func (k *Keeper) awaitMajority(ctx context.Context, members []logtypes.Server, results <-chan storeResult) error {
 	voters := len(votersOf(members))
 	deposed := k.store.Deposed()
 	var failures []string
-	for stored := 0; stored < majorityOf(voters); {
+	stored := 0
+	for stored < majorityOf(voters) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-deposed:
 			return errDeposed
-		case a := <-answers:
+		case result := <-results:
 			switch {
-			case !a.member.Voter: // a node that does not vote does not count
-			case a.err == nil:
+			case result.member.Voter && result.err == nil:
 				stored++
-			default:
-				failures = append(failures, fmt.Sprintf("node %s: %s", a.member.ID, errs.Reason(a.err)))
+			case result.member.Voter:
+				failures = append(failures, fmt.Sprintf("node %s: %s", result.member.ID, errs.Reason(result.err)))
 			}
 		}
 		if voters-len(failures) < majorityOf(voters) {
@@ -203,11 +212,12 @@ func votersOf(members []logtypes.Server) []logtypes.Server {
 
 func majorityOf(voters int) int { return voters/2 + 1 }
 
-// send stores an upload on another member. With link, it sends no bytes, and the member shares this
-// node's files. ctx limits only the wait for the member's window: a call that has begun continues
-// after the majority has answered.
-func (k *Keeper) send(ctx context.Context, to logtypes.Server, u *upload, link bool) error {
-	window, weight := k.uploads.windowOf(to.ID, u.members), int64(min(u.size, memberWindow))
+// send asks another member to store an upload. If asLinks is true, it sends no bytes, and the
+// member links this node's files. ctx limits only the wait for the member's window: a call that has
+// begun continues after the majority has answered.
+func (k *Keeper) send(ctx context.Context, to logtypes.Server, u *upload, asLinks bool) error {
+	window := k.uploads.windowOf(to.ID, u.members)
+	weight := int64(min(u.size, memberWindow))
 	if !window.TryAcquire(weight) { // take a free window even if ctx has ended
 		if err := window.Acquire(ctx, weight); err != nil {
 			return err
@@ -215,24 +225,27 @@ func (k *Keeper) send(ctx context.Context, to logtypes.Server, u *upload, link b
 	}
 	defer window.Release(weight)
 	_, _, instance := consensus.SplitAddress(to.Address)
-	q := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.uploadIndex, Hashes: chunk.Hashes(u.hashes)}
+	req := &api.StoreCopies{Node: to.ID, Instance: instance, Ticket: u.uploadIndex, Hashes: chunk.Hashes(u.hashes)}
 	conn, err := k.bulk.Conn(peers.Member(to))
 	if err != nil {
 		return err
 	}
-	if link {
-		q.LinkFrom = k.store.ID
-	} else if q.Parts, err = k.bytesOf(u); err != nil {
-		return err
+	if asLinks {
+		req.LinkFrom = k.store.ID
+	} else {
+		req.Parts, err = k.bytesOf(u)
+		if err != nil {
+			return err
+		}
 	}
-	call, cancel := context.WithTimeout(k.life.Ctx, transferTime+slowlink.Allowance(memberWindow))
+	callCtx, cancel := context.WithTimeout(k.life.Ctx, transferTime+slowlink.Allowance(memberWindow))
 	defer cancel()
-	_, err = api.NewCopiesClient(conn).Store(call, q, transfer.WithoutCopies())
+	_, err = api.NewCopiesClient(conn).Store(callCtx, req, transfer.WithoutCopies())
 	return err
 }
 
-// bytesOf returns the bytes of the chunks of an upload. It reads those that were staged from the
-// files of this node.
+// bytesOf returns the bytes of the chunks of an upload. A chunk that a local sender has staged (see
+// local.go) is not in memory, so bytesOf reads it from the file of this node.
 func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
 	for _, c := range u.chunks {
 		if c.Staged != "" {
@@ -246,9 +259,9 @@ func (k *Keeper) bytesOf(u *upload) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// keep stores chunks on this node, and promises to keep them for an upload.
-func (k *Keeper) keep(uploadIndex uint64, chunks []chunk.Chunk) error {
+// storeLocally stores chunks on this node, and promises to keep them for an upload.
+func (k *Keeper) storeLocally(uploadIndex uint64, chunks []chunk.Chunk) error {
 	hashes, size := hashesOf(chunks)
 	k.promises.give(uploadIndex, hashes)
-	return k.write(hashes, size, func() error { return k.dir.Write(chunks) })
+	return k.addFiles(hashes, size, func() error { return k.dir.Write(chunks) })
 }

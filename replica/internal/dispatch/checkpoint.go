@@ -10,7 +10,8 @@ import (
 	"farm/scheduler/record"
 )
 
-// The leader paces the checkpoints of all workers, so that they leave space in the log for results.
+// A running task can save its progress as a checkpoint, which a later attempt loads. The leader
+// paces the checkpoints of all workers, so that they leave space in the log for results.
 const (
 	// CheckpointRate is the number of bytes of checkpoints that the leader saves or loads in a
 	// second.
@@ -24,25 +25,26 @@ const (
 	maxCheckpointWait = 30 * time.Second
 )
 
-// checkpointPace limits requests to CheckpointRate. Requests beyond it wait on their workers, so
-// they use no memory here and do not hold up other messages.
+// checkpointPace limits requests to CheckpointRate. Each request costs the time that its bytes need
+// at that rate, and these times are booked one after the other. A request is admitted unless the
+// bookings reach more than checkpointLead into the future. Refused requests wait on their workers,
+// so they use no memory here and do not hold up other messages.
 type checkpointPace struct {
-	admitted time.Time // time at which the rate has covered the admitted requests
-	promised time.Time // likewise, with the requests that have to wait
+	admittedUntil time.Time // end of the time that the admitted requests have booked
+	promisedUntil time.Time // likewise, including the requests that were told to wait
 }
 
 // admit returns 0 if a request with data of the given size can proceed. Otherwise it returns the
 // time after which the request will probably be admitted.
-func (p *checkpointPace) admit(size int, now time.Time) time.Duration {
+func (p *checkpointPace) admit(size int, now time.Time) (wait time.Duration) {
 	cost := time.Duration(size+checkpointOverhead) * time.Second / CheckpointRate
-	if p.admitted.Sub(now) <= checkpointLead {
-		p.admitted = later(p.admitted, now).Add(cost)
+	if p.admittedUntil.Sub(now) <= checkpointLead {
+		p.admittedUntil = later(p.admittedUntil, now).Add(cost)
 		return 0
 	}
-	wait := min(later(p.promised, p.admitted).Sub(now), maxCheckpointWait)
-	p.promised = now.Add(wait + cost)
-	// After this wait, the request is within checkpointLead of its turn, with half of that to
-	// spare.
+	wait = min(later(p.promisedUntil, p.admittedUntil).Sub(now), maxCheckpointWait)
+	p.promisedUntil = now.Add(wait + cost)
+	// Let the request return a little before its turn, when it is safely within checkpointLead.
 	return wait - checkpointLead/2
 }
 
@@ -53,21 +55,22 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// handleCheckpoints answers the checkpoint requests of the worker, or proposes them.
-func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
-	for _, q := range requests {
-		reply, c := x.admitCheckpoint(q)
-		if c == nil {
-			x.answerCheckpoint(reply)
+// handleCheckpoints answers the checkpoint requests of the worker. It answers a request to save
+// only after the log has applied it.
+func (s *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
+	for _, req := range requests {
+		reply, cmd := s.admitCheckpoint(req)
+		if cmd == nil {
+			s.answerCheckpoint(reply)
 			continue
 		}
 		failpoint.Here("checkpoint.before-propose")
-		number := q.Number
-		err := x.sender.Propose(x.d.life.Ctx, record.WithToken(x.token, c), func(r record.Result, err error) {
-			x.endIfFailed(err)
+		number := req.Number
+		err := s.sender.Propose(s.dispatcher.life.Ctx, record.WithToken(s.token, cmd), func(result record.Result, err error) {
+			s.endIfFailed(err)
 			if err == nil {
 				failpoint.Here("checkpoint.before-answer")
-				x.answerCheckpoint(leases.CheckpointReply(number, r))
+				s.answerCheckpoint(leases.CheckpointReply(number, result))
 			}
 		})
 		if err != nil {
@@ -77,22 +80,25 @@ func (x *session) handleCheckpoints(requests []*api.CheckpointRequest) error {
 	return nil
 }
 
-// admitCheckpoint returns the reply to a request, or the command to propose.
-func (x *session) admitCheckpoint(q *api.CheckpointRequest) (reply *api.CheckpointReply, c *record.SaveCheckpoint) {
-	d := x.d
+// admitCheckpoint returns either the reply to a request, or the command that saves its checkpoint.
+// If the request exceeds CheckpointRate, the reply tells the worker to wait.
+func (s *session) admitCheckpoint(req *api.CheckpointRequest) (reply *api.CheckpointReply, cmd *record.SaveCheckpoint) {
+	d := s.dispatcher
 	now := d.store.Clock.LogTime()
-	d.store.FSM.View(func(s *scheduler.State) { reply, c = x.Checkpoint(s, q, now) })
-	if c == nil && reply.Data == nil { // a refusal, or a load that has found no checkpoint
+	d.store.FSM.View(func(state *scheduler.State) { reply, cmd = s.Checkpoint(state, req, now) })
+	if cmd == nil && reply.Data == nil { // a refusal, or a load without a checkpoint: no data moves
 		return reply, nil
 	}
+	savedBytes := len(req.Data) + len(req.Files.GetHashes())
+	loadedBytes := len(reply.GetData()) + len(reply.GetFiles().GetHashes())
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if wait := d.pace.admit(len(q.Data)+len(q.Files.GetHashes())+len(reply.GetData())+len(reply.GetFiles().GetHashes()), time.Now()); wait > 0 {
-		return &api.CheckpointReply{Number: q.Number, Wait: int64(wait)}, nil
+	if wait := d.checkpointPace.admit(savedBytes+loadedBytes, time.Now()); wait > 0 {
+		return &api.CheckpointReply{Number: req.Number, Wait: int64(wait)}, nil
 	}
-	return reply, c
+	return reply, cmd
 }
 
-func (x *session) answerCheckpoint(r *api.CheckpointReply) {
-	x.Push(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: r}})
+func (s *session) answerCheckpoint(r *api.CheckpointReply) {
+	s.Push(&api.Instruction{Do: &api.Instruction_Checkpoint{Checkpoint: r}})
 }

@@ -8,7 +8,7 @@ import (
 
 func TestLateTicksAreDelay(t *testing.T) {
 	now := time.Unix(1000, 0)
-	c := leaseClock{last: now}
+	c := leaseClock{lastTick: now}
 	for _, x := range []struct {
 		gap, delay time.Duration
 		suspended  bool
@@ -22,18 +22,18 @@ func TestLateTicksAreDelay(t *testing.T) {
 
 func TestHelloDelaysUntilTheLogAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &Dispatcher{arriving: map[string]int{}}
+		d := &Dispatcher{pendingHellos: map[string]int{}}
 		after := func(wait time.Duration, want bool) {
 			t.Helper()
 			time.Sleep(wait)
 			synctest.Wait()
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			if d.delays("w", nil) != want || (len(d.arriving) > 0) != want {
-				t.Fatalf("arriving: %v", d.arriving)
+			if d.delaysWorker("w", nil) != want || (len(d.pendingHellos) > 0) != want {
+				t.Fatalf("arriving: %v", d.pendingHellos)
 			}
 		}
-		first, second := d.arrive("w"), d.arrive("w")
+		first, second := d.beginHello("w"), d.beginHello("w")
 		first()
 		after(time.Minute, true)
 		second()

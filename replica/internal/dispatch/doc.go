@@ -8,7 +8,15 @@
 // The package never decides which worker gets a task, because the scheduler does. Package leases
 // has the rules for sessions, leases and fast-path runs.
 //
-// A worker machine gets the capability level:N for each feature level that it supports. Tasks can
-// require such a capability, and a task that a machine of the last release would misread must do
-// so.
+// A worker's stream passes through these files:
+//
+//   - workerstream.go admits the worker, and opens and ends its session.
+//   - session.go receives the worker's messages, and sends the instructions in its outbox.
+//   - report.go checks the report of an attempt, and proposereport.go proposes it.
+//
+// dispatch.go has the loop that acts on time.
+//
+// A worker machine, which runs "farm worker", gets the capability level:N for each feature level
+// that it supports. A task that a machine of the last release would misread must require such a
+// capability.
 package dispatch

@@ -9,25 +9,30 @@ import (
 	"farm/scheduler/record"
 )
 
+// On the fast path, the rounds of a loop run without tasks or log entries, and the leader passes
+// their messages on in memory. The session table runs these fast-path runs. This file gives it the
+// answers of the workers, proposes its commands, and ends its runs before another node becomes the
+// leader.
+
 const (
 	// handOverTimeout is the longest time for which the fast-path runs delay a change of the
 	// leader.
 	handOverTimeout = 3 * time.Second
 	handOverPoll    = 5 * time.Millisecond
-	// handOverEcho is the time after a hand-over in which no fast-path run may begin. The
+	// holdAfterHandOver is the time after a hand-over in which no fast-path run may begin. The
 	// dispatcher learns only a moment later that it no longer leads. If it began a fast-path run
 	// meanwhile, the loop would lose its store interval.
-	handOverEcho = time.Second
+	holdAfterHandOver = time.Second
 )
 
-// receivePieces passes the pieces in a worker's message to the session table. They are parts of the
-// worker's answers to supersteps, the stages of a fast-path run.
-func (x *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
+// receivePieces passes the pieces in a worker's message to the session table. A worker's answer to
+// a superstep of a fast-path run can be large, so it arrives in pieces.
+func (s *session) receivePieces(pieces []*api.WavePiece, now time.Time) error {
 	if len(pieces) == 0 {
 		return nil
 	}
-	commands, err := x.d.sessionTable.ReceivePieces(x.Session, pieces, now, &x.d.mu)
-	x.d.proposeForSessionTable(commands)
+	commands, err := s.dispatcher.sessionTable.ReceivePieces(s.Session, pieces, now, &s.dispatcher.mu)
+	s.dispatcher.proposeForSessionTable(commands)
 	return err
 }
 
@@ -52,19 +57,23 @@ func (d *Dispatcher) proposeForSessionTable(commands []record.Command) {
 // all fast-path runs to the log, because the next leader could not continue them.
 func (d *Dispatcher) WithoutFastPaths(ctx context.Context, handOver func(context.Context) error) error {
 	d.addHandOvers(1)
-	defer func() { time.AfterFunc(handOverEcho, func() { d.addHandOvers(-1) }) }()
-	patience, cancel := context.WithTimeout(ctx, handOverTimeout)
+	defer func() { time.AfterFunc(holdAfterHandOver, func() { d.addHandOvers(-1) }) }()
+	waitCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	defer cancel()
-	// Poll until the runs have ended or the time is over.
-	for d.runsFastPaths() && background.Sleep(patience, handOverPoll) {
+	for d.runsFastPaths() {
+		if !background.Sleep(waitCtx, handOverPoll) {
+			break // the time is over
+		}
 	}
 	return handOver(ctx)
 }
 
-func (d *Dispatcher) addHandOvers(count int) {
+// addHandOvers changes the number of running hand-overs. While there is one, each fast-path run
+// ends after its present superstep, and no new run begins.
+func (d *Dispatcher) addHandOvers(delta int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.handOvers += count
+	d.handOvers += delta
 	d.sessionTable.HoldFastPaths(d.handOvers > 0)
 }
 

@@ -16,29 +16,33 @@ import (
 // capabilities.
 const maxWorkerLevel = 255
 
-// acceptMachine checks the handshake of a worker machine, and adds the feature levels that it
-// understands to its capabilities. It does nothing for the workers of nodes and for those with
-// handlers.
-func (d *Dispatcher) acceptMachine(h *api.Hello, token string) error {
-	// A hosted worker has handlers. The worker of a node states no level and has no token.
-	if kinds.Hosted(h.Has) || h.Level == 0 && token == "" {
+// acceptMachine checks the Hello of a worker machine, which runs "farm worker" and can have another
+// release of farm than the nodes. It adds a capability to the Hello for each feature level that the
+// machine supports. It does nothing for the workers of nodes, and for workers with handlers.
+func (d *Dispatcher) acceptMachine(hello *api.Hello, token string) error {
+	hasHandlers := kinds.Hosted(hello.Has)
+	belongsToNode := hello.Level == 0 && token == ""
+	if hasHandlers || belongsToNode {
 		return nil
 	}
-	if h.Level == 0 || h.Level > maxWorkerLevel {
+	if hello.Level == 0 || hello.Level > maxWorkerLevel {
 		return status.Errorf(codes.PermissionDenied, `a worker for cells must support a feature level from %d to %d, but this one states %d: start it with "farm worker"`,
-			record.FloorLevel, maxWorkerLevel, h.Level)
+			record.FloorLevel, maxWorkerLevel, hello.Level)
 	}
-	if h.Level < record.FloorLevel { // each release has the number of its level
+	if hello.Level < record.FloorLevel { // release 0.N has feature level N
 		return status.Errorf(codes.PermissionDenied, "worker %s runs release 0.%d, but this farm needs 0.%d or later: upgrade farm on that machine",
-			h.Worker, h.Level, record.FloorLevel)
+			hello.Worker, hello.Level, record.FloorLevel)
 	}
-	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == h.Worker }) { // the state of an open farm has no members
-		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", h.Worker)
+	// Ask the log for the nodes, because the state of a farm that is not secured does not list
+	// them.
+	if slices.ContainsFunc(d.store.Log.Servers(), func(s logtypes.Server) bool { return s.ID == hello.Worker }) {
+		return status.Errorf(codes.PermissionDenied, "the name %s belongs to a node: choose another name", hello.Worker)
 	}
-	for level := uint64(kinds.FirstNeededLevel); level <= h.Level; level++ { // stored tasks can need each of them
-		h.Has = append(h.Has, kinds.LevelCapability(level))
+	// Add the lower levels too, because stored tasks can need any of them.
+	for level := uint64(kinds.FirstNeededLevel); level <= hello.Level; level++ {
+		hello.Has = append(hello.Has, kinds.LevelCapability(level))
 	}
-	slices.Sort(h.Has)
-	h.Has = slices.Compact(h.Has)
+	slices.Sort(hello.Has)
+	hello.Has = slices.Compact(hello.Has)
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
-	o := &outbox{isFilled: make(chan struct{}, 1)}
+	o := &outbox{filled: make(chan struct{}, 1)}
 	push := func(task string) {
 		o.Push(&api.Instruction{Do: &api.Instruction_Assign{Assign: &api.Assign{Task: task}}})
 	}
@@ -22,7 +22,7 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 	var joiner superstep.Joiner
 	var sent []string
 	take := func() {
-		<-o.isFilled
+		<-o.filled
 		for _, i := range o.take() {
 			text := i.GetAssign().GetTask()
 			if p := i.GetPiece(); p != nil {
@@ -45,7 +45,7 @@ func TestInstructionsPassLargeBatchesButNoEnd(t *testing.T) {
 	push("report")
 	pushBatch(2, superstep.Abandon, 1)
 	push("c")
-	for len(o.isFilled) > 0 {
+	for len(o.filled) > 0 {
 		take()
 	}
 	pushBatch(3, superstep.Run, 1)

@@ -17,29 +17,35 @@ import (
 	"farm/scheduler/record"
 )
 
-// reviewWorkers proposes that workers are silent, lost or back, and the progress of the fast path.
-// If a proposal fails, the next call repeats it.
-func (d *Dispatcher) reviewWorkers(c *leaseClock) {
-	commands := d.checkLeases(c)
+// When a worker falls silent, the leader waits for its long attempts, because the worker may only
+// be frozen or cut off. That wait is useless if the worker's process has ended. This file proposes
+// the verdicts of the session table, and gives it two signs of an ended process: a connection that
+// the worker's machine has closed, and a node that refuses connections.
+
+// reviewWorkers proposes the commands that are due: that workers are silent, lost or back, and the
+// progress of fast-path runs. If a proposal fails, a later call repeats it.
+func (d *Dispatcher) reviewWorkers(clock *leaseClock) {
+	commands := d.checkLeases(clock)
 	for _, command := range commands {
-		switch c := command.(type) {
+		switch cmd := command.(type) {
 		case *record.WorkerLost:
-			d.log.Warn("worker lost", "worker", c.Worker, "incarnation", c.Incarnation, "cause", c.Cause)
+			d.log.Warn("worker lost", "worker", cmd.Worker, "incarnation", cmd.Incarnation, "cause", cmd.Cause)
 		case *record.WorkerSilent:
-			d.log.Info("waiting for a silent worker", "worker", c.Worker, "incarnation", c.Incarnation, "attempts", len(c.Awaited))
+			d.log.Info("waiting for a silent worker", "worker", cmd.Worker, "incarnation", cmd.Incarnation, "attempts", len(cmd.Awaited))
 		}
 	}
 	d.proposeForSessionTable(commands)
 }
 
 // reportHangUp tells a session if its stream has ended because the worker's machine closed the
-// connection. A tunnel or proxy also closes the connection of a worker that lives.
-func (d *Dispatcher) reportHangUp(stream context.Context, x *session, h *api.Hello) {
-	relayed := slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: h.LocalAddress, Remote: h.RemoteAddress})
+// connection. It ignores a connection through a tunnel or proxy, which can close while the worker
+// lives.
+func (d *Dispatcher) reportHangUp(stream context.Context, sess *session, hello *api.Hello) {
+	relayed := slowlink.Relayed(slowlink.EndsOf(stream), slowlink.Ends{Local: hello.LocalAddress, Remote: hello.RemoteAddress})
 	if slowlink.NewProbe(stream).HungUp() && !relayed {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		x.HungUp(time.Now())
+		sess.HungUp(time.Now())
 	}
 }
 
@@ -62,13 +68,13 @@ func newNodeProbe(st *store.Store, life *background.Group) *nodeProbe {
 	return &nodeProbe{store: st, life: life, refused: map[string]bool{}}
 }
 
-// ended reports whether a node was removed or has just refused a connection. It does not wait: if
-// it does not know, it starts a probe for the next calls.
-func (p *nodeProbe) ended(node string) bool {
+// hasEnded reports whether a node was removed or has just refused a connection. It does not wait:
+// if it does not know, it starts a probe for the next calls.
+func (p *nodeProbe) hasEnded(node string) bool {
 	servers := p.store.Log.Servers()
 	i := slices.IndexFunc(servers, func(s logtypes.Server) bool { return s.ID == node })
 	if i < 0 {
-		return len(servers) > 0 // it was removed, unless this node knows no members at all
+		return len(servers) > 0 // the node was removed, unless this node knows no members at all
 	}
 	_, address, _ := logtypes.SplitAddress(servers[i].Address)
 	p.mu.Lock()

@@ -1,13 +1,11 @@
 package dispatch
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 
 	"farm/internal/api"
 	"farm/internal/base/text"
-	"farm/internal/chunk"
 	"farm/internal/chunk/transfer"
 	"farm/replica/apiconv"
 	"farm/replica/internal/leases"
@@ -16,120 +14,119 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxShortage is the greatest length of api.Complete.Shortage in the log, in bytes.
+// A worker reports the end of an attempt in an api.Complete. This file checks and adjusts such a
+// report before it becomes a command. A report that the farm cannot take becomes the report of a
+// failure, so that the task ends and the user sees why. proposereport.go has the next steps.
+
+// maxShortage is the greatest length in bytes of api.Complete.Shortage, the text in which a worker
+// explains its lack of memory.
 const maxShortage = 300
 
-// prepareReport returns a report in the form for the log: it turns the variables that a handler
-// sets into writes, and turns a report that the farm cannot take into a failure.
-func (x *session) prepareReport(c *api.Complete) (*api.Complete, error) {
-	if x.HasHandlers() {
-		c.Condition = nil
+// The kinds of error with which the leader fails an attempt.
+const (
+	failureInvalid = "invalid"
+	failureDenied  = "denied"
+	failureLimit   = "limit"
+)
+
+// prepareReport returns a report in the form for the log, or a failure in its place. It can change
+// its argument.
+func (s *session) prepareReport(report *api.Complete) (*api.Complete, error) {
+	if s.HasHandlers() {
+		report.Condition = nil // the farm takes no condition of a wait from a handler
 	}
-	c.Shortage = text.Clip(c.Shortage, maxShortage)
-	c = x.checkMessages(c)
-	x.d.warnIfSlow(c)
+	report.Shortage = text.Clip(report.Shortage, maxShortage)
+	report = s.checkMessages(report)
+	s.dispatcher.warnIfSlow(report)
 	// Undraftable means that the task has done something that a loop cannot keep uncommitted. A
-	// node of the last release could not read a command with that flag.
-	if c.Undraftable {
-		x.d.store.FSM.View(func(s *scheduler.State) { c.Undraftable = s.Level > record.FloorLevel })
+	// node of the last release could not read a command with that flag, so clear it at that feature
+	// level.
+	if report.Undraftable {
+		s.dispatcher.store.FSM.View(func(state *scheduler.State) { report.Undraftable = state.Level > record.FloorLevel })
 	}
-	if c.Access == nil {
-		return c, nil
+	// Only a transaction has an Access, which lists the namespaces that it has read and written.
+	if report.Access == nil {
+		return report, nil
 	}
-	var refusal, denial error // of a report that is invalid, and of one that lacks a right
-	var owner string
-	x.d.store.FSM.View(func(s *scheduler.State) {
-		switch t := s.Task(c.Task); {
-		case slices.ContainsFunc(c.Access.GetWrites(), (*api.NamespaceDelta).GetDrop): // only PlanAccess checks the tokens
-			refusal = errors.New("only handlers and clients can remove a namespace")
-		case len(c.Access.GetWrites()) > 0 && apiconv.OnlyAccessesVariable(t):
-			refusal = errors.New("a method that converts JSON cannot change namespaces")
-		case apiconv.ReadAt(t) != 0: // the task reads an earlier version, so it must change nothing
-			c.Access.Writes, c.Submits = nil, nil
-			if c.Ending != api.Ending_SUCCESS {
-				refusal = errors.New("a task that reads an earlier version cannot wait or run again")
+	checked, ownerToken := s.checkAccess(report)
+	if checked.Access == nil || !s.HasHandlers() {
+		return checked, nil
+	}
+	return s.planHandlerWrites(checked, ownerToken)
+}
+
+// checkAccess returns the report of a transaction, or a failure if the task may not read or write
+// what it has reported. ownerToken is the token that has submitted the task, if that is known.
+func (s *session) checkAccess(report *api.Complete) (checked *api.Complete, ownerToken string) {
+	var invalid, denied error
+	s.dispatcher.store.FSM.View(func(state *scheduler.State) {
+		task := state.Task(report.Task)
+		writes := report.Access.GetWrites()
+		switch {
+		case slices.ContainsFunc(writes, (*api.NamespaceDelta).GetDrop):
+			// A removal must come from PlanAccess, which checks the tokens, and not from a worker.
+			invalid = errors.New("only handlers and clients can remove a namespace")
+		case len(writes) > 0 && apiconv.OnlyAccessesVariable(task):
+			invalid = errors.New("a method that converts JSON cannot change namespaces")
+		case apiconv.ReadAt(task) != 0: // the task reads an earlier version, so it must change nothing
+			report.Access.Writes, report.Submits = nil, nil
+			if report.Ending != api.Ending_SUCCESS {
+				invalid = errors.New("a task that reads an earlier version cannot wait or run again")
 			}
-		case t != nil:
-			owner, denial = t.By, x.checkConfinement(s, t, c.Access)
+		case task != nil:
+			ownerToken = task.By
+			denied = s.checkConfinement(state, task, report.Access)
 		}
 	})
-	if refusal != nil {
-		c = leases.FailedReport(c, "invalid", refusal)
+	switch {
+	case invalid != nil:
+		return leases.FailedReport(report, failureInvalid, invalid), ownerToken
+	case denied != nil:
+		return leases.FailedReport(report, failureDenied, denied), ownerToken
 	}
-	if denial != nil {
-		c = leases.FailedReport(c, "denied", denial)
-	}
-	if c.Access == nil || !x.HasHandlers() {
-		return c, nil
-	}
-	warn := func(notice string) {
-		if c.Outcome != nil {
-			c.Outcome.Notice = notice
-		}
-	}
-	planned, err := x.d.values.PlanAccess(c.Access, warn, owner, x.token)
-	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
-		kind := cmp.Or(map[api.Code]string{api.Code_DENIED: "denied", api.Code_LIMIT: "limit"}[refused.Err.Code], "invalid")
-		return leases.FailedReport(c, kind, errors.New(refused.Err.Message)), nil
-	}
-	c.Access = planned
-	if errors.Is(err, values.ErrChanged) {
-		// The handler has read outdated values, so the task must run again.
-		c.Ending = api.Ending_INCOMPLETE
-		return c, nil
-	}
-	return c, err
+	return report, ownerToken
 }
 
 // checkConfinement returns an error if a subtask has tried to read a namespace that is forbidden to
 // the worker of one of its ancestors. The scheduler would refuse the report too, but the task would
 // then fail with the kind of its own error instead of "denied".
-func (x *session) checkConfinement(s *scheduler.State, t *record.Task, a *api.Access) error {
-	for _, read := range a.GetReads() {
-		if r := s.PermitsSubtask(t, x.token, read.Namespace); r.Code != record.OK {
-			return errors.New(r.Detail)
+func (s *session) checkConfinement(state *scheduler.State, task *record.Task, access *api.Access) error {
+	for _, read := range access.GetReads() {
+		if result := state.PermitsSubtask(task, s.token, read.Namespace); result.Code != record.OK {
+			return errors.New(result.Detail)
 		}
 	}
 	return nil
 }
 
-// proposeBundle proposes the small bundle of files that a report carries as one chunk. It does not
-// wait, so that chunk and report can share a log entry. If the farm does not store the chunk, it
-// refuses the report, and the worker uploads the chunk.
-func (x *session) proposeBundle(c *api.Complete) error {
-	if len(c.Bundle) == 0 || len(c.Bundle) > transfer.CarriedBytes || c.Files == nil || x.HasHandlers() {
-		return nil
+// planHandlerWrites turns the variables that a handler has set into writes of items. The tokens of
+// both the task and the worker must permit them.
+func (s *session) planHandlerWrites(report *api.Complete, ownerToken string) (*api.Complete, error) {
+	warn := func(notice string) {
+		if report.Outcome != nil {
+			report.Outcome.Notice = notice
+		}
 	}
-	upload := &record.Upload{Owner: x.Worker(), Hash: chunk.HashOf(c.Bundle), Bytes: c.Bundle}
-	wanted := false
-	// Needed reports whether the chunk must be uploaded.
-	x.d.store.FSM.View(func(s *scheduler.State) { wanted = x.mayUpload(s) && s.Needed(upload.Hash) })
-	if !wanted {
-		return nil
+	planned, err := s.dispatcher.values.PlanAccess(report.Access, warn, ownerToken, s.token)
+	if refused, ok := errors.AsType[*transfer.RefusedError](err); ok {
+		return leases.FailedReport(report, failureKind(refused.Err.Code), errors.New(refused.Err.Message)), nil
 	}
-	return x.sender.Propose(x.d.life.Ctx, upload, func(_ record.Result, err error) { x.endIfFailed(err) })
+	report.Access = planned
+	if errors.Is(err, values.ErrChanged) {
+		// The handler has read outdated values, so the task must run again.
+		report.Ending = api.Ending_INCOMPLETE
+		return report, nil
+	}
+	return report, err
 }
 
-// mayUpload reports whether the worker has a task, and its token is still valid.
-func (x *session) mayUpload(s *scheduler.State) bool {
-	w := s.Worker(x.Worker())
-	if w == nil || w.Assigned() == 0 {
-		return false
-	}
-	if x.token == "" {
-		return true
-	}
-	_, r := s.ValidToken(x.token)
-	return r.Code == record.OK && w.By == x.token
-}
-
-// traceChildren lets the tasks that an attempt submits continue its trace.
-func (d *Dispatcher) traceChildren(s *scheduler.State, c *record.Complete) {
-	if d.tracer == nil {
-		return
-	}
-	header := d.tracer.RunSpan(s, s.Task(c.Task))
-	for _, child := range c.Submits {
-		child.SetTrace(header)
+func failureKind(code api.Code) string {
+	switch code {
+	case api.Code_DENIED:
+		return failureDenied
+	case api.Code_LIMIT:
+		return failureLimit
+	default:
+		return failureInvalid
 	}
 }

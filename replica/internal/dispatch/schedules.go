@@ -9,6 +9,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// A schedule submits a task at certain calendar times. The leader computes these times, and
+// proposes a command for each schedule that is due. Calendar time is log time plus a shift, which
+// changes when a clock is corrected.
+
 // runSchedules fires the schedules that are due. now is the calendar time. It does nothing
 // while commands of an earlier call have no result.
 func (d *Dispatcher) runSchedules(now int64) {
@@ -19,96 +23,102 @@ func (d *Dispatcher) runSchedules(now int64) {
 		d.rewindSchedules(now)
 		return
 	}
-	if at := d.nextSchedule.Load(); at != 0 && at <= now {
+	if hasPassed(d.nextSchedule.Load(), now) {
 		d.fireDue(now)
 	}
 }
 
-// RunDue does what is due without waiting for the next tick, and returns when the log has applied
-// it.
+// hasPassed reports whether the time of the next deadline or schedule has come.
+func hasPassed(next, now int64) bool { return next != never && next <= now }
+
+// RunDue fires the schedules and deadlines that are due, without waiting for the next tick, and
+// returns when the log has applied them. Nodes in memory call it regularly, and when a test
+// advances the clock.
 func (d *Dispatcher) RunDue(ctx context.Context) error {
 	now := d.store.Clock.LogTime()
 	schedule, deadline := d.nextSchedule.Load(), d.nextDeadline.Load()
-	switch today := now + d.store.Clock.Shift(); {
-	case schedule != 0 && schedule <= today:
-		d.fireDue(today)
-	case deadline == 0 || deadline > now:
+	calendarNow := now + d.store.Clock.Shift()
+	if hasPassed(schedule, calendarNow) {
+		d.fireDue(calendarNow)
+	} else if !hasPassed(deadline, now) {
 		return nil // nothing is due
 	}
+	// The Tick applies the deadlines, and follows the commands of the schedules in the log.
 	return d.store.Commit(ctx, &record.Tick{})
 }
 
 // rewindSchedules corrects the next times of schedules after the calendar was set back. While
 // the calendar was ahead, these times may have moved far into the future.
 func (d *Dispatcher) rewindSchedules(now int64) {
-	var list []record.Schedule
-	d.store.FSM.View(func(s *scheduler.State) {
-		for _, x := range s.Schedules() {
-			if !x.Paused {
-				list = append(list, *x)
+	var active []record.Schedule
+	d.store.FSM.View(func(state *scheduler.State) {
+		for _, schedule := range state.Schedules() {
+			if !schedule.Paused {
+				active = append(active, *schedule)
 			}
 		}
 	})
-	for i := range list {
-		c, err := apiconv.RewindSchedule(&list[i], now)
-		if err != nil || c == nil { // fireDue logs a schedule that this build cannot read
-			continue
+	for i := range active {
+		cmd, err := apiconv.RewindSchedule(&active[i], now)
+		if err != nil || cmd == nil {
+			continue // the schedule needs no correction, or is unreadable, which fireDue logs
 		}
 		d.proposedSchedules.Add(1)
-		d.store.Propose(c, func(_ record.Result, err error) {
+		d.store.Propose(cmd, func(_ record.Result, err error) {
 			if err != nil {
-				d.calendarMoved.Store(true)
+				d.calendarMoved.Store(true) // so that a later tick tries again
 			}
 			d.proposedSchedules.Add(-1)
 		})
 	}
 }
 
-// roomPause is the time after which the schedules that wait for room try again.
+// roomPause is the time after which a schedule tries again if the farm was too full for its task.
 const roomPause = time.Second
 
-// fireDue proposes the due times of each schedule.
+// fireDue proposes a command for each schedule that is due. now is the calendar time.
 func (d *Dispatcher) fireDue(now int64) {
-	pausing := d.store.Clock.LogTime() < d.lackedRoom.Load()+int64(roomPause)
+	lackedRoomRecently := d.store.Clock.LogTime() < d.lackedRoomAt.Load()+int64(roomPause)
 	var due []record.Schedule
 	var level uint64
-	d.store.FSM.View(func(s *scheduler.State) {
-		level = s.Level
-		for _, x := range s.Schedules() {
-			isDue := !x.Paused && x.Next <= now
+	d.store.FSM.View(func(state *scheduler.State) {
+		level = state.Level
+		for _, schedule := range state.Schedules() {
+			isDue := !schedule.Paused && schedule.Next <= now
 			// A schedule has a Problem if its last task could not be submitted.
-			if isDue && (x.Problem == "" || !pausing) {
-				due = append(due, *x)
+			waitsForRoom := schedule.Problem != "" && lackedRoomRecently
+			if isDue && !waitsForRoom {
+				due = append(due, *schedule)
 			}
 		}
 	})
 	for i := range due {
-		c, err := apiconv.FireSchedule(&due[i], now, level)
+		cmd, err := apiconv.FireSchedule(&due[i], now, level)
 		if err != nil { // a newer version of farm created the schedule
 			d.logUnreadable(&due[i], err)
 			continue
 		}
 		d.proposedSchedules.Add(1)
-		d.store.Propose(c, func(r record.Result, err error) {
+		d.store.Propose(cmd, func(result record.Result, err error) {
 			defer d.proposedSchedules.Add(-1)
-			if r.Full { // the schedule shows the problem
-				d.lackedRoom.Store(d.store.Clock.LogTime())
-			} else if err == nil && r.Code != record.OK {
-				d.log.Warn("a schedule was not fired", "schedule", c.Name, "reason", r.Detail)
+			if result.Full { // no warning, because the schedule shows this as its Problem
+				d.lackedRoomAt.Store(d.store.Clock.LogTime())
+			} else if err == nil && result.Code != record.OK {
+				d.log.Warn("a schedule was not fired", "schedule", cmd.Name, "reason", result.Detail)
 			}
 		})
 	}
 }
 
 // logUnreadable logs that this build cannot read a schedule, once for each revision.
-func (d *Dispatcher) logUnreadable(x *record.Schedule, err error) {
+func (d *Dispatcher) logUnreadable(schedule *record.Schedule, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.loggedRevisions == nil {
 		d.loggedRevisions = map[uint64]bool{}
 	}
-	if !d.loggedRevisions[x.Revision] {
-		d.loggedRevisions[x.Revision] = true
-		d.log.Error("this version of farm cannot read a schedule, so the schedule does not run: update this node", "schedule", x.Name, "error", err)
+	if !d.loggedRevisions[schedule.Revision] {
+		d.loggedRevisions[schedule.Revision] = true
+		d.log.Error("this version of farm cannot read a schedule, so the schedule does not run: update this node", "schedule", schedule.Name, "error", err)
 	}
 }

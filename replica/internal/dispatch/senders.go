@@ -3,9 +3,10 @@ package dispatch
 import "context"
 
 // Each stream of a worker has a store.Sender, which queues its reports for the log. That queue can
-// outlive the stream. A supervisor restarts a crashed worker at once, and its Hello would turn the
-// queued reports into stale ones, whose tasks would run again. So that Hello waits for the queue.
-// The worker's lease does not end while reports are queued either (Dispatcher.delays).
+// outlive the stream. A supervisor restarts a crashed worker at once, and the Hello of the new
+// process would make the queued reports stale, so that their tasks would run again. The Hello
+// therefore waits for the queue. The worker's lease does not end while reports are queued either
+// (Dispatcher.delaysWorker).
 
 // awaitEarlierReports waits until the queued commands of a worker's previous stream are in the log.
 func (d *Dispatcher) awaitEarlierReports(ctx context.Context, worker string) error {
@@ -19,11 +20,11 @@ func (d *Dispatcher) awaitEarlierReports(ctx context.Context, worker string) err
 }
 
 // forgetSender forgets the sender of a stream that has ended, as soon as its queue is empty.
-func (d *Dispatcher) forgetSender(x *session) {
-	_ = x.sender.Flush(d.life.Ctx) // it fails only if the node stops
+func (d *Dispatcher) forgetSender(sess *session) {
+	_ = sess.sender.Flush(d.life.Ctx) // it fails only if the node stops
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.senders[x.Worker()] == x.sender {
-		delete(d.senders, x.Worker())
+	if d.senders[sess.Worker()] == sess.sender { // otherwise a newer stream has replaced it
+		delete(d.senders, sess.Worker())
 	}
 }

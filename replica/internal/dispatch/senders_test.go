@@ -82,8 +82,8 @@ func TestNothingOfAWorkerPassesItsQueuedReports(t *testing.T) {
 			received := make(chan error)
 			go func() { received <- x.receiveMessages(stream) }()
 			synctest.Wait()
-			if unread := len(stream.messages); unread > 0 || !d.delays("w", x) {
-				t.Errorf("a crash would lose %d messages; the lease waits: %t", unread, d.delays("w", x))
+			if unread := len(stream.messages); unread > 0 || !d.delaysWorker("w", x) {
+				t.Errorf("a crash would lose %d messages; the lease waits: %t", unread, d.delaysWorker("w", x))
 			}
 			<-received
 			if err := d.admitWorker(t.Context(), &api.Hello{Worker: "w", Incarnation: 2, Slots: 1}, ""); err != nil {

@@ -7,13 +7,16 @@ import (
 	"farm/internal/work/kinds"
 )
 
-// warnIfSlow gives a report a notice if its namespace keeps loading or encoding a whole variable.
-// The warning waits for a success or a returned error without another notice, so that the user
-// reads it.
-func (d *Dispatcher) warnIfSlow(c *api.Complete) {
-	o := c.Outcome
-	hasReturned := c.Ending == api.Ending_SUCCESS || o.GetError().GetKind() == kinds.ReturnedError
-	if len(o.GetSlow()) > 0 && hasReturned && o.Notice == "" {
-		o.Notice = d.slow.Add(o.Slow, c.Base, time.Now())
+// warnIfSlow adds a warning to a report if the tasks of its namespace keep losing time by loading
+// or encoding a whole variable. The worker lists such costs in Outcome.Slow, and slowWatch decides
+// when they deserve a warning.
+//
+// Only a report whose result the user will read counts: the task has succeeded or returned an
+// error, and the report has no other notice.
+func (d *Dispatcher) warnIfSlow(report *api.Complete) {
+	outcome := report.Outcome
+	hasReturned := report.Ending == api.Ending_SUCCESS || outcome.GetError().GetKind() == kinds.ReturnedError
+	if len(outcome.GetSlow()) > 0 && hasReturned && outcome.Notice == "" {
+		outcome.Notice = d.slowWatch.Add(outcome.Slow, report.Base, time.Now())
 	}
 }

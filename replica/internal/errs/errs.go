@@ -25,17 +25,18 @@ var ErrUnreachable = errors.New("the nodes that answer lack a chunk")
 // ErrStopping ends the gRPC calls of a node that stops.
 var ErrStopping = status.Error(codes.Unavailable, "the node is stopping")
 
-// API returns the error of a reply.
+// API returns an error for the Error field of a reply to a client.
 func API(code api.Code, format string, args ...any) *api.Error {
 	return &api.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// NoRoom returns the error of a reply about a limit that other requests have reached.
+// NoRoom is like API, for a request that is refused because other requests have used up a limit.
 func NoRoom(format string, args ...any) *api.Error {
 	return &api.Error{Code: api.Code_LIMIT, Reason: api.Reason_NO_ROOM, Message: fmt.Sprintf(format, args...)}
 }
 
-// Final returns a *transfer.RefusedError. Another try of the request would fail too.
+// Final returns a *transfer.RefusedError, which tells the caller that another try of the request
+// would fail too.
 func Final(code api.Code, format string, args ...any) error {
 	return &transfer.RefusedError{Err: API(code, format, args...)}
 }
@@ -48,6 +49,7 @@ func Conflict(format string, args ...any) error {
 // Reason returns the cause of a failed call, without the text that gRPC adds.
 func Reason(err error) string {
 	text := status.Convert(err).Message()
+	// gRPC wraps the error of a connection as: connection error: desc = "cause"
 	if _, cause, wrapped := strings.Cut(text, "desc = "); wrapped {
 		text = strings.Trim(cause, `"`)
 	}

@@ -23,23 +23,28 @@ const (
 	// neededSpace is the free space in bytes that a node needs to accept new data. The largest
 	// changes of the running attempts fit into it, in the log and in the state.
 	neededSpace = 512 << 20
-	// On small file systems, a node needs only 1/neededShare of their size, but at least
+	// On small file systems, a node needs only 1/neededDivisor of their size, but at least
 	// neededOnSmallDisk bytes. A short log and the growth of the state file fit into
 	// neededOnSmallDisk.
-	neededShare       = 4
+	neededDivisor     = 4
 	neededOnSmallDisk = 160 << 20
-	// At least 1/neededLogShare of the needed space must be free outside the state file, for
-	// the log.
-	neededLogShare = 4
-	// Files of chunks leave 1/leftForLogShare of the needed space. That is less than
-	// neededLogShare, so the farm refuses new work before its nodes refuse chunks.
-	leftForLogShare = 8
+	// At least 1/logSpaceDivisor of the needed space must be free outside the state file, for the
+	// log.
+	logSpaceDivisor = 4
+	// Files of chunks must leave 1/leftByChunksDivisor of the needed space free. That is less than
+	// the space for the log, so the farm refuses new work before its nodes refuse chunks.
+	leftByChunksDivisor = 8
+)
+
+// Removed data leaves unused pages in the state file. To return them to the file system, a node
+// replaces the file by a smaller copy (see ShrinkState).
+const (
 	// A node checks every shrinkEvery whether its state file should shrink. After a copy it waits
 	// for shrinkPause, so that data which comes and goes does not keep the disk busy.
 	shrinkEvery = time.Second
 	shrinkPause = 5 * time.Second
-	// The space must have been free at lastingChecks checks in a row, because the next input files
-	// of a job fill it again.
+	// The pages must have been unused at lastingChecks checks in a row. Otherwise new data, such as
+	// the next input files of a job, is likely to fill them again.
 	lastingChecks = 5
 )
 
@@ -58,21 +63,23 @@ func (d Disk) String() string {
 // ReadDisk returns the space for the data of this node. Unused pages inside the state file
 // count as free space, provided that the log has enough space outside the file.
 func (f *Folder) ReadDisk(state *fsm.Machine, log *slog.Logger) Disk {
-	folder := f.Absolute()
+	path := f.Absolute()
 	free, size, err := f.Space()
 	if err != nil {
-		log.Debug("the free space is not known", "folder", folder, "error", err)
-		return Disk{Path: folder}
+		log.Debug("the free space is not known", "folder", path, "error", err)
+		return Disk{Path: path}
 	}
-	d := Disk{folder, free, neededOn(size)}
-	if free >= d.Needed/neededLogShare {
-		d.Free += state.FreeBytes()
+	disk := Disk{Path: path, Free: free, Needed: neededOn(size)}
+	if free >= disk.Needed/logSpaceDivisor {
+		disk.Free += state.FreeBytes()
 	}
-	return d
+	return disk
 }
 
-// neededOn returns the free space that a node needs on a file system of a size.
-func neededOn(size uint64) uint64 { return min(neededSpace, max(neededOnSmallDisk, size/neededShare)) }
+// neededOn returns the free space that a node needs on a file system of the given size.
+func neededOn(size uint64) uint64 {
+	return min(neededSpace, max(neededOnSmallDisk, size/neededDivisor))
+}
 
 // Space returns the free space and the size of the folder's file system, in bytes.
 func (f *Folder) Space() (free, size uint64, err error) { return f.fileSystem(f.Dir) }
@@ -91,18 +98,19 @@ func (f *Folder) LogSpace() (free, reserve uint64) {
 // log, without which the node ends.
 func (f *Folder) CheckSpaceForChunks(bytes int) error {
 	free, size, err := f.Space()
-	if needed := neededOn(size)/leftForLogShare + uint64(bytes); err == nil && free < needed {
-		return errors.New(Disk{f.Absolute(), free, needed}.String())
+	needed := neededOn(size)/leftByChunksDivisor + uint64(bytes)
+	if err == nil && free < needed { // an unknown space refuses nothing
+		return errors.New(Disk{Path: f.Absolute(), Free: free, Needed: needed}.String())
 	}
 	return nil
 }
 
-// unusedSpace has the free bytes in the state file at the last checks.
+// unusedSpace has the free bytes in the state file at the last checks, the newest first.
 type unusedSpace [lastingChecks]uint64
 
-// lasts records the free bytes of a new check, and reports whether at least half as many were free
-// at each of the last checks.
-func (u *unusedSpace) lasts(bytes uint64) bool {
+// recordAndCheckLasting records the free bytes of a new check, and reports whether at least half as
+// many were free at each of the last checks.
+func (u *unusedSpace) recordAndCheckLasting(bytes uint64) bool {
 	copy(u[1:], u[:])
 	u[0] = bytes
 	return slices.Min(u[:]) >= bytes/2
@@ -111,21 +119,25 @@ func (u *unusedSpace) lasts(bytes uint64) bool {
 // ShrinkState returns the space of removed data to the file system, until ctx ends.
 func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.Logger) {
 	var unused unusedSpace
-	for wait := shrinkEvery; background.Sleep(ctx, wait); {
+	wait := shrinkEvery
+	for background.Sleep(ctx, wait) {
+		wait = shrinkEvery
 		free, reserve := f.LogSpace()
-		if !unused.lasts(state.FreeBytes()) && free > 2*reserve { // a disk that is almost full cannot wait
-			wait = shrinkEvery
+		isLasting := unused.recordAndCheckLasting(state.FreeBytes())
+		isUrgent := free <= 2*reserve // the disk is almost full
+		if !isLasting && !isUrgent {
 			continue
 		}
-		freed, err := state.Shrink(ctx, free/2) // the copy may use half of the free space
-		wait = shrinkPause
+		// Shrink itself decides whether a copy is worth it. The copy may use half of the free
+		// space.
+		freed, err := state.Shrink(ctx, free/2)
 		switch {
 		case err != nil && ctx.Err() == nil:
 			log.Warn("could not make the state file smaller", "error", err)
+			wait = shrinkPause
 		case freed > 0:
 			log.Info("made the state file smaller", "bytes", freed)
-		default:
-			wait = shrinkEvery
+			wait = shrinkPause
 		}
 	}
 }
@@ -133,7 +145,8 @@ func (f *Folder) ShrinkState(ctx context.Context, state *fsm.Machine, log *slog.
 // FileSystem returns the free space and the size of a folder's file system, in bytes.
 func FileSystem(dir string) (free, size uint64, err error) {
 	if errors.Is(failpoint.Err("disk.free"), syscall.ENOSPC) {
-		return 0, neededShare * neededSpace, nil // a full disk that is large enough to need neededSpace
+		// A test simulates a full disk, which is large enough to need all of neededSpace.
+		return 0, neededDivisor * neededSpace, nil
 	}
 	return statFileSystem(dir)
 }

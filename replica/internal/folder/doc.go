@@ -1,3 +1,3 @@
 // Package folder is the data folder of a node: its identity, its lock and its free space. It also
-// verifies a folder, and fills one from a backup. It never opens a connection.
+// verifies a folder, and fills one from a backup. It never opens a network connection.
 package folder

@@ -19,22 +19,23 @@ const (
 	lockWait = 2 * time.Second
 )
 
-// folderLock is the right to change a data folder.
+// folderLock is the exclusive lock of a data folder.
 type folderLock struct {
 	file  *os.File
 	Dir   string
-	owner disk.Owner
+	owner disk.Owner // the user who runs the node, if this process runs as root; see KeepOwner
 }
 
 // lockDir locks a data folder for this process.
 func lockDir(dir string) (*folderLock, error) {
-	// The owner of node.json counts too, because a mount point can belong to root.
+	// If the folder belongs to root, as a mount point can, the owner of node.json is its owner.
 	l := &folderLock{Dir: dir, owner: disk.OwnerOf(dir, identityPath(dir))}
 	var err error
 	if l.file, err = os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR|syscall.O_CLOEXEC, 0o600); err != nil {
 		return nil, err
 	}
-	if err = disk.AwaitLock(l.file, lockWait); err == nil {
+	err = disk.AwaitLock(l.file, lockWait)
+	if err == nil {
 		return l, nil
 	}
 	_ = l.file.Close() // nothing was written
@@ -44,12 +45,14 @@ func lockDir(dir string) (*folderLock, error) {
 	return nil, err
 }
 
-// KeepOwner gives the files that root has written to the owner of the folder, who runs the node.
+// KeepOwner gives farm's files in the folder to the folder's owner, who runs the node. That is
+// necessary after root has run a command such as a restore. For other users, KeepOwner does
+// nothing.
 func (l *folderLock) KeepOwner() error {
-	return l.owner.Give(l.Dir, func(name string) bool {
-		// Only the files that belong to farm get the owner.
-		return isRestored(name) || name == lockFile || name == restoringFile || name == "raft"
-	})
+	belongsToFarm := func(name string) bool {
+		return isWrittenByRestore(name) || name == lockFile || name == restoringFile || name == raftSubfolder
+	}
+	return l.owner.Give(l.Dir, belongsToFarm)
 }
 
 // Close calls KeepOwner, and unlocks the folder.

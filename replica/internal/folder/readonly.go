@@ -20,13 +20,13 @@ type ReadOnly struct {
 // OpenReadOnly opens a data folder without any write, so the folder can be on a read-only disk. The
 // error can be ErrNoNode or ErrDataInUse.
 func OpenReadOnly(dir string) (*ReadOnly, error) {
-	me, err := readUsedIdentity(dir)
+	ident, err := readUsedIdentity(dir)
 	if err != nil {
 		return nil, err
 	}
 	lock, err := os.Open(filepath.Join(dir, lockFile))
-	if errors.Is(err, fs.ErrNotExist) { // a running node would have that file
-		return &ReadOnly{identity: me, Dir: dir}, nil
+	if errors.Is(err, fs.ErrNotExist) { // no node runs here, because it would have created the file
+		return &ReadOnly{identity: ident, Dir: dir}, nil
 	}
 	if err != nil {
 		return nil, err
@@ -38,7 +38,7 @@ func OpenReadOnly(dir string) (*ReadOnly, error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	return &ReadOnly{identity: me, Dir: dir, lock: lock}, nil
+	return &ReadOnly{identity: ident, Dir: dir, lock: lock}, nil
 }
 
 // Close unlocks the folder.

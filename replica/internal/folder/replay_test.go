@@ -17,7 +17,7 @@ func TestEntriesAfterAState(t *testing.T) {
 		"a log that ends earlier":         {terms: []uint64{2}},
 	} {
 		var got []uint64
-		visit := after(&raft.SnapshotMeta{Index: 2, Term: 3}, func(l *raft.Log) error {
+		visit := onlyContinuing(&raft.SnapshotMeta{Index: 2, Term: 3}, func(l *raft.Log) error {
 			got = append(got, l.Index)
 			return nil
 		})

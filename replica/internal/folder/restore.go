@@ -20,26 +20,29 @@ import (
 	"farm/scheduler/record"
 )
 
-// Restoration has the fields of replica.RestoreConfig, with valid values.
+// Restoration describes the first node of the farm that Restore creates. It has the fields of
+// replica.RestoreConfig, which has validated them.
 type Restoration struct {
-	Data, ID    string
-	FailRunning bool
-	Paused      bool
-	Secret      *credential.Token
-	KeepTokens  bool
-	Inspect     func(*scheduler.State) (pauses bool)
+	Data, ID    string            // the data folder, and the ID of the node or "" for a random one
+	FailRunning bool              // tasks that were running fail, instead of being queued again
+	Paused      bool              // the new farm begins paused
+	Secret      *credential.Token // if set, the only token of the new farm
+	KeepTokens  bool              // the tokens of the original farm stay valid
+	// Inspect, if set, receives the state of the backup, and reports whether the farm must begin
+	// paused.
+	Inspect func(*scheduler.State) (pauses bool)
 }
 
 // Restore fills a data folder from the snapshot of a backup. After an error the folder has no data.
-// Restore gives a warning for each schedule that skips runs.
-func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Restoration) error {
+// Restore gives a warning for each schedule that skips the runs that were due since the backup.
+func Restore(ctx context.Context, header *fsm.BackupHeader, snapshot io.Reader, config Restoration) error {
 	var skipped skippedRuns
-	err := fillFolder(c.Data, func() error {
-		m, err := fsm.LoadBackup(ctx, c.Data, h, snapshot)
+	err := fillFolder(config.Data, func() error {
+		machine, err := fsm.LoadBackup(ctx, config.Data, header, snapshot)
 		if err != nil {
 			return err
 		}
-		return errors.Join(c.restoreFarm(m, h, &skipped), m.Close())
+		return errors.Join(config.restoreFarm(machine, header, &skipped), machine.Close())
 	})
 	if err != nil {
 		return err
@@ -50,44 +53,55 @@ func Restore(ctx context.Context, h *fsm.BackupHeader, snapshot io.Reader, c Res
 	return nil
 }
 
-// restoreFarm gives a loaded backup a new identity, and writes the other files of its node.
-func (c *Restoration) restoreFarm(m *fsm.Machine, h *fsm.BackupHeader, skipped *skippedRuns) error {
-	if c.Inspect != nil {
-		m.View(func(s *scheduler.State) { c.Paused = c.Inspect(s) || c.Paused })
+// restoreFarm turns the loaded state of a backup into a new farm of one node. It also writes the
+// keys and the identity of that node.
+func (r *Restoration) restoreFarm(machine *fsm.Machine, header *fsm.BackupHeader, skipped *skippedRuns) error {
+	if r.Inspect != nil {
+		machine.View(func(s *scheduler.State) { r.Paused = r.Inspect(s) || r.Paused })
 	}
-	me := newIdentity(c.ID)
-	keys, err := security.OpenKeyring(c.Data, me.ID, c.Secret)
+	ident := newIdentity(r.ID)
+	keys, err := security.OpenKeyring(r.Data, ident.ID, r.Secret)
 	if err != nil {
 		return err
 	}
-	farm := &record.FarmRestore{Cluster: store.NewClusterID(), Taken: h.Taken, Now: clock.Now(), FailRunning: c.FailRunning,
-		Paused: c.Paused, Skip: skipped.skip, Member: record.Member{Node: me.ID, Instance: me.Instance, Key: keys.Key}}
-	if c.Secret != nil {
-		if knowsSecret(m, c.Secret) {
+	restore := &record.FarmRestore{
+		Cluster:     store.NewClusterID(),
+		Taken:       header.Taken,
+		Now:         clock.Now(),
+		FailRunning: r.FailRunning,
+		Paused:      r.Paused,
+		Skip:        skipped.skip,
+		Member:      record.Member{Node: ident.ID, Instance: ident.Instance, Key: keys.Key},
+	}
+	if r.Secret != nil {
+		if knowsSecret(machine, r.Secret) {
 			return fmt.Errorf(`%w: this is the secret of the original farm: create a new one with "farm secret create", or use --keep-tokens instead`, errs.ErrConfig)
 		}
+		// The new secret founds a new certificate authority, and becomes the administrator's token.
 		founding := keys.Founding()
-		farm.Authority, farm.Admin = &founding.Authority, founding.Admin
+		restore.Authority, restore.Admin = &founding.Authority, founding.Admin
 	}
-	if err := m.RestoreFarm(farm, UnknownAddress(me.Instance)); err != nil {
+	if err := machine.RestoreFarm(restore, UnknownAddress(ident.Instance)); err != nil {
 		return err
 	}
-	m.View(func(s *scheduler.State) { keys.Learn(s.Trust()) })
-	return cmp.Or(keys.Settle(), writeIdentity(identityPath(c.Data), me))
+	// The keyring adopts whom the new farm trusts, and Settle writes that to disk.
+	machine.View(func(s *scheduler.State) { keys.Learn(s.Trust()) })
+	return cmp.Or(keys.Settle(), writeIdentity(identityPath(r.Data), ident))
 }
 
 // knowsSecret reports whether a secret has belonged to the farm of a state, or to one from which
-// that farm was restored.
-func knowsSecret(m *fsm.Machine, secret *credential.Token) (known bool) {
-	m.View(func(s *scheduler.State) {
-		a := security.AuthorityOf(s.Trust())
-		// A secret has belonged to the farm if it is the farm's first token, or has founded its
-		// authority.
-		first, _ := s.ValidToken(record.TokenID(record.FirstToken, secret.Secret.Fingerprint()))
-		known = first != nil || a != nil && slices.Contains(a.Fingerprints(), secret.Authority)
+// that farm was restored: the secret is the farm's first token, or has founded its certificate
+// authority.
+func knowsSecret(machine *fsm.Machine, secret *credential.Token) (known bool) {
+	machine.View(func(s *scheduler.State) {
+		authority := security.AuthorityOf(s.Trust())
+		firstToken, _ := s.ValidToken(record.TokenID(record.FirstToken, secret.Secret.Fingerprint()))
+		foundedAuthority := authority != nil && slices.Contains(authority.Fingerprints(), secret.Authority)
+		known = firstToken != nil || foundedAuthority
 	})
 	return known
 }
 
-// UnknownAddress returns the address that a restored node has until its first start.
+// UnknownAddress returns the member address that a restored node has until its first start. It has
+// only the instance, and no network addresses.
 func UnknownAddress(instance string) string { return consensus.JoinAddress("", "", instance) }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"farm/fsm"
@@ -16,12 +15,13 @@ import (
 // ErrNotEmpty means that Restore has changed nothing, because the folder contains data.
 var ErrNotEmpty = errors.New("a restore needs an empty folder")
 
-// restoringFile exists in a data folder while Restore fills it. A rename of the whole folder is no
-// alternative, because a data folder is often a mount point.
+// restoringFile exists in a data folder while Restore fills it, and keeps a node from starting
+// there. Restore cannot fill a temporary folder and rename it instead, because a data folder is
+// often a mount point.
 const restoringFile = "RESTORING"
 
-// checkRestored returns an error if a restore into a data folder has not finished.
-func checkRestored(dir string) error {
+// checkRestoreFinished returns an error if a restore into a data folder has not finished.
+func checkRestoreFinished(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, restoringFile)); err == nil {
 		return fmt.Errorf(`the restore into %s has not finished: run "farm restore" again`, dir)
 	}
@@ -46,44 +46,48 @@ func fillFolder(dir string, fill func() error) error {
 	if err := checkEmpty(dir); err != nil {
 		return err
 	}
-	mark := filepath.Join(dir, restoringFile)
-	if err := errors.Join(disk.WriteSynced(mark, nil), removeRestored(dir)); err != nil {
+	// Write the marker first, and then remove what an unfinished restore has left.
+	marker := filepath.Join(dir, restoringFile)
+	if err := errors.Join(disk.WriteSynced(marker, nil), removeRestored(dir)); err != nil {
 		return err
 	}
-	failure := fill()
-	if failure != nil {
-		err = removeRestored(dir)
+	fillErr := fill()
+	var cleanupErr error
+	if fillErr != nil {
+		cleanupErr = removeRestored(dir)
 	}
-	if err := errors.Join(err, lock.KeepOwner(), disk.SyncFolder(dir)); err != nil {
-		return errors.Join(failure, err)
+	// The marker may go only when the folder is durably complete, or durably empty.
+	if err := errors.Join(cleanupErr, lock.KeepOwner(), disk.SyncFolder(dir)); err != nil {
+		return errors.Join(fillErr, err)
 	}
-	return errors.Join(failure, os.Remove(mark), disk.SyncFolder(dir))
+	return errors.Join(fillErr, os.Remove(marker), disk.SyncFolder(dir))
 }
 
-// isRestored reports whether Restore writes data to a file of this name.
-func isRestored(name string) bool {
-	return fsm.OwnsFile(name) || slices.Contains([]string{identityPath(""), security.KeyFile, security.TrustFile}, name)
+// isWrittenByRestore reports whether Restore writes data to a file of this name.
+func isWrittenByRestore(name string) bool {
+	return fsm.OwnsFile(name) || name == identityFile || name == security.KeyFile || name == security.TrustFile
 }
 
 // checkEmpty returns ErrNotEmpty if a folder has data, unless an unfinished restore has left it.
 func checkEmpty(dir string) error {
 	files, err := os.ReadDir(dir)
-	unfinished := checkRestored(dir) != nil
+	unfinished := checkRestoreFinished(dir) != nil
 	for _, f := range files {
-		switch name := f.Name(); {
-		// Such files are no data.
-		case name == lockFile, name == restoringFile, name == "lost+found", strings.HasPrefix(name, "."):
-		case !unfinished || !isRestored(name):
+		name := f.Name()
+		isNoData := name == lockFile || name == restoringFile || name == "lost+found" || strings.HasPrefix(name, ".")
+		isLeftover := unfinished && isWrittenByRestore(name)
+		if !isNoData && !isLeftover {
 			return fmt.Errorf("%w, but %s contains %s: stop its node and move the data away, or choose another folder", ErrNotEmpty, dir, name)
 		}
 	}
 	return err
 }
 
+// removeRestored deletes all data that Restore writes to a folder.
 func removeRestored(dir string) error {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		if isRestored(f.Name()) {
+		if isWrittenByRestore(f.Name()) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, f.Name())))
 		}
 	}

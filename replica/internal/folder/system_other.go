@@ -8,4 +8,4 @@ import "errors"
 
 func statFileSystem(string) (free, size uint64, err error) { return 0, 0, errors.ErrUnsupported }
 
-func mayWrite(string) error { return errors.ErrUnsupported }
+func checkWriteAccess(string) error { return errors.ErrUnsupported }

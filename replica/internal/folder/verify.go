@@ -17,17 +17,19 @@ import (
 // ErrReplay means that replaying the log leads to a different state.
 var ErrReplay = errors.New("replaying the log leads to a different state")
 
-// Verified has the fields of replica.Verified.
+// Verified is the result of Verify. It has the fields of replica.Verified.
 type Verified struct {
-	Applied       uint64
-	Hash          string
-	First, Last   uint64
-	Replayed      bool
-	LackingChunks uint64
+	Applied       uint64 // index of the last log entry in the state
+	Hash          string // of the state
+	First, Last   uint64 // indexes of the first and the last entry in the log; 0 if it is empty
+	Replayed      bool   // the log reaches from entry 1 to the state, so Verify has replayed it
+	LackingChunks uint64 // number of chunks that the node has not fetched yet
 }
 
-// Verify checks the data folder of a node that is not running, as replica.Verify describes.
-func Verify(ctx context.Context, dir string) (v *Verified, err error) {
+// Verify checks the data folder of a node that is not running: its keys, its state, its files of
+// chunks and its log. After an error in the log, the result describes what was read until then.
+// replica.Verify lists the errors.
+func Verify(ctx context.Context, dir string) (result *Verified, err error) {
 	f, err := OpenUsed(dir)
 	if err != nil {
 		return nil, err
@@ -36,72 +38,84 @@ func Verify(ctx context.Context, dir string) (v *Verified, err error) {
 	if _, _, err := security.ReadKeys(dir); err != nil {
 		return nil, err
 	}
-	quiet := slog.New(slog.DiscardHandler)
-	// With a Fatal that returns, failures become errors.
-	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet, Fatal: func(error) {}})
+
+	// Check the state and its chunks.
+	machine, err := openQuietly(dir)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, m.Close()) }()
-	if err := m.Verify(ctx); err != nil {
+	defer func() { err = errors.Join(err, machine.Close()) }()
+	if err := machine.Verify(ctx); err != nil {
 		return nil, err
 	}
-	v = &Verified{}
-	if v.Applied, v.Hash, err = m.Hash(ctx); err != nil {
+	result = &Verified{}
+	if result.Applied, result.Hash, err = machine.Hash(ctx); err != nil {
 		return nil, err
 	}
-	if v.LackingChunks, err = verifyChunks(ctx, dir, m); err != nil {
+	if result.LackingChunks, err = verifyChunks(ctx, dir, machine); err != nil {
 		return nil, err
 	}
+
+	// Read the log. If it is complete, a replay on an empty state must lead to the same state.
 	scratch, err := os.MkdirTemp("", "farm-verify-")
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	replayed, err := fsm.Open(fsm.MachineOptions{Dir: scratch, Logger: quiet, Fatal: func(error) {}})
+	replayed, err := openQuietly(scratch)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = cmp.Or(err, replayed.Close()) }() // Close would only repeat the failure of an entry
-	if err := v.read(ctx, f.RaftDir(), m, replayed); err != nil {
-		return v, err
+	if err := result.readAndReplay(ctx, f.RaftDir(), machine, replayed); err != nil {
+		return result, err
 	}
-	if v.Replayed {
-		if err := v.compare(ctx, m, replayed); err != nil {
-			return v, err
+	if result.Replayed {
+		if err := result.compareWithReplay(ctx, machine, replayed); err != nil {
+			return result, err
 		}
 	}
-	if _, err := Rehearse(ctx, f.RaftDir(), m); err != nil {
-		return v, fmt.Errorf("the state after entry %d and the log entries %d to %d match their checksums, but %w", v.Applied, v.First, v.Last, err)
+
+	// Try the entries that the node would apply at its next start.
+	if _, err := Rehearse(ctx, f.RaftDir(), machine); err != nil {
+		return result, fmt.Errorf("the state after entry %d and the log entries %d to %d match their checksums, but %w", result.Applied, result.First, result.Last, err)
 	}
-	return v, nil
+	return result, nil
 }
 
-// read reads the whole log. If the log still begins with entry 1, read replays the entries that the
-// state contains on a second, empty machine.
-func (v *Verified) read(ctx context.Context, dir string, m, replayed *fsm.Machine) error {
-	err := eachEntry(ctx, dir, m, func(l *raft.Log) error {
-		v.Last = l.Index
+// openQuietly opens a state machine that logs nothing, and whose failures become errors instead of
+// ending the process (see Apply).
+func openQuietly(dir string) (*fsm.Machine, error) {
+	return fsm.Open(fsm.MachineOptions{Dir: dir, Logger: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
+}
+
+// readAndReplay reads the whole log, and sets First, Last and Replayed. If the log still begins
+// with entry 1, it applies the entries that the state contains to replayed, an empty machine.
+func (v *Verified) readAndReplay(ctx context.Context, raftDir string, machine, replayed *fsm.Machine) error {
+	err := eachEntry(ctx, raftDir, machine, func(entry *raft.Log) error {
+		v.Last = entry.Index
 		if v.First == 0 {
-			v.First = l.Index
+			v.First = entry.Index
 		}
-		if v.First != 1 || l.Index > v.Applied {
+		if v.First != 1 || entry.Index > v.Applied {
 			return nil
 		}
-		return Apply(replayed, l)
+		return Apply(replayed, entry)
 	})
 	v.Replayed = v.First == 1 && v.Last >= v.Applied
 	return err
 }
 
-func (v *Verified) compare(ctx context.Context, m, replayed *fsm.Machine) error {
+// compareWithReplay returns ErrReplay unless both machines have the same state, and have applied
+// the same entries.
+func (v *Verified) compareWithReplay(ctx context.Context, machine, replayed *fsm.Machine) error {
 	applied, hash, err := replayed.Hash(ctx)
 	if err != nil {
 		return err
 	}
-	_, was := m.Chain() // hashes over all applied entries
-	_, is := replayed.Chain()
-	if applied != v.Applied || hash != v.Hash || was != is {
+	_, originalChain := machine.Chain() // a hash over all applied commands
+	_, replayedChain := replayed.Chain()
+	if applied != v.Applied || hash != v.Hash || originalChain != replayedChain {
 		return fmt.Errorf("%w: the state has the hash %.12s at entry %d, but the replay has %.12s at entry %d", ErrReplay, v.Hash, v.Applied, hash, applied)
 	}
 	return nil

@@ -16,17 +16,17 @@ import (
 )
 
 // verifyChunks reads the chunks that a state has in files, and returns the number of missing files.
-// A node can stop before it has fetched a chunk, so a missing file is an error only if no other
-// member can have it.
-func verifyChunks(ctx context.Context, dir string, m *fsm.Machine) (lacking uint64, err error) {
-	others, allKnown, err := chunksOfMembers(dir, m)
+// A damaged file is always an error. But a node can stop before it has fetched a chunk, so a
+// missing file is an error only if no other member can have it.
+func verifyChunks(ctx context.Context, dir string, machine *fsm.Machine) (lacking uint64, err error) {
+	memberDirs, allKnown, err := chunkDirsOfMembers(dir, machine)
 	if err != nil {
 		return 0, err
 	}
 	files := chunkdir.In(dir)
 	var damaged, lost uint64
-	var damage, loss error // the last of each
-	err = m.EachChunkFile(func(hashes []chunk.Hash) error {
+	var lastDamage, lastLoss error
+	err = machine.EachChunkFile(func(hashes []chunk.Hash) error {
 		for _, h := range hashes {
 			_, err := files.Read(h)
 			switch {
@@ -36,11 +36,12 @@ func verifyChunks(ctx context.Context, dir string, m *fsm.Machine) (lacking uint
 				lacking++
 			default:
 				damaged++
-				damage = err
+				lastDamage = err
 			}
-			if allKnown && !anyHas(others, h) {
+			// This node has no intact file. The chunk is lost if no other member has one either.
+			if allKnown && !anyHas(memberDirs, h) {
 				lost++
-				loss = fmt.Errorf("%w: %w", err, transfer.Lost(h))
+				lastLoss = fmt.Errorf("%w: %w", err, transfer.Lost(h))
 			}
 		}
 		return ctx.Err()
@@ -49,36 +50,40 @@ func verifyChunks(ctx context.Context, dir string, m *fsm.Machine) (lacking uint
 	case err != nil:
 		return 0, err
 	case lost > 0:
-		return 0, fmt.Errorf("%w: lost chunks: %d, such as %w", fsm.ErrCorrupt, lost, loss)
+		return 0, fmt.Errorf("%w: lost chunks: %d, such as %w", fsm.ErrCorrupt, lost, lastLoss)
 	case damaged > 0:
-		return 0, fmt.Errorf("%w: damaged files of chunks: %d, such as %w", fsm.ErrCorrupt, damaged, damage)
+		return 0, fmt.Errorf("%w: damaged files of chunks: %d, such as %w", fsm.ErrCorrupt, damaged, lastDamage)
 	}
 	return lacking, nil
 }
 
-// chunksOfMembers returns the chunks of the nodes of a local farm. allKnown is false if a member
-// may have its folder elsewhere.
-func chunksOfMembers(dir string, m *fsm.Machine) (list []*chunkdir.Dir, allKnown bool, err error) {
-	states, err := m.Snapshots().List()
+// chunkDirsOfMembers returns the folders with the chunks of all nodes, if the node in dir belongs
+// to a local farm. allKnown is false if a member may have its folder elsewhere.
+func chunkDirsOfMembers(dir string, machine *fsm.Machine) (dirs []*chunkdir.Dir, allKnown bool, err error) {
+	// The state on disk is the only snapshot, and its description lists the members.
+	states, err := machine.Snapshots().List()
 	if err != nil || len(states) == 0 {
 		return nil, false, err
 	}
 	members := states[0].Configuration.Servers
-	parent := filepath.Join(dir, "..")
-	// A single node has no other copies, and the folders of a remote farm are unknown.
-	if len(members) == 1 || !datafolder.OfLocalFarm(parent) {
-		return nil, len(members) == 1, nil
+	if len(members) == 1 {
+		return nil, true, nil // a single node has no other copies
 	}
-	for _, s := range members {
-		data := filepath.Join(parent, string(s.ID))
-		if !datafolder.OfNode(data) {
+	parent := filepath.Join(dir, "..")
+	if !datafolder.OfLocalFarm(parent) {
+		return nil, false, nil // the other members can be on other machines
+	}
+	for _, member := range members {
+		dataFolder := filepath.Join(parent, string(member.ID))
+		if !datafolder.OfNode(dataFolder) {
 			return nil, false, nil
 		}
-		list = append(list, chunkdir.In(data))
+		dirs = append(dirs, chunkdir.In(dataFolder))
 	}
-	return list, true, nil
+	return dirs, true, nil
 }
 
+// anyHas reports whether one of the folders has an intact file of a chunk.
 func anyHas(folders []*chunkdir.Dir, h chunk.Hash) bool {
 	return slices.ContainsFunc(folders, func(d *chunkdir.Dir) bool {
 		_, err := d.Read(h)

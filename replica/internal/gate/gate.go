@@ -1,6 +1,7 @@
 // Package gate stands between a listening port and its server. It recognises TLS by the first byte,
-// carries out the handshake, and passes on only the connections that its user admits. Until then, a
-// connection can use only little time and memory, and cannot keep others out.
+// carries out the handshake, and passes on only the connections that Settings.Admit accepts. Until
+// then, a connection is a "stranger": it can use only little time and memory, and cannot keep
+// others out.
 //
 // Handshakes take turns on the processors, so that many of them at once do not delay the server. A
 // connection has a turn only while it has sent something to work on, so a silent one delays nobody.
@@ -30,25 +31,28 @@ const (
 	// MaxHandshakes is the number of strangers at a port with Settings.Crowds. MaxStrangers still
 	// applies to those that were refused, or have sent more than a handshake needs.
 	MaxHandshakes = openfiles.MaxHandshakes
-	StrangerTime  = 5 * time.Second
-	StrangerBytes = 128 << 10 // bytes that are read from one stranger
+	// StrangerTime limits the wait for the first byte and for the admission.
+	StrangerTime = 5 * time.Second
+	// StrangerBytes is the most that is read from one stranger.
+	StrangerBytes = 128 << 10
 	// HandshakeTime is the time for a TLS handshake, which does not count in StrangerTime. It
 	// allows for overloaded machines on both sides.
 	HandshakeTime = 30 * time.Second
 )
 
 const (
-	tlsHandshake   = 0x16                  // first byte of each TLS connection
+	tlsFirstByte   = 0x16                  // first byte of each TLS connection
 	acceptPause    = 50 * time.Millisecond // after an error such as too many open files
 	handshakeBytes = 8 << 10               // more than a client sends in a handshake
-	// admittingFor is the time after an admission in which a full gate lets new connections wait.
+	// admittingFor is the time after an admission in which a full gate lets new connections wait,
+	// instead of replacing strangers (see waitWhileFull).
 	admittingFor = 100 * time.Millisecond
 )
 
 // Peer is the other side of a connection. RemoteAddr returns it for the connections of a Gate.
 type Peer struct {
 	net.Addr
-	Chain   []*x509.Certificate // the peer has the key of the first one; nil without TLS
+	Chain   []*x509.Certificate // its certificates, with its own first; nil without TLS
 	Refusal error               // error of Settings.Admit
 	Self    bool                // the call comes from this process, without a connection or an address
 }
@@ -58,12 +62,16 @@ type Settings struct {
 	TLS *tls.Config // must require a certificate from clients
 	// Admit decides on a new connection. It may wait until ctx ends.
 	Admit func(ctx context.Context, p *Peer) error
-	// Valid reports whether an admitted connection may stay in Admitted.
-	Valid    func(p *Peer) bool
+	// Valid reports whether an admitted connection may stay open.
+	Valid func(p *Peer) bool
+	// Admitted receives the admitted connections. Its method Recheck closes those that are no
+	// longer valid.
 	Admitted *Set
-	// Explain passes refused connections to Gate.Refused. Otherwise the gate closes them.
+	// Explain passes refused connections to Gate.Refused, so that a server can tell them why.
+	// Otherwise the gate closes them.
 	Explain bool
-	// Apart reports whether an admitted connection goes to Gate.Apart. It can be nil.
+	// Apart reports whether an admitted connection goes to the separate listener Gate.Apart,
+	// instead of Gate.Accept. It can be nil.
 	Apart func(p *Peer) bool
 	// Crowds means that thousands of callers can arrive at once. The limit of strangers is then
 	// MaxHandshakes.
@@ -74,42 +82,52 @@ type Settings struct {
 
 // Gate is a listener whose connections have been admitted.
 type Gate struct {
-	inner             net.Listener
-	config            Settings
-	turns             *turns
-	left              chan struct{} // signalled when a stranger has left
-	admitted, refused chan net.Conn
-	apart             chan net.Conn
-	ctx               context.Context
-	cancel            context.CancelFunc
-	goroutines        sync.WaitGroup
+	inner                    net.Listener
+	settings                 Settings
+	turns                    *handshakeTurns
+	strangerLeft             chan struct{}   // signalled when a stranger is admitted or closed
+	admitted, refused, apart chan net.Conn   // for the listeners Gate, Gate.Refused and Gate.Apart
+	ctx                      context.Context // ends with Close
+	cancel                   context.CancelFunc
+	goroutines               sync.WaitGroup
 
-	mu            sync.Mutex
-	strangers     crowd
-	costly        crowd // the strangers that were refused or have sent much
+	mu        sync.Mutex
+	strangers socketGroup
+	// costly has the strangers that were refused or have sent more than handshakeBytes. With
+	// Settings.Crowds, its limit is lower than that of all strangers.
+	costly        socketGroup
 	lastAdmission time.Time
 }
 
 // New returns a gate that accepts the connections of l until it is closed.
-func New(l net.Listener, c Settings) *Gate {
+func New(l net.Listener, settings Settings) *Gate {
 	files := openfiles.Current()
-	g := newGate(l, c, files.Strangers())
-	if c.Crowds {
+	g := newGate(l, settings, files.Strangers())
+	if settings.Crowds {
 		g.strangers.limit = files.Handshakes()
 	}
-	g.goroutines.Go(func() { g.run(g.examine) })
+	g.goroutines.Go(func() { g.acceptLoop(g.admitOrRefuse) })
 	return g
 }
 
-func newGate(l net.Listener, c Settings, maxStrangers int) *Gate {
-	g := &Gate{inner: l, config: c, admitted: make(chan net.Conn), refused: make(chan net.Conn), apart: make(chan net.Conn), left: make(chan struct{}, 1),
-		turns: newTurns(runtime.GOMAXPROCS(0)), strangers: newCrowd(maxStrangers), costly: newCrowd(maxStrangers)}
+func newGate(l net.Listener, settings Settings, maxStrangers int) *Gate {
+	g := &Gate{
+		inner:        l,
+		settings:     settings,
+		turns:        newHandshakeTurns(runtime.GOMAXPROCS(0)),
+		strangerLeft: make(chan struct{}, 1),
+		admitted:     make(chan net.Conn),
+		refused:      make(chan net.Conn),
+		apart:        make(chan net.Conn),
+		strangers:    newSocketGroup(maxStrangers),
+		costly:       newSocketGroup(maxStrangers),
+	}
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	return g
 }
 
 // Accept implements net.Listener.
-func (g *Gate) Accept() (net.Conn, error) { return g.next(g.admitted) }
+func (g *Gate) Accept() (net.Conn, error) { return g.acceptFrom(g.admitted) }
 
 // Addr implements net.Listener.
 func (g *Gate) Addr() net.Addr { return g.inner.Addr() }
@@ -130,14 +148,15 @@ func (g *Gate) Refused() net.Listener { return sideListener{g, g.refused} }
 // gate.
 func (g *Gate) Apart() net.Listener { return sideListener{g, g.apart} }
 
+// sideListener accepts other connections of a gate than Gate.Accept does.
 type sideListener struct {
 	*Gate
 	conns <-chan net.Conn
 }
 
-func (l sideListener) Accept() (net.Conn, error) { return l.next(l.conns) }
+func (l sideListener) Accept() (net.Conn, error) { return l.acceptFrom(l.conns) }
 
-func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
+func (g *Gate) acceptFrom(from <-chan net.Conn) (net.Conn, error) {
 	select {
 	case c := <-from:
 		return c, nil
@@ -146,8 +165,9 @@ func (g *Gate) next(from <-chan net.Conn) (net.Conn, error) {
 	}
 }
 
-// run accepts connections. Each one is a stranger until handle admits it or returns.
-func (g *Gate) run(handle func(context.Context, *socket)) {
+// acceptLoop accepts connections until the gate is closed, and calls handle for each connection on
+// a new goroutine. A connection is a stranger until handle admits it or returns.
+func (g *Gate) acceptLoop(handle func(context.Context, *socket)) {
 	for number := uint64(0); g.ctx.Err() == nil; number++ {
 		g.waitWhileFull()
 		raw, err := g.inner.Accept()
@@ -161,7 +181,7 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 		ctx, cancel := context.WithCancel(g.ctx)
 		s := &socket{Conn: raw, gate: g, number: number, ctx: ctx, cancel: cancel}
 		s.host, _, _ = net.SplitHostPort(raw.RemoteAddr().String())
-		g.addTo(&g.strangers, s)
+		g.addStranger(s)
 		g.goroutines.Go(func() {
 			defer g.removeStranger(s)
 			defer cancel()
@@ -174,62 +194,75 @@ func (g *Gate) run(handle func(context.Context, *socket)) {
 // of callers that wait for their turns. It waits only while handshakes are queued, and a caller was
 // admitted recently. So strangers that are silent or are all refused cannot block the port.
 func (g *Gate) waitWhileFull() {
-	for g.turns.queued() {
+	for g.turns.hasWaiting() {
 		g.mu.Lock()
-		full, patience := g.strangers.full(), admittingFor-time.Since(g.lastAdmission)
+		full := g.strangers.full()
+		maxWait := admittingFor - time.Since(g.lastAdmission)
 		g.mu.Unlock()
-		if !full || patience <= 0 {
+		if !full || maxWait <= 0 {
 			return
 		}
 		select {
-		case <-g.left:
-		case <-time.After(patience):
+		case <-g.strangerLeft:
+		case <-time.After(maxWait):
 		}
 	}
 }
 
-// examine decides on a stranger. It returns when the stranger is admitted or closed.
-func (g *Gate) examine(ctx context.Context, s *socket) {
-	limit := cmp.Or(g.config.strangerTime, StrangerTime)
+// admitOrRefuse carries out the handshake with a stranger, and asks Settings.Admit about it. When
+// it returns, the stranger is admitted or is being closed.
+func (g *Gate) admitOrRefuse(ctx context.Context, s *socket) {
+	// ctx ends after a timeout or when this function returns, and that closes the connection.
+	// preventClose keeps the connection open, and returns false if it is too late for that.
+	limit := cmp.Or(g.settings.strangerTime, StrangerTime)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timeout := time.AfterFunc(limit, cancel)
 	defer timeout.Stop()
-	// The end of ctx closes the connection. A call of keep prevents that, and fails if it is too
-	// late.
-	keep := context.AfterFunc(ctx, func() { _ = s.Close() })
+	preventClose := context.AfterFunc(ctx, func() { _ = s.Close() })
+
 	withTLS, err := s.beginsWithTLS()
 	if err != nil {
 		return
 	}
-	c := &peerConn{s, s, &Peer{Addr: s.RemoteAddr()}}
+	conn := &peerConn{Conn: s, socket: s, peer: &Peer{Addr: s.RemoteAddr()}}
 	if withTLS {
 		timeout.Reset(max(limit, HandshakeTime))
-		if err := g.handshake(c); err != nil {
+		if err := g.handshake(conn); err != nil {
 			return
 		}
 		timeout.Reset(limit)
 	}
-	c.peer.Refusal = g.config.Admit(ctx, c.peer)
-	switch {
-	// The stranger is admitted, and was neither replaced nor timed out meanwhile.
-	case c.peer.Refusal == nil && g.removeStranger(s) && keep():
-		s.admitted.Store(true)
-		g.mu.Lock()
-		g.lastAdmission = time.Now()
-		g.mu.Unlock()
-		to := g.admitted
-		if g.config.Apart != nil && g.config.Apart(c.peer) {
-			to = g.apart
+	conn.peer.Refusal = g.settings.Admit(ctx, conn.peer)
+	if conn.peer.Refusal == nil {
+		// Meanwhile, another stranger may have replaced this one, or its time may have ended.
+		if g.removeStranger(s) && preventClose() {
+			g.passAdmitted(conn)
 		}
-		g.pass(g.ctx, to, g.config.Admitted.Add(c, func() bool { return g.config.Valid(c.peer) }))
-	case c.peer.Refusal != nil && g.config.Explain:
-		g.addTo(&g.costly, s)
-		g.pass(ctx, g.refused, c)
-		<-ctx.Done() // it stays a stranger until it is closed, or its time is over
+		return
+	}
+	if g.settings.Explain {
+		g.markCostly(s)
+		g.pass(ctx, g.refused, conn)
+		<-ctx.Done() // the connection stays a stranger until it is closed, or its time is over
 	}
 }
 
+// passAdmitted lifts the limits of an admitted connection, and passes it to its server.
+func (g *Gate) passAdmitted(conn *peerConn) {
+	conn.socket.admitted.Store(true)
+	g.mu.Lock()
+	g.lastAdmission = time.Now()
+	g.mu.Unlock()
+	to := g.admitted
+	if g.settings.Apart != nil && g.settings.Apart(conn.peer) {
+		to = g.apart
+	}
+	isValid := func() bool { return g.settings.Valid(conn.peer) }
+	g.pass(g.ctx, to, g.settings.Admitted.Add(conn, isValid))
+}
+
+// pass hands a connection to a listener, or closes it if ctx ends first.
 func (g *Gate) pass(ctx context.Context, to chan<- net.Conn, c net.Conn) {
 	select {
 	case to <- c:
@@ -241,37 +274,50 @@ func (g *Gate) pass(ctx context.Context, to chan<- net.Conn, c net.Conn) {
 // handshake secures a connection that begins with TLS.
 func (g *Gate) handshake(c *peerConn) error {
 	s := c.socket
-	secured := tls.Server(s, g.config.TLS)
-	s.shaking = true
+	secured := tls.Server(s, g.settings.TLS)
+	s.inHandshake = true
 	err := secured.Handshake()
-	s.shaking = false
-	g.turns.end(s)
-	c.Conn, c.peer.Chain = secured, secured.ConnectionState().PeerCertificates
+	s.inHandshake = false
+	g.turns.release(s) // socket.Read has acquired the turn
+	c.Conn = secured
+	c.peer.Chain = secured.ConnectionState().PeerCertificates
 	return err
 }
 
-// addTo adds a stranger to one of the gate's crowds, and closes another one if that is full.
-func (g *Gate) addTo(c *crowd, s *socket) {
+// addStranger counts a new connection as a stranger.
+func (g *Gate) addStranger(s *socket) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if c == &g.costly && !g.strangers.has(s) { // it has been removed meanwhile
-		return
+	g.addAndEvict(&g.strangers, s)
+}
+
+// markCostly counts a stranger as costly, unless it is no longer a stranger.
+func (g *Gate) markCostly(s *socket) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.strangers.has(s) {
+		g.addAndEvict(&g.costly, s)
 	}
-	c.add(s)
-	if c.size > c.limit {
-		oldest := c.oldestOfMost()
+}
+
+// addAndEvict adds a stranger to a group. If that exceeds the group's limit, it closes the oldest
+// stranger of the host that has the most. The caller must hold mu.
+func (g *Gate) addAndEvict(group *socketGroup, s *socket) {
+	group.add(s)
+	if group.size > group.limit {
+		oldest := group.oldestOfBusiestHost()
 		_ = oldest.Close()
 		g.strangers.remove(oldest)
 		g.costly.remove(oldest)
 	}
 }
 
-// removeStranger reports whether s was still a stranger.
+// removeStranger stops counting s as a stranger, and reports whether it was still counted.
 func (g *Gate) removeStranger(s *socket) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	select {
-	case g.left <- struct{}{}:
+	case g.strangerLeft <- struct{}{}:
 	default:
 	}
 	g.costly.remove(s)
@@ -281,27 +327,29 @@ func (g *Gate) removeStranger(s *socket) bool {
 // socket is an accepted connection below TLS.
 type socket struct {
 	net.Conn
-	gate     *Gate
-	number   uint64 // rises with each connection of the gate
-	host     string
-	ctx      context.Context    // of the examination
-	cancel   context.CancelFunc // ends the examination
-	unread   []byte             // the first byte, until Read returns it
-	received int                // bytes before the admission
-	admitted atomic.Bool
-	shaking  bool          // the gate carries out the handshake, so Read takes turns
-	turn     chan struct{} // closed when its turn begins; nil unless it has or awaits one
+	gate        *Gate
+	number      uint64 // rises with each connection of the gate
+	host        string
+	ctx         context.Context    // ends when the socket is closed, or the gate has finished with it
+	cancel      context.CancelFunc // ends ctx
+	unread      []byte             // the byte that beginsWithTLS has read, until Read returns it
+	received    int                // bytes before the admission
+	admitted    atomic.Bool
+	inHandshake bool          // the gate carries out the handshake, so Read takes turns
+	turn        chan struct{} // closed when its turn begins; nil unless it has or awaits a turn
 }
 
 // beginsWithTLS waits for the first byte, and reports whether it begins a TLS handshake.
 func (s *socket) beginsWithTLS() (bool, error) {
 	s.unread = make([]byte, 1)
 	_, err := io.ReadFull(s.Conn, s.unread)
-	return s.unread[0] == tlsHandshake, err
+	return s.unread[0] == tlsFirstByte, err
 }
 
 var errTooManyBytes = errors.New("the connection has sent too much without being admitted")
 
+// Read limits the bytes of a stranger. During the handshake, it returns data only when the
+// connection has its turn, because TLS then begins to compute. The turn lasts until the next Read.
 func (s *socket) Read(b []byte) (int, error) {
 	switch {
 	case len(s.unread) > 0:
@@ -313,14 +361,14 @@ func (s *socket) Read(b []byte) (int, error) {
 	case s.received >= StrangerBytes:
 		return 0, errTooManyBytes
 	}
-	s.gate.turns.end(s) // no turn is held while the connection waits for data
+	s.gate.turns.release(s) // no turn is held while the connection waits for data
 	n, err := s.Conn.Read(b[:min(len(b), StrangerBytes-s.received)])
 	s.received += n
 	if s.received > handshakeBytes {
-		s.gate.addTo(&s.gate.costly, s)
+		s.gate.markCostly(s)
 	}
-	if s.shaking && err == nil {
-		err = s.gate.turns.await(s)
+	if s.inHandshake && err == nil {
+		err = s.gate.turns.acquire(s)
 	}
 	return n, err
 }
@@ -330,7 +378,8 @@ func (s *socket) Close() error {
 	return s.Conn.Close()
 }
 
-// peerConn is a connection after the handshake.
+// peerConn is the connection that a server gets. Conn is the TLS connection, or the socket itself
+// without TLS.
 type peerConn struct {
 	net.Conn
 	socket *socket

@@ -103,7 +103,7 @@ func TestHandshakeHasMoreTimeThanSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := openGate(t, Settings{Admitted: &Set{}, Admit: admitFriend, TLS: &tls.Config{}})
 		c, began := connect(t, g, friend), time.Now()
-		c.Write([]byte{tlsHandshake})
+		c.Write([]byte{tlsFirstByte})
 		awaitClose(t, c)
 		if stayed := time.Since(began); stayed != HandshakeTime {
 			t.Errorf("the handshake has ended after %v", stayed)
@@ -130,7 +130,7 @@ func TestRecheckClosesConnections(t *testing.T) {
 		c.Write([]byte("a"))
 		g.Accept()
 		revoked.Store(true)
-		g.config.Admitted.Recheck()
+		g.settings.Admitted.Recheck()
 		awaitClose(t, c)
 	})
 }

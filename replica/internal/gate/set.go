@@ -6,8 +6,11 @@ import (
 )
 
 // Set contains open connections that may lose their permission. The zero value is an empty set.
-type Set struct{ conns sync.Map }
+type Set struct {
+	conns sync.Map // the keys are *setConn
+}
 
+// setConn is a connection that leaves its Set when it is closed.
 type setConn struct {
 	net.Conn
 	set   *Set
@@ -18,10 +21,10 @@ type setConn struct {
 // reports whether the connection may stay open. Add calls it too, because the connection may have
 // missed a Recheck.
 func (s *Set) Add(c net.Conn, valid func() bool) net.Conn {
-	x := &setConn{c, s, valid}
-	s.conns.Store(x, nil)
-	x.recheck()
-	return x
+	member := &setConn{Conn: c, set: s, valid: valid}
+	s.conns.Store(member, nil)
+	member.recheck()
+	return member
 }
 
 // Recheck closes the connections that are no longer valid.

@@ -5,24 +5,29 @@ import (
 	"sync"
 )
 
-// turns limits the handshakes that compute at the same time. The hosts of the waiting handshakes
-// take turns. The oldest connection of a host is first, so a handshake that has begun ends before
-// further ones begin.
-type turns struct {
-	mu      sync.Mutex
-	free    int
-	waiting crowd
-	order   []string // the hosts of waiting, the next one first
+// handshakeTurns limits the number of TLS handshakes that compute at the same time. A handshake
+// must have a turn to compute, and gives it up while it waits for data (see socket.Read).
+//
+// Free turns go to the waiting hosts in rotation. Within a host, the oldest connection is first, so
+// a handshake that has begun ends before further handshakes begin.
+type handshakeTurns struct {
+	mu        sync.Mutex
+	free      int // turns that nobody has
+	waiting   socketGroup
+	hostOrder []string // the hosts with waiting connections, the next host first
 }
 
-func newTurns(n int) *turns { return &turns{free: n, waiting: newCrowd(0)} } // waiting needs no limit
+func newHandshakeTurns(n int) *handshakeTurns {
+	const unusedLimit = 0 // the gate limits its strangers, and only they wait here
+	return &handshakeTurns{free: n, waiting: newSocketGroup(unusedLimit)}
+}
 
-// await waits for the turn of s, or until s is closed. In both cases, end must follow.
-func (t *turns) await(s *socket) error {
+// acquire waits for the turn of s, or until s is closed. In both cases, release must follow.
+func (t *handshakeTurns) acquire(s *socket) error {
 	s.turn = make(chan struct{})
 	t.mu.Lock()
 	if len(t.waiting.hosts[s.host]) == 0 {
-		t.order = append(t.order, s.host)
+		t.hostOrder = append(t.hostOrder, s.host)
 	}
 	t.waiting.add(s)
 	t.grant()
@@ -34,40 +39,42 @@ func (t *turns) await(s *socket) error {
 	return s.ctx.Err()
 }
 
-// end ends the turn of s or its wait. It does nothing if s has neither.
-func (t *turns) end(s *socket) {
+// release ends the turn of s or its wait. It does nothing if s has neither.
+func (t *handshakeTurns) release(s *socket) {
 	if s.turn == nil {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	wasWaiting := t.waiting.remove(s)
 	switch {
-	case !t.waiting.remove(s): // s has had the turn, which is now free
+	case !wasWaiting: // s has had the turn, which is now free
 		t.free++
 		t.grant()
 	case len(t.waiting.hosts[s.host]) == 0: // s was the last waiting connection of its host
-		t.order = slices.DeleteFunc(t.order, func(host string) bool { return host == s.host })
+		t.hostOrder = slices.DeleteFunc(t.hostOrder, func(host string) bool { return host == s.host })
 	}
 	s.turn = nil
 }
 
 // grant begins the next turn, if one is free. The caller must hold mu.
-func (t *turns) grant() {
-	if t.free == 0 || len(t.order) == 0 {
+func (t *handshakeTurns) grant() {
+	if t.free == 0 || len(t.hostOrder) == 0 {
 		return
 	}
-	s := t.waiting.hosts[t.order[0]][0]
-	t.waiting.remove(s)
-	t.order = t.order[1:]
-	if len(t.waiting.hosts[s.host]) > 0 {
-		t.order = append(t.order, s.host)
+	host := t.hostOrder[0]
+	oldest := t.waiting.hosts[host][0]
+	t.waiting.remove(oldest)
+	t.hostOrder = t.hostOrder[1:]
+	if len(t.waiting.hosts[host]) > 0 {
+		t.hostOrder = append(t.hostOrder, host)
 	}
 	t.free--
-	close(s.turn)
+	close(oldest.turn)
 }
 
-// queued reports whether a handshake waits for its turn.
-func (t *turns) queued() bool {
+// hasWaiting reports whether a handshake waits for its turn.
+func (t *handshakeTurns) hasWaiting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.waiting.size > 0

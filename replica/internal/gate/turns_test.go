@@ -64,7 +64,7 @@ func TestStalledHandshakesDelayNobody(t *testing.T) {
 		const stalled = MaxStrangers + 20
 		g := startCrowdGate(t, stalled+1)
 		for range stalled {
-			connect(t, g, friend).Write([]byte{tlsHandshake, 3, 1, 1, 0, 1})
+			connect(t, g, friend).Write([]byte{tlsFirstByte, 3, 1, 1, 0, 1})
 		}
 		shakeHands(t, connect(t, g, friend))
 		admitted, _ := g.Accept()
@@ -79,7 +79,7 @@ func TestStalledHandshakesDelayNobody(t *testing.T) {
 
 func TestCostlyStrangersAreFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		largeRecord := append([]byte{tlsHandshake, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
+		largeRecord := append([]byte{tlsFirstByte, 3, 1, 0x40, 0}, make([]byte, handshakeBytes)...)
 		for _, sent := range [][]byte{[]byte("refused"), largeRecord} {
 			g := startCrowdGate(t, 2*MaxStrangers)
 			ended := make(chan error, 2*MaxStrangers)
@@ -101,25 +101,25 @@ func TestCostlyStrangersAreFew(t *testing.T) {
 }
 
 func TestHostsTakeTurns(t *testing.T) {
-	turns := newTurns(1)
+	turns := newHandshakeTurns(1)
 	closed, cancel := context.WithCancel(t.Context())
 	cancel() // await then returns at once, and leaves the socket in line
 	var line []*socket
 	for _, s := range []*socket{{host: "a", number: 1}, {host: "a", number: 5}, {host: "a", number: 2}, {host: "a", number: 3},
 		{host: "gone", number: 4}, {host: "b", number: 6}, {host: "b", number: 7}} {
 		s.ctx, line = closed, append(line, s)
-		turns.await(s)
+		turns.acquire(s)
 	}
-	turns.end(line[4])
+	turns.release(line[4])
 	var order []uint64
 	for line = slices.Delete(line, 4, 5); len(line) > 0; {
 		i := slices.IndexFunc(line, func(s *socket) bool { return !turns.waiting.has(s) })
 		<-line[i].turn
 		order = append(order, line[i].number)
-		turns.end(line[i])
+		turns.release(line[i])
 		line = slices.Delete(line, i, i+1)
 	}
-	if !slices.Equal(order, []uint64{1, 2, 6, 3, 7, 5}) || turns.free != 1 || turns.queued() {
+	if !slices.Equal(order, []uint64{1, 2, 6, 3, 7, 5}) || turns.free != 1 || turns.hasWaiting() {
 		t.Errorf("the order is %v, and %d turns are free", order, turns.free)
 	}
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // MaxWebConnections is the number of connections at the port of an HTTP server. Another one
-// replaces the oldest connection of the host that has the most, so that probes always get through.
-// A low limit of open files lowers it.
+// replaces the oldest connection of the host that has the most, so that health checks always get
+// through. A low limit of open files lowers it.
 const MaxWebConnections = openfiles.MaxWeb
 
 // NewWeb returns a listener for an HTTP server that answers with and without TLS at one port. It
@@ -19,22 +19,25 @@ const MaxWebConnections = openfiles.MaxWeb
 // the time of handshakes and requests.
 func NewWeb(l net.Listener, config *tls.Config) net.Listener {
 	g := newGate(l, Settings{TLS: config}, openfiles.Current().Web())
-	g.goroutines.Go(func() { g.run(g.passWeb) })
+	g.goroutines.Go(func() { g.acceptLoop(g.passWeb) })
 	return g
 }
 
-// passWeb passes a connection on, and returns when it is closed.
+// passWeb passes a connection to the HTTP server, unless its first byte takes longer than
+// StrangerTime. It returns only when the connection is closed, so that the connection counts
+// towards MaxWebConnections until then.
 func (g *Gate) passWeb(ctx context.Context, s *socket) {
 	context.AfterFunc(ctx, func() { s.Conn.Close() })
-	silent := time.AfterFunc(StrangerTime, s.cancel)
-	secured, err := s.beginsWithTLS()
-	if !silent.Stop() || err != nil { // the connection was silent for too long
+	silenceTimer := time.AfterFunc(StrangerTime, s.cancel)
+	withTLS, err := s.beginsWithTLS()
+	timedOut := !silenceTimer.Stop()
+	if timedOut || err != nil {
 		return
 	}
-	s.admitted.Store(true) // lifts the limit of bytes, although the connection still counts at the port
+	s.admitted.Store(true) // lifts the limit of StrangerBytes
 	var c net.Conn = s
-	if secured {
-		c = tls.Server(s, g.config.TLS)
+	if withTLS {
+		c = tls.Server(s, g.settings.TLS)
 	}
 	g.pass(ctx, g.admitted, c)
 	<-ctx.Done()

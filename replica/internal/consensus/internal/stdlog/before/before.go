@@ -1,5 +1,5 @@
-// Package before has the settings of package log from the time before capnslog has changed them.
-// See package stdlog.
+// Package before saves the settings of package log before capnslog, a dependency of raft-wal,
+// changes them in its initialization. Package stdlog restores them afterwards.
 package before
 
 import "log"
