@@ -12,10 +12,11 @@ import (
 // first each member (a namespace of the loop's group) makes its call, then the direct messages of
 // these calls are delivered, then the messages that those cause, and so on.
 //
-// The leader is then a barrier and a switch: for each superstep it sends one batch to each worker
-// with calls, awaits one answer from each, and sorts their direct messages into the next batches.
-// It runs no rule of tasks. Whatever is unusual ends the fast-path run, and the log continues from
-// its last superstep.
+// The leader then only synchronises the workers and routes messages: for each superstep it sends
+// one batch to each worker with calls, awaits one answer from each, and sorts their direct messages
+// into the next batches. An answer also has call outputs: what the calls have printed or returned.
+// The leader runs no rule of tasks. Whatever is unusual ends the fast-path run, and the log
+// continues from its last superstep with ordinary tasks.
 //
 // The leader never has the only copy of a direct message. The sender's worker keeps each direct
 // message until it gets the batch of a later superstep. If the fast-path run ends first, that
@@ -34,8 +35,8 @@ const (
 	// longSuperstep is the time after which a superstep returns to the log, where people can see
 	// and cancel its calls.
 	longSuperstep = 5 * time.Second
-	// heldSuperstep replaces longSuperstep while the leader wants to hand over.
-	heldSuperstep = time.Second
+	// longSuperstepInHandOver replaces longSuperstep while the leader wants to hand over.
+	longSuperstepInHandOver = time.Second
 	// maxSuperstepDirectMessages limits the direct messages of one superstep, including the direct
 	// messages that stay on their workers. A larger superstep returns to the log, whose limits stop
 	// an exchange that grows without end.
@@ -53,12 +54,12 @@ const (
 	inSuperstep                            // answers are missing
 	betweenSupersteps                      // the next superstep waits until the log has taken some call outputs
 	ending                                 // the end or the loss is on its way to the log
-	ended                                  // the log has it
+	ended                                  // the log has the end or the loss
 )
 
 // fastPath is the leader's side of a fast-path run.
 type fastPath struct {
-	record.FastPathInfo // as the state had it at the last call of fastPathTable.follow
+	record.FastPathInfo // as the state had it at the last call of fastPathTable.syncWithState
 	table               *fastPathTable
 	stage               fastPathStage
 
@@ -68,211 +69,236 @@ type fastPath struct {
 
 	place                      superstep.Place // the present round and superstep
 	roundBegan, superstepBegan time.Time
-	awaited                    int            // number of missing answers
+	missingAnswers             int            // number of missing answers
 	exit                       superstep.Exit // the strongest reason to end the fast-path run so far
 
-	// fastPathTable.used includes these bytes.
+	// These bytes are reserved in the memory budget of the table.
 	sentBytes     int // for the batches of this superstep
 	receivedBytes int // for its answers
 
-	news    fastPathNews
-	toldEnd map[*Session]bool // sessions that have been told of the end
+	unlogged  unloggedProgress  // what the log has yet to learn
+	endSentTo map[*Session]bool // sessions that have been told of the end
 }
 
 // homeWorker is a worker with members of a fast-path run.
 type homeWorker struct {
-	worker      string
-	incarnation uint64
-	members     []string
-	hasBegun    bool             // it has got its first batch, which names its members
-	isAwaited   bool             // its answer to the present superstep is missing
-	unheard     *superstep.Batch // its last batch, until the leader has the call outputs of that superstep
+	worker       string
+	incarnation  uint64
+	members      []string         // names of the namespaces
+	hasBegun     bool             // it has got its first batch, which names its members
+	isAwaited    bool             // its answer to the present superstep is missing
+	pendingBatch *superstep.Batch // its last batch, until the leader has the call outputs of that superstep
 
-	votes, local   uint64                    // of its last answer: votes to stop, messages that stay on it
+	stopVotes      uint64                    // number of its members that have voted to stop, from its last answer
+	localMessages  uint64                    // number of messages between its own members, which stay on the worker
 	directMessages []superstep.DirectMessage // for its next batch
 }
 
-func (p *fastPath) isRunning() bool { return p.stage == inSuperstep || p.stage == betweenSupersteps }
+func (f *fastPath) isRunning() bool { return f.stage == inSuperstep || f.stage == betweenSupersteps }
 
 // begin starts the first superstep, unless a home worker has no session yet.
-func (p *fastPath) begin(s *scheduler.State, now time.Time) {
-	p.homeWorkers, p.homeWorkerOf, p.byWorker = nil, make([]*homeWorker, len(p.Group)), map[string]*homeWorker{}
-	for position, name := range p.Group {
-		n := s.Namespace(name)
-		h := p.byWorker[n.Worker]
-		if h == nil {
-			h = &homeWorker{worker: n.Worker, incarnation: n.Incarnation}
-			if p.table.sessionOf(h) == nil {
+func (f *fastPath) begin(state *scheduler.State, now time.Time) {
+	f.homeWorkers = nil
+	f.homeWorkerOf = make([]*homeWorker, len(f.Group))
+	f.byWorker = map[string]*homeWorker{}
+	for position, name := range f.Group {
+		ns := state.Namespace(name)
+		home := f.byWorker[ns.Worker]
+		if home == nil {
+			home = &homeWorker{worker: ns.Worker, incarnation: ns.Incarnation}
+			if f.table.sessionOf(home) == nil {
 				return
 			}
-			p.homeWorkers, p.byWorker[n.Worker] = append(p.homeWorkers, h), h
+			f.homeWorkers = append(f.homeWorkers, home)
+			f.byWorker[ns.Worker] = home
 		}
-		h.members, p.homeWorkerOf[position] = append(h.members, name), h
+		home.members = append(home.members, name)
+		f.homeWorkerOf[position] = home
 	}
-	p.roundBegan = now
-	p.sendSuperstep(now)
+	f.roundBegan = now
+	f.sendSuperstep(now)
 }
 
 // sendSuperstep starts the present superstep on the workers that have calls in it. A worker without
 // a stream gets its batch when it connects.
-func (p *fastPath) sendSuperstep(now time.Time) {
-	p.stage, p.superstepBegan = inSuperstep, now
-	for _, h := range p.homeWorkers {
+func (f *fastPath) sendSuperstep(now time.Time) {
+	f.stage, f.superstepBegan = inSuperstep, now
+	for _, home := range f.homeWorkers {
 		// In superstep 0 every member makes its call. Later, only workers with messages have calls.
-		if p.place.Superstep > 0 && h.local == 0 && len(h.directMessages) == 0 {
+		if f.place.Superstep > 0 && home.localMessages == 0 && len(home.directMessages) == 0 {
 			continue
 		}
-		h.unheard = &superstep.Batch{Place: p.place, Room: answerRoom, DirectMessages: h.directMessages}
-		if !h.hasBegun {
-			h.unheard.Members = h.members
+		home.pendingBatch = &superstep.Batch{Place: f.place, Room: answerRoom, DirectMessages: home.directMessages}
+		if !home.hasBegun {
+			home.pendingBatch.Members = home.members
 		}
-		h.directMessages, h.local = nil, 0
-		h.hasBegun, h.isAwaited = true, true
-		p.awaited++
-		if x := p.table.sessionOf(h); x != nil {
-			x.sendBatch(h.unheard)
+		home.directMessages, home.localMessages = nil, 0
+		home.hasBegun, home.isAwaited = true, true
+		f.missingAnswers++
+		if session := f.table.sessionOf(home); session != nil {
+			session.sendBatch(home.pendingBatch)
 		}
 	}
 }
 
 // awaits reports whether the fast-path run lacks the answer of a home worker to a superstep.
-func (p *fastPath) awaits(h *homeWorker, place superstep.Place) bool {
-	return p.stage == inSuperstep && h.isAwaited && place == p.place
+func (f *fastPath) awaits(home *homeWorker, place superstep.Place) bool {
+	return f.stage == inSuperstep && home.isAwaited && place == f.place
 }
 
 // takeAnswer continues the fast-path run with an awaited answer. size is the memory of that answer
 // in bytes.
-func (p *fastPath) takeAnswer(h *homeWorker, a *superstep.Answer, size int, now time.Time) {
-	if !p.isValid(h, a) {
-		p.lose("worker " + h.worker + " has sent an invalid answer")
+func (f *fastPath) takeAnswer(home *homeWorker, answer *superstep.Answer, size int, now time.Time) {
+	if !f.isValidAnswer(home, answer) {
+		f.loseStoreInterval("worker " + home.worker + " has sent an invalid answer")
 		return
 	}
-	if !p.table.reserve(&p.receivedBytes, size) {
-		p.refuseAnswer(now)
+	if !f.table.reserve(&f.receivedBytes, size) {
+		f.endAsFull(now)
 		return
 	}
-	h.isAwaited, h.votes, h.local = false, a.Votes, a.Local
-	p.exit = max(p.exit, a.Exit) // the reasons are ordered by strength
-	p.news.directMessages += min(a.Delivered, maxSuperstepDirectMessages)
-	// Call outputs are what the calls have printed or returned. If the answer ends the run, the
-	// worker keeps them instead, and reports them in tasks.
-	if !a.Exit.EndsSuperstep() {
-		h.unheard = nil
-		p.keepCallOutputs(a.CallOutputs)
+	home.isAwaited = false
+	home.stopVotes, home.localMessages = answer.Votes, answer.Local
+	f.exit = max(f.exit, answer.Exit) // the reasons are ordered by strength
+	f.unlogged.directMessages += min(answer.Delivered, maxSuperstepDirectMessages)
+	// If the answer ends the run, the worker keeps the call outputs, and reports them in tasks.
+	if !answer.Exit.EndsSuperstep() {
+		home.pendingBatch = nil
+		f.keepCallOutputs(answer.CallOutputs)
 	}
-	for i := range a.DirectMessages {
-		to := p.homeWorkerOf[a.DirectMessages[i].To]
-		to.directMessages = append(to.directMessages, a.DirectMessages[i])
+	for i := range answer.DirectMessages {
+		to := f.homeWorkerOf[answer.DirectMessages[i].To]
+		to.directMessages = append(to.directMessages, answer.DirectMessages[i])
 	}
-	p.awaited--
-	if p.awaited == 0 {
-		p.endSuperstep(now)
+	f.missingAnswers--
+	if f.missingAnswers == 0 {
+		f.endSuperstep(now)
 	}
 }
 
-// refuseAnswer ends the fast-path run in its present superstep, because the memory has no space for
-// an answer.
-func (p *fastPath) refuseAnswer(now time.Time) {
-	p.exit = max(p.exit, superstep.FullSuperstep)
-	p.end(now)
+// endAsFull ends the fast-path run in its present superstep, because that superstep exceeds the
+// leader's limit of memory or of messages.
+func (f *fastPath) endAsFull(now time.Time) {
+	f.exit = max(f.exit, superstep.FullSuperstep)
+	f.end(now)
 }
 
-// isValid reports whether all direct messages, call outputs and votes in an answer come from the
-// members on its worker.
-func (p *fastPath) isValid(h *homeWorker, a *superstep.Answer) bool {
-	isInGroup := func(position int) bool { return position >= 0 && position < len(p.homeWorkerOf) }
-	isOwn := func(position int) bool { return isInGroup(position) && p.homeWorkerOf[position] == h }
-	for i := range a.DirectMessages {
-		if l := &a.DirectMessages[i]; !isOwn(l.From) || !isInGroup(l.To) || isOwn(l.To) {
+// isValidAnswer reports whether all direct messages, call outputs and votes in an answer come from
+// the members on its worker, and all direct messages go to members on other workers.
+func (f *fastPath) isValidAnswer(home *homeWorker, answer *superstep.Answer) bool {
+	isInGroup := func(position int) bool { return position >= 0 && position < len(f.homeWorkerOf) }
+	isOwn := func(position int) bool { return isInGroup(position) && f.homeWorkerOf[position] == home }
+	for i := range answer.DirectMessages {
+		msg := &answer.DirectMessages[i]
+		if !isOwn(msg.From) || !isInGroup(msg.To) || isOwn(msg.To) {
 			return false
 		}
 	}
-	for _, n := range a.CallOutputs {
-		if !isOwn(n.Position) || len(n.Outcome) > record.MaxOutcome {
+	for _, output := range answer.CallOutputs {
+		if !isOwn(output.Position) || len(output.Outcome) > record.MaxOutcome {
 			return false
 		}
 	}
-	return a.Votes <= uint64(len(h.members))
+	return answer.Votes <= uint64(len(home.members))
 }
 
 // endSuperstep follows the last answer of a superstep with the next superstep, the next round, or
 // the end of the fast-path run.
-func (p *fastPath) endSuperstep(now time.Time) {
-	p.stage = betweenSupersteps
-	p.table.release(&p.sentBytes)
+func (f *fastPath) endSuperstep(now time.Time) {
+	f.stage = betweenSupersteps
+	f.table.release(&f.sentBytes)
 	var votes, messages uint64
-	copies := 0 // bytes of the direct messages in the next batches, which the streams encode again
-	for _, h := range p.homeWorkers {
-		votes += h.votes
-		messages += min(h.local, maxSuperstepDirectMessages+1) + uint64(len(h.directMessages))
-		copies += superstep.SizeOf(h.directMessages)
+	batchBytes := 0 // bytes of the direct messages in the next batches, which the streams encode again
+	for _, home := range f.homeWorkers {
+		votes += home.stopVotes
+		messages += min(home.localMessages, maxSuperstepDirectMessages+1) + uint64(len(home.directMessages))
+		batchBytes += superstep.SizeOf(home.directMessages)
 	}
-	// A user has stopped the loop and waits for a long round. Only tasks can be cancelled.
-	delaysStop := p.Stops && now.Sub(p.roundBegan) >= longSuperstep
-	mustEnd := p.exit.EndsSuperstep() || p.EndsWithSuperstep || p.table.isHeld || p.place.Superstep == lastSuperstep || delaysStop
-	// The worker asks for the end, all members have voted to stop, or the run is over anyway.
-	isLastRound := p.exit == superstep.AfterRound || votes == uint64(len(p.Group)) || p.isDue(now)
-	switch {
-	case mustEnd, messages == 0 && isLastRound:
-		p.end(now)
+	isRoundOver := messages == 0
+	allVotedToStop := votes == uint64(len(f.Group))
+	isLastRound := f.exit == superstep.AfterRound || allVotedToStop || f.hasReachedLastRound(now)
+	if f.mustEndWithSuperstep(now) || (isRoundOver && isLastRound) {
+		f.end(now)
 		return
-	case p.news.isBacklogged(): // checkSuperstep tries again
-		return
-	case messages > maxSuperstepDirectMessages, !p.table.reserve(&p.sentBytes, copies):
-		p.refuseAnswer(now)
-		return
-	case messages > 0: // the next superstep of this round
-		p.place.Superstep++
-		p.sentBytes, p.receivedBytes = p.sentBytes+p.receivedBytes, 0 // the direct messages point into the answers
-	default: // the next round
-		p.table.release(&p.receivedBytes)
-		p.news.slowest = max(p.news.slowest, now.Sub(p.roundBegan))
-		p.place.Round, p.place.Superstep, p.roundBegan = p.place.Round+1, 0, now
 	}
-	p.sendSuperstep(now)
+	if f.unlogged.isBacklogged() {
+		return // checkSuperstep tries again
+	}
+	if messages > maxSuperstepDirectMessages || !f.table.reserve(&f.sentBytes, batchBytes) {
+		f.endAsFull(now)
+		return
+	}
+	if isRoundOver {
+		f.table.release(&f.receivedBytes)
+		f.unlogged.slowest = max(f.unlogged.slowest, now.Sub(f.roundBegan))
+		f.place.Round++
+		f.place.Superstep = 0
+		f.roundBegan = now
+	} else {
+		f.place.Superstep++
+		// The direct messages point into the answers, whose memory therefore stays reserved.
+		f.sentBytes += f.receivedBytes
+		f.receivedBytes = 0
+	}
+	f.sendSuperstep(now)
 }
 
-// isDue reports whether the present round must be the last one of the fast-path run.
-func (p *fastPath) isDue(now time.Time) bool {
+// mustEndWithSuperstep reports whether the fast-path run must end even in the middle of a round.
+func (f *fastPath) mustEndWithSuperstep(now time.Time) bool {
+	// A user has stopped the loop and waits for a long round. Only tasks can be cancelled.
+	delaysStop := f.Stops && now.Sub(f.roundBegan) >= longSuperstep
+	return f.exit.EndsSuperstep() || f.EndsWithSuperstep || f.table.isHandingOver ||
+		f.place.Superstep == lastSuperstep || delaysStop
+}
+
+// hasReachedLastRound reports whether the present round must be the last one of the fast-path run.
+func (f *fastPath) hasReachedLastRound(now time.Time) bool {
 	// Last is the last round of the run, and Until the log time from which no round begins.
-	return p.EndsWithRound || p.place.Round >= p.Last || p.table.logTimeAt(now) >= p.Until
+	return f.EndsWithRound || f.place.Round >= f.Last || f.table.logTimeAt(now) >= f.Until
 }
 
 // checkSuperstep ends a superstep that takes too long, and continues a fast-path run that waits for
 // the log.
-func (p *fastPath) checkSuperstep(now time.Time) {
+func (f *fastPath) checkSuperstep(now time.Time) {
 	limit := longSuperstep
-	if p.table.isHeld {
-		limit = heldSuperstep
+	if f.table.isHandingOver {
+		limit = longSuperstepInHandOver
 	}
 	switch {
-	case p.stage == inSuperstep && now.Sub(p.superstepBegan) >= limit:
-		p.end(now)
-	case p.stage == betweenSupersteps:
-		p.endSuperstep(now)
+	case f.stage == inSuperstep && now.Sub(f.superstepBegan) >= limit:
+		f.end(now)
+	case f.stage == betweenSupersteps:
+		f.endSuperstep(now)
 	}
 }
 
 // end gives the present superstep back to the log. The scheduler then assigns reporting tasks, with
 // which the workers report the results of the run to the log.
-func (p *fastPath) end(now time.Time) {
-	e := &record.FastPathEnd{Superstep: p.place.Superstep, Elapsed: int64(max(now.Sub(p.roundBegan), 0)), IsFull: p.exit == superstep.FullSuperstep}
-	for _, h := range p.homeWorkers {
-		if h.unheard != nil {
-			e.Unheard = append(e.Unheard, h.worker)
-		}
-		if !h.isAwaited { // otherwise a new stream needs the batch
-			h.unheard = nil
-		}
-		h.directMessages = nil
+func (f *fastPath) end(now time.Time) {
+	end := &record.FastPathEnd{
+		Superstep: f.place.Superstep,
+		Elapsed:   int64(max(now.Sub(f.roundBegan), 0)),
+		IsFull:    f.exit == superstep.FullSuperstep,
 	}
-	p.table.release(&p.receivedBytes)
-	p.stage, p.news.end = ending, e
+	for _, home := range f.homeWorkers {
+		if home.pendingBatch != nil { // the worker's reports must bring its call outputs
+			end.Unheard = append(end.Unheard, home.worker)
+		}
+		if !home.isAwaited { // otherwise a new stream needs the batch
+			home.pendingBatch = nil
+		}
+		home.directMessages = nil
+	}
+	f.table.release(&f.receivedBytes)
+	f.stage = ending
+	f.unlogged.end = end
 }
 
-// lose asks the log to drop the store interval, unless the fast-path run has already ended.
-func (p *fastPath) lose(cause string) {
-	if p.stage < ending {
-		p.stage, p.news.lost = ending, cause
+// loseStoreInterval asks the log to drop the store interval, unless the fast-path run has already
+// ended.
+func (f *fastPath) loseStoreInterval(cause string) {
+	if f.stage < ending {
+		f.stage = ending
+		f.unlogged.lostCause = cause
 	}
 }

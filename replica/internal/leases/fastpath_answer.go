@@ -21,106 +21,110 @@ const maxLostReason = 300
 type arrivingAnswer struct {
 	joiner    superstep.Joiner
 	isPartial bool // further pieces follow
-	isSkipped bool // the leader does not want them
+	isSkipped bool // the leader discards the pieces of this answer
 	reserved  int  // its part of the memory budget; only this field needs the lock of the SessionTable
 }
 
-// ReceivePieces handles the pieces of answers in a message of a worker. It returns commands like
-// Review. After an error, the caller must end the stream.
+// ReceivePieces handles the pieces of answers in a message of a worker. The caller must propose the
+// returned commands, and pass the outcome of each to Reviewed. After an error, the caller must end
+// the stream.
 //
 // Copying and decoding can take long. So the caller must not hold the lock that guards the
 // SessionTable, and passes it instead. Only one goroutine for each session may call ReceivePieces.
-func (r *SessionTable) ReceivePieces(x *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
-	var out []record.Command
+func (t *SessionTable) ReceivePieces(session *Session, pieces []*api.WavePiece, now time.Time, lock sync.Locker) ([]record.Command, error) {
+	var cmds []record.Command
 	for _, piece := range pieces {
 		if piece.GetRest() > maxAnswer { // Rest is the size of the following pieces
-			return out, superstep.ErrPieces
+			return cmds, superstep.ErrPieces
 		}
-		if piece.GetRest() > 0 && !x.arriving.isPartial {
+		isFirstOfSeveral := piece.GetRest() > 0 && !session.arrivingAnswer.isPartial
+		if isFirstOfSeveral {
 			lock.Lock()
-			if c := x.admitAnswer(piece, now); c != nil {
-				out = append(out, c)
+			if cmd := session.admitAnswer(piece, now); cmd != nil {
+				cmds = append(cmds, cmd)
 			}
 			lock.Unlock()
 		}
-		whole, err := x.arriving.join(piece)
+		encoded, err := session.arrivingAnswer.join(piece)
 		if err != nil {
-			return out, err
+			return cmds, err
 		}
-		if whole == nil {
+		if encoded == nil {
 			continue
 		}
-		a, err := superstep.DecodeAnswer(whole)
+		answer, err := superstep.DecodeAnswer(encoded)
 		if err != nil {
-			return out, fmt.Errorf("the answer to a wave is invalid: %w", err)
+			return cmds, fmt.Errorf("the answer to a wave is invalid: %w", err)
 		}
-		size := memoryOf(a, len(whole))
+		size := memoryOf(answer, len(encoded))
 		lock.Lock()
-		x.fastPaths.release(&x.arriving.reserved)
-		if c := x.handleAnswer(a, size, now); c != nil {
-			out = append(out, c)
+		session.fastPaths.release(&session.arrivingAnswer.reserved)
+		if cmd := session.handleAnswer(answer, size, now); cmd != nil {
+			cmds = append(cmds, cmd)
 		}
 		lock.Unlock()
 	}
-	return out, nil
+	return cmds, nil
 }
 
-// join returns an answer after its last piece, unless the leader skips it.
-func (in *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
-	in.isPartial = piece.GetRest() > 0
-	if in.isSkipped {
-		in.isSkipped = in.isPartial // the skipping ends with the last piece
+// join adds a piece, and returns the encoded answer if that piece was the last. It returns nil for
+// earlier pieces, and for a skipped answer.
+func (a *arrivingAnswer) join(piece *api.WavePiece) ([]byte, error) {
+	a.isPartial = piece.GetRest() > 0
+	if a.isSkipped {
+		a.isSkipped = a.isPartial // the skipping ends with the last piece
 		return nil, nil
 	}
-	return in.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
+	return a.joiner.Add(piece.GetData(), piece.GetRest(), maxAnswer)
 }
 
 // admitAnswer handles the first of several pieces. It reserves the memory for the whole answer, or
 // marks the answer as skipped if it is not awaited or does not fit. It returns a command that the
 // caller must propose, or nil.
-func (x *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceFastPath {
+func (s *Session) admitAnswer(first *api.WavePiece, now time.Time) *record.AdvanceFastPath {
 	place := superstep.ReadPlace(wire.NewReader(first.Data))
-	p, h := x.fastPathOf(place.FastPath)
-	if p == nil || !p.awaits(h, place) {
-		x.arriving.isSkipped = true
+	run, home := s.fastPathOf(place.FastPath)
+	if run == nil || !run.awaits(home, place) {
+		s.arrivingAnswer.isSkipped = true
 		return nil
 	}
-	if x.fastPaths.reserve(&x.arriving.reserved, len(first.Data)+int(first.Rest)) {
+	size := len(first.Data) + int(first.Rest)
+	if s.fastPaths.reserve(&s.arrivingAnswer.reserved, size) {
 		return nil
 	}
-	x.arriving.isSkipped = true
-	p.refuseAnswer(now)
-	return p.nextCommand(now)
+	s.arrivingAnswer.isSkipped = true
+	run.endAsFull(now)
+	return run.nextCommand(now)
 }
 
 // fastPathOf returns an active fast-path run and its record of the session's worker, or nil if the
 // session takes no part in that run.
-func (x *Session) fastPathOf(number uint64) (*fastPath, *homeWorker) {
-	p := x.fastPaths.byNumber[number]
-	if p == nil || !p.isRunning() {
+func (s *Session) fastPathOf(number uint64) (*fastPath, *homeWorker) {
+	run := s.fastPaths.byNumber[number]
+	if run == nil || !run.isRunning() {
 		return nil, nil
 	}
-	h := p.byWorker[x.worker]
-	if h == nil || x.fastPaths.sessionOf(h) != x {
+	home := run.byWorker[s.worker]
+	if home == nil || s.fastPaths.sessionOf(home) != s {
 		return nil, nil
 	}
-	return p, h
+	return run, home
 }
 
 // handleAnswer passes a whole answer to its fast-path run. It returns a command that the caller
 // must propose, or nil.
-func (x *Session) handleAnswer(a *superstep.Answer, size int, now time.Time) *record.AdvanceFastPath {
-	x.fastPaths.now = now
-	p, h := x.fastPathOf(a.FastPath)
+func (s *Session) handleAnswer(answer *superstep.Answer, size int, now time.Time) *record.AdvanceFastPath {
+	s.fastPaths.now = now
+	run, home := s.fastPathOf(answer.FastPath)
 	switch {
-	case p == nil:
+	case run == nil:
 		return nil
-	case a.Lost != "":
-		p.lose(fmt.Sprintf("worker %s has lost the variables of the loop: %.*s", x.worker, maxLostReason, a.Lost))
-	case p.awaits(h, a.Place):
-		p.takeAnswer(h, a, size, now)
+	case answer.Lost != "":
+		run.loseStoreInterval(fmt.Sprintf("worker %s has lost the variables of the loop: %.*s", s.worker, maxLostReason, answer.Lost))
+	case run.awaits(home, answer.Place):
+		run.takeAnswer(home, answer, size, now)
 	default:
-		p.lose("worker " + x.worker + " has answered a wave out of turn")
+		run.loseStoreInterval("worker " + s.worker + " has answered a wave out of turn")
 	}
-	return p.nextCommand(now)
+	return run.nextCommand(now)
 }

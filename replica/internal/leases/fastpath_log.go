@@ -9,15 +9,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// A fast-path run has at most one command on its way, and repeats that command after an error. So
+// A fast-path run tells the log its progress, and at last its end or its loss, in AdvanceFastPath
+// commands. It has at most one command on its way, and repeats that command after an error. So
 // its call outputs (what the calls have printed or returned) reach the loop history once and in
 // order, and before the end. If the log is slower than the output of the calls, the next superstep
 // waits.
 
 const (
-	// tellEvery is the time after which the log learns the round, the output and the values of a
-	// fast-path run.
-	tellEvery = 500 * time.Millisecond
+	// progressInterval is the time after which the log learns the round, the output and the values
+	// of a fast-path run.
+	progressInterval = 500 * time.Millisecond
 	// commandCallOutputBytes is the size of the call outputs in one command, unless a single output
 	// is larger.
 	commandCallOutputBytes = 256 << 10
@@ -26,96 +27,114 @@ const (
 	backlogCallOutputBytes = 4 * commandCallOutputBytes
 )
 
-// fastPathNews has the facts about a fast-path run that the log lacks.
-type fastPathNews struct {
+// unloggedProgress has the facts about a fast-path run that the log lacks.
+type unloggedProgress struct {
 	callOutputs     []record.FastPathOutput
 	callOutputBytes int                 // a part of fastPathTable.used; includes the call outputs in command
 	directMessages  uint64              // number that were delivered since the last command
 	slowest         time.Duration       // longest round since the last command
 	end             *record.FastPathEnd // nil until the run has ended
-	lost            string              // reason why the run is lost, or empty
+	lostCause       string              // reason why the run is lost, or empty
 
-	command    *record.AdvanceFastPath // the last one, until the log has it
-	isProposed bool
-	serial     uint64 // serial, round and toldAt describe the last command
+	command    *record.AdvanceFastPath // the last command, until the log has it
+	isProposed bool                    // command is on its way to the log
+	serial     uint64                  // serial, round and builtAt describe the last command
 	round      uint64
-	toldAt     time.Time
+	builtAt    time.Time
 }
 
-func (n *fastPathNews) isBacklogged() bool { return n.callOutputBytes >= backlogCallOutputBytes }
+// isBacklogged reports whether so many call outputs wait for the log that no superstep may begin.
+func (p *unloggedProgress) isBacklogged() bool { return p.callOutputBytes >= backlogCallOutputBytes }
 
-func sizeOfCallOutput(n record.FastPathOutput) int {
-	return superstep.CallOutput{Outcome: n.Outcome}.Size()
+func sizeOfCallOutput(output record.FastPathOutput) int {
+	return superstep.CallOutput{Outcome: output.Outcome}.Size()
 }
 
-// keepCallOutputs keeps the call outputs of an answer for the log. The memory of that answer
-// includes them.
-func (p *fastPath) keepCallOutputs(outputs []superstep.CallOutput) {
-	n := &p.news
+// keepCallOutputs keeps the call outputs of an answer for the log. The memory that was reserved for
+// that answer includes them.
+func (f *fastPath) keepCallOutputs(outputs []superstep.CallOutput) {
+	pending := &f.unlogged
 	for _, output := range outputs {
-		// A slice of the answer would keep all its direct messages in memory.
-		outcome := bytes.Clone(output.Outcome)
-		n.callOutputs = append(n.callOutputs, record.FastPathOutput{Round: p.place.Round, Position: uint64(output.Position), IsPart: p.place.Superstep == 0, Outcome: outcome})
-		n.callOutputBytes += output.Size()
-		p.receivedBytes -= output.Size() // the bytes move to callOutputBytes, so the budget stays the same
+		pending.callOutputs = append(pending.callOutputs, record.FastPathOutput{
+			Round:    f.place.Round,
+			Position: uint64(output.Position),
+			IsPart:   f.place.Superstep == 0,
+			// A slice of the answer would keep all its direct messages in memory.
+			Outcome: bytes.Clone(output.Outcome),
+		})
+		// The reserved bytes move to another counter, so the budget stays the same.
+		pending.callOutputBytes += output.Size()
+		f.receivedBytes -= output.Size()
 	}
 }
 
 // nextCommand returns a command that the caller must propose, or nil.
-func (p *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
-	n := &p.news
-	if n.isProposed || p.stage == ended {
+func (f *fastPath) nextCommand(now time.Time) *record.AdvanceFastPath {
+	pending := &f.unlogged
+	if pending.isProposed || f.stage == ended {
 		return nil
 	}
-	if n.command == nil {
-		hasNews := p.place.Round > n.round || len(n.callOutputs) > 0 || n.directMessages > 0
-		isUrgent := p.stage == ending || n.callOutputBytes >= commandCallOutputBytes
-		if isDue := hasNews && now.Sub(n.toldAt) >= tellEvery; !isDue && !isUrgent {
+	if pending.command == nil {
+		hasProgress := f.place.Round > pending.round || len(pending.callOutputs) > 0 || pending.directMessages > 0
+		isUrgent := f.stage == ending || pending.callOutputBytes >= commandCallOutputBytes
+		isDue := hasProgress && now.Sub(pending.builtAt) >= progressInterval
+		if !isDue && !isUrgent {
 			return nil
 		}
-		n.command = p.takeNews(now)
+		pending.command = f.buildCommand(now)
 	}
-	n.isProposed = true
-	return n.command
+	pending.isProposed = true
+	return pending.command
 }
 
-// takeNews moves the news into a command. The end and the loss wait for the last call outputs.
-func (p *fastPath) takeNews(now time.Time) *record.AdvanceFastPath {
-	n := &p.news
-	n.serial, n.round, n.toldAt = n.serial+1, p.place.Round, now
-	c := &record.AdvanceFastPath{Loop: p.Loop, FastPath: p.Number, Serial: n.serial, Round: n.round, DirectMessages: n.directMessages, Slowest: int64(n.slowest)}
-	n.directMessages, n.slowest = 0, 0
-	count := 0
-	for size := 0; count < len(n.callOutputs); count++ {
-		size += sizeOfCallOutput(n.callOutputs[count])
-		if size > commandCallOutputBytes && count > 0 {
-			break
+// buildCommand moves the unlogged progress into a command. The end or the loss goes only into the
+// command that takes the last call outputs.
+func (f *fastPath) buildCommand(now time.Time) *record.AdvanceFastPath {
+	pending := &f.unlogged
+	pending.serial++
+	pending.round = f.place.Round
+	pending.builtAt = now
+	cmd := &record.AdvanceFastPath{Loop: f.Loop, FastPath: f.Number, Serial: pending.serial, Round: pending.round,
+		DirectMessages: pending.directMessages, Slowest: int64(pending.slowest)}
+	pending.directMessages, pending.slowest = 0, 0
+	count := outputsPerCommand(pending.callOutputs)
+	cmd.Notes = slices.Clone(pending.callOutputs[:count]) // Notes are the call outputs
+	pending.callOutputs = slices.Delete(pending.callOutputs, 0, count)
+	if len(pending.callOutputs) == 0 {
+		cmd.End, cmd.Lost = pending.end, pending.lostCause
+	}
+	return cmd
+}
+
+// outputsPerCommand returns how many of the first call outputs fit into a command. The first output
+// always fits.
+func outputsPerCommand(outputs []record.FastPathOutput) int {
+	size := 0
+	for i, output := range outputs {
+		size += sizeOfCallOutput(output)
+		if size > commandCallOutputBytes && i > 0 {
+			return i
 		}
 	}
-	c.Notes = slices.Clone(n.callOutputs[:count]) // Notes are the call outputs
-	n.callOutputs = slices.Delete(n.callOutputs, 0, count)
-	if len(n.callOutputs) == 0 {
-		c.End, c.Lost = n.end, n.lost
-	}
-	return c
+	return len(outputs)
 }
 
 // commandReviewed receives the outcome of a command from nextCommand.
-func (t *fastPathTable) commandReviewed(c *record.AdvanceFastPath, err error) {
-	p := t.byNumber[c.FastPath]
-	if p == nil || p.news.command != c {
+func (t *fastPathTable) commandReviewed(cmd *record.AdvanceFastPath, err error) {
+	run := t.byNumber[cmd.FastPath]
+	if run == nil || run.unlogged.command != cmd {
 		return
 	}
-	p.news.isProposed = false
+	run.unlogged.isProposed = false
 	if err != nil {
-		return
+		return // nextCommand returns the same command again
 	}
-	p.news.command = nil
-	for _, output := range c.Notes {
-		p.news.callOutputBytes -= sizeOfCallOutput(output)
+	run.unlogged.command = nil
+	for _, output := range cmd.Notes { // these call outputs leave the memory budget
+		run.unlogged.callOutputBytes -= sizeOfCallOutput(output)
 		t.used -= sizeOfCallOutput(output)
 	}
-	if c.End != nil || c.Lost != "" {
-		p.stage = ended
+	if cmd.End != nil || cmd.Lost != "" {
+		run.stage = ended
 	}
 }

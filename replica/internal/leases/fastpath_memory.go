@@ -20,32 +20,33 @@ const (
 	routedDirectMessageBytes = 176
 )
 
-// fastPathBudget counts that memory.
+// fastPathBudget counts the memory of all fast-path runs, in bytes. Each user of the budget has a
+// counter for its own share, so that it can release that share at once.
 type fastPathBudget struct{ used, limit int }
 
 // reserve reports whether some bytes fit into the memory budget. If so, it adds them to the memory
 // budget and to the given counter.
-func (m *fastPathBudget) reserve(part *int, bytes int) bool {
-	if bytes > m.limit-m.used {
+func (b *fastPathBudget) reserve(counter *int, bytes int) bool {
+	if bytes > b.limit-b.used {
 		return false
 	}
-	m.used += bytes
-	*part += bytes
+	b.used += bytes
+	*counter += bytes
 	return true
 }
 
 // release takes the bytes of a counter out of the memory budget, and resets the counter.
-func (m *fastPathBudget) release(part *int) {
-	m.used -= *part
-	*part = 0
+func (b *fastPathBudget) release(counter *int) {
+	b.used -= *counter
+	*counter = 0
 }
 
 // memoryOf returns the bytes that an answer needs after decoding. They include copies of its call
 // outputs.
-func memoryOf(a *superstep.Answer, encodedBytes int) int {
-	size := max(encodedBytes, superstep.SizeOf(a.DirectMessages)) + routedDirectMessageBytes*len(a.DirectMessages)
-	for _, n := range a.CallOutputs {
-		size += n.Size()
+func memoryOf(answer *superstep.Answer, encodedBytes int) int {
+	size := max(encodedBytes, superstep.SizeOf(answer.DirectMessages)) + routedDirectMessageBytes*len(answer.DirectMessages)
+	for _, output := range answer.CallOutputs {
+		size += output.Size()
 	}
 	return size
 }

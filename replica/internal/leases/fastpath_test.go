@@ -26,17 +26,17 @@ func TestDirectMessagesGoToTheHomeWorkersOfTheirReceivers(t *testing.T) {
 	s.answer(1, superstep.Answer{Delivered: 3})
 	s.answer(2, superstep.Answer{Delivered: 1, Local: 1})
 	s.wantSent("| | run 2.2")
-	s.now = s.now.Add(tellEvery - 1)
+	s.now = s.now.Add(progressInterval - 1)
 	s.answer(2, superstep.Answer{Delivered: 1})
 	s.wantSent("run 3.0 | run 3.0 | run 3.0")
 	if len(s.commands) > 0 || s.r.fastPaths.used > 100 {
 		t.Fatalf("it has %d bytes, and proposes %+v", s.r.fastPaths.used, s.commands)
 	}
 	s.wait(1)
-	if c := s.commit(); c.Round != 3 || c.DirectMessages != 5 || c.Slowest != int64(tellEvery-1) {
+	if c := s.commit(); c.Round != 3 || c.DirectMessages != 5 || c.Slowest != int64(progressInterval-1) {
 		t.Errorf("the command is %+v", c)
 	}
-	s.wait(tellEvery)
+	s.wait(progressInterval)
 	if len(s.commands) > 0 {
 		t.Errorf("without any news, it proposes %+v", s.commands[0])
 	}
@@ -171,7 +171,7 @@ func (s *fastPathScene) output() (text string) {
 }
 
 func TestLongSuperstepReturnsToTheLog(t *testing.T) {
-	for isHeld, limit := range map[bool]time.Duration{false: longSuperstep, true: heldSuperstep} {
+	for isHeld, limit := range map[bool]time.Duration{false: longSuperstep, true: longSuperstepInHandOver} {
 		s := newFastPathScene(t)
 		s.wait(limit - 1)
 		s.answerAll(superstep.Answer{DirectMessages: directMessages("01a 02b")})
@@ -337,7 +337,7 @@ func TestNewLeaderMeetsAFastPath(t *testing.T) {
 	t.Run("with progress", func(t *testing.T) {
 		s := newFastPathScene(t)
 		s.answerAll(superstep.Answer{})
-		s.wait(tellEvery)
+		s.wait(progressInterval)
 		s.commit()
 		s.changeLeader()
 		s.wantSent("| |")
@@ -380,7 +380,7 @@ func TestCommandIsRepeatedAfterAnError(t *testing.T) {
 	for _, isApplied := range []bool{false, true} {
 		s := newFastPathScene(t)
 		s.answerAll(superstep.Answer{CallOutputs: []superstep.CallOutput{callOutputWith("a")}})
-		s.wait(tellEvery)
+		s.wait(progressInterval)
 		c := s.commands[0]
 		s.answerAll(superstep.Answer{CallOutputs: []superstep.CallOutput{callOutputWith("b")}, Exit: superstep.AfterRound})
 		if len(s.commands) != 1 {

@@ -14,16 +14,18 @@ import (
 // permitDefaultFiles lets an attempt keep the files that it creates although its task has not named
 // them. The assignment tells the worker how much space they may take, so that it never fills the
 // disks with an upload that the farm would refuse.
-func (x *Session) permitDefaultFiles(s *scheduler.State, t *record.Task, a *api.Assign) {
-	if s.Level < since.DefaultFiles || !kinds.Of(a.Kind, "").Has(kinds.KeptFiles) {
+func (s *Session) permitDefaultFiles(state *scheduler.State, task *record.Task, assignment *api.Assign) {
+	if state.Level < since.DefaultFiles || !kinds.Of(assignment.Kind, "").Has(kinds.KeptFiles) {
 		return
 	}
 	// The room is at least 1, because 0 means that no files are kept by default.
-	a.DefaultFileRoom = max(s.FileSpace().DefaultRoom(x.defaultSpace.Load()), 1)
-	// An older worker machine does not know this default, so the work must ask for it.
-	if w := s.Worker(x.worker); w != nil && w.Node == "" && !slices.Contains(w.Has, knowsDefaultFiles) {
-		a.Work = apiconv.AskForDefaultFiles(s, t, a.Work)
+	assignment.DefaultFileRoom = max(state.FileSpace().DefaultRoom(s.defaultSpace.Load()), 1)
+	// A worker that belongs to no node can be of an older release, which does not know this
+	// default. The work must then ask for the files explicitly.
+	if worker := state.Worker(s.worker); worker != nil && worker.Node == "" && !slices.Contains(worker.Has, knowsDefaultFiles) {
+		assignment.Work = apiconv.AskForDefaultFiles(state, task, assignment.Work)
 	}
 }
 
+// knowsDefaultFiles is the capability of a worker that keeps files by default.
 var knowsDefaultFiles = kinds.LevelCapability(since.DefaultFiles)

@@ -15,31 +15,37 @@ import (
 const unreadableWork = "\xff"
 
 // addFoldInputs gives the assignment of a fold task its work and the results that it folds. A fold
-// task combines the results of another task of its job, t.FoldOf.
-func addFoldInputs(s *scheduler.State, t *record.Task, a *api.Assign) {
-	a.Fold, a.Work = true, apiconv.FoldWork(s, t)
-	own, _ := apiconv.Work(t) // the worker reports unreadable work
-	var o api.Outcome
-	from := s.InputOf(t, t.FoldOf)
-	readable := from != nil && bulk.Unmarshal(from.Outcome, &o) == nil
-	// Without a FoldPart, the task folds all results of its batch.
-	if readable && own.GetFoldPart() == nil && from.InputSpan().Count > 0 {
-		a.Work = apiconv.WithFirstResult(a.Work, from, &o)
+// task combines the results of another task of its job, the source, whose ID is in FoldOf.
+func addFoldInputs(state *scheduler.State, task *record.Task, assignment *api.Assign) {
+	assignment.Fold = true
+	assignment.Work = apiconv.FoldWork(state, task)
+	work, _ := apiconv.Work(task) // the worker reports unreadable work
+	source := state.InputOf(task, task.FoldOf)
+	if source == nil {
+		assignment.Work = []byte(unreadableWork) // the fold must not succeed without the results
+		return
 	}
-	switch {
-	case from == nil:
-		a.Work = []byte(unreadableWork) // the fold must not succeed without the results
-	case from.LargeResult != nil:
-		a.LargeResult = transfer.EncodeManifest(from.LargeResult)
-	case readable:
-		if valueIsResult(s, from) { // the task has a single value instead of a list of results
-			o.Results = [][]byte{plainjson.OrNull(o.Value)}
-			if from.ReusedFrom() != "" { // the command may have run in a job without a fold
-				o.ResultType = argv.OutputType
-			}
+	var outcome api.Outcome
+	isReadable := bulk.Unmarshal(source.Outcome, &outcome) == nil
+	foldsWholeBatch := work.GetFoldPart() == nil
+	if isReadable && foldsWholeBatch && source.InputSpan().Count > 0 {
+		// The worker names the first input with a result if the fold fails.
+		assignment.Work = apiconv.WithFirstResult(assignment.Work, source, &outcome)
+	}
+	if source.LargeResult != nil { // the worker fetches the results itself
+		assignment.LargeResult = transfer.EncodeManifest(source.LargeResult)
+		return
+	}
+	if !isReadable {
+		assignment.Work = []byte(unreadableWork)
+		return
+	}
+	if valueIsResult(state, source) { // the source has a single value instead of a list of results
+		outcome.Results = [][]byte{plainjson.OrNull(outcome.Value)}
+		if source.ReusedFrom() != "" {
+			// A command that --reuse has taken from a job without a fold has stored no type.
+			outcome.ResultType = argv.OutputType
 		}
-		transfer.FoldInputs(a, &o, own.GetFoldPart())
-	default:
-		a.Work = []byte(unreadableWork) // the fold would succeed without these results
 	}
+	transfer.FoldInputs(assignment, &outcome, work.GetFoldPart())
 }

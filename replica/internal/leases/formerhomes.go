@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// A worker still has its copy of a namespace after the namespace has moved to another worker, and
+// can still have working copies of a store interval that has ended. The functions in this file tell
+// the worker when to drop these copies.
+
 // formerCopyTime is the time for which a worker keeps its copy of a large namespace that has moved
 // away. A namespace that returns within that time needs only its changes.
 const formerCopyTime = 10 * time.Second
@@ -18,50 +22,52 @@ const formerCopyTime = 10 * time.Second
 // recordHomeWorker records that a worker has got a task of a namespace, and so is its home worker.
 // The copies of a large namespace on other workers are then former copies, which expire after
 // formerCopyTime.
-func (r *SessionTable) recordHomeWorker(homeWorker *Session, n *record.Namespace) {
-	if n == nil {
+func (t *SessionTable) recordHomeWorker(homeWorker *Session, ns *record.Namespace) {
+	if ns == nil {
 		return
 	}
-	delete(homeWorker.formerCopies, n.Name)
-	if n.Bytes < resources.CostlyMoveBytes {
+	delete(homeWorker.formerCopies, ns.Name)
+	if ns.Bytes < resources.CostlyMoveBytes {
 		return
 	}
-	for _, x := range r.sessions { // the order does not matter
-		_, hasCopy := x.versions[n.Name]
-		_, isRecorded := x.formerCopies[n.Name]
-		if x != homeWorker && hasCopy && !isRecorded {
+	for _, session := range t.sessions { // the order does not matter
+		_, hasCopy := session.copyVersions[ns.Name]
+		_, isRecorded := session.formerCopies[ns.Name]
+		if session != homeWorker && hasCopy && !isRecorded {
 			// The time of the worker's last message stands for the present time.
-			x.formerCopies[n.Name] = x.lastMessage
+			session.formerCopies[ns.Name] = session.lastMessage
 		}
 	}
 }
 
-// forgetFormerCopies tells the worker to drop the copies that have not returned to it in time.
-func (x *Session) forgetFormerCopies(now time.Time) {
-	if len(x.formerCopies) == 0 {
+// forgetFormerCopies tells the worker to drop its copies of the namespaces that have not returned
+// to it in time.
+func (s *Session) forgetFormerCopies(now time.Time) {
+	if len(s.formerCopies) == 0 {
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(x.formerCopies)) {
-		if now.Sub(x.formerCopies[name]) >= formerCopyTime {
-			x.forgetCopy(name)
+	for _, name := range slices.Sorted(maps.Keys(s.formerCopies)) {
+		if now.Sub(s.formerCopies[name]) >= formerCopyTime {
+			s.forgetCopy(name)
 		}
 	}
 }
 
 // forgetCopy tells the worker to drop its copy of a namespace.
-func (x *Session) forgetCopy(name string) {
-	delete(x.versions, name)
-	delete(x.formerCopies, name)
-	x.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: name}})
+func (s *Session) forgetCopy(name string) {
+	delete(s.copyVersions, name)
+	delete(s.formerCopies, name)
+	s.link.Push(&api.Instruction{Do: &api.Instruction_Forget{Forget: name}})
 }
 
 // answerIdleWorkingCopies tells the worker to drop those of its idle working copies that no task
 // will continue. The worker has listed them in a message.
-func (x *Session) answerIdleWorkingCopies(s *scheduler.State) {
-	for _, d := range x.idleWorkingCopies {
-		if s.WorkingCopyHomeWorker(d.GetNamespace(), d.GetStretch()) != x.worker {
-			x.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: d}})
+func (s *Session) answerIdleWorkingCopies(state *scheduler.State) {
+	for _, workingCopy := range s.idleWorkingCopies {
+		storeInterval := workingCopy.GetStretch()
+		if state.WorkingCopyHomeWorker(workingCopy.GetNamespace(), storeInterval) != s.worker {
+			s.link.Push(&api.Instruction{Do: &api.Instruction_DroppedDraft{DroppedDraft: workingCopy}})
 		}
 	}
-	x.idleWorkingCopies = nil
+	s.idleWorkingCopies = nil
 }

@@ -10,30 +10,37 @@ import (
 	"farm/scheduler/record"
 )
 
-// receiversOf returns the structs whose methods a deployment serves. d can be nil.
-func receiversOf(d *record.Deployment) (names []string) {
-	if d == nil {
+// receiversOf returns the structs whose methods a deployment serves. The deployment can be nil.
+func receiversOf(deployment *record.Deployment) (names []string) {
+	if deployment == nil {
 		return nil
 	}
-	for _, method := range d.Methods {
+	for _, method := range deployment.Methods {
 		names = append(names, kinds.ReceiverOf(method))
 	}
 	return slices.Compact(names)
 }
 
-// addMethod completes the assignment of a task that calls a method.
-func addMethod(s *scheduler.State, t *record.Task, a *api.Assign) {
-	addBindings(s, t, a)
-	d := t.Deployment()
-	if d == nil {
+// addMethod completes the assignment of a task that calls a method. The call of a deployed method
+// has no program of its own, and gets the program and the files of the deployment's present
+// version.
+func addMethod(state *scheduler.State, task *record.Task, assignment *api.Assign) {
+	addBindings(state, task, assignment)
+	deployment := task.Deployment()
+	if deployment == nil {
 		// OtherCode names a message with another program that waits in the namespace.
-		a.OtherCode, a.HasNewCode = s.OtherCode(t), t.StartsInOrder() && a.Step.GetRound() <= 1
+		assignment.OtherCode = state.OtherCode(task)
+		// HasNewCode means that no later call, whose program could be newer, has run before this
+		// one.
+		isLaterRound := assignment.Step.GetRound() > 1
+		assignment.HasNewCode = task.StartsInOrder() && !isLaterRound
 		return
 	}
-	a.Deployment = d.Pattern
-	a.Pool, a.Slots = t.OwnSlots()
-	a.Attached = apiconv.Attachments(s.AttachmentsOf(t))
-	if len(d.Body) > 0 { // the worker decodes both messages as one, in which the later arguments win
-		a.Work = slices.Concat(a.Work, d.Body)
+	assignment.Deployment = deployment.Pattern
+	assignment.Pool, assignment.Slots = task.OwnSlots()
+	assignment.Attached = apiconv.Attachments(state.AttachmentsOf(task))
+	if len(deployment.Body) > 0 {
+		// Concatenated protobuf messages decode as one, in which the deployment's fields win.
+		assignment.Work = slices.Concat(assignment.Work, deployment.Body)
 	}
 }

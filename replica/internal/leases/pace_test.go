@@ -135,7 +135,7 @@ func TestNewLeaderWaitsLongerForManyWorkers(t *testing.T) {
 	l := newLeader(t)
 	all := l.joinMany(2 * leaderstream.FewWorkers)
 	l.r.Lead(true, l.now)
-	l.wantList("within their lease", l.pass(2*times.Lease+queueTime(len(all)), nil))
+	l.wantList("within their lease", l.pass(2*times.Lease+extraConnectTime(len(all)), nil))
 	if lost := l.pass(3*times.Lease, nil); len(lost) != len(all) {
 		t.Errorf("%d workers are lost", len(lost))
 	}

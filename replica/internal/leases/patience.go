@@ -10,6 +10,13 @@ import (
 	"farm/scheduler/record"
 )
 
+// Review is the leader's periodic look at all workers. Above all, it decides how long the farm
+// waits for a worker whose lease has ended. The state learns the decisions through three commands:
+//
+//	WorkerSilent  the farm waits for some attempts of the worker, and gives up the others
+//	WorkerHeard   the worker is connected, so any wait is over
+//	WorkerLost    the farm gives up the worker with all its attempts
+//
 // The farm waits for an attempt of a silent worker until the silence is as long as the attempt had
 // run before it, up to a limit that the worker chooses, its patience. So the wait never costs more
 // than a new attempt would. An attempt that is younger than a lease ends with the lease. The store
@@ -31,18 +38,18 @@ const (
 	minEntryGap = time.Second
 )
 
-// entryGap returns the longest time without a log entry while an attempt of this age runs.
-func entryGap(age time.Duration) time.Duration { return max(age/8, minEntryGap) }
+// maxEntryGap returns the longest time without a log entry while an attempt of this age runs.
+func maxEntryGap(age time.Duration) time.Duration { return max(age/8, minEntryGap) }
 
 // patience holds the facts of one leadership about the waits for workers. Its durations count from
 // SessionTable.leadingSince, so they leave out suspensions.
 type patience struct {
-	inherited int64                    // log time of the last entry before this leadership
-	now       time.Duration            // time of the last review
-	workers   map[incarnation]*contact // only workers about which there is something to know
-	awakeAt   time.Duration            // until this time, a leader that has woken up gives up no worker
-	ticking   bool                     // a Tick is on its way
-	searchAt  int64                    // log time of the next search for an attempt that needs a Tick
+	inheritedLogTime int64                    // log time of the last entry before this leadership
+	now              time.Duration            // time of the last review
+	contacts         map[incarnation]*contact // only workers about which there is something to know
+	reconnectUntil   time.Duration            // until this time, a leader that has woken up gives up no worker
+	tickProposed     bool                     // a Tick is on its way
+	nextTickSearch   int64                    // log time of the next search for an attempt that needs a Tick
 }
 
 // incarnation identifies one life of a worker's process.
@@ -51,302 +58,352 @@ type incarnation struct {
 	number uint64
 }
 
-// contact holds the facts about a worker that outlast its sessions.
+// contact holds the facts about a worker that outlast its sessions. Its times count like those of
+// patience.
 type contact struct {
 	proposed  bool          // a command about the worker is on its way
-	greeted   bool          // the worker has sent a Hello to this leader
-	greetedAt time.Duration // time of the newest one
+	sentHello bool          // the worker has sent a Hello to this leader
+	helloAt   time.Duration // time of the newest Hello
 	savedAt   time.Duration // time from which AwaitedAttempt.Left counts
 	savingAt  time.Duration // savedAt for the command that is on its way
 }
 
+// contact returns the contact of an incarnation, which it adds if necessary.
 func (p *patience) contact(id incarnation) *contact {
-	if p.workers == nil {
-		p.workers = map[incarnation]*contact{}
+	if p.contacts == nil {
+		p.contacts = map[incarnation]*contact{}
 	}
-	if p.workers[id] == nil {
-		p.workers[id] = &contact{savedAt: p.now, savingAt: p.now}
+	if p.contacts[id] == nil {
+		p.contacts[id] = &contact{savedAt: p.now, savingAt: p.now}
 	}
-	return p.workers[id]
+	return p.contacts[id]
 }
 
-// greet records that a worker is about to get a session.
-func (p *patience) greet(id incarnation) {
-	c := p.contact(id)
-	c.greeted, c.greetedAt = true, p.now
+// recordHello records that a worker is about to get a session.
+func (p *patience) recordHello(id incarnation) {
+	contact := p.contact(id)
+	contact.sentHello, contact.helloAt = true, p.now
 }
 
 // Inherit records the log time at which the earlier leaders have left the state. Call it after
 // Lead.
-func (r *SessionTable) Inherit(s *scheduler.State) { r.patience.inherited = s.Clock }
+func (t *SessionTable) Inherit(state *scheduler.State) { t.patience.inheritedLogTime = state.Clock }
 
-// review is one call of Review.
+// review holds the arguments of one call of Review, and collects its commands.
 type review struct {
 	*SessionTable
-	s       *scheduler.State
-	now     time.Time
-	logTime int64
-	out     []record.Command
+	state    *scheduler.State
+	now      time.Time
+	logTime  int64
+	commands []record.Command
 }
 
-// Review is like LostWorkers, but waits for long attempts. logTime is the log time at now. The
-// caller must propose the commands, and pass the outcome of each to Reviewed.
-func (r *SessionTable) Review(s *scheduler.State, now time.Time, logTime int64) []record.Command {
-	v := review{SessionTable: r, s: s, now: now, logTime: logTime}
-	r.patience.now = now.Sub(r.leadingSince)
-	for _, c := range r.LostWorkers(s, now) {
-		v.leaseEnded(s.Worker(c.Worker), c)
+// Review returns the commands that are due: those about silent, lost and connected workers, about
+// stragglers and about fast-path runs. Unlike LostWorkers, it waits for long attempts. now and
+// logTime are the same moment. The caller must propose the commands, and pass the outcome of each
+// to Reviewed.
+func (t *SessionTable) Review(state *scheduler.State, now time.Time, logTime int64) []record.Command {
+	r := review{SessionTable: t, state: state, now: now, logTime: logTime}
+	t.patience.now = now.Sub(t.leadingSince)
+	for _, lost := range t.LostWorkers(state, now) {
+		r.handleExpiredLease(state.Worker(lost.Worker), lost)
 	}
-	for _, w := range s.Workers() {
-		switch x := r.sessionOf(w); {
-		case x != nil && x.lostReason(v.timesOf(w, x), now) == "":
-			v.connected(w, x)
-			v.stateOffer(w, x)
-			x.answerIdleWorkingCopies(s)
-		case w.Silent(): // the farm waits for the worker to connect again
-			v.stillSilent(w, x)
+	for _, worker := range state.Workers() {
+		session := t.sessionOf(worker)
+		hasLease := session != nil && session.lostReason(r.timesOf(worker, session), now) == ""
+		switch {
+		case hasLease:
+			r.reviewConnected(worker, session)
+			r.proposeOffer(worker, session)
+			session.answerIdleWorkingCopies(state)
+		case worker.Silent(): // the farm waits for the worker to connect again
+			r.reviewSilent(worker, session)
 		}
 	}
-	v.recordTime()
-	v.speculate()
-	v.out = append(v.out, r.fastPaths.review(s, now, logTime)...)
-	maps.DeleteFunc(r.patience.workers, func(id incarnation, c *contact) bool {
-		w := s.Worker(id.worker)
-		needed := w != nil && w.Incarnation == id.number && (w.Silent() || r.sessionOf(w) == nil)
-		return !needed && !c.proposed && !v.connecting(c)
+	r.proposeTickIfDue()
+	r.proposeSpeculation()
+	r.commands = append(r.commands, t.fastPaths.review(state, now, logTime)...)
+	r.pruneContacts()
+	return r.commands
+}
+
+// pruneContacts forgets the contacts that no later review needs.
+func (r *review) pruneContacts() {
+	maps.DeleteFunc(r.patience.contacts, func(id incarnation, contact *contact) bool {
+		worker := r.state.Worker(id.worker)
+		isInState := worker != nil && worker.Incarnation == id.number
+		isAway := isInState && (worker.Silent() || r.sessionOf(worker) == nil)
+		return !isAway && !contact.proposed && !r.isConnecting(contact)
 	})
-	return v.out
 }
 
 // Reviewed receives the outcome of a command from Review. After an error, Review returns the
 // command again.
-func (r *SessionTable) Reviewed(command record.Command, err error) {
-	switch c := command.(type) {
+func (t *SessionTable) Reviewed(command record.Command, err error) {
+	switch cmd := command.(type) {
 	case *record.Tick:
-		r.patience.ticking = false
+		t.patience.tickProposed = false
 	case *record.Speculate, *record.WorkerHost:
 		// The command can stem from an earlier leadership.
-		r.speculation.proposed = max(r.speculation.proposed-1, 0)
+		t.speculation.proposed = max(t.speculation.proposed-1, 0)
 	case *record.WorkerLost:
-		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
-		r.HandleOutcome(c, err)
+		t.patience.contact(incarnation{cmd.Worker, cmd.Incarnation}).proposed = false
+		t.HandleOutcome(cmd, err)
 	case *record.WorkerSilent:
-		k := r.patience.contact(incarnation{c.Worker, c.Incarnation})
-		k.proposed, k.savedAt = false, k.savingAt // after an error too, because the command may be in the log
-		if x := r.sessions[c.Worker]; x != nil && x.reportedLost {
-			r.HandleOutcome(&c.WorkerLost, err)
+		contact := t.patience.contact(incarnation{cmd.Worker, cmd.Incarnation})
+		contact.proposed = false
+		contact.savedAt = contact.savingAt // after an error too, because the command may be in the log
+		if session := t.sessions[cmd.Worker]; session != nil && session.reportedLost {
+			t.HandleOutcome(&cmd.WorkerLost, err)
 		}
 	case *record.AdvanceFastPath:
-		r.fastPaths.commandReviewed(c, err)
+		t.fastPaths.commandReviewed(cmd, err)
 	case *record.WorkerOffers:
-		r.offerReviewed(c)
+		t.offerReviewed(cmd)
 	case *record.WorkerHeard:
-		r.patience.contact(incarnation{c.Worker, c.Incarnation}).proposed = false
+		t.patience.contact(incarnation{cmd.Worker, cmd.Incarnation}).proposed = false
 	}
 }
 
 // sessionOf returns the session of the worker's current incarnation, or nil.
-func (r *SessionTable) sessionOf(w *record.Worker) *Session {
-	if x := r.sessions[w.ID]; x != nil && x.incarnation == w.Incarnation {
-		return x
+func (t *SessionTable) sessionOf(worker *record.Worker) *Session {
+	if session := t.sessions[worker.ID]; session != nil && session.incarnation == worker.Incarnation {
+		return session
 	}
 	return nil
 }
 
-// connecting reports whether a worker has sent a Hello within a lease.
-func (v *review) connecting(c *contact) bool {
-	return c.greeted && v.patience.now-c.greetedAt <= v.times.Lease
+// isConnecting reports whether a worker has sent a Hello within a lease.
+func (r *review) isConnecting(contact *contact) bool {
+	return contact.sentHello && r.patience.now-contact.helloAt <= r.times.Lease
 }
 
-func (v *review) propose(k *contact, c record.Command) {
-	k.proposed, k.savingAt = true, v.patience.now
-	v.out = append(v.out, c)
+// justWoke reports whether the leader has recently woken from a suspension that was longer than a
+// lease. Workers have left it meanwhile, and need as much time to find it again as they have for a
+// new leader.
+func (r *review) justWoke() bool {
+	return r.patience.now < r.patience.reconnectUntil
 }
 
-// limitOf returns the longest wait for an attempt of a worker.
-func limitOf(w *record.Worker) time.Duration {
-	if w.Patience == 0 && !w.ServesHandlers() {
+// propose adds a command about the worker of a contact to the result of the review.
+func (r *review) propose(contact *contact, cmd record.Command) {
+	contact.proposed = true
+	contact.savingAt = r.patience.now
+	r.commands = append(r.commands, cmd)
+}
+
+// longestWait returns the limit of the wait for an attempt of a worker. A worker without a patience
+// of its own gets the default, but no wait at all if it runs handlers.
+func longestWait(worker *record.Worker) time.Duration {
+	if worker.Patience == 0 && !worker.ServesHandlers() {
 		return time.Duration(record.DefaultPatience)
 	}
-	return time.Duration(w.Patience)
+	return time.Duration(worker.Patience)
 }
 
-// leaseEnded proposes that a worker is silent or, if no attempt is worth a wait, that it is lost.
-func (v *review) leaseEnded(w *record.Worker, lost *record.WorkerLost) {
-	x, k := v.sessionOf(w), v.patience.contact(incarnation{w.ID, w.Incarnation})
-	if k.proposed || x == nil && v.connecting(k) || v.justWoke() { // a later review decides
-		if x != nil {
-			x.reportedLost = false
+// handleExpiredLease proposes that a worker is silent or, if no attempt is worth a wait, that it is
+// lost.
+func (r *review) handleExpiredLease(worker *record.Worker, lost *record.WorkerLost) {
+	session := r.sessionOf(worker)
+	contact := r.patience.contact(incarnation{worker.ID, worker.Incarnation})
+	awaitsSession := session == nil && r.isConnecting(contact)
+	if contact.proposed || awaitsSession || r.justWoke() { // a later review decides
+		if session != nil {
+			session.reportedLost = false
 		}
 		return
 	}
 	var awaited []record.AwaitedAttempt
-	if !w.EndsWait() && !v.dead(w, x) { // EndsWait: a drain rules out a wait for this worker
-		for _, t := range v.s.Assigned(w.ID) {
-			if left := v.timeLeft(w, x, k, t); left > 0 {
-				awaited = append(awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: t.ID, Number: t.Attempt}, Left: int64(left)})
+	drainForbidsWait := worker.EndsWait()
+	if !drainForbidsWait && !r.hasProcessEnded(worker, session) {
+		for _, task := range r.state.Assigned(worker.ID) {
+			if left := r.timeLeft(worker, session, contact, task); left > 0 {
+				attempt := record.AttemptRef{Task: task.ID, Number: task.Attempt}
+				awaited = append(awaited, record.AwaitedAttempt{AttemptRef: attempt, Left: int64(left)})
 			}
 		}
-		awaited = append(awaited, v.awaitedStoreIntervals(w, x, k)...)
+		awaited = append(awaited, r.awaitedStoreIntervals(worker, session, contact)...)
 	}
 	if len(awaited) == 0 {
-		v.propose(k, lost)
+		r.propose(contact, lost)
 		return
 	}
-	v.propose(k, &record.WorkerSilent{WorkerLost: *lost, Awaited: awaited})
+	r.propose(contact, &record.WorkerSilent{WorkerLost: *lost, Awaited: awaited})
 }
 
-// dead reports whether the process of a worker is known to have ended. x can be nil.
+// hasProcessEnded reports whether the process of a worker is known to have ended. session can be
+// nil.
 //
-// A proxy can close the connection of a worker that lives. That only costs a cell its work, but a
-// handler would continue beside the next attempt.
-func (v *review) dead(w *record.Worker, x *Session) bool {
-	if x != nil && x.hungUp && !x.hasHandlers {
+// A hang-up is no proof for a worker with handlers, because a proxy can close the connection of a
+// worker that lives. That mistake only costs a cell its work, but a handler would continue beside
+// the next attempt.
+func (r *review) hasProcessEnded(worker *record.Worker, session *Session) bool {
+	if session != nil && session.hungUp && !session.hasHandlers {
 		return true
 	}
-	return w.Node != "" && v.NodeEnded != nil && v.NodeEnded(w.Node)
+	return worker.Node != "" && r.NodeEnded != nil && r.NodeEnded(worker.Node)
 }
 
 // earnedWait returns the whole wait that work has earned by its age, and the silence so far. began
-// is the log time at which the work started. The work counts as at least leastAge old. The wait is
-// 0 if the lease has covered it. x can be nil.
-func (v *review) earnedWait(w *record.Worker, x *Session, k *contact, began int64, leastAge time.Duration) (wait, silence time.Duration) {
-	silence = v.patience.now
-	if x != nil {
-		silence = v.now.Sub(x.lastMessage)
-	} else if k.greeted {
-		silence -= k.greetedAt
+// is the log time at which the work started. The work counts as at least minAge old. The wait is
+// 0 if the lease has covered it. session can be nil.
+func (r *review) earnedWait(worker *record.Worker, session *Session, contact *contact, began int64, minAge time.Duration) (wait, silence time.Duration) {
+	switch {
+	case session != nil:
+		silence = r.now.Sub(session.lastMessage)
+	case contact.sentHello:
+		silence = r.patience.now - contact.helloAt
+	default: // the worker was silent during this whole leadership
+		silence = r.patience.now
 	}
-	age := max(time.Duration(v.logTime-began)-silence, leastAge)
-	if x == nil && !k.greeted { // the time without a leader is no proof of work
-		known := time.Duration(v.patience.inherited - began)
-		age = min(age, known+entryGap(known))
+	age := max(time.Duration(r.logTime-began)-silence, minAge) // when the silence began
+	if session == nil && !contact.sentHello {
+		// The time without a leader is no proof of work. The earlier leader can have outlived its
+		// last entry by one gap at most.
+		knownAge := time.Duration(r.patience.inheritedLogTime - began)
+		age = min(age, knownAge+maxEntryGap(knownAge))
 	}
-	wait = min(age, limitOf(w))
-	if wait <= v.timesOf(w, x).Lease {
+	wait = min(age, longestWait(worker))
+	if wait <= r.timesOf(worker, session).Lease {
 		return 0, silence
 	}
 	return wait, silence
 }
 
-// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. x can be
-// nil.
-func (v *review) timeLeft(w *record.Worker, x *Session, k *contact, t *record.Task) time.Duration {
-	wait, silence := v.earnedWait(w, x, k, t.Began(), 0)
-	hasNotBegun := x != nil && x.began[t.ID] != t.Attempt
+// timeLeft returns how long the farm must still wait for an attempt whose lease has ended. session
+// can be nil.
+func (r *review) timeLeft(worker *record.Worker, session *Session, contact *contact, task *record.Task) time.Duration {
+	wait, silence := r.earnedWait(worker, session, contact, task.Began(), 0)
+	hasNotBegun := session != nil && session.began[task.ID] != task.Attempt
 	if wait == 0 || hasNotBegun {
 		return 0
 	}
-	if w.ServesHandlers() {
-		wait += handlerMargin * v.timesOf(w, x).Lease
+	if worker.ServesHandlers() {
+		wait += handlerMargin * r.timesOf(worker, session).Lease
 	}
-	return v.withinTimeout(t, wait-silence)
+	return r.capAtTimeout(task, wait-silence)
 }
 
-// shortSilence is the least wait for a store interval, so that a brief outage costs no loop its
-// rounds. A store interval of the default length is never old enough to earn that wait.
-const shortSilence = 10 * time.Second
+// minStoreIntervalWait is the least wait for a store interval, so that a brief outage costs no loop
+// its rounds. A store interval of the default length is never old enough to earn that wait.
+const minStoreIntervalWait = 10 * time.Second
 
 // awaitedStoreIntervals returns the waits for the store intervals with working copies on a worker
-// whose lease has ended. x can be nil.
-func (v *review) awaitedStoreIntervals(w *record.Worker, x *Session, k *contact) (list []record.AwaitedAttempt) {
-	began := v.s.StoreIntervalsOn(w)
+// whose lease has ended. session can be nil.
+func (r *review) awaitedStoreIntervals(worker *record.Worker, session *Session, contact *contact) (awaited []record.AwaitedAttempt) {
+	began := r.state.StoreIntervalsOn(worker)
 	for _, loop := range slices.Sorted(maps.Keys(began)) {
-		if wait, silence := v.earnedWait(w, x, k, began[loop], shortSilence); wait > silence {
+		if wait, silence := r.earnedWait(worker, session, contact, began[loop], minStoreIntervalWait); wait > silence {
 			// A wait with the attempt number 0 stands for the store interval of the loop in Task.
-			list = append(list, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: loop}, Left: int64(wait - silence)})
+			awaited = append(awaited, record.AwaitedAttempt{AttemptRef: record.AttemptRef{Task: loop}, Left: int64(wait - silence)})
 		}
 	}
-	return list
+	return awaited
 }
 
-// withinTimeout shortens a wait, so that it ends a lease after the timeout of the attempt. The
-// timeout of a job's task applies to each of its inputs, so the leader does not know its end.
-func (v *review) withinTimeout(t *record.Task, wait time.Duration) time.Duration {
-	if t.Timeout <= 0 || t.Job != "" {
+// capAtTimeout shortens a wait, so that it ends at most a lease after the timeout of the attempt.
+// The timeout of a job's task applies to each of its inputs, so the leader does not know its end.
+func (r *review) capAtTimeout(task *record.Task, wait time.Duration) time.Duration {
+	if task.Timeout <= 0 || task.Job != "" {
 		return wait
 	}
-	return min(wait-v.times.Lease, time.Duration(t.Timeout-(v.logTime-t.Began()))) + v.times.Lease
+	untilTimeout := time.Duration(task.Timeout - (r.logTime - task.Began()))
+	// The lease is added last, so that a huge timeout cannot overflow.
+	return min(wait-r.times.Lease, untilTimeout) + r.times.Lease
 }
 
-// stillSilent gives up the attempts of a silent worker whose time is over, and saves the time of
-// the others. x is nil, unless the worker has connected and fallen silent again.
-func (v *review) stillSilent(w *record.Worker, x *Session) {
-	k := v.patience.contact(incarnation{w.ID, w.Incarnation})
-	if k.proposed {
+// reviewSilent gives up the attempts of a silent worker whose wait is over, and now and then
+// saves the remaining waits of the others in the state. session is nil, unless the worker has
+// connected and fallen silent again.
+func (r *review) reviewSilent(worker *record.Worker, session *Session) {
+	contact := r.patience.contact(incarnation{worker.ID, worker.Incarnation})
+	if contact.proposed {
 		return
 	}
-	if x != nil {
-		x.giveUp()
-		delete(v.sessions, w.ID)
+	if session != nil {
+		session.giveUp()
+		delete(r.sessions, worker.ID)
 	}
-	c := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: w.ID, Incarnation: w.Incarnation, Guess: true}}
-	before, waited := v.s.Awaited(w), v.patience.now-k.savedAt
+	cmd := &record.WorkerSilent{WorkerLost: record.WorkerLost{Worker: worker.ID, Incarnation: worker.Incarnation, Guess: true}}
+	awaitedBefore := r.state.Awaited(worker)
+	waited := r.patience.now - contact.savedAt
 	switch {
-	case v.dead(w, x):
-		c.Cause = "its process has ended"
-	case w.EndsWait():
-		c.Cause = "it was drained while it was silent"
-	case v.patience.now <= v.timesOf(w, nil).Lease || v.justWoke(): // the worker could not know this leader
-		return
+	case r.hasProcessEnded(worker, session):
+		cmd.Cause = "its process has ended"
+	case worker.EndsWait():
+		cmd.Cause = "it was drained while it was silent"
+	case r.patience.now <= r.pace.connectTime || r.justWoke():
+		return // the worker has not had the time to find this leader
 	default:
-		c.Cause = "it was silent for too long"
-		for _, a := range before {
-			left := time.Duration(a.Left) - waited
-			if isStoreInterval := a.Number == 0; !isStoreInterval {
-				left = v.withinTimeout(v.s.Task(a.Task), left)
-			}
-			a.Left = int64(left)
-			if a.Left > 0 {
-				c.Awaited = append(c.Awaited, a)
-			}
+		cmd.Cause = "it was silent for too long"
+		cmd.Awaited = r.remainingWaits(awaitedBefore, waited)
+	}
+	if len(cmd.Awaited) == 0 {
+		r.propose(contact, &cmd.WorkerLost)
+	} else if len(cmd.Awaited) < len(awaitedBefore) || waited >= saveEvery {
+		r.propose(contact, cmd)
+	}
+}
+
+// remainingWaits shortens each wait by the time that has passed, and returns the waits that are not
+// over.
+func (r *review) remainingWaits(awaited []record.AwaitedAttempt, waited time.Duration) (remaining []record.AwaitedAttempt) {
+	for _, attempt := range awaited {
+		left := time.Duration(attempt.Left) - waited
+		if isStoreInterval := attempt.Number == 0; !isStoreInterval {
+			left = r.capAtTimeout(r.state.Task(attempt.Task), left)
+		}
+		attempt.Left = int64(left)
+		if attempt.Left > 0 {
+			remaining = append(remaining, attempt)
 		}
 	}
-	if len(c.Awaited) == 0 {
-		v.propose(k, &c.WorkerLost)
-	} else if len(c.Awaited) < len(before) || waited >= saveEvery {
-		v.propose(k, c)
-	}
+	return remaining
 }
 
-// connected brings the state up to date with a worker that has a session, and tells the worker once
-// the state has recorded its patience.
-func (v *review) connected(w *record.Worker, x *Session) {
-	x.lease = v.timesOf(w, x).Lease
-	if x.patience > 0 && x.patience == w.Patience && !x.granted {
-		x.granted = true
-		x.link.Push(&api.Instruction{Do: &api.Instruction_Patience{Patience: w.Patience}})
+// reviewConnected brings the state up to date with a worker that has a session, and tells the
+// worker once the state has recorded its patience.
+func (r *review) reviewConnected(worker *record.Worker, session *Session) {
+	session.lease = r.timesOf(worker, session).Lease
+	stateHasPatience := session.patience == worker.Patience
+	if session.patience > 0 && stateHasPatience && !session.patienceConfirmed {
+		session.patienceConfirmed = true
+		session.link.Push(&api.Instruction{Do: &api.Instruction_Patience{Patience: worker.Patience}})
 	}
 	// The state must learn of resent attempts, because their age begins again. Drop those that are
 	// no longer assigned, and those too young to matter.
-	x.resent = slices.DeleteFunc(x.resent, func(a record.AttemptRef) bool {
-		return x.assigned[a.Task] != a.Number || !v.s.IsLive(a.Task) || v.logTime-v.s.Task(a.Task).Began() <= int64(minEntryGap)
+	session.resent = slices.DeleteFunc(session.resent, func(a record.AttemptRef) bool {
+		isAssigned := session.assigned[a.Task] == a.Number && r.state.IsLive(a.Task)
+		return !isAssigned || r.logTime-r.state.Task(a.Task).Began() <= int64(minEntryGap)
 	})
-	if !w.Silent() && w.Patience == x.patience && len(x.resent) == 0 {
+	if !worker.Silent() && stateHasPatience && len(session.resent) == 0 {
 		return
 	}
-	if k := v.patience.contact(incarnation{w.ID, w.Incarnation}); !k.proposed {
-		v.propose(k, &record.WorkerHeard{Worker: w.ID, Incarnation: w.Incarnation, Patience: x.patience, Resent: x.resent})
-		x.resent = nil
+	if contact := r.patience.contact(incarnation{worker.ID, worker.Incarnation}); !contact.proposed {
+		r.propose(contact, &record.WorkerHeard{Worker: worker.ID, Incarnation: worker.Incarnation, Patience: session.patience, Resent: session.resent})
+		session.resent = nil
 	}
 }
 
-// recordTime proposes a Tick if the next leader would otherwise underestimate the age of an
+// proposeTickIfDue proposes a Tick if the next leader would otherwise underestimate the age of an
 // attempt.
-func (v *review) recordTime() {
-	p := &v.patience
-	if p.ticking || v.logTime < max(p.searchAt, v.s.Clock+int64(minEntryGap)) {
+func (r *review) proposeTickIfDue() {
+	p := &r.patience
+	if p.tickProposed || r.logTime < max(p.nextTickSearch, r.state.Clock+int64(minEntryGap)) {
 		return
 	}
-	p.searchAt = v.logTime + int64(minEntryGap)
-	for _, w := range v.s.Workers() {
-		if w.Assigned() == 0 || v.sessionOf(w) == nil {
+	p.nextTickSearch = r.logTime + int64(minEntryGap)
+	sinceLastEntry := time.Duration(r.logTime - r.state.Clock)
+	for _, worker := range r.state.Workers() {
+		if worker.Assigned() == 0 || r.sessionOf(worker) == nil {
 			continue
 		}
-		for _, t := range v.s.Assigned(w.ID) {
-			if age := time.Duration(v.s.Clock - t.Began()); age < limitOf(w) && time.Duration(v.logTime-v.s.Clock) >= entryGap(age) {
-				p.ticking = true
-				v.out = append(v.out, &record.Tick{})
+		for _, task := range r.state.Assigned(worker.ID) {
+			loggedAge := time.Duration(r.state.Clock - task.Began())
+			// An attempt that has earned the longest wait gains nothing from a greater age.
+			if loggedAge < longestWait(worker) && sinceLastEntry >= maxEntryGap(loggedAge) {
+				p.tickProposed = true
+				r.commands = append(r.commands, &record.Tick{})
 				return
 			}
 		}
@@ -355,40 +412,37 @@ func (v *review) recordTime() {
 
 // HungUp records that the other side has closed the connection of the stream. The system does that
 // when the process of a worker ends. But a worker also closes a connection on which it hears
-// nothing, so HungUp has no effect after recent trouble.
-func (x *Session) HungUp(now time.Time) {
-	x.recordTrouble(now, false)
-	x.hungUp = now.Sub(x.troubledAt) > x.lease
+// nothing, so HungUp has no effect if messages were missing within the last lease.
+func (s *Session) HungUp(now time.Time) {
+	s.recordContact(now)
+	s.hungUp = now.Sub(s.troubledAt) > s.lease
 }
 
-// recordTrouble records whether messages were missing until now, in either direction. The leader
-// may have stood still itself, so the gap includes suspensions.
-func (x *Session) recordTrouble(now time.Time, unanswered bool) {
-	if unanswered || now.Sub(x.lastContact) >= x.lease/3 {
-		x.troubledAt = now
+// recordContact records a sign of life from the worker, and counts a long gap before it as trouble.
+// The leader may have stood still itself, so the gap includes suspensions.
+func (s *Session) recordContact(now time.Time) {
+	if now.Sub(s.lastContact) >= s.lease/3 {
+		s.troubledAt = now
 	}
-	x.lastContact = now
+	s.lastContact = now
 }
 
 // sessionPatience is the part of a Session that decides on a wait for its attempts.
 type sessionPatience struct {
-	lease       time.Duration
-	patience    int64               // from the Hello, within the limits of the state
-	granted     bool                // the worker knows that the state has its patience
-	resent      []record.AttemptRef // attempts that the worker lacked when it connected
-	lastContact time.Time           // like lastMessage, but a suspension does not move it
-	troubledAt  time.Time           // last time at which messages were missing, in either direction
-	hungUp      bool                // the worker's process has ended
+	lease             time.Duration       // the worker's lease at the last review
+	patience          int64               // from the Hello, within the limits of the state
+	patienceConfirmed bool                // the worker knows that the state has its patience
+	resent            []record.AttemptRef // attempts that the worker lacked when it connected
+	lastContact       time.Time           // like lastMessage, but a suspension does not move it
+	troubledAt        time.Time           // last time at which messages were missing, in either direction
+	hungUp            bool                // the worker's process has ended
 }
 
-func (r *SessionTable) newPatience(s *scheduler.State, h *api.Hello, now time.Time) sessionPatience {
-	p := sessionPatience{lease: r.times.Lease, patience: min(max(h.Patience, 0), record.MaxPatience), lastContact: now}
-	held := make(map[record.AttemptRef]bool, len(h.Holds))
-	for _, a := range h.Holds {
-		held[record.AttemptRef{Task: a.Task, Number: a.Attempt}] = true
-	}
-	for _, t := range s.Assigned(h.Worker) {
-		if a := (record.AttemptRef{Task: t.ID, Number: t.Attempt}); !held[a] {
+func (t *SessionTable) newSessionPatience(state *scheduler.State, hello *api.Hello, now time.Time) sessionPatience {
+	p := sessionPatience{lease: t.times.Lease, patience: min(max(hello.Patience, 0), record.MaxPatience), lastContact: now}
+	held := heldAttempts(hello)
+	for _, task := range state.Assigned(hello.Worker) {
+		if a := (record.AttemptRef{Task: task.ID, Number: task.Attempt}); !held[a] {
 			p.resent = append(p.resent, a)
 		}
 	}

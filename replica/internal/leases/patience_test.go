@@ -82,8 +82,8 @@ func (w *waiting) wantWait(least, most time.Duration) {
 		w.t.Errorf("afterwards the worker is %+v, and the task %+v", w.s.Worker("w"), w.s.Task("long"))
 	}
 	w.pass(2*times.Lease, false)
-	if len(w.r.patience.workers) > 0 {
-		w.t.Errorf("the leader still remembers %v", w.r.patience.workers)
+	if len(w.r.patience.contacts) > 0 {
+		w.t.Errorf("the leader still remembers %v", w.r.patience.contacts)
 	}
 }
 
@@ -107,8 +107,8 @@ func TestWaitGrowsWithAge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := startWaiting(t, c.hello, c.timeout)
 			w.pass(c.age, true)
-			if granted := c.hello.Patience > 0; w.session.granted != granted {
-				t.Errorf("the worker was told its limit: %t", w.session.granted)
+			if granted := c.hello.Patience > 0; w.session.patienceConfirmed != granted {
+				t.Errorf("the worker was told its limit: %t", w.session.patienceConfirmed)
 			}
 			w.wantWait(c.want, c.want)
 		})
@@ -127,7 +127,7 @@ func TestWaitOutlastsLeaders(t *testing.T) {
 			t.Fatalf("%d entries in %v", w.entries, age)
 		}
 		want, elections := min(age, 5*time.Minute), 1+rnd.IntN(3)
-		most := min(age+entryGap(age), 5*time.Minute) + time.Duration(elections)*saveEvery
+		most := min(age+maxEntryGap(age), 5*time.Minute) + time.Duration(elections)*saveEvery
 		for range elections {
 			led := time.Duration(rnd.IntN(16)) * time.Second
 			w.pass(led, false)

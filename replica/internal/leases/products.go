@@ -9,7 +9,6 @@ import (
 	"farm/internal/api/bulk"
 	"farm/internal/chunk/bundle"
 	"farm/internal/chunk/transfer"
-	"farm/internal/work/kinds"
 	"farm/internal/work/mapjob"
 	"farm/scheduler"
 	"farm/scheduler/record"
@@ -23,31 +22,32 @@ import (
 // pageLimits bound one page of products, and with it the time for which the leader holds the lock
 // of its state.
 type pageLimits struct {
-	bytes int // of the page; the last product can exceed it
-	tasks int // records that the leader reads
-	read  int // bytes of their outcomes
+	bytes        int // size of the page; the last product can exceed it
+	tasks        int // number of tasks whose outcomes the leader decodes
+	outcomeBytes int // size of these outcomes
 }
 
 var (
-	assignedPage  = pageLimits{bytes: 64 << 10, tasks: 16, read: 1 << 20} // for each feed of an assignment
-	requestedPage = pageLimits{bytes: 1 << 20, tasks: 512, read: 4 << 20}
+	assignedPage  = pageLimits{bytes: 64 << 10, tasks: 16, outcomeBytes: 1 << 20} // for each feed of an assignment
+	requestedPage = pageLimits{bytes: 1 << 20, tasks: 512, outcomeBytes: 4 << 20}
 )
 
 // feedsOf returns the feeds for the assignment of a task, or nil outside a pipeline.
-func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
-	if !s.Pipelines.IsOpenStage(t.Job) {
+func feedsOf(state *scheduler.State, task *record.Task) (feeds []*api.Feed) {
+	if !state.Pipelines.IsOpenStage(task.Job) {
 		return nil
 	}
-	t = s.Task(t.ID) // the record of a second attempt does not tell a subtask from an input
-	for i, earlier := range s.Pipelines.EarlierOf(t) {
+	// A speculative attempt has a record of its own, which does not tell a subtask from an input.
+	task = state.Task(task.ID)
+	for i, earlier := range state.Pipelines.EarlierOf(task) {
 		if earlier.Use == record.AfterAll {
 			break // such a job is only awaited and gives no products; these come last in the list
 		}
-		feed := describeFeed(s, t, earlier)
-		// The worker keeps the pages of a shared feed, so the leader need not read them for each
-		// task.
+		feed := describeFeed(state, task, earlier)
+		// The worker keeps the pages of a shared feed. Unless such a feed is short, the leader does
+		// not read its first page for each task, and waits until the worker asks.
 		if !feed.Shared || feed.Count <= uint64(assignedPage.tasks) {
-			feed.Products = readPage(s, t, i, feed, feed.First, assignedPage)
+			feed.Products = readPage(state, task, i, feed, feed.First, assignedPage)
 		}
 		feeds = append(feeds, feed)
 	}
@@ -55,53 +55,54 @@ func feedsOf(s *scheduler.State, t *record.Task) (feeds []*api.Feed) {
 }
 
 // describeFeed returns a feed without its products.
-func describeFeed(s *scheduler.State, t *record.Task, earlier record.EarlierJob) *api.Feed {
-	span := t.InputSpan()
+func describeFeed(state *scheduler.State, task *record.Task, earlier record.EarlierJob) *api.Feed {
+	span := task.InputSpan()
 	feed := &api.Feed{Job: earlier.ID, Created: earlier.Created, First: span.First, Count: span.Count}
 	if earlier.Use != record.FromAll { // the task gets only the products at the positions of its own inputs
 		return feed
 	}
-	stage, j := s.Job(t.Job), s.Job(earlier.ID)
-	// Shared means that other inputs of the stage may get the same feed.
-	feed.All, feed.Shared, feed.First = true, stage.Total > 1 || span.Count > 1 || !stage.Sealed, 0
-	feed.Count = j.Inputs
+	feed.All = true
+	feed.First, feed.Count = 0, state.Job(earlier.ID).Inputs
+	// The feed is shared if the task's own job has further inputs, or can still get some.
+	job := state.Job(task.Job)
+	feed.Shared = job.Total > 1 || span.Count > 1 || !job.Sealed
 	return feed
 }
 
 // Products returns the page for a request of the worker. It returns nothing unless the worker holds
 // the attempt, and the attempt gets that product. Like Commands, it is safe for concurrent use.
-func (x *Session) Products(s *scheduler.State, q *api.ProductRequest) []*api.ProductRange {
-	t := s.Task(q.Task)
-	if a := t.LiveAttempt(q.Attempt); a == nil || a.Worker != x.worker || a.Incarnation != x.incarnation {
+func (s *Session) Products(state *scheduler.State, req *api.ProductRequest) []*api.ProductRange {
+	task := state.Task(req.Task)
+	if attempt := task.LiveAttempt(req.Attempt); attempt == nil || attempt.Worker != s.worker || attempt.Incarnation != s.incarnation {
 		return nil
 	}
-	earlier := s.Pipelines.EarlierOf(t)
-	if uint64(q.Feed) >= uint64(len(earlier)) || earlier[q.Feed].Use == record.AfterAll {
+	earlier := state.Pipelines.EarlierOf(task)
+	if uint64(req.Feed) >= uint64(len(earlier)) || earlier[req.Feed].Use == record.AfterAll {
 		return nil
 	}
-	feed := describeFeed(s, t, earlier[q.Feed])
-	if q.First < feed.First {
+	feed := describeFeed(state, task, earlier[req.Feed])
+	if req.First < feed.First {
 		return nil
 	}
-	return readPage(s, t, int(q.Feed), feed, q.First, requestedPage)
+	return readPage(state, task, int(req.Feed), feed, req.First, requestedPage)
 }
 
 // readPage returns the products of a feed from a position on. The page has at least one product,
-// unless the feed ends before that position.
-func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
-	p := page{left: limits}
+// unless the feed ends before that position. feedIndex is the feed's place among those of the task.
+func readPage(state *scheduler.State, task *record.Task, feedIndex int, feed *api.Feed, first uint64, limits pageLimits) []*api.ProductRange {
+	p := page{remaining: limits}
 	next, end := first, feed.First+feed.Count
 	// Spawned counts the tasks that other tasks have submitted into the job.
-	if feed.All && s.Job(feed.Job).Spawned > 0 && next < end {
+	if feed.All && state.Job(feed.Job).Spawned > 0 && next < end {
 		const text = "job %s has tasks that its inputs have submitted, and their results would be missing: combine all results with a fold instead"
 		p.addError(mapjob.InputErrorf(mapjob.Unusable, text, feed.Job).TaskError)
 		return p.ranges
 	}
-	for x := range s.Pipelines.Products(t, index, first) {
-		if p.isFull(x.Task) {
+	for product := range state.Pipelines.Products(task, feedIndex, first) {
+		if p.isFull(product.Task) {
 			return p.ranges
 		}
-		p.add(x)
+		p.add(product)
 		next++
 	}
 	if next < end {
@@ -111,91 +112,107 @@ func readPage(s *scheduler.State, t *record.Task, index int, feed *api.Feed, fir
 	return p.ranges
 }
 
-// page collects products in ranges.
+// page collects products in ranges. A range has consecutive products of one task, or consecutive
+// products with the same error.
 type page struct {
-	ranges []*api.ProductRange
-	left   pageLimits
+	ranges    []*api.ProductRange
+	remaining pageLimits
 
 	// The last task with several inputs and the last task with one input that were decoded. Both
 	// are kept, because the products of a batch continue after the separate retry of one input.
-	batch, single readTask
-	last          *record.Task // of the last range; nil if that has an error
+	batch, single decodedTask
+	lastTask      *record.Task // of the last range; nil if that has an error
 }
 
-type readTask struct {
+// decodedTask is a task with its decoded outcome.
+type decodedTask struct {
 	task    *record.Task
 	outcome *api.Outcome // nil if it is unreadable
 }
 
-// isFull reports whether the page ends before a product of a task.
-func (p *page) isFull(t *record.Task) bool {
-	isRead := t == p.batch.task || t == p.single.task
-	mayReadMore := p.left.tasks > 0 && p.left.read > 0
-	return p.left.bytes <= 0 || (!isRead && !mayReadMore)
+// isFull reports whether the limits leave no room for the next product, which comes from the given
+// task.
+func (p *page) isFull(task *record.Task) bool {
+	isDecoded := task == p.batch.task || task == p.single.task
+	mayReadMore := p.remaining.tasks > 0 && p.remaining.outcomeBytes > 0
+	return p.remaining.bytes <= 0 || (!isDecoded && !mayReadMore)
 }
 
-// rangeBytes estimates the size of a range without its results, manifests and texts.
-const rangeBytes = 24
+const (
+	// rangeBytes estimates the size of a range without its results, manifests and texts.
+	rangeBytes = 24
+	// resultBytes estimates the size of a result in a range without its content.
+	resultBytes = 2
+)
 
-func (p *page) add(x record.Product) {
-	o := p.read(x.Task)
+// add appends a product to the page.
+func (p *page) add(product record.Product) {
+	outcome := p.decodeOutcome(product.Task)
 	switch {
-	case x.Skip != "": // the earlier job has no result for this input
-		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: x.Skip})
+	case product.Skip != "": // the earlier job has no result for this input
+		p.addError(&api.TaskError{Kind: mapjob.Skipped, Message: product.Skip})
 		return
-	case o == nil:
-		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", x.Task.ID).TaskError)
-		return
-	case x.Task != p.last: // a product of the same task extends the last range
-		p.begin(x, o)
-	}
-	r := p.ranges[len(p.ranges)-1]
-	r.Count++
-	if r.LargeResult != nil {
-		r.Partial = uint64(r.Count) < x.Task.InputSpan().Count
+	case outcome == nil:
+		p.addError(mapjob.InputErrorf(mapjob.Unusable, "the farm cannot read the outcome of task %s: repeat the pipeline without --reuse", product.Task.ID).TaskError)
 		return
 	}
-	result := mapjob.ResultAt(o, x.Index)
-	result.AddTo(r.Results)
-	p.left.bytes -= len(result.JSON) + len(result.Exact) + len(result.Missing) + 2
+	if product.Task != p.lastTask { // a product of the same task extends the last range
+		p.beginRange(product, outcome)
+	}
+	productRange := p.ranges[len(p.ranges)-1]
+	productRange.Count++
+	if productRange.LargeResult != nil { // the worker fetches these results itself
+		productRange.Partial = uint64(productRange.Count) < product.Task.InputSpan().Count
+		return
+	}
+	result := mapjob.ResultAt(outcome, product.Index)
+	result.AddTo(productRange.Results)
+	p.remaining.bytes -= len(result.JSON) + len(result.Exact) + len(result.Missing) + resultBytes
 }
 
-// begin adds an empty range for the task of a product.
-func (p *page) begin(x record.Product, o *api.Outcome) {
-	t := x.Task
-	r := &api.ProductRange{Results: &api.Outcome{}, Files: transfer.EncodeManifest(t.OutputFiles())}
-	r.IsOutput = t.Options != nil && t.Options.Work == string(kinds.Command)
-	if t.LargeResult != nil {
-		r.Results, r.LargeResult, r.Index = nil, transfer.EncodeManifest(t.LargeResult), uint32(x.Index)
+// beginRange adds an empty range for the task of a product.
+func (p *page) beginRange(product record.Product, outcome *api.Outcome) {
+	task := product.Task
+	productRange := &api.ProductRange{Results: &api.Outcome{}, Files: transfer.EncodeManifest(task.OutputFiles())}
+	productRange.IsOutput = isCommand(task)
+	if task.LargeResult != nil {
+		productRange.Results = nil
+		productRange.LargeResult = transfer.EncodeManifest(task.LargeResult)
+		productRange.Index = uint32(product.Index)
 	}
-	if !strings.HasPrefix(o.Discarded, bundle.InHome) { // no job passes on the files in HOME
-		r.Discarded = o.Discarded
+	if !strings.HasPrefix(outcome.Discarded, bundle.InHome) { // no job passes on the files in HOME
+		productRange.Discarded = outcome.Discarded
 	}
-	p.ranges, p.last = append(p.ranges, r), t
-	p.left.bytes -= rangeBytes + len(r.Files.GetHashes()) + len(r.LargeResult.GetHashes()) + len(r.Discarded)
+	p.ranges = append(p.ranges, productRange)
+	p.lastTask = task
+	p.remaining.bytes -= rangeBytes + len(productRange.Files.GetHashes()) + len(productRange.LargeResult.GetHashes()) + len(productRange.Discarded)
 }
 
-func (p *page) addError(e *api.TaskError) {
-	if n := len(p.ranges); n > 0 && p.last == nil && proto.Equal(p.ranges[n-1].Error, e) {
+// addError appends an error in place of a product. It extends the last range if that has the same
+// error.
+func (p *page) addError(taskErr *api.TaskError) {
+	if n := len(p.ranges); n > 0 && p.lastTask == nil && proto.Equal(p.ranges[n-1].Error, taskErr) {
 		p.ranges[n-1].Count++
 		return
 	}
-	p.ranges, p.last = append(p.ranges, &api.ProductRange{Count: 1, Error: e}), nil
-	p.left.bytes -= rangeBytes + len(e.Message)
+	p.ranges = append(p.ranges, &api.ProductRange{Count: 1, Error: taskErr})
+	p.lastTask = nil
+	p.remaining.bytes -= rangeBytes + len(taskErr.Message)
 }
 
-// read returns the outcome of a task, or nil if it is unreadable.
-func (p *page) read(t *record.Task) *api.Outcome {
-	known := &p.single
-	if t.InputSpan().Count > 1 {
-		known = &p.batch
+// decodeOutcome returns the outcome of a task, or nil if it is unreadable.
+func (p *page) decodeOutcome(task *record.Task) *api.Outcome {
+	cached := &p.single
+	if task.InputSpan().Count > 1 {
+		cached = &p.batch
 	}
-	if known.task != t {
-		*known = readTask{task: t, outcome: &api.Outcome{}}
-		if bulk.Unmarshal(t.Outcome, known.outcome) != nil {
-			known.outcome = nil
+	if cached.task != task {
+		*cached = decodedTask{task: task, outcome: &api.Outcome{}}
+		if bulk.Unmarshal(task.Outcome, cached.outcome) != nil {
+			cached.outcome = nil
 		}
-		p.left.tasks, p.left.read = p.left.tasks-1, p.left.read-len(t.Outcome)
+		p.remaining.tasks--
+		p.remaining.outcomeBytes -= len(task.Outcome)
 	}
-	return known.outcome
+	return cached.outcome
 }

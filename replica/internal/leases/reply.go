@@ -14,34 +14,35 @@ import (
 // runs as a task of the sender, and learns how the request ended.
 
 // addBindings tells the worker of a method whether its task is a request or a reply.
-func addBindings(s *scheduler.State, t *record.Task, a *api.Assign) {
-	// request is set if t is a reply, and reply is set if t is a request.
-	_, request, reply := t.Bindings()
-	a.IsRequest = reply != ""
-	if request != "" {
-		a.RepliesTo = requestEnd(s, request)
+func addBindings(state *scheduler.State, task *record.Task, assignment *api.Assign) {
+	// A reply has the ID of its request, and a request has the ID of its reply.
+	_, requestID, replyID := task.Bindings()
+	assignment.IsRequest = replyID != ""
+	if requestID != "" {
+		assignment.RepliesTo = requestEnd(state, requestID)
 	}
 }
 
-// requestEnd returns the outcome of a request, without its result.
-func requestEnd(s *scheduler.State, id string) *api.RequestEnd {
-	switch t := s.Task(id); {
-	case t == nil: // the scheduler keeps a successful request for its reply
+// requestEnd returns the outcome of a request, without its result. Unanswered is false if the
+// method has returned, even with an error.
+func requestEnd(state *scheduler.State, id string) *api.RequestEnd {
+	switch request := state.Task(id); {
+	case request == nil: // it cannot have succeeded, because the scheduler keeps such a request for its reply
 		return &api.RequestEnd{Request: id, Error: "it did not succeed, and was removed", Unanswered: true}
-	case t.State == record.Succeeded:
+	case request.State == record.Succeeded:
 		return &api.RequestEnd{Request: id}
-	case t.State == record.Cancelled:
+	case request.State == record.Cancelled:
 		return &api.RequestEnd{Request: id, Error: "it was cancelled", Unanswered: true}
 	default:
-		e := apiconv.Task(t).Error
-		return &api.RequestEnd{Request: id, Error: cmp.Or(e.GetMessage(), "it failed"), Unanswered: e.GetKind() != kinds.ReturnedError}
+		taskErr := apiconv.Task(request).Error
+		return &api.RequestEnd{Request: id, Error: cmp.Or(taskErr.GetMessage(), "it failed"), Unanswered: taskErr.GetKind() != kinds.ReturnedError}
 	}
 }
 
 // copyBindings adds the named timers and the replies of a report to its command.
-func copyBindings(to *record.Complete, from *api.Complete) {
-	to.Replies = from.Replies
-	for _, x := range from.Timers {
-		to.Timers = append(to.Timers, record.TimerChange{Name: x.GetName(), Task: x.GetTask()})
+func copyBindings(cmd *record.Complete, report *api.Complete) {
+	cmd.Replies = report.Replies
+	for _, timer := range report.Timers {
+		cmd.Timers = append(cmd.Timers, record.TimerChange{Name: timer.GetName(), Task: timer.GetTask()})
 	}
 }

@@ -1,7 +1,6 @@
 package leases
 
 import (
-	"errors"
 	"slices"
 
 	"farm/internal/api"
@@ -9,50 +8,42 @@ import (
 	"farm/scheduler/record"
 )
 
-// The attempts of a lost worker can continue when it returns. Until then nothing may tell the
-// worker that they are void: an instruction that waits in a frozen connection would arrive just
-// before the return. So the leader ends the session instead.
-
-// ErrStopped is the reason for the end of a session if an operator has stopped its worker.
-var ErrStopped = errors.New("an operator has stopped this worker")
+// A lost worker that connects again can resume its attempts, as long as no other attempts have
+// replaced them. So the leader must not send that worker a revocation: the instruction could wait
+// in a frozen connection, and make the worker drop its attempts just before it connects again. The
+// leader ends the session instead.
 
 // maxHeld limits the attempts that a worker can resume, and with them the size of its WorkerUp.
 const maxHeld = 4 * record.MaxSlots
 
 // Held returns the attempts that a connecting worker has begun and could resume.
-func Held(h *api.Hello) (held []record.AttemptRef) {
-	for _, a := range h.Began[:min(len(h.Began), maxHeld)] {
+func Held(hello *api.Hello) (held []record.AttemptRef) {
+	for _, a := range hello.Began[:min(len(hello.Began), maxHeld)] {
 		held = append(held, record.AttemptRef{Task: a.GetTask(), Number: a.GetAttempt()})
 	}
 	return held
 }
 
-// lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, so that it needs
-// another WorkerUp to resume the attempt.
-func lostSinceHello(s *scheduler.State, h *api.Hello) bool {
-	return slices.ContainsFunc(Held(h), func(a record.AttemptRef) bool {
-		return s.IsLive(a.Task) && s.Task(a.Task).Resumable(h.Worker, h.Incarnation, a.Number)
+// lostSinceHello reports whether a worker has lost an attempt after its WorkerUp, the command
+// that has recorded its Hello. The worker then needs another WorkerUp to resume the attempt.
+func lostSinceHello(state *scheduler.State, hello *api.Hello) bool {
+	return slices.ContainsFunc(Held(hello), func(a record.AttemptRef) bool {
+		return state.IsLive(a.Task) && state.Task(a.Task).Resumable(hello.Worker, hello.Incarnation, a.Number)
 	})
 }
 
 // giveUp ends the stream of a worker that has lost attempts.
-func (x *Session) giveUp() {
-	x.givenUp = true
-	x.link.End(ErrGivenUp)
+func (s *Session) giveUp() {
+	s.givenUp = true
+	s.link.End(ErrGivenUp)
 }
 
-// followRevocation tells the worker that an attempt is void, unless the attempt may still continue.
-func (x *Session) followRevocation(e *record.Effect) {
-	if e.Task.Resumable(e.Worker, e.Incarnation, e.Attempt) {
-		x.giveUp()
+// handleRevocation tells the worker to abandon a revoked attempt. If the worker could still resume
+// the attempt, handleRevocation ends the session instead.
+func (s *Session) handleRevocation(effect *record.Effect) {
+	if effect.Task.Resumable(effect.Worker, effect.Incarnation, effect.Attempt) {
+		s.giveUp()
 		return
 	}
-	x.revoke(e.Task.ID, e.Attempt, e.Namespace)
-}
-
-// justWoke reports whether the leader has recently woken from a suspension that was longer than a
-// lease. Workers have left it meanwhile, and need as much time to find it again as they have for a
-// new leader.
-func (v *review) justWoke() bool {
-	return v.patience.now < v.patience.awakeAt
+	s.revoke(effect.Task.ID, effect.Attempt, effect.Namespace)
 }

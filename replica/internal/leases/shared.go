@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A transaction is a cell that imports namespaces, which protobuf calls shared. It can run on any
+// worker, so each of its assignments brings the items of all its namespaces.
+
 // MaxSharedBytes limits the namespaces of one transaction together, without their large values. The
 // worker receives them with each attempt.
 const MaxSharedBytes = 32 << 20
@@ -24,48 +27,54 @@ type PinnedFunc func(index uint64, names []string) *scheduler.State
 
 // sharedNamespaces returns the content of the namespaces of a transaction, or names the attempt
 // from which the worker gets it.
-func (x *Session) sharedNamespaces(s *scheduler.State, t *record.Task) *api.Shared {
-	// InAdvance means that t was assigned while an earlier transaction with the same namespaces
-	// ran. That is its predecessor, from whose result the worker continues.
-	out := &api.Shared{Own: t.Namespace, InAdvance: t.InAdvance()}
-	if before := t.Predecessor(); before != nil {
-		out.Follows = &api.AttemptRef{Task: before.ID, Attempt: before.Attempt}
-		return out
+func (s *Session) sharedNamespaces(state *scheduler.State, task *record.Task) *api.Shared {
+	// InAdvance means that the task was assigned while an earlier transaction with the same
+	// namespaces ran. That is its predecessor, from whose result the worker continues.
+	shared := &api.Shared{Own: task.Namespace, InAdvance: task.InAdvance()}
+	if predecessor := task.Predecessor(); predecessor != nil {
+		shared.Follows = &api.AttemptRef{Task: predecessor.ID, Attempt: predecessor.Attempt}
+		return shared
 	}
-	names, size := t.Namespaces(), uint64(0)
-	if index := apiconv.ReadAt(t); index != 0 {
-		// The task reads an earlier state, which replaces s from here on.
-		present := s
-		s = nil
-		if x.pinned != nil {
-			// A member of a running loop shows its last whole round.
-			s = x.pinned(index, names).AfterRounds(names, present.Membership)
-		}
-		if s == nil {
-			out.Refusal = fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)
-			return out
+	names := task.Namespaces()
+	if index := apiconv.ReadAt(task); index != 0 { // the task reads an earlier state
+		state = s.pinnedState(state, index, names)
+		if state == nil {
+			shared.Refusal = fmt.Sprintf("the task reads log index %d, which the leader has not kept: read again", index)
+			return shared
 		}
 	}
+	var size uint64
 	for _, name := range names {
-		if n := s.Namespace(name); n != nil {
+		if ns := state.Namespace(name); ns != nil {
 			// A large value travels only as the hashes of its chunks.
-			size += n.Bytes - n.ChunkedBytes + n.Items*itemBytes + n.ChunkedBytes/chunk.MinBytes*chunk.HashBytes
+			maxChunks := ns.ChunkedBytes / chunk.MinBytes
+			size += ns.Bytes - ns.ChunkedBytes + ns.Items*itemBytes + maxChunks*chunk.HashBytes
 		}
 	}
 	if size > MaxSharedBytes {
-		out.Refusal = fmt.Sprintf("the namespaces of the task hold %d bytes of declarations and small values, the limit is %d", size, MaxSharedBytes)
-		return out
+		shared.Refusal = fmt.Sprintf("the namespaces of the task hold %d bytes of declarations and small values, the limit is %d", size, MaxSharedBytes)
+		return shared
 	}
 	for _, name := range names {
-		out.Namespaces = append(out.Namespaces, &api.SharedNamespace{Stamp: apiconv.ContentVersion(s, name), Items: itemsSince(s, name, 0)})
+		shared.Namespaces = append(shared.Namespaces, &api.SharedNamespace{Stamp: apiconv.ContentVersion(state, name), Items: itemsSince(state, name, 0)})
 	}
-	return out
+	return shared
 }
 
-// itemsSince returns the items of a namespace that have changed after a version.
-func itemsSince(s *scheduler.State, name string, version uint64) (items []*api.Item) {
-	s.StoredItems(name, version, func(it record.Item, v uint64) {
-		items = append(items, &api.Item{Key: it.Key, Value: it.Value, Version: v, Parts: transfer.EncodeManifest(it.Manifest)})
+// pinnedState returns the named namespaces as they were at a log index, or nil if the node has not
+// kept that index. A member of a running loop shows its last whole round.
+func (s *Session) pinnedState(present *scheduler.State, index uint64, names []string) *scheduler.State {
+	if s.pinned == nil {
+		return nil
+	}
+	return s.pinned(index, names).AfterRounds(names, present.Membership)
+}
+
+// itemsSince returns the items of a namespace that have changed after a version. Version 0 selects
+// all items.
+func itemsSince(state *scheduler.State, name string, version uint64) (items []*api.Item) {
+	state.StoredItems(name, version, func(item record.Item, itemVersion uint64) {
+		items = append(items, &api.Item{Key: item.Key, Value: item.Value, Version: itemVersion, Parts: transfer.EncodeManifest(item.Manifest)})
 	})
 	return items
 }

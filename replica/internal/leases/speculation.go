@@ -16,43 +16,43 @@ const speculateEvery = 200 * time.Millisecond
 
 // speculation holds the facts of one leadership about these searches.
 type speculation struct {
-	proposed int       // commands that are on their way
-	next     time.Time // of the next search
+	proposed   int // commands that are on their way
+	nextSearch time.Time
 }
 
-// speculate proposes a Speculate if it would change the state. The state must first know the hosts
-// of the workers.
-func (v *review) speculate() {
-	x := &v.speculation
-	searches := !v.now.Before(x.next) && v.s.MaySpeculate()
-	if x.proposed > 0 {
+// proposeSpeculation proposes a Speculate if that command would change the state. The scheduler
+// needs the machine of each worker to place a second attempt. So proposeSpeculation first proposes
+// the hosts that the state lacks, even if no search is due.
+func (r *review) proposeSpeculation() {
+	isSearchDue := !r.now.Before(r.speculation.nextSearch) && r.state.MaySpeculate()
+	if r.speculation.proposed > 0 {
 		return
 	}
-	if searches {
-		x.next = v.now.Add(speculateEvery)
+	if isSearchDue {
+		r.speculation.nextSearch = r.now.Add(speculateEvery)
 	}
-	commands := v.missingHosts()
-	if searches && len(commands) == 0 && v.s.SpeculationDue(v.logTime) {
+	commands := r.hostCommands()
+	if isSearchDue && len(commands) == 0 && r.state.SpeculationDue(r.logTime) {
 		commands = append(commands, &record.Speculate{})
 	}
-	x.proposed = len(commands)
-	v.out = append(v.out, commands...)
+	r.speculation.proposed = len(commands)
+	r.commands = append(r.commands, commands...)
 }
 
-// missingHosts returns the commands that tell the state the hosts and drain timeouts of the
+// hostCommands returns the commands that tell the state the hosts and drain timeouts of the
 // connected workers.
-func (v *review) missingHosts() (commands []record.Command) {
-	for _, w := range v.s.Workers() {
-		x := v.sessionOf(w)
-		if x == nil {
+func (r *review) hostCommands() (commands []record.Command) {
+	for _, worker := range r.state.Workers() {
+		session := r.sessionOf(worker)
+		if session == nil {
 			continue
 		}
-		var drainTimeout int64
-		if v.s.Level >= since.RequestedStores {
-			drainTimeout = x.drainTimeout
+		var drainTimeout int64 // below that feature level, the state has no drain timeouts
+		if r.state.Level >= since.RequestedStores {
+			drainTimeout = session.drainTimeout
 		}
-		if x.host != w.Host || drainTimeout != w.DrainTimeout {
-			commands = append(commands, &record.WorkerHost{Worker: w.ID, Incarnation: w.Incarnation, Host: x.host, DrainTimeout: drainTimeout})
+		if session.host != worker.Host || drainTimeout != worker.DrainTimeout {
+			commands = append(commands, &record.WorkerHost{Worker: worker.ID, Incarnation: worker.Incarnation, Host: session.host, DrainTimeout: drainTimeout})
 		}
 	}
 	return commands

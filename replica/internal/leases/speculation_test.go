@@ -15,8 +15,8 @@ func TestHostIsRecorded(t *testing.T) {
 	if got := w.s.Worker("w").Host; got != host {
 		t.Fatalf("the worker has the host %d, want %d", got, host)
 	}
-	v := review{SessionTable: w.r, s: w.s}
-	if again := v.missingHosts(); len(again) > 0 {
+	v := review{SessionTable: w.r, state: w.s}
+	if again := v.hostCommands(); len(again) > 0 {
 		t.Errorf("the leader proposes %v again", again)
 	}
 }

@@ -16,14 +16,16 @@ type sentGroups struct {
 
 // stepPlace returns the round of a task and its position in the group. The caller must send the
 // result, because the mirror is updated. The result contains the group only if the worker lacks it.
-func (x *Session) stepPlace(number uint64, position int, group []string) *api.StepPlace {
-	p := &api.StepPlace{Round: number, Position: int32(position)}
-	sent := &x.groups
+func (s *Session) stepPlace(roundNumber uint64, position int, group []string) *api.StepPlace {
+	place := &api.StepPlace{Round: roundNumber, Position: int32(position)}
+	sent := &s.groups
 	slot := slices.IndexFunc(sent.slots[:], func(known []string) bool { return round.SameGroup(known, group) })
-	if slot < 0 {
-		slot, p.Group = sent.next, group
+	if slot < 0 { // the worker lacks the group, which replaces its oldest one
+		place.Group = group
+		slot = sent.next
 		sent.next = (slot + 1) % round.GroupSlots
 	}
-	sent.slots[slot], p.GroupSlot = group, uint32(slot)
-	return p
+	sent.slots[slot] = group
+	place.GroupSlot = uint32(slot)
+	return place
 }

@@ -7,14 +7,14 @@ import (
 
 // recordUse remembers what the worker uses at present. A figure beyond the limits of an offer
 // counts as unknown, so that sums over all workers cannot overflow.
-func (x *Session) recordUse(u *api.Use) {
-	x.use = u
-	x.usedMilliCPUs, x.usedMemory = u.Millicpus, u.Memory
-	if u.Millicpus > resources.MaxCPUs*1000 {
-		x.usedMilliCPUs = 0
+func (s *Session) recordUse(use *api.Use) {
+	s.use = use
+	s.usedMilliCPUs, s.usedMemory = use.Millicpus, use.Memory
+	if use.Millicpus > resources.MaxCPUs*1000 {
+		s.usedMilliCPUs = 0
 	}
-	if u.Memory < 0 || u.Memory > resources.MaxMemory {
-		x.usedMemory = 0
+	if use.Memory < 0 || use.Memory > resources.MaxMemory {
+		s.usedMemory = 0
 	}
 }
 

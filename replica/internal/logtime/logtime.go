@@ -21,26 +21,32 @@ type Reading struct {
 
 // Clock computes the log time on one node. The zero value is ready for use.
 type Clock struct {
-	shift   int64 // nanoseconds from log time to calendar time
-	newest  int64 // log time of the newest known state
-	last    int64 // log time at the moment when Reading.Elapsed had the value of the field at
-	at      int64
-	running bool // last and at are set
-	// certain is true if last came from a leader, or if this node computed it as the leader.
+	shift     int64 // nanoseconds from log time to calendar time
+	stateTime int64 // log time of the newest known state
+
+	// The clock showed logTime when Reading.Elapsed was elapsedAt, and runs on from there.
+	logTime   int64
+	elapsedAt int64
+	running   bool // logTime and elapsedAt are set
+	// certain is true if logTime came from a leader, or if this node computed it as the leader.
 	// After a restart it is false, because the node does not know how much time has passed
 	// since the newest entry.
 	certain bool
 }
 
 // Saw updates the clock from the state that a node has loaded, or that a log entry has changed.
-func (c *Clock) Saw(s *scheduler.State, elapsed int64) {
-	c.shift, c.newest = s.Shift, s.Clock
-	c.advance(s.Clock, elapsed)
+// elapsed is the present Reading.Elapsed.
+func (c *Clock) Saw(state *scheduler.State, elapsed int64) {
+	c.shift = state.Shift
+	c.stateTime = state.Clock
+	c.advance(state.Clock, elapsed)
 }
 
-// Told updates the clock from the leader's log time.
-func (c *Clock) Told(now, elapsed int64) {
-	c.last, c.at, c.running, c.certain = max(now, c.newest), elapsed, true, true
+// Told sets the clock to the log time that the leader has sent, but not before that of the state.
+func (c *Clock) Told(leaderTime, elapsed int64) {
+	c.logTime = max(leaderTime, c.stateTime)
+	c.elapsedAt = elapsed
+	c.running, c.certain = true, true
 }
 
 // Now returns the log time. Only the leader may use it for log entries.
@@ -49,23 +55,25 @@ func (c *Clock) Told(now, elapsed int64) {
 // that the wall clock shows as passed since the newest entry.
 func (c *Clock) Now(r Reading) int64 {
 	if c.certain {
-		c.advance(c.newest, r.Elapsed)
+		c.advance(c.stateTime, r.Elapsed)
 	} else {
 		c.advance(r.Wall-c.shift, r.Elapsed)
 		c.certain = true
 	}
-	return c.last
+	return c.logTime
 }
 
 // Shift returns the nanoseconds from log time to calendar time.
 func (c *Clock) Shift() int64 { return c.shift }
 
-// advance sets the clock to t, or moves it forward by the elapsed time if that is later.
-func (c *Clock) advance(t, elapsed int64) {
+// advance moves the clock forward by the time that has elapsed, and further to the given log time
+// if that is later.
+func (c *Clock) advance(logTime, elapsed int64) {
 	if c.running {
-		t = max(t, c.last+elapsed-c.at)
+		logTime = max(logTime, c.logTime+elapsed-c.elapsedAt)
 	}
-	c.last, c.at, c.running = t, elapsed, true
+	c.logTime, c.elapsedAt = logTime, elapsed
+	c.running = true
 }
 
 // Tolerance is the greatest accepted difference between the calendar and the wall clocks of the

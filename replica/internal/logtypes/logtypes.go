@@ -1,6 +1,6 @@
 // Package logtypes has the types and errors with which the parts of a node talk to its log. Package
-// consensus has them under the same names, but it links raft and the log stores, which a node in
-// memory must not.
+// consensus uses them too, but it links raft and the log stores. The node in memory that tests use
+// (package memnode) must not link these.
 package logtypes
 
 import (
@@ -13,8 +13,9 @@ import (
 // one.
 const DefaultHeartbeat = 700 * time.Millisecond
 
-// MaxEntryWeight limits the bytes of the state that the commands of one entry store again, unless
-// the entry has only one command.
+// MaxEntryWeight limits the summed weights of the commands in one log entry, unless the entry has
+// only one command. A small command can make the state rewrite a large record, and the weight of a
+// command is the number of bytes that it causes to be rewritten.
 const MaxEntryWeight = 4 << 20
 
 // Errors of proposals that have not entered the log.
@@ -43,8 +44,8 @@ type LeadershipChange struct {
 	Term   uint64 // the term that the node leads, or the term in which it lost leadership
 }
 
-// JoinAddress returns the address of a member in the configuration. It contains the raft address,
-// the API address and the instance, separated by '|'.
+// JoinAddress returns the address of a member in raft's configuration. It contains the raft
+// address, the API address and the instance (the ID of the node's data folder), separated by '|'.
 func JoinAddress(raft, api, instance string) string {
 	return strings.Join([]string{raft, api, instance}, "|")
 }

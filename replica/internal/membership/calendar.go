@@ -21,39 +21,39 @@ import (
 // calendar.
 const checkClocksEvery = time.Second
 
-// wrongClockFrom is the smallest difference from the calendar at which a clock counts as wrong.
-const wrongClockFrom = time.Second
+// minWrongOffset is the smallest difference from the calendar at which a clock counts as wrong.
+const minWrongOffset = time.Second
 
-// clockErrors holds the differences that the leader last measured between wall clocks and
+// clockOffsets holds the differences that the leader last measured between wall clocks and
 // calendar.
-type clockErrors struct {
+type clockOffsets struct {
 	mu    sync.Mutex
 	ahead map[string]int64 // by node ID, in nanoseconds; positive if the node's clock is ahead
 }
 
 // get returns how many nanoseconds the clock of a node is ahead of the calendar, or nil if that
 // is unknown.
-func (c *clockErrors) get(node string) *int64 {
+func (c *clockOffsets) get(node string) *int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d, known := c.ahead[node]; known {
-		return &d
+	if ahead, known := c.ahead[node]; known {
+		return &ahead
 	}
 	return nil
 }
 
-// wrong returns how many nanoseconds the clock of a node is ahead of the calendar, or 0 if the
-// clock is right or unknown.
-func (c *clockErrors) wrong(node string) int64 {
-	if d := c.get(node); d != nil && isWrong(*d) {
-		return *d
+// aheadIfWrong returns how many nanoseconds the clock of a node is ahead of the calendar, or 0 if
+// the clock is right or unknown.
+func (c *clockOffsets) aheadIfWrong(node string) int64 {
+	if ahead := c.get(node); ahead != nil && isWrong(*ahead) {
+		return *ahead
 	}
 	return 0
 }
 
-func isWrong(ahead int64) bool { return time.Duration(ahead).Abs() >= wrongClockFrom }
+func isWrong(ahead int64) bool { return time.Duration(ahead).Abs() >= minWrongOffset }
 
-func (c *clockErrors) set(ahead map[string]int64) {
+func (c *clockOffsets) set(ahead map[string]int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ahead = ahead
@@ -61,79 +61,83 @@ func (c *clockErrors) set(ahead map[string]int64) {
 
 // checkMachines checks the calendar, the disks and the memory every second while this node leads.
 // It returns when ctx ends.
-func (n *Members) checkMachines(ctx context.Context) {
+func (m *Members) checkMachines(ctx context.Context) {
 	for background.Sleep(ctx, checkClocksEvery) {
-		if n.store.Leads() {
-			n.checkCalendar(ctx)
-			n.CheckDisks(ctx)
-			n.checkMemory(ctx)
+		if m.store.Leads() {
+			m.checkCalendar(ctx) // comes first, because it also collects the figures for the others
+			m.CheckDisks(ctx)
+			m.checkMemory(ctx)
 		}
 	}
 }
 
 // checkCalendar compares the wall clocks of all nodes with the calendar, and corrects the
 // calendar if most of them differ from it.
-func (n *Members) checkCalendar(ctx context.Context) {
-	ahead := n.readClocks(ctx)
-	var list []int64
+func (m *Members) checkCalendar(ctx context.Context) {
+	ahead := m.pollMachines(ctx)
+	var differences []int64
 	for _, d := range ahead {
-		list = append(list, d)
+		differences = append(differences, d)
 	}
-	correction := logtime.Correction(list)
+	correction := logtime.Correction(differences)
 	if correction != 0 {
-		c := &record.SetShift{Shift: n.store.Clock.Shift() + correction}
-		if err := n.store.Commit(ctx, c); err != nil {
-			n.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
+		cmd := &record.SetShift{Shift: m.store.Clock.Shift() + correction}
+		if err := m.store.Commit(ctx, cmd); err != nil {
+			m.log.Debug("the calendar was not corrected", "error", err) // the next check tries again
 			return
 		}
-		n.log.Warn("corrected the calendar, because the clocks of most nodes differ from it", "by", time.Duration(correction))
+		m.log.Warn("corrected the calendar, because the clocks of most nodes differ from it", "by", time.Duration(correction))
 		for id := range ahead {
 			ahead[id] -= correction
 		}
 	}
-	n.clockErrors.set(ahead)
-	n.reportClock(ahead[n.store.ID])
+	m.clockOffsets.set(ahead)
+	m.logClockChange(ahead[m.store.ID])
 }
 
-// readClocks returns how many nanoseconds the wall clock of each node is ahead of the calendar,
-// for all nodes that answer. It also records the free disk space and the memory of the other nodes.
-func (n *Members) readClocks(ctx context.Context) map[string]int64 {
-	now := n.store.Clock.CalendarTime()
-	ahead := map[string]int64{n.store.ID: logtime.Difference(clock.Now(), now, n.store.Clock.CalendarTime())}
+// pollMachines asks all other nodes about their machines, and records their free disk space and
+// their memory. For this node and for each node that answers, it returns how many nanoseconds the
+// wall clock is ahead of the calendar.
+func (m *Members) pollMachines(ctx context.Context) map[string]int64 {
+	before := m.store.Clock.CalendarTime()
+	wall := clock.Now()
+	after := m.store.Clock.CalendarTime()
+	ahead := map[string]int64{m.store.ID: logtime.Difference(wall, before, after)}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	for _, s := range n.store.Raft.Servers() {
-		if s.ID == n.store.ID {
+	for _, member := range m.store.Raft.Servers() {
+		if member.ID == m.store.ID {
 			continue
 		}
 		wg.Go(func() {
-			before := n.store.Clock.CalendarTime()
+			before := m.store.Clock.CalendarTime()
 			// The request also tells the node the log time, and how wrong its clock is.
-			i, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{LogTime: n.store.Clock.LogTime(), ClockAhead: n.clockErrors.get(s.ID)})
+			req := &api.InfoRequest{LogTime: m.store.Clock.LogTime(), ClockAhead: m.clockOffsets.get(member.ID)}
+			info, err := m.peers.Ask(ctx, peers.Member(member), req)
 			if err != nil {
-				n.disks.forget(s.ID)
+				m.disks.forget(member.ID)
 				return
 			}
 			// Room is the free space, and LeastRoom the space that the node needs.
-			n.disks.set(s.ID, folder.Disk{Path: i.Data, Free: i.Room, Needed: i.LeastRoom})
-			n.memories.set(s.ID, i.Memory)
+			m.disks.set(member.ID, folder.Disk{Path: info.Data, Free: info.Room, Needed: info.LeastRoom})
+			m.memories.set(member.ID, info.Memory)
 			mu.Lock()
 			defer mu.Unlock()
-			ahead[s.ID] = logtime.Difference(i.Clock, before, n.store.Clock.CalendarTime())
+			ahead[member.ID] = logtime.Difference(info.Clock, before, m.store.Clock.CalendarTime())
 		})
 	}
 	wg.Wait()
 	return ahead
 }
 
-// reportClock logs when this node's wall clock becomes wrong, and when it is right again.
-func (n *Members) reportClock(ahead int64) {
+// logClockChange logs when this node's wall clock becomes wrong, and when it is right again.
+func (m *Members) logClockChange(ahead int64) {
 	wrong := isWrong(ahead)
+	wasWrong := m.isClockWrong.Swap(wrong)
 	switch {
-	case wrong == n.clockWrong.Swap(wrong): // nothing has changed
-	case wrong:
-		n.log.Warn("the clock of this machine is wrong: it differs from the clocks of most nodes", "ahead", time.Duration(ahead))
-	default:
-		n.log.Info("the clock of this machine is right again")
+	case wrong && !wasWrong:
+		m.log.Warn("the clock of this machine is wrong: it differs from the clocks of most nodes", "ahead", time.Duration(ahead))
+	case !wrong && wasWrong:
+		m.log.Info("the clock of this machine is right again")
 	}
 }

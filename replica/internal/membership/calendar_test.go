@@ -12,7 +12,7 @@ func TestWrongClockIsReportedOnce(t *testing.T) {
 	var out strings.Builder
 	n := &Members{log: slog.New(slog.NewTextHandler(&out, nil))}
 	for _, ahead := range []time.Duration{0, time.Second / 2, -5 * time.Hour, -5 * time.Hour, -4 * time.Hour, 0, 0} {
-		n.reportClock(int64(ahead))
+		n.logClockChange(int64(ahead))
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if len(lines) != 2 || !strings.Contains(lines[0], "ahead=-5h0m0s") || !strings.Contains(lines[1], "right again") {
@@ -21,9 +21,9 @@ func TestWrongClockIsReportedOnce(t *testing.T) {
 }
 
 func TestStatusLeavesOutRightClocks(t *testing.T) {
-	var c clockErrors
+	var c clockOffsets
 	c.set(map[string]int64{"wrong": int64(-time.Minute), "right": int64(time.Millisecond)})
-	if c.wrong("wrong") != int64(-time.Minute) || c.wrong("right") != 0 || c.wrong("unknown") != 0 {
+	if c.aheadIfWrong("wrong") != int64(-time.Minute) || c.aheadIfWrong("right") != 0 || c.aheadIfWrong("unknown") != 0 {
 		t.Errorf("%v", c.ahead)
 	}
 	if c.get("right") == nil || c.get("unknown") != nil {

@@ -22,7 +22,7 @@ const DivergedExit = 72
 // mark is a hash of the log and of the scheduler's decisions, up to one entry. A node that
 // disagrees with a majority ends its process. All members apply the same log, so a broken disk, a
 // memory fault or a bug has changed its state, and nobody can trust its answers.
-func (n *Members) watchDivergence(ctx context.Context) {
+func (m *Members) watchDivergence(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()
 	for {
@@ -31,68 +31,68 @@ func (n *Members) watchDivergence(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if err := n.CompareMarks(ctx); err != nil {
-			n.exitDiverged(err)
+		if err := m.CompareMarks(ctx); err != nil {
+			m.exitDiverged(err)
 		}
 	}
 }
 
 // exitDiverged logs the divergence and exits.
-func (n *Members) exitDiverged(err error) {
-	n.log.Error("this node ends, because its state differs from the other nodes. Remove its data folder and start it again: it then gets the state from them", "error", err)
+func (m *Members) exitDiverged(err error) {
+	m.log.Error("this node ends, because its state differs from the other nodes. Remove its data folder and start it again: it then gets the state from them", "error", err)
 	os.Exit(DivergedExit)
 }
 
 // CompareMarks asks the other members for their marks. It returns an error if a majority of all
 // members contradicts this node's marks. If fewer members do, it only logs the contradiction,
 // because it does not know which side is right.
-func (n *Members) CompareMarks(ctx context.Context) error {
-	servers := n.store.Raft.Servers()
+func (m *Members) CompareMarks(ctx context.Context) error {
+	servers := m.store.Raft.Servers()
 	marks := make([][]*api.Mark, len(servers))
 	var wg sync.WaitGroup
-	for i, s := range servers {
-		if s.ID == n.store.ID {
+	for i, member := range servers {
+		if member.ID == m.store.ID {
 			continue
 		}
-		wg.Go(func() { marks[i] = n.MemberInfo(ctx, s).GetMarks() })
+		wg.Go(func() { marks[i] = m.MemberInfo(ctx, member).GetMarks() })
 	}
 	wg.Wait()
-	index, against := contradiction(n.store.FSM.Marks(), marks)
+	index, dissenters := firstContradiction(m.store.FSM.Marks(), marks)
 	switch {
-	case 2*against > len(servers):
-		return fmt.Errorf("at log entry %d, %d of %d nodes have a different state", index, against, len(servers))
-	case against > 0:
-		n.log.Error("the nodes have different states, and there is no majority to show which is right", "entry", index, "nodes", against)
+	case 2*dissenters > len(servers):
+		return fmt.Errorf("at log entry %d, %d of %d nodes have a different state", index, dissenters, len(servers))
+	case dissenters > 0:
+		m.log.Error("the nodes have different states, and there is no majority to show which is right", "entry", index, "nodes", dissenters)
 	}
 	return nil
 }
 
-// contradiction returns the log index of the first mark that other members contradict, and the
+// firstContradiction returns the log index of the first mark that other members contradict, and the
 // largest number of members that agree on a different hash there.
-func contradiction(mine []fsm.Mark, others [][]*api.Mark) (index uint64, against int) {
-	for _, m := range mine {
-		sums := map[string]int{}
-		for _, list := range others {
-			for _, o := range list {
-				if o.Index == m.Index && !bytes.Equal(o.Sum, m.Sum[:]) {
-					sums[string(o.Sum)]++
+func firstContradiction(mine []fsm.Mark, others [][]*api.Mark) (index uint64, dissenters int) {
+	for _, myMark := range mine {
+		membersByHash := map[string]int{}
+		for _, marks := range others {
+			for _, mark := range marks {
+				if mark.Index == myMark.Index && !bytes.Equal(mark.Sum, myMark.Sum[:]) {
+					membersByHash[string(mark.Sum)]++
 				}
 			}
 		}
-		for _, count := range sums {
-			against = max(against, count)
+		for _, count := range membersByHash {
+			dissenters = max(dissenters, count)
 		}
-		if against > 0 {
-			return m.Index, against
+		if dissenters > 0 {
+			return myMark.Index, dissenters
 		}
 	}
 	return 0, 0
 }
 
-func markViews(marks []fsm.Mark) []*api.Mark {
-	out := make([]*api.Mark, len(marks))
-	for i, m := range marks {
-		out[i] = &api.Mark{Index: m.Index, Sum: m.Sum[:]}
+func marksToProto(marks []fsm.Mark) []*api.Mark {
+	views := make([]*api.Mark, len(marks))
+	for i, mark := range marks {
+		views[i] = &api.Mark{Index: mark.Index, Sum: mark.Sum[:]}
 	}
-	return out
+	return views
 }

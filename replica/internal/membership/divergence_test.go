@@ -15,11 +15,11 @@ func TestContradiction(t *testing.T) {
 	for i := range wrong {
 		wrong[i].Sum[0]++
 	}
-	index, against := contradiction(wrong, [][]*api.Mark{markViews(right), markViews(right), nil})
+	index, against := firstContradiction(wrong, [][]*api.Mark{marksToProto(right), marksToProto(right), nil})
 	if against != 2 || index != wrong[0].Index {
 		t.Fatalf("%d against at entry %d, want 2 at %d", against, index, wrong[0].Index)
 	}
-	if _, against := contradiction(right, [][]*api.Mark{markViews(right), markViews(wrong)}); against != 1 {
+	if _, against := firstContradiction(right, [][]*api.Mark{marksToProto(right), marksToProto(wrong)}); against != 1 {
 		t.Fatalf("%d against a node that is right, want the one that is wrong", against)
 	}
 }

@@ -18,79 +18,88 @@ import (
 	"farm/scheduler"
 )
 
-// Info implements api.PeersServer. It describes this node.
-func (n *Members) Info(ctx context.Context, q *api.InfoRequest) (*api.NodeInfo, error) {
-	if q.Barrier {
-		if err := n.store.Raft.ReadBarrier(ctx); err != nil {
+// Info implements api.PeersServer. It describes this node. Nodes call it for all that they want to
+// know about each other, and the leader's call also brings the log time.
+func (m *Members) Info(ctx context.Context, req *api.InfoRequest) (*api.NodeInfo, error) {
+	if req.Barrier {
+		if err := m.store.Raft.ReadBarrier(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if q.LogTime != 0 { // only the leader sends its log time
-		n.leaderLink.recordQuestion()
-		n.store.Clock.FollowLeader(q.LogTime)
-		if q.ClockAhead != nil {
-			n.reportClock(*q.ClockAhead)
+	if req.LogTime != 0 { // only the leader sends its log time
+		m.leaderLink.recordLeaderCall()
+		m.store.Clock.FollowLeader(req.LogTime)
+		if req.ClockAhead != nil {
+			m.logClockChange(*req.ClockAhead)
 		}
 	}
-	leader, _, term := n.store.Raft.Leader()
-	v := &api.NodeInfo{Id: n.store.ID, Instance: n.store.Instance, Raft: n.store.RaftAddr, Api: n.store.APIAddr, Pid: int64(os.Getpid()), Role: strings.ToLower(n.store.Raft.Stats().State), Applied: n.store.FSM.Applied(),
-		Reachable: true, Term: term, Leader: leader, Version: n.cfg.Version, Level: max(n.cfg.Level, n.store.Level()), Clock: clock.Now(),
-		Goroutines: uint64(runtime.NumGoroutine())}
-	v.Key, v.TrustVersion = n.keys.Key[:], n.keys.TrustVersion()
-	if q.Hash { // a user asks for the status
-		n.copies.AwaitInventory(ctx)
+	leader, _, term := m.store.Raft.Leader()
+	info := &api.NodeInfo{
+		Id: m.store.ID, Instance: m.store.Instance, Raft: m.store.RaftAddr, Api: m.store.APIAddr,
+		Pid: int64(os.Getpid()), Role: strings.ToLower(m.store.Raft.Stats().State),
+		Applied: m.store.FSM.Applied(), Reachable: true, Term: term, Leader: leader,
+		Version: m.cfg.Version, Level: max(m.cfg.Level, m.store.Level()),
+		Clock: clock.Now(), Goroutines: uint64(runtime.NumGoroutine()),
 	}
-	v.Copies = n.copies.Report()
-	v.Memory = n.cfg.Memory()
-	v.CutOff = n.leaderLink.isCutOff(leader)
-	n.cfg.Describe(v)
-	d := n.folder.ReadDisk(n.store.FSM, n.log)
-	v.Data, v.Room, v.LeastRoom = d.Path, d.Free, d.Needed
-	n.store.FSM.View(func(s *scheduler.State) {
-		v.Cluster = s.Cluster()
-		if q.Node != "" { // the asking node wants to know its own newest recorded start
-			v.Newest = startView(s.StartOf(q.Node, q.Instance))
+	info.Key, info.TrustVersion = m.keys.Key[:], m.keys.TrustVersion()
+	if req.Hash { // only a user asks for the hash, and should also see complete figures of the chunks
+		m.copies.AwaitInventory(ctx)
+	}
+	info.Copies = m.copies.Report()
+	info.Memory = m.cfg.Memory()
+	info.CutOff = m.leaderLink.isCutOff(leader)
+	m.cfg.Describe(info)
+	disk := m.folder.ReadDisk(m.store.FSM, m.log)
+	info.Data, info.Room, info.LeastRoom = disk.Path, disk.Free, disk.Needed
+	m.store.FSM.View(func(state *scheduler.State) {
+		info.Cluster = state.Cluster()
+		if req.Node != "" { // the asking node wants to know its own newest recorded start
+			info.Newest = startToProto(state.StartOf(req.Node, req.Instance))
 		}
 	})
-	_, chain := n.store.FSM.Chain() // the hash of all applied entries
-	v.LogHash = fmt.Sprintf("%x", chain[:8])
-	v.Marks = markViews(n.store.FSM.Marks())
-	if q.Hash {
-		failpoint.At("status.before-hash", n.store.ID)
-		index, sum, err := n.store.FSM.Hash(ctx)
+	_, chain := m.store.FSM.Chain() // the hash of all applied entries
+	const shownHashBytes = 8
+	info.LogHash = fmt.Sprintf("%x", chain[:shownHashBytes])
+	info.Marks = marksToProto(m.store.FSM.Marks())
+	if req.Hash {
+		failpoint.At("status.before-hash", m.store.ID)
+		index, sum, err := m.store.FSM.Hash(ctx)
 		if err != nil {
 			return nil, err
 		}
-		v.Applied, v.Hash = index, sum
+		info.Applied, info.Hash = index, sum
 	}
-	return v, nil
+	return info, nil
 }
 
 // OwnViewTimeout limits the wait for other members when a node reports its own view.
 const OwnViewTimeout = 500 * time.Millisecond
 
-// Nodes returns the members' descriptions of themselves. If stale is true, they contain only the
-// addresses. If own is true, this node asks the members, but not for their hashes, and waits for
-// less time.
-func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
-	ask := func(s logtypes.Server) *api.NodeInfo { return n.describeWithHash(ctx, s) }
-	if own {
+// Nodes returns a description of each member. The flags choose how much it finds out:
+//
+//   - With ownView, it asks the members, but not for their hashes, and waits only OwnViewTimeout.
+//   - With only stale, it asks nobody, and returns only what raft's configuration has.
+//   - With neither, it asks the members, also for the hashes of their states.
+func (m *Members) Nodes(ctx context.Context, stale, ownView bool) []*api.NodeInfo {
+	describe := func(member logtypes.Server) *api.NodeInfo { return m.describeWithHash(ctx, member) }
+	if ownView {
 		limited, cancel := context.WithTimeout(ctx, OwnViewTimeout)
 		defer cancel()
-		ask = func(s logtypes.Server) *api.NodeInfo { return n.describeMember(limited, s) }
+		describe = func(member logtypes.Server) *api.NodeInfo { return m.describeMember(limited, member) }
 	}
-	servers := n.store.Raft.Servers()
+	servers := m.store.Raft.Servers()
 	nodes := make([]*api.NodeInfo, len(servers))
 	var wg sync.WaitGroup
-	for i, s := range servers {
-		raft, addr, _ := consensus.SplitAddress(s.Address)
-		nodes[i] = &api.NodeInfo{Id: s.ID, Raft: raft, Api: addr, Role: "unknown", Voter: s.Voter}
-		if stale && !own {
+	for i, member := range servers {
+		raftAddr, apiAddr, _ := consensus.SplitAddress(member.Address)
+		nodes[i] = &api.NodeInfo{Id: member.ID, Raft: raftAddr, Api: apiAddr, Role: "unknown", Voter: member.Voter}
+		if stale && !ownView {
 			continue
 		}
 		wg.Go(func() {
-			if info := ask(s); info != nil {
-				info.Voter, info.ClockAhead = s.Voter, n.clockErrors.wrong(s.ID)
+			if info := describe(member); info != nil {
+				info.Voter = member.Voter
+				info.ClockAhead = m.clockOffsets.aheadIfWrong(member.ID)
 				nodes[i] = info
 			}
 		})
@@ -101,12 +110,12 @@ func (n *Members) Nodes(ctx context.Context, stale, own bool) []*api.NodeInfo {
 
 // describeWithHash is describeMember with the hash of the member's state, unless its disk is too
 // slow for that.
-func (n *Members) describeWithHash(ctx context.Context, s logtypes.Server) *api.NodeInfo {
-	plain := n.describeMember(ctx, s) // a plain request is quick, so only it tells whether the node runs
+func (m *Members) describeWithHash(ctx context.Context, member logtypes.Server) *api.NodeInfo {
+	plain := m.describeMember(ctx, member) // a plain request is quick, so only it tells whether the node runs
 	if plain == nil {
 		return nil
 	}
-	if hashed, err := n.peers.Ask(ctx, peers.Member(s), &api.InfoRequest{Hash: true}); err == nil {
+	if hashed, err := m.peers.Ask(ctx, peers.Member(member), &api.InfoRequest{Hash: true}); err == nil {
 		return hashed
 	}
 	return plain

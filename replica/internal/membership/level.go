@@ -23,42 +23,52 @@ const (
 	levelWait = time.Second
 )
 
-// followLevel raises the feature level above the floor as soon as every member supports a higher
-// one, while this node leads. From the level NamespaceReceipts on, namespaces keep receipts for the
-// named work that has run in them, so followLevel then adds receipts for the work that was stored
-// before.
-func (n *Members) followLevel(ctx context.Context) {
-	for !n.isUpToDate(true) {
+// raiseLevelWhenPossible raises the feature level above the floor as soon as every member supports
+// a higher one, while this node leads. It returns when the farm is up to date, or when ctx ends.
+//
+// One level needs further work. From NamespaceReceipts on, work with a chosen ID leaves a receipt
+// in its namespaces, so that it runs only once. The work that was stored before that level must
+// get its receipts afterwards.
+func (m *Members) raiseLevelWhenPossible(ctx context.Context) {
+	for !m.isUpToDate(allWork) {
 		pause := levelEvery
-		if n.store.Leads() {
-			n.RaiseLevel(ctx)
-			n.adoptWork(ctx)
+		if m.store.Leads() {
+			m.RaiseLevel(ctx)
+			m.backfillReceipts(ctx)
 			pause = levelRetryPause
 		}
-		if n.isUpToDate(true) || !background.Sleep(ctx, pause) {
+		if m.isUpToDate(allWork) || !background.Sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-// isUpToDate reports whether the farm has the highest level that this node supports, and keeps
-// receipts if that level has them. withEarlier also asks for the receipts of the stored work.
-func (n *Members) isUpToDate(withEarlier bool) (is bool) {
-	n.store.FSM.View(func(s *scheduler.State) {
-		// AreKept reports whether new work gets receipts, and whether earlier work has them.
-		forNew, forEarlier := s.Ledgers().AreKept()
-		hasReceipts := forEarlier || (forNew && !withEarlier)
-		is = s.Level >= n.cfg.Level && (hasReceipts || s.Level < since.NamespaceReceipts)
+// receiptScope selects the work that must have receipts.
+type receiptScope int
+
+const (
+	newWork receiptScope = iota // the work that is submitted from now on
+	allWork                     // also the work that was stored before the level NamespaceReceipts
+)
+
+// isUpToDate reports whether the farm has the highest level that this node supports. If that level
+// has receipts, the work in the scope must have them too.
+func (m *Members) isUpToDate(scope receiptScope) (upToDate bool) {
+	m.store.FSM.View(func(state *scheduler.State) {
+		forNewWork, forEarlierWork := state.Ledgers().AreKept()
+		hasReceipts := forEarlierWork || (forNewWork && scope == newWork)
+		needsReceipts := state.Level >= since.NamespaceReceipts
+		upToDate = state.Level >= m.cfg.Level && (hasReceipts || !needsReceipts)
 	})
-	return is
+	return upToDate
 }
 
-// adoptWork proposes record.AdoptWork, which adds receipts for stored work, until that has no more
-// to do, or this node cannot commit it.
-func (n *Members) adoptWork(ctx context.Context) {
-	for n.store.Level() >= since.NamespaceReceipts && !n.isUpToDate(true) {
-		if err := n.store.Commit(ctx, &record.AdoptWork{}); err != nil {
-			n.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
+// backfillReceipts proposes record.AdoptWork, which adds receipts for a portion of the stored work,
+// until all that work has receipts or a proposal fails.
+func (m *Members) backfillReceipts(ctx context.Context) {
+	for m.store.Level() >= since.NamespaceReceipts && !m.isUpToDate(allWork) {
+		if err := m.store.Commit(ctx, &record.AdoptWork{}); err != nil {
+			m.log.Debug("the stored work has not got its receipts", "error", err) // the next check tries again
 			return
 		}
 	}
@@ -66,9 +76,10 @@ func (n *Members) adoptWork(ctx context.Context) {
 
 // awaitLevel waits until the feature level is the highest one that this node supports, but not
 // longer than levelWait, because another member can prevent that.
-func (n *Members) awaitLevel(ctx context.Context) {
-	for end := time.Now().Add(levelWait); !n.isUpToDate(false) && time.Now().Before(end); {
-		if !background.Sleep(ctx, stateEvery) {
+func (m *Members) awaitLevel(ctx context.Context) {
+	deadline := time.Now().Add(levelWait)
+	for !m.isUpToDate(newWork) && time.Now().Before(deadline) {
+		if !background.Sleep(ctx, pollStateEvery) {
 			return
 		}
 	}
@@ -76,37 +87,37 @@ func (n *Members) awaitLevel(ctx context.Context) {
 
 // RaiseLevel raises the feature level to the highest one that all members support. A member
 // that does not answer prevents the change, because it may return with an older build.
-func (n *Members) RaiseLevel(ctx context.Context) {
-	n.joining.Lock() // a node that joins meanwhile may support only a lower level
-	defer n.joining.Unlock()
-	level := n.commonLevel(ctx)
-	if level <= n.store.Level() {
+func (m *Members) RaiseLevel(ctx context.Context) {
+	m.membershipMu.Lock() // a node that joins meanwhile may support only a lower level
+	defer m.membershipMu.Unlock()
+	level := m.commonLevel(ctx)
+	if level <= m.store.Level() {
 		return
 	}
-	c := &record.RaiseLevel{Level: level}
-	if _, err := n.store.Raft.Propose(ctx, store.Encode(c)); err != nil {
-		n.log.Debug("the feature level was not raised", "error", err) // the next check tries again
+	cmd := &record.RaiseLevel{Level: level}
+	if _, err := m.store.Raft.Propose(ctx, store.Encode(cmd)); err != nil {
+		m.log.Debug("the feature level was not raised", "error", err) // the next check tries again
 		return
 	}
-	n.logRise(level)
+	m.logRaisedLevel(level)
 }
 
-func (n *Members) logRise(level uint64) {
-	n.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "feature_level", level)
+func (m *Members) logRaisedLevel(level uint64) {
+	m.log.Info("feature level raised: older builds of farm cannot run nodes of this farm", "feature_level", level)
 }
 
 // commonLevel returns the highest level that all members support, or 0 if a member does not
 // answer.
-func (n *Members) commonLevel(ctx context.Context) uint64 {
+func (m *Members) commonLevel(ctx context.Context) uint64 {
 	var mu sync.Mutex
-	common := n.cfg.Level
+	common := m.cfg.Level
 	var wg sync.WaitGroup
-	for _, s := range n.store.Raft.Servers() {
-		if s.ID == n.store.ID {
+	for _, member := range m.store.Raft.Servers() {
+		if member.ID == m.store.ID {
 			continue
 		}
 		wg.Go(func() {
-			level := n.MemberInfo(ctx, s).GetLevel() // 0 if the member does not answer
+			level := m.MemberInfo(ctx, member).GetLevel() // 0 if the member does not answer
 			mu.Lock()
 			defer mu.Unlock()
 			common = min(common, level)

@@ -52,16 +52,16 @@ type Members struct {
 	guard  *security.Guard
 	peers  *peers.Pool
 	copies *copies.Keeper
-	life   *background.Group
+	life   *background.Group // the node's goroutines; its context ends when the node stops
 	log    *slog.Logger
 
-	joining     background.Mutex // held while a node is added and while the feature level is raised
-	clockErrors clockErrors
-	clockWrong  atomic.Bool // true while the wall clock is wrong and the node has logged that
-	disks       disks
-	memories    memories
-	leaderLink  leaderLink
-	takeovers   takeovers
+	membershipMu background.Mutex // held during changes of the members, their keys and the feature level
+	clockOffsets clockOffsets
+	isClockWrong atomic.Bool // true while the wall clock is wrong and the node has logged that
+	disks        disks
+	memories     nodeMemories
+	leaderLink   leaderLink
+	takeovers    takeovers
 }
 
 // Config has the settings of a member.
@@ -84,220 +84,240 @@ type Config struct {
 
 // New returns the membership of a node. CheckOutdated and PrepareToLead work at once, and the
 // other methods need the log of the store.
-func New(cfg Config, st *raftstore.Store, data *folder.Folder, keys *security.Keyring, g *security.Guard, others *peers.Pool, files *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
-	return &Members{cfg: cfg, store: st, folder: data, keys: keys, guard: g, peers: others, copies: files, life: life, log: log, takeovers: takeovers{}}
+func New(cfg Config, nodeStore *raftstore.Store, data *folder.Folder, keys *security.Keyring, guard *security.Guard,
+	pool *peers.Pool, keeper *copies.Keeper, life *background.Group, log *slog.Logger) *Members {
+	return &Members{cfg: cfg, store: nodeStore, folder: data, keys: keys, guard: guard,
+		peers: pool, copies: keeper, life: life, log: log, takeovers: takeovers{}}
 }
 
 // Start starts the goroutines that run from the beginning.
-func (n *Members) Start() {
-	n.life.Run(n.watchDivergence, n.promoteMembers, n.followLevel, n.checkMachines, n.watchLeader)
+func (m *Members) Start() {
+	m.life.Run(m.watchDivergence, m.promoteMembers, m.raiseLevelWhenPossible, m.checkMachines, m.watchLeader)
 }
 
 // Enter waits until this node is a member of a cluster that has had a leader, has reached the
-// floor, and knows its keys. The node must already serve calls.
-func (n *Members) Enter(ctx context.Context) error {
-	if err := n.joinOrFound(ctx); err != nil {
+// floor (the lowest feature level at which a node serves), and knows its keys. It then records this
+// start. The node must already serve calls.
+func (m *Members) Enter(ctx context.Context) error {
+	if err := m.joinOrFound(ctx); err != nil {
 		return err
 	}
-	if err := n.awaitCluster(ctx); err != nil {
+	if err := m.awaitCluster(ctx); err != nil {
 		return err
 	}
-	n.life.Run(n.keepContact, n.checkAdvertised)
-	if err := n.awaitFloor(ctx); err != nil {
+	m.life.Run(m.keepContact, m.checkAdvertised)
+	if err := m.awaitFloor(ctx); err != nil {
 		return err
 	}
-	if err := n.awaitSecured(ctx); err != nil {
+	if err := m.awaitSecured(ctx); err != nil {
 		return err
 	}
-	n.warnIfOpen()
-	n.warnIfSecretInvalid()
-	n.awaitLevel(ctx)
-	return n.recordStart(ctx)
+	m.warnIfOpen()
+	m.warnIfSecretInvalid()
+	m.awaitLevel(ctx)
+	return m.recordStart(ctx)
 }
 
 // Join implements api.PeersServer. The leader adds a node to the cluster, or records its new
 // address. Other nodes forward the request to the leader. A new member votes only after it has
 // caught up (see promoteMembers). Before that, it would count for the majority but could not
 // help to reach it.
-func (n *Members) Join(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	if !n.store.Leads() {
-		n.store.Raft.RecordAddress(q.Address) // this node may need the address to elect a leader
-		return n.forwardJoin(ctx, q)
+//
+// A request with the field Start comes from a member that only wants to record its start (see
+// starts.go). That member takes the code CONFLICT to mean that its data folder is outdated.
+func (m *Members) Join(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, error) {
+	if !m.store.Leads() {
+		m.store.Raft.RecordAddress(req.Address) // this node may need the address to elect a leader
+		return m.forwardJoin(ctx, req)
 	}
-	n.joining.Lock()
-	defer n.joining.Unlock()
-	cluster := n.store.Cluster()
-	switch level := n.store.Level(); {
-	case !record.ValidName(q.Id):
-		return refuseMember(api.Code_INVALID, "%v", names.Name.Check("node ID", q.Id))
-	case q.Cluster != "" && q.Cluster != cluster:
-		return refuseMember(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", q.Id, q.Cluster, cluster)
-	case n.store.Trust().Stage > record.StageOpen && !n.store.Trust().HasNode(q.Id): // the farm was secured while the request waited
-		return refuseMember(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", q.Id)
-	case q.Level < level:
+	m.membershipMu.Lock()
+	defer m.membershipMu.Unlock()
+	cluster := m.store.Cluster()
+	level := m.store.Level()
+	recordsStart := req.Start != nil
+	switch {
+	case !record.ValidName(req.Id):
+		return refusalReply(api.Code_INVALID, "%v", names.Name.Check("node ID", req.Id))
+	case req.Cluster != "" && req.Cluster != cluster:
+		return refusalReply(api.Code_CONFLICT, "node %s belongs to cluster %s, but this is cluster %s", req.Id, req.Cluster, cluster)
+	case m.store.Trust().Stage > record.StageOpen && !m.store.Trust().HasNode(req.Id):
+		// The farm was secured while the request waited.
+		return refusalReply(api.Code_UNAVAILABLE, "the farm does not know the key of node %s", req.Id)
+	case req.Level < level:
 		code := api.Code_CONFLICT
-		// A request with Start comes from a member that records its start. That member would take a
-		// conflict for an outdated folder, and advise its removal.
-		if q.Start != nil {
+		if recordsStart { // after CONFLICT, the member would advise the removal of its folder
 			code = api.Code_INVALID
 		}
-		return refuseMember(code, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes",
-			q.Id, max(q.Level, record.FirstLevel), level)
+		return refusalReply(code, "node %s runs an older version of farm: it supports feature level %d, this farm has level %d. Start it with the version of the other nodes",
+			req.Id, max(req.Level, record.FirstLevel), level)
 	}
-	servers := n.store.Raft.Servers()
-	if q.Start != nil && !slices.ContainsFunc(servers, func(s logtypes.Server) bool { return s.ID == q.Id }) {
-		// The node has been removed, and does not know it yet. It would take a conflict for an
-		// outdated folder.
-		return refuseMember(api.Code_NOT_FOUND, "node %s is not a member of this farm", q.Id)
+	member, isMember := findMember(m.store.Raft.Servers(), req.Id)
+	if recordsStart && !isMember { // the node has been removed, and does not know it yet
+		return refusalReply(api.Code_NOT_FOUND, "node %s is not a member of this farm", req.Id)
 	}
-	for _, s := range servers {
+	if isMember {
 		switch {
-		case s.ID != q.Id: // another member
-		case s.Address == q.Address && q.Start != nil:
-			return n.recordMemberStart(ctx, q)
-		case s.Address == q.Address:
+		case member.Address == req.Address && recordsStart:
+			return m.recordMemberStart(ctx, req)
+		case member.Address == req.Address:
 			return &api.JoinReply{Cluster: cluster}, nil
-		case n.runsElsewhere(ctx, s, q.Address):
-			return refuseMember(api.Code_CONFLICT, "%s", explainRunning(s, q.Address))
-		case otherFolder(s.Address, q.Address):
+		case m.runsElsewhere(ctx, member, req.Address):
+			return refusalReply(api.Code_CONFLICT, "%s", explainRunning(member, req.Address))
+		case isOtherFolder(member.Address, req.Address):
 			// The node lost its votes and acknowledged entries together with its old folder. So
 			// it must not keep its vote, and returns as a new member.
-			if err := n.store.Raft.Remove(ctx, q.Id); err != nil {
-				return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+			if err := m.store.Raft.Remove(ctx, req.Id); err != nil {
+				return refusalReply(api.Code_UNAVAILABLE, "%v", err)
 			}
 		}
 	}
-	if err := n.store.Raft.Add(ctx, q.Id, q.Address); err != nil {
-		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+	if err := m.store.Raft.Add(ctx, req.Id, req.Address); err != nil {
+		return refusalReply(api.Code_UNAVAILABLE, "%v", err)
 	}
-	n.log.Info("node joined", "id", q.Id, "address", q.Address)
+	m.log.Info("node joined", "id", req.Id, "address", req.Address)
 	return &api.JoinReply{Cluster: cluster}, nil
 }
 
-// refuseMember answers Join, Remove or HandOver with a refusal. The refusal is part of the
+// findMember returns the member with an ID.
+func findMember(members []logtypes.Server, id string) (member logtypes.Server, ok bool) {
+	i := slices.IndexFunc(members, func(s logtypes.Server) bool { return s.ID == id })
+	if i < 0 {
+		return logtypes.Server{}, false
+	}
+	return members[i], true
+}
+
+// refusalReply answers Join, Remove or HandOver with a refusal. The refusal is part of the
 // reply, so the gRPC error is nil.
-func refuseMember(code api.Code, format string, args ...any) (*api.JoinReply, error) {
+func refusalReply(code api.Code, format string, args ...any) (*api.JoinReply, error) {
 	return &api.JoinReply{Error: errs.API(code, format, args...)}, nil
 }
 
-// otherFolder reports whether two addresses of one node ID belong to different data folders. If
-// address a has no instance, the folder may be the same: folders of early versions had no
+// isOtherFolder reports whether two addresses of one node ID belong to different data folders. If
+// the known address has no instance, the folder may be the same: folders of early versions had no
 // instance.
-func otherFolder(a, b string) bool {
-	_, _, one := consensus.SplitAddress(a)
-	_, _, other := consensus.SplitAddress(b)
-	return one != "" && one != other
+func isOtherFolder(known, joining string) bool {
+	_, _, knownInstance := consensus.SplitAddress(known)
+	_, _, joiningInstance := consensus.SplitAddress(joining)
+	return knownInstance != "" && knownInstance != joiningInstance
 }
 
-// runsElsewhere reports whether member s runs at its address, in another process than the node
-// that joins. The address can also lead to the joining node itself, if it got a new instance or
-// listens at both addresses.
-func (n *Members) runsElsewhere(ctx context.Context, s logtypes.Server, joining string) bool {
-	i := n.MemberInfo(ctx, s)
-	return i != nil && consensus.JoinAddress(i.Raft, i.Api, i.Instance) != joining
+// runsElsewhere reports whether a member runs at its address, in another process than the node
+// that joins from the other address. The member's address can also lead to the joining node itself,
+// if it got a new instance or listens at both addresses.
+func (m *Members) runsElsewhere(ctx context.Context, member logtypes.Server, joining string) bool {
+	info := m.MemberInfo(ctx, member)
+	return info != nil && addressOf(info) != joining
 }
 
 // MemberInfo asks a member to describe itself. It returns nil if the member does not answer.
-func (n *Members) MemberInfo(ctx context.Context, s logtypes.Server) *api.NodeInfo {
-	i, _ := n.peers.Info(ctx, peers.Member(s))
-	return i
+func (m *Members) MemberInfo(ctx context.Context, member logtypes.Server) *api.NodeInfo {
+	info, _ := m.peers.Info(ctx, peers.Member(member))
+	return info
 }
 
-func (n *Members) forwardJoin(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	leader := peers.Leader(&n.store.Store)
-	if leader.Address == "" || leader.Address == n.store.APIAddr {
-		return refuseMember(api.Code_UNAVAILABLE, "there is no leader")
+func (m *Members) forwardJoin(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, error) {
+	leader := peers.Leader(&m.store.Store)
+	if leader.Address == "" || leader.Address == m.store.APIAddr {
+		return refusalReply(api.Code_UNAVAILABLE, "there is no leader")
 	}
-	return n.sendJoin(ctx, leader, q)
+	return m.sendJoin(ctx, leader, req)
 }
 
 // sendJoin calls Join at another node.
-func (n *Members) sendJoin(ctx context.Context, to peers.Peer, q *api.JoinRequest) (*api.JoinReply, error) {
-	c, err := n.peers.Conn(to)
+func (m *Members) sendJoin(ctx context.Context, to peers.Peer, req *api.JoinRequest) (*api.JoinReply, error) {
+	conn, err := m.peers.Conn(to)
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*peers.Timeout)
 	defer cancel()
-	return api.NewPeersClient(c).Join(ctx, q)
+	return api.NewPeersClient(conn).Join(ctx, req)
 }
 
 // promoteMembers makes members voters when they have caught up, while this node leads. It also
 // keeps their keys up to date. It returns when ctx ends.
-func (n *Members) promoteMembers(ctx context.Context) {
+func (m *Members) promoteMembers(ctx context.Context) {
 	tick := time.NewTicker(promoteEvery)
 	defer tick.Stop()
-	silent := background.NewReminder(n.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
-	var goal uint64 // last entry that this node had applied at the previous check; 0 if it did not lead then
+	noAnswerReminder := background.NewReminder(m.log, "a new node does not answer, so it cannot become a voter: check its --advertise")
+	// goalIndex is the last entry that this node had applied at the previous check, or 0 if it did
+	// not lead then.
+	var goalIndex uint64
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if !n.store.Leads() {
-			goal = 0
+		if !m.store.Leads() {
+			goalIndex = 0
 			continue
 		}
-		if n.store.Trust().Stage > record.StageOpen {
-			n.reconcileKeys(ctx)
+		if m.store.Trust().Stage > record.StageOpen {
+			m.reconcileKeys(ctx)
 		}
-		applied := n.store.FSM.Applied()
-		for _, s := range n.store.Raft.Servers() {
-			if !s.Voter && goal > 0 {
-				n.promoteMember(ctx, s, goal, silent)
+		applied := m.store.FSM.Applied()
+		for _, member := range m.store.Raft.Servers() {
+			if !member.Voter && goalIndex > 0 {
+				m.promoteMember(ctx, member, goalIndex, noAnswerReminder)
 			}
 		}
-		goal = applied
+		goalIndex = applied
 	}
 }
 
-// promoteMember makes a member a voter if it has applied entry goal, and has all chunks.
-func (n *Members) promoteMember(ctx context.Context, s logtypes.Server, goal uint64, silent *background.Reminder) {
-	i := n.MemberInfo(ctx, s)
-	_, address, instance := consensus.SplitAddress(s.Address)
-	if i == nil {
-		silent.Say(fmt.Errorf("no answer from node %s at %s", s.ID, address))
+// promoteMember makes a member a voter if it has applied the log up to goalIndex, and has all
+// chunks.
+func (m *Members) promoteMember(ctx context.Context, member logtypes.Server, goalIndex uint64, noAnswerReminder *background.Reminder) {
+	info := m.MemberInfo(ctx, member)
+	_, address, instance := consensus.SplitAddress(member.Address)
+	if info == nil {
+		noAnswerReminder.Say(fmt.Errorf("no answer from node %s at %s", member.ID, address))
+		return
 	}
-	if i == nil || i.Instance != instance || i.Applied < goal {
+	if info.Instance != instance || info.Applied < goalIndex {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.Timeout)
 	defer cancel()
-	predecessors, certain := n.findPredecessors(ctx, s)
+	predecessors, certain := m.findPredecessors(ctx, member)
 	if !certain {
 		return
 	}
-	err := n.copies.Promote(ctx, s, i.Copies, func() error {
-		if err := n.removePredecessors(ctx, predecessors, s); err != nil {
+	// copies.Promote calls the function at a moment at which the member has all chunks.
+	err := m.copies.Promote(ctx, member, info.Copies, func() error {
+		if err := m.removePredecessors(ctx, predecessors, member); err != nil {
 			return err
 		}
-		return n.store.Raft.Promote(ctx, s)
+		return m.store.Raft.Promote(ctx, member)
 	})
 	if err != nil {
-		n.log.Debug("a node that caught up does not vote yet", "id", s.ID, "error", err) // the next check tries again
+		m.log.Debug("a node that caught up does not vote yet", "id", member.ID, "error", err) // the next check tries again
 		return
 	}
-	n.log.Info("node votes", "id", s.ID, "applied", i.Applied)
+	m.log.Info("node votes", "id", member.ID, "applied", info.Applied)
 }
 
 // Remove implements api.PeersServer. The leader removes a node from the cluster.
-func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinReply, error) {
-	if !n.store.Leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
+func (m *Members) Remove(ctx context.Context, req *api.RemoveRequest) (*api.JoinReply, error) {
+	if !m.store.Leads() {
+		return refusalReply(api.Code_NOT_LEADER, "the leader is at %s", m.store.LeaderAPI())
 	}
-	if there, remaining := n.votersWithout(ctx, q.Id); 2*there <= remaining {
-		return refuseMember(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is not a majority: bring back the others first", q.Id, remaining, there)
+	if answering, remaining := m.votersWithout(ctx, req.Id); 2*answering <= remaining {
+		return refusalReply(api.Code_CONFLICT, "without %s there would be %d nodes that vote, and %d of them answer, which is not a majority: bring back the others first", req.Id, remaining, answering)
 	}
+	// copies.Remove calls the function at a moment at which a majority of the remaining voters has
+	// all chunks.
 	var refusal *api.Error
-	err := n.copies.Remove(ctx, q.Id, func() error {
-		refusal = n.recordRemoval(ctx, q.Id)
+	err := m.copies.Remove(ctx, req.Id, func() error {
+		refusal = m.recordRemoval(ctx, req.Id)
 		if refusal != nil {
 			return nil
 		}
-		remove := func(ctx context.Context) error { return n.store.Raft.Remove(ctx, q.Id) }
-		if q.Id == n.store.ID {
-			return n.cfg.BeforeHandOver(ctx, remove)
+		remove := func(ctx context.Context) error { return m.store.Raft.Remove(ctx, req.Id) }
+		if req.Id == m.store.ID { // the removal ends this leadership
+			return m.cfg.BeforeHandOver(ctx, remove)
 		}
 		return remove(ctx)
 	})
@@ -305,22 +325,22 @@ func (n *Members) Remove(ctx context.Context, q *api.RemoveRequest) (*api.JoinRe
 	case refusal != nil:
 		return &api.JoinReply{Error: refusal}, nil
 	case errors.Is(err, copies.ErrIncomplete):
-		return refuseMember(api.Code_CONFLICT, `without %s, %v. Try again when "farm status" shows that the nodes have fetched them`, q.Id, err)
+		return refusalReply(api.Code_CONFLICT, `without %s, %v. Try again when "farm status" shows that the nodes have fetched them`, req.Id, err)
 	case err != nil:
-		return refuseMember(api.Code_UNAVAILABLE, "%s", errs.Reason(err))
+		return refusalReply(api.Code_UNAVAILABLE, "%s", errs.Reason(err))
 	}
-	n.reconcileKeys(ctx)
-	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
+	m.reconcileKeys(ctx)
+	return &api.JoinReply{Cluster: m.store.Cluster()}, nil
 }
 
 // votersWithout returns the number of voters that would remain without a member and how many of
 // them answer.
-func (n *Members) votersWithout(ctx context.Context, id string) (answering, remaining int) {
+func (m *Members) votersWithout(ctx context.Context, id string) (answering, remaining int) {
 	answers := make(chan bool)
-	for _, s := range n.store.Raft.Servers() {
-		if s.Voter && s.ID != id {
+	for _, member := range m.store.Raft.Servers() {
+		if member.Voter && member.ID != id {
 			remaining++
-			n.life.Go(func() { answers <- s.ID == n.store.ID || n.MemberInfo(ctx, s) != nil })
+			m.life.Go(func() { answers <- member.ID == m.store.ID || m.MemberInfo(ctx, member) != nil })
 		}
 	}
 	for range remaining {
@@ -332,12 +352,12 @@ func (n *Members) votersWithout(ctx context.Context, id string) (answering, rema
 }
 
 // HandOver implements api.PeersServer. The leader transfers the leadership to another node.
-func (n *Members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
-	if !n.store.Leads() {
-		return refuseMember(api.Code_NOT_LEADER, "the leader is at %s", n.store.LeaderAPI())
+func (m *Members) HandOver(ctx context.Context, _ *api.HandOverRequest) (*api.JoinReply, error) {
+	if !m.store.Leads() {
+		return refusalReply(api.Code_NOT_LEADER, "the leader is at %s", m.store.LeaderAPI())
 	}
-	if err := n.cfg.BeforeHandOver(ctx, n.store.Raft.Transfer); err != nil {
-		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
+	if err := m.cfg.BeforeHandOver(ctx, m.store.Raft.Transfer); err != nil {
+		return refusalReply(api.Code_UNAVAILABLE, "%v", err)
 	}
-	return &api.JoinReply{Cluster: n.store.Cluster()}, nil
+	return &api.JoinReply{Cluster: m.store.Cluster()}, nil
 }

@@ -10,8 +10,9 @@ import (
 // name servers of Kubernetes keep an answer for 30 seconds, and there can be several in a row.
 const nameCacheTime = 2 * time.Minute
 
-// outdatedFor returns the time for which a correct address can lead to the wrong machine.
-func outdatedFor(address string) time.Duration {
+// maxStaleTime returns the time for which a correct address can lead to the wrong machine, because
+// name servers cache their answers. It is 0 for an IP address.
+func maxStaleTime(address string) time.Duration {
 	host, _, _ := net.SplitHostPort(address)
 	if _, err := netip.ParseAddr(host); err == nil {
 		return 0

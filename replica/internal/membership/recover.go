@@ -24,120 +24,127 @@ import (
 // answers.
 var ErrRecover = errors.New("the farm was not recovered")
 
-// Recover makes the node in a data folder the only member of its farm, as replica.Recover
-// describes.
+// Recover makes the stopped node in a data folder the only member of its farm, after all other
+// members were lost for good. The list must name them all. See replica.Recover.
 func Recover(ctx context.Context, dir string, lost []string) (err error) {
-	f, err := folder.OpenUsed(dir)
+	data, err := folder.OpenUsed(dir)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
+	defer func() { err = errors.Join(err, data.Close()) }()
 	quiet := slog.New(slog.DiscardHandler)
-	m, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
+	machine, err := fsm.Open(fsm.MachineOptions{Dir: dir, Logger: quiet})
 	if err != nil {
 		return err
 	}
-	return errors.Join(recoverWith(ctx, m, f, lost), m.Close())
+	return errors.Join(recoverWith(ctx, machine, data, lost), machine.Close())
 }
 
-func recoverWith(ctx context.Context, m *fsm.Machine, me *folder.Folder, lost []string) error {
-	raft := me.RaftDir()
-	members, err := consensus.Members(raft, m.Snapshots())
+// recoverWith is Recover for an open folder and its state. It changes nothing until all checks have
+// passed.
+func recoverWith(ctx context.Context, machine *fsm.Machine, data *folder.Folder, lost []string) error {
+	raftDir := data.RaftDir()
+	members, err := consensus.Members(raftDir, machine.Snapshots())
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(members, func(s logtypes.Server) bool { return s.ID == me.ID })
-	if at < 0 {
-		return fmt.Errorf("%w: node %s is not a member", ErrRecover, me.ID)
+	self := slices.IndexFunc(members, func(member logtypes.Server) bool { return member.ID == data.ID })
+	if self < 0 {
+		return fmt.Errorf("%w: node %s is not a member", ErrRecover, data.ID)
 	}
-	others := slices.Concat(members[:at], members[at+1:])
-	if err := allLost(others, lost); err != nil {
+	others := slices.Concat(members[:self], members[self+1:])
+	if err := checkAllNamed(others, lost); err != nil {
 		return err
 	}
-	keys, err := security.OpenKeyring(me.Dir, me.ID, nil)
+	keys, err := security.OpenKeyring(data.Dir, data.ID, nil)
 	if err != nil {
 		return err
 	}
 	var cluster string
-	m.View(func(s *scheduler.State) {
-		cluster = s.Cluster()
-		keys.Learn(s.Trust())
+	machine.View(func(state *scheduler.State) {
+		cluster = state.Cluster()
+		keys.Learn(state.Trust())
 	})
-	ask := peers.NewPool(func() string { return cluster }, keys.Handshake)
-	defer ask.Close()
-	for _, s := range others {
-		if err := isGone(ctx, s, ask); err != nil {
+	pool := peers.NewPool(func() string { return cluster }, keys.Handshake)
+	defer pool.Close()
+	for _, member := range others {
+		if err := checkGone(ctx, member, pool); err != nil {
 			return err
 		}
 	}
-	// The recovery applies the whole log, and a panic in the middle would leave it half done.
-	if _, err := folder.Rehearse(ctx, raft, m); err != nil {
+	// The recovery applies the whole log, and a panic in the middle would leave it half done. So a
+	// rehearsal applies the log in memory first.
+	if _, err := folder.Rehearse(ctx, raftDir, machine); err != nil {
 		return fmt.Errorf("%w: %w", ErrRecover, err)
 	}
-	if err := forgetLostTrust(m, keys); err != nil {
+	if err := forgetLostTrust(machine, keys); err != nil {
 		return err
 	}
-	address, api, _ := consensus.SplitAddress(members[at].Address)
-	if err := me.RenewInstance(); err != nil { // comes first, because the lost members know the old instance
+	raftAddr, apiAddr, _ := consensus.SplitAddress(members[self].Address)
+	// The new instance comes first, so that lost members that return cannot reach this node.
+	if err := data.RenewInstance(); err != nil {
 		return err
 	}
-	return consensus.MakeOnlyMember(consensus.Config{ID: me.ID, Dir: raft, Address: address, API: api, Instance: me.Instance, FSM: m, Snapshots: m.Snapshots()})
+	return consensus.MakeOnlyMember(consensus.Config{ID: data.ID, Dir: raftDir, Address: raftAddr, API: apiAddr,
+		Instance: data.Instance, FSM: machine, Snapshots: machine.Snapshots()})
 }
 
 // forgetLostTrust replaces the stored keys by those in the state. The node may have fetched newer
 // ones whose log entries are lost, and they would hide the next changes.
-func forgetLostTrust(m *fsm.Machine, keys *security.Keyring) (err error) {
-	m.View(func(s *scheduler.State) {
-		if t := s.Trust(); t.Stage > record.StageOpen {
-			err = keys.WriteTrust(t)
+func forgetLostTrust(machine *fsm.Machine, keys *security.Keyring) (err error) {
+	machine.View(func(state *scheduler.State) {
+		if trust := state.Trust(); trust.Stage > record.StageOpen {
+			err = keys.WriteTrust(trust)
 		}
 	})
 	return err
 }
 
-// allLost returns an error unless lost names exactly the other members, each by its ID or by the
-// address of its API.
-func allLost(others []logtypes.Server, lost []string) error {
+// checkAllNamed returns an error unless lost names exactly the other members, each by its ID or by
+// the address of its API.
+func checkAllNamed(others []logtypes.Server, lost []string) error {
 	if len(others) == 0 {
 		return fmt.Errorf("%w: it has no other members", ErrRecover)
 	}
-	var ids, list []string
-	valid := map[string]bool{}
-	complete := true
-	for _, s := range others {
-		_, address, _ := consensus.SplitAddress(s.Address)
-		ids, list = append(ids, s.ID), append(list, s.ID+" at "+address)
-		valid[s.ID], valid[address] = true, true
-		named := slices.Contains(lost, s.ID) || slices.Contains(lost, address)
-		complete = complete && named
+	var ids, descriptions []string
+	isMemberName := map[string]bool{}
+	allNamed := true
+	for _, member := range others {
+		_, address, _ := consensus.SplitAddress(member.Address)
+		ids = append(ids, member.ID)
+		descriptions = append(descriptions, member.ID+" at "+address)
+		isMemberName[member.ID], isMemberName[address] = true, true
+		isNamed := slices.Contains(lost, member.ID) || slices.Contains(lost, address)
+		allNamed = allNamed && isNamed
 	}
-	if !complete || slices.ContainsFunc(lost, func(name string) bool { return !valid[name] }) {
+	hasUnknownName := slices.ContainsFunc(lost, func(name string) bool { return !isMemberName[name] })
+	if !allNamed || hasUnknownName {
 		return fmt.Errorf("%w: its other members are %s. If they will never return, name all of them: --lost %s",
-			ErrRecover, strings.Join(list, ", "), strings.Join(ids, ","))
+			ErrRecover, strings.Join(descriptions, ", "), strings.Join(ids, ","))
 	}
 	return nil
 }
 
-// isGone returns an error if a member answers, or if an unknown program listens at its address.
-func isGone(ctx context.Context, s logtypes.Server, ask *peers.Pool) error {
-	_, address, instance := consensus.SplitAddress(s.Address)
-	p := ask.Probe(ctx, []string{address})[0]
-	info, err := p.Info, p.Err
+// checkGone returns an error if a member answers, or if an unknown program listens at its address.
+func checkGone(ctx context.Context, member logtypes.Server, pool *peers.Pool) error {
+	_, address, instance := consensus.SplitAddress(member.Address)
+	probe := pool.Probe(ctx, []string{address})[0]
+	info, err := probe.Info, probe.Err
 	switch {
-	case err == nil && info.Id != s.ID, p.Foreign(): // Foreign: the node belongs to another farm
+	case err == nil && info.Id != member.ID, probe.Foreign(): // Foreign: the node belongs to another farm
 		return nil // another node uses the address now
 	case err == nil && info.Cluster == "" && info.Instance != instance:
 		return nil // a replacement with the same ID waits for the farm
 	case err == nil:
-		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, s.ID, address)
+		return fmt.Errorf("%w: node %s answers at %s", ErrRecover, member.ID, address)
 	case waitsToJoin(ctx, address):
-		return nil
+		return nil // a new node with a token waits for the farm
 	}
 	dialing, cancel := context.WithTimeout(ctx, peers.Timeout)
 	defer cancel()
-	if c, err := hosts.Dial(dialing, address); err == nil {
-		c.Close()
-		return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, s.ID)
+	if conn, err := hosts.Dial(dialing, address); err == nil {
+		conn.Close()
+		return fmt.Errorf("%w: an unknown program listens at %s, the address of node %s: stop it first", ErrRecover, address, member.ID)
 	}
 	return nil
 }

@@ -12,25 +12,27 @@ import (
 	"farm/replica/internal/logtypes"
 )
 
-// justRestored reports whether Restore has created this node, and no start has succeeded since.
-func (n *Members) justRestored() bool {
+// justRestored reports whether this node was restored from a backup, and no start has succeeded
+// since.
+func (m *Members) justRestored() bool {
 	// A restored node is in the configuration with a placeholder for its address.
-	return n.IsConfigured(logtypes.Server{ID: n.store.ID, Address: folder.UnknownAddress(n.store.Instance)})
+	return m.IsConfigured(logtypes.Server{ID: m.store.ID, Address: folder.UnknownAddress(m.store.Instance)})
 }
 
-// startRestored waits until a restored node leads and has recorded its address, as a moved node
-// does.
-func (n *Members) startRestored(ctx context.Context) error {
+// startRestored waits until a restored node leads and has replaced the placeholder with its real
+// address. It first makes sure that no other farm runs at the addresses of Config.Join.
+func (m *Members) startRestored(ctx context.Context) error {
 	var checks errgroup.Group
-	for _, addr := range n.cfg.Join {
-		checks.Go(func() error { return n.guard.CheckNoOtherFarm(ctx, addr) })
+	for _, addr := range m.cfg.Join {
+		checks.Go(func() error { return m.guard.CheckNoOtherFarm(ctx, addr) })
 	}
 	if err := checks.Wait(); err != nil {
 		return err
 	}
-	for n.justRestored() {
-		if n.store.LeaderAPI() != "" {
-			if done, err := n.CheckContact(ctx); done || isLasting(err) {
+	for m.justRestored() {
+		if m.store.LeaderAPI() != "" {
+			// CheckContact records the address, as it does for a node that has moved.
+			if inContact, err := m.CheckContact(ctx); inContact || isPermanent(err) {
 				return err
 			}
 		}

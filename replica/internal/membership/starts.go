@@ -18,71 +18,60 @@ import (
 // record.NodeStarted). A node refuses to start from a folder whose number is lower than the
 // number in the state.
 
-func startView(x record.Start) *api.NodeStart {
-	if x == (record.Start{}) {
-		return nil
-	}
-	return &api.NodeStart{Number: x.Number, Mark: x.Mark}
-}
-
-func readStart(x *api.NodeStart) record.Start {
-	return record.Start{Number: x.GetNumber(), Mark: x.GetMark()}
-}
-
-// outdatedError returns the error for an outdated copy of the data folder. running is the
+// outdatedFolderError returns the error for an outdated copy of the data folder. runningAt is the
 // address at which the node already runs, or "" if that is unknown.
-func (n *Members) outdatedError(running string) error {
-	if running != "" {
-		running = " and runs at " + running
+func (m *Members) outdatedFolderError(runningAt string) error {
+	if runningAt != "" {
+		runningAt = " and runs at " + runningAt
 	}
 	return fmt.Errorf("%w: node %s has started from another copy of %s since this one was made%s. Delete this folder; to add this machine to the farm, start it with an empty data folder and --join",
-		ErrOutdated, n.store.ID, n.folder.Dir, running)
+		ErrOutdated, m.store.ID, m.folder.Dir, runningAt)
 }
 
 // CheckOutdated asks the nodes of Config.Join whether the data folder is an outdated copy,
 // before this node votes. It does not detect all copies, because some nodes may not answer or
 // be behind. recordStart detects the rest.
-func (n *Members) CheckOutdated(ctx context.Context) error {
+func (m *Members) CheckOutdated(ctx context.Context) error {
 	// Pending is a start that the state may not have recorded yet.
-	known := max(n.folder.Starts.Recorded.Number, n.folder.Starts.Pending.Number)
-	if known == 0 { // the folder has never recorded a start
+	newestStart := max(m.folder.Starts.Recorded.Number, m.folder.Starts.Pending.Number)
+	if newestStart == 0 { // the folder has never recorded a start
 		return nil
 	}
-	old, running := false, ""
-	for _, p := range n.peers.ProbeWith(ctx, n.cfg.Join, &api.InfoRequest{Node: n.store.ID, Instance: n.store.Instance}) {
-		if p.Err != nil {
+	isOutdated, runningAt := false, ""
+	for _, probe := range m.peers.ProbeWith(ctx, m.cfg.Join, &api.InfoRequest{Node: m.store.ID, Instance: m.store.Instance}) {
+		if probe.Err != nil {
 			continue
 		}
-		if p.Info.Id == n.store.ID && p.Info.Instance == n.store.Instance {
-			running = p.Address
+		if m.isSelf(probe.Info) { // another copy of this folder runs there
+			runningAt = probe.Address
 		}
-		old = old || n.folder.Starts.Outdated(readStart(p.Info.Newest))
+		isOutdated = isOutdated || m.folder.Starts.Outdated(startFromProto(probe.Info.Newest))
 	}
-	if old {
-		return n.outdatedError(running)
+	if isOutdated {
+		return m.outdatedFolderError(runningAt)
 	}
 	return nil
 }
 
 // recordStart records this start in the state. If there is no leader, it continues in the
 // background. It returns ErrOutdated if the data folder is an outdated copy.
-func (n *Members) recordStart(ctx context.Context) error {
-	done, err := n.tryRecordStart(ctx)
+func (m *Members) recordStart(ctx context.Context) error {
+	done, err := m.tryRecordStart(ctx)
 	if done || errors.Is(err, ErrOutdated) {
 		return err
 	}
-	n.life.Go(func() {
-		for background.Sleep(n.life.Ctx, contactEvery) {
-			done, err := n.tryRecordStart(n.life.Ctx)
+	m.life.Go(func() {
+		for background.Sleep(m.life.Ctx, contactEvery) {
+			done, err := m.tryRecordStart(m.life.Ctx)
 			if errors.Is(err, ErrOutdated) {
-				n.stopRefused(err)
+				m.stopRefused(err)
 				return
 			}
 			if done {
 				return
 			}
 			if err != nil {
-				n.log.Debug("the start is not recorded yet", "error", err)
+				m.log.Debug("the start is not recorded yet", "error", err)
 			}
 		}
 	})
@@ -92,59 +81,81 @@ func (n *Members) recordStart(ctx context.Context) error {
 // tryRecordStart makes one attempt to record the start. It writes the start to the folder
 // before it asks the leader. If the node dies in between, the next start finds this one in the
 // folder and records it first.
-func (n *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
-	for again := true; again; {
-		// A start that is left from an earlier attempt comes first, and this one follows.
-		again = n.folder.Starts.Pending != (record.Start{})
-		if !again {
-			if err := n.folder.BeginStart(); err != nil {
-				return false, err
-			}
-		}
-		if done, err := n.askToRecordStart(ctx); !done {
+func (m *Members) tryRecordStart(ctx context.Context) (done bool, err error) {
+	if hasLeftover := m.folder.Starts.Pending != (record.Start{}); hasLeftover {
+		if done, err := m.recordPendingStart(ctx); !done {
 			return false, err
 		}
-		if err := n.folder.ConfirmStart(); err != nil {
-			return false, err
-		}
+	}
+	if err := m.folder.BeginStart(); err != nil {
+		return false, err
+	}
+	return m.recordPendingStart(ctx)
+}
+
+// recordPendingStart records the folder's pending start in the state, and then marks it as recorded
+// in the folder.
+func (m *Members) recordPendingStart(ctx context.Context) (done bool, err error) {
+	if done, err := m.askToRecordStart(ctx); !done {
+		return false, err
+	}
+	if err := m.folder.ConfirmStart(); err != nil {
+		return false, err
 	}
 	return true, nil
 }
 
 // askToRecordStart asks the leader to record the pending start.
-func (n *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
-	q := &api.JoinRequest{Id: n.store.ID, Address: n.store.Raft.Address(), Cluster: n.store.Cluster(), Level: record.NewestLevel, Last: startView(n.folder.Starts.Recorded), Start: startView(n.folder.Starts.Pending)}
-	var r *api.JoinReply
-	if leader := peers.Leader(&n.store.Store); n.store.Leads() {
-		r, err = n.recordMemberStart(ctx, q)
-	} else if leader.Address == "" {
+func (m *Members) askToRecordStart(ctx context.Context) (done bool, err error) {
+	req := &api.JoinRequest{
+		Id: m.store.ID, Address: m.store.Raft.Address(), Cluster: m.store.Cluster(), Level: record.NewestLevel,
+		Last: startToProto(m.folder.Starts.Recorded), Start: startToProto(m.folder.Starts.Pending),
+	}
+	var reply *api.JoinReply
+	leader := peers.Leader(&m.store.Store)
+	switch {
+	case m.store.Leads():
+		reply, err = m.recordMemberStart(ctx, req)
+	case leader.Address == "":
 		return false, errNoLeader
-	} else {
-		r, err = n.sendJoin(ctx, leader, q)
+	default:
+		reply, err = m.sendJoin(ctx, leader, req)
 	}
 	switch {
 	case err != nil:
 		return false, err
-	case r.Error.GetCode() == api.Code_CONFLICT:
-		return false, n.outdatedError("")
-	case r.Error != nil:
-		return false, errors.New(r.Error.Message)
+	case reply.Error.GetCode() == api.Code_CONFLICT:
+		return false, m.outdatedFolderError("")
+	case reply.Error != nil:
+		return false, errors.New(reply.Error.Message)
 	}
-	return r.Started, nil
+	return reply.Started, nil
 }
 
 // recordMemberStart records the start of a member in the state. Only the leader calls it.
-func (n *Members) recordMemberStart(ctx context.Context, q *api.JoinRequest) (*api.JoinReply, error) {
-	_, _, instance := consensus.SplitAddress(q.Address)
-	r, err := n.store.ProposeWait(ctx, &record.NodeStarted{Node: q.Id, Instance: instance, Last: readStart(q.Last), New: readStart(q.Start)})
+func (m *Members) recordMemberStart(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, error) {
+	_, _, instance := consensus.SplitAddress(req.Address)
+	cmd := &record.NodeStarted{Node: req.Id, Instance: instance, Last: startFromProto(req.Last), New: startFromProto(req.Start)}
+	result, err := m.store.ProposeWait(ctx, cmd)
 	switch {
 	case err != nil:
-		return refuseMember(api.Code_UNAVAILABLE, "%v", err)
-	case r.Code == record.Stale:
-		n.log.Warn("refused a node with an outdated copy of its data folder", "id", q.Id, "address", q.Address, "reason", r.Detail)
-		return refuseMember(api.Code_CONFLICT, "%s", r.Detail)
-	case r.Code != record.OK && r.Code != record.Duplicate:
-		return refuseMember(api.Code_INVALID, "%s", r.Detail)
+		return refusalReply(api.Code_UNAVAILABLE, "%v", err)
+	case result.Code == record.Stale:
+		m.log.Warn("refused a node with an outdated copy of its data folder", "id", req.Id, "address", req.Address, "reason", result.Detail)
+		return refusalReply(api.Code_CONFLICT, "%s", result.Detail)
+	case result.Code != record.OK && result.Code != record.Duplicate:
+		return refusalReply(api.Code_INVALID, "%s", result.Detail)
 	}
-	return &api.JoinReply{Cluster: n.store.Cluster(), Started: true}, nil
+	return &api.JoinReply{Cluster: m.store.Cluster(), Started: true}, nil
+}
+
+func startToProto(start record.Start) *api.NodeStart {
+	if start == (record.Start{}) {
+		return nil
+	}
+	return &api.NodeStart{Number: start.Number, Mark: start.Mark}
+}
+
+func startFromProto(start *api.NodeStart) record.Start {
+	return record.Start{Number: start.GetNumber(), Mark: start.GetMark()}
 }

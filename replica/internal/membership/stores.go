@@ -9,13 +9,16 @@ import (
 	"farm/replica/internal/store"
 )
 
+// A loop keeps its rounds on the workers until its next store, so a node that stops could cost the
+// loop these rounds. Such a node therefore first asks the leader to make all loops store.
+
 // StoreLoops implements api.PeersServer. The leader asks all loops to store, that is, to commit
-// their rounds, because a node stops.
-func (n *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*api.StoreLoopsReply, error) {
-	if !n.store.Leads() {
+// their rounds.
+func (m *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*api.StoreLoopsReply, error) {
+	if !m.store.Leads() {
 		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_NOT_LEADER, Message: "this node does not lead"}}, nil
 	}
-	need, err := n.store.RequestStores(ctx, nil) // without a command, the request applies to all loops
+	need, err := m.store.RequestStores(ctx, nil) // without a command, the request applies to all loops
 	if err != nil {
 		return &api.StoreLoopsReply{Error: &api.Error{Code: api.Code_UNAVAILABLE, Message: err.Error()}}, nil //nolint:nilerr // the reply has the error
 	}
@@ -23,27 +26,28 @@ func (n *Members) StoreLoops(ctx context.Context, _ *api.StoreLoopsRequest) (*ap
 }
 
 // AskToStoreLoops calls StoreLoops of the leader, and returns a loop that has yet to store, or "".
-func (n *Members) AskToStoreLoops(ctx context.Context) (awaited string, err error) {
-	r, err := n.sendStoreLoops(ctx)
-	if err == nil && r.Error != nil {
-		err = errors.New(r.Error.Message)
+func (m *Members) AskToStoreLoops(ctx context.Context) (awaited string, err error) {
+	reply, err := m.sendStoreLoops(ctx)
+	if err == nil && reply.Error != nil {
+		err = errors.New(reply.Error.Message)
 	}
-	return r.GetAwaited(), err
+	return reply.GetAwaited(), err
 }
 
-func (n *Members) sendStoreLoops(ctx context.Context) (*api.StoreLoopsReply, error) {
+// sendStoreLoops calls StoreLoops of the leader, which can be this node.
+func (m *Members) sendStoreLoops(ctx context.Context) (*api.StoreLoopsReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, store.StoreRequestEvery+peers.Timeout)
 	defer cancel()
-	if n.store.Leads() {
-		return n.StoreLoops(ctx, &api.StoreLoopsRequest{})
+	if m.store.Leads() {
+		return m.StoreLoops(ctx, &api.StoreLoopsRequest{})
 	}
-	leader := peers.Leader(&n.store.Store)
+	leader := peers.Leader(&m.store.Store)
 	if leader.Address == "" {
 		return nil, errNoLeader
 	}
-	c, err := n.peers.Conn(leader)
+	conn, err := m.peers.Conn(leader)
 	if err != nil {
 		return nil, err
 	}
-	return api.NewPeersClient(c).StoreLoops(ctx, &api.StoreLoopsRequest{})
+	return api.NewPeersClient(conn).StoreLoops(ctx, &api.StoreLoopsRequest{})
 }

@@ -19,8 +19,9 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// The SDK reads most OTEL_* variables itself. This file reads those that decide whether and which
-// tasks are traced, and the sizes with which the SDK would end the process.
+// The OpenTelemetry SDK reads most OTEL_* variables itself. This file reads those that decide
+// whether and which tasks are traced, and the sizes of its queue and batches, of which a bad value
+// would crash the SDK.
 
 const (
 	otlpPrefix      = "OTEL_EXPORTER_OTLP_"
@@ -30,9 +31,9 @@ const (
 	maxQueueSetting = 1 << 20
 )
 
-// inherited has the settings from the environment that the SDK does not apply itself.
-type inherited struct {
-	exactEndpoint bool // the endpoint gets no path
+// envSettings has the settings from the environment that the SDK does not apply itself.
+type envSettings struct {
+	exactEndpoint bool // Validate must not add a path to the endpoint
 	ignoreParents bool // TraceConfig.Sample also applies to tasks whose submitter has a trace
 }
 
@@ -45,39 +46,23 @@ func (c *TraceConfig) encrypted() bool {
 // invalid one is no error. AdoptEnvironment silences the SDK for the whole process, because the
 // complaints of the SDK can contain a secret value.
 func (c *TraceConfig) AdoptEnvironment(keepSample bool, log *slog.Logger) {
-	e := environment{log}
+	env := environment{log}
 	if c.Endpoint == "" {
-		c.Endpoint = e.endpoint()
+		c.Endpoint = env.endpoint()
 		c.env.exactEndpoint = c.Endpoint != ""
 	}
 	if c.Endpoint == "" {
 		return
 	}
-	if sample, ignoreParents, set := e.sampler(); set && !keepSample {
-		c.Sample, c.env.ignoreParents = sample, ignoreParents
+	if sample, ignoreParents, isSet := env.sampler(); isSet && !keepSample {
+		c.Sample = sample
+		c.env.ignoreParents = ignoreParents
 	}
 	otel.SetLogger(logr.Discard())
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {})) // loggingExporter reports lost spans
 }
 
-// batching returns the size of the queue of spans, and the options of the SDK that empty it. It
-// checks the variables itself, because the SDK would accept negative numbers. That also protects a
-// program that does not call AdoptEnvironment.
-func (e environment) batching() (queue int, options []sdktrace.BatchSpanProcessorOption) {
-	number := func(name string, least, most, otherwise int) int {
-		if n, err := strconv.Atoi(e.read(wholeNumber(least, most), name)); err == nil {
-			return n
-		}
-		return otherwise
-	}
-	queue = number("OTEL_BSP_MAX_QUEUE_SIZE", 1, maxQueueSetting, MaxQueuedSpans)
-	batch := number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 1, maxQueueSetting, sdktrace.DefaultMaxExportBatchSize)
-	delay := max(1, number("OTEL_BSP_SCHEDULE_DELAY", 0, math.MaxInt32, sdktrace.DefaultScheduleDelay)) // 0 would keep a processor busy
-	return queue, []sdktrace.BatchSpanProcessorOption{sdktrace.WithMaxQueueSize(queue), sdktrace.WithMaxExportBatchSize(min(batch, queue)),
-		sdktrace.WithBatchTimeout(time.Duration(delay) * time.Millisecond)}
-}
-
-// otlpNames returns the variables of a setting of the exporter, the stronger one first.
+// otlpNames returns the variables of a setting of the exporter, in the order of their precedence.
 func otlpNames(setting string) []string {
 	return []string{otlpPrefix + "TRACES_" + setting, otlpPrefix + setting}
 }
@@ -108,23 +93,28 @@ func (e environment) read(parse parser, names ...string) string {
 
 // endpoint returns the complete URL for traces, or "" if the variables ask for none.
 func (e environment) endpoint() string {
-	own, base := e.read(anyText, otlpPrefix+"TRACES_ENDPOINT"), e.read(anyText, otlpPrefix+"ENDPOINT")
+	tracesURL := e.read(anyText, otlpPrefix+"TRACES_ENDPOINT")
+	baseURL := e.read(anyText, otlpPrefix+"ENDPOINT") // for all signals, so it lacks the path of traces
 	exporters := strings.Fields(e.read(parseExporters, "OTEL_TRACES_EXPORTER"))
-	otlp := slices.Contains(exporters, "otlp")
-	// No variable asks for traces, or one of them turns traces off.
-	if own == "" && base == "" && !otlp || e.read(oneOf("true", "false"), "OTEL_SDK_DISABLED") == "true" || slices.Contains(exporters, "none") {
+	wantsOTLP := slices.Contains(exporters, "otlp")
+	if tracesURL == "" && baseURL == "" && !wantsOTLP {
+		return "" // no variable asks for traces
+	}
+	isDisabled := e.read(oneOf("true", "false"), "OTEL_SDK_DISABLED") == "true"
+	if isDisabled || slices.Contains(exporters, "none") {
 		return ""
 	}
 	protocol := e.read(oneOf("http/protobuf", "http/json", "grpc"), otlpNames("PROTOCOL")...)
-	u, err := parseEndpoint(cmp.Or(own, base, defaultEndpoint))
-	if len(exporters) > 0 && !otlp || protocol == "grpc" {
+	u, err := parseEndpoint(cmp.Or(tracesURL, baseURL, defaultEndpoint))
+	wantsOtherExporter := len(exporters) > 0 && !wantsOTLP
+	if wantsOtherExporter || protocol == "grpc" {
 		err = errors.New("the variables choose another exporter or protocol than OTLP over HTTP")
 	}
 	if err != nil {
 		e.log.Warn("this node ignores the OTLP endpoint in its environment, and sends no traces", "because", err)
 		return ""
 	}
-	if own == "" {
+	if tracesURL == "" {
 		u.Path = strings.TrimSuffix(u.Path, "/") + tracesPath
 	}
 	u.Path = cmp.Or(u.Path, "/")
@@ -133,18 +123,43 @@ func (e environment) endpoint() string {
 
 // sampler returns the share of traces that the variables choose, whether the choice ignores the
 // parents of spans, and whether there is a choice.
-func (e environment) sampler() (share float64, ignoreParents, set bool) {
-	name := e.read(oneOf("always_on", "always_off", "traceidratio", "parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio"), "OTEL_TRACES_SAMPLER")
+func (e environment) sampler() (share float64, ignoreParents, isSet bool) {
+	samplers := oneOf("always_on", "always_off", "traceidratio",
+		"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio")
+	name := e.read(samplers, "OTEL_TRACES_SAMPLER")
 	root, parentBased := strings.CutPrefix(name, "parentbased_")
 	switch root {
 	case "always_on":
 		share = 1
 	case "traceidratio":
-		share, _ = strconv.ParseFloat(cmp.Or(e.read(parseShare, "OTEL_TRACES_SAMPLER_ARG"), "1"), 64) // read has checked it
+		ratio := cmp.Or(e.read(parseShare, "OTEL_TRACES_SAMPLER_ARG"), "1")
+		share, _ = strconv.ParseFloat(ratio, 64) // parseShare has checked it
 	}
 	return share, !parentBased, name != ""
 }
 
+// batching returns the size of the queue of spans, and the options of the SDK that empty it. It
+// checks the variables itself, because the SDK would accept negative numbers. That also protects a
+// program that does not call AdoptEnvironment.
+func (e environment) batching() (queueSize int, options []sdktrace.BatchSpanProcessorOption) {
+	number := func(name string, least, most, fallback int) int {
+		if n, err := strconv.Atoi(e.read(wholeNumber(least, most), name)); err == nil {
+			return n
+		}
+		return fallback
+	}
+	queueSize = number("OTEL_BSP_MAX_QUEUE_SIZE", 1, maxQueueSetting, MaxQueuedSpans)
+	batchSize := number("OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 1, maxQueueSetting, sdktrace.DefaultMaxExportBatchSize)
+	delayMillis := number("OTEL_BSP_SCHEDULE_DELAY", 0, math.MaxInt32, sdktrace.DefaultScheduleDelay)
+	delayMillis = max(delayMillis, 1) // 0 would keep a processor busy
+	return queueSize, []sdktrace.BatchSpanProcessorOption{
+		sdktrace.WithMaxQueueSize(queueSize),
+		sdktrace.WithMaxExportBatchSize(min(batchSize, queueSize)),
+		sdktrace.WithBatchTimeout(time.Duration(delayMillis) * time.Millisecond),
+	}
+}
+
+// oneOf returns a parser that accepts the given words in any case.
 func oneOf(known ...string) parser {
 	return func(value string) (string, error) {
 		value = strings.ToLower(value)
@@ -155,6 +170,7 @@ func oneOf(known ...string) parser {
 	}
 }
 
+// wholeNumber returns a parser that accepts the integers of a range, including its ends.
 func wholeNumber(least, most int) parser {
 	return func(value string) (string, error) {
 		n, err := strconv.Atoi(value)
@@ -174,29 +190,32 @@ func parseShare(value string) (string, error) {
 
 func anyText(value string) (string, error) { return value, nil }
 
-// parseExporters returns the known names in a list, separated by spaces.
-func parseExporters(value string) (_ string, err error) {
+// parseExporters reads a list with commas. It returns the known names, separated by spaces, and an
+// error for the first unknown one.
+func parseExporters(value string) (names string, firstErr error) {
+	parseName := oneOf("otlp", "none", "zipkin", "console", "logging", "otlp/stdout")
 	var known []string
 	for entry := range strings.SplitSeq(value, ",") {
-		name, unknown := oneOf("otlp", "none", "zipkin", "console", "logging", "otlp/stdout")(strings.TrimSpace(entry))
-		known, err = append(known, name), cmp.Or(err, unknown)
+		name, err := parseName(strings.TrimSpace(entry))
+		known = append(known, name)
+		firstErr = cmp.Or(firstErr, err)
 	}
-	return strings.TrimSpace(strings.Join(known, " ")), err
+	return strings.TrimSpace(strings.Join(known, " ")), firstErr
 }
 
-// newConcealer returns a function that removes secrets from the error of an export. The path of an
-// endpoint can be a key, and the answer of a collector can repeat the headers in any spelling.
-func newConcealer(endpoint string) func(error) string {
-	var pairs []string
+// newRedactor returns a function that removes secrets from the error of an export. The path of an
+// endpoint can be an API key, and the answer of a collector can repeat the headers in any spelling.
+func newRedactor(endpoint string) func(error) string {
+	var replacements []string // pairs of an old and a new text
 	if u, err := url.Parse(endpoint); err == nil && len(u.Path) > 1 && u.Path != tracesPath {
-		pairs = append(pairs, u.EscapedPath(), "/...", u.Path, "/...")
+		replacements = append(replacements, u.EscapedPath(), "/...", u.Path, "/...")
 	}
 	hasHeaders := slices.ContainsFunc(otlpNames("HEADERS"), func(name string) bool { return os.Getenv(name) != "" })
-	paths := strings.NewReplacer(pairs...)
+	pathReplacer := strings.NewReplacer(replacements...)
 	return func(err error) string {
-		text := paths.Replace(err.Error())
-		if at := collectorText.FindStringIndex(text); at != nil && hasHeaders {
-			return text[:at[1]] + "(left out, because it can repeat the headers)"
+		text := pathReplacer.Replace(err.Error())
+		if match := collectorText.FindStringIndex(text); match != nil && hasHeaders {
+			return text[:match[1]] + "(left out, because it can repeat the headers)"
 		}
 		return text
 	}

@@ -10,78 +10,100 @@ import (
 // ViewFunc calls a function with the locked state, like fsm.Machine.View.
 type ViewFunc func(func(*scheduler.State))
 
+// farmFigures has the figures that a scrape copies from the state. A scrape can block, so it must
+// not add its metrics while the state is locked.
+type farmFigures struct {
+	queues          []record.QueueInfo
+	limits          []record.LimitUsage
+	retention       *record.RealRetention // can be nil
+	isFull          bool                  // the memory or the disks are full
+	isPaused        bool
+	newestOrder     uint64                   // State.Order
+	backupAge       float64                  // in seconds
+	loops           map[record.TaskState]int // number of loops in each state
+	cells, handlers capacity                 // of the workers without and with handlers
+	quarantines     map[quarantine]int
+}
+
+// capacity counts workers, and their busy, free and draining slots.
+type capacity struct{ workers, busy, free, draining int }
+
+// quarantine names a worker that gets no more of some work, and the kind of error that is the
+// reason.
+type quarantine struct{ worker, cause string }
+
+// read copies the figures from the state. now is the log time.
+func (f *farmFigures) read(state *scheduler.State, now int64) {
+	f.queues = state.QueueCounts()
+	f.limits = state.LimitUsages()
+	f.newestOrder = state.Order
+	f.isPaused = state.Paused()
+	memory := state.Memory()
+	memoryIsFull := memory.Max > 0 && memory.Used >= memory.Max
+	disksAreFull := state.Full() != ""
+	f.isFull = disksAreFull || memoryIsFull
+	f.retention = state.RealRetention(now)
+	if takenAt := state.LastBackup(); takenAt != 0 {
+		calendarTime := now + state.Shift
+		f.backupAge = seconds(calendarTime - takenAt)
+	}
+	for _, loop := range state.Loops(nil) {
+		f.loops[loop.State]++
+	}
+	for _, worker := range state.Workers() {
+		for _, work := range state.QuarantinedFor(worker) {
+			f.quarantines[quarantine{worker: worker.ID, cause: causeKind(work.Cause)}]++
+		}
+		if worker.ServesHandlers() {
+			f.handlers.add(worker)
+		} else {
+			f.cells.add(worker)
+		}
+	}
+}
+
+func (c *capacity) add(worker *record.Worker) {
+	c.workers++
+	c.busy += worker.Busy()
+	unused := int(worker.Slots) - worker.Busy()
+	if worker.Drain {
+		c.draining += unused
+	} else {
+		c.free += unused
+	}
+}
+
 // Farm adds the metrics of the whole farm. now is the log time.
 func (s Scrape) Farm(view ViewFunc, now int64) {
-	type capacity struct{ workers, busy, free, draining int }
-	type quarantinedWorker struct{ id, cause string }
-	var (
-		queues          []record.QueueInfo
-		limits          []record.LimitUsage
-		cells, handlers capacity
-		retention       *record.RealRetention
-		full, paused    bool
-		newest          uint64
-		aside           = map[quarantinedWorker]int{}
-		backupAge       = math.Inf(1)
-		loops           = map[record.TaskState]int{}
-	)
-	view(func(state *scheduler.State) {
-		queues, limits, full, newest = state.QueueCounts(), state.LimitUsages(), state.Full() != "", state.Order
-		paused = state.Paused()
-		memory := state.Memory()
-		memoryIsFull := memory.Max > 0 && memory.Used >= memory.Max
-		full = full || memoryIsFull
-		retention = state.RealRetention(now)
-		if taken := state.LastBackup(); taken != 0 {
-			backupAge = seconds(now + state.Shift - taken) // now+Shift is the calendar time
-		}
-		for _, l := range state.Loops(nil) {
-			loops[l.State]++
-		}
-		for _, w := range state.Workers() {
-			for _, a := range state.QuarantinedFor(w) {
-				aside[quarantinedWorker{w.ID, causeKind(a.Cause)}]++
-			}
-			c := &cells
-			if w.ServesHandlers() {
-				c = &handlers
-			}
-			c.workers++
-			c.busy += w.Busy()
-			if unused := int(w.Slots) - w.Busy(); w.Drain {
-				c.draining += unused
-			} else {
-				c.free += unused
-			}
-		}
-	})
-	s.Limits(limits...)
-	if retention != nil {
+	figures := farmFigures{backupAge: math.Inf(1), loops: map[record.TaskState]int{}, quarantines: map[quarantine]int{}}
+	view(func(state *scheduler.State) { figures.read(state, now) })
+	s.Limits(figures.limits...)
+	if retention := figures.retention; retention != nil {
 		for class, stay := range map[string]int64{"tasks": retention.Tasks, "jobs": retention.Jobs, "failed": retention.Failed} {
 			s.Gauge("farm_retention_seconds", "Time for which finished tasks of the class tasks, jobs or failed really stay by default.", seconds(stay), "class", class)
 		}
 	}
-	s.Gauge("farm_backup_age_seconds", "Age of the last complete backup, or +Inf if there is none.", backupAge)
-	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because its memory or too many disks are full.", full)
-	for kind, c := range map[string]capacity{"cell": cells, "handler": handlers} {
+	s.Gauge("farm_backup_age_seconds", "Age of the last complete backup, or +Inf if there is none.", figures.backupAge)
+	s.Flag("farm_refusing_work", "1 if the farm takes no new work, because its memory or too many disks are full.", figures.isFull)
+	for kind, c := range map[string]capacity{"cell": figures.cells, "handler": figures.handlers} {
 		s.Gauge("farm_workers", "Workers of the kind cell or handler.", float64(c.workers), "kind", kind)
 		for state, n := range map[string]int{"busy": c.busy, "free": c.free, "draining": c.draining} {
 			s.Gauge("farm_slots", "Slots of workers: busy, free or draining.", float64(n), "kind", kind, "state", state)
 		}
 	}
 	for _, state := range []record.TaskState{record.Running, record.Failed, record.Cancelled} {
-		s.Gauge("farm_loops", "Loops that are running, failed or cancelled.", float64(loops[state]), "state", state.String())
+		s.Gauge("farm_loops", "Loops that are running, failed or cancelled.", float64(figures.loops[state]), "state", state.String())
 	}
-	for a, n := range aside {
-		s.Gauge("farm_worker_set_aside", "Jobs, handlers and kinds of work for which a worker is set aside.", float64(n), "worker", a.id, "cause", a.cause)
+	for q, n := range figures.quarantines {
+		s.Gauge("farm_worker_set_aside", "Jobs, handlers and kinds of work for which a worker is set aside.", float64(n), "worker", q.worker, "cause", q.cause)
 	}
-	ages := longestWaits(view, queues, newest, now)
-	for _, q := range queues {
-		for state, n := range map[string]int{"waiting": q.Waiting, "delayed": q.Delayed, "running": q.Running, "parked": q.Parked} {
-			s.Gauge("farm_tasks", "Tasks that are waiting, delayed, running or parked.", float64(n), "queue", q.Name, "state", state)
+	waits := longestWaits(view, figures.queues, figures.newestOrder, now)
+	for _, queue := range figures.queues {
+		for state, n := range map[string]int{"waiting": queue.Waiting, "delayed": queue.Delayed, "running": queue.Running, "parked": queue.Parked} {
+			s.Gauge("farm_tasks", "Tasks that are waiting, delayed, running or parked.", float64(n), "queue", queue.Name, "state", state)
 		}
-		s.Flag("farm_queue_paused", "1 if the queue or the whole farm is paused.", q.Paused || paused, "queue", q.Name)
-		s.Gauge("farm_queue_oldest_waiting_seconds", "Time for which the oldest waiting task has been waiting, or 0.", seconds(ages[q.Name]), "queue", q.Name)
+		s.Flag("farm_queue_paused", "1 if the queue or the whole farm is paused.", queue.Paused || figures.isPaused, "queue", queue.Name)
+		s.Gauge("farm_queue_oldest_waiting_seconds", "Time for which the oldest waiting task has been waiting, or 0.", seconds(waits[queue.Name]), "queue", queue.Name)
 	}
 }
 
@@ -94,28 +116,34 @@ const tasksPerView = 2048
 // A task gets its Order, a rising number, when it begins to wait for its first attempt. So once the
 // search has found a task that waits for its first attempt, no later task of that queue has waited
 // for longer. The search usually ends after a few tasks.
-func longestWaits(view ViewFunc, queues []record.QueueInfo, newest uint64, now int64) map[string]int64 {
-	// unseen counts the waiting tasks of each queue that are not found yet.
-	ages, unseen := map[string]int64{}, map[string]int{}
-	for _, q := range queues {
-		if q.Waiting > 0 {
-			unseen[q.Name] = q.Waiting
+func longestWaits(view ViewFunc, queues []record.QueueInfo, newestOrder uint64, now int64) map[string]int64 {
+	waits := map[string]int64{}
+	unseen := map[string]int{} // number of waiting tasks that are not found yet, for each queue that is not done
+	for _, queue := range queues {
+		if queue.Waiting > 0 {
+			unseen[queue.Name] = queue.Waiting
 		}
 	}
-	for at, more := uint64(0), true; more && at < newest && len(unseen) > 0; {
-		more = false // stays if the node is stopping
-		view(func(s *scheduler.State) {
-			at, more = s.LiveFrom(at, tasksPerView, func(t *record.Task) bool {
-				if name := queueOf(t); s.Waiting(t) && unseen[name] > 0 {
-					ages[name] = max(ages[name], now-t.WaitingSince())
-					unseen[name]--
-					if t.Attempt == 0 || unseen[name] == 0 {
-						delete(unseen, name)
-					}
-				}
+	visit := func(state *scheduler.State, task *record.Task) {
+		name := queueOf(task)
+		if !state.Waiting(task) || unseen[name] == 0 {
+			return
+		}
+		waits[name] = max(waits[name], now-task.WaitingSince())
+		unseen[name]--
+		if awaitsFirstAttempt := task.Attempt == 0; awaitsFirstAttempt || unseen[name] == 0 {
+			delete(unseen, name)
+		}
+	}
+	order, hasMore := uint64(0), true
+	for hasMore && order < newestOrder && len(unseen) > 0 {
+		hasMore = false // stays false if the node is stopping, because view then calls nothing
+		view(func(state *scheduler.State) {
+			order, hasMore = state.LiveFrom(order, tasksPerView, func(task *record.Task) bool {
+				visit(state, task)
 				return len(unseen) > 0
 			})
 		})
 	}
-	return ages
+	return waits
 }

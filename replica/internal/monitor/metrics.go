@@ -31,30 +31,39 @@ type Metrics struct {
 // NewMetrics returns the metrics of a node. Each scrape calls the given function, which adds the
 // values that are read at that moment.
 func NewMetrics(collect func(Scrape)) *Metrics {
-	r := prometheus.NewRegistry()
-	m := &Metrics{scrapers: &scrapers{}, registry: r, tasks: newTaskCounters(r), calls: newCallCounters(r), logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
-		Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
-	})}
-	m.reads, m.loops = newReadCounters(r), newLoopCounters(r)
-	r.MustRegister(m.logWrites, scrapeFunc(collect), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry := prometheus.NewRegistry()
+	m := &Metrics{
+		registry: registry,
+		tasks:    newTaskCounters(registry),
+		calls:    newCallCounters(registry),
+		reads:    newReadCounters(registry),
+		loops:    newLoopCounters(registry),
+		logWrites: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "farm_raft_fsync_seconds", Help: "Time to write and sync a batch of log entries.",
+			Buckets: []float64{.00025, .0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 5},
+		}),
+		scrapers: &scrapers{},
+	}
+	registry.MustRegister(m.logWrites, scrapeFunc(collect),
+		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return m
 }
 
 // Handler returns the handler for /metrics. It checks no token.
 func (m *Metrics) Handler() http.Handler {
 	running := semaphore.NewWeighted(MaxScrapes)
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !running.TryAcquire(1) {
 			http.Error(w, fmt.Sprintf("%d requests for metrics are running, which is the limit", MaxScrapes), http.StatusServiceUnavailable)
 			return
 		}
 		defer running.Release(1)
-		promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		gather := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 			families, err := m.registry.Gather()
-			m.scrapers.startAtZero(q, families)
+			m.scrapers.startAtZero(r, families)
 			return families, err
-		}), promhttp.HandlerOpts{}).ServeHTTP(w, q)
+		})
+		promhttp.HandlerFor(gather, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	})
 }
 
@@ -95,15 +104,16 @@ func (s Scrape) Counter(name, help string, value uint64) {
 	s.add(prometheus.CounterValue, name, help, float64(value), nil)
 }
 
-// Limits adds the usage of limits.
+// Limits adds the usage of limits. The label "kind" says whether the farm refuses new work at a
+// limit, or lets old records expire.
 func (s Scrape) Limits(limits ...record.LimitUsage) {
-	for _, l := range limits {
+	for _, limit := range limits {
 		kind := "refuses"
-		if l.Expires {
+		if limit.Expires {
 			kind = "expires"
 		}
-		s.Gauge("farm_limit_used", "Usage of a limit.", float64(l.Used), "limit", l.Name, "kind", kind)
-		s.Gauge("farm_limit_max", "Value of a limit.", float64(l.Max), "limit", l.Name, "kind", kind)
+		s.Gauge("farm_limit_used", "Usage of a limit.", float64(limit.Used), "limit", limit.Name, "kind", kind)
+		s.Gauge("farm_limit_max", "Value of a limit.", float64(limit.Max), "limit", limit.Name, "kind", kind)
 	}
 }
 

@@ -206,7 +206,7 @@ func TestQueueLabelsAreBounded(t *testing.T) {
 		use(1, fmt.Sprint("q", i))
 	}
 	o.expect(`tasks_finished_total{queue="(other)",state="cancelled"} 10`)
-	use(queueIdleTime/1e9, "new")
+	use(maxIdleTime/1e9, "new")
 	if all := o.expect(`tasks_finished_total{queue="new",state="cancelled"} 1`); strings.Contains(all, `"q0"`) {
 		t.Error("an idle queue still has series")
 	}
@@ -261,7 +261,7 @@ func TestSpansOfOneEntryAreBounded(t *testing.T) {
 		o.apply(0, &record.Submit{ID: fmt.Sprint(i), Kind: record.Run, Job: "job"})
 	}
 	spans := sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(recorder)).Tracer("")
-	o.observer.Tracer = &Tracer{spans: spans, queue: queue, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
+	o.observer.Tracer = &Tracer{spans: spans, queueSize: queue, sampler: sdktrace.AlwaysSample(), logTime: func() int64 { return 0 }}
 	o.apply(1, &record.CancelJob{ID: "job"})
 	if len(recorder.Ended()) != queue {
 		t.Errorf("%d spans", len(recorder.Ended()))

@@ -10,9 +10,11 @@ import (
 const (
 	// MaxTaskLines is the number of log lines about tasks in each second, unless the level is
 	// debug.
-	MaxTaskLines   = 100
-	bufferedLines  = 4096
-	reportOmitting = 10 * time.Second
+	MaxTaskLines = 100
+	// bufferedLines is the number of lines that can wait for Run. Further lines are omitted.
+	bufferedLines = 4096
+	// reportOmittedEvery is the time between two lines that count the omitted ones.
+	reportOmittedEvery = 10 * time.Second
 )
 
 // TaskLog logs the events of tasks: failures at the level info, and the others at debug. The lines
@@ -20,9 +22,9 @@ const (
 type TaskLog struct {
 	log     *slog.Logger
 	lines   chan *slog.Record
-	omitted atomic.Int64
+	omitted atomic.Int64 // lines since the last reportOmitted
 
-	second int64 // of log time
+	second int64 // the second of log time in which the last entry was
 	logged int   // lines in that second
 }
 
@@ -33,7 +35,7 @@ func NewTaskLog(log *slog.Logger) *TaskLog {
 
 // Run writes lines until ctx has ended and none is left.
 func (l *TaskLog) Run(ctx context.Context) {
-	tick := time.NewTicker(reportOmitting)
+	tick := time.NewTicker(reportOmittedEvery)
 	defer tick.Stop()
 	defer l.reportOmitted()
 	for ctx.Err() == nil || len(l.lines) > 0 {
@@ -53,6 +55,7 @@ func (l *TaskLog) reportOmitted() {
 	}
 }
 
+// add queues the lines for the events of one entry, and never blocks. now is the log time.
 func (l *TaskLog) add(now int64, events []taskEvent) {
 	if !l.log.Enabled(context.Background(), slog.LevelInfo) {
 		return
@@ -62,19 +65,25 @@ func (l *TaskLog) add(now int64, events []taskEvent) {
 		l.second, l.logged = second, 0
 	}
 	for i := range events {
-		switch e := &events[i]; {
-		case e.cause == "" && !debug: // only failures are logged at the level info
-		// The event for the end of the task follows, and has the same result.
-		case e.kind == attemptEnded && (e.result == succeeded || e.result == failed || e.result == cancelled):
-		case l.logged >= MaxTaskLines && !debug, len(l.lines) == cap(l.lines):
-			l.omitted.Add(1)
-		default:
-			l.logged++
-			l.lines <- e.line() // does not block, because there is only one sender
+		event := &events[i]
+		if event.cause == "" && !debug {
+			continue // only failures are logged at the level info
 		}
+		endsTask := event.result == succeeded || event.result == failed || event.result == cancelled
+		if event.kind == attemptEnded && endsTask {
+			continue // the event for the end of the task follows, and has the same result
+		}
+		exceedsRate := l.logged >= MaxTaskLines && !debug
+		if exceedsRate || len(l.lines) == cap(l.lines) {
+			l.omitted.Add(1)
+			continue
+		}
+		l.logged++
+		l.lines <- event.line() // does not block, because there is only one sender
 	}
 }
 
+// line returns the log line for an event.
 func (e *taskEvent) line() *slog.Record {
 	r := slog.NewRecord(time.Now(), slog.LevelDebug, "attempt "+e.result, 0)
 	switch {
@@ -95,12 +104,16 @@ func (e *taskEvent) line() *slog.Record {
 	return &r
 }
 
-// fields yields the names that describe an event in logs and spans. It omits empty ones.
+// fields yields the names and values that describe an event in logs and spans. It omits empty
+// values.
 func (e *taskEvent) fields(yield func(name, value string) bool) {
-	t := e.task
-	for _, f := range [...][2]string{{"task", t.ID}, {"namespace", t.Namespace}, {"queue", queueOf(t)}, {"job", t.Job},
-		{"handler", handlerOf(t)}, {"worker", e.worker}, {"cause", e.cause}} {
-		if f[1] != "" && !yield(f[0], f[1]) {
+	task := e.task
+	all := [...]struct{ name, value string }{
+		{"task", task.ID}, {"namespace", task.Namespace}, {"queue", queueOf(task)}, {"job", task.Job},
+		{"handler", handlerOf(task)}, {"worker", e.worker}, {"cause", e.cause},
+	}
+	for _, field := range all {
+		if field.value != "" && !yield(field.name, field.value) {
 			return
 		}
 	}

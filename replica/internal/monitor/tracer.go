@@ -21,7 +21,7 @@ const (
 	// are dropped.
 	MaxQueuedSpans = 16_384
 	flushTimeout   = 2 * time.Second // for the last spans of a node that stops
-	complainEvery  = time.Minute
+	warnEvery      = time.Minute     // between two warnings about failed exports
 	tracesPath     = "/v1/traces"
 )
 
@@ -33,7 +33,7 @@ type TraceConfig struct {
 	// Sample is the share of the tasks without a trace that begin one, from 0 to 1.
 	Sample float64
 
-	env inherited // set by AdoptEnvironment
+	env envSettings // set by AdoptEnvironment
 }
 
 // Validate completes the endpoint, and returns an error if a setting is invalid.
@@ -55,10 +55,11 @@ func (c *TraceConfig) Validate() error {
 	return nil
 }
 
-// parseEndpoint returns an error without the text, which can contain a key.
+// parseEndpoint checks the URL of a collector. Its errors do not quote the URL, which can contain
+// an API key.
 func parseEndpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, errors.New("the endpoint for traces must be a URL such as http://localhost:4318")
 	}
 	if u.User != nil {
@@ -73,37 +74,50 @@ type Tracer struct {
 	spans         trace.Tracer
 	sampler       sdktrace.Sampler // for tasks without a trace
 	ignoreParents bool             // sampler also decides on the other tasks
-	queue         int              // spans that can wait for the collector
+	queueSize     int              // spans that can wait for the collector
 	logTime       func() int64
 	abort         context.CancelFunc // ends all exports
 }
 
-// NewTracer returns the tracer of a node, or nil if c has no endpoint. Close it after use.
-func NewTracer(c TraceConfig, node, version string, logTime func() int64, log *slog.Logger) (*Tracer, error) {
-	if c.Endpoint == "" {
+// NewTracer returns the tracer of a node, or nil if cfg has no endpoint. Close it after use.
+func NewTracer(cfg TraceConfig, node, version string, logTime func() int64, log *slog.Logger) (*Tracer, error) {
+	if cfg.Endpoint == "" {
 		return nil, nil
 	}
-	service, err := resource.New(context.Background(), resource.WithAttributes(attribute.String("service.name", "farm"),
-		attribute.String("service.instance.id", node), attribute.String("service.version", version)), resource.WithFromEnv())
+	identity := resource.WithAttributes(attribute.String("service.name", "farm"),
+		attribute.String("service.instance.id", node), attribute.String("service.version", version))
+	service, err := resource.New(context.Background(), identity, resource.WithFromEnv())
 	if err != nil { // the variable may be meant for other programs, so it must not stop a node
 		log.Warn("traces lack a part of OTEL_RESOURCE_ATTRIBUTES", "because", err)
 	}
-	if strings.Contains(c.Endpoint, "?") { // the log must not show the query, which often has a key
+	if strings.Contains(cfg.Endpoint, "?") { // the log must not show the query, which often has a key
 		log.Warn("this node sends traces without the query of their endpoint: put keys into OTEL_EXPORTER_OTLP_HEADERS")
 	}
-	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(c.Endpoint)}
-	if !c.encrypted() { // the SDK refuses http:// if the environment has a certificate
+	options := []otlptracehttp.Option{otlptracehttp.WithEndpointURL(cfg.Endpoint)}
+	if !cfg.encrypted() { // the SDK refuses http:// if the environment has a certificate
 		options = append(options, otlptracehttp.WithTLSClientConfig(nil))
 	}
 	exporter, err := otlptracehttp.New(context.Background(), options...)
 	if err != nil {
 		return nil, fmt.Errorf("traces: %w", err)
 	}
-	queue, batching := environment{log}.batching()
+	queueSize, batching := environment{log}.batching()
 	running, abort := context.WithCancel(context.Background())
-	p := sdktrace.NewTracerProvider(sdktrace.WithResource(service), sdktrace.WithIDGenerator(givenIDs{}), sdktrace.WithSampler(sdktrace.AlwaysSample()),
-		sdktrace.WithBatcher(&loggingExporter{SpanExporter: exporter, running: running, log: log, conceal: newConcealer(c.Endpoint)}, batching...))
-	return &Tracer{p, p.Tracer("farm"), sdktrace.TraceIDRatioBased(c.Sample), c.env.ignoreParents, queue, logTime, abort}, nil
+	logged := &loggingExporter{SpanExporter: exporter, running: running, log: log, redact: newRedactor(cfg.Endpoint)}
+	provider := sdktrace.NewTracerProvider(
+		sdktrace.WithResource(service),
+		sdktrace.WithIDGenerator(givenIDs{}),
+		sdktrace.WithSampler(sdktrace.AlwaysSample()), // the Tracer starts only spans that it has sampled
+		sdktrace.WithBatcher(logged, batching...))
+	return &Tracer{
+		provider:      provider,
+		spans:         provider.Tracer("farm"),
+		sampler:       sdktrace.TraceIDRatioBased(cfg.Sample),
+		ignoreParents: cfg.env.ignoreParents,
+		queueSize:     queueSize,
+		logTime:       logTime,
+		abort:         abort,
+	}, nil
 }
 
 // Close exports the last spans, if the collector takes them soon.
@@ -112,36 +126,39 @@ func (t *Tracer) Close() {
 		return
 	}
 	defer t.abort()
-	defer time.AfterFunc(flushTimeout, t.abort).Stop()
+	timeout := time.AfterFunc(flushTimeout, t.abort)
+	defer timeout.Stop()
 	_ = t.provider.Shutdown(context.Background()) // loggingExporter logs the errors
 }
 
 // loggingExporter writes errors to the log of the node. The SDK would print them in another format.
 type loggingExporter struct {
 	sdktrace.SpanExporter
-	running    context.Context
-	log        *slog.Logger
-	conceal    func(error) string
-	complained time.Time
+	running  context.Context // ends when Tracer.abort is called
+	log      *slog.Logger
+	redact   func(error) string // returns the text of an error without secrets
+	warnedAt time.Time
 }
 
 func (e *loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(e.running, cancel)() // ends the export when Tracer.abort is called
-	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil && time.Since(e.complained) > complainEvery {
-		e.complained = time.Now()
-		e.log.Warn("cannot export traces, so some are lost", "error", e.conceal(err))
+	stop := context.AfterFunc(e.running, cancel)
+	defer stop()
+	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil && time.Since(e.warnedAt) > warnEvery {
+		e.warnedAt = time.Now()
+		e.log.Warn("cannot export traces, so some are lost", "error", e.redact(err))
 	}
 	return nil
 }
 
-// givenIDs makes the SDK use the IDs that the context has under the key givenIDs{}.
+// givenIDs makes the SDK use the IDs that the context has under the key givenIDs{}. The IDs of
+// spans are hashes, which spanOf computes.
 type givenIDs struct{}
 
 func (g givenIDs) NewIDs(ctx context.Context) (trace.TraceID, trace.SpanID) {
-	s := ctx.Value(g).(trace.SpanContext)
-	return s.TraceID(), s.SpanID()
+	span := ctx.Value(g).(trace.SpanContext)
+	return span.TraceID(), span.SpanID()
 }
 
 func (g givenIDs) NewSpanID(ctx context.Context, _ trace.TraceID) trace.SpanID {

@@ -97,7 +97,7 @@ func TestWrongNodeGetsNoCall(t *testing.T) {
 				}
 
 				pointTo("127.0.0.11")
-				time.Sleep(2 * wrongPause)
+				time.Sleep(2 * wrongNodePause)
 				for range 3 {
 					if err := join(t, p); err != nil {
 						t.Fatalf("a call with the right name: %v", err)

@@ -39,8 +39,8 @@ func Member(s logtypes.Server) Peer {
 }
 
 // Leader returns the leader that a node knows. Its address is empty if the leader is unknown.
-func Leader(n *store.Store) Peer {
-	id, address, _ := n.Log.Leader()
+func Leader(node *store.Store) Peer {
+	id, address, _ := node.Log.Leader()
 	return Member(logtypes.Server{ID: id, Address: address})
 }
 
@@ -51,8 +51,9 @@ type Pool struct {
 	handshake credential.HandshakeFunc
 
 	mu sync.Mutex
-	// conns is nil after Close. The keys without an ID belong to idle channels of probes.
-	conns map[Peer]*credential.Channel
+	// channels is nil after Close. A key without an ID belongs to an idle channel of Probe, which
+	// asks whichever node is at an address.
+	channels map[Peer]*credential.Channel
 }
 
 // errClosed lets the callers of a stopping node try another node.
@@ -64,35 +65,36 @@ var errNoPeer = status.Error(codes.Unavailable, "there is no leader")
 // Timeout limits the wait for the answer of another node.
 const Timeout = time.Second
 
-// hashTimeout replaces Timeout in a question for the hash of the state, because the node must first
+// hashTimeout replaces Timeout in a request for the hash of the state, because the node must first
 // write that state.
 const hashTimeout = 3 * Timeout
 
 // NewPool returns a pool without connections.
 func NewPool(cluster func() string, handshake credential.HandshakeFunc) *Pool {
-	return &Pool{cluster: cluster, handshake: handshake, conns: map[Peer]*credential.Channel{}}
+	return &Pool{cluster: cluster, handshake: handshake, channels: map[Peer]*credential.Channel{}}
 }
 
 // Conn returns the channel to a peer.
 func (p *Pool) Conn(to Peer) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conns == nil {
+	if p.channels == nil {
 		return nil, errClosed
 	}
 	if to.ID == "" {
 		return nil, errNoPeer
 	}
-	if c := p.conns[to]; c != nil {
-		return c, nil
+	if channel := p.channels[to]; channel != nil {
+		return channel, nil
 	}
 	check := &identityCheck{want: to, secure: p.handshake}
-	c, err := p.dial(to.Address, check.handshake, grpc.WithPerRPCCredentials(check))
+	channel, err := p.dial(to.Address, check.handshake, grpc.WithPerRPCCredentials(check))
 	if err != nil {
 		return nil, err
 	}
-	check.channel, p.conns[to] = c, c
-	return c, nil
+	check.channel = channel
+	p.channels[to] = channel
+	return channel, nil
 }
 
 // dial returns a new channel with the settings for calls between nodes.
@@ -106,26 +108,26 @@ func (p *Pool) dial(addr string, handshake credential.HandshakeFunc, options ...
 	return credential.Dial(addr, handshake, options...)
 }
 
-// DialPlain opens a TCP connection to a peer, for bytes that this node cannot read. It looks up no
-// name, but uses the IP address at which the peer has just answered.
+// DialPlain opens a TCP connection to a peer, over which this node can relay the encrypted bytes of
+// a worker. It looks up no name, but uses the IP address at which the peer has just answered.
 func (p *Pool) DialPlain(ctx context.Context, to Peer) (net.Conn, error) {
-	c, err := p.Conn(to)
+	channel, err := p.Conn(to)
 	if err != nil {
 		return nil, err
 	}
-	var answered peer.Peer
-	if _, err := api.NewPeersClient(c).Info(ctx, &api.InfoRequest{}, grpc.Peer(&answered)); err != nil {
+	var remote peer.Peer
+	if _, err := api.NewPeersClient(channel).Info(ctx, &api.InfoRequest{}, grpc.Peer(&remote)); err != nil {
 		return nil, err
 	}
-	return hosts.Dial(ctx, answered.Addr.String())
+	return hosts.Dial(ctx, remote.Addr.String())
 }
 
 // Reconnect makes broken connections try again at once.
 func (p *Pool) Reconnect() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.conns {
-		c.ResetConnectBackoff()
+	for _, channel := range p.channels {
+		channel.ResetConnectBackoff()
 	}
 }
 
@@ -134,10 +136,10 @@ func (p *Pool) Reconnect() {
 func (p *Pool) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, c := range p.conns {
-		c.Close()
+	for _, channel := range p.channels {
+		channel.Close()
 	}
-	p.conns = nil
+	p.channels = nil
 }
 
 // Info asks a node to describe itself.
@@ -146,30 +148,31 @@ func (p *Pool) Info(ctx context.Context, to Peer) (*api.NodeInfo, error) {
 }
 
 // Ask sends a node a request for its description.
-func (p *Pool) Ask(ctx context.Context, to Peer, q *api.InfoRequest) (*api.NodeInfo, error) {
-	c, err := p.Conn(to)
+func (p *Pool) Ask(ctx context.Context, to Peer, req *api.InfoRequest) (*api.NodeInfo, error) {
+	channel, err := p.Conn(to)
 	if err != nil {
 		return nil, err
 	}
-	return ask(ctx, c, to.Address, q)
+	return ask(ctx, channel, to.Address, req)
 }
 
 // ask sends a request for a description on the channel to an address.
-func ask(ctx context.Context, c *credential.Channel, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
+func ask(ctx context.Context, channel *credential.Channel, addr string, req *api.InfoRequest) (*api.NodeInfo, error) {
 	// Wait for the lookup of the name first, because callers take a timeout for a node that is
 	// down.
 	hosts.Await(ctx, addr)
 	limit := Timeout
-	if q.Hash {
+	if req.Hash {
 		limit = hashTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	info, err := api.NewPeersClient(c).Info(ctx, q)
-	return info, c.Explain(err)
+	info, err := api.NewPeersClient(channel).Info(ctx, req)
+	return info, channel.Explain(err)
 }
 
-// Barrier returns nil if a peer leads, and has applied all changes that were committed before.
+// Barrier runs a read barrier on a peer. It returns nil if the peer leads, and has applied all
+// changes that were committed before.
 func (p *Pool) Barrier(ctx context.Context, to Peer) error {
 	_, err := p.Ask(ctx, to, &api.InfoRequest{Barrier: true})
 	return err
@@ -179,28 +182,28 @@ func (p *Pool) Barrier(ctx context.Context, to Peer) error {
 // ID is known. They omit it in requests to join. These contain the ID as a field, and their
 // replies explain a refusal.
 func NameCluster(cluster func() string) []grpc.DialOption {
-	name := func(ctx context.Context, method string) context.Context {
-		if c := cluster(); c != "" && method != api.Peers_Join_FullMethodName {
-			return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, c)
+	withCluster := func(ctx context.Context, method string) context.Context {
+		if id := cluster(); id != "" && method != api.Peers_Join_FullMethodName {
+			return metadata.AppendToOutgoingContext(ctx, api.ClusterKey, id)
 		}
 		return ctx
 	}
 	return []grpc.DialOption{
-		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, q, r any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
-			return call(name(ctx, method), method, q, r, cc, o...)
+		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+			return invoke(withCluster(ctx, method), method, req, reply, cc, options...)
 		}),
-		grpc.WithChainStreamInterceptor(func(ctx context.Context, d *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, o ...grpc.CallOption) (grpc.ClientStream, error) {
-			return open(name(ctx, method), d, cc, method, o...)
+		grpc.WithChainStreamInterceptor(func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+			return open(withCluster(ctx, method), desc, cc, method, options...)
 		}),
 	}
 }
 
 // LeaderApplied returns an index that includes all acknowledged changes, or 0 if no leader confirms
 // one.
-func (p *Pool) LeaderApplied(ctx context.Context, n *store.Store) uint64 {
-	if n.Leads() && n.Log.ReadBarrier(ctx) == nil {
-		return n.FSM.Applied()
+func (p *Pool) LeaderApplied(ctx context.Context, node *store.Store) uint64 {
+	if node.Leads() && node.Log.ReadBarrier(ctx) == nil {
+		return node.FSM.Applied()
 	}
-	info, _ := p.Ask(ctx, Leader(n), &api.InfoRequest{Barrier: true})
+	info, _ := p.Ask(ctx, Leader(node), &api.InfoRequest{Barrier: true})
 	return info.GetApplied()
 }

@@ -25,31 +25,33 @@ func (p *Pool) Probe(ctx context.Context, addresses []string) []Probe {
 }
 
 // ProbeWith sends a request to several nodes at the same time.
-func (p *Pool) ProbeWith(ctx context.Context, addresses []string, q *api.InfoRequest) []Probe {
-	found := make([]Probe, len(addresses))
+func (p *Pool) ProbeWith(ctx context.Context, addresses []string, req *api.InfoRequest) []Probe {
+	probes := make([]Probe, len(addresses))
 	var wg sync.WaitGroup
-	for i, a := range addresses {
+	for i, address := range addresses {
 		wg.Go(func() {
-			info, err := p.probe(ctx, a, q)
-			found[i] = Probe{a, info, err}
+			info, err := p.probe(ctx, address, req)
+			probes[i] = Probe{address, info, err}
 		})
 	}
 	wg.Wait()
-	return found
+	return probes
 }
 
-// probe asks the node at an address. No ID says which node that should be, so the connection stays
-// open only while nothing suggests an outdated lookup. Otherwise all later probes of "farm-1:7401"
-// could go to the node that advertises "farm-2:7401".
-func (p *Pool) probe(ctx context.Context, addr string, q *api.InfoRequest) (*api.NodeInfo, error) {
-	c, err := p.borrow(addr)
+// probe asks the node at an address. A probe expects no ID, so it cannot check that the name has
+// led to the right node. It therefore closes the channel if the answer comes from another farm, or
+// from a node that advertises another address. Otherwise, after one outdated lookup, all later
+// probes of "farm-1:7401" could go to the node that advertises "farm-2:7401".
+func (p *Pool) probe(ctx context.Context, addr string, req *api.InfoRequest) (*api.NodeInfo, error) {
+	channel, err := p.borrow(addr)
 	if err != nil {
 		return nil, err
 	}
-	info, err := ask(ctx, c, addr, q)
-	otherNode := err == nil && info.Api != addr
-	if otherNode || isStranger(err) || !p.giveBack(addr, c) {
-		c.Close()
+	info, err := ask(ctx, channel, addr, req)
+	advertisesOtherAddr := err == nil && info.Api != addr
+	mayBeMisdirected := advertisesOtherAddr || isForeignServer(err)
+	if mayBeMisdirected || !p.giveBack(addr, channel) {
+		channel.Close()
 	}
 	return info, err
 }
@@ -58,34 +60,35 @@ func (p *Pool) probe(ctx context.Context, addr string, q *api.InfoRequest) (*api
 func (p *Pool) borrow(addr string) (*credential.Channel, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conns == nil {
+	if p.channels == nil {
 		return nil, errClosed
 	}
 	key := Peer{Address: addr}
-	if c := p.conns[key]; c != nil {
-		delete(p.conns, key)
-		return c, nil
+	if channel := p.channels[key]; channel != nil {
+		delete(p.channels, key)
+		return channel, nil
 	}
 	return p.dial(addr, p.handshake)
 }
 
 // giveBack keeps a channel for the next probe, and reports whether the pool had a place for it.
-func (p *Pool) giveBack(addr string, c *credential.Channel) bool {
+func (p *Pool) giveBack(addr string, channel *credential.Channel) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	key := Peer{Address: addr}
-	if p.conns == nil || p.conns[key] != nil {
+	if p.channels == nil || p.channels[key] != nil {
 		return false
 	}
-	p.conns[key] = c
+	p.channels[key] = channel
 	return true
 }
 
 // Locate returns the node that has answered a probe, for further calls. The probed address can be
 // a load balancer, which gives each new connection to another node. So Locate prefers the address
 // that the node advertises, if the node answers there.
-func (p *Pool) Locate(ctx context.Context, found Probe) Peer {
-	probed, advertised := Peer{found.Info.GetId(), found.Address}, Peer{found.Info.GetId(), found.Info.GetApi()}
+func (p *Pool) Locate(ctx context.Context, probe Probe) Peer {
+	probed := Peer{ID: probe.Info.GetId(), Address: probe.Address}
+	advertised := Peer{ID: probe.Info.GetId(), Address: probe.Info.GetApi()}
 	if advertised == probed {
 		return probed
 	}

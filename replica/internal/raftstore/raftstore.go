@@ -1,5 +1,6 @@
 // Package raftstore is the store of a real node, whose log is replicated by raft and whose state is
-// in a file. Only the parts that a node in memory lacks may import it.
+// in a file. Tests can also run a node in memory (package memnode), which must not link raft. So
+// only the parts that such a node lacks may import this package.
 package raftstore
 
 import (
@@ -8,7 +9,8 @@ import (
 	"farm/replica/internal/store"
 )
 
-// Store is a store.Store with all methods of its log and its state.
+// Store is a store.Store that also has its log and its state with their concrete types, which offer
+// more than the interfaces of package store.
 type Store struct {
 	store.Store
 
@@ -18,25 +20,35 @@ type Store struct {
 	RaftAddr string
 }
 
-// OpenState opens the state.
-func (n *Store) OpenState(o fsm.MachineOptions) (err error) {
-	if n.FSM, err = fsm.Open(o); err == nil {
-		n.Store.FSM = store.State{Machine: n.FSM}
+// OpenState opens the state machine with its file.
+func (s *Store) OpenState(options fsm.MachineOptions) (err error) {
+	s.FSM, err = fsm.Open(options)
+	if err != nil {
+		return err
 	}
-	return err
+	s.Store.FSM = store.State{Machine: s.FSM}
+	return nil
 }
 
-// OpenRaft opens the log and connects it to the state. c has the settings of the node, and OpenRaft
-// adds those that follow from the store.
-func (n *Store) OpenRaft(c consensus.Config) (err error) {
-	c.ID, c.Instance, c.API = n.ID, n.Instance, n.APIAddr
-	c.FSM, c.Snapshots, c.Now = n.FSM, n.FSM.Snapshots(), n.Clock.LogTime
-	c.MaxEntryBytes, c.NewEntry, c.Results = store.MaxEntry, fsm.NewEntry, entryResults
-	if n.Raft, err = consensus.Start(c); err == nil {
-		n.Log = n.Raft
-		n.RaftAddr, _, _ = consensus.SplitAddress(n.Raft.Address())
+// OpenRaft opens the log and connects it to the state. cfg has the settings of the node, and
+// OpenRaft adds those that follow from the store.
+func (s *Store) OpenRaft(cfg consensus.Config) (err error) {
+	cfg.ID = s.ID
+	cfg.Instance = s.Instance
+	cfg.API = s.APIAddr
+	cfg.FSM = s.FSM
+	cfg.Snapshots = s.FSM.Snapshots()
+	cfg.Now = s.Clock.LogTime
+	cfg.MaxEntryBytes = store.MaxEntry
+	cfg.NewEntry = fsm.NewEntry
+	cfg.Results = entryResults
+	s.Raft, err = consensus.Start(cfg)
+	if err != nil {
+		return err
 	}
-	return err
+	s.Log = s.Raft
+	s.RaftAddr, _, _ = consensus.SplitAddress(s.Raft.Address())
+	return nil
 }
 
 // entryResults returns the results of the single commands in a log entry. Package consensus
@@ -46,9 +58,9 @@ func entryResults(response any) []consensus.Result {
 	if r == nil {
 		return nil
 	}
-	out := make([]consensus.Result, len(r.Results))
+	results := make([]consensus.Result, len(r.Results))
 	for i := range r.Results {
-		out[i] = &r.Results[i]
+		results[i] = &r.Results[i]
 	}
-	return out
+	return results
 }

@@ -16,7 +16,7 @@ func (a *allowance) fill(o owners, bytes int) (reads int) {
 		if !a.admits(next) {
 			return reads
 		}
-		a.replace(next, use{}, use{reads: 1, bytes: bytes})
+		a.replace(next, usage{}, usage{reads: 1, bytes: bytes})
 	}
 }
 
@@ -49,11 +49,11 @@ func TestBusyOwnersLeaveReadsToOthers(t *testing.T) {
 
 func TestEndedReadsLeaveNoOwners(t *testing.T) {
 	a, o := newAllowance(), owners{"t", "acct-*", "acct-7"}
-	admitted, sent := use{reads: 1, bytes: 5}, use{reads: 1, bytes: 50}
-	a.replace(o, use{}, admitted)
+	admitted, sent := usage{reads: 1, bytes: 5}, usage{reads: 1, bytes: 50}
+	a.replace(o, usage{}, admitted)
 	a.replace(o, admitted, sent)
-	a.replace(o, sent, use{})
-	if a.total != (use{}) || len(a.byToken)+len(a.byDeployment)+len(a.byObject) > 0 {
+	a.replace(o, sent, usage{})
+	if a.total != (usage{}) || len(a.byToken)+len(a.byDeployment)+len(a.byObject) > 0 {
 		t.Errorf("%+v is left", a)
 	}
 }

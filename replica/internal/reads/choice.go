@@ -10,73 +10,81 @@ import (
 	"farm/scheduler/record"
 )
 
-// calmTime is the time without a change after which it pays to decode an object on further workers.
-const calmTime = 10 * time.Second
+// stableTime is the time without a change after which it pays to decode an object on further
+// workers.
+const stableTime = 10 * time.Second
 
-// choose returns the worker for a read, or nil.
+// chooseWorker returns the worker for a read, or nil if no worker is suitable.
 //
 // The home of an object is the worker on which it lives, whose process has the decoded fields. If
-// that worker cannot run the read, a hash of the object's name chooses the home. A large object is
-// read only there, so that no second worker loads it. A tiny object prefers the leader's own
-// worker, which saves two messages. An object between these sizes prefers its home, and stays there
-// while it changes, because another worker would decode each version. Other reads leave a home that
-// is much busier than another worker.
-func (t *Table) choose(s *scheduler.State, n *record.Namespace, r *read) *Worker {
-	isTiny, isLarge := n.Bytes <= kinds.TinyObjectBytes, n.Bytes > kinds.SmallObjectBytes
-	if own := t.suited(s, s.Worker(t.store.ID), r); own != nil && isTiny && own.hasFreeSlot() {
-		return own
+// that worker cannot run the read, a hash of the object's name chooses a substitute. A read goes to
+// the home, with two exceptions:
+//
+//   - A tiny object prefers the leader's own worker, which saves two messages.
+//   - If the home is busy, a much less busy worker takes the read. That does not apply to a large
+//     object, which no second worker should load. Nor does it apply to an object of medium size
+//     that has changed recently, because the other worker would decode each version.
+func (t *Table) chooseWorker(state *scheduler.State, ns *record.Namespace, r *read) *Worker {
+	isTiny := ns.Bytes <= kinds.TinyObjectBytes
+	isLarge := ns.Bytes > kinds.SmallObjectBytes
+	local := t.ifSuitable(state, state.Worker(t.store.ID), r) // a node's worker has the node's ID
+	if local != nil && isTiny && local.hasFreeSlot() {
+		return local
 	}
-	home := t.suited(s, s.Worker(n.Worker), r)
+	home := t.ifSuitable(state, state.Worker(ns.Worker), r)
 	if home == nil {
-		home = t.firstSuited(s, uint64(crc32.ChecksumIEEE([]byte(n.Name))), r)
+		home = t.firstSuitable(state, uint64(crc32.ChecksumIEEE([]byte(ns.Name))), r)
 	}
 	if home == nil || isLarge || home.hasFreeSlot() {
 		return home
 	}
-	isChanging := time.Duration(t.store.Clock.LogTime()-n.Changed) < calmTime
+	isChanging := time.Duration(t.store.Clock.LogTime()-ns.Changed) < stableTime
 	if !isTiny && isChanging {
 		return home
 	}
 	// Prefer the other worker if it has less than half as many reads for each slot. lastNumber only
 	// varies the start of the search.
-	if other := t.firstSuited(s, t.lastNumber, r); 2*len(other.reads)*home.slots < len(home.reads)*other.slots {
+	other := t.firstSuitable(state, t.lastNumber, r) // not nil, because the home is suitable
+	if 2*len(other.reads)*home.slots < len(home.reads)*other.slots {
 		return other
 	}
 	return home
 }
 
-// hasFreeSlot reports whether the worker can start a read of any object. It gives one object half
-// of its slots.
+// hasFreeSlot reports whether the worker can start a read of any object at once. A worker gives one
+// object at most half of its slots, so that is certain only while it uses less than half.
 func (w *Worker) hasFreeSlot() bool { return 2*len(w.reads) < w.slots }
 
-// firstSuited returns the first worker that may run a read, or nil. The search starts at the given
-// position and wraps around.
-func (t *Table) firstSuited(s *scheduler.State, from uint64, r *read) *Worker {
-	all := s.Workers()
-	for i := range uint64(len(all)) {
-		if w := t.suited(s, all[(from+i)%uint64(len(all))], r); w != nil {
-			return w
+// firstSuitable returns the first worker that may run a read, or nil. The search starts at the
+// given position and wraps around.
+func (t *Table) firstSuitable(state *scheduler.State, from uint64, r *read) *Worker {
+	workers := state.Workers()
+	for i := range uint64(len(workers)) {
+		stored := workers[(from+i)%uint64(len(workers))]
+		if worker := t.ifSuitable(state, stored, r); worker != nil {
+			return worker
 		}
 	}
 	return nil
 }
 
-// suited returns the stream of a worker that may run a read, or nil. The record can be nil.
-func (t *Table) suited(s *scheduler.State, entry *record.Worker, r *read) *Worker {
-	w := t.connected(entry)
-	if w == nil || slices.Contains(r.avoided, w) || !s.TakesRead(entry, r.version.Deployment, r.Namespace) {
+// ifSuitable returns the stream of a worker if that worker may run a read, and nil otherwise.
+// stored is the worker's record in the state, and can be nil.
+func (t *Table) ifSuitable(state *scheduler.State, stored *record.Worker, r *read) *Worker {
+	worker := t.streamOf(stored)
+	if worker == nil || slices.Contains(r.avoided, worker) || !state.TakesRead(stored, r.version.Deployment, r.Namespace) {
 		return nil
 	}
-	return w
+	return worker
 }
 
-// connected returns the stream of a worker that still answers, or nil. The record can be nil.
-func (t *Table) connected(entry *record.Worker) *Worker {
-	if entry == nil || entry.Silent() { // a silent worker has lost its lease
+// streamOf returns the stream of a worker that still answers, or nil. stored can be nil.
+func (t *Table) streamOf(stored *record.Worker) *Worker {
+	if stored == nil || stored.Silent() { // a silent worker has lost its lease
 		return nil
 	}
-	if w := t.workers[entry.ID]; w != nil && w.incarnation == entry.Incarnation {
-		return w
+	if worker := t.workers[stored.ID]; worker != nil && worker.incarnation == stored.Incarnation {
+		return worker
 	}
 	return nil
 }

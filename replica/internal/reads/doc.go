@@ -10,12 +10,12 @@
 // The table starts a read again if its worker is lost or returns it, and if the deployment gets a
 // new version before the answer arrives. The package stores nothing, and proposes no command.
 //
-// Reads cannot stop each other: the limits have a reserve for less busy objects, and a read stops
-// counting when its caller leaves. Its worker then decides how long it runs on. Reads without an
-// answer appear in the farm's status; see [Table.Problems].
+// One busy object cannot block the reads of others: the limits have a reserve for less busy
+// objects, and a read stops counting when its caller leaves. Its worker then decides how long the
+// method runs on. Reads without an answer appear in the farm's status; see [Table.Problems].
 //
 // [Receivers] tells other parts of the node what the descriptions of the deployments say about
 // their structs.
 //
-// The lock of the state comes before the lock of the table.
+// Code that needs both locks takes that of the state before that of the table.
 package reads

@@ -25,8 +25,8 @@ import (
 const (
 	// problemTime is the time for which the table remembers a read without an answer.
 	problemTime = time.Minute
-	// leastTimeouts is the number of timeouts from which they are a problem.
-	leastTimeouts = 3
+	// minTimeouts is the number of timeouts from which they are a problem.
+	minTimeouts = 3
 	// answersPerTimeout is the number of answers that outweigh one timeout of the same method.
 	answersPerTimeout = 100
 	// longWait is the wait after which a caller that leaves counts as a timeout.
@@ -40,10 +40,11 @@ type method struct{ pattern, name string }
 
 // missSeries is a series of reads without an answer.
 type missSeries struct {
-	last         *api.ReadObject // without its arguments
-	since, until time.Time
-	reads        int
-	answers      int // since the first of these reads
+	last    *api.ReadObject // the newest of these reads, without its arguments
+	since   time.Time       // time of the first one
+	until   time.Time       // when the series ends, unless a further read gets no answer
+	misses  int             // number of these reads
+	answers int             // since the first of these reads
 }
 
 // missesByMethod has the present series of each method.
@@ -53,36 +54,37 @@ type missesByMethod map[method]*missSeries
 // that read.
 func (m missesByMethod) add(r *read, now time.Time) {
 	key := method{r.version.Pattern, r.Method}
-	x := m[key]
-	if x == nil || now.After(x.until) {
-		x = &missSeries{since: now}
-		m[key] = x
+	series := m[key]
+	if series == nil || now.After(series.until) {
+		series = &missSeries{since: now}
+		m[key] = series
 	}
-	x.last = &api.ReadObject{Namespace: r.Namespace, Method: r.Method}
-	x.until = now.Add(problemTime + r.timeout)
-	x.reads++
+	series.last = &api.ReadObject{Namespace: r.Namespace, Method: r.Method}
+	series.until = now.Add(problemTime + r.timeout)
+	series.misses++
 }
 
-// addAnswer ends a series that the answers of its method outweigh.
+// addAnswer records an answered read. It ends the method's series when the answers outweigh the
+// misses.
 func (m missesByMethod) addAnswer(r *read) {
 	key := method{r.version.Pattern, r.Method}
-	if x := m[key]; x != nil {
-		x.answers++
-		if x.answers >= x.reads*answersPerTimeout {
+	if series := m[key]; series != nil {
+		series.answers++
+		if series.answers >= series.misses*answersPerTimeout {
 			delete(m, key)
 		}
 	}
 }
 
-// current removes the series that are over, or whose deployment has gone. It returns the methods of
-// the others that a token sees, in order. limited is nil for a token without patterns.
-func (m missesByMethod) current(s *scheduler.State, limited *record.Token, now time.Time) []method {
-	maps.DeleteFunc(m, func(key method, x *missSeries) bool {
-		d := s.DeploymentOf(x.last.Namespace)
-		return now.After(x.until) || d == nil || d.Pattern != key.pattern
+// pruneAndList removes the series that are over, or whose deployment has gone. It returns the
+// methods of the others that a token sees, in order. The token is nil if it may see all namespaces.
+func (m missesByMethod) pruneAndList(state *scheduler.State, token *record.Token, now time.Time) []method {
+	maps.DeleteFunc(m, func(key method, series *missSeries) bool {
+		deployment := state.DeploymentOf(series.last.Namespace)
+		return now.After(series.until) || deployment == nil || deployment.Pattern != key.pattern
 	})
 	isHidden := func(key method) bool {
-		return limited != nil && limited.CoversNamespace(m[key].last.Namespace).Code != record.OK
+		return token != nil && token.CoversNamespace(m[key].last.Namespace).Code != record.OK
 	}
 	keys := slices.SortedFunc(maps.Keys(m), func(a, b method) int {
 		return cmp.Or(cmp.Compare(a.pattern, b.pattern), cmp.Compare(a.name, b.name))
@@ -97,25 +99,27 @@ func (r *read) hasWaitedLong(now time.Time) bool {
 	return waited >= min(longWait, r.timeout/2)
 }
 
-// Problems returns the methods whose reads get no answer, as far as a token sees them. limited is
-// nil for a token without patterns. The caller holds the lock of the state.
-func (t *Table) Problems(s *scheduler.State, limited *record.Token, now time.Time) (list []problem.FailingReads) {
+// Problems returns the methods whose reads get no answer, as far as a token sees them. The token is
+// nil if it may see all namespaces. The caller holds the lock of the state.
+func (t *Table) Problems(state *scheduler.State, token *record.Token, now time.Time) (problems []problem.FailingReads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, key := range t.unplaced.current(s, limited, now) {
-		x := t.unplaced[key]
+	for _, key := range t.unassigned.pruneAndList(state, token, now) {
+		series := t.unassigned[key]
 		// A made-up read shows whether a suitable worker has connected since.
-		next := &read{Request: Request{ReadObject: x.last}, version: &version{Deployment: s.DeploymentOf(x.last.Namespace)}}
-		if t.firstSuited(s, 0, next) != nil {
-			delete(t.unplaced, key)
-		} else if now.Sub(x.since) >= workerGracePeriod {
-			list = append(list, problem.FailingReads{Deployment: key.pattern, Method: key.name, NoWorker: true})
+		deployment := state.DeploymentOf(series.last.Namespace)
+		probe := &read{Request: Request{ReadObject: series.last}, version: &version{Deployment: deployment}}
+		if t.firstSuitable(state, 0, probe) != nil {
+			delete(t.unassigned, key)
+		} else if now.Sub(series.since) >= workerGracePeriod {
+			problems = append(problems, problem.FailingReads{Deployment: key.pattern, Method: key.name, NoWorker: true})
 		}
 	}
-	for _, key := range t.late.current(s, limited, now) {
-		if x := t.late[key]; x.reads >= leastTimeouts {
-			list = append(list, problem.FailingReads{Deployment: key.pattern, Method: key.name, Timeouts: x.reads, Last: x.last.Namespace})
+	for _, key := range t.late.pruneAndList(state, token, now) {
+		if series := t.late[key]; series.misses >= minTimeouts {
+			problems = append(problems, problem.FailingReads{Deployment: key.pattern, Method: key.name,
+				Timeouts: series.misses, Last: series.last.Namespace})
 		}
 	}
-	return list
+	return problems
 }

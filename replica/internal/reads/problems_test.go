@@ -21,7 +21,7 @@ func TestSeriesOfTimeouts(t *testing.T) {
 	}{{0, 1}, {r.timeout, 2}, {r.timeout + 2*problemTime, 1}, {0, 2}} {
 		now = now.Add(c.pause)
 		m.add(r, now)
-		if got := m[key].reads; got != c.want {
+		if got := m[key].misses; got != c.want {
 			t.Fatalf("after %v the series has %d reads, want %d", c.pause, got, c.want)
 		}
 	}

@@ -18,27 +18,29 @@ import (
 	"farm/scheduler/record"
 )
 
-// encodeWork checks a request, and returns its api.Work.
-func encodeWork(q *api.ReadObject) ([]byte, *api.Error) {
-	if err := names.Name.Check("namespace", q.GetNamespace()); err != nil {
+// encodeWork checks a request, and returns its encoded api.Work.
+func encodeWork(req *api.ReadObject) ([]byte, *api.Error) {
+	if err := names.Name.Check("namespace", req.GetNamespace()); err != nil {
 		return nil, errs.API(api.Code_INVALID, "%v", err)
 	}
-	// Exact means that the arguments are in farm's own encoding.
-	w := &api.Work{Call: q.Method, IsMessage: q.Exact, Encoded: q.Encoded}
-	hasInput := len(q.Input) > 0
-	switch size := proto.Size(&api.ReadObject{Input: q.Input, Encoded: q.Encoded}); {
+	// The arguments are either JSON in Input or, with Exact, in Encoded. That field has farm's own
+	// encoding, in which messages have their arguments too.
+	work := &api.Work{Call: req.Method, IsMessage: req.Exact, Encoded: req.Encoded}
+	hasInput := len(req.Input) > 0
+	size := proto.Size(&api.ReadObject{Input: req.Input, Encoded: req.Encoded})
+	switch {
 	case size > kinds.MaxReadArguments:
 		return nil, errs.API(api.Code_LIMIT, "the arguments have %d bytes, the limit for a read is %d", size, kinds.MaxReadArguments)
-	case q.Timeout < 0:
+	case req.Timeout < 0:
 		return nil, errs.API(api.Code_INVALID, "the timeout of a read cannot be negative")
-	case q.Exact && hasInput, !q.Exact && len(q.Encoded) > 0:
+	case req.Exact && hasInput, !req.Exact && len(req.Encoded) > 0:
 		return nil, errs.API(api.Code_INVALID, "a read has either an input or exact arguments")
-	case hasInput && !plainjson.Valid(q.Input):
+	case hasInput && !plainjson.Valid(req.Input):
 		return nil, errs.API(api.Code_INVALID, "the input must be one JSON value, or an array for several parameters; a text needs quotation marks")
 	case hasInput:
-		w.Inputs = [][]byte{q.Input}
+		work.Inputs = [][]byte{req.Input}
 	}
-	b, err := proto.Marshal(w)
+	b, err := proto.Marshal(work)
 	if err != nil {
 		return nil, errs.API(api.Code_INVALID, "%v", err)
 	}
@@ -48,70 +50,80 @@ func encodeWork(q *api.ReadObject) ([]byte, *api.Error) {
 // version is the present version of a deployment, with the parts that all its reads share.
 type version struct {
 	*record.Deployment
-	marked    map[string]bool // the methods that permit reads
-	attached  *api.Attachments
-	resources *api.Resources
-	grants    []string
+	permitsRead map[string]bool // by method: whether its source marks it for reads
+	attached    *api.Attachments
+	resources   *api.Resources
+	grants      []string
 }
 
-func newVersion(s *scheduler.State, d *record.Deployment) (*version, error) {
-	description, err := descriptionOf(s, d)
+func newVersion(state *scheduler.State, deployment *record.Deployment) (*version, error) {
+	description, err := descriptionOf(state, deployment)
 	if err != nil {
 		return nil, err
 	}
-	v := &version{Deployment: d, marked: map[string]bool{}, attached: apiconv.Attachments(d.Attached), grants: kinds.GrantsIn(d.Needs)}
-	v.resources, _ = apiconv.Required(d.Requires)
+	deployed := &version{Deployment: deployment, permitsRead: map[string]bool{},
+		attached: apiconv.Attachments(deployment.Attached), grants: kinds.GrantsIn(deployment.Needs)}
+	deployed.resources, _ = apiconv.Required(deployment.Requires)
 	for _, signature := range deploycheck.Signatures(description) {
-		v.marked[signature.Method] = signature.Read
+		deployed.permitsRead[signature.Method] = signature.Read
 	}
-	return v, nil
+	return deployed, nil
 }
 
 // versionFor returns the version that runs a read, or the reason why there is none.
-func (t *Table) versionFor(s *scheduler.State, q *api.ReadObject) (*version, *api.Error) {
-	d := s.DeploymentOf(q.Namespace)
-	if d == nil {
-		return nil, noMethod(`namespace %s has no deployment: use "farm deploy"`, q.Namespace)
+func (t *Table) versionFor(state *scheduler.State, req *api.ReadObject) (*version, *api.Error) {
+	deployment := state.DeploymentOf(req.Namespace)
+	if deployment == nil {
+		return nil, noMethod(`namespace %s has no deployment: use "farm deploy"`, req.Namespace)
 	}
-	if _, found := slices.BinarySearch(d.Methods, q.Method); !found {
+	if _, found := slices.BinarySearch(deployment.Methods, req.Method); !found {
 		const text = `version %d of the deployment %s has no method %.200s: "farm deployment show" lists the methods`
-		return nil, noMethod(text, d.Version, d.Pattern, q.Method)
+		return nil, noMethod(text, deployment.Version, deployment.Pattern, req.Method)
 	}
-	v := t.versions[d.Pattern]
-	if v == nil || v.Deployment != d {
-		maps.DeleteFunc(t.versions, func(_ string, old *version) bool { return !slices.Contains(s.Deployments(), old.Deployment) })
+	deployed := t.versions[deployment.Pattern]
+	if deployed == nil || deployed.Deployment != deployment {
+		// A new version has appeared, so drop the versions that the state no longer has.
+		maps.DeleteFunc(t.versions, func(_ string, old *version) bool {
+			return !slices.Contains(state.Deployments(), old.Deployment)
+		})
 		var err error
-		if v, err = newVersion(s, d); err != nil {
-			return nil, errs.API(api.Code_INVALID, "deployment %s: %v", d.Pattern, err)
+		if deployed, err = newVersion(state, deployment); err != nil {
+			return nil, errs.API(api.Code_INVALID, "deployment %s: %v", deployment.Pattern, err)
 		}
-		t.versions[d.Pattern] = v
+		t.versions[deployment.Pattern] = deployed
 	}
-	if !v.marked[q.Method] {
+	if !deployed.permitsRead[req.Method] {
 		const text = "%s is not marked for reads in version %d of the deployment %s: make an ordinary call, or write the line %s above the method and deploy again"
-		return nil, errs.API(api.Code_CONFLICT, text, q.Method, d.Version, d.Pattern, schema.ReadMark)
+		return nil, errs.API(api.Code_CONFLICT, text, req.Method, deployment.Version, deployment.Pattern, schema.ReadMark)
 	}
-	return v, nil
+	return deployed, nil
 }
 
 // noMethod returns a refusal that a program can tell from a missing object.
 func noMethod(format string, args ...any) *api.Error {
-	e := errs.API(api.Code_NOT_FOUND, format, args...)
-	e.Reason = api.Reason_NO_METHOD
-	return e
+	refusal := errs.API(api.Code_NOT_FOUND, format, args...)
+	refusal.Reason = api.Reason_NO_METHOD
+	return refusal
 }
 
-// outcomeOf returns the reply for the report of a worker.
-func (r *read) outcomeOf(c *api.Complete, worker string) *api.Task {
-	o := c.GetOutcome()
-	v := &api.Task{Namespace: r.Namespace, Method: r.Method, DeploymentVersion: r.version.Version, Worker: worker, Took: c.Took,
-		Stdout: o.GetStdout(), Stderr: o.GetStderr(), StdoutCut: o.GetStdoutCut(), StderrCut: o.GetStderrCut()}
-	if c.Ending != api.Ending_SUCCESS {
-		v.State, v.Error = record.Failed.String(), o.GetError()
-		return v
+// outcomeOf returns the reply for the report of a worker. It has the form of a finished task.
+func (r *read) outcomeOf(report *api.Complete, workerID string) *api.Task {
+	outcome := report.GetOutcome()
+	reply := &api.Task{
+		Namespace: r.Namespace, Method: r.Method, DeploymentVersion: r.version.Version,
+		Worker: workerID, Took: report.Took,
+		Stdout: outcome.GetStdout(), StdoutCut: outcome.GetStdoutCut(),
+		Stderr: outcome.GetStderr(), StderrCut: outcome.GetStderrCut(),
 	}
-	v.State, v.Value, v.ValueMissing = record.Succeeded.String(), o.GetValue(), o.GetValueMissing()
-	if len(o.GetEncoded()) == 1 {
-		v.Encoded = o.Encoded[0]
+	if report.Ending != api.Ending_SUCCESS {
+		reply.State = record.Failed.String()
+		reply.Error = outcome.GetError()
+		return reply
 	}
-	return v
+	reply.State = record.Succeeded.String()
+	reply.Value, reply.ValueMissing = outcome.GetValue(), outcome.GetValueMissing()
+	if len(outcome.GetEncoded()) == 1 { // the list has an element for each input, and a read has one
+		reply.Encoded = outcome.Encoded[0]
+	}
+	return reply
 }

@@ -6,9 +6,9 @@ import (
 	"farm/internal/api"
 )
 
-// The read of an object uses a slot of a worker, so it must end when its caller leaves. A closed
-// stream shows that only for the command line: a service and the HTTP server keep one stream for
-// all their calls. So a client lists its abandoned reads in api.Calls, and a follower does the same
+// The read of an object uses a slot of a worker, so it must end when its caller leaves. A command
+// that exits closes its stream, but a service and the HTTP server keep one stream for all their
+// calls. So a client lists its abandoned reads in api.Calls, and a follower does the same
 // for the reads that it has forwarded.
 
 // abandonedEvery is the time between two searches of a follower for abandoned reads.
@@ -23,21 +23,23 @@ func (c *Call) IsAbandoned() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.closed || s.objectReads[c.Seq]
+	isMarked := s.objectReads[c.Seq]
+	return s.closed || isMarked
 }
 
-// expectRead records the read of an object until its reply.
-func (s *Stream) expectRead(seq uint64) {
+// trackObjectRead records the read of an object until its reply.
+func (s *Stream) trackObjectRead(seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.objectReads == nil {
 		s.objectReads = map[uint64]bool{}
 	}
-	s.objectReads[seq] = false
+	s.objectReads[seq] = false // not abandoned
 }
 
-// abandon marks unanswered reads of objects, and ignores all other numbers.
-func (s *Stream) abandon(numbers []uint64) {
+// markAbandoned marks the unanswered reads of objects with the given sequence numbers, and ignores
+// all other numbers.
+func (s *Stream) markAbandoned(numbers []uint64) {
 	if len(numbers) == 0 {
 		return
 	}
@@ -74,7 +76,10 @@ func (l *leaderLink) reportAbandoned() {
 		}
 	}
 	l.mu.Unlock()
-	if len(numbers) > 0 && l.g.Send(&api.Calls{Abandoned: numbers}) != nil {
+	if len(numbers) == 0 {
+		return
+	}
+	if err := l.stream.Send(&api.Calls{Abandoned: numbers}); err != nil {
 		l.cancel()
 	}
 }

@@ -20,10 +20,10 @@ func (l *fakeLeader) Send(m *api.Calls) error {
 
 func TestFollowerPassesOnAbandonedReads(t *testing.T) {
 	leader := &fakeLeader{}
-	link := &leaderLink{g: leader, pending: map[uint64]*Call{}, objectReads: map[uint64]*Call{}}
+	link := &leaderLink{stream: leader, pending: map[uint64]*Call{}, objectReads: map[uint64]*Call{}}
 	service, command := NewStream(), NewStream()
 	forward := func(s *Stream, seq, forwardedAs uint64) {
-		s.expectRead(seq)
+		s.trackObjectRead(seq)
 		c := &Call{Call: &api.Call{Seq: seq}, Stream: s, Reply: s.reply}
 		link.pending[forwardedAs], link.objectReads[forwardedAs] = c, c
 	}
@@ -39,13 +39,13 @@ func TestFollowerPassesOnAbandonedReads(t *testing.T) {
 	forward(service, 2, 12)
 	forward(command, 1, 13)
 	expect()
-	service.abandon([]uint64{2, 99})
+	service.markAbandoned([]uint64{2, 99})
 	expect(12)
 	command.close()
 	expect(13)
-	link.answer(&api.Reply{Seq: 11})
-	link.answer(&api.Reply{Seq: 12})
-	service.abandon([]uint64{1})
+	link.handleReply(&api.Reply{Seq: 11})
+	link.handleReply(&api.Reply{Seq: 12})
+	service.markAbandoned([]uint64{1})
 	expect()
 	if link.hasReads() || len(service.objectReads) > 0 {
 		t.Errorf("answered reads are left: %v and %v", link.objectReads, service.objectReads)

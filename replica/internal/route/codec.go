@@ -18,9 +18,11 @@ const (
 	// MaxDecodedBytes is the estimated memory that the elements of one message of calls can need.
 	MaxDecodedBytes = 64 << 20
 
-	// The estimates for a call with its reply, for another message, and for an element of another
-	// list.
-	callMemory, messageMemory, elementMemory = 1 << 10, 256, 32
+	// The estimates of the decoded sizes, in bytes.
+	callMemory    = 1 << 10 // a call with its reply
+	messageMemory = 256     // any other protobuf message
+	elementMemory = 32      // a string or byte slice in a list
+
 	// uncheckedBytes is the size up to which a message cannot reach the limit, because each call in
 	// it needs at least two bytes.
 	uncheckedBytes = MaxDecodedBytes / callMemory * 2
@@ -28,7 +30,7 @@ const (
 	maxNesting = 32
 )
 
-// callCodec refuses messages of calls that are too large to decode.
+// callCodec refuses messages of calls that are too large to decode. Its Marshal is in budget.go.
 type callCodec struct{ encoding.CodecV2 }
 
 // LimitCalls returns a codec for the server of a node.
@@ -39,31 +41,33 @@ func (c callCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if data.Len() <= uncheckedBytes {
 		return c.CodecV2.Unmarshal(data, v)
 	}
-	var kind protoreflect.MessageDescriptor
+	var descriptor protoreflect.MessageDescriptor
 	switch m := v.(type) {
 	case *api.Calls:
-		kind = m.ProtoReflect().Descriptor()
+		descriptor = m.ProtoReflect().Descriptor()
 	case *api.Call:
-		kind = m.ProtoReflect().Descriptor()
+		descriptor = m.ProtoReflect().Descriptor()
 	default:
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer whole.Free()
-	if n := decodedBytes(whole.ReadOnlyData(), kind, 0); n > MaxDecodedBytes {
-		return fmt.Errorf("the elements of the message would need %d bytes of memory, the limit is %d", n, MaxDecodedBytes)
+	if needed := decodedBytes(whole.ReadOnlyData(), descriptor, 0); needed > MaxDecodedBytes {
+		return fmt.Errorf("the elements of the message would need %d bytes of memory, the limit is %d", needed, MaxDecodedBytes)
 	}
 	return c.CodecV2.Unmarshal(mem.BufferSlice{whole}, v)
 }
 
-// decodedBytes estimates the memory of the elements in an encoded message, without their contents.
-// It leaves mistakes to the decoder.
-func decodedBytes(b []byte, kind protoreflect.MessageDescriptor, depth int) (n int) {
+// decodedBytes estimates the memory that the structs and list elements of an encoded message need
+// after decoding, without the contents of their strings. It stops at invalid bytes, which the
+// decoder will report.
+func decodedBytes(b []byte, descriptor protoreflect.MessageDescriptor, depth int) (total int) {
 	if depth > maxNesting {
-		return len(b) * messageMemory
+		return len(b) * messageMemory // assume the worst instead of recursing further
 	}
 	var field protoreflect.FieldDescriptor
-	for last := protowire.Number(0); len(b) > 0; {
+	var lastNumber protowire.Number
+	for len(b) > 0 {
 		number, typ, tagSize := protowire.ConsumeTag(b)
 		if tagSize < 0 {
 			break
@@ -72,27 +76,28 @@ func decodedBytes(b []byte, kind protoreflect.MessageDescriptor, depth int) (n i
 		if size < 0 {
 			break
 		}
-		if number != last {
-			field, last = kind.Fields().ByNumber(number), number
+		if number != lastNumber { // the elements of a list need only one lookup
+			field = descriptor.Fields().ByNumber(number)
+			lastNumber = number
 		}
-		if field != nil && typ == protowire.BytesType {
+		if field != nil && typ == protowire.BytesType { // a message, a string or a packed list
 			content, _ := protowire.ConsumeBytes(b[tagSize:])
-			n += fieldBytes(content, field, depth)
+			total += fieldBytes(content, field, depth)
 		}
 		b = b[tagSize+size:]
 	}
-	return n
+	return total
 }
 
 // fieldBytes is decodedBytes for one occurrence of a field.
 func fieldBytes(content []byte, field protoreflect.FieldDescriptor, depth int) int {
-	inner := field.Message()
+	inner := field.Message() // nil unless the field has messages
 	switch {
 	case inner == nil && field.IsList():
 		return elementMemory
 	case inner == nil:
 		return 0
-	case field.IsMap():
+	case field.IsMap(): // an entry has a key and a value
 		return 2*elementMemory + decodedBytes(content, inner, depth+1)
 	case inner.Name() == "Call":
 		return callMemory + decodedBytes(content, inner, depth+1)

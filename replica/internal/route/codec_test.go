@@ -57,7 +57,7 @@ func TestUnreadRepliesHoldBackCalls(t *testing.T) {
 			s.reply(&api.Reply{})
 		}
 		resumed := make(chan bool, 1)
-		go func() { resumed <- s.awaitReader(ctx) }()
+		go func() { resumed <- s.waitForClientToRead(ctx) }()
 		synctest.Wait()
 		if len(resumed) > 0 {
 			t.Fatal("the stream reads further calls")

@@ -13,7 +13,10 @@ import (
 	"farm/scheduler/record"
 )
 
-// A node whose state is below record.FloorLevel serves no client and no worker, and forwards
+// The floor, record.FloorLevel, is the lowest feature level at which a node serves. A state is
+// below it for a short time after the founding or the upgrade of a farm.
+//
+// A node whose state is below the floor serves no client and no worker, and forwards
 // nothing, because the leader may be below the floor too. A request waits for the floor as it waits
 // for a leader: up to HoldTime, after which its sender is told to try again. Package membership
 // explains how the state reaches the floor.
@@ -24,13 +27,14 @@ import (
 const membersHoldTime = time.Second
 
 // awaitFloor lets the request for a gRPC method wait until the node serves it.
-func (n *Router) awaitFloor(ctx context.Context, method string) error {
+func (r *Router) awaitFloor(ctx context.Context, method string) error {
 	if !needsFloor(method) {
 		return nil
 	}
-	for end := time.Now().Add(HoldTime); !n.store.ReachedFloor(); {
-		if time.Now().After(end) || !background.Sleep(ctx, forwardRetryPause) {
-			return status.Error(codes.Unavailable, n.explainLowLevel())
+	deadline := time.Now().Add(HoldTime)
+	for !r.store.ReachedFloor() {
+		if time.Now().After(deadline) || !background.Sleep(ctx, forwardRetryPause) {
+			return status.Error(codes.Unavailable, r.explainLowLevel())
 		}
 	}
 	return nil
@@ -41,8 +45,8 @@ func (n *Router) awaitFloor(ctx context.Context, method string) error {
 // only name the leader.
 func needsFloor(method string) bool {
 	switch method {
-	case api.Farm_Watch_FullMethodName, api.Farm_Backup_FullMethodName, api.Workers_Attach_FullMethodName, api.Relay_Carry_FullMethodName,
-		api.Parts_Get_FullMethodName, api.Parts_Offer_FullMethodName, api.Parts_Put_FullMethodName:
+	case api.Farm_Watch_FullMethodName, api.Farm_Backup_FullMethodName, api.Workers_Attach_FullMethodName,
+		api.Relay_Carry_FullMethodName, api.Parts_Get_FullMethodName, api.Parts_Offer_FullMethodName, api.Parts_Put_FullMethodName:
 		return true
 	}
 	return false
@@ -53,23 +57,24 @@ func needsFloor(method string) bool {
 // "farm status" explains a farm without a leader, and with which nodes find each other. A client's
 // regular request for the members must wait, because the client would mistake the level in the
 // answer for the farm's level.
-func (n *Router) holdForFloor(calls []*Call) []*Call {
-	var views []*Call
+func (r *Router) holdForFloor(calls []*Call) []*Call {
+	var statusCalls []*Call
 	for _, c := range calls {
-		q := c.GetStatus()
-		if c.Stale && q != nil && !q.Members {
-			views = append(views, c)
+		statusReq := c.GetStatus()
+		asksOwnStatus := c.Stale && statusReq != nil // Stale asks for this node's own view
+		if asksOwnStatus && !statusReq.Members {
+			statusCalls = append(statusCalls, c)
 			continue
 		}
-		if c.Stale && q != nil {
+		if asksOwnStatus { // the regular request for the members
 			c.waitsUntil = time.Now().Add(membersHoldTime)
 		}
-		n.Forward(c)
+		r.Forward(c)
 	}
-	return views
+	return statusCalls
 }
 
-func (n *Router) explainLowLevel() string {
+func (r *Router) explainLowLevel() string {
 	return fmt.Sprintf("node %s waits for a leader, or has not caught up: its state has feature level %d, and needs %d",
-		n.store.ID, n.store.Level(), record.FloorLevel)
+		r.store.ID, r.store.Level(), record.FloorLevel)
 }

@@ -21,92 +21,96 @@ const MaxHeld = 32_768
 // forwards them to the leader. When the leader changes, forwarder takes the unanswered calls back.
 // No other code lets calls wait for a leader.
 type forwarder struct {
-	n        *Router
+	router   *Router
 	mu       sync.Mutex
-	calls    []*Call
+	calls    []*Call       // the calls that wait to be forwarded; guarded by mu
 	arrived  chan struct{} // signalled when a new call has arrived
 	returned chan struct{} // signalled when a call has found no leader
-	leader   *leaderLink
+	link     *leaderLink   // can be nil; only the goroutine of run uses this field
 }
 
 // forwardRetryPause is the pause before a call that found no leader is forwarded again.
 const forwardRetryPause = 20 * time.Millisecond
 
-// add accepts a call. New calls are forwarded at once, and returned calls after
-// forwardRetryPause.
-func (h *forwarder) add(c *Call) {
-	if c.Op == nil && c.releaseCredit != nil { // leaderLink.noticed has dropped its content
+// add accepts a call. A new call is forwarded at once. A call that returns, because it has found no
+// leader, is forwarded after forwardRetryPause.
+func (f *forwarder) add(c *Call) {
+	wasEmptied := c.Op == nil && c.releaseCredit != nil // by leaderLink.handleNotice
+	if wasEmptied {
 		c.Fail(api.Code_UNAVAILABLE, "the leader has changed; repeat the request")
 		return
 	}
-	first := c.waitsUntil.IsZero()
-	if first {
+	isNew := c.waitsUntil.IsZero()
+	if isNew {
 		c.waitsUntil = time.Now().Add(HoldTime)
 	}
-	h.mu.Lock()
-	full := len(h.calls) >= MaxHeld
-	if !full {
-		h.calls = append(h.calls, c)
+	f.mu.Lock()
+	isFull := len(f.calls) >= MaxHeld
+	if !isFull {
+		f.calls = append(f.calls, c)
 	}
-	h.mu.Unlock()
-	if full {
+	f.mu.Unlock()
+	if isFull {
 		c.FailWith(errs.NoRoom("%d calls wait for a leader, which is the limit", MaxHeld))
 		return
 	}
-	if first {
-		background.Signal(h.arrived)
+	if isNew {
+		background.Signal(f.arrived)
 	} else {
-		background.Signal(h.returned)
+		background.Signal(f.returned)
 	}
 }
 
 // run forwards calls until ctx ends.
-func (h *forwarder) run(ctx context.Context) {
-	defer h.closeLink()
-	var search <-chan time.Time // nil unless the leader has reads of objects from this node
+func (f *forwarder) run(ctx context.Context) {
+	defer f.closeLink()
+	// searchAbandoned fires when the leader should learn which forwarded reads of objects have lost
+	// their callers. It is nil while there are no such reads.
+	var searchAbandoned <-chan time.Time
 	for {
-		if search == nil && h.leader.hasReads() {
-			search = time.After(abandonedEvery)
+		if searchAbandoned == nil && f.link.hasReads() {
+			searchAbandoned = time.After(abandonedEvery)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-search:
-			search = nil
-			h.leader.reportAbandoned()
+		case <-searchAbandoned:
+			searchAbandoned = nil
+			f.link.reportAbandoned()
 			continue
-		case <-h.arrived:
-		case <-h.returned:
-			select { // a new call does not wait for the returned ones
-			case <-h.arrived:
+		case <-f.arrived: // forward at once
+		case <-f.returned:
+			select { // pause first, unless a new call arrives
+			case <-f.arrived:
 			case <-time.After(forwardRetryPause):
 			}
 		}
-		h.mu.Lock()
-		calls := h.calls
-		h.calls = nil
-		h.mu.Unlock()
-		calls = h.unexpired(calls)
+		f.mu.Lock()
+		calls := f.calls
+		f.calls = nil
+		f.mu.Unlock()
+		calls = f.dropExpired(calls)
 		if len(calls) > 0 {
-			h.forward(ctx, calls)
+			f.forward(ctx, calls)
 		}
 	}
 }
 
-// unexpired returns the calls that still need a leader. It answers calls that have waited too
+// dropExpired returns the calls that still need a leader. It answers calls that have waited too
 // long, and drops calls whose client is gone.
-func (h *forwarder) unexpired(calls []*Call) []*Call {
+func (f *forwarder) dropExpired(calls []*Call) []*Call {
 	now := time.Now()
 	kept := calls[:0]
 	for _, c := range calls {
 		switch {
 		case c.DropIfAbandoned():
-		case now.After(c.waitsUntil) && !h.n.store.ReachedFloor():
-			c.Fail(api.Code_UNAVAILABLE, "%s", h.n.explainLowLevel())
+			continue
+		case now.After(c.waitsUntil) && !f.router.store.ReachedFloor():
+			c.Fail(api.Code_UNAVAILABLE, "%s", f.router.explainLowLevel())
 		case now.After(c.waitsUntil):
 			c.Fail(api.Code_UNAVAILABLE, "found no leader within %v", HoldTime)
-		case h.n.store.IsRemoved():
-			c.Fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", h.n.store.ID)
+		case f.router.store.IsRemoved():
+			c.Fail(api.Code_UNAVAILABLE, "node %s is no longer a member of its farm", f.router.store.ID)
 		default:
 			kept = append(kept, c)
 		}
@@ -114,78 +118,84 @@ func (h *forwarder) unexpired(calls []*Call) []*Call {
 	return kept
 }
 
-func (h *forwarder) forward(ctx context.Context, calls []*Call) {
-	if !h.n.store.ReachedFloor() {
-		h.putBack(calls)
+// forward sends calls to the leader, or handles them here if this node has become the leader. If
+// neither is possible yet, it puts them back.
+func (f *forwarder) forward(ctx context.Context, calls []*Call) {
+	if !f.router.store.ReachedFloor() {
+		f.putBack(calls)
 		return
 	}
-	if h.n.store.Leads() {
-		h.n.Handle(calls)
+	if f.router.store.Leads() {
+		f.router.Handle(calls)
 		return
 	}
-	leader := peers.Leader(h.n.store)
+	leader := peers.Leader(f.router.store)
 	// No leader is known, or this node is not ready to lead yet.
-	if leader.Address == "" || leader.Address == h.n.store.APIAddr {
-		h.putBack(calls)
+	if leader.Address == "" || leader.Address == f.router.store.APIAddr {
+		f.putBack(calls)
 		return
 	}
-	if h.leader == nil || h.leader.to != leader || h.leader.ctx.Err() != nil {
-		h.closeLink()
-		l, err := h.openLink(ctx, leader)
+	hasLink := f.link != nil && f.link.leader == leader && f.link.ctx.Err() == nil
+	if !hasLink {
+		f.closeLink()
+		link, err := f.openLink(ctx, leader)
 		if err != nil {
-			h.putBack(calls)
+			f.putBack(calls)
 			return
 		}
-		h.leader = l
+		f.link = link
 	}
-	h.leader.send(calls)
+	f.link.send(calls)
 }
 
-func (h *forwarder) putBack(calls []*Call) {
-	h.mu.Lock()
-	h.calls = append(h.calls, calls...)
-	h.mu.Unlock()
-	background.Signal(h.returned)
+// putBack keeps calls for the next try, after forwardRetryPause.
+func (f *forwarder) putBack(calls []*Call) {
+	f.mu.Lock()
+	f.calls = append(f.calls, calls...)
+	f.mu.Unlock()
+	background.Signal(f.returned)
 }
 
-func (h *forwarder) closeLink() {
-	if h.leader != nil {
-		h.leader.cancel()
-		h.leader = nil
+func (f *forwarder) closeLink() {
+	if f.link != nil {
+		f.link.cancel()
+		f.link = nil
 	}
 }
 
 // leaderLink is the stream on which this node forwards calls to the leader.
 type leaderLink struct {
-	h      *forwarder
-	to     peers.Peer
-	ctx    context.Context
-	cancel context.CancelFunc
-	g      api.Farm_DoClient
+	forwarder *forwarder
+	leader    peers.Peer
+	ctx       context.Context
+	cancel    context.CancelFunc
+	stream    api.Farm_DoClient
 
 	mu      sync.Mutex
-	seq     uint64
-	pending map[uint64]*Call
+	seq     uint64           // last sequence number; the calls of all clients get new numbers on this stream
+	pending map[uint64]*Call // the unanswered calls, by these numbers
 	closed  bool
 
 	objectReads map[uint64]*Call // the pending reads of objects, until reportAbandoned has named them
 
-	keptBytes int64 // size of the pending calls that have their data but no credit; only receive uses it
+	// keptBytes is the size of the pending calls that have released their credit, but still have
+	// their data; see handleNotice. Only the goroutine of receive uses it.
+	keptBytes int64
 }
 
-func (h *forwarder) openLink(ctx context.Context, to peers.Peer) (*leaderLink, error) {
-	conn, err := h.n.peers.Conn(to)
+func (f *forwarder) openLink(ctx context.Context, to peers.Peer) (*leaderLink, error) {
+	conn, err := f.router.peers.Conn(to)
 	if err != nil {
 		return nil, err
 	}
-	l := &leaderLink{h: h, to: to, pending: map[uint64]*Call{}, objectReads: map[uint64]*Call{}}
-	l.ctx, l.cancel = h.n.leaderStreams.add(ctx, to.Address)
-	if l.g, err = api.NewFarmClient(conn).Do(l.ctx); err != nil {
-		l.cancel()
+	link := &leaderLink{forwarder: f, leader: to, pending: map[uint64]*Call{}, objectReads: map[uint64]*Call{}}
+	link.ctx, link.cancel = f.router.leaderStreams.add(ctx, to.Address)
+	if link.stream, err = api.NewFarmClient(conn).Do(link.ctx); err != nil {
+		link.cancel()
 		return nil, err
 	}
-	h.n.life.Go(l.receive)
-	return l, nil
+	f.router.life.Go(link.receive)
+	return link, nil
 }
 
 // send forwards calls. Calls that cannot be sent return to the forwarder through receive.
@@ -194,29 +204,29 @@ func (l *leaderLink) send(calls []*Call) {
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
-		l.h.putBack(calls)
+		l.forwarder.putBack(calls)
 		return
 	}
 	for _, c := range calls {
 		l.seq++
-		x := proto.CloneOf(c.Call)
-		x.Seq, x.Forwarded = l.seq, true
-		// The call counts in this node's budget of requests. Ask the leader for a notice if the
-		// call begins a long wait.
+		forwarded := proto.CloneOf(c.Call)
+		forwarded.Seq, forwarded.Forwarded = l.seq, true
+		// A large call holds credit in this node's budget of requests, which it must not keep
+		// during a long wait on the leader. So ask the leader for a notice when such a wait begins.
 		if c.releaseCredit != nil {
-			x.Seq |= wantsNotice
+			forwarded.Seq |= wantsNotice
 		}
 		c.keptBytes = 0
-		l.pending[x.Seq] = c
-		if x.GetReadObject() != nil {
-			l.objectReads[x.Seq] = c
+		l.pending[forwarded.Seq] = c
+		if forwarded.GetReadObject() != nil {
+			l.objectReads[forwarded.Seq] = c
 		}
-		batch = append(batch, x)
+		batch = append(batch, forwarded)
 	}
 	l.mu.Unlock()
 	for len(batch) > 0 {
 		n := streams.BatchLength(batch)
-		if l.g.Send(&api.Calls{Calls: batch[:n]}) != nil {
+		if l.stream.Send(&api.Calls{Calls: batch[:n]}) != nil {
 			l.cancel()
 			return
 		}
@@ -228,33 +238,34 @@ func (l *leaderLink) send(calls []*Call) {
 // unanswered calls to the forwarder.
 func (l *leaderLink) receive() {
 	for {
-		m, err := l.g.Recv()
+		msg, err := l.stream.Recv()
 		if err != nil {
 			break
 		}
-		for _, r := range m.Replies {
-			if r.Seq&isNotice != 0 {
-				l.noticed(r.Seq &^ isNotice)
+		for _, reply := range msg.Replies {
+			if reply.Seq&isNotice != 0 {
+				l.handleNotice(reply.Seq &^ isNotice)
 			} else {
-				l.answer(r)
+				l.handleReply(reply)
 			}
 		}
 	}
 	l.cancel()
 	l.mu.Lock()
-	rest := l.pending
-	l.pending, l.objectReads, l.closed = nil, nil, true
+	unanswered := l.pending
+	l.pending, l.objectReads = nil, nil
+	l.closed = true
 	l.mu.Unlock()
-	for _, c := range rest {
+	for _, c := range unanswered {
 		c.waitsUntil = time.Time{} // the wait for the next leader starts now
-		l.h.add(c)
+		l.forwarder.add(c)
 	}
 }
 
-// noticed handles the leader's notice that a forwarded call has begun a long wait, and frees the
-// credit of that call. If the kept calls would exceed MaxKeptRequestBytes, this node drops the
+// handleNotice handles the leader's notice that a forwarded call has begun a long wait, and frees
+// the credit of that call. If the kept calls would exceed MaxKeptRequestBytes, this node drops the
 // content of the call, so its client must repeat it if the leader changes.
-func (l *leaderLink) noticed(seq uint64) {
+func (l *leaderLink) handleNotice(seq uint64) {
 	l.mu.Lock()
 	c := l.pending[seq]
 	l.mu.Unlock()
@@ -270,27 +281,29 @@ func (l *leaderLink) noticed(seq uint64) {
 	c.ReleaseCredit()
 }
 
-func (l *leaderLink) answer(r *api.Reply) {
+// handleReply passes a reply to its client. If the other node no longer leads, the call returns to
+// the forwarder instead.
+func (l *leaderLink) handleReply(reply *api.Reply) {
 	l.mu.Lock()
-	c := l.pending[r.Seq]
-	delete(l.pending, r.Seq)
-	delete(l.objectReads, r.Seq)
+	c := l.pending[reply.Seq]
+	delete(l.pending, reply.Seq)
+	delete(l.objectReads, reply.Seq)
 	l.mu.Unlock()
 	if c == nil {
 		return
 	}
 	l.keptBytes -= c.keptBytes
-	if r.Error.GetCode() == api.Code_NOT_LEADER {
-		l.h.add(c)
+	if reply.Error.GetCode() == api.Code_NOT_LEADER {
+		l.forwarder.add(c)
 		return
 	}
-	r.Seq = c.Seq
-	c.Reply(r)
+	reply.Seq = c.Seq // the client's own number
+	c.Reply(reply)
 }
 
 // Held returns the number of calls that wait for a leader.
-func (n *Router) Held() int {
-	n.forwarder.mu.Lock()
-	defer n.forwarder.mu.Unlock()
-	return len(n.forwarder.calls)
+func (r *Router) Held() int {
+	r.forwarder.mu.Lock()
+	defer r.forwarder.mu.Unlock()
+	return len(r.forwarder.calls)
 }

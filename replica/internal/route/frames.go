@@ -2,14 +2,20 @@ package route
 
 import "encoding/binary"
 
-// The parts of HTTP/2 (RFC 9113) that show which stream holds how many bytes.
+// gRPC runs on HTTP/2 (RFC 9113), which cuts the streams of a connection into frames. meteredConn
+// reads the headers of these frames to learn which stream holds how many bytes.
+
 const (
 	prefaceBytes     = 24 // a client sends them before its first frame
 	frameHeaderBytes = 9
 	maxFrameBytes    = 16 << 10 // gRPC refuses a longer frame
 
-	dataFrame, headersFrame, resetFrame = 0, 1, 3
-	endStreamFlag                       = 1
+	// The kinds of frames that matter here.
+	dataFrame    = 0
+	headersFrame = 1
+	resetFrame   = 3
+
+	endStreamFlag = 1 // marks the sender's last frame of a stream
 )
 
 // frame is the header of an HTTP/2 frame.
@@ -22,8 +28,8 @@ type frame struct {
 // frameScanner finds the frames in one direction of a connection.
 type frameScanner struct {
 	header [frameHeaderBytes]byte
-	filled int // bytes of header
-	skip   int // bytes before the next header
+	filled int // number of bytes that header has so far
+	skip   int // number of bytes before the next header: the rest of a payload or of the preface
 }
 
 // wanted returns the number of bytes up to the end of the present header or payload.
@@ -47,7 +53,13 @@ func (s *frameScanner) scan(b []byte) (f frame, complete bool) {
 	h := s.header[:]
 	// The header has 24 bits of length, the kind, the flags, one reserved bit and 31 bits of
 	// stream.
-	f = frame{length: int(binary.BigEndian.Uint32(h) >> 8), kind: h[3], flags: h[4], stream: binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)}
+	const reservedBit = 1 << 31
+	f = frame{
+		length: int(binary.BigEndian.Uint32(h) >> 8),
+		kind:   h[3],
+		flags:  h[4],
+		stream: binary.BigEndian.Uint32(h[5:]) &^ reservedBit,
+	}
 	s.filled, s.skip = 0, f.length
 	return f, true
 }

@@ -48,16 +48,17 @@ func (l *leaderStreams) keepOnly(addr string) {
 	}
 }
 
-// followLeader ends the streams to former leaders as soon as this node knows the new leader.
-func (n *Router) followLeader(ctx context.Context) {
+// endStreamsToOldLeaders ends the streams to former leaders as soon as this node knows the new
+// leader.
+func (r *Router) endStreamsToOldLeaders(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.store.Log.LeaderChanged():
+		case <-r.store.Log.LeaderChanged():
 		}
-		if addr := n.store.LeaderAPI(); addr != "" {
-			n.leaderStreams.keepOnly(addr)
+		if addr := r.store.LeaderAPI(); addr != "" {
+			r.leaderStreams.keepOnly(addr)
 		}
 	}
 }

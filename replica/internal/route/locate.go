@@ -9,7 +9,7 @@ import (
 )
 
 // Locator returns the service with which worker machines find the leader.
-func (n *Router) Locator() api.LocatorServer { return locator{store: n.store} }
+func (r *Router) Locator() api.LocatorServer { return locator{store: r.store} }
 
 type locator struct {
 	api.UnimplementedLocatorServer
@@ -17,17 +17,17 @@ type locator struct {
 }
 
 // Locate implements api.LocatorServer. It answers from this node's own knowledge.
-func (n locator) Locate(_ context.Context, _ *api.LocateRequest) (*api.Location, error) {
-	leads := n.store.Leads()
-	l := &api.Location{Cluster: n.store.Cluster(), Level: n.store.Level(), Leads: leads, Leader: n.store.LeaderAPI()}
-	// This node is elected, but not ready to lead. A worker would conclude from the address that it
-	// has reached another node.
-	if !leads && l.Leader == n.store.APIAddr {
-		l.Leader = ""
+func (l locator) Locate(_ context.Context, _ *api.LocateRequest) (*api.Location, error) {
+	leads := l.store.Leads()
+	location := &api.Location{Cluster: l.store.Cluster(), Level: l.store.Level(), Leads: leads, Leader: l.store.LeaderAPI()}
+	// If this node is elected but not ready to lead, it names no leader. A worker that got this
+	// node's own address from a non-leader would conclude that the address leads to another node.
+	if !leads && location.Leader == l.store.APIAddr {
+		location.Leader = ""
 	}
-	for _, s := range n.store.Log.Servers() {
-		_, addr, _ := logtypes.SplitAddress(s.Address)
-		l.Nodes = append(l.Nodes, addr)
+	for _, member := range l.store.Log.Servers() {
+		_, addr, _ := logtypes.SplitAddress(member.Address)
+		location.Nodes = append(location.Nodes, addr)
 	}
-	return l, nil
+	return location, nil
 }

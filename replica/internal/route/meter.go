@@ -7,10 +7,15 @@ import (
 	"farm/internal/base/memory"
 )
 
+// gRPC buffers the data of a stream before any handler can refuse it. So a ReaderServer watches the
+// HTTP/2 frames of each connection. A stream takes credit from its token's share of a memory budget
+// when it begins and with each frame of data. It gives the credit back when its messages are
+// decoded, and when it ends.
+
 // Estimates of the memory that gRPC needs besides the bytes of messages.
 const (
-	streamMemory = 4 << 10
-	frameMemory  = 64
+	streamMemory = 4 << 10 // for each stream
+	frameMemory  = 64      // for each frame of data
 	// poolFactor is the most by which gRPC's buffer for a frame is larger than the frame.
 	poolFactor = 4
 )
@@ -28,8 +33,8 @@ type meteredConn struct {
 	token   string
 	onClose func()
 
-	in, out frameScanner // gRPC reads in one goroutine, and writes in one at a time
-	last    uint32       // the stream of the frame that was read last
+	in, out    frameScanner // gRPC reads in one goroutine, and writes in one at a time
+	lastStream uint32       // the stream of the frame that was read last
 
 	mu      sync.Mutex
 	streams map[uint32]*meteredStream // nil after Close
@@ -40,23 +45,24 @@ type meteredStream struct {
 	conn    *meteredConn
 	fixed   int // for the stream itself and its metadata
 	unread  int // bytes that are not decoded yet
-	buffers int // further memory for those bytes
+	buffers int // the overhead of gRPC's buffers for those bytes
 	ended   bool
 }
 
 func newMeteredConn(c net.Conn, token string, share *memory.Share, onClose func()) *meteredConn {
-	return &meteredConn{Conn: c, token: token, share: share, onClose: onClose, in: frameScanner{skip: prefaceBytes}, streams: map[uint32]*meteredStream{}}
+	return &meteredConn{Conn: c, token: token, share: share, onClose: onClose,
+		in: frameScanner{skip: prefaceBytes}, streams: map[uint32]*meteredStream{}}
 }
 
-// Read never reads beyond the end of a frame, so that c.last names the stream whose frame gRPC is
-// handling.
+// Read takes credit for each frame of data. It never reads beyond the end of a frame, so that
+// lastStream names the stream whose frame gRPC is handling.
 func (c *meteredConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b[:min(len(b), c.in.wanted())])
 	f, complete := c.in.scan(b[:n])
 	if !complete {
 		return n, err
 	}
-	c.last = f.stream
+	c.lastStream = f.stream
 	switch f.kind {
 	case resetFrame:
 		c.end(f.stream)
@@ -68,12 +74,13 @@ func (c *meteredConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
+// Write watches for the frames with which the server ends a stream.
 func (c *meteredConn) Write(b []byte) (int, error) {
 	for rest := b; len(rest) > 0; {
 		n := min(len(rest), c.out.wanted())
 		f, complete := c.out.scan(rest[:n])
-		trailers := f.kind == headersFrame && f.flags&endStreamFlag != 0
-		if complete && (trailers || f.kind == resetFrame) {
+		isTrailers := f.kind == headersFrame && f.flags&endStreamFlag != 0 // they have the gRPC status
+		if complete && (isTrailers || f.kind == resetFrame) {
 			c.end(f.stream)
 		}
 		rest = rest[n:]
@@ -81,6 +88,7 @@ func (c *meteredConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
+// Close gives back the credit of all streams.
 func (c *meteredConn) Close() error {
 	c.mu.Lock()
 	if c.streams != nil {
@@ -102,7 +110,7 @@ func (c *meteredConn) begin(metadataBytes int) *meteredStream {
 	if c.streams == nil || !c.share.TryTake(int64(s.fixed)) {
 		return nil
 	}
-	c.streams[c.last] = s
+	c.streams[c.lastStream] = s
 	return s
 }
 
@@ -111,13 +119,17 @@ func (c *meteredConn) begin(metadataBytes int) *meteredStream {
 func (c *meteredConn) admitData(f frame) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s, length := c.streams[f.stream], min(f.length, maxFrameBytes)
+	s := c.streams[f.stream]
+	length := min(f.length, maxFrameBytes)
 	if s == nil || length == 0 {
 		return true
 	}
-	return s.takeLocked(length, frameMemory+min(poolFactor*length, maxFrameBytes)-length)
+	bufferBytes := min(poolFactor*length, maxFrameBytes)
+	overhead := frameMemory + bufferBytes - length
+	return s.takeLocked(length, overhead)
 }
 
+// end gives back the credit of a stream that has ended.
 func (c *meteredConn) end(stream uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -132,6 +144,7 @@ func (s *meteredStream) endLocked() {
 	s.ended = true
 }
 
+// takeLocked takes credit for unread bytes and for their overhead, and reports whether it could.
 func (s *meteredStream) takeLocked(unread, buffers int) bool {
 	if s.ended || !s.conn.share.TryTake(int64(unread+buffers)) {
 		return false
@@ -141,16 +154,17 @@ func (s *meteredStream) takeLocked(unread, buffers int) bool {
 	return true
 }
 
-// take counts further unread bytes, unless there is no credit for them or the stream has ended.
-func (s *meteredStream) take(n int) (taken, ended bool) {
+// takeUnread counts further unread bytes, unless there is no credit for them or the stream has
+// ended.
+func (s *meteredStream) takeUnread(n int) (taken, ended bool) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	return s.takeLocked(n, 0), s.ended
 }
 
-// give gives back the credit of decoded bytes. The remaining bytes keep as much as they can need at
-// worst.
-func (s *meteredStream) give(n int) {
+// releaseDecoded gives back the credit of decoded bytes. The remaining bytes keep the overhead that
+// they need at worst, which is when each byte has a frame of its own.
+func (s *meteredStream) releaseDecoded(n int) {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
 	if s.ended {

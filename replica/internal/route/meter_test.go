@@ -53,7 +53,7 @@ func TestMeterFollowsStreams(t *testing.T) {
 			id, n := 1+2*random.Uint32N(4), random.IntN(2<<random.IntN(14))
 			pass(errors.Join(client.WriteData(id, false, make([]byte, n)), client.WritePing(false, [8]byte{}), server.WriteData(id, false, []byte("reply"))))
 			decoded := random.IntN(unread[id] + n + 1)
-			streams[id].give(decoded)
+			streams[id].releaseDecoded(decoded)
 			unread[id] += n - decoded
 			if s := streams[id]; s.ended || s.unread != unread[id] {
 				t.Fatalf("seed %d: stream %d is %+v, but has %d unread bytes", seed, id, s, unread[id])
@@ -67,7 +67,7 @@ func TestMeterFollowsStreams(t *testing.T) {
 			t.Fatalf("seed %d: %d streams count, want 1", seed, len(c.streams))
 		}
 		c.Close()
-		streams[7].give(1)
+		streams[7].releaseDecoded(1)
 		if !share.TryTake(size) || share.TryTake(1) {
 			t.Fatalf("seed %d: the share has not its first size", seed)
 		}
@@ -81,7 +81,7 @@ func TestEndedStreamLeavesItsConnectionOpen(t *testing.T) {
 	closed := false
 	c := newMeteredConn(pieceConn{}, "", memory.NewBudget[string](2*size).Open(""), func() { closed = true })
 	ended := c.begin(0)
-	c.end(c.last)
+	c.end(c.lastStream)
 	if _, err := (meteredWriter{new(bytes.Buffer), ended}).Write([]byte("request")); err == nil || closed {
 		t.Fatalf("after the end of the stream: error %v, closed %t", err, closed)
 	}

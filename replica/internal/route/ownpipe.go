@@ -18,27 +18,33 @@ import (
 	"farm/replica/internal/gate"
 )
 
+// The worker of the leader's own node needs no gRPC connection. Two pipes in memory, one for each
+// direction, stand in for its stream.
+
 // pipeMessages is the number of messages that can wait in a pipe.
 const pipeMessages = 8
 
 // attachInProcess opens the stream of the leader's own worker, without a connection. The stream
 // ends with ctx.
-func (n *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
-	up, down := newPipe(api.MaxMessage), newPipe(api.MaxWorkerMessage)
-	served, cancel := context.WithCancel(peer.NewContext(ctx, &peer.Peer{Addr: &gate.Peer{Self: true}}))
-	stop := context.AfterFunc(n.life.Ctx, cancel)
-	n.life.Go(func() {
+func (r *Router) attachInProcess(ctx context.Context) leaderstream.Stream {
+	toLeader, toWorker := newPipe(api.MaxMessage), newPipe(api.MaxWorkerMessage)
+	// This peer tells the leader's side that the caller is the node itself.
+	self := &peer.Peer{Addr: &gate.Peer{Self: true}}
+	leaderCtx, cancel := context.WithCancel(peer.NewContext(ctx, self))
+	stop := context.AfterFunc(r.life.Ctx, cancel)
+	r.life.Go(func() {
 		defer stop()
 		defer cancel()
-		// The worker gets the error of Attach after the last message.
-		down.close(n.local.Attach(leaderEnd{ctx: served, in: up, out: down}))
-		up.close(nil)
+		err := r.local.Attach(leaderEnd{ctx: leaderCtx, in: toLeader, out: toWorker})
+		toWorker.close(err) // the worker gets the error after the last message
+		toLeader.close(nil)
 	})
-	return workerEnd{ctx: ctx, in: down, out: up}
+	return workerEnd{ctx: ctx, in: toWorker, out: toLeader}
 }
 
 // pipe carries the messages of one direction. It encodes them, so that the two sides share no
-// memory, and so that a task meets the same limits and repairs of text on every worker.
+// memory, and so that a task meets the same limit of size and the same repair of invalid UTF-8 on
+// every worker.
 type pipe struct {
 	codec    encoding.CodecV2
 	maxBytes int
@@ -46,11 +52,12 @@ type pipe struct {
 
 	once   sync.Once
 	closed chan struct{}
-	err    error // follows the last message
+	err    error // what the receiver gets after the last message
 }
 
 func newPipe(maxBytes int) *pipe {
-	return &pipe{codec: text.NewCodec(text.Repair), maxBytes: maxBytes, messages: make(chan mem.BufferSlice, pipeMessages), closed: make(chan struct{})}
+	return &pipe{codec: text.NewCodec(text.Repair), maxBytes: maxBytes,
+		messages: make(chan mem.BufferSlice, pipeMessages), closed: make(chan struct{})}
 }
 
 func (p *pipe) close(err error) {
@@ -85,7 +92,7 @@ func receive[M any](ctx context.Context, p *pipe) (*M, error) {
 	select {
 	case data = <-p.messages:
 	case <-p.closed:
-		if len(p.messages) == 0 {
+		if len(p.messages) == 0 { // otherwise deliver the waiting messages first
 			return nil, p.err
 		}
 		data = <-p.messages

@@ -14,56 +14,62 @@ import (
 	"farm/replica/internal/values"
 )
 
+// This file serves the upload of chunks, which protobuf calls parts. A sender first offers their
+// hashes, and then puts the chunks that the farm lacks. Followers forward both requests.
+
 // Offer implements api.PartsServer. It returns the offered hashes whose chunks the caller must
 // upload. The answer has no barrier, so it asks for an upload, but does not prove that the farm
 // lacks a chunk.
-func (n *Router) Offer(ctx context.Context, q *api.OfferParts) (*api.PartsNeeded, error) {
-	if _, err := n.guard.ChunkWorker(ctx); err != nil {
+func (r *Router) Offer(ctx context.Context, req *api.OfferParts) (*api.PartsNeeded, error) {
+	if _, err := r.guard.ChunkWorker(ctx); err != nil { // only the caller's right matters here
 		return nil, err
 	}
-	hashes, fault := parseHashes(q.GetHashes())
-	if fault != nil {
-		return &api.PartsNeeded{Error: fault}, nil
+	hashes, refusal := parseHashes(req.GetHashes())
+	if refusal != nil {
+		return &api.PartsNeeded{Error: refusal}, nil
 	}
-	if !n.store.Leads() {
-		c, fault := n.leaderChunks(q.Forwarded)
-		if fault != nil {
-			return &api.PartsNeeded{Error: fault}, nil
+	if !r.store.Leads() {
+		client, refusal := r.leaderPartsClient(req.Forwarded)
+		if refusal != nil {
+			return &api.PartsNeeded{Error: refusal}, nil
 		}
-		return c.Offer(ctx, &api.OfferParts{Hashes: q.Hashes, Local: q.Local, Forwarded: true})
+		return client.Offer(ctx, &api.OfferParts{Hashes: req.Hashes, Local: req.Local, Forwarded: true})
 	}
-	needed, err := n.values.Offer(ctx, hashes)
+	needed, err := r.values.Offer(ctx, hashes)
 	answer := &api.PartsNeeded{Hashes: chunk.Hashes(needed), Error: toAPIError(err)}
 	// A caller on this machine may stage its chunks: write them as files into the node's folder,
-	// and send only their names.
-	if q.Local && n.copies.PrepareStaging() {
-		answer.Node = n.store.ID
+	// and send only their names. The node's ID in the answer invites it to do so.
+	if req.Local && r.copies.PrepareStaging() {
+		answer.Node = r.store.ID
 	}
 	return answer, nil
 }
 
 // Put implements api.PartsServer. It commits chunks.
-func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, error) {
-	worker, err := n.guard.ChunkWorker(ctx)
+func (r *Router) Put(ctx context.Context, req *api.PutParts) (*api.PartsKept, error) {
+	worker, err := r.guard.ChunkWorker(ctx)
 	if err != nil {
 		return nil, err
 	}
-	q.Owner = cmp.Or(worker, q.Owner) // the limit of unused chunks applies to the owner
-	if !n.store.Leads() {
-		c, fault := n.leaderChunks(q.Forwarded)
-		if fault != nil {
-			return &api.PartsKept{Error: fault}, nil
+	// The limit of unused chunks applies to the owner, so a worker's token cannot name another one.
+	req.Owner = cmp.Or(worker, req.Owner)
+	if !r.store.Leads() {
+		client, refusal := r.leaderPartsClient(req.Forwarded)
+		if refusal != nil {
+			return &api.PartsKept{Error: refusal}, nil
 		}
-		return c.Put(ctx, &api.PutParts{Owner: q.Owner, Parts: q.Parts, Staged: q.Staged, Forwarded: true})
+		return client.Put(ctx, &api.PutParts{Owner: req.Owner, Parts: req.Parts, Staged: req.Staged, Forwarded: true})
 	}
-	if len(q.Parts)+len(q.Staged) > transfer.MaxChunks {
+	if len(req.Parts)+len(req.Staged) > transfer.MaxChunks {
 		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a message can have at most %d chunks", transfer.MaxChunks)}, nil
 	}
-	parts, err := n.copies.FindStaged(q.Staged, values.BelongsInLog)
+	// Staged chunks are files that the caller has written into the node's folder. SendBytes asks
+	// the caller to repeat the request with their content instead.
+	parts, err := r.copies.FindStaged(req.Staged, values.BelongsInLog)
 	if err != nil {
 		return &api.PartsKept{Error: toAPIError(err), SendBytes: true}, nil
 	}
-	for _, b := range q.Parts {
+	for _, b := range req.Parts {
 		parts = append(parts, chunk.New(b))
 	}
 	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return c.Size() == 0 }) {
@@ -72,20 +78,21 @@ func (n *Router) Put(ctx context.Context, q *api.PutParts) (*api.PartsKept, erro
 	if slices.ContainsFunc(parts, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxLongBytes }) {
 		return &api.PartsKept{Error: errs.API(api.Code_LIMIT, "a chunk can have at most %d bytes", chunk.MaxLongBytes)}, nil
 	}
-	fault := toAPIError(n.values.CommitChunks(ctx, q.Owner, parts))
+	refusal := toAPIError(r.values.CommitChunks(ctx, req.Owner, parts))
 	// A staged file can vanish, and without its bytes this node cannot even let the others store
 	// the chunk.
-	return &api.PartsKept{Error: fault, SendBytes: len(q.Staged) > 0 && fault.GetCode() == api.Code_UNAVAILABLE}, nil
+	mayLackStagedFile := len(req.Staged) > 0 && refusal.GetCode() == api.Code_UNAVAILABLE
+	return &api.PartsKept{Error: refusal, SendBytes: mayLackStagedFile}, nil
 }
 
-// toAPIError converts an error of CommitChunks or ReadChunks for a reply.
+// toAPIError converts the error of a transfer of chunks for a reply.
 func toAPIError(err error) *api.Error {
-	var r *transfer.RefusedError
+	var refused *transfer.RefusedError
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &r):
-		return r.Err
+	case errors.As(err, &refused):
+		return refused.Err
 	}
 	return errs.API(api.Code_UNAVAILABLE, "%v", err)
 }
@@ -101,15 +108,18 @@ func parseHashes(b []byte) ([]chunk.Hash, *api.Error) {
 	return hashes, nil
 }
 
-// leaderChunks returns a client for the chunks of the leader. It fails if another node has
+// notForwarded tells leaderPartsClient that a request has not come through another node.
+const notForwarded = false
+
+// leaderPartsClient returns a client for the chunks of the leader. It fails if another node has
 // already forwarded the request, so that no request travels in circles.
-func (n *Router) leaderChunks(forwarded bool) (api.PartsClient, *api.Error) {
-	leader := peers.Leader(n.store)
-	notReadyToLead := leader.Address == n.store.APIAddr && !n.store.Leads()
+func (r *Router) leaderPartsClient(forwarded bool) (api.PartsClient, *api.Error) {
+	leader := peers.Leader(r.store)
+	notReadyToLead := leader.Address == r.store.APIAddr && !r.store.Leads()
 	if forwarded || leader.Address == "" || notReadyToLead {
-		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", n.store.ID)
+		return nil, errs.API(api.Code_UNAVAILABLE, "node %s is not the leader and knows no leader", r.store.ID)
 	}
-	conn, err := n.peers.Conn(leader)
+	conn, err := r.peers.Conn(leader)
 	if err != nil {
 		return nil, errs.API(api.Code_UNAVAILABLE, "%v", err)
 	}

@@ -24,6 +24,14 @@ import (
 	"farm/replica/internal/security"
 )
 
+// A reader is a token that may only read. The requests of such tokens must not be able to exhaust
+// the memory of a node. A ReaderServer counts each request in two budgets:
+//
+//   - incoming has the bytes from the connection until they are decoded. meteredListener and
+//     beginStream set up that count, which meter.go keeps.
+//   - decoded has each decoded message until the handler asks for the next one. gRPC tells a codec
+//     nothing about the stream, so the handler's message travels to readerCodec inside an inbox.
+
 // The budgets for the requests of tokens that may only read. One token gets at most half of each.
 const (
 	// MaxReaderIncomingBytes is the memory for their streams, and for the messages that the node
@@ -55,7 +63,11 @@ type ReaderServer struct {
 // NewReaderServer returns a server with the options of the node's other server. codec is that
 // server's codec.
 func NewReaderServer(guard *security.Guard, codec encoding.CodecV2, options []grpc.ServerOption) *ReaderServer {
-	r := &ReaderServer{guard: guard, incoming: memory.NewBudget[string](MaxReaderIncomingBytes), decoded: memory.NewBudget[string](MaxReaderDecodedBytes)}
+	r := &ReaderServer{
+		guard:    guard,
+		incoming: memory.NewBudget[string](MaxReaderIncomingBytes),
+		decoded:  memory.NewBudget[string](MaxReaderDecodedBytes),
+	}
 	r.Server = grpc.NewServer(slices.Concat(options, []grpc.ServerOption{
 		grpc.ForceServerCodecV2(readerCodec{codec}),
 		grpc.RPCDecompressor(keepCompressed{}), //nolint:staticcheck // its successor would apply to the whole process
@@ -66,26 +78,28 @@ func NewReaderServer(guard *security.Guard, codec encoding.CodecV2, options []gr
 	return r
 }
 
-// Serve serves the connections of a gate until the server stops.
+// Serve serves connections until the server stops. The listener must come from package gate, whose
+// connections know the key of their caller.
 func (r *ReaderServer) Serve(l net.Listener) error { return r.Server.Serve(meteredListener{l, r}) }
 
+// meteredListener wraps each accepted connection in a meteredConn.
 type meteredListener struct {
 	net.Listener
-	r *ReaderServer
+	server *ReaderServer
 }
 
 func (l meteredListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
+	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	peer := c.RemoteAddr().(*gate.Peer)
-	token, _ := l.r.guard.ReaderAt(peer)
-	metered := newMeteredConn(c, token, l.r.incoming.Open(token), func() {
-		l.r.conns.Delete(peer)
-		l.r.incoming.Close(token)
+	peer := conn.RemoteAddr().(*gate.Peer)
+	token, _ := l.server.guard.ReaderAt(peer)
+	metered := newMeteredConn(conn, token, l.server.incoming.Open(token), func() {
+		l.server.conns.Delete(peer)
+		l.server.incoming.Close(token)
 	})
-	l.r.conns.Store(peer, metered)
+	l.server.conns.Store(peer, metered)
 	return metered, nil
 }
 
@@ -97,18 +111,21 @@ func isMetered(stream context.Context) bool { return stream.Value(streamKey{}) !
 
 // beginStream counts a new stream. gRPC calls it before it reads the next frame.
 func (r *ReaderServer) beginStream(ctx context.Context, info *tap.Info) (context.Context, error) {
-	size := 0
+	size := 0 // estimated memory of the metadata
 	for key, values := range info.Header {
 		for _, value := range values {
 			size += 2*elementMemory + len(key) + len(value)
 		}
 	}
-	if c, open := r.conns.Load(security.PeerOf(ctx)); open {
-		if s := c.(*meteredConn).begin(size + len(info.FullMethodName)); s != nil {
-			return context.WithValue(ctx, streamKey{}, s), nil
-		}
+	conn, isOpen := r.conns.Load(security.PeerOf(ctx))
+	if !isOpen {
+		return ctx, errNoCreditForMessage
 	}
-	return ctx, errNoCreditForMessage
+	stream := conn.(*meteredConn).begin(size + len(info.FullMethodName))
+	if stream == nil {
+		return ctx, errNoCreditForMessage
+	}
+	return context.WithValue(ctx, streamKey{}, stream), nil
 }
 
 // RegisterService implements grpc.ServiceRegistrar. It wraps the single calls, because gRPC decodes
@@ -116,25 +133,26 @@ func (r *ReaderServer) beginStream(ctx context.Context, info *tap.Info) (context
 func (r *ReaderServer) RegisterService(service *grpc.ServiceDesc, implementation any) {
 	wrapped := *service
 	wrapped.Methods = slices.Clone(service.Methods)
-	for i, m := range service.Methods {
-		name := "/" + service.ServiceName + "/" + m.MethodName
-		wrapped.Methods[i].Handler = func(srv any, ctx context.Context, receive func(any) error, check grpc.UnaryServerInterceptor) (any, error) {
+	for i, method := range service.Methods {
+		name := "/" + service.ServiceName + "/" + method.MethodName
+		wrapped.Methods[i].Handler = func(srv any, ctx context.Context, receive func(any) error, interceptor grpc.UnaryServerInterceptor) (any, error) {
 			if err := r.guard.CheckMethod(ctx, name); err != nil {
 				return nil, err
 			}
 			in := r.newInbox(ctx, receive)
-			defer in.hold(nil) // gives back the credit of the message
-			return m.Handler(srv, ctx, in.receive, check)
+			defer in.releaseCredit()
+			return method.Handler(srv, ctx, in.receive, interceptor)
 		}
 	}
 	r.Server.RegisterService(&wrapped, implementation)
 }
 
+// meterStream is the interceptor that makes a stream receive its messages through an inbox.
 func (r *ReaderServer) meterStream(srv any, s grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	in := r.newInbox(s.Context(), s.RecvMsg)
 	// Give back the credit only at the end of the stream, because a goroutine of the handler can
 	// receive until then.
-	context.AfterFunc(s.Context(), func() { in.hold(nil) })
+	context.AfterFunc(s.Context(), in.releaseCredit)
 	return handle(srv, inboxStream{s, in})
 }
 
@@ -163,17 +181,22 @@ func (r *ReaderServer) newInbox(ctx context.Context, next func(any) error) *inbo
 	return &inbox{ctx: ctx, stream: ctx.Value(streamKey{}).(*meteredStream), decoded: r.decoded, next: next}
 }
 
+// receive decodes the next message into m. It hands gRPC the inbox in place of that message, and
+// gRPC passes the inbox on to readerCodec.Unmarshal.
 func (in *inbox) receive(m any) error {
-	in.hold(nil)
+	in.releaseCredit()
 	in.message = m
 	err := in.next(in)
 	in.message = nil
 	return err
 }
 
-// hold gives back the credit of the last message, and keeps the given credit unless the stream has
-// ended.
-func (in *inbox) hold(release func()) {
+// releaseCredit gives back the credit of the last message.
+func (in *inbox) releaseCredit() { in.replaceCredit(nil) }
+
+// replaceCredit gives back the credit of the last message, and keeps the given credit unless the
+// stream has ended.
+func (in *inbox) replaceCredit(release func()) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.release != nil {
@@ -188,33 +211,34 @@ func (in *inbox) hold(release func()) {
 // readerCodec decodes a message when there is credit for the result.
 type readerCodec struct{ encoding.CodecV2 }
 
-// Unmarshal implements encoding.CodecV2.
+// Unmarshal implements encoding.CodecV2. v is the *inbox that has the message to fill.
 func (c readerCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	in := v.(*inbox)
-	in.hold(nil) // a single call can wrongly have a second message
-	defer in.stream.give(messagePrefixBytes + data.Len())
+	in.releaseCredit() // a faulty client can send a second message in a single call
+	defer in.stream.releaseDecoded(messagePrefixBytes + data.Len())
 	if isCompressed(data) {
 		plain, err := decompress(data, in.stream)
-		defer in.stream.give(len(plain))
+		defer in.stream.releaseDecoded(len(plain))
 		if err != nil {
 			return err
 		}
 		data = mem.BufferSlice{mem.SliceBuffer(plain)}
 	}
-	m := in.message.(proto.Message)
+	msg := in.message.(proto.Message)
 	whole := data.MaterializeToBuffer(mem.DefaultBufferPool())
-	elements := decodedBytes(whole.ReadOnlyData(), m.ProtoReflect().Descriptor(), 0)
+	elementBytes := decodedBytes(whole.ReadOnlyData(), msg.ProtoReflect().Descriptor(), 0)
 	whole.Free()
-	need := data.Len() + min(elements, MaxDecodedBytes) // callCodec refuses more
+	need := data.Len() + min(elementBytes, MaxDecodedBytes) // callCodec refuses more
 	release, err := in.decoded.Take(in.ctx, in.stream.conn.token, int64(need))
 	if err != nil {
 		return err
 	}
-	defer in.hold(release)
-	return c.CodecV2.Unmarshal(data, m)
+	defer in.replaceCredit(release) // the inbox keeps the credit once the message is decoded
+	return c.CodecV2.Unmarshal(data, msg)
 }
 
-// keepCompressed leaves compressed messages to readerCodec, which knows their stream.
+// keepCompressed is a decompressor that changes nothing. It leaves the work to readerCodec, which
+// can count the decompressed bytes in their stream.
 type keepCompressed struct{}
 
 // Type implements grpc.Decompressor.
@@ -233,7 +257,7 @@ func isCompressed(data mem.BufferSlice) bool {
 
 // decompress returns the content of a compressed message. Its bytes count in the stream, also after
 // an error.
-func decompress(data mem.BufferSlice, s *meteredStream) ([]byte, error) {
+func decompress(data mem.BufferSlice, stream *meteredStream) ([]byte, error) {
 	compressed := data.Reader()
 	defer compressed.Close()
 	content, err := gzip.NewReader(compressed)
@@ -241,10 +265,11 @@ func decompress(data mem.BufferSlice, s *meteredStream) ([]byte, error) {
 		return nil, err
 	}
 	plain := new(bytes.Buffer)
-	_, err = io.Copy(meteredWriter{plain, s}, content)
+	_, err = io.Copy(meteredWriter{plain, stream}, content)
 	return plain.Bytes(), err
 }
 
+// meteredWriter collects decompressed bytes, and takes credit for them in their stream.
 type meteredWriter struct {
 	to     *bytes.Buffer
 	stream *meteredStream
@@ -254,11 +279,13 @@ func (w meteredWriter) Write(b []byte) (int, error) {
 	if w.to.Len()+len(b) > api.MaxMessage {
 		return 0, fmt.Errorf("the compressed message has more than %d bytes", api.MaxMessage)
 	}
-	switch taken, ended := w.stream.take(len(b)); {
+	taken, ended := w.stream.takeUnread(len(b))
+	switch {
 	case ended: // the other streams of the connection go on
 		return 0, context.Canceled
 	case !taken:
-		_ = w.stream.conn.Close() // after an error of the codec, the client would not try again
+		// A client tries again after a closed connection, but not after an error of the codec.
+		_ = w.stream.conn.Close()
 		return 0, errNoCreditForMessage
 	}
 	return w.to.Write(b)

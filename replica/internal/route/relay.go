@@ -21,59 +21,62 @@ import (
 const relayDialTimeout = 2 * time.Second
 
 // Relay returns the service through which workers connect that cannot reach the leader.
-func (n *Router) Relay() api.RelayServer {
-	return relayServer{n: n, open: make(chan struct{}, openfiles.Current().Relays())}
+func (r *Router) Relay() api.RelayServer {
+	return relayServer{router: r, open: make(chan struct{}, openfiles.Current().Relays())}
 }
 
 type relayServer struct {
 	api.UnimplementedRelayServer
-	n    *Router
-	open chan struct{} // has one element for each relayed connection
+	router *Router
+	open   chan struct{} // has one element for each relayed connection
 }
 
-// Carry implements api.RelayServer. It opens a connection to the leader that does not identify this
-// node, and ends it when another node leads.
-func (r relayServer) Carry(g api.Relay_CarryServer) error {
-	leader, err := r.destination(g.Context())
+// Carry implements api.RelayServer. It opens a plain TCP connection to the leader, and copies the
+// worker's bytes in both directions. So the worker does its own handshake with the leader, and gets
+// none of this node's rights. Carry ends the connection when another node leads.
+func (s relayServer) Carry(stream api.Relay_CarryServer) error {
+	leader, err := s.destination(stream.Context())
 	if err != nil {
 		return err
 	}
 	select {
-	case r.open <- struct{}{}:
-		defer func() { <-r.open }()
+	case s.open <- struct{}{}:
+		defer func() { <-s.open }()
 	default:
 		return status.Errorf(codes.ResourceExhausted, "node %s relays %d workers, which is its limit: raise its ulimit -n, or let workers reach each node",
-			r.n.store.ID, cap(r.open))
+			s.router.store.ID, cap(s.open))
 	}
-	ctx, cancel := r.n.leaderStreams.add(g.Context(), leader.Address)
+	ctx, cancel := s.router.leaderStreams.add(stream.Context(), leader.Address)
 	defer cancel()
-	conn, err := r.dialLeader(ctx, leader)
+	conn, err := s.dialLeader(ctx, leader)
 	if err != nil {
-		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %s", r.n.store.ID, errs.Reason(err))
+		return status.Errorf(codes.Unavailable, "node %s cannot reach the leader: %s", s.router.store.ID, errs.Reason(err))
 	}
 	context.AfterFunc(ctx, func() { conn.Close() })
 	// An empty piece tells the worker that the connection is open.
-	if err := g.Send(&api.Piece{}); err != nil {
+	if err := stream.Send(&api.Piece{}); err != nil {
 		return err
 	}
-	relay.Pump(conn, g)
+	relay.Pump(conn, stream)
 	return nil
 }
 
 // destination returns the leader, if this node can relay a call to it. The caller names the
-// address, but cannot choose it.
-func (r relayServer) destination(ctx context.Context) (peers.Peer, error) {
-	st := r.n.store
-	leader := peers.Leader(st)
+// address in its metadata. That must be the leader's, so that nobody can use the relay to reach
+// other hosts.
+func (s relayServer) destination(ctx context.Context) (peers.Peer, error) {
+	nodeStore := s.router.store
+	leader := peers.Leader(nodeStore)
 	addr := leader.Address
-	if addr == "" || addr == st.APIAddr || !slices.Contains(metadata.ValueFromIncomingContext(ctx, api.LeaderKey), addr) {
-		return peers.Peer{}, status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", st.ID)
+	requested := metadata.ValueFromIncomingContext(ctx, api.LeaderKey)
+	if addr == "" || addr == nodeStore.APIAddr || !slices.Contains(requested, addr) {
+		return peers.Peer{}, status.Errorf(codes.Unavailable, "node %s does not follow the leader that the call names", nodeStore.ID)
 	}
 	return leader, nil
 }
 
-func (r relayServer) dialLeader(ctx context.Context, leader peers.Peer) (net.Conn, error) {
+func (s relayServer) dialLeader(ctx context.Context, leader peers.Peer) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, relayDialTimeout)
 	defer cancel()
-	return r.n.peers.DialPlain(ctx, leader)
+	return s.router.peers.DialPlain(ctx, leader)
 }

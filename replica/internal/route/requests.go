@@ -17,13 +17,16 @@ import (
 )
 
 // A node holds several copies of a request until the log has it. So the requests that bring data
-// share one budget. A message without credit waits, and the node reads no more of its stream
-// meanwhile, which slows the client down and keeps the order of its calls. If too many messages
-// wait, the node ends the stream, and the client repeats its calls in their order.
+// share one budget, from which each takes credit for its size. A message without credit waits, and
+// the node reads no more of its stream meanwhile, which slows the client down and keeps the order
+// of its calls. If too many messages wait, the node ends the stream, and the client repeats its
+// calls in their order.
 //
 // A call has credit only while it waits for the log or for a leader, never while it waits for a
 // task or for its client. Reads, cancellations, removals and the messages of workers need no
 // credit.
+
+// The limits of requests that bring data.
 const (
 	// MaxRequestBytes is the size of the requests with inputs or values that are on their way to
 	// the log.
@@ -36,8 +39,8 @@ const (
 	// forgets the data of further requests, and asks their clients for it.
 	MaxKeptRequestBytes = 32 << 20
 
-	// smallRequest is the size in bytes of a call that needs no credit. MaxCallsPerStream limits
-	// the number of such calls.
+	// smallRequest is the size in bytes up to which a call needs no credit. MaxCallsPerStream
+	// limits the number of such calls.
 	smallRequest = 1 << 10
 )
 
@@ -58,7 +61,8 @@ var errNoCreditForRequest = status.Error(codes.Unavailable, noCreditForRequest)
 // a budget.
 func (c *Call) DataBytes() int64 {
 	switch c.Op.(type) {
-	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import, *api.Call_OpenJob, *api.Call_PutSchedule, *api.Call_Deploy, *api.Call_OpenStep:
+	case *api.Call_Submit, *api.Call_Set, *api.Call_Commit, *api.Call_Import,
+		*api.Call_OpenJob, *api.Call_PutSchedule, *api.Call_Deploy, *api.Call_OpenStep:
 		if size := proto.Size(c.Call); size > smallRequest {
 			return int64(size)
 		}
@@ -67,13 +71,13 @@ func (c *Call) DataBytes() int64 {
 }
 
 // admitRequests waits for credit for the calls of one message. The calls keep their credit until
-// each call is answered or has called ReleaseCredit, even if their client leaves. s is the stream
-// that brings further messages, or nil.
-func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) error {
+// each call is answered or has called ReleaseCredit, even if their client leaves. The stream, which
+// brings further messages, is nil for a single call.
+func (r *Router) admitRequests(ctx context.Context, calls []*Call, stream *Stream) error {
 	var large []*Call
 	var total int64
 	for _, c := range calls {
-		if c.Forwarded {
+		if c.Forwarded { // it has its credit on the follower
 			c.prepareNotice()
 		} else if size := c.DataBytes(); size > 0 {
 			large = append(large, c)
@@ -83,7 +87,8 @@ func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) er
 	if total == 0 {
 		return nil
 	}
-	release, err := n.takeRequestCredit(ctx, large[0].By, total, s)
+	// All these calls come from one client, so they have the same token.
+	release, err := r.takeRequestCredit(ctx, large[0].By, total, stream)
 	if err != nil {
 		return err
 	}
@@ -91,25 +96,26 @@ func (n *Router) admitRequests(ctx context.Context, calls []*Call, s *Stream) er
 	return nil
 }
 
-// takeRequestCredit waits for credit. s is as for admitRequests.
-func (n *Router) takeRequestCredit(ctx context.Context, token string, size int64, s *Stream) (release func(), err error) {
-	if release := n.budgets.requests.TryTake(token, size); release != nil {
+// takeRequestCredit waits for credit, unless too many bytes already wait. The stream is nil for a
+// single call.
+func (r *Router) takeRequestCredit(ctx context.Context, token string, size int64, stream *Stream) (release func(), err error) {
+	if release := r.budgets.requests.TryTake(token, size); release != nil {
 		return release, nil
 	}
 	held := size
-	if s != nil {
+	if stream != nil {
 		held += streams.Window // gRPC can buffer this much of the stream meanwhile
 	}
-	if !n.budgets.waiting.TryAcquire(held) {
+	if !r.budgets.waiting.TryAcquire(held) {
 		return nil, errNoCreditForRequest
 	}
-	defer n.budgets.waiting.Release(held)
+	defer r.budgets.waiting.Release(held)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if s != nil {
-		go s.acknowledgeUntil(ctx)
+	if stream != nil {
+		go stream.keepAliveUntil(ctx)
 	}
-	if release, err = n.budgets.requests.Take(ctx, token, size); err != nil {
+	if release, err = r.budgets.requests.Take(ctx, token, size); err != nil {
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	return release, nil
@@ -125,18 +131,19 @@ func shareCredit(calls []*Call, release func()) {
 				release()
 			}
 		})
-		reply := c.Reply
-		c.Reply = func(r *api.Reply) {
+		send := c.Reply
+		c.Reply = func(reply *api.Reply) {
 			c.releaseCredit()
-			reply(r)
+			send(reply)
 		}
 	}
 }
 
-// prepareNotice lets a forwarded call free its credit on the follower.
+// prepareNotice makes ReleaseCredit of a forwarded call send the follower a notice, if the follower
+// has asked for one.
 func (c *Call) prepareNotice() {
 	if c.Seq&wantsNotice != 0 {
-		c.releaseCredit = sync.OnceFunc(func() { c.Stream.notify(c.Seq | isNotice) })
+		c.releaseCredit = sync.OnceFunc(func() { c.Stream.sendNotice(c.Seq | isNotice) })
 	}
 }
 
@@ -160,19 +167,19 @@ func (c *Call) DropIfAbandoned() bool {
 
 // handlePutParts refuses the chunks of a client if too many requests wait. It never refuses those
 // of a worker. Accepted chunks then wait until the leader has space in store.UploadWindow.
-func (n *Router) handlePutParts(ctx context.Context, q *api.PutParts, handle grpc.UnaryHandler) (any, error) {
-	size := int64(proto.Size(q))
-	if len(q.Staged) > 0 {
+func (r *Router) handlePutParts(ctx context.Context, req *api.PutParts, handle grpc.UnaryHandler) (any, error) {
+	size := int64(proto.Size(req))
+	if len(req.Staged) > 0 {
 		size += transfer.MessageBytes // the leader may have to read the files
 	}
-	if n.budgets.waiting.TryAcquire(size) {
-		defer n.budgets.waiting.Release(size)
-		return handle(ctx, q)
+	if r.budgets.waiting.TryAcquire(size) {
+		defer r.budgets.waiting.Release(size)
+		return handle(ctx, req)
 	}
-	ofWorker := false
-	n.store.FSM.View(func(s *scheduler.State) { ofWorker = s.Worker(q.Owner) != nil })
-	if ofWorker {
-		return handle(ctx, q)
+	isFromWorker := false
+	r.store.FSM.View(func(state *scheduler.State) { isFromWorker = state.Worker(req.Owner) != nil })
+	if isFromWorker {
+		return handle(ctx, req)
 	}
 	return &api.PartsKept{Error: &api.Error{Code: api.Code_UNAVAILABLE, Reason: api.Reason_NO_ROOM, Message: noCreditForRequest}}, nil
 }

@@ -29,6 +29,16 @@ import (
 	"farm/scheduler/record"
 )
 
+// A call of a client takes this way through the router:
+//
+//	CheckStream, CheckUnary  authenticate the caller of the gRPC method
+//	Do, One                  receive the calls, and take credit for them from the memory budgets
+//	Handle                   authorizes each call, and decides who answers it:
+//	  answerStale            this node, if the client accepts a state that is behind
+//	  Forward                the leader, if this node does not lead
+//	  answerReads            this leader, after a read barrier
+//	  CallServer.Write       this leader, through the log
+
 // HoldTime is the longest wait of a call for a leader. It is longer than an election.
 const HoldTime = 3 * time.Second
 
@@ -62,236 +72,245 @@ type Router struct {
 	peers  *peers.Pool
 	values *values.Values
 	copies values.Files
-	life   *background.Group
+	life   *background.Group // the node's goroutines; its context ends when the node stops
 	local  Local
 
 	budgets       budgets
 	forwarder     *forwarder
 	leaderStreams leaderStreams
 	clients       atomic.Int64 // number of open streams of calls
-	// again is handleAgain. A direct call would make Handle recursive, and move its argument to the
-	// heap.
-	again func(*Call)
+	// restart is the method restartAfterBarrier. If Handle named that method, the compiler would
+	// see a recursion, and move the argument of Handle to the heap.
+	restart func(*Call)
 }
 
 // New returns the router of a node.
-func New(st *store.Store, g *security.Guard, others *peers.Pool, vals *values.Values, files values.Files, life *background.Group) *Router {
-	n := &Router{store: st, guard: g, peers: others, values: vals, copies: files, life: life, budgets: newBudgets()}
-	n.forwarder = &forwarder{n: n, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
-	n.again = n.handleAgain
-	return n
+func New(nodeStore *store.Store, guard *security.Guard, pool *peers.Pool, vals *values.Values, files values.Files, life *background.Group) *Router {
+	router := &Router{store: nodeStore, guard: guard, peers: pool, values: vals, copies: files,
+		life: life, budgets: newBudgets()}
+	router.forwarder = &forwarder{router: router, arrived: make(chan struct{}, 1), returned: make(chan struct{}, 1)}
+	router.restart = router.restartAfterBarrier
+	return router
 }
 
 // Start starts the goroutines of the router. It must come before the first request.
-func (n *Router) Start(local Local) {
-	n.local = local
-	n.life.Run(n.forwarder.run, n.followLeader)
+func (r *Router) Start(local Local) {
+	r.local = local
+	r.life.Run(r.forwarder.run, r.endStreamsToOldLeaders)
 }
 
 // CheckUnary is the interceptor that authenticates the caller of a gRPC method, and checks its
 // role.
-func (n *Router) CheckUnary(ctx context.Context, q any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-	if err := cmp.Or(n.guard.CheckMethod(ctx, info.FullMethod), n.guard.CheckCluster(ctx)); err != nil {
+func (r *Router) CheckUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if err := cmp.Or(r.guard.CheckMethod(ctx, info.FullMethod), r.guard.CheckCluster(ctx)); err != nil {
 		return nil, err
 	}
-	leave, err := n.admitStream(ctx)
+	release, err := r.admitStream(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer leave()
-	if err := n.awaitFloor(ctx, info.FullMethod); err != nil {
+	defer release()
+	if err := r.awaitFloor(ctx, info.FullMethod); err != nil {
 		return nil, err
 	}
-	switch q := q.(type) {
+	switch req := req.(type) { // these requests or their answers need credit in a budget
 	case *api.GetParts:
-		return n.handleGetParts(ctx, q, handle)
+		return r.handleGetParts(ctx, req, handle)
 	case *api.PutParts:
-		return n.handlePutParts(ctx, q, handle)
+		return r.handlePutParts(ctx, req, handle)
 	case *api.Call:
-		return n.handleOne(ctx, q, handle)
+		return r.handleOne(ctx, req, handle)
 	}
-	return handle(ctx, q)
+	return handle(ctx, req)
 }
 
 // CheckStream is CheckUnary for streams.
-func (n *Router) CheckStream(srv any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if err := cmp.Or(n.guard.CheckMethod(s.Context(), info.FullMethod), n.guard.CheckCluster(s.Context())); err != nil {
+func (r *Router) CheckStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := cmp.Or(r.guard.CheckMethod(stream.Context(), info.FullMethod), r.guard.CheckCluster(stream.Context())); err != nil {
 		return err
 	}
-	leave, err := n.admitStream(s.Context())
+	release, err := r.admitStream(stream.Context())
 	if err != nil {
 		return err
 	}
-	defer leave()
-	if err := n.awaitFloor(s.Context(), info.FullMethod); err != nil {
+	defer release()
+	if err := r.awaitFloor(stream.Context(), info.FullMethod); err != nil {
 		return err
 	}
-	return handle(srv, s)
+	return handle(srv, stream)
 }
 
-// Do implements api.FarmServer. It answers the calls of a stream.
-func (n *Router) Do(g api.Farm_DoServer) error {
-	n.clients.Add(1)
-	defer n.clients.Add(-1)
-	s := NewStream()
-	token, onlyReads := n.guard.Reader(g.Context())
-	s.answers, s.token = n.budgets.answers, token
+// Do implements api.FarmServer. It answers the calls of a stream. One goroutine receives the calls,
+// one sends the replies, and one asks for keep-alive messages while bytes of the client arrive.
+func (r *Router) Do(grpcStream api.Farm_DoServer) error {
+	r.clients.Add(1)
+	defer r.clients.Add(-1)
+	stream := NewStream()
+	token, onlyReads := r.guard.Reader(grpcStream.Context())
+	stream.token = token
+	stream.answers = r.budgets.answers
 	if onlyReads {
-		s.calls = n.budgets.calls.Open(token)
-		defer n.budgets.calls.Close(token)
+		stream.callShare = r.budgets.calls.Open(token)
+		defer r.budgets.calls.Close(token)
 	}
-	ctx, cancel := context.WithCancel(g.Context())
+	ctx, cancel := context.WithCancel(grpcStream.Context())
 	var wg sync.WaitGroup
-	// The deferred calls run in reverse order. release comes last, because write holds replies
-	// until it ends.
-	defer s.release()
+	// The deferred calls run in reverse order. releaseCredit comes last, because write holds
+	// replies until it ends.
+	defer stream.releaseCredit()
 	defer wg.Wait()
-	defer n.local.Calls.StreamEnded(s)
-	defer s.close()
+	defer r.local.Calls.StreamEnded(stream)
+	defer stream.close()
 	defer cancel()
 	wg.Go(func() {
-		if s.write(ctx, g.SendMsg) != nil {
+		if stream.write(ctx, grpcStream.SendMsg) != nil {
 			cancel()
 		}
 	})
-	wg.Go(func() { streams.WhileReceiving(ctx, s.acknowledgeBytes) })
+	wg.Go(func() { streams.WhileReceiving(ctx, stream.requestKeepAlive) })
 	received := make(chan error, 1)
-	go func() { received <- n.receive(g, s) }() // ends with the stream, at the latest when Do returns
+	// Do cannot wait for this goroutine, because its Recv may end only when Do has returned.
+	go func() { received <- r.receiveCalls(grpcStream, stream) }()
 	select {
 	case err := <-received:
 		if errors.Is(err, errNoCreditForRequest) {
+			// A client that hears nothing takes the farm for unreachable, and gives up. So send it
+			// an empty message, once the writer has ended.
 			cancel()
 			wg.Wait()
-			_ = g.Send(&api.Replies{}) // a client that hears nothing takes the farm for unreachable, and gives up
+			_ = grpcStream.Send(&api.Replies{})
 		}
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-n.life.Ctx.Done():
+	case <-r.life.Ctx.Done():
 		return errs.ErrStopping
 	}
 }
 
-// receive handles calls until the client disconnects or closes its side. It returns an error only
-// if there is no credit for the calls.
-func (n *Router) receive(g api.Farm_DoServer, s *Stream) error {
-	reply, replyToRead := s.reply, s.replyToRead // two closures for all calls
-	for s.awaitReader(g.Context()) {
-		m, err := g.Recv()
+// receiveCalls handles calls until the client disconnects or closes its side. It returns an error
+// only if there is no credit for the calls.
+func (r *Router) receiveCalls(grpcStream api.Farm_DoServer, stream *Stream) error {
+	reply, replyToRead := stream.reply, stream.replyToRead // allocate these closures only once
+	onlyReads := stream.callShare != nil
+	for stream.waitForClientToRead(grpcStream.Context()) {
+		msg, err := grpcStream.Recv()
 		if err != nil {
 			break
 		}
-		who, err := n.guard.CallerOf(g.Context()) // the farm can be secured while the stream is open
+		caller, err := r.guard.CallerOf(grpcStream.Context()) // the farm can be secured while the stream is open
 		if err != nil {
 			break // the client learns the reason on its next connection
 		}
-		s.abandon(m.Abandoned) // reads of objects whose callers have left
-		if !s.admitCalls(len(m.Calls)) {
+		stream.markAbandoned(msg.Abandoned) // reads of objects whose callers have left
+		if !stream.admitCalls(len(msg.Calls)) {
 			return errTooManyCalls
 		}
-		calls := make([]*Call, 0, len(m.Calls))
-		ok := s.countCalls(len(m.Calls)) // the number of calls within the limit; the rest are refused below
-		for i, x := range m.Calls {
+		calls := make([]*Call, 0, len(msg.Calls))
+		withinLimit := stream.countCalls(len(msg.Calls)) // the calls after that many are refused below
+		for i, req := range msg.Calls {
 			// By is the token of the call. Only a call that a node has forwarded can name its own.
-			x.By = who.OnBehalf(x.Forwarded, x.By)
-			c := &Call{Call: x, Stream: s, Reply: reply}
-			if isRead(x) {
-				c.Reply = replyToRead
+			req.By = caller.OnBehalf(req.Forwarded, req.By)
+			call := &Call{Call: req, Stream: stream, Reply: reply}
+			if isRead(req) {
+				call.Reply = replyToRead
 			}
-			if x.GetReadObject() != nil {
-				s.expectRead(x.Seq)
+			if req.GetReadObject() != nil {
+				stream.trackObjectRead(req.Seq)
 			}
-			if s.calls != nil && !n.admitLargeCall(c) { // only a token that may only read has s.calls
+			if onlyReads && !r.admitLargeCall(call) {
 				return errTooManyCalls
 			}
-			if i >= ok {
-				c.FailWith(errs.NoRoom("%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream))
+			if i >= withinLimit {
+				call.FailWith(errs.NoRoom("%d calls of this stream are not answered yet, which is the limit", MaxCallsPerStream))
 				continue
 			}
-			calls = append(calls, c)
+			calls = append(calls, call)
 		}
-		if err := n.admitRequests(g.Context(), calls, s); err != nil {
+		if err := r.admitRequests(grpcStream.Context(), calls, stream); err != nil {
 			return err
 		}
-		s.handling.Store(true)
-		n.Handle(calls)
-		s.handling.Store(false)
+		stream.handling.Store(true)
+		r.Handle(calls)
+		stream.handling.Store(false)
 	}
 	return nil //nolint:nilerr // the end of a stream is no error
 }
 
 // One implements api.FarmServer. It answers a single call.
-func (n *Router) One(ctx context.Context, x *api.Call) (*api.Reply, error) {
-	who, err := n.guard.CallerOf(ctx)
+func (r *Router) One(ctx context.Context, req *api.Call) (*api.Reply, error) {
+	caller, err := r.guard.CallerOf(ctx)
 	if err != nil {
 		return nil, err
 	}
-	x.By = who.OnBehalf(x.Forwarded, x.By)
-	s := NewStream()
-	defer n.local.Calls.StreamEnded(s)
-	defer s.close()
+	req.By = caller.OnBehalf(req.Forwarded, req.By)
+	stream := NewStream()
+	defer r.local.Calls.StreamEnded(stream)
+	defer stream.close()
 	answer := make(chan *api.Reply, 1)
-	c := &Call{Call: x, Stream: s, Reply: func(r *api.Reply) { answer <- r }}
-	if isMetered(ctx) && !n.admitLargeCall(c) {
+	call := &Call{Call: req, Stream: stream, Reply: func(reply *api.Reply) { answer <- reply }}
+	if onlyReads := isMetered(ctx); onlyReads && !r.admitLargeCall(call) {
 		return nil, errTooManyCalls
 	}
-	if err := n.admitRequests(ctx, []*Call{c}, nil); err != nil {
+	if err := r.admitRequests(ctx, []*Call{call}, nil); err != nil {
 		return nil, err
 	}
-	n.Handle([]*Call{c})
+	r.Handle([]*Call{call})
 	select {
-	case r := <-answer:
-		return r, nil
+	case reply := <-answer:
+		return reply, nil
 	case <-ctx.Done():
 		return nil, status.FromContextError(ctx.Err()).Err()
-	case <-n.life.Ctx.Done():
+	case <-r.life.Ctx.Done():
 		return nil, errs.ErrStopping
 	}
 }
 
 // Handle answers the calls of one message. The leader answers all of them itself. Other nodes
-// answer only stale reads and forward the rest to the leader.
-func (n *Router) Handle(calls []*Call) {
+// answer only stale reads, whose clients accept a state that is behind, and forward the rest to the
+// leader.
+func (r *Router) Handle(calls []*Call) {
 	var reads []*Call
-	leads, level := n.store.Leads(), n.store.Level()
+	leads, level := r.store.Leads(), r.store.Level()
 	if level < record.FloorLevel {
-		calls = n.holdForFloor(calls)
+		calls = r.holdForFloor(calls)
 	}
-	n.beginDoubt(calls, leads, level) // from now on, a refusal from a state that may be behind is held back
-	for _, c := range n.authorize(calls, leads) {
+	// From here on, a refusal from a state that may be behind restarts its call; see staleness.go.
+	r.resetStaleness(calls, leads, level)
+	for _, c := range r.authorize(calls, leads) {
 		switch {
 		case c.Stale && isRead(c.Call):
-			n.answerStale(c)
+			r.answerStale(c)
 		case !leads:
-			n.Forward(c)
+			r.Forward(c)
 		case isRead(c.Call):
 			reads = append(reads, c)
 		default:
-			n.local.Calls.Write(c)
+			r.local.Calls.Write(c)
 		}
 	}
 	if len(reads) > 0 {
-		n.life.Go(func() { n.answerReads(reads) })
+		r.life.Go(func() { r.answerReads(reads) })
 	}
 }
 
-// authorize answers the calls that their tokens do not permit, and returns the others. It skips
-// calls that another node answers, because that node checks them.
-func (n *Router) authorize(calls []*Call, leads bool) []*Call {
+// authorize refuses the calls that their tokens do not permit, and returns the others. It does not
+// check the calls that this node will forward, because the leader checks them.
+func (r *Router) authorize(calls []*Call, leads bool) []*Call {
 	refusals := make([]*api.Error, len(calls))
-	checked := false
-	n.store.FSM.View(func(s *scheduler.State) {
+	isRunning := false // View calls nothing if the node is stopping
+	r.store.FSM.View(func(state *scheduler.State) {
 		for i, c := range calls {
 			if leads || c.Stale {
-				c.Limited, refusals[i] = security.CheckCall(s, c.Call)
+				c.Limited, refusals[i] = security.CheckCall(state, c.Call)
 			}
 		}
-		checked = true
+		isRunning = true
 	})
 	permitted := calls[:0]
 	for i, c := range calls {
 		switch {
-		case !checked:
+		case !isRunning:
 			c.Fail(api.Code_UNAVAILABLE, "the node is stopping")
 		case refusals[i] != nil:
 			c.FailWith(refusals[i])
@@ -307,62 +326,67 @@ func isRead(c *api.Call) bool {
 	switch c.Op.(type) {
 	case *api.Call_ReadObject:
 		return true
-	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace, *api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
+	case *api.Call_Wait, *api.Call_Get, *api.Call_ReadVariables, *api.Call_ListNamespaces, *api.Call_GetNamespace,
+		*api.Call_GetHistory, *api.Call_GetJob, *api.Call_ListJobs, *api.Call_Status:
 		return true
-	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity, *api.Call_CountCalls, *api.Call_ListChanges, *api.Call_CheckCode:
+	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity,
+		*api.Call_CountCalls, *api.Call_ListChanges, *api.Call_CheckCode:
 		return true
 	}
-	o := apiconv.OperationOf(c)
-	return o != nil && o.Command == nil
+	// The calls that need only the state have an operation. That of a read has no command.
+	op := apiconv.OperationOf(c)
+	return op != nil && op.Command == nil
 }
 
-// answerReads answers several reads after one read barrier, which makes them linearizable.
-func (n *Router) answerReads(calls []*Call) {
-	ctx, cancel := context.WithTimeout(n.life.Ctx, HoldTime)
+// answerReads answers several reads after one read barrier, which makes them linearizable. If the
+// barrier fails, this node may no longer lead, so it forwards them.
+func (r *Router) answerReads(calls []*Call) {
+	ctx, cancel := context.WithTimeout(r.life.Ctx, HoldTime)
 	defer cancel()
-	if err := n.store.Log.ReadBarrier(ctx); err != nil {
+	if err := r.store.Log.ReadBarrier(ctx); err != nil {
 		for _, c := range calls {
-			n.Forward(c)
+			r.Forward(c)
 		}
 		return
 	}
 	for _, c := range calls {
-		c.doubt.current = true // after the barrier, a refusal is final
-		n.local.Calls.Read(c)
+		c.staleness.isCurrent = true // after the barrier, a refusal is final
+		r.local.Calls.Read(c)
 	}
 }
 
 // answerStale answers a read from this node's state without a barrier. It adds the possible age
 // of the state to the reply.
-func (n *Router) answerStale(c *Call) {
-	age := time.Since(n.store.Log.LastContact())
-	if n.store.Leads() {
+func (r *Router) answerStale(c *Call) {
+	age := time.Since(r.store.Log.LastContact())
+	if r.store.Leads() {
 		age = 0
 	}
-	reply := c.Reply
-	fresh := *c
-	fresh.Reply = func(r *api.Reply) {
-		r.Age = int64(age)
-		reply(r)
+	send := c.Reply
+	withAge := *c
+	withAge.Reply = func(reply *api.Reply) {
+		reply.Age = int64(age)
+		send(reply)
 	}
-	n.local.Calls.Read(&fresh)
+	r.local.Calls.Read(&withAge)
 }
 
 // Forward forwards a call to the leader. If another node has already forwarded it to this one,
 // Forward refuses it, and the other node looks for the leader again.
-func (n *Router) Forward(c *Call) {
-	c.doubt.again = nil // this node no longer handles the call again after a refusal
+func (r *Router) Forward(c *Call) {
+	c.staleness.restart = nil // from here on, a refusal goes to the client
 	if c.Forwarded {
-		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", n.store.ID)
+		c.Fail(api.Code_NOT_LEADER, "node %s is not the leader", r.store.ID)
 		return
 	}
-	n.forwarder.add(c)
+	r.forwarder.add(c)
 }
 
 // Retry retries a call after an error, for example after a proposal without a result. All proposals
-// can be repeated without harm. The wait before the retry also slows down clients while the log is
+// can be repeated without harm. The call goes to the forwarder, which handles it again here if this
+// node still leads. Its pause before a repeated try also slows down clients while the log is
 // overloaded. If the error is final, Retry answers the call with it.
-func (n *Router) Retry(c *Call, err error) {
+func (r *Router) Retry(c *Call, err error) {
 	var refused *transfer.RefusedError
 	switch {
 	case errors.As(err, &refused):
@@ -370,76 +394,81 @@ func (n *Router) Retry(c *Call, err error) {
 	case errors.Is(err, logtypes.ErrTooLarge), headroom.IsRefusal(err):
 		c.Fail(api.Code_LIMIT, "%v", err)
 	default:
-		n.Forward(c)
+		r.Forward(c)
 	}
 }
 
 // Backup implements api.FarmServer. Any node that reaches the leader can send a backup.
-func (n *Router) Backup(_ *api.BackupRequest, g api.Farm_BackupServer) error {
-	who, err := n.guard.CallerOf(g.Context())
+func (r *Router) Backup(_ *api.BackupRequest, stream api.Farm_BackupServer) error {
+	caller, err := r.guard.CallerOf(stream.Context())
 	if err != nil {
 		return err
 	}
-	return n.local.Backup(who, g)
+	return r.local.Backup(caller, stream)
 }
 
 // Attach implements api.WorkersServer. A follower sends the worker to the leader.
-func (n *Router) Attach(g api.Workers_AttachServer) error {
-	if !n.store.Leads() {
-		addr := n.store.LeaderAPI()
-		g.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
-		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", n.store.ID, addr)
+func (r *Router) Attach(stream api.Workers_AttachServer) error {
+	if !r.store.Leads() {
+		addr := r.store.LeaderAPI()
+		stream.SetTrailer(metadata.Pairs(api.LeaderKey, addr))
+		return status.Errorf(codes.FailedPrecondition, "node %s is not the leader; the leader is at %s", r.store.ID, addr)
 	}
-	return n.local.Attach(g)
+	return r.local.Attach(stream)
 }
 
 // Clients returns the number of open streams of calls.
-func (n *Router) Clients() int { return int(n.clients.Load()) }
+func (r *Router) Clients() int { return int(r.clients.Load()) }
 
-// Watch implements api.FarmServer.
-func (n *Router) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
-	who, err := n.guard.CallerOf(g.Context())
+// Watch implements api.FarmServer. It streams the events of one task, which only the leader has.
+func (r *Router) Watch(req *api.WatchRequest, stream api.Farm_WatchServer) error {
+	caller, err := r.guard.CallerOf(stream.Context())
 	if err != nil {
 		return err
 	}
-	q.By = who.OnBehalf(q.By != "", q.By) // only a watch that another node has forwarded names a token
-	g = reservingWatch{g, n.budgets.answers, q.By}
-	if !n.store.Leads() {
-		return n.watchLeader(q, g)
+	isForwarded := req.By != "" // only a watch that another node has forwarded names a token
+	req.By = caller.OnBehalf(isForwarded, req.By)
+	stream = creditedWatch{stream, r.budgets.answers, req.By}
+	if !r.store.Leads() {
+		return r.watchLeader(req, stream)
 	}
-	if err := n.guard.ConfirmWatch(g.Context(), q.By, q.Id); err != nil {
+	if err := r.guard.ConfirmWatch(stream.Context(), req.By, req.Id); err != nil {
 		return err
 	}
-	return n.local.Calls.Watch(q, g)
+	return r.local.Calls.Watch(req, stream)
 }
 
 // forwardedKey is the metadata key that marks a Watch call from another node.
 const forwardedKey = "farm-passed-on"
 
 // watchLeader forwards a watch to the leader and sends the leader's events to the client.
-func (n *Router) watchLeader(q *api.WatchRequest, g api.Farm_WatchServer) error {
-	md, _ := metadata.FromIncomingContext(g.Context())
-	leader := peers.Leader(n.store)
-	if leader.Address == "" || leader.Address == n.store.APIAddr || len(md.Get(forwardedKey)) > 0 {
+func (r *Router) watchLeader(req *api.WatchRequest, stream api.Farm_WatchServer) error {
+	md, _ := metadata.FromIncomingContext(stream.Context())
+	leader := peers.Leader(r.store)
+	wasForwarded := len(md.Get(forwardedKey)) > 0 // no watch may travel in circles
+	if leader.Address == "" || leader.Address == r.store.APIAddr || wasForwarded {
 		return status.Error(codes.Unavailable, "there is no leader")
 	}
-	conn, err := n.peers.Conn(leader)
+	conn, err := r.peers.Conn(leader)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(g.Context(), forwardedKey, n.store.ID))
+	ctx, cancel := context.WithCancel(metadata.AppendToOutgoingContext(stream.Context(), forwardedKey, r.store.ID))
 	defer cancel()
-	from, err := api.NewFarmClient(conn).Watch(ctx, q)
+	leaderWatch, err := api.NewFarmClient(conn).Watch(ctx, req)
 	if err != nil {
 		return err
 	}
 	for {
-		e, err := from.Recv()
+		event, err := leaderWatch.Recv()
 		if err != nil {
 			return err
 		}
-		if err := g.Send(e); err != nil || e.GetTask() != nil { // the event with the task is the last one
+		if err := stream.Send(event); err != nil {
 			return err
+		}
+		if event.GetTask() != nil { // the event with the task is the last one
+			return nil
 		}
 	}
 }

@@ -14,10 +14,10 @@ import (
 // nothing.
 type chunkDirs []*chunkdir.Dir
 
-// Changed implements fsm.ChunkKeeper.
+// Changed implements fsm.ChunkKeeper. It does nothing, because the folders must stay as they are.
 func (chunkDirs) Changed(chunk.Hash) {}
 
-// Replaced implements fsm.ChunkKeeper.
+// Replaced implements fsm.ChunkKeeper. It does nothing either.
 func (chunkDirs) Replaced() {}
 
 // Read implements fsm.ChunkKeeper. It returns the first intact copy.
@@ -32,10 +32,10 @@ func (dirs chunkDirs) Read(_ context.Context, h chunk.Hash) ([]byte, error) {
 
 // check returns ErrRefused if no folder has the file of a chunk that the state needs. It reads no
 // file, so only Read notices damage.
-func (dirs chunkDirs) check(ctx context.Context, m *fsm.Machine) error {
+func (dirs chunkDirs) check(ctx context.Context, machine *fsm.Machine) error {
 	missing := 0
 	var example chunk.Hash
-	err := m.EachChunkFile(func(hashes []chunk.Hash) error {
+	err := machine.EachChunkFile(func(hashes []chunk.Hash) error {
 		for _, h := range hashes {
 			if !dirs.have(h) {
 				missing++

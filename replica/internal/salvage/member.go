@@ -32,30 +32,34 @@ func (p position) compare(q position) int {
 // member is the data folder of one node, with all that it knows about the log.
 type member struct {
 	*folder.ReadOnly
-	scratch string // has the copies of the state and the log
+	scratch string // temporary folder with the copies of the state and the log
 
-	cluster string        // empty if the node has stopped before it stored the ID
-	state   position      // last entry in the state
-	pending []uint64      // the term of each later entry in the log
-	applied uint64        // the node is known to have applied the log up to here
-	servers []raft.Server // the newest configuration
+	cluster      string        // empty if the node has stopped before it stored the ID
+	stateEntry   position      // last entry in the state
+	pendingTerms []uint64      // the term of each later entry in the log
+	appliedIndex uint64        // the node is known to have applied the log up to here
+	servers      []raft.Server // the newest configuration
 }
 
-// last returns the end of the node's log.
-func (m *member) last() position {
-	if len(m.pending) == 0 {
-		return m.state
+// lastEntry returns the end of the node's log.
+func (m *member) lastEntry() position {
+	if len(m.pendingTerms) == 0 {
+		return m.stateEntry
 	}
-	return position{term: m.pending[len(m.pending)-1], index: m.state.index + uint64(len(m.pending))}
+	return position{term: m.pendingTerms[len(m.pendingTerms)-1], index: m.stateEntry.index + uint64(len(m.pendingTerms))}
 }
 
-// continues reports whether the log has all entries that another node is known to have applied.
-func (m *member) continues(other *member) bool {
-	if other.applied > m.last().index {
+// hasEntriesOf reports whether the log has all entries that another node is known to have applied.
+func (m *member) hasEntriesOf(other *member) bool {
+	if other.appliedIndex > m.lastEntry().index {
 		return false
 	}
+	if other.stateEntry.index <= m.stateEntry.index {
+		return true // applied entries are committed, so the two states cannot disagree
+	}
 	// The other's state must end at an entry that this log has with the same term.
-	return other.state.index <= m.state.index || m.pending[other.state.index-m.state.index-1] == other.state.term
+	firstPending := m.stateEntry.index + 1
+	return m.pendingTerms[other.stateEntry.index-firstPending] == other.stateEntry.term
 }
 
 // inspect copies the state and the log into the scratch folder, and reads them.
@@ -72,21 +76,26 @@ func (m *member) inspect(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	m.state, m.servers = position{term: stored.Term, index: stored.Index}, stored.Configuration.Servers
-	machine.View(func(s *scheduler.State) { m.cluster = s.Cluster() })
-	panicked, err := problem.LastBugEntry(m.Dir)
+	m.stateEntry = position{term: stored.Term, index: stored.Index}
+	m.servers = stored.Configuration.Servers
+	machine.View(func(state *scheduler.State) { m.cluster = state.Cluster() })
+	panicIndex, err := problem.LastBugEntry(m.Dir)
 	if err != nil {
 		return err
 	}
-	// A node that has panicked at an entry has applied the one before it.
-	m.applied = max(stored.Index, max(panicked, 1)-1)
-	if logged, ok := machine.Snapshots().(interface{ Logged() uint64 }); ok {
-		m.applied = max(m.applied, logged.Logged())
+	m.appliedIndex = stored.Index
+	if panicIndex > 0 { // a node that has panicked at an entry has applied the one before it
+		m.appliedIndex = max(m.appliedIndex, panicIndex-1)
 	}
-	return folder.EachPending(ctx, m.logDir(), machine, func(l *raft.Log) error {
-		m.pending = append(m.pending, l.Term)
-		if l.Type == raft.LogConfiguration {
-			m.servers = raft.DecodeConfiguration(l.Data).Servers
+	// A running node also notes an applied index from time to time, which can be ahead of its
+	// state.
+	if logged, ok := machine.Snapshots().(interface{ Logged() uint64 }); ok {
+		m.appliedIndex = max(m.appliedIndex, logged.Logged())
+	}
+	return folder.EachPending(ctx, m.logDir(), machine, func(entry *raft.Log) error {
+		m.pendingTerms = append(m.pendingTerms, entry.Term)
+		if entry.Type == raft.LogConfiguration {
+			m.servers = raft.DecodeConfiguration(entry.Data).Servers
 		}
 		return nil
 	})
@@ -100,6 +109,7 @@ func openMachine(dir string, chunks fsm.ChunkKeeper) (*fsm.Machine, error) {
 	return fsm.Open(fsm.MachineOptions{Dir: dir, Chunks: chunks, Logger: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
 }
 
+// copyFiles copies the state and the log into the scratch folder.
 func (m *member) copyFiles(ctx context.Context) error {
 	if err := os.Mkdir(m.scratch, 0o700); err != nil {
 		return err
@@ -147,7 +157,7 @@ func copyFile(to, from string) error {
 		return err
 	}
 	_, err = io.Copy(target, source)
-	// Otherwise the machine's first commit would wait for the whole file, and take the disk for
-	// stuck.
+	// Without this Sync, the first commit of the state machine would have to sync the whole file,
+	// which takes so long that the machine would report a stuck disk.
 	return errors.Join(err, target.Sync(), target.Close())
 }

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler"
 )
 
+// This file checks the conditions of the proof in the package comment. chooseLog refuses
+// folders that do not fit together, and explainDoubt says whether changes can be missing.
+
 // chooseLog returns the member with the most up-to-date log. It returns ErrRefused unless all
 // members belong to the history of that log.
 func chooseLog(members []*member) (*member, error) {
@@ -21,13 +24,13 @@ func chooseLog(members []*member) (*member, error) {
 			}
 		}
 	}
-	newest := slices.MaxFunc(members, func(a, b *member) int { return a.last().compare(b.last()) })
+	newest := slices.MaxFunc(members, func(a, b *member) int { return a.lastEntry().compare(b.lastEntry()) })
 	for _, m := range members {
 		if !m.isMemberOf(newest) {
 			return nil, fmt.Errorf("%w: node %s in %s is no member according to the log in %s: leave out the folders of removed or lost nodes, and of other farms",
 				ErrRefused, m.ID, m.Dir, newest.Dir)
 		}
-		if !newest.continues(m) {
+		if !newest.hasEntriesOf(m) {
 			return nil, fmt.Errorf("%w: node %s in %s has applied entries that the log in %s lacks: add the folders of the other nodes",
 				ErrRefused, m.ID, m.Dir, newest.Dir)
 		}
@@ -35,6 +38,7 @@ func chooseLog(members []*member) (*member, error) {
 	return newest, nil
 }
 
+// checkPair returns ErrRefused if two folders belong to different farms, or to the same node.
 func checkPair(a, b *member) error {
 	bothKnown := a.cluster != "" && b.cluster != ""
 	switch {
@@ -48,10 +52,10 @@ func checkPair(a, b *member) error {
 
 // server returns a node of the member's newest configuration, and the instance of that node's
 // folder. The instance can be empty, because early releases have recorded none.
-func (m *member) server(id string) (s raft.Server, instance string, found bool) {
-	at := slices.IndexFunc(m.servers, func(s raft.Server) bool { return string(s.ID) == id })
+func (m *member) server(id string) (server raft.Server, instance string, found bool) {
+	at := slices.IndexFunc(m.servers, func(server raft.Server) bool { return string(server.ID) == id })
 	if at < 0 {
-		return s, "", false
+		return server, "", false
 	}
 	_, _, instance = consensus.SplitAddress(string(m.servers[at].Address))
 	return m.servers[at], instance, true
@@ -60,18 +64,19 @@ func (m *member) server(id string) (s raft.Server, instance string, found bool) 
 // isMemberOf reports whether the folder belongs to the history of another member's log: that log
 // has the node with the instance of the folder, or with the instance in the folder's own log.
 func (m *member) isMemberOf(newest *member) bool {
-	_, instance, found := newest.server(m.ID)
-	_, own, _ := m.server(m.ID)
-	return found && slices.Contains([]string{"", m.Instance, own}, instance)
+	_, knownInstance, found := newest.server(m.ID)
+	_, ownInstance, _ := m.server(m.ID)
+	// The log of an early release has no instances.
+	return found && (knownInstance == "" || knownInstance == m.Instance || knownInstance == ownInstance)
 }
 
-// doubt returns the reason why the folders cannot prove that a state has all acknowledged changes,
-// or "". The state comes from the newest log, and has its entries up to the given index.
-func doubt(members []*member, newest *member, s *scheduler.State, replayed uint64) string {
+// explainDoubt returns the reason why the folders cannot prove that a state has all acknowledged
+// changes, or "". The state comes from the newest log, and has its entries up to the given index.
+func explainDoubt(members []*member, newest *member, state *scheduler.State, replayed uint64) string {
 	for _, m := range members {
-		if m.applied > replayed {
+		if m.appliedIndex > replayed {
 			return fmt.Sprintf("node %s has applied the log up to entry %d, but this version of farm only up to entry %d: use the version of that node, or a later one",
-				m.ID, m.applied, replayed)
+				m.ID, m.appliedIndex, replayed)
 		}
 	}
 	voters := 0
@@ -81,20 +86,20 @@ func doubt(members []*member, newest *member, s *scheduler.State, replayed uint6
 			continue
 		}
 		voters++
-		if reason := whyNoWitness(members, newest, s, string(server.ID)); reason != "" {
+		if reason := whyVoterIsUncovered(members, newest, state, string(server.ID)); reason != "" {
 			lacking = append(lacking, reason)
 		}
 	}
-	witnesses := voters - len(lacking)
-	if witnesses > voters/2 {
+	covered := voters - len(lacking)
+	if covered > voters/2 {
 		return ""
 	}
-	return fmt.Sprintf("the folders cover only %d of %d voters, which is no majority (%s)", witnesses, voters, strings.Join(lacking, "; "))
+	return fmt.Sprintf("the folders cover only %d of %d voters, which is no majority (%s)", covered, voters, strings.Join(lacking, "; "))
 }
 
-// whyNoWitness returns "" if one of the folders has all entries that a voter has confirmed, and the
-// reason otherwise.
-func whyNoWitness(members []*member, newest *member, s *scheduler.State, id string) string {
+// whyVoterIsUncovered returns "" if one of the folders has all entries that a voter has confirmed,
+// and the reason otherwise.
+func whyVoterIsUncovered(members []*member, newest *member, state *scheduler.State, id string) string {
 	at := slices.IndexFunc(members, func(m *member) bool { return m.ID == id })
 	if at < 0 {
 		return "the folder of " + id + " is missing"
@@ -104,7 +109,7 @@ func whyNoWitness(members []*member, newest *member, s *scheduler.State, id stri
 	switch {
 	case instance != "" && instance != m.Instance:
 		return m.Dir + " is not the folder with which " + id + " has voted"
-	case m.Starts.Outdated(s.StartOf(id, m.Instance)):
+	case m.Starts.Outdated(state.StartOf(id, m.Instance)):
 		return m.Dir + " is an outdated copy"
 	}
 	return ""

@@ -26,8 +26,8 @@ func voters(ids ...string) (servers []raft.Server) {
 // node returns a folder of a farm with the voters a, b and c. Its state ends with entry 10 of term
 // 1, and its log continues with entries of the given terms.
 func node(id string, terms ...uint64) *member {
-	m := &member{ReadOnly: &folder.ReadOnly{Dir: "/" + id}, cluster: "farm", state: position{term: 1, index: 10}, applied: 10}
-	m.ID, m.Instance, m.pending, m.servers = id, "first", terms, voters("a", "b", "c")
+	m := &member{ReadOnly: &folder.ReadOnly{Dir: "/" + id}, cluster: "farm", stateEntry: position{term: 1, index: 10}, appliedIndex: 10}
+	m.ID, m.Instance, m.pendingTerms, m.servers = id, "first", terms, voters("a", "b", "c")
 	return m
 }
 
@@ -48,7 +48,7 @@ func TestProof(t *testing.T) {
 		m.servers = []raft.Server{{ID: "a", Address: raft.ServerAddress(consensus.JoinAddress("raft", "api", "second"))}}
 	}
 	stateAt := func(term, index uint64) func(*member) {
-		return func(m *member) { m.state, m.applied = position{term: term, index: index}, index }
+		return func(m *member) { m.stateEntry, m.appliedIndex = position{term: term, index: index}, index }
 	}
 	for name, c := range map[string]struct {
 		members  []*member
@@ -68,10 +68,10 @@ func TestProof(t *testing.T) {
 		"a folder that has never voted":  {members: []*member{node("a", 1), node("b").with(otherInstance)}, log: "a", doubt: "/b is not the folder"},
 		"a failed recovery":              {members: []*member{node("a", 1).with(otherInstance), node("b"), node("c")}, log: "a"},
 		"the nodes have panicked too": {
-			members: []*member{node("a", 1, 1, 1), node("b", 1).with(func(m *member) { m.applied = 11 })}, log: "a", panicsAt: 12,
+			members: []*member{node("a", 1, 1, 1), node("b", 1).with(func(m *member) { m.appliedIndex = 11 })}, log: "a", panicsAt: 12,
 		},
 		"only this build panics": {
-			members: []*member{node("a", 1, 1, 1), node("b", 1, 1).with(func(m *member) { m.applied = 12 })}, log: "a", panicsAt: 12,
+			members: []*member{node("a", 1, 1, 1), node("b", 1, 1).with(func(m *member) { m.appliedIndex = 12 })}, log: "a", panicsAt: 12,
 			doubt: "node b has applied the log up to entry 12",
 		},
 		"another farm":               {members: []*member{node("a"), node("b").with(func(m *member) { m.cluster = "other" })}, refusal: "to farm other"},
@@ -94,11 +94,11 @@ func TestProof(t *testing.T) {
 			if err != nil || newest.ID != c.log {
 				t.Fatalf("%s: chose %+v: %v", name, newest, err)
 			}
-			replayed := newest.last().index
+			replayed := newest.lastEntry().index
 			if c.panicsAt > 0 {
 				replayed = c.panicsAt - 1
 			}
-			got := doubt(c.members, newest, emptyState(t), replayed)
+			got := explainDoubt(c.members, newest, emptyState(t), replayed)
 			if !strings.Contains(got, c.doubt) || (got == "") != (c.doubt == "") {
 				t.Errorf("%s: the doubt is %q, want %q", name, got, c.doubt)
 			}

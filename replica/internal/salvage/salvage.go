@@ -32,9 +32,9 @@ type Farm struct {
 	// Doubt is the reason why acknowledged changes may be missing. It is empty if none can be.
 	Doubt string
 
-	scratch string
-	members []*member
-	machine *fsm.Machine
+	scratch string       // temporary folder for the copies
+	members []*member    // one for each data folder
+	machine *fsm.Machine // has the resulting state
 }
 
 // Open reads data folders, and replays their log.
@@ -54,6 +54,8 @@ func Open(ctx context.Context, dirs []string) (*Farm, error) {
 	return f, nil
 }
 
+// load opens the most advanced state of the folders, replays the rest of the most up-to-date log on
+// it, and checks whether the result is complete.
 func (f *Farm) load(ctx context.Context, dirs []string) error {
 	var chunks chunkDirs
 	for i, dir := range dirs { // all locks come first, so that a running node is refused at once
@@ -72,22 +74,23 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 	if err != nil {
 		return err
 	}
-	if f.machine, err = openMachine(base.scratch, chunks); err == nil {
+	f.machine, err = openMachine(base.scratch, chunks)
+	if err == nil {
 		err = f.machine.Verify(ctx)
 	}
 	if err != nil {
 		return adviseOnDamage(fmt.Errorf("%s: %w", base.Dir, err), len(dirs))
 	}
-	replayed := base.state.index
-	if newest.last().index > replayed {
+	replayed := base.stateEntry.index
+	if newest.lastEntry().index > replayed {
 		if replayed, err = f.replay(ctx, newest); err != nil {
 			return adviseOnDamage(fmt.Errorf("replay the log of %s: %w", newest.Dir, err), len(dirs))
 		}
 	}
 	founded := false
-	f.machine.View(func(s *scheduler.State) {
-		founded = s.Cluster() != ""
-		f.Doubt = doubt(f.members, newest, s, replayed)
+	f.machine.View(func(state *scheduler.State) {
+		founded = state.Cluster() != ""
+		f.Doubt = explainDoubt(f.members, newest, state, replayed)
 	})
 	if f.Panic != nil && f.Panic.Late { // Late: the panic came only when the state stored the changes
 		f.Doubt = fmt.Sprintf("the nodes can have answered entry %d and later ones before they tried to store them", f.Panic.Entry)
@@ -98,8 +101,8 @@ func (f *Farm) load(ctx context.Context, dirs []string) error {
 	return chunks.check(ctx, f.machine)
 }
 
-// adviseOnDamage adds a remedy to the error of one among several folders, unless the others would
-// fail in the same way, or its node still runs.
+// adviseOnDamage adds the advice to leave out a folder that has caused an error. It adds nothing if
+// there is only one folder, if the others would fail in the same way, or if the node still runs.
 func adviseOnDamage(err error, folders int) error {
 	_, isBug := errors.AsType[*problem.BugError](err)
 	isOtherCause := func(cause error) bool { return errors.Is(err, cause) }
@@ -117,12 +120,14 @@ func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
 		if err := m.inspect(ctx); err != nil {
 			return nil, fmt.Errorf("%s: %w", m.Dir, err)
 		}
-		behind := m
-		if base == nil || m.state.index > base.state.index {
-			base, behind = m, base
-		}
-		if behind != nil {
-			os.Remove(filepath.Join(behind.scratch, stateFile))
+		switch {
+		case base == nil:
+			base = m
+		case m.stateEntry.index > base.stateEntry.index:
+			os.Remove(filepath.Join(base.scratch, stateFile))
+			base = m
+		default:
+			os.Remove(filepath.Join(m.scratch, stateFile))
 		}
 	}
 	return base, nil
@@ -132,31 +137,32 @@ func (f *Farm) inspect(ctx context.Context) (base *member, err error) {
 // index of the last entry that it has applied.
 //
 // A panic leaves half of an entry in the machine, which then stores nothing more. So a rehearsal
-// finds that entry first.
+// in memory finds that entry first.
 func (f *Farm) replay(ctx context.Context, from *member) (last uint64, err error) {
-	last = from.last().index
-	tried, err := folder.Rehearse(ctx, from.logDir(), f.machine)
-	if panicked, isBug := errors.AsType[*problem.BugError](err); isBug && tried > 0 {
-		panicked.Entry = tried // a late panic does not know its entry
-		f.Panic, last = panicked, tried-1
+	last = from.lastEntry().index
+	lastTried, err := folder.Rehearse(ctx, from.logDir(), f.machine)
+	if panicked, isBug := errors.AsType[*problem.BugError](err); isBug && lastTried > 0 {
+		panicked.Entry = lastTried // a panic while the changes are stored does not know its entry
+		f.Panic = panicked
+		last = lastTried - 1
 	} else if err != nil {
 		return 0, err
 	}
-	return last, folder.EachPending(ctx, from.logDir(), f.machine, func(l *raft.Log) error {
-		if l.Index > last {
+	return last, folder.EachPending(ctx, from.logDir(), f.machine, func(entry *raft.Log) error {
+		if entry.Index > last {
 			return nil
 		}
-		return folder.Apply(f.machine, l)
+		return folder.Apply(f.machine, entry)
 	})
 }
 
 // OpenBackup is like fsm.Machine.OpenBackup. The time in the header is that of the last entry.
 func (f *Farm) OpenBackup(ctx context.Context) (*fsm.BackupHeader, io.ReadCloser, error) {
-	h, snapshot, err := f.machine.OpenBackup(ctx)
+	header, snapshot, err := f.machine.OpenBackup(ctx)
 	if err == nil {
-		f.machine.View(func(s *scheduler.State) { h.Taken = s.Today() })
+		f.machine.View(func(state *scheduler.State) { header.Taken = state.Today() })
 	}
-	return h, snapshot, err
+	return header, snapshot, err
 }
 
 // Close removes the copies, and unlocks the folders.
