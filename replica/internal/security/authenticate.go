@@ -27,14 +27,14 @@ type Guard struct {
 
 // NewGuard returns the guard of a node. The state of the store must be open before the first check.
 func NewGuard(keys *Keyring, st *store.Store, others *peers.Pool, log *slog.Logger) *Guard {
-	return &Guard{keys, st, others, log}
+	return &Guard{keys: keys, store: st, peers: others, log: log}
 }
 
 // Caller is the other side of a connection to the API. The zero value is a caller without a token
 // in a farm that still accepts such callers.
 type Caller struct {
-	node bool   // it has the key of a node
-	By   string // ID of its token; see record.NodePrefix for nodes
+	isNode bool   // it has the key of a node
+	By     string // ID of its token, or record.NodePrefix plus the ID of the node
 }
 
 // Refusals of connections. The code Unauthenticated is final.
@@ -43,47 +43,49 @@ var (
 		`Then run "farm login ADDRESS --token TOKEN" or set FARM_TOKEN; start a node with --token`)
 	errUnknownKey = status.Error(codes.Unauthenticated, "the farm does not know this token: it was revoked, or has never existed")
 	errUndecided  = status.Error(codes.Unavailable, "this node cannot check the token, because it has no contact with a leader")
-	errFounding   = status.Error(codes.Unavailable, "this node is still starting, and waits for the other nodes")
+	errStarting   = status.Error(codes.Unavailable, "this node is still starting, and waits for the other nodes")
 )
 
 // identify returns the caller on a connection, according to the present state of this node.
-func (n *Guard) identify(p *gate.Peer) (who Caller, err error) {
+func (g *Guard) identify(p *gate.Peer) (Caller, error) {
 	switch {
-	case n.keys.Open():
-		return who, nil
+	case g.keys.Open(): // the farm is not secured
+		return Caller{}, nil
 	case p.Self:
-		return Caller{true, record.NodePrefix + n.store.ID}, nil
-	// A connection without TLS has no chain.
-	case p.Chain == nil && (n.keys.Newcomer() || n.keys.Stage() == record.StageSecured):
-		return who, ErrNoToken
+		return Caller{isNode: true, By: record.NodePrefix + g.store.ID}, nil
+	// A connection without TLS has no chain of certificates, and so no token.
+	case p.Chain == nil && (g.keys.Newcomer() || g.keys.Stage() == record.StageSecured):
+		return Caller{}, ErrNoToken
 	case p.Chain == nil:
-		return who, nil // the farm still accepts callers without a token
-	// The caller is another node, which this one knows only by the authority in its token.
-	case n.keys.Newcomer() && n.keys.verifyNode(p.Chain) == nil:
-		return Caller{node: true}, nil
-	case n.keys.Newcomer():
-		return who, errFounding
+		return Caller{}, nil // the farm still accepts callers without a token
+	// A newcomer does not know the keys of the farm yet. It recognises only other nodes, by the
+	// certificate authority that its own token names.
+	case g.keys.Newcomer() && g.keys.verifyNode(p.Chain) == nil:
+		return Caller{isNode: true}, nil
+	case g.keys.Newcomer():
+		return Caller{}, errStarting
 	}
-	return n.identifyKey(credential.KeyOf(p.Chain[0]))
+	return g.identifyKey(credential.KeyOf(p.Chain[0]))
 }
 
 // identifyKey returns the caller that holds a key.
-func (n *Guard) identifyKey(key credential.Fingerprint) (who Caller, err error) {
-	if m := n.keys.trust.Load().Member(key); m != nil {
-		return Caller{true, record.NodePrefix + m.Node}, nil
+func (g *Guard) identifyKey(key credential.Fingerprint) (caller Caller, err error) {
+	if member := g.keys.trust.Load().Member(key); member != nil {
+		return Caller{isNode: true, By: record.NodePrefix + member.Node}, nil
 	}
-	err = errUndecided // stays if the node is stopping
-	n.store.FSM.View(func(s *scheduler.State) {
-		switch t := s.TokenWithKey(key); {
-		case t == nil:
+	err = errUndecided // View does not call the function if the node is stopping
+	g.store.FSM.View(func(state *scheduler.State) {
+		switch token := state.TokenWithKey(key); {
+		case token == nil:
 			err = errUnknownKey
-		case t.Expired(s.Clock):
-			err = status.Errorf(codes.Unauthenticated, "token %s has expired", t.ID)
+		case token.Expired(state.Clock):
+			err = status.Errorf(codes.Unauthenticated, "token %s has expired", token.ID)
 		default:
-			who.By, err = t.ID, nil
+			caller.By = token.ID
+			err = nil
 		}
 	})
-	return who, err
+	return caller, err
 }
 
 // PeerOf returns the other side of the connection on which a call has arrived.
@@ -97,12 +99,12 @@ func PeerOf(ctx context.Context) *gate.Peer {
 }
 
 // CallerOf returns the caller of a gRPC method.
-func (n *Guard) CallerOf(ctx context.Context) (Caller, error) { return n.identify(PeerOf(ctx)) }
+func (g *Guard) CallerOf(ctx context.Context) (Caller, error) { return g.identify(PeerOf(ctx)) }
 
-// OnBehalf returns the token whose rights a request has. Only a node can forward the request of
-// another token.
+// OnBehalf returns the ID of the token whose rights a request has. That is the caller's own token,
+// unless the caller is a node that forwards the request and claims the token of its client.
 func (c Caller) OnBehalf(forwarded bool, claimed string) string {
-	if c.node && forwarded {
+	if c.isNode && forwarded {
 		return claimed
 	}
 	return c.By

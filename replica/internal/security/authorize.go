@@ -27,9 +27,11 @@ import (
 
 // rule describes who may make a request.
 type rule struct {
-	right     record.Right // a token needs one of these rights; 0: the request is only for nodes
-	needsKey  bool         // callers without a token are refused, even if the farm still accepts them
-	namespace string       // objects to which the token must apply; can be empty
+	right    record.Right // a token needs one of these rights; 0: the request is only for nodes
+	needsKey bool         // callers without a token are refused, even if the farm still accepts them
+
+	// The object to which a token with patterns must apply. At most one of these names is set.
+	namespace string
 	task      string
 	job       string
 	schedule  string
@@ -71,10 +73,11 @@ var methodRules = map[string]rule{
 	reflectionalphapb.ServerReflection_ServerReflectionInfo_FullMethodName: {right: record.MayRead},
 }
 
-// ruleOf returns the rule of a call.
-func ruleOf(c *api.Call) rule {
+// ruleOf returns the rule of a call, or the zero rule for an unknown call. In a case with several
+// kinds of call, the getters of the absent kinds return "", so cmp.Or picks the right name.
+func ruleOf(call *api.Call) rule {
 	const read, run = record.MayRead, record.MayRun
-	switch op := c.Op.(type) {
+	switch op := call.Op.(type) {
 	case *api.Call_Status:
 		return statusRule(op.Status)
 	case *api.Call_ListTasks, *api.Call_ListJobs, *api.Call_ListNamespaces, *api.Call_ListSchedules:
@@ -82,11 +85,11 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_ListQueues:
 		return rule{right: read, queue: op.ListQueues.GetName()}
 	case *api.Call_Wait, *api.Call_GetTask, *api.Call_GetWork:
-		return rule{right: readsTask, task: cmp.Or(c.GetWait().GetId(), c.GetGetTask().GetId(), c.GetGetWork().GetTask())}
+		return rule{right: readsTask, task: cmp.Or(call.GetWait().GetId(), call.GetGetTask().GetId(), call.GetGetWork().GetTask())}
 	case *api.Call_GetJob, *api.Call_ListFailures:
-		return rule{right: read, job: cmp.Or(c.GetGetJob().GetId(), c.GetListFailures().GetJob())}
+		return rule{right: read, job: cmp.Or(call.GetGetJob().GetId(), call.GetListFailures().GetJob())}
 	case *api.Call_Get, *api.Call_GetNamespace, *api.Call_GetHistory:
-		return rule{right: read, namespace: cmp.Or(c.GetGet().GetNamespace(), c.GetGetNamespace().GetName(), c.GetGetHistory().GetNamespace())}
+		return rule{right: read, namespace: cmp.Or(call.GetGet().GetNamespace(), call.GetGetNamespace().GetName(), call.GetGetHistory().GetNamespace())}
 	case *api.Call_ReadVariables: // readVariables checks each namespace
 		return rule{right: read}
 	case *api.Call_SearchTasks, *api.Call_GetOverview: // the index applies the patterns of the token
@@ -94,7 +97,7 @@ func ruleOf(c *api.Call) rule {
 	case *api.Call_ListAttempts:
 		return rule{right: read, task: op.ListAttempts.GetTask()}
 	case *api.Call_GetActivity, *api.Call_CountCalls:
-		return rule{right: read, namespace: cmp.Or(c.GetGetActivity().GetNamespace(), c.GetCountCalls().GetPattern())}
+		return rule{right: read, namespace: cmp.Or(call.GetGetActivity().GetNamespace(), call.GetCountCalls().GetPattern())}
 	case *api.Call_ListMapTasks:
 		return rule{right: read, job: op.ListMapTasks.GetJob()}
 	case *api.Call_ListChanges:
@@ -109,13 +112,13 @@ func ruleOf(c *api.Call) rule {
 		return rule{right: read, schedule: op.GetSchedule.GetName()}
 
 	case *api.Call_Set, *api.Call_Delete, *api.Call_Import: // the node reads the namespace to plan the command
-		return rule{right: run, namespace: cmp.Or(c.GetSet().GetNamespace(), c.GetDelete().GetNamespace(), c.GetImport().GetNamespace())}
+		return rule{right: run, namespace: cmp.Or(call.GetSet().GetNamespace(), call.GetDelete().GetNamespace(), call.GetImport().GetNamespace())}
 	case *api.Call_CheckCode: // it only reads, but it costs as much as a small task
 		return rule{right: run}
 	case *api.Call_CancelJob, *api.Call_RetryJob:
-		return rule{right: run, job: cmp.Or(c.GetCancelJob().GetId(), c.GetRetryJob().GetId())}
+		return rule{right: run, job: cmp.Or(call.GetCancelJob().GetId(), call.GetRetryJob().GetId())}
 	case *api.Call_PutSchedule, *api.Call_ChangeSchedule:
-		return rule{right: run, schedule: cmp.Or(c.GetPutSchedule().GetSchedule().GetName(), c.GetChangeSchedule().GetName())}
+		return rule{right: run, schedule: cmp.Or(call.GetPutSchedule().GetSchedule().GetName(), call.GetChangeSchedule().GetName())}
 	case *api.Call_KeepReceipt, *api.Call_OpenStep, *api.Call_ChangeStep, *api.Call_Deploy, *api.Call_RemoveDeployment:
 		return rule{right: run}
 	case *api.Call_Submit, *api.Call_Detach:
@@ -138,44 +141,48 @@ func ruleOf(c *api.Call) rule {
 }
 
 // CheckMethod returns an error unless the caller may use a gRPC method.
-func (n *Guard) CheckMethod(ctx context.Context, method string) error {
-	who, err := n.CallerOf(ctx)
-	r, known := methodRules[method]
-	switch {
-	case err != nil:
+func (g *Guard) CheckMethod(ctx context.Context, method string) error {
+	caller, err := g.CallerOf(ctx)
+	if err != nil {
 		return err
-	case !known, r.right == 0 && !who.node && who.By != "": // a rule without a right is only for nodes
+	}
+	methodRule, known := methodRules[method]
+	onlyForNodes := methodRule.right == 0
+	hasToken := !caller.isNode && caller.By != ""
+	isAnonymous := caller == Caller{}
+	switch {
+	case !known, onlyForNodes && hasToken:
 		return status.Error(codes.PermissionDenied, "only the nodes of the farm can use this method")
-	case who == Caller{} && r.needsKey && !n.keys.Open(): // a caller without a token or key
+	case isAnonymous && methodRule.needsKey && !g.keys.Open():
 		return ErrNoToken
-	case who.node || who.By == "":
+	case !hasToken:
 		return nil
 	}
 	err = errUndecided // stays if the node is stopping
-	n.store.FSM.View(func(s *scheduler.State) {
-		_, result := r.check(s, who.By)
+	g.store.FSM.View(func(state *scheduler.State) {
+		_, result := methodRule.check(state, caller.By)
 		err = DeniedError(result)
 	})
 	return err
 }
 
 // Reader returns the token of a caller, and reports whether it has no right but to read.
-func (n *Guard) Reader(ctx context.Context) (token string, onlyReads bool) {
-	return n.ReaderAt(PeerOf(ctx))
+func (g *Guard) Reader(ctx context.Context) (token string, onlyReads bool) {
+	return g.ReaderAt(PeerOf(ctx))
 }
 
 // ReaderAt is Reader for a connection.
-func (n *Guard) ReaderAt(p *gate.Peer) (token string, onlyReads bool) {
-	who, err := n.identify(p)
-	if err != nil || who.node || who.By == "" {
-		return who.By, false
+func (g *Guard) ReaderAt(p *gate.Peer) (token string, onlyReads bool) {
+	caller, err := g.identify(p)
+	if err != nil || caller.isNode || caller.By == "" {
+		return caller.By, false
 	}
-	n.store.FSM.View(func(s *scheduler.State) {
-		t, result := s.ValidToken(who.By)
-		// A token that has ended also counts as one that only reads.
-		onlyReads = result.Code != record.OK || t.May(anyRight&^record.MayRead).Code != record.OK
+	g.store.FSM.View(func(state *scheduler.State) {
+		token, result := state.ValidToken(caller.By)
+		// An expired or revoked token also counts as one that only reads.
+		onlyReads = result.Code != record.OK || token.May(anyRight&^record.MayRead).Code != record.OK
 	})
-	return who.By, onlyReads
+	return caller.By, onlyReads
 }
 
 // DeniedError returns the gRPC error for the result of a check, or nil if the check has passed.
@@ -186,81 +193,81 @@ func DeniedError(r record.Result) error {
 	return status.Error(codes.PermissionDenied, r.Detail)
 }
 
-// check applies the rule to the token with the given ID. It returns the token if the answer may
-// contain objects to which it does not apply.
-func (r rule) check(s *scheduler.State, by string) (limited *record.Token, result record.Result) {
-	t, result := s.ValidToken(by)
+// check applies the rule to the token with the given ID. It returns the token as limited if the
+// token has patterns, so that the service must filter the answer.
+func (r rule) check(state *scheduler.State, by string) (limited *record.Token, result record.Result) {
+	token, result := state.ValidToken(by)
 	if result.Code == record.OK {
-		result = t.May(r.right)
+		result = token.May(r.right)
 	}
 	switch {
-	case result.Code != record.OK || t.Unrestricted():
+	case result.Code != record.OK || token.Unrestricted():
 		return nil, result
 	case r.namespace != "":
-		result = t.CoversNamespace(r.namespace)
-	case r.right == record.MayConfigure:
-		result = t.OwnsQueue(r.queue)
+		result = token.CoversNamespace(r.namespace)
+	case r.right == record.MayConfigure: // to configure a queue needs more than to use it
+		result = token.OwnsQueue(r.queue)
 	case r.queue != "":
-		result = t.CoversQueue(r.queue)
+		result = token.CoversQueue(r.queue)
 	case r.job != "":
-		result = t.CoversJob(s.Job(r.job))
+		result = token.CoversJob(state.Job(r.job))
 	case r.schedule != "":
-		result = t.CoversSchedule(s.Schedule(r.schedule))
+		result = token.CoversSchedule(state.Schedule(r.schedule))
 	case r.task != "":
-		result = t.CoversTask(s.Task(r.task))
+		result = token.CoversTask(state.Task(r.task))
 		// A worker's token may read a task whose result one of its handlers needs.
-		if result.Code != record.OK && s.FeedsHandlerOf(t, r.task) {
+		if result.Code != record.OK && state.FeedsHandlerOf(token, r.task) {
 			return nil, record.Result{Code: record.OK}
 		}
 	}
-	return t, result
+	return token, result
 }
 
 // CheckCall applies the rule of a call. It returns the token of the call if that has patterns.
-func CheckCall(s *scheduler.State, c *api.Call) (limited *record.Token, refusal *api.Error) {
-	r, stage := ruleOf(c), s.Trust().Stage
+func CheckCall(state *scheduler.State, call *api.Call) (limited *record.Token, refusal *api.Error) {
+	callRule, stage := ruleOf(call), state.Trust().Stage
 	switch {
-	case r.right == 0:
+	case callRule.right == 0: // ruleOf does not know the call
 		return nil, warning.UnknownCall()
-	case r.needsKey && stage < record.StageTokens:
+	case callRule.needsKey && stage < record.StageTokens:
 		return nil, errs.API(api.Code_CONFLICT, `the farm is open, so it has no tokens and no audit log: secure it with "farm secure"`)
-	case c.By == "" && r.needsKey:
+	case call.By == "" && callRule.needsKey:
 		return nil, errs.API(api.Code_DENIED, "%s", errs.Reason(ErrNoToken))
 	// The call has arrived before the farm was secured; its client may have a token by now.
-	case c.By == "" && stage == record.StageSecured:
+	case call.By == "" && stage == record.StageSecured:
 		return nil, errs.API(api.Code_UNAVAILABLE, "%s", errs.Reason(ErrNoToken))
-	case c.By == "":
+	case call.By == "":
 		return nil, nil
 	}
-	limited, result := r.check(s, c.By)
+	limited, result := callRule.check(state, call.By)
 	if result.Code != record.OK {
-		return nil, errs.API(api.Code_DENIED, "%s", ExplainTakenID(s, limited, c, result).Detail)
+		return nil, errs.API(api.Code_DENIED, "%s", ExplainTakenID(state, limited, call, result).Detail)
 	}
 	if OnlyCalls(limited) {
-		return limited, checkWorkOfCaller(limited, c.GetSubmit().GetWork())
+		return limited, checkCallOnlyWork(limited, call.GetSubmit().GetWork())
 	}
 	return limited, nil
 }
 
 // NamesQueue reports whether a call is about one queue.
-func NamesQueue(c *api.Call) bool { return ruleOf(c).queue != "" }
+func NamesQueue(call *api.Call) bool { return ruleOf(call).queue != "" }
 
 // CheckWatch returns an error unless the token with the given ID may watch a task.
-func CheckWatch(s *scheduler.State, by, id string) error {
+func CheckWatch(state *scheduler.State, by, taskID string) error {
 	if by == "" {
 		return nil
 	}
-	limited, result := rule{right: readsTask, task: id}.check(s, by)
-	if limited != nil && s.Task(id) == nil { // another token could create the task
-		return status.Errorf(codes.NotFound, "there is no task %s", id)
+	limited, result := rule{right: readsTask, task: taskID}.check(state, by)
+	if limited != nil && state.Task(taskID) == nil { // a token with patterns must not watch a task that another token creates later
+		return status.Errorf(codes.NotFound, "there is no task %s", taskID)
 	}
 	return DeniedError(result)
 }
 
-// ConfirmWatch is CheckWatch on the leader. It refuses only from a state that is current.
-func (n *Guard) ConfirmWatch(ctx context.Context, by, id string) error {
-	return n.store.Check(ctx, func() (err error) {
-		n.store.FSM.View(func(s *scheduler.State) { err = CheckWatch(s, by, id) })
+// ConfirmWatch is CheckWatch on the leader. It refuses only after a read barrier.
+func (g *Guard) ConfirmWatch(ctx context.Context, by, taskID string) error {
+	return g.store.Check(ctx, func() (err error) {
+		g.store.FSM.View(func(state *scheduler.State) { err = CheckWatch(state, by, taskID) })
 		return err
 	})
 }

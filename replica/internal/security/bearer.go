@@ -15,29 +15,32 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file checks requests to the HTTP listener of a node, which serves web pages and metrics.
+
 const needsTLS = "this farm is secured, and accepts tokens from other machines only with TLS: use https:// with the same port"
 
 // isPrivate reports whether the network cannot have seen the content of a request.
 func isPrivate(r *http.Request) bool {
 	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return r.TLS != nil || err == nil && from.Addr().IsLoopback()
+	return r.TLS != nil || (err == nil && from.Addr().IsLoopback())
 }
 
-// CheckPages returns an error unless a request may reach pages, which get tokens in forms and
-// cookies.
-func (n *Guard) CheckPages(r *http.Request) error {
-	if !n.keys.Open() && !isPrivate(r) {
+// CheckPages returns an error unless a request may reach the web pages. These receive tokens in
+// forms and cookies, so a secured farm serves them only over TLS or the loopback interface.
+func (g *Guard) CheckPages(r *http.Request) error {
+	if !g.keys.Open() && !isPrivate(r) {
 		return errors.New(needsTLS)
 	}
 	return nil
 }
 
 // CheckBearer returns an error unless the sender of a request may read the whole farm.
-func (n *Guard) CheckBearer(r *http.Request) error {
+func (g *Guard) CheckBearer(r *http.Request) error {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	_, anonymous := n.identify(&gate.Peer{}) // nil if the farm accepts a caller without a token
+	_, err := g.identify(&gate.Peer{}) // a peer without a key
+	acceptsAnonymous := err == nil
 	switch {
-	case n.keys.Open(), scheme == "" && anonymous == nil:
+	case g.keys.Open(), scheme == "" && acceptsAnonymous:
 		return nil
 	case !isPrivate(r):
 		return status.Error(codes.PermissionDenied, needsTLS)
@@ -49,13 +52,13 @@ func (n *Guard) CheckBearer(r *http.Request) error {
 		return status.Error(codes.Unauthenticated, err.Error())
 	}
 	key := token.Secret.Fingerprint()
-	who, err := n.admit(r.Context(), func() (Caller, error) { return n.identifyKey(key) })
-	if err != nil || who.node {
+	caller, err := g.admit(r.Context(), func() (Caller, error) { return g.identifyKey(key) })
+	if err != nil || caller.isNode {
 		return err
 	}
 	err = errUndecided // stays if the node is stopping
-	n.store.FSM.View(func(s *scheduler.State) {
-		limited, result := rule{right: record.MayRead}.check(s, who.By)
+	g.store.FSM.View(func(state *scheduler.State) {
+		limited, result := rule{right: record.MayRead}.check(state, caller.By)
 		err = DeniedError(result)
 		if limited != nil {
 			err = status.Error(codes.PermissionDenied, "metrics describe the whole farm, so they need a token without patterns")

@@ -48,7 +48,7 @@ func TestWebCertificateFollowsItsFiles(t *testing.T) {
 	}
 	write()
 	later := func() *x509.Certificate {
-		source.renewed = source.renewed.Add(-webCertificateAge)
+		source.renewed = source.renewed.Add(-webCertificateMaxAge)
 		c, err := source.get(nil)
 		if err != nil {
 			t.Fatal(err)

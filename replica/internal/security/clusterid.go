@@ -18,17 +18,17 @@ import (
 // and a client could change namespaces of another farm.
 
 // CheckCluster returns an error if a call is for another cluster than this node's.
-func (n *Guard) CheckCluster(ctx context.Context) error {
+func (g *Guard) CheckCluster(ctx context.Context) error {
 	md, _ := metadata.FromIncomingContext(ctx)
-	mine := n.store.Cluster()
-	for _, c := range md.Get(api.ClusterKey) {
+	ownCluster := g.store.Cluster()
+	for _, wanted := range md.Get(api.ClusterKey) {
 		// Refuse work until the cluster is known. A stream would otherwise still be open when the
 		// node has joined another cluster.
-		if mine == "" && carriesWork(ctx) {
+		if ownCluster == "" && carriesWork(ctx) {
 			return status.Error(codes.Unavailable, "this node does not know its cluster yet")
 		}
-		if mine != "" && c != mine {
-			return status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %s, but the call is for cluster %s", mine, c)
+		if ownCluster != "" && wanted != ownCluster {
+			return status.Errorf(codes.FailedPrecondition, "this node belongs to cluster %s, but the call is for cluster %s", ownCluster, wanted)
 		}
 	}
 	return nil
@@ -37,6 +37,6 @@ func (n *Guard) CheckCluster(ctx context.Context) error {
 // carriesWork reports whether a call is for one of the gRPC services Farm and Workers.
 func carriesWork(ctx context.Context) bool {
 	method, _ := grpc.Method(ctx)
-	service := path.Base(path.Dir(method))
+	service := path.Base(path.Dir(method)) // the method has the form "/service/name"
 	return service == api.Farm_ServiceDesc.ServiceName || service == api.Workers_ServiceDesc.ServiceName
 }

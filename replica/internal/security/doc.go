@@ -6,6 +6,7 @@
 //   - admission.go decides on new connections to the API.
 //   - authenticate.go finds the caller of a request.
 //   - authorize.go has a rule for each gRPC method and each call.
+//   - caller.go and takenid.go add rules for the role "call", and for IDs that are in use.
 //   - workertoken.go decides which token limits a worker.
 //   - bearer.go checks HTTP requests.
 //   - enroll.go makes the key of a new node known to its farm.

@@ -20,6 +20,7 @@ const (
 	TrustFile = credential.TrustFile // newest record.Trust that the node knows; missing in an open farm
 )
 
+// writeChecked writes a file durably, with the checksum behind the content.
 func writeChecked(dir, name string, content []byte) error {
 	return disk.WriteSynced(filepath.Join(dir, name), binary.BigEndian.AppendUint32(content, crc32.ChecksumIEEE(content)))
 }
@@ -43,15 +44,15 @@ func readChecked(dir, name string) ([]byte, error) {
 // ReadKeys returns the secret and the trust in a data folder. The secret is nil if the node has
 // none yet.
 func ReadKeys(dir string) (*credential.Secret, *record.Trust, error) {
-	key, err1 := readChecked(dir, KeyFile)
-	entry, err2 := readChecked(dir, TrustFile)
-	trust, err3 := record.DecodeTrust(entry)
-	switch err := errors.Join(err1, err2, err3); {
+	key, keyErr := readChecked(dir, KeyFile)
+	encodedTrust, trustErr := readChecked(dir, TrustFile)
+	trust, decodeErr := record.DecodeTrust(encodedTrust)
+	switch err := errors.Join(keyErr, trustErr, decodeErr); {
 	case err != nil:
 		return nil, nil, err
 	case len(key) == len(credential.Secret{}):
 		return (*credential.Secret)(key), trust, nil
-	case entry != nil: // the folder has a trust, but no key
+	case encodedTrust != nil: // the folder has a trust, but no key
 		return nil, nil, fmt.Errorf("%s is missing: remove the node, and let it join again with an empty folder", filepath.Join(dir, KeyFile))
 	}
 	return nil, trust, nil

@@ -27,17 +27,18 @@ import (
 // The keyring can have a newer Trust than the state, because a new or returning node must recognise
 // the leader before it receives the log.
 type Keyring struct {
-	dir, node string
-	secret    credential.Secret
-	Key       credential.Fingerprint
-	token     *credential.Token     // Config.Token, or nil
-	founder   *credential.Authority // authority of a token that can found a farm, or nil
+	dir, nodeID       string
+	secret            credential.Secret      // private key of this node
+	Key               credential.Fingerprint // identifies the secret to others
+	token             *credential.Token      // with which the node was started, or nil
+	foundingAuthority *credential.Authority  // authority of a token that can found a farm, or nil
 
 	trust   atomic.Pointer[record.Trust]
 	changed chan struct{} // signalled when connections may have become invalid
-	// settled is the version of the newest Trust that is on disk, and that all connections satisfy.
-	settled atomic.Uint64
-	conns   gate.Set // connections in both directions
+	// settledVersion is the version of the newest Trust that is on disk and that all
+	// connections satisfy: see Settle.
+	settledVersion atomic.Uint64
+	conns          gate.Set // connections in both directions
 
 	mu         sync.Mutex
 	cert       *tls.Certificate
@@ -71,11 +72,11 @@ func ReadKeyring(dir, node string, token *credential.Token) (*Keyring, error) {
 }
 
 func newKeyring(dir, node string, secret *credential.Secret, trust *record.Trust, token *credential.Token) (k *Keyring, err error) {
-	k = &Keyring{dir: dir, node: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
+	k = &Keyring{dir: dir, nodeID: node, secret: *secret, Key: secret.Fingerprint(), token: token, changed: make(chan struct{}, 1)}
 	k.trust.Store(trust)
-	k.settled.Store(trust.Version)
+	k.settledVersion.Store(trust.Version)
 	if token != nil && token.Founds() {
-		k.founder, err = credential.NewAuthority(token.Secret, nil)
+		k.foundingAuthority, err = credential.NewAuthority(token.Secret, nil)
 	}
 	return k, err
 }
@@ -93,42 +94,43 @@ func StoredAuthority(a *credential.Authority) record.Authority {
 }
 
 // AuthorityOf returns the authority of a farm, or nil if it has none.
-func AuthorityOf(t *record.Trust) *credential.Authority {
-	if t.Generation == 0 {
+func AuthorityOf(trust *record.Trust) *credential.Authority {
+	if trust.Generation == 0 { // the first authority is generation 1
 		return nil
 	}
-	return &credential.Authority{Chain: t.Chain, PrivateKey: t.PrivateKey}
+	return &credential.Authority{Chain: trust.Chain, PrivateKey: trust.PrivateKey}
 }
 
 // Stage returns the stage of the newest Trust that the node knows.
 func (k *Keyring) Stage() record.Stage { return k.trust.Load().Stage }
 
-// Open reports whether the node has nothing by which it could recognise others.
+// Open reports whether the node is unsecured: it has neither a token nor the keys of a farm.
 func (k *Keyring) Open() bool { return k.token == nil && k.Stage() == record.StageOpen }
 
 // Newcomer reports whether the node has a token, but does not know the keys of the farm yet.
 func (k *Keyring) Newcomer() bool { return k.token != nil && k.Stage() == record.StageOpen }
 
 // AwaitsTrust reports whether the node has a token, but no Trust on its disk.
-func (k *Keyring) AwaitsTrust() bool { return k.token != nil && k.settled.Load() == 0 }
+func (k *Keyring) AwaitsTrust() bool { return k.token != nil && k.settledVersion.Load() == 0 }
 
 // TrustVersion returns the version of the Trust that the node uses for all connections.
-func (k *Keyring) TrustVersion() uint64 { return k.settled.Load() }
+func (k *Keyring) TrustVersion() uint64 { return k.settledVersion.Load() }
 
 // Founding returns the command that secures a new farm with the node's secret, or nil if the node
 // has no such secret.
 func (k *Keyring) Founding() *record.Secure {
-	if k.founder == nil {
+	if k.foundingAuthority == nil {
 		return nil
 	}
-	return &record.Secure{Stage: record.StageSecured, Authority: StoredAuthority(k.founder), Admin: k.token.Secret.Fingerprint()}
+	return &record.Secure{Stage: record.StageSecured, Authority: StoredAuthority(k.foundingAuthority), Admin: k.token.Secret.Fingerprint()}
 }
 
-// Applied follows a log entry that the node has applied. It does not block.
-func (k *Keyring) Applied(a store.Applied) {
-	k.Learn(a.State.Trust())
-	for _, c := range a.Commands {
-		switch record.WithoutToken(c).(type) {
+// Applied learns the Trust after a log entry that the node has applied. If the entry ends a token,
+// it has FollowTrust check the connections. It does not block.
+func (k *Keyring) Applied(entry store.Applied) {
+	k.Learn(entry.State.Trust())
+	for _, cmd := range entry.Commands {
+		switch record.WithoutToken(cmd).(type) {
 		case *record.RemoveToken, *record.HandOverToken:
 			background.Signal(k.changed)
 		}
@@ -136,9 +138,9 @@ func (k *Keyring) Applied(a store.Applied) {
 }
 
 // Learn adopts a Trust if it is newer than the known one. It does not block.
-func (k *Keyring) Learn(t *record.Trust) {
-	for old := k.trust.Load(); t.Version > old.Version; old = k.trust.Load() {
-		if k.trust.CompareAndSwap(old, t) {
+func (k *Keyring) Learn(trust *record.Trust) {
+	for old := k.trust.Load(); trust.Version > old.Version; old = k.trust.Load() {
+		if k.trust.CompareAndSwap(old, trust) {
 			background.Signal(k.changed)
 		}
 	}
@@ -146,21 +148,21 @@ func (k *Keyring) Learn(t *record.Trust) {
 
 // Settle closes invalid connections and writes a new Trust to disk. Only one goroutine may call it.
 func (k *Keyring) Settle() error {
-	t := k.trust.Load()
+	trust := k.trust.Load()
 	k.conns.Recheck()
-	if t.Version == k.settled.Load() {
+	if trust.Version == k.settledVersion.Load() {
 		return nil
 	}
-	if err := k.WriteTrust(t); err != nil {
+	if err := k.WriteTrust(trust); err != nil {
 		return err
 	}
-	k.settled.Store(t.Version)
+	k.settledVersion.Store(trust.Version)
 	return nil
 }
 
 // WriteTrust replaces the Trust on disk.
-func (k *Keyring) WriteTrust(t *record.Trust) error {
-	return writeChecked(k.dir, TrustFile, t.Encode())
+func (k *Keyring) WriteTrust(trust *record.Trust) error {
+	return writeChecked(k.dir, TrustFile, trust.Encode())
 }
 
 // certificate returns the certificate of this node. It issues a new one if the authority has
@@ -168,17 +170,17 @@ func (k *Keyring) WriteTrust(t *record.Trust) error {
 func (k *Keyring) certificate(now time.Time) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	t := k.trust.Load()
-	if k.cert != nil && k.generation == t.Generation && now.Sub(k.issued).Abs() < credential.RenewAfter {
+	trust := k.trust.Load()
+	if k.cert != nil && k.generation == trust.Generation && now.Sub(k.issued).Abs() < credential.RenewAfter {
 		return k.cert, nil
 	}
-	authority := AuthorityOf(t)
+	authority := AuthorityOf(trust)
 	if authority == nil {
-		authority = k.founder
+		authority = k.foundingAuthority
 	}
-	cert, err := authority.Issue(k.node, k.secret, now)
+	cert, err := authority.Issue(k.nodeID, k.secret, now)
 	if err == nil {
-		k.cert, k.issued, k.generation = cert, now, t.Generation
+		k.cert, k.issued, k.generation = cert, now, trust.Generation
 	}
 	return cert, err
 }
@@ -191,17 +193,18 @@ var (
 
 // verifyNode checks that certificates belong to a node of this farm.
 func (k *Keyring) verifyNode(chain []*x509.Certificate) error {
-	t := k.trust.Load()
+	trust := k.trust.Load()
 	switch {
 	case len(chain) == 0:
 		return credential.ErrOpenFarm
-	case t.Member(credential.KeyOf(chain[0])) != nil:
+	case trust.Member(credential.KeyOf(chain[0])) != nil:
 		return nil
-	case t.Stage == record.StageOpen && k.token != nil:
+	case trust.Stage == record.StageOpen && k.token != nil: // this node is a newcomer
 		return credential.VerifyFarm(chain, k.token.Authority)
-	case t.Generation > 0:
-		authorities := AuthorityOf(t).Fingerprints()
-		if err := credential.VerifyFarm(chain, authorities[len(authorities)-1]); err != nil {
+	case trust.Generation > 0: // the farm has an authority
+		authorities := AuthorityOf(trust).Fingerprints()
+		oldest := authorities[len(authorities)-1]
+		if err := credential.VerifyFarm(chain, oldest); err != nil {
 			return err // the key is refused in any case, but this reason is more helpful
 		}
 	}
@@ -211,21 +214,21 @@ func (k *Keyring) verifyNode(chain []*x509.Certificate) error {
 // Handshake secures a new connection to another node. It implements consensus.Guard.
 func (k *Keyring) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	if k.Open() {
-		return k.conns.Add(raw, k.Open), nil
+		return k.conns.Add(raw, k.Open), nil // the connection stays valid only while the farm is open
 	}
-	own, err := k.certificate(time.Unix(0, clock.Now()))
+	cert, err := k.certificate(time.Unix(0, clock.Now()))
 	if err != nil {
 		return nil, err
 	}
-	var peer []*x509.Certificate
-	c, err := credential.Connect(ctx, raw, own, func(chain []*x509.Certificate) error {
-		peer = chain
+	var peerChain []*x509.Certificate
+	conn, err := credential.Connect(ctx, raw, cert, func(chain []*x509.Certificate) error {
+		peerChain = chain
 		return k.verifyNode(chain)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return k.conns.Add(c, func() bool { return k.verifyNode(peer) == nil }), nil
+	return k.conns.Add(conn, func() bool { return k.verifyNode(peerChain) == nil }), nil
 }
 
 // serverTLS returns the settings for both ports of the node.
@@ -233,7 +236,7 @@ func (k *Keyring) serverTLS() *tls.Config {
 	c := credential.TLSConfig()
 	c.ClientAuth = tls.RequireAnyClientCert // the gate asks the node about the key
 	c.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if k.Newcomer() && k.founder == nil {
+		if k.Newcomer() && k.foundingAuthority == nil {
 			return nil, errNotJoined // its certificate would look like one of an open farm
 		}
 		return k.certificate(time.Unix(0, clock.Now()))
@@ -265,27 +268,27 @@ func (k *Keyring) Protect(l net.Listener) net.Listener {
 const recheckEvery = time.Second
 
 // FollowTrust keeps the keyring and the connections in line with the state until ctx ends.
-func (n *Guard) FollowTrust(ctx context.Context) {
-	failing := background.NewReminder(n.log, "cannot store the keys of the farm")
+func (g *Guard) FollowTrust(ctx context.Context) {
+	failing := background.NewReminder(g.log, "cannot store the keys of the farm")
 	tick := time.NewTicker(recheckEvery)
 	defer tick.Stop()
-	var settled uint64 // log index of the last successful check; 0 if one is due
+	var checkedIndex uint64 // log index of the last successful check; 0 if one is due
 	for {
-		// Check only after new log entries, because only these end rights. An idle leader may have
-		// thousands of connections.
-		if applied := n.store.FSM.Applied(); settled == 0 || applied != settled {
-			n.keys.Learn(n.store.Trust())
-			settled = applied
-			if err := n.keys.Settle(); err != nil {
+		// Check only after new log entries, because only these can end a right. An idle leader may
+		// have thousands of connections.
+		if applied := g.store.FSM.Applied(); checkedIndex == 0 || applied != checkedIndex {
+			g.keys.Learn(g.store.Trust())
+			checkedIndex = applied
+			if err := g.keys.Settle(); err != nil {
 				failing.Say(err)
-				settled = 0
+				checkedIndex = 0
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.keys.changed:
-			settled = 0
+		case <-g.keys.changed:
+			checkedIndex = 0
 		case <-tick.C:
 		}
 	}

@@ -10,34 +10,36 @@ import (
 	"farm/scheduler/record"
 )
 
-// ExplainTakenID rewords the denial of a call whose ID belongs to work that the token does not
-// apply to. IDs are global, so a colleague who has chosen the same ID needs another ID, and no
-// further rights. A client asks for earlier work before it submits a job or step, so these
-// questions count too. limited is the token if it has patterns, and otherwise nil.
-func ExplainTakenID(s *scheduler.State, limited *record.Token, c *api.Call, r record.Result) record.Result {
-	if r.Code != record.Denied || limited == nil {
-		return r
+// ExplainTakenID rewords the denial of a call whose ID is in use for the work of another token. IDs
+// are global, so the remedy is another ID, and not further rights. GetTask and GetJob count too,
+// because a client looks for earlier work with its ID before it submits.
+//
+// limited is the token of the call if that has patterns, and otherwise nil.
+func ExplainTakenID(state *scheduler.State, limited *record.Token, call *api.Call, result record.Result) record.Result {
+	if result.Code != record.Denied || limited == nil {
+		return result
 	}
-	var id, holder string
+	var id, kind string
 	var access record.Result
-	switch c.Op.(type) {
+	switch call.Op.(type) {
 	case *api.Call_Submit, *api.Call_GetTask:
-		id, holder = cmp.Or(c.GetSubmit().GetId(), c.GetGetTask().GetId()), "a task"
-		access = limited.CoversTask(s.Task(id))
+		id, kind = cmp.Or(call.GetSubmit().GetId(), call.GetGetTask().GetId()), "a task"
+		access = limited.CoversTask(state.Task(id))
 	case *api.Call_OpenJob, *api.Call_GetJob:
-		id, holder = cmp.Or(c.GetOpenJob().GetId(), c.GetGetJob().GetId()), "a job"
-		access = limited.CoversJob(s.Job(id))
+		id, kind = cmp.Or(call.GetOpenJob().GetId(), call.GetGetJob().GetId()), "a job"
+		access = limited.CoversJob(state.Job(id))
 	case *api.Call_OpenStep:
-		id, holder = c.GetOpenStep().GetId(), "a step or loop"
+		id, kind = call.GetOpenStep().GetId(), "a step or loop"
 		// Any change of the step will do to test the access.
-		access = s.Permits(limited.ID, &record.ChangeStep{ID: id, Change: record.SealStep})
+		access = state.Permits(limited.ID, &record.ChangeStep{ID: id, Change: record.SealStep})
 	case *api.Call_PutSchedule:
-		if name := c.GetPutSchedule().GetSchedule().GetName(); limited.CoversSchedule(s.Schedule(name)).Code == record.Denied {
-			r.Detail = fmt.Sprintf("the name %s is taken by a schedule of another token: use another name", name)
+		name := call.GetPutSchedule().GetSchedule().GetName()
+		if limited.CoversSchedule(state.Schedule(name)).Code == record.Denied {
+			result.Detail = fmt.Sprintf("the name %s is taken by a schedule of another token: use another name", name)
 		}
 	}
 	if access.Code == record.Denied {
-		r.Detail = fmt.Sprintf("the ID %s is taken by %s of another token: %s", id, holder, warning.AnotherID)
+		result.Detail = fmt.Sprintf("the ID %s is taken by %s of another token: %s", id, kind, warning.AnotherID)
 	}
-	return r
+	return result
 }

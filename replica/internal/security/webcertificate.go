@@ -11,9 +11,9 @@ import (
 	"farm/internal/credential"
 )
 
-// webCertificateAge is the time after which the HTTP listener reads or issues its certificate
+// webCertificateMaxAge is the time after which the HTTP listener reads or issues its certificate
 // again.
-const webCertificateAge = time.Minute
+const webCertificateMaxAge = time.Minute
 
 // webCertificate provides the certificate of the HTTP listener. Unlike the certificate of the API,
 // it contains host names, because standard clients need them.
@@ -37,14 +37,16 @@ func (k *Keyring) WebCertificate(certFile, keyFile string, hosts []string, log *
 	return (&webCertificate{keys: k, certFile: certFile, keyFile: keyFile, hosts: hosts, log: log}).get
 }
 
+// get returns the current certificate, and first renews it if it is old or the authority has
+// changed. If the renewal fails, the old certificate stays in use.
 func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	trust := c.keys.trust.Load()
-	if c.current != nil && c.generation == trust.Generation && time.Since(c.renewed) < webCertificateAge {
+	if c.current != nil && c.generation == trust.Generation && time.Since(c.renewed) < webCertificateMaxAge {
 		return c.current, nil
 	}
-	switch next, err := c.renew(cmp.Or(AuthorityOf(trust), c.keys.founder)); {
+	switch next, err := c.readOrIssue(cmp.Or(AuthorityOf(trust), c.keys.foundingAuthority)); {
 	case err == nil:
 		c.current = next
 	case c.current == nil:
@@ -56,9 +58,9 @@ func (c *webCertificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return c.current, nil
 }
 
-func (c *webCertificate) renew(authority *credential.Authority) (*tls.Certificate, error) {
+func (c *webCertificate) readOrIssue(authority *credential.Authority) (*tls.Certificate, error) {
 	if c.certFile != "" {
 		return credential.ReadKeyPair(c.certFile, c.keyFile)
 	}
-	return authority.Issue(c.keys.node, c.keys.secret, time.Unix(0, clock.Now()), c.hosts...)
+	return authority.Issue(c.keys.nodeID, c.keys.secret, time.Unix(0, clock.Now()), c.hosts...)
 }

@@ -13,72 +13,79 @@ import (
 	"farm/scheduler/record"
 )
 
-// answer sends a result from this node's state, and converts its times to calendar time. Results
-// from other nodes are converted already, so they go to reply directly.
-func (n *Service) answer(c *route.Call, r *api.Reply) {
-	if c.Limited != nil { // the token of the call applies only to some names
-		n.answerLimited(c, r)
+// answer sends a reply from this node's state, without what the token of the call must not see.
+func (s *Service) answer(call *route.Call, reply *api.Reply) {
+	if call.Limited != nil { // the token of the call applies only to some names
+		s.answerLimited(call, reply)
 		return
 	}
-	n.send(c, r)
+	s.send(call, reply)
 }
 
-// send is answer for a result that the token may see completely.
-func (n *Service) send(c *route.Call, r *api.Reply) {
-	if t := r.GetTask(); t.GetLargeResult() != nil && !c.LargeResults {
-		n.inTurn(c, func() { // inlineResult clears LargeResult, so send does not come here again
-			n.inlineResult(t)
-			n.send(c, r)
+// send sends a reply that the token may see completely, with its log times as calendar times.
+func (s *Service) send(call *route.Call, reply *api.Reply) {
+	if task := reply.GetTask(); task.GetLargeResult() != nil && !call.LargeResults { // the client cannot read chunks
+		s.startLongRead(call, func() { // inlineResult clears LargeResult, so send does not come here again
+			s.inlineResult(task)
+			s.send(call, reply)
 		})
 		return
 	}
-	apiconv.ShiftTimes(r, n.store.Clock.Shift())
-	c.Reply(r)
+	apiconv.ShiftTimes(reply, s.store.Clock.Shift())
+	call.Reply(reply)
 }
 
-func (n *Service) answerJob(c *route.Call, j *api.Job) {
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: j}})
+func (s *Service) answerJob(call *route.Call, job *api.Job) {
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Job{Job: job}})
 }
 
-func (n *Service) answerTask(c *route.Call, t *api.Task) {
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: t}})
+func (s *Service) answerTask(call *route.Call, task *api.Task) {
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Task{Task: task}})
 }
 
-// show answers a call from the state of this node.
-func (n *Service) show(c *route.Call, view apiconv.View) {
-	r := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
-	now := n.indexTime()
-	n.store.FSM.View(func(s *scheduler.State) {
-		r = view(s)
-		addCautions(r, s, now)
-		addWaits(r, s, c.Limited, now)
+// answerView answers a call with the reply that a view builds from the state of this node. It adds
+// what the state alone does not know: texts that depend on the present time, and a task's progress.
+func (s *Service) answerView(call *route.Call, view apiconv.View) {
+	reply := apiconv.Failure(api.Code_UNAVAILABLE, "the node is stopping")
+	now := s.indexTime()
+	s.store.FSM.View(func(state *scheduler.State) {
+		reply = view(state)
+		addCautions(reply, state, now)
+		addWaits(reply, state, call.Limited, now)
 	})
-	if t := r.GetTask(); t.GetState() == record.Running.String() {
-		t.Progress = n.hub.LastProgress(t.Id)
+	if task := reply.GetTask(); task.GetState() == record.Running.String() {
+		task.Progress = s.hub.LastProgress(task.Id)
 	}
-	r.Seq = c.Seq
-	n.answer(c, r)
+	reply.Seq = call.Seq
+	s.answer(call, reply)
 }
 
 // inlineResult replaces the reference to a task's large result by the result itself, for
 // clients that cannot read chunks. It omits a result that is too large for an answer.
-func (n *Service) inlineResult(t *api.Task) {
-	m, err := transfer.DecodeManifest(t.LargeResult)
-	t.LargeResult = nil
-	if err == nil && m.Size > maxAnswer-api.MaxMessage/8 { // the rest of the answer is for output and errors
-		err = fmt.Errorf("it has %d bytes, too many for this version of the client: update it", m.Size)
-	}
-	var b []byte
-	if err == nil {
-		b, err = n.values.LoadItem(record.Item{Manifest: m})
-	}
-	var o api.Outcome
-	if err == nil {
-		err = proto.Unmarshal(b, &o)
-	}
+func (s *Service) inlineResult(task *api.Task) {
+	outcome, err := s.loadOutcome(task.LargeResult)
+	task.LargeResult = nil
 	if err != nil {
-		t.ValueMissing = err.Error()
+		task.ValueMissing = err.Error()
 		return
 	}
-	t.Value, t.Results, t.Missing, t.Exact = o.Value, o.Results, o.Missing, api.ExactResults(&o, t.Job)
+	task.Value, task.Results, task.Missing = outcome.Value, outcome.Results, outcome.Missing
+	task.Exact = api.ExactResults(outcome, task.Job)
+}
+
+// loadOutcome reads a large result from its chunks, provided that it fits into an answer.
+func (s *Service) loadOutcome(largeResult *api.Manifest) (*api.Outcome, error) {
+	manifest, err := transfer.DecodeManifest(largeResult)
+	if err != nil {
+		return nil, err
+	}
+	if manifest.Size > maxAnswerBytes-api.MaxMessage/8 { // the rest of the answer is for output and errors
+		return nil, fmt.Errorf("it has %d bytes, too many for this version of the client: update it", manifest.Size)
+	}
+	encoded, err := s.values.LoadItem(record.Item{Manifest: manifest})
+	if err != nil {
+		return nil, err
+	}
+	outcome := &api.Outcome{}
+	return outcome, proto.Unmarshal(encoded, outcome)
 }

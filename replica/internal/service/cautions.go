@@ -8,16 +8,16 @@ import (
 )
 
 // addCautions adds cautions, the warnings about a retry, to the failed and cancelled tasks of a
-// reply. An apiconv.View cannot do that, because cautions depend on the log time, which an idle
-// farm does not write into its state.
-func addCautions(r *api.Reply, s *scheduler.State, now int64) {
-	list := r.GetTasks().GetTasks()
-	if v := r.GetTask(); v != nil {
-		list = []*api.Task{v}
+// reply. Cautions depend on the present log time, now. An apiconv.View does not know that time,
+// because the clock in the state stands still while no entry is written.
+func addCautions(reply *api.Reply, state *scheduler.State, now int64) {
+	tasks := reply.GetTasks().GetTasks()
+	if task := reply.GetTask(); task != nil {
+		tasks = []*api.Task{task}
 	}
-	for _, v := range list {
-		if v.State == record.Failed.String() || v.State == record.Cancelled.String() {
-			v.Cautions = apiconv.Cautions(s, s.Task(v.Id), now)
+	for _, task := range tasks {
+		if task.State == record.Failed.String() || task.State == record.Cancelled.String() {
+			task.Cautions = apiconv.Cautions(state, state.Task(task.Id), now)
 		}
 	}
 }

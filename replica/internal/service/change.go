@@ -20,8 +20,7 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxChangeTries is the number of tries to change a namespace if another change comes first each
-// time.
+// maxChangeTries limits how often a change is planned while other changes keep coming first.
 const maxChangeTries = 100
 
 // change is a request to set a variable, or to remove a variable or declaration. The node carries
@@ -31,285 +30,313 @@ const maxChangeTries = 100
 //   - submit submits the task.
 //   - The task waits for its turn. No goroutine waits with it.
 //   - finish answers the call. If another change came first, it starts again.
+//
+// Two features add steps. A set with a chosen ID leaves a receipt in its namespace, so that a
+// script that runs again skips the set (findReceipt). The sets of a group can wait for a
+// rendezvous, so that they take effect together or not at all (submitForRendezvous).
 type change struct {
-	n      *Service
-	c      *route.Call
-	q      *api.SetKey // a removal uses only ID, namespace and key
-	remove bool
-	try    int           // number of tries that came too late
-	again  func()        // starts the next try
-	naming record.Naming // the name under which the set gets its receipt
-	notice string        // about the fields that the last try has ignored
+	service   *Service
+	call      *route.Call
+	req       *api.SetKey // a removal uses only ID, namespace and key
+	isRemoval bool
+	try       int           // number of earlier tries, which another change has overtaken
+	restart   func()        // starts the next try
+	naming    record.Naming // the name under which the set gets its receipt
+	notice    string        // about the fields that the last try has ignored
 }
 
-func (n *Service) changeItem(c *route.Call, q *api.SetKey, remove bool) {
-	x := &change{n: n, c: c, q: q, remove: remove}
-	x.again = x.start
-	x.start()
+func (s *Service) setVariable(call *route.Call, req *api.SetKey) {
+	c := &change{service: s, call: call, req: req}
+	c.restart = c.start
+	c.start()
+}
+
+// removeItem removes a variable or declaration.
+func (s *Service) removeItem(call *route.Call, req *api.DeleteKey) {
+	target := &api.SetKey{Id: req.GetId(), Namespace: req.GetNamespace(), Key: req.GetKey(), Rendezvous: req.GetRendezvous()}
+	c := &change{service: s, call: call, req: target, isRemoval: true}
+	c.restart = c.start
+	c.start()
 }
 
 // start plans and submits the change, or lets a queue do that. The caller may have other calls to
 // handle, so start uses another goroutine if large values can cause a wait.
-func (x *change) start() {
-	n := x.n
-	if !n.store.Leads() {
-		n.router.Forward(x.c)
+func (c *change) start() {
+	s := c.service
+	if !s.store.Leads() {
+		s.router.Forward(c.call)
 		return
 	}
-	largeRequest := x.q.Parts != nil || x.q.Prepared != nil || len(x.q.Json) >= chunk.LargeBytes
+	largeRequest := c.req.Parts != nil || c.req.Prepared != nil || len(c.req.Json) >= chunk.LargeBytes
 	var exists, manyItems, largeNamespace bool
 	var ranAt int64
-	var other string
-	n.store.FSM.View(func(s *scheduler.State) {
-		ranAt, other = x.findReceipt(s.Ledgers()), x.otherContent(s)
-		_, _, exists = s.Stored(x.q.Namespace, "v/"+x.q.Key) // "v/" begins the key of a variable
-		ns := s.Namespace(x.q.Namespace)
+	var conflict string
+	s.store.FSM.View(func(state *scheduler.State) {
+		ranAt = c.findReceipt(state.Ledgers())
+		conflict = c.conflictingTask(state)
+		_, _, exists = state.Stored(c.req.Namespace, variableKey(c.req.Key))
+		ns := state.Namespace(c.req.Namespace)
 		manyItems = ns != nil && ns.Items > maxItemsForLoneSet
 		largeNamespace = ns != nil && (ns.ChunkedBytes > 0 || ns.Bytes > chunk.CrowdedBytes/2)
 	})
+	// A set with a rendezvous waits for the other sets of its group, and never joins a queue.
+	mayJoinQueue := !c.isRemoval && !largeRequest && c.req.Rendezvous == ""
+	needsQueue := !exists || manyItems // setqueue.go explains both reasons
 	switch {
 	case ranAt != 0: // the set has a receipt, so it has taken effect before
-		x.skip(ranAt)
-	case other != "":
-		x.refuseOtherContent(other)
-	// The change opens a queue if it creates a variable or the namespace has many items. A set with
-	// a rendezvous waits for the other sets of its group, and never joins a queue.
-	case !x.remove && !largeRequest && x.q.Rendezvous == "" && n.setQueues.join(x, !exists || manyItems):
-		x.c.ReleaseCredit() // take the call out of the budget of requests: the queue can wait for a long task
+		c.answerFromReceipt(ranAt)
+	case conflict != "":
+		c.refuseConflictingTask(conflict)
+	case mayJoinQueue && s.setQueues.join(c, needsQueue):
+		c.call.ReleaseCredit() // take the call out of the budget of requests: the queue can wait for a long task
 	case largeRequest || largeNamespace:
-		n.life.Go(func() { x.submit(x.plan()) })
+		s.life.Go(func() { c.submit(c.plan()) })
 	default:
-		x.submit(x.plan())
+		c.submit(c.plan())
 	}
 }
 
-// otherContent describes a task that has made another change for the caller's request, or returns
-// "". The ID of a set begins with SetKey.Request, and its rest stands for the content.
-func (x *change) otherContent(s *scheduler.State) string {
-	if x.q.Request == "" {
+// conflictingTask describes a task that has made a different change under the same idempotency key,
+// or returns "". SetKey.Request is that key. The ID of a set begins with it, and the rest of the ID
+// stands for the content of the set.
+func (c *change) conflictingTask(state *scheduler.State) string {
+	if c.req.Request == "" {
 		return ""
 	}
-	t := s.TaskWithPrefix(x.q.Namespace, x.q.Request)
-	// Governs means that only the receipts tell whether the set of t still counts.
-	if t == nil || strings.HasPrefix(t.ID, x.q.Id) || s.Ledgers().Governs(t) {
+	task := state.TaskWithPrefix(c.req.Namespace, c.req.Request)
+	// If the ledgers govern the task, only their receipts tell whether its set still counts.
+	if task == nil || strings.HasPrefix(task.ID, c.req.Id) || state.Ledgers().Governs(task) {
 		return ""
 	}
-	return warning.ExistingID("task", t.ID, t.State.String())
+	return warning.ExistingID("task", task.ID, task.State.String())
 }
 
-func (x *change) refuseOtherContent(existing string) {
-	x.n.refuseOtherWork(x.c, existing+warning.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
+func (c *change) refuseConflictingTask(existing string) {
+	c.service.refuseOtherWork(c.call, existing+warning.OtherChange+": use a new key only for a new change, because the same change would then be made twice")
 }
 
 // findReceipt returns the log time at which this request has already taken effect, or 0. A
-// namespace keeps such receipts in its ledger, so that a script that runs again skips its earlier
-// sets. findReceipt also fills x.naming, under which the task gets its receipt. Even a set without
-// an ID needs a naming, because it may change nothing.
-func (x *change) findReceipt(ledgers scheduler.Ledgers) int64 {
+// namespace keeps such receipts in its ledger. findReceipt also fills c.naming, under which the
+// task gets its receipt. Even a set without a chosen ID needs a naming: its delta can be empty, and
+// then does not show the variable.
+func (c *change) findReceipt(ledgers scheduler.Ledgers) int64 {
 	areKept, _ := ledgers.AreKept()
-	if !areKept || x.remove || (x.q.Request == "" && !ledgers.Has(x.q.Namespace)) {
+	if !areKept || c.isRemoval {
 		return 0
 	}
-	x.naming = record.Naming{Variable: x.q.Key, SetID: x.q.Name}
-	return ledgers.SetAt(x.repetition())
+	if c.req.Request == "" && !ledgers.Has(c.req.Namespace) { // the set neither leaves nor meets a receipt
+		return 0
+	}
+	c.naming = record.Naming{Variable: c.req.Key, SetID: c.req.Name}
+	return ledgers.SetAt(c.repetition())
 }
 
-// repetition returns the submission that asks for the receipt of the set.
-func (x *change) repetition() *record.Submit {
-	return &record.Submit{ID: x.q.Id, Namespace: x.q.Namespace, Kind: record.Patch, Naming: x.naming}
+// repetition returns the submission of the set without its change, which asks for the receipt.
+func (c *change) repetition() *record.Submit {
+	return &record.Submit{ID: c.req.Id, Namespace: c.req.Namespace, Kind: record.Patch, Naming: c.naming}
 }
 
-// skip answers a set that has a receipt, without changing the variable. It still proposes the
-// repetition, because the state tracks how far a script that runs again has come.
-func (x *change) skip(ranAt int64) {
-	n := x.n
-	n.store.Propose(x.c.Request(x.repetition()), func(r record.Result, err error) {
+// answerFromReceipt answers a set that has a receipt, without changing the variable. It still
+// proposes the repetition, because the state tracks how far a script that runs again has come.
+func (c *change) answerFromReceipt(ranAt int64) {
+	s := c.service
+	s.store.Propose(c.call.Request(c.repetition()), func(result record.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.Retry(x.c, err)
-		case r.Code == record.Duplicate:
-			n.answerTask(x.c, &api.Task{Id: x.q.Id, Namespace: x.q.Namespace, State: record.Succeeded.String(), RanAt: ranAt})
-		case r.Code == record.Stale: // the receipt has changed meanwhile: start again
-			n.router.Forward(x.c)
-		case r.Code == record.Conflict:
-			x.refuseOtherContent(warning.ExistingID("task", x.q.Id, record.Succeeded.String()))
+			s.router.Retry(c.call, err)
+		case result.Code == record.Duplicate: // the scheduler has found the receipt too
+			s.answerTask(c.call, &api.Task{Id: c.req.Id, Namespace: c.req.Namespace, State: record.Succeeded.String(), RanAt: ranAt})
+		case result.Code == record.Stale: // the receipt has changed meanwhile: start again
+			s.router.Forward(c.call)
+		case result.Code == record.Conflict:
+			c.refuseConflictingTask(warning.ExistingID("task", c.req.Id, record.Succeeded.String()))
 		default:
-			n.refuse(x.c, r)
+			s.refuse(c.call, result)
 		}
 	})
 }
 
 // plan returns the task that makes the change. A *transfer.RefusedError or *headroom.Error is
 // final. After other errors, another try can succeed.
-func (x *change) plan() (*record.Submit, error) {
-	if x.remove {
-		return x.planRemoval()
+func (c *change) plan() (*record.Submit, error) {
+	if c.isRemoval {
+		return c.planRemoval()
 	}
-	return x.planSet()
+	return c.planSet()
 }
 
-// submit submits the planned task. err is the error of plan.
-func (x *change) submit(task *record.Submit, err error) {
-	n := x.n
+// submit submits the planned task. Its arguments are the results of plan.
+func (c *change) submit(cmd *record.Submit, planErr error) {
 	// Each try has its own task ID, which follows from the ID of the request. So a repeated call
 	// finds the tasks of the first one.
-	id := x.q.Id
-	if x.try > 0 {
-		id = fmt.Sprintf("%s.%d", id, x.try)
+	id := c.req.Id
+	if c.try > 0 {
+		id = fmt.Sprintf("%s.%d", id, c.try)
 	}
-	if err == nil {
-		task.ID, task.Namespace, task.Naming = id, x.q.Namespace, x.naming
-		if x.q.Rendezvous != "" {
-			x.submitEarly(task)
-		} else {
-			n.submitAndWait(x.c, task, x.finish)
-		}
+	if planErr != nil {
+		c.handlePlanError(id, planErr)
 		return
 	}
-	if t := n.finishedTask(id); t != nil && !x.isTakenBack(t) { // the call is a repeated one
-		x.finish(t)
+	cmd.ID, cmd.Namespace, cmd.Naming = id, c.req.Namespace, c.naming
+	if c.req.Rendezvous != "" {
+		c.submitForRendezvous(cmd)
 		return
 	}
-	if headroom.IsRefusal(err) && x.awaitEarlierCall(id) {
-		return
-	}
-	// The client must encode the value for this type, and call again.
-	if a, ok := errors.AsType[otherFormError](err); ok {
-		n.answer(x.c, &api.Reply{Seq: x.c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Unit: a.form}}})
-		return
-	}
-	n.router.Retry(x.c, err)
+	c.service.submitAndWait(c.call, cmd, c.finish)
 }
 
-// isTakenBack reports whether a removal or restore has taken away the effect of a set's task.
-func (x *change) isTakenBack(t *record.Task) (isGone bool) {
-	x.n.store.FSM.View(func(s *scheduler.State) { isGone = t.State == record.Succeeded && s.Ledgers().Governs(t) })
+// handlePlanError continues a call whose plan has failed. The error does not matter if the client
+// has repeated the call, and its earlier call has submitted the task with the given ID.
+func (c *change) handlePlanError(id string, err error) {
+	s := c.service
+	if task := s.finishedTask(id); task != nil && !c.wasUndone(task) {
+		c.finish(task)
+		return
+	}
+	if headroom.IsRefusal(err) && c.awaitEarlierCall(id) {
+		return
+	}
+	// The client must encode the value for the variable's type, and call again: see preparedset.go.
+	if formErr, ok := errors.AsType[otherFormError](err); ok {
+		s.answer(c.call, &api.Reply{Seq: c.call.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Unit: formErr.form}}})
+		return
+	}
+	s.router.Retry(c.call, err)
+}
+
+// wasUndone reports whether a removal or restore has taken away the effect of a set's task.
+func (c *change) wasUndone(task *record.Task) (isGone bool) {
+	c.service.store.FSM.View(func(state *scheduler.State) { isGone = task.State == record.Succeeded && state.Ledgers().Governs(task) })
 	return isGone
 }
 
-// submitEarly submits a task that waits for the rendezvous of its client, and answers the call at
-// once. A rendezvous lets the sets of a group take effect together or not at all.
-func (x *change) submitEarly(task *record.Submit) {
-	n := x.n
-	task.FollowRendezvous(x.q.Rendezvous)
-	n.store.Propose(x.c.Request(task), func(r record.Result, err error) {
+// submitForRendezvous submits a task that waits for the rendezvous of its client. It answers as
+// soon as the task exists, because the client commits the rendezvous only after these answers.
+func (c *change) submitForRendezvous(cmd *record.Submit) {
+	s := c.service
+	cmd.FollowRendezvous(c.req.Rendezvous)
+	s.store.Propose(c.call.Request(cmd), func(result record.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.Retry(x.c, err)
-		case r.Code == record.Missing, r.Code == record.Stale: // its chunks have expired, or it has got a receipt: start again
-			n.router.Forward(x.c)
-		case r.Code != record.OK && r.Code != record.Duplicate:
-			n.refusedSubmit(x.c, r)
-		case !x.answerIfEarly(task.ID):
-			n.submitAndWait(x.c, task, x.finish)
+			s.router.Retry(c.call, err)
+		case result.Code == record.Missing, result.Code == record.Stale: // its chunks have expired, or it has got a receipt: start again
+			s.router.Forward(c.call)
+		case result.Code != record.OK && result.Code != record.Duplicate:
+			s.waitForRoomOrRefuse(c.call, result)
+		default:
+			if !c.answerIfAtRendezvous(cmd.ID) {
+				s.submitAndWait(c.call, cmd, c.finish)
+			}
 		}
 	})
 }
 
-// answerIfEarly answers the call if a task waits for its rendezvous, and reports whether it has.
-// Otherwise the task stems from an earlier command with the same ID, and the call must wait for its
-// end.
-func (x *change) answerIfEarly(id string) bool {
-	var v *api.Task
-	x.n.store.FSM.View(func(s *scheduler.State) {
-		if t := s.Task(id); t != nil && !t.State.Final() && t.Rendezvous() == x.q.Rendezvous {
-			v = apiconv.Task(t)
+// answerIfAtRendezvous answers the call if the task waits for the call's rendezvous, and reports
+// whether it has answered. Otherwise the task stems from an earlier command with the same ID, and
+// the call must wait for its end.
+func (c *change) answerIfAtRendezvous(id string) bool {
+	var view *api.Task
+	c.service.store.FSM.View(func(state *scheduler.State) {
+		if task := state.Task(id); task != nil && !task.State.Final() && task.Rendezvous() == c.req.Rendezvous {
+			view = apiconv.Task(task)
 		}
 	})
-	if v == nil {
+	if view == nil {
 		return false
 	}
-	v.Notice = x.notice
-	x.n.answerTask(x.c, v)
+	view.Notice = c.notice
+	c.service.answerTask(c.call, view)
 	return true
 }
 
 // awaitEarlierCall reports whether an earlier call of the request has submitted the task, and then
 // lets the change wait for it. That task takes effect even if the node lacks the memory to plan it
 // again.
-func (x *change) awaitEarlierCall(id string) (exists bool) {
-	n := x.n
-	n.store.FSM.View(func(s *scheduler.State) {
-		t := s.Task(id)
-		exists = t != nil && t.Namespace == x.q.Namespace && t.By == x.c.By
+func (c *change) awaitEarlierCall(id string) (exists bool) {
+	s := c.service
+	s.store.FSM.View(func(state *scheduler.State) {
+		task := state.Task(id)
+		exists = task != nil && task.Namespace == c.req.Namespace && task.By == c.call.By
 	})
 	if exists {
-		x.c.ReleaseCredit()
-		n.thenIfFinished(id, n.waiters.add(id, x.c.Stream, func(e ending) { x.finish(e.task) }), x.finish)
+		c.call.ReleaseCredit()
+		w := s.waiters.add(id, c.call.Stream, func(e ending) { c.finish(e.task) })
+		s.thenIfFinished(id, w, c.finish)
 	}
 	return exists
 }
 
 // finish answers the call with the finished task, or starts the next try if another change came
-// first. The apply path may call it, so the next try needs its own goroutine.
-func (x *change) finish(t *record.Task) {
-	isOfOtherRendezvous := t.Rendezvous() != "" && t.Rendezvous() != x.q.Rendezvous
-	wasAbandoned := isOfOtherRendezvous && t.State == record.Failed && t.Started == 0
+// first. It can run while the node applies a log entry, so the next try needs its own goroutine.
+func (c *change) finish(task *record.Task) {
+	// An earlier client can have left a task with this ID, which failed with its rendezvous.
+	isOfOtherRendezvous := task.Rendezvous() != "" && task.Rendezvous() != c.req.Rendezvous
+	wasAbandoned := isOfOtherRendezvous && task.State == record.Failed && task.Started == 0
 	switch {
 	// An outdated task was planned for an older version of the namespace.
-	case !t.Outdated() && !wasAbandoned:
-		v := apiconv.Task(t)
-		v.Id, v.Notice = x.q.Id, x.notice
-		x.n.answerTask(x.c, v)
-	case x.try+1 == maxChangeTries:
-		x.c.Fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", t.Namespace, maxChangeTries)
+	case !task.Outdated() && !wasAbandoned:
+		view := apiconv.Task(task)
+		view.Id, view.Notice = c.req.Id, c.notice
+		c.service.answerTask(c.call, view)
+	case c.try+1 == maxChangeTries:
+		c.call.Fail(api.Code_CONFLICT, "namespace %s changed %d times before the change could be applied: try again", task.Namespace, maxChangeTries)
 	default:
-		x.try++
-		x.n.life.Go(x.again)
+		c.try++
+		c.service.life.Go(c.restart)
 	}
 }
 
-// refuse returns the final error for a change that package namespace does not allow.
-func (x *change) refuse(err error) error {
+// refusal returns the final error for a change that package namespace does not allow.
+func (c *change) refusal(err error) error {
 	if headroom.IsRefusal(err) {
 		return err // submit must still recognise the refusal for lack of memory
 	}
-	return &transfer.RefusedError{Err: values.NamespaceError(x.q.Namespace, x.q.Key, err)}
+	return &transfer.RefusedError{Err: values.NamespaceError(c.req.Namespace, c.req.Key, err)}
 }
 
 // patchTask returns a task that applies a change to a namespace. It commits the large values of the
 // change as chunks, and replaces them by manifests. It has the errors of change.plan.
-func (n *Service) patchTask(ns string, d *record.Delta) (*record.Submit, error) {
-	for _, it := range d.Put {
-		if size := len(it.Value); size > record.MaxValueBytes {
-			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", it.Key, size, record.MaxValueBytes)
+func (s *Service) patchTask(ns string, delta *record.Delta) (*record.Submit, error) {
+	for _, item := range delta.Put {
+		if size := len(item.Value); size > record.MaxValueBytes {
+			return nil, errs.Final(api.Code_LIMIT, "item %s has %d bytes, the limit is %d", item.Key, size, record.MaxValueBytes)
 		}
 	}
-	if err := n.values.MoveToChunks(n.life.Ctx, ns, d); err != nil {
+	if err := s.values.MoveToChunks(s.life.Ctx, ns, delta); err != nil {
 		return nil, err
 	}
-	if !d.HasChunks() {
-		return &record.Submit{Kind: record.Patch, Body: d.Encode()}, nil
+	if !delta.HasChunks() {
+		return &record.Submit{Kind: record.Patch, Body: delta.Encode()}, nil
 	}
 	failpoint.Here("patch.before-propose")
-	return &record.Submit{Kind: record.PatchChunks, Body: d.Encode()}, nil
+	return &record.Submit{Kind: record.PatchChunks, Body: delta.Encode()}, nil
 }
 
 // planRemoval plans the removal of a variable or declaration, unless something else uses it.
-func (x *change) planRemoval() (*record.Submit, error) {
-	n := x.n
-	var list values.ItemList
+func (c *change) planRemoval() (*record.Submit, error) {
+	s := c.service
+	var stored values.ItemList
 	var version uint64
-	n.store.FSM.View(func(s *scheduler.State) {
-		s.StoredItems(x.q.Namespace, 0, func(it record.Item, _ uint64) { list = append(list, it) })
-		version = versionOf(s, x.q.Namespace)
+	s.store.FSM.View(func(state *scheduler.State) {
+		state.StoredItems(c.req.Namespace, allItems, func(item record.Item, _ uint64) { stored = append(stored, item) })
+		version = versionOf(state, c.req.Namespace)
 	})
 	items := namespace.Items{}
-	for _, it := range list {
+	for _, item := range stored {
 		var err error
-		if items[it.Key], err = n.values.LoadHead(it); err != nil {
+		if items[item.Key], err = s.values.LoadHead(item); err != nil {
 			return nil, err
 		}
 	}
-	d, err := namespace.DeleteFrom(items, x.q.Key, n.values.LoaderOf(list))
+	removal, err := namespace.DeleteFrom(items, c.req.Key, s.values.LoaderOf(stored))
 	isLoadError := errors.Is(err, values.ErrChanged) || errors.Is(err, errs.ErrUnreachable) || transfer.IsLost(err)
 	switch {
-	case err != nil && (isLoadError || n.life.Ctx.Err() != nil):
+	case err != nil && (isLoadError || s.life.Ctx.Err() != nil): // another try can succeed
 		return nil, err
 	case err != nil:
-		return nil, x.refuse(err)
+		return nil, c.refusal(err)
 	}
-	delta := values.DeltaOf(d)
-	delta.At = version + 1 // the change fits only this version; At counts from 1, because 0 means any
-	return n.patchTask(x.q.Namespace, &delta)
+	delta := values.DeltaOf(removal)
+	delta.At = onlyAtVersion(version)
+	return s.patchTask(c.req.Namespace, &delta)
 }

@@ -12,56 +12,57 @@ import (
 	"farm/scheduler/record"
 )
 
-// commitSets answers the call that ends a client's transaction.
-func (n *Service) commitSets(c *route.Call, q *api.Commit) {
-	if len(q.GetReserve()) > 0 { // the call only reserves namespaces
-		n.reserve(c, q)
+// commitSets answers a Commit call. Such a call ends a client's transaction: one task checks that
+// the namespaces which the client has read are unchanged, and applies its sets.
+func (s *Service) commitSets(call *route.Call, req *api.Commit) {
+	if len(req.GetReserve()) > 0 { // the call only reserves namespaces
+		s.reserve(call, req)
 		return
 	}
-	task, notice, err := n.planCommit(c.By, q)
-	// The refusal is final only if an earlier try of this call has not reached the log. So plan
-	// again on a state that is current.
+	cmd, notice, err := s.planCommit(call.By, req)
+	// The plan can fail because the client has sent this commit before, and it has taken effect.
+	// Only a state that is current shows that for sure, so wait for one, and plan again.
 	if err != nil {
-		if !n.router.AwaitCurrent(c) {
+		if !s.router.AwaitCurrent(call) {
 			return
 		}
-		task, notice, err = n.planCommit(c.By, q)
+		cmd, notice, err = s.planCommit(call.By, req)
 	}
-	repeated := false
-	n.store.FSM.View(func(s *scheduler.State) {
-		t := s.Task(q.GetId())
+	isRepeated := false
+	s.store.FSM.View(func(state *scheduler.State) {
+		task := state.Task(req.GetId())
 		// Reserves is true for a reservation with this ID whose commit has not arrived.
-		repeated = t != nil && t.Kind == record.Commit && t.By == c.By && !t.Reserves()
+		isRepeated = task != nil && task.Kind == record.Commit && task.By == call.By && !task.Reserves()
 	})
 	switch {
-	case repeated:
-		n.wait(c, &api.Wait{Id: q.Id})
+	case isRepeated:
+		s.wait(call, &api.Wait{Id: req.Id})
 	case errors.Is(err, values.ErrChanged):
-		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+		call.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
-		n.router.Retry(c, err)
+		s.router.Retry(call, err)
 	default:
-		n.submitAndWait(c, task, func(t *record.Task) {
-			if t.Reserves() {
-				c.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
+		s.submitAndWait(call, cmd, func(task *record.Task) {
+			if task.Reserves() { // the task has ended as a mere reservation
+				call.Fail(api.Code_CONFLICT, "the reservation ended before the commit arrived")
 				return
 			}
-			v := apiconv.Task(t)
-			v.Notice = warning.Join(notice, v.Notice)
-			n.answerTask(c, v)
+			view := apiconv.Task(task)
+			view.Notice = warning.Join(notice, view.Notice)
+			s.answerTask(call, view)
 		})
 	}
 }
 
 // planCommit returns the task for a commit, and a notice if the commit ignores fields of a value.
-func (n *Service) planCommit(by string, q *api.Commit) (task *record.Submit, notice string, err error) {
-	planned, err := n.values.PlanAccess(q.GetAccess(), func(text string) { notice = text }, by)
+func (s *Service) planCommit(by string, req *api.Commit) (task *record.Submit, notice string, err error) {
+	planned, err := s.values.PlanAccess(req.GetAccess(), func(text string) { notice = text }, by)
 	if err != nil {
 		return nil, "", err
 	}
-	a, err := apiconv.Access(planned)
+	access, err := apiconv.Access(planned)
 	if err != nil {
 		return nil, "", err
 	}
-	return a.CommitTask(q.GetId()), notice, nil
+	return access.CommitTask(req.GetId()), notice, nil
 }

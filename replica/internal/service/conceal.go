@@ -16,87 +16,93 @@ import (
 // and must not see any others. Lists of tasks, jobs, schedules and namespaces are filtered while
 // they are read. The functions here filter the other answers.
 
-// concealed reports whether an answer describes an object to which the token does not apply. The
+// mustConceal reports whether an answer describes an object to which the token does not apply. The
 // object can have changed since the router checked it.
-func concealed(c *route.Call, r *api.Reply) bool {
-	t := c.Limited
-	switch x := r.Result.(type) {
-	case *api.Reply_Task: // acknowledgements have no time, and contain nothing that the caller has not sent
-		v := x.Task
-		return v.Submitted != 0 && !t.Sees(record.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
+func mustConceal(call *route.Call, reply *api.Reply) bool {
+	token := call.Limited
+	switch result := reply.Result.(type) {
+	case *api.Reply_Task:
+		v := result.Task
+		isAcknowledgement := v.Submitted == 0 // it contains nothing that the caller has not sent
+		return !isAcknowledgement && !token.Sees(record.Scope{By: v.By, Namespace: v.Namespace, Queue: v.Queue, Needs: v.Needs, Imports: v.Imports})
 	case *api.Reply_Job:
-		return !t.SeesJob(x.Job.By)
+		return !token.SeesJob(result.Job.By)
 	case *api.Reply_Schedule:
-		v := x.Schedule.Task
-		return v != nil && !t.Sees(record.Scope{By: x.Schedule.By, Namespace: v.Namespace, Queue: cmp.Or(v.Queue, record.DefaultQueue),
+		v := result.Schedule.Task
+		return v != nil && !token.Sees(record.Scope{By: result.Schedule.By, Namespace: v.Namespace, Queue: cmp.Or(v.Queue, record.DefaultQueue),
 			Needs: v.Needs, Imports: apiconv.ImportsOf(v)})
 	}
 	return false
 }
 
 // answerLimited is answer for a token with patterns.
-func (n *Service) answerLimited(c *route.Call, r *api.Reply) {
+func (s *Service) answerLimited(call *route.Call, reply *api.Reply) {
 	switch {
-	case concealed(c, r):
-		c.Fail(api.Code_DENIED, "token %s does not apply to the requested object", c.By)
-	case r.GetTasks() != nil: // an administrator can add tasks to the job of the token
-		r.GetTasks().Tasks = slices.DeleteFunc(r.GetTasks().Tasks, func(t *api.Task) bool { return concealed(c, &api.Reply{Result: &api.Reply_Task{Task: t}}) })
-		n.send(c, r)
-	case r.GetQueues() == nil:
-		n.send(c, r)
-	default:
-		n.life.Go(func() { // counting reads the state
-			v := &api.Status{Queues: r.GetQueues().Queues}
-			if err := n.limitStatus(c, v); err != nil {
-				c.Fail(api.Code_UNAVAILABLE, "%v", err)
+	case mustConceal(call, reply):
+		call.Fail(api.Code_DENIED, "token %s does not apply to the requested object", call.By)
+	case reply.GetTasks() != nil: // an administrator can add tasks to the job of the token
+		list := reply.GetTasks()
+		list.Tasks = slices.DeleteFunc(list.Tasks, func(task *api.Task) bool {
+			return mustConceal(call, &api.Reply{Result: &api.Reply_Task{Task: task}})
+		})
+		s.send(call, reply)
+	case reply.GetQueues() != nil:
+		s.life.Go(func() { // counting the visible tasks reads the state
+			status := &api.Status{Queues: reply.GetQueues().Queues}
+			if err := s.filterStatus(call, status); err != nil {
+				call.Fail(api.Code_UNAVAILABLE, "%v", err)
 				return
 			}
-			r.GetQueues().Queues = v.Queues
-			n.send(c, r)
+			reply.GetQueues().Queues = status.Queues
+			s.send(call, reply)
 		})
+	default:
+		s.send(call, reply)
 	}
 }
 
-// limitStatus removes foreign handlers, queues, keys and tasks from a status.
-func (n *Service) limitStatus(c *route.Call, v *api.Status) error {
-	t := c.Limited
+// filterStatus removes the handlers, queues and keys from a status to which the token of the call
+// does not apply, and counts only the tasks that the token sees.
+func (s *Service) filterStatus(call *route.Call, status *api.Status) error {
+	token := call.Limited
 	// Allow lists the rights to run programs and commands. A token without them cannot store files,
 	// so it need not learn how much others have stored.
-	if len(t.Allow) == 0 {
-		v.FileRoom = record.MaxFileBytes
+	if len(token.Allow) == 0 {
+		status.FileRoom = record.MaxFileBytes
 	}
-	v.Workers = slices.DeleteFunc(v.Workers, func(w *api.WorkerInfo) bool {
-		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !t.SeesJob(a.By) })
+	status.Workers = slices.DeleteFunc(status.Workers, func(w *api.WorkerInfo) bool {
+		w.SetAside = slices.DeleteFunc(w.SetAside, func(a *api.SetAside) bool { return !token.SeesJob(a.By) })
 		// A worker without handlers can run the cells of any token, so it stays, without its owner.
 		if !kinds.Hosted(w.Has) && len(w.Has) > 0 {
 			w.By = ""
 			return false
 		}
 		var seen bool
-		w.Has, seen = t.SeesWorker(w.Has)
-		return !seen && w.Node == ""
+		w.Has, seen = token.SeesWorker(w.Has)
+		return !seen && w.Node == "" // the worker of a node always stays
 	})
-	if r := v.Retention; r != nil {
-		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && t.CoversQueue(q.Queue).Code != record.OK })
+	if r := status.Retention; r != nil {
+		r.Queues = slices.DeleteFunc(r.Queues, func(q *api.QueueRetention) bool { return q.Queue != "" && token.CoversQueue(q.Queue).Code != record.OK })
 	}
 	// Each client asks for the members every second, with a stale read. That answer is not worth a
 	// recount.
-	if c.Stale && c.GetStatus() != nil && !c.GetStatus().Own {
-		v.Queues, v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = nil, 0, 0, 0, 0, 0
+	if call.Stale && call.GetStatus() != nil && !call.GetStatus().Own {
+		status.Queues = nil
+		status.Queued, status.Running, status.Succeeded, status.Failed, status.Cancelled = 0, 0, 0, 0, 0
 		return nil
 	}
-	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool { return t.CoversQueue(q.Name).Code != record.OK })
-	return n.index.Recount(n.life.Ctx, v, t, n.indexTime(), security.NamesQueue(c.Call))
+	status.Queues = slices.DeleteFunc(status.Queues, func(q *api.Queue) bool { return token.CoversQueue(q.Name).Code != record.OK })
+	return s.index.Recount(s.life.Ctx, status, token, s.indexTime(), security.NamesQueue(call.Call))
 }
 
-// listVisibleTasks answers ListTasks from the index, because the position in a plain list can be
-// the ID of a foreign task.
-func (n *Service) listVisibleTasks(c *route.Call) {
-	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: c.GetListTasks()}}}
-	r := n.index.Answer(n.life.Ctx, search, c.Limited, n.indexTime())
-	if r.GetTasks().GetIndexing() {
-		r = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
+// listVisibleTasks answers ListTasks for a token with patterns. It uses the index of tasks, because
+// the cursor of a plain list can reveal the ID of a foreign task.
+func (s *Service) listVisibleTasks(call *route.Call) {
+	search := &api.Call{Op: &api.Call_SearchTasks{SearchTasks: &api.SearchTasks{List: call.GetListTasks()}}}
+	reply := s.index.Answer(s.life.Ctx, search, call.Limited, s.indexTime())
+	if reply.GetTasks().GetIndexing() {
+		reply = apiconv.Failure(api.Code_UNAVAILABLE, "the node is still reading its finished tasks")
 	}
-	r.Seq = c.Seq
-	n.answer(c, r)
+	reply.Seq = call.Seq
+	s.answer(call, reply)
 }

@@ -14,12 +14,12 @@ import (
 // limit.
 func TestLostTasksOfForeignQueues(t *testing.T) {
 	short := &record.RealRetention{Queues: []record.QueueRetention{{Queue: ""}, {Queue: "mail"}, {Queue: "pay-eu"}}}
-	status := &api.Status{Retention: retention(short)}
+	status := &api.Status{Retention: retentionView(short)}
 	call := &route.Call{
 		Call:    &api.Call{Stale: true, Op: &api.Call_Status{Status: &api.GetStatus{}}},
 		Limited: &record.Token{Grant: record.Grant{Role: record.RoleRead, Queues: []string{"pay-*"}}},
 	}
-	if err := new(Service).limitStatus(call, status); err != nil {
+	if err := new(Service).filterStatus(call, status); err != nil {
 		t.Fatal(err)
 	}
 	var queues []string

@@ -9,78 +9,80 @@ import (
 	"farm/scheduler"
 )
 
-// A run of "farm map" (a map) that ends early cancels its job. It must not do that if another map
-// has continued the job meanwhile, as when a script starts again while its earlier command is still
-// there. The leader remembers the last map that has continued each job. A new leader knows none, so
-// the job is then cancelled, and the second map says how to continue it.
+// A run is one execution of "farm map", and has a random ID. A run that ends early cancels its job.
+// It must not do that if another run has continued the job meanwhile, as when a script starts again
+// while its earlier command is still there. So the leader remembers the last run that has continued
+// each job. A new leader knows none: the job is then cancelled, and the second run tells its user
+// how to continue.
 
 // maxContinued is the number of continued jobs that a leader remembers.
 const maxContinued = 4096
 
-// continuedJobs remembers the last map of each continued job. The zero value is empty.
-type continuedJobs struct {
-	mu   sync.Mutex
-	term uint64            // in which this node has learned runs
-	runs map[string]string // OpenJob.run by job
-}
-
-// record remembers the map that has continued a job. The empty run forgets the job.
-func (j *continuedJobs) record(term uint64, job, run string) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.term != term || len(j.runs) >= maxContinued {
-		j.term, j.runs = term, map[string]string{}
-	}
-	if run == "" {
-		delete(j.runs, job)
-	} else {
-		j.runs[job] = run
-	}
-}
-
-// byAnother reports whether the last map that has continued a job is not the given one.
-func (j *continuedJobs) byAnother(term uint64, job, run string) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	last := j.runs[job]
-	return j.term == term && last != "" && last != run
-}
-
-// openJob opens a job, and records the map if the farm accepts it.
-func (n *Service) openJob(c *route.Call, q *api.OpenJob) {
-	o := apiconv.OperationOf(c.Call)
-	if q.GetRun() == "" || len(q.Run) > maxRunBytes {
-		n.operate(c, o)
-		return
-	}
-	continuing := "" // stays empty for a new job, which makes record forget an earlier job with this ID
-	n.store.FSM.View(func(s *scheduler.State) {
-		if s.Job(q.Id) != nil {
-			continuing = q.Run
-		}
-	})
-	term, _ := n.store.Log.IsLeader()
-	show := o.Reply
-	o.Reply = func(s *scheduler.State) *api.Reply {
-		r := show(s)
-		if r.GetJob() != nil {
-			n.continued.record(term, q.Id, continuing)
-		}
-		return r
-	}
-	n.operate(c, o)
-}
-
-// maxRunBytes is the greatest size of an OpenJob.run that counts.
+// maxRunBytes is the size of the longest run ID that a leader remembers.
 const maxRunBytes = 64
 
-// cancelUnlessContinued cancels a job, unless the request comes from a map whose job another one
-// has continued.
-func (n *Service) cancelUnlessContinued(c *route.Call, q *api.CancelJob) {
-	term, _ := n.store.Log.IsLeader()
-	if q.GetRun() != "" && n.continued.byAnother(term, q.Id, q.Run) {
-		n.show(c, apiconv.ShowJob(q.Id))
+// continuedJobs remembers the last run of each continued job. The zero value is empty.
+type continuedJobs struct {
+	mu   sync.Mutex
+	term uint64            // Raft term in which this node has recorded the runs
+	runs map[string]string // run ID by job ID
+}
+
+// record remembers the run that has continued a job. The empty run forgets the job.
+func (c *continuedJobs) record(term uint64, job, run string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.term != term || len(c.runs) >= maxContinued {
+		c.term, c.runs = term, map[string]string{}
+	}
+	if run == "" {
+		delete(c.runs, job)
+	} else {
+		c.runs[job] = run
+	}
+}
+
+// continuedByAnother reports whether another run than the given one was the last to continue a job.
+func (c *continuedJobs) continuedByAnother(term uint64, job, run string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	last := c.runs[job]
+	return c.term == term && last != "" && last != run
+}
+
+// openJob opens a job, and records the run if the farm accepts it.
+func (s *Service) openJob(call *route.Call, req *api.OpenJob) {
+	op := apiconv.OperationOf(call.Call)
+	if req.GetRun() == "" || len(req.Run) > maxRunBytes {
+		s.runOperation(call, op)
 		return
 	}
-	n.operate(c, apiconv.OperationOf(c.Call))
+	continuingRun := "" // stays empty for a new job, which makes record forget an earlier job with this ID
+	s.store.FSM.View(func(state *scheduler.State) {
+		if state.Job(req.Id) != nil {
+			continuingRun = req.Run
+		}
+	})
+	term, _ := s.store.Log.IsLeader()
+	// The reply is built only after the command has been accepted, so it can record the run.
+	buildReply := op.Reply
+	op.Reply = func(state *scheduler.State) *api.Reply {
+		reply := buildReply(state)
+		if reply.GetJob() != nil {
+			s.continuedJobs.record(term, req.Id, continuingRun)
+		}
+		return reply
+	}
+	s.runOperation(call, op)
+}
+
+// cancelUnlessContinued cancels a job, unless the request comes from a run whose job another run
+// has continued.
+func (s *Service) cancelUnlessContinued(call *route.Call, req *api.CancelJob) {
+	term, _ := s.store.Log.IsLeader()
+	if req.GetRun() != "" && s.continuedJobs.continuedByAnother(term, req.Id, req.Run) {
+		s.answerView(call, apiconv.ShowJob(req.Id))
+		return
+	}
+	s.runOperation(call, apiconv.OperationOf(call.Call))
 }

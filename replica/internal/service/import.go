@@ -5,114 +5,130 @@ import (
 	"farm/internal/chunk/transfer"
 	"farm/internal/namespace"
 	"farm/replica/apiconv"
+	"farm/replica/internal/errs"
 	"farm/replica/internal/route"
 	"farm/replica/internal/values"
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
 
-// submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
-// the finished task. The scheduler carries out such tasks without a worker.
-func (n *Service) submitNamespaceTask(c *route.Call, q interface {
+// namespaceRequest is a request to remove, restore, fork or import a namespace.
+type namespaceRequest interface {
 	GetId() string
 	GetNamespace() string
-}, kind record.Kind, body []byte, timers ...record.RestoredTimer) {
-	cmd := &record.Submit{ID: q.GetId(), Namespace: q.GetNamespace(), Kind: kind, Body: body, Timers: timers}
-	n.submitAndWait(c, cmd, func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) })
+}
+
+// submitNamespaceTask submits a task that changes a whole namespace, and answers the call with
+// the finished task. The scheduler carries out such tasks without a worker.
+func (s *Service) submitNamespaceTask(call *route.Call, req namespaceRequest, kind record.Kind, body []byte, timers ...record.RestoredTimer) {
+	cmd := &record.Submit{ID: req.GetId(), Namespace: req.GetNamespace(), Kind: kind, Body: body, Timers: timers}
+	s.submitAndWait(call, cmd, func(task *record.Task) { s.answerTask(call, apiconv.Task(task)) })
 }
 
 // importItems creates a namespace with the given items. The change fits only a namespace that
 // does not exist. Clients send the chunks of large items before the request.
-func (n *Service) importItems(c *route.Call, q *api.ImportNamespace) {
-	loop, level, keepsReceipts := "", uint64(0), false
-	n.store.FSM.View(func(s *scheduler.State) {
-		level = s.Level
-		keepsReceipts, _ = s.Ledgers().AreKept()
-		// The namespace exists, and the call is no repetition.
-		if versionOf(s, q.GetNamespace()) > 0 && s.Task(q.GetId()) == nil {
-			loop = s.Membership(q.GetNamespace()).Loop
+func (s *Service) importItems(call *route.Call, req *api.ImportNamespace) {
+	var loop string // ID of a loop that uses the namespace
+	var level uint64
+	var keepsReceipts bool
+	s.store.FSM.View(func(state *scheduler.State) {
+		level = state.Level
+		keepsReceipts, _ = state.Ledgers().AreKept()
+		// An import must not replace the content of a running loop. A repeated call is not refused:
+		// it has its task already, and must get the result of that task.
+		if versionOf(state, req.GetNamespace()) > 0 && state.Task(req.GetId()) == nil {
+			loop = state.Membership(req.GetNamespace()).Loop
 		}
 	})
 	if loop != "" {
-		c.Refuse(record.RefuseReplacement(loop, q.GetNamespace()))
+		call.Refuse(record.RefuseReplacement(loop, req.GetNamespace()))
 		return
 	}
-	timers, err := apiconv.RestoredTimers(q.GetTimers(), level)
+	timers, err := apiconv.RestoredTimers(req.GetTimers(), level)
 	if err != nil {
-		c.Fail(api.Code_INVALID, "%v", err)
+		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	change := record.Delta{At: 1} // At is the required version plus 1
-	for _, it := range q.GetItems() {
-		m, err := transfer.DecodeManifest(it.GetParts())
+	delta, refusal := importDelta(req, keepsReceipts)
+	if refusal != nil {
+		call.FailWith(refusal)
+		return
+	}
+	s.life.Go(func() {
+		if !s.checkImport(call, req, delta) {
+			return
+		}
+		cmd, err := s.patchTask(req.GetNamespace(), delta)
 		if err != nil {
-			c.Fail(api.Code_INVALID, "item %s: %v", it.GetKey(), err)
+			s.router.Retry(call, err)
 			return
 		}
-		x := record.Item{Key: it.GetKey(), Manifest: m}
-		if m == nil {
-			x.Value = it.GetValue()
-		}
-		if x.Key != record.ReceiptsItem { // the receipts come only from their own field
-			change.Put = append(change.Put, x)
-		}
-	}
-	receipts, err := transfer.DecodeManifest(q.GetReceipts())
-	switch {
-	case err != nil, receipts != nil && receipts.Size > record.MaxReceiptsBytes:
-		c.Fail(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", record.MaxReceiptsBytes)
-		return
-	case receipts != nil && keepsReceipts:
-		change.Put = append(change.Put, record.Item{Key: record.ReceiptsItem, Manifest: receipts})
-	}
-	change.Sort()
-	if total := change.Total(); total > record.MaxImportBytes {
-		c.Fail(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, record.MaxImportBytes)
-		return
-	}
-	n.life.Go(func() {
-		if !n.checkImport(c, q, &change) {
-			return
-		}
-		task, err := n.patchTask(q.GetNamespace(), &change)
-		if err != nil {
-			n.router.Retry(c, err)
-			return
-		}
-		n.submitNamespaceTask(c, q, task.Kind, task.Body, timers...)
+		s.submitNamespaceTask(call, req, cmd.Kind, cmd.Body, timers...)
 	})
+}
+
+// importDelta returns the change that creates the items of an import, and its receipts if the farm
+// keeps receipts.
+func importDelta(req *api.ImportNamespace, keepsReceipts bool) (*record.Delta, *api.Error) {
+	delta := &record.Delta{At: onlyAtVersion(0)} // a namespace that does not exist has version 0
+	for _, given := range req.GetItems() {
+		manifest, err := transfer.DecodeManifest(given.GetParts())
+		if err != nil {
+			return nil, errs.API(api.Code_INVALID, "item %s: %v", given.GetKey(), err)
+		}
+		item := record.Item{Key: given.GetKey(), Manifest: manifest}
+		if manifest == nil {
+			item.Value = given.GetValue()
+		}
+		if item.Key != record.ReceiptsItem { // the receipts come only from their own field
+			delta.Put = append(delta.Put, item)
+		}
+	}
+	receipts, err := transfer.DecodeManifest(req.GetReceipts())
+	if err != nil || (receipts != nil && receipts.Size > record.MaxReceiptsBytes) {
+		return nil, errs.API(api.Code_INVALID, "the receipts of the import are damaged, or have more than %d bytes", record.MaxReceiptsBytes)
+	}
+	if receipts != nil && keepsReceipts {
+		delta.Put = append(delta.Put, record.Item{Key: record.ReceiptsItem, Manifest: receipts})
+	}
+	delta.Sort()
+	if total := delta.Total(); total > record.MaxImportBytes {
+		return nil, errs.API(api.Code_LIMIT, "the items have %d bytes, the limit of an import is %d", total, record.MaxImportBytes)
+	}
+	return delta, nil
 }
 
 // checkImport reports whether the items are valid and can form a namespace. If not, it answers
 // the call.
-func (n *Service) checkImport(c *route.Call, q *api.ImportNamespace, change *record.Delta) bool {
+func (s *Service) checkImport(call *route.Call, req *api.ImportNamespace, delta *record.Delta) bool {
 	items := namespace.Items{}
-	for _, it := range change.Put {
-		b, err := n.values.LoadHead(it)
+	for _, item := range delta.Put {
+		head, err := s.values.LoadHead(item)
 		if err != nil {
-			if t := n.finishedTask(q.GetId()); t != nil { // the call is a repeated one
-				n.answerTask(c, apiconv.Task(t))
+			if task := s.finishedTask(req.GetId()); task != nil { // the call is a repeated one
+				s.answerTask(call, apiconv.Task(task))
 				return false
 			}
-			c.Fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", it.Key)
+			call.Fail(api.Code_INVALID, "item %s: its chunks were not sent, or have expired", item.Key)
 			return false
 		}
-		items[it.Key] = b
+		items[item.Key] = head
 	}
 	if err := namespace.Validate(items); err != nil {
-		c.FailWith(values.NamespaceError(q.GetNamespace(), "", err))
+		call.FailWith(values.NamespaceError(req.GetNamespace(), "", err))
 		return false
 	}
-	count := len(items)
-	if receipts, has := items[record.ReceiptsItem]; has {
-		if r := record.CheckReceipts(receipts); r.Code != record.OK {
-			n.refuse(c, r)
+	count := len(items) // without the receipts
+	if receipts, ok := items[record.ReceiptsItem]; ok {
+		if result := record.CheckReceipts(receipts); result.Code != record.OK {
+			s.refuse(call, result)
 			return false
 		}
 		count--
 	}
-	if len(items) != len(change.Put) || count == 0 {
-		c.Fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
+	hasDuplicates := len(items) != len(delta.Put)
+	if hasDuplicates || count == 0 {
+		call.Fail(api.Code_INVALID, "an import needs at least one item, and must not contain an item twice")
 		return false
 	}
 	return true

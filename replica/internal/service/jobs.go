@@ -15,37 +15,40 @@ import (
 // jobsPerRead is the number of finished jobs that listJobs reads before it unlocks the state.
 const jobsPerRead = 1_000
 
-// jobCursor is the format of a cursor: the log time of the last listed job's creation, and its ID.
-const jobCursor = "%d-%s"
+// jobCursorFormat has the log time of the last listed job's creation, and its ID.
+const jobCursorFormat = "%d-%s"
 
 // listJobs answers with the newest jobs. It reads all jobs of the state, which takes time, so
 // it must not run on a goroutine that handles other calls.
-func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
-	limit := int(q.Limit)
+func (s *Service) listJobs(call *route.Call, req *api.ListJobs) {
+	limit := int(req.Limit)
 	if limit == 0 {
 		limit = 100
 	}
 	if limit > MaxListed {
-		c.Fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", q.Limit, MaxListed)
+		call.Fail(api.Code_LIMIT, "the request asks for %d jobs, but a list can have at most %d", req.Limit, MaxListed)
 		return
 	}
-	last := &api.Job{Created: math.MaxInt64} // of the previous page
-	if _, err := fmt.Sscanf(q.Cursor, jobCursor, &last.Created, &last.Id); q.Cursor != "" && err != nil {
-		c.Fail(api.Code_INVALID, "the cursor is not from a list of jobs")
-		return
+	cursor := &api.Job{Created: math.MaxInt64} // the last job of the previous page
+	if req.Cursor != "" {
+		if _, err := fmt.Sscanf(req.Cursor, jobCursorFormat, &cursor.Created, &cursor.Id); err != nil {
+			call.Fail(api.Code_INVALID, "the cursor is not from a list of jobs")
+			return
+		}
 	}
-	l := apiconv.NewJobs(q.State, limit+1)
+	collector := apiconv.NewJobs(req.State, limit+1) // one more shows whether a next page exists
 	add := func(jobs []*record.Job) {
-		l.Add(slices.DeleteFunc(slices.Clone(jobs), func(j *record.Job) bool {
-			listed := j.Created > last.Created || j.Created == last.Created && j.ID <= last.Id
-			return listed || c.Limited != nil && !c.Limited.SeesJob(j.By)
+		collector.Add(slices.DeleteFunc(slices.Clone(jobs), func(job *record.Job) bool {
+			onEarlierPage := job.Created > cursor.Created || (job.Created == cursor.Created && job.ID <= cursor.Id)
+			return onEarlierPage || (call.Limited != nil && !call.Limited.SeesJob(job.By))
 		}))
 	}
-	n.store.FSM.View(func(s *scheduler.State) { add(s.OpenJobs()) })
+	s.store.FSM.View(func(state *scheduler.State) { add(state.OpenJobs()) })
 	from := ""
-	for more := q.State != "open" && q.State != "running"; more && n.life.Ctx.Err() == nil; {
-		n.store.FSM.View(func(s *scheduler.State) {
-			jobs := s.Jobs(from, jobsPerRead)
+	wantsFinished := req.State != "open" && req.State != "running"
+	for more := wantsFinished; more && s.life.Ctx.Err() == nil; {
+		s.store.FSM.View(func(state *scheduler.State) {
+			jobs := state.Jobs(from, jobsPerRead)
 			add(jobs)
 			more = len(jobs) == jobsPerRead
 			if more {
@@ -53,111 +56,113 @@ func (n *Service) listJobs(c *route.Call, q *api.ListJobs) {
 			}
 		})
 	}
-	jobs, next := l.Newest(), ""
+	jobs := collector.Newest()
+	nextCursor := ""
 	if len(jobs) > limit {
-		next = fmt.Sprintf(jobCursor, jobs[limit-1].Created, jobs[limit-1].Id)
+		nextCursor = fmt.Sprintf(jobCursorFormat, jobs[limit-1].Created, jobs[limit-1].Id)
 	}
 	jobs = jobs[:min(len(jobs), limit)]
-	for _, j := range jobs {
-		n.store.FSM.View(func(s *scheduler.State) { apiconv.AddWork(s, j) })
+	for _, job := range jobs {
+		s.store.FSM.View(func(state *scheduler.State) { apiconv.AddWork(state, job) })
 	}
-	n.answerDescribed(c, jobs, &api.Reply{Seq: c.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs, Next: next}}})
+	s.describeAndAnswer(call, jobs, &api.Reply{Seq: call.Seq, Result: &api.Reply_Jobs{Jobs: &api.JobList{Jobs: jobs, Next: nextCursor}}})
 }
 
-// inspectJob answers with a job and with what its tasks show.
-func (n *Service) inspectJob(c *route.Call, id string) {
-	var job *api.Job
-	n.store.FSM.View(func(s *scheduler.State) {
-		if j := s.Job(id); j != nil {
-			job = apiconv.InspectedJob(j)
-			job.Unseen = apiconv.Unseen(s, job)
-			apiconv.ForeseeDisturbance(s, j, job)
-			job.Workers = apiconv.JobWorkers(s, j)
-			job.Stages = apiconv.Stages(s, j, c.Limited)
+// inspectJob answers with a job and its costly details, such as its workers and stages.
+func (s *Service) inspectJob(call *route.Call, id string) {
+	var view *api.Job
+	s.store.FSM.View(func(state *scheduler.State) {
+		if job := state.Job(id); job != nil {
+			view = apiconv.InspectedJob(job)
+			view.Unseen = apiconv.Unseen(state, view)
+			apiconv.ForeseeDisturbance(state, job, view)
+			view.Workers = apiconv.JobWorkers(state, job)
+			view.Stages = apiconv.Stages(state, job, call.Limited)
 		}
 	})
-	if job == nil {
-		n.show(c, apiconv.ShowJob(id))
+	if view == nil { // ShowJob reports that the job is missing
+		s.answerView(call, apiconv.ShowJob(id))
 		return
 	}
-	n.answerDescribed(c, append([]*api.Job{job}, job.Stages...), &api.Reply{Seq: c.Seq, Result: &api.Reply_Job{Job: job}})
+	s.describeAndAnswer(call, append([]*api.Job{view}, view.Stages...), &api.Reply{Seq: call.Seq, Result: &api.Reply_Job{Job: view}})
 }
 
-// answerDescribed lets the index complete the jobs of an answer, and sends it.
-func (n *Service) answerDescribed(c *route.Call, jobs []*api.Job, r *api.Reply) {
-	if err := n.index.Describe(n.life.Ctx, jobs, c.Limited, n.indexTime()); err != nil {
-		c.Fail(api.Code_UNAVAILABLE, "%v", err)
+// describeAndAnswer lets the index of tasks add details to the jobs of a reply, and sends it.
+func (s *Service) describeAndAnswer(call *route.Call, jobs []*api.Job, reply *api.Reply) {
+	if err := s.index.Describe(s.life.Ctx, jobs, call.Limited, s.indexTime()); err != nil {
+		call.Fail(api.Code_UNAVAILABLE, "%v", err)
 		return
 	}
-	n.answer(c, r)
+	s.answer(call, reply)
 }
 
 // removeJob removes a job, and answers when nothing of it is left. Each log entry removes a part.
-func (n *Service) removeJob(c *route.Call, id string) {
-	o := apiconv.RemoveJob(id)
+func (s *Service) removeJob(call *route.Call, id string) {
+	op := apiconv.RemoveJob(id)
 	var cmd record.Command
 	var err error
-	n.store.FSM.View(func(s *scheduler.State) { cmd, err = o.Command(s, 0) })
+	s.store.FSM.View(func(state *scheduler.State) { cmd, err = op.Command(state, 0 /* now */) })
 	if err != nil {
-		c.Fail(api.Code_INVALID, "%v", err)
+		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
 	if cmd == nil { // the node is stopping
-		n.router.Forward(c)
+		s.router.Forward(call)
 		return
 	}
-	cmd = c.Request(cmd)
+	cmd = call.Request(cmd)
 	// After the command itself, each Tick is a further log entry that removes a part.
 	for more := true; more; cmd = new(record.Tick) {
-		if err := n.store.Commit(n.life.Ctx, cmd); err != nil {
-			n.router.Retry(c, err)
+		if err := s.store.Commit(s.life.Ctx, cmd); err != nil {
+			s.router.Retry(call, err)
 			return
 		}
-		n.store.FSM.View(func(s *scheduler.State) { more = s.BeingRemoved(id) })
+		s.store.FSM.View(func(state *scheduler.State) { more = state.BeingRemoved(id) })
 	}
-	r := o.Reply(nil) // this reply does not read the state
-	r.Seq = c.Seq
-	n.send(c, r)
+	reply := op.Reply(nil) // this reply does not read the state
+	reply.Seq = call.Seq
+	s.send(call, reply)
 }
 
 // retryJob replaces the failed tasks of a job and of its pipeline one after the other, and answers
 // with the job. This node leads, or led a moment ago. If the leader changes, the next leader
 // repeats the call and continues with the remaining tasks.
-func (n *Service) retryJob(c *route.Call, q *api.RetryJob) {
-	if !n.router.AwaitCurrent(c) { // a state that is behind can have nothing to retry
+func (s *Service) retryJob(call *route.Call, req *api.RetryJob) {
+	if !s.router.AwaitCurrent(call) { // a state that is behind can have nothing to retry
 		return
 	}
 	var requests []*api.RetryJob
-	n.store.FSM.View(func(s *scheduler.State) { requests = apiconv.PipelineRetries(s, q, c.Limited) })
+	s.store.FSM.View(func(state *scheduler.State) { requests = apiconv.PipelineRetries(state, req, call.Limited) })
 	for _, request := range requests {
-		if !n.retryOneJob(c, request) {
+		if !s.retryOneJob(call, request) {
 			return
 		}
 	}
-	n.show(c, apiconv.ShowJobWithStages(q.Id, c.Limited))
+	s.answerView(call, apiconv.ShowJobWithStages(req.Id, call.Limited))
 }
 
 // retryOneJob replaces the failed tasks of one job. It returns false if it has ended the call.
-func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
-	retry := &apiconv.Retry{Request: q}
-	for over, permitted := false, false; !over; {
-		var steps []*record.Replace
+func (s *Service) retryOneJob(call *route.Call, req *api.RetryJob) bool {
+	retry := &apiconv.Retry{Request: req}
+	rightsChecked := false
+	for done := false; !done; {
+		var replacements []*record.Replace
 		var refusal *api.Error
-		n.store.FSM.View(func(s *scheduler.State) { steps, over, refusal = retry.NextSteps(s) })
+		s.store.FSM.View(func(state *scheduler.State) { replacements, done, refusal = retry.NextSteps(state) })
 		if refusal != nil {
-			c.FailWith(refusal)
+			call.FailWith(refusal)
 			return false
 		}
-		if len(steps) == 0 {
+		if len(replacements) == 0 {
 			continue
 		}
-		if !permitted && !n.mayRetry(c, q.Id) {
+		if !rightsChecked && !s.mayRetry(call, req.Id) {
 			return false
 		}
-		permitted = true
-		for _, cmd := range steps {
-			if err := n.store.Commit(n.life.Ctx, c.Request(cmd)); err != nil {
-				n.router.Retry(c, err)
+		rightsChecked = true
+		for _, cmd := range replacements {
+			if err := s.store.Commit(s.life.Ctx, call.Request(cmd)); err != nil {
+				s.router.Retry(call, err)
 				return false
 			}
 		}
@@ -168,29 +173,33 @@ func (n *Service) retryOneJob(c *route.Call, q *api.RetryJob) bool {
 // retriesPerRead is the number of tasks that mayRetry examines before it unlocks the state.
 const retriesPerRead = 64
 
-// mayRetry refuses a call whose token cannot run all failed tasks of a job, and returns false then.
-// The scheduler checks each step too, but its refusal would leave the job in the middle of its
-// retry.
-func (n *Service) mayRetry(c *route.Call, job string) bool {
+// mayRetry reports whether the token of a call may run all failed tasks of a job. If not, it
+// refuses the call. The scheduler checks each replacement too, but its refusal would leave the job
+// in the middle of its retry.
+func (s *Service) mayRetry(call *route.Call, jobID string) bool {
+	if call.By == "" { // a call without a token needs no check
+		return true
+	}
 	verdict := record.Result{Code: record.OK}
-	for from, more := uint64(0), c.By != ""; more; { // a call without a token needs no check
-		n.store.FSM.View(func(s *scheduler.State) {
-			page := s.Unfinished(job, from, retriesPerRead)
+	var from uint64
+	for more := true; more; {
+		s.store.FSM.View(func(state *scheduler.State) {
+			page := state.Unfinished(jobID, from, retriesPerRead)
 			more = len(page) == retriesPerRead
-			for _, u := range page {
-				from = u.Order + 1
-				if verdict.Code != record.OK || s.TaskToRetry(u) == nil {
+			for _, entry := range page {
+				from = entry.Order + 1
+				if verdict.Code != record.OK || state.TaskToRetry(entry) == nil {
 					continue
 				}
-				step := &record.Replace{Job: job, Task: u.Task}
-				verdict = s.Permits(c.By, step)
+				replacement := &record.Replace{Job: jobID, Task: entry.Task}
+				verdict = state.Permits(call.By, replacement)
 				if verdict.Code == record.OK {
-					verdict = s.LendingAllowed(c.By, step)
+					verdict = state.LendingAllowed(call.By, replacement)
 				}
 			}
 		})
 		if verdict.Code != record.OK {
-			c.Refuse(verdict)
+			call.Refuse(verdict)
 			return false
 		}
 	}

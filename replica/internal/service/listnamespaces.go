@@ -11,60 +11,65 @@ import (
 	"farm/scheduler/record"
 )
 
-// A list shows either the present, or the moment at which a scan (a long read of many namespaces)
-// has begun. A list of such a moment has two parts: the namespaces that still exist, and then those
-// that were removed since. RemovedFrom and RemovedNext are the cursor of the second part: a
-// position plus one, so that 0 means none.
+// A list of namespaces shows either the present, or the moment at which a scan has begun (see
+// scan.go). ListNamespaces.At is then the log index that the scan holds. A list of such a moment
+// has two parts: the namespaces that still exist, and then those that were removed since.
+// RemovedFrom and RemovedNext are the cursor of the second part: a position plus one, so that 0
+// means none.
 
-func (n *Service) listNamespaces(c *route.Call, q *api.ListNamespaces) {
-	limit := int(q.Limit)
+// listNamespaces answers with one page of the list. If a pattern skips so many names that one look
+// at the state is not enough, it continues on another goroutine.
+func (s *Service) listNamespaces(call *route.Call, req *api.ListNamespaces) {
+	limit := int(req.Limit)
 	if limit == 0 {
 		limit = 1000
 	}
 	if limit > MaxNamespacesList {
-		c.Fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", q.Limit, MaxNamespacesList)
+		call.Fail(api.Code_LIMIT, "the request asks for %d namespaces, but a list can have at most %d", req.Limit, MaxNamespacesList)
 		return
 	}
-	l, err := newListing(q, limit, c.Limited)
+	l, err := newListing(req, limit, call.Limited)
 	if err != nil {
-		c.Fail(api.Code_INVALID, "%v", err)
+		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	isLost := false
-	readPage := func(s *scheduler.State) {
-		if q.At != 0 { // the log index that a scan holds
-			l.moment = n.store.FSM.Moment(q.At)
-			isLost = l.moment == nil
-			l.existed = func(name string) bool { return n.shownAt(s, q.At, []string{name}).ContentVersion(name).Version > 0 }
+	holdHasEnded := false
+	readPage := func(state *scheduler.State) {
+		if req.At != 0 { // the log index that a scan holds
+			l.moment = s.store.FSM.Moment(req.At)
+			holdHasEnded = l.moment == nil
+			l.existed = func(name string) bool {
+				return s.visibleAt(state, req.At, []string{name}).ContentVersion(name).Version > 0
+			}
 		}
 		switch {
-		case isLost:
+		case holdHasEnded:
 			l.done = true
-		case l.moment != nil && q.RemovedFrom != 0:
-			l.readRemoved(q.RemovedFrom - 1)
+		case l.moment != nil && req.RemovedFrom != 0:
+			l.readRemoved(req.RemovedFrom - 1)
 		default:
-			l.readPage(s)
+			l.readPage(state)
 		}
 	}
 	answer := func() {
-		if isLost {
-			c.Fail(api.Code_CONFLICT, holdEnded)
+		if holdHasEnded {
+			call.Fail(api.Code_CONFLICT, holdEndedText)
 			return
 		}
-		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespaces{Namespaces: l.list}})
+		s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Namespaces{Namespaces: l.list}})
 	}
-	n.store.FSM.View(readPage)
+	s.store.FSM.View(readPage)
 	if l.done {
 		answer()
 		return
 	}
-	n.inTurn(c, func() {
+	s.startLongRead(call, func() {
 		for !l.done {
-			if n.life.Ctx.Err() != nil { // View would read nothing
-				c.Fail(api.Code_UNAVAILABLE, "the node is stopping")
+			if s.life.Ctx.Err() != nil { // View would read nothing
+				call.Fail(api.Code_UNAVAILABLE, "the node is stopping")
 				return
 			}
-			n.store.FSM.View(readPage)
+			s.store.FSM.View(readPage)
 		}
 		answer()
 	})
@@ -80,39 +85,39 @@ const namespacesPerHeldView = 500
 
 // listing collects the namespaces for one answer.
 type listing struct {
-	wanted  *group.Filter
+	filter  *group.Filter
 	limited *record.Token // nil if the caller sees all namespaces
 	limit   int
 
 	namesOnly bool
 	moment    *record.ScanMoment     // nil for a list of the present
-	existed   func(name string) bool // at that moment
+	existed   func(name string) bool // reports whether a namespace existed at that moment
 
 	next string // first name that is not examined yet
 	list *api.NamespaceList
 	done bool
 }
 
-func newListing(q *api.ListNamespaces, limit int, limited *record.Token) (*listing, error) {
-	wanted, err := group.NewFilter(q.Pattern)
+func newListing(req *api.ListNamespaces, limit int, limited *record.Token) (*listing, error) {
+	wanted, err := group.NewFilter(req.Pattern)
 	if err != nil {
 		return nil, err
 	}
-	return &listing{wanted: wanted, limited: limited, limit: limit, namesOnly: q.NamesOnly || q.At != 0,
-		next: max(q.From, wanted.Prefix()), list: &api.NamespaceList{At: q.At}}, nil
+	return &listing{filter: wanted, limited: limited, limit: limit, namesOnly: req.NamesOnly || req.At != 0,
+		next: max(req.From, wanted.Prefix()), list: &api.NamespaceList{At: req.At}}, nil
 }
 
 // readPage examines up to namespacesPerView further namespaces.
-func (l *listing) readPage(s *scheduler.State) {
+func (l *listing) readPage(state *scheduler.State) {
 	left := namespacesPerView
 	if l.moment != nil {
 		left = namespacesPerHeldView
 	}
 	for left > 0 {
 		size := min(left, max(l.limit+1, 100)) // usually the first names fill the list
-		page := s.Namespaces(l.next, size)
-		for _, found := range page {
-			if !l.add(s, found) {
+		page := state.Namespaces(l.next, size)
+		for _, ns := range page {
+			if !l.add(state, ns) {
 				l.finish()
 				return
 			}
@@ -126,10 +131,11 @@ func (l *listing) readPage(s *scheduler.State) {
 	}
 }
 
+// finish ends the answer. After the last existing namespace, it points to the removed ones.
 func (l *listing) finish() {
 	l.done = true
 	if l.moment != nil && !l.list.More && len(l.moment.Removed) > 0 {
-		l.list.RemovedNext = 1
+		l.list.RemovedNext = 1 // position 0
 	}
 }
 
@@ -148,39 +154,44 @@ func (l *listing) readRemoved(from uint64) {
 	l.done = true
 }
 
+// accepts reports whether a name matches the pattern of the request, and the caller may see it.
 func (l *listing) accepts(name string) bool {
-	return l.wanted.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == record.OK)
+	return l.filter.Accepts(name) && (l.limited == nil || l.limited.CoversNamespace(name).Code == record.OK)
 }
 
 // add adds a namespace to the list if it belongs there. It reports whether the list may continue
 // with later names.
-func (l *listing) add(s *scheduler.State, n *record.Namespace) bool {
+func (l *listing) add(state *scheduler.State, ns *record.Namespace) bool {
 	switch {
-	case !strings.HasPrefix(n.Name, l.wanted.Prefix()):
+	case !strings.HasPrefix(ns.Name, l.filter.Prefix()): // names are sorted, so no later one matches
 		return false
-	case !l.accepts(n.Name): // skip it, but continue
+	case !l.accepts(ns.Name):
+		return true
 	// Skip a namespace that did not exist at the moment. Follows is a shortcut: the namespace has
 	// not changed since before the moment.
-	case l.moment != nil && !l.moment.Follows(n) && !l.existed(n.Name):
+	case l.moment != nil && !l.moment.Follows(ns) && !l.existed(ns.Name):
+		return true
 	case len(l.list.Namespaces) == l.limit:
 		l.list.More = true
 		return false
 	case l.namesOnly:
-		l.list.Namespaces = append(l.list.Namespaces, &api.Namespace{Name: n.Name})
+		l.list.Namespaces = append(l.list.Namespaces, &api.Namespace{Name: ns.Name})
 	default:
-		v := namespaceView(s, n)
-		v.Engine = listedEngine(s, n.Name)
-		l.list.Namespaces = append(l.list.Namespaces, v)
+		view := namespaceView(state, ns)
+		view.Engine = listedEngine(state, ns.Name)
+		l.list.Namespaces = append(l.list.Namespaces, view)
 	}
 	return true
 }
 
 // listedEngine returns the engine of a namespace, or "" if this node does not know that engine.
-func listedEngine(s *scheduler.State, name string) string {
+func listedEngine(state *scheduler.State, name string) string {
+	// EngineOf needs only the item that names the engine. Without that item it asks whether the
+	// namespace has any code, and the first key shows that, because code sorts before variables.
 	items := namespace.Items{}
-	if it, _, named := s.Stored(name, namespace.EngineItem); named {
-		items[it.Key] = it.Value
-	} else if key := s.FirstKey(name); key != "" { // any code decides, and code sorts before variables
+	if item, _, named := state.Stored(name, namespace.EngineItem); named {
+		items[item.Key] = item.Value
+	} else if key := state.FirstKey(name); key != "" {
 		items[key] = nil
 	}
 	engine, _ := namespace.EngineOf(items) // one damaged namespace must not hide the list

@@ -12,49 +12,55 @@ import (
 	"farm/scheduler/record"
 )
 
-func (n *Service) getNamespace(c *route.Call, q *api.GetNamespace) {
-	if len(q.ReceiptsPage) > 0 {
-		n.getReceiptsPage(c, q)
+// getNamespace answers with a description of a namespace or, with GetNamespace.Items, with its
+// stored items. The namespace is read in the present, or at the pinned log index GetNamespace.At.
+func (s *Service) getNamespace(call *route.Call, req *api.GetNamespace) {
+	if len(req.ReceiptsPage) > 0 {
+		s.getReceiptsPage(call, req)
 		return
 	}
-	var v *api.Namespace
-	var list values.ItemList
+	var view *api.Namespace
+	var stored values.ItemList
 	var versions []uint64
-	inlineBytes, isGone := uint64(0), false
-	n.store.FSM.View(func(now *scheduler.State) {
-		s := n.contentAt(now, q.At, []string{q.Name})
-		if q.WholeRound { // a member of a running loop shows its last whole round
-			s = s.AfterRounds([]string{q.Name}, now.Membership)
+	var inlineBytes uint64 // without the chunks of large values
+	var pinHasEnded bool
+	s.store.FSM.View(func(present *scheduler.State) {
+		content := s.contentAt(present, req.At, []string{req.Name})
+		if req.WholeRound { // a member of a running loop shows its last whole round
+			content = content.AfterRounds([]string{req.Name}, present.Membership)
 		}
-		if s == nil {
-			isGone = true
+		if content == nil {
+			pinHasEnded = true
 			return
 		}
-		found := s.Namespace(q.Name)
-		if found == nil || !found.Exists() {
+		ns := content.Namespace(req.Name)
+		if ns == nil || !ns.Exists() {
 			return
 		}
-		v = namespaceView(now, found)
-		inlineBytes = found.Bytes - found.ChunkedBytes
-		if q.Items && inlineBytes > MaxStoredBytes {
+		view = namespaceView(present, ns)
+		inlineBytes = ns.Bytes - ns.ChunkedBytes
+		if req.Items && inlineBytes > MaxStoredBytes {
 			return
 		}
-		if q.Items && q.Receipts && q.At == 0 {
-			v.Receipts, v.NextReceiptsPage, _ = now.Ledgers().ExportPage(q.Name, nil, firstReceiptsPage, now.Token(c.By))
+		if req.Items && req.Receipts && req.At == 0 {
+			view.Receipts, view.NextReceiptsPage, _ = present.Ledgers().ExportPage(req.Name, nil /* page */, firstReceiptsPage, present.Token(call.By))
 		}
-		s.StoredItems(q.Name, 0, func(it record.Item, version uint64) { list, versions = append(list, it), append(versions, version) })
+		content.StoredItems(req.Name, allItems, func(item record.Item, version uint64) {
+			stored = append(stored, item)
+			versions = append(versions, version)
+		})
 	})
 	switch {
-	case isGone:
-		c.Fail(api.Code_CONFLICT, "the namespaces kept changing, and the farm could not keep one version of them: try again")
-	case v == nil:
-		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Name)
-	case q.Items && inlineBytes > MaxStoredBytes:
-		c.Fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", q.Name, inlineBytes, MaxStoredBytes)
-	case list.ChunkedBytes() > 0:
-		n.life.Go(func() { n.showNamespace(c, q, v, list, versions) })
+	case pinHasEnded:
+		call.Fail(api.Code_CONFLICT, "the namespaces kept changing, and the farm could not keep one version of them: try again")
+	case view == nil:
+		call.Fail(api.Code_NOT_FOUND, "there is no namespace %s", req.Name)
+	case req.Items && inlineBytes > MaxStoredBytes:
+		call.Fail(api.Code_LIMIT, "namespace %s has %d bytes besides its large values, the limit for reading it at once is %d", req.Name, inlineBytes, MaxStoredBytes)
+	case stored.ChunkedBytes() > 0: // reading chunks can block
+		s.life.Go(func() { s.answerNamespace(call, req, view, stored, versions) })
 	default:
-		n.showNamespace(c, q, v, list, versions)
+		s.answerNamespace(call, req, view, stored, versions)
 	}
 }
 
@@ -65,125 +71,93 @@ const (
 	laterReceiptsPage = 5 << 20
 )
 
-func (n *Service) getReceiptsPage(c *route.Call, q *api.GetNamespace) {
-	v, ok := &api.Namespace{Name: q.Name}, false
-	n.store.FSM.View(func(s *scheduler.State) {
-		v.Receipts, v.NextReceiptsPage, ok = s.Ledgers().ExportPage(q.Name, q.ReceiptsPage, laterReceiptsPage, s.Token(c.By))
+func (s *Service) getReceiptsPage(call *route.Call, req *api.GetNamespace) {
+	view := &api.Namespace{Name: req.Name}
+	var ok bool
+	s.store.FSM.View(func(state *scheduler.State) {
+		view.Receipts, view.NextReceiptsPage, ok = state.Ledgers().ExportPage(req.Name, req.ReceiptsPage, laterReceiptsPage, state.Token(call.By))
 	})
 	if !ok {
-		c.Fail(api.Code_CONFLICT, "namespace %s was removed while it was read: try again", q.Name)
+		call.Fail(api.Code_CONFLICT, "namespace %s was removed while it was read: try again", req.Name)
 		return
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Namespace{Namespace: view}})
 }
 
-// showNamespace answers with the stored items of a namespace, or with a description of its
+// answerNamespace answers with the stored items of a namespace, or with a description of its
 // variables and declarations. It reads only the beginning of large variables.
-func (n *Service) showNamespace(c *route.Call, q *api.GetNamespace, v *api.Namespace, list values.ItemList, versions []uint64) {
-	items, version := namespace.Items{}, map[string]uint64{}
-	inParts := map[string]uint64{} // bytes of each large variable that LoadHead has not read
-	for i, it := range list {
-		b, err := n.values.LoadHead(it)
+func (s *Service) answerNamespace(call *route.Call, req *api.GetNamespace, view *api.Namespace, stored values.ItemList, versions []uint64) {
+	items := namespace.Items{}
+	versionByKey := map[string]uint64{}
+	unreadBytes := map[string]uint64{} // bytes of each large variable that LoadHead has not read
+	for i, item := range stored {
+		head, err := s.values.LoadHead(item)
 		if err != nil {
-			n.router.Retry(c, err) // a value changed meanwhile
+			s.router.Retry(call, err) // a value changed meanwhile
 			return
 		}
-		items[it.Key], version[it.Key] = b, versions[i]
-		if it.Manifest != nil && namespace.IsVariable(it.Key) {
-			inParts[it.Key] = it.Manifest.Size - uint64(len(b))
+		items[item.Key] = head
+		versionByKey[item.Key] = versions[i]
+		if item.Manifest != nil && namespace.IsVariable(item.Key) {
+			unreadBytes[item.Key] = item.Manifest.Size - uint64(len(head))
 		}
-		if q.Items {
-			v.Stored = append(v.Stored, &api.Item{Key: it.Key, Value: b, Version: versions[i], Parts: transfer.EncodeManifest(it.Manifest)})
+		if req.Items {
+			view.Stored = append(view.Stored, &api.Item{Key: item.Key, Value: head, Version: versions[i], Parts: transfer.EncodeManifest(item.Manifest)})
 		}
 	}
-	if q.Items {
-		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
+	if req.Items {
+		s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Namespace{Namespace: view}})
 		return
 	}
-	vars, err1 := namespace.List(items)
-	decls, err2 := namespace.Declarations(items)
-	engine, err3 := namespace.EngineOf(items)
-	if err := errors.Join(err1, err2, err3); err != nil {
-		c.FailWith(values.NamespaceError(q.Name, "", err))
+	vars, varsErr := namespace.List(items)
+	decls, declsErr := namespace.Declarations(items)
+	engine, engineErr := namespace.EngineOf(items)
+	if err := errors.Join(varsErr, declsErr, engineErr); err != nil {
+		call.FailWith(values.NamespaceError(req.Name, "", err))
 		return
 	}
-	v.Engine = engine
-	for _, x := range vars {
-		key := "v/" + x.Name
-		v.Variables = append(v.Variables, &api.VariableInfo{Name: x.Name, Type: x.Type, Bytes: uint64(x.Bytes) + inParts[key], Version: version[key]})
+	view.Engine = engine
+	for _, variable := range vars {
+		key := variableKey(variable.Name)
+		view.Variables = append(view.Variables, &api.VariableInfo{Name: variable.Name, Type: variable.Type, Bytes: uint64(variable.Bytes) + unreadBytes[key], Version: versionByKey[key]})
 	}
-	for _, d := range decls {
-		v.Declarations = append(v.Declarations, &api.Declaration{Name: d.Key, Kind: d.Kind, Source: d.Source})
+	for _, decl := range decls {
+		view.Declarations = append(view.Declarations, &api.Declaration{Name: decl.Key, Kind: decl.Kind, Source: decl.Source})
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Namespace{Namespace: v}})
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Namespace{Namespace: view}})
 }
 
-func (n *Service) getHistory(c *route.Call, q *api.GetHistory) {
+// getHistory answers with the kept versions of a namespace, and the time of a requested receipt.
+func (s *Service) getHistory(call *route.Call, req *api.GetHistory) {
 	var history *api.History
-	n.store.FSM.View(func(s *scheduler.State) {
-		history = historyView(s, q.Namespace)
-		if q.Receipt != "" {
-			history.RanAt = s.Ledgers().RanAt(q.Namespace, q.Receipt)
-			history.KeepsReceipts, _ = s.Ledgers().AreKept()
+	s.store.FSM.View(func(state *scheduler.State) {
+		history = historyView(state, req.Namespace)
+		if req.Receipt != "" {
+			history.RanAt = state.Ledgers().RanAt(req.Namespace, req.Receipt)
+			history.KeepsReceipts, _ = state.Ledgers().AreKept()
 		}
 	})
 	if len(history.GetVersions()) == 0 {
-		c.Fail(api.Code_NOT_FOUND, "there is no namespace %s", q.Namespace)
+		call.Fail(api.Code_NOT_FOUND, "there is no namespace %s", req.Namespace)
 		return
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_History{History: history}})
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_History{History: history}})
 }
 
-func namespaceView(s *scheduler.State, n *record.Namespace) *api.Namespace {
-	holder := ""
-	if w := s.Worker(n.Worker); w != nil && w.Incarnation == n.Incarnation { // the record can name a lost worker
-		holder = w.ID
+func namespaceView(state *scheduler.State, ns *record.Namespace) *api.Namespace {
+	homeWorker := ""
+	if w := state.Worker(ns.Worker); w != nil && w.Incarnation == ns.Incarnation { // the record can name a lost worker
+		homeWorker = w.ID
 	}
-	return &api.Namespace{Name: n.Name, Version: n.Version, Epoch: n.Epoch, Worker: holder, Items: n.Items, Bytes: n.Bytes,
-		Queue: uint64(n.Queue()), Created: n.Created, Changed: n.Changed}
+	return &api.Namespace{Name: ns.Name, Version: ns.Version, Epoch: ns.Epoch, Worker: homeWorker, Items: ns.Items, Bytes: ns.Bytes,
+		Queue: uint64(ns.Queue()), Created: ns.Created, Changed: ns.Changed}
 }
 
-func historyView(s *scheduler.State, name string) *api.History {
-	h := &api.History{Busy: s.Head(name) != nil}
-	for _, v := range s.History(name) {
-		h.Versions = append(h.Versions, &api.Version{Number: v.Number, Made: v.Made, Task: v.Task, Changed: uint64(v.Changed),
-			Restorable: v.Restorable, Origin: s.Task(v.Task).Origin()})
+func historyView(state *scheduler.State, name string) *api.History {
+	history := &api.History{Busy: state.Head(name) != nil}
+	for _, version := range state.History(name) {
+		history.Versions = append(history.Versions, &api.Version{Number: version.Number, Made: version.Made, Task: version.Task, Changed: uint64(version.Changed),
+			Restorable: version.Restorable, Origin: state.Task(version.Task).Origin()})
 	}
-	return h
-}
-
-// restoreBody returns the body of the task for a request.
-func restoreBody(q *api.RestoreNamespace) []byte {
-	if q.GetStep() != "" {
-		return record.UndoBody(q.Step)
-	}
-	body := record.RestoreBody(q.GetVersion())
-	if q.GetExpected() != 0 {
-		// The expected version follows in the same encoding.
-		body = append(body, record.RestoreBody(q.Expected)...)
-	}
-	return body
-}
-
-// variablesWithFunctions returns the variables of a namespace that may hold functions, except for
-// the variable with the given name. It never returns nil.
-func variablesWithFunctions(s *scheduler.State, ns, except string) values.ItemList {
-	list := values.ItemList{}
-	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
-		// The value of a large variable is not here, so it may hold functions too.
-		if namespace.IsVariable(it.Key) && it.Key != "v/"+except && (it.Manifest != nil || namespace.HoldsFunctions(it.Value)) {
-			list = append(list, it)
-		}
-	})
-	return list
-}
-
-// declarations returns the items of a namespace that are not variables.
-func declarations(s *scheduler.State, ns string) (list values.ItemList) {
-	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
-		if !namespace.IsVariable(it.Key) {
-			list = append(list, it)
-		}
-	})
-	return list
+	return history
 }

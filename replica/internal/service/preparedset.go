@@ -19,50 +19,52 @@ import (
 // item, and is answered with the form. Its second call names the uploaded chunks. The leader plans
 // that set with the first chunk in place of the value, and stores the manifest as it is.
 
-// otherFormError ends a plan whose call has no item in the right form.
+// otherFormError ends a plan whose call has no item in the right form, and carries that form.
 type otherFormError struct{ form form.Form }
 
 func (otherFormError) Error() string { return namespace.ErrOtherForm.Error() }
 
 // planPrepared plans a set whose client makes the item.
-func (x *change) planPrepared() (*record.Submit, error) {
-	p := x.q.Prepared
-	now, release, err := x.loadContent(0)
+func (c *change) planPrepared() (*record.Submit, error) {
+	prepared := c.req.Prepared
+	base, release, err := c.loadPlanBase(0 /* extraBytes */)
 	if err != nil {
 		return nil, err
 	}
-	release() // the content has no more than the first chunk of the variable, and the check reserves memory too
-	given := x.given(&now, p.Types)
-	if p.Item == nil {
-		return nil, otherFormError{given.Form(now.items, x.q.Key)}
+	// The base has only the first chunk of the variable, and CheckPrepared reserves its own memory.
+	release()
+	given := c.givenValue(&base, prepared.Types)
+	if prepared.Item == nil { // the first call
+		return nil, otherFormError{given.Form(base.items, c.req.Key)}
 	}
-	m, err := transfer.DecodeManifest(p.Item)
+	manifest, err := transfer.DecodeManifest(prepared.Item)
 	switch {
 	case err != nil:
 		return nil, errs.Final(api.Code_INVALID, "%v", err)
-	case m.Size > record.MaxValueBytes:
-		return nil, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", m.Size, record.MaxValueBytes)
+	case manifest.Size > record.MaxValueBytes:
+		return nil, errs.Final(api.Code_LIMIT, "the value has %d bytes, the limit is %d", manifest.Size, record.MaxValueBytes)
 	}
-	given.Prepared = &namespace.Prepared{Form: p.Form}
-	given.Prepared.Beginning, err = x.n.values.CheckPrepared(m)
-	if err == nil && m.Size < chunk.LargeBytes { // JSON can shrink, and a small variable has no chunks
-		given.Prepared.Beginning, err = x.n.values.LoadItem(record.Item{Manifest: m})
-		m = nil
+	given.Prepared = &namespace.Prepared{Form: prepared.Form}
+	given.Prepared.Beginning, err = c.service.values.CheckPrepared(manifest)
+	// A large JSON text can encode to a small item, which the namespace stores without chunks.
+	if err == nil && manifest.Size < chunk.LargeBytes {
+		given.Prepared.Beginning, err = c.service.values.LoadItem(record.Item{Manifest: manifest})
+		manifest = nil
 	}
 	if err != nil {
-		return nil, x.uploadError(err)
+		return nil, c.uploadError(err)
 	}
-	return x.planGiven(&now, given, m)
+	return c.planGiven(&base, given, manifest)
 }
 
 // uploadError returns the error that change.plan reports if the chunks of the new value cannot be
 // read or are invalid.
-func (x *change) uploadError(err error) error {
+func (c *change) uploadError(err error) error {
 	switch {
 	case errors.Is(err, values.ErrChanged):
-		return x.refuse(fmt.Errorf("the value was not sent, or has expired: %w", err))
+		return c.refusal(fmt.Errorf("the value was not sent, or has expired: %w", err))
 	case errors.Is(err, namespace.ErrBadValue):
-		return x.refuse(err)
+		return c.refusal(err)
 	}
 	return err
 }

@@ -15,70 +15,78 @@ import (
 	"farm/scheduler/record"
 )
 
+// A problem is something in the farm that needs the attention of a person, such as a full disk or a
+// job that gets no input. Package problem finds problems in problem.Facts, and this file collects
+// those facts: for each status request, and regularly for the log and the metrics of the leader.
+
 // problemsEvery is the time between two searches of the leader for problems, for its log and
 // metrics.
 const problemsEvery = 5 * time.Second
 
 // addProblems adds the problems that the token of a call sees to a status. The status must have
 // only workers that the token sees.
-func (n *Service) addProblems(v *api.Status, by string, limited *record.Token) error {
-	overview, err := n.index.OverviewOfProblems(n.life.Ctx, limited, n.indexTime())
+func (s *Service) addProblems(status *api.Status, by string, limited *record.Token) error {
+	overview, err := s.index.OverviewOfProblems(s.life.Ctx, limited, s.indexTime())
 	if err != nil {
 		return err
 	}
-	apiconv.ShiftTimes(&api.Reply{Result: &api.Reply_Overview{Overview: overview}}, n.store.Clock.Shift())
-	f := problem.Facts{Now: overview.Time, Status: v, Overview: overview, Expiry: map[string]int64{}}
-	if limited == nil && problem.LostChunks(v) > 0 {
-		f.LostUsers = n.values.LostUsers()
+	apiconv.ShiftTimes(&api.Reply{Result: &api.Reply_Overview{Overview: overview}}, s.store.Clock.Shift())
+	facts := problem.Facts{Now: overview.Time, Status: status, Overview: overview, Expiry: map[string]int64{}}
+	if limited == nil && problem.LostChunks(status) > 0 {
+		facts.LostUsers = s.values.LostUsers()
 	}
-	attached := n.dispatch.Attached()
-	n.store.FSM.View(func(s *scheduler.State) {
-		f.Paused = s.Paused()
-		f.Limits = NearLimits(s.LimitUsagesSeenBy(limited))
-		f.Backlog = s.LargestBacklog() // a limited token does not see the limit of memory
-		f.ExpiredFailures = expiredFailures(s.ExpiredFailures(n.indexTime()), limited)
-		// f.Now is calendar time, and f.Now-s.Shift is the log time.
-		f.IdleJobs = n.Problems.IdleJobs(s, limited, f.Now-s.Shift)
-		f.SlotOccupants = slotOccupants(s, limited, f.Now-s.Shift)
-		f.Shortages = shortages(s, limited, attached)
-		f.Reads = n.dispatch.Reads.Problems(s, limited, time.Now())
-		f.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(s).GetSchedules().GetSchedules()
-		f.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(s).GetLoops().GetLoops()
-		f.RoundWaits = map[string]string{}
-		for _, loop := range f.Loops {
-			f.RoundWaits[loop.Id] = s.WaitReasons().OfRound(loop.Id, limited, f.Now-s.Shift)
+	attached := s.dispatch.Attached()
+	s.store.FSM.View(func(state *scheduler.State) {
+		facts.Paused = state.Paused()
+		facts.Limits = NearLimits(state.LimitUsagesSeenBy(limited))
+		facts.Backlog = state.LargestBacklog() // a limited token does not see the limit of memory
+		facts.ExpiredFailures = expiredFailures(state.ExpiredFailures(s.indexTime()), limited)
+		logTime := facts.Now - state.Shift // facts.Now is calendar time
+		facts.IdleJobs = s.Problems.IdleJobs(state, limited, logTime)
+		facts.SlotOccupants = slotOccupants(state, limited, logTime)
+		facts.Shortages = shortages(state, limited, attached)
+		facts.Reads = s.dispatch.Reads.Problems(state, limited, time.Now())
+		facts.Schedules = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListSchedules{}}).Reply(state).GetSchedules().GetSchedules()
+		facts.Loops = apiconv.OperationOf(&api.Call{By: by, Op: &api.Call_ListLoops{}}).Reply(state).GetLoops().GetLoops()
+		facts.RoundWaits = map[string]string{}
+		for _, loop := range facts.Loops {
+			facts.RoundWaits[loop.Id] = state.WaitReasons().OfRound(loop.Id, limited, logTime)
 		}
-		if problem.LacksSpace(v, f.Limits) {
-			f.LargestLoops = apiconv.LargestLoops(s, limited, problem.NamedLoops)
+		if problem.LacksSpace(status, facts.Limits) {
+			facts.LargestLoops = apiconv.LargestLoops(state, limited, problem.NamedLoops)
 		}
-		f.Callers = callers(s, limited)
-		addToken := func(id string) {
-			if t := s.Token(id); t != nil && t.Expires != 0 && !t.Renewable(s.Clock) {
-				f.Expiry[id] = t.Expires + s.Shift
-			} else if t, _ := s.ValidToken(id); t != nil {
-				f.Expiry[id] = 0 // the token is valid, and its end is no concern
-			}
+		facts.Callers = expiringCallTokens(state, limited)
+		for _, schedule := range facts.Schedules {
+			addExpiry(facts.Expiry, state, schedule.By)
 		}
-		for _, x := range f.Schedules {
-			addToken(x.By)
-		}
-		for _, w := range v.Workers {
-			addToken(w.By)
+		for _, w := range status.Workers {
+			addExpiry(facts.Expiry, state, w.By)
 		}
 	})
-	v.Problems, v.Examined = problem.Find(f), true
+	status.Problems = problem.Find(facts)
+	status.Examined = true
 	return nil
 }
 
-// callers returns the tokens with the role "call" that expire. A token with patterns sees none.
-func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) {
+// addExpiry records the calendar time at which a token expires. It records 0 for a valid token that
+// never expires or can be renewed, and nothing for a revoked token.
+func addExpiry(expiry map[string]int64, state *scheduler.State, id string) {
+	if token := state.Token(id); token != nil && token.Expires != 0 && !token.Renewable(state.Clock) {
+		expiry[id] = token.Expires + state.Shift
+	} else if valid, _ := state.ValidToken(id); valid != nil {
+		expiry[id] = 0
+	}
+}
+
+// expiringCallTokens returns the expiring tokens with the role "call". A limited token sees none.
+func expiringCallTokens(state *scheduler.State, limited *record.Token) (list []problem.Caller) {
 	if limited != nil {
 		return nil
 	}
-	for _, t := range s.Tokens() {
-		if t.Role == record.RoleCall && t.Expires != 0 {
-			lifetime := time.Duration(t.Expires - t.Created)
-			list = append(list, problem.Caller{Token: t.ID, Expires: t.Expires + s.Shift, Lifetime: lifetime})
+	for _, token := range state.Tokens() {
+		if token.Role == record.RoleCall && token.Expires != 0 {
+			lifetime := time.Duration(token.Expires - token.Created)
+			list = append(list, problem.Caller{Token: token.ID, Expires: token.Expires + state.Shift, Lifetime: lifetime})
 		}
 	}
 	return list
@@ -86,12 +94,12 @@ func callers(s *scheduler.State, limited *record.Token) (list []problem.Caller) 
 
 // slotOccupants returns, by worker, the deployments whose calls occupy its slots at a log time. A
 // token with patterns sees only the deployments of calls that it sees.
-func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[string][]problem.SlotOccupant {
+func slotOccupants(state *scheduler.State, limited *record.Token, now int64) map[string][]problem.SlotOccupant {
 	byWorker := map[string][]problem.SlotOccupant{}
-	for _, w := range s.Workers() {
-		for _, t := range w.SlotHolders(now) {
-			if limited == nil || limited.CoversTask(t).Code == record.OK {
-				d := t.Deployment()
+	for _, w := range state.Workers() {
+		for _, task := range w.SlotHolders(now) {
+			if limited == nil || limited.CoversTask(task).Code == record.OK {
+				d := task.Deployment()
 				byWorker[w.ID] = append(byWorker[w.ID], problem.SlotOccupant{Deployment: d.Pattern, Slots: d.Slots})
 			}
 		}
@@ -101,21 +109,21 @@ func slotOccupants(s *scheduler.State, limited *record.Token, now int64) map[str
 
 // shortages returns, by worker, the deployments whose slots that worker cannot fill. It has only
 // deployments of which the worker has a call that the token sees.
-func shortages(s *scheduler.State, limited *record.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
+func shortages(state *scheduler.State, limited *record.Token, attached map[string]leases.Connection) map[string][]*api.SlotShortage {
 	byWorker := map[string][]*api.SlotShortage{}
-	for id, c := range attached {
-		if len(c.Shortages()) == 0 || s.Worker(id) == nil {
+	for id, conn := range attached {
+		if len(conn.Shortages()) == 0 || state.Worker(id) == nil {
 			continue
 		}
 		visible := map[string]bool{}
-		for _, t := range s.Assigned(id) {
-			if d := t.Deployment(); d != nil && (limited == nil || limited.CoversTask(t).Code == record.OK) {
+		for _, task := range state.Assigned(id) {
+			if d := task.Deployment(); d != nil && (limited == nil || limited.CoversTask(task).Code == record.OK) {
 				visible[d.Pattern] = true
 			}
 		}
-		for _, x := range c.Shortages() {
-			if visible[x.GetDeployment()] {
-				byWorker[id] = append(byWorker[id], x)
+		for _, shortage := range conn.Shortages() {
+			if visible[shortage.GetDeployment()] {
+				byWorker[id] = append(byWorker[id], shortage)
 			}
 		}
 	}
@@ -126,9 +134,9 @@ func shortages(s *scheduler.State, limited *record.Token, attached map[string]le
 // own.
 func expiredFailures(list []record.ExpiredFailures, limited *record.Token) map[string]problem.ExpiredFailures {
 	byQueue := map[string]problem.ExpiredFailures{}
-	for _, x := range list {
-		if limited == nil || limited.SeesJob(x.By) {
-			byQueue[x.Queue] = problem.ExpiredFailures{Count: byQueue[x.Queue].Count + x.Count, Last: x.Task}
+	for _, expired := range list {
+		if limited == nil || limited.SeesJob(expired.By) {
+			byQueue[expired.Queue] = problem.ExpiredFailures{Count: byQueue[expired.Queue].Count + expired.Count, Last: expired.Task}
 		}
 	}
 	return byQueue
@@ -136,10 +144,10 @@ func expiredFailures(list []record.ExpiredFailures, limited *record.Token) map[s
 
 // NearLimits returns the limits at which the farm will soon refuse requests.
 func NearLimits(all []record.LimitUsage) (near []*api.LimitUsage) {
-	for _, l := range all {
+	for _, usage := range all {
 		// With Expires, the farm removes old objects instead of refusing new ones.
-		if !l.Expires && problem.Near(l.Used, l.Max) {
-			near = append(near, &api.LimitUsage{Name: l.Name, Object: l.Object, Used: l.Used, Max: l.Max})
+		if !usage.Expires && problem.Near(usage.Used, usage.Max) {
+			near = append(near, &api.LimitUsage{Name: usage.Name, Object: usage.Object, Used: usage.Used, Max: usage.Max})
 		}
 	}
 	return near
@@ -149,14 +157,15 @@ func NearLimits(all []record.LimitUsage) (near []*api.LimitUsage) {
 type ProblemWatch struct {
 	mu        sync.Mutex
 	current   map[problemKey]bool   // the problems of the last search
-	idleSince map[jobProgress]int64 // log time
+	idleSince map[jobProgress]int64 // log time at which IdleJobs first saw each job idle
 
 	LostChunks atomic.Uint64 // number of lost chunks at the last search
 }
 
 type problemKey struct{ kind, subject string }
 
-// jobProgress identifies a job until it receives more input, or its retry takes another step.
+// jobProgress identifies a job together with its progress. More input or another step of a retry
+// makes a new key, so the job's idle time begins again.
 type jobProgress struct {
 	id      string
 	created int64
@@ -166,25 +175,24 @@ type jobProgress struct {
 
 // IdleJobs returns the jobs that only wait for more input, or for the rest of their retry. now is
 // the log time.
-func (w *ProblemWatch) IdleJobs(s *scheduler.State, limited *record.Token, now int64) (idle []problem.IdleJob) {
+func (w *ProblemWatch) IdleJobs(state *scheduler.State, limited *record.Token, now int64) (idle []problem.IdleJob) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	before := w.idleSince
 	w.idleSince = map[jobProgress]int64{}
-	for _, j := range s.OpenJobs() {
-		// Skip a job that gets no more input or still has unfinished tasks, unless a retry is
-		// bringing back its tasks.
-		if !j.Resuming && (j.Sealed || j.Succeeded+j.Failed < j.Total) {
+	for _, job := range state.OpenJobs() {
+		awaitsInput := !job.Sealed && job.Succeeded+job.Failed >= job.Total
+		if !awaitsInput && !job.Resuming { // Resuming means that a retry is bringing back its tasks
 			continue
 		}
-		key := jobProgress{j.ID, j.Created, j.Total, j.Failed}
+		key := jobProgress{id: job.ID, created: job.Created, tasks: job.Total, failed: job.Failed}
 		since, known := before[key]
 		if !known {
 			since = now
 		}
 		w.idleSince[key] = since
-		if limited == nil || limited.SeesJob(j.By) {
-			idle = append(idle, problem.IdleJob{ID: j.ID, Inputs: j.Inputs, Retrying: j.Resuming && j.Sealed, For: time.Duration(now - since)})
+		if limited == nil || limited.SeesJob(job.By) {
+			idle = append(idle, problem.IdleJob{ID: job.ID, Inputs: job.Inputs, Retrying: job.Resuming && job.Sealed, For: time.Duration(now - since)})
 		}
 	}
 	return idle
@@ -211,31 +219,32 @@ func (w *ProblemWatch) replace(current map[problemKey]bool) (before map[problemK
 }
 
 // watchProblems logs the beginning and the end of each problem while this node leads.
-func (n *Service) watchProblems(ctx context.Context) {
+func (s *Service) watchProblems(ctx context.Context) {
 	for background.Sleep(ctx, problemsEvery) {
-		if !n.store.Leads() {
-			n.Problems.replace(nil)
-			n.Problems.LostChunks.Store(0)
+		if !s.store.Leads() {
+			s.Problems.replace(nil)
+			s.Problems.LostChunks.Store(0)
 			continue
 		}
-		v := n.statusFor(ctx, false, true)
-		if n.addProblems(v, "", nil) != nil {
+		status := s.statusFor(ctx, false /* stale */, true /* own */)
+		if s.addProblems(status, "" /* by */, nil /* limited */) != nil {
 			continue
 		}
-		n.Problems.LostChunks.Store(problem.SurelyLostChunks(v))
+		s.Problems.LostChunks.Store(problem.SurelyLostChunks(status))
 		current := map[problemKey]bool{}
-		for _, p := range v.Problems {
-			current[problemKey{p.Kind, p.Subject}] = true
+		for _, p := range status.Problems {
+			current[problemKey{kind: p.Kind, subject: p.Subject}] = true
 		}
-		before := n.Problems.replace(current)
-		for _, p := range v.Problems {
-			if !before[problemKey{p.Kind, p.Subject}] { // without p.Error, which can contain the data of users
-				n.log.Warn("a problem has begun", "kind", p.Kind, "subject", p.Subject, "problem", p.Message, "remedy", p.Remedy)
+		before := s.Problems.replace(current)
+		for _, p := range status.Problems {
+			if !before[problemKey{kind: p.Kind, subject: p.Subject}] {
+				// The log omits p.Error, which can contain the data of users.
+				s.log.Warn("a problem has begun", "kind", p.Kind, "subject", p.Subject, "problem", p.Message, "remedy", p.Remedy)
 			}
 		}
 		for key := range before {
 			if !current[key] {
-				n.log.Info("a problem has ended", "kind", key.kind, "subject", key.subject)
+				s.log.Info("a problem has ended", "kind", key.kind, "subject", key.subject)
 			}
 		}
 	}

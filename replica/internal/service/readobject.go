@@ -8,29 +8,29 @@ import (
 	"farm/scheduler/record"
 )
 
-// readObject lets a worker run a deployed method on the present state.
-func (n *Service) readObject(c *route.Call, q *api.ReadObject) {
-	if c.Stale {
-		c.Fail(api.Code_INVALID, "the read of an object cannot be stale")
+// readObject lets a worker run a deployed method without a task or log entry: see package reads.
+func (s *Service) readObject(call *route.Call, req *api.ReadObject) {
+	if call.Stale {
+		call.Fail(api.Code_INVALID, "the read of an object cannot be stale")
 		return
 	}
-	if security.OnlyCalls(c.Limited) { // a token with the role "call" can be limited to some methods
-		if r := c.Limited.CoversMethod(q.GetMethod()); r.Code != record.OK {
-			c.Refuse(r)
+	if security.OnlyCalls(call.Limited) { // a token with the role "call" can be limited to some methods
+		if result := call.Limited.CoversMethod(req.GetMethod()); result.Code != record.OK {
+			call.Refuse(result)
 			return
 		}
 	}
 	// Free the budget of requests: reads have limits of their own, and must not keep calls out.
-	c.ReleaseCredit()
+	call.ReleaseCredit()
 	done := func(outcome *api.Task, refusal *api.Error) {
 		switch {
 		case refusal == nil:
-			c.Reply(&api.Reply{Seq: c.Seq, Result: &api.Reply_Task{Task: outcome}})
+			call.Reply(&api.Reply{Seq: call.Seq, Result: &api.Reply_Task{Task: outcome}})
 		case refusal.Code == api.Code_NOT_LEADER:
-			n.router.Forward(c)
+			s.router.Forward(call)
 		default:
-			c.FailWith(refusal)
+			call.FailWith(refusal)
 		}
 	}
-	n.dispatch.Reads.Start(reads.Request{ReadObject: q, By: c.By, Abandoned: c.IsAbandoned, Done: done})
+	s.dispatch.Reads.Start(reads.Request{ReadObject: req, By: call.By, Abandoned: call.IsAbandoned, Done: done})
 }

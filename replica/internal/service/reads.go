@@ -12,60 +12,60 @@ import (
 
 // Read carries out a read on this node's state. The caller has made sure that the state
 // is as new as the client requires.
-func (n *Service) Read(c *route.Call) {
-	switch op := c.Op.(type) {
+func (s *Service) Read(call *route.Call) {
+	switch op := call.Op.(type) {
 	case *api.Call_Wait:
-		n.wait(c, op.Wait)
+		s.wait(call, op.Wait)
 	case *api.Call_Get:
-		n.getVariable(c, op.Get)
+		s.getVariable(call, op.Get)
 	case *api.Call_ReadObject:
-		n.readObject(c, op.ReadObject)
+		s.readObject(call, op.ReadObject)
 	case *api.Call_ReadVariables:
-		n.readVariables(c, op.ReadVariables)
+		s.readVariables(call, op.ReadVariables)
 	case *api.Call_ListNamespaces:
-		n.listNamespaces(c, op.ListNamespaces)
+		s.listNamespaces(call, op.ListNamespaces)
 	case *api.Call_GetNamespace:
-		n.getNamespace(c, op.GetNamespace)
+		s.getNamespace(call, op.GetNamespace)
 	case *api.Call_GetHistory:
-		n.getHistory(c, op.GetHistory)
+		s.getHistory(call, op.GetHistory)
 	case *api.Call_ListChanges:
-		n.show(c, listChanges(op.ListChanges.GetNamespace()))
+		s.answerView(call, listChanges(op.ListChanges.GetNamespace()))
 	case *api.Call_SearchTasks, *api.Call_GetOverview, *api.Call_ListAttempts, *api.Call_GetActivity, *api.Call_CountCalls:
-		n.inTurn(c, func() { n.askIndex(c) })
+		s.startLongRead(call, func() { s.answerFromIndex(call) })
 	case *api.Call_ListTasks:
-		if c.Limited != nil {
-			n.inTurn(c, func() { n.listVisibleTasks(c) })
+		if call.Limited != nil {
+			s.startLongRead(call, func() { s.listVisibleTasks(call) })
 			return
 		}
-		n.show(c, apiconv.OperationOf(c.Call).Reply)
+		s.answerView(call, apiconv.OperationOf(call.Call).Reply)
 	case *api.Call_CheckCode:
-		n.life.Go(func() { n.checkCode(c, op.CheckCode) })
+		s.life.Go(func() { s.checkCode(call, op.CheckCode) })
 	case *api.Call_GetJob:
-		n.getJob(c, op.GetJob)
+		s.getJob(call, op.GetJob)
 	case *api.Call_ListJobs:
-		n.inTurn(c, func() { n.listJobs(c, op.ListJobs) })
+		s.startLongRead(call, func() { s.listJobs(call, op.ListJobs) })
 	case *api.Call_Status:
 		if op.Status.GetMembers() {
-			n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: n.memberStatus()}})
+			s.send(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Status{Status: s.memberStatus()}})
 			return
 		}
-		n.life.Go(func() { n.answerStatus(c) })
-	default:
-		n.show(c, apiconv.OperationOf(c.Call).Reply)
+		s.life.Go(func() { s.answerStatus(call) })
+	default: // package apiconv has a view for each of the simple reads
+		s.answerView(call, apiconv.OperationOf(call.Call).Reply)
 	}
 }
 
-// inTurn prepares an answer that needs time and memory on another goroutine, when the token of the
-// call has its turn.
-func (n *Service) inTurn(c *route.Call, read func()) {
-	n.life.Go(func() {
-		release, err := n.longReads.Take(n.life.Ctx, c.By, 1)
+// startLongRead runs a read that needs much time or memory on another goroutine. At most
+// MaxLongReads run at once, and tokens take turns.
+func (s *Service) startLongRead(call *route.Call, read func()) {
+	s.life.Go(func() {
+		release, err := s.longReads.Take(s.life.Ctx, call.By, 1)
 		if err != nil {
-			c.Fail(api.Code_UNAVAILABLE, "the node is stopping")
+			call.Fail(api.Code_UNAVAILABLE, "the node is stopping")
 			return
 		}
 		defer release()
-		if !c.DropIfAbandoned() {
+		if !call.DropIfAbandoned() {
 			read()
 		}
 	})
@@ -73,57 +73,60 @@ func (n *Service) inTurn(c *route.Call, read func()) {
 
 // indexTime returns the log time for a query of the index, or 0 on a follower. Only the leader
 // knows that time between two entries.
-func (n *Service) indexTime() int64 {
-	if !n.store.Leads() {
+func (s *Service) indexTime() int64 {
+	if !s.store.Leads() {
 		return 0
 	}
-	return n.store.Clock.LogTime()
+	return s.store.Clock.LogTime()
 }
 
-// askIndex answers a call from the index of tasks.
-func (n *Service) askIndex(c *route.Call) {
-	r := n.index.Answer(n.life.Ctx, c.Call, c.Limited, n.indexTime())
-	r.Seq = c.Seq
-	n.answer(c, r)
+// answerFromIndex answers a call from the index of tasks.
+func (s *Service) answerFromIndex(call *route.Call) {
+	reply := s.index.Answer(s.life.Ctx, call.Call, call.Limited, s.indexTime())
+	reply.Seq = call.Seq
+	s.answer(call, reply)
 }
 
-func (n *Service) wait(c *route.Call, q *api.Wait) {
-	c.ReleaseCredit() // take the call out of the budget of requests while it waits
-	done := func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) }
-	w := n.waiters.add(q.Id, c.Stream, func(e ending) { done(e.task) })
+// wait answers with a task when it has finished.
+func (s *Service) wait(call *route.Call, req *api.Wait) {
+	call.ReleaseCredit() // take the call out of the budget of requests while it waits
+	done := func(task *record.Task) { s.answerTask(call, apiconv.Task(task)) }
+	// Register first, so that the task cannot end unnoticed after the look at the state.
+	w := s.waiters.add(req.Id, call.Stream, func(e ending) { done(e.task) })
 	known := false
-	n.store.FSM.View(func(s *scheduler.State) { known = s.Task(q.Id) != nil })
+	s.store.FSM.View(func(state *scheduler.State) { known = state.Task(req.Id) != nil })
 	if !known {
-		if n.waiters.remove(w) {
-			c.Fail(api.Code_NOT_FOUND, "there is no task %s", q.Id)
+		if s.waiters.remove(w) {
+			call.Fail(api.Code_NOT_FOUND, "there is no task %s", req.Id)
 		}
 		return
 	}
-	n.thenIfFinished(q.Id, w, done)
-	if q.Timeout > 0 {
-		n.waiters.setTimeout(w, time.Duration(q.Timeout), func() {
-			c.Fail(api.Code_TIMEOUT, "task %s is not finished after %v", q.Id, time.Duration(q.Timeout))
+	s.thenIfFinished(req.Id, w, done)
+	if req.Timeout > 0 {
+		s.waiters.setTimeout(w, time.Duration(req.Timeout), func() {
+			call.Fail(api.Code_TIMEOUT, "task %s is not finished after %v", req.Id, time.Duration(req.Timeout))
 		})
 	}
 }
 
-func (n *Service) getJob(c *route.Call, q *api.GetJob) {
-	if q.Inspect && !q.Wait {
-		n.life.Go(func() { n.inspectJob(c, q.Id) })
+// getJob answers with a job: at once or, with GetJob.Wait, when it has finished.
+func (s *Service) getJob(call *route.Call, req *api.GetJob) {
+	if req.Inspect && !req.Wait {
+		s.life.Go(func() { s.inspectJob(call, req.Id) })
 		return
 	}
-	if !q.Wait {
-		n.show(c, apiconv.ShowJob(q.Id))
+	if !req.Wait {
+		s.answerView(call, apiconv.ShowJob(req.Id))
 		return
 	}
 	// Register first, so that the job cannot end unnoticed after the look at the state.
-	w := n.waiters.add(jobKey(q.Id), c.Stream, func(e ending) { n.answerJob(c, apiconv.JobWithWork(e.job)) })
-	open := false
-	n.store.FSM.View(func(s *scheduler.State) {
-		j := s.Job(q.Id)
-		open = j != nil && j.Finished == 0
+	w := s.waiters.add(jobKey(req.Id), call.Stream, func(e ending) { s.answerJob(call, apiconv.JobWithWork(e.job)) })
+	isUnfinished := false
+	s.store.FSM.View(func(state *scheduler.State) {
+		job := state.Job(req.Id)
+		isUnfinished = job != nil && job.Finished == 0
 	})
-	if !open && n.waiters.remove(w) {
-		n.show(c, apiconv.ShowJob(q.Id))
+	if !isUnfinished && s.waiters.remove(w) {
+		s.answerView(call, apiconv.ShowJob(req.Id))
 	}
 }

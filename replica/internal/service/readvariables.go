@@ -20,6 +20,9 @@ import (
 // pin that index, so that the node keeps its content for later requests. Each value comes with a
 // content version (api.Stamp), which identifies the content of its namespace. A later request lists
 // the versions that must be unchanged.
+//
+// Two states occur here. "content" has the values of the namespaces at the index that is read.
+// "present" is the newest state, and has all else, such as tokens and deployments.
 
 // maxReadBytes is the size after which the answer to ReadVariables has no further values.
 const maxReadBytes = 4 << 20
@@ -29,139 +32,155 @@ const maxReadBytes = 4 << 20
 const largeValueCost = 16 << 10
 
 // readVariables answers with variables of one log index.
-func (n *Service) readVariables(c *route.Call, q *api.ReadVariables) {
-	if len(q.GetKeys()) > api.MaxReadVariables || len(q.GetUnchanged()) > record.MaxNamespaces {
-		c.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, record.MaxNamespaces)
+func (s *Service) readVariables(call *route.Call, req *api.ReadVariables) {
+	if len(req.GetKeys()) > api.MaxReadVariables || len(req.GetUnchanged()) > record.MaxNamespaces {
+		call.Fail(api.Code_LIMIT, "one request can read %d variables and check %d namespaces", api.MaxReadVariables, record.MaxNamespaces)
 		return
 	}
-	if q.GetScan() != 0 {
-		n.serveScan(c, q)
+	if req.GetScan() != 0 {
+		s.serveScan(call, req)
 		return
 	}
-	var pinned uint64
-	if q.GetPin() {
-		pinned = n.store.FSM.Pin()
+	var newPin uint64 // stays 0, which means the present, unless the client asks for a pin
+	if req.GetPin() {
+		newPin = s.store.FSM.Pin()
 	}
-	out, err := &api.VariableList{}, n.life.Ctx.Err()
-	n.store.FSM.ViewAt(func(now *scheduler.State, index uint64) {
-		names := namesOf(q)
+	out := &api.VariableList{}
+	err := s.life.Ctx.Err() // stays if the node is stopping
+	s.store.FSM.ViewAt(func(present *scheduler.State, presentIndex uint64) {
+		names := namesOf(req)
+		isForHandler := req.GetTask() != ""
 		stateAt := func(index uint64) *scheduler.State {
-			// A handler reads, and the report of its task must name the present versions.
-			if q.GetTask() != "" {
-				return n.contentAt(now, index, names)
+			// The report of a handler's task must name the present versions, even during a round.
+			if isForHandler {
+				return s.contentAt(present, index, names)
 			}
-			return n.shownAt(now, index, names)
+			return s.visibleAt(present, index, names)
 		}
-		s := stateAt(pinned)
-		out.Index, out.Pinned = cmp.Or(pinned, index), pinned != 0
-		out.InLoop = q.GetTask() == "" && slices.ContainsFunc(names, func(name string) bool { return now.Membership(name).WholeRounds })
-		if err = values.CheckRights(now, q.GetUnchanged(), c.By); err != nil {
+		content := stateAt(newPin)
+		out.Index, out.Pinned = cmp.Or(newPin, presentIndex), newPin != 0
+		out.InLoop = !isForHandler && slices.ContainsFunc(names, func(name string) bool { return present.Membership(name).WholeRounds })
+		if err = values.CheckRights(present, req.GetUnchanged(), call.By); err != nil {
 			return
 		}
 		// If the earlier reads are outdated, fall back to the index that the client has pinned.
-		if (s == nil || s.Outdated(apiconv.ContentVersions(q.GetUnchanged())) != "") && q.GetAt() != 0 {
-			s, out.Index, out.Pinned = stateAt(q.At), q.At, true
+		if !fitsEarlierReads(content, req) && req.GetAt() != 0 {
+			content = stateAt(req.At)
+			out.Index, out.Pinned = req.At, true
 		}
-		if s == nil || s.Outdated(apiconv.ContentVersions(q.GetUnchanged())) != "" {
+		if !fitsEarlierReads(content, req) {
 			err = values.ErrChanged
 			return
 		}
-		n.addVariables(out, now, s, q.GetKeys(), func(name string) *api.Error { return values.CheckNamespace(now, name, c.By) })
-		if t := servedTask(now, q.GetTask(), c.By); t != nil {
-			withholdValues(out, now, t, c.By)
+		s.addVariables(out, present, content, req.GetKeys(), call.By)
+		if task := servedTask(present, req.GetTask(), call.By); task != nil {
+			withholdValues(out, present, task, call.By)
 		}
 	})
 	switch {
 	case errors.Is(err, values.ErrChanged):
-		c.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
+		call.Fail(api.Code_CONFLICT, "a namespace was changed meanwhile")
 	case err != nil:
-		n.router.Retry(c, err)
+		s.router.Retry(call, err)
 	default:
-		n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}})
+		s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Variables{Variables: out}})
 	}
+}
+
+// fitsEarlierReads reports whether the content has the versions that the request lists as
+// unchanged. The content is nil if its pin has ended.
+func fitsEarlierReads(content *scheduler.State, req *api.ReadVariables) bool {
+	return content != nil && content.Outdated(apiconv.ContentVersions(req.GetUnchanged())) == ""
 }
 
 // contentAt returns some namespaces at a pinned index, or nil if the pin has ended. The index 0
 // stands for the present.
-func (n *Service) contentAt(now *scheduler.State, index uint64, names []string) *scheduler.State {
+func (s *Service) contentAt(present *scheduler.State, index uint64, names []string) *scheduler.State {
 	if index == 0 {
-		return now
+		return present
 	}
-	return n.store.FSM.Pinned(index, names)
+	return s.store.FSM.Pinned(index, names)
 }
 
-// shown returns a state with the content of a namespace that its readers see: during a loop, the
-// content after the last whole round.
-func shown(s *scheduler.State, name string) *scheduler.State {
-	return s.AfterRounds([]string{name}, s.Membership)
+// visibleAt is like contentAt, but shows the namespaces as their readers see them: a member of a
+// running loop has its content after the last whole round.
+func (s *Service) visibleAt(present *scheduler.State, index uint64, names []string) *scheduler.State {
+	return s.contentAt(present, index, names).AfterRounds(names, present.Membership)
 }
 
-// servedTask returns a live task that the caller may serve. It returns nil for other tasks.
-func servedTask(s *scheduler.State, task, caller string) *record.Task {
-	if !s.IsLive(task) {
+// visibleContent is visibleAt for one namespace in the present.
+func visibleContent(state *scheduler.State, name string) *scheduler.State {
+	return state.AfterRounds([]string{name}, state.Membership)
+}
+
+// servedTask returns an unfinished task that the caller's token may run as a worker, or nil.
+func servedTask(state *scheduler.State, taskID, by string) *record.Task {
+	if !state.IsLive(taskID) {
 		return nil
 	}
-	t, worker := s.Task(task), s.Token(caller)
-	if worker == nil { // nothing limits the caller
-		return t
+	task, token := state.Task(taskID), state.Token(by)
+	if token == nil { // nothing limits the caller
+		return task
 	}
-	if worker.May(record.MayWork).Code != record.OK || worker.CoversTask(t).Code != record.OK {
+	if token.May(record.MayWork).Code != record.OK || token.CoversTask(task).Code != record.OK {
 		return nil
 	}
-	return t
+	return task
 }
 
 // withholdValues replaces the values that a task must not use with errors. The farm would refuse
 // the result of the task, and its handler must learn that before it calls other systems.
-func withholdValues(out *api.VariableList, s *scheduler.State, t *record.Task, caller string) {
+func withholdValues(out *api.VariableList, state *scheduler.State, task *record.Task, by string) {
 	for i := range out.Values {
 		name := out.Stamps[i].Namespace
 		if name == "" { // the caller cannot read it either
 			continue
 		}
-		if e := values.CheckNamespace(s, name, t.By); e != nil {
-			out.Values[i] = &api.VariableOrError{Error: e}
-		} else if r := s.PermitsSubtask(t, caller, name); r.Code != record.OK {
-			out.Values[i] = &api.VariableOrError{Error: errs.API(api.Code_DENIED, "%s", r.Detail)}
+		if refusal := values.CheckNamespace(state, name, task.By); refusal != nil {
+			out.Values[i] = &api.VariableOrError{Error: refusal}
+		} else if result := state.PermitsSubtask(task, by, name); result.Code != record.OK {
+			out.Values[i] = &api.VariableOrError{Error: errs.API(api.Code_DENIED, "%s", result.Detail)}
 		}
 	}
 }
 
 // namesOf returns the namespaces that a request reads or checks.
-func namesOf(q *api.ReadVariables) (names []string) {
-	for _, k := range q.GetKeys() {
+func namesOf(req *api.ReadVariables) (names []string) {
+	for _, k := range req.GetKeys() {
 		names = append(names, k.Namespace)
 	}
-	for _, contentVersion := range q.GetUnchanged() {
+	for _, contentVersion := range req.GetUnchanged() {
 		names = append(names, contentVersion.Namespace)
 	}
 	return names
 }
 
-// addVariables adds the content versions of all keys to an answer, and as many values as fit. The
-// function check returns the reason why the caller cannot read a namespace.
-func (n *Service) addVariables(out *api.VariableList, now, s *scheduler.State, keys []*api.GetKey, check func(name string) *api.Error) {
+// addVariables adds the content versions of all keys to an answer, and as many values as fit. A
+// namespace that the caller cannot read gets an empty content version, and an error as its value.
+func (s *Service) addVariables(out *api.VariableList, present, content *scheduler.State, keys []*api.GetKey, by string) {
 	size := 0
-	for _, k := range keys {
-		contentVersion, r := &api.Stamp{}, &api.VariableOrError{Error: check(k.Namespace)}
-		if r.Error == nil {
-			contentVersion = apiconv.ContentVersion(s, k.Namespace)
+	for _, key := range keys {
+		contentVersion := &api.Stamp{}
+		value := &api.VariableOrError{Error: values.CheckNamespace(present, key.Namespace, by)}
+		if value.Error == nil {
+			contentVersion = apiconv.ContentVersion(content, key.Namespace)
 		}
 		out.Stamps = append(out.Stamps, contentVersion)
 		if size > maxReadBytes {
 			continue
 		}
-		if r.Error == nil {
-			r.Variable, r.Error = n.encodedVariable(now, s, k)
+		if value.Error == nil {
+			value.Variable, value.Error = s.encodedVariable(present, content, key)
 		}
-		out.Values, size = append(out.Values, r), size+readCost(r)
+		out.Values = append(out.Values, value)
+		size += readCost(value)
 	}
 }
 
 // readCost returns what a value counts towards maxReadBytes.
-func readCost(r *api.VariableOrError) int {
-	if r.Variable.GetParts() != nil {
-		return proto.Size(r) + largeValueCost
+func readCost(value *api.VariableOrError) int {
+	if value.Variable.GetParts() != nil {
+		return proto.Size(value) + largeValueCost
 	}
-	return proto.Size(r)
+	return proto.Size(value)
 }

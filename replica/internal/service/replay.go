@@ -16,31 +16,32 @@ import (
 
 // refuseConflict answers a call with a conflict. If the call belongs to a script that starts again,
 // the answer tells how that script can begin anew.
-func (n *Service) refuseConflict(c *route.Call, r record.Result) {
-	e := apiconv.Refusal(r)
-	n.store.FSM.View(func(s *scheduler.State) {
-		a := r.Anew
-		// Anew tells how to begin anew. The scheduler sets it for a step or loop that does not fit
-		// its receipts. For other named work, the script has been edited.
-		if id, namespaces := namedWork(c.Call); a == nil && id != "" {
-			a = s.Ledgers().AnewAfterEdit(id, namespaces)
+func (s *Service) refuseConflict(call *route.Call, result record.Result) {
+	refusal := apiconv.Refusal(result)
+	s.store.FSM.View(func(state *scheduler.State) {
+		anew := result.Anew
+		// Result.Anew lists what the user must stop and remove to begin anew. The scheduler sets it
+		// for a step or loop that does not fit its receipts. Any other conflict of named work means
+		// that the script has been edited.
+		if id, namespaces := namedWork(call.Call); anew == nil && id != "" {
+			anew = state.Ledgers().AnewAfterEdit(id, namespaces)
 		}
-		if a != nil {
-			e.Replay = &api.Replay{Cause: r.Detail, Stop: a.Stop, Remove: a.Remove, KeepsId: a.KeepsID, NeedsNewIds: a.NeedsNewIDs,
-				CancelTimers: a.CancelsTimers(s.Timers), Missing: a.Missing, Edited: r.Anew == nil}
+		if anew != nil {
+			refusal.Replay = &api.Replay{Cause: result.Detail, Stop: anew.Stop, Remove: anew.Remove, KeepsId: anew.KeepsID, NeedsNewIds: anew.NeedsNewIDs,
+				CancelTimers: anew.CancelsTimers(state.Timers), Missing: anew.Missing, Edited: result.Anew == nil}
 		}
 	})
-	c.FailWith(e)
+	call.FailWith(refusal)
 }
 
 // refuseOtherWork answers a call whose ID belongs to other work.
-func (n *Service) refuseOtherWork(c *route.Call, text string) {
-	n.refuseConflict(c, record.Result{Code: record.Conflict, Detail: text})
+func (s *Service) refuseOtherWork(call *route.Call, text string) {
+	s.refuseConflict(call, record.Result{Code: record.Conflict, Detail: text})
 }
 
 // namedWork returns the ID under which a call can have receipts, or "", and their namespaces.
-func namedWork(c *api.Call) (id string, namespaces []string) {
-	switch op := c.Op.(type) {
+func namedWork(call *api.Call) (id string, namespaces []string) {
+	switch op := call.Op.(type) {
 	case *api.Call_OpenStep:
 		return op.OpenStep.GetId(), op.OpenStep.GetNamespaces()
 	case *api.Call_Submit:
@@ -48,8 +49,8 @@ func namedWork(c *api.Call) (id string, namespaces []string) {
 			return cmp.Or(q.GetStep(), q.GetId()), []string{q.GetNamespace()}
 		}
 	case *api.Call_Set:
-		if q := op.Set; q.GetName() != "" {
-			return q.Name + "=" + q.Key, []string{q.Namespace}
+		if req := op.Set; req.GetName() != "" {
+			return req.Name + "=" + req.Key, []string{req.Namespace} // a set has a receipt for each variable
 		}
 	}
 	return "", nil

@@ -20,57 +20,62 @@ import (
 const maxGrantWait = time.Duration(record.ReservationLease / 5)
 
 // reserve creates or renews a reservation, and answers when it is granted.
-func (n *Service) reserve(c *route.Call, q *api.Commit) {
-	if len(q.Reserve) > record.MaxImports {
-		c.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(q.Reserve), record.MaxImports)
+func (s *Service) reserve(call *route.Call, req *api.Commit) {
+	if len(req.Reserve) > record.MaxImports {
+		call.Fail(api.Code_LIMIT, "the transaction uses %d namespaces; the limit is %d", len(req.Reserve), record.MaxImports)
 		return
 	}
-	for _, name := range q.Reserve {
+	for _, name := range req.Reserve {
 		// Without tokens, CheckNamespace checks only the name and needs no state.
-		if e := values.CheckNamespace(nil, name); e != nil {
-			c.FailWith(e)
+		if refusal := values.CheckNamespace(nil, name); refusal != nil {
+			call.FailWith(refusal)
 			return
 		}
 	}
-	task := record.Reserve(q.Id, q.Reserve)
-	if q.Rendezvous { // a rendezvous lets the sets of a group take effect together
-		task = record.Rendezvous(q.Id, q.Reserve[0])
+	cmd := record.Reserve(req.Id, req.Reserve)
+	if req.Rendezvous { // a rendezvous lets the sets of a group take effect together
+		cmd = record.Rendezvous(req.Id, req.Reserve[0])
 	}
-	n.store.Propose(c.Request(task), func(r record.Result, err error) {
+	s.store.Propose(call.Request(cmd), func(result record.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.Retry(c, err)
-		case r.Code == record.OK:
-			n.life.Go(func() { n.awaitGrant(c, q.Id) })
-		case r.Code == record.Duplicate:
-			c.Fail(api.Code_CONFLICT, "task %s is not a reservation that can be renewed: use another ID", q.Id)
+			s.router.Retry(call, err)
+		case result.Code == record.OK:
+			s.life.Go(func() { s.awaitGrant(call, req.Id) })
+		case result.Code == record.Duplicate:
+			call.Fail(api.Code_CONFLICT, "task %s is not a reservation that can be renewed: use another ID", req.Id)
 		default:
-			n.refusedSubmit(c, r)
+			s.waitForRoomOrRefuse(call, result)
 		}
 	})
 }
 
-// awaitGrant answers with a reservation when it no longer waits, or after maxGrantWait.
-func (n *Service) awaitGrant(c *route.Call, id string) {
-	c.ReleaseCredit()
-	ctx, cancel := context.WithTimeout(n.life.Ctx, maxGrantWait)
+// awaitGrant answers with the task of a reservation as soon as it is granted or has ended. After
+// maxGrantWait, the answer has the state "queued".
+func (s *Service) awaitGrant(call *route.Call, id string) {
+	call.ReleaseCredit()
+	ctx, cancel := context.WithTimeout(s.life.Ctx, maxGrantWait)
 	defer cancel()
-	task := &api.Task{Id: id, State: record.Queued.String()}
-	for waits := true; waits; {
+	view := &api.Task{Id: id, State: record.Queued.String()}
+	for {
+		var isWaiting bool
 		var applied uint64
-		waits = false
-		n.store.FSM.ViewAt(func(s *scheduler.State, index uint64) {
-			switch t := s.Task(id); {
-			case t == nil: // the reservation is gone, and the answer stays "queued"
-			case t.Granted():
-				task.State = record.Running.String()
-			case t.State.Final():
-				task = apiconv.Task(t)
+		s.store.FSM.ViewAt(func(state *scheduler.State, index uint64) {
+			applied = index
+			switch task := state.Task(id); {
+			case task == nil: // the reservation is gone, and the answer stays "queued"
+			case task.Granted():
+				view.State = record.Running.String()
+			case task.State.Final():
+				view = apiconv.Task(task)
 			default:
-				waits, applied = true, index
+				isWaiting = true
 			}
 		})
-		waits = waits && n.store.FSM.WaitApplied(ctx, applied+1) == nil // look again after the next log entry
+		// Look again after the next log entry.
+		if !isWaiting || s.store.FSM.WaitApplied(ctx, applied+1) != nil {
+			break
+		}
 	}
-	n.answerTask(c, task)
+	s.answerTask(call, view)
 }

@@ -17,65 +17,67 @@ import (
 // keysPerView is the number of variables that a scan reads before it unlocks the state.
 const keysPerView = 64
 
-// holdEnded is the text for a scan whose log index this node does not have.
-const holdEnded = "the node no longer keeps the moment of the read"
+// holdEndedText is the text for a scan whose log index this node does not have.
+const holdEndedText = "the node no longer keeps the moment of the read"
 
-// serveScan answers a ReadVariables that has the number of a scan.
-func (n *Service) serveScan(c *route.Call, q *api.ReadVariables) {
-	out := &api.VariableList{Index: q.At, Pinned: true, Held: true}
-	reply := &api.Reply{Seq: c.Seq, Result: &api.Reply_Variables{Variables: out}}
-	if q.Release {
-		n.store.FSM.Release(q.Scan, q.At)
-		n.answer(c, reply)
+// serveScan answers a ReadVariables that has the number of a scan. The first request has Pin, and
+// makes the node hold the present index. The last request has Release.
+func (s *Service) serveScan(call *route.Call, req *api.ReadVariables) {
+	out := &api.VariableList{Index: req.At, Pinned: true, Held: true}
+	reply := &api.Reply{Seq: call.Seq, Result: &api.Reply_Variables{Variables: out}}
+	if req.Release {
+		s.store.FSM.Release(req.Scan, req.At)
+		s.answer(call, reply)
 		return
 	}
-	n.inTurn(c, func() {
-		if q.Pin {
-			out.Index = n.store.FSM.Hold(q.Scan)
+	s.startLongRead(call, func() {
+		if req.Pin {
+			out.Index = s.store.FSM.Hold(req.Scan)
 		}
-		if !n.readPage(out, q, c.By) {
-			c.Fail(api.Code_CONFLICT, holdEnded)
+		if !s.readScanPage(out, req, call.By) {
+			call.Fail(api.Code_CONFLICT, holdEndedText)
 			return
 		}
-		n.answer(c, reply)
+		s.answer(call, reply)
 	})
 }
 
-// readPage adds as many variables as fit to the answer for a scan. It reports whether the scan
+// readScanPage adds as many variables as fit to the answer for a scan. It reports whether the scan
 // still holds its index.
-func (n *Service) readPage(out *api.VariableList, q *api.ReadVariables, caller string) bool {
-	for size := 0; ; {
-		keys := q.Keys[len(out.Values):] // the keys that have no value yet
+func (s *Service) readScanPage(out *api.VariableList, req *api.ReadVariables, by string) bool {
+	size := 0
+	for {
+		keys := req.Keys[len(out.Values):] // the keys that have no value yet
 		keys = keys[:min(len(keys), keysPerView)]
 		isHeld := false
-		n.store.FSM.View(func(now *scheduler.State) {
-			isHeld = n.store.FSM.Moment(out.Index) != nil
+		s.store.FSM.View(func(present *scheduler.State) {
+			isHeld = s.store.FSM.Moment(out.Index) != nil
 			if !isHeld {
 				return
 			}
-			s := n.shownAt(now, out.Index, slices.Compact(namesOf(&api.ReadVariables{Keys: keys})))
-			for i := 0; i < len(keys) && size <= maxReadBytes; i++ {
-				contentVersion, r := &api.Stamp{}, &api.VariableOrError{Error: values.CheckNamespace(now, keys[i].Namespace, caller)}
-				if r.Error == nil {
-					contentVersion = apiconv.ContentVersion(s, keys[i].Namespace)
-					r.Variable, r.Error = n.encodedVariable(now, s, keys[i])
+			names := slices.Compact(namesOf(&api.ReadVariables{Keys: keys}))
+			content := s.visibleAt(present, out.Index, names)
+			for _, key := range keys {
+				if size > maxReadBytes {
+					break
 				}
-				size += readCost(r)
-				if v := r.Variable; v != nil && q.TypesOnly {
-					r.Variable = &api.Variable{Type: v.Type, Version: v.Version}
+				contentVersion := &api.Stamp{}
+				value := &api.VariableOrError{Error: values.CheckNamespace(present, key.Namespace, by)}
+				if value.Error == nil {
+					contentVersion = apiconv.ContentVersion(content, key.Namespace)
+					value.Variable, value.Error = s.encodedVariable(present, content, key)
 				}
-				out.Stamps, out.Values = append(out.Stamps, contentVersion), append(out.Values, r)
+				size += readCost(value)
+				if v := value.Variable; v != nil && req.TypesOnly {
+					value.Variable = &api.Variable{Type: v.Type, Version: v.Version}
+				}
+				out.Stamps = append(out.Stamps, contentVersion)
+				out.Values = append(out.Values, value)
 			}
 		})
-		isFull := size > maxReadBytes || len(out.Values) == len(q.Keys)
-		if isFull || !isHeld {
+		isComplete := size > maxReadBytes || len(out.Values) == len(req.Keys)
+		if isComplete || !isHeld {
 			return isHeld
 		}
 	}
-}
-
-// shownAt returns some namespaces as their readers see them at a pinned index, or nil if the pin
-// has ended. The index 0 stands for the present.
-func (n *Service) shownAt(now *scheduler.State, index uint64, names []string) *scheduler.State {
-	return n.contentAt(now, index, names).AfterRounds(names, now.Membership)
 }

@@ -27,86 +27,93 @@ type setQueues struct {
 	queues map[string][]*change // by namespace; an entry exists while a goroutine works on the queue
 }
 
-// join adds a request to the queue of its namespace and reports whether it did. It creates a queue
-// only if the argument open is true.
-func (qs *setQueues) join(x *change, open bool) bool {
+// join adds a request to the queue of its namespace, and reports whether it did. If the namespace
+// has no queue, join starts one only if create is true.
+func (qs *setQueues) join(c *change, create bool) bool {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	waiting, busy := qs.queues[x.q.Namespace]
-	if !busy && !open {
+	waiting, exists := qs.queues[c.req.Namespace]
+	if !exists && !create {
 		return false
 	}
 	if qs.queues == nil {
 		qs.queues = map[string][]*change{}
 	}
-	qs.queues[x.q.Namespace] = append(waiting, x)
-	if !busy {
-		n := x.n
-		n.life.Go(func() { qs.run(n, x.q.Namespace) })
+	qs.queues[c.req.Namespace] = append(waiting, c)
+	if !exists {
+		s := c.service
+		s.life.Go(func() { qs.run(s, c.req.Namespace) })
 	}
 	return true
 }
 
 // run plans and submits the requests in a queue until it is empty.
-func (qs *setQueues) run(n *Service, ns string) {
+func (qs *setQueues) run(s *Service, ns string) {
 	for {
 		qs.mu.Lock()
-		list := qs.queues[ns]
-		if len(list) == 0 {
+		waiting := qs.queues[ns]
+		if len(waiting) == 0 {
 			delete(qs.queues, ns)
 			qs.mu.Unlock()
 			return
 		}
-		now := list[:min(len(list), maxSetsTogether)]
-		qs.queues[ns] = list[len(now):]
+		batch := waiting[:min(len(waiting), maxSetsTogether)]
+		qs.queues[ns] = waiting[len(batch):]
 		qs.mu.Unlock()
-		n.setTogether(ns, now)
+		s.setTogether(ns, batch)
 	}
 }
 
 // setTogether plans several set requests of a namespace, each for the version that the previous
 // one creates, and submits them in this order. It returns when each request is answered or
 // starts again.
-func (n *Service) setTogether(ns string, list []*change) {
-	now := content{items: namespace.Items{}}
-	alone := map[string]bool{} // variables whose change needs large values or functions
-	n.store.FSM.View(func(s *scheduler.State) {
-		now.version = versionOf(s, ns)
-		now.busy = isBusy(s, ns)
-		now.takesEngine = takesEngine(s, ns)
-		needed := declarations(s, ns)
-		large := needed.ChunkedBytes() > 0
-		for _, x := range list {
-			found, _ := variableItems(s, ns, x.q.Key)
-			alone[x.q.Key] = large || found.ChunkedBytes() > 0 || len(found) > 0 && namespace.HoldsFunctions(found[0].Value)
-			needed = append(needed, found...)
+func (s *Service) setTogether(ns string, batch []*change) {
+	base := planBase{items: namespace.Items{}}
+	plansAlone := map[string]bool{} // by variable: its set needs chunks or functions, which the base lacks
+	s.store.FSM.View(func(state *scheduler.State) {
+		base.version = versionOf(state, ns)
+		base.busy = isBusy(state, ns)
+		base.takesEngine = takesEngine(state, ns)
+		needed := declarations(state, ns)
+		hasLargeDeclarations := needed.ChunkedBytes() > 0
+		for _, c := range batch {
+			variable, _ := variableItems(state, ns, c.req.Key)
+			plansAlone[c.req.Key] = hasLargeDeclarations || variable.ChunkedBytes() > 0 ||
+				(len(variable) > 0 && namespace.HoldsFunctions(variable[0].Value))
+			needed = append(needed, variable...)
 		}
-		for _, it := range needed {
-			now.items[it.Key] = it.Value
+		for _, item := range needed {
+			base.items[item.Key] = item.Value
 		}
 	})
-	ended := make(chan struct{}, len(list))
-	for _, x := range list {
-		if alone[x.q.Key] {
-			n.life.Go(func() { x.submit(x.plan()) })
-			ended <- struct{}{}
+	left := make(chan struct{}, len(batch)) // gets one signal for each request
+	for _, c := range batch {
+		if plansAlone[c.req.Key] {
+			s.life.Go(func() { c.submit(c.plan()) })
+			left <- struct{}{}
 			continue
 		}
 		// The request leaves the queue when it is answered, or starts again for any reason.
-		end := sync.OnceFunc(func() { ended <- struct{}{} })
-		x.again = func() { end(); x.start() }
-		x.c.OnRestart(end)
-		reply := x.c.Reply
-		x.c.Reply = func(r *api.Reply) { reply(r); end() }
-		x.submit(x.planWith(&now, x.q.Json))
+		leaveQueue := sync.OnceFunc(func() { left <- struct{}{} })
+		c.restart = func() {
+			leaveQueue()
+			c.start()
+		}
+		c.call.OnRestart(leaveQueue)
+		reply := c.call.Reply
+		c.call.Reply = func(r *api.Reply) {
+			reply(r)
+			leaveQueue()
+		}
+		c.submit(c.planText(&base, c.req.Json))
 	}
 	timeout := time.After(route.HoldTime) // some requests may wait for a new leader
-	for range list {
+	for range batch {
 		select {
-		case <-ended:
+		case <-left:
 		case <-timeout:
 			return
-		case <-n.life.Ctx.Done():
+		case <-s.life.Ctx.Done():
 			return
 		}
 	}

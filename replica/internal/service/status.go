@@ -21,88 +21,92 @@ import (
 	"farm/scheduler/record"
 )
 
-// answerCaller tells a token with the role "call" the members of the farm, and its own rights.
-func (n *Service) answerCaller(c *route.Call) {
-	v := n.memberStatus()
-	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
-	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
-}
-
-func (n *Service) answerStatus(c *route.Call) {
-	if security.OnlyCalls(c.Limited) {
-		n.answerCaller(c)
+// answerStatus answers with the status of the farm, as far as the token of the call may see it.
+// Only a read that is not stale gets the list of problems.
+func (s *Service) answerStatus(call *route.Call) {
+	if security.OnlyCalls(call.Limited) {
+		s.answerCallOnlyToken(call)
 		return
 	}
-	v := n.statusFor(n.life.Ctx, c.Stale, c.GetStatus().GetOwn())
-	n.store.FSM.View(func(s *scheduler.State) { v.Security = apiconv.Security(s, c.By) })
+	status := s.statusFor(s.life.Ctx, call.Stale, call.GetStatus().GetOwn())
+	s.store.FSM.View(func(state *scheduler.State) { status.Security = apiconv.Security(state, call.By) })
 	var err error
-	if c.Limited != nil {
-		err = n.limitStatus(c, v)
+	if call.Limited != nil {
+		err = s.filterStatus(call, status)
 	}
-	if err == nil && !c.Stale {
-		err = n.addProblems(v, c.By, c.Limited)
+	if err == nil && !call.Stale {
+		err = s.addProblems(status, call.By, call.Limited)
 	}
 	if err != nil {
-		c.Fail(api.Code_UNAVAILABLE, "%v", err)
+		call.Fail(api.Code_UNAVAILABLE, "%v", err)
 		return
 	}
-	n.send(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Status{Status: v}})
+	s.send(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Status{Status: status}})
+}
+
+// answerCallOnlyToken tells a token with the role "call" the members of the farm and its rights.
+func (s *Service) answerCallOnlyToken(call *route.Call) {
+	status := s.memberStatus()
+	s.store.FSM.View(func(state *scheduler.State) { status.Security = apiconv.Security(state, call.By) })
+	s.send(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Status{Status: status}})
 }
 
 // askEvery is the time between two status requests of an idle client in a farm with few workers.
-// With many workers the requests slow down like heartbeats, up to the slowest heartbeat. Each
-// handler worker has a client, which connects before the worker does. So the clients of this node
-// count too.
 const askEvery = 2 * streams.BeatTime
 
-// memberStatus answers the regular question of a client. Its cost does not depend on the number of
-// workers or queues.
-func (n *Service) memberStatus() *api.Status {
-	// The first flag asks only for the addresses of the members.
-	v := &api.Status{Cluster: n.store.Cluster(), Nodes: n.members.Nodes(n.life.Ctx, true, false)}
-	v.Leader, _, v.Term = n.store.Log.Leader()
-	n.store.FSM.View(func(s *scheduler.State) {
-		v.Level = s.Level
-		v.AskAfter = int64(min(askEvery*time.Duration(leaderstream.Pace(max(len(s.Workers()), n.router.Clients()))), leaderstream.MaxPace*streams.BeatTime))
+// memberStatus returns the short status for which each client asks regularly: the members, the
+// leader, and when to ask again. Its cost does not depend on the number of workers or queues.
+func (s *Service) memberStatus() *api.Status {
+	status := &api.Status{Cluster: s.store.Cluster(), Nodes: s.members.Nodes(s.life.Ctx, true /* stale */, false /* own */)}
+	status.Leader, _, status.Term = s.store.Log.Leader()
+	s.store.FSM.View(func(state *scheduler.State) {
+		status.Level = state.Level
+		// In a large farm the requests slow down like heartbeats. Each handler worker has a client,
+		// which connects before the worker does, so the clients of this node count too.
+		pace := leaderstream.Pace(max(len(state.Workers()), s.router.Clients()))
+		const slowestHeartbeat = leaderstream.MaxPace * streams.BeatTime
+		status.AskAfter = int64(min(askEvery*time.Duration(pace), slowestHeartbeat))
 	})
-	return v
+	return status
 }
 
-// statusFor returns the status of the cluster. If stale is true, it contains only the addresses of
-// the members. If own is true, this node asks the members, but not for their hashes, and reports
-// which of them answer.
-func (n *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
-	v := &api.Status{Cluster: n.store.Cluster()}
-	v.Leader, _, v.Term = n.store.Log.Leader()
-	v.Nodes = n.members.Nodes(ctx, stale, own)
+// statusFor returns the status of the cluster. Normally this node asks each member for its
+// description and the hash of its state. If own is true, it omits the hashes and waits for less
+// time, which shows the members that this node reaches. If only stale is true, it asks no member,
+// and reports only their addresses.
+func (s *Service) statusFor(ctx context.Context, stale, own bool) *api.Status {
+	status := &api.Status{Cluster: s.store.Cluster()}
+	status.Leader, _, status.Term = s.store.Log.Leader()
+	status.Nodes = s.members.Nodes(ctx, stale, own)
 	if own {
-		v.Asked = n.store.ID
+		status.Asked = s.store.ID
 	}
-	attached, now := n.dispatch.Attached(), n.indexTime()
-	n.store.FSM.View(func(s *scheduler.State) {
-		v.Level, v.Full, v.RestoredFrom = s.Level, s.Full(), s.RestoredFrom()
-		v.Retention = retention(s.RealRetention(now))
-		if v.Full != "" { // a farm that refuses work needs more space to take work again
-			for _, x := range v.Nodes {
-				x.LeastRoom = store.SpaceToResume(x.LeastRoom)
+	attached := s.dispatch.Attached()
+	now := s.indexTime()
+	s.store.FSM.View(func(state *scheduler.State) {
+		status.Level, status.Full, status.RestoredFrom = state.Level, state.Full(), state.RestoredFrom()
+		status.Retention = retentionView(state.RealRetention(now))
+		if status.Full != "" { // a farm that refuses work needs more space to take work again
+			for _, node := range status.Nodes {
+				node.LeastRoom = store.SpaceToResume(node.LeastRoom)
 			}
 		}
-		v.FileRoom = min(s.FileSpace().Room(), usableDiskSpace(v.Nodes))
-		c := s.Counts()
-		v.Queued, v.Running, v.Succeeded, v.Failed, v.Cancelled = c.Queued, c.Running, c.Succeeded, c.Failed, c.Cancelled
-		v.Queues = apiconv.Queues(s, "")
-		for _, w := range s.Workers() {
-			info := dispatch.WorkerView(s, w, attached[w.ID])
-			info.SetAside = setAside(s, w)
-			v.Workers = append(v.Workers, info)
+		status.FileRoom = min(state.FileSpace().Room(), usableDiskSpace(status.Nodes))
+		counts := state.Counts()
+		status.Queued, status.Running, status.Succeeded, status.Failed, status.Cancelled = counts.Queued, counts.Running, counts.Succeeded, counts.Failed, counts.Cancelled
+		status.Queues = apiconv.Queues(state, "")
+		for _, w := range state.Workers() {
+			info := dispatch.WorkerView(state, w, attached[w.ID])
+			info.SetAside = quarantineViews(state, w)
+			status.Workers = append(status.Workers, info)
 		}
 	})
-	limitLabels(v.Workers)
-	return v
+	limitLabels(status.Workers)
+	return status
 }
 
-// retention describes how long finished work is in fact kept. r can be nil.
-func retention(r *record.RealRetention) *api.Retention {
+// retentionView describes how long finished work is in fact kept. r can be nil.
+func retentionView(r *record.RealRetention) *api.Retention {
 	if r == nil {
 		return nil
 	}
@@ -113,11 +117,11 @@ func retention(r *record.RealRetention) *api.Retention {
 	return v
 }
 
-// setAside describes the work that a worker no longer gets, because it is quarantined for it.
-func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
-	for _, a := range s.QuarantinedFor(w) {
-		reason := warning.OneLine(strings.ToValidUTF8(a.Cause, "")) // the state cuts a cause at any byte
-		list = append(list, &api.SetAside{Work: a.Work, Reason: reason, Task: a.Task, Until: a.Until, By: a.By})
+// quarantineViews describes the work for which a worker is quarantined.
+func quarantineViews(state *scheduler.State, w *record.Worker) (list []*api.SetAside) {
+	for _, quarantine := range state.QuarantinedFor(w) {
+		reason := warning.OneLine(strings.ToValidUTF8(quarantine.Cause, "")) // the state cuts a cause at any byte
+		list = append(list, &api.SetAside{Work: quarantine.Work, Reason: reason, Task: quarantine.Task, Until: quarantine.Until, By: quarantine.By})
 	}
 	return list
 }
@@ -126,23 +130,23 @@ func setAside(s *scheduler.State, w *record.Worker) (list []*api.SetAside) {
 // refuses new work. Each node stores all data, so nodes with the same host share their space. In a
 // local farm, they share their files too.
 func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
-	host := func(x *api.NodeInfo) string {
-		name, _, _ := net.SplitHostPort(x.Raft) // a node without a valid address has a disk of its own
-		return cmp.Or(name, x.Id)
+	host := func(node *api.NodeInfo) string {
+		name, _, _ := net.SplitHostPort(node.Raft) // a node without a valid address has a disk of its own
+		return cmp.Or(name, node.Id)
 	}
 	onHost := map[string]uint64{}
-	for _, x := range nodes {
-		onHost[host(x)]++
+	for _, node := range nodes {
+		onHost[host(node)]++
 	}
 	space := uint64(math.MaxUint64)
-	for _, x := range nodes {
-		if x.LeastRoom == 0 { // its disk is not known
+	for _, node := range nodes {
+		if node.LeastRoom == 0 { // its disk is not known
 			continue
 		}
 		// Room is the free space, and below LeastRoom the farm refuses new work.
-		free := x.Room - min(x.Room, x.LeastRoom)
-		if !x.Copies.GetShared() {
-			free /= onHost[host(x)]
+		free := node.Room - min(node.Room, node.LeastRoom)
+		if !node.Copies.GetShared() {
+			free /= onHost[host(node)]
 		}
 		space = min(space, free)
 	}
@@ -153,15 +157,16 @@ func usableDiskSpace(nodes []*api.NodeInfo) uint64 {
 // that the status of a large farm fits into a message.
 const maxStatusLabels = 2 << 20
 
-// limitLabels removes labels, handlers and counted resources when they exceed maxStatusLabels.
+// limitLabels removes the labels, handlers and counted resources of all further workers once their
+// total size exceeds maxStatusLabels.
 func limitLabels(workers []*api.WorkerInfo) {
 	size := 0
 	for _, w := range workers {
-		for _, thing := range w.Has {
-			size += len(thing) + 4 // the text, and an estimate for its encoding
+		for _, label := range w.Has {
+			size += len(label) + 4 // the text, and an estimate for its encoding
 		}
 		for name := range w.Offers.GetCounted() {
-			size += 2 * (len(name) + 9) // it can be booked too
+			size += 2 * (len(name) + 9) // likewise, for Offers and for Booked
 		}
 		if size <= maxStatusLabels {
 			continue

@@ -25,10 +25,10 @@ const (
 // after a few seconds, and that must not begin the wait again.
 type storeWaits struct {
 	mu        sync.Mutex
-	byCommand map[string]storeWait // by the encoding
+	byCommand map[string]storeWait // by the encoded command
 }
 
-type storeWait struct{ began, last time.Time }
+type storeWait struct{ began, renewed time.Time }
 
 // renew records that a command still waits, and returns for how long it has done so.
 func (w *storeWaits) renew(command string, now time.Time) time.Duration {
@@ -37,16 +37,17 @@ func (w *storeWaits) renew(command string, now time.Time) time.Duration {
 	if w.byCommand == nil {
 		w.byCommand = map[string]storeWait{}
 	}
-	maps.DeleteFunc(w.byCommand, func(_ string, x storeWait) bool { return now.Sub(x.last) > store.StoreTimeout })
-	x, isKnown := w.byCommand[command]
+	// Forget the commands whose clients have stopped repeating them.
+	maps.DeleteFunc(w.byCommand, func(_ string, wait storeWait) bool { return now.Sub(wait.renewed) > store.StoreTimeout })
+	wait, isKnown := w.byCommand[command]
 	if !isKnown {
-		x.began = now
+		wait.began = now
 	}
-	w.byCommand[command] = storeWait{began: x.began, last: now}
-	return now.Sub(x.began)
+	w.byCommand[command] = storeWait{began: wait.began, renewed: now}
+	return now.Sub(wait.began)
 }
 
-func (w *storeWaits) end(command string) {
+func (w *storeWaits) forget(command string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.byCommand, command)
@@ -54,28 +55,28 @@ func (w *storeWaits) end(command string) {
 
 // awaitStores asks the loops that a command affects to store, and waits for them. It reports
 // whether the command can follow. Otherwise the call needs no further answer.
-func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
-	c.ReleaseCredit() // take the call out of the budget of requests while it waits
+func (s *Service) awaitStores(call *route.Call, cmd record.Command) bool {
+	call.ReleaseCredit() // take the call out of the budget of requests while it waits
 	key := string(store.Encode(cmd))
 	for {
-		waited := n.storeWaits.renew(key, time.Now())
-		need, err := n.store.RequestStores(n.life.Ctx, cmd)
+		waited := s.storeWaits.renew(key, time.Now())
+		need, err := s.store.RequestStores(s.life.Ctx, cmd) // it waits a moment, so this loop does not spin
 		patience, dropsRounds := patienceFor(cmd, need)
 		switch {
 		case err != nil:
-			n.router.Retry(c, err)
+			s.router.Retry(call, err)
 			return false
 		case need.Awaited == "": // no loop has anything left to store
-			n.storeWaits.end(key)
+			s.storeWaits.forget(key)
 			return true
 		case waited >= patience && dropsRounds:
 			return true
 		case waited >= patience:
-			n.storeWaits.end(key)
-			c.Fail(api.Code_CONFLICT, `loop %s must store its rounds first, but its present round has not ended within %v: `+
+			s.storeWaits.forget(key)
+			call.Fail(api.Code_CONFLICT, `loop %s must store its rounds first, but its present round has not ended within %v: `+
 				`deploy again after "farm task cancel %[1]s"; with --force, the loop repeats the rounds since its last store`, need.Awaited, patience)
 			return false
-		case c.DropIfAbandoned():
+		case call.DropIfAbandoned():
 			return false
 		}
 	}
@@ -83,7 +84,7 @@ func (n *Service) awaitStores(c *route.Call, cmd record.Command) bool {
 
 // patienceFor returns the time for which a command waits for stores, and whether it then takes
 // effect without them.
-func patienceFor(cmd record.Command, need record.NeededStores) (_ time.Duration, dropsRounds bool) {
+func patienceFor(cmd record.Command, need record.NeededStores) (patience time.Duration, dropsRounds bool) {
 	deploy, isDeploy := cmd.(*record.Deploy)
 	switch {
 	case !isDeploy || deploy.Force || !need.HasRounds:

@@ -9,158 +9,187 @@ import (
 	"farm/scheduler/record"
 )
 
-func (n *Service) submit(c *route.Call, s *api.Submit) {
-	cmd, err := apiconv.Submit(s)
+// submit proposes a submission. It answers when the task exists or, with Submit.Wait, has finished.
+func (s *Service) submit(call *route.Call, req *api.Submit) {
+	cmd, err := apiconv.Submit(req)
 	if err != nil {
-		c.Fail(api.Code_INVALID, "%v", err)
+		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	if s.RoomWait > 0 && c.RoomWait == nil { // the client is willing to wait while the farm is full
-		c.RoomWait = newRoomWait(s, *cmd)
-		if n.waitingRoom.mustWait(c) {
-			n.waitingRoom.add(c, "")
+	// The client may wait while the farm is full. A call from the waiting room has a RoomWait.
+	if req.RoomWait > 0 && call.RoomWait == nil {
+		call.RoomWait = newRoomWait(req, *cmd)
+		if s.waitingRoom.mustWait(call) {
+			s.waitingRoom.add(call, "" /* why */)
 			return
 		}
 	}
-	if s.Job != "" || s.Reuse {
-		n.store.FSM.View(func(state *scheduler.State) {
-			apiconv.AddMapSpan(state, cmd, s.Work)
-			err = apiconv.AddFingerprint(state, cmd, s)
-		})
-	}
-	if err == nil && s.Namespace != "" && len(s.Work.Args) > 0 {
-		n.store.FSM.View(func(state *scheduler.State) { err = apiconv.CheckArguments(state, cmd, s.Work.Args, c.By) })
-	}
-	if err != nil {
-		c.Fail(api.Code_INVALID, "%v", err)
+	if err := s.completeSubmit(cmd, req, call.By); err != nil {
+		call.Fail(api.Code_INVALID, "%v", err)
 		return
 	}
-	if s.Reuse && n.wouldReuseLost(cmd, c.By) {
-		cmd.Options.Fingerprint.Reuse = false
-	}
-	if s.Detached {
-		n.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
-	}
-	if s.NoReceipt && s.Namespace != "" {
-		// The flag is set only if the farm keeps receipts at all.
-		n.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
-	}
-	cmd.Follows, cmd.Step = s.Follows, s.Step
-	// Unreported means that the client may wait for the outcome without telling the farm.
-	cmd.Awaited, cmd.Unreported = s.Awaited, !s.ReportsWaits
-	n.values.AddWritingCalls(cmd)
-	n.traceSubmit(cmd, s.Trace)
-	if s.Wait {
-		n.submitAndWait(c, cmd, func(t *record.Task) { n.answerTask(c, apiconv.Task(t)) })
+	if req.Wait {
+		s.submitAndWait(call, cmd, func(task *record.Task) { s.answerTask(call, apiconv.Task(task)) })
 		return
 	}
-	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
+	s.store.Propose(call.Request(cmd), func(result record.Result, err error) {
 		switch {
 		case err != nil:
-			n.router.Retry(c, err)
-		case r.Code == record.OK:
-			n.answerNewTask(c, s, r.Order)
+			s.router.Retry(call, err)
+		case result.Code == record.OK:
+			s.answerNewTask(call, req, result.Order)
 		// Detail names another task that holds the unique key.
-		case r.Code == record.Duplicate && r.Detail != "":
-			n.show(c, apiconv.ShowKeyHolder(r.Detail))
-		case r.Code == record.Duplicate:
-			if other := n.otherWork(cmd); other != "" {
-				n.refuseOtherWork(c, other)
+		case result.Code == record.Duplicate && result.Detail != "":
+			s.answerView(call, apiconv.ShowKeyHolder(result.Detail))
+		case result.Code == record.Duplicate: // a task with this ID exists
+			if conflict := s.conflictingWork(cmd); conflict != "" {
+				s.refuseOtherWork(call, conflict)
 				return
 			}
-			n.show(c, apiconv.ShowTask(s.Id))
+			s.answerView(call, apiconv.ShowTask(req.Id))
 		default:
-			n.refusedSubmit(c, r)
+			s.waitForRoomOrRefuse(call, result)
 		}
 	})
+}
+
+// completeSubmit adds what apiconv.Submit leaves out of a command, above all what depends on the
+// state. An error means that the submission is invalid.
+func (s *Service) completeSubmit(cmd *record.Submit, req *api.Submit, by string) (err error) {
+	if req.Job != "" || req.Reuse {
+		s.store.FSM.View(func(state *scheduler.State) {
+			apiconv.AddMapSpan(state, cmd, req.Work)
+			err = apiconv.AddFingerprint(state, cmd, req)
+		})
+	}
+	if err == nil && req.Namespace != "" && len(req.Work.Args) > 0 {
+		s.store.FSM.View(func(state *scheduler.State) { err = apiconv.CheckArguments(state, cmd, req.Work.Args, by) })
+	}
+	if err != nil {
+		return err
+	}
+	if req.Reuse && s.wouldReuseLost(cmd, by) {
+		cmd.Options.Fingerprint.Reuse = false
+	}
+	if req.Detached {
+		s.store.FSM.View(func(state *scheduler.State) { state.SetDetached(cmd) })
+	}
+	if req.NoReceipt && req.Namespace != "" {
+		// The flag is set only if the farm keeps receipts at all.
+		s.store.FSM.View(func(state *scheduler.State) { cmd.Naming.NoReceipt, _ = state.Ledgers().AreKept() })
+	}
+	cmd.Follows, cmd.Step = req.Follows, req.Step
+	// Unreported means that the client may wait for the outcome without telling the farm.
+	cmd.Unreported = !req.ReportsWaits
+	cmd.Awaited = req.Awaited
+	s.values.AddWritingCalls(cmd)
+	s.traceSubmit(cmd, req.Trace)
+	return nil
 }
 
 // wouldReuseLost reports whether a submission would get an earlier result that nobody can read. A
 // task in a stage of a pipeline looks up its earlier result only later, so for such a task any lost
 // chunk counts.
-func (n *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
+func (s *Service) wouldReuseLost(cmd *record.Submit, by string) bool {
 	var earlier *record.Task
 	var isOfStage bool
-	n.store.FSM.View(func(s *scheduler.State) { earlier, isOfStage = s.WouldReuse(cmd, by), s.Pipelines.IsOpenStage(cmd.Job) })
+	s.store.FSM.View(func(state *scheduler.State) {
+		earlier = state.WouldReuse(cmd, by)
+		isOfStage = state.Pipelines.IsOpenStage(cmd.Job)
+	})
 	if isOfStage {
-		return n.values.HasLosses()
+		return s.values.HasLosses()
 	}
-	return earlier != nil && (n.values.IsLost(earlier.OutputFiles()) || n.values.IsLost(earlier.LargeResult))
+	return earlier != nil && (s.values.IsLost(earlier.OutputFiles()) || s.values.IsLost(earlier.LargeResult))
 }
 
 // submitAndWait submits a task and calls the given function when the task has finished.
-func (n *Service) submitAndWait(c *route.Call, cmd *record.Submit, then func(*record.Task)) {
+//
+// The task can end before the result of the proposal arrives, so the waiter is registered first. It
+// is held until that result shows that the ID belongs to this work. Whoever removes the waiter
+// answers the call.
+func (s *Service) submitAndWait(call *route.Call, cmd *record.Submit, then func(*record.Task)) {
 	cmd.Awaited = true
-	w := n.waiters.hold(cmd.ID, c.Stream, func(e ending) { then(e.task) })
-	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
+	w := s.waiters.hold(cmd.ID, call.Stream, func(e ending) { then(e.task) })
+	s.store.Propose(call.Request(cmd), func(result record.Result, err error) {
 		if err == nil {
-			c.ReleaseCredit()
+			call.ReleaseCredit()
 		}
+		isCreated := err == nil && result.Code == record.OK
+		isIDInUse := err == nil && result.Code == record.Duplicate && result.Detail == ""
 		switch {
-		case r.Code == record.OK && err == nil:
-			forgetWork(c)
-			// The task can have ended before this result arrived. Order tells tasks with one ID
-			// apart.
-			switch t := n.waiters.release(w); {
-			case t == nil: // the waiter will call then
-			case t.Order != r.Order: // it can be an earlier task with this ID
-				n.thenIfFinished(cmd.ID, w, then)
-			case n.waiters.remove(w):
-				then(t)
+		case isCreated:
+			forgetWork(call)
+			switch ended := s.waiters.release(w); {
+			case ended == nil: // the waiter calls the function when the task ends
+			case ended.Order != result.Order: // an earlier task with this ID has ended; Order tells them apart
+				s.thenIfFinished(cmd.ID, w, then)
+			case s.waiters.remove(w):
+				then(ended)
 			}
-		case r.Code == record.Duplicate && r.Detail == "" && err == nil: // a task with this ID exists
-			if other := n.otherWork(cmd); other != "" {
-				n.waiters.remove(w)
-				n.refuseOtherWork(c, other)
+		case isIDInUse:
+			if conflict := s.conflictingWork(cmd); conflict != "" {
+				s.waiters.remove(w)
+				s.refuseOtherWork(call, conflict)
 				return
 			}
-			forgetWork(c)
-			if t := n.waiters.release(w); t != nil && t.Order == r.Order && n.waiters.remove(w) {
-				then(t)
+			forgetWork(call)
+			if ended := s.waiters.release(w); ended != nil && ended.Order == result.Order && s.waiters.remove(w) {
+				then(ended)
 				return
 			}
-			n.thenIfFinished(cmd.ID, w, then)
-		case !n.waiters.remove(w): // the client has left
-			c.ReleaseCredit()
-		case err != nil:
-			n.router.Retry(c, err)
-		case r.Code == record.Duplicate: // another task holds the unique key
-			n.waitForKeyOwner(c, cmd, r.Detail)
-		// Start again if a set has got a receipt meanwhile, or if chunks that the node has uploaded
-		// for its own change have expired.
-		case r.Code == record.Stale, r.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil:
-			n.router.Forward(c) // a set has got a receipt, or the task's chunks have expired: start again
+			s.thenIfFinished(cmd.ID, w, then)
 		default:
-			n.refusedSubmit(c, r)
+			if !s.waiters.remove(w) { // the client has left
+				call.ReleaseCredit()
+				return
+			}
+			s.handleNoTask(call, cmd, result, err)
 		}
 	})
 }
 
+// handleNoTask continues a call of submitAndWait whose proposal has failed or has created no task.
+func (s *Service) handleNoTask(call *route.Call, cmd *record.Submit, result record.Result, err error) {
+	// Chunks that this node has uploaded for its own change can be uploaded again.
+	ownChunksExpired := result.Code == record.Missing && cmd.Kind != record.Run && cmd.Timers == nil
+	switch {
+	case err != nil:
+		s.router.Retry(call, err)
+	case result.Code == record.Duplicate: // Detail names another task that holds the unique key
+		s.waitForKeyOwner(call, cmd, result.Detail)
+	case result.Code == record.Stale, ownChunksExpired: // Stale means that a set has got a receipt meanwhile
+		s.router.Forward(call) // start again
+	default:
+		s.waitForRoomOrRefuse(call, result)
+	}
+}
+
 // forgetWork drops the inputs of a submission whose task exists, because the call stays in memory
 // until that task ends.
-func forgetWork(c *route.Call) {
-	if s := c.GetSubmit(); s != nil {
-		s.Work = nil
+func forgetWork(call *route.Call) {
+	if req := call.GetSubmit(); req != nil {
+		req.Work = nil
 	}
 }
 
 // waitForKeyOwner answers a submission with the result of the task that holds its unique key.
-func (n *Service) waitForKeyOwner(c *route.Call, cmd *record.Submit, owner string) {
-	var other string
-	n.store.FSM.View(func(s *scheduler.State) { other = apiconv.OtherKeyHolder(s.Task(owner), cmd) })
-	if other != "" {
-		c.Fail(api.Code_CONFLICT, "%s", other)
+func (s *Service) waitForKeyOwner(call *route.Call, cmd *record.Submit, owner string) {
+	var conflict string
+	s.store.FSM.View(func(state *scheduler.State) { conflict = apiconv.OtherKeyHolder(state.Task(owner), cmd) })
+	if conflict != "" {
+		call.Fail(api.Code_CONFLICT, "%s", conflict)
 		return
 	}
-	forgetWork(c)
-	n.wait(c, &api.Wait{Id: owner})
+	forgetWork(call)
+	s.wait(call, &api.Wait{Id: owner})
 }
 
-// otherWork returns an error message if the task with the command's ID does different work.
-func (n *Service) otherWork(cmd *record.Submit) (message string) {
-	n.store.FSM.View(func(s *scheduler.State) {
-		if t := s.Task(cmd.ID); t != nil {
-			message = apiconv.OtherTask(t, cmd)
+// conflictingWork returns an error message if the task with the command's ID does different work.
+func (s *Service) conflictingWork(cmd *record.Submit) (message string) {
+	s.store.FSM.View(func(state *scheduler.State) {
+		if task := state.Task(cmd.ID); task != nil {
+			message = apiconv.OtherTask(task, cmd)
 		}
 	})
 	return message
@@ -168,25 +197,25 @@ func (n *Service) otherWork(cmd *record.Submit) (message string) {
 
 // thenIfFinished calls the given function if the task has already finished and its waiter was not
 // called.
-func (n *Service) thenIfFinished(id string, w *waiter, then func(*record.Task)) {
-	if t := n.finishedTask(id); t != nil && n.waiters.remove(w) {
-		then(t)
+func (s *Service) thenIfFinished(id string, w *waiter, then func(*record.Task)) {
+	if task := s.finishedTask(id); task != nil && s.waiters.remove(w) {
+		then(task)
 	}
 }
 
 // finishedTask returns a task if it exists and has finished, and nil otherwise.
-func (n *Service) finishedTask(id string) (t *record.Task) {
-	n.store.FSM.View(func(s *scheduler.State) {
-		if x := s.Task(id); x != nil && x.State.Final() {
-			t = x
+func (s *Service) finishedTask(id string) (finished *record.Task) {
+	s.store.FSM.View(func(state *scheduler.State) {
+		if task := state.Task(id); task != nil && task.State.Final() {
+			finished = task
 		}
 	})
-	return t
+	return finished
 }
 
 // traceSubmit lets a task continue the trace of its client. A malformed trace is ignored.
-func (n *Service) traceSubmit(c *record.Submit, header string) {
-	if n.traces && traceparent.Parse(header).IsValid() {
-		c.SetTrace(header)
+func (s *Service) traceSubmit(cmd *record.Submit, header string) {
+	if s.sendsTraces && traceparent.Parse(header).IsValid() {
+		cmd.SetTrace(header)
 	}
 }

@@ -14,64 +14,69 @@ import (
 	"farm/scheduler/record"
 )
 
-// maxAnswer is the largest JSON text of a value in an answer, in bytes.
-const maxAnswer = api.MaxMessage - 64<<10
+// maxAnswerBytes is the size of the largest value in an answer.
+const maxAnswerBytes = api.MaxMessage - 64<<10
 
 // getVariable answers with an encoded variable, which the client converts to JSON or Go values.
 // A call without GetKey.encoded gets JSON instead.
-func (n *Service) getVariable(c *route.Call, q *api.GetKey) {
-	if q.Encoded {
-		n.show(c, func(s *scheduler.State) *api.Reply {
-			v, e := n.encodedVariable(s, shown(s, q.Namespace), q)
-			if e != nil {
-				return &api.Reply{Error: e}
+func (s *Service) getVariable(call *route.Call, req *api.GetKey) {
+	if req.Encoded {
+		s.answerView(call, func(state *scheduler.State) *api.Reply {
+			variable, refusal := s.encodedVariable(state, visibleContent(state, req.Namespace), req)
+			if refusal != nil {
+				return &api.Reply{Error: refusal}
 			}
-			return &api.Reply{Result: &api.Reply_Variable{Variable: v}}
+			return &api.Reply{Result: &api.Reply_Variable{Variable: variable}}
 		})
 		return
 	}
 	var list values.ItemList
 	var version uint64
-	n.store.FSM.View(func(s *scheduler.State) { list, version = n.itemsToRead(s, shown(s, q.Namespace), q) })
+	s.store.FSM.View(func(state *scheduler.State) {
+		list, version = s.itemsToRead(state, visibleContent(state, req.Namespace), req)
+	})
 	if list.ChunkedBytes() == 0 {
-		n.sendJSON(c, q, list, version)
+		s.sendJSON(call, req, list, version)
 		return
 	}
-	n.inTurn(c, func() { n.sendJSON(c, q, list, version) })
+	s.startLongRead(call, func() { s.sendJSON(call, req, list, version) })
 }
 
 // encodedVariable returns an encoded variable. The client fetches the chunks of a large value
-// itself. The states are as for itemsToRead.
-func (n *Service) encodedVariable(now, s *scheduler.State, q *api.GetKey) (*api.Variable, *api.Error) {
-	list, version := n.itemsToRead(now, s, q)
+// itself. The value comes from content, and the deployments come from the present state.
+func (s *Service) encodedVariable(present, content *scheduler.State, req *api.GetKey) (*api.Variable, *api.Error) {
+	stored, version := s.itemsToRead(present, content, req)
 	items := namespace.Items{}
-	for _, it := range list {
-		items[it.Key] = it.Value
-		if it.Manifest != nil {
-			items[it.Key] = s.Part(it.Manifest.Chunks[0]) // the first chunk has the head of the variable
+	for _, item := range stored {
+		items[item.Key] = item.Value
+		if item.Manifest != nil {
+			items[item.Key] = content.Part(item.Manifest.Chunks[0]) // the first chunk has the head of the variable
 		}
 	}
-	u, err := namespace.LocateValue(items, q.Key)
+	unit, err := namespace.LocateValue(items, req.Key)
 	if err != nil {
-		return nil, values.NamespaceError(q.Namespace, q.Key, err)
+		return nil, values.NamespaceError(req.Namespace, req.Key, err)
 	}
-	v := &api.Variable{Type: u.Type, Version: version, Unit: u.Data, Root: uint64(u.Root)}
-	for _, it := range list {
-		if it.Key == u.Item && it.Manifest != nil {
+	variable := &api.Variable{Type: unit.Type, Version: version, Unit: unit.Data, Root: uint64(unit.Root)}
+	for _, item := range stored {
+		if item.Key == unit.Item && item.Manifest != nil {
 			// The client reads the chunks, and skips the head at their start.
-			v.Unit, v.Parts, v.Skip = nil, transfer.EncodeManifest(it.Manifest), uint64(u.Skip)
+			variable.Unit = nil
+			variable.Parts = transfer.EncodeManifest(item.Manifest)
+			variable.Skip = uint64(unit.Skip)
 		}
 	}
-	if !isBasicType(u.Type) {
-		v.Methods = jsonMethods(s, q.Namespace)
+	if !isBasicType(unit.Type) { // the client must know which types have their own JSON
+		variable.Methods = jsonMethods(content, req.Namespace)
 	}
-	return v, nil
+	return variable, nil
 }
 
-// isBasicType reports whether a Go type consists only of basic types, and so has no methods.
-func isBasicType(t string) bool {
-	t = strings.TrimLeft(strings.ReplaceAll(t, "map[string]", ""), "[]*")
-	switch t {
+// isBasicType reports whether a Go type is a common basic type, or slices, pointers and maps with
+// string keys of one. Such a type has no methods.
+func isBasicType(typ string) bool {
+	typ = strings.TrimLeft(strings.ReplaceAll(typ, "map[string]", ""), "[]*")
+	switch typ {
 	case "int", "float64", "string", "bool", "byte", "uint8", "int64", "int32", "rune", "float32", "uint64", "uint32", "uint":
 		return true
 	}
@@ -81,88 +86,70 @@ func isBasicType(t string) bool {
 // jsonMethods returns the methods with which the namespace's types encode themselves as JSON. It
 // returns none for yaegi, because encoding/json does not find the methods of its types. On both
 // engines it adds the marks gotypes.InGoForm, which count like methods.
-func jsonMethods(s *scheduler.State, ns string) (names []string) {
-	compiled := false
+func jsonMethods(state *scheduler.State, ns string) (names []string) {
+	usesVM := false
 	var marks []string
-	s.StoredItems(ns, 0, func(it record.Item, _ uint64) {
-		if name, ok := namespace.JSONMethod(it.Key); ok {
+	state.StoredItems(ns, allItems, func(item record.Item, _ uint64) {
+		if name, ok := namespace.JSONMethod(item.Key); ok {
 			names = append(names, name)
 		}
-		if mark, ok := values.GoFormMark(it.Key); ok {
+		if mark, ok := values.GoFormMark(item.Key); ok {
 			marks = append(marks, mark)
 		}
-		compiled = compiled || it.Key == namespace.EngineItem && strings.Contains(string(it.Value), namespace.EngineVM)
+		if item.Key == namespace.EngineItem && strings.Contains(string(item.Value), namespace.EngineVM) {
+			usesVM = true
+		}
 	})
-	if !compiled {
+	if !usesVM {
 		return marks
 	}
 	return append(names, marks...)
 }
 
 // sendJSON answers with the value as JSON.
-func (n *Service) sendJSON(c *route.Call, q *api.GetKey, list values.ItemList, version uint64) {
-	items, release, err := n.values.LoadItems(list)
+func (s *Service) sendJSON(call *route.Call, req *api.GetKey, stored values.ItemList, version uint64) {
+	items, release, err := s.values.LoadItems(stored)
 	if errors.Is(err, values.ErrChanged) { // the variable has changed while its chunks were read
-		items, release, err = n.values.FindAndLoad(func(s *scheduler.State) values.ItemList {
-			list, version = n.itemsToRead(s, shown(s, q.Namespace), q)
-			return list
+		items, release, err = s.values.FindAndLoad(func(state *scheduler.State) values.ItemList {
+			stored, version = s.itemsToRead(state, visibleContent(state, req.Namespace), req)
+			return stored
 		})
 	}
 	if headroom.IsRefusal(err) {
-		c.FailWith(values.NamespaceError(q.Namespace, q.Key, err))
+		call.FailWith(values.NamespaceError(req.Namespace, req.Key, err))
 		return
 	}
 	if transfer.IsLost(err) {
-		c.Fail(api.Code_DATA_LOST, "%s.%s: %v", q.Namespace, q.Key, err)
+		call.Fail(api.Code_DATA_LOST, "%s.%s: %v", req.Namespace, req.Key, err)
 		return
 	}
 	if err != nil {
-		c.Fail(api.Code_UNAVAILABLE, "%s.%s: %v", q.Namespace, q.Key, err)
+		call.Fail(api.Code_UNAVAILABLE, "%s.%s: %v", req.Namespace, req.Key, err)
 		return
 	}
 	defer release()
-	j, typ, err := namespace.GetJSONWithin(items, q.Key, maxAnswer)
+	text, typ, err := namespace.GetJSONWithin(items, req.Key, maxAnswerBytes)
 	if err != nil {
-		c.FailWith(values.NamespaceError(q.Namespace, q.Key, err))
+		call.FailWith(values.NamespaceError(req.Namespace, req.Key, err))
 		return
 	}
-	n.answer(c, &api.Reply{Seq: c.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: j, Type: typ, Version: version}}})
+	s.answer(call, &api.Reply{Seq: call.Seq, Result: &api.Reply_Variable{Variable: &api.Variable{Json: text, Type: typ, Version: version}}})
 }
 
-// itemsToRead is like variableItems, but also knows the fields of deployed objects. s is the state
-// with the content that the reader sees; the argument now is the present state, which has the
-// deployments. An object gets the new fields of a version only with its next call. Until then, they
-// read as zero.
-func (n *Service) itemsToRead(now, s *scheduler.State, q *api.GetKey) (list values.ItemList, version uint64) {
-	list, version = variableItems(s, q.Namespace, q.Key)
-	object := s.Namespace(q.Namespace)
+// itemsToRead is like variableItems, but also knows the fields of deployed objects. An object gets
+// the new fields of a version only with its next call. Until then, they read as zero. The items
+// come from content, and the deployments come from the present state.
+func (s *Service) itemsToRead(present, content *scheduler.State, req *api.GetKey) (list values.ItemList, version uint64) {
+	list, version = variableItems(content, req.Namespace, req.Key)
+	object := content.Namespace(req.Namespace)
 	if list != nil || object == nil || !object.Exists() {
 		return list, version
 	}
-	zero, isField := n.receivers.Zero(now, q.Namespace, q.Key)
+	zero, isField := s.receivers.Zero(present, req.Namespace, req.Key)
 	if !isField {
 		return nil, 0
 	}
-	head := namespace.UnitHeads([]string{q.Key}, map[string]string{q.Key: zero.Type})[0]
+	head := namespace.UnitHeads([]string{req.Key}, map[string]string{req.Key: zero.Type})[0]
 	// Make up an item with the field's zero value.
-	return values.ItemList{{Key: "v/" + q.Key, Value: append(head, zero.Unit...)}}, object.Version
-}
-
-// variableItems returns the items that are needed to read a variable: its own item and, if it
-// shares memory, the item of the variable that holds the value.
-func variableItems(s *scheduler.State, ns, key string) (list values.ItemList, version uint64) {
-	it, version, there := s.Stored(ns, "v/"+key)
-	if !there {
-		return nil, 0
-	}
-	list = append(list, it)
-	if it.Manifest != nil {
-		return list, version // the item holds the value itself
-	}
-	if owner := namespace.Owner(it.Value); owner != "" {
-		if o, v, there := s.Stored(ns, "v/"+owner); there {
-			list, version = append(list, o), max(version, v)
-		}
-	}
-	return list, version
+	return values.ItemList{{Key: variableKey(req.Key), Value: append(head, zero.Unit...)}}, object.Version
 }

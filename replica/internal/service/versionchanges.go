@@ -15,9 +15,9 @@ const MaxListedChanges = 200
 
 // listChanges returns a view of the items that each kept version of a namespace changed.
 func listChanges(ns string) apiconv.View {
-	return func(s *scheduler.State) *api.Reply {
+	return func(state *scheduler.State) *api.Reply {
 		list := &api.ChangeList{}
-		for _, v := range s.ChangedItems(ns, MaxListedChanges) {
+		for _, v := range state.ChangedItems(ns, MaxListedChanges) {
 			list.Versions = append(list.Versions, &api.VersionChanges{Version: v.Number, Task: v.Task, Partial: v.Partial, Items: itemChanges(v.Items)})
 		}
 		if len(list.Versions) == 0 {

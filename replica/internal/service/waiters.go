@@ -11,22 +11,22 @@ import (
 	"farm/scheduler/record"
 )
 
-// waiters holds the callbacks that wait for the end of tasks and jobs. The apply path of this
-// node reports these ends, so waiters works on every node, not only on the leader.
+// waiters holds the callbacks that wait for the end of tasks and jobs. Service.Applied reports
+// these ends when the node applies the log, so waiters works on every node, not only on the leader.
 type waiters struct {
 	mu    sync.Mutex
 	byKey map[string][]*waiter
 }
 
 type waiter struct {
-	key    string
+	key    string // ID of a task, or the result of jobKey
 	stream *route.Stream
 	then   func(ending)
 	timer  *time.Timer // set by setTimeout; otherwise nil
 	gone   bool        // it was called or removed
 
-	held  bool         // the submission has no result yet, so the waiter must not be called
-	early *record.Task // newest task that has ended while the waiter was held
+	held           bool         // the submission has no result yet, so the waiter must not be called
+	endedWhileHeld *record.Task // newest task that has ended while the waiter was held
 }
 
 // ending holds the finished task or job.
@@ -36,23 +36,23 @@ type ending struct {
 }
 
 func (e ending) final() bool {
-	return e.task != nil && e.task.State.Final() || e.job != nil && e.job.Finished != 0
+	return (e.task != nil && e.task.State.Final()) || (e.job != nil && e.job.Finished != 0)
 }
 
 // jobKey returns the key of a job in waiters. The key of a task is its ID, which comes from a
 // client. Requests contain only valid UTF-8, so no ID looks like the key of a job.
 func jobKey(id string) string { return "\xff" + id }
 
-// add registers a callback for the end of the task or job with this key. The callback runs once, on
-// the apply path and while the state is locked, so it must neither block nor read the state.
-func (ws *waiters) add(key string, s *route.Stream, then func(ending)) *waiter {
-	return ws.insert(&waiter{key: key, stream: s, then: then})
+// add registers a callback for the end of the task or job with this key. It runs once, while the
+// node applies a log entry and has locked the state, so it must neither block nor read the state.
+func (ws *waiters) add(key string, stream *route.Stream, then func(ending)) *waiter {
+	return ws.insert(&waiter{key: key, stream: stream, then: then})
 }
 
 // hold is like add, for a task whose submission has no result yet. Until release, the waiter is not
 // called, because the ID can belong to a task with other work or of another token.
-func (ws *waiters) hold(id string, s *route.Stream, then func(ending)) *waiter {
-	return ws.insert(&waiter{key: id, stream: s, then: then, held: true})
+func (ws *waiters) hold(id string, stream *route.Stream, then func(ending)) *waiter {
+	return ws.insert(&waiter{key: id, stream: stream, then: then, held: true})
 }
 
 // release lets a held waiter be called. It returns the task that has ended meanwhile, or nil.
@@ -60,7 +60,7 @@ func (ws *waiters) release(w *waiter) *record.Task {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w.held = false
-	return w.early
+	return w.endedWhileHeld
 }
 
 func (ws *waiters) insert(w *waiter) *waiter {
@@ -73,15 +73,15 @@ func (ws *waiters) insert(w *waiter) *waiter {
 	return w
 }
 
-// setTimeout removes w after the time d and calls the function late, unless w was called or removed
-// before.
-func (ws *waiters) setTimeout(w *waiter, d time.Duration, late func()) {
+// setTimeout removes a waiter after the timeout and calls onTimeout, unless the waiter was called
+// or removed before.
+func (ws *waiters) setTimeout(w *waiter, timeout time.Duration, onTimeout func()) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if !w.gone {
-		w.timer = time.AfterFunc(d, func() {
+		w.timer = time.AfterFunc(timeout, func() {
 			if ws.remove(w) {
-				late()
+				onTimeout()
 			}
 		})
 	}
@@ -104,11 +104,8 @@ func (ws *waiters) remove(w *waiter) bool {
 	}
 	ws.markGone(w)
 	list := ws.byKey[w.key]
-	for i, x := range list {
-		if x == w {
-			list = append(list[:i], list[i+1:]...)
-			break
-		}
+	if i := slices.Index(list, w); i >= 0 {
+		list = append(list[:i], list[i+1:]...)
 	}
 	if len(list) == 0 {
 		delete(ws.byKey, w.key)
@@ -118,13 +115,14 @@ func (ws *waiters) remove(w *waiter) bool {
 	return true
 }
 
-// ended calls the waiters for key.
-func (ws *waiters) ended(key string, e ending) {
+// notify calls and removes the waiters for a task or job that has ended. A held waiter stays, and
+// only remembers the task.
+func (ws *waiters) notify(key string, e ending) {
 	ws.mu.Lock()
 	due := make([]*waiter, 0, 4) // small enough for the stack
 	held := slices.DeleteFunc(ws.byKey[key], func(w *waiter) bool {
 		if w.held {
-			w.early = e.task
+			w.endedWhileHeld = e.task
 			return false
 		}
 		ws.markGone(w)
@@ -142,13 +140,13 @@ func (ws *waiters) ended(key string, e ending) {
 }
 
 // removeStream removes the waiters of a client's stream that has ended.
-func (ws *waiters) removeStream(s *route.Stream) {
+func (ws *waiters) removeStream(stream *route.Stream) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for key, list := range ws.byKey {
 		kept := list[:0]
 		for _, w := range list {
-			if w.stream == s {
+			if w.stream == stream {
 				ws.markGone(w)
 				continue
 			}
@@ -177,18 +175,18 @@ func (ws *waiters) keys() []string {
 // receives a snapshot from another node, because it then skips log entries.
 func (ws *waiters) sweep(view func(func(*scheduler.State))) {
 	for _, key := range ws.keys() {
-		var e ending
-		final := false // only the lock of the state permits reading a task that has not ended
-		view(func(s *scheduler.State) {
+		var end ending
+		final := false // set inside the view, because an unfinished task may be read only under the lock
+		view(func(state *scheduler.State) {
 			if id, isJob := strings.CutPrefix(key, jobKey("")); isJob {
-				e.job = s.Job(id)
+				end.job = state.Job(id)
 			} else {
-				e.task = s.Task(key)
+				end.task = state.Task(key)
 			}
-			final = e.final()
+			final = end.final()
 		})
 		if final {
-			ws.ended(key, e)
+			ws.notify(key, end)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 		submit(i)
 	}
 	var kept int64
-	for _, c := range r.queues[place{queue: record.DefaultQueue}] {
+	for _, c := range r.lines[lineKey{queue: record.DefaultQueue}] {
 		kept += c.DataBytes()
 	}
 	if kept > route.MaxKeptRequestBytes {
@@ -33,7 +33,7 @@ func TestWaitingRoomRecallsLargeSubmissions(t *testing.T) {
 	}
 	var next uint64
 	take := func() (recalled []*route.Call) {
-		ready, recalled := r.takeFinished(func(*record.Submit) int { return 7 }, time.Now())
+		ready, recalled := r.takeDue(func(*record.Submit) int { return 7 }, time.Now())
 		for _, c := range ready {
 			if source := c.GetSubmit().GetWork().GetSource(); c.Seq != next || source != sources[next%2] {
 				t.Fatalf("submission %d with %d bytes has the turn of %d", c.Seq, len(source), next)

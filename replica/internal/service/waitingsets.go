@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// waitingSetParts limits the values that wait in busy namespaces to a part of the node's
-	// memory. The call and the task each have a copy, and the end of a cell applies all changes
-	// behind it at once.
-	waitingSetParts = 24
+	// waitingSetMemoryDivisor limits the values that wait in busy namespaces to a fraction of the
+	// node's memory. The fraction is small, because the call and the task each have a copy, and the
+	// end of a cell applies all changes behind it at once.
+	waitingSetMemoryDivisor = 24
 	// abandonedSetsEvery is the least time between two searches for the sets of clients that have
 	// left.
 	abandonedSetsEvery = time.Second
@@ -32,7 +32,7 @@ type waitingSets struct {
 	mu       sync.Mutex
 	byID     map[string]waitingSet
 	bytes    int64
-	searched time.Time
+	searched time.Time // when bytesWithout last looked for abandoned sets
 }
 
 type waitingSet struct {
@@ -40,39 +40,40 @@ type waitingSet struct {
 	stream *route.Stream
 }
 
-// waitingSetLimit returns the bytes that can wait. It ignores soft limits such as GOMEMLIMIT,
-// because further sets fail.
+// waitingSetLimit returns the bytes that can wait. Sets beyond it fail, so it follows only from the
+// enforced limit of memory, and not from soft limits such as GOMEMLIMIT.
 func waitingSetLimit() int64 {
 	if memory := offer.Enforced().Memory; memory > 0 {
-		return memory / waitingSetParts
+		return memory / waitingSetMemoryDivisor
 	}
 	return math.MaxInt64
 }
 
-// admitSets counts a call that sets variables until its answer. If the call would wait and too many
-// values wait already, admitSets refuses the call and returns false.
-func (n *Service) admitSets(c *route.Call, id string, sets ...*api.SetKey) bool {
-	size := c.DataBytes()
+// admitSets reports whether a call that sets variables may proceed, and counts its bytes until its
+// answer. It refuses a call that would have to wait while too many values wait already.
+func (s *Service) admitSets(call *route.Call, id string, sets ...*api.SetKey) bool {
+	size := call.DataBytes()
 	if size == 0 {
 		return true
 	}
-	limit := n.waitingSets.limit
+	limit := s.waitingSets.limit
 	admitted := true
-	n.store.FSM.View(func(s *scheduler.State) {
-		mustWait := func(q *api.SetKey) bool { return isBusy(s, q.GetNamespace()) }
-		if n.waitingSets.bytesWithout(s, id)+size > limit {
-			admitted = s.Task(id) != nil || !slices.ContainsFunc(sets, mustWait)
+	s.store.FSM.View(func(state *scheduler.State) {
+		mustWait := func(req *api.SetKey) bool { return isBusy(state, req.GetNamespace()) }
+		if s.waitingSets.bytesWithout(state, id)+size > limit {
+			isRepeated := state.Task(id) != nil
+			admitted = isRepeated || !slices.ContainsFunc(sets, mustWait)
 		}
 	})
 	if !admitted {
-		c.FailWith(errs.NoRoom("the node has no memory for more than %d MiB of values that wait behind the tasks of their namespaces; "+
+		call.FailWith(errs.NoRoom("the node has no memory for more than %d MiB of values that wait behind the tasks of their namespaces; "+
 			"try again when these tasks have ended, or give the nodes more memory", limit>>20))
 		return false
 	}
-	n.waitingSets.put(id, waitingSet{size, c.Stream})
-	reply := c.Reply
-	c.Reply = func(r *api.Reply) {
-		n.waitingSets.put(id, waitingSet{})
+	s.waitingSets.put(id, waitingSet{bytes: size, stream: call.Stream})
+	reply := call.Reply
+	call.Reply = func(r *api.Reply) {
+		s.waitingSets.put(id, waitingSet{})
 		reply(r)
 	}
 	return true
@@ -93,9 +94,9 @@ func (ws *waitingSets) put(id string, w waitingSet) {
 	ws.byID[id] = w
 }
 
-// bytesWithout returns the size of the other waiting values. A call whose client has left gets no
-// answer, and counts until its task has ended.
-func (ws *waitingSets) bytesWithout(s *scheduler.State, request string) int64 {
+// bytesWithout returns the size of the waiting values of all other requests. It also drops
+// abandoned sets: a call whose client has left gets no answer, and counts until its task ends.
+func (ws *waitingSets) bytesWithout(state *scheduler.State, request string) int64 {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if time.Since(ws.searched) >= abandonedSetsEvery {
@@ -104,7 +105,7 @@ func (ws *waitingSets) bytesWithout(s *scheduler.State, request string) int64 {
 			if !w.stream.IsClosed() {
 				return false
 			}
-			if t := s.Task(id); t != nil && !t.State.Final() {
+			if task := state.Task(id); task != nil && !task.State.Final() {
 				return false
 			}
 			ws.bytes -= w.bytes

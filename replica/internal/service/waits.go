@@ -8,21 +8,21 @@ import (
 	"farm/scheduler/record"
 )
 
-// addWaits adds a text to the task or the loops of a reply that names the other work for which they
-// wait. Only a long wait gets such a text, so addWaits needs the present log time. The state alone
-// does not have that time, because its clock stands still while no entry is written. limited is the
-// caller's token, or nil if it has no patterns.
-func addWaits(r *api.Reply, s *scheduler.State, limited *record.Token, now int64) {
-	v, loops := r.GetTask(), r.GetLoops().GetLoops()
-	if v != nil && s.IsLive(v.Id) {
-		v.Waiting = cmp.Or(s.WaitReasons().OfTask(s.Task(v.Id), limited, now), v.Waiting)
+// addWaits explains in a reply for which other work its task or its loops wait. Only a long wait
+// gets such a text, so addWaits needs the present log time. The state alone does not have that
+// time, because its clock stands still while no entry is written. limited is the caller's token, or
+// nil if it has no patterns.
+func addWaits(reply *api.Reply, state *scheduler.State, limited *record.Token, now int64) {
+	if task := reply.GetTask(); task != nil && state.IsLive(task.Id) {
+		task.Waiting = cmp.Or(state.WaitReasons().OfTask(state.Task(task.Id), limited, now), task.Waiting)
 	}
-	if loop := r.GetStep(); loop != nil {
+	loops := reply.GetLoops().GetLoops()
+	if loop := reply.GetStep(); loop != nil {
 		loops = []*api.Step{loop}
 	}
 	for _, loop := range loops {
 		if loop.Problem == "" {
-			loop.Problem = s.WaitReasons().OfRound(loop.Id, limited, now)
+			loop.Problem = state.WaitReasons().OfRound(loop.Id, limited, now)
 		}
 	}
 }

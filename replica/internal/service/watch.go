@@ -15,60 +15,65 @@ import (
 
 // Watch sends the events of a task until it has finished, or until this node no longer leads:
 // workers send their output and progress only to the leader.
-func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
-	deposed := n.store.Deposed()
-	var w *watch.Watcher
+func (s *Service) Watch(req *api.WatchRequest, server api.Farm_WatchServer) error {
+	deposed := s.store.Deposed()
+	var watcher *watch.Watcher
 	var err error
-	n.store.FSM.View(func(s *scheduler.State) {
-		if err = security.CheckWatch(s, q.By, q.Id); err != nil {
+	s.store.FSM.View(func(state *scheduler.State) {
+		if err = security.CheckWatch(state, req.By, req.Id); err != nil {
 			return
 		}
-		var state record.TaskState
-		if t := s.Task(q.Id); t != nil {
-			state = t.State
+		var taskState record.TaskState
+		if task := state.Task(req.Id); task != nil {
+			taskState = task.State
 		}
-		w, err = n.hub.Watch(q.Id, state)
+		watcher, err = s.hub.Watch(req.Id, taskState)
 	})
 	if err != nil {
 		return err
 	}
-	defer n.hub.Unwatch(q.Id, w)
-	final := make(chan *api.Task, 1)
-	s := route.NewStream()
-	defer n.waiters.removeStream(s)
-	wait := &route.Call{Call: &api.Call{By: q.By, LargeResults: q.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: q.Id}}}, Stream: s}
+	defer s.hub.Unwatch(req.Id, watcher)
+
+	// The watcher gets no result, so a call of Wait, like that of a client, fetches it.
+	finished := make(chan *api.Task, 1)
 	failed := make(chan *api.Error, 1)
-	wait.Reply = func(r *api.Reply) {
-		if r.Error != nil {
-			failed <- r.Error
-			return
-		}
-		final <- r.GetTask()
+	waitStream := route.NewStream()
+	defer s.waiters.removeStream(waitStream)
+	wait := &route.Call{
+		Call:   &api.Call{By: req.By, LargeResults: req.LargeResults, Op: &api.Call_Wait{Wait: &api.Wait{Id: req.Id}}},
+		Stream: waitStream,
+		Reply: func(reply *api.Reply) {
+			if reply.Error != nil {
+				failed <- reply.Error
+				return
+			}
+			finished <- reply.GetTask()
+		},
 	}
-	// A wait for the task, as a client would send it, delivers the finished task.
-	n.router.Handle([]*route.Call{wait})
-	var state *api.Event // the last state that was sent
+	s.router.Handle([]*route.Call{wait})
+
+	var lastState *api.Event // the last event with a state that was sent
 	for {
 		select {
-		case e := <-w.Events:
-			if e.GetState() != "" {
-				state = e
+		case event := <-watcher.Events:
+			if event.GetState() != "" {
+				lastState = event
 			}
-			if err := g.Send(e); err != nil {
+			if err := server.Send(event); err != nil {
 				return err
 			}
 		case <-deposed:
-			return endWatchOfOldLeader(state, g)
-		case t := <-final:
-			return n.lastEvents(w, t, g)
-		case e := <-failed:
-			if e.Code == api.Code_NOT_FOUND {
-				return status.Error(codes.NotFound, e.Message)
+			return endWatchOfOldLeader(lastState, server)
+		case task := <-finished:
+			return s.sendLastEvents(watcher, task, server)
+		case refusal := <-failed:
+			if refusal.Code == api.Code_NOT_FOUND {
+				return status.Error(codes.NotFound, refusal.Message)
 			}
-			return status.Error(codes.Unavailable, e.Message)
-		case <-g.Context().Done():
-			return g.Context().Err()
-		case <-n.life.Ctx.Done():
+			return status.Error(codes.Unavailable, refusal.Message)
+		case <-server.Context().Done():
+			return server.Context().Err()
+		case <-s.life.Ctx.Done():
 			return errs.ErrStopping
 		}
 	}
@@ -77,26 +82,25 @@ func (n *Service) Watch(q *api.WatchRequest, g api.Farm_WatchServer) error {
 // endWatchOfOldLeader returns the error that makes a client watch again. It first repeats the
 // state, which clients ignore, because clients of earlier releases give up if a stream breaks long
 // after its last event.
-func endWatchOfOldLeader(state *api.Event, g api.Farm_WatchServer) error {
+func endWatchOfOldLeader(state *api.Event, server api.Farm_WatchServer) error {
 	if state != nil {
-		if err := g.Send(state); err != nil {
+		if err := server.Send(state); err != nil {
 			return err
 		}
 	}
 	return status.Error(codes.Unavailable, "the leader has changed")
 }
 
-// lastEvents sends the remaining events and then the finished task.
-func (n *Service) lastEvents(w *watch.Watcher, t *api.Task, g api.Farm_WatchServer) error {
+// sendLastEvents sends the remaining events and then the finished task.
+func (s *Service) sendLastEvents(watcher *watch.Watcher, task *api.Task, server api.Farm_WatchServer) error {
 	for {
 		select {
-		case e := <-w.Events:
-			if err := g.Send(e); err != nil {
+		case event := <-watcher.Events:
+			if err := server.Send(event); err != nil {
 				return err
 			}
-			continue
 		default:
+			return server.Send(&api.Event{Event: &api.Event_Task{Task: task}})
 		}
-		return g.Send(&api.Event{Event: &api.Event_Task{Task: t}})
 	}
 }

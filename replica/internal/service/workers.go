@@ -7,13 +7,13 @@ import (
 	"farm/scheduler"
 )
 
-// showWorker returns a view of a worker.
-func (n *Service) showWorker(id string) apiconv.View {
-	return func(s *scheduler.State) *api.Reply {
-		w := s.Worker(id)
+// workerView returns the view that describes a worker, with its connection to this node.
+func (s *Service) workerView(id string) apiconv.View {
+	return func(state *scheduler.State) *api.Reply {
+		w := state.Worker(id)
 		if w == nil {
 			return apiconv.Failure(api.Code_NOT_FOUND, "there is no worker %s", id)
 		}
-		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(s, w, n.dispatch.Attached()[id])}}
+		return &api.Reply{Result: &api.Reply_Worker{Worker: dispatch.WorkerView(state, w, s.dispatch.Attached()[id])}}
 	}
 }

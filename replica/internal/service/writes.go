@@ -15,172 +15,190 @@ import (
 )
 
 // Write carries out a call that changes the state. This node leads, or led a moment ago.
-func (n *Service) Write(c *route.Call) {
-	if n.values.NeedsAgain(attachedTo(c.Call)) { // the client must upload a chunk of its attachments again
-		c.FailWith(warning.MissingChunks("the leader has no intact file for a chunk"))
+func (s *Service) Write(call *route.Call) {
+	if s.values.NeedsAgain(attachedTo(call.Call)) { // the client must upload a chunk of its attachments again
+		call.FailWith(warning.MissingChunks("the leader has no intact file for a chunk"))
 		return
 	}
-	switch op := c.Op.(type) {
+	switch op := call.Op.(type) {
 	case *api.Call_Submit:
-		n.submit(c, op.Submit)
+		s.submit(call, op.Submit)
 	case *api.Call_Cancel:
-		n.cancelTask(c, op.Cancel.GetId())
+		s.cancelTask(call, op.Cancel.GetId())
 	case *api.Call_Set:
-		if n.admitSets(c, op.Set.GetId(), op.Set) {
-			n.changeItem(c, op.Set, false)
+		if s.admitSets(call, op.Set.GetId(), op.Set) {
+			s.setVariable(call, op.Set)
 		}
 	case *api.Call_Delete:
-		n.changeItem(c, &api.SetKey{Id: op.Delete.GetId(), Namespace: op.Delete.GetNamespace(), Key: op.Delete.GetKey(),
-			Rendezvous: op.Delete.GetRendezvous()}, true)
+		s.removeItem(call, op.Delete)
 	case *api.Call_Commit:
-		if n.admitSets(c, op.Commit.GetId(), op.Commit.GetAccess().GetSets()...) {
-			n.life.Go(func() { n.commitSets(c, op.Commit) })
+		if s.admitSets(call, op.Commit.GetId(), op.Commit.GetAccess().GetSets()...) {
+			s.life.Go(func() { s.commitSets(call, op.Commit) })
 		}
 	case *api.Call_Drop:
-		n.submitNamespaceTask(c, op.Drop, record.Drop, dropBody(op.Drop))
+		s.submitNamespaceTask(call, op.Drop, record.Drop, dropBody(op.Drop))
 	case *api.Call_Restore:
-		n.submitNamespaceTask(c, op.Restore, record.Restore, restoreBody(op.Restore))
+		s.submitNamespaceTask(call, op.Restore, record.Restore, restoreBody(op.Restore))
 	case *api.Call_Fork:
-		n.submitNamespaceTask(c, op.Fork, record.Fork, record.ForkBody(op.Fork.GetFrom()))
+		s.submitNamespaceTask(call, op.Fork, record.Fork, record.ForkBody(op.Fork.GetFrom()))
 	case *api.Call_Import:
-		n.importItems(c, op.Import)
+		s.importItems(call, op.Import)
 	case *api.Call_DrainWorker:
-		n.operate(c, apiconv.DrainWorker(op.DrainWorker, n.showWorker(op.DrainWorker.GetWorker())))
+		s.runOperation(call, apiconv.DrainWorker(op.DrainWorker, s.workerView(op.DrainWorker.GetWorker())))
 	case *api.Call_OpenJob:
-		n.openJob(c, op.OpenJob)
+		s.openJob(call, op.OpenJob)
 	case *api.Call_CancelJob:
-		n.life.Go(func() { n.cancelUnlessContinued(c, op.CancelJob) })
+		s.life.Go(func() { s.cancelUnlessContinued(call, op.CancelJob) })
 	case *api.Call_RemoveJob:
-		n.life.Go(func() { n.removeJob(c, op.RemoveJob.GetId()) })
+		s.life.Go(func() { s.removeJob(call, op.RemoveJob.GetId()) })
 	case *api.Call_ChangeTasks:
-		n.life.Go(func() { n.changeTasks(c, op.ChangeTasks) })
+		s.life.Go(func() { s.changeTasks(call, op.ChangeTasks) })
 	case *api.Call_RetryJob:
-		n.life.Go(func() { n.retryJob(c, op.RetryJob) })
+		s.life.Go(func() { s.retryJob(call, op.RetryJob) })
 	case *api.Call_Secure:
-		n.life.Go(func() { n.changeTrust(c, n.offerTokens) })
+		s.life.Go(func() { s.changeTrust(call, s.enableTokens) })
 	case *api.Call_RequireTokens:
-		n.life.Go(func() { n.changeTrust(c, n.requireTokens) })
+		s.life.Go(func() { s.changeTrust(call, s.requireTokens) })
 	case *api.Call_RotateAuthority:
-		n.life.Go(func() { n.changeTrust(c, n.rotateAuthority) })
-	default: // the router has refused unknown calls
-		n.operate(c, apiconv.OperationOf(c.Call))
+		s.life.Go(func() { s.changeTrust(call, s.rotateAuthority) })
+	default: // package apiconv has an operation for each other call; the router has refused unknown ones
+		s.runOperation(call, apiconv.OperationOf(call.Call))
 	}
 }
 
 // dropBody returns the body of the task that removes a namespace. The byte 1 also cancels the
 // timers that others have set for the namespace.
-func dropBody(q *api.DropNamespace) []byte {
-	if q.GetCancel() {
+func dropBody(req *api.DropNamespace) []byte {
+	if req.GetCancel() {
 		return []byte{1}
 	}
 	return nil
 }
 
-// attachedTo returns the attachments of a call, or nil.
-func attachedTo(c *api.Call) *api.Attachments {
-	return cmp.Or(c.GetSubmit().GetAttached(), c.GetOpenJob().GetSpec().GetAttached(), c.GetPutSchedule().GetSchedule().GetTask().GetAttached(),
-		c.GetDeploy().GetDeployment().GetProgram().GetAttached(), c.GetOpenStep().GetTask().GetAttached())
+// restoreBody returns the body of the task that undoes a step or restores a version.
+func restoreBody(req *api.RestoreNamespace) []byte {
+	if req.GetStep() != "" {
+		return record.UndoBody(req.Step)
+	}
+	body := record.RestoreBody(req.GetVersion())
+	if req.GetExpected() != 0 {
+		// The expected version follows in the same encoding.
+		body = append(body, record.RestoreBody(req.Expected)...)
+	}
+	return body
 }
 
-// operate applies the command of an operation, and answers the call with the result.
-func (n *Service) operate(c *route.Call, o *apiconv.Operation) {
+// attachedTo returns the attachments of a call, such as its program and files, or nil.
+func attachedTo(call *api.Call) *api.Attachments {
+	return cmp.Or(call.GetSubmit().GetAttached(), call.GetOpenJob().GetSpec().GetAttached(), call.GetPutSchedule().GetSchedule().GetTask().GetAttached(),
+		call.GetDeploy().GetDeployment().GetProgram().GetAttached(), call.GetOpenStep().GetTask().GetAttached())
+}
+
+// runOperation carries out a call that needs only one command. The operation builds that command
+// from the state, and the reply after the command has been applied.
+func (s *Service) runOperation(call *route.Call, op *apiconv.Operation) {
 	var cmd record.Command
 	var err error
-	now := n.store.Clock.CalendarTime()
-	var concernsLoops bool
-	n.store.FSM.View(func(s *scheduler.State) {
-		cmd, err = o.Command(s, now)
-		isPossible := err == nil && cmd != nil
+	now := s.store.Clock.CalendarTime()
+	var needsStores bool
+	s.store.FSM.View(func(state *scheduler.State) {
+		cmd, err = op.Command(state, now)
+		hasCommand := err == nil && cmd != nil
 		// Loops that the command affects must first commit their rounds.
-		concernsLoops = isPossible && len(s.StoresBefore(cmd).Loops) > 0 && s.Permits(c.By, cmd).Code == record.OK
+		needsStores = hasCommand && len(state.StoresBefore(cmd).Loops) > 0 && state.Permits(call.By, cmd).Code == record.OK
 	})
-	switch refused, hasCode := errors.AsType[*transfer.RefusedError](err); {
-	case hasCode:
-		c.FailWith(refused.Err)
+	switch refused, isRefusal := errors.AsType[*transfer.RefusedError](err); {
+	case isRefusal:
+		call.FailWith(refused.Err)
 	case err != nil:
-		c.Fail(api.Code_INVALID, "%v", err)
+		call.Fail(api.Code_INVALID, "%v", err)
 	case cmd == nil: // the node is stopping
-		n.router.Forward(c)
-	case concernsLoops:
-		n.life.Go(func() {
-			if n.awaitStores(c, cmd) {
-				n.proposeOperation(c, o, cmd)
+		s.router.Forward(call)
+	case needsStores:
+		s.life.Go(func() {
+			if s.awaitStores(call, cmd) {
+				s.proposeOperation(call, op, cmd)
 			}
 		})
 	default:
-		n.proposeOperation(c, o, cmd)
+		s.proposeOperation(call, op, cmd)
 	}
 }
 
-func (n *Service) proposeOperation(c *route.Call, o *apiconv.Operation, cmd record.Command) {
-	n.store.Propose(c.Request(cmd), func(r record.Result, err error) {
-		if err == nil && o.Accepted(r) && n.stillCancels(cmd) {
-			n.life.Go(func() { n.answerOperation(c, o, r, n.finishCancelling(cmd)) })
+// proposeOperation proposes an operation's command, and answers when that has had its whole effect.
+func (s *Service) proposeOperation(call *route.Call, op *apiconv.Operation, cmd record.Command) {
+	s.store.Propose(call.Request(cmd), func(result record.Result, err error) {
+		if err == nil && op.Accepted(result) && s.stillCancels(cmd) {
+			s.life.Go(func() {
+				err := s.finishCancelling(cmd)
+				s.answerOperation(call, op, result, err)
+			})
 			return
 		}
-		if err == nil && r.Leftover { // only a failed loop whose namespaces were removed is in the way
-			n.life.Go(func() { n.replaceLoop(c, r) })
+		// Leftover means that only a failed loop, whose namespaces are gone, has a new loop's ID.
+		if err == nil && result.Leftover {
+			s.life.Go(func() { s.replaceLoop(call, result) })
 			return
 		}
-		n.answerOperation(c, o, r, err)
+		s.answerOperation(call, op, result, err)
 	})
 }
 
 // replaceLoop removes the failed loop that has the ID of a call, and then starts the call again.
 // The removal of its tasks can take many log entries, which the command of the new loop cannot wait
 // for.
-func (n *Service) replaceLoop(c *route.Call, refusal record.Result) {
-	removal := &record.ChangeStep{ID: c.GetOpenStep().GetId(), Change: record.RemoveStep}
-	if n.store.Commit(n.life.Ctx, record.WithToken(c.By, removal)) != nil || n.finishCancelling(removal) != nil {
-		n.refuse(c, refusal)
+func (s *Service) replaceLoop(call *route.Call, refusal record.Result) {
+	removal := &record.ChangeStep{ID: call.GetOpenStep().GetId(), Change: record.RemoveStep}
+	if s.store.Commit(s.life.Ctx, record.WithToken(call.By, removal)) != nil || s.finishCancelling(removal) != nil {
+		s.refuse(call, refusal)
 		return
 	}
-	n.router.Forward(c)
+	s.router.Forward(call)
 }
 
 // stillCancels reports whether a command has tasks left to cancel, which later log entries do.
-func (n *Service) stillCancels(cmd record.Command) (more bool) {
-	n.store.FSM.View(func(s *scheduler.State) { more = s.StillCancels(cmd) })
+func (s *Service) stillCancels(cmd record.Command) (more bool) {
+	s.store.FSM.View(func(state *scheduler.State) { more = state.StillCancels(cmd) })
 	return more
 }
 
-// finishCancelling returns when a command has reached all its tasks, on which the next call of its
-// client may rely.
-func (n *Service) finishCancelling(cmd record.Command) (err error) {
-	for err == nil && n.stillCancels(cmd) {
-		err = n.store.Commit(n.life.Ctx, &record.Tick{}) // each further log entry continues the work
+// finishCancelling returns when a command has cancelled all its tasks. The next call of the client
+// may rely on that.
+func (s *Service) finishCancelling(cmd record.Command) (err error) {
+	for err == nil && s.stillCancels(cmd) {
+		err = s.store.Commit(s.life.Ctx, &record.Tick{}) // each further log entry continues the work
 	}
 	return err
 }
 
 // answerOperation answers a call with the result of its operation's command.
-func (n *Service) answerOperation(c *route.Call, o *apiconv.Operation, r record.Result, err error) {
+func (s *Service) answerOperation(call *route.Call, op *apiconv.Operation, result record.Result, err error) {
 	switch {
 	case err != nil:
-		n.router.Retry(c, err)
-	case o.Accepted(r):
-		n.show(c, o.Reply)
+		s.router.Retry(call, err)
+	case op.Accepted(result):
+		s.answerView(call, op.Reply)
 	default:
-		n.refuse(c, o.Explain(r))
+		s.refuse(call, op.Explain(result))
 	}
 }
 
-// refuse answers a call that can have attachments with the refusal of its command.
-func (n *Service) refuse(c *route.Call, r record.Result) {
-	if r.Code == record.Missing {
-		c.FailWith(warning.MissingChunks(r.Detail))
+// refuse answers a call with the refusal of its command, and adds what the client needs to react.
+func (s *Service) refuse(call *route.Call, result record.Result) {
+	if result.Code == record.Missing { // the client must upload chunks again
+		call.FailWith(warning.MissingChunks(result.Detail))
 		return
 	}
-	if r.JobStopped {
-		c.FailWith(apiconv.JobStopped(r))
+	if result.JobStopped {
+		call.FailWith(apiconv.JobStopped(result))
 		return
 	}
-	if r.Code == record.Conflict {
-		n.refuseConflict(c, r)
+	if result.Code == record.Conflict {
+		s.refuseConflict(call, result)
 		return
 	}
-	if r.Code == record.Denied {
-		n.store.FSM.View(func(s *scheduler.State) { r = security.ExplainTakenID(s, c.Limited, c.Call, r) })
+	if result.Code == record.Denied {
+		s.store.FSM.View(func(state *scheduler.State) { result = security.ExplainTakenID(state, call.Limited, call.Call, result) })
 	}
-	c.Refuse(r)
+	call.Refuse(result)
 }
