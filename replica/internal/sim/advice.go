@@ -16,39 +16,38 @@ import (
 // because its client may have repeated the work already. Each unheard failure, in contrast, must
 // show in the status. Besides, a retry must not let a timer fire early.
 
-// likeScheduled is a part of the IDs that schedules give to their tasks. Clients use it too.
-const likeScheduled = ".run-"
+// scheduledIDInfix is a part of the IDs that schedules give to their tasks. Some simulated clients
+// put it into their IDs too, which must not confuse farm.
+const scheduledIDInfix = ".run-"
 
 // expectedHearing records whether a client has waited for a task.
 type expectedHearing struct {
-	isRelied bool // another task has sent it and relies on it, so a client's wait leaves it unheard
-	awaited  bool // farm knows that a client has waited
-	replaced bool // a retry of its job has replaced the task
+	senderRelies bool // another task has sent it and relies on it, so a client's wait leaves it unheard
+	awaited      bool // farm knows that a client has waited
+	replaced     bool // a retry of its job has replaced the task
 }
 
 // hasCaller reports whether a client, and not an object, has made the call, and without a delay.
-func (k *expectedTask) hasCaller() bool {
-	return k.call.sender == "" && !k.call.isTimer
+func (t *expectedTask) hasCaller() bool {
+	return t.call.sender == "" && !t.call.isTimer
 }
 
 // isHeard reports whether a client or a sender may know that a task has failed or is cancelled.
-func (k *expectedTask) isHeard() bool {
-	if k.call == nil {
-		return k.awaited
+func (t *expectedTask) isHeard() bool {
+	if t.call == nil {
+		return t.awaited
 	}
-	// A request is a call whose sender gets a reply. It is declined if its method has returned an
-	// error. isFront marks the call of a web front, and replied a request whose reply gets its
-	// outcome.
-	isDeclinedRequest := k.call.reply != nil && k.call.declined && k.final == record.Failed
-	return k.call.isFront || k.call.replied || k.awaited || k.hasCaller() || isDeclinedRequest
+	// The sender of a request gets a reply, and so hears an error that the method has returned.
+	isDeclinedRequest := t.call.reply != nil && t.call.declined && t.finalState == record.Failed
+	return t.call.isFront || t.call.replied || t.awaited || t.hasCaller() || isDeclinedRequest
 }
 
 // hearCommands picks one of the unheard failed tasks, and returns the command that a client sends
 // after it has waited for that task.
 func (c *checker) hearCommands(e *Event) []record.Command {
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(c.tasks)), func(id string) bool {
-		k := c.tasks[id]
-		return k.final != record.Failed || k.job != "" || k.isHeard()
+		task := c.tasks[id]
+		return task.finalState != record.Failed || task.job != "" || task.isHeard()
 	})
 	if len(ids) == 0 {
 		return nil
@@ -59,31 +58,32 @@ func (c *checker) hearCommands(e *Event) []record.Command {
 }
 
 // followHearing follows a client that has waited for a task after its submission.
-func (c *checker) followHearing(x *record.Hear) {
-	k := c.tasks[x.ID]
-	if k == nil || k.isRelied {
+func (c *checker) followHearing(cmd *record.Hear) {
+	task := c.tasks[cmd.ID]
+	if task == nil || task.senderRelies {
 		return
 	}
-	if k.final == record.Failed && c.state.Task(k.id).Order == x.Order {
-		k.awaited = true
+	if task.finalState == record.Failed && c.state.Task(task.id).Order == cmd.Order {
+		task.awaited = true
 	}
 }
 
 // isObjectsTimer reports whether a task is a delayed call that a method has sent.
-func (k *expectedTask) isObjectsTimer() bool {
-	return k.call != nil && k.call.sender != "" && k.call.isTimer
+func (t *expectedTask) isObjectsTimer() bool {
+	return t.call != nil && t.call.sender != "" && t.call.isTimer
 }
 
-// isOwed reports whether a task is a cancelled reply for which its object waits.
-func (k *expectedTask) isOwed() bool {
-	return k.final == record.Cancelled && k.call.request != nil && k.canStillRun()
+// isAwaitedCancelledReply reports whether a task is a cancelled reply for which its object waits.
+func (t *expectedTask) isAwaitedCancelledReply() bool {
+	return t.finalState == record.Cancelled && t.call.request != nil && t.canStillRun()
 }
 
-// checkOwed checks that the status counts the cancelled replies for which objects wait.
-func (o *operator) checkOwed(problems []*api.Problem) {
+// checkCancelledRepliesSeen checks that the status counts the cancelled replies for which objects
+// wait.
+func (o *operator) checkCancelledRepliesSeen(problems []*api.Problem) {
 	owed := 0
-	for _, k := range o.calls {
-		if k.isOwed() {
+	for _, task := range o.calls {
+		if task.isAwaitedCancelledReply() {
 			owed++
 		}
 	}
@@ -91,68 +91,70 @@ func (o *operator) checkOwed(problems []*api.Problem) {
 		return strings.Contains(p.Message, fmt.Sprintf("were cancelled (%d)", owed))
 	}
 	if owed > 0 && !slices.ContainsFunc(problems, countsThem) {
-		o.w.fail("unseen", "objects wait for %d cancelled replies, but the status has %v", owed, problems)
+		o.world.fail("unseen", "objects wait for %d cancelled replies, but the status has %v", owed, problems)
 	}
 }
 
-// checkSeen checks that the status shows each failure that nobody has heard. Two kinds of failed
+// checkStatus checks that the status shows each failure that nobody has heard. Two kinds of failed
 // tasks do not count: an outdated change, which its client computes again, and a task that a retry
 // of its job has replaced.
-func (o *operator) checkSeen(problems []*api.Problem) {
-	o.checkOwed(problems)
+func (o *operator) checkStatus(problems []*api.Problem) {
+	o.checkCancelledRepliesSeen(problems)
 	o.checkWaitsSeen(problems)
 	o.checkLoopsSeen(problems)
 	o.checkCautions()
 	var shown []*expectedTask
-	if slices.ContainsFunc(problems, func(p *api.Problem) bool { return p.Kind == string(problem.Failed) && p.Subject == "tasks" }) {
-		shown = slices.DeleteFunc(o.inState("unheard"), func(k *expectedTask) bool { return k.replaced })
+	showsFailures := func(p *api.Problem) bool { return p.Kind == string(problem.Failed) && p.Subject == "tasks" }
+	if slices.ContainsFunc(problems, showsFailures) {
+		shown = slices.DeleteFunc(o.inState("unheard"), func(task *expectedTask) bool { return task.replaced })
 	}
 	for _, id := range slices.Sorted(maps.Keys(o.tasks)) {
-		k := o.tasks[id]
-		isFailure := k.final == record.Failed && !k.replaced
-		isUnheard := isFailure && !k.isHeard() && !o.state.Task(id).Outdated()
-		switch isShown := slices.Contains(shown, k); {
+		task := o.tasks[id]
+		isFailure := task.finalState == record.Failed && !task.replaced
+		isUnheard := isFailure && !task.isHeard() && !o.state.Task(id).Outdated()
+		switch isShown := slices.Contains(shown, task); {
 		case isShown && !isUnheard:
-			o.w.fail("advice", "farm calls task %s unheard, whose failure somebody has heard", id)
+			o.world.fail("advice", "farm calls task %s unheard, whose failure somebody has heard", id)
 		case isUnheard && !isShown:
-			o.w.fail("unseen", "nobody has heard the failure of task %s, and the status does not show it", id)
+			o.world.fail("unseen", "nobody has heard the failure of task %s, and the status does not show it", id)
 		}
 	}
 }
 
 // dueAfterRetry returns the time before which a retried task must not start.
-func (k *expectedTask) dueAfterRetry() int64 {
-	if k.isObjectsTimer() && k.highest == 0 { // a timer that has never had an attempt
-		return k.due
+func (t *expectedTask) dueAfterRetry() int64 {
+	if t.isObjectsTimer() && !t.hasHadAttempt() {
+		return t.notBefore
 	}
 	return 0
 }
 
 // checkRequestsNamed checks a task that removes or restores an object. If the object still waits
 // for a reply, the remark in the task's result must mention the open request.
-func (c *checker) checkRequestsNamed(by *expectedTask, remark string) {
+func (c *checker) checkRequestsNamed(changer *expectedTask, remark string) {
 	if strings.Contains(remark, "open request") {
 		return
 	}
-	for _, k := range c.calls {
-		if k.namespace == by.namespace && k.call.request != nil && k.canStillRun() {
-			c.w.fail("unseen", "task %s does not name the open request %s, but says %q", by.id, k.call.request.id, remark)
+	for _, task := range c.calls {
+		if task.namespace == changer.namespace && task.call.request != nil && task.canStillRun() {
+			c.world.fail("unseen", "task %s does not name the open request %s, but says %q", changer.id, task.call.request.id, remark)
 		}
 	}
 }
 
-// checkAftermath removes all failed tasks, and checks that the status then reports no failure. It
+// checkFinalStatus removes all failed tasks, and checks that the status then reports no failure. It
 // changes the checker's state, so it is the last check of a history.
-func (o *operator) checkAftermath() {
-	o.checkSeen(o.problems())
+func (o *operator) checkFinalStatus() {
+	o.checkStatus(o.problems())
 	o.checkRetriesWithoutCautions()
-	o.checkRemovedFailures(o.inState("unconfirmed")) // a filter of "farm task list", like "unheard"
+	// "unconfirmed" and "unheard" are values of "farm task list --state".
+	o.checkRemovedFailures(o.inState("unconfirmed"))
 	o.checkWeeksLater()
 	o.checkRemovedFailures(o.inState("unheard"))
-	o.checkRemovedFailures(o.owedReplies())
+	o.checkRemovedFailures(o.awaitedCancelledReplies())
 	for _, p := range o.problems() {
 		if p.Kind == string(problem.Failed) {
-			o.w.fail("advice", "after the removal of all failures the status says: %s", p.Message)
+			o.world.fail("advice", "after the removal of all failures the status says: %s", p.Message)
 		}
 	}
 }
@@ -160,9 +162,9 @@ func (o *operator) checkAftermath() {
 // checkRemovedFailures checks that farm accepts the removal of the failed tasks that its status
 // shows.
 func (o *operator) checkRemovedFailures(list []*expectedTask) {
-	for _, k := range list {
-		if r := o.state.Step(&record.PurgeTask{ID: k.id}); r.Code != record.OK {
-			o.w.fail("advice", "task %s cannot be removed: %s", k.id, r.Detail)
+	for _, task := range list {
+		if result := o.state.Step(&record.PurgeTask{ID: task.id}); result.Code != record.OK {
+			o.world.fail("advice", "task %s cannot be removed: %s", task.id, result.Detail)
 		}
 	}
 }
@@ -178,21 +180,21 @@ func (o *operator) checkWeeksLater() {
 	for range 2 {
 		o.state.Advance(o.state.Clock + 2*record.Retention)
 	}
-	o.checkOwed(o.problems())
+	o.checkCancelledRepliesSeen(o.problems())
 	unheard := o.inState("unheard")
-	for _, k := range before {
+	for _, task := range before {
 		// A bound call is a named timer or a reply. The second loop checks those.
-		isMessage := k.call != nil && k.call.sender != "" && !k.call.isBound()
-		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, k) {
-			o.w.fail("unseen", "weeks later the failed message %s is no problem any more", k.id)
+		isMessage := task.call != nil && task.call.sender != "" && !task.call.isBound()
+		if isMessage && o.state.Level == record.NewestLevel && !slices.Contains(unheard, task) {
+			o.world.fail("unseen", "weeks later the failed message %s is no problem any more", task.id)
 		}
 	}
-	for _, k := range o.calls {
-		if !k.call.isBound() || k.final != record.Failed {
+	for _, task := range o.calls {
+		if !task.call.isBound() || task.finalState != record.Failed {
 			continue
 		}
-		if isProblem := slices.Contains(unheard, k); isProblem != k.canStillRun() {
-			o.w.fail("unseen", "weeks later the failed call %s has problem=%t and wanted=%t", k.id, isProblem, k.canStillRun())
+		if isProblem := slices.Contains(unheard, task); isProblem != task.canStillRun() {
+			o.world.fail("unseen", "weeks later the failed call %s has problem=%t and wanted=%t", task.id, isProblem, task.canStillRun())
 		}
 	}
 }

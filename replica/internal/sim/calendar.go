@@ -10,55 +10,55 @@ import (
 // can change, and computes log time with the code of real nodes. All nodes share one
 // monotonic clock.
 
-// wall returns the time of the node's wall clock.
-func (n *node) wall() int64 { return epoch + n.w.elapsed() + int64(n.skew) }
+// wallTime returns the time of the node's wall clock.
+func (n *node) wallTime() int64 { return startTime + n.world.elapsed() + int64(n.skew) }
 
 // elapsed returns the monotonic clock from which nodes compute the log time.
-func (w *world) elapsed() int64 { return int64(w.now + w.pipelines.leapt) }
+func (w *world) elapsed() int64 { return int64(w.now + w.pipelines.skippedTime) }
 
 // logTime returns the log time as this node computes it when it leads.
 func (n *node) logTime() int64 {
-	return n.clock.Now(logtime.Reading{Wall: n.wall(), Elapsed: n.w.elapsed()})
+	return n.clock.Now(logtime.Reading{Wall: n.wallTime(), Elapsed: n.world.elapsed()})
 }
 
-// today returns the calendar time as this node computes it when it leads: the log time, which never
-// runs backwards, plus a correction. Schedules use the calendar time.
-func (n *node) today() int64 { return n.logTime() + n.clock.Shift() }
+// calendarTime returns the calendar time as this node computes it when it leads: the log time,
+// which never runs backwards, plus a correction. Schedules use the calendar time.
+func (n *node) calendarTime() int64 { return n.logTime() + n.clock.Shift() }
 
-// calendarBeats is the number of ticks between two comparisons of the clocks with the
+// ticksPerClockSync is the number of ticks between two comparisons of the clocks with the
 // calendar time.
-const calendarBeats = 20
+const ticksPerClockSync = 20
 
-// checkCalendar sends the log time to the other nodes. It also corrects the calendar time if
+// syncClocks sends the log time to the other nodes. It also corrects the calendar time if
 // most clocks differ from it.
-func (n *node) checkCalendar() {
-	if n.ticks%calendarBeats != 0 || n.correcting {
+func (n *node) syncClocks() {
+	if n.ticks%ticksPerClockSync != 0 || n.isShiftPending {
 		return
 	}
-	now, today := n.logTime(), n.today()
+	now, today := n.logTime(), n.calendarTime()
 	var differences []int64
-	for _, o := range n.w.nodes {
-		if o != n && (!o.up || o.isolated || n.isolated) {
+	for _, peer := range n.world.nodes {
+		isReachable := peer.up && !peer.isolated && !n.isolated
+		if peer != n && !isReachable {
 			continue
 		}
-		differences = append(differences, logtime.Difference(o.wall(), today, today))
-		if o != n {
-			o.clock.Told(now, n.w.elapsed())
+		differences = append(differences, logtime.Difference(peer.wallTime(), today, today))
+		if peer != n {
+			peer.clock.Told(now, n.world.elapsed())
 		}
 	}
-	if by := logtime.Correction(differences); by != 0 {
-		n.correcting = true
-		n.propose(&record.SetShift{Shift: n.clock.Shift() + by}, func(record.Result, error) { n.correcting = false })
+	if correction := logtime.Correction(differences); correction != 0 {
+		n.isShiftPending = true
+		n.propose(&record.SetShift{Shift: n.clock.Shift() + correction}, func(record.Result, error) { n.isShiftPending = false })
 	}
 }
 
-// rewind returns the commands that give schedules their right next time after the calendar
+// rewindSchedules returns the commands that give schedules their right next time after the calendar
 // was corrected backwards.
-func (n *node) rewind(s *scheduler.State) (out []*record.FireSchedule) {
-	for _, x := range s.Schedules() {
-		// Each simulated schedule fires at the multiples of everyTick.
-		if next := (max(n.today(), x.Last)/everyTick + 1) * everyTick; !x.Paused && next < x.Next {
-			out = append(out, &record.FireSchedule{Name: x.Name, Revision: x.Revision, From: x.Next, Next: next})
+func (n *node) rewindSchedules(s *scheduler.State) (out []*record.FireSchedule) {
+	for _, schedule := range s.Schedules() {
+		if next := nextScheduleTime(max(n.calendarTime(), schedule.Last)); !schedule.Paused && next < schedule.Next {
+			out = append(out, &record.FireSchedule{Name: schedule.Name, Revision: schedule.Revision, From: schedule.Next, Next: next})
 		}
 	}
 	return out
@@ -69,6 +69,6 @@ func (w *world) calendarIsRight() bool {
 	if w.leader == nil {
 		return true
 	}
-	d := w.leader.today() - w.leader.wall()
-	return max(d, -d) <= logtime.Tolerance
+	offset := w.leader.calendarTime() - w.leader.wallTime()
+	return max(offset, -offset) <= logtime.Tolerance
 }

@@ -14,42 +14,41 @@ import (
 // cautions do not keep ordinary messages from their retry.
 
 // failedTasks returns the failed tasks with and without cautions.
-func (o *operator) failedTasks() (with []*api.Task, without []*expectedTask) {
-	for _, t := range o.listed(&api.SearchTasks{List: &api.ListTasks{State: "failed"}}) {
+func (o *operator) failedTasks() (withCautions []*api.Task, withoutCautions []*expectedTask) {
+	for _, t := range o.searchRecords(&api.SearchTasks{List: &api.ListTasks{State: "failed"}}) {
 		if len(t.GetCautions().GetCodes()) > 0 {
-			with = append(with, t)
+			withCautions = append(withCautions, t)
 		} else {
-			without = append(without, o.tasks[t.Id])
+			withoutCautions = append(withoutCautions, o.tasks[t.Id])
 		}
 	}
-	return with, without
+	return withCautions, withoutCautions
 }
 
-func (o *operator) retryInBulk(k *expectedTask) *record.Retry {
-	return &record.Retry{ID: k.id, Request: o.nextCallName(), Selected: true}
+func (o *operator) retryInBulk(task *expectedTask) *record.Retry {
+	return &record.Retry{ID: task.id, Request: o.nextCallName(), Selected: true}
 }
 
 func (o *operator) retryWithoutCautions(advice) {
-	_, without := o.failedTasks()
-	for _, k := range without {
-		o.send(o.retryInBulk(k))
+	_, withoutCautions := o.failedTasks()
+	for _, task := range withoutCautions {
+		o.send(o.retryInBulk(task))
 	}
 }
 
 // harmOfRetry returns the damage that the retry of a failed task could do according to the model,
 // or "".
-func (o *operator) harmOfRetry(k *expectedTask) string {
+func (o *operator) harmOfRetry(task *expectedTask) string {
 	// The task has had no attempt and is not due yet, but a retry would drop its delay.
-	isEarly := k.highest == 0 && k.due > o.state.Clock && k.dueAfterRetry() == 0
+	isEarly := !task.hasHadAttempt() && task.notBefore > o.state.Clock && task.dueAfterRetry() == 0
 	switch {
-	case k.isHeard(), k.unique != nil:
+	case task.isHeard(), task.unique != nil:
 		return "run twice"
 	case isEarly:
 		return "run early"
-	case k.deadline != 0 && k.deadline <= o.state.Clock:
+	case task.deadline != 0 && task.deadline <= o.state.Clock:
 		return "run after its deadline"
-	case k.namespace != "" && k.kind != record.Drop && o.version(k.namespace) == 0:
-		// Version 0: no such namespace.
+	case task.namespace != "" && task.kind != record.Drop && !o.exists(task.namespace):
 		return "run in a removed object"
 	}
 	return ""
@@ -58,28 +57,27 @@ func (o *operator) harmOfRetry(k *expectedTask) string {
 // isOrdinaryMessage reports whether a task is a call that a method has sent, that a deployment
 // still serves, and whose retry depends on no other task. A bound call is a named timer or a reply.
 // An orphaned call was sent to itself by an object that has been removed since.
-func (o *operator) isOrdinaryMessage(k *expectedTask) bool {
-	if k.call == nil || k.call.sender == "" || k.step != nil {
+func (o *operator) isOrdinaryMessage(task *expectedTask) bool {
+	if task.call == nil || task.call.sender == "" || task.step != nil {
 		return false
 	}
-	standsAlone := !k.call.isBound() && k.call.reply == nil && len(k.after) == 0
-	return standsAlone && !k.call.orphaned && o.isServed(k)
+	standsAlone := !task.call.isBound() && task.call.reply == nil && len(task.after) == 0
+	return standsAlone && !task.call.orphaned && o.isServed(task)
 }
 
-// hasLaterEvent reports whether the model can explain all cautions of a failed task. Three cautions
-// are justified only by something that has happened after the submission: a retry, a namespace that
-// was created again, or a later message that has succeeded. So this function finds cautions without
-// a reason. The generated histories of package scheduler find missing cautions.
-func (o *operator) hasLaterEvent(k *expectedTask, codes []string) bool {
+// areCautionsFounded reports whether the model can explain all cautions of an ordinary message.
+// Three cautions need an event after the submission: a retry, a namespace that was created again,
+// or a later message that has succeeded. No other caution has a reason. The generated histories of
+// package scheduler check the opposite, that none of the three is missing.
+func (o *operator) areCautionsFounded(task *expectedTask, codes []string) bool {
 	isUnfounded := func(code string) bool {
 		switch code {
 		case caution.Late:
-			return k.retries == 0
+			return task.retries == 0
 		case caution.NoNamespace:
-			// Both numbers count submissions.
-			return k.retries == 0 && o.namespaces[k.namespace].createdAfter < k.number
+			return task.retries == 0 && o.namespaces[task.namespace].createdAfter < task.submitOrder
 		case caution.Overtaken:
-			return !o.hasSucceededMessage(k.call.sender, k.namespace)
+			return !o.hasSucceededMessage(task.call.sender, task.namespace)
 		}
 		return true
 	}
@@ -87,8 +85,8 @@ func (o *operator) hasLaterEvent(k *expectedTask, codes []string) bool {
 }
 
 func (o *operator) hasSucceededMessage(sender, receiver string) bool {
-	for _, k := range o.tasks {
-		if k.call != nil && k.call.sender == sender && k.namespace == receiver && k.final == record.Succeeded {
+	for _, task := range o.tasks {
+		if task.call != nil && task.call.sender == sender && task.namespace == receiver && task.finalState == record.Succeeded {
 			return true
 		}
 	}
@@ -97,15 +95,17 @@ func (o *operator) hasSucceededMessage(sender, receiver string) bool {
 
 // checkCautions checks that each harmful retry has a caution, and that no harmless message has one.
 func (o *operator) checkCautions() {
-	with, without := o.failedTasks()
-	for _, k := range without {
-		if harm := o.harmOfRetry(k); harm != "" {
-			o.w.fail("caution", "task %s has no caution, although it could %s", k.id, harm)
+	withCautions, withoutCautions := o.failedTasks()
+	for _, task := range withoutCautions {
+		if harm := o.harmOfRetry(task); harm != "" {
+			o.world.fail("caution", "task %s has no caution, although it could %s", task.id, harm)
 		}
 	}
-	for _, t := range with {
-		if k := o.tasks[t.Id]; o.isOrdinaryMessage(k) && o.harmOfRetry(k) == "" && !o.hasLaterEvent(k, t.Cautions.Codes) {
-			o.w.fail("caution", "the ordinary message %s has the cautions %v", k.id, t.Cautions)
+	for _, t := range withCautions {
+		task := o.tasks[t.Id]
+		isHarmless := o.isOrdinaryMessage(task) && o.harmOfRetry(task) == ""
+		if isHarmless && !o.areCautionsFounded(task, t.Cautions.Codes) {
+			o.world.fail("caution", "the ordinary message %s has the cautions %v", task.id, t.Cautions)
 		}
 	}
 }
@@ -113,14 +113,14 @@ func (o *operator) checkCautions() {
 // checkRetriesWithoutCautions retries the failed tasks without a caution in a copy of the state.
 // Farm must accept each retry, unless its memory is full.
 func (o *operator) checkRetriesWithoutCautions() {
-	_, without := o.failedTasks()
-	if len(without) == 0 {
+	_, withoutCautions := o.failedTasks()
+	if len(withoutCautions) == 0 {
 		return
 	}
 	s := o.reloaded().state
-	for _, k := range without {
-		if r := s.Step(o.retryInBulk(k)); r.Code != record.OK && !r.Full {
-			o.w.fail("caution", "task %s has no caution, but its retry is refused: %s", k.id, r.Detail)
+	for _, task := range withoutCautions {
+		if result := s.Step(o.retryInBulk(task)); result.Code != record.OK && !result.Full {
+			o.world.fail("caution", "task %s has no caution, but its retry is refused: %s", task.id, result.Detail)
 		}
 	}
 }
@@ -128,21 +128,21 @@ func (o *operator) checkRetriesWithoutCautions() {
 // completeMessages lets the operator retry the failed messages without a caution once all faults
 // are over. Each must run again, and must not fail again unless its code always does.
 func (o *operator) completeMessages() {
-	_, without := o.failedTasks()
+	_, withoutCautions := o.failedTasks()
 	retriesBefore := map[*expectedTask]int{}
-	messages := slices.DeleteFunc(without, func(k *expectedTask) bool { return k.call == nil || k.call.sender == "" })
-	for _, k := range messages {
-		retriesBefore[k] = k.retries
-		o.send(o.retryInBulk(k))
+	messages := slices.DeleteFunc(withoutCautions, func(task *expectedTask) bool { return task.call == nil || task.call.sender == "" })
+	for _, task := range messages {
+		retriesBefore[task] = task.retries
+		o.send(o.retryInBulk(task))
 	}
-	o.w.faultsEnd = o.w.now // restarts the time limit of runUntilFinished
-	o.w.runUntilFinished()
+	o.world.faultsEnd = o.world.now // restarts the time limit of runUntilFinished
+	o.world.runUntilFinished()
 	_, stillFailed := o.failedTasks()
-	for _, k := range messages {
-		alwaysFails := k.work.op == opDecline || k.work.op == opPermanent
-		hasRun := k.retries > retriesBefore[k]
-		if slices.Contains(stillFailed, k) && (!hasRun || !alwaysFails) {
-			o.w.fail("caution", "the message %s has no caution, but its retry has not completed it", k.id)
+	for _, task := range messages {
+		alwaysFails := task.work.op == opDecline || task.work.op == opPermanent
+		hasRun := task.retries > retriesBefore[task]
+		if slices.Contains(stillFailed, task) && (!hasRun || !alwaysFails) {
+			o.world.fail("caution", "the message %s has no caution, but its retry has not completed it", task.id)
 		}
 	}
 }

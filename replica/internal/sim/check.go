@@ -14,38 +14,45 @@ import (
 	"farm/scheduler/record"
 )
 
-// checker applies the committed log to its own scheduler and checks the decisions. It
-// computes the expected results from the commands and from the events on the workers, never
-// from data that the scheduler keeps.
+// This file has the core of the checker. commit applies each entry of the log. For each command,
+// checkCommand checks the result, and followEffects then checks the assignments and the ends of
+// tasks and jobs. Both update the model, and call the checks of single features in the other files.
+// The last two sections check the answers to clients, and the end of a history.
+//
+// The checks call a namespace queue a line. A transfer is a simulated transaction (see sharing.go).
+
+// checker applies the committed log to its own scheduler and checks the decisions. It computes the
+// expected results from the commands and from the events on the workers, never from data that the
+// scheduler keeps.
 type checker struct {
-	w       *world
+	world   *world
 	state   *scheduler.State
 	records mapRecords // records of state
 
-	tasks           map[string]*expectedTask
-	namespaces      map[string]*expectedNamespace
-	jobs            map[string]*expectedJob
-	workers         map[string]uint64          // incarnation by worker ID, according to the log
-	expectedWorkers map[string]*expectedWorker // expected state of workers
-	started         map[attemptID]bool         // attempts that really started
-	hashes          map[uint64]string          // hash of all records by index, as first reported by a node
-	clock           int64
-	lastPosition    int           // last expectedTask.position
-	lastNumber      int           // last expectedTask.number
-	unfinishedTasks int           // number of unfinished tasks
-	lastEnd         time.Duration // when the last task became final
-	results         []byte        // encoded results of the present entry
-	effects         []byte        // encoded effects of the present entry
-	queues          expectedQueues
-	lastTicks       map[string]int64  // newest time of each schedule for which it submitted a task
-	changes         []namespaceChange // namespaces to compare with the model after this command
-	bank            bank
-	waits           expectedWaits
-	returns         expectedReturns
-	checkpoints     expectedCheckpoints
-	asking          []*expectedTask // tasks that ask for resources or state a duration
-	entryBytes      int             // bytes of records that the present entry has changed
-	idleSeconds     int             // seconds in which tasks have waited for memory that was free
+	tasks             map[string]*expectedTask
+	namespaces        map[string]*expectedNamespace
+	jobs              map[string]*expectedJob
+	incarnations      map[string]uint64          // incarnation by worker ID, according to the log
+	expectedWorkers   map[string]*expectedWorker // expected state of workers
+	started           map[attemptID]bool         // attempts that really started
+	hashes            map[uint64]string          // hash of all records by index, as first reported by a node
+	clock             int64                      // expected log time
+	lastQueuePosition int                        // last expectedTask.queuePosition
+	lastSubmitOrder   int                        // last expectedTask.submitOrder
+	unfinishedTasks   int                        // number of unfinished tasks
+	lastEnd           time.Duration              // when the last task became final
+	results           []byte                     // encoded results of the present entry
+	effects           []byte                     // encoded effects of the present entry
+	queues            expectedQueues
+	lastTicks         map[string]int64  // newest time of each schedule for which it submitted a task
+	changes           []namespaceChange // namespaces to compare with the model after this command
+	bank              bank
+	waits             expectedWaits
+	returns           expectedReturns
+	checkpoints       expectedCheckpoints
+	withRequirements  []*expectedTask // tasks that ask for resources or state a duration
+	entryBytes        int             // bytes of records that the present entry has changed
+	idleSeconds       int             // seconds in which tasks have waited for memory that was free
 	expectedObjects
 	expectedSteps
 	stages map[string]*expectedStage // the newest job with each ID
@@ -61,99 +68,127 @@ type attemptID struct {
 
 // expectedTask is the expected state of a task.
 type expectedTask struct {
-	id        string
-	namespace string
-	kind      record.Kind
-	work      work
-	body      []byte
-	job       string
-	queue     string // for tasks that need a worker
-	key       string
-	fold      string     // ID of the task whose result this task folds
-	due       int64      // log time before which the task must not start
-	position  int        // position in its namespace; 0 while the task waits for its time or its dependencies
-	current   *attemptID // the attempt that may report, or nil
-	epoch     uint64     // epoch of that attempt
-	highest   uint32     // highest attempt number so far; 0 before the first attempt
-	started   bool       // the task has been assigned since its submission or retry
-	givenUp   bool       // a client or the operator has cancelled it at some time
-	retries   int        // number of retries of the final task
-	discarded uint32     // its last attempt that farm has discarded for lack of memory
-	isDropped bool       // a stopping loop has cancelled it with a round that had not begun
-	meetsLoop bool       // a loop was unfinished in its namespace at its submission
-	joinsLate bool       // it may have joined its namespace queue only in a later entry
+	id                  string
+	namespace           string
+	kind                record.Kind
+	work                work
+	body                []byte
+	job                 string
+	queue               string // for tasks that need a worker
+	key                 string
+	foldOf              string     // ID of the task whose result this task folds
+	notBefore           int64      // log time before which the task must not start
+	queuePosition       int        // position in its namespace; 0 while the task waits for its time or its dependencies
+	current             *attemptID // the attempt that may report, or nil
+	epoch               uint64     // epoch of that attempt
+	lastAttempt         uint32     // highest attempt number so far; 0 before the first attempt
+	started             bool       // the task has been assigned since its submission or retry
+	givenUp             bool       // a client or the operator has cancelled it at some time
+	retries             int        // number of retries of the final task
+	discardedAttempt    uint32     // its last attempt that farm has discarded for lack of memory
+	isDropped           bool       // a stopping loop has cancelled it with a round that had not begun
+	submittedDuringLoop bool       // a loop was unfinished in its namespace at its submission
+	joinsLate           bool       // it may have joined its namespace queue only in a later entry
 
-	isFromOutside bool // a task outside the group of its step has sent it
-	lostReceiver  bool // it is addressed to a member of a step that was undone
-	needs         []string
-	requires      record.Requirements
-	unique        *record.UniqueKey
-	number        int // position in the order of submissions and retries
+	isFromOutside     bool // a task outside the group of its step has sent it
+	hasUndoneReceiver bool // it is addressed to a member of a step that was undone
+	needs             []string
+	requires          record.Requirements
+	unique            *record.UniqueKey
+	submitOrder       int // position in the order of submissions and retries
 	timing
 	// waitingAfter is 1 + the number of the task's last attempt if only a lack of capacity has kept
-	// the task from starting after the previous command, and otherwise 0. See checkPassing.
+	// the task from starting after the previous command, and otherwise 0. See
+	// oldestWithRequirement.
 	waitingAfter uint32
 	expectedSharing
 	expectedFailedAttempts
 	expectedRace
 	expectedHearing
-	step   *expectedStep    // nil unless it is a part or message of a step
-	call   *expectedCall    // nil unless it calls a method
-	pool   *expectedPool    // whose slot its last attempt has used; nil for an ordinary slot
-	final  record.TaskState // 0 while the task is unfinished
-	result string           // outcome and causes after the end
+	step       *expectedStep    // nil unless it is a part or message of a step
+	call       *expectedCall    // nil unless it calls a method
+	pool       *expectedPool    // whose slot its last attempt has used; nil for an ordinary slot
+	finalState record.TaskState // 0 while the task is unfinished
+	result     string           // outcome and causes after the end
 
 	// batchOrder is set if the task has the unstarted inputs of a batch that has yielded. It is the
 	// Order of that batch.
 	batchOrder uint64
 }
 
+func (t *expectedTask) isLive() bool { return t.finalState == 0 }
+
+func (t *expectedTask) hasHadAttempt() bool { return t.lastAttempt > 0 }
+
 // expectedNamespace is the expected content of a namespace, with its history.
 type expectedNamespace struct {
-	items         map[string]string
-	versions      []map[string]string // items of each version; the first is version 1
-	lastPosition  int                 // position of the last task that took effect
-	lastOfClients int                 // the same without the tasks of steps and loops
-	createdAfter  int                 // checker.lastNumber at version 1
+	items                    map[string]string
+	versions                 []map[string]string // items of each version; the first is version 1
+	lastPosition             int                 // position of the last task that took effect
+	lastPositionOutsideSteps int                 // the same without the tasks of steps and loops
+	createdAfter             int                 // checker.lastSubmitOrder at version 1
 }
 
-func (d *expectedNamespace) version() uint64 { return uint64(len(d.versions)) }
+func (n *expectedNamespace) version() uint64 { return uint64(len(n.versions)) }
 
-func (d *expectedNamespace) apply(c *record.Delta) {
-	if !c.Empty() {
-		d.items = applyChange(d.items, c)
-		d.versions = append(d.versions, d.items)
+func (n *expectedNamespace) apply(delta *record.Delta) {
+	if !delta.Empty() {
+		n.items = applyChange(n.items, delta)
+		n.versions = append(n.versions, n.items)
 	}
 }
 
 // expectedJob is the expected state of a job.
 type expectedJob struct {
-	fold      string
-	sealed    bool
-	cancelled bool
-	ended     bool
-	round     uint64          // number of the newest retry of the job
-	most      uint32          // attempts that can run at once; 0: no limit
-	stopAfter int             // failed inputs that stop it; 0: no limit
-	failed    []uint64        // positions of the inputs that count towards stopAfter
-	tasks     []string        // IDs of its tasks, without folds and replaced tasks
-	owed      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
-	folded    map[string]bool // tasks whose fold succeeded
+	foldNamespace string
+	sealed        bool
+	cancelled     bool
+	ended         bool
+	round         uint64          // number of the newest retry of the job
+	concurrency   uint32          // attempts that can run at once; 0: no limit
+	stopAfter     int             // failed inputs that stop it; 0: no limit
+	failedInputs  []uint64        // positions of the inputs that count towards stopAfter
+	tasks         []string        // IDs of its tasks, without folds and replaced tasks
+	unfolded      map[string]bool // tasks that succeeded after the job was cancelled, and are not folded
+	folded        map[string]bool // tasks whose fold succeeded
 
 	speculation record.SpeculationMode
 }
 
 func newChecker(w *world) *checker {
-	c := &checker{w: w, tasks: map[string]*expectedTask{}, namespaces: map[string]*expectedNamespace{}, jobs: map[string]*expectedJob{}, workers: map[string]uint64{}, expectedWorkers: map[string]*expectedWorker{}, lastTicks: map[string]int64{},
-		records: mapRecords{}, started: map[attemptID]bool{}, hashes: map[uint64]string{}, queues: newExpectedQueues(), bank: newBank(), waits: newExpectedWaits(), checkpoints: newExpectedCheckpoints(),
-		returns: newExpectedReturns(), expectedObjects: newExpectedObjects()}
-	c.expectedSteps = newExpectedSteps()
+	c := &checker{
+		world:           w,
+		records:         mapRecords{},
+		tasks:           map[string]*expectedTask{},
+		namespaces:      map[string]*expectedNamespace{},
+		jobs:            map[string]*expectedJob{},
+		incarnations:    map[string]uint64{},
+		expectedWorkers: map[string]*expectedWorker{},
+		started:         map[attemptID]bool{},
+		hashes:          map[uint64]string{},
+		queues:          newExpectedQueues(),
+		lastTicks:       map[string]int64{},
+		bank:            newBank(),
+		waits:           newExpectedWaits(),
+		returns:         newExpectedReturns(),
+		checkpoints:     newExpectedCheckpoints(),
+		expectedObjects: newExpectedObjects(),
+		expectedSteps:   newExpectedSteps(),
+	}
 	var err error
 	if c.state, err = scheduler.Load(meteredRecords{c.records, &c.entryBytes}); err != nil {
 		panic(err)
 	}
 	return c
 }
+
+// Prefixes of the scheduler's records that some checks read directly.
+const (
+	finishedTaskPrefix = "t/"
+	itemPrefix         = "i/"
+	chunkPrefix        = "p/"
+	jobLinkPrefix      = "jl/" // links a job of a pipeline to an earlier one
+)
 
 // mapRecords is the simplest implementation of record.Records.
 type mapRecords map[string][]byte
@@ -171,44 +206,48 @@ func (r mapRecords) Delete(key string) { delete(r, key) }
 
 func (r mapRecords) Scan(prefix, from string, fn func(string, []byte) bool) {
 	var keys []string
-	for k := range r {
-		if k >= from && strings.HasPrefix(k, prefix) {
-			keys = append(keys, k)
+	for key := range r {
+		if key >= from && strings.HasPrefix(key, prefix) {
+			keys = append(keys, key)
 		}
 	}
 	slices.Sort(keys)
-	for _, k := range keys {
-		if !fn(k, r[k]) {
+	for _, key := range keys {
+		if !fn(key, r[key]) {
 			return
 		}
 	}
 }
 
+// namespace returns the model of a namespace, which is empty if the namespace does not exist.
 func (c *checker) namespace(name string) *expectedNamespace {
-	d := c.namespaces[name]
-	if d == nil {
-		d = &expectedNamespace{}
-		c.namespaces[name] = d
+	ns := c.namespaces[name]
+	if ns == nil {
+		ns = &expectedNamespace{}
+		c.namespaces[name] = ns
 	}
-	return d
+	return ns
 }
 
 // version returns the expected version of a namespace, or 0 if it does not exist.
-func (c *checker) version(space string) uint64 {
-	if d := c.namespaces[space]; d != nil {
-		return d.version()
+func (c *checker) version(namespace string) uint64 {
+	if ns := c.namespaces[namespace]; ns != nil {
+		return ns.version()
 	}
 	return 0
 }
+
+// exists reports whether a namespace exists according to the model.
+func (c *checker) exists(namespace string) bool { return c.version(namespace) > 0 }
 
 // commit applies an entry, checks the decisions, and returns their digest.
 func (c *checker) commit(index uint64, data []byte) uint64 {
 	now, cmds, err := fsm.DecodeEntry(data)
 	if err != nil {
-		c.w.fail("panic", "entry %d: %v", index, err)
+		c.world.fail("panic", "entry %d: %v", index, err)
 	}
 	c.results, c.effects = c.results[:0], c.effects[:0]
-	if c.w.plan.pipelines {
+	if c.world.plan.pipelines {
 		return c.commitToPipelines(index, now, cmds)
 	}
 	// Check the waits for silent workers before the entry too, because the entry may end a wait
@@ -216,37 +255,37 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkPatience()
 	workBudget := workBudgetOf(c.state.Memory())
 	var restarted *reloadedState
-	if c.w.plan.steps && index%reloadEvery == 0 {
+	if c.world.plan.steps && index%reloadEvery == 0 {
 		restarted = c.reloaded() // a copy of the state as after a restart, which must decide the same
 	}
 	c.advance(now)
 	c.clock = max(c.clock, now)
 	if got := c.state.Now(); got != c.clock {
-		c.w.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
+		c.world.fail("clock", "at entry %d the log time is %d, want %d", index, got, c.clock)
 	}
 	c.enqueueDue()
 	c.followEffects(nil, record.Result{}, c.state.Effects()) // the effects of the passing time
 	for _, sent := range cmds {
 		cmd, isFront := withoutToken(sent) // isFront: the command has come with a token
 		before := c.priorState(cmd)
-		r := c.state.Step(sent)
+		result := c.state.Step(sent)
 		workBudget = max(workBudget, workBudgetOf(c.state.Memory()))
-		c.results = appendResult(c.results, &r)
-		c.followOperator(cmd, r)
-		c.checkStep(cmd, r, before)
-		c.followStepCommand(cmd, r)
-		if x, ok := cmd.(*record.Submit); ok && r.Code == record.OK {
-			c.followClient(x, isFront)
+		c.results = appendResult(c.results, &result)
+		c.followOperator(cmd, result)
+		c.checkCommand(cmd, result, before)
+		c.followStepCommand(cmd, result)
+		if submit, ok := cmd.(*record.Submit); ok && result.Code == record.OK {
+			c.followClient(submit, isFront)
 		}
-		c.followEffects(cmd, r, c.state.Effects())
-		c.checkDuplicate(cmd, r)
+		c.followEffects(cmd, result, c.state.Effects())
+		c.checkDuplicate(cmd, result)
 		c.checkRaces(cmd)
-		if c.w.tracing {
-			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
+		if c.world.tracing {
+			c.world.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, result)))
 		}
 	}
-	if c.w.operator != nil {
-		c.w.operator.index.Applied(c.state)
+	if c.world.operator != nil {
+		c.world.operator.index.Applied(c.state)
 	}
 	c.checkEntryBytes(len(data), len(cmds), workBudget)
 	if restarted != nil {
@@ -255,268 +294,293 @@ func (c *checker) commit(index uint64, data []byte) uint64 {
 	c.checkBusySlots()
 	c.checkFreeSlots()
 	c.checkOverdue()
-	c.checkSharers()
-	c.checkHeld()
+	c.checkBlockedTransfers()
+	c.checkPausedReservations()
 	c.checkPatience()
 	c.checkCheckpoints()
 	c.countAvoidedWorkers()
 	if index%checkChunksEvery == 0 {
 		c.checkChunks()
 	}
-	sum := sumOf(append(c.results, c.effects...))
-	c.w.addToHash(fmt.Sprint(index, sum))
+	sum := hashBytes(append(c.results, c.effects...))
+	c.world.addToHash(fmt.Sprint(index, sum))
 	return sum
 }
 
 // describe returns a command and its result as text for the trace.
-func describe(cmd record.Command, r record.Result) string {
+func describe(cmd record.Command, result record.Result) string {
 	text := strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*record.")
-	switch x := cmd.(type) {
+	switch cmd := cmd.(type) {
 	case *record.Submit:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.Cancel:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.Complete:
-		text += fmt.Sprintf(" %s attempt %d status %d of %s/%d epoch %d base %d", x.Task, x.Attempt, x.Status, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion)
+		text += fmt.Sprintf(" %s attempt %d status %d of %s/%d epoch %d base %d", cmd.Task, cmd.Attempt, cmd.Status, cmd.Worker, cmd.Incarnation, cmd.Epoch, cmd.BaseVersion)
 	case *record.Return:
-		text += fmt.Sprintf(" of %s/%d: %v", x.Worker, x.Incarnation, x.Attempts)
+		text += fmt.Sprintf(" of %s/%d: %v", cmd.Worker, cmd.Incarnation, cmd.Attempts)
 	case *record.WorkerUp:
-		text += fmt.Sprintf(" %s/%d held %v", x.Worker, x.Incarnation, x.Held)
+		text += fmt.Sprintf(" %s/%d held %v", cmd.Worker, cmd.Incarnation, cmd.Held)
 	case *record.OrderWorker:
-		text += fmt.Sprintf(" %s: %d", x.Worker, x.Order)
+		text += fmt.Sprintf(" %s: %d", cmd.Worker, cmd.Order)
 	case *record.WorkerLost:
-		text += fmt.Sprintf(" %s/%d began %v guess %v", x.Worker, x.Incarnation, x.Began, x.Guess)
+		text += fmt.Sprintf(" %s/%d began %v guess %v", cmd.Worker, cmd.Incarnation, cmd.Began, cmd.Guess)
 	case *record.WorkerSilent:
-		text += fmt.Sprintf(" %s/%d began %v guess %v awaited %v", x.Worker, x.Incarnation, x.Began, x.Guess, x.Awaited)
+		text += fmt.Sprintf(" %s/%d began %v guess %v awaited %v", cmd.Worker, cmd.Incarnation, cmd.Began, cmd.Guess, cmd.Awaited)
 	case *record.WorkerHeard:
-		text += fmt.Sprintf(" %s/%d patience %v resent %v", x.Worker, x.Incarnation, time.Duration(x.Patience), x.Resent)
+		text += fmt.Sprintf(" %s/%d patience %v resent %v", cmd.Worker, cmd.Incarnation, time.Duration(cmd.Patience), cmd.Resent)
 	case *record.SaveCheckpoint:
-		text += fmt.Sprintf(" %q, number %d of %s/%d", x.Data, x.Number, x.Worker, x.Incarnation)
+		text += fmt.Sprintf(" %q, number %d of %s/%d", cmd.Data, cmd.Number, cmd.Worker, cmd.Incarnation)
 	case *record.OpenJob:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.SealJob:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.CancelJob:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.LimitJob:
-		text += fmt.Sprintf(" %s: %d", x.ID, x.Concurrency)
+		text += fmt.Sprintf(" %s: %d", cmd.ID, cmd.Concurrency)
 	case *record.Retry:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.PurgeTask:
-		text += " " + x.ID
+		text += " " + cmd.ID
 	case *record.WorkerSlots:
-		text += fmt.Sprintf(" %s/%d: %d", x.Worker, x.Incarnation, x.Slots)
+		text += fmt.Sprintf(" %s/%d: %d", cmd.Worker, cmd.Incarnation, cmd.Slots)
 	case *record.DrainWorker:
-		text += fmt.Sprintf(" %s: %v", x.Worker, x.Drain)
+		text += fmt.Sprintf(" %s: %v", cmd.Worker, cmd.Drain)
 	case *record.Replace:
-		text += fmt.Sprintf(" %s of %s, round %d", x.Task, x.Job, x.Round)
+		text += fmt.Sprintf(" %s of %s, round %d", cmd.Task, cmd.Job, cmd.Round)
 	case *record.SetQueue:
-		text += " " + x.Name
+		text += " " + cmd.Name
 	case *record.RaiseLevel:
-		text += fmt.Sprint(" ", x.Level)
+		text += fmt.Sprint(" ", cmd.Level)
 	case *record.OpenStep:
-		text += fmt.Sprintf(" %s in %v, %d rounds, resume %t", x.ID, x.Group, x.Rounds, x.Resume)
+		text += fmt.Sprintf(" %s in %v, %d rounds, resume %t", cmd.ID, cmd.Group, cmd.Rounds, cmd.Resume)
 	case *record.ChangeStep:
-		text += fmt.Sprintf(" %s: %d", x.ID, x.Change)
+		text += fmt.Sprintf(" %s: %d", cmd.ID, cmd.Change)
 	case *record.SetShift:
-		text += fmt.Sprint(" ", time.Duration(x.Shift))
+		text += fmt.Sprint(" ", time.Duration(cmd.Shift))
 	}
-	return text + ": " + strings.TrimSpace(r.Code.String()+" "+r.Detail)
+	return text + ": " + strings.TrimSpace(result.Code.String()+" "+result.Detail)
+}
+
+// enqueue puts a task at the end of its namespace queue.
+func (c *checker) enqueue(task *expectedTask) {
+	c.lastQueuePosition++
+	task.queuePosition = c.lastQueuePosition
 }
 
 // enqueueDue gives the delayed tasks whose time has come their positions in their namespaces.
 func (c *checker) enqueueDue() {
 	var due []*expectedTask
-	for _, k := range c.tasks { // sorted below
-		if k.position == 0 && k.final == 0 && k.due <= c.clock && k.mayStart() {
-			due = append(due, k)
+	for _, task := range c.tasks { // sorted below
+		isEnqueued := task.queuePosition != 0
+		if !isEnqueued && task.isLive() && task.notBefore <= c.clock && task.mayStart() {
+			due = append(due, task)
 		}
 	}
 	slices.SortFunc(due, func(a, b *expectedTask) int {
-		if a.due != b.due {
-			return int(a.due - b.due)
+		if a.notBefore != b.notBefore {
+			return int(a.notBefore - b.notBefore)
 		}
 		return int(c.state.Task(a.id).Submitted - c.state.Task(b.id).Submitted)
 	})
-	for i, k := range due {
-		k.joinsLate = k.joinsLate || c.hasPendingChanges()
-		if i > 0 && due[i-1].due == k.due {
-			k.position = c.lastPosition // tasks with the same time may start in any order
+	for i, task := range due {
+		task.joinsLate = task.joinsLate || c.hasPendingChanges()
+		if i > 0 && due[i-1].notBefore == task.notBefore {
+			task.queuePosition = c.lastQueuePosition // tasks with the same time may start in any order
 			continue
 		}
-		c.lastPosition++
-		k.position = c.lastPosition
+		c.enqueue(task)
 	}
 }
 
 // priorState contains parts of the state before a command, for comparison.
 type priorState struct {
-	attempts  []*attemptID      // attempts assigned to the worker of the command
-	losses    map[string]uint32 // number of losses of each of their tasks
-	followers map[string]bool   // whether each of these tasks is behind another one in its namespace
-	slots     uint32
-	percent   uint64 // usage of the memory budget
-	failed    uint32 // failures of the task that the command completes
-	valid     bool   // the command completes the current attempt, based on the committed version
-	outdated  bool   // the command has read a namespace that has changed since
+	attempts         []*attemptID      // attempts assigned to the worker of the command
+	losses           map[string]uint32 // number of losses of each of their tasks
+	followers        map[string]bool   // whether each of these tasks is behind another one in its namespace
+	slots            uint32
+	memoryPercent    uint64 // usage of the memory budget
+	failures         uint32 // failures of the task that the command completes
+	isValidReport    bool   // the command completes the current attempt, based on the committed version
+	hasOutdatedReads bool   // the command has read a namespace that has changed since
 }
 
-func (c *checker) priorState(cmd record.Command) (b priorState) {
-	b.percent = percentOf(c.state.Memory())
-	hold := func(worker string) {
-		b.losses, b.followers = map[string]uint32{}, map[string]bool{}
+func (c *checker) priorState(cmd record.Command) (before priorState) {
+	before.memoryPercent = usedPercent(c.state.Memory())
+	recordAttempts := func(worker string) {
+		before.losses, before.followers = map[string]uint32{}, map[string]bool{}
 		if w := c.state.Worker(worker); w != nil {
-			b.slots = w.Slots
+			before.slots = w.Slots
 		}
-		for _, t := range c.state.Assigned(worker) {
-			b.losses[t.ID], b.followers[t.ID] = t.Losses, c.follows(t)
-			if a := c.tasks[t.ID].attemptOn(worker); a != nil {
-				b.attempts = append(b.attempts, a)
+		for _, actual := range c.state.Assigned(worker) {
+			before.losses[actual.ID] = actual.Losses
+			before.followers[actual.ID] = c.isFollower(actual)
+			if a := c.tasks[actual.ID].attemptOn(worker); a != nil {
+				before.attempts = append(before.attempts, a)
 			}
 		}
 	}
-	switch x := cmd.(type) {
+	switch cmd := cmd.(type) {
 	case *record.WorkerLost:
-		hold(x.Worker)
+		recordAttempts(cmd.Worker)
 	case *record.WorkerSilent:
-		hold(x.Worker)
+		recordAttempts(cmd.Worker)
 	case *record.WorkerUp:
-		hold(x.Worker)
+		recordAttempts(cmd.Worker)
 	case *record.OrderWorker:
-		hold(x.Worker)
+		recordAttempts(cmd.Worker)
 	case *record.Complete:
-		k := c.tasks[x.Task]
-		if t := c.state.Task(x.Task); t != nil {
-			b.failed = t.Failures
+		if actual := c.state.Task(cmd.Task); actual != nil {
+			before.failures = actual.Failures
 		}
-		// Epoch and base version matter only for a task with a home: a namespace, and no imports.
-		b.valid = k != nil && k.has(attemptID{x.Worker, x.Incarnation, x.Task, x.Attempt}) &&
-			c.workers[x.Worker] == x.Incarnation && (k.home() == "" || k.epoch == x.Epoch && c.version(k.namespace) == x.BaseVersion)
-		b.outdated = x.Access != nil && slices.ContainsFunc(x.Access.Reads, func(r record.ContentVersion) bool { return r != c.state.ContentVersion(r.Namespace) })
+		before.isValidReport = c.isValidReport(cmd)
 		// A transaction that was assigned in advance, behind another one, is exempt;
 		// checkAdvanceReport checks its reads.
-		b.outdated = b.outdated && !(b.valid && k.inAdvance)
+		isExempt := before.isValidReport && c.tasks[cmd.Task].assignedInAdvance
+		before.hasOutdatedReads = c.hasOutdatedReads(cmd) && !isExempt
 	}
-	return b
+	return before
 }
 
-// checkStep checks the result of a command.
-func (c *checker) checkStep(cmd record.Command, r record.Result, b priorState) {
-	ok := r.Code == record.OK
-	switch x := cmd.(type) {
+// isValidReport reports whether a report comes from a current attempt, and is based on the
+// committed version of its namespace.
+func (c *checker) isValidReport(report *record.Complete) bool {
+	if !c.isCurrent(attemptID{worker: report.Worker, incarnation: report.Incarnation, task: report.Task, number: report.Attempt}) {
+		return false
+	}
+	task := c.tasks[report.Task]
+	if task.home() == "" { // only a task with a home namespace has an epoch and a base version
+		return true
+	}
+	return task.epoch == report.Epoch && c.version(task.namespace) == report.BaseVersion
+}
+
+// hasOutdatedReads reports whether an attempt has read a namespace that has changed since.
+func (c *checker) hasOutdatedReads(report *record.Complete) bool {
+	isOutdated := func(read record.ContentVersion) bool { return read != c.state.ContentVersion(read.Namespace) }
+	return report.Access != nil && slices.ContainsFunc(report.Access.Reads, isOutdated)
+}
+
+// checkCommand checks the result of a command.
+func (c *checker) checkCommand(cmd record.Command, result record.Result, before priorState) {
+	isAccepted := result.Code == record.OK
+	switch cmd := cmd.(type) {
 	case *record.Submit:
-		c.checkAdmission(x, r, b.percent)
-		if ok {
-			c.addSubmitted(x)
+		c.checkAdmission(cmd, result, before.memoryPercent)
+		if isAccepted {
+			c.addSubmitted(cmd)
 		}
-		c.checkUnique(x, r)
+		c.checkUnique(cmd, result)
 	case *record.SetQueue:
-		if ok {
-			c.queues.set(x)
+		if isAccepted {
+			c.queues.set(cmd)
 		}
 	case *record.Complete:
-		c.checkReport(x, ok, b)
+		c.checkReport(cmd, isAccepted, before)
 	case *record.WorkerUp:
-		c.checkReturn(x, r)
-		if ok {
-			c.followCommand(cmd, b)
+		c.checkReturn(cmd, result)
+		if isAccepted {
+			c.followCommand(cmd, before)
 		}
 	case *record.Retry:
-		if ok && c.state.Task(x.ID) != nil { // a task that has failed in a store interval is only removed
-			c.taskRetried(x.ID)
+		if isAccepted && c.state.Task(cmd.ID) != nil { // a task that has failed in a store interval is only removed
+			c.taskRetried(cmd.ID)
 		}
 	case *record.Return:
-		for _, a := range x.Attempts {
-			if k := c.tasks[a.Task]; ok && k != nil && k.has(attemptID{x.Worker, x.Incarnation, a.Task, a.Number}) {
-				k.endAttempt(a.Number)
+		for _, a := range cmd.Attempts {
+			if task := c.tasks[a.Task]; isAccepted && task != nil && task.hasAttempt(attemptID{worker: cmd.Worker, incarnation: cmd.Incarnation, task: a.Task, number: a.Number}) {
+				task.endAttempt(a.Number)
 			}
 		}
 	default:
-		if ok {
+		if isAccepted {
 			c.followCheckpoint(cmd)
-			c.followCommand(cmd, b)
+			c.followCommand(cmd, before)
 		}
 	}
 }
 
-// checkReport checks the result of a report. ok means that farm has accepted it.
-func (c *checker) checkReport(x *record.Complete, ok bool, b priorState) {
-	if ok && b.valid {
-		// The report of one of two racing attempts may leave the task to the other attempt.
-		if k := c.tasks[x.Task]; k.second != nil && c.followRace(k, x, b) {
-			return
-		}
-		c.checkAdvanceReport(c.tasks[x.Task], x)
-		if c.followDiscarded(x, b) { // farm lacks the memory for the outcome
-			return
-		}
-		c.followMethod(c.tasks[x.Task], x)
-		c.followMishap(c.tasks[x.Task], x, b.failed)
+// checkReport checks that farm has accepted only a valid report, and follows its outcome.
+func (c *checker) checkReport(report *record.Complete, isAccepted bool, before priorState) {
+	if !isAccepted {
+		c.world.stats.Refused++
+		return
 	}
-	// k.work.shares() is true for a transaction on accounts. The list mishaps has the statuses of
-	// failed attempts that may be repeated.
-	if !ok {
-		c.w.stats.Refused++
-	} else if !b.valid {
-		c.w.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s", x.Task, x.Attempt, x.Worker, x.Incarnation, x.Epoch, x.BaseVersion, c.describeCurrent(x.Task))
-	} else if k := c.tasks[x.Task]; k.work.shares() && !slices.Contains(mishaps, x.Status) {
-		c.followSharedReport(k, x, b)
-	} else if x.Status == record.Success {
-		c.addChildren(c.tasks[x.Task])
-		c.followBatch(k, x)
-	} else if x.Status == record.Failure {
-		c.addFailure(c.tasks[x.Task])
-	} else if x.Status == record.Snoozed && c.state.Task(x.Task).State == record.Queued {
-		c.checkSnooze(c.tasks[x.Task], x.Wait, b.failed)
+	if !before.isValidReport {
+		c.world.fail("fence", "farm accepted the report of task %s attempt %d from %s/%d with epoch %d and base %d; the current attempt is %s",
+			report.Task, report.Attempt, report.Worker, report.Incarnation, report.Epoch, report.BaseVersion, c.describeCurrent(report.Task))
+	}
+	task := c.tasks[report.Task]
+	// The report of one of two racing attempts may leave the task to the other attempt.
+	if task.second != nil && c.followRace(task, report, before) {
+		return
+	}
+	c.checkAdvanceReport(task, report)
+	if c.followDiscarded(report, before) { // farm lacks the memory for the outcome
+		return
+	}
+	c.followMethod(task, report)
+	c.followFailedAttempt(task, report, before.failures)
+	switch {
+	case task.work.isTransfer() && !slices.Contains(repeatableFailures, report.Status):
+		c.followTransferReport(task, report, before)
+	case report.Status == record.Success:
+		c.addSubtasks(task)
+		c.followBatch(task, report)
+	case report.Status == record.Failure:
+		c.addFailure(task)
+	case report.Status == record.Snoozed && c.state.Task(report.Task).State == record.Queued:
+		c.checkSnooze(task, report.Wait, before.failures)
 	}
 }
 
 // followCommand updates the checker after an accepted command about workers, tasks, jobs or
 // schedules.
-func (c *checker) followCommand(cmd record.Command, b priorState) {
-	switch x := cmd.(type) {
+func (c *checker) followCommand(cmd record.Command, before priorState) {
+	switch cmd := cmd.(type) {
 	case *record.FireSchedule:
-		c.addScheduled(x)
+		c.addScheduled(cmd)
 	case *record.WorkerSlots, *record.WorkerOffers, *record.DrainWorker:
 		c.updateWorker(cmd)
 	case *record.WorkerLost:
-		delete(c.workers, x.Worker)
-		delete(c.waits.silent, x.Worker)
-		c.checkLosses(b, x.Guess, "worker "+x.Worker+" was lost")
+		delete(c.incarnations, cmd.Worker)
+		delete(c.waits.silent, cmd.Worker)
+		c.checkLosses(before, cmd.Guess, "worker "+cmd.Worker+" was lost")
 	case *record.WorkerSilent:
-		c.followSilence(x, b)
+		c.followSilence(cmd, before)
 	case *record.WorkerHeard:
-		c.followReturn(x)
+		c.followWorkerHeard(cmd)
 	case *record.OrderWorker:
-		c.followOrder(x, b)
+		c.followOrder(cmd, before)
 	case *record.WorkerUp:
 		// A known incarnation registers again only to bring lost attempts back.
-		if c.workers[x.Worker] == x.Incarnation {
-			c.endSilence(x.Worker)
+		if c.incarnations[cmd.Worker] == cmd.Incarnation {
+			c.endSilence(cmd.Worker)
 			return
 		}
-		c.workers[x.Worker] = x.Incarnation
-		delete(c.waits.silent, x.Worker)
-		delete(c.waits.limits, workerLife{x.Worker, x.Incarnation})
+		c.incarnations[cmd.Worker] = cmd.Incarnation
+		delete(c.waits.silent, cmd.Worker)
+		delete(c.waits.patience, workerLife{worker: cmd.Worker, incarnation: cmd.Incarnation})
 		c.updateWorker(cmd)
-		// The argument guess is true, because nobody knows which attempts had started.
-		c.checkLosses(b, true, "worker "+x.Worker+" started again")
+		const guess = true // nobody knows which attempts had started
+		c.checkLosses(before, guess, "worker "+cmd.Worker+" started again")
 	case *record.OpenJob:
-		c.jobs[x.ID] = &expectedJob{fold: x.Fold, owed: map[string]bool{}, folded: map[string]bool{}}
+		c.jobs[cmd.ID] = &expectedJob{foldNamespace: cmd.Fold, unfolded: map[string]bool{}, folded: map[string]bool{}}
 	case *record.LimitJob:
-		c.jobs[x.ID].most = x.Concurrency
+		c.jobs[cmd.ID].concurrency = cmd.Concurrency
 	case *record.SpeculateJob:
-		c.jobs[x.ID].speculation = x.Mode
+		c.jobs[cmd.ID].speculation = cmd.Mode
 	case *record.LimitFailures:
-		c.jobs[x.ID].stopAfter = int(x.StopAfter)
+		c.jobs[cmd.ID].stopAfter = int(cmd.StopAfter)
 	case *record.Cancel:
-		c.tasks[x.ID].givenUp = true
+		c.tasks[cmd.ID].givenUp = true
 	case *record.SealJob:
-		c.jobs[x.ID].sealed = true
+		c.jobs[cmd.ID].sealed = true
 	case *record.CancelJob:
-		c.jobs[x.ID].sealed, c.jobs[x.ID].cancelled = true, true
+		c.jobs[cmd.ID].sealed, c.jobs[cmd.ID].cancelled = true, true
 	case *record.Replace:
-		c.addReplacements(x)
+		c.addReplacements(cmd)
 	}
 }
 
@@ -534,532 +598,559 @@ func (c *checker) describeCurrent(task string) string {
 // checkSuspects checks that a task that lost too many workers is the only new task on its worker.
 func (c *checker) checkSuspects(worker string) {
 	suspect := ""
-	for _, t := range c.state.Assigned(worker) {
+	for _, actual := range c.state.Assigned(worker) {
 		if suspect != "" {
-			c.w.fail("blame", "worker %s received task %s, although task %s must run alone there", worker, t.ID, suspect)
+			c.world.fail("blame", "worker %s received task %s, although task %s must run alone there", worker, actual.ID, suspect)
 		}
-		if t.Losses >= record.SuspectLosses {
-			suspect = t.ID
+		if actual.Losses >= record.SuspectLosses {
+			suspect = actual.ID
 		}
 	}
 }
 
 // checkLosses checks which tasks lose an attempt with a worker, and ends all attempts of the
-// worker. guess is true if the leader did not know which attempts had started. what describes the
+// worker. guess is true if the leader did not know which attempts had started. cause describes the
 // event, for messages.
-func (c *checker) checkLosses(b priorState, guess bool, what string) {
+func (c *checker) checkLosses(before priorState, guess bool, cause string) {
 	// Of the worker's attempts, charged count as a loss of their task. Of these, started had really
 	// begun, and suspects belong to tasks that had to run alone.
 	charged, started, suspects := 0, 0, 0
-	// A pool is the additional slots of a deployment.
-	slots, pools := int(b.slots), map[*expectedPool]bool{}
-	for _, a := range b.attempts {
-		if pool := c.tasks[a.task].pool; pool != nil && !pools[pool] {
+	// The worker has its own slots, and a pool of further slots for each deployment.
+	slots := int(before.slots)
+	pools := map[*expectedPool]bool{}
+	for _, attempt := range before.attempts {
+		if pool := c.tasks[attempt.task].pool; pool != nil && !pools[pool] {
 			pools[pool] = true
 			slots += pool.slots
 		}
-		t := c.state.Task(a.task)
-		now := uint32(0) // the losses of the task after the command
-		if t != nil {
-			now = t.Losses
+		actual := c.state.Task(attempt.task)
+		losses := uint32(0) // the losses of the task after the command
+		if actual != nil {
+			losses = actual.Losses
 		}
 		switch {
-		case now == b.losses[a.task]: // farm does not blame the task
-		case now != b.losses[a.task]+1:
-			c.w.fail("blame", "%s: the number of losses of task %s became %d, after %d", what, a.task, now, b.losses[a.task])
-		case !guess && !c.started[*a]:
-			c.w.fail("blame", "%s: attempt %d of task %s counts as lost, but it had not started there", what, a.number, a.task)
+		case losses == before.losses[attempt.task]: // farm does not blame the task
+		case losses != before.losses[attempt.task]+1:
+			c.world.fail("blame", "%s: the number of losses of task %s became %d, after %d", cause, attempt.task, losses, before.losses[attempt.task])
+		case !guess && !c.started[*attempt]:
+			c.world.fail("blame", "%s: attempt %d of task %s counts as lost, but it had not started there", cause, attempt.number, attempt.task)
 		default:
 			charged++
-			if c.started[*a] {
+			if c.started[*attempt] {
 				started++
 			}
-			if now > record.SuspectLosses {
+			if losses > record.SuspectLosses {
 				suspects++
 			}
 		}
-		if t != nil && now > record.MaxLosses && t.State != record.Failed && t.State != record.Cancelled {
-			c.w.fail("blame", "task %s lost %d workers and is still %s", a.task, now, t.State)
+		if actual != nil && losses > record.MaxLosses && actual.State != record.Failed && actual.State != record.Cancelled {
+			c.world.fail("blame", "task %s lost %d workers and is still %s", attempt.task, losses, actual.State)
 		}
-		if k := c.tasks[a.task]; k.second != nil {
-			if now != b.losses[a.task] || t.State != record.Running || t.Attempt == a.number {
-				c.w.fail("second", "%s: task %s has another attempt, but is %s with %d losses", what, a.task, t.State, now)
+		if task := c.tasks[attempt.task]; task.second != nil { // the task goes on with its other attempt
+			if losses != before.losses[attempt.task] || actual.State != record.Running || actual.Attempt == attempt.number {
+				c.world.fail("second", "%s: task %s has another attempt, but is %s with %d losses", cause, attempt.task, actual.State, losses)
 			}
-			k.endAttempt(a.number)
-		} else if k.current == a {
-			k.current = nil
-			c.recordLost(a, b)
+			task.endAttempt(attempt.number)
+		} else if task.current == attempt {
+			task.current = nil
+			c.recordLost(attempt, before)
 		}
 	}
 	if suspects > 0 && suspects != charged {
-		c.w.fail("blame", "%s: %d other attempts count as lost, together with %d that ran alone", what, charged-suspects, suspects)
+		c.world.fail("blame", "%s: %d other attempts count as lost, together with %d that ran alone", cause, charged-suspects, suspects)
 	}
-	c.w.stats.Losses += charged
+	c.world.stats.Losses += charged
 	// A worker can have started more attempts than it has slots now.
 	if guess && charged > max(slots, started) {
-		c.w.fail("blame", "%s: %d attempts count as lost, but the worker has %d slots", what, charged, slots)
+		c.world.fail("blame", "%s: %d attempts count as lost, but the worker has %d slots", cause, charged, slots)
 	}
 }
 
-func (c *checker) addSubmitted(x *record.Submit) {
-	if c.tasks[x.ID] != nil {
-		c.w.fail("durable", "farm accepted task %s again", x.ID)
+// addSubmitted adds the task of an accepted submission to the model.
+func (c *checker) addSubmitted(submit *record.Submit) {
+	if c.tasks[submit.ID] != nil {
+		c.world.fail("durable", "farm accepted task %s again", submit.ID)
 	}
-	k := &expectedTask{id: x.ID, namespace: x.Namespace, kind: x.Kind, body: x.Body, job: x.Job, work: readWork(x.Body), queue: record.DefaultQueue}
-	if o := x.Options; o != nil {
-		k.queue, k.key, k.needs, k.unique = cmp.Or(o.Queue, k.queue), o.Key, o.Needs, o.Unique
+	task := &expectedTask{id: submit.ID, namespace: submit.Namespace, kind: submit.Kind, body: submit.Body, job: submit.Job, work: readWork(submit.Body), queue: record.DefaultQueue}
+	if o := submit.Options; o != nil {
+		task.queue, task.key = cmp.Or(o.Queue, task.queue), o.Key
+		task.needs, task.unique = o.Needs, o.Unique
 		if o.Requires != nil {
-			k.requires = *o.Requires
+			task.requires = *o.Requires
 		}
 	}
-	k.awaited = x.Awaited
-	c.addImports(k, x)
-	ready := c.addTiming(k, x)
-	if x.Delay > 0 {
-		k.due = c.clock + x.Delay
+	task.awaited = submit.Awaited
+	c.addImports(task, submit)
+	ready := c.addTiming(task, submit)
+	if submit.Delay > 0 {
+		task.notBefore = c.clock + submit.Delay
 	} else if ready {
-		c.lastPosition++
-		k.position = c.lastPosition
+		c.enqueue(task)
 	}
-	c.addTask(k)
+	c.addTask(task)
 }
 
-// addChildren adds the tasks that a successful task submitted.
-func (c *checker) addChildren(k *expectedTask) {
-	if k.step != nil {
-		c.addStepMessages(k)
+// addSubtasks adds the tasks that a successful task submitted.
+func (c *checker) addSubtasks(parent *expectedTask) {
+	if parent.step != nil {
+		c.addStepMessages(parent)
 		return
 	}
-	if !slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, k.work.op) || k.fold != "" {
+	hasSubtasks := slices.Contains([]string{opSpawn, opSend, opTick, opReceipt}, parent.work.op)
+	if !hasSubtasks || parent.isFold() {
 		return
 	}
-	list := children(k.work.op, k.id, k.job)
-	for _, x := range list {
-		if j := c.jobs[x.job]; j != nil && j.cancelled && c.tasks[x.id] == nil {
+	subtasks := subtasksOf(parent.work.op, parent.id, parent.job)
+	for _, sub := range subtasks {
+		if job := c.jobs[sub.job]; job != nil && job.cancelled && c.tasks[sub.id] == nil {
 			return // the submission was refused, so the task failed
 		}
 	}
-	for _, x := range list {
-		if c.losesKey(k, &x) { // another task holds the unique key
+	for _, sub := range subtasks {
+		if c.losesKey(parent, &sub) { // another task holds the unique key
 			continue
 		}
-		if t := c.state.Task(x.id); t == nil {
-			c.w.fail("once", "task %s succeeded, but its submitted task %s does not exist", k.id, x.id)
+		if t := c.state.Task(sub.id); t == nil {
+			c.world.fail("once", "task %s succeeded, but its submitted task %s does not exist", parent.id, sub.id)
 		}
-		if c.tasks[x.id] != nil { // several tasks can submit the same ID
+		if c.tasks[sub.id] != nil { // several tasks can submit the same ID
 			continue
 		}
-		c.w.stats.Spawned++
-		n := &expectedTask{id: x.id, namespace: x.namespace, kind: record.Run, job: x.job, work: x.work, queue: cmp.Or(x.queue, record.DefaultQueue), key: x.key}
-		n.awaited = k.awaited && x.job != ""
-		n.isRelied = x.delay == 0
+		c.world.stats.Spawned++
+		task := &expectedTask{id: sub.id, namespace: sub.namespace, kind: record.Run, job: sub.job, work: sub.work, queue: cmp.Or(sub.queue, record.DefaultQueue), key: sub.key}
+		task.awaited = parent.awaited && sub.job != ""
+		task.senderRelies = sub.delay == 0
 		ready := true
-		if x.after != "" {
-			ready = c.addTiming(n, &record.Submit{Options: &record.TaskOptions{Timing: record.Timing{After: []string{x.after}, AfterWhen: x.when}}})
+		if sub.after != "" {
+			ready = c.addTiming(task, &record.Submit{Options: &record.TaskOptions{Timing: record.Timing{After: []string{sub.after}, AfterWhen: sub.when}}})
 		}
-		if x.delay > 0 {
-			n.due = c.clock + int64(x.delay)
+		if sub.delay > 0 {
+			task.notBefore = c.clock + int64(sub.delay)
 		} else if ready {
-			c.lastPosition++
-			n.position = c.lastPosition
+			c.enqueue(task)
 		}
-		c.giveKey(n, parseUnique(x.unique))
-		c.addTask(n)
+		c.giveKey(task, parseUnique(sub.unique))
+		c.addTask(task)
 	}
 }
 
-func (c *checker) addTask(k *expectedTask) {
-	c.tasks[k.id] = k
-	c.lastNumber++
-	k.number = c.lastNumber
-	k.meetsLoop = c.hasUnfinishedLoop(k.namespace)
+func (c *checker) addTask(task *expectedTask) {
+	c.tasks[task.id] = task
+	c.lastSubmitOrder++
+	task.submitOrder = c.lastSubmitOrder
+	task.submittedDuringLoop = c.hasUnfinishedLoop(task.namespace)
 	c.unfinishedTasks++
-	if k.asks() {
-		c.asking = append(c.asking, k)
+	if task.hasRequirements() {
+		c.withRequirements = append(c.withRequirements, task)
 	}
-	if k.work.shares() {
-		c.bank.sharers = append(c.bank.sharers, k)
+	if task.work.isTransfer() {
+		c.bank.transfers = append(c.bank.transfers, task)
 	}
-	if k.job != "" && k.fold == "" {
-		c.jobs[k.job].tasks = append(c.jobs[k.job].tasks, k.id)
+	if task.job != "" && !task.isFold() {
+		c.jobs[task.job].tasks = append(c.jobs[task.job].tasks, task.id)
 	}
 }
 
-// followEffects updates the checker with the effects of a step.
-func (c *checker) followEffects(cmd record.Command, r record.Result, effects []record.Effect) {
+// followEffects checks the effects of a command, and updates the model. cmd is nil for the effects
+// of the passing time.
+func (c *checker) followEffects(cmd record.Command, result record.Result, effects []record.Effect) {
 	c.findIntervalTasks(effects)
 	c.checkRevoked(effects)
 	c.findStepTasks()
-	stale := false
-	if _, complete := cmd.(*record.Complete); complete {
-		stale = r.Code != record.OK
-	}
+	_, isReport := cmd.(*record.Complete)
+	isRefusedReport := isReport && result.Code != record.OK
 	for i := range effects {
-		e := &effects[i]
-		c.effects = appendEffect(c.effects, e)
-		switch e.Kind {
+		effect := &effects[i]
+		c.effects = appendEffect(c.effects, effect)
+		switch effect.Kind {
 		case record.Assigned:
 			_, speculates := cmd.(*record.Speculate)
-			if k := c.tasks[e.Task.ID]; speculates && k != nil && k.current != nil {
-				c.checkSecondStart(k, e)
+			if task := c.tasks[effect.Task.ID]; speculates && task != nil && task.current != nil {
+				c.checkSecondStart(task, effect)
 			} else {
-				c.checkAssignment(e)
+				c.checkAssignment(effect)
 			}
 		case record.Resumed:
-			c.checkResumed(e)
+			c.checkResumed(effect)
 		case record.Revoked, record.ReportAccepted:
-			c.tasks[e.Task.ID].endAttempt(e.Attempt)
-			if stale && e.Kind == record.ReportAccepted {
-				c.w.fail("fence", "farm confirmed a refused report of task %s", e.Task.ID)
+			c.tasks[effect.Task.ID].endAttempt(effect.Attempt)
+			if isRefusedReport && effect.Kind == record.ReportAccepted {
+				c.world.fail("fence", "farm confirmed a refused report of task %s", effect.Task.ID)
 			}
 		case record.TaskEnded:
-			c.taskEnded(e.Task)
+			c.taskEnded(effect.Task)
 			// A resumption of its step that is still in progress can retry the task at once.
-			if k := c.tasks[e.Task.ID]; k.step != nil && k.endedBadly() {
-				c.followResumption(k)
+			if task := c.tasks[effect.Task.ID]; task.step != nil && task.endedBadly() {
+				c.followResumption(task)
 			}
 		case record.JobEnded:
-			c.jobEnded(e.Job)
+			c.jobEnded(effect.Job)
 		}
 	}
 	c.checkCancellations()
-	c.checkPassing(effects)
+	c.checkNoStarvation(effects)
 	c.checkMoney()
-	for _, x := range c.changes { // at the end, because tasks without a worker can follow in the same step
-		c.compareNamespace(x.task, x.namespace)
+	// The namespaces are compared last, because one command can run several tasks without a worker.
+	for _, change := range c.changes {
+		c.compareNamespace(change.task, change.namespace)
 	}
 	c.changes = c.changes[:0]
 	c.checkSteps()
 }
 
 // checkDuplicate checks that the task named by a duplicate submission exists.
-func (c *checker) checkDuplicate(cmd record.Command, r record.Result) {
-	if x, ok := cmd.(*record.Submit); ok && r.Code == record.Duplicate && c.tasks[cmp.Or(r.Detail, x.ID)] == nil {
-		c.w.fail("durable", "farm refused task %s as a duplicate of an unknown task", x.ID)
+func (c *checker) checkDuplicate(cmd record.Command, result record.Result) {
+	if submit, ok := cmd.(*record.Submit); ok && result.Code == record.Duplicate && c.tasks[cmp.Or(result.Detail, submit.ID)] == nil {
+		c.world.fail("durable", "farm refused task %s as a duplicate of an unknown task", submit.ID)
 	}
 }
 
 // checkAssignment checks an attempt that farm has given to a worker, and makes it the current
 // attempt of its task.
-func (c *checker) checkAssignment(e *record.Effect) {
-	k := c.tasks[e.Task.ID]
+func (c *checker) checkAssignment(effect *record.Effect) {
+	task := c.tasks[effect.Task.ID]
 	switch {
-	case k == nil:
-		c.w.fail("once", "farm assigned the unknown task %s", e.Task.ID)
-	case k.final != 0:
-		c.w.fail("once", "task %s is %s, but was assigned again", k.id, k.final)
-	case c.workers[e.Worker] != e.Incarnation:
-		c.w.fail("fence", "task %s was assigned to %s/%d, which is not the current incarnation", k.id, e.Worker, e.Incarnation)
-	case k.current != nil:
-		c.w.fail("fence", "task %s was assigned to %s, although %s has it", k.id, e.Worker, k.current.worker)
-	case e.Attempt <= k.highest:
-		c.w.fail("fence", "attempt %d of task %s was assigned after attempt %d", e.Attempt, k.id, k.highest)
-	case c.clock < k.due:
-		c.w.fail("delay", "task %s starts %d ns too early", k.id, k.due-c.clock)
+	case task == nil:
+		c.world.fail("once", "farm assigned the unknown task %s", effect.Task.ID)
+	case !task.isLive():
+		c.world.fail("once", "task %s is %s, but was assigned again", task.id, task.finalState)
+	case c.incarnations[effect.Worker] != effect.Incarnation:
+		c.world.fail("fence", "task %s was assigned to %s/%d, which is not the current incarnation", task.id, effect.Worker, effect.Incarnation)
+	case task.current != nil:
+		c.world.fail("fence", "task %s was assigned to %s, although %s has it", task.id, effect.Worker, task.current.worker)
+	case effect.Attempt <= task.lastAttempt:
+		c.world.fail("fence", "attempt %d of task %s was assigned after attempt %d", effect.Attempt, task.id, task.lastAttempt)
+	case c.clock < task.notBefore:
+		c.world.fail("delay", "task %s starts %d ns too early", task.id, task.notBefore-c.clock)
 	}
-	delete(c.returns.lost, k.id)
-	c.returns.assigned[e.Worker]++
-	c.checkStart(k)
-	c.joinSeries(k, e)
-	k.resumedAside = false
-	c.checkTurn(k)
-	k.current = &attemptID{e.Worker, e.Incarnation, k.id, e.Attempt}
-	k.highest, k.epoch, k.started = e.Attempt, e.Task.Epoch, true
-	k.expectedRace = expectedRace{}
-	k.pool = c.poolFor(k)
-	c.checkWorker(k, e.Worker)
-	c.checkLimits(k)
+	delete(c.returns.lost, task.id)
+	c.returns.assigned[effect.Worker]++
+	c.checkStart(task)
+	c.joinSeries(task, effect)
+	task.resumedAside = false
+	c.checkTurn(task)
+	task.current = &attemptID{worker: effect.Worker, incarnation: effect.Incarnation, task: task.id, number: effect.Attempt}
+	task.lastAttempt, task.epoch = effect.Attempt, effect.Task.Epoch
+	task.started = true
+	task.expectedRace = expectedRace{}
+	task.pool = c.poolFor(task)
+	c.checkWorker(task, effect.Worker)
+	c.checkLimits(task)
 }
 
-// checkBusySlots checks the number of busy slots of each worker.
+// checkBusySlots checks the number of busy slots of each worker, without those of deployments.
 func (c *checker) checkBusySlots() {
 	type load struct {
-		units  int
-		spaces map[string]bool
+		units  int             // slots that the worker's tasks would fill
+		spaces map[string]bool // their results of sharedSlot
 	}
 	loads := map[string]*load{}
-	for _, k := range c.tasks { // the order does not matter
-		if k.pool != nil {
+	for _, task := range c.tasks { // the order does not matter
+		if task.pool != nil {
 			continue
 		}
-		for _, a := range k.attempts() {
-			l := loads[a.worker]
-			if l == nil {
-				l = &load{spaces: map[string]bool{}}
-				loads[a.worker] = l
+		for _, a := range task.attempts() {
+			workerLoad := loads[a.worker]
+			if workerLoad == nil {
+				workerLoad = &load{spaces: map[string]bool{}}
+				loads[a.worker] = workerLoad
 			}
-			if k.slot() == "" || !l.spaces[k.slot()] {
-				l.units++
+			if task.sharedSlot() == "" || !workerLoad.spaces[task.sharedSlot()] {
+				workerLoad.units++
 			}
-			l.spaces[k.slot()] = true
+			workerLoad.spaces[task.sharedSlot()] = true
 		}
 	}
-	for _, w := range c.state.Workers() {
-		c.checkSuspects(w.ID)
-		units := c.fastPathMembersOn(w)
-		if l := loads[w.ID]; l != nil {
-			units += l.units
+	for _, worker := range c.state.Workers() {
+		c.checkSuspects(worker.ID)
+		needed := c.fastPathMembersOn(worker)
+		if workerLoad := loads[worker.ID]; workerLoad != nil {
+			needed += workerLoad.units
 		}
-		if want := min(units, int(w.Slots)); w.Busy() != want {
-			c.w.fail("slots", "worker %s has %d candidates and %d slots, but %d busy slots", w.ID, units, w.Slots, w.Busy())
+		if want := min(needed, int(worker.Slots)); worker.Busy() != want {
+			c.world.fail("slots", "worker %s has %d candidates and %d slots, but %d busy slots", worker.ID, needed, worker.Slots, worker.Busy())
 		}
 	}
 }
 
 // taskEnded checks a task that became final.
-func (c *checker) taskEnded(t *record.Task) {
-	k := c.tasks[t.ID]
+func (c *checker) taskEnded(actual *record.Task) {
+	task := c.tasks[actual.ID]
 	switch {
-	case k == nil:
-		c.w.fail("durable", "the unknown task %s ended", t.ID)
-	case k.final != 0:
-		c.w.fail("once", "task %s ended as %s after it had ended as %s", t.ID, t.State, k.final)
-	case t.State == record.Failed && t.Losses <= record.MaxLosses && t.Failures == 0 && !c.endedByScheduler(k, t):
-		c.w.fail("blame", "task %s failed without a failed attempt and after only %d lost workers: %q", t.ID, t.Losses, t.Causes)
-	case k.second != nil || (t.State == record.Succeeded && k.current != nil):
-		c.w.fail("second", "task %s has ended, but its attempt %d was not stopped", t.ID, k.current.number)
-	case t.State == record.Succeeded && c.clock < k.due:
-		c.w.fail("delay", "task %s ended before its time", t.ID)
+	case task == nil:
+		c.world.fail("durable", "the unknown task %s ended", actual.ID)
+	case !task.isLive():
+		c.world.fail("once", "task %s ended as %s after it had ended as %s", actual.ID, actual.State, task.finalState)
+	case actual.State == record.Failed && actual.Losses <= record.MaxLosses && actual.Failures == 0 && !c.endedByScheduler(task, actual):
+		c.world.fail("blame", "task %s failed without a failed attempt and after only %d lost workers: %q", actual.ID, actual.Losses, actual.Causes)
+	case task.second != nil || (actual.State == record.Succeeded && task.current != nil):
+		c.world.fail("second", "task %s has ended, but its attempt %d was not stopped", actual.ID, task.current.number)
+	case actual.State == record.Succeeded && c.clock < task.notBefore:
+		c.world.fail("delay", "task %s ended before its time", actual.ID)
 	}
-	k.final, k.current, k.result, k.blocked = t.State, nil, resultText(t), false
-	k.expectedFailedAttempts = expectedFailedAttempts{}
-	delete(c.returns.lost, k.id)
+	task.finalState, task.result = actual.State, resultText(actual)
+	task.current, task.blocked = nil, false
+	task.expectedFailedAttempts = expectedFailedAttempts{}
+	delete(c.returns.lost, task.id)
 	c.unfinishedTasks--
-	c.lastEnd = c.w.now
-	c.w.stats.Tasks++
-	c.followEnd(k, t)
-	j := c.jobs[k.job]
-	if j != nil {
-		j.countFailure(k)
+	c.lastEnd = c.world.now
+	c.world.stats.Tasks++
+	c.followEnd(task, actual)
+	if job := c.jobs[task.job]; job != nil {
+		job.countFailure(task)
+		if job.foldNamespace != "" && actual.State == record.Succeeded {
+			c.followFolding(job, task)
+		}
 	}
+	c.releaseDependents(task)
+}
+
+// isFold reports whether the task folds the result of another task of its job.
+func (t *expectedTask) isFold() bool { return t.foldOf != "" }
+
+// followFolding follows a task that has succeeded in a job that folds its results.
+func (c *checker) followFolding(job *expectedJob, task *expectedTask) {
 	switch {
-	case j == nil || j.fold == "" || t.State != record.Succeeded: // nothing to fold
-	case k.fold != "" && j.folded[k.fold]:
-		c.w.fail("once", "the result of task %s was folded again, by task %s", k.fold, k.id)
-	case k.fold != "":
-		j.folded[k.fold] = true
-	case j.cancelled:
-		j.owed[k.id] = true
+	case task.isFold() && job.folded[task.foldOf]:
+		c.world.fail("once", "the result of task %s was folded again, by task %s", task.foldOf, task.id)
+	case task.isFold():
+		job.folded[task.foldOf] = true
+	case job.cancelled:
+		job.unfolded[task.id] = true
 	default:
-		c.addFold(j, k)
+		c.addFold(job, task)
 	}
-	c.releaseDependents(k)
 }
 
 // followEnd updates the namespaces, the object and the step of a task that became final.
-func (c *checker) followEnd(k *expectedTask, t *record.Task) {
-	c.followCut(k, t)
-	if k.step.hasStoreIntervals() { // checkIntervalLoop checks the namespaces of that loop
+func (c *checker) followEnd(task *expectedTask, actual *record.Task) {
+	c.followCancelInLoop(task, actual)
+	if task.step.hasStoreIntervals() { // checkIntervalLoop checks the namespaces of that loop
 		return
 	}
 	switch {
-	case c.undoes[k.id] != nil: // the task undoes a step in one member
-		c.restoreEnded(k)
-	case t.State == record.Succeeded:
-		c.applySuccess(k)
-		c.followObjectChange(k, t)
+	case c.undoes[task.id] != nil: // the task undoes a step in one member
+		c.restoreEnded(task)
+	case actual.State == record.Succeeded:
+		c.applySuccess(task)
+		c.followObjectChange(task, actual)
 	}
-	if k.call != nil {
-		c.callEnded(k, t)
+	if task.call != nil {
+		c.callEnded(task, actual)
 	}
-	if k.step != nil {
-		c.stepTaskEnded(k)
+	if task.step != nil {
+		c.stepTaskEnded(task)
 	}
 }
 
-// addFold adds the task that folds the result of k.
-func (c *checker) addFold(j *expectedJob, k *expectedTask) {
-	c.lastPosition++
-	f := &expectedTask{id: k.id + "/fold", namespace: j.fold, kind: record.Run, work: work{op: opAppend}, job: k.job, fold: k.id, position: c.lastPosition, queue: record.DefaultQueue}
-	if c.state.Task(f.id) == nil {
-		c.w.fail("job", "task %s of job %s succeeded, but its fold does not exist", k.id, k.job)
+// addFold adds the task that folds the result of a successful task.
+func (c *checker) addFold(job *expectedJob, task *expectedTask) {
+	c.lastQueuePosition++
+	fold := &expectedTask{id: task.id + "/fold", namespace: job.foldNamespace, kind: record.Run, work: work{op: opAppend}, job: task.job, foldOf: task.id, queuePosition: c.lastQueuePosition, queue: record.DefaultQueue}
+	if c.state.Task(fold.id) == nil {
+		c.world.fail("job", "task %s of job %s succeeded, but its fold does not exist", task.id, task.job)
 	}
-	f.awaited = k.awaited
-	c.addTask(f)
+	fold.awaited = task.awaited
+	c.addTask(fold)
 }
 
 // addReplacements adds the tasks that a retry of a job creates in place of another task.
-func (c *checker) addReplacements(x *record.Replace) {
-	j, k := c.jobs[x.Job], c.tasks[x.Task]
-	if k == nil || k.final == 0 || (k.final == record.Succeeded && !j.owed[k.id]) {
-		c.w.fail("job", "a retry replaced task %s, which had not failed", x.Task)
+func (c *checker) addReplacements(cmd *record.Replace) {
+	job, task := c.jobs[cmd.Job], c.tasks[cmd.Task]
+	if task == nil || task.isLive() || (task.finalState == record.Succeeded && !job.unfolded[task.id]) {
+		c.world.fail("job", "a retry replaced task %s, which had not failed", cmd.Task)
 	}
-	if x.Round != j.round {
-		j.round, j.cancelled, j.failed = x.Round, false, nil
+	if cmd.Round != job.round {
+		job.round = cmd.Round
+		job.cancelled, job.failedInputs = false, nil
 	}
-	j.ended = false
-	k.replaced = k.final == record.Failed
-	for _, it := range x.Items {
-		c.lastPosition++
-		c.addTask(&expectedTask{id: it.ID, namespace: k.namespace, kind: record.Run, body: it.Body, job: k.job, fold: k.fold, work: readWork(it.Body), position: c.lastPosition, queue: k.queue, key: k.key})
-		c.tasks[it.ID].awaited = k.awaited
+	job.ended = false
+	task.replaced = task.finalState == record.Failed
+	for _, item := range cmd.Items {
+		c.lastQueuePosition++
+		c.addTask(&expectedTask{id: item.ID, namespace: task.namespace, kind: record.Run, body: item.Body, work: readWork(item.Body),
+			job: task.job, foldOf: task.foldOf, queuePosition: c.lastQueuePosition, queue: task.queue, key: task.key})
+		c.tasks[item.ID].awaited = task.awaited
 	}
-	if k.fold == "" && k.final != record.Succeeded {
-		j.tasks = slices.DeleteFunc(j.tasks, func(id string) bool { return id == k.id })
+	if !task.isFold() && task.finalState != record.Succeeded {
+		job.tasks = slices.DeleteFunc(job.tasks, func(id string) bool { return id == task.id })
 	}
-	if j.owed[k.id] {
-		delete(j.owed, k.id)
-		c.addFold(j, k)
+	if job.unfolded[task.id] {
+		delete(job.unfolded, task.id)
+		c.addFold(job, task)
 	}
 }
 
-func resultText(t *record.Task) string {
-	return fmt.Sprintf("%s %q %q %d", t.State, resultOf(t), t.Causes, t.Finished)
+func resultText(actual *record.Task) string {
+	return fmt.Sprintf("%s %q %q %d", actual.State, resultOf(actual), actual.Causes, actual.Finished)
 }
 
 // applySuccess applies the expected effects of a successful task to its namespaces.
-func (c *checker) applySuccess(k *expectedTask) {
-	if k.work.shares() {
-		c.applyTransfer(k)
+func (c *checker) applySuccess(task *expectedTask) {
+	if task.work.isTransfer() {
+		c.applyTransfer(task)
 	}
-	if k.namespace == "" {
+	if task.namespace == "" {
 		return
 	}
-	d := c.namespace(k.namespace)
+	c.checkOrder(task)
+	if !task.work.isTransfer() {
+		c.applyToNamespace(task)
+	}
+}
+
+// checkOrder checks that no later task of its namespace has taken effect before a successful task.
+func (c *checker) checkOrder(task *expectedTask) {
+	ns := c.namespace(task.namespace)
 	c.recordStranded()
-	last := d.lastPosition
-	if k.meetsLoop {
-		last = d.lastOfClients
+	lastPosition := ns.lastPosition
+	if task.submittedDuringLoop { // the tasks of steps and loops may pass it
+		lastPosition = ns.lastPositionOutsideSteps
 	}
-	// Each of the four flags means that the task has left the queue of its namespace for a while,
-	// or has entered it late. Later tasks may then pass it.
-	if k.position < last && !k.waited && !k.backedOff && !k.stranded && !k.joinsLate {
-		c.w.fail("order", "task %s took effect in namespace %s after a task that was submitted later", k.id, k.namespace)
+	// Later tasks may pass one that has left its line for a while, or has entered it late.
+	mayBePassed := task.waited || task.backedOff || task.stranded || task.joinsLate
+	if task.queuePosition < lastPosition && !mayBePassed {
+		c.world.fail("order", "task %s took effect in namespace %s after a task that was submitted later", task.id, task.namespace)
 	}
-	d.lastPosition = max(d.lastPosition, k.placeInLine())
-	if k.step == nil {
-		d.lastOfClients = max(d.lastOfClients, k.position)
+	ns.lastPosition = max(ns.lastPosition, task.placeInLine())
+	if task.step == nil {
+		ns.lastPositionOutsideSteps = max(ns.lastPositionOutsideSteps, task.queuePosition)
 	}
-	if k.work.shares() {
-		return
-	}
-	version, money := d.version(), moneyIn(d.items)
-	kind, before := k.kind, d.items
-	if k.work.op == opClose { // a method that removes its object
+}
+
+// applyToNamespace changes the model of a namespace as a successful task must, unless it is a
+// transfer.
+func (c *checker) applyToNamespace(task *expectedTask) {
+	ns := c.namespace(task.namespace)
+	version, money := ns.version(), moneyIn(ns.items)
+	kind, before := task.kind, ns.items
+	if task.work.op == opClose { // a method that removes its object
 		kind = record.Drop
 	}
 	switch kind {
 	case record.Drop:
-		c.namespaces[k.namespace] = &expectedNamespace{lastPosition: d.lastPosition}
+		c.namespaces[task.namespace] = &expectedNamespace{lastPosition: ns.lastPosition}
 	case record.Patch:
-		p, _ := record.DecodeDelta(k.body)
-		d.apply(&p)
+		patch, _ := record.DecodeDelta(task.body)
+		ns.apply(&patch)
 	case record.Restore:
-		v := wire.NewReader(k.body).Uint()
-		if v == 0 || v > d.version() {
-			c.w.fail("space", "namespace %s with version %d was restored to the unknown version %d", k.namespace, d.version(), v)
+		restoredVersion := wire.NewReader(task.body).Uint()
+		if restoredVersion == 0 || restoredVersion > ns.version() {
+			c.world.fail("space", "namespace %s with version %d was restored to the unknown version %d", task.namespace, ns.version(), restoredVersion)
 		}
-		if old := d.versions[v-1]; !maps.Equal(old, d.items) {
-			d.items = old
-			d.versions = append(d.versions, old)
+		if old := ns.versions[restoredVersion-1]; !maps.Equal(old, ns.items) {
+			ns.items = old
+			ns.versions = append(ns.versions, old)
 		}
 	case record.Fork:
-		d.items = c.namespace(wire.NewReader(k.body).String()).items
-		d.versions = append(d.versions, d.items)
+		ns.items = c.namespace(wire.NewReader(task.body).String()).items
+		ns.versions = append(ns.versions, ns.items)
 	default:
-		name := k.id
-		if k.fold != "" {
-			name = "fold-of-" + k.fold
+		name := task.id
+		if task.isFold() {
+			name = "fold-of-" + task.foldOf
 		}
-		x := changeOf(k.work.op, name, d.items)
-		d.apply(&x)
+		delta := changeOf(task.work.op, name, ns.items)
+		ns.apply(&delta)
 	}
 	// Drops, restores and forks change the total of the money.
-	c.bank.total += moneyIn(c.namespace(k.namespace).items) - money
-	c.followChange(k, k.namespace, version)
-	if c.version(k.namespace) != version {
-		c.addLayer(k, before) // for the checks of a later undo
+	c.bank.total += moneyIn(c.namespace(task.namespace).items) - money
+	c.followChange(task, task.namespace, version)
+	if c.version(task.namespace) != version {
+		c.addLayer(task, before) // for the checks of a later undo
 	}
 }
 
 // compareNamespace compares a namespace with its expected content.
 func (c *checker) compareNamespace(task, name string) {
-	d := c.namespace(name)
-	are := namespaceItems(c.state, name)
-	if !maps.Equal(are, d.items) {
-		c.w.fail("once", "after task %s namespace %s contains %q, want %q", task, name, are, d.items)
+	ns := c.namespace(name)
+	got := namespaceItems(c.state, name)
+	if !maps.Equal(got, ns.items) {
+		c.world.fail("once", "after task %s namespace %s contains %q, want %q", task, name, got, ns.items)
 	}
-	if n := c.state.Namespace(name); n != nil && n.Version != d.version() {
-		c.w.fail("once", "after task %s namespace %s has version %d, want %d", task, name, n.Version, d.version())
+	if actual := c.state.Namespace(name); actual != nil && actual.Version != ns.version() {
+		c.world.fail("once", "after task %s namespace %s has version %d, want %d", task, name, actual.Version, ns.version())
 	}
 }
 
-func namespaceItems(s *scheduler.State, space string) map[string]string {
-	are := map[string]string{}
-	s.Items(space, 0, func(key string, value []byte, _ uint64) { are[key] = string(value) })
-	return are
+func namespaceItems(s *scheduler.State, namespace string) map[string]string {
+	items := map[string]string{}
+	s.Items(namespace, 0, func(key string, value []byte, _ uint64) { items[key] = string(value) })
+	return items
 }
 
-func (c *checker) jobEnded(x *record.Job) {
-	j := c.jobs[x.ID]
-	if j != nil {
-		c.checkStop(j, x)
+func (c *checker) jobEnded(actual *record.Job) {
+	job := c.jobs[actual.ID]
+	if job != nil {
+		c.checkJobStop(job, actual)
 	}
-	if j == nil || j.ended || !j.sealed {
-		c.w.fail("job", "job %s ended unexpectedly", x.ID)
+	if job == nil || job.ended || !job.sealed {
+		c.world.fail("job", "job %s ended unexpectedly", actual.ID)
 	}
-	j.ended = true
-	for _, id := range j.tasks {
-		f := c.tasks[id+"/fold"]
-		if c.tasks[id].final == 0 || f != nil && f.final == 0 {
-			c.w.fail("job", "job %s ended before task %s or its fold", x.ID, id)
+	job.ended = true
+	for _, id := range job.tasks {
+		fold := c.tasks[id+"/fold"]
+		if c.tasks[id].isLive() || (fold != nil && fold.isLive()) {
+			c.world.fail("job", "job %s ended before task %s or its fold", actual.ID, id)
 		}
 	}
-	if x.Total != uint64(len(j.tasks)) || x.Succeeded+x.Failed != x.Total {
-		c.w.fail("job", "job %s ended with %d successful and %d failed tasks of %d, want %d in total", x.ID, x.Succeeded, x.Failed, x.Total, len(j.tasks))
+	if actual.Total != uint64(len(job.tasks)) || actual.Succeeded+actual.Failed != actual.Total {
+		c.world.fail("job", "job %s ended with %d successful and %d failed tasks of %d, want %d in total", actual.ID, actual.Succeeded, actual.Failed, actual.Total, len(job.tasks))
 	}
 }
 
 // ---- answers to clients ----
 
 // checkAnswer checks an answer that a client received.
-func (c *checker) checkAnswer(cmd record.Command, r record.Result) {
+func (c *checker) checkAnswer(cmd record.Command, result record.Result) {
 	cmd, _ = withoutToken(cmd)
-	x, ok := cmd.(*record.Submit)
-	if !ok || (r.Code != record.OK && r.Code != record.Duplicate) {
+	submit, ok := cmd.(*record.Submit)
+	if !ok || (result.Code != record.OK && result.Code != record.Duplicate) {
 		return
 	}
-	isUndone := x.Step != "" && c.steps[x.Step].undone
-	// For a duplicate, r.Detail can name the task that holds the unique key.
-	if c.tasks[cmp.Or(r.Detail, x.ID)] == nil && !isUndone {
-		c.w.fail("durable", "task %s was acknowledged, but is not in the log", x.ID)
+	isUndone := submit.Step != "" && c.steps[submit.Step].undone
+	// For a duplicate, result.Detail can name the task that holds the unique key.
+	if c.tasks[cmp.Or(result.Detail, submit.ID)] == nil && !isUndone {
+		c.world.fail("durable", "task %s was acknowledged, but is not in the log", submit.ID)
 	}
 }
 
 // outcome returns the outcome of a task, or an empty string if the task is not final, and the
 // number of its retries.
-func (c *checker) outcome(id string) (result string, lives int) {
-	if k := c.tasks[id]; k != nil {
-		return k.result, k.retries
+func (c *checker) outcome(id string) (result string, retries int) {
+	if task := c.tasks[id]; task != nil {
+		return task.result, task.retries
 	}
 	return "", 0
 }
 
 // finalState returns the final state of a task, or 0.
 func (c *checker) finalState(id string) record.TaskState {
-	if k := c.tasks[id]; k != nil {
-		return k.final
+	if task := c.tasks[id]; task != nil {
+		return task.finalState
 	}
 	return 0
 }
 
-// checkRead checks a task that a client read. final and lives are the results of checker.outcome
-// when the client sent its call.
-func (c *checker) checkRead(id string, t *record.Task, final string, lives int) {
+// checkRead checks a task that a client read. resultBefore and retriesBefore are the results of
+// checker.outcome when the client sent its call. A task that was final then must be the same now.
+func (c *checker) checkRead(id string, actual *record.Task, resultBefore string, retriesBefore int) {
+	wasFinal := resultBefore != ""
+	if !wasFinal || c.tasks[id].retries != retriesBefore {
+		return
+	}
 	switch {
-	case final != "" && c.tasks[id].retries != lives: // the task was retried meanwhile
-	case t == nil && final != "":
-		c.w.fail("durable", "task %s was final, but does not exist", id)
-	case t == nil: // the task may not have been submitted yet
-	case final != "" && resultText(t) != final:
-		c.w.fail("once", "a client read %s as %s, want %s", id, resultText(t), final)
+	case actual == nil:
+		c.world.fail("durable", "task %s was final, but does not exist", id)
+	case resultText(actual) != resultBefore:
+		c.world.fail("once", "a client read %s as %s, want %s", id, resultText(actual), resultBefore)
 	}
 }
 
 // compareHash compares the hash of all records at an index with the hashes from other nodes.
 func (c *checker) compareHash(who string, index uint64, sum string) {
-	if have, ok := c.hashes[index]; ok && have != sum {
-		c.w.fail("replicas", "at entry %d the state of %s differs from the other nodes", index, who)
+	if known, ok := c.hashes[index]; ok && known != sum {
+		c.world.fail("replicas", "at entry %d the state of %s differs from the other nodes", index, who)
 	}
 	c.hashes[index] = sum
 }
@@ -1068,14 +1159,14 @@ func (c *checker) compareHash(who string, index uint64, sum string) {
 
 // allEnded reports whether all tasks, jobs and loops have ended and no schedule is active.
 func (c *checker) allEnded() bool {
-	if c.w.plan.pipelines {
+	if c.world.plan.pipelines {
 		return c.pipelinesEnded()
 	}
 	if c.unfinishedTasks > 0 || c.hasActiveSchedule() || slices.ContainsFunc(c.allSteps, (*expectedStep).expectsMore) {
 		return false
 	}
-	for _, j := range c.jobs {
-		if !j.ended {
+	for _, job := range c.jobs {
+		if !job.ended {
 			return false
 		}
 	}
@@ -1085,40 +1176,37 @@ func (c *checker) allEnded() bool {
 // cleanUp cancels open jobs, resumes queues, pauses schedules, removes parked requests and ends
 // drains, once a second until the end of the history. Late calls can make this necessary again.
 func (c *checker) cleanUp() {
-	c.w.after(time.Second, c.cleanUp)
+	c.world.after(time.Second, c.cleanUp)
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {
 		if !c.jobs[id].sealed {
-			c.w.callFarm("cancel job "+id, func() record.Command { return &record.CancelJob{ID: id} })
+			c.world.callFarm("cancel job "+id, func() record.Command { return &record.CancelJob{ID: id} })
 		}
 	}
 	c.resumeQueues()
 	c.enlargeFullFarm()
 	c.pauseSchedules()
-	c.changeAwaited()
+	c.wakeBlockedTransfers()
 	c.removeParkedRequests()
 	c.completeSteps()
 	c.completePipelines()
 	for _, w := range c.state.Workers() {
-		if name := "use " + w.ID; w.Drain {
-			if x := c.w.calls[name]; x != nil && x.answered {
-				delete(c.w.calls, name) // so that this is a new call
-			}
-			c.w.callFarm(name, func() record.Command { return drainCommand(w.ID, false) })
+		if w.Drain {
+			c.world.callAgain("use "+w.ID, func() record.Command { return undrainCommand(w.ID) })
 		}
 	}
 }
 
-// unfinished describes everything that has not ended.
-func (c *checker) unfinished() string {
-	out := append(c.w.describeWaiting(), c.unfinishedStages()...)
+// describeUnfinished describes everything that has not ended.
+func (c *checker) describeUnfinished() string {
+	out := append(c.world.describeWaiting(), c.unfinishedStages()...)
 	for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
-		if k := c.tasks[id]; k.final == 0 {
-			t := c.state.Task(id)
-			if t == nil {
+		if task := c.tasks[id]; task.isLive() {
+			actual := c.state.Task(id)
+			if actual == nil {
 				out = append(out, "task "+id+" does not exist")
 				continue
 			}
-			out = append(out, fmt.Sprintf("task %s in %q is %s, attempt %d on %s/%d", id, t.Namespace, t.State, t.Attempt, t.Worker, t.Incarnation))
+			out = append(out, fmt.Sprintf("task %s in %q is %s, attempt %d on %s/%d", id, actual.Namespace, actual.State, actual.Attempt, actual.Worker, actual.Incarnation))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.jobs)) {
@@ -1126,24 +1214,24 @@ func (c *checker) unfinished() string {
 			out = append(out, "job "+id+" is open")
 		}
 	}
-	for _, x := range c.allSteps {
-		if x.expectsMore() {
-			out = append(out, fmt.Sprintf("step %s is %+v", x.id, c.state.StepInfo(x.id, nil)))
+	for _, step := range c.allSteps {
+		if step.expectsMore() {
+			out = append(out, fmt.Sprintf("step %s is %+v", step.id, c.state.StepInfo(step.id, nil)))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(c.w.calls)) {
-		if !c.w.calls[name].answered {
+	for _, name := range slices.Sorted(maps.Keys(c.world.calls)) {
+		if !c.world.calls[name].answered {
 			out = append(out, "a client waits for: "+name)
 		}
 	}
-	for _, n := range c.w.nodes {
-		if n.applied < uint64(len(c.w.log)) {
-			out = append(out, fmt.Sprintf("%s has applied %d entries of %d", n.id, n.applied, len(c.w.log)))
+	for _, n := range c.world.nodes {
+		if n.applied < uint64(len(c.world.log)) {
+			out = append(out, fmt.Sprintf("%s has applied %d entries of %d", n.id, n.applied, len(c.world.log)))
 		}
 	}
-	if c.w.leader == nil || !c.w.leader.leading {
+	if c.world.leader == nil || !c.world.leader.leading {
 		out = append(out, "there is no leader")
-	} else if !c.w.calendarIsRight() {
+	} else if !c.world.calendarIsRight() {
 		out = append(out, "the calendar time is wrong")
 	}
 	return strings.Join(out, "; ")
@@ -1151,31 +1239,31 @@ func (c *checker) unfinished() string {
 
 // compareNodes compares the tasks and namespaces of every node with their expected state.
 func (c *checker) compareNodes() {
-	if c.w.plan.pipelines {
+	if c.world.plan.pipelines {
 		c.checkPipelineRemovals()
 		return
 	}
 	c.checkChunks()
-	c.checkRemovals()
-	if c.w.plan.steps {
-		c.checkRemains()
+	c.checkJobRemovals()
+	if c.world.plan.steps {
+		c.checkNoStaleRecords()
 		c.checkEffects()
 	}
-	for _, n := range c.w.nodes {
+	for _, n := range c.world.nodes {
 		n.machine.View(func(s *scheduler.State) {
 			c.compareDeployments(s)
 			for _, id := range slices.Sorted(maps.Keys(c.tasks)) {
-				t := s.Task(id)
-				if t == nil {
-					c.w.fail("durable", "task %s does not exist on %s", id, n.id)
+				actual := s.Task(id)
+				if actual == nil {
+					c.world.fail("durable", "task %s does not exist on %s", id, n.id)
 				}
-				if got := resultText(t); got != c.tasks[id].result {
-					c.w.fail("once", "task %s is %s on %s, want %s", id, got, n.id, c.tasks[id].result)
+				if got := resultText(actual); got != c.tasks[id].result {
+					c.world.fail("once", "task %s is %s on %s, want %s", id, got, n.id, c.tasks[id].result)
 				}
 			}
 			for _, name := range slices.Sorted(maps.Keys(c.namespaces)) {
-				if are := namespaceItems(s, name); !maps.Equal(are, c.namespaces[name].items) {
-					c.w.fail("once", "namespace %s contains %q on %s, want %q", name, are, n.id, c.namespaces[name].items)
+				if got := namespaceItems(s, name); !maps.Equal(got, c.namespaces[name].items) {
+					c.world.fail("once", "namespace %s contains %q on %s, want %q", name, got, n.id, c.namespaces[name].items)
 				}
 			}
 		})

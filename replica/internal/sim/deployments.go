@@ -22,8 +22,8 @@ type expectedDeployments map[string][]*expectedVersion
 
 // expectedVersion is one version of one pattern.
 type expectedVersion struct {
-	record.Deployment // as in its command, but with its number and the present pattern
-	command           *record.Deploy
+	record.Deployment                // as in its command, but with its number and the present pattern
+	command           *record.Deploy // the same for all patterns that were deployed together
 	pool              *expectedPool
 }
 
@@ -69,15 +69,17 @@ func (e expectedDeployments) previous(pattern string) (list []record.Deployment)
 }
 
 // followDeploy follows an accepted Deploy.
-func (c *checker) followDeploy(x *record.Deploy) {
-	c.w.stats.deployed++
-	parts, newest := append([]record.Deploy{*x}, x.Others...), uint64(0)
+func (c *checker) followDeploy(cmd *record.Deploy) {
+	c.world.stats.deployed++
+	// One command can deploy several patterns. They all get the number after their newest version.
+	parts := append([]record.Deploy{*cmd}, cmd.Others...)
+	newest := uint64(0)
 	for i := range parts {
 		pattern := parts[i].Deployment.Pattern
 		// Widens names a narrower pattern that this one replaces. Its versions move here.
-		for _, v := range c.deployments[parts[i].Widens] {
-			v.Pattern = pattern
-			c.deployments[pattern] = append(c.deployments[pattern], v)
+		for _, version := range c.deployments[parts[i].Widens] {
+			version.Pattern = pattern
+			c.deployments[pattern] = append(c.deployments[pattern], version)
 		}
 		delete(c.deployments, parts[i].Widens)
 		if present := c.deployments.of(pattern); present != nil {
@@ -86,18 +88,19 @@ func (c *checker) followDeploy(x *record.Deploy) {
 	}
 	pools := map[uint32]*expectedPool{}
 	for i := range parts {
-		v := &expectedVersion{Deployment: parts[i].Deployment, command: x}
-		if pools[v.Slots] == nil {
-			pools[v.Slots] = &expectedPool{slots: int(v.Slots), measured: map[string]bool{}}
+		version := &expectedVersion{Deployment: parts[i].Deployment, command: cmd}
+		if pools[version.Slots] == nil {
+			pools[version.Slots] = &expectedPool{slots: int(version.Slots), measured: map[string]bool{}}
 		}
-		v.Version, v.pool = newest+1, pools[v.Slots]
-		kept := c.deployments[v.Pattern]
-		c.deployments[v.Pattern] = append(kept[max(len(kept)+1-keptVersions, 0):], v)
+		version.Version, version.pool = newest+1, pools[version.Slots]
+		kept := c.deployments[version.Pattern]
+		dropped := max(len(kept)+1-keptVersions, 0)
+		c.deployments[version.Pattern] = append(kept[dropped:], version)
 	}
-	for _, k := range c.calls {
-		if v := c.deployments.of(k.namespace); v != nil && v.command == x {
-			delete(c.returns.lost, k.id) // its lost attempt has the old code
-			k.hasMishap = false          // the new code can try a worker on which the old code has failed
+	for _, task := range c.calls {
+		if version := c.deployments.of(task.namespace); version != nil && version.command == cmd {
+			delete(c.returns.lost, task.id) // its lost attempt has the old code
+			task.hasFailedAttempt = false   // the new code can try a worker on which the old code has failed
 		}
 	}
 }
@@ -105,9 +108,9 @@ func (c *checker) followDeploy(x *record.Deploy) {
 // followUndeploy follows an accepted RemoveDeployment.
 func (c *checker) followUndeploy(pattern string) {
 	delete(c.deployments, pattern)
-	for _, k := range c.calls {
-		if covers(pattern, k.namespace) {
-			k.call.mustEnd = "its deployment was removed"
+	for _, task := range c.calls {
+		if covers(pattern, task.namespace) {
+			task.call.endReason = "its deployment was removed"
 		}
 	}
 }
@@ -115,61 +118,61 @@ func (c *checker) followUndeploy(pattern string) {
 // compareDeployments compares the versions in a state with the expected ones.
 func (c *checker) compareDeployments(s *scheduler.State) {
 	if got := len(s.Deployments()); got != len(c.deployments) {
-		c.w.fail("version", "there are %d deployments, want %d", got, len(c.deployments))
+		c.world.fail("version", "there are %d deployments, want %d", got, len(c.deployments))
 	}
-	isSame := func(d *record.Deployment, v *expectedVersion) bool {
-		hasProgram := programOf(d) == programOf(&v.Deployment) && s.Part(programOf(d)) != nil
-		return hasProgram && d.Version == v.Version && d.Type == v.Type && d.Slots == v.Slots
+	isSame := func(d *record.Deployment, version *expectedVersion) bool {
+		hasProgram := programOf(d) == programOf(&version.Deployment) && s.Part(programOf(d)) != nil
+		return hasProgram && d.Version == version.Version && d.Type == version.Type && d.Slots == version.Slots
 	}
 	for _, pattern := range slices.Sorted(maps.Keys(c.deployments)) {
 		if got, want := s.Versions(pattern), c.deployments[pattern]; !slices.EqualFunc(got, want, isSame) {
-			c.w.fail("version", "the %d versions of %s differ from the %d deployed ones", len(got), pattern, len(want))
+			c.world.fail("version", "the %d versions of %s differ from the %d deployed ones", len(got), pattern, len(want))
 		}
 	}
 }
 
 // programFor returns the program that must run a call now.
-func (c *checker) programFor(k *expectedTask) chunk.Hash {
-	if v := c.deployments.of(k.namespace); v != nil {
-		return programOf(&v.Deployment)
+func (c *checker) programFor(task *expectedTask) chunk.Hash {
+	if version := c.deployments.of(task.namespace); version != nil {
+		return programOf(&version.Deployment)
 	}
-	return k.call.inherited
+	return task.call.senderProgram
 }
 
 // isServed reports whether a deployment has the method of a call.
-func (c *checker) isServed(k *expectedTask) bool {
-	v := c.deployments.of(k.namespace)
-	return v != nil && slices.Contains(v.Methods, k.call.method)
+func (c *checker) isServed(task *expectedTask) bool {
+	version := c.deployments.of(task.namespace)
+	return version != nil && slices.Contains(version.Methods, task.call.method)
 }
 
 // checkCode checks the instruction with which a worker has run a call whose report farm accepts.
-func (c *checker) checkCode(k *expectedTask, in *api.Assign) {
-	want, got := c.programFor(k), in.GetAttached().GetProgram()
+func (c *checker) checkCode(task *expectedTask, assign *api.Assign) {
+	want, got := c.programFor(task), assign.GetAttached().GetProgram()
 	if len(got) != 1 || !bytes.Equal(got[0].Content.GetHashes(), want[:]) {
-		c.w.fail("version", "farm accepted attempt %d of call %s, which has not run the present program", in.Attempt, k.id)
+		c.world.fail("version", "farm accepted attempt %d of call %s, which has not run the present program", assign.Attempt, task.id)
 	}
-	if in.Deployment != "" && !c.isServed(k) {
-		c.w.fail("version", "call %s has run %s, which the deployment of %s does not serve", k.id, k.call.method, k.namespace)
+	if assign.Deployment != "" && !c.isServed(task) {
+		c.world.fail("version", "call %s has run %s, which the deployment of %s does not serve", task.id, task.call.method, task.namespace)
 	}
 }
 
 // ---- slots ----
 
 // poolFor returns the slots that a task uses, or nil for the ordinary slots.
-func (c *checker) poolFor(k *expectedTask) *expectedPool {
-	v := c.deployments.of(k.namespace)
-	if k.call == nil || v == nil || v.Slots == 0 || k.asks() { // asks: for resources or a duration
+func (c *checker) poolFor(task *expectedTask) *expectedPool {
+	version := c.deployments.of(task.namespace)
+	if task.call == nil || version == nil || version.Slots == 0 || task.hasRequirements() {
 		return nil
 	}
-	return v.pool
+	return version.pool
 }
 
 // usedSlots returns the number of objects that have calls in the slots of a pool on a worker.
 func (c *checker) usedSlots(worker string, pool *expectedPool) int {
 	busy := map[string]bool{}
-	for _, k := range c.tasks { // the order does not matter
-		if k.pool == pool && k.attemptOn(worker) != nil {
-			busy[k.namespace] = true
+	for _, task := range c.tasks { // the order does not matter
+		if task.pool == pool && task.attemptOn(worker) != nil {
+			busy[task.namespace] = true
 		}
 	}
 	return len(busy)
@@ -177,28 +180,30 @@ func (c *checker) usedSlots(worker string, pool *expectedPool) int {
 
 // checkSlot checks the slot of a task that has just been assigned, and the tasks that are ahead of
 // it there.
-func (c *checker) checkSlot(k *expectedTask, worker string) {
-	v := c.deployments.of(k.namespace)
-	if v == nil {
+func (c *checker) checkSlot(task *expectedTask, worker string) {
+	version := c.deployments.of(task.namespace)
+	if version == nil {
 		return
 	}
-	actsOutside := k.call != nil && slices.Contains(v.Needs, networkNeed)
+	actsOutside := task.call != nil && slices.Contains(version.Needs, networkNeed)
 	for _, ahead := range c.tasks { // the order does not matter
+		isAhead := ahead != task && ahead.current != nil && ahead.namespace == task.namespace
+		if !isAhead {
+			continue
+		}
 		switch {
-		case ahead == k || ahead.current == nil || ahead.namespace != k.namespace:
-			// Only another assigned task of the namespace is ahead of k.
 		case actsOutside:
-			c.w.fail("outside", "call %s can use the network, but starts on changes that have not committed", k.id)
-		case ahead.pool != k.pool:
-			c.w.fail("slots", "task %s shares a slot with a task that uses another kind of slot", k.id)
+			c.world.fail("outside", "call %s can use the network, but starts on changes that have not committed", task.id)
+		case ahead.pool != task.pool:
+			c.world.fail("slots", "task %s shares a slot with a task that uses another kind of slot", task.id)
 		}
 	}
-	if k.pool == nil {
+	if task.pool == nil {
 		return
 	}
-	c.w.stats.pooled++
-	if used := c.usedSlots(worker, k.pool); used > k.pool.slots && !k.pool.measured[worker] {
-		c.w.fail("slots", "with call %s, %s uses %d of the %d slots of its deployment", k.id, worker, used, k.pool.slots)
+	c.world.stats.pooled++
+	if used := c.usedSlots(worker, task.pool); used > task.pool.slots && !task.pool.measured[worker] {
+		c.world.fail("slots", "with call %s, %s uses %d of the %d slots of its deployment", task.id, worker, used, task.pool.slots)
 	}
 }
 
@@ -208,22 +213,22 @@ func (c *checker) checkFreeSlots() {
 	if c.hasPendingChanges() {
 		return
 	}
-	// Such a task may run alone on its worker.
-	hasLostWorkers := func(t *record.Task) bool { return t.Losses > 0 }
-	for _, name := range objects {
-		t := c.state.Head(name)
-		if t == nil || t.Attempt > 0 {
+	// A task that has lost workers may have to run alone, which closes its worker to other tasks.
+	hasLostWorkers := func(actual *record.Task) bool { return actual.Losses > 0 }
+	for _, name := range objectNames {
+		actual := c.state.Head(name)
+		if actual == nil || actual.Attempt > 0 {
 			continue
 		}
-		k := c.tasks[t.ID]
-		pool := c.poolFor(k)
-		if pool == nil || c.queues.of(k.queue).paused || c.avoidsWorkers(k) {
+		task := c.tasks[actual.ID]
+		pool := c.poolFor(task)
+		if pool == nil || c.queues.of(task.queue).paused || c.avoidsWorkers(task) {
 			continue
 		}
 		for _, w := range c.state.Workers() {
-			isOpen := c.couldRun(w, t) && !slices.ContainsFunc(c.state.Assigned(w.ID), hasLostWorkers)
+			isOpen := c.couldRun(w, actual) && !slices.ContainsFunc(c.state.Assigned(w.ID), hasLostWorkers)
 			if isOpen && c.usedSlots(w.ID, pool) < pool.slots {
-				c.w.fail("slots", "call %s waits, although %s has a free slot of its deployment", k.id, w.ID)
+				c.world.fail("slots", "call %s waits, although %s has a free slot of its deployment", task.id, w.ID)
 			}
 		}
 	}

@@ -25,6 +25,9 @@
 //   - The world is the simulated farm, and the checker is the model that judges it. A type
 //     expectedX is the model of an X. A method followX updates the model, and checkX ends the
 //     history if farm disagrees. The first argument of world.fail names one of the checks below.
+//   - Most files cover one feature of farm: first the planner's methods that generate its events,
+//     then what the simulated workers and nodes do, and then its checks. In the checks, a variable
+//     "task" is the model of a task, and "actual" is the scheduler's record.
 //   - A step runs one task, its part, in each member of a group of namespaces. A loop repeats a
 //     step in rounds, and a plain step runs once. A superstep is one stage of a round: the parts,
 //     their messages, the messages of those, and so on.

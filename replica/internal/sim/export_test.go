@@ -9,13 +9,15 @@ func (s *EventCounts) RarestOfPipelines() int {
 
 // RarestOfSteps returns the lowest count among the events that only steps have.
 func (s *EventCounts) RarestOfSteps() int {
-	return min(s.rounds, s.repaired, s.restored, s.stores, s.dropped, s.tight, s.fastPaths, s.unheard, s.broken, s.effects, s.voidEffects)
+	return min(s.rounds, s.repaired, s.restored, s.stores, s.lostIntervals, s.storesForMemory, s.fastPaths, s.unansweredFastPaths, s.fastPathFaults, s.effects, s.voidEffects)
 }
 
 // RarestOfMemory returns the lowest count among the events of full farms.
-func (s *EventCounts) RarestOfMemory() int { return min(s.crowdedOut, s.discarded, s.divided) }
+func (s *EventCounts) RarestOfMemory() int {
+	return min(s.refusedForMemory, s.discarded, s.pendingEntries)
+}
 
 // RarestOfObjects returns the lowest count among the events that only objects have.
 func (s *EventCounts) RarestOfObjects() int {
-	return min(s.deployed, s.pooled, s.replies, s.unwanted, s.guarded, s.advised)
+	return min(s.deployed, s.pooled, s.replies, s.endedByObject, s.refusedRetries, s.advised)
 }

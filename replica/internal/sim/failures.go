@@ -26,25 +26,25 @@ type plannedFailure struct {
 }
 
 // callName returns a name of the call that stays the same if its round runs again, such as
-// "pay7 in q". Its first word, the deed, consists of the call's operation and round.
-func (x *execution) callName() string { return fmt.Sprint(x.deed(), " in ", x.Assign.Namespace) }
+// "pay7 in q": its operation and round, and its namespace.
+func (e *execution) callName() string { return fmt.Sprint(e.tag(), " in ", e.Assign.Namespace) }
 
 // failAsPlanned reports whether a call fails because of doFail, and then completes its report.
-func (x *execution) failAsPlanned(r *api.Complete) bool {
-	f := &x.worker.w.failure
-	if f.event == nil || f.count >= int(f.event.N) {
+func (e *execution) failAsPlanned(r *api.Complete) bool {
+	failure := &e.worker.world.plannedFailure
+	if failure.event == nil || failure.count >= int(failure.event.N) {
 		return false
 	}
-	isInMember := x.Place().Position >= 0 // the position is -1 outside the loop's group
-	isAnotherCall := f.call != "" && f.call != x.callName()
-	if !isInMember || isAnotherCall {
+	isAnotherCall := failure.call != "" && failure.call != e.callName()
+	if !e.isInGroup() || isAnotherCall {
 		return false
 	}
-	f.call, f.round, f.isInStoreInterval = x.callName(), x.Place().Round, x.InStoreInterval()
-	f.count++
-	f.isFinal = f.event.Op == opPermanent || f.count > int(partCommand(intervalLoopID).Retries)
+	failure.call, failure.round = e.callName(), e.Place().Round
+	failure.isInStoreInterval = e.InStoreInterval()
+	failure.count++
+	failure.isFinal = failure.event.Op == opPermanent || failure.count > int(partCommand(intervalLoopID).Retries)
 	r.Ending = api.Ending_FAILURE
-	if f.event.Op == opPermanent {
+	if failure.event.Op == opPermanent {
 		r.Ending = api.Ending_PERMANENT
 	}
 	return true
@@ -54,35 +54,37 @@ func (x *execution) failAsPlanned(r *api.Complete) bool {
 // call may not run again. If the failure has dropped a store interval, the same holds for all calls
 // of the failed round and of later rounds. An ordinary round, in contrast, goes on as far as it
 // can.
-func (w *world) checkFailedRound(x *execution) {
-	f := &w.failure
-	if !f.isFinal || x.Place().Round < f.round {
+func (w *world) checkFailedRound(exec *execution) {
+	failure := &w.plannedFailure
+	if !failure.isFinal || exec.Place().Round < failure.round {
 		return
 	}
-	if x.callName() == f.call || f.isInStoreInterval {
-		w.fail("failure", "the call %s runs again, although the call %s has failed and has no retry left", x.callName(), f.call)
+	if exec.callName() == failure.call || failure.isInStoreInterval {
+		w.fail("failure", "the call %s runs again, although the call %s has failed and has no retry left", exec.callName(), failure.call)
 	}
 }
 
 // checkFailedLoop checks the interval loop after each command. It applies only to an undisturbed
 // plan: one without random faults, in which only the listed events disturb the loop. got.Done is
 // the last stored round.
-func (c *checker) checkFailedLoop(x *expectedStep, got *record.StepInfo) {
-	f := &c.w.failure
+func (c *checker) checkFailedLoop(step *expectedStep, got *record.StepInfo) {
+	failure := &c.world.plannedFailure
+	if failure.isFinal && int(got.Done) >= failure.round {
+		c.world.fail("failure", "the call %s has failed for good, but the loop has stored round %d", failure.call, got.Done)
+	}
 	hasFailedByTask := got.State == record.Failed && got.Failures > 0
+	// Farm refuses the messages of a loop whose token is removed. So a call can fail the loop
+	// without any doFail.
 	revokesToken := func(e Event) bool { return e.Do == doRevoke }
+	if !hasFailedByTask || slices.ContainsFunc(c.world.plan.Events, revokesToken) {
+		return
+	}
 	switch {
-	case f.isFinal && int(got.Done) >= f.round:
-		c.w.fail("failure", "the call %s has failed for good, but the loop has stored round %d", f.call, got.Done)
-	case !hasFailedByTask: // the remaining cases check only a loop that a task has failed
-	case slices.ContainsFunc(c.w.plan.Events, revokesToken):
-		// Farm refuses the messages of a loop whose token is removed. So a call can fail the loop
-		// without any doFail.
-	case !f.isFinal:
-		c.w.fail("failure", "the loop has failed, although each call has had a retry left: %+v", *got)
-	case int(got.Done) != f.round-1:
-		c.w.fail("failure", "the call %s has failed the loop, which shows round %d", f.call, got.Done)
+	case !failure.isFinal:
+		c.world.fail("failure", "the loop has failed, although each call has had a retry left: %+v", *got)
+	case int(got.Done) != failure.round-1:
+		c.world.fail("failure", "the call %s has failed the loop, which shows round %d", failure.call, got.Done)
 	default:
-		c.compareWithUnbroken(x, got.Done, f.isInStoreInterval)
+		c.compareWithUnbroken(step, got.Done, failure.isInStoreInterval)
 	}
 }

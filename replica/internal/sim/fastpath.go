@@ -28,16 +28,16 @@ const (
 
 // preventFastPaths gives the queue of the loop a limit in a third of the plans. The limit is never
 // reached, but it keeps the loop off the fast path, so that its rounds are tasks in the log.
-func (d *planner) preventFastPaths() {
-	if d.plan.Seed%3 == 1 {
-		d.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})
+func (p *planner) preventFastPaths() {
+	if p.plan.Seed%3 == 1 {
+		p.add(Event{Do: doQueue, ID: record.DefaultQueue, Op: opLimit, N: 1000})
 	}
 }
 
 // Answer implements attempts.Outbox.
-func (k *worker) Answer(encoded superstep.Encoding) {
+func (w *worker) Answer(encoded superstep.Encoding) {
 	for data, rest := range superstep.Pieces(encoded) {
-		k.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
+		w.addMessage(func(m *api.FromWorker) { m.Pieces = append(m.Pieces, &api.WavePiece{Data: data, Rest: rest}) })
 	}
 }
 
@@ -47,9 +47,9 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 		return
 	}
 	// The simulation has one goroutine, so any lock will do.
-	commands, err := n.sessionTable.ReceivePieces(l.session, pieces, n.w.mono(), &sync.Mutex{})
+	commands, err := n.sessionTable.ReceivePieces(l.session, pieces, n.world.monotonicNow(), &sync.Mutex{})
 	if err != nil {
-		n.w.fail("panic", "%s refuses an answer of %s: %v", n.id, l.worker.id, err)
+		n.world.fail("panic", "%s refuses an answer of %s: %v", n.id, l.worker.id, err)
 	}
 	for _, c := range commands {
 		n.proposeReviewed(c)
@@ -58,12 +58,12 @@ func (n *node) receivePieces(l *link, pieces []*api.WavePiece) {
 	l.mayBreakSuperstep()
 }
 
-// mayBreakSuperstep follows a batch or an answer. It sometimes breaks the stream, or ends the
+// mayBreakSuperstep runs after a batch or an answer. It sometimes breaks the stream, or ends the
 // leadership. The random delay decides whether the message arrives before that.
 func (l *link) mayBreakSuperstep() {
-	w, random := l.node.w, l.worker.rnd
+	w, random := l.node.world, l.worker.rnd
 	// Calm and undisturbed plans have no such faults, nor has a farm whose faults are over.
-	if w.plan.Calm || w.plan.undisturbed || w.healthy || random.IntN(piecesPerFault) > 0 {
+	if w.plan.Calm || w.plan.undisturbed || w.faultsOver || random.IntN(piecesPerFault) > 0 {
 		return
 	}
 	faults := []Event{{Do: doDepose}}
@@ -73,27 +73,26 @@ func (l *link) mayBreakSuperstep() {
 	}
 	e := &faults[random.IntN(len(faults))]
 	w.after(w.randomDuration(random, time.Microsecond, 5*time.Millisecond), func() {
-		if !w.healthy {
-			w.stats.broken++
+		if !w.faultsOver {
+			w.stats.fastPathFaults++
 			w.inject(e)
 		}
 	})
 }
 
-// withoutFastPaths calls end, which ends the leadership of n. Like a leader that drains, it first
+// afterFastPaths calls end, which ends the leadership of n. Like a leader that drains, it first
 // waits until the loops have left the fast path, or until the deadline.
-func (w *world) withoutFastPaths(n *node, deadline time.Duration, end func()) {
+func (w *world) afterFastPaths(n *node, deadline time.Duration, end func()) {
 	if w.leader != n {
 		return
 	}
 	n.sessionTable.HoldFastPaths(true)
-	switch {
-	case !n.sessionTable.RunsFastPaths(): // all loops have left the fast path
-	case w.now < deadline:
-		n.after(5*time.Millisecond, func() { w.withoutFastPaths(n, deadline, end) })
-		return
-	default:
-		w.hasHastyEnd = true // so this planned end may cost a store interval
+	if n.sessionTable.RunsFastPaths() {
+		if w.now < deadline {
+			n.after(5*time.Millisecond, func() { w.afterFastPaths(n, deadline, end) })
+			return
+		}
+		w.plannedEndTimedOut = true // so this planned end may cost a store interval
 	}
 	end()
 }
@@ -109,14 +108,14 @@ func workOf(a *attempts.Attempt) work {
 
 // isLongCall reports whether an attempt is one of the rare calls on the fast path that take
 // longCallTime.
-func (x *execution) isLongCall() bool {
-	return x.OnFastPath && !x.worker.w.plan.undisturbed && hashOf("long "+x.Task)%300 == 0
+func (e *execution) isLongCall() bool {
+	return e.OnFastPath && !e.worker.world.plan.undisturbed && hashOf("long "+e.Task)%300 == 0
 }
 
 // stopsCallOf reports whether the worker is stopping a call on the fast path in the namespace of
 // the attempt a. The task of a reports the outcome of such calls, so it may go on meanwhile.
-func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
-	for call := range k.stopping { // the order does not matter
+func (w *worker) stopsCallOf(a *attempts.Attempt) bool {
+	for call := range w.stopping { // the order does not matter
 		if call.OnFastPath && call.Namespace == a.Namespace {
 			return true
 		}
@@ -125,22 +124,22 @@ func (k *worker) stopsCallOf(a *attempts.Attempt) bool {
 }
 
 // followFastPath counts the fast-path runs that have returned to the log.
-func (c *checker) followFastPath(x *record.AdvanceFastPath, r record.Result) {
-	if r.Code != record.OK || x.End == nil {
+func (c *checker) followFastPath(x *record.AdvanceFastPath, result record.Result) {
+	if result.Code != record.OK || x.End == nil {
 		return
 	}
-	c.w.stats.fastPaths++
+	c.world.stats.fastPaths++
 	if len(x.End.Unheard) > 0 { // workers whose last answer the leader has not used
-		c.w.stats.unheard++
+		c.world.stats.unansweredFastPaths++
 	}
 }
 
 // fastPathMembersOn returns the number of a worker's namespaces that are on the fast path.
 func (c *checker) fastPathMembersOn(w *record.Worker) (count int) {
-	for _, v := range c.state.FastPaths(0) {
-		for _, name := range v.Group {
-			n := c.state.Namespace(name)
-			if !v.Ended && n != nil && n.Worker == w.ID && n.Incarnation == w.Incarnation {
+	for _, run := range c.state.FastPaths(0) {
+		for _, name := range run.Group {
+			ns := c.state.Namespace(name)
+			if !run.Ended && ns != nil && ns.Worker == w.ID && ns.Incarnation == w.Incarnation {
 				count++
 			}
 		}

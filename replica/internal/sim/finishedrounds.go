@@ -27,51 +27,52 @@ type finishedRounds struct {
 }
 
 // checkRepetition checks that a call which a worker begins repeats no finished round.
-func (w *world) checkRepetition(x *execution) {
-	f, round := &w.finishedRounds, x.Place().Round
-	// Only an undisturbed plan is free of random faults. Round 0 means that the leader has found no
-	// step for the task.
-	if !w.plan.undisturbed || round == 0 {
+func (w *world) checkRepetition(exec *execution) {
+	finished, round := &w.finishedRounds, exec.Place().Round
+	// Only an undisturbed plan is free of random faults.
+	if !w.plan.undisturbed || !exec.hasStep() {
 		return
 	}
-	if !f.begun[x.callName()] {
-		f.begun[x.callName()] = true
+	if !finished.begun[exec.callName()] {
+		finished.begun[exec.callName()] = true
 		return
 	}
-	w.checkFailedRound(x)
-	if f.mayRepeat {
+	w.checkFailedRound(exec)
+	if finished.mayRepeat {
 		return
 	}
-	isFinished := x.work.op == opTurn && round <= f.count && w.failure.count == 0 // opTurn is the part
-	if isFinished || !slices.ContainsFunc(w.plan.Events, Event.disturbsLoop) {
+	isPart := exec.work.op == opTurn
+	repeatsFinishedRound := isPart && round <= finished.count && w.plannedFailure.count == 0
+	// An event that waits for a moment of the loop may cut off a round that is not finished.
+	mayCutRounds := slices.ContainsFunc(w.plan.Events, func(e Event) bool { return e.waitsForMoment() })
+	if repeatsFinishedRound || !mayCutRounds {
 		w.fail("finished", "the call %s runs again, although the loop had finished %d rounds, and nothing has crashed; the last loss is %q",
-			x.callName(), f.count, w.checker.state.StepInfo(intervalLoopID, nil).LastLoss)
+			exec.callName(), finished.count, w.checker.state.StepInfo(intervalLoopID, nil).LastLoss)
 	}
 }
-
-// disturbsLoop reports whether an event of an undisturbed plan may cut off a round that is not
-// finished. That holds for the events that wait for a moment of the loop.
-func (e Event) disturbsLoop() bool { return e.When != "" }
 
 // countFinishedRounds updates the counts after a successful call.
-func (w *world) countFinishedRounds(x *execution) {
-	f, place := &w.finishedRounds, x.Place()
-	// Two kinds of calls do not count: those outside the group, and opEstate, which passes on the
+func (w *world) countFinishedRounds(exec *execution) {
+	finished, place := &w.finishedRounds, exec.Place()
+	// Two kinds of calls do not count: those outside the group, and opInherit, which passes on the
 	// money of a removed member.
-	if place.Position < 0 || x.work.op == opEstate {
+	if !exec.isInGroup() || exec.work.op == opInherit {
 		return
 	}
-	f.byMember[place.Position] = place.Round - 1
-	// The deeds are the names of the member's calls in this round. Its last call finishes the
-	// round.
-	if deeds := w.plan.deedsIn(place.Round, place.Position, len(place.Group)); strings.HasPrefix(deeds[len(deeds)-1], x.deed()+" ") {
-		f.byMember[place.Position] = place.Round
+	finished.byMember[place.Position] = place.Round - 1
+	// The tags name the member's calls in this round. Its last call finishes the round.
+	tags := w.plan.tagsIn(place.Round, place.Position, len(place.Group))
+	if isLastCall := strings.HasPrefix(tags[len(tags)-1], exec.tag()+" "); isLastCall {
+		finished.byMember[place.Position] = place.Round
 	}
-	f.count = max(f.count, slices.Min(f.byMember[:len(place.Group)]))
-	if f.urgentBy > 0 && f.count > f.urgentBy {
-		w.fail("finished", "the loop has finished round %d, although an urgent task has waited since round %d", f.count, f.urgentBy-urgentRounds+1)
+	finished.count = max(finished.count, slices.Min(finished.byMember[:len(place.Group)]))
+	if finished.urgentBy > 0 && finished.count > finished.urgentBy {
+		w.fail("finished", "the loop has finished round %d, although an urgent task has waited since round %d", finished.count, finished.urgentBy-urgentRounds+1)
 	}
 }
+
+// followUrgentStart follows an urgent task that has started in time.
+func (f *finishedRounds) followUrgentStart() { f.urgentBy = 0 }
 
 // followUrgentTask follows the submission of a task with a higher priority than the loop's.
 func (f *finishedRounds) followUrgentTask() {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -18,28 +17,28 @@ import (
 // sickBlind ends an attempt whose worker does not see its folder.
 const sickBlind = "blind"
 
-// addFolders lets some tasks need a folder, in every third plan. It has its own random generator,
-// so that the rest of the plan stays the same.
-func (d *planner) addFolders() {
-	if rand.New(rand.NewPCG(d.plan.Seed, 42)).IntN(3) > 0 {
+// addFolders lets some tasks need a folder, in every third plan.
+func (p *planner) addFolders() {
+	if p.separateRand(42).IntN(3) > 0 {
 		return
 	}
-	for i := range d.plan.Events {
-		e := &d.plan.Events[i]
-		if e.Do == doSubmit && e.Op == opAppend && e.NS == "" && e.Job == "" && e.Needs == "" && e.Asks == "" {
+	for i := range p.plan.Events {
+		e := &p.plan.Events[i]
+		isPlainTask := e.Do == doSubmit && e.Op == opAppend && e.NS == "" && e.Job == ""
+		if isPlainTask && e.Needs == "" && e.Asks == "" {
 			e.Needs = kinds.FolderNeed([]string{"a", "b"}[hashOf(e.ID)%2])
 		}
 	}
 }
 
-// blindAttempt ends an attempt that has just started if the worker does not see its folder, and
-// reports whether it has.
-func (k *worker) blindAttempt(x *execution) bool {
-	if x.Assign.Folder == "" || k.id != "w2" || k.w.healthy {
+// endIfFolderUnseen ends an attempt that has just started if the worker does not see its folder,
+// and reports whether it has.
+func (w *worker) endIfFolderUnseen(exec *execution) bool {
+	if exec.Assign.Folder == "" || w.id != "w2" || w.world.faultsOver {
 		return false
 	}
-	x.sickness = sickBlind // worker.report turns this into the ending ELSEWHERE
-	k.after(time.Millisecond, func() { k.finish(x) })
+	exec.sickness = sickBlind // sickReport turns this into the ending ELSEWHERE
+	w.after(time.Millisecond, func() { w.finish(exec) })
 	return true
 }
 
@@ -53,32 +52,32 @@ const (
 
 // followElsewhere checks the accepted report of a worker that has not seen a folder. The task had
 // the given number of failures before it.
-func (c *checker) followElsewhere(k *expectedTask, x *record.Complete, failures uint32) {
-	c.w.stats.Unseen++
-	if t := c.state.Task(k.id); t.Failures != failures {
-		c.w.fail("folder", "task %s has %d failures after %s has not seen its folder, and had %d before", k.id, t.Failures, x.Worker, failures)
+func (c *checker) followElsewhere(task *expectedTask, report *record.Complete, failures uint32) {
+	c.world.stats.Unseen++
+	if actual := c.state.Task(task.id); actual.Failures != failures {
+		c.world.fail("folder", "task %s has %d failures after %s has not seen its folder, and had %d before", task.id, actual.Failures, report.Worker, failures)
 	}
-	w, need := c.expectedWorkers[x.Worker], kinds.FolderIn(k.needs)
-	if w.unseen == nil {
-		w.unseen = map[string]int64{}
+	worker, need := c.expectedWorkers[report.Worker], kinds.FolderIn(task.needs)
+	if worker.unseenFolders == nil {
+		worker.unseenFolders = map[string]int64{}
 	}
-	if at, known := w.unseen[need]; !known || c.clock >= at+shortestUnseen {
-		w.unseen[need] = c.clock
+	if at, known := worker.unseenFolders[need]; !known || c.clock >= at+shortestUnseen {
+		worker.unseenFolders[need] = c.clock
 	}
 }
 
-// meets reports whether a worker may get a task with a need. A worker that has not seen a folder
-// gets no such tasks for a pause of inexact length. If surely is true, meets assumes the longest
-// pause, and otherwise the shortest.
-func (c *checker) meets(worker, need string, surely bool) bool {
-	w := c.expectedWorkers[worker]
+// meetsNeed reports whether a worker may get a task with a need. A worker that has not seen a
+// folder gets no such tasks for a pause of inexact length. Unless assumeLongestPause is set,
+// meetsNeed assumes the shortest pause.
+func (c *checker) meetsNeed(worker, need string, assumeLongestPause bool) bool {
+	model := c.expectedWorkers[worker]
 	if !kinds.IsFolderNeed(need) {
-		return slices.Contains(w.has, need)
+		return slices.Contains(model.capabilities, need)
 	}
 	pause := shortestUnseen
-	if surely {
+	if assumeLongestPause {
 		pause = longestUnseen
 	}
-	at, unseen := w.unseen[need]
+	at, unseen := model.unseenFolders[need]
 	return !unseen || c.clock >= at+pause
 }

@@ -15,8 +15,8 @@ import (
 
 // This file has the interval loop, which stores its variables only now and then, with its program
 // and its checks. In each round, each member runs a part, which pays one member and greets one
-// member; some greetings are answered. Each call appends its name, a deed such as "pay7", to the
-// variable roundsKey of its member.
+// member; some greetings are answered. Each call appends its tag, such as "pay7", to the variable
+// roundsKey of its member.
 //
 // Deterministic code would hide a mixture of two attempts. So each part pays a random amount to
 // another member, and the total must stay 0. The tasks of such a loop can be repeated and can
@@ -28,10 +28,10 @@ const (
 	intervalLoopGroup = "pqrs"
 	newsReceiver      = "z" // gets a message from the first member in each round that newsEvery divides
 	newsEvery         = 9
-	thankEvery        = 2
-	// In the rounds that detourEvery divides, a message has a timeout. That option ends the
+	thankEvery        = 2 // greetings are answered in each round that it divides
+	// In the rounds that timeoutEvery divides, a message has a timeout. That option ends the
 	// fast-path run, and the next run opens on the same working copies.
-	detourEvery = 6
+	timeoutEvery = 6
 )
 
 // Operations of the interval loop.
@@ -49,24 +49,25 @@ const (
 	totalKey  = "total"
 )
 
-func (k work) isOfIntervalLoop() bool {
-	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews, opEstate}, k.op)
+func (w work) isOfIntervalLoop() bool {
+	return slices.Contains([]string{opTurn, opPay, opGreet, opThank, opNews, opInherit}, w.op)
 }
 
 // addIntervalLoop adds the loop, and a user who interrupts it and works in its namespaces.
-func (d *planner) addIntervalLoop() {
-	open := Event{At: d.at() / 8, Do: doStep, ID: intervalLoopID, NS: intervalLoopGroup[d.below(3):], N: int64(10 + d.below(30))}
-	for i := range 1 + d.below(4) {
-		d.add(open)
-		open.At += d.at() / 5
-		open.Op = oneOf(d, "", opResume)
-		switch at := open.At - d.at()/10; d.below(4) {
+func (p *planner) addIntervalLoop() {
+	open := Event{At: p.randomTime() / 8, Do: doStep, ID: intervalLoopID, NS: intervalLoopGroup[p.intN(3):], N: int64(10 + p.intN(30))}
+	for i := range 1 + p.intN(4) {
+		p.add(open)
+		open.At += p.randomTime() / 5
+		open.Op = oneOf(p, "", opResume)
+		at := max(open.At-p.randomTime()/10, 0) // shortly before the loop is opened again
+		switch p.intN(4) {
 		case 0:
-			d.add(Event{At: max(at, 0), Do: doChange, ID: intervalLoopID, Op: oneOf(d, opStop, opCut)})
+			p.add(Event{At: at, Do: doChange, ID: intervalLoopID, Op: oneOf(p, opStop, opCut)})
 		case 1:
-			d.add(Event{At: max(at, 0), Do: doMeddle, ID: intervalLoopID, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
+			p.add(Event{At: at, Do: doMeddle, ID: intervalLoopID, Op: oneOf(p, opCancel, opRetry), N: int64(p.intN(100))})
 		default:
-			d.add(Event{At: max(at, 0), Do: doSubmit, ID: fmt.Sprint("visit", i), NS: "s", Op: opAppend})
+			p.add(Event{At: at, Do: doSubmit, ID: fmt.Sprint("visit", i), NS: "s", Op: opAppend})
 		}
 	}
 }
@@ -75,7 +76,7 @@ func (d *planner) addIntervalLoop() {
 // plan with only planned ends it is longer than the loop, so that each end meets an open store
 // interval. 0 leaves the choice to farm.
 func (p *Plan) storeEvery() time.Duration {
-	if p.unflagged { // as without --store-every
+	if p.defaultStoreEvery {
 		return 0
 	}
 	if p.hasOnlyPlannedEnds() {
@@ -93,98 +94,112 @@ func (p *Plan) workingCopyLimits() attempts.WorkingCopyLimits {
 	return attempts.WorkingCopyLimits{Offered: 800 * int64(1+p.Seed/4%4), Own: 600, OwnSetting: "its --own-memory"}
 }
 
-// runInIntervalLoop completes the report of a task.
-func (k *worker) runInIntervalLoop(x *execution, report *attempts.Report) {
-	luck, r := hashOf(fmt.Sprint(x.Task, x.Number)), report.Complete
-	switch {
-	case x.Place().Round == 0: // the task has already ended, so the leader has found no step for it
-		r.Ending = api.Ending_STOPPED
+// runInIntervalLoop completes the report of a task of the loop. Unless the plan is undisturbed, a
+// few calls fail, and a few make their worker run out of memory.
+func (w *worker) runInIntervalLoop(exec *execution, report *attempts.Report) {
+	if !exec.hasStep() {
+		report.Ending = api.Ending_STOPPED
 		return
-	case x.failAsPlanned(r):
-		return
-	case k.w.plan.undisturbed: // such a plan has none of the random faults below
-	case luck%300 == 0:
-		r.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[luck/300%2]
-		return
-	case luck%60 == 1 && !k.w.plan.hasOnlyPlannedEnds(): // the worker runs out of memory, and drops its working copies
-		k.after(k.w.plan.Task/4, func() {
-			if luck%120 == 1 && k.link != nil { // the leader does not hear which namespaces have left
-				k.link.cut()
-			}
-			k.tracker.Limits.Own = 1 // one byte, so that no working copy fits
-			k.tracker.Evict(0)
-			k.tracker.Limits = k.w.plan.workingCopyLimits()
-		})
 	}
-	k.w.countFinishedRounds(x)
-	x.runCall(report, int(luck>>8%100))
+	if exec.failAsPlanned(report.Complete) {
+		return
+	}
+	roll := hashOf(fmt.Sprint(exec.Task, exec.Number))
+	if !w.world.plan.undisturbed {
+		if roll%300 == 0 {
+			report.Ending = []api.Ending{api.Ending_FAILURE, api.Ending_PERMANENT}[roll/300%2]
+			return
+		}
+		if roll%60 == 1 && !w.world.plan.hasOnlyPlannedEnds() {
+			cutsLink := roll%120 == 1
+			w.after(w.world.plan.Task/4, func() { w.dropWorkingCopies(cutsLink) })
+		}
+	}
+	w.world.countFinishedRounds(exec)
+	amount := int((roll >> 8) % 100)
+	exec.runCall(report, amount)
+}
+
+// dropWorkingCopies lets the worker run out of memory for a moment. With cutsLink, the leader does
+// not hear which namespaces have left.
+func (w *worker) dropWorkingCopies(cutsLink bool) {
+	if cutsLink && w.link != nil {
+		w.link.cut()
+	}
+	w.tracker.Limits.Own = 1 // one byte, so that no working copy fits
+	w.tracker.Evict(0)
+	w.tracker.Limits = w.world.plan.workingCopyLimits()
 }
 
 // runCall completes the report of a call that succeeds. A part pays the given amount.
-func (x *execution) runCall(report *attempts.Report, amount int) {
-	place, r, items := x.Place(), report.Complete, x.cachedItems()
+func (e *execution) runCall(report *attempts.Report, amount int) {
+	place, complete := e.Place(), report.Complete
+	items := e.cachedItems()
 	total, _ := strconv.Atoi(items[totalKey])
 	size := len(place.Group)
-	switch x.work.op {
+	switch e.work.op {
 	case opTurn:
 		total -= amount
-		payment := x.sendInLoop(r, place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
-		x.sendInLoop(r, place.Group[place.Round%size], work{op: opGreet, n: place.Position})
-		if place.Position == 0 && place.Round%detourEvery == 0 {
+		payment := e.sendInLoop(complete, place.Group[(place.Position+place.Round)%size], work{op: opPay, n: amount})
+		e.sendInLoop(complete, place.Group[place.Round%size], work{op: opGreet, n: place.Position})
+		if place.Position == 0 && place.Round%timeoutEvery == 0 {
 			payment.Timeout = int64(time.Hour)
 		}
 		if place.Position == 0 && place.Round%newsEvery == 0 {
-			x.sendInLoop(r, newsReceiver, work{op: opNews})
+			e.sendInLoop(complete, newsReceiver, work{op: opNews})
 		}
-	case opPay, opEstate:
-		total += x.work.n
+	case opPay, opInherit:
+		total += e.work.n
 	case opGreet:
-		if place.Round%thankEvery == 0 && x.work.n != place.Position { // so a worker can have no call in that superstep
-			x.sendInLoop(r, place.Group[x.work.n], work{op: opThank})
+		// No member thanks itself, so a worker can have no call in that superstep.
+		if place.Round%thankEvery == 0 && e.work.n != place.Position {
+			e.sendInLoop(complete, place.Group[e.work.n], work{op: opThank})
 		}
 	}
-	// In a plan with effects, the first member sometimes removes itself. opEstate passes its money
+	// In a plan with effects, the first member sometimes removes itself. opInherit passes its money
 	// on, so that the total stays 0.
-	if x.deed() == x.worker.w.plan.removingDeed(place.Round, place.Position, size) {
-		x.sendInLoop(r, place.Group[1], work{op: opEstate, n: total})
-		r.Removes = true
-		if place.Round == selfCancelRound && x.InStoreInterval() {
-			x.worker.w.finishedRounds.mayRepeat = true
+	if e.tag() == e.worker.world.plan.removingTag(place.Round, place.Position, size) {
+		e.sendInLoop(complete, place.Group[1], work{op: opInherit, n: total})
+		complete.Removes = true
+		if place.Round == selfCancelRound && e.InStoreInterval() {
+			e.worker.world.finishedRounds.mayRepeat = true
 		}
 		return
 	}
 	changes := &record.Delta{Put: []record.Item{{Key: totalKey, Value: fmt.Append(nil, total)}}}
-	if x.work.op != opEstate {
-		changes.Put = append(changes.Put, record.Item{Key: roundsKey, Value: []byte(items[roundsKey] + x.deed() + " ")})
+	if e.work.op != opInherit {
+		changes.Put = append(changes.Put, record.Item{Key: roundsKey, Value: []byte(items[roundsKey] + e.tag() + " ")})
 	}
-	if sent := x.addEffect(r); sent != "" {
+	if sent := e.addEffect(complete); sent != "" {
 		changes.Put = append(changes.Put, record.Item{Key: sentKey, Value: []byte(items[sentKey] + sent)})
 	}
 	changes.Sort()
 	addChanges(report, changes)
 }
 
-// deed returns the name that a call appends to the variable roundsKey: its operation and round, and
+// tag returns the name that a call appends to the variable roundsKey: its operation and round, and
 // for a greeting also its sender, as in "greet7by2".
-func (x *execution) deed() string {
-	deed := fmt.Sprint(x.work.op, x.Place().Round)
-	if x.work.op == opGreet {
-		deed += fmt.Sprint("by", x.work.n)
+func (e *execution) tag() string {
+	tag := fmt.Sprint(e.work.op, e.Place().Round)
+	if e.work.op == opGreet {
+		tag += fmt.Sprint("by", e.work.n)
 	}
-	return deed
+	return tag
 }
 
-// deedsIn returns the deeds of a member in one round, in order. A removalMark follows the deed of a
-// call that removes the member. size is the number of members.
-func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
-	remover, isRemoved := p.removingDeed(round, position, size), false
+// tagsIn returns the tags of a member's calls in one round, in order and each with a space. A
+// removalMark follows the tag of a call that removes the member. size is the number of members.
+func (p *Plan) tagsIn(round, position, size int) (tags []string) {
+	remover := p.removingTag(round, position, size)
+	isRemoved := false
 	add := func(op, suffix string) {
-		deed := op + strconv.Itoa(round) + suffix
-		if deed == remover {
-			deeds, isRemoved = append(deeds, deed+" "+removalMark), true
+		tag := op + strconv.Itoa(round) + suffix
+		if tag == remover {
+			tags = append(tags, tag+" "+removalMark)
+			isRemoved = true
 			return
 		}
-		deeds = append(deeds, deed+" ")
+		tags = append(tags, tag+" ")
 	}
 	add(opTurn, "")
 	for sender := range size {
@@ -200,127 +215,131 @@ func (p *Plan) deedsIn(round, position, size int) (deeds []string) {
 	if round%thankEvery == 0 && round%size != position {
 		add(opThank, "")
 	}
-	return deeds
+	return tags
 }
 
 // unbrokenMember returns the variable roundsKey of a member after some rounds, and then its value
 // after each call of the next round.
 func (p *Plan) unbrokenMember(rounds, position, size int) []string {
-	var deeds strings.Builder
+	var tags strings.Builder
 	for round := 1; round <= rounds; round++ {
-		deeds.WriteString(strings.Join(p.deedsIn(round, position, size), ""))
+		tags.WriteString(strings.Join(p.tagsIn(round, position, size), ""))
 	}
-	values := []string{afterRemovals(deeds.String())}
-	for _, deed := range p.deedsIn(rounds+1, position, size) {
-		values = append(values, afterRemovals(values[len(values)-1]+deed))
+	values := []string{afterRemovals(tags.String())}
+	for _, tag := range p.tagsIn(rounds+1, position, size) {
+		values = append(values, afterRemovals(values[len(values)-1]+tag))
 	}
 	return values
 }
 
 // unbrokenNews returns the variable roundsKey of newsReceiver after some rounds.
-func unbrokenNews(rounds int) (deeds string) {
+func unbrokenNews(rounds int) (tags string) {
 	for round := newsEvery; round <= rounds; round += newsEvery {
-		deeds += fmt.Sprintf("%s%d ", opNews, round)
+		tags += fmt.Sprintf("%s%d ", opNews, round)
 	}
-	return deeds
+	return tags
 }
 
-// hasStoreIntervals reports whether a step is the interval loop. x can be nil.
-func (x *expectedStep) hasStoreIntervals() bool { return x != nil && x.id == intervalLoopID }
+// hasStoreIntervals reports whether a step is the interval loop. s can be nil.
+func (s *expectedStep) hasStoreIntervals() bool { return s != nil && s.id == intervalLoopID }
 
 // findIntervalTasks adds the tasks that the loop has created in a command. Some may have ended
 // already.
 func (c *checker) findIntervalTasks(effects []record.Effect) {
-	x := c.steps[intervalLoopID]
-	if x == nil {
+	step := c.steps[intervalLoopID]
+	if step == nil {
 		return
 	}
 	var list []*record.Task
-	for _, e := range effects {
-		if e.Task != nil {
-			list = append(list, e.Task)
+	for _, effect := range effects {
+		if effect.Task != nil {
+			list = append(list, effect.Task)
 		}
 	}
-	for _, t := range append(list, c.state.Live("", "", 1<<30)...) { // all live tasks
-		isOwn := strings.HasPrefix(t.ID, intervalLoopID+"/") || strings.HasPrefix(t.ID, chosenPrefix)
-		if c.tasks[t.ID] == nil && isOwn {
-			c.addToStep(x, t.ID, t.Namespace, readWork(t.ReadBody()))
+	const noLimit = 1 << 30
+	for _, actual := range append(list, c.state.Live("", "", noLimit)...) {
+		isOfLoop := strings.HasPrefix(actual.ID, intervalLoopID+"/") || strings.HasPrefix(actual.ID, chosenPrefix)
+		if c.tasks[actual.ID] == nil && isOfLoop {
+			c.addToStep(step, actual.ID, actual.Namespace, readWork(actual.ReadBody()))
 		}
 	}
 }
 
 // hasOpenStoreInterval reports whether a task of the loop must run on a working copy, or the loop
 // uses the fast path.
-func (c *checker) hasOpenStoreInterval(x *expectedStep) bool {
-	needsWorkingCopy := func(k *expectedTask) bool { return c.workingCopyOf(k.id).StoreInterval != 0 }
-	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(x.unfinished(), needsWorkingCopy)
+func (c *checker) hasOpenStoreInterval(step *expectedStep) bool {
+	needsWorkingCopy := func(task *expectedTask) bool { return c.workingCopyOf(task.id).StoreInterval != 0 }
+	return len(c.state.FastPaths(0)) > 0 || slices.ContainsFunc(step.unfinished(), needsWorkingCopy)
 }
 
 // checkIntervalLoop checks that the committed state is one that an unbroken loop could have.
-func (c *checker) checkIntervalLoop(x *expectedStep) {
-	for _, name := range append(slices.Clone(x.group), newsReceiver, effectReceiver) {
+func (c *checker) checkIntervalLoop(step *expectedStep) {
+	for _, name := range append(slices.Clone(step.group), newsReceiver, effectReceiver) {
 		c.adoptNamespace(name)
 	}
-	got := c.state.StepInfo(x.id, nil)
+	got := c.state.StepInfo(step.id, nil)
 	// No earlier loop has had this ID.
-	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, x)
-	if got == nil || x.isGivenUp() {
+	isFirstRun := slices.IndexFunc(c.allSteps, (*expectedStep).hasStoreIntervals) == slices.Index(c.allSteps, step)
+	if got == nil || step.isGivenUp() {
 		return
 	}
-	if int(got.Done) < x.loop.round {
-		c.w.fail("stretch", "the stored rounds fall from %d to %d", x.loop.round, got.Done)
+	if int(got.Done) < step.loop.round {
+		c.world.fail("stretch", "the stored rounds fall from %d to %d", step.loop.round, got.Done)
 	}
-	if int(got.Done) > x.loop.round+1 {
-		c.w.stats.stores++
+	if int(got.Done) > step.loop.round+1 {
+		c.world.stats.stores++
 	}
-	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > x.loop.round {
-		c.w.stats.tight++
+	if strings.Contains(got.StoresBecause, "lacks memory") && int(got.Done) > step.loop.round {
+		c.world.stats.storesForMemory++
 	}
-	if int(got.Losses) > x.loop.losses {
+	if int(got.Losses) > step.loop.losses {
 		c.checkNewLoss(got)
 	}
-	c.w.stats.dropped += int(got.Losses) - x.loop.losses
-	x.loop.round, x.loop.losses = int(got.Done), int(got.Losses)
+	c.world.stats.lostIntervals += int(got.Losses) - step.loop.losses
+	step.loop.round, step.loop.losses = int(got.Done), int(got.Losses)
 	isCommitting := got.Storing && got.Cells == 0 // Cells counts the live parts
 	if isFirstRun && !isCommitting {
-		c.compareWithUnbroken(x, got.Done, got.RunningRound == got.Done || c.hasOpenStoreInterval(x))
+		// Only an ordinary round commits each call, so that some calls of the next round can show.
+		isExact := got.RunningRound == got.Done || c.hasOpenStoreInterval(step)
+		c.compareWithUnbroken(step, got.Done, isExact)
 	}
-	if c.w.plan.undisturbed {
-		c.checkFailedLoop(x, got)
+	if c.world.plan.undisturbed {
+		c.checkFailedLoop(step, got)
 	}
 }
 
 // compareWithUnbroken checks the namespaces of the loop after done stored rounds. If isExact is
 // false, they may also show some calls of the next round.
-func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool) {
+func (c *checker) compareWithUnbroken(step *expectedStep, done uint64, isExact bool) {
 	compare := func(name string, values []string) {
 		if isExact {
 			values = values[:1]
 		}
 		if got := c.namespace(name).items[roundsKey]; !slices.Contains(values, got) {
-			c.w.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
+			c.world.fail("stretch", "after %d stored rounds, %s has %q", done, name, got)
 		}
 	}
 	compare(newsReceiver, []string{unbrokenNews(int(done)), unbrokenNews(int(done) + 1)})
-	sum, unbroken := 0, x.loop.unbroken
-	for position, name := range x.group {
+	sum := 0
+	unbroken := step.loop.unbroken
+	for position, name := range step.group {
 		if len(unbroken[int(done)]) == position { // fills the cache, one member after the other
-			unbroken[int(done)] = append(unbroken[int(done)], c.w.plan.unbrokenMember(int(done), position, len(x.group)))
+			unbroken[int(done)] = append(unbroken[int(done)], c.world.plan.unbrokenMember(int(done), position, len(step.group)))
 		}
 		compare(name, unbroken[int(done)][position])
 		total, _ := strconv.Atoi(c.namespace(name).items[totalKey])
 		sum += total
 	}
 	if isExact && sum != 0 {
-		c.w.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
+		c.world.fail("stretch", "after %d stored rounds, the total is %d", done, sum)
 	}
-	if !c.hasOpenStoreInterval(x) {
+	if !c.hasOpenStoreInterval(step) {
 		return
 	}
-	for _, name := range append(slices.Clone(x.group), newsReceiver) {
-		t := c.state.Head(name)
-		if t != nil && c.state.WorkingCopyOf(t).StoreInterval == 0 {
-			c.w.fail("stretch", "task %s is first in %s during a stretch", t.ID, name)
+	for _, name := range append(slices.Clone(step.group), newsReceiver) {
+		actual := c.state.Head(name)
+		if actual != nil && c.state.WorkingCopyOf(actual).StoreInterval == 0 {
+			c.world.fail("stretch", "task %s is first in %s during a stretch", actual.ID, name)
 		}
 	}
 }
@@ -329,20 +348,21 @@ func (c *checker) compareWithUnbroken(x *expectedStep, done uint64, isExact bool
 // which cannot predict them. It first checks that the loop has not changed the item "log", which
 // only other tasks write.
 func (c *checker) adoptNamespace(name string) {
-	d, n := c.namespace(name), c.state.Namespace(name)
+	ns, actual := c.namespace(name), c.state.Namespace(name)
 	items, version := namespaceItems(c.state, name), uint64(0)
-	if n != nil {
-		version = n.Version
+	if actual != nil {
+		version = actual.Version
 	}
-	if version == d.version() && maps.Equal(items, d.items) {
+	if version == ns.version() && maps.Equal(items, ns.items) {
 		return
 	}
 	c.followStoredEffects(items)
-	if items["log"] != d.items["log"] {
-		c.w.fail("stretch", "the loop has changed the log of %s from %q to %q", name, d.items["log"], items["log"])
+	if items["log"] != ns.items["log"] {
+		c.world.fail("stretch", "the loop has changed the log of %s from %q to %q", name, ns.items["log"], items["log"])
 	}
-	d.items, d.versions = items, d.versions[:min(version, d.version())] // a removal lowers the version
-	for d.version() < version {
-		d.versions = append(d.versions, items)
+	ns.items = items
+	ns.versions = ns.versions[:min(version, ns.version())] // a removal lowers the version
+	for ns.version() < version {
+		ns.versions = append(ns.versions, items)
 	}
 }

@@ -24,51 +24,51 @@ func mustMarshal(o proto.Message) []byte {
 	return b
 }
 
-// enlarge turns the result of some reports into a large one. The task ID decides which.
-func (k *worker) enlarge(r *api.Complete) {
+// mayChunkResult turns the result of some reports into a large one. The task ID decides which.
+func (w *worker) mayChunkResult(r *api.Complete) {
 	if hashOf("large "+r.Task)%4 > 0 || r.Outcome.Error != nil {
 		return
 	}
-	own := mustMarshal(r.Outcome)
-	m := &chunk.Manifest{Size: uint64(len(sharedChunk) + len(own))}
-	for _, b := range [][]byte{sharedChunk, own} {
+	ownChunk := mustMarshal(r.Outcome)
+	manifest := &chunk.Manifest{Size: uint64(len(sharedChunk) + len(ownChunk))}
+	for _, b := range [][]byte{sharedChunk, ownChunk} {
 		h := chunk.HashOf(b)
-		m.Chunks = append(m.Chunks, h)
-		k.w.chunks[h] = b
+		manifest.Chunks = append(manifest.Chunks, h)
+		w.world.chunks[h] = b
 	}
-	r.Outcome, r.LargeResult = &api.Outcome{}, transfer.EncodeManifest(m)
+	r.Outcome, r.LargeResult = &api.Outcome{}, transfer.EncodeManifest(manifest)
 }
 
 // uploadChunks uploads the chunks of a report before the report itself. For some reports the first
 // try uploads nothing, as if the chunks had expired.
-func (n *node) uploadChunks(c *record.Complete) {
-	if c.LargeResult == nil {
+func (n *node) uploadChunks(report *record.Complete) {
+	if report.LargeResult == nil {
 		return
 	}
 	// With only planned ends, no store interval may be lost. But the next report of a working copy
 	// would overtake the delayed report, and that would cost the store interval.
-	mayExpire := !n.w.plan.hasOnlyPlannedEnds()
-	if lost := c.Task + c.Worker; hashOf("lost "+lost)%4 == 0 && !n.w.chunksLost[lost] && mayExpire {
-		n.w.chunksLost[lost] = true
+	mayExpire := !n.world.plan.hasOnlyPlannedEnds()
+	if reportKey := report.Task + report.Worker; hashOf("lost "+reportKey)%4 == 0 && !n.world.chunksLost[reportKey] && mayExpire {
+		n.world.chunksLost[reportKey] = true
 		return
 	}
-	for _, h := range c.LargeResult.Chunks {
-		n.propose(&record.Upload{Owner: c.Worker, Hash: h, Bytes: n.w.chunks[h]}, func(record.Result, error) {})
+	for _, h := range report.LargeResult.Chunks {
+		n.propose(&record.Upload{Owner: report.Worker, Hash: h, Bytes: n.world.chunks[h]}, func(record.Result, error) {})
 	}
 }
 
 // foldedResults returns the results that a fold must combine.
-func (k *worker) foldedResults(in *api.Assign) [][]byte {
-	if in.LargeResult == nil {
-		return in.Results
+func (w *worker) foldedResults(assign *api.Assign) [][]byte {
+	if assign.LargeResult == nil {
+		return assign.Results
 	}
-	m, err := transfer.DecodeManifest(in.LargeResult)
+	manifest, err := transfer.DecodeManifest(assign.LargeResult)
 	if err != nil {
-		k.w.fail("panic", "decode the manifest for fold %s: %v", in.Task, err)
+		w.world.fail("panic", "decode the manifest for fold %s: %v", assign.Task, err)
 	}
-	b, err := chunk.Join(*m, m.Size, k.w.checker.state.Part)
-	if t := k.w.checker.state.Task(in.Task); err != nil && t != nil && t.State == record.Running {
-		k.w.fail("chunks", "fold %s cannot read its result: %v", in.Task, err)
+	b, err := chunk.Join(*manifest, manifest.Size, w.world.checker.state.Part)
+	if actual := w.world.checker.state.Task(assign.Task); err != nil && actual != nil && actual.State == record.Running {
+		w.world.fail("chunks", "fold %s cannot read its result: %v", assign.Task, err)
 	}
 	o := &api.Outcome{}
 	if err != nil || proto.Unmarshal(b, o) != nil {
@@ -85,27 +85,31 @@ const checkChunksEvery = 32
 func (c *checker) checkChunks() {
 	refs := map[chunk.Hash]bool{}
 	for id := range c.tasks {
-		t := c.state.Task(id)
-		if t == nil || t.LargeResult == nil {
+		actual := c.state.Task(id)
+		if actual == nil || actual.LargeResult == nil {
 			continue
 		}
-		if !t.State.Final() {
-			c.w.fail("chunks", "task %s is %s, but already has a result", id, t.State)
+		if !actual.State.Final() {
+			c.world.fail("chunks", "task %s is %s, but already has a result", id, actual.State)
 		}
-		for _, h := range t.LargeResult.Chunks {
+		for _, h := range actual.LargeResult.Chunks {
 			refs[h] = true
 			if c.state.Part(h) == nil {
-				c.w.fail("chunks", "a chunk of the result of task %s is missing", id)
+				c.world.fail("chunks", "a chunk of the result of task %s is missing", id)
 			}
 		}
 	}
-	if c.w.plan.objects || c.w.plan.effects || len(c.deployments) > 0 { // programs have chunks too, and stay for a while after their last use
+	// Programs have chunks too, which stay for a while after their last use. No count is possible
+	// then.
+	if c.world.plan.objects || c.world.plan.effects || len(c.deployments) > 0 {
 		return
 	}
 	stored := 0
-	// The records of chunks.
-	c.records.Scan("p/", "", func(string, []byte) bool { stored++; return true })
+	c.records.Scan(chunkPrefix, "", func(string, []byte) bool {
+		stored++
+		return true
+	})
 	if uploads, _ := c.state.Uploads(); stored != len(refs)+uploads {
-		c.w.fail("chunks", "the state has %d chunks, want %d of results and %d recent uploads", stored, len(refs), uploads)
+		c.world.fail("chunks", "the state has %d chunks, want %d of results and %d recent uploads", stored, len(refs), uploads)
 	}
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -42,19 +41,19 @@ var ownerGrant = record.Grant{Name: byOwner, Key: record.Fingerprint{4}, Role: r
 func ownerID() string { return record.TokenID(ownerGrant.Name, ownerGrant.Key) }
 
 // addPlannedEnds lets some workers leave, together or one after another.
-func (d *planner) addPlannedEnds() {
-	at := d.at()
-	for range 1 + d.below(4) {
-		at = oneOf(d, at, d.at())
-		who := fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))
+func (p *planner) addPlannedEnds() {
+	at := p.randomTime()
+	for range 1 + p.intN(4) {
+		at = oneOf(p, at, p.randomTime())
+		who := p.randomWorker(p.rnd)
 		// For is the time until its restart.
-		d.add(Event{At: at, Do: doLeave, Who: who, For: oneOf(d, 100*time.Millisecond, 2*time.Second, 8*time.Second)})
+		p.add(Event{At: at, Do: doLeave, Who: who, For: oneOf(p, 100*time.Millisecond, 2*time.Second, 8*time.Second)})
 	}
 }
 
 // isUnplanned reports whether an event can cost a loop its store interval.
 func isUnplanned(e Event) bool {
-	isFault := slices.Contains(faults, e.Do) && e.Do != doDrain && e.Do != doDepose
+	isFault := slices.Contains(faultVerbs, e.Do) && e.Do != doDrain && e.Do != doDepose
 	return isFault || e.Op == opDie // opDie is a task that kills its worker
 }
 
@@ -65,74 +64,75 @@ func (p *Plan) hasOnlyPlannedEnds() bool {
 }
 
 // leave drains the worker like package agent. It starts again some time after its end.
-func (k *worker) leave(back time.Duration) {
-	if !k.up || k.tracker.Draining {
+func (w *worker) leave(restartAfter time.Duration) {
+	if !w.up || w.tracker.Draining {
 		return
 	}
-	k.tracker.Draining = true // then all attempts that wait for a slot go back to the leader
-	k.announceEnd()
-	k.tracker.ReturnWaiting(time.Time{})
-	k.endWhenDrained(k.w.now+drainTimeout, back)
+	w.tracker.Draining = true // then all attempts that wait for a slot go back to the leader
+	w.announceDrain()
+	w.tracker.ReturnWaiting(time.Time{}) // however briefly they have waited
+	w.endWhenDrained(w.world.now+drainTimeout, restartAfter)
 }
 
-func (k *worker) announceEnd() { k.addMessage(func(m *api.FromWorker) { m.Draining = true }) }
+func (w *worker) announceDrain() { w.addMessage(func(m *api.FromWorker) { m.Draining = true }) }
 
-// endWhenDrained ends the worker as soon as it has no work and no working copies. At the time over,
-// it gives up both. The worker starts again after the duration back.
-func (k *worker) endWhenDrained(over, back time.Duration) {
-	isBusy := k.tracker.Count(attempts.Running)+k.tracker.Count(attempts.Reported) > 0 || k.tracker.HasWorkingCopies()
+// endWhenDrained ends the worker as soon as it has no work and no working copies. At the deadline,
+// it gives up both. The worker starts again after restartAfter.
+func (w *worker) endWhenDrained(deadline, restartAfter time.Duration) {
+	isBusy := w.tracker.Count(attempts.Running)+w.tracker.Count(attempts.Reported) > 0 || w.tracker.HasWorkingCopies()
 	switch {
-	case k.w.now >= over:
-		k.w.hasHastyEnd = true // so this planned end may cost a store interval
-		k.tracker.DropsWorkingCopies = true
-		k.tracker.ReturnWaiting(time.Time{})
-		k.tracker.ReturnUnfinished(func(*attempts.Attempt) bool { return true })
-		k.after(returnTime, func() { k.die(back) })
-	case isBusy || k.sending:
-		k.after(tickTime, func() { k.endWhenDrained(over, back) })
+	case w.world.now >= deadline:
+		w.world.plannedEndTimedOut = true // so this planned end may cost a store interval
+		w.tracker.DropsWorkingCopies = true
+		w.tracker.ReturnWaiting(time.Time{})
+		w.tracker.ReturnUnfinished(func(*attempts.Attempt) bool { return true })
+		w.after(returnTime, func() { w.die(restartAfter) })
+	case isBusy || w.sending:
+		w.after(tickTime, func() { w.endWhenDrained(deadline, restartAfter) })
 	default:
-		k.die(back)
+		w.die(restartAfter)
 	}
 }
 
 // retire drains the worker as an operator would, and kills it when it is empty.
-func (k *worker) retire(back time.Duration) {
-	k.isRetiring = true
-	k.w.send(drainCommand(k.id, true))
-	k.dieWhenDrained(back)
+func (w *worker) retire(restartAfter time.Duration) {
+	w.isRetiring = true
+	w.world.send(drainCommand(w.id))
+	w.dieWhenDrained(restartAfter)
 }
 
 // dieWhenDrained waits like "farm worker drain".
-func (k *worker) dieWhenDrained(back time.Duration) {
-	s := k.w.checker.state
-	if w := s.Worker(k.id); w != nil && w.Drain && w.Assigned()+s.UnstoredWorkingCopies(w) == 0 {
-		k.isRetiring = false
-		k.die(back)
+func (w *worker) dieWhenDrained(restartAfter time.Duration) {
+	s := w.world.checker.state
+	if actual := s.Worker(w.id); actual != nil && actual.Drain && actual.Assigned()+s.UnstoredWorkingCopies(actual) == 0 {
+		w.isRetiring = false
+		w.die(restartAfter)
 		return
 	}
-	k.after(tickTime, func() { k.dieWhenDrained(back) })
+	w.after(tickTime, func() { w.dieWhenDrained(restartAfter) })
 }
 
 // expire gives the worker a lifetime.
-func (k *worker) expire(left time.Duration) {
-	w := k.w.checker.state.Worker(k.id)
-	if w == nil || k.w.leader == nil {
+func (w *worker) expire(remaining time.Duration) {
+	actual := w.world.checker.state.Worker(w.id)
+	if actual == nil || w.world.leader == nil {
 		return
 	}
-	offer := w.Offer
-	offer.Ends = k.w.leader.logTime() + int64(left)
-	k.w.send(&record.WorkerOffers{Worker: k.id, Incarnation: k.incarnation, Offer: offer})
-	k.after(left, func() { k.die(time.Second) })
+	offer := actual.Offer
+	offer.Ends = w.world.leader.logTime() + int64(remaining)
+	w.world.send(&record.WorkerOffers{Worker: w.id, Incarnation: w.incarnation, Offer: offer})
+	w.after(remaining, func() { w.die(time.Second) })
 }
 
 // shutDown stops all nodes like package replica.
-func (w *world) shutDown(back time.Duration) {
+func (w *world) shutDown(restartAfter time.Duration) {
 	stop := func() {
 		for _, n := range w.nodes {
 			if n.up {
 				n.flush()
-				n.crash(false)
-				w.after(back, n.restart)
+				const isTorn = false
+				n.crash(isTorn)
+				w.after(restartAfter, n.restart)
 			}
 		}
 	}
@@ -143,16 +143,16 @@ func (w *world) shutDown(back time.Duration) {
 	n := w.leader
 	w.faultsEnd = max(w.faultsEnd, w.now+storeTimeout)
 	// A nil command stands for the stop of a node, before which all loops store.
-	n.afterStores(nil, w.now+storeTimeout, func() { w.withoutFastPaths(n, w.now+handOverTime, stop) })
+	n.afterStores(nil, w.now+storeTimeout, func() { w.afterFastPaths(n, w.now+handOverTime, stop) })
 }
 
 // isInPlannedEnd reports whether the end of all faults would cut a planned end short.
 func (w *world) isInPlannedEnd() bool {
-	isEnding := func(k *worker) bool {
-		if !k.up {
+	isEnding := func(worker *worker) bool {
+		if !worker.up {
 			return false
 		}
-		return k.stopped || k.isRetiring || k.tracker.Draining // stopped: its process is paused
+		return worker.isPaused || worker.isRetiring || worker.tracker.Draining
 	}
 	return slices.ContainsFunc(w.workers, isEnding) || slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.up })
 }
@@ -165,11 +165,11 @@ func (c *checker) continuesWorkingCopy(task string) bool {
 
 // checkNewLoss checks that no planned end has caused the newest loss of a loop. Undisturbed plans
 // have the stricter check in checkRepetition.
-func (c *checker) checkNewLoss(x *record.StepInfo) {
+func (c *checker) checkNewLoss(info *record.StepInfo) {
 	// These are parts of the texts with which farm blames a loss on the end of a worker or leader.
 	causes := []string{"takes no more tasks", "has stopped", "leader has changed", "out of turn", "the sprint", "a sprint"}
-	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(x.LastLoss, cause) })
-	if blamesEnd && !c.w.hasHastyEnd && c.w.plan.hasOnlyPlannedEnds() && !c.w.plan.undisturbed {
-		c.w.fail("stretch", "all workers have left on purpose and in time, but the loop has lost a stretch: %s", x.LastLoss)
+	blamesEnd := slices.ContainsFunc(causes, func(cause string) bool { return strings.Contains(info.LastLoss, cause) })
+	if blamesEnd && !c.world.plannedEndTimedOut && c.world.plan.hasOnlyPlannedEnds() && !c.world.plan.undisturbed {
+		c.world.fail("stretch", "all workers have left on purpose and in time, but the loop has lost a stretch: %s", info.LastLoss)
 	}
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -20,14 +19,14 @@ const doRaise = "raise"
 
 // addRaise lets most farms reach the newest feature level: some at the start, others under load,
 // like farms whose last node was upgraded.
-func (d *planner) addRaise() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 1)) // a separate generator, so that the rest of the plan stays the same
+func (p *planner) addRaise() {
+	rnd := p.separateRand(1)
 	switch rnd.IntN(4) {
 	case 0: // the farm stays at the level of the last release
 	case 1, 2:
-		d.add(Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doRaise})
+		p.add(Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doRaise})
 	default:
-		d.add(Event{Do: doRaise})
+		p.add(Event{Do: doRaise})
 	}
 }
 
@@ -38,26 +37,26 @@ func (w *world) raiseToFloor() {
 	if w.plan.effects || w.plan.pipelines { // the level of the last release allows neither
 		commands = append(commands, &record.RaiseLevel{Level: record.NewestLevel}, &record.AdoptWork{})
 	}
-	w.append(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
+	w.commitEntry(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(startTime, commands)})
 }
 
 // capabilities returns the sorted capabilities with which the worker registers. The third worker
 // belongs to the last release.
-func (k *worker) capabilities() []string {
-	has := slices.Clone(k.has)
-	if k.w.plan.objects || k.w.plan.steps {
-		has = []string{kinds.ArchCapability(arch), networkNeed, programNeed}
+func (w *worker) capabilities() []string {
+	capabilities := slices.Clone(w.labels)
+	if w.world.plan.objects || w.world.plan.steps {
+		capabilities = []string{kinds.ArchCapability(arch), networkNeed, programNeed}
 	}
-	if k.w.plan.pipelines {
-		has = []string{commandNeed}
+	if w.world.plan.pipelines {
+		capabilities = []string{commandNeed}
 	}
 	supported := uint64(record.NewestLevel)
-	if k.id == "w3" {
+	if w.id == "w3" {
 		supported = record.FloorLevel
 	}
 	for level := uint64(kinds.FirstNeededLevel); level <= supported; level++ {
-		has = append(has, kinds.LevelCapability(level))
+		capabilities = append(capabilities, kinds.LevelCapability(level))
 	}
-	slices.Sort(has)
-	return has
+	slices.Sort(capabilities)
+	return capabilities
 }

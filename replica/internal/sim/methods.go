@@ -25,6 +25,7 @@ const (
 )
 
 const (
+	// The architecture of all simulated programs, and the capabilities that calls need.
 	arch        = "amd64"
 	programNeed = "kind:program"
 	networkNeed = "grant:network"
@@ -32,9 +33,9 @@ const (
 
 func methodOf(receiver string) string { return receiver + ".Do" }
 
-// message returns the call of a method.
-func message(id, namespace, receiver string, k work) *api.Submit {
-	return &api.Submit{Id: id, Namespace: namespace, Work: &api.Work{Call: methodOf(receiver), Inputs: [][]byte{k.body()}}}
+// methodCall returns the call of a method.
+func methodCall(id, namespace, receiver string, w work) *api.Submit {
+	return &api.Submit{Id: id, Namespace: namespace, Work: &api.Work{Call: methodOf(receiver), Inputs: [][]byte{w.body()}}}
 }
 
 // chosenBy returns one of the choices, and always the same one for a text.
@@ -42,25 +43,25 @@ func chosenBy[T any](text string, choices ...T) T {
 	return choices[int(hashOf(text)>>8)%len(choices)]
 }
 
-// send adds a message to the report of a method, and returns it. A hash of the message's ID chooses
-// its operation among ops.
-func send(r *api.Complete, namespace string, ops ...string) *api.Submit {
+// addMethodMessage adds a message to the report of a method, and returns it. A hash of the
+// message's ID chooses its operation among ops.
+func addMethodMessage(r *api.Complete, namespace string, ops ...string) *api.Submit {
 	id := fmt.Sprint(r.Task, "/", len(r.Submits)+1)
-	k := work{op: chosenBy(id+" operation", ops...), n: 1}
+	w := work{op: chosenBy(id+" operation", ops...), n: 1}
 	if strings.Count(id, "/") >= maxDepth { // each generation of messages adds a slash to the ID
-		k.op = opAppend
+		w.op = opAppend
 	}
-	m := message(id, namespace, typeOf(namespace), k)
+	m := methodCall(id, namespace, typeOf(namespace), w)
 	r.Submits = append(r.Submits, m)
 	return m
 }
 
 // runMethod completes the report of a method that neither panics nor is stopped.
-func (k *worker) runMethod(x *execution, report *attempts.Report) {
-	r, own := report.Complete, x.Assign.Namespace
-	name := chosenBy(x.Task+" name", "expiry", "expiry", "fee")
-	delay := int64(chosenBy(x.Task+" delay", time.Microsecond, k.w.plan.Task, 300*time.Millisecond, 3*time.Second))
-	switch op := x.work.op; {
+func (w *worker) runMethod(exec *execution, report *attempts.Report) {
+	r, ownNamespace := report.Complete, exec.Assign.Namespace
+	timerName := chosenBy(exec.Task+" name", "expiry", "expiry", "fee")
+	delay := int64(chosenBy(exec.Task+" delay", time.Microsecond, w.world.plan.Task, 300*time.Millisecond, 3*time.Second))
+	switch op := exec.work.op; {
 	case op == opDecline:
 		r.Ending, r.Cause = api.Ending_FAILURE, kinds.ReturnedError+": declined"
 		r.Outcome = &api.Outcome{Error: &api.TaskError{Kind: kinds.ReturnedError, Message: "declined"}}
@@ -69,46 +70,47 @@ func (k *worker) runMethod(x *execution, report *attempts.Report) {
 		r.Removes = true
 		return
 	case op == opRemind:
-		send(r, own, opAppend, opRemind).Delay = delay
+		addMethodMessage(r, ownNamespace, opAppend, opRemind).Delay = delay
 	case op == opArm:
-		timer := send(r, own, opAppend, opArm, opFail, opDecline)
+		timer := addMethodMessage(r, ownNamespace, opAppend, opArm, opFail, opDecline)
 		timer.Delay = delay
-		r.Timers = []*api.TimerChange{{Name: name, Task: timer.Id}}
+		r.Timers = []*api.TimerChange{{Name: timerName, Task: timer.Id}}
 	case op == opDisarm:
-		r.Timers = []*api.TimerChange{{Name: name}} // a change without a task cancels the timer
+		r.Timers = []*api.TimerChange{{Name: timerName}} // a change without a task cancels the timer
 	case op == opAsk:
-		k.addRequest(r, own)
+		w.addRequest(r, ownNamespace)
 	}
-	addChanges(report, k.changes(x))
+	addChanges(report, w.changes(exec))
 }
 
 // addRequest adds a request and its reply to the report of a method.
-func (k *worker) addRequest(r *api.Complete, sender string) {
-	receivers := objects[:2] // the orders; the other two objects are seats
-	if typeOf(sender) == typeOf(receivers[0]) {
-		receivers = objects[2:]
+func (w *worker) addRequest(r *api.Complete, sender string) {
+	orders, seats := objectNames[:2], objectNames[2:]
+	receivers := orders
+	if typeOf(sender) == typeOf(orders[0]) {
+		receivers = seats
 	}
-	request := send(r, chosenBy(r.Task+" receiver", receivers...), opAppend, opSlow, opDecline, opFail, opPermanent, opAsk, opClose)
-	request.Within = int64(chosenBy(r.Task+" deadline", 0, 0, 0, 2*k.w.plan.Task))
-	reply := send(r, sender, opAppend, opDisarm, opFail)
+	request := addMethodMessage(r, chosenBy(r.Task+" receiver", receivers...), opAppend, opSlow, opDecline, opFail, opPermanent, opAsk, opClose)
+	request.Within = int64(chosenBy(r.Task+" deadline", 0, 0, 0, 2*w.world.plan.Task)) // 0: no deadline
+	reply := addMethodMessage(r, sender, opAppend, opDisarm, opFail)
 	reply.After, reply.AfterWhen = []string{request.Id}, "finished"
 	r.Replies = []string{reply.Id}
 }
 
 // isMethod reports whether a submission calls a method.
-func isMethod(x *record.Submit) bool {
-	return x.Options != nil && x.Options.Work == string(kinds.Program)
+func isMethod(submit *record.Submit) bool {
+	return submit.Options != nil && submit.Options.Work == string(kinds.Program)
 }
 
-// dispatchPools starts waiting attempts in the slots that deployments have of their own.
-func (k *worker) dispatchPools() {
-	for _, p := range k.tracker.Pools() {
+// dispatchPools starts waiting attempts in the pools, the slots that deployments have of their own.
+func (w *worker) dispatchPools() {
+	for _, p := range w.tracker.Pools() {
 		for !p.IsFull() {
-			a := k.tracker.NextIn(p)
+			a := w.tracker.NextIn(p)
 			if a == nil {
 				break
 			}
-			k.startAttempt(a)
+			w.startAttempt(a)
 		}
 	}
 }

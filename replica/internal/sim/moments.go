@@ -34,28 +34,28 @@ var superstepNames = map[string]string{opTurn: "part", opPay: "message", opGreet
 func (w *world) followAssignment(place *api.StepPlace) {
 	switch round := int(place.GetRound()); {
 	case place.GetOpensSprint() != 0:
-		w.reach(atOpening, round)
+		w.reachMoment(atOpening, round)
 	case place.GetReportsSprint() != 0:
-		w.reach(atReport, round)
+		w.reachMoment(atReport, round)
 	case place.GetStores():
-		w.reach(atStore, round)
+		w.reachMoment(atStore, round)
 	}
 }
 
 // followCall starts the events that wait for a call that a worker begins.
 func (w *world) followCall(a *attempts.Attempt, op string) {
 	name, round := superstepNames[op], a.Place().Round
-	w.reach(name, round)
+	w.reachMoment(name, round)
 	if a.OnFastPath {
-		w.reach("sprinted-"+name, round)
+		w.reachMoment("sprinted-"+name, round)
 	} else if a.InStoreInterval() {
-		w.reach("drafted-"+name, round)
+		w.reachMoment("drafted-"+name, round)
 	}
 }
 
-// reach schedules the events that wait for a moment.
-func (w *world) reach(moment string, round int) {
-	w.waiting = slices.DeleteFunc(w.waiting, func(e *Event) bool {
+// reachMoment schedules the events that wait for a moment.
+func (w *world) reachMoment(moment string, round int) {
+	w.waitingEvents = slices.DeleteFunc(w.waitingEvents, func(e *Event) bool {
 		if !e.waitsFor(moment, round) {
 			return false
 		}
@@ -63,6 +63,8 @@ func (w *world) reach(moment string, round int) {
 		return true
 	})
 }
+
+func (e *Event) waitsForMoment() bool { return e.When != "" }
 
 func (e *Event) waitsFor(moment string, round int) bool {
 	name, from, _ := strings.Cut(e.When, "@")
@@ -73,7 +75,7 @@ func (e *Event) waitsFor(moment string, round int) bool {
 // describeWaiting returns the moments that have not come, for the report of a history that does not
 // end.
 func (w *world) describeWaiting() (list []string) {
-	for _, e := range w.waiting {
+	for _, e := range w.waitingEvents {
 		list = append(list, fmt.Sprintf("%s waits for the moment %s", e.Do, e.When))
 	}
 	return list

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -25,66 +24,69 @@ const (
 // opSnooze postpones its task N times and then succeeds. It has no namespace.
 const opSnooze = "snooze"
 
-// needs contains the possible values of Event.Needs.
-var needs = []string{"label:a=1", "handler:h", "handler:h,label:a=1"}
+// possibleNeeds contains the possible values of Event.Needs.
+var possibleNeeds = []string{"label:a=1", "handler:h", "handler:h,label:a=1"}
 
 // addNeeds adds needs, postponed tasks, retries and changes of slots to a plan, each with a
-// probability of one half. It has its own random generator, so that the rest of the plan
-// stays the same.
-func (d *planner) addNeeds() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 6))
-	labels, snoozes, again, slots := rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.IntN(2) == 0, rnd.IntN(2) == 0
-	if labels {
-		d.equip(rnd)
+// probability of one half.
+func (p *planner) addNeeds() {
+	rnd := p.separateRand(6)
+	withLabels := rnd.IntN(2) == 0
+	withSnoozes := rnd.IntN(2) == 0
+	withRetries := rnd.IntN(2) == 0
+	withResizes := rnd.IntN(2) == 0
+	if withLabels {
+		p.addLabelsAndHandlers(rnd)
 	}
 	var failing []Event
-	for i := range d.plan.Events {
-		e := &d.plan.Events[i]
+	for i := range p.plan.Events {
+		e := &p.plan.Events[i]
 		if e.Do != doSubmit {
 			continue
 		}
 		// A repeated call has the same task ID and gets the same properties.
-		own := rand.New(rand.NewPCG(d.plan.Seed, uint64(hashOf(e.ID))))
-		if labels && needsWorker(e.Op) && e.Job == "" && own.IntN(3) == 0 {
-			e.Needs = needs[own.IntN(len(needs))]
+		taskRnd := p.separateRand(uint64(hashOf(e.ID)))
+		if withLabels && needsWorker(e.Op) && e.Job == "" && taskRnd.IntN(3) == 0 {
+			e.Needs = possibleNeeds[taskRnd.IntN(len(possibleNeeds))]
 			if strings.Contains(e.Needs, "handler:") {
 				e.NS = ""
 			}
 		}
-		if snoozes && e.Op == opAppend && own.IntN(4) == 0 {
-			e.Op, e.NS, e.N = opSnooze, "", int64(1+own.IntN(2))
+		if withSnoozes && e.Op == opAppend && taskRnd.IntN(4) == 0 {
+			e.Op, e.NS, e.N = opSnooze, "", int64(1+taskRnd.IntN(2))
 		}
-		if again && e.Op == opAppend && own.IntN(4) == 0 {
+		if withRetries && e.Op == opAppend && taskRnd.IntN(4) == 0 {
 			e.Op, e.N, e.Try = opFail, 1, 0 // so that a retry succeeds
 		}
 		// A task fails for good if its N failures exceed its Try retries.
-		if e.Op == opPermanent || e.Op == opFail && e.N > int64(e.Try) {
+		if e.Op == opPermanent || (e.Op == opFail && e.N > int64(e.Try)) {
 			failing = append(failing, *e)
 		}
 	}
 	for i := range failing {
-		if e := failing[i]; again && rnd.IntN(2) == 0 {
-			d.add(Event{At: e.At + time.Duration(rnd.IntN(4000))*time.Millisecond, Do: doAgain, ID: e.ID})
+		if e := failing[i]; withRetries && rnd.IntN(2) == 0 {
+			p.add(Event{At: e.At + time.Duration(rnd.IntN(4000))*time.Millisecond, Do: doAgain, ID: e.ID})
 		}
 	}
 	for range rnd.IntN(10) {
-		if slots {
-			d.add(Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doSlots, Who: fmt.Sprint("w", 1+rnd.IntN(len(d.plan.Slots))), N: int64(rnd.IntN(4))})
+		if withResizes {
+			p.add(Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doSlots, Who: p.randomWorker(rnd), N: int64(rnd.IntN(4))})
 		}
 	}
 }
 
-// equip gives the workers labels and a handler. The first worker can always run cells, and
-// the last one can always run the handler.
-func (d *planner) equip(rnd *rand.Rand) {
-	if len(d.plan.Slots) == 1 {
-		d.plan.Slots = append(d.plan.Slots, 1)
+// addLabelsAndHandlers gives the workers labels and a handler. The first worker can always run
+// cells, and the last one can always run the handler.
+func (p *planner) addLabelsAndHandlers(rnd *rand.Rand) {
+	if len(p.plan.Slots) == 1 {
+		p.plan.Slots = append(p.plan.Slots, 1)
 	}
-	d.plan.Has = make([]string, len(d.plan.Slots))
-	for i := range d.plan.Has {
-		d.plan.Has[i] = append([]string{""}, needs...)[rnd.IntN(1+len(needs))]
+	p.plan.Has = make([]string, len(p.plan.Slots))
+	for i := range p.plan.Has {
+		p.plan.Has[i] = pick(rnd, append([]string{""}, possibleNeeds...)...)
 	}
-	d.plan.Has[0], d.plan.Has[len(d.plan.Has)-1] = "label:a=1", "handler:h,label:a=1"
+	p.plan.Has[0] = "label:a=1"
+	p.plan.Has[len(p.plan.Has)-1] = "handler:h,label:a=1"
 }
 
 // splitList splits a comma-separated list of labels and handlers.
@@ -95,8 +97,8 @@ func splitList(list string) []string {
 	return strings.Split(list, ",")
 }
 
-// has returns the labels and handlers of worker i, counted from 1.
-func (p *Plan) has(i int) []string {
+// labelsOf returns the labels and handlers of worker i, counted from 1.
+func (p *Plan) labelsOf(i int) []string {
 	if i > len(p.Has) {
 		return nil
 	}
@@ -109,151 +111,173 @@ func snoozeTime(task string) time.Duration {
 }
 
 // resize changes the worker's number of slots and reports it to the leader.
-func (k *worker) resize(n int) {
-	k.slots, k.resized = max(n, 0), true
-	k.reportSlots()
-	k.dispatch()
+func (w *worker) resize(n int) {
+	w.slots, w.resized = max(n, 0), true
+	w.reportSlots()
+	w.dispatch()
 }
 
-func (k *worker) reportSlots() {
-	k.addMessage(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: uint32(k.slots)} })
+func (w *worker) reportSlots() {
+	w.addMessage(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: uint32(w.slots)} })
 }
 
 // ---- checks ----
 
 // expectedWorker is the expected state of a worker.
 type expectedWorker struct {
-	slots  uint32
-	has    []string
-	drain  bool
-	offer  record.Offer
-	unseen map[string]int64 // by need: log time at which the worker did not see that folder
+	slots         uint32
+	capabilities  []string
+	drain         bool
+	offer         record.Offer
+	unseenFolders map[string]int64 // by need: log time at which the worker did not see that folder
 }
 
 // updateWorker updates the expected state of a worker after an accepted command.
 func (c *checker) updateWorker(cmd record.Command) {
-	switch x := cmd.(type) {
+	switch cmd := cmd.(type) {
 	case *record.WorkerUp:
-		c.expectedWorkers[x.Worker] = &expectedWorker{slots: x.Slots, has: x.Has, offer: x.Offer, drain: c.returns.drained[x.Worker]}
+		c.expectedWorkers[cmd.Worker] = &expectedWorker{slots: cmd.Slots, capabilities: cmd.Has, offer: cmd.Offer, drain: c.returns.drained[cmd.Worker]}
 	case *record.WorkerOffers:
-		c.expectedWorkers[x.Worker].offer = x.Offer
+		c.expectedWorkers[cmd.Worker].offer = cmd.Offer
 	case *record.WorkerSlots:
-		c.expectedWorkers[x.Worker].slots = x.Slots
-		c.w.stats.Resized++
+		c.expectedWorkers[cmd.Worker].slots = cmd.Slots
+		c.world.stats.Resized++
 	case *record.DrainWorker:
-		c.expectedWorkers[x.Worker].drain = x.Drain
+		c.expectedWorkers[cmd.Worker].drain = cmd.Drain
 	}
 }
 
 // checkWorker checks that a worker satisfies the needs of a task that it receives, does not drain,
 // and has capacity for it.
-func (c *checker) checkWorker(k *expectedTask, worker string) {
-	s := c.expectedWorkers[worker]
-	handler := func(thing string) bool { return strings.HasPrefix(thing, "handler:") }
-	for _, thing := range k.needs {
-		if !c.meets(worker, thing, false) {
-			c.w.fail("labels", "task %s needs %q, but was assigned to %s, which has %q", k.id, k.needs, worker, s.has)
+func (c *checker) checkWorker(task *expectedTask, worker string) {
+	model := c.expectedWorkers[worker]
+	const assumeLongestPause = false
+	for _, need := range task.needs {
+		if !c.meetsNeed(worker, need, assumeLongestPause) {
+			c.world.fail("labels", "task %s needs %q, but was assigned to %s, which has %q", task.id, task.needs, worker, model.capabilities)
 		}
 	}
-	if !slices.ContainsFunc(k.needs, handler) && slices.ContainsFunc(s.has, handler) {
-		c.w.fail("labels", "task %s is a cell, but was assigned to %s, which has a handler", k.id, worker)
+	if !slices.ContainsFunc(task.needs, isHandler) && slices.ContainsFunc(model.capabilities, isHandler) {
+		c.world.fail("labels", "task %s is a cell, but was assigned to %s, which has a handler", task.id, worker)
 	}
-	if s.drain && !c.continuesWorkingCopy(k.id) {
-		c.w.fail("drain", "task %s was assigned to the draining worker %s", k.id, worker)
+	if model.drain && !c.continuesWorkingCopy(task.id) {
+		c.world.fail("drain", "task %s was assigned to the draining worker %s", task.id, worker)
 	}
-	c.checkSlot(k, worker)
-	if k.pool != nil { // checkSlot has checked the slots of a deployment
+	c.checkSlot(task, worker)
+	if task.pool != nil { // checkSlot has checked the slots of a deployment
 		return
 	}
-	// A worker can get attempts in advance: up to most for each slot, but only mostLong if its
-	// attempts take more than long nanoseconds on average.
-	const most, long, mostLong = 600, 100e6, 50
+	// A worker can get attempts in advance, but fewer if its attempts are long on average.
+	const (
+		maxPerSlot     = 600
+		maxLongPerSlot = 50
+		longAttempt    = 100e6 // nanoseconds
+	)
 	average := c.state.Worker(worker).Average
-	units, more := c.candidatesOf(worker, k)
-	c.checkBooking(k, worker, units, more)
-	if more && (units > int(s.slots)*most || average > long && units > int(s.slots)*mostLong) {
-		c.w.fail("slots", "task %s was assigned to %s, which has %d slots and already %d candidates, each taking %d ns", k.id, worker, s.slots, units, average)
+	neededSlots, takesNewSlot := c.slotsNeededOn(worker, task)
+	c.checkResources(task, worker, neededSlots, takesNewSlot)
+	hasTooMany := neededSlots > int(model.slots)*maxPerSlot
+	hasTooManyLong := average > longAttempt && neededSlots > int(model.slots)*maxLongPerSlot
+	if takesNewSlot && (hasTooMany || hasTooManyLong) {
+		c.world.fail("slots", "task %s was assigned to %s, which has %d slots and already %d candidates, each taking %d ns", task.id, worker, model.slots, neededSlots, average)
 	}
 }
 
-// candidatesOf returns the number of ordinary slots that the tasks of a worker would fill: one for
-// each task without a namespace, and one for each namespace with tasks. more is true if the given
-// task has increased that number.
-func (c *checker) candidatesOf(worker string, task *expectedTask) (n int, more bool) {
-	spaces := map[string]int{}
-	for _, k := range c.tasks { // the order does not matter
-		if k.attemptOn(worker) == nil || k.pool != nil {
+// slotsNeededOn returns the number of ordinary slots that the tasks of a worker would fill: one for
+// each task without a namespace, and one for each namespace or series with tasks. takesNewSlot is
+// true if the given task has increased that number.
+func (c *checker) slotsNeededOn(worker string, task *expectedTask) (n int, takesNewSlot bool) {
+	tasksInSlot := map[string]int{}
+	for _, other := range c.tasks { // the order does not matter
+		if other.attemptOn(worker) == nil || other.pool != nil {
 			continue
 		}
-		if k.slot() == "" || spaces[k.slot()] == 0 {
+		if other.sharedSlot() == "" || tasksInSlot[other.sharedSlot()] == 0 {
 			n++
 		}
-		spaces[k.slot()]++
+		tasksInSlot[other.sharedSlot()]++
 	}
-	return n, task.slot() == "" || spaces[task.slot()] == 1
+	return n, task.sharedSlot() == "" || tasksInSlot[task.sharedSlot()] == 1
 }
 
 // checkSnooze checks a task that postponed itself.
-func (c *checker) checkSnooze(k *expectedTask, wait int64, failures uint32) {
-	c.w.stats.Snoozed++
-	k.due = max(k.due, c.clock+wait)
-	if t := c.state.Task(k.id); t.Failures != failures {
-		c.w.fail("snooze", "task %s postponed itself and has %d failures, want %d", k.id, t.Failures, failures)
+func (c *checker) checkSnooze(task *expectedTask, wait int64, failures uint32) {
+	c.world.stats.Snoozed++
+	task.notBefore = max(task.notBefore, c.clock+wait)
+	if actual := c.state.Task(task.id); actual.Failures != failures {
+		c.world.fail("snooze", "task %s postponed itself and has %d failures, want %d", task.id, actual.Failures, failures)
 	}
 }
 
 // taskRetried updates the checker after a retry. The retry of a final task makes it live again, and
 // the retry of a waiting task only ends its backoff.
 func (c *checker) taskRetried(id string) {
-	k := c.tasks[id]
-	if k != nil && k.final == 0 {
-		if k.highest == 0 || k.current != nil {
-			c.w.fail("retry", "the backoff of task %s was ended, although it runs or has had no attempt", id)
+	task := c.tasks[id]
+	if task != nil && task.isLive() {
+		if !task.hasHadAttempt() || task.current != nil {
+			c.world.fail("retry", "the backoff of task %s was ended, although it runs or has had no attempt", id)
 		}
-		k.due = min(k.due, c.clock)
-		k.blocked = false
+		task.notBefore = min(task.notBefore, c.clock)
+		task.blocked = false
 		return
 	}
-	if k == nil || k.final == 0 || k.final == record.Succeeded {
-		c.w.fail("retry", "task %s was retried, although its state was %s", id, c.finalState(id))
+	if task == nil || task.finalState == record.Succeeded {
+		c.world.fail("retry", "task %s was retried, although its state was %s", id, c.finalState(id))
 	}
-	c.w.stats.Retried++
-	last := k.highest               // the number of its last attempt
-	if k.step.hasStoreIntervals() { // a task that replaces a failed one of a dropped store interval continues its count
-		last = max(last, 1)
+	c.world.stats.Retried++
+	c.checkRetriedTask(task)
+	c.reviveTask(task)
+}
+
+// checkRetriedTask checks the counters and the unique key of a final task after its retry.
+func (c *checker) checkRetriedTask(task *expectedTask) {
+	lastAttempt := task.lastAttempt
+	// A task that replaces a failed one of a dropped store interval continues its count.
+	if task.step.hasStoreIntervals() {
+		lastAttempt = max(lastAttempt, 1)
 	}
-	// A task that needs no worker may have failed again in the same step.
-	if t := c.state.Task(id); !t.State.Final() && (t.Failures != 0 || t.Losses != 0 || t.Attempt < k.highest || t.Attempt > last+1) { // it may also have started in the same step
-		c.w.fail("retry", "after a retry task %s has %d failures, %d losses and attempt %d; its last attempt was %d", id, t.Failures, t.Losses, t.Attempt, k.highest)
+	// The command of the retry may already have started the next attempt. A task that needs no
+	// worker may even have failed again.
+	id, actual := task.id, c.state.Task(task.id)
+	isReset := actual.Failures == 0 && actual.Losses == 0
+	continuesCount := task.lastAttempt <= actual.Attempt && actual.Attempt <= lastAttempt+1
+	if !actual.State.Final() && (!isReset || !continuesCount) {
+		c.world.fail("retry", "after a retry task %s has %d failures, %d losses and attempt %d; its last attempt was %d", id, actual.Failures, actual.Losses, actual.Attempt, task.lastAttempt)
 	}
-	if u := k.unique; u != nil && u.While != record.WhilePeriod {
-		if h := c.queues.owners[u.Key]; h.holds(c.clock) && h.task != k {
-			c.w.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, h.task.id, u.Key)
+	if unique := task.unique; unique != nil && unique.While != record.WhilePeriod {
+		if holder := c.queues.owners[unique.Key]; holder.holds(c.clock) && holder.task != task {
+			c.world.fail("unique", "task %s was retried, although task %s holds its unique key %s", id, holder.task.id, unique.Key)
 		}
 	}
-	k.final, k.result, k.due, k.failures, k.position, k.started = 0, "", k.dueAfterRetry(), 0, 0, false
-	k.retries++
-	c.lastNumber++
-	k.number = c.lastNumber
+}
+
+// reviveTask makes the model of a final task live again, as if the task were submitted now.
+func (c *checker) reviveTask(task *expectedTask) {
+	task.notBefore = task.dueAfterRetry()
+	task.finalState, task.result = 0, ""
+	task.failures, task.queuePosition = 0, 0
+	task.started = false
+	task.retries++
+	c.lastSubmitOrder++
+	task.submitOrder = c.lastSubmitOrder
 	c.unfinishedTasks++
-	if u := k.unique; u != nil && u.While != record.WhilePeriod {
-		c.queues.owners[u.Key] = &keyOwner{k, u.While, 0}
+	if unique := task.unique; unique != nil && unique.While != record.WhilePeriod {
+		c.queues.owners[unique.Key] = &keyOwner{task: task, while: unique.While}
 	}
-	if k.within > 0 {
-		k.deadline = c.clock + k.within
+	if task.within > 0 {
+		task.deadline = c.clock + task.within
 	}
-	for x := range k.after { // the order does not matter
-		k.after[x] = record.Failed // a request that the operator has removed
-		if dependency := c.tasks[x]; dependency != nil {
-			k.after[x] = dependency.final
+	for dependencyID := range task.after { // the order does not matter
+		task.after[dependencyID] = record.Failed // a request that the operator has removed
+		if dependency := c.tasks[dependencyID]; dependency != nil {
+			task.after[dependencyID] = dependency.finalState
 		}
 	}
-	if k.mayStart() && k.due <= c.clock {
-		c.lastPosition++
-		k.position = c.lastPosition
+	if task.mayStart() && task.notBefore <= c.clock {
+		c.enqueue(task)
 	}
-	if j := c.jobs[k.job]; j != nil {
-		j.ended = false
-		j.forgetFailure(k)
+	if job := c.jobs[task.job]; job != nil {
+		job.ended = false
+		job.forgetFailure(task)
 	}
 }

@@ -23,29 +23,33 @@ import (
 	"farm/scheduler/record"
 )
 
-const never = time.Hour // as FlushEvery, so that only the simulation writes the state file
+// This file has a simulated node in three parts: the follower, which applies the committed log; the
+// leader, which proposes commands and ticks; and the disk, with its snapshots and crashes. link.go
+// has the node's side of the streams to workers.
 
-var silent = slog.New(slog.DiscardHandler)
+const flushNever = time.Hour // as FlushEvery, so that only the simulation writes the state file
+
+var discardLogger = slog.New(slog.DiscardHandler)
 
 // Times and limits of a node, as in package replica.
 const (
-	leaseTime   = 3 * time.Second
-	graceTime   = time.Second
-	beatTime    = 500 * time.Millisecond
-	tickTime    = 50 * time.Millisecond
-	maxInFlight = 4
+	leaseTime     = 3 * time.Second
+	graceTime     = time.Second
+	heartbeatTime = 500 * time.Millisecond
+	tickTime      = 50 * time.Millisecond
+	maxInFlight   = 4
 )
 
 // node is a replica. It runs the real state machine on the part of the committed log that it
 // knows.
 type node struct {
-	w   *world
-	id  string
-	rnd *rand.Rand
-	dir string
+	world *world
+	id    string
+	rnd   *rand.Rand
+	dir   string
 
 	machine  *fsm.Machine
-	broken   atomic.Pointer[error] // error that the machine passed to Options.Fatal
+	fatalErr atomic.Pointer[error] // error that the machine passed to MachineOptions.Fatal
 	life     int                   // grows with each start and crash, so that callbacks of an earlier life do nothing
 	up       bool
 	isolated bool
@@ -53,10 +57,10 @@ type node struct {
 	skew     time.Duration // error of its wall clock
 	clock    logtime.Clock
 
-	committed  uint64 // index up to which it knows the committed log
-	deletedLog uint64 // entries up to this index are deleted from its log
-	applied    uint64
-	applying   bool
+	committed   uint64 // index up to which it knows the committed log
+	deletedUpTo uint64 // entries up to this index are deleted from its log
+	applied     uint64
+	applying    bool // a call of applyBatch is scheduled
 
 	term            uint64 // term of its last election
 	barrier         uint64 // index that it must apply before it leads; 0 if it was not elected
@@ -66,17 +70,17 @@ type node struct {
 	buffer          []proposal       // commands that wait for the next log entry
 	entryScheduled  bool             // a call of proposeEntry is scheduled
 	proposedEntries []*proposedEntry // entries without an answer, oldest first
-	ticking         bool             // a Tick command is on its way
-	firing          int              // number of FireSchedule commands on their way
-	// correcting is true while a correction of the calendar time is on its way.
-	correcting bool
-	ticks      int
+	isTickPending   bool             // a Tick command is on its way
+	pendingFirings  int              // number of FireSchedule commands on their way
+	isShiftPending  bool             // a correction of the calendar time is on its way
+	ticks           int              // in this leadership
 
 	leadingSince time.Duration
-	heard        map[string]time.Duration // last message of each worker in this leadership
-	sawEnd       map[workerLife]bool      // dead workers whose system has closed the connection
+	lastHeard    map[string]time.Duration // last message of each worker in this leadership
+	sawHangUp    map[workerLife]bool      // dead workers whose system has closed the connection
 }
 
+// proposal is a command, with the function that receives its result.
 type proposal struct {
 	cmd  record.Command
 	done func(record.Result, error)
@@ -91,15 +95,17 @@ type proposedEntry struct {
 	acked     bool   // stored by a majority, if one was connected
 }
 
+func (e *proposedEntry) isCommitted() bool { return e.index > 0 }
+
 func newNode(w *world, i int) *node {
 	id := fmt.Sprint("n", i)
-	return &node{w: w, id: id, rnd: w.random(id), dir: filepath.Join(w.dir, id), sawEnd: map[workerLife]bool{}}
+	return &node{world: w, id: id, rnd: w.random(id), dir: filepath.Join(w.dir, id), sawHangUp: map[workerLife]bool{}}
 }
 
 // after calls do after the duration d, unless the node has crashed meanwhile.
 func (n *node) after(d time.Duration, do func()) {
 	life := n.life
-	n.w.after(d, func() {
+	n.world.after(d, func() {
 		if n.up && n.life == life {
 			do()
 		}
@@ -108,29 +114,31 @@ func (n *node) after(d time.Duration, do func()) {
 
 // open starts the node from the files on its disk.
 func (n *node) open() {
-	m, err := fsm.Open(fsm.MachineOptions{Dir: n.dir, FlushEvery: never, Logger: silent, OnApply: n.onApply,
-		Fatal: func(err error) { n.broken.CompareAndSwap(nil, &err) }})
+	m, err := fsm.Open(fsm.MachineOptions{Dir: n.dir, FlushEvery: flushNever, Logger: discardLogger, OnApply: n.onApply,
+		Fatal: func(err error) { n.fatalErr.CompareAndSwap(nil, &err) }})
 	if err != nil {
-		n.w.fail("disk", "%s cannot start: %v", n.id, err)
+		n.world.fail("disk", "%s cannot start: %v", n.id, err)
 	}
-	n.machine, n.up, n.applying, n.entryScheduled = m, true, false, false
+	n.machine, n.up = m, true
+	n.applying, n.entryScheduled = false, false
 	n.clock = logtime.Clock{}
-	m.View(func(s *scheduler.State) { n.clock.Saw(s, n.w.elapsed()) })
-	n.sessionTable = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: beatTime})
-	n.applied = n.onDisk() // the index that its state file has reached
-	if n.applied < n.deletedLog {
-		n.w.fail("disk", "the state of %s ends at entry %d, but its log begins after entry %d", n.id, n.applied, n.deletedLog)
+	m.View(func(s *scheduler.State) { n.clock.Saw(s, n.world.elapsed()) })
+	n.sessionTable = leases.New(leases.Times{Lease: leaseTime, Grace: graceTime, Beat: heartbeatTime})
+	n.applied = n.indexOnDisk()
+	if n.applied < n.deletedUpTo {
+		n.world.fail("disk", "the state of %s ends at entry %d, but its log begins after entry %d", n.id, n.applied, n.deletedUpTo)
 	}
 	// After a restart, Raft may deliver entries again that the state already contains.
-	n.applied = max(n.deletedLog, n.applied-min(n.applied, uint64(n.rnd.IntN(4))))
+	redelivered := min(n.applied, uint64(n.rnd.IntN(4)))
+	n.applied = max(n.deletedUpTo, n.applied-redelivered)
 	n.committed = max(n.committed, n.applied)
 }
 
-// onDisk returns the index up to which the state file replaces the log.
-func (n *node) onDisk() uint64 {
+// indexOnDisk returns the index up to which the state file replaces the log.
+func (n *node) indexOnDisk() uint64 {
 	list, err := n.machine.Snapshots().List()
 	if err != nil {
-		n.w.fail("disk", "%s: %v", n.id, err)
+		n.world.fail("disk", "%s: %v", n.id, err)
 	}
 	if len(list) == 0 {
 		return 0
@@ -138,6 +146,7 @@ func (n *node) onDisk() uint64 {
 	return list[0].Index
 }
 
+// stop forgets everything that the node has only in memory.
 func (n *node) stop() {
 	n.up = false
 	n.life++
@@ -145,7 +154,9 @@ func (n *node) stop() {
 		l.cut()
 	}
 	n.links, n.buffer, n.proposedEntries = nil, nil, nil
-	n.leading, n.barrier, n.ticking, n.firing, n.correcting = false, 0, false, 0, false
+	n.leading, n.barrier = false, 0
+	n.isTickPending, n.isShiftPending = false, false
+	n.pendingFirings = 0
 }
 
 // restart starts a node that is down.
@@ -154,7 +165,7 @@ func (n *node) restart() {
 		return
 	}
 	n.open()
-	n.w.record("%s starts again with its state up to entry %d", n.id, n.onDisk())
+	n.world.recordEvent("%s starts again with its state up to entry %d", n.id, n.indexOnDisk())
 	n.rejoin()
 }
 
@@ -165,110 +176,113 @@ func (n *node) connect() {
 	}
 	n.isolated = false
 	if n.up {
-		n.w.record("%s is connected again", n.id)
+		n.world.recordEvent("%s is connected again", n.id)
 		n.rejoin()
 	}
 }
 
+// rejoin lets a node catch up after a restart or an isolation. Its return can restore a majority,
+// so that an election or a commit becomes possible.
 func (n *node) rejoin() {
-	if n.w.leader != n {
+	if n.world.leader != n {
 		n.after(n.messageDelay(), n.stepDown)
 	}
 	n.after(n.messageDelay(), n.learnCommitted)
-	n.w.electSoon()
-	if l := n.w.leader; l != nil {
-		l.commit()
+	n.world.electSoon()
+	if leader := n.world.leader; leader != nil {
+		leader.commit()
 	}
 }
 
 func (n *node) messageDelay() time.Duration {
-	return n.w.randomDuration(n.rnd, 100*time.Microsecond, 3*time.Millisecond)
+	return n.world.randomDuration(n.rnd, 100*time.Microsecond, 3*time.Millisecond)
 }
 
 // ---- follower ----
 
 // learnCommitted learns from the leader how long the committed log is.
 func (n *node) learnCommitted() {
-	l := n.w.leader
+	leader := n.world.leader
 	switch {
-	case l == nil || l == n || n.isolated || l.isolated:
+	case leader == nil || leader == n || n.isolated || leader.isolated:
 		return
-	case n.committed >= uint64(len(n.w.log)): // possibly after a restart
-		n.apply()
+	case n.committed >= uint64(len(n.world.log)): // possibly after a restart
+		n.scheduleApply()
 		return
-	case n.committed < l.deletedLog:
-		n.installSnapshot(l)
+	case n.committed < leader.deletedUpTo:
+		n.installSnapshot(leader)
 		return
 	}
-	n.committed = uint64(len(n.w.log))
-	n.apply()
+	n.committed = uint64(len(n.world.log))
+	n.scheduleApply()
 }
 
 // installSnapshot installs the leader's snapshot, because the leader's log begins after the entries
 // that this node needs.
 func (n *node) installSnapshot(from *node) {
-	meta, rc, err := from.machine.Snapshots().Open("state")
+	meta, source, err := from.machine.Snapshots().Open("state")
 	if err != nil {
-		n.w.fail("disk", "snapshot of %s: %v", from.id, err)
+		n.world.fail("disk", "snapshot of %s: %v", from.id, err)
 	}
-	defer rc.Close()
-	b, err := io.ReadAll(rc)
+	defer source.Close()
+	data, err := io.ReadAll(source)
 	if err != nil {
-		n.w.fail("disk", "snapshot of %s: %v", from.id, err)
+		n.world.fail("disk", "snapshot of %s: %v", from.id, err)
 	}
 	sink, err := n.machine.Snapshots().Create(raft.SnapshotVersionMax, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, nil)
 	if err != nil {
-		n.w.fail("disk", "snapshot to %s: %v", n.id, err)
+		n.world.fail("disk", "snapshot to %s: %v", n.id, err)
 	}
-	if !n.w.plan.Calm && n.rnd.IntN(6) == 0 { // the connection breaks
-		_, err1 := sink.Write(b[:len(b)/2])
-		if err := sink.Cancel(); err1 != nil || err != nil {
-			n.w.fail("disk", "cancel a snapshot to %s: %v, %v", n.id, err1, err)
+	if !n.world.plan.Calm && n.rnd.IntN(6) == 0 { // the connection breaks
+		_, writeErr := sink.Write(data[:len(data)/2])
+		if err := sink.Cancel(); writeErr != nil || err != nil {
+			n.world.fail("disk", "cancel a snapshot to %s: %v, %v", n.id, writeErr, err)
 		}
 		return
 	}
 	n.stepDown() // the sender has a newer term
-	_, err = sink.Write(b)
+	_, err = sink.Write(data)
 	if err == nil {
 		err = sink.Close()
 	}
-	var in io.ReadCloser
+	var received io.ReadCloser
 	if err == nil {
-		_, in, err = n.machine.Snapshots().Open(sink.ID())
+		_, received, err = n.machine.Snapshots().Open(sink.ID())
 	}
 	if err == nil {
-		err = n.machine.Restore(in)
+		err = n.machine.Restore(received)
 	}
 	if err != nil {
-		n.w.fail("disk", "snapshot of %s to %s: %v", from.id, n.id, err)
+		n.world.fail("disk", "snapshot of %s to %s: %v", from.id, n.id, err)
 	}
-	n.w.stats.Snapshots++
-	n.w.record("%s installs the snapshot of %s at entry %d", n.id, from.id, meta.Index)
-	n.committed, n.applied, n.deletedLog = meta.Index, meta.Index, meta.Index
+	n.world.stats.Snapshots++
+	n.world.recordEvent("%s installs the snapshot of %s at entry %d", n.id, from.id, meta.Index)
+	n.committed, n.applied, n.deletedUpTo = meta.Index, meta.Index, meta.Index
 }
 
-// apply schedules the application of further entries.
-func (n *node) apply() {
+// scheduleApply schedules the application of further entries.
+func (n *node) scheduleApply() {
 	if n.applying || n.applied >= n.committed {
 		return
 	}
 	n.applying = true
-	n.after(max(n.w.randomDuration(n.rnd, 20*time.Microsecond, 500*time.Microsecond), n.lagUntil-n.w.now), n.applyBatch)
+	n.after(max(n.world.randomDuration(n.rnd, 20*time.Microsecond, 500*time.Microsecond), n.lagUntil-n.world.now), n.applyBatch)
 }
 
+// applyBatch applies a random number of committed entries, and answers their proposers.
 func (n *node) applyBatch() {
 	n.applying = false
-	if n.w.now < n.lagUntil {
-		n.apply()
+	if n.world.now < n.lagUntil {
+		n.scheduleApply()
 		return
 	}
 	to := n.committed
-	if n.w.plan.Calm {
+	if n.world.plan.Calm {
 		to = n.applied + 1
 	} else {
 		to = min(to, n.applied+1+uint64(n.rnd.IntN(8)))
 	}
-	logs := n.w.logs(n.applied, to)
+	logs := n.world.raftLogs(n.applied, to)
 	responses := n.machine.ApplyBatch(logs)
 	n.applied = to
 	n.checkMachine()
@@ -276,35 +290,35 @@ func (n *node) applyBatch() {
 	for i, l := range logs {
 		byIndex[l.Index], _ = responses[i].(*fsm.Response)
 	}
-	n.answer(byIndex)
-	if n.barrier > 0 && n.applied >= n.barrier {
+	n.answerProposals(byIndex)
+	if n.isElected() && n.applied >= n.barrier {
 		n.becomeLeader()
 	}
 	n.sendInstructions()
-	n.apply()
+	n.scheduleApply()
 }
 
 // checkMachine fails the history if the machine reported a fatal error.
 func (n *node) checkMachine() {
-	if err := n.broken.Load(); err != nil {
-		n.w.fail("disk", "the state machine of %s failed: %v", n.id, *err)
+	if err := n.fatalErr.Load(); err != nil {
+		n.world.fail("disk", "the state machine of %s failed: %v", n.id, *err)
 	}
 }
 
 // onApply compares the decisions of this replica with those made when the entry was
 // committed. The leader also sends the effects to its workers.
 func (n *node) onApply(a fsm.Applied) {
-	if want, got := n.w.log[a.Index-1].decided, digest(a.Results, a.Effects); got != want {
-		n.w.fail("replicas", "%s made other decisions than the first node at entry %d", n.id, a.Index)
+	if want, got := n.world.log[a.Index-1].decisionHash, hashDecisions(a.Results, a.Effects); got != want {
+		n.world.fail("replicas", "%s made other decisions than the first node at entry %d", n.id, a.Index)
 	}
-	n.clock.Saw(a.State, n.w.elapsed())
+	n.clock.Saw(a.State, n.world.elapsed())
 	if n.leading {
 		n.sessionTable.SendEffects(a.State, a.Effects)
 	}
 }
 
-// digest returns a hash of results and effects.
-func digest(results []record.Result, effects []record.Effect) uint64 {
+// hashDecisions returns a hash of results and effects.
+func hashDecisions(results []record.Result, effects []record.Effect) uint64 {
 	var b []byte
 	for i := range results {
 		b = appendResult(b, &results[i])
@@ -312,32 +326,32 @@ func digest(results []record.Result, effects []record.Effect) uint64 {
 	for i := range effects {
 		b = appendEffect(b, &effects[i])
 	}
-	return sumOf(b)
+	return hashBytes(b)
 }
 
-func sumOf(b []byte) uint64 {
+func hashBytes(b []byte) uint64 {
 	h := fnv.New64a()
 	h.Write(b)
 	return h.Sum64()
 }
 
-func appendResult(b []byte, r *record.Result) []byte {
-	return binary.AppendUvarint(append(b, byte(r.Code)), r.Order)
+func appendResult(b []byte, result *record.Result) []byte {
+	return binary.AppendUvarint(append(b, byte(result.Code)), result.Order)
 }
 
 // appendEffect encodes the fields of an effect that the rest of the entry cannot change.
-func appendEffect(b []byte, e *record.Effect) []byte {
-	id := e.Namespace
-	if e.Task != nil {
-		id = e.Task.ID
-	} else if e.Job != nil {
-		id = e.Job.ID
+func appendEffect(b []byte, effect *record.Effect) []byte {
+	id := effect.Namespace
+	if effect.Task != nil {
+		id = effect.Task.ID
+	} else if effect.Job != nil {
+		id = effect.Job.ID
 	}
-	b = append(append(b, byte(e.Kind)), id...)
-	b = append(append(b, 0), e.Worker...)
-	b = binary.AppendUvarint(append(b, 0), e.Incarnation)
-	b = binary.AppendUvarint(b, uint64(e.Attempt))
-	return binary.AppendUvarint(b, e.Version)
+	b = append(append(b, byte(effect.Kind)), id...)
+	b = append(append(b, 0), effect.Worker...)
+	b = binary.AppendUvarint(append(b, 0), effect.Incarnation)
+	b = binary.AppendUvarint(b, uint64(effect.Attempt))
+	return binary.AppendUvarint(b, effect.Version)
 }
 
 // ---- leader ----
@@ -345,34 +359,39 @@ func appendEffect(b []byte, e *record.Effect) []byte {
 // startLeadership starts the leadership of an elected node. The node leads after it has applied all
 // entries.
 func (n *node) startLeadership() {
-	n.term, n.committed = n.w.term, uint64(len(n.w.log))
+	n.term, n.committed = n.world.term, uint64(len(n.world.log))
 	n.barrier = n.committed
-	n.apply()
+	n.scheduleApply()
 }
+
+// isElected reports whether the node has won an election, but does not lead yet.
+func (n *node) isElected() bool { return n.barrier > 0 }
 
 func (n *node) becomeLeader() {
 	n.barrier = 0
 	n.leading = true
-	n.sessionTable.Lead(true, n.w.mono())
+	n.sessionTable.Lead(true, n.world.monotonicNow())
 	n.machine.View(n.sessionTable.Inherit)
-	n.leadingSince, n.heard, n.sawEnd = n.w.now, map[string]time.Duration{}, map[workerLife]bool{}
-	n.w.record("%s leads", n.id)
+	n.leadingSince = n.world.now
+	n.lastHeard, n.sawHangUp = map[string]time.Duration{}, map[workerLife]bool{}
+	n.world.recordEvent("%s leads", n.id)
 	n.ticks = 0
 	n.tick()
 }
 
 // stepDown ends the leadership of a node when it learns that it no longer leads.
 func (n *node) stepDown() {
-	if n.w.leader == n || (!n.leading && n.barrier == 0 && len(n.proposedEntries)+len(n.buffer) == 0) {
+	actsAsLeader := n.leading || n.isElected() || len(n.proposedEntries)+len(n.buffer) > 0
+	if n.world.leader == n || !actsAsLeader {
 		return
 	}
-	n.w.record("%s learns that it is no longer the leader", n.id)
+	n.world.recordEvent("%s learns that it is no longer the leader", n.id)
 	n.leading, n.barrier = false, 0
-	n.sessionTable.Lead(false, n.w.mono())
-	flights, buffer := n.proposedEntries, n.buffer
+	n.sessionTable.Lead(false, n.world.monotonicNow())
+	entries, buffer := n.proposedEntries, n.buffer
 	n.proposedEntries, n.buffer = nil, nil
-	for _, f := range flights {
-		for _, p := range f.proposals {
+	for _, entry := range entries {
+		for _, p := range entry.proposals {
 			p.done(record.Result{}, errUnknown)
 		}
 	}
@@ -388,7 +407,7 @@ func (n *node) propose(cmd record.Command, done func(record.Result, error)) {
 		done(record.Result{}, errUnknown)
 		return
 	}
-	n.buffer = append(n.buffer, proposal{cmd, done})
+	n.buffer = append(n.buffer, proposal{cmd: cmd, done: done})
 	n.scheduleEntry()
 }
 
@@ -397,7 +416,7 @@ func (n *node) scheduleEntry() {
 		return
 	}
 	n.entryScheduled = true
-	n.after(n.w.randomDuration(n.rnd, 50*time.Microsecond, time.Millisecond), n.proposeEntry)
+	n.after(n.world.randomDuration(n.rnd, 50*time.Microsecond, time.Millisecond), n.proposeEntry)
 }
 
 // proposeEntry makes a log entry from buffered commands and sends it to the other nodes.
@@ -407,21 +426,21 @@ func (n *node) proposeEntry() {
 		return
 	}
 	size := len(n.buffer)
-	if n.w.plan.Calm {
+	if n.world.plan.Calm {
 		size = 1
 	} else if n.rnd.IntN(3) == 0 {
 		size = 1 + n.rnd.IntN(size)
 	}
-	f := &proposedEntry{proposals: n.buffer[:size:size], sent: !n.isolated}
+	entry := &proposedEntry{proposals: n.buffer[:size:size], sent: !n.isolated}
 	n.buffer = n.buffer[size:]
 	cmds := make([]record.Command, size)
-	for i, p := range f.proposals {
+	for i, p := range entry.proposals {
 		cmds[i] = p.cmd
 	}
-	f.data = fsm.EncodeEntry(n.logTime(), cmds)
-	n.proposedEntries = append(n.proposedEntries, f)
-	n.after(n.w.randomDuration(n.rnd, 300*time.Microsecond, 4*time.Millisecond), func() {
-		f.acked = true
+	entry.data = fsm.EncodeEntry(n.logTime(), cmds)
+	n.proposedEntries = append(n.proposedEntries, entry)
+	n.after(n.world.randomDuration(n.rnd, 300*time.Microsecond, 4*time.Millisecond), func() {
+		entry.acked = true
 		n.commit()
 	})
 	n.scheduleEntry()
@@ -429,38 +448,38 @@ func (n *node) proposeEntry() {
 
 // commit commits the entries that a majority has stored, in order.
 func (n *node) commit() {
-	for _, f := range n.proposedEntries {
-		if f.index > 0 {
+	for _, entry := range n.proposedEntries {
+		if entry.isCommitted() {
 			continue
 		}
-		if !f.acked || n.w.leader != n || n.isolated || n.w.connected() == nil {
+		if !entry.acked || n.world.leader != n || n.isolated || n.world.connectedMajority() == nil {
 			return
 		}
-		f.index = n.w.append(logEntry{term: n.term, kind: raft.LogCommand, data: f.data})
-		n.committed = f.index
-		n.apply()
-		for _, o := range n.w.nodes {
-			if o != n {
-				o.after(o.messageDelay(), o.learnCommitted)
+		entry.index = n.world.commitEntry(logEntry{term: n.term, kind: raft.LogCommand, data: entry.data})
+		n.committed = entry.index
+		n.scheduleApply()
+		for _, peer := range n.world.nodes {
+			if peer != n {
+				peer.after(peer.messageDelay(), peer.learnCommitted)
 			}
 		}
 	}
 }
 
-// answer passes the results of applied commands to their proposers.
-func (n *node) answer(responses map[uint64]*fsm.Response) {
+// answerProposals passes the results of applied commands to their proposers.
+func (n *node) answerProposals(responses map[uint64]*fsm.Response) {
 	for len(n.proposedEntries) > 0 {
-		f := n.proposedEntries[0]
-		if f.index == 0 || f.index > n.applied {
+		entry := n.proposedEntries[0]
+		if !entry.isCommitted() || entry.index > n.applied {
 			break
 		}
 		n.proposedEntries = n.proposedEntries[1:]
-		r := responses[f.index]
-		if r == nil || len(r.Results) != len(f.proposals) {
-			n.w.fail("replicas", "%s has no results for the commands of entry %d", n.id, f.index)
+		response := responses[entry.index]
+		if response == nil || len(response.Results) != len(entry.proposals) {
+			n.world.fail("replicas", "%s has no results for the commands of entry %d", n.id, entry.index)
 		}
-		for i, p := range f.proposals {
-			p.done(r.Results[i], nil)
+		for i, p := range entry.proposals {
+			p.done(response.Results[i], nil)
 		}
 	}
 	n.scheduleEntry()
@@ -476,30 +495,33 @@ func (n *node) tick() {
 	var reviewed []record.Command
 	deadline := int64(0)
 	var due []record.Schedule
-	var early []*record.FireSchedule
+	var rewound []*record.FireSchedule
 	n.machine.View(func(s *scheduler.State) {
-		due, early = n.dueSchedules(s), n.rewind(s)
+		due = n.dueSchedules(s)
+		rewound = n.rewindSchedules(s)
 		deadline = s.NextDeadline()
-		reviewed = n.sessionTable.Review(s, n.w.mono(), n.logTime())
+		reviewed = n.sessionTable.Review(s, n.world.monotonicNow(), n.logTime())
 	})
-	n.checkCalendar()
-	if deadline != 0 && deadline <= n.logTime() && !n.ticking {
-		n.ticking = true
-		n.propose(&record.Tick{}, func(record.Result, error) { n.ticking = false })
+	n.syncClocks()
+	isDeadlineDue := deadline != 0 && deadline <= n.logTime()
+	if isDeadlineDue && !n.isTickPending {
+		n.isTickPending = true
+		n.propose(&record.Tick{}, func(record.Result, error) { n.isTickPending = false })
 	}
-	if n.firing == 0 {
+	if n.pendingFirings == 0 {
 		n.fireSchedules(due)
-		for _, c := range early {
+		for _, c := range rewound {
 			n.fireSchedule(c)
 		}
 	}
 	for _, c := range reviewed {
 		n.proposeReviewed(c)
 	}
-	if n.ticks%4 == 0 { // a heartbeat
-		for _, o := range n.w.nodes {
-			if o != n && n.w.leader == n {
-				o.after(o.messageDelay(), o.learnCommitted)
+	const ticksPerHeartbeat = 4
+	if n.ticks%ticksPerHeartbeat == 0 {
+		for _, peer := range n.world.nodes {
+			if peer != n && n.world.leader == n {
+				peer.after(peer.messageDelay(), peer.learnCommitted)
 			}
 		}
 	}
@@ -515,13 +537,13 @@ func (n *node) tick() {
 // proposeReviewed checks and proposes a command that the session table has asked for, such as the
 // loss of a worker.
 func (n *node) proposeReviewed(command record.Command) {
-	switch c := command.(type) {
+	switch cmd := command.(type) {
 	case *record.WorkerLost:
-		n.checkBlame(c)
-		n.checkWaits(c, nil)
+		n.checkBlame(cmd)
+		n.checkWaits(cmd, nil)
 	case *record.WorkerSilent:
-		n.checkBlame(&c.WorkerLost)
-		n.checkWaits(&c.WorkerLost, c.Awaited)
+		n.checkBlame(&cmd.WorkerLost)
+		n.checkWaits(&cmd.WorkerLost, cmd.Awaited)
 	}
 	n.propose(command, func(_ record.Result, err error) {
 		n.sessionTable.Reviewed(command, err)
@@ -536,33 +558,34 @@ func (n *node) proposeReviewed(command record.Command) {
 
 // checkBlame checks that WorkerLost names every attempt that the worker reported as started and
 // that has not ended.
-func (n *node) checkBlame(c *record.WorkerLost) {
+func (n *node) checkBlame(lost *record.WorkerLost) {
 	// With Guess, the leader does not know which attempts have started. In a pipeline, a new task
 	// can have the ID of a task that has started.
-	if c.Guess || n.w.plan.pipelines {
+	if lost.Guess || n.world.plan.pipelines {
 		return
 	}
 	began := map[record.AttemptRef]bool{}
-	for _, a := range c.Began {
+	for _, a := range lost.Began {
 		began[a] = true
 	}
 	n.machine.View(func(s *scheduler.State) {
 		for _, l := range n.links {
-			if l.session == nil || l.worker.id != c.Worker || l.incarnation != c.Incarnation {
+			if l.session == nil || l.worker.id != lost.Worker || l.incarnation != lost.Incarnation {
 				continue
 			}
-			for _, t := range s.Assigned(c.Worker) {
-				if l.started[t.ID] == t.Attempt && l == n.newestLink(l.worker) && !began[record.AttemptRef{Task: t.ID, Number: t.Attempt}] {
-					n.w.fail("blame", "worker %s is lost, but its loss does not count for task %s, which had started", c.Worker, t.ID)
+			for _, t := range s.Assigned(lost.Worker) {
+				hasStarted := l.started[t.ID] == t.Attempt && l == n.newestLink(l.worker)
+				if hasStarted && !began[record.AttemptRef{Task: t.ID, Number: t.Attempt}] {
+					n.world.fail("blame", "worker %s is lost, but its loss does not count for task %s, which had started", lost.Worker, t.ID)
 				}
 			}
 		}
 	})
 }
 
-func (n *node) newestLink(k *worker) (newestLink *link) {
+func (n *node) newestLink(worker *worker) (newestLink *link) {
 	for _, l := range n.links {
-		if l.worker == k {
+		if l.worker == worker {
 			newestLink = l
 		}
 	}
@@ -578,7 +601,7 @@ func (n *node) statePath() string { return filepath.Join(n.dir, "state.db") }
 func (n *node) stateImage() []byte {
 	b, err := readUsedPages(n.statePath())
 	if err != nil {
-		n.w.fail("disk", "%s: %v", n.id, err)
+		n.world.fail("disk", "%s: %v", n.id, err)
 	}
 	return b
 }
@@ -586,9 +609,11 @@ func (n *node) stateImage() []byte {
 // The state file is a bbolt database. Each of the first two pages contains the number of used
 // pages. The rest of the file is unused.
 const (
-	page            = 4096
-	headPages       = 2
-	pageCountOffset = 16 + 16 + 16 + 8 // offset of the number of used pages
+	pageSize  = 4096
+	headPages = 2
+	// pageCountOffset is the offset of that number. It follows the page's header, four 32-bit
+	// fields, the root bucket and the page of the free list.
+	pageCountOffset = 16 + 16 + 16 + 8
 )
 
 func readUsedPages(path string) ([]byte, error) {
@@ -597,25 +622,25 @@ func readUsedPages(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	head := make([]byte, headPages*page)
+	head := make([]byte, headPages*pageSize)
 	if _, err := io.ReadFull(f, head); err != nil {
 		return nil, err
 	}
 	used := uint64(headPages)
 	for i := range headPages {
-		used = max(used, binary.LittleEndian.Uint64(head[i*page+pageCountOffset:]))
+		used = max(used, binary.LittleEndian.Uint64(head[i*pageSize+pageCountOffset:]))
 	}
-	return io.ReadAll(io.MultiReader(bytes.NewReader(head), io.LimitReader(f, int64(used-headPages)*page)))
+	return io.ReadAll(io.MultiReader(bytes.NewReader(head), io.LimitReader(f, int64(used-headPages)*pageSize)))
 }
 
 // writeUsedPages replaces the content of a file with image and keeps the size of the file.
 func writeUsedPages(path string, image []byte) error {
-	i, err := os.Stat(path)
+	info, err := os.Stat(path)
 	if err == nil {
 		err = os.WriteFile(path, image, 0o600)
 	}
-	if err == nil && i.Size() > int64(len(image)) {
-		err = os.Truncate(path, i.Size())
+	if err == nil && info.Size() > int64(len(image)) {
+		err = os.Truncate(path, info.Size())
 	}
 	return err
 }
@@ -623,7 +648,7 @@ func writeUsedPages(path string, image []byte) error {
 // flush writes the state to disk and compares its hash with those of other nodes.
 func (n *node) flush() {
 	if n.up {
-		n.w.compareHash(n.id, n.machine) // computing the hash writes the state file
+		n.world.compareHash(n.id, n.machine) // computing the hash writes the state file
 		n.checkMachine()
 	}
 }
@@ -640,24 +665,24 @@ func (w *world) compareHash(who string, m *fsm.Machine) {
 // snapshot makes the state file replace the log up to the applied index, and deletes the log
 // except for its last keep entries.
 func (n *node) snapshot(keep uint64) {
-	if !n.up || n.applied == 0 || n.applied < n.onDisk() {
+	if !n.up || n.applied == 0 || n.applied < n.indexOnDisk() {
 		return
 	}
 	s, err := n.machine.Snapshot()
 	if err != nil {
-		n.w.fail("disk", "%s: %v", n.id, err)
+		n.world.fail("disk", "%s: %v", n.id, err)
 	}
 	defer s.Release()
-	conf := raft.DecodeConfiguration(n.w.log[0].data) // the first entry has the members
-	sink, err := n.machine.Snapshots().Create(raft.SnapshotVersionMax, n.applied, n.w.log[n.applied-1].term, conf, 1, nil)
+	conf := raft.DecodeConfiguration(n.world.log[0].data) // the first entry has the members
+	sink, err := n.machine.Snapshots().Create(raft.SnapshotVersionMax, n.applied, n.world.log[n.applied-1].term, conf, 1, nil)
 	if err == nil {
 		err = s.Persist(sink)
 	}
 	if err != nil {
-		n.w.fail("disk", "snapshot of %s: %v", n.id, err)
+		n.world.fail("disk", "snapshot of %s: %v", n.id, err)
 	}
-	n.deletedLog = max(n.deletedLog, n.applied-min(n.applied, keep))
-	n.w.record("%s deletes its log before entry %d", n.id, n.deletedLog+1)
+	n.deletedUpTo = max(n.deletedUpTo, n.applied-min(n.applied, keep))
+	n.world.recordEvent("%s deletes its log before entry %d", n.id, n.deletedUpTo+1)
 }
 
 // crash stops the node at once. Its disk keeps the synced data. With torn, the crash happens
@@ -668,19 +693,19 @@ func (n *node) crash(torn bool) {
 		n.flush()
 		image = n.tear(image, n.stateImage())
 	}
-	n.w.stats.Crashes++
-	was := n.w.leader == n
-	if was {
-		n.w.depose(n)
-		n.w.electSoon()
+	n.world.stats.Crashes++
+	wasLeader := n.world.leader == n
+	if wasLeader {
+		n.world.depose(n)
+		n.world.electSoon()
 	}
 	n.stop()
-	n.w.record("%s crashes", n.id)
+	n.world.recordEvent("%s crashes", n.id)
 	if err := n.machine.Close(); err != nil {
-		n.w.fail("disk", "%s: %v", n.id, err)
+		n.world.fail("disk", "%s: %v", n.id, err)
 	}
 	if err := writeUsedPages(n.statePath(), image); err != nil {
-		n.w.fail("disk", "%s: %v", n.id, err)
+		n.world.fail("disk", "%s: %v", n.id, err)
 	}
 }
 
@@ -688,9 +713,9 @@ func (n *node) crash(torn bool) {
 // does. The first two pages are written last, so they are always old.
 func (n *node) tear(before, after []byte) []byte {
 	torn := bytes.Clone(after)
-	for i := 0; i < len(before)/page; i++ {
+	for i := 0; i < len(before)/pageSize; i++ {
 		if i < headPages || n.rnd.IntN(2) == 0 {
-			copy(torn[i*page:(i+1)*page], before[i*page:])
+			copy(torn[i*pageSize:(i+1)*pageSize], before[i*pageSize:])
 		}
 	}
 	return torn

@@ -37,7 +37,7 @@ const (
 
 // Operations of the operator.
 const (
-	opForce     = "force"
+	opForce     = "force" // of doDeploy: deploy with --force
 	opCancel    = "cancel"
 	opDetach    = "detach" // as a caller does who stops waiting
 	opRetry     = "retry"
@@ -49,9 +49,9 @@ const (
 	opDropAll   = "drop-all" // of doSubmit: like opDrop, and cancels the timers
 )
 
-// objects has the namespaces of two orders and two seats. "s-2" has no deployment until the pattern
-// "s-1*" is widened to "s-*".
-var objects = []string{"o-1", "o-2", "s-1", "s-2"}
+// objectNames has the namespaces of two orders and two seats. "s-2" has no deployment until the
+// pattern "s-1*" is widened to "s-*".
+var objectNames = []string{"o-1", "o-2", "s-1", "s-2"}
 
 // typeOf returns the type whose methods belong in a namespace.
 func typeOf(namespace string) string {
@@ -63,103 +63,105 @@ func typeOf(namespace string) string {
 
 // drawObjects is like Draw for a farm that serves objects.
 func drawObjects(seed uint64) *Plan {
-	d := &planner{rnd: rand.New(rand.NewPCG(seed, 89)), plan: &Plan{Seed: seed, objects: true}}
-	d.plan.Nodes, d.plan.Offers = oneOf(d, 1, 3, 3), d.below(4) == 0
-	for range 1 + d.below(3) {
-		d.plan.Slots = append(d.plan.Slots, 1+d.below(2))
+	p := &planner{rnd: rand.New(rand.NewPCG(seed, 89)), plan: &Plan{Seed: seed, objects: true}}
+	p.plan.Nodes, p.plan.Offers = oneOf(p, 1, 3, 3), p.intN(4) == 0
+	for range 1 + p.intN(3) {
+		p.plan.Slots = append(p.plan.Slots, 1+p.intN(2))
 	}
-	d.plan.Task = oneOf(d, 200*time.Microsecond, 2*time.Millisecond, 60*time.Millisecond)
-	d.addRaise()
-	d.add(Event{At: time.Second, Do: doToken})
-	d.add(Event{Do: doDeploy, ID: "orders", NS: "o-*"})
-	d.add(Event{Do: doDeploy, ID: "seats", NS: "s-1*"})
-	for range 12 + d.below(12) {
-		d.addCalls(d.at())
+	p.plan.Task = oneOf(p, 200*time.Microsecond, 2*time.Millisecond, 60*time.Millisecond)
+	p.addRaise()
+	p.add(Event{At: time.Second, Do: doToken})
+	p.add(Event{Do: doDeploy, ID: "orders", NS: "o-*"})
+	p.add(Event{Do: doDeploy, ID: "seats", NS: "s-1*"})
+	for range 12 + p.intN(12) {
+		p.addCalls(p.randomTime())
 	}
-	troubles := append(slices.Clone(faults), doCrash, doCrash, doSnapshot)
-	for range d.below(10) {
-		at := d.at()
-		d.addCalls(at)
-		at += 2 * d.plan.Task
-		for i := range d.plan.Nodes { // a node that crashes must then load the calls from its records
-			d.add(Event{At: at, Do: doFlush, Who: fmt.Sprint("n", i+1)})
+	troubles := append(slices.Clone(faultVerbs), doCrash, doCrash, doSnapshot)
+	for range p.intN(10) {
+		at := p.randomTime()
+		p.addCalls(at)
+		at += 2 * p.plan.Task
+		for i := range p.plan.Nodes { // a node that crashes must then load the calls from its records
+			p.add(Event{At: at, Do: doFlush, Who: fmt.Sprint("n", i+1)})
 		}
-		d.addFaultAt(at, oneOf(d, troubles...))
+		p.addFaultAt(at, oneOf(p, troubles...))
 	}
-	d.addAdvice()
-	d.addMistake()
-	d.addMemory()
-	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
-	return d.plan
+	p.addAdvice()
+	p.addCancelAndRetryAll()
+	p.addMemory()
+	slices.SortStableFunc(p.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
+	return p.plan
 }
-
-func oneOf[T any](d *planner, choices ...T) T { return choices[d.below(len(choices))] }
 
 // addCalls adds a burst of calls, most of them to one object, and what the operator does meanwhile.
-func (d *planner) addCalls(at time.Duration) {
-	busy := oneOf(d, objects...)
-	for range 1 + d.below(8) {
-		d.addCall(at+time.Duration(d.below(3))*d.plan.Task, oneOf(d, busy, busy, oneOf(d, objects...)))
+func (p *planner) addCalls(at time.Duration) {
+	busy := oneOf(p, objectNames...)
+	for range 1 + p.intN(8) {
+		p.addCall(at+time.Duration(p.intN(3))*p.plan.Task, oneOf(p, busy, busy, oneOf(p, objectNames...)))
 	}
-	for range d.below(4) {
-		d.addOperation(at+time.Duration(d.below(8))*(d.plan.Task+2*time.Millisecond), busy)
+	for range p.intN(4) {
+		p.addOperation(at+time.Duration(p.intN(8))*(p.plan.Task+2*time.Millisecond), busy)
 	}
 }
 
-func (d *planner) addCall(at time.Duration, namespace string) {
-	d.ids++
-	e := Event{At: at, Do: doCall, ID: fmt.Sprint("c", d.ids), NS: namespace, Arg: typeOf(namespace)}
-	e.Op = oneOf(d, opAppend, opSlow, opDecline, opPermanent, opAsk, opAsk, opAsk, opArm, opArm, opArm, opDisarm, opRemind, opClose)
-	switch d.below(16) {
+// addCall adds the call of a method, with a random operation and caller.
+func (p *planner) addCall(at time.Duration, namespace string) {
+	p.taskCount++
+	e := Event{At: at, Do: doCall, ID: fmt.Sprint("c", p.taskCount), NS: namespace, Arg: typeOf(namespace)}
+	e.Op = oneOf(p, opAppend, opSlow, opDecline, opPermanent, opAsk, opAsk, opAsk, opArm, opArm, opArm, opDisarm, opRemind, opClose)
+	switch p.intN(16) {
 	case 0, 1, 2, 3:
 		e.Who = byFront
 	case 4, 5:
 		e.Who = byDetached
 	case 6, 7:
-		e.For = time.Duration(1+d.below(3000)) * time.Millisecond
+		e.For = time.Duration(1+p.intN(3000)) * time.Millisecond // a delay
 		e.Who = chosenBy(e.ID, "", byDetached)
 	case 8:
-		e.Arg = typeOf(oneOf(d, objects...)) // perhaps a method of the wrong type
+		e.Arg = typeOf(oneOf(p, objectNames...)) // perhaps a method of the wrong type
 	case 9:
-		e.Op, e.N, e.Try, e.Backoff = opFail, 1, 1, 100*time.Millisecond
+		e.Op, e.N = opFail, 1 // it fails once, and then succeeds in its retry
+		e.Try, e.Backoff = 1, 100*time.Millisecond
 	case 10:
-		e.Do, e.Op, e.Arg, e.Who = doSubmit, opAppend, "", oneOf(d, "", "", byFront) // a cell
+		e.Do, e.Op, e.Arg = doSubmit, opAppend, "" // a cell
+		e.Who = oneOf(p, "", "", byFront)
 	case 11, 12:
-		if d.plan.Offers {
-			e.Asks = oneOf(d, asks...)
+		if p.plan.Offers {
+			e.Asks = oneOf(p, possibleAsks...)
 		}
 	case 13:
-		e.ID += likeScheduled + "1" // an ID that looks as if a schedule had made it
+		e.ID += scheduledIDInfix + "1" // an ID that looks as if a schedule had made it
 	}
-	d.add(e)
+	p.add(e)
 }
 
-func (d *planner) addOperation(at time.Duration, namespace string) {
-	d.ids++
-	id, pattern := fmt.Sprint("x", d.ids), oneOf(d, "o-*", "s-1*", "s-*")
-	switch k := d.below(32); {
-	case k < 16:
-		d.add(Event{At: at, Do: doOperate, Op: oneOf(d, opCancel, opCancel, opDetach, opRetry, opRetry, opRemove, opRemove, opRetryAll), N: int64(d.below(100))})
-	case k < 22:
-		d.add(Event{At: at, Do: doSubmit, ID: id, NS: namespace, Op: oneOf(d, opDrop, opDropAll, opRestore), N: 1})
-	case k < 23:
-		d.add(Event{At: at, Do: doQueue, ID: record.DefaultQueue, Op: opPause})
-		d.add(Event{At: at + d.at()/8, Do: doQueue, ID: record.DefaultQueue, Op: opResume})
-	case k < 25:
-		d.add(Event{At: at, Do: doRollback, NS: pattern})
-	case k < 26:
-		d.add(Event{At: at, Do: doUndeploy, NS: pattern})
-		d.add(Event{At: at + d.at()/8, Do: doDeploy, ID: id, NS: pattern})
+// addOperation adds something that the operator does to calls, objects, queues or deployments.
+func (p *planner) addOperation(at time.Duration, namespace string) {
+	p.taskCount++
+	id, pattern := fmt.Sprint("x", p.taskCount), oneOf(p, "o-*", "s-1*", "s-*")
+	switch roll := p.intN(32); {
+	case roll < 16:
+		p.add(Event{At: at, Do: doOperate, Op: oneOf(p, opCancel, opCancel, opDetach, opRetry, opRetry, opRemove, opRemove, opRetryAll), N: int64(p.intN(100))})
+	case roll < 22:
+		p.add(Event{At: at, Do: doSubmit, ID: id, NS: namespace, Op: oneOf(p, opDrop, opDropAll, opRestore), N: 1})
+	case roll < 23:
+		p.add(Event{At: at, Do: doQueue, ID: record.DefaultQueue, Op: opPause})
+		p.add(Event{At: at + p.randomTime()/8, Do: doQueue, ID: record.DefaultQueue, Op: opResume})
+	case roll < 25:
+		p.add(Event{At: at, Do: doRollback, NS: pattern})
+	case roll < 26:
+		p.add(Event{At: at, Do: doUndeploy, NS: pattern})
+		p.add(Event{At: at + p.randomTime()/8, Do: doDeploy, ID: id, NS: pattern})
 	default:
-		patterns := oneOf(d, pattern, "o-*=Order,s-1*=Seat", "o-*=Order,s-*=Seat", "o-*,s-*")
-		d.add(Event{At: at, Do: doDeploy, ID: id, NS: patterns, N: int64(d.below(3)), Op: oneOf(d, "", opForce), Needs: oneOf(d, "", "", networkNeed)})
+		patterns := oneOf(p, pattern, "o-*=Order,s-1*=Seat", "o-*=Order,s-*=Seat", "o-*,s-*")
+		p.add(Event{At: at, Do: doDeploy, ID: id, NS: patterns, N: int64(p.intN(3)), Op: oneOf(p, "", opForce), Needs: oneOf(p, "", "", networkNeed)})
 	}
 }
 
 // ---- commands ----
 
-// front is the grant of the token of a web front, which can only call methods.
-var front = record.Grant{Name: byFront, Key: record.Fingerprint{2}, Role: record.RoleCall,
+// frontGrant is the grant of the token of a web front, which can only call methods.
+var frontGrant = record.Grant{Name: byFront, Key: record.Fingerprint{2}, Role: record.RoleCall,
 	Namespaces: []string{"*"}, Queues: []string{"*"}, Handlers: []string{"*"}}
 
 // prepareObjects commits the entry that makes the farm ready for deployments, with all programs of
@@ -179,7 +181,7 @@ func (w *world) prepareObjects() {
 			commands = append(commands, &record.Upload{Hash: chunk.HashOf([]byte(e.ID)), Bytes: []byte(e.ID)})
 		}
 	}
-	w.append(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(epoch, commands)})
+	w.commitEntry(logEntry{term: 1, kind: raft.LogCommand, data: fsm.EncodeEntry(startTime, commands)})
 }
 
 // injectForObjects is inject for the verbs of this file.
@@ -189,12 +191,13 @@ func (w *world) injectForObjects(e *Event) {
 	case doDeploy:
 		commands = w.deployCommands(e.deployments(), e.Op == opForce)
 	case doRollback:
-		commands = w.deployCommands(w.checker.deployments.previous(e.NS), false)
+		const force = false
+		commands = w.deployCommands(w.checker.deployments.previous(e.NS), force)
 	case doUndeploy:
 		// An operator uses --force only after farm has advised it.
 		commands = append(commands, &record.RemoveDeployment{Pattern: e.NS, Force: w.operator == nil})
 	case doToken:
-		grant := front
+		grant := frontGrant
 		if e.Who == byOwner {
 			grant = ownerGrant
 		}
@@ -212,7 +215,7 @@ func (w *world) injectForObjects(e *Event) {
 		}
 	}
 	for i, c := range commands {
-		w.callFarm(fmt.Sprintf("%s #%d", strings.Join(strings.Fields(e.String()), " "), i+1), func() record.Command { return c })
+		w.callFarm(fmt.Sprintf("%s #%d", e.asCallName(), i+1), func() record.Command { return c })
 	}
 }
 
@@ -221,7 +224,7 @@ func (e *Event) withToken(c *record.Submit) record.Command {
 	if e.Who != byFront {
 		return c
 	}
-	return record.WithToken(record.TokenID(front.Name, front.Key), c)
+	return record.WithToken(record.TokenID(frontGrant.Name, frontGrant.Key), c)
 }
 
 // withoutToken returns the command inside a wrapper of withToken. isFront is true if there was a
@@ -234,7 +237,7 @@ func withoutToken(c record.Command) (inner record.Command, isFront bool) {
 }
 
 func (w *world) callCommand(e *Event) *record.Submit {
-	c, err := apiconv.Submit(message(e.ID, e.NS, e.Arg, e.work()))
+	c, err := apiconv.Submit(methodCall(e.ID, e.NS, e.Arg, e.work()))
 	if err != nil {
 		panic(err)
 	}
@@ -253,13 +256,13 @@ func (e *Event) deployments() (list []record.Deployment) {
 	// The program's content is its ID.
 	content := chunk.Manifest{Size: uint64(len(e.ID)), Chunks: []chunk.Hash{chunk.HashOf([]byte(e.ID))}}
 	for _, word := range splitList(e.NS) {
-		d := record.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
-		d.Attached = &record.Attachments{Program: []record.Executable{{Arch: arch, Content: content}}}
-		d.Pattern, d.Type, _ = strings.Cut(word, "=")
-		if d.Type != "" {
-			d.Methods = []string{methodOf(d.Type)}
+		deployment := record.Deployment{Slots: uint32(e.N), Needs: append(splitList(e.Needs), programNeed), Methods: []string{methodOf("Order"), methodOf("Seat")}}
+		deployment.Attached = &record.Attachments{Program: []record.Executable{{Arch: arch, Content: content}}}
+		deployment.Pattern, deployment.Type, _ = strings.Cut(word, "=")
+		if deployment.Type != "" {
+			deployment.Methods = []string{methodOf(deployment.Type)}
 		}
-		list = append(list, d)
+		list = append(list, deployment)
 	}
 	return list
 }
@@ -289,36 +292,38 @@ func (w *world) deployCommands(versions []record.Deployment, force bool) []recor
 
 // operatorCommands returns the commands of a doOperate event. It finds the calls to which the
 // operation applies, and picks one of them unless the operation is for all.
-func (w *world) operatorCommands(e *Event) (list []record.Command) {
-	for _, k := range w.checker.calls {
-		switch endedBadly := k.endedBadly(); {
-		case e.ID != "" && e.ID != k.id: // the event names another call
-		case e.Op == opCancel && k.final == 0, e.Op == opCancelAll && k.final == 0, e.Op == opCancel && k.needsRepair():
-			list = append(list, &record.Cancel{ID: k.id})
-		case e.Op == opDetach && k.final == 0:
-			list = append(list, &record.Detach{ID: k.id})
+func (w *world) operatorCommands(e *Event) (commands []record.Command) {
+	for _, task := range w.checker.calls {
+		if e.ID != "" && e.ID != task.id { // the event names another call
+			continue
+		}
+		// The call of a client is never removed: the client could repeat it, and so create it
+		// again.
+		mayRemove := task.call.sender != ""
+		switch endedBadly := task.endedBadly(); {
+		case e.Op == opCancel && task.isLive(), e.Op == opCancelAll && task.isLive(), e.Op == opCancel && task.isParkedRequest():
+			commands = append(commands, &record.Cancel{ID: task.id})
+		case e.Op == opDetach && task.isLive():
+			commands = append(commands, &record.Detach{ID: task.id})
 		case e.Op == opRetry && endedBadly, e.Op == opRetryAll && endedBadly:
-			list = append(list, &record.Retry{ID: k.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
-		case k.call.sender == "":
-			// Never remove the call of a client: the client could repeat it, and so create it
-			// again.
-		case e.Op == opRemove && endedBadly, e.Op == opRemove && k.call.reply.canStillRun():
-			list = append(list, &record.PurgeTask{ID: k.id})
+			commands = append(commands, &record.Retry{ID: task.id, Request: fmt.Sprint(e.At), Selected: e.Op == opRetryAll})
+		case e.Op == opRemove && mayRemove && (endedBadly || task.call.reply.canStillRun()):
+			commands = append(commands, &record.PurgeTask{ID: task.id})
 		}
 	}
 	appliesToAll := e.Op == opRetryAll || e.Op == opCancelAll
-	if appliesToAll || len(list) == 0 {
-		return list
+	if appliesToAll || len(commands) == 0 {
+		return commands
 	}
-	return []record.Command{list[uint64(e.N)%uint64(len(list))]}
+	return []record.Command{commands[uint64(e.N)%uint64(len(commands))]}
 }
 
 // removeParkedRequests gives up the requests whose replies wait for a repair. Otherwise the history
 // would never end.
 func (c *checker) removeParkedRequests() {
-	for _, k := range c.calls {
-		if k.needsRepair() {
-			c.w.callFarm(fmt.Sprint("remove ", k.id, " ", k.retries), func() record.Command { return &record.PurgeTask{ID: k.id} })
+	for _, task := range c.calls {
+		if task.isParkedRequest() {
+			c.world.callFarm(fmt.Sprint("remove ", task.id, " ", task.retries), func() record.Command { return &record.PurgeTask{ID: task.id} })
 		}
 	}
 }

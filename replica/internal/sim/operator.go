@@ -21,34 +21,33 @@ import (
 
 // addAdvice lets clients read failures, and the operator read the status, often just after a drain
 // or a pause.
-func (d *planner) addAdvice() {
-	times := []time.Duration{0, d.at(), d.at(), d.at(), d.at()}
-	for i := range d.plan.Events {
-		if e := &d.plan.Events[i]; e.Do == doDrain || e.Op == opPause {
-			times = append(times, e.At+d.at()/12)
+func (p *planner) addAdvice() {
+	times := []time.Duration{0, p.randomTime(), p.randomTime(), p.randomTime(), p.randomTime()}
+	for i := range p.plan.Events {
+		if e := &p.plan.Events[i]; e.Do == doDrain || e.Op == opPause {
+			times = append(times, e.At+p.randomTime()/12)
 		}
 	}
 	for _, at := range times {
 		// A client waits for a failed task.
-		d.add(Event{At: d.at(), Do: doOperate, Op: opHear, N: int64(d.below(100))})
-		d.add(Event{At: at, Do: doOperate, Op: opAdvice})
+		p.add(Event{At: p.randomTime(), Do: doOperate, Op: opHear, N: int64(p.intN(100))})
+		p.add(Event{At: at, Do: doOperate, Op: opAdvice})
 	}
 }
 
-// addOperator adds the operator to every third plan with tasks and jobs. It has its own random
-// generator, so that the rest of the plan stays the same.
-func (d *planner) addOperator() {
-	own := &planner{rnd: rand.New(rand.NewPCG(d.plan.Seed, 97)), plan: d.plan}
-	if own.below(3) == 0 {
-		own.addAdvice()
+// addOperator adds the operator to every third plan with tasks and jobs.
+func (p *planner) addOperator() {
+	separate := &planner{rnd: p.separateRand(97), plan: p.plan}
+	if separate.intN(3) == 0 {
+		separate.addAdvice()
 	}
 }
 
-// addMistake sometimes lets the operator cancel all calls, and then retry them all.
-func (d *planner) addMistake() {
-	if at := d.at(); d.below(4) == 0 {
-		d.add(Event{At: at, Do: doOperate, Op: opCancelAll})
-		d.add(Event{At: at + 100*time.Millisecond, Do: doOperate, Op: opRetryAll})
+// addCancelAndRetryAll sometimes lets the operator cancel all calls, and then retry them all.
+func (p *planner) addCancelAndRetryAll() {
+	if at := p.randomTime(); p.intN(4) == 0 {
+		p.add(Event{At: at, Do: doOperate, Op: opCancelAll})
+		p.add(Event{At: at + 100*time.Millisecond, Do: doOperate, Op: opRetryAll})
 	}
 }
 
@@ -73,7 +72,7 @@ func (w *world) readStatus() {
 		w.operator = newOperator(w)
 	}
 	problems := w.operator.problems()
-	w.operator.checkSeen(problems)
+	w.operator.checkStatus(problems)
 	for _, p := range problems {
 		w.operator.follow(advice{text: p.Remedy, kind: problem.Kind(p.Kind), subject: p.Subject, task: p.Task})
 	}
@@ -86,11 +85,12 @@ func (o *operator) problems() []*api.Problem {
 	if err != nil {
 		panic(err)
 	}
-	f := problem.Facts{Now: overview.Time + int64(problem.MaxWait), Status: &api.Status{}, Overview: overview}
+	facts := problem.Facts{Now: overview.Time + int64(problem.MaxWait), Status: &api.Status{}, Overview: overview}
 	if m := o.state.Memory(); m.Max > 0 {
-		f.Limits, f.Backlog = []*api.LimitUsage{{Name: m.Name, Used: m.Used, Max: m.Max}}, o.state.LargestBacklog()
+		facts.Limits = []*api.LimitUsage{{Name: m.Name, Used: m.Used, Max: m.Max}}
+		facts.Backlog = o.state.LargestBacklog()
 	}
-	// Like Now above, each age lies problem.MaxWait ahead.
+	// The status lies problem.MaxWait ahead, so each straggler is older by that time.
 	for _, straggler := range overview.Stalling {
 		straggler.Age += int64(problem.MaxWait)
 	}
@@ -99,50 +99,53 @@ func (o *operator) problems() []*api.Problem {
 		for _, aside := range o.state.QuarantinedFor(w) {
 			info.SetAside = append(info.SetAside, &api.SetAside{Work: aside.Work, Task: aside.Task})
 		}
-		f.Status.Workers = append(f.Status.Workers, info)
+		facts.Status.Workers = append(facts.Status.Workers, info)
 	}
 	for _, j := range o.state.OpenJobs() {
 		if !j.Sealed && j.Succeeded+j.Failed == j.Total {
-			f.IdleJobs = append(f.IdleJobs, problem.IdleJob{ID: j.ID, For: problem.MaxWait})
+			facts.IdleJobs = append(facts.IdleJobs, problem.IdleJob{ID: j.ID, For: problem.MaxWait})
 		}
 	}
-	f.Loops = apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}}).Reply(o.state).GetLoops().GetLoops()
-	return problem.Find(f)
+	listLoops := apiconv.OperationOf(&api.Call{Op: &api.Call_ListLoops{}})
+	facts.Loops = listLoops.Reply(o.state).GetLoops().GetLoops()
+	return problem.Find(facts)
 }
 
 // search returns the tasks that "farm task list" shows, in the order of their submission.
-func (o *operator) search(q *api.SearchTasks) (found []*expectedTask) {
-	for _, t := range o.listed(q) {
-		found = append(found, o.tasks[t.Id])
+func (o *operator) search(query *api.SearchTasks) (tasks []*expectedTask) {
+	for _, t := range o.searchRecords(query) {
+		tasks = append(tasks, o.tasks[t.Id])
 	}
-	return found
+	return tasks
 }
 
-// listed is like search, but returns farm's descriptions of the tasks.
-func (o *operator) listed(q *api.SearchTasks) (found []*api.Task) {
-	q.List.Limit, q.List.Brief = 1000, true
+// searchRecords is like search, but returns farm's descriptions of the tasks.
+func (o *operator) searchRecords(query *api.SearchTasks) (tasks []*api.Task) {
+	query.List.Limit, query.List.Brief = 1000, true
 	for {
-		reply := o.index.Answer(context.Background(), &api.Call{Op: &api.Call_SearchTasks{SearchTasks: q}}, nil, 0)
+		reply := o.index.Answer(context.Background(), &api.Call{Op: &api.Call_SearchTasks{SearchTasks: query}}, nil, 0)
 		if reply.GetTasks() == nil {
-			o.w.fail("unseen", "the search %v has the reply %v", q, reply)
+			o.world.fail("unseen", "the search %v has the reply %v", query, reply)
 		}
-		found = append(found, reply.GetTasks().Tasks...)
-		q.List.From = reply.GetTasks().Next
-		if q.List.From == "" {
-			slices.SortFunc(found, func(a, b *api.Task) int { return o.tasks[a.Id].number - o.tasks[b.Id].number })
-			return found
+		tasks = append(tasks, reply.GetTasks().Tasks...)
+		query.List.From = reply.GetTasks().Next
+		if query.List.From == "" {
+			slices.SortFunc(tasks, func(a, b *api.Task) int { return o.tasks[a.Id].submitOrder - o.tasks[b.Id].submitOrder })
+			return tasks
 		}
 	}
 }
 
+// inState returns the tasks that "farm task list --state" shows.
 func (o *operator) inState(state string) []*expectedTask {
 	return o.search(&api.SearchTasks{List: &api.ListTasks{State: state}})
 }
 
-// owedReplies returns the cancelled replies that farm lists, and for which their objects wait.
-func (o *operator) owedReplies() []*expectedTask {
+// awaitedCancelledReplies returns the cancelled replies that farm lists, and for which their
+// objects wait.
+func (o *operator) awaitedCancelledReplies() []*expectedTask {
 	cancelled := o.search(&api.SearchTasks{List: &api.ListTasks{State: "cancelled"}, Source: "reply"})
-	return slices.DeleteFunc(cancelled, func(k *expectedTask) bool { return !k.isOwed() })
+	return slices.DeleteFunc(cancelled, func(task *expectedTask) bool { return !task.isAwaitedCancelledReply() })
 }
 
 // nextCallName returns a new name for a call.
@@ -152,5 +155,5 @@ func (o *operator) nextCallName() string {
 }
 
 func (o *operator) send(c record.Command) {
-	o.w.callFarm(o.nextCallName(), func() record.Command { return c })
+	o.world.callFarm(o.nextCallName(), func() record.Command { return c })
 }

@@ -20,21 +20,21 @@ import (
 
 // expectedStage is the model of a job in a pipeline. It knows inputs, and nothing of batches.
 type expectedStage struct {
-	Event   // the event that has opened the job
-	created int64
-	number  int // position in the order of creation
-	earlier []*expectedStage
-	uses    []record.Use // how the job uses each earlier job
-	inputs  uint64
-	want    []string // results of a plain loop
+	Event       // the event that has opened the job
+	created     int64
+	number      int // position in the order of creation
+	earlier     []*expectedStage
+	uses        []record.Use // how the job uses each earlier job
+	inputs      uint64
+	wantResults []string // results of a plain loop
 
-	ends        []inputEnd      // newest end of each input
-	lacked      map[uint64]bool // inputs that have ever ended without a result
-	hasStumbled bool            // it has ever ended without success
-	succeeded   bool
-	wasGivenUp  bool // a user has ever cancelled it
-	isOverdue   bool // its tasks may have expired
-	isGone      bool // the job was removed or has expired
+	ends            []inputEnd      // newest end of each input
+	hasLackedResult map[uint64]bool // inputs that have ever ended without a result
+	hasEverFailed   bool            // it has ever ended without success
+	succeeded       bool
+	wasGivenUp      bool // a user has ever cancelled it
+	isOverdue       bool // its tasks may have expired
+	isGone          bool // the job was removed or has expired
 }
 
 type inputEnd uint8
@@ -48,8 +48,8 @@ const (
 
 // stage returns the model of a job, or nil if the farm has no job with that ID.
 func (c *checker) stage(id string) *expectedStage {
-	if x := c.stages[id]; x != nil && !x.isGone {
-		return x
+	if stage := c.stages[id]; stage != nil && !stage.isGone {
+		return stage
 	}
 	return nil
 }
@@ -57,8 +57,8 @@ func (c *checker) stage(id string) *expectedStage {
 // keptStages returns the jobs that the farm has, by ID.
 func (c *checker) keptStages() (list []*expectedStage) {
 	for _, id := range slices.Sorted(maps.Keys(c.stages)) {
-		if x := c.stage(id); x != nil {
-			list = append(list, x)
+		if stage := c.stage(id); stage != nil {
+			list = append(list, stage)
 		}
 	}
 	return list
@@ -75,12 +75,12 @@ func (c *checker) commitToPipelines(index uint64, now int64, cmds []record.Comma
 	c.state.Advance(now)
 	c.followStageEffects()
 	for _, cmd := range cmds {
-		r := c.state.Step(cmd)
-		c.results = appendResult(c.results, &r)
-		if c.w.tracing {
-			c.w.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, r)))
+		result := c.state.Step(cmd)
+		c.results = appendResult(c.results, &result)
+		if c.world.tracing {
+			c.world.traceLine(fmt.Sprintf("entry %d: %s", index, describe(cmd, result)))
 		}
-		if r.Code == record.OK {
+		if result.Code == record.OK {
 			c.followStageCommand(cmd)
 		}
 		c.followStageEffects()
@@ -89,21 +89,22 @@ func (c *checker) commitToPipelines(index uint64, now int64, cmds []record.Comma
 	if restarted != nil {
 		c.compareReloaded(restarted, cmds)
 	}
-	sum := sumOf(append(c.results, c.effects...))
-	c.w.addToHash(fmt.Sprint(index, sum))
+	sum := hashBytes(append(c.results, c.effects...))
+	c.world.addToHash(fmt.Sprint(index, sum))
 	return sum
 }
 
-// markOverdue finds the jobs that have ended long ago, and that no younger job can need.
+// markOverdue marks the jobs that have ended long ago, and that no younger job can need. Farm may
+// let their tasks expire.
 func (c *checker) markOverdue() {
 	needed := map[*expectedStage]bool{}
-	for _, x := range c.newestFirst() {
-		finished := c.state.Job(x.ID).Finished
+	for _, stage := range c.newestFirst() {
+		finished := c.state.Job(stage.ID).Finished
 		isOld := finished != 0 && c.clock-finished >= record.RetentionAfterJob
-		if isOld && !needed[x] {
-			x.isOverdue = true
-		} else if !x.succeeded {
-			for _, earlier := range x.earlier {
+		if isOld && !needed[stage] {
+			stage.isOverdue = true
+		} else if !stage.succeeded {
+			for _, earlier := range stage.earlier {
 				needed[earlier] = true
 			}
 		}
@@ -116,22 +117,22 @@ func (c *checker) newestFirst() []*expectedStage {
 }
 
 // mayLackTasks reports whether the expiry of tasks can prevent the success of a job.
-func (x *expectedStage) mayLackTasks() bool {
-	return x.isOverdue || (!x.succeeded && slices.ContainsFunc(x.earlier, (*expectedStage).mayLackTasks))
+func (s *expectedStage) mayLackTasks() bool {
+	return s.isOverdue || (!s.succeeded && slices.ContainsFunc(s.earlier, (*expectedStage).mayLackTasks))
 }
 
 func (c *checker) followStageCommand(cmd record.Command) {
-	switch x := cmd.(type) {
+	switch cmd := cmd.(type) {
 	case *record.OpenJob:
-		c.addStage(x)
+		c.addStage(cmd)
 	case *record.CancelJob:
-		if stage := c.stage(x.ID); stage != nil {
+		if stage := c.stage(cmd.ID); stage != nil {
 			stage.wasGivenUp = true
 		}
 	case *record.RemoveJob:
-		if stage := c.stage(x.ID); stage != nil {
-			c.w.stats.removed++
-			c.stageWent(stage)
+		if stage := c.stage(cmd.ID); stage != nil {
+			c.world.stats.removed++
+			c.followStageRemoval(stage)
 		}
 	}
 }
@@ -144,209 +145,224 @@ func (c *checker) addStage(open *record.OpenJob) {
 	if proto.Unmarshal(open.Body, &spec) != nil || p.parseLine(strings.Fields(spec.Source)) != nil {
 		panic("the job " + open.ID + " has no event")
 	}
-	x := &expectedStage{Event: p.Events[0], created: c.state.Job(open.ID).Created, inputs: uint64(p.Events[0].N), lacked: map[uint64]bool{}}
-	for _, e := range open.Earlier {
-		x.earlier, x.uses = append(x.earlier, c.stage(e.ID)), append(x.uses, e.Use)
-		if e.Use == record.FromEach {
-			x.inputs = c.stage(e.ID).inputs
+	event := p.Events[0]
+	stage := &expectedStage{Event: event, created: c.state.Job(open.ID).Created, inputs: uint64(event.N), hasLackedResult: map[uint64]bool{}}
+	for _, ref := range open.Earlier {
+		stage.earlier = append(stage.earlier, c.stage(ref.ID))
+		stage.uses = append(stage.uses, ref.Use)
+		if ref.Use == record.FromEach {
+			stage.inputs = c.stage(ref.ID).inputs
 		}
 	}
-	for position := range x.inputs {
+	for position := range stage.inputs {
 		var products []string
-		for i, earlier := range x.earlier {
-			switch x.uses[i] {
+		for i, earlier := range stage.earlier {
+			switch stage.uses[i] {
 			case record.FromEach:
-				products = append(products, earlier.want[position])
+				products = append(products, earlier.wantResults[position])
 			case record.FromAll:
-				products = append(products, earlier.want...)
+				products = append(products, earlier.wantResults...)
 			case record.AfterAll: // the stage only waits, and gets no products
 			}
 		}
-		x.want = append(x.want, stageResult(x.Key, position, products))
+		stage.wantResults = append(stage.wantResults, stageResult(stage.Key, position, products))
 	}
-	c.lastNumber++
-	x.number = c.lastNumber
-	x.ends = make([]inputEnd, x.inputs)
+	c.lastSubmitOrder++
+	stage.number = c.lastSubmitOrder
+	stage.ends = make([]inputEnd, stage.inputs)
 	if c.stages == nil {
 		c.stages = map[string]*expectedStage{}
 	}
-	c.stages[x.ID] = x
+	c.stages[stage.ID] = stage
 }
 
+// followStageEffects checks the tasks and jobs that have ended, and the jobs that have expired.
 func (c *checker) followStageEffects() {
 	effects := c.state.Effects()
 	for i := range effects {
-		e := &effects[i]
-		c.effects = appendEffect(c.effects, e)
+		effect := &effects[i]
+		c.effects = appendEffect(c.effects, effect)
 		switch {
-		case e.Kind == record.JobEnded:
-			c.stageEnded(e.Job)
-		case e.Kind == record.TaskEnded && e.Task.FoldOf == "" && e.Task.State.Final():
+		case effect.Kind == record.JobEnded:
+			c.stageEnded(effect.Job)
+		case effect.Kind == record.TaskEnded && effect.Task.FoldOf == "" && effect.Task.State.Final():
 			// Folds have no inputs.
-			c.inputsEnded(e.Task)
+			c.inputsEnded(effect.Task)
 		}
 	}
 	var expired []*expectedStage
-	for _, x := range c.keptStages() {
-		if j := c.state.Job(x.ID); j == nil || j.Created != x.created {
-			x.isGone, expired = true, append(expired, x)
+	for _, stage := range c.keptStages() {
+		if j := c.state.Job(stage.ID); j == nil || j.Created != stage.created {
+			stage.isGone = true // before followStageRemoval, because several jobs can expire together
+			expired = append(expired, stage)
 		}
 	}
-	for _, x := range expired {
-		c.w.stats.expired++
-		c.stageWent(x)
+	for _, stage := range expired {
+		c.world.stats.expired++
+		c.followStageRemoval(stage)
 	}
 }
 
-// stageWent marks a job that was removed or has expired, and checks that no later job can still
-// need it.
-func (c *checker) stageWent(x *expectedStage) {
-	x.isGone = true
+// followStageRemoval marks a job that was removed or has expired, and checks that no later job can
+// still need it.
+func (c *checker) followStageRemoval(stage *expectedStage) {
+	stage.isGone = true
 	for _, later := range c.keptStages() {
-		if !later.succeeded && slices.Contains(later.earlier, x) {
-			c.w.fail("stage", "job %s is gone, although job %s has not succeeded", x.ID, later.ID)
+		if !later.succeeded && slices.Contains(later.earlier, stage) {
+			c.world.fail("stage", "job %s is gone, although job %s has not succeeded", stage.ID, later.ID)
 		}
 	}
 }
 
 // inputsEnded checks the inputs of a task that became final.
 func (c *checker) inputsEnded(t *record.Task) {
-	x, v, span := c.stage(t.Job), apiconv.Task(t), t.InputSpan()
-	c.lastEnd = c.w.now
-	c.w.stats.Tasks++
-	if len(x.earlier) > 0 && t.ReusedFrom() != "" {
-		c.w.stats.reused++
+	stage, span := c.stage(t.Job), t.InputSpan()
+	view := apiconv.Task(t) // the task as clients see it
+	c.lastEnd = c.world.now
+	c.world.stats.Tasks++
+	if len(stage.earlier) > 0 && t.ReusedFrom() != "" {
+		c.world.stats.reused++
 	}
 	isRetry := strings.Contains(t.ID, "/") // a replacement extends the ID of its task
-	if len(x.earlier) > 0 && !isRetry && span.Count < x.batchSize(span.First) {
-		c.w.stats.split++
+	if len(stage.earlier) > 0 && !isRetry && span.Count < stage.batchSize(span.First) {
+		c.world.stats.split++
 	}
 	for i := range int(span.Count) {
-		position, failure := span.First+uint64(i), v.Error
-		if len(v.Failed) > 0 { // the task lists its failed inputs, so its error is not that of all
-			failure = nil
-		}
-		if at := slices.IndexFunc(v.Failed, func(f *api.InputError) bool { return int(f.Index) == i }); at >= 0 {
-			failure = v.Failed[at].Error
-		}
-		if x.ends[position] == hasResult {
-			c.w.fail("stage", "input %d of job %s has a result, and ends again in task %s", position, x.ID, t.ID)
+		position, failure := span.First+uint64(i), inputError(view, i)
+		if stage.ends[position] == hasResult {
+			c.world.fail("stage", "input %d of job %s has a result, and ends again in task %s", position, stage.ID, t.ID)
 		}
 		switch {
-		case failure == nil && i < len(v.Results):
-			x.ends[position] = hasResult
-			c.checkResult(x, position, string(v.Results[i]))
+		case failure == nil && i < len(view.Results):
+			stage.ends[position] = hasResult
+			c.checkResult(stage, position, string(view.Results[i]))
 		case failure.GetKind() == "skipped":
-			x.ends[position], x.lacked[position] = wasSkipped, true
-			c.checkSkip(x, position)
+			stage.ends[position], stage.hasLackedResult[position] = wasSkipped, true
+			c.checkSkip(stage, position)
 		default:
-			x.ends[position], x.lacked[position] = hasFailed, true
+			stage.ends[position], stage.hasLackedResult[position] = hasFailed, true
 		}
 	}
 }
 
-func (c *checker) checkResult(x *expectedStage, position uint64, result string) {
-	if result != x.want[position] {
-		c.w.fail("stage", "input %d of job %s has the result %s, but a plain loop gives %s", position, x.ID, result, x.want[position])
+// inputError returns the error of a task's input, or nil. If the task does not list its failed
+// inputs, its own error is that of all inputs.
+func inputError(task *api.Task, index int) *api.TaskError {
+	if len(task.Failed) == 0 {
+		return task.Error
 	}
-	for i, earlier := range x.earlier {
-		hasProduct := x.uses[i] == record.FromEach && earlier.ends[position] == hasResult
+	for _, failed := range task.Failed {
+		if int(failed.Index) == index {
+			return failed.Error
+		}
+	}
+	return nil
+}
+
+// checkResult checks the result of an input, and that its earlier jobs have permitted it to run.
+func (c *checker) checkResult(stage *expectedStage, position uint64, result string) {
+	if result != stage.wantResults[position] {
+		c.world.fail("stage", "input %d of job %s has the result %s, but a plain loop gives %s", position, stage.ID, result, stage.wantResults[position])
+	}
+	for i, earlier := range stage.earlier {
+		hasProduct := stage.uses[i] == record.FromEach && earlier.ends[position] == hasResult
 		if !earlier.succeeded && !hasProduct {
-			c.w.fail("stage", "input %d of job %s has a result before job %s permits it", position, x.ID, earlier.ID)
+			c.world.fail("stage", "input %d of job %s has a result before job %s permits it", position, stage.ID, earlier.ID)
 		}
 	}
 }
 
-func (c *checker) checkSkip(x *expectedStage, position uint64) {
-	c.w.stats.skipped++
-	for i, earlier := range x.earlier {
-		hasCause := earlier.hasStumbled
-		if x.uses[i] == record.FromEach {
-			hasCause = earlier.lacked[position]
+// checkSkip checks that an earlier job has at some time lacked a result that a skipped input needs.
+func (c *checker) checkSkip(stage *expectedStage, position uint64) {
+	c.world.stats.skipped++
+	for i, earlier := range stage.earlier {
+		hasCause := earlier.hasEverFailed
+		if stage.uses[i] == record.FromEach {
+			hasCause = earlier.hasLackedResult[position]
 		}
 		if hasCause {
 			return
 		}
 	}
-	c.w.fail("stage", "job %s skips input %d, although no earlier job has ever lacked a result for it", x.ID, position)
+	c.world.fail("stage", "job %s skips input %d, although no earlier job has ever lacked a result for it", stage.ID, position)
 }
 
 // stageEnded compares what clients see of a job with the ends of its inputs.
 func (c *checker) stageEnded(j *record.Job) {
-	x, v := c.stage(j.ID), apiconv.Job(j)
-	c.lastEnd = c.w.now
+	stage, view := c.stage(j.ID), apiconv.Job(j)
+	c.lastEnd = c.world.now
 	count := map[inputEnd]uint64{}
-	for _, end := range x.ends {
+	for _, end := range stage.ends {
 		count[end]++
 	}
-	x.succeeded = v.State == "succeeded"
-	x.hasStumbled = x.hasStumbled || !x.succeeded
-	if x.succeeded && len(x.earlier) > 0 {
-		c.w.stats.stages++
+	stage.succeeded = view.State == "succeeded"
+	stage.hasEverFailed = stage.hasEverFailed || !stage.succeeded
+	if stage.succeeded && len(stage.earlier) > 0 {
+		c.world.stats.stages++
 	}
-	succeedsWithGaps := x.succeeded && v.Done != x.inputs
-	if v.Done != count[hasResult] || v.Skipped != count[wasSkipped] || succeedsWithGaps {
-		c.w.fail("stage", "job %s has %d inputs, %d results and %d skipped inputs, but ends as %v", x.ID, x.inputs, count[hasResult], count[wasSkipped], v)
+	succeedsWithGaps := stage.succeeded && view.Done != stage.inputs
+	if view.Done != count[hasResult] || view.Skipped != count[wasSkipped] || succeedsWithGaps {
+		c.world.fail("stage", "job %s has %d inputs, %d results and %d skipped inputs, but ends as %v", stage.ID, stage.inputs, count[hasResult], count[wasSkipped], view)
 	}
 }
 
 // pipelinesEnded reports whether all jobs have succeeded, or cannot be retried any more.
 func (c *checker) pipelinesEnded() bool { return c.isIdle() && c.stageToRetry() == nil }
 
-func (c *checker) isIdle() bool { return len(c.state.OpenJobs()) == 0 && c.w.openCalls == 0 }
+func (c *checker) isIdle() bool { return len(c.state.OpenJobs()) == 0 && c.world.openCalls == 0 }
 
 // stageToRetry returns any job that has not succeeded, or nil.
 func (c *checker) stageToRetry() *expectedStage {
-	left := slices.DeleteFunc(c.keptStages(), func(x *expectedStage) bool { return x.succeeded || x.mayLackTasks() })
+	left := slices.DeleteFunc(c.keptStages(), func(stage *expectedStage) bool { return stage.succeeded || stage.mayLackTasks() })
 	if len(left) == 0 {
 		return nil
 	}
-	return left[c.w.plan.Seed%uint64(len(left))]
+	return left[c.world.plan.Seed%uint64(len(left))]
 }
 
 // completePipelines continues the jobs that lack inputs. When nothing runs any more, it retries one
 // job.
 func (c *checker) completePipelines() {
-	for _, x := range c.keptStages() {
-		if !x.isOverdue {
-			c.w.continueStage(x.ID)
+	for _, stage := range c.keptStages() {
+		if !stage.isOverdue {
+			c.world.continueStage(stage.ID)
 		}
 	}
-	x := c.stageToRetry()
-	if x == nil || !c.isIdle() {
+	stage := c.stageToRetry()
+	if stage == nil || !c.isIdle() {
 		return
 	}
-	c.w.record("the user retries job %s", x.ID)
-	c.w.retryPipeline(x.ID, false, func() { c.checkRetried(x) })
+	c.world.recordEvent("the user retries job %s", stage.ID)
+	c.world.retryPipeline(stage.ID, plainRetry, func() { c.checkRetried(stage) })
 }
 
 // checkRetried checks that the retry of a job lets it succeed, and also the later jobs that no user
 // has given up.
 func (c *checker) checkRetried(retried *expectedStage) {
 	if !c.isIdle() {
-		c.w.after(tickTime, func() { c.checkRetried(retried) })
+		c.world.after(tickTime, func() { c.checkRetried(retried) })
 		return
 	}
-	for _, x := range c.keptStages() {
-		givenUp := x.hasOrFollows(func(e *expectedStage) bool { return e.wasGivenUp })
-		follows := x.hasOrFollows(func(e *expectedStage) bool { return e == retried })
-		mustSucceed := x == retried || (follows && !givenUp)
-		if mustSucceed && !x.succeeded && !x.mayLackTasks() {
-			c.w.fail("stage", "all causes are gone, but after a retry of job %s, job %s is %v", retried.ID, x.ID, apiconv.Job(c.state.Job(x.ID)))
+	for _, stage := range c.keptStages() {
+		givenUp := stage.hasOrFollows(func(other *expectedStage) bool { return other.wasGivenUp })
+		follows := stage.hasOrFollows(func(other *expectedStage) bool { return other == retried })
+		mustSucceed := stage == retried || (follows && !givenUp)
+		if mustSucceed && !stage.succeeded && !stage.mayLackTasks() {
+			c.world.fail("stage", "all causes are gone, but after a retry of job %s, job %s is %v", retried.ID, stage.ID, apiconv.Job(c.state.Job(stage.ID)))
 		}
 	}
 }
 
 // hasOrFollows reports whether the job or one of those before it has a property.
-func (x *expectedStage) hasOrFollows(has func(*expectedStage) bool) bool {
-	return has(x) || slices.ContainsFunc(x.earlier, func(e *expectedStage) bool { return e.hasOrFollows(has) })
+func (s *expectedStage) hasOrFollows(matches func(*expectedStage) bool) bool {
+	return matches(s) || slices.ContainsFunc(s.earlier, func(earlier *expectedStage) bool { return earlier.hasOrFollows(matches) })
 }
 
 // unfinishedStages describes the jobs that have not succeeded.
 func (c *checker) unfinishedStages() (out []string) {
-	for _, x := range c.keptStages() {
-		if !x.succeeded {
-			out = append(out, fmt.Sprint(apiconv.Job(c.state.Job(x.ID))))
+	for _, stage := range c.keptStages() {
+		if !stage.succeeded {
+			out = append(out, fmt.Sprint(apiconv.Job(c.state.Job(stage.ID))))
 		}
 	}
 	return out
@@ -355,19 +371,18 @@ func (c *checker) unfinishedStages() (out []string) {
 // checkPipelineRemovals removes all jobs from a copy of the state, the newest first. No record of a
 // link may stay.
 func (c *checker) checkPipelineRemovals() {
-	r := c.reloaded()
-	for _, x := range c.newestFirst() {
-		if result := r.state.Step(&record.RemoveJob{ID: x.ID}); result.Code != record.OK {
-			c.w.fail("stage", "job %s cannot be removed: %+v", x.ID, result)
+	reloaded := c.reloaded()
+	for _, stage := range c.newestFirst() {
+		if result := reloaded.state.Step(&record.RemoveJob{ID: stage.ID}); result.Code != record.OK {
+			c.world.fail("stage", "job %s cannot be removed: %+v", stage.ID, result)
 		}
 	}
-	r.state.Settle()
-	if err := r.state.CheckRecords(func() error { return nil }); err != nil {
-		c.w.fail("stage", "after the removal of all jobs: %v", err)
+	reloaded.state.Settle()
+	if err := reloaded.state.CheckRecords(func() error { return nil }); err != nil {
+		c.world.fail("stage", "after the removal of all jobs: %v", err)
 	}
-	// The records that link a job to an earlier one.
-	r.records.Scan("jl/", "", func(key string, _ []byte) bool {
-		c.w.fail("stage", "the link %s outlives all jobs", key)
+	reloaded.records.Scan(jobLinkPrefix, "", func(key string, _ []byte) bool {
+		c.world.fail("stage", "the link %s outlives all jobs", key)
 		return false
 	})
 }

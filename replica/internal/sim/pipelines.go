@@ -40,61 +40,63 @@ const opCommand = "command"
 
 const commandNeed = "kind:" + string(kinds.Command)
 
-var uses = map[string]record.Use{"each": record.FromEach, "all": record.FromAll, "after": record.AfterAll}
+var usesByName = map[string]record.Use{"each": record.FromEach, "all": record.FromAll, "after": record.AfterAll}
 
 // drawPipelines generates a pipeline, and repeats it with edits.
 func drawPipelines(seed uint64) *Plan {
-	d := &planner{rnd: rand.New(rand.NewPCG(seed, 138)), plan: &Plan{Seed: seed, pipelines: true}}
-	d.plan.Nodes = oneOf(d, 1, 3, 3)
-	for range 1 + d.below(3) {
-		d.plan.Slots = append(d.plan.Slots, 1+d.below(3))
+	p := &planner{rnd: rand.New(rand.NewPCG(seed, 138)), plan: &Plan{Seed: seed, pipelines: true}}
+	p.plan.Nodes = oneOf(p, 1, 3, 3)
+	for range 1 + p.intN(3) {
+		p.plan.Slots = append(p.plan.Slots, 1+p.intN(3))
 	}
-	d.plan.Task = oneOf(d, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
-	stages := d.drawStages()
-	at := d.at() / 8
-	for _, run := range letters("xyz")[:1+d.below(3)] {
-		d.addPipeline(at, run, stages)
-		edited := &stages[d.below(len(stages))]
-		edited.Key = oneOf(d, edited.Key+"."+run, run+edited.Key, edited.Key)
-		at += d.at() / 2
+	p.plan.Task = oneOf(p, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
+	stages := p.drawStages()
+	at := p.randomTime() / 8
+	for _, run := range letters("xyz")[:1+p.intN(3)] { // up to three runs, named x, y and z
+		p.addPipeline(at, run, stages)
+		// The edit keeps the results of a stage, changes them, or changes nothing (see doStage).
+		edited := &stages[p.intN(len(stages))]
+		edited.Key = oneOf(p, edited.Key+"."+run, run+edited.Key, edited.Key)
+		at += p.randomTime() / 2
 	}
-	for range d.below(4) / 2 * (1 + d.below(2)) { // none in half of the plans, otherwise one or two
-		d.add(Event{At: d.at(), Do: doLeap, For: oneOf(d, 2*24*time.Hour, 30*24*time.Hour)})
+	for range p.intN(4) / 2 * (1 + p.intN(2)) { // none in half of the plans, otherwise one or two
+		p.add(Event{At: p.randomTime(), Do: doLeap, For: oneOf(p, 2*24*time.Hour, 30*24*time.Hour)})
 	}
-	for range d.below(10) {
-		d.addFault(oneOf(d, doKill, doKill, doPause, doCut, doEcho, doCrash, doCrash, doLag, doIsolate, doDepose, doFlush, doSnapshot))
+	for range p.intN(10) {
+		p.addFault(oneOf(p, doKill, doKill, doPause, doCut, doEcho, doCrash, doCrash, doLag, doIsolate, doDepose, doFlush, doSnapshot))
 	}
-	// Some faults bring tasks of their own.
-	d.plan.Events = slices.DeleteFunc(d.plan.Events, func(e Event) bool { return e.Do == doSubmit })
-	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	return d.plan
+	// Some faults add tasks of their own, but these plans may have only the tasks of stages.
+	p.plan.Events = slices.DeleteFunc(p.plan.Events, func(e Event) bool { return e.Do == doSubmit })
+	slices.SortStableFunc(p.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return p.plan
 }
 
 // drawStages returns the jobs of a pipeline. Their IDs begin with "#", which addPipeline replaces
 // by the name of a run.
-func (d *planner) drawStages() (stages []Event) {
-	for i := range 2 + d.below(4) {
-		e := Event{Do: doStage, ID: fmt.Sprint("#", i), Key: fmt.Sprint("f", i), Op: oneOf(d, opBatch, opCommand), Try: d.below(2)}
-		e.N = oneOf[int64](d, 1, 1, 3, 12)
+func (p *planner) drawStages() (stages []Event) {
+	for i := range 2 + p.intN(4) {
+		e := Event{Do: doStage, ID: fmt.Sprint("#", i), Key: fmt.Sprint("f", i), Op: oneOf(p, opBatch, opCommand), Try: p.intN(2)}
+		e.N = oneOf[int64](p, 1, 1, 3, 12)
 		if i == 0 {
-			e.N = oneOf[int64](d, 0, 2, 5, 12, 12, 30)
+			e.N = oneOf[int64](p, 0, 2, 5, 12, 12, 30)
 		}
 		var earlier []string
-		if i > 0 && d.below(4) > 0 {
-			first := oneOf(d, stages[i-1], stages[d.below(i)])
-			e.N, earlier = first.N, []string{"each/" + first.ID}
-			if second := stages[d.below(i)]; second.N == e.N && second.ID != first.ID {
+		if i > 0 && p.intN(4) > 0 { // most stages map one or two earlier jobs of the same size
+			first := oneOf(p, stages[i-1], stages[p.intN(i)])
+			e.N = first.N
+			earlier = []string{"each/" + first.ID}
+			if second := stages[p.intN(i)]; second.N == e.N && second.ID != first.ID {
 				earlier = append(earlier, "each/"+second.ID)
 			}
 		}
 		for _, use := range []string{"all/", "after/"} {
-			isAlone := len(earlier) == 0 && d.below(3) > 0
-			if i > 0 && (isAlone || d.below(6) == 0) {
-				earlier = append(earlier, use+stages[d.below(i)].ID)
+			isAlone := len(earlier) == 0 && p.intN(3) > 0
+			if i > 0 && (isAlone || p.intN(6) == 0) {
+				earlier = append(earlier, use+stages[p.intN(i)].ID)
 			}
 		}
-		if d.below(6) == 0 {
-			e.NS = e.ID
+		if p.intN(6) == 0 {
+			e.NS = e.ID // the job folds its results
 		}
 		e.After = strings.Join(earlier, ",")
 		stages = append(stages, e)
@@ -103,34 +105,35 @@ func (d *planner) drawStages() (stages []Event) {
 }
 
 // addPipeline adds one run of the stages, with what its user does to them.
-func (d *planner) addPipeline(at time.Duration, run string, stages []Event) {
+func (p *planner) addPipeline(at time.Duration, run string, stages []Event) {
 	named := strings.NewReplacer("#", run).Replace
-	soon := func() time.Duration { return at + d.at()/oneOf[time.Duration](d, 3, 30) }
+	soon := func() time.Duration { return at + p.randomTime()/oneOf[time.Duration](p, 3, 30) }
 	for _, e := range stages {
-		e.At, e.ID, e.After, e.NS = at, named(e.ID), named(e.After), named(e.NS)
-		d.add(e)
-		for range d.below(6) / 4 * (1 + d.below(3)) { // none for most stages, otherwise up to three
-			d.add(Event{At: at, Do: doBreak, Key: e.Key, N: int64(d.below(int(e.N) + 1)), Op: oneOf(d, opFail, opFail, opDie), For: d.at() / 2})
+		e.At = at
+		e.ID, e.After, e.NS = named(e.ID), named(e.After), named(e.NS)
+		p.add(e)
+		for range p.intN(6) / 4 * (1 + p.intN(3)) { // none for most stages, otherwise up to three
+			p.add(Event{At: at, Do: doBreak, Key: e.Key, N: int64(p.intN(int(e.N) + 1)), Op: oneOf(p, opFail, opFail, opDie), For: p.randomTime() / 2})
 		}
 		for _, verb := range []string{doCancelJob, doRetryJob, doRetryJob, doRemoveJob} {
-			if d.below(6) == 0 {
-				d.add(Event{At: soon(), Do: verb, ID: e.ID})
+			if p.intN(6) == 0 {
+				p.add(Event{At: soon(), Do: verb, ID: e.ID})
 			}
 		}
-		if d.below(12) == 0 { // the ID returns with other code
+		if p.intN(12) == 0 { // the ID returns with other code
 			e.At, e.Key = soon(), "other"+e.Key
-			d.add(Event{At: e.At, Do: doRemoveJob, ID: e.ID})
-			d.add(e)
+			p.add(Event{At: e.At, Do: doRemoveJob, ID: e.ID})
+			p.add(e)
 		}
-		at += oneOf(d, 0, 0, d.at()/20)
+		at += oneOf(p, 0, 0, p.randomTime()/20)
 	}
 }
 
 // pipelineUsers is the state of the world outside the farm.
 type pipelineUsers struct {
-	breaks     []*Event        // the doBreak events so far
-	leapt      time.Duration   // total time that doLeap has skipped
-	submitting map[string]bool // jobs whose client runs
+	breaks      []*Event        // the doBreak events so far
+	skippedTime time.Duration   // total time that doLeap has skipped
+	submitting  map[string]bool // jobs whose client runs
 }
 
 func (w *world) injectForPipelines(e *Event) {
@@ -139,17 +142,17 @@ func (w *world) injectForPipelines(e *Event) {
 		w.openCalls++
 		w.openStage(e, 0)
 	case doRetryJob:
-		w.retryPipeline(e.ID, false, func() {})
+		w.retryPipeline(e.ID, plainRetry, func() {})
 	case doRemoveJob:
 		w.askOnce(&record.RemoveJob{ID: e.ID}, func(bool) {})
 	case doBreak:
 		w.pipelines.breaks = append(w.pipelines.breaks, e)
 	case doLeap:
-		w.pipelines.leapt += e.For
+		w.pipelines.skippedTime += e.For
 	}
 }
 
-// askOnce gives a command to the leader, without repeating it. It calls the function then exactly
+// askOnce gives a command to the leader, without repeating it. It calls the function "then" exactly
 // once: when the answer arrives, or when the client gives up.
 func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 	isOver := false
@@ -173,8 +176,8 @@ func (w *world) askOnce(cmd record.Command, then func(answered bool)) {
 // some tries.
 func (w *world) openStage(e *Event, tries int) {
 	const mostTries = 40
-	x := w.checker.stage(e.ID)
-	if isOpened := x != nil && x.Key == e.Key; isOpened || tries == mostTries {
+	stage := w.checker.stage(e.ID)
+	if isOpened := stage != nil && stage.Key == e.Key; isOpened || tries == mostTries {
 		w.openCalls--
 		w.continueStage(e.ID)
 		return
@@ -182,9 +185,11 @@ func (w *world) openStage(e *Event, tries int) {
 	c := &record.OpenJob{ID: e.ID, Body: mustMarshal(&api.JobSpec{Source: e.String()}), Fold: e.NS, Ordered: e.NS != ""}
 	for _, link := range splitList(e.After) {
 		use, job, _ := strings.Cut(link, "/")
-		c.Earlier = append(c.Earlier, record.EarlierJob{ID: job, Use: uses[use]})
+		c.Earlier = append(c.Earlier, record.EarlierJob{ID: job, Use: usesByName[use]})
 	}
-	w.askOnce(c, func(bool) { w.after(time.Duration(tries)*5*time.Millisecond, func() { w.openStage(e, tries+1) }) })
+	w.askOnce(c, func(bool) { // whatever the answer, the next try looks whether the job is open
+		w.after(time.Duration(tries)*5*time.Millisecond, func() { w.openStage(e, tries+1) })
+	})
 }
 
 // continueStage submits the inputs that a job lacks, and seals it. The client ends if the job is
@@ -196,9 +201,9 @@ func (w *world) continueStage(id string) {
 	if w.pipelines.submitting == nil {
 		w.pipelines.submitting = map[string]bool{}
 	}
-	x, j := w.checker.stage(id), w.checker.state.Job(id)
+	stage, job := w.checker.stage(id), w.checker.state.Job(id)
 	// LacksEnd: the job may lack further inputs.
-	if x == nil || !j.LacksEnd() || (j.Sealed && !w.healthy) {
+	if stage == nil || !job.LacksEnd() || (job.Sealed && !w.faultsOver) {
 		return
 	}
 	w.pipelines.submitting[id] = true
@@ -209,40 +214,43 @@ func (w *world) continueStage(id string) {
 		w.continueStage(id)
 	}
 	switch {
-	case j.Sealed: // it was cancelled before it had all inputs, so it is resumed first
-		w.retryPipeline(id, true, func() { w.after(tickTime, func() { next(true) }) })
-	case j.Inputs < x.inputs:
-		w.askOnce(w.batchOf(x, j.Inputs), next)
+	case job.Sealed: // it was cancelled before it had all inputs, so it is resumed first
+		w.retryPipeline(id, resumingRetry, func() { w.after(tickTime, func() { next(true) }) })
+	case job.Inputs < stage.inputs:
+		w.askOnce(w.batchOf(stage, job.Inputs), next)
 	default:
-		w.askOnce(&record.SealJob{ID: id, Total: j.Total, Inputs: x.inputs}, next)
+		w.askOnce(&record.SealJob{ID: id, Total: job.Total, Inputs: stage.inputs}, next)
 	}
 }
 
 // batchSize returns the number of inputs that the client submits from a position on. Each job has
 // other sizes.
-func (x *expectedStage) batchSize(first uint64) uint64 {
-	if x.Op == opCommand {
+func (s *expectedStage) batchSize(first uint64) uint64 {
+	if s.Op == opCommand {
 		return 1
 	}
-	return min(1+uint64(hashOf(fmt.Sprint(x.ID, first))%7), x.inputs-first)
+	return min(1+uint64(hashOf(fmt.Sprint(s.ID, first))%7), s.inputs-first)
 }
 
 // batchOf returns the submission that begins at a position.
-func (w *world) batchOf(x *expectedStage, first uint64) *record.Submit {
-	id := fmt.Sprint(x.ID, ".", first)
-	work := &api.Work{First: first, Divisible: true, Inputs: make([][]byte, x.batchSize(first))}
-	work.Automatic = x.Op == opBatch && hashOf(x.ID)%2 == 0
-	c, err := apiconv.Submit(&api.Submit{Id: id, Job: x.ID, Work: work, Retries: uint32(x.Try)})
+func (w *world) batchOf(stage *expectedStage, first uint64) *record.Submit {
+	id := fmt.Sprint(stage.ID, ".", first)
+	work := &api.Work{First: first, Divisible: true, Inputs: make([][]byte, stage.batchSize(first))}
+	work.Automatic = stage.Op == opBatch && hashOf(stage.ID)%2 == 0
+	c, err := apiconv.Submit(&api.Submit{Id: id, Job: stage.ID, Work: work, Retries: uint32(stage.Try)})
 	if err != nil {
 		panic(err)
 	}
 	apiconv.AddMapSpan(w.checker.state, c, work)
-	if x.Op == opCommand {
+	if stage.Op == opCommand {
 		c.Options.Work, c.Options.Needs = string(kinds.Command), []string{commandNeed}
-		c.Options.Fingerprint = &record.WorkFingerprint{Sum: chunk.HashOf(fmt.Append(nil, x.Key, " ", first)), Reuse: true}
+		c.Options.Fingerprint = &record.WorkFingerprint{Sum: chunk.HashOf(fmt.Append(nil, stage.Key, " ", first)), Reuse: true}
 	}
 	return c
 }
+
+// Values of api.RetryJob.Resume.
+const plainRetry, resumingRetry = false, true
 
 // retryPipeline does what a leader does for the call RetryJob. Without an answer, the client
 // repeats the whole call.
@@ -253,46 +261,48 @@ func (w *world) retryPipeline(id string, resume bool, done func()) {
 		return
 	}
 	w.openCalls++
-	r := &pipelineRetry{w: w, call: &api.RetryJob{Id: id, Round: j.Round + 1, Resume: resume}, done: done}
+	r := &pipelineRetry{world: w, call: &api.RetryJob{Id: id, Round: j.Round + 1, Resume: resume}, done: done}
 	r.begin()
 }
 
 // pipelineRetry is a call of RetryJob.
 type pipelineRetry struct {
-	w    *world
-	call *api.RetryJob
-	done func()
+	world *world
+	call  *api.RetryJob
+	done  func()
 
-	jobs  []*apiconv.Retry  // jobs that remain to be retried
-	steps []*record.Replace // commands that remain to be proposed
+	jobs     []*apiconv.Retry  // jobs that remain to be retried
+	commands []*record.Replace // commands that remain to be proposed
 }
 
+// begin starts the call, or starts it again after a lost answer.
 func (r *pipelineRetry) begin() {
-	r.jobs, r.steps = nil, nil
-	for _, q := range apiconv.PipelineRetries(r.w.checker.state, r.call, nil) {
+	r.jobs, r.commands = nil, nil
+	for _, q := range apiconv.PipelineRetries(r.world.checker.state, r.call, nil) {
 		r.jobs = append(r.jobs, &apiconv.Retry{Request: q})
 	}
 	r.next()
 }
 
+// next proposes the next command, or ends the call if none is left.
 func (r *pipelineRetry) next() {
-	for len(r.steps) == 0 && len(r.jobs) > 0 {
-		steps, isOver, refusal := r.jobs[0].NextSteps(r.w.checker.state)
-		r.steps = steps
+	for len(r.commands) == 0 && len(r.jobs) > 0 {
+		commands, isOver, refusal := r.jobs[0].NextSteps(r.world.checker.state)
+		r.commands = commands
 		if refusal != nil {
 			r.jobs = nil
 		} else if isOver {
 			r.jobs = r.jobs[1:]
 		}
 	}
-	if len(r.steps) == 0 {
-		r.w.openCalls--
+	if len(r.commands) == 0 {
+		r.world.openCalls--
 		r.done()
 		return
 	}
-	step := r.steps[0]
-	r.steps = r.steps[1:]
-	r.w.askOnce(step, func(answered bool) {
+	cmd := r.commands[0]
+	r.commands = r.commands[1:]
+	r.world.askOnce(cmd, func(answered bool) {
 		if answered {
 			r.next()
 		} else {

@@ -23,65 +23,70 @@ func stageResult(code string, position uint64, products []string) string {
 
 // startInStage starts an attempt in a pipeline. It reads its products at once, as a real worker
 // does.
-func (k *worker) startInStage(x *execution) {
-	x.ofStage = &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: x.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: outcome("void"), Done: 1}
-	t := k.w.checker.state.Task(x.Task)
+func (w *worker) startInStage(exec *execution) {
+	exec.stageReport = &api.Complete{Task: exec.Task, Attempt: exec.Number, Epoch: exec.Assign.Epoch, Ending: api.Ending_SUCCESS, Outcome: successOutcome("void"), Done: 1}
+	actual := w.world.checker.state.Task(exec.Task)
 	// The attempt may count even if it is lost at present, because it can continue.
-	mayCount := t != nil && !t.State.Final() && t.Attempt == x.Number
-	if mayCount && !x.Assign.Fold {
-		k.runBatch(x, t)
+	mayCount := actual != nil && !actual.State.Final() && actual.Attempt == exec.Number
+	if mayCount && !exec.Assign.Fold {
+		w.runBatch(exec, actual)
 	}
-	k.after(k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task), func() { k.finish(x) })
+	w.after(w.world.randomDuration(w.rnd, w.world.plan.Task/2, 2*w.world.plan.Task), func() { w.finish(exec) })
 }
 
 // runBatch fills the report of an attempt. If the batch may yield, it stops after a random input
 // and leaves the others unstarted.
-func (k *worker) runBatch(x *execution, t *record.Task) {
-	r, stage, span := x.ofStage, k.w.checker.stage(t.Job), t.InputSpan()
-	if x.Assign.MayYield {
-		r.Unstarted = hashOf(fmt.Sprint(x.Task, x.Number)) % uint32(span.Count)
+func (w *worker) runBatch(exec *execution, task *record.Task) {
+	r, stage, span := exec.stageReport, w.world.checker.stage(task.Job), task.InputSpan()
+	if exec.Assign.MayYield {
+		r.Unstarted = hashOf(fmt.Sprint(exec.Task, exec.Number)) % uint32(span.Count)
 	}
-	o, onlySkips := &api.Outcome{}, true
-	r.Outcome, r.Done = o, 0
+	outcome := &api.Outcome{}
+	onlySkips := true // all failed inputs so far were skipped, so no retry would help
+	r.Outcome, r.Done = outcome, 0
 	for i := range span.Count - uint64(r.Unstarted) {
 		position := span.First + i
-		products, failure := k.productsAt(t, stage, position)
-		failure = cmp.Or(failure, k.w.failureOf(stage.Key, position))
+		products, failure := w.productsAt(task, stage, position)
+		failure = cmp.Or(failure, w.world.failureOf(stage.Key, position))
 		onlySkips = onlySkips && (failure == nil || failure.Kind == "skipped")
 		switch {
 		case failure.GetKind() == "crash":
-			r.Outcome, r.Ending, r.Done, r.Unstarted, r.Cause = &api.Outcome{Error: failure}, api.Ending_FAILURE, 0, 0, "crash: broken"
+			r.Outcome = &api.Outcome{Error: failure} // the whole batch fails
+			r.Ending, r.Cause = api.Ending_FAILURE, "crash: broken"
+			r.Done, r.Unstarted = 0, 0
 			return
 		case failure != nil:
-			o.Results, o.Failed = append(o.Results, nil), append(o.Failed, &api.InputError{Index: uint32(i), Error: failure})
-			o.Error, r.Ending, r.Cause = failure, api.Ending_FAILURE, failure.Kind+": "+failure.Message
+			outcome.Results = append(outcome.Results, nil)
+			outcome.Failed = append(outcome.Failed, &api.InputError{Index: uint32(i), Error: failure})
+			outcome.Error = failure
+			r.Ending, r.Cause = api.Ending_FAILURE, failure.Kind+": "+failure.Message
 		default:
-			o.Results = append(o.Results, []byte(stageResult(stage.Key, position, products)))
+			outcome.Results = append(outcome.Results, []byte(stageResult(stage.Key, position, products)))
 			r.Done++
 		}
 	}
-	if len(o.Failed) > 0 && onlySkips {
+	if len(outcome.Failed) > 0 && onlySkips {
 		r.Ending = api.Ending_PERMANENT
 	}
 }
 
 // productsAt returns the results that an input gets, or the reason why it cannot run.
-func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint64) (results []string, failure *api.TaskError) {
-	pipelines := k.w.checker.state.Pipelines
-	for i, e := range pipelines.EarlierOf(t) {
-		from, missing := uint64(0), stage.earlier[i].inputs // first position and number of the products
-		switch e.Use {
+func (w *worker) productsAt(task *record.Task, stage *expectedStage, position uint64) (results []string, failure *api.TaskError) {
+	pipelines := w.world.checker.state.Pipelines
+	for i, ref := range pipelines.EarlierOf(task) {
+		var from, missing uint64 // first position and number of the products
+		switch ref.Use {
 		case record.FromEach:
 			from, missing = position, 1
-		case record.AfterAll:
-			missing = 0
-		case record.FromAll: // keeps the values above
+		case record.FromAll:
+			missing = stage.earlier[i].inputs
+		case record.AfterAll: // the stage only waits, and needs no products
 		}
-		for p := range pipelines.Products(t, i, from) {
-			if p.Skip != "" {
-				return nil, &api.TaskError{Kind: "skipped", Message: p.Skip}
+		for product := range pipelines.Products(task, i, from) {
+			if product.Skip != "" {
+				return nil, &api.TaskError{Kind: "skipped", Message: product.Skip}
 			}
-			results = append(results, string(apiconv.Task(p.Task).Results[p.Index]))
+			results = append(results, string(apiconv.Task(product.Task).Results[product.Index]))
 			missing--
 			if missing == 0 {
 				break
@@ -91,7 +96,7 @@ func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint6
 			return nil, &api.TaskError{Kind: "dependency", Message: "expired"}
 		}
 		if missing > 0 {
-			k.w.fail("stage", "task %s runs, but lacks %d products of job %s", t.ID, missing, e.ID)
+			w.world.fail("stage", "task %s runs, but lacks %d products of job %s", task.ID, missing, ref.ID)
 		}
 	}
 	return results, nil
@@ -100,24 +105,25 @@ func (k *worker) productsAt(t *record.Task, stage *expectedStage, position uint6
 // failureOf returns the error of an input that is broken now, or nil.
 func (w *world) failureOf(code string, position uint64) *api.TaskError {
 	for _, e := range w.pipelines.breaks {
-		isBroken := e.Key == code && uint64(e.N) == position && w.now < e.At+e.For && !w.healthy
+		isBroken := e.Key == code && uint64(e.N) == position && w.now < e.At+e.For && !w.faultsOver
 		switch {
-		case !isBroken:
-		case e.Op == opDie:
+		case isBroken && e.Op == opDie:
 			return &api.TaskError{Kind: "crash", Message: "broken"}
-		default:
+		case isBroken:
 			return &api.TaskError{Kind: "call", Message: "broken"}
 		}
 	}
 	return nil
 }
 
-func (k *worker) reportOfStage(x *execution) attempts.Report {
-	r := x.ofStage
-	r.Base, r.Took = x.Base, int64(k.now().Sub(x.Started))
-	if k.stopping[x.Attempt] {
-		r.Ending, r.Outcome, r.Done, r.Unstarted = api.Ending_STOPPED, &api.Outcome{}, 0, 0
+// reportOfStage completes the report that startInStage has prepared.
+func (w *worker) reportOfStage(exec *execution) attempts.Report {
+	r := exec.stageReport
+	r.Base, r.Took = exec.Base, int64(w.now().Sub(exec.Started))
+	if w.stopping[exec.Attempt] {
+		r.Ending, r.Outcome = api.Ending_STOPPED, &api.Outcome{}
+		r.Done, r.Unstarted = 0, 0
 	}
-	k.lastReports = append(k.lastReports[max(0, len(k.lastReports)-4):], r)
+	w.rememberReport(r)
 	return attempts.Report{Complete: r}
 }

@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file has plans and their events. Draw generates a plan from a seed, Plan.String writes it as
+// a transcript, and Parse reads a transcript.
+
 // Plan determines a history completely. The events are a list, so that Shrink can shorten it.
 // Everything else, such as the delay of a message, depends on Seed and on the node or worker
 // concerned.
@@ -31,9 +34,9 @@ type Plan struct {
 	pipelines bool
 	// An undisturbed plan has no random faults: only its events disturb the interval loop. No crash
 	// comes before a doFail. Each moment for which an event waits must come.
-	undisturbed bool
-	unflagged   bool // the interval loop runs as without --store-every
-	effects     bool // the interval loop also sets timers and sends requests
+	undisturbed       bool
+	defaultStoreEvery bool // the interval loop runs as without --store-every
+	effects           bool // the interval loop also sets timers and sends requests
 }
 
 // Event is one action in a history. Do decides which fields it uses. An event that is
@@ -96,13 +99,13 @@ const (
 	doClock         = "clock"          // the wall clock of node Who changes by For
 )
 
-// faults contains the verbs that count as faults.
-var faults = []string{doKill, doPause, doCut, doEcho, doForge, doDrain, doCrash, doLag, doIsolate, doDepose, doClock}
+// faultVerbs contains the verbs that count as faults.
+var faultVerbs = []string{doKill, doPause, doCut, doEcho, doForge, doDrain, doCrash, doLag, doIsolate, doDepose, doClock}
 
 // Operations of tasks. Those from opPatch on need no worker.
 const (
 	opAppend    = "append"    // appends its ID to item "log", and writes or removes another item
-	opLook      = "look"      // changes nothing
+	opReadOnly  = "look"      // changes nothing
 	opFail      = "fail"      // fails N times, then does the same as append
 	opPermanent = "permanent" // fails without retries
 	opDie       = "die"       // ends the process of its worker
@@ -115,212 +118,230 @@ const (
 	opFork      = "fork"      // copies namespace Arg
 )
 
-// span is the period in which events happen.
-const span = 12 * time.Second
+// eventPeriod is the period in which events happen.
+const eventPeriod = 12 * time.Second
 
-// Draw generates the plan of a seed. It first draws a few kinds of faults. Many histories
-// with few kinds of faults find more than one history with all of them.
+// Draw generates the plan of a seed, with tasks, jobs and transactions. Each plan has only some
+// kinds of faults, because many histories with few kinds find more than one history with all.
 func Draw(seed uint64) *Plan {
-	d := &planner{rnd: rand.New(rand.NewPCG(seed, 0)), plan: &Plan{Seed: seed}}
-	d.plan.Nodes = []int{1, 3, 3, 3, 5}[d.below(5)]
-	for range 1 + d.below(4) {
-		d.plan.Slots = append(d.plan.Slots, 1+d.below(3))
+	p := &planner{rnd: rand.New(rand.NewPCG(seed, 0)), plan: &Plan{Seed: seed}}
+	p.plan.Nodes = oneOf(p, 1, 3, 3, 3, 5)
+	for range 1 + p.intN(4) {
+		p.plan.Slots = append(p.plan.Slots, 1+p.intN(3))
 	}
-	d.plan.Task = []time.Duration{200 * time.Microsecond, 5 * time.Millisecond, 60 * time.Millisecond, 400 * time.Millisecond}[d.below(4)]
-	for range 10 + d.below(50) {
-		d.addClientCalls()
+	p.plan.Task = oneOf(p, 200*time.Microsecond, 5*time.Millisecond, 60*time.Millisecond, 400*time.Millisecond)
+	for range 10 + p.intN(50) {
+		p.addClientCalls()
 	}
-	var kinds []string
-	for _, f := range append(slices.Clone(faults), doFlush, doSnapshot, doUse) {
-		if d.below(2) == 0 {
-			kinds = append(kinds, f)
+	var verbs []string
+	for _, verb := range append(slices.Clone(faultVerbs), doFlush, doSnapshot, doUse) {
+		if p.intN(2) == 0 {
+			verbs = append(verbs, verb)
 		}
 	}
-	for range d.below(25) {
-		if len(kinds) > 0 {
-			d.addFault(kinds[d.below(len(kinds))])
+	for range p.intN(25) {
+		if len(verbs) > 0 {
+			p.addFault(oneOf(p, verbs...))
 		}
 	}
-	d.addQueues()
-	d.addNeeds()
-	d.addRaise()
-	d.addSharing()
-	d.addLongTasks()
-	d.addLateReturns()
-	d.addResources()
-	d.addSickness()
-	d.addJobLimits()
-	d.addFolders()
-	d.addStoppedMap()
-	d.addSpoiledJob()
-	d.addStragglers()
-	d.addTimers()
-	d.addContention()
-	d.addOperator()
-	d.addMemory()
-	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
-	return d.plan
+	p.addQueues()
+	p.addNeeds()
+	p.addRaise()
+	p.addSharing()
+	p.addLongTasks()
+	p.addLateReturns()
+	p.addResources()
+	p.addSickness()
+	p.addJobLimits()
+	p.addFolders()
+	p.addStoppedMap()
+	p.addSpoiledJob()
+	p.addStragglers()
+	p.addTimers()
+	p.addContention()
+	p.addOperator()
+	p.addMemory()
+	slices.SortStableFunc(p.plan.Events, func(a, b Event) int { return int(a.At - b.At) })
+	return p.plan
 }
 
 // planner generates the events of a plan.
 type planner struct {
-	rnd  *rand.Rand
-	plan *Plan
-	ids  int // number of task IDs so far
-	job  int // number of jobs so far
+	rnd       *rand.Rand
+	plan      *Plan
+	taskCount int // number of task IDs so far
+	jobCount  int // number of jobs so far
 }
 
-func (d *planner) below(below int) int { return d.rnd.IntN(below) }
+// separateRand returns a random generator for one feature. The numbers that the feature draws then
+// do not change the rest of the plan. stream is an arbitrary constant.
+func (p *planner) separateRand(stream uint64) *rand.Rand {
+	return rand.New(rand.NewPCG(p.plan.Seed, stream))
+}
 
-func (d *planner) at() time.Duration { return time.Duration(d.rnd.Int64N(int64(span))) }
+func (p *planner) intN(n int) int { return p.rnd.IntN(n) }
 
-func (d *planner) add(e Event) { d.plan.Events = append(d.plan.Events, e) }
+// oneOf returns a random choice, from the planner's own generator.
+func oneOf[T any](p *planner, choices ...T) T { return pick(p.rnd, choices...) }
 
-func (d *planner) namespace() string { return string(rune('a' + d.below(3))) }
+func pick[T any](rnd *rand.Rand, choices ...T) T { return choices[rnd.IntN(len(choices))] }
 
-// task returns the ID of an earlier task, or of the next one.
-func (d *planner) task() string { return fmt.Sprint("t", 1+d.below(d.ids+1)) }
+func (p *planner) randomWorker(rnd *rand.Rand) string {
+	return fmt.Sprint("w", 1+rnd.IntN(len(p.plan.Slots)))
+}
+
+func (p *planner) randomTime() time.Duration { return time.Duration(p.rnd.Int64N(int64(eventPeriod))) }
+
+func (p *planner) add(e Event) { p.plan.Events = append(p.plan.Events, e) }
+
+func (p *planner) randomNamespace() string { return string(rune('a' + p.intN(3))) }
+
+// randomTaskID returns the ID of an earlier task, or of the next one.
+func (p *planner) randomTaskID() string { return fmt.Sprint("t", 1+p.intN(p.taskCount+1)) }
 
 // addClientCalls adds calls of a client. It often adds several at once, so that tasks must wait.
-func (d *planner) addClientCalls() {
-	at := d.at()
-	switch k := d.below(20); {
-	case k < 13:
-		ns := d.namespace()
-		for range 1 + d.below(4)*d.below(4) {
-			d.addSubmit(at, ns)
-			at += time.Duration(d.below(3)) * time.Millisecond
+func (p *planner) addClientCalls() {
+	at := p.randomTime()
+	switch roll := p.intN(20); {
+	case roll < 13:
+		ns := p.randomNamespace()
+		for range 1 + p.intN(4)*p.intN(4) {
+			p.addSubmit(at, ns)
+			at += time.Duration(p.intN(3)) * time.Millisecond
 		}
-	case k < 15:
-		d.add(Event{At: at, Do: doCancel, ID: d.task()})
-	case k < 17:
-		d.add(Event{At: at, Do: doRead, ID: d.task()})
-	case k < 18:
-		d.add(Event{At: at, Do: doSchedule, ID: fmt.Sprint("s", d.below(2)), NS: d.namespace()})
+	case roll < 15:
+		p.add(Event{At: at, Do: doCancel, ID: p.randomTaskID()})
+	case roll < 17:
+		p.add(Event{At: at, Do: doRead, ID: p.randomTaskID()})
+	case roll < 18:
+		p.add(Event{At: at, Do: doSchedule, ID: fmt.Sprint("s", p.intN(2)), NS: p.randomNamespace()})
 	default:
-		d.addJob(at)
+		p.addJob(at)
 	}
 }
 
-func (d *planner) addSubmit(at time.Duration, ns string) {
-	d.ids++
-	e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", d.ids), NS: ns, Op: opAppend, Try: d.below(3)}
-	switch d.below(24) {
+// addSubmit adds a task with a random operation, most often opAppend.
+func (p *planner) addSubmit(at time.Duration, ns string) {
+	p.taskCount++
+	e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", p.taskCount), NS: ns, Op: opAppend, Try: p.intN(3)}
+	switch p.intN(24) {
 	case 0:
-		e.Op, e.N = opFail, int64(1+d.below(3))
+		e.Op, e.N = opFail, int64(1+p.intN(3))
 	case 1:
 		e.Op = opPermanent
 	case 2:
-		e.Op = opLook
+		e.Op = opReadOnly
 	case 3:
 		e.Op = opSlow
 	case 4, 5:
-		e.Op, e.Arg, e.N = opPatch, fmt.Sprint("p", d.below(3)), int64(d.below(2))
+		e.Op, e.Arg, e.N = opPatch, fmt.Sprint("p", p.intN(3)), int64(p.intN(2))
 	case 6:
 		e.Op = opDrop
 	case 7:
-		e.Op, e.N = opRestore, int64(d.below(4))
+		e.Op, e.N = opRestore, int64(p.intN(4))
 	case 8:
-		e.Op, e.Arg = opFork, d.namespace()
+		e.Op, e.Arg = opFork, p.randomNamespace()
 	case 9:
-		if d.below(4) == 0 {
+		if p.intN(4) == 0 {
 			e.Op = opDie
 		}
 	case 10, 11:
-		e.For = time.Duration(d.below(3000)) * time.Millisecond
+		e.For = time.Duration(p.intN(3000)) * time.Millisecond // a delay
 	case 12, 13:
-		e.Op, e.N = opSpawn, int64(d.below(3)/2) // one in three fails once
+		e.Op, e.N = opSpawn, int64(p.intN(3)/2) // one in three fails once
 	case 14:
 		e.Op = opRefused
 	}
-	if needsWorker(e.Op) && d.below(3) == 0 {
+	if needsWorker(e.Op) && p.intN(3) == 0 {
 		e.NS = ""
 	}
-	d.addTiming(&e)
-	d.add(e)
-	if d.below(6) == 0 {
-		e.At += time.Duration(d.below(2000)) * time.Millisecond
-		d.add(e) // the client repeats its call, even if it was answered
+	p.addTiming(&e)
+	p.add(e)
+	if p.intN(6) == 0 {
+		e.At += time.Duration(p.intN(2000)) * time.Millisecond
+		p.add(e) // the client repeats its call, even if it was answered
 	}
 }
 
-// addJob adds a job with a few tasks.
-func (d *planner) addJob(at time.Duration) {
-	d.job++
-	id := fmt.Sprint("j", d.job)
+// addJob adds a job with a few tasks, seals or cancels it, and retries it up to twice.
+func (p *planner) addJob(at time.Duration) {
+	p.jobCount++
+	id := fmt.Sprint("j", p.jobCount)
 	e := Event{At: at, Do: doOpenJob, ID: id}
-	if d.below(3) > 0 {
-		e.NS = d.namespace()
+	if p.intN(3) > 0 {
+		e.NS = p.randomNamespace()
 	}
-	d.add(e)
-	n := 1 + d.below(5)
-	var list []string
-	for range n {
-		d.ids++
-		at += time.Duration(d.below(40)) * time.Millisecond
-		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", d.ids), Op: opAppend, Job: id, Try: d.below(2)}
-		switch d.below(6) {
+	p.add(e)
+	size := 1 + p.intN(5)
+	var taskIDs []string
+	for range size {
+		p.taskCount++
+		at += time.Duration(p.intN(40)) * time.Millisecond
+		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", p.taskCount), Op: opAppend, Job: id, Try: p.intN(2)}
+		switch p.intN(6) {
 		case 0, 1:
 			e.Op, e.N = opFail, 1
 		case 2:
 			e.Op = opSpawn
 		}
-		d.add(e)
-		list = append(list, e.ID)
+		p.add(e)
+		taskIDs = append(taskIDs, e.ID)
 	}
-	at += time.Duration(d.below(1000)) * time.Millisecond
-	if d.below(5) == 0 {
-		d.add(Event{At: at, Do: doCancelJob, ID: id})
+	at += time.Duration(p.intN(1000)) * time.Millisecond
+	if p.intN(5) == 0 {
+		p.add(Event{At: at, Do: doCancelJob, ID: id})
 	} else {
-		d.add(Event{At: at, Do: doSealJob, ID: id, N: int64(n)})
+		p.add(Event{At: at, Do: doSealJob, ID: id, N: int64(size)})
 	}
-	for round := range int64(d.below(3)) {
-		at += time.Duration(d.below(2000)) * time.Millisecond
-		for _, task := range list {
-			d.add(Event{At: at, Do: doRetry, ID: id, N: round + 1, Arg: task})
-			d.add(Event{At: at, Do: doRetry, ID: id, N: round + 1, Arg: task + "/fold"})
+	for round := range int64(p.intN(3)) {
+		at += time.Duration(p.intN(2000)) * time.Millisecond
+		for _, task := range taskIDs {
+			p.add(Event{At: at, Do: doRetry, ID: id, N: round + 1, Arg: task})
+			p.add(Event{At: at, Do: doRetry, ID: id, N: round + 1, Arg: task + "/fold"})
 		}
 	}
 }
 
-func (d *planner) addFault(kind string) { d.addFaultAt(d.at(), kind) }
+func (p *planner) addFault(kind string) { p.addFaultAt(p.randomTime(), kind) }
 
-func (d *planner) addFaultAt(at time.Duration, kind string) {
-	e := Event{At: at, Do: kind, For: time.Duration(1+d.below(400)) * 10 * time.Millisecond}
+// addFaultAt adds an event with the verb kind, for a random worker or node. It clears the fields
+// that the verb does not use.
+func (p *planner) addFaultAt(at time.Duration, kind string) {
+	e := Event{At: at, Do: kind, For: time.Duration(1+p.intN(400)) * 10 * time.Millisecond}
 	switch kind {
 	case doKill, doPause, doCut, doEcho, doForge, doDrain, doUse:
-		e.Who = fmt.Sprint("w", 1+d.below(len(d.plan.Slots)))
+		e.Who = p.randomWorker(p.rnd)
 	default:
-		e.Who = fmt.Sprint("n", 1+d.below(d.plan.Nodes))
+		e.Who = fmt.Sprint("n", 1+p.intN(p.plan.Nodes))
 	}
 	switch kind {
 	case doEcho, doDrain, doUse, doFlush:
 		e.For = 0
 	case doForge:
-		e.For, e.N = 0, []int64{-1, 1000}[d.below(2)] // so that the number never belongs to an existing attempt
+		e.For, e.N = 0, []int64{-1, 1000}[p.intN(2)] // so that the number never belongs to an existing attempt
 	case doCrash:
-		e.N = int64(d.below(2))
+		e.N = int64(p.intN(2))
 	case doSnapshot:
-		e.For, e.N = 0, int64(d.below(6))
+		e.For, e.N = 0, int64(p.intN(6))
 	case doDepose:
 		e.For, e.Who = 0, ""
 	case doClock:
-		e.For = []time.Duration{-24 * time.Hour, -time.Hour, -2 * time.Second, 2 * time.Second, time.Hour, 24 * time.Hour}[d.below(6)]
+		e.For = []time.Duration{-24 * time.Hour, -time.Hour, -2 * time.Second, 2 * time.Second, time.Hour, 24 * time.Hour}[p.intN(6)]
 	}
-	d.add(e)
-	if (kind == doCrash || kind == doIsolate) && d.below(2) == 0 {
-		d.addSnapshots(e)
+	p.add(e)
+	if (kind == doCrash || kind == doIsolate) && p.intN(2) == 0 {
+		p.addSnapshots(e)
 	}
 }
 
 // addSnapshots makes the other nodes delete their logs while one node is away, so that it needs a
 // snapshot afterwards.
-func (d *planner) addSnapshots(e Event) {
-	at := e.At + e.For*3/4
-	d.addSubmit(e.At+e.For/2, d.namespace())
-	for i := range d.plan.Nodes {
-		if id := fmt.Sprint("n", i+1); id != e.Who {
-			d.add(Event{At: at, Do: doSnapshot, Who: id, N: int64(d.below(2))})
+func (p *planner) addSnapshots(absence Event) {
+	at := absence.At + absence.For*3/4
+	p.addSubmit(absence.At+absence.For/2, p.randomNamespace())
+	for i := range p.plan.Nodes {
+		if id := fmt.Sprint("n", i+1); id != absence.Who {
+			p.add(Event{At: at, Do: doSnapshot, Who: id, N: int64(p.intN(2))})
 		}
 	}
 }
@@ -356,51 +377,70 @@ func (p *Plan) String() string {
 // properties returns the fields that a transcript sets with a single word.
 func (p *Plan) properties() map[string]*bool {
 	return map[string]*bool{"calm": &p.Calm, "offers": &p.Offers, "objects": &p.objects, "steps": &p.steps, "pipelines": &p.pipelines,
-		"undisturbed": &p.undisturbed, "unflagged": &p.unflagged, "effects": &p.effects}
+		"undisturbed": &p.undisturbed, "unflagged": &p.defaultStoreEvery, "effects": &p.effects}
 }
 
 // String returns the event as one line of a transcript.
 func (e *Event) String() string {
-	b := []string{fmt.Sprintf("%-10v %s", e.At, e.Do)}
+	words := []string{fmt.Sprintf("%-10v %s", e.At, e.Do)}
 	for _, f := range e.fields() {
 		if s := f.get(); s != "" {
-			b = append(b, f.name+"="+s)
+			words = append(words, f.name+"="+s)
 		}
 	}
-	return strings.Join(b, " ")
+	return strings.Join(words, " ")
 }
 
+// planField is one NAME=VALUE pair in the line of an event.
 type planField struct {
 	name string
 	get  func() string // returns an empty string if the field is not set
 	set  func(string) error
 }
 
+// fields returns the pairs of an event, in the order of a transcript.
 func (e *Event) fields() []planField {
-	text := func(name string, p *string) planField {
-		return planField{name, func() string { return *p }, func(s string) error { *p = s; return nil }}
-	}
-	length := func(name string, p *time.Duration) planField {
-		return planField{name, func() string { return nonzero(*p, *p) }, func(s string) (err error) { *p, err = time.ParseDuration(s); return err }}
-	}
+	text := func(s string) (string, error) { return s, nil }
+	parseInt64 := func(s string) (int64, error) { return strconv.ParseInt(s, 10, 64) }
 	return []planField{
-		text("who", &e.Who), text("id", &e.ID), text("ns", &e.NS), text("op", &e.Op), text("job", &e.Job), text("arg", &e.Arg), text("after", &e.After), length("within", &e.Within), length("backoff", &e.Backoff),
-		text("queue", &e.Queue), text("key", &e.Key), text("unique", &e.Unique), text("needs", &e.Needs), text("asks", &e.Asks),
-		text("reads", &e.Reads), text("writes", &e.Writes), text("omits", &e.Omits), text("when", &e.When),
-		{"priority", func() string { return nonzero(e.Priority, e.Priority) }, func(s string) (err error) { e.Priority, err = strconv.Atoi(s); return err }},
-		{"n", func() string { return nonzero(e.N, e.N) }, func(s string) (err error) { e.N, err = strconv.ParseInt(s, 10, 64); return err }},
-		{"try", func() string { return nonzero(e.Try, e.Try) }, func(s string) (err error) { e.Try, err = strconv.Atoi(s); return err }},
-		{"for", func() string { return nonzero(e.For, e.For) }, func(s string) (err error) { e.For, err = time.ParseDuration(s); return err }},
+		newField("who", &e.Who, text),
+		newField("id", &e.ID, text),
+		newField("ns", &e.NS, text),
+		newField("op", &e.Op, text),
+		newField("job", &e.Job, text),
+		newField("arg", &e.Arg, text),
+		newField("after", &e.After, text),
+		newField("within", &e.Within, time.ParseDuration),
+		newField("backoff", &e.Backoff, time.ParseDuration),
+		newField("queue", &e.Queue, text),
+		newField("key", &e.Key, text),
+		newField("unique", &e.Unique, text),
+		newField("needs", &e.Needs, text),
+		newField("asks", &e.Asks, text),
+		newField("reads", &e.Reads, text),
+		newField("writes", &e.Writes, text),
+		newField("omits", &e.Omits, text),
+		newField("when", &e.When, text),
+		newField("priority", &e.Priority, strconv.Atoi),
+		newField("n", &e.N, parseInt64),
+		newField("try", &e.Try, strconv.Atoi),
+		newField("for", &e.For, time.ParseDuration),
 	}
 }
 
-// nonzero returns text as a string, or "" if v is the zero value.
-func nonzero[T comparable](v T, text any) string {
-	var zero T
-	if v == zero {
-		return ""
+func newField[T comparable](name string, value *T, parse func(string) (T, error)) planField {
+	get := func() string {
+		var zero T
+		if *value == zero {
+			return ""
+		}
+		return fmt.Sprint(*value)
 	}
-	return fmt.Sprint(text)
+	set := func(s string) (err error) {
+		*value, err = parse(s)
+		return err
+	}
+	return planField{name: name, get: get, set: set}
 }
 
 // Parse reads a transcript. Its first lines set the seed, the nodes, the slots, the duration
@@ -443,8 +483,8 @@ func (p *Plan) parseLine(words []string) (err error) {
 	case "slots":
 		p.Slots = nil
 		for _, s := range words[1:] {
-			n, e := strconv.Atoi(s)
-			if e != nil || n < 1 {
+			n, err := strconv.Atoi(s)
+			if err != nil || n < 1 {
 				return fmt.Errorf("%q is not a number of slots", s)
 			}
 			p.Slots = append(p.Slots, n)

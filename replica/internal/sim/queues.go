@@ -3,7 +3,6 @@ package sim
 import (
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -23,31 +22,31 @@ const (
 	opKeys   = "limit-keys" // the same limits for each key
 )
 
-// addQueues adds queues, keys, unique keys, pauses and limits to every second plan. It has its
-// own random generator, so that the rest of the plan stays the same.
-func (d *planner) addQueues() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 5))
+// addQueues adds queues, keys, unique keys, pauses and limits to every second plan.
+func (p *planner) addQueues() {
+	rnd := p.separateRand(5)
 	if rnd.IntN(2) == 0 {
 		return
 	}
-	for i := range d.plan.Events {
-		e := &d.plan.Events[i]
+	for i := range p.plan.Events {
+		e := &p.plan.Events[i]
 		if e.Do != doSubmit {
 			continue
 		}
 		// A repeated call has the same task ID and gets the same properties.
-		own := rand.New(rand.NewPCG(d.plan.Seed, uint64(len(e.ID))<<32+uint64(e.ID[len(e.ID)-1])<<8+uint64(e.ID[len(e.ID)/2])))
+		idHash := uint64(len(e.ID))<<32 + uint64(e.ID[len(e.ID)-1])<<8 + uint64(e.ID[len(e.ID)/2])
+		taskRnd := p.separateRand(idHash)
 		if needsWorker(e.Op) {
-			e.Queue = []string{"", "q1", "q1", "q2"}[own.IntN(4)]
-			e.Key = []string{"", "x", "y"}[own.IntN(3)]
+			e.Queue = pick(taskRnd, "", "q1", "q1", "q2")
+			e.Key = pick(taskRnd, "", "x", "y")
 		}
-		if e.Job == "" && own.IntN(3) == 0 {
-			e.Unique = fmt.Sprintf("u%d/%s", own.IntN(3), []string{"queued", "running", "500ms", "4s"}[own.IntN(4)])
+		if e.Job == "" && taskRnd.IntN(3) == 0 {
+			e.Unique = fmt.Sprintf("u%d/%s", taskRnd.IntN(3), pick(taskRnd, "queued", "running", "500ms", "4s"))
 		}
 	}
 	for range 1 + rnd.IntN(8) {
-		e := Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doQueue, ID: []string{"q1", "q1", "q2", record.DefaultQueue}[rnd.IntN(4)]}
-		e.Op = []string{opPause, opResume, opLimit, opLimit, opKeys, opKeys}[rnd.IntN(6)]
+		e := Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doQueue, ID: pick(rnd, "q1", "q1", "q2", record.DefaultQueue)}
+		e.Op = pick(rnd, opPause, opResume, opLimit, opLimit, opKeys, opKeys)
 		switch e.Op {
 		case opLimit, opKeys:
 			e.N = int64(rnd.IntN(4))
@@ -55,7 +54,7 @@ func (d *planner) addQueues() {
 				e.For, e.Try = time.Duration(1+rnd.IntN(300))*time.Millisecond, rnd.IntN(4)
 			}
 		}
-		d.add(e)
+		p.add(e)
 	}
 }
 
@@ -73,13 +72,13 @@ func (e *Event) submitOptions() *record.TaskOptions {
 // parseUnique parses a value of Event.Unique, such as "u1/queued" or "u1/2s". It returns nil for
 // "".
 func parseUnique(text string) *record.UniqueKey {
-	key, long, ok := strings.Cut(text, "/")
-	switch d, err := time.ParseDuration(long); {
+	key, period, ok := strings.Cut(text, "/")
+	switch d, err := time.ParseDuration(period); {
 	case !ok:
 		return nil
 	case err == nil:
 		return &record.UniqueKey{Key: key, While: record.WhilePeriod, Period: int64(d)}
-	case long == "queued":
+	case period == "queued":
 		return &record.UniqueKey{Key: key, While: record.WhileQueued}
 	}
 	return &record.UniqueKey{Key: key, While: record.WhileRunning}
@@ -88,7 +87,8 @@ func parseUnique(text string) *record.UniqueKey {
 // queueCommand returns the command of a queue event.
 func (e *Event) queueCommand() *record.SetQueue {
 	c := &record.SetQueue{Name: e.ID}
-	n, rate := uint32(max(e.N, 0)), record.Rate{}
+	n := uint32(max(e.N, 0)) // the concurrency
+	var rate record.Rate
 	if e.For > 0 {
 		rate = record.Rate{Count: 1, Period: int64(e.For), Burst: uint32(max(e.Try, 0))}
 	}
@@ -114,10 +114,10 @@ type expectedQueues struct {
 
 // queueLimits has the limits of a queue, and those of each of its keys.
 type queueLimits struct {
-	paused            bool
-	wasSet            bool        // it has had a pause or a limit, or may have
-	most, mostKey     uint32      // attempts at once; 0: no limit
-	every, everyOfKey record.Rate // rates of starts
+	paused                      bool
+	wasSet                      bool        // it has had a pause or a limit, or may have
+	concurrency, keyConcurrency uint32      // attempts at once; 0: no limit
+	rate, keyRate               record.Rate // rates of starts
 }
 
 // keyOwner is the task that has last taken a unique key.
@@ -128,115 +128,117 @@ type keyOwner struct {
 }
 
 func newExpectedQueues() expectedQueues {
-	return expectedQueues{map[string]*queueLimits{}, map[string][]int64{}, map[string]*keyOwner{}}
+	return expectedQueues{queues: map[string]*queueLimits{}, starts: map[string][]int64{}, owners: map[string]*keyOwner{}}
 }
 
-func (f *expectedQueues) of(name string) *queueLimits {
-	if f.queues[name] == nil {
-		f.queues[name] = &queueLimits{}
+func (q *expectedQueues) of(name string) *queueLimits {
+	if q.queues[name] == nil {
+		q.queues[name] = &queueLimits{}
 	}
-	return f.queues[name]
+	return q.queues[name]
 }
 
 // set updates the limits after an accepted SetQueue.
-func (f *expectedQueues) set(c *record.SetQueue) {
-	q := f.of(c.Name)
-	q.wasSet = true
-	if c.Paused != nil {
-		q.paused = *c.Paused
+func (q *expectedQueues) set(cmd *record.SetQueue) {
+	limits := q.of(cmd.Name)
+	limits.wasSet = true
+	if cmd.Paused != nil {
+		limits.paused = *cmd.Paused
 	}
-	if c.Concurrency != nil {
-		q.most = *c.Concurrency
+	if cmd.Concurrency != nil {
+		limits.concurrency = *cmd.Concurrency
 	}
-	if c.KeyConcurrency != nil {
-		q.mostKey = *c.KeyConcurrency
+	if cmd.KeyConcurrency != nil {
+		limits.keyConcurrency = *cmd.KeyConcurrency
 	}
-	if c.Rate != nil {
-		q.every = *c.Rate
-		delete(f.starts, c.Name)
+	if cmd.Rate != nil {
+		limits.rate = *cmd.Rate
+		delete(q.starts, cmd.Name)
 	}
-	if c.KeyRate != nil {
-		q.everyOfKey = *c.KeyRate
-		maps.DeleteFunc(f.starts, func(id string, _ []int64) bool { return strings.HasPrefix(id, c.Name+"/") })
+	if cmd.KeyRate != nil {
+		limits.keyRate = *cmd.KeyRate
+		maps.DeleteFunc(q.starts, func(id string, _ []int64) bool { return strings.HasPrefix(id, cmd.Name+"/") })
 	}
 }
 
 // checkLimits checks the limits after an assignment.
-func (c *checker) checkLimits(k *expectedTask) {
+func (c *checker) checkLimits(task *expectedTask) {
 	// The task only stores or reports the rounds of a loop, so no limit applies.
-	if k.step.hasStoreIntervals() && c.runsNoCode(k.id) {
+	if task.step.hasStoreIntervals() && c.runsNoCode(task.id) {
 		return
 	}
-	q := c.queues.of(k.queue)
-	if q.paused {
-		c.w.fail("limit", "task %s starts in queue %s, which is paused", k.id, k.queue)
+	limits := c.queues.of(task.queue)
+	if limits.paused {
+		c.world.fail("limit", "task %s starts in queue %s, which is paused", task.id, task.queue)
 	}
-	c.checkJobLimit(k)
-	c.checkLimit(k.queue, q.most, q.every, func(o *expectedTask) bool { return o.queue == k.queue })
-	if k.key != "" {
-		c.checkLimit(k.queue+"/"+k.key, q.mostKey, q.everyOfKey, func(o *expectedTask) bool { return o.queue == k.queue && o.key == k.key })
+	c.checkJobLimit(task)
+	c.checkLimit(task.queue, limits.concurrency, limits.rate, func(other *expectedTask) bool { return other.queue == task.queue })
+	if task.key != "" {
+		c.checkLimit(task.queue+"/"+task.key, limits.keyConcurrency, limits.keyRate, func(other *expectedTask) bool { return other.queue == task.queue && other.key == task.key })
 	}
 }
 
 // checkLimit checks a concurrency limit and a rate after an attempt has started. id names the
 // queue, key or job that has them, and belongs selects its tasks.
-func (c *checker) checkLimit(id string, most uint32, every record.Rate, belongs func(*expectedTask) bool) {
+func (c *checker) checkLimit(id string, concurrency uint32, rate record.Rate, belongs func(*expectedTask) bool) {
 	n := uint32(0)
-	for _, o := range c.tasks { // the order does not matter
-		if o.current != nil && belongs(o) {
-			n += uint32(len(o.attempts()))
+	for _, other := range c.tasks { // the order does not matter
+		if other.current != nil && belongs(other) {
+			n += uint32(len(other.attempts()))
 		}
 	}
-	if most > 0 && n > most {
-		c.w.fail("limit", "%d attempts of %s run at once, the limit is %d", n, id, most)
+	if concurrency > 0 && n > concurrency {
+		c.world.fail("limit", "%d attempts of %s run at once, the limit is %d", n, id, concurrency)
 	}
-	if every.Count == 0 {
+	if rate.Count == 0 {
 		return
 	}
-	interval := every.Period / int64(every.Count)
+	interval := rate.Period / int64(rate.Count)
 	// slack is the time by which a burst may run ahead of the rate.
-	slack := max(int64(every.Burst)-1, 0) * interval
+	slack := max(int64(rate.Burst)-1, 0) * interval
+	// With a high rate, attempts may start in groups of this length.
 	if grain := int64(20 * time.Millisecond); interval < grain {
 		slack = max(slack, grain)
 	}
 	c.queues.starts[id] = append(c.queues.starts[id], c.clock)
-	all := c.queues.starts[id]
-	for i, from := range all {
-		if n, allowed := int64(len(all)-i), 1+(c.clock-from+slack)/interval; n > allowed {
-			c.w.fail("limit", "%d attempts of %s started within %d ns, the maximum is %d at the rate %+v", n, id, c.clock-from, allowed, every)
+	starts := c.queues.starts[id]
+	for i, from := range starts { // each window from an earlier start until now
+		n := int64(len(starts) - i)
+		if allowed := 1 + (c.clock-from+slack)/interval; n > allowed {
+			c.world.fail("limit", "%d attempts of %s started within %d ns, the maximum is %d at the rate %+v", n, id, c.clock-from, allowed, rate)
 		}
 	}
 }
 
-// holds reports whether the task still has its unique key.
-func (h *keyOwner) holds(clock int64) bool {
+// holds reports whether the task still has its unique key. o can be nil.
+func (o *keyOwner) holds(clock int64) bool {
 	switch {
-	case h == nil:
+	case o == nil:
 		return false
-	case h.while == record.WhilePeriod || h.until > clock:
+	case o.while == record.WhilePeriod || o.until > clock:
 		// A task can inherit the period of its parent.
-		return h.until > clock
-	case h.while == record.WhileQueued:
-		return !h.task.started && h.task.final == 0
+		return o.until > clock
+	case o.while == record.WhileQueued:
+		return !o.task.started && o.task.isLive()
 	}
-	return h.task.final == 0
+	return o.task.isLive()
 }
 
 // checkUnique checks the result of a submission with a unique key.
-func (c *checker) checkUnique(x *record.Submit, r record.Result) {
-	if x.Options == nil || x.Options.Unique == nil {
+func (c *checker) checkUnique(submit *record.Submit, result record.Result) {
+	if submit.Options == nil || submit.Options.Unique == nil {
 		return
 	}
-	u := x.Options.Unique
-	h := c.queues.owners[u.Key]
+	unique := submit.Options.Unique
+	holder := c.queues.owners[unique.Key]
 	switch {
-	case r.Code == record.OK && h.holds(c.clock):
-		c.w.fail("unique", "farm accepted task %s, although task %s holds its unique key %s", x.ID, h.task.id, u.Key)
-	case r.Code == record.OK:
-		c.queues.owners[u.Key] = &keyOwner{c.tasks[x.ID], u.While, c.clock + u.Period}
-	case r.Code == record.Duplicate && r.Detail != "" && (!h.holds(c.clock) || h.task.id != r.Detail):
-		// r.Detail names the holder of the key.
-		c.w.fail("unique", "farm refused task %s as a duplicate of %s, which does not hold the unique key %s", x.ID, r.Detail, u.Key)
+	case result.Code == record.OK && holder.holds(c.clock):
+		c.world.fail("unique", "farm accepted task %s, although task %s holds its unique key %s", submit.ID, holder.task.id, unique.Key)
+	case result.Code == record.OK:
+		c.queues.owners[unique.Key] = &keyOwner{task: c.tasks[submit.ID], while: unique.While, until: c.clock + unique.Period}
+	case result.Code == record.Duplicate && result.Detail != "" && (!holder.holds(c.clock) || holder.task.id != result.Detail):
+		// result.Detail names the holder of the key.
+		c.world.fail("unique", "farm refused task %s as a duplicate of %s, which does not hold the unique key %s", submit.ID, result.Detail, unique.Key)
 	}
 }
 
@@ -246,10 +248,6 @@ func (c *checker) resumeQueues() {
 		if !c.queues.queues[name].paused {
 			continue
 		}
-		ask := "resume " + name
-		if x := c.w.calls[ask]; x != nil && x.answered {
-			delete(c.w.calls, ask) // so that this is a new call
-		}
-		c.w.callFarm(ask, func() record.Command { return &record.SetQueue{Name: name, Paused: new(bool)} })
+		c.world.callAgain("resume "+name, func() record.Command { return &record.SetQueue{Name: name, Paused: new(false)} })
 	}
 }

@@ -23,16 +23,18 @@ type reloadedState struct {
 	records mapRecords
 }
 
+// reloaded loads a new state from a copy of the checker's records.
 func (c *checker) reloaded() *reloadedState {
 	records := maps.Clone(c.records)
 	state, err := scheduler.Load(records)
 	if err != nil {
-		c.w.fail("disk", "the state cannot be loaded: %v", err)
+		c.world.fail("disk", "the state cannot be loaded: %v", err)
 	}
-	return &reloadedState{state, records}
+	return &reloadedState{state: state, records: records}
 }
 
-// compareReloaded applies the present entry to a state that was loaded before it.
+// compareReloaded applies the present entry to a state that was loaded before it. The result must
+// equal the checker's own state.
 func (c *checker) compareReloaded(r *reloadedState, cmds []record.Command) {
 	r.state.Advance(c.clock)
 	for _, cmd := range cmds {
@@ -40,15 +42,15 @@ func (c *checker) compareReloaded(r *reloadedState, cmds []record.Command) {
 	}
 	r.state.Settle()
 	if got, want := r.state.Memory().Used, c.state.Memory().Used; got != want {
-		c.w.fail("replicas", "after a restart the account of memory has %d bytes, want %d", got, want)
+		c.world.fail("replicas", "after a restart the account of memory has %d bytes, want %d", got, want)
 	}
 	if maps.EqualFunc(r.records, c.records, bytes.Equal) {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.records)) {
 		if !bytes.Equal(r.records[key], c.records[key]) {
-			c.w.fail("replicas", "after a restart the record %q is %q, want %q", key, r.records[key], c.records[key])
+			c.world.fail("replicas", "after a restart the record %q is %q, want %q", key, r.records[key], c.records[key])
 		}
 	}
-	c.w.fail("replicas", "after a restart the state has %d records, want %d", len(r.records), len(c.records))
+	c.world.fail("replicas", "after a restart the state has %d records, want %d", len(r.records), len(c.records))
 }

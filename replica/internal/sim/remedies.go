@@ -81,13 +81,13 @@ func (o *operator) follow(a advice) {
 	offered := slices.DeleteFunc(remedies(), func(r remedy) bool { return !strings.Contains(a.text, r.words) })
 	if len(offered) == 0 {
 		if changesWork.MatchString(a.text) {
-			o.w.fail("advice", "the operator has no remedy for %q", a.text)
+			o.world.fail("advice", "the operator has no remedy for %q", a.text)
 		}
 		return
 	}
 	r := offered[o.rnd.IntN(len(offered))]
-	o.w.record("the operator follows: %s", r.words)
-	o.w.stats.advised++
+	o.world.recordEvent("the operator follows: %s", r.words)
+	o.world.stats.advised++
 	r.follow(o, a)
 }
 
@@ -95,19 +95,19 @@ func (o *operator) follow(a advice) {
 func (o *operator) readRefusal(cmd record.Command, detail string) {
 	a := advice{refused: cmd}
 	_, a.text, _ = strings.Cut(detail, ": ")
-	switch x := cmd.(type) {
+	switch cmd := cmd.(type) {
 	case *record.Retry:
-		a.task = x.ID
+		a.task = cmd.ID
 	case *record.Cancel:
-		a.task = x.ID
+		a.task = cmd.ID
 	case *record.PurgeTask:
-		a.task = x.ID
+		a.task = cmd.ID
 	case *record.RemoveTask:
-		a.task = x.ID
+		a.task = cmd.ID
 	case *record.ChangeStep:
-		a.subject = x.ID
+		a.subject = cmd.ID
 	case *record.Replace:
-		a.task = x.Task
+		a.task = cmd.Task
 	}
 	if isRemoved := a.task != "" && o.tasks[a.task] == nil; !isRemoved {
 		o.follow(a)
@@ -122,16 +122,18 @@ func (a advice) argumentOf(command string) string {
 	return argument
 }
 
+// The methods below are the remedies. steps.go and memory.go have further ones.
+
 func (o *operator) removeUnconfirmed(advice) {
-	for _, k := range o.inState("unconfirmed") {
-		o.remove(advice{task: k.id})
+	for _, task := range o.inState("unconfirmed") {
+		o.remove(advice{task: task.id})
 	}
 }
 
 // remove removes a task if an object has sent it. It spares the tasks of clients, because a
 // repeated call would create them again; checkRemovedFailures removes those at the end.
 func (o *operator) remove(a advice) {
-	if k := o.findCall(a.task); k != nil && k.call.sender != "" {
+	if task := o.findCall(a.task); task != nil && task.call.sender != "" {
 		o.send(&record.PurgeTask{ID: a.task})
 	}
 }
@@ -141,7 +143,7 @@ func (o *operator) retry(a advice) { o.send(&record.Retry{ID: a.task, Request: o
 // cancel cancels a task. It spares the tasks of effects, because checkEffects expects each of them
 // to run.
 func (o *operator) cancel(a advice) {
-	if k := o.tasks[a.task]; k == nil || k.work.op != opEffect {
+	if task := o.tasks[a.task]; task == nil || task.work.op != opEffect {
 		o.send(&record.Cancel{ID: a.task})
 	}
 }
@@ -149,7 +151,7 @@ func (o *operator) cancel(a advice) {
 // retryOwnMessage retries a call only if a removed object had sent it to itself. The final answers
 // to clients stay as they are.
 func (o *operator) retryOwnMessage(a advice) {
-	if k := o.findCall(a.task); k != nil && k.call.orphaned {
+	if task := o.findCall(a.task); task != nil && task.call.orphaned {
 		o.retry(a)
 	}
 }
@@ -174,7 +176,7 @@ func (o *operator) resumeQueue(a advice) {
 }
 
 func (o *operator) drainWorker(a advice) {
-	o.send(drainCommand(a.argumentOf("farm worker drain"), true))
+	o.send(drainCommand(a.argumentOf("farm worker drain")))
 }
 
 func (o *operator) stopWorker(a advice) {
@@ -184,7 +186,7 @@ func (o *operator) stopWorker(a advice) {
 func (o *operator) endDrains(advice) {
 	for _, w := range o.state.Workers() {
 		if w.Drain {
-			o.send(drainCommand(w.ID, false))
+			o.send(undrainCommand(w.ID))
 		}
 	}
 }
@@ -193,10 +195,10 @@ func (o *operator) endDrains(advice) {
 // spares the timers and replies of objects.
 func (o *operator) cancelStuck(a advice) {
 	queue, reason, _ := strings.Cut(a.subject, ": ")
-	for _, k := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
-		isNeededByObject := k.isObjectsTimer() || (k.call != nil && k.call.isBound())
+	for _, task := range o.search(&api.SearchTasks{List: &api.ListTasks{State: "queued", Queue: queue}, Waiting: reason}) {
+		isNeededByObject := task.isObjectsTimer() || (task.call != nil && task.call.isBound())
 		if !isNeededByObject {
-			o.cancel(advice{task: k.id})
+			o.cancel(advice{task: task.id})
 		}
 	}
 }
@@ -215,13 +217,13 @@ func (o *operator) repairRequest(a advice) {
 func (o *operator) giveUpReply(a advice) {
 	reply := advice{task: o.tasks[a.task].call.reply.id}
 	o.cancel(reply)
-	o.w.after(settling, func() { o.remove(reply) })
+	o.world.after(settleTime, func() { o.remove(reply) })
 }
 
 func (o *operator) cancelDependents(a advice) {
-	for _, k := range o.calls {
-		if _, depends := k.after[a.task]; depends {
-			o.cancel(advice{task: k.id})
+	for _, task := range o.calls {
+		if _, depends := task.after[a.task]; depends {
+			o.cancel(advice{task: task.id})
 		}
 	}
 }
@@ -235,35 +237,36 @@ func (o *operator) retryJob(a advice) {
 		return
 	}
 	if !j.ended {
-		o.w.after(settling, func() { o.retryJob(a) })
+		o.world.after(settleTime, func() { o.retryJob(a) })
 		return
 	}
 	for _, id := range j.tasks {
-		if k := o.tasks[id]; k.endedBadly() {
+		if task := o.tasks[id]; task.endedBadly() {
 			e := Event{ID: job, N: int64(j.round + 1), Arg: id}
-			o.send(e.retryCommand(k.final))
+			o.send(e.retryCommand(task.finalState))
 		}
 	}
 }
 
 // force repeats a refused change of a deployment with --force.
 func (o *operator) force(a advice) {
-	switch x := a.refused.(type) {
+	switch cmd := a.refused.(type) {
 	case *record.RemoveDeployment:
-		o.send(&record.RemoveDeployment{Pattern: x.Pattern, Force: true})
+		o.send(&record.RemoveDeployment{Pattern: cmd.Pattern, Force: true})
 	case *record.Deploy:
-		versions := []record.Deployment{x.Deployment}
-		for i := range x.Others {
-			versions = append(versions, x.Others[i].Deployment)
+		versions := []record.Deployment{cmd.Deployment}
+		for i := range cmd.Others {
+			versions = append(versions, cmd.Others[i].Deployment)
 		}
-		o.send(o.w.deployCommands(versions, true)[0])
+		const force = true
+		o.send(o.world.deployCommands(versions, force)[0])
 	}
 }
 
 // cancelNamed cancels the timers that a remark names.
 func (o *operator) cancelNamed(a advice) {
 	for word := range strings.FieldsSeq(a.text) {
-		if id := strings.TrimRight(word, ",;"); o.tasks[id] != nil && o.tasks[id].due > 0 {
+		if id := strings.TrimRight(word, ",;"); o.tasks[id] != nil && o.tasks[id].notBefore > 0 {
 			o.cancel(advice{task: id})
 		}
 	}

@@ -28,15 +28,15 @@ type Found struct {
 	Simulated time.Duration
 	Took      time.Duration
 	Stats     EventCounts
-	Failed    *Plan // shortened plan of the failing history, or nil
-	Err       error // violation in the original history
-	FirstSeed uint64
+	Failed    *Plan  // shortened plan of the failing history, or nil
+	Err       error  // violation in the original history
+	FirstSeed uint64 // seed of the failing history
 }
 
 // Run searches until it finds a history that breaks a promise, or until a limit is reached.
 func (s Search) Run() *Found {
 	began := time.Now()
-	f := &Found{}
+	found := &Found{}
 	draw := Draw
 	if s.Objects {
 		draw = drawObjects
@@ -47,38 +47,38 @@ func (s Search) Run() *Found {
 	if s.Pipelines {
 		draw = drawPipelines
 	}
-	var mu sync.Mutex
-	var next atomic.Uint64
+	var mu sync.Mutex      // guards found
+	var next atomic.Uint64 // number of the next history
 	var wg sync.WaitGroup
 	for range max(s.Parallel, 1) {
 		wg.Go(func() {
 			for {
 				i := next.Add(1) - 1
 				mu.Lock()
-				over := f.Failed != nil || time.Since(began) >= s.For || s.Limit > 0 && i >= uint64(s.Limit)
+				isOver := found.Failed != nil || time.Since(began) >= s.For || (s.Limit > 0 && i >= uint64(s.Limit))
 				mu.Unlock()
-				if over {
+				if isOver {
 					return
 				}
-				p := draw(s.Seed + i)
-				h := Run(p, false)
+				plan := draw(s.Seed + i)
+				history := Run(plan, false)
 				mu.Lock()
-				f.Histories++
-				f.Simulated += h.Took
-				f.Stats.add(h.Stats)
-				if h.Err != nil && f.Failed == nil {
-					f.Failed, f.FirstSeed, f.Err = p, p.Seed, h.Err
+				found.Histories++
+				found.Simulated += history.Took
+				found.Stats.add(history.Stats)
+				if history.Err != nil && found.Failed == nil {
+					found.Failed, found.FirstSeed, found.Err = plan, plan.Seed, history.Err
 				}
 				mu.Unlock()
 			}
 		})
 	}
 	wg.Wait()
-	f.Took = time.Since(began)
-	if f.Failed != nil {
-		f.Failed = Shrink(f.Failed, s.Shrink)
+	found.Took = time.Since(began)
+	if found.Failed != nil {
+		found.Failed = Shrink(found.Failed, s.Shrink)
 	}
-	return f
+	return found
 }
 
 // Report writes the result as text for people.
@@ -86,25 +86,25 @@ func (f *Found) Report(out io.Writer) {
 	minutes := max(f.Took.Minutes(), 1e-9)
 	fmt.Fprintf(out, "%d histories in %v, %.0f per minute, with %v of simulated time\n",
 		f.Histories, f.Took.Round(time.Millisecond), float64(f.Histories)/minutes, f.Simulated.Round(time.Second))
-	s := f.Stats
+	stats := f.Stats
 	fmt.Fprintf(out, "%d events, %d log entries, %d tasks ended, %d of them submitted by tasks, %d faults injected: %d crashes of nodes, %d leaders, %d snapshots installed, %d attempts lost with workers, %d reports refused, %d postponed attempts, %d tasks retried, %d changes of slots\n",
-		s.Events, s.Entries, s.Tasks, s.Spawned, s.Faults, s.Crashes, s.Leaders, s.Snapshots, s.Losses, s.Refused, s.Snoozed, s.Retried, s.Resized)
-	fmt.Fprintf(out, "%d transactions with writes, %d without, %d reports in series, %d reruns, %d wake-ups\n", s.Transfers, s.Observed, s.Followed, s.Reruns, s.Woken)
-	fmt.Fprintf(out, "%d second attempts, %d of them succeeded first\n", s.Seconds, s.Overtaken)
-	fmt.Fprintf(out, "%d tasks refused and %d attempts discarded for lack of memory, %d entries with pending changes\n", s.crowdedOut, s.discarded, s.divided)
-	if s.rounds > 0 {
-		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", s.rounds, s.repaired, s.restored)
-		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", s.stores, s.dropped, s.tight)
-		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", s.fastPaths, s.unheard, s.broken)
-		fmt.Fprintf(out, "%d timers, requests and other effects of stored rounds, %d of dropped rounds\n", s.effects, s.voidEffects)
+		stats.Events, stats.Entries, stats.Tasks, stats.Spawned, stats.Faults, stats.Crashes, stats.Leaders, stats.Snapshots, stats.Losses, stats.Refused, stats.Snoozed, stats.Retried, stats.Resized)
+	fmt.Fprintf(out, "%d transactions with writes, %d without, %d reports in series, %d reruns, %d wake-ups\n", stats.Transfers, stats.Observed, stats.Followed, stats.Reruns, stats.Woken)
+	fmt.Fprintf(out, "%d second attempts, %d of them succeeded first\n", stats.Seconds, stats.Overtaken)
+	fmt.Fprintf(out, "%d tasks refused and %d attempts discarded for lack of memory, %d entries with pending changes\n", stats.refusedForMemory, stats.discarded, stats.pendingEntries)
+	if stats.rounds > 0 {
+		fmt.Fprintf(out, "%d rounds, %d tasks resumed with their step, %d namespaces restored by an undo\n", stats.rounds, stats.repaired, stats.restored)
+		fmt.Fprintf(out, "%d stretches stored, %d lost, %d stores for lack of memory\n", stats.stores, stats.lostIntervals, stats.storesForMemory)
+		fmt.Fprintf(out, "%d sprints ended, %d of them without all answers, %d faults between their batches\n", stats.fastPaths, stats.unansweredFastPaths, stats.fastPathFaults)
+		fmt.Fprintf(out, "%d timers, requests and other effects of stored rounds, %d of dropped rounds\n", stats.effects, stats.voidEffects)
 	}
-	if s.stages > 0 {
+	if stats.stages > 0 {
 		fmt.Fprintf(out, "%d stages succeeded, with %d skipped and %d reused inputs and %d split batches; %d jobs removed, %d expired\n",
-			s.stages, s.skipped, s.reused, s.split, s.removed, s.expired)
+			stats.stages, stats.skipped, stats.reused, stats.split, stats.removed, stats.expired)
 	}
-	if s.deployed > 0 {
+	if stats.deployed > 0 {
 		fmt.Fprintf(out, "%d deployments, %d attempts in their slots, %d replies, %d timers and replies ended by their object, %d retries refused\n",
-			s.deployed, s.pooled, s.replies, s.unwanted, s.guarded)
+			stats.deployed, stats.pooled, stats.replies, stats.endedByObject, stats.refusedRetries)
 	}
 	if f.Failed != nil {
 		fmt.Fprintf(out, "\nthe history of seed %d breaks a promise:\n# %s\nThe shortened transcript is:\n\n%s", f.FirstSeed, strings.ReplaceAll(f.Err.Error(), "\n", "\n# "), Transcript(f.Failed))

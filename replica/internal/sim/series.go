@@ -26,25 +26,26 @@ const stallTime = 8 * time.Second
 // ---- generated events ----
 
 // addSeries adds a burst of transfers between two accounts, and often a fault during it.
-func (d *planner) addSeries(at time.Duration) {
-	pair := letters(accounts[d.below(len(accounts)-1):])[:2]
-	for _, name := range pair { // a series needs namespaces that exist
-		d.ids++
-		d.add(Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", d.ids), NS: name, Op: opPatch, Arg: "open"})
+func (p *planner) addSeries(at time.Duration) {
+	pair := letters(accounts[p.intN(len(accounts)-1):])[:2] // two neighbouring accounts
+	for _, name := range pair {                             // a series needs namespaces that exist
+		p.taskCount++
+		p.add(Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", p.taskCount), NS: name, Op: opPatch, Arg: "open"})
 	}
 	at += 20 * time.Millisecond
-	during := func() time.Duration { return at + time.Duration(d.below(100))*(d.plan.Task+time.Millisecond)/10 }
-	for range 4 + d.below(16) {
-		d.ids++
-		first := d.below(2)
-		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", d.ids), Op: opTransfer, Try: d.below(3), Writes: pair[first] + pair[1-first]}
-		if d.below(3) == 0 {
+	// during returns a random time within about ten attempts from now.
+	during := func() time.Duration { return at + time.Duration(p.intN(100))*(p.plan.Task+time.Millisecond)/10 }
+	for range 4 + p.intN(16) {
+		p.taskCount++
+		first := p.intN(2)
+		e := Event{At: at, Do: doSubmit, ID: fmt.Sprint("t", p.taskCount), Op: opTransfer, Try: p.intN(3), Writes: pair[first] + pair[1-first]}
+		if p.intN(3) == 0 {
 			e.NS, e.Writes = pair[first], pair[1-first]
 		}
-		switch d.below(40) {
+		switch p.intN(40) {
 		case 0, 1, 2:
 			// The first attempt fails.
-			e.N, e.Backoff = 1, time.Duration(d.below(2))*100*time.Millisecond
+			e.N, e.Backoff = 1, time.Duration(p.intN(2))*100*time.Millisecond
 		case 3, 4, 5:
 			e.Op = opOverdraw
 		case 6:
@@ -52,85 +53,94 @@ func (d *planner) addSeries(at time.Duration) {
 		case 7:
 			e.Op = opSend
 		case 8:
-			if d.below(3) == 0 { // rarely, because its worker then gets nothing in advance for a while
+			if p.intN(3) == 0 { // rarely, because its worker then gets nothing in advance for a while
 				e.Op = opStall
-				d.add(Event{At: at + stallTime*3/4, Do: doCut, Who: fmt.Sprint("w", 1+d.below(len(d.plan.Slots))), For: stallTime / 2})
+				p.add(Event{At: at + stallTime*3/4, Do: doCut, Who: p.randomWorker(p.rnd), For: stallTime / 2})
 			}
 		case 9:
-			e.Reads, e.Writes = e.Writes[:1], e.Writes[1:] // each letter is a namespace
+			e.Reads, e.Writes = e.Writes[:1], e.Writes[1:] // it only reads its first import
 		case 10, 11:
-			d.add(Event{At: during(), Do: doCancel, ID: e.ID})
+			p.add(Event{At: during(), Do: doCancel, ID: e.ID})
 		case 12:
 			e.Within = during() - at + 1
 		case 13, 14:
-			d.addTiming(&e)
+			p.addTiming(&e)
 		}
-		d.add(e)
-		at += time.Duration(d.below(2)) * min(d.plan.Task, 5*time.Millisecond) / 2
+		p.add(e)
+		at += time.Duration(p.intN(2)) * min(p.plan.Task, 5*time.Millisecond) / 2
 	}
-	for range d.below(3) {
-		d.addFaultAt(during(), faults[d.below(len(faults))])
+	for range p.intN(3) {
+		p.addFaultAt(during(), faultVerbs[p.intN(len(faultVerbs))])
 	}
 }
 
 // ---- checks ----
 
-// declared returns the task's own namespace and the imports that the log has named so far, sorted.
-func (k *expectedTask) declared() []string {
-	return slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(k.imports)), splitList(k.namespace)...)))
+// declaredNamespaces returns the task's own namespace and the imports that the log has named so
+// far, sorted.
+func (t *expectedTask) declaredNamespaces() []string {
+	names := slices.Collect(maps.Keys(t.imports))
+	if t.namespace != "" {
+		names = append(names, t.namespace)
+	}
+	slices.Sort(names)
+	return names
 }
 
-// slot returns the same name for running tasks that share a slot, and "" for a task with its own.
-func (k *expectedTask) slot() string {
-	if k.series != "" {
-		return k.series
+// sharedSlot returns the same name for running tasks that share a slot, and "" for a task with its
+// own.
+func (t *expectedTask) sharedSlot() string {
+	if t.series != "" {
+		return t.series
 	}
-	return k.home() // its namespace, unless it is a transaction
+	return t.home() // its namespace, unless it is a transaction
 }
 
 // joinSeries checks the start of a transaction that farm has assigned in advance, and does nothing
 // for other attempts.
-func (c *checker) joinSeries(k *expectedTask, e *record.Effect) {
-	k.series, k.inAdvance = "", e.Task.InAdvance() && e.Task.Attempt == e.Attempt
-	if !k.inAdvance {
+func (c *checker) joinSeries(task *expectedTask, effect *record.Effect) {
+	task.series = ""
+	task.assignedInAdvance = effect.Task.InAdvance() && effect.Task.Attempt == effect.Attempt
+	if !task.assignedInAdvance {
 		return
 	}
-	has := c.expectedWorkers[e.Worker].has
-	if slices.ContainsFunc(has, isHandler) {
-		c.w.fail("series", "%s gets transaction %s in advance, but has %q", e.Worker, k.id, has)
+	capabilities := c.expectedWorkers[effect.Worker].capabilities
+	if slices.ContainsFunc(capabilities, isHandler) {
+		c.world.fail("series", "%s gets transaction %s in advance, but has %q", effect.Worker, task.id, capabilities)
 	}
-	k.series = strings.Join(k.declared(), "+")
-	before := c.tasks[e.Task.Predecessor().ID]
-	if before.current == nil || before.current.worker != e.Worker || !slices.Equal(before.declared(), k.declared()) {
-		c.w.fail("series", "transaction %s of %q follows %s of %q on %s", k.id, k.declared(), before.id, before.declared(), e.Worker)
+	task.series = strings.Join(task.declaredNamespaces(), "+")
+	predecessor := c.tasks[effect.Task.Predecessor().ID]
+	if predecessor.current == nil || predecessor.current.worker != effect.Worker || !slices.Equal(predecessor.declaredNamespaces(), task.declaredNamespaces()) {
+		c.world.fail("series", "transaction %s of %q follows %s of %q on %s", task.id, task.declaredNamespaces(), predecessor.id, predecessor.declaredNamespaces(), effect.Worker)
 	}
-	before.series = k.series
-	// The sharers are all transactions. A blocked one waits for a change of its namespaces.
-	for _, o := range c.bank.sharers {
-		if o.blocked && slices.ContainsFunc(o.declared(), func(name string) bool { return slices.Contains(k.declared(), name) }) {
-			c.w.fail("series", "transaction %s is assigned in advance, although %s waits for one of its namespaces", k.id, o.id)
+	predecessor.series = task.series
+	// A blocked transaction waits for a change of its namespaces, and a series must not pass it.
+	isShared := func(name string) bool { return slices.Contains(task.declaredNamespaces(), name) }
+	for _, other := range c.bank.transfers {
+		if other.blocked && slices.ContainsFunc(other.declaredNamespaces(), isShared) {
+			c.world.fail("series", "transaction %s is assigned in advance, although %s waits for one of its namespaces", task.id, other.id)
 		}
 	}
 }
 
 // inSeriesWith reports whether two tasks have been in one series during their newest attempts.
-func (k *expectedTask) inSeriesWith(o *expectedTask) bool {
-	return k.series != "" && k.series == o.series
+func (t *expectedTask) inSeriesWith(other *expectedTask) bool {
+	return t.series != "" && t.series == other.series
 }
 
 // checkAdvanceReport checks an accepted report of a transaction that was assigned in advance. The
 // attempt must have read the committed contents, even if it has failed. Simulated workers put a
 // fingerprint of their reads into the Cause of the report.
-func (c *checker) checkAdvanceReport(k *expectedTask, x *record.Complete) {
-	if !k.inAdvance {
+func (c *checker) checkAdvanceReport(task *expectedTask, report *record.Complete) {
+	if !task.assignedInAdvance {
 		return
 	}
-	now := contents{}
-	for _, name := range k.declared() {
-		now[name] = c.namespace(name).items
+	committed := contents{}
+	for _, name := range task.declaredNamespaces() {
+		committed[name] = c.namespace(name).items
 	}
-	c.w.stats.Followed++
-	if x.Cause != now.fingerprint() {
-		c.w.fail("serial", "farm accepted the report of transaction %s, which has not read the current state of %q", k.id, k.declared())
+	c.world.stats.Followed++
+	if report.Cause != committed.fingerprint() {
+		c.world.fail("serial", "farm accepted the report of transaction %s, which has not read the current state of %q", task.id, task.declaredNamespaces())
 	}
 }

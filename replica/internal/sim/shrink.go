@@ -13,26 +13,29 @@ func Shrink(p *Plan, limit time.Duration) *Plan {
 	if !errors.As(h.Err, &v) {
 		return p
 	}
-	s := &shrinking{best: p, check: v.Check, until: time.Now().Add(limit)}
-	for size := -1; size != s.size() && !s.over(); {
-		size = s.size()
-		s.fewer()
-		s.simpler()
+	s := &shrinker{best: p, check: v.Check, deadline: time.Now().Add(limit)}
+	for !s.isOutOfTime() {
+		size := s.size()
+		s.removeEvents()
+		s.simplify()
+		if s.size() == size {
+			break
+		}
 	}
 	return s.best
 }
 
-// shrinking is the state of Shrink.
-type shrinking struct {
-	best  *Plan  // the shortest plan so far that fails
-	check string // name of the check in which it fails
-	until time.Time
+// shrinker is the state of Shrink.
+type shrinker struct {
+	best     *Plan  // the shortest plan so far that fails
+	check    string // name of the check in which it fails
+	deadline time.Time
 }
 
-func (s *shrinking) over() bool { return time.Now().After(s.until) }
+func (s *shrinker) isOutOfTime() bool { return time.Now().After(s.deadline) }
 
 // size measures the best plan. Shrink goes on while the size changes.
-func (s *shrinking) size() int {
+func (s *shrinker) size() int {
 	n := len(s.best.Events)*10 + s.best.Nodes + len(s.best.Slots)
 	if !s.best.Calm {
 		n++
@@ -41,8 +44,8 @@ func (s *shrinking) size() int {
 }
 
 // try runs p. If p fails in the same check, p becomes the best plan.
-func (s *shrinking) try(p *Plan) bool {
-	if s.over() {
+func (s *shrinker) try(p *Plan) bool {
+	if s.isOutOfTime() {
 		return false
 	}
 	var v *ViolationError
@@ -53,8 +56,8 @@ func (s *shrinking) try(p *Plan) bool {
 	return true
 }
 
-// with tries a changed copy of the best plan, and reports whether that copy fails too.
-func (s *shrinking) with(change func(p *Plan)) bool {
+// tryChange tries a changed copy of the best plan, and reports whether that copy fails too.
+func (s *shrinker) tryChange(change func(p *Plan)) bool {
 	p := *s.best
 	p.Events = slices.Clone(p.Events)
 	p.Slots = slices.Clone(p.Slots)
@@ -62,34 +65,37 @@ func (s *shrinking) with(change func(p *Plan)) bool {
 	return s.try(&p)
 }
 
-// fewer removes events: first half of them at once, then a quarter, and so on down to single
+// removeEvents removes events: first half of them at once, then a quarter, and so on down to single
 // events.
-func (s *shrinking) fewer() {
+func (s *shrinker) removeEvents() {
 	for piece := (len(s.best.Events) + 1) / 2; piece > 0; piece /= 2 {
-		for from := 0; from < len(s.best.Events) && !s.over(); {
+		for from := 0; from < len(s.best.Events) && !s.isOutOfTime(); {
 			to := min(from+piece, len(s.best.Events))
-			if !s.with(func(p *Plan) { p.Events = slices.Delete(p.Events, from, to) }) {
+			if !s.tryChange(func(p *Plan) { p.Events = slices.Delete(p.Events, from, to) }) {
 				from = to
 			}
 		}
 	}
 }
 
-// simpler simplifies the remaining plan: no random delays, fewer nodes and workers, and
+// simplify simplifies the remaining plan: no random delays, fewer nodes and workers, and
 // events at round times that are close together.
-func (s *shrinking) simpler() {
+func (s *shrinker) simplify() {
 	if !s.best.Calm {
-		s.with(func(p *Plan) { p.Calm = true })
+		s.tryChange(func(p *Plan) { p.Calm = true })
 	}
 	for _, n := range []int{1, 3} {
-		if n < s.best.Nodes && s.with(func(p *Plan) { p.Nodes = n }) {
+		if n < s.best.Nodes && s.tryChange(func(p *Plan) { p.Nodes = n }) {
 			break
 		}
 	}
 	// Remove the last worker as long as the plan still fails. Workers with labels or handlers stay.
-	for len(s.best.Slots) > 1 && len(s.best.Has) == 0 && s.with(func(p *Plan) { p.Slots = p.Slots[:len(p.Slots)-1] }) {
+	for len(s.best.Slots) > 1 && len(s.best.Has) == 0 {
+		if !s.tryChange(func(p *Plan) { p.Slots = p.Slots[:len(p.Slots)-1] }) {
+			break
+		}
 	}
-	s.with(func(p *Plan) {
+	s.tryChange(func(p *Plan) {
 		for i := range p.Events {
 			p.Events[i].Try = 0 // no retries
 		}
@@ -100,14 +106,14 @@ func (s *shrinking) simpler() {
 			gap -= s.best.Events[i-1].At
 		}
 		if gap > 10*time.Millisecond {
-			s.with(func(p *Plan) {
+			s.tryChange(func(p *Plan) {
 				for j := i; j < len(p.Events); j++ {
 					p.Events[j].At -= gap
 				}
 			})
 		}
 	}
-	s.with(func(p *Plan) {
+	s.tryChange(func(p *Plan) {
 		for i := range p.Events {
 			p.Events[i].At = p.Events[i].At.Round(time.Millisecond)
 		}

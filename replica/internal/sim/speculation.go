@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -24,29 +23,29 @@ const doSpeculate = "speculate"
 // ---- generated events ----
 
 // addStragglers adds a job with slow workers to most plans with several workers, and events at
-// about the time of its second attempts. It has its own random generator, so that the rest of the
-// plan stays the same.
-func (d *planner) addStragglers() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 143))
-	if len(d.plan.Slots) < 2 || rnd.IntN(4) == 0 {
+// about the time of its second attempts.
+func (p *planner) addStragglers() {
+	rnd := p.separateRand(143)
+	if len(p.plan.Slots) < 2 || rnd.IntN(4) == 0 {
 		return
 	}
 	between := func(lo, hi time.Duration) time.Duration { return lo + time.Duration(rnd.Int64N(int64(hi-lo))) }
-	worker := func() string { return fmt.Sprint("w", 1+rnd.IntN(len(d.plan.Slots))) }
+	worker := func() string { return p.randomWorker(rnd) }
 	const job = "race"
-	at, inputs := between(span-2*time.Second, span+8*time.Second), 3+rnd.IntN(6)
-	d.add(Event{At: at - 2*time.Second, Do: doOpenJob, ID: job, NS: []string{"", "a"}[rnd.IntN(2)]})
+	at, inputs := between(eventPeriod-2*time.Second, eventPeriod+8*time.Second), 3+rnd.IntN(6)
+	p.add(Event{At: at - 2*time.Second, Do: doOpenJob, ID: job, NS: pick(rnd, "", "a")})
 	needs := ""
-	if handlers := strings.Count(strings.Join(d.plan.Has, ","), "handler:h"); 2*handlers > len(d.plan.Slots) {
+	// The tasks need the handler if most workers have it.
+	if handlers := strings.Count(strings.Join(p.plan.Has, ","), "handler:h"); 2*handlers > len(p.plan.Slots) {
 		needs = "handler:h"
-		d.add(Event{At: at + between(0, 2*time.Second), Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
-	} else if d.plan.Seed%4 != 0 {
-		d.add(Event{At: at, Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
+		p.add(Event{At: at + between(0, 2*time.Second), Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
+	} else if p.plan.Seed%4 != 0 {
+		p.add(Event{At: at, Do: doSpeculate, ID: job, N: int64(record.SpeculateAlways)})
 	}
-	for i := range d.plan.Slots {
-		d.add(Event{At: at, Do: doSlow, Who: fmt.Sprint("w", i+1), Job: job, For: between(0, 300*time.Millisecond)})
+	for i := range p.plan.Slots {
+		p.add(Event{At: at, Do: doSlow, Who: fmt.Sprint("w", i+1), Job: job, For: between(0, 300*time.Millisecond)})
 	}
-	d.add(Event{At: at, Do: doSlow, Who: worker(), Job: job, For: between(1200*time.Millisecond, 9*time.Second)})
+	p.add(Event{At: at, Do: doSlow, Who: worker(), Job: job, For: between(1200*time.Millisecond, 9*time.Second)})
 	for i := range inputs {
 		e := Event{At: at + between(30*time.Millisecond, 60*time.Millisecond), Do: doSubmit, ID: fmt.Sprint(job, i), Op: opAppend, Job: job, Try: rnd.IntN(2), Needs: needs}
 		switch rnd.IntN(8) {
@@ -61,11 +60,11 @@ func (d *planner) addStragglers() {
 		case 5:
 			e.Op, e.Reads = opTransfer, "ab" // it only observes
 		}
-		e.Queue = []string{"", "", "q1"}[rnd.IntN(3)]
-		d.add(e)
+		e.Queue = pick(rnd, "", "", "q1")
+		p.add(e)
 	}
-	d.add(Event{At: at + 6*time.Second, Do: doRead, ID: job + "0"}) // the faults end soon after the last event
-	d.add(Event{At: at + time.Second, Do: doSealJob, ID: job, N: int64(inputs)})
+	p.add(Event{At: at + 6*time.Second, Do: doRead, ID: job + "0"}) // the faults end soon after the last event
+	p.add(Event{At: at + time.Second, Do: doSealJob, ID: job, N: int64(inputs)})
 	disturbances := []Event{
 		{Do: doDepose},
 		{Do: doKill, Who: worker(), For: time.Second},
@@ -82,17 +81,17 @@ func (d *planner) addStragglers() {
 	for _, e := range disturbances {
 		e.At = at + between(800*time.Millisecond, 3*time.Second)
 		if rnd.IntN(4) == 0 {
-			d.add(Event{At: e.At - time.Millisecond, Do: doFlush, Who: "n1"})
-			d.add(e)
+			p.add(Event{At: e.At - time.Millisecond, Do: doFlush, Who: "n1"})
+			p.add(e)
 		}
 	}
 }
 
 // delayOf returns the time that a slow worker adds to an attempt.
-func (k *worker) delayOf(x *execution) time.Duration {
-	for _, e := range slices.Backward(k.slowFor) {
-		coversTask := e.ID == "" || e.ID == x.Task
-		if e.Job == x.Assign.Job && !x.Assign.Fold && coversTask { // the newest matching event counts
+func (w *worker) delayOf(exec *execution) time.Duration {
+	for _, e := range slices.Backward(w.slowdowns) {
+		coversTask := e.ID == "" || e.ID == exec.Task
+		if e.Job == exec.Assign.Job && !exec.Assign.Fold && coversTask { // the newest matching event counts
 			return e.For
 		}
 	}
@@ -108,13 +107,13 @@ type expectedRace struct {
 }
 
 // attempts returns the attempts of a task that may report.
-func (k *expectedTask) attempts() []*attemptID {
-	return slices.DeleteFunc([]*attemptID{k.current, k.second}, func(a *attemptID) bool { return a == nil })
+func (t *expectedTask) attempts() []*attemptID {
+	return slices.DeleteFunc([]*attemptID{t.current, t.second}, func(a *attemptID) bool { return a == nil })
 }
 
 // attemptOn returns the attempt of the task that a worker has, or nil.
-func (k *expectedTask) attemptOn(worker string) *attemptID {
-	for _, a := range [...]*attemptID{k.current, k.second} {
+func (t *expectedTask) attemptOn(worker string) *attemptID {
+	for _, a := range [...]*attemptID{t.current, t.second} {
 		if a != nil && a.worker == worker {
 			return a
 		}
@@ -122,65 +121,66 @@ func (k *expectedTask) attemptOn(worker string) *attemptID {
 	return nil
 }
 
-// has reports whether an attempt of the task may report.
-func (k *expectedTask) has(id attemptID) bool {
-	a := k.attemptOn(id.worker)
+// hasAttempt reports whether an attempt of the task may report.
+func (t *expectedTask) hasAttempt(id attemptID) bool {
+	a := t.attemptOn(id.worker)
 	return a != nil && *a == id
 }
 
 // endAttempt forgets the attempt with a number, if the task has it.
-func (k *expectedTask) endAttempt(number uint32) {
+func (t *expectedTask) endAttempt(number uint32) {
 	switch {
-	case k.second != nil && k.second.number == number:
-		k.second = nil
-	case k.current != nil && k.current.number == number:
-		k.current, k.second = k.second, nil
+	case t.second != nil && t.second.number == number:
+		t.second = nil
+	case t.current != nil && t.current.number == number:
+		t.current, t.second = t.second, nil
 	}
 }
 
 // checkSecondStart checks an attempt that starts beside another one.
-func (c *checker) checkSecondStart(k *expectedTask, e *record.Effect) {
-	w, j := c.state.Worker(e.Worker), c.jobs[k.job]
+func (c *checker) checkSecondStart(task *expectedTask, effect *record.Effect) {
+	worker, job := c.state.Worker(effect.Worker), c.jobs[task.job]
 	switch {
-	case j == nil || k.fold != "" || k.namespace != "" || k.second != nil:
-		c.w.fail("second", "task %s must not have a further attempt beside attempt %d", k.id, k.current.number)
-	case j.speculation != record.SpeculateAlways:
-		c.w.fail("second", "task %s gets a second attempt, although its job has not asked", k.id)
-	case e.Worker == k.current.worker:
-		c.w.fail("second", "both attempts of task %s run on %s", k.id, e.Worker)
-	case j.cancelled || e.Task.Cancelling:
-		c.w.fail("second", "task %s is being cancelled, but gets a second attempt", k.id)
-	case e.Attempt <= k.highest:
-		c.w.fail("fence", "attempt %d of task %s was assigned after attempt %d", e.Attempt, k.id, k.highest)
+	case job == nil || task.isFold() || task.namespace != "" || task.second != nil:
+		c.world.fail("second", "task %s must not have a further attempt beside attempt %d", task.id, task.current.number)
+	case job.speculation != record.SpeculateAlways:
+		c.world.fail("second", "task %s gets a second attempt, although its job has not asked", task.id)
+	case effect.Worker == task.current.worker:
+		c.world.fail("second", "both attempts of task %s run on %s", task.id, effect.Worker)
+	case job.cancelled || effect.Task.Cancelling:
+		c.world.fail("second", "task %s is being cancelled, but gets a second attempt", task.id)
+	case effect.Attempt <= task.lastAttempt:
+		c.world.fail("fence", "attempt %d of task %s was assigned after attempt %d", effect.Attempt, task.id, task.lastAttempt)
 	}
-	k.second, k.highest = &attemptID{worker: e.Worker, incarnation: e.Incarnation, task: k.id, number: e.Attempt}, e.Attempt
-	c.returns.assigned[e.Worker]++
-	c.w.stats.Seconds++
-	if units, _ := c.candidatesOf(e.Worker, k); units > int(w.Slots) || w.Silent() {
-		c.w.fail("second", "the second attempt of task %s cannot start at once on %s", k.id, e.Worker)
+	task.second = &attemptID{worker: effect.Worker, incarnation: effect.Incarnation, task: task.id, number: effect.Attempt}
+	task.lastAttempt = effect.Attempt
+	c.returns.assigned[effect.Worker]++
+	c.world.stats.Seconds++
+	if neededSlots, _ := c.slotsNeededOn(effect.Worker, task); neededSlots > int(worker.Slots) || worker.Silent() {
+		c.world.fail("second", "the second attempt of task %s cannot start at once on %s", task.id, effect.Worker)
 	}
-	c.checkWorker(k, e.Worker)
-	c.checkLimits(k)
+	c.checkWorker(task, effect.Worker)
+	c.checkLimits(task)
 }
 
 // followRace checks the accepted report of one of two attempts. It returns true if the task goes on
 // with the other attempt. It returns false if the report decides the task, like the report of a
 // single attempt.
-func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) bool {
-	t := c.state.Task(k.id)
-	failed := x.Status == record.Failure || x.Status == record.Permanent
+func (c *checker) followRace(task *expectedTask, report *record.Complete, before priorState) bool {
+	actual := c.state.Task(task.id)
+	failed := report.Status == record.Failure || report.Status == record.Permanent
 	switch {
-	case x.Status == record.Success:
-		if x.Attempt == k.second.number {
-			c.w.stats.Overtaken++
+	case report.Status == record.Success:
+		if report.Attempt == task.second.number {
+			c.world.stats.Overtaken++
 		}
 		return false
-	case failed && k.hasFailed, x.Status == record.Snoozed && x.Attempt == k.current.number:
+	case failed && task.hasFailed, report.Status == record.Snoozed && report.Attempt == task.current.number:
 		return false
-	case t.State != record.Running || t.Failures != b.failed || t.Attempt == x.Attempt:
-		c.w.fail("second", "attempt %d of task %s has failed beside another one, and the task is %s with %d failures", x.Attempt, k.id, t.State, t.Failures)
+	case actual.State != record.Running || actual.Failures != before.failures || actual.Attempt == report.Attempt:
+		c.world.fail("second", "attempt %d of task %s has failed beside another one, and the task is %s with %d failures", report.Attempt, task.id, actual.State, actual.Failures)
 	}
-	k.hasFailed = k.hasFailed || (failed && x.Attempt == k.current.number)
+	task.hasFailed = task.hasFailed || (failed && report.Attempt == task.current.number)
 	return true
 }
 
@@ -188,42 +188,43 @@ func (c *checker) followRace(k *expectedTask, x *record.Complete, b priorState) 
 // none that it must have ended.
 func (c *checker) checkRaces(cmd record.Command) {
 	_, speculates := cmd.(*record.Speculate)
-	for _, j := range c.jobs { // the order does not matter
-		for _, id := range j.tasks {
-			if k := c.tasks[id]; k.final == 0 && (k.second != nil || c.state.Task(id).SecondAttempt() != nil) {
-				c.checkRace(k, speculates)
+	for _, job := range c.jobs { // the order does not matter
+		for _, id := range job.tasks {
+			if task := c.tasks[id]; task.isLive() && (task.second != nil || c.state.Task(id).SecondAttempt() != nil) {
+				c.checkRace(task, speculates)
 			}
 		}
 	}
 }
 
-func (c *checker) checkRace(k *expectedTask, speculates bool) {
-	t := c.state.Task(k.id)
-	a := t.SecondAttempt()
+// checkRace checks one task with two attempts. speculates is true after the command Speculate,
+// which must end each second attempt whose slot another task wants.
+func (c *checker) checkRace(task *expectedTask, speculates bool) {
+	actual := c.state.Task(task.id)
+	second := actual.SecondAttempt()
 	switch {
-	case a == nil || k.second == nil || a.Attempt != k.second.number || t.Attempt != k.current.number:
-		c.w.fail("second", "task %s has attempt %d and the second attempt %v, want %v and %v", k.id, t.Attempt, a != nil, k.current, k.second)
-	case c.jobs[k.job].speculation != record.SpeculateAlways:
-		c.w.fail("second", "task %s has a second attempt, although its job allows none", k.id)
-	case t.Cancelling:
-		c.w.fail("second", "task %s is being cancelled, but keeps its second attempt", k.id)
+	case second == nil || task.second == nil || second.Attempt != task.second.number || actual.Attempt != task.current.number:
+		c.world.fail("second", "task %s has attempt %d and the second attempt %v, want %v and %v", task.id, actual.Attempt, second != nil, task.current, task.second)
+	case c.jobs[task.job].speculation != record.SpeculateAlways:
+		c.world.fail("second", "task %s has a second attempt, although its job allows none", task.id)
+	case actual.Cancelling:
+		c.world.fail("second", "task %s is being cancelled, but keeps its second attempt", task.id)
 	case speculates:
-		c.checkGivenWay(k)
+		c.checkNoTaskDisplaced(task)
 	}
 }
 
-// checkGivenWay checks that no task waits only for the worker of a second attempt. It leaves out
-// tasks with limits or requirements.
-func (c *checker) checkGivenWay(k *expectedTask) {
-	w := c.state.Worker(k.second.worker)
-	for _, t := range c.state.Live("", "", len(c.tasks)) {
-		o := c.tasks[t.ID]
-		q := c.queues.of(o.queue)
-		unlimited := !q.paused && q.most == 0 && q.every.Count == 0 && o.key == "" && c.jobLimit(o) == 0
-		plain := t.Namespace == "" && !t.IsTransaction() && !o.asks() && !c.avoidsWorkers(o)
-		// LoneTask is a suspect, beside which w runs nothing.
-		if unlimited && plain && c.state.Waiting(t) && c.couldRun(w, t) && w.LoneTask() == "" {
-			c.w.fail("second", "task %s waits, although %s runs the second attempt of task %s", t.ID, w.ID, k.id)
+// checkNoTaskDisplaced checks that no task waits only for the worker of a second attempt. It leaves
+// out tasks with limits or requirements.
+func (c *checker) checkNoTaskDisplaced(task *expectedTask) {
+	w := c.state.Worker(task.second.worker)
+	for _, actual := range c.state.Live("", "", len(c.tasks)) {
+		other := c.tasks[actual.ID]
+		unlimited := c.isUnlimited(other)
+		plain := actual.Namespace == "" && !actual.IsTransaction() && !other.hasRequirements() && !c.avoidsWorkers(other)
+		// A worker with a LoneTask, which has lost too many workers, runs nothing else.
+		if unlimited && plain && c.state.Waiting(actual) && c.couldRun(w, actual) && w.LoneTask() == "" {
+			c.world.fail("second", "task %s waits, although %s runs the second attempt of task %s", actual.ID, w.ID, task.id)
 		}
 	}
 }

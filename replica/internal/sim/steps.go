@@ -26,9 +26,9 @@ const (
 
 // Operations on steps, besides opResume and opRemove.
 const (
-	opSeal = "seal"
+	opSeal = "seal" // no further parts of a plain step will come
 	opStop = "stop"
-	opCut  = "cut"
+	opCut  = "cut" // record.CutRound, which stops a loop like opStop
 	opUndo = "undo"
 )
 
@@ -39,147 +39,146 @@ var stepChanges = map[string]record.StepChange{
 
 // drawSteps is like Draw for a farm that runs steps and loops.
 func drawSteps(seed uint64) *Plan {
-	d := &planner{rnd: rand.New(rand.NewPCG(seed, 99)), plan: &Plan{Seed: seed, steps: true}}
-	d.plan.Nodes = oneOf(d, 1, 3, 3)
-	for range 1 + d.below(3) {
-		d.plan.Slots = append(d.plan.Slots, 1+d.below(3))
+	p := &planner{rnd: rand.New(rand.NewPCG(seed, 99)), plan: &Plan{Seed: seed, steps: true}}
+	p.plan.Nodes = oneOf(p, 1, 3, 3)
+	for range 1 + p.intN(3) {
+		p.plan.Slots = append(p.plan.Slots, 1+p.intN(3))
 	}
-	d.plan.Task = oneOf(d, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
-	d.addRaise()
+	p.plan.Task = oneOf(p, time.Millisecond, 20*time.Millisecond, 100*time.Millisecond)
+	p.addRaise()
 	for _, name := range letters("abcdefg") {
-		d.add(Event{Do: doSubmit, ID: "set-" + name, NS: name, Op: opPatch, Arg: "start"})
+		p.add(Event{Do: doSubmit, ID: "set-" + name, NS: name, Op: opPatch, Arg: "start"})
 	}
-	d.addPlainSteps()
-	for _, id := range []string{"heat", "heat-1"}[:1+d.below(2)] {
-		d.addLoop(id)
+	p.addPlainSteps()
+	for _, id := range []string{"heat", "heat-1"}[:1+p.intN(2)] {
+		p.addLoop(id)
 	}
-	for i := range d.below(4) {
-		op := oneOf(d, opAppend, opSlow, opLook, opPatch, opDrop)
-		d.add(Event{At: d.at(), Do: doSubmit, ID: fmt.Sprint("other", i), NS: oneOf(d, "a", "e"), Op: op, Arg: "p"})
+	for i := range p.intN(4) {
+		op := oneOf(p, opAppend, opSlow, opReadOnly, opPatch, opDrop)
+		p.add(Event{At: p.randomTime(), Do: doSubmit, ID: fmt.Sprint("other", i), NS: oneOf(p, "a", "e"), Op: op, Arg: "p"})
 	}
-	for range d.below(12) {
-		d.addFault(oneOf(d, slices.Concat(faults, []string{doCrash, doFlush, doSnapshot})...))
+	for range p.intN(12) {
+		p.addFault(oneOf(p, slices.Concat(faultVerbs, []string{doCrash, doFlush, doSnapshot})...))
 	}
-	for range d.below(2) * 5 {
-		d.add(Event{At: d.at(), Do: doOperate, Op: opAdvice})
+	for range p.intN(2) * 5 { // in every second plan, an operator reads the status five times
+		p.add(Event{At: p.randomTime(), Do: doOperate, Op: opAdvice})
 	}
-	d.addMemory()
-	d.addLoopInFullFarm()
+	p.addMemory()
+	p.addLoopInFullFarm()
 	if seed%2 == 0 {
-		d.plan.unflagged, d.plan.effects = d.below(2) == 0, d.below(2) == 0
-		d.addIntervalLoop()
-		d.addCrashesAroundEffects()
-		d.preventFastPaths()
-		d.addPlannedEnds()
+		p.plan.defaultStoreEvery = p.intN(2) == 0
+		p.plan.effects = p.intN(2) == 0
+		p.addIntervalLoop()
+		p.addCrashesAroundEffects()
+		p.preventFastPaths()
+		p.addPlannedEnds()
 	}
 	if seed%4 == 2 { // keep only planned ends, which must cost no store interval
-		d.plan.Events = slices.DeleteFunc(d.plan.Events, isUnplanned)
+		p.plan.Events = slices.DeleteFunc(p.plan.Events, isUnplanned)
 	}
-	slices.SortStableFunc(d.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
-	return d.plan
+	slices.SortStableFunc(p.plan.Events, func(a, b Event) int { return cmp.Compare(a.At, b.At) })
+	return p.plan
 }
 
 // addPlainSteps adds steps whose IDs extend one another, and undoes the last ones.
-func (d *planner) addPlainSteps() {
+func (p *planner) addPlainSteps() {
 	ids := []string{"s", "s-1", "s-1-0", "s-2"}
-	d.rnd.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-	at := settling
+	p.rnd.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	at := settleTime
 	for _, id := range ids {
-		at += d.at() / 6
-		open := Event{At: at, Do: doStep, ID: id, NS: oneOf(d, "b", "ab", "abc", "dcba")}
-		for range 1 + d.below(2) {
-			d.addPlainClient(open)
-			open.At += d.at() / 4
-			open.Op = oneOf(d, "", opResume)
+		at += p.randomTime() / 6
+		open := Event{At: at, Do: doStep, ID: id, NS: oneOf(p, "b", "ab", "abc", "dcba")}
+		for range 1 + p.intN(2) {
+			p.addPlainClient(open)
+			open.At += p.randomTime() / 4
+			open.Op = oneOf(p, "", opResume)
 		}
-		for range d.below(4) {
-			d.add(Event{At: at + d.at()/8, Do: doMeddle, ID: id, Op: oneOf(d, opCancel, opRetry), N: int64(d.below(100))})
+		for range p.intN(4) {
+			p.add(Event{At: at + p.randomTime()/8, Do: doMeddle, ID: id, Op: oneOf(p, opCancel, opRetry), N: int64(p.intN(100))})
 		}
 	}
-	for _, id := range slices.Backward(ids[d.below(len(ids)):]) {
-		at += d.at() / 5
-		d.add(Event{At: at, Do: doChange, ID: oneOf(d, id, id, id, ids[1]), Op: opUndo})
+	for _, id := range slices.Backward(ids[p.intN(len(ids)):]) {
+		at += p.randomTime() / 5
+		p.add(Event{At: at, Do: doChange, ID: oneOf(p, id, id, id, ids[1]), Op: opUndo})
 	}
 }
 
 // addPlainClient adds a client that submits its parts slowly, and sometimes gives up.
-func (d *planner) addPlainClient(open Event) {
-	d.add(open)
+func (p *planner) addPlainClient(open Event) {
+	p.add(open)
 	at := open.At
-	for position := range len(open.NS) - d.below(5)/4 { // one client in five omits the last part
-		at += 20*time.Millisecond + d.at()/50
-		d.add(Event{At: at, Do: doPart, ID: open.ID, N: int64(position)})
+	for position := range len(open.NS) - p.intN(5)/4 { // one client in five omits the last part
+		at += 20*time.Millisecond + p.randomTime()/50
+		p.add(Event{At: at, Do: doPart, ID: open.ID, N: int64(position)})
 	}
-	if d.below(2) == 0 {
-		d.add(Event{At: at + settling, Do: doChange, ID: open.ID, Op: opSeal})
+	if p.intN(2) == 0 {
+		p.add(Event{At: at + settleTime, Do: doChange, ID: open.ID, Op: opSeal})
 	}
 }
 
 // addLoop adds a loop, and a user who interrupts, repairs and extends it.
-func (d *planner) addLoop(id string) {
-	open := Event{At: d.at() / 3, Do: doStep, ID: id, NS: oneOf(d, "e", "ef", "gfe", "efgh", "ade"), N: int64(2 + d.below(6))}
-	for range 1 + d.below(6) {
-		d.add(open)
-		for range d.below(4) {
-			e := Event{At: open.At + d.at()/oneOf[time.Duration](d, 6, 30, 200), ID: id, N: int64(d.below(100))}
-			e.Do, e.Op = doMeddle, oneOf(d, opCancel, opCancel, opRetry, opRetry, opRemove)
-			if d.below(3) == 0 {
-				e.Do, e.Op = doChange, oneOf(d, opStop, opStop, opCut, opUndo, opRemove)
+func (p *planner) addLoop(id string) {
+	open := Event{At: p.randomTime() / 3, Do: doStep, ID: id, NS: oneOf(p, "e", "ef", "gfe", "efgh", "ade"), N: int64(2 + p.intN(6))}
+	for range 1 + p.intN(6) {
+		p.add(open)
+		for range p.intN(4) {
+			e := Event{At: open.At + p.randomTime()/oneOf[time.Duration](p, 6, 30, 200), ID: id, N: int64(p.intN(100))}
+			e.Do, e.Op = doMeddle, oneOf(p, opCancel, opCancel, opRetry, opRetry, opRemove)
+			if p.intN(3) == 0 {
+				e.Do, e.Op = doChange, oneOf(p, opStop, opStop, opCut, opUndo, opRemove)
 			}
-			d.add(e)
+			p.add(e)
 		}
-		open.At += d.at() / 5
-		open.Op = oneOf(d, "", opResume)
-		open.N += int64(d.below(2))
+		open.At += p.randomTime() / 5
+		open.Op = oneOf(p, "", opResume)
+		open.N += int64(p.intN(2))
 	}
 }
 
 // addLoopInFullFarm adds a loop with which no user meddles. It runs while the limit of the memory
 // shrinks, often far below the usage.
-func (d *planner) addLoopInFullFarm() {
-	i := slices.IndexFunc(d.plan.Events, func(e Event) bool { return e.Do == doShrink })
+func (p *planner) addLoopInFullFarm() {
+	i := slices.IndexFunc(p.plan.Events, func(e Event) bool { return e.Do == doShrink })
 	if i < 0 {
 		return
 	}
-	shrink := &d.plan.Events[i]
-	shrink.N = oneOf(d, shrink.N, 400) // the usage in percent of the new limit
-	d.add(Event{At: shrink.At - settling - tickTime, Do: doStep, ID: "full", NS: "ijk", N: 5})
+	shrink := &p.plan.Events[i]
+	shrink.N = oneOf(p, shrink.N, 400) // the usage in percent of the new limit
+	p.add(Event{At: shrink.At - settleTime - tickTime, Do: doStep, ID: "full", NS: "ijk", N: 5})
 }
 
 // injectForSteps is inject for the verbs of this file.
 func (w *world) injectForSteps(e *Event) {
-	x := w.checker.steps[e.ID]
+	step := w.checker.steps[e.ID]
 	switch {
 	case e.Do == doStep && e.Who == byOwner:
-		w.send(record.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), false)))
+		const resume = false
+		w.send(record.WithToken(ownerID(), w.openCommand(e.ID, letters(e.NS), int(e.N), resume)))
 	case e.Do == doStep:
 		w.send(w.openCommand(e.ID, letters(e.NS), int(e.N), e.Op == opResume))
 	case e.Do == doChange:
 		w.send(&record.ChangeStep{ID: e.ID, Change: stepChanges[e.Op]})
-	case x == nil: // the step has not been opened
+	case step == nil: // the other verbs need a step that has been opened
+		return
 	case e.Do == doMeddle:
-		w.meddle(x, e)
-	case x.loop == nil && uint64(e.N) < uint64(len(x.group)): // doPart
-		part := partCommand(x.id)
-		part.ID = w.checker.state.StepDetails(x.id, nil).CellIDs[e.N]
-		part.Namespace, part.Step = x.group[e.N], x.id
+		w.meddle(step, e)
+	case step.loop == nil && uint64(e.N) < uint64(len(step.group)): // doPart
+		part := partCommand(step.id)
+		part.ID = w.checker.state.StepDetails(step.id, nil).CellIDs[e.N]
+		part.Namespace, part.Step = step.group[e.N], step.id
 		w.send(part)
 	}
 }
 
-// send sends a command as a new call.
-func (w *world) send(c record.Command) {
-	w.sent++
-	w.callFarm(fmt.Sprint("request ", w.sent), func() record.Command { return c })
-}
-
+// partCommand returns the task that a step runs in each member.
 func partCommand(step string) *record.Submit {
 	return &record.Submit{Kind: record.Run, Body: codeOf(step).body(), Retries: 1}
 }
 
+// openCommand returns the command that opens a loop, or a plain step if rounds is 0.
 func (w *world) openCommand(id string, group []string, rounds int, resume bool) *record.OpenStep {
 	c := &record.OpenStep{ID: id, Group: group, Rounds: uint64(rounds), Resume: resume}
-	c.Watched = rounds == 0 && len(group)%2 == 1
+	c.Watched = rounds == 0 && len(group)%2 == 1 // an arbitrary half of the plain steps
 	if rounds > 0 || resume {
 		c.Task = partCommand(id)
 	}
@@ -189,7 +188,8 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 		c.Task.Options = &record.TaskOptions{FailAfterLosses: record.MaxLosses + 1}
 	}
 	if id == intervalLoopID && rounds > 0 {
-		c.Task.Body, c.StoreEvery = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())}), int64(w.plan.storeEvery())
+		c.Task.Body = mustMarshal(&api.Work{Source: string(work{op: opTurn}.body())})
+		c.StoreEvery = int64(w.plan.storeEvery())
 		if w.plan.effects {
 			part := methodPart()
 			c.Task.Body, c.Task.Options = part.Body, part.Options
@@ -199,10 +199,10 @@ func (w *world) openCommand(id string, group []string, rounds int, resume bool) 
 }
 
 // meddle cancels an unfinished task of a step, or retries or removes a failed one.
-func (w *world) meddle(x *expectedStep, e *Event) {
-	list := x.failures()
-	if e.Op == opCancel {
-		list = slices.DeleteFunc(x.unfinished(), func(k *expectedTask) bool { return k.work.op == opEffect })
+func (w *world) meddle(step *expectedStep, e *Event) {
+	list := step.failures()
+	if e.Op == opCancel { // it spares the tasks of effects, because checkEffects expects them to run
+		list = slices.DeleteFunc(step.unfinished(), func(task *expectedTask) bool { return task.work.op == opEffect })
 	}
 	if len(list) == 0 {
 		return
@@ -212,33 +212,36 @@ func (w *world) meddle(x *expectedStep, e *Event) {
 		w.send(&record.Cancel{ID: id})
 	case e.Op == opRetry:
 		w.send(&record.Retry{ID: id, Request: fmt.Sprint(e.At)})
-	case x.loop != nil:
+	case step.loop != nil:
 		w.send(&record.RemoveTask{ID: id})
 	}
 }
 
-// repeatLoop sends the command of a loop again.
-func (w *world) repeatLoop(x *expectedStep, resume bool) {
-	w.send(w.openCommand(x.id, x.group, x.loop.rounds, resume))
+// repeatLoop sends the command of a loop again. With resume, its failed tasks run again.
+func (w *world) repeatLoop(step *expectedStep, resume bool) {
+	w.send(w.openCommand(step.id, step.group, step.loop.rounds, resume))
 }
 
 // completeSteps is the part of cleanUp for steps. It seals the steps that lack parts, and continues
 // failed and stopped loops. A loop that has only lacked memory must go on by itself.
 func (c *checker) completeSteps() {
-	for _, x := range c.allSteps {
+	for _, step := range c.allSteps {
+		if step.isGivenUp() {
+			continue
+		}
+		const withResume, withoutResume = true, false
 		switch {
-		case x.isGivenUp(): // undone or removed
-		case x.loop == nil:
-			lacksPart := slices.Contains(x.parts, nil) || x.resumed // a resumption expects the failed parts again
-			if len(x.unfinished()) > 0 && lacksPart {
-				c.w.send(&record.ChangeStep{ID: x.id, Change: record.SealStep})
+		case step.loop == nil:
+			lacksPart := slices.Contains(step.parts, nil) || step.resumed // a resumption expects the failed parts again
+			if len(step.unfinished()) > 0 && lacksPart {
+				c.world.send(&record.ChangeStep{ID: step.id, Change: record.SealStep})
 			}
-		case c.w.plan.undisturbed && c.state.StepInfo(x.id, nil).State == record.Running:
-			// The loop must first fail, for checkFailedLoop.
-		case len(x.failures()) > 0, x.hasStoreIntervals() && c.hasLostOwner():
-			c.w.repeatLoop(x, true)
-		case x.loop.stopped && !x.loop.isComplete():
-			c.w.repeatLoop(x, false)
+		case c.world.plan.undisturbed && c.state.StepInfo(step.id, nil).State == record.Running:
+			continue // the loop must first fail, for checkFailedLoop
+		case len(step.failures()) > 0, step.hasStoreIntervals() && c.hasLostOwner():
+			c.world.repeatLoop(step, withResume)
+		case step.loop.stopped && !step.loop.isComplete():
+			c.world.repeatLoop(step, withoutResume)
 		}
 	}
 }
@@ -251,7 +254,10 @@ func (c *checker) hasLostOwner() bool {
 
 // ---- the operator ----
 
-func (o *operator) resumeLoop(a advice) { o.w.repeatLoop(o.steps[a.subject], true) }
+func (o *operator) resumeLoop(a advice) {
+	const resume = true
+	o.world.repeatLoop(o.steps[a.subject], resume)
+}
 
 func (o *operator) stopLoop(a advice) {
 	o.send(&record.ChangeStep{ID: a.argumentOf("farm task cancel"), Change: record.StopStep})
@@ -263,8 +269,8 @@ func (o *operator) removeLoop(a advice) {
 
 // cancelInStep cancels the unfinished tasks of a step that cannot be undone yet.
 func (o *operator) cancelInStep(a advice) {
-	for _, k := range o.steps[a.subject].unfinished() {
-		o.cancel(advice{task: k.id})
+	for _, task := range o.steps[a.subject].unfinished() {
+		o.cancel(advice{task: task.id})
 	}
 }
 

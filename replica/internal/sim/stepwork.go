@@ -8,10 +8,11 @@ import (
 	"farm/internal/api"
 )
 
-// This file has the program of all steps except the interval loop. A part sends halo messages, and
-// these send relay messages. work.n is the seed of all choices of a task. It depends on the step,
-// the round and the member, but on no task ID and no time. So unbrokenRound can compute a round
-// without a farm.
+// This file has the program of all steps except the interval loop. A part sends messages with
+// opHalo, named after the borders that the parts of a simulation exchange. Their receivers send
+// messages with opRelay, which end the chain. work.n is the seed of all choices of a task. It
+// depends on the step, the round and the member, but on no task ID and no time. So unbrokenRound
+// can compute a round without a farm.
 
 // Operations in steps. Each does the same as opAppend, and sends messages with the next operation.
 const (
@@ -25,60 +26,66 @@ var nextInStep = map[string]string{opPart: opHalo, opHalo: opRelay}
 // outsiders has the receivers that belong to no group. "" stands for a task without a namespace.
 var outsiders = []string{"x", "y", ""}
 
-func (k work) isOfStep() bool { return k.op == opPart || k.op == opHalo || k.op == opRelay }
+func (w work) isOfStep() bool { return w.op == opPart || w.op == opHalo || w.op == opRelay }
 
-// draw returns a number that depends only on the work and the arguments.
-func (k work) draw(purpose ...any) int { return int(hashOf(fmt.Sprintln(purpose, k.n)) >> 4) }
+// choose returns a number that depends only on the work and the arguments.
+func (w work) choose(purpose ...any) int { return int(hashOf(fmt.Sprintln(purpose, w.n)) >> 4) }
 
 // codeOf returns the work that the parts of a step have in common.
-func codeOf(step string) work { return work{op: opPart, n: work{}.draw(step)} }
+func codeOf(step string) work { return work{op: opPart, n: work{}.choose(step)} }
 
-// at returns the work that the code of a step does in one part.
-func (k work) at(seed uint64, round, position int) work {
-	return work{op: opPart, n: k.draw(seed, round, position)}
+// inPart returns the work that the code of a step does in one part.
+func (w work) inPart(seed uint64, round, position int) work {
+	return work{op: opPart, n: w.choose(seed, round, position)}
 }
 
-func (k work) votesToStop() bool { return k.draw("vote")%6 == 0 }
+func (w work) votesToStop() bool { return w.choose("vote")%6 == 0 }
 
 // messagesIn returns the messages of a task in a step.
-func (k work) messagesIn(group []string, sender string) (list []child) {
-	op := nextInStep[k.op]
+func (w work) messagesIn(group []string, sender string) (list []subtask) {
+	op := nextInStep[w.op]
 	if op == "" {
 		return nil
 	}
 	receivers := slices.Concat(group, group, outsiders)
-	for i := range k.draw("messages") % 3 {
-		namespace := receivers[k.draw("receiver", i)%len(receivers)]
-		list = append(list, child{id: fmt.Sprint(sender, "/", i+1), namespace: namespace, work: work{op: op, n: k.draw(i)}})
+	for i := range w.choose("messages") % 3 {
+		namespace := receivers[w.choose("receiver", i)%len(receivers)]
+		list = append(list, subtask{id: fmt.Sprint(sender, "/", i+1), namespace: namespace, work: work{op: op, n: w.choose(i)}})
 	}
 	return list
 }
 
+// hasStep reports whether the leader has found a step for the attempt's task. It finds none if the
+// task has ended in the log entry that assigned it.
+func (e *execution) hasStep() bool { return e.Place().Round != 0 }
+
+// isInGroup reports whether the attempt runs in a member of its step's group.
+func (e *execution) isInGroup() bool { return e.Place().Position >= 0 }
+
 // runInStep completes the report of a task in a step. A failed attempt reports messages and a vote
 // too, which farm must ignore.
-func (k *worker) runInStep(x *execution, report *attempts.Report) {
-	own, place, r := x.work, x.Place(), report.Complete
-	if place.Round == 0 && own.op != opRelay { // a relay can stay as an ordinary task after an undo
-		// Round 0 means that the leader has found no step for the task. That happens if the task
-		// has ended in the log entry that assigned it.
+func (w *worker) runInStep(exec *execution, report *attempts.Report) {
+	taskWork := exec.work
+	place, r := exec.Place(), report.Complete
+	if !exec.hasStep() && taskWork.op != opRelay { // a relay can stay as an ordinary task after an undo
 		r.Ending = api.Ending_STOPPED
 		return
 	}
-	if own.op == opPart {
-		own = own.at(k.w.plan.Seed, place.Round, place.Position)
+	if taskWork.op == opPart {
+		taskWork = taskWork.inPart(w.world.plan.Seed, place.Round, place.Position)
 	}
-	for _, m := range own.messagesIn(place.Group, x.Task) {
+	for _, m := range taskWork.messagesIn(place.Group, exec.Task) {
 		r.Submits = append(r.Submits, m.submit())
 	}
-	switch luck := own.draw("luck", x.Number) % 25; luck {
+	switch roll := taskWork.choose("luck", exec.Number) % 25; roll {
 	case 0:
 		r.Ending, r.VotesToStop = api.Ending_PERMANENT, true
 	case 1:
 		r.Ending, r.VotesToStop = api.Ending_FAILURE, true
 	default:
-		r.VotesToStop = own.votesToStop()
-		if x.Namespace != nil {
-			addChanges(report, k.changes(x))
+		r.VotesToStop = taskWork.votesToStop()
+		if exec.Namespace != nil {
+			addChanges(report, w.changes(exec))
 		}
 	}
 }
@@ -87,12 +94,12 @@ func (k *worker) runInStep(x *execution, report *attempts.Report) {
 // namespace in order, and whether all members have voted to stop.
 func unbrokenRound(code work, group []string, seed uint64, round int) (order map[string][]work, agreed bool) {
 	type task struct {
-		child
+		subtask
 		sender int // position of the last member in the chain of messages that led to the task
 	}
 	var superstep []task
 	for position, name := range group {
-		superstep = append(superstep, task{child{namespace: name, work: code.at(seed, round, position)}, position})
+		superstep = append(superstep, task{subtask{namespace: name, work: code.inPart(seed, round, position)}, position})
 	}
 	order = map[string][]work{}
 	for len(superstep) > 0 {
@@ -107,6 +114,7 @@ func unbrokenRound(code work, group []string, seed uint64, round int) (order map
 				next = append(next, task{m, t.sender})
 			}
 		}
+		// Farm queues the messages of a superstep in the order of their senders.
 		slices.SortStableFunc(next, func(a, b task) int { return a.sender - b.sender })
 		superstep = next
 	}

@@ -22,17 +22,17 @@ const (
 // afterStores asks the loops that cmd concerns to store. It calls the function "then" when they
 // have stored, or at the deadline. A nil cmd stands for the stop of a node.
 func (n *node) afterStores(cmd record.Command, deadline time.Duration, then func()) {
-	need := n.storesBefore(cmd)
-	if len(need.Loops) == 0 || n.w.now >= deadline {
+	needed := n.storesBefore(cmd)
+	if len(needed.Loops) == 0 || n.world.now >= deadline {
 		then()
 		return
 	}
-	n.propose(&record.StoreLoops{Loops: need.Loops}, func(_ record.Result, err error) {
+	n.propose(&record.StoreLoops{Loops: needed.Loops}, func(_ record.Result, err error) {
 		if err != nil {
 			then()
 			return
 		}
-		n.awaitStores(cmd, n.w.now+storeRequestEvery, func() { n.afterStores(cmd, deadline, then) }, then)
+		n.awaitStores(cmd, n.world.now+storeRequestEvery, func() { n.afterStores(cmd, deadline, then) }, then)
 	})
 }
 
@@ -42,31 +42,31 @@ func (n *node) awaitStores(cmd record.Command, until time.Duration, repeat, then
 	switch {
 	case n.storesBefore(cmd).Awaited == "": // no loop has yet to store
 		then()
-	case n.w.now >= until:
+	case n.world.now >= until:
 		repeat()
 	default:
 		n.after(storePoll, func() { n.awaitStores(cmd, until, repeat, then) })
 	}
 }
 
-func (n *node) storesBefore(cmd record.Command) (need record.NeededStores) {
+func (n *node) storesBefore(cmd record.Command) (needed record.NeededStores) {
 	cmd, _ = withoutToken(cmd)
-	n.machine.View(func(s *scheduler.State) { need = s.StoresBefore(cmd) })
-	return need
+	n.machine.View(func(s *scheduler.State) { needed = s.StoresBefore(cmd) })
+	return needed
 }
 
 // runsNoCode reports whether a task only stores a member of a loop, or reports its rounds on the
 // fast path. The pause and the limits of its queue do not apply to such a task.
 func (c *checker) runsNoCode(id string) bool {
-	d := c.workingCopyOf(id)
-	return c.state.Level >= since.RequestedStores && (d.Stores || d.ReportsFastPath != 0)
+	workingCopy := c.workingCopyOf(id)
+	return c.state.Level >= since.RequestedStores && (workingCopy.Stores || workingCopy.ReportsFastPath != 0)
 }
 
 // workingCopyOf returns the working copy of a task. It is zero if the command that has assigned the
 // task has also removed it.
-func (c *checker) workingCopyOf(id string) (d record.WorkingCopy) {
-	if t := c.state.Task(id); t != nil {
-		d = c.state.WorkingCopyOf(t)
+func (c *checker) workingCopyOf(id string) (workingCopy record.WorkingCopy) {
+	if actual := c.state.Task(id); actual != nil {
+		workingCopy = c.state.WorkingCopyOf(actual)
 	}
-	return d
+	return workingCopy
 }

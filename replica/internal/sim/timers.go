@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -10,22 +9,21 @@ import (
 )
 
 // This file covers timers that repeat: a task submits its successor with a delay and with its own
-// unique key. The key must pass from each link of this chain to the next.
+// unique key. The key must pass from each task of this chain, here called a link, to the next.
 
 // opTick is the operation of a task that submits the next link of its chain with a delay, up to
 // maxDepth. All links have the same unique key.
 const opTick = "tick"
 
-// addTimers adds timers to every second plan. It has its own random generator, so that the rest of
-// the plan stays the same.
-func (d *planner) addTimers() {
-	rnd := rand.New(rand.NewPCG(d.plan.Seed, 71))
+// addTimers adds timers to every second plan.
+func (p *planner) addTimers() {
+	rnd := p.separateRand(71)
 	if rnd.IntN(2) == 0 {
 		return
 	}
 	for i := range 2 + rnd.IntN(6) {
 		id := fmt.Sprint("timer", i)
-		d.add(Event{At: time.Duration(rnd.Int64N(int64(span))), Do: doSubmit, ID: id, Op: opTick, Unique: keyOfTick(id)})
+		p.add(Event{At: time.Duration(rnd.Int64N(int64(eventPeriod))), Do: doSubmit, ID: id, Op: opTick, Unique: keyOfTick(id)})
 	}
 }
 
@@ -36,7 +34,7 @@ func keyOfTick(id string) string {
 }
 
 // nextTick returns the tasks that a link submits.
-func nextTick(parent string) []child {
+func nextTick(parent string) []subtask {
 	if strings.Count(parent, "/") == maxDepth { // each link adds a slash to the ID
 		return nil
 	}
@@ -44,34 +42,35 @@ func nextTick(parent string) []child {
 	// Each link has another n, because a key with a period does not pass to a task with the same
 	// work.
 	link := work{op: opTick, n: strings.Count(id, "/")}
-	return []child{{id: id, work: link, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
+	return []subtask{{id: id, work: link, delay: time.Duration(1+hashOf(id)%500) * time.Millisecond, unique: keyOfTick(id)}}
 }
 
 // losesKey reports whether another task keeps the unique key of a subtask, and checks that the
 // subtask then does not exist.
-func (c *checker) losesKey(parent *expectedTask, x *child) bool {
-	u := parseUnique(x.unique)
-	if u == nil {
+func (c *checker) losesKey(parent *expectedTask, sub *subtask) bool {
+	unique := parseUnique(sub.unique)
+	if unique == nil {
 		return false
 	}
-	h := c.queues.owners[u.Key]
-	if !h.holds(c.clock) || h.task == parent { // a parent passes its key on
+	holder := c.queues.owners[unique.Key]
+	if !holder.holds(c.clock) || holder.task == parent { // a parent passes its key on
 		return false
 	}
-	if c.state.Task(x.id) != nil {
-		c.w.fail("unique", "farm accepted subtask %s, although task %s holds its unique key %s", x.id, h.task.id, u.Key)
+	if c.state.Task(sub.id) != nil {
+		c.world.fail("unique", "farm accepted subtask %s, although task %s holds its unique key %s", sub.id, holder.task.id, unique.Key)
 	}
 	return true
 }
 
 // giveKey makes a new subtask the owner of its unique key, which can be nil.
-func (c *checker) giveKey(k *expectedTask, u *record.UniqueKey) {
-	if u == nil {
+func (c *checker) giveKey(task *expectedTask, unique *record.UniqueKey) {
+	if unique == nil {
 		return
 	}
-	until := c.clock + u.Period
-	if h := c.queues.owners[u.Key]; h != nil {
-		until = max(until, h.until)
+	until := c.clock + unique.Period
+	if holder := c.queues.owners[unique.Key]; holder != nil { // the subtask inherits its period
+		until = max(until, holder.until)
 	}
-	k.unique, c.queues.owners[u.Key] = u, &keyOwner{k, u.While, until}
+	task.unique = unique
+	c.queues.owners[unique.Key] = &keyOwner{task: task, while: unique.While, until: until}
 }

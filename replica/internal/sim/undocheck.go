@@ -23,50 +23,50 @@ type layer struct {
 }
 
 // addLayer follows a task that has changed its namespace.
-func (c *checker) addLayer(k *expectedTask, before map[string]string) {
-	x, list := k.step, c.layers[k.namespace]
-	if x != nil && !slices.Contains(x.group, k.namespace) { // an undo restores only the members
-		x = nil
+func (c *checker) addLayer(task *expectedTask, before map[string]string) {
+	step, layers := task.step, c.layers[task.namespace]
+	if step != nil && !slices.Contains(step.group, task.namespace) { // an undo restores only the members
+		step = nil
 	}
-	if x != nil && len(list) > 0 && list[len(list)-1].step == x {
+	if step != nil && len(layers) > 0 && layers[len(layers)-1].step == step {
 		return
 	}
-	added := layer{step: x, before: before}
-	if loop := failedLoopBelow(list); loop != nil && k.isChangeByUser() {
+	added := layer{step: step, before: before}
+	if loop := failedLoopBelow(layers); loop != nil && task.isChangeByUser() {
 		added.repairs, added.openings = loop, loop.openings
 	}
-	c.layers[k.namespace] = append(list, added)
+	c.layers[task.namespace] = append(layers, added)
 }
 
 // failedLoopBelow returns the failed loop whose layer is on top of a stack, apart from repairs, or
 // nil.
-func failedLoopBelow(list []layer) *expectedStep {
-	for _, l := range slices.Backward(list) {
-		switch x := l.step; {
-		case l.repairs != nil: // look below a repair
-		case x != nil && x.loop != nil && len(x.failures()) > 0:
-			return x
-		default:
-			return nil
+func failedLoopBelow(layers []layer) *expectedStep {
+	for _, l := range slices.Backward(layers) {
+		if l.repairs != nil {
+			continue
 		}
+		if step := l.step; step != nil && step.loop != nil && len(step.failures()) > 0 {
+			return step
+		}
+		return nil
 	}
 	return nil
 }
 
 // isChangeByUser reports whether a task can be a repair: it sets a variable, or runs a cell outside
 // all loops.
-func (k *expectedTask) isChangeByUser() bool {
-	if k.step != nil {
-		return k.step.loop == nil && k.work.op == opPart
+func (t *expectedTask) isChangeByUser() bool {
+	if t.step != nil {
+		return t.step.loop == nil && t.work.op == opPart
 	}
-	return !k.isFromOutside && (k.kind == record.Run || k.kind == record.Patch)
+	return !t.isFromOutside && (t.kind == record.Run || t.kind == record.Patch)
 }
 
 // layersSince returns the layers of a namespace from the first one of a step on. A removed
 // namespace has nothing to undo.
-func (c *checker) layersSince(x *expectedStep, name string) []layer {
-	i := slices.IndexFunc(c.layers[name], func(l layer) bool { return l.step == x })
-	if i < 0 || c.version(name) == 0 {
+func (c *checker) layersSince(step *expectedStep, name string) []layer {
+	i := slices.IndexFunc(c.layers[name], func(l layer) bool { return l.step == step })
+	if i < 0 || !c.exists(name) {
 		return nil
 	}
 	return c.layers[name][i:]
@@ -74,72 +74,73 @@ func (c *checker) layersSince(x *expectedStep, name string) []layer {
 
 // canRestore reports whether only a step and its repairs have changed a namespace since the step
 // began. A repair counts only after the loop has continued.
-func (c *checker) canRestore(x *expectedStep, name string) bool {
-	list := c.layersSince(x, name)
-	isOtherWork := func(l layer) bool { return l.step != x && l.repairs != x }
-	if len(list) == 0 || list[0].before == nil || slices.ContainsFunc(list, isOtherWork) {
+func (c *checker) canRestore(step *expectedStep, name string) bool {
+	layers := c.layersSince(step, name)
+	isOtherWork := func(l layer) bool { return l.step != step && l.repairs != step }
+	// A namespace that the step has created has no earlier items to restore.
+	if len(layers) == 0 || layers[0].before == nil || slices.ContainsFunc(layers, isOtherWork) {
 		return false
 	}
-	last := list[len(list)-1]
+	last := layers[len(layers)-1]
 	// A repair may be on top only if the loop has been opened again since, or has no failed task
 	// any more.
-	return last.step == x || last.openings < x.openings || len(x.failures()) == 0
+	return last.step == step || last.openings < step.openings || len(step.failures()) == 0
 }
 
 // followUndo checks the answer to an undo, and lets the client restore the members.
-func (c *checker) followUndo(x *expectedStep, r record.Result) {
-	var changed []int
-	isPossible := !x.undoneWithLoop
-	for position, name := range x.group {
-		if c.layersSince(x, name) != nil {
+func (c *checker) followUndo(step *expectedStep, result record.Result) {
+	var changed []int // positions of the members that the step has changed
+	isPossible := !step.undoneWithLoop
+	for position, name := range step.group {
+		if c.layersSince(step, name) != nil {
 			changed = append(changed, position)
-			isPossible = isPossible && c.canRestore(x, name)
+			isPossible = isPossible && c.canRestore(step, name)
 		}
 	}
-	if r.Code != record.OK {
-		if isPossible && !x.removed && !c.isBusy(x) {
-			c.w.fail("undo", "step %s cannot be undone: %s", x.id, r.Detail)
+	if result.Code != record.OK {
+		if isPossible && !step.removed && !c.isBusy(step) {
+			c.world.fail("undo", "step %s cannot be undone: %s", step.id, result.Detail)
 		}
 		return
 	}
-	if got := c.state.StepDetails(x.id, nil).Changed; !isPossible || !slices.Equal(got, changed) {
-		c.w.fail("undo", "farm undoes step %s in the members %v, want %v and possible=%t", x.id, got, changed, isPossible)
+	if got := c.state.StepDetails(step.id, nil).Changed; !isPossible || !slices.Equal(got, changed) {
+		c.world.fail("undo", "farm undoes step %s in the members %v, want %v and possible=%t", step.id, got, changed, isPossible)
 	}
-	x.undone, x.removed = true, false
-	endsMessage := slices.ContainsFunc(x.failures(), func(k *expectedTask) bool { return k.work.op != opPart })
-	endsWork := x.loop != nil || len(x.unfinished()) > 0 || endsMessage
-	x.tookBack = x.tookBack || endsWork || len(changed) > 0
-	x.keepMessagesFromOutside()
+	step.undone, step.removed = true, false
+	endsMessage := slices.ContainsFunc(step.failures(), func(task *expectedTask) bool { return task.work.op != opPart })
+	endsWork := step.loop != nil || len(step.unfinished()) > 0 || endsMessage
+	step.tookBack = step.tookBack || endsWork || len(changed) > 0
+	step.keepMessagesFromOutside()
 	for _, position := range changed {
 		id := fmt.Sprint("undo", len(c.undoes))
-		c.undoes[id] = x
-		c.w.send(&record.Submit{ID: id, Namespace: x.group[position], Kind: record.Restore, Body: record.UndoBody(x.id)})
+		c.undoes[id] = step
+		c.world.send(&record.Submit{ID: id, Namespace: step.group[position], Kind: record.Restore, Body: record.UndoBody(step.id)})
 	}
 }
 
 // keepMessagesFromOutside handles, at an undo, the messages whose senders are not in the group. The
 // undo does not restore these senders, so their messages become ordinary tasks. They must not
 // vanish, and may fail only if they are addressed to the group.
-func (x *expectedStep) keepMessagesFromOutside() {
-	x.tasks = slices.DeleteFunc(x.tasks, func(k *expectedTask) bool {
-		isKept := k.isFromOutside && k.final != record.Succeeded
+func (s *expectedStep) keepMessagesFromOutside() {
+	s.tasks = slices.DeleteFunc(s.tasks, func(task *expectedTask) bool {
+		isKept := task.isFromOutside && task.finalState != record.Succeeded
 		if isKept {
-			k.step = nil
-			k.lostReceiver = slices.Contains(x.group, k.namespace)
+			task.step = nil
+			task.hasUndoneReceiver = slices.Contains(s.group, task.namespace)
 		}
 		return isKept
 	})
 }
 
 // isBusy reports whether a task of a step runs, or other work waits or a loop runs in its group.
-func (c *checker) isBusy(x *expectedStep) bool {
+func (c *checker) isBusy(step *expectedStep) bool {
 	runsLoop := func(name string) bool { return c.state.Membership(name).Loop != "" }
-	if x.loop == nil && slices.ContainsFunc(x.group, runsLoop) {
+	if step.loop == nil && slices.ContainsFunc(step.group, runsLoop) {
 		return true
 	}
-	for _, k := range c.tasks { // the order does not matter
-		isOtherWork := k.step != x && k.final == 0 && slices.Contains(x.group, k.namespace)
-		if isOtherWork || (k.step == x && k.current != nil) {
+	for _, task := range c.tasks { // the order does not matter
+		isOtherWork := task.step != step && task.isLive() && slices.Contains(step.group, task.namespace)
+		if isOtherWork || (task.step == step && task.current != nil) {
 			return true
 		}
 	}
@@ -147,29 +148,29 @@ func (c *checker) isBusy(x *expectedStep) bool {
 }
 
 // restoreEnded follows a task that undoes a step in one member.
-func (c *checker) restoreEnded(k *expectedTask) {
-	x, name := c.undoes[k.id], k.namespace
+func (c *checker) restoreEnded(task *expectedTask) {
+	step, name := c.undoes[task.id], task.namespace
 	// The task names its step only by the ID, which a newer step may have taken.
-	if x.removed && c.steps[x.id].undone {
-		x = c.steps[x.id]
+	if step.removed && c.steps[step.id].undone {
+		step = c.steps[step.id]
 	}
-	switch isPossible := c.canRestore(x, name); {
-	case k.final == record.Failed && isPossible && !x.removed:
-		c.w.fail("undo", "step %s is not undone in %s: %s", x.id, name, k.result)
-	case k.final != record.Succeeded:
+	switch isPossible := c.canRestore(step, name); {
+	case task.finalState == record.Failed && isPossible && !step.removed:
+		c.world.fail("undo", "step %s is not undone in %s: %s", step.id, name, task.result)
+	case task.finalState != record.Succeeded:
 		return
 	case !isPossible:
-		c.w.fail("undo", "the undo of step %s loses other work in %s", x.id, name)
+		c.world.fail("undo", "the undo of step %s loses other work in %s", step.id, name)
 	}
-	d, undone := c.namespace(name), c.layersSince(x, name)
-	d.items = undone[0].before
-	d.versions = append(d.versions, d.items)
+	ns, undone := c.namespace(name), c.layersSince(step, name)
+	ns.items = undone[0].before
+	ns.versions = append(ns.versions, ns.items)
 	for _, l := range undone {
-		if l.step != nil && l.step != x {
+		if l.step != nil && l.step != step {
 			l.step.undoneWithLoop = true
 		}
 	}
 	c.layers[name] = c.layers[name][:len(c.layers[name])-len(undone)]
-	c.followChange(k, name, d.version()-1)
-	c.w.stats.restored++
+	c.followChange(task, name, ns.version()-1)
+	c.world.stats.restored++
 }

@@ -18,18 +18,18 @@ import (
 // Its changes and subtasks follow from that operation and a hash of the task's ID, so a worker and
 // the checker can compute them independently.
 
-// work is the operation of a task with its number. Workers and the checker decode it
-// separately from the body of the task.
+// work is the operation of a task with its argument. Workers and the checker decode it separately
+// from the body of the task.
 type work struct {
 	op string
-	n  int
+	n  int // its meaning depends on op, as that of Event.N
 
 	reads, writes string // as in Event
 }
 
-func (e *Event) work() work { return work{e.Op, int(e.N), e.Reads, e.Writes} }
+func (e *Event) work() work { return work{op: e.Op, n: int(e.N), reads: e.Reads, writes: e.Writes} }
 
-func (k work) body() []byte { return fmt.Appendf(nil, "%s %d %q %q", k.op, k.n, k.reads, k.writes) }
+func (w work) body() []byte { return fmt.Appendf(nil, "%s %d %q %q", w.op, w.n, w.reads, w.writes) }
 
 // body returns the body of a task that needs a worker. A call in a job names its handler, because
 // it gets no program.
@@ -38,16 +38,12 @@ func (e *Event) body() []byte {
 	if e.Job == "" || handler == "" {
 		return e.work().body()
 	}
-	b, err := proto.Marshal(&api.Work{Source: string(e.work().body()), Handler: handler})
-	if err != nil {
-		panic(err)
-	}
-	return b
+	return mustMarshal(&api.Work{Source: string(e.work().body()), Handler: handler})
 }
 
 // readWork decodes the body of a task. The operation is the body itself, or lies in an api.Work: in
 // its Source, or in the input of a method. Any other body means opAppend.
-func readWork(body []byte) (k work) {
+func readWork(body []byte) (w work) {
 	var sent api.Work
 	// The byte '\n' is the protobuf tag of Source. Such a body belongs to a task that another task
 	// has submitted, or to a call in a job.
@@ -56,10 +52,10 @@ func readWork(body []byte) (k work) {
 	} else if kinds.CallIn(body) != "" && proto.Unmarshal(body, &sent) == nil && len(sent.Inputs) == 1 {
 		body = sent.Inputs[0]
 	}
-	if _, err := fmt.Sscanf(string(body), "%s %d %q %q", &k.op, &k.n, &k.reads, &k.writes); err != nil {
+	if _, err := fmt.Sscanf(string(body), "%s %d %q %q", &w.op, &w.n, &w.reads, &w.writes); err != nil {
 		return work{op: opAppend}
 	}
-	return k
+	return w
 }
 
 func needsWorker(op string) bool {
@@ -70,87 +66,96 @@ func needsWorker(op string) bool {
 	return true
 }
 
-// child is a task that another task submits.
-type child struct {
+// subtask is a task that another task submits.
+type subtask struct {
 	id, namespace, job string
 	work               work
 	delay              time.Duration
 	queue, key         string
 	unique             string // as in Event
-	after              string // ID of another child of the same task
+	after              string // ID of another subtask of the same parent
 	when               record.When
 }
 
-// Limits for the IDs and namespaces of children.
+// Limits for the IDs and namespaces of subtasks.
 const (
-	childNamespaces = 5 // choices: the namespaces a, b and c, and twice no namespace
-	sharedIDs       = 5 // number of IDs that several tasks submit
-	maxDepth        = 3 // maximum depth of tasks that submit tasks
+	subtaskNamespaces = 5 // choices: the namespaces a, b and c, and twice no namespace
+	sharedIDs         = 5 // number of IDs that several tasks submit
+	maxDepth          = 3 // maximum depth of tasks that submit tasks
 )
 
-// children returns the tasks that a task submits. They depend only on its ID.
-func children(op, name, job string) (list []child) {
-	if op == opSend {
-		return messages(name)
+// invalidSubtaskID is an ID that farm refuses, because it is not derived from the parent's ID.
+const invalidSubtaskID = "not/derived"
+
+// subtasksOf returns the tasks that a task submits. They depend only on its operation and ID.
+func subtasksOf(op, parent, job string) []subtask {
+	switch op {
+	case opSend:
+		return transferMessages(parent)
+	case opTick:
+		return nextTick(parent)
+	case opReceipt:
+		return []subtask{mailOf(parent + "/1"), mailOf(parent + "/2")}
+	case opOverdraw:
+		return []subtask{{id: invalidSubtaskID}}
+	case opSpawn:
+		return spawnedBy(parent, job)
+	case opRefused:
+		return append(spawnedBy(parent, job), subtask{id: invalidSubtaskID})
 	}
-	if op == opTick {
-		return nextTick(name)
-	}
-	if op == opReceipt {
-		return []child{mailOf(name + "/1"), mailOf(name + "/2")}
-	}
-	if op == opOverdraw {
-		// Farm refuses this ID, because it is not derived from the ID of the parent.
-		return []child{{id: "not/derived"}}
-	}
-	if op != opSpawn && op != opRefused {
-		return nil
-	}
-	h := hashOf(name)
+	return nil
+}
+
+// spawnedBy returns the subtasks of opSpawn. The first belongs to the parent's job, and some depend
+// on the one before. Half of the parents add a subtask whose ID other parents submit too.
+func spawnedBy(parent, job string) (list []subtask) {
+	h := hashOf(parent)
 	for i := range 1 + h%3 {
-		list = append(list, childOf(fmt.Sprintf("%s/%d", name, i+1)))
+		list = append(list, subtaskWithID(fmt.Sprintf("%s/%d", parent, i+1)))
 	}
 	list[0].job = job
 	for i := 1; i < len(list); i++ {
 		if h := hashOf(list[i].id); h%3 == 0 {
-			list[i].after, list[i].when = list[i-1].id, record.AllSucceeded+record.When(h/3%3)
+			list[i].after = list[i-1].id
+			list[i].when = record.AllSucceeded + record.When(h/3%3) // or one of the other two
 		}
 	}
 	if h%2 == 0 {
-		list = append(list, childOf(fmt.Sprint("s", h/2%sharedIDs)))
-	}
-	if op == opRefused {
-		list = append(list, child{id: "not/derived"})
+		list = append(list, subtaskWithID(fmt.Sprint("s", h/2%sharedIDs)))
 	}
 	return list
 }
 
-func childOf(id string) child {
+// subtaskWithID returns a subtask whose properties are pseudo-random functions of its ID.
+func subtaskWithID(id string) subtask {
 	h := hashOf(id)
-	k := child{id: id, work: work{op: opAppend}}
-	if i := h % childNamespaces; i < 3 {
-		k.namespace = string(rune('a' + i))
+	sub := subtask{id: id, work: work{op: opAppend}}
+	if i := h % subtaskNamespaces; i < 3 {
+		sub.namespace = string(rune('a' + i))
 	}
 	if h%4 == 0 && strings.Count(id, "/") < maxDepth {
-		k.work = work{op: opSpawn, n: int(h / 4 % 2)}
+		sub.work = work{op: opSpawn, n: int(h / 4 % 2)}
 	}
 	if h%7 == 0 {
-		k.delay = time.Duration(h%2000) * time.Millisecond
+		sub.delay = time.Duration(h%2000) * time.Millisecond
 	}
-	k.queue, k.key = []string{"", "q1", "q2"}[h/5%3], []string{"", "x", "y"}[h/11%3]
-	return k
+	sub.queue, sub.key = []string{"", "q1", "q2"}[h/5%3], []string{"", "x", "y"}[h/11%3]
+	return sub
 }
 
-// submit returns the child as a worker reports it.
-func (c *child) submit() *api.Submit {
-	s := &api.Submit{Id: c.id, Namespace: c.namespace, Job: c.job, Delay: int64(c.delay), Retries: 1, Queue: c.queue, Key: c.key, Work: &api.Work{Source: string(c.work.body())}}
-	if u := parseUnique(c.unique); u != nil {
-		s.Unique = &api.Unique{Key: u.Key, While: []string{"", "queued", "running", ""}[u.While], Period: u.Period}
+// submit returns the subtask as a worker reports it.
+func (s *subtask) submit() *api.Submit {
+	submit := &api.Submit{Id: s.id, Namespace: s.namespace, Job: s.job, Delay: int64(s.delay), Retries: 1,
+		Queue: s.queue, Key: s.key, Work: &api.Work{Source: string(s.work.body())}}
+	if u := parseUnique(s.unique); u != nil {
+		whileNames := []string{"", "queued", "running", ""} // by record.While
+		submit.Unique = &api.Unique{Key: u.Key, While: whileNames[u.While], Period: u.Period}
 	}
-	if c.after != "" {
-		s.After, s.AfterWhen = []string{c.after}, []string{"", "all", "any", "finished"}[c.when]
+	if s.after != "" {
+		whenNames := []string{"", "all", "any", "finished"} // by record.When
+		submit.After, submit.AfterWhen = []string{s.after}, whenNames[s.when]
 	}
-	return s
+	return submit
 }
 
 func hashOf(text string) uint32 {
@@ -163,32 +168,32 @@ func hashOf(text string) uint32 {
 // its ID to item "log", and writes or removes one of four other items. The log shows which
 // tasks took effect, how often, and in which order.
 func changeOf(op, name string, items map[string]string) record.Delta {
-	var c record.Delta
-	if op == opLook {
-		return c
+	var delta record.Delta
+	if op == opReadOnly {
+		return delta
 	}
 	h := hashOf(name)
 	key := fmt.Sprint("k", h%4)
-	if _, there := items[key]; there && h%3 == 0 {
-		c.Delete = []string{key}
+	if _, exists := items[key]; exists && h%3 == 0 {
+		delta.Delete = []string{key}
 	} else {
-		c.Put = append(c.Put, record.Item{Key: key, Value: []byte(name)})
+		delta.Put = append(delta.Put, record.Item{Key: key, Value: []byte(name)})
 	}
-	c.Put = append(c.Put, record.Item{Key: "log", Value: []byte(items["log"] + name + " ")})
-	c.Sort()
-	return c
+	delta.Put = append(delta.Put, record.Item{Key: "log", Value: []byte(items["log"] + name + " ")})
+	delta.Sort()
+	return delta
 }
 
 // applyChange returns the items after a change.
-func applyChange(items map[string]string, c *record.Delta) map[string]string {
+func applyChange(items map[string]string, delta *record.Delta) map[string]string {
 	next := maps.Clone(items)
 	if next == nil {
 		next = map[string]string{}
 	}
-	for _, k := range c.Delete {
-		delete(next, k)
+	for _, key := range delta.Delete {
+		delete(next, key)
 	}
-	for _, it := range c.Put {
+	for _, it := range delta.Put {
 		next[it.Key] = string(it.Value)
 	}
 	return next
@@ -197,35 +202,35 @@ func applyChange(items map[string]string, c *record.Delta) map[string]string {
 // submitCommand returns the command of a submit event. version is the present version of the
 // namespace, from which a restore counts back.
 func (e *Event) submitCommand(version uint64) *record.Submit {
-	c := &record.Submit{ID: e.ID, Namespace: e.NS, Job: e.Job, Kind: record.Run, Retries: uint32(e.Try), Delay: int64(e.For), Options: e.submitOptions()}
-	c.Priority = int32(e.Priority)
+	submit := &record.Submit{ID: e.ID, Namespace: e.NS, Job: e.Job, Kind: record.Run, Retries: uint32(e.Try), Delay: int64(e.For), Options: e.submitOptions()}
+	submit.Priority = int32(e.Priority)
 	if e.Job != "" {
-		c.Inputs = 1
+		submit.Inputs = 1
 	}
 	if position, ok := mapPosition(e.ID, e.Job); ok {
-		c.Options = &record.TaskOptions{Span: record.Span{First: position, Count: 1}}
+		submit.Options = &record.TaskOptions{Span: record.Span{First: position, Count: 1}}
 	}
 	switch e.Op {
 	case opPatch:
-		p := record.Delta{Put: []record.Item{{Key: e.Arg, Value: []byte(e.ID)}}}
+		patch := record.Delta{Put: []record.Item{{Key: e.Arg, Value: []byte(e.ID)}}}
 		if e.N == 1 {
-			p.Require = []record.Item{{Key: e.Arg}} // a nil value requires that the item is absent
+			patch.Require = []record.Item{{Key: e.Arg}} // a nil value requires that the item is absent
 		}
-		c.Kind, c.Body = record.Patch, p.Encode()
+		submit.Kind, submit.Body = record.Patch, patch.Encode()
 	case opBatch:
-		e.makeBatch(c)
+		e.makeBatch(submit)
 	case opDrop:
-		c.Kind = record.Drop
+		submit.Kind = record.Drop
 	case opDropAll:
-		c.Kind, c.Body = record.Drop, []byte{1} // with this body, a drop also cancels the timers
+		submit.Kind, submit.Body = record.Drop, []byte{1} // with this body, a drop also cancels the timers
 	case opRestore:
-		c.Kind, c.Body = record.Restore, record.RestoreBody(version-min(version, uint64(e.N)))
+		submit.Kind, submit.Body = record.Restore, record.RestoreBody(version-min(version, uint64(e.N)))
 	case opFork:
-		c.Kind, c.Body = record.Fork, record.ForkBody(e.Arg)
+		submit.Kind, submit.Body = record.Fork, record.ForkBody(e.Arg)
 	default:
-		c.Body = e.body()
+		submit.Body = e.body()
 	}
-	return c
+	return submit
 }
 
 // retryCommand returns the command of a retry event. A failed task is replaced by one that
@@ -241,16 +246,16 @@ func (e *Event) retryCommand(end record.TaskState) *record.Replace {
 	return c
 }
 
-// outcome returns the outcome of a successful attempt.
-func outcome(task string) *api.Outcome { return &api.Outcome{Results: [][]byte{[]byte(task)}} }
+// successOutcome returns the outcome of a successful attempt.
+func successOutcome(task string) *api.Outcome { return &api.Outcome{Results: [][]byte{[]byte(task)}} }
 
 // resultOf returns the result of a finished task as text.
-func resultOf(t *record.Task) string {
-	if t.LargeResult != nil {
-		return fmt.Sprintf("large %x", t.LargeResult.Chunks)
+func resultOf(actual *record.Task) string {
+	if actual.LargeResult != nil {
+		return fmt.Sprintf("large %x", actual.LargeResult.Chunks)
 	}
 	var o api.Outcome
-	if proto.Unmarshal(t.Outcome, &o) != nil {
+	if proto.Unmarshal(actual.Outcome, &o) != nil {
 		return "unreadable"
 	}
 	var parts []string

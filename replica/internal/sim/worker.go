@@ -11,33 +11,37 @@ import (
 	"farm/scheduler/record"
 )
 
-// worker is a worker that records its attempts and namespaces with package attempts, like
-// real workers. An attempt has no child process and ends after a simulated time.
+// This file has a simulated worker: its life, its stream to the leader, and its attempts. An
+// attempt goes through dispatch, startAttempt and, after a simulated time, finish, where
+// buildReport computes its outcome from the operation of its task.
+
+// worker is a simulated worker. It tracks its attempts and namespaces with package attempts, as
+// real workers do, but starts no child processes.
 type worker struct {
-	w            *world
+	world        *world
 	id           string
-	initialSlots int // initial number of slots
+	initialSlots int
 	slots        int
-	has          []string
+	labels       []string // its labels and handlers
 	rnd          *rand.Rand
 
 	incarnation uint64
 	life        int // grows with each start and end
 	up          bool
-	stopped     bool     // its process is stopped until resume
-	wasPaused   bool     // it has ever been stopped
+	isPaused    bool     // its process is paused until resume
+	wasPaused   bool     // it has ever been paused
 	isRetiring  bool     // an operator is draining it, and will then kill it
-	inbox       []func() // callbacks that wait while the process is stopped
+	inbox       []func() // callbacks that wait while the process is paused
 	cutUntil    time.Duration
 	sick        sickness
-	slowFor     []*Event      // the doSlow events that make its attempts slow
-	ends        time.Duration // end of this life; 0: none is planned
+	slowdowns   []*Event      // the doSlow events that make its attempts slow
+	endsAt      time.Duration // end of this life; 0: none is planned
 
-	link    *link
-	ready   bool            // the leader has accepted the worker on this stream
-	resized bool            // the number of slots has changed in this life
-	out     *api.FromWorker // the next message to the leader
-	sending bool
+	link        *link
+	ready       bool            // the leader has accepted the worker on this stream
+	resized     bool            // the number of slots has changed in this life
+	nextMessage *api.FromWorker // the next message to the leader
+	sending     bool            // a call of send is scheduled
 
 	tracker     *attempts.Tracker
 	running     int                        // attempts outside the slots of deployments
@@ -48,471 +52,493 @@ type worker struct {
 // execution is a running attempt.
 type execution struct {
 	*attempts.Attempt
-	worker   *worker
-	work     work
-	view     view          // what a transaction has read
-	sickness string        // of its worker when it started
-	delay    time.Duration // time that a slow worker adds
-	slotFree bool
+	worker     *worker
+	work       work
+	view       view          // what a transaction has read
+	sickness   string        // of its worker when it started
+	delay      time.Duration // time that a slow worker adds
+	isFinished bool
 
-	ofStage *api.Complete // the report of an attempt in a pipeline
+	stageReport *api.Complete // the report of an attempt in a pipeline
 }
 
 // Cancel implements attempts.Execution.
-func (x *execution) Cancel() { x.worker.stopping[x.Attempt] = true }
+func (e *execution) Cancel() { e.worker.stopping[e.Attempt] = true }
 
 // Discard implements attempts.Execution. The slot becomes free a little later, when the child
 // process would have ended.
-func (x *execution) Discard() {
-	k := x.worker
-	k.after(k.w.randomDuration(k.rnd, time.Millisecond, 20*time.Millisecond), func() { k.finish(x) })
+func (e *execution) Discard() {
+	worker := e.worker
+	worker.after(worker.world.randomDuration(worker.rnd, time.Millisecond, 20*time.Millisecond), func() { worker.finish(e) })
 }
 
 func newWorker(w *world, i, slots int) *worker {
 	id := fmt.Sprint("w", i)
-	return &worker{w: w, id: id, initialSlots: slots, has: w.plan.has(i), rnd: w.random(id)}
+	return &worker{world: w, id: id, initialSlots: slots, labels: w.plan.labelsOf(i), rnd: w.random(id)}
 }
 
-// after calls do after the duration d. It waits while the worker is stopped, and does nothing
-// if the worker has died meanwhile.
-func (k *worker) after(d time.Duration, do func()) {
-	life := k.life
-	k.w.after(d, func() {
-		if k.up && k.life == life {
-			k.do(do)
+// after calls do after the duration d. It waits while the worker is paused, and does nothing if
+// the worker has died meanwhile.
+func (w *worker) after(d time.Duration, do func()) {
+	life := w.life
+	w.world.after(d, func() {
+		if w.up && w.life == life {
+			w.whenRunning(do)
 		}
 	})
 }
 
-// do calls fn now, or when the worker resumes.
-func (k *worker) do(fn func()) {
-	if !k.stopped {
+// whenRunning calls fn now, or when the worker resumes.
+func (w *worker) whenRunning(fn func()) {
+	if !w.isPaused {
 		fn()
 		return
 	}
-	life := k.life
-	k.inbox = append(k.inbox, func() {
-		if k.life == life {
+	life := w.life
+	w.inbox = append(w.inbox, func() {
+		if w.life == life {
 			fn()
 		}
 	})
 }
 
-func (k *worker) start() {
-	if k.up {
+func (w *worker) start() {
+	if w.up {
 		return
 	}
-	k.incarnation++
-	k.life++
-	k.up, k.stopped, k.inbox = true, false, nil
-	k.slots, k.resized = k.initialSlots, false
-	k.tracker, k.stopping = attempts.New(k, k.initialSlots), map[*attempts.Attempt]bool{}
-	k.tracker.Limits = k.w.plan.workingCopyLimits()
-	k.running, k.link, k.ready, k.out, k.sending = 0, nil, false, &api.FromWorker{}, false
-	k.after(k.w.randomDuration(k.rnd, time.Millisecond, 50*time.Millisecond), k.dial)
-	k.after(tickTime, k.returnLate)
-	k.after(beatTime, k.beat)
-	k.planEnd()
+	w.incarnation++
+	w.life++
+	w.up = true
+	w.isPaused, w.inbox = false, nil
+	w.slots, w.resized = w.initialSlots, false
+	w.tracker = attempts.New(w, w.initialSlots)
+	w.tracker.Limits = w.world.plan.workingCopyLimits()
+	w.running, w.stopping = 0, map[*attempts.Attempt]bool{}
+	w.setLink(nil)
+	w.sending = false
+	w.after(w.world.randomDuration(w.rnd, time.Millisecond, 50*time.Millisecond), w.dial)
+	w.after(tickTime, w.returnLateAttempts)
+	w.after(heartbeatTime, w.sendHeartbeat)
+	w.scheduleEndOfLifetime()
 }
 
-// die ends the worker. A new incarnation starts after the duration back.
-func (k *worker) die(back time.Duration) {
-	if !k.up {
+// die ends the worker. A new incarnation starts after restartAfter.
+func (w *worker) die(restartAfter time.Duration) {
+	if !w.up {
 		return
 	}
-	k.w.record("%s/%d dies", k.id, k.incarnation)
-	k.up = false
-	k.life++
-	if l := k.link; l != nil { // messages that it has sent still arrive
-		k.w.at(l.toNode+1, l.hangUp)
+	w.world.recordEvent("%s/%d dies", w.id, w.incarnation)
+	w.up = false
+	w.life++
+	if l := w.link; l != nil { // messages that it has sent still arrive
+		w.world.at(l.lastArrivalAtNode+1, l.hangUp)
 	}
-	k.w.after(back, k.start)
+	w.world.after(restartAfter, w.start)
 }
 
-func (k *worker) pause(d time.Duration) {
-	if !k.up || k.stopped {
+func (w *worker) pause(d time.Duration) {
+	if !w.up || w.isPaused {
 		return
 	}
-	k.stopped, k.wasPaused = true, true
-	k.w.record("%s is stopped for %v", k.id, d)
-	life := k.life
-	k.w.after(d, func() {
-		if k.life == life {
-			k.resume()
+	w.isPaused, w.wasPaused = true, true
+	w.world.recordEvent("%s is stopped for %v", w.id, d)
+	life := w.life
+	w.world.after(d, func() {
+		if w.life == life {
+			w.resume()
 		}
 	})
 }
 
-func (k *worker) resume() {
-	if !k.stopped {
+func (w *worker) resume() {
+	if !w.isPaused {
 		return
 	}
-	k.stopped = false
-	inbox := k.inbox
-	k.inbox = nil
+	w.isPaused = false
+	inbox := w.inbox
+	w.inbox = nil
 	for _, fn := range inbox {
 		fn()
 	}
 }
 
-func (k *worker) isCut() bool { return k.w.now < k.cutUntil }
+func (w *worker) isCut() bool { return w.world.now < w.cutUntil }
 
-func (k *worker) now() time.Time { return time.Unix(0, int64(k.w.now)) }
+func (w *worker) now() time.Time { return time.Unix(0, int64(w.world.now)) }
 
 // ---- stream to the leader ----
 
-func (k *worker) dial() {
-	if k.link != nil {
+// setLink replaces the stream, and drops the unsent message. l can be nil.
+func (w *worker) setLink(l *link) {
+	w.link, w.ready = l, false
+	w.nextMessage = &api.FromWorker{}
+}
+
+// dial opens a stream to the leader and sends a Hello, or tries again later.
+func (w *worker) dial() {
+	if w.link != nil {
 		return
 	}
-	n := k.w.leader
-	for _, x := range k.w.nodes { // a former leader that does not know better can be asked
-		if x.up && x.leading && x != n && k.rnd.IntN(3) == 0 {
-			n = x
+	target := w.world.leader
+	for _, other := range w.world.nodes { // a former leader that does not know better can be asked
+		if other.up && other.leading && other != target && w.rnd.IntN(3) == 0 {
+			target = other
 		}
 	}
-	if n == nil || !n.up || k.isCut() {
-		k.after(k.w.randomDuration(k.rnd, 50*time.Millisecond, 300*time.Millisecond), k.dial)
+	if target == nil || !target.up || w.isCut() {
+		w.after(w.world.randomDuration(w.rnd, 50*time.Millisecond, 300*time.Millisecond), w.dial)
 		return
 	}
-	l := &link{node: n, worker: k, incarnation: k.incarnation, life: n.life, opened: k.now(), started: map[string]uint32{}}
-	k.link, k.ready, k.out = l, false, &api.FromWorker{}
-	h := &api.Hello{Worker: k.id, Incarnation: k.incarnation, Slots: uint32(k.initialSlots), Has: k.capabilities(), Patience: int64(k.patience())}
-	k.tracker.FillHello(h)
-	k.offer(h)
-	l.sendToNode(&api.FromWorker{Hello: h})
+	l := &link{node: target, worker: w, incarnation: w.incarnation, nodeLife: target.life, opened: w.now(), started: map[string]uint32{}}
+	w.setLink(l)
+	hello := &api.Hello{Worker: w.id, Incarnation: w.incarnation, Slots: uint32(w.initialSlots), Has: w.capabilities(), Patience: int64(w.patience())}
+	w.tracker.FillHello(hello)
+	w.addOffer(hello)
+	l.sendToNode(&api.FromWorker{Hello: hello})
 }
 
 // unlink leaves a stream that is no longer usable, and connects again later.
-func (k *worker) unlink(l *link) {
-	if k.link != l || !k.up {
+func (w *worker) unlink(l *link) {
+	if w.link != l || !w.up {
 		return
 	}
-	k.link, k.ready, k.out = nil, false, &api.FromWorker{}
+	w.setLink(nil)
 	l.broken = true
-	k.w.after(k.w.randomDuration(k.rnd, time.Millisecond, 10*time.Millisecond), l.breakSession)
-	k.after(k.w.randomDuration(k.rnd, 50*time.Millisecond, 300*time.Millisecond), k.dial)
+	w.world.after(w.world.randomDuration(w.rnd, time.Millisecond, 10*time.Millisecond), l.breakSession)
+	w.after(w.world.randomDuration(w.rnd, 50*time.Millisecond, 300*time.Millisecond), w.dial)
 }
 
 // addMessage adds to the next message. Without an accepted stream it does nothing, because welcome
 // reports everything again.
-func (k *worker) addMessage(put func(m *api.FromWorker)) {
-	if !k.ready {
+func (w *worker) addMessage(put func(m *api.FromWorker)) {
+	if !w.ready {
 		return
 	}
-	put(k.out)
-	if !k.sending {
-		k.sending = true
-		k.after(k.w.randomDuration(k.rnd, 20*time.Microsecond, time.Millisecond), k.send)
+	put(w.nextMessage)
+	if !w.sending {
+		w.sending = true
+		w.after(w.world.randomDuration(w.rnd, 20*time.Microsecond, time.Millisecond), w.send)
 	}
 }
 
 // addCorrection is like addMessage, but also works while a Hello is on its way. The change
 // may contradict the Hello and must follow it.
-func (k *worker) addCorrection(put func(m *api.FromWorker)) {
-	if k.link != nil && !k.ready {
-		put(k.out)
+func (w *worker) addCorrection(put func(m *api.FromWorker)) {
+	if w.link != nil && !w.ready {
+		put(w.nextMessage)
 		return
 	}
-	k.addMessage(put)
+	w.addMessage(put)
 }
 
-func (k *worker) send() {
-	k.sending = false
-	if k.ready {
-		k.link.sendToNode(k.out)
-		k.out = &api.FromWorker{}
+func (w *worker) send() {
+	w.sending = false
+	if w.ready {
+		w.link.sendToNode(w.nextMessage)
+		w.nextMessage = &api.FromWorker{}
 	}
 }
 
-func (k *worker) beat() {
-	if k.ready {
-		k.link.sendToNode(&api.FromWorker{IdleDrafts: k.tracker.TakeIdleWorkingCopies(k.now())})
+func (w *worker) sendHeartbeat() {
+	if w.ready {
+		w.link.sendToNode(&api.FromWorker{IdleDrafts: w.tracker.TakeIdleWorkingCopies(w.now())})
 	}
-	k.checkStopped()
-	k.after(beatTime, k.beat)
+	w.checkStopped()
+	w.after(heartbeatTime, w.sendHeartbeat)
 }
 
 // welcome continues the work after the leader has accepted the worker. It repeats all reports
 // that the last leader may not have received.
-func (k *worker) welcome() {
-	k.ready = true
-	if len(k.out.Returns)+len(k.out.Forgot) > 0 {
-		k.addMessage(func(*api.FromWorker) {}) // sends the corrections that are already in k.out
+func (w *worker) welcome() {
+	w.ready = true
+	if len(w.nextMessage.Returns)+len(w.nextMessage.Forgot) > 0 {
+		w.addMessage(func(*api.FromWorker) {}) // sends the corrections that are already in nextMessage
 	}
-	if k.resized { // the leader may have an old number
-		k.reportSlots()
+	if w.resized { // the leader may have an old number
+		w.reportSlots()
 	}
-	if k.tracker.Draining {
-		k.announceEnd()
+	if w.tracker.Draining {
+		w.announceDrain()
 	}
-	k.tracker.Resume()
+	w.tracker.Resume()
 }
 
 // Started implements attempts.Outbox.
-func (k *worker) Started(a *api.AttemptRef) {
-	id := attemptID{worker: k.id, incarnation: k.incarnation, task: a.Task, number: a.Attempt}
-	k.w.checker.started[id] = true
-	k.addMessage(func(m *api.FromWorker) { m.Began = append(m.Began, a) })
+func (w *worker) Started(a *api.AttemptRef) {
+	id := attemptID{worker: w.id, incarnation: w.incarnation, task: a.Task, number: a.Attempt}
+	w.world.checker.started[id] = true
+	w.addMessage(func(m *api.FromWorker) { m.Began = append(m.Began, a) })
 }
 
 // Report implements attempts.Outbox. A report implies the start of the attempt.
-func (k *worker) Report(r *api.Complete) {
-	k.addMessage(func(m *api.FromWorker) {
+func (w *worker) Report(r *api.Complete) {
+	w.addMessage(func(m *api.FromWorker) {
 		m.Began = slices.DeleteFunc(m.Began, func(b *api.AttemptRef) bool { return b.Task == r.Task && b.Attempt == r.Attempt })
 		m.Completes = append(m.Completes, r)
 	})
 }
 
 // ReportSoon implements attempts.Outbox.
-func (k *worker) ReportSoon(r *api.Complete) { k.Report(r) }
+func (w *worker) ReportSoon(r *api.Complete) { w.Report(r) }
 
 // Return implements attempts.Outbox.
-func (k *worker) Return(a *api.AttemptRef) {
-	k.addCorrection(func(m *api.FromWorker) { m.Returns = append(m.Returns, a) })
+func (w *worker) Return(a *api.AttemptRef) {
+	w.addCorrection(func(m *api.FromWorker) { m.Returns = append(m.Returns, a) })
 }
 
 // Forgot implements attempts.Outbox.
-func (k *worker) Forgot(namespace string) {
-	k.addCorrection(func(m *api.FromWorker) { m.Forgot = append(m.Forgot, namespace) })
+func (w *worker) Forgot(namespace string) {
+	w.addCorrection(func(m *api.FromWorker) { m.Forgot = append(m.Forgot, namespace) })
 }
 
 // ---- instructions from the leader ----
 
-func (k *worker) receive(l *link, instructions []*api.Instruction) {
-	if k.link != l || !k.up {
+// receive handles a message of the leader. If the tracker cannot follow an instruction, the worker
+// connects again.
+func (w *worker) receive(l *link, instructions []*api.Instruction) {
+	if w.link != l || !w.up {
 		return
 	}
-	l.onTheirWay--
-	k.checkVoided(l, instructions)
-	ok := true
-	for _, i := range instructions {
-		if a := i.GetAssign(); a.GetJob() != "" && slices.ContainsFunc(k.has, isHandler) {
+	l.inFlight--
+	w.checkVoided(l, instructions)
+	allHandled := true
+	for _, instruction := range instructions {
+		if a := instruction.GetAssign(); a.GetJob() != "" && slices.ContainsFunc(w.labels, isHandler) {
 			a.Spec = &api.JobSpec{} // the bodies of simulated tasks name no handler, so the tracker expects a program
 		}
-		k.w.followAssignment(i.GetAssign().GetStep())
-		if i.GetWelcome() != nil {
-			k.welcome()
-		} else if !k.tracker.Handle(i, k.now()) {
-			ok = false
+		w.world.followAssignment(instruction.GetAssign().GetStep())
+		if instruction.GetWelcome() != nil {
+			w.welcome()
+		} else if !w.tracker.Handle(instruction, w.now()) {
+			allHandled = false
 		}
 	}
-	k.dispatch()
-	if !ok {
-		k.unlink(l)
+	w.dispatch()
+	if !allHandled {
+		w.unlink(l)
 	}
-	k.checkStopped()
+	w.checkStopped()
 }
 
 // returnAfter is the time after which a waiting attempt returns to the leader.
 const returnAfter = 100 * time.Millisecond
 
-// returnLate returns attempts that have waited too long for a slot.
-func (k *worker) returnLate() {
-	k.after(tickTime, k.returnLate)
-	if k.running >= k.slots {
-		k.tracker.ReturnWaiting(k.now().Add(-returnAfter))
+// returnLateAttempts returns attempts that have waited too long for a slot.
+func (w *worker) returnLateAttempts() {
+	w.after(tickTime, w.returnLateAttempts)
+	if w.running >= w.slots {
+		w.tracker.ReturnWaiting(w.now().Add(-returnAfter))
 	}
-	for _, p := range k.tracker.Pools() {
+	for _, p := range w.tracker.Pools() {
 		if p.IsFull() {
-			k.tracker.ReturnWaitingIn(p, k.now().Add(-returnAfter))
+			w.tracker.ReturnWaitingIn(p, w.now().Add(-returnAfter))
 		}
 	}
 }
 
 // ---- attempts ----
 
-func (k *worker) dispatch() {
-	k.dispatchPools()
-	for k.running < k.slots {
-		a := k.tracker.Next()
+// dispatch starts waiting attempts while slots are free.
+func (w *worker) dispatch() {
+	w.dispatchPools()
+	for w.running < w.slots {
+		a := w.tracker.Next()
 		if a == nil {
 			return
 		}
-		k.startAttempt(a)
+		w.startAttempt(a)
 	}
 }
 
-func (k *worker) startAttempt(a *attempts.Attempt) {
-	x := &execution{Attempt: a, worker: k, work: workOf(a)}
-	x.delay = k.delayOf(x)
-	k.tracker.Start(a, x, k.now())
+// startAttempt starts an attempt, tells the checks of it, and schedules its end.
+func (w *worker) startAttempt(a *attempts.Attempt) {
+	exec := &execution{Attempt: a, worker: w, work: workOf(a)}
+	exec.delay = w.delayOf(exec)
+	w.tracker.Start(a, exec, w.now())
 	if !a.Pooled { // a pooled attempt uses a slot of its deployment
-		k.running++
+		w.running++
 	}
-	if k.w.plan.pipelines {
-		k.startInStage(x)
+	if w.world.plan.pipelines {
+		w.startInStage(exec)
 		return
 	}
-	if x.work.shares() {
-		x.view = k.viewOf(x)
+	if exec.work.isTransfer() {
+		exec.view = w.viewOf(exec)
 	}
-	if x.work.isOfIntervalLoop() {
-		k.w.checkRepetition(x)
-		k.w.followCall(a, x.work.op)
-	} else if t := k.w.checker.state.Task(a.Task); t != nil && t.Priority > 0 {
-		k.w.finishedRounds.urgentBy = 0 // the urgent task has started in time
+	if exec.work.isOfIntervalLoop() {
+		w.world.checkRepetition(exec)
+		w.world.followCall(a, exec.work.op)
+	} else if t := w.world.checker.state.Task(a.Task); t != nil && t.Priority > 0 {
+		w.world.finishedRounds.followUrgentStart()
 	}
-	k.useCheckpoints(x)
-	k.w.checker.instructions[x.id()] = a.Assign
-	if k.blindAttempt(x) || k.sickAttempt(x) { // the worker lacks the task's folder, or is faulty
+	w.useCheckpoints(exec)
+	w.world.checker.instructions[exec.id()] = a.Assign
+	if w.endIfFolderUnseen(exec) || w.endIfSick(exec) {
 		return
 	}
-	d := k.w.randomDuration(k.rnd, k.w.plan.Task/2, 2*k.w.plan.Task)
-	switch x.work.op {
+	duration := w.world.randomDuration(w.rnd, w.world.plan.Task/2, 2*w.world.plan.Task)
+	switch exec.work.op {
 	case opSlow:
-		d *= 20
+		duration *= 20
 	case opStall:
-		d = stallTime
+		duration = stallTime
 	case opLong:
-		d = time.Duration(x.work.n) * time.Second
+		duration = time.Duration(exec.work.n) * time.Second
 	case opDie: // not at once: without a report of its start, the loss would not count for this attempt
-		k.after(max(d, 10*time.Millisecond), func() {
+		w.after(max(duration, 10*time.Millisecond), func() {
 			if a.State == attempts.Running {
-				k.die(k.w.randomDuration(k.rnd, 100*time.Millisecond, 1500*time.Millisecond))
+				w.die(w.world.randomDuration(w.rnd, 100*time.Millisecond, 1500*time.Millisecond))
 			}
 		})
 		return
 	}
-	if x.isLongCall() {
-		d = longCallTime
+	if exec.isLongCall() {
+		duration = longCallTime
 	}
-	k.after(d+x.delay, func() { k.finish(x) })
+	w.after(duration+exec.delay, func() { w.finish(exec) })
 }
 
-func (k *worker) finish(x *execution) {
-	if x.slotFree {
+// finish frees the slot of an attempt, and reports its outcome unless it was discarded.
+func (w *worker) finish(exec *execution) {
+	if exec.isFinished {
 		return
 	}
-	x.slotFree = true
-	if !x.Pooled {
-		k.running--
+	exec.isFinished = true
+	if !exec.Pooled {
+		w.running--
 	}
 	var r attempts.Report
-	if x.State == attempts.Running {
-		r = k.report(x)
+	if exec.State == attempts.Running {
+		r = w.buildReport(exec)
 	}
-	delete(k.stopping, x.Attempt)
-	k.tracker.Finish(x.Attempt, r, k.now())
-	k.evict()
-	k.dispatch()
+	delete(w.stopping, exec.Attempt)
+	w.tracker.Finish(exec.Attempt, r, w.now())
+	w.mayEvict()
+	w.dispatch()
 }
 
-// report returns the outcome of an attempt.
-func (k *worker) report(x *execution) attempts.Report {
-	if x.sickness != "" && !k.stopping[x.Attempt] {
-		return k.sickReport(x)
+// buildReport returns the outcome of an attempt.
+func (w *worker) buildReport(exec *execution) attempts.Report {
+	if exec.sickness != "" && !w.stopping[exec.Attempt] {
+		return w.sickReport(exec)
 	}
-	if x.ofStage != nil {
-		return k.reportOfStage(x)
+	if exec.stageReport != nil {
+		return w.reportOfStage(exec)
 	}
-	in, op := x.Assign, x.work.op
-	r := &api.Complete{Task: x.Task, Attempt: x.Number, Epoch: in.Epoch, Base: x.Base, Took: int64(k.now().Sub(x.Started)), Ending: api.Ending_SUCCESS, Outcome: outcome(x.Task)}
-	for _, c := range children(op, x.Task, in.Job) { // also after a failure, because farm must not rely on workers
-		r.Submits = append(r.Submits, c.submit())
+	assign, op := exec.Assign, exec.work.op
+	complete := &api.Complete{Task: exec.Task, Attempt: exec.Number, Epoch: assign.Epoch, Base: exec.Base, Took: int64(w.now().Sub(exec.Started)), Ending: api.Ending_SUCCESS, Outcome: successOutcome(exec.Task)}
+	for _, sub := range subtasksOf(op, exec.Task, assign.Job) { // also after a failure, because farm must not rely on workers
+		complete.Submits = append(complete.Submits, sub.submit())
 	}
-	if in.Job != "" && !in.Fold {
-		r.Done = 1
+	if assign.Job != "" && !assign.Fold {
+		complete.Done = 1
 	}
-	report := attempts.Report{Complete: r}
+	report := attempts.Report{Complete: complete}
 	// Operations that fail or snooze do so in their first n attempts.
-	again := int(x.Number) <= x.work.n
-	r.Cause = "not yet"
-	if x.work.shares() { // for a transaction, the cause tells the checker what it has read
-		r.Cause = x.view.fingerprint()
+	isEarlyAttempt := int(exec.Number) <= exec.work.n
+	complete.Cause = "not yet"
+	if exec.work.isTransfer() { // for a transaction, the cause tells the checker what it has read
+		complete.Cause = exec.view.fingerprint()
 	}
 	switch {
-	case k.stopping[x.Attempt]:
-		r.Ending, r.Done = api.Ending_STOPPED, 0
+	case w.stopping[exec.Attempt]:
+		complete.Ending, complete.Done = api.Ending_STOPPED, 0
 	case op == opBatch:
-		x.reportBatch(r)
+		exec.reportBatch(complete)
 	case op == opPermanent:
-		r.Ending, r.Cause, r.Done = api.Ending_PERMANENT, "for good", 0
-	case op == opSnooze && again:
-		r.Ending, r.Done, r.Wait = api.Ending_SNOOZED, 0, int64(snoozeTime(x.Task))
-	case (op == opFail || op == opSpawn || x.work.shares()) && again:
-		r.Ending, r.Done = api.Ending_FAILURE, 0
-	case x.work.shares():
-		x.reportShared(&report)
+		complete.Ending, complete.Cause, complete.Done = api.Ending_PERMANENT, "for good", 0
+	case op == opSnooze && isEarlyAttempt:
+		complete.Ending, complete.Done, complete.Wait = api.Ending_SNOOZED, 0, int64(snoozeTime(exec.Task))
+	case (op == opFail || op == opSpawn || exec.work.isTransfer()) && isEarlyAttempt:
+		complete.Ending, complete.Done = api.Ending_FAILURE, 0
+	case exec.work.isTransfer():
+		exec.reportTransfer(&report)
 	case op == opEffect:
-		x.runEffect(&report)
-	case x.work.isOfIntervalLoop():
-		k.runInIntervalLoop(x, &report)
-	case x.work.isOfStep():
-		k.runInStep(x, &report)
-	case in.Kind != "": // the call of a method in a program
-		k.runMethod(x, &report)
-	case x.Namespace != nil:
-		addChanges(&report, k.changes(x))
+		exec.runEffect(&report)
+	case exec.work.isOfIntervalLoop():
+		w.runInIntervalLoop(exec, &report)
+	case exec.work.isOfStep():
+		w.runInStep(exec, &report)
+	case assign.Kind != "": // the call of a method in a program
+		w.runMethod(exec, &report)
+	case exec.Namespace != nil:
+		addChanges(&report, w.changes(exec))
 	}
-	k.enlarge(r) // sometimes turns the result into chunks
-	k.lastReports = append(k.lastReports, r)
-	k.lastReports = k.lastReports[max(0, len(k.lastReports)-5):]
+	w.mayChunkResult(complete)
+	w.rememberReport(complete)
 	return report
 }
 
+// rememberReport keeps the last few reports for repeatReports.
+func (w *worker) rememberReport(r *api.Complete) {
+	const kept = 5
+	w.lastReports = append(w.lastReports, r)
+	w.lastReports = w.lastReports[max(0, len(w.lastReports)-kept):]
+}
+
 // changes returns the changes that a successful attempt makes to its namespace.
-func (k *worker) changes(x *execution) *record.Delta {
-	name := x.Task
-	if x.Assign.Fold {
-		for _, r := range k.foldedResults(x.Assign) {
+func (w *worker) changes(exec *execution) *record.Delta {
+	name := exec.Task
+	if exec.Assign.Fold {
+		for _, r := range w.foldedResults(exec.Assign) {
 			name = "fold-of-" + string(r)
 		}
 	}
-	return new(changeOf(x.work.op, name, x.cachedItems()))
+	return new(changeOf(exec.work.op, name, exec.cachedItems()))
 }
 
-func (x *execution) cachedItems() map[string]string {
+// cachedItems returns the items of the attempt's namespace, as its worker has them.
+func (e *execution) cachedItems() map[string]string {
 	items := map[string]string{}
-	for key, value := range x.Namespace.Items {
+	for key, value := range e.Namespace.Items {
 		items[key] = string(value)
 	}
 	return items
 }
 
 // addChanges adds the changes of a cached namespace to a report.
-func addChanges(r *attempts.Report, c *record.Delta) {
-	r.Put, r.Delete = putItems(c), c.Delete
-	r.Changes = attempts.ItemDelta{Put: map[string][]byte{}, Delete: c.Delete}
-	for _, it := range c.Put {
+func addChanges(r *attempts.Report, delta *record.Delta) {
+	r.Put, r.Delete = putItems(delta), delta.Delete
+	r.Changes = attempts.ItemDelta{Put: map[string][]byte{}, Delete: delta.Delete}
+	for _, it := range delta.Put {
 		r.Changes.Put[it.Key] = it.Value
 	}
 }
 
-func putItems(c *record.Delta) (items []*api.Item) {
-	for _, it := range c.Put {
+func putItems(delta *record.Delta) (items []*api.Item) {
+	for _, it := range delta.Put {
 		items = append(items, &api.Item{Key: it.Key, Value: it.Value})
 	}
 	return items
 }
 
-// evict sometimes forgets a namespace, like a worker whose memory is full.
-func (k *worker) evict() {
-	if k.w.plan.Calm || k.w.healthy || k.rnd.IntN(40) > 0 || k.w.plan.hasOnlyPlannedEnds() {
+// mayEvict sometimes forgets a namespace, like a worker whose memory is full.
+func (w *worker) mayEvict() {
+	if w.world.plan.Calm || w.world.faultsOver || w.rnd.IntN(40) > 0 || w.world.plan.hasOnlyPlannedEnds() {
 		return
 	}
-	k.tracker.Evict(k.tracker.MemoryBytes - 1) // one byte too little, so that something must go
+	w.tracker.Evict(w.tracker.MemoryBytes - 1) // one byte too little, so that something must go
 }
 
 // ---- wrong reports ----
 
-// echo repeats earlier reports of this life and earlier ones.
-func (k *worker) echo() {
-	for _, r := range k.lastReports {
-		k.addMessage(func(m *api.FromWorker) { m.Completes = append(m.Completes, r) })
+// repeatReports repeats earlier reports of this life and earlier ones.
+func (w *worker) repeatReports() {
+	for _, r := range w.lastReports {
+		w.addMessage(func(m *api.FromWorker) { m.Completes = append(m.Completes, r) })
 	}
 }
 
-// forge reports success for attempts that do not exist. Their tasks exist, but their numbers
+// forgeReports reports success for attempts that do not exist. Their tasks exist, but their numbers
 // are wrong.
-func (k *worker) forge(by int64) {
-	for _, a := range k.tracker.Attempts() {
-		r := &api.Complete{Task: a.Task, Attempt: uint32(int64(a.Number) + by), Base: a.Base, Ending: api.Ending_SUCCESS, Outcome: outcome("forged"),
+func (w *worker) forgeReports(offset int64) {
+	for _, a := range w.tracker.Attempts() {
+		r := &api.Complete{Task: a.Task, Attempt: uint32(int64(a.Number) + offset), Base: a.Base, Ending: api.Ending_SUCCESS, Outcome: successOutcome("forged"),
 			Submits: []*api.Submit{{Id: "forged", Work: &api.Work{}}}}
 		if ns := a.Namespace; ns != nil {
 			r.Epoch, r.Base = ns.Epoch, ns.Version
 			r.Put = []*api.Item{{Key: "log", Value: []byte("forged ")}}
 		}
-		k.addMessage(func(m *api.FromWorker) { m.Completes = append(m.Completes, r) })
+		w.addMessage(func(m *api.FromWorker) { m.Completes = append(m.Completes, r) })
 	}
 }

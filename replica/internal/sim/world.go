@@ -20,6 +20,10 @@ import (
 	"farm/internal/chunk"
 )
 
+// This file has the world, which runs one history. world.run starts the nodes and workers, injects
+// the events of the plan, ends all faults, waits until all work is done, and checks the final
+// state. The world also owns the simulated time and the one log that stands for Raft.
+
 // ViolationError describes how a history broke a promise.
 type ViolationError struct {
 	Check  string // name of the check in the package documentation
@@ -31,56 +35,56 @@ func (v *ViolationError) Error() string { return v.Check + ": " + v.Detail }
 
 // EventCounts counts the events of histories.
 type EventCounts struct {
-	Events    int // steps of the simulation
-	Entries   int // committed log entries
-	Tasks     int // tasks that ended
-	Faults    int // injected faults
-	Refused   int // refused reports: late, repeated or with a wrong attempt
-	Losses    int // attempts lost with a worker
-	Crashes   int // crashes of nodes
-	Leaders   int // elected leaders
-	Snapshots int // installed snapshots
-	Spawned   int // tasks submitted by tasks
-	Resumed   int // attempts that loaded a checkpoint
-	Snoozed   int // attempts that postponed their task
-	Retried   int // retries of final tasks
-	Resized   int // changes of a worker's slots
-	Transfers int // transactions that changed namespaces
-	Observed  int // transactions that only read
-	Followed  int // accepted reports of transactions that were assigned in advance
-	Reruns    int // attempts that had a conflict or lacked an import
-	Woken     int // wake-ups of blocked tasks
-	Awaited   int // attempts of silent workers for which farm waited
-	Saved     int // those whose worker returned in time
-	Continued int // lost attempts that continued when their worker returned
-	Booked    int // attempts with requirements
-	Passed    int // steps in which tasks passed a large requirement
-	Faulted   int // reports that blamed their worker
-	Unseen    int // reports of a folder that the worker did not see
-	Rested    int // entries after which a worker cooled down
-	SetAside  int // entries after which a worker was quarantined
-	Seconds   int // second attempts
-	Overtaken int // those that succeeded first
-	deployed  int // accepted deployments
-	pooled    int // attempts in the slots of a deployment
-	replies   int // accepted reports of replies
-	unwanted  int // named timers and replies that their object has ended
-	guarded   int // retries of calls that farm had to refuse
-	advised   int // pieces of advice that the operator has followed
+	Events         int // steps of the simulation
+	Entries        int // committed log entries
+	Tasks          int // tasks that ended
+	Faults         int // injected faults
+	Refused        int // refused reports: late, repeated or with a wrong attempt
+	Losses         int // attempts lost with a worker
+	Crashes        int // crashes of nodes
+	Leaders        int // elected leaders
+	Snapshots      int // installed snapshots
+	Spawned        int // tasks submitted by tasks
+	Resumed        int // attempts that loaded a checkpoint
+	Snoozed        int // attempts that postponed their task
+	Retried        int // retries of final tasks
+	Resized        int // changes of a worker's slots
+	Transfers      int // transactions that changed namespaces
+	Observed       int // transactions that only read
+	Followed       int // accepted reports of transactions that were assigned in advance
+	Reruns         int // attempts that had a conflict or lacked an import
+	Woken          int // wake-ups of blocked tasks
+	Awaited        int // attempts of silent workers for which farm waited
+	Saved          int // awaited attempts whose worker returned in time
+	Continued      int // lost attempts that continued when their worker returned
+	Booked         int // attempts with requirements
+	Passed         int // steps in which tasks passed a large requirement
+	Faulted        int // reports that blamed their worker
+	Unseen         int // reports of a folder that the worker did not see
+	Rested         int // entries after which a worker cooled down
+	SetAside       int // entries after which a worker was quarantined
+	Seconds        int // second attempts
+	Overtaken      int // second attempts that succeeded first
+	deployed       int // accepted deployments
+	pooled         int // attempts in the slots of a deployment
+	replies        int // accepted reports of replies
+	endedByObject  int // named timers and replies that their object has ended
+	refusedRetries int // retries of calls that farm had to refuse
+	advised        int // pieces of advice that the operator has followed
 
-	crowdedOut int // submissions that a full farm has refused
-	discarded  int // attempts that had to wait for memory
-	divided    int // entries that have left pending changes
+	refusedForMemory int // submissions that a full farm has refused
+	discarded        int // attempts that had to wait for memory
+	pendingEntries   int // entries that have left pending changes
 
-	rounds    int // rounds of loops
-	repaired  int // failed tasks that a resumption has run again
-	restored  int // members in which a step was undone
-	stores    int // stores that have committed several rounds
-	dropped   int // lost store intervals
-	tight     int // rounds that were stored because a worker lacked memory
-	fastPaths int // fast-path runs that have returned to the log
-	unheard   int // those that have ended without all answers
-	broken    int // faults directly after a batch or an answer
+	rounds              int // rounds of loops
+	repaired            int // failed tasks that a resumption has run again
+	restored            int // members in which a step was undone
+	stores              int // stores that have committed several rounds
+	lostIntervals       int // lost store intervals
+	storesForMemory     int // rounds that were stored because a worker lacked memory
+	fastPaths           int // fast-path runs that have returned to the log
+	unansweredFastPaths int // fast-path runs that have ended without all answers
+	fastPathFaults      int // faults directly after a batch or an answer
 
 	stages  int // stages of pipelines that have succeeded
 	skipped int // skipped inputs of stages
@@ -93,63 +97,63 @@ type EventCounts struct {
 	voidEffects int // effects of rounds that were dropped
 }
 
-func (s *EventCounts) add(o EventCounts) {
-	s.Events += o.Events
-	s.Entries += o.Entries
-	s.Tasks += o.Tasks
-	s.Faults += o.Faults
-	s.Refused += o.Refused
-	s.Losses += o.Losses
-	s.Crashes += o.Crashes
-	s.Leaders += o.Leaders
-	s.Spawned += o.Spawned
-	s.Resumed += o.Resumed
-	s.Snoozed += o.Snoozed
-	s.Retried += o.Retried
-	s.Resized += o.Resized
-	s.Transfers += o.Transfers
-	s.Observed += o.Observed
-	s.Followed += o.Followed
-	s.Reruns += o.Reruns
-	s.Woken += o.Woken
-	s.Awaited += o.Awaited
-	s.Saved += o.Saved
-	s.Continued += o.Continued
-	s.Booked += o.Booked
-	s.Passed += o.Passed
-	s.Faulted += o.Faulted
-	s.Unseen += o.Unseen
-	s.Rested += o.Rested
-	s.SetAside += o.SetAside
-	s.Seconds += o.Seconds
-	s.Overtaken += o.Overtaken
-	s.deployed += o.deployed
-	s.pooled += o.pooled
-	s.replies += o.replies
-	s.unwanted += o.unwanted
-	s.guarded += o.guarded
-	s.advised += o.advised
-	s.crowdedOut += o.crowdedOut
-	s.discarded += o.discarded
-	s.divided += o.divided
-	s.rounds += o.rounds
-	s.repaired += o.repaired
-	s.restored += o.restored
-	s.stores += o.stores
-	s.dropped += o.dropped
-	s.tight += o.tight
-	s.fastPaths += o.fastPaths
-	s.unheard += o.unheard
-	s.broken += o.broken
-	s.stages += o.stages
-	s.skipped += o.skipped
-	s.reused += o.reused
-	s.split += o.split
-	s.removed += o.removed
-	s.expired += o.expired
-	s.effects += o.effects
-	s.voidEffects += o.voidEffects
-	s.Snapshots += o.Snapshots
+func (s *EventCounts) add(other EventCounts) {
+	s.Events += other.Events
+	s.Entries += other.Entries
+	s.Tasks += other.Tasks
+	s.Faults += other.Faults
+	s.Refused += other.Refused
+	s.Losses += other.Losses
+	s.Crashes += other.Crashes
+	s.Leaders += other.Leaders
+	s.Spawned += other.Spawned
+	s.Resumed += other.Resumed
+	s.Snoozed += other.Snoozed
+	s.Retried += other.Retried
+	s.Resized += other.Resized
+	s.Transfers += other.Transfers
+	s.Observed += other.Observed
+	s.Followed += other.Followed
+	s.Reruns += other.Reruns
+	s.Woken += other.Woken
+	s.Awaited += other.Awaited
+	s.Saved += other.Saved
+	s.Continued += other.Continued
+	s.Booked += other.Booked
+	s.Passed += other.Passed
+	s.Faulted += other.Faulted
+	s.Unseen += other.Unseen
+	s.Rested += other.Rested
+	s.SetAside += other.SetAside
+	s.Seconds += other.Seconds
+	s.Overtaken += other.Overtaken
+	s.deployed += other.deployed
+	s.pooled += other.pooled
+	s.replies += other.replies
+	s.endedByObject += other.endedByObject
+	s.refusedRetries += other.refusedRetries
+	s.advised += other.advised
+	s.refusedForMemory += other.refusedForMemory
+	s.discarded += other.discarded
+	s.pendingEntries += other.pendingEntries
+	s.rounds += other.rounds
+	s.repaired += other.repaired
+	s.restored += other.restored
+	s.stores += other.stores
+	s.lostIntervals += other.lostIntervals
+	s.storesForMemory += other.storesForMemory
+	s.fastPaths += other.fastPaths
+	s.unansweredFastPaths += other.unansweredFastPaths
+	s.fastPathFaults += other.fastPathFaults
+	s.stages += other.stages
+	s.skipped += other.skipped
+	s.reused += other.reused
+	s.split += other.split
+	s.removed += other.removed
+	s.expired += other.expired
+	s.effects += other.effects
+	s.voidEffects += other.voidEffects
+	s.Snapshots += other.Snapshots
 }
 
 // History is the result of running a plan.
@@ -163,7 +167,7 @@ type History struct {
 
 // Run runs a plan in a temporary folder. With trace, it records the events as text.
 func Run(p *Plan, trace bool) (h History) {
-	dir, err := os.MkdirTemp(scratch(), "farm-sim-")
+	dir, err := os.MkdirTemp(scratchDir(), "farm-sim-")
 	if err != nil {
 		return History{Err: err}
 	}
@@ -178,11 +182,11 @@ func Run(p *Plan, trace bool) (h History) {
 	return h
 }
 
-// scratch returns the folder for state files. It prefers a file system in memory, because the
+// scratchDir returns the folder for state files. It prefers a file system in memory, because the
 // simulation decides which data survives a crash.
-func scratch() string {
+func scratchDir() string {
 	const memory = "/dev/shm"
-	if i, err := os.Stat(memory); err == nil && i.IsDir() {
+	if info, err := os.Stat(memory); err == nil && info.IsDir() {
 		return memory
 	}
 	return os.TempDir()
@@ -190,20 +194,20 @@ func scratch() string {
 
 // logEntry is one committed log entry.
 type logEntry struct {
-	term    uint64
-	kind    raft.LogType
-	data    []byte
-	decided uint64 // digest of the scheduler's decisions
+	term         uint64
+	kind         raft.LogType
+	data         []byte
+	decisionHash uint64 // digest of the scheduler's decisions
 }
 
 // world is one simulated farm. One goroutine executes all its events in the order of their
 // simulated times.
 type world struct {
-	plan   *Plan
-	dir    string
-	now    time.Duration
-	seq    uint64
-	events queue
+	plan    *Plan
+	dir     string
+	now     time.Duration
+	seq     uint64 // number of the newest action
+	actions actionQueue
 
 	nodes      []*node
 	workers    []*worker
@@ -211,15 +215,15 @@ type world struct {
 	chunks     map[chunk.Hash][]byte // chunks of all large results
 	chunksLost map[string]bool       // reports whose chunks were lost once
 	openCalls  int                   // calls without an answer
-	sent       int                   // calls of send
+	sendCount  int                   // calls of send
 	checker    *checker
 	operator   *operator // nil while nobody follows advice
 
-	log     []logEntry
-	term    uint64
-	leader  *node // the node that can commit entries, or nil during an election
-	rnd     *rand.Rand
-	healthy bool // all faults are over
+	log        []logEntry
+	term       uint64
+	leader     *node // the node that can commit entries, or nil during an election
+	rnd        *rand.Rand
+	faultsOver bool // all faults are over
 
 	hash    hash.Hash64
 	stats   EventCounts
@@ -227,21 +231,28 @@ type world struct {
 	trace   []string
 	err     error
 
-	waiting   []*Event      // events that wait for a moment of the interval loop
-	faultsEnd time.Duration // time at which all scheduled events are over
+	waitingEvents []*Event      // events that wait for a moment of the interval loop
+	faultsEnd     time.Duration // time at which all scheduled events are over
 
-	hasHastyEnd    bool // a planned end has run out of time
-	finishedRounds finishedRounds
-	failure        plannedFailure
-	pipelines      pipelineUsers
-	lastEffect     int // number of the newest effect of the interval loop
+	plannedEndTimedOut bool // a planned end has run out of time
+	finishedRounds     finishedRounds
+	plannedFailure     plannedFailure
+	pipelines          pipelineUsers
+	lastEffect         int // number of the newest effect of the interval loop
 }
 
-// epoch is the wall-clock time at the start, in Unix nanoseconds.
-const epoch = int64(1_700_000_000_000_000_000)
+// startTime is the wall-clock time at the start, in Unix nanoseconds.
+const startTime = int64(1_700_000_000_000_000_000)
 
 func newWorld(p *Plan, dir string) *world {
-	w := &world{plan: p, dir: dir, calls: map[string]*clientCall{}, chunks: map[chunk.Hash][]byte{}, chunksLost: map[string]bool{}, hash: fnv.New64a()}
+	w := &world{
+		plan:       p,
+		dir:        dir,
+		calls:      map[string]*clientCall{},
+		chunks:     map[chunk.Hash][]byte{},
+		chunksLost: map[string]bool{},
+		hash:       fnv.New64a(),
+	}
 	w.rnd = w.random("world")
 	w.finishedRounds.begun = map[string]bool{}
 	w.checker = newChecker(w)
@@ -272,41 +283,43 @@ func (w *world) randomDuration(rnd *rand.Rand, lo, hi time.Duration) time.Durati
 
 // ---- simulated time ----
 
-type event struct {
+// action is a function that the world calls at a simulated time.
+type action struct {
 	at  time.Duration
-	seq uint64
+	seq uint64 // orders the actions with the same time
 	do  func()
 }
 
-type queue []event
+// actionQueue is a heap of actions, the earliest first.
+type actionQueue []action
 
-func (q queue) Len() int { return len(q) }
-func (q queue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
+func (q actionQueue) Len() int { return len(q) }
+func (q actionQueue) Less(i, j int) bool {
+	return q[i].at < q[j].at || (q[i].at == q[j].at && q[i].seq < q[j].seq)
 }
-func (q queue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *queue) Push(x any)   { *q = append(*q, x.(event)) }
-func (q *queue) Pop() any {
+func (q actionQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q *actionQueue) Push(x any)   { *q = append(*q, x.(action)) }
+func (q *actionQueue) Pop() any {
 	last := len(*q) - 1
 	x := (*q)[last]
-	(*q)[last] = event{}
+	(*q)[last] = action{}
 	*q = (*q)[:last]
 	return x
 }
 
 func (w *world) at(t time.Duration, do func()) {
 	w.seq++
-	heap.Push(&w.events, event{max(t, w.now), w.seq, do})
+	heap.Push(&w.actions, action{at: max(t, w.now), seq: w.seq, do: do})
 }
 
 func (w *world) after(d time.Duration, do func()) { w.at(w.now+d, do) }
 
-// mono returns the monotonic clock, which all nodes share. Only differences between its times
-// matter.
-func (w *world) mono() time.Time { return time.Unix(0, epoch).Add(w.now) }
+// monotonicNow returns the monotonic clock, which all nodes share. Only differences between its
+// times matter.
+func (w *world) monotonicNow() time.Time { return time.Unix(0, startTime).Add(w.now) }
 
-// record adds an event to the trace and to the hash of the history.
-func (w *world) record(format string, args ...any) {
+// recordEvent adds an event to the trace and to the hash of the history.
+func (w *world) recordEvent(format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	w.addToHash(line)
 	w.traceLine(line)
@@ -335,28 +348,29 @@ const (
 	// stallLimit is the maximum time without a finished task after all faults are over. The longest
 	// wait is for a task that loses so many workers that farm parks it.
 	stallLimit = 40 * time.Second
-	settling   = 200 * time.Millisecond // time between the last event and the end of all faults
-	maxSteps   = 400_000                // maximum number of steps; more mean an endless loop
+	settleTime = 200 * time.Millisecond // time between the last event and the end of all faults
+	maxSteps   = 400_000                // maximum number of actions; more mean an endless loop
 )
 
+// run runs the history. A failed check panics (see world.fail), and run returns it as the error.
 func (w *world) run() (err error) {
 	defer func() {
 		switch p := recover().(type) {
-		case nil:
+		case nil: // no panic
 		case *ViolationError:
 			err = p
 		default:
-			err = &ViolationError{"panic", fmt.Sprintf("%v\n%s", p, clip(debug.Stack()))}
+			err = &ViolationError{"panic", fmt.Sprintf("%v\n%s", p, topFrames(debug.Stack()))}
 		}
 		if err != nil {
-			w.record("%v", err)
+			w.recordEvent("%v", err)
 		}
 	}()
 	w.start()
-	w.faultsEnd = settling
+	w.faultsEnd = settleTime
 	for i := range w.plan.Events {
-		if e := &w.plan.Events[i]; e.When != "" { // it waits for a moment of the interval loop
-			w.waiting = append(w.waiting, e)
+		if e := &w.plan.Events[i]; e.waitsForMoment() {
+			w.waitingEvents = append(w.waitingEvents, e)
 		} else {
 			w.schedule(e, e.At)
 		}
@@ -366,14 +380,14 @@ func (w *world) run() (err error) {
 	if w.operator != nil {
 		w.operator.completeMessages()
 	}
-	w.finish()
+	w.checkFinalState()
 	return nil
 }
 
 // schedule lets an event happen at a time, before the end of all faults.
 func (w *world) schedule(e *Event, at time.Duration) {
 	w.at(at, func() { w.inject(e) })
-	w.faultsEnd = max(w.faultsEnd, at+settling)
+	w.faultsEnd = max(w.faultsEnd, at+settleTime)
 }
 
 // healWhenDue ends all faults after the last event.
@@ -382,32 +396,32 @@ func (w *world) healWhenDue() {
 	case w.now < w.faultsEnd:
 		w.at(w.faultsEnd, w.healWhenDue)
 	// In an undisturbed plan, each event must happen and each planned end must complete.
-	case w.plan.undisturbed && (len(w.waiting) > 0 || w.isInPlannedEnd()):
-		w.after(settling, w.healWhenDue)
+	case w.plan.undisturbed && (len(w.waitingEvents) > 0 || w.isInPlannedEnd()):
+		w.after(settleTime, w.healWhenDue)
 	default:
-		w.waiting = nil
+		w.waitingEvents = nil
 		w.heal()
 	}
 }
 
 // runUntilFinished handles events until all work is done.
 func (w *world) runUntilFinished() {
-	for !w.finished() {
+	for !w.isFinished() {
 		if w.now > max(w.faultsEnd, w.checker.lastEnd)+stallLimit {
-			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.unfinished())
+			w.fail("live", "no task ends any more, although all faults are over: %s", w.checker.describeUnfinished())
 		}
 		w.stats.Events++
 		if w.stats.Events > maxSteps {
 			w.fail("live", "the history did not end within %d steps", maxSteps)
 		}
-		e := heap.Pop(&w.events).(event)
-		w.now = e.at
-		e.do()
+		next := heap.Pop(&w.actions).(action)
+		w.now = next.at
+		next.do()
 	}
 }
 
-// clip returns the first source positions of a stack trace, without those of the runtime.
-func clip(stack []byte) string {
+// topFrames returns the first source positions of a stack trace, without those of the runtime.
+func topFrames(stack []byte) string {
 	var out []string
 	for _, l := range strings.Split(string(stack), "\n") {
 		if strings.Contains(l, ".go:") && !strings.Contains(l, "/runtime/") {
@@ -417,27 +431,30 @@ func clip(stack []byte) string {
 	return strings.Join(out[:min(len(out), 12)], "\n")
 }
 
-// start elects the first leader. The first log entry contains the members.
+// start commits the first entries, elects the first leader, and starts the workers.
 func (w *world) start() {
-	var c raft.Configuration
+	var config raft.Configuration
 	for _, n := range w.nodes {
 		n.open()
-		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
+		config.Servers = append(config.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
 	}
-	w.append(logEntry{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(c)})
+	w.commitEntry(logEntry{term: 1, kind: raft.LogConfiguration, data: raft.EncodeConfiguration(config)})
 	w.raiseToFloor() // the feature level of the last release
 	if w.plan.objects || w.plan.undisturbed || w.plan.effects || w.plan.pipelines {
 		w.prepareObjects() // secures the farm, and uploads the programs of the plan
 	}
 	w.elect()
-	for _, k := range w.workers {
-		k.start()
+	for _, worker := range w.workers {
+		worker.start()
 	}
 }
 
-// finished reports whether all work is done after the end of all faults.
-func (w *world) finished() bool {
-	if !w.healthy || w.openCalls > 0 || !w.checker.allEnded() || w.leader == nil || !w.leader.leading || !w.calendarIsRight() {
+// isFinished reports whether all work is done after the end of all faults.
+func (w *world) isFinished() bool {
+	if !w.faultsOver || w.openCalls > 0 || !w.checker.allEnded() {
+		return false
+	}
+	if w.leader == nil || !w.leader.leading || !w.calendarIsRight() {
 		return false
 	}
 	for _, n := range w.nodes {
@@ -451,53 +468,53 @@ func (w *world) finished() bool {
 // heal ends all faults: it starts and connects all nodes and workers, and corrects the
 // clocks.
 func (w *world) heal() {
-	w.record("all faults are over")
-	w.healthy = true
+	w.recordEvent("all faults are over")
+	w.faultsOver = true
 	for _, n := range w.nodes {
 		n.skew, n.lagUntil = 0, 0
 		n.restart()
 		n.connect()
 	}
-	for _, k := range w.workers {
-		k.cutUntil = 0
-		k.resume()
-		k.start()
-		k.resize(k.initialSlots)
+	for _, worker := range w.workers {
+		worker.cutUntil = 0
+		worker.resume()
+		worker.start()
+		worker.resize(worker.initialSlots)
 	}
 	w.checker.cleanUp()
 }
 
-// finish compares all nodes at the end.
-func (w *world) finish() {
+// checkFinalState compares all nodes at the end.
+func (w *world) checkFinalState() {
 	for _, n := range w.nodes {
 		n.flush()
 	}
 	w.checker.compareNodes()
-	w.replay()
+	w.checkReplay()
 	if w.operator != nil {
-		w.operator.checkAftermath()
+		w.operator.checkFinalStatus()
 	}
 }
 
-// replay applies the whole log to a new state machine in one batch. The result must equal the
+// checkReplay applies the whole log to a new state machine in one batch. The result must equal the
 // state of the nodes.
-func (w *world) replay() {
-	m, err := fsm.Open(fsm.MachineOptions{Dir: filepath.Join(w.dir, "replay"), FlushEvery: never, Logger: silent, Fatal: func(error) {}})
+func (w *world) checkReplay() {
+	m, err := fsm.Open(fsm.MachineOptions{Dir: filepath.Join(w.dir, "replay"), FlushEvery: flushNever, Logger: discardLogger, Fatal: func(error) {}})
 	if err != nil {
 		w.fail("disk", "open a new state: %v", err)
 	}
 	defer m.Close()
-	m.ApplyBatch(w.logs(0, uint64(len(w.log))))
+	m.ApplyBatch(w.raftLogs(0, uint64(len(w.log))))
 	w.compareHash("a replay of the log from nothing", m)
 }
 
-// logs returns the committed entries from index after+1 up to and including index "to". It leaves
-// out the no-ops, which a state machine does not receive.
-func (w *world) logs(after, to uint64) []*raft.Log {
+// raftLogs returns the committed entries from index after+1 up to and including index "to". It
+// leaves out the no-ops, which a state machine does not receive.
+func (w *world) raftLogs(after, to uint64) []*raft.Log {
 	var out []*raft.Log
 	for i := after + 1; i <= to; i++ {
-		if r := &w.log[i-1]; r.kind == raft.LogCommand || r.kind == raft.LogConfiguration {
-			out = append(out, &raft.Log{Index: i, Term: r.term, Type: r.kind, Data: r.data})
+		if entry := &w.log[i-1]; entry.kind == raft.LogCommand || entry.kind == raft.LogConfiguration {
+			out = append(out, &raft.Log{Index: i, Term: entry.term, Type: entry.kind, Data: entry.data})
 		}
 	}
 	return out
@@ -516,19 +533,19 @@ func (w *world) close() {
 // errUnknown is the result of a proposal whose fate the node does not know.
 var errUnknown = errors.New("the node is no longer the leader; the command may or may not be in the log")
 
-// append commits an entry, which a majority has stored.
-func (w *world) append(r logEntry) uint64 {
-	w.log = append(w.log, r)
+// commitEntry commits an entry, which a majority has stored.
+func (w *world) commitEntry(entry logEntry) uint64 {
+	w.log = append(w.log, entry)
 	index := uint64(len(w.log))
 	w.stats.Entries++
-	if r.kind == raft.LogCommand {
-		w.log[index-1].decided = w.checker.commit(index, r.data)
+	if entry.kind == raft.LogCommand {
+		w.log[index-1].decisionHash = w.checker.commit(index, entry.data)
 	}
 	return index
 }
 
-// connected returns the nodes that reach a majority, or nil if there is no majority.
-func (w *world) connected() []*node {
+// connectedMajority returns the nodes that reach a majority, or nil if there is no majority.
+func (w *world) connectedMajority() []*node {
 	var out []*node
 	for _, n := range w.nodes {
 		if n.up && !n.isolated {
@@ -548,8 +565,9 @@ func (w *world) elect() {
 		return
 	}
 	var best *node
-	for _, n := range w.connected() {
-		if best == nil || n.committed > best.committed || n.committed == best.committed && w.rnd.IntN(2) == 0 {
+	for _, n := range w.connectedMajority() {
+		// A coin decides between two logs of the same length.
+		if best == nil || n.committed > best.committed || (n.committed == best.committed && w.rnd.IntN(2) == 0) {
 			best = n
 		}
 	}
@@ -559,8 +577,8 @@ func (w *world) elect() {
 	w.term++
 	w.stats.Leaders++
 	w.leader = best
-	w.append(logEntry{term: w.term, kind: raft.LogNoop})
-	w.record("%s is elected in term %d", best.id, w.term)
+	w.commitEntry(logEntry{term: w.term, kind: raft.LogNoop})
+	w.recordEvent("%s is elected in term %d", best.id, w.term)
 	best.startLeadership()
 }
 
@@ -580,10 +598,10 @@ func (w *world) depose(n *node) {
 	if sent == 0 {
 		return
 	}
-	for _, f := range n.proposedEntries[:w.rnd.IntN(sent+1)] {
-		if f.index == 0 {
-			f.index = w.append(logEntry{term: n.term, kind: raft.LogCommand, data: f.data})
-			w.record("entry %d of the former leader %s is committed", f.index, n.id)
+	for _, entry := range n.proposedEntries[:w.rnd.IntN(sent+1)] {
+		if !entry.isCommitted() {
+			entry.index = w.commitEntry(logEntry{term: n.term, kind: raft.LogCommand, data: entry.data})
+			w.recordEvent("entry %d of the former leader %s is committed", entry.index, n.id)
 		}
 	}
 }

@@ -22,11 +22,8 @@ const opBatch = "batch"
 func (e *Event) makeBatch(c *record.Submit) {
 	first, _ := mapPosition(e.ID, e.Job) // the POSITION in the ID
 	inputs := min(max(e.N, 1), mapjob.UsualBatch)
-	body, err := proto.Marshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
-	if err != nil {
-		panic(err)
-	}
-	c.Body, c.Inputs = body, uint64(inputs)
+	c.Body = mustMarshal(&api.Work{Source: string(e.body()), First: first, Inputs: make([][]byte, inputs), Divisible: true, Automatic: true})
+	c.Inputs = uint64(inputs)
 	c.Options = &record.TaskOptions{Span: record.Span{First: first, Count: c.Inputs}}
 }
 
@@ -40,48 +37,49 @@ func inputsIn(body []byte) uint64 {
 }
 
 // reportBatch lets each attempt of a batch stop at another input.
-func (x *execution) reportBatch(r *api.Complete) {
-	inputs := inputsIn(x.Assign.Work)
-	if x.Assign.MayYield { // the leader allows the worker to leave inputs unstarted
-		r.Unstarted = hashOf(fmt.Sprint(x.Task, x.Number)) % uint32(inputs)
+func (e *execution) reportBatch(r *api.Complete) {
+	inputs := inputsIn(e.Assign.Work)
+	if e.Assign.MayYield { // the leader allows the worker to leave inputs unstarted
+		r.Unstarted = hashOf(fmt.Sprint(e.Task, e.Number)) % uint32(inputs)
 	}
 	r.Done = inputs - uint64(r.Unstarted)
 }
 
 // followBatch checks that a batch succeeds with exactly the inputs that have run, and that a new
 // task has each other input. It adds these tasks.
-func (c *checker) followBatch(k *expectedTask, x *record.Complete) {
-	t := c.state.Task(k.id)
-	if k.work.op != opBatch || t.State != record.Succeeded { // the scheduler can discard the attempt
+func (c *checker) followBatch(task *expectedTask, report *record.Complete) {
+	actual := c.state.Task(task.id)
+	if task.work.op != opBatch || actual.State != record.Succeeded { // the scheduler can discard the attempt
 		return
 	}
-	if kept := inputsIn(t.ReadBody()); kept != x.InputsDone || t.InputSpan().Count != kept {
-		c.w.fail("job", "batch %s has succeeded with %d inputs, of which %d have run", k.id, kept, x.InputsDone)
+	if kept := inputsIn(actual.ReadBody()); kept != report.InputsDone || actual.InputSpan().Count != kept {
+		c.world.fail("job", "batch %s has succeeded with %d inputs, of which %d have run", task.id, kept, report.InputsDone)
 	}
-	first, _ := mapPosition(k.id, k.job)
-	next, end := first+x.InputsDone, first+inputsIn(k.body)
+	first, _ := mapPosition(task.id, task.job)
+	// The inputs from next to end have not started. Each part begins where the previous one ends.
+	next, end := first+report.InputsDone, first+inputsIn(task.body)
 	for next < end {
-		id := fmt.Sprint(k.job, ".", next)
+		id := fmt.Sprint(task.job, ".", next)
 		if c.state.Task(id) == nil {
 			break
 		}
-		if got := c.state.Task(id).Priority; got != t.Priority {
-			c.w.fail("job", "part %s has the priority %d, and its batch %d", id, got, t.Priority)
+		if got := c.state.Task(id).Priority; got != actual.Priority {
+			c.world.fail("job", "part %s has the priority %d, and its batch %d", id, got, actual.Priority)
 		}
 		body := c.state.Task(id).ReadBody()
-		c.addSubmitted(&record.Submit{ID: id, Job: k.job, Kind: record.Run, Body: body, Awaited: k.awaited})
-		c.tasks[id].batchOrder = c.placeOf(t)
+		c.addSubmitted(&record.Submit{ID: id, Job: task.job, Kind: record.Run, Body: body, Awaited: task.awaited})
+		c.tasks[id].batchOrder = c.waitingOrderOf(actual)
 		next += inputsIn(body)
 	}
 	if next != end {
-		c.w.fail("job", "the parts of batch %s end before input %d, want %d", k.id, next, end)
+		c.world.fail("job", "the parts of batch %s end before input %d, want %d", task.id, next, end)
 	}
 }
 
-// placeOf returns the Order with which a task waits for a worker. A part inherits the Order of its
-// batch.
-func (c *checker) placeOf(t *record.Task) uint64 {
-	return cmp.Or(c.tasks[t.ID].batchOrder, t.Order)
+// waitingOrderOf returns the Order with which a task waits for a worker. A part inherits the Order
+// of its batch.
+func (c *checker) waitingOrderOf(actual *record.Task) uint64 {
+	return cmp.Or(c.tasks[actual.ID].batchOrder, actual.Order)
 }
 
 // sealCommand returns the command of a seal event.
