@@ -7,6 +7,9 @@ import (
 	"syscall"
 )
 
+// bbolt maps the state file into memory, and would have to map it again whenever it grows. So the
+// machine reserves the address space for the largest file at once.
+
 // minAddressSpace is the smallest address space, in bytes, that is reserved for the state file.
 const minAddressSpace = 64 << 20
 
@@ -19,7 +22,7 @@ var ErrAddressSpace = errors.New("fsm: the limit on address space (ulimit -v) is
 // the processor do not allow it. It returns the size that open accepted. All sizes are powers of
 // two because bbolt rounds up to one.
 func reserveAddressSpace(path string, open func(bytes int) error) (bytes int, err error) {
-	minimum := minAddressSpace
+	minimum := minAddressSpace // the existing file must fit
 	if info, err := os.Stat(path); err == nil {
 		for int64(minimum) < info.Size() {
 			minimum *= 2

@@ -33,7 +33,7 @@ func commitAt(t *testing.T, st *store, level uint64, records map[string][]byte) 
 	if err := st.commit(position{Level: level}, g, func() { reports++ }); err != nil {
 		t.Fatal(err)
 	}
-	st.refresh()
+	st.closeReaders()
 	return st.db.Stats().TxStats.PageAlloc - before, reports
 }
 
@@ -50,11 +50,11 @@ func TestChunksAreStoredApart(t *testing.T) {
 			removed[key] = nil
 		}
 	}
-	commitAt(t, st, apartLevel, large)
-	if written, _ := commitAt(t, st, apartLevel, tiny); written > chunk.MaxBytes {
+	commitAt(t, st, ownBucketLevel, large)
+	if written, _ := commitAt(t, st, ownBucketLevel, tiny); written > chunk.MaxBytes {
 		t.Errorf("%d tiny chunks have written %d bytes", n, written)
 	}
-	if written, reports := commitAt(t, st, apartLevel, removed); written > chunk.MaxBytes || reports != n/2*chunk.MaxBytes/progressBytes {
+	if written, reports := commitAt(t, st, ownBucketLevel, removed); written > chunk.MaxBytes || reports != n/2*chunk.MaxBytes/progressBytes {
 		t.Errorf("the removal has written %d bytes, with %d reports", written, reports)
 	}
 }
@@ -65,10 +65,10 @@ func TestChunksApartAreRecords(t *testing.T) {
 	for round := range 40 {
 		changes := map[string][]byte{}
 		for range 8 {
-			value := [][]byte{nil, {byte(round)}, bytes.Repeat([]byte{byte(round % 2)}, apartBytes-crcBytes-1+rnd.IntN(3))}[rnd.IntN(3)]
+			value := [][]byte{nil, {byte(round)}, bytes.Repeat([]byte{byte(round % 2)}, ownBucketBytes-crcBytes-1+rnd.IntN(3))}[rnd.IntN(3)]
 			changes[fmt.Sprint([]string{"p/", "p/", "t/"}[rnd.IntN(3)], rnd.IntN(12))] = value
 		}
-		commitAt(t, st, apartLevel-1+uint64(min(round/10, 1)), changes)
+		commitAt(t, st, ownBucketLevel-1+uint64(min(round/10, 1)), changes)
 		for key, value := range changes {
 			want[key] = value
 			if value == nil {

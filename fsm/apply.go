@@ -37,7 +37,7 @@ type EntryError struct {
 
 // Error names the entry and the cause.
 func (e *EntryError) Error() string {
-	if e.Command < 0 {
+	if e.Command < 0 { // the entry cannot be decoded
 		return fmt.Sprintf("fsm: cannot decode log entry %d: %v", e.Index, e.Cause)
 	}
 	return fmt.Sprintf("fsm: cannot apply log entry %d: %v\n%s", e.Index, e.Cause, e.Stack)
@@ -60,9 +60,9 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
 	for i, l := range logs {
 		if l.Index <= m.reached.Load() {
-			continue
+			continue // raft replays the entry after a restart
 		}
-		if !m.inMemory {
+		if !m.inMemory { // only a Rehearsal is in memory
 			m.waitForDisk()
 		}
 		switch l.Type {
@@ -78,6 +78,8 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	return responses
 }
 
+// applyCommands applies a command entry, and adds it to the rolling hashes with which replicas
+// notice that they diverge.
 func (m *Machine) applyCommands(l *raft.Log) *Response {
 	now, cmds, err := DecodeEntry(l.Data)
 	if err != nil {
@@ -85,17 +87,16 @@ func (m *Machine) applyCommands(l *raft.Log) *Response {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	chained := chainedBytes(l.Data, cmds, m.state.Level)
+	chained := chainedBytes(l.Data, cmds, m.state.Level) // at the level before the entry
 	results := m.step(l.Index, now, cmds)
 	effects := m.state.Effects()
-	before := m.pos.ChainIndex
-	m.decisionBuffer = decisions(m.decisionBuffer[:0], results, effects)
+	previousIndex := m.pos.ChainIndex
+	m.decisionBuffer = appendDecisions(m.decisionBuffer[:0], results, effects)
 	m.pos.addEntry(l.Index, chained, m.decisionBuffer)
-	// Replicas compare these marks, which are hashes at every 64th index, to notice a divergence.
-	m.marks.add(&m.pos, before)
-	m.advance(l)
+	m.marks.add(&m.pos, previousIndex)
+	m.markApplied(l)
 	if m.opts.OnApply != nil {
-		m.opts.OnApply(Applied{l.Index, l.Term, m.state, cmds, results, effects})
+		m.opts.OnApply(Applied{Index: l.Index, Term: l.Term, State: m.state, Commands: cmds, Results: results, Effects: effects})
 	}
 	return &Response{results}
 }
@@ -114,12 +115,11 @@ func (m *Machine) step(index uint64, now int64, cmds []record.Command) []record.
 		}
 	}()
 	m.state.Advance(now)
-	// provoke does nothing, unless a test makes the scheduler panic.
-	m.provoke(nil)
+	m.runPanicHook(nil) // does nothing outside tests
 	results := make([]record.Result, len(cmds))
 	for at = range cmds {
 		results[at] = m.state.Step(cmds[at])
-		m.provoke(cmds[at])
+		m.runPanicHook(cmds[at])
 	}
 	return results
 }
@@ -129,7 +129,7 @@ func (m *Machine) applyConfiguration(l *raft.Log) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.pos.Configuration, m.pos.ConfigurationIndex = c, l.Index
-	m.advance(l)
+	m.markApplied(l)
 }
 
 // StoreConfiguration implements raft.ConfigurationStore. Raft calls it only for state machines
@@ -143,8 +143,8 @@ func (m *Machine) StoreConfiguration(index uint64, c raft.Configuration) {
 	}
 }
 
-// advance records that the entry is applied. The caller must hold mu.
-func (m *Machine) advance(l *raft.Log) {
+// markApplied records that the entry is applied. The caller must hold mu.
+func (m *Machine) markApplied(l *raft.Log) {
 	m.pos.Applied, m.pos.Term, m.pos.Level = l.Index, l.Term, m.state.Level
 	m.dirty = true
 	m.cost.logBytes += len(l.Data)

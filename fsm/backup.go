@@ -23,9 +23,9 @@ import (
 //	32 bytes   SHA-256 of all preceding bytes
 //	           a snapshot, followed by the chunks that its state has in files
 const (
-	backupMagic      = "farmback"
-	backupVersion    = 1
-	maxBackupVersion = 256 // bytes of BackupHeader.Version
+	backupMagic     = "farmback"
+	backupVersion   = 1
+	maxVersionBytes = 256 // bytes of BackupHeader.Version
 )
 
 // ErrNotBackup is returned for data that does not begin like a backup.
@@ -50,11 +50,17 @@ type BackupHeader struct {
 
 // Encode returns the bytes of a backup that come before the snapshot.
 func (h *BackupHeader) Encode() []byte {
-	f := wire.AppendString(wire.AppendString(nil, h.Cluster), h.Version[:min(len(h.Version), maxBackupVersion)])
-	f = wire.AppendBool(wire.AppendInt(f, h.Taken), h.Secured)
-	f = wire.AppendInt(wire.AppendUint(wire.AppendUint(f, h.Index), h.Level), h.Bytes)
-	b := binary.BigEndian.AppendUint16(append([]byte(backupMagic), backupVersion), uint16(len(f)))
-	b = append(b, f...)
+	fields := wire.AppendString(nil, h.Cluster)
+	fields = wire.AppendString(fields, h.Version[:min(len(h.Version), maxVersionBytes)])
+	fields = wire.AppendInt(fields, h.Taken)
+	fields = wire.AppendBool(fields, h.Secured)
+	fields = wire.AppendUint(fields, h.Index)
+	fields = wire.AppendUint(fields, h.Level)
+	fields = wire.AppendInt(fields, h.Bytes)
+
+	b := append([]byte(backupMagic), backupVersion)
+	b = binary.BigEndian.AppendUint16(b, uint16(len(fields)))
+	b = append(b, fields...)
 	sum := sha256.Sum256(b)
 	return append(b, sum[:]...)
 }
@@ -62,11 +68,15 @@ func (h *BackupHeader) Encode() []byte {
 // ReadBackupHeader reads a backup up to its snapshot. The error can be ErrNotBackup,
 // ErrNewerFormat, ErrCorrupt or an error of r.
 func ReadBackupHeader(r io.Reader) (*BackupHeader, error) {
-	// The magic is followed by one byte for the version, and two for the length of the header.
-	const fixed = len(backupMagic) + 3
-	b := make([]byte, fixed+math.MaxUint16+sha256.Size)
-	n, err := io.ReadFull(r, b[:fixed])
-	switch version := b[len(backupMagic)]; {
+	const (
+		versionOffset = len(backupMagic)
+		lengthOffset  = versionOffset + 1
+		prefixBytes   = lengthOffset + 2
+	)
+	b := make([]byte, prefixBytes+math.MaxUint16+sha256.Size)
+	n, err := io.ReadFull(r, b[:prefixBytes])
+	version := b[versionOffset]
+	switch {
 	// Short data that begins like the magic is a truncated backup, and gets the error of r.
 	case !bytes.HasPrefix([]byte(backupMagic), b[:min(n, len(backupMagic))]):
 		return nil, ErrNotBackup
@@ -75,13 +85,16 @@ func ReadBackupHeader(r io.Reader) (*BackupHeader, error) {
 	case version > backupVersion:
 		return nil, newerFormat("the backup", uint64(version), backupVersion)
 	}
-	end := fixed + int(binary.BigEndian.Uint16(b[fixed-2:]))
-	if _, err := io.ReadFull(r, b[fixed:end+sha256.Size]); err != nil {
+	end := prefixBytes + int(binary.BigEndian.Uint16(b[lengthOffset:]))
+	if _, err := io.ReadFull(r, b[prefixBytes:end+sha256.Size]); err != nil {
 		return nil, err
 	}
-	f := wire.NewReader(b[fixed:end])
-	h := &BackupHeader{f.String(), f.String(), f.Int(), f.Bool(), f.Uint(), f.Uint(), f.Int()}
-	if sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) || f.Done() != nil {
+	fields := wire.NewReader(b[prefixBytes:end])
+	h := &BackupHeader{
+		Cluster: fields.String(), Version: fields.String(), Taken: fields.Int(), Secured: fields.Bool(),
+		Index: fields.Uint(), Level: fields.Uint(), Bytes: fields.Int(),
+	}
+	if sha256.Sum256(b[:end]) != [sha256.Size]byte(b[end:]) || fields.Done() != nil {
 		return nil, fmt.Errorf("%w: the header does not match its checksum", ErrCorrupt)
 	}
 	return h, nil
@@ -89,16 +102,19 @@ func ReadBackupHeader(r io.Reader) (*BackupHeader, error) {
 
 // CopySnapshot copies the snapshot that follows the header, and verifies its checksum.
 func (h *BackupHeader) CopySnapshot(w io.Writer, r io.Reader) error {
-	s := newSnapshotReader(r)
-	if _, err := io.CopyN(io.MultiWriter(w, s.hash), s.r, h.Bytes-sha256.Size); errors.Is(err, io.EOF) {
+	reader := newSnapshotReader(r)
+	// Copy all but the checksum, which is written only after it is verified.
+	_, err := io.CopyN(io.MultiWriter(w, reader.hash), reader.r, h.Bytes-sha256.Size)
+	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
-	if err := s.end(); err != nil {
+	if err := reader.verifyEnd(); err != nil {
 		return err
 	}
-	_, err := w.Write(s.hash.Sum(nil))
+	_, err = w.Write(reader.hash.Sum(nil))
 	return err
 }
 
@@ -110,21 +126,22 @@ func (m *Machine) OpenBackup(ctx context.Context) (*BackupHeader, io.ReadCloser,
 	if err := m.flush(ctx); err != nil {
 		return nil, nil, err
 	}
-	d, t, err := m.openStream()
+	stored, stream, err := m.openStream()
 	if err != nil {
 		return nil, nil, err
 	}
-	b := &backupStream{snapshot: t, release: sync.OnceFunc(func() { m.backups.Add(-1) })}
+	backup := &backupStream{snapshot: stream, release: sync.OnceFunc(func() { m.backups.Add(-1) })}
 	if m.backups.Add(1) > MaxBackups {
-		return nil, nil, errors.Join(ErrManyBackups, b.Close())
+		return nil, nil, errors.Join(ErrManyBackups, backup.Close())
 	}
 	var size int64
-	if b.Reader, size, err = withChunkFiles(ctx, t, m.files.keeper); err != nil {
-		return nil, nil, errors.Join(err, b.Close())
+	if backup.Reader, size, err = withChunkFiles(ctx, stream, m.files.keeper); err != nil {
+		return nil, nil, errors.Join(err, backup.Close())
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return &BackupHeader{Cluster: m.state.Cluster(), Secured: m.state.Trust().Generation > 0, Index: d.Applied, Level: d.Level, Bytes: size}, b, nil
+	secured := m.state.Trust().Generation > 0 // a farm has an authority from generation 1 on
+	return &BackupHeader{Cluster: m.state.Cluster(), Secured: secured, Index: stored.Applied, Level: stored.Level, Bytes: size}, backup, nil
 }
 
 // backupStream is a snapshot that counts for MaxBackups until it is closed.
@@ -148,8 +165,9 @@ func (m *Machine) PinnedBytes() uint64 {
 	if m.closed {
 		return 0
 	}
-	s := m.store.db.Stats()
+	stats := m.store.db.Stats()
 	// FreeAlloc covers the free and the pending pages, so the quotient is the size of a page. A
 	// page is pending while a reader may still need it.
-	return uint64(s.FreeAlloc / max(s.FreePageN+s.PendingPageN, 1) * s.PendingPageN)
+	pageSize := stats.FreeAlloc / max(stats.FreePageN+stats.PendingPageN, 1)
+	return uint64(pageSize * stats.PendingPageN)
 }

@@ -29,9 +29,9 @@ import (
 const restoredChunksPerWrite = 32
 
 // withChunkFiles returns a snapshot as a backup contains it, and its size.
-func withChunkFiles(ctx context.Context, t *snapshotStream, keeper ChunkKeeper) (io.Reader, int64, error) {
+func withChunkFiles(ctx context.Context, stream *snapshotStream, keeper ChunkKeeper) (io.Reader, int64, error) {
 	var fileBytes int64
-	err := t.eachChunkFile(func(page []chunkFile) error {
+	err := stream.eachChunkFile(func(page []chunkFile) error {
 		for _, f := range page {
 			fileBytes += int64(f.size)
 		}
@@ -39,11 +39,12 @@ func withChunkFiles(ctx context.Context, t *snapshotStream, keeper ChunkKeeper) 
 	})
 	// Without chunks in files, the snapshot is all, and needs no second checksum.
 	if err != nil || fileBytes == 0 {
-		return t, t.meta.streamBytes(), err
+		return stream, stream.meta.streamBytes(), err
 	}
 	sum := sha256.New()
-	content := io.MultiReader(t, &chunkFileReader{ctx: ctx, snapshot: t, keeper: keeper})
-	return io.MultiReader(io.TeeReader(content, sum), &sumReader{sum: sum}), t.meta.streamBytes() + fileBytes + sha256.Size, nil
+	content := io.MultiReader(stream, &chunkFileReader{ctx: ctx, snapshot: stream, keeper: keeper})
+	size := stream.meta.streamBytes() + fileBytes + sha256.Size
+	return io.MultiReader(io.TeeReader(content, sum), &sumReader{sum: sum}), size, nil
 }
 
 // chunkFileReader reads the chunks that a snapshot has in files.
@@ -51,9 +52,9 @@ type chunkFileReader struct {
 	ctx      context.Context
 	snapshot *snapshotStream
 	keeper   ChunkKeeper
-	page     []chunkFile
-	next     int    // index in page
-	unread   []byte // of the chunk before next
+	page     []chunkFile // the current portion of the list of chunks
+	next     int         // index in page
+	unread   []byte      // of the chunk before next
 }
 
 // Read implements io.Reader.
@@ -108,27 +109,28 @@ func (r *sumReader) Read(p []byte) (int, error) {
 
 // restoreBackup loads the snapshot of a backup, and stores the chunks that follow it.
 func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
-	if h.Level < since.ChunkFiles {
+	if h.Level < since.ChunkFiles { // so old a state has no chunks in files
 		return m.Restore(io.NopCloser(r))
 	}
 	// Read the header of the snapshot to learn where the chunks begin. Then read again from the
 	// start.
-	var seen bytes.Buffer
-	header, err := newSnapshotReader(io.TeeReader(r, &seen)).header()
+	var consumed bytes.Buffer
+	header, err := newSnapshotReader(io.TeeReader(r, &consumed)).header()
 	if err != nil {
 		return err
 	}
-	whole := newSnapshotReader(io.MultiReader(&seen, r))
+	whole := newSnapshotReader(io.MultiReader(&consumed, r))
 	// Restore gets only the snapshot, whose bytes also enter the checksum of the whole.
-	if err := m.Restore(io.NopCloser(io.TeeReader(io.LimitReader(whole.r, header.streamBytes()), whole.hash))); err != nil {
+	onlySnapshot := io.TeeReader(io.LimitReader(whole.r, header.streamBytes()), whole.hash)
+	if err := m.Restore(io.NopCloser(onlySnapshot)); err != nil {
 		return err
 	}
 	restored, err := m.restoreChunkFiles(whole)
 	if err != nil {
 		return err
 	}
-	if restored > 0 {
-		return whole.end()
+	if restored > 0 { // the second checksum exists only after chunks
+		return whole.verifyEnd()
 	}
 	return whole.nothingFollows()
 }
@@ -136,11 +138,11 @@ func (m *Machine) restoreBackup(h *BackupHeader, r io.Reader) error {
 // restoreChunkFiles reads and stores the chunks that the state has in files, and returns their
 // number.
 func (m *Machine) restoreChunkFiles(r *snapshotReader) (restored int, err error) {
-	_, t, err := m.openStream()
+	_, stream, err := m.openStream()
 	if err != nil {
 		return 0, err
 	}
-	err = t.eachChunkFile(func(page []chunkFile) error {
+	err = stream.eachChunkFile(func(page []chunkFile) error {
 		restored += len(page)
 		for files := range slices.Chunk(page, restoredChunksPerWrite) {
 			if err := copyChunks(m.files.dir, r, files); err != nil {
@@ -149,9 +151,10 @@ func (m *Machine) restoreChunkFiles(r *snapshotReader) (restored int, err error)
 		}
 		return nil
 	})
-	return restored, errors.Join(err, t.Close())
+	return restored, errors.Join(err, stream.Close())
 }
 
+// copyChunks reads some chunks from a backup, checks their hashes, and writes their files.
 func copyChunks(to *chunkdir.Dir, r *snapshotReader, files []chunkFile) error {
 	chunks := make([]chunk.Chunk, len(files))
 	for i, f := range files {

@@ -31,7 +31,7 @@ type ChunkKeeper interface {
 	Read(ctx context.Context, h chunk.Hash) ([]byte, error)
 }
 
-// chunkFiles is the access of a machine to the files.
+// chunkFiles connects the overlay of a machine to the files of its chunks.
 type chunkFiles struct {
 	dir    *chunkdir.Dir
 	keeper ChunkKeeper
@@ -46,14 +46,14 @@ func (f *chunkFiles) Read(h chunk.Hash) []byte {
 	return b
 }
 
-// ownFiles is the ChunkKeeper of a machine without other nodes.
-type ownFiles struct{ dir *chunkdir.Dir }
+// localFiles is the ChunkKeeper of a machine without other nodes.
+type localFiles struct{ dir *chunkdir.Dir }
 
-func (ownFiles) Changed(chunk.Hash) {}
+func (localFiles) Changed(chunk.Hash) {}
 
-func (ownFiles) Replaced() {}
+func (localFiles) Replaced() {}
 
-func (f ownFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return f.dir.Read(h) }
+func (f localFiles) Read(_ context.Context, h chunk.Hash) ([]byte, error) { return f.dir.Read(h) }
 
 // InChunkFile reports whether a chunk that the state has, or that is kept for a reader of an
 // earlier log index (Pin), is stored in a file. Call it only inside View.
@@ -105,7 +105,8 @@ func (m *Machine) UnusedChunkFiles(hashes []chunk.Hash) (unused []chunk.Hash, lo
 			// just being opened can see either state.
 			_, flushing := m.overlay.Frozen.Get(key)
 			inState := m.InChunkFile(h) || flushing || m.store.get(key) != nil
-			if !inState && !slices.ContainsFunc(streams, func(t *snapshotStream) bool { return t.has(key) }) {
+			hasChunk := func(stream *snapshotStream) bool { return stream.has(key) }
+			if !inState && !slices.ContainsFunc(streams, hasChunk) {
 				unused = append(unused, h)
 			}
 		}
@@ -120,10 +121,10 @@ func (s *store) openStreams() []*snapshotStream {
 }
 
 // has reports whether the snapshot is open, and has a record.
-func (t *snapshotStream) has(key string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.tx != nil && t.tx.Bucket(recordsBucket).Get([]byte(key)) != nil
+func (s *snapshotStream) has(key string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tx != nil && s.tx.Bucket(recordsBucket).Get([]byte(key)) != nil
 }
 
 // chunkFile describes a chunk in a file.
@@ -132,33 +133,43 @@ type chunkFile struct {
 	size uint64
 }
 
+// decodeChunkFile verifies and decodes the stored record of a chunk in a file.
+func decodeChunkFile(key, sealed []byte) (chunkFile, error) {
+	value, err := unseal(key, sealed)
+	if err != nil {
+		return chunkFile{}, err
+	}
+	r := wire.NewReader(value)
+	r.Byte() // skips the version of the format
+	h, ok := overlay.HashInKey(string(key))
+	size := r.Uint()
+	if !ok || r.Done() != nil || size > chunk.MaxLongBytes {
+		return chunkFile{}, badSnapshot("record %q describes no chunk", key)
+	}
+	return chunkFile{hash: h, size: size}, nil
+}
+
 // chunkFilesAfter returns the next page of the chunks that the snapshot has in files. The first
 // call passes nil, and each later call passes the previous result. An empty page is the end.
-func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile, err error) {
+func (s *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile, err error) {
 	from := overlay.ChunkFilePrefix
 	if len(previous) > 0 {
-		from = overlay.ChunkFileKey(previous[len(previous)-1].hash) + "\x00"
+		from = overlay.ChunkFileKey(previous[len(previous)-1].hash) + "\x00" // the lowest key that follows
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.tx == nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tx == nil {
 		return nil, ErrClosed
 	}
-	err = catchFaults(t.store.path, func() error {
-		c := t.tx.Bucket(recordsBucket).Cursor()
-		for k, sealed := c.Seek([]byte(from)); bytes.HasPrefix(k, []byte(overlay.ChunkFilePrefix)) && len(page) < chunkFilesPerPage; k, sealed = c.Next() {
-			value, err := unseal(k, sealed)
+	err = catchFaults(s.store.path, func() error {
+		c := s.tx.Bucket(recordsBucket).Cursor()
+		prefix := []byte(overlay.ChunkFilePrefix)
+		for key, sealed := c.Seek([]byte(from)); bytes.HasPrefix(key, prefix) && len(page) < chunkFilesPerPage; key, sealed = c.Next() {
+			file, err := decodeChunkFile(key, sealed)
 			if err != nil {
 				return err
 			}
-			r := wire.NewReader(value)
-			r.Byte() // the format
-			h, ok := overlay.HashInKey(string(k))
-			size := r.Uint()
-			if !ok || r.Done() != nil || size > chunk.MaxLongBytes {
-				return badSnapshot("record %q describes no chunk", k)
-			}
-			page = append(page, chunkFile{h, size})
+			page = append(page, file)
 		}
 		return nil
 	})
@@ -166,10 +177,10 @@ func (t *snapshotStream) chunkFilesAfter(previous []chunkFile) (page []chunkFile
 }
 
 // eachChunkFile calls visit for each page of chunkFilesAfter, and returns its first error.
-func (t *snapshotStream) eachChunkFile(visit func([]chunkFile) error) (err error) {
+func (s *snapshotStream) eachChunkFile(visit func([]chunkFile) error) (err error) {
 	var page []chunkFile
 	for {
-		if page, err = t.chunkFilesAfter(page); err != nil || len(page) == 0 {
+		if page, err = s.chunkFilesAfter(page); err != nil || len(page) == 0 {
 			return err
 		}
 		if err := visit(page); err != nil {

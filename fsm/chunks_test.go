@@ -83,7 +83,7 @@ func TestJoinedValuesAreRecords(t *testing.T) {
 	}
 	o.Put("p/replaced", []byte{3})
 	o.Delete("p/deleted")
-	if err := st.commit(position{Level: apartLevel}, o.Current, func() {}); err != nil {
+	if err := st.commit(position{Level: ownBucketLevel}, o.Current, func() {}); err != nil {
 		t.Fatal(err)
 	}
 	for key, value := range want {
@@ -92,7 +92,7 @@ func TestJoinedValuesAreRecords(t *testing.T) {
 		}
 	}
 	whole := emptyStore(t)
-	commitAt(t, whole, apartLevel, want)
+	commitAt(t, whole, ownBucketLevel, want)
 	if whole.durable.Load().totals != st.durable.Load().totals {
 		t.Error("the hash of the state differs")
 	}

@@ -9,23 +9,23 @@ import (
 )
 
 // A flush needs far more memory than the changed bytes: the scheduler encodes its tasks only then,
-// and bbolt holds a new copy of each page on which a record changes. The cost of a generation is an
-// estimate of that memory, in bytes.
+// and bbolt holds a new copy of each page on which a record changes. A generation is the set of
+// records that have changed since the last flush. Its cost is an estimate of that memory, in bytes.
 //
 // A task or another object is unsettled if it has changed in the scheduler's memory, and the
 // scheduler has not yet written its record to the generation.
 const (
-	recordCopies = 3       // in the overlay, with the checksum, and on a page
+	recordCopies = 3       // copies of a record: in the overlay, with its checksum, and on a page
 	recordCost   = 256     // the entries of a record in the lists of the overlay and of bbolt
 	taskCopies   = 2       // a task in memory is larger than its record
 	objectCost   = 4 << 10 // a changed namespace, key, job or worker can be alone on its page
 
-	maxFlushCost  = 256 << 20
-	flushCostPart = 12 // divides the memory limit of the Go runtime
+	maxFlushCost     = 256 << 20
+	flushCostDivisor = 12 // on a small node, the limit is the memory divided by this
 )
 
 // flushCostLimit returns the cost at which a generation takes no further entry.
-func flushCostLimit() int { return int(min(maxFlushCost, memory.PartOfLimit(flushCostPart))) }
+func flushCostLimit() int { return int(min(maxFlushCost, memory.PartOfLimit(flushCostDivisor))) }
 
 // costMeter follows the cost of the current generation. Its zero value belongs to an empty
 // generation.
@@ -41,26 +41,27 @@ type costMeter struct {
 // The caller must hold mu. For raft's goroutine a read lock suffices, because no other reader uses
 // the meter.
 func (m *Machine) flushCost() int {
-	if !m.dirty { // no flush would come
+	if !m.dirty { // nothing has changed, so there is nothing to flush
 		return 0
 	}
-	c, g := &m.cost, m.overlay.Current
+	meter := &m.cost
+	current := m.overlay.Current
 	r := m.store.acquire()
 	defer m.store.release(r)
-	for _, record := range g.Records[c.records:] {
-		prefix := prefixOf(record.Key)
-		c.pages.touch(r.records.Cursor, prefix, record.Key[len(prefix):])
+	for _, changed := range current.Records[meter.records:] {
+		prefix := prefixOf(changed.Key)
+		meter.pages.touch(r.records.Cursor, prefix, changed.Key[len(prefix):])
 	}
-	tasks, liveBytes := m.state.UnsettledTasks(c.tasks, func(prefix, id string, bytes int) {
-		c.pages.touch(r.records.Cursor, prefix, id)
-		c.taskBytes += bytes
+	tasks, liveBytes := m.state.UnsettledTasks(meter.tasks, func(prefix, id string, bytes int) {
+		meter.pages.touch(r.records.Cursor, prefix, id)
+		meter.taskBytes += bytes
 	})
-	c.records, c.tasks = len(g.Records), tasks
-	c.taskBytes = min(c.taskBytes, liveBytes) // short tasks end before the flush
+	meter.records, meter.tasks = len(current.Records), tasks
+	meter.taskBytes = min(meter.taskBytes, liveBytes) // short tasks end before the flush
 
 	// Unsettled counts the tasks too, so the difference is the number of other objects.
-	unsettled := taskCopies*c.taskBytes + objectCost*(m.state.Unsettled()-tasks)
-	return costOfRecords(g) + unsettled + c.pages.bytes + c.logBytes
+	unsettled := taskCopies*meter.taskBytes + objectCost*(m.state.Unsettled()-tasks)
+	return costOfRecords(current) + unsettled + meter.pages.bytes + meter.logBytes
 }
 
 func costOfRecords(g *overlay.Generation) int {
@@ -72,7 +73,7 @@ func costOfRecords(g *overlay.Generation) int {
 func (m *Machine) settle() {
 	err := catchPanics("while it stored its changes", func() error {
 		m.state.Settle()
-		m.provoke(nil)
+		m.runPanicHook(nil)
 		return nil
 	})
 	if panicked, isBug := errors.AsType[*problem.BugError](err); isBug {

@@ -30,10 +30,10 @@ func newDamageCase(t *testing.T) *damageCase {
 	dir := t.TempDir()
 	m := mustOpen(t, MachineOptions{Dir: dir, FlushEvery: never})
 	g := newTraffic(1)
-	large := bytes.Repeat([]byte("large"), apartBytes/4)
+	large := bytes.Repeat([]byte("large"), ownBucketBytes/4)
 	applyAndFlush(t, m, g.logs(24))
 	g.index++
-	upload := []record.Command{&record.RaiseLevel{Level: apartLevel}, &record.Upload{Owner: "w0", Hash: chunk.HashOf(large), Bytes: large}}
+	upload := []record.Command{&record.RaiseLevel{Level: ownBucketLevel}, &record.Upload{Owner: "w0", Hash: chunk.HashOf(large), Bytes: large}}
 	m.ApplyBatch([]*raft.Log{{Index: g.index, Term: 1 + g.index/10, Type: raft.LogCommand, Data: EncodeEntry(g.now, upload)}})
 	c := &damageCase{before: mustSnapshot(t, m), later: g.logs(24)}
 	c.file, c.structure = damage.ReadBolt(t, filepath.Join(dir, stateFile))

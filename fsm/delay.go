@@ -9,14 +9,16 @@ import (
 	"farm/internal/base/wire"
 )
 
-// The machine skips periodic flushes while many chunks or items of namespaces change. Their keys
-// are scattered, so each flush would write most of their pages again. Besides, the chunks of many
-// input files are removed after a few seconds, and then never reach the file. The log protects the
-// changes meanwhile, and the limits of a generation still apply. Changes of tasks are no reason to
-// skip: their keys are neighbours, so a later flush would save nothing and take longer.
+// A flush writes a generation, the records that have changed since the last flush, to the state
+// file. The machine skips periodic flushes while many chunks or items of namespaces change. Their
+// keys are scattered, so each flush would write most of their pages again. Besides, the chunks of
+// many input files are removed after a few seconds, and then never reach the file. The log protects
+// the changes meanwhile, and the limits of a generation still apply. Changes of tasks are no reason
+// to skip: their keys are neighbours, so a later flush would save nothing and take longer.
 //
-// A node notices that its log has lost its end because the state file knows a later entry. So in
-// place of a skipped flush, the machine writes the index of the last applied entry.
+// At its start, a node notices that its log has lost its last entries if the state file knows a
+// later entry. So that this still works, the machine writes the index of the last applied entry in
+// place of a skipped flush.
 const (
 	delayLevel = 4 // feature level from which flushes are skipped; earlier releases ignore that index
 	busyChunks = 8 // a period with so many changes of chunks skips its flush
@@ -36,14 +38,15 @@ type flushDelay struct {
 }
 
 // skipsFlush ends a period, and reports whether its flush should be skipped.
-func (m *Machine) skipsFlush(d *flushDelay) bool {
+func (m *Machine) skipsFlush(delay *flushDelay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	changed := m.overlay.Current
-	changesObjects := changed.Items >= busyRecords && len(changed.Records)-d.records >= busyRecords
-	busy := changed.Chunks-d.chunks >= busyChunks || changesObjects
-	*d = flushDelay{periods: d.periods + 1, chunks: changed.Chunks, records: len(changed.Records)}
-	return busy && d.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
+	newChunks := changed.Chunks - delay.chunks
+	newRecords := len(changed.Records) - delay.records
+	busy := newChunks >= busyChunks || (changed.Items >= busyRecords && newRecords >= busyRecords)
+	*delay = flushDelay{periods: delay.periods + 1, chunks: changed.Chunks, records: len(changed.Records)}
+	return busy && delay.periods <= maxSkippedFlushes && m.pos.Level >= delayLevel
 }
 
 // writeLogged stores the index of the last applied entry in a synced transaction.
@@ -54,8 +57,8 @@ func (m *Machine) writeLogged() error {
 	if m.failed() != nil || index <= m.store.logged.Load() {
 		return nil
 	}
-	// The watch for a hanging disk begins now, for one record, and ends at the return.
-	defer m.watchCommit(1, 0)()
+	stopWatching := m.watchCommit(1, 0) // one record of negligible size
+	defer stopWatching()
 	err := failpoint.Err("state.before-commit")
 	if err == nil {
 		err = m.store.db.Update(func(tx *bbolt.Tx) error {

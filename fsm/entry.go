@@ -19,8 +19,9 @@ import (
 //	           the commands, encoded by record.Command.AppendTo
 //	4 bytes    CRC32C of all preceding bytes, little endian
 const (
-	entryVersion = 1
-	crcBytes     = 4
+	entryVersion   = 1
+	entryHeadBytes = 2 // version and flags
+	crcBytes       = 4
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -39,7 +40,7 @@ func newerFormat(what string, got, known uint64) error {
 // NewEntry returns a log entry with n commands. body contains their encodings, one after the
 // other. now is the leader's time in unix nanoseconds.
 func NewEntry(now int64, n int, body []byte) []byte {
-	b := make([]byte, 0, 2+2*binary.MaxVarintLen64+len(body)+crcBytes)
+	b := make([]byte, 0, entryHeadBytes+2*binary.MaxVarintLen64+len(body)+crcBytes)
 	b = append(b, entryVersion, 0)
 	b = wire.AppendInt(b, now)
 	b = wire.AppendUint(b, uint64(n))
@@ -60,7 +61,7 @@ func EncodeEntry(now int64, cmds []record.Command) []byte {
 // is ErrNewerFormat if this build does not know the version of the entry or of a command, else
 // ErrEntry.
 func DecodeEntry(b []byte) (now int64, cmds []record.Command, err error) {
-	if len(b) < 2+crcBytes {
+	if len(b) < entryHeadBytes+crcBytes {
 		return 0, nil, fmt.Errorf("%w: %d bytes", ErrEntry, len(b))
 	}
 	body, sum := b[:len(b)-crcBytes], binary.LittleEndian.Uint32(b[len(b)-crcBytes:])
@@ -68,13 +69,14 @@ func DecodeEntry(b []byte) (now int64, cmds []record.Command, err error) {
 		return 0, nil, fmt.Errorf("%w: checksum %08x, computed %08x", ErrEntry, sum, got)
 	}
 	r := wire.NewReader(body)
-	if v := r.Byte(); v > entryVersion {
-		return 0, nil, newerFormat("log entry", uint64(v), entryVersion)
-	} else if v == 0 {
+	switch version := r.Byte(); {
+	case version > entryVersion:
+		return 0, nil, newerFormat("log entry", uint64(version), entryVersion)
+	case version == 0:
 		return 0, nil, fmt.Errorf("%w: version 0", ErrEntry)
 	}
-	if f := r.Byte(); f != 0 {
-		return 0, nil, fmt.Errorf("log entry with flags %#x: %w", f, ErrNewerFormat)
+	if flags := r.Byte(); flags != 0 {
+		return 0, nil, fmt.Errorf("log entry with flags %#x: %w", flags, ErrNewerFormat)
 	}
 	now = r.Int()
 	n := r.Count()
@@ -92,10 +94,10 @@ func DecodeEntry(b []byte) (now int64, cmds []record.Command, err error) {
 	return now, cmds, nil
 }
 
-func entryError(n int, err error) error {
-	var v *record.VersionError
-	if errors.As(err, &v) {
-		return fmt.Errorf("command %d: %w: %w", n, ErrNewerFormat, err)
+func entryError(command int, err error) error {
+	var newer *record.VersionError
+	if errors.As(err, &newer) {
+		return fmt.Errorf("command %d: %w: %w", command, ErrNewerFormat, err)
 	}
-	return fmt.Errorf("%w: command %d: %w", ErrEntry, n, err)
+	return fmt.Errorf("%w: command %d: %w", ErrEntry, command, err)
 }

@@ -10,6 +10,10 @@ import (
 	"farm/internal/base/process"
 )
 
+// A generation is the set of records that have changed since the last flush. To flush it, the
+// flusher freezes it, so that further changes go to the next generation, and commits it to the
+// state file. Generations are numbered from 1, and a caller waits for a flush by that number.
+
 const (
 	// commitLimit is the longest time that a commit may take, plus commitLimitPerRecord for each
 	// record and an allowance for the bytes of records and pages. After that the machine assumes
@@ -36,11 +40,14 @@ func (m *Machine) flusher() {
 		if m.failed() != nil {
 			return
 		}
-		write := m.writeLogged
-		if !skip {
-			write, delay = m.writeGeneration, flushDelay{}
+		var err error
+		if skip {
+			err = m.writeLogged()
+		} else {
+			delay = flushDelay{}
+			err = m.writeGeneration()
 		}
-		if err := write(); err != nil {
+		if err != nil {
 			m.fail(err)
 			return
 		}
@@ -52,11 +59,11 @@ func (m *Machine) flusher() {
 func (m *Machine) writeGeneration() error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	number, p, pageBytes := m.freeze()
-	if number == 0 {
+	number, pos, pageBytes := m.freeze()
+	if number == 0 { // nothing to write
 		return nil
 	}
-	if err := m.commit(m.store, p, m.overlay.Frozen, pageBytes); err != nil {
+	if err := m.commit(m.store, pos, m.overlay.Frozen, pageBytes); err != nil {
 		return err
 	}
 	m.hook("flush: committed")
@@ -65,7 +72,7 @@ func (m *Machine) writeGeneration() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.overlay.Frozen = nil
-	m.store.refresh()
+	m.store.closeReaders()
 	m.flushes.reach(number)
 	return nil
 }
@@ -73,13 +80,13 @@ func (m *Machine) writeGeneration() error {
 // freeze ends the current generation. It returns the number of that generation, the position that
 // it reaches, and the size of the pages that it touches. The number is 0 if nothing changed or the
 // machine has failed.
-func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
+func (m *Machine) freeze() (number uint64, pos position, pageBytes int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.dirty || m.failed() != nil {
 		return 0, position{}, 0
 	}
-	m.flushCost() // counts the pages of the last entry too
+	m.flushCost() // called only to bring m.cost.pages up to date
 	pageBytes = m.cost.pages.bytes
 	m.settle()
 	if m.failed() != nil {
@@ -95,12 +102,12 @@ func (m *Machine) freeze() (number uint64, p position, pageBytes int) {
 // commit writes a generation to a store, and ends the process if the disk hangs. The store must
 // read each value that it removes, which can be many GiB for a few records. So the time limit
 // begins again whenever the store reports progress.
-func (m *Machine) commit(to *store, p position, g *overlay.Generation, pageBytes int) error {
+func (m *Machine) commit(to *store, pos position, g *overlay.Generation, pageBytes int) error {
 	stop := m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	// The closure calls the newest stop, which each report of progress replaces.
 	defer func() { stop() }()
 	m.hook("flush: writing")
-	return to.commit(p, g, func() {
+	return to.commit(pos, g, func() {
 		stop()
 		stop = m.watchCommit(len(g.Records), g.Bytes+pageBytes)
 	})
@@ -125,7 +132,7 @@ func (m *Machine) requestFlush() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if !m.dirty {
-		return m.generation - 1
+		return m.generation - 1 // the previous generation may still be on its way to the disk
 	}
 	m.kickFlusher()
 	return m.generation
@@ -151,8 +158,10 @@ func (m *Machine) waitForDisk() {
 			panic(err)
 		}
 		m.mu.RLock()
-		records, bytes := len(m.overlay.Current.Records)+m.state.Unsettled(), m.overlay.Current.Bytes
-		cost, number := m.flushCost(), m.generation
+		records := len(m.overlay.Current.Records) + m.state.Unsettled()
+		bytes := m.overlay.Current.Bytes
+		cost := m.flushCost()
+		generation := m.generation
 		m.mu.RUnlock()
 		if records >= m.opts.FlushRecords || bytes >= flushBytes || cost >= m.costLimit/2 {
 			m.kickFlusher()
@@ -160,7 +169,7 @@ func (m *Machine) waitForDisk() {
 		if records < backlogFactor*m.opts.FlushRecords && bytes < backlogBytes && cost < m.costLimit {
 			return
 		}
-		if err := m.flushes.wait(context.Background(), number); errors.Is(err, ErrClosed) {
+		if err := m.flushes.wait(context.Background(), generation); errors.Is(err, ErrClosed) {
 			panic(err)
 		}
 	}

@@ -33,8 +33,8 @@ const (
 	// flushBytes is the number of changed bytes, keys and values, that starts a flush before
 	// FlushEvery is over.
 	flushBytes = 16 << 20
-	// Applying an entry blocks while FlushRecords is exceeded by this factor, or backlogBytes are
-	// changed. flushCostLimit is a third limit.
+	// Applying an entry blocks while the changed records exceed FlushRecords by this factor, or
+	// have backlogBytes. flushCostLimit is a third limit.
 	backlogFactor = 4
 	backlogBytes  = 2 * flushBytes
 	// FatalExit is the exit code of the default MachineOptions.Fatal.
@@ -81,20 +81,23 @@ func (o *MachineOptions) setDefaults() {
 		o.checkAtOnce = checkAtOnceBytes
 	}
 	if o.Chunks == nil {
-		o.Chunks = ownFiles{chunkdir.In(o.Dir)}
+		o.Chunks = localFiles{chunkdir.In(o.Dir)}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
 	if o.Fatal == nil {
 		log, dir := o.Logger, o.Dir
-		o.Fatal = func(err error) { exit(log, dir, err) }
+		o.Fatal = func(err error) { logAndExit(log, dir, err) }
 	}
 }
 
 // Machine is the replicated state on one node. It implements raft.FSM, raft.BatchingFSM and
 // raft.ConfigurationStore. Raft calls the methods of these interfaces one at a time. All other
 // methods are safe for concurrent use.
+//
+// The scheduler reads and writes its records through the overlay, which holds the changes in memory
+// above the store, the state file. A flush writes one generation of these changes to the store.
 type Machine struct {
 	opts     MachineOptions
 	files    chunkFiles
@@ -113,7 +116,7 @@ type Machine struct {
 	shrinkBytes   uint64             // the constant, unless a test changes it
 	costLimit     int                // greatest memory of one flush, from flushCostLimit
 
-	checked     chan struct{} // closed when the check of the file's structure has ended
+	checkDone   chan struct{} // closed when the check of the file's structure has ended
 	cancelCheck context.CancelFunc
 
 	writing sync.Mutex // held while the store is written or replaced; lock it before mu
@@ -129,48 +132,58 @@ type Machine struct {
 	store          *store
 	overlay        *overlay.Overlay
 	state          *scheduler.State
-	pos            position
-	marks          marks
-	cost           costMeter
-	decisionBuffer []byte // reused memory for the decisions of one entry
-	generation     uint64 // number of the current generation
-	dirty          bool   // the position or a record changed in the current generation
+	pos            position  // of the state in memory
+	marks          marks     // recent hashes, which replicas compare
+	cost           costMeter // memory that a flush of the current generation will need
+	decisionBuffer []byte    // reused memory for the decisions of one entry
+	generation     uint64    // number of the current generation
+	dirty          bool      // the position or a record changed in the current generation
 	closed         bool
 }
 
-// Open opens the state in the folder o.Dir, or creates a new one. The error can be ErrLocked,
+// Open opens the state in the folder opts.Dir, or creates a new one. The error can be ErrLocked,
 // ErrNewerFormat, ErrCorrupt, ErrAddressSpace, a panic of the scheduler or an error of the file
 // system.
 //
 // A write would spread damage of the file's structure, so the machine checks that first. For a
 // large file the check continues after Open has returned: entries are applied, flushes wait, and
 // damage goes to MachineOptions.Fatal.
-func Open(o MachineOptions) (*Machine, error) {
-	o.setDefaults()
-	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+func Open(opts MachineOptions) (*Machine, error) {
+	opts.setDefaults()
+	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("fsm: data folder: %w", err)
 	}
-	m := &Machine{opts: o, files: chunkFiles{chunkdir.In(o.Dir), o.Chunks}, flushRequests: make(chan struct{}, 1), stop: make(chan struct{}), reported: make(chan struct{}), generation: 1, commitLimit: commitLimit, shrinkBytes: shrinkBytes, hook: func(string) {}}
-	m.costLimit = flushCostLimit()
-	path := filepath.Join(o.Dir, stateFile)
+	m := &Machine{
+		opts:          opts,
+		files:         chunkFiles{dir: chunkdir.In(opts.Dir), keeper: opts.Chunks},
+		flushRequests: make(chan struct{}, 1),
+		stop:          make(chan struct{}),
+		reported:      make(chan struct{}),
+		hook:          func(string) {},
+		commitLimit:   commitLimit,
+		shrinkBytes:   shrinkBytes,
+		costLimit:     flushCostLimit(),
+		generation:    1,
+	}
+	path := filepath.Join(opts.Dir, stateFile)
 	if err := boltfile.Prepare(path); err != nil {
 		return nil, fileError(err)
 	}
-	st, err := openStore(path, o.checkAtOnce, m.fail)
+	st, err := openStore(path, opts.checkAtOnce, m.fail)
 	if err != nil {
 		return nil, err
 	}
 	ov, state, err := loadState(st)
 	if err == nil {
-		err = removeLeftovers(o.Dir)
+		err = removeLeftovers(opts.Dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, st.close())
 	}
 	if st.maxBytes < MaxStateBytes {
-		o.Logger.Warn("the limit on address space (ulimit -v) also limits the size of the state", "bytes", st.maxBytes)
+		opts.Logger.Warn("the limit on address space (ulimit -v) also limits the size of the state", "bytes", st.maxBytes)
 	}
-	m.adopt(st, ov, state)
+	m.useStore(st, ov, state)
 	m.beginCheck(st)
 	m.stopped.Go(m.flusher)
 	return m, nil
@@ -180,23 +193,23 @@ func Open(o MachineOptions) (*Machine, error) {
 // meanwhile.
 func (m *Machine) beginCheck(st *store) {
 	ctx, cancel := context.WithCancel(context.Background())
-	m.checked, m.cancelCheck = make(chan struct{}), cancel
-	if st.checked {
-		close(m.checked)
+	m.checkDone, m.cancelCheck = make(chan struct{}), cancel
+	if st.structureChecked {
+		close(m.checkDone)
 		return
 	}
 	m.writing.Lock()
 	m.stopped.Go(func() {
 		defer m.writing.Unlock()
-		defer close(m.checked)
+		defer close(m.checkDone)
 		if err := st.checkStructure(ctx); err != nil && !errors.Is(err, context.Canceled) {
 			m.fail(err)
 		}
 	})
 }
 
-// adopt makes a loaded store the state of the machine. The caller must hold mu, except in Open.
-func (m *Machine) adopt(st *store, ov *overlay.Overlay, state *scheduler.State) {
+// useStore makes a loaded store the state of the machine. The caller must hold mu, except in Open.
+func (m *Machine) useStore(st *store, ov *overlay.Overlay, state *scheduler.State) {
 	st.live.Store(true)
 	m.store, m.overlay, m.state, m.pos = st, ov, state, st.durable.Load().position
 	ov.Files = &m.files
@@ -260,7 +273,7 @@ func OwnsFile(name string) bool {
 
 // publishReached publishes the index that the state has reached. The caller must hold mu.
 func (m *Machine) publishReached() {
-	index, _ := m.pos.reached()
+	index, _ := m.pos.completeUpTo()
 	m.reached.Store(index)
 	m.applied.reach(index)
 }
@@ -277,6 +290,7 @@ func (m *Machine) fail(err error) {
 	m.opts.Fatal(err)
 }
 
+// failed returns the error that has stopped the machine, or nil.
 func (m *Machine) failed() error {
 	if e := m.failure.Load(); e != nil {
 		return *e
@@ -360,8 +374,8 @@ func (m *Machine) Hash(ctx context.Context) (index uint64, sum string, err error
 	if m.closed {
 		return 0, "", ErrClosed
 	}
-	d := m.store.durable.Load()
-	return d.Applied, hex.EncodeToString(d.Sum.bytes()), nil
+	durable := m.store.durable.Load()
+	return durable.Applied, hex.EncodeToString(durable.Sum.bytes()), nil
 }
 
 // Chain returns a rolling hash over the index and bytes of all command entries, and the index of
@@ -386,29 +400,31 @@ func (m *Machine) Marks() []Mark {
 // MachineOptions.Fatal.
 func (m *Machine) Verify(ctx context.Context) error {
 	select {
-	case <-m.checked:
+	case <-m.checkDone:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	if err := m.failed(); err != nil {
 		return err
 	}
-	_, t, err := m.openStream()
+	_, stream, err := m.openStream()
 	if err != nil {
 		return err
 	}
-	defer t.Close()
+	defer stream.Close()
 	// With this, the stream counts its records, and its last Read compares them with the meta
 	// record.
-	t.check = &totals{}
-	chunk := make([]byte, streamChunk)
+	stream.counted = &totals{}
+	buffer := make([]byte, streamBufferBytes)
 	for {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if _, err := t.Read(chunk); errors.Is(err, io.EOF) {
+		_, err := stream.Read(buffer)
+		if errors.Is(err, io.EOF) {
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -418,16 +434,16 @@ func (m *Machine) Verify(ctx context.Context) error {
 // nothing.
 func (m *Machine) Close() error {
 	m.mu.Lock()
-	closed := m.closed
+	wasClosed := m.closed
 	m.closed = true
-	if !m.dirty { // no write needs the result of the check
+	if !m.dirty { // without a last flush, nothing needs the check of the structure
 		m.cancelCheck()
 	}
 	m.mu.Unlock()
-	if closed {
+	if wasClosed {
 		return nil
 	}
-	close(m.stop)
+	close(m.stop) // the flusher writes the last generation, and ends
 	m.stopped.Wait()
 	m.applied.fail(ErrClosed)
 	m.flushes.fail(ErrClosed)

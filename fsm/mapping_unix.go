@@ -17,7 +17,7 @@ import (
 func freeAddressSpace() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_AS, &limit); err != nil {
-		return 1 << 63
+		return 1 << 63 // assume that there is no limit
 	}
 	var pages uint64 // in use; 0 if the system does not report it
 	if b, err := os.ReadFile("/proc/self/statm"); err == nil {
@@ -41,8 +41,9 @@ func prefetch(value []byte) {
 	}
 	start := unsafe.Pointer(&value[0])
 	// Madvise needs an address at the beginning of a page.
-	inPage := int(uintptr(start) % uintptr(os.Getpagesize()))
-	for piece := range slices.Chunk(unsafe.Slice((*byte)(unsafe.Add(start, -inPage)), inPage+len(value)), prefetchBytes) {
+	offset := int(uintptr(start) % uintptr(os.Getpagesize()))
+	aligned := unsafe.Slice((*byte)(unsafe.Add(start, -offset)), offset+len(value))
+	for piece := range slices.Chunk(aligned, prefetchBytes) {
 		_ = unix.Madvise(piece, unix.MADV_WILLNEED) // only a hint
 	}
 }

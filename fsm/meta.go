@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/since"
 )
 
+// Besides the records of the scheduler, the state file has one meta record. It says how far in the
+// log the state is, and has the hashes with which replicas notice that they diverge: two rolling
+// hashes, of the entries and of the decisions about them, and the totals of all records.
+
 // position describes how far in the log a state is.
 type position struct {
 	Applied uint64 // index of the last command or configuration applied
@@ -30,8 +34,8 @@ type position struct {
 	CoverIndex, CoverTerm uint64
 }
 
-// reached returns the index and term up to which the state is complete.
-func (p *position) reached() (index, term uint64) {
+// completeUpTo returns the index and term up to which the state is complete.
+func (p *position) completeUpTo() (index, term uint64) {
 	if p.CoverIndex > p.Applied {
 		return p.CoverIndex, p.CoverTerm
 	}
@@ -58,14 +62,16 @@ func chainedBytes(entry []byte, cmds []record.Command, level uint64) []byte {
 	if level < shortChainLevel {
 		return entry
 	}
-	var kept []byte
+	var kept []byte // the parts of the entry before the chunks that were found so far
 	for _, c := range cmds {
-		if u, ok := c.(*record.Upload); ok && len(u.Bytes) > 0 {
-			at := 0
-			for &entry[at] != &u.Bytes[0] { // the chunk shares the memory of the entry
-				at++
+		if upload, ok := c.(*record.Upload); ok && len(upload.Bytes) > 0 {
+			// The chunk shares the memory of the entry, so its address tells where it begins.
+			start := 0
+			for &entry[start] != &upload.Bytes[0] {
+				start++
 			}
-			kept, entry = append(kept, entry[:at]...), entry[at+len(u.Bytes):]
+			kept = append(kept, entry[:start]...)
+			entry = entry[start+len(upload.Bytes):]
 		}
 	}
 	if kept == nil {
@@ -74,6 +80,7 @@ func chainedBytes(entry []byte, cmds []record.Command, level uint64) []byte {
 	return append(kept, entry...)
 }
 
+// chainHash returns the value of a rolling hash after a further entry.
 func chainHash(last [sha256.Size]byte, index, data []byte) (next [sha256.Size]byte) {
 	h := sha256.New()
 	h.Write(last[:])
@@ -83,9 +90,9 @@ func chainHash(last [sha256.Size]byte, index, data []byte) (next [sha256.Size]by
 	return next
 }
 
-// decisions appends an encoding of the scheduler's results and effects. If replicas diverge, it is
-// the first thing that differs.
-func decisions(b []byte, results []record.Result, effects []record.Effect) []byte {
+// appendDecisions appends an encoding of the scheduler's results and effects. If replicas diverge,
+// it is the first thing that differs.
+func appendDecisions(b []byte, results []record.Result, effects []record.Effect) []byte {
 	for _, r := range results {
 		b = wire.AppendUint(append(b, byte(r.Code)), r.Order)
 	}
@@ -126,9 +133,9 @@ func (ms *marks) add(p *position, before uint64) {
 		return
 	}
 	if len(*ms) == marksKept {
-		*ms = append((*ms)[:0], (*ms)[1:]...)
+		*ms = append((*ms)[:0], (*ms)[1:]...) // drops the oldest
 	}
-	*ms = append(*ms, Mark{p.ChainIndex, chainHash(p.Chain, nil, p.Decisions[:])})
+	*ms = append(*ms, Mark{Index: p.ChainIndex, Sum: chainHash(p.Chain, nil, p.Decisions[:])})
 }
 
 // meta is the record that describes the content of the file. Each commit writes it together with
@@ -174,6 +181,7 @@ func (m *meta) appendShared(b []byte) []byte {
 	return b
 }
 
+// readShared reads the fields that appendShared has written.
 func (m *meta) readShared(r *wire.Reader) {
 	m.Applied, m.Term, m.Level, m.ChainIndex = r.Uint(), r.Uint(), r.Uint(), r.Uint()
 	for _, sum := range [...]*[sha256.Size]byte{&m.Chain, &m.Decisions} {

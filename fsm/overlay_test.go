@@ -53,7 +53,7 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 				}
 				if rapid.Bool().Draw(t, "forgotten") {
 					o.Frozen = nil
-					st.refresh()
+					st.closeReaders()
 				}
 			},
 			"get": func(t *rapid.T) {

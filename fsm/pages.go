@@ -20,9 +20,9 @@ const (
 // touchedPages is the set of the leaf pages of the state file that a flush will write again. The
 // zero value is empty.
 type touchedPages struct {
-	bytes int // memory that bbolt needs for them
-	ids   map[uint64]bool
-	gaps  map[string]*gap // by the prefix of the key that was searched last
+	bytes int             // memory that bbolt needs for them
+	ids   map[uint64]bool // of the pages
+	gaps  map[string]*gap // for each prefix of keys, the gap that the last search has found
 	key   []byte          // reused memory
 }
 
@@ -45,7 +45,8 @@ func (p *touchedPages) touch(c *bbolt.Cursor, prefix, rest string) {
 		return
 	}
 	next, _ := c.Seek(p.key)
-	switch { // a new record joins the page of the one before it
+	// A new record joins the page of the record before it, so move the cursor there.
+	switch {
 	case next == nil:
 		previous, _ := c.Last()
 		p.recordGap(prefix, previous, nil)
@@ -55,7 +56,8 @@ func (p *touchedPages) touch(c *bbolt.Cursor, prefix, rest string) {
 	}
 	if page := pageAt(c); !p.ids[page.id] {
 		p.ids[page.id] = true
-		p.bytes += page.blocks*c.Bucket().Tx().DB().Info().PageSize + pageCost + page.records*neighbourCost
+		blockBytes := c.Bucket().Tx().DB().Info().PageSize
+		p.bytes += page.blocks*blockBytes + pageCost + page.records*neighbourCost
 	}
 }
 

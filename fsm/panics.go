@@ -23,25 +23,27 @@ type fileFaultError struct{ error }
 
 func (f fileFaultError) Unwrap() error { return f.error }
 
-// blameFile marks a recovered panic of a read as a fileFaultError, and continues it. p can be nil.
-func (s *store) blameFile(p any) {
-	switch p.(type) {
+// repanicAsFileFault continues a recovered panic of a read as a fileFaultError. It does nothing if
+// the value is nil.
+func (s *store) repanicAsFileFault(panicValue any) {
+	switch panicValue.(type) {
 	case nil:
+		return
 	case fileFaultError:
-		panic(p)
+		panic(panicValue)
 	default: // bbolt panics if the file is damaged
-		s.reportAndPanic(fmt.Errorf("%w: file %s: %v", ErrCorrupt, s.path, p))
+		s.reportAndPanic(fmt.Errorf("%w: file %s: %v", ErrCorrupt, s.path, panicValue))
 	}
 }
 
 // explainPanic returns the error for a recovered panic of the scheduler: the error of the file, or
 // a *problem.BugError. during has the words that follow "the scheduler panicked", such as "while it
 // loaded the state". entry can be 0.
-func explainPanic(p any, during string, entry uint64) error {
-	if fault, ofFile := p.(fileFaultError); ofFile {
+func explainPanic(panicValue any, during string, entry uint64) error {
+	if fault, ofFile := panicValue.(fileFaultError); ofFile {
 		return fault.error
 	}
-	return &problem.BugError{What: "the scheduler panicked " + during, Entry: entry, Cause: p, Stack: debug.Stack()}
+	return &problem.BugError{What: "the scheduler panicked " + during, Entry: entry, Cause: panicValue, Stack: debug.Stack()}
 }
 
 // catchPanics calls fn, which runs the scheduler outside a log entry. If fn panics, catchPanics
@@ -50,8 +52,8 @@ func catchPanics(during string, fn func() error) (err error) {
 	// Until the return, a fault in the mapped file is a panic, and does not end the process.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
-		if p := recover(); p != nil {
-			err = explainPanic(p, during, 0)
+		if panicValue := recover(); panicValue != nil {
+			err = explainPanic(panicValue, during, 0)
 		}
 	}()
 	return fn()
@@ -60,17 +62,18 @@ func catchPanics(during string, fn func() error) (err error) {
 // atClock is the position in an entry before its first command.
 const atClock = -1
 
-// describePosition names a command of an entry, or the clock, with the work that it concerns.
+// describePosition describes where in a log entry the scheduler was: at the command with the index
+// at, or at the clock. It also names the work that was concerned.
 func describePosition(s *scheduler.State, index uint64, cmds []record.Command, at int) string {
 	if at == atClock {
 		return withWork(fmt.Sprintf("in log entry %d, while it advanced the clock", index), subject{task: s.DueTask}, s)
 	}
-	c := cmds[at]
+	cmd := cmds[at]
 	// As wraps a command with the token of its client.
-	if as, hasToken := c.(*record.As); hasToken {
-		c = as.Command
+	if as, hasToken := cmd.(*record.As); hasToken {
+		cmd = as.Command
 	}
-	name := reflect.Indirect(reflect.ValueOf(c)).Type().Name()
+	name := reflect.Indirect(reflect.ValueOf(cmd)).Type().Name()
 	position := fmt.Sprintf("in log entry %d, at command %d of %d (%s)", index, at+1, len(cmds), name)
 	return withWork(position, subjectOf(cmds[at]), s)
 }
@@ -78,16 +81,16 @@ func describePosition(s *scheduler.State, index uint64, cmds []record.Command, a
 // withWork appends the names of the work that a command concerns to the description of its
 // position.
 func withWork(position string, work subject, s *scheduler.State) string {
-	work.complete(s)
+	work.addFromState(s)
 	if names := work.String(); names != "" {
 		position += " for " + names
 	}
 	return position
 }
 
-// provoke calls the hook with which tests make the scheduler panic. c is the command that was just
-// applied, or nil at any other point.
-func (m *Machine) provoke(c record.Command) {
+// runPanicHook calls the hook with which tests make the scheduler panic. c is the command that was
+// just applied, or nil at any other point.
+func (m *Machine) runPanicHook(c record.Command) {
 	if problem.ProvokeBug != nil {
 		problem.ProvokeBug(m.state, c)
 	}
@@ -95,8 +98,8 @@ func (m *Machine) provoke(c record.Command) {
 
 // stopInStep stops the machine after a recovered panic at a position of an entry. The caller must
 // hold mu. So the process ends before a reader or the flusher can see the half-applied entry.
-func (m *Machine) stopInStep(p any, index uint64, cmds []record.Command, at int) {
-	err := explainPanic(p, describePosition(m.state, index, cmds, at), index)
+func (m *Machine) stopInStep(panicValue any, index uint64, cmds []record.Command, at int) {
+	err := explainPanic(panicValue, describePosition(m.state, index, cmds, at), index)
 	m.stopAt(&EntryError{Index: index, Command: max(at, 0), Cause: err, Stack: debug.Stack()}, err)
 }
 
@@ -104,9 +107,10 @@ func (m *Machine) stopInStep(p any, index uint64, cmds []record.Command, at int)
 // the entry's checksum, so the leader has proposed these very bytes: the cause is a newer format or
 // a bug, and no damage.
 func (m *Machine) stopInDecoding(index uint64, cause error) {
-	entry := &EntryError{Index: index, Command: -1, Cause: cause}
+	const undecodable = -1 // see EntryError.Command
+	entry := &EntryError{Index: index, Command: undecodable, Cause: cause}
 	if errors.Is(cause, ErrNewerFormat) {
-		m.stopAt(entry, entry)
+		m.stopAt(entry, entry) // does not return
 	}
 	what := fmt.Sprintf("the scheduler cannot decode log entry %d", index)
 	entry.Cause = &problem.BugError{What: what, Entry: index, Cause: cause}
@@ -120,24 +124,26 @@ func (m *Machine) stopAt(entry *EntryError, reason error) {
 	panic(entry)
 }
 
-// exit is the default of MachineOptions.Fatal for the machine in a data folder.
-func exit(log *slog.Logger, dir string, err error) {
-	if !log.Enabled(context.Background(), slog.LevelError) { // as in an embedded farm, whose program must not end silently
+// logAndExit is the default of MachineOptions.Fatal for the machine in a data folder.
+func logAndExit(log *slog.Logger, dir string, err error) {
+	// An embedded farm can discard its log, but its program must not end silently.
+	if !log.Enabled(context.Background(), slog.LevelError) {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
 	if errors.Is(err, ErrNewerFormat) {
 		log.Error("this version of farm is too old for the cluster: start this node with the same version as the other nodes", "error", err)
 		os.Exit(FatalExit)
 	}
-	b, isBug := errors.AsType[*problem.BugError](err)
+	bug, isBug := errors.AsType[*problem.BugError](err)
 	if !isBug {
 		log.Error("this node stops, because its state on disk is damaged or cannot be written", "error", err)
 		os.Exit(FatalExit)
 	}
-	report, unsaved := b.Save(dir)
-	if unsaved != nil {
-		report = b.Report()
+	// The log names the file with the report, or has the report itself if it cannot be saved.
+	report, saveErr := bug.Save(dir)
+	if saveErr != nil {
+		report = bug.Report()
 	}
-	log.Error("this node stops, because "+b.Error()+". "+b.Remedy(), "report", report)
+	log.Error("this node stops, because "+bug.Error()+". "+bug.Remedy(), "report", report)
 	os.Exit(problem.BugExitCode)
 }

@@ -23,9 +23,9 @@ type subject struct {
 func subjectOf(command record.Command) subject {
 	switch c := command.(type) {
 	case *record.As:
-		x := subjectOf(c.Command)
-		x.token = c.Token
-		return x
+		inner := subjectOf(c.Command)
+		inner.token = c.Token
+		return inner
 	case *record.Submit:
 		return subject{task: c.ID, namespace: c.Namespace, job: c.Job, step: c.Step}
 	case *record.Complete:
@@ -129,48 +129,55 @@ func workerOf(command record.Command) string {
 	return ""
 }
 
-// complete adds the names that the command lacks and the state has. A worker's report, for example,
-// names only a task, and not its namespace, job or token.
-func (x *subject) complete(s *scheduler.State) {
-	defer func() { _ = recover() }() // the state has half of a command, and the first panic is the one to report
-	if schedule := s.Schedule(x.schedule); schedule != nil {
-		x.namespace, x.token = schedule.Task.Namespace, cmp.Or(x.token, schedule.By)
+// addFromState adds the names that the command lacks and the state has. A worker's report, for
+// example, names only a task, and not its namespace, job or token.
+func (s *subject) addFromState(state *scheduler.State) {
+	// The state has half of a command, so a query can panic too. The first panic is the one to
+	// report.
+	defer func() { _ = recover() }()
+	if schedule := state.Schedule(s.schedule); schedule != nil {
+		s.namespace, s.token = schedule.Task.Namespace, cmp.Or(s.token, schedule.By)
 	}
-	if x.task == "" {
+	if s.task == "" {
 		return
 	}
-	t := s.Task(x.task)
+	t := state.Task(s.task)
 	if t == nil {
 		return
 	}
-	x.namespace, x.job, x.token = cmp.Or(x.namespace, t.Namespace), cmp.Or(x.job, t.Job), cmp.Or(x.token, t.By)
-	for _, schedule := range s.Schedules() {
+	s.namespace = cmp.Or(s.namespace, t.Namespace)
+	s.job = cmp.Or(s.job, t.Job)
+	s.token = cmp.Or(s.token, t.By)
+	for _, schedule := range state.Schedules() {
 		if schedule.LastTask == t.ID {
-			x.schedule = schedule.Name
+			s.schedule = schedule.Name
 		}
 	}
 }
 
 // String returns a text such as "task pay-7, namespace ann, token shop.3f9a12c4", or "".
-func (x *subject) String() string {
+func (s *subject) String() string {
 	var parts []string
 	add := func(noun, name string) {
+		// Nothing may have checked the name yet, so cut it, and quote it if it has odd characters.
 		name = fmt.Sprintf("%.*s", record.MaxIDBytes, name)
-		if quoted := strconv.Quote(name); strings.Contains(name, " ") || quoted != `"`+name+`"` { // nothing has checked it yet
+		quoted := strconv.Quote(name)
+		needsEscapes := quoted != `"`+name+`"`
+		if needsEscapes || strings.Contains(name, " ") {
 			name = quoted
 		}
 		if name != "" {
 			parts = append(parts, noun+" "+name)
 		}
 	}
-	add("task", x.task)
-	add("namespace", x.namespace)
-	add("job", x.job)
-	add("step", x.step)
-	add("schedule", x.schedule)
-	add("deployment", x.deployment)
-	add("queue", x.queue)
-	add("worker", x.worker)
-	add("token", x.token)
+	add("task", s.task)
+	add("namespace", s.namespace)
+	add("job", s.job)
+	add("step", s.step)
+	add("schedule", s.schedule)
+	add("deployment", s.deployment)
+	add("queue", s.queue)
+	add("worker", s.worker)
+	add("token", s.token)
 	return strings.Join(parts, ", ")
 }

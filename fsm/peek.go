@@ -29,7 +29,7 @@ func Peek(dir string) (level uint64, members raft.Configuration, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, members, nil
 	}
-	if err != nil || m == nil {
+	if err != nil || m == nil { // a new file has no meta record
 		return 0, members, err
 	}
 	return m.Level, m.Configuration, nil

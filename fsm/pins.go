@@ -34,6 +34,8 @@ func (m *Machine) Hold(scan uint64) uint64 {
 	return m.pos.Applied
 }
 
+// settleIfDirty makes the scheduler write the changes that it has only in its own memory, so that a
+// new pin finds them in the records.
 func (m *Machine) settleIfDirty() {
 	if m.dirty {
 		m.settle()

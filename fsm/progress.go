@@ -19,6 +19,7 @@ type waiter struct {
 	done  chan struct{}
 }
 
+// reach raises the number to n, unless it is higher already.
 func (p *progress) reach(n uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,7 +56,7 @@ func (p *progress) wake() {
 // error passed to fail.
 func (p *progress) wait(ctx context.Context, n uint64) error {
 	w, err := p.addWaiter(n)
-	if w.done == nil {
+	if w.done == nil { // the wait is over already
 		return err
 	}
 	select {
@@ -83,7 +84,7 @@ func (p *progress) addWaiter(n uint64) (waiter, error) {
 	case p.err != nil:
 		return waiter{}, p.err
 	}
-	w := waiter{n, make(chan struct{})}
+	w := waiter{until: n, done: make(chan struct{})}
 	p.waiting = append(p.waiting, w)
 	return w, nil
 }
@@ -91,8 +92,8 @@ func (p *progress) addWaiter(n uint64) (waiter, error) {
 func (p *progress) removeWaiter(w waiter) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, x := range p.waiting {
-		if x.done == w.done {
+	for i, other := range p.waiting {
+		if other.done == w.done {
 			last := len(p.waiting) - 1
 			p.waiting[i], p.waiting[last] = p.waiting[last], waiter{}
 			p.waiting = p.waiting[:last]

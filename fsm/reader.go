@@ -31,7 +31,7 @@ func (s *store) acquire() *storeReader {
 	if err != nil {
 		s.reportAndPanic(fmt.Errorf("fsm: read state: %w", err))
 	}
-	return &storeReader{tx, checkedCursor{tx.Bucket(recordsBucket).Cursor(), s}}
+	return &storeReader{tx: tx, records: checkedCursor{Cursor: tx.Bucket(recordsBucket).Cursor(), store: s}}
 }
 
 func (s *store) release(r *storeReader) {
@@ -40,8 +40,8 @@ func (s *store) release(r *storeReader) {
 	s.idle = append(s.idle, r)
 }
 
-// refresh closes the readers of older commits. No reader may be in use.
-func (s *store) refresh() {
+// closeReaders closes the readers of older commits. No reader may be in use.
+func (s *store) closeReaders() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.idle {
@@ -85,8 +85,9 @@ type checkedCursor struct {
 	store *store
 }
 
-// checked verifies the record at which the cursor stands, and returns its key and value.
-func (c checkedCursor) checked(key, stored []byte) (k, value []byte) {
+// verify checks the checksum of the record at which the cursor stands, and returns its key and
+// value. Its arguments are the results of a move of the cursor.
+func (c checkedCursor) verify(key, stored []byte) (k, value []byte) {
 	if key == nil {
 		return nil, nil
 	}
@@ -100,7 +101,7 @@ func (c checkedCursor) checked(key, stored []byte) (k, value []byte) {
 // seek moves a cursor to the first record whose key is not less than key, and returns it, or nil.
 // A damaged key can mislead the search, so a record counts as absent only between two intact ones.
 func (s *store) seek(c checkedCursor, key []byte) (k, value []byte) {
-	k, value = c.checked(c.Seek(key))
+	k, value = c.verify(c.Seek(key))
 	if !bytes.Equal(k, key) {
 		// keyBefore only checks the previous record here, and Seek then returns the cursor to its
 		// place.
@@ -114,11 +115,13 @@ func (s *store) seek(c checkedCursor, key []byte) (k, value []byte) {
 // that is less than key, or nil.
 func (s *store) keyBefore(c checkedCursor, key, next []byte) (previous []byte) {
 	if next == nil {
-		previous, _ = c.checked(c.Last())
+		previous, _ = c.verify(c.Last())
 	} else {
-		previous, _ = c.checked(c.Prev())
+		previous, _ = c.verify(c.Prev())
 	}
-	if previous != nil && bytes.Compare(previous, key) >= 0 || next != nil && bytes.Compare(next, key) < 0 {
+	previousIsTooHigh := previous != nil && bytes.Compare(previous, key) >= 0
+	nextIsTooLow := next != nil && bytes.Compare(next, key) < 0
+	if previousIsTooHigh || nextIsTooLow {
 		s.reportAndPanic(fmt.Errorf("%w: the search for record %q ends between %q and %q", ErrCorrupt, key, previous, next))
 	}
 	return previous
@@ -150,10 +153,10 @@ func (s *store) lastWithPrefix(prefix string) string {
 func (s *store) findLastKey(c checkedCursor, prefix string) string {
 	var k []byte
 	if n := len(prefix); n == 0 {
-		k, _ = c.checked(c.Last())
+		k, _ = c.verify(c.Last())
 	} else {
 		end := append([]byte(prefix[:n-1]), prefix[n-1]+1) // greater than all keys with the prefix
-		next, _ := c.checked(c.Seek(end))
+		next, _ := c.verify(c.Seek(end))
 		k = s.keyBefore(c, end, next)
 	}
 	if !bytes.HasPrefix(k, []byte(prefix)) {
@@ -167,12 +170,13 @@ func (s *store) findLastKey(c checkedCursor, prefix string) string {
 // of the record's value.
 func (s *store) scan(prefix, from string, fn func(key string, value func() []byte) bool) bool {
 	if kind := prefixOf(prefix); kind != "" && prefix > s.lastWithPrefix(kind) {
-		return true // as in get
+		return true // all keys of this kind are less than the prefix
 	}
 	r := s.acquire()
 	defer s.release(r)
 	c := r.records
-	for k, v := s.seek(c, []byte(max(prefix, from))); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = c.checked(c.Next()) {
+	start := []byte(max(prefix, from))
+	for k, v := s.seek(c, start); k != nil && bytes.HasPrefix(k, []byte(prefix)); k, v = c.verify(c.Next()) {
 		if !fn(string(k), func() []byte { return append([]byte{}, v...) }) {
 			return false
 		}
@@ -185,7 +189,7 @@ type storedRecords struct{ store *store }
 
 // Get implements overlay.Base.
 func (r storedRecords) Get(key string) []byte {
-	defer func() { r.store.blameFile(recover()) }()
+	defer func() { r.store.repanicAsFileFault(recover()) }()
 	return r.store.get(key)
 }
 
@@ -194,7 +198,7 @@ func (r storedRecords) Scan(prefix, from string, fn func(key string, value func(
 	inCaller := false // a panic of fn is no fault of the file
 	defer func() {
 		if !inCaller {
-			r.store.blameFile(recover())
+			r.store.repanicAsFileFault(recover())
 		}
 	}()
 	return r.store.scan(prefix, from, func(key string, value func() []byte) bool {

@@ -10,33 +10,38 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// arrival builds a state file from a snapshot while another replica sends it. So the disk holds
-// one additional copy of the state, and never the snapshot itself.
-type arrival struct {
+// Raft installs a snapshot from another replica in three calls. It writes the data to a sink, which
+// builds a state file from it (incomingSnapshot). It opens the snapshot by its ID
+// (receivedSnapshots, receivedStream). Then it passes the stream to Restore, which takes the
+// finished file and does not read the stream.
+
+// incomingSnapshot builds a state file from a snapshot while another replica sends it. So the disk
+// holds one additional copy of the state, and never the snapshot itself.
+type incomingSnapshot struct {
 	data  *io.PipeWriter
 	built chan struct{} // closed when store and err are set
 	store *store
 	err   error
 }
 
-// beginArrival starts to build the file. c is the position in the log that raft assigns to the
+// beginIncoming starts to build the file. c is the position in the log that raft assigns to the
 // snapshot.
-func (m *Machine) beginArrival(c *claim) *arrival {
+func (m *Machine) beginIncoming(c *claim) *incomingSnapshot {
 	r, w := io.Pipe()
-	a := &arrival{data: w, built: make(chan struct{})}
+	in := &incomingSnapshot{data: w, built: make(chan struct{})}
 	go func() {
-		defer close(a.built)
-		a.store, a.err = m.build(r, c)
-		r.CloseWithError(a.err)
+		defer close(in.built)
+		in.store, in.err = m.buildStore(r, c)
+		r.CloseWithError(in.err) // further writes fail
 	}()
-	return a
+	return in
 }
 
 // end ends the data and waits for the file.
-func (a *arrival) end() (*store, error) {
-	_ = a.data.Close() // always nil
-	<-a.built
-	return a.store, a.err
+func (in *incomingSnapshot) end() (*store, error) {
+	_ = in.data.Close() // always nil
+	<-in.built
+	return in.store, in.err
 }
 
 // receivedSnapshots contains the files of received snapshots that nobody has opened yet.
@@ -84,18 +89,19 @@ type receivedStream struct {
 	ended bool // the file is taken or deleted
 }
 
+// openReceived opens a received snapshot for raft. Each can be opened only once.
 func (m *Machine) openReceived(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	st := m.received.remove(id)
 	if st == nil {
 		return nil, nil, fmt.Errorf("fsm: there is no snapshot %q", id)
 	}
-	t, err := st.openStream()
+	stream, err := st.openStream()
 	if err != nil {
 		return nil, nil, errors.Join(err, st.discard())
 	}
-	d := t.meta.describe()
-	d.ID = id
-	return d, &receivedStream{snapshotStream: t}, nil
+	description := stream.meta.raftMeta()
+	description.ID = id
+	return description, &receivedStream{snapshotStream: stream}, nil
 }
 
 // take ends the stream and passes its store to the caller.

@@ -13,14 +13,16 @@ func (m *Machine) Rehearsal() (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Machine{opts: MachineOptions{Fatal: func(error) {}}, inMemory: true, reported: make(chan struct{}), overlay: ov, state: state}
+	opts := MachineOptions{Fatal: func(error) {}} // the machine panics if Fatal returns
+	r := &Machine{opts: opts, inMemory: true, reported: make(chan struct{}), overlay: ov, state: state}
 	r.pos = m.store.durable.Load().position
 	r.publishReached()
 	return r, nil
 }
 
-// settleInMemory takes the place of the flushes in a rehearsal. It follows each entry, because a
-// node can flush there, and that can panic too.
+// settleInMemory takes the place of the flushes in a rehearsal: it makes the scheduler encode its
+// changed records. It runs after each entry, because a node could flush at that point, and a bug
+// can make the encoding panic too.
 func (m *Machine) settleInMemory() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -54,12 +54,12 @@ func (m *Machine) storeOf(rc io.ReadCloser) (*store, error) {
 	case raft.ReadCloserWrapper:
 		return m.storeOf(r.WrappedReadCloser())
 	}
-	return m.build(rc, nil)
+	return m.buildStore(rc, nil)
 }
 
-// build creates a complete, synced state file from a snapshot. c is the position that raft assigns
-// to the snapshot, or nil.
-func (m *Machine) build(r io.Reader, c *claim) (*store, error) {
+// buildStore creates a complete, synced state file from a snapshot. c is the position that raft
+// assigns to the snapshot, or nil.
+func (m *Machine) buildStore(r io.Reader, c *claim) (*store, error) {
 	f, err := os.CreateTemp(m.opts.Dir, restorePrefix)
 	if err == nil {
 		err = f.Close()
@@ -82,54 +82,53 @@ func (s *store) discard() error { return errors.Join(s.close(), os.Remove(s.path
 
 // fill writes a snapshot into a new store.
 func (s *store) fill(r *snapshotReader, c *claim) error {
-	m, err := r.header()
+	header, err := r.header()
 	if err != nil {
 		return err
 	}
 	s.db.NoSync = true // the last transaction syncs all of them
-	var t totals
-	last := ""
-	for t.Count < m.Count {
+	var copied totals
+	lastKey := ""
+	for copied.Count < header.Count {
 		err := s.db.Update(func(tx *bbolt.Tx) error {
-			return fillBatch(tx.Bucket(recordsBucket), r, &t, m, &last)
+			return fillBatch(tx.Bucket(recordsBucket), r, &copied, header, &lastKey)
 		})
 		if err != nil {
 			return fmt.Errorf("fsm: restore: %w", err)
 		}
 	}
-	if err := r.end(); err != nil {
+	if err := r.verifyEnd(); err != nil {
 		return err
 	}
-	if t != m.totals {
+	if copied != header.totals {
 		return badSnapshot("its records do not match its header")
 	}
 	if c != nil {
-		m.applyClaim(c)
+		header.applyClaim(c)
 	}
 	s.db.NoSync = false
-	if err := s.db.Update(func(tx *bbolt.Tx) error { return putMeta(tx, m) }); err != nil {
+	if err := s.db.Update(func(tx *bbolt.Tx) error { return putMeta(tx, header) }); err != nil {
 		return fmt.Errorf("fsm: restore: %w", err)
 	}
-	s.durable.Store(m)
+	s.durable.Store(header)
 	return nil
 }
 
 // fillBatch copies the next records of a snapshot, about restoreBatchBytes, into one transaction.
-// It adds them to t, and keeps the last key in last to check their order. m is the header of the
-// snapshot.
-func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, m *meta, last *string) error {
+// It updates the totals of the copied records, and lastKey, with which it checks their order.
+func fillBatch(records *bbolt.Bucket, r *snapshotReader, copied *totals, header *meta, lastKey *string) error {
 	records.FillPercent = restoreFill
-	for limit := t.Bytes + restoreBatchBytes; t.Count < m.Count && t.Bytes < limit; {
+	for limit := copied.Bytes + restoreBatchBytes; copied.Count < header.Count && copied.Bytes < limit; {
 		key, value, err := r.record()
 		if err != nil {
 			return err
 		}
-		if key <= *last {
+		if key <= *lastKey {
 			return badSnapshot("record %q is not in order", key)
 		}
-		*last = key
-		t.add(key, value)
-		if err := putRecord(records, []byte(key), seal(key, value), m.Level); err != nil {
+		*lastKey = key
+		copied.add(key, value)
+		if err := putRecord(records, []byte(key), seal(key, value), header.Level); err != nil {
 			return err
 		}
 	}
@@ -138,7 +137,7 @@ func fillBatch(records *bbolt.Bucket, r *snapshotReader, t *totals, m *meta, las
 
 // replace makes the store st, which must be complete, the state of the machine. It reports whether
 // it did: it does nothing if st is not ahead of the current state.
-func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State) (bool, error) {
+func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State) (replaced bool, err error) {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	m.mu.Lock()
@@ -149,7 +148,7 @@ func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State
 	if err := m.failed(); err != nil {
 		return false, err
 	}
-	if index, _ := st.durable.Load().reached(); index <= m.reached.Load() {
+	if index, _ := st.durable.Load().completeUpTo(); index <= m.reached.Load() {
 		m.opts.Logger.Info("ignored a snapshot that is not newer than the state", "snapshot", index, "state", m.reached.Load())
 		return false, nil
 	}
@@ -157,7 +156,7 @@ func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State
 		return renamed, err
 	}
 	old := m.store
-	m.adopt(st, ov, state)
+	m.useStore(st, ov, state)
 	m.generation++
 	// The snapshot includes all earlier changes, so their waits for a flush are over.
 	m.flushes.reach(m.generation - 1)
@@ -169,7 +168,7 @@ func (m *Machine) replace(st *store, ov *overlay.Overlay, state *scheduler.State
 
 // renameToState gives the file of a complete store the name of the state file, durably. It reports
 // whether the file has that name. The caller must hold writing and mu.
-func (m *Machine) renameToState(st *store) (bool, error) {
+func (m *Machine) renameToState(st *store) (renamed bool, err error) {
 	path := filepath.Join(m.opts.Dir, stateFile)
 	if err := os.Rename(st.path, path); err != nil {
 		return false, fmt.Errorf("fsm: replace the state file: %w", err)

@@ -33,9 +33,11 @@ func LoadBackup(ctx context.Context, dir string, h *BackupHeader, snapshot io.Re
 	return m, nil
 }
 
+// checkBackup checks a restored state, which has reached the given log index, against the header of
+// its backup. It also checks that all records fit together.
 func checkBackup(ctx context.Context, s *scheduler.State, h *BackupHeader, index uint64) error {
-	// A farm has an authority from generation 1 on.
-	if index != h.Index || s.Cluster() != h.Cluster || s.Trust().Generation > 0 && !h.Secured {
+	// A farm is secured from generation 1 of its keys on.
+	if index != h.Index || s.Cluster() != h.Cluster || (s.Trust().Generation > 0 && !h.Secured) {
 		return badSnapshot("it does not match the header of the backup")
 	}
 	err := s.CheckRecords(ctx.Err)
@@ -52,7 +54,7 @@ func (m *Machine) RestoreFarm(c *record.FarmRestore, address string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	err := catchPanics("while it prepared the restored farm", func() error {
-		defer m.provoke(nil) // a restore advances the clock too
+		defer m.runPanicHook(nil) // for tests, as after each advance of the clock
 		return m.state.RestoreFarm(c)
 	})
 	if err != nil {
@@ -63,6 +65,6 @@ func (m *Machine) RestoreFarm(c *record.FarmRestore, address string) error {
 	// The new farm begins its rolling hashes anew. applyClaim records the position of a snapshot.
 	m.pos = position{}
 	m.pos.applyClaim(&claim{index: index, term: 1, configuration: alone, configurationIndex: index})
-	m.advance(&raft.Log{Index: index, Term: 1})
+	m.markApplied(&raft.Log{Index: index, Term: 1})
 	return nil
 }

@@ -29,21 +29,20 @@ const (
 // content.
 func (m *Machine) Shrink(ctx context.Context, maxBytes uint64) (freed uint64, err error) {
 	from, err := m.beginCopy(maxBytes)
-	// There is an error, or the file should not shrink.
-	if from == nil {
+	if err != nil || from == nil { // without a stream, the file should not shrink
 		return 0, err
 	}
 	old := from.store
-	// endCopy must run even if this fails, so it gets the error.
-	st, err := m.build(contextReader{ctx, from}, nil)
+	// endCopy must run even if the copy fails, so it gets the error.
+	shrunk, buildErr := m.buildStore(contextReader{ctx: ctx, r: from}, nil)
 	_ = from.Close() // always nil
 	m.hook("shrink: copied")
-	freed, renamed, err := m.endCopy(old, st, err)
+	freed, renamed, err := m.endCopy(old, shrunk, buildErr)
 	switch {
 	case renamed && err == nil:
 		return freed, old.close() // deletes the file, which can take long
-	case !renamed && st != nil:
-		err = errors.Join(err, st.discard())
+	case !renamed && shrunk != nil:
+		err = errors.Join(err, shrunk.discard())
 	}
 	return 0, err
 }
@@ -60,8 +59,9 @@ func (m *Machine) beginCopy(maxBytes uint64) (*snapshotStream, error) {
 	}
 	free := uint64(m.store.db.Stats().FreeAlloc)
 	used := m.store.pageBytes() - free
-	// rewritten is not nil while another Shrink copies the file.
-	if m.rewritten != nil || free < max(m.shrinkBytes, shrinkFactor*used) || used > maxBytes || m.store.hasStreams() {
+	isShrinking := m.rewritten != nil
+	isWorthwhile := free >= max(m.shrinkBytes, shrinkFactor*used)
+	if isShrinking || !isWorthwhile || used > maxBytes || m.store.hasStreams() {
 		return nil, nil
 	}
 	if freeAddressSpace()/2 < uint64(m.store.maxBytes) { // the copy could not grow as far as the file
@@ -85,10 +85,11 @@ func (m *Machine) recordRewritten(g *overlay.Generation) {
 	}
 }
 
-// endCopy brings st, a copy of old, up to date and makes it the state file. buildErr is the error
-// of the copy. endCopy reports whether st has the name of the state file. It gives up if a snapshot
-// has replaced old, or if a stream has begun to read old.
-func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed bool, err error) {
+// endCopy brings the shrunk copy of the old store up to date, and makes it the state file. buildErr
+// is the error of the copy. The result renamed reports whether the copy has the name of the state
+// file. endCopy gives up if a snapshot has replaced the old store, or if a stream has begun to read
+// it.
+func (m *Machine) endCopy(old, shrunk *store, buildErr error) (freed uint64, renamed bool, err error) {
 	m.writing.Lock()
 	defer m.writing.Unlock()
 	keys := m.rewritten
@@ -102,7 +103,7 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 	if buildErr != nil {
 		return 0, false, buildErr
 	}
-	if err := m.copyRecords(st, old, slices.Sorted(maps.Keys(keys))); err != nil {
+	if err := m.copyRecords(shrunk, old, slices.Sorted(maps.Keys(keys))); err != nil {
 		return 0, false, err
 	}
 	m.mu.Lock()
@@ -111,13 +112,15 @@ func (m *Machine) endCopy(old, st *store, buildErr error) (freed uint64, renamed
 		return 0, false, nil
 	}
 	// The rename syncs the folder, so it gets the same watch for a hanging disk as a commit.
-	defer m.watchCommit(0, 0)()
-	if renamed, err := m.renameToState(st); err != nil {
+	stopWatching := m.watchCommit(0, 0)
+	defer stopWatching()
+	if renamed, err := m.renameToState(shrunk); err != nil {
 		return 0, renamed, err
 	}
-	st.live.Store(true)
-	m.store, m.overlay.Base = st, storedRecords{st}
-	return old.pageBytes() - min(old.pageBytes(), st.pageBytes()), true, nil
+	shrunk.live.Store(true)
+	m.store, m.overlay.Base = shrunk, storedRecords{shrunk}
+	freed = old.pageBytes() - min(old.pageBytes(), shrunk.pageBytes())
+	return freed, true, nil
 }
 
 // copyRecords copies the records with the given keys, and the position, from one store to the

@@ -9,15 +9,20 @@ import (
 	"farm/internal/base/failpoint"
 )
 
+// Raft expects snapshots to be copies of the state. Here the state file itself is the only
+// snapshot. So to take a snapshot, the machine only flushes, and records the index that raft has
+// chosen (a claim). To send one, it streams the file. receive.go has the snapshots that arrive from
+// other replicas.
+
 // Snapshot implements raft.FSM.
 func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
-	return &snapshot{m, m.requestFlush()}, nil
+	return &snapshot{m: m, generation: m.requestFlush()}, nil
 }
 
 // snapshot represents the state at the moment of its creation. It contains no data.
 type snapshot struct {
 	m          *Machine
-	generation uint64
+	generation uint64 // number of the flush that completes the snapshot
 }
 
 // Persist implements raft.FSMSnapshot. It waits until the state on disk has reached the snapshot.
@@ -53,11 +58,11 @@ func (m *Machine) openStream() (*meta, *snapshotStream, error) {
 	if m.closed {
 		return nil, nil, ErrClosed
 	}
-	t, err := m.store.openStream()
+	stream, err := m.store.openStream()
 	if err != nil {
 		return nil, nil, err
 	}
-	return t.meta, t, nil
+	return stream.meta, stream, nil
 }
 
 // Snapshots returns the machine's raft.SnapshotStore. Its only snapshot is the state file, which
@@ -68,10 +73,11 @@ func (m *Machine) Snapshots() raft.SnapshotStore { return &snapshots{m: m} }
 
 type snapshots struct{ m *Machine }
 
+// stateID is the ID of the snapshot that is the state file.
 const stateID = "state"
 
-func (m *meta) describe() *raft.SnapshotMeta {
-	index, term := m.reached()
+func (m *meta) raftMeta() *raft.SnapshotMeta {
+	index, term := m.completeUpTo()
 	return &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, ID: stateID, Index: index, Term: term,
 		Configuration: m.Configuration.Clone(), ConfigurationIndex: m.ConfigurationIndex, Size: m.streamBytes()}
 }
@@ -80,11 +86,11 @@ func (m *meta) describe() *raft.SnapshotMeta {
 func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.m.mu.RLock()
 	defer s.m.mu.RUnlock()
-	d := s.m.store.durable.Load()
-	if index, _ := d.reached(); index == 0 {
+	durable := s.m.store.durable.Load()
+	if index, _ := durable.completeUpTo(); index == 0 {
 		return nil, nil
 	}
-	return []*raft.SnapshotMeta{d.describe()}, nil
+	return []*raft.SnapshotMeta{durable.raftMeta()}, nil
 }
 
 // Installed reports whether a snapshot was taken or installed and no entry was applied since. Only
@@ -92,9 +98,9 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 func (s *snapshots) Installed() bool {
 	s.m.mu.RLock()
 	defer s.m.mu.RUnlock()
-	d := s.m.store.durable.Load()
+	durable := s.m.store.durable.Load()
 	// CoverIndex is the index of the last snapshot that raft has taken or installed.
-	return d.CoverIndex > 0 && d.CoverIndex >= d.Applied
+	return durable.CoverIndex > 0 && durable.CoverIndex >= durable.Applied
 }
 
 // Open implements raft.SnapshotStore. For the state it returns the current content of the file,
@@ -103,16 +109,17 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != stateID {
 		return s.m.openReceived(id)
 	}
-	d, t, err := s.m.openStream()
+	durable, stream, err := s.m.openStream()
 	if err != nil {
 		return nil, nil, err
 	}
-	return d.describe(), t, nil
+	return durable.raftMeta(), stream, nil
 }
 
 // Create implements raft.SnapshotStore.
-func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, cIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
-	return &sink{m: s.m, id: stateID, claim: claim{index, term, c.Clone(), cIndex}}, nil
+func (s *snapshots) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Configuration, configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
+	claimed := claim{index: index, term: term, configuration: c.Clone(), configurationIndex: configurationIndex}
+	return &sink{m: s.m, id: stateID, claim: claimed}, nil
 }
 
 // claim is the position that raft assigns to a snapshot. Its index can be greater than the index
@@ -126,53 +133,53 @@ type claim struct {
 // sink receives a snapshot, either from Persist, which writes no data, or from another replica.
 // Only one goroutine uses it.
 type sink struct {
-	m       *Machine
-	id      string
-	claim   claim
-	local   bool     // Persist uses the sink
-	arrival *arrival // nil until data arrives
-	done    bool
+	m        *Machine
+	id       string
+	claim    claim
+	local    bool              // the snapshot is from Persist, and has no data
+	incoming *incomingSnapshot // nil until data arrives
+	done     bool              // closed or cancelled
 }
 
 // ID implements raft.SnapshotSink.
-func (k *sink) ID() string { return k.id }
+func (s *sink) ID() string { return s.id }
 
 // Write implements io.Writer.
-func (k *sink) Write(p []byte) (int, error) {
-	if k.arrival == nil {
-		k.arrival = k.m.beginArrival(&k.claim)
+func (s *sink) Write(p []byte) (int, error) {
+	if s.incoming == nil {
+		s.incoming = s.m.beginIncoming(&s.claim)
 	}
 	failpoint.Here("snapshot.receive")
-	return k.arrival.data.Write(p)
+	return s.incoming.data.Write(p)
 }
 
 // Close implements raft.SnapshotSink. Further calls do nothing.
-func (k *sink) Close() error {
+func (s *sink) Close() error {
 	switch {
-	case k.done:
+	case s.done:
 		return nil
-	case k.local:
-		k.done = true
-		return k.m.recordClaim(k.claim)
-	case k.arrival == nil:
+	case s.local:
+		s.done = true
+		return s.m.recordClaim(s.claim)
+	case s.incoming == nil:
 		return badSnapshot("no data was received")
 	}
-	k.done = true
-	st, err := k.arrival.end()
+	s.done = true
+	st, err := s.incoming.end()
 	if err == nil {
-		k.id = k.m.received.add(st)
+		s.id = s.m.received.add(st)
 	}
 	return err
 }
 
 // Cancel implements raft.SnapshotSink.
-func (k *sink) Cancel() error {
-	if k.done || k.arrival == nil {
-		k.done = true
+func (s *sink) Cancel() error {
+	if s.done || s.incoming == nil {
+		s.done = true
 		return nil
 	}
-	k.done = true
-	if st, _ := k.arrival.end(); st != nil { // an incomplete snapshot has removed its file already
+	s.done = true
+	if st, _ := s.incoming.end(); st != nil { // an incomplete snapshot has removed its file already
 		return st.discard()
 	}
 	return nil
@@ -182,7 +189,7 @@ func (k *sink) Cancel() error {
 // continues after the claim's index, and it may have deleted the log up to there.
 func (m *Machine) recordClaim(c claim) error {
 	m.mu.Lock()
-	if reached, _ := m.pos.reached(); c.index >= reached {
+	if reached, _ := m.pos.completeUpTo(); c.index >= reached {
 		m.pos.applyClaim(&c)
 		m.dirty = true
 		m.publishReached()

@@ -62,14 +62,14 @@ var (
 
 // store is the state file. Reads and one commit can run at the same time.
 type store struct {
-	db       *bbolt.DB
-	path     string
-	maxBytes int                  // greatest size of the file, in bytes
-	fail     func(error)          // receives errors of reads while the store is live
-	live     atomic.Bool          // the machine uses the store, which is no longer being opened or built
-	durable  atomic.Pointer[meta] // the meta record of the newest commit
-	logged   atomic.Uint64        // last applied index that the file records for a skipped flush
-	checked  bool                 // openStore has checked the structure of the file
+	db               *bbolt.DB
+	path             string
+	maxBytes         int                  // greatest size of the file, in bytes
+	fail             func(error)          // receives errors of reads while the store is live
+	live             atomic.Bool          // the machine uses the store, which is no longer being opened or built
+	durable          atomic.Pointer[meta] // the meta record of the newest commit
+	logged           atomic.Uint64        // last applied index that the file records for a skipped flush
+	structureChecked bool                 // openStore has checked the structure of the file
 
 	mu       sync.Mutex
 	idle     []*storeReader    // unused readers of the newest commit
@@ -85,8 +85,8 @@ func openStore(path string, checkBytes uint64, fail func(error)) (*store, error)
 		if err := s.openFile(); err != nil {
 			return err
 		}
-		s.checked = s.pageBytes() <= checkBytes
-		if s.checked {
+		s.structureChecked = s.pageBytes() <= checkBytes
+		if s.structureChecked {
 			if err := s.checkStructure(context.Background()); err != nil {
 				return err
 			}
@@ -131,8 +131,9 @@ func catchFaults(path string, fn func() error) (err error) {
 	return fn()
 }
 
+// openFile opens and locks the file with bbolt.
 func (s *store) openFile() error {
-	var file *os.File
+	var file *os.File // the file that bbolt opens
 	var db *bbolt.DB
 	var err error
 	s.maxBytes, err = reserveAddressSpace(s.path, func(bytes int) (err error) {
@@ -159,12 +160,12 @@ func (s *store) openFile() error {
 	s.db = db
 	// While this process waited for the lock, its owner may have replaced the file by a restored
 	// one.
-	opened, err1 := file.Stat()
-	there, err2 := os.Stat(s.path)
-	if err := errors.Join(err1, err2); err != nil {
+	opened, openedErr := file.Stat()
+	atPath, pathErr := os.Stat(s.path)
+	if err := errors.Join(openedErr, pathErr); err != nil {
 		return fmt.Errorf("fsm: open state: %w", err)
 	}
-	if !os.SameFile(opened, there) {
+	if !os.SameFile(opened, atPath) {
 		return fmt.Errorf("%w: %s", ErrLocked, s.path)
 	}
 	return nil
@@ -180,7 +181,7 @@ func (s *store) readOrInitialize() error {
 	if err != nil {
 		return err
 	}
-	if m == nil && !s.checked {
+	if m == nil && !s.structureChecked { // only a large file is unchecked, and a new one is small
 		return fmt.Errorf("%w: %s is large, but has no records", ErrCorrupt, s.path)
 	}
 	if m == nil {
@@ -210,9 +211,10 @@ func (s *store) readMeta(tx *bbolt.Tx) (*meta, error) {
 		return nil, err
 	}
 	r := wire.NewReader(format)
-	if v := r.Uint(); v > storeVersion {
-		return nil, newerFormat("the state in "+s.path, v, storeVersion)
-	} else if v == 0 || r.Done() != nil {
+	switch version := r.Uint(); {
+	case version > storeVersion:
+		return nil, newerFormat("the state in "+s.path, version, storeVersion)
+	case version == 0 || r.Done() != nil:
 		return nil, fmt.Errorf("%w: record %q", ErrCorrupt, "format")
 	}
 	if err := s.readLogged(info); err != nil {
@@ -280,22 +282,22 @@ const progressBytes = 1 << 20
 // removed value, so commit calls progress after each progressBytes of them.
 func (s *store) commit(p position, changed *overlay.Generation, progress func()) error {
 	records := changed.Sorted()
-	m := &meta{p, s.durable.Load().totals}
+	m := &meta{position: p, totals: s.durable.Load().totals}
 	if err := failpoint.Err("state.before-commit"); err != nil {
 		return fmt.Errorf("fsm: write state: %w", err)
 	}
-	var space memory.Scratch
-	defer space.Release()
+	var scratch memory.Scratch
+	defer scratch.Release()
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &space)
+		w := newWriter(tx.Bucket(recordsBucket), &m.totals, p.Level, &scratch)
 		for _, r := range records {
-			// Heads has the first byte of a value that came in two pieces, and nil for all other
-			// values.
+			// The overlay can hold a value in two pieces (see Overlay.PutJoined). Heads then has
+			// the first piece.
 			if err := w.write(r.Key, changed.Heads[r.Key], r.Value); err != nil {
 				return err
 			}
-			if w.read >= progressBytes {
-				w.read = 0
+			if w.oldBytesRead >= progressBytes {
+				w.oldBytesRead = 0
 				progress()
 			}
 		}
@@ -314,13 +316,13 @@ func (s *store) commit(p position, changed *overlay.Generation, progress func())
 
 // close closes all readers and the file. Open streams return ErrClosed from then on.
 func (s *store) close() error {
-	s.refresh()
+	s.closeReaders()
 	s.mu.Lock()
 	open := s.streams
 	s.streams = nil
 	s.mu.Unlock()
-	for t := range open {
-		t.abort()
+	for stream := range open {
+		stream.abort()
 	}
 	return s.db.Close()
 }

@@ -25,15 +25,16 @@ import (
 //	           the records in the order of their keys: length, key, length, value
 //	32 bytes   SHA-256 of all preceding bytes
 const (
-	snapshotMagic   = "farmsnap"
-	snapshotVersion = 1
-	maxHeaderBytes  = 1 << 20   // enough for a configuration with thousands of replicas
-	streamChunk     = 256 << 10 // bytes
+	snapshotMagic     = "farmsnap"
+	snapshotVersion   = 1
+	maxHeaderBytes    = 1 << 20   // enough for a configuration with thousands of replicas
+	streamBufferBytes = 256 << 10 // bytes
 )
 
 // ErrClosed is returned after the machine, or the store that a stream reads, has been closed.
 var ErrClosed = errors.New("fsm: closed")
 
+// header returns the bytes of a snapshot that come before its records.
 func (m *meta) header() []byte {
 	h := m.appendShared(nil)
 	b := append([]byte(snapshotMagic), snapshotVersion)
@@ -55,11 +56,11 @@ type snapshotStream struct {
 	tx       *bbolt.Tx // nil after Close or abort
 	hash     hash.Hash
 	cursor   *bbolt.Cursor
-	started  bool
-	finished bool
-	check    *totals // of the records read so far; if set, the last Read compares it with meta
+	started  bool    // the cursor has been placed
+	finished bool    // the checksum has been produced
+	counted  *totals // of the records read so far; if set, the last Read compares it with meta
 	unread   []byte  // produced bytes that the caller has not read yet
-	spare    []byte  // memory for the next chunk
+	spare    []byte  // memory for the next portion
 }
 
 func (s *store) openStream() (*snapshotStream, error) {
@@ -73,107 +74,107 @@ func (s *store) openStream() (*snapshotStream, error) {
 		s.report(err)
 		return nil, err
 	}
-	t := &snapshotStream{store: s, meta: m, tx: tx, hash: sha256.New(), cursor: tx.Bucket(recordsBucket).Cursor()}
-	t.unread = m.header()
-	t.hash.Write(t.unread)
+	stream := &snapshotStream{store: s, meta: m, tx: tx, hash: sha256.New(), cursor: tx.Bucket(recordsBucket).Cursor()}
+	stream.unread = m.header()
+	stream.hash.Write(stream.unread)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.streams[t] = struct{}{}
-	return t, nil
+	s.streams[stream] = struct{}{}
+	return stream, nil
 }
 
 // Read implements io.Reader.
-func (t *snapshotStream) Read(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.tx == nil {
+func (s *snapshotStream) Read(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tx == nil {
 		return 0, ErrClosed
 	}
-	if len(t.unread) == 0 {
-		if t.finished {
+	if len(s.unread) == 0 {
+		if s.finished {
 			return 0, io.EOF
 		}
-		if err := catchFaults(t.store.path, t.fill); err != nil {
-			t.store.report(err)
+		if err := catchFaults(s.store.path, s.fill); err != nil {
+			s.store.report(err)
 			return 0, err
 		}
 	}
-	n := copy(p, t.unread)
-	t.unread = t.unread[n:]
+	n := copy(p, s.unread)
+	s.unread = s.unread[n:]
 	return n, nil
 }
 
-// fill produces the next chunk of records. After the last record it produces the end of the
+// fill produces the next portion of records. After the last record it produces the end of the
 // stream.
-func (t *snapshotStream) fill() error {
-	b := t.spare[:0]
-	for len(b) < streamChunk && !t.finished {
-		k, sealed := t.next()
+func (s *snapshotStream) fill() error {
+	b := s.spare[:0]
+	for len(b) < streamBufferBytes && !s.finished {
+		k, sealed := s.next()
 		if k == nil {
-			return t.finish(b)
+			return s.finish(b)
 		}
-		v, err := unseal(string(k), sealedValue(t.cursor, k, sealed))
+		v, err := unseal(string(k), sealedValue(s.cursor, k, sealed))
 		if err != nil {
 			return err
 		}
-		if t.check != nil {
-			t.check.add(string(k), v)
+		if s.counted != nil {
+			s.counted.add(string(k), v)
 		}
 		b = wire.AppendBytes(wire.AppendBytes(b, k), v)
 	}
-	t.hash.Write(b)
-	t.unread, t.spare = b, b
+	s.hash.Write(b)
+	s.unread, s.spare = b, b
 	return nil
 }
 
-// finish appends the checksum to the last chunk.
-func (t *snapshotStream) finish(b []byte) error {
-	if t.check != nil && *t.check != t.meta.totals {
+// finish appends the checksum to the last portion.
+func (s *snapshotStream) finish(b []byte) error {
+	if s.counted != nil && *s.counted != s.meta.totals {
 		return fmt.Errorf("%w: the file has %d records with %d bytes, but %d records with %d bytes were written, or their hashes differ",
-			ErrCorrupt, t.check.Count, t.check.Bytes, t.meta.Count, t.meta.Bytes)
+			ErrCorrupt, s.counted.Count, s.counted.Bytes, s.meta.Count, s.meta.Bytes)
 	}
-	t.hash.Write(b)
-	t.unread = t.hash.Sum(b)
-	t.finished = true
+	s.hash.Write(b)
+	s.unread = s.hash.Sum(b)
+	s.finished = true
 	return nil
 }
 
-func (t *snapshotStream) next() (k, v []byte) {
-	if t.started {
-		return t.cursor.Next()
+func (s *snapshotStream) next() (k, v []byte) {
+	if s.started {
+		return s.cursor.Next()
 	}
-	t.started = true
-	return t.cursor.First()
+	s.started = true
+	return s.cursor.First()
 }
 
 // abort ends the transaction. Later reads return ErrClosed.
-func (t *snapshotStream) abort() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.tx != nil {
-		t.tx.Rollback()
-		t.tx, t.cursor = nil, nil
+func (s *snapshotStream) abort() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.tx != nil {
+		s.tx.Rollback()
+		s.tx, s.cursor = nil, nil
 	}
 }
 
 // Close implements io.Closer.
-func (t *snapshotStream) Close() error {
-	t.abort()
-	t.store.mu.Lock()
-	defer t.store.mu.Unlock()
-	delete(t.store.streams, t)
+func (s *snapshotStream) Close() error {
+	s.abort()
+	s.store.mu.Lock()
+	defer s.store.mu.Unlock()
+	delete(s.store.streams, s)
 	return nil
 }
 
-// snapshotReader reads a snapshot of unknown origin. Its content must not be used before end has
-// verified the checksum.
+// snapshotReader reads a snapshot of unknown origin. Its content must not be used before verifyEnd
+// has verified the checksum.
 type snapshotReader struct {
 	r    *bufio.Reader
 	hash hash.Hash
 }
 
 func newSnapshotReader(r io.Reader) *snapshotReader {
-	return &snapshotReader{bufio.NewReaderSize(r, streamChunk), sha256.New()}
+	return &snapshotReader{bufio.NewReaderSize(r, streamBufferBytes), sha256.New()}
 }
 
 func badSnapshot(format string, args ...any) error {
@@ -213,16 +214,17 @@ func (s *snapshotReader) readPrefixed(what string, limit uint64) ([]byte, error)
 
 // header reads everything before the first record.
 func (s *snapshotReader) header() (*meta, error) {
-	magic, err := s.bytes(len(snapshotMagic) + 1)
+	magic, err := s.bytes(len(snapshotMagic) + 1) // with the version
 	if err != nil {
 		return nil, err
 	}
 	if string(magic[:len(snapshotMagic)]) != snapshotMagic {
 		return nil, badSnapshot("the data does not begin with %q", snapshotMagic)
 	}
-	if v := magic[len(snapshotMagic)]; v > snapshotVersion {
-		return nil, newerFormat("the snapshot", uint64(v), snapshotVersion)
-	} else if v == 0 {
+	switch version := magic[len(snapshotMagic)]; {
+	case version > snapshotVersion:
+		return nil, newerFormat("the snapshot", uint64(version), snapshotVersion)
+	case version == 0:
 		return nil, badSnapshot("invalid format 0")
 	}
 	h, err := s.readPrefixed("header", maxHeaderBytes)
@@ -248,8 +250,8 @@ func (s *snapshotReader) record() (key string, value []byte, err error) {
 	return string(k), value, err
 }
 
-// end verifies the checksum and that nothing follows it.
-func (s *snapshotReader) end() error {
+// verifyEnd verifies the checksum and that nothing follows it.
+func (s *snapshotReader) verifyEnd() error {
 	want := s.hash.Sum(nil)
 	got := make([]byte, sha256.Size)
 	if _, err := io.ReadFull(s.r, got); err != nil {

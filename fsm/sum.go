@@ -17,6 +17,7 @@ type sum [4]uint64
 // sumBuffer is the size in bytes up to which recordSum copies a record to the stack.
 const sumBuffer = 512
 
+// recordSum returns the SHA-256 of one record: of the length of its key, the key and the value.
 func recordSum(key string, value []byte) (s sum) {
 	b := append(wire.AppendUint(make([]byte, 0, sumBuffer), uint64(len(key))), key...)
 	var h [sha256.Size]byte
@@ -34,15 +35,15 @@ func recordSum(key string, value []byte) (s sum) {
 	return s
 }
 
-func (s *sum) add(o sum) {
+func (s *sum) add(other sum) {
 	for i := range s {
-		s[i] += o[i]
+		s[i] += other[i]
 	}
 }
 
-func (s *sum) sub(o sum) {
+func (s *sum) sub(other sum) {
 	for i := range s {
-		s[i] -= o[i]
+		s[i] -= other[i]
 	}
 }
 

@@ -21,11 +21,11 @@ const (
 // writer changes records in one transaction, in ascending order of their keys, and updates the
 // totals. The memory that it passes to bbolt must stay unchanged until the transaction ends.
 type writer struct {
-	records *bbolt.Bucket
-	cursor  *bbolt.Cursor // of records; only for Seek, because a write makes its position invalid
-	totals  *totals
-	level   uint64 // feature level of the state
-	read    int    // bytes of previous values since the caller has reset it
+	records      *bbolt.Bucket
+	cursor       *bbolt.Cursor // of records; only for Seek, because a write makes its position invalid
+	totals       *totals
+	level        uint64 // feature level of the state
+	oldBytesRead int    // bytes of previous values since the caller has reset it
 
 	key   []byte          // key of the current record; bbolt copies it
 	small []byte          // unused memory for small stored values
@@ -41,30 +41,32 @@ func newWriter(records *bbolt.Bucket, t *totals, level uint64, large *memory.Scr
 	return &writer{records: records, cursor: records.Cursor(), totals: t, level: level, large: large}
 }
 
-// write stores a record, or deletes it if value is nil. head precedes the value, and is usually
-// empty. The error is ErrCorrupt if the previous value is damaged, or an error of bbolt.
+// write stores a record, or deletes it if value is nil. The stored value is head followed by value;
+// head is usually empty. The error is ErrCorrupt if the previous value is damaged, or an error of
+// bbolt.
 func (w *writer) write(key string, head, value []byte) error {
 	w.key = append(w.key[:0], key...)
 	var sealed []byte
 	if value != nil {
 		sealed = w.seal(head, value)
-		value = sealed[:len(sealed)-crcBytes]
+		value = sealed[:len(sealed)-crcBytes] // now includes the head
 	}
 	// The totals must lose the previous value, so it is read and verified first.
-	if old, apart := w.stored(); old != nil {
-		w.read += len(old)
-		v, err := unseal(w.key, old)
+	if oldSealed, apart := w.stored(); oldSealed != nil {
+		w.oldBytesRead += len(oldSealed)
+		oldValue, err := unseal(w.key, oldSealed)
 		if err != nil {
 			return err
 		}
-		if value != nil && bytes.Equal(v, value) {
+		if value != nil && bytes.Equal(oldValue, value) {
 			return nil
 		}
-		w.totals.remove(key, v)
+		w.totals.remove(key, oldValue)
+		// Remove the previous value, unless a plain Put will overwrite it.
 		switch {
 		case apart:
 			err = w.records.DeleteBucket(w.key)
-		case value == nil || len(sealed) >= apartBytes: // the new value may be stored apart
+		case value == nil || len(sealed) >= ownBucketBytes: // the new value may get its own bucket
 			err = w.records.Delete(w.key)
 		}
 		if err != nil {
@@ -89,17 +91,18 @@ func (w *writer) stored() (sealed []byte, apart bool) {
 	if !bytes.Equal(k, w.key) {
 		return nil, false
 	}
-	return sealedValue(w.cursor, k, v), v == nil
+	return sealedValue(w.cursor, k, v), v == nil // bbolt gives nil for a bucket
 }
 
-// seal returns the stored form of a value of the current key. The value consists of head and rest.
+// seal returns the stored form of a value of the current key: the value, which consists of head and
+// rest, and its checksum.
 func (w *writer) seal(head, rest []byte) []byte {
-	value := append(append(w.take(len(head)+len(rest)+crcBytes), head...), rest...)
+	value := append(append(w.allocate(len(head)+len(rest)+crcBytes), head...), rest...)
 	return binary.LittleEndian.AppendUint32(value, recordCRC(w.key, value))
 }
 
-// take returns an empty slice with capacity n.
-func (w *writer) take(n int) []byte {
+// allocate returns an empty slice with capacity n.
+func (w *writer) allocate(n int) []byte {
 	if n >= memory.MinScratchBytes {
 		return w.large.Take(n)
 	}

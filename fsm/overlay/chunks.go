@@ -32,7 +32,8 @@ func HashInKey(key string) (h chunk.Hash, ok bool) {
 	return chunk.Hash([]byte(rest)), true
 }
 
-// reportChunkFile reports the change of a record, if the record stands for a file.
+// reportChunkFile tells o.Files that a record has changed, if it is the record of a chunk in a
+// file.
 func (o *Overlay) reportChunkFile(key string) {
 	if h, ok := HashInKey(key); ok && o.Files != nil {
 		o.Files.Changed(h)

@@ -22,28 +22,30 @@ const MaxHold = time.Hour
 type hold struct {
 	scans  map[uint64]bool // the scans that have not released the pin
 	moment *record.ScanMoment
-	age    time.Duration // since the start of the newest scan, counted by the sweeps
+	age    time.Duration // since the start of the newest scan, counted by SweepPins
 	bytes  int           // the share of this hold in past.bytes
 }
 
-func (x *pin) moment() *record.ScanMoment {
-	if x == nil || x.hold == nil {
+// moment returns the moment of a held pin, and nil for other pins and for a nil pin.
+func (p *pin) moment() *record.ScanMoment {
+	if p == nil || p.hold == nil {
 		return nil
 	}
-	return x.hold.moment
+	return p.hold.moment
 }
 
 // Hold is Pin for a scan, which identifies itself by a random number. current is the state at the
 // index.
 func (o *Overlay) Hold(scan, index uint64, current *scheduler.State, lock sync.Locker, settle func()) {
-	x := o.pin(index, lock, settle)
-	if x.hold == nil {
-		x.hold = &hold{scans: map[uint64]bool{}, moment: current.Moment()}
-		o.past.held = append(o.past.held, x)
+	pinned := o.pin(index, lock, settle)
+	if pinned.hold == nil {
+		pinned.hold = &hold{scans: map[uint64]bool{}, moment: current.Moment()}
+		o.past.held = append(o.past.held, pinned)
 	}
-	x.hold.scans[scan], x.hold.age = true, 0
-	x.hold.bytes += pastEntryBytes
-	o.past.grow(pastEntryBytes)
+	pinned.hold.scans[scan] = true
+	pinned.hold.age = 0
+	pinned.hold.bytes += pastEntryBytes
+	o.past.addBytes(pastEntryBytes)
 }
 
 // Release ends the hold of a scan, unless it has ended. The caller must hold the lock of the state.
@@ -53,22 +55,24 @@ func (o *Overlay) Release(scan, index uint64) {
 	if !found || p.pins[at].hold == nil {
 		return
 	}
-	x := p.pins[at]
-	delete(x.hold.scans, scan)
-	switch {
-	case len(x.hold.scans) > 0:
-	case x.isShared: // readers other than scans still use the pin
-		p.endHold(x)
-	default:
-		p.end(at)
+	pinned := p.pins[at]
+	delete(pinned.hold.scans, scan)
+	if len(pinned.hold.scans) > 0 {
+		return
+	}
+	if pinned.hasPlainReader { // readers other than scans still use the pin
+		p.endHold(pinned)
+	} else {
+		p.endPinAt(at)
 	}
 }
 
-func (p *past) endHold(x *pin) {
-	if x.hold != nil {
-		p.held = slices.DeleteFunc(p.held, func(other *pin) bool { return other == x })
-		p.bytes -= x.hold.bytes
-		x.hold = nil
+// endHold makes a held pin an ordinary one.
+func (p *past) endHold(pinned *pin) {
+	if pinned.hold != nil {
+		p.held = slices.DeleteFunc(p.held, func(other *pin) bool { return other == pinned })
+		p.bytes -= pinned.hold.bytes
+		pinned.hold = nil
 	}
 }
 
@@ -83,9 +87,9 @@ func (o *Overlay) NamespaceRemoved(name string) {
 	}
 	const stringBytes = 32 // in a slice that grows by doubling
 	size := stringBytes + len(name)
-	for _, x := range p.held {
-		x.hold.moment.Removed = append(x.hold.moment.Removed, name)
-		x.hold.bytes += size
+	for _, pinned := range p.held {
+		pinned.hold.moment.Removed = append(pinned.hold.moment.Removed, name)
+		pinned.hold.bytes += size
 	}
-	p.grow(size * len(p.held))
+	p.addBytes(size * len(p.held))
 }

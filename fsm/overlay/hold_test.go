@@ -25,7 +25,7 @@ func newHoldTest(t *testing.T, limit int) holdTest {
 		t.Fatal(err)
 	}
 	lock.Lock()
-	o.past = &past{lock: lock, limit: limit, values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, isTidying: true}
+	o.past = &past{lock: lock, limit: limit, values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, cleanupScheduled: true}
 	return holdTest{o, state}
 }
 

@@ -16,10 +16,10 @@ type Base interface {
 // Overlay implements record.Records. It combines the stored records with changed records that are
 // only in memory. Several goroutines can read it at the same time, but not during a write.
 type Overlay struct {
-	Base    Base        // nil in memory
+	Base    Base        // nil for a node in memory
 	Current *Generation // changed since the last freeze
-	Frozen  *Generation // being written to the base; nil if nothing is
-	Files   Files       // nil in memory, and until the overlay belongs to a machine
+	Frozen  *Generation // being written to the base; nil between two flushes
+	Files   Files       // nil for a node in memory, and until the overlay belongs to a machine
 	past    *past       // earlier values for pinned log indexes; nil without any
 }
 
@@ -43,7 +43,11 @@ func (o *Overlay) Compact() {
 	}
 }
 
-// Generation is a set of changed records. Only its methods may change its fields.
+// itemPrefix begins the keys of the items of namespaces.
+const itemPrefix = "i/"
+
+// Generation is a set of changed records, which one flush writes together. Only its methods may
+// change its fields.
 type Generation struct {
 	Records []Record // in the order of their first change
 	Bytes   int      // size of all keys and values ever put, an upper bound for the size of Records
@@ -55,7 +59,7 @@ type Generation struct {
 
 	indexes  map[string]int32    // key → index in Records
 	lastKeys [1 << 8]string      // first byte of a key → greatest key that begins with it
-	groups   map[string][]string // group → its keys, to make the scan of one group fast
+	groups   map[string][]string // group (see groupOf) → its keys, to make the scan of one group fast
 }
 
 // Record is a changed record. A nil value means that the record was deleted.
@@ -91,11 +95,11 @@ func (g *Generation) Sorted() []Record {
 		ends[i] += ends[i-1]
 	}
 	out := make([]Record, len(g.Records))
-	at := [1 << 8]int{}
-	copy(at[1:], ends[:])
+	var next [1 << 8]int // for each kind, the position of its next record
+	copy(next[1:], ends[:])
 	for _, r := range g.Records {
-		out[at[r.Key[0]]] = r
-		at[r.Key[0]]++
+		out[next[r.Key[0]]] = r
+		next[r.Key[0]]++
 	}
 	from := 0
 	for _, end := range ends {
@@ -125,7 +129,9 @@ func (g *Generation) Put(key string, value []byte) {
 	if strings.HasPrefix(key, ChunkPrefix) || strings.HasPrefix(key, ChunkFilePrefix) {
 		g.Chunks++
 	}
-	if greatest := &g.lastKeys[key[0]]; key > *greatest { // true for most new records
+	// A key that is greater than all others of its kind is new, and needs no lookup. That is true
+	// for most new records.
+	if greatest := &g.lastKeys[key[0]]; key > *greatest {
 		*greatest = key
 	} else if i, known := g.indexes[key]; known {
 		g.Records[i].Value = value
@@ -133,8 +139,8 @@ func (g *Generation) Put(key string, value []byte) {
 		return
 	}
 	g.indexes[key] = int32(len(g.Records))
-	g.Records = append(g.Records, Record{key, value})
-	if strings.HasPrefix(key, "i/") {
+	g.Records = append(g.Records, Record{Key: key, Value: value})
+	if strings.HasPrefix(key, itemPrefix) {
 		g.Items++
 	}
 	if group := groupOf(key); group != "" {
@@ -158,8 +164,9 @@ func (g *Generation) Get(key string) (value []byte, known bool) {
 	return g.Records[i].Value, true
 }
 
-// keys appends the keys that begin with prefix and are not less than from, in no particular order.
-func (g *Generation) keys(keys []string, prefix, from string) []string {
+// appendKeys appends the keys that begin with prefix and are not less than from, in no particular
+// order.
+func (g *Generation) appendKeys(keys []string, prefix, from string) []string {
 	if g == nil {
 		return keys
 	}
@@ -199,10 +206,10 @@ func (o *Overlay) Get(key string) []byte {
 
 // Put implements record.Records.
 func (o *Overlay) Put(key string, value []byte) {
-	if value == nil {
+	if value == nil { // in a generation, nil means a deleted record
 		value = []byte{}
 	}
-	o.remember(key)
+	o.saveForPins(key)
 	o.reportChunkFile(key)
 	o.Current.Put(key, value)
 }
@@ -216,39 +223,46 @@ func (o *Overlay) PutJoined(key string, first byte, rest []byte) {
 
 // Delete implements record.Records.
 func (o *Overlay) Delete(key string) {
-	o.remember(key)
+	o.saveForPins(key)
 	o.reportChunkFile(key)
 	o.Current.Put(key, nil)
 }
 
-// Scan implements record.Records. fn must not change records.
+// Scan implements record.Records. It merges the changed records with the stored ones, in the order
+// of their keys. fn must not change records.
 func (o *Overlay) Scan(prefix, from string, fn func(key string, value []byte) bool) {
-	keys := o.Frozen.keys(o.Current.keys(nil, prefix, from), prefix, from)
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
-	// visitChanged calls fn for the keys of the generations that are less than limit, or for all
-	// of them. It reports whether fn always returned true.
-	visitChanged := func(limit string, all bool) bool {
-		for len(keys) > 0 && (all || keys[0] < limit) {
-			k := keys[0]
-			keys = keys[1:]
-			if v, _ := o.changed(k); v != nil && !fn(k, v) {
-				return false
-			}
-		}
-		return true
+	// pending has the changed keys that the scan has not reached yet.
+	pending := o.Current.appendKeys(nil, prefix, from)
+	pending = o.Frozen.appendKeys(pending, prefix, from)
+	slices.Sort(pending)
+	pending = slices.Compact(pending)
+	// visitChanged passes the first pending record to fn, unless it is deleted. It reports whether
+	// the scan continues.
+	visitChanged := func() bool {
+		key := pending[0]
+		pending = pending[1:]
+		value, _ := o.changed(key)
+		return value == nil || fn(key, value)
 	}
-	done := o.Base == nil || o.Base.Scan(prefix, from, func(key string, value func() []byte) bool {
-		if !visitChanged(key, false) {
-			return false
+	if o.Base != nil {
+		visitStored := func(key string, value func() []byte) bool {
+			for len(pending) > 0 && pending[0] < key {
+				if !visitChanged() {
+					return false
+				}
+			}
+			if len(pending) > 0 && pending[0] == key { // the changed record hides the stored one
+				return visitChanged()
+			}
+			return fn(key, value())
 		}
-		if len(keys) > 0 && keys[0] == key {
-			// The changed record hides the stored one. This limit includes exactly that key.
-			return visitChanged(key+"\x00", false)
+		if !o.Base.Scan(prefix, from, visitStored) {
+			return
 		}
-		return fn(key, value())
-	})
-	if done {
-		visitChanged("", true)
+	}
+	for len(pending) > 0 {
+		if !visitChanged() {
+			return
+		}
 	}
 }

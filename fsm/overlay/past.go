@@ -32,16 +32,16 @@ const (
 	// MaxPastBytes limits the memory for replaced values. Beyond it, the oldest pins end, and those
 	// of scans end last.
 	MaxPastBytes = 256 << 20
-	// On a small node, the limit is the memory divided by pastParts. Any handler that runs again
-	// pins an index, so a busy leader often reaches the limit.
-	pastParts = 8
+	// On a small node, the limit is the memory divided by pastMemoryDivisor. Any handler that runs
+	// again pins an index, so a busy leader often reaches the limit.
+	pastMemoryDivisor = 8
 	// pastEntryBytes is the memory for a pin or a replaced value, without key and value.
 	pastEntryBytes = 128
 	// pastGroupBytes is the memory for a set in past.groups that has few keys.
 	pastGroupBytes = 320
 	// The values of ended pins are forgotten in portions, between which the state is unlocked.
-	tidyPortion = 1000
-	tidyPause   = time.Millisecond
+	cleanupPortion = 1000
+	cleanupPause   = time.Millisecond
 )
 
 // past has the pins and the values that they need. The lock of the state guards it.
@@ -56,15 +56,15 @@ type past struct {
 	groups map[string]map[string]bool // keys of values by group, see groupOf
 	bytes  int
 
-	isTidying bool // a timer will call tidy
+	cleanupScheduled bool // a timer will call cleanUp
 }
 
 type pin struct {
-	index    uint64
-	keys     []string    // records that have a pastValue with this index
-	used     atomic.Bool // since the last sweep
-	isShared bool        // it has a reader that is no scan, and so never releases it
-	hold     *hold       // nil unless a scan holds it
+	index          uint64
+	keys           []string    // records that have a pastValue with this index
+	used           atomic.Bool // since the last SweepPins
+	hasPlainReader bool        // it has a reader that is no scan, and so never releases it
+	hold           *hold       // nil unless a scan holds it
 }
 
 // pastValue is the value of a record at a pinned index, and at the earlier ones since its previous
@@ -74,45 +74,49 @@ type pastValue struct {
 	value []byte
 }
 
-// remember saves a record before its change, if a pin needs it.
-func (o *Overlay) remember(key string) {
+// saveForPins saves a record before its change, if a pin needs it.
+func (o *Overlay) saveForPins(key string) {
 	p := o.past
 	if p == nil || len(p.pins) == 0 || !record.IsNamespaceRecord(key) {
 		return
 	}
-	newest, list := p.pins[len(p.pins)-1], p.values[key]
-	if len(list) > 0 && list[len(list)-1].index >= newest.index {
-		return
+	newest := p.pins[len(p.pins)-1]
+	versions := p.values[key]
+	if len(versions) > 0 && versions[len(versions)-1].index >= newest.index {
+		return // the record has changed before, and was saved then
 	}
 	value := o.Get(key)
-	p.values[key], newest.keys = append(list, pastValue{newest.index, value}), append(newest.keys, key)
+	p.values[key] = append(versions, pastValue{index: newest.index, value: value})
+	newest.keys = append(newest.keys, key)
 	group := groupOf(key)
 	if p.groups[group] == nil {
 		p.groups[group] = map[string]bool{}
 		p.bytes += pastGroupBytes
 	}
 	p.groups[group][key] = true
-	p.grow(pastEntryBytes + len(key) + len(value))
+	p.addBytes(pastEntryBytes + len(key) + len(value))
 }
 
-// grow counts further memory, and ends pins until the rest fits.
-func (p *past) grow(bytes int) {
-	for p.bytes += bytes; p.bytes > p.limit; {
+// addBytes counts further memory, and ends pins until the rest fits.
+func (p *past) addBytes(bytes int) {
+	p.bytes += bytes
+	for p.bytes > p.limit {
 		if len(p.ended) > 0 {
 			p.forgetOne()
 			continue
 		}
 		// End the oldest pin that no scan holds, or else the oldest of all.
-		p.end(max(slices.IndexFunc(p.pins, func(x *pin) bool { return x.hold == nil }), 0))
+		unheld := slices.IndexFunc(p.pins, func(pinned *pin) bool { return pinned.hold == nil })
+		p.endPinAt(max(unheld, 0))
 	}
 }
 
-// end ends the pin at a position.
-func (p *past) end(at int) {
-	x := p.pins[at]
+// endPinAt ends the pin at a position in p.pins.
+func (p *past) endPinAt(at int) {
+	pinned := p.pins[at]
 	p.pins = deleteNearFront(p.pins, at)
-	p.retire(x)
-	p.startTidying()
+	p.retire(pinned)
+	p.scheduleCleanup()
 }
 
 // deleteNearFront removes an element by moving those before it.
@@ -122,55 +126,63 @@ func deleteNearFront[T any](list []T, at int) []T {
 	return list[1:]
 }
 
-// retire records that a pin has left the list.
-func (p *past) retire(x *pin) {
-	p.endHold(x)
-	p.ended = append(p.ended, x)
+// retire ends the hold of a pin that has left p.pins, and queues its values for cleanUp.
+func (p *past) retire(pinned *pin) {
+	p.endHold(pinned)
+	p.ended = append(p.ended, pinned)
 }
 
-// startTidying frees the values that no pin needs. It does so at once if no pin is left.
-func (p *past) startTidying() {
+// scheduleCleanup starts a timer that frees the values of ended pins. If no pin is left, it frees
+// all values at once.
+func (p *past) scheduleCleanup() {
 	switch {
 	case len(p.pins) == 0:
-		p.ended, p.values, p.groups, p.bytes = nil, map[string][]pastValue{}, map[string]map[string]bool{}, 0
-	case len(p.ended) > 0 && !p.isTidying:
-		p.isTidying = true
-		time.AfterFunc(tidyPause, p.tidy)
+		p.ended = nil
+		p.values = map[string][]pastValue{}
+		p.groups = map[string]map[string]bool{}
+		p.bytes = 0
+	case len(p.ended) > 0 && !p.cleanupScheduled:
+		p.cleanupScheduled = true
+		time.AfterFunc(cleanupPause, p.cleanUp)
 	}
 }
 
-func (p *past) tidy() {
+// cleanUp frees one portion of the values of ended pins.
+func (p *past) cleanUp() {
 	p.lock.Lock()
 	defer p.lock.Unlock()
-	for i := 0; i < tidyPortion && len(p.ended) > 0; i++ {
+	for i := 0; i < cleanupPortion && len(p.ended) > 0; i++ {
 		p.forgetOne()
 	}
-	p.isTidying = false
-	p.startTidying()
+	p.cleanupScheduled = false
+	p.scheduleCleanup()
 }
 
 // forgetOne takes one value away from the first ended pin. The previous pin inherits that value if
 // it has none for the record, because the record has then not changed between the two pins.
 func (p *past) forgetOne() {
-	x := p.ended[0]
-	if len(x.keys) == 0 {
-		p.ended, p.bytes = deleteNearFront(p.ended, 0), p.bytes-pastEntryBytes
+	ended := p.ended[0]
+	if len(ended.keys) == 0 {
+		p.ended = deleteNearFront(p.ended, 0)
+		p.bytes -= pastEntryBytes
 		return
 	}
-	key := x.keys[0]
-	x.keys = x.keys[1:]
-	list := p.values[key]
-	at := sort.Search(len(list), func(i int) bool { return list[i].index >= x.index })
-	// older is the number of the remaining pins up to the index of x.
-	if older, _ := p.find(x.index + 1); older > 0 {
-		if heir := p.pins[older-1]; at == 0 || list[at-1].index < heir.index {
-			list[at].index, heir.keys = heir.index, append(heir.keys, key)
+	key := ended.keys[0]
+	ended.keys = ended.keys[1:]
+	versions := p.values[key]
+	at := sort.Search(len(versions), func(i int) bool { return versions[i].index >= ended.index })
+	if olderPins, _ := p.find(ended.index + 1); olderPins > 0 {
+		heir := p.pins[olderPins-1] // the newest remaining pin up to the index of the ended one
+		heirHasValue := at > 0 && versions[at-1].index >= heir.index
+		if !heirHasValue {
+			versions[at].index = heir.index
+			heir.keys = append(heir.keys, key)
 			return
 		}
 	}
-	p.bytes -= pastEntryBytes + len(key) + len(list[at].value)
-	p.values[key] = deleteNearFront(list, at)
-	if len(list) > 1 {
+	p.bytes -= pastEntryBytes + len(key) + len(versions[at].value)
+	p.values[key] = deleteNearFront(versions, at)
+	if len(versions) > 1 { // other values of the record remain
 		return
 	}
 	delete(p.values, key)
@@ -188,7 +200,7 @@ func (p *past) find(index uint64) (at int, found bool) {
 	if p == nil {
 		return 0, false
 	}
-	return slices.BinarySearchFunc(p.pins, index, func(x *pin, index uint64) int { return cmp.Compare(x.index, index) })
+	return slices.BinarySearchFunc(p.pins, index, func(pinned *pin, index uint64) int { return cmp.Compare(pinned.index, index) })
 }
 
 // use returns the pin of an index, or nil if it has ended. The next sweep then leaves that pin
@@ -206,19 +218,21 @@ func (p *past) use(index uint64) *pin {
 // new pin begins, which must write the changes that the state has only in memory. The caller must
 // hold lock, under which the pins later end.
 func (o *Overlay) Pin(index uint64, lock sync.Locker, settle func()) {
-	o.pin(index, lock, settle).isShared = true
+	o.pin(index, lock, settle).hasPlainReader = true
 }
 
+// pin returns the pin of the current log index, and creates it if necessary.
 func (o *Overlay) pin(index uint64, lock sync.Locker, settle func()) *pin {
 	if o.past == nil {
-		limit := min(MaxPastBytes, memory.PartOfLimit(pastParts))
+		limit := min(MaxPastBytes, memory.PartOfLimit(pastMemoryDivisor))
 		o.past = &past{lock: lock, values: map[string][]pastValue{}, groups: map[string]map[string]bool{}, limit: int(limit)}
 		time.AfterFunc(pinIdle, func() { o.SweepPins(lock) })
 	}
 	p := o.past
 	if n := len(p.pins); n == 0 || p.pins[n-1].index != index {
 		settle()
-		p.pins, p.bytes = append(p.pins, &pin{index: index}), p.bytes+pastEntryBytes
+		p.pins = append(p.pins, &pin{index: index})
+		p.bytes += pastEntryBytes
 	}
 	return p.use(index)
 }
@@ -232,18 +246,18 @@ func (o *Overlay) SweepPins(lock sync.Locker) {
 	if p == nil {
 		return
 	}
-	for _, x := range p.held {
-		x.hold.age += pinIdle
+	for _, pinned := range p.held {
+		pinned.hold.age += pinIdle
 	}
-	p.pins = slices.DeleteFunc(p.pins, func(x *pin) bool {
-		isOverdue := x.hold != nil && x.hold.age > MaxHold
-		if x.used.Swap(false) && !isOverdue {
+	p.pins = slices.DeleteFunc(p.pins, func(pinned *pin) bool {
+		isOverdue := pinned.hold != nil && pinned.hold.age > MaxHold
+		if pinned.used.Swap(false) && !isOverdue {
 			return false
 		}
-		p.retire(x)
+		p.retire(pinned)
 		return true
 	})
-	p.startTidying()
+	p.scheduleCleanup()
 	if len(p.pins) == 0 {
 		o.past = nil
 		return
@@ -262,11 +276,11 @@ func (o *Overlay) PastBytes() int {
 // Pinned returns the named namespaces at a pinned index (see scheduler.LoadNamespaces), or nil if
 // the pin has ended. An error means that a record is damaged.
 func (o *Overlay) Pinned(index uint64, names []string) (*scheduler.State, error) {
-	x := o.past.use(index)
-	if x == nil {
+	pinned := o.past.use(index)
+	if pinned == nil {
 		return nil, nil
 	}
-	return scheduler.LoadNamespaces(pinnedRecords{o, x}, names)
+	return scheduler.LoadNamespaces(pinnedRecords{o, pinned}, names)
 }
 
 // Part returns a chunk that the current state has or that a pin keeps. It returns nil for other
@@ -318,23 +332,24 @@ func (r pinnedRecords) Get(key string) []byte {
 	return r.Overlay.Get(key)
 }
 
-// Scan implements record.Records for a prefix that has a group.
+// Scan implements record.Records for a prefix that has a group (see groupOf). It combines the
+// records that have not changed since the pin with the saved values of the others.
 func (r pinnedRecords) Scan(prefix, from string, fn func(key string, value []byte) bool) {
 	var all []Record
 	r.Overlay.Scan(prefix, from, func(key string, value []byte) bool {
 		if _, changed := r.replaced(key); !changed {
-			all = append(all, Record{key, value})
+			all = append(all, Record{Key: key, Value: value})
 		}
 		return true
 	})
 	for key := range r.past.groups[groupOf(prefix)] {
 		if value, _ := r.replaced(key); value != nil && key >= from && strings.HasPrefix(key, prefix) {
-			all = append(all, Record{key, value})
+			all = append(all, Record{Key: key, Value: value})
 		}
 	}
 	slices.SortFunc(all, func(a, b Record) int { return strings.Compare(a.Key, b.Key) })
-	for _, x := range all {
-		if !fn(x.Key, x.Value) {
+	for _, rec := range all {
+		if !fn(rec.Key, rec.Value) {
 			return
 		}
 	}

@@ -32,7 +32,7 @@ func TestPinsFitASmallNode(t *testing.T) {
 		o.Put(fmt.Sprintf("i/order-%d/total", order), []byte("17"))
 	}
 	// The margin is for the spare capacity in maps, which the estimates cannot know.
-	if used, want := liveHeap()-before, memory/pastParts*5/4; used > want {
+	if used, want := liveHeap()-before, memory/pastMemoryDivisor*5/4; used > want {
 		t.Errorf("the pins use %d bytes, want at most %d", used, want)
 	}
 	if s, err := o.Pinned(newest, nil); s == nil {

@@ -18,6 +18,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// A node in memory lacks several components of a real node. This file has their stand-ins, most of
+// which refuse the call or do nothing.
+
 // limitedService refuses the calls that need keys, or a worker for other work than handlers.
 type limitedService struct{ *service.Service }
 
@@ -25,7 +28,8 @@ type limitedService struct{ *service.Service }
 func (s limitedService) Write(c *route.Call) {
 	const remedy = "start a real one with package localfarm"
 	job := c.GetOpenJob().GetSpec()
-	kind := kinds.Of(cmp.Or(c.GetSubmit().GetKind(), job.GetKind(), c.GetPutSchedule().GetSchedule().GetTask().GetKind()), "")
+	scheduled := c.GetPutSchedule().GetSchedule().GetTask()
+	kind := kinds.Of(cmp.Or(c.GetSubmit().GetKind(), job.GetKind(), scheduled.GetKind()), "")
 	switch {
 	case kind.Has(kinds.Bundles): // programs and commands can have bundles of files
 		c.Fail(api.Code_INVALID, "a farm in memory runs no %s: %s", kind.Name.Plural(), remedy)
@@ -46,19 +50,21 @@ func refuseBackup(security.Caller, api.Farm_BackupServer) error {
 	return status.Error(codes.Unimplemented, "a farm in memory has no backups")
 }
 
-// alone is the service.Members of a node without others.
-type alone struct{ addr string }
+// singleMember is the service.Members of a node without others.
+type singleMember struct{ addr string }
 
 // Nodes implements service.Members.
-func (a alone) Nodes(context.Context, bool, bool) []*api.NodeInfo {
-	return []*api.NodeInfo{{Id: nodeID, Api: a.addr, Role: "leader", Voter: true, Reachable: true, Level: record.NewestLevel}}
+func (m singleMember) Nodes(context.Context, bool, bool) []*api.NodeInfo {
+	return []*api.NodeInfo{{Id: nodeID, Api: m.addr, Role: "leader", Voter: true, Reachable: true, Level: record.NewestLevel}}
 }
 
 // LeaveOpenStage implements service.Members.
-func (alone) LeaveOpenStage(context.Context, *record.Secure) error { return errors.ErrUnsupported }
+func (singleMember) LeaveOpenStage(context.Context, *record.Secure) error {
+	return errors.ErrUnsupported
+}
 
 // AwaitSpread implements service.Members.
-func (alone) AwaitSpread(context.Context, bool) string { return "" }
+func (singleMember) AwaitSpread(context.Context, bool) string { return "" }
 
 // noFiles is the values.Files of a node whose chunks are all in its state.
 type noFiles struct{}

@@ -64,20 +64,21 @@ func (l *memoryLog) run(ctx context.Context) {
 		case <-l.proposed:
 		}
 		l.mu.Lock()
-		next := l.waiting
+		batch := l.waiting
 		l.waiting, l.closed = nil, closed
 		l.mu.Unlock()
-		for _, p := range next {
+		for _, p := range batch {
 			p.done(l.machine.apply(p.time, p.command), nil)
 		}
 	}
 }
 
-// ReadBarrier implements store.Log. The state has each command before its answer.
+// ReadBarrier implements store.Log. It need not wait, because each command is applied before it is
+// answered.
 func (*memoryLog) ReadBarrier(context.Context) error { return nil }
 
 // Leader implements store.Log.
-func (l *memoryLog) Leader() (string, string, uint64) { return nodeID, l.address(), term }
+func (l *memoryLog) Leader() (id, address string, _ uint64) { return nodeID, l.address(), term }
 
 // IsLeader implements store.Log.
 func (*memoryLog) IsLeader() (uint64, bool) { return term, true }

@@ -11,15 +11,16 @@ import (
 	"farm/scheduler/record"
 )
 
-// machine is the store.Machine of a node in memory. All its records stay in the overlay.
+// machine is the store.Machine of a node in memory. A real node keeps its changed records in an
+// overlay until they are on disk. Here, all records stay in the overlay.
 type machine struct {
 	onApply func(store.Applied) // runs with the state locked
 
-	mu      sync.RWMutex
-	records *overlay.Overlay
-	state   *scheduler.State
-	index   uint64        // of the last entry
-	next    chan struct{} // is closed after the next entry
+	mu           sync.RWMutex
+	records      *overlay.Overlay
+	state        *scheduler.State
+	index        uint64        // of the last entry
+	entryApplied chan struct{} // is closed after the next entry
 }
 
 func newMachine(onApply func(store.Applied)) (*machine, error) {
@@ -28,23 +29,23 @@ func newMachine(onApply func(store.Applied)) (*machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &machine{onApply: onApply, records: records, state: state, next: make(chan struct{})}, nil
+	return &machine{onApply: onApply, records: records, state: state, entryApplied: make(chan struct{})}, nil
 }
 
 // apply applies a log entry with one command.
-func (m *machine) apply(now int64, c record.Command) *record.Result {
+func (m *machine) apply(now int64, cmd record.Command) *record.Result {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.index++
 	if m.index%overlay.CompactEvery == 0 {
-		m.state.Settle()
-		m.records.Compact()
+		m.state.Settle()    // writes the changes that the scheduler has only in its own memory
+		m.records.Compact() // forgets the deleted records
 	}
 	m.state.Advance(now)
-	results := []record.Result{m.state.Step(c)}
-	m.onApply(store.Applied{Index: m.index, Term: term, State: m.state, Commands: []record.Command{c}, Results: results, Effects: m.state.Effects()})
-	close(m.next)
-	m.next = make(chan struct{})
+	results := []record.Result{m.state.Step(cmd)}
+	m.onApply(store.Applied{Index: m.index, Term: term, State: m.state, Commands: []record.Command{cmd}, Results: results, Effects: m.state.Effects()})
+	close(m.entryApplied)
+	m.entryApplied = make(chan struct{})
 	return &results[0]
 }
 
@@ -68,13 +69,13 @@ func (m *machine) Applied() uint64 {
 func (m *machine) WaitApplied(ctx context.Context, index uint64) error {
 	for {
 		m.mu.RLock()
-		reached, next := m.index >= index, m.next
+		reached, entryApplied := m.index >= index, m.entryApplied
 		m.mu.RUnlock()
 		if reached {
 			return nil
 		}
 		select {
-		case <-next:
+		case <-entryApplied:
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -60,7 +60,8 @@ func Start(l net.Listener) (*Node, error) {
 	}
 	n.store.FSM = store.State{Machine: m}
 	n.View((*scheduler.State).KeepFullBackoffs) // no other goroutine has the state yet
-	n.serve(l, n.startParts(m))
+	n.serve(l, n.startComponents(m))
+	// Commit the commands with which a real leader begins a new farm.
 	err = errors.Join(
 		n.store.Commit(n.life.Ctx, &record.FoundCluster{Cluster: nodeID}),
 		n.store.Commit(n.life.Ctx, &record.RaiseLevel{Level: record.NewestLevel}),
@@ -72,11 +73,12 @@ func Start(l net.Listener) (*Node, error) {
 	return n, nil
 }
 
-// startParts creates and starts the parts of the node.
-func (n *Node) startParts(m *machine) *route.Router {
+// startComponents creates and starts the components of the node.
+func (n *Node) startComponents(m *machine) *route.Router {
 	log := &memoryLog{store: n.store, machine: m, proposed: make(chan struct{}, 1)}
 	n.store.Log = log
-	silent, keys := slog.New(slog.DiscardHandler), security.EmptyKeyring()
+	silent := slog.New(slog.DiscardHandler)
+	keys := security.EmptyKeyring()
 	n.peers = peers.NewPool(n.store.Cluster, keys.Handshake)
 	guard := security.NewGuard(keys, n.store, n.peers, silent)
 	files := noFiles{}
@@ -88,7 +90,8 @@ func (n *Node) startParts(m *machine) *route.Router {
 	// The dispatcher gets no tracer, and the default heartbeat.
 	n.dispatch = dispatch.New(n.store, guard, vals, hub, nil, 0, n.life, silent)
 	router := route.New(n.store, guard, n.peers, vals, files, n.life)
-	n.service = service.New(n.store, router, vals, hub, alone{n.store.APIAddr}, n.dispatch, false, n.life, silent)
+	const traces = false
+	n.service = service.New(n.store, router, vals, hub, singleMember{n.store.APIAddr}, n.dispatch, traces, n.life, silent)
 	n.service.CheckCodeWith(skipCodeCheck)
 
 	n.dispatch.SetLeading(true)
@@ -113,7 +116,7 @@ func (n *Node) serve(l net.Listener, router *route.Router) {
 	n.life.Go(func() { _ = n.server.Serve(l) }) // Serve returns after Stop
 }
 
-// applied passes a log entry to the parts.
+// applied passes a log entry to the components.
 func (n *Node) applied(a store.Applied) {
 	n.dispatch.Applied(a)
 	n.service.Applied(a)
@@ -121,6 +124,7 @@ func (n *Node) applied(a store.Applied) {
 	background.Signal(n.changed)
 }
 
+// tick runs the work that has become due, until ctx ends.
 func (n *Node) tick(ctx context.Context) {
 	for background.Sleep(ctx, tickEvery) {
 		_ = n.dispatch.RunDue(ctx) // the next tick tries again

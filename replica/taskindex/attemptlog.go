@@ -7,6 +7,11 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file records the attempts that have ended recently. The scheduler announces the end of an
+// attempt in up to two calls: Reported, if its worker has sent a report, and then Unassigned. A
+// successful attempt is logged at once. For the others, the cause is known only after the whole log
+// entry, so they wait for logEndedAttempts.
+
 const (
 	// RecentAttempts is the number of attempts that a node remembers in each of two rings: one for
 	// notable attempts, and one for the others.
@@ -18,14 +23,14 @@ const (
 
 // Values of api.AttemptSpan.Outcome, besides the states of a task.
 const (
-	postponed = "postponed"
-	blocked   = "blocked"
-	rerun     = "rerun"
-	lost      = "lost"
-	returned  = "returned"
+	postponed = "postponed" // the task has asked to run again later
+	blocked   = "blocked"   // the task waits for a change of a namespace, and then runs again
+	rerun     = "rerun"     // a transaction lacked a namespace, or its content had changed
+	lost      = "lost"      // the worker has disappeared
+	returned  = "returned"  // the attempt has left its worker without a result
 )
 
-// span describes one attempt.
+// span describes one attempt. Its times are log times.
 type span struct {
 	task, job, worker        string
 	scope                    record.Scope
@@ -42,18 +47,21 @@ func spanOf(t *record.Task) span {
 	return span{task: t.ID, job: t.Job, worker: t.Worker, scope: scopeOf(t), number: t.Attempt, assigned: t.Started, started: t.Started, usage: t.Usage}
 }
 
-// findCause sets the cause that the task has stored for the attempt, if there is one.
-func (a *span) findCause(t *record.Task) {
+// setStoredCause sets the cause that the task has stored for the attempt, if there is one, and the
+// outcome that follows from it.
+func (a *span) setStoredCause(t *record.Task) {
 	for _, stored := range t.ReadCauses() {
-		if number, cause := splitCause(stored); number == a.number && warning.KindOfCause(cause) != dropped {
-			a.outcome, a.cause = record.Failed.String(), cause
-			if worker, ok := warning.LostWorker(cause); ok {
-				a.outcome, a.worker = lost, worker
-			} else if warning.KindOfCause(cause) == returned {
-				a.outcome = returned
-			}
-			return
+		number, cause := splitCause(stored)
+		if number != a.number || warning.KindOfCause(cause) == dropped {
+			continue
 		}
+		a.outcome, a.cause = record.Failed.String(), cause
+		if worker, ok := warning.LostWorker(cause); ok {
+			a.outcome, a.worker = lost, worker
+		} else if warning.KindOfCause(cause) == returned {
+			a.outcome = returned
+		}
+		return
 	}
 }
 
@@ -65,37 +73,39 @@ const dropped = "dropped"
 // flood of quick tasks does not displace them.
 type attemptLog struct {
 	notable, quick spanRing
-	complete       int64 // the log has all attempts that ended after this time
+	completeAfter  int64 // the log has all attempts that ended after this time
 
 	reported *record.Task // task between Reported and Unassigned
 	report   *record.Complete
 	ending   []endingSpan // unsuccessful attempts that ended in the current entry
 }
 
+// endingSpan is an attempt whose outcome is still open, with its task.
 type endingSpan struct {
 	span
 	record *record.Task
 }
 
+// spanRing has up to RecentAttempts attempts. When it is full, a new one replaces the oldest.
 type spanRing struct {
 	spans  []span
 	oldest int
 }
 
-func (l *attemptLog) add(a *span) {
-	r := &l.quick
-	isLong := a.outcome != returned && a.ended-a.started >= notableTime
-	hasFailed := a.cause != "" && !a.answered
+func (l *attemptLog) add(attempt *span) {
+	ring := &l.quick
+	isLong := attempt.outcome != returned && attempt.ended-attempt.started >= notableTime
+	hasFailed := attempt.cause != "" && !attempt.answered
 	if hasFailed || isLong {
-		r = &l.notable
+		ring = &l.notable
 	}
-	if len(r.spans) < RecentAttempts {
-		r.spans = append(r.spans, *a)
+	if len(ring.spans) < RecentAttempts {
+		ring.spans = append(ring.spans, *attempt)
 		return
 	}
-	l.complete = max(l.complete, r.spans[r.oldest].ended)
-	r.spans[r.oldest] = *a
-	r.oldest = (r.oldest + 1) % RecentAttempts
+	l.completeAfter = max(l.completeAfter, ring.spans[ring.oldest].ended)
+	ring.spans[ring.oldest] = *attempt
+	ring.oldest = (ring.oldest + 1) % RecentAttempts
 }
 
 // Reported implements retention.Observer. It keeps the report of an attempt for the call of
@@ -107,48 +117,51 @@ func (d *contents) Reported(t *record.Task, c *record.Complete) {
 
 // Unassigned implements retention.Observer. It records that an attempt has left its worker.
 func (d *contents) Unassigned(t *record.Task) {
-	l, a := &d.attempts, spanOf(t)
-	a.ended, a.outcome = d.state.Clock, returned
-	if c := l.report; l.reported == t {
-		l.reported, l.report = nil, nil
-		if c.Duration > 0 {
-			a.started = max(a.assigned, a.ended-c.Duration)
+	log := &d.attempts
+	attempt := spanOf(t)
+	attempt.ended, attempt.outcome = d.state.Clock, returned
+	if log.reported == t {
+		report := log.report
+		log.reported, log.report = nil, nil
+		if report.Duration > 0 {
+			attempt.started = max(attempt.assigned, attempt.ended-report.Duration)
 		}
-		switch c.Status {
+		switch report.Status {
 		case record.Blocked:
-			a.outcome = blocked
+			attempt.outcome = blocked
 		case record.Incomplete:
-			a.outcome = rerun
+			attempt.outcome = rerun
 		case record.Unfit, record.Disturbed, record.Elsewhere: // the outcome stays "returned"
 		case record.Success:
-			a.outcome = record.Succeeded.String()
-			l.add(&a)
+			attempt.outcome = record.Succeeded.String()
+			log.add(&attempt)
 			return
 		default:
-			a.outcome = postponed // an attempt that has failed gets that outcome later, in settleAttempts
+			attempt.outcome = postponed // an attempt that has failed gets that outcome later, in logEndedAttempts
 		}
 	}
-	l.ending = append(l.ending, endingSpan{a, t})
+	log.ending = append(log.ending, endingSpan{span: attempt, record: t})
 }
 
-// settleAttempts logs the unsuccessful attempts of an entry. Only now do their tasks show the
+// logEndedAttempts logs the unsuccessful attempts of an entry. Only now do their tasks show the
 // consequences.
-func (d *contents) settleAttempts() {
+func (d *contents) logEndedAttempts() {
 	for i := range d.attempts.ending {
-		a := &d.attempts.ending[i]
-		if a.record.State == record.Cancelled {
-			a.outcome = record.Cancelled.String()
+		attempt := &d.attempts.ending[i]
+		if attempt.record.State == record.Cancelled {
+			attempt.outcome = record.Cancelled.String()
 		}
-		if o := a.record.Options; a.outcome == rerun && o != nil && o.Sharing != nil {
-			a.rerunBy, a.scope = o.Sharing.RerunBy, scopeOf(a.record) // the attempt may have revealed an import
+		if opts := attempt.record.Options; attempt.outcome == rerun && opts != nil && opts.Sharing != nil {
+			attempt.rerunBy = opts.Sharing.RerunBy
+			attempt.scope = scopeOf(attempt.record) // the attempt may have revealed an import
 		}
-		a.findCause(a.record)
-		a.answered = a.outcome == record.Failed.String() && a.record.Answered()
-		isProblem := a.cause != "" && a.outcome != returned && !a.answered
-		if isProblem && !a.record.State.Final() {
-			d.activity.add(a.ended, &a.scope, seriesRetried)
+		attempt.setStoredCause(attempt.record)
+		attempt.answered = attempt.outcome == record.Failed.String() && attempt.record.Answered()
+		isProblem := attempt.cause != "" && attempt.outcome != returned && !attempt.answered
+		if isProblem && !attempt.record.State.Final() {
+			d.activity.add(attempt.ended, &attempt.scope, seriesRetried)
 		}
-		d.attempts.add(&a.span)
+		d.attempts.add(&attempt.span)
 	}
 	d.attempts.ending = nil
 }

@@ -11,6 +11,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file answers ListAttempts. An attempt is described by a span. Ended attempts come from the
+// log in attemptlog.go, and running ones from the workers in the state.
+
 // Numbers of attempts in one answer.
 const (
 	MaxAttempts     = 5000
@@ -24,39 +27,40 @@ type spanPicker struct {
 	request *api.ListAttempts
 	limit   int
 	spans   []*span
-	least   *span // last attempt within the limit at the latest trim; nil before
-	matched int
+	cutoff  *span // the last attempt that trimToLimit has kept; nil before the first cut
+	matched int   // number of matching attempts, including those beyond the limit
 }
 
-func (r *reader) listAttempts(q *api.ListAttempts) *api.Reply {
+func (r *reader) listAttempts(request *api.ListAttempts) *api.Reply {
 	switch {
-	case q.Limit > MaxAttempts:
-		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d attempts, but a list can have at most %d", q.Limit, MaxAttempts)
-	case q.Window < 0:
+	case request.Limit > MaxAttempts:
+		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d attempts, but a list can have at most %d", request.Limit, MaxAttempts)
+	case request.Window < 0:
 		return apiconv.Failure(api.Code_INVALID, "the window cannot be negative")
 	}
-	p := &spanPicker{reader: r, request: q, limit: int(cmp.Or(q.Limit, defaultAttempts))}
-	if q.Task != "" {
-		p.addTask(q.Task)
+	picker := &spanPicker{reader: r, request: request, limit: int(cmp.Or(request.Limit, defaultAttempts))}
+	if request.Task != "" {
+		picker.addTask(request.Task)
 	} else {
-		r.eachSpan(p.add)
-		r.eachWorker(q.Worker, p.addRunning)
+		r.eachSpan(picker.add)
+		r.eachWorker(request.Worker, picker.addRunning)
 	}
-	p.trim()
-	slices.SortFunc(p.spans, func(a, b *span) int {
-		if q.Task != "" { // some can lack their times
+	picker.trimToLimit()
+	slices.SortFunc(picker.spans, func(a, b *span) int {
+		if request.Task != "" { // the attempts from the record of a task can lack their times
 			return cmp.Compare(a.number, b.number)
 		}
 		return cmp.Compare(a.started, b.started)
 	})
-	out := &api.AttemptSpans{Time: r.now, Omitted: uint64(p.matched - len(p.spans))}
-	r.step(func(s *scheduler.State) { out.Time, out.Complete = max(r.now, s.Clock), r.data.attempts.complete })
-	for _, a := range p.spans {
-		out.Spans = append(out.Spans, a.view())
+	out := &api.AttemptSpans{Time: r.now, Omitted: uint64(picker.matched - len(picker.spans))}
+	r.step(func(s *scheduler.State) { out.Time, out.Complete = max(r.now, s.Clock), r.data.attempts.completeAfter })
+	for _, a := range picker.spans {
+		out.Spans = append(out.Spans, a.toAPI())
 	}
 	return &api.Reply{Result: &api.Reply_Attempts{Attempts: out}}
 }
 
+// eachSpan calls fn for each ended attempt in the log.
 func (r *reader) eachSpan(fn func(*span)) {
 	eachInSteps(r, &r.data.attempts.notable.spans, fn)
 	eachInSteps(r, &r.data.attempts.quick.spans, fn)
@@ -68,55 +72,58 @@ func (p *spanPicker) compare(a, b *span) int {
 	if p.request.Task != "" {
 		return cmp.Compare(b.number, a.number)
 	}
-	return cmp.Or(trueFirst(a.ended == 0, b.ended == 0), trueFirst(a.cause != "", b.cause != ""), cmp.Compare(b.ended-b.started, a.ended-a.started))
+	return cmp.Or(
+		trueFirst(a.ended == 0, b.ended == 0),
+		trueFirst(a.cause != "", b.cause != ""),
+		cmp.Compare(b.ended-b.started, a.ended-a.started))
 }
 
 // add copies an attempt if it matches.
-func (p *spanPicker) add(a *span) {
-	q := p.request
+func (p *spanPicker) add(attempt *span) {
+	request := p.request
 	switch {
-	case q.Window > 0 && a.ended < p.now-q.Window && a.outcome != record.Running.String():
+	case request.Window > 0 && attempt.ended < p.now-request.Window && attempt.outcome != record.Running.String():
 		return
-	case q.Task == "" && a.outcome == returned: // most of these never had a slot
+	case request.Task == "" && attempt.outcome == returned: // most of these never had a slot
 		return
-	case !accepts(q.Job, a.job) || !accepts(q.Worker, a.worker) || !accepts(q.Queue, a.scope.Queue) || !p.sees(&a.scope):
+	case !accepts(request.Job, attempt.job) || !accepts(request.Worker, attempt.worker) || !accepts(request.Queue, attempt.scope.Queue) || !p.sees(&attempt.scope):
 		return
 	}
 	p.matched++
-	if p.least != nil && p.compare(a, p.least) >= 0 {
+	if p.cutoff != nil && p.compare(attempt, p.cutoff) >= 0 {
 		return
 	}
-	p.spans = append(p.spans, new(*a))
-	if len(p.spans) == 2*p.limit {
-		p.trim()
+	p.spans = append(p.spans, new(*attempt))
+	if len(p.spans) == 2*p.limit { // sorting after each attempt would be slow
+		p.trimToLimit()
 	}
 }
 
-func (p *spanPicker) trim() {
+func (p *spanPicker) trimToLimit() {
 	if len(p.spans) > p.limit {
 		slices.SortFunc(p.spans, p.compare)
-		p.spans, p.least = p.spans[:p.limit], p.spans[p.limit-1]
+		p.spans, p.cutoff = p.spans[:p.limit], p.spans[p.limit-1]
 	}
 }
 
-// addRunning adds the attempts that have a slot of a worker. The worker has received the others in
-// advance.
+// addRunning adds the assigned attempts that have a slot of their worker. The worker has received
+// the others in advance, and has not started them.
 func (p *spanPicker) addRunning(w *record.Worker, assigned []*record.Task) {
 	// Only the first task of a namespace can run. A deployment with slots of its own has a pool,
 	// and the other tasks share the worker's slots.
-	busy := map[string]bool{}
-	taken := map[string]uint32{} // by pool
+	busyNamespaces := map[string]bool{}
+	usedSlots := map[string]uint32{} // by pool
 	for _, t := range assigned {
 		pool, slots := t.OwnSlots()
-		if slots == 0 {
+		if slots == 0 { // the task is in no pool
 			slots = w.Slots
 		}
-		if taken[pool] < slots && !busy[t.Namespace] {
-			taken[pool]++
-			busy[t.Namespace] = t.Namespace != ""
-			a := spanOf(t)
-			a.outcome = record.Running.String()
-			p.add(&a)
+		if usedSlots[pool] < slots && !busyNamespaces[t.Namespace] {
+			usedSlots[pool]++
+			busyNamespaces[t.Namespace] = t.Namespace != ""
+			attempt := spanOf(t)
+			attempt.outcome = record.Running.String()
+			p.add(&attempt)
 		}
 	}
 }
@@ -130,17 +137,18 @@ func (p *spanPicker) addTask(id string) {
 			byNumber, submitted = storedSpans(t), t.Submitted
 		}
 	})
-	p.eachSpan(func(a *span) {
-		if a.task == id && a.assigned >= submitted { // an earlier task can have had the same ID
-			byNumber[a.number] = *a
+	p.eachSpan(func(attempt *span) {
+		if attempt.task == id && attempt.assigned >= submitted { // an earlier task can have had the same ID
+			byNumber[attempt.number] = *attempt
 		}
 	})
-	for _, a := range byNumber {
-		p.add(&a)
+	for _, attempt := range byNumber {
+		p.add(&attempt)
 	}
 }
 
-// storedSpans returns the attempts that a record mentions, by number.
+// storedSpans returns the attempts that the record of a task mentions, by number: the earlier ones
+// with a cause, the last one, and a speculative second attempt.
 func storedSpans(t *record.Task) map[uint32]span {
 	last := spanOf(t)
 	last.ended, last.outcome = t.Finished, t.State.String()
@@ -149,32 +157,32 @@ func storedSpans(t *record.Task) map[uint32]span {
 	} else if t.State == record.Queued {
 		last.outcome = returned
 	}
-	last.findCause(t)
-	out := map[uint32]span{}
+	last.setStoredCause(t)
+	byNumber := map[uint32]span{}
 	for _, stored := range t.ReadCauses() {
-		a := span{task: t.ID, job: t.Job, scope: last.scope}
-		a.number, _ = splitCause(stored)
-		a.outcome = returned // unless the cause is a failure
-		a.findCause(t)
-		out[a.number] = a
+		attempt := span{task: t.ID, job: t.Job, scope: last.scope}
+		attempt.number, _ = splitCause(stored)
+		attempt.outcome = returned // unless the cause is a failure
+		attempt.setStoredCause(t)
+		byNumber[attempt.number] = attempt
 	}
-	for _, e := range t.ReadEarlier() {
-		if a, ok := out[e.Attempt]; ok {
-			a.usage = e.Usage
-			out[e.Attempt] = a
+	for _, earlier := range t.ReadEarlier() {
+		if attempt, ok := byNumber[earlier.Attempt]; ok {
+			attempt.usage = earlier.Usage
+			byNumber[earlier.Attempt] = attempt
 		}
 	}
-	out[last.number] = last
+	byNumber[last.number] = last
 	if second := t.SecondAttempt(); second != nil {
-		a := spanOf(second)
-		a.outcome = record.Running.String()
-		out[a.number] = a
+		attempt := spanOf(second)
+		attempt.outcome = record.Running.String()
+		byNumber[attempt.number] = attempt
 	}
-	delete(out, 0) // the time before the first attempt
-	return out
+	delete(byNumber, 0) // number 0 means that the task has had no attempt
+	return byNumber
 }
 
-func (a *span) view() *api.AttemptSpan {
+func (a *span) toAPI() *api.AttemptSpan {
 	v := &api.AttemptSpan{Task: a.task, Number: a.number, Worker: a.worker, Job: a.job, Queue: a.scope.Queue, Namespace: a.scope.Namespace,
 		Assigned: a.assigned, Started: a.started, Ended: a.ended, Outcome: a.outcome, Cause: a.cause, Handler: kinds.HandlerIn(a.scope.Needs),
 		Usage: apiconv.Usage(a.usage)}

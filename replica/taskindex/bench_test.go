@@ -73,7 +73,7 @@ func BenchmarkQueries(b *testing.B) {
 	}{
 		{"overview", overviewCall},
 		{"first page", searchCall(&api.SearchTasks{})},
-		{"late page", searchCall(&api.SearchTasks{List: &api.ListTasks{From: cursor{finished: place{early.Finished, early.ID}}.String()}})},
+		{"late page", searchCall(&api.SearchTasks{List: &api.ListTasks{From: cursor{finished: position{early.Finished, early.ID}}.String()}})},
 		{"failed", searchCall(&api.SearchTasks{List: &api.ListTasks{State: "failed"}})},
 		{"unknown key", searchCall(&api.SearchTasks{List: &api.ListTasks{Key: "none"}})},
 		{"text", searchCall(&api.SearchTasks{Text: "needle"})},

@@ -20,7 +20,8 @@ const (
 	maxCountedMethods = 2000
 )
 
-// callLog counts the recent calls of deployed methods. The counts stay when the tasks are removed.
+// callLog counts the recent calls of deployed methods, in a ring of periods. The counts stay when
+// the tasks are removed.
 type callLog [callPeriods]callPeriod
 
 type callPeriod struct {
@@ -30,9 +31,13 @@ type callPeriod struct {
 
 type deployedMethod struct{ pattern, name string }
 
+// callTally has the counts of one method.
 type callTally struct {
-	calls, errors, failures uint64 // errors were answers to a caller, unlike failures
-	attempts, took, longest int64
+	calls    uint64
+	errors   uint64 // calls that have returned an error to a waiting caller
+	failures uint64 // other failed calls
+
+	attempts, totalTime, longest int64 // of the attempts that have reported a duration
 }
 
 // tallyOf returns the tally for an event of a task, or nil if the event does not count.
@@ -45,10 +50,10 @@ func (d *contents) tallyOf(t *record.Task, at int64) *callTally {
 	number := at / callPeriodTime
 	period := &d.calls[number%callPeriods]
 	switch {
-	case deployment == nil || number < period.number:
+	case deployment == nil || number < period.number: // not deployed, or too long ago
 		return nil
-	case number > period.number || period.methods == nil:
-		*period = callPeriod{number, map[deployedMethod]*callTally{}}
+	case number > period.number || period.methods == nil: // begin a new period in this element of the ring
+		*period = callPeriod{number: number, methods: map[deployedMethod]*callTally{}}
 	}
 	tally := period.methods[deployedMethod{deployment.Pattern, method}]
 	if tally == nil && len(period.methods) < maxCountedMethods {
@@ -66,33 +71,37 @@ func (d *contents) countCall(t *record.Task) {
 		return
 	}
 	tally.calls++
-	switch {
-	case t.State == record.Succeeded:
-	case t.Answered(): // the method has returned an error to a caller that has waited for it
+	if t.State == record.Succeeded {
+		return
+	}
+	if t.Answered() { // the method has returned an error to a caller that has waited for it
 		tally.errors++
-	default:
+	} else {
 		tally.failures++
 	}
 }
 
-// timeCall adds the duration in a report.
-func (d *contents) timeCall(t *record.Task, c *record.Complete) {
-	if tally := d.tallyOf(t, d.state.Clock); tally != nil && c.Duration > 0 {
-		*tally = tally.plus(callTally{attempts: 1, took: c.Duration, longest: c.Duration})
+// timeCall adds the duration of a reported attempt to the tally of its method.
+func (d *contents) timeCall(t *record.Task, report *record.Complete) {
+	if tally := d.tallyOf(t, d.state.Clock); tally != nil && report.Duration > 0 {
+		*tally = tally.plus(callTally{attempts: 1, totalTime: report.Duration, longest: report.Duration})
 	}
 }
 
-func (t callTally) plus(o callTally) callTally {
-	return callTally{calls: t.calls + o.calls, errors: t.errors + o.errors, failures: t.failures + o.failures,
-		attempts: t.attempts + o.attempts, took: t.took + o.took, longest: max(t.longest, o.longest)}
+func (t callTally) plus(other callTally) callTally {
+	return callTally{calls: t.calls + other.calls, errors: t.errors + other.errors, failures: t.failures + other.failures,
+		attempts: t.attempts + other.attempts, totalTime: t.totalTime + other.totalTime, longest: max(t.longest, other.longest)}
 }
 
+// countCalls answers CountCalls: it adds up the periods for each method of the deployments that
+// match a pattern.
 func (r *reader) countCalls(pattern string) *api.Reply {
-	counts, sums := &api.CallCounts{Partial: r.indexing}, map[string]callTally{}
+	counts := &api.CallCounts{Partial: r.indexing}
+	sums := map[string]callTally{} // by method
 	for i := range callPeriods {
 		r.step(func(*scheduler.State) {
 			period := &r.data.calls[i]
-			if period.number <= r.now/callPeriodTime-callPeriods {
+			if period.number <= r.now/callPeriodTime-callPeriods { // too long ago
 				return
 			}
 			counts.Partial = counts.Partial || len(period.methods) == maxCountedMethods
@@ -108,7 +117,7 @@ func (r *reader) countCalls(pattern string) *api.Reply {
 	for _, method := range slices.Sorted(maps.Keys(sums)) {
 		if t := sums[method]; t != (callTally{}) {
 			counts.Methods = append(counts.Methods, &api.MethodCounts{Method: method, Calls: t.calls, Errors: t.errors, Failures: t.failures,
-				Mean: t.took / max(t.attempts, 1), Longest: t.longest})
+				Mean: t.totalTime / max(t.attempts, 1), Longest: t.longest})
 		}
 	}
 	return &api.Reply{Result: &api.Reply_CallCounts{CallCounts: counts}}

@@ -11,6 +11,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// A cause is the text with which a task records why an attempt has failed. To group failures, the
+// index generalizes causes: 'error: order 17 of "ann" is late' becomes 'error: order # of # is
+// late'. The parts that "#" replaces are called details.
+
 // maxGeneralBytes is the greatest length of a result of generalize.
 const maxGeneralBytes = 120
 
@@ -47,7 +51,7 @@ func generalize(cause string) string {
 	cause = firstLine(cause)
 	var out []byte
 	for cause != "" && len(out) < maxGeneralBytes {
-		part, detail := nextPart(cause)
+		part, detail := nextToken(cause)
 		cause = cause[len(part):]
 		if detail {
 			part = "#"
@@ -66,9 +70,10 @@ func firstLine(s string) string {
 // any detail.
 func matchesCause(pattern, cause string) bool {
 	for cause = firstLine(cause); pattern != "" && cause != ""; {
-		want, _ := nextPart(pattern)
-		part, detail := nextPart(cause)
-		if want != part && (want != "#" || !detail) {
+		want, _ := nextToken(pattern)
+		part, detail := nextToken(cause)
+		matches := want == part || (want == "#" && detail)
+		if !matches {
 			return false
 		}
 		pattern, cause = pattern[len(want):], cause[len(part):]
@@ -76,13 +81,13 @@ func matchesCause(pattern, cause string) bool {
 	return pattern == cause
 }
 
-// nextPart is like nextWord, but joins details that have a dot between them, as in 1.5s or
+// nextToken is like nextWord, but joins details that have a dot between them, as in 1.5s or
 // 10.0.0.1.
-func nextPart(s string) (part string, detail bool) {
+func nextToken(s string) (part string, detail bool) {
 	part, detail = nextWord(s)
 	for detail && len(part)+1 < len(s) && s[len(part)] == '.' {
-		next, joins := nextWord(s[len(part)+1:])
-		if !joins {
+		next, nextIsDetail := nextWord(s[len(part)+1:])
+		if !nextIsDetail {
 			break
 		}
 		part = s[:len(part)+1+len(next)]
@@ -99,13 +104,14 @@ func nextWord(s string) (part string, detail bool) {
 		}
 		return s, true // the end was cut off
 	}
-	inWord := true
+	inWord := true // all runes so far belong to a word
 	for i, r := range s {
-		continues := unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-'
-		if i > 0 && !(inWord && continues) {
+		isWordRune := unicode.IsLetter(r) || unicode.IsDigit(r) || r == '_' || r == '-'
+		if i > 0 && !(inWord && isWordRune) {
 			return s[:i], detail
 		}
-		inWord, detail = continues, detail || unicode.IsDigit(r)
+		inWord = isWordRune
+		detail = detail || unicode.IsDigit(r)
 	}
 	return s, detail
 }

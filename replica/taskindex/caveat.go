@@ -9,9 +9,9 @@ import (
 type caveat uint8
 
 const (
-	noCaveat caveat = iota
-	owed            // a cancelled reply for which its object still waits
-	caveats         // number of values
+	noCaveat   caveat = iota
+	owed              // the task is the reply to a request, and was cancelled while the requester still waits
+	numCaveats        // number of values
 )
 
 func (d *contents) caveatOf(t *record.Task) caveat {
@@ -21,8 +21,9 @@ func (d *contents) caveatOf(t *record.Task) caveat {
 	return noCaveat
 }
 
-// addCaveats describes the tasks with each caveat, given their numbers.
-func (o *overviewer) addCaveats(tasks [caveats]uint64) {
+// addCaveats adds a group to the overview for each caveat that some tasks have. The argument has
+// the number of tasks by caveat.
+func (o *overviewBuilder) addCaveats(tasks [numCaveats]uint64) {
 	describe := func(c caveat) *api.FailureGroup {
 		if tasks[c] == 0 {
 			return nil

@@ -1,11 +1,16 @@
 package taskindex
 
 import (
+	"slices"
 	"time"
 
 	"farm/scheduler"
 	"farm/scheduler/record"
 )
+
+// The index does not follow unfinished tasks. A query that needs them uses a census: a snapshot of
+// all of them, grouped into classes. Taking a census reads each task, so queries share it for a
+// lifetime that grows with the number of tasks.
 
 const (
 	// censusAgePerTask is the time for which queries share a census, for each task in it. It is
@@ -20,24 +25,25 @@ const (
 	censusKept = int64(time.Minute)
 )
 
-// census describes the unfinished tasks at about one time. It does not change.
+// census describes the unfinished tasks at about one time. It does not change once it is complete.
 type census struct {
-	taken   int64  // log time
-	last    uint64 // tasks with a higher Order are missing
-	partial bool   // the tasks that wait for their first start time are missing
-	rows    []liveRow
-	names   []name
-	classes classes
-	oldest  []submission // by ID of the class
-	jobs    map[string]*liveJob
+	takenAt     int64  // log time
+	lastOrder   uint64 // tasks with a higher Order (the number of their submission) are missing
+	lacksTimers bool   // the tasks that wait for their first start time are missing
+	rows        []liveRow
+	hashes      []propertyHash // of all rows, one row after the other
+	classes     classes
+	oldest      []submission // the oldest task of each class, by ID of the class
+	jobs        map[string]*liveJob
 }
 
+// liveRow describes one unfinished task.
 type liveRow struct {
 	order     uint64
 	submitted int64
 	key       string
 	class     uint32
-	nameEnd   uint32 // end of its range in census.names, which begins at the end of the previous row's
+	hashEnd   uint32 // end of its range in census.hashes, which begins at the end of the previous row's
 }
 
 type submission struct {
@@ -45,14 +51,15 @@ type submission struct {
 	task string
 }
 
-// census returns a recent census. If one step can count all tasks, the census is always new.
-func (r *reader) census() *census {
+// recentCensus returns a recent census. If one step can count all tasks, the census is always new.
+func (r *reader) recentCensus() *census {
 	c, lifetime := r.lastCensus()
 	switch {
-	case c == nil || r.now-c.taken >= censusGrace*lifetime:
+	case c == nil || r.now-c.takenAt >= censusGrace*lifetime:
 		return r.renewCensus()
-	// Run would count the timers, which this reader does not need.
-	case r.now-c.taken >= lifetime && !r.skipsTimers:
+	// The census is due, but still usable, so leave the new count to Index.Run. A reader that skips
+	// the timers does not ask for that count, which would include them.
+	case r.now-c.takenAt >= lifetime && !r.skipsTimers:
 		select {
 		case r.index.recount <- r.now:
 		default: // a count is requested already
@@ -65,11 +72,13 @@ func (r *reader) census() *census {
 // due.
 func (r *reader) lastCensus() (c *census, lifetime int64) {
 	r.step(func(s *scheduler.State) {
-		if old := r.data.census.Load(); old != nil && (r.skipsTimers || !old.partial) {
-			// A census of fewer tasks is not shared, but taken anew for each query.
-			if n := min(liveTasks(s), len(old.rows)); n > stepTasks {
-				c, lifetime = old, int64(n)*censusAgePerTask
-			}
+		last := r.data.census.Load()
+		if last == nil || (last.lacksTimers && !r.skipsTimers) {
+			return
+		}
+		// A census that one step can take is not shared, but taken anew for each query.
+		if tasks := min(liveTasks(s), len(last.rows)); tasks > stepTasks {
+			c, lifetime = last, int64(tasks)*censusAgePerTask
 		}
 	})
 	return c, lifetime
@@ -81,21 +90,22 @@ func liveTasks(s *scheduler.State) int { return int(s.Counts().Queued + s.Counts
 func (r *reader) renewCensus() *census {
 	r.index.counting.Lock()
 	defer r.index.counting.Unlock()
-	if c, lifetime := r.lastCensus(); c != nil && r.now-c.taken < lifetime {
+	if c, lifetime := r.lastCensus(); c != nil && r.now-c.takenAt < lifetime {
 		return c
 	}
-	c, live := &census{taken: r.now, jobs: map[string]*liveJob{}}, 0
-	r.step(func(s *scheduler.State) { c.last, live = s.Order, liveTasks(s) })
+	c := &census{takenAt: r.now, jobs: map[string]*liveJob{}}
+	var live int
+	r.step(func(s *scheduler.State) { c.lastOrder, live = s.Order, liveTasks(s) })
 	if !r.skipsTimers {
 		c.rows = make([]liveRow, 0, live)
 	}
-	after := uint64(0)
-	for more := true; more && after < c.last && r.err == nil; {
+	after := uint64(0) // Order of the last counted task
+	for more := true; more && after < c.lastOrder && r.err == nil; {
 		r.step(func(s *scheduler.State) {
 			reasons := s.WaitReasons()
 			after, more = s.LiveFrom(after, stepTasks, func(t *record.Task) bool {
-				if r.skipsTimers && sleeps(t, s.Clock) {
-					c.partial = true
+				if r.skipsTimers && awaitsStartTime(t, s.Clock) {
+					c.lacksTimers = true
 					return true
 				}
 				c.add(t, reasons.Of(t))
@@ -106,15 +116,15 @@ func (r *reader) renewCensus() *census {
 			})
 		})
 	}
-	c.last = max(c.last, after)
+	c.lastOrder = max(c.lastOrder, after)
 	if r.err == nil {
 		r.data.census.Store(c)
 	}
 	return c
 }
 
-// sleeps reports whether a task waits for the time of its first attempt.
-func sleeps(t *record.Task, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
+// awaitsStartTime reports whether a task waits for the time of its first attempt.
+func awaitsStartTime(t *record.Task, now int64) bool { return t.NotBefore > now && t.Attempt == 0 }
 
 func (c *census) add(t *record.Task, wait record.WaitReason) {
 	traits := traitsOf(t, wait)
@@ -128,33 +138,35 @@ func (c *census) add(t *record.Task, wait record.WaitReason) {
 	}
 	switch {
 	case int(id) == len(c.oldest): // the first task of a new class
-		c.oldest = append(c.oldest, submission{t.Submitted, t.ID})
+		c.oldest = append(c.oldest, submission{at: t.Submitted, task: t.ID})
 	case t.Submitted < c.oldest[id].at:
-		c.oldest[id] = submission{t.Submitted, t.ID}
+		c.oldest[id] = submission{at: t.Submitted, task: t.ID}
 	}
-	c.names = appendNames(c.names, t, "")
-	row := liveRow{order: t.Order, submitted: t.Submitted, class: id, nameEnd: uint32(len(c.names))}
+	c.hashes = appendHashes(c.hashes, t, "")
+	row := liveRow{order: t.Order, submitted: t.Submitted, class: id, hashEnd: uint32(len(c.hashes))}
 	if t.Options != nil {
 		row.key = t.Options.Key
 	}
 	c.rows = append(c.rows, row)
 }
 
-// each calls fn with the Order of each task that matched a filter, until fn returns false.
-func (c *census) each(f *filter, after uint64, fn func(order uint64) bool) {
-	wanted, some := make([]bool, len(c.classes.byID)), false
+// eachMatch calls fn with the Order of each task behind the given Order that matched a filter at
+// the time of the census, until fn returns false.
+func (c *census) eachMatch(f *filter, after uint64, fn func(order uint64) bool) {
+	wanted := make([]bool, len(c.classes.byID)) // by ID of the class
 	for id, class := range c.classes.byID {
-		wanted[id] = f.hasTraits(&class.traits)
-		some = some || wanted[id]
+		wanted[id] = f.matchesTraits(&class.traits)
 	}
-	if !some {
+	if !slices.Contains(wanted, true) {
 		return
 	}
-	start := uint32(0)
+	hashStart := uint32(0)
 	for _, row := range c.rows {
-		if row.order > after && wanted[row.class] && f.hasTime(row.submitted) && containsAll(c.names[start:row.nameEnd], f.names) && !fn(row.order) {
+		matches := row.order > after && wanted[row.class] && f.matchesTime(row.submitted) &&
+			containsAll(c.hashes[hashStart:row.hashEnd], f.hashes)
+		if matches && !fn(row.order) {
 			return
 		}
-		start = row.nameEnd
+		hashStart = row.hashEnd
 	}
 }

@@ -11,21 +11,25 @@ import (
 	"farm/scheduler/record"
 )
 
+// The index describes a task in two parts. The properties that many tasks share are its traits, and
+// all tasks with the same traits form a class. The properties that can differ for each task, such
+// as its key, are stored as hashes in its row.
+
 // traits are the properties that many tasks have in common.
 type traits struct {
-	scope    record.Scope
-	state    record.TaskState
-	troubled bool           // the task has an error or a cause, in which a search can find text
-	cause    string         // of a failed or retrying task, without details; a result of generalize
-	retrying bool           // the task is unfinished, and an attempt has failed or several of its workers have ended
-	answered bool           // the error is a result for which a caller has waited, and no problem
-	skipped  bool           // the task has failed only because an earlier job lacks results, and that job has the problem
-	source   source.Source  // why the task exists, such as a client or a schedule
-	hearing  source.Hearing // whether a client knows of the failure
-	caveat   caveat
-	handling record.Handling
-	pooled   bool // the scope has "*" in place of the names of the namespaces
-	wait     record.WaitReason
+	scope        record.Scope // the facts that decide who may see the task
+	state        record.TaskState
+	hasErrorText bool           // the task has an error or a cause, in which a search can find text
+	cause        string         // of a failed or retrying task, without details; a result of generalize
+	retrying     bool           // the task is unfinished, and an attempt has failed or several of its workers have ended
+	answered     bool           // the error is a result for which a caller has waited, and no problem
+	skipped      bool           // the task has failed only because an earlier job lacks results, and that job has the problem
+	source       source.Source  // why the task exists, such as a client or a schedule
+	hearing      source.Hearing // whether a client knows of the failure
+	caveat       caveat
+	handling     record.Handling // whether a retry or a user has dealt with the failure
+	pooled       bool            // the scope has "*" in place of the names of the namespaces; see pool.go
+	wait         record.WaitReason
 }
 
 // anyNamespace is a name that only a pattern for all namespaces matches.
@@ -35,32 +39,41 @@ var anyNamespace = []string{"*"}
 // which would give almost each transaction its own class. They make no difference, because only the
 // cell's own token and tokens for all namespaces see it.
 func scopeOf(t *record.Task) record.Scope {
-	x := t.Scope()
-	if t.IsTransaction() && x.PrivateCell() {
-		x.Imports = anyNamespace
+	scope := t.Scope()
+	if t.IsTransaction() && scope.PrivateCell() {
+		scope.Imports = anyNamespace
 	}
-	return x
+	return scope
 }
 
 func traitsOf(t *record.Task, wait record.WaitReason) traits {
-	x := traits{scope: scopeOf(t), state: t.State, troubled: len(t.Causes) > 0, wait: wait}
-	x.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.Circling())
-	if t.State == record.Failed || x.retrying {
-		x.troubled, x.answered, x.cause = true, t.Answered(), generalize(lastCause(t))
+	tr := traits{scope: scopeOf(t), state: t.State, hasErrorText: len(t.Causes) > 0, wait: wait}
+	// Circling means that so many workers have stopped during its attempts that the task may never
+	// end.
+	tr.retrying = !t.State.Final() && (t.Failures > 0 || t.Losses >= record.SuspectLosses || t.Circling())
+	if t.State == record.Failed || tr.retrying {
+		tr.hasErrorText = true
+		tr.answered = t.Answered()
+		tr.cause = generalize(lastCause(t))
 	}
-	x.source, x.hearing = t.Source(), t.Hearing()
-	x.handling, x.skipped = t.Handling, t.OnlySkipped()
-	if x.answered { // the many texts of such errors would use up the classes
-		x.cause = kinds.ReturnedError
+	tr.source, tr.hearing = t.Source(), t.Hearing()
+	tr.handling, tr.skipped = t.Handling, t.OnlySkipped()
+	if tr.answered { // the many texts of such errors would use up the classes
+		tr.cause = kinds.ReturnedError
 	}
-	return x
+	return tr
 }
 
-func (x *traits) appendKey(b []byte) []byte {
-	b = wire.AppendBool(append(x.scope.AppendKey(b), byte(x.state), byte(x.source), byte(x.hearing), byte(x.caveat), byte(x.handling)), x.troubled)
-	b = wire.AppendBool(b, x.skipped)
-	b = wire.AppendString(wire.AppendBool(wire.AppendBool(wire.AppendBool(b, x.answered), x.retrying), x.pooled), x.cause)
-	return append(wire.AppendString(b, string(x.wait.Code)), x.wait.Text...)
+// appendKey appends an encoding of the traits, which identifies their class.
+func (tr *traits) appendKey(b []byte) []byte {
+	b = tr.scope.AppendKey(b)
+	b = append(b, byte(tr.state), byte(tr.source), byte(tr.hearing), byte(tr.caveat), byte(tr.handling))
+	for _, flag := range [...]bool{tr.hasErrorText, tr.skipped, tr.answered, tr.retrying, tr.pooled} {
+		b = wire.AppendBool(b, flag)
+	}
+	b = wire.AppendString(b, tr.cause)
+	b = wire.AppendString(b, string(tr.wait.Code))
+	return append(b, tr.wait.Text...)
 }
 
 // class counts the tasks that have the same traits.
@@ -77,48 +90,50 @@ const maxCauses = 20_000
 
 // classes is a set of classes. The zero value is empty.
 type classes struct {
-	byID   []*class // nil for the IDs in free
-	byKey  map[string]*class
-	free   []uint32
-	causes int    // number of classes with a cause
-	named  int    // number of classes that name namespaces
-	key    []byte // reused memory
+	byID      []*class // nil for the IDs in free
+	byKey     map[string]*class
+	free      []uint32
+	withCause int    // number of classes with a cause
+	named     int    // number of classes that name namespaces
+	key       []byte // reused memory
 }
 
 // find returns the class with these traits, or nil. It leaves their key in cs.key.
-func (cs *classes) find(x *traits) *class {
-	cs.key = x.appendKey(cs.key[:0])
+func (cs *classes) find(tr *traits) *class {
+	cs.key = tr.appendKey(cs.key[:0])
 	return cs.byKey[string(cs.key)]
 }
 
 // add counts a task, and returns its class.
-func (cs *classes) add(x *traits) *class {
-	c := cs.find(x)
-	switch {
-	case c != nil: // the class exists
-	case x.cause != "" && cs.causes == maxCauses:
-		x.cause = ""
-		return cs.add(x)
-	default:
-		c = &class{traits: *x, key: string(cs.key)}
+func (cs *classes) add(tr *traits) *class {
+	c := cs.find(tr)
+	if c == nil {
+		if tr.cause != "" && cs.withCause == maxCauses {
+			tr.cause = ""
+			return cs.add(tr)
+		}
+		c = &class{traits: *tr, key: string(cs.key)}
 		cs.register(c)
 	}
 	c.tasks++
 	return c
 }
 
+// register gives a new class an ID, and adds it to the set.
 func (cs *classes) register(c *class) {
 	if cs.byKey == nil {
 		cs.byKey = map[string]*class{}
 	}
 	if last := len(cs.free) - 1; last >= 0 {
-		c.id, cs.free = cs.free[last], cs.free[:last]
+		c.id = cs.free[last]
+		cs.free = cs.free[:last]
 	} else {
-		c.id, cs.byID = uint32(len(cs.byID)), append(cs.byID, nil)
+		c.id = uint32(len(cs.byID))
+		cs.byID = append(cs.byID, nil)
 	}
 	cs.byID[c.id], cs.byKey[c.key] = c, c
 	if c.cause != "" {
-		cs.causes++
+		cs.withCause++
 	}
 	if c.namesNamespaces() {
 		cs.named++
@@ -133,9 +148,10 @@ func (cs *classes) remove(id uint32) {
 		return
 	}
 	delete(cs.byKey, c.key)
-	cs.byID[id], cs.free = nil, append(cs.free, id)
+	cs.byID[id] = nil
+	cs.free = append(cs.free, id)
 	if c.cause != "" {
-		cs.causes--
+		cs.withCause--
 	}
 	if c.namesNamespaces() {
 		cs.named--
@@ -151,52 +167,59 @@ func (r *reader) eachClass(fn func(*class)) {
 	})
 }
 
-// name is the hash of a property that can differ for each task, such as its key. With 64 bits and
-// a secret seed, a query over a million tasks meets a collision less than once in 10^12 times.
-type name uint64
+// propertyHash is the hash of a property that can differ for each task, such as its key. With 64
+// bits and a secret seed, a query over a million tasks meets a collision less than once in 10^12
+// times.
+type propertyHash uint64
 
-// The properties that are stored as names.
+// The properties that are stored as hashes. hashProperty adds these numbers, so that the
+// same value has a different hash for each property.
 const (
-	jobName name = iota
-	keyName
-	parentName
-	workerName
-	causeName
-	methodName
-	concernName // a namespace whose activity lists the task as a failed or undelivered message
+	jobProperty propertyHash = iota
+	keyProperty
+	parentProperty
+	workerProperty
+	causeProperty
+	methodProperty
+	concernProperty // a namespace whose activity lists the task as a failed or undelivered message
 
-	maxNames = 9 // names of one task at most; a failed task has two causeNames, and can have two concernNames
+	// maxHashes is the greatest number of hashes of one task. A failed task has two for its cause,
+	// and can have two for concernProperty.
+	maxHashes = 9
 )
 
-var nameSeed = maphash.MakeSeed()
+var hashSeed = maphash.MakeSeed()
 
-// appendName appends the name for the value of a property, unless the value is empty.
-func appendName(names []name, property name, value string) []name {
+// appendHash appends the hash for the value of a property, unless the value is empty.
+func appendHash(hashes []propertyHash, property propertyHash, value string) []propertyHash {
 	if value == "" {
-		return names
+		return hashes
 	}
-	return append(names, nameOf(property, value))
+	return append(hashes, hashProperty(property, value))
 }
 
-func nameOf(property name, value string) name {
-	return name(maphash.String(nameSeed, value)) + property
+func hashProperty(property propertyHash, value string) propertyHash {
+	return propertyHash(maphash.String(hashSeed, value)) + property
 }
 
-// appendNames appends the names of a task.
-func appendNames(names []name, t *record.Task, cause string) []name {
-	names = appendName(appendName(names, jobName, t.Job), parentName, t.Parent)
+// appendHashes appends the hashes of a task. That of its job comes first, on which row.size relies.
+// The cause can be empty.
+func appendHashes(hashes []propertyHash, t *record.Task, cause string) []propertyHash {
+	hashes = appendHash(hashes, jobProperty, t.Job)
+	hashes = appendHash(hashes, parentProperty, t.Parent)
 	if t.Options != nil {
-		names = appendName(names, keyName, t.Options.Key)
-		names = appendName(names, methodName, t.Method())
+		hashes = appendHash(hashes, keyProperty, t.Options.Key)
+		hashes = appendHash(hashes, methodProperty, t.Method())
 	}
-	names = appendConcerns(names, t)
+	hashes = appendConcerns(hashes, t)
 	if t.State != record.Queued {
-		names = appendName(names, workerName, t.Worker)
+		hashes = appendHash(hashes, workerProperty, t.Worker)
 	}
 	if cause != "" {
-		names = appendName(appendName(names, causeName, cause), causeName, warning.KindOfCause(cause))
+		hashes = appendHash(hashes, causeProperty, cause)
+		hashes = appendHash(hashes, causeProperty, warning.KindOfCause(cause))
 	}
-	return names
+	return hashes
 }
 
 func containsAll[T comparable](list, wanted []T) bool {

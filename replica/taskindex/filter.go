@@ -16,6 +16,10 @@ import (
 	"farm/scheduler/record"
 )
 
+// A filter is checked in up to three stages, each more expensive than the one before: against the
+// traits that a class of tasks shares, against the time and the hashed properties in the row of a
+// task, and against the errors in its record.
+
 // MaxFilterBytes is the greatest size of the cause, the text, and the labels of a search together.
 const MaxFilterBytes = 32 << 10
 
@@ -29,69 +33,96 @@ type filter struct {
 	retrying      bool
 	hearing       source.Hearing
 	caveat        caveat
-	hasSource     func(source.Source) bool
-	skipsTimers   bool
-	hasJob        bool             // the names include a job
+	matchesSource func(source.Source) bool
+	skipsTimers   bool             // leave out the timers of namespaces
+	hasJob        bool             // the hashes include a job
 	onlyUnhandled bool             // leave out tasks that have been dealt with, for example replaced by a retry
 	otherThan     record.TaskState // a state to leave out
 	cause         string           // a kind, or the cause of a group
 	details       string           // pattern for matchesCause, if the request asks for only a part of the group
-	waiting       string
-	text          string // in lower case
-	names         []name
+	waiting       string           // the text of a reason for waiting
+	text          string           // in lower case
+	hashes        []propertyHash
 	since, until  int64 // log times
 }
 
 // newFilter returns the filter of a request. An error describes a mistake in the request.
-func (r *reader) newFilter(q *api.SearchTasks) (*filter, error) {
-	l := q.GetList()
-	if n := len(q.Cause) + len(q.Text) + len(strings.Join(l.GetNeeds(), ",")); n > MaxFilterBytes {
+func (r *reader) newFilter(request *api.SearchTasks) (*filter, error) {
+	list := request.GetList()
+	if n := len(request.Cause) + len(request.Text) + len(strings.Join(list.GetNeeds(), ",")); n > MaxFilterBytes {
 		return nil, fmt.Errorf("the filter has %d bytes, the limit is %d", n, MaxFilterBytes)
 	}
-	namespaces, err := group.NewFilter(l.GetNamespace())
+	namespaces, err := group.NewFilter(list.GetNamespace())
 	if err != nil {
 		return nil, err
 	}
-	f := &filter{token: r.token, namespaces: namespaces, cause: cmp.Or(generalize(q.Cause), q.Cause), waiting: q.Waiting, text: strings.ToLower(q.Text), until: math.MaxInt64,
-		scope: record.Scope{By: l.GetBy(), Queue: l.GetQueue(), Needs: slices.Compact(slices.Sorted(slices.Values(l.GetNeeds())))}}
-	if line := firstLine(q.Cause); line != f.cause {
+	needs := slices.Compact(slices.Sorted(slices.Values(list.GetNeeds())))
+	f := &filter{
+		token:         r.token,
+		scope:         record.Scope{By: list.GetBy(), Queue: list.GetQueue(), Needs: needs},
+		namespaces:    namespaces,
+		hasJob:        list.GetJob() != "",
+		onlyUnhandled: request.WithoutReplaced,
+		cause:         cmp.Or(generalize(request.Cause), request.Cause),
+		waiting:       request.Waiting,
+		text:          strings.ToLower(request.Text),
+		until:         math.MaxInt64,
+	}
+	if line := firstLine(request.Cause); line != f.cause {
 		f.details = line
 	}
-	if err := source.CheckFilter(q.Source); err != nil {
+	if err := source.CheckFilter(request.Source); err != nil {
 		return nil, err
 	}
-	if q.Source != "" {
-		f.hasSource = func(s source.Source) bool { return s.String() == q.Source }
+	if request.Source != "" {
+		f.matchesSource = func(s source.Source) bool { return s.String() == request.Source }
 	}
-	f.hasJob, f.onlyUnhandled = l.GetJob() != "", q.WithoutReplaced
-	f.retrying = l.GetState() == "retrying"
-	f.hearing = hearings[l.GetState()]
-	if f.hearing != 0 {
-		f.state = record.Failed
+	if err := f.setState(list.GetState()); err != nil {
+		return nil, err
 	}
-	// Search the state with the requested name. The state 0 has the empty name.
-	for !f.retrying && f.hearing == 0 && f.state.String() != l.GetState() {
-		f.state++
-		if f.state > record.Cancelled {
-			return nil, fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed, unheard, unconfirmed or cancelled", l.GetState())
-		}
+	properties := [...]string{
+		jobProperty: list.GetJob(), keyProperty: list.GetKey(), parentProperty: list.GetParent(),
+		workerProperty: request.Worker, methodProperty: request.Method,
 	}
-	for property, value := range [...]string{jobName: l.GetJob(), keyName: l.GetKey(), parentName: l.GetParent(), workerName: q.Worker, methodName: q.Method} {
-		f.names = appendName(f.names, name(property), value)
+	for property, value := range properties {
+		f.hashes = appendHash(f.hashes, propertyHash(property), value)
 	}
-	if !f.retrying { // only finished tasks have their cause as a name
-		f.names = appendName(f.names, causeName, f.cause)
+	if !f.retrying { // only finished tasks have a hash of their cause
+		f.hashes = appendHash(f.hashes, causeProperty, f.cause)
 	}
-	if q.Since != 0 {
-		f.since = r.logTime(q.Since)
+	if request.Since != 0 {
+		f.since = r.logTime(request.Since)
 	}
-	if q.Until != 0 {
-		f.until = r.logTime(q.Until)
+	if request.Until != 0 {
+		f.until = r.logTime(request.Until)
 	}
 	return f, nil
 }
 
-// logTime converts a calendar time without overflow.
+// anyState is the value of filter.state that matches all states. Its name is empty.
+const anyState record.TaskState = 0
+
+// setState sets the conditions for the state that a request names. Besides the states of tasks, a
+// request can name "retrying" and the keys of hearings.
+func (f *filter) setState(name string) error {
+	if name == "retrying" {
+		f.retrying = true
+		return nil
+	}
+	if hearing := hearings[name]; hearing != 0 {
+		f.state, f.hearing = record.Failed, hearing
+		return nil
+	}
+	for state := anyState; state <= record.Cancelled; state++ {
+		if state.String() == name {
+			f.state = state
+			return nil
+		}
+	}
+	return fmt.Errorf("unknown state %.40q: use queued, running, retrying, succeeded, failed, unheard, unconfirmed or cancelled", name)
+}
+
+// logTime converts a calendar time to log time, without overflow.
 func (r *reader) logTime(date int64) int64 {
 	return min(max(date, 0), math.MaxInt64+min(r.shift, 0)) - r.shift
 }
@@ -99,41 +130,54 @@ func (r *reader) logTime(date int64) int64 {
 // accepts reports whether a value satisfies a condition, which can be empty.
 func accepts(condition, value string) bool { return condition == "" || condition == value }
 
-// hasTraits reports whether tasks with these traits can match.
-func (f *filter) hasTraits(x *traits) bool {
-	return f.hasAllButNamespaces(x) && f.hasNamespaces(x.scope)
+// matchesTraits reports whether tasks with these traits can match.
+func (f *filter) matchesTraits(tr *traits) bool {
+	return f.matchesExceptNamespaces(tr) && f.matchesNamespaces(tr.scope)
 }
 
-// hasNamespaces reports whether a scope has a wanted namespace, and whether the token sees it.
-func (f *filter) hasNamespaces(scope record.Scope) bool {
+// matchesNamespaces reports whether a scope has a wanted namespace, and whether the token sees it.
+func (f *filter) matchesNamespaces(scope record.Scope) bool {
 	return f.namespaces.Accepts(scope.Namespace) && (f.token == nil || f.token.Sees(scope))
 }
 
-func (f *filter) hasAllButNamespaces(x *traits) bool {
+// matchesExceptNamespaces is matchesTraits without the check of the namespaces and the token.
+func (f *filter) matchesExceptNamespaces(tr *traits) bool {
+	hasState := f.state != anyState
 	switch {
-	case f.state != 0 && f.state != x.state, f.text != "" && !x.troubled, !accepts(f.waiting, x.wait.Text), f.retrying && !x.retrying:
+	case hasState && f.state != tr.state,
+		f.text != "" && !tr.hasErrorText,
+		!accepts(f.waiting, tr.wait.Text),
+		f.retrying && !tr.retrying,
+		f.hearing != 0 && f.hearing != tr.hearing,
+		f.otherThan != 0 && f.otherThan == tr.state,
+		f.matchesSource != nil && !f.matchesSource(tr.source),
+		!tr.handling.ListedFor(f.hasJob, hasState),
+		f.onlyUnhandled && tr.handling != record.Unhandled,
+		f.caveat != noCaveat && f.caveat != tr.caveat,
+		f.cause != "" && !f.matchesCauseOf(tr):
 		return false
-	case f.hearing != 0 && f.hearing != x.hearing, f.otherThan != 0 && f.otherThan == x.state, f.hasSource != nil && !f.hasSource(x.source):
-		return false
-	case !x.handling.ListedFor(f.hasJob, f.state != 0), f.onlyUnhandled && x.handling != record.Unhandled:
-		return false
-	// An earlier job has the failure, and a list of failures has each bad input once.
-	case x.skipped && f.state != 0 && !f.hasJob:
-		return false
-	case f.caveat != noCaveat && f.caveat != x.caveat:
-		return false
-	// A cause matches as a whole or by its kind. A class without a cause can still match, because
-	// the rows have the causes as names.
-	case f.cause != "" && ((x.state != record.Failed && !f.retrying) || (x.cause != "" && f.cause != x.cause && f.cause != warning.KindOfCause(x.cause))):
+	// The failure of a skipped task is that of an earlier job. A list of all failures leaves the
+	// task out, so that it has each bad input once.
+	case tr.skipped && hasState && !f.hasJob:
 		return false
 	}
-	return accepts(f.scope.Queue, x.scope.Queue) && accepts(f.scope.By, x.scope.By) && containsAll(x.scope.Needs, f.scope.Needs)
+	return accepts(f.scope.Queue, tr.scope.Queue) && accepts(f.scope.By, tr.scope.By) && containsAll(tr.scope.Needs, f.scope.Needs)
 }
 
-func (f *filter) hasTime(at int64) bool { return f.since <= at && at < f.until }
+// matchesCauseOf reports whether tasks with these traits can have the filter's cause, as a whole or
+// as their kind of cause. A class without a cause can match, because its rows have the hashes of
+// their causes.
+func (f *filter) matchesCauseOf(tr *traits) bool {
+	if tr.state != record.Failed && !f.retrying {
+		return false
+	}
+	return tr.cause == "" || f.cause == tr.cause || f.cause == warning.KindOfCause(tr.cause)
+}
 
-// hasLive reports whether an unfinished task matches all conditions but the text.
-func (f *filter) hasLive(t *record.Task, reasons scheduler.WaitReasons) bool {
+func (f *filter) matchesTime(at int64) bool { return f.since <= at && at < f.until }
+
+// matchesLive reports whether an unfinished task matches all conditions but the text.
+func (f *filter) matchesLive(t *record.Task, reasons scheduler.WaitReasons) bool {
 	if f.skipsTimers && t.IsTimerOfNamespace() {
 		return false
 	}
@@ -144,26 +188,26 @@ func (f *filter) hasLive(t *record.Task, reasons scheduler.WaitReasons) bool {
 	if !accepts(f.waiting, wait.Text) || (needsCause && len(t.Causes) == 0) {
 		return false
 	}
-	var buffer [maxNames]name
+	var buffer [maxHashes]propertyHash
 	traits := traitsOf(t, wait)
-	return f.hasTime(t.Submitted) && containsAll(appendNames(buffer[:0], t, ""), f.names) && f.hasTraits(&traits)
+	return f.matchesTime(t.Submitted) && containsAll(appendHashes(buffer[:0], t, ""), f.hashes) && f.matchesTraits(&traits)
 }
 
-// readsErrors reports whether the filter has conditions that only hasError can check.
+// readsErrors reports whether the filter has conditions that only matchesError can check.
 func (f *filter) readsErrors() bool { return f.text != "" || f.details != "" }
 
-// hasError reports whether a task has the text and the details of the cause.
-func (f *filter) hasError(t *record.Task) bool {
-	return (f.details == "" || matchesCause(f.details, lastCause(t))) && (f.text == "" || f.hasText(t))
+// matchesError reports whether a task has the text and the details of the cause.
+func (f *filter) matchesError(t *record.Task) bool {
+	return (f.details == "" || matchesCause(f.details, lastCause(t))) && (f.text == "" || f.matchesText(t))
 }
 
-// hasText reports whether the text is in a cause of the task or in its error.
-func (f *filter) hasText(t *record.Task) bool {
-	has := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
+// matchesText reports whether the text is in a cause of the task or in its error.
+func (f *filter) matchesText(t *record.Task) bool {
+	containsText := func(s string) bool { return strings.Contains(strings.ToLower(s), f.text) }
 	for _, stored := range t.ReadCauses() {
-		if _, cause := splitCause(stored); has(cause) {
+		if _, cause := splitCause(stored); containsText(cause) {
 			return true
 		}
 	}
-	return t.State == record.Failed && has(apiconv.Task(t).GetError().GetMessage())
+	return t.State == record.Failed && containsText(apiconv.Task(t).GetError().GetMessage())
 }

@@ -20,13 +20,15 @@ func (d *contents) Heard(t *record.Task) {
 	d.insert(t)
 }
 
-// addHearings describes the failed tasks by their hearing. calls and awaited are the numbers of
-// unconfirmed calls and of other unconfirmed tasks.
-func (o *overviewer) addHearings(calls, awaited uint64) {
-	describe := func(tasks uint64, part source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
+// addHearings adds the groups of failed tasks by their hearing. The unconfirmed tasks form two
+// groups: calls is the number of those whose returned errors are ordinary results
+// (source.Source.Answers), and awaited is the number of the others. All further failed tasks are
+// unheard.
+func (o *overviewBuilder) addHearings(calls, awaited uint64) {
+	describe := func(tasks uint64, hearing source.Hearing, hasSource func(source.Source) bool) *api.FailureGroup {
 		g := &api.FailureGroup{Count: tasks}
 		if tasks > 0 {
-			f := &filter{token: o.token, state: record.Failed, onlyUnhandled: true, hearing: part, hasSource: hasSource}
+			f := &filter{token: o.token, state: record.Failed, onlyUnhandled: true, hearing: hearing, matchesSource: hasSource}
 			o.findNewest(g, o.selectClasses(f))
 		}
 		return g
@@ -38,6 +40,7 @@ func (o *overviewer) addHearings(calls, awaited uint64) {
 		o.out.Awaited = describe(awaited, source.Unconfirmed, source.Source.NeedsHearing)
 	}
 	if calls+awaited > 0 {
-		o.out.Unheard = describe(o.out.Tasks[record.Failed.String()]-calls-awaited, source.Unheard, nil)
+		unheard := o.out.Tasks[record.Failed.String()] - calls - awaited
+		o.out.Unheard = describe(unheard, source.Unheard, nil)
 	}
 }

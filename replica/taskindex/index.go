@@ -15,7 +15,8 @@
 // whether a client has learned of that failure. An answer is a failure that is the result for which
 // a caller has waited, and does not count as a problem.
 //
-// Log entries wait while anybody reads the state, so all work is divided into short steps.
+// Log entries wait while anybody reads the state, so all work is divided into short steps: see
+// reader.step. These steps have nothing to do with State.Step, or with the steps of loops.
 package taskindex
 
 import (
@@ -35,9 +36,9 @@ import (
 // Index is the index of one node. It is safe for concurrent use.
 type Index struct {
 	view     func(func(*scheduler.State))
-	maxNamed int           // maxNamedClasses, except in tests
-	replaced chan struct{} // signalled if data needs Build
-	recount  chan int64    // holds the log time at which a query has used a census that is due
+	maxNamed int           // limit of the classes that name namespaces: maxNamedClasses, except in tests
+	replaced chan struct{} // signalled when data belongs to a new state, and needs Build
+	recount  chan int64    // asks Run for a new census, at the given log time
 
 	// The lock of the state guards data. A reader of the state must hold mu as well. It locks mu
 	// first, so that a log entry waits for at most one step.
@@ -53,11 +54,11 @@ type contents struct {
 	complete bool // the table also has the tasks that ended before the observation began
 	table    table
 	classes  classes
-	maxNamed int             // see Index.maxNamed
-	jobBytes map[name]uint64 // of the finished tasks of each job
-	attempts attemptLog
-	activity activity
-	calls    callLog
+	maxNamed int                     // see Index.maxNamed
+	jobBytes map[propertyHash]uint64 // size of the finished tasks of each job, by the hash of its ID
+	attempts attemptLog              // recently ended attempts
+	activity activity                // recent ends of tasks, by queue
+	calls    callLog                 // recent calls of deployed methods
 	census   atomic.Pointer[census]
 }
 
@@ -68,27 +69,27 @@ func New(view func(func(*scheduler.State))) *Index {
 }
 
 // Applied must be called after each log entry, while nobody else uses the state.
-func (x *Index) Applied(s *scheduler.State) {
-	d := x.follow(s)
-	d.settleAttempts()
-	if c := d.census.Load(); c != nil && s.Clock-c.taken > censusKept {
+func (ix *Index) Applied(s *scheduler.State) {
+	d := ix.contentsFor(s)
+	d.logEndedAttempts()
+	if c := d.census.Load(); c != nil && s.Clock-c.takenAt > censusKept {
 		d.census.Store(nil)
 	}
 }
 
-// follow returns the contents for a state. It begins to observe a state that is new.
-func (x *Index) follow(s *scheduler.State) *contents {
-	if x.data == nil || x.data.state != s {
-		// A state with the Order 0 has never had a task.
-		x.data = &contents{state: s, maxNamed: x.maxNamed, jobBytes: map[name]uint64{}, complete: s.Order == 0}
-		x.data.attempts.complete = s.Clock
-		s.Observe(x.data)
+// contentsFor returns the contents for a state. It begins to observe a state that is new.
+func (ix *Index) contentsFor(s *scheduler.State) *contents {
+	if ix.data == nil || ix.data.state != s {
+		neverHadTask := s.Order == 0
+		ix.data = &contents{state: s, maxNamed: ix.maxNamed, jobBytes: map[propertyHash]uint64{}, complete: neverHadTask}
+		ix.data.attempts.completeAfter = s.Clock
+		s.Observe(ix.data)
 		select {
-		case x.replaced <- struct{}{}:
+		case ix.replaced <- struct{}{}:
 		default:
 		}
 	}
-	return x.data
+	return ix.data
 }
 
 // Retained implements retention.Observer. It ignores a task that is in the table already.
@@ -108,71 +109,76 @@ func (d *contents) Retained(t *record.Task) {
 
 // insert adds a finished task to the table. It returns its class, or nil if it has added nothing.
 func (d *contents) insert(t *record.Task) *class {
-	if t.Outdated() { // a change of a variable that its client has planned again as another task
+	if t.Outdated() { // a change planned for an old version of its namespace, which another task repeats
 		return nil
 	}
-	var buffer [maxNames]name
+	var buffer [maxHashes]propertyHash
 	traits := traitsOf(t, record.WaitReason{})
 	traits.caveat = d.caveatOf(t)
-	names := appendNames(buffer[:0], t, traits.cause)
-	c, namespaces := d.addFinished(&traits)
+	hashes := appendHashes(buffer[:0], t, traits.cause)
+	c, namespaces := d.classify(&traits)
 	size := rowSize(0)
 	if t.Job != "" {
 		size = sizeOf(t.StoredBytes())
 	}
-	if !d.table.insert(place{t.Finished, t.ID}, c.id, size, names, namespaces) {
+	if !d.table.insert(position{finished: t.Finished, id: t.ID}, c.id, size, hashes, namespaces) {
 		d.classes.remove(c.id)
 		return nil
 	}
 	if size > 0 {
-		d.countBytes(names[0], size.bytes()) // the first name of a job's task is its job
+		d.countBytes(hashes[0], size.bytes()) // the first hash of a job's task is that of the job
 	}
 	return c
 }
 
 // Removed implements retention.Observer.
 func (d *contents) Removed(id string, finished int64) {
-	r, job, found := d.table.remove(place{finished, id})
+	removed, job, found := d.table.remove(position{finished: finished, id: id})
 	if !found {
 		return
 	}
-	d.classes.remove(r.class)
-	if r.size > 0 {
-		d.countBytes(job, -r.size.bytes())
+	d.classes.remove(removed.class)
+	if removed.size > 0 {
+		d.countBytes(job, -removed.size.bytes())
 	}
 }
 
 // Run calls Build at once and after each installed snapshot, and renews a census that queries
 // still use, until the context ends.
-func (x *Index) Run(ctx context.Context) {
+func (ix *Index) Run(ctx context.Context) {
 	for {
-		x.Build(ctx)
+		ix.Build(ctx)
 		select {
 		case <-ctx.Done():
 			return
-		case <-x.replaced:
-		case now := <-x.recount:
-			x.newReader(ctx, nil, now).renewCensus()
+		case <-ix.replaced:
+		case now := <-ix.recount:
+			ix.newReader(ctx, nil, now).renewCensus()
 		}
 	}
 }
 
 // Build adds the tasks that ended before the index began to observe the state. It returns early if
 // the context ends or the state is replaced.
-func (x *Index) Build(ctx context.Context) {
-	r := x.newReader(ctx, nil, 0)
+func (ix *Index) Build(ctx context.Context) {
+	r := ix.newReader(ctx, nil, 0)
 	if !r.indexing {
 		return
 	}
-	// The scheduler keeps finished tasks in three kinds of lists. Read each of them.
+	// The scheduler keeps each finished task in one of three places: its list, a retention class,
+	// or the set of tasks that something still needs. Tasks move only in this order, so none is
+	// missed.
 	var ids []string
 	for below := uint64(math.MaxUint64); below > 0 && r.err == nil; {
 		r.step(func(s *scheduler.State) { ids, below = s.ListedBefore(below) })
 		r.load(ids)
 	}
-	for from, more := "", true; more && r.err == nil; more = from != "" {
+	for from := ""; r.err == nil; {
 		r.step(func(s *scheduler.State) { ids, from = s.ClassEntriesFrom(from, r.now) })
 		r.load(ids)
+		if from == "" {
+			break
+		}
 	}
 	r.step(func(s *scheduler.State) { ids = s.KeptIDs() })
 	slices.Sort(ids) // the order on disk
@@ -198,19 +204,19 @@ func (r *reader) load(ids []string) {
 // Answer answers a call of SearchTasks, GetOverview, ListAttempts, GetActivity or CountCalls with
 // the tasks that the token sees; a nil token sees all. now is the log time, or 0 if only the state
 // knows it.
-func (x *Index) Answer(ctx context.Context, c *api.Call, token *record.Token, now int64) *api.Reply {
-	r := x.newReader(ctx, token, now)
+func (ix *Index) Answer(ctx context.Context, call *api.Call, token *record.Token, now int64) *api.Reply {
+	r := ix.newReader(ctx, token, now)
 	var reply *api.Reply
 	switch {
-	case r.err != nil:
-	case c.GetSearchTasks() != nil:
-		reply = r.search(c.GetSearchTasks())
-	case c.GetGetActivity() != nil:
-		reply = r.namespaceActivity(c.GetGetActivity())
-	case c.GetCountCalls() != nil:
-		reply = r.countCalls(c.GetCountCalls().GetPattern())
-	case c.GetListAttempts() != nil:
-		reply = r.listAttempts(c.GetListAttempts())
+	case r.err != nil: // answered below
+	case call.GetSearchTasks() != nil:
+		reply = r.search(call.GetSearchTasks())
+	case call.GetGetActivity() != nil:
+		reply = r.namespaceActivity(call.GetGetActivity())
+	case call.GetCountCalls() != nil:
+		reply = r.countCalls(call.GetCountCalls().GetPattern())
+	case call.GetListAttempts() != nil:
+		reply = r.listAttempts(call.GetListAttempts())
 	default:
 		reply = &api.Reply{Result: &api.Reply_Overview{Overview: r.overview()}}
 	}
@@ -222,8 +228,8 @@ func (x *Index) Answer(ctx context.Context, c *api.Call, token *record.Token, no
 
 // OverviewOfProblems is like Answer for GetOverview, but can leave out the tasks that wait for
 // their start time. They are no problem, and the leader searches for problems every few seconds.
-func (x *Index) OverviewOfProblems(ctx context.Context, token *record.Token, now int64) (*api.Overview, error) {
-	r := x.newReader(ctx, token, now)
+func (ix *Index) OverviewOfProblems(ctx context.Context, token *record.Token, now int64) (*api.Overview, error) {
+	r := ix.newReader(ctx, token, now)
 	if r.err != nil {
 		return nil, r.err
 	}
@@ -232,21 +238,24 @@ func (x *Index) OverviewOfProblems(ctx context.Context, token *record.Token, now
 	return overview, r.err
 }
 
-// Sizes of one step.
+// Limits of one step. The unit of work is the time for one row of the table.
 const (
-	stepWork  = 1 << 16 // rows of the table
+	stepWork  = 1 << 16 // units of work
 	stepTasks = 2048    // unfinished tasks, classes or attempts
 )
 
-// recordWork returns the work of reading a task from the disk, in rows of the table. t can be nil.
+// missingTaskWork is the work that a search counts for a row whose task is not in the state.
+const missingTaskWork = 1
+
+// recordWork returns the work of reading a task from the disk. t can be nil.
 func recordWork(t *record.Task) int {
 	const lookup, bytesPerRow = 512, 16
 	if t == nil {
 		return lookup
 	}
 	size := t.BodyBytes() + len(t.Outcome)
-	for _, e := range t.Earlier {
-		size += len(e.Outcome)
+	for _, earlier := range t.Earlier {
+		size += len(earlier.Outcome)
 	}
 	return lookup + size/bytesPerRow
 }
@@ -257,23 +266,28 @@ var errInterrupted = errors.New("the node is stopping, or has installed a snapsh
 type reader struct {
 	ctx      context.Context
 	index    *Index
-	data     *contents // for use inside of steps
-	token    *record.Token
-	now      int64 // log time
-	shift    int64 // nanoseconds from log time to calendar time
-	indexing bool
+	data     *contents     // for use inside of steps
+	token    *record.Token // nil sees all tasks
+	now      int64         // log time
+	shift    int64         // nanoseconds from log time to calendar time
+	indexing bool          // Build has not finished, so old tasks can be missing
 	err      error
 
 	skipsTimers bool // the census may lack the tasks that wait for the time of their first attempt
 }
 
-func (x *Index) newReader(ctx context.Context, token *record.Token, now int64) *reader {
-	r := &reader{ctx: ctx, index: x, token: token}
-	r.step(func(s *scheduler.State) { r.now, r.shift, r.indexing = max(now, s.Clock), s.Shift, !r.data.complete })
+func (ix *Index) newReader(ctx context.Context, token *record.Token, now int64) *reader {
+	r := &reader{ctx: ctx, index: ix, token: token}
+	r.step(func(s *scheduler.State) {
+		r.now = max(now, s.Clock)
+		r.shift = s.Shift
+		r.indexing = !r.data.complete
+	})
 	return r
 }
 
-// step calls fn while the state and the index do not change.
+// step calls fn while the state and the index do not change. It sets r.err instead if the context
+// has ended, the node has stopped, or a snapshot has replaced the state.
 func (r *reader) step(fn func(*scheduler.State)) {
 	if r.err != nil {
 		return
@@ -282,14 +296,16 @@ func (r *reader) step(fn func(*scheduler.State)) {
 	defer r.index.mu.Unlock()
 	r.err = errInterrupted // stays unless the step runs
 	r.index.view(func(s *scheduler.State) {
-		if d := r.index.follow(s); r.ctx.Err() == nil && (r.data == nil || r.data == d) {
+		d := r.index.contentsFor(s)
+		isSameState := r.data == nil || r.data == d
+		if r.ctx.Err() == nil && isSameState {
 			r.data, r.err = d, nil
 			fn(s)
 		}
 	})
 }
 
-func (r *reader) sees(x *record.Scope) bool { return r.token == nil || r.token.Sees(*x) }
+func (r *reader) sees(scope *record.Scope) bool { return r.token == nil || r.token.Sees(*scope) }
 
 // eachInSteps calls fn for each element of a list of the index, which can change between steps.
 func eachInSteps[T any](r *reader, list *[]T, fn func(*T)) {

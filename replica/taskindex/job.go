@@ -13,6 +13,9 @@ import (
 	"farm/scheduler/record"
 )
 
+// The record of a job does not show what its unfinished tasks do. This file takes that from a
+// census of the unfinished tasks, and adds it to the descriptions of jobs.
+
 // liveJob describes the unfinished tasks of a job in a census.
 type liveJob struct {
 	running    uint64
@@ -23,8 +26,8 @@ type liveJob struct {
 
 // queuedGroup has the queued tasks of a job that are in one class.
 type queuedGroup struct {
-	class *class // the tasks fold results
-	fold  bool
+	class *class
+	fold  bool // the tasks fold results
 	tasks uint64
 	first string // ID of the first one
 }
@@ -41,43 +44,49 @@ func (j *liveJob) add(t *record.Task, c *class) {
 	}
 	fold := t.FoldOf != ""
 	i := slices.IndexFunc(j.queued, func(g queuedGroup) bool { return g.class == c && g.fold == fold })
+	limit := maxQueuedGroups
+	if c.wait.Stuck {
+		limit *= 2
+	}
 	switch {
 	case i >= 0:
 		j.queued[i].tasks++
-	case len(j.queued) < maxQueuedGroups || c.wait.Stuck && len(j.queued) < 2*maxQueuedGroups:
-		j.queued = append(j.queued, queuedGroup{c, fold, 1, t.ID})
+	case len(j.queued) < limit:
+		j.queued = append(j.queued, queuedGroup{class: c, fold: fold, tasks: 1, first: t.ID})
 	}
 }
 
 // Describe adds to jobs what only their tasks show: the stored bytes, the running tasks, the
 // stragglers, and the reason why they wait. token and now are as in Answer.
-func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Token, now int64) error {
-	r := x.newReader(ctx, token, now)
-	begins := map[string][]queuedGroup{}
-	typical := map[string]time.Duration{}
+func (ix *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Token, now int64) error {
+	r := ix.newReader(ctx, token, now)
+	foldBegins := map[string][]queuedGroup{}
+	typicalInput := map[string]time.Duration{}
 	r.step(func(s *scheduler.State) {
 		reasons := s.WaitReasons()
 		for _, j := range jobs {
-			j.StoredBytes += r.data.jobBytes[nameOf(jobName, j.Id)]
-			if j.Finished == 0 {
-				begins[j.Id] = queuedBegin(s, reasons, j.Id)
+			j.StoredBytes += r.data.jobBytes[hashProperty(jobProperty, j.Id)]
+			if !isUnfinished(j) {
+				continue
 			}
-			if job := s.Job(j.Id); j.Finished == 0 && job != nil {
-				typical[j.Id] = time.Duration(job.TypicalInput())
+			foldBegins[j.Id] = queuedFoldBegin(s, reasons, j.Id)
+			if job := s.Job(j.Id); job != nil {
+				typicalInput[j.Id] = time.Duration(job.TypicalInput())
 			}
 		}
 	})
-	if !slices.ContainsFunc(jobs, func(j *api.Job) bool { return j.Finished == 0 }) {
+	if !slices.ContainsFunc(jobs, isUnfinished) {
 		return r.err
 	}
-	c := r.census()
+	census := r.recentCensus()
 	for _, j := range jobs {
-		if j.Finished == 0 {
-			live := cmp.Or(c.jobs[j.Id], &liveJob{})
+		if isUnfinished(j) {
+			live := cmp.Or(census.jobs[j.Id], &liveJob{})
 			j.StoredBytes += live.bytes
-			j.Running, j.Waiting = live.running, r.whyWaits(j, live, begins[j.Id])
+			j.Running = live.running
+			j.Waiting = r.whyWaits(j, live, foldBegins[j.Id])
 			j.Stragglers = r.stragglersOf(live)
-			j.Rate = recentRate(j.Rate, live.running, typical[j.Id])
+			j.Rate = recentRate(j.Rate, live.running, typicalInput[j.Id])
 		}
 	}
 	r.step(func(s *scheduler.State) {
@@ -87,6 +96,8 @@ func (x *Index) Describe(ctx context.Context, jobs []*api.Job, token *record.Tok
 	})
 	return r.err
 }
+
+func isUnfinished(j *api.Job) bool { return j.Finished == 0 }
 
 // nameWorkAhead replaces the text of a wait for a busy worker by one that names the work ahead of
 // the job. w can be nil.
@@ -116,9 +127,9 @@ func recentRate(pace float64, running uint64, typical time.Duration) float64 {
 	return pace
 }
 
-// queuedBegin returns a group for the task that resets the variables of a job's fold, if the job
-// waits for it. That task is not in the job.
-func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
+// queuedFoldBegin returns a group for the task that resets the variables of a job's fold, if the
+// job waits for it. That task is not in the job.
+func queuedFoldBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) []queuedGroup {
 	if j := s.Job(job); j == nil || j.Begin != record.BeginLive {
 		return nil
 	}
@@ -126,29 +137,33 @@ func queuedBegin(s *scheduler.State, reasons scheduler.WaitReasons, job string) 
 	if t == nil || t.State != record.Queued {
 		return nil
 	}
-	// The group has one task, which counts as a fold.
-	return []queuedGroup{{&class{traits: traitsOf(t, reasons.Of(t))}, true, 1, t.ID}}
+	c := &class{traits: traitsOf(t, reasons.Of(t))}
+	return []queuedGroup{{class: c, fold: true, tasks: 1, first: t.ID}}
 }
 
 // whyWaits returns the reason why a job waits, or nil. All commands and pages show this reason.
 // Tasks that are stuck always count, and so do those that wait for an earlier job, which then sets
 // the pace. Other reasons count only while nothing of the job runs.
-func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.JobWait {
-	groups := slices.DeleteFunc(slices.Concat(live.queued, begin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
+func (r *reader) whyWaits(j *api.Job, live *liveJob, foldBegin []queuedGroup) *api.JobWait {
+	groups := slices.DeleteFunc(slices.Concat(live.queued, foldBegin), func(g queuedGroup) bool { return !r.sees(&g.class.scope) })
 	slices.SortStableFunc(groups, func(a, b queuedGroup) int {
-		x, y := &a.class.wait, &b.class.wait
-		// Tasks behind others in a namespace wait for the same thing as the first one.
-		return cmp.Or(trueFirst(x.Stuck, y.Stuck), trueFirst(x.Code != waiting.Turn, y.Code != waiting.Turn), cmp.Compare(b.tasks, a.tasks))
+		waitA, waitB := &a.class.wait, &b.class.wait
+		// Stuck groups come first, and then the largest. Tasks that wait for their turn in a
+		// namespace come last, because they wait for the same thing as the first task there.
+		return cmp.Or(
+			trueFirst(waitA.Stuck, waitB.Stuck),
+			trueFirst(waitA.Code != waiting.Turn, waitB.Code != waiting.Turn),
+			cmp.Compare(b.tasks, a.tasks))
 	})
-	counts := func(g queuedGroup) bool {
+	isReportable := func(g queuedGroup) bool {
 		return g.class.wait.Stuck || g.class.wait.Code == waiting.EarlierJob || live.running == 0
 	}
-	if i := slices.IndexFunc(groups, counts); i >= 0 {
-		g, w := groups[i], groups[i].class.wait
-		return &api.JobWait{Cause: string(w.Code), Text: w.Text, Remedy: w.Remedy, Stuck: w.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
+	if i := slices.IndexFunc(groups, isReportable); i >= 0 {
+		g, wait := groups[i], groups[i].class.wait
+		return &api.JobWait{Cause: string(wait.Code), Text: wait.Text, Remedy: wait.Remedy, Stuck: wait.Stuck, Fold: g.fold, Tasks: g.tasks, Task: g.first, Queue: g.class.scope.Queue}
 	}
 	switch {
-	case live.running > 0 || j.Succeeded+j.Failed < j.Total:
+	case live.running > 0 || j.Succeeded+j.Failed < j.Total: // the job still has work
 		return nil
 	case j.Resuming:
 		return &api.JobWait{Cause: string(waiting.Retry), Text: "the rest of its retry", Remedy: "if the command that began it has ended, repeat that command"}
@@ -158,8 +173,8 @@ func (r *reader) whyWaits(j *api.Job, live *liveJob, begin []queuedGroup) *api.J
 	return nil
 }
 
-// countBytes adds the size of a finished task to its job.
-func (d *contents) countBytes(job name, bytes int64) {
+// countBytes adds the size of a finished task to its job. The size is negative for a removed task.
+func (d *contents) countBytes(job propertyHash, bytes int64) {
 	d.jobBytes[job] += uint64(bytes)
 	if d.jobBytes[job] == 0 {
 		delete(d.jobBytes, job)

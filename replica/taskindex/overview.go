@@ -14,33 +14,38 @@ import (
 	"farm/scheduler/record"
 )
 
+// This file answers GetOverview. The overview has the numbers of tasks by state and by queue, the
+// commonest reasons why tasks wait, and the commonest causes of failures. Its unfinished tasks come
+// from a census, and its finished ones from the counts of their classes.
+
 // MaxGroups is the number of causes, and of reasons for waiting, in an overview.
 const MaxGroups = 20
 
 // maxQueues is the number of queues in an overview. Queues with unfinished tasks or settings always
-// fit, but any number of others can have parked tasks.
+// fit, but any number of others can have parked tasks, which have failed for good.
 const maxQueues = 3 * record.MaxQueues
 
-// overviewer creates one overview.
-type overviewer struct {
+// overviewBuilder creates one overview.
+type overviewBuilder struct {
 	*reader
-	out    *api.Overview
-	queues map[string]*api.QueueActivity
-	hidden *api.QueueActivity // receives the counts that belong to no listed queue
+	out      *api.Overview
+	queues   map[string]*api.QueueActivity
+	unlisted *api.QueueActivity // receives the counts that belong to no listed queue
 }
 
 func (r *reader) overview() *api.Overview {
 	first := r.now/intervalTime - intervals + 1 // number of the oldest interval in the series
-	o := overviewer{reader: r, queues: map[string]*api.QueueActivity{}, hidden: newQueueActivity(""),
+	o := overviewBuilder{reader: r, queues: map[string]*api.QueueActivity{}, unlisted: newQueueActivity(""),
 		out: &api.Overview{Time: r.now, Start: first * intervalTime, Interval: intervalTime, Tasks: map[string]uint64{}, Indexing: r.indexing}}
 	var queues []*api.Queue
 	r.step(func(s *scheduler.State) { queues = apiconv.Queues(s, "") })
 	for _, q := range queues {
-		if r.token == nil || (permanent(q) && r.token.CoversQueue(q.Name).Code == record.OK) {
+		// A token with patterns sees other queues only if they have tasks that it sees.
+		if r.token == nil || (isPermanent(q) && r.token.CoversQueue(q.Name).Code == record.OK) {
 			o.queue(q.Name).Paused = q.Paused
 		}
 	}
-	live := r.census()
+	live := r.recentCensus()
 	o.addLive(live)
 	o.addRetrying(live)
 	o.addStalling(live) // jobs that only wait for unusually slow attempts
@@ -59,58 +64,70 @@ func newQueueActivity(name string) *api.QueueActivity {
 	return &api.QueueActivity{Name: name, Succeeded: make([]uint32, intervals), Failed: make([]uint32, intervals), Retried: make([]uint32, intervals)}
 }
 
-func (o *overviewer) queue(name string) *api.QueueActivity {
+// queue returns the entry of a queue, and adds it if the overview has space. Otherwise it returns
+// o.unlisted.
+func (o *overviewBuilder) queue(name string) *api.QueueActivity {
 	if o.queues[name] == nil && name != "" && len(o.queues) < maxQueues {
 		o.queues[name] = newQueueActivity(name)
 	}
-	return cmp.Or(o.queues[name], o.hidden)
+	return cmp.Or(o.queues[name], o.unlisted)
 }
 
-func (o *overviewer) addLive(live *census) {
-	groups := map[[2]string]*api.WaitingGroup{}
+// addLive counts the unfinished tasks, and groups the queued ones by their reason for waiting and
+// their queue.
+func (o *overviewBuilder) addLive(live *census) {
+	type groupKey struct{ reason, queue string }
+	groups := map[groupKey]*api.WaitingGroup{}
 	for id, c := range live.classes.byID {
 		if !o.sees(&c.scope) {
 			continue
 		}
 		o.out.Tasks[c.state.String()] += c.tasks
-		q, oldest := o.queue(c.scope.Queue), live.oldest[id]
+		queue := o.queue(c.scope.Queue)
+		oldest := live.oldest[id]
 		if c.state == record.Running {
-			q.Running += c.tasks
+			queue.Running += c.tasks
 			continue
 		}
-		q.Queued += c.tasks
-		if q.OldestTask == "" || oldest.at < q.Oldest {
-			q.Oldest, q.OldestTask = oldest.at, oldest.task
+		queue.Queued += c.tasks
+		if queue.OldestTask == "" || oldest.at < queue.Oldest {
+			queue.Oldest, queue.OldestTask = oldest.at, oldest.task
 		}
 		switch {
 		case c.wait.Code == waiting.StartTime:
-			q.Sleeping += c.tasks
-		case q.OldestDueTask == "" || oldest.at < q.OldestDue:
-			q.OldestDue, q.OldestDueTask = oldest.at, oldest.task
+			queue.Sleeping += c.tasks
+		case queue.OldestDueTask == "" || oldest.at < queue.OldestDue:
+			queue.OldestDue, queue.OldestDueTask = oldest.at, oldest.task
 		}
-		key := [2]string{c.wait.Text, c.scope.Queue}
+		key := groupKey{reason: c.wait.Text, queue: c.scope.Queue}
 		if groups[key] == nil {
 			groups[key] = &api.WaitingGroup{Reason: c.wait.Text, Queue: c.scope.Queue, Stuck: c.wait.Stuck, Blocked: c.wait.Blocked, Oldest: math.MaxInt64,
 				Held: c.wait.Code == waiting.Held}
 		}
-		g := groups[key]
-		g.Count += c.tasks
-		if oldest.at < g.Oldest {
-			g.Oldest, g.Task, g.Cause = oldest.at, oldest.task, string(c.wait.Code)
+		group := groups[key]
+		group.Count += c.tasks
+		if oldest.at < group.Oldest {
+			group.Oldest, group.Task, group.Cause = oldest.at, oldest.task, string(c.wait.Code)
 		}
 	}
-	o.out.Waiting = slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {
-		// Paused queues come last.
-		return cmp.Or(trueFirst(a.Stuck, b.Stuck), trueFirst(o.isPaused(b.Queue), o.isPaused(a.Queue)),
-			cmp.Compare(b.Count, a.Count), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Reason, b.Reason))
-	})[:min(len(groups), MaxGroups)]
+	sorted := slices.SortedFunc(maps.Values(groups), func(a, b *api.WaitingGroup) int {
+		return cmp.Or(
+			trueFirst(a.Stuck, b.Stuck),
+			trueFirst(!o.isPaused(a.Queue), !o.isPaused(b.Queue)),
+			cmp.Compare(b.Count, a.Count),
+			cmp.Compare(a.Queue, b.Queue),
+			cmp.Compare(a.Reason, b.Reason))
+	})
+	o.out.Waiting = sorted[:min(len(sorted), MaxGroups)]
 }
 
 // isPaused reports whether a queue is paused. Such queues must not push other stuck tasks out of
 // the overview.
-func (o *overviewer) isPaused(name string) bool { return o.queues[name].GetPaused() }
+func (o *overviewBuilder) isPaused(name string) bool { return o.queues[name].GetPaused() }
 
-func (o *overviewer) addRetrying(live *census) {
+// addRetrying groups the retrying tasks by their cause. The oldest task of one class is the example
+// of a group.
+func (o *overviewBuilder) addRetrying(live *census) {
 	groups := map[string]*api.FailureGroup{}
 	for id, c := range live.classes.byID {
 		if !c.retrying || c.answered || !o.sees(&c.scope) {
@@ -123,7 +140,7 @@ func (o *overviewer) addRetrying(live *census) {
 		o.out.RetryingTasks += c.tasks
 	}
 	delete(groups, "") // tasks without a cause form no group
-	o.out.Retrying = largest(groups)
+	o.out.Retrying = largestGroups(groups)
 	o.step(func(s *scheduler.State) {
 		for _, g := range o.out.Retrying {
 			g.Message = g.Cause // stays if the task has changed since the census
@@ -134,13 +151,13 @@ func (o *overviewer) addRetrying(live *census) {
 	})
 }
 
-func largest(groups map[string]*api.FailureGroup) []*api.FailureGroup {
+func largestGroups(groups map[string]*api.FailureGroup) []*api.FailureGroup {
 	return slices.SortedFunc(maps.Values(groups), func(a, b *api.FailureGroup) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Cause, b.Cause))
 	})[:min(len(groups), MaxGroups)]
 }
 
-// trueFirst compares two booleans.
+// trueFirst compares two booleans for a sort in which true comes before false.
 func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
@@ -151,10 +168,11 @@ func trueFirst(a, b bool) int {
 	return 1
 }
 
-func (o *overviewer) addFinished() {
+// addFinished counts the finished tasks, and groups the failed ones by their cause.
+func (o *overviewBuilder) addFinished() {
 	groups := map[string]*api.FailureGroup{}
-	var calls, awaited uint64 // numbers of unconfirmed calls, and of other unconfirmed tasks
-	var withCaveat [caveats]uint64
+	var calls, awaited uint64 // numbers of unconfirmed failures; see addHearings
+	var withCaveat [numCaveats]uint64
 	o.eachVisible(func(c *class, tasks uint64) {
 		if c.handling != record.Unhandled { // for example, a retry has replaced the task
 			return
@@ -168,12 +186,12 @@ func (o *overviewer) addFinished() {
 			o.out.Answers += tasks
 			return
 		}
-		switch {
-		case c.hearing != source.Unconfirmed: // not counted separately
-		case c.source.Answers():
-			calls += tasks
-		default:
-			awaited += tasks
+		if c.hearing == source.Unconfirmed {
+			if c.source.Answers() {
+				calls += tasks
+			} else {
+				awaited += tasks
+			}
 		}
 		o.out.Tasks[c.state.String()] += tasks
 		if c.state == record.Failed {
@@ -192,7 +210,7 @@ func (o *overviewer) addFinished() {
 		return
 	}
 	failed := o.selectClasses(&filter{token: o.token, state: record.Failed, onlyUnhandled: true})
-	for _, g := range largest(groups) {
+	for _, g := range largestGroups(groups) {
 		o.findNewest(g, failed)
 		if g.Task != "" { // its tasks can have gone meanwhile
 			o.out.Failures = append(o.out.Failures, g)
@@ -201,8 +219,9 @@ func (o *overviewer) addFinished() {
 	o.addFailedJob(failed)
 }
 
-// addFailedJob counts the failed tasks of the job that has the most common cause.
-func (o *overviewer) addFailedJob(failed *selection) {
+// addFailedJob finds the largest group of failures whose example belongs to a job, and counts the
+// failed tasks of that job.
+func (o *overviewBuilder) addFailedJob(failed *selection) {
 	o.step(func(s *scheduler.State) {
 		for _, g := range o.out.Failures {
 			if t := s.Task(g.Task); t != nil && t.Job != "" {
@@ -214,16 +233,17 @@ func (o *overviewer) addFailedJob(failed *selection) {
 	if o.out.FailedJob == "" {
 		return
 	}
-	ofJob := &filter{token: o.token, names: appendName(nil, jobName, o.out.FailedJob), until: math.MaxInt64}
-	sc := scan{filter: ofJob, selection: failed, below: place{finished: math.MaxInt64}}
+	ofJob := &filter{token: o.token, hashes: appendHash(nil, jobProperty, o.out.FailedJob), until: math.MaxInt64}
+	sc := scan{filter: ofJob, selection: failed, below: endOfTable}
 	sc.run(o.reader)
 	o.out.FailedInJob = sc.count
 }
 
-// findNewest sets the example of a group.
-func (o *overviewer) findNewest(g *api.FailureGroup, failed *selection) {
-	sc := scan{filter: &filter{token: o.token, names: appendName(nil, causeName, g.Cause), until: math.MaxInt64}, selection: failed, below: place{finished: math.MaxInt64}}
-	sc.visit = func(s *scheduler.State, p place) (int, bool) {
+// findNewest makes the newest selected task with the group's cause the example of the group.
+func (o *overviewBuilder) findNewest(g *api.FailureGroup, failed *selection) {
+	withCause := &filter{token: o.token, hashes: appendHash(nil, causeProperty, g.Cause), until: math.MaxInt64}
+	sc := scan{filter: withCause, selection: failed, below: endOfTable}
+	sc.visit = func(s *scheduler.State, p position) (work int, more bool) {
 		if t := s.Task(p.id); t != nil {
 			g.Task, g.Newest, g.Message = p.id, p.finished, lastCause(t)
 			g.Method = t.Method()

@@ -11,15 +11,16 @@ import (
 )
 
 // Recount replaces the counts and keys in a status by those of the tasks that a token sees, and
-// removes the queues that exist only because of other tasks. If the argument one is true, the
-// status has a single queue that the client has named. It stays, and gets its busiest keys.
-func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token, now int64, one bool) error {
-	r := x.newReader(ctx, token, now)
+// removes the queues that exist only because of other tasks. If singleQueue is true, the status has
+// only the queue that the client has named. That queue stays, and gets its busiest keys.
+func (ix *Index) Recount(ctx context.Context, status *api.Status, token *record.Token, now int64, singleQueue bool) error {
+	r := ix.newReader(ctx, token, now)
 	var byState [record.Cancelled + 1]uint64
 	queues := map[string]*queueCount{}
-	for _, q := range v.Queues {
-		// Parked tasks are those that have finally failed.
-		q.Waiting, q.Running, q.Delayed, q.Limited, q.Parked, q.Busiest = 0, 0, 0, 0, new(uint64), nil
+	for _, q := range status.Queues {
+		q.Waiting, q.Running, q.Delayed, q.Limited = 0, 0, 0, 0
+		q.Parked = new(uint64) // the tasks that have failed for good
+		q.Busiest = nil
 		queues[q.Name] = &queueCount{Queue: q, keys: map[string]*api.QueueKey{}}
 	}
 	add := func(c *class, tasks uint64) {
@@ -28,8 +29,9 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token,
 			q.addTasks(c, tasks)
 		}
 	}
-	live := r.census()
-	queueOf := make([]*queueCount, len(live.classes.byID))
+	// Count the unfinished tasks by class, and then their keys, which only the rows have.
+	live := r.recentCensus()
+	queueOf := make([]*queueCount, len(live.classes.byID)) // by ID of the class; nil if the token does not see it
 	for id, c := range live.classes.byID {
 		if r.sees(&c.scope) {
 			add(c, c.tasks)
@@ -42,25 +44,25 @@ func (x *Index) Recount(ctx context.Context, v *api.Status, token *record.Token,
 		}
 	}
 	if r.err == nil {
-		r.eachVisible(add)
+		r.eachVisible(add) // the finished tasks
 	}
-	v.Queued, v.Running = byState[record.Queued], byState[record.Running]
-	v.Succeeded, v.Failed, v.Cancelled = byState[record.Succeeded], byState[record.Failed], byState[record.Cancelled]
+	status.Queued, status.Running = byState[record.Queued], byState[record.Running]
+	status.Succeeded, status.Failed, status.Cancelled = byState[record.Succeeded], byState[record.Failed], byState[record.Cancelled]
 	for _, q := range queues {
 		q.Keys = uint64(len(q.keys))
-		if one {
+		if singleQueue {
 			q.Busiest = q.busiest()
 		}
 	}
-	v.Queues = slices.DeleteFunc(v.Queues, func(q *api.Queue) bool {
-		return !one && !permanent(q) && q.Waiting+q.Running+q.Delayed+*q.Parked == 0
+	status.Queues = slices.DeleteFunc(status.Queues, func(q *api.Queue) bool {
+		return !singleQueue && !isPermanent(q) && q.Waiting+q.Running+q.Delayed+*q.Parked == 0
 	})
 	return r.err
 }
 
-// permanent reports whether a queue is listed even without tasks: the default queue, and each queue
-// with settings.
-func permanent(q *api.Queue) bool {
+// isPermanent reports whether a queue is listed even without tasks: the default queue, and each
+// queue with settings.
+func isPermanent(q *api.Queue) bool {
 	return q.Name == record.DefaultQueue || q.Paused || max(q.Concurrency, q.KeyConcurrency, q.Rate.GetCount(), q.KeyRate.GetCount()) > 0
 }
 
@@ -98,6 +100,7 @@ func (q *queueCount) addKey(key string, c *class) {
 	}
 }
 
+// busiest returns the keys with the most running and waiting tasks.
 func (q *queueCount) busiest() []*api.QueueKey {
 	return slices.SortedFunc(maps.Values(q.keys), func(a, b *api.QueueKey) int {
 		return cmp.Or(cmp.Compare(b.Running+b.Waiting, a.Running+a.Waiting), cmp.Compare(a.Key, b.Key))

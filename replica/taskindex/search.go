@@ -46,33 +46,35 @@ func (r *reader) search(request *api.SearchTasks) *api.Reply {
 	if limit > apiconv.MaxListed {
 		return apiconv.Failure(api.Code_LIMIT, "the request asks for %d tasks, but a list can have at most %d", limit, apiconv.MaxListed)
 	}
-	f, err1 := r.newFilter(request)
-	from, err2 := parseCursor(request.GetList().GetFrom())
-	if err := cmp.Or(err1, err2); err != nil {
+	f, filterErr := r.newFilter(request)
+	from, cursorErr := parseCursor(request.GetList().GetFrom())
+	if err := cmp.Or(filterErr, cursorErr); err != nil {
 		return apiconv.Failure(api.Code_INVALID, "%v", err)
 	}
 	q := &searcher{reader: r, request: request, filter: f, limit: int(limit), cursor: from, list: &api.TaskList{}, listed: map[string]bool{}}
-	// Which of the two parts can have matching tasks? The state 0 stands for all states.
-	live := from.finished.id == "" && !f.state.Final() && (f.cause == "" || f.retrying)
-	finished := (f.state == 0 || f.state.Final()) && f.waiting == "" && !f.retrying
+	// Find out which of the two parts can have matching tasks.
+	isInFirstPart := from.finished.id == ""
+	live := isInFirstPart && !f.state.Final() && (f.cause == "" || f.retrying)
+	finished := (f.state == anyState || f.state.Final()) && f.waiting == "" && !f.retrying
 	switch {
 	case live && finished && !request.Count:
 		q.searchLiveAndEnded()
 	case live:
 		q.searchLive()
 	}
-	if q.open() && finished {
+	if q.pageIsOpen() && finished {
 		q.list.Indexing = r.indexing
 		q.searchFinished()
 	}
 	return &api.Reply{Result: &api.Reply_Tasks{Tasks: q.list}}
 }
 
-// open reports whether the search goes on.
-func (q *searcher) open() bool { return q.err == nil && q.list.Next == "" }
+// pageIsOpen reports whether the search goes on. A page has ended once it has the cursor for the
+// next one.
+func (q *searcher) pageIsOpen() bool { return q.err == nil && q.list.Next == "" }
 
-// needsTasks reports whether the index alone cannot answer the request.
-func (q *searcher) needsTasks() bool { return !q.request.Count || q.filter.readsErrors() }
+// needsRecords reports whether the index alone cannot answer the request.
+func (q *searcher) needsRecords() bool { return !q.request.Count || q.filter.readsErrors() }
 
 // fitsOnPage reports whether the page has space for a task that the search has found. If not, it
 // ends the page.
@@ -80,14 +82,14 @@ func (q *searcher) fitsOnPage() bool {
 	if len(q.list.Tasks) == q.limit || q.list.Examined == MaxExamined || q.bytes >= apiconv.MaxListBytes || q.work >= maxPageWork {
 		q.list.Next = q.cursor.String()
 	}
-	return q.open()
+	return q.pageIsOpen()
 }
 
 // add lists or counts a task if its error matches. The caller has checked the other conditions.
 func (q *searcher) add(s *scheduler.State, t *record.Task) {
 	if q.filter.readsErrors() {
 		q.list.Examined++
-		if !q.filter.hasError(t) {
+		if !q.filter.matchesError(t) {
 			return
 		}
 	}
@@ -99,19 +101,24 @@ func (q *searcher) add(s *scheduler.State, t *record.Task) {
 		return
 	}
 	q.listed[t.ID] = true
-	v, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
-	v.Waiting, v.Alone = s.WaitsFor(t), t.RunsAlone(s.Level)
-	v.Cautions = apiconv.Cautions(s, t, q.now)
-	q.list.Tasks, q.bytes = append(q.list.Tasks, v), q.bytes+size
+	listed, size := apiconv.ListedTask(t, q.request.GetList().GetBrief())
+	listed.Waiting = s.WaitsFor(t)
+	listed.Alone = t.RunsAlone(s.Level)
+	listed.Cautions = apiconv.Cautions(s, t, q.now)
+	q.list.Tasks = append(q.list.Tasks, listed)
+	q.bytes += size
 }
 
+// searchFinished lists or counts the finished tasks behind the cursor, the newest first.
 func (q *searcher) searchFinished() {
 	sc := scan{filter: q.filter, selection: q.selectClasses(q.filter), below: q.cursor.finished}
-	switch f := q.filter; {
-	case q.needsTasks():
+	f := q.filter
+	coversAllTimes := f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64
+	switch {
+	case q.needsRecords():
 		sc.visit = q.visitFinished
 	// All tasks of the selected classes match, so their counts suffice.
-	case !sc.selection.byRow && len(f.names) == 0 && f.since == 0 && min(f.until, sc.below.finished) == math.MaxInt64:
+	case !sc.selection.byRow && len(f.hashes) == 0 && coversAllTimes:
 		q.list.Count += sc.selection.tasks
 		return
 	}
@@ -119,13 +126,13 @@ func (q *searcher) searchFinished() {
 	q.list.Count += sc.count
 }
 
-func (q *searcher) visitFinished(s *scheduler.State, p place) (work int, more bool) {
+func (q *searcher) visitFinished(s *scheduler.State, p position) (work int, more bool) {
 	if !q.fitsOnPage() {
 		return 0, false
 	}
 	t := s.Task(p.id)
 	if t == nil { // a mistake in the index must not end the node
-		return 1, true
+		return missingTaskWork, true
 	}
 	q.add(s, t)
 	q.cursor.finished = p
@@ -140,7 +147,7 @@ func (q *searcher) searchLive() {
 	case q.filter.state == record.Running || q.request.Worker != "":
 		q.visitOrders(q.runningOrders())
 		return
-	case !q.needsTasks():
+	case !q.needsRecords():
 		q.countLive()
 		return
 	}
@@ -148,7 +155,7 @@ func (q *searcher) searchLive() {
 	if more {
 		after = q.visitCensus(after)
 	}
-	for more && q.open() { // the tasks that are newer than the census
+	for more && q.pageIsOpen() { // the tasks that are newer than the census
 		after, more = q.visitAfter(after)
 	}
 }
@@ -157,32 +164,39 @@ func (q *searcher) searchLive() {
 // countLive also counts the tasks that have arrived since the census. Such a count tells the user
 // how many tasks a change of all matching ones will affect.
 func (q *searcher) countLive() {
-	c := q.census()
-	c.each(q.filter, q.cursor.order, func(uint64) bool {
+	c := q.recentCensus()
+	c.eachMatch(q.filter, q.cursor.order, func(uint64) bool {
 		q.list.Count++
 		return true
 	})
-	for after, more := max(c.last, q.cursor.order), q.request.Until != 0; more; {
+	if q.request.Until == 0 {
+		return
+	}
+	after := max(c.lastOrder, q.cursor.order)
+	for more := true; more; {
 		after, more = q.visitAfter(after)
 	}
 }
 
-// visitCensus visits the promising tasks of the census, and returns the Order up to which it
-// reaches.
+// visitCensus visits the tasks behind an Order that can match according to the census. It returns
+// the Order up to which the census reaches.
 func (q *searcher) visitCensus(after uint64) uint64 {
-	c, f := q.census(), *q.filter
-	f.state, f.waiting, f.text, f.retrying, f.cause = 0, "", "", false, "" // these may have changed since
+	c := q.recentCensus()
+	// Drop the conditions on properties that may have changed since the census.
+	f := *q.filter
+	f.state, f.retrying = anyState, false
+	f.waiting, f.text, f.cause = "", "", ""
 	var orders []uint64
-	c.each(&f, after, func(order uint64) bool {
+	c.eachMatch(&f, after, func(order uint64) bool {
 		orders = append(orders, order)
 		if len(orders) == stepTasks {
 			q.visitOrders(orders)
 			orders = orders[:0]
 		}
-		return q.open()
+		return q.pageIsOpen()
 	})
 	q.visitOrders(orders)
-	return max(after, c.last)
+	return max(after, c.lastOrder)
 }
 
 // visitAfter visits the next unfinished tasks for one step.
@@ -191,7 +205,7 @@ func (q *searcher) visitAfter(order uint64) (last uint64, more bool) {
 		reasons := s.WaitReasons()
 		last, more = s.LiveFrom(order, stepTasks, func(t *record.Task) bool { return q.visitLive(s, t, reasons) })
 	})
-	return last, more && q.open()
+	return last, more && q.pageIsOpen()
 }
 
 // visitOrders visits the tasks with the given ascending Orders that are still unfinished.
@@ -208,12 +222,13 @@ func (q *searcher) visitOrders(orders []uint64) {
 	}
 }
 
+// visitLive adds an unfinished task if it matches, and reports whether the search goes on.
 func (q *searcher) visitLive(s *scheduler.State, t *record.Task, reasons scheduler.WaitReasons) bool {
-	if q.filter.hasLive(t, reasons) && q.fitsOnPage() {
+	if q.filter.matchesLive(t, reasons) && q.fitsOnPage() {
 		q.add(s, t)
 		q.cursor.order = t.Order
 	}
-	return q.open()
+	return q.pageIsOpen()
 }
 
 // runningOrders returns the sorted Orders of the running tasks behind the cursor.

@@ -1,18 +1,27 @@
 package taskindex
 
 import (
+	"math"
 	"slices"
 	"sort"
 )
 
-// place is the position of a finished task. Places are ordered by time, then by ID, so all nodes
-// have the same order.
-type place struct {
+// The table has a small row for each finished task, sorted by the time of its end. The rows are
+// divided into blocks, so that an insertion moves few of them, and a search can skip whole blocks
+// by their summaries. A row refers to the class of its task, and to the hashes of its other
+// properties (see class.go).
+
+// position is the place of a finished task in the table. Positions are ordered by time, then by ID,
+// so all nodes have the same order.
+type position struct {
 	finished int64
 	id       string
 }
 
-// table has a row for each finished task, in the order of their places. The zero value is empty.
+// endOfTable is a position behind all tasks.
+var endOfTable = position{finished: math.MaxInt64}
+
+// table has a row for each finished task, in the order of their positions. The zero value is empty.
 type table struct {
 	blocks []*block // none is empty
 }
@@ -23,51 +32,52 @@ const blockRows = 512
 // block is a run of rows. Its slices contain no pointers, so the garbage collector skips them.
 type block struct {
 	rows    []row
-	ids     []byte
-	names   []name
-	added   int // number of rows that it ever had; ids and names keep the data of removed ones
+	ids     []byte // the IDs of the tasks, one after the other
+	hashes  []propertyHash
+	added   int // number of rows that it ever had; ids and hashes keep the data of removed ones
 	summary summary
 	cached  *blockTotals // nil after a change
 }
 
 type row struct {
-	finished  int64
-	class     uint32
-	size      rowSize // 0 unless the task belongs to a job, which is then the first of its names
-	idStart   uint32  // range in block.ids
-	idEnd     uint32
-	spacesEnd uint32 // in a pooled class, the names of the namespaces follow the ID up to here
-	nameStart uint16 // range in block.names, which neighbours often share
-	nameEnd   uint16
+	finished      int64
+	class         uint32
+	size          rowSize // 0 unless the task belongs to a job, whose hash is then its first
+	idStart       uint32  // range in block.ids
+	idEnd         uint32
+	namespacesEnd uint32 // in a pooled class (see pool.go), the names of the namespaces follow the ID up to here
+	hashStart     uint16 // range in block.hashes, which neighbours often share
+	hashEnd       uint16
 }
 
 // rowSize is the size of a task in units of sizeUnit.
 type rowSize uint32
 
-// sizeUnit is in bytes. A task stores less than 2^32 of them.
+// sizeUnit is in bytes. Each task is smaller than 2^32 such units.
 const sizeUnit = 4
 
 func sizeOf(bytes uint64) rowSize { return rowSize((bytes + sizeUnit - 1) / sizeUnit) }
 func (s rowSize) bytes() int64    { return int64(s) * sizeUnit }
 
-// summary is a Bloom filter of the classes and names in a block. A search skips most blocks with
+// summary is a Bloom filter of the classes and hashes in a block. A search skips most blocks with
 // it.
 type summary struct {
 	classes classBits
-	names   [64]uint64
+	hashes  [64]uint64
 }
 
 // classBits has a bit for each class. Several classes can share a bit.
 type classBits [8]uint64
 
+// setBit sets bit n, modulo the number of bits.
 func setBit(bits []uint64, n uint64) { bits[n/64%uint64(len(bits))] |= 1 << (n % 64) }
 
 func hasBit(bits []uint64, n uint64) bool { return bits[n/64%uint64(len(bits))]&(1<<(n%64)) != 0 }
 
-// mayHave reports whether the block can have a row with one of the classes and all of the names.
-func (s *summary) mayHave(classes *classBits, names []name) bool {
-	for _, n := range names {
-		if !hasBit(s.names[:], uint64(n)) {
+// mayHave reports whether the block can have a row with one of the classes and all of the hashes.
+func (s *summary) mayHave(classes *classBits, hashes []propertyHash) bool {
+	for _, n := range hashes {
+		if !hasBit(s.hashes[:], uint64(n)) {
 			return false
 		}
 	}
@@ -79,35 +89,37 @@ func (s *summary) mayHave(classes *classBits, names []name) bool {
 	return false
 }
 
-func (b *block) id(r *row) []byte         { return b.ids[r.idStart:r.idEnd] }
-func (b *block) namespaces(r *row) []byte { return b.ids[r.idEnd:r.spacesEnd] }
-func (b *block) namesOf(r *row) []name    { return b.names[r.nameStart:r.nameEnd] }
-func (b *block) place(r *row) place       { return place{r.finished, string(b.id(r))} }
-
-// before reports whether row i comes before a place.
-func (b *block) before(i int, p place) bool {
-	r := &b.rows[i]
-	return r.finished < p.finished || r.finished == p.finished && string(b.id(r)) < p.id
+func (b *block) id(r *row) []byte               { return b.ids[r.idStart:r.idEnd] }
+func (b *block) namespaces(r *row) []byte       { return b.ids[r.idEnd:r.namespacesEnd] }
+func (b *block) hashesOf(r *row) []propertyHash { return b.hashes[r.hashStart:r.hashEnd] }
+func (b *block) positionOf(r *row) position {
+	return position{finished: r.finished, id: string(b.id(r))}
 }
 
-func (b *block) isAt(i int, p place) bool {
+// before reports whether row i comes before a position.
+func (b *block) before(i int, p position) bool {
+	r := &b.rows[i]
+	return r.finished < p.finished || (r.finished == p.finished && string(b.id(r)) < p.id)
+}
+
+func (b *block) isAt(i int, p position) bool {
 	return i < len(b.rows) && b.rows[i].finished == p.finished && string(b.id(&b.rows[i])) == p.id
 }
 
-func (b *block) insert(i int, p place, class uint32, size rowSize, names []name, namespaces string) {
-	// A row shares the names at the end of b.names if they are the same.
-	if !slices.Equal(b.names[max(len(b.names)-len(names), 0):], names) {
-		b.names = append(b.names, names...)
-		for _, n := range names {
-			setBit(b.summary.names[:], uint64(n))
+func (b *block) insert(i int, p position, class uint32, size rowSize, hashes []propertyHash, namespaces string) {
+	// The row shares the hashes at the end of b.hashes if they are the same.
+	if !slices.Equal(b.hashes[max(len(b.hashes)-len(hashes), 0):], hashes) {
+		b.hashes = append(b.hashes, hashes...)
+		for _, n := range hashes {
+			setBit(b.summary.hashes[:], uint64(n))
 		}
 	}
 	setBit(b.summary.classes[:], uint64(class))
 	idStart := len(b.ids)
 	b.ids = append(append(b.ids, p.id...), namespaces...)
 	b.rows = slices.Insert(b.rows, i, row{finished: p.finished, class: class, size: size,
-		idStart: uint32(idStart), idEnd: uint32(idStart + len(p.id)), spacesEnd: uint32(len(b.ids)),
-		nameStart: uint16(len(b.names) - len(names)), nameEnd: uint16(len(b.names))})
+		idStart: uint32(idStart), idEnd: uint32(idStart + len(p.id)), namespacesEnd: uint32(len(b.ids)),
+		hashStart: uint16(len(b.hashes) - len(hashes)), hashEnd: uint16(len(b.hashes))})
 	b.added++
 	b.cached = nil
 }
@@ -116,81 +128,91 @@ func (b *block) insert(i int, p place, class uint32, size rowSize, names []name,
 func (b *block) appendRows(from *block, rows []row) *block {
 	size := 0
 	for i := range rows {
-		size += int(rows[i].spacesEnd - rows[i].idStart)
+		size += int(rows[i].namespacesEnd - rows[i].idStart)
 	}
 	b.rows, b.ids = slices.Grow(b.rows, len(rows)), slices.Grow(b.ids, size)
 	for i := range rows {
 		r := &rows[i]
-		b.insert(len(b.rows), from.place(r), r.class, r.size, from.namesOf(r), string(from.namespaces(r)))
+		b.insert(len(b.rows), from.positionOf(r), r.class, r.size, from.hashesOf(r), string(from.namespaces(r)))
 	}
 	return b
 }
 
-// find returns the block k and the row i at which a place is, or would be inserted. The table must
+// find returns the block and the row at which a position is, or would be inserted. The table must
 // not be empty.
-func (t *table) find(p place) (k, i int) {
-	k = len(t.blocks) - 1
-	switch first, last := t.blocks[0], t.blocks[k]; {
+func (t *table) find(p position) (blockIndex, rowIndex int) {
+	lastIndex := len(t.blocks) - 1
+	first, last := t.blocks[0], t.blocks[lastIndex]
+	switch { // the two usual cases need no search
 	case last.before(len(last.rows)-1, p): // a task has just ended
-		return k, len(last.rows)
+		return lastIndex, len(last.rows)
 	case !first.before(0, p): // the oldest task expires
 		return 0, 0
 	}
-	k = sort.Search(k, func(k int) bool { return !t.blocks[k].before(len(t.blocks[k].rows)-1, p) })
-	b := t.blocks[k]
-	return k, sort.Search(len(b.rows), func(i int) bool { return !b.before(i, p) })
+	// Find the first block whose last row does not come before the position.
+	blockIndex = sort.Search(lastIndex, func(i int) bool { return !t.blocks[i].before(len(t.blocks[i].rows)-1, p) })
+	b := t.blocks[blockIndex]
+	return blockIndex, sort.Search(len(b.rows), func(i int) bool { return !b.before(i, p) })
 }
 
-// insert adds a row. It returns false if the place has one already.
-func (t *table) insert(p place, class uint32, size rowSize, names []name, namespaces string) bool {
-	k, i := 0, 0
+// insert adds a row. It returns false if the position has one already.
+func (t *table) insert(p position, class uint32, size rowSize, hashes []propertyHash, namespaces string) bool {
+	blockIndex, rowIndex := 0, 0
 	if len(t.blocks) == 0 {
 		t.blocks = []*block{{}}
 	} else {
-		k, i = t.find(p)
+		blockIndex, rowIndex = t.find(p)
 	}
-	b := t.blocks[k]
-	switch half := len(b.rows) / 2; {
-	case b.isAt(i, p):
+	b := t.blocks[blockIndex]
+	if b.isAt(rowIndex, p) {
 		return false
-	case b.added < blockRows: // the block has space
-	case i == len(b.rows) || k == 0 && i == 0 || half == 0: // the table grows at an end
-		b = &block{rows: make([]row, 0, len(b.rows)), ids: make([]byte, 0, len(b.ids))}
-		// The new block goes before block k if the row comes first, and otherwise behind it.
-		t.blocks = slices.Insert(t.blocks, k+min(i, 1), b)
-		i = 0
-	default: // split the block
-		t.blocks = slices.Replace(t.blocks, k, k+1, new(block).appendRows(b, b.rows[:half]), new(block).appendRows(b, b.rows[half:]))
-		return t.insert(p, class, size, names, namespaces)
 	}
-	b.insert(i, p, class, size, names, namespaces)
+	if b.added >= blockRows {
+		half := len(b.rows) / 2
+		atEndOfTable := rowIndex == len(b.rows) || (blockIndex == 0 && rowIndex == 0)
+		if !atEndOfTable && half > 0 { // split the full block, and try again
+			lower := new(block).appendRows(b, b.rows[:half])
+			upper := new(block).appendRows(b, b.rows[half:])
+			t.blocks = slices.Replace(t.blocks, blockIndex, blockIndex+1, lower, upper)
+			return t.insert(p, class, size, hashes, namespaces)
+		}
+		// Begin a new block: before the full one if the row comes first, and otherwise behind it.
+		if rowIndex > 0 {
+			blockIndex++
+		}
+		b = &block{rows: make([]row, 0, len(b.rows)), ids: make([]byte, 0, len(b.ids))}
+		t.blocks = slices.Insert(t.blocks, blockIndex, b)
+		rowIndex = 0
+	}
+	b.insert(rowIndex, p, class, size, hashes, namespaces)
 	return true
 }
 
-// remove removes the row at a place, and returns it. job is the name of its job if the row has a
+// remove removes the row at a position, and returns it. job is the hash of its job if the row has a
 // size.
-func (t *table) remove(p place) (r row, job name, found bool) {
+func (t *table) remove(p position) (removed row, job propertyHash, found bool) {
 	if len(t.blocks) == 0 {
-		return r, 0, false
+		return removed, 0, false
 	}
-	k, i := t.find(p)
-	b := t.blocks[k]
-	if !b.isAt(i, p) {
-		return r, 0, false
+	blockIndex, rowIndex := t.find(p)
+	b := t.blocks[blockIndex]
+	if !b.isAt(rowIndex, p) {
+		return removed, 0, false
 	}
-	r, b.cached = b.rows[i], nil
-	if r.size > 0 {
-		job = b.names[r.nameStart]
+	removed = b.rows[rowIndex]
+	b.cached = nil
+	if removed.size > 0 {
+		job = b.hashes[removed.hashStart]
 	}
-	copy(b.rows[1:], b.rows[:i]) // close the gap from the front, because i is usually 0
+	copy(b.rows[1:], b.rows[:rowIndex]) // close the gap from the front, because rowIndex is usually 0
 	b.rows = b.rows[1:]
 	if len(b.rows) == 0 {
-		t.blocks = slices.Delete(t.blocks, k, k+1)
+		t.blocks = slices.Delete(t.blocks, blockIndex, blockIndex+1)
 	} else {
-		t.mergeSmall(k)
+		t.mergeSmall(blockIndex)
 	}
-	t.mergeSmall(k - 1)
-	return r, job, true
+	t.mergeSmall(blockIndex - 1)
+	return removed, job, true
 }
 
 // mergeSmall merges block k with the next one if both are nearly empty. Otherwise a few tasks with
@@ -204,9 +226,9 @@ func (t *table) mergeSmall(k int) {
 	}
 }
 
-// blocksBefore calls fn for each block with its rows before a place, the newest block first, until
-// fn returns false.
-func (t *table) blocksBefore(p place, fn func(*block, []row) bool) {
+// blocksBefore calls fn for each block with its rows before a position, the newest block first,
+// until fn returns false.
+func (t *table) blocksBefore(p position, fn func(*block, []row) bool) {
 	if len(t.blocks) == 0 {
 		return
 	}

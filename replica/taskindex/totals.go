@@ -6,9 +6,10 @@ import "slices"
 // counts, and most blocks never change.
 type blockTotals struct {
 	classes []classTotal
-	common  []name // names that all rows have
+	common  []propertyHash // hashes that all rows have
 }
 
+// classTotal is a number of rows in a class. A block can have several totals for one class.
 type classTotal struct{ class, rows uint32 }
 
 // totals returns the totals of the block, and computes them if it has changed.
@@ -16,19 +17,22 @@ func (b *block) totals() *blockTotals {
 	if b.cached != nil {
 		return b.cached
 	}
-	t := &blockTotals{common: slices.Clone(b.namesOf(&b.rows[0]))}
-	var recent [64]int // index in t.classes, by the low bits of a class; a miss only repeats the class
+	totals := &blockTotals{common: slices.Clone(b.hashesOf(&b.rows[0]))}
+	// recent is a small cache in place of a map: by the low bits of a class, it has the index of
+	// its total. After a miss, the class gets a further total.
+	var recent [64]int
 	for i := range b.rows {
 		r := &b.rows[i]
-		at := &recent[int(r.class)%len(recent)]
-		if len(t.classes) == 0 || t.classes[*at].class != r.class {
-			*at, t.classes = len(t.classes), append(t.classes, classTotal{class: r.class})
+		slot := &recent[int(r.class)%len(recent)]
+		if len(totals.classes) == 0 || totals.classes[*slot].class != r.class {
+			*slot = len(totals.classes)
+			totals.classes = append(totals.classes, classTotal{class: r.class})
 		}
-		t.classes[*at].rows++
-		if names := b.namesOf(r); !containsAll(names, t.common) {
-			t.common = slices.DeleteFunc(t.common, func(n name) bool { return !slices.Contains(names, n) })
+		totals.classes[*slot].rows++
+		if hashes := b.hashesOf(r); !containsAll(hashes, totals.common) {
+			totals.common = slices.DeleteFunc(totals.common, func(n propertyHash) bool { return !slices.Contains(hashes, n) })
 		}
 	}
-	b.cached = t
-	return t
+	b.cached = totals
+	return totals
 }

@@ -6,11 +6,16 @@ import (
 	"farm/scheduler/record"
 )
 
-func deploy(c *record.Deploy) *Refusal {
-	d := &c.Deployment
-	err := cmp.Or(attachments(d.Attached), requirements(d.Requires, 0), capabilities("the deployment requires", d.Needs, record.MaxNeeds))
-	for i := range c.Others {
-		err = cmp.Or(err, deploy(&c.Others[i]))
+// checkDeploy checks a deployment, and the further ones that the same command carries.
+func checkDeploy(cmd *record.Deploy) *Refusal {
+	const noTimeout = 0
+	d := &cmd.Deployment
+	refusal := cmp.Or(
+		checkAttachments(d.Attached),
+		checkRequirements(d.Requires, noTimeout),
+		checkCapabilities("the deployment requires", d.Needs, record.MaxNeeds))
+	for i := range cmd.Others {
+		refusal = cmp.Or(refusal, checkDeploy(&cmd.Others[i]))
 	}
-	return err
+	return refusal
 }

@@ -11,29 +11,33 @@ import (
 	"farm/scheduler/record"
 )
 
-func queue(c *record.SetQueue) *Refusal {
+// This file checks the commands that configure a farm: queues, schedules, workers and tokens. Each
+// function returns the first mistake, or nil.
+
+func checkQueue(cmd *record.SetQueue) *Refusal {
 	return cmp.Or(
-		name(names.Name, "queue name", c.Name),
-		concurrency("concurrency", c.Concurrency),
-		concurrency("concurrency of a key", c.KeyConcurrency),
-		rate(c.Rate),
-		rate(c.KeyRate))
+		checkName(names.Name, "queue name", cmd.Name),
+		checkConcurrency("concurrency", cmd.Concurrency),
+		checkConcurrency("concurrency of a key", cmd.KeyConcurrency),
+		checkRate(cmd.Rate),
+		checkRate(cmd.KeyRate))
 }
 
-func concurrency(noun string, n *uint32) *Refusal {
+// checkConcurrency checks a limit of running tasks. n is nil if the command does not set it.
+func checkConcurrency(noun string, n *uint32) *Refusal {
 	if n == nil {
 		return nil
 	}
-	return count(noun, *n, 0, record.MaxLive)
+	return checkCount(noun, *n, 0, record.MaxLive)
 }
 
-func rate(r *record.Rate) *Refusal {
+func checkRate(r *record.Rate) *Refusal {
 	if r == nil || *r == (record.Rate{}) {
 		return nil
 	}
 	if refusal := cmp.Or(
-		count("number of attempts in the rate", r.Count, 1, record.MaxRateCount),
-		duration("rate's period", r.Period, int64(time.Millisecond), record.MaxRatePeriod),
+		checkCount("number of attempts in the rate", r.Count, 1, record.MaxRateCount),
+		checkDuration("rate's period", r.Period, int64(time.Millisecond), record.MaxRatePeriod),
 	); refusal != nil {
 		return refusal
 	}
@@ -42,49 +46,51 @@ func rate(r *record.Rate) *Refusal {
 	if interval < int64(time.Microsecond) {
 		return invalid("the rate %d/%v is too high; the limit is 1000000/s", r.Count, time.Duration(r.Period))
 	}
-	return count("burst", r.Burst, 0, uint32(min(record.MaxRateCount, record.MaxRatePeriod/interval)))
+	// The rate must be able to earn a whole burst within the longest period.
+	return checkCount("burst", r.Burst, 0, uint32(min(record.MaxRateCount, record.MaxRatePeriod/interval)))
 }
 
-func schedule(c *record.PutSchedule, now Clock) *Refusal {
-	t := c.Task
+func checkSchedule(cmd *record.PutSchedule, now Clock) *Refusal {
+	t := cmd.Task
 	switch {
-	case len(c.Spec) > record.MaxSpec:
-		return invalid("the times %s have %d bytes; the limit is %d", names.Quote(c.Spec), len(c.Spec), record.MaxSpec)
-	case len(c.Zone) > record.MaxSpec:
-		return invalid("the time zone %s has %d bytes; the limit is %d", names.Quote(c.Zone), len(c.Zone), record.MaxSpec)
+	case len(cmd.Spec) > record.MaxSpec:
+		return invalid("the times %s have %d bytes; the limit is %d", names.Quote(cmd.Spec), len(cmd.Spec), record.MaxSpec)
+	case len(cmd.Zone) > record.MaxSpec:
+		return invalid("the time zone %s has %d bytes; the limit is %d", names.Quote(cmd.Zone), len(cmd.Zone), record.MaxSpec)
 	case t.ID != "" || t.Job != "":
 		return invalid("the task of a schedule cannot have an ID or a job, but it has %s", names.Quote(cmp.Or(t.ID, t.Job)))
 	case t.Options != nil && (t.Options.At != 0 || t.Options.Deadline != 0 || len(t.Options.After) > 0):
-		return invalid("the task of schedule %s cannot have a start time, a date as its deadline, or dependencies", names.Quote(c.Name))
+		return invalid("the task of schedule %s cannot have a start time, a date as its deadline, or dependencies", names.Quote(cmd.Name))
 	}
-	return cmp.Or(name(names.Name.UpTo(record.MaxScheduleName), "schedule name", c.Name), task(t, now))
+	return cmp.Or(checkName(names.Name.UpTo(record.MaxScheduleName), "schedule name", cmd.Name), checkTask(t, now))
 }
 
-func worker(c *record.WorkerUp) *Refusal {
+func checkWorker(cmd *record.WorkerUp) *Refusal {
 	return cmp.Or(
-		name(names.Name, "worker name", c.Worker),
-		count("number of slots", c.Slots, 1, record.MaxSlots),
-		amounts("the worker offers", c.Offer.Amounts),
-		capabilities("the worker has", c.Has, record.MaxHas))
+		checkName(names.Name, "worker name", cmd.Worker),
+		checkCount("number of slots", cmd.Slots, 1, record.MaxSlots),
+		checkAmounts("the worker offers", cmd.Offer.Amounts),
+		checkCapabilities("the worker has", cmd.Has, record.MaxHas))
 }
 
 var roles = []record.Role{record.RoleRead, record.RoleCall, record.RoleRun, record.RoleWork, record.RoleWorker, record.RoleAdmin, record.RoleNode}
 
-func token(c *record.CreateToken) *Refusal {
-	patterns := slices.Concat(c.Namespaces, c.Queues, c.Handlers)
-	switch most := max(len(c.Namespaces), len(c.Queues), len(c.Handlers)); {
-	case !slices.Contains(roles, c.Role):
-		return invalid("there is no role %s: use read, call, run, work, worker, admin or node", names.Quote(string(c.Role)))
-	case c.Once && c.Role != record.RoleNode:
-		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", c.Role)
-	case c.Role == record.RoleNode && len(patterns) > 0:
+func checkToken(cmd *record.CreateToken) *Refusal {
+	patterns := slices.Concat(cmd.Namespaces, cmd.Queues, cmd.Handlers)
+	longestList := max(len(cmd.Namespaces), len(cmd.Queues), len(cmd.Handlers))
+	switch {
+	case !slices.Contains(roles, cmd.Role):
+		return invalid("there is no role %s: use read, call, run, work, worker, admin or node", names.Quote(string(cmd.Role)))
+	case cmd.Once && cmd.Role != record.RoleNode:
+		return invalid("the token has the role %s, but only a token for nodes can be limited to one use", cmd.Role)
+	case cmd.Role == record.RoleNode && len(patterns) > 0:
 		return invalid("a token for nodes cannot have patterns such as %s, because each node has all data", names.Quote(patterns[0]))
-	case c.Role == record.RoleWork && !slices.Contains(c.Queues, "*"):
+	case cmd.Role == record.RoleWork && !slices.Contains(cmd.Queues, "*"):
 		return invalid("a token with the role work can only have patterns of handlers and namespaces, because a worker serves its handlers in all queues")
-	case c.Role == record.RoleWorker && len(c.Namespaces) == 0:
+	case cmd.Role == record.RoleWorker && len(cmd.Namespaces) == 0:
 		return invalid("a token with the role worker needs a pattern of namespaces, such as '*', because its workers run cells")
-	case most > record.MaxPatterns:
-		return overLimit("the token has %d patterns of one kind; the limit is %d", most, record.MaxPatterns)
+	case longestList > record.MaxPatterns:
+		return overLimit("the token has %d patterns of one kind; the limit is %d", longestList, record.MaxPatterns)
 	}
 	for _, p := range patterns {
 		// The pattern must be a valid name if "*" counts as a letter.
@@ -94,14 +100,14 @@ func token(c *record.CreateToken) *Refusal {
 		}
 	}
 	return cmp.Or(
-		callerGrant(&c.Grant),
-		allowances(&c.Grant),
-		name(names.Name.UpTo(record.MaxTokenName), "token name", c.Name),
-		duration("lifetime", c.Lifetime, 0, record.MaxTokenLifetime))
+		checkCallerGrant(&cmd.Grant),
+		checkAllowances(&cmd.Grant),
+		checkName(names.Name.UpTo(record.MaxTokenName), "token name", cmd.Name),
+		checkDuration("lifetime", cmd.Lifetime, 0, record.MaxTokenLifetime))
 }
 
-// callerGrant checks the settings of a token if it has the role call.
-func callerGrant(g *record.Grant) *Refusal {
+// checkCallerGrant checks the settings of a token if it has the role call.
+func checkCallerGrant(g *record.Grant) *Refusal {
 	switch {
 	case g.Role != record.RoleCall:
 		return nil
@@ -116,11 +122,13 @@ func callerGrant(g *record.Grant) *Refusal {
 	return nil
 }
 
-func allowances(g *record.Grant) *Refusal {
+// checkAllowances checks the kinds of work that a token may start only by an allowance: commands
+// and programs.
+func checkAllowances(g *record.Grant) *Refusal {
 	for i, kind := range g.Allow {
+		outOfOrder := i > 0 && g.Allow[i-1] >= kind
 		switch {
-		// The kinds must be sorted and distinct.
-		case kinds.Of(kind, "").Right != kinds.ByAllowance || i > 0 && g.Allow[i-1] >= kind:
+		case kinds.Of(kind, "").Right != kinds.ByAllowance || outOfOrder:
 			return invalid("the token cannot allow %s: use command and program, sorted, each once", names.Quote(kind))
 		case g.Role == record.RoleWorker:
 			return invalid(`a token for workers needs no allowance: start the workers with "--allow %s"`, kinds.Name(kind).Plural())

@@ -15,97 +15,106 @@ import (
 	"farm/scheduler/record"
 )
 
-// child checks a subtask. parent is the ID of the task that submits it.
-func child(parent string, c *record.Submit, now Clock) *Refusal {
-	// An ID that farm has derived from the parent's need not follow the rules for users' IDs.
-	if root, _, _ := strings.Cut(parent, "/"); strings.HasPrefix(c.ID, root+"/") {
-		return task(c, now)
+// This file checks the submission of a task with all its options. Each function returns the first
+// mistake, or nil. A parameter noun or subject has the words with which a message names the value.
+
+// checkSubtask checks a subtask. parent is the ID of the task that submits it.
+func checkSubtask(parent string, cmd *record.Submit, now Clock) *Refusal {
+	// An ID that farm has derived from the parent's has the form "root/...". It need not follow the
+	// rules for users' IDs.
+	root, _, _ := strings.Cut(parent, "/")
+	if strings.HasPrefix(cmd.ID, root+"/") {
+		return checkTask(cmd, now)
 	}
-	return Command(c, now)
+	return Command(cmd, now)
 }
 
-// task checks a submission, except for its ID.
-func task(c *record.Submit, now Clock) *Refusal {
+// checkTask checks a submission, except for its ID.
+func checkTask(cmd *record.Submit, now Clock) *Refusal {
 	switch {
-	case c.Timeout < 0:
-		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(c.Timeout))
-	case c.Namespace == "" && c.Kind != record.Run && c.Kind != record.Commit:
-		// This kind of task needs a namespace, so return the error for an empty name.
-		return name(names.Name, "namespace name", "")
+	case cmd.Timeout < 0:
+		return invalid("the timeout %v is negative: use a positive time, or 0 for the default", time.Duration(cmd.Timeout))
+	case cmd.Namespace == "" && cmd.Kind != record.Run && cmd.Kind != record.Commit:
+		// Only a task that runs code and the commit of a transaction can do without a namespace.
+		// For all others, return the error for an empty name.
+		return checkName(names.Name, "namespace name", "")
 	}
 	return cmp.Or(
-		optionalName("namespace name", c.Namespace),
-		duration("delay", c.Delay, 0, int64(taskopts.MaxHorizon)),
-		count("number of retries", c.Retries, 0, record.MaxRetries),
-		body("task", c.Body),
-		reference("job", c.Job),
-		options(c, now))
+		checkOptionalName("namespace name", cmd.Namespace),
+		checkDuration("delay", cmd.Delay, 0, int64(taskopts.MaxHorizon)),
+		checkCount("number of retries", cmd.Retries, 0, record.MaxRetries),
+		checkBody("task", cmd.Body),
+		checkReference("job", cmd.Job),
+		checkOptions(cmd, now))
 }
 
-func body(noun string, b []byte) *Refusal {
+func checkBody(noun string, b []byte) *Refusal {
 	if len(b) > record.MaxBodyBytes {
 		return overLimit("the %s has %d bytes of code, inputs, arguments and files; the limit is %d", noun, len(b), record.MaxBodyBytes)
 	}
 	return nil
 }
 
-func options(c *record.Submit, now Clock) *Refusal {
-	o := c.Options
+func checkOptions(cmd *record.Submit, now Clock) *Refusal {
+	opts := cmd.Options
 	switch {
-	case o == nil:
+	case opts == nil:
 		return nil
-	case len(o.Key) > record.MaxKeyBytes:
-		return overLimit("the key %s has %d bytes; the limit is %d", names.Quote(o.Key), len(o.Key), record.MaxKeyBytes)
-	case o.Unique != nil && c.Job != "":
-		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(o.Unique.Key))
+	case len(opts.Key) > record.MaxKeyBytes:
+		return overLimit("the key %s has %d bytes; the limit is %d", names.Quote(opts.Key), len(opts.Key), record.MaxKeyBytes)
+	case opts.Unique != nil && cmd.Job != "":
+		return invalid("the task has the unique key %s, but a task of a job cannot have one: give the job an ID instead", names.Quote(opts.Unique.Key))
 	}
 	return cmp.Or(
-		kind(o),
-		attachments(o.Attached),
-		requirements(o.Requires, c.Timeout),
-		lossLimit(o.FailAfterLosses),
-		optionalName("queue name", o.Queue),
-		uniqueKey(o.Unique),
-		times(&o.Timing, now),
-		dependencies(c.ID, &o.Timing),
-		capabilities("the task requires", o.Needs, record.MaxNeeds),
-		imports(c.Namespace, o.Sharing))
+		checkKind(opts),
+		checkAttachments(opts.Attached),
+		checkRequirements(opts.Requires, cmd.Timeout),
+		checkLossLimit(opts.FailAfterLosses),
+		checkOptionalName("queue name", opts.Queue),
+		checkUniqueKey(opts.Unique),
+		checkTiming(&opts.Timing, now),
+		checkDependencies(cmd.ID, &opts.Timing),
+		checkCapabilities("the task requires", opts.Needs, record.MaxNeeds),
+		checkImports(cmd.Namespace, opts.Sharing))
 }
 
-func kind(o *record.TaskOptions) *Refusal {
-	if o.Work == "" {
+func checkKind(opts *record.TaskOptions) *Refusal {
+	if opts.Work == "" {
 		return nil
 	}
-	if err := kinds.OfNeeds(o.Work, o.Needs).CheckKnown(); err != nil {
+	if err := kinds.OfNeeds(opts.Work, opts.Needs).CheckKnown(); err != nil {
 		return invalid("%v", err)
 	}
 	return nil
 }
 
-func attachments(a *record.Attachments) *Refusal {
+func checkAttachments(a *record.Attachments) *Refusal {
 	if a == nil {
 		return nil
 	}
 	for i := range a.Program {
-		x := &a.Program[i]
-		if !slices.Contains(kinds.Architectures, x.Arch) || i > 0 && a.Program[i-1].Arch >= x.Arch {
-			return invalid("the program is for the architecture %s: use amd64 and arm64, sorted, each once", names.Quote(x.Arch))
+		executable := &a.Program[i]
+		outOfOrder := i > 0 && a.Program[i-1].Arch >= executable.Arch
+		if !slices.Contains(kinds.Architectures, executable.Arch) || outOfOrder {
+			return invalid("the program is for the architecture %s: use amd64 and arm64, sorted, each once", names.Quote(executable.Arch))
 		}
-		if r := attachedValue("the program has", &x.Content, record.MaxAttachedBytes); r != nil {
+		if r := checkAttachedSize("the program has", &executable.Content, record.MaxAttachedBytes); r != nil {
 			return r
 		}
 	}
 	return cmp.Or(
-		attachedValue("the shared files have", a.Shared, bundle.MaxSize),
-		attachedValue("the input files have", a.Input, bundle.MaxSize),
-		attachedValue("the shared files have", a.PlainShared, bundle.MaxSmallSize),
-		attachedValue("the input files have", a.PlainInput, bundle.MaxSmallSize))
+		checkAttachedSize("the shared files have", a.Shared, bundle.MaxSize),
+		checkAttachedSize("the input files have", a.Input, bundle.MaxSize),
+		// Clients of release 0.11 send these copies without file attributes.
+		checkAttachedSize("the shared files have", a.PlainShared, bundle.MaxSmallSize),
+		checkAttachedSize("the input files have", a.PlainInput, bundle.MaxSmallSize))
 }
 
-// attachedValue checks the size of a program or a bundle. subject begins the messages.
-func attachedValue(subject string, m *chunk.Manifest, limit uint64) *Refusal {
+// checkAttachedSize checks the size of a program or a bundle. subject begins the messages.
+func checkAttachedSize(subject string, m *chunk.Manifest, limit uint64) *Refusal {
 	switch {
 	case m == nil:
+		return nil
 	case m.Size > limit:
 		return overLimit("%s %d bytes; the limit is %d: put large data into a folder that the workers grant", subject, m.Size, limit)
 	case len(m.Chunks) == 0 || uint64(len(m.Chunks)) > chunk.MostChunks(m.Size):
@@ -114,57 +123,57 @@ func attachedValue(subject string, m *chunk.Manifest, limit uint64) *Refusal {
 	return nil
 }
 
-func requirements(r *record.Requirements, timeout int64) *Refusal {
+func checkRequirements(r *record.Requirements, timeout int64) *Refusal {
 	if r == nil {
 		return nil
 	}
 	if timeout > 0 && r.Duration > timeout {
 		return invalid("the duration %v is longer than the timeout of %v: raise the timeout", time.Duration(r.Duration), time.Duration(timeout))
 	}
-	return cmp.Or(amounts("the task asks for", r.Amounts), duration("duration", r.Duration, 0, record.MaxAhead))
+	return cmp.Or(checkAmounts("the task asks for", r.Amounts), checkDuration("duration", r.Duration, 0, record.MaxAhead))
 }
 
-func lossLimit(n int32) *Refusal {
+func checkLossLimit(n int32) *Refusal {
 	if n < taskopts.NeverFail || n > taskopts.MaxLossLimit {
 		return invalid("the loss limit %d is out of range: use 1 to %d, 0 for the default, or %d for none", n, taskopts.MaxLossLimit, taskopts.NeverFail)
 	}
 	return nil
 }
 
-func amounts(what string, a resources.Amounts) *Refusal {
+func checkAmounts(what string, a resources.Amounts) *Refusal {
 	if err := a.Check(); err != nil {
 		return invalid("%s invalid amounts: %v", what, err)
 	}
 	return nil
 }
 
-func uniqueKey(u *record.UniqueKey) *Refusal {
+func checkUniqueKey(u *record.UniqueKey) *Refusal {
 	switch {
 	case u == nil:
 		return nil
 	case u.Key == "" || len(u.Key) > record.MaxKeyBytes:
 		return invalid("the unique key %s has %d bytes: use 1 to %d", names.Quote(u.Key), len(u.Key), record.MaxKeyBytes)
 	case u.While == record.WhilePeriod:
-		return duration("period of the unique key", u.Period, 1, record.MaxUniqueFor)
+		return checkDuration("period of the unique key", u.Period, 1, record.MaxUniqueFor)
 	case (u.While != record.WhileQueued && u.While != record.WhileRunning) || u.Period > 0:
 		return invalid("the unique key %s needs exactly one scope: use queued, running or a period", names.Quote(u.Key))
 	}
 	return nil
 }
 
-func times(t *record.Timing, now Clock) *Refusal {
+func checkTiming(t *record.Timing, now Clock) *Refusal {
 	return cmp.Or(
-		duration("backoff", t.Backoff, 0, record.MaxBackoff),
-		duration("longest backoff", t.BackoffMax, t.Backoff, record.MaxBackoff),
-		duration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
+		checkDuration("backoff", t.Backoff, 0, record.MaxBackoff),
+		checkDuration("longest backoff", t.BackoffMax, t.Backoff, record.MaxBackoff),
+		checkDuration("deadline", t.Within, 0, int64(taskopts.MaxHorizon)),
 		// 0 stands for the default, and is valid.
-		duration("retention", cmp.Or(t.Keep, record.MinKeep), record.MinKeep, record.MaxKeep),
-		date("deadline", t.Deadline, now),
-		date("start time", t.At, now))
+		checkDuration("retention", cmp.Or(t.Keep, record.MinKeep), record.MinKeep, record.MaxKeep),
+		checkDate("deadline", t.Deadline, now),
+		checkDate("start time", t.At, now))
 }
 
-// date checks a calendar time. 0 means none.
-func date(noun string, at int64, now Clock) *Refusal {
+// checkDate checks a calendar time. 0 means none.
+func checkDate(noun string, at int64, now Clock) *Refusal {
 	if at == 0 {
 		return nil
 	}
@@ -175,7 +184,7 @@ func date(noun string, at int64, now Clock) *Refusal {
 	return nil
 }
 
-func dependencies(id string, t *record.Timing) *Refusal {
+func checkDependencies(id string, t *record.Timing) *Refusal {
 	switch n := len(t.After); {
 	case n == 0 && t.AfterWhen != 0:
 		return invalid("the task has a condition for its dependencies, but depends on no task")
@@ -189,45 +198,47 @@ func dependencies(id string, t *record.Timing) *Refusal {
 		case slices.Contains(t.After[:i], other):
 			return invalid("the task depends on %s twice: name each task once", names.Quote(other))
 		}
-		if r := reference("task", other); r != nil {
+		if r := checkReference("task", other); r != nil {
 			return r
 		}
 	}
 	return nil
 }
 
-// capabilities checks a list of labels and handlers. subject begins the messages.
-func capabilities(subject string, list []string, most int) *Refusal {
-	if len(list) > most {
+// checkCapabilities checks a list of labels and handlers. subject begins the messages.
+func checkCapabilities(subject string, list []string, limit int) *Refusal {
+	if len(list) > limit {
 		noun := "labels"
 		if kinds.Hosted(list) {
 			noun = "labels and handlers"
 		}
-		return overLimit("%s %d %s; the limit is %d", subject, len(list), noun, most)
+		return overLimit("%s %d %s; the limit is %d", subject, len(list), noun, limit)
 	}
-	for i, x := range list {
+	for i, capability := range list {
 		switch {
-		case x == "" || len(x) > record.MaxNeedsBytes:
-			return invalid("%s %s, which has %d bytes: use 1 to %d", subject, names.Quote(x), len(x), record.MaxNeedsBytes)
-		case i > 0 && list[i-1] >= x:
-			return invalid("%s %s after %s: sort the labels, and name each once", subject, names.Quote(x), names.Quote(list[i-1]))
+		case capability == "" || len(capability) > record.MaxNeedsBytes:
+			return invalid("%s %s, which has %d bytes: use 1 to %d", subject, names.Quote(capability), len(capability), record.MaxNeedsBytes)
+		case i > 0 && list[i-1] >= capability:
+			return invalid("%s %s after %s: sort the labels, and name each once", subject, names.Quote(capability), names.Quote(list[i-1]))
 		}
 	}
 	return nil
 }
 
-func imports(home string, s *record.Sharing) *Refusal {
-	if s == nil {
+// checkImports checks the namespaces that a transaction imports. home is the namespace in which it
+// runs.
+func checkImports(home string, sharing *record.Sharing) *Refusal {
+	if sharing == nil {
 		return nil
 	}
-	if len(s.Imports) > record.MaxImports {
-		return overLimit("the task uses %d namespaces; the limit is %d", len(s.Imports), record.MaxImports)
+	if len(sharing.Imports) > record.MaxImports {
+		return overLimit("the task uses %d namespaces; the limit is %d", len(sharing.Imports), record.MaxImports)
 	}
-	for _, x := range s.Imports {
-		if r := name(names.Name, "name of the imported namespace", x.Name); r != nil {
+	for _, imported := range sharing.Imports {
+		if r := checkName(names.Name, "name of the imported namespace", imported.Name); r != nil {
 			return r
 		}
-		if x.Name == home {
+		if imported.Name == home {
 			return invalid("the task runs in namespace %s, so it cannot import it: use its variables without a prefix", home)
 		}
 	}

@@ -37,159 +37,162 @@ func Command(c record.Command, now Clock) *Refusal {
 		return Command(c.Command, now)
 	case *record.Submit:
 		for _, timer := range c.Timers {
-			if r := task(timer.Task, now); r != nil {
+			if r := checkTask(timer.Task, now); r != nil {
 				return r
 			}
 		}
-		return cmp.Or(name(names.ID, "task ID", c.ID), task(c, now))
+		return cmp.Or(checkName(names.ID, "task ID", c.ID), checkTask(c, now))
 	case *record.OpenJob:
-		return cmp.Or(name(names.ID, "job ID", c.ID), optionalName("namespace name", c.Fold), body("job", c.Body), attachments(c.Attached))
+		return cmp.Or(checkName(names.ID, "job ID", c.ID), checkOptionalName("namespace name", c.Fold), checkBody("job", c.Body), checkAttachments(c.Attached))
 	case *record.OpenStep:
 		if c.Task == nil {
-			return name(names.ID, "step ID", c.ID)
+			return checkName(names.ID, "step ID", c.ID)
 		}
-		return cmp.Or(name(names.ID, "step ID", c.ID), task(c.Task, now))
+		return cmp.Or(checkName(names.ID, "step ID", c.ID), checkTask(c.Task, now))
 	case *record.SetQueue:
-		return queue(c)
+		return checkQueue(c)
 	case *record.PutSchedule:
-		return schedule(c, now)
+		return checkSchedule(c, now)
 	case *record.Deploy:
-		return deploy(c)
+		return checkDeploy(c)
 	case *record.CreateToken:
-		return token(c)
+		return checkToken(c)
 	case *record.WorkerUp:
-		return worker(c)
+		return checkWorker(c)
 	case *record.ChangeSchedule:
+		// RunNow creates a task, whose ID is derived from the name of the schedule.
 		if c.Change == record.RunNow && names.Name.Valid(c.Name) {
-			return name(names.ID, "task ID", record.RunID(c.Name, c.ID))
+			return checkName(names.ID, "task ID", record.RunID(c.Name, c.ID))
 		}
-		return cmp.Or(reference("schedule", c.Name), reference("token", c.ID))
+		return cmp.Or(checkReference("schedule", c.Name), checkReference("token", c.ID))
 	}
-	return changeOfExisting(c)
+	return checkChangeOfExisting(c)
 }
 
-// changeOfExisting continues Command with the commands that name an existing task, job, worker or
-// token.
-func changeOfExisting(c record.Command) *Refusal {
+// checkChangeOfExisting continues Command with the commands that name an existing task, job, worker
+// or token.
+func checkChangeOfExisting(c record.Command) *Refusal {
 	switch c := c.(type) {
 	case *record.Retry:
 		if len(c.Request) > record.MaxIDBytes {
 			return invalid("the request ID %s has %d bytes; the limit is %d", names.Quote(c.Request), len(c.Request), record.MaxIDBytes)
 		}
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.Hear:
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.Detach:
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.Cancel:
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.PurgeTask:
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.RemoveTask:
-		return reference("task", c.ID)
+		return checkReference("task", c.ID)
 	case *record.ReceiveFiles:
 		if len(c.LoopHistory) > record.MaxIDBytes {
 			return invalid("the ID of the journal has %d bytes; the limit is %d", len(c.LoopHistory), record.MaxIDBytes)
 		}
-		return reference("loop", c.Loop)
+		return checkReference("loop", c.Loop)
 	case *record.ChangeStep:
-		return reference("step", c.ID)
+		return checkReference("step", c.ID)
 	case *record.SealJob:
-		return reference("job", c.ID)
+		return checkReference("job", c.ID)
 	case *record.CancelJob:
-		return reference("job", c.ID)
+		return checkReference("job", c.ID)
 	case *record.RemoveJob:
-		return reference("job", c.ID)
+		return checkReference("job", c.ID)
 	case *record.LimitJob:
-		return cmp.Or(count("concurrency", c.Concurrency, 0, record.MaxJobConcurrency), reference("job", c.ID))
+		return cmp.Or(checkCount("concurrency", c.Concurrency, 0, record.MaxJobConcurrency), checkReference("job", c.ID))
 	case *record.SpeculateJob:
-		return reference("job", c.ID)
+		return checkReference("job", c.ID)
 	case *record.AttendJob:
-		return reference("job", c.ID)
+		return checkReference("job", c.ID)
 	case *record.LimitFailures:
-		return cmp.Or(count("limit of failed inputs", c.StopAfter, 0, record.MaxStopAfter), reference("job", c.ID))
+		return cmp.Or(checkCount("limit of failed inputs", c.StopAfter, 0, record.MaxStopAfter), checkReference("job", c.ID))
 	case *record.RaiseRetries:
-		return cmp.Or(count("number of retries", c.Retries, 0, record.MaxRetries), reference("job", c.ID))
+		return cmp.Or(checkCount("number of retries", c.Retries, 0, record.MaxRetries), checkReference("job", c.ID))
 	case *record.OrderWorker:
-		return reference("worker", c.Worker)
+		return checkReference("worker", c.Worker)
 	case *record.DrainWorker:
-		return reference("worker", c.Worker)
+		return checkReference("worker", c.Worker)
 	case *record.RemoveToken:
-		return reference("token", c.ID)
+		return checkReference("token", c.ID)
 	case *record.HandOverToken:
-		return cmp.Or(reference("token", c.From), reference("token", c.To))
+		return cmp.Or(checkReference("token", c.From), checkReference("token", c.To))
 	case *record.RenewToken:
-		return reference("token", c.ID)
+		return checkReference("token", c.ID)
 	}
 	return nil
 }
 
 // Reports returns the commands for a message of a worker. An attempt fails if it submits a task
 // that Command would refuse.
-func Reports(x *leases.Session, m *api.FromWorker, now Clock) ([]record.Command, error) {
-	cmds, err := x.Commands(m)
+func Reports(session *leases.Session, msg *api.FromWorker, now Clock) ([]record.Command, error) {
+	cmds, err := session.Commands(msg)
 	if err != nil {
 		return nil, err
 	}
-	refused := false
-	for i, report := range m.Completes { // cmds begins with one command for each report
-		c := cmds[i].(*record.Complete)
-		for n, s := range c.Submits {
-			if r := child(c.Task, s, now); r != nil && c.Status == record.Success {
-				why := fmt.Errorf("submission %d, task %.200s: %s", n+1, s.ID, r.Message)
-				m.Completes[i], refused = leases.FailedReport(report, r.Code.String(), why), true
+	anyRefused := false
+	for i, report := range msg.Completes { // cmds begins with one command for each report
+		complete := cmds[i].(*record.Complete)
+		for n, submit := range complete.Submits {
+			if r := checkSubtask(complete.Task, submit, now); r != nil && complete.Status == record.Success {
+				why := fmt.Errorf("submission %d, task %.200s: %s", n+1, submit.ID, r.Message)
+				msg.Completes[i] = leases.FailedReport(report, r.Code.String(), why)
+				anyRefused = true
 				break
 			}
 		}
 	}
-	if refused {
-		return x.Commands(m) // convert again, with the failures in place of the reports
+	if anyRefused {
+		return session.Commands(msg) // convert again, with the failures in place of the reports
 	}
 	return cmds, nil
 }
 
 func invalid(format string, args ...any) *Refusal {
-	return &Refusal{record.Invalid, fmt.Sprintf(format, args...)}
+	return &Refusal{Code: record.Invalid, Message: fmt.Sprintf(format, args...)}
 }
 
 func overLimit(format string, args ...any) *Refusal {
-	return &Refusal{record.Limit, fmt.Sprintf(format, args...)}
+	return &Refusal{Code: record.Limit, Message: fmt.Sprintf(format, args...)}
 }
 
-func name(rule names.Rule, noun, s string) *Refusal {
+func checkName(rule names.Rule, noun, s string) *Refusal {
 	if err := rule.Check(noun, s); err != nil {
 		return invalid("%v", err)
 	}
 	return nil
 }
 
-func optionalName(noun, s string) *Refusal {
+func checkOptionalName(noun, s string) *Refusal {
 	if s == "" {
 		return nil
 	}
-	return name(names.Name, noun, s)
+	return checkName(names.Name, noun, s)
 }
 
 // maxReference is more than the length of any name or derived ID.
 const maxReference = 1 << 10
 
-// reference checks the name of an object that must exist.
-func reference(noun, id string) *Refusal {
+// checkReference checks only the length of a name that refers to something existing. The scheduler
+// decides whether it exists.
+func checkReference(noun, id string) *Refusal {
 	if len(id) > maxReference {
-		return &Refusal{record.NotFound, fmt.Sprintf("there is no %s %s: this name has %d bytes, and the limit is %d", noun, names.Quote(id), len(id), names.MaxBytes)}
+		return &Refusal{Code: record.NotFound, Message: fmt.Sprintf("there is no %s %s: this name has %d bytes, and the limit is %d", noun, names.Quote(id), len(id), names.MaxBytes)}
 	}
 	return nil
 }
 
-// duration checks a number of nanoseconds.
-func duration(noun string, d, least, most int64) *Refusal {
+// checkDuration checks a number of nanoseconds.
+func checkDuration(noun string, d, least, most int64) *Refusal {
 	if d < least || d > most {
 		return invalid("the %s %v is out of range: use %v to %v", noun, time.Duration(d), time.Duration(least), time.Duration(most))
 	}
 	return nil
 }
 
-func count(noun string, n, least, most uint32) *Refusal {
+func checkCount(noun string, n, least, most uint32) *Refusal {
 	if n < least || n > most {
 		return invalid("the %s is %d: use %d to %d", noun, n, least, most)
 	}

@@ -20,46 +20,46 @@ type Clock struct {
 }
 
 // LogTime returns the log time for a new entry. Only the leader may write it to the log.
-func (s *Clock) LogTime() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.clock.Now(logtime.Reading{Wall: clock.Now(), Elapsed: clock.Elapsed()})
+func (c *Clock) LogTime() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.clock.Now(logtime.Reading{Wall: clock.Now(), Elapsed: clock.Elapsed()})
 }
 
 // CalendarTime returns the calendar time. It is exact only on the leader.
-func (s *Clock) CalendarTime() int64 { return s.LogTime() + s.shift.Load() }
+func (c *Clock) CalendarTime() int64 { return c.LogTime() + c.shift.Load() }
 
 // FollowState updates the log time and the shift from the newest state of this node.
-func (s *Clock) FollowState(state *scheduler.State) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clock.Saw(state, clock.Elapsed())
-	s.shift.Store(state.Shift)
+func (c *Clock) FollowState(state *scheduler.State) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clock.Saw(state, clock.Elapsed())
+	c.shift.Store(state.Shift)
 }
 
 // FollowLeader updates the log time from a message of the leader.
-func (s *Clock) FollowLeader(now int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.clock.Told(now, clock.Elapsed())
+func (c *Clock) FollowLeader(now int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.clock.Told(now, clock.Elapsed())
 }
 
 // Skip sets the log time forward. Only a node in memory may call it.
-func (s *Clock) Skip(d time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (c *Clock) Skip(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	r := logtime.Reading{Wall: clock.Now(), Elapsed: clock.Elapsed()}
-	s.clock.Told(s.clock.Now(r)+int64(d), r.Elapsed)
+	c.clock.Told(c.clock.Now(r)+int64(d), r.Elapsed)
 }
 
-// PeekCalendarTime is CalendarTime for any node. It reads a copy of the clock, because a reading
-// changes the clock: later readings build on it, which is right only on a leader.
-func (s *Clock) PeekCalendarTime() int64 {
-	s.mu.Lock()
-	c := Clock{clock: s.clock}
-	s.mu.Unlock()
-	return c.LogTime() + c.clock.Shift()
+// PeekCalendarTime is CalendarTime for a node that may not lead. It reads a copy of the clock,
+// because each reading becomes the basis of later ones, which is right only on a leader.
+func (c *Clock) PeekCalendarTime() int64 {
+	c.mu.Lock()
+	clone := Clock{clock: c.clock}
+	c.mu.Unlock()
+	return clone.LogTime() + clone.clock.Shift()
 }
 
 // Shift returns the nanoseconds from log time to calendar time.
-func (s *Clock) Shift() int64 { return s.shift.Load() }
+func (c *Clock) Shift() int64 { return c.shift.Load() }

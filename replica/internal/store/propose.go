@@ -22,33 +22,34 @@ const UploadWindow = 8 << 20
 
 // Propose puts a command into the log and passes its result to done. After an error, it is
 // unknown whether the command will be applied. An invalid command gets its result without the log.
-func (n *Store) Propose(cmd record.Command, done func(record.Result, error)) {
-	if r := n.checkCommand(cmd); r.Code != record.OK {
+func (s *Store) Propose(cmd record.Command, done func(record.Result, error)) {
+	if r := s.checkCommand(cmd); r.Code != record.OK {
 		done(r, nil)
 		return
 	}
-	n.singleCommands.Add(1)
+	s.singleCommands.Add(1)
 	answer := func(r logtypes.Result, err error) {
-		n.singleCommands.Add(-1)
+		s.singleCommands.Add(-1)
 		done(schedulerResult(r), err)
 	}
-	if err := n.Log.ProposeWeighted(Encode(cmd), n.weigh(cmd), answer); err != nil {
+	if err := s.Log.ProposeWeighted(Encode(cmd), s.weigh(cmd), answer); err != nil {
 		answer(nil, err)
 	}
 }
 
 // checkCommand returns the refusal of a command that must not enter the log, or the code OK.
-func (n *Store) checkCommand(cmd record.Command) record.Result {
-	if r := validate.Command(cmd, n.Clock.CalendarTime); r != nil {
+func (s *Store) checkCommand(cmd record.Command) record.Result {
+	if r := validate.Command(cmd, s.Clock.CalendarTime); r != nil {
 		return r.Result()
 	}
-	// Only a command that can start work of another token needs a look at the state.
+	// A command "lends" if it starts work that belongs to another token. Only such a command needs
+	// a look at the state.
 	if !scheduler.CanLend(cmd) {
 		return record.Result{Code: record.OK}
 	}
-	// CanLend is true only for a command with a token.
-	as, verdict := cmd.(*record.As), record.Result{Code: record.OK}
-	n.FSM.View(func(s *scheduler.State) { verdict = s.LendingAllowed(as.Token, as.Command) })
+	as := cmd.(*record.As) // CanLend is true only for a command with a token
+	verdict := record.Result{Code: record.OK}
+	s.FSM.View(func(state *scheduler.State) { verdict = state.LendingAllowed(as.Token, as.Command) })
 	return verdict
 }
 
@@ -58,8 +59,8 @@ func Encode(cmd record.Command) []byte { return cmd.AppendTo(make([]byte, 0, 128
 
 // schedulerResult returns the result of a command, or the zero value if the log has none.
 func schedulerResult(r logtypes.Result) record.Result {
-	if x, _ := r.(*record.Result); x != nil {
-		return *x
+	if result, _ := r.(*record.Result); result != nil {
+		return *result
 	}
 	return record.Result{}
 }
@@ -70,13 +71,13 @@ const commitTimeout = 5 * time.Second
 var errNotInTime = errors.New("the command was not committed in time")
 
 // ProposeWait proposes a command and waits for its result, but not longer than commitTimeout.
-func (n *Store) ProposeWait(ctx context.Context, cmd record.Command) (record.Result, error) {
+func (s *Store) ProposeWait(ctx context.Context, cmd record.Command) (record.Result, error) {
 	type answer struct {
 		r   record.Result
 		err error
 	}
 	got := make(chan answer, 1)
-	n.Propose(cmd, func(r record.Result, err error) { got <- answer{r, err} })
+	s.Propose(cmd, func(r record.Result, err error) { got <- answer{r, err} })
 	select {
 	case a := <-got:
 		return a.r, a.err
@@ -90,7 +91,7 @@ func (n *Store) ProposeWait(ctx context.Context, cmd record.Command) (record.Res
 // ProposeUploads proposes the chunks of one message without a pause, so that they share an entry of
 // the log. It waits for their results longer than ProposeWait, because they can be behind
 // UploadWindow bytes on a slow link.
-func (n *Store) ProposeUploads(ctx context.Context, uploads []*record.Upload) ([]record.Result, error) {
+func (s *Store) ProposeUploads(ctx context.Context, uploads []*record.Upload) ([]record.Result, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, commitTimeout+slowlink.Allowance(UploadWindow), errNotInTime)
 	defer cancel()
 	cmds := make([]record.Command, len(uploads))
@@ -99,7 +100,7 @@ func (n *Store) ProposeUploads(ctx context.Context, uploads []*record.Upload) ([
 	}
 	var results []record.Result
 	done := make(chan error, 1)
-	n.ProposeAll(ctx, cmds, func(all []record.Result, err error) {
+	s.ProposeAll(ctx, cmds, func(all []record.Result, err error) {
 		results = all
 		done <- err
 	})
@@ -116,25 +117,26 @@ const overloadPause = 5 * time.Millisecond
 
 // ProposeAll puts commands into the log in the given order. It calls done once, with all
 // results or with the first error.
-func (n *Store) ProposeAll(ctx context.Context, cmds []record.Command, done func([]record.Result, error)) {
+func (s *Store) ProposeAll(ctx context.Context, cmds []record.Command, done func([]record.Result, error)) {
 	results := make([]record.Result, len(cmds))
-	var failed atomic.Pointer[error]
-	var left atomic.Int64
-	left.Store(int64(len(cmds)) + 1) // one more, so that done cannot run before the loop has ended
+	var firstErr atomic.Pointer[error]
+	var pending atomic.Int64
+	pending.Store(int64(len(cmds)) + 1) // one more, so that done cannot run before the loop has ended
+	// finishOne counts an answer, and calls done after the last one.
 	finishOne := func(err error) {
 		if err != nil {
-			failed.CompareAndSwap(nil, &err)
+			firstErr.CompareAndSwap(nil, &err)
 		}
-		if left.Add(-1) > 0 {
+		if pending.Add(-1) > 0 {
 			return
 		}
-		if why := failed.Load(); why != nil {
-			done(nil, *why)
+		if first := firstErr.Load(); first != nil {
+			done(nil, *first)
 			return
 		}
 		done(results, nil)
 	}
-	sender := n.NewSender()
+	sender := s.NewSender()
 	for i, cmd := range cmds {
 		err := sender.Propose(ctx, cmd, func(r record.Result, err error) {
 			results[i] = r
@@ -144,14 +146,14 @@ func (n *Store) ProposeAll(ctx context.Context, cmds []record.Command, done func
 			finishOne(err)
 		}
 	}
-	finishOne(nil)
+	finishOne(nil) // for the additional count
 }
 
 // ProposeWhileOverloaded proposes a command and waits for its result. It repeats the proposal
 // while the log is overloaded.
-func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd record.Command) (record.Result, error) {
+func (s *Store) ProposeWhileOverloaded(ctx context.Context, cmd record.Command) (record.Result, error) {
 	for {
-		r, err := n.ProposeWait(ctx, cmd)
+		r, err := s.ProposeWait(ctx, cmd)
 		if !errors.Is(err, logtypes.ErrOverloaded) {
 			return r, err
 		}
@@ -161,9 +163,10 @@ func (n *Store) ProposeWhileOverloaded(ctx context.Context, cmd record.Command) 
 	}
 }
 
-// Commit applies a command. The error is a *transfer.RefusedError if the scheduler refuses it.
-func (n *Store) Commit(ctx context.Context, c record.Command) error {
-	r, err := n.ProposeWhileOverloaded(ctx, c)
+// Commit proposes a command and waits until it is applied. The error is a *transfer.RefusedError if
+// the scheduler refuses the command. A duplicate counts as a success.
+func (s *Store) Commit(ctx context.Context, cmd record.Command) error {
+	r, err := s.ProposeWhileOverloaded(ctx, cmd)
 	if err == nil && r.Code != record.OK && r.Code != record.Duplicate {
 		return &transfer.RefusedError{Err: apiconv.Refusal(r)}
 	}

@@ -22,7 +22,7 @@ import (
 // a report that was the 2,000th in the log and took 400 ms sets the window to 1,000.
 const (
 	targetDelay = 200 * time.Millisecond
-	leastWindow = 256 // fewer commands would not be worth the cost of their entries
+	minWindow   = 256 // fewer commands would not be worth the cost of their entries
 
 	// maxSentBytes limits the unanswered commands of all senders. Such a command is in memory
 	// several times, so large reports could fill a small leader before they fill the queue of the
@@ -34,15 +34,15 @@ const (
 // may call Propose, always with the same context.
 type Sender struct {
 	store      *Store
-	window     atomic.Int64
-	unanswered atomic.Int64
-	weight     atomic.Int64  // of the unanswered commands
+	window     atomic.Int64  // number of commands that may be unanswered; see isFull
+	unanswered atomic.Int64  // number of commands that are in the log without a result
+	weight     atomic.Int64  // of the unanswered commands; see Store.weigh
 	answered   chan struct{} // signalled after each answer
 	queue      senderQueue
 }
 
 // NewSender returns a sender with the least window.
-func (n *Store) NewSender() *Sender { return &Sender{store: n, answered: make(chan struct{}, 1)} }
+func (s *Store) NewSender() *Sender { return &Sender{store: s, answered: make(chan struct{}, 1)} }
 
 // Propose works like Store.Propose, but queues a command beyond the window. It waits while the
 // queues are full or the log is overloaded. If it returns an error, it does not call done.
@@ -55,15 +55,16 @@ func (s *Sender) Propose(ctx context.Context, cmd record.Command, done func(reco
 	if s.enqueue(ctx, p) {
 		return nil
 	}
-	// If the queues have no space, the command must still follow the queued ones.
+	// Either the window has space, or the queues have none. In the second case, the command must
+	// still follow the queued ones.
 	if err := s.Flush(ctx); err != nil {
 		return err
 	}
-	return s.sendInTurn(ctx, p)
+	return s.sendWhenReady(ctx, p)
 }
 
-// sendInTurn waits until the window and the log can take a command.
-func (s *Sender) sendInTurn(ctx context.Context, p proposal) error {
+// sendWhenReady waits until the window and the log can take a command.
+func (s *Sender) sendWhenReady(ctx context.Context, p proposal) error {
 	for s.isFull() {
 		select {
 		case <-s.answered:
@@ -86,31 +87,35 @@ func (s *Sender) sendInTurn(ctx context.Context, p proposal) error {
 // number of unanswered commands from Store.Propose, which have no window. Otherwise a flood of
 // submissions would leave the workers behind.
 func (s *Sender) isFull() bool {
-	window := max(s.window.Load(), leastWindow, s.store.singleCommands.Load())
+	window := max(s.window.Load(), minWindow, s.store.singleCommands.Load())
 	return s.unanswered.Load() >= window || s.weight.Load() >= logtypes.MaxEntryWeight
 }
 
+// send puts an encoded command into the log, and adjusts the window when the answer arrives.
 func (s *Sender) send(cmd []byte, weight int, done func(record.Result, error)) error {
 	if s.store.sentBytes.Load() >= maxSentBytes {
 		return logtypes.ErrOverloaded
 	}
-	size, sent := len(cmd), time.Now()
-	position := s.count(1, size, weight)
+	size := len(cmd)
+	sentAt := time.Now()
+	position := s.addUnanswered(1, size, weight)
 	err := s.store.Log.ProposeWeighted(cmd, weight, func(r logtypes.Result, err error) {
-		// The log has answered position commands in that time. Scale this number to targetDelay.
-		s.window.Store(position * int64(targetDelay) / int64(max(time.Since(sent), 1)))
-		s.count(-1, -size, -weight)
+		// Since sentAt, the log has answered this command and those before it. Scale their number
+		// to targetDelay.
+		elapsed := max(time.Since(sentAt), time.Nanosecond)
+		s.window.Store(position * int64(targetDelay) / int64(elapsed))
+		s.addUnanswered(-1, -size, -weight)
 		background.Signal(s.answered)
 		done(schedulerResult(r), err)
 	})
 	if err != nil {
-		s.count(-1, -size, -weight)
+		s.addUnanswered(-1, -size, -weight)
 	}
 	return err
 }
 
-// count changes the totals of the unanswered commands, and returns their number.
-func (s *Sender) count(commands int64, bytes, weight int) int64 {
+// addUnanswered changes the totals of the unanswered commands, and returns their number.
+func (s *Sender) addUnanswered(commands int64, bytes, weight int) int64 {
 	s.store.sentBytes.Add(int64(bytes))
 	s.weight.Add(int64(weight))
 	return s.unanswered.Add(commands)

@@ -17,10 +17,10 @@ const maxQueuedBytes = min(8<<20, MaxEntry)
 
 // proposal is an encoded command with its callback.
 type proposal struct {
-	command []byte
-	weight  int
-	done    func(record.Result, error)
-	left    chan struct{} // closed when it leaves the queue; nil unless Flush waits for that
+	command  []byte
+	weight   int
+	done     func(record.Result, error)
+	dequeued chan struct{} // closed when it leaves the queue; nil unless Flush waits for that
 }
 
 // senderQueue has the commands that wait for the window. Unless it is empty, one goroutine runs
@@ -35,7 +35,8 @@ type senderQueue struct {
 func (s *Sender) enqueue(ctx context.Context, p proposal) bool {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	isFirst, size := len(s.queue.list) == 0, int64(len(p.command))
+	isFirst := len(s.queue.list) == 0
+	size := int64(len(p.command))
 	if isFirst && !s.isFull() {
 		return false
 	}
@@ -50,13 +51,14 @@ func (s *Sender) enqueue(ctx context.Context, p proposal) bool {
 	return true
 }
 
-// sendQueued empties the queue, which begins with p. After an error the other commands fail too,
-// because the report of a cell would look stale without the one before it.
+// sendQueued empties the queue, which begins with p. After an error the remaining commands fail
+// too: the report of a cell continues the version of its namespace that the previous report makes,
+// and would look stale without it.
 func (s *Sender) sendQueued(ctx context.Context, p proposal) {
 	var err error
 	for more := true; more; p, more = s.queue.advance() {
 		if err == nil {
-			err = s.sendInTurn(ctx, p)
+			err = s.sendWhenReady(ctx, p)
 		}
 		if err != nil {
 			p.done(record.Result{}, err)
@@ -69,8 +71,8 @@ func (s *Sender) sendQueued(ctx context.Context, p proposal) {
 func (q *senderQueue) advance() (next proposal, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if left := q.list[0].left; left != nil {
-		close(left)
+	if dequeued := q.list[0].dequeued; dequeued != nil {
+		close(dequeued)
 	}
 	if len(q.list) == 1 {
 		q.list = nil
@@ -91,19 +93,20 @@ func (s *Sender) HasQueued() bool {
 // Flush waits until each command that is queued now has entered the log or has failed. Call it
 // before a single command that must not pass them.
 func (s *Sender) Flush(ctx context.Context) error {
-	left := s.queue.watchLast()
-	if left == nil {
+	dequeued := s.queue.watchLast()
+	if dequeued == nil {
 		return nil
 	}
 	select {
-	case <-left:
+	case <-dequeued:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// watchLast returns the channel of the last command, or nil for an empty queue.
+// watchLast returns a channel that is closed when the last command has left the queue, or nil for
+// an empty queue.
 func (q *senderQueue) watchLast() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -111,8 +114,8 @@ func (q *senderQueue) watchLast() <-chan struct{} {
 		return nil
 	}
 	last := &q.list[len(q.list)-1]
-	if last.left == nil {
-		last.left = make(chan struct{})
+	if last.dequeued == nil {
+		last.dequeued = make(chan struct{})
 	}
-	return last.left
+	return last.dequeued
 }

@@ -57,10 +57,10 @@ func TestQueueFailsAtAChangeOfLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := refusingLog{newStalledLog(), make(chan error, 1)}
 		deposed, result := errors.New("deposed"), make(chan error, 1)
-		commands := slices.Repeat([]record.Command{&record.Tick{}}, 2*leastWindow)
+		commands := slices.Repeat([]record.Command{&record.Tick{}}, 2*minWindow)
 		(&Store{Log: log}).ProposeAll(t.Context(), commands, func(_ []record.Result, err error) { result <- err })
 		log.refusals <- deposed
-		log.answer(leastWindow)
+		log.answer(minWindow)
 		if err := <-result; !errors.Is(err, deposed) || len(log.waiting) > 0 {
 			t.Errorf("got %v, and %d commands have followed the refused one", err, len(log.waiting))
 		}

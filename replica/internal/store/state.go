@@ -10,20 +10,22 @@ import (
 
 // Machine has the methods of fsm.Machine that a node needs to serve clients and workers.
 type Machine interface {
+	// BeginView locks the state for reading until EndView, and returns it with its log index.
 	BeginView() (s *scheduler.State, index uint64)
 	EndView()
 	Applied() uint64
 	WaitApplied(ctx context.Context, index uint64) error
-	// Pin and Hold keep the content of the present log index, and return that index. Hold does so
-	// for a scan, a long read of many namespaces, until Release.
+	// Pin keeps the namespaces of the present log index readable for a while, and returns that
+	// index. Hold does so until Release for a scan, which is a long read of many namespaces and has
+	// a random number as its ID.
 	Pin() uint64
 	Hold(scan uint64) uint64
 	Release(scan, index uint64)
 
 	// These methods work only inside a view.
-	Pinned(index uint64, names []string) *scheduler.State
-	Moment(index uint64) *record.ScanMoment
-	Part(chunk.Hash) []byte
+	Pinned(index uint64, names []string) *scheduler.State // the namespaces at a pinned index
+	Moment(index uint64) *record.ScanMoment               // what a scan needs besides the namespaces
+	Part(chunk.Hash) []byte                               // the bytes of a chunk that is not in a file
 	InChunkFile(chunk.Hash) bool
 }
 

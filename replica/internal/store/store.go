@@ -27,8 +27,8 @@ type Store struct {
 	APIAddr string
 	Log     Log
 
-	// reign is nil unless this node leads. Its channel is closed when the node ceases to lead.
-	reign atomic.Pointer[chan struct{}]
+	// deposed is nil unless this node leads. The channel is closed when the node ceases to lead.
+	deposed atomic.Pointer[chan struct{}]
 
 	sentBytes      atomic.Int64 // of the unanswered commands of all senders
 	queuedBytes    atomic.Int64 // of the commands in the queues of all senders
@@ -54,12 +54,12 @@ const MaxEntry = record.MaxSubmitBytes + record.MaxChangeBytes + record.MaxOutco
 
 // Leads reports whether this node leads. The state of a leader has reached record.FloorLevel, the
 // lowest feature level at which a node serves.
-func (n *Store) Leads() bool { return n.reign.Load() != nil }
+func (s *Store) Leads() bool { return s.deposed.Load() != nil }
 
 // Deposed returns a channel that is closed as soon as this node does not lead.
-func (n *Store) Deposed() <-chan struct{} {
-	if reign := n.reign.Load(); reign != nil {
-		return *reign
+func (s *Store) Deposed() <-chan struct{} {
+	if deposed := s.deposed.Load(); deposed != nil {
+		return *deposed
 	}
 	closed := make(chan struct{})
 	close(closed)
@@ -67,26 +67,26 @@ func (n *Store) Deposed() <-chan struct{} {
 }
 
 // SetLeading records whether this node leads. Only the dispatcher calls it, when it is ready.
-func (n *Store) SetLeading(leads bool) {
+func (s *Store) SetLeading(leads bool) {
 	if leads {
-		n.reign.CompareAndSwap(nil, new(make(chan struct{})))
+		s.deposed.CompareAndSwap(nil, new(make(chan struct{})))
 		return
 	}
-	if reign := n.reign.Swap(nil); reign != nil {
-		close(*reign)
+	if deposed := s.deposed.Swap(nil); deposed != nil {
+		close(*deposed)
 	}
 }
 
 // LeaderAPI returns the API address of the leader, or "" if the leader is unknown.
-func (n *Store) LeaderAPI() string {
-	_, addr, _ := n.Log.Leader()
-	_, a, _ := logtypes.SplitAddress(addr)
-	return a
+func (s *Store) LeaderAPI() string {
+	_, addr, _ := s.Log.Leader()
+	_, apiAddr, _ := logtypes.SplitAddress(addr)
+	return apiAddr
 }
 
 // Cluster returns the ID of the cluster, or "" if this node does not know it yet.
-func (n *Store) Cluster() (id string) {
-	n.FSM.View(func(s *scheduler.State) { id = s.Cluster() })
+func (s *Store) Cluster() (id string) {
+	s.FSM.View(func(state *scheduler.State) { id = state.Cluster() })
 	return id
 }
 
@@ -98,23 +98,23 @@ func NewClusterID() string {
 }
 
 // Level returns the farm's feature level.
-func (n *Store) Level() (level uint64) {
-	n.FSM.View(func(s *scheduler.State) { level = s.Level })
+func (s *Store) Level() (level uint64) {
+	s.FSM.View(func(state *scheduler.State) { level = state.Level })
 	return level
 }
 
 // ReachedFloor reports whether the state has a feature level at which a node serves.
-func (n *Store) ReachedFloor() bool { return n.Level() >= record.FloorLevel }
+func (s *Store) ReachedFloor() bool { return s.Level() >= record.FloorLevel }
 
 // Trust returns the security settings in the state.
-func (n *Store) Trust() *record.Trust {
+func (s *Store) Trust() *record.Trust {
 	t := &record.Trust{}
-	n.FSM.View(func(s *scheduler.State) { t = s.Trust() })
+	s.FSM.View(func(state *scheduler.State) { t = state.Trust() })
 	return t
 }
 
 // IsRemoved reports whether the configuration that this node knows no longer contains it.
-func (n *Store) IsRemoved() bool {
-	servers := n.Log.Servers()
-	return len(servers) > 0 && !slices.ContainsFunc(servers, func(s logtypes.Server) bool { return s.ID == n.ID })
+func (s *Store) IsRemoved() bool {
+	servers := s.Log.Servers()
+	return len(servers) > 0 && !slices.ContainsFunc(servers, func(server logtypes.Server) bool { return server.ID == s.ID })
 }

@@ -14,12 +14,13 @@ import (
 // The scheduler divides these into portions.
 
 // weigh returns the bytes of the state that a command stores again.
-func (n *Store) weigh(cmd record.Command) (weight int) {
-	switch cmd := record.WithoutToken(cmd); cmd.(type) {
-	case *record.Submit, *record.Complete, *record.Upload, *record.Tick: // too frequent for a needless lock
-	default:
-		n.FSM.View(func(s *scheduler.State) { weight = weightIn(s, cmd) })
+func (s *Store) weigh(cmd record.Command) (weight int) {
+	inner := record.WithoutToken(cmd)
+	switch inner.(type) {
+	case *record.Submit, *record.Complete, *record.Upload, *record.Tick:
+		return 0 // these frequent commands have no weight, so they need not lock the state
 	}
+	s.FSM.View(func(state *scheduler.State) { weight = weightIn(state, inner) })
 	return weight
 }
 
@@ -33,7 +34,7 @@ func weightIn(s *scheduler.State, cmd record.Command) int {
 		return taskWeight(s.Task(c.ID))
 	case *record.Hear:
 		return taskWeight(s.Task(c.ID))
-	case *record.RemoveTask: // the neighbours on its pages tend to be as large
+	case *record.RemoveTask: // bbolt rewrites its neighbours on disk, which tend to be as large
 		return taskWeight(s.Task(c.ID))
 	case *record.PurgeTask:
 		return taskWeight(s.Task(c.ID))
@@ -78,9 +79,9 @@ func jobWeight(j *record.Job) int {
 }
 
 // scheduleWeight counts the body once for the schedule, and once for each task that it submits.
-func scheduleWeight(x *record.Schedule, tasks int) int {
-	if x == nil {
+func scheduleWeight(schedule *record.Schedule, tasks int) int {
+	if schedule == nil {
 		return 0
 	}
-	return len(x.Task.Body) * (1 + tasks)
+	return len(schedule.Task.Body) * (1 + tasks)
 }

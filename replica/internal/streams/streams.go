@@ -24,9 +24,10 @@ const (
 // batchBytes is the approximate size of a message with several replies or calls.
 const batchBytes = 1 << 20
 
-// BatchLength returns the number of messages that fit into a batch of about batchBytes.
+// BatchLength returns the number of messages at the start of a list that fit into a batch of about
+// batchBytes. The first message always fits.
 func BatchLength[M proto.Message](list []M) int {
-	if len(list) == 1 { // it travels whatever its size, and measuring a message costs as much as encoding it
+	if len(list) == 1 { // skip proto.Size, which costs as much as encoding the message
 		return 1
 	}
 	size := 0
@@ -40,7 +41,8 @@ func BatchLength[M proto.Message](list []M) int {
 }
 
 // WhileReceiving calls progressed after each BeatTime in which the connection of a stream has
-// received data. It returns when the stream's context ends.
+// received data. So a large message on a slow link counts as a sign of life. WhileReceiving returns
+// when the context of the stream ends.
 func WhileReceiving(stream context.Context, progressed func()) {
 	probe := slowlink.NewProbe(stream)
 	for probe.Await(stream) {

@@ -28,56 +28,61 @@ import (
 // were planned, so the leader adds the versions of that content to the reads. A write that first
 // removes its namespace fits any content, so it needs no content version.
 
+// variablePrefix begins the key of each item that is a variable.
+const variablePrefix = "v/"
+
 // MaxCommitSets is the number of variables that one transaction of a client or handler can set.
 const MaxCommitSets = 4_096
 
 // PlanAccess turns the sets of a transaction into writes. All given tokens must apply to its
 // namespaces. The error is ErrChanged if a read is outdated, and a *transfer.RefusedError if it is
 // final. warn gets the notices about ignored fields.
-func (n *Values) PlanAccess(a *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
-	if len(a.GetSets()) > MaxCommitSets || len(a.GetReads()) > record.MaxImports {
+func (v *Values) PlanAccess(access *api.Access, warn func(string), tokens ...string) (*api.Access, error) {
+	if len(access.GetSets()) > MaxCommitSets || len(access.GetReads()) > record.MaxImports {
 		return nil, errs.Final(api.Code_LIMIT, "a transaction can read %d namespaces and set %d variables", record.MaxImports, MaxCommitSets)
 	}
-	sets, dropped := map[string][]*api.SetKey{}, map[string]bool{}
-	for _, q := range a.GetSets() {
-		sets[q.Namespace] = append(sets[q.Namespace], q)
-		if q.Drop {
-			dropped[q.Namespace] = true
+	sets := map[string][]*api.SetKey{} // by namespace
+	dropped := map[string]bool{}       // namespaces that the transaction removes first
+	for _, set := range access.GetSets() {
+		sets[set.Namespace] = append(sets[set.Namespace], set)
+		if set.Drop {
+			dropped[set.Namespace] = true
 		}
 	}
-	out := &api.Access{Reads: slices.Clone(a.GetReads())}
+	planned := &api.Access{Reads: slices.Clone(access.GetReads())}
 	names := slices.Sorted(maps.Keys(sets))
-	err := n.ctx.Err()
-	n.store.FSM.View(func(s *scheduler.State) {
+	err := v.ctx.Err() // stays if the node has stopped, because View then calls nothing
+	v.store.FSM.View(func(s *scheduler.State) {
 		for _, name := range names {
-			isRead := slices.ContainsFunc(a.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name })
+			isRead := slices.ContainsFunc(access.GetReads(), func(r *api.Stamp) bool { return r.Namespace == name })
 			if !isRead && !dropped[name] {
-				out.Reads = append(out.Reads, apiconv.ContentVersion(s, name))
+				planned.Reads = append(planned.Reads, apiconv.ContentVersion(s, name))
 			}
 		}
 		if err = checkDrops(s, dropped, tokens...); err == nil {
-			err = checkContentVersions(s, out.Reads, tokens...)
+			err = checkContentVersions(s, planned.Reads, tokens...)
 		}
 	})
-	size := 0
+	totalBytes := 0
 	for _, name := range names {
-		w := &api.NamespaceDelta{Namespace: name, Drop: dropped[name]}
-		out.Writes = append(out.Writes, w)
+		write := &api.NamespaceDelta{Namespace: name, Drop: dropped[name]}
+		planned.Writes = append(planned.Writes, write)
 		if err == nil {
-			err = n.planWrite(w, slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop), &size, warn)
+			assignments := slices.DeleteFunc(sets[name], (*api.SetKey).GetDrop)
+			err = v.planWrite(write, assignments, &totalBytes, warn)
 		}
 	}
 	if headroom.IsRefusal(err) {
 		err = errs.Final(api.Code_LIMIT, "%v", err)
 	}
-	return out, err
+	return planned, err
 }
 
 // checkDrops returns a refusal unless all tokens allow a transaction to remove some namespaces.
 func checkDrops(s *scheduler.State, dropped map[string]bool, tokens ...string) error {
 	for _, name := range slices.Sorted(maps.Keys(dropped)) {
-		if e := CheckNamespace(s, name, tokens...); e != nil {
-			return &transfer.RefusedError{Err: e}
+		if refusal := CheckNamespace(s, name, tokens...); refusal != nil {
+			return &transfer.RefusedError{Err: refusal}
 		}
 	}
 	return nil
@@ -97,9 +102,9 @@ func checkContentVersions(s *scheduler.State, contentVersions []*api.Stamp, toke
 
 // CheckRights returns a refusal if a token does not apply to the namespace of a content version.
 func CheckRights(s *scheduler.State, contentVersions []*api.Stamp, tokens ...string) error {
-	for _, x := range contentVersions {
-		if e := CheckNamespace(s, x.Namespace, tokens...); e != nil {
-			return &transfer.RefusedError{Err: e}
+	for _, version := range contentVersions {
+		if refusal := CheckNamespace(s, version.Namespace, tokens...); refusal != nil {
+			return &transfer.RefusedError{Err: refusal}
 		}
 	}
 	return nil
@@ -126,8 +131,8 @@ func tokenAdvice(t *record.Token, name string) string {
 	}
 	var flags strings.Builder
 	add := func(flag string, values ...string) {
-		for _, v := range values {
-			fmt.Fprintf(&flags, " --%s '%s'", flag, v)
+		for _, value := range values {
+			fmt.Fprintf(&flags, " --%s '%s'", flag, value)
 		}
 	}
 	add("handler", t.Handlers...)
@@ -139,81 +144,93 @@ func tokenAdvice(t *record.Token, name string) string {
 	return fmt.Sprintf(`: use a token from "farm token create --role %s%s %s", where '*' in --ns stands for any text`, t.Role, &flags, t.Name)
 }
 
-// planWrite fills w with the items that the sets change, and adds their bytes to size.
-func (n *Values) planWrite(w *api.NamespaceDelta, sets []*api.SetKey, size *int, warn func(string)) error {
-	var list ItemList
+// planWrite fills a write with the items that the sets change, and adds their size to totalBytes.
+func (v *Values) planWrite(write *api.NamespaceDelta, sets []*api.SetKey, totalBytes *int, warn func(string)) error {
+	var stored ItemList
 	var isDeployed bool
-	n.store.FSM.View(func(s *scheduler.State) {
-		isDeployed = s.DeploymentOf(w.Namespace) != nil
-		if !w.Drop {
-			s.StoredItems(w.Namespace, 0, func(it record.Item, _ uint64) { list = append(list, it) })
+	v.store.FSM.View(func(s *scheduler.State) {
+		isDeployed = s.DeploymentOf(write.Namespace) != nil
+		if !write.Drop {
+			s.StoredItems(write.Namespace, 0, func(it record.Item, _ uint64) { stored = append(stored, it) })
 		}
 	})
-	assigned := map[string]bool{}
-	for _, q := range sets {
-		assigned["v/"+q.Key] = true
-	}
-	// To save memory, load only the head (the part before the data) of variables that stay, and
-	// only the types of very large variables that are replaced.
-	onlyHead := func(it record.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
-	onlyTypes := func(it record.Item) bool { // no transaction can write such a value again after changing it
-		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > record.MaxChangeBytes
-	}
-	before, release, err := n.LoadItems(slices.DeleteFunc(slices.Clone(list), func(it record.Item) bool { return onlyHead(it) || onlyTypes(it) }))
+	before, release, err := v.loadForSets(stored, sets)
 	if err != nil {
 		return err
 	}
 	defer release()
-	for _, it := range list {
-		switch {
-		case onlyHead(it):
-			before[it.Key], err = n.LoadHead(it)
-		case onlyTypes(it):
-			before[it.Key], err = n.LoadReplaced(it)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	after := before.Clone()
-	for _, q := range sets {
-		given := GivenBy(q, q.Json, warn)
+	for _, set := range sets {
+		given := GivenBy(set, set.Json, warn)
 		if len(after) == 0 && !isDeployed { // only an empty namespace takes the default engine
-			given.Engine = q.DefaultEngine
+			given.Engine = set.DefaultEngine
 		}
-		d, err := given.Set(after, q.Key)
+		delta, err := given.Set(after, set.Key)
 		if headroom.IsRefusal(err) {
 			return err
 		}
 		if err != nil { // not a conflict, because another try would fail too
-			return errs.Final(api.Code_INVALID, "%s", NamespaceError(w.Namespace, q.Key, err).Message)
+			return errs.Final(api.Code_INVALID, "%s", NamespaceError(write.Namespace, set.Key, err).Message)
 		}
-		// The set changes nothing.
-		if key := "v/" + q.Key; bytes.Equal(before[key], after[key]) && n.Unchanged(list, d, nil) {
-			continue
+		key := variablePrefix + set.Key
+		if bytes.Equal(before[key], after[key]) && v.Unchanged(stored, delta, nil) {
+			continue // the variable has this value already
 		}
-		*size += d.Size()
-		if *size > record.MaxChangeBytes {
+		*totalBytes += delta.Size()
+		if *totalBytes > record.MaxChangeBytes {
 			return errs.Final(api.Code_LIMIT, "the values of the transaction have more than %d bytes", record.MaxChangeBytes)
 		}
-		d.Apply(after)
+		delta.Apply(after)
 	}
-	d := DeltaOf(namespace.Diff(before, after))
-	for _, it := range d.Put {
-		w.Put = append(w.Put, &api.Item{Key: it.Key, Value: it.Value})
+	delta := DeltaOf(namespace.Diff(before, after))
+	for _, it := range delta.Put {
+		write.Put = append(write.Put, &api.Item{Key: it.Key, Value: it.Value})
 	}
-	w.Delete = d.Delete
+	write.Delete = delta.Delete
 	return nil
+}
+
+// loadForSets is like LoadItems, but saves memory. Of the variables that the sets leave alone, it
+// loads only the head, which is the part before the data. Of very large variables that the sets
+// replace, it loads only the types.
+func (v *Values) loadForSets(stored ItemList, sets []*api.SetKey) (items namespace.Items, release func(), err error) {
+	assigned := map[string]bool{}
+	for _, set := range sets {
+		assigned[variablePrefix+set.Key] = true
+	}
+	onlyHead := func(it record.Item) bool { return namespace.IsVariable(it.Key) && !assigned[it.Key] }
+	// A transaction cannot change a part of so large a value, because it could not write the
+	// result.
+	onlyTypes := func(it record.Item) bool {
+		return assigned[it.Key] && it.Manifest != nil && it.Manifest.Size > record.MaxChangeBytes
+	}
+	whole := slices.DeleteFunc(slices.Clone(stored), func(it record.Item) bool { return onlyHead(it) || onlyTypes(it) })
+	if items, release, err = v.LoadItems(whole); err != nil {
+		return nil, nil, err
+	}
+	for _, it := range stored {
+		switch {
+		case onlyHead(it):
+			items[it.Key], err = v.LoadHead(it)
+		case onlyTypes(it):
+			items[it.Key], err = v.LoadReplaced(it)
+		}
+		if err != nil {
+			release()
+			return nil, nil, err
+		}
+	}
+	return items, release, nil
 }
 
 // GivenBy returns the value of a request. content has the bytes that the request contains or refers
 // to. warn gets the notice about ignored fields.
-func GivenBy(q *api.SetKey, content []byte, warn func(string)) namespace.Given {
-	x := namespace.Given{Value: content, Unit: q.Unit, Strict: q.Strict, Mode: gotypes.Mode(q.Mode), Example: q.Example}
-	if q.Lenient { // from a client of release 0.11
-		x.Warn = warn
+func GivenBy(set *api.SetKey, content []byte, warn func(string)) namespace.Given {
+	given := namespace.Given{Value: content, Unit: set.Unit, Strict: set.Strict, Mode: gotypes.Mode(set.Mode), Example: set.Example}
+	if set.Lenient { // from a client of release 0.11
+		given.Warn = warn
 	}
-	return x
+	return given
 }
 
 // NamespaceError converts an error of package namespace for a reply.
@@ -233,16 +250,16 @@ func NamespaceError(ns, key string, err error) *api.Error {
 
 // DeltaOf converts a change of package namespace for the scheduler.
 func DeltaOf(d namespace.Delta) record.Delta {
-	c := record.Delta{Delete: d.Delete}
-	for k, v := range d.Put {
-		c.Put = append(c.Put, record.Item{Key: k, Value: v})
+	converted := record.Delta{Delete: d.Delete}
+	for key, value := range d.Put {
+		converted.Put = append(converted.Put, record.Item{Key: key, Value: value})
 	}
-	c.Sort()
-	return c
+	converted.Sort()
+	return converted
 }
 
-// GoFormMark reports whether an item is the mark gotypes.InGoForm of a type. It returns the mark as
-// the name of a method.
+// GoFormMark reports whether a key is that of the item that marks a type with gotypes.InGoForm. It
+// returns the mark as if it were a method, in the form "Type.InGoForm".
 func GoFormMark(key string) (name string, ok bool) {
 	typ, ok := strings.CutSuffix(key, gotypes.InGoForm)
 	if !ok || namespace.IsVariable(key) {

@@ -29,52 +29,53 @@ type Files interface {
 
 // BelongsInLog reports whether the nodes store a chunk in the log and the state, and not as a file.
 // A short chunk is faster in the log, where many share a sync. The first chunk of a variable stays
-// there too, because the scheduler compares its head when it applies a change. Such a chunk never
-// exceeds chunk.MaxBytes.
+// there too, because the scheduler compares the variable's head (the part before its data) when it
+// applies a change. Such a chunk never exceeds chunk.MaxBytes. The function beginning returns the
+// first bytes of the chunk, and is called only if the size does not decide.
 func BelongsInLog(size int, beginning func() []byte) bool {
 	return size < chunk.MinBytes || (size <= chunk.MaxBytes && beginsVariable(beginning()))
 }
 
 // beginsVariable reports whether b starts with the head of a variable.
 func beginsVariable(b []byte) bool {
-	// Parse b as the item of a variable with any name. It has an owner if it shares another's
-	// memory.
+	// Parse b as the item of a variable with any name. A variable that shares the memory of another
+	// one has no value to locate, but names that owner.
 	_, err := namespace.LocateValue(namespace.Items{"v/x": b}, "x")
 	return err == nil || namespace.Owner(b) != ""
 }
 
 // commitMessage commits the chunks of one message together, after it has written the files of those
 // that do not belong in the log.
-func (n *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
-	var inLog, ofFiles []*record.Upload
+func (v *Values) commitMessage(ctx context.Context, owner string, message []chunk.Chunk) error {
+	var logUploads, fileUploads []*record.Upload
 	var files []chunk.Chunk
 	for _, c := range message {
-		// A staged chunk is a file already.
-		if c.Staged == "" && (n.store.InMemory || BelongsInLog(len(c.Bytes), func() []byte { return c.Bytes })) {
-			inLog = append(inLog, &record.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
+		isFileAlready := c.Staged != "" // a client of a local farm has written it
+		if !isFileAlready && (v.store.InMemory || BelongsInLog(len(c.Bytes), func() []byte { return c.Bytes })) {
+			logUploads = append(logUploads, &record.Upload{Owner: owner, Hash: c.Hash, Bytes: c.Bytes})
 			continue
 		}
 		files = append(files, c)
-		ofFiles = append(ofFiles, &record.Upload{Owner: owner, Hash: c.Hash, FileBytes: uint64(c.Size())})
+		fileUploads = append(fileUploads, &record.Upload{Owner: owner, Hash: c.Hash, FileBytes: uint64(c.Size())})
 	}
 	if len(files) == 0 {
-		return n.commitUploads(ctx, inLog)
+		return v.commitUploads(ctx, logUploads)
 	}
-	if err := n.store.Check(ctx, func() error { return n.checkDiskSpace(ofFiles) }); err != nil {
+	if err := v.store.Check(ctx, func() error { return v.checkDiskSpace(fileUploads) }); err != nil {
 		return err
 	}
-	return n.copies.Upload(ctx, files, func(uploadIndex uint64) error {
-		for _, u := range ofFiles {
+	return v.files.Upload(ctx, files, func(uploadIndex uint64) error {
+		for _, u := range fileUploads {
 			u.UploadIndex = uploadIndex
 		}
-		return n.commitUploads(ctx, append(inLog, ofFiles...))
+		return v.commitUploads(ctx, append(logUploads, fileUploads...))
 	})
 }
 
 // checkDiskSpace returns the refusal that uploads would get because of full disks, so that their
 // files do not take the last space.
-func (n *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
-	n.store.FSM.View(func(s *scheduler.State) {
+func (v *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
+	v.store.FSM.View(func(s *scheduler.State) {
 		for _, u := range uploads {
 			if err = uploadError(s.RoomForUpload(u)); err != nil {
 				return
@@ -84,6 +85,6 @@ func (n *Values) checkDiskSpace(uploads []*record.Upload) (err error) {
 	return err
 }
 
-// errFenced means that the leader or the voters have changed during an upload. Another try can
-// succeed.
-var errFenced = errors.New("the nodes have changed during the upload")
+// errNodesChanged means that the leader or the voters have changed during an upload. Another try
+// can succeed.
+var errNodesChanged = errors.New("the nodes have changed during the upload")

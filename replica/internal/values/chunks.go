@@ -21,13 +21,13 @@ import (
 const chunksPerRead = 8
 
 // CommitChunks commits chunks, and waits until all are committed. A chunk without bytes only renews
-// the lease of a stored chunk. owner is the uploading worker, or empty. This node leads, or led a
-// moment ago. A *transfer.RefusedError is final. After other errors, some of the chunks may be
-// committed.
-func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.Chunk) error {
-	g, each := errgroup.WithContext(ctx)
-	for _, message := range transfer.Messages(parts) {
-		g.Go(func() error { return n.commitMessage(each, owner, message) })
+// the lease of a stored chunk. owner is the uploading worker, or empty. This node must lead, or
+// have led a moment ago. A *transfer.RefusedError is final. After other errors, some of the chunks
+// may be committed.
+func (v *Values) CommitChunks(ctx context.Context, owner string, chunks []chunk.Chunk) error {
+	g, groupCtx := errgroup.WithContext(ctx)
+	for _, message := range transfer.Messages(chunks) {
+		g.Go(func() error { return v.commitMessage(groupCtx, owner, message) })
 	}
 	if err := g.Wait(); err != nil {
 		return err
@@ -38,17 +38,17 @@ func (n *Values) CommitChunks(ctx context.Context, owner string, parts []chunk.C
 
 // commitUploads commits the uploads of one message. The log gets at most store.UploadWindow bytes
 // at a time.
-func (n *Values) commitUploads(ctx context.Context, uploads []*record.Upload) error {
+func (v *Values) commitUploads(ctx context.Context, uploads []*record.Upload) error {
 	var size int64
 	for _, u := range uploads {
 		size += int64(len(u.Bytes))
 	}
-	if err := n.uploadWindow.Acquire(ctx, size); err != nil {
+	if err := v.uploadWindow.Acquire(ctx, size); err != nil {
 		return err
 	}
-	defer n.uploadWindow.Release(size)
+	defer v.uploadWindow.Release(size)
 	failpoint.Here("upload.before-propose")
-	results, err := n.store.ProposeUploads(ctx, uploads)
+	results, err := v.store.ProposeUploads(ctx, uploads)
 	for _, r := range results {
 		err = cmp.Or(err, uploadError(r))
 	}
@@ -61,7 +61,7 @@ func uploadError(r record.Result) error {
 	case r.Code == record.OK, r.Code == record.Duplicate:
 		return nil
 	case r.Code == record.Stale: // the nodes may have removed the file before its commit
-		return errFenced
+		return errNodesChanged
 	case r.Full:
 		return &transfer.RefusedError{Err: warning.UploadsFull(r.Detail)}
 	case r.Code == record.Limit:
@@ -73,28 +73,28 @@ func uploadError(r record.Result) error {
 // ReadChunks calls visit for each hash in order, with the chunk's bytes, or with nil for a missing
 // chunk. It reads only a few at a time, so that log entries need not wait long. The error is
 // errs.ErrUnreachable or transfer.Lost.
-func (n *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte)) error {
-	return n.readWhile(ctx, hashes, func(h chunk.Hash, b []byte) bool {
+func (v *Values) ReadChunks(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte)) error {
+	return v.readWhile(ctx, hashes, func(h chunk.Hash, b []byte) bool {
 		visit(h, b)
 		return true
 	})
 }
 
 // readWhile is like ReadChunks, but stops when visit returns false.
-func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte) bool) (err error) {
-	for some := range slices.Chunk(hashes, chunksPerRead) {
-		var found [chunksPerRead][]byte
+func (v *Values) readWhile(ctx context.Context, hashes []chunk.Hash, visit func(chunk.Hash, []byte) bool) (err error) {
+	for batch := range slices.Chunk(hashes, chunksPerRead) {
+		var inState [chunksPerRead][]byte
 		var inFile [chunksPerRead]bool
-		n.store.FSM.View(func(*scheduler.State) {
-			for i, h := range some {
-				found[i] = n.store.FSM.Part(h)
-				inFile[i] = found[i] == nil && n.store.FSM.InChunkFile(h)
+		v.store.FSM.View(func(*scheduler.State) {
+			for i, h := range batch {
+				inState[i] = v.store.FSM.Part(h)
+				inFile[i] = inState[i] == nil && v.store.FSM.InChunkFile(h)
 			}
 		})
-		for i, h := range some {
-			b := found[i]
+		for i, h := range batch {
+			b := inState[i]
 			if inFile[i] {
-				if b, err = n.copies.ReadOrLost(ctx, h); err != nil {
+				if b, err = v.files.ReadOrLost(ctx, h); err != nil {
 					return err
 				}
 			}
@@ -108,23 +108,23 @@ func (n *Values) readWhile(ctx context.Context, hashes []chunk.Hash, visit func(
 
 // Offer returns the hashes whose chunks the caller must upload. It first extends the leases that
 // end soon, so that their chunks need not travel again. It returns the same errors as CommitChunks.
-func (n *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	needed, renewable := n.toUpload(ctx, hashes)
+func (v *Values) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
+	needed, renewable := v.toUpload(ctx, hashes)
 	if len(renewable) == 0 {
 		return needed, nil
 	}
-	if err := n.CommitChunks(ctx, "", renewable); err != nil {
+	if err := v.CommitChunks(ctx, "", renewable); err != nil {
 		return nil, err
 	}
-	needed, _ = n.toUpload(ctx, needed)
+	needed, _ = v.toUpload(ctx, needed)
 	return needed, nil
 }
 
-// toUpload returns the hashes of the chunks that are missing or lost, or whose leases end soon.
-// renewable lists the last kind again, as chunks without bytes for CommitChunks.
-func (n *Values) toUpload(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
-	var known []chunk.Hash
-	n.store.FSM.View(func(s *scheduler.State) {
+// toUpload returns the hashes of the chunks that are missing or lost, or whose leases end soon. The
+// chunks whose leases can still be extended are also in renewable, without bytes, for CommitChunks.
+func (v *Values) toUpload(ctx context.Context, hashes []chunk.Hash) (needed []chunk.Hash, renewable []chunk.Chunk) {
+	var known []chunk.Hash // the state has these chunks, but their files can be lost
+	v.store.FSM.View(func(s *scheduler.State) {
 		for _, h := range hashes {
 			if !s.Needed(h) {
 				known = append(known, h)
@@ -136,18 +136,18 @@ func (n *Values) toUpload(ctx context.Context, hashes []chunk.Hash) (needed []ch
 			}
 		}
 	})
-	return append(needed, n.copies.Wanted(ctx, known)...), renewable
+	return append(needed, v.files.Wanted(ctx, known)...), renewable
 }
 
 // LostUsers names the first jobs, tasks, namespaces and schedules that need a chunk which this node
 // lacks.
-func (n *Values) LostUsers() []string { return n.copies.LostUsers(n.ctx) }
+func (v *Values) LostUsers() []string { return v.files.LostUsers(v.ctx) }
 
 // FindChunks returns the first chunks, about as many as fit into a message. A missing chunk is nil.
 // It returns the same errors as ReadChunks.
-func (n *Values) FindChunks(ctx context.Context, hashes []chunk.Hash) (found [][]byte, err error) {
+func (v *Values) FindChunks(ctx context.Context, hashes []chunk.Hash) (found [][]byte, err error) {
 	size := 0
-	err = n.readWhile(ctx, hashes, func(_ chunk.Hash, b []byte) bool {
+	err = v.readWhile(ctx, hashes, func(_ chunk.Hash, b []byte) bool {
 		size += len(b)
 		found = append(found, b)
 		return size < transfer.MessageBytes

@@ -20,22 +20,22 @@ import (
 
 // Values reads and stores the values of namespaces, and plans changes of them.
 type Values struct {
-	store  *store.Store
-	copies Files
-	ctx    context.Context // ends when the node stops
+	store *store.Store
+	files Files
+	ctx   context.Context // ends when the node stops
 
 	uploadWindow *semaphore.Weighted // limits the bytes of chunks that are being committed
 	largeValues  *semaphore.Weighted // limits the bytes of large values in memory
 	bulkBytes    int64               // size of largeValues
-	seen         seenValues
-	checked      checkedItems
-	reduced      reducedChunks
+	onDisk       onDiskCache         // values whose files were there a moment ago
+	checked      checkedItems        // uploaded values that have passed CheckPrepared
+	fromAll      fromAllChunks       // chunks that the stages of pipelines may read
 }
 
 // New returns the values of a store. When ctx ends, nobody waits for memory any longer.
 func New(ctx context.Context, st *store.Store, files Files) *Values {
-	bulkBytes := min(BulkBytes, memory.PartOfLimit(bulkParts))
-	return &Values{store: st, copies: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow),
+	bulkBytes := min(BulkBytes, memory.PartOfLimit(bulkMemoryDivisor))
+	return &Values{store: st, files: files, ctx: ctx, uploadWindow: semaphore.NewWeighted(store.UploadWindow),
 		largeValues: semaphore.NewWeighted(bulkBytes), bulkBytes: bulkBytes}
 }
 
@@ -43,9 +43,9 @@ const (
 	// BulkBytes limits the bytes of large values that reads and changes hold in memory at the
 	// same time. Further ones wait.
 	BulkBytes = 512 << 20
-	// bulkParts lowers that limit to 1/bulkParts of the memory of a small node, which also holds
-	// copies of the values.
-	bulkParts = 8
+	// On a small node, that limit is the memory divided by bulkMemoryDivisor, because the node also
+	// holds copies of the values.
+	bulkMemoryDivisor = 8
 	// maxReadAttempts is the number of attempts to read a large value if it changes during each
 	// of them.
 	maxReadAttempts = 10
@@ -69,22 +69,22 @@ func (list ItemList) ChunkedBytes() (size int64) {
 
 // ReserveMemory reserves size bytes of memory for large values, and waits until they are
 // available. A request that exceeds the whole budget runs alone.
-func (n *Values) ReserveMemory(size int64) (release func(), err error) {
+func (v *Values) ReserveMemory(size int64) (release func(), err error) {
 	if size == 0 {
 		return func() {}, nil
 	}
-	size = min(size, n.bulkBytes)
-	if err := n.largeValues.Acquire(n.ctx, size); err != nil {
+	size = min(size, v.bulkBytes)
+	if err := v.largeValues.Acquire(v.ctx, size); err != nil {
 		return nil, err
 	}
-	return func() { n.largeValues.Release(size) }, nil
+	return func() { v.largeValues.Release(size) }, nil
 }
 
 // LoadItems returns items with their complete values. It reserves memory for large values until
 // release is called. The error can be ErrChanged, errs.ErrUnreachable, transfer.Lost or a
 // *headroom.Error, or mean that the node is stopping.
-func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
-	if release, err = n.ReserveMemory(list.ChunkedBytes()); err != nil {
+func (v *Values) LoadItems(list ItemList) (items namespace.Items, release func(), err error) {
+	if release, err = v.ReserveMemory(list.ChunkedBytes()); err != nil {
 		return nil, nil, err
 	}
 	if err := headroom.Check(list.ChunkedBytes()); err != nil {
@@ -93,7 +93,7 @@ func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func()
 	}
 	items = namespace.Items{}
 	for _, it := range list {
-		if items[it.Key], err = n.LoadItem(it); err != nil {
+		if items[it.Key], err = v.LoadItem(it); err != nil {
 			release()
 			return nil, nil, err
 		}
@@ -102,13 +102,14 @@ func (n *Values) LoadItems(list ItemList) (items namespace.Items, release func()
 }
 
 // LoadItem returns the complete value of an item.
-func (n *Values) LoadItem(it record.Item) ([]byte, error) {
+func (v *Values) LoadItem(it record.Item) ([]byte, error) {
 	if it.Manifest == nil {
 		return it.Value, nil
 	}
-	b, err := transfer.AssembleIfFits(*it.Manifest, record.MaxValueBytes, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return n.ReadChunks(n.ctx, hashes, have)
-	})
+	fetch := func(hashes []chunk.Hash, visit func(chunk.Hash, []byte)) error {
+		return v.ReadChunks(v.ctx, hashes, visit)
+	}
+	b, err := transfer.AssembleIfFits(*it.Manifest, record.MaxValueBytes, fetch)
 	if errors.Is(err, chunk.ErrMismatch) { // a chunk has vanished, because the value was replaced
 		return nil, fmt.Errorf("%w: %w", ErrChanged, err)
 	}
@@ -117,12 +118,12 @@ func (n *Values) LoadItem(it record.Item) ([]byte, error) {
 
 // LoadHead returns the part of a large variable before its data. It returns other items
 // completely.
-func (n *Values) LoadHead(it record.Item) ([]byte, error) {
+func (v *Values) LoadHead(it record.Item) ([]byte, error) {
 	if it.Manifest == nil || !namespace.IsVariable(it.Key) {
-		return n.LoadItem(it)
+		return v.LoadItem(it)
 	}
 	var head []byte
-	err := n.ReadChunks(n.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) {
+	err := v.ReadChunks(v.ctx, it.Manifest.Chunks[:1], func(_ chunk.Hash, b []byte) {
 		if b != nil {
 			head = append([]byte{}, namespace.VariableHead(b)...)
 		}
@@ -137,13 +138,13 @@ func (n *Values) LoadHead(it record.Item) ([]byte, error) {
 }
 
 // LoaderOf returns a function that loads the large variables of list.
-func (n *Values) LoaderOf(list ItemList) namespace.Loader {
+func (v *Values) LoaderOf(list ItemList) namespace.Loader {
 	return func(key string) (b []byte, release func(), err error) {
 		i := slices.IndexFunc(list, func(it record.Item) bool { return it.Key == key })
-		if release, err = n.ReserveMemory(list[i : i+1].ChunkedBytes()); err != nil {
+		if release, err = v.ReserveMemory(list[i : i+1].ChunkedBytes()); err != nil {
 			return nil, nil, err
 		}
-		if b, err = n.LoadItem(list[i]); err != nil {
+		if b, err = v.LoadItem(list[i]); err != nil {
 			release()
 			return nil, nil, err
 		}
@@ -153,11 +154,11 @@ func (n *Values) LoaderOf(list ItemList) namespace.Loader {
 
 // FindAndLoad returns the complete values of the items that the function find selects. If they
 // change meanwhile, it tries again.
-func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items namespace.Items, release func(), err error) {
+func (v *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items namespace.Items, release func(), err error) {
 	for range maxReadAttempts {
 		var list ItemList
-		n.store.FSM.View(func(s *scheduler.State) { list = find(s) })
-		if items, release, err = n.LoadItems(list); !errors.Is(err, ErrChanged) {
+		v.store.FSM.View(func(s *scheduler.State) { list = find(s) })
+		if items, release, err = v.LoadItems(list); !errors.Is(err, ErrChanged) {
 			return items, release, err
 		}
 	}
@@ -165,28 +166,28 @@ func (n *Values) FindAndLoad(find func(s *scheduler.State) ItemList) (items name
 }
 
 // MoveToChunks commits the large values of a change as chunks, and replaces them by manifests.
-func (n *Values) MoveToChunks(ctx context.Context, ns string, c *record.Delta) error {
+func (v *Values) MoveToChunks(ctx context.Context, ns string, delta *record.Delta) error {
 	inlineBytes := uint64(0) // bytes of the namespace that are not in chunks
-	n.store.FSM.View(func(s *scheduler.State) {
-		if x := s.Namespace(ns); x != nil {
-			inlineBytes = x.Bytes - x.ChunkedBytes
+	v.store.FSM.View(func(s *scheduler.State) {
+		if stored := s.Namespace(ns); stored != nil {
+			inlineBytes = stored.Bytes - stored.ChunkedBytes
 		}
 	})
-	sizes := make([]int, len(c.Put))
-	for i := range c.Put {
-		sizes[i] = len(c.Put[i].Value)
+	sizes := make([]int, len(delta.Put))
+	for i := range delta.Put {
+		sizes[i] = len(delta.Put[i].Value)
 	}
 	for i, large := range chunk.SelectChunked(sizes, inlineBytes) {
 		if !large {
 			continue
 		}
-		m, parts := transfer.Split(c.Put[i].Value)
-		hashes, _ := n.toUpload(ctx, m.Chunks)
-		needed := slices.DeleteFunc(parts, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
-		if err := n.CommitChunks(ctx, "", needed); err != nil {
+		manifest, chunks := transfer.Split(delta.Put[i].Value)
+		hashes, _ := v.toUpload(ctx, manifest.Chunks)
+		needed := slices.DeleteFunc(chunks, func(p chunk.Chunk) bool { return !slices.Contains(hashes, p.Hash) })
+		if err := v.CommitChunks(ctx, "", needed); err != nil {
 			return err
 		}
-		c.Put[i].Value, c.Put[i].Manifest = nil, &m
+		delta.Put[i].Value, delta.Put[i].Manifest = nil, &manifest
 	}
 	return nil
 }

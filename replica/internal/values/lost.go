@@ -14,75 +14,80 @@ import (
 // that, so that a sender uploads the chunk again or a reader learns of the loss.
 
 const (
-	// seenTime is the time for which a node trusts its last look at the files of a value. Thousands
-	// of submissions in a row can have the same program.
-	seenTime = 100 * time.Millisecond
+	// onDiskCacheTime is the time for which a node trusts its last look at the files of a value.
+	// Thousands of submissions in a row can have the same program.
+	onDiskCacheTime = 100 * time.Millisecond
 	// lossSearchTime limits the time for which IsLost asks other nodes.
 	lossSearchTime = time.Second
 )
 
-// seenValues has the values whose files were on the disk a moment ago, by the hash of their hashes.
-type seenValues struct {
+// onDiskCache has the values whose files were on the disk a moment ago. The ID of a value is the
+// hash of the hashes in its manifest. All entries expire together.
+type onDiskCache struct {
 	mu    sync.Mutex
-	since time.Time
+	since time.Time // when ids was created
 	ids   map[chunk.Hash]bool
 }
 
-func (s *seenValues) has(id chunk.Hash) bool {
+func (s *onDiskCache) has(id chunk.Hash) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ids[id] && time.Since(s.since) < seenTime
+	return s.ids[id] && time.Since(s.since) < onDiskCacheTime
 }
 
-func (s *seenValues) add(id chunk.Hash) {
+func (s *onDiskCache) add(id chunk.Hash) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.since) >= seenTime {
+	if time.Since(s.since) >= onDiskCacheTime {
 		s.since, s.ids = time.Now(), map[chunk.Hash]bool{}
 	}
 	s.ids[id] = true
 }
 
-// NeedsAgain reports whether a sender must send some attachments again although the state knows
-// their hashes. a can be nil.
-func (n *Values) NeedsAgain(a *api.Attachments) bool {
-	if a == nil {
+// NeedsAgain reports whether a sender must upload some of a task's programs or files again,
+// although the state knows their hashes. The attachments can be nil.
+func (v *Values) NeedsAgain(attached *api.Attachments) bool {
+	if attached == nil {
 		return false
 	}
-	for _, x := range a.Program {
-		if n.lacksFiles(x.GetContent()) {
+	for _, executable := range attached.Program {
+		if v.lacksFiles(executable.GetContent()) {
 			return true
 		}
 	}
 	// PlainShared and PlainInput are copies without file attributes, from clients of release 0.11.
-	return n.lacksFiles(a.Shared) || n.lacksFiles(a.Input) || n.lacksFiles(a.PlainShared) || n.lacksFiles(a.PlainInput)
+	return v.lacksFiles(attached.Shared) || v.lacksFiles(attached.Input) || v.lacksFiles(attached.PlainShared) || v.lacksFiles(attached.PlainInput)
 }
 
-func (n *Values) lacksFiles(m *api.Manifest) bool {
+// lacksFiles reports whether the file of one of a value's chunks is not on this node's disk. m can
+// be nil.
+func (v *Values) lacksFiles(m *api.Manifest) bool {
 	if m.GetSize() < chunk.MinBytes { // so short a value is in the log, and has no file
 		return false
 	}
 	id := chunk.HashOf(m.Hashes)
-	if n.seen.has(id) {
+	if v.onDisk.has(id) {
 		return false
 	}
 	hashes, _ := chunk.ParseHashes(m.Hashes) // the conversion of the request refuses a malformed manifest
-	if len(n.copies.Absent(hashes)) > 0 {
+	if len(v.files.Absent(hashes)) > 0 {
 		return true
 	}
-	n.seen.add(id)
+	v.onDisk.add(id)
 	return false
 }
 
 // IsLost reports whether a chunk of a value is known to be on no disk. m can be nil.
-func (n *Values) IsLost(m *chunk.Manifest) bool {
+func (v *Values) IsLost(m *chunk.Manifest) bool {
 	if m == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, lossSearchTime)
+	ctx, cancel := context.WithTimeout(v.ctx, lossSearchTime)
 	defer cancel()
-	return transfer.IsLost(n.ReadChunks(ctx, n.copies.Absent(m.Chunks), func(chunk.Hash, []byte) {}))
+	// A read of the absent chunks asks the other nodes for them.
+	err := v.ReadChunks(ctx, v.files.Absent(m.Chunks), func(chunk.Hash, []byte) {})
+	return transfer.IsLost(err)
 }
 
 // HasLosses reports whether this node has sought any chunk on the other nodes in vain.
-func (n *Values) HasLosses() bool { return n.copies.HasLosses() }
+func (v *Values) HasLosses() bool { return v.files.HasLosses() }

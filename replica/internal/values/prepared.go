@@ -26,7 +26,7 @@ const (
 // group is read only once.
 type checkedItems struct {
 	mu         sync.Mutex
-	byManifest map[[sha256.Size]byte]func() error
+	byManifest map[[sha256.Size]byte]func() error // each function waits for the result of its check
 }
 
 // once calls check unless another call for the manifest has succeeded or is running.
@@ -35,6 +35,7 @@ func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
 	c.mu.Lock()
 	result := c.byManifest[key]
 	if result == nil {
+		// A full cache begins anew.
 		if c.byManifest == nil || len(c.byManifest) == maxCheckedItems {
 			c.byManifest = map[[sha256.Size]byte]func() error{}
 		}
@@ -53,11 +54,12 @@ func (c *checkedItems) once(m *chunk.Manifest, check func() error) error {
 
 // CheckPrepared checks the data of a variable's item that a client has uploaded, and returns its
 // first chunk. The error is namespace.ErrBadValue, or an error of LoadItems.
-func (n *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
+func (v *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
 	var isComplete bool
-	n.store.FSM.View(func(s *scheduler.State) {
+	v.store.FSM.View(func(s *scheduler.State) {
 		first = s.Part(m.Chunks[0])
-		isComplete = !slices.ContainsFunc(m.Chunks, func(h chunk.Hash) bool { return !n.store.FSM.InChunkFile(h) && s.Part(h) == nil })
+		isMissing := func(h chunk.Hash) bool { return !v.store.FSM.InChunkFile(h) && s.Part(h) == nil }
+		isComplete = !slices.ContainsFunc(m.Chunks, isMissing)
 	})
 	switch {
 	case !isComplete:
@@ -65,23 +67,23 @@ func (n *Values) CheckPrepared(m *chunk.Manifest) (first []byte, err error) {
 	case first == nil: // readers take the types from the state, so the chunk must not be in a file
 		return nil, fmt.Errorf("%w: its first chunk does not begin a variable", namespace.ErrBadValue)
 	}
-	return first, n.checked.once(m, func() error {
-		release, err := n.ReserveMemory(min(int64(m.Size), checkBytes))
+	return first, v.checked.once(m, func() error {
+		release, err := v.ReserveMemory(min(int64(m.Size), checkBytes))
 		if err != nil {
 			return err
 		}
 		defer release()
-		return namespace.CheckItem(int(m.Size), first, n.reader(m.Chunks[1:]))
+		return namespace.CheckItem(int(m.Size), first, v.chunkReader(m.Chunks[1:]))
 	})
 }
 
-// reader returns a function that returns the next of some chunks, and nil after the last one.
-func (n *Values) reader(hashes []chunk.Hash) func() ([]byte, error) {
+// chunkReader returns a function that returns the next of some chunks, and nil after the last one.
+func (v *Values) chunkReader(hashes []chunk.Hash) func() ([]byte, error) {
 	return func() (next []byte, err error) {
 		if len(hashes) == 0 {
 			return nil, nil
 		}
-		err = n.ReadChunks(n.ctx, hashes[:1], func(_ chunk.Hash, b []byte) { next = b })
+		err = v.ReadChunks(v.ctx, hashes[:1], func(_ chunk.Hash, b []byte) { next = b })
 		if err == nil && next == nil {
 			err = ErrChanged
 		}
@@ -92,7 +94,7 @@ func (n *Values) reader(hashes []chunk.Hash) func() ([]byte, error) {
 
 // areEqual reports whether an uploaded value has the content of a stored one, which may have been
 // cut in other places.
-func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
+func (v *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
 	if stored.Size != uploaded.Size {
 		return false
 	}
@@ -100,8 +102,9 @@ func (n *Values) areEqual(uploaded, stored *chunk.Manifest) bool {
 	for same < min(len(uploaded.Chunks), len(stored.Chunks)) && uploaded.Chunks[same] == stored.Chunks[same] {
 		same++
 	}
+	// Read both values side by side, and compare as many bytes as both have available.
 	var unread [2][]byte
-	readers := [2]func() ([]byte, error){n.reader(uploaded.Chunks[same:]), n.reader(stored.Chunks[same:])}
+	readers := [2]func() ([]byte, error){v.chunkReader(uploaded.Chunks[same:]), v.chunkReader(stored.Chunks[same:])}
 	for {
 		for i, next := range readers {
 			if len(unread[i]) > 0 {

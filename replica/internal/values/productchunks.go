@@ -13,90 +13,96 @@ import (
 // jobs of a pipeline (their products). A task with --from-all can get 100,000 of them, and its
 // worker asks for each one. So a node collects their chunks once for each stage.
 
-// inProducts looks in the products that tasks get for their own inputs. For each job that uses
-// --from-all, it returns one task, so that the caller can search those products separately.
-func (f *chunkFinder) inProducts(s *scheduler.State, tasks []*record.Task) (reducing []string) {
-	listed := map[string]bool{}
+// searchProducts searches the products that tasks get for their own inputs. For each job that uses
+// --from-all, it returns the ID of one task, so that the caller can search those products
+// separately.
+func (f *chunkFinder) searchProducts(s *scheduler.State, tasks []*record.Task) (fromAllTasks []string) {
+	listed := map[string]bool{} // jobs that have a task in fromAllTasks
 	for _, t := range tasks {
-		if f.left == 0 || !s.Pipelines.IsOpenStage(t.Job) {
+		if f.missing == 0 || !s.Pipelines.IsOpenStage(t.Job) {
 			continue
 		}
-		t = s.Task(t.ID) // the record of a second attempt lacks some fields
+		t = s.Task(t.ID) // a speculative second attempt has a record that lacks some fields
 		for i, earlier := range s.Pipelines.EarlierOf(t) {
 			switch {
 			case earlier.Use == record.FromEach:
-				eachManifest(s, t, i, 0, f.in)
+				eachManifest(s, t, i, 0, f.searchManifest)
 			case earlier.Use == record.FromAll && !listed[t.Job]:
-				listed[t.Job], reducing = true, append(reducing, t.ID)
+				listed[t.Job] = true
+				fromAllTasks = append(fromAllTasks, t.ID)
 			}
 		}
 	}
-	return reducing
+	return fromAllTasks
 }
 
-// inSet marks the wanted chunks that are in a set as found.
-func (f *chunkFinder) inSet(chunks map[chunk.Hash]bool) {
+// searchSet marks the wanted chunks that are in a set as found.
+func (f *chunkFinder) searchSet(chunks map[chunk.Hash]bool) {
 	for h, found := range f.found {
 		if !found && chunks[h] {
 			f.found[h] = true
-			f.left--
+			f.missing--
 		}
 	}
 }
 
 // producersPerRead is the number of finished tasks that a node reads before it unlocks the state. A
-// batch of a stage has no more inputs.
+// batch of a stage has at most as many inputs, so searchProducts needs only one call of
+// eachManifest.
 const producersPerRead = 4096
 
 // eachManifest calls fn with the manifests of the products that a task gets from one of its earlier
-// jobs, from a position on. A manifest can be nil. If products remain, more is true, and next is
-// the position of the first one.
-func eachManifest(s *scheduler.State, t *record.Task, earlier int, from uint64, fn func(*chunk.Manifest)) (next uint64, more bool) {
+// jobs, from a position in that job on. A manifest can be nil. If products remain, more is true,
+// and next is the position of the first one.
+func eachManifest(s *scheduler.State, t *record.Task, earlierIndex int, from uint64, fn func(*chunk.Manifest)) (next uint64, more bool) {
 	var last *record.Task
 	read := 0
-	for x := range s.Pipelines.Products(t, earlier, from) {
+	for product := range s.Pipelines.Products(t, earlierIndex, from) {
 		switch {
 		// A batch has one manifest for all its products; a skipped input has none.
-		case x.Task == last || x.Skip != "":
+		case product.Task == last || product.Skip != "":
 			continue
 		case read == producersPerRead:
-			return x.Position, true
+			return product.Position, true
 		}
-		last, read = x.Task, read+1
-		fn(x.Task.LargeResult)
-		fn(x.Task.OutputFiles())
+		last = product.Task
+		read++
+		fn(product.Task.LargeResult)
+		fn(product.Task.OutputFiles())
 	}
 	return 0, false
 }
 
-// reducedChunks caches, for each unfinished stage of a pipeline, the chunks of all products that
+// fromAllChunks caches, for each unfinished stage of a pipeline, the chunks of all products that
 // the stage reads with --from-all. The earlier jobs have succeeded, so the chunks do not change.
 // The zero value is empty.
-type reducedChunks struct {
+type fromAllChunks struct {
 	collecting sync.Mutex // lock it before the state, so that several requests share one pass
 	mu         sync.Mutex // guards byStage; lock it after the state
 	byStage    map[stageKey]map[chunk.Hash]bool
 }
 
+// stageKey identifies the job of a stage. It includes the time of creation, because a later job can
+// have the same ID.
 type stageKey struct {
 	job     string
 	created int64
 }
 
 // forgetEnded frees the chunks of the stages that have ended.
-func (r *reducedChunks) forgetEnded(s *scheduler.State) {
+func (r *fromAllChunks) forgetEnded(s *scheduler.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.byStage, func(key stageKey, _ map[chunk.Hash]bool) bool { return !s.Pipelines.IsOpenStage(key.job) })
 }
 
-func (r *reducedChunks) get(key stageKey) map[chunk.Hash]bool {
+func (r *fromAllChunks) get(key stageKey) map[chunk.Hash]bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.byStage[key]
 }
 
-func (r *reducedChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
+func (r *fromAllChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byStage == nil {
@@ -105,22 +111,24 @@ func (r *reducedChunks) put(key stageKey, chunks map[chunk.Hash]bool) {
 	r.byStage[key] = chunks
 }
 
-// chunksFor returns the chunks for the stage of a task, or nil if the task no longer runs.
-func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))) map[chunk.Hash]bool {
+// chunksFor returns the chunks that the stage of a task reads with --from-all, and collects them at
+// the first call. It returns nil if the task no longer runs.
+func (r *fromAllChunks) chunksFor(task string, view func(func(*scheduler.State))) map[chunk.Hash]bool {
 	var key stageKey
 	var earlier []record.EarlierJob
-	// whileRunning locks the state and calls fn, unless the task has ended since the last call.
+	// whileRunning locks the state and calls fn, unless the task no longer runs in the same stage.
+	// Its first call sets key.
 	whileRunning := func(fn func(*scheduler.State, *record.Task)) (runs bool) {
 		view(func(s *scheduler.State) {
 			t := s.Task(task)
 			if t == nil || t.State != record.Running {
 				return
 			}
-			now := stageKey{t.Job, s.Job(t.Job).Created}
+			current := stageKey{job: t.Job, created: s.Job(t.Job).Created}
 			if key == (stageKey{}) {
-				key = now
+				key = current
 			}
-			if now == key { // a later job can have the same ID
+			if current == key {
 				runs = true
 				fn(s, t)
 			}
@@ -144,8 +152,13 @@ func (r *reducedChunks) chunksFor(task string, view func(func(*scheduler.State))
 			chunks[h] = true
 		}
 	}
-	for i, e := range earlier {
-		for next, more := uint64(0), e.Use == record.FromAll; more; {
+	for i, job := range earlier {
+		if job.Use != record.FromAll {
+			continue
+		}
+		// Read the products in portions, so that log entries need not wait long.
+		var next uint64
+		for more := true; more; {
 			if !whileRunning(func(s *scheduler.State, t *record.Task) { next, more = eachManifest(s, t, i, next, add) }) {
 				return nil
 			}

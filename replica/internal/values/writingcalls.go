@@ -14,27 +14,28 @@ import (
 // AddWritingCalls finds the imported namespaces that a submitted cell seems to change by calling
 // their functions or methods, and marks these imports as written. The log carries the marks, so
 // other nodes need not repeat the analysis.
-func (n *Values) AddWritingCalls(submits ...*record.Submit) {
-	var known map[string]*nsimport.Members
+func (v *Values) AddWritingCalls(submits ...*record.Submit) {
+	var cache map[string]*nsimport.Members
 	members := func(name string) *nsimport.Members {
-		if known == nil {
-			known = map[string]*nsimport.Members{}
+		if cache == nil {
+			cache = map[string]*nsimport.Members{}
 		}
-		if known[name] == nil {
-			known[name] = n.membersOf(name)
+		if cache[name] == nil {
+			cache[name] = v.membersOf(name)
 		}
-		return known[name]
+		return cache[name]
 	}
-	for _, c := range submits {
-		if c.Options == nil || c.Options.Sharing == nil {
+	for _, submit := range submits {
+		if submit.Options == nil || submit.Options.Sharing == nil {
 			continue
 		}
-		imports := c.Options.Sharing.Imports
-		// Skip a cell with too many imports, and one whose imports are all marked already.
-		if len(imports) > record.MaxImports || !slices.ContainsFunc(imports, func(im record.Import) bool { return !im.Written }) {
+		imports := submit.Options.Sharing.Imports
+		isUnmarked := func(im record.Import) bool { return !im.Written }
+		// A cell with too many imports will be refused anyway.
+		if len(imports) > record.MaxImports || !slices.ContainsFunc(imports, isUnmarked) {
 			continue
 		}
-		work, err := apiconv.Work(&record.Task{ID: c.ID, Kind: c.Kind, Body: c.Body})
+		work, err := apiconv.Work(&record.Task{ID: submit.ID, Kind: submit.Kind, Body: submit.Body})
 		if err != nil {
 			continue
 		}
@@ -45,32 +46,32 @@ func (n *Values) AddWritingCalls(submits ...*record.Submit) {
 	}
 }
 
-// membersOf describes the current content of a namespace.
-func (n *Values) membersOf(name string) *nsimport.Members {
-	m, items := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}, namespace.Items{}
-	n.store.FSM.View(func(s *scheduler.State) {
+// membersOf returns the names of the variables of a namespace, and the source of its declarations.
+func (v *Values) membersOf(name string) *nsimport.Members {
+	members := &nsimport.Members{Variables: map[string]bool{}, Sources: map[string][]string{}}
+	items := namespace.Items{} // the declarations
+	v.store.FSM.View(func(s *scheduler.State) {
 		s.StoredItems(name, 0, func(it record.Item, _ uint64) {
-			if variable, ok := strings.CutPrefix(it.Key, "v/"); ok {
-				m.Variables[variable] = true
+			if variable, ok := strings.CutPrefix(it.Key, variablePrefix); ok {
+				members.Variables[variable] = true
 			} else if it.Manifest == nil {
 				items[it.Key] = it.Value
 			}
 		})
 	})
 	declarations, _ := namespace.Declarations(items) // without them, each call counts as a write
-	for _, d := range declarations {
-		// The key of a method is "Type.Method". Other keys can list several names, separated by
-		// commas.
-		switch _, method, _ := strings.Cut(d.Key, "."); d.Kind {
+	for _, decl := range declarations {
+		switch decl.Kind {
 		case "import":
-			m.UsesLibrary = m.UsesLibrary || d.Source == nsimport.Library
-		case "method":
-			m.Sources["."+method] = append(m.Sources["."+method], d.Source)
-		default:
-			for declared := range strings.SplitSeq(d.Key, ",") {
-				m.Sources[declared] = []string{d.Source}
+			members.UsesLibrary = members.UsesLibrary || decl.Source == nsimport.Library
+		case "method": // the key is "Type.Method"
+			_, method, _ := strings.Cut(decl.Key, ".")
+			members.Sources["."+method] = append(members.Sources["."+method], decl.Source)
+		default: // the key can list several names
+			for declared := range strings.SplitSeq(decl.Key, ",") {
+				members.Sources[declared] = []string{decl.Source}
 			}
 		}
 	}
-	return m
+	return members
 }

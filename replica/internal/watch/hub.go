@@ -22,6 +22,9 @@ const (
 
 // Hub sends the output, progress and states of tasks to the clients that watch them. It works
 // outside the log. If a watcher misses output, it still gets the output with the finished task.
+//
+// A task has an entry in the hub while it has watchers, output or progress. The apply path, which
+// applies log entries with the state locked, calls SendStates and Ended.
 type Hub struct {
 	isUnfinished func(task string) bool // reports whether a task is unfinished; locks the state
 
@@ -29,24 +32,25 @@ type Hub struct {
 
 	mu       sync.Mutex
 	tasks    map[string]*watchedTask
-	watchers int
+	watchers int // of all tasks
 }
 
 // watchedTask holds the watchers of a task and its latest output and progress.
 type watchedTask struct {
-	attempt  uint32
-	outputs  []*api.Output // output of the attempt, up to MaxLiveOutput bytes
-	size     int
-	progress *api.Progress
-	watchers map[*Watcher]bool
-	state    record.TaskState // newest state that the watchers know
-	finished bool
+	attempt     uint32
+	outputs     []*api.Output // output of the attempt, up to MaxLiveOutput bytes
+	outputBytes int
+	progress    *api.Progress
+	watchers    map[*Watcher]bool
+	state       record.TaskState // newest state that the watchers know
+	finished    bool
 }
 
 // Watcher is an open Watch call. If its channel is full, further events are dropped. The
 // finished task contains its whole output, up to a limit.
 type Watcher struct{ Events chan *api.Event }
 
+// watcherBuffer is the number of events by which a watcher can fall behind.
 const watcherBuffer = 256
 
 // maxProgressText is the limit of a progress message in bytes. Longer messages are cut.
@@ -57,7 +61,8 @@ func NewHub(isUnfinished func(task string) bool) *Hub {
 	return &Hub{isUnfinished: isUnfinished, tasks: map[string]*watchedTask{}}
 }
 
-func (h *Hub) task(id string) *watchedTask {
+// getOrAdd returns the entry of a task, and creates it if necessary. The caller must hold mu.
+func (h *Hub) getOrAdd(id string) *watchedTask {
 	t := h.tasks[id]
 	if t == nil {
 		t = &watchedTask{watchers: map[*Watcher]bool{}}
@@ -78,14 +83,14 @@ func (h *Hub) AddOutput(o *api.Output) {
 func (h *Hub) storeOutput(o *api.Output) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	t := h.task(o.Task)
+	t := h.getOrAdd(o.Task)
 	first = len(t.outputs) == 0
 	if o.Attempt > t.attempt {
-		t.attempt, t.outputs, t.size = o.Attempt, nil, 0
+		t.attempt, t.outputs, t.outputBytes = o.Attempt, nil, 0
 	}
-	if t.size+len(o.Data) <= MaxLiveOutput {
+	if t.outputBytes+len(o.Data) <= MaxLiveOutput {
 		t.outputs = append(t.outputs, o)
-		t.size += len(o.Data)
+		t.outputBytes += len(o.Data)
 	}
 	t.send(&api.Event{Event: &api.Event_Output{Output: o}})
 	return first
@@ -101,16 +106,16 @@ func (h *Hub) dropIfFinished(task string) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x := h.tasks[task]; x != nil {
-		h.finish(task, x)
+	if watched := h.tasks[task]; watched != nil {
+		h.finish(task, watched)
 	}
 }
 
 // finish marks a task as finished, and removes it unless somebody watches it. The caller must
 // hold mu.
-func (h *Hub) finish(task string, x *watchedTask) {
-	x.finished = true
-	if len(x.watchers) == 0 {
+func (h *Hub) finish(task string, watched *watchedTask) {
+	watched.finished = true
+	if len(watched.watchers) == 0 {
 		delete(h.tasks, task)
 	}
 }
@@ -127,7 +132,7 @@ func (h *Hub) AddProgress(p *api.Progress) {
 func (h *Hub) storeProgress(p *api.Progress) (first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	t := h.task(p.Task)
+	t := h.getOrAdd(p.Task)
 	first = t.progress == nil
 	p.Message = text.Cut(p.Message, maxProgressText)
 	t.progress = p
@@ -145,6 +150,7 @@ func (h *Hub) LastProgress(id string) *api.Progress {
 	return nil
 }
 
+// send passes an event to each watcher whose channel has space.
 func (t *watchedTask) send(e *api.Event) {
 	for w := range t.watchers {
 		select {
@@ -156,25 +162,25 @@ func (t *watchedTask) send(e *api.Event) {
 
 // SendStates sends watchers the new states of their tasks after a log entry. The apply path
 // calls it.
-func (h *Hub) SendStates(a store.Applied) {
+func (h *Hub) SendStates(entry store.Applied) {
 	if h.OpenWatches.Load() == 0 {
 		return
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for i := range a.Effects {
-		if t := a.Effects[i].Task; t != nil && h.tasks[t.ID] != nil {
+	for i := range entry.Effects {
+		if t := entry.Effects[i].Task; t != nil && h.tasks[t.ID] != nil {
 			h.tasks[t.ID].sendState(t.State)
 		}
 	}
 	// Tasks that return to the queue because their worker is gone have no effects, so look at
 	// all watched tasks.
-	if !slices.ContainsFunc(a.Commands, returnsTasks) {
+	if !slices.ContainsFunc(entry.Commands, returnsTasks) {
 		return
 	}
-	for id, x := range h.tasks {
-		if t := a.State.Task(id); t != nil {
-			x.sendState(t.State)
+	for id, watched := range h.tasks {
+		if t := entry.State.Task(id); t != nil {
+			watched.sendState(t.State)
 		}
 	}
 }
@@ -201,8 +207,8 @@ func (t *watchedTask) sendState(state record.TaskState) {
 func (h *Hub) Ended(t *record.Task) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if x := h.tasks[t.ID]; x != nil {
-		h.finish(t.ID, x)
+	if watched := h.tasks[t.ID]; watched != nil {
+		h.finish(t.ID, watched)
 	}
 }
 
@@ -217,7 +223,7 @@ func (h *Hub) Watch(id string, state record.TaskState) (*Watcher, error) {
 	}
 	h.watchers++
 	h.OpenWatches.Add(1)
-	t := h.task(id)
+	t := h.getOrAdd(id)
 	t.state = state
 	// The channel also has space for the state and the progress.
 	w := &Watcher{Events: make(chan *api.Event, watcherBuffer+len(t.outputs)+2)}
@@ -242,7 +248,8 @@ func (h *Hub) Unwatch(id string, w *Watcher) {
 	h.OpenWatches.Add(-1)
 	if t := h.tasks[id]; t != nil {
 		delete(t.watchers, w)
-		if len(t.watchers) == 0 && (t.finished || len(t.outputs) == 0 && t.progress == nil) {
+		isEmpty := len(t.outputs) == 0 && t.progress == nil
+		if len(t.watchers) == 0 && (t.finished || isEmpty) {
 			delete(h.tasks, id)
 		}
 	}

@@ -42,48 +42,49 @@ type Server struct {
 type webRoutes struct{ metrics, pages http.Handler }
 
 // Serve serves probes on a listener. ready reports whether the node can answer calls without delay.
-func Serve(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), g *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *Server {
-	n := &Server{guard: g, ready: ready}
-	n.server = &http.Server{
-		Handler:        http.HandlerFunc(n.serveLimited),
+func Serve(l net.Listener, certificate func(*tls.ClientHelloInfo) (*tls.Certificate, error), guard *security.Guard, ready func() bool, life *background.Group, log *slog.Logger) *Server {
+	s := &Server{guard: guard, ready: ready}
+	s.server = &http.Server{
+		Handler:        http.HandlerFunc(s.serveLimited),
 		MaxHeaderBytes: MaxHTTPHeader, ReadHeaderTimeout: HTTPHeaderTime,
 		ReadTimeout: HTTPRequestTime, WriteTimeout: HTTPRequestTime, IdleTimeout: HTTPIdleTime,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), // strangers must not fill the log
 	}
 	port := gate.NewWeb(l, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: certificate})
-	life.Go(func() { _ = n.server.Serve(port) }) // the gate fails only when it is closed
-	return n
+	life.Go(func() { _ = s.server.Serve(port) }) // the gate fails only when it is closed
+	return s
 }
 
 // Open begins to serve metrics and pages.
-func (n *Server) Open(metrics, pages http.Handler) { n.routes.Store(&webRoutes{metrics, pages}) }
+func (s *Server) Open(metrics, pages http.Handler) { s.routes.Store(&webRoutes{metrics, pages}) }
 
 // Stop closes the listener and its connections.
-func (n *Server) Stop() { _ = n.server.Close() }
+func (s *Server) Stop() { _ = s.server.Close() }
 
 // serveLimited limits the body of a request. Only the archive that starts a job can be large.
-func (n *Server) serveLimited(w http.ResponseWriter, r *http.Request) {
+func (s *Server) serveLimited(w http.ResponseWriter, r *http.Request) {
 	limit := int64(MaxHTTPBody)
-	if media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); media == "application/x-tar" && r.URL.Path == "/v1/jobs" {
+	media, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if media == "application/x-tar" && r.URL.Path == "/v1/jobs" {
 		limit = MaxHTTPArchive
 	}
-	http.MaxBytesHandler(n, limit).ServeHTTP(w, r)
+	http.MaxBytesHandler(s, limit).ServeHTTP(w, r)
 }
 
 // ServeHTTP implements http.Handler.
-func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	routes := n.routes.Load()
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	routes := s.routes.Load()
 	switch path := r.URL.Path; {
-	case path == "/livez", path == "/readyz" && n.ready():
+	case path == "/livez", path == "/readyz" && s.ready():
 		fmt.Fprintln(w, "ok")
-	case path == "/readyz", routes == nil:
+	case path == "/readyz", routes == nil: // the node is not ready, or Open has not been called
 		http.Error(w, "not ready", http.StatusServiceUnavailable)
 	case path == "/metrics":
-		if n.permitMetrics(w, r) {
+		if s.permitMetrics(w, r) {
 			routes.metrics.ServeHTTP(w, r)
 		}
 	default:
-		if err := n.guard.CheckPages(r); err != nil {
+		if err := s.guard.CheckPages(r); err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -92,10 +93,11 @@ func (n *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // permitMetrics reports whether a request may read the metrics. Otherwise it answers the request.
-func (n *Server) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
-	err := n.guard.CheckBearer(r)
+func (s *Server) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
+	err := s.guard.CheckBearer(r)
 	switch status.Code(err) {
 	case codes.OK:
+		return true
 	case codes.Unauthenticated:
 		w.Header().Set("WWW-Authenticate", `Bearer realm="farm"`)
 		http.Error(w, errs.Reason(err), http.StatusUnauthorized)
@@ -104,5 +106,5 @@ func (n *Server) permitMetrics(w http.ResponseWriter, r *http.Request) bool {
 	default:
 		http.Error(w, errs.Reason(err), http.StatusServiceUnavailable)
 	}
-	return err == nil
+	return false
 }

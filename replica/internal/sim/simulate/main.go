@@ -27,43 +27,49 @@ func main() {
 	pipelines := flag.Bool("pipelines", false, "simulate pipelines instead of tasks and jobs")
 	flag.Parse()
 	if flag.NArg() > 0 {
-		os.Exit(again(flag.Args()))
+		os.Exit(runTranscripts(flag.Args()))
 	}
 	debug.SetGCPercent(400) // each history uses little memory, so less frequent collections are faster
 	if *seed == 0 {
 		*seed = uint64(time.Now().UnixNano()) % 1_000_000_000
 	}
 	fmt.Printf("seed %d\n", *seed)
-	f := sim.Search{Seed: *seed, Objects: *objects, Steps: *steps, Pipelines: *pipelines,
-		For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel, Shrink: time.Duration(*shrink) * time.Second}.Run()
-	f.Report(os.Stdout)
-	if f.Failed == nil {
+	search := sim.Search{
+		Seed: *seed, Objects: *objects, Steps: *steps, Pipelines: *pipelines,
+		For: time.Duration(*seconds) * time.Second, Limit: *limit, Parallel: *parallel,
+		Shrink: time.Duration(*shrink) * time.Second,
+	}
+	result := search.Run()
+	result.Report(os.Stdout)
+	if result.Failed == nil {
 		return
 	}
 	if *keep != "" {
-		if err := os.WriteFile(*keep, []byte(sim.Transcript(f.Failed)), 0o600); err != nil {
+		if err := os.WriteFile(*keep, []byte(sim.Transcript(result.Failed)), 0o600); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 		}
 	}
 	os.Exit(1)
 }
 
-// again runs the transcripts in files and returns the exit code.
-func again(files []string) int {
+// runTranscripts runs the transcripts in the files, and returns the exit code: 1 if a history
+// breaks a promise, and 2 if a file cannot be read or parsed.
+func runTranscripts(files []string) int {
 	code := 0
 	for _, name := range files {
 		b, err := os.ReadFile(name)
-		var p *sim.Plan
+		var plan *sim.Plan
 		if err == nil {
-			p, err = sim.Parse(string(b))
+			plan, err = sim.Parse(string(b))
 		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			return 2
 		}
-		h := sim.Run(p, true)
-		fmt.Printf("%s\n%s\n", name, strings.Join(h.Trace, "\n"))
-		if h.Err != nil {
+		const withTrace = true
+		history := sim.Run(plan, withTrace)
+		fmt.Printf("%s\n%s\n", name, strings.Join(history.Trace, "\n"))
+		if history.Err != nil {
 			code = 1
 		}
 	}
