@@ -21,27 +21,31 @@ type absence struct {
 }
 
 // recordFailure records why a stream has failed. The caller must not hold the lock.
-func (g *Agent) recordFailure(err error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.absence.since, g.absence.cause = cmp.Or(g.absence.since, time.Now()), err
+func (a *Agent) recordFailure(err error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.absence.since = cmp.Or(a.absence.since, time.Now())
+	a.absence.cause = err
 }
 
 // warnOfAbsence logs that the agent has no leader, if a warning is due. The caller must hold the
 // lock.
-func (g *Agent) warnOfAbsence(now time.Time) {
-	a := &g.absence
-	if !g.cfg.LogAbsence || a.since.IsZero() || now.Sub(a.since) < quietAbsence || now.Sub(a.warned) < absenceReminder {
+func (a *Agent) warnOfAbsence(now time.Time) {
+	away := &a.absence
+	if !a.cfg.LogAbsence || away.since.IsZero() {
 		return
 	}
-	a.warned = now
-	g.cfg.Log.Warn("this worker cannot reach the farm, and keeps trying", "for", now.Sub(a.since).Round(time.Second), "running", g.running, "error", a.cause)
+	if now.Sub(away.since) < quietAbsence || now.Sub(away.warned) < absenceReminder {
+		return
+	}
+	away.warned = now
+	a.cfg.Log.Warn("this worker cannot reach the farm, and keeps trying", "for", now.Sub(away.since).Round(time.Second), "running", a.running, "error", away.cause)
 }
 
 // endAbsence records that a leader has accepted the agent. The caller must hold the lock.
-func (g *Agent) endAbsence() {
-	if !g.absence.warned.IsZero() {
-		g.cfg.Log.Info("this worker has reached the farm", "after", time.Since(g.absence.since).Round(time.Second))
+func (a *Agent) endAbsence() {
+	if !a.absence.warned.IsZero() {
+		a.cfg.Log.Info("this worker has reached the farm", "after", time.Since(a.absence.since).Round(time.Second))
 	}
-	g.absence = absence{}
+	a.absence = absence{}
 }

@@ -77,92 +77,110 @@ type Agent struct {
 	interrupters []Interrupter
 	attach       attempts.AttachFunc
 	outbox       *leaderstream.Outbox
-	loops        sync.WaitGroup // goroutines for which Run waits
+	goroutines   sync.WaitGroup // goroutines for which Run waits
 	drainSignal  chan struct{}  // contains a token if the state changed while the agent drains
 	stopping     chan struct{}  // closed when the agent begins to drain
 	lastEnded    chan struct{}  // contains a token when Run can end after StartNoMore
-	// uploadSignals has a channel for each lane. It contains a token if uploads wait there.
+	// uploadSignals has a channel for each queue of uploads. It contains a token if uploads wait
+	// there.
 	uploadSignals [attempts.Lanes]chan struct{}
 	largeUpload   chan struct{} // contains a token during an upload of the large lane, also of a checkpoint
 	loads         loads
 	products      *productCache
 
-	mu        sync.Mutex // guards the fields below, and the state of the executors
-	tracker   *attempts.Tracker
-	bookings  *bookings
-	blocked   bool     // an attempt waits for resources, although a slot is free
-	use       *api.Use // as the leader knows it; nil before the first change
-	uses      map[kinds.Name]kindUse
-	booked    map[kinds.Name]attempts.BookedUse
-	loan      int64  // bytes that the worker's own process has borrowed from the offer
-	running   int    // slots with an attempt
-	pooled    int    // the running slots that belong to the pool of a deployment
-	withheld  int    // slots that executors occupy without an attempt
-	held      int    // running attempts whose code has ended, and whose reports follow
-	resized   bool   // the leader has been told another number of slots
-	lastBegun bool   // StartNoMore has been called
-	endMoved  bool   // the last Hello has an outdated lifetime
-	isolation string // level of confinement, as last given to SetIsolation
-	connected bool
-	drainEnds time.Time // when the timeout of a drain is over
-	awaySince time.Time // when the agent lost the leader; zero while it has one
-	lease     time.Duration
-	maxBundle int64         // size up to which the leader takes a bundle in its report
-	heardAt   time.Time     // arrival of the leader's last message
-	warnedAt  time.Time     // when the agent last told the leader that heartbeats get no answer
-	patience  time.Duration // Config.Patience, after the leader has confirmed it
-	ticker    ticker
-	budget    memoryBudget
-	absence   absence
-	pageCalls pageCalls
+	mu      sync.Mutex // guards the fields below, and the state of the executors
+	tracker *attempts.Tracker
 
-	awaitsSlowRead bool // a timer will call passSlowReads
+	// Slots and resources.
+	bookings        *bookings
+	running         int      // slots with an attempt
+	runningPooled   int      // the running slots that belong to the pool of a deployment
+	withheldSlots   int      // slots that executors occupy without an attempt
+	resized         bool     // the leader has been told another number of slots
+	awaitsResources bool     // an attempt waits for resources, although a slot is free
+	reportedUse     *api.Use // as the leader knows it; nil before the first change
+	useByKind       map[kinds.Name]kindUse
+	bookedByKind    map[kinds.Name]attempts.BookedUse
+	budget          memoryBudget
+	loan            int64 // bytes that the worker's own process has borrowed from the offer
+
+	// The session with the leader.
+	connected      bool
+	awaySince      time.Time // when the agent lost the leader; zero while it has one
+	absence        absence
+	lease          time.Duration
+	patience       time.Duration // Config.Patience, after the leader has confirmed it
+	maxBundleBytes int64         // size up to which the leader takes a bundle in its report
+	heardAt        time.Time     // arrival of the leader's last message
+	warnedAt       time.Time     // when the agent last told the leader that heartbeats get no answer
+	isolation      string        // level of confinement, as last given to SetIsolation
+	pageCalls      pageCalls
+
+	// The end of the agent.
+	pendingReports  int       // running attempts whose code has ended, and whose reports follow
+	startsNoMore    bool      // StartNoMore has been called
+	lifetimeChanged bool      // the last Hello has an outdated lifetime
+	drainEnds       time.Time // when the timeout of a drain is over
+
+	ticker         ticker
+	awaitsSlowRead bool // a timer will call dispatchAfterSlowRead
 }
 
 // New returns an agent without executors. It does nothing before Run.
 func New(cfg Config) *Agent {
-	g := &Agent{cfg: cfg, executors: map[kinds.Name]Executor{}, uses: map[kinds.Name]kindUse{}, outbox: leaderstream.NewOutbox(),
-		drainSignal: make(chan struct{}, 1), stopping: make(chan struct{}), lastEnded: make(chan struct{}, 1), largeUpload: make(chan struct{}, 1)}
-	for lane := range g.uploadSignals {
-		g.uploadSignals[lane] = make(chan struct{}, 1)
+	a := &Agent{
+		cfg:          cfg,
+		executors:    map[kinds.Name]Executor{},
+		attach:       refuseToAttach,
+		outbox:       leaderstream.NewOutbox(),
+		drainSignal:  make(chan struct{}, 1),
+		stopping:     make(chan struct{}),
+		lastEnded:    make(chan struct{}, 1),
+		largeUpload:  make(chan struct{}, 1),
+		products:     newProductCache(),
+		useByKind:    map[kinds.Name]kindUse{},
+		bookedByKind: map[kinds.Name]attempts.BookedUse{},
+	}
+	for lane := range a.uploadSignals {
+		a.uploadSignals[lane] = make(chan struct{}, 1)
 	}
 	if cfg.Chunks != nil {
-		g.cfg.GetChunks = cfg.Chunks.Get
+		a.cfg.GetChunks = cfg.Chunks.Get
 	}
-	g.attach, g.products = refuseToAttach, newProductCache()
-	g.tracker = attempts.New(g.outbox, cfg.Slots)
-	g.bookings = newBookings(cfg.Offers, cfg.Slots)
-	g.tracker.Limits = cfg.WorkingCopies
-	g.tracker.NoChunks = cfg.Chunks == nil
-	g.booked = map[kinds.Name]attempts.BookedUse{}
-	g.absence.since = time.Now()
-	g.ticker.sooner = make(chan struct{}, 1)
-	return g
+	a.tracker = attempts.New(a.outbox, cfg.Slots)
+	a.bookings = newBookings(cfg.Offers, cfg.Slots)
+	a.tracker.Limits = cfg.WorkingCopies
+	a.tracker.NoChunks = cfg.Chunks == nil
+	a.absence.since = time.Now()
+	a.ticker.sooner = make(chan struct{}, 1)
+	return a
 }
 
 // Add adds an executor. Call it before Run. It panics if the kind already has an executor.
-func (g *Agent) Add(e Executor) {
-	if g.executors[e.Kind()] != nil {
-		panic("agent: two executors for the kind " + e.Kind())
+func (a *Agent) Add(executor Executor) {
+	if a.executors[executor.Kind()] != nil {
+		panic("agent: two executors for the kind " + executor.Kind())
 	}
-	g.executors[e.Kind()] = e
-	g.cfg.Has = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.cfg.Has, e.Capabilities()))))
-	if s, ok := e.(Service); ok {
-		g.services = append(g.services, s)
+	a.executors[executor.Kind()] = executor
+	capabilities := slices.Concat(a.cfg.Has, executor.Capabilities())
+	slices.Sort(capabilities)
+	a.cfg.Has = slices.Compact(capabilities)
+	if s, ok := executor.(Service); ok {
+		a.services = append(a.services, s)
 	}
-	if i, ok := e.(Interrupter); ok {
-		g.interrupters = append(g.interrupters, i)
+	if i, ok := executor.(Interrupter); ok {
+		a.interrupters = append(a.interrupters, i)
 	}
-	if a, ok := e.(Attacher); ok {
-		g.attach = a.Attach
+	if attacher, ok := executor.(Attacher); ok {
+		a.attach = attacher.Attach
 	}
 }
 
 // Lock takes the lock of the agent and its executors.
-func (g *Agent) Lock() { g.mu.Lock() }
+func (a *Agent) Lock() { a.mu.Lock() }
 
 // Unlock releases the lock.
-func (g *Agent) Unlock() { g.mu.Unlock() }
+func (a *Agent) Unlock() { a.mu.Unlock() }
 
 // Times of an agent.
 const (
@@ -180,54 +198,55 @@ const (
 // Run receives and runs attempts until ctx ends. Then it drains, gives up the attempts that still
 // run, stops the services and returns nil. If a stream fails with a fatal error before, Run
 // interrupts the attempts at once and returns that error. Call it only once.
-func (g *Agent) Run(ctx context.Context) error {
-	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	defer g.loops.Wait()
+func (a *Agent) Run(ctx context.Context) error {
+	// The stream and the uploads must go on during the drain, which begins when ctx ends.
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer a.goroutines.Wait()
 	defer cancel()
-	serving, stopServices := context.WithCancel(inner)
+	servicesCtx, stopServices := context.WithCancel(runCtx)
 	defer stopServices()
-	for _, s := range g.services {
-		g.loops.Go(func() { s.Run(serving) })
+	for _, s := range a.services {
+		a.goroutines.Go(func() { s.Run(servicesCtx) })
 	}
-	g.loops.Go(func() { g.runTicks(inner) })
-	if g.cfg.Chunks != nil {
+	a.goroutines.Go(func() { a.runTicks(runCtx) })
+	if a.cfg.Chunks != nil {
 		for _, lane := range uploaders {
-			g.loops.Go(func() { g.runUploads(inner, lane) })
+			a.goroutines.Go(func() { a.runUploads(runCtx, lane) })
 		}
 	}
-	connection := leaderstream.New(g.cfg.Dial, session{g, inner}, g.outbox, g.cfg.Log)
-	connection.Echo, connection.Fatal, connection.Failed = g.cfg.Echo, g.cfg.Fatal, g.recordFailure
+	connection := leaderstream.New(a.cfg.Dial, session{Agent: a, ctx: runCtx}, a.outbox, a.cfg.Log)
+	connection.Echo, connection.Fatal, connection.Failed = a.cfg.Echo, a.cfg.Fatal, a.recordFailure
 	disconnected := make(chan error, 1)
-	g.loops.Go(func() {
-		err := connection.Run(inner)
+	a.goroutines.Go(func() {
+		err := connection.Run(runCtx)
 		if leaderstream.Stopped(err) {
 			// An operator has stopped the worker, and its attempts have moved, so a drain ends at
 			// once.
-			g.EndBy(time.Now())
+			a.EndBy(time.Now())
 		}
 		disconnected <- err
 	})
 	select {
-	case err := <-disconnected:
-		g.beginDrain()
-		g.dropWorkingCopies()
-		g.endPatience()
-		g.interrupt(LeaderLost)
-		g.discardRunning()
+	case err := <-disconnected: // a fatal error, so no leader will take any further report
+		a.beginDrain()
+		a.dropWorkingCopies()
+		a.endPatience()
+		a.interrupt(LeaderLost)
+		a.discardRunning()
 		return err
 	case <-ctx.Done():
-		g.drain(g.cfg.DrainTimeout)
-	case <-g.lastEnded:
-		g.drain(g.cfg.DrainTimeout)
-	case <-g.cfg.Quit:
-		g.drain(0)
+		a.drain(a.cfg.DrainTimeout)
+	case <-a.lastEnded:
+		a.drain(a.cfg.DrainTimeout)
+	case <-a.cfg.Quit:
+		a.drain(0)
 	}
-	g.discardRunning()
+	a.discardRunning()
 	stopServices()
 	connection.Close()
 	select {
 	case err := <-disconnected:
-		g.cfg.Log.Debug("the last stream has ended", "error", err)
+		a.cfg.Log.Debug("the last stream has ended", "error", err)
 	case <-time.After(finalSendTimeout):
 	}
 	return nil
@@ -235,31 +254,32 @@ func (g *Agent) Run(ctx context.Context) error {
 
 // tick gives up the attempts if the leader has been away for too long, returns attempts that have
 // waited too long, and tries again to start the others.
-func (g *Agent) tick(now time.Time) {
-	g.mu.Lock()
-	if limit := time.Duration(g.cfg.AwayLeases) * g.lease; limit > 0 && !g.awaySince.IsZero() && now.Sub(g.awaySince) > limit {
-		g.giveUp(LeaderLost)
+func (a *Agent) tick(now time.Time) {
+	a.mu.Lock()
+	maxAway := time.Duration(a.cfg.AwayLeases) * a.lease
+	if maxAway > 0 && !a.awaySince.IsZero() && now.Sub(a.awaySince) > maxAway {
+		a.giveUp(LeaderLost)
 	}
-	g.warnUnanswered(now)
-	g.warnOfAbsence(now)
-	if g.full() || g.tracker.Draining {
-		g.tracker.ReturnWaiting(now.Add(-g.cfg.ReturnAfter))
-	} else if g.blocked { // a slot is free, but an attempt waits for its resources
-		g.tracker.ReturnWaiting(now.Add(-max(g.cfg.ReturnAfter, ResourceWait)))
+	a.warnUnanswered(now)
+	a.warnOfAbsence(now)
+	if a.isFull() || a.tracker.Draining {
+		a.tracker.ReturnWaiting(now.Add(-a.cfg.ReturnAfter))
+	} else if a.awaitsResources { // a slot is free, but an attempt waits for its resources
+		a.tracker.ReturnWaiting(now.Add(-max(a.cfg.ReturnAfter, ResourceWait)))
 	}
-	g.returnPooled(now)
-	g.review()
-	if idle := g.tracker.TakeIdleWorkingCopies(now); idle != nil {
+	a.returnLatePooled(now)
+	a.enforceBudget()
+	if idle := a.tracker.TakeIdleWorkingCopies(now); idle != nil {
 		// The leader answers which of these working copies it has dropped.
-		g.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
+		a.outbox.Add(func(m *api.FromWorker) { m.IdleDrafts = idle })
 	}
 	// Reads run on copies of namespaces, which have their own limit.
-	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
-	g.Dispatch()
-	g.mu.Unlock()
-	g.trim()
-	g.products.dropUnusedSince(now.Add(-productLifetime))
-	for _, s := range g.services {
+	a.tracker.EvictCopies(a.cfg.CacheBytes/readCacheDivisor, now)
+	a.Dispatch()
+	a.mu.Unlock()
+	a.trimGarbage()
+	a.products.dropUnusedSince(now.Add(-productLifetime))
+	for _, s := range a.services {
 		s.Tick(now)
 	}
 }
@@ -278,9 +298,9 @@ type Stats struct {
 }
 
 // Stats returns the current metrics. The caller must hold the lock.
-func (g *Agent) Stats() Stats {
-	t := g.tracker
-	return Stats{Connected: g.connected, Running: g.running, Withheld: g.withheld, Waiting: t.Count(attempts.Waiting),
-		Unsettled: t.Count(attempts.Reported), Returned: t.Returned, Namespaces: t.CountNamespaces(), NamespaceBytes: t.MemoryBytes,
-		HasWorkingCopies: t.HasWorkingCopies()}
+func (a *Agent) Stats() Stats {
+	tracker := a.tracker
+	return Stats{Connected: a.connected, Running: a.running, Withheld: a.withheldSlots, Waiting: tracker.Count(attempts.Waiting),
+		Unsettled: tracker.Count(attempts.Reported), Returned: tracker.Returned, Namespaces: tracker.CountNamespaces(), NamespaceBytes: tracker.MemoryBytes,
+		HasWorkingCopies: tracker.HasWorkingCopies()}
 }

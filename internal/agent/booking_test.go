@@ -140,15 +140,15 @@ func TestUseIsSentAfterNoticeableChanges(t *testing.T) {
 		memory    int64
 		sent      bool
 	}{{0, 0, false}, {2000, 1 << 30, true}, {2100, 1<<30 + 1<<20, false}, {2300, 1 << 30, true}, {2300, 2 << 30, true}, {10, 1, true}, {0, 0, true}} {
-		before := r.use
+		before := r.reportedUse
 		r.SetUseOf(kinds.Cell, c.millicpus, c.memory)
-		if (r.use != before) != c.sent {
-			t.Errorf("step %d: the leader knows %v", i, r.use)
+		if (r.reportedUse != before) != c.sent {
+			t.Errorf("step %d: the leader knows %v", i, r.reportedUse)
 		}
 	}
 	r.SetUseOf(kinds.Cell, 1000, 1<<30)
 	r.SetUseOf("other", 500, 1<<30)
-	if r.use.Millicpus != 1500 || r.use.Memory != 2<<30 {
-		t.Errorf("with two kinds the leader knows %v", r.use)
+	if r.reportedUse.Millicpus != 1500 || r.reportedUse.Memory != 2<<30 {
+		t.Errorf("with two kinds the leader knows %v", r.reportedUse)
 	}
 }

@@ -20,24 +20,28 @@ import (
 // Any task can change all its variables, but most change few. Only the turns assume the worst case.
 // Evictions and refusals rely on measurements, and on the sizes of the variables in transit.
 //
+// Each process has an Entry in the budget, which an attempt claims while it runs in that process.
+// The "worker's own process" is the one with the agent, and holds the cache of namespaces.
+//
 // The budget never ends the process of a working copy. It asks the tracker to make the loop store
 // its changes instead.
 
 const (
-	// watchInterval is the time between two measurements while a large namespace is loaded or
+	// enforceInterval is the time between two measurements while a large namespace is loaded or
 	// stored.
-	watchInterval = 10 * time.Millisecond
+	enforceInterval = 10 * time.Millisecond
 	// deathGracePeriod is the longest wait for the end of an evicted process.
 	deathGracePeriod = 2 * time.Second
 	// staleTime is the idle time after which a process is evicted before larger ones.
 	staleTime = 10 * time.Second
-	// volatileBytes is the size from which an idle process can return enough garbage to be measured
-	// again.
-	volatileBytes = 16 << 20
-	// The cache shrinks to 1/cachePart of the limit before any process is evicted.
-	cachePart = 3
-	// ownBytes is the memory of the worker's own process beside the namespaces, with some garbage.
-	ownBytes = 24 << 20
+	// remeasureBytes is the size from which an idle process can return enough garbage to be
+	// measured again.
+	remeasureBytes = 16 << 20
+	// The cache shrinks to 1/cacheDivisor of the limit before any process is evicted.
+	cacheDivisor = 3
+	// workerBaseBytes is the memory of the worker's own process beside the namespaces, with some
+	// garbage.
+	workerBaseBytes = 24 << 20
 )
 
 // Worth ranks an idle process by the work that its eviction would destroy.
@@ -78,17 +82,17 @@ type Entry struct {
 type memoryBudget struct {
 	entries      []*Entry
 	processBytes int64
-	busy         []*Entry  // the entries that an attempt has claimed, see Entry.Claim
-	reports      []transit // the reports with large changes
-	dying        []Process // evicted, and perhaps still in memory
-	lastTicket   uint64    // newest number given to an attempt that waits for its turn
-	isWatched    bool      // a timer will call watch
+	claimed      []*Entry          // the entries that an attempt has claimed, see Entry.Claim
+	reports      []reportInTransit // the reports with large changes
+	dying        []Process         // evicted, and perhaps still in memory
+	lastTicket   uint64            // newest number given to an attempt that waits for its turn
+	hasTimer     bool              // a timer will call enforceOnTimer
 	garbage      gcpace.Trimmer
 }
 
-// transit is the memory of a report until the leader's answer. The cache has the new variables by
-// then, but the worker also keeps the old ones to undo the attempt.
-type transit struct {
+// reportInTransit is the memory of a report until the leader's answer. The cache has the new
+// variables by then, but the worker also keeps the old ones to undo the attempt.
+type reportInTransit struct {
 	attempt *attempts.Attempt
 	bytes   int64
 }
@@ -96,15 +100,16 @@ type transit struct {
 // isOver reports whether the report needs no further memory. A task that stores a working copy is
 // not over while it waits, because it waits for a slot again after its process has encoded the
 // changes.
-func (t transit) isOver() bool {
-	return t.attempt.State == attempts.Removed || (t.attempt.State == attempts.Waiting && !t.attempt.Stores())
+func (r reportInTransit) isOver() bool {
+	state := r.attempt.State
+	return state == attempts.Removed || (state == attempts.Waiting && !r.attempt.Stores())
 }
 
 // Open adds a process to the budget. The caller must hold the lock.
-func (g *Agent) Open(p Process) *Entry {
-	e := &Entry{agent: g, process: p}
-	g.budget.entries = append(g.budget.entries, e)
-	return e
+func (a *Agent) Open(p Process) *Entry {
+	entry := &Entry{agent: a, process: p}
+	a.budget.entries = append(a.budget.entries, entry)
+	return entry
 }
 
 // Close removes a process that has ended, or is about to. The caller must hold the lock.
@@ -114,8 +119,8 @@ func (e *Entry) Close() {
 	}
 	e.Release(0)
 	e.isClosed = true
-	c := &e.agent.budget
-	c.entries = slices.DeleteFunc(c.entries, func(other *Entry) bool { return other == e })
+	budget := &e.agent.budget
+	budget.entries = slices.DeleteFunc(budget.entries, func(other *Entry) bool { return other == e })
 }
 
 // Release ends the claim of an attempt. bytes estimates the private memory of the process. The
@@ -124,14 +129,15 @@ func (e *Entry) Release(bytes int64) {
 	if e == nil || e.isClosed {
 		return
 	}
-	c := &e.agent.budget
+	budget := &e.agent.budget
 	if e.attempt != nil {
-		c.busy = slices.DeleteFunc(c.busy, func(other *Entry) bool { return other == e })
+		budget.claimed = slices.DeleteFunc(budget.claimed, func(other *Entry) bool { return other == e })
 	}
-	if e.received > 0 {
-		c.reports = append(c.reports, transit{attempt: e.attempt, bytes: e.received})
+	if e.receivedBytes > 0 {
+		budget.reports = append(budget.reports, reportInTransit{attempt: e.attempt, bytes: e.receivedBytes})
 	}
-	e.claim, e.idleSince = claim{}, time.Now()
+	e.claim = claim{}
+	e.idleSince = time.Now()
 	e.setBytes(bytes)
 }
 
@@ -144,170 +150,174 @@ func (e *Entry) measure() { e.setBytes(e.process.Private()) }
 
 func (e *Entry) isEvictable() bool { return e.attempt == nil && e.process.Worth() < Irreplaceable }
 
-// ownShare returns the part of some bytes in the worker's own process that counts in the budget.
-// That is all of them, or none on a node whose --own-memory covers them.
-func (g *Agent) ownShare(bytes int64) int64 {
-	if g.tracker.Limits.IsApart() {
+// countedInWorker returns the part of some bytes in the worker's own process that counts in the
+// budget. That is all of them, or none on a node whose --own-memory covers them.
+func (a *Agent) countedInWorker(bytes int64) int64 {
+	if a.tracker.Limits.IsApart() {
 		return 0
 	}
 	return bytes
 }
 
 // transitBytes returns the variables in the worker's own process that the cache does not count.
-func (g *Agent) transitBytes() (bytes int64) {
-	c := &g.budget
-	c.reports = slices.DeleteFunc(c.reports, transit.isOver)
-	for _, t := range c.reports {
+func (a *Agent) transitBytes() (bytes int64) {
+	budget := &a.budget
+	budget.reports = slices.DeleteFunc(budget.reports, reportInTransit.isOver)
+	for _, report := range budget.reports {
 		// A task in a store interval keeps no old variables to undo it.
-		if !t.attempt.InStoreInterval() {
-			bytes += t.bytes
+		if !report.attempt.InStoreInterval() {
+			bytes += report.bytes
 		}
 	}
-	for _, e := range c.busy {
-		bytes += e.fetching + e.received + e.passing
+	for _, entry := range budget.claimed {
+		bytes += entry.fetchingBytes + entry.receivedBytes + entry.temporaryBytes
 	}
-	return g.ownShare(bytes)
+	return a.countedInWorker(bytes)
 }
 
 // usedBytes returns the sum of the budget.
-func (g *Agent) usedBytes() int64 {
-	return g.budget.processBytes + g.tracker.TakenFromOffer() + g.transitBytes()
+func (a *Agent) usedBytes() int64 {
+	return a.budget.processBytes + a.tracker.TakenFromOffer() + a.transitBytes()
 }
 
 // evict frees memory until the budget is within its limit, or has nothing left that could go.
 // While a namespace is loaded or stored, it leaves room for the growth until the next measurement.
-func (g *Agent) evict() {
-	t, c := g.tracker, &g.budget
-	if t.Limits.Offered == 0 { // no limit
+func (a *Agent) evict() {
+	tracker, budget := a.tracker, &a.budget
+	if tracker.Limits.Offered == 0 { // no limit
 		return
 	}
-	// Ceiling is the offer plus half of attempts.ReserveBytes, and Plan is the offer plus a
-	// quarter.
-	limit := t.Limits.Ceiling()
-	if slices.ContainsFunc(c.busy, (*Entry).isConverting) {
-		limit = t.Limits.Plan()
+	// Both limits lie a little above the offer, and Plan is the lower one.
+	limit := tracker.Limits.Ceiling()
+	if slices.ContainsFunc(budget.claimed, (*Entry).isConverting) {
+		limit = tracker.Limits.Plan()
 	}
-	for _, e := range c.busy {
-		if !e.waits() {
-			limit -= max(e.expected-e.bytes, 0) // the growth that is still expected of this process
+	for _, entry := range budget.claimed {
+		if !entry.awaitsTurn() {
+			limit -= max(entry.expectedSize-entry.bytes, 0) // the growth that is still expected of this process
 		}
 	}
-	excess := func() int64 { return g.usedBytes() - limit }
+	excess := func() int64 { return a.usedBytes() - limit }
 	if excess() <= 0 {
 		return
 	}
-	for _, e := range c.entries {
-		if e.bytes >= volatileBytes {
-			e.measure()
+	for _, entry := range budget.entries {
+		if entry.bytes >= remeasureBytes {
+			entry.measure()
 		}
 	}
 	// First drop the chunks of loops that the farm has too, then shrink the cache to its share,
 	// then evict idle processes, and only then empty the rest of the cache.
-	t.Shed(g.ownShare(excess()))
-	t.Shrink(g.ownShare(min(excess(), t.LoadedBytes-limit/cachePart)))
+	tracker.Shed(a.countedInWorker(excess()))
+	beyondCacheShare := tracker.LoadedBytes - limit/cacheDivisor
+	tracker.Shrink(a.countedInWorker(min(excess(), beyondCacheShare)))
 	for excess() > 0 {
-		victim := c.chooseVictim(time.Now())
+		victim := budget.chooseVictim(time.Now())
 		if victim == nil {
 			break
 		}
-		c.dying = append(slices.DeleteFunc(c.dying, hasEnded), victim.process)
+		budget.dying = append(slices.DeleteFunc(budget.dying, hasEnded), victim.process)
 		victim.process.Evict()
 	}
-	t.Shrink(g.ownShare(excess()))
+	tracker.Shrink(a.countedInWorker(excess()))
 }
 
 func hasEnded(p Process) bool { return p.Private() == 0 }
 
-// makeRoom is evict, and waits for the end of the processes. Evicted processes have a low priority,
-// so on a busy machine they could otherwise still hold their memory while the next namespace is
-// loaded. The caller must hold the lock, which is released meanwhile.
-func (g *Agent) makeRoom() {
-	g.evict()
-	c := &g.budget
+// makeRoom calls evict, and waits until the evicted processes have ended. Evicted processes have a
+// low priority, so on a busy machine they could otherwise still hold their memory while the next
+// namespace is loaded. The caller must hold the lock, which is released meanwhile.
+func (a *Agent) makeRoom() {
+	a.evict()
+	budget := &a.budget
 	for began := time.Now(); time.Since(began) < deathGracePeriod; {
-		c.dying = slices.DeleteFunc(c.dying, hasEnded)
-		if len(c.dying) == 0 {
+		budget.dying = slices.DeleteFunc(budget.dying, hasEnded)
+		if len(budget.dying) == 0 {
 			return
 		}
-		g.mu.Unlock()
+		a.mu.Unlock()
 		time.Sleep(turnInterval)
-		g.mu.Lock()
+		a.mu.Lock()
 	}
-	c.dying = nil
+	budget.dying = nil
 }
 
 // chooseVictim returns the next process to evict, or nil. It compares the worth of the processes
 // first, then prefers one that has been idle for staleTime, and then the largest. It does not evict
 // the least recently used one, because a step visits its namespaces in turn, and needs exactly that
 // process next.
-func (c *memoryBudget) chooseVictim(now time.Time) (victim *Entry) {
-	staleSize := func(e *Entry) int64 {
-		if now.Sub(e.idleSince) > staleTime {
-			return e.bytes
+func (b *memoryBudget) chooseVictim(now time.Time) (victim *Entry) {
+	staleSize := func(entry *Entry) int64 {
+		if now.Sub(entry.idleSince) > staleTime {
+			return entry.bytes
 		}
 		return 0
 	}
-	for _, e := range c.entries {
-		if e.bytes == 0 || !e.isEvictable() {
+	for _, entry := range b.entries {
+		if entry.bytes == 0 || !entry.isEvictable() {
 			continue
 		}
 		if victim == nil {
-			victim = e
+			victim = entry
 		}
-		byWorth := cmp.Compare(victim.process.Worth(), e.process.Worth())
-		if cmp.Or(byWorth, cmp.Compare(staleSize(e), staleSize(victim)), cmp.Compare(e.bytes, victim.bytes)) > 0 {
-			victim = e
+		byWorth := cmp.Compare(victim.process.Worth(), entry.process.Worth())
+		byStaleSize := cmp.Compare(staleSize(entry), staleSize(victim))
+		bySize := cmp.Compare(entry.bytes, victim.bytes)
+		if isBetterVictim := cmp.Or(byWorth, byStaleSize, bySize) > 0; isBetterVictim {
+			victim = entry
 		}
 	}
 	return victim
 }
 
-// review measures the processes that run an attempt, and aborts those whose namespace is too large
-// by itself. Then it evicts until the budget is within its limit. The caller must hold the lock.
-func (g *Agent) review() {
-	for _, e := range g.budget.busy {
-		e.measure()
-		if e.isConverting() && e.refuseIfTooLarge() != nil {
-			e.process.Abort()
+// enforceBudget measures the processes that run an attempt, and aborts those whose namespace is too
+// large by itself. Then it evicts until the budget is within its limit. The caller must hold the
+// lock.
+func (a *Agent) enforceBudget() {
+	for _, entry := range a.budget.claimed {
+		entry.measure()
+		if entry.isConverting() && entry.refuseIfTooLarge() != nil {
+			entry.process.Abort()
 		}
 	}
-	g.evict()
+	a.evict()
 }
 
-// watchSoon repeats review for as long as a namespace is loaded or stored. The caller must hold the
-// lock.
-func (g *Agent) watchSoon() {
-	c := &g.budget
-	isNeeded := len(c.reports) > 0 || slices.ContainsFunc(c.busy, (*Entry).isConverting)
-	if isNeeded && !c.isWatched && !g.tracker.Draining {
-		c.isWatched = true
-		time.AfterFunc(watchInterval, g.watch)
+// scheduleEnforcement repeats enforceBudget for as long as a namespace is loaded or stored. The
+// caller must hold the lock.
+func (a *Agent) scheduleEnforcement() {
+	budget := &a.budget
+	isNeeded := len(budget.reports) > 0 || slices.ContainsFunc(budget.claimed, (*Entry).isConverting)
+	if isNeeded && !budget.hasTimer && !a.tracker.Draining {
+		budget.hasTimer = true
+		time.AfterFunc(enforceInterval, a.enforceOnTimer)
 	}
 }
 
-func (g *Agent) watch() {
-	g.trim()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.review()
-	g.budget.isWatched = false
-	g.watchSoon()
+func (a *Agent) enforceOnTimer() {
+	a.trimGarbage()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.enforceBudget()
+	a.budget.hasTimer = false
+	a.scheduleEnforcement()
 }
 
-// trim returns the garbage of the worker's own process to the system, if the budget lacks the room
-// for it. The garbage of a node belongs to its --own-memory. The caller must not hold the lock.
-func (g *Agent) trim() {
+// trimGarbage returns the garbage of the worker's own process to the system, if the budget lacks
+// the room for it. The garbage of a node belongs to its --own-memory. The caller must not hold the
+// lock.
+func (a *Agent) trimGarbage() {
 	// IsStated means that the operator has set --memory.
-	if !g.cfg.WorkingCopies.IsStated || g.cfg.Node != "" {
+	if !a.cfg.WorkingCopies.IsStated || a.cfg.Node != "" {
 		return
 	}
-	g.mu.Lock()
-	room := g.tracker.Limits.Plan() + ownBytes - g.budget.processBytes
-	live := g.tracker.LoadedBytes + g.transitBytes()
+	a.mu.Lock()
+	room := a.tracker.Limits.Plan() + workerBaseBytes - a.budget.processBytes
+	live := a.tracker.LoadedBytes + a.transitBytes()
 	var arriving int64
-	for _, e := range g.budget.busy {
-		arriving += e.passing
+	for _, entry := range a.budget.claimed {
+		arriving += entry.temporaryBytes
 	}
-	g.mu.Unlock()
-	g.budget.garbage.Trim(room-arriving, live)
+	a.mu.Unlock()
+	a.budget.garbage.Trim(room-arriving, live)
 }

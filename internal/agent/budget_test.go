@@ -32,20 +32,20 @@ func (p *sizedProcess) Evict() {
 // newSmallAgent returns a worker of 256 MiB. Only the test measures its processes.
 func newSmallAgent() *Agent {
 	g := New(Config{Node: "n", Slots: 2, WorkingCopies: attempts.WorkingCopyLimits{Offered: 256 * megabytes, IsStated: true}})
-	g.budget.isWatched = true
+	g.budget.hasTimer = true
 	return g
 }
 
-func (g *Agent) addProcess(size int64, worth Worth) *sizedProcess {
+func (a *Agent) addProcess(size int64, worth Worth) *sizedProcess {
 	p := &sizedProcess{size: size * megabytes, worth: worth}
-	p.Entry = g.Open(p)
+	p.Entry = a.Open(p)
 	p.Release(p.size)
 	return p
 }
 
 // addRunning returns a process that runs an attempt on so many MiB of variables.
-func (g *Agent) addRunning(variables int64) *sizedProcess {
-	p := g.addProcess(2*variables, Warm)
+func (a *Agent) addRunning(variables int64) *sizedProcess {
+	p := a.addProcess(2*variables, Warm)
 	ns := &attempts.CachedNamespace{Name: "grid", ItemBytes: variables * megabytes}
 	p.Claim(&attempts.Attempt{Namespace: ns, State: attempts.Running}, p.size)
 	return p
@@ -58,7 +58,7 @@ func (p *sizedProcess) store(t *testing.T) (hasWaited bool) {
 		hasWaited = true
 		return true
 	}
-	if _, err := p.Enter(gcpace.Storing, p.held, stop); err != nil {
+	if _, err := p.Enter(gcpace.Storing, p.heldBytes, stop); err != nil {
 		t.Fatal(err)
 	}
 	return hasWaited
@@ -114,16 +114,16 @@ func TestMemoryBudgetRefusesOnlyTheMemoryOfANamespace(t *testing.T) {
 	g := newSmallAgent()
 	p := g.addRunning(40)
 	p.size = 900 * megabytes
-	g.review()
+	g.enforceBudget()
 	p.store(t)
-	g.review()
+	g.enforceBudget()
 	if p.isAborted {
 		t.Fatal("the garbage of a task counts for its namespace")
 	}
 	p.size = 80 * megabytes
 	p.store(t) // after a collection
 	p.size = 330 * megabytes
-	g.review()
+	g.enforceBudget()
 	e, ok := errors.AsType[*headroom.Error](p.Refusal())
 	if !p.isAborted || !ok || !strings.Contains(e.Reason, "namespace grid needs at least 330 MiB") {
 		t.Errorf("the process is aborted: %v, with %v", p.isAborted, e)

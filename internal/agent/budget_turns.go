@@ -27,9 +27,9 @@ import (
 const (
 	// turnInterval is the time between two checks of an attempt that waits for its turn.
 	turnInterval = 2 * time.Millisecond
-	// largeChange is the size in bytes of the variables from which their load or store needs a
+	// largeChangeBytes is the size in bytes of the variables from which their load or store needs a
 	// turn.
-	largeChange = 1 << 20
+	largeChangeBytes = 1 << 20
 	// workingCopyTimeout is the longest wait for the store of a loop, which can be paused.
 	workingCopyTimeout = time.Minute
 )
@@ -38,126 +38,130 @@ const (
 // It returns early if stop reports true. The caller must hold the lock, which is released
 // meanwhile.
 func (e *Entry) awaitTurn(stop func() bool) {
-	g := e.agent
-	g.budget.lastTicket++
-	e.ticket = g.budget.lastTicket
-	// A read of a deployed object never waits for a turn.
-	for began := time.Now(); !e.attempt.IsRead(); {
-		isShort := e.isLarge() && g.plannedBytes(e) > g.tracker.Limits.Plan()
-		e.awaitsWorkingCopies = isShort && time.Since(began) < workingCopyTimeout && e.mayAwaitWorkingCopies()
-		g.askForStores()
-		if !e.awaitsWorkingCopies && !e.mustLetPass(isShort) {
+	agent := e.agent
+	agent.budget.lastTicket++
+	e.ticket = agent.budget.lastTicket
+	began := time.Now()
+	for !e.attempt.IsRead() { // a read of a deployed object never waits for a turn
+		lacksRoom := e.isLarge() && agent.plannedBytes(e) > agent.tracker.Limits.Plan()
+		e.awaitsWorkingCopies = lacksRoom && time.Since(began) < workingCopyTimeout && e.mayAwaitWorkingCopies()
+		agent.updateAwaitedBytes()
+		if !e.awaitsWorkingCopies && !e.mustYield(lacksRoom) {
 			break
 		}
-		g.mu.Unlock()
+		agent.mu.Unlock()
 		time.Sleep(turnInterval)
 		isStopped := stop()
-		g.mu.Lock()
+		agent.mu.Lock()
 		if isStopped {
 			break
 		}
 	}
 	e.ticket, e.awaitsWorkingCopies = 0, false
-	g.askForStores()
+	agent.updateAwaitedBytes()
 }
 
-func (e *Entry) waits() bool { return e.ticket != 0 }
+func (e *Entry) awaitsTurn() bool { return e.ticket != 0 }
 
-// mustLetPass reports whether a waiting attempt must let another attempt go first, by the rules at
-// the top of the file. isShort means that its claim does not fit.
-func (e *Entry) mustLetPass(isShort bool) bool {
-	c := &e.agent.budget
-	isReported := func(t transit) bool { return t.attempt.State == attempts.Reported }
-	if isShort && slices.ContainsFunc(c.reports, isReported) {
+// mustYield reports whether a waiting attempt must let another attempt go first, by the rules at
+// the top of the file. lacksRoom means that its claim does not fit.
+func (e *Entry) mustYield(lacksRoom bool) bool {
+	budget := &e.agent.budget
+	isReported := func(report reportInTransit) bool { return report.attempt.State == attempts.Reported }
+	if lacksRoom && slices.ContainsFunc(budget.reports, isReported) {
 		return true
 	}
-	return slices.ContainsFunc(c.busy, func(other *Entry) bool {
-		switch {
-		case other == e, !other.isLarge(), other.attempt.IsRead():
-			return false
-		case !other.waits(): // the other attempt has its turn
-			return isShort && (other.stores || !e.stores)
-		case e.stores, e.attempt.InStoreInterval() && !other.attempt.InStoreInterval():
+	return slices.ContainsFunc(budget.claimed, func(other *Entry) bool {
+		if other == e || !other.isLarge() || other.attempt.IsRead() {
 			return false
 		}
-		return other.ticket < e.ticket || (isShort && other.stores) // both wait
+		if !other.awaitsTurn() { // the other attempt loads, runs or stores, and will free memory
+			return lacksRoom && (other.isStoring || !e.isStoring)
+		}
+		// Both attempts wait.
+		hasPriority := e.isStoring || (e.attempt.InStoreInterval() && !other.attempt.InStoreInterval())
+		if hasPriority {
+			return false
+		}
+		return other.ticket < e.ticket || (lacksRoom && other.isStoring)
 	})
 }
 
 // mayAwaitWorkingCopies reports whether the attempt would fit after a store of the loops, and
 // leaves them a slot.
 func (e *Entry) mayAwaitWorkingCopies() bool {
-	g := e.agent
-	if e.attempt.InStoreInterval() || !g.cfg.WorkingCopies.IsStated || !g.tracker.IsCrowdedByWorkingCopies(e.peakBytes()) {
+	agent := e.agent
+	if e.attempt.InStoreInterval() || !agent.cfg.WorkingCopies.IsStated || !agent.tracker.IsCrowdedByWorkingCopies(e.peakBytes()) {
 		return false
 	}
 	waiting := 0
-	for _, other := range g.budget.busy {
-		if other.waits() && !other.attempt.InStoreInterval() {
+	for _, other := range agent.budget.claimed {
+		if other.awaitsTurn() && !other.attempt.InStoreInterval() {
 			waiting++
 		}
 	}
-	return waiting < g.cfg.Slots
+	return waiting < agent.cfg.Slots
 }
 
-// askForStores tells the tracker for how much memory attempts wait.
-func (g *Agent) askForStores() {
-	g.tracker.Awaited = 0
-	for _, e := range g.budget.busy {
-		if e.awaitsWorkingCopies {
-			g.tracker.Awaited = max(g.tracker.Awaited, e.peakBytes())
+// updateAwaitedBytes tells the tracker for how much memory attempts wait.
+func (a *Agent) updateAwaitedBytes() {
+	a.tracker.Awaited = 0
+	for _, entry := range a.budget.claimed {
+		if entry.awaitsWorkingCopies {
+			a.tracker.Awaited = max(a.tracker.Awaited, entry.peakBytes())
 		}
 	}
 }
 
 // plannedBytes estimates the memory that no eviction can free, if the attempt of next runs together
 // with all attempts that do not wait. It includes room for the largest store that is yet to begin.
-func (g *Agent) plannedBytes(next *Entry) int64 {
-	c := &g.budget
-	bytes := g.tracker.PinnedShare() + g.transitBytes()
-	for _, t := range c.reports {
-		bytes += g.ownShare(t.bytes)
+func (a *Agent) plannedBytes(next *Entry) int64 {
+	budget := &a.budget
+	bytes := a.tracker.PinnedShare() + a.transitBytes()
+	for _, report := range budget.reports {
+		bytes += a.countedInWorker(report.bytes)
 	}
-	for _, e := range c.entries {
-		if e.attempt == nil && !e.isEvictable() {
-			bytes += e.bytes
+	for _, entry := range budget.entries {
+		if entry.attempt == nil && !entry.isEvictable() {
+			bytes += entry.bytes
 		}
 	}
-	var storing, largest int64
-	for _, e := range c.busy {
-		bytes += g.ownShare(e.attempt.Namespace.LoadedBytes())
+	var runningStores, largestFutureStore int64
+	for _, entry := range budget.claimed {
+		bytes += a.countedInWorker(entry.attempt.Namespace.LoadedBytes())
 		switch {
-		case e.waits() && e != next:
-			bytes += e.bytes
+		case entry.awaitsTurn() && entry != next: // it does not grow while it waits
+			bytes += entry.bytes
 			continue
-		case e.stores:
-			storing += max(e.storeBytes()-g.ownShare(e.received), 0)
+		case entry.isStoring:
+			runningStores += max(entry.storeBytes()-a.countedInWorker(entry.receivedBytes), 0)
 		default:
-			largest = max(largest, e.storeBytes())
+			largestFutureStore = max(largestFutureStore, entry.storeBytes())
 		}
-		bytes += max(e.bytes, e.planned)
+		bytes += max(entry.bytes, entry.loadedSize)
 	}
-	return bytes + max(storing, largest)
+	return bytes + max(runningStores, largestFutureStore)
 }
 
-// ownBytes returns the memory of the attempt's namespace in the worker's own process.
-func (e *Entry) ownBytes() int64 {
-	return e.agent.ownShare(e.attempt.Namespace.LoadedBytes() + e.fetching)
+// bytesInWorker returns the memory of the attempt's namespace in the worker's own process.
+func (e *Entry) bytesInWorker() int64 {
+	return e.agent.countedInWorker(e.attempt.Namespace.LoadedBytes() + e.fetchingBytes)
 }
 
 // storeBytes returns the memory for encoding the changes, and for their copy in the worker.
-func (e *Entry) storeBytes() int64 { return e.changing + e.agent.ownShare(e.changing) }
+func (e *Entry) storeBytes() int64 { return e.changingBytes + e.agent.countedInWorker(e.changingBytes) }
 
 // peakBytes estimates the most memory that the attempt will take.
-func (e *Entry) peakBytes() int64 { return max(e.bytes, e.planned) + e.ownBytes() + e.storeBytes() }
+func (e *Entry) peakBytes() int64 {
+	return max(e.bytes, e.loadedSize) + e.bytesInWorker() + e.storeBytes()
+}
 
 // isLarge reports whether the attempt has so many variables that it takes turns, and that the
 // budget measures it often. The memory of a smaller attempt counts after its end.
 func (e *Entry) isLarge() bool {
-	// A process holds each variable twice, so the variables take half of held.
-	return e.changing >= largeChange || e.held/2 >= attempts.LargeWorkingCopyBytes
+	return e.changingBytes >= largeChangeBytes || e.heldBytes/copiesInProcess >= attempts.LargeWorkingCopyBytes
 }
 
 // isConverting reports whether the process decodes or encodes variables, so that it runs no code of
 // the task.
-func (e *Entry) isConverting() bool { return e.phase != gcpace.Running && !e.waits() }
+func (e *Entry) isConverting() bool { return e.phase != gcpace.Running && !e.awaitsTurn() }

@@ -25,21 +25,24 @@ func (e *CheckpointError) Error() string { return e.Message }
 // one is durable. data must not be empty, and must not change afterwards. Without a leader,
 // SaveCheckpoint waits for one. The error is a *CheckpointError or ctx.Err(). The caller must not
 // hold the lock.
-func (g *Agent) SaveCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte) error {
-	_, err := g.checkpoint(ctx, a, input, data, nil)
+func (a *Agent) SaveCheckpoint(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte) error {
+	_, err := a.requestCheckpoint(ctx, attempt, input, data, nil)
 	return err
 }
 
 // SaveCheckpointFiles is like SaveCheckpoint, and saves a bundle together with data. It can also
 // fail to read the bundle.
-func (g *Agent) SaveCheckpointFiles(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) error {
+func (a *Agent) SaveCheckpointFiles(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) error {
 	for delay := TransferDelayMin; ; {
-		var r *api.CheckpointReply
+		var reply *api.CheckpointReply
 		var err error
-		g.inLane(ctx, attempts.LaneOf(files.Size()), func() { r, err = g.uploadCheckpoint(ctx, a, input, data, files) })
-		// Try again only if the leader misses the uploaded files, or has given no reply and no
-		// error.
-		if r != nil && !r.Missing || r == nil && err != nil {
+		a.uploadInTurn(ctx, attempts.LaneOf(files.Size()), func() {
+			reply, err = a.uploadCheckpoint(ctx, attempt, input, data, files)
+		})
+		if reply != nil && !reply.Missing { // Missing means that the leader lacks the uploaded files
+			return err
+		}
+		if reply == nil && err != nil {
 			return err
 		}
 		if !WaitAndDouble(ctx, &delay) {
@@ -49,66 +52,69 @@ func (g *Agent) SaveCheckpointFiles(ctx context.Context, a *attempts.Attempt, in
 }
 
 // uploadCheckpoint uploads the files of a checkpoint, and then saves it.
-func (g *Agent) uploadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) (*api.CheckpointReply, error) {
-	u := transfer.NewUploader(ctx, func(ctx context.Context, chunks []chunk.Chunk) error {
-		return g.putPatiently(ctx, []*attempts.Attempt{a}, attempts.Running, chunks)
+func (a *Agent) uploadCheckpoint(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte, files *io.SectionReader) (*api.CheckpointReply, error) {
+	uploader := transfer.NewUploader(ctx, func(ctx context.Context, chunks []chunk.Chunk) error {
+		return a.putWithRetries(ctx, []*attempts.Attempt{attempt}, attempts.Running, chunks)
 	})
-	manifest, err := u.Add(wholeFile{files})
-	if err = cmp.Or(err, u.Flush()); err != nil {
+	manifest, err := uploader.Add(wholeFile{files})
+	if err = cmp.Or(err, uploader.Flush()); err != nil {
 		return nil, err
 	}
-	return g.checkpoint(ctx, a, input, data, manifest)
+	return a.requestCheckpoint(ctx, attempt, input, data, manifest)
 }
 
 // LoadCheckpoint returns the newest checkpoint of an input, or nil if the attempt has none. It is
 // otherwise like SaveCheckpoint.
-func (g *Agent) LoadCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, error) {
-	data, _, err := g.LoadCheckpointFiles(ctx, a, input)
+func (a *Agent) LoadCheckpoint(ctx context.Context, attempt *attempts.Attempt, input uint32) ([]byte, error) {
+	data, _, err := a.LoadCheckpointFiles(ctx, attempt, input)
 	return data, err
 }
 
 // LoadCheckpointFiles is like LoadCheckpoint, and also returns the bundle of the checkpoint, or
 // nil.
-func (g *Agent) LoadCheckpointFiles(ctx context.Context, a *attempts.Attempt, input uint32) ([]byte, *api.Manifest, error) {
-	r, err := g.checkpoint(ctx, a, input, nil, nil)
-	return r.GetData(), r.GetFiles(), err
+func (a *Agent) LoadCheckpointFiles(ctx context.Context, attempt *attempts.Attempt, input uint32) ([]byte, *api.Manifest, error) {
+	reply, err := a.requestCheckpoint(ctx, attempt, input, nil, nil)
+	return reply.GetData(), reply.GetFiles(), err
 }
 
-// checkpoint asks the leader until it gives a final reply. It returns that reply also with a
-// *CheckpointError.
-func (g *Agent) checkpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *api.Manifest) (*api.CheckpointReply, error) {
+// requestCheckpoint saves a checkpoint, or loads it if data is empty. It asks the leader until it
+// gets a final reply, which it returns even together with a *CheckpointError.
+func (a *Agent) requestCheckpoint(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte, files *api.Manifest) (*api.CheckpointReply, error) {
 	for ctx.Err() == nil {
-		switch r := g.askCheckpoint(ctx, a, input, data, files); {
-		case r == nil: // ctx has ended
-		case r.Error != nil:
-			return r, &CheckpointError{r.Error.Code, r.Error.Message}
-		case r.Wait <= 0:
-			return r, nil
-		default: // the leader has done nothing, and asks for a new request after r.Wait
-			select {
-			case <-time.After(time.Duration(r.Wait)):
-			case <-ctx.Done():
-			}
+		reply := a.requestCheckpointOnce(ctx, attempt, input, data, files)
+		if reply == nil { // ctx has ended
+			break
+		}
+		if reply.Error != nil {
+			return reply, &CheckpointError{Code: reply.Error.Code, Message: reply.Error.Message}
+		}
+		if reply.Wait <= 0 {
+			return reply, nil
+		}
+		// The leader has done nothing, and asks for a new request after a pause.
+		select {
+		case <-time.After(time.Duration(reply.Wait)):
+		case <-ctx.Done():
 		}
 	}
 	return nil, ctx.Err()
 }
 
-// askCheckpoint returns the reply to one request, or nil if ctx ends first.
-func (g *Agent) askCheckpoint(ctx context.Context, a *attempts.Attempt, input uint32, data []byte, files *api.Manifest) *api.CheckpointReply {
+// requestCheckpointOnce returns the reply to one request, or nil if ctx ends first.
+func (a *Agent) requestCheckpointOnce(ctx context.Context, attempt *attempts.Attempt, input uint32, data []byte, files *api.Manifest) *api.CheckpointReply {
 	replies := make(chan *api.CheckpointReply, 1)
-	g.mu.Lock()
-	c := g.tracker.AskCheckpoint(a, input, data, files, func(r *api.CheckpointReply) { replies <- r })
-	g.mu.Unlock()
+	a.mu.Lock()
+	call := a.tracker.AskCheckpoint(attempt, input, data, files, func(reply *api.CheckpointReply) { replies <- reply })
+	a.mu.Unlock()
 	defer func() {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.tracker.Withdraw(c)
-		g.outbox.Withdraw(c.Request)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.tracker.Withdraw(call)
+		a.outbox.Withdraw(call.Request)
 	}()
 	select {
-	case r := <-replies:
-		return r
+	case reply := <-replies:
+		return reply
 	case <-ctx.Done():
 		return nil
 	}

@@ -20,7 +20,7 @@ type ChunkStore interface {
 	// Put uploads the chunks that the cluster does not have. It can be repeated.
 	Put(ctx context.Context, worker string, chunks []chunk.Chunk) error
 	// Get calls the callback for each of the chunks that the cluster has, in any order.
-	Get(ctx context.Context, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error
+	Get(ctx context.Context, hashes []chunk.Hash, receive func(chunk.Hash, []byte)) error
 }
 
 // Limits of the delay before a failed transfer of chunks is repeated.
@@ -37,13 +37,13 @@ func WaitAndDouble(ctx context.Context, delay *time.Duration) bool {
 		return false
 	case <-time.After(*delay):
 	}
-	*delay = min(2**delay, transferDelayMax)
+	*delay = min(*delay*2, transferDelayMax)
 	return true
 }
 
-// checkStep is the growth of a loading namespace after which the worker checks its memory again, in
-// bytes.
-const checkStep = 16 << 20
+// memoryCheckBytes is the growth of a loading namespace after which the worker checks its memory
+// again, in bytes.
+const memoryCheckBytes = 16 << 20
 
 // ShortageAdvice is the remedy for the error of DescribeShortage.
 const ShortageAdvice = "divide the values, or add a worker with more memory"
@@ -51,22 +51,22 @@ const ShortageAdvice = "divide the values, or add a worker with more memory"
 // DescribeShortage returns the error of a task for a *headroom.Error in its worker. For other
 // errors it returns "".
 func DescribeShortage(err error) string {
-	if e, ok := errors.AsType[*headroom.Error](err); ok {
-		return "too little memory for the values of the task (" + e.Reason + ")"
+	if shortage, ok := errors.AsType[*headroom.Error](err); ok {
+		return "too little memory for the values of the task (" + shortage.Reason + ")"
 	}
 	return ""
 }
 
 // WorkingCopyShortage returns the reason why the working copies of a loop do not fit into this
 // worker, for api.Complete.Shortage. It returns "" unless err is a *headroom.Error.
-func (g *Agent) WorkingCopyShortage(err error) string {
-	e, isRefusal := errors.AsType[*headroom.Error](err)
+func (a *Agent) WorkingCopyShortage(err error) string {
+	shortage, isRefusal := errors.AsType[*headroom.Error](err)
 	_, isOversized := errors.AsType[oversized](err)
 	switch {
 	case isOversized:
-		return e.Reason
+		return shortage.Reason
 	case isRefusal:
-		return "the variables do not fit into " + g.cfg.WorkingCopies.OwnSetting + " (" + e.Reason + ")"
+		return "the variables do not fit into " + a.cfg.WorkingCopies.OwnSetting + " (" + shortage.Reason + ")"
 	}
 	return ""
 }
@@ -74,75 +74,76 @@ func (g *Agent) WorkingCopyShortage(err error) string {
 // fetchLargeItems downloads the items of a namespace that the leader has sent only as lists of
 // chunks. Of a large variable it downloads only the first chunk. No attempt in the namespace starts
 // before that.
-func (g *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
+func (a *Agent) fetchLargeItems(ctx context.Context, ns *attempts.CachedNamespace) {
 	delay := TransferDelayMin
-	var checked int64 // bytes of small items at the last check of the memory
+	var checkedSmallBytes int64 // bytes of small items at the last check of the memory
 	for {
-		g.mu.Lock()
-		key, m := g.tracker.NextMissing(ns, time.Now())
-		held := ns.SmallBytes
-		if m == nil {
-			g.Dispatch()
+		a.mu.Lock()
+		key, manifest := a.tracker.NextMissing(ns, time.Now())
+		smallBytes := ns.SmallBytes
+		if manifest == nil { // nothing is missing, so the attempts of the namespace can start
+			a.Dispatch()
 		}
-		g.mu.Unlock()
-		if m == nil {
+		a.mu.Unlock()
+		if manifest == nil {
 			return
 		}
-		b, err := g.fetchForStart(ctx, key, m)
-		if err == nil && held >= checked+checkStep {
-			if err = headroom.Check(held); err == nil { // the request to a child copies them
-				checked = held
+		value, err := a.fetchForStart(ctx, key, manifest)
+		if err == nil && smallBytes >= checkedSmallBytes+memoryCheckBytes {
+			// The request to a child process will need memory for a copy of the small items.
+			if err = headroom.Check(smallBytes); err == nil {
+				checkedSmallBytes = smallBytes
 			}
 		}
 		// IsCrowded means that other attempts will free the missing memory.
-		neverFits := headroom.IsRefusal(err) && !g.IsCrowded(ns, err)
-		if (transfer.IsLost(err) || neverFits) && g.refuseWaiting(ns, key, m, err) {
+		neverFits := headroom.IsRefusal(err) && !a.IsCrowded(ns, err)
+		if (transfer.IsLost(err) || neverFits) && a.failWaiting(ns, key, manifest, err) {
 			delay = TransferDelayMin
 			continue
 		}
 		if err != nil {
-			g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", ns.Name, "item", key, "error", err, "retry_in", delay)
+			a.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", ns.Name, "item", key, "error", err, "retry_in", delay)
 			if !WaitAndDouble(ctx, &delay) {
 				return
 			}
 			continue
 		}
 		delay = TransferDelayMin
-		g.mu.Lock()
-		g.tracker.SetFetched(ns, key, m, b)
-		g.mu.Unlock()
+		a.mu.Lock()
+		a.tracker.SetFetched(ns, key, manifest, value)
+		a.mu.Unlock()
 	}
 }
 
-// refuseWaiting fails the attempts that wait for a value that is lost or does not fit, and reports
+// failWaiting fails the attempts that wait for a value that is lost or does not fit, and reports
 // whether there were any.
-func (g *Agent) refuseWaiting(ns *attempts.CachedNamespace, key string, m *chunk.Manifest, err error) (refused bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for a := ns.WaitingFor(key, m); a != nil; a = ns.WaitingFor(key, m) {
+func (a *Agent) failWaiting(ns *attempts.CachedNamespace, key string, manifest *chunk.Manifest, err error) (refused bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for attempt := ns.WaitingFor(key, manifest); attempt != nil; attempt = ns.WaitingFor(key, manifest) {
 		if why := DescribeShortage(err); why != "" {
-			// UNFIT uses no retry.
-			g.endUnstarted(a, api.Ending_UNFIT, "limit", advice.Join(why+" on worker "+g.cfg.ID, ShortageAdvice))
+			// The ending UNFIT lets another worker try, and costs the task no retry.
+			a.endUnstarted(attempt, api.Ending_UNFIT, "limit", advice.Join(why+" on worker "+a.cfg.ID, ShortageAdvice))
 		} else {
-			g.refuse(a, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, err))
+			a.failPermanently(attempt, fmt.Sprintf("cannot fetch %s of namespace %s: %v", key, ns.Name, err))
 		}
 		refused = true
 	}
-	g.Dispatch()
+	a.Dispatch()
 	return refused
 }
 
 // fetchForStart returns the first chunk of a large variable, and all of another item.
-func (g *Agent) fetchForStart(ctx context.Context, key string, m *chunk.Manifest) (b []byte, err error) {
-	get := func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return g.cfg.Chunks.Get(ctx, hashes, have)
+func (a *Agent) fetchForStart(ctx context.Context, key string, manifest *chunk.Manifest) (value []byte, err error) {
+	get := func(hashes []chunk.Hash, receive func(chunk.Hash, []byte)) error {
+		return a.cfg.Chunks.Get(ctx, hashes, receive)
 	}
-	if !attempts.IsLarge(key, int(m.Size)) || len(m.Chunks) == 0 {
-		return transfer.AssembleIfFits(*m, g.cfg.ItemBytes, get)
+	if !attempts.IsLarge(key, int(manifest.Size)) || len(manifest.Chunks) == 0 {
+		return transfer.AssembleIfFits(*manifest, a.cfg.ItemBytes, get)
 	}
-	err = get(m.Chunks[:1], func(_ chunk.Hash, first []byte) { b = first })
-	if err == nil && b == nil {
+	err = get(manifest.Chunks[:1], func(_ chunk.Hash, first []byte) { value = first })
+	if err == nil && value == nil {
 		err = chunk.ErrMismatch
 	}
-	return b, err
+	return value, err
 }

@@ -47,8 +47,8 @@
 // An agent and its executors share one lock, so that one critical section ends an attempt and
 // starts the next one. An executor ends an attempt like this:
 //
-//	g.Lock()
-//	defer g.Unlock()
-//	g.Finish(a, report)
-//	g.Dispatch()
+//	agent.Lock()
+//	defer agent.Unlock()
+//	agent.Finish(attempt, report)
+//	agent.Dispatch()
 package agent

@@ -27,15 +27,15 @@ func refuseToAttach([]*api.Submit, int) ([]chunk.Chunk, error) {
 
 // reportFastPath completes the report of a fast-path run with large messages. It takes a slot,
 // because it hashes their arguments. The caller must hold the lock.
-func (g *Agent) reportFastPath(a *attempts.Attempt) {
-	complete := g.tracker.StartReport(a, g.attach, time.Now())
-	g.running++
-	g.loops.Go(func() {
+func (a *Agent) reportFastPath(attempt *attempts.Attempt) {
+	complete := a.tracker.StartReport(attempt, a.attach, time.Now())
+	a.running++
+	a.goroutines.Go(func() {
 		r := complete()
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.running--
-		g.tracker.Finish(a, r, time.Now())
-		g.Dispatch()
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.running--
+		a.tracker.Finish(attempt, r, time.Now())
+		a.Dispatch()
 	})
 }

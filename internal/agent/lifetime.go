@@ -8,52 +8,65 @@ import (
 
 // EndBy sets Config.Ends. A leader learns of it only from the next Hello. The caller must not hold
 // the lock.
-func (g *Agent) EndBy(t time.Time) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.cfg.Ends = t
-	g.signalDrain()
+func (a *Agent) EndBy(t time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.cfg.Ends = t
+	a.signalDrain()
 }
 
 // MoveEnd adds d to Config.Ends, which must be set, and to the time that remains of a drain. The
 // agent then opens a new stream, whose Hello tells the leader. The caller must not hold the lock.
-func (g *Agent) MoveEnd(d time.Duration) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.cfg.Ends, g.drainEnds, g.endMoved = g.cfg.Ends.Add(d), g.drainEnds.Add(d), true
-	g.signalDrain()
+func (a *Agent) MoveEnd(d time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.cfg.Ends = a.cfg.Ends.Add(d)
+	a.drainEnds = a.drainEnds.Add(d)
+	a.lifetimeChanged = true
+	a.signalDrain()
 }
 
 // lifetime returns the time until Config.Ends as in api.Hello, where 0 means no limit. The caller
 // must hold the lock.
-func (g *Agent) lifetime() int64 {
-	if g.cfg.Ends.IsZero() {
+func (a *Agent) lifetime() int64 {
+	if a.cfg.Ends.IsZero() {
 		return 0
 	}
-	return int64(max(time.Until(g.cfg.Ends), 1)) // 0 would mean no limit
+	return int64(max(time.Until(a.cfg.Ends), 1)) // 0 would mean no limit
 }
 
 // outlasts reports whether an attempt has a stated duration that reaches beyond Config.Ends. The
 // leader checks that too, but the attempt may have waited since. The caller must hold the lock.
-func (g *Agent) outlasts(a *attempts.Attempt) bool {
-	return a.Assign.Duration > 0 && !g.cfg.Ends.IsZero() && a.Assign.Duration > g.lifetime()
+func (a *Agent) outlasts(attempt *attempts.Attempt) bool {
+	return attempt.Assign.Duration > 0 && !a.cfg.Ends.IsZero() && attempt.Assign.Duration > a.lifetime()
 }
 
 // waitWithinDrain is like waitUntil, but gives up at the end of the drain or at Config.Ends. Both
 // can change meanwhile.
-func (g *Agent) waitWithinDrain(done func() bool) (ok bool) {
-	var limit time.Time // as the last check has seen it
-	// Each pass waits until the last seen limit. The first pass has the zero limit, and only reads
-	// the real one.
-	for changed := true; changed && !ok; {
-		g.waitUntil(time.Until(limit), func() bool {
-			current := g.drainEnds
-			if !g.cfg.Ends.IsZero() && g.cfg.Ends.Before(current) {
-				current = g.cfg.Ends
-			}
-			ok, changed, limit = done(), !current.Equal(limit), current
-			return ok || changed
+func (a *Agent) waitWithinDrain(done func() bool) (isDone bool) {
+	// Each pass waits until the deadline that it knows, or until that deadline moves. The first
+	// pass knows none, so it only reads the deadline.
+	var deadline time.Time
+	for {
+		var hasMoved bool
+		a.waitUntil(time.Until(deadline), func() bool {
+			current := a.drainDeadline()
+			hasMoved = !current.Equal(deadline)
+			deadline = current
+			isDone = done()
+			return isDone || hasMoved
 		})
+		if isDone || !hasMoved {
+			return isDone
+		}
 	}
-	return ok
+}
+
+// drainDeadline returns the end of the drain, or Config.Ends if that is earlier. The caller must
+// hold the lock.
+func (a *Agent) drainDeadline() time.Time {
+	if !a.cfg.Ends.IsZero() && a.cfg.Ends.Before(a.drainEnds) {
+		return a.cfg.Ends
+	}
+	return a.drainEnds
 }

@@ -16,6 +16,8 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
+// This file downloads the large variables that a running attempt needs into the worker's memory.
+//
 // An attempt is crowded if it lacks only memory that other attempts will free. Its task then tries
 // again, as often as necessary. Three rules keep such tasks from waiting for each other for ever:
 //
@@ -25,8 +27,8 @@ import (
 
 // loads coordinates the attempts that fetch large variables.
 type loads struct {
-	turn     sync.RWMutex // held during each load, exclusively after a refusal; it comes before Agent.mu
-	arriving atomic.Int64 // bytes that unfinished loads have received
+	turn          sync.RWMutex // held during each load, exclusively after a refusal; take it before Agent.mu
+	receivedBytes atomic.Int64 // bytes that unfinished loads have received
 }
 
 // loadError is a lack of memory for an attempt that has loaded alone, so that no other load is the
@@ -39,64 +41,64 @@ type loadError struct {
 func (e loadError) Unwrap() error { return e.error }
 
 // IsCrowded reports whether err is a lack of memory that will be over when the attempts of other
-// namespaces end. The caller's namespace, own, can be nil. The caller must not hold the lock.
-func (g *Agent) IsCrowded(own *attempts.CachedNamespace, err error) bool {
+// namespaces end. ownNamespace can be nil. The caller must not hold the lock.
+func (a *Agent) IsCrowded(ownNamespace *attempts.CachedNamespace, err error) bool {
 	if refused, ok := errors.AsType[loadError](err); ok {
 		return refused.crowded
 	}
-	e, ok := errors.AsType[*headroom.Error](err)
+	shortage, ok := errors.AsType[*headroom.Error](err)
 	if !ok {
 		return false
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	a.mu.Lock()
+	defer a.mu.Unlock()
 	// Unfinished loads and the attempts of other namespaces will free these bytes.
-	return g.loads.arriving.Load()+g.tracker.BusyBytes(own) > e.Missing
+	return a.loads.receivedBytes.Load()+a.tracker.BusyBytes(ownNamespace) > shortage.Missing
 }
 
 // SetLacksMemory records whether an attempt has been refused memory. The caller must not hold the
 // lock.
-func (g *Agent) SetLacksMemory(a *attempts.Attempt, lacks bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	a.LacksMemory = lacks
+func (a *Agent) SetLacksMemory(attempt *attempts.Attempt, lacks bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	attempt.LacksMemory = lacks
 }
 
 // FetchItems fetches the rest of large variables for a running attempt. It repeats failed transfers
 // until ctx ends or stop returns true. A lost chunk or a lack of memory is an error at once. For a
 // read of a deployed object it repeats no transfer, and returns ErrReadAgain. The caller must not
 // hold the lock.
-func (g *Agent) FetchItems(ctx context.Context, a *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
-	entry, err := g.beforeFetch(a, items, stop)
+func (a *Agent) FetchItems(ctx context.Context, attempt *attempts.Attempt, items map[string]*attempts.LargeItem, stop func() bool) error {
+	entry, err := a.beforeFetch(attempt, items, stop)
 	defer entry.afterFetch()
 	if err != nil {
 		return err
 	}
-	l := load{agent: g, attempt: a, items: map[string]*attempts.LargeItem{}, stop: stop}
-	for key, x := range items {
-		if x.Chunks() == nil { // not downloaded yet
-			l.items[key] = x
-			l.bytes += int64(x.Size())
+	l := load{agent: a, attempt: attempt, items: map[string]*attempts.LargeItem{}, stop: stop}
+	for key, item := range items {
+		if item.Chunks() == nil { // not downloaded yet
+			l.items[key] = item
+			l.bytes += int64(item.Size())
 		}
 	}
 	if len(l.items) == 0 {
 		return nil
 	}
 	for delay := TransferDelayMin; ; {
-		err := l.besideOthers(ctx)
+		err := l.fetchBesideOthers(ctx)
 		if headroom.IsRefusal(err) {
-			err = l.alone(ctx, err)
+			err = l.fetchAlone(ctx, err)
 		}
-		if a.InStoreInterval() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
+		if attempt.InStoreInterval() && headroom.IsRefusal(err) && l.awaitRoom(ctx, err, &delay) {
 			continue
 		}
 		if err == nil || transfer.IsLost(err) || headroom.IsRefusal(err) || stop() {
 			return err
 		}
-		if a.IsRead() { // the farm may no longer have the chunks of the version that the read needs
+		if attempt.IsRead() { // the farm may no longer have the chunks of the version that the read needs
 			return fmt.Errorf("%w: %w", ErrReadAgain, err)
 		}
-		g.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", a.Namespace.Name, "error", err, "retry_in", delay)
+		a.cfg.Log.Warn("cannot fetch a large value of a namespace; retrying", "namespace", attempt.Namespace.Name, "error", err, "retry_in", delay)
 		if !WaitAndDouble(ctx, &delay) {
 			return ctx.Err()
 		}
@@ -112,30 +114,31 @@ type load struct {
 	stop    func() bool
 }
 
-// besideOthers is the first try. It transfers nothing if the items will probably not fit.
-func (l load) besideOthers(ctx context.Context) error {
+// fetchBesideOthers is the first try. It transfers nothing if the items will probably not fit.
+func (l load) fetchBesideOthers(ctx context.Context) error {
 	l.agent.loads.turn.RLock()
 	defer l.agent.loads.turn.RUnlock()
-	if err := headroom.Check(l.bytes / 2); err != nil { // the check demands twice the size
+	// Check demands twice its argument as free memory, and the items need their size only once.
+	if err := headroom.Check(l.bytes / 2); err != nil {
 		return err
 	}
 	return l.fetch(ctx)
 }
 
-// alone waits for all other loads. Then it tries again, unless the attempt is crowded.
-func (l load) alone(ctx context.Context, refusal error) error {
-	g, ns := l.agent, l.attempt.Namespace
-	g.SetLacksMemory(l.attempt, true)
-	g.loads.turn.Lock()
-	defer g.loads.turn.Unlock()
-	if g.IsCrowded(ns, refusal) {
+// fetchAlone waits for all other loads. Then it tries again, unless the attempt is crowded.
+func (l load) fetchAlone(ctx context.Context, refusal error) error {
+	agent, ns := l.agent, l.attempt.Namespace
+	agent.SetLacksMemory(l.attempt, true)
+	agent.loads.turn.Lock()
+	defer agent.loads.turn.Unlock()
+	if agent.IsCrowded(ns, refusal) {
 		return loadError{error: refusal, crowded: true}
 	}
 	err := l.fetch(ctx)
 	if headroom.IsRefusal(err) {
-		return loadError{error: err, crowded: g.IsCrowded(ns, err)}
+		return loadError{error: err, crowded: agent.IsCrowded(ns, err)}
 	}
-	g.SetLacksMemory(l.attempt, false)
+	agent.SetLacksMemory(l.attempt, false)
 	return err
 }
 
@@ -143,33 +146,33 @@ func (l load) alone(ctx context.Context, refusal error) error {
 // lose the loop's uncommitted rounds. So awaitRoom empties the cache, and reports whether another
 // try can succeed.
 func (l load) awaitRoom(ctx context.Context, refusal error, delay *time.Duration) bool {
-	g := l.agent
-	g.mu.Lock()
-	before := g.tracker.MemoryBytes
-	g.tracker.MakeRoom(0)
-	hasFreed := g.tracker.MemoryBytes < before
-	g.mu.Unlock()
-	mayFit := hasFreed || g.IsCrowded(l.attempt.Namespace, refusal)
+	agent := l.agent
+	agent.mu.Lock()
+	before := agent.tracker.MemoryBytes
+	agent.tracker.MakeRoom(0)
+	hasFreed := agent.tracker.MemoryBytes < before
+	agent.mu.Unlock()
+	mayFit := hasFreed || agent.IsCrowded(l.attempt.Namespace, refusal)
 	if !mayFit || l.stop() || !WaitAndDouble(ctx, delay) {
 		return false
 	}
-	g.SetLacksMemory(l.attempt, false)
+	agent.SetLacksMemory(l.attempt, false)
 	return true
 }
 
 // fetch gives all items their chunks, or none.
 func (l load) fetch(ctx context.Context) error {
 	var received int64
-	defer func() { l.agent.loads.arriving.Add(-received) }()
-	count := func(bytes int64) {
+	defer func() { l.agent.loads.receivedBytes.Add(-received) }()
+	countArrival := func(bytes int64) {
 		received += bytes
-		l.agent.loads.arriving.Add(bytes)
+		l.agent.loads.receivedBytes.Add(bytes)
 	}
 	fetched := map[string][]chunk.Chunk{}
 	laterBytes := l.bytes
 	for _, key := range slices.Sorted(maps.Keys(l.items)) {
 		laterBytes -= int64(l.items[key].Size())
-		chunks, err := l.download(ctx, l.items[key], count)
+		chunks, err := l.download(ctx, l.items[key], countArrival)
 		if refusal, ok := errors.AsType[*headroom.Error](err); ok {
 			refusal.Missing += laterBytes // the remaining items need memory too
 		}
@@ -190,23 +193,23 @@ const fetchBatch = 64
 
 var errStopped = errors.New("the attempt has ended")
 
-// download returns the chunks of an item, and calls count as they arrive.
-func (l load) download(ctx context.Context, x *attempts.LargeItem, count func(bytes int64)) ([]chunk.Chunk, error) {
-	return x.Download(func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
+// download returns the chunks of an item, and calls countArrival as they arrive.
+func (l load) download(ctx context.Context, item *attempts.LargeItem, countArrival func(bytes int64)) ([]chunk.Chunk, error) {
+	return item.Download(func(hashes []chunk.Hash, deliver func(chunk.Hash, []byte)) error {
 		receive := func(h chunk.Hash, b []byte) {
-			count(int64(len(b)))
-			have(h, b)
+			countArrival(int64(len(b)))
+			deliver(h, b)
 		}
-		left, chunkBytes := len(hashes), x.Size()/max(len(hashes), 1)
+		chunksLeft, chunkBytes := len(hashes), item.Size()/max(len(hashes), 1)
 		for batch := range slices.Chunk(hashes, fetchBatch) {
 			if l.stop() {
 				return errStopped
 			}
-			if err := headroom.Check(int64(left * chunkBytes)); err != nil {
+			if err := headroom.Check(int64(chunksLeft * chunkBytes)); err != nil {
 				return err
 			}
-			left -= len(batch)
-			l.agent.trim()
+			chunksLeft -= len(batch)
+			l.agent.trimGarbage()
 			if err := l.agent.cfg.Chunks.Get(ctx, batch, receive); err != nil {
 				return err
 			}

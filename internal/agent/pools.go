@@ -11,34 +11,39 @@ import (
 // can fill. The caller of each function must hold the lock.
 
 // startPooled fills the free slots of a pool, until the executor is not ready.
-func (g *Agent) startPooled(p *attempts.Pool) {
-	for !p.IsFull() {
-		a := g.tracker.NextIn(p)
-		if a == nil {
+func (a *Agent) startPooled(pool *attempts.Pool) {
+	for !pool.IsFull() {
+		attempt := a.tracker.NextIn(pool)
+		if attempt == nil {
 			return
 		}
-		if e := g.executorFor(a); e != nil && !g.start(e, a) {
-			g.tracker.Requeue(a)
+		executor := a.executorFor(attempt)
+		if executor == nil { // executorFor has returned or failed the attempt
+			continue
+		}
+		if !a.start(executor, attempt) {
+			a.tracker.Requeue(attempt)
 			return
 		}
 	}
 }
 
-// returnPooled returns the calls that have waited too long. If the pool has a free slot, the leader
-// would just send a returned call back. Such a call therefore waits at least for ResourceWait.
-func (g *Agent) returnPooled(now time.Time) {
-	for _, p := range g.tracker.Pools() {
-		wait := g.cfg.ReturnAfter
-		if !p.IsFull() && !g.tracker.Draining {
+// returnLatePooled returns the calls that have waited too long. If the pool has a free slot, the
+// leader would just send a returned call back. Such a call therefore waits at least for
+// ResourceWait.
+func (a *Agent) returnLatePooled(now time.Time) {
+	for _, pool := range a.tracker.Pools() {
+		wait := a.cfg.ReturnAfter
+		if !pool.IsFull() && !a.tracker.Draining {
 			wait = max(wait, ResourceWait)
 		}
-		g.tracker.ReturnWaitingIn(p, now.Add(-wait))
+		a.tracker.ReturnWaitingIn(pool, now.Add(-wait))
 	}
 }
 
 // PoolMemory returns the bytes of the worker's offer that are left for pools. It subtracts the
 // attempts in ordinary slots, with their requirements or their measured use, whichever is more. The
 // argument pooled is the part of the worker's measured use that belongs to pools.
-func (g *Agent) PoolMemory(offered, pooled int64) int64 {
-	return offered - max(g.bookings.sum.Asked().Memory, g.use.GetMemory()-pooled)
+func (a *Agent) PoolMemory(offered, pooled int64) int64 {
+	return offered - max(a.bookings.sum.Asked().Memory, a.reportedUse.GetMemory()-pooled)
 }

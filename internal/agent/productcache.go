@@ -26,11 +26,11 @@ const (
 // productCache keeps the products of earlier jobs that many attempts need: the pages in which the
 // leader sends them, and the results that are stored in chunks. It is safe for concurrent use.
 type productCache struct {
-	inUse *semaphore.Weighted // bytes of large results in use, up to productUseBytes
-	asked *semaphore.Weighted // unanswered requests for pages, up to mapjob.MaxPageRequests
+	inUse        *semaphore.Weighted // bytes of large results in use, up to productUseBytes
+	pageRequests *semaphore.Weighted // unanswered requests for pages, up to mapjob.MaxPageRequests
 
 	mu      sync.Mutex
-	entries map[any]*productEntry
+	entries map[any]*productEntry // by a pageKey or a largeResultKey
 	bytes   int64
 }
 
@@ -44,50 +44,51 @@ type productEntry struct {
 }
 
 func newProductCache() *productCache {
-	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), asked: semaphore.NewWeighted(mapjob.MaxPageRequests), entries: map[any]*productEntry{}}
+	return &productCache{inUse: semaphore.NewWeighted(productUseBytes), pageRequests: semaphore.NewWeighted(mapjob.MaxPageRequests), entries: map[any]*productEntry{}}
 }
 
 // cached returns the value with a key. If the cache lacks it, one of the concurrent callers loads
 // it. load also returns the size of the value.
 func cached[V any](ctx context.Context, c *productCache, key any, load func() (V, int64, error)) (value V, err error) {
-	e := c.entry(key)
+	entry := c.findOrAdd(key)
 	select {
-	case e.turn <- struct{}{}:
-		defer func() { <-e.turn }()
+	case entry.turn <- struct{}{}:
+		defer func() { <-entry.turn }()
 	case <-ctx.Done():
 		return value, ctx.Err()
 	}
-	if e.value != nil {
-		return e.value.(V), nil
+	if entry.value != nil {
+		return entry.value.(V), nil
 	}
 	value, bytes, err := load()
 	if err == nil {
-		e.value = value
-		c.count(key, e, bytes)
+		entry.value = value
+		c.insert(key, entry, bytes)
 	}
 	return value, err
 }
 
-func (c *productCache) entry(key any) *productEntry {
+func (c *productCache) findOrAdd(key any) *productEntry {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.entries[key]
-	if e == nil {
-		e = &productEntry{turn: make(chan struct{}, 1)}
-		c.entries[key] = e
+	entry := c.entries[key]
+	if entry == nil {
+		entry = &productEntry{turn: make(chan struct{}, 1)}
+		c.entries[key] = entry
 	}
-	e.lastUse = time.Now()
-	return e
+	entry.lastUse = time.Now()
+	return entry
 }
 
-// count records the size of a loaded entry, and removes the least recently used ones that no longer
-// fit.
-func (c *productCache) count(key any, e *productEntry, bytes int64) {
+// insert records the size of a loaded entry, and removes the least recently used ones that no
+// longer fit.
+func (c *productCache) insert(key any, entry *productEntry, bytes int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(key) // during a slow load, the key can have lost its entry or got another one
-	e.bytes, e.lastUse = bytes, time.Now()
-	c.entries[key], c.bytes = e, c.bytes+bytes
+	entry.bytes, entry.lastUse = bytes, time.Now()
+	c.entries[key] = entry
+	c.bytes += bytes
 	if c.bytes <= productCacheBytes {
 		return
 	}
@@ -98,8 +99,8 @@ func (c *productCache) count(key any, e *productEntry, bytes int64) {
 }
 
 func (c *productCache) remove(key any) {
-	if e := c.entries[key]; e != nil {
-		c.bytes -= e.bytes
+	if entry := c.entries[key]; entry != nil {
+		c.bytes -= entry.bytes
 		delete(c.entries, key)
 	}
 }
@@ -108,8 +109,8 @@ func (c *productCache) remove(key any) {
 func (c *productCache) dropUnusedSince(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for key, e := range c.entries {
-		if e.lastUse.Before(since) {
+	for key, entry := range c.entries {
+		if entry.lastUse.Before(since) {
 			c.remove(key)
 		}
 	}

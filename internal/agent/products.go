@@ -19,10 +19,15 @@ import (
 	"farm/internal/work/mapjob"
 )
 
+// A task in a pipeline gets products: the results and files of the inputs of earlier jobs. Its
+// assignment has a feed for each job, which names the positions that the task needs. The products
+// of a feed arrive in pages, the first with the assignment and the others on request. A page is a
+// list of api.ProductRange, each with consecutive products of one earlier task.
+
 // maxLargeResult is the greatest size of the results of a task in chunks, in bytes.
 const maxLargeResult = 512 << 20
 
-// Wanted selects the parts of products that a run gets.
+// Wanted selects the parts of products that an attempt gets.
 type Wanted struct{ Results, Files bool }
 
 // Product is what one input of an earlier job has produced. It has only the wanted parts.
@@ -37,42 +42,43 @@ type Product struct {
 // WantsFiles reports whether an attempt takes the files of the feed with the given index. Several
 // feeds can come from the same job, and would then bring the same files twice. So only the last of
 // these feeds brings files. A feed with all products of the job always comes last.
-func WantsFiles(a *attempts.Attempt, feed int) bool {
-	feeds := a.Assign.Feeds
+func WantsFiles(attempt *attempts.Attempt, feed int) bool {
+	feeds := attempt.Assign.Feeds
 	return !slices.ContainsFunc(feeds[feed+1:], func(later *api.Feed) bool { return later.Job == feeds[feed].Job })
 }
 
 // EachProduct calls visit with the products of one of the attempt's feeds, in their order, until it
 // returns an error. visit must copy what it keeps of a result. Without a leader, EachProduct waits
 // for one until ctx ends. The caller must not hold the lock.
-func (g *Agent) EachProduct(ctx context.Context, a *attempts.Attempt, index int, want Wanted, visit func(Product) error) (err error) {
-	feed := a.Assign.Feeds[index]
-	next, page := feed.First, feed.Products
+func (a *Agent) EachProduct(ctx context.Context, attempt *attempts.Attempt, feedIndex int, want Wanted, visit func(Product) error) (err error) {
+	feed := attempt.Assign.Feeds[feedIndex]
+	position, page := feed.First, feed.Products
 	for {
-		for _, r := range page {
-			err := g.withResults(ctx, feed, r, want, func(results *api.Outcome) (err error) {
-				for i := 0; i < int(r.Count) && err == nil; i++ {
-					err = visit(productOf(a, feed.Job, next+uint64(i), r, results, int(r.Index)+i, want))
+		for _, span := range page {
+			err := a.withResults(ctx, feed, span, want, func(results *api.Outcome) (err error) {
+				for i := 0; i < int(span.Count) && err == nil; i++ {
+					product := productOf(attempt, feed.Job, position+uint64(i), span, results, int(span.Index)+i, want)
+					err = visit(product)
 				}
 				return err
 			})
 			if err != nil {
 				return err
 			}
-			next += uint64(r.Count)
+			position += uint64(span.Count)
 		}
-		if next >= feed.First+feed.Count {
+		if position >= feed.First+feed.Count {
 			return nil
 		}
-		if page, err = g.awaitPage(ctx, a, index, next); err != nil {
+		if page, err = a.awaitPage(ctx, attempt, feedIndex, position); err != nil {
 			return err
 		}
 	}
 }
 
-// productOf returns one product of the range r. Its result is at the given index in results.
-func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
-	p := Product{Position: position, Refusal: r.Error, IsOutput: r.IsOutput}
+// productOf returns one product of a range. Its result is at the given index in results.
+func productOf(attempt *attempts.Attempt, job string, position uint64, span *api.ProductRange, results *api.Outcome, index int, want Wanted) Product {
+	p := Product{Position: position, Refusal: span.Error, IsOutput: span.IsOutput}
 	if p.Refusal != nil {
 		return p
 	}
@@ -80,10 +86,10 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 		p.Result = mapjob.ResultAt(results, index)
 	}
 	if want.Files {
-		p.Files = r.Files
+		p.Files = span.Files
 	}
 	// The stage runs with --here, so files stay in the folder of the client.
-	isHere := a.Assign.Folder != ""
+	isHere := attempt.Assign.Folder != ""
 	switch {
 	case p.Missing != "":
 		const text = "the result of input %d of job %s has no JSON, because %s: let its function return less, or plain data"
@@ -91,9 +97,9 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 	case isHere && p.Files != nil:
 		const text = "input %d of job %s has created its files in a private folder, but this stage runs in yours: give --here to both jobs or to neither"
 		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job).TaskError
-	case !isHere && want.Files && r.Discarded != "":
+	case !isHere && want.Files && span.Discarded != "":
 		const text = "input %d of job %s has not kept its files, such as %.200q: repeat the pipeline with --keep-files for that stage"
-		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, r.Discarded).TaskError
+		p.Refusal = mapjob.InputErrorf(mapjob.Unusable, text, position, job, span.Discarded).TaskError
 	}
 	return p
 }
@@ -102,27 +108,27 @@ func productOf(a *attempts.Attempt, job string, position uint64, r *api.ProductR
 type largeResultKey string
 
 // withResults calls use with the outcome that has the results of a range.
-func (g *Agent) withResults(ctx context.Context, feed *api.Feed, r *api.ProductRange, want Wanted, use func(*api.Outcome) error) error {
-	if r.LargeResult == nil || !want.Results {
-		return use(r.Results)
+func (a *Agent) withResults(ctx context.Context, feed *api.Feed, span *api.ProductRange, want Wanted, use func(*api.Outcome) error) error {
+	if span.LargeResult == nil || !want.Results {
+		return use(span.Results)
 	}
-	weight := int64(min(r.LargeResult.Size, productUseBytes))
-	if err := g.products.inUse.Acquire(ctx, weight); err != nil {
+	weight := int64(min(span.LargeResult.Size, productUseBytes))
+	if err := a.products.inUse.Acquire(ctx, weight); err != nil {
 		return err
 	}
-	defer g.products.inUse.Release(weight)
+	defer a.products.inUse.Release(weight)
 	load := func() (*api.Outcome, int64, error) {
-		o, err := g.downloadResults(ctx, r.LargeResult)
+		results, err := a.downloadResults(ctx, span.LargeResult)
 		if headroom.IsRefusal(err) { // empty the cache, and try once more
-			g.products.dropUnusedSince(time.Now())
-			o, err = g.downloadResults(ctx, r.LargeResult)
+			a.products.dropUnusedSince(time.Now())
+			results, err = a.downloadResults(ctx, span.LargeResult)
 		}
-		return o, int64(r.LargeResult.Size), err
+		return results, int64(span.LargeResult.Size), err
 	}
 	var results *api.Outcome
 	var err error
-	if r.Partial || feed.Shared { // other inputs need the same large result
-		results, err = cached(ctx, g.products, largeResultKey(r.LargeResult.Hashes), load)
+	if span.Partial || feed.Shared { // other inputs need the same large result
+		results, err = cached(ctx, a.products, largeResultKey(span.LargeResult.Hashes), load)
 	} else {
 		results, _, err = load()
 	}
@@ -132,20 +138,20 @@ func (g *Agent) withResults(ctx context.Context, feed *api.Feed, r *api.ProductR
 	return use(results)
 }
 
-func (g *Agent) downloadResults(ctx context.Context, m *api.Manifest) (*api.Outcome, error) {
-	manifest, err := transfer.DecodeManifest(m)
+func (a *Agent) downloadResults(ctx context.Context, encoded *api.Manifest) (*api.Outcome, error) {
+	manifest, err := transfer.DecodeManifest(encoded)
 	if err != nil {
 		return nil, err
 	}
-	b, err := transfer.AssembleIfFits(*manifest, maxLargeResult, func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
-		return g.getPatiently(ctx, hashes, have)
+	b, err := transfer.AssembleIfFits(*manifest, maxLargeResult, func(hashes []chunk.Hash, receive func(chunk.Hash, []byte)) error {
+		return a.getWithRetries(ctx, hashes, receive)
 	})
 	if err != nil {
 		return nil, err
 	}
-	o := &api.Outcome{}
-	shortage := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, o) })
-	return o, cmp.Or(shortage, err)
+	results := &api.Outcome{}
+	shortage := headroom.Use(int64(len(b)), func() { err = bulk.Unmarshal(b, results) })
+	return results, cmp.Or(shortage, err)
 }
 
 // pageKey identifies a page in the cache. The key includes the stage that has asked, because the
@@ -160,10 +166,10 @@ type pageKey struct {
 // not know that the worker holds the attempt, awaitPage keeps asking instead of failing. The leader
 // will either revoke the attempt or accept it again, and in the second case a failure would count
 // against the task.
-func (g *Agent) awaitPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
+func (a *Agent) awaitPage(ctx context.Context, attempt *attempts.Attempt, feedIndex int, first uint64) ([]*api.ProductRange, error) {
 	for delay := TransferDelayMin; ; {
-		page, err := g.productPage(ctx, a, index, first)
-		if !errors.Is(err, errNotHeld) {
+		page, err := a.productPage(ctx, attempt, feedIndex, first)
+		if !errors.Is(err, errUnknownAttempt) {
 			return page, err
 		}
 		if !WaitAndDouble(ctx, &delay) {
@@ -172,24 +178,24 @@ func (g *Agent) awaitPage(ctx context.Context, a *attempts.Attempt, index int, f
 	}
 }
 
-func (g *Agent) productPage(ctx context.Context, a *attempts.Attempt, index int, first uint64) ([]*api.ProductRange, error) {
+func (a *Agent) productPage(ctx context.Context, attempt *attempts.Attempt, feedIndex int, first uint64) ([]*api.ProductRange, error) {
 	load := func() (*api.ProductReply, int64, error) {
-		reply, err := g.askForPage(ctx, &api.ProductRequest{Task: a.Task, Attempt: a.Number, Feed: uint32(index), First: first})
+		reply, err := a.askForPage(ctx, &api.ProductRequest{Task: attempt.Task, Attempt: attempt.Number, Feed: uint32(feedIndex), First: first})
 		return reply, int64(proto.Size(reply) + rangeOverhead*len(reply.GetProducts())), err
 	}
-	feed := a.Assign.Feeds[index]
+	feed := attempt.Assign.Feeds[feedIndex]
 	if !feed.Shared { // only the pages of a shared feed serve other attempts too
 		reply, _, err := load()
 		return reply.GetProducts(), err
 	}
-	reply, err := cached(ctx, g.products, pageKey{stage: a.Assign.Job, job: feed.Job, created: feed.Created, first: first}, load)
+	reply, err := cached(ctx, a.products, pageKey{stage: attempt.Assign.Job, job: feed.Job, created: feed.Created, first: first}, load)
 	return reply.GetProducts(), err
 }
 
 // rangeOverhead estimates the memory of a decoded range beyond its encoding, in bytes.
 const rangeOverhead = 1 << 10
 
-var errNotHeld = errors.New("the leader does not know that the worker holds the attempt")
+var errUnknownAttempt = errors.New("the leader does not know that the worker holds the attempt")
 
 // pageCalls has the requests that wait for their replies. The agent's lock guards it.
 type pageCalls struct {
@@ -210,33 +216,33 @@ func (p *pageCalls) answer(r *api.ProductReply) {
 	}
 }
 
-func (g *Agent) askForPage(ctx context.Context, q *api.ProductRequest) (*api.ProductReply, error) {
-	if err := g.products.asked.Acquire(ctx, 1); err != nil {
+func (a *Agent) askForPage(ctx context.Context, request *api.ProductRequest) (*api.ProductReply, error) {
+	if err := a.products.pageRequests.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer g.products.asked.Release(1)
-	call := &pageCall{request: q, replies: make(chan *api.ProductReply, 1)}
-	g.mu.Lock()
-	g.pageCalls.last++
-	q.Number = g.pageCalls.last
-	g.pageCalls.waiting = append(g.pageCalls.waiting, call)
-	g.sendPageRequest(q)
-	g.mu.Unlock()
+	defer a.products.pageRequests.Release(1)
+	call := &pageCall{request: request, replies: make(chan *api.ProductReply, 1)}
+	a.mu.Lock()
+	a.pageCalls.last++
+	request.Number = a.pageCalls.last
+	a.pageCalls.waiting = append(a.pageCalls.waiting, call)
+	a.sendPageRequest(request)
+	a.mu.Unlock()
 	select {
 	case reply := <-call.replies:
 		if len(reply.Products) == 0 { // the leader's answer if it does not know the attempt
-			return nil, errNotHeld
+			return nil, errUnknownAttempt
 		}
 		return reply, nil
 	case <-ctx.Done():
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.pageCalls.waiting = slices.DeleteFunc(g.pageCalls.waiting, func(c *pageCall) bool { return c == call })
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.pageCalls.waiting = slices.DeleteFunc(a.pageCalls.waiting, func(c *pageCall) bool { return c == call })
 		return nil, ctx.Err()
 	}
 }
 
 // sendPageRequest sends a request if the agent has a stream. resume sends it again on the next one.
-func (g *Agent) sendPageRequest(q *api.ProductRequest) {
-	g.outbox.Add(func(m *api.FromWorker) { m.ProductRequests = append(m.ProductRequests, q) })
+func (a *Agent) sendPageRequest(request *api.ProductRequest) {
+	a.outbox.Add(func(m *api.FromWorker) { m.ProductRequests = append(m.ProductRequests, request) })
 }

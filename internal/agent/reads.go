@@ -15,8 +15,8 @@ import (
 // and the memory of their deployment limit them, but are not booked. A unit such as a GPU cannot be
 // shared, so a read that needs one waits, and lets attempts go first.
 
-// Reads run on copies of namespaces, which get a further 1/copiesPart of Config.CacheBytes.
-const copiesPart = 4
+// Reads run on copies of namespaces, which get a further 1/readCacheDivisor of Config.CacheBytes.
+const readCacheDivisor = 4
 
 // ErrReadAgain reports that the leader must send a read again, with the present version of its
 // object. Calls go on beside a read, and the farm keeps only the chunks of the last versions. So a
@@ -25,87 +25,89 @@ var ErrReadAgain = errors.New("the worker cannot get this version of the object"
 
 // readSlots returns the number of reads that the worker announces in its Hello. It is 0 if the
 // worker cannot run reads. The caller must hold the lock.
-func (g *Agent) readSlots() uint32 {
-	if g.executors[kinds.Program] == nil || g.cfg.Chunks == nil || g.cfg.IsLast != nil {
+func (a *Agent) readSlots() uint32 {
+	if a.executors[kinds.Program] == nil || a.cfg.Chunks == nil || a.cfg.IsLast != nil {
 		return 0
 	}
-	return uint32(g.tracker.ReadSlots())
+	return uint32(a.tracker.ReadSlots())
 }
 
 // startReads starts the reads that can run. The caller must hold the lock.
-func (g *Agent) startReads() {
-	if !g.tracker.HasReads() {
+func (a *Agent) startReads() {
+	if !a.tracker.HasReads() {
 		return
 	}
-	if g.blocked { // an attempt waits for resources, which abandoned reads may hold
-		g.tracker.ReleaseUnitsOfReads()
+	if a.awaitsResources { // an attempt waits for resources, which abandoned reads may hold
+		a.tracker.ReleaseUnitsOfReads()
 	}
 	now := time.Now()
-	g.tracker.EvictCopies(g.cfg.CacheBytes/copiesPart, now)
-	if again := g.tracker.StartReads(now, g.startRead); again && !g.awaitsSlowRead {
-		g.awaitsSlowRead = true
-		time.AfterFunc(attempts.SlowRead, g.passSlowReads)
+	a.tracker.EvictCopies(a.cfg.CacheBytes/readCacheDivisor, now)
+	needsTimer := a.tracker.StartReads(now, a.startRead)
+	if needsTimer && !a.awaitsSlowRead {
+		a.awaitsSlowRead = true
+		time.AfterFunc(attempts.SlowRead, a.dispatchAfterSlowRead)
 	}
 }
 
-// passSlowReads starts further reads beside the reads and calls that have turned out to be slow.
-func (g *Agent) passSlowReads() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.awaitsSlowRead = false
-	g.Dispatch()
+// dispatchAfterSlowRead starts further reads beside the reads and calls that have turned out to be
+// slow.
+func (a *Agent) dispatchAfterSlowRead() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.awaitsSlowRead = false
+	a.Dispatch()
 }
 
 // startRead returns the started execution of a read, or nil if the read must wait.
-func (g *Agent) startRead(a *attempts.Attempt) attempts.Execution {
-	requirement := requirementOf(a)
+func (a *Agent) startRead(attempt *attempts.Attempt) attempts.Execution {
+	requirement := requirementOf(attempt)
 	needsUnits := len(requirement.Counted) > 0
-	if needsUnits && (g.blocked || !g.bookings.fits(a)) {
+	if needsUnits && (a.awaitsResources || !a.bookings.fits(attempt)) {
 		return nil
 	}
-	x := g.executors[kinds.Program].Prepare(a)
-	if x == nil {
+	execution := a.executors[kinds.Program].Prepare(attempt)
+	if execution == nil {
 		return nil
 	}
 	if needsUnits {
-		a.HoldsUnits = true
-		g.bookings.book(a)
+		attempt.HoldsUnits = true
+		a.bookings.book(attempt)
 	} else if !requirement.None() {
 		// Granted returns this grant, but the sum of the bookings does not count it.
-		g.bookings.grants[a] = Grant{Amounts: requirement}
+		a.bookings.grants[attempt] = Grant{Amounts: requirement}
 	}
-	x.Start(a)
-	return x
+	execution.Start(attempt)
+	return execution
 }
 
 // finishRead is Finish for a read.
-func (g *Agent) finishRead(a *attempts.Attempt, r attempts.Report) {
-	if a.HoldsUnits {
-		g.bookings.release(a)
+func (a *Agent) finishRead(attempt *attempts.Attempt, r attempts.Report) {
+	if attempt.HoldsUnits {
+		a.bookings.release(attempt)
 	} else {
-		delete(g.bookings.grants, a)
+		delete(a.bookings.grants, attempt)
 	}
-	g.tracker.FinishRead(a, r)
+	a.tracker.FinishRead(attempt, r)
 }
 
 // fetchForReads is fetchLargeItems for the copy of a namespace on which reads run. After an error
 // the leader sends the reads again, with the present version of the namespace.
-func (g *Agent) fetchForReads(ctx context.Context, ns *attempts.CachedNamespace) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	defer g.Dispatch()
+func (a *Agent) fetchForReads(ctx context.Context, ns *attempts.CachedNamespace) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	defer a.Dispatch()
 	for {
-		key, m := g.tracker.NextMissingInCopy(ns)
-		if m == nil {
+		key, manifest := a.tracker.NextMissingInCopy(ns)
+		if manifest == nil {
 			return
 		}
-		g.mu.Unlock()
-		b, err := g.fetchForStart(ctx, key, m)
-		g.mu.Lock()
+		a.mu.Unlock()
+		b, err := a.fetchForStart(ctx, key, manifest)
+		a.mu.Lock()
 		if err != nil {
-			g.tracker.DropCopy(ns, fmt.Sprintf("cannot fetch %s: %v", key, err))
+			a.tracker.DropCopy(ns, fmt.Sprintf("cannot fetch %s: %v", key, err))
 			return
 		}
-		g.tracker.SetFetched(ns, key, m, b)
+		a.tracker.SetFetched(ns, key, manifest, b)
 	}
 }

@@ -16,111 +16,113 @@ type session struct {
 }
 
 // Connected implements leaderstream.Endpoint.
-func (g session) Connected() *api.Hello {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.connected = true
-	g.outbox.BeginHello()
-	h := &api.Hello{Worker: g.cfg.ID, Incarnation: g.cfg.Incarnation, Node: g.cfg.Node, Slots: uint32(g.cfg.Slots), Has: g.cfg.Has, Echo: g.cfg.Echo}
-	h.Offers = g.bookings.message()
-	g.tracker.FillHello(h)
-	h.Patience = int64(g.cfg.Patience)
-	h.Paced = true // a leader of release 0.11 sends a new pace only with this flag
-	h.ReadSlots = g.readSlots()
-	h.Host = g.cfg.Host
-	h.Lifetime, g.endMoved = g.lifetime(), false
-	h.DrainTimeout = int64(g.cfg.DrainTimeout)
-	return h
+func (s session) Connected() *api.Hello {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.connected = true
+	s.outbox.BeginHello()
+	hello := &api.Hello{Worker: s.cfg.ID, Incarnation: s.cfg.Incarnation, Node: s.cfg.Node, Slots: uint32(s.cfg.Slots), Has: s.cfg.Has, Echo: s.cfg.Echo}
+	hello.Offers = s.bookings.offerMessage()
+	s.tracker.FillHello(hello)
+	hello.Patience = int64(s.cfg.Patience)
+	hello.Paced = true // a leader of release 0.11 sends a new pace only with this flag
+	hello.ReadSlots = s.readSlots()
+	hello.Host = s.cfg.Host
+	hello.Lifetime = s.lifetime()
+	s.lifetimeChanged = false
+	hello.DrainTimeout = int64(s.cfg.DrainTimeout)
+	return hello
 }
 
 // Disconnected implements leaderstream.Endpoint.
-func (g session) Disconnected() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.connected = false
-	if g.awaySince.IsZero() {
-		g.awaySince = time.Now()
+func (s session) Disconnected() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.connected = false
+	if s.awaySince.IsZero() {
+		s.awaySince = time.Now()
 	}
-	g.outbox.Close()
-	g.tracker.EndReads()
-	g.signalDrain()
+	s.outbox.Close()
+	s.tracker.EndReads()
+	s.signalDrain()
 }
 
 // Handle implements leaderstream.Endpoint. It carries out all instructions of a message before any
 // further attempt starts. It returns false if the worker lacks data that the leader expects it to
 // have, or if MoveEnd has changed the worker's lifetime. Then a new stream is necessary.
-func (g session) Handle(m *api.ToWorker) (ok bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	ok = !g.endMoved
+func (s session) Handle(m *api.ToWorker) (ok bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	ok = !s.lifetimeChanged
 	now := time.Now()
-	g.hear(m, now)
-	for _, i := range m.Instructions {
-		if w := i.GetWelcome(); w != nil {
-			g.resume(w)
-		} else if p := i.GetPace(); p != nil {
-			g.setPace(p)
-		} else if r := i.GetProducts(); r != nil {
-			g.pageCalls.answer(r)
-		} else if !g.tracker.Handle(i, now) {
+	s.recordMessage(m, now)
+	for _, instruction := range m.Instructions {
+		if welcome := instruction.GetWelcome(); welcome != nil {
+			s.resume(welcome)
+		} else if pace := instruction.GetPace(); pace != nil {
+			s.setPace(pace)
+		} else if reply := instruction.GetProducts(); reply != nil {
+			s.pageCalls.answer(reply)
+		} else if !s.tracker.Handle(instruction, now) {
 			ok = false
 		}
 	}
-	for _, ns := range g.tracker.TakeFetches() {
-		g.loops.Go(func() { g.fetchLargeItems(g.ctx, ns) })
+	for _, ns := range s.tracker.TakeFetches() {
+		s.goroutines.Go(func() { s.fetchLargeItems(s.ctx, ns) })
 	}
-	for _, ns := range g.tracker.TakeCopyFetches() {
-		g.loops.Go(func() { g.fetchForReads(g.ctx, ns) })
+	for _, ns := range s.tracker.TakeCopyFetches() {
+		s.goroutines.Go(func() { s.fetchForReads(s.ctx, ns) })
 	}
-	g.Dispatch()
+	s.Dispatch()
 	return ok
 }
 
 // resume opens the outbox when the leader has confirmed the Hello of a new stream, and
 // repeats everything that the previous leader may not have received. The caller must hold
 // the lock.
-func (g *Agent) resume(w *api.Welcome) {
-	g.setPace(w)
-	g.maxBundle = min(w.BundleBytes, transfer.CarriedBytes)
-	g.awaySince = time.Time{}
-	g.endAbsence()
-	if w.Drained && !g.tracker.Draining {
-		g.cfg.Log.Warn(`this worker is drained, so it gets no tasks; "farm worker drain --undo" with its name ends the drain`)
+func (a *Agent) resume(welcome *api.Welcome) {
+	a.setPace(welcome)
+	a.maxBundleBytes = min(welcome.BundleBytes, transfer.CarriedBytes)
+	a.awaySince = time.Time{}
+	a.endAbsence()
+	if welcome.Drained && !a.tracker.Draining {
+		a.cfg.Log.Warn(`this worker is drained, so it gets no tasks; "farm worker drain --undo" with its name ends the drain`)
 	}
-	g.outbox.Open()
-	if g.isolation != "" {
-		g.SetIsolation(g.isolation)
+	a.outbox.Open()
+	if a.isolation != "" {
+		a.SetIsolation(a.isolation)
 	}
-	if g.use != nil {
-		g.outbox.Use(g.use)
+	if a.reportedUse != nil {
+		a.outbox.Use(a.reportedUse)
 	}
-	if g.resized {
-		g.sendSlots()
+	if a.resized {
+		a.sendSlots()
 	}
-	if g.tracker.Draining {
-		g.sendDraining()
+	if a.tracker.Draining {
+		a.sendDraining()
 	}
-	g.tracker.Resume()
-	for _, c := range g.pageCalls.waiting {
-		g.sendPageRequest(c.request)
+	a.tracker.Resume()
+	for _, c := range a.pageCalls.waiting {
+		a.sendPageRequest(c.request)
 	}
 }
 
 // setPace adopts the lease and the interval of heartbeats that the leader has set.
-func (g *Agent) setPace(w *api.Welcome) {
-	g.lease, g.ticker.slowness = time.Duration(w.Lease), leaderstream.Slowness(time.Duration(w.Beat))
+func (a *Agent) setPace(welcome *api.Welcome) {
+	a.lease = time.Duration(welcome.Lease)
+	a.ticker.slowness = leaderstream.Slowness(time.Duration(welcome.Beat))
 }
 
 // SetIsolation tells this leader and all later ones how well the processes of attempts are
 // confined. The caller must hold the lock.
-func (g *Agent) SetIsolation(level string) {
-	g.isolation = level
-	g.outbox.Add(func(m *api.FromWorker) { m.Isolation = level })
+func (a *Agent) SetIsolation(level string) {
+	a.isolation = level
+	a.outbox.Add(func(m *api.FromWorker) { m.Isolation = level })
 }
 
 // Output sends output of a running attempt to those who watch its task, or drops it if too much is
 // waiting. It does not need the lock.
-func (g *Agent) Output(o *api.Output) { g.outbox.Output(o) }
+func (a *Agent) Output(o *api.Output) { a.outbox.Output(o) }
 
 // Progress is like Output, for the progress of an attempt.
-func (g *Agent) Progress(p *api.Progress) { g.outbox.Progress(p) }
+func (a *Agent) Progress(p *api.Progress) { a.outbox.Progress(p) }

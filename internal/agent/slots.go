@@ -14,179 +14,186 @@ import (
 // Dispatch does what has become possible since the last call. Above all, it starts attempts while
 // there are free slots. An executor calls it when it has freed a slot or can start attempts again.
 // The caller must hold the lock.
-func (g *Agent) Dispatch() {
-	g.tracker.Evict(g.cfg.CacheBytes) // fits the namespaces into the cache
-	g.followLoan()
-	g.evict()      // fits the processes and the cache into the memory budget
-	g.startReads() // first, because a call of an object waits for the end of its reads' turn
-	g.startAttempts()
-	for _, p := range g.tracker.Pools() {
-		g.startPooled(p)
+func (a *Agent) Dispatch() {
+	a.tracker.Evict(a.cfg.CacheBytes) // fits the namespaces into the cache
+	a.applyLoan()
+	a.evict()      // fits the processes and the cache into the memory budget
+	a.startReads() // first, because a call of an object waits for the end of its reads' turn
+	a.startAttempts()
+	for _, pool := range a.tracker.Pools() {
+		a.startPooled(pool)
 	}
-	g.startReads() // again, because the start of a call permits the reads' next turn
-	g.followLast()
-	g.signalUploads()
-	g.signalDrain()
-	g.hastenTick()
+	a.startReads() // again, because the start of a call permits the reads' next turn
+	a.signalIfLastEnded()
+	a.signalUploads()
+	a.signalDrain()
+	a.shortenTickPause()
 }
 
-// full reports whether all ordinary slots are occupied.
-func (g *Agent) full() bool { return g.freeSlots() <= 0 }
+// isFull reports whether all ordinary slots are occupied.
+func (a *Agent) isFull() bool { return a.freeSlots() <= 0 }
 
-func (g *Agent) freeSlots() int { return g.cfg.Slots - g.withheld - (g.running - g.pooled) }
+func (a *Agent) freeSlots() int { return a.cfg.Slots - a.withheldSlots - (a.running - a.runningPooled) }
 
 // startAttempts fills the free slots. The attempts of an executor that is not ready keep their
 // places, and do not delay those of other executors. An attempt whose resources are not free
 // reserves these resources and a slot, so that later attempts overtake it only if they cannot delay
 // it.
-func (g *Agent) startAttempts() {
-	// passed has the attempts that go back into the queue, and unready the kinds whose executors
-	// cannot start attempts now. claims has the attempts that reserve a slot and resources.
-	passed, unready := make([]*attempts.Attempt, 0, 4), make([]kinds.Name, 0, 4) // small enough for the stack
-	claims := make([]*attempts.Attempt, 0, 4)
-	for len(claims) < g.freeSlots() && len(unready) < len(g.executors) {
-		a := g.tracker.Next()
-		if a == nil {
+func (a *Agent) startAttempts() {
+	const usualCount = 4                                  // a constant capacity keeps these lists on the stack
+	skipped := make([]*attempts.Attempt, 0, usualCount)   // they go back into the queue
+	reserving := make([]*attempts.Attempt, 0, usualCount) // the skipped attempts that reserve a slot and resources
+	unreadyKinds := make([]kinds.Name, 0, usualCount)     // their executors cannot start attempts now
+	for len(reserving) < a.freeSlots() && len(unreadyKinds) < len(a.executors) {
+		attempt := a.tracker.Next()
+		if attempt == nil {
 			break
 		}
-		if a.ReportsFastPath() {
-			g.reportFastPath(a)
+		if attempt.ReportsFastPath() {
+			a.reportFastPath(attempt)
 			continue
 		}
-		switch e := g.executorFor(a); {
-		case e == nil: // executorFor has returned or failed the attempt
-		case slices.Contains(unready, e.Kind()):
-			passed = append(passed, a)
-		case !g.bookings.fits(a):
-			passed, claims = append(passed, a), append(claims, a)
-			g.bookings.sum.Add(requirementOf(a))
-		case !g.start(e, a):
-			passed, unready = append(passed, a), append(unready, e.Kind())
+		executor := a.executorFor(attempt)
+		if executor == nil { // executorFor has returned or failed the attempt
+			continue
+		}
+		switch {
+		case slices.Contains(unreadyKinds, executor.Kind()):
+			skipped = append(skipped, attempt)
+		case !a.bookings.fits(attempt):
+			skipped = append(skipped, attempt)
+			reserving = append(reserving, attempt)
+			a.bookings.sum.Add(requirementOf(attempt))
+		case !a.start(executor, attempt):
+			skipped = append(skipped, attempt)
+			unreadyKinds = append(unreadyKinds, executor.Kind())
 		}
 	}
-	g.blocked = len(claims) > 0
-	for _, a := range claims {
-		g.bookings.sum.Remove(requirementOf(a))
+	a.awaitsResources = len(reserving) > 0
+	// The reservations last only for this call.
+	for _, attempt := range reserving {
+		a.bookings.sum.Remove(requirementOf(attempt))
 	}
-	for _, a := range slices.Backward(passed) {
-		g.tracker.Requeue(a)
+	for _, attempt := range slices.Backward(skipped) {
+		a.tracker.Requeue(attempt)
 	}
 }
 
 // executorFor returns the executor of an attempt whose turn it is. If the worker cannot run the
 // attempt, executorFor gives the attempt back or fails it, and returns nil.
-func (g *Agent) executorFor(a *attempts.Attempt) Executor {
-	kind := kinds.Of(a.Assign.Kind, a.Work.GetHandler()).Name
-	switch e := g.executors[kind]; {
-	case g.outlasts(a):
-		g.tracker.Decline(a)
-	case a.Work == nil:
-		g.refuse(a, "the worker cannot decode the task")
-	case e == nil: // the leader sends attempts only to workers that have their capabilities
-		g.refuse(a, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
+func (a *Agent) executorFor(attempt *attempts.Attempt) Executor {
+	kind := kinds.Of(attempt.Assign.Kind, attempt.Work.GetHandler()).Name
+	switch executor := a.executors[kind]; {
+	case a.outlasts(attempt):
+		a.tracker.Decline(attempt)
+	case attempt.Work == nil:
+		a.failPermanently(attempt, "the worker cannot decode the task")
+	case executor == nil: // the leader sends attempts only to workers that have their capabilities
+		a.failPermanently(attempt, fmt.Sprintf("this worker does not run tasks of the kind %.64q", kind))
 	default:
-		return e
+		return executor
 	}
 	return nil
 }
 
 // occupy gives an attempt its slot and its resources.
-func (g *Agent) occupy(a *attempts.Attempt) {
-	g.running++
-	if a.Pooled { // it uses a slot of its deployment, and books nothing
-		g.pooled++
+func (a *Agent) occupy(attempt *attempts.Attempt) {
+	a.running++
+	if attempt.Pooled { // it uses a slot of its deployment, and books nothing
+		a.runningPooled++
 	} else {
-		g.bookings.book(a)
+		a.bookings.book(attempt)
 	}
 }
 
 // vacate is the opposite of occupy.
-func (g *Agent) vacate(a *attempts.Attempt) {
-	g.running--
-	if a.Pooled {
-		g.pooled--
+func (a *Agent) vacate(attempt *attempts.Attempt) {
+	a.running--
+	if attempt.Pooled {
+		a.runningPooled--
 	} else {
-		g.bookings.release(a)
+		a.bookings.release(attempt)
 	}
 }
 
 // start starts an attempt. It returns false if the executor is not ready.
-func (g *Agent) start(e Executor, a *attempts.Attempt) bool {
-	x := e.Prepare(a)
-	if x == nil {
+func (a *Agent) start(executor Executor, attempt *attempts.Attempt) bool {
+	execution := executor.Prepare(attempt)
+	if execution == nil {
 		return false
 	}
-	g.occupy(a)
-	g.tracker.Start(a, x, time.Now())
-	g.refuseAfterLast(a)
-	x.Start(a)
+	a.occupy(attempt)
+	a.tracker.Start(attempt, execution, time.Now())
+	a.startNoMoreIfLast(attempt)
+	execution.Start(attempt)
 	return true
 }
 
-// refuse lets the task of an attempt fail for good, without running it.
-func (g *Agent) refuse(a *attempts.Attempt, why string) {
-	g.endUnstarted(a, api.Ending_PERMANENT, "internal", why)
+// failPermanently lets the task of an attempt fail for good, without running it.
+func (a *Agent) failPermanently(attempt *attempts.Attempt, why string) {
+	a.endUnstarted(attempt, api.Ending_PERMANENT, "internal", why)
 }
 
 // endUnstarted reports an error for an attempt that has not run.
-func (g *Agent) endUnstarted(a *attempts.Attempt, ending api.Ending, cause, why string) {
+func (a *Agent) endUnstarted(attempt *attempts.Attempt, ending api.Ending, cause, why string) {
 	now := time.Now()
-	g.tracker.Start(a, nil, now) // it ends before anything can stop it
-	g.tracker.Finish(a, attempts.Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: a.Assign.Epoch, Base: a.Base,
-		Ending: ending, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}}, now)
+	a.tracker.Start(attempt, nil, now) // it ends before anything can stop it
+	complete := &api.Complete{Task: attempt.Task, Attempt: attempt.Number, Epoch: attempt.Assign.Epoch, Base: attempt.Base,
+		Ending: ending, Cause: cause + ": " + why, Outcome: &api.Outcome{Error: text.TaskError(cause, why, nil)}}
+	a.tracker.Finish(attempt, attempts.Report{Complete: complete}, now)
 }
 
 // Finish frees the slot and the resources of an attempt, and reports its end unless it was
 // discarded. The caller must hold the lock, and then call Dispatch.
-func (g *Agent) Finish(a *attempts.Attempt, r attempts.Report) {
-	if a.IsRead() {
-		g.finishRead(a, r)
+func (a *Agent) Finish(attempt *attempts.Attempt, r attempts.Report) {
+	if attempt.IsRead() {
+		a.finishRead(attempt, r)
 		return
 	}
-	g.vacate(a)
-	g.tracker.Finish(a, r, time.Now())
+	a.vacate(attempt)
+	a.tracker.Finish(attempt, r, time.Now())
 }
 
 // Return is like Finish, but gives the attempt back to the leader, which costs no retry.
-func (g *Agent) Return(a *attempts.Attempt) {
-	if a.State == attempts.Running && !a.IsRead() {
-		g.tracker.Return(a)
+func (a *Agent) Return(attempt *attempts.Attempt) {
+	if attempt.State == attempts.Running && !attempt.IsRead() {
+		a.tracker.Return(attempt)
 	}
-	g.Finish(a, attempts.Report{})
+	a.Finish(attempt, attempts.Report{})
 }
 
 // Unstart is like Finish, but lets the attempt wait for a slot again, because its execution did not
 // begin. The attempt must not have been discarded.
-func (g *Agent) Unstart(a *attempts.Attempt) {
-	g.vacate(a)
-	g.tracker.Unstart(a, time.Now())
+func (a *Agent) Unstart(attempt *attempts.Attempt) {
+	a.vacate(attempt)
+	a.tracker.Unstart(attempt, time.Now())
 }
 
 // Encoded is like Unstart, for an attempt whose process has run no code, and has only encoded the
 // changes of a working copy. The tracker adds these changes to the working copy.
-func (g *Agent) Encoded(a *attempts.Attempt, process attempts.Process, changes attempts.ItemDelta) {
-	g.vacate(a)
-	g.tracker.Encoded(a, process, changes, time.Now())
+func (a *Agent) Encoded(attempt *attempts.Attempt, process attempts.Process, changes attempts.ItemDelta) {
+	a.vacate(attempt)
+	a.tracker.Encoded(attempt, process, changes, time.Now())
 }
 
 // ReturnWaiting gives all attempts that have not started back to the leader. The caller must hold
 // the lock.
-func (g *Agent) ReturnWaiting() {
-	g.tracker.ReturnWaiting(time.Time{}) // the zero time means all
-	for _, p := range g.tracker.Pools() {
-		g.tracker.ReturnWaitingIn(p, time.Time{})
+func (a *Agent) ReturnWaiting() {
+	a.tracker.ReturnWaiting(time.Time{}) // the zero time means all
+	for _, pool := range a.tracker.Pools() {
+		a.tracker.ReturnWaitingIn(pool, time.Time{})
 	}
 }
 
 // Withhold takes n slots out of use, because something still runs in them although its attempt has
 // ended. A negative n gives slots back. The caller must hold the lock, and then call Dispatch.
-func (g *Agent) Withhold(n int) {
-	g.withheld += n
-	g.resized = true
-	g.sendSlots()
+func (a *Agent) Withhold(n int) {
+	a.withheldSlots += n
+	a.resized = true
+	a.sendSlots()
 }
 
-func (g *Agent) sendSlots() {
-	n := uint32(max(g.cfg.Slots-g.withheld, 0))
-	g.outbox.Add(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: n} })
+func (a *Agent) sendSlots() {
+	n := uint32(max(a.cfg.Slots-a.withheldSlots, 0))
+	a.outbox.Add(func(m *api.FromWorker) { m.Resize = &api.Slots{Slots: n} })
 }

@@ -16,44 +16,42 @@ type ticker struct {
 }
 
 // runTicks calls tick regularly.
-func (g *Agent) runTicks(ctx context.Context) {
-	for t := time.NewTimer(0); ; {
+func (a *Agent) runTicks(ctx context.Context) {
+	for timer := time.NewTimer(0); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-g.ticker.sooner:
-		case <-t.C:
-			g.tick(time.Now())
+		case <-a.ticker.sooner:
+		case <-timer.C:
+			a.tick(time.Now())
 		}
-		g.mu.Lock()
-		g.ticker.pause = g.tickPause()
-		t.Reset(g.ticker.pause)
-		g.mu.Unlock()
+		a.mu.Lock()
+		a.ticker.pause = a.tickPause()
+		timer.Reset(a.ticker.pause)
+		a.mu.Unlock()
 	}
 }
 
 // tickPause returns the time between two ticks. Ticks send output and progress, so in a farm with
 // many workers they slow down like heartbeats. The caller must hold the lock.
-func (g *Agent) tickPause() time.Duration {
-	pause := min(TickInterval, g.cfg.ReturnAfter/2+1) // the 1 keeps the pause positive
-	switch held := g.tracker.Len(); {
-	case held > g.running: // an attempt may wait for a slot
+func (a *Agent) tickPause() time.Duration {
+	pause := min(TickInterval, a.cfg.ReturnAfter/2+1) // the 1 keeps the pause positive
+	switch {
+	case a.tracker.Len() > a.running: // an attempt may wait for a slot
 		return pause
-	case g.bookings.sum.Asked().Memory > 0: // an executor may watch that memory
+	case a.bookings.sum.Asked().Memory > 0: // an executor may watch that memory
 		return pause
-	case g.running == 0:
+	case a.running == 0:
 		pause *= idleTicks
 	}
-	return pause * time.Duration(max(g.ticker.slowness, 1))
+	return pause * time.Duration(max(a.ticker.slowness, 1))
 }
 
-// hastenTick ends a pause that is too long for the present attempts. The caller must hold the lock.
-func (g *Agent) hastenTick() {
-	if pause := g.tickPause(); pause < g.ticker.pause {
-		g.ticker.pause = pause
-		select {
-		case g.ticker.sooner <- struct{}{}:
-		default:
-		}
+// shortenTickPause ends a pause that is too long for the present attempts. The caller must hold the
+// lock.
+func (a *Agent) shortenTickPause() {
+	if pause := a.tickPause(); pause < a.ticker.pause {
+		a.ticker.pause = pause
+		signal(a.ticker.sooner)
 	}
 }

@@ -24,63 +24,68 @@ type kindUse struct {
 
 // SetUseOf records what the running attempts of a kind use at present. If the sum of all kinds has
 // changed noticeably, the next heartbeat tells the leader. The caller must hold the lock.
-func (g *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
-	g.uses[kind] = kindUse{millicpus, memory}
-	millicpus, memory = 0, 0
-	for _, u := range g.uses {
-		millicpus, memory = millicpus+u.millicpus, memory+u.memory
+func (a *Agent) SetUseOf(kind kinds.Name, millicpus uint32, memory int64) {
+	a.useByKind[kind] = kindUse{millicpus: millicpus, memory: memory}
+	var total kindUse
+	for _, use := range a.useByKind {
+		total.millicpus += use.millicpus
+		total.memory += use.memory
 	}
-	if noticeable(int64(g.use.GetMillicpus()), int64(millicpus), noticeableMillicpus) || noticeable(g.use.GetMemory(), memory, noticeableMemory) {
-		g.use = &api.Use{Millicpus: millicpus, Memory: memory, Shortages: g.use.GetShortages()}
-		g.outbox.Use(g.use)
+	cpuChanged := isNoticeable(int64(a.reportedUse.GetMillicpus()), int64(total.millicpus), noticeableMillicpus)
+	memoryChanged := isNoticeable(a.reportedUse.GetMemory(), total.memory, noticeableMemory)
+	if cpuChanged || memoryChanged {
+		a.reportedUse = &api.Use{Millicpus: total.millicpus, Memory: total.memory, Shortages: a.reportedUse.GetShortages()}
+		a.outbox.Use(a.reportedUse)
 	}
 }
 
 // SetBookedUse records how much of their requested memory the running attempts of a kind really
 // use. The caller must hold the lock.
-func (g *Agent) SetBookedUse(kind kinds.Name, use attempts.BookedUse) {
-	old, sum := g.booked[kind], &g.tracker.Booked
-	g.booked[kind] = use
+func (a *Agent) SetBookedUse(kind kinds.Name, use attempts.BookedUse) {
+	old, sum := a.bookedByKind[kind], &a.tracker.Booked
+	a.bookedByKind[kind] = use
 	sum.Foreign += use.Foreign - old.Foreign
 	sum.Rounds += use.Rounds - old.Rounds
 	// Tasks outside store intervals use more, so working copies may have to make room.
 	if use.Foreign > old.Foreign {
-		g.Dispatch()
+		a.Dispatch()
 	}
 }
 
 // SetShortages records the deployments whose slots the worker cannot fill, and tells the
 // leader of a change. The caller must hold the lock.
-func (g *Agent) SetShortages(list []*api.SlotShortage) {
-	isSame := func(told, is *api.SlotShortage) bool {
-		return told.Deployment == is.Deployment && told.Method == is.Method && !noticeable(told.CallBytes, is.CallBytes, 0)
+func (a *Agent) SetShortages(list []*api.SlotShortage) {
+	isSame := func(reported, current *api.SlotShortage) bool {
+		return reported.Deployment == current.Deployment && reported.Method == current.Method && !isNoticeable(reported.CallBytes, current.CallBytes, 0)
 	}
-	if !slices.EqualFunc(g.use.GetShortages(), list, isSame) {
-		g.use = &api.Use{Millicpus: g.use.GetMillicpus(), Memory: g.use.GetMemory(), Shortages: list}
-		g.outbox.Add(func(m *api.FromWorker) { m.Use = g.use })
+	if !slices.EqualFunc(a.reportedUse.GetShortages(), list, isSame) {
+		a.reportedUse = &api.Use{Millicpus: a.reportedUse.GetMillicpus(), Memory: a.reportedUse.GetMemory(), Shortages: list}
+		a.outbox.Add(func(m *api.FromWorker) { m.Use = a.reportedUse })
 	}
 }
 
-// noticeable reports whether a value differs enough from the last reported one. A drop to zero
+// isNoticeable reports whether a value differs enough from the last reported one. A drop to zero
 // always does.
-func noticeable(told, is, least int64) bool {
-	return max(is-told, told-is) > max(told/10, least) || is == 0 && told != 0
+func isNoticeable(reported, current, minChange int64) bool {
+	change := max(current-reported, reported-current)
+	dropsToZero := current == 0 && reported != 0
+	return change > max(reported/10, minChange) || dropsToZero
 }
 
 // MustCollect reports whether the process of an attempt must collect its garbage after the task,
 // and measure itself. The caller must hold the lock.
-func (g *Agent) MustCollect(a *attempts.Attempt) bool { return g.tracker.MustCollect(a) }
+func (a *Agent) MustCollect(attempt *attempts.Attempt) bool { return a.tracker.MustCollect(attempt) }
 
 // HasRoomForStatefulProcess reports whether a further small working copy can have a process of its
 // own. The caller must hold the lock.
-func (g *Agent) HasRoomForStatefulProcess() bool { return g.tracker.HasRoomForStatefulProcess() }
+func (a *Agent) HasRoomForStatefulProcess() bool { return a.tracker.HasRoomForStatefulProcess() }
 
-// followLoan adjusts the memory limit of the worker's own process to its loan. The loan is the
+// applyLoan adjusts the memory limit of the worker's own process to its loan. The loan is the
 // memory that this process borrows for working copies from the memory offered to tasks. The caller
 // must hold the lock.
-func (g *Agent) followLoan() {
-	if loan := g.tracker.Loan(); loan != g.loan {
-		memory.Borrow(loan - g.loan)
-		g.loan = loan
+func (a *Agent) applyLoan() {
+	if loan := a.tracker.Loan(); loan != a.loan {
+		memory.Borrow(loan - a.loan)
+		a.loan = loan
 	}
 }

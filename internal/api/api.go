@@ -25,5 +25,5 @@ const MaxMessage = 8 << 20
 // contain a whole namespace.
 const MaxWorkerMessage = 48 << 20
 
-// MaxReadVariables is the number of keys in one ReadVariables.
+// MaxReadVariables is the greatest number of keys in one ReadVariables.
 const MaxReadVariables = 10_000

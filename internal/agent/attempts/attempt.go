@@ -19,10 +19,13 @@ type Key struct {
 // Ref returns the key as messages contain it.
 func (k Key) Ref() *api.AttemptRef { return &api.AttemptRef{Task: k.Task, Attempt: k.Number} }
 
-func keyOf(r *api.AttemptRef) Key { return Key{r.GetTask(), r.GetAttempt()} }
+func keyOf(r *api.AttemptRef) Key { return Key{Task: r.GetTask(), Number: r.GetAttempt()} }
 
 // nameBytes returns the approximate size of the key in a message, in bytes.
-func (k Key) nameBytes() int { return len(k.Task) + 12 }
+func (k Key) nameBytes() int {
+	const overhead = 12 // the number, the tags and the lengths
+	return len(k.Task) + overhead
+}
 
 // Phase is the state of an attempt on its worker.
 type Phase int
@@ -35,7 +38,8 @@ const (
 	Removed               // settled, returned, voided or discarded; the worker sends nothing more about it
 )
 
-// Attempt is an attempt that the leader assigned to the worker. Only the tracker changes it.
+// Attempt is an attempt that the leader assigned to the worker. The tracker changes it, except for
+// the few fields that the agent or an executor sets.
 type Attempt struct {
 	Key
 	Assign    *api.Assign
@@ -68,37 +72,40 @@ type Attempt struct {
 	FurtherBegun int
 	FurtherTask  func(i int) string // returns the ID that Further[i] would have as an attempt of its own
 
-	execution        Execution // nil before the start
-	pool             *Pool     // nil before the start, and unless it is Pooled
-	lane             *lane     // nil before the start, and if it is Pooled
-	isNonLoopTask    bool      // it belongs to no loop, and runs beside the slots that loops reserve
-	nonLoopNamespace string    // its key in lanes.nonLoopByNamespace
-	report           Report
-	undo             *ItemDelta // restores the namespace to Base; nil if nothing changed
-	position         uint64     // position among all arrivals and reports
-	inStep           bool       // its task belongs to a step; this stays when Finish clears Assign
-	urgent           bool       // the report does not wait for others
-	sent             bool       // the report was sent on this stream
-	uploaded         bool       // the cluster has the chunks
-	uploadQueued     bool       // the chunks are being uploaded, or wait for it
-	stopped          bool       // the leader has asked to stop it
-	saves            bool       // it has sent a checkpoint
-	standsIn         bool       // it waits, but counts as started because calls of its fast-path run execute
+	execution         Execution // nil before the start
+	pool              *Pool     // nil before the start, and unless it is Pooled
+	lane              *lane     // nil before the start, and if it is Pooled
+	isNonLoopTask     bool      // it belongs to no loop, and runs beside the slots that loops reserve
+	nonLoopNamespace  string    // its key in lanes.nonLoopByNamespace
+	report            Report
+	undo              *ItemDelta // restores the namespace to Base; nil if nothing changed
+	sequence          uint64     // orders the attempts by their arrival, and after that by their report
+	inStep            bool       // its task belongs to a step; this stays when Finish clears Assign
+	urgent            bool       // the report does not wait for others
+	sent              bool       // the report was sent on this stream
+	uploaded          bool       // the cluster has the chunks
+	uploadQueued      bool       // the chunks are being uploaded, or wait for it
+	stopRequested     bool       // the leader has asked to stop it
+	hasSentCheckpoint bool       // it has sent a checkpoint
+	standsInForCall   bool       // it waits, but counts as started because calls of its fast-path run execute
 
-	saved *api.CheckpointRequest // the last checkpoint of a call on the fast path
+	localCheckpoint *api.CheckpointRequest // the last checkpoint of a call on the fast path
 
-	readOf *readCopy // nil unless it is a read
+	readCopy *readCopy // nil unless it is a read
 	abandonment
+
 	storeIntervalPlace
-	mayRepeat  bool  // its loop has store intervals, although the attempt can be an ordinary one
-	storeBytes int64 // bytes that it has reserved to pass its variables through the worker
+	loopHasIntervals bool  // its loop has store intervals, although the attempt can be an ordinary one
+	storeBytes       int64 // bytes that it has reserved to pass its variables through the worker
 	// Lender is set for a read during which the calls of its object wait. It is the namespace of
 	// these calls, whose decoded fields the read can then use.
 	Lender *CachedNamespace
 
 	queuedAt time.Time // time from which an attempt without a namespace has waited for a slot
-	follower *Attempt  // transaction that waits for this attempt, and starts with its namespaces
-	pinned   bool      // it reads an earlier version of its namespaces, so it is in no series
+
+	// These fields are for a series, which is a chain of transactions (series.go).
+	follower        *Attempt // transaction that waits for this attempt, and starts with its namespaces
+	readsOldVersion bool     // it reads an earlier version of its namespaces, so it is in no series
 	// waitsForCommit means that the report has an upload. The follower then waits for the leader's
 	// answer, because its report must not overtake this one, and it gets large values from the
 	// farm.

@@ -62,7 +62,7 @@ func TestBasisCoversWhatCanChange(t *testing.T) {
 	}
 	for i, a := range list {
 		for j, b := range list {
-			if bytes.Equal(basisOf(a), basisOf(b)) != (i == j) {
+			if bytes.Equal(checkpointBasis(a), checkpointBasis(b)) != (i == j) {
 				t.Errorf("the bases of %v and %v", a, b)
 			}
 		}

@@ -2,8 +2,8 @@
 // which attempt starts next, what the worker returns, and what it repeats to a new leader.
 // Workers for cells, workers for handlers and simulated workers share it.
 //
-// The package is a step machine: a [Tracker] receives the leader's instructions and the ends of
-// attempts, with their times. It runs nothing, starts no goroutine and reads no clock.
+// The package is a pure state machine: a [Tracker] receives the leader's instructions and the ends
+// of attempts, with their times. It runs nothing, starts no goroutine and reads no clock.
 //
 // Protobuf messages use other words for some terms: a store interval is a stretch there, a working
 // copy a draft, the fast path a sprint, a superstep a wave, and a content version a stamp.
@@ -26,10 +26,10 @@
 // loop's group. A store interval is the rounds between two commits, which are called stores. During
 // the interval, the changes of a namespace stay on the worker as a working copy (workingcopy.go).
 // The changes are in the items, or in one process that has not encoded them, the stateful process.
-// Before an executor gets an attempt, the tracker compares its interval, epoch and count with the
-// working copy. If they differ, the tracker reports DRAFT_LOST. It also writes the report of a
-// store, so an executor only runs code, and lets stateful processes encode ([Tracker.Encoded]). An
-// executor without processes needs to know nothing.
+// Before an executor gets an attempt, the tracker compares its interval, its epoch and its number
+// of earlier tasks with the working copy. If they differ, the tracker reports DRAFT_LOST. It also
+// writes the report of a store, so an executor only runs code, and lets stateful processes encode
+// ([Tracker.Encoded]). An executor without processes needs to know nothing.
 //
 // Any doubt loses the working copy: a failure, an interrupted stateful process, a success in
 // another process. A cached namespace with a working copy is never the base of another epoch or of

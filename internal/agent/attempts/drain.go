@@ -5,12 +5,13 @@ package attempts
 
 // staysInDrain reports whether a draining worker runs an attempt that has not started. It does so
 // if earlier tasks have succeeded in the attempt's working copy.
-func (t *Tracker) staysInDrain(a *Attempt) bool { return a.workingCopy > 0 && !t.DropsWorkingCopies }
+func (t *Tracker) staysInDrain(a *Attempt) bool { return a.earlierTasks > 0 && !t.DropsWorkingCopies }
 
 // HasWorkingCopies reports whether a loop would lose rounds if the worker ended now, and can store
 // them if it waits. A reported store counts until the leader has answered.
 func (t *Tracker) HasWorkingCopies() bool {
-	for e := t.workingCopies.members.Front(); e != nil; e = e.Next() { // each tick asks, and the cache can be large
+	// This runs often, so it visits only the namespaces of loops, and not the whole cache.
+	for e := t.workingCopies.namespaces.Front(); e != nil; e = e.Next() {
 		ns := e.Value.(*CachedNamespace)
 		awaitsAnswer := ns.workingCopy != nil && ns.workingCopy.stored && len(ns.unsettled) > 0
 		if ns.hasUnreportedRounds() || awaitsAnswer {

@@ -14,6 +14,11 @@ import (
 // and working copies like all other attempts, but the leader never hears of them. Their reports
 // stay here.
 //
+// One use of the fast path is a run, and its namespaces are the members. An ordinary task opens the
+// run in each member. The leader then sends a batch for each superstep, and finally another task
+// reports the member's last round. Messages to users say "sprint" for a run, and "wave" for a
+// superstep.
+//
 // A working copy counts its tasks, so that the leader can detect outdated variables. It does not
 // count calls, because the leader does not know them. Instead, the task that reports a run must
 // directly follow the task that has opened the run. Any task between them loses the working copy,
@@ -32,7 +37,7 @@ import (
 type fastPaths struct {
 	byNumber map[uint64]*fastPath
 	calls    int              // number of waiting and running calls, which are not in Tracker.attempts
-	stream   uint64           // counts the streams
+	stream   uint64           // number of the present stream to the leader
 	pieces   superstep.Joiner // joins the pieces of a batch on the present stream
 }
 
@@ -46,23 +51,23 @@ type fastPath struct {
 	byPosition []*member // has nil for the members on other workers
 	positions  map[string]int
 
-	at     superstep.Place // of the last superstep on this worker
-	room   uint64          // greatest size of the answer, as the batch of that superstep states it
-	stream uint64          // on which that batch has arrived
+	place          superstep.Place // of the last superstep on this worker
+	maxAnswerBytes uint64          // greatest size of the answer, as the batch of that superstep states it
+	stream         uint64          // on which that batch has arrived
 
-	busy      int            // members that have a call
-	delivered uint64         // direct messages of the superstep
-	exit      superstep.Exit // the strongest reason so far to leave the fast path
-	ended     bool           // the leader has sent superstep.End
-	unheard   bool           // the leader lacks the call outputs of the last superstep
+	busyMembers  int            // members that have a call
+	delivered    uint64         // direct messages of the superstep
+	exit         superstep.Exit // the strongest reason so far to leave the fast path
+	ended        bool           // the leader has sent superstep.End
+	answerUnused bool           // the leader lacks the call outputs of the last superstep
 
 	// These fields describe the direct messages that the superstep has sent to members on this
 	// worker.
-	local      uint64 // their number
+	localCount uint64 // their number
 	localBytes int
 	lastLocal  superstep.DirectMessage
 
-	sent sentCounts // by the members on this worker, in the last superstep
+	sentCounts sentCounts // by the members on this worker, in the last superstep
 
 	// These lists are empty between two uses. They only save allocations.
 	outgoing []superstep.DirectMessage   // for answerIfDone
@@ -70,7 +75,7 @@ type fastPath struct {
 }
 
 // hasBegun reports whether a call may have changed a working copy.
-func (s *fastPath) hasBegun() bool { return s.byPosition != nil }
+func (f *fastPath) hasBegun() bool { return f.byPosition != nil }
 
 // member is a namespace on the fast path.
 type member struct {
@@ -91,7 +96,7 @@ type member struct {
 
 	// These fields describe the last superstep.
 	inbox          []superstep.DirectMessage
-	begun          int                       // direct messages of the inbox that earlier calls have delivered
+	inboxDone      int                       // direct messages of the inbox that earlier calls have delivered
 	sent           []*api.Submit             // all subtasks
 	directMessages []superstep.DirectMessage // the same subtasks, as far as they are direct messages
 	callOutputs    callOutputs
@@ -105,7 +110,7 @@ const openingWait = 5 * time.Second
 // openingTime returns openingWait if a task that opens a run is next in the namespace, and
 // otherwise 0.
 func (ns *CachedNamespace) openingTime() time.Duration {
-	if len(ns.queue) > 0 && ns.queue[0].opens != 0 { // it is the number of the run to open
+	if len(ns.queue) > 0 && ns.queue[0].opensRun != noRun {
 		return openingWait
 	}
 	return 0
@@ -113,19 +118,19 @@ func (ns *CachedNamespace) openingTime() time.Duration {
 
 // openFastPath ends a task that opens a fast-path run, and makes its namespace a member.
 func (t *Tracker) openFastPath(a *Attempt) {
-	in, work, ns := a.Assign, a.Work, a.Namespace
-	t.endUnrun(a, a.reportWithoutCode())
-	s := t.fastPaths.byNumber[a.opens]
-	if s == nil {
-		s = &fastPath{number: a.opens}
-		t.fastPaths.byNumber[s.number] = s
+	assign, work, ns := a.Assign, a.Work, a.Namespace // Finish clears a.Assign and a.Work
+	t.finishWithoutExecutor(a, a.reportWithoutCode())
+	run := t.fastPaths.byNumber[a.opensRun]
+	if run == nil {
+		run = &fastPath{number: a.opensRun}
+		t.fastPaths.byNumber[run.number] = run
 	}
-	if s.hasBegun() {
+	if run.hasBegun() {
 		ns.loseWorkingCopy("the namespace has joined a sprint after its first wave")
 		return
 	}
-	ns.fastPathMember = &member{fastPath: s, ns: ns, position: int(in.Step.Position), templates: templatesOf(in, work)}
-	s.members = append(s.members, ns.fastPathMember)
+	ns.fastPathMember = &member{fastPath: run, ns: ns, position: int(assign.Step.Position), templates: templatesOf(assign, work)}
+	run.members = append(run.members, ns.fastPathMember)
 }
 
 // reportWithoutCode returns the success of an attempt that leaves its working copy as it is.
@@ -137,49 +142,54 @@ func (a *Attempt) reportWithoutCode() Report {
 
 // keepStatefulProcess completes the report of an attempt that has needed no process.
 func (a *Attempt) keepStatefulProcess(r *Report) {
-	r.Process, r.Kept = a.StatefulProcess(), a.StatefulProcess() != nil
+	r.Process = a.StatefulProcess()
+	r.Kept = r.Process != nil
 	// The process is unchanged, so its last measurements still hold.
 	r.Held, r.Resident = a.Namespace.memory.held, a.Namespace.memory.resident
 }
 
-// gather finds the members that the first batch names, and reports whether all are here. A batch is
-// the leader's order to run one superstep.
-func (t *Tracker) gather(s *fastPath, b *superstep.Batch) bool {
-	place := s.members[0].part.Step
-	named, byPosition := make([]*member, 0, len(s.members)), make([]*member, len(place.Group))
-	for _, name := range b.Members {
+// bindMembers sets the members of a run to those that its first batch names, and reports whether
+// all of them are here. Any other member loses its working copy.
+func (t *Tracker) bindMembers(run *fastPath, batch *superstep.Batch) bool {
+	step := run.members[0].partAssign.Step
+	named := make([]*member, 0, len(run.members))
+	byPosition := make([]*member, len(step.Group))
+	for _, name := range batch.Members {
 		ns := t.namespaces[name]
-		if ns == nil || ns.fastPathMember == nil || ns.fastPathMember.fastPath != s {
+		if ns == nil || ns.fastPathMember == nil || ns.fastPathMember.fastPath != run {
 			return false
 		}
 		m := ns.fastPathMember
 		// The conversion also rejects a negative position.
-		isInGroup := uint(m.position) < uint(len(place.Group)) && place.Group[m.position] == name
-		hasSamePlace := len(m.part.Step.Group) == len(place.Group) && m.part.Step.Round == b.Round
+		isInGroup := uint(m.position) < uint(len(step.Group)) && step.Group[m.position] == name
+		hasSamePlace := len(m.partAssign.Step.Group) == len(step.Group) && m.partAssign.Step.Round == batch.Round
 		if !isInGroup || !hasSamePlace || byPosition[m.position] != nil {
 			return false
 		}
-		named, byPosition[m.position] = append(named, m), m
+		named = append(named, m)
+		byPosition[m.position] = m
 	}
 	if len(named) == 0 {
 		return false
 	}
-	for _, m := range slices.Clone(s.members) {
-		if uint(m.position) >= uint(len(byPosition)) || byPosition[m.position] != m {
+	for _, m := range slices.Clone(run.members) {
+		isNamed := uint(m.position) < uint(len(byPosition)) && byPosition[m.position] == m
+		if !isNamed {
 			t.loseMember(m, "the namespace has moved to another worker")
 		}
 	}
 	slices.SortFunc(named, func(a, b *member) int { return cmp.Compare(a.position, b.position) })
-	s.members, s.byPosition, s.positions = named, byPosition, make(map[string]int, len(place.Group))
-	for position, name := range place.Group {
-		s.positions[name] = position
+	run.members, run.byPosition = named, byPosition
+	run.positions = make(map[string]int, len(step.Group))
+	for position, name := range step.Group {
+		run.positions[name] = position
 	}
 	return true
 }
 
-// meetFastPath takes a member out of its fast-path run, because an ordinary task is about to run in
-// its namespace.
-func (t *Tracker) meetFastPath(m *member) {
+// leaveFastPathForTask takes a member out of its fast-path run, because an ordinary task is about
+// to run in its namespace.
+func (t *Tracker) leaveFastPathForTask(m *member) {
 	if m.fastPath.hasBegun() {
 		t.loseMember(m, "a task has come before the report of a sprint")
 		return
@@ -188,24 +198,25 @@ func (t *Tracker) meetFastPath(m *member) {
 }
 
 // loseMember gives up the working copy of a member. While supersteps run, the other members depend
-// on its direct messages.
+// on its direct messages, so the whole run is lost.
 func (t *Tracker) loseMember(m *member, cause string) {
-	if s := m.fastPath; s.hasBegun() && !s.ended {
-		t.loseFastPath(s, cause)
+	if run := m.fastPath; run.hasBegun() && !run.ended {
+		t.loseFastPath(run, cause)
 		return
 	}
 	t.dropMember(m, cause)
 }
 
 // loseFastPath gives up all working copies of a fast-path run, and tells the leader.
-func (t *Tracker) loseFastPath(s *fastPath, cause string) {
-	t.dropFastPath(s, cause)
-	t.answer(s, &superstep.Answer{Place: superstep.Place{FastPath: s.number}, Lost: cause})
+func (t *Tracker) loseFastPath(run *fastPath, cause string) {
+	t.dropFastPath(run, cause)
+	t.sendAnswer(run, &superstep.Answer{Place: superstep.Place{FastPath: run.number}, Lost: cause})
 }
 
-func (t *Tracker) dropFastPath(s *fastPath, cause string) {
-	for len(s.members) > 0 {
-		t.dropMember(s.members[len(s.members)-1], cause)
+// dropFastPath is like loseFastPath, but does not tell the leader.
+func (t *Tracker) dropFastPath(run *fastPath, cause string) {
+	for len(run.members) > 0 {
+		t.dropMember(run.members[len(run.members)-1], cause)
 	}
 }
 
@@ -215,7 +226,7 @@ func (t *Tracker) dropMember(m *member, cause string) {
 	t.updateMemory(m.ns)
 	t.leaveFastPath(m)
 	if a := m.call; a != nil {
-		t.fastPaths.takeCall(m)
+		t.fastPaths.detachCall(m)
 		t.discard(a)
 		t.remove(a)
 	}
@@ -223,13 +234,13 @@ func (t *Tracker) dropMember(m *member, cause string) {
 
 // leaveFastPath makes a member an ordinary working copy again.
 func (t *Tracker) leaveFastPath(m *member) {
-	s := m.fastPath
+	run := m.fastPath
 	m.ns.fastPathMember = nil
 	m.report.release()
 	releaseAll(m.files)
-	i := slices.Index(s.members, m)
-	s.members = slices.Delete(s.members, i, i+1)
-	if len(s.members) == 0 {
-		delete(t.fastPaths.byNumber, s.number)
+	i := slices.Index(run.members, m)
+	run.members = slices.Delete(run.members, i, i+1)
+	if len(run.members) == 0 {
+		delete(t.fastPaths.byNumber, run.number)
 	}
 }

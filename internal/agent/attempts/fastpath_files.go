@@ -24,7 +24,7 @@ func (m *member) keepFiles(r *Report) {
 		m.files = m.files[:last]
 	}
 	m.files = append(m.files, Report{Complete: r.Complete, Files: r.Files, FileEntries: r.FileEntries, Release: r.Release})
-	r.Release = nil
+	r.Release = nil // the kept report releases the files
 	m.fastPath.exitWith(superstep.AfterRound)
 }
 
@@ -35,12 +35,13 @@ func (m *member) joinFiles() {
 		return
 	}
 	r := &m.report
-	all := slices.Insert(m.files, 0, *r)
-	m.files, r.Release = nil, func() { releaseAll(all) }
+	reports := slices.Insert(m.files, 0, *r)
+	m.files = nil
+	r.Release = func() { releaseAll(reports) }
 	var layers []bundle.Layer
-	for _, x := range all {
-		if x.Files != nil {
-			layers = append(layers, bundle.Layer{Entries: x.FileEntries, Bundle: x.Files})
+	for _, report := range reports {
+		if report.Files != nil {
+			layers = append(layers, bundle.Layer{Entries: report.FileEntries, Bundle: report.Files})
 		}
 	}
 	joined, err := bundle.Overlay(layers)

@@ -15,7 +15,7 @@ import (
 // maxLimitCause is the greatest length of the error of such a call, in bytes.
 const maxLimitCause = 1000
 
-// sentCounts has the numbers of the subtasks that calls have sent in a superstep.
+// sentCounts counts the subtasks that calls have sent in a superstep.
 type sentCounts struct {
 	all int
 	// byReceiver is nil until the superstep has so many subtasks that one receiver can be full.
@@ -31,16 +31,16 @@ func (c *sentCounts) reset() { *c = sentCounts{} }
 // That failure drops the round, so the later calls of the superstep fail too if they send anything.
 // The messages of earlier calls are dropped, because a report with so many messages would lose the
 // store interval, and hide the error.
-func (s *fastPath) refuseFlood(r *Report) {
-	c := &s.sent
-	if c.refusal == "" {
-		c.refusal = c.add(r.Submits, s.members)
+func (f *fastPath) refuseFlood(r *Report) {
+	counts := &f.sentCounts
+	if counts.refusal == "" {
+		counts.refusal = counts.add(r.Submits, f.members)
 	}
-	if c.refusal == "" {
+	if counts.refusal == "" {
 		return
 	}
-	r.failAtLimit(c.refusal)
-	for _, m := range s.members {
+	r.failAtLimit(counts.refusal)
+	for _, m := range f.members {
 		m.sent, m.directMessages = nil, nil
 	}
 }
@@ -54,6 +54,7 @@ func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 	}
 	if c.byReceiver == nil {
 		c.byReceiver = map[string]int{}
+		// Catch up with the earlier calls of the superstep.
 		for _, m := range members {
 			c.count(m.sent)
 		}
@@ -70,14 +71,14 @@ func (c *sentCounts) add(subtasks []*api.Submit, members []*member) string {
 
 // count adds subtasks to byReceiver, and returns one of their receivers that has too many, or "".
 func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
-	for _, x := range subtasks {
-		isTimer := x.Delay != 0 || x.At != 0
-		if x.Namespace == "" || isTimer { // it waits in no namespace queue
+	for _, subtask := range subtasks {
+		isTimer := subtask.Delay != 0 || subtask.At != 0
+		if subtask.Namespace == "" || isTimer { // it waits in no namespace queue
 			continue
 		}
-		c.byReceiver[x.Namespace]++
-		if full == "" && c.byReceiver[x.Namespace] > superstep.MaxReceived {
-			full = x.Namespace
+		c.byReceiver[subtask.Namespace]++
+		if full == "" && c.byReceiver[subtask.Namespace] > superstep.MaxReceived {
+			full = subtask.Namespace
 		}
 	}
 	return full
@@ -88,7 +89,7 @@ func (c *sentCounts) count(subtasks []*api.Submit) (full string) {
 func (r *Report) failAtLimit(message string) {
 	r.release()
 	message = text.Clip(text.Valid(message), maxLimitCause)
-	was := r.Outcome
-	o := &api.Outcome{Stdout: was.GetStdout(), Stderr: was.GetStderr(), Error: &api.TaskError{Kind: "limit", Message: message}}
+	old := r.Outcome
+	o := &api.Outcome{Stdout: old.GetStdout(), Stderr: old.GetStderr(), Error: &api.TaskError{Kind: "limit", Message: message}}
 	*r = Report{Complete: &api.Complete{Ending: api.Ending_PERMANENT, Cause: "limit: " + message, Outcome: o, Usage: r.Usage}}
 }

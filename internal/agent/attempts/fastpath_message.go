@@ -9,34 +9,39 @@ import (
 	"farm/internal/work/superstep"
 )
 
+// On the fast path, only direct messages pass outside the log: subtasks without options that call
+// another member of the loop's group. This file recognises them. Any other subtask needs the
+// scheduler, and so ends the run.
+
 // maxLocalBytes limits the arguments of the direct messages that one superstep sends to members on
 // the same worker. The leader never sees these messages, so its limits do not count them.
 const maxLocalBytes = 256 << 20
 
-// collect keeps the subtasks of a call until the next superstep.
-func (m *member) collect(subtasks []*api.Submit) {
-	s := m.fastPath
+// collectSubtasks keeps the subtasks of a call until the next superstep.
+func (m *member) collectSubtasks(subtasks []*api.Submit) {
+	run := m.fastPath
 	m.sent = append(m.sent, subtasks...)
-	for _, x := range subtasks {
-		to, isInGroup := s.positions[x.Namespace]
-		if !isInGroup || !m.isDirectMessage(x) {
-			s.exitWith(superstep.OtherSubtask)
+	for _, subtask := range subtasks {
+		to, isInGroup := run.positions[subtask.Namespace]
+		if !isInGroup || !m.isDirectMessage(subtask) {
+			run.exitWith(superstep.OtherSubtask)
 			continue
 		}
-		m.directMessages = append(m.directMessages, superstep.DirectMessage{From: m.position, To: to, Call: x.Work.Call, Inputs: x.Work.Inputs, Encoded: x.Work.Encoded})
-		if s.byPosition[to] != nil {
-			s.countLocal(m.directMessages[len(m.directMessages)-1])
+		message := superstep.DirectMessage{From: m.position, To: to, Call: subtask.Work.Call, Inputs: subtask.Work.Inputs, Encoded: subtask.Work.Encoded}
+		m.directMessages = append(m.directMessages, message)
+		if isLocal := run.byPosition[to] != nil; isLocal {
+			run.countLocal(message)
 		}
 	}
 }
 
 // countLocal counts a direct message that stays on this worker.
-func (s *fastPath) countLocal(l superstep.DirectMessage) {
-	s.local++
-	s.localBytes += unsharedBytes(l.Inputs, s.lastLocal.Inputs) + unsharedBytes(l.Encoded, s.lastLocal.Encoded)
-	s.lastLocal = l
-	if s.localBytes > maxLocalBytes {
-		s.exitWith(superstep.FullSuperstep)
+func (f *fastPath) countLocal(message superstep.DirectMessage) {
+	f.localCount++
+	f.localBytes += unsharedBytes(message.Inputs, f.lastLocal.Inputs) + unsharedBytes(message.Encoded, f.lastLocal.Encoded)
+	f.lastLocal = message
+	if f.localBytes > maxLocalBytes {
+		f.exitWith(superstep.FullSuperstep)
 	}
 }
 
@@ -56,44 +61,48 @@ func unsharedBytes(arguments, previous [][]byte) (size int) {
 // superstep.DirectMessage and the templates of its receiver express every field of the subtask. A
 // wrong "no" only costs time, but a wrong "yes" would ignore an option. So a test sets each
 // protobuf field in turn.
-func (p *templates) isDirectMessage(x *api.Submit) bool {
-	return x.Work != nil && !hasOptions(x) && isPlainMessage(x.Work) && p.runsLikePart(x)
+func (t *templates) isDirectMessage(subtask *api.Submit) bool {
+	return subtask.Work != nil && !hasOptions(subtask) && isPlainMessage(subtask.Work) && t.runsLikePart(subtask)
 }
 
 // runsLikePart reports whether a message can run with the code, the grants and the files of the
 // loop's parts. Its ID must also begin with the loop's ID, because the call replaces it.
-func (p *templates) runsLikePart(x *api.Submit) bool {
-	for _, need := range x.Needs {
+func (t *templates) runsLikePart(subtask *api.Submit) bool {
+	for _, need := range subtask.Needs {
 		// A need for a feature level does not keep a message from the fast path.
-		if !kinds.IsLevel(need) && !slices.Contains(p.part.Grants, need) {
+		if !kinds.IsLevel(need) && !slices.Contains(t.partAssign.Grants, need) {
 			return false
 		}
 	}
-	callsMethod, isInProgram := kinds.ReceiverOf(x.Work.Call) != "", p.part.Kind == string(kinds.Program)
-	hasSameCode := x.Kind == p.part.Kind && callsMethod == isInProgram
-	hasSameFiles := !isInProgram || x.Work.FileAttributes == p.partWork.FileAttributes
-	return hasSameCode && hasSameFiles && strings.HasPrefix(x.Id, p.loop)
+	callsMethod := kinds.ReceiverOf(subtask.Work.Call) != ""
+	isInProgram := t.partAssign.Kind == string(kinds.Program)
+	hasSameCode := subtask.Kind == t.partAssign.Kind && callsMethod == isInProgram
+	hasSameFiles := !isInProgram || subtask.Work.FileAttributes == t.partWork.FileAttributes
+	return hasSameCode && hasSameFiles && strings.HasPrefix(subtask.Id, t.loopPrefix)
 }
 
 // hasOptions reports whether a subtask sets any option that a direct message cannot express.
-func hasOptions(x *api.Submit) bool {
+func hasOptions(subtask *api.Submit) bool {
 	// The bitwise OR of numbers is 0 only if all of them are 0.
-	times := x.Timeout | x.Delay | x.Linger | x.Backoff | x.BackoffMax | x.Deadline | x.Within | x.At | x.Keep | x.Duration
-	numbers := x.RoomWait | x.RoomWaited | x.Memory | int64(x.Retries|x.Cpus) | int64(x.Priority|x.FailAfterLosses)
-	texts := len(x.Job) + len(x.Queue) + len(x.Key) + len(x.AfterWhen) + len(x.Trace) + len(x.ReuseJob) + len(x.Follows) + len(x.Step)
-	hasFlag := x.Wait || x.Detached || x.Awaited || x.ReportsWaits || x.Reuse || x.NoReceipt || x.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
-	hasPart := x.Unique != nil || x.Attached != nil || len(x.After)+len(x.Resources) > 0
-	return times|numbers != 0 || texts > 0 || hasFlag || hasPart
+	times := subtask.Timeout | subtask.Delay | subtask.Linger | subtask.Backoff | subtask.BackoffMax |
+		subtask.Deadline | subtask.Within | subtask.At | subtask.Keep | subtask.Duration
+	numbers := subtask.RoomWait | subtask.RoomWaited | subtask.Memory | int64(subtask.Retries|subtask.Cpus) | int64(subtask.Priority|subtask.FailAfterLosses)
+	texts := len(subtask.Job) + len(subtask.Queue) + len(subtask.Key) + len(subtask.AfterWhen) +
+		len(subtask.Trace) + len(subtask.ReuseJob) + len(subtask.Follows) + len(subtask.Step)
+	hasFlag := subtask.Wait || subtask.Detached || subtask.Awaited || subtask.ReportsWaits ||
+		subtask.Reuse || subtask.NoReceipt || subtask.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
+	hasStruct := subtask.Unique != nil || subtask.Attached != nil || len(subtask.After)+len(subtask.Resources) > 0
+	return times|numbers != 0 || texts > 0 || hasFlag || hasStruct
 }
 
 // isPlainMessage reports whether work consists of a call and its arguments.
-func isPlainMessage(w *api.Work) bool {
-	numbers := w.First | w.ReadAt | w.Repeat | uint64(w.DividedAfter)
-	texts := len(w.Source) + len(w.Engine) + len(w.DefaultEngine) + len(w.Handler) + len(w.Host)
-	data := len(w.Input) + len(w.Declared) + len(w.Purpose)
-	lists := len(w.Originals) + len(w.Args) + len(w.Files) + len(w.Argv) + len(w.Env) + len(w.Named) + len(w.Folders) + len(w.Exported)
-	hasFlag := w.Divisible || w.Automatic || w.Yielded || w.KeepFiles || w.KeepFailedFiles || w.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
-	hasPart := w.Set != nil || w.FoldPart != nil
-	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasPart
-	return w.IsMessage && w.Call != "" && !hasMore
+func isPlainMessage(work *api.Work) bool {
+	numbers := work.First | work.ReadAt | work.Repeat | uint64(work.DividedAfter)
+	texts := len(work.Source) + len(work.Engine) + len(work.DefaultEngine) + len(work.Handler) + len(work.Host)
+	data := len(work.Input) + len(work.Declared) + len(work.Purpose)
+	lists := len(work.Originals) + len(work.Args) + len(work.Files) + len(work.Argv) + len(work.Env) + len(work.Named) + len(work.Folders) + len(work.Exported)
+	hasFlag := work.Divisible || work.Automatic || work.Yielded || work.KeepFiles || work.KeepFailedFiles || work.Leftovers != api.Leftovers_LEFTOVERS_UNSTATED
+	hasStruct := work.Set != nil || work.FoldPart != nil
+	hasMore := numbers != 0 || texts+data+lists > 0 || hasFlag || hasStruct
+	return work.IsMessage && work.Call != "" && !hasMore
 }

@@ -18,9 +18,9 @@ const (
 	// maxReportedCallOutputBytes limits the call outputs in a report, which must fit into an entry
 	// of the log.
 	maxReportedCallOutputBytes = 512 << 10
-	// maxNotedValue is one byte more than a loop history keeps of a value, so the history can tell
-	// that the value is cut off.
-	maxNotedValue = 101
+	// maxHistoryValueBytes is one byte more than a loop history keeps of a value, so the history
+	// can tell that the value is cut off.
+	maxHistoryValueBytes = 101
 )
 
 // callOutputs has the encoded outcomes of the calls of one member in one superstep.
@@ -36,36 +36,39 @@ func hasText(o *api.Outcome) bool {
 
 // add records the outcome of a call, which can be nil, if it has text for the loop history. With
 // the flag withValue, it also records the beginning of the call's value.
-func (n *callOutputs) add(o *api.Outcome, withValue bool) {
+func (c *callOutputs) add(o *api.Outcome, withValue bool) {
 	withValue = withValue && len(o.GetValue())+len(o.GetValueShown()) > 0
 	if !withValue && !hasText(o) {
 		return
 	}
 	output := &api.Outcome{Stdout: o.Stdout, StdoutCut: o.StdoutCut, Stderr: o.Stderr, StderrCut: o.StderrCut, Notice: o.Notice, Discarded: o.Discarded}
 	if withValue {
-		output.Value, output.ValueShown = o.Value[:min(len(o.Value), maxNotedValue)], o.ValueShown[:min(len(o.ValueShown), maxNotedValue)]
+		output.Value = o.Value[:min(len(o.Value), maxHistoryValueBytes)]
+		output.ValueShown = o.ValueShown[:min(len(o.ValueShown), maxHistoryValueBytes)]
 	}
 	encoded := encodeCallOutput(output)
-	n.list, n.bytes = append(n.list, encoded), n.bytes+len(encoded)
-	n.limit(maxCallOutputBytes)
+	c.list = append(c.list, encoded)
+	c.bytes += len(encoded)
+	c.trimTo(maxCallOutputBytes)
 }
 
-// limit drops the oldest call outputs beyond a size, but never the newest.
-func (n *callOutputs) limit(bytes int) {
-	for n.bytes > bytes && len(n.list) > 1 {
-		n.bytes -= len(n.list[0])
-		n.list[0] = nil
-		n.list, n.isCut = n.list[1:], true
+// trimTo drops the oldest call outputs beyond a size, but never the newest.
+func (c *callOutputs) trimTo(bytes int) {
+	for c.bytes > bytes && len(c.list) > 1 {
+		c.bytes -= len(c.list[0])
+		c.list[0] = nil
+		c.list = c.list[1:]
+		c.isCut = true
 	}
 }
 
 // all returns the call outputs. If older ones were dropped, it begins with a notice of that gap.
-func (n *callOutputs) all() [][]byte {
-	if !n.isCut {
-		return n.list
+func (c *callOutputs) all() [][]byte {
+	if !c.isCut {
+		return c.list
 	}
 	gap := &api.Outcome{Stderr: []byte("farm: the output of earlier messages in this round is missing\n")}
-	return append([][]byte{encodeCallOutput(gap)}, n.list...)
+	return append([][]byte{encodeCallOutput(gap)}, c.list...)
 }
 
 func encodeCallOutput(o *api.Outcome) []byte {

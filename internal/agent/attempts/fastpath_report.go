@@ -21,7 +21,7 @@ import (
 
 // ReportsFastPath reports whether the attempt reports a run of the fast path. Next returns such an
 // attempt only if its messages are too large for a report. The caller then uses StartReport.
-func (a *Attempt) ReportsFastPath() bool { return a.reports != 0 }
+func (a *Attempt) ReportsFastPath() bool { return a.reportsRun != noRun }
 
 // awaitCalls lets a reporting task that has just arrived wait for the call of its member, if there
 // is a call.
@@ -32,15 +32,15 @@ func (t *Tracker) awaitCalls(a *Attempt) {
 	}
 	m.reporter = a
 	if m.call.State == Running {
-		t.showCall(m)
+		t.markReporterStarted(m)
 	}
 }
 
-// showCall tells the leader that the reporting task of a member has started, because a call runs
-// for it.
-func (t *Tracker) showCall(m *member) {
-	if a := m.reporter; a != nil && a.State == Waiting && !a.standsIn {
-		a.standsIn = true
+// markReporterStarted tells the leader that the reporting task of a member has started, because a
+// call runs for it.
+func (t *Tracker) markReporterStarted(m *member) {
+	if a := m.reporter; a != nil && a.State == Waiting && !a.standsInForCall {
+		a.standsInForCall = true
 		t.out.Started(a.Ref())
 	}
 }
@@ -48,31 +48,34 @@ func (t *Tracker) showCall(m *member) {
 // stopCalls handles the cancellation of a waiting task. If the task stands in for a call, stopCalls
 // stops that call and returns true.
 func (t *Tracker) stopCalls(a *Attempt) bool {
-	if a.reports == 0 { // it reports no fast-path run
+	if !a.ReportsFastPath() {
 		return false
 	}
 	m := a.Namespace.fastPathMember
 	if m == nil || m.reporter != a || m.call == nil {
 		return false
 	}
-	t.followCancellation(m)
+	t.stopCallIfCancelled(m)
 	return true
 }
 
 func (m *member) isCancelled() bool {
-	return m.reporter != nil && m.reporter.State == Waiting && m.reporter.stopped
+	return m.reporter != nil && m.reporter.State == Waiting && m.reporter.stopRequested
 }
 
-// followCancellation ends the call of a member whose reporting task is cancelled.
-func (t *Tracker) followCancellation(m *member) {
-	switch {
-	case m == nil || !m.isCancelled(): // nothing is cancelled
-	case m.call.State == Running:
-		m.call.execution.Cancel()
-	default: // the call still waits for a slot
-		t.Return(m.reporter)
-		t.dropMember(m, "a task of the namespace was cancelled")
+// stopCallIfCancelled ends the call of a member whose reporting task is cancelled. The member can
+// be nil.
+func (t *Tracker) stopCallIfCancelled(m *member) {
+	if m == nil || !m.isCancelled() {
+		return
 	}
+	if m.call.State == Running {
+		m.call.execution.Cancel()
+		return
+	}
+	// The call still waits for a slot.
+	t.Return(m.reporter)
+	t.dropMember(m, "a task of the namespace was cancelled")
 }
 
 // admitReport handles a task that reports a fast-path run, when that task is next in its namespace.
@@ -83,17 +86,17 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 	cause := t.whyLost(a)
 	switch {
 	case m != nil && m.isReportedBy(a) && m.failed: // the failure has lost the working copy, but a loss would hide the error
-		t.endUnrun(a, t.takeReport(a))
+		t.finishWithoutExecutor(a, t.takeReport(a))
 	case cause != "":
-		t.endUnrun(a, lostReport(cause))
+		t.finishWithoutExecutor(a, lostReport(cause))
 	case m == nil || !m.isReportedBy(a):
-		t.endUnrun(a, lostReport("the worker has not heard the end of the sprint"))
+		t.finishWithoutExecutor(a, lostReport("the worker has not heard the end of the sprint"))
 	case len(m.sent) > superstep.MaxUndelivered:
-		t.endUnrun(a, tooManyMessages(len(m.sent)))
+		t.finishWithoutExecutor(a, tooManyMessages(len(m.sent)))
 	case sizeOfSubtasks(m.sent) > taskopts.MaxSubmissionBytes:
 		return true
 	default:
-		t.endUnrun(a, t.takeReport(a))
+		t.finishWithoutExecutor(a, t.takeReport(a))
 	}
 	if m != nil && m.ns.fastPathMember == m { // takeReport has not taken the member out of the run
 		t.loseMember(m, "the sprint could not be reported")
@@ -102,10 +105,11 @@ func (t *Tracker) admitReport(a *Attempt) bool {
 }
 
 func (m *member) isReportedBy(a *Attempt) bool {
-	s := m.fastPath
-	return s.ended && s.number == a.reports && s.at.Round == a.Assign.Step.Round
+	run := m.fastPath
+	return run.ended && run.number == a.reportsRun && run.place.Round == a.Assign.Step.Round
 }
 
+// lostReport returns the report of an attempt whose working copy is lost.
 func lostReport(cause string) Report {
 	return Report{Complete: &api.Complete{Ending: api.Ending_DRAFT_LOST, Cause: cause}}
 }
@@ -118,8 +122,8 @@ func tooManyMessages(count int) Report {
 }
 
 func sizeOfSubtasks(list []*api.Submit) (size int) {
-	for _, x := range list {
-		size += proto.Size(x)
+	for _, subtask := range list {
+		size += proto.Size(subtask)
 	}
 	return size
 }
@@ -132,15 +136,15 @@ func (t *Tracker) takeReport(a *Attempt) Report {
 	m.report = Report{}
 	t.leaveFastPath(m)
 	r.Usage = &api.Usage{Cpu: m.usage.Cpu, PeakMemory: m.usage.PeakMemory}
-	if m.fastPath.unheard { // the leader has not used the last answer, which had the call outputs
-		m.callOutputs.limit(maxReportedCallOutputBytes)
+	if m.fastPath.answerUnused { // the leader has not used the last answer, which had the call outputs
+		m.callOutputs.trimTo(maxReportedCallOutputBytes)
 		r.Notes = m.callOutputs.all()
 	}
 	if !m.failed {
 		r.Submits, r.VotesToStop = m.sent, m.voted
 		a.keepStatefulProcess(&r)
 	}
-	a.sign(&r)
+	a.identifyReport(&r)
 	return r
 }
 
@@ -156,7 +160,9 @@ func (t *Tracker) StartReport(a *Attempt, attach AttachFunc, now time.Time) (com
 	r := t.takeReport(a)
 	return func() Report {
 		room := taskopts.MaxSubmissionBytes
-		if len(r.Submits) > taskopts.MaxMessages { // so many IDs can fill the usual room, and small arguments are not worth a chunk
+		// With so many messages, their IDs alone can fill the usual room, and their small arguments
+		// are not worth a chunk.
+		if len(r.Submits) > taskopts.MaxMessages {
 			room *= 2
 		}
 		chunks, err := attach(r.Submits, room)

@@ -18,129 +18,134 @@ func (t *Tracker) receivePiece(p *api.WavePiece) bool {
 	if whole == nil { // more pieces follow, or the piece is invalid
 		return err == nil
 	}
-	b, err := superstep.DecodeBatch(whole)
+	batch, err := superstep.DecodeBatch(whole)
 	if err != nil {
 		return false
 	}
-	t.followBatch(b)
+	t.handleBatch(batch)
 	return true
 }
 
-func (t *Tracker) followBatch(b *superstep.Batch) {
-	s := t.fastPaths.byNumber[b.FastPath]
-	isOver := s == nil || s.ended
+// handleBatch carries out the order of a batch.
+func (t *Tracker) handleBatch(batch *superstep.Batch) {
+	run := t.fastPaths.byNumber[batch.FastPath]
+	isOver := run == nil || run.ended
 	switch {
-	case isOver && b.Order == superstep.Run:
-		refusal := superstep.Answer{Place: b.Place, Lost: "the worker lacks the rounds since the last store"}
+	case isOver && batch.Order == superstep.Run:
+		refusal := superstep.Answer{Place: batch.Place, Lost: "the worker lacks the rounds since the last store"}
 		t.out.Answer(refusal.Encode())
-	case s != nil && b.Order == superstep.Abandon:
-		t.dropFastPath(s, "the leader has given up the sprint")
-	case isOver: // the run has ended, and the order needs no answer
-	case b.Order == superstep.End:
-		t.endFastPath(s, b)
+	case run != nil && batch.Order == superstep.Abandon:
+		t.dropFastPath(run, "the leader has given up the sprint")
+	case isOver:
+		return // the order needs no answer
+	case batch.Order == superstep.End:
+		t.endFastPath(run, batch)
 	default:
-		s.stream = t.fastPaths.stream
-		t.runSuperstep(s, b)
+		run.stream = t.fastPaths.stream
+		t.runSuperstep(run, batch)
 	}
 }
 
 // runSuperstep begins the superstep of a batch, unless that has happened.
-func (t *Tracker) runSuperstep(s *fastPath, b *superstep.Batch) {
+func (t *Tracker) runSuperstep(run *fastPath, batch *superstep.Batch) {
+	if batch.Order == superstep.Repeat && run.hasBegun() && batch.Place == run.place {
+		return
+	}
 	switch {
-	// The superstep has already begun.
-	case b.Order == superstep.Repeat && s.hasBegun() && b.Place == s.at:
-	case !s.isFollowedBy(b): // a new leader can begin a fast-path run that its predecessor has run
-		t.loseFastPath(s, "the leader has sent a wave out of turn")
-	case !s.hasBegun() && !t.gather(s, b):
-		t.loseFastPath(s, "the worker lacks a namespace of the sprint")
-	case slices.ContainsFunc(b.DirectMessages, s.isMisdirected):
-		t.loseFastPath(s, "the leader has sent a letter to the wrong worker")
+	case !run.isFollowedBy(batch): // a new leader can begin a fast-path run that its predecessor has run
+		t.loseFastPath(run, "the leader has sent a wave out of turn")
+	case !run.hasBegun() && !t.bindMembers(run, batch):
+		t.loseFastPath(run, "the worker lacks a namespace of the sprint")
+	case slices.ContainsFunc(batch.DirectMessages, run.isMisdirected):
+		t.loseFastPath(run, "the leader has sent a letter to the wrong worker")
 	case t.Draining && t.DropsWorkingCopies:
-		t.loseFastPath(s, "the worker has stopped")
+		t.loseFastPath(run, "the worker has stopped")
 	default:
-		t.beginSuperstep(s, b)
+		t.beginSuperstep(run, batch)
 	}
 }
 
 // isFollowedBy reports whether a batch is a valid successor of the last one. A worker gets no batch
 // for a superstep in which it has no calls, so the numbers of the supersteps can have gaps.
-func (s *fastPath) isFollowedBy(b *superstep.Batch) bool {
+func (f *fastPath) isFollowedBy(batch *superstep.Batch) bool {
 	switch {
-	case s.busy > 0, s.exit.EndsSuperstep(): // the last superstep still runs, or has ended the run
+	case f.busyMembers > 0, f.exit.EndsSuperstep(): // the last superstep still runs, or has ended the run
 		return false
-	case b.Superstep == 0 && len(b.DirectMessages) > 0:
+	case batch.Superstep == 0 && len(batch.DirectMessages) > 0: // superstep 0 runs only the parts
 		return false
-	case !s.hasBegun():
-		return b.Superstep == 0
-	case len(b.Members) > 0: // only the first batch names the members
+	case !f.hasBegun():
+		return batch.Superstep == 0
+	case len(batch.Members) > 0: // only the first batch names the members
 		return false
-	case s.local > 0: // local messages wait, so no superstep can be skipped
-		return b.Round == s.at.Round && b.Superstep == s.at.Superstep+1
-	case b.Superstep == 0:
-		return b.Round == s.at.Round+1 && s.exit == superstep.NoExit
+	case f.localCount > 0: // local messages wait, so no superstep can be skipped
+		return batch.Round == f.place.Round && batch.Superstep == f.place.Superstep+1
+	case batch.Superstep == 0: // the next round begins
+		return batch.Round == f.place.Round+1 && f.exit == superstep.NoExit
 	}
-	return b.Round == s.at.Round && b.Superstep > s.at.Superstep
+	return batch.Round == f.place.Round && batch.Superstep > f.place.Superstep
 }
 
 // isMisdirected reports whether a direct message of a batch does not lead from another worker to
 // this one.
-func (s *fastPath) isMisdirected(l superstep.DirectMessage) bool {
-	size := uint(len(s.byPosition))
-	isInGroup := uint(l.From) < size && uint(l.To) < size
-	return !isInGroup || s.byPosition[l.From] != nil || s.byPosition[l.To] == nil
+func (f *fastPath) isMisdirected(message superstep.DirectMessage) bool {
+	size := uint(len(f.byPosition))
+	isInGroup := uint(message.From) < size && uint(message.To) < size
+	return !isInGroup || f.byPosition[message.From] != nil || f.byPosition[message.To] == nil
 }
 
-func (t *Tracker) beginSuperstep(s *fastPath, b *superstep.Batch) {
-	s.at, s.room = b.Place, b.Room
-	s.delivered = s.local + uint64(len(b.DirectMessages))
-	s.deliver(b.DirectMessages)
-	s.forgetSuperstep()
-	for _, m := range s.members {
-		if b.Superstep == 0 {
+func (t *Tracker) beginSuperstep(run *fastPath, batch *superstep.Batch) {
+	run.place, run.maxAnswerBytes = batch.Place, batch.Room
+	run.delivered = run.localCount + uint64(len(batch.DirectMessages))
+	run.deliver(batch.DirectMessages)
+	run.forgetSuperstep()
+	beginsRound := batch.Superstep == 0
+	for _, m := range run.members {
+		if beginsRound {
 			// The old report needs no release, because files would have ended the run.
 			m.report, m.voted = Report{}, false
 		}
-		if b.Superstep == 0 || len(m.inbox) > 0 {
-			s.busy++
+		if beginsRound || len(m.inbox) > 0 {
+			run.busyMembers++
 			t.queueCall(m)
 		}
 	}
-	t.answerIfDone(s)
+	t.answerIfDone(run)
 }
 
 // deliver fills the inboxes in the order of the senders' positions, and then in the order of
 // sending. It sorts whole lists of one sender, because there are far fewer lists than messages.
-func (s *fastPath) deliver(remote []superstep.DirectMessage) {
-	senders := s.senders[:0]
-	for len(remote) > 0 {
+func (f *fastPath) deliver(remote []superstep.DirectMessage) {
+	senders := f.senders[:0]
+	for len(remote) > 0 { // split the messages from other workers by their senders
 		n := 1
 		for n < len(remote) && remote[n].From == remote[0].From {
 			n++
 		}
-		senders, remote = append(senders, remote[:n]), remote[n:]
+		senders = append(senders, remote[:n])
+		remote = remote[n:]
 	}
-	for _, m := range s.members {
-		if len(m.directMessages) > 0 && s.local > 0 {
+	for _, m := range f.members {
+		if len(m.directMessages) > 0 && f.localCount > 0 {
 			senders = append(senders, m.directMessages)
 		}
 	}
 	slices.SortStableFunc(senders, func(a, b []superstep.DirectMessage) int { return cmp.Compare(a[0].From, b[0].From) })
 	for _, list := range senders {
 		for i := range list {
-			if m := s.byPosition[list[i].To]; m != nil {
+			if m := f.byPosition[list[i].To]; m != nil {
 				m.inbox = append(m.inbox, list[i])
 			}
 		}
 	}
-	s.senders = emptied(senders)
+	f.senders = emptied(senders)
 }
 
 // forgetSuperstep drops what the last superstep has sent and printed, because a later superstep has
 // begun.
-func (s *fastPath) forgetSuperstep() {
-	s.local, s.localBytes, s.lastLocal = 0, 0, superstep.DirectMessage{}
-	s.sent.reset()
-	for _, m := range s.members {
+func (f *fastPath) forgetSuperstep() {
+	f.localCount, f.localBytes, f.lastLocal = 0, 0, superstep.DirectMessage{}
+	f.sentCounts.reset()
+	for _, m := range f.members {
 		m.sent, m.directMessages, m.callOutputs = emptied(m.sent), emptied(m.directMessages), callOutputs{}
 	}
 }
@@ -153,68 +158,72 @@ func emptied[T any](list []T) []T {
 }
 
 // answerIfDone answers the leader if all members have made the calls of the superstep.
-func (t *Tracker) answerIfDone(s *fastPath) {
-	if s.busy > 0 || s.ended {
+func (t *Tracker) answerIfDone(run *fastPath) {
+	if run.busyMembers > 0 || run.ended {
 		return
 	}
-	a := superstep.Answer{Place: s.at, Delivered: s.delivered, Local: s.local, DirectMessages: s.outgoing}
-	for _, m := range s.members {
+	answer := superstep.Answer{Place: run.place, Delivered: run.delivered, Local: run.localCount, DirectMessages: run.outgoing}
+	for _, m := range run.members {
 		if m.voted {
-			a.Votes++
+			answer.Votes++
 		}
 		for i := range m.directMessages {
-			if s.byPosition[m.directMessages[i].To] == nil {
-				a.DirectMessages = append(a.DirectMessages, m.directMessages[i])
+			if run.byPosition[m.directMessages[i].To] == nil {
+				answer.DirectMessages = append(answer.DirectMessages, m.directMessages[i])
 			}
 		}
 	}
-	outgoing := a.DirectMessages
+	outgoing := answer.DirectMessages
 	size := superstep.SizeOf(outgoing)
-	for _, m := range s.members {
+	for _, m := range run.members {
 		for _, outcome := range m.callOutputs.all() {
 			output := superstep.CallOutput{Position: m.position, Outcome: outcome}
-			a.CallOutputs, size = append(a.CallOutputs, output), size+output.Size()
+			answer.CallOutputs = append(answer.CallOutputs, output)
+			size += output.Size()
 		}
 	}
 	switch {
-	case uint64(size) > s.room, max(len(outgoing), len(a.CallOutputs)) > superstep.MaxDirectMessages:
-		s.exitWith(superstep.FullSuperstep)
+	case uint64(size) > run.maxAnswerBytes, max(len(outgoing), len(answer.CallOutputs)) > superstep.MaxDirectMessages:
+		run.exitWith(superstep.FullSuperstep)
 	case t.Draining, t.shortageOf(t.workingCopies.open) != "": // the loop must store
-		s.exitWith(superstep.AfterRound)
+		run.exitWith(superstep.AfterRound)
 	}
-	a.Exit = s.exit
-	if a.Exit.EndsSuperstep() {
-		a.DirectMessages, a.CallOutputs = nil, nil
+	answer.Exit = run.exit
+	if answer.Exit.EndsSuperstep() {
+		answer.DirectMessages, answer.CallOutputs = nil, nil
 	}
-	t.answer(s, &a)
-	s.outgoing = emptied(outgoing)
+	t.sendAnswer(run, &answer)
+	run.outgoing = emptied(outgoing)
 }
 
-func (s *fastPath) exitWith(e superstep.Exit) { s.exit = max(s.exit, e) }
+// exitWith records a reason to leave the fast path, unless the run already has a stronger one.
+func (f *fastPath) exitWith(e superstep.Exit) { f.exit = max(f.exit, e) }
 
-// answer sends an answer only on the stream that has brought the batch. A later stream can lead to
-// a new leader, which knows nothing of the superstep.
-func (t *Tracker) answer(s *fastPath, a *superstep.Answer) {
-	if s.stream == t.fastPaths.stream {
-		t.out.Answer(a.Encode())
+// sendAnswer sends an answer only on the stream that has brought the batch. A later stream can lead
+// to a new leader, which knows nothing of the superstep.
+func (t *Tracker) sendAnswer(run *fastPath, answer *superstep.Answer) {
+	if run.stream == t.fastPaths.stream {
+		t.out.Answer(answer.Encode())
 	}
 }
 
 // endFastPath carries out the order superstep.End. The members keep exactly those direct messages
 // that no superstep has begun to deliver.
-func (t *Tracker) endFastPath(s *fastPath, b *superstep.Batch) {
-	isInRound := s.hasBegun() && b.Round == s.at.Round
-	// Unheard means that the leader has not used this worker's answer to the superstep.
-	hasAnswered := s.busy == 0 && !b.Unheard
-	isLastSuperstep := b.Superstep == s.at.Superstep && (hasAnswered || b.Unheard)
-	hasNoCalls := b.Superstep > s.at.Superstep && hasAnswered && s.local == 0 && !s.exit.EndsSuperstep()
-	switch {
-	case isInRound && isLastSuperstep: // all undelivered messages stay
-	case isInRound && hasNoCalls: // other workers have delivered its direct messages
-		s.forgetSuperstep()
-	default:
-		t.dropFastPath(s, "the worker has missed a wave of the sprint")
+func (t *Tracker) endFastPath(run *fastPath, batch *superstep.Batch) {
+	isInRound := run.hasBegun() && batch.Round == run.place.Round
+	// Unheard means that the leader has not used this worker's answer to the last superstep.
+	hasAnswered := run.busyMembers == 0 && !batch.Unheard
+	// The worker is in step with the leader if it has begun the last superstep, or has no calls in
+	// it.
+	isAtLast := batch.Superstep == run.place.Superstep && (hasAnswered || batch.Unheard)
+	skipsLast := batch.Superstep > run.place.Superstep && hasAnswered && run.localCount == 0 && !run.exit.EndsSuperstep()
+	if !isInRound || (!isAtLast && !skipsLast) {
+		t.dropFastPath(run, "the worker has missed a wave of the sprint")
 		return
 	}
-	s.ended, s.unheard = true, b.Unheard
+	if skipsLast { // other workers have delivered the direct messages of this worker
+		run.forgetSuperstep()
+	}
+	run.ended = true
+	run.answerUnused = batch.Unheard
 }

@@ -493,7 +493,7 @@ func TestReportHasTheLastPart(t *testing.T) {
 		r.Files, r.Outcome.Value, r.Usage = files, value, &api.Usage{Cpu: 2, PeakMemory: 9}
 		r.Submits = []*api.Submit{messageTo("c0")}
 	})
-	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.CallOutputs[0].Outcome).Value) != maxNotedValue {
+	if a.Exit != superstep.AfterRound || a.Local != 1 || len(outcomeIn(t, a.CallOutputs[0].Outcome).Value) != maxHistoryValueBytes {
 		t.Errorf("the answer is %+v", a)
 	}
 	w.tell(w.batch(superstep.Run, 5, 1, directMessageTo(0, "f")))
@@ -741,11 +741,11 @@ func TestPatternsOfCalls(t *testing.T) {
 	args := map[string]string{"n": "1"}
 	p := templatesOf(in, &api.Work{Source: "part", Args: args, KeepFiles: true})
 	want := &api.Assign{Task: in.Task, Timeout: 9, Grants: in.Grants, Attached: &api.Attachments{Shared: files}, Step: &api.StepPlace{Position: 3}}
-	if !proto.Equal(p.message, want) || !proto.Equal(p.messageWork, &api.Work{IsMessage: true, Args: args, KeepFiles: true}) {
-		t.Errorf("a letter has %v and %v", p.message, p.messageWork)
+	if !proto.Equal(p.messageAssign, want) || !proto.Equal(p.messageWork, &api.Work{IsMessage: true, Args: args, KeepFiles: true}) {
+		t.Errorf("a letter has %v and %v", p.messageAssign, p.messageWork)
 	}
-	if p.part.Attached.Input != files || p.part.Load != nil || p.partID(7) != "heat/r7-3-15" {
-		t.Errorf("a part has %v and the ID %s", p.part, p.partID(7))
+	if p.partAssign.Attached.Input != files || p.partAssign.Load != nil || p.partID(7) != "heat/r7-3-15" {
+		t.Errorf("a part has %v and the ID %s", p.partAssign, p.partID(7))
 	}
 }
 

@@ -44,7 +44,7 @@ func (c *jobSpecCache) put(job string, spec *api.JobSpec) {
 	if e := c.byJob[job]; e != nil {
 		c.remove(e)
 	}
-	c.byJob[job] = c.used.PushFront(&jobSpecEntry{job, spec})
+	c.byJob[job] = c.used.PushFront(&jobSpecEntry{job: job, spec: spec})
 	c.bytes += jobSpecSize(spec)
 	for c.used.Len() > 1 && (c.used.Len() > maxJobSpecs || c.bytes > maxJobSpecBytes) {
 		c.remove(c.used.Back())

@@ -8,8 +8,8 @@ import (
 // A worker gets more attempts than it has slots: short tasks in advance, all tasks of a store
 // interval, and the calls of the fast path, which the leader does not even know. In one queue, the
 // longest attempts would end up in all slots. So the attempts for the ordinary slots wait in lanes,
-// and the next slot goes to the lane with the fewest running attempts, and among equals to the
-// non-loop tasks, or else to the lane that has waited longest. The lanes are:
+// and the next slot goes to the lane with the fewest running attempts. On a tie, the non-loop tasks
+// win, and otherwise the lane that has waited longest. The lanes are:
 //
 //	nonLoopTasks   tasks outside loops, beside the slots that loops keep; at most Assign.guest_slots run
 //	storeInterval  one lane for the tasks and calls of each store interval
@@ -37,7 +37,7 @@ type lanes struct {
 	ordinary, nonLoopTasks lane
 	storeIntervals         []*lane
 
-	arrivals uint64 // of candidates
+	arrivals uint64 // counts the candidates that have entered any queue, for candidate.arrival
 
 	inStoreIntervals   int            // running attempts in the lanes of store intervals
 	outsideSteps       int            // running attempts of the ordinary lane that belong to no step
@@ -53,14 +53,14 @@ func (l *lanes) laneOf(a *Attempt) *lane {
 	case !a.InStoreInterval():
 		return &l.ordinary
 	}
-	for _, s := range l.storeIntervals {
-		if s.storeInterval == a.storeInterval {
-			return s
+	for _, interval := range l.storeIntervals {
+		if interval.storeInterval == a.storeInterval {
+			return interval
 		}
 	}
-	s := &lane{storeInterval: a.storeInterval}
-	l.storeIntervals = append(l.storeIntervals, s)
-	return s
+	interval := &lane{storeInterval: a.storeInterval}
+	l.storeIntervals = append(l.storeIntervals, interval)
+	return interval
 }
 
 // arrive counts a newly assigned attempt if it is a non-loop task. The leader marks such a task
@@ -73,7 +73,8 @@ func (l *lanes) arrive(a *Attempt) {
 	if l.nonLoopByNamespace == nil {
 		l.nonLoopByNamespace = map[string]int{}
 	}
-	l.nonLoopSlots, a.nonLoopNamespace = int(a.Assign.GuestSlots), a.Assign.Namespace
+	l.nonLoopSlots = int(a.Assign.GuestSlots)
+	a.nonLoopNamespace = a.Assign.Namespace
 	l.nonLoopByNamespace[a.nonLoopNamespace]++
 }
 
@@ -88,8 +89,8 @@ func (l *lanes) leave(a *Attempt) {
 	}
 }
 
-// count adds an attempt to the running ones of its lane, or removes it if by is -1.
-func (l *lanes) count(a *Attempt, by int) {
+// addRunning adds an attempt to the running ones of its lane, or removes it if by is -1.
+func (l *lanes) addRunning(a *Attempt, by int) {
 	a.lane.running += by
 	switch {
 	case a.InStoreInterval():
@@ -102,16 +103,17 @@ func (l *lanes) count(a *Attempt, by int) {
 // start gives an attempt that is not Pooled its slot.
 func (l *lanes) start(a *Attempt) {
 	a.lane = l.laneOf(a)
-	l.count(a, 1)
+	l.addRunning(a, 1)
 }
 
 // slotsOfStoreIntervals returns the number of attempts that all store intervals together may run.
 func (l *lanes) slotsOfStoreIntervals(slots int) int {
 	// The tasks of one namespace run one at a time, so they need one slot. Each task with a private
 	// namespace needs its own.
-	present := len(l.nonLoopByNamespace) + max(l.nonLoopByNamespace[""]-1, 0)
-	held := max(l.nonLoopTasks.running, min(present, l.nonLoopSlots-l.outsideSteps))
-	return max(slots-held-l.ordinary.running, 1)
+	wanted := len(l.nonLoopByNamespace) + max(l.nonLoopByNamespace[""]-1, 0)
+	// Non-loop tasks keep the slots that they use, or that they want within their limit.
+	kept := max(l.nonLoopTasks.running, min(wanted, l.nonLoopSlots-l.outsideSteps))
+	return max(slots-kept-l.ordinary.running, 1)
 }
 
 // roomFor returns the number of attempts like the given one that may start outside store intervals,
@@ -134,20 +136,22 @@ func (l *lanes) mayStart(a *Attempt, slots int) bool {
 
 // choose returns the lane whose turn it is, or nil. It leaves out the given lanes.
 func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
-	consider := func(c *lane) {
-		switch {
-		case c.queue.len() == 0, slices.Contains(blocked, c):
-		case best == nil, c.running < best.running:
-			best = c
-		case c.running == best.running && best != &l.nonLoopTasks && c.queue.isAheadOf(&best.queue):
-			best = c
+	consider := func(ln *lane) {
+		if ln.queue.len() == 0 || slices.Contains(blocked, ln) {
+			return
+		}
+		if best == nil || ln.running < best.running {
+			best = ln
+		} else if ln.running == best.running && best != &l.nonLoopTasks && ln.queue.isAheadOf(&best.queue) {
+			best = ln
 		}
 	}
 	consider(&l.nonLoopTasks)
 	consider(&l.ordinary)
-	if len(l.nonLoopByNamespace) == 0 || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
-		for _, s := range l.storeIntervals {
-			consider(s)
+	hasNonLoopTasks := len(l.nonLoopByNamespace) > 0
+	if !hasNonLoopTasks || l.inStoreIntervals < l.slotsOfStoreIntervals(slots) {
+		for _, interval := range l.storeIntervals {
+			consider(interval)
 		}
 	}
 	return best
@@ -158,18 +162,19 @@ func (l *lanes) choose(slots int, blocked []*lane) (best *lane) {
 func (t *Tracker) Next() *Attempt {
 	blocked := make([]*lane, 0, 2)
 	for {
-		c := t.lanes.choose(t.slots, blocked)
-		if c == nil {
+		ln := t.lanes.choose(t.slots, blocked)
+		if ln == nil {
 			return nil
 		}
-		switch a := t.next(&c.queue); {
-		case a == nil: // the lane had only outdated candidates, and is empty now
-		case a.InStoreInterval(), t.lanes.mayStart(a, t.slots):
-			return a
-		default:
-			t.Requeue(a)
-			blocked = append(blocked, c)
+		a := t.next(&ln.queue)
+		if a == nil { // the lane had only outdated candidates, and is empty now
+			continue
 		}
+		if a.InStoreInterval() || t.lanes.mayStart(a, t.slots) {
+			return a
+		}
+		t.Requeue(a)
+		blocked = append(blocked, ln)
 	}
 }
 
@@ -177,19 +182,19 @@ func (t *Tracker) Next() *Attempt {
 // store intervals.
 func (t *Tracker) returnLateInLanes(before time.Time) {
 	l := &t.lanes
-	for _, c := range []*lane{&l.nonLoopTasks, &l.ordinary} {
-		t.returnLate(&c.queue, before, t.owedTo(c))
+	for _, ln := range []*lane{&l.nonLoopTasks, &l.ordinary} {
+		t.returnLate(&ln.queue, before, t.slotsOwedTo(ln))
 	}
-	for _, s := range slices.Clone(l.storeIntervals) {
-		t.returnLate(&s.queue, before, 0)
+	for _, interval := range slices.Clone(l.storeIntervals) {
+		t.returnLate(&interval.queue, before, 0)
 	}
-	l.storeIntervals = slices.DeleteFunc(l.storeIntervals, func(s *lane) bool { return s.running == 0 && s.queue.len() == 0 })
+	l.storeIntervals = slices.DeleteFunc(l.storeIntervals, func(interval *lane) bool { return interval.running == 0 && interval.queue.len() == 0 })
 }
 
-// owedTo returns the number of a lane's candidates that only wait for the slots that store
+// slotsOwedTo returns the number of a lane's candidates that only wait for the slots that store
 // intervals have borrowed.
-func (t *Tracker) owedTo(c *lane) int {
-	a := c.queue.first()
+func (t *Tracker) slotsOwedTo(ln *lane) int {
+	a := ln.queue.first()
 	if a == nil || t.Draining || a.Assign.StretchSlots == 0 {
 		return 0
 	}

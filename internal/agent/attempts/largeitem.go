@@ -22,10 +22,10 @@ type LargeItem struct {
 	chunks    atomic.Pointer[[]chunk.Chunk] // nil before SetChunks, or freed to save memory
 	inherited []bool                        // for each chunk: whether the base of the patch had it; nil without a patch
 
-	// After SplitItem or SetChunks, chunks share buffers. A chunk that a patch has replaced keeps
-	// using its part of such a buffer.
-	separate bool // each chunk has its own memory
-	replaced int  // bytes of all replaced chunks
+	// After SplitItem or SetChunks, many chunks share one buffer. The memory of a chunk that a
+	// patch has replaced is then wasted, because the other chunks keep the buffer alive.
+	hasSeparateChunks bool // each chunk has its own memory
+	replacedBytes     int  // bytes of all replaced chunks
 }
 
 // beginningBytes is the size of the part of a variable's item that has its header and its types. It
@@ -42,14 +42,14 @@ func (a *Attempt) Cutting() chunk.Cutting {
 }
 
 // IsLarge reports whether a worker with chunks keeps an item as a LargeItem. Only variables
-// qualify, whose keys begin with "v/".
+// qualify.
 func IsLarge(key string, size int) bool {
-	return size >= chunk.LargeBytes && strings.HasPrefix(key, "v/")
+	return size >= chunk.LargeBytes && strings.HasPrefix(key, variablePrefix)
 }
 
 // StoredItem returns an item whose chunks are in the farm. first is its first chunk.
-func StoredItem(m chunk.Manifest, first []byte) *LargeItem {
-	return &LargeItem{manifest: m, beginning: bytes.Clone(first[:min(len(first), beginningBytes)])}
+func StoredItem(manifest chunk.Manifest, first []byte) *LargeItem {
+	return &LargeItem{manifest: manifest, beginning: bytes.Clone(first[:min(len(first), beginningBytes)])}
 }
 
 // SplitItem returns an item that shares the memory of its bytes.
@@ -59,68 +59,68 @@ func SplitItem(item []byte, c chunk.Cutting) *LargeItem {
 }
 
 func itemOf(chunks []chunk.Chunk) *LargeItem {
-	m := chunk.Manifest{Chunks: make([]chunk.Hash, len(chunks))}
+	manifest := chunk.Manifest{Chunks: make([]chunk.Hash, len(chunks))}
 	for i, c := range chunks {
-		m.Chunks[i] = c.Hash
-		m.Size += uint64(len(c.Bytes))
+		manifest.Chunks[i] = c.Hash
+		manifest.Size += uint64(len(c.Bytes))
 	}
-	x := StoredItem(m, chunks[0].Bytes)
-	x.chunks.Store(&chunks)
-	return x
+	large := StoredItem(manifest, chunks[0].Bytes)
+	large.chunks.Store(&chunks)
+	return large
 }
 
 // Size returns the bytes of the whole item.
-func (x *LargeItem) Size() int { return int(x.manifest.Size) }
+func (l *LargeItem) Size() int { return int(l.manifest.Size) }
 
 // Equal reports whether two items have the same chunks, or are both nil.
-func (x *LargeItem) Equal(other *LargeItem) bool {
-	return x == other || (x != nil && other != nil && slices.Equal(x.manifest.Chunks, other.manifest.Chunks))
+func (l *LargeItem) Equal(other *LargeItem) bool {
+	return l == other || (l != nil && other != nil && slices.Equal(l.manifest.Chunks, other.manifest.Chunks))
 }
 
 // Chunks returns the chunks of the item, or nil if it needs a Download.
-func (x *LargeItem) Chunks() []chunk.Chunk {
-	if chunks := x.chunks.Load(); chunks != nil {
+func (l *LargeItem) Chunks() []chunk.Chunk {
+	if chunks := l.chunks.Load(); chunks != nil {
 		return *chunks
 	}
 	return nil
 }
 
 // SetChunks keeps the result of Download in the item.
-func (x *LargeItem) SetChunks(chunks []chunk.Chunk) { x.chunks.Store(&chunks) }
+func (l *LargeItem) SetChunks(chunks []chunk.Chunk) { l.chunks.Store(&chunks) }
 
 // Download returns the chunks of the item from the farm. get is like ChunkStore.Get of package
 // agent.
-func (x *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]chunk.Chunk, error) {
-	found := make(map[chunk.Hash][]byte, len(x.manifest.Chunks))
-	for _, h := range x.manifest.Chunks {
-		found[h] = nil
+func (l *LargeItem) Download(get func([]chunk.Hash, func(chunk.Hash, []byte)) error) ([]chunk.Chunk, error) {
+	bytesByHash := make(map[chunk.Hash][]byte, len(l.manifest.Chunks))
+	for _, h := range l.manifest.Chunks {
+		bytesByHash[h] = nil
 	}
-	if err := get(slices.Collect(maps.Keys(found)), func(h chunk.Hash, b []byte) { found[h] = b }); err != nil {
+	if err := get(slices.Collect(maps.Keys(bytesByHash)), func(h chunk.Hash, b []byte) { bytesByHash[h] = b }); err != nil {
 		return nil, err
 	}
-	chunks, size := make([]chunk.Chunk, len(x.manifest.Chunks)), 0
-	for i, h := range x.manifest.Chunks {
-		if len(found[h]) == 0 {
+	chunks, size := make([]chunk.Chunk, len(l.manifest.Chunks)), 0
+	for i, h := range l.manifest.Chunks {
+		if len(bytesByHash[h]) == 0 {
 			return nil, fmt.Errorf("%w: chunk %x is missing", chunk.ErrMismatch, h[:6])
 		}
-		chunks[i] = chunk.Chunk{Hash: h, Bytes: found[h]}
-		size += len(found[h])
+		chunks[i] = chunk.Chunk{Hash: h, Bytes: bytesByHash[h]}
+		size += len(bytesByHash[h])
 	}
-	if size != x.Size() {
-		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, x.Size(), size)
+	if size != l.Size() {
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, l.Size(), size)
 	}
 	return chunks, nil
 }
 
 // PutLarge adds a large item to the delta.
-func (d *ItemDelta) PutLarge(key string, x *LargeItem) {
+func (d *ItemDelta) PutLarge(key string, large *LargeItem) {
 	if d.Put == nil {
 		d.Put = map[string][]byte{}
 	}
 	if d.Large == nil {
 		d.Large = map[string]*LargeItem{}
 	}
-	d.Put[key], d.Large[key] = x.beginning, x
+	d.Put[key], d.Large[key] = large.beginning, large
 }
 
 // SplitLarge turns the large variables of the delta into lists of chunks. Hashing them takes time,
@@ -137,18 +137,19 @@ func (d *ItemDelta) SplitLarge() {
 // SetChanges puts the changes of a namespace into a report, with the chunks of their large items.
 // It modifies the maps of the delta. The argument smallBytes is the namespace's
 // CachedNamespace.SmallBytes.
-func (r *Report) SetChanges(d ItemDelta, smallBytes int64) {
-	d.SplitLarge()
-	others := len(r.Chunks)
-	r.Changes, r.Put, r.Delete = d, d.items(), d.Delete
-	for _, it := range r.Put {
-		if x := d.Large[it.Key]; x != nil {
-			it.Value, it.Parts = nil, transfer.EncodeManifest(&x.manifest)
-			r.addChunksOf(x)
+func (r *Report) SetChanges(delta ItemDelta, smallBytes int64) {
+	delta.SplitLarge()
+	otherChunks := len(r.Chunks)
+	r.Changes = delta
+	r.Put, r.Delete = delta.items(), delta.Delete
+	for _, item := range r.Put {
+		if large := delta.Large[item.Key]; large != nil {
+			item.Value, item.Parts = nil, transfer.EncodeManifest(&large.manifest)
+			r.addChunksOf(large)
 		}
 	}
 	r.Chunks = append(r.Chunks, ChunkItems(r.Put, smallBytes)...)
-	r.itemChunks = len(r.Chunks) - others
+	r.itemChunks = len(r.Chunks) - otherChunks
 }
 
 // items returns the changed items, sorted by key.
@@ -160,10 +161,11 @@ func (d *ItemDelta) items() (put []*api.Item) {
 	return put
 }
 
-func (r *Report) addChunksOf(x *LargeItem) {
-	for i, c := range x.Chunks() {
+// addChunksOf adds the chunks of a large item to the upload of the report.
+func (r *Report) addChunksOf(large *LargeItem) {
+	for i, c := range large.Chunks() {
 		// An earlier version has the chunk, so the farm probably has it.
-		if x.inherited != nil && x.inherited[i] {
+		if large.inherited != nil && large.inherited[i] {
 			r.inherited = append(r.inherited, c)
 		} else {
 			r.Chunks = append(r.Chunks, c)
@@ -171,17 +173,17 @@ func (r *Report) addChunksOf(x *LargeItem) {
 	}
 }
 
-// ChunkItems replaces the values that are too large for a report with manifests, and returns their
-// chunks. The argument smallBytes is the namespace's CachedNamespace.SmallBytes.
+// ChunkItems replaces the values that are too large for a report with manifests (api.Item.Parts),
+// and returns their chunks. The argument smallBytes is the namespace's CachedNamespace.SmallBytes.
 func ChunkItems(items []*api.Item, smallBytes int64) (chunks []chunk.Chunk) {
 	sizes := make([]int, len(items))
-	for i, it := range items {
-		sizes[i] = len(it.Value)
+	for i, item := range items {
+		sizes[i] = len(item.Value)
 	}
 	for i, large := range chunk.SelectChunked(sizes, uint64(max(smallBytes, 0))) {
 		if large {
-			m, parts := transfer.Split(items[i].Value)
-			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&m)
+			manifest, parts := transfer.Split(items[i].Value)
+			items[i].Value, items[i].Parts = nil, transfer.EncodeManifest(&manifest)
 			chunks = append(chunks, parts...)
 		}
 	}

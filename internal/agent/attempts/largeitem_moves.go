@@ -15,48 +15,53 @@ import (
 
 // withoutMoves returns a patch with the same effect, in which long series of edits no longer
 // contain bytes that have only moved.
-func (x *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
+func (l *LargeItem) withoutMoves(edits changes.Patch) (out changes.Patch) {
 	for len(edits) > 0 {
-		// A series has n edits that lie close together. Its sample is the edits in its first
-		// pieceBytes.
-		n, sampled := 1, 1
-		for ; n < len(edits) && edits[n].From-edits[n-1].To < comparedBytes; n++ {
-			if edits[n].From-edits[0].From < pieceBytes {
-				sampled++
-			}
-		}
-		series := edits[:n]
-		edits = edits[n:]
-		// Joining needs a copy, so a sample first shows whether that pays.
-		if narrowed, isShorter := x.narrowSeries(series[:sampled]); isShorter && sampled == n {
+		series, sample := firstSeries(edits)
+		edits = edits[len(series):]
+		// Narrowing needs a copy of the bytes, so the sample first shows whether that pays.
+		if narrowed, isShorter := l.narrowSeries(sample); isShorter && len(sample) == len(series) {
 			series = narrowed
 		} else if isShorter {
-			series, _ = x.narrowSeries(series)
+			series, _ = l.narrowSeries(series)
 		}
 		out = append(out, series...)
 	}
 	return out
 }
 
+// firstSeries returns the edits at the start of a patch that lie close together. The sample has
+// those of them that begin in the first pieceBytes. The patch must not be empty.
+func firstSeries(edits changes.Patch) (series, sample changes.Patch) {
+	n, sampled := 1, 1
+	for ; n < len(edits) && edits[n].From-edits[n-1].To < blockBytes; n++ {
+		if edits[n].From-edits[0].From < pieceBytes {
+			sampled++
+		}
+	}
+	return edits[:n], edits[:sampled]
+}
+
 // narrowSeries joins adjacent edits into one, and calls narrow for it. It returns the edits
 // unchanged unless that saves half of their bytes.
-func (x *LargeItem) narrowSeries(edits changes.Patch) (_ changes.Patch, isShorter bool) {
+func (l *LargeItem) narrowSeries(edits changes.Patch) (_ changes.Patch, isShorter bool) {
 	from, to := edits[0].From, edits[len(edits)-1].To
 	size := to - from + max(edits.Growth(), 0)
-	if min(to-from, edits.NewBytes()) < pieceBytes/2 || headroom.Check(int64(size)) != nil {
+	isTooSmall := min(to-from, edits.NewBytes()) < pieceBytes/2
+	if isTooSmall || headroom.Check(int64(size)) != nil {
 		return edits, false
 	}
 	joined := edits[0].Bytes
 	if len(edits) > 1 {
 		joined = make([]byte, 0, size)
-		for _, part := range x.between(from, to) {
+		for _, part := range l.between(from, to) {
 			joined = append(joined, part...)
 		}
 		relative := slices.Clone(edits)
 		relative.Shift(-from)
 		joined = relative.Overwrite(joined)
 	}
-	narrowed := x.narrow(changes.Edit{From: from, To: to, Bytes: joined})
+	narrowed := l.narrow(changes.Edit{From: from, To: to, Bytes: joined})
 	if narrowed.NewBytes() >= edits.NewBytes()/2 {
 		return edits, false
 	}
@@ -64,8 +69,8 @@ func (x *LargeItem) narrowSeries(edits changes.Patch) (_ changes.Patch, isShorte
 }
 
 // between returns the bytes between two offsets, with one part for each chunk.
-func (x *LargeItem) between(from, to int) (parts [][]byte) {
-	for _, c := range x.Chunks() {
+func (l *LargeItem) between(from, to int) (parts [][]byte) {
+	for _, c := range l.Chunks() {
 		if from < len(c.Bytes) && to > 0 {
 			parts = append(parts, c.Bytes[max(from, 0):min(to, len(c.Bytes))])
 		}
@@ -74,51 +79,52 @@ func (x *LargeItem) between(from, to int) (parts [][]byte) {
 	return parts
 }
 
-// narrow divides an edit into smaller edits. It leaves out the blocks of x that appear unchanged in
-// the edit's bytes.
-func (x *LargeItem) narrow(e changes.Edit) (edits changes.Patch) {
-	finder := blockFinder{in: e.Bytes, growth: len(e.Bytes) - (e.To - e.From)}
-	doneOld, doneNew := e.From, 0 // the end of the last equal block: in x, and in the bytes of the edit
-	skipTo := func(inOld, inNew int) {
+// narrow divides an edit into smaller edits. It leaves out the blocks of the item that appear
+// unchanged in the edit's bytes.
+func (l *LargeItem) narrow(edit changes.Edit) (edits changes.Patch) {
+	finder := blockFinder{newBytes: edit.Bytes, growth: len(edit.Bytes) - (edit.To - edit.From)}
+	// doneOld and doneNew are the end of the last equal block, in the item and in the edit's bytes.
+	doneOld, doneNew := edit.From, 0
+	addEditUpTo := func(inOld, inNew int) {
 		if inOld > doneOld || inNew > doneNew {
-			edits = append(edits, changes.Edit{From: doneOld, To: inOld, Bytes: e.Bytes[doneNew:inNew]})
+			edits = append(edits, changes.Edit{From: doneOld, To: inOld, Bytes: edit.Bytes[doneNew:inNew]})
 		}
 	}
-	from := e.From
-	for _, part := range x.between(e.From, e.To) {
-		for block := range slices.Chunk(part, comparedBytes) {
-			if at, found := finder.find(block, from-e.From, doneNew); found {
-				skipTo(from, at)
+	from := edit.From
+	for _, part := range l.between(edit.From, edit.To) {
+		for block := range slices.Chunk(part, blockBytes) {
+			if at, found := finder.find(block, from-edit.From, doneNew); found {
+				addEditUpTo(from, at)
 				doneOld, doneNew = from+len(block), at+len(block)
 			}
 			from += len(block)
 		}
 	}
-	skipTo(e.To, len(e.Bytes))
+	addEditUpTo(edit.To, len(edit.Bytes))
 	return edits
 }
 
 const (
-	// comparedBytes is the size of the blocks that narrow looks for.
-	comparedBytes = 16 << 10
+	// blockBytes is the size of the blocks that narrow looks for.
+	blockBytes = 16 << 10
 	// searchedBytes is the greatest distance from its expected place at which a search finds a
 	// block.
 	searchedBytes = 256 << 10
-	// maxVainSearches limits the unsuccessful searches in one edit, so that an edit with really new
-	// bytes costs little time.
-	maxVainSearches = 8
+	// maxFailedSearches limits the unsuccessful searches in one edit, so that an edit with really
+	// new bytes costs little time.
+	maxFailedSearches = 8
 )
 
 // blockFinder finds the successive blocks of some old bytes in the new ones.
 type blockFinder struct {
-	in     []byte // the new bytes
-	growth int    // by how much they are longer than the old ones
-	shift  int    // by how much the last found block has moved
+	newBytes []byte // the new bytes
+	growth   int    // by how much they are longer than the old ones
+	shift    int    // by how much the last found block has moved
 
 	// misses counts the missing blocks since the last found one, and searchedAt is that count at
 	// the last search.
 	misses, searchedAt int
-	vainSearches       int
+	failedSearches     int
 }
 
 // find returns the new offset of a block, which is at least earliest. It first tries the shift of
@@ -128,23 +134,29 @@ type blockFinder struct {
 func (f *blockFinder) find(block []byte, oldOffset, earliest int) (at int, found bool) {
 	for _, shift := range [...]int{f.shift, f.growth} {
 		at = oldOffset + shift
-		if at >= earliest && at <= len(f.in) && bytes.HasPrefix(f.in[at:], block) {
-			f.shift, f.misses, f.searchedAt = shift, 0, 0
+		if at >= earliest && at <= len(f.newBytes) && bytes.HasPrefix(f.newBytes[at:], block) {
+			f.recordFound(shift)
 			return at, true
 		}
 	}
 	f.misses++
-	if f.misses < max(2, 4*f.searchedAt) || len(block) < comparedBytes || f.vainSearches == maxVainSearches {
+	isSearchDue := f.misses >= max(2, 4*f.searchedAt)
+	if !isSearchDue || len(block) < blockBytes || f.failedSearches == maxFailedSearches {
 		return 0, false
 	}
 	f.searchedAt = f.misses
 	from := max(oldOffset+f.shift-searchedBytes, earliest)
-	to := min(oldOffset+f.shift+searchedBytes+len(block), len(f.in))
-	i := bytes.Index(f.in[min(from, to):to], block)
+	to := min(oldOffset+f.shift+searchedBytes+len(block), len(f.newBytes))
+	i := bytes.Index(f.newBytes[min(from, to):to], block)
 	if i < 0 {
-		f.vainSearches++
+		f.failedSearches++
 		return 0, false
 	}
-	f.shift, f.misses, f.searchedAt = from+i-oldOffset, 0, 0
+	f.recordFound(from + i - oldOffset)
 	return from + i, true
+}
+
+func (f *blockFinder) recordFound(shift int) {
+	f.shift = shift
+	f.misses, f.searchedAt = 0, 0
 }

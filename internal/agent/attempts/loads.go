@@ -64,17 +64,17 @@ func (ns *CachedNamespace) putLoad(key string, load variableLoad) {
 
 // recordArrival records the cause for the large items that the leader has sent with an assignment
 // of the given epoch.
-func (ns *CachedNamespace) recordArrival(l *api.Load, epoch uint64) {
+func (ns *CachedNamespace) recordArrival(load *api.Load, epoch uint64) {
 	cause := warning.SlowChanged
 	switch {
 	case ns.Epoch != 0 && ns.Epoch != epoch: // it was here before, and then had another home worker
 		cause = warning.SlowMoved
-	case l.Since == 0: // the leader has sent the whole namespace
+	case load.Since == 0: // the leader has sent the whole namespace
 		cause = warning.SlowArrived
 	}
-	for _, it := range l.Items {
-		if it.Parts != nil || IsLarge(it.Key, len(it.Value)) {
-			ns.Unload(cause, it.Key)
+	for _, item := range load.Items {
+		if item.Parts != nil || IsLarge(item.Key, len(item.Value)) {
+			ns.Unload(cause, item.Key)
 		}
 	}
 }

@@ -13,6 +13,16 @@ import (
 	"farm/internal/chunk/transfer"
 )
 
+// This file has the worker's cache of namespaces. In order, it loads a namespace from an
+// assignment, applies and undoes the changes of attempts, counts and evicts its memory, and lists
+// the large values that the agent must fetch. A report is unsettled until the leader answers it.
+
+// Prefixes of the keys of items. All other items are declarations.
+const (
+	variablePrefix = "v/"
+	headerPrefix   = "h/"
+)
+
 // CachedNamespace is a namespace in the memory of the worker. Items is its content after the last
 // attempt that ran here.
 type CachedNamespace struct {
@@ -24,7 +34,7 @@ type CachedNamespace struct {
 	ItemBytes        int64
 	SmallBytes       int64   // bytes of the items that are too small for chunks
 	DeclarationsHash uint64  // the same for namespaces whose declarations are probably equal
-	Content          uint64  // changes with the items, and is unique among all namespaces
+	Content          uint64  // identifies the present items; unique among all namespaces of the tracker
 	LastUpdate       *Update // leads from the previous content to this one; nil if unknown
 	LastUse          uint64  // for an executor that numbers its attempts; 0 before the first one
 	// OnRemove is for an executor that keeps something for the namespace. The tracker calls it
@@ -44,18 +54,18 @@ type CachedNamespace struct {
 	fastPathMember *member       // nil unless the working copy is on the fast path
 
 	// These fields count the memory of a namespace in store intervals.
-	member             *list.Element // in workingCopyMemory.members, or nil
+	intervalElement    *list.Element // in workingCopyMemory.namespaces, or nil
 	memory             statefulProcessMemory
 	changedBytes       int64            // the most that one task or store of a loop has changed
 	countedWorkingCopy workingCopyBytes // as counted in Tracker.workingCopies
 
-	queue     []*Attempt // waiting attempts, in the leader's order
-	running   *Attempt
-	unsettled []*Attempt // reported attempts without an answer, in the order in which they ran
-	blockedBy *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
-	waitsIn   *slotQueue // nil unless it waits for a slot
-	queuedAt  time.Time  // time when it entered the slot queue
-	lent      bool       // reads use the process of the calls, so no call can start
+	queue       []*Attempt // waiting attempts, in the leader's order
+	running     *Attempt
+	unsettled   []*Attempt // reported attempts without an answer, in the order in which they ran
+	blockedBy   *Attempt   // attempt that has failed or removes the namespace; the others wait for the leader's answer
+	waitsIn     *slotQueue // nil unless it waits for a slot
+	queuedAt    time.Time  // time when it entered the slot queue
+	lentToReads bool       // reads use the process of the calls, so no call can start
 }
 
 // ItemDelta contains the changed and the deleted items of a namespace. Delete is sorted.
@@ -82,7 +92,7 @@ func (ns *CachedNamespace) inUse() bool {
 
 // canStart reports whether the first waiting attempt can start.
 func (ns *CachedNamespace) canStart() bool {
-	return len(ns.queue) > 0 && ns.running == nil && ns.blockedBy == nil && len(ns.missing) == 0 && !ns.lent
+	return len(ns.queue) > 0 && ns.running == nil && ns.blockedBy == nil && len(ns.missing) == 0 && !ns.lentToReads
 }
 
 // insert adds an attempt to the queue at the position that the leader's order demands.
@@ -97,37 +107,38 @@ func (ns *CachedNamespace) insert(a *Attempt) {
 // placeInNamespace adds an attempt to the queue of its namespace. It returns false if the
 // worker lacks the version of the namespace on which the attempt builds.
 func (t *Tracker) placeInNamespace(a *Attempt) bool {
-	in := a.Assign
-	ns := t.namespaces[in.Namespace]
-	if t.NoChunks && slices.ContainsFunc(in.GetLoad().GetItems(), func(it *api.Item) bool { return it.Parts != nil }) {
+	assign := a.Assign
+	ns := t.namespaces[assign.Namespace]
+	isInChunks := func(item *api.Item) bool { return item.Parts != nil }
+	if t.NoChunks && slices.ContainsFunc(assign.GetLoad().GetItems(), isInChunks) {
 		return false
 	}
-	if ns != nil && ns.workingCopy != nil && !t.leaveWorkingCopy(ns, a) {
-		ns = nil
+	if ns != nil && ns.workingCopy != nil && !t.checkWorkingCopyOnArrival(ns, a) {
+		ns = nil // the check has removed the namespace
 	}
 	switch {
-	case in.Load == nil: // the leader assumes that the worker has the namespace
-		if ns == nil || ns.Epoch != in.Epoch {
+	case assign.Load == nil: // the leader assumes that the worker has the namespace
+		if ns == nil || ns.Epoch != assign.Epoch {
 			return false
 		}
 	case ns == nil:
-		ns = &CachedNamespace{Name: in.Namespace, lent: t.reads.haveTurn(in.Namespace)}
-		if !t.load(ns, in) {
+		ns = &CachedNamespace{Name: assign.Namespace, lentToReads: t.reads.haveTurn(assign.Namespace)}
+		if !t.load(ns, assign) {
 			return false
 		}
 		t.namespaces[ns.Name] = ns
 		ns.recent = t.recent.PushFront(ns)
-	case ns.Epoch == in.Epoch && (ns.inUse() || ns.workingCopy != nil):
+	case ns.Epoch == assign.Epoch && (ns.inUse() || ns.workingCopy != nil):
 		// The worker already has the namespace. A new leader sends it again, because it
 		// does not know that.
 	default:
 		t.discardAttempts(ns) // the attempts of the earlier epoch are void
-		if !t.load(ns, in) {
+		if !t.load(ns, assign) {
 			t.removeNamespace(ns)
 			return false
 		}
 	}
-	ns.Epoch = in.Epoch
+	ns.Epoch = assign.Epoch
 	t.recent.MoveToFront(ns.recent)
 	t.updateMemory(ns)
 	if ns.blockedBy != nil && ns.blockedBy.Task == a.Task {
@@ -137,47 +148,50 @@ func (t *Tracker) placeInNamespace(a *Attempt) bool {
 	ns.insert(a)
 	if len(ns.missing) > 0 && !ns.fetching {
 		ns.fetching = true
-		t.fetches = append(t.fetches, ns)
+		t.pendingFetches = append(t.pendingFetches, ns)
 	}
 	return true
 }
 
 // load sets the content of a namespace to the one that the leader sent. It returns false if
 // the leader sent only a delta and the worker lacks the version on which it builds.
-func (t *Tracker) load(ns *CachedNamespace, in *api.Assign) bool {
-	l := in.Load
-	d := ItemDelta{Put: make(map[string][]byte, len(l.Items))}
+func (t *Tracker) load(ns *CachedNamespace, assign *api.Assign) bool {
+	load := assign.Load
+	delta := ItemDelta{Put: make(map[string][]byte, len(load.Items))}
 	missing := map[string]*chunk.Manifest{}
-	for _, it := range l.Items {
-		d.Put[it.Key] = it.Value
-		m, err := transfer.DecodeManifest(it.Parts)
+	for _, item := range load.Items {
+		delta.Put[item.Key] = item.Value
+		manifest, err := transfer.DecodeManifest(item.Parts)
 		if err != nil {
 			return false
 		}
-		if m != nil {
-			d.Put[it.Key], missing[it.Key] = nil, m
+		if manifest != nil {
+			delta.Put[item.Key] = nil // until SetFetched
+			missing[item.Key] = manifest
 		}
 	}
 	if !t.NoChunks {
-		d.SplitLarge()
+		delta.SplitLarge()
 	}
 	var update *Update
-	if l.Since == 0 { // the leader has sent all items
-		ns.Items, ns.ItemBytes, ns.SmallBytes, ns.DeclarationsHash = make(map[string][]byte, len(l.Items)), 0, 0, 0
-		ns.Large, ns.missing = map[string]*LargeItem{}, missing
+	if load.Since == 0 { // the leader has sent all items
+		ns.Items = make(map[string][]byte, len(load.Items))
+		ns.Large = map[string]*LargeItem{}
+		ns.ItemBytes, ns.SmallBytes, ns.DeclarationsHash = 0, 0, 0
+		ns.missing = missing
 	} else {
-		if ns.Items == nil || ns.Version < l.Since || ns.Version > l.Version {
+		if ns.Items == nil || ns.Version < load.Since || ns.Version > load.Version {
 			return false
 		}
-		update = &Update{From: ns.Content, Delta: d}
-		for k := range d.Put {
-			delete(ns.missing, k)
+		update = &Update{From: ns.Content, Delta: delta}
+		for key := range delta.Put {
+			delete(ns.missing, key)
 		}
 		maps.Copy(ns.missing, missing)
 	}
-	ns.apply(d)
-	ns.recordArrival(l, in.Epoch)
-	ns.Version = l.Version
+	ns.apply(delta)
+	ns.recordArrival(load, assign.Epoch)
+	ns.Version = load.Version
 	t.contentChanged(ns)
 	ns.LastUpdate = update
 	return true
@@ -191,34 +205,36 @@ func (t *Tracker) contentChanged(ns *CachedNamespace) {
 }
 
 // apply applies a delta and returns the delta that undoes it.
-func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
+func (ns *CachedNamespace) apply(delta ItemDelta) ItemDelta {
 	undo := ItemDelta{Put: map[string][]byte{}}
-	release := func(k string) bool {
-		old, ok := ns.Items[k]
-		if ok {
-			undo.Put[k] = old
-			ns.countItem(k, old, -1)
+	// saveOld puts the present item of a key into undo, stops counting it, and reports whether it
+	// exists.
+	saveOld := func(key string) bool {
+		old, exists := ns.Items[key]
+		if exists {
+			undo.Put[key] = old
+			ns.countItem(key, old, -1)
 		}
-		if x := ns.Large[k]; x != nil {
-			undo.PutLarge(k, x)
-			delete(ns.Large, k)
+		if large := ns.Large[key]; large != nil {
+			undo.PutLarge(key, large)
+			delete(ns.Large, key)
 		}
-		return ok
+		return exists
 	}
-	for k, v := range d.Put {
-		if !release(k) {
-			undo.Delete = append(undo.Delete, k)
+	for key, value := range delta.Put {
+		if !saveOld(key) {
+			undo.Delete = append(undo.Delete, key)
 		}
-		ns.Items[k] = v
-		if x := d.Large[k]; x != nil {
-			ns.Large[k] = x
+		ns.Items[key] = value
+		if large := delta.Large[key]; large != nil {
+			ns.Large[key] = large
 		}
-		ns.countItem(k, v, 1)
+		ns.countItem(key, value, 1)
 	}
-	for _, k := range d.Delete {
-		release(k)
-		delete(ns.loads, k)
-		delete(ns.Items, k)
+	for _, key := range delta.Delete {
+		saveOld(key)
+		delete(ns.loads, key)
+		delete(ns.Items, key)
 	}
 	slices.Sort(undo.Delete)
 	return undo
@@ -227,26 +243,24 @@ func (ns *CachedNamespace) apply(d ItemDelta) ItemDelta {
 // countItem adds an item to the sizes and the hash of the declarations, or removes it if
 // sign is -1. The hash ignores headers like the name of the engine, because the first cell
 // writes them: the namespace must have the same hash before and after.
-func (ns *CachedNamespace) countItem(k string, v []byte, sign int) {
-	size := len(v)
-	if x := ns.Large[k]; x != nil {
-		size = x.Size()
+func (ns *CachedNamespace) countItem(key string, value []byte, sign int) {
+	size := len(value)
+	if large := ns.Large[key]; large != nil {
+		size = large.Size()
 	}
-	ns.ItemBytes += int64(sign * (len(k) + size))
+	ns.ItemBytes += int64(sign * (len(key) + size))
 	if size < chunk.LargeBytes {
-		ns.SmallBytes += int64(sign * (len(k) + len(v)))
+		ns.SmallBytes += int64(sign * (len(key) + len(value)))
 	}
-	// The keys of headers begin with "h/", and those of variables with "v/". Of a variable, only
-	// the name counts.
-	if strings.HasPrefix(k, "h/") {
+	if strings.HasPrefix(key, headerPrefix) {
 		return
 	}
 	h := fnv.New64a()
-	_, _ = h.Write([]byte(k))
-	if !strings.HasPrefix(k, "v/") {
-		_, _ = h.Write(v)
+	_, _ = h.Write([]byte(key))
+	if !strings.HasPrefix(key, variablePrefix) { // of a variable, only the name counts
+		_, _ = h.Write(value)
 	}
-	ns.DeclarationsHash += uint64(sign) * h.Sum64()
+	ns.DeclarationsHash += uint64(sign) * h.Sum64() // a sum does not depend on the order of the items
 }
 
 // returnUndone gives back an attempt that was undone together with an earlier one, and whose report
@@ -264,8 +278,8 @@ func (t *Tracker) undoReported(a *Attempt) {
 	if i < 0 {
 		return // already undone together with an earlier attempt
 	}
-	// A new stream also voids a report that is committed. The leader then still expects the running
-	// attempt.
+	// The running attempt builds on the undone changes, so it must stop. It also goes back to the
+	// leader, which may still expect it: a new stream voids even a report that is committed.
 	if next := ns.running; next != nil && next.State == Running {
 		t.discard(next)
 		t.Return(next)
@@ -273,9 +287,9 @@ func (t *Tracker) undoReported(a *Attempt) {
 	}
 	later := slices.Clone(ns.unsettled[i+1:])
 	t.undoFrom(ns, i)
-	for _, b := range later {
-		if !b.sent {
-			t.returnUndone(b)
+	for _, undone := range later {
+		if !undone.sent {
+			t.returnUndone(undone)
 		}
 	}
 	t.enqueue(ns)
@@ -321,10 +335,10 @@ func (t *Tracker) removeNamespace(ns *CachedNamespace) {
 	t.recent.Remove(ns.recent)
 	t.MemoryBytes -= ns.countedBytes
 	t.LoadedBytes -= ns.loadedBytes
-	ns.loadedBytes = 0
+	ns.countedBytes, ns.loadedBytes = 0, 0
 	t.workingCopies.add(ns.countedWorkingCopy, -1)
-	t.workingCopies.removeMember(ns)
-	ns.Items, ns.Large, ns.LastUpdate, ns.countedBytes = nil, nil, nil, 0
+	t.workingCopies.removeNamespace(ns)
+	ns.Items, ns.Large, ns.LastUpdate = nil, nil, nil
 	ns.loseWorkingCopy("the namespace has left the worker") // for WorkingCopyRef.IsDropped
 	ns.workingCopy = nil
 	if ns.OnRemove != nil {
@@ -340,25 +354,21 @@ func (t *Tracker) updateMemory(ns *CachedNamespace) {
 	if t.namespaces[ns.Name] != ns {
 		return
 	}
-	uncommitted, absent := ns.measureWorkingCopy(), ns.absentBytes()
-	t.workingCopies.add(ns.countedWorkingCopy, -1)
-	t.workingCopies.add(uncommitted, 1)
-	t.workingCopies.mostPinned = max(t.workingCopies.mostPinned, uncommitted.pinned)
-	ns.countedWorkingCopy = uncommitted
-	t.workingCopies.mostChanging = max(t.workingCopies.mostChanging, ns.changingBytes())
-	if t.workingCopies.open == 0 {
-		t.workingCopies.mostChanging = 0
-	}
-	// 64 bytes estimate the overhead of an item.
-	n := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*64
-	t.LoadedBytes += n - absent - ns.loadedBytes
-	ns.loadedBytes = n - absent
-	// Other namespaces count in full, also with the chunks that are not downloaded.
+	t.workingCopies.recount(ns)
+
+	const bytesPerItem = 64 // estimated overhead
+	total := ns.ItemBytes + NamespaceBytes + int64(len(ns.Items))*bytesPerItem
+	loaded := total - ns.absentBytes()
+	t.LoadedBytes += loaded - ns.loadedBytes
+	ns.loadedBytes = loaded
+
+	// Outside store intervals, a namespace also counts with the chunks that are not downloaded.
+	counted := total
 	if ns.inStoreIntervals() {
-		n -= absent
+		counted = loaded
 	}
-	t.MemoryBytes += n - ns.countedBytes
-	ns.countedBytes = n
+	t.MemoryBytes += counted - ns.countedBytes
+	ns.countedBytes = counted
 }
 
 // CountNamespaces returns the number of namespaces in memory.
@@ -374,9 +384,9 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 			continue
 		}
 		bytes += ns.SmallBytes
-		for _, x := range ns.Large {
-			if x.Chunks() != nil {
-				bytes += int64(x.Size())
+		for _, large := range ns.Large {
+			if large.Chunks() != nil {
+				bytes += int64(large.Size())
 			}
 		}
 	}
@@ -388,7 +398,7 @@ func (t *Tracker) BusyBytes(except *CachedNamespace) (bytes int64) {
 // copies stay.
 func (t *Tracker) Evict(cacheBytes int64) {
 	t.workingCopies.cacheBytes = cacheBytes
-	t.relieve() // gives up a store interval if the working copies cannot wait for a store
+	t.loseIntervalIfOverfull()
 	t.updateLoan()
 	t.MakeRoom(cacheBytes)
 	t.updateLoan()
@@ -397,12 +407,13 @@ func (t *Tracker) Evict(cacheBytes int64) {
 // MakeRoom frees chunks and namespaces like Evict, but does not record cacheBytes as the size of
 // the cache.
 func (t *Tracker) MakeRoom(cacheBytes int64) {
-	d := &t.workingCopies
-	limit := cacheBytes + d.pinned // open working copies cannot be evicted, so they come on top
-	if t.Limits.Own > 0 {          // a store arrives in a frame, which is then copied
-		limit = min(limit, max(t.Limits.Own, cacheBytes)+d.borrowed-2*d.storeBytes)
+	mem := &t.workingCopies
+	limit := cacheBytes + mem.pinned // open working copies cannot be evicted, so they come on top
+	if t.Limits.Own > 0 {
+		forStores := 2 * mem.storeBytes // a store arrives in a frame, which is then copied
+		limit = min(limit, max(t.Limits.Own, cacheBytes)+mem.borrowed-forStores)
 	}
-	t.limitMembers(limit)
+	t.trimIntervalNamespaces(limit)
 	for e := t.recent.Back(); e != nil && t.MemoryBytes > limit; {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
@@ -423,15 +434,15 @@ func (t *Tracker) evictIfUnused(ns *CachedNamespace) {
 // TakeFetches returns the namespaces that have started to wait for large values since the
 // last call. The worker must fetch the values that NextMissing returns for them.
 func (t *Tracker) TakeFetches() []*CachedNamespace {
-	list := t.fetches
-	t.fetches = nil
+	list := t.pendingFetches
+	t.pendingFetches = nil
 	return list
 }
 
 // NextMissing returns the next large value of a namespace to fetch. If no value is missing,
 // it returns nil and lets the namespace start. If no attempt needs the namespace any more,
 // it removes the namespace and also returns nil.
-func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, m *chunk.Manifest) {
+func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, manifest *chunk.Manifest) {
 	t.now = now
 	if len(ns.missing) > 0 && t.namespaces[ns.Name] == ns {
 		if ns.inUse() {
@@ -450,8 +461,8 @@ func (t *Tracker) NextMissing(ns *CachedNamespace, now time.Time) (key string, m
 
 // WaitingFor returns the attempt whose turn it is, if the namespace still lacks a value from
 // NextMissing. Otherwise it returns nil.
-func (ns *CachedNamespace) WaitingFor(key string, m *chunk.Manifest) *Attempt {
-	if ns.missing[key] != m || len(ns.queue) == 0 || ns.running != nil || ns.blockedBy != nil {
+func (ns *CachedNamespace) WaitingFor(key string, manifest *chunk.Manifest) *Attempt {
+	if ns.missing[key] != manifest || len(ns.queue) == 0 || ns.running != nil || ns.blockedBy != nil {
 		return nil
 	}
 	return ns.queue[0]
@@ -459,19 +470,19 @@ func (ns *CachedNamespace) WaitingFor(key string, m *chunk.Manifest) *Attempt {
 
 // SetFetched sets a large value that the worker has fetched, unless the namespace has
 // another one meanwhile. For a large variable, value is only the first chunk.
-func (t *Tracker) SetFetched(ns *CachedNamespace, key string, m *chunk.Manifest, value []byte) {
-	if ns.missing[key] != m || ns.Items == nil {
+func (t *Tracker) SetFetched(ns *CachedNamespace, key string, manifest *chunk.Manifest, value []byte) {
+	if ns.missing[key] != manifest || ns.Items == nil {
 		return
 	}
 	delete(ns.missing, key)
-	d := ItemDelta{Put: map[string][]byte{key: value}}
-	if IsLarge(key, int(m.Size)) {
-		d.PutLarge(key, StoredItem(*m, value))
+	delta := ItemDelta{Put: map[string][]byte{key: value}}
+	if IsLarge(key, int(manifest.Size)) {
+		delta.PutLarge(key, StoredItem(*manifest, value))
 	}
-	ns.apply(d)
+	ns.apply(delta)
 	if ns.LastUpdate != nil {
 		if _, ok := ns.LastUpdate.Delta.Put[key]; ok {
-			ns.LastUpdate.Delta.Put[key] = d.Put[key]
+			ns.LastUpdate.Delta.Put[key] = delta.Put[key]
 		}
 	}
 	t.updateMemory(ns)

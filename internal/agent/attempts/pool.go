@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Pool has the calls of a deployment with slots of its own. They have their own queue, so that they
-// neither wait for other attempts nor delay them.
+// Pool has the calls of a deployment that has slots of its own, beside the worker's ordinary slots
+// (lanes.go). The calls have their own queue, so that they neither wait for other attempts nor
+// delay them.
 type Pool struct {
 	name    string
 	slots   int // according to the last call that has joined or left the queue
@@ -51,7 +52,7 @@ func (t *Tracker) queueFor(a *Attempt) *slotQueue {
 // leaveSlot frees the slot that a running attempt has in its pool or lane.
 func (t *Tracker) leaveSlot(a *Attempt) {
 	if a.lane != nil {
-		t.lanes.count(a, -1)
+		t.lanes.addRunning(a, -1)
 	}
 	if a.pool != nil {
 		a.pool.running--

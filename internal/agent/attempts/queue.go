@@ -13,20 +13,27 @@ type candidate struct {
 // slotQueue contains the candidates that wait for a slot, in order of arrival. It contains
 // a namespace at most once. After each attempt, the namespace returns to the end, so that
 // it shares the slots fairly with others.
+//
+// Nothing removes a candidate from the middle. It becomes outdated instead, and is dropped later:
+// an attempt when it no longer waits, and a namespace when its waitsIn no longer names this queue.
 type slotQueue struct {
 	candidates []candidate
-	head       int
+	head       int // index of the first candidate; pop has taken those before it
 }
 
-// push adds a candidate. It can put the candidate at the front only if pop has left room there, and
-// otherwise appends it.
-func (q *slotQueue) push(c candidate, front bool) {
-	if front && q.head > 0 {
-		q.head--
-		q.candidates[q.head] = c
+// pushFront adds a candidate at the front if pop has left room there, and otherwise at the end.
+func (q *slotQueue) pushFront(c candidate) {
+	if q.head == 0 {
+		q.pushBack(c)
 		return
 	}
-	if q.head > 64 && q.head > len(q.candidates)/2 { // most of the array is unused
+	q.head--
+	q.candidates[q.head] = c
+}
+
+func (q *slotQueue) pushBack(c candidate) {
+	const maxUnused = 64 // fewer unused elements are not worth a copy
+	if q.head > maxUnused && q.head > len(q.candidates)/2 {
 		q.candidates = append(q.candidates[:0], q.candidates[q.head:]...)
 		q.head = 0
 	}
@@ -88,7 +95,7 @@ func (t *Tracker) enqueue(ns *CachedNamespace) {
 func (t *Tracker) pushNew(q *slotQueue, c candidate) {
 	t.lanes.arrivals++
 	c.arrival = t.lanes.arrivals
-	q.push(c, false)
+	q.pushBack(c)
 }
 
 // next removes and returns the next attempt of a queue that can start, or nil. It drops outdated
@@ -99,18 +106,23 @@ func (t *Tracker) next(q *slotQueue) *Attempt {
 		if !ok {
 			return nil
 		}
-		switch ns := c.namespace; {
-		case ns == nil:
+		ns := c.namespace
+		if ns == nil {
 			if c.attempt.State == Waiting {
 				return c.attempt
 			}
-		case ns.waitsIn == q:
-			ns.waitsIn = nil
-			if !ns.canStart() || t.queueFor(ns.queue[0]) != q {
-				t.enqueue(ns) // its first attempt may have changed
-			} else if a := ns.queue[0]; t.admit(a) { // otherwise admit has dealt with the attempt
-				return a
-			}
+			continue
+		}
+		if ns.waitsIn != q {
+			continue
+		}
+		ns.waitsIn = nil
+		if !ns.canStart() || t.queueFor(ns.queue[0]) != q {
+			t.enqueue(ns) // its first attempt may have changed
+			continue
+		}
+		if a := ns.queue[0]; t.admit(a) { // otherwise admit has dealt with the attempt
+			return a
 		}
 	}
 }
@@ -119,10 +131,10 @@ func (t *Tracker) next(q *slotQueue) *Attempt {
 func (t *Tracker) Requeue(a *Attempt) {
 	if ns := a.Namespace; ns != nil {
 		ns.waitsIn = t.queueFor(a)
-		ns.waitsIn.push(candidate{namespace: ns}, true)
+		ns.waitsIn.pushFront(candidate{namespace: ns})
 		return
 	}
-	t.queueFor(a).push(candidate{attempt: a}, true)
+	t.queueFor(a).pushFront(candidate{attempt: a})
 }
 
 // Start records that an attempt from Next has started.
@@ -141,7 +153,7 @@ func (t *Tracker) Start(a *Attempt, e Execution, now time.Time) {
 		a.Base = ns.Version
 	}
 	if m := memberOfCall(a); m != nil {
-		t.showCall(m)
+		t.markReporterStarted(m) // the leader does not know the calls of the fast path
 		return
 	}
 	t.out.Started(a.Ref())
@@ -157,7 +169,7 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 		ns.queuedAt = now
 	}
 	t.Requeue(a)
-	t.followCancellation(memberOfCall(a))
+	t.stopCallIfCancelled(memberOfCall(a))
 }
 
 // ReturnWaiting returns the attempts that have waited for an ordinary slot since before a time. The
@@ -166,38 +178,39 @@ func (t *Tracker) Unstart(a *Attempt, now time.Time) {
 // would take. A working copy cannot move, so its attempts wait without a limit, also during a
 // drain.
 func (t *Tracker) ReturnWaiting(before time.Time) {
-	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
 	t.returnLateInLanes(before)
 	if !t.Draining {
 		return
 	}
 	for _, ns := range t.namespaces { // attempts that wait for a running attempt of their namespace
-		if len(ns.queue) > 0 && late(ns.queue[0].Arrived) && !t.staysInDrain(ns.queue[0]) {
+		if len(ns.queue) > 0 && isLate(ns.queue[0].Arrived, before) && !t.staysInDrain(ns.queue[0]) {
 			t.returnQueue(ns)
 		}
 	}
-	for _, a := range t.Attempts() { // likewise in a series
-		// A transaction lacks a.Shared while it waits for its predecessor.
-		if a.State == Waiting && a.Assign.Shared != nil && a.Shared == nil && late(a.Arrived) {
+	for _, a := range t.Attempts() { // transactions that wait for their predecessor in a series
+		awaitsPredecessor := a.State == Waiting && a.Assign.Shared != nil && a.Shared == nil
+		if awaitsPredecessor && isLate(a.Arrived, before) {
 			t.Return(a)
 		}
 	}
 }
 
-// returnLate is the part of ReturnWaiting for the candidates of one queue. The first few
-// candidates, as many as owed, get laneWait as extra time.
-func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
-	late := func(since time.Time) bool { return before.IsZero() || since.Before(before) }
-	nextWait := func() time.Duration {
-		owed--
-		if owed < 0 {
+// isLate reports whether a wait has begun before a time. The zero time makes every wait late.
+func isLate(since, before time.Time) bool { return before.IsZero() || since.Before(before) }
+
+// returnLate is the part of ReturnWaiting for the candidates of one queue. Store intervals owe the
+// queue owedSlots slots, so as many of its first candidates get laneWait as extra time.
+func (t *Tracker) returnLate(q *slotQueue, before time.Time, owedSlots int) {
+	takeLaneWait := func() time.Duration {
+		if owedSlots <= 0 {
 			return 0
 		}
+		owedSlots--
 		return laneWait
 	}
-	q.filter(func(c candidate) bool {
+	q.filter(func(c candidate) (keep bool) {
 		if a := c.attempt; a != nil {
-			if a.State == Waiting && late(a.queuedAt.Add(nextWait())) {
+			if a.State == Waiting && isLate(a.queuedAt.Add(takeLaneWait()), before) {
 				t.Return(a)
 			}
 			return a.State == Waiting
@@ -206,29 +219,38 @@ func (t *Tracker) returnLate(q *slotQueue, before time.Time, owed int) {
 		if ns.waitsIn != q { // an outdated entry
 			return false
 		}
-		var stay time.Duration
+		var extraWait time.Duration
 		if !t.Draining {
-			stay = ns.moveTime() + ns.openingTime() + nextWait()
+			extraWait = ns.moveTime() + ns.openingTime() + takeLaneWait()
 		}
-		if ns.canStart() && !(late(ns.queuedAt.Add(stay)) && late(ns.queue[0].Arrived.Add(stay))) {
-			return true
+		if !ns.canStart() { // enqueue adds it again when it can start
+			ns.waitsIn = nil
+			return false
 		}
-		mustLeave := before.IsZero()
-		if t.Draining {
-			mustLeave = t.DropsWorkingCopies
-		}
-		// The attempt continues a working copy, which cannot move.
-		if ns.canStart() && ns.queue[0].workingCopy > 0 && !mustLeave {
+		if t.mayGoOnWaiting(ns, before, extraWait) {
 			return true
 		}
 		ns.waitsIn = nil
-		if ns.canStart() {
-			t.returnQueue(ns)
-		}
+		t.returnQueue(ns)
 		return false
 	})
 }
 
+// mayGoOnWaiting reports whether ReturnWaiting leaves a namespace that can start in its slot queue.
+func (t *Tracker) mayGoOnWaiting(ns *CachedNamespace, before time.Time, extraWait time.Duration) bool {
+	first := ns.queue[0]
+	if !isLate(ns.queuedAt.Add(extraWait), before) || !isLate(first.Arrived.Add(extraWait), before) {
+		return true
+	}
+	givesUpWorkingCopies := before.IsZero()
+	if t.Draining {
+		givesUpWorkingCopies = t.DropsWorkingCopies
+	}
+	continuesWorkingCopy := first.earlierTasks > 0
+	return continuesWorkingCopy && !givesUpWorkingCopies
+}
+
+// returnQueue gives all waiting attempts of a namespace back to the leader.
 func (t *Tracker) returnQueue(ns *CachedNamespace) {
 	queue := ns.queue
 	ns.queue = nil

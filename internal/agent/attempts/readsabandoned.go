@@ -20,79 +20,86 @@ import (
 //   - One abandoned read of each object can move to a spare slot, where it delays no other read.
 //     The other abandoned reads end when a read lacks a slot.
 //   - When a read is ended for another one, the next abandoned read of its method and object gets a
-//     leeway of twice its time. During the leeway it keeps its spare slot. If the reads of its
-//     object run one at a time, because the object is large or a counted resource is used up, the
-//     reads of methods with a leeway also wait for it. Calls, other methods and other objects never
-//     do.
+//     grace period of twice its time. During the grace period it keeps its spare slot. If the reads
+//     of its object run one at a time, because the object is large or a counted resource is used
+//     up, the reads of methods with a grace period also wait for it. Calls, other methods and other
+//     objects never do.
 //
 // For example, the index of a large object takes five seconds, and callers wait for three. The
 // second caller ends the first read. The third one waits for the second read, which has six
 // seconds, and then gets its answer.
 
-// leastLeeway is the shortest leeway. Twice the time of a read that was ended early would be
-// useless.
-const leastLeeway = time.Second
+// minGracePeriod is the shortest grace period. Doubling the time of a read that was ended very
+// early would gain nothing.
+const minGracePeriod = time.Second
 
 // abandonment is the part of an Attempt that only an abandoned read has.
 type abandonment struct {
 	inSpareSlot bool
-	isEnding    bool // its execution has been discarded
+	isDiscarded bool // its execution has been discarded
 }
 
 // spareSlots returns the number of abandoned reads that can run beside the slots for reads.
 func (t *Tracker) spareSlots() int { return t.ReadSlots() / 2 }
 
-// reviewAbandoned ends the abandoned reads that are in the way. It reports whether it must look
-// again soon. The caller has just started all reads that can run.
-func (t *Tracker) reviewAbandoned() (again bool) {
-	r := &t.reads
-	if len(r.abandoned) == 0 {
+// endBlockingAbandonedReads ends the abandoned reads that are in the way. It reports whether it
+// must look again soon. The caller has just started all reads that can run.
+func (t *Tracker) endBlockingAbandonedReads() (needsTimer bool) {
+	reads := &t.reads
+	if len(reads.abandoned) == 0 {
 		return false
 	}
-	lacksSlot := slices.ContainsFunc(r.lines, func(l *readLine) bool { return l.hasWaitingReads() && !t.hasSlot(l) })
-	for _, a := range r.abandoned {
-		c := a.readOf
+	lacksSlot := slices.ContainsFunc(reads.queues, func(l *readQueue) bool { return l.hasWaitingReads() && !t.hasSlot(l) })
+	for _, read := range reads.abandoned {
+		if read.isDiscarded {
+			continue
+		}
+		if t.Draining || t.delaysCall(read) || t.delaysOtherObject(read) {
+			read.discardRead()
+			continue
+		}
+		c := read.readCopy
 		crowdsObject := len(c.waiting) > 0 && !c.isLarge() && !t.isBelowHalf(c)
-		isNeeded := (lacksSlot || crowdsObject) && !a.inSpareSlot
+		isSlotNeeded := (lacksSlot || crowdsObject) && !read.inSpareSlot
+		if !isSlotNeeded && !t.delaysSameObject(read) { // it is in nobody's way
+			continue
+		}
 		switch {
-		case a.isEnding: // already discarded
-		case t.Draining, t.delaysCall(a), t.delaysOtherObject(a):
-			a.discardRead()
-		case isNeeded && t.takeOverSpareSlot(a):
-			again = true // a waiting read can start in the freed slot
-		case !isNeeded && !t.excludesReads(a): // it is in nobody's way
-		case !isNeeded && c.keepsWaitingFor(a, t.now):
-			again = true
+		case isSlotNeeded && t.takeOverSpareSlot(read):
+			needsTimer = true // a waiting read can start in the freed slot
+		case !isSlotNeeded && c.keepsWaitingFor(read, t.now):
+			needsTimer = true // its grace period will end
 		default:
-			a.displace(t.now)
+			read.displace(t.now)
 		}
 	}
-	return again
+	return needsTimer
 }
 
 // fillSpareSlots moves abandoned reads to the free spare slots, at most one for each object.
 func (t *Tracker) fillSpareSlots() {
-	r := &t.reads
-	for _, a := range r.abandoned {
-		if r.spare < t.spareSlots() && a.readOf.spare == 0 && !a.isEnding {
-			r.setSpare(a, true)
+	reads := &t.reads
+	for _, read := range reads.abandoned {
+		if reads.inSpareSlots < t.spareSlots() && read.readCopy.inSpareSlots == 0 && !read.isDiscarded {
+			reads.setSpare(read, true)
 		}
 	}
 }
 
-// takeOverSpareSlot gives a read the spare slot of one whose leeway is over, and reports whether
-// there was one. Otherwise a few reads that never return would leave no slot for filling a cache.
-func (t *Tracker) takeOverSpareSlot(a *Attempt) bool {
-	for _, old := range t.reads.abandoned {
-		isOtherMethod := old.readOf == a.readOf && old.Work.GetCall() != a.Work.GetCall()
+// takeOverSpareSlot gives a read the spare slot of one whose grace period is over, and reports
+// whether there was one. Otherwise a few reads that never return would leave no slot for filling a
+// cache.
+func (t *Tracker) takeOverSpareSlot(read *Attempt) bool {
+	for _, holder := range t.reads.abandoned {
+		isOtherMethod := holder.readCopy == read.readCopy && holder.Work.GetCall() != read.Work.GetCall()
 		// Each object has at most one spare slot, so an object that has one can only pass it to
 		// another of its methods.
-		isRival := old.inSpareSlot && (a.readOf.spare == 0 || isOtherMethod)
-		tenure := min(max(old.leeway(), leastLeeway), taskopts.ReadTimeout)
-		if isRival && t.now.Sub(old.Started) >= tenure {
-			old.displace(t.now)
-			t.reads.setSpare(old, false)
-			t.reads.setSpare(a, true)
+		canPassSlot := holder.inSpareSlot && (read.readCopy.inSpareSlots == 0 || isOtherMethod)
+		protectedTime := min(max(holder.gracePeriod(), minGracePeriod), taskopts.ReadTimeout)
+		if canPassSlot && t.now.Sub(holder.Started) >= protectedTime {
+			holder.displace(t.now)
+			t.reads.setSpare(holder, false)
+			t.reads.setSpare(read, true)
 			return true
 		}
 	}
@@ -100,68 +107,68 @@ func (t *Tracker) takeOverSpareSlot(a *Attempt) bool {
 }
 
 // setSpare moves a read into a spare slot, or out of it.
-func (r *reads) setSpare(a *Attempt, isSpare bool) {
-	a.inSpareSlot = isSpare
+func (r *reads) setSpare(read *Attempt, isSpare bool) {
+	read.inSpareSlot = isSpare
 	n := 1
 	if !isSpare {
 		n = -1
 	}
-	r.spare += n
-	r.lineOf(a).spare += n
-	a.readOf.spare += n
+	r.inSpareSlots += n
+	r.queueOf(read).inSpareSlots += n
+	read.readCopy.inSpareSlots += n
 }
 
-// hasTurnOfLarge reports whether the read is the running one of a large object. All other calls and
-// reads of that object then wait for its end.
-func (a *Attempt) hasTurnOfLarge() bool { return a.readOf.current == a && a.readOf.isLarge() }
+// blocksLargeObject reports whether the read is the running one of a large object. All other calls
+// and reads of that object then wait for its end.
+func (a *Attempt) blocksLargeObject() bool { return a.readCopy.current == a && a.readCopy.isLarge() }
 
-func (t *Tracker) delaysCall(a *Attempt) bool {
-	ns := t.namespaces[a.readOf.Name]
-	return a.hasTurnOfLarge() && ns != nil && len(ns.queue) > 0
+func (t *Tracker) delaysCall(read *Attempt) bool {
+	ns := t.namespaces[read.readCopy.Name]
+	return read.blocksLargeObject() && ns != nil && len(ns.queue) > 0
 }
 
 // delaysOtherObject reports whether a read of another object may wait for the resources of a read.
-func (t *Tracker) delaysOtherObject(a *Attempt) bool {
-	return a.HoldsUnits && slices.ContainsFunc(t.reads.refused, func(c *readCopy) bool { return c != a.readOf })
+func (t *Tracker) delaysOtherObject(read *Attempt) bool {
+	return read.HoldsUnits && slices.ContainsFunc(t.reads.refused, func(c *readCopy) bool { return c != read.readCopy })
 }
 
-// excludesReads reports whether reads of the same object wait for the end of a read.
-func (t *Tracker) excludesReads(a *Attempt) bool {
-	c := a.readOf
+// delaysSameObject reports whether reads of the same object wait for the end of a read.
+func (t *Tracker) delaysSameObject(read *Attempt) bool {
+	c := read.readCopy
 	if len(c.waiting) == 0 {
 		return false
 	}
-	holdsWantedUnits := a.HoldsUnits && slices.Contains(t.reads.refused, c)
-	return a.hasTurnOfLarge() || holdsWantedUnits
+	holdsWantedUnits := read.HoldsUnits && slices.Contains(t.reads.refused, c)
+	return read.blocksLargeObject() || holdsWantedUnits
 }
 
 // keepsWaitingFor reports whether all waiting reads of a copy let an abandoned read run on.
-func (c *readCopy) keepsWaitingFor(a *Attempt, now time.Time) bool {
-	ran := now.Sub(a.Started)
+func (c *readCopy) keepsWaitingFor(read *Attempt, now time.Time) bool {
+	ran := now.Sub(read.Started)
 	isUrgent := func(waiting *Attempt) bool {
-		_, isSlow := c.leeways[waiting.Work.GetCall()]
+		_, isSlow := c.gracePeriods[waiting.Work.GetCall()]
 		// With other arguments, even the same method can be quick.
-		mayBeQuick := !bytes.Equal(waiting.Assign.Work, a.Assign.Work)
+		mayBeQuick := !bytes.Equal(waiting.Assign.Work, read.Assign.Work)
 		return !isSlow || (mayBeQuick && ran >= taskopts.ReadTimeout)
 	}
-	return ran < a.leeway() && !slices.ContainsFunc(c.waiting, isUrgent)
+	return ran < read.gracePeriod() && !slices.ContainsFunc(c.waiting, isUrgent)
 }
 
-func (a *Attempt) leeway() time.Duration { return a.readOf.leeways[a.Work.GetCall()] }
+func (a *Attempt) gracePeriod() time.Duration { return a.readCopy.gracePeriods[a.Work.GetCall()] }
 
-// displace ends an abandoned read for another read, and extends the leeway of its method.
+// displace ends an abandoned read for another read, and extends the grace period of its method.
 func (a *Attempt) displace(now time.Time) {
-	c := a.readOf
-	if c.leeways == nil {
-		c.leeways = map[string]time.Duration{}
+	c := a.readCopy
+	if c.gracePeriods == nil {
+		c.gracePeriods = map[string]time.Duration{}
 	}
-	c.leeways[a.Work.GetCall()] = max(a.leeway(), 2*now.Sub(a.Started), leastLeeway)
+	c.gracePeriods[a.Work.GetCall()] = max(a.gracePeriod(), 2*now.Sub(a.Started), minGracePeriod)
 	a.discardRead()
 }
 
 func (a *Attempt) discardRead() {
-	if !a.isEnding {
-		a.isEnding = true
+	if !a.isDiscarded {
+		a.isDiscarded = true
 		a.execution.Discard()
 	}
 }
@@ -169,19 +176,19 @@ func (a *Attempt) discardRead() {
 // endOutdatedReads ends the abandoned reads that run other code than a new read of their
 // deployment. No later read could use their caches.
 func (r *reads) endOutdatedReads(newest *Attempt) {
-	for _, a := range r.abandoned {
-		isOfDeployment := a.Assign.Deployment == newest.Assign.Deployment
-		if isOfDeployment && !proto.Equal(a.Assign.Attached, newest.Assign.Attached) {
-			a.discardRead()
+	for _, read := range r.abandoned {
+		isOfDeployment := read.Assign.Deployment == newest.Assign.Deployment
+		if isOfDeployment && !proto.Equal(read.Assign.Attached, newest.Assign.Attached) {
+			read.discardRead()
 		}
 	}
 }
 
 // ReleaseUnitsOfReads ends the abandoned reads that hold counted resources.
 func (t *Tracker) ReleaseUnitsOfReads() {
-	for _, a := range t.reads.abandoned {
-		if a.HoldsUnits {
-			a.discardRead()
+	for _, read := range t.reads.abandoned {
+		if read.HoldsUnits {
+			read.discardRead()
 		}
 	}
 }

@@ -132,7 +132,7 @@ func TestEndlessReadsLoseTheirSpareSlots(t *testing.T) {
 	c.expectRunning(3, 6)
 
 	c.pass(10 * time.Second)
-	crowd("a Hang") // has a leeway of 20 seconds by now
+	crowd("a Hang") // has a grace period of 20 seconds by now
 	c.expectRunning(6, 9)
 	c.pass(15 * time.Second)
 	crowd("a Find")
@@ -180,7 +180,7 @@ func TestEachTryOfAnExclusiveReadGetsTwiceTheTime(t *testing.T) {
 		c.ask("a Find diary")
 		c.pass(13 * time.Second)
 		c.expectRunning(3)
-		c.finish(3) // ends the leeway
+		c.finish(3) // ends the grace period
 		c.pass(0)
 		c.leave(4)
 		c.ask("a Find epic")

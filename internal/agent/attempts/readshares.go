@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+// This file shares the worker's slots for reads, which are apart from its ordinary slots.
+//
 // The deployments with waiting reads take turns, and so do the objects of each deployment. One
 // deployment can fill all slots for reads, and one object half of them. A running read cannot be
 // paused, so a deployment with less than its equal share starts its reads beside the full slots.
@@ -25,37 +27,39 @@ const (
 // processors, and their objects would keep moving between the processes.
 const SlowRead = 10 * time.Millisecond
 
-// readLine is the queue of the reads of one deployment.
-type readLine struct {
-	deployment string
-	copies     []*readCopy // that wait for a slot; each returns to the end after one read
-	running    int
-	spare      int // the running reads that are abandoned and in spare slots, so they do not count
+// readQueue is the queue of the reads of one deployment.
+type readQueue struct {
+	deployment   string
+	copies       []*readCopy // that wait for a slot; each returns to the end after one read
+	running      int
+	inSpareSlots int // the running reads that are abandoned and in spare slots, so they do not count
 }
 
-func (l *readLine) hasWaitingReads() bool {
-	return slices.ContainsFunc(l.copies, func(c *readCopy) bool { return len(c.waiting) > 0 })
+func (q *readQueue) hasWaitingReads() bool {
+	return slices.ContainsFunc(q.copies, func(c *readCopy) bool { return len(c.waiting) > 0 })
 }
 
-func (l *readLine) isUnused() bool { return l.running == 0 && len(l.copies) == 0 }
+func (q *readQueue) isUnused() bool { return q.running == 0 && len(q.copies) == 0 }
 
-// lineOf returns the line for a read, and creates it if necessary.
-func (r *reads) lineOf(a *Attempt) *readLine {
-	for _, l := range r.lines {
-		if l.deployment == a.Assign.Deployment {
-			return l
+// queueOf returns the queue for a read, and creates it if necessary.
+func (r *reads) queueOf(a *Attempt) *readQueue {
+	for _, queue := range r.queues {
+		if queue.deployment == a.Assign.Deployment {
+			return queue
 		}
 	}
-	l := &readLine{deployment: a.Assign.Deployment}
-	r.lines = append(r.lines, l)
-	return l
+	queue := &readQueue{deployment: a.Assign.Deployment}
+	r.queues = append(r.queues, queue)
+	return queue
 }
 
+// enqueue lets a copy with waiting reads wait for a slot. During its turn, useTurn starts its reads
+// instead.
 func (r *reads) enqueue(c *readCopy) {
-	if !c.inLine && !c.hasTurn && len(c.waiting) > 0 {
-		c.inLine = true
-		l := r.lineOf(c.waiting[0])
-		l.copies = append(l.copies, c)
+	if !c.isQueued && !c.hasTurn && len(c.waiting) > 0 {
+		c.isQueued = true
+		queue := r.queueOf(c.waiting[0])
+		queue.copies = append(queue.copies, c)
 	}
 }
 
@@ -63,14 +67,14 @@ func (r *reads) enqueue(c *readCopy) {
 func (t *Tracker) ReadSlots() int { return max(t.slots, minReadSlots) }
 
 // hasSlot reports whether a deployment can start a further read.
-func (t *Tracker) hasSlot(l *readLine) bool {
-	running, slots := len(t.reads.running)-t.reads.spare, t.ReadSlots()
-	lacksShare := l.running-l.spare < max(slots/len(t.reads.lines), 1)
+func (t *Tracker) hasSlot(queue *readQueue) bool {
+	running, slots := len(t.reads.running)-t.reads.inSpareSlots, t.ReadSlots()
+	lacksShare := queue.running-queue.inSpareSlots < max(slots/len(t.reads.queues), 1)
 	return running < slots || (lacksShare && running < overflowFactor*slots)
 }
 
 // isBelowHalf reports whether an object uses less than half of the slots for reads.
-func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.active-c.spare < t.ReadSlots()/2 }
+func (t *Tracker) isBelowHalf(c *readCopy) bool { return c.running-c.inSpareSlots < t.ReadSlots()/2 }
 
 // isBusyWithQuickReads reports whether the next read must wait, because as many reads as the worker
 // has ordinary slots have run for less than SlowRead.
@@ -81,55 +85,57 @@ func (t *Tracker) isBusyWithQuickReads() bool {
 }
 
 // HasReads reports whether StartReads can have anything to do.
-func (t *Tracker) HasReads() bool { return len(t.reads.lines)+len(t.reads.turns) > 0 }
+func (t *Tracker) HasReads() bool { return len(t.reads.queues)+len(t.reads.turns) > 0 }
 
 // StartReads starts the reads that can run. start returns the execution that it has started, or nil
 // if the read must wait. StartReads reports whether the caller must call it again after SlowRead.
-func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (again bool) {
+func (t *Tracker) StartReads(now time.Time, start func(*Attempt) Execution) (needsTimer bool) {
 	t.now = now
 	t.fillSpareSlots()
-	again = t.startWaitingReads(start)
-	return t.reviewAbandoned() || again
+	needsTimer = t.startWaitingReads(start)
+	return t.endBlockingAbandonedReads() || needsTimer
 }
 
-func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (again bool) {
-	r := &t.reads
-	r.hasTimedWait, r.refused = false, nil
-	r.turns = slices.DeleteFunc(r.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
-	r.lines = slices.DeleteFunc(r.lines, (*readLine).isUnused)
-	// Rotate the lines until a whole pass has started no read.
-	for passed := 0; passed < len(r.lines); passed++ {
-		l := r.lines[0]
-		mayStart := len(l.copies) > 0 && t.hasSlot(l)
+func (t *Tracker) startWaitingReads(start func(*Attempt) Execution) (needsTimer bool) {
+	reads := &t.reads
+	reads.hasTimedWait, reads.refused = false, nil
+	reads.turns = slices.DeleteFunc(reads.turns, func(c *readCopy) bool { return !t.useTurn(c, start) })
+	reads.queues = slices.DeleteFunc(reads.queues, (*readQueue).isUnused)
+	// Rotate the queues until a whole pass has started no read.
+	for triedInVain := 0; triedInVain < len(reads.queues); {
+		queue := reads.queues[0]
+		mayStart := len(queue.copies) > 0 && t.hasSlot(queue)
 		if mayStart && t.isBusyWithQuickReads() {
 			return true
 		}
-		copy(r.lines, r.lines[1:])
-		r.lines[len(r.lines)-1] = l
-		if mayStart && t.startInLine(l, start) {
-			passed = -1 // the count begins again
+		copy(reads.queues, reads.queues[1:])
+		reads.queues[len(reads.queues)-1] = queue
+		if mayStart && t.startFromQueue(queue, start) {
+			triedInVain = 0
+		} else {
+			triedInVain++
 		}
 	}
-	return r.hasTimedWait
+	return reads.hasTimedWait
 }
 
-// startInLine starts a read of the first copy in a line that can run one, and reports whether there
-// was one.
-func (t *Tracker) startInLine(l *readLine, start func(*Attempt) Execution) bool {
-	for range len(l.copies) {
-		c := l.copies[0]
-		l.copies[0] = nil
-		l.copies, c.inLine = l.copies[1:], false
-		before := c.active
-		switch mayStart := len(c.waiting) > 0 && (c.isLarge() || t.isBelowHalf(c)); {
-		case !mayStart: // no read waits, or the object has its half of the slots
-		case t.takesTurns(c):
+// startFromQueue starts a read of the first copy in a queue that can run one, and reports whether
+// there was one.
+func (t *Tracker) startFromQueue(queue *readQueue, start func(*Attempt) Execution) bool {
+	for range len(queue.copies) {
+		c := queue.copies[0]
+		queue.copies[0] = nil
+		queue.copies = queue.copies[1:]
+		c.isQueued = false
+		activeBefore := c.running
+		mayStart := len(c.waiting) > 0 && (c.isLarge() || t.isBelowHalf(c))
+		if mayStart && t.takesTurns(c) {
 			t.takeTurn(c, start)
-		default:
-			t.startRead(c, nil, start)
+		} else if mayStart {
+			t.startReadApart(c, start)
 		}
 		t.reads.enqueue(c)
-		if c.active > before {
+		if c.running > activeBefore {
 			return true
 		}
 	}
@@ -138,11 +144,11 @@ func (t *Tracker) startInLine(l *readLine, start func(*Attempt) Execution) bool 
 
 // hasReadyReads reports whether at least n reads wait only for a slot.
 func (t *Tracker) hasReadyReads(n int) bool {
-	for _, l := range t.reads.lines {
-		if !t.hasSlot(l) {
+	for _, queue := range t.reads.queues {
+		if !t.hasSlot(queue) {
 			continue
 		}
-		for _, c := range l.copies[:min(len(l.copies), max(n, 0))] {
+		for _, c := range queue.copies[:min(len(queue.copies), max(n, 0))] {
 			if !t.takesTurns(c) && t.isBelowHalf(c) {
 				n -= len(c.waiting)
 			}

@@ -19,7 +19,7 @@ import (
 // example, with a steady stream of both, an object runs one call, some reads, one call, and so on.
 //
 // The reads and calls of a small object wait for each other only about as long as its decoding
-// would take. That is its patience, such as 50 ms for 500 kB. If a call or a read takes longer, the
+// would take. That is maxTurnWait, such as 50 ms for 500 kB. If a call or a read takes longer, the
 // reads run apart for a while: on fields of their own, beside the calls and beside each other. They
 // also do so if they crowd on a version that has lasted long, because one decoding then serves
 // many. The reads of a small object with a cache always run apart; its executor sets
@@ -31,27 +31,27 @@ const (
 	turnTime = 100 * time.Millisecond
 	// decodingPerByte is the time for the slow kinds of values, such as maps of pointers.
 	decodingPerByte = 100 * time.Nanosecond
-	// Reads run apart for apartFactor times the patience. That limits the share of their time that
+	// Reads run apart for apartFactor times maxTurnWait. That limits the share of their time that
 	// the others lose by waiting for a slow method.
 	apartFactor = 30
 )
 
 // readTurn records whether the reads of a copy have the turn. A tiny copy takes no turns.
 type readTurn struct {
-	hasTurn  bool
-	began    time.Time // start of the turn's first read; zero before
-	left     int       // reads that the turn can still start
-	current  *Attempt  // the last read of the turn; can be nil
-	nextCall *Attempt  // must start before the next turn; can be nil
+	hasTurn   bool
+	began     time.Time // start of the turn's first read; zero before
+	readsLeft int       // reads that the turn can still start
+	current   *Attempt  // the last read of the turn; can be nil
+	nextCall  *Attempt  // must start before the next turn; can be nil
 
-	stalled    time.Time // since when the reads have waited for calls; zero if they do not
-	apartUntil time.Time
+	stalledSince time.Time // since when the reads have waited for calls; zero if they do not
+	apartUntil   time.Time
 }
 
 func (c *readCopy) isLarge() bool { return c.size() > kinds.SmallObjectBytes }
 
-// patience returns the longest wait for the turn of a small copy.
-func (c *readCopy) patience() time.Duration {
+// maxTurnWait returns the longest wait for the turn of a small copy.
+func (c *readCopy) maxTurnWait() time.Duration {
 	return max(time.Duration(c.size())*decodingPerByte, SlowRead)
 }
 
@@ -67,8 +67,9 @@ func (t *Tracker) takesTurns(c *readCopy) bool {
 	if ns := t.namespaces[c.Name]; ns != nil && (ns.workingCopy != nil || ns.ReadsApart) {
 		return false
 	}
-	isCrowded := c.active+len(c.waiting) > 1
-	return !isCrowded || t.now.Sub(c.changed) < apartFactor*c.patience()
+	isCrowded := c.running+len(c.waiting) > 1
+	isVersionRecent := t.now.Sub(c.changedAt) < apartFactor*c.maxTurnWait()
+	return !isCrowded || isVersionRecent
 }
 
 // keepsWaiting reports whether the reads and calls of a copy should go on waiting for each other,
@@ -77,20 +78,21 @@ func (t *Tracker) keepsWaiting(c *readCopy, since time.Time) bool {
 	if c.isLarge() {
 		return true
 	}
-	if t.now.Sub(since) < c.patience() {
+	if t.now.Sub(since) < c.maxTurnWait() {
 		t.reads.hasTimedWait = true
 		return true
 	}
-	c.stalled, c.apartUntil = time.Time{}, t.now.Add(apartFactor*c.patience())
+	c.stalledSince = time.Time{}
+	c.apartUntil = t.now.Add(apartFactor * c.maxTurnWait())
 	return false
 }
 
 // waitsForCalls is keepsWaiting for reads that wait for the calls of their object.
 func (t *Tracker) waitsForCalls(c *readCopy) bool {
-	if c.stalled.Before(c.waiting[0].Arrived) { // it is zero, or earlier reads have ended without running
-		c.stalled = t.now
+	if c.stalledSince.Before(c.waiting[0].Arrived) { // it is zero, or earlier reads have ended without running
+		c.stalledSince = t.now
 	}
-	return t.keepsWaiting(c, c.stalled)
+	return t.keepsWaiting(c, c.stalledSince)
 }
 
 // haveTurn reports whether the calls of a namespace must wait for reads.
@@ -103,19 +105,24 @@ func (r *reads) haveTurn(name string) bool {
 func (t *Tracker) takeTurn(c *readCopy, start func(*Attempt) Execution) {
 	if c.nextCall != nil && c.nextCall.State == Waiting {
 		if !t.waitsForCalls(c) {
-			t.startRead(c, nil, start)
+			t.startReadApart(c, start)
 		}
 		return
 	}
 	c.hasTurn, c.nextCall = true, nil
 	if ns := t.namespaces[c.Name]; ns != nil {
-		ns.lent = true // no call starts during the turn
+		ns.lentToReads = true // no call starts during the turn
 	}
 	if t.useTurn(c, start) {
 		t.reads.turns = append(t.reads.turns, c)
 	} else if !t.takesTurns(c) {
-		t.startRead(c, nil, start)
+		t.startReadApart(c, start)
 	}
+}
+
+// startReadApart starts the first read of a copy on decoded fields of its own, if it can.
+func (t *Tracker) startReadApart(c *readCopy, start func(*Attempt) Execution) {
+	t.startRead(c, nil, start)
 }
 
 // useTurn starts the next read of a turn or ends the turn, and reports whether the turn goes on.
@@ -127,7 +134,8 @@ func (t *Tracker) useTurn(c *readCopy, start func(*Attempt) Execution) bool {
 	case c.current != nil && slices.Contains(t.reads.running, c.current):
 		isAwaited := len(c.waiting) > 0 || (ns != nil && len(ns.queue) > 0)
 		goesOn = !isAwaited || (t.takesTurns(c) && t.keepsWaiting(c, c.current.Started))
-	case len(c.waiting) == 0: // no read is left, so the turn ends
+	case len(c.waiting) == 0:
+		goesOn = false
 	// The process does not have the committed fields yet.
 	case ns != nil && (ns.running != nil || len(ns.unsettled) > 0):
 		goesOn = t.waitsForCalls(c)
@@ -143,16 +151,16 @@ func (t *Tracker) useTurn(c *readCopy, start func(*Attempt) Execution) bool {
 // startInTurn starts a further read of a turn if it may, and reports whether it has. ns can be nil.
 func (t *Tracker) startInTurn(c *readCopy, ns *CachedNamespace, start func(*Attempt) Execution) bool {
 	if c.began.IsZero() {
-		c.began, c.left = t.now, len(c.waiting)
+		c.began, c.readsLeft = t.now, len(c.waiting)
 	}
-	c.stalled = time.Time{}
-	isOver := c.left == 0 || t.now.Sub(c.began) >= min(turnTime, c.patience())
+	c.stalledSince = time.Time{}
+	isOver := c.readsLeft == 0 || t.now.Sub(c.began) >= min(turnTime, c.maxTurnWait())
 	// A large object needs no free slot. It has waited for its calls, and cannot run apart.
-	hasSlot := c.isLarge() || t.hasSlot(t.reads.lineOf(c.waiting[0]))
+	hasSlot := c.isLarge() || t.hasSlot(t.reads.queueOf(c.waiting[0]))
 	if isOver || !hasSlot || !t.takesTurns(c) {
 		return false
 	}
-	c.left--
+	c.readsLeft--
 	c.current = t.startRead(c, ns, start)
 	return c.current != nil
 }
@@ -161,22 +169,23 @@ func (t *Tracker) startInTurn(c *readCopy, ns *CachedNamespace, start func(*Atte
 func (t *Tracker) endTurn(c *readCopy, ns *CachedNamespace) {
 	c.readTurn = readTurn{apartUntil: c.apartUntil}
 	if ns != nil {
-		ns.lent = t.reads.haveTurn(c.Name) // the copy can have been dropped, and its successor have the turn
-		switch {
-		case len(ns.queue) == 0:
-		case c.isLarge():
+		// The copy may have been dropped, and a new copy of the namespace may have the turn.
+		ns.lentToReads = t.reads.haveTurn(c.Name)
+		if len(ns.queue) > 0 {
 			c.nextCall = ns.queue[0]
-		default: // all waiting calls go first, so that they share their log entries
-			c.nextCall = ns.queue[len(ns.queue)-1]
+			if !c.isLarge() { // all waiting calls go first, so that they share their log entries
+				c.nextCall = ns.queue[len(ns.queue)-1]
+			}
 		}
 		t.enqueue(ns)
 	}
 	t.reads.enqueue(c)
 }
 
-// followCommit gives waiting reads the content of a namespace that the leader has just confirmed.
-// Otherwise the process would load the older version for them, and then the newer one again.
-func (t *Tracker) followCommit(ns *CachedNamespace) {
+// refreshReadCopy gives waiting reads the content of a namespace that the leader has just
+// confirmed. Otherwise the process would load the older version for them, and then the newer one
+// again.
+func (t *Tracker) refreshReadCopy(ns *CachedNamespace) {
 	c := t.reads.copies[ns.Name]
 	isComplete := len(ns.Items) > 0 && len(ns.missing) == 0
 	if c == nil || len(c.waiting) == 0 || !isComplete {
@@ -185,9 +194,9 @@ func (t *Tracker) followCommit(ns *CachedNamespace) {
 	if ns.workingCopy != nil { // the leader also answers a store that it has not committed yet
 		return
 	}
-	c.Version, c.DeclarationsHash, c.changed = ns.Version, ns.DeclarationsHash, t.now
+	c.Version, c.DeclarationsHash, c.changedAt = ns.Version, ns.DeclarationsHash, t.now
 	c.Items, c.Large = maps.Clone(ns.Items), maps.Clone(ns.Large)
 	c.ItemBytes, c.SmallBytes = ns.ItemBytes, ns.SmallBytes
 	clear(c.missing)
-	t.reads.count(c)
+	t.reads.recount(c)
 }

@@ -7,6 +7,10 @@ import (
 	"farm/internal/api"
 )
 
+// When an attempt ends, the tracker applies its changes to the cached namespace at once, and sends
+// its report. The report is then unsettled until the leader accepts it (Tracker.settle) or refuses
+// it (Tracker.void).
+
 // minBacklog is the number of waiting attempts from which a report can wait for others.
 const minBacklog = 2
 
@@ -16,9 +20,8 @@ const minBacklog = 2
 func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 	t.now = now
 	t.leaveSlot(a)
-	// The attempt has shown that its loop must store each round.
-	if r.Complete != nil && a.isUndraftable(r.Ending) {
-		r.Undraftable = true
+	if r.Complete != nil && a.needsOrdinaryRounds(r.Ending) {
+		r.Undraftable = true // the loop must store each round
 	}
 	if a.InStoreInterval() {
 		t.finishInWorkingCopy(a, &r)
@@ -27,49 +30,64 @@ func (t *Tracker) Finish(a *Attempt, r Report, now time.Time) {
 		t.finishCall(a, r)
 		return
 	}
-	ns, wanted, place := a.Namespace, a.State == Running, a.Assign.GetStep()
-	if !wanted || ns == nil && !r.hasUpload() {
-		r.release()
+	if a.State == Running {
+		t.recordReport(a, r)
+		return
 	}
-	if wanted {
-		a.State, a.report, a.position = Reported, r, t.nextPosition()
-		// If a handler ends the process, the leader blames the first attempts without a report.
-		a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || a.Work.GetHandler() != ""
-		a.Assign, a.Work, a.JobSpec = nil, nil, nil
-		t.endCheckpointCalls(a)
-	}
-	if ns != nil {
+	// The attempt was removed while it ran, so only its namespace still waits for this end.
+	r.release()
+	if ns := a.Namespace; ns != nil {
 		ns.running = nil
-		if wanted {
-			t.applyReport(a)
-		}
 		if a.InStoreInterval() {
 			t.updateMemory(ns)
 		}
-		if wanted && a.mayRepeat { // its loop has store intervals
-			t.nameShortage(a, place)
+		t.enqueue(ns)
+	}
+}
+
+// recordReport is the part of Finish for an attempt whose report the leader expects.
+func (t *Tracker) recordReport(a *Attempt, r Report) {
+	ns, step := a.Namespace, a.Assign.GetStep()
+	if ns == nil && !r.hasUpload() {
+		r.release()
+	}
+	a.State = Reported
+	a.report = r
+	a.sequence = t.nextSequence()
+	// The report of a handler must not wait: if a later handler ends the process, the leader blames
+	// the first attempts without a report.
+	a.urgent = r.Ending != api.Ending_SUCCESS || r.Removes || a.Work.GetHandler() != ""
+	a.Assign, a.Work, a.JobSpec = nil, nil, nil
+	t.endCheckpointCalls(a)
+	if ns != nil {
+		ns.running = nil
+		t.applyReport(a)
+		if a.InStoreInterval() {
+			t.updateMemory(ns)
+		}
+		if a.loopHasIntervals {
+			t.addShortageToReport(a, step)
 		}
 		t.enqueue(ns)
 	}
-	if wanted {
-		t.sendReport(a)
-		a.waitsForCommit = r.hasUpload()
-		if !a.waitsForCommit {
-			t.passOn(a) // lets the next transaction of a series start
-		}
+	t.sendReport(a)
+	a.waitsForCommit = r.hasUpload()
+	if !a.waitsForCommit {
+		t.releaseFollower(a) // lets the next transaction of a series start
 	}
 }
 
-// endUnrun ends an attempt with a report, without giving it to an executor. The attempt must be the
-// next one to run in its namespace.
-func (t *Tracker) endUnrun(a *Attempt, r Report) {
+// finishWithoutExecutor ends an attempt with a report, without giving it to an executor. The
+// attempt must be the next one to run in its namespace.
+func (t *Tracker) finishWithoutExecutor(a *Attempt, r Report) {
 	t.Start(a, nil, t.now) // it ends before anything can stop it
-	a.sign(&r)
+	a.identifyReport(&r)
 	t.Finish(a, r, t.now)
 }
 
-// sign puts the name of an attempt in a namespace on a report.
-func (a *Attempt) sign(r *Report) {
+// identifyReport fills in the fields by which the leader recognises the report of an attempt. The
+// attempt must have a namespace.
+func (a *Attempt) identifyReport(r *Report) {
 	r.Task, r.Attempt, r.Epoch, r.Base = a.Task, a.Number, a.Assign.Epoch, a.Namespace.Version
 }
 
@@ -79,11 +97,12 @@ func (t *Tracker) applyReport(a *Attempt) {
 	ns.unsettled = append(ns.unsettled, a)
 	switch {
 	case r.Ending == api.Ending_FAILURE, r.Ending == api.Ending_INCOMPLETE, r.Ending == api.Ending_UNFIT, r.Ending == api.Ending_DISTURBED:
-		ns.blockedBy = a
+		ns.blockedBy = a // the leader may order a retry before the next attempts
 	// A removal needs the leader's answer, unless the working copy goes on after it.
-	case r.Removes && !a.mayRemove:
+	case r.Removes && !a.survivesRemoval:
 		ns.blockedBy = a
-	case a.InStoreInterval(): // the working copy has the changes
+	case a.InStoreInterval():
+		return // the working copy already has the changes
 	case r.Ending == api.Ending_SUCCESS && len(r.Put)+len(r.Delete) > 0:
 		undo := ns.apply(r.Changes)
 		a.undo = &undo
@@ -100,7 +119,7 @@ func (t *Tracker) sendReport(a *Attempt) {
 		t.send(a)
 		return
 	}
-	if !slices.Contains(a.Namespace.unsettled, a) {
+	if isUndone := !slices.Contains(a.Namespace.unsettled, a); isUndone {
 		t.returnUndone(a)
 		return
 	}
@@ -109,8 +128,8 @@ func (t *Tracker) sendReport(a *Attempt) {
 
 // sendUnsettled sends the reports of a namespace, up to the first one that waits for its upload.
 func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
-	for _, b := range ns.unsettled {
-		if !t.send(b) {
+	for _, a := range ns.unsettled {
+		if !t.send(a) {
 			return
 		}
 	}
@@ -118,6 +137,26 @@ func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
 
 // send sends a report, unless this stream already has it. If its chunks are not uploaded, it
 // requests the upload and returns false.
+func (t *Tracker) send(a *Attempt) bool {
+	r := &a.report
+	switch {
+	case a.sent:
+		return true
+	case r.hasUpload() && !a.uploaded:
+		t.queueUpload(a)
+		return false
+	case t.mayDelayReport(a):
+		t.delayedReports++
+		t.out.ReportSoon(r.Complete)
+	default:
+		t.delayedReports, t.hasNewWork = 0, false
+		t.out.Report(r.Complete)
+	}
+	a.sent = true
+	return true
+}
+
+// mayDelayReport reports whether the report of an attempt can wait for further reports.
 //
 // A report that travels alone gets a log entry of its own, which costs more than many short cells.
 // So reports wait for each other while more attempts are ahead. These keep the worker busy until
@@ -126,33 +165,18 @@ func (t *Tracker) sendUnsettled(ns *CachedNamespace) {
 // A step ends only with its last task, so sending its early reports only serves to get more work.
 // If no work has arrived since the last sent report, the further reports wait until the queue is
 // empty. 100 cells then need two messages instead of seven.
-func (t *Tracker) send(a *Attempt) bool {
-	r := &a.report
-	backlog := minBacklog + t.held // t.held counts the reports that already wait
-	if a.inStep && !t.hasNewWork && !a.uploaded {
-		backlog = 1
-	}
-	if a.uploaded {
-		backlog-- // the next attempt has left the queue during the upload
-	}
+func (t *Tracker) mayDelayReport(a *Attempt) bool {
 	blocksSeries := a.waitsForCommit && a.follower != nil
-	mayWait := !a.urgent && !blocksSeries
-	hasWorkAhead := func() bool { return t.waitingBeside(a) >= backlog || a.hasBacklog(backlog) }
-	switch {
-	case a.sent:
-		return true
-	case r.hasUpload() && !a.uploaded:
-		t.queueUpload(a)
+	if a.urgent || blocksSeries {
 		return false
-	case mayWait && hasWorkAhead():
-		t.held++
-		t.out.ReportSoon(r.Complete)
-	default:
-		t.held, t.hasNewWork = 0, false
-		t.out.Report(r.Complete)
 	}
-	a.sent = true
-	return true
+	neededBacklog := minBacklog + t.delayedReports
+	if a.uploaded {
+		neededBacklog-- // the next attempt has left the queue during the upload
+	} else if a.inStep && !t.hasNewWork {
+		neededBacklog = 1
+	}
+	return t.waitingBeside(a) >= neededBacklog || a.hasBacklog(neededBacklog)
 }
 
 // repeatReport uploads the chunks of a report again and repeats the report, because the
@@ -160,7 +184,7 @@ func (t *Tracker) send(a *Attempt) bool {
 func (t *Tracker) repeatReport(a *Attempt) {
 	if a != nil && a.State == Reported {
 		a.uploaded, a.sent = false, false
-		a.report.Chunks, a.report.inherited = append(a.report.Chunks, a.report.inherited...), nil
+		a.report.uploadInherited()
 		t.sendReport(a)
 	}
 }

@@ -16,28 +16,27 @@ import (
 // transaction goes back to the leader, which has its own limit for them.
 const maxSeriesBytes = 16 << 20
 
-// itemBytes is the size of an item in a message without its key and value.
-const itemBytes = 16
+// itemOverhead is the size of an item in a message without its key and value.
+const itemOverhead = 16
 
 // receiveShared gives a transaction its namespaces.
 func (a *Attempt) receiveShared(shared *api.Shared) {
 	a.Shared, a.Base = shared, 0
-	for _, n := range shared.Namespaces {
-		a.Base += n.Stamp.GetVersion()
+	for _, ns := range shared.Namespaces {
+		a.Base += ns.Stamp.GetVersion()
 	}
 }
 
-// follow lets a transaction wait for its predecessor. If that is impossible, it gives the
+// awaitPredecessor lets a transaction wait for its predecessor. If that is impossible, it gives the
 // transaction back to the leader.
-func (t *Tracker) follow(a, before *Attempt) {
-	// A pinned transaction reads an earlier version, so it is in no series.
-	if before == nil || before.pinned || a.pinned {
+func (t *Tracker) awaitPredecessor(a, predecessor *Attempt) {
+	if predecessor == nil || predecessor.readsOldVersion || a.readsOldVersion {
 		t.Return(a)
 		return
 	}
-	before.follower = a // an earlier follower is void
-	if before.State == Reported && !before.waitsForCommit {
-		t.passOn(before)
+	predecessor.follower = a // this replaces an earlier follower, which the leader has voided
+	if predecessor.State == Reported && !predecessor.waitsForCommit {
+		t.releaseFollower(predecessor)
 	}
 }
 
@@ -51,8 +50,9 @@ func (a *Attempt) takeFollower() *Attempt {
 	return next
 }
 
-// passOn lets the follower of a reported transaction start.
-func (t *Tracker) passOn(a *Attempt) {
+// releaseFollower lets the follower of a reported transaction start, with the namespaces as the
+// report leaves them.
+func (t *Tracker) releaseFollower(a *Attempt) {
 	next := a.takeFollower()
 	if next == nil {
 		return
@@ -75,40 +75,42 @@ func (t *Tracker) passOn(a *Attempt) {
 // bytes. It changes neither argument. The content versions keep their old times.
 func afterWrites(before []*api.SharedNamespace, writes []*api.NamespaceDelta) (after []*api.SharedNamespace, size int) {
 	byName := make(map[string]*api.NamespaceDelta, len(writes))
-	for _, w := range writes {
-		byName[w.Namespace] = w
+	for _, write := range writes {
+		byName[write.Namespace] = write
 	}
 	after = slices.Clone(before)
-	for i, n := range before {
-		if w := byName[n.Stamp.GetNamespace()]; len(w.GetPut())+len(w.GetDelete()) > 0 {
-			after[i] = afterWrite(n, w)
+	for i, ns := range before {
+		if write := byName[ns.Stamp.GetNamespace()]; len(write.GetPut())+len(write.GetDelete()) > 0 {
+			after[i] = afterWrite(ns, write)
 		}
-		for _, it := range after[i].Items {
-			size += itemBytes + len(it.Key) + len(it.Value) + len(it.Parts.GetHashes())
+		for _, item := range after[i].Items {
+			size += itemOverhead + len(item.Key) + len(item.Value) + len(item.Parts.GetHashes())
 		}
 	}
 	return after, size
 }
 
 // afterWrite returns the next version of a namespace.
-func afterWrite(n *api.SharedNamespace, w *api.NamespaceDelta) *api.SharedNamespace {
-	replaced := make(map[string]bool, len(w.Put)+len(w.Delete))
-	for _, it := range w.Put {
-		replaced[it.Key] = true
+func afterWrite(ns *api.SharedNamespace, write *api.NamespaceDelta) *api.SharedNamespace {
+	replaced := make(map[string]bool, len(write.Put)+len(write.Delete))
+	for _, item := range write.Put {
+		replaced[item.Key] = true
 	}
-	for _, key := range w.Delete {
+	for _, key := range write.Delete {
 		replaced[key] = true
 	}
-	items := append(make([]*api.Item, 0, len(w.Put)+len(n.Items)), w.Put...)
-	for _, it := range n.Items {
-		if !replaced[it.Key] {
-			items = append(items, it)
+	items := append(make([]*api.Item, 0, len(write.Put)+len(ns.Items)), write.Put...)
+	for _, item := range ns.Items {
+		if !replaced[item.Key] {
+			items = append(items, item)
 		}
 	}
-	return &api.SharedNamespace{Stamp: &api.Stamp{Namespace: w.Namespace, Version: n.Stamp.GetVersion() + 1, Changed: n.Stamp.GetChanged()}, Items: items}
+	contentVersion := &api.Stamp{Namespace: write.Namespace, Version: ns.Stamp.GetVersion() + 1, Changed: ns.Stamp.GetChanged()}
+	return &api.SharedNamespace{Stamp: contentVersion, Items: items}
 }
 
-// hasBacklog reports whether at least n attempts wait behind a in its namespace or series.
+// hasBacklog reports whether at least n attempts wait behind the attempt in its namespace or
+// series.
 func (a *Attempt) hasBacklog(n int) bool {
 	if a.Namespace != nil {
 		return len(a.Namespace.queue) >= n

@@ -42,20 +42,20 @@ type Tracker struct {
 
 	out                Outbox
 	slots              int
-	now                time.Time // time of the current step
+	now                time.Time // time of the event that the tracker is handling
 	attempts           map[Key]*Attempt
 	nameBytes          int    // size of the names of all attempts, up to MaxNameBytes
-	position           uint64 // position of the last arrival or report
+	lastSequence       uint64 // newest value of Attempt.sequence
 	lanes              lanes  // for the ordinary slots
 	pools              []*Pool
-	held               int  // reports that have waited since the last urgent one
+	delayedReports     int  // reports that have waited since the last urgent one
 	hasNewWork         bool // an attempt has arrived since that report
 	jobSpecs           jobSpecCache
 	groups             groupSlots
 	uploads            [Lanes][]*Attempt // attempts whose chunks must be uploaded, in order
 	namespaces         map[string]*CachedNamespace
 	recent             list.List // of *CachedNamespace, the most recently used one first
-	fetches            []*CachedNamespace
+	pendingFetches     []*CachedNamespace
 	lastContent        uint64            // newest value of CachedNamespace.Content
 	checkpointCalls    []*CheckpointCall // in the order of their numbers
 	lastCheckpointCall uint64            // number of the newest one
@@ -63,8 +63,8 @@ type Tracker struct {
 	fastPaths          fastPaths
 
 	workingCopies workingCopyMemory
-	rounds        map[string]*roundSize // of loops with store intervals, by their first namespaces
-	askedAt       time.Time             // when the worker last asked the leader about idle working copies
+	roundSizes    map[string]*roundSize // of loops with store intervals, by their first namespaces
+	idleAskedAt   time.Time             // when the worker last asked the leader about idle working copies
 
 }
 
@@ -83,7 +83,7 @@ func (t *Tracker) FillHello(h *api.Hello) {
 	t.fastPaths.pieces = superstep.Joiner{}
 	for _, a := range t.Attempts() {
 		h.Holds = append(h.Holds, a.Ref())
-		if a.State != Waiting || a.standsIn {
+		if a.State != Waiting || a.standsInForCall {
 			h.Began = append(h.Began, a.Ref())
 		}
 	}
@@ -99,7 +99,7 @@ func (t *Tracker) Resume() {
 		switch {
 		case a.State == Reported:
 			t.sendReport(a)
-		case a.State == Running, a.standsIn:
+		case a.State == Running, a.standsInForCall:
 			t.out.Started(a.Ref())
 		}
 	}
@@ -111,27 +111,27 @@ func (t *Tracker) Resume() {
 // Attempts returns all attempts that the leader knows. Reported ones are in the order of their
 // reports.
 func (t *Tracker) Attempts() []*Attempt {
-	return slices.SortedFunc(maps.Values(t.attempts), comparePositions)
+	return slices.SortedFunc(maps.Values(t.attempts), compareSequence)
 }
 
 // attemptsAndCalls is like Attempts, and includes the calls of the fast path.
 func (t *Tracker) attemptsAndCalls() []*Attempt {
 	list := slices.AppendSeq(slices.Collect(maps.Values(t.attempts)), t.fastPaths.all())
-	slices.SortFunc(list, comparePositions)
+	slices.SortFunc(list, compareSequence)
 	return list
 }
 
-func comparePositions(a, b *Attempt) int { return cmp.Compare(a.position, b.position) }
+func compareSequence(a, b *Attempt) int { return cmp.Compare(a.sequence, b.sequence) }
 
 // Count returns the number of attempts in a state, including the calls of the fast path.
-func (t *Tracker) Count(s Phase) (n int) {
+func (t *Tracker) Count(state Phase) (n int) {
 	for _, a := range t.attempts {
-		if a.State == s {
+		if a.State == state {
 			n++
 		}
 	}
 	for a := range t.fastPaths.all() {
-		if a.State == s {
+		if a.State == state {
 			n++
 		}
 	}
@@ -146,9 +146,9 @@ func (t *Tracker) Len() int { return len(t.attempts) + t.fastPaths.calls }
 // Handle carries out an instruction. It returns false if the program of a job is missing, or if a
 // batch is invalid. Then the worker needs a new stream, on which the leader sends the program
 // again.
-func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
+func (t *Tracker) Handle(instruction *api.Instruction, now time.Time) bool {
 	t.now = now
-	switch do := i.Do.(type) {
+	switch do := instruction.Do.(type) {
 	case *api.Instruction_Assign:
 		if do.Assign.Read == 0 { // no read, but the attempt of a task
 			return t.assign(do.Assign)
@@ -179,49 +179,52 @@ func (t *Tracker) Handle(i *api.Instruction, now time.Time) bool {
 	return true
 }
 
-func (t *Tracker) assign(in *api.Assign) bool {
-	t.groups.complete(in.Step)
-	if in.Spec != nil {
-		t.jobSpecs.put(in.Job, in.Spec)
+// assign records a new attempt, and queues it or gives it back. It returns false if the program of
+// its job is missing.
+func (t *Tracker) assign(assign *api.Assign) bool {
+	t.groups.saveOrFill(assign.Step)
+	if assign.Spec != nil {
+		t.jobSpecs.put(assign.Job, assign.Spec)
 	}
-	a := &Attempt{Key: Key{in.Task, in.Attempt}, Assign: in, Work: &api.Work{}, Arrived: t.now, queuedAt: t.now, position: t.nextPosition()}
+	a := &Attempt{Key: Key{Task: assign.Task, Number: assign.Attempt}, Assign: assign, Work: &api.Work{}, Arrived: t.now, queuedAt: t.now, sequence: t.nextSequence()}
 	if t.attempts[a.Key] != nil {
 		return true // a new leader repeats assignments
 	}
 	t.attempts[a.Key] = a
 	t.hasNewWork = true
-	a.inStep, a.storeIntervalPlace = in.Step != nil, storeIntervalPlaceOf(in)
-	a.mayRepeat = a.InStoreInterval() || in.Step.GetMayRepeat()
+	a.inStep = assign.Step != nil
+	a.storeIntervalPlace = storeIntervalPlaceOf(assign)
+	a.loopHasIntervals = a.InStoreInterval() || assign.Step.GetMayRepeat()
 	t.nameBytes += a.nameBytes()
-	if bulk.Unmarshal(in.Work, a.Work) != nil {
+	if bulk.Unmarshal(assign.Work, a.Work) != nil {
 		a.Work = nil // the attempt will fail when its turn comes
 	}
-	a.Pooled = in.Slots > 0 && in.Namespace != ""
+	a.Pooled = assign.Slots > 0 && assign.Namespace != ""
 	t.lanes.arrive(a)
-	if in.Namespace != "" && !t.placeInNamespace(a) {
+	if assign.Namespace != "" && !t.placeInNamespace(a) {
 		t.Return(a)
-		t.out.Forgot(in.Namespace)
+		t.out.Forgot(assign.Namespace)
 		return true
 	}
-	if in.Job != "" && a.Work.GetHandler() == "" {
-		a.JobSpec = t.jobSpecs.get(in.Job)
+	if assign.Job != "" && a.Work.GetHandler() == "" {
+		a.JobSpec = t.jobSpecs.get(assign.Job)
 		if a.JobSpec == nil {
 			t.Return(a)
 			return false
 		}
 	}
-	a.pinned = a.Work.GetReadAt() != 0 // it reads an earlier version of its namespaces
-	if in.Shared != nil && in.Shared.Follows == nil {
-		a.receiveShared(in.Shared)
+	a.readsOldVersion = a.Work.GetReadAt() != 0
+	if assign.Shared != nil && assign.Shared.Follows == nil {
+		a.receiveShared(assign.Shared)
 	}
 	switch {
 	case t.Draining && !t.staysInDrain(a), t.nameBytes > MaxNameBytes:
 		t.Return(a)
-	case in.Shared.GetFollows() != nil: // a transaction in a series
-		t.follow(a, t.attempts[keyOf(in.Shared.Follows)])
+	case assign.Shared.GetFollows() != nil: // a transaction in a series
+		t.awaitPredecessor(a, t.attempts[keyOf(assign.Shared.Follows)])
 	case a.Namespace == nil:
 		t.pushNew(t.queueFor(a), candidate{attempt: a})
-	case a.reports != 0: // it reports a fast-path run
+	case a.ReportsFastPath():
 		t.awaitCalls(a)
 		t.enqueue(a.Namespace)
 	default:
@@ -230,18 +233,18 @@ func (t *Tracker) assign(in *api.Assign) bool {
 	return true
 }
 
-func (t *Tracker) nextPosition() uint64 {
-	t.position++
-	return t.position
+func (t *Tracker) nextSequence() uint64 {
+	t.lastSequence++
+	return t.lastSequence
 }
 
 // settle removes an attempt whose report the leader has accepted.
 //
-// The argument version is the committed version of the namespace plus 1. The leader can treat a
-// reported success as a failure, and then version is a.Base+1: the namespace did not change. If no
-// later attempt has used the changes, they are undone here. Otherwise the leader refuses the
-// reports of the later attempts and loads the namespace again.
-func (t *Tracker) settle(a *Attempt, version uint64) {
+// versionPlusOne is the committed version of the namespace plus 1. The leader can treat a reported
+// success as a failure, and then the namespace has stayed at a.Base. If no later attempt has used
+// the changes, they are undone here. Otherwise the leader refuses the reports of the later attempts
+// and loads the namespace again.
+func (t *Tracker) settle(a *Attempt, versionPlusOne uint64) {
 	if a == nil || a.State != Reported {
 		return
 	}
@@ -255,7 +258,9 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 		return
 	}
 	if i := slices.Index(ns.unsettled, a); i >= 0 {
-		if a.undo != nil && version == a.Base+1 && ns.running == nil && i == len(ns.unsettled)-1 {
+		hasUncommittedChanges := a.undo != nil && versionPlusOne == a.Base+1
+		isNewest := ns.running == nil && i == len(ns.unsettled)-1
+		if hasUncommittedChanges && isNewest {
 			t.undoFrom(ns, i)
 		} else {
 			ns.unsettled = slices.Delete(ns.unsettled, i, i+1)
@@ -265,8 +270,8 @@ func (t *Tracker) settle(a *Attempt, version uint64) {
 		ns.blockedBy = nil
 	}
 	// The worker has exactly the committed version.
-	if len(ns.unsettled) == 0 && version == ns.Version+1 {
-		t.followCommit(ns)
+	if len(ns.unsettled) == 0 && versionPlusOne == ns.Version+1 {
+		t.refreshReadCopy(ns)
 	}
 	t.enqueue(ns)
 }
@@ -316,7 +321,7 @@ func (t *Tracker) stop(a *Attempt) {
 	if a == nil {
 		return
 	}
-	a.stopped = true
+	a.stopRequested = true
 	switch a.State {
 	case Waiting:
 		if !t.stopCalls(a) {
@@ -324,7 +329,7 @@ func (t *Tracker) stop(a *Attempt) {
 		}
 	case Running:
 		a.execution.Cancel()
-	default:
+	default: // it has already ended
 	}
 }
 
@@ -347,9 +352,9 @@ func (t *Tracker) remove(a *Attempt) {
 		}
 	}
 	if a.State == Reported {
-		t.passOn(a) // lets the next transaction of a series start
+		t.releaseFollower(a) // lets the next transaction of a series start
 	} else if next := a.takeFollower(); next != nil {
-		t.Return(next)
+		t.Return(next) // it will never get its namespaces
 	}
 	a.State = Removed
 	t.removeCall(a)

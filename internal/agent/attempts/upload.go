@@ -7,6 +7,9 @@ import (
 	"farm/internal/chunk"
 )
 
+// A report can refer to chunks and to a bundle of files, which the cluster must have before the
+// report. The tracker queues these uploads, and the agent makes them.
+
 // SmallUploadBytes is the greatest size of a Small upload, and of all that TakeUploads returns
 // together.
 const SmallUploadBytes = 16 << 20
@@ -48,9 +51,15 @@ func (u Upload) size() (n int64) {
 
 // Upload returns what the report of an attempt refers to. It is empty if the report is no longer
 // needed.
-func (a *Attempt) Upload() Upload { return Upload{a.report.Chunks, a.report.Files} }
+func (a *Attempt) Upload() Upload { return Upload{Chunks: a.report.Chunks, Files: a.report.Files} }
 
 func (r *Report) hasUpload() bool { return r.Chunks != nil || r.Files != nil }
+
+// uploadInherited adds the chunks that earlier versions also have to the upload.
+func (r *Report) uploadInherited() {
+	r.Chunks = append(r.Chunks, r.inherited...)
+	r.inherited = nil
+}
 
 // queueUpload requests the upload for a report, unless that has happened.
 func (t *Tracker) queueUpload(a *Attempt) {
@@ -75,7 +84,8 @@ func (t *Tracker) TakeUploads(l Lane) (taken []*Attempt) {
 			break
 		}
 		t.uploads[l][0] = nil // the array must not keep the attempt's variables in memory
-		taken, t.uploads[l] = append(taken, a), t.uploads[l][1:]
+		t.uploads[l] = t.uploads[l][1:]
+		taken = append(taken, a)
 	}
 	return taken
 }
@@ -87,15 +97,17 @@ func (t *Tracker) Uploaded(a *Attempt, files *api.Manifest) {
 	if a.State != Reported {
 		return
 	}
-	if files != nil && a.report.Complete.Files == nil { // a stream may be reading a report that is repeated
+	// A repeated report already has its manifest. It must not change, because a stream may be
+	// reading it.
+	if files != nil && a.report.Complete.Files == nil {
 		a.report.Complete.Files = files
 	}
 	t.sendReport(a)
 }
 
 // CanCarry reports whether the report can contain its bundle, given the limit of the leader. A
-// report that has been sent cannot, and such a report has Complete.Files. It is repeated because
-// the leader has missed its files, and only an upload waits until the farm has room.
+// repeated report, which already has Complete.Files, cannot. The leader has missed its files,
+// perhaps for lack of room, and only an upload waits until the farm has room.
 func (a *Attempt) CanCarry(limit int64) bool {
 	return a.report.Files != nil && a.report.Files.Size() <= limit && a.report.Complete.Files == nil
 }
@@ -120,7 +132,7 @@ func (t *Tracker) CountUploads() (n int) {
 // UploadFailed gives the attempt back to the leader if its task is being cancelled. Its upload
 // could otherwise keep the task running for as long as the farm has no room.
 func (t *Tracker) UploadFailed(a *Attempt) {
-	if a.stopped && a.State == Reported && !a.sent {
+	if a.stopRequested && a.State == Reported && !a.sent {
 		t.void(a)
 		t.Return(a)
 	}

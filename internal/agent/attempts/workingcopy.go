@@ -31,11 +31,11 @@ type workingCopy struct {
 	changed         map[string]bool // keys that it has put or deleted; true if the committed version has the key
 	statefulProcess Process         // has changes that the items lack; can be nil
 	hasRun          bool            // it has had another attempt than the one that opens a fast-path run
-	encodes         bool            // a stateful process had to encode early, so no process keeps changes again
+	mustEncode      bool            // a stateful process had to encode early, so no process keeps changes again
 	storing         bool            // its stateful process has encoded for the store, which is yet to be reported
 	stored          bool            // its changes are reported; only a later task shows that they are committed
-	lost            string          // the reason why it cannot continue, or empty
-	used            time.Time       // end of its last attempt
+	lostBecause     string          // the reason why it cannot continue, or empty
+	lastUsed        time.Time       // end of its last attempt
 }
 
 // WorkingCopyRef refers to a working copy even after its end. The zero value refers to none.
@@ -46,25 +46,30 @@ func (ns *CachedNamespace) WorkingCopy() WorkingCopyRef { return WorkingCopyRef{
 
 // IsDropped reports whether the working copy is lost, or has left the worker before a later task
 // has shown that its store is committed. Its rounds can then run again.
-func (r WorkingCopyRef) IsDropped() bool { return r.workingCopy != nil && r.workingCopy.lost != "" }
+func (r WorkingCopyRef) IsDropped() bool {
+	return r.workingCopy != nil && r.workingCopy.lostBecause != ""
+}
 
 // storeIntervalPlace is the place of an attempt in a store interval, as in api.StepPlace. It is
 // zero outside.
 type storeIntervalPlace struct {
-	// storeInterval is the number of the interval. workingCopy is the number of tasks that have
-	// succeeded in the working copy before the attempt.
-	storeInterval, workingCopy uint64
-	stores                     bool   // it runs no code, and reports the working copy
-	mayRemove                  bool   // the working copy goes on after a removal of its namespace
-	opens, reports             uint64 // number of the run on the fast path that the attempt opens or reports, or 0
+	storeInterval        uint64 // number of the interval
+	earlierTasks         uint64 // tasks that have succeeded in the working copy before the attempt
+	stores               bool   // it runs no code, and reports the working copy
+	survivesRemoval      bool   // the working copy goes on after a removal of its namespace
+	opensRun, reportsRun uint64 // number of the fast-path run that the attempt opens or reports, or noRun
 }
 
-func storeIntervalPlaceOf(in *api.Assign) storeIntervalPlace {
-	if in.Step.GetStretch() == 0 || in.Namespace == "" {
+// noRun stands in place of the number of a fast-path run if there is no run.
+const noRun = 0
+
+func storeIntervalPlaceOf(assign *api.Assign) storeIntervalPlace {
+	if assign.Step.GetStretch() == 0 || assign.Namespace == "" {
 		return storeIntervalPlace{}
 	}
-	p := in.Step
-	return storeIntervalPlace{storeInterval: p.Stretch, workingCopy: p.Draft, stores: p.Stores, mayRemove: p.FallsBack, opens: p.OpensSprint, reports: p.ReportsSprint}
+	step := assign.Step
+	return storeIntervalPlace{storeInterval: step.Stretch, earlierTasks: step.Draft, stores: step.Stores,
+		survivesRemoval: step.FallsBack, opensRun: step.OpensSprint, reportsRun: step.ReportsSprint}
 }
 
 // InStoreInterval reports whether the changes of the attempt go into a working copy.
@@ -83,8 +88,8 @@ func (a *Attempt) MustCheckCode() bool {
 	if a.Namespace == nil || !a.Assign.GetStep().GetFallsBack() || a.Work.GetIsMessage() {
 		return false
 	}
-	d := a.Namespace.workingCopy
-	return !a.InStoreInterval() || d == nil || !d.hasRun
+	wc := a.Namespace.workingCopy
+	return !a.InStoreInterval() || wc == nil || !wc.hasRun
 }
 
 // KeepsCheckpoints reports whether the loop of the attempt must run ordinary rounds if its code can
@@ -92,11 +97,11 @@ func (a *Attempt) MustCheckCode() bool {
 // the user has set the time between two stores.
 func (a *Attempt) KeepsCheckpoints() bool { return a.Assign.GetStep().GetHasDefaultInterval() }
 
-// isUndraftable reports whether an attempt that ends has shown that its loop must store each round,
-// and so cannot use store intervals. In a store interval, a checkpoint matters only if the attempt
-// fails.
-func (a *Attempt) isUndraftable(ending api.Ending) bool {
-	hasSaved := a.saves || a.saved != nil
+// needsOrdinaryRounds reports whether an attempt that ends has shown that its loop must store each
+// round, and so cannot use store intervals. In a store interval, a checkpoint matters only if the
+// attempt fails.
+func (a *Attempt) needsOrdinaryRounds(ending api.Ending) bool {
+	hasSaved := a.hasSentCheckpoint || a.localCheckpoint != nil
 	if !a.InStoreInterval() {
 		return a.NeedsStores || (hasSaved && a.KeepsCheckpoints())
 	}
@@ -118,7 +123,7 @@ func (a *Attempt) MayKeep() bool {
 	if !a.InStoreInterval() || a.stores {
 		return false
 	}
-	return a.Namespace.workingCopy == nil || !a.Namespace.workingCopy.encodes
+	return a.Namespace.workingCopy == nil || !a.Namespace.workingCopy.mustEncode
 }
 
 // IsKeptBy reports whether a later task can still need the changes that a process keeps.
@@ -128,8 +133,8 @@ func (ns *CachedNamespace) IsKeptBy(p Process) bool {
 
 // hasOpenWorkingCopy reports whether the store interval of a loop would be lost with the namespace.
 func (ns *CachedNamespace) hasOpenWorkingCopy() bool {
-	d := ns.workingCopy
-	return d != nil && !d.stored && d.lost == ""
+	wc := ns.workingCopy
+	return wc != nil && !wc.stored && wc.lostBecause == ""
 }
 
 // hasUnreportedRounds is like hasOpenWorkingCopy, and includes a failure on the fast path that no
@@ -141,23 +146,25 @@ func (ns *CachedNamespace) hasUnreportedRounds() bool {
 // loseWorkingCopy records why the working copy of a namespace cannot continue, if there is a
 // working copy.
 func (ns *CachedNamespace) loseWorkingCopy(cause string) {
-	if d := ns.workingCopy; d != nil && d.lost == "" {
-		d.lost, d.statefulProcess, d.stored = cause, nil, false
+	if wc := ns.workingCopy; wc != nil && wc.lostBecause == "" {
+		wc.lostBecause = cause
+		wc.statefulProcess = nil
+		wc.stored = false
 	}
 }
 
-// leaveWorkingCopy handles the arrival of an attempt at a namespace with a working copy. It reports
-// whether the namespace is still in memory.
+// checkWorkingCopyOnArrival handles the arrival of an attempt at a namespace with a working copy.
+// It reports whether the namespace is still in memory.
 //
 // The leader gives all members new epochs when it drops a store interval. So a later task in the
 // same epoch proves that a store is committed. In any other epoch, the version of the cached
 // namespace may stand for other content, and not even a delta can build on it.
-func (t *Tracker) leaveWorkingCopy(ns *CachedNamespace, a *Attempt) bool {
+func (t *Tracker) checkWorkingCopyOnArrival(ns *CachedNamespace, a *Attempt) bool {
 	sameEpoch := ns.Epoch == a.Assign.Epoch
 	switch {
 	case sameEpoch && (a.storeInterval == ns.workingCopy.storeInterval || ns.inUse()):
 		return true // admit checks the working copy when the attempt has its turn
-	case sameEpoch && ns.workingCopy.stored:
+	case sameEpoch && ns.workingCopy.stored: // the store is committed
 		ns.workingCopy = nil
 		return true
 	}
@@ -171,52 +178,52 @@ func (t *Tracker) leaveWorkingCopy(ns *CachedNamespace, a *Attempt) bool {
 // waits for other stores.
 func (t *Tracker) admit(a *Attempt) bool {
 	ns := a.Namespace
-	if d := ns.workingCopy; d != nil && d.storeInterval != a.storeInterval {
-		if !d.stored {
+	if wc := ns.workingCopy; wc != nil && wc.storeInterval != a.storeInterval {
+		if !wc.stored { // the leader has dropped the interval of this working copy
 			t.forget(ns)
 			return false
 		}
 		ns.workingCopy = nil
 	}
-	t.recordInStoreIntervals(a)
+	t.updateIntervalList(a)
 	if !a.InStoreInterval() {
 		return t.mayRunOrdinary(a)
 	}
 	t.refuseIfFull(a)
-	if a.reports != 0 {
+	if a.ReportsFastPath() {
 		return t.admitReport(a)
 	}
 	if ns.fastPathMember != nil && !a.OnFastPath {
-		t.meetFastPath(ns.fastPathMember)
+		t.leaveFastPathForTask(ns.fastPathMember)
 	}
 	switch cause := t.whyLost(a); {
 	case cause != "":
-		t.endUnrun(a, lostReport(cause))
-	case a.opens != 0 && a.Work != nil:
+		t.finishWithoutExecutor(a, lostReport(cause))
+	case a.opensRun != noRun && a.Work != nil:
 		t.openFastPath(a)
 	case !a.stores: // an ordinary part or message
 		return true
 	case a.StatefulProcess() != nil:
 		return t.mayEncode(a)
 	default: // a store whose changes are all in the items
-		t.endUnrun(a, a.reportWithoutCode())
+		t.finishWithoutExecutor(a, a.reportWithoutCode())
 	}
 	return false
 }
 
 // whyLost returns the reason why the worker lacks the working copy that an attempt names, or "".
 func (t *Tracker) whyLost(a *Attempt) string {
-	switch d := a.Namespace.workingCopy; {
+	switch wc := a.Namespace.workingCopy; {
 	case a.storeInterval == t.workingCopies.lostStoreInterval: // given up for lack of memory
 		return t.workingCopies.lostBecause
-	case d == nil && a.workingCopy == 0:
+	case wc == nil && a.earlierTasks == 0:
 		return ""
-	case d == nil:
+	case wc == nil:
 		return "the worker lacks the rounds since the last store"
-	case d.lost != "":
-		return d.lost
-	case d.stored || d.tasks != a.workingCopy:
-		return fmt.Sprintf("the worker has run %d tasks since the last store, and the farm has counted %d", d.tasks, a.workingCopy)
+	case wc.lostBecause != "":
+		return wc.lostBecause
+	case wc.stored || wc.tasks != a.earlierTasks:
+		return fmt.Sprintf("the worker has run %d tasks since the last store, and the farm has counted %d", wc.tasks, a.earlierTasks)
 	}
 	return ""
 }
@@ -227,14 +234,14 @@ func (t *Tracker) whyLost(a *Attempt) string {
 func (t *Tracker) finishInWorkingCopy(a *Attempt, r *Report) {
 	ns, process := a.Namespace, a.StatefulProcess()
 	switch {
-	case a.State != Running:
+	case a.State != Running: // it was discarded
 		if process != nil {
 			ns.loseWorkingCopy("an attempt was interrupted in the process with the rounds since the last store")
 		}
 		return
 	case a.spoilsWorkingCopy(r):
 		ns.loseWorkingCopy("an earlier task of the namespace has not succeeded")
-		r.Stretch, r.Draft = a.storeInterval, a.workingCopy
+		r.Stretch, r.Draft = a.storeInterval, a.earlierTasks // their names in protobuf
 		return
 	}
 	cause := t.whyLost(a)
@@ -247,50 +254,60 @@ func (t *Tracker) finishInWorkingCopy(a *Attempt, r *Report) {
 		*r = Report{Complete: &api.Complete{Task: a.Task, Attempt: a.Number, Epoch: r.Epoch, Base: r.Base, Ending: api.Ending_DRAFT_LOST, Cause: cause}}
 		return
 	}
+	t.continueWorkingCopy(a, r)
+}
+
+// continueWorkingCopy is the part of finishInWorkingCopy for a success.
+func (t *Tracker) continueWorkingCopy(a *Attempt, r *Report) {
+	ns := a.Namespace
+	isNewProcess := a.StatefulProcess() == nil
 	if ns.workingCopy == nil {
 		ns.workingCopy = &workingCopy{storeInterval: a.storeInterval, changed: map[string]bool{}}
 	}
-	d := ns.workingCopy
-	r.Stretch, r.Draft = d.storeInterval, d.tasks
+	wc := ns.workingCopy
+	r.Stretch, r.Draft = wc.storeInterval, wc.tasks
 	if !a.OnFastPath { // calls of the fast path do not count
-		d.tasks++
+		wc.tasks++
 	}
-	d.statefulProcess, d.used = nil, t.now
-	d.hasRun = d.hasRun || a.opens == 0
-	removes := r.Removes && a.reports == 0 // a reporting task only repeats what its calls have done
+	wc.statefulProcess = nil
+	wc.lastUsed = t.now
+	wc.hasRun = wc.hasRun || a.opensRun == noRun
+	removes := r.Removes && !a.ReportsFastPath() // a reporting task only repeats what its calls have done
 	if r.Kept && !removes {
-		d.statefulProcess = r.Process
-		ns.memory.record(r, process == nil)
+		wc.statefulProcess = r.Process
+		ns.memory.record(r, isNewProcess)
 	} else if !a.stores {
 		ns.memory = statefulProcessMemory{}
 	}
 	t.addToWorkingCopy(ns, r.takeChanges())
 	if removes {
 		t.addToWorkingCopy(ns, ItemDelta{Delete: slices.Collect(maps.Keys(ns.Items))})
-		clear(d.changed) // the farm removes the committed items before it applies the store
+		clear(wc.changed) // the farm removes the committed items before it applies the store
 	}
 	if a.stores {
-		t.store(ns, r)
+		t.reportWorkingCopy(ns, r)
 	}
 }
 
 // spoilsWorkingCopy reports whether the report of an attempt in a store interval ends its working
 // copy.
 func (a *Attempt) spoilsWorkingCopy(r *Report) bool {
-	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.mayRemove)
+	return r.Ending != api.Ending_SUCCESS || (r.Removes && !a.survivesRemoval)
 }
 
 // Encoded adds the changes that the process of a running attempt has encoded to the working copy.
 // The attempt has run no code. It waits again, and can then run in any process. See
 // ItemDelta.SplitLarge.
 func (t *Tracker) Encoded(a *Attempt, process Process, changes ItemDelta, now time.Time) {
-	if d := a.Namespace.workingCopy; d != nil && d.statefulProcess == process {
-		d.statefulProcess, d.encodes, d.storing = nil, true, a.stores
+	if wc := a.Namespace.workingCopy; wc != nil && wc.statefulProcess == process {
+		wc.statefulProcess = nil
+		wc.mustEncode = true
+		wc.storing = a.stores
 		a.Namespace.memory.encoded = a.Namespace.memory.held
 		t.addToWorkingCopy(a.Namespace, changes)
 	}
 	t.Unstart(a, now)
-	if a.stopped { // the request came too late for the execution
+	if a.stopRequested { // the request came too late for the execution
 		t.Return(a)
 	}
 }
@@ -301,16 +318,16 @@ func (t *Tracker) addToWorkingCopy(ns *CachedNamespace, changes ItemDelta) {
 	}
 	for _, key := range slices.AppendSeq(slices.Clone(changes.Delete), maps.Keys(changes.Put)) {
 		if _, known := ns.workingCopy.changed[key]; !known {
-			// Record whether the key exists before its first change.
-			_, ns.workingCopy.changed[key] = ns.Items[key]
+			_, isCommitted := ns.Items[key] // before its first change, the item is the committed one
+			ns.workingCopy.changed[key] = isCommitted
 		}
 	}
 	ns.apply(changes)
 	t.contentChanged(ns)
 }
 
-// store puts all changes of a working copy into a report.
-func (t *Tracker) store(ns *CachedNamespace, r *Report) {
+// reportWorkingCopy puts all changes of a working copy into a report.
+func (t *Tracker) reportWorkingCopy(ns *CachedNamespace, r *Report) {
 	all := ItemDelta{Put: map[string][]byte{}}
 	for _, key := range slices.Sorted(maps.Keys(ns.workingCopy.changed)) {
 		item, exists := ns.Items[key]
@@ -334,14 +351,16 @@ func (t *Tracker) store(ns *CachedNamespace, r *Report) {
 	}
 	r.SetChanges(all, ns.SmallBytes)
 	// A patch inherits chunks from its base, which may have existed only in the working copy.
-	r.Chunks, r.inherited = append(r.Chunks, r.inherited...), nil
+	r.uploadInherited()
 }
 
 // takeChanges is the opposite of SetChanges.
 func (r *Report) takeChanges() ItemDelta {
 	changes := r.Changes
-	r.Changes, r.Put, r.Delete, r.inherited = ItemDelta{}, nil, nil, nil
-	// A copy, so that the report does not keep replaced items in memory. It is nil without chunks.
+	r.Changes = ItemDelta{}
+	r.Put, r.Delete, r.inherited = nil, nil, nil
+	// Keep only the chunks that belong to no item. The new slice keeps no item in memory, and is
+	// nil if it is empty, as hasUpload expects.
 	r.Chunks = append([]chunk.Chunk(nil), r.Chunks[:len(r.Chunks)-r.itemChunks]...)
 	r.itemChunks = 0
 	return changes

@@ -1,7 +1,9 @@
 package attempts
 
-// This file has what the worker's memory budget (package agent) needs to know about the cache, and
-// to free it.
+// The worker's memory budget (package agent) limits all memory of namespaces to the offer, which is
+// the worker's --memory. This file tells it how much the cache takes in the worker's own process,
+// and frees that memory. The cheapest way is to shed chunks: to drop those of a large variable that
+// the farm has too.
 
 // LoadedBytes returns the memory of the namespace in the worker's own process.
 func (ns *CachedNamespace) LoadedBytes() int64 { return ns.loadedBytes }
@@ -12,9 +14,9 @@ func (ns *CachedNamespace) ChangedBytes() int64 { return ns.changedBytes }
 
 // absentBytes returns the size of the large variables that the worker has not downloaded.
 func (ns *CachedNamespace) absentBytes() (bytes int64) {
-	for _, x := range ns.Large {
-		if x.Chunks() == nil {
-			bytes += int64(x.Size() - len(x.beginning))
+	for _, large := range ns.Large {
+		if large.Chunks() == nil {
+			bytes += int64(large.Size() - len(large.beginning))
 		}
 	}
 	return bytes
@@ -48,8 +50,8 @@ func (t *Tracker) PinnedShare() int64 {
 // drops only chunks that the farm has too.
 func (t *Tracker) Shed(bytes int64) {
 	limit := t.LoadedBytes - bytes
-	for e := t.workingCopies.members.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
-		t.shed(e.Value.(*CachedNamespace))
+	for e := t.workingCopies.namespaces.Back(); e != nil && t.LoadedBytes > limit; e = e.Prev() {
+		t.dropChunksIfIdle(e.Value.(*CachedNamespace))
 	}
 }
 
@@ -71,7 +73,7 @@ func (t *Tracker) Shrink(bytes int64) {
 		switch {
 		// Large variables take most of the namespace's memory.
 		case ns.loadedBytes > 2*ns.SmallBytes && len(ns.Large) > 0:
-			t.shed(ns)
+			t.dropChunksIfIdle(ns)
 		case !ns.inStoreIntervals():
 			t.evictIfUnused(ns)
 		}
@@ -81,8 +83,8 @@ func (t *Tracker) Shrink(bytes int64) {
 // bytes returns the size of the changed items.
 func (d *ItemDelta) bytes() (bytes int64) {
 	for key, item := range d.Put {
-		if x := d.Large[key]; x != nil {
-			bytes += int64(x.Size())
+		if large := d.Large[key]; large != nil {
+			bytes += int64(large.Size())
 		} else {
 			bytes += int64(len(item))
 		}

@@ -8,7 +8,8 @@ package attempts
 //
 // For example, a worker with 1,000 MiB permits 450 MiB of variables, and a loop has 400 MiB. Its
 // stateful processes collect once they have 50 MiB more than they have measured. Garbage then goes
-// back to the system. Real growth shows in Report.Held, and nameShortage makes the loop store.
+// back to the system. Real growth shows in Report.Held, and addShortageToReport makes the loop
+// store.
 
 // runtimeBytes is about the part of Report.Held that the Go runtime and the engine use for
 // themselves.
@@ -19,15 +20,17 @@ type statefulProcessMemory struct {
 	held     int64 // measured by the process for the namespace
 	resident int64 // growth of the process since its start, including garbage
 	fresh    int64 // private memory of the process at its start
-	encoded  int64 // held at the last time when the items had all variables
+	encoded  int64 // the value of held at the last time when the items had all variables
 }
 
 // MustCollect reports whether the process of an attempt must collect its garbage after the task.
 // The first task of a working copy always does, because growth counts from its measurement.
 func (t *Tracker) MustCollect(a *Attempt) bool {
-	d := &t.workingCopies
-	mayExceed := d.open+d.unmeasured > t.variableLimit() || t.peakOf(d.open, d.mostChanging)+2*d.unmeasured > t.Limits.Plan()
-	return a.StatefulProcess() == nil || (t.Limits.Offered > 0 && mayExceed)
+	mem := &t.workingCopies
+	mayExceedVariables := mem.open+mem.unmeasured > t.variableLimit()
+	mayExceedPlan := t.peakOf(mem.open, mem.mostChanging)+2*mem.unmeasured > t.Limits.Plan() // encoded and decoded
+	hasLimit := t.Limits.Offered > 0
+	return a.StatefulProcess() == nil || (hasLimit && (mayExceedVariables || mayExceedPlan))
 }
 
 // record takes the measurements from the report of a task whose process has kept its changes.
@@ -52,6 +55,7 @@ func (ns *CachedNamespace) variableBytes() int64 {
 // and what it has gained since.
 func (ns *CachedNamespace) splitHeld() (old, added int64) {
 	held := max(ns.memory.held-runtimeBytes, 0)
+	// The process holds the items twice, encoded and decoded, so at least that much is old.
 	old = min(held, max(ns.memory.encoded-runtimeBytes, 2*ns.ItemBytes))
 	return old, held - old
 }
@@ -68,6 +72,7 @@ func (ns *CachedNamespace) changingBytes() int64 {
 }
 
 // unmeasuredBytes returns the memory of the stateful process that is either garbage or growth.
+// Two copies of the items are neither, even if the process has measured less.
 func (ns *CachedNamespace) unmeasuredBytes() int64 {
 	return max(ns.memory.resident-max(ns.memory.held, 2*ns.ItemBytes), 0)
 }

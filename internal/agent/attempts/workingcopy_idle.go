@@ -30,14 +30,14 @@ func (t *Tracker) TakeIdleWorkingCopies(now time.Time) (names []*api.DraftName) 
 	if t.Draining {
 		idleTime = idleWorkingCopyTimeInDrain
 	}
-	if now.Sub(t.askedAt) < idleTime {
+	if now.Sub(t.idleAskedAt) < idleTime {
 		return nil
 	}
-	t.askedAt = now
-	t.releaseIdleMembers(now)
+	t.idleAskedAt = now
+	t.releaseIdleNamespaces(now)
 	for e := t.recent.Back(); e != nil && len(names) < maxIdleWorkingCopies; e = e.Prev() {
 		ns := e.Value.(*CachedNamespace)
-		if ns.hasIdleWorkingCopy() && now.Sub(ns.workingCopy.used) >= idleTime {
+		if ns.hasIdleWorkingCopy() && now.Sub(ns.workingCopy.lastUsed) >= idleTime {
 			names = append(names, &api.DraftName{Namespace: ns.Name, Stretch: ns.workingCopy.storeInterval})
 		}
 	}
@@ -47,24 +47,25 @@ func (t *Tracker) TakeIdleWorkingCopies(now time.Time) (names []*api.DraftName) 
 	return names
 }
 
-// releaseIdleMembers stops counting the namespaces that have waited in vain for their next store
-// interval. A large store can take minutes, so its first members stay until this worker has stored
-// the last one.
-func (t *Tracker) releaseIdleMembers(now time.Time) {
+// releaseIdleNamespaces stops counting the namespaces that have waited in vain for their next store
+// interval. A large store can take minutes, so its first namespaces stay until this worker has
+// stored the last one.
+func (t *Tracker) releaseIdleNamespaces(now time.Time) {
 	var idle []*CachedNamespace
-	isOpen := map[uint64]bool{}
-	for e := t.workingCopies.members.Front(); e != nil; e = e.Next() {
+	isOpen := map[uint64]bool{} // by the number of the store interval
+	for e := t.workingCopies.namespaces.Front(); e != nil; e = e.Next() {
 		switch ns := e.Value.(*CachedNamespace); {
 		case ns.hasUnreportedRounds():
 			isOpen[ns.workingCopy.storeInterval] = true
-		case ns.inUse(): // a task waits or runs, so the loop goes on
-		case ns.workingCopy == nil || now.Sub(ns.workingCopy.used) >= idleWorkingCopyTime:
+		case ns.inUse():
+			continue // a task waits or runs, so the loop goes on
+		case ns.workingCopy == nil || now.Sub(ns.workingCopy.lastUsed) >= idleWorkingCopyTime:
 			idle = append(idle, ns)
 		}
 	}
 	for _, ns := range idle {
 		if ns.workingCopy == nil || !isOpen[ns.workingCopy.storeInterval] {
-			t.workingCopies.removeMember(ns)
+			t.workingCopies.removeNamespace(ns)
 			t.updateMemory(ns)
 		}
 	}

@@ -13,16 +13,16 @@ package attempts
 const loanStep = 16 << 20
 
 // AllowLoan lets the worker's own process borrow from the memory that the worker offers to tasks.
-// Call it only if the process has a memory limit of its own, apart from that offer. The argument
-// most is the greatest number of pinned bytes that the system permits, and setting names the source
-// of that limit for messages.
-func (l *WorkingCopyLimits) AllowLoan(most int64, setting string) {
+// Call it only if the process has a memory limit of its own, apart from that offer. maxPinned is
+// the greatest number of pinned bytes that the system permits, and setting names the source of that
+// limit for messages.
+func (l *WorkingCopyLimits) AllowLoan(maxPinned int64, setting string) {
 	l.isApart = true
-	if offered := l.Offered * workingCopyPercent / 100; offered <= most {
-		most, setting = offered, "its --memory"
+	if offered := l.Offered * workingCopyPercent / 100; offered <= maxPinned {
+		maxPinned, setting = offered, "its --memory"
 	}
-	if most > l.Own {
-		l.maxLoan, l.loanSetting = most-l.Own, setting
+	if maxPinned > l.Own {
+		l.maxLoan, l.loanSetting = maxPinned-l.Own, setting
 	}
 }
 
@@ -45,13 +45,13 @@ func (t *Tracker) Loan() int64 { return t.workingCopies.borrowed + t.workingCopi
 // A store unpins a working copy long before it leaves the process, so the loan falls only with the
 // memory in use.
 func (t *Tracker) updateLoan() {
-	d := &t.workingCopies
-	if d.pinned == 0 {
-		d.mostPinned = 0
+	mem := &t.workingCopies
+	if mem.pinned == 0 {
+		mem.mostPinned = 0
 	}
 	// beyondOwn returns the excess over Limits.Own, rounded up to whole steps.
 	beyondOwn := func(bytes int64) int64 { return max(bytes-t.Limits.Own+loanStep-1, 0) / loanStep * loanStep }
-	needed := beyondOwn(d.pinned + int64(t.slots)*d.mostPinned + loanStep)
-	inUse := min(d.borrowed, beyondOwn(t.MemoryBytes))
-	d.borrowed = min(max(needed, inUse), t.Limits.maxLoan)
+	needed := beyondOwn(mem.pinned + int64(t.slots)*mem.mostPinned + loanStep)
+	inUse := min(mem.borrowed, beyondOwn(t.MemoryBytes))
+	mem.borrowed = min(max(needed, inUse), t.Limits.maxLoan)
 }

@@ -23,7 +23,7 @@ import (
 // stay in their processes, and only one at a time is in the node while it is being stored.
 //
 // Beyond a limit, the loop stores (workingcopy_shortage.go). A working copy is lost only as a last
-// resort, see relieve.
+// resort, see loseIntervalIfOverfull.
 
 const (
 	// workingCopyPercent is the share of the offer that variables may take. Their two copies then
@@ -71,7 +71,7 @@ type BookedUse struct {
 // interval has that cost.
 func (u *BookedUse) Add(a *Attempt, booked, resident int64) {
 	switch {
-	case !a.mayRepeat:
+	case !a.loopHasIntervals:
 		u.Foreign += min(resident, booked)
 	case a.StatefulProcess() != nil && !a.stores:
 		u.Rounds += min(max(resident-a.Namespace.memory.held, 0), booked)
@@ -100,17 +100,17 @@ func (b *workingCopyBytes) add(other workingCopyBytes, sign int64) {
 // workingCopyMemory is the part of a Tracker that limits its working copies.
 type workingCopyMemory struct {
 	workingCopyBytes
-	// members has the namespaces whose last attempts were in store intervals, the most recent one
-	// first, until releaseIdleMembers. A full cache asks for room after each task, and can have
-	// 200,000 others.
-	members list.List
+	// namespaces has the namespaces whose last attempts were in store intervals, the most recent
+	// one first, until releaseIdleNamespaces. They have their own list because a full cache visits
+	// them after each task, and can have 200,000 other namespaces.
+	namespaces list.List
 
-	stores      []*Attempt         // admitted by beginStore, until the leader's answer
-	storeBytes  int64              // their variables
-	afterStores []*CachedNamespace // namespaces that wait for the end of one of these stores
-	cacheBytes  int64              // as in the last call of Evict
-	borrowed    int64              // for pinned bytes beyond WorkingCopyLimits.Own
-	mostPinned  int64              // of one namespace, since the worker last had no pinned bytes
+	stores         []*Attempt         // admitted by beginStore, until the leader's answer
+	storeBytes     int64              // their variables
+	awaitingStores []*CachedNamespace // namespaces that wait for the end of one of these stores
+	cacheBytes     int64              // as in the last call of Evict
+	borrowed       int64              // for pinned bytes beyond WorkingCopyLimits.Own
+	mostPinned     int64              // of one namespace, since the worker last had no pinned bytes
 	// mostChanging is the greatest result of changingBytes since the worker last had no open
 	// working copy.
 	mostChanging int64
@@ -136,27 +136,40 @@ func (ns *CachedNamespace) IsLargeWorkingCopy() bool {
 	return ns != nil && ns.ItemBytes >= LargeWorkingCopyBytes
 }
 
-// recordInStoreIntervals adds the attempt's namespace to workingCopyMemory.members, or removes it,
+// updateIntervalList adds the attempt's namespace to workingCopyMemory.namespaces, or removes it,
 // depending on whether the attempt is in a store interval.
-func (t *Tracker) recordInStoreIntervals(a *Attempt) {
+func (t *Tracker) updateIntervalList(a *Attempt) {
 	switch ns := a.Namespace; {
 	case ns.inStoreIntervals() && a.InStoreInterval():
-		t.workingCopies.members.MoveToFront(ns.member)
+		t.workingCopies.namespaces.MoveToFront(ns.intervalElement)
 	case a.InStoreInterval():
-		ns.member = t.workingCopies.members.PushFront(ns)
+		ns.intervalElement = t.workingCopies.namespaces.PushFront(ns)
 		t.updateMemory(ns)
 	case ns.inStoreIntervals():
-		t.workingCopies.removeMember(ns)
+		t.workingCopies.removeNamespace(ns)
 		t.updateMemory(ns)
 	}
 }
 
-func (ns *CachedNamespace) inStoreIntervals() bool { return ns.member != nil }
+func (ns *CachedNamespace) inStoreIntervals() bool { return ns.intervalElement != nil }
 
-func (d *workingCopyMemory) removeMember(ns *CachedNamespace) {
+func (m *workingCopyMemory) removeNamespace(ns *CachedNamespace) {
 	if ns.inStoreIntervals() {
-		d.members.Remove(ns.member)
-		ns.member, ns.memory = nil, statefulProcessMemory{}
+		m.namespaces.Remove(ns.intervalElement)
+		ns.intervalElement, ns.memory = nil, statefulProcessMemory{}
+	}
+}
+
+// recount updates the sums after a change of a namespace.
+func (m *workingCopyMemory) recount(ns *CachedNamespace) {
+	measured := ns.measureWorkingCopy()
+	m.add(ns.countedWorkingCopy, -1)
+	m.add(measured, 1)
+	ns.countedWorkingCopy = measured
+	m.mostPinned = max(m.mostPinned, measured.pinned)
+	m.mostChanging = max(m.mostChanging, ns.changingBytes())
+	if m.open == 0 {
+		m.mostChanging = 0
 	}
 }
 
@@ -166,21 +179,22 @@ func (ns *CachedNamespace) measureWorkingCopy() (b workingCopyBytes) {
 		return b
 	}
 	b.all = ns.variableBytes()
-	isOpen := ns.hasOpenWorkingCopy()
-	pinned := ns.ItemBytes
-	for key, x := range ns.Large {
-		if !ns.isUncommitted(key) {
-			pinned -= int64(x.Size() - len(x.beginning))
+	if !ns.hasOpenWorkingCopy() {
+		return b
+	}
+	b.open = b.all
+	b.unmeasured = ns.unmeasuredBytes()
+	if !ns.workingCopy.storing {
+		b.pinned = ns.ItemBytes
+		for key, large := range ns.Large {
+			if !ns.isUncommitted(key) { // the farm has its chunks, so the worker can drop them
+				b.pinned -= int64(large.Size() - len(large.beginning))
+			}
 		}
 	}
-	if isOpen {
-		b.open, b.unmeasured = b.all, ns.unmeasuredBytes()
-	}
-	if isOpen && !ns.workingCopy.storing {
-		b.pinned = pinned
-	}
-	if isOpen && ns.workingCopy.statefulProcess != nil {
-		b.held, b.overhead = ns.memory.held, ns.memory.fresh+statefulProcessBytes
+	if ns.workingCopy.statefulProcess != nil {
+		b.held = ns.memory.held
+		b.overhead = ns.memory.fresh + statefulProcessBytes
 	}
 	return b
 }
@@ -198,29 +212,31 @@ func (ns *CachedNamespace) isUncommitted(key string) bool {
 // variableLimit returns the size of variables up to which loops should run in store intervals.
 func (t *Tracker) variableLimit() int64 {
 	free := max(t.Limits.Offered-t.Booked.Foreign, 0)
-	return min(free*workingCopyPercent/100, max(free-t.Booked.Rounds, 0)/2)
+	besideRounds := max(free-t.Booked.Rounds, 0) // must hold each variable twice
+	return min(free*workingCopyPercent/100, besideRounds/2)
 }
 
 // peakOf estimates the memory of working copies with so many bytes of variables, while a store
 // encodes the given part of them.
 func (t *Tracker) peakOf(variables, changing int64) int64 {
-	copies := int64(2) // in the stateful process and in the worker
+	storeCopies := int64(2) // in the stateful process and in the worker's own process
 	if t.Limits.isApart {
-		copies = 1
+		storeCopies = 1
 	}
 	pinned := min(t.workingCopies.pinned, variables)
-	return 2*(variables-pinned) + pinned + t.workingCopies.overhead + copies*changing
+	inProcesses := 2 * (variables - pinned) // encoded and decoded
+	return inProcesses + pinned + t.workingCopies.overhead + storeCopies*changing
 }
 
 // HasRoomForStatefulProcess reports whether a further small working copy can have a process of its
 // own. The processes leave a third of their memory free, so that the variables can grow.
 func (t *Tracker) HasRoomForStatefulProcess() bool {
-	d := &t.workingCopies
-	return t.Limits.Offered == 0 || t.peakOf(d.all, d.mostChanging)+d.overhead/2 < t.Limits.Offered
+	mem := &t.workingCopies
+	return t.Limits.Offered == 0 || t.peakOf(mem.all, mem.mostChanging)+mem.overhead/2 < t.Limits.Offered
 }
 
-// IsCrowdedByWorkingCopies reports whether an attempt that needs so many bytes would fit after the
-// stores of all loops.
+// IsCrowdedByWorkingCopies reports whether the open working copies are large, and leave no room for
+// an attempt that needs so many bytes.
 func (t *Tracker) IsCrowdedByWorkingCopies(bytes int64) bool {
 	workingCopies := t.peakOf(t.workingCopies.open, 0)
 	return workingCopies >= LargeWorkingCopyBytes && t.workingCopies.open > 0 && bytes+workingCopies > t.Limits.Plan()
@@ -231,8 +247,8 @@ func (t *Tracker) exceedsOffer(bytes int64) bool {
 	return t.Limits.Offered > 0 && 2*bytes > t.Limits.Offered-t.Booked.Foreign
 }
 
-// lackOfOffer explains why so many bytes of variables are too many.
-func (t *Tracker) lackOfOffer(bytes int64) string {
+// describeOfferShortage explains why so many bytes of variables are too many.
+func (t *Tracker) describeOfferShortage(bytes int64) string {
 	text := fmt.Sprintf("its loops have %d MiB of variables, but its --memory of %d MiB permits stretches up to %d MiB",
 		bytes>>20, t.Limits.Offered>>20, t.variableLimit()>>20)
 	if used := t.Booked.Foreign + t.Booked.Rounds; used > 0 {
@@ -241,13 +257,13 @@ func (t *Tracker) lackOfOffer(bytes int64) string {
 	return text
 }
 
-// lackForStore explains why working copies leave no room for their largest store.
-func (t *Tracker) lackForStore(bytes, changing int64) string {
+// describeStoreShortage explains why working copies leave no room for their largest store.
+func (t *Tracker) describeStoreShortage(bytes, changing int64) string {
 	return fmt.Sprintf("its loops need %d MiB to keep and store %d MiB of variables, but its --memory is %d MiB",
 		t.peakOf(bytes, changing)>>20, bytes>>20, t.Limits.Offered>>20)
 }
 
-func (t *Tracker) lackOfOwnMemory() string {
+func (t *Tracker) describeOwnShortage() string {
 	limit, setting := t.Limits.pinnedLimit()
 	return fmt.Sprintf("its own process has %d MiB of unstored variables, but %s permits %d MiB", t.workingCopies.pinned>>20, setting, limit>>20)
 }
@@ -255,26 +271,30 @@ func (t *Tracker) lackOfOwnMemory() string {
 // refuseIfFull gives up a store interval whose next working copy would not fit. That interval has
 // only just begun.
 func (t *Tracker) refuseIfFull(a *Attempt) {
-	if a.workingCopy > 0 || a.Namespace.workingCopy != nil { // the working copy already exists
+	if a.earlierTasks > 0 || a.Namespace.workingCopy != nil { // the working copy already exists
 		return
 	}
 	if bytes := t.workingCopies.open + a.Namespace.variableBytes(); t.exceedsOffer(bytes) {
-		t.loseStoreInterval(a.storeInterval, t.lackOfOffer(bytes))
+		t.loseStoreInterval(a.storeInterval, t.describeOfferShortage(bytes))
 	}
 }
 
-// relieve gives up the store interval with the largest working copy if the worker cannot wait for a
-// store: another task uses the memory that it was promised, the stateful processes have outgrown
-// the budget within one round, or the worker's own process could run out of memory.
-func (t *Tracker) relieve() {
+// loseIntervalIfOverfull gives up the store interval with the largest working copy if the worker
+// cannot wait for a store: another task uses the memory that it was promised, the stateful
+// processes have outgrown the budget within one round, or the worker's own process could run out of
+// memory.
+func (t *Tracker) loseIntervalIfOverfull() {
 	maxPinned, _ := t.Limits.pinnedLimit()
-	switch d := &t.workingCopies; {
-	case t.Booked.Foreign > 0 && d.open > 0 && t.exceedsOffer(d.open):
-		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.open }), t.lackOfOffer(d.open))
-	case t.Limits.IsStated && d.held+t.PinnedShare() > t.Limits.Ceiling():
-		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.open }), t.lackOfOffer(d.open))
-	case maxPinned > 0 && d.pinned > maxPinned+maxPinned/3:
-		t.loseStoreInterval(t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.pinned }), t.lackOfOwnMemory())
+	mem := &t.workingCopies
+	isCrowdedByTasks := t.Booked.Foreign > 0 && mem.open > 0 && t.exceedsOffer(mem.open)
+	exceedsBudget := t.Limits.IsStated && mem.held+t.PinnedShare() > t.Limits.Ceiling()
+	switch {
+	case isCrowdedByTasks, exceedsBudget:
+		largest := t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.open })
+		t.loseStoreInterval(largest, t.describeOfferShortage(mem.open))
+	case maxPinned > 0 && mem.pinned > maxPinned+maxPinned/3: // up to a third more, the loop only stores
+		largest := t.largestStoreInterval(func(b workingCopyBytes) int64 { return b.pinned })
+		t.loseStoreInterval(largest, t.describeOwnShortage())
 	}
 }
 
@@ -306,39 +326,40 @@ func (t *Tracker) loseStoreInterval(interval uint64, cause string) {
 	}
 }
 
-// limitMembers evicts the namespaces between two store intervals whose processes do not fit beside
-// the working copies. It then sheds chunks, until all namespaces fit into so many bytes.
-func (t *Tracker) limitMembers(limit int64) {
-	d := &t.workingCopies
-	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && d.all > d.open && d.all > t.variableLimit() }
-	for e := d.members.Back(); e != nil && hasTooManyProcesses(); {
+// trimIntervalNamespaces evicts the namespaces between two store intervals whose processes do not
+// fit beside the working copies. It then sheds chunks, until all namespaces fit into so many bytes.
+func (t *Tracker) trimIntervalNamespaces(limit int64) {
+	mem := &t.workingCopies
+	hasTooManyProcesses := func() bool { return t.Limits.Offered > 0 && mem.all > mem.open && mem.all > t.variableLimit() }
+	for e := mem.namespaces.Back(); e != nil && hasTooManyProcesses(); {
 		ns := e.Value.(*CachedNamespace)
 		e = e.Prev()
 		t.evictIfUnused(ns)
 	}
-	for e := d.members.Back(); e != nil && t.MemoryBytes > limit; e = e.Prev() {
-		t.shed(e.Value.(*CachedNamespace))
+	for e := mem.namespaces.Back(); e != nil && t.MemoryBytes > limit; e = e.Prev() {
+		t.dropChunksIfIdle(e.Value.(*CachedNamespace))
 	}
 }
 
-// shed frees the chunks of a namespace in store intervals, as far as the farm has them.
-func (t *Tracker) shed(ns *CachedNamespace) {
+// dropChunksIfIdle frees the chunks of a namespace that the farm has too, unless an attempt runs in
+// it.
+func (t *Tracker) dropChunksIfIdle(ns *CachedNamespace) {
 	if ns.running == nil {
 		t.dropChunks(ns)
 	}
 }
 
-// dropChunks is shed for a namespace whose chunks no executor is using.
+// dropChunks is dropChunksIfIdle for a namespace whose chunks no executor is using.
 func (t *Tracker) dropChunks(ns *CachedNamespace) {
 	// The farm may not have the chunks of an unsettled report that has changes.
 	hasChanges := func(a *Attempt) bool { return !a.InStoreInterval() || a.stores }
-	isRead := t.reads.copies[ns.Name] != nil // the copy can share the items
-	if isRead || slices.ContainsFunc(ns.unsettled, hasChanges) {
+	hasReadCopy := t.reads.copies[ns.Name] != nil // the copy can share the items
+	if hasReadCopy || slices.ContainsFunc(ns.unsettled, hasChanges) {
 		return
 	}
-	for key, x := range ns.Large {
+	for key, large := range ns.Large {
 		if !ns.isUncommitted(key) {
-			x.chunks.Store(nil)
+			large.chunks.Store(nil)
 		}
 	}
 	t.updateMemory(ns)

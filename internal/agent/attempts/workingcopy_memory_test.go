@@ -35,7 +35,7 @@ func variableOf(bytes int) ItemDelta {
 // send assigns a task. A namespace that the worker lacks is empty.
 func (m *memoryTest) send(name string, place *api.StepPlace) {
 	place.Round, place.Group, place.MayRepeat = m.round, []string{name[:1]}, true
-	in := &api.Assign{Task: fmt.Sprint(name, "-", m.nextPosition()), Namespace: name, Epoch: 1, Step: place}
+	in := &api.Assign{Task: fmt.Sprint(name, "-", m.nextSequence()), Namespace: name, Epoch: 1, Step: place}
 	if m.namespaces[name] == nil {
 		in.Load = &api.Load{Version: 1}
 	}
@@ -234,7 +234,7 @@ func TestEndedLoopLeavesOrdinaryNamespaces(t *testing.T) {
 	m.settle(m.encode(m.next("a2", true), 5*mib), 0)
 	last := m.namespaces["a2"]
 	now = now.Add(idleWorkingCopyTime)
-	last.workingCopy.used = now
+	last.workingCopy.lastUsed = now
 	m.TakeIdleWorkingCopies(now)
 	if first.AwaitsWorkingCopy() || !last.AwaitsWorkingCopy() {
 		t.Errorf("the idle member awaits a draft: %v; the one that has just stored: %v", first.AwaitsWorkingCopy(), last.AwaitsWorkingCopy())

@@ -13,7 +13,7 @@ import (
 // An ordinary round shows whether the next store interval would fit. Its namespaces can leave the
 // cache at once, so the tracker adds up their sizes as they pass.
 
-// maxMeasuredLoops limits Tracker.rounds. Nobody tells a worker about the end of a loop.
+// maxMeasuredLoops limits Tracker.roundSizes. Nobody tells a worker about the end of a loop.
 const maxMeasuredLoops = 256
 
 // roundSize has the sizes of the namespaces that an ordinary round has used on this worker.
@@ -38,36 +38,39 @@ func (s *roundSize) add(round uint64, ns *CachedNamespace) int64 {
 	return max(s.bytes, s.earlierBytes)
 }
 
-// nameShortage adds a lack of memory, if there is one, to the report of a task whose loop has store
-// intervals. The caller has already applied the task's changes to the namespace.
-func (t *Tracker) nameShortage(a *Attempt, place *api.StepPlace) {
-	switch c, ns := a.report.Complete, a.Namespace; {
-	case c.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:
-		c.Shortage = t.workingCopies.lostBecause
-	case c.Ending != api.Ending_SUCCESS: // other failures say nothing about memory
+// addShortageToReport adds a lack of memory, if there is one, to the report of a task whose loop
+// has store intervals. The caller has already applied the task's changes to the namespace.
+func (t *Tracker) addShortageToReport(a *Attempt, step *api.StepPlace) {
+	switch report, ns := a.report.Complete, a.Namespace; {
+	case report.Ending == api.Ending_DRAFT_LOST && a.InStoreInterval() && a.storeInterval == t.workingCopies.lostStoreInterval:
+		report.Shortage = t.workingCopies.lostBecause
+	case report.Ending != api.Ending_SUCCESS:
+		return // other failures say nothing about memory
 	case a.stores:
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
 	case a.InStoreInterval():
-		c.Shortage = t.shortageOf(t.workingCopies.open)
+		report.Shortage = t.shortageOf(t.workingCopies.open)
 	default: // a task of an ordinary round
 		ns.changedBytes = max(ns.changedBytes, a.report.Changes.bytes())
-		c.Shortage = t.shortageWith(t.workingCopies.open+t.measureRound(ns, place), max(t.workingCopies.mostChanging, ns.changedBytes))
+		variables := t.workingCopies.open + t.measureRound(ns, step)
+		changing := max(t.workingCopies.mostChanging, ns.changedBytes)
+		report.Shortage = t.shortageWith(variables, changing)
 	}
 }
 
 // measureRound returns the size of the namespaces that a loop has on this worker.
-func (t *Tracker) measureRound(ns *CachedNamespace, place *api.StepPlace) int64 {
-	if len(place.Group) == 0 {
+func (t *Tracker) measureRound(ns *CachedNamespace, step *api.StepPlace) int64 {
+	if len(step.Group) == 0 {
 		return ns.ItemBytes
 	}
-	loop := place.Group[0] // a namespace belongs to one loop at a time
-	if t.rounds[loop] == nil {
-		if t.rounds == nil || len(t.rounds) >= maxMeasuredLoops {
-			t.rounds = map[string]*roundSize{}
+	loop := step.Group[0] // a namespace belongs to one loop at a time
+	if t.roundSizes[loop] == nil {
+		if t.roundSizes == nil || len(t.roundSizes) >= maxMeasuredLoops {
+			t.roundSizes = map[string]*roundSize{}
 		}
-		t.rounds[loop] = &roundSize{}
+		t.roundSizes[loop] = &roundSize{}
 	}
-	return t.rounds[loop].add(place.Round, ns)
+	return t.roundSizes[loop].add(step.Round, ns)
 }
 
 // shortageOf explains why store intervals with so many bytes of variables do not fit, or returns
@@ -81,11 +84,11 @@ func (t *Tracker) shortageWith(bytes, changing int64) string {
 	maxPinned, _ := t.Limits.pinnedLimit()
 	switch {
 	case t.Limits.Offered > 0 && bytes > t.variableLimit():
-		return t.lackOfOffer(bytes)
+		return t.describeOfferShortage(bytes)
 	case maxPinned > 0 && t.workingCopies.pinned > maxPinned:
-		return t.lackOfOwnMemory()
+		return t.describeOwnShortage()
 	case t.Limits.IsStated && t.peakOf(bytes, changing) > t.Limits.Plan():
-		return t.lackForStore(bytes, changing)
+		return t.describeStoreShortage(bytes, changing)
 	case t.Awaited > 0 && t.workingCopies.open > 0:
 		return fmt.Sprintf("another namespace waits for %d MiB of its --memory of %d MiB", t.Awaited>>20, t.Limits.Offered>>20)
 	}

@@ -2,7 +2,8 @@ package attempts
 
 import "slices"
 
-// Each store passes through the worker's own process, and so does each task of an ordinary round.
+// The changes of a loop pass through the worker's own process on their way to the farm: those of
+// each store, and those of each task of an ordinary round. This file calls both kinds stores.
 // Large ones take turns, because a worker that lacks memory after the code has run must give up the
 // result. A namespace that must wait leaves the slot queue, and returns to it when one of the
 // others has ended.
@@ -13,8 +14,8 @@ import "slices"
 // A store waits only while another store is under way. It never waits just for tasks of ordinary
 // rounds, because these can take longer than a drain.
 func (t *Tracker) mayEncode(a *Attempt) bool {
-	d, bytes := &t.workingCopies, a.Namespace.variableBytes()
-	mustWait := d.storeBytes+bytes > d.cacheBytes && slices.ContainsFunc(d.stores, (*Attempt).Stores)
+	mem, bytes := &t.workingCopies, a.Namespace.variableBytes()
+	mustWait := mem.storeBytes+bytes > mem.cacheBytes && slices.ContainsFunc(mem.stores, (*Attempt).Stores)
 	return t.beginStore(a, bytes, mustWait)
 }
 
@@ -24,47 +25,47 @@ func (t *Tracker) mayEncode(a *Attempt) bool {
 // The worker's own process has the old variables of all these tasks. To receive the changes of one
 // task, it needs twice their size as free memory. Its whole memory is twice WorkingCopyLimits.Own.
 func (t *Tracker) mayRunOrdinary(a *Attempt) bool {
-	d, own, bytes := &t.workingCopies, t.Limits.Own, a.Namespace.ItemBytes
-	// mayRepeat means that the attempt's loop has store intervals.
-	if !a.mayRepeat || own == 0 || bytes <= max(d.cacheBytes/2, LargeWorkingCopyBytes) {
+	mem, own, bytes := &t.workingCopies, t.Limits.Own, a.Namespace.ItemBytes
+	if !a.loopHasIntervals || own == 0 || bytes <= max(mem.cacheBytes/2, LargeWorkingCopyBytes) {
 		return true
 	}
 	// 1/otherUsesPart of the memory stays free for other uses.
 	const otherUsesPart = 16
-	needed := d.storeBytes + bytes + 2*max(d.storeBytes, bytes)
+	needed := mem.storeBytes + bytes + 2*max(mem.storeBytes, bytes)
 	// An attempt that still waits in the same namespace is behind this one, so it cannot end first.
 	canEndFirst := func(other *Attempt) bool { return other.Namespace != a.Namespace || other.State != Waiting }
-	mustWait := needed/2 > own-own/otherUsesPart && slices.ContainsFunc(d.stores, canEndFirst)
+	exceedsMemory := needed/2 > own-own/otherUsesPart // both sides are halved
+	mustWait := exceedsMemory && slices.ContainsFunc(mem.stores, canEndFirst)
 	return t.beginStore(a, bytes, mustWait)
 }
 
 // beginStore makes room for an attempt that stores so many bytes, or lets it wait. It reports
 // whether the attempt can start.
 func (t *Tracker) beginStore(a *Attempt, bytes int64, mustWait bool) bool {
-	d := &t.workingCopies
+	mem := &t.workingCopies
 	switch {
-	case a.storeBytes > 0: // it had to wait for a slot after all
+	case a.storeBytes > 0: // it was admitted before, but then got no slot
 		return true
 	case mustWait:
-		d.afterStores = append(d.afterStores, a.Namespace)
+		mem.awaitingStores = append(mem.awaitingStores, a.Namespace)
 		return false
 	}
 	a.storeBytes = max(bytes, 1) // 0 would mean that the attempt is not admitted
-	d.stores = append(d.stores, a)
-	d.storeBytes += a.storeBytes
-	t.Evict(d.cacheBytes)
+	mem.stores = append(mem.stores, a)
+	mem.storeBytes += a.storeBytes
+	t.Evict(mem.cacheBytes)
 	return true
 }
 
 // endStore lets the waiting attempts try again, after the end of an attempt that beginStore has
 // admitted.
 func (t *Tracker) endStore(a *Attempt) {
-	d := &t.workingCopies
-	d.stores = slices.DeleteFunc(d.stores, func(other *Attempt) bool { return other == a })
-	d.storeBytes -= a.storeBytes
+	mem := &t.workingCopies
+	mem.stores = slices.DeleteFunc(mem.stores, func(other *Attempt) bool { return other == a })
+	mem.storeBytes -= a.storeBytes
 	a.storeBytes = 0
-	for _, ns := range d.afterStores {
+	for _, ns := range mem.awaitingStores {
 		t.enqueue(ns)
 	}
-	d.afterStores = nil
+	mem.awaitingStores = nil
 }

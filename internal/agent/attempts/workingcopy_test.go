@@ -194,7 +194,7 @@ func TestReadsDoNotFollowAStore(t *testing.T) {
 func TestCheckpointBelongsToItsWorkingCopy(t *testing.T) {
 	bases := map[string]bool{}
 	for _, place := range []*api.StepPlace{nil, {Stretch: 1}, {Stretch: 1, Draft: 1}, {Stretch: 2}} {
-		bases[string(basisOf(&api.Assign{Step: place}))] = true
+		bases[string(checkpointBasis(&api.Assign{Step: place}))] = true
 	}
 	if len(bases) != 4 {
 		t.Errorf("four states have %d bases", len(bases))

@@ -27,33 +27,37 @@ func Slowness(beat time.Duration) int { return int(min(max(beat/usualBeat, 1), M
 // handshake. Slow heartbeats mean that many workers try at the same time, so they make the delays
 // longer too.
 type backoff struct {
-	beat     time.Duration // newest interval of heartbeats; 0 before the first Welcome
-	served   time.Time     // when the current stream got its Welcome; zero without one
-	since    time.Time     // of the first failure in a row
-	failures int
+	beat         time.Duration // newest interval of heartbeats; 0 before the first Welcome
+	welcomedAt   time.Time     // when the current stream got its Welcome; zero without one
+	failingSince time.Time     // of the first failure in a row
+	failures     int
 }
 
-// welcomed records that the leader has set the interval of heartbeats.
-func (b *backoff) welcomed(beat time.Duration, now time.Time) {
-	b.beat, b.served = beat, cmp.Or(b.served, now)
+// recordWelcome records that the leader has set the interval of heartbeats.
+func (b *backoff) recordWelcome(beat time.Duration, now time.Time) {
+	b.beat = beat
+	b.welcomedAt = cmp.Or(b.welcomedAt, now)
 }
 
 // next returns the delay after a stream has ended or could not be opened. Only a stream that a
 // leader has served for a while resets the delay, because an overloaded node also fails slowly.
 func (b *backoff) next(now time.Time) time.Duration {
-	if b.since.IsZero() || !b.served.IsZero() && now.Sub(b.served) > dialDelayMax {
-		b.since, b.failures = now, 0
+	wasServed := !b.welcomedAt.IsZero() && now.Sub(b.welcomedAt) > dialDelayMax
+	if b.failingSince.IsZero() || wasServed {
+		b.failingSince, b.failures = now, 0
 	}
-	b.served = time.Time{}
+	b.welcomedAt = time.Time{}
 	b.failures++
 	if b.failures == 1 { // after a single broken stream, the leader waits only briefly for the worker
 		return jitter(dialDelayMin)
 	}
-	factor := Slowness(b.beat)
-	// The limit grows to a tenth of the outage so far. Below the limit, the delay doubles with each
-	// failure.
-	limit := max(time.Duration(factor)*dialDelayMax, min(now.Sub(b.since)/10, outageDelayMax))
-	return jitter(min(time.Duration(factor)*dialDelayMin<<min(b.failures-1, 8), limit))
+	const maxDoublings = 8 // keeps the shift from overflowing
+	slowness := time.Duration(Slowness(b.beat))
+	doubled := (slowness * dialDelayMin) << min(b.failures-1, maxDoublings)
+	// The limit grows to a tenth of the outage so far.
+	outage := now.Sub(b.failingSince)
+	limit := max(slowness*dialDelayMax, min(outage/10, outageDelayMax))
+	return jitter(min(doubled, limit))
 }
 
 // jitter returns a random time between d/2 and d, so that workers which failed together do not

@@ -18,6 +18,7 @@ const (
 	// dropped, so that attempts never wait for the leader.
 	maxOutputBytes = 1 << 20
 	elementBytes   = 128                  // estimated bytes of the small fields of an element
+	tagBytes       = 4                    // estimated bytes of the tag and the length of a field
 	sendDelay      = 8 * time.Millisecond // time that messages without urgency wait for others
 	// A message with reports waits for up to maxDelays times sendDelay. Without that wait, each
 	// short command would cost a log entry. The wait is shorter than the work that a worker gets in
@@ -80,13 +81,20 @@ func (o *Outbox) Close() { o.reset() }
 func (o *Outbox) reset() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.open, o.helloPending, o.next, o.reports, o.outputBytes, o.delayed = false, false, &api.FromWorker{}, nil, 0, false
-	o.checkpoints, o.pieces = nil, nil
-	o.delays = 0
+	o.open, o.helloPending = false, false
+	o.reports, o.checkpoints, o.pieces = nil, nil, nil
+	o.beginMessage()
 	select {
 	case <-o.wake:
 	default:
 	}
+}
+
+// beginMessage replaces the next message with an empty one. The caller must hold the lock.
+func (o *Outbox) beginMessage() {
+	o.next = &api.FromWorker{}
+	o.outputBytes = 0
+	o.delayed, o.delays = false, 0
 }
 
 // Add calls the given function to add something to the next message, if a stream is open.
@@ -112,17 +120,17 @@ func (o *Outbox) Use(u *api.Use) {
 // Return tells the leader that the worker gives back an attempt. If a Hello that still
 // contains the attempt is on its way, the return follows it. Otherwise the leader would
 // wait for the attempt forever.
-func (o *Outbox) Return(a *api.AttemptRef) {
-	o.addDuringHello(func(m *api.FromWorker) { m.Returns = append(m.Returns, a) })
+func (o *Outbox) Return(ref *api.AttemptRef) {
+	o.addAlsoDuringHello(func(m *api.FromWorker) { m.Returns = append(m.Returns, ref) })
 }
 
 // Forgot tells the leader that the worker no longer holds a namespace. Like Return, it also
 // corrects a Hello that is on its way.
 func (o *Outbox) Forgot(namespace string) {
-	o.addDuringHello(func(m *api.FromWorker) { m.Forgot = append(m.Forgot, namespace) })
+	o.addAlsoDuringHello(func(m *api.FromWorker) { m.Forgot = append(m.Forgot, namespace) })
 }
 
-func (o *Outbox) addDuringHello(put func(m *api.FromWorker)) {
+func (o *Outbox) addAlsoDuringHello(put func(m *api.FromWorker)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.open || o.helloPending {
@@ -156,6 +164,7 @@ func (o *Outbox) signalSoon() {
 	o.timerRunning = true
 }
 
+// delayOver runs after sendDelay, and sends the next message or lets it wait once more.
 func (o *Outbox) delayOver() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -173,11 +182,11 @@ func (o *Outbox) delayOver() {
 
 // Started tells the leader that an attempt has started. The message is not urgent. Most
 // attempts end before it is sent, and then it is omitted.
-func (o *Outbox) Started(a *api.AttemptRef) {
+func (o *Outbox) Started(ref *api.AttemptRef) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.open {
-		o.next.Began = append(o.next.Began, a)
+		o.next.Began = append(o.next.Began, ref)
 		o.signalSoon()
 	}
 }
@@ -204,11 +213,11 @@ func (o *Outbox) ReportSoon(c *api.Complete) {
 }
 
 // Checkpoint adds a request to save or load a checkpoint.
-func (o *Outbox) Checkpoint(q *api.CheckpointRequest) {
+func (o *Outbox) Checkpoint(request *api.CheckpointRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.open {
-		o.checkpoints = append(o.checkpoints, q)
+		o.checkpoints = append(o.checkpoints, request)
 		o.signal()
 	}
 }
@@ -228,21 +237,21 @@ func (o *Outbox) Answer(encoded superstep.Encoding) {
 }
 
 // Withdraw removes a request that was not sent yet.
-func (o *Outbox) Withdraw(q *api.CheckpointRequest) {
+func (o *Outbox) Withdraw(request *api.CheckpointRequest) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.checkpoints = slices.DeleteFunc(o.checkpoints, func(x *api.CheckpointRequest) bool { return x == q })
+	o.checkpoints = slices.DeleteFunc(o.checkpoints, func(other *api.CheckpointRequest) bool { return other == request })
 }
 
 // Output adds output of an attempt, or drops it if too much is waiting.
-func (o *Outbox) Output(p *api.Output) {
+func (o *Outbox) Output(output *api.Output) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.open || o.outputBytes+len(p.Data) > maxOutputBytes {
+	if !o.open || o.outputBytes+len(output.Data) > maxOutputBytes {
 		return
 	}
-	o.outputBytes += len(p.Data) + elementBytes
-	o.next.Outputs = append(o.next.Outputs, p)
+	o.outputBytes += len(output.Data) + elementBytes
+	o.next.Outputs = append(o.next.Outputs, output)
 	if o.outputBytes < delayedOutputBytes {
 		o.signalSoon()
 		return
@@ -253,9 +262,9 @@ func (o *Outbox) Output(p *api.Output) {
 // Progress adds the progress of an attempt and replaces an older one.
 func (o *Outbox) Progress(p *api.Progress) {
 	o.Add(func(m *api.FromWorker) {
-		for _, q := range m.Progress {
-			if q.Task == p.Task && q.Attempt == p.Attempt {
-				q.Done, q.Total, q.Message = p.Done, p.Total, p.Message
+		for _, older := range m.Progress {
+			if older.Task == p.Task && older.Attempt == p.Attempt {
+				older.Done, older.Total, older.Message = p.Done, p.Total, p.Message
 				return
 			}
 		}
@@ -268,9 +277,9 @@ func (o *Outbox) take() (m *api.FromWorker, more bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m = o.next
-	o.next, o.outputBytes, o.delayed = &api.FromWorker{}, 0, false
-	o.delays = 0
+	o.beginMessage()
 	o.removeFinished(m)
+	// Reports, checkpoints and a piece fill the message in this order, up to batchBytes.
 	n, size := 0, 0
 	for n < len(o.reports) && size < batchBytes {
 		size += reportSize(o.reports[n])
@@ -307,30 +316,30 @@ func (o *Outbox) removeFinished(m *api.FromWorker) {
 		task    string
 		attempt uint32
 	}
-	over := make(map[key]bool, len(o.reports))
+	reported := make(map[key]bool, len(o.reports))
 	for _, c := range o.reports {
-		over[key{c.Task, c.Attempt}] = true
+		reported[key{c.Task, c.Attempt}] = true
 	}
-	m.Began = slices.DeleteFunc(m.Began, func(r *api.AttemptRef) bool { return over[key{r.Task, r.Attempt}] })
+	m.Began = slices.DeleteFunc(m.Began, func(r *api.AttemptRef) bool { return reported[key{r.Task, r.Attempt}] })
 }
 
 // reportSize estimates the size of a report in a message.
 func reportSize(c *api.Complete) int {
 	n := elementBytes + len(c.Bundle) + len(c.Files.GetHashes())
 	for _, it := range c.Put {
-		n += len(it.Key) + len(it.Value) + 8
+		n += len(it.Key) + len(it.Value) + 2*tagBytes
 	}
 	for _, k := range c.Delete {
-		n += len(k) + 4
+		n += len(k) + tagBytes
 	}
 	if len(c.Timers)+len(c.Replies)+len(c.Misfits) > 0 {
 		n += proto.Size(&api.Complete{Timers: c.Timers, Replies: c.Replies, Misfits: c.Misfits})
 	}
 	for _, note := range c.Notes {
-		n += len(note) + 4
+		n += len(note) + tagBytes
 	}
 	for _, s := range c.Submits {
-		n += proto.Size(s) + 4
+		n += proto.Size(s) + tagBytes
 	}
 	if c.Access != nil {
 		n += proto.Size(c.Access)
@@ -346,13 +355,13 @@ func OutcomeSize(out *api.Outcome) int {
 	n := elementBytes + len(out.Value) + len(out.Type) + len(out.Stdout) + len(out.Stderr) + len(out.ValueShown) + len(out.ValueMissing)
 	n += len(out.StdoutEnd) + len(out.StderrEnd)
 	for _, r := range out.Results {
-		n += len(r) + 4
+		n += len(r) + tagBytes
 	}
 	for _, r := range out.Encoded {
-		n += len(r) + 4
+		n += len(r) + tagBytes
 	}
 	for _, r := range out.Exact {
-		n += len(r) + 4
+		n += len(r) + tagBytes
 	}
 	for _, m := range out.Missing {
 		n += len(m.GetError().GetMessage()) + elementBytes
@@ -360,7 +369,7 @@ func OutcomeSize(out *api.Outcome) int {
 	if e := out.Error; e != nil {
 		n += len(e.Message) + len(e.Kind)
 		for _, s := range e.Stack {
-			n += len(s) + 4
+			n += len(s) + tagBytes
 		}
 	}
 	return n
@@ -373,8 +382,8 @@ func (o *Outbox) flush() {
 	o.signal()
 }
 
-// empty reports whether nothing is waiting.
-func (o *Outbox) empty() bool {
+// isEmpty reports whether nothing is waiting.
+func (o *Outbox) isEmpty() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.reports) == 0 && len(o.wake) == 0

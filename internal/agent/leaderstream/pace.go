@@ -22,6 +22,7 @@ func Pace(workers int) int {
 }
 
 // SlowestPace returns the greatest factor that NextPace keeps for a number of workers.
+// It is the pace for a third more workers.
 func SlowestPace(workers int) int { return Pace(workers + workers/3) }
 
 // NextPace returns the factor that follows the current one. It falls later than it rises, so that a

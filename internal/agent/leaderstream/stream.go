@@ -93,27 +93,27 @@ func New(dial Dialer, w Endpoint, out *Outbox, log *slog.Logger) *Connection {
 
 // Close makes Run return after the outbox is empty, or at once if there is no stream. Call
 // it only once.
-func (l *Connection) Close() {
-	close(l.closed)
-	l.Out.flush()
+func (c *Connection) Close() {
+	close(c.closed)
+	c.Out.flush()
 }
 
 // Run keeps a stream open. It returns nil when ctx ends, or after Close. It returns an
 // error if Fatal reports one.
-func (l *Connection) Run(ctx context.Context) error {
+func (c *Connection) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		err := l.runStream(ctx)
-		if l.Fatal != nil && err != nil && l.Fatal(err) {
+		err := c.runStream(ctx)
+		if c.Fatal != nil && err != nil && c.Fatal(err) {
 			return err
 		}
-		if l.Failed != nil {
-			l.Failed(err)
+		if c.Failed != nil {
+			c.Failed(err)
 		}
-		delay := l.backoff.next(time.Now())
-		l.Log.Debug("no stream to the leader", "error", err, "retry_in", delay)
+		delay := c.backoff.next(time.Now())
+		c.Log.Debug("no stream to the leader", "error", err, "retry_in", delay)
 		select {
 		case <-ctx.Done():
-		case <-l.closed:
+		case <-c.closed:
 			return nil
 		case <-time.After(delay):
 		}
@@ -121,9 +121,9 @@ func (l *Connection) Run(ctx context.Context) error {
 	return nil
 }
 
-func (l *Connection) isClosing() bool {
+func (c *Connection) isClosing() bool {
 	select {
-	case <-l.closed:
+	case <-c.closed:
 		return true
 	default:
 		return false
@@ -131,40 +131,46 @@ func (l *Connection) isClosing() bool {
 }
 
 // runStream opens one stream and returns the reason for its end.
-func (l *Connection) runStream(ctx context.Context) error {
+func (c *Connection) runStream(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	s, err := l.Dial(ctx)
+	stream, err := c.Dial(ctx)
 	if err != nil {
 		return err
 	}
-	hello := l.Worker.Connected()
+	hello := c.Worker.Connected()
 	var sending sync.WaitGroup
 	defer func() {
-		l.Worker.Disconnected()
+		c.Worker.Disconnected()
 		cancel(nil)
 		sending.Wait()
 	}()
 	var silence *silenceTimer
-	if l.Echo {
-		silence = watchSilence(s, helloTimeout<<l.slowHellos, cancel)
+	if c.Echo {
+		silence = watchSilence(stream, helloTimeout<<c.slowHellos, cancel)
 		defer silence.stop()
 	}
-	if err := s.Send(&api.FromWorker{Hello: hello}); err != nil {
-		_, err = s.Recv() // returns the reason
+	if err := stream.Send(&api.FromWorker{Hello: hello}); err != nil {
+		_, err = stream.Recv() // in gRPC, only Recv returns the reason for a broken stream
 		return err
 	}
-	beat := make(chan time.Duration, 1)
+	intervals := make(chan time.Duration, 1) // passes each new interval of heartbeats to send
 	sending.Go(func() {
-		if !l.send(ctx, s, beat) {
+		if !c.send(ctx, stream, intervals) {
 			cancel(nil)
 		}
 	})
+	return c.receive(ctx, stream, silence, intervals)
+}
+
+// receive passes the leader's messages to the worker, and returns the reason why the stream ends.
+// silence is nil without Echo.
+func (c *Connection) receive(ctx context.Context, stream Stream, silence *silenceTimer, intervals chan time.Duration) error {
 	for first := true; ; first = false {
-		m, err := s.Recv()
+		m, err := stream.Recv()
 		silent := errors.Is(context.Cause(ctx), errSilent)
 		if first {
-			l.recordHello(silent)
+			c.recordHello(silent)
 		}
 		if silent {
 			return errSilent
@@ -172,29 +178,29 @@ func (l *Connection) runStream(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if every := newestBeat(m); every > 0 {
+		if interval := newestBeat(m); interval > 0 {
 			select {
-			case <-beat: // send has not taken the previous one
+			case <-intervals: // send has not taken the previous one
 			default:
 			}
-			beat <- every
-			l.backoff.welcomed(every, time.Now())
+			intervals <- interval
+			c.backoff.recordWelcome(interval, time.Now())
 		}
-		if l.Echo {
-			silence.heard(maxMissedBeats * l.backoff.beat)
+		if c.Echo {
+			silence.recordMessage(maxMissedBeats * c.backoff.beat)
 		}
-		if !l.Worker.Handle(m) {
+		if !c.Worker.Handle(m) {
 			return errRestart
 		}
 	}
 }
 
 // recordHello records whether the first answer of a leader has exceeded its time.
-func (l *Connection) recordHello(slow bool) {
+func (c *Connection) recordHello(slow bool) {
 	if slow {
-		l.slowHellos = min(l.slowHellos+1, maxSlowHellos)
+		c.slowHellos = min(c.slowHellos+1, maxSlowHellos)
 	} else {
-		l.slowHellos = 0
+		c.slowHellos = 0
 	}
 }
 
@@ -207,6 +213,8 @@ type silenceTimer struct {
 	limit time.Duration // 0 after stop
 }
 
+// watchSilence starts a timer that cancels the stream with errSilent. The given time is the limit
+// for the first message.
 func watchSilence(s Stream, first time.Duration, cancel context.CancelCauseFunc) *silenceTimer {
 	t := &silenceTimer{limit: first}
 	t.progress, _ = s.(progressReporter)
@@ -224,9 +232,9 @@ func watchSilence(s Stream, first time.Duration, cancel context.CancelCauseFunc)
 	return t
 }
 
-// heard records a whole message. The leader can then be silent for the given time. 0 means as long
-// as before.
-func (t *silenceTimer) heard(limit time.Duration) {
+// recordMessage records a whole message. The leader can then be silent for the given time. 0 means
+// as long as before.
+func (t *silenceTimer) recordMessage(limit time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	// Progressed also clears its flag, so the bytes of this message do not count as progress later.
@@ -246,38 +254,39 @@ func (t *silenceTimer) stop() {
 
 // newestBeat returns the interval of heartbeats that a message sets, or 0.
 func newestBeat(m *api.ToWorker) (beat time.Duration) {
-	for _, i := range m.Instructions {
-		if w := cmp.Or(i.GetWelcome(), i.GetPace()); w != nil {
+	for _, instruction := range m.Instructions {
+		if w := cmp.Or(instruction.GetWelcome(), instruction.GetPace()); w != nil {
 			beat = time.Duration(w.Beat)
 		}
 	}
 	return beat
 }
 
-// send sends the content of the outbox, and heartbeats if it is empty. It returns true
-// after the last message, when the leader must end the stream.
-func (l *Connection) send(ctx context.Context, s Stream, beat <-chan time.Duration) bool {
-	every := defaultHeartbeat
-	t := time.NewTimer(every)
-	defer t.Stop()
+// send sends the content of the outbox, and heartbeats if it is empty. It returns true if it has
+// sent the last message after Close, so that the leader will end the stream. After a failure it
+// returns false.
+func (c *Connection) send(ctx context.Context, stream Stream, intervals <-chan time.Duration) bool {
+	interval := defaultHeartbeat
+	timer := time.NewTimer(interval)
+	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return false
-		case every = <-beat:
-			t.Reset(jitter(every)) // many workers get a new interval at the same moment
+		case interval = <-intervals:
+			timer.Reset(jitter(interval)) // many workers get a new interval at the same moment
 			continue
-		case <-t.C:
-		case <-l.Out.wake:
+		case <-timer.C:
+		case <-c.Out.wake:
 		}
-		m, more := l.Out.take()
-		if err := s.Send(m); err != nil {
-			l.Log.Debug("sending to the leader", "error", err)
+		m, more := c.Out.take()
+		if err := stream.Send(m); err != nil {
+			c.Log.Debug("sending to the leader", "error", err)
 			return false
 		}
-		t.Reset(every)
-		if !more && l.isClosing() && l.Out.empty() {
-			return s.CloseSend() == nil
+		timer.Reset(interval)
+		if !more && c.isClosing() && c.Out.isEmpty() {
+			return stream.CloseSend() == nil
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestBackoff(t *testing.T) {
 	} {
 		var b backoff
 		now := time.Unix(1000, 0)
-		b.welcomed(c.beat, now)
+		b.recordWelcome(c.beat, now)
 		var last time.Duration
 		delays := map[time.Duration]bool{}
 		for end := now.Add(c.outage); now.Before(end); now = now.Add(last + c.takes) {
@@ -110,7 +110,7 @@ func TestBackoff(t *testing.T) {
 		if last < c.limit/2 || len(delays) < 10 {
 			t.Errorf("%+v: %d different delays, the last one is %v", c, len(delays), last)
 		}
-		b.welcomed(c.beat, now)
+		b.recordWelcome(c.beat, now)
 		if d := b.next(now.Add(time.Second)); d > dialDelayMin {
 			t.Errorf("%+v: the delay after a good stream is %v", c, d)
 		}

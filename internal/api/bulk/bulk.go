@@ -17,7 +17,7 @@ import (
 const (
 	// minBytes is the size from which a message is searched for lists.
 	minBytes = 1 << 10
-	// maxDepth is the number of messages around a list.
+	// maxDepth is the greatest number of nested messages through which the search descends.
 	maxDepth = 5
 )
 
@@ -34,53 +34,55 @@ func Unmarshal(b []byte, m proto.Message) error {
 // merge decodes b into m. It decodes the list of inputs or results itself, and descends into large
 // nested messages, which can have such a list. It leaves all other fields to package proto.
 func merge(b []byte, m protoreflect.Message, depth int) error {
-	usual := proto.UnmarshalOptions{Merge: true}
+	standard := proto.UnmarshalOptions{Merge: true}
 	list, listNumber := listOf(m)
-	at := 0 // the bytes before it are for package proto
-	for at < len(b) {
-		number, typ, size := protowire.ConsumeField(b[at:])
-		if size < 0 {
+	skipped := 0 // bytes at the start of b that are left for package proto
+	for skipped < len(b) {
+		number, typ, size := protowire.ConsumeField(b[skipped:])
+		if size < 0 { // package proto reports the invalid field below
 			break
 		}
-		var inner protoreflect.FieldDescriptor
+		var nested protoreflect.FieldDescriptor
 		if size >= minBytes && depth < maxDepth {
-			inner = messageField(m, number)
+			nested = messageField(m, number)
 		}
-		if typ != protowire.BytesType || number != listNumber && inner == nil {
-			at += size
+		isListOrNested := number == listNumber || nested != nil
+		if typ != protowire.BytesType || !isListOrNested {
+			skipped += size
 			continue
 		}
-		if err := usual.Unmarshal(b[:at], m.Interface()); err != nil {
+		// The skipped fields come first, because the order of fields can matter.
+		if err := standard.Unmarshal(b[:skipped], m.Interface()); err != nil {
 			return err
 		}
-		b, at = b[at:], 0
-		if inner == nil {
+		b, skipped = b[skipped:], 0
+		if nested == nil {
 			b = appendElements(list, b)
 			continue
 		}
 		_, _, tagSize := protowire.ConsumeTag(b)
 		content, _ := protowire.ConsumeBytes(b[tagSize:])
-		if err := merge(content, nextMessage(m, inner), depth+1); err != nil {
+		if err := merge(content, nextMessage(m, nested), depth+1); err != nil {
 			return err
 		}
 		b = b[size:]
 	}
-	return usual.Unmarshal(b, m.Interface())
+	return standard.Unmarshal(b, m.Interface())
 }
 
 // listOf returns the list of inputs or results in a message, and the number of its field. It
 // returns nil and 0 for a message without such a list.
 func listOf(m protoreflect.Message) (*[][]byte, protowire.Number) {
 	number := func(name protoreflect.Name) protowire.Number { return m.Descriptor().Fields().ByName(name).Number() }
-	switch x := m.Interface().(type) {
+	switch msg := m.Interface().(type) {
 	case *api.Work:
-		return &x.Inputs, number("inputs")
+		return &msg.Inputs, number("inputs")
 	case *api.Outcome:
-		return &x.Results, number("results")
+		return &msg.Results, number("results")
 	case *api.Task:
-		return &x.Results, number("results")
+		return &msg.Results, number("results")
 	case *api.Assign:
-		return &x.Results, number("results")
+		return &msg.Results, number("results")
 	}
 	return nil, 0
 }
@@ -106,9 +108,10 @@ func nextMessage(m protoreflect.Message, f protoreflect.FieldDescriptor) protore
 // tag. It returns the rest.
 func appendElements(list *[][]byte, b []byte) []byte {
 	_, _, tagSize := protowire.ConsumeTag(b)
+	// The first pass only measures the elements, so that one copy can hold them all.
 	count, end := 0, 0
 	for beginsWith(b[end:], b[:tagSize]) {
-		size := shortSize(b[end+tagSize:])
+		size := shortElementSize(b[end+tagSize:])
 		if size == 0 {
 			_, size = protowire.ConsumeBytes(b[end+tagSize:])
 		}
@@ -118,18 +121,19 @@ func appendElements(list *[][]byte, b []byte) []byte {
 		count++
 		end += tagSize + size
 	}
-	elements, own := slices.Grow(*list, count), bytes.Clone(b[:end])
+	elements := slices.Grow(*list, count)
+	copied := bytes.Clone(b[:end])
 	for range count {
-		own = own[tagSize:]
+		copied = copied[tagSize:]
 		var element []byte
-		size := shortSize(own)
+		size := shortElementSize(copied)
 		if size > 0 {
-			element = own[1:size]
+			element = copied[1:size]
 		} else {
-			element, size = protowire.ConsumeBytes(own)
+			element, size = protowire.ConsumeBytes(copied)
 		}
 		elements = append(elements, slices.Clip(element))
-		own = own[size:]
+		copied = copied[size:]
 	}
 	*list = elements
 	return b[end:]
@@ -145,10 +149,11 @@ func beginsWith(b, tag []byte) bool {
 	return true
 }
 
-// shortSize returns the size of a complete element with its length, if that length has one byte.
-// Otherwise it returns 0.
-func shortSize(b []byte) int {
-	if len(b) == 0 || b[0] >= 0x80 || int(b[0]) >= len(b) {
+// shortElementSize returns the size of a complete element with its length, if that length has one
+// byte. Otherwise it returns 0.
+func shortElementSize(b []byte) int {
+	const continuationBit = 0x80 // of a varint: further bytes follow
+	if len(b) == 0 || b[0] >= continuationBit || int(b[0]) >= len(b) {
 		return 0
 	}
 	return 1 + int(b[0])

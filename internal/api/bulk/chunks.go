@@ -16,20 +16,21 @@ import (
 // chunksNumber is the number of the field with the chunks, in all messages that carry them.
 const chunksNumber = 2
 
-// chunksOf returns the chunks of a message, or nil if it is nil or of another type.
+// chunksOf returns a pointer to the field with the chunks of a message, or nil if the message is
+// nil or carries no chunks. Protobuf names say "parts" for chunks.
 func chunksOf(m proto.Message) *[][]byte {
-	switch x := m.(type) {
+	switch msg := m.(type) {
 	case *api.PutParts:
-		if x != nil {
-			return &x.Parts
+		if msg != nil {
+			return &msg.Parts
 		}
 	case *api.StoreCopies:
-		if x != nil {
-			return &x.Parts
+		if msg != nil {
+			return &msg.Parts
 		}
 	case *api.PartsFound:
-		if x != nil {
-			return &x.Parts
+		if msg != nil {
+			return &msg.Parts
 		}
 	}
 	return nil
@@ -58,7 +59,8 @@ func MarshalChunks(m proto.Message) ([][]byte, error) {
 	return slices.DeleteFunc(pieces, func(b []byte) bool { return len(b) == 0 }), err
 }
 
-// UnmarshalChunks is like proto.Unmarshal for such a message. Its chunks share memory with b.
+// UnmarshalChunks is like proto.Unmarshal for a message that HasChunks. Its chunks share memory
+// with b.
 func UnmarshalChunks(b []byte, m proto.Message) error {
 	var chunks [][]byte
 	var others []byte

@@ -35,14 +35,14 @@ var (
 // firstPiece returns the fields that lead to the pieces of a message, and the first piece. Both can
 // be nil.
 func firstPiece(m proto.Message) ([]protowire.Number, *api.WavePiece) {
-	switch x := m.(type) {
+	switch msg := m.(type) {
 	case *api.ToWorker:
-		if list := x.GetInstructions(); len(list) > 0 {
+		if list := msg.GetInstructions(); len(list) > 0 {
 			return pathToWorker, list[0].GetPiece()
 		}
 		return pathToWorker, nil
 	case *api.FromWorker:
-		if list := x.GetPieces(); len(list) > 0 {
+		if list := msg.GetPieces(); len(list) > 0 {
 			return pathFromWorker, list[0]
 		}
 		return pathFromWorker, nil
@@ -62,6 +62,7 @@ func MarshalPiece(m proto.Message) (head, data []byte) {
 		head = protowire.AppendVarint(head, piece.Rest)
 	}
 	head = appendLength(head, dataNumber, len(piece.Data))
+	// Wrap the piece in each enclosing field, the innermost first.
 	for _, number := range slices.Backward(path) {
 		head = append(appendLength(nil, number, len(head)+len(piece.Data)), head...)
 	}
@@ -77,15 +78,15 @@ func appendLength(b []byte, number protowire.Number, length int) []byte {
 }
 
 // UnmarshalPiece is the opposite of MarshalPiece. It reports whether an encoding consists of one
-// large piece, and if so decodes it into m. It decides that from the first bytes and the size of
-// the encoding. Only then does it call the function whole, which must return all bytes. The decoded
+// large piece, and if so decodes it into m. It decides that from a prefix and the size of
+// the encoding. Only then does it call readAll, which must return all bytes. The decoded
 // piece shares the memory of these bytes, so nobody may change or reuse them.
-func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message) bool {
+func UnmarshalPiece(prefix []byte, size int, readAll func() []byte, m proto.Message) bool {
 	path, _ := firstPiece(m)
 	if path == nil || size < minPieceBytes {
 		return false
 	}
-	h := pieceHead{first: first, size: size}
+	h := pieceHead{prefix: prefix, size: size}
 	for _, number := range path {
 		if !h.enter(number) {
 			return false
@@ -95,35 +96,36 @@ func UnmarshalPiece(first []byte, size int, whole func() []byte, m proto.Message
 	if !h.enter(dataNumber) {
 		return false
 	}
-	piece := &api.WavePiece{Data: whole()[h.at:], Rest: rest}
+	piece := &api.WavePiece{Data: readAll()[h.offset:], Rest: rest}
 	proto.Reset(m)
-	switch x := m.(type) {
+	switch msg := m.(type) {
 	case *api.ToWorker:
-		x.Instructions = []*api.Instruction{{Do: &api.Instruction_Piece{Piece: piece}}}
+		msg.Instructions = []*api.Instruction{{Do: &api.Instruction_Piece{Piece: piece}}}
 	case *api.FromWorker:
-		x.Pieces = []*api.WavePiece{piece}
+		msg.Pieces = []*api.WavePiece{piece}
 	}
 	return true
 }
 
-// pieceHead reads the first bytes of an encoding.
+// pieceHead reads the fields in a prefix of an encoding.
 type pieceHead struct {
-	first    []byte
-	at, size int
+	prefix []byte
+	offset int // of the next field in prefix
+	size   int // of the whole encoding
 }
 
 // readField reads the tag of a field, and its value or length. It reads nothing if another field
 // follows.
 func (h *pieceHead) readField(number protowire.Number, typ protowire.Type) (value uint64, found bool) {
-	gotNumber, gotType, tagSize := protowire.ConsumeTag(h.first[h.at:])
+	gotNumber, gotType, tagSize := protowire.ConsumeTag(h.prefix[h.offset:])
 	if tagSize < 0 || gotNumber != number || gotType != typ {
 		return 0, false
 	}
-	value, valueSize := protowire.ConsumeVarint(h.first[h.at+tagSize:])
+	value, valueSize := protowire.ConsumeVarint(h.prefix[h.offset+tagSize:])
 	if valueSize < 0 {
 		return 0, false
 	}
-	h.at += tagSize + valueSize
+	h.offset += tagSize + valueSize
 	return value, true
 }
 
@@ -131,5 +133,5 @@ func (h *pieceHead) readField(number protowire.Number, typ protowire.Type) (valu
 // extends to the end of the encoding.
 func (h *pieceHead) enter(number protowire.Number) bool {
 	length, found := h.readField(number, protowire.BytesType)
-	return found && length == uint64(h.size-h.at)
+	return found && length == uint64(h.size-h.offset)
 }

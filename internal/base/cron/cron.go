@@ -39,10 +39,10 @@ var (
 // Spec is a parsed specification. It is safe for concurrent use.
 type Spec struct {
 	minute, hour, day, month, weekday uint64 // bit n is set if value n matches
-	anyDay                            bool   // a match of day of month or day of week is enough
-	// when daylight saving time changes, it means an interval, not times of day
-	interval bool
-	every    time.Duration
+	eitherDay                         bool   // a match of day of month or day of week is enough
+	// isInterval selects the behaviour when daylight saving time changes, see the package comment.
+	isInterval bool
+	every      time.Duration // D of "@every D", which uses no other field; otherwise 0
 }
 
 // macros maps names to specifications.
@@ -88,18 +88,20 @@ func Parse(text string) (*Spec, error) {
 		*f.to = set
 	}
 	s.weekday |= s.weekday >> 7 // 7 is Sunday as well
-	s.anyDay = !unrestricted(fields[2]) && !unrestricted(fields[4])
-	// 1<<24-1 is the set of all 24 hours, as in 0-23.
-	s.interval = unrestricted(fields[0]) || unrestricted(fields[1]) || s.hour == 1<<24-1
+	minuteText, hourText, dayText, weekdayText := fields[0], fields[1], fields[2], fields[4]
+	s.eitherDay = !isWildcard(dayText) && !isWildcard(weekdayText)
+	const allHours = 1<<24 - 1 // as in 0-23
+	s.isInterval = isWildcard(minuteText) || isWildcard(hourText) || s.hour == allHours
 	if s.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
 		return nil, fmt.Errorf("%w: %q never matches a date", ErrSpec, text)
 	}
 	return s, nil
 }
 
-func unrestricted(field string) bool { return field[0] == '*' || field[0] == '?' }
+func isWildcard(field string) bool { return field[0] == '*' || field[0] == '?' }
 
-// parseField parses a list of values, ranges and steps.
+// parseField parses a list of values, ranges and steps into a set of bits. names has the names of
+// the values from low on.
 func parseField(text string, low, high int, names []string) (set uint64, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		span, stepText, stepped := strings.Cut(part, "/")
@@ -114,7 +116,7 @@ func parseField(text string, low, high int, names []string) (set uint64, err err
 				if to, err = parseValue(last, low, high, names); err != nil {
 					return 0, err
 				}
-			case !stepped:
+			case !stepped: // with a step, as in 5/15, a single value is the start of a range
 				to = from
 			}
 		}
@@ -181,11 +183,11 @@ func (s *Spec) Next(t time.Time) time.Time {
 	}
 	year, month, day := t.Date()
 	for i := range maxDays {
-		d := time.Date(year, month, day+i, 0, 0, 0, 0, time.UTC)
-		if !s.matchesDay(d) {
+		date := time.Date(year, month, day+i, 0, 0, 0, 0, time.UTC)
+		if !s.matchesDay(date) {
 			continue
 		}
-		if at := s.firstOnDay(d.Unix(), t); at != 0 {
+		if at := s.firstOnDay(date.Unix(), t); at != 0 {
 			return time.Unix(at, 0).In(t.Location())
 		}
 	}
@@ -193,46 +195,49 @@ func (s *Spec) Next(t time.Time) time.Time {
 }
 
 // matchesDay reports whether a day matches.
-func (s *Spec) matchesDay(d time.Time) bool {
-	day, week := s.day>>d.Day()&1 == 1, s.weekday>>d.Weekday()&1 == 1
-	if s.month>>d.Month()&1 == 0 {
+func (s *Spec) matchesDay(date time.Time) bool {
+	dayMatches, weekdayMatches := hasBit(s.day, date.Day()), hasBit(s.weekday, int(date.Weekday()))
+	if !hasBit(s.month, int(date.Month())) {
 		return false
 	}
-	if s.anyDay {
-		return day || week
+	if s.eitherDay {
+		return dayMatches || weekdayMatches
 	}
-	return day && week
+	return dayMatches && weekdayMatches
 }
+
+func hasBit(set uint64, n int) bool { return set>>n&1 == 1 }
 
 const secondsPerDay = 24 * 3600
 
-// firstOnDay returns the first matching time of a day that is after t, in Unix seconds, or 0. day
-// is midnight of that date as if the zone were UTC, also in Unix seconds.
-func (s *Spec) firstOnDay(day int64, t time.Time) (best int64) {
+// firstOnDay returns the first matching time of a day that is after t, in Unix seconds, or 0.
+// midnight is the start of that day as if the zone were UTC, also in Unix seconds.
+func (s *Spec) firstOnDay(midnight int64, t time.Time) (earliest int64) {
 	z := zone{loc: t.Location()}
-	z.before, z.after = z.offset(day-secondsPerDay), z.offset(day+2*secondsPerDay)
+	z.oldOffset, z.newOffset = z.offset(midnight-secondsPerDay), z.offset(midnight+2*secondsPerDay)
 	// Both loops visit the set bits, the lowest first.
 	for hours := s.hour; hours != 0; hours &= hours - 1 {
 		for minutes := s.minute; minutes != 0; minutes &= minutes - 1 {
-			wall := day + int64(bits.TrailingZeros64(hours))*3600 + int64(bits.TrailingZeros64(minutes))*60
-			for _, at := range z.instants(wall, s.interval) {
-				if at > t.Unix() && (best == 0 || at < best) {
-					best = at
+			hour, minute := int64(bits.TrailingZeros64(hours)), int64(bits.TrailingZeros64(minutes))
+			wall := midnight + hour*3600 + minute*60
+			for _, at := range z.instants(wall, s.isInterval) {
+				if at > t.Unix() && (earliest == 0 || at < earliest) {
+					earliest = at
 				}
 			}
-			if best != 0 && z.before == z.after { // without a change of the offset, times are in order
-				return best
+			if earliest != 0 && z.oldOffset == z.newOffset { // without a change of the offset, times are in order
+				return earliest
 			}
 		}
 	}
-	return best
+	return earliest
 }
 
 // zone is a time zone around one day, with the offsets in seconds before and after the day.
 type zone struct {
-	loc           *time.Location
-	before, after int64
-	buf           [2]int64
+	loc                  *time.Location
+	oldOffset, newOffset int64
+	buf                  [2]int64 // for the result of instants, which then needs no allocation
 }
 
 func (z *zone) offset(at int64) int64 {
@@ -240,36 +245,36 @@ func (z *zone) offset(at int64) int64 {
 	return int64(o)
 }
 
-// instants returns the moments at which the zone's clocks show the time wall. If all is true, a
-// time that clocks show twice has two moments, and a time that they skip has none. Otherwise the
-// result has exactly one moment.
-func (z *zone) instants(wall int64, all bool) []int64 {
-	early, late := wall-z.before, wall-z.after
-	if z.before == z.after {
-		z.buf[0] = early
+// instants returns the moments at which the zone's clocks show the time wall. wall counts seconds
+// as if the zone were UTC. If isInterval is true, a time that clocks show twice has two moments,
+// and a time that they skip has none. Otherwise the result has exactly one moment.
+func (z *zone) instants(wall int64, isInterval bool) []int64 {
+	withOldOffset, withNewOffset := wall-z.oldOffset, wall-z.newOffset
+	if z.oldOffset == z.newOffset {
+		z.buf[0] = withOldOffset
 		return z.buf[:1]
 	}
-	out := z.buf[:0]
-	if z.offset(early) == z.before {
-		out = append(out, early)
+	moments := z.buf[:0]
+	if z.offset(withOldOffset) == z.oldOffset {
+		moments = append(moments, withOldOffset)
 	}
-	if z.offset(late) == z.after {
-		out = append(out, late)
+	if z.offset(withNewOffset) == z.newOffset {
+		moments = append(moments, withNewOffset)
 	}
 	switch {
-	case len(out) == 0 && !all:
+	case len(moments) == 0 && !isInterval:
 		// The clocks skip this time, so it happens at the moment of the change.
-		out = append(out, z.transition(late, early))
-	case len(out) == 2 && !all:
-		out = out[:1]
+		moments = append(moments, z.transition(withNewOffset, withOldOffset))
+	case len(moments) == 2 && !isInterval:
+		moments = moments[:1] // the clocks show this time twice, and the first one counts
 	}
-	return out
+	return moments
 }
 
-// transition returns the moment between lo and hi at which the offset changes to z.after.
+// transition returns the moment between lo and hi at which the offset changes to z.newOffset.
 func (z *zone) transition(lo, hi int64) int64 {
 	for hi-lo > 1 {
-		if mid := lo + (hi-lo)/2; z.offset(mid) == z.after {
+		if mid := lo + (hi-lo)/2; z.offset(mid) == z.newOffset {
 			hi = mid
 		} else {
 			lo = mid

@@ -104,7 +104,7 @@ func slow(s *Spec, m time.Time) bool {
 		return time.Date(m.Year(), m.Month(), m.Day(), m.Hour(), m.Minute(), 0, 0, time.UTC)
 	}
 	now, before := clock(m), clock(m.Add(-time.Minute))
-	if s.interval {
+	if s.isInterval {
 		return shows(now)
 	}
 	for w := before.Add(time.Minute); w.Before(now); w = w.Add(time.Minute) { // times that clocks skipped

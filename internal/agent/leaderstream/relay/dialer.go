@@ -35,23 +35,25 @@ type Config struct {
 	Log         *slog.Logger
 }
 
-// Dialer opens the connections of one worker. It is safe for concurrent use.
+// Dialer opens the connections of one worker. It prefers a direct connection. If the leader is
+// unreachable, it uses the node that has named the leader as a relay. It is safe for concurrent
+// use.
 type Dialer struct {
 	cfg Config
 
 	mu   sync.Mutex
-	hint hint
+	hint leaderHint
 	// reached has the addresses that have accepted a direct connection. The value is the time of
 	// the first failure since then, or zero.
-	reached map[string]time.Time
-	warned  time.Time
+	reached  map[string]time.Time
+	warnedAt time.Time
 }
 
-// hint is the newest statement of a node about the leader.
-type hint struct {
-	leader   string
-	via      string // the node that has named the leader; empty after a relay was tried
-	misleads bool   // something else answers at the leader's address
+// leaderHint is the newest statement of a node about the leader.
+type leaderHint struct {
+	leader      string
+	via         string // the node that has named the leader; empty after a relay was tried
+	isWrongHost bool   // something else answers at the leader's address
 }
 
 // NewDialer returns a dialer that knows no relay yet.
@@ -63,7 +65,8 @@ func NewDialer(cfg Config) *Dialer { return &Dialer{cfg: cfg, reached: map[strin
 func (d *Dialer) Named(via, leader string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.hint = hint{leader: leader, via: via, misleads: via == leader || d.hint.leader == leader && d.hint.misleads}
+	wasWrongHost := d.hint.leader == leader && d.hint.isWrongHost
+	d.hint = leaderHint{leader: leader, via: via, isWrongHost: via == leader || wasWrongHost}
 }
 
 // Failed records that the first call on a connection has failed. If the leader's address has
@@ -72,8 +75,10 @@ func (d *Dialer) Named(via, leader string) {
 func (d *Dialer) Failed(addr string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if failed, reached := d.reached[addr]; reached && failed.IsZero() && d.hint.leader == addr {
-		d.hint.misleads = true
+	failedAt, reached := d.reached[addr]
+	acceptsConnections := reached && failedAt.IsZero()
+	if acceptsConnections && d.hint.leader == addr {
+		d.hint.isWrongHost = true
 	}
 }
 
@@ -81,7 +86,7 @@ func (d *Dialer) Failed(addr string) {
 // and a direct connection fails or is slow, Dial also tries a relay. A relayed connection ends when
 // a direct one becomes possible.
 func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if via := d.takeDetour(addr); via != "" {
+	if via := d.takeRelayForWrongHost(addr); via != "" {
 		if conn, err := d.openTunnel(ctx, via, addr); err == nil {
 			return conn, nil
 		}
@@ -89,9 +94,9 @@ func (d *Dialer) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.race(ctx, addr)
 }
 
-// race returns the first connection that opens, or the first error. If the relay has lost this
-// leader too, race does not wait for the direct connection, so that the worker can look for the
-// next leader.
+// race dials directly, and also through a relay if that fails or is slow. It returns the first
+// connection that opens, or else the first error. If the relay has lost this leader too, race does
+// not wait for the direct connection, so that the worker can look for the next leader.
 func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -113,17 +118,17 @@ func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 	go func() { deliver(d.dialDirectly(ctx, addr)) }()
 	slow := time.NewTicker(headStart)
 	defer slow.Stop()
-	var first error
+	var firstErr error
 	for running := 1; running > 0; {
 		select {
 		case conn := <-opened:
 			return conn, nil
 		case <-ctx.Done():
-			return nil, cmp.Or(first, ctx.Err())
+			return nil, cmp.Or(firstErr, ctx.Err())
 		case err := <-failed:
-			first = cmp.Or(first, err)
+			firstErr = cmp.Or(firstErr, err)
 			if status.Code(err) == codes.Unavailable { // the relay has lost this leader too
-				return nil, first
+				return nil, firstErr
 			}
 			running--
 		case <-slow.C:
@@ -131,12 +136,12 @@ func (d *Dialer) race(ctx context.Context, addr string) (net.Conn, error) {
 		if running > 1 { // the direct connection and a relay are both being tried
 			continue
 		}
-		if via := d.takeRelay(addr); via != "" {
+		if via := d.takeRelayAfterFailure(addr); via != "" {
 			running++
 			go func() { deliver(d.openTunnel(ctx, via, addr)) }()
 		}
 	}
-	return nil, first
+	return nil, firstErr
 }
 
 func (d *Dialer) dialDirectly(ctx context.Context, addr string) (net.Conn, error) {
@@ -149,30 +154,32 @@ func (d *Dialer) dialDirectly(ctx context.Context, addr string) (net.Conn, error
 	return conn, err
 }
 
-// takeDetour returns the node that can relay to the leader, if something other than the leader
-// answers at the given address. Otherwise it returns "".
-func (d *Dialer) takeDetour(addr string) (via string) {
+// takeRelayForWrongHost returns the node that can relay to the leader, if something other than the
+// leader answers at the given address. Otherwise it returns "".
+func (d *Dialer) takeRelayForWrongHost(addr string) (via string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.hint.leader == addr && d.hint.misleads && d.hint.via != "" {
-		via, d.hint = d.hint.via, hint{leader: addr}
+	if d.hint.leader == addr && d.hint.isWrongHost && d.hint.via != "" {
+		via = d.hint.via
+		d.hint = leaderHint{leader: addr} // a hint permits only one attempt to relay
 	}
 	return via
 }
 
-// takeRelay records that an address fails or is slow. It returns the node that can relay to it now,
-// or "".
-func (d *Dialer) takeRelay(addr string) (via string) {
+// takeRelayAfterFailure records that an address fails or is slow. It returns the node that can
+// relay to it now, or "".
+func (d *Dialer) takeRelayAfterFailure(addr string) (via string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	failed, reached := d.reached[addr]
-	if reached && failed.IsZero() {
-		failed = time.Now()
-		d.reached[addr] = failed
+	failedAt, reached := d.reached[addr]
+	if reached && failedAt.IsZero() {
+		failedAt = time.Now()
+		d.reached[addr] = failedAt
 	}
-	// If the address was never reached, failed is the zero time, so there is no wait.
-	if d.hint.leader == addr && time.Since(failed) >= deathWait {
-		via, d.hint.via = d.hint.via, ""
+	// If the address was never reached, failedAt is the zero time, so there is no wait.
+	if d.hint.leader == addr && time.Since(failedAt) >= deathWait {
+		via = d.hint.via
+		d.hint.via = "" // a hint permits only one attempt to relay
 	}
 	return via
 }

@@ -45,34 +45,35 @@ func (d *Dialer) openTunnel(ctx context.Context, via, leader string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	life, end := context.WithCancel(context.Background())
-	context.AfterFunc(life, func() { channel.Close() })
-	stop := context.AfterFunc(ctx, end)
+	tunnelCtx, closeTunnel := context.WithCancel(context.Background())
+	context.AfterFunc(tunnelCtx, func() { channel.Close() })
+	stop := context.AfterFunc(ctx, closeTunnel) // until openTunnel returns, the end of ctx closes the tunnel
 	defer stop()
-	s, err := api.NewRelayClient(channel).Carry(metadata.AppendToOutgoingContext(d.cfg.WithCluster(life), api.LeaderKey, leader))
+	callCtx := metadata.AppendToOutgoingContext(d.cfg.WithCluster(tunnelCtx), api.LeaderKey, leader)
+	stream, err := api.NewRelayClient(channel).Carry(callCtx)
 	if err == nil {
-		_, err = s.Recv() // the node has reached the leader
+		_, err = stream.Recv() // the first piece confirms that the node has reached the leader
 	}
 	if err != nil {
-		end()
-		d.warn(via, leader, err)
+		closeTunnel()
+		d.warnOfRefusal(via, leader, err)
 		return nil, err
 	}
 	d.cfg.Log.Info("this worker cannot reach the leader directly, and connects through another node", "leader", leader, "node", via)
-	near, far := net.Pipe()
+	workerEnd, relayEnd := net.Pipe()
 	go func() {
-		defer end()
-		Pump(far, s)
+		defer closeTunnel()
+		Pump(relayEnd, stream)
 	}()
-	go func() {
-		defer far.Close()
-		d.awaitDirectWay(life, leader)
+	go func() { // closing the tunnel makes the worker connect again, and then directly
+		defer relayEnd.Close()
+		d.awaitDirectRoute(tunnelCtx, leader)
 	}()
-	return slowlink.Observable(tunnel{near, address(via)}), nil
+	return slowlink.Observable(tunnel{Conn: workerEnd, via: address(via)}), nil
 }
 
-// awaitDirectWay returns when the leader answers at its own address, or when ctx ends.
-func (d *Dialer) awaitDirectWay(ctx context.Context, leader string) {
+// awaitDirectRoute returns when the leader answers at its own address, or when ctx ends.
+func (d *Dialer) awaitDirectRoute(ctx context.Context, leader string) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -96,20 +97,21 @@ func (d *Dialer) leadsAt(ctx context.Context, addr string) bool {
 	defer channel.Close()
 	ctx, cancel := context.WithTimeout(d.cfg.WithCluster(ctx), recheckTimeout)
 	defer cancel()
-	at, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
-	return err == nil && at.Leads
+	location, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
+	return err == nil && location.Leads
 }
 
-// warn logs why a node does not relay, unless the reason passes by itself, such as an election.
-func (d *Dialer) warn(via, leader string, err error) {
+// warnOfRefusal logs why a node does not relay, unless the reason passes by itself, such as an
+// election.
+func (d *Dialer) warnOfRefusal(via, leader string, err error) {
 	if code := status.Code(err); code != codes.FailedPrecondition && code != codes.ResourceExhausted {
 		return
 	}
 	reason := status.Convert(err).Message()
 	d.mu.Lock()
-	due := time.Since(d.warned) >= warnEvery
+	due := time.Since(d.warnedAt) >= warnEvery
 	if due {
-		d.warned = time.Now()
+		d.warnedAt = time.Now()
 	}
 	d.mu.Unlock()
 	if due {

@@ -52,15 +52,16 @@ type answer struct {
 // more than two nodes.
 type search struct {
 	*Link
-	ctx     context.Context
-	cluster string // empty until the worker has found its first leader
-	named   string // ID of the farm in the first answer; the addresses in the answers belong to it
-	answers chan answer
-	asked   map[string]bool
-	waiting []string  // addresses that have not been asked, in order
-	tooOld  time.Time // when a node first reported too low a level
+	ctx             context.Context
+	cluster         string // empty until the worker has found its first leader
+	answeredCluster string // ID of the farm in the first answer; the addresses in the answers belong to it
+	answers         chan answer
+	asked           map[string]bool
+	waiting         []string  // addresses that have not been asked, in order
+	tooOldSince     time.Time // when a node first reported too low a level
 
-	// successor notices if only another farm answers at the addresses in Config.Join.
+	// successor notices if a new farm has replaced the worker's farm, because only another farm
+	// answers at the addresses in Config.Join.
 	successor credential.Successor
 }
 
@@ -70,12 +71,13 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s := &search{Link: l, ctx: ctx, answers: make(chan answer), asked: map[string]bool{}}
-	s.cluster, s.waiting = l.known()
+	s.cluster, s.waiting = l.knownNodes()
 	next, warn := time.NewTicker(askNextAfter), time.NewTicker(warnFirst)
 	defer next.Stop()
 	defer warn.Stop()
-	reason := errNoAnswer
-	for s.askNext(); ; {
+	reason := errNoAnswer // for the warnings
+	s.askNext()
+	for {
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -84,89 +86,99 @@ func (l *Link) findLeader(ctx context.Context) (*route, error) {
 		case <-warn.C:
 			warn.Reset(warnEvery)
 			l.cfg.Log.Warn("this worker cannot reach the leader, and keeps trying", "reason", reason)
-		case a := <-s.answers:
-			if a.channel != nil {
-				l.remember(a.location)
-				// The node is a leader that the worker can use.
-				return &route{a.channel, a.addr, a.location.Cluster}, nil
+		case reply := <-s.answers:
+			if reply.channel != nil { // the node is a leader that the worker can use
+				l.recordMembers(reply.location)
+				return &route{Channel: reply.channel, addr: reply.addr, cluster: reply.location.Cluster}, nil
 			}
-			if err := s.refusalIn(a); err != nil {
+			if err := s.refusalIn(reply); err != nil {
 				return nil, err
 			}
-			if a.err != nil {
-				reason = fmt.Errorf("%s: %s", a.addr, status.Convert(a.err).Message())
-				if s.cluster == "" && s.named == "" {
-					reason = fmt.Errorf("%w; --join needs the --listen or --advertise address of a node", reason)
-				}
+			reason = s.explain(reply, reason)
+			if reply.err != nil {
 				s.askNext()
 			} else {
-				s.follow(a.addr, a.location)
-				if a.location.Leader == "" {
-					reason = fmt.Errorf("%s knows no leader", a.addr)
-				} else if isBelowFloor(a.location) {
-					reason = fmt.Errorf("the farm still has feature level %d", a.location.Level)
-				} else if errors.Is(reason, errNoAnswer) {
-					reason = fmt.Errorf("%s names the leader %s, which does not answer", a.addr, a.location.Leader)
-				}
+				s.followReferral(reply.addr, reply.location)
 			}
 		}
 	}
 }
 
-// known returns the ID of the farm, and the addresses to ask in random order. The last leader comes
-// last, because its stream has ended. The node that has named it comes first, because the worker
-// may reach no other.
-func (l *Link) known() (cluster string, addrs []string) {
+// explain returns why the search must go on after an answer. It returns the earlier reason if that
+// says more.
+func (s *search) explain(reply answer, earlier error) error {
+	switch {
+	case reply.err != nil:
+		reason := fmt.Errorf("%s: %s", reply.addr, status.Convert(reply.err).Message())
+		if knowsNoFarm := s.cluster == "" && s.answeredCluster == ""; knowsNoFarm {
+			return fmt.Errorf("%w; --join needs the --listen or --advertise address of a node", reason)
+		}
+		return reason
+	case reply.location.Leader == "":
+		return fmt.Errorf("%s knows no leader", reply.addr)
+	case isBelowFloor(reply.location):
+		return fmt.Errorf("the farm still has feature level %d", reply.location.Level)
+	case errors.Is(earlier, errNoAnswer):
+		return fmt.Errorf("%s names the leader %s, which does not answer", reply.addr, reply.location.Leader)
+	}
+	return earlier
+}
+
+// knownNodes returns the ID of the farm, and the addresses to ask in random order. The last leader
+// comes last, because its stream has ended. The node that has named it comes first, because the
+// worker may reach no other.
+func (l *Link) knownNodes() (cluster string, addrs []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	addrs = slices.Concat(l.nodes, l.cfg.Join)
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	if i := slices.Index(addrs, l.guide); i > 0 {
+	if i := slices.Index(addrs, l.referrer); i > 0 {
 		addrs[0], addrs[i] = addrs[i], addrs[0]
 	}
-	if r := l.leader.Load(); r != nil {
-		addrs = append(slices.DeleteFunc(addrs, func(a string) bool { return a == r.addr }), r.addr)
+	if leader := l.leader.Load(); leader != nil {
+		addrs = append(slices.DeleteFunc(addrs, func(a string) bool { return a == leader.addr }), leader.addr)
 	}
 	return l.cluster, addrs
 }
 
-func (l *Link) remember(at *api.Location) {
+func (l *Link) recordMembers(location *api.Location) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cluster, l.nodes = at.Cluster, at.Nodes
+	l.cluster, l.nodes = location.Cluster, location.Nodes
 }
 
-// followMembers keeps the addresses of the members up to date until ctx ends. All other nodes may
+// refreshMembers keeps the addresses of the members up to date until ctx ends. All other nodes may
 // be replaced under one leader.
-func (l *Link) followMembers(ctx context.Context, r *route) {
+func (l *Link) refreshMembers(ctx context.Context, leader *route) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(l.refresh/2 + rand.N(l.refresh/2)):
 		}
-		if at, err := api.NewLocatorClient(r).Locate(l.outgoing(ctx, r.cluster), &api.LocateRequest{}); err == nil && at.Leads {
-			l.remember(at)
+		location, err := api.NewLocatorClient(leader).Locate(l.callContext(ctx, leader.cluster), &api.LocateRequest{})
+		if err == nil && location.Leads {
+			l.recordMembers(location)
 		}
 	}
 }
 
-// recordGuide records that the node at addr has named the leader, and can relay to it.
-func (l *Link) recordGuide(addr, leader string) {
+// recordReferrer records that the node at addr has named the leader, and can relay to it.
+func (l *Link) recordReferrer(addr, leader string) {
 	l.dialer.Named(addr, leader)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.guide = addr
+	l.referrer = addr
 }
 
-// follow asks the leader that a node has named, and records the other members.
-func (s *search) follow(from string, at *api.Location) {
-	s.named = cmp.Or(s.named, at.Cluster)
-	if at.Leader != "" && !at.Leads {
-		s.recordGuide(from, at.Leader)
+// followReferral asks the leader that a node has named, and records the other members.
+func (s *search) followReferral(from string, location *api.Location) {
+	s.answeredCluster = cmp.Or(s.answeredCluster, location.Cluster)
+	if location.Leader != "" && !location.Leads {
+		s.recordReferrer(from, location.Leader)
 	}
-	s.ask(at.Leader)
-	for _, addr := range at.Nodes {
+	s.ask(location.Leader)
+	for _, addr := range location.Nodes {
 		if !s.asked[addr] && !slices.Contains(s.waiting, addr) {
 			s.waiting = append(s.waiting, addr)
 		}
@@ -191,7 +203,7 @@ func (s *search) ask(addr string) bool {
 	s.asked[addr] = true
 	cluster := s.cluster
 	if !slices.Contains(s.cfg.Join, addr) { // on the worker's network, the address can belong to another farm
-		cluster = cmp.Or(cluster, s.named)
+		cluster = cmp.Or(cluster, s.answeredCluster)
 	}
 	go s.keepAsking(addr, cluster)
 	return true
@@ -207,29 +219,30 @@ func (s *search) keepAsking(addr, cluster string) {
 		}
 	}
 	defer hangUp()
-	for began, pause := time.Now(), pauseMin; ; pause = min(2*pause, pauseMax) {
-		a := answer{addr: addr}
+	began := time.Now()
+	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+		reply := answer{addr: addr}
 		if channel == nil {
-			channel, a.err = s.connect(addr, grpc.WithContextDialer(s.dialNode()))
+			channel, reply.err = s.connect(addr, grpc.WithContextDialer(s.dialNode()))
 		}
-		if a.err == nil {
-			a.location, a.err = s.locate(channel, cluster)
+		if reply.err == nil {
+			reply.location, reply.err = s.locate(channel, cluster)
 		}
-		switch at := a.location; {
-		case a.err != nil:
+		switch location := reply.location; {
+		case reply.err != nil:
 			s.dialer.Failed(addr)
 			hangUp() // gRPC would wait ever longer before it connects again
-		case at.Leads && at.Cluster != "" && at.Level >= api.FloorLevel:
-			a.channel = channel
-		case !at.Leads && at.Leader == addr:
+		case location.Leads && location.Cluster != "" && location.Level >= api.FloorLevel:
+			reply.channel = channel
+		case !location.Leads && location.Leader == addr:
 			hangUp() // the leader's address is forwarded to another node, so the next connection needs a relay
 		}
 		select {
 		case <-s.ctx.Done():
 			return
-		case s.answers <- a:
+		case s.answers <- reply:
 		}
-		if a.channel != nil {
+		if reply.channel != nil {
 			channel = nil // the receiver owns the channel now, so hangUp must not close it
 			return
 		}
@@ -245,17 +258,19 @@ func (s *search) keepAsking(addr, cluster string) {
 }
 
 func (s *search) locate(channel *credential.Channel, cluster string) (*api.Location, error) {
-	ctx, cancel := context.WithTimeout(s.outgoing(s.ctx, cluster), askTimeout)
+	ctx, cancel := context.WithTimeout(s.callContext(s.ctx, cluster), askTimeout)
 	defer cancel()
-	at, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
-	return at, channel.Explain(err)
+	location, err := api.NewLocatorClient(channel).Locate(ctx, &api.LocateRequest{})
+	return location, channel.Explain(err)
 }
 
 // isBelowFloor reports whether a node leads a farm whose feature level is too low for this worker.
-func isBelowFloor(at *api.Location) bool { return at.Leads && at.Level < api.FloorLevel }
+func isBelowFloor(location *api.Location) bool {
+	return location.Leads && location.Level < api.FloorLevel
+}
 
-// olderFarm returns the refusal for a farm that is older than the last release.
-func olderFarm(evidence string) error {
+// olderFarmError returns the refusal for a farm that is older than the last release.
+func olderFarmError(evidence string) error {
 	return status.Errorf(codes.PermissionDenied, "%s, but this worker needs feature level %d: upgrade all nodes to release 0.%[2]d or later, "+
 		"and start them without --hold-level", evidence, api.FloorLevel)
 }
@@ -263,31 +278,31 @@ func olderFarm(evidence string) error {
 // refusalIn returns an error if an answer makes the search pointless. Once the worker has found its
 // farm, only that farm can refuse it: another one may have taken the address of a node. But the
 // search also ends if only another farm has answered for some time.
-func (s *search) refusalIn(a answer) error {
-	first := s.cluster == "" // the worker has not found its farm yet
-	if a.err == nil && a.location.Cluster != "" {
-		s.successor = credential.Successor{}
-	} else if !first && slices.Contains(s.cfg.Join, a.addr) {
-		s.successor.Record(a.addr, a.err)
+func (s *search) refusalIn(reply answer) error {
+	isFirstSearch := s.cluster == "" // the worker has not found its farm yet
+	if reply.err == nil && reply.location.Cluster != "" {
+		s.successor = credential.Successor{} // the worker's farm still answers
+	} else if !isFirstSearch && slices.Contains(s.cfg.Join, reply.addr) {
+		s.successor.Record(reply.addr, reply.err)
 	}
 	switch {
 	case s.successor.Err() != nil:
 		return status.Error(codes.PermissionDenied, s.successor.Err().Error())
-	case a.err == nil && isBelowFloor(a.location):
-		if s.tooOld.IsZero() {
-			s.tooOld = time.Now()
+	case reply.err == nil && isBelowFloor(reply.location):
+		if s.tooOldSince.IsZero() {
+			s.tooOldSince = time.Now()
 		}
-		if time.Since(s.tooOld) > levelWait {
-			return olderFarm(fmt.Sprint("the farm has feature level ", a.location.Level))
+		if time.Since(s.tooOldSince) > levelWait {
+			return olderFarmError(fmt.Sprint("the farm has feature level ", reply.location.Level))
 		}
-	case first && status.Code(a.err) == codes.Unimplemented:
-		return olderFarm("the node at " + a.addr + " runs an older version of farm")
-	case first && credential.Untrusted(a.err) && slices.Contains(s.cfg.Join, a.addr):
-		return status.Errorf(codes.Unauthenticated, "the token does not fit the farm at %s: %v", a.addr, a.err)
-	case status.Code(a.err) == codes.Unauthenticated && s.cfg.Token == nil:
+	case isFirstSearch && status.Code(reply.err) == codes.Unimplemented:
+		return olderFarmError("the node at " + reply.addr + " runs an older version of farm")
+	case isFirstSearch && credential.Untrusted(reply.err) && slices.Contains(s.cfg.Join, reply.addr):
+		return status.Errorf(codes.Unauthenticated, "the token does not fit the farm at %s: %v", reply.addr, reply.err)
+	case status.Code(reply.err) == codes.Unauthenticated && s.cfg.Token == nil:
 		return status.Error(codes.Unauthenticated, `this farm is secured: create a token with "farm token create --worker", and pass it with --token or --token-file`)
-	case Refusal(a.err) != nil:
-		return a.err
+	case Refusal(reply.err) != nil:
+		return reply.err
 	}
 	return nil
 }

@@ -47,10 +47,10 @@ type Link struct {
 	leader  atomic.Pointer[route] // of the newest stream; nil before the first
 	refresh time.Duration         // longest time between two questions to the leader for the members
 
-	mu      sync.Mutex
-	cluster string   // ID of the farm that the worker has found first
-	nodes   []string // addresses of the members, as the newest leader has named them
-	guide   string   // address of the node that has last named a leader
+	mu       sync.Mutex
+	cluster  string   // ID of the farm that the worker has found first
+	nodes    []string // addresses of the members, as the newest leader has named them
+	referrer string   // address of the node that has last named a leader
 }
 
 // route is a connection to the leader of a cluster.
@@ -86,28 +86,28 @@ func (l *Link) connect(addr string, options ...grpc.DialOption) (*credential.Cha
 func (l *Link) withCluster(ctx context.Context) context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.outgoing(ctx, l.cluster)
+	return l.callContext(ctx, l.cluster)
 }
 
 // Dial is a leaderstream.Dialer. It waits until it has found the leader, or until the farm refuses
 // the worker.
 func (l *Link) Dial(ctx context.Context) (leaderstream.Stream, error) {
-	r, err := l.findLeader(ctx)
+	leader, err := l.findLeader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { r.Close() }) // this also ends transfers from a leader that hangs
-	l.leader.Store(r)
-	go l.followMembers(ctx, r)
-	g, err := api.NewWorkersClient(r).Attach(l.outgoing(ctx, r.cluster), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
+	context.AfterFunc(ctx, func() { leader.Close() }) // this also ends transfers from a leader that hangs
+	l.leader.Store(leader)
+	go l.refreshMembers(ctx, leader)
+	client, err := api.NewWorkersClient(leader).Attach(l.callContext(ctx, leader.cluster), grpc.ForceCodecV2(text.NewCodec(text.Repair)))
 	if err != nil {
 		return nil, err
 	}
-	return &stream{Workers_AttachClient: g, Probe: slowlink.NewProbe(g.Context()), link: l, addr: r.addr}, nil
+	return &stream{Workers_AttachClient: client, Probe: slowlink.NewProbe(client.Context()), link: l, addr: leader.addr}, nil
 }
 
-// outgoing returns the context for a call to a cluster, whose ID is empty while it is unknown.
-func (l *Link) outgoing(ctx context.Context, cluster string) context.Context {
+// callContext returns the context for a call to a cluster, whose ID is empty while it is unknown.
+func (l *Link) callContext(ctx context.Context, cluster string) context.Context {
 	if cluster != "" {
 		ctx = metadata.AppendToOutgoingContext(ctx, api.ClusterKey, cluster)
 	}

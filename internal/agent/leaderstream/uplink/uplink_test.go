@@ -54,7 +54,7 @@ func TestWorkerFindsNodesThatJoinedAfterIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		first.members.Store(&[]string{first.addr, later.addr})
-		for _, known := l.known(); !slices.Contains(known, later.addr); _, known = l.known() {
+		for _, known := l.knownNodes(); !slices.Contains(known, later.addr); _, known = l.knownNodes() {
 			time.Sleep(time.Millisecond)
 			if ctx.Err() != nil {
 				t.Fatalf("the worker knows only %v", known)
