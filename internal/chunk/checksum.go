@@ -26,8 +26,8 @@ func New(b []byte) Chunk {
 // Intact reports whether the bytes of a chunk belong to its hash. It hashes them only if the
 // checksum is missing or wrong.
 func (c Chunk) Intact() bool {
-	hasChecksum := c.Checksum != Checksum{} && c.Checksum == checksumOf(c.Hash, c.Bytes)
-	return hasChecksum || HashOf(c.Bytes) == c.Hash
+	checksumMatches := c.Checksum != Checksum{} && c.Checksum == checksumOf(c.Hash, c.Bytes)
+	return checksumMatches || HashOf(c.Bytes) == c.Hash
 }
 
 // checksumOf joins the two CRCs that processors compute quickly. Their polynomials have no common

@@ -2,6 +2,10 @@
 // content, and joins them again. Equal sections of two values give equal chunks, wherever
 // they are. So after a small change to a large value, only a few chunks must be sent and
 // stored.
+//
+// A rolling hash over the last few bytes decides where a chunk ends (see rule), so an insertion
+// moves only the ends near it. A [Manifest] lists the chunks of a value. [SelectChunked] decides
+// which values are stored in chunks at all.
 package chunk
 
 import (
@@ -75,8 +79,9 @@ func Split(value []byte) (Manifest, []Chunk) {
 	m := Manifest{Size: uint64(len(value))}
 	var chunks []Chunk
 	for b := range Cut(value) {
-		p := New(b)
-		m.Chunks, chunks = append(m.Chunks, p.Hash), append(chunks, p)
+		c := New(b)
+		m.Chunks = append(m.Chunks, c.Hash)
+		chunks = append(chunks, c)
 	}
 	return m, chunks
 }
@@ -111,30 +116,31 @@ const (
 )
 
 // SelectChunked reports which values of a delta, the changes that one task makes to a namespace,
-// must be stored in chunks. The parameter whole is the total size of the values in the namespace
-// that are not in chunks.
-func SelectChunked(sizes []int, whole uint64) []bool {
-	in := make([]bool, len(sizes))
-	order := make([]int, len(sizes))
-	left := 0 // total size of the values that are not in chunks so far
-	for i, n := range sizes {
-		order[i] = i
-		left += n
+// must be stored in chunks. namespaceBytes is the total size of the values in the namespace that
+// are not in chunks.
+func SelectChunked(sizes []int, namespaceBytes uint64) []bool {
+	chunked := make([]bool, len(sizes))
+	largestFirst := make([]int, len(sizes))
+	inlineBytes := 0 // total size of the values that are not in chunks so far
+	for i, size := range sizes {
+		largestFirst[i] = i
+		inlineBytes += size
 	}
-	slices.SortFunc(order, func(a, b int) int {
+	slices.SortFunc(largestFirst, func(a, b int) int {
 		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b))
 	})
 	// Move the largest values into chunks first, until the others are small enough.
-	for _, i := range order {
-		n := sizes[i]
-		crowded := whole+uint64(left) > CrowdedBytes
-		if n < SmallBytes || n < LargeBytes && left <= EntryBytes && !crowded {
+	for _, i := range largestFirst {
+		size := sizes[i]
+		crowded := namespaceBytes+uint64(inlineBytes) > CrowdedBytes
+		mayStayInline := size < LargeBytes && inlineBytes <= EntryBytes && !crowded
+		if size < SmallBytes || mayStayInline {
 			break
 		}
-		in[i] = true
-		left -= n
+		chunked[i] = true
+		inlineBytes -= size
 	}
-	return in
+	return chunked
 }
 
 // windowBytes is the number of bytes on which the rolling hash depends.
@@ -145,48 +151,51 @@ const windowBytes = 64
 // The hash has 64 bits, so the threshold 1<<47 ends a chunk on average 2¹⁷ bytes, or 128 KiB, after
 // the minimum.
 type rule struct {
-	least, most int    // minimum and maximum length
-	below       uint64 // the threshold
+	minBytes, maxBytes int    // minimum and maximum length
+	threshold          uint64 // the threshold
 }
 
 // ruleAt returns the rule of Cut for a chunk that begins at an offset in its value.
 func ruleAt(offset uint64) rule {
 	if offset >= FineBytes {
-		return rule{least: coarseMinBytes, most: MaxBytes, below: 1 << 49}
+		return rule{minBytes: coarseMinBytes, maxBytes: MaxBytes, threshold: 1 << 49}
 	}
-	return rule{least: MinBytes, most: MaxBytes, below: 1 << 47}
+	return rule{minBytes: MinBytes, maxBytes: MaxBytes, threshold: 1 << 47}
 }
 
 // length returns the length of the first chunk of b.
 func (r rule) length(b []byte) int {
-	if len(b) <= r.least {
+	if len(b) <= r.minBytes {
 		return len(b)
 	}
 	var sum uint64
-	for _, c := range b[r.least-windowBytes : r.least] {
+	for _, c := range b[r.minBytes-windowBytes : r.minBytes] {
 		sum = sum<<1 + gear[c]
 	}
-	return r.least + findEnd(b[r.least:min(len(b), r.most)], sum, r.below)
+	return r.minBytes + findEnd(b[r.minBytes:min(len(b), r.maxBytes)], sum, r.threshold)
 }
 
-// findEnd adds bytes of b to the rolling hash sum until it is under the threshold below. It returns
+// findEnd adds bytes of b to the rolling hash sum until it is under the threshold. It returns
 // how many bytes it has added.
-func findEnd(b []byte, sum, below uint64) int {
+func findEnd(b []byte, sum, threshold uint64) int {
 	i := 0
-	for ; i+4 <= len(b); i += 4 { // four bytes at a time, whose sums do not wait for each other
+	// Skip four bytes at a time while the chunk ends at none of them. That is faster, because their
+	// four hashes do not wait for each other. one, two and three are the hashes of as many bytes.
+	for ; i+4 <= len(b); i += 4 {
 		four := b[i : i+4 : i+4]
 		one := gear[four[0]]
 		two := one<<1 + gear[four[1]]
 		three := two<<1 + gear[four[2]]
 		next := sum<<4 + (three<<1 + gear[four[3]])
-		if sum<<1+one < below || sum<<2+two < below || sum<<3+three < below || next < below {
+		if sum<<1+one < threshold || sum<<2+two < threshold || sum<<3+three < threshold || next < threshold {
 			break
 		}
 		sum = next
 	}
+	// Find the exact end.
 	for ; i < len(b); i++ {
 		sum = sum<<1 + gear[b[i]]
-		if sum < below {
+		if sum < threshold {
 			return i + 1
 		}
 	}
@@ -212,18 +221,18 @@ func Join(m Manifest, limit uint64, get func(Hash) []byte) ([]byte, error) {
 	if m.Size > limit {
 		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", ErrMismatch, m.Size, limit)
 	}
-	b := make([]byte, 0, m.Size)
+	value := make([]byte, 0, m.Size)
 	for _, h := range m.Chunks {
-		p := get(h)
-		if p == nil || uint64(len(p)) > m.Size-uint64(len(b)) {
+		piece := get(h)
+		if piece == nil || uint64(len(piece)) > m.Size-uint64(len(value)) {
 			return nil, fmt.Errorf("%w: chunk %x is missing or too long", ErrMismatch, h[:6])
 		}
-		b = append(b, p...)
+		value = append(value, piece...)
 	}
-	if uint64(len(b)) != m.Size {
-		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", ErrMismatch, m.Size, len(b))
+	if uint64(len(value)) != m.Size {
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", ErrMismatch, m.Size, len(value))
 	}
-	return b, nil
+	return value, nil
 }
 
 // Hashes concatenates hashes for a message.

@@ -38,8 +38,8 @@ const (
 )
 
 var (
-	firstRule = rule{least: MinFirstBytes, most: MaxFirstBytes, below: 1 << 52}
-	longRule  = rule{least: minLongBytes, most: MaxLongBytes, below: 1 << 46}
+	firstRule = rule{minBytes: MinFirstBytes, maxBytes: MaxFirstBytes, threshold: 1 << 52}
+	longRule  = rule{minBytes: minLongBytes, maxBytes: MaxLongBytes, threshold: 1 << 46}
 )
 
 // CuttingAt returns the cutting for a farm with the given feature level.

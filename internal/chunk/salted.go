@@ -17,7 +17,8 @@ func (s Salt) Split(value []byte) (m Manifest, chunks []Chunk) {
 	for piece := range slices.Chunk(value, saltedBytes-len(s)) {
 		c := New(slices.Concat(s[:], piece))
 		m.Size += uint64(len(s) + len(piece))
-		m.Chunks, chunks = append(m.Chunks, c.Hash), append(chunks, c)
+		m.Chunks = append(m.Chunks, c.Hash)
+		chunks = append(chunks, c)
 	}
 	return m, chunks
 }

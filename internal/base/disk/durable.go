@@ -51,6 +51,7 @@ func ReplaceFile(path string, content []byte) error {
 	return replace(path, content, func(*os.File) error { return nil })
 }
 
+// replace writes a temporary file, calls sync on it, and renames it to path.
 func replace(path string, content []byte, sync func(*os.File) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*")
 	if err != nil {

@@ -23,14 +23,17 @@ const (
 	SharedLock
 )
 
-// retry is the pause between two tries of AwaitLock.
-const retry = 10 * time.Millisecond
+// lockRetryInterval is the pause between two tries of AwaitLock.
+const lockRetryInterval = 10 * time.Millisecond
+
+// The values of the parameter wait of flock.
+const blocking, nonBlocking = true, false
 
 // TryLock locks f without waiting. The error is ErrLocked, or names the file and a remedy.
-func TryLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, false)) }
+func TryLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, nonBlocking)) }
 
 // WaitLock is like TryLock, but waits until no other lock is in the way.
-func WaitLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, true)) }
+func WaitLock(f *os.File, mode LockMode) error { return explainLock(f, flock(f, mode, blocking)) }
 
 // ReleaseLock unlocks and closes f. Closing alone is not enough: a child process that is forked,
 // but has not called exec yet, shares the lock.
@@ -58,7 +61,7 @@ func AwaitLock(f *os.File, limit time.Duration) error {
 		if !errors.Is(err, ErrLocked) || time.Now().After(end) {
 			return err
 		}
-		time.Sleep(retry)
+		time.Sleep(lockRetryInterval)
 	}
 }
 

@@ -23,12 +23,13 @@ func ParseMounts(text string) iter.Seq[Mount] {
 		for line := range strings.Lines(text) {
 			// A line is "ID PARENT DEVICE ROOT POINT … - TYPE SOURCE OPTIONS".
 			before, after, _ := strings.Cut(line, " - ")
-			mount, system := strings.Fields(before), strings.Fields(after)
-			if len(mount) < 5 || len(system) < 2 { // the source between the type and the options can be empty
+			mountFields, fsFields := strings.Fields(before), strings.Fields(after)
+			if len(mountFields) < 5 || len(fsFields) < 2 { // the source between the type and the options can be empty
 				continue
 			}
-			options := strings.Split(system[len(system)-1], ",")
-			if !yield(Mount{Device: mount[2], Root: unescape(mount[3]), Point: unescape(mount[4]), Type: system[0], Options: options}) {
+			options := strings.Split(fsFields[len(fsFields)-1], ",")
+			mount := Mount{Device: mountFields[2], Root: unescape(mountFields[3]), Point: unescape(mountFields[4]), Type: fsFields[0], Options: options}
+			if !yield(mount) {
 				return
 			}
 		}

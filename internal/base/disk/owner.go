@@ -22,8 +22,8 @@ func OwnerOf(paths ...string) Owner {
 	}
 	for _, path := range paths {
 		info, err := os.Stat(path)
-		if err == nil && userOf(info).uid != 0 {
-			return userOf(info)
+		if err == nil && ownerFromInfo(info).uid != 0 {
+			return ownerFromInfo(info)
 		}
 	}
 	return Owner{}
@@ -36,23 +36,23 @@ func OwnerIsCaller(f *os.File) bool {
 }
 
 // BelongsToCaller is OwnerIsCaller for a file that is not open.
-func BelongsToCaller(info fs.FileInfo) bool { return userOf(info).uid == os.Geteuid() }
+func BelongsToCaller(info fs.FileInfo) bool { return ownerFromInfo(info).uid == os.Geteuid() }
 
-// GiveFile makes u the owner of an open file.
-func (u Owner) GiveFile(f *os.File) error {
-	if u == (Owner{}) {
+// GiveFile makes o the owner of an open file.
+func (o Owner) GiveFile(f *os.File) error {
+	if o == (Owner{}) {
 		return nil
 	}
-	return f.Chown(u.uid, u.gid)
+	return f.Chown(o.uid, o.gid)
 }
 
-// Give makes u the owner of root's files in dir. selected chooses among the entries of dir by name,
+// Give makes o the owner of root's files in dir. selected chooses among the entries of dir by name,
 // and Give changes these with everything below them. The name of dir itself is ".".
 //
 // Give ignores symbolic links and files with several names, because these can stand for files
 // outside the folder.
-func (u Owner) Give(dir string, selected func(name string) bool) error {
-	if u == (Owner{}) {
+func (o Owner) Give(dir string, selected func(name string) bool) error {
+	if o == (Owner{}) {
 		return nil
 	}
 	root, err := os.OpenRoot(dir)
@@ -60,16 +60,22 @@ func (u Owner) Give(dir string, selected func(name string) bool) error {
 		return err
 	}
 	defer root.Close()
-	err = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-		case name == "." && !selected(name): // leave dir as it is, but enter it
-		case name == entry.Name() && !selected(name): // an entry directly in dir
-			if entry.IsDir() {
+	visit := func(name string, entry fs.DirEntry) error {
+		isTopLevel := name == "." || name == entry.Name() // dir itself, or an entry directly in dir
+		if isTopLevel && !selected(name) {
+			if name != "." && entry.IsDir() {
 				return fs.SkipDir
 			}
-		case entry.IsDir() || entry.Type().IsRegular():
-			err = u.giveEntry(root, name)
+			return nil
+		}
+		if entry.IsDir() || entry.Type().IsRegular() {
+			return o.giveEntry(root, name)
+		}
+		return nil
+	}
+	err = fs.WalkDir(root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil {
+			err = visit(name, entry)
 		}
 		if errors.Is(err, fs.ErrNotExist) { // a running node has removed it
 			return nil
@@ -77,16 +83,17 @@ func (u Owner) Give(dir string, selected func(name string) bool) error {
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("give the files in %s to user %d: %w", dir, u.uid, err)
+		return fmt.Errorf("give the files in %s to user %d: %w", dir, o.uid, err)
 	}
 	return nil
 }
 
-// giveEntry opens a file, and then examines and changes it through the descriptor, because the user
-// u can put another file at that name at any time.
-func (u Owner) giveEntry(root *os.Root, name string) error {
-	seen, err := root.Lstat(name)
-	if err != nil || userOf(seen).uid != 0 {
+// giveEntry makes o the owner of a file or folder that belongs to the user root. It examines and
+// changes the file through a descriptor, because the owner of the folder can put another file at
+// that name at any time.
+func (o Owner) giveEntry(root *os.Root, name string) error {
+	beforeOpen, err := root.Lstat(name)
+	if err != nil || ownerFromInfo(beforeOpen).uid != 0 {
 		return err
 	}
 	f, err := root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -96,8 +103,8 @@ func (u Owner) giveEntry(root *os.Root, name string) error {
 	defer f.Close()
 	info, err := f.Stat()
 	// Skip a file that was replaced meanwhile, or that has hard links.
-	if err != nil || !os.SameFile(seen, info) || !info.IsDir() && hasSeveralNames(info) {
+	if err != nil || !os.SameFile(beforeOpen, info) || (!info.IsDir() && hasHardLinks(info)) {
 		return err
 	}
-	return u.GiveFile(f)
+	return o.GiveFile(f)
 }

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-func userOf(info fs.FileInfo) Owner {
+func ownerFromInfo(info fs.FileInfo) Owner {
 	stat := info.Sys().(*syscall.Stat_t)
 	return Owner{int(stat.Uid), int(stat.Gid)}
 }
 
-func hasSeveralNames(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Nlink > 1 }
+func hasHardLinks(info fs.FileInfo) bool { return info.Sys().(*syscall.Stat_t).Nlink > 1 }

@@ -18,8 +18,8 @@ type pipe struct {
 }
 
 var (
-	mu    sync.Mutex
-	pipes []pipe
+	pipesMu sync.Mutex
+	pipes   []pipe
 )
 
 // ReadFileOrPipe returns the content of a file, or an error if it has more than limit bytes. It
@@ -29,13 +29,15 @@ func ReadFileOrPipe(path string, limit int) ([]byte, error) {
 	if err != nil || info.Mode().IsRegular() || info.IsDir() {
 		return readFile(path, limit)
 	}
-	mu.Lock()
+	pipesMu.Lock()
 	i := slices.IndexFunc(pipes, func(p pipe) bool { return os.SameFile(p.info, info) })
 	if i < 0 {
-		i, pipes = len(pipes), append(pipes, pipe{info, sync.OnceValues(func() ([]byte, error) { return readFile(path, limit) })})
+		i = len(pipes)
+		readOnce := sync.OnceValues(func() ([]byte, error) { return readFile(path, limit) })
+		pipes = append(pipes, pipe{info: info, read: readOnce})
 	}
 	read := pipes[i].read
-	mu.Unlock()
+	pipesMu.Unlock()
 	return read()
 }
 

@@ -17,36 +17,36 @@ type UserCache struct {
 }
 
 // Path returns the path of the file for a key, or "" if the user has no cache.
-func (f UserCache) Path(key string) string {
+func (c UserCache) Path(key string) string {
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return ""
 	}
-	return filepath.Join(cache, "farm", f.Name, key)
+	return filepath.Join(cache, "farm", c.Name, key)
 }
 
 // Read returns the content of a file, or nil. A crash can have cut it short.
-func (f UserCache) Read(key string) []byte {
-	data, _ := os.ReadFile(f.Path(key))
+func (c UserCache) Read(key string) []byte {
+	data, _ := os.ReadFile(c.Path(key))
 	return data
 }
 
 // Write replaces a file. Other processes read either the old or the new content.
-func (f UserCache) Write(key string, data []byte) {
-	f.Prune()
-	path := f.Path(key)
+func (c UserCache) Write(key string, data []byte) {
+	c.Prune()
+	path := c.Path(key)
 	if path == "" {
 		return
 	}
 	_ = ReplaceFile(path, data) // a cache can lack any file
 }
 
-// Append adds to the end of a file, unless the file has reached a size.
-func (f UserCache) Append(key string, data []byte, maxBytes int64) {
-	path := f.Path(key)
+// Append adds to the end of a file, unless the file already has maxBytes.
+func (c UserCache) Append(key string, data []byte, maxBytes int64) {
+	path := c.Path(key)
 	info, err := os.Stat(path)
-	if err != nil {
-		f.Prune()
+	if err != nil { // the file is new
+		c.Prune()
 	} else if info.Size() >= maxBytes {
 		return
 	}
@@ -59,21 +59,22 @@ func (f UserCache) Append(key string, data []byte, maxBytes int64) {
 }
 
 // Prune creates the folder, and removes its oldest files until a further one fits.
-func (f UserCache) Prune() {
-	dir := f.Path("")
+func (c UserCache) Prune() {
+	dir := c.Path("")
 	_ = os.MkdirAll(dir, 0o700)
 	entries, _ := os.ReadDir(dir)
-	if len(entries) < f.Files {
+	if len(entries) < c.Files {
 		return
 	}
-	written := map[string]int64{}
-	for _, e := range entries {
-		if info, err := e.Info(); err == nil {
-			written[e.Name()] = info.ModTime().UnixNano()
+	modTimes := map[string]int64{}
+	for _, entry := range entries {
+		if info, err := entry.Info(); err == nil {
+			modTimes[entry.Name()] = info.ModTime().UnixNano()
 		}
 	}
-	slices.SortFunc(entries, func(a, b os.DirEntry) int { return cmp.Compare(written[b.Name()], written[a.Name()]) })
-	for _, e := range entries[f.Files-1:] {
-		_ = os.Remove(filepath.Join(dir, e.Name()))
+	// Sort the newest first.
+	slices.SortFunc(entries, func(a, b os.DirEntry) int { return cmp.Compare(modTimes[b.Name()], modTimes[a.Name()]) })
+	for _, entry := range entries[c.Files-1:] {
+		_ = os.Remove(filepath.Join(dir, entry.Name()))
 	}
 }

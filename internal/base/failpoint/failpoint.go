@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -31,18 +32,18 @@ import (
 // Variable is the name of the environment variable that activates a failpoint.
 const Variable = "FARM_CRASH"
 
-const slowPass = 150 * time.Millisecond
+const slowDelay = 150 * time.Millisecond
 
 // ErrInjected is the error that the action error returns.
 var ErrInjected = errors.New("injected failure")
 
 // point is the active failpoint.
 type point struct {
-	name   string
-	after  int64
-	action string
-	file   string
-	passes atomic.Int64
+	name        string
+	triggerPass int64
+	action      string
+	file        string
+	passes      atomic.Int64
 }
 
 // armed is nil unless a test has set the variable.
@@ -54,19 +55,15 @@ func parseVariable(s string) *point {
 	if s == "" {
 		return nil
 	}
-	// f becomes NAME, N, ACTION and FILE, with the defaults for the last two.
-	f := strings.SplitN(s, ":", 4)
-	if len(f) == 2 {
-		f = append(f, "kill")
+	name, rest, _ := strings.Cut(s, ":")
+	count, rest, hasAction := strings.Cut(rest, ":")
+	action, file, _ := strings.Cut(rest, ":")
+	if !hasAction {
+		action = "kill"
 	}
-	if len(f) == 3 {
-		f = append(f, "")
-	}
-	if len(f) == 4 {
-		n, err := strconv.ParseInt(f[1], 10, 64)
-		if err == nil && n > 0 && (f[2] == "kill" || f[2] == "error" || f[2] == "full" || f[2] == "stall" || f[2] == "slow") {
-			return &point{name: f[0], after: n, action: f[2], file: f[3]}
-		}
+	n, err := strconv.ParseInt(count, 10, 64)
+	if err == nil && n > 0 && slices.Contains([]string{"kill", "error", "full", "stall", "slow"}, action) {
+		return &point{name: name, triggerPass: n, action: action, file: file}
 	}
 	fmt.Fprintf(os.Stderr, "%s=%q must have the form NAME:N[:kill|error|full|stall|slow[:FILE]]\n", Variable, s)
 	os.Exit(2)
@@ -89,6 +86,7 @@ func Err(name string) error {
 	return nil
 }
 
+// pass counts one pass of the failpoint, and carries out the action if it is due.
 func (p *point) pass() error {
 	if p.file != "" {
 		if _, missing := os.Stat(p.file); missing != nil {
@@ -96,10 +94,10 @@ func (p *point) pass() error {
 		}
 	}
 	n := p.passes.Add(1)
-	if n < p.after {
+	if n < p.triggerPass {
 		return nil
 	}
-	if n == p.after {
+	if n == p.triggerPass {
 		fmt.Fprintf(os.Stderr, "failpoint %s, pass %d: %s\n", p.name, n, p.action)
 	}
 	switch p.action {
@@ -108,11 +106,12 @@ func (p *point) pass() error {
 	case "full":
 		return syscall.ENOSPC
 	case "slow":
-		time.Sleep(slowPass)
+		time.Sleep(slowDelay)
 		return nil
 	case "stall":
 		select {}
 	}
+	// The action is kill.
 	self, _ := os.FindProcess(os.Getpid()) // it finds each running process
 	_ = self.Kill()
 	select {} // until the signal arrives

@@ -9,14 +9,14 @@ import (
 type place struct{ name, node string }
 
 var (
-	holding atomic.Int32 // number of entries in holds
-	holds   sync.Map     // has a channel for each place that is held; its release closes the channel
+	holdCount atomic.Int32 // number of entries in holds
+	holds     sync.Map     // has a channel for each place that is held; its release closes the channel
 )
 
 // At is Here for a failpoint at which a test can also hold one node of its own process.
 func At(name, node string) {
 	Here(name)
-	if holding.Load() == 0 {
+	if holdCount.Load() == 0 {
 		return
 	}
 	if released, held := holds.Load(place{name, node}); held {
@@ -32,10 +32,10 @@ func Hold(name, node string) (release func()) {
 	if _, held := holds.LoadOrStore(place{name, node}, released); held {
 		panic("failpoint: " + name + " of " + node + " is held already")
 	}
-	holding.Add(1)
+	holdCount.Add(1)
 	return sync.OnceFunc(func() {
 		holds.Delete(place{name, node})
-		holding.Add(-1)
+		holdCount.Add(-1)
 		close(released)
 	})
 }

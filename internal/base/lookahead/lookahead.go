@@ -19,12 +19,12 @@ var ErrTooLong = errors.New("too many inputs to look ahead")
 
 // Sequence keeps the elements that it has read. It is for one goroutine at a time.
 type Sequence[T ~[]byte] struct {
-	source iter.Seq2[T, error]
-	next   func() (T, error, bool) // nil before the first Peek
-	stop   func()
-	kept   []T
-	bytes  int
-	err    error // of the element after the kept ones
+	source    iter.Seq2[T, error]
+	next      func() (T, error, bool) // nil before the first Peek
+	stop      func()
+	kept      []T
+	keptBytes int
+	err       error // of the element after the kept ones
 }
 
 // Of returns a Sequence with the elements of source.
@@ -37,7 +37,7 @@ func (s *Sequence[T]) Peek(yield func(T, error) bool) {
 	}
 	for i := 0; ; i++ {
 		if i == len(s.kept) {
-			if more, err := s.read(); !more {
+			if more, err := s.readNext(); !more {
 				if err != nil {
 					yield(nil, err)
 				}
@@ -50,12 +50,12 @@ func (s *Sequence[T]) Peek(yield func(T, error) bool) {
 	}
 }
 
-// read keeps a further element, and reports whether there was one.
-func (s *Sequence[T]) read() (more bool, err error) {
+// readNext keeps a further element, and reports whether there was one.
+func (s *Sequence[T]) readNext() (more bool, err error) {
 	if s.err != nil {
 		return false, s.err
 	}
-	if len(s.kept) == maxElements || s.bytes > maxBytes {
+	if len(s.kept) == maxElements || s.keptBytes > maxBytes {
 		return false, ErrTooLong
 	}
 	element, err, more := s.next()
@@ -63,7 +63,8 @@ func (s *Sequence[T]) read() (more bool, err error) {
 		s.err = err
 		return false, err
 	}
-	s.kept, s.bytes = append(s.kept, slices.Clone(element)), s.bytes+len(element)
+	s.kept = append(s.kept, slices.Clone(element))
+	s.keptBytes += len(element)
 	return true, nil
 }
 

@@ -35,9 +35,10 @@ func NewBudget[K comparable](size int64) *Budget[K] {
 // Share is the part of a budget that one caller can use: half of it. A request for more counts as
 // the whole share, so it runs alone and does not wait for ever.
 type Share struct {
-	total, own *semaphore.Weighted
-	size       int64
-	users      int // calls of Open without a Close; Budget.mu guards it
+	total     *semaphore.Weighted // of the whole budget
+	perCaller *semaphore.Weighted // limits this caller to size
+	size      int64
+	users     int // calls of Open without a Close; Budget.mu guards it
 }
 
 // Open returns the share of a caller. Each Open needs one Close, after all that it has taken is
@@ -47,7 +48,7 @@ func (b *Budget[K]) Open(caller K) *Share {
 	defer b.mu.Unlock()
 	s := b.shares[caller]
 	if s == nil {
-		s = &Share{total: b.total, own: semaphore.NewWeighted(b.half), size: b.half}
+		s = &Share{total: b.total, perCaller: semaphore.NewWeighted(b.half), size: b.half}
 		b.shares[caller] = s
 	}
 	s.users++
@@ -95,11 +96,11 @@ func (b *Budget[K]) releaser(caller K, s *Share, amount int64) func() {
 
 func (s *Share) take(ctx context.Context, amount int64) error {
 	amount = min(amount, s.size)
-	if s.own.Acquire(ctx, amount) != nil {
+	if s.perCaller.Acquire(ctx, amount) != nil {
 		return ErrShareUsed
 	}
 	if s.total.Acquire(ctx, amount) != nil {
-		s.own.Release(amount)
+		s.perCaller.Release(amount)
 		return ErrUsed
 	}
 	return nil
@@ -108,11 +109,11 @@ func (s *Share) take(ctx context.Context, amount int64) error {
 // TryTake takes an amount if it is available now, and reports whether it was.
 func (s *Share) TryTake(amount int64) bool {
 	amount = min(amount, s.size)
-	if !s.own.TryAcquire(amount) {
+	if !s.perCaller.TryAcquire(amount) {
 		return false
 	}
 	if !s.total.TryAcquire(amount) {
-		s.own.Release(amount)
+		s.perCaller.Release(amount)
 		return false
 	}
 	return true
@@ -122,5 +123,5 @@ func (s *Share) TryTake(amount int64) bool {
 func (s *Share) Give(amount int64) {
 	amount = min(amount, s.size)
 	s.total.Release(amount)
-	s.own.Release(amount)
+	s.perCaller.Release(amount)
 }

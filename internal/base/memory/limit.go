@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// leastMemory keeps budgets usable under a tiny GOMEMLIMIT.
-const leastMemory = 64 << 20
+// minLimit keeps budgets usable under a tiny GOMEMLIMIT.
+const minLimit = 64 << 20
 
 // loan is the amount by which Borrow has raised the memory limit of the Go runtime.
 var loan struct {
@@ -20,7 +20,7 @@ func PartOfLimit(parts int64) int64 {
 	loan.Lock()
 	defer loan.Unlock()
 	// SetMemoryLimit(-1) only reads the limit.
-	return max(debug.SetMemoryLimit(-1)-loan.bytes, leastMemory) / parts
+	return max(debug.SetMemoryLimit(-1)-loan.bytes, minLimit) / parts
 }
 
 // Borrow raises the memory limit of the Go runtime by a number of bytes. The process must have a

@@ -16,7 +16,7 @@ const (
 
 type block [blockBytes]byte
 
-var unused = sync.Pool{New: func() any { return new(block) }}
+var blockPool = sync.Pool{New: func() any { return new(block) }}
 
 // Scratch is borrowed memory. The zero value has none. It is not safe for concurrent use.
 type Scratch struct {
@@ -30,8 +30,9 @@ func (s *Scratch) Take(n int) []byte {
 		return make([]byte, 0, n)
 	}
 	if n > len(s.free) {
-		b := unused.Get().(*block)
-		s.blocks, s.free = append(s.blocks, b), b[:]
+		b := blockPool.Get().(*block)
+		s.blocks = append(s.blocks, b)
+		s.free = b[:]
 	}
 	taken := s.free[:0:n]
 	s.free = s.free[n:]
@@ -41,7 +42,7 @@ func (s *Scratch) Take(n int) []byte {
 // Release gives all memory back. The Scratch can be used again.
 func (s *Scratch) Release() {
 	for _, b := range s.blocks {
-		unused.Put(b)
+		blockPool.Put(b)
 	}
 	*s = Scratch{}
 }

@@ -26,14 +26,14 @@ var deathSignal = func() (signal int32) {
 // open files. Call it before anything else. It returns if the slack is already large
 // enough, or if it cannot be set; the process can then continue.
 func SetTimerSlack(d time.Duration) error {
-	_, again := os.LookupEnv(restartedVariable)
-	if err := os.Unsetenv(restartedVariable); err != nil || again {
+	_, restarted := os.LookupEnv(restartedVariable)
+	if err := os.Unsetenv(restartedVariable); err != nil || restarted {
 		return err
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if err != nil || was >= int(d) {
+	previous, err := threadSlack()
+	if err != nil || previous >= int(d) {
 		return err
 	}
 	program, err := os.Executable()
@@ -43,7 +43,7 @@ func SetTimerSlack(d time.Duration) error {
 	if err := setThreadSlack(d); err != nil {
 		return err
 	}
-	defer func() { _ = setThreadSlack(time.Duration(was)) }()
+	defer func() { _ = setThreadSlack(time.Duration(previous)) }()
 	// exec keeps only the settings of the calling thread, so give this thread the death signal.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(deathSignal), 0, 0, 0); err != nil {
 		return err
@@ -56,8 +56,8 @@ func SetTimerSlack(d time.Duration) error {
 func InheritTimerSlack(d time.Duration, start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && was < int(d) && setThreadSlack(d) == nil {
-		defer func() { _ = setThreadSlack(time.Duration(was)) }()
+	if previous, err := threadSlack(); err == nil && previous < int(d) && setThreadSlack(d) == nil {
+		defer func() { _ = setThreadSlack(time.Duration(previous)) }()
 	}
 	return start()
 }
@@ -68,11 +68,14 @@ func InheritTimerSlack(d time.Duration, start func() error) error {
 func WithoutTimerSlack(start func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	if was, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0); err == nil && was == int(NodeTimerSlack) && setThreadSlack(usualSlack) == nil {
+	if previous, err := threadSlack(); err == nil && previous == int(NodeTimerSlack) && setThreadSlack(usualSlack) == nil {
 		defer func() { _ = setThreadSlack(NodeTimerSlack) }()
 	}
 	return start()
 }
+
+// threadSlack returns the timer slack of the calling thread, in nanoseconds.
+func threadSlack() (int, error) { return unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0) }
 
 // setThreadSlack sets the timer slack of the calling thread and of threads that it starts.
 func setThreadSlack(d time.Duration) error {

@@ -10,8 +10,8 @@ import (
 // checks instead of time. So if the whole process was stopped for a minute, it does not
 // report a hang.
 
-// checks is the number of checks within the limit.
-const checks = 20
+// checksPerLimit is the number of checks within the limit.
+const checksPerLimit = 20
 
 // busyFactor is how many times longer AfterGrace waits if other goroutines run all the time.
 const busyFactor = 10
@@ -27,39 +27,41 @@ func WriteAllowance(bytes int) time.Duration {
 // WatchCall calls stalled once, in a new goroutine, if stop is not called within limit. stop
 // does not wait for a running call of stalled. It can be called several times.
 func WatchCall(limit time.Duration, stalled func()) (stop func()) {
-	return start(&watcher{step: limit / checks, stalled: stalled})
+	return startWatcher(&watcher{interval: limit / checksPerLimit, stalled: stalled})
 }
 
 // AfterGrace is like WatchCall, for goroutines that are about to end. On a busy machine they may
 // only lack a processor, so time counts less while another goroutine is running or ready to run.
 func AfterGrace(limit time.Duration, over func()) (stop func()) {
-	return start(&watcher{step: limit / checks, stalled: over, lenient: true})
+	return startWatcher(&watcher{interval: limit / checksPerLimit, stalled: over, lenient: true})
 }
 
 // IsIdle reports whether no other goroutine of the process is running or ready to run.
 func IsIdle() bool {
 	s := []metrics.Sample{{Name: "/sched/goroutines/running:goroutines"}, {Name: "/sched/goroutines/runnable:goroutines"}}
 	metrics.Read(s)
-	return s[0].Value.Uint64() <= 1 && s[1].Value.Uint64() == 0 // the caller is running
+	running, runnable := s[0].Value.Uint64(), s[1].Value.Uint64()
+	return running <= 1 && runnable == 0 // the caller is running
 }
 
-func start(w *watcher) (stop func()) {
+func startWatcher(w *watcher) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(w.step, w.check)
+	w.timer = time.AfterFunc(w.interval, w.check)
 	return w.stop
 }
 
+// watcher checks at each interval, and calls stalled when its score has reached the limit.
 type watcher struct {
-	step    time.Duration
-	stalled func()
-	lenient bool
+	interval time.Duration
+	stalled  func()
+	lenient  bool // time counts less while the process is busy
 
 	mu    sync.Mutex
 	timer *time.Timer
-	// Each check adds busyFactor to counted, or only 1 if w is lenient and the process is busy.
-	counted int
-	done    bool
+	// Each check adds busyFactor to score, or only 1 if w is lenient and the process is busy.
+	score int
+	done  bool
 }
 
 func (w *watcher) check() {
@@ -69,17 +71,17 @@ func (w *watcher) check() {
 		return
 	}
 	if w.lenient && !IsIdle() {
-		w.counted++
+		w.score++
 	} else {
-		w.counted += busyFactor
+		w.score += busyFactor
 	}
-	w.done = w.counted >= checks*busyFactor
+	w.done = w.score >= checksPerLimit*busyFactor
 	if !w.done {
-		w.timer.Reset(w.step)
+		w.timer.Reset(w.interval)
 	}
-	over := w.done
+	expired := w.done
 	w.mu.Unlock()
-	if over {
+	if expired {
 		w.stalled()
 	}
 }

@@ -28,10 +28,10 @@ func TestWatch(t *testing.T) {
 
 // While a process is stopped, no checks happen. A single late check is not a hang.
 func TestOneLateLookIsNoStall(t *testing.T) {
-	w := &watcher{step: time.Hour, stalled: func() { t.Error("stalled") }}
+	w := &watcher{interval: time.Hour, stalled: func() { t.Error("stalled") }}
 	w.timer = time.AfterFunc(time.Hour, w.check)
 	defer w.stop()
-	for range checks - 1 {
+	for range checksPerLimit - 1 {
 		w.check()
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// more marks text that was cut.
-const more = "..."
+// ellipsis marks text that was cut.
+const ellipsis = "..."
 
 // Clip shortens text to at most limit bytes. It cuts between characters, and ends text that
 // it cut with "...".
@@ -14,7 +14,7 @@ func Clip(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	return Cut(s, limit-len(more)) + more
+	return Cut(s, limit-len(ellipsis)) + ellipsis
 }
 
 // Cut returns the longest beginning of s that has at most limit bytes and does not end in

@@ -11,6 +11,9 @@ import (
 	"farm/internal/api/bulk"
 )
 
+// This file has the gRPC codec of farm's streams. It repairs messages with invalid text, and avoids
+// copies of large data with the help of package bulk.
+
 // buffers is a pool with more sizes than gRPC's own pool, which takes and clears a buffer of 1 MiB
 // for each message of more than 32 KiB.
 var buffers = mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10, 512<<10, 1<<20, 2<<20)

@@ -11,7 +11,7 @@ import (
 // Check returns an error if a string in m is not valid UTF-8. The error names the field
 // and quotes the string.
 func Check(m proto.Message) (err error) {
-	edit(m.ProtoReflect(), "", func(field, s string) string {
+	fixMessage(m.ProtoReflect(), "", func(field, s string) string {
 		if err == nil {
 			err = fmt.Errorf("%s is not valid UTF-8: %.100q", field, s)
 		}
@@ -23,58 +23,58 @@ func Check(m proto.Message) (err error) {
 // Repair returns a copy of m in which every string is valid UTF-8. See Valid.
 func Repair(m proto.Message) proto.Message {
 	m = proto.Clone(m)
-	edit(m.ProtoReflect(), "", func(_, s string) string { return Valid(s) })
+	fixMessage(m.ProtoReflect(), "", func(_, s string) string { return Valid(s) })
 	return m
 }
 
-// edit replaces each string in m that is not valid UTF-8 by the result of fix. It writes
-// only strings that fix changes.
-func edit(m protoreflect.Message, path string, fix func(field, s string) string) {
-	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		name := path + string(f.Name())
+// fixMessage replaces each string in m that is not valid UTF-8 by the result of fix. It writes
+// only strings that fix changes. path is the prefix for the names of fields, such as "task.".
+func fixMessage(m protoreflect.Message, path string, fix func(field, s string) string) {
+	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		name := path + string(field.Name())
 		switch {
-		case f.IsMap():
-			editMap(f, v.Map(), name, fix)
-		case f.IsList():
-			editList(f, v.List(), name, fix)
-		case f.Message() != nil:
-			edit(v.Message(), name+".", fix)
+		case field.IsMap():
+			fixMap(field, v.Map(), name, fix)
+		case field.IsList():
+			fixList(field, v.List(), name, fix)
+		case field.Message() != nil:
+			fixMessage(v.Message(), name+".", fix)
 		default:
-			if s, changed := fixed(f, v, name, fix); changed {
-				m.Set(f, s)
+			if s, changed := fixValue(field, v, name, fix); changed {
+				m.Set(field, s)
 			}
 		}
 		return true
 	})
 }
 
-func editList(f protoreflect.FieldDescriptor, list protoreflect.List, path string, fix func(field, s string) string) {
-	if f.Message() == nil && f.Kind() != protoreflect.StringKind {
+func fixList(field protoreflect.FieldDescriptor, list protoreflect.List, path string, fix func(field, s string) string) {
+	if field.Message() == nil && field.Kind() != protoreflect.StringKind {
 		return
 	}
 	for i := range list.Len() {
-		if f.Message() != nil {
-			edit(list.Get(i).Message(), path+".", fix)
-		} else if s, changed := fixed(f, list.Get(i), path, fix); changed {
+		if field.Message() != nil {
+			fixMessage(list.Get(i).Message(), path+".", fix)
+		} else if s, changed := fixValue(field, list.Get(i), path, fix); changed {
 			list.Set(i, s)
 		}
 	}
 }
 
-func editMap(f protoreflect.FieldDescriptor, m protoreflect.Map, path string, fix func(field, s string) string) {
+func fixMap(field protoreflect.FieldDescriptor, m protoreflect.Map, path string, fix func(field, s string) string) {
 	type entry struct {
 		old, key protoreflect.MapKey
 		value    protoreflect.Value
 	}
 	var changes []entry // a map must not change while Range reads it
 	m.Range(func(k protoreflect.MapKey, v protoreflect.Value) bool {
-		if f.MapValue().Message() != nil {
-			edit(v.Message(), path+".", fix)
+		if field.MapValue().Message() != nil {
+			fixMessage(v.Message(), path+".", fix)
 		}
-		key, keyChanged := fixed(f.MapKey(), k.Value(), path, fix)
-		value, valueChanged := fixed(f.MapValue(), v, path, fix)
+		key, keyChanged := fixValue(field.MapKey(), k.Value(), path, fix)
+		value, valueChanged := fixValue(field.MapValue(), v, path, fix)
 		if keyChanged || valueChanged {
-			changes = append(changes, entry{k, key.MapKey(), value})
+			changes = append(changes, entry{old: k, key: key.MapKey(), value: value})
 		}
 		return true
 	})
@@ -84,9 +84,9 @@ func editMap(f protoreflect.FieldDescriptor, m protoreflect.Map, path string, fi
 	}
 }
 
-// fixed returns the repaired form of one value, and whether it differs.
-func fixed(f protoreflect.FieldDescriptor, v protoreflect.Value, path string, fix func(field, s string) string) (protoreflect.Value, bool) {
-	if f.Kind() != protoreflect.StringKind || utf8.ValidString(v.String()) {
+// fixValue returns the repaired form of one value, and whether it differs.
+func fixValue(field protoreflect.FieldDescriptor, v protoreflect.Value, path string, fix func(field, s string) string) (protoreflect.Value, bool) {
+	if field.Kind() != protoreflect.StringKind || utf8.ValidString(v.String()) {
 		return v, false
 	}
 	s := fix(path, v.String())

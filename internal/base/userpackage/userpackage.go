@@ -11,19 +11,21 @@ import (
 )
 
 var (
-	path      string            // import path of the user's package
-	arguments *strings.Replacer // rewrites type arguments; nil outside programs
+	userPath        string            // import path of the user's package
+	typeArgRewriter *strings.Replacer // rewrites type arguments; nil outside programs
 )
 
 // Set records the user's package. symbol is its import path as the linker writes it, with some
 // characters escaped. Only a program calls Set, before it encodes a value.
 func Set(symbol string) {
-	path, _ = url.PathUnescape(symbol) // the linker's escapes are valid
+	userPath, _ = url.PathUnescape(symbol) // the linker's escapes are valid
+	// In the name of a generic type, such as Box[[]example.com/app.Item], a package can follow each
+	// of the signs below.
 	pairs := []string{"interface {}", "any"}
 	for _, before := range []string{"[", "]", ",", "*"} {
 		pairs = append(pairs, before+symbol+".", before+"main.")
 	}
-	arguments = strings.NewReplacer(pairs...)
+	typeArgRewriter = strings.NewReplacer(pairs...)
 }
 
 // module is the path of farm's module, which "make module-path" changes.
@@ -48,13 +50,13 @@ func ImportInCell(pkg string) string {
 // package coord can differ.
 func InCell(pkg, name string) (string, string) {
 	pkg, name = ImportInCell(pkg), strings.ReplaceAll(name, compiledCoord+".", coordInCells+".")
-	if arguments == nil {
+	if typeArgRewriter == nil {
 		return pkg, name
 	}
-	if pkg == path {
+	if pkg == userPath {
 		pkg = "main"
 	}
-	return pkg, arguments.Replace(name)
+	return pkg, typeArgRewriter.Replace(name)
 }
 
 // Differs reports whether InCell may be wrong for the name of a type. That is the case if a type

@@ -15,6 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// A confined child process cannot open the time zone database of the system. So its parent packs
+// the database into a file in memory (Share), and the child maps that file (Adopt).
+
 // sharedVariable tells a child process the descriptor of the database.
 const sharedVariable = "FARM_ZONES_FD"
 
@@ -55,19 +58,20 @@ var lastPacked struct {
 // packedSystem returns the database of the system as a zip file, or nil if the built-in one
 // applies. It reads the zones again after an update.
 func packedSystem() ([]byte, error) {
-	d := system()
-	if d == nil {
+	db := systemDatabase()
+	if db == nil {
 		return nil, nil
 	}
 	last := &lastPacked
 	last.Lock()
 	defer last.Unlock()
-	if last.path != d.path || last.version != d.version || !last.changed.Equal(d.changed) {
-		packed, err := Pack(d.files, d.version)
+	if last.path != db.path || last.version != db.version || !last.changed.Equal(db.changed) {
+		packed, err := Pack(db.files, db.version)
 		if err != nil {
-			return nil, fmt.Errorf("read the time zones in %s: %w", d.path, err)
+			return nil, fmt.Errorf("read the time zones in %s: %w", db.path, err)
 		}
-		last.path, last.version, last.changed, last.zip = d.path, d.version, d.changed, packed
+		last.path, last.version, last.changed = db.path, db.version, db.changed
+		last.zip = packed
 	}
 	return last.zip, nil
 }

@@ -61,7 +61,7 @@ func fallBackTo(databases ...func() fs.FS) {
 }
 
 const (
-	variable = "ZONEINFO"
+	zoneinfoVariable = "ZONEINFO"
 
 	maxZoneBytes     = 1 << 20  // one zone; real ones have less than 4 KiB
 	maxDatabaseBytes = 16 << 20 // all zones; real databases have about 1 MiB
@@ -78,45 +78,45 @@ type database struct {
 	files   fs.FS
 }
 
-// system returns the database of the system, or nil if the built-in one applies.
-func system() *database {
-	if d := open(os.Getenv(variable)); d != nil {
-		return d
+// systemDatabase returns the database of the system, or nil if the built-in one applies.
+func systemDatabase() *database {
+	if db := openDatabase(os.Getenv(zoneinfoVariable)); db != nil {
+		return db
 	}
 	for _, path := range systemFolders {
-		if d := open(path); d != nil {
+		if db := openDatabase(path); db != nil {
 			// Versions such as 2026b sort as texts.
-			if d.version != "" && d.version < versionOf(builtIn()) {
+			if db.version != "" && db.version < versionOf(builtIn()) {
 				return nil
 			}
-			return d
+			return db
 		}
 	}
 	return nil
 }
 
-// open returns the database in a folder or zip file, or nil if that is missing, empty or
+// openDatabase returns the database in a folder or zip file, or nil if that is missing, empty or
 // unreadable.
-func open(path string) *database {
+func openDatabase(path string) *database {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil
 	}
-	d := &database{path: path, changed: info.ModTime(), files: os.DirFS(path)}
+	db := &database{path: path, changed: info.ModTime(), files: os.DirFS(path)}
 	if !info.IsDir() {
 		if !info.Mode().IsRegular() || info.Size() > maxDatabaseBytes {
 			return nil
 		}
 		b, _ := os.ReadFile(path) // without the content there is no archive
-		if d.files, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err != nil {
+		if db.files, err = zip.NewReader(bytes.NewReader(b), int64(len(b))); err != nil {
 			return nil
 		}
 	}
-	if entries, _ := fs.ReadDir(d.files, "."); len(entries) == 0 {
+	if entries, _ := fs.ReadDir(db.files, "."); len(entries) == 0 {
 		return nil
 	}
-	d.version = versionOf(d.files)
-	return d
+	db.version = versionOf(db.files)
+	return db
 }
 
 var versionLine = regexp.MustCompile(`^(?:# version )?(\d{4}[a-z]+)`)
@@ -159,8 +159,8 @@ func Load(name string) (*time.Location, error) {
 		return time.UTC, nil
 	}
 	var rules []byte
-	if d := system(); d != nil {
-		rules = readZone(d.files, name)
+	if db := systemDatabase(); db != nil {
+		rules = readZone(db.files, name)
 	}
 	if rules == nil {
 		rules = readZone(builtIn(), name)
@@ -176,16 +176,17 @@ func Load(name string) (*time.Location, error) {
 // posix and right, or accept a path such as ./UTC.
 func Portable(name string) bool {
 	first, _, _ := strings.Cut(strings.ToLower(name), "/")
-	return name == "" || fs.ValidPath(name) && !slices.Contains([]string{"localtime", "posixrules", "posix", "right"}, first)
+	dependsOnMachine := slices.Contains([]string{"localtime", "posixrules", "posix", "right"}, first)
+	return name == "" || (fs.ValidPath(name) && !dependsOnMachine)
 }
 
 // Describe names the database that is in use, and the built-in one.
 func Describe() string {
-	own := versionOf(builtIn())
-	if d := system(); d != nil {
-		return fmt.Sprintf("tzdata %s (%s; built in: %s)", cmp.Or(d.version, "unknown"), d.path, own)
+	builtInVersion := versionOf(builtIn())
+	if db := systemDatabase(); db != nil {
+		return fmt.Sprintf("tzdata %s (%s; built in: %s)", cmp.Or(db.version, "unknown"), db.path, builtInVersion)
 	}
-	return fmt.Sprintf("tzdata %s (built in)", own)
+	return fmt.Sprintf("tzdata %s (built in)", builtInVersion)
 }
 
 // Pack returns the zones of a database as a zip file. It omits the name localtime, which is a

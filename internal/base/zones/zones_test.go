@@ -43,7 +43,7 @@ func TestChoiceOfTheDatabase(t *testing.T) {
 		{"", archive, "+0900", "2025b (" + archive},
 	} {
 		systemFolders = []string{c.system}
-		t.Setenv(variable, c.variable)
+		t.Setenv(zoneinfoVariable, c.variable)
 		for name, want := range map[string]string{"America/Vancouver": c.offset, "Europe/Berlin": "+0100"} {
 			zone, err := Load(name)
 			if err != nil {

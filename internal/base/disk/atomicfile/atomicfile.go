@@ -29,7 +29,7 @@ type File struct {
 	inPlace bool   // Commit copies the content, because path cannot be replaced by a rename
 	shared  bool   // File belongs to another part of the program and stays open
 	unnamed bool   // File is not yet in its folder
-	done    bool
+	done    bool   // Commit or Discard has been called
 }
 
 // Create begins to write a file of the kind Data, as Kind.Create does.
@@ -42,14 +42,15 @@ func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	old, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return create(path, nil, perm)
+		return createTemporary(path, nil, perm)
 	case err != nil:
 		return nil, err
 	case old.IsDir():
 		return nil, &fs.PathError{Op: "write", Path: path, Err: syscall.EISDIR}
 	}
-	for _, f := range []*os.File{os.Stdout, os.Stderr} { // as in /dev/stdout
-		if own, err := f.Stat(); err == nil && os.SameFile(old, own) {
+	// A path such as /dev/stdout names a standard stream, which is written directly.
+	for _, f := range []*os.File{os.Stdout, os.Stderr} {
+		if stream, err := f.Stat(); err == nil && os.SameFile(old, stream) {
 			if perm == 0o600 { // the caller writes a secret
 				err = MakePrivate(f)
 			}
@@ -60,19 +61,19 @@ func (k Kind) Create(path string, perm fs.FileMode) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !old.Mode().IsRegular() {
+	if !old.Mode().IsRegular() { // a pipe or a device
 		return &File{File: f}, nil
 	}
 	if err := errors.Join(f.Close(), k.CheckReplace(path)); err != nil {
 		return nil, err
 	}
-	return create(path, old, old.Mode().Perm())
+	return createTemporary(path, old, old.Mode().Perm())
 }
 
-// create creates the temporary file. old describes the file to replace; it is nil if there
+// createTemporary creates the temporary file. old describes the file to replace; it is nil if there
 // is none.
-func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
-	target, err := follow(path)
+func createTemporary(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
+	target, err := resolveSymlinks(path)
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +84,16 @@ func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
 	if !out.unnamed {
 		out.File, err = os.OpenFile(temporary, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	}
-	var wrong *fs.PathError
-	switch {
-	case err == nil && old == nil:
-		return out, nil
-	case errors.As(err, &wrong) && old == nil:
-		return nil, &fs.PathError{Op: "create", Path: path, Err: wrong.Err}
-	case err != nil: // the folder is write-protected, the file is not
+	if old == nil {
+		if pathErr, ok := errors.AsType[*fs.PathError](err); ok { // name the file that the caller knows
+			return nil, &fs.PathError{Op: "create", Path: path, Err: pathErr.Err}
+		}
+		if err == nil {
+			return out, nil
+		}
+	}
+	if err != nil {
+		// The folder is write-protected, but the file is not. Collect the content elsewhere.
 		out.inPlace = true
 		out.File, err = os.CreateTemp("", name)
 		return out, err
@@ -98,14 +102,14 @@ func create(path string, old fs.FileInfo, perm fs.FileMode) (*File, error) {
 	return out, nil
 }
 
-// maxLinks is the maximum number of symbolic links that follow resolves.
+// maxLinks is the maximum number of symbolic links that resolveSymlinks follows.
 const maxLinks = 40
 
-// follow resolves symbolic links at path. The target need not exist.
-func follow(path string) (string, error) {
+// resolveSymlinks resolves symbolic links at path. The target need not exist.
+func resolveSymlinks(path string) (string, error) {
 	for range maxLinks {
 		st, err := os.Lstat(path)
-		if errors.Is(err, fs.ErrNotExist) || err == nil && st.Mode()&fs.ModeSymlink == 0 {
+		if errors.Is(err, fs.ErrNotExist) || (err == nil && st.Mode()&fs.ModeSymlink == 0) {
 			return path, nil
 		}
 		if err != nil {
@@ -130,9 +134,9 @@ func follow(path string) (string, error) {
 // Write writes to the new file. Its errors name the file that the caller knows.
 func (f *File) Write(b []byte) (int, error) {
 	n, err := f.File.Write(b)
-	var path *fs.PathError
-	if errors.As(err, &path) && f.path != "" {
-		err = &fs.PathError{Op: path.Op, Path: f.path, Err: path.Err}
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) && f.path != "" {
+		err = &fs.PathError{Op: pathErr.Op, Path: f.path, Err: pathErr.Err}
 	}
 	return n, err
 }
@@ -148,12 +152,11 @@ func (f *File) Commit() error {
 		return nil
 	}
 	f.done = true
-	// The output went directly to a pipe, a device or a standard stream.
-	if f.path == "" {
+	if !f.Replaces() {
 		return f.closeFile()
 	}
 	if err := f.Sync(); err != nil {
-		// RemoveAll, because the file may have no name yet
+		// Unlike Remove, RemoveAll accepts that the file has no name yet.
 		return errors.Join(err, f.closeFile(), os.RemoveAll(f.Name()))
 	}
 	if f.unnamed {
@@ -171,14 +174,14 @@ func (f *File) Commit() error {
 			return errors.Join(err, f.closeFile(), os.Remove(f.Name()))
 		}
 	}
-	if err := f.copy(); err != nil {
+	if err := f.copyInPlace(); err != nil {
 		return errors.Join(fmt.Errorf("%w; the complete output is in %s", err, f.Name()), f.closeFile())
 	}
 	return errors.Join(f.closeFile(), os.Remove(f.Name()))
 }
 
-// copy writes the content of the temporary file into the old file.
-func (f *File) copy() error {
+// copyInPlace writes the content of the temporary file into the old file.
+func (f *File) copyInPlace() error {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}

@@ -14,6 +14,9 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
+// This file recognizes what an existing file contains, by its first bytes and then by its name, so
+// that an output never replaces a file of another kind.
+
 // Kind is the kind of content of a file. Its text completes the phrase "the file contains".
 type Kind string
 
@@ -49,50 +52,52 @@ func (e *KindError) Error() string {
 // kind. It also returns an error for a file that it cannot read.
 func (k Kind) CheckReplace(path string) error {
 	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && (!info.Mode().IsRegular() || info.Size() == 0) {
+	hasNoContent := err == nil && (!info.Mode().IsRegular() || info.Size() == 0)
+	if hasNoContent || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var found Kind
+	var existing Kind
 	if err == nil {
-		found, err = kindOf(path)
+		existing, err = kindOf(path)
 	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("cannot check the content that would be replaced: %w", err)
-	case found != k:
-		return &KindError{path, found, k}
+	case existing != k:
+		return &KindError{Path: path, Found: existing, Want: k}
 	}
 	return nil
 }
 
 const (
-	// startBytes is the part of a file that determines its kind.
-	startBytes = 8 << 10
-	// maxWindow limits the memory for decompressing that part, in bytes.
+	// sniffBytes is the length of the beginning of a file that determines its kind.
+	sniffBytes = 8 << 10
+	// maxWindow limits the memory for decompressing that beginning, in bytes.
 	maxWindow = 128 << 20
 )
 
+// kindOf returns the kind of an existing file. The name counts only if the content is not specific.
 func kindOf(path string) (Kind, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	start, err := io.ReadAll(io.LimitReader(f, startBytes))
+	start, err := io.ReadAll(io.LimitReader(f, sniffBytes))
 	if err != nil {
 		return "", err
 	}
 	if bytes.HasPrefix(start, []byte(zstdMagic)) {
 		start = decompressStart(io.MultiReader(bytes.NewReader(start), f))
 	}
-	if path, err = follow(path); err != nil {
+	if path, err = resolveSymlinks(path); err != nil {
 		return "", err
 	}
-	found := kindOfContent(start)
-	if found == Data || found == unknown {
-		return kindOfName(path, found), nil
+	kind := kindOfContent(start)
+	if kind == Data || kind == unknown {
+		return kindOfName(path, kind), nil
 	}
-	return found, nil
+	return kind, nil
 }
 
 // decompressStart returns the beginning of the content of a Zstandard file, as far as it is
@@ -103,7 +108,7 @@ func decompressStart(r io.Reader) []byte {
 		return nil
 	}
 	defer content.Close()
-	start, _ := io.ReadAll(io.LimitReader(content, startBytes))
+	start, _ := io.ReadAll(io.LimitReader(content, sniffBytes))
 	return start
 }
 
@@ -137,7 +142,8 @@ func kindOfContent(start []byte) Kind {
 			return s.kind
 		}
 	}
-	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) { // UTF-16
+	if bytes.HasPrefix(start, []byte("\xff\xfe")) || bytes.HasPrefix(start, []byte("\xfe\xff")) {
+		// Turn UTF-16 into ASCII, by dropping the byte order mark and the zero bytes.
 		start = bytes.ReplaceAll(start[2:], []byte{0}, nil)
 	}
 	switch {
@@ -159,16 +165,15 @@ var companions = map[string]string{
 	"nodes.json": "n1", "cluster.json": "n1", "embedded.json": "n1",
 }
 
-// kindOfName returns the kind that the path of a file shows. If it shows none, the result is the
-// parameter other.
-func kindOfName(path string, other Kind) Kind {
+// kindOfName returns the kind that the path of a file shows, or fallback if it shows none.
+func kindOfName(path string, fallback Kind) Kind {
 	if k, ok := extensions[filepath.Ext(path)]; ok {
 		return k
 	}
-	if name, ok := companions[filepath.Base(path)]; ok {
-		if _, err := os.Lstat(filepath.Join(filepath.Dir(path), name)); err == nil {
+	if companion, ok := companions[filepath.Base(path)]; ok {
+		if _, err := os.Lstat(filepath.Join(filepath.Dir(path), companion)); err == nil {
 			return nodeData
 		}
 	}
-	return other
+	return fallback
 }

@@ -17,6 +17,7 @@ func openUnnamed(path string, perm fs.FileMode) (*os.File, bool) {
 		return nil, false
 	}
 	f := os.NewFile(uintptr(fd), path)
+	// giveName needs /proc, which may not be mounted.
 	if _, err := os.Stat(procPath(f)); err != nil {
 		_ = f.Close() // it is empty
 		return nil, false

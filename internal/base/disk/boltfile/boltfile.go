@@ -5,7 +5,6 @@ package boltfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -38,13 +37,15 @@ func Prepare(path string) error {
 	complete, err := isComplete(f)
 	if complete {
 		_, err = checkHead(f)
+		return errors.Join(err, f.Close())
 	}
-	if err := errors.Join(err, f.Close()); err != nil || complete {
+	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
 	return create(path)
 }
 
+// create makes an empty database under a temporary name, and renames it to path.
 func create(path string) error {
 	temporary := path + ".new"
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -78,7 +79,7 @@ func isComplete(f *os.File) (complete bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if info.Size() <= newPages*int64(os.Getpagesize()) {
+	if info.Size() <= initialPages*int64(os.Getpagesize()) {
 		// The first transaction overwrites the first meta page. If that page still has the
 		// transaction number 0, the file has never held anything.
 		if first.valid && first.transaction == 0 {
@@ -88,12 +89,13 @@ func isComplete(f *os.File) (complete bool, err error) {
 			return false, err
 		}
 	}
-	if need := max(first.size(), second.size()); info.Size() < need {
+	if need := max(first.minFileSize(), second.minFileSize()); info.Size() < need {
 		return false, fmt.Errorf("%w: %s has %d bytes and needs %d", ErrShort, f.Name(), info.Size(), need)
 	}
 	return true, nil
 }
 
+// isBlank reports whether a file consists of whole pages that have only zeros.
 func isBlank(f *os.File, size int64) (bool, error) {
 	b := make([]byte, size)
 	_, err := f.ReadAt(b, 0)
@@ -105,10 +107,11 @@ func isBlank(f *os.File, size int64) (bool, error) {
 // of the free list; the number of pages in use; the number of the transaction; and after
 // metaBytes their checksum.
 const (
-	magic     = 0xED0CDAED
-	metaBytes = 72
-	newPages  = 4 // pages of a file without transactions; no file has fewer
+	magic        = 0xED0CDAED
+	metaBytes    = 72
+	initialPages = 4 // pages of a file without transactions; no file has fewer
 
+	// Offsets in a meta page.
 	pageSizeAt    = 24
 	rootAt        = 32
 	freeListAt    = 48
@@ -116,6 +119,7 @@ const (
 	transactionAt = 64
 )
 
+// meta has the fields of a meta page that tell whether its file is complete.
 type meta struct {
 	valid       bool
 	pages       uint64
@@ -127,15 +131,17 @@ func readMeta(f *os.File, page int64) (meta, error) {
 	if _, err := f.ReadAt(b, page*int64(os.Getpagesize())); err != nil && !errors.Is(err, io.EOF) {
 		return meta{}, err
 	}
-	m := meta{pages: binary.NativeEndian.Uint64(b[pagesAt:]), transaction: binary.NativeEndian.Uint64(b[transactionAt:])}
-	m.valid = binary.NativeEndian.Uint32(b[headerBytes:]) == magic && int(binary.NativeEndian.Uint32(b[pageSizeAt:])) == os.Getpagesize() && m.pages < 1<<40
+	const maxPages = 1 << 40 // a greater number can only be damage
+	m := meta{pages: native.Uint64(b[pagesAt:]), transaction: native.Uint64(b[transactionAt:])}
+	hasMagic := native.Uint32(b[headerBytes:]) == magic
+	m.valid = hasMagic && int(native.Uint32(b[pageSizeAt:])) == os.Getpagesize() && m.pages < maxPages
 	return m, nil
 }
 
-// size is the least size in bytes of a file with this meta page.
-func (m meta) size() int64 {
+// minFileSize is the least size in bytes of a file with this meta page.
+func (m meta) minFileSize() int64 {
 	if !m.valid {
-		return newPages * int64(os.Getpagesize())
+		return initialPages * int64(os.Getpagesize())
 	}
 	return int64(m.pages) * int64(os.Getpagesize())
 }

@@ -15,8 +15,12 @@ import (
 // ErrDamaged means that bbolt's own data in a file is wrong.
 var ErrDamaged = errors.New("the structure of a bbolt file is damaged")
 
+// A bbolt file has two meta pages, a list of free pages, and a B+ tree of branch and leaf pages for
+// each bucket. The check reads the meta pages and the free list, and then walks down from the root
+// bucket. It claims each page that it meets, and so finds pages that have two purposes.
+//
 // A page begins with a header: its number, 8 bytes; its kind and the number of its elements, 2
-// bytes each; the number of further pages that belong to it, 4 bytes. The elements follow, and then
+// bytes each; the number of overflow pages that continue it, 4 bytes. The elements follow, and then
 // their keys and values without gaps.
 //
 //	branch element   distance to the key and its size, 4 bytes each; the page of the child, 8 bytes
@@ -66,12 +70,12 @@ func Check(ctx context.Context, path string) error {
 
 // checker has the state of one check.
 type checker struct {
-	file     *os.File
-	pageSize uint64
-	pages    uint64   // number of pages that are used or free
-	root     uint64   // page of the bucket that contains all others
-	claimed  []uint64 // one bit for each page that is known to be used or free
-	spare    [][]byte // memory for pages
+	file        *os.File
+	pageSize    uint64
+	pages       uint64   // number of pages that are used or free
+	root        uint64   // page of the bucket that contains all others
+	claimed     []uint64 // one bit for each page that is known to be used or free
+	freeBuffers [][]byte // memory for pages, for reuse
 }
 
 func (c *checker) damaged(format string, args ...any) error {
@@ -138,69 +142,73 @@ func (c *checker) claim(number uint64) error {
 	return nil
 }
 
-// page is a page together with its further pages, or the leaf in the value of a small bucket.
+// page is a page together with its overflow pages, or the leaf in the value of a small bucket.
 type page struct {
 	number uint64 // of the page that contains it
-	start  []byte // its first bytes
-	size   uint64
+	start  []byte // its bytes without the overflow pages
+	size   uint64 // in bytes, with the overflow pages
 }
 
-func (p page) self() uint64    { return native.Uint64(p.start) }
-func (p page) kind() uint16    { return native.Uint16(p.start[8:]) }
-func (p page) count() uint64   { return uint64(native.Uint16(p.start[10:])) }
-func (p page) further() uint64 { return uint64(native.Uint32(p.start[12:])) }
+// These methods read the header of a page.
 
-// load reads a page, and claims it and its further pages.
+func (p page) storedNumber() uint64 { return native.Uint64(p.start) }
+func (p page) kind() uint16         { return native.Uint16(p.start[8:]) }
+func (p page) count() uint64        { return uint64(native.Uint16(p.start[10:])) }
+func (p page) overflow() uint64     { return uint64(native.Uint32(p.start[12:])) }
+
+// load reads a page, and claims it and its overflow pages.
 func (c *checker) load(number uint64) (page, error) {
 	p := page{number: number}
 	if err := c.claim(number); err != nil {
 		return p, err
 	}
-	if n := len(c.spare); n > 0 {
-		p.start, c.spare = c.spare[n-1], c.spare[:n-1]
+	if n := len(c.freeBuffers); n > 0 {
+		p.start, c.freeBuffers = c.freeBuffers[n-1], c.freeBuffers[:n-1]
 	} else {
 		p.start = make([]byte, c.pageSize)
 	}
 	if err := c.read(p.start, number*c.pageSize); err != nil {
 		return p, err
 	}
-	if p.self() != number {
-		return p, c.damaged("page %d has the number %d", number, p.self())
+	if p.storedNumber() != number {
+		return p, c.damaged("page %d has the number %d", number, p.storedNumber())
 	}
-	for i := range p.further() {
+	for i := range p.overflow() {
 		if err := c.claim(number + 1 + i); err != nil {
 			return p, err
 		}
 	}
-	p.size = (1 + p.further()) * c.pageSize
+	p.size = (1 + p.overflow()) * c.pageSize
 	return p, nil
 }
 
-// part returns n bytes of a page.
-func (c *checker) part(p page, at, n uint64) ([]byte, error) {
-	if at+n > p.size {
+// bytesAt returns n bytes of a page. It reads the file if they reach into the overflow pages.
+func (c *checker) bytesAt(p page, offset, n uint64) ([]byte, error) {
+	if offset+n > p.size {
 		return nil, c.damaged("the content of page %d is longer than the page", p.number)
 	}
-	if at+n <= uint64(len(p.start)) {
-		return p.start[at : at+n], nil
+	if offset+n <= uint64(len(p.start)) {
+		return p.start[offset : offset+n], nil
 	}
 	b := make([]byte, n)
-	return b, c.read(b, p.number*c.pageSize+at)
+	return b, c.read(b, p.number*c.pageSize+offset)
 }
 
+// checkFreeList claims the pages of the free list, and the free pages that it names.
 func (c *checker) checkFreeList(number uint64) error {
 	p, err := c.load(number)
 	if err != nil {
 		return err
 	}
-	at, count := uint64(headerBytes), p.count()
+	offset, count := uint64(headerBytes), p.count()
 	if count == longFreeList {
-		at, count = at+numberBytes, native.Uint64(p.start[at:])
+		count = native.Uint64(p.start[offset:])
+		offset += numberBytes
 	}
 	if p.kind() != freeListKind || count > c.pages {
 		return c.damaged("page %d is not a free list", number)
 	}
-	list, err := c.part(p, at, count*numberBytes)
+	list, err := c.bytesAt(p, offset, count*numberBytes)
 	for ; err == nil && len(list) > 0; list = list[numberBytes:] {
 		err = c.claim(native.Uint64(list))
 	}
@@ -214,19 +222,20 @@ type subtree struct {
 	// finds the element of a changed page in its parent by that key.
 	first       []byte
 	limit       []byte // all keys are less, unless it is nil
-	onlyBuckets bool
+	onlyBuckets bool   // the page belongs to the root bucket, which has no plain values
 }
 
-func (c *checker) checkTree(ctx context.Context, t subtree) error {
+// checkTree loads the top page of a subtree, and checks that page and everything below it.
+func (c *checker) checkTree(ctx context.Context, want subtree) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	p, err := c.load(t.page)
+	p, err := c.load(want.page)
 	if err != nil {
 		return err
 	}
-	_, err = c.checkPage(ctx, p, t)
-	c.spare = append(c.spare, p.start)
+	_, err = c.checkPage(ctx, p, want)
+	c.freeBuffers = append(c.freeBuffers, p.start)
 	return err
 }
 
@@ -238,78 +247,79 @@ type element struct {
 	child        uint64 // only in a branch
 }
 
-// element reads the element with index i, whose key must begin at the offset keyAt.
-func (c *checker) element(p page, i, keyAt uint64) (e element, err error) {
-	at := headerBytes + i*elementBytes
-	b, err := c.part(p, at, elementBytes)
+// readElement reads the element with index i, whose key must begin at the offset keyAt.
+func (c *checker) readElement(p page, i, keyAt uint64) (elem element, err error) {
+	offset := headerBytes + i*elementBytes
+	b, err := c.bytesAt(p, offset, elementBytes)
 	if err != nil {
-		return e, err
+		return elem, err
 	}
 	var valueBytes uint64
 	if p.kind() == leafKind {
-		e.flags, valueBytes = native.Uint32(b), uint64(native.Uint32(b[12:]))
+		elem.flags, valueBytes = native.Uint32(b), uint64(native.Uint32(b[12:]))
 		b = b[4:] // after its flags, a leaf element begins like a branch element
 	} else {
-		e.child = native.Uint64(b[8:])
+		elem.child = native.Uint64(b[8:])
 	}
 	distance, keyBytes := uint64(native.Uint32(b)), uint64(native.Uint32(b[4:]))
-	e.valueAt = keyAt + keyBytes
-	e.end = e.valueAt + valueBytes
-	if at+distance != keyAt || keyBytes == 0 || e.end > p.size || e.flags > bucketFlag {
-		return e, c.damaged("element %d of page %d is invalid", i, p.number)
+	elem.valueAt = keyAt + keyBytes
+	elem.end = elem.valueAt + valueBytes
+	if offset+distance != keyAt || keyBytes == 0 || elem.end > p.size || elem.flags > bucketFlag {
+		return elem, c.damaged("element %d of page %d is invalid", i, p.number)
 	}
-	e.key, err = c.part(p, keyAt, keyBytes)
-	return e, err
+	elem.key, err = c.bytesAt(p, keyAt, keyBytes)
+	return elem, err
 }
 
 // checkPage checks a branch or leaf and everything below it. It returns the size of the page's
 // content.
-func (c *checker) checkPage(ctx context.Context, p page, t subtree) (size uint64, err error) {
+func (c *checker) checkPage(ctx context.Context, p page, want subtree) (size uint64, err error) {
 	if p.kind() != branchKind && p.kind() != leafKind {
 		return 0, c.damaged("page %d is neither a branch nor a leaf", p.number)
 	}
 	// Only the root leaf of an empty bucket may have no elements, and then it is blank.
 	if p.count() == 0 {
-		if p.kind() != leafKind || t.first != nil || len(bytes.Trim(p.start[headerBytes:], "\x00")) > 0 {
+		if p.kind() != leafKind || want.first != nil || len(bytes.Trim(p.start[headerBytes:], "\x00")) > 0 {
 			return 0, c.damaged("page %d has lost its elements", p.number)
 		}
 		return headerBytes, nil
 	}
-	e, err := c.element(p, 0, headerBytes+p.count()*elementBytes)
+	elem, err := c.readElement(p, 0, headerBytes+p.count()*elementBytes)
 	if err != nil {
 		return 0, err
 	}
-	if t.first != nil && !bytes.Equal(e.key, t.first) {
-		return 0, c.damaged("page %d begins with the key %.100q, but its parent has %.100q", p.number, e.key, t.first)
+	if want.first != nil && !bytes.Equal(elem.key, want.first) {
+		return 0, c.damaged("page %d begins with the key %.100q, but its parent has %.100q", p.number, elem.key, want.first)
 	}
 	for i := range p.count() {
-		next := element{key: t.limit, end: e.end}
+		// Each key must be less than the next. For the last key, that is the limit from the parent.
+		next := element{key: want.limit, end: elem.end}
 		if i+1 < p.count() {
-			if next, err = c.element(p, i+1, e.end); err != nil {
+			if next, err = c.readElement(p, i+1, elem.end); err != nil {
 				return 0, err
 			}
 		}
 		switch {
-		case next.key != nil && bytes.Compare(e.key, next.key) >= 0:
-			err = c.damaged("the key %.100q in page %d is not less than the next one, %.100q", e.key, p.number, next.key)
+		case next.key != nil && bytes.Compare(elem.key, next.key) >= 0:
+			err = c.damaged("the key %.100q in page %d is not less than the next one, %.100q", elem.key, p.number, next.key)
 		case p.kind() == branchKind:
-			err = c.checkTree(ctx, subtree{page: e.child, first: e.key, limit: next.key, onlyBuckets: t.onlyBuckets})
-		case e.flags == bucketFlag:
-			err = c.checkBucket(ctx, p, e)
-		case t.onlyBuckets:
-			err = c.damaged("%.100q in page %d is not a bucket", e.key, p.number)
+			err = c.checkTree(ctx, subtree{page: elem.child, first: elem.key, limit: next.key, onlyBuckets: want.onlyBuckets})
+		case elem.flags == bucketFlag:
+			err = c.checkBucket(ctx, p, elem)
+		case want.onlyBuckets:
+			err = c.damaged("%.100q in page %d is not a bucket", elem.key, p.number)
 		}
 		if err != nil {
 			return 0, err
 		}
-		e = next
+		elem = next
 	}
-	return e.end, nil
+	return elem.end, nil
 }
 
 // checkBucket checks the bucket that is the value of an element.
-func (c *checker) checkBucket(ctx context.Context, in page, e element) error {
-	value, err := c.part(in, e.valueAt, e.end-e.valueAt)
+func (c *checker) checkBucket(ctx context.Context, parent page, elem element) error {
+	value, err := c.bytesAt(parent, elem.valueAt, elem.end-elem.valueAt)
 	if err != nil {
 		return err
 	}
@@ -318,12 +328,12 @@ func (c *checker) checkBucket(ctx context.Context, in page, e element) error {
 	}
 	// A small bucket has the root page 0, and its only leaf lies inside the value.
 	if len(value) >= bucketBytes+headerBytes && native.Uint64(value) == 0 {
-		p := page{number: in.number, start: value[bucketBytes:], size: uint64(len(value) - bucketBytes)}
-		if p.self() == 0 && p.kind() == leafKind && p.further() == 0 {
+		p := page{number: parent.number, start: value[bucketBytes:], size: uint64(len(value) - bucketBytes)}
+		if p.storedNumber() == 0 && p.kind() == leafKind && p.overflow() == 0 {
 			if size, err := c.checkPage(ctx, p, subtree{}); err != nil || size == p.size {
 				return err
 			}
 		}
 	}
-	return c.damaged("the bucket %.100q in page %d is invalid", e.key, in.number)
+	return c.damaged("the bucket %.100q in page %d is invalid", elem.key, parent.number)
 }

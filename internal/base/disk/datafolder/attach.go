@@ -12,6 +12,12 @@ import (
 	"farm/internal/base/disk"
 )
 
+// Processes share a local farm through three files in its folder:
+//
+//	lock          the process that runs the farm holds it exclusively
+//	users         each attached process holds it shared; stopping the farm needs it exclusively
+//	cluster.json  has the addresses of the nodes, once the farm has started
+
 // Errors of Lock and Attach.
 var (
 	ErrInUse      = errors.New("another farm is running in this folder")
@@ -40,28 +46,28 @@ func Attach(ctx context.Context, dir string) (*Running, *os.File, error) {
 		if _, err := os.Stat(filepath.Join(dir, "lock")); errors.Is(err, fs.ErrNotExist) {
 			return nil, nil, ErrNotRunning
 		}
-		// A process that stops its farm holds this lock exclusively.
-		users, err := WaitLock(ctx, filepath.Join(dir, "users"), disk.SharedLock)
+		usersLock, err := WaitLock(ctx, filepath.Join(dir, "users"), disk.SharedLock)
 		if err != nil {
 			return nil, nil, err
 		}
 		// A running farm holds this lock, so getting it shows that there is none.
-		lock, err := Lock(filepath.Join(dir, "lock"), disk.SharedLock)
+		farmLock, err := Lock(filepath.Join(dir, "lock"), disk.SharedLock)
 		if err == nil {
-			Unlock(lock)
-			Unlock(users)
+			Unlock(farmLock)
+			Unlock(usersLock)
 			return nil, nil, ErrNotRunning
 		}
 		if !errors.Is(err, ErrInUse) {
-			Unlock(users)
+			Unlock(usersLock)
 			return nil, nil, err
 		}
-		var r Running
+		var running Running
 		b, err := os.ReadFile(filepath.Join(dir, "cluster.json"))
-		if err == nil && json.Unmarshal(b, &r) == nil && len(r.Addrs) > 0 {
-			return &r, users, nil
+		if err == nil && json.Unmarshal(b, &running) == nil && len(running.Addrs) > 0 {
+			return &running, usersLock, nil
 		}
-		Unlock(users)
+		// The farm is still starting.
+		Unlock(usersLock)
 		if err := pause(ctx); err != nil {
 			return nil, nil, err
 		}
@@ -70,14 +76,16 @@ func Attach(ctx context.Context, dir string) (*Running, *os.File, error) {
 
 // Lock opens and locks a file without waiting. It returns ErrInUse if the file is
 // already locked.
-func Lock(path string, how disk.LockMode) (*os.File, error) {
+func Lock(path string, mode disk.LockMode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	// If root cannot give the file away, it can still use the lock.
-	_ = disk.OwnerOf(filepath.Dir(path)).Give(filepath.Dir(path), func(name string) bool { return name == filepath.Base(path) })
-	if err := disk.TryLock(f, how); err != nil {
+	// If this process runs as root, give the file to the owner of the folder, who needs it too. The
+	// lock works even if that fails.
+	dir, base := filepath.Dir(path), filepath.Base(path)
+	_ = disk.OwnerOf(dir).Give(dir, func(name string) bool { return name == base })
+	if err := disk.TryLock(f, mode); err != nil {
 		Unlock(f)
 		if errors.Is(err, disk.ErrLocked) {
 			return nil, ErrInUse
@@ -91,9 +99,9 @@ func Lock(path string, how disk.LockMode) (*os.File, error) {
 func Unlock(f *os.File) { _ = f.Close() }
 
 // WaitLock is like Lock, but waits for the lock until ctx ends.
-func WaitLock(ctx context.Context, path string, how disk.LockMode) (*os.File, error) {
+func WaitLock(ctx context.Context, path string, mode disk.LockMode) (*os.File, error) {
 	for {
-		f, err := Lock(path, how)
+		f, err := Lock(path, mode)
 		if !errors.Is(err, ErrInUse) {
 			return f, err
 		}

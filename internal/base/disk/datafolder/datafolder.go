@@ -17,13 +17,13 @@ const Local = ".farm"
 // HasLocalName reports whether a name stands for Local, also on a disk that ignores case.
 func HasLocalName(name string) bool { return strings.EqualFold(name, Local) }
 
-func has(dir, name string) bool {
+func hasEntry(dir, name string) bool {
 	_, err := os.Lstat(dir + string(filepath.Separator) + name)
 	return err == nil
 }
 
 // OfNode reports whether a folder has the data of a node.
-func OfNode(dir string) bool { return has(dir, "node.json") && has(dir, "LOCK") }
+func OfNode(dir string) bool { return hasEntry(dir, "node.json") && hasEntry(dir, "LOCK") }
 
 // hasFirstNode reports whether a folder has the first node of a local or embedded farm.
 func hasFirstNode(dir string) bool { return OfNode(dir + string(filepath.Separator) + "n1") }
@@ -33,7 +33,7 @@ func OfLocalFarm(dir string) bool {
 	if !hasFirstNode(dir) {
 		return false
 	}
-	return has(dir, "nodes.json") || has(dir, "embedded.json")
+	return hasEntry(dir, "nodes.json") || hasEntry(dir, "embedded.json")
 }
 
 // localEntries are the entries of a local or embedded farm besides those of its nodes.

@@ -24,7 +24,10 @@ const (
 	smallStoredBytes = 64 << 10
 	smallNewBytes    = 4 << 20
 
-	maxUnmeasured = 64 << 20 // the greatest growth of the heap that never forces a measurement
+	// The heap can grow by a margin before measure forces a collection. The margin depends on the
+	// memory of the task, and lies between these bounds.
+	minUnmeasured = 16 << 20
+	maxUnmeasured = 64 << 20
 
 	// Small steps allocate too little to start a collection, so the garbage of a large step would
 	// stay for minutes.
@@ -36,9 +39,10 @@ const (
 // its Gauge forces a collection.
 func WithGarbage(held int64) int64 { return held + held/2 }
 
-// Gauge measures the memory that a child process of a worker holds for its namespace: the stored
-// form, the values, and the records that find their changes. The worker adds that memory to the
-// limit of each task, so that a large namespace does not count against the task.
+// Gauge measures the memory that a child process of a worker holds for its namespace: the encoded
+// variables, their values, and the records with which the process finds changes of these values.
+// The worker adds that held memory to the limit of each task, so that a large namespace does not
+// count against the task.
 //
 // A task calls Begin, then the methods whose names begin with Before as it changes between the
 // phases, and then End. At each change, the Gauge announces the held memory to the worker, and gets
@@ -47,34 +51,39 @@ func WithGarbage(held int64) int64 { return held + held/2 }
 type Gauge struct {
 	// announce tells the worker that a phase begins, and returns the memory limit for the Go
 	// runtime.
-	announce func(p Phase, held int64) (goal int64)
+	announce func(phase Phase, held int64) (goal int64)
 
-	memory    int64 // memory limit of the present task
-	stored    int64 // size of its namespace
-	phase     Phase
-	loaded    int64 // stored bytes that the task has decoded
-	goal      int64 // present memory limit of the Go runtime
-	empty     int64 // memory in use without a namespace
-	measured  int64 // memory in use after the last collection by the gauge, or less
-	announced int64 // the result of Held that was last announced to the worker
-	allocated int64 // bytes that the process had allocated when its last task ended
-	samples   [4]metrics.Sample
-	tidy      *time.Timer
-	kept      keptChanges
+	taskMemory         int64 // memory limit of the present task
+	storedBytes        int64 // size of its namespace
+	phase              Phase
+	loadedBytes        int64             // stored bytes that the task has decoded
+	goal               int64             // present memory limit of the Go runtime
+	baseline           int64             // memory in use without a namespace
+	measured           int64             // memory in use after the last collection by the gauge, or less
+	announced          int64             // the result of Held that was last announced to the worker
+	allocatedAtTaskEnd int64             // bytes that the process had allocated when its last task ended
+	samples            [4]metrics.Sample // reused by read
+	tidyTimer          *time.Timer       // returns the garbage of a large step after tidyDelay
+	unencoded          keptChanges
 }
 
 // NewGauge returns the gauge of a process that has no namespace yet.
-func NewGauge(announce func(p Phase, held int64) (goal int64)) *Gauge {
-	g := &Gauge{announce: announce, samples: [4]metrics.Sample{{Name: "/memory/classes/total:bytes"},
-		{Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}}}
+func NewGauge(announce func(phase Phase, held int64) (goal int64)) *Gauge {
+	g := &Gauge{announce: announce, samples: [4]metrics.Sample{
+		{Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+	}}
 	g.Zero()
 	return g
 }
 
 // Zero excludes the present memory from all measurements.
 func (g *Gauge) Zero() {
-	r := g.read()
-	g.empty, g.measured, g.allocated = r.inUse, r.inUse, r.allocated
+	usage := g.read()
+	g.baseline, g.measured = usage.inUse, usage.inUse
+	g.allocatedAtTaskEnd = usage.allocated
 }
 
 // reading has the metrics of the Go runtime, in bytes.
@@ -87,34 +96,37 @@ type reading struct {
 func (g *Gauge) read() reading {
 	metrics.Read(g.samples[:])
 	value := func(i int) int64 { return int64(g.samples[i].Value.Uint64()) }
-	retained := value(0) - value(1)
-	return reading{retained: retained, inUse: retained - value(2), allocated: value(3)}
+	total, released, free, allocated := value(0), value(1), value(2), value(3)
+	retained := total - released
+	return reading{retained: retained, inUse: retained - free, allocated: allocated}
 }
 
 // measure updates the measurement. An exact one needs a collection, which takes time for all
 // objects. So measure collects only after the heap has grown by half, plus the margin that the
 // worker tolerates beyond the memory of a task.
 func (g *Gauge) measure() reading {
-	r := g.read()
-	tolerated := min(16<<20+g.memory/32, maxUnmeasured)
-	if r.inUse <= g.empty+WithGarbage(g.Held())+tolerated {
-		g.measured = min(g.measured, r.inUse)
-		return r
+	usage := g.read()
+	tolerated := min(minUnmeasured+g.taskMemory/32, maxUnmeasured)
+	if usage.inUse <= g.baseline+WithGarbage(g.Held())+tolerated {
+		g.measured = min(g.measured, usage.inUse)
+		return usage
 	}
 	runtime.GC()
-	r = g.read()
-	g.measured = r.inUse
-	return r
+	usage = g.read()
+	g.measured = usage.inUse
+	return usage
 }
 
 // Held returns the last measurement, in bytes.
-func (g *Gauge) Held() int64 { return max(g.measured-g.empty, 0) }
+func (g *Gauge) Held() int64 { return max(g.measured-g.baseline, 0) }
 
 // Begin starts a task with the given memory, in a namespace with so many stored bytes.
 func (g *Gauge) Begin(memory, stored int64) {
-	g.kept.forget = nil
-	g.leavePhase(g.allocated)
-	g.memory, g.stored, g.phase, g.loaded = memory, stored, Running, 0
+	g.unencoded.forget = nil
+	g.leavePhase(g.allocatedAtTaskEnd)
+	g.taskMemory, g.storedBytes = memory, stored
+	g.phase = Running
+	g.loadedBytes = 0
 }
 
 // Limit sets the memory limit of the Go runtime for the task that has begun.
@@ -135,9 +147,10 @@ func (g *Gauge) setGoal(goal int64) {
 	}
 }
 
-func (g *Gauge) enter(p Phase) {
-	g.phase, g.announced = p, g.Held()
-	g.setGoal(g.announce(p, g.announced))
+// enter begins a phase: it announces the held memory to the worker, and applies the new goal.
+func (g *Gauge) enter(phase Phase) {
+	g.phase, g.announced = phase, g.Held()
+	g.setGoal(g.announce(phase, g.announced))
 }
 
 // BeforeLoading asks the worker for the memory to decode a number of stored bytes.
@@ -145,8 +158,8 @@ func (g *Gauge) BeforeLoading(stored int) {
 	if g == nil {
 		return
 	}
-	g.loaded += int64(stored)
-	if g.phase != Loading && g.loaded >= smallStoredBytes {
+	g.loadedBytes += int64(stored)
+	if g.phase != Loading && g.loadedBytes >= smallStoredBytes {
 		g.enter(Loading)
 	}
 }
@@ -156,21 +169,21 @@ func (g *Gauge) BeforeStoring() {
 	if g == nil || g.phase == Storing {
 		return
 	}
-	r := g.read()
-	if g.stored < smallStoredBytes && r.allocated-g.allocated < smallNewBytes {
+	usage := g.read()
+	if g.storedBytes < smallStoredBytes && usage.allocated-g.allocatedAtTaskEnd < smallNewBytes {
 		return
 	}
 	g.phase, g.announced = Storing, g.Held()
 	// Announce all memory in use, garbage included, because any of it may be new variables.
-	g.setGoal(g.announce(Storing, max(r.inUse-g.empty, 0)))
-	if g.fitGoal() {
+	g.setGoal(g.announce(Storing, max(usage.inUse-g.baseline, 0)))
+	if g.freeIfOverGoal() { // the measurement is now exact, so announce it instead
 		g.enter(Storing)
 	}
 }
 
-// fitGoal returns the garbage to the system if the process exceeds its goal, and reports whether it
-// did. The Go runtime would notice a lower goal only after the next large allocation.
-func (g *Gauge) fitGoal() bool {
+// freeIfOverGoal returns the garbage to the system if the process exceeds its goal, and reports
+// whether it did. The Go runtime would notice a lower goal only after the next large allocation.
+func (g *Gauge) freeIfOverGoal() bool {
 	exceeds := g.goal > 0 && g.read().retained > g.goal
 	if exceeds {
 		g.measureExactly()
@@ -190,30 +203,32 @@ func (g *Gauge) BeforeRunning() {
 
 // Settle measures the process, and begins the phase Running with the result.
 func (g *Gauge) Settle() {
-	r := g.measure()
-	g.leavePhase(r.allocated)
+	usage := g.measure()
+	g.leavePhase(usage.allocated)
 	// Without this, the garbage would exceed the lower limit of the phase Running, and end the
 	// process.
-	if r.retained > g.measured+HeapGoal(g.memory) {
+	if usage.retained > g.measured+HeapGoal(g.taskMemory) {
 		debug.FreeOSMemory()
 	}
 	g.enter(Running)
-	g.fitGoal()
+	g.freeIfOverGoal()
 }
 
 // End measures the process after a task, and returns the bytes that the task has allocated.
 func (g *Gauge) End() (allocated int64) {
 	if g.phase == Storing { // the worker is about to take its copy of the changes
-		g.fitGoal()
+		g.freeIfOverGoal()
 	}
 	total := g.measure().allocated
-	allocated, g.allocated = total-g.allocated, total
-	switch {
-	case allocated < largeStepBytes: // too little garbage to return
-	case g.tidy == nil:
-		g.tidy = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
-	default:
-		g.tidy.Reset(tidyDelay)
+	allocated = total - g.allocatedAtTaskEnd
+	g.allocatedAtTaskEnd = total
+	if allocated < largeStepBytes { // too little garbage to return
+		return allocated
+	}
+	if g.tidyTimer == nil {
+		g.tidyTimer = time.AfterFunc(tidyDelay, debug.FreeOSMemory)
+	} else {
+		g.tidyTimer.Reset(tidyDelay)
 	}
 	return allocated
 }
@@ -222,11 +237,11 @@ func (g *Gauge) End() (allocated int64) {
 // has loaded or encoded the uncommitted state of a namespace in a loop. All processes of a loop do
 // that at the same time, so their garbage would add up.
 func (g *Gauge) Tidy() {
-	if g.stored < smallNewBytes && g.Held() < smallNewBytes {
+	if g.storedBytes < smallNewBytes && g.Held() < smallNewBytes {
 		return
 	}
-	if g.tidy != nil {
-		g.tidy.Stop()
+	if g.tidyTimer != nil {
+		g.tidyTimer.Stop()
 	}
 	debug.FreeOSMemory()
 	g.measured = min(g.measured, g.read().inUse)

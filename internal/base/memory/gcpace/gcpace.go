@@ -4,7 +4,8 @@
 // Nodes, and the child processes that run cells, allocate a lot of short-lived memory and
 // keep little of it. By default, Go collects garbage each time the heap has doubled, so a
 // process with a small heap collects all the time. This package lets a small heap grow by
-// more before a collection.
+// more before a collection. AdjustEachCycle does that after each collection, and Adjust once a
+// second.
 package gcpace
 
 import (
@@ -40,8 +41,8 @@ var Setting = fmt.Sprint("GOGC=", maxPercent)
 // between collections. A memory limit still applies: near it, Go collects earlier.
 func AdjustEachCycle(garbageBytes uint64) {
 	debug.SetGCPercent(maxPercent)
-	f := &follower{sample: newSamples(), garbage: garbageBytes, percent: maxPercent}
-	runtime.SetFinalizer(&cycle{f}, (*cycle).collected)
+	pacer := &cyclePacer{sample: newSamples(), garbage: garbageBytes, percent: maxPercent}
+	runtime.SetFinalizer(&sentinel{pacer}, (*sentinel).collected)
 }
 
 // firstPercent is GOGC until the first collection after DelayFirst, which then comes at a heap of
@@ -55,30 +56,33 @@ func DelayFirst() {
 		return
 	}
 	usual := debug.SetGCPercent(firstPercent)
-	runtime.SetFinalizer(&cycle{}, func(*cycle) {
-		if now := debug.SetGCPercent(usual); now != firstPercent {
-			debug.SetGCPercent(now)
+	runtime.SetFinalizer(&sentinel{}, func(*sentinel) {
+		// Restore the usual pace. If the process has set its own meanwhile, put that back instead.
+		if current := debug.SetGCPercent(usual); current != firstPercent {
+			debug.SetGCPercent(current)
 		}
 	})
 }
 
-// follower is the state that one collection passes to the next.
-type follower struct {
+// cyclePacer is the state of AdjustEachCycle, which one collection passes to the next.
+type cyclePacer struct {
 	sample  []metrics.Sample
 	garbage uint64
 	percent int
 }
 
-// cycle is an unreachable object. Its finalizer runs after the next collection.
-type cycle struct{ f *follower }
+// sentinel is an unreachable object. Its finalizer runs after the next collection.
+type sentinel struct{ pacer *cyclePacer }
 
-func (c *cycle) collected() {
-	metrics.Read(c.f.sample)
-	if p := newPercent(c.f.percent, c.f.garbage, c.f.sample[0].Value.Uint64()); p > 0 {
-		c.f.percent = p
-		debug.SetGCPercent(p)
+// collected adjusts GOGC, and sets itself as the finalizer for the next collection.
+func (s *sentinel) collected() {
+	metrics.Read(s.pacer.sample)
+	live := s.pacer.sample[0].Value.Uint64()
+	if percent := newPercent(s.pacer.percent, s.pacer.garbage, live); percent > 0 {
+		s.pacer.percent = percent
+		debug.SetGCPercent(percent)
 	}
-	runtime.SetFinalizer(c, (*cycle).collected)
+	runtime.SetFinalizer(s, (*sentinel).collected)
 }
 
 // Adjust sets GOGC once a second, like AdjustEachCycle, until ctx ends. It also returns
@@ -88,13 +92,14 @@ func Adjust(ctx context.Context, garbageBytes uint64) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
-	t := controller{garbage: garbageBytes}
+	pacer := tickPacer{garbage: garbageBytes}
 	sample := newSamples()
 	tick := time.NewTicker(checkInterval)
 	defer tick.Stop()
 	for {
 		metrics.Read(sample)
-		percent, free := t.check(sample[0].Value.Uint64(), sample[1].Value.Uint64())
+		live, allocated := sample[0].Value.Uint64(), sample[1].Value.Uint64()
+		percent, free := pacer.check(live, allocated)
 		if percent > 0 {
 			debug.SetGCPercent(percent)
 		}
@@ -109,27 +114,26 @@ func Adjust(ctx context.Context, garbageBytes uint64) {
 	}
 }
 
-// newSamples returns the metrics that check needs, in the order of its parameters.
+// newSamples returns the metrics for the live heap and for the total of allocated bytes.
 func newSamples() []metrics.Sample {
 	return []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 }
 
 // newPercent returns the value of GOGC for a live heap of the given size. It returns 0 if the
-// current value, which the parameter set has, is within a tenth of the wanted one. minPercent is
-// always set exactly.
-func newPercent(set int, garbageBytes, live uint64) int {
+// current value is within a tenth of the wanted one, except that minPercent is always set exactly.
+func newPercent(current int, garbageBytes, live uint64) int {
 	want := maxPercent
 	if live > 0 {
 		want = int(min(max(100*garbageBytes/live, minPercent), maxPercent))
 	}
-	if want != set && (want < set*9/10 || want > set*11/10 || want == minPercent) {
+	if want != current && (want < current*9/10 || want > current*11/10 || want == minPercent) {
 		return want
 	}
 	return 0
 }
 
-// controller decides how to adjust the collector, based on metrics of the runtime.
-type controller struct {
+// tickPacer is the state of Adjust, and makes its decisions.
+type tickPacer struct {
 	garbage         uint64
 	percent         int
 	allocatedBefore uint64 // total bytes allocated at the last check
@@ -139,19 +143,20 @@ type controller struct {
 
 // check takes the size of the live heap and the total of allocated bytes. It returns the
 // new value of GOGC, or 0 to keep it, and whether to return memory to the system.
-func (t *controller) check(live, allocated uint64) (percent int, free bool) {
-	percent = newPercent(t.percent, t.garbage, live)
+func (p *tickPacer) check(live, allocated uint64) (percent int, free bool) {
+	percent = newPercent(p.percent, p.garbage, live)
 	if percent > 0 {
-		t.percent = percent
+		p.percent = percent
 	}
-	if allocated-t.allocatedBefore < idleBytes {
-		t.idle++
+	if allocated-p.allocatedBefore < idleBytes {
+		p.idle++
 	} else {
-		t.idle = 0
+		p.idle = 0
 	}
-	t.allocatedBefore = allocated
-	if t.idle == idleChecks && allocated-t.allocatedAtFree > minFreeable {
-		t.allocatedAtFree, free = allocated, true
+	p.allocatedBefore = allocated
+	if p.idle == idleChecks && allocated-p.allocatedAtFree > minFreeable {
+		p.allocatedAtFree = allocated
+		free = true
 	}
 	return percent, free
 }

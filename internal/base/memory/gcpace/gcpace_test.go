@@ -10,7 +10,7 @@ import (
 
 func TestHeapOfANode(t *testing.T) {
 	const mib = 1 << 20
-	h := controller{garbage: 48 * mib}
+	h := tickPacer{garbage: 48 * mib}
 	at := uint64(0)
 	for _, c := range []struct {
 		live, more uint64 // MiB

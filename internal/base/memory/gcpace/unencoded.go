@@ -13,16 +13,17 @@ import "runtime/debug"
 
 // keptChanges is the part of a Gauge for such a process.
 type keptChanges struct {
-	forget       func() // drops the records; nil unless the present task has kept its changes
-	hasForgotten bool
-	since        int64 // allocated bytes at the end of the last phase Loading or Storing
+	forget              func() // drops the records; nil unless the present task has kept its changes
+	hasForgotten        bool   // forget has been called since the last encoding
+	allocatedAtEncoding int64  // allocated bytes at the end of the last phase Loading or Storing
 }
 
 // leavePhase records that the variables equal their encoding, if the process has just loaded or
 // stored them.
 func (g *Gauge) leavePhase(allocated int64) {
 	if g.phase != Running {
-		g.kept.since, g.kept.hasForgotten = allocated, false
+		g.unencoded.allocatedAtEncoding = allocated
+		g.unencoded.hasForgotten = false
 	}
 }
 
@@ -30,32 +31,33 @@ func (g *Gauge) leavePhase(allocated int64) {
 // changes. Keep accepts a nil Gauge.
 func (g *Gauge) Keep(forget func()) {
 	if g != nil {
-		g.kept.forget = forget
+		g.unencoded.forget = forget
 	}
 }
 
 // Collect measures the process exactly and returns its garbage, unless it has hardly more memory
 // than at its last measurement. It does nothing unless the task has called Keep.
 func (g *Gauge) Collect() {
-	const toleratedPart, toleratedBytes = 16, 1 << 20
-	if g == nil || g.kept.forget == nil {
+	const toleratedPart, toleratedBytes = 16, 1 << 20 // growth by a sixteenth plus 1 MiB is ignored
+	if g == nil || g.unencoded.forget == nil {
 		return
 	}
-	r := g.read()
-	if r.retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
+	usage := g.read()
+	if usage.retained <= g.measured+g.Held()/toleratedPart+toleratedBytes {
 		return
 	}
 	g.measureExactly()
-	tolerated := g.stored/toleratedPart + toleratedBytes
+	tolerated := g.storedBytes/toleratedPart + toleratedBytes
 	// The stored form and the values together need about twice the stored size.
-	mayHaveOldObjects := g.Held() > 2*(g.stored+tolerated) && r.allocated-g.kept.since > tolerated
-	if mayHaveOldObjects && !g.kept.hasForgotten {
-		g.kept.forget()
-		g.kept.hasForgotten = true
+	mayHaveOldObjects := g.Held() > 2*(g.storedBytes+tolerated) && usage.allocated-g.unencoded.allocatedAtEncoding > tolerated
+	if mayHaveOldObjects && !g.unencoded.hasForgotten {
+		g.unencoded.forget()
+		g.unencoded.hasForgotten = true
 		g.measureExactly()
 	}
 }
 
+// measureExactly returns all garbage to the system, and measures what remains.
 func (g *Gauge) measureExactly() {
 	debug.FreeOSMemory()
 	g.measured = g.read().inUse

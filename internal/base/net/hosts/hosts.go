@@ -22,9 +22,9 @@ const (
 	lookupTimeout = time.Minute
 	// freshTime is the age up to which an answer needs no new lookup.
 	freshTime = 500 * time.Millisecond
-	// patience is how long Dial waits for a new answer before it uses the previous one, and for one
-	// address before it also tries the next.
-	patience = 200 * time.Millisecond
+	// fallbackDelay is how long Dial waits for a new answer before it uses the previous one, and
+	// for one address before it also tries the next.
+	fallbackDelay = 200 * time.Millisecond
 	// maxNames is the number of names above which the process forgets its answers.
 	maxNames = 1024
 )
@@ -51,26 +51,27 @@ func Refresh(ctx context.Context, address string) error { return system.refresh(
 
 // WithTimeout is like context.WithTimeout, but allows for the first lookup of any host name in this
 // process: the time does not run out during such a lookup, and begins again when the lookup ends.
-func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return system.withTimeout(ctx, d)
+func WithTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return system.withTimeout(ctx, timeout)
 }
 
-var system = &book{resolve: func(ctx context.Context, host string) ([]netip.Addr, error) {
+// system is the cache for the resolver of the system.
+var system = &dnsCache{resolve: func(ctx context.Context, host string) ([]netip.Addr, error) {
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }}
 
-// book remembers the answers of a resolver.
-type book struct {
+// dnsCache remembers the answers of a resolver.
+type dnsCache struct {
 	resolve func(ctx context.Context, host string) ([]netip.Addr, error)
 
-	mu           sync.Mutex
-	names        map[string]*name
-	firstRunning int       // first lookups that have not ended
-	firstEnded   time.Time // when the last one ended
+	mu               sync.Mutex
+	entries          map[string]*cacheEntry
+	firstLookups     int       // number of names whose first lookup still runs
+	firstLookupEnded time.Time // when the last one ended
 }
 
-// name is the knowledge about a host name. book.mu guards it.
-type name struct {
+// cacheEntry is the knowledge about a host name. dnsCache.mu guards it.
+type cacheEntry struct {
 	addrs   []netip.Addr  // newest answer; nil if there is none, or if the name does not exist
 	err     error         // error of the newest lookup
 	ended   time.Time     // when the newest lookup ended; zero during the first
@@ -86,94 +87,98 @@ func hostName(address string) string {
 	return host
 }
 
-// begin returns a name, and starts a lookup unless one runs or the answer is fresh.
-func (b *book) begin(host string) *name {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	n := b.names[host]
-	if n == nil {
-		if b.names == nil {
-			b.names = map[string]*name{}
-		} else if len(b.names) >= maxNames {
-			maps.DeleteFunc(b.names, func(_ string, n *name) bool { return n.running == nil })
+// startLookup returns the entry of a host, and starts a lookup unless one runs or the answer is
+// fresh.
+func (c *dnsCache) startLookup(host string) *cacheEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	entry := c.entries[host]
+	if entry == nil {
+		if c.entries == nil {
+			c.entries = map[string]*cacheEntry{}
+		} else if len(c.entries) >= maxNames {
+			maps.DeleteFunc(c.entries, func(_ string, entry *cacheEntry) bool { return entry.running == nil })
 		}
-		n = &name{}
-		b.names[host] = n
-		b.firstRunning++
+		entry = &cacheEntry{}
+		c.entries[host] = entry
+		c.firstLookups++
 	}
-	if n.running == nil && (n.err != nil || time.Since(n.ended) > freshTime) {
-		n.running = make(chan struct{})
-		go b.lookUp(host, n)
+	if entry.running == nil && (entry.err != nil || time.Since(entry.ended) > freshTime) {
+		entry.running = make(chan struct{})
+		go c.lookUp(host, entry)
 	}
-	return n
+	return entry
 }
 
-func (b *book) lookUp(host string, n *name) {
+// lookUp asks the resolver, stores the outcome in the entry, and wakes those who wait for it.
+func (c *dnsCache) lookUp(host string, entry *cacheEntry) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	addrs, err := b.resolve(ctx, host)
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	addrs, err := c.resolve(ctx, host)
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	// Keep the previous answer after a failure, unless the name server says that the name does not
 	// exist.
-	if dns, ok := errors.AsType[*net.DNSError](err); err == nil || ok && dns.IsNotFound {
-		n.addrs = addrs
+	if dns, ok := errors.AsType[*net.DNSError](err); err == nil || (ok && dns.IsNotFound) {
+		entry.addrs = addrs
 	}
-	if n.ended.IsZero() {
-		b.firstRunning--
-		b.firstEnded = time.Now()
+	if entry.ended.IsZero() {
+		c.firstLookups--
+		c.firstLookupEnded = time.Now()
 	}
-	close(n.running)
-	n.err, n.ended, n.running = err, time.Now(), nil
+	close(entry.running)
+	entry.running = nil
+	entry.err = err
+	entry.ended = time.Now()
 }
 
-func (b *book) read(n *name) name {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return *n
+func (c *dnsCache) snapshot(entry *cacheEntry) cacheEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return *entry
 }
 
 // wait waits for the running lookup of a name, and returns its error.
-func (b *book) wait(ctx context.Context, host string, n *name) error {
-	if running := b.read(n).running; running != nil {
+func (c *dnsCache) wait(ctx context.Context, host string, entry *cacheEntry) error {
+	if running := c.snapshot(entry).running; running != nil {
 		select {
 		case <-running:
 		case <-ctx.Done():
 			return fmt.Errorf("lookup %s: the name server has not answered yet: %w", host, ctx.Err())
 		}
 	}
-	return b.read(n).err
+	return c.snapshot(entry).err
 }
 
-func (b *book) await(ctx context.Context, address string) {
+func (c *dnsCache) await(ctx context.Context, address string) {
 	host := hostName(address)
-	b.mu.Lock()
-	n := b.names[host]
-	known := n != nil && !n.ended.IsZero()
-	b.mu.Unlock()
+	c.mu.Lock()
+	entry := c.entries[host]
+	known := entry != nil && !entry.ended.IsZero()
+	c.mu.Unlock()
 	if !known {
-		_ = b.refresh(ctx, address) // dial reports the error
+		_ = c.refresh(ctx, address) // dial reports the error
 	}
 }
 
-func (b *book) refresh(ctx context.Context, address string) error {
+func (c *dnsCache) refresh(ctx context.Context, address string) error {
 	if host := hostName(address); host != "" {
-		return b.wait(ctx, host, b.begin(host))
+		return c.wait(ctx, host, c.startLookup(host))
 	}
 	return nil
 }
 
 // addresses returns the addresses of a host: a current answer if it comes soon, or the previous
 // one.
-func (b *book) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
-	n := b.begin(host)
-	if b.read(n).addrs != nil {
+func (c *dnsCache) addresses(ctx context.Context, host string) ([]netip.Addr, error) {
+	entry := c.startLookup(host)
+	if c.snapshot(entry).addrs != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, fallbackDelay)
 		defer cancel()
 	}
-	err := b.wait(ctx, host, n)
-	if addrs := b.read(n).addrs; len(addrs) > 0 {
+	err := c.wait(ctx, host, entry)
+	if addrs := c.snapshot(entry).addrs; len(addrs) > 0 {
 		return addrs, nil
 	}
 	if err == nil {
@@ -182,12 +187,12 @@ func (b *book) addresses(ctx context.Context, host string) ([]netip.Addr, error)
 	return nil, err
 }
 
-func (b *book) dial(ctx context.Context, address string) (net.Conn, error) {
+func (c *dnsCache) dial(ctx context.Context, address string) (net.Conn, error) {
 	host := hostName(address)
 	if host == "" {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	addrs, err := b.addresses(ctx, host)
+	addrs, err := c.addresses(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
@@ -218,7 +223,8 @@ func dialAny(ctx context.Context, addrs []netip.Addr, port string) (net.Conn, er
 		var slow <-chan time.Time
 		if next < len(addrs) {
 			go try(addrs[next])
-			next, slow = next+1, time.After(patience)
+			next++
+			slow = time.After(fallbackDelay)
 		}
 		select {
 		case c := <-opened:
@@ -231,10 +237,10 @@ func dialAny(ctx context.Context, addrs []netip.Addr, port string) (net.Conn, er
 	return nil, errs[0]
 }
 
-func (b *book) withTimeout(parent context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (c *dnsCache) withTimeout(parent context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	go func() {
-		for left := d; left > 0; left = b.timeLeft(d) {
+		for left := timeout; left > 0; left = c.timeLeft(timeout) {
 			select {
 			case <-time.After(left):
 			case <-ctx.Done():
@@ -246,14 +252,15 @@ func (b *book) withTimeout(parent context.Context, d time.Duration) (context.Con
 	return timeoutContext{ctx}, func() { cancel(nil) }
 }
 
-// timeLeft returns the rest of a timeout that begins after the first lookups.
-func (b *book) timeLeft(d time.Duration) time.Duration {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.firstRunning > 0 {
-		return d
+// timeLeft returns the rest of a timeout that has restarted when the latest first lookup of a name
+// ended. While such a lookup runs, the whole timeout is left.
+func (c *dnsCache) timeLeft(timeout time.Duration) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.firstLookups > 0 {
+		return timeout
 	}
-	return d - time.Since(b.firstEnded)
+	return timeout - time.Since(c.firstLookupEnded)
 }
 
 // timeoutContext reports the end of its time like a context with a deadline.

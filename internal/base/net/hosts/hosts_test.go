@@ -31,7 +31,7 @@ func (s *slowServer) resolve(context.Context, string) ([]netip.Addr, error) {
 
 // ask returns the addresses or the error for a caller that waits for a second, and the time it
 // took.
-func ask(b *book) string {
+func ask(b *dnsCache) string {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	began := time.Now()
@@ -45,7 +45,7 @@ func ask(b *book) string {
 func TestAnswersOfASlowServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var server slowServer
-		b := &book{resolve: server.resolve}
+		b := &dnsCache{resolve: server.resolve}
 		for i, step := range []struct {
 			server slowServer
 			want   string
@@ -70,7 +70,7 @@ func TestAnswersOfASlowServer(t *testing.T) {
 
 func TestOnlyRefreshWaitsASecondTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{resolve: (&slowServer{delay: 5 * time.Second, answer: "127.0.0.1"}).resolve}
+		b := &dnsCache{resolve: (&slowServer{delay: 5 * time.Second, answer: "127.0.0.1"}).resolve}
 		took := func(f func()) time.Duration {
 			time.Sleep(time.Minute)
 			began := time.Now()
@@ -88,7 +88,7 @@ func TestOnlyRefreshWaitsASecondTime(t *testing.T) {
 // Lookups that fail again and again extend a timeout only once.
 func TestTimeoutBeginsAfterFirstLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &book{resolve: (&slowServer{delay: 10 * time.Second, err: &net.DNSError{IsTimeout: true}}).resolve}
+		b := &dnsCache{resolve: (&slowServer{delay: 10 * time.Second, err: &net.DNSError{IsTimeout: true}}).resolve}
 		began := time.Now()
 		ctx, cancel := b.withTimeout(t.Context(), 3*time.Second)
 		defer cancel()
@@ -103,12 +103,12 @@ func TestTimeoutBeginsAfterFirstLookups(t *testing.T) {
 }
 
 func TestNamesAreBounded(t *testing.T) {
-	b := &book{resolve: (&slowServer{answer: "127.0.0.1"}).resolve}
+	b := &dnsCache{resolve: (&slowServer{answer: "127.0.0.1"}).resolve}
 	for i := range 2*maxNames + 1 {
 		b.await(t.Context(), fmt.Sprintf("n%d:1", i))
 	}
-	if len(b.names) > maxNames {
-		t.Errorf("%d names", len(b.names))
+	if len(b.entries) > maxNames {
+		t.Errorf("%d names", len(b.entries))
 	}
 }
 
@@ -118,7 +118,7 @@ func TestDialTriesEachAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	b := &book{resolve: func(context.Context, string) ([]netip.Addr, error) {
+	b := &dnsCache{resolve: func(context.Context, string) ([]netip.Addr, error) {
 		return []netip.Addr{netip.MustParseAddr("127.0.0.2"), netip.MustParseAddr("::ffff:127.0.0.1")}, nil
 	}}
 	c, err := b.dial(t.Context(), fmt.Sprint("farm.test:", l.Addr().(*net.TCPAddr).Port))

@@ -46,13 +46,14 @@ func (c *Claim) Reserve(addrs ...string) (taken string) {
 // ReserveAny adds n random ports to the claim, and returns their addresses on 127.0.0.1.
 func (c *Claim) ReserveAny(n int) (addrs []string, err error) {
 	for tries := 0; len(addrs) < n; {
-		if addr := fmt.Sprint("127.0.0.1:", Low+rand.N(High-Low)); c.Reserve(addr) == "" {
+		addr := fmt.Sprint("127.0.0.1:", Low+rand.N(High-Low))
+		if taken := c.Reserve(addr); taken == "" {
 			addrs = append(addrs, addr)
-		} else {
-			tries++
-			if tries == maxTries {
-				return nil, fmt.Errorf("there is no free port between %d and %d", Low, High)
-			}
+			continue
+		}
+		tries++
+		if tries == maxTries {
+			return nil, fmt.Errorf("there is no free port between %d and %d", Low, High)
 		}
 	}
 	return addrs, nil

@@ -19,7 +19,7 @@ func TestAwaitWakesAllProbesOfAConnection(t *testing.T) {
 			}()
 		}
 		for _, step := range [][2]int64{{0, 0}, {minProgress - 1, 0}, {1, 3}} {
-			first.add(step[0])
+			first.addReceived(step[0])
 			synctest.Wait()
 			if woken.Load() != step[1] {
 				t.Fatalf("%d woke after %d further bytes", woken.Load(), step[0])

@@ -23,16 +23,16 @@ func EndsOf(stream context.Context) Ends {
 // addresses that each side sees. Such a relay can close the connection while the client lives. A
 // router with NAT, which only replaces the client's address, is no relay.
 func Relayed(server, client Ends) bool {
-	own, peer := parseEnd(server.Local), parseEnd(server.Remote)
+	serverAddr, caller := parseEnd(server.Local), parseEnd(server.Remote)
 	switch {
 	// The client's view is unknown, or the server sees exactly the client's own address.
-	case client == Ends{} || parseEnd(client.Local) == peer:
+	case client == Ends{} || parseEnd(client.Local) == caller:
 		return false
-	case peer.Addr().IsLoopback() || peer.Addr() == own.Addr(): // another process of this machine has connected
+	case caller.Addr().IsLoopback() || caller.Addr() == serverAddr.Addr(): // another process of this machine has connected
 		return true
 	}
 	// Through NAT, the client still sees the server's own address. Through a relay, it does not.
-	return parseEnd(client.Remote) != own
+	return parseEnd(client.Remote) != serverAddr
 }
 
 // parseEnd returns an address in the form that is the same on both sides, or the zero value if it

@@ -31,12 +31,14 @@ func Allowance(bytes int) time.Duration { return time.Duration(bytes) * (time.Se
 
 // Dial opens a TCP connection that a Probe can observe. It suits grpc.WithContextDialer.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
-	return count(hosts.Dial(ctx, address))
+	return observableOrError(hosts.Dial(ctx, address))
 }
 
 // Observed returns a function like Dial that gets its connections from dial.
 func Observed(dial func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, address string) (net.Conn, error) { return count(dial(ctx, address)) }
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return observableOrError(dial(ctx, address))
+	}
 }
 
 // Listener returns a listener whose connections a Probe can observe.
@@ -44,9 +46,9 @@ func Listener(l net.Listener) net.Listener { return listener{l} }
 
 type listener struct{ net.Listener }
 
-func (l listener) Accept() (net.Conn, error) { return count(l.Listener.Accept()) }
+func (l listener) Accept() (net.Conn, error) { return observableOrError(l.Listener.Accept()) }
 
-func count(c net.Conn, err error) (net.Conn, error) {
+func observableOrError(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -68,16 +70,18 @@ type traffic struct {
 	hungUp   atomic.Bool
 }
 
-func (t *traffic) add(n int64) {
-	// Wake the waiters when the sum passes a multiple of minProgress.
-	if sum := t.received.Add(n); sum/minProgress != (sum-n)/minProgress && t.awaited.Load() != nil {
+// addReceived counts bytes, and wakes the waiters if the sum passes a multiple of minProgress.
+func (t *traffic) addReceived(n int64) {
+	sum := t.received.Add(n)
+	passesMultiple := sum/minProgress != (sum-n)/minProgress
+	if passesMultiple && t.awaited.Load() != nil {
 		if waiting := t.awaited.Swap(nil); waiting != nil {
 			close(*waiting)
 		}
 	}
 }
 
-func (t *traffic) observe(err error) {
+func (t *traffic) recordHangUp(err error) {
 	if err != nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)) {
 		t.hungUp.Store(true)
 	}
@@ -85,14 +89,14 @@ func (t *traffic) observe(err error) {
 
 func (c *countingConn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	c.observe(err)
+	c.recordHangUp(err)
 	return n, err
 }
 
 func (c *countingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	c.add(int64(n))
-	c.observe(err)
+	c.addReceived(int64(n))
+	c.recordHangUp(err)
 	return n, err
 }
 

@@ -9,7 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-const name = "traceparent"
+const headerName = "traceparent"
 
 // Format returns the header for a span, or "" if the span is not valid.
 func Format(s trace.SpanContext) string {
@@ -18,7 +18,7 @@ func Format(s trace.SpanContext) string {
 	}
 	headers := propagation.MapCarrier{}
 	propagation.TraceContext{}.Inject(trace.ContextWithSpanContext(context.Background(), s), headers)
-	return headers[name]
+	return headers[headerName]
 }
 
 // Parse returns the span in a header. The span is not valid if the header is empty or malformed.
@@ -34,5 +34,5 @@ func Into(ctx context.Context, header string) context.Context {
 	if header == "" {
 		return ctx
 	}
-	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{name: header})
+	return propagation.TraceContext{}.Extract(ctx, propagation.MapCarrier{headerName: header})
 }

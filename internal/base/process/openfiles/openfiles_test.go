@@ -18,7 +18,7 @@ func TestAllUsesFitIntoTheLimit(t *testing.T) {
 		if want.Sandboxed {
 			used, leastSlots = used+n.Slots*perSandboxedSlot+l.Contexts()*PerProgram, 2
 		}
-		if used+leastOwn > int(l) && int(l) >= Least+2*segments {
+		if used+minNodeFiles > int(l) && int(l) >= Least+2*segments {
 			t.Fatalf("%+v uses %d of %d files", n, used, l)
 		}
 		if n.Connections < 64 || n.Slots < min(slots, leastSlots) || n.Slots > slots || n.Processes < n.Slots || l >= 1<<18 && n != want || l >= 1<<16 && !want.Sandboxed && n != want {

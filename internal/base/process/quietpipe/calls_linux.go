@@ -12,14 +12,14 @@ type calls struct {
 	try func(fd uintptr) (done bool) // is tryOnce; it is created once, to save allocations
 
 	// These fields describe the present call.
-	trap   uintptr
+	trap   uintptr // number of the system call
 	data   unsafe.Pointer
 	length int
-	count  int
+	count  int // bytes that it has transferred
 	errno  syscall.Errno
 
-	vectors [64]syscall.Iovec
-	waited  bool
+	vectors [64]syscall.Iovec // memory for writeSome
+	waited  bool              // see hasWaited
 }
 
 func (p *Pipe) prepare() (err error) {
@@ -70,6 +70,8 @@ func (c *calls) transfer(whenReady func(func(uintptr) bool) error, trap uintptr,
 	return c.count, nil
 }
 
+// tryOnce makes the present call with RawSyscall, which the runtime does not notice. It returns
+// false if the pipe is not ready, so that the RawConn waits in the poller.
 func (c *calls) tryOnce(fd uintptr) (done bool) {
 	for {
 		n, _, errno := syscall.RawSyscall(c.trap, fd, uintptr(c.data), uintptr(c.length))

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file has the ends of the pipes that a child process uses. "The monitor" is the runtime's
+// thread sysmon, which preempts goroutines that run or block for long.
+
 // yieldInterval is the time after which a Reader calls the Go scheduler. If a goroutine runs for 10
 // ms without such a call, the monitor takes away its processor in each read, and then uses much
 // processor time itself.

@@ -51,7 +51,7 @@ func TestTightLoopIsPreemptedAfterAWait(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = theirAnswers.Close()
-	for _, pause := range []time.Duration{0, napTime / 2, napTime / 2, 4 * napTime} {
+	for _, pause := range []time.Duration{0, maxMonitorSleep / 2, maxMonitorSleep / 2, 4 * maxMonitorSleep} {
 		for _, bits := range []byte{0, 20} {
 			time.Sleep(pause)
 			_, _ = requests.Write([]byte{bits})

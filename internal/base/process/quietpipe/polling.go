@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// napTime is the longest time for which the monitor can sleep while a child works.
-const napTime = 50 * time.Millisecond
+// maxMonitorSleep is the longest time for which the monitor can sleep while a child works.
+const maxMonitorSleep = 50 * time.Millisecond
 
 // PollingReader is like Reader, but waits in the poller. That is cheaper if many children take
 // turns, as the programs of a large group do, because each of them waits long enough for its
 // monitor to fall asleep.
 //
 // The runtime's monitor thread also preempts tight loops, and the poller does not wake it. So while
-// requests keep coming, a read deadline wakes the monitor every napTime. After a whole napTime
-// without data, the reader removes the deadline, so that an idle child costs nothing. It then wakes
-// the monitor itself when data arrives.
+// requests keep coming, a read deadline wakes the monitor every maxMonitorSleep. After such an
+// interval without data, the reader removes the deadline, so that an idle child costs nothing. It
+// then wakes the monitor itself when data arrives.
 type PollingReader struct {
 	pipe        *Pipe
 	hasDeadline bool
@@ -45,7 +45,7 @@ func (r *PollingReader) Read(b []byte) (int, error) {
 func (r *PollingReader) setDeadline(wanted bool) {
 	var deadline time.Time
 	if wanted {
-		deadline = time.Now().Add(napTime)
+		deadline = time.Now().Add(maxMonitorSleep)
 	}
 	_ = r.pipe.SetReadDeadline(deadline) // a file without deadlines blocks, which wakes the monitor
 	r.hasDeadline, r.hasRead = wanted, false

@@ -36,29 +36,30 @@ func (p *Pipe) Read(b []byte) (int, error) {
 }
 
 // Write implements io.Writer.
-func (p *Pipe) Write(b []byte) (done int, err error) {
-	for done < len(b) && err == nil {
+func (p *Pipe) Write(b []byte) (written int, err error) {
+	for written < len(b) && err == nil {
 		var n int
-		n, err = p.write(b[done:])
-		done += n
+		n, err = p.write(b[written:])
+		written += n
 	}
-	return done, err
+	return written, err
 }
 
 // WriteAll is like Write for the bytes of several slices. It changes the list.
-func (p *Pipe) WriteAll(parts [][]byte) (done int, err error) {
+func (p *Pipe) WriteAll(parts [][]byte) (written int, err error) {
 	for len(parts) > 1 && err == nil {
 		var n int
 		n, err = p.writeSome(parts)
-		done += n
+		written += n
+		// Drop what has been written.
 		for len(parts) > 1 && n >= len(parts[0]) {
 			n, parts = n-len(parts[0]), parts[1:]
 		}
 		parts[0] = parts[0][n:]
 	}
 	if len(parts) == 0 || err != nil {
-		return done, err
+		return written, err
 	}
 	n, err := p.Write(parts[0])
-	return done + n, err
+	return written + n, err
 }

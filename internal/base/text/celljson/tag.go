@@ -18,20 +18,22 @@ const tagMark = ` farm:"declared" `
 // RuntimeTag puts a json key without them in front, which hides the declared one.
 func RuntimeTag(declared string) string {
 	tag := reflect.StructTag(declared).Get("json")
+	// Blank out the name and the options that farm's JSON ignores.
 	parts := strings.Split(tag, ",")
 	if strings.ContainsFunc(parts[0], invalidInName) {
 		parts[0] = ""
 	}
-	for i, option := range parts[1:] {
+	name, options := parts[0], parts[1:]
+	for i, option := range options {
 		if !slices.Contains([]string{"omitempty", "omitzero", "string", "embed"}, option) {
-			parts[1+i] = ""
+			options[i] = ""
 		}
 	}
-	if strings.Join(parts, ",") == tag {
+	if strings.Join(parts, ",") == tag { // nothing was blanked out
 		return declared
 	}
-	options := slices.DeleteFunc(parts[1:], func(option string) bool { return option == "" })
-	return "json:" + strconv.Quote(parts[0]+","+strings.Join(options, ",")) + tagMark + declared
+	options = slices.DeleteFunc(options, func(option string) bool { return option == "" })
+	return "json:" + strconv.Quote(name+","+strings.Join(options, ",")) + tagMark + declared
 }
 
 // DeclaredTag is the inverse of RuntimeTag.

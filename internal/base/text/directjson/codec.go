@@ -3,7 +3,10 @@
 //
 // It is a fast path for the inputs and results of a batch, and has no rules of its own. It never
 // reports an error: for an unusual type, text or value it gives up, and the caller uses package
-// value. So each method that returns a bool returns false to give up.
+// valuejson. So each method that reads or writes returns false to give up.
+//
+// A codec is the result of that look at the type. [Arguments] reads JSON with codecs, and [Results]
+// writes it.
 package directjson
 
 import (
@@ -34,8 +37,8 @@ type codec struct {
 	elem   *codec       // of a slice, array, map or pointer
 	fields []field
 
-	refers bool // a value refers to other memory, through a slice, map or pointer
-	lossy  bool // JSON can lack something: a type, a time zone, an empty field, or that two references share memory
+	hasReferences bool // a value refers to other memory, through a slice, map or pointer
+	lossy         bool // JSON can lack something: a type, a time zone, an empty field, or that two references share memory
 }
 
 type field struct {
@@ -59,16 +62,17 @@ func (c *codec) hasNil() bool {
 	return c.kind == reflect.Slice || c.kind == reflect.Map || c.kind == reflect.Pointer || c.kind == reflect.Interface
 }
 
-type builder struct{ types int }
+// builder makes the codec of one type. Its methods return nil for a type that can have none.
+type builder struct{ visitedTypes int }
 
 func (b *builder) codec(t reflect.Type) *codec {
-	b.types++
+	b.visitedTypes++
 	switch k := t.Kind(); {
 	case t == reflect.TypeFor[time.Time]():
 		return timeCodec
 	case t == reflect.TypeFor[any]():
 		return &codec{kind: k, lossy: true}
-	case b.types > maxTypes || t.Size() > MaxBytes || t.Size() == 0 || hasOwnJSON(t):
+	case b.visitedTypes > maxTypes || t.Size() > MaxBytes || t.Size() == 0 || hasOwnJSON(t):
 		return nil
 	case k == reflect.Bool, k == reflect.String:
 		return &codec{kind: k}
@@ -93,13 +97,13 @@ func (b *builder) containerCodec(t reflect.Type) *codec {
 	}
 	if c.kind == reflect.Map {
 		c.key = b.codec(t.Key())
-		if c.key == nil || c.key.kind != reflect.String && c.key.kind != reflect.Int {
+		if c.key == nil || (c.key.kind != reflect.String && c.key.kind != reflect.Int) {
 			return nil
 		}
 	}
-	c.refers = c.kind != reflect.Array || c.elem.refers
+	c.hasReferences = c.kind != reflect.Array || c.elem.hasReferences
 	// Two elements that refer to memory can share it, which JSON does not show.
-	c.lossy = c.elem.lossy || c.elem.refers
+	c.lossy = c.elem.lossy || c.elem.hasReferences
 	return c
 }
 
@@ -110,14 +114,16 @@ func (b *builder) structCodec(t reflect.Type) *codec {
 		if name == "" {
 			name = f.Name
 		}
-		x := field{`"` + name + `"`, omitEmpty, b.codec(f.Type)}
-		taken := slices.ContainsFunc(c.fields, func(other field) bool { return strings.EqualFold(other.key, x.key) })
-		if x.codec == nil || taken || f.Anonymous || !f.IsExported() || strings.Trim(name, nameCharacters) != "" {
+		next := field{key: `"` + name + `"`, omitEmpty: omitEmpty, codec: b.codec(f.Type)}
+		isKeyTaken := slices.ContainsFunc(c.fields, func(other field) bool { return strings.EqualFold(other.key, next.key) })
+		isPlainName := strings.Trim(name, nameCharacters) == "" // further options of the tag fail this test too
+		if next.codec == nil || isKeyTaken || f.Anonymous || !f.IsExported() || !isPlainName {
 			return nil
 		}
-		c.fields = append(c.fields, x)
-		c.lossy = c.lossy || x.codec.lossy || omitEmpty || c.refers && x.codec.refers
-		c.refers = c.refers || x.codec.refers
+		c.fields = append(c.fields, next)
+		mayShareMemory := c.hasReferences && next.codec.hasReferences // with an earlier field
+		c.lossy = c.lossy || next.codec.lossy || omitEmpty || mayShareMemory
+		c.hasReferences = c.hasReferences || next.codec.hasReferences
 	}
 	return c
 }

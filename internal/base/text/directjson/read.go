@@ -45,16 +45,18 @@ func (a *Arguments) Set(input []byte) bool {
 	if len(a.vars) == 1 {
 		return r.value(a.codecs[0], a.vars[0]) && len(r.rest) == 0
 	}
-	before := "["
+	delimiter := "["
 	for i, v := range a.vars {
-		if !r.take(before) || !r.value(a.codecs[i], v) {
+		if !r.consume(delimiter) || !r.value(a.codecs[i], v) {
 			return false
 		}
-		before = ","
+		delimiter = ","
 	}
-	return r.take("]") && len(r.rest) == 0
+	return r.consume("]") && len(r.rest) == 0
 }
 
+// reader decodes JSON into variables. Its methods with a parameter v read the next value into v,
+// and return false to give up.
 type reader struct {
 	rest  []byte
 	depth int // interfaces around the current value
@@ -66,8 +68,8 @@ func (r *reader) skipSpaces() {
 	}
 }
 
-// take reads a token if it is the next one.
-func (r *reader) take(token string) bool {
+// consume reads a token if it is the next one.
+func (r *reader) consume(token string) bool {
 	r.skipSpaces()
 	if len(r.rest) < len(token) || string(r.rest[:len(token)]) != token {
 		return false
@@ -77,7 +79,7 @@ func (r *reader) take(token string) bool {
 }
 
 func (r *reader) value(c *codec, v reflect.Value) bool {
-	if c.hasNil() && r.take("null") {
+	if c.hasNil() && r.consume("null") {
 		v.SetZero()
 		return true
 	}
@@ -86,8 +88,8 @@ func (r *reader) value(c *codec, v reflect.Value) bool {
 	}
 	switch c.kind {
 	case reflect.Bool:
-		v.SetBool(r.take("true"))
-		return v.Bool() || r.take("false")
+		v.SetBool(r.consume("true"))
+		return v.Bool() || r.consume("false")
 	case reflect.String:
 		s, ok := r.text()
 		v.SetString(s)
@@ -95,12 +97,12 @@ func (r *reader) value(c *codec, v reflect.Value) bool {
 	case reflect.Array:
 		return r.array(c.elem, v)
 	case reflect.Map:
-		return r.entries(c, v)
+		return r.mapEntries(c, v)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		return r.value(c.elem, v.Elem())
 	case reflect.Interface:
-		return r.heldValue(v)
+		return r.dynamicValue(v)
 	case reflect.Slice:
 		return r.list(c.elem, v)
 	case reflect.Struct:
@@ -143,32 +145,35 @@ func (r *reader) peekNumber() []byte {
 }
 
 func isInNumber(c byte) bool {
-	return '0' <= c && c <= '9' || c == '-' || c == '.' || c == 'e' || c == 'E' || c == '+'
+	return ('0' <= c && c <= '9') || c == '-' || c == '.' || c == 'e' || c == 'E' || c == '+'
 }
 
 // text reads a string that is valid Unicode.
 func (r *reader) text() (string, bool) {
-	quoted := r.rest
-	if !r.take(`"`) {
+	start := r.rest
+	if !r.consume(`"`) {
 		return "", false
 	}
-	escapes := false
+	hasEscapes := false
 	for i := 0; i < len(r.rest) && r.rest[i] >= ' '; i++ {
 		switch r.rest[i] {
 		case '\\':
-			escapes = true
+			hasEscapes = true
 			i++
 		case '"':
 			text := r.rest[:i]
 			r.rest = r.rest[i+1:]
-			if escapes {
-				return unquote(quoted[:len(quoted)-len(r.rest)])
+			if hasEscapes {
+				return unquote(r.readSince(start))
 			}
 			return string(text), utf8.Valid(text)
 		}
 	}
 	return "", false
 }
+
+// readSince returns the bytes that have been read since r.rest was start.
+func (r *reader) readSince(start []byte) []byte { return start[:len(start)-len(r.rest)] }
 
 func unquote(quoted []byte) (string, bool) {
 	var s string
@@ -181,77 +186,78 @@ func unquote(quoted []byte) (string, bool) {
 // *time.Location values for those.
 func (r *reader) time(v reflect.Value) bool {
 	r.skipSpaces()
-	quoted := r.rest
+	start := r.rest
 	s, ok := r.text()
 	t, _ := reflect.TypeAssert[*time.Time](v.Addr())
-	return ok && strings.HasSuffix(s, "Z") && t.UnmarshalJSON(quoted[:len(quoted)-len(r.rest)]) == nil
+	return ok && strings.HasSuffix(s, "Z") && t.UnmarshalJSON(r.readSince(start)) == nil
 }
 
-// heldType is a type that an interface can get from JSON.
-type heldType struct {
+// dynamicType is a type that an interface can get from JSON.
+type dynamicType struct {
 	typ   reflect.Type
 	codec *codec
 }
 
-func heldTypeFor[T any]() heldType {
-	return heldType{reflect.TypeFor[T](), codecOf(reflect.TypeFor[T]())}
+func dynamicTypeFor[T any]() dynamicType {
+	return dynamicType{reflect.TypeFor[T](), codecOf(reflect.TypeFor[T]())}
 }
 
 var (
-	heldNumber = heldTypeFor[float64]()
-	// heldByStart has the other types by the first byte of their JSON.
-	heldByStart = map[byte]heldType{
-		't': heldTypeFor[bool](), 'f': heldTypeFor[bool](), '"': heldTypeFor[string](),
-		'[': heldTypeFor[[]any](), '{': heldTypeFor[map[string]any](),
+	dynamicNumber = dynamicTypeFor[float64]()
+	// dynamicTypeByFirstByte has the other types by the first byte of their JSON.
+	dynamicTypeByFirstByte = map[byte]dynamicType{
+		't': dynamicTypeFor[bool](), 'f': dynamicTypeFor[bool](), '"': dynamicTypeFor[string](),
+		'[': dynamicTypeFor[[]any](), '{': dynamicTypeFor[map[string]any](),
 	}
 )
 
 // floatDigits is the length up to which a float64 holds every integer.
 const floatDigits = 15
 
-// heldValue reads the value for a variable of the type any. It gives up at an integer that a
+// dynamicValue reads the value for a variable of the type any. It gives up at an integer that a
 // float64 may not hold exactly.
-func (r *reader) heldValue(v reflect.Value) bool {
+func (r *reader) dynamicValue(v reflect.Value) bool {
 	number := r.peekNumber()
-	if len(r.rest) == 0 || r.depth == maxDepth || len(number) > floatDigits && !bytes.ContainsRune(number, '.') {
+	mayBeInexact := len(number) > floatDigits && !bytes.ContainsRune(number, '.')
+	if len(r.rest) == 0 || r.depth == maxDepth || mayBeInexact {
 		return false
 	}
-	t, ok := heldByStart[r.rest[0]]
+	t, ok := dynamicTypeByFirstByte[r.rest[0]]
 	if !ok {
-		t = heldNumber
+		t = dynamicNumber
 	}
-	held := reflect.New(t.typ).Elem()
+	value := reflect.New(t.typ).Elem()
 	r.depth++
-	ok = r.value(t.codec, held)
+	ok = r.value(t.codec, value)
 	r.depth--
-	v.Set(held)
+	v.Set(value)
 	return ok
 }
 
 func (r *reader) array(elem *codec, v reflect.Value) bool {
-	before := "["
+	delimiter := "["
 	for i := range v.Len() {
-		if !r.take(before) || !r.value(elem, v.Index(i)) {
+		if !r.consume(delimiter) || !r.value(elem, v.Index(i)) {
 			return false
 		}
-		before = ","
+		delimiter = ","
 	}
-	return r.take("]")
+	return r.consume("]")
 }
 
-// entries reads an object into a map.
-func (r *reader) entries(c *codec, v reflect.Value) bool {
-	if !r.take("{") {
+// mapEntries reads an object into a map.
+func (r *reader) mapEntries(c *codec, v reflect.Value) bool {
+	if !r.consume("{") {
 		return false
 	}
 	v.Set(reflect.MakeMap(v.Type()))
 	key := reflect.New(v.Type().Key()).Elem()
 	elem := reflect.New(v.Type().Elem()).Elem()
-	for !r.take("}") {
-		if v.Len() > 0 && !r.take(",") {
+	for !r.consume("}") {
+		if v.Len() > 0 && !r.consume(",") {
 			return false
 		}
-		if !r.mapKey(c.key, key) || !r.take(":") || !r.value(c.elem, elem) {
+		if !r.mapKey(c.key, key) || !r.consume(":") || !r.value(c.elem, elem) {
 			return false
 		}
 		v.SetMapIndex(key, elem)
@@ -269,20 +275,20 @@ func (r *reader) mapKey(c *codec, v reflect.Value) bool {
 	return ok && err == nil
 }
 
-// firstElements is the number of elements for which a slice gets capacity at once.
-const firstElements = 4
+// initialCapacity is the number of elements for which a slice gets capacity at once.
+const initialCapacity = 4
 
 func (r *reader) list(elem *codec, v reflect.Value) bool {
-	if !r.take("[") {
+	if !r.consume("[") {
 		return false
 	}
-	if r.take("]") {
+	if r.consume("]") {
 		v.Set(reflect.MakeSlice(v.Type(), 0, 0))
 		return true
 	}
 	v.SetZero()
-	v.Grow(firstElements)
-	for i := 0; i == 0 || r.take(","); i++ {
+	v.Grow(initialCapacity)
+	for i := 0; i == 0 || r.consume(","); i++ {
 		v.Grow(1)
 		v.SetLen(i + 1)
 		if !r.value(elem, v.Index(i)) {
@@ -290,25 +296,26 @@ func (r *reader) list(elem *codec, v reflect.Value) bool {
 		}
 	}
 	v.SetCap(v.Len())
-	return r.take("]")
+	return r.consume("]")
 }
 
 // object reads an object that has each field at most once, and nothing else.
 func (r *reader) object(fields []field, v reflect.Value) bool {
-	var seen uint64
-	if !r.take("{") {
+	var seen uint64 // has a bit for each field that has been read
+	if !r.consume("{") {
 		return false
 	}
 	v.SetZero()
-	for !r.take("}") {
-		if seen != 0 && !r.take(",") {
+	for !r.consume("}") {
+		if seen != 0 && !r.consume(",") {
 			return false
 		}
+		// Find the unread field whose key comes next.
 		i := 0
-		for i < len(fields) && (seen&(1<<i) != 0 || !r.key(fields[i].key)) {
+		for i < len(fields) && (seen&(1<<i) != 0 || !r.consumeKey(fields[i].key)) {
 			i++
 		}
-		if i == len(fields) || !r.take(":") || !r.value(fields[i].codec, v.Field(i)) {
+		if i == len(fields) || !r.consume(":") || !r.value(fields[i].codec, v.Field(i)) {
 			return false
 		}
 		seen |= 1 << i
@@ -316,8 +323,8 @@ func (r *reader) object(fields []field, v reflect.Value) bool {
 	return true
 }
 
-// key is like take, but ignores the case of letters.
-func (r *reader) key(key string) bool {
+// consumeKey is like consume, but ignores the case of letters.
+func (r *reader) consumeKey(key string) bool {
 	r.skipSpaces()
 	if len(r.rest) < len(key) || !bytes.EqualFold(r.rest[:len(key)], []byte(key)) {
 		return false

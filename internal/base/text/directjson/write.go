@@ -24,24 +24,24 @@ const (
 
 // Results writes the JSON of many values with few allocations.
 type Results struct {
-	codec *codec
-	out   []byte                  // the current value
-	block []byte                  // memory that the returned slices share
-	held  map[reflect.Type]*codec // of the types that interfaces have held
-	depth int                     // interfaces around the current value
+	codec         *codec
+	out           []byte                  // the current value
+	block         []byte                  // memory that the returned slices share
+	dynamicCodecs map[reflect.Type]*codec // of the types that interfaces have held
+	depth         int                     // interfaces around the current value
 }
 
 // NewResults returns the writer for the values of a type. It returns nil if the type has no codec,
 // or if exact is set and JSON can lose a part of such a value, such as a time zone.
 func NewResults(t reflect.Type, exact bool) *Results {
 	c := codecOf(t)
-	if c == nil || exact && c.lossy {
+	if c == nil || (exact && c.lossy) {
 		return nil
 	}
-	return &Results{codec: c, held: map[reflect.Type]*codec{}}
+	return &Results{codec: c, dynamicCodecs: map[reflect.Type]*codec{}}
 }
 
-// JSON returns the JSON of a value, or nil. w can be nil.
+// JSON returns the JSON of a value, or nil if it has given up. w can be nil.
 func (w *Results) JSON(v reflect.Value) []byte {
 	if w == nil {
 		return nil
@@ -50,6 +50,7 @@ func (w *Results) JSON(v reflect.Value) []byte {
 	if !w.value(w.codec, v) || len(w.out) > MaxBytes {
 		return nil
 	}
+	// Copy the JSON into a block that many results share, which saves an allocation for each.
 	if len(w.out) > cap(w.block)-len(w.block) {
 		w.block = make([]byte, 0, min(2*cap(w.block)+len(w.out), maxBlock))
 	}
@@ -58,6 +59,7 @@ func (w *Results) JSON(v reflect.Value) []byte {
 	return slices.Clip(w.block[start:])
 }
 
+// value appends the JSON of v to w.out. Like the methods below, it returns false to give up.
 func (w *Results) value(c *codec, v reflect.Value) bool {
 	if len(w.out) > MaxBytes {
 		return false
@@ -84,11 +86,11 @@ func (w *Results) value(c *codec, v reflect.Value) bool {
 	case reflect.Slice, reflect.Array:
 		return w.list(c.elem, v)
 	case reflect.Map:
-		return w.entries(c, v)
+		return w.mapEntries(c, v)
 	case reflect.Pointer:
 		return w.value(c.elem, v.Elem())
 	case reflect.Interface:
-		return w.heldValue(v.Elem())
+		return w.dynamicValue(v.Elem())
 	default:
 		return w.object(c.fields, v)
 	}
@@ -115,12 +117,12 @@ func (w *Results) time(v reflect.Value) bool {
 	return true
 }
 
-// heldValue writes the value in an interface.
-func (w *Results) heldValue(v reflect.Value) bool {
-	c, known := w.held[v.Type()]
+// dynamicValue writes the value in an interface.
+func (w *Results) dynamicValue(v reflect.Value) bool {
+	c, known := w.dynamicCodecs[v.Type()]
 	if !known {
 		c = codecOf(v.Type())
-		w.held[v.Type()] = c
+		w.dynamicCodecs[v.Type()] = c
 	}
 	w.depth++
 	defer func() { w.depth-- }()
@@ -146,9 +148,9 @@ type entry struct {
 	value reflect.Value
 }
 
-// entries writes a map in the order of the texts of its keys.
-func (w *Results) entries(c *codec, v reflect.Value) bool {
-	if v.Len() > MaxBytes/len(`"":0,`) {
+// mapEntries writes a map in the order of the texts of its keys.
+func (w *Results) mapEntries(c *codec, v reflect.Value) bool {
+	if v.Len() > MaxBytes/len(`"":0,`) { // too long even with the shortest entries
 		return false
 	}
 	entries := slices.Grow(make([]entry, 0, fewEntries), v.Len())
@@ -185,8 +187,8 @@ func keyText(key reflect.Value) string {
 func (w *Results) object(fields []field, v reflect.Value) bool {
 	w.out = append(w.out, '{')
 	for i, f := range fields {
-		if x := v.Field(i); f.omitEmpty && isEmpty(x) {
-			if x.CanFloat() && math.Signbit(x.Float()) { // package valuejson decides about -0
+		if value := v.Field(i); f.omitEmpty && isEmpty(value) {
+			if value.CanFloat() && math.Signbit(value.Float()) { // package valuejson decides about -0
 				return false
 			}
 			continue

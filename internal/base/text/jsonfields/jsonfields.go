@@ -8,6 +8,9 @@
 //
 // It never looks at methods. A type with MarshalJSON has no fields in this sense, and callers must
 // check that first.
+//
+// Read interprets one field. All walks through the embedded structs, and then decides between
+// fields with the same key. Find looks up the field for a key.
 package jsonfields
 
 import (
@@ -85,36 +88,38 @@ func Of[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 // larger than the declarations.
 func All[T comparable](t T, shape func(T) Shape[T]) []Field[T] {
 	var all []Field[T]
-	// first has the first embedding of each struct type, and isRepeated the types that have had a
-	// second one.
-	first, isRepeated := map[T]*embedding[T]{}, map[T]bool{}
-	for queue := []*embedding[T]{{typ: t}}; len(queue) > 0; queue = queue[1:] { // outer structs come first
-		e := queue[0]
-		original := first[e.typ]
+	firstEmbedding := map[T]*embedding[T]{} // of each struct type
+	isRepeated := map[T]bool{}              // the struct types that have had a second embedding
+	// The search is breadth-first, so outer structs come first.
+	for queue := []*embedding[T]{{typ: t}}; len(queue) > 0; queue = queue[1:] {
+		current := queue[0]
+		original := firstEmbedding[current.typ]
+		isFirst := original == nil
 		switch {
-		case original == nil:
-			first[e.typ] = e
-		case isRepeated[e.typ], e.isInside(e.typ):
+		case isFirst:
+			firstEmbedding[current.typ] = current
+		case isRepeated[current.typ], current.isInside(current.typ): // a third embedding, or a cycle
 			continue
 		default:
-			isRepeated[e.typ] = true
+			isRepeated[current.typ] = true
 		}
-		for i, d := range shape(e.typ).Fields {
-			f, inner, promotes := Read(d, shape)
-			f.Path = append(slices.Clone(e.path), i)
+		for i, declared := range shape(current.typ).Fields {
+			f, inner, promotes := Read(declared, shape)
+			f.Path = append(slices.Clone(current.path), i)
 			switch {
 			case !promotes:
 				all = append(all, f)
-			case original == nil:
-				queue = append(queue, &embedding[T]{typ: inner, path: f.Path, outer: e})
-			case len(shape(inner).Fields) > 0 && inner != e.typ && !e.isInside(inner):
-				// encoding/json follows only the first way to a struct.
+			case isFirst:
+				queue = append(queue, &embedding[T]{typ: inner, path: f.Path, outer: current})
+			case len(shape(inner).Fields) > 0 && inner != current.typ && !current.isInside(inner):
+				// encoding/json enters the embedded structs of a repeated struct only in its first
+				// embedding. Here their fields are lost, unless they have none or form a cycle.
 				f.Fate, f.Rival = Shadowed, append(slices.Clone(original.path), i)
 				all = append(all, f)
 			}
 		}
 	}
-	settleKeys(all)
+	resolveKeyConflicts(all)
 	slices.SortFunc(all, func(a, b Field[T]) int { return slices.Compare(a.Path, b.Path) })
 	return all
 }
@@ -139,20 +144,21 @@ func (e *embedding[T]) isInside(t T) bool {
 // Read interprets the declaration of one field, without regard to other fields. inner is the type
 // of the field, or the type to which it points. promotes reports whether the field is an embedded
 // struct whose own fields take its place in JSON.
-func Read[T comparable](d Declared[T], shape func(T) Shape[T]) (f Field[T], inner T, promotes bool) {
-	f, inner = Field[T]{Declared: d, Key: d.Name}, d.Type
+func Read[T comparable](declared Declared[T], shape func(T) Shape[T]) (f Field[T], inner T, promotes bool) {
+	f = Field[T]{Declared: declared, Key: declared.Name}
+	inner = declared.Type
 	target := shape(inner)
 	if target.Kind == Pointer {
 		inner = target.Elem
 		target = shape(inner)
 	}
-	embedsStruct := d.Embedded && target.Kind == Struct
-	tag := reflect.StructTag(d.Tag)
+	embedsStruct := declared.Embedded && target.Kind == Struct
+	tag := reflect.StructTag(declared.Tag)
 	switch {
 	case IsSkipped(tag):
 		f.Fate = Skipped
 		return f, inner, false
-	case !token.IsExported(d.Name) && !embedsStruct:
+	case !token.IsExported(declared.Name) && !embedsStruct:
 		f.Fate = Unexported
 		return f, inner, false
 	}
@@ -196,9 +202,9 @@ func IsValidKey(key string) bool {
 	})
 }
 
-// settleKeys decides between fields with the same key. The outermost field wins, and among those
-// the one with a tag.
-func settleKeys[T comparable](all []Field[T]) {
+// resolveKeyConflicts decides between fields with the same key. The outermost field wins, and among
+// those the one with a tag.
+func resolveKeyConflicts[T comparable](all []Field[T]) {
 	// The lowest rank wins.
 	rank := func(f *Field[T]) int {
 		if f.Tagged {
@@ -219,15 +225,17 @@ func settleKeys[T comparable](all []Field[T]) {
 		}
 	}
 	for _, f := range contenders {
-		switch winner := best[f.Key]; {
-		case f == winner:
-		case rank(f) == rank(winner):
-			f.Fate, f.Rival = Clashing, winner.Path
-			if winner.Fate == Shown {
-				winner.Fate, winner.Rival = Clashing, f.Path
-			}
-		default:
+		winner := best[f.Key]
+		if f == winner {
+			continue
+		}
+		if rank(f) > rank(winner) {
 			f.Fate, f.Rival = Shadowed, winner.Path
+			continue
+		}
+		f.Fate, f.Rival = Clashing, winner.Path
+		if winner.Fate == Shown {
+			winner.Fate, winner.Rival = Clashing, f.Path
 		}
 	}
 }
@@ -257,11 +265,11 @@ const (
 )
 
 // MatchKey compares a key with the Key and the Alias of a field.
-func MatchKey(key, own, alias string) Match {
+func MatchKey(key, fieldKey, alias string) Match {
 	switch {
-	case key == own:
+	case key == fieldKey:
 		return Exactly
-	case strings.EqualFold(key, own):
+	case strings.EqualFold(key, fieldKey):
 		return IgnoringCase
 	case alias != "" && strings.EqualFold(key, alias):
 		return ByAlias

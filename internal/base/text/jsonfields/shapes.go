@@ -5,6 +5,8 @@ import (
 	"reflect"
 )
 
+// This file describes the types of the packages reflect and go/types as Shapes.
+
 // Reflected returns the shape of a type of the running program.
 func Reflected(t reflect.Type) (s Shape[reflect.Type]) {
 	switch k := t.Kind(); {
@@ -33,7 +35,7 @@ func MayShow(t reflect.Type, i int) bool {
 // OfChecked is All for a struct of package go/types.
 func OfChecked(s *types.Struct) []Field[types.Type] {
 	all := All[types.Type](s, func(t types.Type) Shape[types.Type] {
-		shape := checked(t)
+		shape := checkedShape(t)
 		// A struct that embeds itself does so by its name, and All must recognise it.
 		if shape.Kind == Pointer && shape.Elem.Underlying() == s {
 			shape.Elem = s
@@ -45,14 +47,15 @@ func OfChecked(s *types.Struct) []Field[types.Type] {
 		}
 		return shape
 	})
+	// Restore the declared types, which the shapes have changed.
 	for i, f := range all {
 		all[i].Type = Vars(s, f.Path)[len(f.Path)-1].Type()
 	}
 	return all
 }
 
-// checked returns the shape of a type of package go/types.
-func checked(t types.Type) (s Shape[types.Type]) {
+// checkedShape returns the shape of a type of package go/types.
+func checkedShape(t types.Type) (s Shape[types.Type]) {
 	if p, ok := t.(*types.Pointer); ok {
 		return Shape[types.Type]{Kind: Pointer, Elem: types.Unalias(p.Elem())}
 	}
@@ -72,13 +75,14 @@ func checked(t types.Type) (s Shape[types.Type]) {
 }
 
 // Vars returns each field on a Field.Path through a struct of package go/types.
-func Vars(t types.Type, path []int) (way []*types.Var) {
+func Vars(t types.Type, path []int) (vars []*types.Var) {
 	for _, i := range path {
 		if p, ok := t.Underlying().(*types.Pointer); ok {
 			t = p.Elem()
 		}
 		f := t.Underlying().(*types.Struct).Field(i)
-		way, t = append(way, f), f.Type()
+		vars = append(vars, f)
+		t = f.Type()
 	}
-	return way
+	return vars
 }

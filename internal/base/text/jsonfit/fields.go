@@ -23,11 +23,11 @@ type field struct {
 // ones are unexported, skipped by a tag, or shadowed. The clashing ones hide each other, because
 // they have the same name.
 func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
-	for _, x := range jsonfields.OfChecked(s) {
-		way := jsonfields.Vars(s, x.Path)
-		f := field{Var: way[len(way)-1], name: x.Key, quoted: x.Quoted}
-		f.isOptional = x.OmitEmpty || x.OmitZero || slices.ContainsFunc(way, isPointer)
-		switch x.Fate {
+	for _, jsonField := range jsonfields.OfChecked(s) {
+		vars := jsonfields.Vars(s, jsonField.Path)
+		f := field{Var: vars[len(vars)-1], name: jsonField.Key, quoted: jsonField.Quoted}
+		f.isOptional = jsonField.OmitEmpty || jsonField.OmitZero || slices.ContainsFunc(vars, isPointer)
+		switch jsonField.Fate {
 		case jsonfields.Shown:
 			shown = append(shown, f)
 		case jsonfields.Clashing:
@@ -40,15 +40,15 @@ func fieldsOf(s *types.Struct) (shown, hidden, clashing []field) {
 }
 
 func isPointer(v *types.Var) bool {
-	_, is := v.Type().Underlying().(*types.Pointer)
-	return is
+	_, ok := v.Type().Underlying().(*types.Pointer)
+	return ok
 }
 
-// maxPointers limits the pointers that target follows, because a pointer type can point to itself.
+// maxPointers limits the pointers that deref follows, because a pointer type can point to itself.
 const maxPointers = 8
 
-// target returns the type behind all pointers.
-func target(t types.Type) types.Type {
+// deref returns the type behind all pointers.
+func deref(t types.Type) types.Type {
 	for range maxPointers {
 		p, isPointer := t.Underlying().(*types.Pointer)
 		if !isPointer {
@@ -59,18 +59,19 @@ func target(t types.Type) types.Type {
 	return types.Unalias(t)
 }
 
-// method reports whether a type has a method that writes or reads its JSON. verb is "Marshal" or
-// "Unmarshal". A struct can inherit that method from an embedded field, such as a time.Time, and
-// its JSON is then that field alone. In this case method also returns the embedded field, and the
-// first other field, which JSON omits.
-func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var) {
+// findJSONMethod reports whether a type has a method that writes or reads its JSON. verb is
+// "Marshal" or "Unmarshal". A struct can inherit that method from an embedded field, such as a
+// time.Time, and its JSON is then that field alone. In this case findJSONMethod also returns the
+// embedded field, and the first other field, which JSON omits.
+func findJSONMethod(t types.Type, verb string) (found bool, embedded, omitted *types.Var) {
 	for _, name := range []string{verb + "JSON", verb + "Text"} {
 		m, path, _ := types.LookupFieldOrMethod(t, true, nil, name)
 		if _, isMethod := m.(*types.Func); !isMethod {
 			continue
 		}
+		// path leads through the embedded fields, and ends with the index of the method.
 		for _, i := range path[:len(path)-1] {
-			s := target(t).Underlying().(*types.Struct)
+			s := deref(t).Underlying().(*types.Struct)
 			for k := range s.NumFields() {
 				if k != i && s.Field(k).Exported() && !jsonfields.IsSkipped(reflect.StructTag(s.Tag(k))) {
 					return true, s.Field(i), s.Field(k)
@@ -83,8 +84,8 @@ func method(t types.Type, verb string) (found bool, embedded, omitted *types.Var
 	return false, nil, nil
 }
 
-// text returns a type as the user's package writes it.
-func text(t types.Type) string {
+// typeName returns a type as the user's package writes it.
+func typeName(t types.Type) string {
 	return types.TypeString(t, func(p *types.Package) string {
 		if p.Name() == "main" {
 			return ""
@@ -93,6 +94,6 @@ func text(t types.Type) string {
 	})
 }
 
-// id returns a type with import paths. The types of two signatures come from different runs of the
-// type checker, so only their texts can be equal.
-func id(t types.Type) string { return types.TypeString(types.Unalias(t), nil) }
+// qualifiedName returns a type with import paths. The types of two signatures come from different
+// runs of the type checker, so only their texts can be equal.
+func qualifiedName(t types.Type) string { return types.TypeString(types.Unalias(t), nil) }

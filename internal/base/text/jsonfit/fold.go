@@ -28,11 +28,12 @@ func CheckFold(call, fold Function) (warning string, err error) {
 	for v := range fold.Params().Variables() {
 		parameters = append(parameters, v.Type())
 	}
-	if len(parameters) == 0 || len(results) == 1 && len(parameters) == 1 && id(results[0]) == id(parameters[0]) {
+	isPassedUnchanged := len(results) == 1 && len(parameters) == 1 && qualifiedName(results[0]) == qualifiedName(parameters[0])
+	if len(parameters) == 0 || isPassedUnchanged {
 		return "", nil
 	}
 	c := &comparison{seen: map[[2]types.Type]bool{}}
-	if err := c.arguments(results, parameters); err != nil {
+	if err := c.compareArguments(results, parameters); err != nil {
 		return "", fmt.Errorf("the fold %s does not fit the results of %s: %w. Let %[2]s return one value, of the type of the fold's parameter", fold.Name, call.Name, err)
 	}
 	if len(c.distortions) > 0 {
@@ -54,41 +55,44 @@ func (c *comparison) warn(format string, args ...any) {
 	}
 }
 
-// arguments compares the results with the parameters. If their numbers differ, a single list on one
-// side stands for all values on the other.
-func (c *comparison) arguments(results, parameters []types.Type) error {
-	switch {
-	case len(results) == len(parameters):
-	case len(results) == 0 && len(parameters) == 1 && types.IsInterface(parameters[0]):
-		return nil
-	case len(results) == 1 && isOpen(results[0], "Marshal"), len(results) > 1 && len(parameters) == 1 && isOpen(parameters[0], "Unmarshal"):
-		return nil
-	case len(results) == 1 && element(results[0]) != nil:
-		results = slices.Repeat([]types.Type{element(results[0])}, len(parameters))
-	case len(results) > 1 && len(parameters) == 1 && element(parameters[0]) != nil:
-		parameters = slices.Repeat([]types.Type{element(parameters[0])}, len(results))
-	default:
-		return fmt.Errorf("the number of results is %d, and that of parameters is %d", len(results), len(parameters))
+// compareArguments compares the results with the parameters. If their numbers differ, a single list
+// on one side stands for all values on the other.
+func (c *comparison) compareArguments(results, parameters []types.Type) error {
+	if len(results) != len(parameters) {
+		oneResult := len(results) == 1
+		severalIntoOne := len(results) > 1 && len(parameters) == 1
+		switch {
+		case len(results) == 0 && len(parameters) == 1 && types.IsInterface(parameters[0]):
+			return nil // the parameter gets null
+		case oneResult && isOpaque(results[0], "Marshal"), severalIntoOne && isOpaque(parameters[0], "Unmarshal"):
+			return nil // the single value may be a list
+		case oneResult && elemType(results[0]) != nil:
+			results = slices.Repeat([]types.Type{elemType(results[0])}, len(parameters))
+		case severalIntoOne && elemType(parameters[0]) != nil:
+			parameters = slices.Repeat([]types.Type{elemType(parameters[0])}, len(results))
+		default:
+			return fmt.Errorf("the number of results is %d, and that of parameters is %d", len(results), len(parameters))
+		}
 	}
 	for i := range results {
-		if err := c.fit(results[i], parameters[i]); err != nil {
+		if err := c.compare(results[i], parameters[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// isOpen reports whether the structure of a type does not tell the form of its JSON, as with an
+// isOpaque reports whether the structure of a type does not tell the form of its JSON, as with an
 // interface or a type with JSON methods. verb is "Marshal" or "Unmarshal".
-func isOpen(t types.Type, verb string) bool {
-	t = target(t)
-	found, _, _ := method(t, verb)
-	return found || types.IsInterface(t) || t.Underlying() == types.Typ[types.Invalid] || id(t) == "encoding/json.Number"
+func isOpaque(t types.Type, verb string) bool {
+	t = deref(t)
+	found, _, _ := findJSONMethod(t, verb)
+	return found || types.IsInterface(t) || t.Underlying() == types.Typ[types.Invalid] || qualifiedName(t) == "encoding/json.Number"
 }
 
-// element returns the type of the elements of a slice or array, and nil for other types.
-func element(t types.Type) types.Type {
-	switch u := target(t).Underlying().(type) {
+// elemType returns the type of the elements of a slice or array, and nil for other types.
+func elemType(t types.Type) types.Type {
+	switch u := deref(t).Underlying().(type) {
 	case *types.Slice:
 		return u.Elem()
 	case *types.Array:
@@ -97,8 +101,9 @@ func element(t types.Type) types.Type {
 	return nil
 }
 
-func (c *comparison) fit(from, to types.Type) error {
-	from, to = target(from), target(to)
+// compare returns an error if the JSON of one type does not fit the type that reads it.
+func (c *comparison) compare(from, to types.Type) error {
+	from, to = deref(from), deref(to)
 	// A recursive type leads back to a pair that is being compared.
 	if c.seen[[2]types.Type{from, to}] {
 		return nil
@@ -106,63 +111,63 @@ func (c *comparison) fit(from, to types.Type) error {
 	c.seen[[2]types.Type{from, to}] = true
 	if i, ok := to.Underlying().(*types.Interface); ok {
 		if i.NumMethods() > 0 {
-			return fmt.Errorf("JSON cannot set a value of the type %s", text(to))
+			return fmt.Errorf("JSON cannot set a value of the type %s", typeName(to))
 		}
 		return nil
 	}
-	if _, embedded, lost := method(from, "Marshal"); lost != nil && id(to) != id(embedded.Type()) {
-		return errors.New(embeddedText(from, embedded, lost))
+	if _, embedded, lost := findJSONMethod(from, "Marshal"); lost != nil && qualifiedName(to) != qualifiedName(embedded.Type()) {
+		return errors.New(describeEmbedding(from, embedded, lost))
 	}
-	if _, embedded, lost := method(to, "Unmarshal"); lost != nil {
-		return errors.New(embeddedText(to, embedded, lost))
+	if _, embedded, lost := findJSONMethod(to, "Unmarshal"); lost != nil {
+		return errors.New(describeEmbedding(to, embedded, lost))
 	}
-	if id(from) == "time.Time" && id(to) == "time.Time" {
+	if qualifiedName(from) == "time.Time" && qualifiedName(to) == "time.Time" {
 		c.warn("their times keep the offset but not the zone")
 	}
-	if isOpen(from, "Marshal") || isOpen(to, "Unmarshal") {
+	if isOpaque(from, "Marshal") || isOpaque(to, "Unmarshal") {
 		return nil
 	}
-	return c.underlying(from, to)
+	return c.compareUnderlying(from, to)
 }
 
-// underlying compares types without JSON methods.
-func (c *comparison) underlying(from, to types.Type) error {
+// compareUnderlying compares types without JSON methods.
+func (c *comparison) compareUnderlying(from, to types.Type) error {
 	source, fromStruct := from.Underlying().(*types.Struct)
 	entries, fromMap := from.Underlying().(*types.Map)
 	switch u := to.Underlying().(type) {
 	case *types.Basic:
-		if b, ok := from.Underlying().(*types.Basic); ok && (holds(u, b) || c.narrows(u, b)) {
+		if b, ok := from.Underlying().(*types.Basic); ok && (canDecode(u, b) || c.acceptNarrowing(u, b)) {
 			return nil
 		}
 	case *types.Slice:
-		if element(from) != nil {
-			return c.fit(element(from), u.Elem())
+		if elemType(from) != nil {
+			return c.compare(elemType(from), u.Elem())
 		}
 	case *types.Array:
-		if a, ok := from.Underlying().(*types.Array); element(from) != nil && (!ok || a.Len() == u.Len()) {
-			return c.fit(element(from), u.Elem())
+		if a, ok := from.Underlying().(*types.Array); elemType(from) != nil && (!ok || a.Len() == u.Len()) {
+			return c.compare(elemType(from), u.Elem())
 		}
 	case *types.Map:
 		if fromMap {
-			return c.fit(entries.Elem(), u.Elem())
+			return c.compare(entries.Elem(), u.Elem())
 		}
 		if fromStruct {
-			return c.structToMap(source, u)
+			return c.compareStructToMap(source, u)
 		}
 	case *types.Struct:
-		if fromMap { // only the values have the names
+		if fromMap { // the keys are known only at run time
 			return nil
 		}
 		if fromStruct {
-			return c.structs(from, to)
+			return c.compareStructs(from, to)
 		}
 	}
-	return fmt.Errorf("%s does not fit %s", text(from), text(to))
+	return fmt.Errorf("%s does not fit %s", typeName(from), typeName(to))
 }
 
-// holds reports whether a basic type reads the JSON of another one. It accepts integers of any
+// canDecode reports whether a basic type reads the JSON of another one. It accepts integers of any
 // size: a value that is too large makes the fold fail when it runs.
-func holds(to, from *types.Basic) bool {
+func canDecode(to, from *types.Basic) bool {
 	const class = types.IsBoolean | types.IsInteger | types.IsFloat | types.IsComplex | types.IsString
 	switch {
 	case from.Kind() == types.Float64, from.Kind() == types.Complex128:
@@ -173,9 +178,9 @@ func holds(to, from *types.Basic) bool {
 	return to.Info()&class == from.Info()&class
 }
 
-// narrows reports whether a float is read into an integer or a float32. That works for some values,
-// so it adds a warning.
-func (c *comparison) narrows(to, from *types.Basic) bool {
+// acceptNarrowing reports whether a float is read into an integer or a float32. That works for some
+// values, so it adds a warning.
+func (c *comparison) acceptNarrowing(to, from *types.Basic) bool {
 	switch {
 	case from.Info()&types.IsFloat == 0:
 		return false
@@ -189,52 +194,54 @@ func (c *comparison) narrows(to, from *types.Basic) bool {
 	return true
 }
 
-func (c *comparison) structToMap(from *types.Struct, to *types.Map) error {
+func (c *comparison) compareStructToMap(from *types.Struct, to *types.Map) error {
 	fields, _, _ := fieldsOf(from)
 	for _, f := range fields {
-		if err := c.fit(f.Type(), to.Elem()); err != nil && !f.quoted {
+		if err := c.compare(f.Type(), to.Elem()); err != nil && !f.quoted {
 			return fmt.Errorf("field %s: %w", f.Name(), err)
 		}
 	}
 	return nil
 }
 
-// structs compares the struct of a result with that of the fold's parameter. The parameter may omit
-// fields of the result, or have further ones. If it does both, a name is probably misspelt, and
-// that is an error. The parameter may have fields that JSON cannot set, as long as the result has
-// no fields of these names.
-func (c *comparison) structs(from, to types.Type) error {
+// compareStructs compares the struct of a result with that of the fold's parameter. The parameter
+// may omit fields of the result, or have further ones. If it does both, a name is probably
+// misspelt, and that is an error. The parameter may have fields that JSON cannot set, as long as
+// the result has no fields of these names.
+func (c *comparison) compareStructs(from, to types.Type) error {
+	// JSON has the given fields of the result, and can set the wanted fields of the parameter.
 	given, withheld, _ := fieldsOf(from.Underlying().(*types.Struct))
 	wanted, hidden, clashing := fieldsOf(to.Underlying().(*types.Struct))
 	for _, f := range slices.Concat(hidden, clashing) {
-		if f.name != "_" && (len(wanted) == 0 || named(slices.Concat(given, withheld), f.name) != nil && named(wanted, f.name) == nil) {
-			return fmt.Errorf("the results reach it as JSON, which cannot set the field %s of %s", f.Name(), text(to))
+		wouldMissData := findField(slices.Concat(given, withheld), f.name) != nil && findField(wanted, f.name) == nil
+		if f.name != "_" && (len(wanted) == 0 || wouldMissData) {
+			return fmt.Errorf("the results reach it as JSON, which cannot set the field %s of %s", f.Name(), typeName(to))
 		}
 	}
-	isUnread := func(f field) bool { return named(wanted, f.name) == nil }
+	isUnread := func(f field) bool { return findField(wanted, f.name) == nil }
 	readsAll := len(given) > 0 && len(withheld) == 0 && !slices.ContainsFunc(given, isUnread)
 	for _, f := range wanted {
-		source := named(given, f.name)
+		source := findField(given, f.name)
 		if source == nil && (readsAll || f.isOptional) {
-			c.warn("the field %s of %s stays zero", f.Name(), text(to))
+			c.warn("the field %s of %s stays zero", f.Name(), typeName(to))
 			continue
 		}
 		if source == nil {
 			const reason = "%s has the field %s, which is no pointer and lacks the tag option omitempty, but the JSON of %s has %s"
-			return fmt.Errorf(reason, text(to), f.name, text(from), names(given))
+			return fmt.Errorf(reason, typeName(to), f.name, typeName(from), describeFields(given))
 		}
 		if f.quoted || source.quoted { // with the tag option "string", only the running fold can tell
 			continue
 		}
-		if err := c.fit(source.Type(), f.Type()); err != nil {
+		if err := c.compare(source.Type(), f.Type()); err != nil {
 			return fmt.Errorf("field %s: %w", f.Name(), err)
 		}
 	}
 	return nil
 }
 
-// named returns the field that matches a name in JSON best, or nil.
-func named(fields []field, name string) *field {
+// findField returns the field that matches a name in JSON best, or nil.
+func findField(fields []field, name string) *field {
 	isEqual := func(a, b string) bool { return a == b }
 	for _, matches := range []func(a, b string) bool{isEqual, strings.EqualFold, jsonfields.HaveSameWords} {
 		if i := slices.IndexFunc(fields, func(f field) bool { return matches(f.name, name) }); i >= 0 {
@@ -244,7 +251,7 @@ func named(fields []field, name string) *field {
 	return nil
 }
 
-func names(fields []field) string {
+func describeFields(fields []field) string {
 	if len(fields) == 0 {
 		return "no fields"
 	}

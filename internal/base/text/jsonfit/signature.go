@@ -40,5 +40,5 @@ func isError(t types.Type) bool {
 
 // TakesContext reports whether the first parameter of a function is a context.Context.
 func TakesContext(sig *types.Signature) bool {
-	return sig.Params().Len() > 0 && id(sig.Params().At(0).Type()) == "context.Context"
+	return sig.Params().Len() > 0 && qualifiedName(sig.Params().At(0).Type()) == "context.Context"
 }

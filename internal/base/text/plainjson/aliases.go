@@ -24,7 +24,7 @@ func WithAliases(j []byte, t reflect.Type) []byte {
 		return j
 	}
 	r := renamer{in: j, parser: jsontext.NewDecoder(bytes.NewReader(j), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
-	if r.value(t) != nil {
+	if r.renameInValue(t) != nil {
 		return j
 	}
 	return append(r.out, j[r.copied:]...)
@@ -69,22 +69,23 @@ type renamer struct {
 	parser  *jsontext.Decoder
 }
 
-func (r *renamer) value(t reflect.Type) error {
+// renameInValue reads the next value, which is meant for the type t, and renames the keys in it.
+func (r *renamer) renameInValue(t reflect.Type) error {
 	kind := r.parser.PeekKind()
 	switch {
 	case !HasAlias(t) || (kind != '{' && kind != '['):
 		return r.parser.SkipValue()
 	case t.Kind() == reflect.Pointer:
-		return r.value(t.Elem())
+		return r.renameInValue(t.Elem())
 	case kind == '[' && t.Kind() == reflect.Struct:
 		return r.parser.SkipValue() // encoding/json reports the mismatch later
 	}
 	_, err := r.parser.ReadToken()
 	for err == nil && r.parser.PeekKind() != '}' && r.parser.PeekKind() != ']' {
 		if t.Kind() == reflect.Struct {
-			err = r.member(t)
+			err = r.renameInMember(t)
 		} else {
-			err = r.value(t.Elem()) // it skips the key of a map, as it skips any text
+			err = r.renameInValue(t.Elem()) // an element, or the key of a map, which is skipped
 		}
 	}
 	if err == nil {
@@ -93,7 +94,8 @@ func (r *renamer) value(t reflect.Type) error {
 	return err
 }
 
-func (r *renamer) member(t reflect.Type) error {
+// renameInMember reads the next key and value of an object for the struct type t.
+func (r *renamer) renameInMember(t reflect.Type) error {
 	quoted, err := r.parser.ReadValue()
 	if err != nil {
 		return err
@@ -104,13 +106,15 @@ func (r *renamer) member(t reflect.Type) error {
 		return r.parser.SkipValue()
 	}
 	if f.Alias != "" {
-		expected, end := f.Alias, int(r.parser.InputOffset())
+		expected := f.Alias
 		// The run-time tag of a cell's struct hides the alias from encoding/json.
 		if isOfCell := string(t.FieldByIndex(f.Path).Tag) != f.Tag; isOfCell {
 			expected = f.Key
 		}
-		r.out = AppendText(append(r.out, r.in[r.copied:end-len(quoted)]...), expected)
-		r.copied = end
+		keyEnd := int(r.parser.InputOffset())
+		r.out = append(r.out, r.in[r.copied:keyEnd-len(quoted)]...)
+		r.out = AppendText(r.out, expected)
+		r.copied = keyEnd
 	}
-	return r.value(f.Type)
+	return r.renameInValue(f.Type)
 }

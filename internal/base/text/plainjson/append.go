@@ -11,7 +11,7 @@ import (
 func AppendText[S ~string | ~[]byte](b []byte, s S) []byte {
 	const hex = "0123456789abcdef"
 	b = append(b, '"')
-	start := 0
+	start := 0 // of the bytes that need no escape and are not yet appended
 	for i := 0; i < len(s); {
 		c := s[i]
 		if c < utf8.RuneSelf {
@@ -63,9 +63,12 @@ func plainPrefix[S ~string | ~[]byte](s S) (n int) {
 	const ones, highBits = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(s); n += 8 {
 		w := binary.LittleEndian.Uint64([]byte(s[n : n+8]))
-		// A subtraction sets the high bit of the first byte that is less than the subtrahend, and
-		// the XOR makes an equal byte zero.
-		if (w|(w-' '*ones)|((w^'"'*ones)-ones)|((w^'\\'*ones)-ones))&highBits != 0 {
+		// Each line tests all eight bytes. A subtraction sets the high bit of the first byte that
+		// is less than the subtrahend, and the XOR makes an equal byte zero.
+		control := w - ' '*ones
+		quote := (w ^ '"'*ones) - ones
+		backslash := (w ^ '\\'*ones) - ones
+		if (w|control|quote|backslash)&highBits != 0 { // a high bit in w itself is not ASCII
 			break
 		}
 	}
@@ -88,7 +91,9 @@ func AppendFloat(b []byte, f float64, bits int) []byte {
 	}
 	format := byte('f')
 	abs := math.Abs(f)
-	if abs != 0 && (bits == 64 && (abs < 1e-6 || abs >= 1e21) || bits == 32 && (float32(abs) < 1e-6 || float32(abs) >= 1e21)) {
+	extreme64 := bits == 64 && (abs < 1e-6 || abs >= 1e21)
+	extreme32 := bits == 32 && (float32(abs) < 1e-6 || float32(abs) >= 1e21)
+	if abs != 0 && (extreme64 || extreme32) {
 		format = 'e'
 	}
 	b = strconv.AppendFloat(b, f, format, -1, bits)

@@ -17,7 +17,7 @@ import (
 // that have been marshalled or decoded.
 
 // CheckWritten returns an error if the JSON of a value lacks a field with data.
-func CheckWritten(v reflect.Value) error { return unwritten.check(v, "JSON would drop") }
+func CheckWritten(v reflect.Value) error { return droppedFields.check(v, "JSON would drop") }
 
 // CheckArguments is CheckWritten for the arguments of a call.
 func CheckArguments(args []any) error { return CheckWritten(reflect.ValueOf(args)) }
@@ -28,12 +28,12 @@ func CheckResult(v reflect.Value, j []byte) error {
 	if !bytes.Contains(j, []byte("{}")) {
 		return nil
 	}
-	return emptied.check(v, "the JSON of the result would have only {} for")
+	return emptiedStructs.check(v, "the JSON of the result would have only {} for")
 }
 
 // CheckDecoded checks a value that was decoded from JSON. It returns an error if the value has a
 // field that JSON cannot set, because the original may have had data there.
-func CheckDecoded(v any) error { return unread.check(reflect.ValueOf(v), "JSON cannot set") }
+func CheckDecoded(v any) error { return unsettableFields.check(reflect.ValueOf(v), "JSON cannot set") }
 
 func (s lossSearch) check(v reflect.Value, problem string) error {
 	if field := s.find(v); field != "" {
@@ -45,24 +45,24 @@ func (s lossSearch) check(v reflect.Value, problem string) error {
 // lossSearch finds a field that JSON leaves out.
 type lossSearch struct {
 	hasMethod func(reflect.Value) bool // a method decides the JSON of the value
-	// counts reports whether such a field is a loss, given all fields of its struct.
-	counts func(field reflect.Value, all []jsonField) bool
+	// isLoss reports whether such a field is a loss, given all fields of its struct.
+	isLoss func(field reflect.Value, all []jsonField) bool
 }
 
 type jsonField = jsonfields.Field[reflect.Type]
 
 var (
-	// unwritten finds a field with data.
-	unwritten = lossSearch{writesItself, func(field reflect.Value, _ []jsonField) bool { return !field.IsZero() }}
-	// emptied finds such a field in a struct whose JSON has no field at all.
-	emptied = lossSearch{hasFormInResults, func(field reflect.Value, all []jsonField) bool {
+	// droppedFields finds a field with data.
+	droppedFields = lossSearch{hasMethod: writesItself, isLoss: func(field reflect.Value, _ []jsonField) bool { return !field.IsZero() }}
+	// emptiedStructs finds such a field in a struct whose JSON has no field at all.
+	emptiedStructs = lossSearch{hasMethod: hasFormInResults, isLoss: func(field reflect.Value, all []jsonField) bool {
 		return !field.IsZero() && !slices.ContainsFunc(all, func(f jsonField) bool { return f.Fate == jsonfields.Shown })
 	}}
-	// unread finds any field.
-	unread = lossSearch{readsItself, func(reflect.Value, []jsonField) bool { return true }}
+	// unsettableFields finds any field.
+	unsettableFields = lossSearch{hasMethod: readsItself, isLoss: func(reflect.Value, []jsonField) bool { return true }}
 )
 
-// find returns the name of the field, or "".
+// find returns the name of the first field in v that is a loss, or "".
 func (s lossSearch) find(v reflect.Value) (name string) {
 	if !v.IsValid() || !hasParts(v.Type()) || s.hasMethod(v) {
 		return ""
@@ -87,12 +87,14 @@ func (s lossSearch) find(v reflect.Value) (name string) {
 func (s lossSearch) findInStruct(v reflect.Value) string {
 	all := FieldsOf(v.Type())
 	for _, f := range all {
-		field, err := v.FieldByIndexErr(f.Path) // fails at a nil pointer to an embedded struct
-		switch {
-		case err != nil:
-		case isLostData(f) && s.counts(field, all):
+		field, err := v.FieldByIndexErr(f.Path)
+		if err != nil { // the field lies behind a nil pointer to an embedded struct
+			continue
+		}
+		if isLostData(f) && s.isLoss(field, all) {
 			return f.Name + " of " + v.Type().String()
-		case f.Fate == jsonfields.Shown:
+		}
+		if f.Fate == jsonfields.Shown {
 			if name := s.find(field); name != "" {
 				return name
 			}
@@ -118,6 +120,8 @@ func FieldsOf(t reflect.Type) []jsonfields.Field[reflect.Type] {
 	return fields.([]jsonField)
 }
 
+// declaredShape returns the shape of a type with the tags that the user wrote. The struct of a cell
+// can have other tags at run time.
 func declaredShape(t reflect.Type) jsonfields.Shape[reflect.Type] {
 	s := jsonfields.Reflected(t)
 	for i, f := range s.Fields {
@@ -134,6 +138,7 @@ func isLostData(f jsonField) bool {
 	return f.IsLost() && !isLeftOut && !isStateOfMessage
 }
 
+// hasParts reports whether the values of a type can contain or point to other values.
 func hasParts(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:

@@ -30,7 +30,7 @@ func MarshalExact(v any) ([]byte, error) {
 // the place of invalid text.
 func Replacements(j []byte) int {
 	n := bytes.Count(j, []byte("\ufffd"))
-	for r, rest := nextEscape(j); r >= 0; r, rest = nextEscape(rest) {
+	for r, rest := nextEscape(j); r != noEscape; r, rest = nextEscape(rest) {
 		if r == utf8.RuneError {
 			n++
 		}
@@ -41,7 +41,7 @@ func Replacements(j []byte) int {
 // ValidText reports whether encoding/json reads all strings of a JSON text unchanged: it is valid
 // UTF-8, and each escaped surrogate belongs to a pair.
 func ValidText(j []byte) bool {
-	for r, rest := nextEscape(j); r >= 0; r, rest = nextEscape(rest) {
+	for r, rest := nextEscape(j); r != noEscape; r, rest = nextEscape(rest) {
 		if !utf16.IsSurrogate(r) {
 			continue
 		}
@@ -57,14 +57,16 @@ func ValidText(j []byte) bool {
 	return utf8.Valid(j)
 }
 
+const noEscape rune = -1
+
 // nextEscape returns the code of the first escape \uXXXX in a JSON text, and the text after it. The
-// code is -1 if there is none.
+// code is noEscape if there is none.
 func nextEscape(j []byte) (code rune, rest []byte) {
 	const size = len(`\u0000`)
 	for {
 		i := bytes.IndexByte(j, '\\')
 		if i < 0 || len(j)-i < size {
-			return -1, nil
+			return noEscape, nil
 		}
 		if j[i+1] == 'u' {
 			n, _ := strconv.ParseUint(string(j[i+2:i+size]), 16, 16) // callers refuse invalid JSON

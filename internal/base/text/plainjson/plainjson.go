@@ -26,42 +26,45 @@ func Marshal(v any) ([]byte, error) {
 // Valid is like json.Valid, but much faster for a number without an exponent.
 func Valid(j []byte) bool { return isDecimal(j) || json.Valid(j) }
 
+// isDecimal reports whether j is a JSON number without an exponent.
 func isDecimal(j []byte) bool {
 	if len(j) > 0 && j[0] == '-' {
 		j = j[1:]
 	}
-	whole := len(j) // number of digits before the point
+	integerDigits := len(j) // number of digits before the point
 	for i, c := range j {
-		if c == '.' && whole == len(j) && i < len(j)-1 {
-			whole = i
+		hasPoint := integerDigits < len(j)
+		if c == '.' && !hasPoint && i < len(j)-1 {
+			integerDigits = i
 		} else if c < '0' || c > '9' {
 			return false
 		}
 	}
-	return whole == 1 || whole > 1 && j[0] != '0'
+	return integerDigits == 1 || (integerDigits > 1 && j[0] != '0') // JSON forbids leading zeros
 }
 
 // Size returns the length of a JSON text, in which each escape counts like the character for which
 // it stands.
 func Size(text []byte) int {
-	const long = len(`\u0000`)
-	n := len(text)
+	const unicodeEscapeBytes = len(`\u0000`)
+	size := len(text)
 	for {
 		i := bytes.IndexByte(text, '\\')
 		if i < 0 || i+1 == len(text) {
-			return n
+			return size
 		}
-		written, meant := len(`\n`), 1
+		escapeBytes, charBytes := len(`\n`), 1
 		text = text[i:]
-		if text[1] == 'u' && len(text) >= long {
-			r, _ := strconv.ParseUint(string(text[2:long]), 16, 16) // callers refuse invalid JSON
-			written, meant = long, utf8.RuneLen(rune(r))
+		if text[1] == 'u' && len(text) >= unicodeEscapeBytes {
+			r, _ := strconv.ParseUint(string(text[2:unicodeEscapeBytes]), 16, 16) // callers refuse invalid JSON
+			escapeBytes, charBytes = unicodeEscapeBytes, utf8.RuneLen(rune(r))
 			if utf16.IsSurrogate(rune(r)) {
 				// A pair of surrogates stands for four bytes.
-				meant = utf8.UTFMax / 2
+				charBytes = utf8.UTFMax / 2
 			}
 		}
-		n, text = n-written+meant, text[written:]
+		size += charBytes - escapeBytes
+		text = text[escapeBytes:]
 	}
 }
 

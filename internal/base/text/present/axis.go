@@ -7,20 +7,25 @@ import (
 	"strings"
 )
 
+// This file chooses the ticks of an axis. An extent is the range of the data, a step is a round
+// distance between ticks, and an axis maps the numbers to pixels.
+
 // extent is the range of some finite numbers.
 type extent struct {
-	low, high float64
-	count     int
-	fractions bool // some number is not an integer
+	low, high    float64
+	count        int
+	hasFractions bool // some number is not an integer
 }
 
-func finite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
+func isFinite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
 
 func (e *extent) add(v float64) {
 	if e.count == 0 {
 		e.low, e.high = v, v
 	}
-	e.low, e.high, e.count, e.fractions = min(e.low, v), max(e.high, v), e.count+1, e.fractions || v != math.Trunc(v)
+	e.low, e.high = min(e.low, v), max(e.high, v)
+	e.count++
+	e.hasFractions = e.hasFractions || v != math.Trunc(v)
 }
 
 // widened returns a range that is wide enough for ticks. If all numbers are equal, they lie in its
@@ -37,7 +42,7 @@ func (e extent) widened() extent {
 		e.low, e.high = -1, 1
 	case e.high/2-e.low/2 < size*precision:
 		margin := size / 10
-		if !e.fractions {
+		if !e.hasFractions {
 			margin = max(margin, 1)
 		}
 		e.low, e.high = max(e.low-margin, -math.MaxFloat64), min(e.high+margin, math.MaxFloat64)
@@ -45,19 +50,22 @@ func (e extent) widened() extent {
 	return e
 }
 
+// minTicks is the least number of ticks for which an axis asks.
+const minTicks = 3
+
 // step is a round distance: digit × 10^exponent.
 type step struct{ digit, exponent int }
 
 // stepFor returns the smallest round distance that divides a widened range into at most n parts. n
-// must be 3 or more.
+// must be minTicks or more.
 func stepFor(e extent, n int) step {
 	least := (e.high/2 - e.low/2) / float64(n) * 2
-	if !e.fractions {
+	if !e.hasFractions {
 		least = max(least, 1)
 	}
 	for exponent := int(math.Floor(math.Log10(least))); ; exponent++ {
 		for _, digit := range []int{1, 2, 5} {
-			if s := (step{digit, exponent}); s.times(1) >= least || !finite(s.times(2)) {
+			if s := (step{digit, exponent}); s.times(1) >= least || !isFinite(s.times(2)) {
 				return s
 			}
 		}
@@ -86,12 +94,17 @@ func (s step) cover(low, high float64) (multiples []float64) {
 
 // label returns the text of a multiple of the step. size is the greatest magnitude on its axis.
 func (s step) label(v, size float64) string {
-	const maxDecimals, maxPlain, minCommas = 6, 1e9, 1e4
+	const (
+		maxDecimals = 6   // finer steps have labels with an exponent
+		maxPlain    = 1e9 // so have axes from this size on
+		minCommas   = 1e4 // from this size on, commas separate the thousands
+	)
 	switch {
 	case v == 0:
 		return "0"
 	case s.exponent < -maxDecimals || size >= maxPlain:
-		return strings.NewReplacer("e+0", "e", "e+", "e", "e-0", "e-").Replace(strconv.FormatFloat(v, 'e', -1, 64))
+		shortExponent := strings.NewReplacer("e+0", "e", "e+", "e", "e-0", "e-")
+		return shortExponent.Replace(strconv.FormatFloat(v, 'e', -1, 64))
 	case s.exponent >= 0 && size >= minCommas: // years have no comma
 		return Count(int64(v))
 	}
@@ -100,9 +113,9 @@ func (s step) label(v, size float64) string {
 
 // axis maps numbers to pixels.
 type axis struct {
-	low, high float64
-	from, to  float64 // pixels of low and high
-	ticks     []tick
+	low, high           float64
+	lowPixel, highPixel float64 // positions of low and high
+	ticks               []tick
 }
 
 type tick struct {
@@ -114,7 +127,7 @@ type tick struct {
 // any other begins and ends at a tick.
 func newAxis(e extent, n int, tight bool) *axis {
 	e = e.widened()
-	s := stepFor(e, max(n, 3))
+	s := stepFor(e, max(n, minTicks))
 	multiples := s.cover(e.low, e.high)
 	a := &axis{low: e.low, high: e.high}
 	if !tight {
@@ -129,7 +142,7 @@ func newAxis(e extent, n int, tight bool) *axis {
 }
 
 func (a *axis) pixel(v float64) float64 {
-	return a.from + (a.to-a.from)*((v/2-a.low/2)/(a.high/2-a.low/2)) // halves cannot overflow
+	return a.lowPixel + (a.highPixel-a.lowPixel)*((v/2-a.low/2)/(a.high/2-a.low/2)) // halves cannot overflow
 }
 
 // labelWidth returns the pixels of the longest label.

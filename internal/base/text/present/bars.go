@@ -2,6 +2,8 @@ package present
 
 import "fmt"
 
+// This file has the bar chart: it reads labels and heights from JSON, and draws them.
+
 // MaxBars is the greatest number of labels of a bar chart.
 const MaxBars = 40
 
@@ -12,19 +14,15 @@ func TextsOf(list []byte, field string) (texts []string, ok bool) {
 		return nil, false
 	}
 	for _, value := range members(list) {
-		if row := value; field != "" {
-			value = nil
-			for key, member := range members(row) {
-				if unquote(key, MaxCellBytes) == field {
-					value = member
-				}
-			}
+		if field != "" {
+			value = fieldOf(value, field)
 		}
 		switch {
 		case value == nil || isNull(value):
 			texts = append(texts, "")
 		case isString(value):
-			texts, ok = append(texts, unquote(value, MaxCellBytes)), true
+			texts = append(texts, unquote(value, MaxCellBytes))
+			ok = true
 		default:
 			return nil, false
 		}
@@ -32,18 +30,29 @@ func TextsOf(list []byte, field string) (texts []string, ok bool) {
 	return texts, ok
 }
 
-// BarsOf returns the keys and the numbers of a map, with numeric keys in their order. It reports
-// false for any other value.
+// fieldOf returns the value of the last member of an object that has the name, or nil.
+func fieldOf(object []byte, name string) (value []byte) {
+	for key, member := range members(object) {
+		if unquote(key, MaxCellBytes) == name {
+			value = member
+		}
+	}
+	return value
+}
+
+// BarsOf returns the keys and the numbers of a map, with numeric keys in their order. null
+// counts as an empty map. BarsOf reports false for any other value.
 func BarsOf(object []byte) (labels []string, y []float64, ok bool) {
 	if !isObject(object) {
 		return nil, nil, isNull(object)
 	}
 	for key, value := range shownMembers(object) {
-		n, isNumber := number(value)
+		n, isNumber := parseNumber(value)
 		if !isNumber && !isNull(value) {
 			return nil, nil, false
 		}
-		labels, y = append(labels, unquote(key, MaxCellBytes)), append(y, n)
+		labels = append(labels, unquote(key, MaxCellBytes))
+		y = append(y, n)
 	}
 	return labels, y, true
 }
@@ -68,39 +77,40 @@ func (c Chart) checkBars() error {
 	return nil
 }
 
-// barLabels draws the labels below the bars. It turns them if one is wider than its bars.
-func (d *drawing) barLabels() {
-	const maxTurned = 150
+// drawBarLabels draws the labels below the bars. It rotates them if one is wider than its bars.
+func (d *drawing) drawBarLabels() {
+	const maxLabelWidth = 150
 	widest := 0.0
 	for _, label := range d.Labels {
-		widest = max(widest, textWidth(fit(label, maxTurned)))
+		widest = max(widest, textWidth(fitWidth(label, maxLabelWidth)))
 	}
-	turned := widest > d.x.pixel(1)-d.x.pixel(0)
+	rotated := widest > d.xAxis.pixel(1)-d.xAxis.pixel(0)
 	for i, label := range d.Labels {
-		if x := d.x.pixel(float64(i)); turned {
+		x := d.xAxis.pixel(float64(i))
+		if rotated {
 			// The rotation also turns the coordinates: x becomes -y, and y becomes x.
-			d.text(-d.y.from-margin, x+fontSize/3, `text-anchor="end" transform="rotate(-90)"`, fit(label, maxTurned))
+			d.drawText(-d.yAxis.lowPixel-margin, x+fontSize/3, `text-anchor="end" transform="rotate(-90)"`, fitWidth(label, maxLabelWidth))
 		} else {
-			d.text(x, d.y.from+lineHeight, centered, fit(label, maxTurned))
+			d.drawText(x, d.yAxis.lowPixel+lineHeight, centered, fitWidth(label, maxLabelWidth))
 		}
 	}
-	if turned {
-		d.top += widest - margin
+	if rotated {
+		d.nextY += widest - margin
 	}
 }
 
-// bars returns the bars of the series with index i. The bars of one label stand side by side.
-func (d *drawing) bars(i int) (p path) {
+// barsPath returns the bars of the series with index i. The bars of one label stand side by side.
+func (d *drawing) barsPath(i int) (p path) {
 	const filled = 0.8 // share of a label's space
 	width := filled / float64(len(d.Series))
-	for at, y := range d.Series[i].Y {
-		if finite(y) {
-			start := float64(at) - filled/2 + float64(i)*width
-			left, right := d.x.pixel(start), d.x.pixel(start+width)
-			p.add('M', left, d.y.pixel(0))
-			p.add('L', left, d.y.pixel(y))
-			p.add('L', right, d.y.pixel(y))
-			p.add('L', right, d.y.pixel(0))
+	for position, y := range d.Series[i].Y {
+		if isFinite(y) {
+			start := float64(position) - filled/2 + float64(i)*width
+			left, right := d.xAxis.pixel(start), d.xAxis.pixel(start+width)
+			p.add('M', left, d.yAxis.pixel(0))
+			p.add('L', left, d.yAxis.pixel(y))
+			p.add('L', right, d.yAxis.pixel(y))
+			p.add('L', right, d.yAxis.pixel(0))
 		}
 	}
 	return p

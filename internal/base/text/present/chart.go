@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// This file draws a Chart as SVG. Chart.SVG lists the stages, which are methods of drawing. As
+// always in SVG, y grows downwards, so the lowPixel of the y axis is the bottom of the plot.
+
 // Limits of a chart.
 const (
 	MaxSeries   = len(palette)
@@ -20,7 +23,7 @@ const (
 var palette = [...]string{"#3b82d6", "#d9730d", "#2a9d6f", "#dc4c64", "#9468d8", "#1a9bb0", "#a68a12", "#c75bb5"}
 
 const (
-	ink        = "#7b7b7b" // colour of texts; a picture cannot know the theme of its page
+	textColor  = "#7b7b7b" // colour of texts; a picture cannot know the theme of its page
 	fontSize   = 12
 	lineHeight = 18
 	margin     = 8
@@ -66,10 +69,10 @@ func (c Chart) Text() string {
 	points := 0
 	for _, s := range c.Series {
 		if c.Kind == Histogram || len(s.X) != len(s.Y) {
-			s.X = nil
+			s.X = nil // only Y decides whether a point counts
 		}
 		for i := range s.Y {
-			if x, y := s.at(i); finite(x) && finite(y) {
+			if x, y := s.at(i); isFinite(x) && isFinite(y) {
 				points++
 			}
 		}
@@ -114,22 +117,23 @@ func (c Chart) SVG() (string, error) {
 	if err := c.check(); err != nil {
 		return "", err
 	}
-	d := &drawing{Chart: c, top: margin}
+	d := &drawing{Chart: c, nextY: margin}
 	d.width = float64(min(max(cmp.Or(c.Width, 640), minChartWidth), maxChartSide))
 	d.plotHeight = float64(min(max(cmp.Or(c.Height, 360), minChartHeight), maxChartSide)) - 2*margin - lineHeight
 	d.measure()
-	d.heading()
-	d.axes()
+	d.drawHeading()
+	d.chooseAxes()
+	d.drawAxes()
 	if c.Kind == BarChart {
-		d.barLabels()
+		d.drawBarLabels()
 	}
 	for i := range c.Series {
-		d.series(i)
+		d.drawSeries(i)
 	}
-	height := d.footer()
+	height := d.drawFooter()
 	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" class="%s" width="%g" height="%g" viewBox="0 0 %[2]g %[3]g" role="img" aria-label="%s" `+
 		`font-family="system-ui, sans-serif" font-size="%d" fill="%s">`+"\n%s</svg>",
-		noMath, d.width, height, html.EscapeString(c.Text()), fontSize, ink, d.body.String()), nil
+		noMath, d.width, height, html.EscapeString(c.Text()), fontSize, textColor, d.body.String()), nil
 }
 
 // drawing is a chart that is being drawn, from top to bottom. Titles, legends and notes add to its
@@ -137,18 +141,18 @@ func (c Chart) SVG() (string, error) {
 type drawing struct {
 	Chart
 	width, plotHeight float64
-	top               float64 // the first free row of pixels
+	nextY             float64 // the first free row of pixels
 	body              strings.Builder
 
-	xs, ys  extent
-	skipped int // points that are not finite
-	edges   []float64
-	counts  [][]int // of each series and bin
-	x, y    *axis
-	dotted  bool // a line was drawn as dots
+	xRange, yRange extent
+	skipped        int       // points that are not finite
+	edges          []float64 // of the bins of a histogram
+	counts         [][]int   // of each series and bin
+	xAxis, yAxis   *axis
+	dotted         bool // a line was drawn as dots
 }
 
-// measure finds the ranges of both axes.
+// measure finds the ranges of both axes, and counts the bins of a histogram.
 func (d *drawing) measure() {
 	for _, s := range d.Series {
 		if d.Kind == Histogram {
@@ -156,27 +160,30 @@ func (d *drawing) measure() {
 			s.X = s.Y
 		}
 		for i := range s.Y {
-			if x, y := s.at(i); finite(x) && finite(y) {
-				d.xs.add(x)
-				d.ys.add(y)
+			if x, y := s.at(i); isFinite(x) && isFinite(y) {
+				d.xRange.add(x)
+				d.yRange.add(y)
 			} else {
 				d.skipped++
 			}
 		}
 	}
 	if d.Kind == BarChart {
-		d.ys.add(0)
+		d.yRange.add(0) // bars begin at 0
 	}
-	if d.Kind != Histogram || d.xs.count == 0 {
+	if d.Kind != Histogram || d.xRange.count == 0 {
 		return
 	}
-	// The counts start at 0, which extent{count: 1} contains as its only number.
-	d.edges, d.ys, d.YLabel = binEdges(d.xs, d.Bins), extent{count: 1}, cmp.Or(d.YLabel, "count")
-	d.xs.low, d.xs.high = d.edges[0], d.edges[len(d.edges)-1]
+	d.edges = binEdges(d.xRange, d.Bins)
+	d.YLabel = cmp.Or(d.YLabel, "count")
+	// The vertical axis of a histogram has the counts, from 0 on.
+	d.yRange = extent{}
+	d.yRange.add(0)
+	d.xRange.low, d.xRange.high = d.edges[0], d.edges[len(d.edges)-1]
 	for i, s := range d.Series {
 		d.counts = append(d.counts, countBins(s.Y, d.edges))
 		for _, n := range d.counts[i] {
-			d.ys.add(float64(n))
+			d.yRange.add(float64(n))
 		}
 	}
 }
@@ -187,38 +194,39 @@ func textWidth(text string) float64 { return float64(Columns(text)) * charWidth 
 
 const charWidth = 7.5
 
-// fit shortens the text of a user to a width.
-func fit(text string, width float64) string {
+// fitWidth shortens the text of a user to a width.
+func fitWidth(text string, width float64) string {
 	return Truncate(oneLine(Clip(text, MaxCellBytes)), int(width/charWidth))
 }
 
-func (d *drawing) text(x, y float64, attributes, text string) {
+func (d *drawing) drawText(x, y float64, attributes, text string) {
 	fmt.Fprintf(&d.body, `<text x="%.1f" y="%.1f" %s>%s</text>`+"\n", x, y, attributes, html.EscapeString(text))
 }
 
 const centered = `text-anchor="middle"`
 
-// heading draws the title and the legend.
-func (d *drawing) heading() {
-	const swatch, maxName = 16, 200
+// drawHeading draws the title and the legend.
+func (d *drawing) drawHeading() {
+	const swatch, maxName = 16, 200 // widths of the colour sample and the name in the legend
 	if d.Title != "" {
-		d.text(d.width/2, d.top+fontSize, centered+` font-size="14" font-weight="600"`, fit(d.Title, d.width*0.8))
-		d.top += lineHeight + margin
+		d.drawText(d.width/2, d.nextY+fontSize, centered+` font-size="14" font-weight="600"`, fitWidth(d.Title, d.width*0.8))
+		d.nextY += lineHeight + margin
 	}
 	if len(d.Series) < 2 {
 		return
 	}
 	left := float64(margin)
 	for i, s := range d.Series {
-		name := fit(cmp.Or(s.Name, fmt.Sprint("series ", i+1)), maxName)
+		name := fitWidth(cmp.Or(s.Name, fmt.Sprint("series ", i+1)), maxName)
 		if left+swatch+textWidth(name) > d.width-margin {
-			left, d.top = margin, d.top+lineHeight
+			left = margin // begin a new line
+			d.nextY += lineHeight
 		}
-		fmt.Fprintf(&d.body, `<rect x="%.1f" y="%.1f" width="10" height="10" rx="2" fill="%s"/>`, left, d.top, palette[i])
-		d.text(left+swatch, d.top+9, `text-anchor="start"`, name)
+		fmt.Fprintf(&d.body, `<rect x="%.1f" y="%.1f" width="10" height="10" rx="2" fill="%s"/>`, left, d.nextY, palette[i])
+		d.drawText(left+swatch, d.nextY+9, `text-anchor="start"`, name)
 		left += 2*swatch + textWidth(name)
 	}
-	d.top += lineHeight + margin
+	d.nextY += lineHeight + margin
 }
 
 // newXAxis returns the horizontal axis, with about n ticks or fewer.
@@ -227,77 +235,89 @@ func (d *drawing) newXAxis(n int) *axis {
 	case d.Kind == BarChart:
 		return &axis{low: -0.5, high: float64(max(len(d.Labels), 1)) - 0.5}
 	case d.XTime:
-		return newTimeAxis(d.xs, n)
+		return newTimeAxis(d.xRange, n)
 	}
-	return newAxis(d.xs, n, d.Kind != ScatterChart)
+	tight := d.Kind != ScatterChart
+	return newAxis(d.xRange, n, tight)
 }
 
-// axes chooses the axes, and draws their ticks and the grid.
-func (d *drawing) axes() {
-	const tickHeight, tickWidth, tickGap = 36, 60, 16
-	d.y = newAxis(d.ys, int(d.plotHeight/tickHeight), false)
-	d.y.from, d.y.to = d.top+d.plotHeight, d.top
-	left := 2*margin + d.y.labelWidth()
+// chooseAxes chooses the ticks of both axes and their positions. It also draws the label of the y
+// axis.
+func (d *drawing) chooseAxes() {
+	const tickHeight, tickWidth, tickGap = 36, 60, 16 // pixels for each tick, and between labels
+	const tight = false                               // the y axis begins and ends at a tick
+	d.yAxis = newAxis(d.yRange, int(d.plotHeight/tickHeight), tight)
+	d.yAxis.lowPixel, d.yAxis.highPixel = d.nextY+d.plotHeight, d.nextY
+	left := 2*margin + d.yAxis.labelWidth()
 	if d.YLabel != "" {
 		left += lineHeight
-		d.text(-d.top-d.plotHeight/2, margin+fontSize/2, centered+` transform="rotate(-90)"`, fit(d.YLabel, d.plotHeight))
+		d.drawText(-d.nextY-d.plotHeight/2, margin+fontSize/2, centered+` transform="rotate(-90)"`, fitWidth(d.YLabel, d.plotHeight))
 	}
 	// Try fewer and fewer ticks until their labels fit side by side.
-	n := int((d.width - left) / tickWidth)
-	for ; ; n-- {
-		d.x = d.newXAxis(n)
-		d.x.from, d.x.to = max(left, d.x.labelWidth()/2), d.width-margin-d.x.labelWidth()/2
-		if n <= 3 || float64(len(d.x.ticks))*(d.x.labelWidth()+tickGap) <= d.x.to-d.x.from {
-			break
+	for n := int((d.width - left) / tickWidth); ; n-- {
+		d.xAxis = d.newXAxis(n)
+		labelWidth := d.xAxis.labelWidth()
+		d.xAxis.lowPixel = max(left, labelWidth/2)
+		d.xAxis.highPixel = d.width - margin - labelWidth/2
+		labelsFit := float64(len(d.xAxis.ticks))*(labelWidth+tickGap) <= d.xAxis.highPixel-d.xAxis.lowPixel
+		if labelsFit || n <= minTicks {
+			return
 		}
 	}
-	if d.xs.count == 0 {
-		d.x.ticks, d.y.ticks = nil, nil
-		d.text((d.x.from+d.x.to)/2, d.top+d.plotHeight/2, centered, "no data")
+}
+
+// drawAxes draws the axes with their ticks, and the grid.
+func (d *drawing) drawAxes() {
+	left, right := d.xAxis.lowPixel, d.xAxis.highPixel
+	bottom, top := d.yAxis.lowPixel, d.yAxis.highPixel
+	if d.xRange.count == 0 {
+		d.xAxis.ticks, d.yAxis.ticks = nil, nil
+		d.drawText((left+right)/2, d.nextY+d.plotHeight/2, centered, "no data")
 	}
 	var grid, frame path
-	for _, t := range d.y.ticks {
-		y := d.y.pixel(t.value)
-		grid.add('M', d.x.from, y)
-		grid.add('L', d.x.to, y)
-		d.text(d.x.from-margin, y+fontSize/3, `text-anchor="end"`, t.label)
+	for _, t := range d.yAxis.ticks {
+		y := d.yAxis.pixel(t.value)
+		grid.add('M', left, y)
+		grid.add('L', right, y)
+		d.drawText(left-margin, y+fontSize/3, `text-anchor="end"`, t.label)
 	}
-	frame.add('M', d.x.from, d.y.to)
-	frame.add('L', d.x.from, d.y.from)
-	frame.add('L', d.x.to, d.y.from)
-	free := 0.0 // the left edge of the space for labels
-	for _, t := range d.x.ticks {
-		x, half := d.x.pixel(t.value), textWidth(t.label)/2
-		frame.add('M', x, d.y.from)
-		frame.add('L', x, d.y.from+margin/2)
+	frame.add('M', left, top)
+	frame.add('L', left, bottom)
+	frame.add('L', right, bottom)
+	free := 0.0 // where the previous label ends; a label that would overlap it is left out
+	for _, t := range d.xAxis.ticks {
+		x, half := d.xAxis.pixel(t.value), textWidth(t.label)/2
+		frame.add('M', x, bottom)
+		frame.add('L', x, bottom+margin/2)
 		if x-half >= free {
-			d.text(x, d.y.from+lineHeight, centered, t.label)
+			d.drawText(x, bottom+lineHeight, centered, t.label)
 			free = x + half
 		}
 	}
-	fmt.Fprintf(&d.body, `<g fill="none" stroke="%s"><path stroke-opacity=".2" d="%s"/><path stroke-opacity=".7" d="%s"/></g>`+"\n", ink, grid.d, frame.d)
-	d.top += d.plotHeight + lineHeight
+	fmt.Fprintf(&d.body, `<g fill="none" stroke="%s"><path stroke-opacity=".2" d="%s"/><path stroke-opacity=".7" d="%s"/></g>`+"\n", textColor, grid.data, frame.data)
+	d.nextY += d.plotHeight + lineHeight
 }
 
-// series draws the series with index i.
-func (d *drawing) series(i int) {
+// drawSeries draws the series with index i.
+func (d *drawing) drawSeries(i int) {
 	const fewDots = 500 // more dots are drawn smaller
 	draw := func(p path, attributes string) {
-		fmt.Fprintf(&d.body, `<path class="series" stroke="%s" stroke-linecap="round" stroke-linejoin="round" %s d="%s"/>`+"\n", palette[i], attributes, p.d)
+		fmt.Fprintf(&d.body, `<path class="series" stroke="%s" stroke-linecap="round" stroke-linejoin="round" %s d="%s"/>`+"\n", palette[i], attributes, p.data)
 	}
 	switch {
-	case d.xs.count == 0:
+	case d.xRange.count == 0:
 		return
 	case d.Kind == Histogram:
-		draw(barPath(d.counts[i], d.edges, d.x, d.y), fmt.Sprintf(`fill="%s" fill-opacity="%.2f"`, palette[i], 0.6/float64(min(len(d.Series), 3))))
+		opacity := 0.6 / float64(min(len(d.Series), 3)) // the bars of several series overlap
+		draw(histogramPath(d.counts[i], d.edges, d.xAxis, d.yAxis), fmt.Sprintf(`fill="%s" fill-opacity="%.2f"`, palette[i], opacity))
 		return
 	case d.Kind == BarChart:
-		draw(d.bars(i), fmt.Sprintf(`fill="%s" fill-opacity=".6"`, palette[i]))
+		draw(d.barsPath(i), fmt.Sprintf(`fill="%s" fill-opacity=".6"`, palette[i]))
 		return
-	case d.Kind != ScatterChart:
-		if p, ok := linePath(&d.Series[i], d.x, d.y); ok {
+	case d.Kind != ScatterChart: // a line chart
+		if p, ok := linePath(&d.Series[i], d.xAxis, d.yAxis); ok {
 			width := 1.75
-			if d.xs.count <= len(d.Series) { // each line is a dot
+			if d.xRange.count <= len(d.Series) { // each line is a dot
 				width = 6
 			}
 			draw(p, fmt.Sprintf(`fill="none" stroke-width="%g"`, width))
@@ -305,7 +325,8 @@ func (d *drawing) series(i int) {
 		}
 		d.dotted = true
 	}
-	p, side := dotPath(&d.Series[i], d.x, d.y, maxDots/len(d.Series))
+	// This is a scatter chart, or a line with too many vertices.
+	p, side := dotPath(&d.Series[i], d.xAxis, d.yAxis, maxDots/len(d.Series))
 	width := 6.0
 	if p.vertices > fewDots {
 		width = max(3, 1.5*float64(side))
@@ -313,14 +334,14 @@ func (d *drawing) series(i int) {
 	draw(p, fmt.Sprintf(`fill="none" stroke-width="%g" stroke-opacity=".75"`, width))
 }
 
-// footer draws the label of the x axis and the notes. It returns the height of the chart.
-func (d *drawing) footer() float64 {
+// drawFooter draws the label of the x axis and the notes. It returns the height of the chart.
+func (d *drawing) drawFooter() float64 {
 	line := func(x float64, attributes, text string) {
-		d.top += lineHeight
-		d.text(x, d.top, attributes, text)
+		d.nextY += lineHeight
+		d.drawText(x, d.nextY, attributes, text)
 	}
 	if d.XLabel != "" {
-		line((d.x.from+d.x.to)/2, centered, fit(d.XLabel, d.x.to-d.x.from))
+		line((d.xAxis.lowPixel+d.xAxis.highPixel)/2, centered, fitWidth(d.XLabel, d.xAxis.highPixel-d.xAxis.lowPixel))
 	}
 	const note = `text-anchor="end" font-style="italic"`
 	if d.skipped > 0 {
@@ -329,5 +350,5 @@ func (d *drawing) footer() float64 {
 	if d.dotted {
 		line(d.width-margin, note, "Drawn as points, because x is not sorted")
 	}
-	return d.top + margin
+	return d.nextY + margin
 }

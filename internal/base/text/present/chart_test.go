@@ -182,9 +182,9 @@ func TestUnsortedLinesBecomePoints(t *testing.T) {
 }
 
 func TestLinesHaveGaps(t *testing.T) {
-	a := &axis{high: 4, to: 40}
-	if p, _ := linePath(&Series{Y: []float64{1, 2, math.NaN(), 3, math.Inf(1)}}, a, a); string(p.d) != "M0 10h0L10 20M30 30h0" {
-		t.Errorf("%s", p.d)
+	a := &axis{high: 4, highPixel: 40}
+	if p, _ := linePath(&Series{Y: []float64{1, 2, math.NaN(), 3, math.Inf(1)}}, a, a); string(p.data) != "M0 10h0L10 20M30 30h0" {
+		t.Errorf("%s", p.data)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestColoursSuitBothThemes(t *testing.T) {
 		}
 		return sum + 0.05
 	}
-	for _, colour := range append(palette[:], ink) {
+	for _, colour := range append(palette[:], textColor) {
 		if light, dark := luminance("#ffffff")/luminance(colour), luminance(colour)/luminance("#212121"); min(light, dark) < 3 {
 			t.Errorf("%s has the contrasts %.1f and %.1f", colour, light, dark)
 		}

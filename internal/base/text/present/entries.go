@@ -15,7 +15,7 @@ func EntriesOf(v Value) (keys []string, values Value, ok bool) {
 	type entry struct {
 		key   string
 		value []byte
-		at    float64
+		x     float64 // position of the key on its axis
 	}
 	if v.Missing != "" || !isObject(v.JSON) {
 		return nil, Value{}, false
@@ -33,9 +33,9 @@ func EntriesOf(v Value) (keys []string, values Value, ok bool) {
 		return nil, Value{}, false
 	}
 	for i := range entries {
-		entries[i].at = x[i]
+		entries[i].x = x[i]
 	}
-	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.x, b.x) })
 	list := make([][]byte, len(entries))
 	for i, e := range entries {
 		keys[i], list[i] = e.key, e.value
@@ -59,6 +59,7 @@ func (a *KeyAxis) Positions(keys []string) (x []float64, ok bool) {
 		a.first = keys[0]
 	}
 	if a.IsTime() {
+		// TimesOf uses the zone of its first text, so put the first key of the axis in front.
 		x, ok = TimesOf(append([]string{a.first}, keys...))
 		if !ok || slices.Contains(keys, "") {
 			return nil, false
@@ -68,7 +69,7 @@ func (a *KeyAxis) Positions(keys []string) (x []float64, ok bool) {
 	x = make([]float64, len(keys))
 	for i, key := range keys {
 		n, err := strconv.ParseFloat(key, 64)
-		if err != nil || !finite(n) {
+		if err != nil || !isFinite(n) {
 			return nil, false
 		}
 		x[i] = n

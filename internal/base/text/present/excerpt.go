@@ -22,12 +22,12 @@ type excerpt struct {
 
 // excerptOf returns the table of a list of structs, a matrix or a map, and nil for other values.
 func excerptOf(v Value) *excerpt {
-	// cut means that the end of the data is missing.
 	data, cut := v.forPeople()
-	total := length(data)
-	// Only the name of the type distinguishes a map from a struct.
+	total := memberCount(data)
+	// Only the name of the type distinguishes a map from a struct. An object with too many members
+	// for the columns of a table counts as a map too.
 	isMap := isObject(data) && (strings.HasPrefix(strings.TrimLeft(v.Type, "*"), "map[") || total > MaxColumns)
-	if total == 0 || v.isTuple() || !isList(data) && !isMap {
+	if total == 0 || v.isTuple() || (!isList(data) && !isMap) {
 		return nil
 	}
 	// head and tail are the numbers of rows to show from each end. A cut value has no real end.
@@ -38,39 +38,47 @@ func excerptOf(v Value) *excerpt {
 		head, tail = firstRows, lastRows
 	}
 	labels, rows := pickRows(data, head, total-tail)
-	t := NewMatrix(rows, MaxColumns)
-	width := length(rows[0])
-	if t == nil {
-		width = 0
-		if !isMap && !slices.ContainsFunc(rows, func(row json.RawMessage) bool { return isObject(row) }) {
-			return nil
-		}
-		t = NewTable(rows)
-		if len(t.Columns) == 0 {
-			return nil
-		}
+	table, matrixWidth := tableOf(rows, isMap)
+	if table == nil {
+		return nil
 	}
-	e := newExcerpt(t, labels)
-	if cut || head < total {
+	e := newExcerpt(table, labels)
+	if cut || head < total { // a row of marks stands for the omitted rows
 		e.lines = slices.Insert(e.lines, 1+head, slices.Repeat([]string{cutMark}, len(e.lines[0])))
 	}
 	switch {
 	// The form for people is cut, but the JSON tells the true number of rows.
-	case cut && length(v.JSON) > total && isList(v.JSON) == isList(data):
-		e.caption = Plural(length(v.JSON), "row")
+	case cut && memberCount(v.JSON) > total && isList(v.JSON) == isList(data):
+		e.caption = Plural(memberCount(v.JSON), "row")
 	case cut:
 		e.caption = "at least " + Plural(total, "row")
-	case head < total || t.Narrow:
+	case head < total || table.Narrow:
 		e.caption = Plural(total, "row")
-	default:
+	default: // nothing is omitted
 		return e
 	}
-	if width > 0 {
-		e.caption += " × " + Plural(width, "column")
-	} else if t.Narrow {
+	if matrixWidth > 0 {
+		e.caption += " × " + Plural(matrixWidth, "column")
+	} else if table.Narrow {
 		e.caption += "; only the first " + Count(MaxColumns) + " fields have a column"
 	}
 	return e
+}
+
+// tableOf returns the table for the rows of a matrix, a list of structs or a map, and nil for other
+// rows. matrixWidth is the full number of columns of a matrix, and otherwise 0.
+func tableOf(rows []json.RawMessage, isMap bool) (table *Table, matrixWidth int) {
+	if matrix := NewMatrix(rows, MaxColumns); matrix != nil {
+		return matrix, memberCount(rows[0])
+	}
+	if !isMap && !slices.ContainsFunc(rows, func(row json.RawMessage) bool { return isObject(row) }) {
+		return nil, 0
+	}
+	table = NewTable(rows)
+	if len(table.Columns) == 0 {
+		return nil, 0
+	}
+	return table, 0
 }
 
 // pickRows returns the members before position head and those from position tail on, with their
@@ -83,7 +91,8 @@ func pickRows(data []byte, head, tail int) (labels []string, rows []json.RawMess
 			if key != nil {
 				label = cellText(key)
 			}
-			labels, rows = append(labels, label), append(rows, row)
+			labels = append(labels, label)
+			rows = append(rows, row)
 		}
 		i++
 	}
@@ -91,7 +100,7 @@ func pickRows(data []byte, head, tail int) (labels []string, rows []json.RawMess
 }
 
 func newExcerpt(t *Table, labels []string) *excerpt {
-	var end []string
+	var end []string // a last column that marks the omitted columns
 	if t.Narrow {
 		end = []string{cutMark}
 	}

@@ -19,7 +19,7 @@ const MaxElements = 1_000_000
 // Elements returns the elements of a list, or nil for another value, a list without its end, or one
 // with more than MaxElements.
 func Elements(value json.RawMessage) (list []json.RawMessage) {
-	if n, whole := valueLength(value); !isList(value) || !whole || n < len(value) || length(value) > MaxElements {
+	if n, whole := valueLength(value); !isList(value) || !whole || n < len(value) || memberCount(value) > MaxElements {
 		return nil
 	}
 	for _, element := range members(value) {
@@ -34,10 +34,10 @@ func isString(value []byte) bool { return len(value) > 0 && value[0] == '"' }
 func isNull(value []byte) bool   { return string(value) == "null" }
 
 // members returns the complete members of a list or object. Their keys are JSON, and nil in a list.
-func members(value []byte) iter.Seq2[[]byte, []byte] { return complete(partialMembers(value)) }
+func members(value []byte) iter.Seq2[[]byte, []byte] { return completeOnly(partialMembers(value)) }
 
-// complete returns the keys and values of the members that have their end.
-func complete(all iter.Seq[member]) iter.Seq2[[]byte, []byte] {
+// completeOnly returns the keys and values of the members that have their end.
+func completeOnly(all iter.Seq[member]) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, member []byte) bool) {
 		for m := range all {
 			if !m.whole || !yield(m.key, m.value) {
@@ -66,7 +66,8 @@ func partialMembers(value []byte) iter.Seq[member] {
 			}
 			n, whole := valueLength(rest)
 			// A value at the very end of the input may be cut, as 12 may be the start of 123.
-			if !yield(member{key, rest[:n], whole && n > 0 && n < len(rest)}) || n == 0 {
+			whole = whole && n > 0 && n < len(rest)
+			if !yield(member{key: key, value: rest[:n], whole: whole}) || n == 0 {
 				return
 			}
 			rest = skipSeparators(rest[n:])
@@ -74,8 +75,8 @@ func partialMembers(value []byte) iter.Seq[member] {
 	}
 }
 
-// length returns the number of complete members of a list or object.
-func length(value []byte) (n int) {
+// memberCount returns the number of complete members of a list or object.
+func memberCount(value []byte) (n int) {
 	for range members(value) {
 		n++
 	}
@@ -129,11 +130,13 @@ func unquote(value []byte, limit int) string {
 		return Clip(string(value[:min(len(value), limit+1)]), limit)
 	}
 	var text string
+	// Decode only as much as the limit can need.
 	head := value[:min(len(value), longestEscape*(limit+2))]
 	if json.Unmarshal(head, &text) == nil {
 		return Clip(text, limit)
 	}
-	for end := len(head); end > max(0, len(head)-longestEscape); end-- { // the cut can be inside an escape
+	// The string lacks its end. Close it, and step back if the cut is inside an escape.
+	for end := len(head); end > max(0, len(head)-longestEscape); end-- {
 		if json.Unmarshal(append(bytes.Clone(head[:end]), '"'), &text) == nil {
 			return Clip(strings.TrimSuffix(text, cutMark)+cutMark, limit)
 		}
@@ -141,9 +144,9 @@ func unquote(value []byte, limit int) string {
 	return Clip(string(head), limit)
 }
 
-// number returns the value of a number, or NaN and false. JSON has NaN and the infinities as
+// parseNumber returns the value of a number, or NaN and false. JSON has NaN and the infinities as
 // strings.
-func number(value []byte) (float64, bool) {
+func parseNumber(value []byte) (float64, bool) {
 	switch string(value) {
 	case `"NaN"`:
 		return math.NaN(), true
@@ -152,7 +155,7 @@ func number(value []byte) (float64, bool) {
 	case `"-Inf"`:
 		return math.Inf(-1), true
 	}
-	if len(value) > 0 && (value[0] == '-' || '0' <= value[0] && value[0] <= '9') {
+	if len(value) > 0 && (value[0] == '-' || ('0' <= value[0] && value[0] <= '9')) {
 		if n, err := strconv.ParseFloat(string(value), 64); err == nil {
 			return n, true
 		}

@@ -15,13 +15,13 @@ const (
 // Line returns a value on one line. A line of more than limit bytes is cut, and ends with "…". Long
 // lists end with the number of omitted elements.
 func Line(v Value, limit int) string {
-	const endBytes = len(", … 1,000,000 more]")
-	w := lineWriter{limit: max(limit-endBytes, limit/2), floats: hasOnlyFloats(v.Type)}
+	const endBytes = len(", … 1,000,000 more]") // kept free for the end of a long list
+	w := lineWriter{limit: max(limit-endBytes, limit/2), onlyFloats: hasOnlyFloats(v.Type)}
 	data, cut := v.forPeople()
 	if v.isTuple() && isList(data) {
-		w.members(data, !cut, 0, "()")
+		w.writeMembers(data, !cut, 0, "()")
 	} else {
-		w.value(data, !cut, 0)
+		w.writeValue(data, !cut, 0)
 	}
 	return Clip(w.String(), limit)
 }
@@ -36,18 +36,20 @@ func hasOnlyFloats(goType string) bool {
 // lineWriter writes JSON for people. It stops soon after limit bytes.
 type lineWriter struct {
 	strings.Builder
-	limit  int
-	floats bool
+	limit      int
+	onlyFloats bool // strings are numbers such as "NaN", and get no quotes
 }
 
-func (w *lineWriter) value(data []byte, whole bool, depth int) {
+// writeValue writes a value that lies in depth lists and objects. whole is false if data lacks its
+// end.
+func (w *lineWriter) writeValue(data []byte, whole bool, depth int) {
 	remaining := max(w.limit-w.Len(), 1)
 	switch {
 	case isList(data):
-		w.members(data, whole, depth, "[]")
+		w.writeMembers(data, whole, depth, "[]")
 	case isObject(data):
-		w.members(data, whole, depth, "{}")
-	case isString(data) && !w.floats:
+		w.writeMembers(data, whole, depth, "{}")
+	case isString(data) && !w.onlyFloats:
 		w.WriteString(strconv.Quote(unquote(data, remaining)))
 	default:
 		const numberBytes = 64 // Never cut a number to fit, because its exponent is at the end.
@@ -55,8 +57,8 @@ func (w *lineWriter) value(data []byte, whole bool, depth int) {
 	}
 }
 
-// members writes a list or object between two brackets.
-func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string) {
+// writeMembers writes a list or object between two brackets.
+func (w *lineWriter) writeMembers(data []byte, whole bool, depth int, brackets string) {
 	w.WriteByte(brackets[0])
 	written, omitted, separator := 0, 0, ""
 	for m := range orderedMembers(data) {
@@ -70,8 +72,9 @@ func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string
 		if m.key != nil {
 			w.WriteString(strconv.Quote(unquote(m.key, MaxCellBytes)) + ": ")
 		}
-		w.value(m.value, m.whole, depth+1)
-		written, separator = written+1, ", "
+		w.writeValue(m.value, m.whole, depth+1)
+		written++
+		separator = ", "
 	}
 	if !whole {
 		w.WriteString(separator + cutMark)
@@ -84,10 +87,14 @@ func (w *lineWriter) members(data []byte, whole bool, depth int, brackets string
 // JSONText returns at most limit bytes of a value, with indentation if it is long and fits.
 func JSONText(value json.RawMessage, limit int) string {
 	const maxBrackets = 1000 // indentation grows with the square of the depth
+	if len(value) > limit {
+		return Clip(string(value[:limit+1]), limit)
+	}
+	isLong := len(value) > MaxCellBytes/2
+	brackets := bytes.Count(value, []byte("[")) + bytes.Count(value, []byte("{"))
 	var indented bytes.Buffer
-	if len(value) > MaxCellBytes/2 && len(value) <= limit && bytes.Count(value, []byte("["))+bytes.Count(value, []byte("{")) <= maxBrackets &&
-		json.Indent(&indented, value, "", "  ") == nil && indented.Len() <= limit {
+	if isLong && brackets <= maxBrackets && json.Indent(&indented, value, "", "  ") == nil && indented.Len() <= limit {
 		return indented.String()
 	}
-	return Clip(string(value[:min(len(value), limit+1)]), limit)
+	return string(value)
 }

@@ -45,7 +45,7 @@ func orderedMembers(value []byte) iter.Seq[member] {
 }
 
 // shownMembers is like members, with the order of orderedMembers.
-func shownMembers(value []byte) iter.Seq2[[]byte, []byte] { return complete(orderedMembers(value)) }
+func shownMembers(value []byte) iter.Seq2[[]byte, []byte] { return completeOnly(orderedMembers(value)) }
 
 // keyNumber returns the number in the JSON of a key, and reports whether it has one.
 func keyNumber(key []byte) (float64, bool) {
@@ -53,10 +53,10 @@ func keyNumber(key []byte) (float64, bool) {
 	if len(key) < len(`"0"`) || len(key) > longest || !isString(key) {
 		return 0, false
 	}
-	if n, ok := number(key); ok {
+	if n, ok := parseNumber(key); ok {
 		return n, true
 	}
-	return number(key[1 : len(key)-1])
+	return parseNumber(key[1 : len(key)-1])
 }
 
 // compareIntegers compares two keys that have the same float64. It returns 0 unless both are

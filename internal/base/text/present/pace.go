@@ -26,22 +26,22 @@ type roundMark struct {
 
 // Rate takes the number of rounds so far. It returns rounds per second, or 0 until it has seen two
 // rounds end.
-func (m *Pace) Rate(rounds int, now time.Time) float64 {
+func (p *Pace) Rate(rounds int, now time.Time) float64 {
 	switch {
 	// Start afresh at the first call, and if the loop has gone back to an earlier round.
-	case !m.hasSeen || rounds < m.newest.rounds:
-		*m = Pace{hasSeen: true, newest: roundMark{rounds: rounds}}
-	case rounds > m.newest.rounds:
-		m.newest = roundMark{rounds, now}
-		if m.older.at.IsZero() {
-			m.older, m.recent = m.newest, m.newest
-		} else if now.Sub(m.recent.at) >= paceWindow {
-			m.older, m.recent = m.recent, m.newest
+	case !p.hasSeen || rounds < p.newest.rounds:
+		*p = Pace{hasSeen: true, newest: roundMark{rounds: rounds}}
+	case rounds > p.newest.rounds:
+		p.newest = roundMark{rounds, now}
+		if p.older.at.IsZero() {
+			p.older, p.recent = p.newest, p.newest
+		} else if now.Sub(p.recent.at) >= paceWindow {
+			p.older, p.recent = p.recent, p.newest
 		}
 	}
-	elapsed := m.newest.at.Sub(m.older.at)
+	elapsed := p.newest.at.Sub(p.older.at)
 	if elapsed <= 0 {
 		return 0
 	}
-	return float64(m.newest.rounds-m.older.rounds) / elapsed.Seconds()
+	return float64(p.newest.rounds-p.older.rounds) / elapsed.Seconds()
 }

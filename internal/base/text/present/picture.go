@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// This file recognizes pictures in values. A picture arrives as the bytes of a file, or as the JSON
+// of a struct of package image, from which imageFields rebuilds the image.
+
 // maxCoordinate limits the corners and strides of an image, so that no offset overflows.
 const maxCoordinate = 1 << 28
 
@@ -17,6 +20,7 @@ const maxCoordinate = 1 << 28
 type Picture struct {
 	MediaType string // type of the result of File
 
+	// A picture has either a file or an image.
 	file     []byte
 	image    image.Image
 	original image.Point // size of the image, before any reduction
@@ -28,15 +32,16 @@ func PictureOf(v Value) *Picture {
 		return p
 	}
 	// The JSON of an image begins with its field Pix, or with Y for an image.YCbCr.
-	var fields pixels
-	if !bytes.HasPrefix(v.JSON, []byte(`{"Pix":`)) && !bytes.HasPrefix(v.JSON, []byte(`{"Y":"`)) || json.Unmarshal(v.JSON, &fields) != nil {
+	mayBeImage := bytes.HasPrefix(v.JSON, []byte(`{"Pix":`)) || bytes.HasPrefix(v.JSON, []byte(`{"Y":"`))
+	var fields imageFields
+	if !mayBeImage || json.Unmarshal(v.JSON, &fields) != nil {
 		return nil
 	}
-	m := fields.image(v.Type)
-	if m == nil {
+	img := fields.image(v.Type)
+	if img == nil {
 		return nil
 	}
-	p := &Picture{MediaType: "image/png", image: m, original: m.Bounds().Size()}
+	p := &Picture{MediaType: "image/png", image: img, original: img.Bounds().Size()}
 	if fields.RasterOf != nil {
 		p.original = *fields.RasterOf
 	}
@@ -56,6 +61,7 @@ func (p *Picture) File() ([]byte, error) {
 // pictureFile returns the bytes of a value if they are a PNG, JPEG or GIF file. It refuses SVG,
 // which can contain scripts.
 func pictureFile(value json.RawMessage) *Picture {
+	// JSON has bytes in base64. The first characters tell whether decoding is worthwhile.
 	for _, format := range []struct{ base64, signature, mediaType string }{
 		{`"iVBORw0KGg`, "\x89PNG\r\n\x1a\n", "image/png"}, {`"/9j/`, "\xff\xd8\xff", "image/jpeg"},
 		{`"R0lGOD`, "GIF87a", "image/gif"}, {`"R0lGOD`, "GIF89a", "image/gif"},
@@ -70,24 +76,27 @@ func pictureFile(value json.RawMessage) *Picture {
 
 // reduce averages squares of pixels, so that no side of the image exceeds limit.
 func (p *Picture) reduce(limit int) {
-	b := p.image.Bounds()
-	k := (max(b.Dx(), b.Dy()) + limit - 1) / limit
-	if k <= 1 {
+	const channels = 4 // red, green, blue and alpha
+	bounds := p.image.Bounds()
+	factor := (max(bounds.Dx(), bounds.Dy()) + limit - 1) / limit
+	if factor <= 1 {
 		return
 	}
-	small := image.NewRGBA(image.Rect(0, 0, (b.Dx()+k-1)/k, (b.Dy()+k-1)/k))
-	for i := range len(small.Pix) / 4 {
-		corner := b.Min.Add(image.Pt(i%small.Rect.Dx(), i/small.Rect.Dx()).Mul(k))
-		square := image.Rectangle{corner, corner.Add(image.Pt(k, k))}.Intersect(b)
-		var sums [4]int64
+	width, height := (bounds.Dx()+factor-1)/factor, (bounds.Dy()+factor-1)/factor
+	small := image.NewRGBA(image.Rect(0, 0, width, height))
+	for i := range width * height {
+		corner := bounds.Min.Add(image.Pt(i%width, i/width).Mul(factor))
+		square := image.Rectangle{corner, corner.Add(image.Pt(factor, factor))}.Intersect(bounds)
+		var sums [channels]int64
 		for y := square.Min.Y; y < square.Max.Y; y++ {
 			for x := square.Min.X; x < square.Max.X; x++ {
 				r, g, b, a := p.image.At(x, y).RGBA()
-				sums = [4]int64{sums[0] + int64(r), sums[1] + int64(g), sums[2] + int64(b), sums[3] + int64(a)}
+				sums = [channels]int64{sums[0] + int64(r), sums[1] + int64(g), sums[2] + int64(b), sums[3] + int64(a)}
 			}
 		}
 		for channel, sum := range sums {
-			small.Pix[4*i+channel] = uint8(sum / int64(square.Dx()*square.Dy()) >> 8)
+			mean := sum / int64(square.Dx()*square.Dy())
+			small.Pix[channels*i+channel] = uint8(mean >> 8) // from 16 to 8 bits
 		}
 	}
 	p.image = small
@@ -105,8 +114,8 @@ func (p *Picture) description() string {
 	return text
 }
 
-// pixels has the fields of the types of package image.
-type pixels struct {
+// imageFields has the fields of the types of package image.
+type imageFields struct {
 	Pix     []byte
 	Stride  int
 	Rect    image.Rectangle
@@ -124,10 +133,11 @@ type pixels struct {
 
 // image returns the image that the fields describe, or nil. A cell can set them to anything, so it
 // checks that all pixels exist.
-func (p *pixels) image(goType string) image.Image {
+func (p *imageFields) image(goType string) image.Image {
 	r := p.Rect
-	if r.Empty() || !r.In(image.Rect(-maxCoordinate, -maxCoordinate, maxCoordinate, maxCoordinate)) ||
-		min(p.Stride, p.YStride, p.CStride, p.AStride) < 0 || max(p.Stride, p.YStride, p.CStride, p.AStride) > maxCoordinate {
+	rectIsValid := !r.Empty() && r.In(image.Rect(-maxCoordinate, -maxCoordinate, maxCoordinate, maxCoordinate))
+	stridesAreValid := min(p.Stride, p.YStride, p.CStride, p.AStride) >= 0 && max(p.Stride, p.YStride, p.CStride, p.AStride) <= maxCoordinate
+	if !rectIsValid || !stridesAreValid {
 		return nil
 	}
 	if p.Y != nil {
@@ -144,29 +154,31 @@ func (p *pixels) image(goType string) image.Image {
 	case kind == "Image" || kind == "draw.Image":
 		kind = map[int]string{width: "Gray", 2 * width: "Gray16", 4 * width: "RGBA", 8 * width: "RGBA64"}[p.Stride]
 	}
-	picture, pixelBytes := p.as(kind, image.Rect(0, 0, width, height))
+	picture, pixelBytes := p.asImage(kind, image.Rect(0, 0, width, height))
 	if p.Stride < width*pixelBytes || len(p.Pix) < (height-1)*p.Stride+width*pixelBytes {
 		return nil
 	}
 	return picture
 }
 
-func (p *pixels) yCbCr() image.Image {
-	m := image.YCbCr{Y: p.Y, Cb: p.Cb, Cr: p.Cr, YStride: p.YStride, CStride: p.CStride, SubsampleRatio: p.SubsampleRatio, Rect: p.Rect}
-	x, y := p.Rect.Max.X-1, p.Rect.Max.Y-1
-	if p.YStride < p.Rect.Dx() || m.YOffset(x, y) >= len(p.Y) || m.COffset(x, y) >= min(len(p.Cb), len(p.Cr)) {
+// yCbCr returns an image.YCbCr or image.NYCbCrA, or nil if pixels are missing.
+func (p *imageFields) yCbCr() image.Image {
+	img := image.YCbCr{Y: p.Y, Cb: p.Cb, Cr: p.Cr, YStride: p.YStride, CStride: p.CStride, SubsampleRatio: p.SubsampleRatio, Rect: p.Rect}
+	x, y := p.Rect.Max.X-1, p.Rect.Max.Y-1 // the last pixel, which has the greatest offsets
+	if p.YStride < p.Rect.Dx() || img.YOffset(x, y) >= len(p.Y) || img.COffset(x, y) >= min(len(p.Cb), len(p.Cr)) {
 		return nil
 	}
 	if p.A == nil {
-		return &m
+		return &img
 	}
-	if withAlpha := (&image.NYCbCrA{YCbCr: m, A: p.A, AStride: p.AStride}); withAlpha.AOffset(x, y) < len(p.A) {
+	if withAlpha := (&image.NYCbCrA{YCbCr: img, A: p.A, AStride: p.AStride}); withAlpha.AOffset(x, y) < len(p.A) {
 		return withAlpha
 	}
 	return nil
 }
 
-func (p *pixels) as(kind string, r image.Rectangle) (picture image.Image, pixelBytes int) {
+// asImage returns the pixels as the type of package image that kind names, or nil for another name.
+func (p *imageFields) asImage(kind string, r image.Rectangle) (picture image.Image, pixelBytes int) {
 	switch kind {
 	case "Gray", "Alpha":
 		return &image.Gray{Pix: p.Pix, Stride: p.Stride, Rect: r}, 1
@@ -189,7 +201,7 @@ func (p *pixels) as(kind string, r image.Rectangle) (picture image.Image, pixelB
 }
 
 // colors returns a color for each possible pixel.
-func (p *pixels) colors() color.Palette {
+func (p *imageFields) colors() color.Palette {
 	level := func(v uint16) uint8 { // colors have 8 or 16 bits
 		if v > 0xff {
 			v >>= 8

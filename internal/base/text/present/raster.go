@@ -6,7 +6,8 @@ import (
 )
 
 // rasterSource is a Go expression that reads the image EXPR through its methods. It imports
-// nothing, and takes every k-th pixel of a large image.
+// nothing, and takes every k-th pixel of a large image, so that no side exceeds SIDE. GUARD is the
+// place for a check against nil. Raster replaces these three words.
 const rasterSource = `func() (out *struct{Pix []uint8; Stride int; Rect struct{Max struct{X, Y int}}; RasterOf struct{X, Y int}}) {
 	__m := EXPR
 	GUARD

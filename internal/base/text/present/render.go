@@ -48,7 +48,8 @@ type Output struct {
 // and images are pictures. The Output is empty if there is no value.
 func Render(v Value) Output {
 	if v.Missing != "" {
-		return Output{Text: strings.TrimPrefix(Line(v, maxLineBytes)+"\nThe value is not complete: "+oneLine(Clip(v.Missing, maxLineBytes/2)), "\n")}
+		text := Line(v, maxLineBytes) + "\nThe value is not complete: " + oneLine(Clip(v.Missing, maxLineBytes/2))
+		return Output{Text: strings.TrimPrefix(text, "\n")} // the first line can be empty
 	}
 	if p := PictureOf(v); p != nil {
 		return pictureOutput(p)

@@ -44,7 +44,7 @@ func SeriesOf(name string, v Value) ([]Series, error) {
 		return nil, fmt.Errorf("cannot draw %s: %s", name, v.Missing)
 	case cut:
 		return nil, fmt.Errorf("cannot draw %s: it is too large in this form; copy its numbers to a slice", name)
-	case isNull(data) || isList(data) && length(data) == 0:
+	case isNull(data) || (isList(data) && memberCount(data) == 0):
 		return []Series{{Name: name}}, nil
 	}
 	var c columns
@@ -89,7 +89,7 @@ type columns struct {
 	keys           []string // JSON of the names
 	series         []Series
 	rows           int
-	numbers        int
+	numbers        int  // size of the table, with its gaps
 	tooManyColumns bool // a column beyond MaxColumns was left out
 }
 
@@ -99,7 +99,7 @@ func (c *columns) addRow(row []byte) {
 	}
 	i := 0
 	for key, field := range shownMembers(row) {
-		if key == nil {
+		if key == nil { // the columns of a matrix are named by their indexes
 			key = strconv.AppendInt(nil, int64(i), 10)
 		}
 		c.add(key, c.rows, field)
@@ -118,7 +118,7 @@ func (c *columns) addColumn(key, list []byte) {
 
 // add stores a value if it is a number.
 func (c *columns) add(key []byte, row int, value []byte) {
-	n, ok := number(value)
+	n, ok := parseNumber(value)
 	if !ok {
 		return
 	}
@@ -129,7 +129,8 @@ func (c *columns) add(key []byte, row int, value []byte) {
 			c.tooManyColumns = true
 			return
 		}
-		c.keys, c.series = append(c.keys, string(key)), append(c.series, Series{Name: cellText(key)})
+		c.keys = append(c.keys, string(key))
+		c.series = append(c.series, Series{Name: cellText(key)})
 	}
 	c.numbers = max(c.numbers, (row+1)*len(c.keys))
 	if c.numbers <= MaxNumbers {
@@ -145,6 +146,7 @@ func (c *columns) result() []Series {
 	return c.series
 }
 
+// padded extends a list with NaN to the length n.
 func padded(list []float64, n int) []float64 {
 	for len(list) < n {
 		list = append(list, math.NaN())

@@ -36,7 +36,8 @@ func NewTable(list []json.RawMessage) *Table {
 					t.Narrow = true
 					return
 				}
-				keys, t.Columns = append(keys, string(key)), append(t.Columns, cellText(key))
+				keys = append(keys, string(key))
+				t.Columns = append(t.Columns, cellText(key))
 			}
 			t.Rows[row][i] = cellText(field)
 		})
@@ -67,10 +68,10 @@ func NewMatrix(rows []json.RawMessage, limit int) *Table {
 	if len(rows) == 0 {
 		return nil
 	}
-	width := length(rows[0])
+	width := memberCount(rows[0])
 	t := &Table{Narrow: width > limit}
 	for _, row := range rows {
-		if !isList(row) || width == 0 || length(row) != width {
+		if !isList(row) || width == 0 || memberCount(row) != width {
 			return nil
 		}
 		var cells []string

@@ -48,7 +48,9 @@ func Plural(n any, noun string) string { return Count(n) + " " + Noun(n, noun) }
 // breaks and tabs remain.
 func Visible(s string) string {
 	hidden := func(r rune) bool {
-		return r == utf8.RuneError || r != '\n' && r != '\t' && unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) || r == '\u2028' || r == '\u2029'
+		isControl := unicode.IsControl(r) && r != '\n' && r != '\t'
+		isSeparator := r == '\u2028' || r == '\u2029' // of lines and of paragraphs
+		return r == utf8.RuneError || isControl || isSeparator || unicode.Is(unicode.Bidi_Control, r)
 	}
 	if strings.IndexFunc(s, hidden) < 0 {
 		return s
@@ -83,7 +85,7 @@ func columnsOf(r rune) int {
 	if r < 0x300 { // before the first combining accent
 		return 1
 	}
-	if unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf) {
+	if unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf) { // combining marks and invisible format characters
 		return 0
 	}
 	if k := width.LookupRune(r).Kind(); k == width.EastAsianWide || k == width.EastAsianFullwidth {

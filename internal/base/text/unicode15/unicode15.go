@@ -36,17 +36,17 @@ func Sprintf(format string, args ...any) string {
 	for i, arg := range args {
 		stable[i] = arg
 		if s, ok := arg.(string); ok && strings.ContainsFunc(s, lacks) {
-			stable[i] = text(s)
+			stable[i] = stableString(s)
 		}
 	}
 	return fmt.Sprintf(format, stable...)
 }
 
-// text is a string with characters that Unicode 15.0 lacks.
-type text string
+// stableString is a string with characters that Unicode 15.0 lacks.
+type stableString string
 
 // Format implements fmt.Formatter.
-func (t text) Format(f fmt.State, verb rune) {
+func (t stableString) Format(f fmt.State, verb rune) {
 	if verb == 'q' {
 		_, _ = io.WriteString(f, Quote(string(t)))
 		return

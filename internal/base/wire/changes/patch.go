@@ -11,25 +11,27 @@ type Edit struct {
 	Bytes    []byte
 }
 
+func (e Edit) growth() int { return len(e.Bytes) - (e.To - e.From) }
+
 // Patch turns a value, its base, into another value. Its edits are in ascending order and do not
 // overlap. All offsets refer to the base.
 type Patch []Edit
 
-// Replace adds an edit that replaces the bytes old, which the base has at an offset, by the bytes
-// now. It leaves out equal blocks at both ends, and adds nothing if all bytes are equal. The edit
-// refers to the memory of now.
-func (p *Patch) Replace(offset int, old, now []byte) {
-	if bytes.Equal(old, now) {
+// Replace adds an edit that replaces old, which the base has at an offset, by updated. It leaves
+// out equal blocks at both ends, and adds nothing if all bytes are equal. The edit refers to the
+// memory of updated.
+func (p *Patch) Replace(offset int, old, updated []byte) {
+	if bytes.Equal(old, updated) {
 		return
 	}
-	const step = 64
-	for min(len(old), len(now)) >= step && bytes.Equal(old[:step], now[:step]) {
-		offset, old, now = offset+step, old[step:], now[step:]
+	const blockBytes = 64
+	for min(len(old), len(updated)) >= blockBytes && bytes.Equal(old[:blockBytes], updated[:blockBytes]) {
+		offset, old, updated = offset+blockBytes, old[blockBytes:], updated[blockBytes:]
 	}
-	for min(len(old), len(now)) >= step && bytes.Equal(old[len(old)-step:], now[len(now)-step:]) {
-		old, now = old[:len(old)-step], now[:len(now)-step]
+	for min(len(old), len(updated)) >= blockBytes && bytes.Equal(old[len(old)-blockBytes:], updated[len(updated)-blockBytes:]) {
+		old, updated = old[:len(old)-blockBytes], updated[:len(updated)-blockBytes]
 	}
-	*p = append(*p, Edit{offset, offset + len(old), now})
+	*p = append(*p, Edit{From: offset, To: offset + len(old), Bytes: updated})
 }
 
 // Shift adapts the patch to a base that has n further bytes at its start.
@@ -43,7 +45,7 @@ func (p Patch) Shift(n int) {
 // Growth returns by how many bytes the result is longer than the base. It can be negative.
 func (p Patch) Growth() (n int) {
 	for _, e := range p {
-		n += len(e.Bytes) - (e.To - e.From)
+		n += e.growth()
 	}
 	return n
 }
@@ -51,12 +53,12 @@ func (p Patch) Growth() (n int) {
 // Apply returns the patched value in new memory.
 func (p Patch) Apply(base []byte) []byte {
 	parts := make([][]byte, 0, 2*len(p)+1)
-	done := 0
+	baseOffset := 0
 	for _, e := range p {
-		parts = append(parts, base[done:e.From], e.Bytes)
-		done = e.To
+		parts = append(parts, base[baseOffset:e.From], e.Bytes)
+		baseOffset = e.To
 	}
-	return bytes.Join(append(parts, base[done:]), nil)
+	return bytes.Join(append(parts, base[baseOffset:]), nil)
 }
 
 // NewBytes returns the number of bytes that the edits contain.
@@ -71,8 +73,7 @@ func (p Patch) NewBytes() (n int) {
 // result.
 func (p Patch) Overwrite(base []byte) []byte {
 	out := base[:len(base)+p.Growth()]
-	// The bytes between the edits move first, in an order in which no move overwrites the source of
-	// a later move.
+	// moveAfter shifts the unchanged bytes between edit i and the next edit.
 	moveAfter := func(i, shift int) {
 		end := len(base)
 		if i+1 < len(p) {
@@ -80,9 +81,11 @@ func (p Patch) Overwrite(base []byte) []byte {
 		}
 		copy(out[p[i].To+shift:], base[p[i].To:end])
 	}
+	// The unchanged bytes move first, so that no move overwrites the source of a later move: those
+	// that go left from the front, and then those that go right from the back.
 	shift := 0
 	for i := range p {
-		shift += p[i : i+1].Growth()
+		shift += p[i].growth()
 		if shift < 0 {
 			moveAfter(i, shift)
 		}
@@ -91,24 +94,25 @@ func (p Patch) Overwrite(base []byte) []byte {
 		if shift > 0 {
 			moveAfter(i, shift)
 		}
-		shift -= p[i : i+1].Growth()
+		shift -= p[i].growth()
 	}
+	// shift is 0 again. Fill the gaps with the new bytes.
 	for i, e := range p {
 		copy(out[e.From+shift:], e.Bytes)
-		shift += p[i : i+1].Growth()
+		shift += p[i].growth()
 	}
 	return out
 }
 
 // Fits reports whether a patch from an untrusted process is valid for a base of the given size, and
-// leaves some bytes.
+// gives a result that is not empty.
 func (p Patch) Fits(size int) bool {
-	done := 0
+	baseOffset := 0
 	for _, e := range p {
-		if e.From < done || e.To < e.From {
+		if e.From < baseOffset || e.To < e.From {
 			return false
 		}
-		done = e.To
+		baseOffset = e.To
 	}
-	return done <= size && size+p.Growth() > 0
+	return baseOffset <= size && size+p.Growth() > 0
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // JSON cannot carry everything of an argument, such as its unexported fields. Such parts of a
-// call's arguments also travel in farm's own encoding, each as a unit: one value that package value
+// call's arguments also travel in farm's own encoding, each as a unit: one value that package codec
 // has encoded. This file writes and reads the list of these units. The receiver first decodes the
 // JSON, and then replaces each part whose type equals that of its unit.
 
@@ -26,7 +26,7 @@ func AppendExact(list []byte, path []int, unit []byte) []byte {
 type ExactTarget struct {
 	Unit      []byte
 	Value     reflect.Value
-	Parameter int
+	Parameter int // index of the parameter that contains Value
 	Depth     int // number of lists between the parameter and Value
 }
 
@@ -36,15 +36,15 @@ func ExactTargets(list []byte, parameters []reflect.Value) iter.Seq[ExactTarget]
 	return func(yield func(ExactTarget) bool) {
 		for r := wire.NewReader(list); len(r.Rest()) > 0 && r.Err() == nil; {
 			// The path has the index of the parameter, and then Depth indexes of elements.
-			t := ExactTarget{Depth: r.Count() - 1}
+			target := ExactTarget{Depth: r.Count() - 1}
 			if i := r.Uint(); i < uint64(len(parameters)) {
-				t.Parameter, t.Value = int(i), parameters[i]
+				target.Parameter, target.Value = int(i), parameters[i]
 			}
-			for range t.Depth {
-				t.Value = element(t.Value, r.Uint())
+			for range target.Depth {
+				target.Value = element(target.Value, r.Uint())
 			}
-			t.Unit = r.Bytes()
-			if t.Value.CanSet() && !yield(t) {
+			target.Unit = r.Bytes()
+			if target.Value.CanSet() && !yield(target) {
 				return
 			}
 		}

@@ -26,8 +26,8 @@ const (
 // ErrInvalid is the error for a frame that breaks the protocol.
 var ErrInvalid = errors.New("invalid frame")
 
-// Start appends the header of a frame of type t to b. End sets its length.
-func Start(b []byte, t byte) []byte { return append(b, 0, 0, 0, 0, t) }
+// Start appends the header of a frame to b. End sets its length.
+func Start(b []byte, frameType byte) []byte { return append(b, 0, 0, 0, 0, frameType) }
 
 // End sets the length of the frame that b contains.
 func End(b []byte) ([]byte, error) {
@@ -42,13 +42,13 @@ func End(b []byte) ([]byte, error) {
 
 // Read reads a frame of at most limit bytes. The caller owns the body. An invalid
 // length gives an error that wraps ErrInvalid.
-func Read(r io.Reader, limit uint32) (t byte, body []byte, err error) {
+func Read(r io.Reader, limit uint32) (frameType byte, body []byte, err error) {
 	return ReadWith(r, limit, func(int) ([]byte, error) { return nil, nil })
 }
 
 // ReadWith is like Read, but calls reserve with the length of the body before it reads the body.
 // reserve returns a buffer of that length, or nil for one that grows as the bytes arrive.
-func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t byte, body []byte, err error) {
+func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (frameType byte, body []byte, err error) {
 	var head [HeaderBytes]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, nil, err
@@ -57,7 +57,7 @@ func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t
 	if n == 0 || n > limit {
 		return 0, nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)
 	}
-	length := int(n - 1)
+	length := int(n - 1) // without the type byte
 	if body, err = reserve(length); err != nil {
 		return 0, nil, err
 	}
@@ -67,21 +67,22 @@ func ReadWith(r io.Reader, limit uint32, reserve func(n int) ([]byte, error)) (t
 	if _, err := io.ReadFull(r, body); err != nil {
 		return 0, nil, err
 	}
+	// Double the buffer only as bytes arrive, so that a false length cannot take much memory.
 	for len(body) < length {
-		have := len(body)
-		body = slices.Grow(body, min(length-have, have))
+		received := len(body)
+		body = slices.Grow(body, min(length-received, received))
 		body = body[:min(length, cap(body))]
-		if _, err := io.ReadFull(r, body[have:]); err != nil {
+		if _, err := io.ReadFull(r, body[received:]); err != nil {
 			return 0, nil, err
 		}
 	}
-	return head[4], body, nil
+	return head[HeaderBytes-1], body, nil
 }
 
 // ReadTrusted is like Read for a process that trusts its worker. The body uses buf if that has a
 // similar size. Otherwise it gets some spare capacity, so that it can serve as buf for a slightly
 // larger frame.
-func ReadTrusted(r io.Reader, buf []byte) (t byte, body []byte, err error) {
+func ReadTrusted(r io.Reader, buf []byte) (frameType byte, body []byte, err error) {
 	return ReadWith(r, MaxBytes, func(n int) ([]byte, error) {
 		if n <= cap(buf) && n >= cap(buf)/4 {
 			return buf[:n], nil

@@ -65,10 +65,12 @@ func CopiedBytes(list [][]byte) (n int) {
 // End is like the function End for the frame that begins at b[start]. It returns the parts of all
 // of b, which are valid until Reset.
 func (g *Gather) End(b []byte, start int) (parts [][]byte, err error) {
-	n, from := len(b)-start-HeaderBytes+1, 0
-	for _, x := range g.gaps {
-		g.parts = append(g.parts, b[from:x.at], x.data)
-		n, from = n+len(x.data), x.at
+	n := len(b) - start - HeaderBytes + 1 // the length counts the type byte and the body
+	from := 0
+	for _, gap := range g.gaps {
+		g.parts = append(g.parts, b[from:gap.at], gap.data)
+		n += len(gap.data)
+		from = gap.at
 	}
 	if n > MaxBytes {
 		return nil, fmt.Errorf("%w: %d bytes", ErrInvalid, n)

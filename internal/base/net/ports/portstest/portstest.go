@@ -26,8 +26,8 @@ func Reserve(t testing.TB, n int) []string {
 func Unclaimed(t testing.TB, n int) []string {
 	t.Helper()
 	const first, block = 8200, 200 // a block also has space for the HTTP ports of local farms
-	var owner ports.Claim
-	t.Cleanup(owner.Release)
+	var marker ports.Claim
+	t.Cleanup(marker.Release)
 	for base := first; base < ports.Low; base += block {
 		addrs := make([]string, 1+n)
 		for i := range addrs {
@@ -35,7 +35,7 @@ func Unclaimed(t testing.TB, n int) []string {
 		}
 		// The first port stays claimed and marks the block as taken. The others are only checked.
 		var rest ports.Claim
-		if owner.Reserve(addrs[0]) == "" && rest.Reserve(addrs[1:]...) == "" {
+		if marker.Reserve(addrs[0]) == "" && rest.Reserve(addrs[1:]...) == "" {
 			rest.Release()
 			return addrs[1:]
 		}

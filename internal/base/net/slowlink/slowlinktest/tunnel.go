@@ -8,20 +8,20 @@ type Tunnel struct {
 	Addr string // loopback address that leads to the target
 	Stop func()
 
-	t      testing.TB
+	tb     testing.TB
 	target string
 }
 
 // NewTunnel returns a running tunnel to target. It ends with the test at the latest.
 func NewTunnel(t testing.TB, target string) *Tunnel {
 	t.Helper()
-	x := &Tunnel{Addr: anyPort, t: t, target: target}
-	x.Start()
-	return x
+	tunnel := &Tunnel{Addr: anyPort, tb: t, target: target}
+	tunnel.Start()
+	return tunnel
 }
 
 // Start starts a stopped tunnel at its address.
-func (x *Tunnel) Start() {
-	x.t.Helper()
-	x.Addr, x.Stop = proxyAt(x.t, x.Addr, x.target, func(int) {})
+func (t *Tunnel) Start() {
+	t.tb.Helper()
+	t.Addr, t.Stop = proxyAt(t.tb, t.Addr, t.target, func(int) {})
 }

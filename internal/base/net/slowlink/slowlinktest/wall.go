@@ -52,7 +52,7 @@ func (w *Wall) Open(addr string) { w.rules.Delete(addr) }
 
 func (w *Wall) set(addr string, dial dialFunc) { w.rules.Store(addr, dial) }
 
-// Dial implements hosts.Network.
+// Dial implements hosts.Network. It recognizes clients and workers by the call stack.
 func (w *Wall) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	const slowlinkDial = 2 // frames above this one: hosts.Dial lies in between
 	caller, _, _, _ := runtime.Caller(slowlinkDial)
