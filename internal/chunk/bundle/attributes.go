@@ -33,7 +33,8 @@ func (a Attributes) validFor(k Kind) bool {
 	if k == Folder {
 		return a == Attributes{}
 	}
-	return a.Rank < MaxFiles && (a.Mode == 0 || a.Mode == ModeOf(a.Mode) && KindOf(a.Mode) == k)
+	modeFitsKind := a.Mode == ModeOf(a.Mode) && KindOf(a.Mode) == k
+	return a.Rank < MaxFiles && (a.Mode == 0 || modeFitsKind)
 }
 
 // Order is a sorted list of the distinct modification times of some files.
@@ -53,19 +54,19 @@ func (o Order) Rank(time int64) uint32 {
 
 // Dates gives modification times to the files of a bundle.
 type Dates struct {
-	oldest time.Time
-	step   time.Duration
+	oldest time.Time     // the time of rank 0
+	step   time.Duration // between two ranks
 }
 
 // NewDates returns a time for each rank, all within the given span before the time newest. The
 // times are a second apart if they fit, because some programs compare only seconds.
 func NewDates(entries []Entry, newest time.Time, span time.Duration) Dates {
-	var last uint32
+	var maxRank uint32
 	for _, e := range entries {
-		last = max(last, e.Rank)
+		maxRank = max(maxRank, e.Rank)
 	}
-	step := min(time.Second, span/time.Duration(last+1))
-	return Dates{newest.Add(-step * time.Duration(last)), step}
+	step := min(time.Second, span/time.Duration(maxRank+1))
+	return Dates{oldest: newest.Add(-step * time.Duration(maxRank)), step: step}
 }
 
 // RecentDates returns the times for files that have just been created. They must not look older
@@ -77,19 +78,19 @@ func RecentDates(entries []Entry) Dates {
 // Of returns the time of an entry.
 func (d Dates) Of(e Entry) time.Time { return d.oldest.Add(d.step * time.Duration(e.Rank)) }
 
-// addAttributes gives the files on disk their attributes.
-// A scanned entry has the mode 0 unless it is a file on disk.
+// addAttributes gives the files on disk their ranks, and their modes unless these are the usual
+// ones.
 func (l *List) addAttributes() {
 	var times []int64
 	for _, f := range l.files {
-		if f.mode != 0 {
+		if f.isFileOnDisk() {
 			times = append(times, f.version.modified)
 		}
 	}
 	order := NewOrder(times)
 	for i := range l.files {
 		f := &l.files[i]
-		if f.mode == 0 {
+		if !f.isFileOnDisk() {
 			continue
 		}
 		f.Rank = order.Rank(f.version.modified)

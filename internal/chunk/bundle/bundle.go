@@ -2,6 +2,9 @@
 // bytes: a bundle has names, contents, permissions and the order of the times, but no times, owners
 // or links.
 //
+// Scan lists files on disk as a List, which writes the bundle. A Reader reads a bundle, and an
+// OutDir unpacks the bundles of a job into one folder of the user.
+//
 // The package never holds the content of a bundle in memory, and never trusts one. No name leads
 // outside the folder into which a bundle is unpacked. docs/develop/format.md describes the bytes.
 package bundle
@@ -125,7 +128,7 @@ type Index struct {
 	bytes      int64 // of the contents
 	indexBytes int   // of the encoded entries, without their attributes
 	attributed bool  // an entry has attributes
-	folders    int
+	folders    int   // number of folders that are not empty
 }
 
 // Add appends an entry. It fails if the entry is invalid, does not follow the last one in the order
@@ -134,39 +137,42 @@ func (x *Index) Add(e Entry) error {
 	if err := CheckName(e.Name); err != nil {
 		return err
 	}
-	last := ""
+	previous := ""
 	if len(x.entries) > 0 {
-		last = x.entries[len(x.entries)-1].Name
+		previous = x.entries[len(x.entries)-1].Name
 	}
 	// Each slash after the common prefix with the previous name ends a new folder.
-	folders := x.folders + strings.Count(e.Name[commonPrefix(last, e.Name):], "/")
+	folders := x.folders + strings.Count(e.Name[commonPrefix(previous, e.Name):], "/")
 	indexBytes := x.indexBytes + entryHeadBytes + len(e.Name)
-	limit := int64(MaxBytes)
+	maxBytes := int64(MaxBytes)
 	if x.Small {
-		limit = MaxSmallBytes
+		maxBytes = MaxSmallBytes
 	}
 	attributed := x.attributed || e.Attributes != Attributes{}
 	switch {
-	case e.Kind > Folder || e.Size < 0 || e.Kind == Folder && e.Size > 0:
+	case e.Kind > Folder || e.Size < 0 || (e.Kind == Folder && e.Size > 0):
 		return fmt.Errorf("%q is neither a file nor a folder", e.Name)
 	case !e.validFor(e.Kind):
 		return fmt.Errorf("%q has an invalid mode or rank", e.Name)
-	case e.Name == last:
+	case e.Name == previous:
 		return fmt.Errorf("the name %q occurs twice", e.Name)
-	case inside(e.Name, last):
-		return fmt.Errorf("%q is both a file and the folder of %q", last, e.Name)
-	case Compare(last, e.Name) > 0:
+	case inside(e.Name, previous):
+		return fmt.Errorf("%q is both a file and the folder of %q", previous, e.Name)
+	case Compare(previous, e.Name) > 0:
 		return fmt.Errorf("%q is not in the order of the names", e.Name)
 	case len(x.entries) == MaxFiles:
 		return limitError(e.Name, MaxFiles, "files")
 	case folders > MaxFolders:
 		return limitError(e.Name, MaxFolders, "folders")
-	case e.Size > limit-x.bytes:
-		return limitError(e.Name, int(limit>>20), "MiB")
+	case e.Size > maxBytes-x.bytes:
+		return limitError(e.Name, int(maxBytes>>20), "MiB")
 	case headBytes+indexBytes+attributeBytes(attributed)*(len(x.entries)+1) > MaxIndexBytes:
 		return limitError(e.Name, MaxIndexBytes>>20, "MiB of names")
 	}
-	x.entries, x.bytes, x.indexBytes, x.folders = append(x.entries, e), x.bytes+e.Size, indexBytes, folders
+	x.entries = append(x.entries, e)
+	x.bytes += e.Size
+	x.indexBytes = indexBytes
+	x.folders = folders
 	x.attributed = attributed
 	return nil
 }
@@ -195,11 +201,12 @@ func CheckApart(input, shared []Entry) error {
 				return clashError(e.Name, parent)
 			}
 		}
-		// A clash is the same name unless both are folders, or a shared entry below the name of a
-		// file.
-		switch i, found := find(e.Name); {
-		case found && (e.Kind != Folder || shared[i].Kind != Folder),
-			e.Kind != Folder && i < len(shared) && inside(shared[i].Name, e.Name):
+		i, found := find(e.Name)
+		isFile := e.Kind != Folder
+		sameName := found && (isFile || shared[i].Kind != Folder)
+		// The content of a folder directly follows its name, so only shared[i] needs a check.
+		isAboveShared := isFile && i < len(shared) && inside(shared[i].Name, e.Name)
+		if sameName || isAboveShared {
 			return clashError(e.Name, shared[i].Name)
 		}
 	}

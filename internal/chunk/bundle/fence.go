@@ -15,19 +15,19 @@ import (
 // user's tokens. It checks real paths, which have no symbolic links, so no link leads around it. It
 // checks each folder once, before a job has written into it.
 type fence struct {
-	out     string            // real path of the OutDir
-	private []string          // real paths of further files and folders
-	real    map[string]string // real paths of the folders in the OutDir, by name
-	closed  map[string]string // for real paths of folders: the protected path that contains them, or ""
+	out        string            // real path of the OutDir
+	private    []string          // real paths of protected files and folders besides data folders
+	real       map[string]string // real paths of the folders in the OutDir, by name
+	protectors map[string]string // results of protectorOfFolder
 }
 
 // newFence returns an error if the folder itself is protected. It need not exist.
 func newFence(folder string, private []string) (*fence, error) {
-	f := &fence{out: realPath(folder), real: map[string]string{}, closed: map[string]string{}}
+	f := &fence{out: realPath(folder), real: map[string]string{}, protectors: map[string]string{}}
 	for _, p := range private {
 		f.private = append(f.private, realPath(p))
 	}
-	if protected := f.aroundFolder(f.out); protected != "" {
+	if protected := f.protectorOfFolder(f.out); protected != "" {
 		return nil, fmt.Errorf("cannot write the files of a job into %s, because farm keeps its data or tokens in %s: use another folder", folder, protected)
 	}
 	return f, nil
@@ -62,9 +62,9 @@ func within(p, folder string) bool {
 	return strings.HasPrefix(p+separator, strings.TrimSuffix(folder, separator)+separator)
 }
 
-// around returns the protected path that a name in the OutDir leads to or into, or "". The last
-// part of the name is not followed, because a file replaces a link.
-func (f *fence) around(name string) string {
+// protectorOfName returns the protected path that a name in the OutDir leads to or into, or "". The
+// last part of the name is not followed, because a file replaces a link.
+func (f *fence) protectorOfName(name string) string {
 	parent := path.Dir(name)
 	folder, known := f.real[parent]
 	if !known {
@@ -74,10 +74,10 @@ func (f *fence) around(name string) string {
 	top, _, _ := strings.Cut(name, "/")
 	// farm's own folders for conflicts and failed inputs receive the files that the fence has
 	// diverted.
-	if isOwnFolder(top) && within(folder, filepath.Join(f.out, top)) {
+	if isFarmFolder(top) && within(folder, filepath.Join(f.out, top)) {
 		return ""
 	}
-	if protected := f.aroundFolder(folder); protected != "" {
+	if protected := f.protectorOfFolder(folder); protected != "" {
 		return protected
 	}
 	if file := filepath.Join(folder, path.Base(name)); f.hasProtectedName(file) {
@@ -86,18 +86,18 @@ func (f *fence) around(name string) string {
 	return ""
 }
 
-// aroundFolder returns the protected path that is or contains a folder, or "". The folder is given
-// as a real path.
-func (f *fence) aroundFolder(folder string) string {
-	protected, known := f.closed[folder]
+// protectorOfFolder returns the protected path that is or contains a folder, or "". The folder is
+// given as a real path.
+func (f *fence) protectorOfFolder(folder string) string {
+	protected, known := f.protectors[folder]
 	if known || filepath.Dir(folder) == folder { // the root of the file system is its own parent
 		return protected
 	}
-	protected = f.aroundFolder(filepath.Dir(folder))
+	protected = f.protectorOfFolder(filepath.Dir(folder))
 	if protected == "" && f.isProtected(folder) {
 		protected = folder
 	}
-	f.closed[folder] = protected
+	f.protectors[folder] = protected
 	return protected
 }
 
@@ -111,6 +111,8 @@ func (f *fence) isProtected(folder string) bool {
 	return !within(f.out, folder) && datafolder.OfLocalFarm(folder)
 }
 
+// hasProtectedName reports whether a real path is listed as private, or has a name that farm uses
+// for its own data.
 func (f *fence) hasProtectedName(p string) bool {
 	name := filepath.Base(p)
 	return datafolder.HasLocalName(name) || slices.Contains(f.private, p) || datafolder.Uses(filepath.Dir(p), name)

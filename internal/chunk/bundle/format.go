@@ -13,16 +13,23 @@ import (
 // same order. An entry is its kind, its size, the length of its name and the name. In the second
 // format, its mode and its rank follow the name. Numbers are big-endian.
 const (
-	magic          = "farmfiles1"
-	secondMagic    = "farmfiles2"
-	headBytes      = len(magic) + 4
-	entryHeadBytes = 1 + 8 + 2 // the kind, the size and the length of the name
+	magic       = "farmfiles1"
+	secondMagic = "farmfiles2"
+	headBytes   = len(magic) + 4 // the magic text and the number of entries
+
+	// Offsets in an entry, whose first byte is its kind.
+	sizeOffset       = 1
+	nameLengthOffset = sizeOffset + 8
+	entryHeadBytes   = nameLengthOffset + 2 // the name begins here
+
+	modeBytes = 2
+	rankBytes = 4
 )
 
 // attributeBytes returns the size of the attributes of each entry.
 func attributeBytes(attributed bool) int {
 	if attributed {
-		return 2 + 4 // the mode and the rank
+		return modeBytes + rankBytes
 	}
 	return 0
 }
@@ -67,10 +74,13 @@ func (x *Index) writeHead(buffered *bufio.Writer) {
 	b = binary.BigEndian.AppendUint32(b, uint32(len(x.entries)))
 	_, _ = buffered.Write(b) // Flush returns the errors of all writes
 	for _, e := range x.entries {
-		b = binary.BigEndian.AppendUint64(append(b[:0], byte(e.Kind)), uint64(e.Size))
-		b = append(binary.BigEndian.AppendUint16(b, uint16(len(e.Name))), e.Name...)
+		b = append(b[:0], byte(e.Kind))
+		b = binary.BigEndian.AppendUint64(b, uint64(e.Size))
+		b = binary.BigEndian.AppendUint16(b, uint16(len(e.Name)))
+		b = append(b, e.Name...)
 		if x.attributed {
-			b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(b, uint16(e.Mode)), e.Rank)
+			b = binary.BigEndian.AppendUint16(b, uint16(e.Mode))
+			b = binary.BigEndian.AppendUint32(b, e.Rank)
 		}
 		_, _ = buffered.Write(b)
 	}
@@ -117,34 +127,36 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if !attributed && string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: it starts with %q", ErrInvalid, b[:len(magic)])
 	}
-	var x Index
-	for range binary.BigEndian.Uint32(b[len(magic):]) {
+	var index Index
+	count := binary.BigEndian.Uint32(b[len(magic):])
+	for range count {
 		if _, err := io.ReadFull(br, b[:entryHeadBytes]); err != nil {
 			return nil, tooShort(err)
 		}
-		e := Entry{Kind: Kind(b[0]), Size: int64(binary.BigEndian.Uint64(b[1:]))}
-		n := int(binary.BigEndian.Uint16(b[9:]))
-		if n > len(b) {
-			b = make([]byte, n) // so that the error shows the name
+		e := Entry{Kind: Kind(b[0]), Size: int64(binary.BigEndian.Uint64(b[sizeOffset:]))}
+		nameLength := int(binary.BigEndian.Uint16(b[nameLengthOffset:]))
+		if nameLength > len(b) {
+			b = make([]byte, nameLength) // Add refuses so long a name, but its error shows the name
 		}
-		if _, err := io.ReadFull(br, b[:n]); err != nil {
+		if _, err := io.ReadFull(br, b[:nameLength]); err != nil {
 			return nil, tooShort(err)
 		}
-		e.Name = string(b[:n])
+		e.Name = string(b[:nameLength])
 		if attributed {
-			if _, err := io.ReadFull(br, b[:attributeBytes(true)]); err != nil {
+			if _, err := io.ReadFull(br, b[:modeBytes+rankBytes]); err != nil {
 				return nil, tooShort(err)
 			}
-			e.Attributes = Attributes{fs.FileMode(binary.BigEndian.Uint16(b)), binary.BigEndian.Uint32(b[2:])}
+			e.Mode = fs.FileMode(binary.BigEndian.Uint16(b))
+			e.Rank = binary.BigEndian.Uint32(b[modeBytes:])
 		}
-		if err := x.Add(e); err != nil {
+		if err := index.Add(e); err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	}
-	if attributed != x.attributed {
+	if attributed != index.attributed {
 		return nil, fmt.Errorf("%w: it has the second format, but no attributes", ErrInvalid)
 	}
-	return &Reader{Entries: x.entries, Offset: x.Size() - x.bytes, r: br}, nil
+	return &Reader{Entries: index.entries, Offset: index.Size() - index.bytes, r: br}, nil
 }
 
 // tooShort turns the end of the stream into ErrInvalid. It keeps errors that only wrap io.EOF, such
@@ -186,9 +198,10 @@ func (c content) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	n, err := c.r.Read(p[:min(int64(len(p)), c.left)])
-	c.left, c.Offset = c.left-int64(n), c.Offset+int64(n)
+	c.left -= int64(n)
+	c.Offset += int64(n)
 	if n > 0 && errors.Is(err, io.EOF) {
-		return n, nil // the next read gets it again
+		return n, nil // the next read gets io.EOF again
 	}
 	return n, tooShort(err)
 }

@@ -82,14 +82,15 @@ func record(facts []fact) {
 	}
 	folder := ledgerFolder()
 	info, err := os.Stat(folder.Path(newerLedger))
-	if err == nil && (info.Size() >= maxLedgerBytes || info.Size()%factBytes != 0) { // a full disk can cut a fact short
+	// Begin a new file if the newer one is full, or if a full disk has cut its last fact short.
+	if err == nil && (info.Size() >= maxLedgerBytes || info.Size()%factBytes != 0) {
 		_ = os.Rename(folder.Path(newerLedger), folder.Path(olderLedger)) // Append copes with a full file
 	}
 	folder.Append(newerLedger, added, maxLedgerBytes)
 }
 
-// ledger looks facts up. It reads the files only once, and only for a fact that this process has
-// not recorded.
+// ledger looks facts up. It reads the files of the ledger only once, and only for a fact that this
+// process has not recorded.
 type ledger struct {
 	stored []fact // sorted; nil before they are read
 }
@@ -124,7 +125,7 @@ func (s *Sent) Add(receiver string, l *List) {
 		return
 	}
 	for _, f := range l.files {
-		if f.mode != 0 { // a file on disk
+		if f.isFileOnDisk() {
 			s.facts = append(s.facts, sentFact(receiver, f.Name, f.version))
 		}
 	}

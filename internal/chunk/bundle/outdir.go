@@ -41,15 +41,15 @@ type OutDir struct {
 	path    string
 	staging *staging
 
-	dating sync.Mutex
-	newest time.Time // of the staged files so far
+	newestMu sync.Mutex
+	newest   time.Time // the latest modification time of the staged files so far
 
 	mu         sync.Mutex
 	changed    sync.Cond // signals that published has grown
 	waiting    []staged
-	added      int // entries that have ever been in waiting
-	published  int // added entries that are done
-	publishing bool
+	added      int      // entries that have ever been in waiting
+	published  int      // added entries that are done
+	publishing bool     // publishWaiting runs
 	delivered  Delivery // since the last Flush
 	err        error    // the first failure of publish
 
@@ -63,17 +63,17 @@ type OutDir struct {
 	written map[version]claim
 	folders map[string]bool // the folders that have got new names, which Close syncs
 	// By device: a staging folder on each other file system that has received files.
-	distant map[uint64]*staging
+	otherDevices map[uint64]*staging
 }
 
 // staged is an entry that waits to be published.
 type staged struct {
 	Entry
 	origin   Origin
-	temp     string // empty for a folder
-	sum      contentSum
-	checksum checksum
-	exists   bool // the folder has an equal file with its name, which can stay
+	temp     string     // its name in the staging folder; empty for a folder
+	sum      contentSum // compares it with the files of other inputs
+	checksum checksum   // identifies its content in the ledger
+	exists   bool       // the folder has an equal file with its name, which can stay
 }
 
 // OpenOutDir creates the folder if necessary, and removes the temporary files of a killed process
@@ -91,7 +91,10 @@ func OpenOutDir(path string, private ...string) (*OutDir, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot write into %s: %w", path, err)
 	}
-	d := &OutDir{path: path, staging: s, places: places{}, fence: fence, written: map[version]claim{}, folders: map[string]bool{}, distant: map[uint64]*staging{}}
+	d := &OutDir{
+		path: path, staging: s, places: places{}, fence: fence,
+		written: map[version]claim{}, folders: map[string]bool{}, otherDevices: map[uint64]*staging{},
+	}
 	d.changed.L = &d.mu
 	return d, nil
 }
@@ -99,13 +102,13 @@ func OpenOutDir(path string, private ...string) (*OutDir, error) {
 // Write reads a bundle. Its files appear soon afterwards, each as a whole, and replace the existing
 // files that mayTakeName permits. Write has no effect if it cannot read the bundle. It also fails
 // if the file of an earlier call could not be put into its place.
-func (d *OutDir) Write(o Origin, r *Reader) error {
+func (d *OutDir) Write(origin Origin, r *Reader) error {
 	var files []staged
 	err := r.Each(func(e Entry, content io.Reader) error {
 		if strings.HasPrefix(e.Name, stagingPrefix) {
-			return fmt.Errorf("%s has created %q, but names that start with %q are reserved", o.Text, e.Name, stagingPrefix)
+			return fmt.Errorf("%s has created %q, but names that start with %q are reserved", origin.Text, e.Name, stagingPrefix)
 		}
-		files = append(files, staged{Entry: e, origin: o})
+		files = append(files, staged{Entry: e, origin: origin})
 		if e.Kind == Folder {
 			return nil
 		}
@@ -116,12 +119,12 @@ func (d *OutDir) Write(o Origin, r *Reader) error {
 		return nil
 	})
 	if err == nil {
-		d.date(files, RecentDates(r.Entries))
+		d.setTimes(files, RecentDates(r.Entries))
 		// The files of a reused result are usually in the folder already, and then keep their
 		// times.
-		exist := o.Reused && !o.Failed && d.hasAll(files)
+		allExist := origin.Reused && !origin.Failed && d.hasAllUnchanged(files)
 		for i := range files {
-			files[i].exists = exist
+			files[i].exists = allExist
 		}
 		err = d.enqueue(files)
 	}
@@ -140,22 +143,23 @@ func (d *OutDir) stage(f *staged, content io.Reader) error {
 	f.temp = d.staging.newName()
 	temp, hash := f.Entry, newSum()
 	temp.Name = f.temp
-	err := create(d.staging.root, temp, io.TeeReader(content, io.MultiWriter(hash, &f.checksum)), true)
+	const eager = true // publish syncs the file
+	err := create(d.staging.root, temp, io.TeeReader(content, io.MultiWriter(hash, &f.checksum)), eager)
 	f.sum = contentSum(hash.Sum64())
 	return err
 }
 
-// date sets the modification times of the staged files of a bundle. The files keep their order, and
-// are newer than the files of earlier bundles. The clock of a file system advances in steps, so two
-// bundles would otherwise get the same time in one job and different times in the next.
-func (d *OutDir) date(files []staged, dates Dates) {
-	d.dating.Lock()
-	defer d.dating.Unlock()
+// setTimes sets the modification times of the staged files of a bundle. The files keep their order,
+// and are newer than the files of earlier bundles. The clock of a file system advances in steps, so
+// two bundles would otherwise get the same time in one job and different times in the next.
+func (d *OutDir) setTimes(files []staged, dates Dates) {
+	d.newestMu.Lock()
+	defer d.newestMu.Unlock()
 	for _, f := range files {
 		if f.temp == "" {
 			continue
 		}
-		date := dates.Of(f.Entry).Round(0)
+		date := dates.Of(f.Entry).Round(0) // without the monotonic clock, as in the time of a file
 		// A single file needs no order within its bundle, and only has to be the newest.
 		if len(files) == 1 {
 			info, err := d.staging.root.Lstat(f.temp)
@@ -189,7 +193,8 @@ func (d *OutDir) enqueue(files []staged) error {
 	if d.err != nil {
 		return d.err
 	}
-	d.waiting, d.added = append(d.waiting, files...), d.added+len(files)
+	d.waiting = append(d.waiting, files...)
+	d.added += len(files)
 	if !d.publishing {
 		d.publishing = true
 		go d.publishWaiting()
@@ -197,6 +202,7 @@ func (d *OutDir) enqueue(files []staged) error {
 	return nil
 }
 
+// publishWaiting publishes batches of staged files until none waits.
 func (d *OutDir) publishWaiting() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -204,19 +210,20 @@ func (d *OutDir) publishWaiting() {
 		files := d.waiting
 		d.waiting = nil
 		d.mu.Unlock()
-		done, err := d.publish(files)
+		delivery, err := d.publish(files)
 		d.mu.Lock()
-		d.delivered.Files += done.Files
-		d.delivered.Bytes += done.Bytes
-		d.delivered.Conflicts = append(d.delivered.Conflicts, done.Conflicts...)
-		d.published, d.err = d.published+len(files), cmp.Or(d.err, err)
+		d.delivered.Files += delivery.Files
+		d.delivered.Bytes += delivery.Bytes
+		d.delivered.Conflicts = append(d.delivered.Conflicts, delivery.Conflicts...)
+		d.published += len(files)
+		d.err = cmp.Or(d.err, err)
 		d.changed.Broadcast()
 	}
 	d.publishing = false
 }
 
 // publish syncs files and moves them to their places. It returns the first error.
-func (d *OutDir) publish(files []staged) (done Delivery, first error) {
+func (d *OutDir) publish(files []staged) (delivery Delivery, firstErr error) {
 	var temps []string
 	for _, f := range files {
 		if f.temp != "" {
@@ -224,43 +231,43 @@ func (d *OutDir) publish(files []staged) (done Delivery, first error) {
 		}
 	}
 	if err := d.staging.sync(temps); err != nil {
-		return done, fmt.Errorf("cannot write into %s: %w", d.path, err)
+		return delivery, fmt.Errorf("cannot write into %s: %w", d.path, err)
 	}
-	var written []fact
+	var facts []fact
 	for i := range files {
 		f := &files[i]
-		name := d.place(f, &done)
+		name := d.place(f, &delivery)
 		if name == f.Name && !d.mayTakeName(f) {
-			name = done.divert(Conflict{Origin: f.origin, Name: f.Name, Existing: true})
+			name = delivery.divert(Conflict{Origin: f.origin, Name: f.Name, Existing: true})
 		}
-		if name == "" {
+		if name == "" { // the folder has received this file already
 			_ = d.staging.root.Remove(f.temp) // Close tries again
 			continue
 		}
 		if err := d.move(f, name); err != nil {
-			first = cmp.Or(first, d.writeError(f, err))
+			firstErr = cmp.Or(firstErr, d.writeError(f, err))
 			continue
 		}
-		done.count(f.Entry)
-		written = append(written, d.factOf(name, f.checksum))
+		delivery.count(f.Entry)
+		facts = append(facts, d.factOf(name, f.checksum))
 		d.folders["."] = true
 		for parent := range Parents(name) {
 			d.folders[parent] = true
 		}
 	}
-	record(written)
-	return done, first
+	record(facts)
+	return delivery, firstErr
 }
 
 // place returns the name that a staged entry gets in the folder, or "" if the folder has received
 // that file already. Besides the clashes of names that places.place finds, it handles two cases: a
 // protected path, and a name that leads to a file which an earlier input has written under another
 // name.
-func (d *OutDir) place(f *staged, done *Delivery) string {
-	if !f.origin.Failed && d.fence.around(f.Name) != "" {
-		return done.divert(Conflict{Origin: f.origin, Name: f.Name})
+func (d *OutDir) place(f *staged, delivery *Delivery) string {
+	if !f.origin.Failed && d.fence.protectorOfName(f.Name) != "" {
+		return delivery.divert(Conflict{Origin: f.origin, Name: f.Name})
 	}
-	name := d.places.place(f.origin, f.Entry, f.sum, done)
+	name := d.places.place(f.origin, f.Entry, f.sum, delivery)
 	if name != f.Name || f.Kind == Folder {
 		return name
 	}
@@ -268,12 +275,13 @@ func (d *OutDir) place(f *staged, done *Delivery) string {
 	if err != nil {
 		return name
 	}
-	other, found := d.written[versionOf(old)]
+	earlierClaim, found := d.written[versionOf(old)]
 	if !found {
 		return name
 	}
-	d.places[name] = other
-	return d.places.place(f.origin, f.Entry, f.sum, done)
+	// The name leads to the file of an earlier input, so place the entry again against that claim.
+	d.places[name] = earlierClaim
+	return d.places.place(f.origin, f.Entry, f.sum, delivery)
 }
 
 // inFolder returns the path of a name. filepath.Join would clean the folder, which changes the
@@ -282,12 +290,13 @@ func inFolder(folder, name string) string {
 	return folder + string(filepath.Separator) + filepath.FromSlash(name)
 }
 
-// move gives a staged entry a name.
+// move puts a staged entry into the folder under the given name, and remembers the file in
+// d.written.
 func (d *OutDir) move(f *staged, name string) error {
 	if _, err := filepath.Localize(strings.ToValidUTF8(name, "_")); err != nil { // Windows has further ways out of a folder
 		return errors.New("this system does not allow the name")
 	}
-	if protected := d.fence.around(name); protected != "" {
+	if protected := d.fence.protectorOfName(name); protected != "" {
 		return fmt.Errorf("a link leads to %s, where farm keeps its data or tokens; remove the link", protected)
 	}
 	to := inFolder(d.path, name)
@@ -295,11 +304,13 @@ func (d *OutDir) move(f *staged, name string) error {
 		return makeFolder(to)
 	}
 	// A file may replace a regular file or a link, but no folder and no special file.
-	if old, err := os.Stat(to); err == nil && (old.IsDir() || !old.Mode().IsRegular() && !isLink(to)) {
+	if old, err := os.Stat(to); err == nil {
 		if old.IsDir() {
 			return errors.New("a folder has that name; to write into it, end its name with a slash in the command")
 		}
-		return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
+		if !old.Mode().IsRegular() && !isLink(to) {
+			return fmt.Errorf("%s has that name; remove it", Describe(old.Mode()))
+		}
 	}
 	if f.exists && name == f.Name {
 		_ = d.staging.root.Remove(f.temp) // Close tries again
@@ -320,7 +331,7 @@ func (d *OutDir) rename(temp, name string) error {
 	}
 	err := os.Rename(from, to)
 	if errors.Is(err, syscall.EXDEV) { // the folder is on another file system
-		return d.moveFar(from, folder, to)
+		return d.moveAcrossDevices(from, folder, to)
 	}
 	return err
 }
@@ -339,19 +350,20 @@ func makeFolder(path string) error {
 	return err
 }
 
-// moveFar moves a staged file into a folder of another file system, through a staging folder there.
-func (d *OutDir) moveFar(from, folder, to string) error {
+// moveAcrossDevices moves a staged file into a folder of another file system, through a staging
+// folder there.
+func (d *OutDir) moveAcrossDevices(from, folder, to string) error {
 	info, err := os.Stat(folder)
 	if err != nil {
 		return err
 	}
 	device := versionOf(info).device
-	s := d.distant[device]
+	s := d.otherDevices[device]
 	if s == nil {
 		if s, err = openStaging(folder); err != nil {
 			return err
 		}
-		d.distant[device] = s
+		d.otherDevices[device] = s
 	}
 	temp, err := s.copyIn(from)
 	if err != nil {
@@ -371,9 +383,9 @@ func (d *OutDir) Flush() (Delivery, error) {
 	for added := d.added; d.published < added; {
 		d.changed.Wait()
 	}
-	done := d.delivered
+	delivery := d.delivered
 	d.delivered = Delivery{}
-	return done, d.err
+	return delivery, d.err
 }
 
 // Close flushes, makes the names durable, and removes the temporary files. No other call may be in
@@ -384,12 +396,12 @@ func (d *OutDir) Close() error {
 		d.search.stop()
 	}
 	folders := slices.Collect(maps.Keys(d.folders))
-	if len(d.distant) == 0 {
+	if len(d.otherDevices) == 0 {
 		err = cmp.Or(err, d.staging.sync(folders))
 	} else {
 		err = cmp.Or(err, d.staging.syncEach(folders))
 	}
-	for _, s := range d.distant {
+	for _, s := range d.otherDevices {
 		err = cmp.Or(err, s.close())
 	}
 	return cmp.Or(err, d.staging.close())

@@ -16,19 +16,19 @@ type Layer struct {
 	Bundle  *io.SectionReader
 }
 
-// Overlay returns one bundle with the last file of each name in some bundles. It reads and copies
-// nothing, so the layers must stay readable. It fails like Index.Add.
+// Overlay merges bundles into one. If several layers have a name, the last layer wins. Overlay
+// reads and copies nothing, so the layers must stay readable. It fails like Index.Add.
 func Overlay(layers []Layer) (Layer, error) {
 	type located struct {
 		Entry
 		content *io.SectionReader
 	}
 	byName := map[string]located{}
-	for _, l := range layers {
-		end := l.Bundle.Size() // the contents are the end of a bundle
-		for _, e := range slices.Backward(l.Entries) {
+	for _, layer := range layers {
+		end := layer.Bundle.Size() // the contents are the end of a bundle
+		for _, e := range slices.Backward(layer.Entries) {
 			end -= e.Size
-			byName[e.Name] = located{e, io.NewSectionReader(l.Bundle, end, e.Size)}
+			byName[e.Name] = located{Entry: e, content: io.NewSectionReader(layer.Bundle, end, e.Size)}
 		}
 	}
 	var index Index
@@ -47,18 +47,18 @@ func Overlay(layers []Layer) (Layer, error) {
 	}
 	var head bytes.Buffer
 	_ = index.WriteHead(&head) // a buffer has no errors
-	var all joined
-	all.add(io.NewSectionReader(bytes.NewReader(head.Bytes()), 0, int64(head.Len())))
+	var merged joined
+	merged.add(io.NewSectionReader(bytes.NewReader(head.Bytes()), 0, int64(head.Len())))
 	for _, content := range contents {
-		all.add(content)
+		merged.add(content)
 	}
-	return Layer{index.Entries(), io.NewSectionReader(&all, 0, all.size)}, nil
+	return Layer{Entries: index.Entries(), Bundle: io.NewSectionReader(&merged, 0, merged.size)}, nil
 }
 
 // joined reads some sections as one.
 type joined struct {
 	parts  []*io.SectionReader
-	starts []int64
+	starts []int64 // the offset of each part
 	size   int64
 }
 

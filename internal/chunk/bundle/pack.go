@@ -49,11 +49,14 @@ type scanned struct {
 	section *io.SectionReader // instead of content; can be nil
 }
 
+// isFileOnDisk reports whether the entry is neither a folder nor a file in memory.
+func (s *scanned) isFileOnDisk() bool { return s.mode != 0 }
+
 // Scan lists files and the content of folders, without reading the files. It follows links. It
 // refuses special files, names that clash, and more than the limits allow. The same file twice
 // counts once.
 func Scan(sources ...Source) (*List, error) {
-	l, err := find(sources)
+	l, err := listSources(sources)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +65,7 @@ func Scan(sources ...Source) (*List, error) {
 
 // ScanWithAttributes is like Scan, but the files on disk keep their attributes.
 func ScanWithAttributes(sources ...Source) (*List, error) {
-	l, err := find(sources)
+	l, err := listSources(sources)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +73,7 @@ func ScanWithAttributes(sources ...Source) (*List, error) {
 	return l.indexed()
 }
 
-// indexed adds the index to a list that find has returned.
+// indexed adds the index to a list that listSources has returned.
 func (l *List) indexed() (*List, error) {
 	for _, f := range l.files {
 		if err := l.index.Add(f.Entry); err != nil {
@@ -80,8 +83,8 @@ func (l *List) indexed() (*List, error) {
 	return l, nil
 }
 
-// find returns the list of the sources without its index.
-func find(sources []Source) (*List, error) {
+// listSources returns the list of the sources without its index.
+func listSources(sources []Source) (*List, error) {
 	s := scanner{found: map[string]scanned{}, folders: map[string]bool{}}
 	for _, source := range sources {
 		var err error
@@ -105,7 +108,7 @@ func find(sources []Source) (*List, error) {
 		all = append(all, f)
 	}
 	slices.SortFunc(all, func(a, b scanned) int { return Compare(a.Name, b.Name) })
-	l := &List{files: all[:0]}
+	l := &List{files: all[:0]} // the loop below filters in place
 	// A name is not omitted if another source has added it.
 	l.omitted = slices.DeleteFunc(s.omitted, func(name string) bool { return s.folders[name] || s.found[name].Name != "" })
 	for i, f := range all {
@@ -117,11 +120,12 @@ func find(sources []Source) (*List, error) {
 	return l, nil
 }
 
+// scanner collects the entries of all sources of one bundle.
 type scanner struct {
 	found   map[string]scanned // by name
 	folders map[string]bool    // names of the folders that are not empty
 	project bool               // Source.Project of the present source
-	omitted []string
+	omitted []string           // names left out because of Source.Project
 }
 
 func (s *scanner) addSection(source Source) error {
@@ -138,7 +142,7 @@ func (s *scanner) scan(file, name string, above []fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	if name != "." || !info.IsDir() {
+	if isTop := name == "." && info.IsDir(); !isTop {
 		if err := CheckName(name); err != nil {
 			return err
 		}
@@ -166,6 +170,7 @@ func belongsToTool(folder string, e fs.DirEntry, top bool) bool {
 	return datafolder.OfNode(child) || datafolder.OfLocalFarm(child)
 }
 
+// scanFolder adds the content of a folder, or the folder itself if it is empty.
 func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.FileInfo) error {
 	if slices.ContainsFunc(above, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
 		return fmt.Errorf("%q is a link to a folder that contains it; remove the link", folder)
@@ -178,13 +183,13 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 		}
 		return omit
 	})
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case name == ".": // the top has no entry of its own
-	case len(children) == 0:
-		return s.add(scanned{Entry: Entry{Name: name, Kind: Folder}, path: folder})
-	default:
+	}
+	if name != "." { // the top has no entry of its own
+		if len(children) == 0 {
+			return s.add(scanned{Entry: Entry{Name: name, Kind: Folder}, path: folder})
+		}
 		s.folders[name] = true
 		if len(s.folders) > MaxFolders {
 			return limitError(name, MaxFolders, "folders")
@@ -201,7 +206,7 @@ func (s *scanner) scanFolder(folder, name string, info fs.FileInfo, above []fs.F
 }
 
 func (s *scanner) add(f scanned) error {
-	if old, ok := s.found[f.Name]; ok && (old.Entry != f.Entry || old.version != f.version || old.section != f.section || !bytes.Equal(old.content, f.content)) {
+	if old, ok := s.found[f.Name]; ok && !old.isSameAs(&f) {
 		return fmt.Errorf("%q and %q would both have the name %q; rename one", cmp.Or(old.path, old.Name), cmp.Or(f.path, f.Name), f.Name)
 	}
 	s.found[f.Name] = f
@@ -211,9 +216,13 @@ func (s *scanner) add(f scanned) error {
 	return nil
 }
 
+func (s *scanned) isSameAs(other *scanned) bool {
+	return s.Entry == other.Entry && s.version == other.version && s.section == other.section && bytes.Equal(s.content, other.content)
+}
+
 // KindOf returns the kind of a regular file.
 func KindOf(mode fs.FileMode) Kind {
-	if mode&0o100 != 0 {
+	if mode&0o100 != 0 { // the owner may execute it
 		return Executable
 	}
 	return File
@@ -260,7 +269,8 @@ func (l *List) Stamp() (sum [sha256.Size]byte, changed time.Time) {
 		_, _ = h.Write(f.content)
 		newest = max(newest, f.version.changed)
 		// Nothing tells when a section, or a file without a time of change, has last changed.
-		if f.version.changed == 0 && f.path != "" && f.Kind != Folder || f.section != nil {
+		lacksChangeTime := f.version.changed == 0 && f.path != "" && f.Kind != Folder
+		if lacksChangeTime || f.section != nil {
 			newest = time.Now().UnixNano()
 		}
 	}
@@ -311,7 +321,7 @@ func (s *scanned) checkUnchanged(f *os.File) error {
 type version struct {
 	device, inode     uint64
 	size              int64
-	modified, changed int64
+	modified, changed int64 // mtime and ctime, in Unix nanoseconds
 }
 
 func versionOf(info fs.FileInfo) version {

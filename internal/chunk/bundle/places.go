@@ -77,15 +77,15 @@ func newSum() *maphash.Hash {
 
 // claim is the use of a name by an input.
 type claim struct {
-	owner  string
+	owner  string // Origin.Text of the input
 	folder bool
-	sum    contentSum
+	sum    contentSum // of a file
 }
 
 // places maps each name that is in use to its claim. The folders above a file have claims too.
 type places map[string]claim
 
-func isOwnFolder(name string) bool { return name == ConflictFolder || name == FailedFolder }
+func isFarmFolder(name string) bool { return name == ConflictFolder || name == FailedFolder }
 
 // isReserved reports whether farm uses a name itself. That includes a folder .farm at any depth,
 // which farm would mistake for the folder of a local farm.
@@ -94,7 +94,7 @@ func isReserved(name string) bool {
 	if slices.ContainsFunc(parts, datafolder.HasLocalName) {
 		return true
 	}
-	if !isOwnFolder(parts[0]) {
+	if !isFarmFolder(parts[0]) {
 		return false
 	}
 	return len(parts) == 1 || strings.HasPrefix(parts[1], InputPrefix) || strings.HasPrefix(parts[1], TaskPrefix)
@@ -115,39 +115,40 @@ func (p places) owner(e Entry) (c claim, sameName, found bool) {
 	if c.folder && e.Kind == Folder { // inputs can share a folder
 		return claim{}, false, false
 	}
-	return c, found && !c.folder && e.Kind != Folder, found
+	sameName = found && !c.folder && e.Kind != Folder
+	return c, sameName, found
 }
 
 // claim gives an origin the name of an entry that has no owner.
-func (p places) claim(o Origin, e Entry, sum contentSum) {
+func (p places) claim(origin Origin, e Entry, sum contentSum) {
 	for parent := range Parents(e.Name) {
 		if _, found := p[parent]; !found {
-			p[parent] = claim{owner: o.Text, folder: true}
+			p[parent] = claim{owner: origin.Text, folder: true}
 		}
 	}
 	if _, found := p[e.Name]; !found {
-		p[e.Name] = claim{o.Text, e.Kind == Folder, sum}
+		p[e.Name] = claim{owner: origin.Text, folder: e.Kind == Folder, sum: sum}
 	}
 }
 
-// place returns the name of an entry in the tree, or "" if the tree has that file already. It adds
-// a conflict to d.
-func (p places) place(o Origin, e Entry, sum contentSum, d *Delivery) string {
-	if o.Failed {
-		return path.Join(FailedFolder, o.Folder, e.Name)
+// place returns the name of an entry in the tree, or "" if the tree has that file already. If the
+// name is taken, it records the conflict in the delivery.
+func (p places) place(origin Origin, e Entry, sum contentSum, delivery *Delivery) string {
+	if origin.Failed {
+		return path.Join(FailedFolder, origin.Folder, e.Name)
 	}
-	c, sameName, found := p.owner(e)
+	earlier, sameName, isTaken := p.owner(e)
 	switch {
-	case !found:
-		p.claim(o, e, sum)
+	case !isTaken:
+		p.claim(origin, e, sum)
 		return e.Name
-	case sameName && c.sum == sum && !o.Replaces:
+	case sameName && earlier.sum == sum && !origin.Replaces:
 		return ""
-	case sameName && o.Replaces:
-		p[e.Name] = claim{owner: o.Text, sum: sum}
+	case sameName && origin.Replaces:
+		p[e.Name] = claim{owner: origin.Text, sum: sum}
 		return e.Name
 	}
-	return d.divert(Conflict{Origin: o, Name: e.Name, Holder: c.owner})
+	return delivery.divert(Conflict{Origin: origin, Name: e.Name, Holder: earlier.owner})
 }
 
 // divert adds a conflict, and returns its path.

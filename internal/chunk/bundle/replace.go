@@ -75,7 +75,7 @@ func (d *OutDir) mayTakeName(f *staged) bool {
 		return false
 	case f.Kind == Folder:
 		return err != nil || old.IsDir()
-	case err == nil && old.IsDir():
+	case err == nil && old.IsDir(): // move reports the error
 		return true
 	// There is no regular file to lose, but a link of the user must stay.
 	case err != nil || !old.Mode().IsRegular():
@@ -97,6 +97,7 @@ func (d *OutDir) hasReceived(f *staged, old fs.FileInfo) bool {
 	return slices.ContainsFunc(receivers, func(id string) bool { return d.ledger.has(sentFact(id, f.Name, versionOf(old))) })
 }
 
+// factOf returns the writtenFact for a name in the folder.
 func (d *OutDir) factOf(name string, content checksum) fact {
 	return writtenFact(filepath.Join(d.fence.out, filepath.FromSlash(name)), content)
 }
@@ -113,14 +114,15 @@ func (d *OutDir) isProduct(wanted fact) bool {
 	}
 	if d.search.next == nil {
 		d.search.found = map[fact]bool{}
-		d.search.next, d.search.stop = iter.Pull(d.Products(func(all []Entry) bool { return slices.ContainsFunc(all, d.isInFolder) }))
+		hasFileInFolder := func(entries []Entry) bool { return slices.ContainsFunc(entries, d.isInFolder) }
+		d.search.next, d.search.stop = iter.Pull(d.Products(hasFileInFolder))
 	}
 	for !d.search.found[wanted] {
 		product, more := d.search.next()
 		if !more {
 			return false
 		}
-		_ = product.Each(d.learnProduct) // the farm may have removed the bundle meanwhile
+		_ = product.Each(d.recordProduct) // the farm may have removed the bundle meanwhile
 	}
 	return true
 }
@@ -138,7 +140,8 @@ func (d *OutDir) isInFolder(e Entry) bool {
 	return err == nil && e.Kind != Folder && old.Size() == e.Size
 }
 
-func (d *OutDir) learnProduct(e Entry, content io.Reader) error {
+// recordProduct adds a file of a kept bundle to d.search.found, if the folder may have that file.
+func (d *OutDir) recordProduct(e Entry, content io.Reader) error {
 	if !d.isInFolder(e) {
 		return nil
 	}

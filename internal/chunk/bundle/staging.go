@@ -31,13 +31,13 @@ const (
 // staging is the folder for the incomplete files of one OutDir. Its process holds a lock in it, so
 // that other processes can recognise an abandoned folder.
 type staging struct {
-	root  *os.Root
-	name  string
+	root  *os.Root // the folder that contains the staging folder
+	name  string   // of the staging folder in root
 	lock  *os.File
-	files atomic.Int64
+	files atomic.Int64 // counts the results of newName
 }
 
-// openStaging is newStaging for the path of a folder. The caller must call close.
+// openStaging creates a staging folder inside the given folder. The caller must call close.
 func openStaging(folder string) (*staging, error) {
 	root, err := os.OpenRoot(folder)
 	if err != nil {
@@ -64,7 +64,9 @@ func newStaging(root *os.Root) (*staging, error) {
 		if errors.Is(err, disk.ErrLocked) || errors.Is(err, fs.ErrNotExist) {
 			continue // another process took it for abandoned
 		}
-		if s != nil { // also on a file system without locks, where nobody removes it
+		// Ignore the error of a file system without locks, where no other process removes the
+		// folder.
+		if s != nil {
 			return s, nil
 		}
 		return nil, err
@@ -104,7 +106,7 @@ func removeAbandoned(root *os.Root) {
 			}
 			if s, err := lockStaging(root, name); err == nil {
 				_ = s.remove()
-			} else if s != nil {
+			} else if s != nil { // without locks, the folder may be in use
 				_ = s.lock.Close()
 			}
 		}
@@ -147,7 +149,7 @@ func (s *staging) sync(names []string) error {
 	return s.syncEach(names)
 }
 
-// syncEach is sync for names that can be on other file systems.
+// syncEach syncs each name separately, so the names can be on several file systems.
 func (s *staging) syncEach(names []string) error {
 	var g errgroup.Group
 	g.SetLimit(parallelSyncs)
@@ -162,11 +164,11 @@ func (s *staging) syncOne(name string) error {
 	if err == nil {
 		err = cmp.Or(f.Sync(), f.Close())
 	}
-	// Some file systems cannot sync folders.
-	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
-		return err
+	cannotSync := errors.Is(err, syscall.EINVAL) || errors.Is(err, errors.ErrUnsupported) // as with folders on some file systems
+	if cannotSync || errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 func (s *staging) remove() error {

@@ -19,31 +19,32 @@ func NewStream(each func(e Entry, content io.Reader) error) *Stream {
 }
 
 // Write passes on the entries of a bundle.
-func (s *Stream) Write(o Origin, r *Reader) error {
+func (s *Stream) Write(origin Origin, r *Reader) error {
 	return r.Each(func(e Entry, content io.Reader) error {
-		_, sameName, found := s.places.owner(e)
+		_, sameName, isTaken := s.places.owner(e)
 		switch {
 		// The entry goes below FailedFolder or ConflictFolder whatever its content is, so it needs
 		// no sum.
-		case o.Failed || found && !sameName:
-			return s.pass(s.places.place(o, e, 0, &s.delivered), e, content)
-		case found:
-			return s.passIfDifferent(o, e, content)
+		case origin.Failed || (isTaken && !sameName):
+			return s.pass(s.places.place(origin, e, 0, &s.delivered), e, content)
+		case isTaken:
+			return s.passIfDifferent(origin, e, content)
 		}
+		// The name is free. Hash the content on its way, to compare it with later files.
 		hash := newSum()
 		content = io.TeeReader(content, hash)
 		if err := s.pass(e.Name, e, content); err != nil {
 			return err
 		}
-		_, err := io.Copy(io.Discard, content) // the function need not read all of it
-		s.places.claim(o, e, contentSum(hash.Sum64()))
+		_, err := io.Copy(io.Discard, content) // s.each need not read all of it
+		s.places.claim(origin, e, contentSum(hash.Sum64()))
 		return err
 	})
 }
 
 // passIfDifferent handles a file whose name belongs to another file. The content waits in a
 // temporary file until its hash is known.
-func (s *Stream) passIfDifferent(o Origin, e Entry, content io.Reader) error {
+func (s *Stream) passIfDifferent(origin Origin, e Entry, content io.Reader) error {
 	spool, err := os.CreateTemp("", "farm-file-")
 	if err != nil {
 		return err
@@ -54,8 +55,8 @@ func (s *Stream) passIfDifferent(o Origin, e Entry, content io.Reader) error {
 	if _, err := io.Copy(io.MultiWriter(spool, hash), content); err != nil {
 		return err
 	}
-	name := s.places.place(o, e, contentSum(hash.Sum64()), &s.delivered)
-	if name == "" {
+	name := s.places.place(origin, e, contentSum(hash.Sum64()), &s.delivered)
+	if name == "" { // the stream has passed on an equal file
 		return nil
 	}
 	return s.pass(name, e, io.NewSectionReader(spool, 0, e.Size))

@@ -12,14 +12,14 @@ import (
 // output folder already. They are then left alone and keep their modification times, so that the
 // work which depends on them need not run again either.
 
-// hasAll reports whether the folder has each staged file of a bundle with its content and mode, and
-// whether their modification times are in the order of their ranks.
-func (d *OutDir) hasAll(files []staged) bool {
+// hasAllUnchanged reports whether the folder has each staged file of a bundle with its content and
+// mode, and whether their modification times are in the order of their ranks.
+func (d *OutDir) hasAllUnchanged(files []staged) bool {
 	type dated struct {
 		rank uint32
 		time time.Time
 	}
-	var found []dated
+	var existing []dated
 	for _, f := range files {
 		if f.Kind == Folder {
 			continue
@@ -28,11 +28,11 @@ func (d *OutDir) hasAll(files []staged) bool {
 		if err != nil || !d.isEqual(f, old) {
 			return false
 		}
-		found = append(found, dated{f.Rank, old.ModTime()})
+		existing = append(existing, dated{rank: f.Rank, time: old.ModTime()})
 	}
 	// Sorted by rank, the times must ascend.
-	slices.SortFunc(found, func(a, b dated) int { return cmp.Or(cmp.Compare(a.rank, b.rank), a.time.Compare(b.time)) })
-	return slices.IsSortedFunc(found, func(a, b dated) int { return a.time.Compare(b.time) })
+	slices.SortFunc(existing, func(a, b dated) int { return cmp.Or(cmp.Compare(a.rank, b.rank), a.time.Compare(b.time)) })
+	return slices.IsSortedFunc(existing, func(a, b dated) int { return a.time.Compare(b.time) })
 }
 
 // isEqual reports whether a staged file equals the old one with its name.

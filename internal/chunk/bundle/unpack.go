@@ -13,12 +13,13 @@ import (
 // Create creates the file or folder of an entry below root, with its missing parent folders. It
 // fails if the file exists. The permissions follow the umask, unless the entry has a mode.
 func Create(root *os.Root, e Entry, content io.Reader) error {
-	return create(root, e, content, false)
+	const eager = false // nothing syncs the file
+	return create(root, e, content, eager)
 }
 
-// eagerBytes is the number of bytes after which an eager fileWriter makes the kernel start writing
-// to the disk.
-const eagerBytes = 2 << 20
+// writebackBytes is the number of bytes after which an eager fileWriter makes the kernel start
+// writing to the disk.
+const writebackBytes = 2 << 20
 
 // fileWriter hides the method ReadFrom of a file, which would allocate a buffer of its own for each
 // tiny file.
@@ -33,13 +34,14 @@ type fileWriter struct {
 func (w *fileWriter) Write(p []byte) (int, error) {
 	n, err := w.file.Write(p)
 	w.waiting += n
-	if w.eager && w.waiting >= eagerBytes {
+	if w.eager && w.waiting >= writebackBytes {
 		startWriting(w.file)
 		w.waiting = 0
 	}
 	return n, err
 }
 
+// create is Create with a choice of fileWriter.eager.
 func create(root *os.Root, e Entry, content io.Reader, eager bool) error {
 	if e.Kind == Folder {
 		return root.MkdirAll(e.Name, 0o777)
@@ -58,7 +60,8 @@ func create(root *os.Root, e Entry, content io.Reader, eager bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.CopyBuffer(&fileWriter{file: f, eager: eager}, content, make([]byte, min(e.Size+1, bufferBytes)))
+	buffer := make([]byte, min(e.Size+1, bufferBytes)) // CopyBuffer panics for an empty buffer
+	_, err = io.CopyBuffer(&fileWriter{file: f, eager: eager}, content, buffer)
 	if e.Mode != 0 {
 		_ = f.Chmod(e.Mode) // some file systems have no modes, and the file is at least as private
 	}

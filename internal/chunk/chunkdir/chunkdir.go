@@ -49,10 +49,11 @@ var ErrDamaged = errors.New("the chunk does not match its hash")
 // Dir is the folder with the chunks of one node. It exists from the first chunk on. Its methods are
 // safe for concurrent use.
 type Dir struct {
-	data, path string
+	data string // the node's data folder
+	path string // the folder of the chunks in it
 
 	mu      sync.Mutex
-	created bool // the name of the folder is on disk
+	created bool // the folder exists, and its entry in the data folder is synced
 }
 
 // In returns the Dir of a data folder.
@@ -103,6 +104,7 @@ func (d *Dir) Write(chunks []chunk.Chunk) error {
 	return disk.SyncFolder(d.path)
 }
 
+// write stores one chunk. The caller must sync the folder.
 func (d *Dir) write(c chunk.Chunk) error {
 	if c.Staged == "" && d.has(c) {
 		return nil
@@ -202,6 +204,7 @@ func (d *Dir) ReadWithChecksum(h chunk.Hash) ([]byte, error) {
 	return c.Bytes, err
 }
 
+// readIntact reads a chunk from a file, and checks its checksum or else its hash.
 func readIntact(path string, h chunk.Hash) (chunk.Chunk, error) {
 	c, err := readFile(path)
 	if err != nil {
@@ -214,8 +217,8 @@ func readIntact(path string, h chunk.Hash) (chunk.Chunk, error) {
 	return c, nil
 }
 
-// readFile returns the bytes of a file, but no more than a chunk can have and one byte. It adds the
-// checksum, unless the file is marked as damaged.
+// readFile returns the bytes of a file with their checksum. It reads at most one byte more than a
+// chunk can have. A file that is marked as damaged gets no checksum, so that the caller hashes it.
 func readFile(path string) (c chunk.Chunk, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -280,7 +283,7 @@ func (d *Dir) List(visit func([]chunk.Hash) error) error {
 	})
 }
 
-// RemoveUnfinished removes the files that a crash has left without their name. The node must not
+// RemoveUnfinished removes the temporary and staged files that a crash has left. The node must not
 // write meanwhile.
 func (d *Dir) RemoveUnfinished() error {
 	return d.eachName(func(names []string) (err error) {
@@ -295,6 +298,7 @@ func (d *Dir) RemoveUnfinished() error {
 	})
 }
 
+// eachName calls visit with the names of all files, some at a time. A missing folder is empty.
 func (d *Dir) eachName(visit func([]string) error) error {
 	f, err := os.Open(d.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -320,6 +324,6 @@ func (d *Dir) eachName(visit func([]string) error) error {
 
 // Empty reports whether the folder is known to have no files.
 func (d *Dir) Empty() bool {
-	// The callback runs only if the folder has a name, and then ends the listing with an error.
+	// The callback runs only if the folder has an entry, and then ends the listing with an error.
 	return d.eachName(func([]string) error { return fs.ErrExist }) == nil
 }

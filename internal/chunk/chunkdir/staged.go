@@ -54,17 +54,19 @@ func (d *Dir) Unstage(name string) {
 
 // FindStaged returns the chunk in a staged file, without its bytes.
 func (d *Dir) FindStaged(name string) (chunk.Chunk, error) {
-	rest, staged := strings.CutPrefix(name, stagedPrefix)
+	rest, hasPrefix := strings.CutPrefix(name, stagedPrefix)
 	digits, random, _ := strings.Cut(rest, "-")
-	h, err := hex.DecodeString(digits)
-	if !staged || err != nil || len(h) != chunk.HashBytes || strings.Trim(random, randomAlphabet) != "" {
+	hash, err := hex.DecodeString(digits)
+	hasHash := err == nil && len(hash) == chunk.HashBytes
+	hasRandomText := strings.Trim(random, randomAlphabet) == "" // so the name cannot lead out of the folder
+	if !hasPrefix || !hasHash || !hasRandomText {
 		return chunk.Chunk{}, fmt.Errorf("%.120q is not the name of a staged file", name)
 	}
 	info, err := os.Stat(filepath.Join(d.path, name))
 	if err != nil {
 		return chunk.Chunk{}, err
 	}
-	return chunk.Chunk{Hash: chunk.Hash(h), Staged: name, StagedBytes: int(info.Size())}, nil
+	return chunk.Chunk{Hash: chunk.Hash(hash), Staged: name, StagedBytes: int(info.Size())}, nil
 }
 
 // PeekStaged fills a buffer with the first bytes of a chunk from FindStaged.

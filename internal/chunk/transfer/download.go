@@ -27,27 +27,27 @@ type Reader struct {
 	get    Get
 	values []*api.Manifest
 
-	asked  place        // the first chunk that is in no batch yet
-	coming chan fetched // gets the batch after held; nil if none is on its way
-	held   fetched
+	unplanned position     // the first chunk that is in no batch yet
+	prefetch  chan fetched // gets the batch after the current one; nil if none is on its way
+	current   fetched      // the batch from which Read takes its chunks
 
-	at   place  // the chunk after rest
-	rest []byte // the bytes of the current chunk that Read has not returned yet
-	size uint64 // bytes of the current value up to the end of rest
-	err  error  // of the current value
+	next position // the chunk that follows rest
+	rest []byte   // the bytes of the current chunk that Read has not returned yet
+	size uint64   // bytes of the current value up to the end of rest
+	err  error    // of the current value
 }
 
-// place is the position of a chunk among the values of a Reader.
-type place struct{ value, chunk int }
+// position locates a chunk by its index in a value, and by the index of that value in a Reader.
+type position struct{ value, chunk int }
 
-func (p place) before(q place) bool {
-	return p.value < q.value || p.value == q.value && p.chunk < q.chunk
+func (p position) before(q position) bool {
+	return p.value < q.value || (p.value == q.value && p.chunk < q.chunk)
 }
 
 // fetched is a batch of chunks.
 type fetched struct {
 	chunks map[chunk.Hash][]byte
-	end    place // the first chunk after the batch
+	end    position // the first chunk after the batch
 	err    error
 }
 
@@ -60,7 +60,8 @@ func NewReader(ctx context.Context, get Get, values ...*api.Manifest) *Reader {
 // Next moves to the start of the next value, also if the current one was not read to its end or has
 // failed.
 func (r *Reader) Next() {
-	r.at, r.rest, r.size, r.err = place{value: r.at.value + 1}, nil, 0, nil
+	r.next = position{value: r.next.value + 1}
+	r.rest, r.size, r.err = nil, 0, nil
 }
 
 // Read reads the current value, and returns io.EOF at its end. Other errors are those of get, or
@@ -77,92 +78,96 @@ func (r *Reader) Read(p []byte) (int, error) {
 // Close ends the download.
 func (r *Reader) Close() error {
 	r.cancel()
-	if r.coming != nil {
-		<-r.coming
-		r.coming = nil
+	if r.prefetch != nil {
+		<-r.prefetch
+		r.prefetch = nil
 	}
 	return nil
 }
 
+// nextChunk returns the next chunk of the current value, or io.EOF after the last one.
 func (r *Reader) nextChunk() ([]byte, error) {
-	if r.at.value >= len(r.values) {
+	if r.next.value >= len(r.values) {
 		return nil, io.EOF
 	}
-	m := r.values[r.at.value]
-	if r.at.chunk == countChunks(m) {
-		if r.size != m.GetSize() {
-			return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, m.GetSize(), r.size)
+	manifest := r.values[r.next.value]
+	if r.next.chunk == countChunks(manifest) {
+		if r.size != manifest.GetSize() {
+			return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, manifest.GetSize(), r.size)
 		}
 		return nil, io.EOF
 	}
-	for !r.at.before(r.held.end) {
+	for !r.next.before(r.current.end) {
 		r.nextBatch()
 	}
-	h := hashAt(m, r.at.chunk)
-	b := r.held.chunks[h]
-	if b == nil && r.held.err != nil { // the error can be about a later value of the batch
-		return nil, r.held.err
+	hash := hashAt(manifest, r.next.chunk)
+	b := r.current.chunks[hash]
+	if b == nil && r.current.err != nil { // the error can be about a later value of the batch
+		return nil, r.current.err
 	}
 	r.size += uint64(len(b))
-	if len(b) == 0 || r.size > m.Size {
-		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, h[:6])
+	if len(b) == 0 || r.size > manifest.Size {
+		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, hash[:6])
 	}
-	r.at.chunk++
+	r.next.chunk++
 	if r.Progress != nil {
 		r.Progress(int64(len(b)))
 	}
 	return b, nil
 }
 
-// nextBatch replaces the held batch, and starts the download of the one after it.
+// nextBatch replaces the current batch, and starts the download of the one after it.
 func (r *Reader) nextBatch() {
-	if r.coming != nil {
-		r.held, r.coming = <-r.coming, nil
+	if r.prefetch != nil {
+		r.current = <-r.prefetch
+		r.prefetch = nil
 	} else {
-		r.held = r.fetch(r.plan())
+		r.current = r.fetch(r.planBatch())
 	}
-	if r.held.err == nil && r.asked.value < len(r.values) {
-		hashes, end := r.plan()
-		coming := make(chan fetched, 1)
-		r.coming = coming
-		go func() { coming <- r.fetch(hashes, end) }()
+	if r.current.err == nil && r.unplanned.value < len(r.values) {
+		hashes, end := r.planBatch()
+		prefetch := make(chan fetched, 1)
+		r.prefetch = prefetch
+		go func() { prefetch <- r.fetch(hashes, end) }()
 	}
 }
 
-// plan returns the chunks of the next batch, and the place after them.
-func (r *Reader) plan() (hashes []chunk.Hash, end place) {
-	if r.asked.before(r.at) { // Next has skipped chunks that were never asked for
-		r.asked = r.at
+// planBatch returns the chunks of the next batch, and the position after them.
+func (r *Reader) planBatch() (hashes []chunk.Hash, end position) {
+	if r.unplanned.before(r.next) { // Next has skipped chunks that were never asked for
+		r.unplanned = r.next
 	}
-	for size := uint64(0); r.asked.value < len(r.values); {
-		m := r.values[r.asked.value]
-		if r.asked.chunk == countChunks(m) {
-			r.asked = place{value: r.asked.value + 1}
+	for size := uint64(0); r.unplanned.value < len(r.values); {
+		manifest := r.values[r.unplanned.value]
+		if r.unplanned.chunk == countChunks(manifest) {
+			r.unplanned = position{value: r.unplanned.value + 1}
 			continue
 		}
 		if size >= batchBytes || len(hashes) == batchChunks {
 			break
 		}
-		hashes = append(hashes, hashAt(m, r.asked.chunk))
-		size += min(m.Size, chunk.MaxBytes) // an estimate: a manifest lacks the sizes of its chunks
-		r.asked.chunk++
+		hashes = append(hashes, hashAt(manifest, r.unplanned.chunk))
+		size += min(manifest.Size, chunk.MaxBytes) // an estimate: a manifest lacks the sizes of its chunks
+		r.unplanned.chunk++
 	}
-	return hashes, r.asked
+	return hashes, r.unplanned
 }
 
-func (r *Reader) fetch(hashes []chunk.Hash, end place) fetched {
-	f := fetched{chunks: make(map[chunk.Hash][]byte, len(hashes)), end: end}
+// fetch downloads a batch, and asks only once for a repeated hash.
+func (r *Reader) fetch(hashes []chunk.Hash, end position) fetched {
+	batch := fetched{chunks: make(map[chunk.Hash][]byte, len(hashes)), end: end}
 	var distinct []chunk.Hash
 	for _, h := range hashes {
-		if _, known := f.chunks[h]; !known {
-			f.chunks[h], distinct = nil, append(distinct, h)
+		if _, known := batch.chunks[h]; !known {
+			batch.chunks[h] = nil
+			distinct = append(distinct, h)
 		}
 	}
-	f.err = r.ctx.Err()
-	if f.err == nil && len(distinct) > 0 {
-		f.err = r.get(r.ctx, distinct, func(h chunk.Hash, b []byte) { f.chunks[h] = b })
+	batch.err = r.ctx.Err()
+	if batch.err == nil && len(distinct) > 0 {
+		batch.err = r.get(r.ctx, distinct, func(h chunk.Hash, b []byte) { batch.chunks[h] = b })
 	}
-	return f
+	return batch
 }
 
 func countChunks(m *api.Manifest) int { return len(m.GetHashes()) / chunk.HashBytes }

@@ -18,15 +18,16 @@ type localClient struct {
 
 // ThroughFolder returns a client with which Upload, Download and DownloadValue pass large chunks
 // through the folder of a local farm. The calls then carry only names, and the nodes still check
-// the caller's rights. If a file cannot be used, its bytes travel in a message. The folder can be
-// empty.
+// the caller's rights. If a file cannot be used, its bytes travel in a message. With the folder "",
+// all bytes do.
 func ThroughFolder(c api.PartsClient, folder string) api.PartsClient {
-	return localClient{c, farmFolder(folder)}
+	return localClient{PartsClient: c, folder: farmFolder(folder)}
 }
 
 // farmFolder is the folder of a local farm, or empty.
 type farmFolder string
 
+// folderOf returns the folder of a client from ThroughFolder, and "" for any other client.
 func folderOf(c api.PartsClient) farmFolder {
 	local, _ := c.(localClient)
 	return local.folder
@@ -45,19 +46,19 @@ func isWorthStaging(c chunk.Chunk) bool { return len(c.Bytes) >= chunk.MinBytes 
 // putStaged sends one message. If dir is not nil, it stages the large chunks: it writes them into
 // that folder of the node, and the message carries only the names of the files.
 func (r *remote) putStaged(ctx context.Context, dir *chunkdir.Dir, chunks []chunk.Chunk) (*api.PartsKept, error) {
-	m := &api.PutParts{Owner: r.owner}
+	request := &api.PutParts{Owner: r.owner}
 	for _, c := range chunks {
 		if dir != nil && isWorthStaging(c) {
 			if name, err := dir.Stage(c); err == nil {
 				defer dir.Unstage(name)
-				m.Staged = append(m.Staged, name)
+				request.Staged = append(request.Staged, name)
 				continue
 			}
 		}
-		m.Parts = append(m.Parts, c.Bytes)
+		request.Parts = append(request.Parts, c.Bytes)
 	}
-	if len(m.Staged) > 0 {
+	if len(request.Staged) > 0 {
 		failpoint.Here("upload.staged")
 	}
-	return r.client.Put(ctx, m, WithoutCopies())
+	return r.client.Put(ctx, request, WithoutCopies())
 }

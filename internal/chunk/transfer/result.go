@@ -16,67 +16,70 @@ import (
 // CutOutcome encodes the outcome of a task, or some fields of it, as protobuf, and returns the
 // manifest and the chunks of the encoding. It writes the byte fields itself, so that the chunks
 // share memory with large values instead of copying them.
-func CutOutcome(o *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
-	var c sharingCutter
+func CutOutcome(outcome *api.Outcome) (*api.Manifest, []chunk.Chunk, error) {
+	var cutter sharingCutter
 	var head []byte
-	write := func(f protoreflect.FieldDescriptor, b []byte) {
-		head = protowire.AppendTag(head[:0], f.Number(), protowire.BytesType)
+	writeBytesField := func(field protoreflect.FieldDescriptor, b []byte) {
+		head = protowire.AppendTag(head[:0], field.Number(), protowire.BytesType)
 		head = protowire.AppendVarint(head, uint64(len(b)))
-		c.write(head)
-		c.write(b)
+		cutter.write(head)
+		cutter.write(b)
 	}
-	all, others := o.ProtoReflect(), &api.Outcome{}
-	fields := all.Descriptor().Fields()
+	message, others := outcome.ProtoReflect(), &api.Outcome{}
+	fields := message.Descriptor().Fields()
 	for i := range fields.Len() {
-		switch f := fields.Get(i); {
-		case !all.Has(f): // the field is not set
+		field := fields.Get(i)
+		if !message.Has(field) {
+			continue
+		}
+		switch {
 		// The other fields are marshaled together at the end. Protobuf allows fields in any order.
-		case f.Kind() != protoreflect.BytesKind:
-			others.ProtoReflect().Set(f, all.Get(f))
-		case f.IsList():
-			list := all.Get(f).List()
+		case field.Kind() != protoreflect.BytesKind:
+			others.ProtoReflect().Set(field, message.Get(field))
+		case field.IsList():
+			list := message.Get(field).List()
 			for j := range list.Len() {
-				write(f, list.Get(j).Bytes())
+				writeBytesField(field, list.Get(j).Bytes())
 			}
 		default:
-			write(f, all.Get(f).Bytes())
+			writeBytesField(field, message.Get(field).Bytes())
 		}
 	}
 	b, err := proto.Marshal(others)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.write(b)
-	m, parts := describe(slices.Values(c.finish()))
-	return EncodeManifest(&m), parts, nil
+	cutter.write(b)
+	manifest, chunks := describe(slices.Values(cutter.finish()))
+	return EncodeManifest(&manifest), chunks, nil
 }
 
-// FoldInputs puts the results in an outcome into the assignment of a fold, the task that combines
-// the results of a map job. It leaves out the inputs that failed, and those outside the range part,
-// which is Work.FoldPart.
-func FoldInputs(a *api.Assign, o *api.Outcome, part *api.InputRange) {
-	missing := map[int]bool{} // results without JSON
-	for _, m := range o.Missing {
-		missing[int(m.Index)] = true
+// FoldInputs copies the results from an outcome into the assignment of a fold, the task that
+// combines the results of a map job. It leaves out the inputs that failed, and the inputs outside
+// the given range, which is the fold's Work.FoldPart.
+func FoldInputs(assign *api.Assign, outcome *api.Outcome, part *api.InputRange) {
+	lacksJSON := map[int]bool{} // by the index of the result
+	for _, m := range outcome.Missing {
+		lacksJSON[int(m.Index)] = true
 	}
-	a.ResultType = o.ResultType
-	if o.ResultType == argv.OutputType {
-		a.Results = [][]byte{o.Value} // a command has one input
+	assign.ResultType = outcome.ResultType
+	if outcome.ResultType == argv.OutputType {
+		assign.Results = [][]byte{outcome.Value} // a command has one input
 		return
 	}
-	a.Results = slices.Grow(a.Results, len(o.Results))
-	for i, r := range o.Results {
-		if len(r) == 0 || !mapjob.InPart(part, i) { // a failed input has an empty result
+	assign.Results = slices.Grow(assign.Results, len(outcome.Results))
+	for i, result := range outcome.Results {
+		if len(result) == 0 || !mapjob.InPart(part, i) { // a failed input has an empty result
 			continue
 		}
-		if missing[i] {
-			r = nil
+		if lacksJSON[i] {
+			result = nil
 		}
-		a.Results = append(a.Results, r)
-		if i < len(o.Encoded) && len(o.Encoded[i]) > 0 {
+		assign.Results = append(assign.Results, result)
+		if i < len(outcome.Encoded) && len(outcome.Encoded[i]) > 0 {
 			// Encoded runs parallel to Results, so earlier results without an encoding get nil.
-			a.Encoded = append(a.Encoded, make([][]byte, len(a.Results)-len(a.Encoded))...)
-			a.Encoded[len(a.Results)-1] = o.Encoded[i]
+			assign.Encoded = append(assign.Encoded, make([][]byte, len(assign.Results)-len(assign.Encoded))...)
+			assign.Encoded[len(assign.Results)-1] = outcome.Encoded[i]
 		}
 	}
 }

@@ -15,7 +15,7 @@ const maxHashing = 32
 // hasher hashes the chunks of a value on all processors, and passes them on in their order.
 type hasher struct {
 	emit    func(chunk.Chunk) error
-	pending []chan chunk.Chunk
+	pending []chan chunk.Chunk // one for each chunk that is not yet passed on, the oldest first
 }
 
 // add starts to hash a chunk, whose bytes must not change. It returns the error of emit.
@@ -30,8 +30,8 @@ func (h *hasher) add(b []byte) error {
 }
 
 // drain passes chunks on until only the given number is pending.
-func (h *hasher) drain(left int) error {
-	for len(h.pending) > left {
+func (h *hasher) drain(maxPending int) error {
+	for len(h.pending) > maxPending {
 		c := <-h.pending[0]
 		h.pending = h.pending[1:]
 		if err := h.emit(c); err != nil {
@@ -60,15 +60,15 @@ func Split(value []byte) (chunk.Manifest, []chunk.Chunk) {
 }
 
 // SplitVariable is like Split for the item of a variable.
-func SplitVariable(item []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
-	return describe(c.Cut(item))
+func SplitVariable(item []byte, cutting chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
+	return describe(cutting.Cut(item))
 }
 
 // SplitWithHead is like SplitVariable for an item in two parts: head and then rest. It cuts only
 // rest, and puts head before the first piece. It copies only the first chunk.
-func SplitWithHead(head, rest []byte, c chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
+func SplitWithHead(head, rest []byte, cutting chunk.Cutting) (chunk.Manifest, []chunk.Chunk) {
 	return describe(func(yield func([]byte) bool) {
-		for piece := range c.Cut(rest) {
+		for piece := range cutting.Cut(rest) {
 			if head != nil {
 				piece, head = slices.Concat(head, piece), nil
 			}
@@ -118,23 +118,25 @@ func splitStream(content io.WriterTo, emit func(...chunk.Chunk) error) (*api.Man
 // The other pieces are copied.
 type sharingCutter struct {
 	pieces  [][]byte
-	pending []byte // follows the pieces
+	pending []byte // the bytes after the pieces, which are not cut yet
 }
 
 func (c *sharingCutter) write(b []byte) {
-	for len(c.pending)+len(b) >= chunk.MaxBytes { // later bytes cannot move the end of the next piece
-		held := len(c.pending)
+	// Cut a piece only if chunk.MaxBytes are known, because later bytes cannot move its end then.
+	for len(c.pending)+len(b) >= chunk.MaxBytes {
+		pendingBytes := len(c.pending)
 		var piece []byte
-		if held == 0 {
+		if pendingBytes == 0 {
 			piece = firstPiece(b)
 		} else {
-			c.pending = append(c.pending, b[:chunk.MaxBytes-held]...)
+			c.pending = append(c.pending, b[:chunk.MaxBytes-pendingBytes]...)
 			piece = slices.Clone(firstPiece(c.pending))
 		}
 		c.pieces = append(c.pieces, piece)
-		used := min(len(piece), held) // bytes of the piece that came from pending, not from b
-		c.pending = append(c.pending[:0], c.pending[used:held]...)
-		b = b[len(piece)-used:]
+		// Drop the bytes of the piece, first from c.pending and then from b.
+		fromPending := min(len(piece), pendingBytes)
+		c.pending = append(c.pending[:0], c.pending[fromPending:pendingBytes]...)
+		b = b[len(piece)-fromPending:]
 	}
 	c.pending = append(c.pending, b...)
 }

@@ -40,24 +40,24 @@ const (
 )
 
 // Messages divides the chunks of an upload into messages. Each message costs the nodes some syncs,
-// however many chunks it has, so long chunks get larger messages. Release 0.11 refuses those, but
-// it gets no long chunks.
+// however many chunks it has, so chunks above chunk.MaxBytes get larger messages. Release 0.11
+// refuses such messages, but never gets such chunks.
 func Messages(chunks []chunk.Chunk) (messages [][]chunk.Chunk) {
-	enough := MessageBytes
+	targetBytes := MessageBytes
 	if slices.ContainsFunc(chunks, func(c chunk.Chunk) bool { return c.Size() > chunk.MaxBytes }) {
-		enough = MaxMessageBytes
+		targetBytes = MaxMessageBytes
 	}
-	from, size := 0, 0
+	start, size := 0, 0
 	for i, c := range chunks {
-		isFull := size >= enough || size+c.Size() > MaxMessageBytes || i-from == MaxChunks
-		if isFull && i > from {
-			messages = append(messages, chunks[from:i])
-			from, size = i, 0
+		isFull := size >= targetBytes || size+c.Size() > MaxMessageBytes || i-start == MaxChunks
+		if isFull && i > start {
+			messages = append(messages, chunks[start:i])
+			start, size = i, 0
 		}
 		size += c.Size()
 	}
-	if from < len(chunks) {
-		messages = append(messages, chunks[from:])
+	if start < len(chunks) {
+		messages = append(messages, chunks[start:])
 	}
 	return messages
 }
@@ -108,53 +108,55 @@ type Receiver interface {
 func UploadTo(ctx context.Context, to Receiver, chunks []chunk.Chunk) error {
 	byHash := make(map[chunk.Hash]chunk.Chunk, len(chunks))
 	var hashes []chunk.Hash
-	for _, p := range chunks {
-		earlier, known := byHash[p.Hash]
+	for _, c := range chunks {
+		earlier, known := byHash[c.Hash]
 		if !known {
-			hashes = append(hashes, p.Hash)
+			hashes = append(hashes, c.Hash)
 		}
 		if earlier.Bytes == nil { // of equal chunks, keep one that has its bytes
-			byHash[p.Hash] = p
+			byHash[c.Hash] = c
 		}
 	}
 	needed, err := offer(ctx, to, hashes)
 	if err != nil {
 		return err
 	}
-	var parts []chunk.Chunk
+	var toSend []chunk.Chunk
 	for _, h := range needed {
-		p, offered := byHash[h]
+		c, offered := byHash[h]
 		if !offered {
 			return fmt.Errorf("%w: the farm requested a chunk that was not offered", chunk.ErrMismatch)
 		}
-		if p.Bytes != nil {
-			parts = append(parts, p)
+		if c.Bytes != nil {
+			toSend = append(toSend, c)
 		}
 	}
-	g, each := errgroup.WithContext(ctx)
+	g, groupCtx := errgroup.WithContext(ctx)
 	g.SetLimit(maxInFlight)
-	messages := Messages(parts)
-	for renewed := time.Now(); len(messages) > 0 && each.Err() == nil; messages = messages[1:] {
+	messages := Messages(toSend)
+	renewed := time.Now()
+	for len(messages) > 0 && groupCtx.Err() == nil {
 		if time.Since(renewed) >= renewInterval {
 			renewed = time.Now()
 			g.Go(func() error {
-				_, err := offer(each, to, hashes)
+				_, err := offer(groupCtx, to, hashes)
 				return err
 			})
 		}
 		message := messages[0]
-		g.Go(func() error { return to.Put(each, message) })
+		messages = messages[1:]
+		g.Go(func() error { return to.Put(groupCtx, message) })
 	}
 	if err := g.Wait(); err != nil || len(messages) == 0 {
 		return err
 	}
-	return ctx.Err()
+	return ctx.Err() // no call has failed, so the end of ctx has left messages unsent
 }
 
 // offer returns the hashes whose chunks the farm needs.
 func offer(ctx context.Context, to Receiver, hashes []chunk.Hash) (needed []chunk.Hash, err error) {
-	for some := range slices.Chunk(hashes, MaxHashes) {
-		more, err := to.Offer(ctx, some)
+	for batch := range slices.Chunk(hashes, MaxHashes) {
+		more, err := to.Offer(ctx, batch)
 		if err != nil {
 			return nil, err
 		}
@@ -175,22 +177,22 @@ type remote struct {
 
 // Offer implements Receiver.
 func (r *remote) Offer(ctx context.Context, hashes []chunk.Hash) ([]chunk.Hash, error) {
-	needed, err := r.client.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(hashes), Local: r.folder != ""})
-	if err := cmp.Or(err, refusal(needed.GetError())); err != nil {
+	reply, err := r.client.Offer(ctx, &api.OfferParts{Hashes: chunk.Hashes(hashes), Local: r.folder != ""})
+	if err := cmp.Or(err, refusal(reply.GetError())); err != nil {
 		return nil, err
 	}
-	r.staging.Store(r.folder.chunksOf(needed.Node))
-	return chunk.ParseHashes(needed.Hashes)
+	r.staging.Store(r.folder.chunksOf(reply.Node))
+	return chunk.ParseHashes(reply.Hashes)
 }
 
 // Put implements Receiver.
 func (r *remote) Put(ctx context.Context, chunks []chunk.Chunk) error {
-	kept, err := r.putStaged(ctx, r.staging.Load(), chunks)
-	if kept.GetSendBytes() { // the leader cannot use a staged file
+	reply, err := r.putStaged(ctx, r.staging.Load(), chunks)
+	if reply.GetSendBytes() { // the leader cannot use a staged file
 		r.staging.Store(nil)
-		kept, err = r.putStaged(ctx, nil, chunks)
+		reply, err = r.putStaged(ctx, nil, chunks)
 	}
-	return cmp.Or(err, refusal(kept.GetError()))
+	return cmp.Or(err, refusal(reply.GetError()))
 }
 
 // WithoutCopies selects the codec of farm, which saves copies of the chunks in a call.
@@ -211,20 +213,21 @@ func DownloadWith(ctx context.Context, get GetCall, hashes []chunk.Hash, have fu
 	return download(ctx, get, "", hashes, have)
 }
 
+// download repeats the call until each hash is answered, because one answer has a limited size.
 func download(ctx context.Context, get GetCall, folder farmFolder, hashes []chunk.Hash, have func(chunk.Hash, []byte)) error {
 	for len(hashes) > 0 {
 		asked := hashes[:min(len(hashes), MaxHashes)]
-		found, err := get(ctx, &api.GetParts{Hashes: chunk.Hashes(asked), Local: folder != ""}, WithoutCopies())
-		if err := cmp.Or(err, refusal(found.GetError())); err != nil {
+		reply, err := get(ctx, &api.GetParts{Hashes: chunk.Hashes(asked), Local: folder != ""}, WithoutCopies())
+		if err := cmp.Or(err, refusal(reply.GetError())); err != nil {
 			return err
 		}
-		done, err := deliver(found, folder.chunksOf(found.Node), asked, have)
+		answered, err := deliver(reply, folder.chunksOf(reply.Node), asked, have)
 		if errors.Is(err, errUnreadable) {
 			folder = "" // ask for bytes from now on: the node finds another copy, or reports the loss
 		} else if err != nil {
 			return err
 		}
-		hashes = hashes[done:]
+		hashes = hashes[answered:]
 	}
 	return nil
 }
@@ -233,45 +236,44 @@ var errUnreadable = errors.New("the file of a chunk is missing or damaged")
 
 // deliver checks the chunks of an answer and passes them to the callback have. It returns the
 // number of answered hashes. dir can be nil.
-func deliver(found *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (done int, err error) {
-	// The answer follows the order of asked. Each chunk is the next of found.Parts, unless its hash
-	// is the next in found.InFiles, which lists the chunks to read from the node's folder.
-	sent := hashAll(slices.Values(found.Parts))
-	inFiles := found.InFiles
+func deliver(reply *api.PartsFound, dir *chunkdir.Dir, asked []chunk.Hash, have func(chunk.Hash, []byte)) (answered int, err error) {
+	// The answer follows the order of asked. Each chunk is the next of reply.Parts, unless its hash
+	// is the next in reply.InFiles, which lists the chunks to read from the node's folder.
+	sent := hashAll(slices.Values(reply.Parts))
+	inFiles := reply.InFiles
 	for _, h := range asked {
 		var c chunk.Chunk
 		if dir != nil && bytes.HasPrefix(inFiles, h[:]) {
 			inFiles = inFiles[len(h):]
 			if c.Bytes, err = dir.ReadWithChecksum(h); err != nil {
-				return done, errUnreadable
+				return answered, errUnreadable
 			}
 			c.Hash = h
 		} else if len(sent) > 0 {
 			c, sent = sent[0], sent[1:]
 		} else {
-			break
+			break // the answer ends here, and the caller asks again for the rest
 		}
-		switch {
-		case len(c.Bytes) == 0: // the farm lacks this chunk
-		case c.Hash != h:
-			return done, fmt.Errorf("%w: the farm sent a chunk with another hash", chunk.ErrMismatch)
-		default:
+		if len(c.Bytes) > 0 { // otherwise the farm lacks this chunk
+			if c.Hash != h {
+				return answered, fmt.Errorf("%w: the farm sent a chunk with another hash", chunk.ErrMismatch)
+			}
 			have(h, c.Bytes)
 		}
-		done++
+		answered++
 	}
-	if done == 0 || len(sent) > 0 {
-		return done, fmt.Errorf("%w: the farm sent %d chunks for %d hashes", chunk.ErrMismatch, len(found.Parts), len(asked))
+	if answered == 0 || len(sent) > 0 {
+		return answered, fmt.Errorf("%w: the farm sent %d chunks for %d hashes", chunk.ErrMismatch, len(reply.Parts), len(asked))
 	}
-	return done, nil
+	return answered, nil
 }
 
 // DownloadValue downloads a value of at most limit bytes. It returns the errors of
 // Download, or ErrMismatch if a chunk no longer exists.
 func DownloadValue(ctx context.Context, c api.PartsClient, m chunk.Manifest, limit uint64) ([]byte, error) {
 	codec := grpc.ForceCodecV2(&reusingCodec{CodecV2: text.NewCodec(text.Repair)})
-	get := func(ctx context.Context, q *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
-		return c.Get(ctx, q, codec)
+	get := func(ctx context.Context, request *api.GetParts, _ ...grpc.CallOption) (*api.PartsFound, error) {
+		return c.Get(ctx, request, codec)
 	}
 	// The chunks arrive in order, so AssembleIfFits has copied each one before the next answer
 	// overwrites it.
@@ -295,43 +297,43 @@ func (c *reusingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 
 // AssembleIfFits is like DownloadValue, but the callback get downloads the chunks. In a node or a
 // worker, both functions return a *headroom.Error if the process lacks the memory for the value.
-func AssembleIfFits(m chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
-	if m.Size > limit {
-		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, m.Size, limit)
+func AssembleIfFits(manifest chunk.Manifest, limit uint64, get func(hashes []chunk.Hash, have func(chunk.Hash, []byte)) error) ([]byte, error) {
+	if manifest.Size > limit {
+		return nil, fmt.Errorf("%w: the value has %d bytes, the limit is %d", chunk.ErrMismatch, manifest.Size, limit)
 	}
 	var value []byte
-	if err := headroom.Use(int64(m.Size), func() { value = make([]byte, 0, m.Size) }); err != nil {
+	if err := headroom.Use(int64(manifest.Size), func() { value = make([]byte, 0, manifest.Size) }); err != nil {
 		return nil, err
 	}
-	held := make(map[chunk.Hash][]byte, len(m.Chunks))
+	received := make(map[chunk.Hash][]byte, len(manifest.Chunks))
 	var distinct []chunk.Hash
-	for _, h := range m.Chunks {
-		if _, known := held[h]; !known {
-			held[h] = nil
+	for _, h := range manifest.Chunks {
+		if _, known := received[h]; !known {
+			received[h] = nil
 			distinct = append(distinct, h)
 		}
 	}
 	// Each chunk moves into the value as soon as those before it are there, so that the bytes are
 	// in memory only once.
-	rest := m.Chunks
+	missing := manifest.Chunks // the chunks that the value still lacks
 	err := get(distinct, func(h chunk.Hash, b []byte) {
-		held[h] = b
-		for ; len(rest) > 0; rest = rest[1:] {
-			next, from := held[rest[0]], len(value)
-			if next == nil || len(next) > cap(value)-from {
+		received[h] = b
+		for ; len(missing) > 0; missing = missing[1:] {
+			next, offset := received[missing[0]], len(value)
+			if next == nil || len(next) > cap(value)-offset {
 				break
 			}
 			value = append(value, next...)
-			held[rest[0]] = value[from:] // a chunk can occur again, and b may be overwritten by then
+			received[missing[0]] = value[offset:] // a chunk can occur again, and b may be overwritten by then
 		}
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case len(rest) > 0:
-		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, rest[0][:6])
+	case len(missing) > 0:
+		return nil, fmt.Errorf("%w: chunk %x is missing or too long", chunk.ErrMismatch, missing[0][:6])
 	case len(value) != cap(value):
-		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, m.Size, len(value))
+		return nil, fmt.Errorf("%w: the value has %d bytes, but its chunks have %d", chunk.ErrMismatch, manifest.Size, len(value))
 	}
 	return value, nil
 }

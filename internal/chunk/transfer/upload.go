@@ -29,11 +29,11 @@ type Uploader struct {
 
 	ctx     context.Context
 	put     Put
-	batch   []chunk.Chunk
-	size    int64      // of batch
-	sending int64      // size of the batch that is on its way; 0 if there is none
-	sent    chan error // gets the result for that batch
-	err     error      // the first error of put
+	batch   []chunk.Chunk // the chunks that wait for the next call of put
+	size    int64         // of batch
+	sending int64         // size of the batch that is on its way; 0 if there is none
+	sent    chan error    // gets the result for that batch
+	err     error         // the first error of put
 
 	earlier []chunk.Chunk // chunks of earlier batches and of Keep, without their bytes
 	renewed time.Time     // when earlier was last offered
@@ -66,7 +66,8 @@ func Describe(content io.WriterTo) (*api.Manifest, error) {
 // AddChunks uploads chunks that are in memory. Their bytes must not change before Flush.
 func (u *Uploader) AddChunks(chunks ...chunk.Chunk) error {
 	for _, c := range chunks {
-		u.batch, u.size = append(u.batch, c), u.size+int64(len(c.Bytes))
+		u.batch = append(u.batch, c)
+		u.size += int64(len(c.Bytes))
 	}
 	if u.size >= batchBytes || len(u.batch) >= batchChunks {
 		u.send()
@@ -105,6 +106,7 @@ func (u *Uploader) renew() {
 	}
 }
 
+// wait waits for the batch that is on its way, if there is one.
 func (u *Uploader) wait() {
 	if u.sending == 0 {
 		return

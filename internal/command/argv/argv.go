@@ -58,20 +58,22 @@ func CheckNames(names []string) error {
 	return checkAll("variable", names, MaxEnv)
 }
 
-func checkAll(what string, texts []string, most int) error {
+// checkAll returns an error unless a process can receive the texts. Its errors call each text an
+// "argument" or a "variable", as noun says.
+func checkAll(noun string, texts []string, maxTotal int) error {
 	total := 0
 	for _, s := range texts {
 		total += len(s) + 1
 		switch {
 		case len(s) > MaxArg:
-			return advice.Add(fmt.Errorf("the %s %.32q… is %w: it has %d bytes, and the limit is %d", what, s, ErrLimit, len(s), MaxArg),
+			return advice.Add(fmt.Errorf("the %s %.32q… is %w: it has %d bytes, and the limit is %d", noun, s, ErrLimit, len(s), MaxArg),
 				"pass large data in a file")
-		case total > most:
-			return advice.Add(fmt.Errorf("the %ss are %w: the limit is %d bytes in total", what, ErrLimit, most), "pass large data in a file")
+		case total > maxTotal:
+			return advice.Add(fmt.Errorf("the %ss are %w: the limit is %d bytes in total", noun, ErrLimit, maxTotal), "pass large data in a file")
 		case strings.IndexByte(s, 0) >= 0:
-			return advice.Add(fmt.Errorf("the %s %.64q contains a NUL byte, which no program can receive", what, s), "pass binary data in a file")
+			return advice.Add(fmt.Errorf("the %s %.64q contains a NUL byte, which no program can receive", noun, s), "pass binary data in a file")
 		case !utf8.ValidString(s):
-			return advice.Add(fmt.Errorf("the %s %.64q is not valid UTF-8", what, s), "convert it, or pass binary data in a file")
+			return advice.Add(fmt.Errorf("the %s %.64q is not valid UTF-8", noun, s), "convert it, or pass binary data in a file")
 		}
 	}
 	return nil
@@ -93,7 +95,8 @@ func Quote(args []string) string {
 	words := make([]string, len(args))
 	for i, arg := range args {
 		words[i] = arg
-		if !isPlain(arg) || i == 0 && strings.Contains(arg, "=") {
+		looksLikeAssignment := i == 0 && strings.Contains(arg, "=")
+		if !isPlain(arg) || looksLikeAssignment {
 			words[i] = singleQuoted(arg)
 		}
 	}

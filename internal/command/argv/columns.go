@@ -15,17 +15,18 @@ func (t *Template) Columns(all []string) []string {
 			continue
 		}
 		// Braces without a column are an error, unless they are doubtful and resemble no column.
-		found := row.find(p)
-		if len(found) == 0 && (p.form != doubtful || row.rightSpelling(p) != "") {
+		indexes := row.find(p)
+		if len(indexes) == 0 && (p.form != doubtful || row.spellingAdvice(p) != "") {
 			return all
 		}
-		for _, i := range found {
+		for _, i := range indexes {
 			used[all[i]] = true
 		}
 	}
 	// Keep the column for ${name} too, so that CheckSpelling can suggest {name}.
 	variables := t.Variables()
 	return slices.DeleteFunc(slices.Clone(all), func(column string) bool {
-		return !used[column] && !slices.ContainsFunc(variables, input{columns: []string{column}}.isMeantBy)
+		onlyColumn := input{columns: []string{column}}
+		return !used[column] && !slices.ContainsFunc(variables, onlyColumn.hasColumnForVariable)
 	})
 }

@@ -45,9 +45,10 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error
 		return nil, err
 	}
 	var folders []Folder
-	previous, words := "", map[string]bool{}
+	previous := "" // the text of the token before
+	namedPaths := map[string]bool{}
 	for _, tok := range tokens(line) {
-		words[path.Clean(tok.text)] = true
+		namedPaths[path.Clean(tok.text)] = true
 		if !tok.hasValue && path.Base(tok.text) == "mkdir" {
 			return nil, nil
 		}
@@ -63,7 +64,7 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error
 		previous = tok.text
 	}
 	for i, f := range folders {
-		folders[i].IsParent = !words[f.Name]
+		folders[i].IsParent = !namedPaths[f.Name]
 	}
 	slices.SortFunc(folders, func(a, b Folder) int { return strings.Compare(a.Name, b.Name) })
 	return slices.Compact(folders), nil
@@ -72,6 +73,7 @@ func (t *Template) Folders(input json.RawMessage, number int64) ([]Folder, error
 // tokens splits a filled line at pathEnds, between its arguments, and between the values of a row.
 func tokens(line [][]word) []token {
 	all := []token{{}}
+	// add continues the last token with the first part, and begins a token with each further part.
 	add := func(parts []string, isValue bool) {
 		for i, part := range parts {
 			if i > 0 {
@@ -84,19 +86,20 @@ func tokens(line [][]word) []token {
 	}
 	for _, arg := range line {
 		for _, w := range arg {
-			if w.isValue {
-				add(w.values, true)
-			} else {
-				add(strings.Split(separated.Replace(w.text), " "), false)
+			parts := w.values
+			if !w.isValue {
+				parts = strings.Split(pathEndsToSpaces.Replace(w.text), " ")
 			}
+			add(parts, w.isValue)
 		}
 		all = append(all, token{})
 	}
 	return slices.DeleteFunc(all, func(t token) bool { return t.text == "" })
 }
 
-// separated replaces each of pathEnds by a space. Quotes vanish, because a path goes on after them.
-var separated = func() *strings.Replacer {
+// pathEndsToSpaces replaces each of pathEnds by a space. Quotes vanish, because a path goes on
+// after them.
+var pathEndsToSpaces = func() *strings.Replacer {
 	pairs := []string{`"`, "", "'", ""}
 	for _, c := range pathEnds {
 		pairs = append(pairs, string(c), " ")

@@ -31,21 +31,21 @@ func parseInput(raw json.RawMessage) (input, error) {
 		return input{values: []json.RawMessage{raw}}, nil
 	}
 	in := input{isRow: true}
-	d := json.NewDecoder(bytes.NewReader(raw))
-	if _, err := d.Token(); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(raw))
+	if _, err := decoder.Token(); err != nil { // the opening brace or bracket
 		return in, err
 	}
-	for d.More() {
+	for decoder.More() {
 		name := strconv.Itoa(len(in.values) + 1)
 		if raw[0] == '{' {
-			key, err := d.Token()
+			key, err := decoder.Token()
 			if err != nil {
 				return in, err
 			}
 			name, _ = key.(string)
 		}
 		var value json.RawMessage
-		if err := d.Decode(&value); err != nil {
+		if err := decoder.Decode(&value); err != nil {
 			return in, err
 		}
 		in.columns, in.values = append(in.columns, name), append(in.values, value)
@@ -65,8 +65,8 @@ func (in input) find(p piece) []int {
 }
 
 // matches returns the indexes of the columns that fit a name best, by the rules for the fields of a
-// struct. A number also finds the name that package records gives to a column of a table without a
-// header.
+// struct: exactly, in any case, or with the same words. A number such as 2 also finds "column2",
+// the name that package records gives to a column of a table without a header.
 func (in input) matches(name string) []int {
 	if found := in.indexes(name, isEqual); found != nil || name == "" {
 		return found
@@ -92,23 +92,25 @@ func (in input) indexes(name string, fits func(name, column string) bool) (found
 func isEqual(a, b string) bool { return a == b }
 
 // resolve splits the text between braces into the name of a column and an ending that selects a
-// part of a path: {file.} gives "file" and ".". Unlike splitCut, it prefers a column whose own name
-// has such an ending: with a column "No.", {No.} is that whole column.
-func (in input) resolve(inner string) (name, how string) {
-	name, how = splitCut(inner)
-	switch {
-	case name == "", how == "": // nothing is ambiguous
-	case slices.Contains(in.columns, inner):
-		return inner, ""
-	// {No..} is the column "No." without its extension.
-	case strings.HasSuffix(how, "..") && slices.Contains(in.columns, inner[:len(inner)-1]):
-		return inner[:len(inner)-1], "."
+// part of a path: {file.} gives "file" and ".". Unlike splitEnding, it prefers a column whose own
+// name has such an ending: with a column "No.", {No.} is that whole column.
+func (in input) resolve(inner string) (name, ending string) {
+	name, ending = splitEnding(inner)
+	if name == "" || ending == "" { // nothing is ambiguous
+		return name, ending
 	}
-	return name, how
+	if slices.Contains(in.columns, inner) {
+		return inner, ""
+	}
+	// {No..} is the column "No." without its extension.
+	if column := inner[:len(inner)-1]; strings.HasSuffix(ending, "..") && slices.Contains(in.columns, column) {
+		return column, "."
+	}
+	return name, ending
 }
 
-// text returns a value as a command gets it. A number keeps its spelling, and null is empty.
-func text(value json.RawMessage) (string, error) {
+// valueText returns a value as a command gets it. A number keeps its spelling, and null is empty.
+func valueText(value json.RawMessage) (string, error) {
 	switch value[0] {
 	case 'n': // null
 		return "", nil
@@ -130,7 +132,8 @@ func text(value json.RawMessage) (string, error) {
 // hasLoneSurrogate reports whether a valid JSON string escapes only half of a surrogate pair, such
 // as \ud800 alone. encoding/json replaces that escape by U+FFFD.
 func hasLoneSurrogate(s string) bool {
-	escaped := func(i int) rune {
+	// escapedAt returns the code of an escape \uXXXX at an index, or 0.
+	escapedAt := func(i int) rune {
 		if !strings.HasPrefix(s[i:], `\u`) {
 			return 0
 		}
@@ -141,13 +144,13 @@ func hasLoneSurrogate(s string) bool {
 		if s[i] != '\\' {
 			continue
 		}
-		if r := escaped(i); utf16.IsSurrogate(r) {
+		if r := escapedAt(i); utf16.IsSurrogate(r) {
 			i += len(`\ud800`)
-			if utf16.DecodeRune(r, escaped(i)) == utf8.RuneError {
+			if utf16.DecodeRune(r, escapedAt(i)) == utf8.RuneError {
 				return true
 			}
 		}
-		i++
+		i++ // skip the escaped character, which can be a backslash
 	}
 	return false
 }
@@ -158,23 +161,23 @@ func Tag(raw json.RawMessage) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	texts, err := cutAll(in.values, "")
+	texts, err := pathParts(in.values, "")
 	return strings.Join(texts, " "), err
 }
 
-// cuts are the endings of placeholders that select a part of a path. Longer ones come first.
-var cuts = []string{"/..", "//", "/.", "..", "/", "."}
+// pathEndings are the endings of placeholders that select a part of a path. Longer ones come first.
+var pathEndings = []string{"/..", "//", "/.", "..", "/", "."}
 
-// cutAll returns the text of each value, reduced to the part of a path that the ending how selects.
-// how is an element of cuts, or "" for the whole text.
-func cutAll(values []json.RawMessage, how string) ([]string, error) {
+// pathParts returns the text of each value, reduced to the part of a path that the ending selects.
+// The ending is an element of pathEndings, or "" for the whole text.
+func pathParts(values []json.RawMessage, ending string) ([]string, error) {
 	texts := make([]string, len(values))
 	for i, value := range values {
-		s, err := text(value)
+		s, err := valueText(value)
 		if err != nil {
 			return nil, err
 		}
-		switch how {
+		switch ending {
 		case ".":
 			s = withoutExtension(s)
 		case "/":

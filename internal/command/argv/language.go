@@ -46,7 +46,7 @@ func divide(line [][]word) (texts []string, values []Value) {
 				continue
 			}
 			texts = append(texts, text.String())
-			values = append(values, Value{w.text, w.values})
+			values = append(values, Value{Placeholder: w.text, Texts: w.values})
 			text.Reset()
 		}
 	}
@@ -62,7 +62,8 @@ func (quote Quoter) apply(line [][]word) error {
 	for _, arg := range line {
 		for i := range arg {
 			if arg[i].isValue {
-				arg[i].values, values = values[0].Texts, values[1:]
+				arg[i].values = values[0].Texts
+				values = values[1:]
 			}
 		}
 	}

@@ -21,15 +21,15 @@ const maxEscapeBytes = 1 << 20
 // EncodeOutput returns the result of a command with this standard output: a JSON string for text in
 // UTF-8, and {"base64":"…"} for other bytes and for megabytes of control characters.
 func EncodeOutput(out []byte) json.RawMessage {
-	size, packed := len(out), base64.StdEncoding.EncodedLen(len(out))
+	escapedSize, base64Size := len(out), base64.StdEncoding.EncodedLen(len(out))
 	for _, c := range out {
-		size += max(len(escapes[c])-1, 0)
+		escapedSize += max(len(escapes[c])-1, 0)
 	}
-	if size > packed+maxEscapeBytes || !utf8.Valid(out) {
-		b := append(make([]byte, 0, packed+len(`{"base64":""}`)), `{"base64":"`...)
+	if escapedSize > base64Size+maxEscapeBytes || !utf8.Valid(out) {
+		b := append(make([]byte, 0, base64Size+len(`{"base64":""}`)), `{"base64":"`...)
 		return append(base64.StdEncoding.AppendEncode(b, out), `"}`...)
 	}
-	b := append(make([]byte, 0, size+len(`""`)), '"')
+	b := append(make([]byte, 0, escapedSize+len(`""`)), '"')
 	for _, c := range out {
 		if e := escapes[c]; e != "" {
 			b = append(b, e...)
@@ -43,7 +43,7 @@ func EncodeOutput(out []byte) json.RawMessage {
 // escapes has the text for each byte that a JSON string cannot contain.
 var escapes = func() (e [256]string) {
 	const hex = "0123456789abcdef"
-	for c := range ' ' {
+	for c := range ' ' { // the control characters
 		e[c] = `\u00` + string([]byte{hex[c>>4], hex[c&15]})
 	}
 	e['\n'], e['\r'], e['\t'], e['"'], e['\\'] = `\n`, `\r`, `\t`, `\"`, `\\`

@@ -14,7 +14,8 @@ type Path struct{ line Template }
 // ParsePath returns the path for a text.
 func ParsePath(text string) (*Path, error) {
 	// A path is like a line with one argument that no shell reads.
-	p := &Path{Template{args: [][]piece{split(text, false)}}}
+	const isScript = false
+	p := &Path{Template{args: [][]piece{split(text, isScript)}}}
 	switch {
 	case text == "":
 		return nil, errors.New("is empty")
@@ -49,7 +50,9 @@ func (p *Path) Expand(input json.RawMessage, escape func(string) string) (paths 
 		if slices.Contains(w.values, "") {
 			return nil, false, errors.New("the value of " + piece.text + " is empty")
 		}
-		isPattern = isPattern || !w.isValue && strings.ContainsAny(w.text, "*?[{")
+		if !w.isValue && strings.ContainsAny(w.text, "*?[{") {
+			isPattern = true
+		}
 		words = append(words, w)
 	}
 	if isPattern {

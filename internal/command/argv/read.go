@@ -12,11 +12,11 @@ import (
 
 // UnmarshalOutput is like json.Unmarshal, for the result of a command.
 func UnmarshalOutput(result []byte, v any) error {
-	var to reflect.Value
+	var target reflect.Value
 	if p := reflect.ValueOf(v); p.Kind() == reflect.Pointer {
-		to = p.Elem()
+		target = p.Elem()
 	}
-	return ReadOutput(result, to, func(j []byte) error { return json.Unmarshal(j, v) })
+	return ReadOutput(result, target, func(data []byte) error { return json.Unmarshal(data, v) })
 }
 
 // ReadOutput stores the output of a command in the variable to. A string or a slice of bytes gets

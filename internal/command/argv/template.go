@@ -11,6 +11,11 @@ import (
 	"unicode"
 )
 
+// A line passes through three forms. Parse splits each argument into pieces: plain text and pairs
+// of braces. For each input, fill turns the pieces into words, in which values have replaced the
+// placeholders. Expand then joins the words to arguments, or lets a Language put them into a
+// script.
+
 // Template is a command line with placeholders. It is safe for concurrent use.
 //
 //	{}                     the input; for an input with columns, each of its values
@@ -54,7 +59,7 @@ const (
 	sequence      // {#}
 	named         // a word in braces. An input with columns must have it
 	numbered      // a number in braces. The input must have this column
-	attached      // a number in braces after a letter, a digit or a point. It can also be a count, as in the regular expression a{3}
+	attached      // a number in braces after a letter, a digit or a dot. It can also be a count, as in the regular expression a{3}
 	doubtful      // other braces, as in {print $1}, @{u} or [0-9]{3}. They are text unless a column has this name
 )
 
@@ -101,12 +106,11 @@ func isCode(arg string, pieces []piece) bool {
 	return strings.ContainsAny(arg, `($\`) && !slices.ContainsFunc(pieces, func(p piece) bool { return p.form == whole })
 }
 
-// split divides one argument into plain text and pairs of braces. shell means that the argument is
-// a script.
-func split(arg string, shell bool) (pieces []piece) {
-	add := func(text string, f form) {
+// split divides one argument into plain text and pairs of braces.
+func split(arg string, isScript bool) (pieces []piece) {
+	addText := func(text string) {
 		if text != "" {
-			pieces = append(pieces, piece{text: text, form: f})
+			pieces = append(pieces, piece{text: text, form: literal})
 		}
 	}
 	// arg[:done] has become pieces, and open is the position of the latest opening brace.
@@ -118,47 +122,60 @@ func split(arg string, shell bool) (pieces []piece) {
 		if arg[i] != '}' || open < done {
 			continue
 		}
-		if isVariableAt(arg[:i+1], open, shell) {
-			add(arg[done:open-1], literal)
-			add(arg[open-1:i+1], literal)
+		// arg[open:i+1] is an innermost pair of braces.
+		if isVariableAt(arg[:i+1], open, isScript) {
+			addText(arg[done : open-1])
+			addText(arg[open-1 : i+1]) // ${NAME} is a piece of its own, which Variables looks for
 			done = i + 1
 			continue
 		}
 		// Count the nested pairs. Two pairs stand for one pair as text, so {{x}} is the text {x},
 		// and {{{x}}} is a placeholder between braces.
-		f, pairs := formOf(arg[open+1:i]), 1
-		for f != doubtful && open-pairs >= done && i+pairs < len(arg) && arg[open-pairs] == '{' && arg[i+pairs] == '}' {
+		inner := arg[open+1 : i]
+		innerForm, pairs := formOf(inner), 1
+		for innerForm != doubtful && open-pairs >= done && i+pairs < len(arg) && arg[open-pairs] == '{' && arg[i+pairs] == '}' {
 			pairs++
 		}
-		add(arg[done:open-pairs+1]+strings.Repeat("{", pairs/2), literal)
-		switch {
-		case pairs%2 == 0:
-			add(arg[open+1:i], literal)
-		case isOtherSyntax(arg[:open], arg[open:i+1], arg[i+1:]):
-			add(arg[open:i+1], literal)
-		case (f == named || f == numbered) && (slices.Contains(awkWords, arg[open+1:i]) || open > 0 && strings.IndexByte("$%@^", arg[open-1]) >= 0):
-			add(arg[open:i+1], doubtful) // the syntax of awk, sh, curl or git
-		case f == numbered && isNumber(arg[open+1:i]):
-			add(arg[open:i+1], formOfNumberAfter(arg[:open]))
-		default:
-			before, after := arg[max(open-1, 0):open], arg[i+1:min(i+2, len(arg))]
-			pieces = append(pieces, piece{text: arg[open : i+1], form: f,
-				doubled: before+after == "{}", inPath: strings.ContainsAny(before+after, pathCharacters)})
+		addText(arg[done:open-pairs+1] + strings.Repeat("{", pairs/2))
+		if pairs%2 == 0 {
+			addText(inner)
+		} else {
+			pieces = append(pieces, pieceOfBraces(arg[:open], arg[open:i+1], arg[i+1:], innerForm))
 		}
-		add(strings.Repeat("}", pairs/2), literal)
+		addText(strings.Repeat("}", pairs/2))
 		done = i + pairs
 		i = done - 1
 	}
-	add(arg[done:], literal)
+	addText(arg[done:])
 	return pieces
+}
+
+// pieceOfBraces returns the piece for a pair of braces. innerForm is the form that their content
+// suggests, which the texts before and after them can overrule.
+func pieceOfBraces(before, braces, after string, innerForm form) piece {
+	p := piece{text: braces, form: innerForm}
+	charBefore, charAfter := before[max(len(before)-1, 0):], after[:min(len(after), 1)]
+	namesColumn := innerForm == named || innerForm == numbered
+	switch {
+	case isOtherSyntax(before, braces, after):
+		p.form = literal
+	case namesColumn && (slices.Contains(awkWords, p.inner()) || strings.ContainsAny(charBefore, "$%@^")):
+		p.form = doubtful // the syntax of awk, sh, curl or git
+	case innerForm == numbered && isNumber(p.inner()):
+		p.form = formOfNumberAfter(before)
+	default:
+		p.doubled = charBefore+charAfter == "{}"
+		p.inPath = strings.ContainsAny(charBefore+charAfter, pathCharacters)
+	}
+	return p
 }
 
 // isVariableAt reports whether the braces from open to the end of text belong to a variable, as in
 // ${HOME}. In a script, a backslash makes the dollar sign text.
-func isVariableAt(text string, open int, shell bool) bool {
-	before, dollar := strings.CutSuffix(text[:open], "$")
+func isVariableAt(text string, open int, isScript bool) bool {
+	before, hasDollar := strings.CutSuffix(text[:open], "$")
 	f := formOf(text[open+1 : len(text)-1])
-	return dollar && f != whole && f != sequence && (!shell || !EndsInEscape(before))
+	return hasDollar && f != whole && f != sequence && (!isScript || !EndsInEscape(before))
 }
 
 // EndsInEscape reports whether a backslash at the end of a script would escape the next character.
@@ -172,7 +189,7 @@ const pathCharacters = alphanumeric + "./_-"
 // typeName matches a text that ends with the name of a type of Rust or Haskell.
 var typeName = regexp.MustCompile(`(^|[^-/\w])[A-Z]\w*[a-z]\w* ?$`)
 
-// isOtherSyntax reports whether braces that end with two points are code, and no path: ${name/..}
+// isOtherSyntax reports whether braces that end with two dots are code, and no path: ${name/..}
 // of bash, or a pattern such as Point {..}.
 func isOtherSyntax(before, braces, after string) bool {
 	if strings.HasSuffix(braces, "..}") && strings.HasSuffix(before, "$") {
@@ -185,18 +202,25 @@ func isOtherSyntax(before, braces, after string) bool {
 // formOfNumberAfter returns the form of a number in braces, from the text before it. After a class
 // or group, as in [0-9]{3} or \d{3}, it is probably a count in a regular expression.
 func formOfNumberAfter(before string) form {
-	switch n := len(before); {
-	case n == 0: // the braces begin the argument
-	case before[n-1] == ']', before[n-1] == ')', n > 1 && before[n-2] == '\\' && strings.IndexByte("dDsSwW.", before[n-1]) >= 0:
+	n := len(before)
+	if n == 0 {
+		return numbered
+	}
+	last := before[n-1]
+	isClassEscape := n > 1 && before[n-2] == '\\' && strings.IndexByte("dDsSwW.", last) >= 0
+	switch {
+	case last == ']', last == ')', isClassEscape:
 		return doubtful
-	case strings.IndexByte(alphanumeric+".", before[n-1]) >= 0:
+	case strings.IndexByte(alphanumeric+".", last) >= 0:
 		return attached
 	}
 	return numbered
 }
 
+// formOf returns the form that the text between braces suggests, whatever surrounds them.
 func formOf(inner string) form {
-	name, _ := splitCut(inner)
+	name, _ := splitEnding(inner)
+	isSign := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 	switch {
 	case name == "":
 		return whole
@@ -204,7 +228,7 @@ func formOf(inner string) form {
 		return sequence
 	case isNumber(name):
 		return numbered
-	case inner == "%" || !strings.ContainsFunc(name, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }):
+	case inner == "%" || !strings.ContainsFunc(name, isSign): // parse refuses {%} with advice
 		return named
 	case !strings.ContainsAny(name, ".[ ") && isName(name): // as in {learning-rate}
 		return named
@@ -212,11 +236,11 @@ func formOf(inner string) form {
 	return doubtful
 }
 
-// splitCut divides the text between braces into a name and an element of cuts, or "".
-func splitCut(inner string) (name, how string) {
-	for _, how := range cuts {
-		if name, ok := strings.CutSuffix(inner, how); ok {
-			return name, how
+// splitEnding divides the text between braces into a name and an element of pathEndings, or "".
+func splitEnding(inner string) (name, ending string) {
+	for _, ending := range pathEndings {
+		if name, ok := strings.CutSuffix(inner, ending); ok {
+			return name, ending
 		}
 	}
 	return inner, ""
@@ -252,8 +276,9 @@ func (t *Template) Mentions(column string) bool {
 		if p.form == literal || p.form == whole {
 			return false
 		}
-		name, _ := splitCut(p.inner())
-		return name == column || (!isNumber(name) && len(input{columns: []string{column}}.find(p)) > 0)
+		name, _ := splitEnding(p.inner())
+		onlyColumn := input{columns: []string{column}}
+		return name == column || (!isNumber(name) && len(onlyColumn.find(p)) > 0)
 	})
 }
 
@@ -264,14 +289,14 @@ func (t *Template) Program() string {
 	if first[0].form != literal {
 		return ""
 	}
-	name, complete := first[0].text, len(first) == 1
+	name, isCertain := first[0].text, len(first) == 1
 	if t.language != nil {
 		if end := strings.IndexAny(name, " \t\n;&|<>"); end >= 0 {
-			name, complete = name[:end], true
+			name, isCertain = name[:end], true
 		}
-		complete = complete && !strings.ContainsAny(name, "'\"`$\\=*?[(~#")
+		isCertain = isCertain && !strings.ContainsAny(name, "'\"`$\\=*?[(~#")
 	}
-	if !complete {
+	if !isCertain {
 		return ""
 	}
 	return name
@@ -323,6 +348,8 @@ func (t *Template) Preview(input json.RawMessage, number int64) (string, error) 
 	return t.language.Preview(divide(line))
 }
 
+// plainArgs joins the words of a line that no shell reads. A placeholder that is a whole argument
+// gives one argument for each of its values.
 func plainArgs(line [][]word) (args []string) {
 	for _, arg := range line {
 		if len(arg) == 1 && arg[0].isValue {
@@ -349,7 +376,8 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 	if len(raw) == 0 {
 		raw = json.RawMessage("null")
 	}
-	f := filler{number: number, absent: (t.isClosed || string(raw) == "null") && !t.NeedsInput(), usesWhole: t.has(whole)}
+	ignoresInput := (t.isClosed || string(raw) == "null") && !t.NeedsInput()
+	f := filler{number: number, absent: ignoresInput, usesWhole: t.has(whole)}
 	var err error
 	if !f.absent {
 		if f.input, err = parseInput(raw); err != nil {
@@ -366,6 +394,7 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 			line[i] = append(line[i], w)
 		}
 	}
+	// A line without a placeholder gets the input as its last argument.
 	if !f.used && !f.absent && !t.isClosed {
 		last, err := f.word(piece{text: "{}", form: whole})
 		switch {
@@ -383,35 +412,36 @@ func (t *Template) fill(raw json.RawMessage, number int64) ([][]word, error) {
 // filler turns pieces into words, for one input.
 type filler struct {
 	input
-	number    int64
-	absent    bool // there is no input
-	usesWhole bool // the line has {} or a part of it
-	used      bool // a placeholder has been filled
-	size      int  // bytes of the values so far
+	number    int64 // the value of {#}
+	absent    bool  // there is no input
+	usesWhole bool  // the line has {} or a part of it
+	used      bool  // a placeholder has been filled
+	size      int   // bytes of the values so far
 }
 
+// word returns the word for a piece: the values of a placeholder, or else text.
 func (f *filler) word(p piece) (w word, err error) {
 	w.text = p.text
 	if f.absent || p.form == literal {
 		return w, nil
 	}
-	name, how := f.resolve(p.inner())
-	switch found := f.find(p); {
+	name, ending := f.resolve(p.inner())
+	switch indexes := f.find(p); {
 	case p.form == whole:
-		w.values, err = cutAll(f.values, how)
+		w.values, err = pathParts(f.values, ending)
 	case p.form == sequence:
 		w.values = []string{strconv.FormatInt(f.number, 10)}
 	case p.form == attached && name == "1" && f.usesWhole && !f.isRow:
 		return w, errors.New("{1} can be the input or a part of a regular expression here; write {} for the input, or {{1}} for the text {1}")
 	// An input with a single value has it as {1}, whatever its column is called.
-	case len(found) == 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
-		w.values, err = cutAll(f.values, how)
-	case len(found) == 0:
-		return f.text(p)
-	case len(found) > 1:
-		return w, fmt.Errorf("the input has two columns for %s, %q and %q: rename one", p.text, f.columns[found[0]], f.columns[found[1]])
+	case len(indexes) == 0 && name == "1" && p.form != doubtful && len(f.values) == 1:
+		w.values, err = pathParts(f.values, ending)
+	case len(indexes) == 0:
+		return f.unmatched(p)
+	case len(indexes) > 1:
+		return w, fmt.Errorf("the input has two columns for %s, %q and %q: rename one", p.text, f.columns[indexes[0]], f.columns[indexes[1]])
 	default:
-		w.values, err = cutAll(f.values[found[0]:][:1], how)
+		w.values, err = pathParts(f.values[indexes[0]:indexes[0]+1], ending)
 	}
 	for _, v := range w.values {
 		f.size += len(v) + 1
@@ -423,16 +453,16 @@ func (f *filler) word(p piece) (w word, err error) {
 	return w, err
 }
 
-// text returns the word for braces that name no column, or an error if they must name one.
-func (f *filler) text(p piece) (word, error) {
+// unmatched returns the word for braces that name no column, or an error if they must name one.
+func (f *filler) unmatched(p piece) (word, error) {
 	switch {
 	// The user has doubled the braces of a near-placeholder, as CheckSpelling advises. The outer
 	// pair belongs to the pieces around p, so dropping the inner pair leaves one pair as text.
-	case p.doubled && f.rightSpelling(p) != "":
+	case p.doubled && f.spellingAdvice(p) != "":
 		return word{text: p.inner()}, nil
 	// An input without columns goes to the line's {}, so a word in braces can only be text.
 	case p.form == doubtful, p.form == named && f.usesWhole && !f.isRow:
 		return word{text: p.text}, nil
 	}
-	return word{}, f.lacks(p)
+	return word{}, f.missingColumnError(p)
 }

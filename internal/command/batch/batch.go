@@ -18,14 +18,14 @@ import (
 // own environment.
 const EndVariable = "SLURM_JOB_END_TIME"
 
-// wrapper begins the name of a variable whose value is another variable.
-const wrapper = "FARM_BATCH_"
+// wrapPrefix begins the name of a variable whose value is another variable.
+const wrapPrefix = "FARM_BATCH_"
 
 // Wrap hides each variable in the value of another one, as in FARM_BATCH_0=NAME=VALUE. The
 // variables then get past srun, which would obey them, and sh, which would remove them.
 func Wrap(env []string) (wrapped []string) {
 	for i, v := range env {
-		wrapped = append(wrapped, wrapper+strconv.Itoa(i)+"="+v)
+		wrapped = append(wrapped, wrapPrefix+strconv.Itoa(i)+"="+v)
 	}
 	return wrapped
 }
@@ -41,30 +41,34 @@ var stepPrefixes = strings.Fields(`
 type Allocation struct {
 	env       variables
 	cpus      int
-	memoryMiB int64    // 0 if Slurm does not count memory
-	gpus      []string // as the machine numbers them
-	site      []SitePath
+	memoryMiB int64      // 0 if Slurm does not count memory
+	gpus      []string   // as the machine numbers them
+	site      []SitePath // the paths that the cluster's configuration has set
 }
 
 // Read returns the allocation that the environment of a worker describes. It drops all variables of
 // farm, which can have tokens.
 func Read(environ []string) *Allocation {
-	step, wrapped := variables{}, variables{}
+	stepEnv, wrapped := variables{}, variables{}
 	for _, v := range environ {
 		name, value, _ := strings.Cut(v, "=")
-		step[name] = value
-		if inner, innerValue, ok := strings.Cut(value, "="); ok && strings.HasPrefix(name, wrapper) {
+		stepEnv[name] = value
+		if inner, innerValue, ok := strings.Cut(value, "="); ok && strings.HasPrefix(name, wrapPrefix) {
 			wrapped[inner] = innerValue
 		}
 	}
-	a := &Allocation{env: maps.Clone(step), cpus: max(step.number("SLURM_CPUS_ON_NODE"), 1), memoryMiB: int64(step.number("SLURM_MEM_PER_NODE")),
-		gpus: strings.FieldsFunc(step["SLURM_STEP_GPUS"], func(r rune) bool { return r == ',' })}
+	a := &Allocation{
+		env:       maps.Clone(stepEnv),
+		cpus:      max(stepEnv.number("SLURM_CPUS_ON_NODE"), 1),
+		memoryMiB: int64(stepEnv.number("SLURM_MEM_PER_NODE")),
+		gpus:      strings.FieldsFunc(stepEnv["SLURM_STEP_GPUS"], func(r rune) bool { return r == ',' }),
+	}
 	maps.DeleteFunc(a.env, func(name, _ string) bool {
 		return slices.ContainsFunc(stepPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	})
 	maps.Copy(a.env, wrapped)
 	maps.DeleteFunc(a.env, func(name, _ string) bool { return strings.HasPrefix(name, "FARM_") })
-	a.site = findSitePaths(a.env, wrapped, step[knownVariable])
+	a.site = findSitePaths(a.env, wrapped, stepEnv[knownVariable])
 	return a
 }
 
@@ -73,7 +77,7 @@ func Read(environ []string) *Allocation {
 func (a *Allocation) Others(host string) []string {
 	env := maps.Clone(a.env)
 	maps.DeleteFunc(env, func(name, _ string) bool { return describesJob(name) })
-	env["ENVIRONMENT"], env["HOSTNAME"] = "BATCH", host
+	env["ENVIRONMENT"], env["HOSTNAME"] = "BATCH", host // as sbatch sets them
 	return env.list()
 }
 
@@ -86,8 +90,8 @@ func describesJob(name string) bool {
 type variables map[string]string
 
 func (v variables) has(name string) bool {
-	_, has := v[name]
-	return has
+	_, ok := v[name]
+	return ok
 }
 
 // number returns the number in a variable, or 0. A type can precede it, as in "a100:2".
@@ -106,8 +110,8 @@ func (v variables) set(n int, names ...string) {
 	}
 }
 
-// change is like set, but skips the variables that do not exist.
-func (v variables) change(n int, names ...string) {
+// setExisting is like set, but skips the variables that do not exist.
+func (v variables) setExisting(n int, names ...string) {
 	for _, name := range names {
 		if v.has(name) {
 			v.set(n, name)

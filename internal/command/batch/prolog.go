@@ -32,16 +32,17 @@ type Prolog struct {
 func (a *Allocation) PrologVariables(p Prolog) []string {
 	var lines []string
 	for _, site := range a.site {
-		own, has := p.Paths[site.Name]
-		if has && !strings.ContainsFunc(site.Name, isNotInName) {
+		inputPath, ok := p.Paths[site.Name]
+		if ok && !strings.ContainsFunc(site.Name, isNotInName) {
 			// Replace only the site's value. Any other one was set by the script, and stays.
-			lines = append(lines, fmt.Sprintf(`[ "$%s" != %s ] || { export %[3]s; printf 'export %%s\n' %[3]s; }`, site.Name, quote(site.Value), quote(site.Name+"="+own)))
+			const restore = `[ "$%s" != %s ] || { export %[3]s; printf 'export %%s\n' %[3]s; }`
+			lines = append(lines, fmt.Sprintf(restore, site.Name, quote(site.Value), quote(site.Name+"="+inputPath)))
 		}
 	}
 	// Create the file p.Alarm if srun gives a task a GPU outside the input's share.
-	if own := a.gpusOf(p.Share); len(own) > 0 && len(own) < len(a.gpus) {
+	if gpus := a.gpusOf(p.Share); len(gpus) > 0 && len(gpus) < len(a.gpus) {
 		lines = append(lines, fmt.Sprintf(`(IFS=,; for gpu in $SLURM_STEP_GPUS; do case %s in *,$gpu,*) ;; *) true >%s;; esac; done)`,
-			quote(","+strings.Join(own, ",")+","), quote(p.Alarm)))
+			quote(","+strings.Join(gpus, ",")+","), quote(p.Alarm)))
 	}
 	if len(lines) == 0 {
 		return nil
@@ -50,7 +51,7 @@ func (a *Allocation) PrologVariables(p Prolog) []string {
 	if p.Next != "" {
 		last = "exec " + quote(p.Next)
 	}
-	// A job that the script submits has its own folders and GPUs.
+	// Run the lines only in this job: a job that the script submits has its own folders and GPUs.
 	script := fmt.Sprintf(`[ "$SLURM_JOB_ID" != %s ] || { %s; }; %s`, quote(a.ID()), strings.Join(lines, "; "), last)
 	return []string{PrologVariable + "=" + p.Program, "SLURM_FARM_PROLOG=" + script}
 }

@@ -19,7 +19,7 @@ import (
 const ScratchVariable = "SLURM_TMPDIR"
 
 // knownVariable has a digest of each path in the environment of the user.
-const knownVariable = wrapper + "KNOWN"
+const knownVariable = wrapPrefix + "KNOWN"
 
 // Known returns a variable, as NAME=VALUE, with a digest of each variable of the user that holds an
 // absolute path. The client passes it to the worker, where Read takes all other paths for the
@@ -57,14 +57,14 @@ func (a *Allocation) ID() string { return a.env["SLURM_JOB_ID"] }
 // wrapped has the variables that the client has passed through Wrap, and known is the value from
 // Known.
 func findSitePaths(env, wrapped variables, known string) (paths []SitePath) {
-	id := regexp.MustCompile(`\D` + regexp.QuoteMeta(env["SLURM_JOB_ID"]) + `(\D|$)`)
+	jobID := regexp.MustCompile(`\D` + regexp.QuoteMeta(env["SLURM_JOB_ID"]) + `(\D|$)`)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		value := env[name]
 		isOfUser := wrapped.has(name) || strings.Contains(known, digest(name+"="+value))
 		isOfShell := name == "PWD" || name == "OLDPWD" || name == "_"
 		isOfSite := name == ScratchVariable || (!isOfUser && !isOfShell)
 		if isOfSite && path.IsAbs(value) {
-			paths = append(paths, SitePath{Name: name, Value: value, OfJob: env.has("SLURM_JOB_ID") && id.MatchString(value)})
+			paths = append(paths, SitePath{Name: name, Value: value, OfJob: env.has("SLURM_JOB_ID") && jobID.MatchString(value)})
 		}
 	}
 	return paths

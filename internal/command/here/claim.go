@@ -20,17 +20,18 @@ import (
 func Open(h *api.Here) (*os.File, error) {
 	f, err := open(h)
 	if errors.Is(err, fs.ErrNotExist) {
-		refresh(h.Folder.Path)
-		refresh(filepath.Dir(filepath.Dir(h.Mark.Path)))
-		refresh(filepath.Dir(h.Mark.Path))
+		refreshNFSCache(h.Folder.Path)
+		marksFolder := filepath.Dir(h.Mark.Path)
+		refreshNFSCache(filepath.Dir(marksFolder))
+		refreshNFSCache(marksFolder)
 		f, err = open(h)
 	}
 	return f, err
 }
 
-// refresh opens a folder, so that a client of NFS forgets its cached answer that an entry does not
-// exist.
-func refresh(folder string) {
+// refreshNFSCache opens a folder, so that a client of NFS forgets its cached answer that an entry
+// does not exist.
+func refreshNFSCache(folder string) {
 	if f, err := os.OpenFile(folder+"/.", os.O_RDONLY, 0); err == nil {
 		_ = f.Close()
 	}
@@ -47,7 +48,7 @@ func open(h *api.Here) (*os.File, error) {
 		return nil, fmt.Errorf("it has another folder with that path, or the job's mark was removed (%w)", err)
 	case err != nil:
 		return nil, err
-	case !same(folder, h.Folder) || !same(mark, h.Mark):
+	case !isSameFile(folder, h.Folder) || !isSameFile(mark, h.Mark):
 		return nil, errors.New("it has a copy of that folder, or its file system changes the numbers of inodes")
 	}
 	if err := checkStorage(h); err != nil {
@@ -57,8 +58,9 @@ func open(h *api.Here) (*os.File, error) {
 	return f, err
 }
 
-// same reports whether two machines describe the same file. NFS often has no times of creation.
-func same(a, b *api.FileID) bool {
+// isSameFile reports whether two machines describe the same file. NFS often has no times of
+// creation.
+func isSameFile(a, b *api.FileID) bool {
 	return a.Inode == b.Inode && (a.Created == b.Created || a.Created == 0 || b.Created == 0)
 }
 
@@ -77,8 +79,8 @@ func checkStorage(h *api.Here) error {
 	}
 	// The mark of a read-only folder lies elsewhere, such as in a shared home folder. Finding that
 	// mark does not prove that a folder on a local disk is the client's.
-	inside := filepath.Dir(filepath.Dir(h.Mark.Path)) == filepath.Clean(h.Folder.Path)
-	if !inside && storageOf(h.Folder.Path) == localDisk {
+	markIsInFolder := filepath.Dir(filepath.Dir(h.Mark.Path)) == filepath.Clean(h.Folder.Path)
+	if !markIsInFolder && storageOf(h.Folder.Path) == localDisk {
 		return errors.New("it has a local folder with that path")
 	}
 	return nil
@@ -92,8 +94,8 @@ type Attempt struct {
 }
 
 const (
-	// inputBytes is the size of the part of a mark for one input. It has the Order and the Number
-	// of the newest attempt.
+	// inputBytes is the size of the part of a mark for one input. It has the Order (8 bytes) and
+	// the Number (4 bytes) of the newest attempt.
 	inputBytes = 16
 	// maxInputs keeps the offsets in a mark within the limits of file systems.
 	maxInputs = 1 << 36
@@ -108,11 +110,11 @@ var (
 
 // Claim locks the bytes of an input in a mark that Open has returned, without waiting, and records
 // the attempt there. The lock lasts until all processes have closed that file.
-func Claim(mark *os.File, a Attempt) error {
-	if a.Input >= maxInputs {
+func Claim(mark *os.File, attempt Attempt) error {
+	if attempt.Input >= maxInputs {
 		return ErrPosition
 	}
-	offset := headerBytes + int64(a.Input)*inputBytes
+	offset := headerBytes + int64(attempt.Input)*inputBytes
 	switch locked, err := tryLock(mark, offset, inputBytes); {
 	case err != nil:
 		return err
@@ -120,15 +122,15 @@ func Claim(mark *os.File, a Attempt) error {
 		return ErrBusy
 	}
 	// In big-endian order, the bytes of a later attempt compare as greater.
-	var newest, own [inputBytes]byte
-	binary.BigEndian.PutUint64(own[:], a.Order)
-	binary.BigEndian.PutUint32(own[8:], a.Number)
-	_, _ = mark.ReadAt(newest[:], offset) // the file ends earlier before the first attempt
-	if bytes.Compare(newest[:], own[:]) > 0 {
+	var newest, current [inputBytes]byte
+	binary.BigEndian.PutUint64(current[:], attempt.Order)
+	binary.BigEndian.PutUint32(current[8:], attempt.Number)
+	_, _ = mark.ReadAt(newest[:], offset) // before the first attempt, the read fails and leaves zeros
+	if bytes.Compare(newest[:], current[:]) > 0 {
 		return ErrSuperseded
 	}
 	// A failed write is no error: the lock works anyway, and the command may be meant to free a
 	// full disk.
-	_, _ = mark.WriteAt(own[:], offset)
+	_, _ = mark.WriteAt(current[:], offset)
 	return nil
 }

@@ -77,7 +77,7 @@ func TestEachJobHasItsOwnMark(t *testing.T) {
 	}
 	later := proto.CloneOf(first.Mark)
 	first.Mark.Created, later.Created = 1, 2
-	if same(first.Mark, later) {
+	if isSameFile(first.Mark, later) {
 		t.Error("a later file with the same inode counts as the same")
 	}
 }

@@ -25,14 +25,14 @@ const (
 
 // Create marks a folder for a job, and returns the description for workers, in which the caller
 // must still set Env. The folder must be an absolute path.
-func Create(folder string, o Owner) (*api.Here, error) {
-	mark, err := createMark(folder, o)
+func Create(folder string, owner Owner) (*api.Here, error) {
+	mark, err := createMark(folder, owner)
 	inside := err == nil
 	if !inside {
 		home, _ := os.UserHomeDir() // createMark refuses the empty path
-		for _, other := range []string{home, os.TempDir()} {
+		for _, fallback := range []string{home, os.TempDir()} {
 			if mark == "" {
-				mark, _ = createMark(other, o) // the first error is the one that users can act on
+				mark, _ = createMark(fallback, owner) // the first error is the one that users can act on
 			}
 		}
 	}
@@ -66,8 +66,9 @@ func describe(folder, mark string, inside bool) (*api.Here, error) {
 	if h.Mark, err = identify(mark); err != nil {
 		return nil, err
 	}
-	// In these cases only workers on this machine can be trusted with the job.
-	if storageOf(mark) == unsharedLocks || !inside && storageOf(folder) == localDisk {
+	// Only workers on this machine may run the job if other machines do not see the locks, or if
+	// the mark lies elsewhere and so proves nothing about a folder on a local disk.
+	if storageOf(mark) == unsharedLocks || (!inside && storageOf(folder) == localDisk) {
 		if h.Host, err = os.Hostname(); err != nil {
 			return nil, err
 		}
@@ -76,16 +77,16 @@ func describe(folder, mark string, inside bool) (*api.Here, error) {
 }
 
 // createMark returns the path of a new mark in a folder, or "" and an error.
-func createMark(folder string, o Owner) (string, error) {
+func createMark(folder string, owner Owner) (string, error) {
 	if !filepath.IsAbs(folder) {
 		return "", fs.ErrNotExist
 	}
 	marks := filepath.Join(folder, MarksName)
 	path := filepath.Join(marks, rand.Text())
-	err := fs.ErrNotExist
+	err := fs.ErrNotExist // starts the first try
 	for try := 0; try < createTries && errors.Is(err, fs.ErrNotExist); try++ {
-		if err = createMarks(marks); err == nil {
-			err = writeMark(path, o)
+		if err = createMarksFolder(marks); err == nil {
+			err = writeMark(path, owner)
 		}
 	}
 	if err != nil {
@@ -96,10 +97,10 @@ func createMark(folder string, o Owner) (string, error) {
 	return path, nil
 }
 
-// createMarks creates the folder of the marks unless it exists. The group can add marks if it can
-// write to the folder above. Other users cannot list the marks, so they can open a mark only if
+// createMarksFolder creates the folder of the marks unless it exists. The group can add marks if it
+// can write to the folder above. Other users cannot list the marks, so they can open a mark only if
 // they know its name from the job.
-func createMarks(marks string) error {
+func createMarksFolder(marks string) error {
 	above, err := os.Stat(filepath.Dir(marks))
 	if err != nil {
 		return err
@@ -109,17 +110,18 @@ func createMarks(marks string) error {
 	} else if err != nil {
 		return err
 	}
-	_ = os.Chmod(marks, above.Mode().Perm()&0o070|0o711) // some file systems have no modes
+	groupBits := above.Mode().Perm() & 0o070
+	_ = os.Chmod(marks, groupBits|0o711) // some file systems have no modes
 	return nil
 }
 
-func writeMark(path string, o Owner) error {
+func writeMark(path string, owner Owner) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	_ = f.Chmod(0o666) // workers of other users need it for their locks; some file systems have no modes
-	_, err = io.WriteString(f, header(path, o))
+	_, err = io.WriteString(f, header(path, owner))
 	if err := cmp.Or(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
@@ -150,7 +152,8 @@ func Remove(mark string) {
 	_ = os.Remove(mark)
 	marks := filepath.Dir(mark)
 	entries, err := os.ReadDir(marks)
-	if err != nil || len(entries) > 1 || len(entries) == 1 && entries[0].Name() != ignoreName {
+	hasOtherFiles := len(entries) > 1 || (len(entries) == 1 && entries[0].Name() != ignoreName)
+	if err != nil || hasOtherFiles {
 		return
 	}
 	_ = os.Remove(filepath.Join(marks, ignoreName))
@@ -175,9 +178,9 @@ func Beside(mark string) (marks []Mark) {
 		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
-		if f, o, err := openMark(path, os.O_RDONLY); err == nil {
+		if f, owner, err := openMark(path, os.O_RDONLY); err == nil {
 			_ = f.Close()
-			marks = append(marks, Mark{o, path, info.ModTime()})
+			marks = append(marks, Mark{Owner: owner, Path: path, Changed: info.ModTime()})
 		}
 	}
 	return marks
@@ -193,13 +196,13 @@ func openMark(path string, flag int) (*os.File, Owner, error) {
 	}
 	start := make([]byte, headerBytes)
 	n, err := f.ReadAt(start, 0)
-	o, ok := parseHeader(path, start[:n])
+	owner, ok := parseHeader(path, start[:n])
 	if ok {
-		return f, o, nil
+		return f, owner, nil
 	}
 	_ = f.Close()
 	if err == nil || errors.Is(err, io.EOF) {
 		err = &fs.PathError{Op: "open", Path: path, Err: errNoMark}
 	}
-	return nil, o, err
+	return nil, owner, err
 }

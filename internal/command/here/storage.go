@@ -7,7 +7,7 @@ import (
 	"farm/internal/base/disk"
 )
 
-// storage is a class of file systems.
+// storage classifies a file system by whether other machines see its locks, on which marks rely.
 type storage int
 
 const (
@@ -18,28 +18,28 @@ const (
 
 // classify returns the class of a mount with the type and the options of /proc/self/mountinfo.
 func classify(kind string, options []string) storage {
-	has := func(wanted ...string) bool {
+	hasOption := func(wanted ...string) bool {
 		return slices.ContainsFunc(wanted, func(o string) bool { return slices.Contains(options, o) })
 	}
-	shares := true
+	var sharesLocks bool
 	switch kind {
 	case "nfs", "nfs4":
-		shares = !has("nolock", "local_lock=all", "local_lock=posix")
+		sharesLocks = !hasOption("nolock", "local_lock=all", "local_lock=posix")
 	case "cifs", "smb3":
-		shares = !has("nobrl")
+		sharesLocks = !hasOption("nobrl")
 	case "lustre":
-		shares = has("flock")
-	// these always share their locks
+		sharesLocks = hasOption("flock")
 	case "gpfs", "ceph", "gfs2", "ocfs2", "panfs", "wekafs", "fuse.glusterfs", "fuse.ceph-fuse":
+		sharesLocks = true
 	case "beegfs", "afs", "9p", "virtiofs", "vboxsf", "pvfs2", "fuse":
-		shares = false
+		sharesLocks = false
 	default:
 		if !strings.HasPrefix(kind, "fuse.") {
 			return localDisk
 		}
-		shares = false
+		sharesLocks = false
 	}
-	if shares {
+	if sharesLocks {
 		return sharedLocks
 	}
 	return unsharedLocks

@@ -47,9 +47,9 @@ func umask() *uint32 {
 	return &mask
 }
 
-// keepStorage is the time for which storageOf repeats its last answer. Reading the mounts takes
-// longer than a short command.
-const keepStorage = time.Second
+// storageCacheTime is the time for which storageOf repeats its last answer. Reading the mounts
+// takes longer than a short command.
+const storageCacheTime = time.Second
 
 var lastStorage struct {
 	sync.Mutex
@@ -69,13 +69,14 @@ func storageOf(path string) storage {
 	last := &lastStorage
 	last.Lock()
 	defer last.Unlock()
-	if last.device == device && time.Since(last.at) < keepStorage {
+	if last.device == device && time.Since(last.at) < storageCacheTime {
 		return last.class
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return unsharedLocks
 	}
-	last.device, last.class, last.at = device, classifyDevice(string(mounts), device), time.Now()
+	last.class = classifyDevice(string(mounts), device)
+	last.device, last.at = device, time.Now()
 	return last.class
 }

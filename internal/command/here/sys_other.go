@@ -21,4 +21,4 @@ func storageOf(string) storage { return unsharedLocks }
 
 func tryLock(*os.File, int64, int64) (bool, error) { return false, errSystem }
 
-func shareAlone(*os.File, int64, int64, int64) (bool, error) { return false, errSystem }
+func lockByteAndTestRange(*os.File, int64, int64, int64) (bool, error) { return false, errSystem }

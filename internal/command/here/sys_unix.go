@@ -43,15 +43,15 @@ func tryLock(f *os.File, offset, length int64) (bool, error) {
 		"mount Lustre with the option flock and NFS with its lock service, or let the files travel without --here", f.Name(), err)
 }
 
-// shareAlone takes a shared lock of the byte at the offset own, and reports whether no other byte
-// in the range [first, end) has a lock.
-func shareAlone(f *os.File, own, first, end int64) (bool, error) {
-	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: own, Len: 1}); err != nil {
+// lockByteAndTestRange takes a shared lock of the byte at the offset, and reports whether no other
+// byte in the range [start, end) has a lock.
+func lockByteAndTestRange(f *os.File, offset, start, end int64) (bool, error) {
+	if err := unix.FcntlFlock(f.Fd(), setLock, &unix.Flock_t{Type: unix.F_RDLCK, Start: offset, Len: 1}); err != nil {
 		return false, err
 	}
-	for _, test := range []unix.Flock_t{{Start: first, Len: own - first}, {Start: own + 1, Len: end - own - 1}} {
-		test.Type = unix.F_WRLCK
-		if err := unix.FcntlFlock(f.Fd(), getLock, &test); err != nil || test.Type != unix.F_UNLCK {
+	for _, side := range []unix.Flock_t{{Start: start, Len: offset - start}, {Start: offset + 1, Len: end - offset - 1}} {
+		side.Type = unix.F_WRLCK // getLock changes it to F_UNLCK if no lock is in the way
+		if err := unix.FcntlFlock(f.Fd(), getLock, &side); err != nil || side.Type != unix.F_UNLCK {
 			return false, err
 		}
 	}

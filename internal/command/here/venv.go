@@ -13,7 +13,8 @@ import (
 // use other packages.
 func VirtualEnvOf(program string) string {
 	base := path.Base(program)
-	if !strings.HasPrefix(base, "python") && !strings.HasPrefix(base, "pypy") && base != "activate" && base != "R" && base != "Rscript" {
+	isInterpreter := strings.HasPrefix(base, "python") || strings.HasPrefix(base, "pypy") || base == "R" || base == "Rscript"
+	if !isInterpreter && base != "activate" {
 		return ""
 	}
 	folder := path.Join(path.Dir(program), "..")

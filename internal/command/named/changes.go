@@ -9,6 +9,8 @@ import (
 	"farm/internal/api"
 )
 
+// This file decides which changes in the ledger can have made the results of a job stale.
+//
 // A command can read any file that was there when it ran. So a new content in such a file, or its
 // removal, is a change that may have made the result stale, whoever has caused it. Only these files
 // are exceptions:
@@ -33,18 +35,20 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	if v == nil {
 		return nil
 	}
-	// holder is the job that has the results now, and first is the job that has computed them.
-	holder, first := v.ledger.visit(job.Id), v.ledger.visit(origin)
+	// holder is the job that has the results now, and producer is the job that has computed them.
+	holder, producer := v.ledger.visit(job.Id), v.ledger.visit(origin)
 	if holder.Created != job.Created { // an earlier job has had that ID
 		holder = visitRecord{}
 	}
 	if origin == job.Id {
-		first = holder
+		producer = holder
 	}
-	j := judge{Visit: v, stages: v.pipeline(), checked: cmp.Or(holder.Checked, first.Start, job.Created), ended: holder.End}
-	j.began = cmp.Or(first.Resumed, first.Start, j.checked)
+	// Times that the ledger lacks are 0, and cmp.Or then takes the next best one.
+	checked := cmp.Or(holder.Checked, producer.Start, job.Created)
+	began := cmp.Or(producer.Resumed, producer.Start, checked)
+	filter := changeFilter{Visit: v, stages: v.pipeline(), began: began, checked: checked, ended: holder.End}
 	for name, e := range v.ledger.Files {
-		if e.Changed > j.checked && j.isChange(name, e) {
+		if e.Changed > filter.checked && filter.isChange(name, e) {
 			paths = append(paths, name)
 		}
 	}
@@ -54,8 +58,8 @@ func (v *Visit) Changes(job *api.Job, origin string) (paths []string) {
 	return paths
 }
 
-// judge decides which changed files matter for the results of one job.
-type judge struct {
+// changeFilter decides which changed files matter for the results of one job.
+type changeFilter struct {
 	*Visit
 	stages  pipeline
 	began   int64 // start of the job that has computed the results
@@ -64,32 +68,31 @@ type judge struct {
 }
 
 // isChange reports whether the last change of a file can have made the results stale.
-func (j *judge) isChange(name string, e *entry) bool {
-	own := j.record.Command
+func (f *changeFilter) isChange(name string, e *entry) bool {
+	command := f.record.Command
 	// For a job in private folders, only the modules that its scripts may import count.
-	isInView := j.here || j.modules.match(name)
-	isOwnOutput := j.printed[name] || (e.Printed != 0 && slices.Contains(e.Owners, own))
-	// A newer file counts too if it still exists (Stamp != 0), and lies in a named folder that is
-	// too large to follow (Wide).
-	mayBeInput := e.existedAt(j.began) || (e.Stamp != 0 && patterns(j.ledger.Steps[own].Wide).match(name))
+	isInView := f.here || f.modules.match(name)
+	isOwnOutput := f.printed[name] || (e.getsClientOutput() && slices.Contains(e.Owners, command))
+	// A newer file counts too if it lies in a named folder that is too large to follow.
+	mayBeInput := e.existedAt(f.began) || (e.exists() && patterns(f.ledger.Steps[command].Wide).match(name))
 	switch {
-	case !isInView, !mayBeInput, isOwnOutput, e.Log, j.ignored.match(name), e.isUnchanged(j.checked, j.ended):
+	case !isInView, !mayBeInput, isOwnOutput, e.Log, f.ignored.match(name), e.isUnchanged(f.checked, f.ended):
 		return false
 	// A stage of the pipeline has made the change, or has run again because of it.
-	case !j.declaredInUse.has(name) && j.stages.explains(e, own):
+	case !f.declaredInUse.has(name) && f.stages.explains(e, command):
 		return false
 	// A continued job cannot run an input again, so even a named file counts, unless the command
 	// itself has written it. A Handmade file is one that appeared while no job ran.
-	case j.inUse.has(name):
-		return e.Handmade || e.Command != own || j.declaredInUse.has(name)
+	case f.inUse.has(name):
+		return e.Handmade || e.Command != command || f.declaredInUse.has(name)
 	// The exceptions above: a named file, a product of the command, or a script.
-	case j.followed.has(name), slices.Contains(e.Readers, own), j.isOwnProduct(e), e.Script && !j.modules.match(name):
+	case f.followed.has(name), slices.Contains(e.Readers, command), f.isOwnProduct(e), e.Script && !f.modules.match(name):
 		return false
 	}
-	if j.laterStages == nil {
-		j.earlierStages, j.laterStages = j.ledger.stages(own)
+	if f.laterStages == nil {
+		f.earlierStages, f.laterStages = f.ledger.stages(command)
 	}
-	return !j.isInputOfEarlierStage(e) && !j.isProductOfLaterStage(e)
+	return !f.isInputOfEarlierStage(e) && !f.isProductOfLaterStage(e)
 }
 
 // isOwnProduct reports whether the command has written the last change of a file that its programs
@@ -99,55 +102,59 @@ func (v *Visit) isOwnProduct(e *entry) bool {
 	if e.Handmade || !slices.Contains(e.Owners, v.record.Command) {
 		return false
 	}
-	isSharedLog := e.Grown && e.Command != 0 // Command is 0 for a change by the user
+	isSharedLog := e.Grown && !e.changedByUser()
 	// Maker is the hash of the programs of the job that has created the file, or 0 if no job is
 	// known.
 	hasMadeIt := e.Maker == v.record.Programs || e.Maker == 0
-	isOwnOrRemoved := e.Command == v.record.Command || e.Stamp == 0
+	isOwnOrRemoved := e.Command == v.record.Command || !e.exists()
 	return isSharedLog || (hasMadeIt && isOwnOrRemoved)
 }
 
 // isInputOfEarlierStage reports whether an earlier stage reads a file, and has run since its
 // change. The change has then reached the products of that stage, which the present command names.
-func (j *judge) isInputOfEarlierStage(e *entry) bool {
-	return slices.ContainsFunc(e.Readers, func(c commandID) bool { return j.earlierStages[c] && j.ledger.Steps[c].Ended >= e.Changed })
+func (f *changeFilter) isInputOfEarlierStage(e *entry) bool {
+	return slices.ContainsFunc(e.Readers, func(c commandID) bool { return f.earlierStages[c] && f.ledger.Steps[c].Ended >= e.Changed })
 }
 
 // isProductOfLaterStage reports whether only later stages have written a file, and the user has
 // neither created nor edited it.
-func (j *judge) isProductOfLaterStage(e *entry) bool {
-	isEdited := e.Command == 0 && e.Stamp != 0
-	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !j.laterStages[c] })
+func (f *changeFilter) isProductOfLaterStage(e *entry) bool {
+	isEdited := e.changedByUser() && e.exists()
+	return !e.Handmade && !isEdited && !slices.ContainsFunc(e.Owners, func(c commandID) bool { return !f.laterStages[c] })
 }
 
 // stages returns the commands whose products the given command names, and the commands that name
 // its products, also indirectly. The Owners of a file have written it, and its Followers name it.
-func (l *ledger) stages(own commandID) (earlier, later map[commandID]bool) {
-	forward, backward := map[[2]commandID]bool{}, map[[2]commandID]bool{}
+func (l *ledger) stages(command commandID) (earlier, later map[commandID]bool) {
+	forward, backward := map[edge[commandID]]bool{}, map[edge[commandID]]bool{}
 	for _, e := range l.Files {
 		for _, writer := range e.Owners {
 			for _, follower := range e.Followers {
 				if !e.Log && !slices.Contains(e.Owners, follower) {
-					forward[[2]commandID{writer, follower}], backward[[2]commandID{follower, writer}] = true, true
+					forward[edge[commandID]{from: writer, to: follower}] = true
+					backward[edge[commandID]{from: follower, to: writer}] = true
 				}
 			}
 		}
 	}
-	return reachable(backward, own), reachable(forward, own)
+	return reachable(backward, command), reachable(forward, command)
 }
 
+// edge leads from one command or job to another.
+type edge[T comparable] struct{ from, to T }
+
 // reachable returns the commands or jobs that can be reached from starts, without starts
-// themselves. Each key of links is an edge {from, to}.
-func reachable[T comparable](links map[[2]T]bool, starts ...T) map[T]bool {
+// themselves.
+func reachable[T comparable](links map[edge[T]]bool, starts ...T) map[T]bool {
 	found := map[T]bool{}
 	for _, start := range starts {
 		found[start] = true
 	}
-	for before := 0; before < len(found); {
+	for before := 0; before < len(found); { // until a pass finds nothing new
 		before = len(found)
 		for link := range links {
-			if from, to := link[0], link[1]; found[from] {
-				found[to] = true
+			if found[link.from] {
+				found[link.to] = true
 			}
 		}
 	}
@@ -167,7 +174,8 @@ func (v *Visit) RecordUse(t *api.Task, isRunning bool) {
 		}
 		v.inUse.add(v.key(file.Path), file.Scope == api.NamedFile_TREE)
 		if file.Declared {
-			v.declaredInUse.add(v.key(file.Path), true)
+			const withFilesBelow = true
+			v.declaredInUse.add(v.key(file.Path), withFilesBelow)
 		}
 	}
 }
@@ -184,7 +192,8 @@ func (v *Visit) RecordReads(t *api.Task) {
 			read.Named = append(read.Named, file)
 		}
 	}
-	v.RecordUse(read, true)
+	const isRunning = true // so that the files of single inputs count too
+	v.RecordUse(read, isRunning)
 }
 
 // accepts reports whether the user accepts the change of a named file for a job that continues, or
@@ -202,13 +211,14 @@ func (v *Visit) accepts(job, path string) bool {
 // isUnnamedOutput reports whether the command has written a file without naming it. A file to which
 // a client prints its results or messages does not count.
 func (v *Visit) isUnnamedOutput(e *entry) bool {
-	return e.Printed == 0 && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
+	return !e.getsClientOutput() && slices.Contains(e.Owners, v.record.Command) && !slices.Contains(e.Followers, v.record.Command)
 }
 
-// lostOutput returns an unnamed output that the user has edited or removed after a time, or "".
+// lostOutput returns an unnamed output that the user has edited or removed after a time, or "". Of
+// several such files, it returns the first by name.
 func (v *Visit) lostOutput(since int64) (first string) {
 	for name, e := range v.ledger.Files {
-		isLost := e.Command == 0 && e.Changed > since && !e.Handmade && v.isUnnamedOutput(e)
+		isLost := e.changedByUser() && e.Changed > since && !e.Handmade && v.isUnnamedOutput(e)
 		if isLost && !e.isUnchanged(since, 0) && !v.ignored.match(name) {
 			first = min(name, cmp.Or(first, name))
 		}
@@ -225,20 +235,20 @@ type overlap struct {
 // overlaps returns, by job ID, the overlap of each job that has another command and is not in a
 // pipeline with the present one.
 func (v *Visit) overlaps() map[string]overlap {
-	found, stages := map[string]overlap{}, v.pipeline()
+	byJob, stages := map[string]overlap{}, v.pipeline()
 	for name, e := range v.ledger.Files {
-		if e.Job == "" || e.Command == v.record.Command || stages.all[e.Command] || e.Printed != 0 {
+		if e.Job == "" || e.Command == v.record.Command || stages.all[e.Command] || e.getsClientOutput() {
 			continue
 		}
-		o := found[e.Job]
+		o := byJob[e.Job]
 		if v.isUnnamedOutput(e) {
 			o.paths = append(o.paths, name)
 		} else {
 			o.others++
 		}
-		found[e.Job] = o
+		byJob[e.Job] = o
 	}
-	return found
+	return byJob
 }
 
 // Replaced returns a sentence if a later job has replaced the unnamed outputs of the command, and
@@ -256,9 +266,10 @@ func (v *Visit) Replaced() string {
 	for _, job := range slices.Backward(v.ledger.Visits) {
 		o := overlaps[job.Job]
 		if job.Command == v.record.Command {
-			break
+			break // only the jobs after the command's last one count
 		}
-		if o.others == 0 && len(o.paths) >= max(job.Inputs, 1) && v.ledger.ranAlone(job) {
+		wroteOnePerInput := o.others == 0 && len(o.paths) >= max(job.Inputs, 1)
+		if wroteOnePerInput && v.ledger.ranAlone(job) {
 			return fmt.Sprintf(sentence, job.Job, slices.Min(o.paths))
 		}
 	}
@@ -278,7 +289,7 @@ func (v *Visit) isTouched(folder, job string) bool {
 	}
 	below, start := pathSet{v.key(folder): true}, v.ledger.visit(job).Start
 	for name, e := range v.ledger.Files {
-		if len(e.Owners) > 0 && e.Command == 0 && e.Changed > start && below.has(name) {
+		if len(e.Owners) > 0 && e.changedByUser() && e.Changed > start && below.has(name) {
 			return true
 		}
 	}

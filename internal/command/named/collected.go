@@ -28,25 +28,25 @@ func (f *Finder) appendedByAll() (paths []string) {
 
 // collectors returns the jobs of this command whose output a common file still has.
 func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
-	v, c := f.job.Visit, f.common[path]
-	if v == nil || c.declared {
+	visit, common := f.job.Visit, f.common[path]
+	if visit == nil || common.declared {
 		return nil
 	}
-	e := v.ledger.Files[v.key(path)]
-	isGrowing := e != nil && c.appended && info.Size() > e.Size // another job can be appending
-	if !e.describes(info) && !isGrowing {                       // the look has not reached it
+	e := visit.ledger.Files[visit.key(path)]
+	isGrowing := e != nil && common.appended && info.Size() > e.Size // another job can be appending
+	if !e.describes(info) && !isGrowing {                            // the scan of the folder has not reached the file
 		return nil
 	}
-	for _, job := range v.ledger.Visits {
-		hasAppended := c.appended && job.Start >= e.Reset
+	for _, job := range visit.ledger.Visits {
+		hasAppended := common.appended && job.Start >= e.Reset
 		isOtherRun := job.Job != f.job.ID && !job.isIdle()
 		hasWritten := hasAppended || job.Job == e.Job
-		if job.Command == v.record.Command && isOtherRun && hasWritten {
+		if job.Command == visit.record.Command && isOtherRun && hasWritten {
 			jobs = append(jobs, job.Job)
 		}
 	}
 	// The command's last job has copies of the results, even if the earlier jobs have expired.
-	if last := v.ledger.Steps[v.record.Command].LastJob; last != "" && len(jobs) > 0 {
+	if last := visit.ledger.Steps[visit.record.Command].LastJob; last != "" && len(jobs) > 0 {
 		jobs = append(jobs, last)
 	}
 	return jobs
@@ -54,13 +54,13 @@ func (f *Finder) collectors(path string, info os.FileInfo) (jobs []string) {
 
 // Collectors returns the earlier jobs whose tasks Restate needs.
 func (f *Finder) Collectors() (jobs []string) {
-	for path, c := range f.common {
+	for path, common := range f.common {
 		info, err := os.Stat(path)
 		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
-		c.size, c.collectors = info.Size(), f.collectors(path, info)
-		for _, job := range c.collectors {
+		common.size, common.collectors = info.Size(), f.collectors(path, info)
+		for _, job := range common.collectors {
 			if !slices.Contains(jobs, job) {
 				jobs = append(jobs, job)
 			}
@@ -72,28 +72,31 @@ func (f *Finder) Collectors() (jobs []string) {
 // Restate replaces the states of the common files in the work of an input, to hide the changes that
 // the command itself has made. earlier is the last task with that input, or nil. Call Collectors
 // first.
-func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
-	left := earlier.GetLeft()
-	for i, file := range w.Named {
-		c := f.common[file.Path]
-		if c == nil || len(c.collectors) == 0 {
+func (f *Finder) Restate(work *api.Work, earlier *api.Task) {
+	left := earlier.GetLeft() // the states in which that task has left its named files
+	for i, file := range work.Named {
+		common := f.common[file.Path]
+		if common == nil || len(common.collectors) == 0 {
 			continue
 		}
-		v := f.job.Visit
-		e := v.ledger.Files[v.key(file.Path)]
+		visit := f.job.Visit
+		e := visit.ledger.Files[visit.key(file.Path)]
 		if e != nil && !e.Handmade {
 			// A job has created the file, so it is no script that somebody may edit during the run.
 			file.Appended = true
 		}
+		if !slices.Contains(common.collectors, earlier.GetJob()) || i >= len(left.GetWritten()) {
+			// The file lacks the output of the earlier task, or that task has no record of it. Keep
+			// the true state.
+			continue
+		}
 		switch {
-		// The file lacks the output of the earlier task, or that task has no record of it. Keep the
-		// true state.
-		case !slices.Contains(c.collectors, earlier.GetJob()), i >= len(left.GetWritten()):
 		// Unsteady names a file that has changed after the run may have read it.
 		case left.Unsteady == file.Path:
 			f.doubt("runs inputs again, because %.200q has changed after their last runs had read it", file.Path)
-		case c.appended, left.Written[i]:
-			if e != nil && e.Job == "" && file.State != left.States[i] {
+		case common.appended, left.Written[i]:
+			changedOutsideJobs := e != nil && e.Job == ""
+			if changedOutsideJobs && file.State != left.States[i] {
 				f.doubt("assumes that the edited file %.200q still has its rows; remove it to run all inputs again", file.Path)
 			}
 			file.State = left.States[i]
@@ -106,14 +109,14 @@ func (f *Finder) Restate(w *api.Work, earlier *api.Task) {
 func (f *Finder) Extended(job *api.Job, allowHeader bool) string {
 	isRunning := job.Succeeded+job.Failed < job.Total
 	for _, path := range slices.Sorted(maps.Keys(f.common)) {
-		c := f.common[path]
-		mayBeOwnOutput := !c.appended && job.Inputs == 1
-		if c.size == 0 || mayBeOwnOutput {
+		common := f.common[path]
+		mayBeOwnOutput := !common.appended && job.Inputs == 1
+		if common.size == 0 || mayBeOwnOutput {
 			continue
 		}
 		info, err := os.Stat(path)
-		grows := (err == nil && info.Size() > c.size) || (c.appended && isRunning)
-		if grows && (!allowHeader || firstLineBytes(path) < c.size) {
+		grows := (err == nil && info.Size() > common.size) || (common.appended && isRunning)
+		if grows && (!allowHeader || firstLineBytes(path) < common.size) {
 			return path
 		}
 	}

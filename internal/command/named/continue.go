@@ -11,8 +11,8 @@ import (
 // runs have left them, except for the changes that the job's other runs have made. A changed output
 // causes only a warning, because users move or compress finished outputs.
 
-// maxUses is the number of paths for which a Finder records whether several inputs name them.
-const maxUses = 1 << 18
+// maxTrackedPaths limits each table of paths in a Finder or a Visit.
+const maxTrackedPaths = 1 << 18
 
 // use is what the tasks of a job do with a path.
 type use struct {
@@ -28,7 +28,7 @@ func (f *Finder) RecordUses(t *api.Task) {
 	for i, file := range t.Named {
 		u, known := f.uses[file.Path]
 		written := i < len(left.GetWritten()) && left.Written[i] && left.Unsteady != file.Path
-		if known || len(f.uses) < maxUses {
+		if known || len(f.uses) < maxTrackedPaths {
 			f.uses[file.Path] = use{shared: known, written: u.written || written}
 		}
 	}
@@ -36,19 +36,19 @@ func (f *Finder) RecordUses(t *api.Task) {
 
 // Changed returns the paths of the files that have changed since a task of the job has succeeded.
 // alone means that the job has no other task. The only error is the cause of ctx.
-func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []string, err error) {
-	f.restoreValues(t.Named)
-	left := t.GetLeft()
-	lacksNames := len(t.Named) == 0 && len(f.common) > 0
-	if lacksNames || len(left.GetStates()) != len(t.Named) || len(left.GetWritten()) != len(t.Named) {
-		f.doubt("cannot tell whether the files of job %s have changed, because an earlier release has run some inputs", t.Job)
+func (f *Finder) Changed(ctx context.Context, task *api.Task, alone bool) (paths []string, err error) {
+	f.restoreValues(task.Named)
+	left := task.GetLeft()
+	lacksNames := len(task.Named) == 0 && len(f.common) > 0
+	if lacksNames || len(left.GetStates()) != len(task.Named) || len(left.GetWritten()) != len(task.Named) {
+		f.doubt("cannot tell whether the files of job %s have changed, because an earlier release has run some inputs", task.Job)
 		return nil, nil
 	}
-	if t.Superseded {
-		f.doubt("has run inputs of job %s again in a later job, which may have replaced outputs that the command line does not name", t.Job)
+	if task.Superseded {
+		f.doubt("has run inputs of job %s again in a later job, which may have replaced outputs that the command line does not name", task.Job)
 	}
-	for i, file := range t.Named {
-		if f.job.Visit.accepts(t.Job, file.Path) {
+	for i, file := range task.Named {
+		if f.job.Visit.accepts(task.Job, file.Path) {
 			continue
 		}
 		switch changed, err := f.contentChanged(ctx, file); {
@@ -62,25 +62,28 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 		if err != nil && !errors.Is(err, errTooLarge) {
 			return nil, err
 		}
-		written, same := left.Written[i], state == left.States[i]
-		if left.Unsteady == file.Path && !file.Appended {
-			f.doubt("takes the change of %.200q during task %s for its output", file.Path, t.Id)
+		written := left.Written[i]
+		// The worker calls a file unsteady if the run may have read it before it changed.
+		isUnsteady := left.Unsteady == file.Path
+		if isUnsteady && !file.Appended {
+			f.doubt("takes the change of %.200q during task %s for its output", file.Path, task.Id)
 		}
-		isOutput := written && !file.Declared && left.Unsteady != file.Path
+		isWrittenByOthers := !alone && (file.Appended || (written && file.Common))
+		if state == left.States[i] || isWrittenByOthers {
+			continue
+		}
+		// The file has changed. A changed output causes a doubt, and any other file is returned.
+		isOutput := written && !file.Declared && !isUnsteady
 		switch {
-		// Nothing has changed.
-		case same:
-		// The job's other inputs write this file too.
-		case !alone && (file.Appended || (written && file.Common)):
 		case isOutput:
-			f.doubtOutput(file.Path, t.Job)
+			f.doubtOutput(file.Path, task.Job)
 		// The job has no other task that can have made the change.
 		case alone:
 			paths = append(paths, file.Path)
 		case written && !file.Declared && (file.Scope == api.NamedFile_PATTERN || isFolder(file.Path)):
-			f.doubtOutput(file.Path, t.Job)
+			f.doubtOutput(file.Path, task.Job)
 		case f.uses[file.Path] == use{shared: true, written: true}:
-			f.doubt("takes the change of %.200q for an output of job %s, in which several inputs name it", file.Path, t.Job)
+			f.doubt("takes the change of %.200q for an output of job %s, in which several inputs name it", file.Path, task.Job)
 		default:
 			paths = append(paths, file.Path)
 		}
@@ -92,19 +95,20 @@ func (f *Finder) Changed(ctx context.Context, t *api.Task, alone bool) (paths []
 // through the job itself. A job without --here seldom writes outside its private folders, so each
 // change counts for it.
 func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool, error) {
-	c := f.common[file.Path]
-	// Finder.look narrows a common name to the scope ENTRY when it puts the hash of the folder or
-	// pattern into Content.
-	if c == nil || !file.Common || file.Scope != api.NamedFile_ENTRY {
+	common := f.common[file.Path]
+	// Finder.setState narrows a common name to the scope ENTRY when it puts the hash of the folder
+	// or pattern into Content.
+	if common == nil || !file.Common || file.Scope != api.NamedFile_ENTRY {
 		return false, nil
 	}
-	if err := f.lookOnce(ctx, file.Path, c); err != nil || c.content == file.Content {
+	if err := f.scanOnce(ctx, file.Path, common); err != nil || common.content == file.Content {
 		return false, err
 	}
-	if !f.job.Here || c.declared || c.scope == api.NamedFile_PATTERN {
+	if !f.job.Here || common.declared || common.scope == api.NamedFile_PATTERN {
 		return true, nil
 	}
-	if c.isCompared {
+	// A job with --here can have written into the folder itself. Decide that once for all tasks.
+	if common.isCompared {
 		return false, nil
 	}
 	last := f.journal.last.Folders[file.Path]
@@ -116,7 +120,7 @@ func (f *Finder) contentChanged(ctx context.Context, file *api.NamedFile) (bool,
 	default:
 		f.doubtOutput(file.Path, f.job.ID)
 	}
-	c.isCompared = true
+	common.isCompared = true
 	return false, nil
 }
 

@@ -31,5 +31,6 @@
 //   - A command follows a file if a change of the file makes an input run again.
 //   - A look, or survey, is one scan of the client's folder.
 //   - A product of a command is a file that it has written.
+//   - The owners of a file are the commands that have written it, and its followers name it.
 //   - A doubt is a warning for the user that a change can go unnoticed.
 package named

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// entry is what a ledger knows about a file.
+// entry is what a ledger knows about a file: its state at the last scan of the folder, its earlier
+// contents, and the commands that use it. All times are Unix nanoseconds.
 type entry struct {
 	Stamp, Size int64         // time of the last change of the inode, and size; Stamp is 0 after a removal
 	Sum         uint64        // hash of the content
@@ -38,17 +39,26 @@ type entry struct {
 // pastContent is an earlier content of a file.
 type pastContent struct {
 	Sum   uint64
-	Until int64
+	Until int64 // when the file lost this content
 }
 
 // Special values of a hash.
 const (
 	unknownSum = iota // differs from all contents, also from itself
-	absentSum
+	absentSum         // the file does not exist
 )
 
 // maxPast is the number of earlier contents in an entry.
 const maxPast = 8
+
+// exists reports whether the file was there at the last scan.
+func (e *entry) exists() bool { return e.Stamp != 0 }
+
+// changedByUser reports whether the last change comes from neither a job nor a client.
+func (e *entry) changedByUser() bool { return e.Command == 0 }
+
+// getsClientOutput reports whether a client has printed its results or messages to the file.
+func (e *entry) getsClientOutput() bool { return e.Printed != 0 }
 
 // describes reports whether a file is as the entry has it. The entry can be nil.
 func (e *entry) describes(info os.FileInfo) bool {
@@ -56,23 +66,24 @@ func (e *entry) describes(info os.FileInfo) bool {
 	return e != nil && e.Stamp == stamp && e.Size == info.Size()
 }
 
-// since returns the earlier contents that the file has had after a time.
-func (e *entry) since(at int64) []pastContent {
+// pastSince returns the earlier contents that the file has had after a time.
+func (e *entry) pastSince(at int64) []pastContent {
 	if i := slices.IndexFunc(e.Past, func(p pastContent) bool { return p.Until > at }); i >= 0 {
 		return e.Past[i:]
 	}
 	return nil
 }
 
+// existedAt reports whether the file can have existed at a time.
 func (e *entry) existedAt(at int64) bool {
-	past := e.since(at)
+	past := e.pastSince(at)
 	return e.Seen <= at && (len(past) == 0 || past[0].Sum != absentSum)
 }
 
 // isUnchanged reports whether the file has had its present content during the whole interval
 // between two times. If the end of the interval is 0, only its start counts.
 func (e *entry) isUnchanged(from, until int64) bool {
-	for _, past := range e.since(from) {
+	for _, past := range e.pastSince(from) {
 		if past.Sum != e.Sum || past.Sum == unknownSum {
 			return false
 		}
@@ -80,7 +91,8 @@ func (e *entry) isUnchanged(from, until int64) bool {
 			return true
 		}
 	}
-	return e.Changed <= from || len(e.since(from)) > 0
+	// The file has not changed since the start, or only to the same content.
+	return e.Changed <= from || len(e.pastSince(from)) > 0
 }
 
 // version is the state of a file after a change.
@@ -92,7 +104,8 @@ type version struct {
 
 // change records a new version of the file, the time of the change, and the job that has made it.
 // The visitRecord is zero for a change by the user.
-func (e *entry) change(to version, at int64, by visitRecord) {
+func (e *entry) change(next version, at int64, writer visitRecord) {
+	// Move the present content into the past. A new entry has none.
 	if last := len(e.Past) - 1; last >= 0 && e.Past[last].Sum == e.Sum {
 		e.Past[last].Until = at
 	} else if e.Changed != 0 {
@@ -102,13 +115,13 @@ func (e *entry) change(to version, at int64, by visitRecord) {
 		e.Past = e.Past[1:]
 		e.Past[0].Sum = unknownSum // it now stands for all earlier ones too
 	}
-	if to.stamp == 0 || to.size < e.Size {
+	if isRemoved := next.stamp == 0; isRemoved || next.size < e.Size {
 		e.Reset = at
 	}
-	e.Stamp, e.Size, e.Sum, e.Grown = to.stamp, to.size, to.sum, to.grown
-	e.Changed, e.Job, e.Command = at, by.Job, by.Command
-	if by.Command != 0 {
-		e.Owners = withCommand(e.Owners, by.Command)
+	e.Stamp, e.Size, e.Sum, e.Grown = next.stamp, next.size, next.sum, next.grown
+	e.Changed, e.Job, e.Command = at, writer.Job, writer.Command
+	if writer.Command != 0 {
+		e.Owners = withCommand(e.Owners, writer.Command)
 	}
 }
 
@@ -141,14 +154,15 @@ func newContentReader() *contentReader {
 
 // read returns the hash of a file, and reports whether the file has only grown since its entry.
 func (r *contentReader) read(name string, info os.FileInfo, old *entry) (sum uint64, grown bool) {
-	remaining, isLonger := &r.newBytes, info.Size() > old.Size
+	isLonger := info.Size() > old.Size
+	budget := &r.newBytes
 	if old.Sum != unknownSum {
-		remaining = &r.oldBytes
+		budget = &r.oldBytes
 	}
-	if info.Size() > maxReadFile || *remaining <= 0 {
+	if info.Size() > maxReadFile || *budget <= 0 {
 		return unknownSum, isLonger
 	}
-	*remaining -= info.Size() + openCost
+	*budget -= info.Size() + openCost
 	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may have become a pipe
 	if err != nil {
 		return unknownSum, isLonger
@@ -158,11 +172,11 @@ func (r *contentReader) read(name string, info os.FileInfo, old *entry) (sum uin
 	// The prefix keeps an empty file from getting unknownSum, which is 0. A hash has no errors.
 	_, _ = io.WriteString(hash, "file")
 	// Hash the old length first: if that gives the old hash, the file has only been appended to.
-	start, _ := io.CopyBuffer(hash, io.LimitReader(f, min(old.Size, info.Size())), r.buffer)
+	prefixBytes, _ := io.CopyBuffer(hash, io.LimitReader(f, min(old.Size, info.Size())), r.buffer)
 	// Without an old hash (unknownSum or absentSum), assume that the start is unchanged.
 	hasOldStart := old.Sum <= absentSum || hash.Sum64() == old.Sum
-	rest, _ := io.CopyBuffer(hash, io.LimitReader(f, info.Size()-start), r.buffer)
-	if start+rest != info.Size() { // this covers the errors
+	restBytes, _ := io.CopyBuffer(hash, io.LimitReader(f, info.Size()-prefixBytes), r.buffer)
+	if prefixBytes+restBytes != info.Size() { // this covers the errors
 		return unknownSum, isLonger
 	}
 	return hash.Sum64(), isLonger && hasOldStart

@@ -16,7 +16,8 @@ import (
 const (
 	// maxCoarseBytes is the size up to which such a file is read.
 	maxCoarseBytes = 1 << 20
-	// settleTime is the age from which each further change gives it a new time.
+	// settleTime is the age from which any change of such a file gives it a new time, so that its
+	// state can be cached.
 	settleTime = time.Minute
 	// maxSettled is the number of such files that a process does not read again.
 	maxSettled = 1024
@@ -41,7 +42,8 @@ func fileState(path string, info fs.FileInfo) uint64 {
 		return shortSum(sum)
 	}
 	defer f.Close()
-	if _, err := io.Copy(sum, io.LimitReader(f, maxCoarseBytes)); err == nil && time.Since(time.Unix(0, changed)) > settleTime {
+	_, err = io.Copy(sum, io.LimitReader(f, maxCoarseBytes))
+	if err == nil && time.Since(time.Unix(0, changed)) > settleTime {
 		settled.put(facts+path, shortSum(sum))
 	}
 	return shortSum(sum)

@@ -53,32 +53,35 @@ type Finder struct {
 	journal   *journal
 	uses      map[string]use // by path: what the tasks of a continued job do with it
 
-	mu     sync.Mutex
-	doubts []string
-	sights map[string]firstSight // by path; only with Job.Reuse
+	mu          sync.Mutex
+	doubts      []string
+	firstStates map[string]firstState // by path; only with Job.Reuse
 }
 
 // commonName is a name that all inputs have. The client looks into it only once.
 type commonName struct {
 	scope    api.NamedFile_Scope
-	declared bool
-	appended bool
+	declared bool // the user has listed it with a flag such as --file
+	appended bool // the line opens it with >>
 
 	collectors []string // the earlier jobs whose output the file still has
 	size       int64    // of a regular file before the job; Collectors sets it
 	isCompared bool     // contentChanged has accepted its change
 
-	looked    bool   // lookOnce has set the other fields
-	content   uint64 // hash of the files in a folder, or of the matches of a pattern
-	isEmpty   bool   // it is a pattern without matches, which the commands may create
-	isTooWide bool   // it has too many files, or contains the current folder, so content is 0
-	isEarlier bool   // an earlier job has changed the folder, and content is its hash before that job
+	scanned         bool   // scanOnce has set the other fields
+	content         uint64 // hash of the files in a folder, or of the matches of a pattern
+	isEmpty         bool   // it is a pattern without matches, which the commands may create
+	isTooWide       bool   // it has too many files, or contains the current folder, so content is 0
+	predatesLastJob bool   // an earlier job has changed the folder, and content is its hash before that job
 }
 
 // NewFinder returns the Finder for a job.
 func NewFinder(job Job) *Finder {
-	f := &Finder{job: job, host: hostName(), variables: variablesOf(job), programs: programFinder{}, common: map[string]*commonName{}, journal: readJournal(job)}
-	f.uses, f.sights = map[string]use{}, map[string]firstSight{}
+	f := &Finder{
+		job: job, host: hostName(), variables: variablesOf(job), programs: programFinder{}, journal: readJournal(job),
+		common: map[string]*commonName{}, uses: map[string]use{}, firstStates: map[string]firstState{},
+	}
+	// job.Line still has its placeholders, so it shows the names that all inputs have.
 	for _, file := range f.list(shell.ReadWords(job.Line, f.variables), nil).files {
 		f.common[file.Path] = &commonName{scope: file.Scope, declared: file.Declared, appended: file.Appended}
 	}
@@ -103,32 +106,33 @@ func variablesOf(job Job) map[string]string {
 	return v
 }
 
-// lookOnce scans a common folder or pattern and sets c.content, unless that has been done.
-func (f *Finder) lookOnce(ctx context.Context, path string, c *commonName) (err error) {
+// scanOnce scans a common folder or pattern and sets its content, unless that has been done.
+func (f *Finder) scanOnce(ctx context.Context, path string, common *commonName) (err error) {
 	switch {
-	case c.looked, c.scope == api.NamedFile_ENTRY: // an ENTRY has nothing to scan
-	case c.declared:
-		c.content, err = view{}.state(ctx, path, c.scope, maxDeclaredEntries)
-	case c.scope == api.NamedFile_PATTERN:
+	case common.scanned, common.scope == api.NamedFile_ENTRY: // nothing to scan
+	case common.declared:
+		common.content, err = view{}.state(ctx, path, common.scope, maxDeclaredEntries)
+	case common.scope == api.NamedFile_PATTERN:
 		matched := view{files: map[string]uint64{}}
-		c.content, err = matched.state(ctx, path, c.scope, maxCommonEntries)
-		c.isEmpty = len(matched.files) == 0
+		common.content, err = matched.state(ctx, path, common.scope, maxCommonEntries)
+		common.isEmpty = len(matched.files) == 0
 		if err == nil {
 			f.job.Visit.Follow(slices.Collect(maps.Keys(matched.files))...)
 		}
 	case containsCurrentFolder(path):
-		c.isTooWide = true
+		common.isTooWide = true
 	default:
-		c.content, c.isEarlier, err = f.journal.begin(ctx, path)
-		if c.isEarlier {
+		common.content, common.predatesLastJob, err = f.journal.begin(ctx, path)
+		if common.predatesLastJob {
 			f.doubtWriter(path, f.journal.earlierJob())
 		}
 	}
-	c.looked = true
+	common.scanned = true
 	if errors.Is(err, errTooLarge) {
-		c.content, c.isTooWide, err = 0, true, nil
+		common.content, common.isTooWide = 0, true
+		err = nil
 	}
-	if c.isTooWide {
+	if common.isTooWide {
 		f.doubtFolder(path)
 	}
 	return err
@@ -160,7 +164,7 @@ func (f *Finder) list(words shell.Words, declared []string) *nameList {
 	}
 	for i, w := range words.Known {
 		list.addWord(w)
-		if i > 0 && words.Known[i-1].Text == "-m" && isModule(w.Text) {
+		if i > 0 && words.Known[i-1].Text == "-m" && isModule(w.Text) { // as in "python -m pkg.tool"
 			list.addModule(w)
 		}
 		for _, program := range f.programsOf(w, words.SearchPaths) {
@@ -185,31 +189,33 @@ func (f *Finder) programsOf(w shell.Word, searchPaths []string) (files []string)
 
 // Describe adds the named files of one input to its submission. line is its command line as a
 // script, and declared has the paths of its declared files. The only error is the cause of ctx.
-func (f *Finder) Describe(ctx context.Context, s *api.Submit, line string, declared []string) error {
+func (f *Finder) Describe(ctx context.Context, submit *api.Submit, line string, declared []string) error {
 	words := shell.ReadWords(line, f.variables)
 	f.doubtWords(words)
 	f.job.Visit.followScripts(words)
 	list := f.list(words, declared)
-	f.addOwnFolders(list, words, s.Work.Input)
+	f.addOwnFolders(list, words, submit.Work.Input)
 	files := list.files
 	for _, file := range files {
-		if err := f.look(ctx, file); err != nil {
+		if err := f.setState(ctx, file); err != nil {
 			return err
 		}
 	}
 	if f.job.Reuse {
-		f.recordSights(files)
+		f.recordFirstStates(files)
 	}
 	files = shorten(files)
 	if len(files) == 0 && !f.job.Here {
 		return nil
 	}
-	w := s.Work
+	work := submit.Work
 	// The hash has no states, because the scheduler compares those separately.
-	w.Declared = digest(files, false)
-	w.Named, w.Host, s.ReuseJob = files, f.host, f.journal.earlierJob()
+	const withStates = false
+	work.Declared = digest(files, withStates)
+	work.Named, work.Host = files, f.host
+	submit.ReuseJob = f.journal.earlierJob()
 	if f.job.Here {
-		w.Purpose = purpose(w.Input, words)
+		work.Purpose = purpose(work.Input, words)
 	}
 	return nil
 }
@@ -223,7 +229,7 @@ func (f *Finder) addOwnFolders(list *nameList, words shell.Words, input []byte) 
 			continue
 		}
 		for _, from := range w.Folders {
-			folder := tidy(shell.Join(from, w.Text))
+			folder := cleanPath(shell.Join(from, w.Text))
 			if f.common[folder] == nil && !leadsInto(input, folder) {
 				list.add(folder, api.NamedFile_TREE)
 			}
@@ -239,30 +245,30 @@ func leadsInto(input []byte, folder string) bool {
 		if err != nil {
 			return false
 		}
-		if text, ok := token.(string); ok && strings.HasPrefix(tidy(text), folder+"/") {
+		if text, ok := token.(string); ok && strings.HasPrefix(cleanPath(text), folder+"/") {
 			return true
 		}
 	}
 }
 
-// look sets the present state of a name, and narrows its scope to what the worker must look at.
-func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
-	c := f.common[file.Path]
-	file.Common = c != nil
+// setState sets the present state of a name, and narrows its scope to what the worker must look at.
+func (f *Finder) setState(ctx context.Context, file *api.NamedFile) (err error) {
+	common := f.common[file.Path]
+	file.Common = common != nil
 	if file.Common {
-		if err := f.lookOnce(ctx, file.Path, c); err != nil {
+		if err := f.scanOnce(ctx, file.Path, common); err != nil {
 			return err
 		}
 	}
-	// isWhole means that a change of any file below the path makes the input run again.
-	isWhole := file.Scope == api.NamedFile_TREE
+	// followsTree means that a change of any file below the path makes the input run again.
+	followsTree := file.Scope == api.NamedFile_TREE
 	switch {
 	// The client has scanned the name once for all inputs, so workers need not.
-	case file.Common && c.scope == file.Scope && !c.isEmpty:
-		file.Scope, file.Content = api.NamedFile_ENTRY, c.content
-		isWhole = isWhole && !c.isTooWide && !c.isEarlier
+	case file.Common && common.scope == file.Scope && !common.isEmpty:
+		file.Scope, file.Content = api.NamedFile_ENTRY, common.content
+		followsTree = followsTree && !common.isTooWide && !common.predatesLastJob
 	case !file.Declared && file.Scope == api.NamedFile_TREE && containsCurrentFolder(file.Path):
-		file.Scope, isWhole = api.NamedFile_ENTRY, false
+		file.Scope, followsTree = api.NamedFile_ENTRY, false
 		f.doubtFolder(file.Path)
 	}
 	seen := view{files: map[string]uint64{}}
@@ -273,7 +279,8 @@ func (f *Finder) look(ctx context.Context, file *api.NamedFile) (err error) {
 		file.State, err = entryState(ctx, file.Path)
 		return err
 	}
-	f.job.Visit.follow(file.Path, isWhole, !file.Common)
+	isInput := !file.Common
+	f.job.Visit.follow(file.Path, followsTree, isInput)
 	if file.Scope == api.NamedFile_PATTERN {
 		f.job.Visit.FollowInputs(slices.Collect(maps.Keys(seen.files))...)
 	}
@@ -287,7 +294,8 @@ func shorten(files []*api.NamedFile) []*api.NamedFile {
 		return files
 	}
 	sum := sha256.New()
-	_, _ = sum.Write(digest(files[MaxNames-1:], true)) // a hash has no errors
+	const withStates = true
+	_, _ = sum.Write(digest(files[MaxNames-1:], withStates)) // a hash has no errors
 	last := files[MaxNames-1]
 	last.Content, last.Common = shortSum(sum), false
 	return files[:MaxNames]
@@ -351,6 +359,7 @@ func (f *Finder) doubtWriter(path, job string) {
 	}
 }
 
+// doubt records a warning that a change can go unnoticed. It puts "farm " before the text.
 func (f *Finder) doubt(format string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

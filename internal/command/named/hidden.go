@@ -2,7 +2,6 @@ package named
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"maps"
 	"slices"
 	"strings"
@@ -20,26 +19,28 @@ import (
 const hiddenPath = "[hidden by farm]"
 
 // HideValues removes the values of the variables of a command from the paths of its named files.
-func HideValues(w *api.Work) {
-	line := strings.Join(w.Argv, " ")
+func HideValues(work *api.Work) {
+	line := strings.Join(work.Argv, " ")
 	references := map[string]string{} // by value
 	var pieces []string
-	for _, text := range w.Env {
+	for _, text := range work.Env {
 		name, value, _ := strings.Cut(text, "=")
 		isExpanded := strings.Contains(line, "$"+name) || strings.Contains(line, "${"+name)
 		if isExpanded && value != "" {
-			references[tidy(value)] = reference(name)
+			references[cleanPath(value)] = reference(name)
 			pieces = append(pieces, strings.FieldsFunc(value, func(r rune) bool { return r == '/' || isSeparator(r) })...)
 		}
 	}
 	values := slices.Collect(maps.Keys(references))
 	// The paths of existing files lose only whole values, and other names also pieces of values.
 	inExisting, inMissing := replacer(values, references), replacer(slices.Concat(values, pieces), references)
-	for _, file := range w.Named {
+	for _, file := range work.Named {
 		isWithinPiece := func(piece string) bool { return piece != file.Path && strings.Contains(piece, file.Path) }
+		if strings.Contains(line, file.Path) {
+			continue // nothing to hide: the reader sees the command line
+		}
 		switch replaced := inMissing.Replace(file.Path); {
-		case strings.Contains(line, file.Path): // nothing to hide: the reader sees the command line
-		case file.State != shortSum(sha256.New()): // not the state of a missing file, which is the empty hash
+		case file.State != missingState():
 			file.Path = inExisting.Replace(file.Path)
 		case strings.Contains(replaced, hiddenPath), slices.ContainsFunc(pieces, isWithinPiece):
 			file.Path = hiddenPath
@@ -69,7 +70,7 @@ func (f *Finder) restoreValues(files []*api.NamedFile) {
 			continue
 		}
 		for name, value := range f.variables {
-			file.Path = strings.ReplaceAll(file.Path, reference(name), tidy(value))
+			file.Path = strings.ReplaceAll(file.Path, reference(name), cleanPath(value))
 		}
 	}
 }

@@ -24,9 +24,10 @@ const maxJournals = 256
 
 // journal has the common folders of the present job, and of the last job with the same command.
 type journal struct {
-	key          string // name of its file
-	last, next   jobRecord
-	explainsSome bool // the last job has changed a folder, which has not changed since
+	key            string    // name of its file
+	last           jobRecord // of the last job, as read from the file
+	next           jobRecord // of the present job, which end stores
+	usesLastHashes bool      // the last job has changed a folder, which has not changed since
 }
 
 type jobRecord struct {
@@ -38,7 +39,7 @@ type jobRecord struct {
 // folderRecord has states of a folder. They are 0 if it does not exist.
 type folderRecord struct {
 	Content    uint64 // the state that the job's tasks have recorded
-	Start, End uint64
+	Start, End uint64 // the states before and after the job
 }
 
 func journalCache() disk.UserCache { return disk.UserCache{Name: "journals", Files: maxJournals} }
@@ -61,9 +62,9 @@ func folderState(ctx context.Context, path string) (uint64, error) {
 }
 
 // begin records the present state of a common name, which need not be a folder, and returns the
-// hash that tasks get for it. explained means that this is the hash from before the last job,
+// hash that tasks get for it. isFromLastJob means that this is the hash from before the last job,
 // because only that job has changed the folder since.
-func (j *journal) begin(ctx context.Context, path string) (content uint64, explained bool, err error) {
+func (j *journal) begin(ctx context.Context, path string) (content uint64, isFromLastJob bool, err error) {
 	state, err := folderState(ctx, path)
 	if err != nil {
 		return 0, false, err
@@ -73,14 +74,15 @@ func (j *journal) begin(ctx context.Context, path string) (content uint64, expla
 		content = last.Content
 	}
 	j.next.Folders[path] = folderRecord{Content: content, Start: state}
-	j.explainsSome = j.explainsSome || content != state
-	return content, content != state, nil
+	isFromLastJob = content != state
+	j.usesLastHashes = j.usesLastHashes || isFromLastJob
+	return content, isFromLastJob, nil
 }
 
 // earlierJob returns the only job whose results the contents are valid for, or "" if they are valid
 // for all.
 func (j *journal) earlierJob() string {
-	if j.explainsSome {
+	if j.usesLastHashes {
 		return j.last.Job
 	}
 	return ""

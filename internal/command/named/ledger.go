@@ -23,14 +23,15 @@ const (
 	maxCommands = 8
 )
 
-// ledger records when the files of a folder have changed, and during which job. Its times are Unix
-// nanoseconds.
+// ledger records when the files of a folder have changed, and during which job. It learns both from
+// looks, which are scans of the folder (see survey). All clients in a folder share one ledger,
+// which is stored with gob in the user's cache. Its times are Unix nanoseconds.
 type ledger struct {
-	Files    map[string]*entry // by path
-	Listed   map[string]int64  // for each known folder: when a look has last recorded all its entries, or 0
-	Visits   []visitRecord     // the oldest first
-	Steps    map[commandID]step
-	Complete int64 // time of the last look that has reached its end
+	Files    map[string]*entry  // by path
+	Listed   map[string]int64   // for each known folder: when a look has last recorded all its entries, or 0
+	Visits   []visitRecord      // the oldest first
+	Steps    map[commandID]step // by command line; unrelated to the steps of loops
+	Complete int64              // time of the last look that has reached its end
 
 	written os.FileInfo // of its file after the last write; can be nil
 }
@@ -43,17 +44,17 @@ func hashCommand(text string) commandID {
 	return commandID(binary.BigEndian.Uint64(sum[:]))
 }
 
-// visitRecord describes a job.
+// visitRecord describes a job that has run in the folder.
 type visitRecord struct {
 	Job               string
-	Created           int64 // tells jobs with the same ID apart
-	Command, Programs commandID
-	Start, End        int64    // time in which it can have written; End is 0 until a client has seen the job again
-	Resumed           int64    // last start of a client while it had inputs to run
-	Checked           int64    // last start of a client, which has found its results up to date
-	Accepted          []string // the patterns of the changes that its clients have ignored
-	EarlierJobs       []string // of a stage of a pipeline
-	Progress          uint64   // grows with each finished task and retry, and so shows whether it has run since
+	Created           int64     // tells jobs with the same ID apart
+	Command, Programs commandID // hashes of its command line, and of the programs in that line
+	Start, End        int64     // time in which it can have written; End is 0 until a client has seen the job again
+	Resumed           int64     // last start of a client while it had inputs to run
+	Checked           int64     // last start of a client, which has found its results up to date
+	Accepted          []string  // the patterns of the changes that its clients have ignored
+	EarlierJobs       []string  // of a stage of a pipeline
+	Progress          uint64    // grows with each finished task and retry, and so shows whether it has run since
 	Inputs            int
 	Open              bool // it can run inputs after End, without a client
 }
@@ -95,6 +96,7 @@ func readLedger() *ledger {
 	if gob.NewDecoder(bytes.NewReader(ledgerCache().Read(ledgerKey()))).Decode(l) != nil {
 		return empty()
 	}
+	// A complete look has listed the top folder.
 	l.Listed["."] = max(l.Listed["."], l.Complete)
 	return l
 }
@@ -109,7 +111,7 @@ func (l *ledger) write() {
 		maps.DeleteFunc(l.Steps, func(_ commandID, s step) bool { return s.Ended < l.Visits[0].Start })
 	}
 	if len(l.Files)+len(l.Listed) > 3*maxSurveyed {
-		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return e.Stamp == 0 })
+		maps.DeleteFunc(l.Files, func(_ string, e *entry) bool { return !e.exists() })
 		maps.DeleteFunc(l.Listed, func(name string, _ int64) bool { return !exists(name) })
 	}
 	var data bytes.Buffer
@@ -122,7 +124,10 @@ func (l *ledger) write() {
 // isLatest reports whether no other client has replaced the ledger since its last write.
 func (l *ledger) isLatest() bool {
 	info, err := os.Stat(ledgerCache().Path(ledgerKey()))
-	return err == nil && l.written != nil && os.SameFile(info, l.written) && info.ModTime().Equal(l.written.ModTime()) && info.Size() == l.written.Size()
+	if err != nil || l.written == nil {
+		return false
+	}
+	return os.SameFile(info, l.written) && info.ModTime().Equal(l.written.ModTime()) && info.Size() == l.written.Size()
 }
 
 // visit returns the record of a job, or a zero one.
@@ -140,17 +145,19 @@ func (l *ledger) put(job visitRecord) {
 
 // writer returns a job that ran at a time, or a zero record. It prefers a job with the programs
 // that have created the file, and then the newest one.
-func (l *ledger) writer(at int64, maker commandID) (found visitRecord) {
+func (l *ledger) writer(at int64, maker commandID) (newest visitRecord) {
 	for _, job := range slices.Backward(l.Visits) {
+		if !job.ranAt(at) {
+			continue
+		}
 		switch {
-		case !job.ranAt(at): // no candidate
 		case maker == 0 || job.Programs == maker:
 			return job
-		case found.Job == "":
-			found = job
+		case newest.Job == "":
+			newest = job
 		}
 	}
-	return found
+	return newest
 }
 
 // ranAlone reports whether no other job has run at the same time as a job, so that the ledger knows
@@ -172,14 +179,14 @@ func (l *ledger) lastListed(name string) int64 {
 	return 0
 }
 
-// update records the changes that a look has found. guess returns the writer of a file whose
+// update records the changes that a look has found. guessWriter returns the writer of a file whose
 // history the ledger lacks.
-func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) {
+func (l *ledger) update(look *survey, now int64, guessWriter func(at int64) visitRecord) {
 	// The recorded sizes can be out of date if a job has run after the last complete look.
-	hasOldSizes := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
+	sizesMayBeStale := slices.ContainsFunc(l.Visits, func(job visitRecord) bool { return job.End > l.Complete })
 	reader := newContentReader()
-	for _, name := range s.order {
-		info, e := s.files[name], l.Files[name]
+	for _, name := range look.order {
+		info, e := look.files[name], l.Files[name]
 		if e != nil && !e.describes(info) {
 			if newer, err := os.Stat(name); err == nil { // another client can have looked later
 				info = newer
@@ -191,57 +198,59 @@ func (l *ledger) update(s *survey, now int64, guess func(at int64) visitRecord) 
 			}
 			continue
 		}
-		// The files of a moved folder keep their times, and a file server has a clock of its own.
+		// The file has changed between the last listing and now. Its own time can lie outside that
+		// span: the files of a moved folder keep their times, and a file server has its own clock.
 		_, stamp := identify(info)
-		listed := l.lastListed(name)
-		at := min(max(stamp, listed+1), now)
+		listedAt := l.lastListed(name)
+		changedAt := min(max(stamp, listedAt+1), now)
 		if e == nil {
-			e = &entry{Seen: at}
+			e = &entry{Seen: changedAt}
 			l.Files[name] = e
 		}
-		by := l.writer(at, e.Maker)
+		writer := l.writer(changedAt, e.Maker)
 		switch {
 		// The change is a client's printing of results or messages.
 		case stamp <= e.Printed:
-			by = visitRecord{Command: e.Printer}
+			writer = visitRecord{Command: e.Printer}
 		// No look has listed the file's folder before, so the file can be of any age.
-		case listed == 0 && e.Changed == 0:
+		case listedAt == 0 && e.Changed == 0:
 			e.Seen = 0
-			if by.Job == "" {
-				by = guess(at)
+			if writer.Job == "" {
+				writer = guessWriter(changedAt)
 			}
 		}
 		// The file is new, or has come back after a removal.
-		if e.Stamp == 0 {
-			e.Handmade, e.Maker = by.Command == 0, by.Programs
+		if !e.exists() {
+			e.Handmade = writer.Command == 0
+			e.Maker = writer.Programs
 		}
 		sum, grown := reader.read(name, info, e)
-		e.change(version{sum: sum, stamp: stamp, size: info.Size(), grown: grown}, at, by)
-		if by.Job == "" && hasOldSizes { // it can have grown and shrunk since the last look
-			e.Reset = at
+		e.change(version{sum: sum, stamp: stamp, size: info.Size(), grown: grown}, changedAt, writer)
+		if writer.Job == "" && sizesMayBeStale { // it can have grown and shrunk since the last look
+			e.Reset = changedAt
 		}
 	}
-	l.updateRemoved(s, now)
-	for folder, isListed := range s.folders {
+	l.updateRemoved(look, now)
+	for folder, isListed := range look.folders {
 		if isListed {
 			l.Listed[folder] = now
 		} else if _, known := l.Listed[folder]; !known {
 			l.Listed[folder] = 0
 		}
 	}
-	if s.complete {
+	if look.complete {
 		l.Complete = now
 	}
 }
 
 // updateRemoved records the removal of the known files that a look should have found, and has not.
-func (l *ledger) updateRemoved(s *survey, now int64) {
+func (l *ledger) updateRemoved(look *survey, now int64) {
 	for name, e := range l.Files {
-		if e.Stamp == 0 || s.files[name] != nil {
+		if !e.exists() || look.files[name] != nil {
 			continue
 		}
 		// The look has ended before it reached this file.
-		if !s.complete && !s.folders[path.Dir(name)] && !slices.Contains(s.asked, name) {
+		if !look.complete && !look.folders[path.Dir(name)] && !slices.Contains(look.firstPaths, name) {
 			continue
 		}
 		if _, err := os.Stat(name); err != nil {

@@ -13,6 +13,9 @@ import (
 	"farm/internal/command/shell"
 )
 
+// This file turns the words of a command line into names: the paths and patterns that the command
+// may use. Only the program knows which arguments are files, so each plausible path counts.
+
 // maxPathBytes is the length from which a word is no path.
 const maxPathBytes = 1024
 
@@ -31,16 +34,17 @@ func newNameList(relative bool) *nameList {
 // add returns the entry for a path, or nil if the path cannot be a file outside the private folders
 // of a run.
 func (l *nameList) add(name string, scope api.NamedFile_Scope) *api.NamedFile {
-	name = tidy(name)
-	isText := len(name) > maxPathBytes || !utf8.ValidString(name) || strings.Contains(name, "\x00")
+	name = cleanPath(name)
+	cannotBePath := len(name) > maxPathBytes || !utf8.ValidString(name) || strings.Contains(name, "\x00")
 	isPrivate := !l.relative && !path.IsAbs(name)
-	if name == "" || name == "/" || isText || isOfSystem(name) || isPrivate {
+	if name == "" || name == "/" || cannotBePath || isOfSystem(name) || isPrivate {
 		return nil
 	}
 	file := l.byPath[name]
 	if file == nil {
 		file = &api.NamedFile{Path: name, Scope: scope}
-		l.files, l.byPath[name] = append(l.files, file), file
+		l.files = append(l.files, file)
+		l.byPath[name] = file
 	}
 	// A path that the line names several times gets the widest scope.
 	if file.Scope == api.NamedFile_ENTRY || scope == api.NamedFile_PATTERN {
@@ -49,8 +53,8 @@ func (l *nameList) add(name string, scope api.NamedFile_Scope) *api.NamedFile {
 	return file
 }
 
-// tidy removes the parts of a path that have no meaning.
-func tidy(name string) string {
+// cleanPath is like path.Clean, but keeps "" and a path with "..", whose meaning depends on links.
+func cleanPath(name string) string {
 	if name == "" || strings.Contains(name, "..") {
 		return name
 	}
@@ -121,6 +125,7 @@ func (l *nameList) addModule(w shell.Word) {
 	}
 }
 
+// escape makes a pattern that matches only the given path.
 var escape = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
 
 // isSeparator reports whether a character ends a path within an argument.
@@ -165,7 +170,8 @@ func pathsIn(arg, folder string) []string {
 	if _, value, ok := strings.Cut(arg, "="); ok {
 		paths = append(paths, value)
 	}
-	if len(arg) > len("-I") && arg[0] == '-' && arg[1] != '-' {
+	isShortOptionWithValue := len(arg) > len("-I") && arg[0] == '-' && arg[1] != '-'
+	if isShortOptionWithValue {
 		paths = append(paths, arg[len("-I"):])
 	}
 	parts := strings.FieldsFunc(arg, isSeparator)
@@ -199,7 +205,7 @@ const maxListedFolders = 256
 
 // programFinder has the entries of the folders in search paths, so that looking up a word needs no
 // system calls.
-type programFinder map[string]map[string]bool
+type programFinder map[string]map[string]bool // by folder; nil for a folder that cannot be listed
 
 // find returns the files with a name in a search path, up to the first executable one. A shell can
 // source the others.
@@ -217,7 +223,7 @@ func (p programFinder) find(name, searchPath string) (files []string) {
 			continue
 		}
 		files = append(files, file)
-		if info.Mode()&0o111 != 0 {
+		if info.Mode()&executableBits != 0 {
 			break
 		}
 	}

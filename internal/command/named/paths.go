@@ -11,8 +11,9 @@ import (
 // the path belong to the set too.
 type pathSet map[string]bool
 
+// add adds a path, unless the set is full.
 func (s pathSet) add(name string, withFilesBelow bool) {
-	if len(s) < maxUses {
+	if len(s) < maxTrackedPaths {
 		s[name] = s[name] || withFilesBelow
 	}
 }
@@ -21,6 +22,7 @@ func (s pathSet) has(name string) bool {
 	if _, found := s[name]; found || len(s) == 0 {
 		return found
 	}
+	// Go up until a folder includes the files below it, or until the root.
 	for ; !s[name]; name = path.Dir(name) {
 		if name == path.Dir(name) {
 			return false
@@ -69,12 +71,12 @@ func Cover(paths []string) []string {
 		return escape.Replace(name)
 	}
 	for _, patternOf := range []func(string) string{escape.Replace, byFolder} {
-		found := map[string]bool{}
+		distinct := map[string]bool{}
 		for _, name := range paths {
-			found[patternOf(name)] = true
+			distinct[patternOf(name)] = true
 		}
-		if len(found) <= maxPatterns {
-			return slices.Sorted(maps.Keys(found))
+		if len(distinct) <= maxPatterns {
+			return slices.Sorted(maps.Keys(distinct))
 		}
 	}
 	return []string{"."}

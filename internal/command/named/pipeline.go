@@ -17,26 +17,27 @@ import "slices"
 
 // pipeline describes the other jobs in the pipelines that have had the present command.
 type pipeline struct {
-	jobs    map[string]bool
-	all     map[commandID]bool // the commands of these jobs
-	inLine  map[commandID]bool // the stages before or after the present command, but not those on other branches
-	earlier map[commandID]bool // the stages that the present job follows, also indirectly
+	jobs       map[string]bool    // by ID
+	all        map[commandID]bool // the commands of these jobs
+	onSamePath map[commandID]bool // the stages before or after the present command, but not those on other branches
+	earlier    map[commandID]bool // the stages that the present job follows, also indirectly
 }
 
 // pipeline builds the graph of the jobs in the ledger from their EarlierJobs, and returns the part
 // that is connected to the jobs of the present command.
 func (v *Visit) pipeline() pipeline {
-	backward, forward, both := map[[2]string]bool{}, map[[2]string]bool{}, map[[2]string]bool{}
+	backward, forward, both := map[edge[string]]bool{}, map[edge[string]]bool{}, map[edge[string]]bool{}
 	commands := map[string]commandID{}
-	var own []string
+	var ownJobs []string
 	for _, job := range append(slices.Clip(v.ledger.Visits), v.record) {
 		commands[job.Job] = job.Command
 		if job.Command == v.record.Command {
-			own = append(own, job.Job)
+			ownJobs = append(ownJobs, job.Job)
 		}
 		for _, earlier := range job.EarlierJobs {
-			back, forth := [2]string{job.Job, earlier}, [2]string{earlier, job.Job}
-			backward[back], forward[forth], both[back], both[forth] = true, true, true, true
+			back, forth := edge[string]{from: job.Job, to: earlier}, edge[string]{from: earlier, to: job.Job}
+			backward[back], both[back] = true, true
+			forward[forth], both[forth] = true, true
 		}
 	}
 	commandsOf := func(sets ...map[string]bool) map[commandID]bool {
@@ -50,21 +51,24 @@ func (v *Visit) pipeline() pipeline {
 		}
 		return found
 	}
-	jobs := reachable(both, own...)
-	return pipeline{jobs: jobs, all: commandsOf(jobs), inLine: commandsOf(reachable(backward, own...), reachable(forward, own...)),
-		earlier: commandsOf(reachable(backward, v.record.Job))}
+	jobs := reachable(both, ownJobs...)
+	return pipeline{
+		jobs:       jobs,
+		all:        commandsOf(jobs),
+		onSamePath: commandsOf(reachable(backward, ownJobs...), reachable(forward, ownJobs...)),
+		earlier:    commandsOf(reachable(backward, v.record.Job)),
+	}
 }
 
 // explains reports whether the last change of a file is no reason to doubt the results of a stage:
 // the pipeline has written the file, or an earlier stage names it and has run again for that
 // reason.
-func (p pipeline) explains(e *entry, own commandID) bool {
+func (p pipeline) explains(e *entry, command commandID) bool {
 	if len(p.all) == 0 {
 		return false
 	}
-	isMember := func(c commandID) bool { return c == own || p.all[c] }
-	// Stamp is 0 for a removed file, and Owners are the commands that have written the file.
-	isRemovedProduct := e.Stamp == 0 && slices.ContainsFunc(e.Owners, isMember)
+	isMember := func(c commandID) bool { return c == command || p.all[c] }
+	isRemovedProduct := !e.exists() && slices.ContainsFunc(e.Owners, isMember)
 	isProduct := !e.Handmade && (isMember(e.Command) || isRemovedProduct)
 	return isProduct || slices.ContainsFunc(e.Followers, func(c commandID) bool { return p.earlier[c] })
 }
@@ -76,21 +80,21 @@ func (v *Visit) replacedInPipeline(p pipeline) (job, path string) {
 	if len(p.all) == 0 {
 		return "", ""
 	}
-	own := slices.DeleteFunc(slices.Clone(v.ledger.Visits), func(r visitRecord) bool { return r.Command != v.record.Command || r.isIdle() })
+	ownRuns := slices.DeleteFunc(slices.Clone(v.ledger.Visits), func(r visitRecord) bool { return r.Command != v.record.Command || r.isIdle() })
 	for _, rival := range slices.Backward(v.ledger.Visits) {
 		isOwn := rival.Command == v.record.Command
 		if isOwn && !rival.Open { // an unfinished job has not written all files again
 			break
 		}
 		isOtherBranch := p.jobs[rival.Job] && !v.ledger.ranAlone(rival)
-		if isOwn || rival.isIdle() || p.inLine[rival.Command] || isOtherBranch {
+		if isOwn || rival.isIdle() || p.onSamePath[rival.Command] || isOtherBranch {
 			continue
 		}
 		for name, e := range v.ledger.Files {
-			// The file gets no client's output, was not just appended to, and is not named by the
-			// command.
-			isUnnamed := e.Printed == 0 && !e.Grown && !slices.Contains(e.Followers, v.record.Command) && !v.ignored.match(name)
-			if isUnnamed && rival.ranAt(e.Changed) && (path == "" || name < path) && slices.ContainsFunc(own, e.changedDuring) {
+			isUnnamed := !e.getsClientOutput() && !e.Grown && !slices.Contains(e.Followers, v.record.Command) && !v.ignored.match(name)
+			sortsFirst := path == "" || name < path
+			// The rival has made the last change, and a run of the command an earlier one.
+			if isUnnamed && sortsFirst && rival.ranAt(e.Changed) && slices.ContainsFunc(ownRuns, e.changedDuring) {
 				path = name
 			}
 		}

@@ -3,7 +3,6 @@ package named
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"os"
 	"path"
@@ -16,18 +15,19 @@ import (
 // maxWatches is the number of files that one run watches.
 const maxWatches = 1024
 
-// Run follows the named files of one attempt. A nil Run has none.
+// Run is the worker's side of the package: it observes the named files before and after one
+// attempt, and reports how the command has left them. A nil Run has no files.
 type Run struct {
 	names   []*api.NamedFile
 	view    view
-	remote  bool // the client is on another machine
-	before  []sight
+	remote  bool          // the client is on another machine
+	before  []observation // for each name, before the command
 	watcher *Watcher
 	watches map[string]*watch // by path
 }
 
-// sight is the state of a name that a worker has observed before or after the command.
-type sight struct {
+// observation is the state of a name that a worker has observed before or after the command.
+type observation struct {
 	state    uint64
 	files    map[string]uint64 // the state of each regular file, by path
 	tooLarge bool
@@ -41,16 +41,16 @@ func (w *Watcher) Begin(ctx context.Context, work *api.Work, folder string, hide
 		return nil, nil
 	}
 	r = &Run{names: work.Named, view: view{folder: folder, hides: hides}, remote: work.Host != hostName(), watcher: w, watches: map[string]*watch{}}
-	if r.before, err = r.look(ctx); err != nil {
+	if r.before, err = r.observe(ctx); err != nil {
 		return nil, err
 	}
-	for _, s := range r.before {
-		for file := range s.files {
+	for _, observed := range r.before {
+		for file := range observed.files {
 			if len(r.watches) == maxWatches || r.watches[file] != nil {
 				continue
 			}
-			if x := w.add(file); x != nil {
-				r.watches[file] = x
+			if fileWatch := w.add(file); fileWatch != nil {
+				r.watches[file] = fileWatch
 			}
 		}
 	}
@@ -62,24 +62,24 @@ func hostName() string {
 	return name
 }
 
-// look returns the sight of each name. It does not wait beyond the end of ctx for a file server
-// that hangs.
-func (r *Run) look(ctx context.Context) ([]sight, error) {
-	done := make(chan []sight, 1)
+// observe returns an observation of each name. It does not wait beyond the end of ctx for a file
+// server that hangs.
+func (r *Run) observe(ctx context.Context) ([]observation, error) {
+	done := make(chan []observation, 1)
 	go func() {
 		memory.GrowStack()
-		sights := make([]sight, len(r.names))
+		observations := make([]observation, len(r.names))
 		for i, name := range r.names {
-			v := r.view
-			v.files = map[string]uint64{}
-			state, err := v.state(ctx, name.Path, name.Scope, limitOf(name))
-			sights[i] = sight{state, v.files, errors.Is(err, errTooLarge)}
+			nameView := r.view
+			nameView.files = map[string]uint64{}
+			state, err := nameView.state(ctx, name.Path, name.Scope, limitOf(name))
+			observations[i] = observation{state: state, files: nameView.files, tooLarge: errors.Is(err, errTooLarge)}
 		}
-		done <- sights
+		done <- observations
 	}()
 	select {
-	case sights := <-done:
-		return sights, context.Cause(ctx)
+	case observations := <-done:
+		return observations, context.Cause(ctx)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -92,7 +92,7 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 		return nil, nil
 	}
 	r.Close()
-	after, err := r.look(ctx)
+	after, err := r.observe(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (r *Run) End(ctx context.Context) (*api.LeftFiles, error) {
 
 // hasChangedCommonFile reports whether a name is a regular file of all inputs, and has changed
 // since the client has seen it. The results that the job has reused belong to the earlier state.
-func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) bool {
+func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after observation) bool {
 	isFile := name.Scope == api.NamedFile_ENTRY && len(before.files)+len(after.files) > 0
 	changedEarlier := !r.remote && before.state != name.State
 	return name.Common && !name.Appended && isFile && (changedEarlier || after.state != before.state)
@@ -128,7 +128,7 @@ func (r *Run) hasChangedCommonFile(name *api.NamedFile, before, after sight) boo
 // isUnsteady reports whether the command may have read the earlier content of a name that has
 // changed during the run, as when a script is edited meanwhile. The state after the run then does
 // not prove that the result is up to date.
-func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
+func (r *Run) isUnsteady(name *api.NamedFile, before, after observation) bool {
 	_, wasFile := before.files[shell.Join(r.view.folder, name.Path)]
 	wasDeclaredFile := name.Declared && wasFile
 	// Appended means that the line opens the file with >>, which keeps its earlier content.
@@ -136,16 +136,16 @@ func (r *Run) isUnsteady(name *api.NamedFile, before, after sight) bool {
 	if appendsAlone || before.tooLarge || wasDeclaredFile {
 		return true
 	}
-	isMadeByJob := name.Common && wasFile && name.State == shortSum(sha256.New()) // the empty hash: the client has found no file
+	isMadeByJob := name.Common && wasFile && name.State == missingState() // the client has found no file
 	// The file collects the outputs of all inputs, so another run would add its output twice.
 	if name.Appended || isMadeByJob {
 		return false
 	}
 	for file, old := range before.files {
 		state, remains := after.files[file]
-		mayBeRead := name.Declared
-		if x := r.watches[file]; x != nil {
-			mayBeRead = x.read
+		mayBeRead := name.Declared // without a watch, only a declared file counts as read
+		if fileWatch := r.watches[file]; fileWatch != nil {
+			mayBeRead = fileWatch.read
 		}
 		if !remains || (state != old && mayBeRead) {
 			return true

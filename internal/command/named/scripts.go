@@ -16,14 +16,14 @@ var interpreters = []string{"sh", "bash", "dash", "ksh", "zsh", "python", "pypy"
 // scriptsIn returns the paths of the programs and scripts that a line runs, unless it leaves them
 // to the search path.
 func scriptsIn(words shell.Words) (paths []string) {
-	awaitsScript := false
+	awaitsScript := false // the last word that was no option is an interpreter
 	for i, w := range words.Known {
 		isOption := strings.HasPrefix(w.Text, "-")
 		if isOption || (w.Use != shell.Command && w.Use != shell.Argument) {
 			continue
 		}
 		name := w.Text
-		if awaitsScript && words.Known[i-1].Text == "-m" {
+		if awaitsScript && words.Known[i-1].Text == "-m" { // a module of Python
 			name = strings.ReplaceAll(name, ".", "/") + ".py"
 		}
 		for _, folder := range w.Folders {
@@ -32,26 +32,31 @@ func scriptsIn(words shell.Words) (paths []string) {
 			isWrapped := strings.HasPrefix(name, "./") && isExecutable(file) // as after nice
 			isInterpreted := awaitsScript && w.Use == shell.Argument
 			if isCommand || isWrapped || isInterpreted {
-				paths = append(paths, tidy(file))
+				paths = append(paths, cleanPath(file))
 			}
 		}
-		awaitsScript = slices.Contains(interpreters, strings.TrimRight(path.Base(w.Text), "0123456789."))
+		withoutVersion := strings.TrimRight(path.Base(w.Text), "0123456789.") // as in python3.12
+		awaitsScript = slices.Contains(interpreters, withoutVersion)
 	}
 	return paths
 }
 
+const executableBits = 0o111
+
 func isExecutable(name string) bool {
 	info, err := os.Stat(name)
-	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
+	return err == nil && info.Mode().IsRegular() && info.Mode()&executableBits != 0
 }
 
 // programsIn returns a hash of the programs and scripts of a line. It stays the same when the user
 // changes an option.
 func programsIn(words shell.Words) commandID {
 	programs := scriptsIn(words)
-	for _, w := range words.Known {
-		if len(programs) == 0 && w.Use == shell.Command {
-			return hashCommand(w.Text)
+	if len(programs) == 0 { // take the first program from the search path instead
+		for _, w := range words.Known {
+			if w.Use == shell.Command {
+				return hashCommand(w.Text)
+			}
 		}
 	}
 	return hashCommand(strings.Join(programs, "\x00"))

@@ -13,27 +13,28 @@ import (
 // An earlier input of the same job can still change these files afterwards, as in a chain of steps
 // with -j 1. So the client checks their states again at the end of the job.
 
-// firstSight is the state that a path had when the client submitted the first input that names it.
-type firstSight struct {
+// firstState is the state that a path had when the client submitted the first input that names it.
+type firstState struct {
 	state  uint64
 	shared bool // a further input names it
 	common bool // all inputs name it
 }
 
-// recordSights remembers the present states of the names of one input.
-func (f *Finder) recordSights(files []*api.NamedFile) {
+// recordFirstStates remembers the present states of the names of one input.
+func (f *Finder) recordFirstStates(files []*api.NamedFile) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, file := range files {
-		first, known := f.sights[file.Path]
+		if file.Appended && file.Common {
+			continue // all inputs append to this file with >>, so its changes are expected
+		}
+		first, known := f.firstStates[file.Path]
 		switch {
-		// All inputs append to this file with >>, so its changes are expected.
-		case file.Appended && file.Common:
 		case known:
 			first.shared = true
-			f.sights[file.Path] = first
-		case len(f.sights) < maxUses && file.Scope != api.NamedFile_PATTERN:
-			f.sights[file.Path] = firstSight{state: file.State, common: file.Common}
+			f.firstStates[file.Path] = first
+		case len(f.firstStates) < maxTrackedPaths && file.Scope != api.NamedFile_PATTERN:
+			f.firstStates[file.Path] = firstState{state: file.State, common: file.Common}
 		}
 	}
 }
@@ -43,10 +44,10 @@ func (f *Finder) recordSights(files []*api.NamedFile) {
 func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.sights, func(_ string, first firstSight) bool { return !first.shared })
-	for _, path := range slices.Sorted(maps.Keys(f.sights)) {
+	maps.DeleteFunc(f.firstStates, func(_ string, first firstState) bool { return !first.shared })
+	for _, path := range slices.Sorted(maps.Keys(f.firstStates)) {
 		state, err := entryState(ctx, path)
-		if err == nil && state != f.sights[path].state && !isFolder(path) {
+		if err == nil && state != f.firstStates[path].state && !isFolder(path) {
 			return path
 		}
 	}
@@ -60,8 +61,8 @@ func (f *Finder) ChangedMeanwhile(ctx context.Context) string {
 func (f *Finder) SharedData() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(f.sights)) {
-		if first := f.sights[path]; first.shared && !first.common && mayBeData(path) {
+	for _, path := range slices.Sorted(maps.Keys(f.firstStates)) {
+		if first := f.firstStates[path]; first.shared && !first.common && mayBeData(path) {
 			return path
 		}
 	}
@@ -75,5 +76,5 @@ func mayBeData(name string) bool {
 	if err != nil {
 		return looksLikePath(name)
 	}
-	return info.Mode().IsRegular() && info.Mode()&0o111 == 0
+	return info.Mode().IsRegular() && info.Mode()&executableBits == 0
 }

@@ -18,6 +18,9 @@ import (
 	"farm/internal/command/shell"
 )
 
+// This file computes the state of a named path: a hash of the file, of the tree below a folder, or
+// of the matches of a pattern, depending on the scope. Clients and workers compare these hashes.
+
 // The greatest numbers of entries in a folder, or in the matches of a pattern.
 const (
 	maxDeclaredEntries = 200_000
@@ -27,7 +30,7 @@ const (
 
 var errTooLarge = errors.New("too many files")
 
-// view computes the states of files.
+// view is the file system as one command sees it. The zero value is the view of this process.
 type view struct {
 	folder string                 // for relative paths; empty: the current one
 	hides  func(path string) bool // reports the files that must look missing; can be nil
@@ -58,7 +61,8 @@ func limitOf(file *api.NamedFile) int {
 func (v view) state(ctx context.Context, path string, scope api.NamedFile_Scope, limit int) (uint64, error) {
 	w := &walk{view: v, ctx: ctx, sum: sha256.New(), remaining: limit}
 	if scope != api.NamedFile_PATTERN {
-		err := w.add(shell.Join(v.folder, path), "", scope == api.NamedFile_TREE, nil)
+		deep := scope == api.NamedFile_TREE
+		err := w.add(shell.Join(v.folder, path), "", deep, nil)
 		return shortSum(w.sum), err
 	}
 	start := "."
@@ -78,6 +82,9 @@ func entryState(ctx context.Context, path string) (uint64, error) {
 	const limit = 1 // only the entry itself
 	return view{}.state(ctx, path, api.NamedFile_ENTRY, limit)
 }
+
+// missingState returns the state of a path that does not exist: the hash of nothing.
+func missingState() uint64 { return shortSum(sha256.New()) }
 
 func shortSum(sum hash.Hash) uint64 { return binary.BigEndian.Uint64(sum.Sum(nil)) }
 
@@ -142,6 +149,7 @@ func (w *walk) stat(path string, top bool) (info fs.FileInfo, target string) {
 	return info, target
 }
 
+// addEntries adds the entries of a folder, unless a link has led back to a folder above.
 func (w *walk) addEntries(folder, name string, info fs.FileInfo, above []fs.FileInfo) error {
 	for _, outer := range above {
 		if os.SameFile(outer, info) {
@@ -156,7 +164,8 @@ func (w *walk) addEntries(folder, name string, info fs.FileInfo, above []fs.File
 		if belongsToTool(folder, e) {
 			continue
 		}
-		if err := w.add(shell.Join(folder, e.Name()), name+"/"+e.Name(), true, append(above, info)); err != nil {
+		const deep = true
+		if err := w.add(shell.Join(folder, e.Name()), name+"/"+e.Name(), deep, append(above, info)); err != nil {
 			return err
 		}
 	}
@@ -179,8 +188,9 @@ func belongsToTool(folder string, e fs.DirEntry) bool {
 func (w *walk) addMatches(folder, name string, parts []string) error {
 	switch {
 	case len(parts) == 0:
-		return w.add(folder, name, true, nil)
-	case !strings.ContainsAny(parts[0], `*?[\`):
+		const deep = true
+		return w.add(folder, name, deep, nil)
+	case !strings.ContainsAny(parts[0], `*?[\`): // no wildcard
 		return w.addMatches(shell.Join(folder, parts[0]), name+"/"+parts[0], parts[1:])
 	case w.isHidden(folder):
 		return nil

@@ -12,12 +12,12 @@ import (
 
 // pathsOf returns the paths under which a look has found the file of a stream.
 func (s *survey) pathsOf(stream *os.File) (paths []string) {
-	own, err := stream.Stat()
-	if err != nil || !own.Mode().IsRegular() {
+	streamInfo, err := stream.Stat()
+	if err != nil || !streamInfo.Mode().IsRegular() {
 		return nil
 	}
 	for name, info := range s.files {
-		if os.SameFile(own, info) {
+		if os.SameFile(streamInfo, info) {
 			paths = append(paths, name)
 		}
 	}
@@ -32,7 +32,7 @@ func pipedFiles(stream *os.File) (paths []string) {
 	if !strings.HasPrefix(first, "pipe:") {
 		return nil
 	}
-	readers := map[string]string{} // folders of descriptors, by their standard input
+	readers := map[string]string{} // /proc/PID/fd of each process, by its standard input
 	processes, _ := os.ReadDir("/proc")
 	for _, p := range processes {
 		folder := filepath.Join("/proc", p.Name(), "fd")
@@ -42,7 +42,7 @@ func pipedFiles(stream *os.File) (paths []string) {
 	}
 	for pipe := first; strings.HasPrefix(pipe, "pipe:") && readers[pipe] != ""; {
 		folder := readers[pipe]
-		delete(readers, pipe)
+		delete(readers, pipe)                // so that a cycle of pipes ends
 		descriptors, _ := os.ReadDir(folder) // the process may have ended
 		for _, d := range descriptors {
 			target, _ := os.Readlink(filepath.Join(folder, d.Name()))
@@ -51,7 +51,7 @@ func pipedFiles(stream *os.File) (paths []string) {
 				paths = append(paths, target)
 			}
 		}
-		pipe, _ = os.Readlink(folder + "/1")
+		pipe, _ = os.Readlink(folder + "/1") // its standard output
 	}
 	return paths
 }

@@ -13,24 +13,27 @@ import (
 )
 
 const (
-	// A look on which a result depends has no time limit. Any other look only serves later jobs,
-	// and ends after surveyTime. A glance, the look for a job that neither reuses results nor
-	// continues, ends already after glanceTime, once it has minSurveyed files.
-	surveyTime, glanceTime = 3 * time.Second, 100 * time.Millisecond
-	minSurveyed            = 1000
-	// maxSurveyed is the number of files that a look records. A look on which a result depends then
-	// goes on, and records up to maxSurveyed further files that have changed recently.
+	// surveyTime limits a scan that only serves later jobs. A thorough scan, on which a result
+	// depends, has no time limit.
+	surveyTime = 3 * time.Second
+	// A glance is the scan for a job that neither reuses results nor continues. It ends after
+	// glanceTime, once it has minSurveyed files.
+	glanceTime  = 100 * time.Millisecond
+	minSurveyed = 1000
+	// maxSurveyed is the number of files that a scan records. A thorough scan then goes on, and
+	// records up to maxSurveyed further files that have changed recently.
 	maxSurveyed = 200_000
-	// entriesPerRead is the number of entries of a folder that a look reads at once.
+	// entriesPerRead is the number of entries of a folder that a scan reads at once.
 	entriesPerRead = 256
 )
 
-// survey is one look through the current folder. It visits the upper folders first.
+// survey is one scan of the current folder, which other comments call a look. It is breadth-first,
+// so a scan that ends early has seen the upper folders.
 type survey struct {
-	asked    []string               // the paths that it looks at first
-	skipped  patterns               // the folders that it does not enter
-	isRecent func(stamp int64) bool // nil if the look ends at maxSurveyed
-	glance   bool                   // the look can end after glanceTime
+	firstPaths []string               // the paths that it looks at first
+	skipped    patterns               // the folders that it does not enter
+	isRecent   func(stamp int64) bool // reports whether a change time is recent; nil unless the scan is thorough
+	glance     bool                   // the look can end after glanceTime
 
 	began time.Time
 
@@ -38,13 +41,15 @@ type survey struct {
 	files    map[string]fs.FileInfo // regular files, by path
 	order    []string               // their paths
 	folders  map[string]bool        // true if files has all that the folder contains
-	complete bool
+	complete bool                   // the scan has reached its end
 }
+
+func (s *survey) isThorough() bool { return s.isRecent != nil }
 
 // take looks through the folder. It does not wait beyond the end of ctx for a file server that
 // hangs.
 func (s *survey) take(ctx context.Context) {
-	if s.isRecent == nil {
+	if !s.isThorough() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, surveyTime)
 		defer cancel()
@@ -63,7 +68,7 @@ func (s *survey) take(ctx context.Context) {
 // walk reports whether it has reached the end. It enters each folder once, and follows the links
 // that lead outside.
 func (s *survey) walk(ctx context.Context) bool {
-	for _, name := range s.asked {
+	for _, name := range s.firstPaths {
 		s.add(ctx, name)
 	}
 	root := realPath(".")
@@ -79,26 +84,27 @@ func (s *survey) walk(ctx context.Context) bool {
 			continue
 		}
 		entered[target] = true
-		below, ok := s.addEntries(ctx, folder)
+		subfolders, ok := s.addEntries(ctx, folder)
 		if !ok {
 			return false
 		}
-		queue = append(queue, below...)
+		queue = append(queue, subfolders...)
 	}
 	return ctx.Err() == nil
 }
 
 func (s *survey) size() int { return len(s.files) + len(s.folders) }
 
+// isOver reports whether the scan must end early.
 func (s *survey) isOver(ctx context.Context) bool {
 	hasGlanced := s.glance && s.size() > minSurveyed && time.Since(s.began) > glanceTime
-	isFull := s.isRecent == nil && s.size() >= maxSurveyed
+	isFull := !s.isThorough() && s.size() >= maxSurveyed
 	return ctx.Err() != nil || hasGlanced || isFull
 }
 
 // addEntries adds the entries of a folder, and returns the folders among them. It reports whether
 // the look can go on.
-func (s *survey) addEntries(ctx context.Context, folder string) (below []string, ok bool) {
+func (s *survey) addEntries(ctx context.Context, folder string) (subfolders []string, ok bool) {
 	f, err := os.Open(folder)
 	if err != nil {
 		return nil, true // a command cannot list it either
@@ -107,15 +113,19 @@ func (s *survey) addEntries(ctx context.Context, folder string) (below []string,
 	for !s.isOver(ctx) {
 		entries, err := f.ReadDir(entriesPerRead)
 		for _, e := range entries {
-			if name := path.Join(folder, e.Name()); !belongsToTool(folder, e) && s.add(ctx, name) {
-				below = append(below, name)
+			if belongsToTool(folder, e) {
+				continue
+			}
+			name := path.Join(folder, e.Name())
+			if isFolder := s.add(ctx, name); isFolder {
+				subfolders = append(subfolders, name)
 			}
 		}
 		if err == io.EOF && s.size() < maxSurveyed {
 			s.record(ctx, func() { s.folders[folder] = true })
 		}
 		if err != nil {
-			return below, true
+			return subfolders, true
 		}
 	}
 	return nil, false
@@ -129,18 +139,22 @@ func (s *survey) add(ctx context.Context, name string) bool {
 	}
 	_, stamp := identify(info)
 	hasRoom := s.size() < maxSurveyed
-	hasRoomForRecent := s.isRecent != nil && s.size() < 2*maxSurveyed
+	hasRoomForRecent := s.isThorough() && s.size() < 2*maxSurveyed
 	isWanted := hasRoom || (hasRoomForRecent && s.isRecent(stamp))
 	switch {
 	case info.IsDir() && hasRoom:
 		s.record(ctx, func() { s.folders[name] = false })
 	case info.Mode().IsRegular() && isWanted:
-		s.record(ctx, func() { s.files[name], s.order = info, append(s.order, name) })
+		s.record(ctx, func() {
+			s.files[name] = info
+			s.order = append(s.order, name)
+		})
 	}
 	return info.IsDir()
 }
 
-// record makes a change unless take has returned.
+// record makes a change unless ctx has ended. take may have returned by then, and its caller reads
+// the fields without the lock.
 func (s *survey) record(ctx context.Context, change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,7 +45,9 @@ func (n *notifier) drain(ended func(watch int, read bool)) (lost bool) {
 		}
 		for event := buffer[:size]; len(event) >= unix.SizeofInotifyEvent; {
 			// struct inotify_event has wd, mask, cookie and len, with four bytes each.
-			watch, mask, nameBytes := binary.NativeEndian.Uint32(event), binary.NativeEndian.Uint32(event[4:]), binary.NativeEndian.Uint32(event[12:])
+			watch := binary.NativeEndian.Uint32(event)
+			mask := binary.NativeEndian.Uint32(event[4:])
+			nameBytes := binary.NativeEndian.Uint32(event[12:])
 			lost = lost || mask&unix.IN_Q_OVERFLOW != 0
 			ended(int(int32(watch)), mask&unix.IN_ACCESS != 0)
 			event = event[unix.SizeofInotifyEvent+nameBytes:]

@@ -15,6 +15,11 @@ import (
 	"farm/internal/command/shell"
 )
 
+// A Visit is the client's bookkeeping for one job with commands. Arrive scans the current folder
+// and enters the changes since the last job into the ledger. While the client describes the inputs,
+// the Follow methods collect the files that the job names. Begin enters the job itself, and Leave
+// scans again to find what the job has written. changes.go draws the conclusions from the ledger.
+
 // printTime is the time after the end of a job in which its client can still write results and
 // messages.
 const printTime = 10 * time.Second
@@ -73,36 +78,35 @@ type Visit struct {
 	earlierStages, laterStages map[commandID]bool // nil until Changes needs them
 }
 
-// Arrive looks through the current folder before a job runs. find returns the record of another
+// Arrive looks through the current folder before a job runs. findJob returns the record of another
 // job, or nil.
 //
 // A job in private folders gets a Visit only if it appends to a file or has modules, or if its
 // context has ClientFiles and the folder has a ledger: the job can then be a step between jobs that
 // run here.
-func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit {
+func Arrive(ctx context.Context, job Job, findJob func(id string) *api.Job) *Visit {
 	files, hasFiles := ctx.Value(clientFilesKey{}).(ClientFiles)
 	words := shell.ReadWords(job.Line, variablesOf(job))
 	appended, modules := NewFinder(job).appendedByAll(), modulesOf(job, words)
-	mayBeStep := hasFiles && exists(ledgerCache().Path(ledgerKey()))
-	if !job.Here && !mayBeStep && len(appended)+len(modules) == 0 {
+	mayBeBetweenJobs := hasFiles && exists(ledgerCache().Path(ledgerKey()))
+	if !job.Here && !mayBeBetweenJobs && len(appended)+len(modules) == 0 {
 		return nil
 	}
-	v := &Visit{here: job.Here, glance: !job.Here || (!job.Reuse && len(job.Earlier) == 0), earlier: job.Earlier, root: realPath("."),
-		followed: pathSet{}, inputs: pathSet{}, scripts: pathSet{}, inUse: pathSet{}, declaredInUse: pathSet{}, printed: pathSet{}, logs: pathSet{}}
+	usesEarlierResults := job.Reuse || len(job.Earlier) > 0
+	v := &Visit{
+		here: job.Here, glance: !job.Here || !usesEarlierResults, earlier: job.Earlier, root: realPath("."),
+		followed: pathSet{}, inputs: pathSet{}, scripts: pathSet{},
+		inUse: pathSet{}, declaredInUse: pathSet{}, printed: pathSet{}, logs: pathSet{},
+	}
 	v.appended, v.ignored, v.modules = v.keys(appended), v.keys(job.Ignored), v.keys(modules)
 	if job.Here { // the look finds the modules inside the folder anyway
 		v.modules = slices.DeleteFunc(v.modules, filepath.IsLocal)
 	}
 	v.followScripts(words)
 
-	s := v.survey(ctx, job.Here && len(job.Earlier) > 0)
-	v.FollowInputs(slices.Concat(files.Inputs, s.pathsOf(os.Stdin))...)
-	logs := slices.Concat(s.pathsOf(os.Stderr), v.keys(pipedFiles(os.Stderr)))
-	for _, name := range slices.Concat(v.keys(files.Results), s.pathsOf(os.Stdout), v.keys(pipedFiles(os.Stdout)), logs) {
-		if !isOfSystem(name) {
-			v.printed[name], v.logs[name] = true, slices.Contains(logs, name)
-		}
-	}
+	thorough := job.Here && len(job.Earlier) > 0
+	look := v.survey(ctx, thorough)
+	v.recordClientFiles(files, look)
 
 	defer lockLedger()()
 	v.ledger = readLedger()
@@ -113,18 +117,31 @@ func Arrive(ctx context.Context, job Job, find func(id string) *api.Job) *Visit 
 		earlier := v.ledger.visit(job.ID)
 		v.record.Command, v.record.Programs, v.record.EarlierJobs = earlier.Command, earlier.Programs, earlier.EarlierJobs
 	}
-	v.catchUp(find)
-	v.update(s, now)
+	v.refreshOpenJobs(findJob)
+	v.update(look, now)
 	v.ledger.write()
 	return v
 }
 
+// recordClientFiles records the files from which the client reads its inputs, and those to which it
+// prints, also through its standard streams.
+func (v *Visit) recordClientFiles(files ClientFiles, look *survey) {
+	v.FollowInputs(slices.Concat(files.Inputs, look.pathsOf(os.Stdin))...)
+	logs := slices.Concat(look.pathsOf(os.Stderr), v.keys(pipedFiles(os.Stderr)))
+	for _, name := range slices.Concat(v.keys(files.Results), look.pathsOf(os.Stdout), v.keys(pipedFiles(os.Stdout)), logs) {
+		if !isOfSystem(name) {
+			v.printed[name] = true
+			v.logs[name] = slices.Contains(logs, name)
+		}
+	}
+}
+
 // survey looks through the folder. A thorough look reaches each file, however long that takes.
 func (v *Visit) survey(ctx context.Context, thorough bool) *survey {
-	s := &survey{asked: slices.Clone(v.appended), skipped: v.ignored, glance: v.glance}
+	s := &survey{firstPaths: slices.Clone(v.appended), skipped: v.ignored, glance: v.glance}
 	for _, pattern := range v.modules {
 		found, _ := filepath.Glob(path.Join(escape.Replace(path.Dir(pattern)), path.Base(pattern))) // an odd extension matches nothing
-		s.asked = append(s.asked, found...)
+		s.firstPaths = append(s.firstPaths, found...)
 	}
 	if thorough {
 		oldest := slices.MinFunc(v.earlier, func(a, b *api.Job) int { return cmp.Compare(a.Created, b.Created) })
@@ -150,9 +167,12 @@ func (v *Visit) update(s *survey, now int64) {
 			e = &entry{Seen: now}
 			v.ledger.Files[name] = e
 		}
-		e.Printer, e.Printed, e.Log, e.Handmade = v.record.Command, now+int64(printTime), v.logs[name], false
+		e.Printer, e.Printed = v.record.Command, now+int64(printTime)
+		e.Log = v.logs[name]
+		e.Handmade = false
 		e.Owners = withCommand(e.Owners, v.record.Command)
 	}
+	// A file without a history counts as this command's if an earlier job ran when it changed.
 	v.ledger.update(s, now, func(at int64) visitRecord {
 		if v.hasRunAt(at) {
 			return visitRecord{Command: v.record.Command, Programs: v.record.Programs}
@@ -166,30 +186,33 @@ func (v *Visit) update(s *survey, now int64) {
 	}
 }
 
-// catchUp brings the open jobs in the ledger up to date from the farm's records, because they can
-// have run on without a client, or with another one.
-func (v *Visit) catchUp(find func(id string) *api.Job) {
+// refreshOpenJobs brings the open jobs in the ledger up to date from the farm's records, because
+// they can have run on without a client, or with another one.
+func (v *Visit) refreshOpenJobs(findJob func(id string) *api.Job) {
 	for i := range v.ledger.Visits {
-		other := &v.ledger.Visits[i]
-		if !other.Open {
+		record := &v.ledger.Visits[i]
+		if !record.Open {
 			continue
 		}
-		job := find(other.Job)
+		job := findJob(record.Job)
 		// The farm no longer has the job, or another job has taken its ID.
-		if job.GetCreated() != other.Created {
-			other.Open = false
+		if job.GetCreated() != record.Created {
+			record.Open = false
 			continue
 		}
 		// A "held" job starts no tasks.
 		isRunning := job.Succeeded+job.Failed < job.Total && job.Attendance != "held"
-		if isRunning || other.End == 0 || other.Progress != progressOf(job) {
-			other.End, other.Inputs = cmp.Or(job.Finished, v.record.Start), int(job.Inputs)
+		if isRunning || record.End == 0 || record.Progress != progressOf(job) {
+			record.End = cmp.Or(job.Finished, v.record.Start) // an unfinished job can have written until now
+			record.Inputs = int(job.Inputs)
 		}
-		other.Progress, other.Open = progressOf(job), job.State != "succeeded"
+		record.Progress = progressOf(job)
+		record.Open = job.State != "succeeded"
 	}
 }
 
 // progressOf returns a number that grows when a task of a job ends, and when the job is retried.
+// The retries are in the high bits, so they outweigh the counts of tasks.
 func progressOf(job *api.Job) uint64 { return job.Retries<<40 + job.Succeeded + job.Failed }
 
 // Begin records that the job exists, and can write from now on. A continued job keeps its first
@@ -226,15 +249,17 @@ func (v *Visit) reread() {
 
 // Follow records files and whole folders whose change makes an input run again.
 func (v *Visit) Follow(paths ...string) {
+	const withFilesBelow, isInput = true, false
 	for _, name := range paths {
-		v.follow(name, true, false)
+		v.follow(name, withFilesBelow, isInput)
 	}
 }
 
 // FollowInputs is like Follow for the files that hold the inputs, or belong to only some of them.
 func (v *Visit) FollowInputs(paths ...string) {
+	const withFilesBelow, isInput = true, true
 	for _, name := range paths {
-		v.follow(name, true, true)
+		v.follow(name, withFilesBelow, isInput)
 	}
 }
 
@@ -263,8 +288,9 @@ func (v *Visit) followScripts(words shell.Words) {
 	if v == nil {
 		return
 	}
+	const withFilesBelow = false
 	for _, name := range scriptsIn(words) {
-		v.scripts.add(v.key(name), false)
+		v.scripts.add(v.key(name), withFilesBelow)
 	}
 }
 
@@ -275,7 +301,8 @@ func (v *Visit) keys(names []string) (keys []string) {
 	return keys
 }
 
-// key returns the path under which the ledger has a file.
+// key returns the path under which the ledger has a file: relative for a file in the folder, and
+// absolute otherwise.
 func (v *Visit) key(name string) string {
 	if filepath.IsLocal(name) {
 		return filepath.Clean(name)
@@ -294,10 +321,11 @@ func (v *Visit) key(name string) string {
 // Leave records what the job has written. tookResults means that it has reused or kept results.
 // Leave then returns a sentence about an output that is no longer as its run has left it, or "".
 func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note string) {
-	computes := job.Total > job.Reused
-	s := &survey{}
-	if computes || job.Spec.GetKeepFiles() {
-		s = v.survey(ctx, false)
+	hasComputed := job.Total > job.Reused
+	look := &survey{}
+	if hasComputed || job.Spec.GetKeepFiles() {
+		const thorough = false // this scan only serves later jobs
+		look = v.survey(ctx, thorough)
 	}
 	defer lockLedger()()
 	v.reread()
@@ -306,16 +334,18 @@ func (v *Visit) Leave(ctx context.Context, job *api.Job, tookResults bool) (note
 		v.record = latest
 	}
 	v.record.End, v.record.Inputs = now, int(job.Inputs)
-	v.record.Progress, v.record.Open = progressOf(job), job.State != "succeeded"
+	v.record.Progress = progressOf(job)
+	v.record.Open = job.State != "succeeded"
 	v.ledger.put(v.record)
-	v.update(s, now)
+	v.update(look, now)
 	v.markFiles()
 	// The job has reused all its results. End == Start marks it as idle: it has written nothing.
-	if !computes && !v.record.Open {
+	if !hasComputed && !v.record.Open {
 		v.record.End = v.record.Start
 		v.ledger.put(v.record)
 	}
-	if lost := v.lostOutput(v.ledger.Steps[v.record.Command].Ended); lost != "" && tookResults && v.here {
+	previousEnd := v.ledger.Steps[v.record.Command].Ended
+	if lost := v.lostOutput(previousEnd); lost != "" && tookResults && v.here {
 		note = fmt.Sprintf("farm does not restore the output %.200q, which has been edited or removed, because the command line does not name it", lost)
 	}
 	v.ledger.Steps[v.record.Command] = step{LastJob: job.Id, Ended: now, Wide: v.wide}

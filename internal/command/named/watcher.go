@@ -20,13 +20,13 @@ type Watcher struct {
 	mu       sync.Mutex
 	notifier *notifier // nil before the first use
 	closed   bool
-	waiting  map[int][]*watch // by the numbers of the notifier
+	waiting  map[int][]*watch // the watches without an event so far, by their number
 }
 
 // watch waits for the first use of a file.
 type watch struct {
-	number int  // 0 if the notifier lacks the file
-	read   bool // the lock of the Watcher guards it until remove
+	number int  // the watch descriptor of inotify; 0 if the notifier lacks the file
+	read   bool // the first use was a read; Watcher.mu guards it until remove
 }
 
 // add begins to watch a file. It returns nil if the system has no notifiers. If it can watch no
@@ -49,9 +49,9 @@ func (w *Watcher) add(path string) *watch {
 	if err != nil {
 		return &watch{read: true}
 	}
-	x := &watch{number: number}
-	w.waiting[number] = append(w.waiting[number], x)
-	return x
+	fileWatch := &watch{number: number}
+	w.waiting[number] = append(w.waiting[number], fileWatch)
+	return fileWatch
 }
 
 // remove brings the watches of a run up to date, and ends them.
@@ -64,22 +64,23 @@ func (w *Watcher) remove(watches map[string]*watch) {
 	if lost := w.notifier.drain(w.end); lost {
 		w.endAll()
 	}
-	for _, x := range watches {
-		others, isWaiting := w.waiting[x.number]
-		others = slices.DeleteFunc(others, func(other *watch) bool { return other == x })
+	for _, fileWatch := range watches {
+		others, isWaiting := w.waiting[fileWatch.number]
+		others = slices.DeleteFunc(others, func(other *watch) bool { return other == fileWatch })
 		switch {
 		case len(others) > 0:
-			w.waiting[x.number] = others
+			w.waiting[fileWatch.number] = others
 		case isWaiting:
-			delete(w.waiting, x.number)
-			w.notifier.remove(x.number)
+			delete(w.waiting, fileWatch.number)
+			w.notifier.remove(fileWatch.number)
 		}
 	}
 }
 
+// end records the first use of a file in all its watches.
 func (w *Watcher) end(number int, read bool) {
-	for _, x := range w.waiting[number] {
-		x.read = read
+	for _, fileWatch := range w.waiting[number] {
+		fileWatch.read = read
 	}
 	delete(w.waiting, number)
 }

@@ -17,10 +17,11 @@ func Appends(script string) []string {
 	return r.paths
 }
 
+// appendReader walks through a script for Appends.
 type appendReader struct {
-	paths    []string
-	named    map[string]bool
-	hasMoved bool
+	paths         []string        // the result
+	named         map[string]bool // all words and files of redirections so far, as clean paths
+	changedFolder bool
 }
 
 func (r *appendReader) read(script string) {
@@ -41,22 +42,23 @@ func (r *appendReader) read(script string) {
 			}
 			r.named[name] = true
 		}
-		return !r.hasMoved
+		return !r.changedFolder
 	})
 }
 
 func (r *appendReader) readCall(call *syntax.CallExpr) {
 	var words []string
 	for _, arg := range call.Args {
-		words = append(words, fixedText(arg))
-		r.named[path.Clean(words[len(words)-1])] = true
+		word := fixedText(arg)
+		words = append(words, word)
+		r.named[path.Clean(word)] = true
 	}
 	if len(words) == 0 {
 		return
 	}
 	switch path.Base(words[0]) {
 	case "cd", "pushd":
-		r.hasMoved = true
+		r.changedFolder = true
 	case "sh", "bash":
 		for i := 1; i+1 < len(words) && strings.HasPrefix(words[i], "-"); i++ {
 			if strings.HasSuffix(words[i], "c") { // as in -c or -ec
@@ -71,7 +73,7 @@ func fixedText(word *syntax.Word) string {
 	isFixed := true
 	syntax.Walk(word, func(node syntax.Node) bool {
 		switch node.(type) {
-		case nil, *syntax.Word, *syntax.Lit, *syntax.SglQuoted, *syntax.DblQuoted:
+		case nil, *syntax.Word, *syntax.Lit, *syntax.SglQuoted, *syntax.DblQuoted: // plain text; nil ends a node
 		default:
 			isFixed = false
 		}

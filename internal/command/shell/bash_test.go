@@ -206,7 +206,7 @@ func TestGeneratedLinesDoNotPanic(t *testing.T) {
 		misread(line)
 		for _, l := range []Line{{Command: []string{line}, Shell: true}, {Command: []string{"sh", "-c", line}}} {
 			_, _ = expandLine(l, "a b")
-			variablesOf(l.unchanged())
+			variablesOf(l.argsAsWritten())
 		}
 		Rename(line, Programs(line))
 	}

@@ -49,11 +49,11 @@ func shellOptions(args []string, i int) (letters string, next int) {
 		case arg == "--login":
 			letters += "l"
 		case arg == "--rcfile", arg == "--init-file":
-			i++
+			i++ // skip the value
 		case strings.HasPrefix(arg, "--"): // other long options take no value
 		case isOption(arg), strings.HasPrefix(arg, "+"):
 			letters += arg
-			i += strings.Count(arg, "o") + strings.Count(arg, "O") // as in -o pipefail
+			i += strings.Count(arg, "o") + strings.Count(arg, "O") // skip the values, as in -o pipefail
 		default:
 			return letters, i
 		}
@@ -75,23 +75,23 @@ func arguments(words []*syntax.Word) []string {
 func withoutQuotes(parts []syntax.WordPart, inDoubleQuotes bool) string {
 	var text strings.Builder
 	for _, part := range parts {
-		known := "_"
+		partText := "_"
 		switch p := part.(type) {
 		case *syntax.Lit:
-			known = unescape(p.Value, inDoubleQuotes)
+			partText = unescape(p.Value, inDoubleQuotes)
 		case *syntax.SglQuoted:
-			known = p.Value
+			partText = p.Value
 			if p.Dollar {
-				known, _, _ = expansion.Format(&expansion.Config{}, p.Value, nil) // only arguments cause errors
+				partText, _, _ = expansion.Format(&expansion.Config{}, p.Value, nil) // only arguments cause errors
 			}
 		case *syntax.DblQuoted:
-			known = withoutQuotes(p.Parts, true)
+			partText = withoutQuotes(p.Parts, true)
 		case *syntax.ParamExp:
-			if p.Param != nil && (p.Param.Value == "SHELL" || p.Param.Value == "BASH") {
-				known = "bash"
+			if p.Param != nil && (p.Param.Value == "SHELL" || p.Param.Value == "BASH") { // so that $SHELL -c counts as a shell
+				partText = "bash"
 			}
 		}
-		text.WriteString(known)
+		text.WriteString(partText)
 	}
 	return text.String()
 }
@@ -113,16 +113,17 @@ func unescape(text string, inDoubleQuotes bool) string {
 // around it, from the outermost to the innermost.
 type nesting [][]place
 
-// addCommand finds the inner scripts of a command whose arguments have marks for the values, and
-// adds the places of these values. A placeholder that is a whole script, as in sh -c {}, gets no
-// place: its value is meant as code.
+// addCommand finds the inner scripts of a command whose arguments have marks for the values (see
+// withMarks), and adds the places of these values. A placeholder that is a whole script, as in sh
+// -c {}, gets no place: its value is meant as code.
 func (n nesting) addCommand(args []string) {
 	for _, inner := range innerScripts(args) {
 		script := args[inner.script]
 		// A lone value splits into "", its number and "".
 		pieces := strings.Split(strings.TrimSpace(script), mark)
 		isWhole := len(pieces) == 3 && pieces[0]+pieces[2] == ""
-		if len(pieces) == 1 || isWhole {
+		hasValues := len(pieces) > 1
+		if !hasValues || isWhole {
 			continue
 		}
 		isBash := path.Base(args[inner.shell]) == "bash"
@@ -162,28 +163,27 @@ func (n nesting) quote(values []argv.Value) (quoted []argv.Value, err error) {
 }
 
 // quote returns the texts of a value with the quotes that its place in an inner script needs.
-func (p place) quote(v argv.Value) ([]string, error) {
-	all := strings.Join(v.Texts, " ")
-	// joins means that the value could merge with the syntax around it, as in $name{}.
-	p.joins = p.joins || p.mayEndDocument(all)
+func (p place) quote(value argv.Value) ([]string, error) {
+	joined := strings.Join(value.Texts, " ")
+	p.mayMerge = p.mayMerge || p.mayEndDocument(joined)
 	// A value without special characters is safe even in a place where quotes would not help.
-	isInert := !p.joins && !slices.ContainsFunc(v.Texts, needsQuotes)
-	switch err := p.check(v); {
+	isInert := !p.mayMerge && !slices.ContainsFunc(value.Texts, needsQuotes)
+	switch err := p.check(value); {
 	case isInert && (p.refusal != "" || p.inCommand):
-		return v.Texts, nil
+		return value.Texts, nil
 	case err != nil:
 		return nil, err
-	case len(all) > argv.MaxArg: // the quotes for each nested script can quadruple the length
-		return nil, fmt.Errorf("the value of %s is %w: the limit is %d bytes; pass large data in a file", v.Placeholder, argv.ErrLimit, argv.MaxArg)
-	case p.documentEnd != "" && strings.Contains(all, "\n"):
-		return nil, p.refuse(v, "in a here-document, because the value has several lines"+useVariable)
-	case strings.ContainsAny(all, "\x01\x7f"): // bash marks quoted text with these bytes, and doubles them in some places
-		return nil, p.refuse(v, "in an inner script, because the value has the byte 1 or 127"+useArgument)
+	case len(joined) > argv.MaxArg: // the quotes for each nested script can quadruple the length
+		return nil, fmt.Errorf("the value of %s is %w: the limit is %d bytes; pass large data in a file", value.Placeholder, argv.ErrLimit, argv.MaxArg)
+	case p.documentEnd != "" && strings.Contains(joined, "\n"):
+		return nil, p.refuse(value, "in a here-document, because the value has several lines"+useVariable)
+	case strings.ContainsAny(joined, "\x01\x7f"): // bash marks quoted text with these bytes, and doubles them in some places
+		return nil, p.refuse(value, "in an inner script, because the value has the byte 1 or 127"+useArgument)
 	case !p.inList:
-		return []string{p.escape(all)}, nil
+		return []string{p.escape(joined)}, nil
 	}
-	texts := make([]string, len(v.Texts))
-	for i, text := range v.Texts {
+	texts := make([]string, len(value.Texts))
+	for i, text := range value.Texts {
 		texts[i] = p.escape(text)
 	}
 	return texts, nil
@@ -206,15 +206,16 @@ var doubleQuoted = strings.NewReplacer(`\`, `\\`, "$", `\$`, "`", "\\`", `"`, `\
 
 // escape returns the shortest usual way to write a value in its place.
 func (p place) escape(value string) string {
-	isSyntax := p.isProgram && (strings.Contains(value, "=") || syntax.IsKeyword(value))
+	// As the first word of a command, a bare value could be an assignment or a keyword.
+	looksLikeSyntax := p.isProgram && (strings.Contains(value, "=") || syntax.IsKeyword(value))
 	switch {
-	case p.quoting == unquoted && p.isFree && !p.joins && !isSyntax && !needsQuotes(value):
+	case p.quoting == unquoted && p.canBeBare && !p.mayMerge && !looksLikeSyntax && !needsQuotes(value):
 		return value
-	case p.quoting == inDouble && !p.joins:
+	case p.quoting == inDouble && !p.mayMerge:
 		return doubleQuoted.Replace(value)
-	case p.joins && (p.quoting == inDocument || p.quoting == inArithmetic):
+	case p.mayMerge && (p.quoting == inDocument || p.quoting == inArithmetic):
 		return emptyExpansion + p.quoting.literal(value)
-	case p.joins:
+	case p.mayMerge:
 		return p.quoting.constant(value)
 	}
 	return p.quoting.literal(value)
@@ -227,15 +228,15 @@ type plainLine struct {
 
 // quote is an argv.Quoter.
 func (l *plainLine) quote(texts []string, values []argv.Value) ([]argv.Value, error) {
-	c := l.last.Load()
-	if c == nil || !slices.Equal(c.texts, texts) {
+	cached := l.last.Load()
+	if cached == nil || !slices.Equal(cached.texts, texts) {
 		line, err := withMarks(texts)
 		if err != nil {
 			return nil, err
 		}
-		c = &compiled{texts: texts, inner: make(nesting, len(values))}
-		c.inner.addCommand(strings.Split(line, argv.Separator))
-		l.last.Store(c)
+		cached = &compiled{texts: texts, inner: make(nesting, len(values))}
+		cached.inner.addCommand(strings.Split(line, argv.Separator))
+		l.last.Store(cached)
 	}
-	return c.inner.quote(values)
+	return cached.inner.quote(values)
 }

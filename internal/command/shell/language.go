@@ -32,11 +32,11 @@ type compiled struct {
 	texts   []string      // the parts of the script between the values
 	guarded []string      // the texts after guardPipes has rewritten the pipes
 	places  map[int]place // by the number of the value
-	inner   nesting
+	inner   nesting       // the places of the values in inner scripts
 }
 
-// mark stands for a value while a script is parsed, before and after the number of the value. It is
-// a character for private use.
+// While a script is parsed, each value is replaced by mark, its number and mark again. mark is a
+// Unicode character for private use.
 const mark = "\uE000"
 
 // withMarks returns a script with a mark for each value between the texts.
@@ -54,6 +54,7 @@ func withMarks(texts []string) (string, error) {
 	return script.String(), nil
 }
 
+// compile finds the places of the values between the texts. For bash, it also guards the pipes.
 func (l *language) compile(texts []string) (*compiled, error) {
 	c := &compiled{texts: texts, guarded: texts, inner: make(nesting, len(texts)-1)}
 	// A script for /bin/sh without values needs no change.
@@ -85,8 +86,8 @@ func (l *language) compile(texts []string) (*compiled, error) {
 	return c, nil
 }
 
-// prepare returns the compiled script and the values for it, or an error if a value might not stay
-// text.
+// prepare returns the compiled script and the values for it, which are quoted for their inner
+// scripts. It returns an error if the shell might run a value as code.
 func (l *language) prepare(texts []string, values []argv.Value) (c *compiled, quoted []argv.Value, err error) {
 	c = l.last.Load()
 	if c == nil || !slices.Equal(c.texts, texts) {
@@ -108,38 +109,39 @@ func (l *language) prepare(texts []string, values []argv.Value) (c *compiled, qu
 //
 //	/bin/sh -c 'farm_1=${1}; set --; wc "${farm_1}"' sh a.txt
 func (l *language) Args(texts []string, values []argv.Value) ([]string, error) {
-	c, values, err := l.prepare(texts, values)
+	script, values, err := l.prepare(texts, values)
 	if err != nil {
 		return nil, err
 	}
-	var passed []string
-	var start strings.Builder
-	body := c.join(c.guarded, values, func(value string, p place) string {
+	var parameters []string     // $1, $2 and so on
+	var prelude strings.Builder // copies them to variables
+	body := script.join(script.guarded, values, func(value string, p place) string {
 		// A portable place is in a function that another bash may run, so the value goes there as
 		// quoted text. bash drops or misreads control characters in some places, so a value with
 		// one goes into an exported variable instead.
 		if p.portable && !strings.ContainsFunc(value, unicode.IsControl) {
 			return p.quoting.constant(value)
 		}
-		passed = append(passed, value)
-		n := strconv.Itoa(len(passed))
+		parameters = append(parameters, value)
+		n := strconv.Itoa(len(parameters))
 		if p.portable {
-			start.WriteString("export ")
+			prelude.WriteString("export ")
 		}
-		start.WriteString("farm_" + n + "=${" + n + "}; ")
+		prelude.WriteString("farm_" + n + "=${" + n + "}; ")
 		return p.quoting.reference("${farm_" + n + "}")
 	})
-	if len(passed) > 0 {
-		body = start.String() + "set --; " + body
+	if len(parameters) > 0 {
+		body = prelude.String() + "set --; " + body
 	}
+	// The argument after the script is its $0.
 	line, name := []string{argv.Shell, "-c", body}, "sh"
 	if l.isBash {
 		line, name = BashLine(body), "bash"
 	}
-	if len(passed) == 0 {
+	if len(parameters) == 0 {
 		return line, nil
 	}
-	return slices.Concat(line, []string{name}, passed), nil
+	return slices.Concat(line, []string{name}, parameters), nil
 }
 
 // Preview implements argv.Language.
@@ -151,8 +153,8 @@ func (l *language) Preview(texts []string, values []argv.Value) (string, error) 
 	return c.join(texts, values, func(value string, p place) string { return p.quoting.literal(value) }), nil
 }
 
-// join returns the script in which write has replaced each value.
-func (c *compiled) join(texts []string, values []argv.Value, write func(value string, p place) string) string {
+// join returns the script in which render has replaced each value.
+func (c *compiled) join(texts []string, values []argv.Value, render func(value string, p place) string) string {
 	var b strings.Builder
 	for i, v := range values {
 		b.WriteString(texts[i])
@@ -166,7 +168,7 @@ func (c *compiled) join(texts []string, values []argv.Value, write func(value st
 			if j > 0 {
 				b.WriteByte(' ')
 			}
-			b.WriteString(write(part, p))
+			b.WriteString(render(part, p))
 		}
 	}
 	return b.String() + texts[len(values)]
@@ -176,12 +178,12 @@ func (c *compiled) join(texts []string, values []argv.Value, write func(value st
 type quoting uint8
 
 const (
-	unquoted quoting = iota
-	inSingle
-	inDollarSingle // $'…'
-	inDouble
-	inDocument
-	inArithmetic
+	unquoted       quoting = iota
+	inSingle               // '…'
+	inDollarSingle         // $'…'
+	inDouble               // "…"
+	inDocument             // a here-document
+	inArithmetic           // as in $((…))
 )
 
 // reference returns the text that inserts a variable, and neither splits it nor takes it as a
@@ -190,7 +192,7 @@ func (q quoting) reference(variable string) string {
 	if q == inDouble || q == inDocument || q == inArithmetic {
 		return variable
 	}
-	return q.outside(`"` + variable + `"`)
+	return q.outsideQuotes(`"` + variable + `"`)
 }
 
 // literal returns the text that bash reads as the value.
@@ -204,7 +206,7 @@ func (q quoting) literal(value string) string {
 	case inArithmetic:
 		return value
 	default:
-		return q.outside("'" + inner + "'")
+		return q.outsideQuotes("'" + inner + "'")
 	}
 }
 
@@ -221,13 +223,13 @@ func (q quoting) constant(value string) string {
 	case inArithmetic:
 		return emptyExpansion + value
 	default:
-		return q.outside(unquoted.literal(value))
+		return q.outsideQuotes(unquoted.literal(value))
 	}
 }
 
-// outside wraps a word so that it stands outside the present quotes: it closes them before the
-// word, and opens them again after it.
-func (q quoting) outside(word string) string {
+// outsideQuotes wraps a word so that it stands outside the present quotes: it closes them before
+// the word, and opens them again after it.
+func (q quoting) outsideQuotes(word string) string {
 	switch q {
 	case inSingle:
 		return "'" + word + "'"

@@ -26,8 +26,8 @@ func Template(command []string, sh, bash bool) (*argv.Template, error) {
 // Line is a command line as the user has written it.
 type Line struct {
 	Command     []string
-	Shell, Bash bool
-	Env         map[string]string
+	Shell, Bash bool              // the flags --shell and --bash
+	Env         map[string]string // the variables that the user sends with the command
 }
 
 // Args returns the arguments that run the script of a line without placeholders.
@@ -45,7 +45,9 @@ func (l Line) Checker(t *argv.Template) func(input json.RawMessage) error {
 	if err := l.checkPortable(); err != nil {
 		return func(json.RawMessage) error { return err }
 	}
-	use := variablesOf(l.unchanged())
+	use := variablesOf(l.argsAsWritten())
+	// Collect the variables that the line reads and nothing sets, because ${name} can be a typo of
+	// {name}.
 	unset := use.unset
 	for _, name := range t.Variables() {
 		if !use.known[name] && !assigns(strings.Join(l.Command, " "), name) {
@@ -59,8 +61,8 @@ func (l Line) Checker(t *argv.Template) func(input json.RawMessage) error {
 	return func(input json.RawMessage) error { return t.CheckSpelling(input, unset) }
 }
 
-// unchanged returns the arguments that would run the line as it is written.
-func (l Line) unchanged() []string {
+// argsAsWritten returns the arguments that would run the line as it is written.
+func (l Line) argsAsWritten() []string {
 	switch {
 	case l.Bash:
 		return BashLine(argv.Script(l.Command))
@@ -83,7 +85,7 @@ func assigns(code, name string) bool {
 // come from their environment. It leaves out the variables in l.Env, and those with a default, as
 // in ${MODE:-fast}.
 func (l Line) Exported() []string {
-	args := l.unchanged()
+	args := l.argsAsWritten()
 	mayRead := func(arg string) bool { return strings.Contains(arg, "$") || strings.Contains(arg, "((") }
 	if !slices.ContainsFunc(args, mayRead) || !slices.ContainsFunc(args, l.namesExported) { // this saves most parsing
 		return nil
@@ -96,30 +98,32 @@ func (l Line) Exported() []string {
 // needs has the variables that some arguments need.
 type needs struct{ args, names []string }
 
-// lastNeeds saves parsing, because the inputs of a job usually differ only in the arguments after
+// lastNeeded saves parsing, because the inputs of a job usually differ only in the arguments after
 // their script.
-var lastNeeds atomic.Pointer[needs]
+var lastNeeded atomic.Pointer[needs]
 
 // neededBy returns the variables that the scripts among some arguments can only get from their
 // environment. The caller can change the result.
 func neededBy(args []string) []string {
-	end := 0
+	end := 0 // of the arguments up to the last script
 	for _, inner := range innerScripts(args) {
 		end = max(end, inner.script+1)
 	}
-	last := lastNeeds.Load()
+	last := lastNeeded.Load()
 	if last == nil || !slices.Equal(last.args, args[:end]) {
 		last = &needs{args: slices.Clone(args[:end]), names: variablesOf(args[:end]).needed}
-		lastNeeds.Store(last)
+		lastNeeded.Store(last)
 	}
 	return slices.Clone(last.names)
 }
 
+// namesExported reports whether any word of an argument is the name of an exported variable.
 func (l Line) namesExported(arg string) bool {
 	words := strings.FieldsFunc(arg, func(r rune) bool { return !isInName(r) })
 	return slices.ContainsFunc(words, l.isExported)
 }
 
+// isExported reports whether this process has a variable that the command would lack.
 func (l Line) isExported(name string) bool {
 	_, isSent := l.Env[name]
 	return !isSent && os.Getenv(name) != "" && !slices.Contains(folderVariables, name)
@@ -139,8 +143,9 @@ func (l Line) checkPortable() error {
 		return nil
 	}
 	construct := misread(argv.Script(l.Command))
-	for _, name := range variablesOf(l.unchanged()).needed {
-		if _, isSent := l.Env[name]; construct == "" && !isSent && slices.Contains(bashVariables, name) {
+	for _, name := range variablesOf(l.argsAsWritten()).needed {
+		_, isSent := l.Env[name]
+		if construct == "" && !isSent && slices.Contains(bashVariables, name) {
 			construct = "$" + name
 		}
 	}

@@ -65,6 +65,7 @@ func onlyBash(node syntax.Node, documents map[*syntax.Word]bool) string {
 	return ""
 }
 
+// when returns the construct if the condition holds, and otherwise "".
 func when(condition bool, construct string) string {
 	if condition {
 		return construct
@@ -87,6 +88,7 @@ func onlyBashRedirect(r *syntax.Redirect) string {
 	return when(toFile || r.Op == syntax.RdrAll || r.Op == syntax.AppAll || r.Op == syntax.WordHdoc, r.Op.String())
 }
 
+// bashVariables are set by bash, but not by /bin/sh.
 var bashVariables = []string{"RANDOM", "SECONDS", "PIPESTATUS", "BASHPID", "BASH_SOURCE", "BASH_REMATCH", "EPOCHSECONDS", "EPOCHREALTIME", "UID", "EUID"}
 
 var caseChanges = []syntax.ParExpOperator{syntax.UpperFirst, syntax.UpperAll, syntax.LowerFirst, syntax.LowerAll}

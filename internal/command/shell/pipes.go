@@ -15,9 +15,11 @@ import (
 // ended. This subshell turns the status of SIGPIPE, 141, into 0 if the pipe has no reader, which
 // "read -t 0" shows for its writing end.
 const (
-	stageTrap     = `trap '[ $? != 141 ] || ! read -t 0 <&1 || exit 0' EXIT`
+	stageTrap = `trap '[ $? != 141 ] || ! read -t 0 <&1 || exit 0' EXIT`
+	// stageFunction sets the trap. "return $s" keeps $? for the stage, and "&& :" keeps a status
+	// other than 0 from ending the subshell under "bash -e".
 	stageFunction = `farm_stage() { local s=$?; ` + stageTrap + `; return $s; }; `
-	stageStart    = ` (farm_stage && :; ( ` // this keeps $? for the stage
+	stageStart    = ` (farm_stage && :; ( `
 	// portableStart does the same without stageFunction, which another shell would lack.
 	portableStart = ` (farm_status=$?; ` + stageTrap + `; (exit $farm_status) && :; ( `
 	stageEnd      = ` ) ) |`
@@ -66,21 +68,24 @@ func guardPipes(script string, file *syntax.File) string {
 		for pipeOf(stage.Cmd) != nil {
 			stage = pipeOf(stage.Cmd).Y
 		}
-		start, at, operator := startOf(stage), pipe.OpPos.Offset(), pipe.Op.String()
-		if readsItsShell(stage) || !strings.HasPrefix(script[at:], operator) {
+		stageOffset, operatorOffset, operator := startOf(stage), pipe.OpPos.Offset(), pipe.Op.String()
+		if readsItsShell(stage) || !strings.HasPrefix(script[operatorOffset:], operator) {
 			continue // without the subshell, SIGPIPE is a failure
 		}
-		begin, end := stageStart, stageEnd
+		opening, closing := stageStart, stageEnd
 		switch {
-		case signalled.contain(at):
-			begin, end = relayStart, relayEnd
-		case portable.contain(at):
-			begin = portableStart
+		case signalled.contain(operatorOffset):
+			opening, closing = relayStart, relayEnd
+		case portable.contain(operatorOffset):
+			opening = portableStart
 		}
-		if pipe.Op == syntax.PipeAll {
-			end = " 2>&1" + end
+		if pipe.Op == syntax.PipeAll { // |&
+			closing = " 2>&1" + closing
 		}
-		edits = append(edits, edit{start, start, begin}, edit{at, at + uint(len(operator)), end})
+		// The closing text ends with a "|", so it replaces the operator.
+		edits = append(edits,
+			edit{from: stageOffset, to: stageOffset, text: opening},
+			edit{from: operatorOffset, to: operatorOffset + uint(len(operator)), text: closing})
 	}
 	if len(edits) == 0 {
 		return script
@@ -118,8 +123,8 @@ var (
 
 // readsItsShell reports whether a stage uses a state of its shell that the subshells would change.
 func readsItsShell(stage *syntax.Stmt) bool {
-	call, simple := stage.Cmd.(*syntax.CallExpr)
-	if simple && slices.Contains(shellBuiltins, builtinOf(call)) {
+	call, isSimple := stage.Cmd.(*syntax.CallExpr)
+	if isSimple && slices.Contains(shellBuiltins, builtinOf(call)) {
 		return true
 	}
 	for node := range syntax.Preorder(stage) {
@@ -127,7 +132,7 @@ func readsItsShell(stage *syntax.Stmt) bool {
 		if !ok || p.Param == nil {
 			continue
 		}
-		if name := p.Param.Value; name == "BASH_SUBSHELL" || (simple && slices.Contains(lastCommandVariables, name)) {
+		if name := p.Param.Value; name == "BASH_SUBSHELL" || (isSimple && slices.Contains(lastCommandVariables, name)) {
 			return true
 		}
 	}

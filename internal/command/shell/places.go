@@ -14,12 +14,17 @@ import (
 	"farm/internal/command/argv"
 )
 
+// This file finds out where each value stands in a script. locate walks the syntax tree of a script
+// in which marks stand for the values (see withMarks), and placeOf derives a place from the nodes
+// around each mark. The place decides how the value is quoted, and whether it must be refused
+// because the shell would run it as code.
+
 // place describes where a value stands in a script.
 type place struct {
-	quoting quoting
-	isBash  bool
-	inList  bool // the values of a row become several words
-	number  bool // the shell evaluates the value, so it must be a whole number
+	quoting     quoting
+	isBash      bool
+	inList      bool // the values of a row become several words
+	needsNumber bool // the shell evaluates the value, so it must be a whole number
 	// The value is in a command whose output the shell evaluates, as in $(($(wc -l <{}) + 1)).
 	inCommand bool
 	hasBase   bool   // it follows a base such as 10#
@@ -28,29 +33,29 @@ type place struct {
 
 	// The other fields are for a value that is written into the script, and not passed as a
 	// variable.
-	joins              bool   // it would continue the syntax before it, as in $name{}
-	isFree             bool   // without quotes, it would be a part of an ordinary word
+	mayMerge           bool   // it would continue the syntax before it, as in $name{}
+	canBeBare          bool   // without quotes, it would be a part of an ordinary word
 	isProgram          bool   // it is in the first word of a command
-	documentEnd        string // of the here-document around it
+	documentEnd        string // the delimiters of the here-documents around it, each with a newline
 	lineStart, lineEnd string // the texts beside it in its line
 }
 
 // check returns an error if a value might not stay text in the place.
-func (p place) check(v argv.Value) error {
+func (p place) check(value argv.Value) error {
 	if p.refusal != "" {
-		return p.refuse(v, p.refusal)
+		return p.refuse(value, p.refusal)
 	}
-	if !p.number {
+	if !p.needsNumber {
 		return nil
 	}
-	text := strings.Join(v.Texts, " ")
+	text := strings.Join(value.Texts, " ")
 	switch n, err := strconv.ParseInt(text, 10, 64); {
 	case err != nil && p.inCommand:
-		return p.refuse(v, fmt.Sprintf("in arithmetic, because %.64q is not a whole number; assign the output of the command to a variable, and use that", text))
+		return p.refuse(value, fmt.Sprintf("in arithmetic, because %.64q is not a whole number; assign the output of the command to a variable, and use that", text))
 	case err != nil:
-		return p.refuse(v, fmt.Sprintf("in arithmetic, because %.64q is not a whole number of 64 bits", text))
+		return p.refuse(value, fmt.Sprintf("in arithmetic, because %.64q is not a whole number of 64 bits", text))
 	case n != 0 && !p.hasBase && strings.TrimLeft(text, "+-")[0] == '0':
-		return fmt.Errorf("the shell would read %.64q as an octal number in arithmetic; with bash, write 10#%s", text, v.Placeholder)
+		return fmt.Errorf("the shell would read %.64q as an octal number in arithmetic; with bash, write 10#%s", text, value.Placeholder)
 	}
 	return nil
 }
@@ -67,13 +72,15 @@ const (
 
 // locate returns the place of each value in a script with marks, by the number of the value.
 func locate(script string, file *syntax.File, isBash bool) map[int]place {
-	// around has the texts before and after each value. A value that the walk below does not reach
-	// is in a comment, so each place begins with that refusal.
-	places, around := map[int]place{}, map[int][2]string{}
+	type neighbors struct{ before, after string }
+	places, around := map[int]place{}, map[int]neighbors{}
+	// The odd elements of a split at the marks are the numbers of the values.
 	texts := strings.Split(script, mark)
 	for i := 1; i+1 < len(texts); i += 2 {
-		if n, err := strconv.Atoi(texts[i]); err == nil && n >= 0 {
-			places[n], around[n] = place{refusal: "in a comment", joins: joinsValue().MatchString(texts[i-1])}, [2]string{texts[i-1], texts[i+1]}
+		if number, err := strconv.Atoi(texts[i]); err == nil && number >= 0 {
+			around[number] = neighbors{before: texts[i-1], after: texts[i+1]}
+			// This place stays only if the walk below does not reach the value.
+			places[number] = place{refusal: "in a comment", mayMerge: mergesWithValue().MatchString(texts[i-1])}
 		}
 	}
 	var portable parts
@@ -96,11 +103,11 @@ func locate(script string, file *syntax.File, isBash bool) map[int]place {
 		path = append(path, node)
 		pieces := strings.Split(text, mark)
 		for i := 1; i < len(pieces); i += 2 {
-			n, err := strconv.Atoi(pieces[i])
-			if beside, ok := around[n]; ok && err == nil {
-				p := placeOf(path, beside[0], beside[1], isBash)
+			number, err := strconv.Atoi(pieces[i])
+			if beside, ok := around[number]; ok && err == nil {
+				p := placeOf(path, beside.before, beside.after, isBash)
 				p.portable = portable.contain(node.Pos().Offset())
-				places[n] = p
+				places[number] = p
 			}
 		}
 		return true
@@ -111,15 +118,15 @@ func locate(script string, file *syntax.File, isBash bool) map[int]place {
 // rangeEnd matches the start of a range such as {1..9} whose next character would be a value.
 var rangeEnd = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\{[-\w.]*\.\.-?$`) })
 
-// joinsValue matches a text after which a value would be a part of a variable's name, or of an
+// mergesWithValue matches a text after which a value would be a part of a variable's name, or of an
 // escape.
-var joinsValue = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])(\\\\)*(\$\w*|\\)$`) })
+var mergesWithValue = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(^|[^\\])(\\\\)*(\$\w*|\\)$`) })
 
 // placeOf returns the place of a value. path has the syntax nodes from the root down to the literal
 // with the value's mark. before and after are the texts of the script beside the mark.
 func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 	p := place{quoting: quotingOf(path), isBash: isBash, hasBase: strings.HasSuffix(before, "#")}
-	p.joins = p.quoting != inSingle && joinsValue().MatchString(before)
+	p.mayMerge = p.quoting != inSingle && mergesWithValue().MatchString(before)
 	p.lineStart = before[strings.LastIndexByte(before, '\n')+1:]
 	p.lineEnd, _, _ = strings.Cut(after, "\n")
 	for i, node := range path[:len(path)-1] {
@@ -128,44 +135,56 @@ func placeOf(path []syntax.Node, before, after string, isBash bool) place {
 	// Without quotes, the path ends with the parent of a word, the word, and the literal.
 	switch parent := path[len(path)-3].(type) {
 	case *syntax.CallExpr:
-		p.inList, p.isFree, p.isProgram = p.quoting == unquoted, true, parent.Args[0] == path[len(path)-2]
+		p.inList = p.quoting == unquoted
+		p.canBeBare = true
+		p.isProgram = parent.Args[0] == path[len(path)-2]
 	case *syntax.WordIter, *syntax.ArrayElem:
-		p.inList, p.isFree = p.quoting == unquoted, true
+		p.inList = p.quoting == unquoted
+		p.canBeBare = true
 	case *syntax.Assign, *syntax.Redirect:
-		p.isFree = true
+		p.canBeBare = true
 	}
 	lit, ok := path[len(path)-1].(*syntax.Lit)
 	// Digits before < or > would be a file descriptor, and {, [ and ~ begin expansions.
 	mayBeDescriptor := strings.IndexAny(after, "<>") == 0
 	if mayBeDescriptor || (ok && strings.ContainsAny(lit.Value, "{[~")) {
-		p.isFree = false
+		p.canBeBare = false
 	}
-	if p.number && p.quoting == unquoted && (isBash || !p.inCommand) {
+	if p.needsNumber && p.quoting == unquoted && (isBash || !p.inCommand) {
 		p.quoting = inArithmetic
 	}
-	withoutDollar, dollar := strings.CutSuffix(before, "$")
-	switch {
-	case p.quoting == inSingle: // backslashes and dollar signs are text here
-	case argv.EndsInEscape(before), p.quoting == inDollarSingle && strings.HasSuffix(before, `\c`):
-		p.refusal = "after a backslash"
-	case p.quoting != inDollarSingle && dollar && !argv.EndsInEscape(withoutDollar):
-		p.refusal = `after $; write \$ for a dollar sign`
-	case p.quoting == unquoted && (rangeEnd().MatchString(before) || strings.HasSuffix(before, "{") && strings.HasPrefix(after, "..")):
-		p.refusal = "in a range such as {1..9}; use $(seq FIRST LAST)"
-	case p.quoting == inDollarSingle && !isBash:
-		p.refusal = "in $'…', which needs bash"
-	}
+	p.refusal = cmp.Or(p.refusalBetween(before, after), p.refusal)
 	return p
 }
 
-// enter adds what a node means for the values in one of its children.
+// refusalBetween returns a place.refusal if the texts beside a value would make syntax of it, and
+// otherwise "".
+func (p place) refusalBetween(before, after string) string {
+	withoutDollar, afterDollar := strings.CutSuffix(before, "$")
+	startsRange := strings.HasSuffix(before, "{") && strings.HasPrefix(after, "..")
+	switch {
+	case p.quoting == inSingle: // backslashes and dollar signs are text here
+		return ""
+	case argv.EndsInEscape(before), p.quoting == inDollarSingle && strings.HasSuffix(before, `\c`):
+		return "after a backslash"
+	case p.quoting != inDollarSingle && afterDollar && !argv.EndsInEscape(withoutDollar):
+		return `after $; write \$ for a dollar sign`
+	case p.quoting == unquoted && (rangeEnd().MatchString(before) || startsRange):
+		return "in a range such as {1..9}; use $(seq FIRST LAST)"
+	case p.quoting == inDollarSingle && !p.isBash:
+		return "in $'…', which needs bash"
+	}
+	return ""
+}
+
+// enter updates the place for the step from a node down to its child, on the way to the value.
 func (p *place) enter(node, child syntax.Node) {
 	if evaluates(node, child) {
-		p.number, p.inCommand = true, false
+		p.needsNumber, p.inCommand = true, false
 	}
 	switch n := node.(type) {
 	case *syntax.CmdSubst:
-		p.inCommand = p.number
+		p.inCommand = p.needsNumber
 	case *syntax.Redirect:
 		if child == n.Hdoc {
 			p.documentEnd += withoutQuotes(n.Word.Parts, false) + "\n"
@@ -257,21 +276,26 @@ func refusalInRedirect(r *syntax.Redirect, child syntax.Node) string {
 	case r.Op == syntax.DplOut || r.Op == syntax.DplIn: // bash expands the word a second time
 		return "after " + r.Op.String() + "; write >FILE 2>&1 to send both streams to a file"
 	case r.Op != syntax.Hdoc && r.Op != syntax.DashHdoc: // quotes protect the name of a file
+		return ""
 	case child != r.Hdoc:
 		return "as the end of a here-document"
+	// The shell expands nothing in a here-document whose delimiter has quotes or a backslash.
 	case r.Word.Lit() == "" || strings.Contains(r.Word.Lit(), `\`):
 		return "in a here-document whose end has quotes; remove those"
 	}
 	return ""
 }
 
-func refusalInDeclaration(d *syntax.DeclClause, child syntax.Node) string {
-	switch a, ok := child.(*syntax.Assign); {
-	case !ok:
+func refusalInDeclaration(decl *syntax.DeclClause, child syntax.Node) string {
+	assign, ok := child.(*syntax.Assign)
+	if !ok {
+		return ""
+	}
+	switch {
 	// A Naked argument has no "=". With -n, the value is the name of another variable.
-	case a.Naked, d.Variant.Value != "export" && hasOption(d, "n"):
+	case assign.Naked, decl.Variant.Value != "export" && hasOption(decl, "n"):
 		return asName
-	case a.Array == nil && hasOption(d, "aA"):
+	case assign.Array == nil && hasOption(decl, "aA"):
 		return "as a whole array; put it in parentheses"
 	}
 	return ""

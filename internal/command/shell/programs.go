@@ -22,24 +22,26 @@ var starters = []string{"command", "env", "exec", "ionice", "mpiexec", "mpirun",
 // Programs returns the programs of a script, which can have placeholders. It leaves out a relative
 // path after cd, and one that the script has named before, because it may have created that file.
 func Programs(script string) (programs []Program) {
-	named := map[string]bool{}
-	moved := false
+	mentioned := map[string]bool{}
+	changedFolder := false
 	for node := range syntax.Preorder(parseTemplate(script)) {
 		switch n := node.(type) {
 		case *syntax.Redirect:
-			named[path.Clean(constant(n.Word))] = true
+			mentioned[path.Clean(constant(n.Word))] = true
 		case *syntax.CallExpr:
 			args := constants(n.Args)
 			i := programIn(args)
 			if i < 0 {
 				continue
 			}
-			if name := args[i]; !IsRelative(name) || !moved && !named[path.Clean(name)] {
-				programs = append(programs, Program{name, n.Args[i].Pos().Offset(), n.Args[i].End().Offset()})
+			name, word := args[i], n.Args[i]
+			mayBeOtherFile := IsRelative(name) && (changedFolder || mentioned[path.Clean(name)])
+			if !mayBeOtherFile {
+				programs = append(programs, Program{Name: name, from: word.Pos().Offset(), to: word.End().Offset()})
 			}
-			moved = moved || args[i] == "cd" || args[i] == "pushd"
+			changedFolder = changedFolder || name == "cd" || name == "pushd"
 			for _, arg := range args[i+1:] {
-				named[path.Clean(arg)] = true
+				mentioned[path.Clean(arg)] = true
 			}
 		}
 	}
@@ -52,15 +54,16 @@ func IsRelative(name string) bool { return strings.Contains(name, "/") && !path.
 // programIn returns the index of the program in a command, or -1.
 func programIn(args []string) int {
 	for i, arg := range args {
-		option := i > 0 && (arg == "" || strings.IndexByte("-0123456789", arg[0]) >= 0 || strings.Contains(arg, "="))
-		switch {
 		// Skip the words that can stand before the program, as in "nice -n 5 prog".
-		case option, slices.Contains(starters, path.Base(arg)) && !IsRelative(arg), arg == ".", arg == "source":
-		case arg == "": // only a run can tell the program
-			return -1
-		default:
-			return i
+		isStarter := (slices.Contains(starters, path.Base(arg)) && !IsRelative(arg)) || arg == "." || arg == "source"
+		isForStarter := i > 0 && (arg == "" || strings.IndexByte("-0123456789", arg[0]) >= 0 || strings.Contains(arg, "="))
+		if isStarter || isForStarter {
+			continue
 		}
+		if arg == "" { // only a run can tell the program
+			return -1
+		}
+		return i
 	}
 	return -1
 }
@@ -70,7 +73,7 @@ func programIn(args []string) int {
 func Rename(script string, programs []Program) string {
 	var edits []edit
 	for _, p := range programs {
-		edits = append(edits, edit{p.from, p.to, argv.Quote([]string{p.Name})})
+		edits = append(edits, edit{from: p.from, to: p.to, text: argv.Quote([]string{p.Name})})
 	}
 	return apply(script, edits)
 }

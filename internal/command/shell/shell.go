@@ -20,8 +20,8 @@ func parse(script string) (*syntax.File, error) {
 	return syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(strings.NewReader(script), "")
 }
 
-// parseFor parses a script for bash or for another shell, which reads "((" as two subshells. After
-// an error, the script is empty.
+// parseFor parses a script with the syntax of bash. For another shell, which can read "((" as two
+// subshells, it tries POSIX syntax too. With an error, it returns an empty file.
 func parseFor(script string, isBash bool) (*syntax.File, error) {
 	file, err := parse(script)
 	if err != nil && !isBash {
@@ -33,7 +33,7 @@ func parseFor(script string, isBash bool) (*syntax.File, error) {
 	return file, nil
 }
 
-// masked replaces each byte of a placeholder.
+// masked replaces each byte of a placeholder in parseTemplate, so that all offsets stay valid.
 const masked = "\x01"
 
 var placeholders = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\$?\{[-\pL\d_]*[./#]{0,3}\}`) })
@@ -60,7 +60,8 @@ func constant(w *syntax.Word) string {
 	for _, part := range w.Parts {
 		switch p := part.(type) {
 		case *syntax.Lit:
-			if strings.ContainsAny(p.Value, `\*?{~`) || p.Value != "[" && strings.Contains(p.Value, "[") {
+			hasBracketPattern := p.Value != "[" && strings.Contains(p.Value, "[") // "[" alone is a command
+			if strings.ContainsAny(p.Value, `\*?{~`) || hasBracketPattern {
 				return ""
 			}
 			text.WriteString(p.Value)

@@ -14,6 +14,9 @@ var (
 	bashOwnVariables = []string{"BASH", "COLUMNS", "HOSTNAME", "HOSTTYPE", "LINES", "MACHTYPE", "OSTYPE", "SHELL"}
 )
 
+// variableSetters are the builtins whose arguments name variables that they change.
+var variableSetters = []string{"read", "mapfile", "readarray", "getopts", "unset"}
+
 // variableUse describes what the scripts of a command line do with variables.
 type variableUse struct {
 	unset  []string        // variables that the script reads without setting them or giving a default
@@ -24,22 +27,23 @@ type variableUse struct {
 // variablesOf returns the use of variables in the scripts among some arguments.
 func variablesOf(args []string) *variableUse {
 	use := &variableUse{known: map[string]bool{}}
-	(&scope{use: use, set: map[string]bool{}}).innerScripts(args)
+	(&scope{use: use, set: map[string]bool{}}).followInnerScripts(args)
 	return use
 }
 
 // scope follows the variables of one shell through its script. All branches count as taken.
 type scope struct {
-	use       *variableUse
-	set       map[string]bool
-	isOpen    bool                    // code that farm cannot see may have set any variable
-	functions map[string]*syntax.Stmt // those that the script has not called yet
+	use           *variableUse
+	set           map[string]bool         // the variables that have a value at this point
+	hasUnseenCode bool                    // code that farm cannot see may have set any variable
+	functions     map[string]*syntax.Stmt // those that the script has not called yet
 }
 
-func (s *scope) innerScripts(args []string) {
+// followInnerScripts follows each script among the arguments of a command, in a scope of its own.
+func (s *scope) followInnerScripts(args []string) {
 	for _, script := range innerScripts(args) {
 		hasUnknownStarter := programIn(args) != script.shell // such as docker or conda run
-		inner := &scope{use: s.use, set: maps.Clone(s.set), isOpen: s.isOpen || script.readsProfile || hasUnknownStarter}
+		inner := &scope{use: s.use, set: maps.Clone(s.set), hasUnseenCode: s.hasUnseenCode || script.readsProfile || hasUnknownStarter}
 		for _, name := range ownVariables {
 			inner.set[name] = true
 		}
@@ -49,20 +53,20 @@ func (s *scope) innerScripts(args []string) {
 			}
 		}
 		for _, arg := range args[:script.shell] {
-			if name, _, ok := strings.Cut(arg, "="); ok { // for env
+			if name, _, ok := strings.Cut(arg, "="); ok { // as in "env NAME=VALUE sh -c …"
 				inner.define(name)
 			}
 		}
 		inner.functions = map[string]*syntax.Stmt{}
 		syntax.Walk(parseTemplate(args[script.script]), inner.visit)
 		for _, name := range slices.Sorted(maps.Keys(inner.functions)) { // a trap or xargs can call them
-			inner.enter(name)
+			inner.enterFunction(name)
 		}
 	}
 }
 
-// enter follows the body of a function, if this is its first call.
-func (s *scope) enter(function string) {
+// enterFunction follows the body of a function, if this is its first call.
+func (s *scope) enterFunction(function string) {
 	if body := s.functions[function]; body != nil {
 		delete(s.functions, function)
 		syntax.Walk(body, s.visit)
@@ -76,20 +80,22 @@ func (s *scope) read(name string) {
 		return
 	}
 	s.use.unset = append(s.use.unset, name)
-	if !s.isOpen {
+	if !s.hasUnseenCode {
 		s.use.needed = append(s.use.needed, name)
 	}
 }
 
+// visit is the callback of syntax.Walk. It returns false for a node whose children it walks itself,
+// or skips.
 func (s *scope) visit(node syntax.Node) bool {
 	switch n := node.(type) {
-	case *syntax.FuncDecl:
+	case *syntax.FuncDecl: // the body counts at the first call
 		if n.Name != nil {
 			s.functions[n.Name.Value] = n.Body
 		}
 		return false
 	case *syntax.ParamExp:
-		return s.parameter(n)
+		return s.visitParameter(n)
 	case *syntax.Assign:
 		if n.Value != nil {
 			syntax.Walk(n.Value, s.visit) // before the variable is set, as in PATH=$PATH:bin
@@ -108,27 +114,27 @@ func (s *scope) visit(node syntax.Node) bool {
 	case *syntax.WordIter:
 		s.define(n.Name.Value)
 	case *syntax.CallExpr:
-		s.call(n)
+		s.visitCall(n)
 		return false
 	case *syntax.ArithmExp:
-		s.operands(n.X)
+		s.readOperands(n.X)
 	case *syntax.ArithmCmd:
-		s.operands(n.X)
+		s.readOperands(n.X)
 	case *syntax.ParenArithm:
-		s.operands(n.X)
+		s.readOperands(n.X)
 	case *syntax.UnaryArithm:
-		s.operands(n.X)
+		s.readOperands(n.X)
 	case *syntax.BinaryArithm:
 		if w, ok := n.X.(*syntax.Word); ok && n.Op == syntax.Assgn {
 			s.define(w.Lit())
 		}
-		s.operands(n.X, n.Y)
+		s.readOperands(n.X, n.Y)
 	}
 	return true
 }
 
-// operands reads the names in arithmetic, which need no dollar sign.
-func (s *scope) operands(list ...syntax.ArithmExpr) {
+// readOperands reads the names in arithmetic, which need no dollar sign.
+func (s *scope) readOperands(list ...syntax.ArithmExpr) {
 	for _, x := range list {
 		if w, ok := x.(*syntax.Word); ok {
 			s.read(w.Lit())
@@ -136,21 +142,22 @@ func (s *scope) operands(list ...syntax.ArithmExpr) {
 	}
 }
 
-// parameter records the variable of an expansion such as $x or ${x:-y}. It reports whether the walk
-// must go on into the expansion, which it skips for a default.
-func (s *scope) parameter(p *syntax.ParamExp) bool {
-	switch {
-	case p.Param == nil, p.Names != 0: // no single variable, as in ${!prefix*}
-	case p.Exp != nil && strings.ContainsAny(p.Exp.Op.String(), "-=+?"): // the script expects that the variable can be missing
+// visitParameter records the variable of an expansion such as $x or ${x:-y}. It reports whether the
+// walk must go on into the expansion, which it skips for a default.
+func (s *scope) visitParameter(p *syntax.ParamExp) bool {
+	if p.Param == nil || p.Names != 0 { // no single variable, as in ${!prefix*}
+		return true
+	}
+	if p.Exp != nil && strings.ContainsAny(p.Exp.Op.String(), "-=+?") { // the script expects that the variable can be missing
 		s.define(p.Param.Value)
 		return false
-	default:
-		s.read(p.Param.Value)
 	}
+	s.read(p.Param.Value)
 	return true
 }
 
-func (s *scope) call(call *syntax.CallExpr) {
+// visitCall follows a simple command, which can run unseen code, set variables or call a function.
+func (s *scope) visitCall(call *syntax.CallExpr) {
 	for _, w := range call.Args {
 		syntax.Walk(w, s.visit)
 	}
@@ -158,16 +165,16 @@ func (s *scope) call(call *syntax.CallExpr) {
 		syntax.Walk(a, s.visit)
 	}
 	args := arguments(call.Args)
-	s.innerScripts(args)
+	s.followInnerScripts(args)
 	switch name := builtinOf(call); {
 	case name == ".", name == "source", name == "eval", name == "module":
-		s.isOpen = true
-	case slices.Contains([]string{"read", "mapfile", "readarray", "getopts", "unset"}, name), name == "printf" && slices.Contains(args, "-v"):
+		s.hasUnseenCode = true
+	case slices.Contains(variableSetters, name), name == "printf" && slices.Contains(args, "-v"):
 		s.define("REPLY")
 		for _, arg := range args[1:] {
 			s.define(arg)
 		}
 	default:
-		s.enter(name)
+		s.enterFunction(name)
 	}
 }

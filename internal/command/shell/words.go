@@ -13,6 +13,11 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 )
 
+// This file finds the words of a script that can name files, without running the script. A
+// wordReader walks through all statements and branches in order. It keeps the values of variables
+// and the possible current folders, as far as the text shows them, and lets package expand compute
+// each word from these. A word that needs anything else is unknown.
+
 // Limits of ReadWords. The parts of a script beyond them count as unknown.
 const (
 	maxWords   = 4096 // after expansion, and over all rounds of loops
@@ -69,10 +74,13 @@ func ReadWords(script string, variables map[string]string) (words Words) {
 	for name, value := range variables {
 		r.values[name] = textVariable(value)
 	}
-	r.config = &expansion.Config{Env: r, CmdSubst: r.substitute, ReadDir2: r.recordGlob,
-		// as bash names it
-		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "/dev/fd/63", nil }}
-	r.script(script)
+	r.config = &expansion.Config{
+		Env:       r,
+		CmdSubst:  r.substitute,
+		ReadDir2:  r.recordGlob,
+		ProcSubst: func(*syntax.ProcSubst) (string, error) { return "/dev/fd/63", nil }, // the path that bash gives to <(…)
+	}
+	r.readScript(script)
 	return r.words
 }
 
@@ -82,11 +90,11 @@ type wordReader struct {
 	words     Words
 	config    *expansion.Config
 	values    map[string]expansion.Variable // a variable with an unknown value is there, but not set
-	folders   []string
-	functions []string
-	nesting   int
-	steps     int  // expanded words
-	certain   bool // the present statement runs exactly once
+	folders   []string                      // the possible current folders
+	functions []string                      // names of the functions that the script has declared
+	nesting   int                           // number of scripts that are being read
+	expanded  int                           // number of words so far, for maxWords
+	runsOnce  bool                          // the present statement runs exactly once
 
 	// The expansion of a word sets unsure if it needs a value that only a run can tell, and globbed
 	// if it tries to match files.
@@ -109,6 +117,7 @@ func (r *wordReader) Get(name string) expansion.Variable {
 // Each implements expansion.Environ.
 func (r *wordReader) Each(func(string, expansion.Variable) bool) { r.unsure = true }
 
+// recordGlob stands in for the listing of a folder, which shows that the word is a pattern.
 func (r *wordReader) recordGlob(string) ([]fs.DirEntry, error) {
 	r.globbed = true
 	return nil, nil
@@ -116,12 +125,13 @@ func (r *wordReader) recordGlob(string) ([]fs.DirEntry, error) {
 
 // substitute stands in for a command substitution. It writes the output of pwd, basename and
 // dirname, which depends on no file. Any other command makes the current word unsure.
-func (r *wordReader) substitute(w io.Writer, s *syntax.CmdSubst) error {
+func (r *wordReader) substitute(w io.Writer, subst *syntax.CmdSubst) error {
 	var args []string
-	if len(s.Stmts) == 1 && len(s.Stmts[0].Redirs) == 0 {
-		if call, ok := s.Stmts[0].Cmd.(*syntax.CallExpr); ok {
-			own := &expansion.Config{Env: r, CmdSubst: r.substitute, ProcSubst: r.config.ProcSubst, ReadDir2: r.refuseGlob} // r.config is in use
-			args, _ = expansion.Fields(own, call.Args...)                                                                   // an error leaves no arguments
+	if len(subst.Stmts) == 1 && len(subst.Stmts[0].Redirs) == 0 {
+		if call, ok := subst.Stmts[0].Cmd.(*syntax.CallExpr); ok {
+			// r.config is busy with the word around the substitution.
+			config := &expansion.Config{Env: r, CmdSubst: r.substitute, ProcSubst: r.config.ProcSubst, ReadDir2: r.refuseGlob}
+			args, _ = expansion.Fields(config, call.Args...) // an error leaves no arguments
 		}
 	}
 	var output string
@@ -143,6 +153,7 @@ func (r *wordReader) substitute(w io.Writer, s *syntax.CmdSubst) error {
 	return err
 }
 
+// refuseGlob replaces recordGlob in a command substitution, whose output a pattern makes unknown.
 func (r *wordReader) refuseGlob(string) ([]fs.DirEntry, error) {
 	r.unsure = true
 	return nil, nil
@@ -150,7 +161,7 @@ func (r *wordReader) refuseGlob(string) ([]fs.DirEntry, error) {
 
 func isOption(arg string) bool { return strings.HasPrefix(arg, "-") }
 
-func (r *wordReader) script(script string) {
+func (r *wordReader) readScript(script string) {
 	file, err := parse(script)
 	if err != nil || r.nesting > maxNesting {
 		r.words.Unknown = append(r.words.Unknown, script)
@@ -161,7 +172,7 @@ func (r *wordReader) script(script string) {
 		call, isCall := s.Cmd.(*syntax.CallExpr)
 		_, isDeclaration := s.Cmd.(*syntax.DeclClause)
 		// A plain assignment at the top of the script is in no branch or loop.
-		r.certain = isDeclaration || (isCall && len(call.Args) == 0)
+		r.runsOnce = isDeclaration || (isCall && len(call.Args) == 0)
 		syntax.Walk(s, r.visit)
 	}
 	r.nesting--
@@ -174,31 +185,34 @@ func (r *wordReader) visit(node syntax.Node) bool {
 			r.functions = append(r.functions, n.Name.Value)
 		}
 	case *syntax.CallExpr:
-		r.call(n.Args)
+		r.readCall(n.Args)
 		for _, a := range n.Assigns {
-			r.assign(a, len(n.Args) > 0)
+			exported := len(n.Args) > 0 // as in "NAME=VALUE program"
+			r.assign(a, exported)
 		}
 	case *syntax.DeclClause:
 		for _, a := range n.Args {
 			r.assign(a, n.Variant.Value == "export")
 		}
 	case *syntax.Redirect:
-		r.redirect(n)
+		r.readRedirect(n)
 	case *syntax.ArrayElem:
 		r.addWord(n.Value, Argument)
 	case *syntax.TestClause:
-		r.test(n)
+		r.readTest(n)
 	case *syntax.UnaryArithm:
 		if n.Op == syntax.Inc || n.Op == syntax.Dec {
 			r.forget(n.X)
 		}
 	case *syntax.BinaryArithm:
-		if op := n.Op.String(); strings.HasSuffix(op, "=") && !slices.Contains([]string{"==", "!=", "<=", ">="}, op) {
+		op := n.Op.String()
+		isAssignment := strings.HasSuffix(op, "=") && !slices.Contains([]string{"==", "!=", "<=", ">="}, op)
+		if isAssignment {
 			r.forget(n.X)
 		}
 	case *syntax.ForClause:
 		if list, ok := n.Loop.(*syntax.WordIter); ok {
-			r.loop(list, n.Do)
+			r.readLoop(list, n.Do)
 			return false
 		}
 	}
@@ -219,8 +233,8 @@ func (r *wordReader) expand(source *syntax.Word) (values []Word, known bool) {
 	braces := *source
 	syntax.SplitBraces(&braces)
 	for w, err := range expansion.BracesSeq(r.config, &braces) {
-		r.steps++
-		if err != nil || r.steps > maxWords {
+		r.expanded++
+		if err != nil || r.expanded > maxWords {
 			return nil, false
 		}
 		r.globbed = false
@@ -271,7 +285,8 @@ func (r *wordReader) addWord(w *syntax.Word, use Use) (values []Word, known bool
 	return values, known
 }
 
-func (r *wordReader) call(words []*syntax.Word) {
+// readCall records the words of a simple command, and applies its effect on folders and variables.
+func (r *wordReader) readCall(words []*syntax.Word) {
 	var args []Word // a word with an unknown value has no text
 	for _, w := range words {
 		values, known := r.expand(w)
@@ -287,7 +302,8 @@ func (r *wordReader) call(words []*syntax.Word) {
 		return
 	}
 	name, rest := args[0].Text, args[1:]
-	if !slices.Contains(quietBuiltins, name) && !slices.Contains(otherBuiltins, name) && !slices.Contains(r.functions, name) {
+	isBuiltin := slices.Contains(quietBuiltins, name) || slices.Contains(otherBuiltins, name)
+	if !isBuiltin && !slices.Contains(r.functions, name) {
 		r.add(args[0], Command)
 	}
 	switch name {
@@ -296,7 +312,7 @@ func (r *wordReader) call(words []*syntax.Word) {
 	case "mkdir":
 		r.addAll(rest, Place)
 	case "eval":
-		r.script(strings.Join(textsOf(rest), " "))
+		r.readScript(strings.Join(textsOf(rest), " "))
 	case "read", "mapfile", "readarray", "getopts", "unset":
 		for _, arg := range rest {
 			r.values[arg.Text] = expansion.Variable{}
@@ -308,7 +324,7 @@ func (r *wordReader) call(words []*syntax.Word) {
 		}
 		r.addAll(rest, Argument)
 	default:
-		r.arguments(args)
+		r.readArguments(args)
 	}
 }
 
@@ -326,20 +342,22 @@ func (r *wordReader) addAll(args []Word, use Use) {
 	}
 }
 
-// arguments records the arguments of a command. It reads the script of a shell among them, as in
-// nice sh -c SCRIPT.
-func (r *wordReader) arguments(args []Word) {
+// readArguments records the arguments of a command. It reads the script of a shell among them, as
+// in nice sh -c SCRIPT.
+func (r *wordReader) readArguments(args []Word) {
+	// afterShell is true while the arguments since the name of a shell are options and their
+	// values.
 	afterShell := slices.Contains(shells, path.Base(args[0].Text))
 	for i := 1; i < len(args); i++ {
 		text := args[i].Text
 		takesScript := isOption(text) && !strings.HasPrefix(text, "--") && strings.Contains(text, "c")
 		if afterShell && takesScript && i+1 < len(args) {
 			r.addAll(args[i+2:], Argument)
-			r.innerScript(args[i+1].Text, args[i+2:])
+			r.readInnerScript(args[i+1].Text, args[i+2:])
 			return
 		}
 		afterShell = slices.Contains(shells, path.Base(text)) || (afterShell && (isOption(text) || isOption(args[i-1].Text)))
-		if value, ok := strings.CutPrefix(text, "PATH="); ok { // for env
+		if value, ok := strings.CutPrefix(text, "PATH="); ok { // as in "env PATH=… program"
 			r.words.SearchPaths = append(r.words.SearchPaths, value)
 			continue
 		}
@@ -347,18 +365,20 @@ func (r *wordReader) arguments(args []Word) {
 	}
 }
 
-// innerScript reads the script of another shell, whose parameters begin with $0.
-func (r *wordReader) innerScript(script string, parameters []Word) {
-	values, folders := maps.Clone(r.values), r.folders
+// readInnerScript reads the script of another shell, whose parameters begin with $0.
+func (r *wordReader) readInnerScript(script string, parameters []Word) {
+	values, folders := maps.Clone(r.values), r.folders // the inner shell cannot change them for the outer one
 	r.setParameters(parameters)
-	r.script(script)
-	r.values, r.folders, r.certain = values, folders, false
+	r.readScript(script)
+	r.values, r.folders = values, folders
+	r.runsOnce = false
 }
 
 // setParameters sets $0, $1 and so on. They are unknown if there are none, or if one is unknown or
 // a pattern.
 func (r *wordReader) setParameters(parameters []Word) {
-	maps.DeleteFunc(r.values, func(name string, _ expansion.Variable) bool { return strings.Trim(name, "0123456789@*") == "" })
+	isPositional := func(name string, _ expansion.Variable) bool { return strings.Trim(name, "0123456789@*") == "" }
+	maps.DeleteFunc(r.values, isPositional)
 	if len(parameters) == 0 || slices.ContainsFunc(parameters, func(w Word) bool { return w.Text == "" || w.Use == Glob }) {
 		return
 	}
@@ -404,13 +424,14 @@ func Join(folder, name string) string {
 	return strings.TrimSuffix(folder, "/") + "/" + name
 }
 
-// assign sets a variable. A program can take the value of an exported one for a path.
+// assign sets a variable. It also records the value of an exported variable as a word, because a
+// program can take that value for a path.
 func (r *wordReader) assign(a *syntax.Assign, exported bool) {
 	if a.Name == nil {
 		return
 	}
 	name := a.Name.Value
-	if a.Naked {
+	if a.Naked { // a name without "=", as in "export NAME"
 		r.add(Word{Text: r.values[name].Str, Folders: r.folders}, Argument)
 		return
 	}
@@ -426,29 +447,29 @@ func (r *wordReader) assign(a *syntax.Assign, exported bool) {
 		r.addUnknown(a.Value)
 	}
 	old, existed := r.values[name]
-	dependsOnBranch := existed && !r.certain && old.Str != text
+	dependsOnBranch := existed && !r.runsOnce && old.Str != text
 	r.values[name] = expansion.Variable{}
 	if known && !dependsOnBranch {
 		r.values[name] = textVariable(text)
 	}
 }
 
-func (r *wordReader) redirect(n *syntax.Redirect) {
+func (r *wordReader) readRedirect(n *syntax.Redirect) {
 	switch n.Op {
-	case syntax.Hdoc, syntax.DashHdoc:
+	case syntax.Hdoc, syntax.DashHdoc: // a here-document
 		r.unsure = false
 		if text, err := expansion.Document(r.config, n.Hdoc); err != nil || r.unsure {
 			r.addUnknown(n.Hdoc)
 		} else {
 			r.add(Word{Text: text, Folders: r.folders}, Argument)
 		}
-	case syntax.WordHdoc:
+	case syntax.WordHdoc: // <<<
 		r.addWord(n.Word, Argument)
 	case syntax.AppOut, syntax.AppAll:
 		r.addWord(n.Word, Appending)
 	case syntax.RdrIn, syntax.RdrInOut:
 		r.addWord(n.Word, Input)
-	case syntax.DplIn, syntax.DplOut:
+	case syntax.DplIn, syntax.DplOut: // <& and >&
 		isDescriptor := n.Word.Lit() != "" && strings.Trim(n.Word.Lit(), "0123456789-") == ""
 		if !isDescriptor {
 			r.addWord(n.Word, Output)
@@ -458,8 +479,8 @@ func (r *wordReader) redirect(n *syntax.Redirect) {
 	}
 }
 
-// test records the known words in [[ ]].
-func (r *wordReader) test(n *syntax.TestClause) {
+// readTest records the known words in [[ ]].
+func (r *wordReader) readTest(n *syntax.TestClause) {
 	for node := range syntax.Preorder(n) {
 		if w, ok := node.(*syntax.Word); ok {
 			values, _ := r.expand(w)
@@ -468,11 +489,11 @@ func (r *wordReader) test(n *syntax.TestClause) {
 	}
 }
 
-// loop reads the body of a loop once for each item, or once with an unknown variable.
-func (r *wordReader) loop(list *syntax.WordIter, body []*syntax.Stmt) {
+// readLoop reads the body of a loop once for each item, or once with an unknown variable.
+func (r *wordReader) readLoop(list *syntax.WordIter, body []*syntax.Stmt) {
 	syntax.Walk(list, r.visit)
 	var items []expansion.Variable
-	hasUnknown := len(list.Items) == 0
+	hasUnknown := len(list.Items) == 0 // without a list, the loop takes the positional parameters
 	for _, w := range list.Items {
 		values, known := r.addWord(w, Argument)
 		hasUnknown = hasUnknown || !known
