@@ -22,8 +22,9 @@ func trustAnchor(authority *x509.Certificate) ([]byte, error) {
 			NotBefore: authority.NotBefore, NotAfter: authority.NotAfter,
 			KeyUsage: authority.KeyUsage, IsCA: true, BasicConstraintsValid: true,
 		}
+		anyKey := Secret{}.derive("farm anchor")
 		var err error
-		if der, err = x509.CreateCertificate(rand.Reader, anchor, anchor, authority.PublicKey, Secret{}.derive("farm anchor")); err != nil {
+		if der, err = x509.CreateCertificate(rand.Reader, anchor, anchor, authority.PublicKey, anyKey); err != nil {
 			return nil, err
 		}
 	}

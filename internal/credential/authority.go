@@ -16,11 +16,12 @@ func (t *Token) FetchAuthority(ctx context.Context, addr string) ([]byte, error)
 		return nil, err
 	}
 	defer raw.Close()
-	c, err := t.Handshake(ctx, raw)
+	conn, err := t.Handshake(ctx, raw)
 	if err != nil {
 		return nil, err
 	}
-	chain := c.(abruptConn).ConnectionState().PeerCertificates
-	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority }) // the handshake has verified that it exists
+	chain := conn.(abruptConn).ConnectionState().PeerCertificates
+	// The handshake has verified that the chain contains the authority.
+	i := slices.IndexFunc(chain, func(c *x509.Certificate) bool { return KeyOf(c) == t.Authority })
 	return trustAnchor(chain[i])
 }

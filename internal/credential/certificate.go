@@ -25,16 +25,17 @@ const maxChain = 64
 
 // Authority signs the certificates of nodes. It does not expire.
 type Authority struct {
-	// Chain begins with the certificate of this authority. Earlier authorities follow, and each has
-	// signed the certificate before its own. So tokens stay valid when the authority changes.
+	// Chain has certificates in DER form. It begins with that of this authority. Earlier
+	// authorities follow, and each has signed the certificate before its own. So tokens stay valid
+	// when the authority changes.
 	Chain      [][]byte
 	PrivateKey []byte // Ed25519 seed
 }
 
 // NewAuthority returns the authority that a secret determines. If previous is not nil, it signs
 // the new authority.
-func NewAuthority(s Secret, previous *Authority) (*Authority, error) {
-	key := s.authorityKey()
+func NewAuthority(secret Secret, previous *Authority) (*Authority, error) {
+	key := secret.authorityKey()
 	id := fingerprint(key)
 	chain, err := previous.sign(key, &x509.Certificate{
 		Subject:   pkix.Name{CommonName: fmt.Sprintf("farm authority %x", id[:8])},
@@ -42,7 +43,7 @@ func NewAuthority(s Secret, previous *Authority) (*Authority, error) {
 		NotAfter:  time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC), // means "never" in RFC 5280
 		KeyUsage:  x509.KeyUsageCertSign, IsCA: true, BasicConstraintsValid: true,
 	})
-	return &Authority{chain, key.Seed()}, err
+	return &Authority{Chain: chain, PrivateKey: key.Seed()}, err
 }
 
 // Fingerprints returns the fingerprints of the authority and of the earlier ones.
@@ -56,8 +57,8 @@ func (a *Authority) Fingerprints() []Fingerprint {
 	return out
 }
 
-// Issue returns a certificate for the bearer of a secret. If a is nil, the bearer signs it. hosts
-// are names and IP addresses for clients that check them.
+// Issue returns a certificate for the bearer of a secret. If the authority is nil, the certificate
+// is self-signed. The hosts are names and IP addresses for clients that check them.
 func (a *Authority) Issue(name string, bearer Secret, now time.Time, hosts ...string) (*tls.Certificate, error) {
 	key := bearer.bearerKey()
 	template := &x509.Certificate{
@@ -77,8 +78,8 @@ func (a *Authority) Issue(name string, bearer Secret, now time.Time, hosts ...st
 	return &tls.Certificate{Certificate: chain, PrivateKey: key}, err
 }
 
-// sign returns the certificate of a key, followed by the chain of a. If a is nil, the key signs its
-// own certificate.
+// sign returns the certificate of a key, followed by the chain of the authority. If the authority
+// is nil, the key signs its own certificate.
 func (a *Authority) sign(key ed25519.PrivateKey, template *x509.Certificate) (chain [][]byte, err error) {
 	parent, signer := template, key
 	if a != nil {
@@ -123,7 +124,7 @@ var (
 	ErrDates     = errors.New("the node's certificate has expired or is not valid yet")
 )
 
-// Untrusted reports whether err is one of these reasons.
+// Untrusted reports whether err is ErrOpenFarm, ErrOtherFarm or ErrDates.
 func Untrusted(err error) bool {
 	return errors.Is(err, ErrOpenFarm) || errors.Is(err, ErrOtherFarm) || errors.Is(err, ErrDates)
 }

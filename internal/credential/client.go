@@ -30,24 +30,24 @@ func TLSConfig() *tls.Config {
 
 // Connect carries out the client's side of a TLS handshake. It sends its own certificate only if
 // verify accepts the certificates of the node.
-func Connect(ctx context.Context, raw net.Conn, own *tls.Certificate, verify func([]*x509.Certificate) error) (net.Conn, error) {
+func Connect(ctx context.Context, raw net.Conn, clientCert *tls.Certificate, verify func([]*x509.Certificate) error) (net.Conn, error) {
 	config := TLSConfig()
-	config.Certificates = []tls.Certificate{*own}
+	config.Certificates = []tls.Certificate{*clientCert}
 	config.InsecureSkipVerify = true // verify replaces the check of host names, because nodes can move
 	config.VerifyConnection = func(s tls.ConnectionState) error { return verify(s.PeerCertificates) }
-	c := tls.Client(raw, config)
-	if err := c.HandshakeContext(ctx); err != nil {
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
 			return nil, ErrOpenFarm // a node of a version without TLS
 		}
 		return nil, err
 	}
-	return abruptConn{c}, nil
+	return abruptConn{conn}, nil
 }
 
-// abruptConn closes without the last message of TLS, which can wait for seconds if the other side
-// hangs. gRPC and raft notice incomplete messages themselves.
+// abruptConn closes without TLS's close_notify alert, whose write can wait for seconds if the other
+// side hangs. gRPC and raft notice incomplete messages themselves.
 type abruptConn struct{ *tls.Conn }
 
 func (c abruptConn) Close() error { return c.NetConn().Close() }
@@ -58,11 +58,11 @@ func (t *Token) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		return raw, nil
 	}
 	now := time.Unix(0, clock.Now())
-	own, err := t.certificate(now)
+	clientCert, err := t.certificate(now)
 	if err != nil {
 		return nil, err
 	}
-	return Connect(ctx, raw, own, func(chain []*x509.Certificate) error {
+	return Connect(ctx, raw, clientCert, func(chain []*x509.Certificate) error {
 		if err := VerifyFarm(chain, t.Authority); err != nil {
 			return err
 		}
@@ -70,26 +70,28 @@ func (t *Token) Handshake(ctx context.Context, raw net.Conn) (net.Conn, error) {
 	})
 }
 
-// ownCertificate is the certificate with which a client shows that it has a token.
-type ownCertificate struct {
+// clientCertificate is the certificate with which a client shows that it has a token.
+type clientCertificate struct {
 	*tls.Certificate
 	secret Secret
 	issued time.Time
 }
 
-// newestOwn lets connections share a certificate, which costs a fifth of a handshake.
-var newestOwn atomic.Pointer[ownCertificate]
+// cachedCertificate lets connections share a certificate, which costs a fifth of a handshake.
+var cachedCertificate atomic.Pointer[clientCertificate]
 
+// certificate returns the self-signed certificate of the token's bearer. It reuses a certificate
+// for a minute.
 func (t *Token) certificate(now time.Time) (*tls.Certificate, error) {
-	if own := newestOwn.Load(); own != nil && own.secret == t.Secret && now.Sub(own.issued).Abs() < time.Minute {
-		return own.Certificate, nil
+	if cached := cachedCertificate.Load(); cached != nil && cached.secret == t.Secret && now.Sub(cached.issued).Abs() < time.Minute {
+		return cached.Certificate, nil
 	}
 	// With a nil Authority, the certificate is self-signed.
-	c, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
+	cert, err := (*Authority)(nil).Issue("farm client", t.Secret, now)
 	if err == nil {
-		newestOwn.Store(&ownCertificate{c, t.Secret, now})
+		cachedCertificate.Store(&clientCertificate{Certificate: cert, secret: t.Secret, issued: now})
 	}
-	return c, err
+	return cert, err
 }
 
 // HandshakeFunc secures a new connection.
@@ -109,15 +111,17 @@ type Channel struct {
 // environment, which are meant for the internet.
 func Dial(addr string, handshake HandshakeFunc, options ...grpc.DialOption) (*Channel, error) {
 	c := &Channel{}
-	secure := transportCredentials{insecure.NewCredentials(), func(ctx context.Context, raw net.Conn) (net.Conn, error) {
+	recordingHandshake := func(ctx context.Context, raw net.Conn) (net.Conn, error) {
 		conn, err := handshake(ctx, raw)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.handshakeErr = err
+		c.handshakeErr = err // for Explain
 		return conn, err
-	}}
+	}
+	creds := transportCredentials{TransportCredentials: insecure.NewCredentials(), handshake: recordingHandshake}
+	options = append([]grpc.DialOption{grpc.WithContextDialer(hosts.Dial), grpc.WithTransportCredentials(creds)}, options...)
 	var err error
-	c.ClientConn, err = grpc.NewClient("passthrough:///"+addr, append([]grpc.DialOption{grpc.WithContextDialer(hosts.Dial), grpc.WithTransportCredentials(secure)}, options...)...)
+	c.ClientConn, err = grpc.NewClient("passthrough:///"+addr, options...)
 	return c, err
 }
 
@@ -135,20 +139,23 @@ func (c *Channel) Explain(err error) error {
 	return err
 }
 
-// transportCredentials lets gRPC call a HandshakeFunc.
+// transportCredentials lets gRPC call a HandshakeFunc. The embedded credentials are gRPC's insecure
+// ones, which pass the secured connection through and supply the other methods.
 type transportCredentials struct {
 	credentials.TransportCredentials
 	handshake HandshakeFunc
 }
 
 func (t transportCredentials) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	c, err := t.handshake(ctx, raw)
+	conn, err := t.handshake(ctx, raw)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, info, err := t.TransportCredentials.ClientHandshake(ctx, addr, c)
-	return c, connInfo{info, c}, err
+	conn, info, err := t.TransportCredentials.ClientHandshake(ctx, addr, conn)
+	return conn, connInfo{AuthInfo: info, conn: conn}, err
 }
+
+func (t transportCredentials) Clone() credentials.TransportCredentials { return t }
 
 // connInfo is the description of a connection that gRPC passes to the credentials of its calls.
 type connInfo struct {
@@ -162,5 +169,3 @@ func ConnOf(ctx context.Context) net.Conn {
 	request, _ := credentials.RequestInfoFromContext(ctx)
 	return request.AuthInfo.(connInfo).conn
 }
-
-func (t transportCredentials) Clone() credentials.TransportCredentials { return t }

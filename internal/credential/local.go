@@ -16,26 +16,26 @@ func SecretPath(dir string) string { return filepath.Join(dir, "secret") }
 
 // LocalSecret returns the token of the local farm whose nodes have their folders in dir. If the
 // farm is new, or open and so without tokens, LocalSecret creates a secret, with which the nodes
-// secure the farm. The parameter open asks for an open farm instead, and the result is then nil.
-func LocalSecret(dir string, open bool) (*Token, error) {
+// secure the farm. If wantOpen is set, the farm stays open, and the token is nil.
+func LocalSecret(dir string, wantOpen bool) (*Token, error) {
 	path := SecretPath(dir)
-	t, err := ReadFile(path)
-	// n1 is the data folder of the first node.
-	node := filepath.Join(dir, "n1")
-	_, trustErr := os.Stat(filepath.Join(node, TrustFile))
+	token, err := ReadFile(path)
+	secretMissing := errors.Is(err, fs.ErrNotExist)
+	firstNode := filepath.Join(dir, "n1")
+	_, trustErr := os.Stat(filepath.Join(firstNode, TrustFile))
 	isSecured := trustErr == nil
-	switch missing := errors.Is(err, fs.ErrNotExist); {
-	// A secured node without the secret means that "farm secure" has begun. That is no error,
-	// because the user may need to finish it.
-	case open && isSecured && !missing:
+	switch {
+	case wantOpen && isSecured && !secretMissing:
 		return nil, fmt.Errorf("the farm in %s is secured, and cannot be opened again", dir)
-	case open:
+	case wantOpen:
+		// This includes a secured node without the secret, which means that "farm secure" has
+		// begun. That is no error, because the user may need to finish it.
 		return nil, nil
-	case missing && isSecured:
-		return nil, fmt.Errorf(`%s is missing: restore it with "farm secret recover --data %s %[1]s"`, path, node)
-	case missing:
-		t = NewFounder()
-		err = WriteFile(path, t)
+	case secretMissing && isSecured:
+		return nil, fmt.Errorf(`%s is missing: restore it with "farm secret recover --data %s %[1]s"`, path, firstNode)
+	case secretMissing:
+		token = NewFounder()
+		err = WriteFile(path, token)
 	}
-	return &t, err
+	return &token, err
 }

@@ -67,8 +67,9 @@ func Find(addrs []string) (*Token, error) {
 		return t, err
 	}
 	t, err := findStored(addrs)
-	if empty := cmp.Or(checkNotEmpty(TokenVariable), checkNotEmpty(FileVariable)); t != nil && empty != nil {
-		return nil, empty
+	emptyErr := cmp.Or(checkNotEmpty(TokenVariable), checkNotEmpty(FileVariable))
+	if t != nil && emptyErr != nil {
+		return nil, emptyErr
 	}
 	return t, err
 }
@@ -114,10 +115,11 @@ func LocalFolder(addrs []string) string {
 
 // FromEnvironment returns the token that the environment names, or nil.
 func FromEnvironment() (*Token, error) {
-	for _, source := range []struct {
+	sources := []struct {
 		variable string
 		read     func(string) (Token, error)
-	}{{TokenVariable, Parse}, {FileVariable, ReadFile}} {
+	}{{TokenVariable, Parse}, {FileVariable, ReadFile}}
+	for _, source := range sources {
 		if value := os.Getenv(source.variable); value != "" {
 			// An empty FARM_TOKEN must not fall through to FARM_TOKEN_FILE.
 			if err := checkNotEmpty(TokenVariable); err != nil {
@@ -142,7 +144,7 @@ func FromEnvironment() (*Token, error) {
 // connection fail.
 func runningFolders() (out []string) {
 	dir, _ := os.Getwd()
-	for last := ""; dir != last; last, dir = dir, filepath.Dir(dir) {
+	for previous := ""; dir != previous; previous, dir = dir, filepath.Dir(dir) { // up to the root
 		out = append(out, filepath.Join(dir, datafolder.Local))
 	}
 	if config, err := ConfigFolder(); err == nil {
@@ -210,11 +212,16 @@ func writeLocked(path string, t Token) (*os.File, error) {
 	return f, nil
 }
 
+// findLogin returns the token that "farm login" has stored for one of the addresses, or nil. For a
+// damaged file, it returns the zero token and an error.
 func findLogin(addrs []string) (*Token, error) {
 	dir, err := ConfigFolder()
-	for i := 0; err == nil && i < len(addrs); i++ {
-		path := filepath.Join(dir, loginsFolder, fileName(addrs[i]))
-		if _, missing := os.Stat(path); missing == nil {
+	if err != nil {
+		return nil, nil //nolint:nilerr // a user without that folder has no logins
+	}
+	for _, addr := range addrs {
+		path := filepath.Join(dir, loginsFolder, fileName(addr))
+		if _, err := os.Stat(path); err == nil {
 			t, err := ReadFile(path)
 			return &t, err
 		}

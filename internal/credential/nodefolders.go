@@ -19,16 +19,17 @@ import (
 
 // A node records where it keeps its data and keys, in the file ~/.config/farm/nodes/HASH. The
 // workers of the same user read these memos, also on other hosts with the same home folder, and
-// hide those paths from commands. A memo stays when its node stops, because the keys stay too.
+// hide those paths from the commands that they run for "farm run". A memo stays when its node
+// stops, because the keys stay too.
 const memosFolder = "nodes"
 
 const (
 	// MaxOtherNodes is the number of nodes of other farms whose data a worker hides. It takes the
 	// newest memos.
 	MaxOtherNodes = 200
-	// memosAge is the time after which a worker reads the memos again, even if their folder seems
-	// unchanged.
-	memosAge = 5 * time.Second
+	// memosRereadAfter is the time after which a worker reads the memos again, even if their folder
+	// seems unchanged.
+	memosRereadAfter = 5 * time.Second
 )
 
 // nodeMemo is the content of a memo. Its paths are absolute, and have no symbolic links.
@@ -52,26 +53,28 @@ func RegisterNode(cluster, data string, secrets []string) error {
 	if !mayCreate(config) {
 		return fmt.Errorf("%s belongs to another user", config)
 	}
-	n := nodeMemo{Cluster: cluster, Data: StoredPath(data)}
-	n.Host, _ = os.Hostname() // only removeOutdated needs it
-	if parent := filepath.Dir(n.Data); datafolder.OfLocalFarm(parent) {
+	memo := nodeMemo{Cluster: cluster, Data: StoredPath(data)}
+	memo.Host, _ = os.Hostname() // only removeOutdated needs it
+	// The folder of a local farm has the farm's secret next to the data folders.
+	if parent := filepath.Dir(memo.Data); datafolder.OfLocalFarm(parent) {
 		secrets = append([]string{parent}, secrets...)
 	}
 	for _, path := range secrets {
-		if stored := StoredPath(path); stored != "" && !slices.Contains(n.Secrets, stored) {
-			n.Secrets = append(n.Secrets, stored)
+		if stored := StoredPath(path); stored != "" && !slices.Contains(memo.Secrets, stored) {
+			memo.Secrets = append(memo.Secrets, stored)
 		}
 	}
-	content, err := json.Marshal(n)
+	content, err := json.Marshal(memo)
 	if err != nil {
 		return err
 	}
 	dir := filepath.Join(config, memosFolder)
-	file := filepath.Join(dir, fmt.Sprintf("%.16x", sha256.Sum256([]byte(n.Host+"\x00"+n.Data))))
+	hash := sha256.Sum256([]byte(memo.Host + "\x00" + memo.Data))
+	file := filepath.Join(dir, fmt.Sprintf("%.16x", hash))
 	if old, _ := os.ReadFile(file); slices.Equal(old, content) {
 		return nil
 	}
-	removeOutdated(dir, n.Host)
+	removeOutdated(dir, memo.Host)
 	return writeMemo(file, content)
 }
 
@@ -92,7 +95,7 @@ func mayCreate(path string) bool {
 // StoredPath returns the absolute path of a regular file or a folder, without symbolic links. It
 // returns "" for anything else, such as the pipe from which a token can come.
 func StoredPath(path string) string {
-	if info, err := os.Stat(path); err != nil || !isStored(info) {
+	if info, err := os.Stat(path); err != nil || !isFileOrFolder(info) {
 		return ""
 	}
 	path, _ = filepath.Abs(path) // empty after an error
@@ -100,7 +103,7 @@ func StoredPath(path string) string {
 	return path
 }
 
-func isStored(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
+func isFileOrFolder(info fs.FileInfo) bool { return info.IsDir() || info.Mode().IsRegular() }
 
 // writeMemo replaces a memo as a whole. It does not wait for the disk, because the next start
 // writes a lost memo again.
@@ -114,12 +117,12 @@ func writeMemo(file string, content []byte) error {
 // removeOutdated removes the memos of a host whose data folders are gone. It keeps the memos of
 // other hosts, whose data folders can be on disks that this host does not see.
 func removeOutdated(dir, host string) {
-	for _, n := range readMemos(dir) {
-		if n.Host != host {
+	for _, memo := range readMemos(dir) {
+		if memo.Host != host {
 			continue
 		}
-		if _, err := os.Stat(n.Data); errors.Is(err, fs.ErrNotExist) {
-			os.Remove(n.file)
+		if _, err := os.Stat(memo.Data); errors.Is(err, fs.ErrNotExist) {
+			os.Remove(memo.file)
 		}
 	}
 }
@@ -132,9 +135,9 @@ func readMemos(dir string) (memos []nodeMemo) {
 		if err != nil || strings.HasPrefix(e.Name(), ".") {
 			continue
 		}
-		n := nodeMemo{file: filepath.Join(dir, e.Name()), written: info.ModTime()}
-		if content, err := os.ReadFile(n.file); err == nil && json.Unmarshal(content, &n) == nil {
-			memos = append(memos, n)
+		memo := nodeMemo{file: filepath.Join(dir, e.Name()), written: info.ModTime()}
+		if content, err := os.ReadFile(memo.file); err == nil && json.Unmarshal(content, &memo) == nil {
+			memos = append(memos, memo)
 		}
 	}
 	slices.SortStableFunc(memos, func(a, b nodeMemo) int { return b.written.Compare(a.written) })
@@ -151,60 +154,64 @@ type NodePaths struct {
 // NodeMemos reads the memos of this user's nodes when they have changed. The zero value is ready,
 // and safe for concurrent use.
 type NodeMemos struct {
-	mu      sync.Mutex
-	dir     string
-	cluster string
-	changed time.Time // of dir
-	read    time.Time
-	paths   NodePaths
+	mu         sync.Mutex
+	dir        string
+	cluster    string
+	dirModTime time.Time
+	readAt     time.Time
+	paths      NodePaths
 }
 
 // Paths returns the present paths. NodePaths.Own has the paths of the farm with the given ID.
-func (r *NodeMemos) Paths(cluster string) NodePaths {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.dir == "" {
+func (m *NodeMemos) Paths(cluster string) NodePaths {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.dir == "" {
 		config, err := ConfigFolder()
 		if err != nil {
 			return NodePaths{}
 		}
-		r.dir = filepath.Join(config, memosFolder)
+		m.dir = filepath.Join(config, memosFolder)
 	}
-	info, err := os.Stat(r.dir)
+	info, err := os.Stat(m.dir)
 	if err != nil {
-		return r.paths
+		return m.paths
 	}
-	if cluster != r.cluster || !info.ModTime().Equal(r.changed) || time.Since(r.read) > memosAge {
-		r.cluster, r.changed, r.read = cluster, info.ModTime(), time.Now()
-		r.paths = pathsIn(readMemos(r.dir), cluster)
+	if cluster != m.cluster || !info.ModTime().Equal(m.dirModTime) || time.Since(m.readAt) > memosRereadAfter {
+		m.cluster, m.dirModTime, m.readAt = cluster, info.ModTime(), time.Now()
+		m.paths = pathsIn(readMemos(m.dir), cluster)
 	}
-	return r.paths
+	return m.paths
 }
 
-func pathsIn(memos []nodeMemo, cluster string) (p NodePaths) {
-	others := 0
-	for _, n := range memos {
+// pathsIn divides the paths of the memos into those of the given farm and those of other farms.
+func pathsIn(memos []nodeMemo, cluster string) (paths NodePaths) {
+	otherNodes := 0
+	for _, memo := range memos {
+		if !datafolder.OfNode(memo.Data) { // it is gone, or on the disk of another host
+			continue
+		}
 		switch {
-		case !datafolder.OfNode(n.Data): // it is gone, or on the disk of another host
-		case n.Cluster == cluster:
-			p.Own = append(append(p.Own, n.Data), n.Secrets...)
-		case others < MaxOtherNodes:
-			others++
-			p.Others = append(p.Others, n.keys()...)
+		case memo.Cluster == cluster:
+			paths.Own = append(paths.Own, memo.Data)
+			paths.Own = append(paths.Own, memo.Secrets...)
+		case otherNodes < MaxOtherNodes:
+			otherNodes++
+			paths.Others = append(paths.Others, memo.hiddenPaths()...)
 		}
 	}
-	slices.Sort(p.Own)
-	slices.Sort(p.Others)
-	return NodePaths{slices.Compact(p.Own), slices.Compact(p.Others)}
+	slices.Sort(paths.Own)
+	slices.Sort(paths.Others)
+	return NodePaths{Own: slices.Compact(paths.Own), Others: slices.Compact(paths.Others)}
 }
 
-// keys returns the paths of a memo that a worker hides. The folder of a local farm can have the
-// user's own files too, unless it is called .farm. For such a folder, keys returns only the secret
-// and the tokens in it.
-func (n nodeMemo) keys() []string {
-	paths := []string{n.Data}
-	for _, path := range n.Secrets {
-		if path == filepath.Dir(n.Data) && !datafolder.HasLocalName(filepath.Base(path)) {
+// hiddenPaths returns the paths of another farm's memo that a worker hides. The folder of a local
+// farm can have the user's own files too, unless it is called .farm. Of such a folder, the result
+// has only the secret and the tokens.
+func (m nodeMemo) hiddenPaths() []string {
+	paths := []string{m.Data}
+	for _, path := range m.Secrets {
+		if path == filepath.Dir(m.Data) && !datafolder.HasLocalName(filepath.Base(path)) {
 			paths = append(paths, SecretPath(path), filepath.Join(path, runningFolder))
 		} else {
 			paths = append(paths, path)

@@ -22,13 +22,16 @@ func PossiblePlaces() []string {
 	return places
 }
 
-// Places returns the files and folders in which this user keeps tokens of any farm, as far as they
-// exist. It creates the folder for logins, so that the result also covers later ones.
+// Places returns those of PossiblePlaces that exist, so that a worker can hide them from the code
+// that it runs. It creates the configuration folder, so that the result also covers later logins.
 func Places() []string {
 	if dir, err := ConfigFolder(); err == nil {
 		_ = os.MkdirAll(dir, 0o700) // a user who cannot create it has no logins
 	}
-	places := slices.DeleteFunc(PossiblePlaces(), func(path string) bool { _, err := os.Stat(path); return err != nil })
+	places := slices.DeleteFunc(PossiblePlaces(), func(path string) bool {
+		_, err := os.Stat(path)
+		return err != nil
+	})
 	slices.Sort(places)
 	return slices.Compact(places)
 }

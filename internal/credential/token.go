@@ -63,7 +63,7 @@ type Token struct {
 // first authority, so that the first nodes recognise each other.
 func NewFounder() Token {
 	s := NewSecret()
-	return Token{"admin", fingerprint(s.authorityKey()), s}
+	return Token{Role: "admin", Authority: fingerprint(s.authorityKey()), Secret: s}
 }
 
 // Founds reports whether the token is a founder's, from NewFounder: its own secret determines its
@@ -89,11 +89,12 @@ func (t Token) Text() string {
 // Parse reads the result of Text, and ignores space around it. Its errors never contain the text.
 func Parse(text string) (Token, error) {
 	text = strings.TrimSpace(text)
-	parts := strings.SplitN(text, "-", 4)
+	const numParts = 4 // prefix, role, authority, and secret with checksum
+	parts := strings.SplitN(text, "-", numParts)
 	if parts[0] != tokenPrefix {
 		return Token{}, errors.New(`this is not a token: tokens begin with "farm1-", and come from "farm token create" or "farm secret create"`)
 	}
-	if len(parts) == 4 {
+	if len(parts) == numParts {
 		t := Token{Role: parts[1]}
 		authority, _ := encoding.DecodeString(parts[2]) // the comparison below finds all mistakes
 		secret, _ := encoding.DecodeString(parts[3])
@@ -109,7 +110,7 @@ func Parse(text string) (Token, error) {
 // ReadFile returns the token in a file.
 func ReadFile(path string) (Token, error) {
 	b, err := disk.ReadFileOrPipe(path, maxTokenFile)
-	if err != nil && tokenText.MatchString(path) {
+	if err != nil && tokenText.MatchString(path) { // err would reveal the secret
 		return Token{}, errors.New("this is a token, but the name of a file is needed")
 	} else if err != nil {
 		return Token{}, err

@@ -30,11 +30,11 @@ const (
 // Compiler parses and checks cells. It is not safe for concurrent use. It keeps the positions of
 // all source that it has parsed, so its memory grows: replace it when Size becomes too large.
 type Compiler struct {
-	fset     *token.FileSet
-	importer *cellImporter
-	noPos    token.Pos // position of generated nodes
-	target   Target
-	units    int // number of units so far
+	fset         *token.FileSet
+	importer     *cellImporter
+	generatedPos token.Pos // position of generated nodes; unlike token.NoPos, it is valid
+	target       Target
+	units        int // number of units so far
 
 	declaredAt map[string]token.Position // positions of the current cell's declarations, by file name
 }
@@ -43,11 +43,11 @@ type Compiler struct {
 func NewCompiler() *Compiler { return NewCompilerFor(Yaegi) }
 
 // NewCompilerFor returns a compiler for the given target.
-func NewCompilerFor(to Target) *Compiler {
-	c := &Compiler{fset: token.NewFileSet(), target: to}
-	c.importer = &cellImporter{Importer: typeinfo.New(partialPackages()...), target: to}
+func NewCompilerFor(target Target) *Compiler {
+	c := &Compiler{fset: token.NewFileSet(), target: target}
+	c.importer = &cellImporter{Importer: typeinfo.New(partialPackages()...), target: target}
 	f := c.fset.AddFile("namespace", -1, 1)
-	c.noPos = f.Pos(0)
+	c.generatedPos = f.Pos(0)
 	return c
 }
 
@@ -128,7 +128,7 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 	// Source is hostile. A bug in this package or in the type checker must not end the process.
 	defer func() {
 		if r := recover(); r != nil {
-			u, err = nil, &NotAllowedError{What: "this cell", Why: fmt.Sprint("this is a bug in farm's front end: ", r), Pos: "1:1", Internal: true}
+			u, err = nil, panicError(r)
 		}
 	}()
 	if code, vars, ok := CutReplacing(src); ok { // the cell may remove what no longer fits
@@ -137,7 +137,12 @@ func (c *Compiler) Compile(env *Env, src string, alsoTouched ...string) (u *Unit
 	return c.newParsedCell(env, alsoTouched).compile(src)
 }
 
-// compile runs all passes of the compiler.
+// panicError returns the error for a panic in the front end.
+func panicError(recovered any) error {
+	return &NotAllowedError{What: "this cell", Why: fmt.Sprint("this is a bug in farm's front end: ", recovered), Pos: "1:1", Internal: true}
+}
+
+// compile runs the steps that the package comment lists.
 func (pc *parsedCell) compile(src string) (*Unit, error) {
 	if err := pc.parseCell(src); err != nil {
 		return nil, err
@@ -157,7 +162,7 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Lowering modifies the statements, so analyze them before.
+	// For yaegi, emit modifies the statements, so analyze them before.
 	finalValues := checked.finalValues()
 	retyped, typeChanges, derived := checked.retypedVars()
 	var overwritten []string
@@ -168,9 +173,11 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 	if err != nil {
 		return nil, err
 	}
-	u.FinalValues, u.TypeChanges, u.Retyped, u.Overwritten = finalValues, typeChanges, retyped, overwritten
-	u.DerivedTypes, u.Unkeepable = derived, unkeepable
-	checked.addRedeclared(u)
+	u.FinalValues = finalValues
+	u.Retyped, u.TypeChanges, u.DerivedTypes = retyped, typeChanges, derived
+	u.Overwritten = overwritten
+	u.Unkeepable = unkeepable
+	checked.finishRedeclared(u)
 	return u, nil
 }
 
@@ -179,10 +186,10 @@ func (pc *parsedCell) compile(src string) (*Unit, error) {
 func (c *Compiler) CheckSyntax(src string) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = &NotAllowedError{What: "this cell", Why: fmt.Sprint("this is a bug in farm's front end: ", r), Pos: "1:1", Internal: true}
+			err = panicError(r)
 		}
 	}()
-	return c.newParsedCell(c.newEnv(nil, nil, nil), nil).parse(src)
+	return c.newParsedCell(c.emptyEnv(), nil).parsePieces(src)
 }
 
 // startUnit begins the next unit and returns its number.
@@ -192,50 +199,51 @@ func (c *Compiler) startUnit() int {
 	return c.units
 }
 
-// CompileCall returns a unit that calls the function fn of env. The unit's In holds the parameters
-// and Out the results.
-func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Unit, error) {
+// CompileCall returns a unit that calls a function of env. The unit's In holds the parameters and
+// Out the results.
+func (c *Compiler) CompileCall(env *Env, funcName string, alsoTouched ...string) (*Unit, error) {
 	pkg, err := env.Types()
 	if err != nil {
 		return nil, err
 	}
-	f, ok := pkg.Scope().Lookup(fn).(*types.Func)
+	function, ok := pkg.Scope().Lookup(funcName).(*types.Func)
 	if !ok {
-		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s is not a function of the namespace", fn)}}
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s is not a function of the namespace", funcName)}}
 	}
-	sig := f.Signature()
+	sig := function.Signature()
 	if sig.TypeParams() != nil {
-		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s has type parameters: call a function without type parameters", fn)}}
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s has type parameters: call a function without type parameters", funcName)}}
 	}
 	if sig.Params().Len() > 0 && types.TypeString(types.Unalias(sig.Params().At(0).Type()), nil) == "context.Context" {
 		return nil, &SourceError{Msgs: []string{fmt.Sprintf("%s takes a context.Context, which farm gives only to programs, and not to cells or folds: "+
-			"remove the parameter, or add a function that calls it with context.Background()", fn)}}
+			"remove the parameter, or add a function that calls it with context.Background()", funcName)}}
 	}
+	// The call is a cell with one statement, whose arguments are variables of the unit.
 	parsed := c.newParsedCell(env, alsoTouched)
-	var in []Var
+	var params []Var
 	var args []string
 	for v := range sig.Params().Variables() {
 		expr, err := typeExpr(v.Type(), pkg, env, parsed.imports)
 		if err != nil {
-			return nil, &SourceError{Msgs: []string{fmt.Sprintf("parameter %s of %s: %v", v.Name(), fn, err)}}
+			return nil, &SourceError{Msgs: []string{fmt.Sprintf("parameter %s of %s: %v", v.Name(), funcName, err)}}
 		}
-		name := fmt.Sprintf("__in%d_%d", parsed.number, len(in))
-		in = append(in, Var{Name: name, Type: v.Type(), Expr: expr})
+		name := fmt.Sprintf("__in%d_%d", parsed.number, len(params))
+		params = append(params, Var{Name: name, Type: v.Type(), Expr: expr})
 		args = append(args, name)
 		parsed.vars[name] = expr
 	}
-	call := fn + "(" + strings.Join(args, ", ")
+	call := funcName + "(" + strings.Join(args, ", ")
 	if sig.Variadic() {
 		call += "..."
 	}
 	call, err = parsed.withPlainError(call+")", sig.Results(), pkg)
 	if err != nil {
-		return nil, &SourceError{Msgs: []string{fmt.Sprintf("result of %s: %v", fn, err)}}
+		return nil, &SourceError{Msgs: []string{fmt.Sprintf("result of %s: %v", funcName, err)}}
 	}
 	if err := parsed.parseStmts([]piece{{kind: stmtPiece, src: call, line: 1, col: 1}}); err != nil {
 		return nil, err
 	}
-	// The call declares nothing, so all declarations are kept, and step 2 has nothing to do.
+	// The call declares nothing, so all declarations are kept, and resolveTopVars is needless.
 	parsed.kept = env.Decls
 	resolved := &resolvedCell{parsedCell: *parsed, after: c.newEnv(parsed.imports, slices.Clone(env.Decls), parsed.vars)}
 	checked, err := resolved.check()
@@ -246,7 +254,9 @@ func (c *Compiler) CompileCall(env *Env, fn string, alsoTouched ...string) (*Uni
 	if err != nil {
 		return nil, err
 	}
-	u.Env, u.In, u.Generated, u.Variadic = env, in, true, sig.Variadic()
+	u.Env = env // without the arguments, which the namespace does not keep
+	u.In, u.Variadic = params, sig.Variadic()
+	u.Generated = true
 	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return slices.Contains(args, v.Name) })
 	return u, nil
 }
@@ -259,17 +269,18 @@ func (pc *parsedCell) withPlainError(call string, results *types.Tuple, pkg *typ
 	if last < 0 || !isCustomError(results.At(last).Type()) {
 		return call, nil
 	}
-	var exprs, values strings.Builder
+	var otherTypes, otherVars strings.Builder
 	for i := range last {
 		expr, err := typeExpr(results.At(i).Type(), pkg, pc.before, pc.imports)
 		if err != nil {
 			return "", err
 		}
-		exprs.WriteString(expr + ", ")
-		fmt.Fprintf(&values, "__r%d, ", i)
+		otherTypes.WriteString(expr + ", ")
+		fmt.Fprintf(&otherVars, "__r%d, ", i)
 	}
-	const text = "func() (%[1]serror) { %[2]s__e := %[3]s; if __e == nil { return %[2]snil }; var __err error = __e; return %[2]s__err }()"
-	return fmt.Sprintf(text, exprs.String(), values.String(), call), nil
+	// For results (int, *MyError), the wrapper is "func() (int, error) { __r0, __e := f(); … }()".
+	const wrapper = "func() (%[1]serror) { %[2]s__e := %[3]s; if __e == nil { return %[2]snil }; var __err error = __e; return %[2]s__err }()"
+	return fmt.Sprintf(wrapper, otherTypes.String(), otherVars.String(), call), nil
 }
 
 // isCustomError reports whether t is not written as error, but is an error that can be nil.
@@ -287,17 +298,17 @@ func (e *Env) Types() (_ *types.Package, err error) {
 	return e.types, err
 }
 
-// checkSignatures is Types with a new package for each call.
+// checkSignatures type-checks the namespace without function bodies. Unlike Types, it returns a new
+// package for each call.
 func (e *Env) checkSignatures() (*types.Package, error) {
 	e.compiler.startUnit()
-	// Check the declarations without function bodies.
-	pkg, _, list := e.compiler.typecheck(e.compiler.buildFile(e, func(*Decl) bool { return false }, nil))
-	if len(list) > 0 {
-		return nil, e.compiler.typeErrors(list)
+	pkg, _, typeErrs := e.compiler.typecheck(e.compiler.buildFile(e, noBodies, nil))
+	if len(typeErrs) > 0 {
+		return nil, e.compiler.typeErrors(typeErrs)
 	}
 	return pkg, nil
 }
 
-func (pc *parsedCell) errorAt(pos token.Pos, format string, a ...any) error {
-	return &SourceError{Msgs: []string{pc.c.positionText(pos) + ": " + fmt.Sprintf(format, a...)}}
+func (pc *parsedCell) errorAt(pos token.Pos, format string, args ...any) error {
+	return &SourceError{Msgs: []string{pc.compiler.positionText(pos) + ": " + fmt.Sprintf(format, args...)}}
 }

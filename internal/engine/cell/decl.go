@@ -49,16 +49,16 @@ type Decl struct {
 }
 
 // newDecl returns the description of a parsed declaration, or nil if it declares no name.
-func newDecl(n ast.Decl, src string, ordinal int) *Decl {
-	d := &Decl{Source: src, Ordinal: ordinal, node: n, mentioned: gosrc.Mentions(n)}
-	switch x := n.(type) {
+func newDecl(node ast.Decl, src string, ordinal int) *Decl {
+	d := &Decl{Source: src, Ordinal: ordinal, node: node, mentioned: gosrc.Mentions(node)}
+	switch decl := node.(type) {
 	case *ast.FuncDecl:
-		d.Kind, d.names = KindFunc, []string{x.Name.Name}
-		if x.Recv != nil {
-			d.Kind, d.names = KindMethod, []string{receiverName(x) + "." + x.Name.Name}
+		d.Kind, d.names = KindFunc, []string{decl.Name.Name}
+		if decl.Recv != nil {
+			d.Kind, d.names = KindMethod, []string{receiverName(decl) + "." + decl.Name.Name}
 		}
 	case *ast.GenDecl:
-		for _, s := range x.Specs {
+		for _, s := range decl.Specs {
 			switch s := s.(type) {
 			case *ast.TypeSpec:
 				d.Kind = KindType
@@ -80,11 +80,13 @@ func newDecl(n ast.Decl, src string, ordinal int) *Decl {
 	return d
 }
 
-// sourceStart marks the place in a declaration from which lines and columns count.
+// sourceStart is a line directive. It marks the place in a declaration from which lines and columns
+// count.
 const sourceStart = "/*line :1:1*/"
 
 // bodyOrigin returns the position to which offsets in Source must be added to get positions in the
-// body of a function.
+// body of a function. In a stored function literal (see Literal), parseDecl has inserted
+// sourceStart before the body, which shifts these positions.
 func (d *Decl) bodyOrigin() token.Pos {
 	if IsLiteral(d.Key) { // it stores a function literal, and sourceStart precedes that
 		return d.node.Pos() + token.Pos(len(sourceStart))
@@ -92,6 +94,8 @@ func (d *Decl) bodyOrigin() token.Pos {
 	return d.node.Pos()
 }
 
+// parseDecl parses the source of d as a file that is named after its key, and returns the complete
+// Decl. It returns an error if the source does not match the key and the kind.
 func (c *Compiler) parseDecl(d Decl) (*Decl, error) {
 	text := sourceStart + d.Source
 	if IsLiteral(d.Key) { // the user wrote only the literal, so positions count from there
@@ -105,11 +109,11 @@ func (c *Compiler) parseDecl(d Decl) (*Decl, error) {
 	if len(f.Decls) != 1 {
 		return nil, fmt.Errorf("declaration %s: %d declarations", d.Key, len(f.Decls))
 	}
-	p := newDecl(f.Decls[0], d.Source, d.Ordinal)
-	if p == nil || p.Key != d.Key || p.Kind != d.Kind {
+	parsed := newDecl(f.Decls[0], d.Source, d.Ordinal)
+	if parsed == nil || parsed.Key != d.Key || parsed.Kind != d.Kind {
 		return nil, fmt.Errorf("declaration %s: its source declares something else", d.Key)
 	}
-	return p, nil
+	return parsed, nil
 }
 
 // receiverName returns the name of a method's receiver type, or "?" if the receiver is invalid.

@@ -12,24 +12,25 @@ import (
 // ("T.M"). The type checker decides, so code that only has a field or a local variable with such a
 // name is not listed.
 func (e *Env) BrokenWithout(removed map[string]bool) (decls, vars []string) {
-	names, removesMethod := map[string]bool{}, false
-	for k := range removed {
-		for n := range strings.SplitSeq(k, ",") {
-			t, m, isMethod := strings.Cut(n, ".")
+	removedNames := map[string]bool{}
+	removesMethod := false // whether a type stays, but loses a method
+	for key := range removed {
+		for name := range strings.SplitSeq(key, ",") {
+			topLevel, method, isMethod := strings.Cut(name, ".")
 			// Without a method, a type may no longer implement an interface. Code that breaks
 			// because of that need not mention either of them.
-			removesMethod = removesMethod || isMethod && !removed[t]
-			names[t], names[m] = true, true
+			removesMethod = removesMethod || (isMethod && !removed[topLevel])
+			removedNames[topLevel], removedNames[method] = true, true
 		}
 	}
-	// check selects the declarations whose bodies must be type-checked.
-	check := func(d *Decl) bool {
-		return removesMethod || slices.ContainsFunc(slices.Collect(maps.Keys(d.mentioned)), func(n string) bool { return names[n] })
+	// mayBreak selects the declarations whose bodies must be type-checked.
+	mayBreak := func(d *Decl) bool {
+		return removesMethod || slices.ContainsFunc(slices.Collect(maps.Keys(d.mentioned)), func(name string) bool { return removedNames[name] })
 	}
 	rest := e.without(removed)
 	e.compiler.startUnit()
-	_, _, list := e.compiler.typecheck(e.compiler.buildFile(rest, check, nil))
-	return rest.faultyParts(list)
+	_, _, typeErrs := e.compiler.typecheck(e.compiler.buildFile(rest, mayBreak, nil))
+	return rest.faultyParts(typeErrs)
 }
 
 // without returns the namespace without some imports, variables and declarations (by key).
@@ -46,9 +47,9 @@ func (e *Env) without(removed map[string]bool) *Env {
 
 // faultyParts lists the declarations (by key) and the variables that contain the given errors of
 // the type checker. It finds them by the file names in the positions.
-func (e *Env) faultyParts(list []types.Error) (decls, vars []string) {
-	for _, x := range list {
-		name := strings.TrimSuffix(e.compiler.fset.Position(x.Pos).Filename, "/"+BaseFile)
+func (e *Env) faultyParts(typeErrs []types.Error) (decls, vars []string) {
+	for _, typeErr := range typeErrs {
+		name := strings.TrimSuffix(e.compiler.fset.Position(typeErr.Pos).Filename, "/"+BaseFile)
 		if v, ok := strings.CutPrefix(name, varTypePrefix); ok {
 			vars = append(vars, v)
 		} else if e.findKey(name) != nil {
@@ -67,12 +68,12 @@ func (e *Env) VarsRequiringMethod(method string) (vars []string) {
 		return nil
 	}
 	requires := func(t types.Type) bool {
-		i, ok := t.Underlying().(*types.Interface)
-		return ok && slices.ContainsFunc(slices.Collect(i.Methods()), func(m *types.Func) bool { return m.Name() == method })
+		iface, ok := t.Underlying().(*types.Interface)
+		return ok && slices.ContainsFunc(slices.Collect(iface.Methods()), func(m *types.Func) bool { return m.Name() == method })
 	}
-	for n := range e.Vars {
-		if containsType(pkg.Scope().Lookup(n).Type(), requires, map[types.Type]bool{}) {
-			vars = append(vars, n)
+	for name := range e.Vars {
+		if containsType(pkg.Scope().Lookup(name).Type(), requires, map[types.Type]bool{}) {
+			vars = append(vars, name)
 		}
 	}
 	return vars

@@ -15,24 +15,28 @@ import (
 // copies a changed type, as in "type Refund Payment". The search compares only names, because a
 // needless result just makes the run load some variables that still fit.
 func (cc *checkedCell) derivedTypes() map[string]token.Pos {
-	causes, derived := map[string]token.Pos{}, map[string]token.Pos{}
+	// causes has each changed type and constant, with the position of the cell's declaration that
+	// changes it. The search starts with those that the cell declares again.
+	causes := map[string]token.Pos{}
 	for _, d := range cc.added {
-		for _, n := range d.names {
-			if (d.Kind == KindType || d.Kind == KindConst) && cc.before.Find(n) != nil {
-				causes[n] = d.node.Pos()
+		for _, name := range d.names {
+			if (d.Kind == KindType || d.Kind == KindConst) && cc.before.Find(name) != nil {
+				causes[name] = d.node.Pos()
 			}
 		}
 	}
+	derived := map[string]token.Pos{}
 	for queue := slices.Sorted(maps.Keys(causes)); len(queue) > 0; queue = queue[1:] {
+		changed := queue[0]
 		for _, d := range cc.after.Decls {
-			for _, n := range cc.derivedFrom(queue[0], d) {
-				if _, known := causes[n]; known || cc.before.Find(n) == nil {
+			for _, name := range cc.derivedFrom(changed, d) {
+				if _, known := causes[name]; known || cc.before.Find(name) == nil {
 					continue
 				}
-				causes[n] = causes[queue[0]]
-				queue = append(queue, n)
+				causes[name] = causes[changed]
+				queue = append(queue, name)
 				if d.Kind == KindType {
-					derived[n] = causes[n]
+					derived[name] = causes[name]
 				}
 			}
 		}
@@ -51,11 +55,11 @@ func (cc *checkedCell) derivedFrom(cause string, d *Decl) (names []string) {
 	}
 	// Stored values have the name of a defined type, but not the name of a constant or alias. So a
 	// type that only contains a changed defined type does not count; one that copies it does.
-	o, isType := cc.pkg.Scope().Lookup(cause).(*types.TypeName)
-	leavesName := isType && !o.IsAlias() // cause is a defined type
+	typeName, isType := cc.pkg.Scope().Lookup(cause).(*types.TypeName)
+	isDefinedType := isType && !typeName.IsAlias()
 	for _, spec := range d.node.(*ast.GenDecl).Specs {
 		spec := spec.(*ast.TypeSpec)
-		if gosrc.Mentions(spec.Type)[cause] && (!leavesName || isTypeName(spec.Type)) {
+		if gosrc.Mentions(spec.Type)[cause] && (!isDefinedType || isTypeName(spec.Type)) {
 			names = append(names, spec.Name.Name)
 		}
 	}

@@ -36,7 +36,7 @@ func (cc *checkedCell) emit() (*Unit, error) {
 	u := &Unit{Number: cc.number, Func: fmt.Sprintf("%s%d", cellFuncName, cc.number),
 		Before: cc.before, Env: cc.after, New: cc.newVars, Vars: cc.touchedVars()}
 	cc.addResult(u)
-	if cc.c.target == VM {
+	if cc.compiler.target == VM {
 		cc.emitTrees(u)
 		return u, nil
 	}
@@ -45,56 +45,45 @@ func (cc *checkedCell) emit() (*Unit, error) {
 
 // touchedVars lists the variables that the unit may use.
 func (cc *checkedCell) touchedVars() (out []Var) {
-	for _, n := range slices.Sorted(maps.Keys(cc.reachable.vars)) {
-		out = append(out, Var{Name: n, Type: cc.pkg.Scope().Lookup(n).Type(), Expr: cc.after.Vars[n]})
+	for _, name := range slices.Sorted(maps.Keys(cc.reachable.vars)) {
+		out = append(out, Var{Name: name, Type: cc.pkg.Scope().Lookup(name).Type(), Expr: cc.after.Vars[name]})
 	}
 	return out
 }
 
-// addResult adds the type of the result and the variables for it to the unit.
+// addResult sets the fields of the unit that describe the value of the final expression: Result,
+// Out and Opaque.
 func (cc *checkedCell) addResult(u *Unit) {
-	if cc.trailing == nil || cc.isPrintCall() { // trailing is the final expression
+	resultTypes := cc.resultTypes()
+	if len(resultTypes) == 0 {
 		return
 	}
-	tv := cc.info.Types[cc.trailing]
-	if tv.Type == nil || tv.IsVoid() {
-		return
-	}
-	ts := []types.Type{tv.Type}
-	if t, ok := tv.Type.(*types.Tuple); ok {
-		ts = ts[:0]
-		for v := range t.Variables() {
-			ts = append(ts, v.Type())
-		}
-	}
-	if len(ts) == 0 {
-		return
-	}
-	show := func(p *types.Package) string {
+	qualifier := func(p *types.Package) string {
 		if p == cc.pkg {
 			return ""
 		}
 		return p.Name()
 	}
-	var names []string
+	// typeExpr adds the imports that a type needs to this map. The result may need more imports
+	// than the namespace has only if the cell imports namespaces, whose variables can have types of
+	// any package.
 	imports := maps.Clone(cc.after.Imports)
-	if len(cc.c.importer.importedNamespaces) > 0 { // their variables can have types of any package
+	if len(cc.compiler.importer.importedNamespaces) > 0 {
 		cc.resultImports = imports
 	}
-	for i, t := range ts {
+	var typeNames []string
+	for i, t := range resultTypes {
 		t = types.Default(t)
-		names = append(names, gosrc.TypeString(t, show))
-		// typeExpr adds the imports that the type needs to the map.
+		typeNames = append(typeNames, gosrc.TypeString(t, qualifier))
 		expr, err := typeExpr(t, cc.pkg, cc.after, imports)
-		// The result is opaque if its type cannot be written, or needs an import that the namespace
-		// lacks.
-		if err != nil || cc.resultImports == nil && len(imports) != len(cc.after.Imports) {
+		lacksImport := cc.resultImports == nil && len(imports) != len(cc.after.Imports)
+		if err != nil || lacksImport {
 			u.Opaque = true
 		}
 		u.Out = append(u.Out, Var{Name: fmt.Sprintf("__out%d_%d", u.Number, i), Type: t, Expr: expr})
 	}
-	u.Result = strings.Join(names, ", ")
-	if len(names) > 1 {
+	u.Result = strings.Join(typeNames, ", ")
+	if len(typeNames) > 1 {
 		u.Result = "(" + u.Result + ")"
 	}
 	if u.Opaque {
@@ -102,10 +91,29 @@ func (cc *checkedCell) addResult(u *Unit) {
 	}
 }
 
+// resultTypes returns the types of the cell's results, or nil if it has none.
+func (cc *checkedCell) resultTypes() (results []types.Type) {
+	if cc.finalExpr == nil || cc.isPrintCall() {
+		return nil
+	}
+	tv := cc.info.Types[cc.finalExpr]
+	if tv.Type == nil || tv.IsVoid() {
+		return nil
+	}
+	tuple, ok := tv.Type.(*types.Tuple)
+	if !ok {
+		return []types.Type{tv.Type}
+	}
+	for v := range tuple.Variables() {
+		results = append(results, v.Type())
+	}
+	return results
+}
+
 // isPrintCall reports whether the final expression calls a print function of fmt. Its byte count is
 // no useful result.
 func (cc *checkedCell) isPrintCall() bool {
-	call, ok := ast.Unparen(cc.trailing).(*ast.CallExpr)
+	call, ok := ast.Unparen(cc.finalExpr).(*ast.CallExpr)
 	if !ok {
 		return false
 	}
@@ -114,5 +122,6 @@ func (cc *checkedCell) isPrintCall() bool {
 		return false
 	}
 	o := cc.info.Uses[sel.Sel]
-	return o != nil && o.Pkg() != nil && o.Pkg().Path() == "fmt" && (strings.HasPrefix(o.Name(), "Print") || strings.HasPrefix(o.Name(), "Fprint"))
+	inFmt := o != nil && o.Pkg() != nil && o.Pkg().Path() == "fmt"
+	return inFmt && (strings.HasPrefix(o.Name(), "Print") || strings.HasPrefix(o.Name(), "Fprint"))
 }

@@ -6,33 +6,36 @@ import (
 	"farm/internal/engine/internal/lower"
 )
 
-// emitSource adds the source for yaegi to the unit.
+// emitSource adds the source for yaegi to the unit. Package lower writes that source, and rewrites
+// or refuses the code that yaegi would execute wrongly.
 func (cc *checkedCell) emitSource(u *Unit) error {
 	decls := make([]*lower.Decl, len(cc.after.Decls))
 	for i, d := range cc.after.Decls {
 		decls[i] = &lower.Decl{Key: d.Key, Names: d.names, Source: d.Source, Node: cc.checkedNode(d),
 			Reached: cc.reachable.decls[d], Rewrite: cc.nodesToLower[d] != nil}
 	}
-	out, err := lower.Rewrite(lower.Cell{
+	rewritten, err := lower.Rewrite(lower.Cell{
 		Number: u.Number, Func: u.Func, GeneratedFile: GeneratedDir + "/" + BaseFile,
 		Imports: cc.after.Imports, Decls: decls, VarTypes: cc.after.Vars, Cache: cc.after.lowered,
-		Stmts: cc.cellFunc, RunOnce: cc.runOnce, Trailing: cc.trailing, Program: cc.program != nil,
+		Stmts: cc.cellFunc, RunOnce: cc.runOnce, Trailing: cc.finalExpr, Program: cc.program != nil,
 		Vars: lowerVars(u.Vars), Out: lowerVars(u.Out),
-		Fset: cc.c.fset, NoPos: cc.c.noPos, File: cc.file, Pkg: cc.pkg, Info: cc.info, Check: cc.c.typecheck,
+		Fset: cc.compiler.fset, NoPos: cc.compiler.generatedPos, File: cc.file, Pkg: cc.pkg, Info: cc.info, Check: cc.compiler.typecheck,
 	})
-	if r, ok := errors.AsType[*lower.RefusedError](err); ok {
-		return &NotAllowedError{What: r.What, Why: r.Why, Pos: cc.c.positionText(r.Pos)}
+	if refused, ok := errors.AsType[*lower.RefusedError](err); ok {
+		return &NotAllowedError{What: refused.What, Why: refused.Why, Pos: cc.compiler.positionText(refused.Pos)}
 	} else if err != nil {
 		return err
 	}
-	u.Code, u.Tagged = out.Code, out.Tagged
-	for _, d := range out.Defs {
+	u.Code, u.Tagged = rewritten.Code, rewritten.Tagged
+	for _, d := range rewritten.Defs {
 		u.Defs = append(u.Defs, Def{Key: d.Key, Hash: d.Hash, ImportPath: d.ImportPath, Code: d.Code})
 	}
+	// If the cell redefines nothing, the rewritten code is also valid for the namespace before the
+	// cell, so cache it there too.
 	if !cc.redefines() {
 		for _, d := range cc.before.Decls {
 			if code := cc.after.lowered[d.Key]; code != nil {
-				cc.before.lowered[d.Key] = code // both namespaces contain the same declaration
+				cc.before.lowered[d.Key] = code
 			}
 		}
 	}

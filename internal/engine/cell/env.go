@@ -29,7 +29,11 @@ type Env struct {
 	hash                Hash
 	types               *types.Package            // cached result of Types
 	asImportedNamespace map[string]*types.Package // its types for cells that import it, by alias
-	lowered             map[string]*lower.Code    // checked declarations, by key; their code is empty for the vm
+
+	// lowered has an entry, by key, for each declaration whose body has been type-checked, so that
+	// later cells can skip it. The entry has the code as rewritten for yaegi, and is empty for the
+	// vm.
+	lowered map[string]*lower.Code
 }
 
 // Hash identifies an Env or a definition by its content.
@@ -38,25 +42,26 @@ type Hash [16]byte
 // Env returns the environment of a stored namespace. It uses only Key, Kind, Ordinal and Source of
 // decls, and returns an error if a part does not parse.
 func (c *Compiler) Env(imports map[string]string, decls []Decl, vars map[string]string) (*Env, error) {
-	list := make([]*Decl, 0, len(decls))
+	parsedDecls := make([]*Decl, 0, len(decls))
 	for _, d := range decls {
-		p, err := c.parseDecl(d)
+		parsed, err := c.parseDecl(d)
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, p)
+		parsedDecls = append(parsedDecls, parsed)
 	}
-	for n, t := range vars {
-		if !token.IsIdentifier(n) {
-			return nil, fmt.Errorf("variable %q: not an identifier", n)
+	for name, typeSource := range vars {
+		if !token.IsIdentifier(name) {
+			return nil, fmt.Errorf("variable %q: not an identifier", name)
 		}
-		if _, err := parser.ParseExpr(t); err != nil {
-			return nil, fmt.Errorf("type of variable %s: %w", n, err)
+		if _, err := parser.ParseExpr(typeSource); err != nil {
+			return nil, fmt.Errorf("type of variable %s: %w", name, err)
 		}
 	}
-	return c.newEnv(maps.Clone(imports), list, maps.Clone(vars)), nil
+	return c.newEnv(maps.Clone(imports), parsedDecls, maps.Clone(vars)), nil
 }
 
+// newEnv returns an Env with its indexes and its hash. It keeps its arguments, and sorts decls.
 func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[string]string) *Env {
 	if imports == nil {
 		imports = map[string]string{}
@@ -70,31 +75,40 @@ func (c *Compiler) newEnv(imports map[string]string, decls []*Decl, vars map[str
 		byName: map[string]*Decl{}, methods: map[string][]*Decl{}, varTypes: map[string]ast.Expr{},
 		lowered: map[string]*lower.Code{},
 	}
-	// The parts of the hash are the imports, the declarations and the variables, with "" between
-	// these sections.
-	parts := make([]string, 0, 2*len(imports)+2*len(decls)+2*len(vars)+2)
-	for _, n := range slices.Sorted(maps.Keys(imports)) {
-		parts = append(parts, n, imports[n])
-	}
-	parts = append(parts, "")
 	for _, d := range decls {
-		for _, n := range d.names {
-			e.byName[n] = d
+		for _, name := range d.names {
+			e.byName[name] = d
 		}
-		parts = append(parts, d.Key, d.Source)
 	}
-	for _, d := range decls {
+	for _, d := range decls { // receiverType needs all of byName
 		if d.Kind == KindMethod {
 			t := e.receiverType(d)
 			e.methods[t] = append(e.methods[t], d)
 		}
 	}
-	parts = append(parts, "")
-	for _, n := range slices.Sorted(maps.Keys(vars)) {
-		parts = append(parts, n, vars[n])
-	}
-	e.hash = gosrc.HashOf(parts...)
+	e.hash = e.computeHash()
 	return e
+}
+
+// emptyEnv returns the Env of a namespace without content.
+func (c *Compiler) emptyEnv() *Env { return c.newEnv(nil, nil, nil) }
+
+// computeHash hashes the imports, the declarations and the variables, with "" between these
+// sections.
+func (e *Env) computeHash() Hash {
+	parts := make([]string, 0, 2*len(e.Imports)+2*len(e.Decls)+2*len(e.Vars)+2)
+	for _, name := range slices.Sorted(maps.Keys(e.Imports)) {
+		parts = append(parts, name, e.Imports[name])
+	}
+	parts = append(parts, "")
+	for _, d := range e.Decls {
+		parts = append(parts, d.Key, d.Source)
+	}
+	parts = append(parts, "")
+	for _, name := range slices.Sorted(maps.Keys(e.Vars)) {
+		parts = append(parts, name, e.Vars[name])
+	}
+	return gosrc.HashOf(parts...)
 }
 
 // receiverType returns the name of the type that has a method. The receiver may name it through
@@ -146,7 +160,7 @@ func (e *Env) varDecl() ast.Decl {
 	if len(e.Vars) == 0 {
 		return nil
 	}
-	g := &ast.GenDecl{Tok: token.VAR, TokPos: e.compiler.noPos, Lparen: e.compiler.noPos, Rparen: e.compiler.noPos}
+	g := &ast.GenDecl{Tok: token.VAR, TokPos: e.compiler.generatedPos, Lparen: e.compiler.generatedPos, Rparen: e.compiler.generatedPos}
 	for _, n := range slices.Sorted(maps.Keys(e.Vars)) {
 		g.Specs = append(g.Specs, &ast.ValueSpec{Names: []*ast.Ident{ast.NewIdent(n)}, Type: e.varType(n)})
 	}
@@ -156,6 +170,7 @@ func (e *Env) varDecl() ast.Decl {
 // varTypePrefix begins the folder name for positions in the type of a variable.
 const varTypePrefix = "the type of variable "
 
+// varType returns the syntax tree of a variable's type.
 func (e *Env) varType(name string) ast.Expr {
 	if x := e.varTypes[name]; x != nil {
 		return x

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// MaxMessages limits the number of messages in an Error.
+// MaxMessages limits the number of messages in one error.
 const MaxMessages = 10
 
 // SourceError reports that a cell is not valid Go in its namespace. Msgs holds the messages of the
@@ -22,8 +22,8 @@ type NotAllowedError struct {
 	Pos  string // line:col in the cell
 	// Internal reports a bug: the front end or the engine failed on valid source.
 	Internal bool
-	// OtherImports is set if a package is refused. It is a cell with the new imports that are
-	// allowed.
+	// OtherImports is set if a package is refused. It is Go source with the cell's other new
+	// imports, which are allowed but have not taken effect.
 	OtherImports string
 }
 

@@ -7,7 +7,7 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// farmSource declares package farm for cells. The engine's host contains the function bodies.
+// farmSource declares package farm for cells. The function bodies are compiled code of the engine.
 //
 // Programs get the same declarations from the root of the module. The comments differ, because
 // they describe cells. TestSameMembersAsInCells, in the root, fails if a declaration differs.

@@ -30,64 +30,68 @@ type FinalValue struct {
 // finalValues lists the values that the top-level statements leave in variables of the namespace,
 // in the order of their positions. It omits values that other code may replace.
 func (cc *checkedCell) finalValues() []FinalValue {
-	l := valueFinder{cell: cc, found: map[string]FinalValue{}}
-	for _, n := range cc.newVars {
-		if t := cc.pkg.Scope().Lookup(n).Type(); isStruct(t) { // other variables start as nil, which can always be stored
-			l.add(FinalValue{Name: n, Type: t, pos: cc.topVarIdents[n].Pos()})
+	finder := valueFinder{cell: cc, values: map[string]FinalValue{}}
+	// A new variable starts with its zero value, which can always be stored unless it is a struct.
+	for _, name := range cc.newVars {
+		if t := cc.pkg.Scope().Lookup(name).Type(); isStruct(t) {
+			finder.add(FinalValue{Name: name, Type: t, pos: cc.topVarIdents[name].Pos()})
 		}
 	}
 	for _, s := range cc.stmts {
 		switch s := s.(type) {
 		case *ast.AssignStmt:
 			for i, x := range s.Lhs {
-				l.addAssigned(x, s, i)
+				finder.addAssigned(x, s, i)
 			}
 		case *ast.ExprStmt:
 			if id := cc.lockedVar(s.X); id != nil {
-				l.add(FinalValue{Name: id.Name, Type: cc.info.TypeOf(id), Locked: true, pos: id.Pos()})
+				finder.add(FinalValue{Name: id.Name, Type: cc.info.TypeOf(id), Locked: true, pos: id.Pos()})
 			}
 		}
 	}
-	if len(l.found) > 0 {
-		l.dropReplaceable()
+	if len(finder.values) > 0 {
+		finder.dropReplaceable()
 	}
-	return slices.SortedFunc(maps.Values(l.found), func(a, b FinalValue) int { return int(a.pos - b.pos) })
+	return slices.SortedFunc(maps.Values(finder.values), func(a, b FinalValue) int { return int(a.pos - b.pos) })
 }
 
 // valueFinder collects final values by variable and path.
 type valueFinder struct {
-	cell  *checkedCell
-	found map[string]FinalValue
+	cell   *checkedCell
+	values map[string]FinalValue
 }
 
-func (l *valueFinder) add(x FinalValue) {
-	x.Pos = l.cell.c.positionText(x.pos)
-	l.found[x.Name+x.Path] = x
+func (f *valueFinder) add(value FinalValue) {
+	value.Pos = f.cell.compiler.positionText(value.pos)
+	f.values[value.Name+value.Path] = value
 }
 
 // addAssigned records the value that operand i of an assignment gets.
-func (l *valueFinder) addAssigned(x ast.Expr, s *ast.AssignStmt, i int) {
-	root, path := l.varAndPath(x)
+func (f *valueFinder) addAssigned(operand ast.Expr, assign *ast.AssignStmt, i int) {
+	root, path := f.varAndPath(operand)
 	if root == nil {
 		return
 	}
 	// The assignment replaces the earlier values at this path and below it.
-	maps.DeleteFunc(l.found, func(_ string, old FinalValue) bool { return old.Name == root.Name && strings.HasPrefix(old.Path, path) })
-	left := FinalValue{Name: root.Name, Path: path, pos: x.Pos()}
-	if len(s.Lhs) == len(s.Rhs) {
-		l.addValue(left, s.Rhs[i])
+	f.drop(func(old FinalValue) bool { return old.Name == root.Name && strings.HasPrefix(old.Path, path) })
+	value := FinalValue{Name: root.Name, Path: path, pos: operand.Pos()}
+	if len(assign.Lhs) == len(assign.Rhs) {
+		f.addValue(value, assign.Rhs[i])
 		return
 	}
-	t, ok := l.cell.info.TypeOf(s.Rhs[0]).(*types.Tuple)
-	if !ok || i >= t.Len() {
+	// The operands get the values of one expression, as in "a, b = g()".
+	results, ok := f.cell.info.TypeOf(assign.Rhs[0]).(*types.Tuple)
+	if !ok || i >= results.Len() {
 		return
 	}
-	left.Type, left.From = t.At(i).Type(), l.cell.calledFunc(s.Rhs[0])
-	l.add(left)
+	value.Type, value.From = results.At(i).Type(), f.cell.calledFunc(assign.Rhs[0])
+	f.add(value)
 }
 
-// addValue records the value of an expression, and the values inside a composite literal.
-func (l *valueFinder) addValue(left FinalValue, x ast.Expr) {
+// addValue records the value of an expression, and the values inside a composite literal. It
+// records only structs and the results of calls. The parameter target has the variable, the path
+// and the position, but no type yet.
+func (f *valueFinder) addValue(target FinalValue, x ast.Expr) {
 	x = ast.Unparen(x)
 	if isNil(x) {
 		return
@@ -97,11 +101,13 @@ func (l *valueFinder) addValue(left FinalValue, x ast.Expr) {
 			x = ast.Unparen(u.X)
 		}
 	}
-	t := l.cell.info.TypeOf(x)
-	if call, ok := x.(*ast.CallExpr); ok && !l.cell.isConversion(call) || isStruct(t) {
-		inner := left
-		inner.Type, inner.From = t, l.cell.calledFunc(x)
-		l.add(inner)
+	t := f.cell.info.TypeOf(x)
+	call, isCall := x.(*ast.CallExpr)
+	callsFunc := isCall && !f.cell.isConversion(call)
+	if callsFunc || isStruct(t) {
+		inner := target
+		inner.Type, inner.From = t, f.cell.calledFunc(x)
+		f.add(inner)
 	}
 	lit, ok := x.(*ast.CompositeLit)
 	if !ok { // other expressions, such as variables, may be nil
@@ -110,38 +116,38 @@ func (l *valueFinder) addValue(left FinalValue, x ast.Expr) {
 	if p, ok := t.Underlying().(*types.Pointer); ok { // an element of a literal may omit its type
 		t = p.Elem()
 	}
-	for i, e := range lit.Elts {
+	for i, elem := range lit.Elts {
 		step := "[" + strconv.Itoa(i) + "]"
-		kv, named := e.(*ast.KeyValueExpr)
-		if named {
-			e = kv.Value
+		pair, hasKey := elem.(*ast.KeyValueExpr)
+		if hasKey {
+			elem = pair.Value
 		}
 		s, isStruct := t.Underlying().(*types.Struct)
 		switch {
-		case isStruct && named:
-			step = "." + types.ExprString(kv.Key)
+		case isStruct && hasKey:
+			step = "." + types.ExprString(pair.Key)
 		case isStruct:
 			step = "." + s.Field(i).Name()
-		case named:
-			step = "[" + types.ExprString(kv.Key) + "]"
+		case hasKey:
+			step = "[" + types.ExprString(pair.Key) + "]"
 		}
-		inner := left
+		inner := target
 		inner.Path += step
-		l.addValue(inner, e)
+		f.addValue(inner, elem)
 	}
 }
 
 // varAndPath returns the namespace variable that an operand belongs to, and the path from the
 // variable to the operand. It returns nil for other operands.
-func (l *valueFinder) varAndPath(x ast.Expr) (root *ast.Ident, path string) {
+func (f *valueFinder) varAndPath(x ast.Expr) (root *ast.Ident, path string) {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.Ident:
-		if l.cell.isNamespaceVar(x) {
+		if f.cell.isNamespaceVar(x) {
 			return x, ""
 		}
 	case *ast.SelectorExpr:
-		if sel := l.cell.info.Selections[x]; sel != nil && sel.Kind() == types.FieldVal {
-			root, path = l.varAndPath(x.X)
+		if sel := f.cell.info.Selections[x]; sel != nil && sel.Kind() == types.FieldVal {
+			root, path = f.varAndPath(x.X)
 			return root, path + "." + x.Sel.Name
 		}
 	}
@@ -150,38 +156,45 @@ func (l *valueFinder) varAndPath(x ast.Expr) (root *ast.Ident, path string) {
 
 // dropReplaceable removes values that code other than the top-level statements may replace. It
 // compares only names, so it can remove too many.
-func (l *valueFinder) dropReplaceable() {
-	drop := func(gone func(FinalValue) bool) {
-		maps.DeleteFunc(l.found, func(_ string, x FinalValue) bool { return gone(x) })
-	}
-	for _, n := range l.cell.reachableCode() {
-		ast.Inspect(n, func(n ast.Node) bool {
+func (f *valueFinder) dropReplaceable() {
+	for _, code := range f.cell.reachableCode() {
+		for n := range ast.Preorder(code) {
 			switch n := n.(type) {
 			case *ast.AssignStmt:
-				if slices.Contains(l.cell.stmts, ast.Stmt(n)) { // addAssigned has handled it
-					return true
-				}
-				for i, x := range n.Lhs {
-					// Only nil, or one of several results, counts as a replacement. It drops the
-					// values whose variable or path has the operand's last name.
-					if n.Tok == token.ASSIGN && (len(n.Rhs) != len(n.Lhs) || isNil(n.Rhs[i])) {
-						name := types.ExprString(x)
-						name = name[strings.LastIndexByte(name, '.')+1:]
-						drop(func(x FinalValue) bool { return x.Name == name || strings.Contains(x.Path+".", "."+name+".") })
-					}
+				if !slices.Contains(f.cell.stmts, ast.Stmt(n)) { // addAssigned handles the top level
+					f.dropAssigned(n)
 				}
 			case *ast.UnaryExpr:
 				if id, ok := n.X.(*ast.Ident); ok && n.Op == token.AND { // code may change the variable through the pointer
-					drop(func(x FinalValue) bool { return x.Name == id.Name })
+					f.drop(func(v FinalValue) bool { return v.Name == id.Name })
 				}
 			case *ast.Ident:
 				if n.Name == "Unlock" || n.Name == "RUnlock" {
-					drop(func(x FinalValue) bool { return x.Locked })
+					f.drop(func(v FinalValue) bool { return v.Locked })
 				}
 			}
-			return true
-		})
+		}
 	}
+}
+
+// dropAssigned removes the values that an assignment may replace by nil, or by one of the results
+// of a call with several. These are the values whose variable or path has the last name of an
+// operand, such as "conn" for "s.conn = nil".
+func (f *valueFinder) dropAssigned(assign *ast.AssignStmt) {
+	if assign.Tok != token.ASSIGN {
+		return
+	}
+	for i, operand := range assign.Lhs {
+		if len(assign.Rhs) != len(assign.Lhs) || isNil(assign.Rhs[i]) {
+			name := types.ExprString(operand)
+			name = name[strings.LastIndexByte(name, '.')+1:]
+			f.drop(func(v FinalValue) bool { return v.Name == name || strings.Contains(v.Path+".", "."+name+".") })
+		}
+	}
+}
+
+func (f *valueFinder) drop(match func(FinalValue) bool) {
+	maps.DeleteFunc(f.values, func(_ string, v FinalValue) bool { return match(v) })
 }
 
 // reachableCode returns all code that the cell may run.

@@ -8,16 +8,20 @@ import (
 	"strings"
 
 	celljson "farm/internal/base/text/celljson"
-	"farm/internal/engine/internal/gosrc"
 	"farm/internal/engine/typeinfo/packages"
 )
 
+// This file has the reasons for which cells may not use a package or one of its members, and the
+// step of the compiler that refuses such members: checkAllowed.
+
 const (
 	// useProgram ends the reason for a refusal that does not apply to programs.
-	useProgram     = "; a program can use it (docs/programs.md)"
-	noFiles        = "a cell has no files" + useProgram
-	affectsProcess = "it changes the whole process, which also runs other cells"
-	runsLater      = "it runs code after the cell has returned"
+	useProgram       = "; a program can use it (docs/programs.md)"
+	noFiles          = "a cell has no files" + useProgram
+	affectsProcess   = "it changes the whole process, which also runs other cells"
+	runsLater        = "it runs code after the cell has returned"
+	showsEngineStack = "it would return the stack of the engine, not of the cell"
+	noLogger         = "the log of a cell is the output of its task"
 )
 
 // forbiddenMembers maps the members of allowed packages that cells may not use to the reason.
@@ -76,9 +80,9 @@ var forbiddenMembers = map[string]string{
 	"log.Llongfile":                     showsEngineStack,
 }
 
-// laterJSON lists the members of encoding/json that belong to encoding/json/v2 or
-// encoding/json/jsontext. The type data lacks them.
-var laterJSON = strings.Fields(`Options DefaultOptionsV1 CallMethodsWithLegacySemantics FormatByteArrayAsArray FormatBytesWithLegacySemantics
+// jsonV2Members lists the members of encoding/json that belong to encoding/json/v2 or
+// encoding/json/jsontext. Package typeinfo lacks them, so cells do not see them.
+var jsonV2Members = strings.Fields(`Options DefaultOptionsV1 CallMethodsWithLegacySemantics FormatByteArrayAsArray FormatBytesWithLegacySemantics
 	FormatDurationAsNano MatchCaseSensitiveDelimiter MergeWithLegacySemantics OmitEmptyWithLegacySemantics ParseBytesWithLooseRFC4648
 	ParseTimeWithLooseRFC3339 ReportErrorsWithLegacySemantics StringifyWithLegacySemantics UnmarshalArrayFromAnyLength
 	Number.MarshalJSONTo Number.UnmarshalJSONFrom UnmarshalTypeError.Err UnmarshalTypeError.Unwrap RawMessage.Canonicalize RawMessage.Clone
@@ -90,16 +94,11 @@ func whyHidden(p *types.Package, name string) string {
 	switch {
 	case isPartial(p): // such as os, of which cells see only a few members
 		return whyMemberForbidden(p.Path(), name)
-	case p.Path() == celljson.Path && slices.Contains(laterJSON, name):
+	case p.Path() == celljson.Path && slices.Contains(jsonV2Members, name):
 		return "cells have encoding/json without the additions of encoding/json/v2" + useProgram
 	}
 	return ""
 }
-
-const (
-	showsEngineStack = "it would return the stack of the engine, not of the cell"
-	noLogger         = "the log of a cell is the output of its task"
-)
 
 // whyMemberForbidden explains why cells cannot use a member of a package that they see only in
 // part.
@@ -135,38 +134,38 @@ func whyPackageForbidden(path string) string {
 }
 
 // checkAllowed refuses members of packages that cells may not use or that the engine does not have.
-func (cc *checkedCell) checkAllowed() error { return cc.c.checkAllowedIn(cc.info, cc.pkg, cc.file) }
+func (cc *checkedCell) checkAllowed() error {
+	return cc.compiler.checkAllowedIn(cc.info, cc.pkg, cc.file)
+}
 
+// checkAllowedIn refuses the first use of such a member in a type-checked file. It also refuses a
+// change to a variable of another package.
 func (c *Compiler) checkAllowedIn(info *types.Info, pkg *types.Package, file *ast.File) error {
-	type use struct {
-		pos token.Pos
-		err *NotAllowedError
-	}
-	var first *use // the earliest in the source; info.Uses has no order
-	for id, o := range info.Uses {
-		if o.Pkg() == nil || o.Pkg() == pkg {
+	var first *NotAllowedError // the earliest in the source; info.Uses has no order
+	var firstPos token.Pos
+	for id, obj := range info.Uses {
+		if obj.Pkg() == nil || obj.Pkg() == pkg {
 			continue
 		}
-		if o.Pkg() == types.Unsafe && unsafeMembers[o.Name()] {
+		if obj.Pkg() == types.Unsafe && unsafeMembers[obj.Name()] {
 			continue
 		}
-		name := gosrc.MemberName(o)
-		why := c.target.whyMemberForbidden(o.Pkg().Path() + "." + name)
+		member := memberPath(obj)
+		why := c.target.whyMemberForbidden(member)
 		if why == "" {
-			why = c.missingReason(o)
-			if why == "" {
-				continue
-			}
+			why = c.missingReason(obj)
 		}
-		if first == nil || id.Pos() < first.pos {
-			first = &use{id.Pos(), &NotAllowedError{What: o.Pkg().Path() + "." + name, Why: why, Pos: c.positionText(id.Pos())}}
+		if why != "" && (first == nil || id.Pos() < firstPos) {
+			first = &NotAllowedError{What: member, Why: why, Pos: c.positionText(id.Pos())}
+			firstPos = id.Pos()
 		}
 	}
 	if first != nil {
-		return first.err
+		return first
 	}
-	if s := findForeignChange(info, file); s != nil {
-		return &NotAllowedError{What: "changing " + info.Uses[s.Sel].Pkg().Path() + "." + s.Sel.Name, Why: "all cells share this variable", Pos: c.positionText(s.Pos())}
+	if changed := findForeignVarChange(info, file); changed != nil {
+		what := "changing " + info.Uses[changed.Sel].Pkg().Path() + "." + changed.Sel.Name
+		return &NotAllowedError{What: what, Why: "all cells share this variable", Pos: c.positionText(changed.Pos())}
 	}
 	return nil
 }

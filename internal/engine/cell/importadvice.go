@@ -14,9 +14,9 @@ import (
 
 // adviseImports returns the errors with a remedy for each undefined name that an import would
 // define, such as math in math.Pi.
-func (c *Compiler) adviseImports(list []types.Error, info *types.Info, f *ast.File) []types.Error {
-	list = sortErrors(list)
-	shown := list[:min(len(list), MaxMessages)]
+func (c *Compiler) adviseImports(typeErrs []types.Error, info *types.Info, f *ast.File) []types.Error {
+	typeErrs = sortErrors(typeErrs)
+	shown := typeErrs[:min(len(typeErrs), MaxMessages)] // shares its elements with typeErrs
 	for n := range ast.Preorder(f) {
 		selector, ok := n.(*ast.SelectorExpr)
 		if !ok {
@@ -26,17 +26,17 @@ func (c *Compiler) adviseImports(list []types.Error, info *types.Info, f *ast.Fi
 		if !ok || info.Uses[name] != nil {
 			continue
 		}
-		for i, e := range shown {
-			if e.Pos == name.Pos() && e.Msg == "undefined: "+name.Name { // the type checker exports no codes
+		for i, typeErr := range shown {
+			if typeErr.Pos == name.Pos() && typeErr.Msg == "undefined: "+name.Name { // the type checker exports no codes
 				shown[i].Msg += c.importAdvice(name.Name, selector.Sel.Name)
 			}
 		}
 	}
-	return list
+	return typeErrs
 }
 
-// importAdvice names the packages of cells that have the given name and member. It returns "" if
-// there are none.
+// importAdvice returns text such as `; add import "math"` with the allowed packages that have the
+// given name and member. It returns "" if there are none.
 func (c *Compiler) importAdvice(name, member string) string {
 	var found []string
 	for _, candidate := range slices.Concat(packages.Allowed, partialPaths, packages.Gonum, []string{"farm", nsimport.Library}) {

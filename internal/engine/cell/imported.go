@@ -35,19 +35,12 @@ func (e *MissingImportsError) Error() string {
 func (c *Compiler) SetImportedNamespaces(imported map[string]ImportedNamespace) error {
 	c.importer.importedNamespaces = nil
 	packages := map[string]*types.Package{}
-	for name, g := range imported {
-		if g.Env.asImportedNamespace[g.Alias] == nil {
-			pkg, err := g.Env.checkSignatures()
-			if err != nil {
-				return fmt.Errorf("namespace %s: %w", name, err)
-			}
-			pkg.SetName(g.Alias)
-			if g.Env.asImportedNamespace == nil || len(g.Env.asImportedNamespace) > maxAliases {
-				g.Env.asImportedNamespace = map[string]*types.Package{}
-			}
-			g.Env.asImportedNamespace[g.Alias] = pkg
+	for name, ns := range imported {
+		pkg, err := ns.Env.packageNamed(ns.Alias)
+		if err != nil {
+			return fmt.Errorf("namespace %s: %w", name, err)
 		}
-		packages[name] = g.Env.asImportedNamespace[g.Alias]
+		packages[name] = pkg
 	}
 	c.importer.importedNamespaces = packages
 	return nil
@@ -55,6 +48,23 @@ func (c *Compiler) SetImportedNamespaces(imported map[string]ImportedNamespace) 
 
 // maxAliases is the number of names under which an Env caches its types.
 const maxAliases = 2048
+
+// packageNamed returns the types of the namespace for a cell that imports it under an alias.
+func (e *Env) packageNamed(alias string) (*types.Package, error) {
+	if pkg := e.asImportedNamespace[alias]; pkg != nil {
+		return pkg, nil
+	}
+	pkg, err := e.checkSignatures()
+	if err != nil {
+		return nil, err
+	}
+	pkg.SetName(alias)
+	if e.asImportedNamespace == nil || len(e.asImportedNamespace) > maxAliases {
+		e.asImportedNamespace = map[string]*types.Package{}
+	}
+	e.asImportedNamespace[alias] = pkg
+	return pkg, nil
+}
 
 // importedNamespace returns the package of a namespace. It is empty if SetImportedNamespaces has
 // not provided it.
@@ -83,8 +93,8 @@ func (e *Env) Aliases(imports []nsimport.Spec) map[string]string {
 			aliases[alias] = name
 		}
 	}
-	for _, im := range imports {
-		aliases[im.Alias] = im.Namespace
+	for _, spec := range imports {
+		aliases[spec.Alias] = spec.Namespace
 	}
 	delete(aliases, "_")
 	return aliases
@@ -103,15 +113,15 @@ func (e *Env) mentionsImportedNamespace(d *Decl) bool {
 
 // checkNamespaceImport checks the import of a namespace under a name. The name can stand for
 // another namespace than in earlier cells.
-func (pc *parsedCell) checkNamespaceImport(is *ast.ImportSpec, name, path string) error {
+func (pc *parsedCell) checkNamespaceImport(spec *ast.ImportSpec, name, path string) error {
 	if !token.IsIdentifier(name) || name == "main" || name == "init" {
-		return pc.errorAt(is.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
+		return pc.errorAt(spec.Pos(), "%s cannot be a name in Go code: write import other %q", name, path)
 	}
 	// Forget an earlier cell's import under this name, so that the new one is no conflict.
 	if old := pc.imports[name]; isNamespacePath(old) && pc.namespaceImports[name] == nil {
 		delete(pc.imports, name)
 	}
-	pc.namespaceImports[name] = is
+	pc.namespaceImports[name] = spec
 	return nil
 }
 
@@ -135,7 +145,7 @@ func (pc *parsedCell) checkRenamedImportedNamespaces() error {
 // Signatures returns the declarations of a cell without its statements and function bodies, which
 // may use namespaces that the compiler does not have.
 func (c *Compiler) Signatures(src string) (*types.Package, error) {
-	pc := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
+	pc := c.newParsedCell(c.emptyEnv(), nil)
 	if err := pc.parseCell(src); err != nil {
 		return nil, err
 	}
@@ -144,8 +154,8 @@ func (c *Compiler) Signatures(src string) (*types.Package, error) {
 
 // allowUnexported removes the errors about unexported members of imported namespaces. The type
 // checker has recorded these members all the same.
-func allowUnexported(list []types.Error, info *types.Info) []types.Error {
-	if len(list) == 0 {
+func allowUnexported(typeErrs []types.Error, info *types.Info) []types.Error {
+	if len(typeErrs) == 0 {
 		return nil
 	}
 	members := map[token.Pos]bool{}
@@ -154,7 +164,7 @@ func allowUnexported(list []types.Error, info *types.Info) []types.Error {
 			members[id.Pos()] = true
 		}
 	}
-	return slices.DeleteFunc(list, func(e types.Error) bool { return members[e.Pos] && strings.Contains(e.Msg, "not exported by package") })
+	return slices.DeleteFunc(typeErrs, func(e types.Error) bool { return members[e.Pos] && strings.Contains(e.Msg, "not exported by package") })
 }
 
 // missingImports returns an error if the checked code uses namespaces that were not provided.

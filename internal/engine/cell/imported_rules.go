@@ -22,7 +22,7 @@ func DeclaredTypes(t types.Type, fn func(*types.TypeName)) {
 
 // NamedTypes calls fn for each type that t names, except for the predeclared types.
 func NamedTypes(t types.Type, fn func(*types.TypeName)) {
-	var parts []types.Type
+	var parts []types.Type // of a named type only its arguments, not its definition
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		if o := t.Obj(); o.Pkg() != nil {
@@ -48,41 +48,44 @@ func HasImportedType(t types.Type) (found bool) {
 // on an imported one. That is an error only if the namespace is stored afterwards, so not for a
 // private one.
 func (cc *checkedCell) checkNamespaceImportRules() (unkeepable, err error) {
-	if len(cc.c.importer.importedNamespaces) == 0 {
+	if len(cc.compiler.importer.importedNamespaces) == 0 {
 		return nil, nil
 	}
-	ast.Inspect(cc.file, func(n ast.Node) bool {
-		a, ok := n.(*ast.AssignStmt)
-		if !ok || len(a.Lhs) != len(a.Rhs) {
-			return true
+	for n := range ast.Preorder(cc.file) {
+		assign, ok := n.(*ast.AssignStmt)
+		if !ok || len(assign.Lhs) != len(assign.Rhs) {
+			continue
 		}
-		for i, target := range a.Lhs {
-			switch v := cc.storedVar(target); {
-			case v == nil || !types.IsInterface(cc.info.TypeOf(target)): // the type checker covers the others
-			case v.Pkg() == cc.pkg && unkeepable == nil:
-				unkeepable = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
-			case gosrc.IsImportedNamespace(v.Pkg()) && err == nil:
-				err = cc.checkStore(target, v, cc.info.TypeOf(a.Rhs[i]))
+		for i, target := range assign.Lhs {
+			variable := cc.rootVar(target)
+			// Only an interface can receive a value of a foreign type without a type error.
+			if variable == nil || !types.IsInterface(cc.info.TypeOf(target)) {
+				continue
+			}
+			switch {
+			case variable.Pkg() == cc.pkg && unkeepable == nil:
+				unkeepable = cc.checkStore(target, variable, cc.info.TypeOf(assign.Rhs[i]))
+			case gosrc.IsImportedNamespace(variable.Pkg()) && err == nil:
+				err = cc.checkStore(target, variable, cc.info.TypeOf(assign.Rhs[i]))
 			}
 		}
-		return true
-	})
+	}
 	if unkeepable == nil {
-		unkeepable = cc.checkKept()
+		unkeepable = cc.checkNewVarsAndDecls()
 	}
 	return unkeepable, err
 }
 
-// storedVar returns the top-level variable of which x is a part, or nil.
-func (cc *checkedCell) storedVar(x ast.Expr) types.Object {
+// rootVar returns the top-level variable of which x is a part, or nil.
+func (cc *checkedCell) rootVar(x ast.Expr) types.Object {
 	switch x := ast.Unparen(x).(type) {
 	case *ast.IndexExpr:
-		return cc.storedVar(x.X)
+		return cc.rootVar(x.X)
 	case *ast.SelectorExpr:
 		if o := cc.info.Uses[x.Sel]; isImportedMember(o) {
 			return o
 		}
-		return cc.storedVar(x.X)
+		return cc.rootVar(x.X)
 	case *ast.Ident:
 		if o := cc.info.Uses[x]; o != nil && o.Parent() == cc.pkg.Scope() {
 			return o
@@ -91,25 +94,26 @@ func (cc *checkedCell) storedVar(x ast.Expr) types.Object {
 	return nil
 }
 
-// checkStore returns an error if t names a type that the variable's namespace does not declare.
-func (cc *checkedCell) checkStore(at ast.Expr, v types.Object, t types.Type) (err error) {
-	DeclaredTypes(t, func(o *types.TypeName) {
-		if o.Pkg() == v.Pkg() {
+// checkStore returns an error if valueType names a type that the variable's namespace does not
+// declare.
+func (cc *checkedCell) checkStore(target ast.Expr, variable types.Object, valueType types.Type) (err error) {
+	DeclaredTypes(valueType, func(declared *types.TypeName) {
+		if declared.Pkg() == variable.Pkg() {
 			return
 		}
-		name := o.Name()
-		if gosrc.IsImportedNamespace(o.Pkg()) {
-			name = o.Pkg().Name() + "." + name
+		name := declared.Name()
+		if gosrc.IsImportedNamespace(declared.Pkg()) {
+			name = declared.Pkg().Name() + "." + name
 		}
-		err = cc.errorAt(at.Pos(), "%s cannot store a value of type %s, which another namespace declares: convert the value, or use a variable inside a block",
-			types.ExprString(at), name)
+		err = cc.errorAt(target.Pos(), "%s cannot store a value of type %s, which another namespace declares: convert the value, or use a variable inside a block",
+			types.ExprString(target), name)
 	})
 	return err
 }
 
-// checkKept returns an error if a new variable or declaration of the cell depends on an imported
-// namespace. Only the bodies of plain functions may use one.
-func (cc *checkedCell) checkKept() (err error) {
+// checkNewVarsAndDecls returns an error if a new variable or declaration of the cell depends on an
+// imported namespace. Only the bodies of plain functions may use one.
+func (cc *checkedCell) checkNewVarsAndDecls() (err error) {
 	for _, name := range cc.newVars {
 		v := cc.pkg.Scope().Lookup(name)
 		if err := cc.checkStore(cc.topVarIdents[name], v, v.Type()); err != nil {
@@ -117,11 +121,11 @@ func (cc *checkedCell) checkKept() (err error) {
 		}
 	}
 	for _, d := range cc.added {
-		var fixed ast.Node = d.node // the part that must not use an imported namespace
+		var restricted ast.Node = d.node // the part that must not use an imported namespace
 		if d.Kind == KindFunc {
-			fixed = gosrc.WithoutBody(d.node)
+			restricted = gosrc.WithoutBody(d.node)
 		}
-		ast.Inspect(fixed, func(n ast.Node) bool {
+		ast.Inspect(restricted, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && err == nil && isImportedMember(cc.info.Uses[s.Sel]) {
 				err = cc.errorAt(s.Pos(), "%s cannot use %s here: in a named namespace, only statements and the bodies of functions without receiver "+
 					"and type parameters can use other namespaces", d.Key, types.ExprString(s))

@@ -30,7 +30,7 @@ func (im *cellImporter) Import(path string) (*types.Package, error) {
 	if name, ok := strings.CutPrefix(path, nsimport.Prefix); ok {
 		return im.importedNamespace(name), nil
 	}
-	if path == nsimport.Library {
+	if path == nsimport.Library { // package coord
 		return im.importLibrary()
 	}
 	if path != "farm" {
@@ -42,7 +42,7 @@ func (im *cellImporter) Import(path string) (*types.Package, error) {
 	return im.farm, nil
 }
 
-// needsVM reports whether only the engine vm has a package. It does not cover gonum.
+// needsVM reports whether only the engine vm has a package. Callers test for gonum themselves.
 func needsVM(path string) bool {
 	return slices.Contains(packages.VMOnly, path) || isNamespacePath(path) || path == nsimport.Library
 }

@@ -24,7 +24,10 @@ func IsLiteral(name string) bool { return strings.HasPrefix(name, LiteralPrefix)
 // Literal stores a function literal of a cell's statements as a declaration, so that the function
 // can be rebuilt after the cell has ended. The declaration is a function that returns the literal.
 // Its parameters are the variables that the literal captures, in a fixed order. Literals with the
-// same source and captured variables share one declaration.
+// same source and captured variables share one declaration. For example, a literal that captures
+// the local variable n becomes
+//
+//	func __lit_HASH(n int) any { return func() int { return n } }
 type Literal struct {
 	Name    string            // LiteralPrefix and a hash
 	Source  string            // source of the declaration
@@ -38,10 +41,10 @@ func (l *Literal) Decl() Decl { return Decl{Key: l.Name, Kind: KindFunc, Source:
 
 // findLiterals describes the outermost function literals in the code that the unit runs once.
 func (cc *checkedCell) findLiterals() map[*ast.FuncLit]*Literal {
-	out := map[*ast.FuncLit]*Literal{}
+	literals := map[*ast.FuncLit]*Literal{}
 	find := func(n ast.Node) bool {
 		if lit, ok := n.(*ast.FuncLit); ok {
-			out[lit] = cc.describeLiteral(lit)
+			literals[lit] = cc.describeLiteral(lit)
 			return false
 		}
 		return true
@@ -52,7 +55,7 @@ func (cc *checkedCell) findLiterals() map[*ast.FuncLit]*Literal {
 	for _, f := range cc.runOnce {
 		ast.Inspect(f, find)
 	}
-	return out
+	return literals
 }
 
 // describeLiteral returns the declaration that stores a function literal.
@@ -77,10 +80,12 @@ func (cc *checkedCell) describeLiteral(lit *ast.FuncLit) *Literal {
 		}
 		params = append(params, v.Name()+" "+text)
 	}
+	// Keep only the imports that typeExpr has added.
 	maps.DeleteFunc(imports, func(n, _ string) bool { return cc.after.Imports[n] != "" })
 	// If the literal means the old variable of a name that the cell declares again, its source must
 	// reach that variable through a captured pointer: x becomes (*__was_x).
-	stored := newLiteral(params, throughPointers(src, lit.Pos(), cc.capturedUses, capturedPrefix)+" }")
+	src = throughPointers(src, lit.Pos(), cc.capturedUses, capturedPrefix)
+	stored := newLiteral(params, src+" }")
 	stored.Imports = imports
 	return stored
 }
@@ -94,16 +99,16 @@ func newLiteral(params []string, tail string) *Literal {
 	return &Literal{Name: name, Source: "func " + name + rest}
 }
 
-// withCaptured returns a stored literal that also captures the given variables. The map exprs has
+// withCaptured returns the stored literal d with further captured variables. The map varTypes has
 // the source of their types.
-func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
+func withCaptured(d *Decl, vars []string, varTypes map[string]string) *Literal {
 	head, tail, _ := strings.Cut(d.Source, literalReturn)
 	var params []string
 	if _, captured, _ := strings.Cut(head, "("); captured != "" {
 		params = append(params, captured)
 	}
-	for _, n := range vars {
-		params = append(params, n+" "+exprs[n])
+	for _, name := range vars {
+		params = append(params, name+" "+varTypes[name])
 	}
 	return newLiteral(params, tail)
 }
@@ -111,31 +116,31 @@ func withCaptured(d *Decl, vars []string, exprs map[string]string) *Literal {
 // capturedVars lists the variables from outside the literal that it uses, in the order of their
 // first use. It returns an error if the literal uses types or constants that are declared inside a
 // block.
-func (cc *checkedCell) capturedVars(lit *ast.FuncLit) (list []*types.Var, err error) {
+func (cc *checkedCell) capturedVars(lit *ast.FuncLit) (captured []*types.Var, err error) {
 	seen := map[types.Object]bool{}
 	ast.Inspect(lit, func(n ast.Node) bool {
 		id, ok := n.(*ast.Ident)
 		if !ok || err != nil {
 			return err == nil
 		}
-		o := cc.info.Uses[id]
-		if o == nil || seen[o] || o.Pkg() != cc.pkg || !declaredAround(o, lit, cc.pkg) {
+		obj := cc.info.Uses[id]
+		if obj == nil || seen[obj] || obj.Pkg() != cc.pkg || !declaredAround(obj, lit, cc.pkg) {
 			return true
 		}
-		seen[o] = true
-		switch o := o.(type) {
+		seen[obj] = true
+		switch obj := obj.(type) {
 		case *types.Var:
-			if !o.IsField() {
-				list = append(list, o)
+			if !obj.IsField() {
+				captured = append(captured, obj)
 			}
 		case *types.TypeName:
-			err = fmt.Errorf("it uses the type %s, which is declared inside a block: declare it at top level", o.Name())
+			err = fmt.Errorf("it uses the type %s, which is declared inside a block: declare it at top level", obj.Name())
 		case *types.Const:
-			err = fmt.Errorf("it uses the constant %s, which is declared inside a block: declare it at top level", o.Name())
+			err = fmt.Errorf("it uses the constant %s, which is declared inside a block: declare it at top level", obj.Name())
 		}
 		return true
 	})
-	return list, err
+	return captured, err
 }
 
 // declaredAround reports whether an object is declared in the statements around a literal.
@@ -150,7 +155,7 @@ func declaredAround(o types.Object, lit *ast.FuncLit, pkg *types.Package) bool {
 
 // sourceText returns the source text of a node in the statements.
 func (pc *parsedCell) sourceText(n ast.Node) (string, bool) {
-	f := pc.c.fset.File(n.Pos())
+	f := pc.compiler.fset.File(n.Pos())
 	text, ok := pc.sources[f]
 	if !ok {
 		return "", false
@@ -164,11 +169,11 @@ func (pc *parsedCell) sourceText(n ast.Node) (string, bool) {
 
 // keepSource stores the text of a parsed file for sourceText.
 func (pc *parsedCell) keepSource(f *ast.File, text string) {
-	if pc.c.target != VM { // only the vm stores function literals
+	if pc.compiler.target != VM { // only the vm stores function literals
 		return
 	}
 	if pc.sources == nil {
 		pc.sources = map[*token.File]string{}
 	}
-	pc.sources[pc.c.fset.File(f.Package)] = text
+	pc.sources[pc.compiler.fset.File(f.Package)] = text
 }

@@ -16,24 +16,25 @@ func (c *Compiler) Members(env *Env, path string) []string {
 	if p := c.importedPackage(env, path); p != nil {
 		return c.importMembers(p)
 	}
-	o := c.lookup(env, path)
-	if o == nil {
+	obj := c.lookup(env, path)
+	if obj == nil {
 		return nil
 	}
-	_, isType := o.(*types.TypeName)
+	_, isType := obj.(*types.TypeName)
 	pkg, _ := env.Types() // lookup has called it successfully
-	found := map[string]bool{}
+	candidates := map[string]bool{}
 	// After the name of a type, only its methods can follow.
-	collectMembers(o.Type(), pkg, found, !isType, map[types.Type]bool{})
-	var out []string
-	for name := range found {
+	withFields := !isType
+	collectMembers(obj.Type(), pkg, candidates, withFields, map[types.Type]bool{})
+	var members []string
+	for name := range candidates {
 		// Ambiguous and hidden members cannot be selected.
-		if m, _, _ := types.LookupFieldOrMethod(o.Type(), true, pkg, name); m != nil && c.target.whyMemberForbidden(memberPath(m)) == "" {
-			out = append(out, name)
+		if m, _, _ := types.LookupFieldOrMethod(obj.Type(), true, pkg, name); m != nil && c.target.whyMemberForbidden(memberPath(m)) == "" {
+			members = append(members, name)
 		}
 	}
-	slices.Sort(out)
-	return out
+	slices.Sort(members)
+	return members
 }
 
 // Describe returns the declaration of path in a cell of env, such as "var x int". path can name a
@@ -56,6 +57,7 @@ func (c *Compiler) Describe(env *Env, path string) string {
 	})
 }
 
+// importedPackage returns the package that env imports under a name, or nil.
 func (c *Compiler) importedPackage(env *Env, name string) *types.Package {
 	path, ok := env.Imports[name]
 	if !ok {
@@ -75,25 +77,27 @@ func (c *Compiler) lookup(env *Env, path string) types.Object {
 		return nil
 	}
 	names := strings.Split(path, ".")
-	o := pkg.Scope().Lookup(names[0])
-	names = names[1:]
-	if p := c.importedPackage(env, strings.Split(path, ".")[0]); p != nil && len(names) > 0 {
-		if !slices.Contains(c.importMembers(p), names[0]) {
+	first, selectors := names[0], names[1:]
+	obj := pkg.Scope().Lookup(first)
+	if imported := c.importedPackage(env, first); imported != nil && len(selectors) > 0 {
+		if !slices.Contains(c.importMembers(imported), selectors[0]) {
 			return nil
 		}
-		o, names = p.Scope().Lookup(names[0]), names[1:]
-	} else if o == nil {
-		o = types.Universe.Lookup(path)
+		obj = imported.Scope().Lookup(selectors[0])
+		selectors = selectors[1:]
+	} else if obj == nil {
+		obj = types.Universe.Lookup(path)
 	}
-	for _, name := range names {
-		if o == nil || o.Type() == nil {
+	for _, name := range selectors {
+		if obj == nil || obj.Type() == nil {
 			return nil
 		}
-		o, _, _ = types.LookupFieldOrMethod(o.Type(), true, pkg, name)
+		obj, _, _ = types.LookupFieldOrMethod(obj.Type(), true, pkg, name)
 	}
-	return o
+	return obj
 }
 
+// importMembers lists the members of a package that cells can use.
 func (c *Compiler) importMembers(p *types.Package) []string {
 	var out []string
 	for _, name := range p.Scope().Names() {
@@ -113,9 +117,9 @@ func memberPath(o types.Object) string {
 	return o.Pkg().Path() + "." + gosrc.MemberName(o)
 }
 
-// collectMembers adds the names of the fields and methods of t to found, including those of
+// collectMembers adds the names of the fields and methods of t to names, including those of
 // embedded fields.
-func collectMembers(t types.Type, pkg *types.Package, found map[string]bool, fields bool, seen map[types.Type]bool) {
+func collectMembers(t types.Type, pkg *types.Package, names map[string]bool, withFields bool, seen map[types.Type]bool) {
 	if p, ok := t.Underlying().(*types.Pointer); ok {
 		t = p.Elem()
 	}
@@ -125,24 +129,24 @@ func collectMembers(t types.Type, pkg *types.Package, found map[string]bool, fie
 	seen[t] = true
 	add := func(o types.Object) {
 		if o.Exported() || o.Pkg() == pkg {
-			found[o.Name()] = true
+			names[o.Name()] = true
 		}
 	}
-	set := types.NewMethodSet(types.NewPointer(t))
+	methods := types.NewMethodSet(types.NewPointer(t))
 	if types.IsInterface(t) {
-		set = types.NewMethodSet(t)
+		methods = types.NewMethodSet(t)
 	}
-	for m := range set.Methods() {
+	for m := range methods.Methods() {
 		add(m.Obj())
 	}
 	s, ok := t.Underlying().(*types.Struct)
-	if !ok || !fields {
+	if !ok || !withFields {
 		return
 	}
 	for f := range s.Fields() {
 		add(f)
 		if f.Embedded() {
-			collectMembers(f.Type(), pkg, found, true, seen)
+			collectMembers(f.Type(), pkg, names, withFields, seen)
 		}
 	}
 }

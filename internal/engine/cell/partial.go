@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"path"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 
@@ -49,28 +50,22 @@ var partialPackages = sync.OnceValue(func() []*types.Package {
 })
 
 // isPartial reports whether cells see only a part of the package.
-func isPartial(p *types.Package) bool {
-	for _, q := range partialPackages() {
-		if p == q {
-			return true
-		}
-	}
-	return false
-}
+func isPartial(p *types.Package) bool { return slices.Contains(partialPackages(), p) }
 
-// hiddenMember returns an error for the first use of a member that cells do not see, or nil. The
-// type checker reports such a member as undefined; this error gives the true reason.
-func (c *Compiler) hiddenMember(info *types.Info, f *ast.File) error {
+// checkHiddenMembers returns an error for the first use of a member that cells do not see, or nil.
+// The type checker reports such a member as undefined; this error gives the true reason.
+func (c *Compiler) checkHiddenMembers(info *types.Info, f *ast.File) error {
 	var first *NotAllowedError
-	var at token.Pos
+	var firstPos token.Pos
 	ast.Inspect(f, func(n ast.Node) bool {
-		s, ok := n.(*ast.SelectorExpr)
-		if !ok || first != nil && s.Sel.Pos() >= at {
+		sel, ok := n.(*ast.SelectorExpr)
+		if !ok || (first != nil && sel.Sel.Pos() >= firstPos) {
 			return true
 		}
-		what, why := hiddenMemberName(info, s)
+		what, why := explainHiddenMember(info, sel)
 		if why != "" {
-			first, at = &NotAllowedError{What: what, Why: why, Pos: c.positionText(s.Sel.Pos())}, s.Sel.Pos()
+			firstPos = sel.Sel.Pos()
+			first = &NotAllowedError{What: what, Why: why, Pos: c.positionText(firstPos)}
 		}
 		return true
 	})
@@ -80,65 +75,72 @@ func (c *Compiler) hiddenMember(info *types.Info, f *ast.File) error {
 	return first
 }
 
-func hiddenMemberName(info *types.Info, s *ast.SelectorExpr) (what, why string) {
-	if id, ok := s.X.(*ast.Ident); ok {
+// explainHiddenMember returns the full name of the member that a selector lacks, and the reason why
+// cells do not see it. The reason is "" if the member exists or is simply undefined.
+func explainHiddenMember(info *types.Info, sel *ast.SelectorExpr) (what, why string) {
+	if id, ok := sel.X.(*ast.Ident); ok {
 		if p, ok := info.Uses[id].(*types.PkgName); ok {
-			if p.Imported().Scope().Lookup(s.Sel.Name) != nil {
+			if p.Imported().Scope().Lookup(sel.Sel.Name) != nil {
 				return "", ""
 			}
-			what = p.Imported().Path() + "." + s.Sel.Name
-			return what, whyHidden(p.Imported(), s.Sel.Name)
+			what = p.Imported().Path() + "." + sel.Sel.Name
+			return what, whyHidden(p.Imported(), sel.Sel.Name)
 		}
 	}
-	t := info.TypeOf(s.X)
+	// The selector names a field or a method.
+	t := info.TypeOf(sel.X)
 	if t == nil {
 		return "", ""
 	}
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()
 	}
-	n, ok := types.Unalias(t).(*types.Named)
-	if !ok || n.Obj().Pkg() == nil {
+	named, ok := types.Unalias(t).(*types.Named)
+	if !ok || named.Obj().Pkg() == nil {
 		return "", ""
 	}
-	if o, _, _ := types.LookupFieldOrMethod(n, true, n.Obj().Pkg(), s.Sel.Name); o != nil && o.Exported() {
+	if o, _, _ := types.LookupFieldOrMethod(named, true, named.Obj().Pkg(), sel.Sel.Name); o != nil && o.Exported() {
 		return "", ""
 	}
-	name := n.Obj().Name() + "." + s.Sel.Name
-	return n.Obj().Pkg().Path() + "." + name, whyHidden(n.Obj().Pkg(), name)
+	name := named.Obj().Name() + "." + sel.Sel.Name
+	return named.Obj().Pkg().Path() + "." + name, whyHidden(named.Obj().Pkg(), name)
 }
 
-// findForeignChange returns the first assignment to a variable of another package, or nil. Such a
-// variable belongs to the whole process, which also runs other cells. The variables of gonum are
+// findForeignVarChange returns the first assignment to a variable of another package, or nil. Such
+// a variable belongs to the whole process, which also runs other cells. The variables of gonum are
 // lookup tables, so assignments to their elements count too. Taking the address counts for gonum
 // and for partial packages, because code could assign through the pointer.
-func findForeignChange(info *types.Info, file *ast.File) *ast.SelectorExpr {
+func findForeignVarChange(info *types.Info, file *ast.File) *ast.SelectorExpr {
 	var found *ast.SelectorExpr
-	check := func(x ast.Expr, assigned bool) {
-		s := foreignVar(info, x)
-		if s == nil || found != nil {
+	const assigned, addressed = true, false
+	check := func(operand ast.Expr, isAssigned bool) {
+		variable := foreignVar(info, operand)
+		if variable == nil || found != nil {
 			return
 		}
-		p := info.Uses[s.Sel].Pkg()
-		// "main" is a namespace. s == ast.Unparen(x) means the whole variable, not a part of it.
-		if p != nil && p.Path() != "main" && ((assigned || isPartial(p)) && s == ast.Unparen(x) || packages.IsGonum(p.Path())) {
-			found = s
+		pkg := info.Uses[variable.Sel].Pkg()
+		if pkg == nil || pkg.Path() == "main" { // cells may change the variables of namespaces
+			return
+		}
+		isWholeVar := variable == ast.Unparen(operand)
+		if packages.IsGonum(pkg.Path()) || (isWholeVar && (isAssigned || isPartial(pkg))) {
+			found = variable
 		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.AssignStmt:
 			for _, x := range n.Lhs {
-				check(x, true)
+				check(x, assigned)
 			}
 		case *ast.RangeStmt:
-			check(n.Key, true)
-			check(n.Value, true)
+			check(n.Key, assigned)
+			check(n.Value, assigned)
 		case *ast.IncDecStmt:
-			check(n.X, true)
+			check(n.X, assigned)
 		case *ast.UnaryExpr:
 			if n.Op == token.AND {
-				check(n.X, false)
+				check(n.X, addressed)
 			}
 		}
 		return found == nil

@@ -7,6 +7,9 @@ import (
 	"strings"
 )
 
+// The file name of a position says where its source comes from: "cell#7/u.go" has the statements of
+// unit 7, and "KEY/u.go" the declaration with that key.
+
 // cellFile returns the file name for the statements of the current cell.
 func (c *Compiler) cellFile() string {
 	return "cell" + cellNumberSeparator + strconv.Itoa(c.units) + "/" + BaseFile
@@ -23,11 +26,11 @@ func CellNumber(folder string) (n int, ok bool) {
 // positions in the cell.
 func (c *Compiler) positionText(pos token.Pos) string {
 	p := c.fset.Position(pos)
-	if d, ok := c.declaredAt[p.Filename]; ok {
+	if start, ok := c.declaredAt[p.Filename]; ok {
 		if p.Line == 1 {
-			p.Column += d.Column - 1
+			p.Column += start.Column - 1
 		}
-		p.Line += d.Line - 1
+		p.Line += start.Line - 1
 		p.Filename = c.cellFile()
 	}
 	return formatPosition(p)
@@ -37,7 +40,9 @@ func (c *Compiler) positionText(pos token.Pos) string {
 // other positions.
 func formatPosition(p token.Position) string {
 	name := strings.TrimSuffix(p.Filename, "/"+BaseFile)
-	if _, ok := CellNumber(name); ok || name == "cell" || name == "" || name == BaseFile {
+	_, inStatements := CellNumber(name)
+	// "cell" is the file that splitCell scans. The other two names have no folder.
+	if inStatements || name == "cell" || name == "" || name == BaseFile {
 		return fmt.Sprintf("%d:%d", p.Line, p.Column)
 	}
 	if IsLiteral(name) { // the generated declaration that stores a function literal

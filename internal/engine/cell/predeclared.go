@@ -19,7 +19,7 @@ func (pc *parsedCell) checkPredeclared(name string) error {
 	case nil: // not predeclared
 		return nil
 	case *types.Builtin:
-		if pc.c.target == VM || name == "min" || name == "max" {
+		if pc.compiler.target == VM || name == "min" || name == "max" {
 			return nil
 		}
 		return pc.errorAt(pos, "%s is predeclared, and the engine yaegi needs it: choose another name for a variable", name)
@@ -52,7 +52,7 @@ func (rc *resolvedCell) checkBuiltinsInStatements(body ast.Node, info *types.Inf
 		return nil
 	}
 	return rc.errorAt(rc.topVarIdents[id.Name].Pos(), "the variable %s would hide the built-in function from the whole cell, "+
-		"which calls it at %s: choose another name for the variable", id.Name, rc.c.positionText(id.Pos()))
+		"which calls it at %s: choose another name for the variable", id.Name, rc.compiler.positionText(id.Pos()))
 }
 
 // checkBuiltinsInDecls refuses a variable that would change the meaning of a declaration of an
@@ -64,18 +64,18 @@ func (rc *resolvedCell) checkBuiltinsInDecls() error {
 	if !slices.ContainsFunc(rc.kept, atRisk) {
 		return nil
 	}
-	_, info, _ := rc.c.typecheck(rc.c.buildFile(rc.before, atRisk, nil)) // the check of the whole package reports errors
+	_, info, _ := rc.compiler.typecheck(rc.compiler.buildFile(rc.before, atRisk, nil)) // the check of the whole package reports errors
 	for _, d := range rc.kept {
 		id := rc.hiddenBuiltin(d.node, info)
 		if id == nil {
 			continue
 		}
-		user := d.Key
+		caller := d.Key
 		if IsLiteral(d.Key) {
-			user = "a function literal in a variable"
+			caller = "a function literal in a variable"
 		}
 		return rc.errorAt(rc.topVarIdents[id.Name].Pos(), "the variable %s would hide the built-in function from %s, "+
-			"which calls it: choose another name for the variable", id.Name, user)
+			"which calls it: choose another name for the variable", id.Name, caller)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"go/types"
 	"maps"
 	"slices"
+	"strings"
 
 	"farm/internal/engine/internal/gosrc"
 )
@@ -31,45 +32,45 @@ func (pc *parsedCell) parseProgram(src string) (*program, error) {
 	if !hasPackageClause(src) {
 		return nil, nil
 	}
-	f, err := parser.ParseFile(pc.c.fset, pc.c.cellFile(), src, parser.SkipObjectResolution)
+	f, err := parser.ParseFile(pc.compiler.fset, pc.compiler.cellFile(), src, parser.SkipObjectResolution)
 	if err != nil || f.Name.Name != "main" || !hasMain(f) {
 		return nil, nil //nolint:nilerr // splitCell reports syntax errors
 	}
 	pc.keepSource(f, src)
-	for _, is := range f.Imports {
-		if _, err := pc.resolveImport(is); err != nil {
+	for _, spec := range f.Imports {
+		if _, err := pc.resolveImport(spec); err != nil {
 			return nil, err
 		}
 	}
-	conf := pc.c.config()
+	conf := pc.compiler.config()
 	conf.DisableUnusedImportCheck = false
-	p := &program{skipped: map[token.Position]bool{}}
-	var list []types.Error
-	p.pkg, p.info, list = pc.c.typecheckWith(conf, f)
-	if len(list) > 0 {
-		return nil, pc.c.checkError(list, p.info, f)
+	prog := &program{skipped: map[token.Position]bool{}}
+	var typeErrs []types.Error
+	prog.pkg, prog.info, typeErrs = pc.compiler.typecheckWith(conf, f)
+	if len(typeErrs) > 0 {
+		return nil, pc.compiler.explainTypeErrors(typeErrs, prog.info, f)
 	}
-	if err := pc.c.checkAllowedIn(p.info, p.pkg, f); err != nil {
+	if err := pc.compiler.checkAllowedIn(prog.info, prog.pkg, f); err != nil {
 		return nil, err
 	}
 	for _, d := range f.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
-			pc.addProgramFunc(p, d)
+			pc.addProgramFunc(prog, d)
 		case *ast.GenDecl:
 			if d.Tok == token.VAR {
-				p.addVars(d)
+				prog.addVars(d)
 			} else if declaresOnlyBlank(d) {
-				p.skip(pc.c, d)
+				prog.skip(pc.compiler, d)
 			}
 		}
 	}
-	for id, o := range p.info.Uses {
-		if f, ok := o.(*types.Func); ok && o.Parent() == p.pkg.Scope() && f.Name() == "main" {
-			return nil, &NotAllowedError{What: "a call of main", Why: "farm calls main itself: move the code to another function", Pos: pc.c.positionText(id.Pos())}
+	for id, o := range prog.info.Uses {
+		if f, ok := o.(*types.Func); ok && o.Parent() == prog.pkg.Scope() && f.Name() == "main" {
+			return nil, &NotAllowedError{What: "a call of main", Why: "farm calls main itself: move the code to another function", Pos: pc.compiler.positionText(id.Pos())}
 		}
 	}
-	return p, nil
+	return prog, nil
 }
 
 func hasPackageClause(src string) bool {
@@ -97,37 +98,38 @@ func declaresOnlyBlank(d *ast.GenDecl) bool {
 	return len(d.Specs) > 0
 }
 
+// skip records that a declaration does not become part of the namespace.
 func (p *program) skip(c *Compiler, d ast.Decl) {
 	at := c.fset.Position(d.Pos())
 	p.skipped[token.Position{Line: at.Line, Column: at.Column}] = true
 }
 
-func (pc *parsedCell) addProgramFunc(p *program, d *ast.FuncDecl) {
+// addProgramFunc handles the functions of a program that the namespace does not keep. It skips
+// blank functions, and adds main and the init functions to program.runOnce.
+func (pc *parsedCell) addProgramFunc(prog *program, d *ast.FuncDecl) {
 	switch {
 	case d.Name.Name == "_":
-		p.skip(pc.c, d)
+		prog.skip(pc.compiler, d)
 	case d.Recv == nil && (d.Name.Name == "main" || d.Name.Name == "init"):
-		p.skip(pc.c, d)
-		x := *d
+		prog.skip(pc.compiler, d)
 		// Give the function a unique name, such as "__init7_0" in unit 7, so that the statements
 		// can call it.
-		x.Name = &ast.Ident{Name: fmt.Sprintf("%s%s%d_%d", Reserved, d.Name.Name, pc.number, len(p.runOnce)), NamePos: d.Name.Pos()}
+		renamed := *d
+		renamed.Name = &ast.Ident{Name: fmt.Sprintf("%s%s%d_%d", Reserved, d.Name.Name, pc.number, len(prog.runOnce)), NamePos: d.Name.Pos()}
 		if d.Name.Name == "main" {
-			p.runOnce = append(p.runOnce, &x)
+			prog.runOnce = append(prog.runOnce, &renamed)
 			return
 		}
-		at := len(p.runOnce)
-		if at > 0 && isMain(p.runOnce[at-1]) {
+		at := len(prog.runOnce)
+		if at > 0 && isRenamedMain(prog.runOnce[at-1]) {
 			at-- // main runs last
 		}
-		p.runOnce = slices.Insert(p.runOnce, at, &x)
+		prog.runOnce = slices.Insert(prog.runOnce, at, &renamed)
 	}
 }
 
-// isMain reports whether d is the renamed main function, such as "__main7_1".
-func isMain(d *ast.FuncDecl) bool {
-	return len(d.Name.Name) > len(Reserved)+4 && d.Name.Name[len(Reserved):len(Reserved)+4] == "main"
-}
+// isRenamedMain reports whether d is the renamed main function, such as "__main7_1".
+func isRenamedMain(d *ast.FuncDecl) bool { return strings.HasPrefix(d.Name.Name, Reserved+"main") }
 
 func (p *program) addVars(d *ast.GenDecl) {
 	for _, s := range d.Specs {
@@ -141,33 +143,34 @@ func (p *program) addVars(d *ast.GenDecl) {
 
 // addProgram adds the declarations of a program. The statements of the cell then initialize the
 // program's variables and call its functions.
-func (pc *parsedCell) addProgram(p *program, pieces []piece) error {
-	pc.program, pc.runOnce = p, p.runOnce
+func (pc *parsedCell) addProgram(prog *program, pieces []piece) error {
+	pc.program, pc.runOnce = prog, prog.runOnce
 	var decls []piece
 	for _, piece := range pieces {
-		if piece.kind == declPiece && !p.skipped[token.Position{Line: piece.line, Column: piece.col}] {
+		if piece.kind == declPiece && !prog.skipped[token.Position{Line: piece.line, Column: piece.col}] {
 			decls = append(decls, piece)
 		}
 	}
 	if err := pc.parseDecls(decls); err != nil {
 		return err
 	}
-	for _, id := range p.vars {
+	for _, id := range prog.vars {
 		pc.topVarIdents[id.Name] = id
 		pc.topVars = append(pc.topVars, id.Name)
 	}
-	for _, n := range pc.topVars {
-		if _, again := pc.before.Vars[n]; again { // an existing variable starts with its zero value, as in a new process
-			o := p.pkg.Scope().Lookup(n)
-			text, err := typeExpr(o.Type(), p.pkg, pc.before, maps.Clone(pc.imports))
+	for _, name := range pc.topVars {
+		if _, exists := pc.before.Vars[name]; exists { // an existing variable starts with its zero value, as in a new process
+			obj := prog.pkg.Scope().Lookup(name)
+			text, err := typeExpr(obj.Type(), prog.pkg, pc.before, maps.Clone(pc.imports))
 			if err != nil {
-				return pc.errorAt(o.Pos(), "%s: %v", n, err)
+				return pc.errorAt(obj.Pos(), "%s: %v", name, err)
 			}
-			pc.stmts = append(pc.stmts, gosrc.VarToAssignments(&ast.ValueSpec{Names: []*ast.Ident{{Name: n, NamePos: o.Pos()}}, Type: gosrc.MustParseExpr(text, o.Pos())})...)
+			spec := &ast.ValueSpec{Names: []*ast.Ident{{Name: name, NamePos: obj.Pos()}}, Type: gosrc.MustParseExpr(text, obj.Pos())}
+			pc.stmts = append(pc.stmts, gosrc.VarToAssignments(spec)...)
 		}
 	}
-	for _, in := range p.info.InitOrder {
-		if s := initAssignment(in); s != nil {
+	for _, initializer := range prog.info.InitOrder {
+		if s := initAssignment(initializer); s != nil {
 			pc.stmts = append(pc.stmts, s)
 		}
 	}
@@ -180,39 +183,29 @@ func (pc *parsedCell) addProgram(p *program, pieces []piece) error {
 
 // initAssignment returns the assignment that initializes package variables, or nil if it has no
 // effect.
-func initAssignment(in *types.Initializer) ast.Stmt {
+func initAssignment(initializer *types.Initializer) ast.Stmt {
 	var lhs []ast.Expr
-	some := false
-	for _, v := range in.Lhs {
+	setsVariable := false
+	for _, v := range initializer.Lhs {
 		lhs = append(lhs, &ast.Ident{Name: v.Name(), NamePos: v.Pos()})
-		some = some || v.Name() != "_"
+		setsVariable = setsVariable || v.Name() != "_"
 	}
-	if !some && !gosrc.MayHaveEffects(in.Rhs) {
+	if !setsVariable && !gosrc.MayHaveEffects(initializer.Rhs) {
 		return nil
 	}
-	return &ast.AssignStmt{Lhs: lhs, TokPos: in.Lhs[0].Pos(), Tok: token.ASSIGN, Rhs: []ast.Expr{in.Rhs}}
+	return &ast.AssignStmt{Lhs: lhs, TokPos: initializer.Lhs[0].Pos(), Tok: token.ASSIGN, Rhs: []ast.Expr{initializer.Rhs}}
 }
 
 // hoistProgramVars makes the package variables of a program variables of the namespace.
 func (rc *resolvedCell) hoistProgramVars() error {
-	vars, imps := maps.Clone(rc.vars), maps.Clone(rc.imports)
-	drop := map[string]bool{} // declarations that a variable replaces
-	for _, n := range rc.topVars {
-		expr, err := typeExpr(rc.program.pkg.Scope().Lookup(n).Type(), rc.program.pkg, rc.after, imps)
+	vars, imports := maps.Clone(rc.vars), maps.Clone(rc.imports)
+	for _, name := range rc.topVars {
+		expr, err := typeExpr(rc.program.pkg.Scope().Lookup(name).Type(), rc.program.pkg, rc.after, imports)
 		if err != nil {
-			return rc.errorAt(rc.topVarIdents[n].Pos(), "%s: %v", n, err)
+			return rc.errorAt(rc.topVarIdents[name].Pos(), "%s: %v", name, err)
 		}
-		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] { // same type
-			continue
-		} else if ok {
-			rc.changedVars[n] = true
-		}
-		if rc.before.Find(n) != nil {
-			rc.changedVars[n], drop[n] = true, true
-		}
-		rc.newVars = append(rc.newVars, n)
-		vars[n] = expr
+		rc.addTopVar(vars, name, expr)
 	}
-	rc.declareVars(drop, imps, vars)
-	return rc.separateOldVars(nil)
+	rc.declareVars(imports, vars)
+	return rc.separateOldVars(nil) // a program cannot use the variables of earlier cells
 }

@@ -19,48 +19,48 @@ type reachable struct {
 // types.
 func (e *Env) reachableFrom(names map[string]bool) reachable {
 	r := reachable{decls: map[*Decl]bool{}, vars: map[string]bool{}, imports: map[string]bool{}}
-	var visit func(map[string]bool)
-	var decl func(*Decl)
-	decl = func(d *Decl) {
+	var visitNames func(map[string]bool)
+	var visitDecl func(*Decl)
+	visitDecl = func(d *Decl) {
 		if r.decls[d] {
 			return
 		}
 		r.decls[d] = true
-		visit(d.mentioned)
+		visitNames(d.mentioned)
 		if d.Kind != KindType {
 			return
 		}
-		for _, n := range d.names {
-			for _, m := range e.methods[n] {
-				decl(m)
+		for _, name := range d.names {
+			for _, method := range e.methods[name] {
+				visitDecl(method)
 			}
 		}
 	}
-	all := false // some variable or type can hold values of any type
-	visit = func(uses map[string]bool) {
-		for n := range uses {
-			if d := e.byName[n]; d != nil {
-				decl(d)
+	needsAllTypes := false // some variable or type can hold values of any type
+	visitNames = func(names map[string]bool) {
+		for name := range names {
+			if d := e.byName[name]; d != nil {
+				visitDecl(d)
 			}
-			if _, ok := e.Imports[n]; ok {
-				r.imports[n] = true
+			if _, ok := e.Imports[name]; ok {
+				r.imports[name] = true
 			}
-			if _, ok := e.Vars[n]; ok && !r.vars[n] {
-				r.vars[n] = true
-				x := e.varType(n)
-				visit(gosrc.Mentions(x))
-				all = all || mayHoldAnyType(x)
+			if _, ok := e.Vars[name]; ok && !r.vars[name] {
+				r.vars[name] = true
+				varType := e.varType(name)
+				visitNames(gosrc.Mentions(varType))
+				needsAllTypes = needsAllTypes || mayHoldAnyType(varType)
 			}
 		}
 	}
-	visit(names)
+	visitNames(names)
 	for d := range r.decls {
-		all = all || d.Kind == KindType && mayHoldAnyType(d.node)
+		needsAllTypes = needsAllTypes || (d.Kind == KindType && mayHoldAnyType(d.node))
 	}
-	if all {
+	if needsAllTypes {
 		for _, d := range e.Decls {
 			if d.Kind == KindType {
-				decl(d)
+				visitDecl(d)
 			}
 		}
 	}

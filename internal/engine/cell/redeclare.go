@@ -20,12 +20,15 @@ import (
 // For example, after an earlier cell with "x := 1; p := &x", the cell "x := x + 1" reads the old
 // x, and p still points to it.
 //
-// Three kinds of code refer to the old variable by its name, and this file rewrites them:
+// A variable of the unit has a reserved name, and exists only while the cell runs.
 //
-//   - Statements before the declaration use the variable of the unit.
-//   - Function literals that variables hold capture the old variable from now on.
+// Three kinds of code refer to the old variable by its name, and separateOldVars rewrites them:
+//
+//   - Statements before the declaration use the variable of the unit (redirectStatements).
+//   - Function literals that variables hold capture the old variable from now on
+//     (recaptureLiterals).
 //   - Functions that can run before the declaration follow a pointer, which the declaration moves
-//     to the new variable. This form of them exists only in the unit.
+//     to the new variable. This form of them exists only in the unit (redirectFuncs).
 
 // Redeclared is a variable of the namespace whose name the cell declares again.
 type Redeclared struct {
@@ -57,27 +60,30 @@ const (
 // cells.
 func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
 	rc.findRedeclared()
-	if err := rc.checkOldTypesExist(uses); err != nil || len(rc.redeclared) == 0 {
+	if err := rc.checkOldTypesExist(uses); err != nil {
 		return err
+	}
+	if len(rc.redeclared) == 0 {
+		return nil
 	}
 	if err := rc.recaptureLiterals(); err != nil {
 		return err
 	}
-	rc.lasting = rc.after // the namespace that remains, without the variables of the unit
+	rc.remaining = rc.after // the namespace that remains, without the variables of the unit
 	vars := maps.Clone(rc.vars)
 	for _, r := range rc.redeclared {
 		vars[r.Old.Name] = r.Old.Expr
 	}
 	if rc.program == nil { // the variables of a program exist before its first statement
 		rc.redirectStatements(uses)
-		rc.markDeclarations(vars)
+		rc.addDoneFlags(vars)
 		if err := rc.redirectFuncs(vars); err != nil {
 			return err
 		}
 	}
-	rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), vars)
+	rc.after = rc.compiler.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), vars)
 	if !rc.redirected { // no function has changed, so both share the checked declarations
-		rc.after.lowered = rc.lasting.lowered
+		rc.after.lowered = rc.remaining.lowered
 	}
 	return nil
 }
@@ -86,21 +92,23 @@ func (rc *resolvedCell) separateOldVars(uses []*ast.Ident) error {
 // does not exist after the cell.
 func (rc *resolvedCell) findRedeclared() {
 	oldVars := map[string]string{}
-	for _, n := range rc.topVars {
-		if expr, ok := rc.before.Vars[n]; ok {
-			hash := gosrc.HashOf(expr) // an engine keeps one type for each name
-			old := Var{Name: fmt.Sprintf("%s%s_%x", oldPrefix, n, hash[:4]), Expr: expr}
-			rc.redeclared = append(rc.redeclared, &Redeclared{Name: n, Old: old})
+	for _, name := range rc.topVars {
+		if expr, ok := rc.before.Vars[name]; ok {
+			// An engine keeps one type for each name, so the name contains a hash of the type.
+			hash := gosrc.HashOf(expr)
+			old := Var{Name: fmt.Sprintf("%s%s_%x", oldPrefix, name, hash[:4]), Expr: expr}
+			rc.redeclared = append(rc.redeclared, &Redeclared{Name: name, Old: old})
 			oldVars[old.Name] = expr
 		}
 	}
 	if len(oldVars) == 0 || !rc.redefines() {
 		return
 	}
+	// Check the old variables against the new declarations, to find those whose type is gone.
 	maps.Copy(oldVars, rc.vars)
-	env := rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), oldVars)
-	_, _, list := rc.c.typecheck(rc.c.buildFile(env, func(*Decl) bool { return false }, nil))
-	_, invalid := env.faultyParts(list)
+	env := rc.compiler.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), oldVars)
+	_, _, typeErrs := rc.compiler.typecheck(rc.compiler.buildFile(env, noBodies, nil))
+	_, invalid := env.faultyParts(typeErrs)
 	rc.redeclared = slices.DeleteFunc(rc.redeclared, func(r *Redeclared) bool { return slices.Contains(invalid, r.Old.Name) })
 }
 
@@ -152,7 +160,7 @@ func (rc *resolvedCell) usesInBodies(env *Env, selected func(*Decl) bool) map[*D
 		_, ok := uses[d]
 		return ok
 	}
-	pkg, info, _ := rc.c.typecheck(rc.c.buildFile(env, withBody, nil)) // the check of the whole package reports errors
+	pkg, info, _ := rc.compiler.typecheck(rc.compiler.buildFile(env, withBody, nil)) // the check of the whole package reports errors
 	for d := range uses {
 		all := packageVarUses(d.node.(*ast.FuncDecl).Body, pkg, info)
 		uses[d] = slices.DeleteFunc(all, func(id *ast.Ident) bool { return rc.findOld(id.Name) == nil })
@@ -176,21 +184,22 @@ func (rc *resolvedCell) recaptureLiterals() error {
 		}
 		slices.Sort(vars)
 		vars = slices.Compact(vars)
-		next, err := rc.c.parseDecl(withCaptured(d, vars, rc.before.Vars).Decl())
+		replacement, err := rc.compiler.parseDecl(withCaptured(d, vars, rc.before.Vars).Decl())
 		if err != nil {
 			return err
 		}
 		if rc.recaptured == nil {
 			rc.recaptured = map[string]Recaptured{}
 		}
-		rc.recaptured[d.Key] = Recaptured{Name: next.Key, Vars: vars}
-		if rc.before.Find(next.Key) == nil && !slices.ContainsFunc(kept, func(d *Decl) bool { return d.Key == next.Key }) {
-			kept = append(kept, next)
+		rc.recaptured[d.Key] = Recaptured{Name: replacement.Key, Vars: vars}
+		exists := rc.before.Find(replacement.Key) != nil || slices.ContainsFunc(kept, func(d *Decl) bool { return d.Key == replacement.Key })
+		if !exists {
+			kept = append(kept, replacement)
 		}
 	}
 	if len(rc.recaptured) > 0 {
 		rc.kept = kept
-		rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
+		rc.after = rc.compiler.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
 	}
 	return nil
 }
@@ -209,22 +218,23 @@ func (rc *resolvedCell) redirectStatements(uses []*ast.Ident) {
 	for _, id := range uses {
 		r := rc.findOld(id.Name)
 		r.Used = true
-		if !inLiterals[id] || rc.c.target != VM { // only the vm stores functions
+		if !inLiterals[id] || rc.compiler.target != VM { // only the vm stores functions
 			replacements[id] = &ast.Ident{Name: r.Old.Name, NamePos: id.Pos()}
 			continue
 		}
-		replacements[id] = gosrc.MustParseExpr(pointee(capturedPrefix, id), id.Pos())
+		// A stored literal outlives the variables of the unit, so it captures a local pointer.
+		replacements[id] = gosrc.MustParseExpr(derefSource(capturedPrefix, id), id.Pos())
 		rc.capturedUses = append(rc.capturedUses, id)
 		if !hasPointer[id.Name] {
 			hasPointer[id.Name] = true
-			pointers = append(pointers, assignment(capturedPrefix+id.Name, token.DEFINE, "&"+r.Old.Name, id.Pos()))
+			pointers = append(pointers, newAssignment(capturedPrefix+id.Name, token.DEFINE, "&"+r.Old.Name, id.Pos()))
 		}
 	}
 	for i, s := range rc.stmts {
 		rc.stmts[i] = gosrc.CopyTree(s, func(n ast.Node) ast.Node { return replacements[n] })
 	}
-	if rc.trailing != nil {
-		rc.trailing = gosrc.ValueOf(rc.stmts[len(rc.stmts)-1])
+	if rc.finalExpr != nil {
+		rc.finalExpr = gosrc.ValueOf(rc.stmts[len(rc.stmts)-1])
 	}
 	rc.stmts = append(pointers, rc.stmts...)
 }
@@ -233,7 +243,7 @@ func (rc *resolvedCell) redirectStatements(uses []*ast.Ident) {
 func (rc *resolvedCell) identsInLiterals() map[*ast.Ident]bool {
 	found := map[*ast.Ident]bool{}
 	ast.PreorderStack(&ast.BlockStmt{List: rc.stmts}, nil, func(n ast.Node, around []ast.Node) bool {
-		if id, ok := n.(*ast.Ident); ok && slices.ContainsFunc(around, is[*ast.FuncLit]) {
+		if id, ok := n.(*ast.Ident); ok && slices.ContainsFunc(around, isNode[*ast.FuncLit]) {
 			found[id] = true
 		}
 		return true
@@ -241,13 +251,13 @@ func (rc *resolvedCell) identsInLiterals() map[*ast.Ident]bool {
 	return found
 }
 
-func is[N ast.Node](n ast.Node) bool {
+func isNode[N ast.Node](n ast.Node) bool {
 	_, ok := n.(N)
 	return ok
 }
 
-// pointee returns the source that uses a variable through the pointer with the given prefix.
-func pointee(prefix string, id *ast.Ident) string { return "(*" + prefix + id.Name + ")" }
+// derefSource returns the source that uses a variable through the pointer with the given prefix.
+func derefSource(prefix string, id *ast.Ident) string { return "(*" + prefix + id.Name + ")" }
 
 // throughPointers returns source in which each of the given identifiers goes through a pointer: x
 // becomes (*PREFIXx). The parameter start is the position of the first byte of src.
@@ -256,14 +266,15 @@ func throughPointers(src string, start token.Pos, uses []*ast.Ident, prefix stri
 	copied := 0
 	for _, id := range uses {
 		if at := int(id.Pos() - start); at >= copied && at < len(src) {
-			b.WriteString(src[copied:at] + pointee(prefix, id))
+			b.WriteString(src[copied:at] + derefSource(prefix, id))
 			copied = at + len(id.Name)
 		}
 	}
 	return b.String() + src[copied:]
 }
 
-func assignment(name string, tok token.Token, value string, pos token.Pos) ast.Stmt {
+// newAssignment returns the statement "name = value" or "name := value", depending on tok.
+func newAssignment(name string, tok token.Token, value string, pos token.Pos) ast.Stmt {
 	return &ast.AssignStmt{Lhs: []ast.Expr{&ast.Ident{Name: name, NamePos: pos}}, Tok: tok, TokPos: pos, Rhs: []ast.Expr{gosrc.MustParseExpr(value, pos)}}
 }
 
@@ -275,10 +286,7 @@ func (rc *resolvedCell) keepsType(r *Redeclared) bool { return rc.vars[r.Name] =
 // name, because redirectStatements has renamed the earlier uses.
 func (rc *resolvedCell) declarationEnd(name string) int {
 	return 1 + slices.IndexFunc(rc.stmts, func(s ast.Stmt) bool {
-		for l, ok := s.(*ast.LabeledStmt); ok; l, ok = s.(*ast.LabeledStmt) {
-			s = l.Stmt
-		}
-		lhs, _ := assignmentSides(s)
+		lhs, _ := assignmentSides(unlabeled(s))
 		return slices.ContainsFunc(lhs, func(x ast.Expr) bool {
 			id, ok := x.(*ast.Ident)
 			return ok && id.Name == name
@@ -286,15 +294,15 @@ func (rc *resolvedCell) declarationEnd(name string) int {
 	})
 }
 
-// afterDeclaration inserts an assignment behind the declaration of r.
-func (rc *resolvedCell) afterDeclaration(r *Redeclared, name, value string) {
-	s := assignment(name, token.ASSIGN, value, rc.topVarIdents[r.Name].Pos())
+// assignAfterDeclaration inserts an assignment behind the declaration of r.
+func (rc *resolvedCell) assignAfterDeclaration(r *Redeclared, name, value string) {
+	s := newAssignment(name, token.ASSIGN, value, rc.topVarIdents[r.Name].Pos())
 	rc.stmts = slices.Insert(rc.stmts, rc.declarationEnd(r.Name), s)
 }
 
-// markDeclarations sets Redeclared.Done if the cell can skip statements, and adds these variables
+// addDoneFlags sets Redeclared.Done if the cell can skip statements, and adds these variables
 // to vars.
-func (rc *resolvedCell) markDeclarations(vars map[string]string) {
+func (rc *resolvedCell) addDoneFlags(vars map[string]string) {
 	if !rc.canSkipStatements() {
 		return
 	}
@@ -302,7 +310,7 @@ func (rc *resolvedCell) markDeclarations(vars map[string]string) {
 		if rc.keepsType(r) {
 			r.Done = donePrefix + r.Name
 			vars[r.Done] = "bool"
-			rc.afterDeclaration(r, r.Done, "true")
+			rc.assignAfterDeclaration(r, r.Done, "true")
 		}
 	}
 }
@@ -312,24 +320,30 @@ func (rc *resolvedCell) markDeclarations(vars map[string]string) {
 func (rc *resolvedCell) canSkipStatements() bool {
 	const exit = "Exit"
 	body := &ast.BlockStmt{List: rc.stmts}
-	found := gosrc.Mentions(body)[exit]
+	canSkip := gosrc.Mentions(body)[exit]
 	ast.Inspect(body, func(n ast.Node) bool {
-		branch, ok := n.(*ast.BranchStmt)
-		found = found || is[*ast.DeferStmt](n) || ok && branch.Tok == token.GOTO
-		return !is[*ast.FuncLit](n)
+		branch, isBranch := n.(*ast.BranchStmt)
+		if isNode[*ast.DeferStmt](n) || (isBranch && branch.Tok == token.GOTO) {
+			canSkip = true
+		}
+		return !isNode[*ast.FuncLit](n)
 	})
+	if canSkip {
+		return true
+	}
 	// A function of an imported namespace, or of this one, may call os.Exit too.
-	return found || len(rc.after.Aliases(nil)) > 0 || slices.ContainsFunc(rc.after.Decls, func(d *Decl) bool { return d.mentioned[exit] })
+	importsNamespaces := len(rc.after.Aliases(nil)) > 0
+	return importsNamespaces || slices.ContainsFunc(rc.after.Decls, func(d *Decl) bool { return d.mentioned[exit] })
 }
 
 // callableBefore returns the declarations whose code can run before the declaration of r.
 func (rc *resolvedCell) callableBefore(r *Redeclared) map[*Decl]bool {
 	early := &ast.BlockStmt{List: rc.stmts[:rc.declarationEnd(r.Name)]}
-	calls := false
+	mayCall := false
 	for n := range ast.Preorder(early) {
-		calls = calls || is[*ast.CallExpr](n) || is[*ast.RangeStmt](n) // may range over a function
+		mayCall = mayCall || isNode[*ast.CallExpr](n) || isNode[*ast.RangeStmt](n) // may range over a function
 	}
-	if !calls {
+	if !mayCall {
 		return nil
 	}
 	names := gosrc.Mentions(early)
@@ -349,7 +363,7 @@ func (rc *resolvedCell) callableBefore(r *Redeclared) map[*Decl]bool {
 // a pointer, and adds these pointers to vars. Functions are checked against the new variable, so
 // they cannot use an old one of another type.
 func (rc *resolvedCell) redirectFuncs(vars map[string]string) error {
-	callable := map[string]map[*Decl]bool{}
+	callable := map[string]map[*Decl]bool{} // by variable: what can run before its declaration
 	anyCallable := map[*Decl]bool{}
 	for _, r := range rc.redeclared {
 		if rc.keepsType(r) {
@@ -358,39 +372,40 @@ func (rc *resolvedCell) redirectFuncs(vars map[string]string) error {
 		}
 	}
 	uses := rc.usesInBodies(rc.after, func(d *Decl) bool { return anyCallable[d] })
-	followed := map[string]bool{}
+	needsPointer := map[string]bool{}
 	rc.kept, rc.added = slices.Clone(rc.kept), slices.Clone(rc.added)
-	for _, list := range [][]*Decl{rc.kept, rc.added} {
-		for i, d := range list {
-			early := slices.DeleteFunc(uses[d], func(id *ast.Ident) bool { return !callable[id.Name][d] })
-			if len(early) == 0 {
+	for _, decls := range [][]*Decl{rc.kept, rc.added} {
+		for i, d := range decls {
+			earlyUses := slices.DeleteFunc(uses[d], func(id *ast.Ident) bool { return !callable[id.Name][d] })
+			if len(earlyUses) == 0 {
 				continue
 			}
-			for _, id := range early {
-				followed[id.Name] = true
+			for _, id := range earlyUses {
+				needsPointer[id.Name] = true
 			}
-			next := *d
-			next.Source = throughPointers(d.Source, d.bodyOrigin(), early, currentPrefix)
+			rewritten := *d
+			rewritten.Source = throughPointers(d.Source, d.bodyOrigin(), earlyUses, currentPrefix)
 			var err error
-			if list[i], err = rc.c.parseDecl(next); err != nil {
+			if decls[i], err = rc.compiler.parseDecl(rewritten); err != nil {
 				return err
 			}
 		}
 	}
+	// Each pointer leads to the old variable at first, and to the new one after the declaration.
 	for _, r := range rc.redeclared {
-		if pointer := currentPrefix + r.Name; followed[r.Name] {
+		if pointer := currentPrefix + r.Name; needsPointer[r.Name] {
 			r.Used, rc.redirected = true, true
 			vars[pointer] = "*" + r.Old.Expr
-			rc.afterDeclaration(r, pointer, "&"+r.Name)
-			rc.stmts = slices.Insert(rc.stmts, 0, assignment(pointer, token.ASSIGN, "&"+r.Old.Name, rc.topVarIdents[r.Name].Pos()))
+			rc.assignAfterDeclaration(r, pointer, "&"+r.Name)
+			rc.stmts = slices.Insert(rc.stmts, 0, newAssignment(pointer, token.ASSIGN, "&"+r.Old.Name, rc.topVarIdents[r.Name].Pos()))
 		}
 	}
 	return nil
 }
 
-// addRedeclared adds the redeclared variables to an emitted unit, and takes the variables of the
+// finishRedeclared adds the redeclared variables to an emitted unit, and takes the variables of the
 // unit out of its namespace.
-func (cc *checkedCell) addRedeclared(u *Unit) {
+func (cc *checkedCell) finishRedeclared(u *Unit) {
 	if len(cc.redeclared) == 0 {
 		return
 	}
@@ -401,7 +416,7 @@ func (cc *checkedCell) addRedeclared(u *Unit) {
 			u.Overwritten = slices.DeleteFunc(u.Overwritten, func(n string) bool { return n == r.Name })
 		}
 	}
-	u.Env, u.Recaptured = cc.lasting, cc.recaptured
+	u.Env, u.Recaptured = cc.remaining, cc.recaptured
 	u.Vars = slices.DeleteFunc(u.Vars, func(v Var) bool { return strings.HasPrefix(v.Name, Reserved) })
 	u.FinalValues = slices.DeleteFunc(u.FinalValues, func(v FinalValue) bool { return strings.HasPrefix(v.Name, Reserved) })
 }

@@ -11,6 +11,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// A cell can redefine a type, while variables hold stored values of the old definition. This file
+// finds the variables that such a change concerns (retypedVars), and those whose stored values do
+// not matter, because the cell overwrites them (overwrittenVars).
+
 // retypedVars lists the existing variables whose types refer to a type that the cell changes. It
 // also returns the positions of these types. A new method signature changes a type as well: the
 // type may no longer implement the interface of a variable that holds it. The result derived lists
@@ -20,36 +24,36 @@ func (cc *checkedCell) retypedVars() (vars []string, typeChanges map[string]stri
 	typeChanges = map[string]string{}
 	for _, d := range cc.added {
 		if old := cc.before.Find(d.Key); d.Kind == KindMethod && old != nil && old.signature() != d.signature() {
-			typeChanges[cc.after.receiverType(d)] = cc.c.positionText(d.node.Pos())
+			typeChanges[cc.after.receiverType(d)] = cc.compiler.positionText(d.node.Pos())
 		}
-		for _, n := range d.names {
-			if old := cc.before.Find(n); d.Kind == KindType && old != nil && old.Kind == KindType {
-				changed[cc.pkg.Scope().Lookup(n)] = true
-				typeChanges[n] = cc.c.positionText(cc.pkg.Scope().Lookup(n).Pos())
+		for _, name := range d.names {
+			if old := cc.before.Find(name); d.Kind == KindType && old != nil && old.Kind == KindType {
+				changed[cc.pkg.Scope().Lookup(name)] = true
+				typeChanges[name] = cc.compiler.positionText(cc.pkg.Scope().Lookup(name).Pos())
 			}
 		}
 	}
-	for n, pos := range cc.derivedTypes() {
-		changed[cc.pkg.Scope().Lookup(n)] = true
-		if typeChanges[n] == "" {
-			derived = append(derived, n)
+	for name, pos := range cc.derivedTypes() {
+		changed[cc.pkg.Scope().Lookup(name)] = true
+		if typeChanges[name] == "" {
+			derived = append(derived, name)
 		}
-		typeChanges[n] = cc.c.positionText(pos)
+		typeChanges[name] = cc.compiler.positionText(pos)
 	}
 	if len(changed) == 0 {
 		return nil, typeChanges, nil
 	}
-	for _, n := range slices.Sorted(maps.Keys(cc.vars)) {
-		_, existing := cc.before.Vars[n]
-		stored := n
-		// If the cell declares n again, the stored value belongs to the old variable.
-		if r := cc.findOld(n); r != nil {
+	for _, name := range slices.Sorted(maps.Keys(cc.vars)) {
+		_, existing := cc.before.Vars[name]
+		stored := name
+		// If the cell declares the variable again, the stored value belongs to the old variable.
+		if r := cc.findOld(name); r != nil {
 			stored = r.Old.Name
-		} else if !existing || slices.Contains(cc.newVars, n) {
+		} else if !existing || slices.Contains(cc.newVars, name) {
 			continue
 		}
 		if refersTo(cc.pkg.Scope().Lookup(stored).Type(), changed, map[types.Type]bool{}) {
-			vars = append(vars, n)
+			vars = append(vars, name)
 		}
 	}
 	return vars, typeChanges, derived
@@ -75,10 +79,10 @@ func refersTo(t types.Type, declared map[types.Object]bool, seen map[types.Type]
 }
 
 // partsOf lists the types of which a type directly consists.
-func partsOf(t types.Type) (out []types.Type) {
-	variables := func(list *types.Tuple) {
+func partsOf(t types.Type) (parts []types.Type) {
+	addTypesOf := func(list *types.Tuple) {
 		for v := range list.Variables() {
-			out = append(out, v.Type())
+			parts = append(parts, v.Type())
 		}
 	}
 	switch t := t.(type) {
@@ -91,46 +95,46 @@ func partsOf(t types.Type) (out []types.Type) {
 	case interface{ Elem() types.Type }: // pointers, slices, arrays and channels
 		return []types.Type{t.Elem()}
 	case *types.Signature:
-		variables(t.Params())
-		variables(t.Results())
+		addTypesOf(t.Params())
+		addTypesOf(t.Results())
 	case *types.Struct:
 		for f := range t.Fields() {
-			out = append(out, f.Type())
+			parts = append(parts, f.Type())
 		}
 	case *types.Interface:
 		for m := range t.ExplicitMethods() {
-			out = append(out, m.Type())
+			parts = append(parts, m.Type())
 		}
-		out = slices.AppendSeq(out, t.EmbeddedTypes())
+		parts = slices.AppendSeq(parts, t.EmbeddedTypes())
 	}
-	return out
+	return parts
 }
 
 // overwrittenVars lists the existing variables that the cell assigns at top level before any of its
 // code can read them. Their old values do not matter. All function bodies must have been
 // type-checked.
-func (cc *checkedCell) overwrittenVars() (out []string) {
+func (cc *checkedCell) overwrittenVars() (overwritten []string) {
 	read := references{cell: cc, names: map[string]bool{}, decls: map[*Decl]bool{}}
 	for _, s := range cc.stmts {
 		lhs, rhs := assignmentSides(s)
 		for _, x := range rhs {
 			read.visit(x)
 		}
-		for _, l := range lhs {
-			id, ok := l.(*ast.Ident)
+		for _, operand := range lhs {
+			id, ok := operand.(*ast.Ident)
 			if !ok {
-				read.visit(l)
+				read.visit(operand)
 				continue
 			}
-			if _, before := cc.before.Vars[id.Name]; before && !read.names[id.Name] && !slices.Contains(out, id.Name) {
-				out = append(out, id.Name)
+			if _, before := cc.before.Vars[id.Name]; before && !read.names[id.Name] && !slices.Contains(overwritten, id.Name) {
+				overwritten = append(overwritten, id.Name)
 			}
 		}
-		if lhs == nil {
+		if lhs == nil { // the statement is no assignment
 			read.visit(s)
 		}
 	}
-	return out
+	return overwritten
 }
 
 // assignmentSides returns the operands and the values of an assignment, or nil for other
@@ -141,7 +145,7 @@ func assignmentSides(s ast.Stmt) (lhs, rhs []ast.Expr) {
 		if s.Tok == token.ASSIGN {
 			return s.Lhs, s.Rhs
 		}
-	case *ast.BlockStmt: // gosrc.VarToAssignments produces such a block for a variable without a value
+	case *ast.BlockStmt: // "var x T" has become { var __zero T; x = __zero }; see gosrc.VarToAssignments
 		if len(s.List) != 2 {
 			return nil, nil
 		}
@@ -161,26 +165,25 @@ type references struct {
 	decls map[*Decl]bool
 }
 
-func (r *references) visit(n ast.Node) {
-	ast.Inspect(n, func(n ast.Node) bool {
+func (r *references) visit(root ast.Node) {
+	for n := range ast.Preorder(root) {
 		id, ok := n.(*ast.Ident)
 		if !ok {
-			return true
+			continue
 		}
-		o := r.cell.info.Uses[id]
-		if o == nil || o.Pkg() != r.cell.pkg || r.names[o.Name()] && o.Parent() == r.cell.pkg.Scope() {
-			return true
+		obj := r.cell.info.Uses[id]
+		if obj == nil || obj.Pkg() != r.cell.pkg {
+			continue
 		}
-		f, isFunc := o.(*types.Func)
-		switch {
-		case o.Parent() == r.cell.pkg.Scope():
-			r.names[o.Name()] = true
-			r.visitDecl(r.cell.after.Find(o.Name()))
-		case isFunc:
-			r.visitDecl(r.cell.after.Find(gosrc.MemberName(f)))
+		if obj.Parent() == r.cell.pkg.Scope() {
+			if !r.names[obj.Name()] {
+				r.names[obj.Name()] = true
+				r.visitDecl(r.cell.after.Find(obj.Name()))
+			}
+		} else if method, ok := obj.(*types.Func); ok {
+			r.visitDecl(r.cell.after.Find(gosrc.MemberName(method)))
 		}
-		return true
-	})
+	}
 }
 
 func (r *references) visitDecl(d *Decl) {

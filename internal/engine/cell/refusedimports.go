@@ -16,15 +16,15 @@ func (pc *parsedCell) parseImports(pieces []piece) error {
 		if p.kind != importPiece {
 			continue
 		}
-		f, err := pc.c.parseFile(p)
+		f, err := pc.compiler.parseFile(p)
 		if err != nil {
 			return err
 		}
-		for _, is := range f.Imports {
-			err := pc.addImport(is)
-			if e, ok := errors.AsType[*NotAllowedError](err); ok {
-				refused = append(refused, e)
-			} else if err != nil && len(refused) == 0 {
+		for _, spec := range f.Imports {
+			err := pc.addImport(spec)
+			if refusal, ok := errors.AsType[*NotAllowedError](err); ok {
+				refused = append(refused, refusal)
+			} else if err != nil && len(refused) == 0 { // an earlier refusal takes precedence
 				return err
 			}
 		}
@@ -38,19 +38,19 @@ func (pc *parsedCell) parseImports(pieces []piece) error {
 // importsError returns the first refusal of a package. Its text also has the other refusals, and
 // names the allowed imports that have not taken effect either.
 func (pc *parsedCell) importsError(refused []*NotAllowedError) error {
-	e := refused[0]
+	first := refused[0]
 	for _, other := range refused[1:min(len(refused), MaxMessages)] {
-		e.Why += "\n" + other.Error()
+		first.Why += "\n" + other.Error()
 	}
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(pc.imports)) {
 		if path := pc.imports[name]; pc.before.Imports[name] == "" && !isNamespacePath(path) {
 			names = append(names, name)
-			e.OtherImports += fmt.Sprintf("import %s %q\n", name, path)
+			first.OtherImports += fmt.Sprintf("import %s %q\n", name, path)
 		}
 	}
 	if len(names) > 0 {
-		e.Why += "\nthe cell has not run, so it has not imported " + strings.Join(names, ", ") + " either"
+		first.Why += "\nthe cell has not run, so it has not imported " + strings.Join(names, ", ") + " either"
 	}
-	return e
+	return first
 }

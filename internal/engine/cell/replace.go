@@ -32,7 +32,7 @@ func Replacing(src string, vars ...string) string {
 func CutReplacing(cell string) (src string, vars []string, ok bool) {
 	at := strings.LastIndexByte(cell, '\n')
 	names, ok := strings.CutPrefix(cell[max(at, 0):], replaceMark)
-	if !ok || names != "" && names[0] != ' ' {
+	if !ok || (names != "" && names[0] != ' ') {
 		return cell, nil, false
 	}
 	return cell[:at], strings.Fields(names), true
@@ -45,39 +45,40 @@ type staleError struct {
 	mentioned map[string]bool // identifiers in the cell
 }
 
-// withStale turns err, which describes the given errors of the type checker, into a *staleError if
+// markStale turns err, which describes the given errors of the type checker, into a *staleError if
 // the cell is a replacing one and some of the errors are in declarations or variables of earlier
 // cells.
-func (cc *checkedCell) withStale(err error, list []types.Error) error {
+func (cc *checkedCell) markStale(err error, typeErrs []types.Error) error {
 	if _, ok := errors.AsType[*SourceError](err); !ok || !cc.replacing {
 		return err
 	}
-	decls, vars := cc.after.faultyParts(list)
+	decls, vars := cc.after.faultyParts(typeErrs)
 	// A stored function literal that captures a redeclared variable has got a new declaration. If
 	// that one has errors, the earlier one must go.
-	for old, next := range cc.recaptured {
-		if slices.Contains(decls, next.Name) {
+	for old, replacement := range cc.recaptured {
+		if slices.Contains(decls, replacement.Name) {
 			decls = append(decls, old)
 		}
 	}
-	e := &staleError{error: err, mentioned: gosrc.Mentions(&ast.BlockStmt{List: cc.stmts})}
+	stale := &staleError{error: err, mentioned: gosrc.Mentions(&ast.BlockStmt{List: cc.stmts})}
 	for _, d := range cc.after.Decls {
 		if cc.declares(d.Key) {
-			maps.Copy(e.mentioned, d.mentioned)
+			maps.Copy(stale.mentioned, d.mentioned)
 		}
 	}
-	e.parts = slices.Concat(
+	// Only what earlier cells have declared can be stale. Errors in this cell's parts are its own.
+	stale.parts = slices.Concat(
 		slices.DeleteFunc(decls, func(key string) bool { return cc.declares(key) || cc.before.findKey(key) == nil }),
 		slices.DeleteFunc(vars, func(name string) bool { return cc.topVarIdents[name] != nil || cc.before.Vars[name] == "" }))
-	if len(e.parts) == 0 {
+	if len(stale.parts) == 0 {
 		return err
 	}
-	return e
+	return stale
 }
 
 // declares reports whether the cell contains a declaration, even an unchanged one.
 func (pc *parsedCell) declares(key string) bool {
-	_, ok := pc.c.declaredAt[key+"/"+BaseFile]
+	_, ok := pc.compiler.declaredAt[key+"/"+BaseFile]
 	return ok
 }
 
@@ -86,33 +87,34 @@ func (pc *parsedCell) declares(key string) bool {
 // that had errors.
 func (c *Compiler) compileReplacing(env *Env, src string, vars, alsoTouched []string) (*Unit, error) {
 	removed := map[string]bool{}
-	for _, n := range vars {
-		if env.Vars[n] != "" { // the variable exists
-			removed[n] = true
+	for _, name := range vars {
+		if env.Vars[name] != "" { // the variable exists
+			removed[name] = true
 		}
 	}
-	var first *staleError
+	var firstStale *staleError
 	for range maxStaleRounds {
 		pc := c.newParsedCell(env.without(removed), alsoTouched)
 		pc.replacing, pc.replaced = true, maps.Clone(removed)
 		u, err := pc.compile(src)
-		stale, ok := errors.AsType[*staleError](err)
+		stale, isStale := errors.AsType[*staleError](err)
 		switch {
 		case err == nil:
 			u.setBefore(env)
 			return u, nil
-		case !ok && first != nil && mentionsAny(first.mentioned, removed):
-			return nil, first.error // it explains why the cell cannot use that name
-		case !ok:
+		case !isStale && firstStale != nil && mentionsAny(firstStale.mentioned, removed):
+			// The cell uses a part that an earlier round has removed. The first error says why.
+			return nil, firstStale.error
+		case !isStale:
 			return nil, err
-		case first == nil:
-			first = stale
+		case firstStale == nil:
+			firstStale = stale
 		}
 		for _, part := range stale.parts {
 			removed[part] = true
 		}
 	}
-	return nil, first.error
+	return nil, firstStale.error
 }
 
 // mentionsAny reports whether the identifiers include a name that one of the parts declares.
@@ -134,9 +136,13 @@ func mentionsAny(identifiers, parts map[string]bool) bool {
 func (u *Unit) setBefore(env *Env) {
 	u.Before = env
 	for _, d := range env.Decls {
+		if d.Kind != KindType && d.Kind != KindMethod {
+			continue
+		}
 		for _, n := range d.names {
-			if typ, _, _ := strings.Cut(n, "."); u.Env.Find(n) == nil && u.TypeChanges[typ] == "" && (d.Kind == KindType || d.Kind == KindMethod) {
-				u.TypeChanges[typ] = "1:1" // the type has no position in the cell
+			typeName, _, _ := strings.Cut(n, ".")
+			if u.Env.Find(n) == nil && u.TypeChanges[typeName] == "" {
+				u.TypeChanges[typeName] = "1:1" // the type has no position in the cell
 			}
 		}
 	}

@@ -29,8 +29,8 @@ type piece struct {
 }
 
 type scannedToken struct {
-	tok token.Token
-	off int
+	tok    token.Token
+	offset int
 }
 
 // splitCell cuts a cell at its top-level semicolons. The first tokens of a piece determine its
@@ -38,66 +38,68 @@ type scannedToken struct {
 func splitCell(src string) ([]piece, error) {
 	var s scanner.Scanner
 	var errs scanner.ErrorList
-	f := token.NewFileSet().AddFile("cell", -1, len(src))
-	s.Init(f, []byte(src), func(pos token.Position, msg string) { errs.Add(pos, msg) }, 0)
+	file := token.NewFileSet().AddFile("cell", -1, len(src))
+	s.Init(file, []byte(src), func(pos token.Position, msg string) { errs.Add(pos, msg) }, 0)
 	var pieces []piece
-	var current []scannedToken
+	var current []scannedToken // tokens of the piece that is being read
 	var open brackets
-	flush := func(end int) {
+	endPiece := func(end int) {
 		if len(current) == 0 {
 			return
 		}
-		if len(pieces) == 0 && len(current) == 2 && current[0].tok == token.PACKAGE && current[1].tok == token.IDENT {
+		isPackageClause := len(current) == 2 && current[0].tok == token.PACKAGE && current[1].tok == token.IDENT
+		if len(pieces) == 0 && isPackageClause {
 			current = current[:0] // a cell may begin with a package clause, like any Go file
 			return
 		}
-		p := f.Position(f.Pos(current[0].off))
-		text := strings.TrimRight(src[current[0].off:end], " \t\r\n")
+		p := file.Position(file.Pos(current[0].offset))
+		text := strings.TrimRight(src[current[0].offset:end], " \t\r\n")
 		pieces = append(pieces, piece{kind: pieceKindOf(current), src: text, line: p.Line, col: p.Column})
 		current = current[:0]
 	}
 	for {
-		pos, t, text := s.Scan()
-		off := f.Offset(pos)
-		switch t {
+		pos, tok, text := s.Scan()
+		offset := file.Offset(pos)
+		switch tok {
 		case token.EOF:
-			flush(len(src))
+			endPiece(len(src))
 			if len(errs) > 0 {
 				return nil, syntaxErrors(errs)
 			}
 			if len(open) > 0 {
-				return nil, bracketError(f.Position(f.Pos(len(strings.TrimRight(src, " \t\r\n")))), open, endOfCell)
+				end := file.Pos(len(strings.TrimRight(src, " \t\r\n")))
+				return nil, bracketError(file.Position(end), open, endOfCell)
 			}
 			return pieces, nil
 		case token.IDENT:
 			if !unicode15.IsIdentifier(text) {
-				errs.Add(f.Position(pos), fmt.Sprintf("the name %s has a character that Unicode 15.0 lacks", unicode15.Quote(text)))
+				errs.Add(file.Position(pos), fmt.Sprintf("the name %s has a character that Unicode 15.0 lacks", unicode15.Quote(text)))
 			}
 		case token.LPAREN, token.LBRACK, token.LBRACE:
-			p := f.Position(pos)
-			open = append(open, bracket{t, p})
+			p := file.Position(pos)
+			open = append(open, bracket{tok, p})
 			if len(open) > MaxNesting {
 				return nil, &SourceError{Msgs: []string{fmt.Sprintf("%d:%d: brackets are nested more than %d deep", p.Line, p.Column, MaxNesting)}}
 			}
 		case token.RPAREN, token.RBRACK, token.RBRACE:
-			if len(errs) == 0 && !open.closedBy(t) {
-				return nil, bracketError(f.Position(pos), open, "'"+t.String()+"'")
+			if len(errs) == 0 && !open.closedBy(tok) {
+				return nil, bracketError(file.Position(pos), open, "'"+tok.String()+"'")
 			}
 			open = open[:max(len(open)-1, 0)]
 		case token.SEMICOLON:
 			if len(open) > 0 {
-				break
+				break // inside brackets, it is an ordinary token of the piece
 			}
 			if n := len(pieces); len(current) == 0 && n > 0 && pieces[n-1].kind == stmtPiece {
 				// An empty part of a loop header, as in "for i := 0; ; i++", becomes a piece too.
-				p := f.Position(pos)
+				p := file.Position(pos)
 				pieces = append(pieces, piece{kind: stmtPiece, line: p.Line, col: p.Column})
 				continue
 			}
-			flush(off)
+			endPiece(offset)
 			continue
 		}
-		current = append(current, scannedToken{t, off})
+		current = append(current, scannedToken{tok, offset})
 	}
 }
 
@@ -123,7 +125,7 @@ func declaresFunc(toks []scannedToken) bool {
 		}
 		return token.EOF
 	}
-	if at(1) == token.IDENT {
+	if at(1) == token.IDENT { // "func name"
 		return true
 	}
 	// A method is "func (r T) M(", and a literal is "func (x T) R {".
@@ -154,11 +156,11 @@ func afterBrackets(toks []scannedToken, i int) int {
 // endOfCell stands for the end of the source in syntax errors.
 const endOfCell = "the end of the cell"
 
-// moveErrorsBeforeEnd moves errors behind the end of a piece to its end. The parser found them in
+// clampErrorsToEnd moves errors behind the end of a piece to its end. The parser found them in
 // code that farm added.
-func moveErrorsBeforeEnd(end token.Position, list scanner.ErrorList) scanner.ErrorList {
+func clampErrorsToEnd(end token.Position, list scanner.ErrorList) scanner.ErrorList {
 	for _, e := range list {
-		if e.Pos.Line > end.Line || e.Pos.Line == end.Line && e.Pos.Column >= end.Column {
+		if e.Pos.Line > end.Line || (e.Pos.Line == end.Line && e.Pos.Column >= end.Column) {
 			e.Pos.Line, e.Pos.Column = end.Line, end.Column
 			e.Msg = strings.NewReplacer("found '}'", "found "+endOfCell, "found 'EOF'", "found "+endOfCell, "found newline", "found "+endOfCell).Replace(e.Msg)
 		}
@@ -167,23 +169,24 @@ func moveErrorsBeforeEnd(end token.Position, list scanner.ErrorList) scanner.Err
 }
 
 // end returns the position after the last byte.
-func (pc piece) end() token.Position {
-	last := pc.src[strings.LastIndexByte(pc.src, '\n')+1:]
-	p := token.Position{Line: pc.line + strings.Count(pc.src, "\n"), Column: len(last) + 1}
-	if p.Line == pc.line {
-		p.Column += pc.col - 1
+func (p piece) end() token.Position {
+	lastLine := p.src[strings.LastIndexByte(p.src, '\n')+1:]
+	end := token.Position{Line: p.line + strings.Count(p.src, "\n"), Column: len(lastLine) + 1}
+	if end.Line == p.line {
+		end.Column += p.col - 1
 	}
-	return p
+	return end
 }
 
+// syntaxErrors combines errors of the scanner or the parser into a *SourceError.
 func syntaxErrors(list scanner.ErrorList) error {
 	list.RemoveMultiples()
-	e := &SourceError{}
-	for _, x := range list {
-		if len(e.Msgs) == MaxMessages {
+	sourceErr := &SourceError{}
+	for _, syntaxErr := range list {
+		if len(sourceErr.Msgs) == MaxMessages {
 			break
 		}
-		e.Msgs = append(e.Msgs, formatPosition(x.Pos)+": "+strings.ReplaceAll(x.Msg, "'IDENT'", "a name"))
+		sourceErr.Msgs = append(sourceErr.Msgs, formatPosition(syntaxErr.Pos)+": "+strings.ReplaceAll(syntaxErr.Msg, "'IDENT'", "a name"))
 	}
-	return e
+	return sourceErr
 }

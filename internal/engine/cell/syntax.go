@@ -22,27 +22,28 @@ func (e *Env) Syntax() Syntax { return e.syntaxWith(nil) }
 // function init. It ignores type errors, because the imported namespaces are not available, so each
 // use of them causes one.
 func (c *Compiler) SyntaxOf(src string) (Syntax, error) {
-	parsed := c.newParsedCell(c.newEnv(nil, nil, nil), nil)
+	parsed := c.newParsedCell(c.emptyEnv(), nil)
 	if err := parsed.parseCell(src); err != nil {
 		return Syntax{}, err
 	}
-	// rc is usable after an error too, with the statements unchanged.
-	rc, err := parsed.resolveTopVars()
-	var more []ast.Decl
+	// The namespace is empty, so resolved is not nil after an error. Its statements are unchanged.
+	resolved, err := parsed.resolveTopVars()
+	var extraDecls []ast.Decl
 	if err != nil { // the type of a variable needs an imported namespace
-		more, rc.stmts = splitVariables(rc.stmts)
+		extraDecls, resolved.stmts = splitVariables(resolved.stmts)
 	}
-	setup := cellFuncDecl(rc.stmts)
-	setup.Name.Name = "init"
-	for _, f := range rc.runOnce {
-		more = append(more, f)
+	initFunc := cellFuncDecl(resolved.stmts)
+	initFunc.Name.Name = "init"
+	for _, f := range resolved.runOnce {
+		extraDecls = append(extraDecls, f)
 	}
-	return rc.after.syntaxWith(append(more, setup)), nil
+	return resolved.after.syntaxWith(append(extraDecls, initFunc)), nil
 }
 
-func (e *Env) syntaxWith(more []ast.Decl) Syntax {
-	file := e.compiler.buildFile(e, func(*Decl) bool { return true }, nil)
-	file.Decls = slices.Concat(file.Decls, more)
+// syntaxWith type-checks the namespace together with further declarations, and ignores errors.
+func (e *Env) syntaxWith(extraDecls []ast.Decl) Syntax {
+	file := e.compiler.buildFile(e, allBodies, nil)
+	file.Decls = slices.Concat(file.Decls, extraDecls)
 	pkg, info, _ := e.compiler.typecheck(file)
 	return Syntax{File: file, Package: pkg, Info: info}
 }

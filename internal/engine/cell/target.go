@@ -33,17 +33,14 @@ func (t Target) whyMemberForbidden(name string) string {
 
 // whyPackageForbidden explains why cells cannot import a package.
 func (t Target) whyPackageForbidden(path string) string {
+	isAllowedGonum := packages.IsGonum(path) && slices.Contains(packages.Gonum, path)
 	switch {
-	case t == Yaegi && needsVM(path):
+	case t == Yaegi && (needsVM(path) || isAllowedGonum):
 		return "the engine yaegi does not support it: use --engine vm in the first cell of a namespace"
-	// No engine has it, so the general reason applies.
-	case !packages.IsGonum(path) || !slices.Contains(packages.Gonum, path):
-	case t == Yaegi:
-		return "the engine yaegi does not support it: use --engine vm in the first cell of a namespace"
-	case !typeinfo.HasGonum():
+	case isAllowedGonum && !typeinfo.HasGonum():
 		return "this farm is built without gonum"
 	}
-	return whyPackageForbidden(path)
+	return whyPackageForbidden(path) // no engine has the package
 }
 
 // lacks reports whether the engine lacks an exported member of a package.

@@ -12,63 +12,72 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// findTopVars finds the variables that top-level statements define. They become package variables.
+// A variable that a top-level statement defines, such as x in "x := 1", must outlive the cell. This
+// file "hoists" these variables: it finds their names (findTopVars), determines their types and
+// declares them as package variables (hoistTopVars), and turns their definitions into assignments.
+
+// findTopVars finds the variables that top-level statements define, and checks their names.
 func (pc *parsedCell) findTopVars() error {
-	add := func(id *ast.Ident) {
-		if id.Name == "_" {
-			return
-		}
-		if pc.topVarIdents[id.Name] == nil {
-			pc.topVars = append(pc.topVars, id.Name)
-		}
-		pc.topVarIdents[id.Name] = id
-	}
-	stmts := pc.stmts
-	if pc.program != nil { // findTopVars has nothing to search: addProgram has listed the variables
-		stmts = nil
-	}
-	for _, s := range stmts {
-		for l, ok := s.(*ast.LabeledStmt); ok; l, ok = s.(*ast.LabeledStmt) {
-			s = l.Stmt
-		}
-		switch s := s.(type) {
-		case *ast.AssignStmt:
-			if s.Tok != token.DEFINE {
-				continue
-			}
-			for _, l := range s.Lhs {
-				if id, ok := l.(*ast.Ident); ok {
-					add(id)
+	if pc.program == nil { // addProgram has listed the variables of a program
+		for _, s := range pc.stmts {
+			for _, id := range definedIdents(s) {
+				if id.Name == "_" {
+					continue
 				}
-			}
-		case *ast.DeclStmt:
-			g, ok := s.Decl.(*ast.GenDecl)
-			if !ok || g.Tok != token.VAR {
-				continue
-			}
-			for _, sp := range g.Specs {
-				for _, id := range sp.(*ast.ValueSpec).Names {
-					add(id)
+				if pc.topVarIdents[id.Name] == nil {
+					pc.topVars = append(pc.topVars, id.Name)
 				}
+				pc.topVarIdents[id.Name] = id
 			}
 		}
 	}
-	for _, n := range pc.topVars {
-		if err := pc.checkTopVar(n); err != nil {
+	for _, name := range pc.topVars {
+		if err := pc.checkTopVar(name); err != nil {
 			return err
 		}
 	}
 	if pc.program != nil {
 		return nil
 	}
+	return pc.checkNoReturn()
+}
+
+// definedIdents returns the names that a statement defines with := or var.
+func definedIdents(s ast.Stmt) (idents []*ast.Ident) {
+	switch s := unlabeled(s).(type) {
+	case *ast.AssignStmt:
+		for _, operand := range s.Lhs {
+			if id, ok := operand.(*ast.Ident); ok && s.Tok == token.DEFINE {
+				idents = append(idents, id)
+			}
+		}
+	case *ast.DeclStmt:
+		if decl, ok := s.Decl.(*ast.GenDecl); ok && decl.Tok == token.VAR {
+			for _, spec := range decl.Specs {
+				idents = append(idents, spec.(*ast.ValueSpec).Names...)
+			}
+		}
+	}
+	return idents
+}
+
+// unlabeled returns a statement without its labels.
+func unlabeled(s ast.Stmt) ast.Stmt {
+	if labeled, ok := s.(*ast.LabeledStmt); ok {
+		return unlabeled(labeled.Stmt)
+	}
+	return s
+}
+
+// checkNoReturn refuses a return statement outside of function literals.
+func (pc *parsedCell) checkNoReturn() error {
 	var firstReturn *ast.ReturnStmt
 	for _, s := range pc.stmts {
 		ast.Inspect(s, func(n ast.Node) bool {
 			if r, ok := n.(*ast.ReturnStmt); ok && firstReturn == nil {
 				firstReturn = r
 			}
-			_, lit := n.(*ast.FuncLit)
-			return !lit
+			return !isNode[*ast.FuncLit](n)
 		})
 	}
 	if firstReturn != nil {
@@ -77,24 +86,25 @@ func (pc *parsedCell) findTopVars() error {
 	return nil
 }
 
-func (pc *parsedCell) checkTopVar(n string) error {
-	pos := pc.topVarIdents[n].Pos()
+// checkTopVar returns an error if a top-level variable cannot have its name.
+func (pc *parsedCell) checkTopVar(name string) error {
+	pos := pc.topVarIdents[name].Pos()
 	for _, d := range pc.added {
-		if slices.Contains(d.names, n) {
-			return pc.errorAt(pos, "%s is declared twice in this cell", n)
+		if slices.Contains(d.names, name) {
+			return pc.errorAt(pos, "%s is declared twice in this cell", name)
 		}
 	}
-	if p, ok := pc.imports[n]; ok {
-		return pc.errorAt(pos, "%s is the name of the imported package %q: choose another name", n, p)
+	if path, ok := pc.imports[name]; ok {
+		return pc.errorAt(pos, "%s is the name of the imported package %q: choose another name", name, path)
 	}
-	if strings.HasPrefix(n, Reserved) {
-		return pc.errorAt(pos, "cells cannot declare the name %s: choose another name", n)
+	if strings.HasPrefix(name, Reserved) {
+		return pc.errorAt(pos, "cells cannot declare the name %s: choose another name", name)
 	}
-	if err := pc.checkPredeclared(n); err != nil {
+	if err := pc.checkPredeclared(name); err != nil {
 		return err
 	}
-	if d := pc.before.Find(n); d != nil && len(d.names) > 1 {
-		return pc.errorAt(pos, "%s belongs to the group (%s)", n, d.Key)
+	if d := pc.before.Find(name); d != nil && len(d.names) > 1 {
+		return pc.errorAt(pos, "%s belongs to the group (%s)", name, d.Key)
 	}
 	return nil
 }
@@ -106,10 +116,10 @@ type resolvedCell struct {
 	newVars     []string        // variables of topVars that are new or get another type
 	changedVars map[string]bool // names whose type or kind changes because of topVars
 
-	// If the cell redeclares variables, the field after also has the variables of the unit and the
-	// redirected functions, which exist only during the run. The field lasting then is the
-	// namespace that remains after the cell.
-	lasting      *Env
+	// The following fields are set if the cell declares existing variables again (redeclare.go).
+	// The field after then also has variables and rewritten functions that exist only during the
+	// run, and the field remaining is the namespace without them.
+	remaining    *Env
 	redeclared   []*Redeclared
 	recaptured   map[string]Recaptured // by the name of the old literal
 	capturedUses []*ast.Ident          // uses of old variables in the cell's function literals, in source order
@@ -120,7 +130,7 @@ type resolvedCell struct {
 // that top-level statements define.
 func (pc *parsedCell) resolveTopVars() (*resolvedCell, error) {
 	rc := &resolvedCell{parsedCell: *pc, changedVars: map[string]bool{}}
-	rc.after = rc.c.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
+	rc.after = rc.compiler.newEnv(rc.imports, slices.Concat(rc.kept, rc.added), rc.vars)
 	if err := rc.checkBuiltinsInDecls(); err != nil {
 		return nil, err
 	}
@@ -137,88 +147,95 @@ func (pc *parsedCell) resolveTopVars() (*resolvedCell, error) {
 // find the types, it checks the statements as a function body, in which := is valid. The other
 // functions need no bodies for that.
 func (rc *resolvedCell) hoistTopVars() error {
-	noBody := func(*Decl) bool { return false }
-	fn := cellFuncDecl(bindTrailing(rc.stmts, rc.trailing))
-	f := rc.c.buildFile(rc.after, noBody, nil, fn)
-	pkg, info, list := rc.c.typecheck(f)
-	list = dropBindingErrors(list, rc.trailing)
-	var typeErrs []types.Error
-	for _, e := range list {
-		if e.Soft { // such as "declared and not used", which a package variable may be
-			continue
-		}
-		// The later check of the whole package reports errors in declarations.
-		if e.Pos >= fn.Body.List[0].Pos() && e.Pos <= fn.Body.List[len(fn.Body.List)-1].End() {
-			typeErrs = append(typeErrs, e)
-		}
+	fn := cellFuncDecl(bindFinalExpr(rc.stmts, rc.finalExpr))
+	file := rc.compiler.buildFile(rc.after, noBodies, nil, fn)
+	pkg, info, typeErrs := rc.compiler.typecheck(file)
+	typeErrs = dropBindingErrors(typeErrs, rc.finalExpr)
+	// The later check of the whole package reports errors in declarations.
+	if stmtErrs := hardErrorsIn(fn.Body.List, typeErrs); len(stmtErrs) > 0 {
+		return rc.compiler.explainTypeErrors(stmtErrs, info, file)
 	}
-	if len(typeErrs) > 0 {
-		return rc.c.checkError(typeErrs, info, f)
-	}
-	if err := cmp.Or(rc.c.checkAllowedIn(info, pkg, f), rc.checkRepeatedDefinitions(info), rc.checkBuiltinsInStatements(fn, info)); err != nil {
+	if err := cmp.Or(rc.compiler.checkAllowedIn(info, pkg, file), rc.checkRepeatedDefinitions(info), rc.checkBuiltinsInStatements(fn, info)); err != nil {
 		return err
 	}
-	vars, imps := maps.Clone(rc.vars), maps.Clone(rc.imports)
-	replacedDecls := map[string]bool{}
-	for _, n := range rc.topVars {
-		obj := info.Defs[rc.topVarIdents[n]]
+	vars, imports := maps.Clone(rc.vars), maps.Clone(rc.imports)
+	for _, name := range rc.topVars {
+		id := rc.topVarIdents[name]
+		obj := info.Defs[id]
 		if obj == nil {
-			obj = info.Uses[rc.topVarIdents[n]] // a repeated := only assigns
+			obj = info.Uses[id] // a repeated := only assigns
 		}
 		if obj == nil || obj.Type() == nil || obj.Type() == types.Typ[types.Invalid] {
-			if len(list) > 0 {
-				return rc.c.checkError(list, info, f)
+			if len(typeErrs) > 0 {
+				return rc.compiler.explainTypeErrors(typeErrs, info, file)
 			}
-			return rc.errorAt(rc.topVarIdents[n].Pos(), "cannot determine the type of %s", n)
+			return rc.errorAt(id.Pos(), "cannot determine the type of %s", name)
 		}
-		expr, err := typeExpr(obj.Type(), pkg, rc.after, imps)
+		expr, err := typeExpr(obj.Type(), pkg, rc.after, imports)
 		if err != nil {
-			return rc.errorAt(rc.topVarIdents[n].Pos(), "%s: %v", n, err)
+			return rc.errorAt(id.Pos(), "%s: %v", name, err)
 		}
-		if old, ok := rc.before.Vars[n]; ok && old == expr && !rc.replaced[n] { // same type
-			continue
-		} else if ok {
-			rc.changedVars[n] = true
-		}
-		if rc.before.Find(n) != nil { // the variable replaces a declaration
-			rc.changedVars[n], replacedDecls[n] = true, true
-		}
-		rc.newVars = append(rc.newVars, n)
-		vars[n] = expr
+		rc.addTopVar(vars, name, expr)
 	}
-	rc.declareVars(replacedDecls, imps, vars)
+	rc.declareVars(imports, vars)
 	rc.stmts = definitionsToAssignments(rc.stmts)
 	return rc.separateOldVars(packageVarUses(fn, pkg, info))
 }
 
-// declareVars updates the namespace: it adds the new variables and removes the declarations that
-// they replace.
-func (rc *resolvedCell) declareVars(replacedDecls map[string]bool, imps, vars map[string]string) {
-	rc.kept = slices.DeleteFunc(slices.Clone(rc.kept), func(d *Decl) bool { return replacedDecls[d.Key] })
-	rc.imports, rc.vars = imps, vars
-	rc.after = rc.c.newEnv(imps, slices.Concat(rc.kept, rc.added), vars)
+// hardErrorsIn returns the errors in the statements, without the soft ones such as "declared and
+// not used", which do not apply to package variables.
+func hardErrorsIn(stmts []ast.Stmt, typeErrs []types.Error) (hard []types.Error) {
+	for _, e := range typeErrs {
+		if !e.Soft && e.Pos >= stmts[0].Pos() && e.Pos <= stmts[len(stmts)-1].End() {
+			hard = append(hard, e)
+		}
+	}
+	return hard
 }
 
-// bindTrailing assigns the final expression to the blank identifier, because an expression that is
+// addTopVar adds a top-level variable with the type expr to vars and to rc.newVars, unless the
+// namespace has it with that type.
+func (rc *resolvedCell) addTopVar(vars map[string]string, name, expr string) {
+	oldExpr, wasVar := rc.before.Vars[name]
+	if wasVar && oldExpr == expr && !rc.replaced[name] {
+		return
+	}
+	wasDecl := rc.before.Find(name) != nil
+	if wasVar || wasDecl {
+		rc.changedVars[name] = true
+	}
+	rc.newVars = append(rc.newVars, name)
+	vars[name] = expr
+}
+
+// declareVars updates the namespace: it adds the new variables and removes the declarations that
+// they replace.
+func (rc *resolvedCell) declareVars(imports, vars map[string]string) {
+	rc.kept = slices.DeleteFunc(slices.Clone(rc.kept), func(d *Decl) bool { return rc.changedVars[d.Key] })
+	rc.imports, rc.vars = imports, vars
+	rc.after = rc.compiler.newEnv(imports, slices.Concat(rc.kept, rc.added), vars)
+}
+
+// bindFinalExpr assigns the final expression to the blank identifier, because an expression that is
 // not a call is no valid statement.
-func bindTrailing(stmts []ast.Stmt, trailing ast.Expr) []ast.Stmt {
-	if trailing == nil {
+func bindFinalExpr(stmts []ast.Stmt, finalExpr ast.Expr) []ast.Stmt {
+	if finalExpr == nil {
 		return stmts
 	}
-	if _, call := ast.Unparen(trailing).(*ast.CallExpr); call {
+	if _, call := ast.Unparen(finalExpr).(*ast.CallExpr); call {
 		return stmts
 	}
 	out := slices.Clone(stmts[:len(stmts)-1])
 	return append(out, &ast.AssignStmt{
-		Lhs: []ast.Expr{ast.NewIdent("_")}, Tok: token.ASSIGN, TokPos: trailing.Pos(), Rhs: []ast.Expr{trailing},
+		Lhs: []ast.Expr{ast.NewIdent("_")}, Tok: token.ASSIGN, TokPos: finalExpr.Pos(), Rhs: []ast.Expr{finalExpr},
 	})
 }
 
-// dropBindingErrors removes errors that are due to bindTrailing. The cell uses its final expression
-// as the result, and the user wrote no assignment.
-func dropBindingErrors(list []types.Error, trailing ast.Expr) (out []types.Error) {
-	for _, e := range list {
-		if trailing != nil && e.Pos == trailing.Pos() {
+// dropBindingErrors removes errors that are due to bindFinalExpr. The cell uses its final
+// expression as the result, and the user wrote no assignment.
+func dropBindingErrors(typeErrs []types.Error, finalExpr ast.Expr) (out []types.Error) {
+	for _, e := range typeErrs {
+		if finalExpr != nil && e.Pos == finalExpr.Pos() {
 			if strings.Contains(e.Msg, "is not used") {
 				continue
 			}
@@ -238,25 +255,26 @@ func definitionsToAssignments(stmts []ast.Stmt) []ast.Stmt {
 	return out
 }
 
+// toAssignments returns at least one statement. A label stays on the first.
 func toAssignments(s ast.Stmt) []ast.Stmt {
-	switch x := s.(type) {
+	switch stmt := s.(type) {
 	case *ast.LabeledStmt:
-		r := toAssignments(x.Stmt)
-		return append([]ast.Stmt{&ast.LabeledStmt{Label: x.Label, Colon: x.Colon, Stmt: r[0]}}, r[1:]...)
+		inner := toAssignments(stmt.Stmt)
+		return append([]ast.Stmt{&ast.LabeledStmt{Label: stmt.Label, Colon: stmt.Colon, Stmt: inner[0]}}, inner[1:]...)
 	case *ast.AssignStmt:
-		if x.Tok == token.DEFINE {
-			y := *x
-			y.Tok = token.ASSIGN
-			return []ast.Stmt{&y}
+		if stmt.Tok == token.DEFINE {
+			assign := *stmt
+			assign.Tok = token.ASSIGN
+			return []ast.Stmt{&assign}
 		}
 	case *ast.DeclStmt:
-		g, ok := x.Decl.(*ast.GenDecl)
-		if !ok || g.Tok != token.VAR {
+		decl, ok := stmt.Decl.(*ast.GenDecl)
+		if !ok || decl.Tok != token.VAR {
 			return []ast.Stmt{s}
 		}
 		var out []ast.Stmt
-		for _, sp := range g.Specs {
-			out = append(out, gosrc.VarToAssignments(sp.(*ast.ValueSpec))...)
+		for _, spec := range decl.Specs {
+			out = append(out, gosrc.VarToAssignments(spec.(*ast.ValueSpec))...)
 		}
 		if len(out) == 0 {
 			out = []ast.Stmt{&ast.EmptyStmt{Semicolon: s.Pos()}}
@@ -266,6 +284,7 @@ func toAssignments(s ast.Stmt) []ast.Stmt {
 	return []ast.Stmt{s}
 }
 
+// cellFuncDecl returns the function that contains the statements of a cell.
 func cellFuncDecl(body []ast.Stmt) *ast.FuncDecl {
 	return &ast.FuncDecl{Name: ast.NewIdent(cellFuncName), Type: &ast.FuncType{Params: &ast.FieldList{}}, Body: &ast.BlockStmt{List: body}}
 }

@@ -37,54 +37,57 @@ func (rc *resolvedCell) check() (*checkedCell, error) {
 	// Env.lowered marks the declarations that earlier cells have checked. The marks stay valid
 	// unless a name changes its meaning.
 	if !redefined {
-		for k, d := range cc.before.lowered {
-			cc.after.lowered[k] = d
-		}
+		maps.Copy(cc.after.lowered, cc.before.lowered)
 	}
-	// The search for the reachable part of the namespace starts at these names.
-	seeds := map[string]bool{}
-	for _, n := range cc.alsoTouched {
-		seeds[n] = true
+	cc.reachable = cc.after.reachableFrom(cc.rootNames())
+	mustEmit := func(d *Decl) bool {
+		return slices.Contains(cc.added, d) || (cc.reachable.decls[d] && cc.after.lowered[d.Key] == nil)
 	}
-	for _, r := range cc.redeclared {
-		seeds[r.Old.Name] = true // holds the old variable of a name that the cell declares again
-	}
-	for _, s := range cc.stmts {
-		for n := range gosrc.Mentions(s) {
-			seeds[n] = true
-		}
-	}
-	for _, f := range cc.runOnce {
-		maps.Copy(seeds, gosrc.Mentions(f))
-	}
-	for _, d := range cc.added {
-		for _, n := range d.names {
-			seeds[n] = true
-		}
-	}
-	cc.reachable = cc.after.reachableFrom(seeds)
-	emitted := func(d *Decl) bool {
-		return slices.Contains(cc.added, d) || cc.reachable.decls[d] && cc.after.lowered[d.Key] == nil
-	}
-	withBody := func(d *Decl) bool { return (redefined && !cc.after.mentionsImportedNamespace(d)) || emitted(d) }
+	// A function that uses an imported namespace is checked only if the cell needs it, because the
+	// compiler may lack that namespace otherwise.
+	withBody := func(d *Decl) bool { return (redefined && !cc.after.mentionsImportedNamespace(d)) || mustEmit(d) }
 	cc.bodyChecked = withBody
-	node := func(d *Decl) ast.Decl {
-		if !emitted(d) || cc.c.target == VM {
+	treeOf := func(d *Decl) ast.Decl {
+		if !mustEmit(d) || cc.compiler.target == VM {
 			return d.node
 		}
-		cc.nodesToLower[d] = gosrc.CopyTree(d.node, nil) // lowering modifies the tree
+		cc.nodesToLower[d] = gosrc.CopyTree(d.node, nil) // the rewriting for yaegi modifies the tree
 		return cc.nodesToLower[d]
 	}
-	cc.stmts = bindTrailing(cc.stmts, cc.trailing)
+	cc.stmts = bindFinalExpr(cc.stmts, cc.finalExpr)
 	cc.cellFunc = cellFuncDecl(cc.stmts)
-	cc.file = cc.c.buildFile(cc.after, withBody, node, append([]*ast.FuncDecl{cc.cellFunc}, cc.runOnce...)...)
-	pkg, info, list := cc.c.typecheck(cc.file)
+	funcs := append([]*ast.FuncDecl{cc.cellFunc}, cc.runOnce...)
+	cc.file = cc.compiler.buildFile(cc.after, withBody, treeOf, funcs...)
+	pkg, info, typeErrs := cc.compiler.typecheck(cc.file)
 	cc.pkg, cc.info = pkg, info
-	list = dropBindingErrors(list, cc.trailing)
-	if len(list) > 0 {
-		return nil, cc.withStale(cc.c.checkError(list, info, cc.file), list)
+	typeErrs = dropBindingErrors(typeErrs, cc.finalExpr)
+	if len(typeErrs) > 0 {
+		return nil, cc.markStale(cc.compiler.explainTypeErrors(typeErrs, info, cc.file), typeErrs)
 	}
 	return cc, nil
+}
+
+// rootNames returns the names at which the search for the reachable part of the namespace starts.
+func (rc *resolvedCell) rootNames() map[string]bool {
+	names := map[string]bool{}
+	for _, name := range rc.alsoTouched {
+		names[name] = true
+	}
+	for _, r := range rc.redeclared {
+		names[r.Old.Name] = true // holds the old variable of a name that the cell declares again
+	}
+	for _, s := range rc.stmts {
+		maps.Copy(names, gosrc.Mentions(s))
+	}
+	for _, f := range rc.runOnce {
+		maps.Copy(names, gosrc.Mentions(f))
+	}
+	for _, d := range rc.added {
+		for _, name := range d.names {
+			names[name] = true
+		}
+	}
+	return names
 }
 
 // redefines reports whether the cell changes the meaning of an existing name.
@@ -101,17 +104,21 @@ func (cc *checkedCell) checkedNode(d *Decl) ast.Decl {
 	return d.node
 }
 
+// noBodies and allBodies are callbacks for buildFile.
+func noBodies(*Decl) bool  { return false }
+func allBodies(*Decl) bool { return true }
+
 // buildFile builds the file to type-check. The callback withBody reports whether a declaration
-// needs its function body. The callback node, unless it is nil, returns the syntax tree to use for
-// such a declaration. Any further arguments are additional functions.
-func (c *Compiler) buildFile(env *Env, withBody func(*Decl) bool, node func(*Decl) ast.Decl, funcs ...*ast.FuncDecl) *ast.File {
+// needs its function body. The callback treeOf, unless it is nil, returns the syntax tree to use
+// for such a declaration. Any further arguments are additional functions.
+func (c *Compiler) buildFile(env *Env, withBody func(*Decl) bool, treeOf func(*Decl) ast.Decl, funcs ...*ast.FuncDecl) *ast.File {
 	var decls []ast.Decl
 	for _, d := range env.Decls {
 		switch {
 		case !withBody(d):
 			decls = append(decls, gosrc.WithoutBody(d.node))
-		case node != nil:
-			decls = append(decls, node(d))
+		case treeOf != nil:
+			decls = append(decls, treeOf(d))
 		default:
 			decls = append(decls, d.node)
 		}
@@ -122,7 +129,7 @@ func (c *Compiler) buildFile(env *Env, withBody func(*Decl) bool, node func(*Dec
 	for _, d := range funcs {
 		decls = append(decls, d)
 	}
-	return gosrc.File(env.Imports, decls, c.noPos)
+	return gosrc.File(env.Imports, decls, c.generatedPos)
 }
 
 func (c *Compiler) config() types.Config {
@@ -133,52 +140,54 @@ func (c *Compiler) typecheck(f *ast.File) (*types.Package, *types.Info, []types.
 	return c.typecheckWith(c.config(), f)
 }
 
+// typecheckWith checks a file as package main, and returns all errors. The package and the info are
+// usable after errors too, but incomplete.
 func (c *Compiler) typecheckWith(conf types.Config, f *ast.File) (*types.Package, *types.Info, []types.Error) {
-	var list []types.Error
+	var typeErrs []types.Error
 	conf.Error = func(err error) {
 		if te, ok := errors.AsType[types.Error](err); ok {
-			list = append(list, te)
+			typeErrs = append(typeErrs, te)
 		}
 	}
 	info := gosrc.NewInfo()
 	pkg, _ := conf.Check("main", c.fset, []*ast.File{f}, info)
-	return pkg, info, allowUnexported(list, info)
+	return pkg, info, allowUnexported(typeErrs, info)
 }
 
-// checkError returns the error for a file that does not type-check. If the cause is a member that
-// cells may not use, the error explains that.
-func (c *Compiler) checkError(list []types.Error, info *types.Info, f *ast.File) error {
-	if err := cmp.Or(c.hiddenMember(info, f), missingImports(info)); err != nil {
+// explainTypeErrors returns the error for a file that does not type-check. If the cause is a member
+// that cells may not use, the error explains that.
+func (c *Compiler) explainTypeErrors(typeErrs []types.Error, info *types.Info, f *ast.File) error {
+	if err := cmp.Or(c.checkHiddenMembers(info, f), missingImports(info)); err != nil {
 		return err
 	}
-	return c.typeErrors(c.adviseImports(list, info, f))
+	return c.typeErrors(c.adviseImports(typeErrs, info, f))
 }
 
 // typeErrors combines errors of the type checker into one, ordered by position.
-func (c *Compiler) typeErrors(list []types.Error) error {
-	e := &SourceError{}
-	for _, x := range sortErrors(list) {
-		m := c.positionText(x.Pos) + ": " + strings.TrimPrefix(x.Msg, noteMark)
-		if len(e.Msgs) < MaxMessages && !slices.Contains(e.Msgs, m) {
-			e.Msgs = append(e.Msgs, m)
+func (c *Compiler) typeErrors(typeErrs []types.Error) error {
+	sourceErr := &SourceError{}
+	for _, typeErr := range sortErrors(typeErrs) {
+		msg := c.positionText(typeErr.Pos) + ": " + strings.TrimPrefix(typeErr.Msg, notePrefix)
+		if len(sourceErr.Msgs) < MaxMessages && !slices.Contains(sourceErr.Msgs, msg) {
+			sourceErr.Msgs = append(sourceErr.Msgs, msg)
 		}
 	}
-	return e
+	return sourceErr
 }
 
-// noteMark begins the messages with which the type checker explains the preceding error, such as
+// notePrefix begins the messages with which the type checker explains the preceding error, such as
 // "other declaration of x".
-const noteMark = "\t"
+const notePrefix = "\t"
 
 // sortErrors sorts errors by position and keeps notes behind the errors that they explain.
-func sortErrors(list []types.Error) (out []types.Error) {
+func sortErrors(typeErrs []types.Error) (out []types.Error) {
 	var groups [][]types.Error
-	for _, x := range list {
-		if n := len(groups); n > 0 && strings.HasPrefix(x.Msg, noteMark) {
-			groups[n-1] = append(groups[n-1], x)
+	for _, typeErr := range typeErrs {
+		if n := len(groups); n > 0 && strings.HasPrefix(typeErr.Msg, notePrefix) {
+			groups[n-1] = append(groups[n-1], typeErr)
 			continue
 		}
-		groups = append(groups, []types.Error{x})
+		groups = append(groups, []types.Error{typeErr})
 	}
 	slices.SortStableFunc(groups, func(a, b []types.Error) int { return int(a[0].Pos) - int(b[0].Pos) })
 	return slices.Concat(groups...)

@@ -51,6 +51,7 @@ func Matmul(n int) int {
 	return int(sum)
 }
 
+// matrix returns an n×n matrix of digits, whose pattern depends on f.
 func matrix(n, f int) [][]float64 {
 	m := make([][]float64, n)
 	for i := range m {
@@ -142,7 +143,7 @@ func Sort(n int) int {
 	s := make([]int, n)
 	x := 1
 	for i := range s {
-		x = (x*1103515245 + 12345) % 2147483648
+		x = (x*1103515245 + 12345) % 2147483648 // pseudorandom, and the same in Python
 		s[i] = x
 	}
 	sort.Slice(s, func(i, j int) bool { return s[i] < s[j] })
@@ -331,6 +332,7 @@ func Iterate(n int) int {
 	return sum
 }
 
+// bounce reflects a point at the nearest mirror, depth times.
 func bounce(at vector, mirrors []vector, depth int) float64 {
 	nearest := mirrors[0]
 	for _, m := range mirrors {

@@ -9,7 +9,8 @@ import (
 	"strconv"
 )
 
-// MustParse parses a file whose source is a constant.
+// MustParse parses a file whose source is a constant. It returns a list with that one file, as
+// types.Config.Check takes it.
 func MustParse(fset *token.FileSet, name, src string) []*ast.File {
 	f, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
 	if err != nil {
@@ -32,12 +33,13 @@ func MustParseExpr(text string, pos token.Pos) ast.Expr {
 func File(imports map[string]string, decls []ast.Decl, pos token.Pos) *ast.File {
 	f := &ast.File{Name: ast.NewIdent("main"), Package: pos}
 	if len(imports) > 0 {
-		g := &ast.GenDecl{Tok: token.IMPORT, TokPos: pos, Lparen: pos, Rparen: pos}
-		for _, n := range slices.Sorted(maps.Keys(imports)) {
-			s := &ast.ImportSpec{Name: ast.NewIdent(n), Path: &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(imports[n])}}
-			g.Specs, f.Imports = append(g.Specs, s), append(f.Imports, s)
+		importDecl := &ast.GenDecl{Tok: token.IMPORT, TokPos: pos, Lparen: pos, Rparen: pos}
+		for _, name := range slices.Sorted(maps.Keys(imports)) {
+			spec := &ast.ImportSpec{Name: ast.NewIdent(name), Path: &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(imports[name])}}
+			importDecl.Specs = append(importDecl.Specs, spec)
+			f.Imports = append(f.Imports, spec)
 		}
-		f.Decls = []ast.Decl{g}
+		f.Decls = []ast.Decl{importDecl}
 	}
 	f.Decls = append(f.Decls, decls...)
 	return f
@@ -45,25 +47,25 @@ func File(imports map[string]string, decls []ast.Decl, pos token.Pos) *ast.File 
 
 // VarToAssignments turns "var x T = v" into an assignment. Without a value, it assigns the zero
 // value, in the block { var __zero T; x = __zero }.
-func VarToAssignments(vs *ast.ValueSpec) []ast.Stmt {
+func VarToAssignments(spec *ast.ValueSpec) []ast.Stmt {
 	var lhs []ast.Expr
-	for _, n := range vs.Names {
-		lhs = append(lhs, n)
+	for _, name := range spec.Names {
+		lhs = append(lhs, name)
 	}
-	if len(vs.Values) > 0 {
-		return []ast.Stmt{&ast.AssignStmt{Lhs: lhs, Tok: token.ASSIGN, TokPos: vs.Pos(), Rhs: vs.Values}}
+	if len(spec.Values) > 0 {
+		return []ast.Stmt{&ast.AssignStmt{Lhs: lhs, Tok: token.ASSIGN, TokPos: spec.Pos(), Rhs: spec.Values}}
 	}
 	var out []ast.Stmt
-	for _, n := range vs.Names {
-		if n.Name == "_" {
+	for _, name := range spec.Names {
+		if name.Name == "_" {
 			continue
 		}
-		zero := &ast.Ident{Name: "__zero", NamePos: n.Pos()}
-		out = append(out, &ast.BlockStmt{Lbrace: n.Pos(), Rbrace: n.Pos(), List: []ast.Stmt{
-			&ast.DeclStmt{Decl: &ast.GenDecl{Tok: token.VAR, TokPos: n.Pos(), Specs: []ast.Spec{
-				&ast.ValueSpec{Names: []*ast.Ident{{Name: "__zero", NamePos: n.Pos()}}, Type: vs.Type}}}},
-			&ast.AssignStmt{Lhs: []ast.Expr{n}, Tok: token.ASSIGN, TokPos: n.Pos(), Rhs: []ast.Expr{zero}},
-		}})
+		pos := name.Pos()
+		zeroSpec := &ast.ValueSpec{Names: []*ast.Ident{{Name: "__zero", NamePos: pos}}, Type: spec.Type}
+		declare := &ast.DeclStmt{Decl: &ast.GenDecl{Tok: token.VAR, TokPos: pos, Specs: []ast.Spec{zeroSpec}}}
+		zero := &ast.Ident{Name: "__zero", NamePos: pos}
+		assign := &ast.AssignStmt{Lhs: []ast.Expr{name}, Tok: token.ASSIGN, TokPos: pos, Rhs: []ast.Expr{zero}}
+		out = append(out, &ast.BlockStmt{Lbrace: pos, Rbrace: pos, List: []ast.Stmt{declare, assign}})
 	}
 	return out
 }
@@ -74,7 +76,7 @@ func WithoutBody(d ast.Decl) ast.Decl {
 	if !ok || IsGeneric(d) { // the type checker demands the body of a generic function
 		return d
 	}
-	x := *fd
-	x.Body = nil
-	return &x
+	bodyless := *fd
+	bodyless.Body = nil
+	return &bodyless
 }

@@ -17,6 +17,7 @@ func CopyTree[N ast.Node](n N, replace func(ast.Node) ast.Node) N {
 
 var nodeType = reflect.TypeFor[ast.Node]()
 
+// copyValue copies a node or one of its fields. It follows only the pointers that are nodes.
 func copyValue(v reflect.Value, replace func(ast.Node) ast.Node) reflect.Value {
 	switch v.Kind() {
 	case reflect.Interface:
@@ -62,7 +63,7 @@ func SetPositions(n ast.Node, pos token.Pos) {
 		}
 		v := reflect.ValueOf(n).Elem()
 		for i := range v.NumField() {
-			if f := v.Field(i); f.Type() == posType && f.CanSet() && (f.Int() != 0) {
+			if f := v.Field(i); f.Type() == posType && f.CanSet() && token.Pos(f.Int()) != token.NoPos {
 				f.SetInt(int64(pos))
 			}
 		}

@@ -17,14 +17,14 @@ const (
 )
 
 // HashOf returns a hash of a list of strings.
-func HashOf(parts ...string) (h [16]byte) {
-	d := sha256.New()
-	var n [8]byte
-	for _, p := range parts {
-		binary.LittleEndian.PutUint64(n[:], uint64(len(p)))
-		d.Write(n[:])
-		d.Write([]byte(p))
+func HashOf(parts ...string) (hash [16]byte) {
+	digest := sha256.New()
+	var length [8]byte
+	for _, part := range parts {
+		binary.LittleEndian.PutUint64(length[:], uint64(len(part)))
+		digest.Write(length[:])
+		digest.Write([]byte(part))
 	}
-	copy(h[:], d.Sum(nil))
-	return h
+	copy(hash[:], digest.Sum(nil))
+	return hash
 }

@@ -8,35 +8,38 @@ import (
 
 // Mentions returns all identifiers under a node. They include names of fields and local variables.
 func Mentions(n ast.Node) map[string]bool {
-	m := map[string]bool{}
+	names := map[string]bool{}
 	ast.Inspect(n, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
-			m[id.Name] = true
+			names[id.Name] = true
 		}
 		return true
 	})
-	return m
+	return names
 }
 
 // IsGeneric reports whether a declaration has type parameters.
 func IsGeneric(d ast.Decl) bool {
-	switch x := d.(type) {
+	switch decl := d.(type) {
 	case *ast.FuncDecl:
-		if x.Recv == nil || x.Type.TypeParams != nil {
-			return x.Type.TypeParams != nil
+		if decl.Type.TypeParams != nil {
+			return true
+		}
+		if decl.Recv == nil {
+			return false
 		}
 		// A method is generic if its receiver has type parameters, as in (l *List[T]).
-		g := false
-		ast.Inspect(x.Recv, func(n ast.Node) bool {
+		generic := false
+		ast.Inspect(decl.Recv, func(n ast.Node) bool {
 			switch n.(type) {
 			case *ast.IndexExpr, *ast.IndexListExpr:
-				g = true
+				generic = true
 			}
 			return true
 		})
-		return g
+		return generic
 	case *ast.GenDecl:
-		for _, s := range x.Specs {
+		for _, s := range decl.Specs {
 			if t, ok := s.(*ast.TypeSpec); ok && t.TypeParams != nil {
 				return true
 			}

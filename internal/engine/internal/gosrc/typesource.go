@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// CheckWritable returns an error if the source of a type cannot be written at package level of
-// self.
+// CheckWritable returns an error if source at the top level of the package self cannot name a type,
+// because a part of the type is local to a function, or private to another package.
 func CheckWritable(t types.Type, self *types.Package) error {
 	return checkWritable(t, self, map[types.Type]bool{})
 }
@@ -19,7 +19,7 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 		return nil
 	}
 	seen[t] = true
-	each := func(ts ...types.Type) error {
+	checkAll := func(ts ...types.Type) error {
 		for _, t := range ts {
 			if err := checkWritable(t, self, seen); err != nil {
 				return err
@@ -29,31 +29,31 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 	}
 	switch t := t.(type) {
 	case *types.Alias:
-		return each(types.Unalias(t))
+		return checkAll(types.Unalias(t))
 	case *types.Named:
-		o := t.Obj()
-		if o.Pkg() != nil && o.Parent() != o.Pkg().Scope() {
-			return fmt.Errorf("its type %s is declared inside a function: declare it at top level", o.Name())
+		typeName := t.Obj()
+		if typeName.Pkg() != nil && typeName.Parent() != typeName.Pkg().Scope() {
+			return fmt.Errorf("its type %s is declared inside a function: declare it at top level", typeName.Name())
 		}
-		if o.Pkg() != nil && o.Pkg() != self && !IsImportedNamespace(o.Pkg()) && !o.Exported() {
+		if typeName.Pkg() != nil && typeName.Pkg() != self && !IsImportedNamespace(typeName.Pkg()) && !typeName.Exported() {
 			return fmt.Errorf("its type %s is not exported by its package: convert the value to another type", t)
 		}
-		return each(slices.Collect(t.TypeArgs().Types())...)
+		return checkAll(slices.Collect(t.TypeArgs().Types())...)
 	case *types.Pointer:
-		return each(t.Elem())
+		return checkAll(t.Elem())
 	case *types.Slice:
-		return each(t.Elem())
+		return checkAll(t.Elem())
 	case *types.Array:
-		return each(t.Elem())
+		return checkAll(t.Elem())
 	case *types.Chan:
-		return each(t.Elem())
+		return checkAll(t.Elem())
 	case *types.Map:
-		return each(t.Key(), t.Elem())
+		return checkAll(t.Key(), t.Elem())
 	case *types.Signature:
-		return each(t.Params(), t.Results())
+		return checkAll(t.Params(), t.Results())
 	case *types.Tuple:
 		for v := range t.Variables() {
-			if err := each(v.Type()); err != nil {
+			if err := checkAll(v.Type()); err != nil {
 				return err
 			}
 		}
@@ -62,13 +62,13 @@ func checkWritable(t types.Type, self *types.Package, seen map[types.Type]bool) 
 			if !f.Exported() && f.Pkg() != self && !IsImportedNamespace(f.Pkg()) {
 				return fmt.Errorf("its type has the unexported field %s of another package", f.Name())
 			}
-			if err := each(f.Type()); err != nil {
+			if err := checkAll(f.Type()); err != nil {
 				return err
 			}
 		}
 	case *types.Interface:
 		for m := range t.ExplicitMethods() {
-			if err := each(m.Type()); err != nil {
+			if err := checkAll(m.Type()); err != nil {
 				return err
 			}
 		}
@@ -85,22 +85,27 @@ type TypeWriter struct {
 	Bad   func(t types.Type) // called for a type that cannot be written
 }
 
-// TypeString returns the source of a type. pkg returns the name of a package, or "" to omit it.
-func TypeString(t types.Type, pkg func(*types.Package) string) string {
+// TypeString returns the source of a type. The callback qualifier returns the name of a package, or
+// "" to omit it.
+func TypeString(t types.Type, qualifier func(*types.Package) string) string {
 	w := &TypeWriter{
 		Param: func(w *TypeWriter, t *types.TypeParam) { w.WriteString(t.Obj().Name()) },
 		Bad:   func(types.Type) {},
 	}
 	w.Named = func(w *TypeWriter, t *types.Named) {
-		o := t.Obj()
-		if o.Pkg() != nil {
-			if n := pkg(o.Pkg()); n != "" {
-				w.WriteString(n + ".")
+		typeName := t.Obj()
+		if typeName.Pkg() != nil {
+			if name := qualifier(typeName.Pkg()); name != "" {
+				w.WriteString(name + ".")
 			}
 		}
-		w.WriteString(o.Name())
+		w.WriteString(typeName.Name())
 		for i := range t.TypeArgs().Len() {
-			w.WriteString([]string{"[", ", "}[min(i, 1)]) // "[" before the first argument
+			if i == 0 {
+				w.WriteByte('[')
+			} else {
+				w.WriteString(", ")
+			}
 			w.WriteType(t.TypeArgs().At(i))
 		}
 		if t.TypeArgs().Len() > 0 {
@@ -111,113 +116,115 @@ func TypeString(t types.Type, pkg func(*types.Package) string) string {
 	return w.String()
 }
 
+var chanPrefix = [...]string{types.SendRecv: "chan ", types.SendOnly: "chan<- ", types.RecvOnly: "<-chan "}
+
 // WriteType writes the source of t.
-func (b *TypeWriter) WriteType(t types.Type) {
+func (w *TypeWriter) WriteType(t types.Type) {
 	switch t := t.(type) {
 	case *types.Basic:
-		b.WriteString(types.Default(t).(*types.Basic).Name())
+		w.WriteString(types.Default(t).(*types.Basic).Name())
 	case *types.Alias:
-		b.WriteType(types.Unalias(t))
+		w.WriteType(types.Unalias(t))
 	case *types.TypeParam:
-		b.Param(b, t)
+		w.Param(w, t)
 	case *types.Named:
-		b.Named(b, t)
+		w.Named(w, t)
 	case *types.Pointer:
-		b.WriteByte('*')
-		b.WriteType(t.Elem())
+		w.WriteByte('*')
+		w.WriteType(t.Elem())
 	case *types.Slice:
-		b.WriteString("[]")
-		b.WriteType(t.Elem())
+		w.WriteString("[]")
+		w.WriteType(t.Elem())
 	case *types.Array:
-		fmt.Fprintf(b, "[%d]", t.Len())
-		b.WriteType(t.Elem())
+		fmt.Fprintf(w, "[%d]", t.Len())
+		w.WriteType(t.Elem())
 	case *types.Map:
-		b.WriteString("map[")
-		b.WriteType(t.Key())
-		b.WriteByte(']')
-		b.WriteType(t.Elem())
+		w.WriteString("map[")
+		w.WriteType(t.Key())
+		w.WriteByte(']')
+		w.WriteType(t.Elem())
 	case *types.Chan:
-		b.WriteString([]string{"chan ", "chan<- ", "<-chan "}[t.Dir()])
-		b.WriteByte('(')
-		b.WriteType(t.Elem())
-		b.WriteByte(')')
+		w.WriteString(chanPrefix[t.Dir()])
+		w.WriteByte('(')
+		w.WriteType(t.Elem())
+		w.WriteByte(')')
 	case *types.Signature:
-		b.WriteString("func")
-		b.writeSignature(t)
+		w.WriteString("func")
+		w.writeSignature(t)
 	case *types.Struct:
-		b.writeStruct(t)
+		w.writeStruct(t)
 	case *types.Interface:
-		b.writeInterface(t)
+		w.writeInterface(t)
 	default:
-		b.Bad(t)
-		b.WriteString("int") // a placeholder; Bad has reported the type
+		w.Bad(t)
+		w.WriteString("int") // a placeholder; Bad has reported the type
 	}
 }
 
-func (b *TypeWriter) writeSignature(t *types.Signature) {
-	b.WriteByte('(')
+func (w *TypeWriter) writeSignature(t *types.Signature) {
+	w.WriteByte('(')
 	for i := range t.Params().Len() {
 		if i > 0 {
-			b.WriteString(", ")
+			w.WriteString(", ")
 		}
-		pt := t.Params().At(i).Type()
+		paramType := t.Params().At(i).Type()
 		if t.Variadic() && i == t.Params().Len()-1 {
-			b.WriteString("...")
-			pt = pt.(*types.Slice).Elem()
+			w.WriteString("...")
+			paramType = paramType.(*types.Slice).Elem()
 		}
-		b.WriteType(pt)
+		w.WriteType(paramType)
 	}
-	b.WriteString(")")
+	w.WriteString(")")
 	if t.Results().Len() == 0 {
 		return
 	}
-	b.WriteString(" (")
+	w.WriteString(" (")
 	for i := range t.Results().Len() {
 		if i > 0 {
-			b.WriteString(", ")
+			w.WriteString(", ")
 		}
-		b.WriteType(t.Results().At(i).Type())
+		w.WriteType(t.Results().At(i).Type())
 	}
-	b.WriteByte(')')
+	w.WriteByte(')')
 }
 
-func (b *TypeWriter) writeStruct(t *types.Struct) {
-	b.WriteString("struct{")
+func (w *TypeWriter) writeStruct(t *types.Struct) {
+	w.WriteString("struct{")
 	for i := range t.NumFields() {
 		if i > 0 {
-			b.WriteString("; ")
+			w.WriteString("; ")
 		}
 		f := t.Field(i)
 		if !f.Embedded() {
-			b.WriteString(f.Name() + " ")
+			w.WriteString(f.Name() + " ")
 		}
-		b.WriteType(f.Type())
+		w.WriteType(f.Type())
 		if t.Tag(i) != "" {
-			b.WriteString(" " + strconv.Quote(t.Tag(i)))
+			w.WriteString(" " + strconv.Quote(t.Tag(i)))
 		}
 	}
-	b.WriteByte('}')
+	w.WriteByte('}')
 }
 
-func (b *TypeWriter) writeInterface(t *types.Interface) {
+func (w *TypeWriter) writeInterface(t *types.Interface) {
 	if t.NumExplicitMethods() == 0 && t.NumEmbeddeds() == 0 {
-		b.WriteString("any")
+		w.WriteString("any")
 		return
 	}
-	b.WriteString("interface{")
+	w.WriteString("interface{")
 	for i := range t.NumExplicitMethods() {
 		if i > 0 {
-			b.WriteString("; ")
+			w.WriteString("; ")
 		}
 		f := t.ExplicitMethod(i)
-		b.WriteString(f.Name())
-		b.writeSignature(f.Signature())
+		w.WriteString(f.Name())
+		w.writeSignature(f.Signature())
 	}
 	for i := range t.NumEmbeddeds() {
 		if i > 0 || t.NumExplicitMethods() > 0 {
-			b.WriteString("; ")
+			w.WriteString("; ")
 		}
-		b.WriteType(t.EmbeddedType(i))
+		w.WriteType(t.EmbeddedType(i))
 	}
-	b.WriteByte('}')
+	w.WriteByte('}')
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// This file generates calls, returns, deferred calls and function values. The generated code calls
+// helpers from sharedCode, such as both, caught and turn.
+
 // callText returns a call of a function.
 func (g *generator) callText(f function) string {
 	params, spread := f.params, ""
@@ -17,15 +20,15 @@ func (g *generator) callText(f function) string {
 	}
 	// both(a, b) passes two results on as the arguments. It is generic, so its types must not be
 	// local.
-	forwards := len(params) == 2 && spread == "" && params[0].isGlobal() && params[1].isGlobal()
-	if forwards && g.oneIn(2) {
-		return fmt.Sprintf("%s(both(%s, %s))", f.name, bare(g.expr(params[0], 1)), bare(g.expr(params[1], 1)))
+	canUseBoth := len(params) == 2 && spread == "" && params[0].isGlobal() && params[1].isGlobal()
+	if canUseBoth && g.oneIn(2) {
+		return fmt.Sprintf("%s(both(%s, %s))", f.name, unparen(g.expr(params[0], 1)), unparen(g.expr(params[1], 1)))
 	}
-	return f.name + "(" + g.values(params, 2) + spread + ")"
+	return f.name + "(" + g.assignables(params, 2) + spread + ")"
 }
 
-// call generates a call of a function whose results go to new variables or to places.
-func (g *generator) call(f function) {
+// callStmt generates a call of a function whose results go to new variables or to places.
+func (g *generator) callStmt(f function) {
 	text := g.callText(f)
 	assigns := g.oneIn(2)
 	var targets []string
@@ -34,7 +37,7 @@ func (g *generator) call(f function) {
 		target := "_"
 		if assigns {
 			// A direct place stays the same memory, whatever the call changes.
-			if p, ok := g.findPlace(func(p place) bool { return p.direct && p.addressable && p.typ.text == t.text }); ok {
+			if p, ok := g.findPlace(directTarget(t)); ok {
 				target = p.text
 			}
 		} else if g.canDefine(t) {
@@ -55,14 +58,14 @@ func (g *generator) call(f function) {
 
 // returnStmt returns a return statement of a function.
 func (g *generator) returnStmt(f *function) string {
-	r := f.results
+	results := f.results
 	switch {
 	case f.namedResults && g.oneIn(4):
 		return "return"
-	case len(r) == 2 && r[0].isGlobal() && r[1].isGlobal() && g.oneIn(3):
-		return fmt.Sprintf("return both(%s, %s)", bare(g.expr(r[0], 1)), bare(g.expr(r[1], 1)))
+	case len(results) == 2 && results[0].isGlobal() && results[1].isGlobal() && g.oneIn(3):
+		return fmt.Sprintf("return both(%s, %s)", unparen(g.expr(results[0], 1)), unparen(g.expr(results[1], 1)))
 	}
-	return "return " + g.values(r, 2)
+	return "return " + g.assignables(results, 2)
 }
 
 // deferStmt generates a deferred call, which may recover and may change variables.
@@ -70,19 +73,20 @@ func (g *generator) deferStmt() {
 	g.beginStmt()
 	switch g.intN(5) {
 	case 0:
-		g.line("defer %s", g.print(bare(g.expr(g.typeWith(1, (*goType).printable), 2))))
+		g.line("defer %s", g.printStmt(unparen(g.expr(g.typeWith(1, (*goType).printable), 2))))
 	case 1:
-		if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.typ.setter != nil }); ok {
-			g.line("defer %s.Set(%s)", p.receiver(), g.value(p.typ.setter, 1))
+		if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.typ.setterParam != nil }); ok {
+			g.line("defer %s.Set(%s)", p.receiver(), g.assignable(p.typ.setterParam, 1))
 		}
 	default:
 		g.deferLiteral()
 	}
 }
 
+// deferLiteral generates a deferred function literal, which may recover, assign, and panic again.
 func (g *generator) deferLiteral() {
 	param := variable{name: g.newName("a"), typ: g.anyType(1)}
-	argument := g.value(param.typ, 1)
+	argument := g.assignable(param.typ, 1)
 	g.line("defer func(%s %s) {", param.name, param.typ.text)
 	g.block(func() {
 		g.vars = append(g.vars, param)
@@ -90,10 +94,10 @@ func (g *generator) deferLiteral() {
 			g.line("caught(%d, recover())", g.nextTag())
 		}
 		for range 1 + g.intN(2) {
-			g.statement = statement{panicAllowed: g.rarely()} // yaegi refuses such a panic
-			g.guarded(g.assignment)
+			g.statement = statement{panicAllowed: g.useRefusedByYaegi()} // yaegi refuses such a panic
+			g.writeGuarded(g.assignment)
 		}
-		if g.rarely() {
+		if g.useRefusedByYaegi() {
 			g.line("if turn() { panic(\"again\") }")
 		}
 	})
@@ -104,7 +108,7 @@ func (g *generator) deferLiteral() {
 func (g *generator) recoveringFunc() {
 	g.line("func() {")
 	g.block(func() {
-		g.branches, g.returns = nil, nil
+		g.branches, g.returns = nil, nil // the literal cannot leave the code around it
 		g.line("defer func() { caught(%d, recover()) }()", g.nextTag())
 		for range g.intN(3) {
 			g.deferStmt()
@@ -113,12 +117,12 @@ func (g *generator) recoveringFunc() {
 		g.statement = statement{}
 		switch g.intN(4) {
 		case 0:
-			g.line("if turn() { panic(%s) }", bare(g.expr(g.simpleType(), 2)))
+			g.line("if turn() { panic(%s) }", unparen(g.expr(g.simpleType(), 2)))
 		case 1:
 			g.line("_ = %s.(interface{ Nope() })", g.expr(tAny, 1))
 		case 2:
 			g.panicAllowed = true
-			g.guarded(g.multipleAssignment)
+			g.writeGuarded(g.multipleAssignment)
 		}
 	})
 	g.line("}()")
@@ -128,15 +132,17 @@ func (g *generator) recoveringFunc() {
 func (g *generator) localFunc() {
 	g.line("{")
 	g.block(func() {
-		f := function{name: g.newName("f"), params: []*goType{g.anyType(1), g.anyType(1)}[:g.intN(3)]}
+		f := function{name: g.newName("f")}
+		candidates := []*goType{g.anyType(1), g.anyType(1)}
+		f.params = candidates[:g.intN(3)]
 		if g.oneIn(3) {
 			f.params, f.variadic = append(f.params, sliceOf(g.anyType(1))), true
 		}
-		g.function(f.name+" := func", &f)
+		g.writeFunction(f.name+" := func", &f)
 		for range 1 + g.intN(2) {
 			g.beginStmt()
-			g.call(f)
-			g.guarded(g.assignment)
+			g.callStmt(f)
+			g.writeGuarded(g.assignment)
 		}
 	})
 	g.line("}")
@@ -154,17 +160,17 @@ func (g *generator) methodValue() {
 		g.line("%s := %s.M", name, p.receiver())
 		g.statement = statement{}
 		if p.addressable && len(p.guards) == 0 {
-			g.line("%s = %s", bare(p.text), g.value(p.typ, 1))
+			g.line("%s = %s", unparen(p.text), g.assignable(p.typ, 1))
 		}
 		g.someStmts(1)
-		g.line("%s", g.print(name+"(2)"))
+		g.line("%s", g.printStmt(name+"(2)"))
 	})
 	g.line("}")
 }
 
-// keptFromLoop generates a loop that keeps its variables in function values, pointers or
+// captureLoopVars generates a loop that keeps its variables in function values, pointers or
 // interfaces.
-func (g *generator) keptFromLoop() {
+func (g *generator) captureLoopVars() {
 	t := g.anyType(1)
 	kept := pick(g.choices, t, pointerTo(t), funcOf(t, tInt))
 	list, item := g.newName("k"), g.newName("v")
@@ -172,15 +178,15 @@ func (g *generator) keptFromLoop() {
 	g.block(func() {
 		g.line("var %s []%s", list, kept.text)
 		g.loopWith(func() {
-			g.line("%s := %s", item, bare(g.expr(t, 1)))
+			g.line("%s := %s", item, unparen(g.expr(t, 1)))
 			g.addVar(item, t)
-			g.line("%[1]s = append(%[1]s, %[2]s)", list, g.value(kept, 1))
-			g.guarded(g.assignment)
+			g.line("%[1]s = append(%[1]s, %[2]s)", list, g.assignable(kept, 1))
+			g.writeGuarded(g.assignment)
 		})
 		g.line("for _, %s := range %s {", item, list)
 		g.block(func() {
 			g.addVar(item, kept)
-			if kept.kind == kFunc && kept != t {
+			if kept.kind == kFunc && kept != t { // call the function value to see what it has captured
 				g.line("if %s == nil { continue }", item)
 				g.line("%s_ := %[1]s(1)", item)
 				g.addVar(item+"_", t)

@@ -16,20 +16,21 @@ func newChoices(data []byte) *choices {
 	return &choices{data: data, rest: rand.New(rand.NewChaCha8(sha256.Sum256(data)))}
 }
 
-// intN returns a number in [0, k).
-func (c *choices) intN(k int) int {
+// intN returns a number in [0, n).
+func (c *choices) intN(n int) int {
 	if len(c.data) == 0 {
-		return c.rest.IntN(k)
+		return c.rest.IntN(n)
 	}
 	b := int(c.data[0])
 	c.data = c.data[1:]
-	if k > 256 {
-		return (b<<8 | c.rest.IntN(256)) % k
+	if n > 256 { // one byte does not cover the range
+		return (b<<8 | c.rest.IntN(256)) % n
 	}
-	return b % k
+	return b % n
 }
 
-// oneIn returns true with probability 1/k.
-func (c *choices) oneIn(k int) bool { return c.intN(k) == 0 }
+// oneIn returns true with probability 1/n.
+func (c *choices) oneIn(n int) bool { return c.intN(n) == 0 }
 
+// pick returns a random element. Callers repeat an element to make it more likely.
 func pick[T any](c *choices, list ...T) T { return list[c.intN(len(list))] }

@@ -6,9 +6,13 @@ import (
 	"strings"
 )
 
-// branch generates a statement that may leave a loop, a switch or the function.
-func (g *generator) branch() {
-	condition := header(g.expr(tBool, 2))
+// This file generates if, for, switch and select statements. In a switch on intN, each case is one
+// random form of the statement. The generated code calls helpers from sharedCode: say prints, and
+// turn returns false when the program has run long enough.
+
+// branchStmt generates a statement that may leave a loop, a switch or the function.
+func (g *generator) branchStmt() {
+	condition := forHeader(g.expr(tBool, 2))
 	switch {
 	case g.returns != nil && g.oneIn(2):
 		g.line("if %s { %s }", condition, g.returnStmt(g.returns))
@@ -23,7 +27,7 @@ func (g *generator) initStmt() string {
 		return ""
 	}
 	v := variable{name: g.newName("v"), typ: g.anyType(1)}
-	text := fmt.Sprintf("%s := %s; ", v.name, header(g.expr(v.typ, 2)))
+	text := fmt.Sprintf("%s := %s; ", v.name, forHeader(g.expr(v.typ, 2)))
 	g.vars = append(slices.Clip(g.vars), v)
 	return text
 }
@@ -38,17 +42,17 @@ func (g *generator) useLastVar(init string) {
 func (g *generator) ifStmt() {
 	outer := g.scope
 	init := g.initStmt()
-	g.line("if %s%s {", init, header(g.expr(tBool, 3)))
+	g.line("if %s%s {", init, forHeader(g.expr(tBool, 3)))
 	g.useLastVar(init)
-	g.stmts(3)
+	g.stmtBlock(3)
 	if g.oneIn(4) {
 		g.beginStmt()
-		g.line("} else if %s {", header(g.expr(tBool, 2)))
-		g.stmts(2)
+		g.line("} else if %s {", forHeader(g.expr(tBool, 2)))
+		g.stmtBlock(2)
 	}
 	if g.oneIn(2) {
 		g.line("} else {")
-		g.stmts(2)
+		g.stmtBlock(2)
 	}
 	g.line("}")
 	g.scope = outer
@@ -59,8 +63,8 @@ func (g *generator) loop() { g.loopWith(func() { g.someStmts(3) }) }
 // loopHead is the header of a for statement.
 type loopHead struct {
 	text     string
-	vars     []variable
-	overFunc bool
+	vars     []variable // variables that the header declares
+	overFunc bool       // whether the loop ranges over a function
 }
 
 // loopWith generates a loop with the statements of body.
@@ -72,7 +76,7 @@ func (g *generator) loopWith(body func()) {
 	}
 	g.line("for %s {", head.text)
 	g.block(func() {
-		if head.overFunc && !g.rarely() { // yaegi refuses a branch to an outer label here
+		if head.overFunc && !g.useRefusedByYaegi() { // yaegi refuses a branch to an outer label here
 			g.branches = nil
 		}
 		g.branches = append(g.branches, "break", "continue")
@@ -90,51 +94,51 @@ func (g *generator) loopWith(body func()) {
 }
 
 func (g *generator) loopHead() loopHead {
-	i, x := g.newName("v"), g.newName("v")
+	index, elem := g.newName("v"), g.newName("v")
 	number := pick(g.choices, ints...)
-	counter := []variable{{name: i, typ: number}}
+	counter := []variable{{name: index, typ: number}}
 	switch g.intN(9) {
-	case 0:
-		return loopHead{text: fmt.Sprintf("%[1]s := %[2]s; %[1]s < 3; %[1]s++", i, number.convert("0")), vars: counter}
-	case 1:
+	case 0: // a counter
+		return loopHead{text: fmt.Sprintf("%[1]s := %[2]s; %[1]s < 3; %[1]s++", index, number.convert("0")), vars: counter}
+	case 1: // a counter and a second variable
 		t := g.anyType(1)
-		first := header(g.expr(t, 1))
+		first := forHeader(g.expr(t, 1))
 		g.panicAllowed = false
-		text := fmt.Sprintf("%[1]s, %[2]s := 0, %[3]s; %[1]s < 3; %[1]s, %[2]s = %[1]s+1, %[4]s", i, x, first, header(g.value(t, 1)))
-		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: t}}}
-	case 2:
-		return loopHead{text: fmt.Sprintf("%s := range %s", i, header("("+g.expr(number, 1)+" % 4)")), vars: counter}
-	case 3:
-		text := fmt.Sprintf("%s, %s := range %s", i, x, header("part("+g.expr(tString, 1)+", 0, 4)"))
-		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: tRune}}}
-	case 4:
+		text := fmt.Sprintf("%[1]s, %[2]s := 0, %[3]s; %[1]s < 3; %[1]s, %[2]s = %[1]s+1, %[4]s", index, elem, first, forHeader(g.assignable(t, 1)))
+		return loopHead{text: text, vars: []variable{{name: index, typ: tInt}, {name: elem, typ: t}}}
+	case 2: // range over an integer
+		return loopHead{text: fmt.Sprintf("%s := range %s", index, forHeader("("+g.expr(number, 1)+" % 4)")), vars: counter}
+	case 3: // range over a string
+		text := fmt.Sprintf("%s, %s := range %s", index, elem, forHeader("part("+g.expr(tString, 1)+", 0, 4)"))
+		return loopHead{text: text, vars: []variable{{name: index, typ: tInt}, {name: elem, typ: tRune}}}
+	case 4: // range over a function
 		t := g.typeWith(1, (*goType).isGlobal)
-		text := fmt.Sprintf("%s, %s := range %s", i, x, header("pairs("+g.expr(sliceOf(t), 1)+")"))
-		return loopHead{text: text, vars: []variable{{name: i, typ: tInt}, {name: x, typ: t}}, overFunc: true}
-	case 5:
+		text := fmt.Sprintf("%s, %s := range %s", index, elem, forHeader("pairs("+g.expr(sliceOf(t), 1)+")"))
+		return loopHead{text: text, vars: []variable{{name: index, typ: tInt}, {name: elem, typ: t}}, overFunc: true}
+	case 5: // range over a map
 		key, t := pick(g.choices, tInt, tString), g.anyType(1)
-		source := fmt.Sprintf("%s{%s: %s}", mapOf(key, t).text, g.value(key, 1), g.value(t, 1)) // one entry has no order
-		return loopHead{text: fmt.Sprintf("%s, %s := range %s", i, x, source), vars: []variable{{name: i, typ: key}, {name: x, typ: t}}}
+		source := fmt.Sprintf("%s{%s: %s}", mapOf(key, t).text, g.assignable(key, 1), g.assignable(t, 1)) // a single entry, because the order is random
+		return loopHead{text: fmt.Sprintf("%s, %s := range %s", index, elem, source), vars: []variable{{name: index, typ: key}, {name: elem, typ: t}}}
 	}
-	return g.rangeOverList(i, x)
+	return g.rangeOverList(index, elem)
 }
 
 // rangeOverList returns the header of a loop over a slice, an array or a pointer to an array.
-func (g *generator) rangeOverList(i, x string) loopHead {
+func (g *generator) rangeOverList(index, elem string) loopHead {
 	t := g.typeWith(2, func(t *goType) bool { return t.kind == kSlice || t.kind == kArray })
 	if t == tInt { // typeWith has found no such type
 		t = arrayOf(2, g.anyType(1))
 	}
-	g.tracing = g.tracing && t.kind == kSlice
-	source := header(g.expr(t, 1))
+	g.tracing = g.tracing && t.kind == kSlice // only a slice may be traced here
+	source := forHeader(g.expr(t, 1))
 	if t.kind == kArray && g.oneIn(3) {
-		source = header(g.address(t))
+		source = forHeader(g.address(t))
 	}
-	target, ok := g.findPlace(func(p place) bool { return p.direct && p.addressable && p.typ.text == t.elem.text })
+	target, ok := g.findPlace(directTarget(t.elem))
 	if ok && g.oneIn(3) {
 		return loopHead{text: fmt.Sprintf("_, %s = range %s", target.text, source)}
 	}
-	return loopHead{text: fmt.Sprintf("%s, %s := range %s", i, x, source), vars: []variable{{name: i, typ: tInt}, {name: x, typ: t.elem}}}
+	return loopHead{text: fmt.Sprintf("%s, %s := range %s", index, elem, source), vars: []variable{{name: index, typ: tInt}, {name: elem, typ: t.elem}}}
 }
 
 // gotoLoop generates a block that runs twice.
@@ -154,10 +158,11 @@ func (g *generator) gotoLoop() {
 func (g *generator) switchStmt() {
 	outer := g.scope
 	g.branches = append(slices.Clip(g.branches), "break")
-	init, t, tag := g.initStmt(), tBool, ""
+	init := g.initStmt()
+	t, tag := tBool, "" // without a tag, the cases are conditions
 	if !g.oneIn(3) {
 		t = g.typeWith(1, (*goType).comparable)
-		tag = header(g.expr(t, 2))
+		tag = forHeader(g.expr(t, 2))
 	}
 	g.line("switch %s%s {", init, tag)
 	clauses := 1 + g.intN(3)
@@ -170,13 +175,13 @@ func (g *generator) switchStmt() {
 		case t.kind == kInt && g.oneIn(2):
 			g.line("case %d, %d:", i, i+clauses)
 		case g.oneIn(2):
-			g.line("case %s, %s:", bare(g.expr(t, 1)), bare(g.expr(t, 1)))
+			g.line("case %s, %s:", unparen(g.expr(t, 1)), unparen(g.expr(t, 1)))
 		default:
-			g.line("case %s:", bare(g.expr(t, 2)))
+			g.line("case %s:", unparen(g.expr(t, 2)))
 		}
 		g.useLastVar(init)
 		g.line("\tsay(%d)", g.nextTag())
-		g.stmts(2)
+		g.stmtBlock(2)
 		if i < clauses-1 && g.oneIn(3) {
 			g.line("\tfallthrough")
 		}
@@ -188,30 +193,30 @@ func (g *generator) switchStmt() {
 func (g *generator) typeSwitch() {
 	outer := g.scope
 	g.branches = append(slices.Clip(g.branches), "break")
-	x, from := g.newName("v"), pick(g.choices, tAny, tAny, tIface)
-	cases := g.caseTypes(from)
-	source := g.expr(from, 2)
-	if t := pick(g.choices, cases...); from == tAny && t.printable() && g.oneIn(2) {
-		source = from.convert(g.expr(t, 1))
+	varName, iface := g.newName("v"), pick(g.choices, tAny, tAny, tIface)
+	cases := g.caseTypes(iface)
+	source := g.expr(iface, 2)
+	if t := pick(g.choices, cases...); iface == tAny && t.printable() && g.oneIn(2) {
+		source = iface.convert(g.expr(t, 1))
 	}
 	if strings.Contains(source, "{") {
-		source = header(source)
+		source = forHeader(source)
 	}
 	if g.oneIn(3) {
 		g.bareTypeSwitch(source, cases)
 		g.scope = outer
 		return
 	}
-	g.line("switch %s := %s.(type) {", x, source)
+	g.line("switch %s := %s.(type) {", varName, source)
 	for _, t := range cases {
 		g.line("case %s:", t.text)
 		g.block(func() {
-			g.addVar(x, t)
+			g.addVar(varName, t)
 			g.stmt()
 		})
 	}
 	g.line("%s:", pick(g.choices, "default", "case nil"))
-	g.block(func() { g.addVar(x, from) })
+	g.block(func() { g.addVar(varName, iface) })
 	g.line("}")
 	g.scope = outer
 }
@@ -229,12 +234,12 @@ func (g *generator) bareTypeSwitch(source string, cases []*goType) {
 }
 
 // caseTypes returns different types that an interface can hold.
-func (g *generator) caseTypes(from *goType) (list []*goType) {
+func (g *generator) caseTypes(iface *goType) (list []*goType) {
 	for range 1 + g.intN(3) {
 		t := pick(g.choices, g.boxedType(), g.boxedType(), g.typeWith(2, func(t *goType) bool { return t.kind != kAny }), tIface, tError)
-		if from == tIface {
+		if iface == tIface {
 			t = g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
-			if t == tInt {
+			if t == tInt { // no declared type has the method M, but Pair has
 				t = pairOf(tInt, tBool)
 			} else if t.receiver == byPointer || g.oneIn(3) {
 				t = pointerTo(t)
@@ -251,23 +256,24 @@ func (g *generator) caseTypes(from *goType) (list []*goType) {
 func (g *generator) concurrentStmt() {
 	g.line("{")
 	g.block(func() {
-		t, c, x := g.anyType(1), g.newName("c"), g.newName("v")
-		g.line("%s := make(chan %s, 2)", c, t.text)
-		g.line("%s <- %s", c, g.value(t, 2))
-		g.guarded(g.assignment)
+		elem := g.anyType(1)
+		channel, name := g.newName("c"), g.newName("v")
+		g.line("%s := make(chan %s, 2)", channel, elem.text)
+		g.line("%s <- %s", channel, g.assignable(elem, 2))
+		g.writeGuarded(g.assignment)
 		switch g.intN(3) {
 		case 0:
-			g.selectStmt(c, t)
+			g.selectStmt(channel, elem)
 		case 1:
-			g.line("%s := <-%s", x, c)
-			g.addVar(x, t)
-		default:
-			g.line("%s := newGroup()", x)
-			g.line("%s.Add(1)", x)
-			g.line("go func(x %s) { defer %s.Done(); %s <- x; close(%[3]s) }(%s)", t.text, x, c, g.value(t, 1))
-			g.line("%s.Wait()", x)
-			g.line("for %s := range %s {", x, c)
-			g.block(func() { g.addVar(x, t) })
+			g.line("%s := <-%s", name, channel)
+			g.addVar(name, elem)
+		default: // a goroutine sends a second value; the loop variable then shadows the WaitGroup
+			g.line("%s := newGroup()", name)
+			g.line("%s.Add(1)", name)
+			g.line("go func(x %s) { defer %s.Done(); %s <- x; close(%[3]s) }(%s)", elem.text, name, channel, g.assignable(elem, 1))
+			g.line("%s.Wait()", name)
+			g.line("for %s := range %s {", name, channel)
+			g.block(func() { g.addVar(name, elem) })
 			g.line("}")
 		}
 	})
@@ -275,17 +281,17 @@ func (g *generator) concurrentStmt() {
 }
 
 // selectStmt generates a select statement that receives from a channel with a value.
-func (g *generator) selectStmt(c string, t *goType) {
-	x := g.newName("v")
+func (g *generator) selectStmt(channel string, elem *goType) {
+	name := g.newName("v")
 	g.branches = append(g.branches, "break")
 	g.line("select {")
-	g.line("case %s := <-%s:", x, c)
+	g.line("case %s := <-%s:", name, channel)
 	g.block(func() {
-		g.addVar(x, t)
+		g.addVar(name, elem)
 		g.stmt()
 	})
 	g.beginStmt()
-	g.line("case make(chan int) <- %s:", g.value(tInt, 2))
+	g.line("case make(chan int) <- %s:", g.assignable(tInt, 2))
 	g.line("default:")
 	g.line("\tsay(%d)", g.nextTag())
 	g.line("}")

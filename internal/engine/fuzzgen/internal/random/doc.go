@@ -9,11 +9,14 @@
 //     their keys.
 //   - The program waits for its goroutines, which share nothing.
 //
-// The methods of generator return or write source text. Their parameter d is the depth to which
+// The methods of generator return or write source text. Their parameter depth says how deeply
 // expressions may still nest. A place is something that a program can read or assign, such as v,
 // v.f or (*p)[1]. Its guards are the conditions under which it does not panic, and they become an
 // if statement around its use. The programs call helpers such as say, turn and both, which are in
 // sharedCode.
+//
+// Each random choice consumes input, so the order of the choices determines the program. In a
+// switch on intN, the numbers mean nothing, and a case with several numbers is more likely.
 //
 // Many programs fit into one file, so that one compiler run suffices. A program can also be split
 // into cells.

@@ -10,9 +10,11 @@ import (
 // Program is the source of some declarations. The last one is the function that runs the program.
 type Program string
 
-// cutLine separates the statements of a program's cells.
+// cutLine marks the places at which Cells splits a program.
 const cutLine = "\tcut()\n"
 
+// entryLine matches the first line of the function that runs a program. The group is the number of
+// the program.
 var entryLine = regexp.MustCompile(`(?m)^func p(\d+)\(\) \{\n`)
 
 // Programs returns n programs that data determines.
@@ -20,7 +22,7 @@ func Programs(data []byte, n int) []Program {
 	c := newChoices(data)
 	list := make([]Program, n)
 	for i := range list {
-		list[i] = program(c, i)
+		list[i] = newProgram(c, i)
 	}
 	return list
 }
@@ -30,12 +32,14 @@ func File(programs ...Program) string {
 	var decls, calls strings.Builder
 	for _, p := range programs {
 		decls.WriteString(string(p))
-		fmt.Fprintf(&calls, "\tfuel = %d\n\trun(%s, p%[2]s)\n", fuel, entryLine.FindStringSubmatch(string(p))[1])
+		number := entryLine.FindStringSubmatch(string(p))[1]
+		fmt.Fprintf(&calls, "\tfuel = %d\n\trun(%s, p%[2]s)\n", initialFuel, number)
 	}
 	return "package main\n\n" + sharedCode + runCode + decls.String() + "\nfunc main() {\n" + calls.String() + "}\n"
 }
 
-// Split returns the output of each program of a file that has started.
+// Split divides the output of a File by program. Each program that has started has printed a line
+// "## NUMBER" first.
 func Split(output string) (list []string) {
 	for _, part := range strings.Split(output, "## ")[1:] {
 		_, text, _ := strings.Cut(part, "\n")
@@ -47,10 +51,11 @@ func Split(output string) (list []string) {
 // Cells returns the program as cells of a namespace. Its outermost variables become variables of
 // the namespace.
 func (p Program) Cells() []string {
-	at := entryLine.FindStringIndex(string(p))
-	body := strings.TrimSuffix(string(p[at[1]:]), "}\n")
-	first := fmt.Sprintf("%s%s\nfuel = %d", sharedFor(string(p)), p[:at[0]], fuel)
-	return append([]string{first}, strings.Split(body, cutLine)...)
+	entry := entryLine.FindStringIndex(string(p))
+	start, end := entry[0], entry[1]
+	body := strings.TrimSuffix(string(p[end:]), "}\n")
+	declarations := fmt.Sprintf("%s%s\nfuel = %d", sharedFor(string(p)), p[:start], initialFuel)
+	return append([]string{declarations}, strings.Split(body, cutLine)...)
 }
 
 var (
@@ -64,6 +69,7 @@ var (
 func sharedFor(src string) string {
 	var needed strings.Builder
 	rest := strings.Split(sharedCode, "\n\n")
+	// Each pass adds the declarations that the code of the previous pass names.
 	for added := []string{src}; len(added) > 0; {
 		words := word.FindAllString(strings.Join(added, " "), -1)
 		isNeeded := func(decl string) bool {

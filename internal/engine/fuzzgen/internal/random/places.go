@@ -22,9 +22,9 @@ type place struct {
 
 func (p place) settable() bool { return p.addressable || p.inMap != "" }
 
-// receiver returns the operand for a method of the place. It omits an indirection, which the vm
-// does not check for nil.
-func (p place) receiver() string { return strings.TrimPrefix(bare(p.text), "*") }
+// receiver returns the operand for a method of the place: p instead of (*p), because the vm does
+// not check that indirection for nil.
+func (p place) receiver() string { return strings.TrimPrefix(unparen(p.text), "*") }
 
 // places lists the places of all variables in scope.
 func (g *generator) places() (list []place) {
@@ -34,6 +34,7 @@ func (g *generator) places() (list []place) {
 	return list
 }
 
+// placesOf lists the variable itself, and then its parts.
 func (g *generator) placesOf(v variable) (list []place) {
 	var walk func(p place, depth int)
 	walk = func(p place, depth int) {
@@ -46,8 +47,8 @@ func (g *generator) placesOf(v variable) (list []place) {
 	}
 	walk(v.place(), 0)
 	if v.fixed && v.typ.kind == kPointer { // it is not nil, so its parts lose the guard "v != nil"
-		for i := range list[1:] {
-			list[i+1].guards = list[i+1].guards[1:]
+		for i := 1; i < len(list); i++ {
+			list[i].guards = list[i].guards[1:]
 		}
 	}
 	return list
@@ -61,24 +62,24 @@ func (g *generator) parts(p place) (list []place) {
 	case kStruct:
 		for _, f := range t.fields {
 			part := place{text: p.operand + "." + f.name, typ: f.typ, addressable: p.addressable, direct: p.direct, guards: p.guards}
-			if f.embedded && g.oneIn(2) {
+			if f.embedded && g.oneIn(2) { // select its fields as promoted ones
 				part.operand = p.operand
 			}
 			list = append(list, part)
 		}
 	case kPointer:
 		part := place{text: "(*" + p.text + ")", typ: t.elem, addressable: true, guards: guarded(p.text + " != nil")}
-		if t.elem.kind == kStruct || t.elem.kind == kArray {
+		if t.elem.kind == kStruct || t.elem.kind == kArray { // p.f and p[i] need no (*p)
 			part.operand = p.operand
 		}
 		list = append(list, part)
 	case kArray:
-		index, isConstant := g.index(t.n)
+		index, isConstant := g.index(t.length)
 		list = append(list, place{text: p.operand + "[" + index + "]", typ: t.elem, addressable: p.addressable, direct: p.direct && isConstant, guards: p.guards})
 	case kSlice:
 		n := 1 + g.intN(2)
 		index, _ := g.index(n)
-		list = append(list, place{text: p.text + "[" + index + "]", typ: t.elem, addressable: true, guards: guarded(fmt.Sprintf("len(%s) >= %d", bare(p.text), n))})
+		list = append(list, place{text: p.text + "[" + index + "]", typ: t.elem, addressable: true, guards: guarded(fmt.Sprintf("len(%s) >= %d", unparen(p.text), n))})
 	case kMap:
 		list = append(list, place{text: p.text + "[" + g.mapKey(t.key, g.intN(2)) + "]", typ: t.elem, guards: p.guards, inMap: p.text})
 	}
@@ -99,7 +100,7 @@ func (g *generator) index(n int) (text string, isConstant bool) {
 	return fmt.Sprint(g.intN(n)), true
 }
 
-// mapKey returns key number i of a type, for i below 2.
+// mapKey returns one of two different constant keys of a type. i is 0 or 1.
 func (g *generator) mapKey(t *goType, i int) string {
 	switch t.kind {
 	case kInt:
@@ -143,66 +144,68 @@ func (g *generator) findTarget(test func(place) bool) (p place, ok bool) {
 // require makes the conditions guards of the current statement. If the statement may still panic,
 // it uses up that permission instead, and adds no guards.
 func (g *generator) require(conditions ...string) {
-	switch {
-	case len(conditions) == 0:
-	case g.panicAllowed:
-		g.panicAllowed = false
-	default:
+	if len(conditions) > 0 && !g.mayPanic() {
 		g.guards = append(g.guards, conditions...)
 	}
 }
 
-// guarded writes the statement that f returns, with the conditions that it needs. It writes nothing
-// for "".
-func (g *generator) guarded(f func() string) {
-	if s := g.guardedText(f); s != "" {
-		g.line("%s", s)
+// writeGuarded writes the statement that stmt returns, inside an if statement with the guards that
+// its places need. It writes nothing for "".
+func (g *generator) writeGuarded(stmt func() string) {
+	if text := g.guardedText(stmt); text != "" {
+		g.line("%s", text)
 	}
 }
 
-func (g *generator) guardedText(f func() string) string {
+func (g *generator) guardedText(stmt func() string) string {
 	g.guarding, g.guards = true, nil
-	s := f()
+	text := stmt()
 	g.guarding = false
-	if s == "" || len(g.guards) == 0 {
-		return s
+	if text == "" || len(g.guards) == 0 {
+		return text
 	}
-	return "if " + header(strings.Join(g.guards, " && ")) + " { " + s + " }"
+	return "if " + forHeader(strings.Join(g.guards, " && ")) + " { " + text + " }"
+}
+
+// directTarget returns a test for the places of a type that can be assigned and are direct.
+func directTarget(t *goType) func(place) bool {
+	return func(p place) bool { return p.direct && p.addressable && p.typ.text == t.text }
 }
 
 func ofType(t *goType) func(place) bool { return func(p place) bool { return p.typ.text == t.text } }
 
 func anyPlace(place) bool { return true }
 
-// show prints a variable, and the values that it refers to.
-func (g *generator) show(v variable) {
+// printVar generates code that prints a variable, and the values that it refers to. Values with the
+// same guards share a statement.
+func (g *generator) printVar(v variable) {
 	if v.typ.printable() {
-		g.line("%s", g.print(v.name))
+		g.line("%s", g.printStmt(v.name))
 		return
 	}
 	var guards []string
-	shown := map[string][]string{}
+	valuesByGuard := map[string][]string{}
 	for _, p := range g.placesOf(v) {
 		guard := strings.Join(p.guards, " && ")
 		if text := g.summary(p); text != "" {
-			if shown[guard] == nil {
+			if valuesByGuard[guard] == nil {
 				guards = append(guards, guard)
 			}
-			shown[guard] = append(shown[guard], text)
+			valuesByGuard[guard] = append(valuesByGuard[guard], text)
 		}
 	}
 	for _, guard := range guards {
 		if guard == "" {
-			g.line("%s", g.print(shown[guard]...))
+			g.line("%s", g.printStmt(valuesByGuard[guard]...))
 		} else {
-			g.line("if %s { %s }", header(guard), g.print(shown[guard]...))
+			g.line("if %s { %s }", forHeader(guard), g.printStmt(valuesByGuard[guard]...))
 		}
 	}
 }
 
 // summary returns a printable expression about a place, or "" if its parts say everything.
 func (g *generator) summary(p place) string {
-	text := bare(p.text)
+	text := unparen(p.text)
 	switch {
 	case p.typ.printable():
 		return text
@@ -220,7 +223,7 @@ func (g *generator) summary(p place) string {
 	return ""
 }
 
-// print returns a statement that prints values.
-func (g *generator) print(values ...string) string {
+// printStmt returns a statement that prints values.
+func (g *generator) printStmt(values ...string) string {
 	return fmt.Sprintf("%s(%d, %s)", pick(g.choices, "say", "fmt.Println"), g.nextTag(), strings.Join(values, ", "))
 }

@@ -8,9 +8,9 @@ import (
 
 // Limits of a program.
 const (
-	maxDepth    = 2   // nested statements
-	fuel        = 100 // loop iterations and calls of a run
-	maxAttempts = 8   // choices of a type that must pass a test
+	maxStmtDepth = 2   // nested statements
+	initialFuel  = 100 // loop iterations and calls of a run
+	maxAttempts  = 8   // choices of a type that must pass a test
 )
 
 // generator generates one program.
@@ -19,12 +19,12 @@ type generator struct {
 	scope
 	statement
 	out       strings.Builder
-	depth     int
+	depth     int // indentation of the current line
 	id        int // number of the program
-	next      int // number of the last name or tag
+	lastTag   int // number of the last name or tag
 	leafDepth int // number of enclosing leaf expressions
 	funcs     []function
-	pure      strings.Builder // declarations of functions without effects
+	pureFuncs strings.Builder // declarations of functions without effects
 }
 
 // scope is what the code at some point may use.
@@ -39,10 +39,10 @@ type scope struct {
 
 // statement is what the expressions of the current statement may do.
 type statement struct {
-	panicAllowed bool // one of them may panic; Go does not define the order of several panics
-	tracing      bool // they may print
-	guarding     bool // they may add to guards
-	guards       []string
+	panicAllowed bool     // one of them may panic; Go does not define the order of several panics
+	tracing      bool     // they may print
+	guarding     bool     // they may add to guards
+	guards       []string // conditions of the if statement around the statement; see writeGuarded
 }
 
 type variable struct {
@@ -64,7 +64,9 @@ type function struct {
 	namedResults bool
 }
 
-func program(c *choices, i int) Program {
+// newProgram generates program number i: some types and functions, and then the function that runs
+// the program. Its calls of cut mark where Program.Cells splits it.
+func newProgram(c *choices, i int) Program {
 	g := &generator{choices: c, id: i}
 	for range 2 + g.intN(3) {
 		g.declareType()
@@ -87,12 +89,13 @@ func program(c *choices, i int) Program {
 		g.line("cut()")
 	})
 	g.line("}")
-	return Program(g.pure.String() + g.out.String())
+	return Program(g.pureFuncs.String() + g.out.String())
 }
 
-func (g *generator) line(f string, a ...any) {
+// line writes an indented line of the program.
+func (g *generator) line(format string, args ...any) {
 	g.out.WriteString(strings.Repeat("\t", g.depth))
-	fmt.Fprintf(&g.out, f+"\n", a...)
+	fmt.Fprintf(&g.out, format+"\n", args...)
 }
 
 func (g *generator) newName(prefix string) string { return fmt.Sprint(prefix, g.nextTag()) }
@@ -104,13 +107,13 @@ func (g *generator) globalName(prefix string) string {
 
 // nextTag returns a new number, which makes a name unique or marks a line of the output.
 func (g *generator) nextTag() int {
-	g.next++
-	return g.next
+	g.lastTag++
+	return g.lastTag
 }
 
-// rarely decides whether the program gets a construct that yaegi refuses. It is seldom true, so
-// that most programs also run there.
-func (g *generator) rarely() bool { return g.oneIn(16) }
+// useRefusedByYaegi decides whether the program gets a construct that yaegi refuses. It is seldom
+// true, so that most programs also run there.
+func (g *generator) useRefusedByYaegi() bool { return g.oneIn(16) }
 
 // beginStmt decides what the expressions of the next statement may do.
 func (g *generator) beginStmt() {
@@ -121,29 +124,30 @@ func (g *generator) beginStmt() {
 // mayPanic decides whether the next expression may panic. It returns true at most once for each
 // statement.
 func (g *generator) mayPanic() bool {
-	yes := g.panicAllowed
+	allowed := g.panicAllowed
 	g.panicAllowed = false
-	return yes
+	return allowed
 }
 
-// indented calls f with more indentation, and then undoes the changes that f has made to the scope.
-func (g *generator) indented(f func()) {
+// indented calls body with more indentation, and then undoes the changes that body has made to the
+// scope.
+func (g *generator) indented(body func()) {
 	outer := g.scope
 	g.vars, g.types, g.branches = slices.Clip(g.vars), slices.Clip(g.types), slices.Clip(g.branches)
 	g.outermost = false
 	g.depth++
-	f()
+	body()
 	g.depth--
 	g.scope = outer
 }
 
-// block is indented for statements whose variables are printed at the end.
-func (g *generator) block(f func()) {
+// block is like indented, but ends with code that prints the variables which body has declared.
+func (g *generator) block(body func()) {
 	g.indented(func() {
-		n := len(g.vars)
-		f()
-		for _, v := range g.vars[n:] {
-			g.show(v)
+		outerVars := len(g.vars)
+		body()
+		for _, v := range g.vars[outerVars:] {
+			g.printVar(v)
 		}
 	})
 }
@@ -172,8 +176,8 @@ func (g *generator) newType(name string) *goType {
 		g.line("\t%s %s", f.name, f.typ.text)
 	}
 	// Perhaps embed a declared struct. declaredType returns tInt if there is none.
-	if e := g.declaredType(func(t *goType) bool { return t.kind == kStruct }); e != tInt && g.oneIn(2) {
-		f := structField{name: e.text, typ: pick(g.choices, e, e, pointerTo(e)), embedded: true}
+	if embedded := g.declaredType(func(t *goType) bool { return t.kind == kStruct }); embedded != tInt && g.oneIn(2) {
+		f := structField{name: embedded.text, typ: pick(g.choices, embedded, embedded, pointerTo(embedded)), embedded: true}
 		t.fields = append(t.fields, f)
 		g.line("\t%s", f.typ.text)
 	}
@@ -184,10 +188,10 @@ func (g *generator) newType(name string) *goType {
 // declareType declares a type of the package, mostly with methods.
 func (g *generator) declareType() {
 	t := g.newType(g.globalName("T"))
-	inherits := slices.IndexFunc(t.fields, func(f structField) bool { return f.embedded && f.typ.kind == kStruct })
+	embeddedAt := slices.IndexFunc(t.fields, func(f structField) bool { return f.embedded && f.typ.kind == kStruct })
 	switch {
-	case inherits >= 0 && g.oneIn(2):
-		t.receiver = t.fields[inherits].typ.receiver
+	case embeddedAt >= 0 && g.oneIn(2): // the type gets M from its embedded struct
+		t.receiver = t.fields[embeddedAt].typ.receiver
 	case !g.oneIn(4):
 		g.declareMethods(t)
 	}
@@ -205,14 +209,16 @@ func (g *generator) declareMethods(t *goType) {
 	}
 	g.line("func (r %s) M(a int) int {", self.typ.text)
 	g.indented(func() {
-		g.vars, g.inFuncLit, g.statement = []variable{{name: "a", typ: tInt}, self}, true, statement{}
+		g.vars = []variable{{name: "a", typ: tInt}, self}
+		g.inFuncLit = true
+		g.statement = statement{}
 		if t.acceptsNil {
 			g.line("if r == nil { return -1 }")
 		}
 		g.line("total := a + %d", g.nextTag())
 		for _, p := range g.placesOf(self) {
 			if len(p.guards) == 0 && p.typ.printable() && p.typ.kind != kStruct {
-				g.line("for _, c := range fmt.Sprint(%s) { total = total*3 + int(c) }", header(p.text))
+				g.line("for _, c := range fmt.Sprint(%s) { total = total*3 + int(c) }", forHeader(p.text))
 			}
 		}
 		g.line("return total + %s", g.expr(tInt, 1))
@@ -221,14 +227,15 @@ func (g *generator) declareMethods(t *goType) {
 	if t.isEmpty() {
 		return
 	}
-	t.setter = t
-	pointed, copied := "*r", "r"
+	// Set and With assign the first field of a struct, and the whole value of other types.
+	t.setterParam = t
+	setTarget, withTarget := "*r", "r"
 	if t.kind == kStruct {
-		t.setter = t.fields[0].typ
-		pointed, copied = "r."+t.fields[0].name, "r."+t.fields[0].name
+		t.setterParam = t.fields[0].typ
+		setTarget, withTarget = "r."+t.fields[0].name, "r."+t.fields[0].name
 	}
-	g.line("func (r *%s) Set(x %s) { %s = x }", t.text, t.setter.text, pointed)
-	g.line("func (r %[1]s) With(x %[2]s) %[1]s { %[3]s = x; return r }", t.text, t.setter.text, copied)
+	g.line("func (r *%s) Set(x %s) { %s = x }", t.text, t.setterParam.text, setTarget)
+	g.line("func (r %[1]s) With(x %[2]s) %[1]s { %[3]s = x; return r }", t.text, t.setterParam.text, withTarget)
 }
 
 // declareFunction declares a function. It can only call earlier ones, so there is no recursion.
@@ -240,12 +247,12 @@ func (g *generator) declareFunction() {
 	if g.oneIn(4) {
 		f.params, f.variadic = append(f.params, sliceOf(g.anyType(1))), true
 	}
-	g.function("func "+f.name, &f)
+	g.writeFunction("func "+f.name, &f)
 	g.funcs = append(g.funcs, f)
 }
 
-// function chooses the results of f, and writes its signature after start, and its body.
-func (g *generator) function(start string, f *function) {
+// writeFunction chooses the results of f, and writes its signature after prefix, and its body.
+func (g *generator) writeFunction(prefix string, f *function) {
 	var vars []variable
 	var params, results []string
 	for i, t := range f.params {
@@ -253,7 +260,8 @@ func (g *generator) function(start string, f *function) {
 		if f.variadic && i == len(f.params)-1 {
 			text = "..." + t.elem.text
 		}
-		vars, params = append(vars, v), append(params, v.name+" "+text)
+		vars = append(vars, v)
+		params = append(params, v.name+" "+text)
 	}
 	f.namedResults = g.oneIn(2)
 	for range 1 + g.intN(3) {
@@ -264,15 +272,18 @@ func (g *generator) function(start string, f *function) {
 		text := t.text
 		if f.namedResults {
 			v := variable{name: g.newName("r"), typ: t}
-			vars, text = append(vars, v), v.name+" "+text
+			vars = append(vars, v)
+			text = v.name + " " + text
 		}
-		f.results, results = append(f.results, t), append(results, text)
+		f.results = append(f.results, t)
+		results = append(results, text)
 	}
-	g.line("%s(%s) (%s) {", start, strings.Join(params, ", "), strings.Join(results, ", "))
+	g.line("%s(%s) (%s) {", prefix, strings.Join(params, ", "), strings.Join(results, ", "))
 	g.indented(func() {
-		g.vars, g.branches, g.returns = append(g.vars, vars...), nil, f
+		g.vars = append(g.vars, vars...)
+		g.branches, g.returns = nil, f
 		if f.variadic {
-			g.line("%s", g.print(vars[len(f.params)-1].name+" == nil"))
+			g.line("%s", g.printStmt(vars[len(f.params)-1].name+" == nil"))
 		}
 		g.functionBody(f)
 	})
@@ -287,7 +298,7 @@ func (g *generator) functionBody(f *function) {
 		g.stmt()
 	}
 	if len(g.vars) > 0 {
-		g.show(pick(g.choices, g.vars...))
+		g.printVar(pick(g.choices, g.vars...))
 	}
 	g.beginStmt()
 	g.line("%s", g.returnStmt(f))
@@ -299,7 +310,7 @@ func (g *generator) pureFunc(t *goType) (name string) {
 		g.vars, g.types = nil, filter(g.types, (*goType).isGlobal)
 		name = g.globalName("g")
 		literal := g.closure(t)
-		g.pure.WriteString("func " + name + strings.TrimPrefix(literal, "func") + "\n")
+		g.pureFuncs.WriteString("func " + name + strings.TrimPrefix(literal, "func") + "\n")
 	})
 	return name
 }

@@ -1,8 +1,16 @@
 package random
 
-// sharedCode is the code that all programs use. Among its functions, turn spends fuel and so ends
-// loops, cut marks where a program can be split into cells, tr traces the order of evaluation, and
-// id keeps a value from being a constant.
+// sharedCode is the source of the helpers that generated programs call. Each declaration is one
+// paragraph, so that sharedFor can select it. The helpers with less obvious purposes are:
+//
+//   - turn spends fuel, and so ends loops.
+//   - cut marks where a program can be split into cells.
+//   - say prints values after a tag, which identifies the statement.
+//   - tr prints a tag, to trace the order of evaluation.
+//   - id keeps a value from being a constant.
+//   - caught prints the result of recover.
+//   - toInt, part, at and callM work like the plain operation, but have a result for all operands.
+//   - short, cat, join and plus keep strings and slices small.
 const sharedCode = `import (
 	"cmp"
 	"errors"

@@ -19,10 +19,11 @@ type edit struct {
 func (e edit) saving() int { return e.end - e.start - len(e.text) }
 
 var (
-	blankLines  = regexp.MustCompile(`\n[ \t;]*\n`)
+	blankLines = regexp.MustCompile(`\n[ \t;]*\n`)
+	// declaration matches the start of a declaration, or of a struct field such as "F12 int".
 	declaration = regexp.MustCompile(`^(func |type |var |[\w, ]+ := |[Ff]\d+ )`)
-	// limit matches the conditions that end loops and keep values small.
-	limit = regexp.MustCompile(`turn\(\)|\) < (20|100)\b`)
+	// limitCondition matches the conditions that end loops and keep values small.
+	limitCondition = regexp.MustCompile(`turn\(\)|\) < (20|100)\b`)
 )
 
 // Shrink returns a smaller program for which the callback fails is still true. The callback also
@@ -30,29 +31,43 @@ var (
 // none does. Before it gives up, it retries the removal of declarations, which may have lost their
 // last use.
 func Shrink(p Program, fails func(Program) bool) Program {
-	tried := map[string]bool{} // an edit that has failed seldom works later, unless it removes a declaration
-	for progress, mustRepeat := true, false; progress || mustRepeat; {
-		if !progress {
-			maps.DeleteFunc(tried, func(_ string, declares bool) bool { return declares })
-			mustRepeat = false
-		}
-		progress = false
-		for _, e := range edits(string(p)) {
-			// Offsets move with each edit, so an edit is known by its text and the 20 bytes before
-			// it.
-			key := string(p[max(e.start-20, 0):e.end]) + e.text
-			if _, ok := tried[key]; ok {
-				continue
-			}
-			tried[key] = e.text == "" && declaration.MatchString(string(p[e.start:e.end]))
-			smaller := Program(blankLines.ReplaceAllString(string(p[:e.start])+e.text+string(p[e.end:]), "\n"))
-			if entryLine.MatchString(string(smaller)) && fails(smaller) {
-				p, progress, mustRepeat = smaller, true, true
+	// An edit that has failed seldom works later, so it is tried only once. The value is true if
+	// the edit removes a declaration.
+	tried := map[string]bool{}
+	for {
+		hasShrunk := false
+		for {
+			smaller, ok := shrinkOnce(p, fails, tried)
+			if !ok {
 				break
 			}
+			p, hasShrunk = smaller, true
+		}
+		if !hasShrunk {
+			return p
+		}
+		maps.DeleteFunc(tried, func(_ string, removesDecl bool) bool { return removesDecl })
+	}
+}
+
+// shrinkOnce applies the largest edit that keeps the failure and is not in tried, and reports
+// whether there is one. It adds each edit that it tries to that map.
+func shrinkOnce(p Program, fails func(Program) bool, tried map[string]bool) (Program, bool) {
+	// Offsets move with each edit, so an edit is known by its text and by some bytes before it.
+	const contextBytes = 20
+	src := string(p)
+	for _, e := range edits(src) {
+		key := src[max(e.start-contextBytes, 0):e.end] + e.text
+		if _, ok := tried[key]; ok {
+			continue
+		}
+		tried[key] = e.text == "" && declaration.MatchString(src[e.start:e.end])
+		smaller := blankLines.ReplaceAllString(src[:e.start]+e.text+src[e.end:], "\n")
+		if entryLine.MatchString(smaller) && fails(Program(smaller)) {
+			return Program(smaller), true
 		}
 	}
-	return p
+	return p, false
 }
 
 // edits lists the ways to make a source shorter, the best first.
@@ -64,29 +79,32 @@ func edits(src string) (list []edit) {
 		return nil
 	}
 	offset := func(pos token.Pos) int { return fset.Position(pos).Offset - len(start) }
-	// replace adds the edit that replaces n by the source between from and to. An empty range
-	// deletes n.
+	// replace adds the edit that replaces n by the source between from and to.
 	replace := func(n ast.Node, from, to token.Pos) {
-		list = append(list, edit{offset(n.Pos()), offset(n.End()), src[offset(from):offset(to)]})
+		list = append(list, edit{start: offset(n.Pos()), end: offset(n.End()), text: src[offset(from):offset(to)]})
 	}
+	remove := func(n ast.Node) { replace(n, n.Pos(), n.Pos()) }
 	ast.Inspect(file, func(n ast.Node) bool {
-		if s, ok := n.(*ast.IfStmt); ok && limit.MatchString(src[offset(s.Cond.Pos()):offset(s.Cond.End())]) {
+		if s, ok := n.(*ast.IfStmt); ok && limitCondition.MatchString(src[offset(s.Cond.Pos()):offset(s.Cond.End())]) {
 			// A limit may only go together with the code that it guards. The test that ends a loop
 			// must stay.
 			if !strings.HasPrefix(src[offset(s.Cond.Pos()):], "!turn()") {
-				replace(s, s.Pos(), s.Pos())
+				remove(s)
 			}
 			return false
 		}
 		switch n := n.(type) {
 		case ast.Decl, *ast.Field:
-			replace(n, n.Pos(), n.Pos())
+			remove(n)
 		case ast.Stmt:
-			replace(n, n.Pos(), n.Pos())
+			remove(n)
+			// Replace the statement by its body, without the test that ends a loop.
 			for _, inner := range innerStmts(n) {
 				if len(inner) > 1 && strings.HasPrefix(src[offset(inner[0].Pos()):], "if !turn()") {
 					inner = inner[1:]
 				}
+				// A block can lose its braces only if it is a statement of its own, which begins
+				// its line.
 				if _, isBlock := n.(*ast.BlockStmt); !isBlock || src[offset(n.Pos())-1] == '\t' {
 					replace(n, inner[0].Pos(), inner[len(inner)-1].End())
 				}
@@ -95,13 +113,14 @@ func edits(src string) (list []edit) {
 			for _, inner := range innerExprs(n) {
 				replace(n, inner.Pos(), inner.End())
 			}
+			// Remove one operand, together with its comma.
 			operands := operandList(n)
 			for i, x := range operands {
 				end := x.End()
 				if i+1 < len(operands) {
 					end = operands[i+1].Pos()
 				}
-				list = append(list, edit{offset(x.Pos()), offset(end), ""})
+				list = append(list, edit{start: offset(x.Pos()), end: offset(end)})
 			}
 		}
 		return true

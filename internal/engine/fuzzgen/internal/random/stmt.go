@@ -6,14 +6,19 @@ import (
 	"strings"
 )
 
+// This file chooses statements, and generates those that declare or change variables. A method that
+// returns its statement as text needs writeGuarded, which adds the checks for nil and for bounds.
+// The other methods write their statements themselves.
+
+// stmt generates a random statement. A generator that occurs several times is more likely.
 func (g *generator) stmt() {
 	g.beginStmt()
-	if g.depth > maxDepth || g.oneIn(2) {
+	if g.depth > maxStmtDepth || g.oneIn(2) {
 		g.simpleStmt()
 		return
 	}
 	pick(g.choices, g.ifStmt, g.ifStmt, g.loop, g.loop, g.loop, g.loop, g.gotoLoop, g.switchStmt, g.switchStmt, g.typeSwitch,
-		g.recoveringFunc, g.localType, g.localFunc, g.methodValue, g.keptFromLoop, g.hideVar, g.concurrentStmt)()
+		g.recoveringFunc, g.localType, g.localFunc, g.methodValue, g.captureLoopVars, g.shadowVar, g.concurrentStmt)()
 }
 
 func (g *generator) simpleStmt() {
@@ -23,30 +28,30 @@ func (g *generator) simpleStmt() {
 	case 2:
 		g.defineVars()
 	case 3, 4, 5:
-		g.guarded(g.assignment)
+		g.writeGuarded(g.assignment)
 	case 6, 7:
-		g.guarded(g.multipleAssignment)
+		g.writeGuarded(g.multipleAssignment)
 	case 8:
 		g.commaOK()
 	case 9, 10:
-		g.guarded(g.change)
+		g.writeGuarded(g.mutation)
 	case 11, 12:
 		if len(g.funcs) > 0 {
-			g.call(pick(g.choices, g.funcs...))
+			g.callStmt(pick(g.choices, g.funcs...))
 		}
 	case 13:
-		g.branch()
+		g.branchStmt()
 	case 14:
-		g.guarded(func() string { return g.print(bare(g.expr(g.typeWith(2, (*goType).printable), 3))) })
+		g.writeGuarded(func() string { return g.printStmt(unparen(g.expr(g.typeWith(2, (*goType).printable), 3))) })
 	default:
 		if len(g.vars) > 0 {
-			g.show(pick(g.choices, g.vars...))
+			g.printVar(pick(g.choices, g.vars...))
 		}
 	}
 }
 
-// stmts generates a block with at most n statements.
-func (g *generator) stmts(n int) { g.block(func() { g.someStmts(n) }) }
+// stmtBlock generates a block with at most n statements.
+func (g *generator) stmtBlock(n int) { g.block(func() { g.someStmts(n) }) }
 
 func (g *generator) someStmts(n int) {
 	for range 1 + g.intN(n) {
@@ -54,6 +59,7 @@ func (g *generator) someStmts(n int) {
 	}
 }
 
+// addVar brings a declared variable into scope, and uses it, so that the program compiles.
 func (g *generator) addVar(name string, t *goType) {
 	g.vars = append(g.vars, variable{name: name, typ: t})
 	g.line("_ = %s", name)
@@ -70,48 +76,48 @@ func (g *generator) defineVar() {
 	case 0:
 		g.line("var %s %s", name, t.text)
 	case 1, 2:
-		g.line("var %s %s = %s", name, t.text, g.value(t, 2))
+		g.line("var %s %s = %s", name, t.text, g.assignable(t, 2))
 	case 3:
-		g.line("%s := %s", name, bare(g.address(t)))
+		g.line("%s := %s", name, unparen(g.address(t)))
 		g.vars = append(g.vars, variable{name: name, typ: pointerTo(t), fixed: true})
 		g.line("_ = %s", name)
 		return
 	default:
-		g.line("%s := %s", name, bare(g.expr(t, 2)))
+		g.line("%s := %s", name, unparen(g.expr(t, 2)))
 	}
 	g.addVar(name, t)
 }
 
 func (g *generator) defineVars() {
-	a, b := g.newName("v"), g.newName("v")
-	s, t := g.typeWith(2, g.canDefine), g.typeWith(1, g.canDefine)
+	name1, name2 := g.newName("v"), g.newName("v")
+	type1, type2 := g.typeWith(2, g.canDefine), g.typeWith(1, g.canDefine)
 	switch g.intN(4) {
 	case 0:
-		t = s
-		g.line("var %s, %s %s = %s, %s", a, b, t.text, g.value(t, 2), g.value(t, 2))
+		type2 = type1
+		g.line("var %s, %s %s = %s, %s", name1, name2, type2.text, g.assignable(type2, 2), g.assignable(type2, 2))
 	case 1:
-		g.line("var %s %s", a, s.text)
-		g.line("%s, %s := %s, %s", a, b, g.value(s, 2), bare(g.expr(t, 2)))
+		g.line("var %s %s", name1, type1.text)
+		g.line("%s, %s := %s, %s", name1, name2, g.assignable(type1, 2), unparen(g.expr(type2, 2)))
 	default:
-		g.line("%s, %s := %s, %s", a, b, bare(g.expr(s, 2)), bare(g.expr(t, 2)))
+		g.line("%s, %s := %s, %s", name1, name2, unparen(g.expr(type1, 2)), unparen(g.expr(type2, 2)))
 	}
-	g.addVar(a, s)
-	g.addVar(b, t)
+	g.addVar(name1, type1)
+	g.addVar(name2, type2)
 }
 
-// hideVar generates a block with a variable that has the name of an outer one.
-func (g *generator) hideVar() {
-	list := filter(g.vars, func(v variable) bool { return !v.fixed && !strings.HasPrefix(v.name, "r") }) // not a result
+// shadowVar generates a block with a variable that has the name of an outer one.
+func (g *generator) shadowVar() {
+	list := filter(g.vars, func(v variable) bool { return !v.fixed && !strings.HasPrefix(v.name, "r") }) // named results begin with "r"
 	if len(list) == 0 {
 		return
 	}
 	v := pick(g.choices, list...)
 	g.line("{")
 	g.block(func() {
-		g.line("%s := %s", v.name, pick(g.choices, v.name, bare(g.expr(v.typ, 2))))
+		g.line("%s := %s", v.name, pick(g.choices, v.name, unparen(g.expr(v.typ, 2))))
 		g.someStmts(2)
 		g.line("_ = %s", v.name)
-		g.show(v)
+		g.printVar(v)
 	})
 	g.line("}")
 }
@@ -125,7 +131,7 @@ func (g *generator) localType() {
 		g.types = append(g.types, t)
 		name := g.newName("v")
 		t = pick(g.choices, t, t, sliceOf(t), pointerTo(t), arrayOf(2, t))
-		g.line("%s := %s", name, bare(g.expr(t, 2)))
+		g.line("%s := %s", name, unparen(g.expr(t, 2)))
 		g.addVar(name, t)
 		g.someStmts(4)
 	})
@@ -138,20 +144,22 @@ func (g *generator) assignment() string {
 	if !ok {
 		return ""
 	}
-	t, target := p.typ, bare(p.text)
-	switch {
-	case g.oneIn(2): // a plain assignment
-	case t.kind == kInt:
-		return target + g.intOperation(t)
-	case t.kind == kFloat:
-		return target + pick(g.choices, " += ", " -= ", " *= ") + g.value(t, 2)
-	case t.kind == kString:
-		g.guards = append(g.guards, slices.Concat(p.guards, []string{"len(" + target + ") < 100"})...)
-		return target + " += " + g.value(t, 2)
-	case t.kind == kSlice:
-		return g.appendTo(p)
+	t, target := p.typ, unparen(p.text)
+	if isPlain := g.oneIn(2); !isPlain {
+		switch t.kind {
+		case kInt:
+			return target + g.intOperation(t)
+		case kFloat:
+			return target + pick(g.choices, " += ", " -= ", " *= ") + g.assignable(t, 2)
+		case kString:
+			// The guard keeps the string small. It reads the place, so it needs the place's guards.
+			g.guards = append(g.guards, slices.Concat(p.guards, []string{"len(" + target + ") < 100"})...)
+			return target + " += " + g.assignable(t, 2)
+		case kSlice:
+			return g.appendTo(p)
+		}
 	}
-	return target + " = " + g.value(t, 2)
+	return target + " = " + g.assignable(t, 2)
 }
 
 // intOperation returns the rest of a statement that changes an integer.
@@ -160,26 +168,26 @@ func (g *generator) intOperation(t *goType) string {
 	case 0:
 		return pick(g.choices, "++", "--")
 	case 1:
-		return pick(g.choices, " <<= ", " >>= ") + bare(g.shiftCount(1))
+		return pick(g.choices, " <<= ", " >>= ") + unparen(g.shiftCount(1))
 	case 2:
-		return pick(g.choices, " /= ", " %= ") + bare(g.divisor(t, 1))
+		return pick(g.choices, " /= ", " %= ") + unparen(g.divisor(t, 1))
 	}
-	return pick(g.choices, " += ", " -= ", " *= ", " &= ", " |= ", " ^= ", " &^= ") + g.value(t, 2)
+	return pick(g.choices, " += ", " -= ", " *= ", " &= ", " |= ", " ^= ", " &^= ") + g.assignable(t, 2)
 }
 
 // appendTo returns statements that append to a slice. They may overwrite the elements of another
-// slice.
+// slice. They keep the slice short, and remove its spare capacity, which Go does not specify.
 func (g *generator) appendTo(p place) string {
 	t := p.typ
 	g.guards = append(g.guards, slices.Concat(p.guards, []string{"len(" + p.text + ") < 20"})...)
-	added := g.values(slices.Repeat([]*goType{t.elem}, 1+g.intN(2)), 1)
+	added := g.assignables(slices.Repeat([]*goType{t.elem}, 1+g.intN(2)), 1)
 	if g.oneIn(4) {
 		added = g.expr(t, 1) + "..."
 	}
 	if g.oneIn(2) && p.direct {
 		return fmt.Sprintf("%[1]s = append(%[1]s, %[2]s); %[1]s = %[1]s[:len(%[1]s):len(%[1]s)]", p.text, added)
 	}
-	return fmt.Sprintf("{ s := append(%s%s, %s); %s = s[:len(s):len(s)] }", p.text, pick(g.choices, "", "[:0]"), added, bare(p.text))
+	return fmt.Sprintf("{ s := append(%s%s, %s); %s = s[:len(s):len(s)] }", p.text, pick(g.choices, "", "[:0]"), added, unparen(p.text))
 }
 
 // multipleAssignment returns a statement that sets several places, or "".
@@ -190,17 +198,18 @@ func (g *generator) multipleAssignment() string {
 	}
 	if g.oneIn(3) {
 		second, _ := g.findTarget(ofType(first.typ))
-		return fmt.Sprintf("%[1]s, %[2]s = %[2]s, %[1]s", bare(first.text), bare(second.text))
+		return fmt.Sprintf("%[1]s, %[2]s = %[2]s, %[1]s", unparen(first.text), unparen(second.text))
 	}
-	targets, types := []string{bare(first.text)}, []*goType{first.typ}
+	targets, types := []string{unparen(first.text)}, []*goType{first.typ}
 	for range 1 + g.intN(2) {
 		p, _ := g.findTarget(anyPlace)
-		targets, types = append(targets, bare(p.text)), append(types, p.typ)
+		targets = append(targets, unparen(p.text))
+		types = append(types, p.typ)
 	}
 	if len(types) == 2 && types[0].isGlobal() && types[1].isGlobal() && g.oneIn(3) {
-		return fmt.Sprintf("%s = both(%s, %s)", strings.Join(targets, ", "), bare(g.expr(types[0], 1)), bare(g.expr(types[1], 1)))
+		return fmt.Sprintf("%s = both(%s, %s)", strings.Join(targets, ", "), unparen(g.expr(types[0], 1)), unparen(g.expr(types[1], 1)))
 	}
-	return strings.Join(targets, ", ") + " = " + g.values(types, 2)
+	return strings.Join(targets, ", ") + " = " + g.assignables(types, 2)
 }
 
 // commaOK generates a type assertion or a map access with two results.
@@ -211,29 +220,31 @@ func (g *generator) commaOK() {
 	case 0:
 		source = g.expr(tAny, 1) + ".(" + t.text + ")"
 	case 1:
-		source = "any(" + bare(g.expr(g.typeWith(1, func(u *goType) bool { return u.text == t.text || g.oneIn(3) }), 1)) + ").(" + t.text + ")"
+		// The dynamic type is often the asserted one.
+		dynamic := g.typeWith(1, func(u *goType) bool { return u.text == t.text || g.oneIn(3) })
+		source = "any(" + unparen(g.expr(dynamic, 1)) + ").(" + t.text + ")"
 	default:
 		source = g.expr(mapOf(tInt, t), 1) + "[" + g.expr(tInt, 0) + "&1]"
 	}
-	a, b := g.newName("v"), g.newName("v")
-	if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.direct && p.typ.text == t.text }); ok && t.kind != kAny && g.oneIn(2) {
-		g.line("var %s bool", b)
-		g.line("%s, %s = %s", p.text, b, source)
-		g.addVar(b, tBool)
+	valueVar, okVar := g.newName("v"), g.newName("v")
+	if p, ok := g.findPlace(directTarget(t)); ok && t.kind != kAny && g.oneIn(2) {
+		g.line("var %s bool", okVar)
+		g.line("%s, %s = %s", p.text, okVar, source)
+		g.addVar(okVar, tBool)
 		return
 	}
 	if t.kind == kAny { // its value could be one that describe cannot print
-		a = "_"
+		valueVar = "_"
 	}
-	g.line("%s, %s := %s", a, b, source)
-	if a != "_" {
-		g.addVar(a, t)
+	g.line("%s, %s := %s", valueVar, okVar, source)
+	if valueVar != "_" {
+		g.addVar(valueVar, t)
 	}
-	g.addVar(b, tBool)
+	g.addVar(okVar, tBool)
 }
 
-// change returns a call that changes a place or its elements, or "".
-func (g *generator) change() string {
+// mutation returns a call that changes a place or its elements, or "".
+func (g *generator) mutation() string {
 	p, ok := g.findPlace(func(p place) bool {
 		isCompositeVariable := p.addressable && !p.typ.isSimple()
 		return p.typ.kind == kMap || p.typ.kind == kSlice || isCompositeVariable
@@ -243,19 +254,19 @@ func (g *generator) change() string {
 	}
 	t := p.typ
 	switch {
-	case t.setter != nil && p.addressable:
-		return fmt.Sprintf("%s.Set(%s)", p.receiver(), g.value(t.setter, 2))
+	case t.setterParam != nil && p.addressable:
+		return fmt.Sprintf("%s.Set(%s)", p.receiver(), g.assignable(t.setterParam, 2))
 	case (t.kind == kMap || t.kind == kSlice) && g.oneIn(4):
-		return "clear(" + bare(p.text) + ")"
+		return "clear(" + unparen(p.text) + ")"
 	case t.kind == kMap && g.oneIn(2):
-		return fmt.Sprintf("delete(%s, %s)", bare(p.text), g.mapKey(t.key, g.intN(2)))
+		return fmt.Sprintf("delete(%s, %s)", unparen(p.text), g.mapKey(t.key, g.intN(2)))
 	case t.kind == kMap:
 		g.require(p.text + " != nil")
-		return fmt.Sprintf("%s[%s] = %s", p.text, g.value(t.key, 1), g.value(t.elem, 2))
+		return fmt.Sprintf("%s[%s] = %s", p.text, g.assignable(t.key, 1), g.assignable(t.elem, 2))
 	case t.kind == kSlice:
-		return fmt.Sprintf("copy(%s, %s)", bare(p.text), bare(g.expr(t, 2)))
+		return fmt.Sprintf("copy(%s, %s)", unparen(p.text), unparen(g.expr(t, 2)))
 	case t.isGlobal():
-		return fmt.Sprintf("exchange(&%s, %s)", bare(p.text), bare(g.address(t)))
+		return fmt.Sprintf("exchange(&%s, %s)", unparen(p.text), unparen(g.address(t)))
 	}
 	return ""
 }

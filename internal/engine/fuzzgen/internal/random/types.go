@@ -6,6 +6,7 @@ import (
 	"strings"
 )
 
+// typeKind is the kind of a generated type. isSimple and isInterface depend on the order.
 type typeKind int
 
 const (
@@ -36,20 +37,20 @@ const (
 
 // goType is a type in a generated program.
 type goType struct {
-	kind       typeKind
-	text       string
-	bits       int  // size of an integer or floating-point number
-	signed     bool // whether an integer is signed
-	n          int  // length of an array
-	key        *goType
-	elem       *goType // element type, or the result type of a function
-	params     []*goType
-	fields     []structField
-	base       *goType // the type from which a declared type other than a struct is defined
-	local      bool    // whether a function declares the type
-	receiver   receiver
-	acceptsNil bool    // whether M accepts a nil pointer
-	setter     *goType // parameter of the methods Set and With, or nil if the type lacks them
+	kind        typeKind
+	text        string
+	bits        int  // size of an integer or floating-point number
+	signed      bool // whether an integer is signed
+	length      int  // length of an array
+	key         *goType
+	elem        *goType // element type, or the result type of a function
+	params      []*goType
+	fields      []structField
+	base        *goType // the type from which a declared type other than a struct is defined
+	local       bool    // whether a function declares the type
+	receiver    receiver
+	acceptsNil  bool    // whether M accepts a nil pointer
+	setterParam *goType // parameter of the methods Set and With, or nil if the type lacks them
 }
 
 type structField struct {
@@ -68,6 +69,7 @@ var (
 	tIface  = &goType{kind: kIface, text: "Iface"}
 	tError  = &goType{kind: kError, text: "error"}
 
+	// A type that occurs several times in a list is chosen more often.
 	ints = []*goType{
 		tInt, tInt, tInt, tByte, tRune,
 		{kind: kInt, text: "int8", bits: 8, signed: true}, {kind: kInt, text: "int16", bits: 16, signed: true},
@@ -75,14 +77,14 @@ var (
 		{kind: kInt, text: "uint16", bits: 16}, {kind: kInt, text: "uint32", bits: 32},
 		{kind: kInt, text: "uint64", bits: 64}, {kind: kInt, text: "uint", bits: 64},
 	}
-	floats = []*goType{{kind: kFloat, text: "float64", bits: 64}, {kind: kFloat, text: "float32", bits: 32}}
-	others = []*goType{tString, tString, tString, tBool, tBool, {kind: kComplex, text: "complex128"}}
+	floats           = []*goType{{kind: kFloat, text: "float64", bits: 64}, {kind: kFloat, text: "float32", bits: 32}}
+	otherSimpleTypes = []*goType{tString, tString, tString, tBool, tBool, {kind: kComplex, text: "complex128"}}
 )
 
 func sliceOf(t *goType) *goType { return &goType{kind: kSlice, text: "[]" + t.text, elem: t} }
 
 func arrayOf(n int, t *goType) *goType {
-	return &goType{kind: kArray, text: fmt.Sprintf("[%d]%s", n, t.text), elem: t, n: n}
+	return &goType{kind: kArray, text: fmt.Sprintf("[%d]%s", n, t.text), elem: t, length: n}
 }
 
 func mapOf(k, t *goType) *goType {
@@ -108,20 +110,20 @@ func unnamedStruct(a, b *goType) *goType {
 // definedFrom returns a declared type without methods.
 func definedFrom(name string, base *goType) *goType {
 	t := *base
-	t.text, t.base, t.receiver, t.setter = name, base, noMethod, nil
+	t.text, t.base = name, base
+	t.receiver, t.setterParam = noMethod, nil
 	return &t
 }
 
 // convert returns the conversion of an expression to the type.
 func (t *goType) convert(x string) string {
 	if strings.HasPrefix(t.text, "*") || strings.Contains(t.text, "func(") {
-		return "(" + t.text + ")(" + bare(x) + ")"
+		return "(" + t.text + ")(" + unparen(x) + ")"
 	}
-	return t.text + "(" + bare(x) + ")"
+	return t.text + "(" + unparen(x) + ")"
 }
 
-// isSimple reports whether t is a number, string or bool. Like isInterface, it depends on the order
-// of the kinds.
+// isSimple reports whether t is a number, string or bool.
 func (t *goType) isSimple() bool { return t.kind <= kBool }
 
 func (t *goType) isInterface() bool { return t.kind >= kAny }
@@ -145,6 +147,7 @@ func (t *goType) mentions(test func(*goType) bool) bool {
 	return search(t)
 }
 
+// has reports whether the type or one of its parts is of one of the kinds.
 func (t *goType) has(kinds ...typeKind) bool {
 	return t.mentions(func(part *goType) bool { return slices.Contains(kinds, part.kind) })
 }
@@ -156,8 +159,8 @@ func (t *goType) isGlobal() bool { return !t.mentions(func(part *goType) bool { 
 // comparable reports whether == accepts values of the type and cannot panic.
 // Pointers to empty structs may or may not be equal.
 func (t *goType) comparable() bool {
-	hasOpenResult := t.has(kPointer) && t.mentions((*goType).isEmpty)
-	return !hasOpenResult && !t.has(kSlice, kMap, kFunc, kAny, kIface, kError)
+	isUnspecified := t.has(kPointer) && t.mentions((*goType).isEmpty)
+	return !isUnspecified && !t.has(kSlice, kMap, kFunc, kAny, kIface, kError)
 }
 
 // printable reports whether fmt prints values of the type without memory addresses.
@@ -169,7 +172,7 @@ func (g *generator) simpleType() *goType {
 	case 0:
 		return pick(g.choices, floats...)
 	case 1, 2:
-		return pick(g.choices, others...)
+		return pick(g.choices, otherSimpleTypes...)
 	case 3:
 		return g.declaredType((*goType).isSimple)
 	}
@@ -184,32 +187,32 @@ func (g *generator) declaredType(test func(*goType) bool) *goType {
 	return tInt
 }
 
-// anyType returns a type with at most d nested type constructors. It prefers the types of variables
-// and their parts.
-func (g *generator) anyType(d int) *goType {
+// anyType returns a type whose constructors nest at most to the given depth. It prefers the types
+// of variables and their parts.
+func (g *generator) anyType(depth int) *goType {
 	if list := g.places(); len(list) > 0 && g.oneIn(3) {
 		return pick(g.choices, list...).typ
 	}
-	if d == 0 || g.oneIn(4) {
+	if depth == 0 || g.oneIn(4) {
 		return g.simpleType()
 	}
 	switch g.intN(16) {
 	case 0, 1:
-		return sliceOf(g.anyType(d - 1))
+		return sliceOf(g.anyType(depth - 1))
 	case 2, 3:
-		return arrayOf(1+g.intN(3), g.anyType(d-1))
+		return arrayOf(1+g.intN(3), g.anyType(depth-1))
 	case 4:
-		return mapOf(g.keyType(), g.anyType(d-1))
+		return mapOf(g.keyType(), g.anyType(depth-1))
 	case 5, 6:
-		return pointerTo(g.anyType(d - 1))
+		return pointerTo(g.anyType(depth - 1))
 	case 7:
 		return tIface
 	case 8:
 		return pick(g.choices, tAny, tAny, tError)
 	case 9:
-		return funcOf(g.anyType(d-1), g.simpleType())
+		return funcOf(g.anyType(depth-1), g.simpleType())
 	case 10:
-		a, b := g.anyType(d-1), g.simpleType()
+		a, b := g.anyType(depth-1), g.simpleType()
 		if a.isGlobal() && b.isGlobal() && g.oneIn(2) {
 			return pairOf(a, b)
 		}
@@ -218,10 +221,10 @@ func (g *generator) anyType(d int) *goType {
 	return g.declaredType(func(*goType) bool { return true })
 }
 
-// typeWith returns a type that passes a test. int must pass it.
-func (g *generator) typeWith(d int, test func(*goType) bool) *goType {
+// typeWith returns a type that passes a test, or int if it finds none in maxAttempts.
+func (g *generator) typeWith(depth int, test func(*goType) bool) *goType {
 	for range maxAttempts {
-		if t := g.anyType(d); test(t) {
+		if t := g.anyType(depth); test(t) {
 			return t
 		}
 	}
@@ -234,6 +237,7 @@ func (g *generator) boxedType() *goType {
 	return g.typeWith(1, func(t *goType) bool { return t.printable() || (t.kind == kPointer && t.elem.printable()) })
 }
 
+// keyType returns a type for the keys of a map, of which mapKey can write two different values.
 func (g *generator) keyType() *goType {
 	if g.oneIn(3) {
 		return g.declaredType(func(t *goType) bool {

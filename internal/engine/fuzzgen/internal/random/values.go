@@ -5,11 +5,14 @@ import (
 	"strings"
 )
 
+// This file generates the operands of expressions: constants, literals, addresses and closures. The
+// generated code uses declarations of sharedCode, such as id and the constants huge and seven.
+
 // maxLeafDepth limits how deeply leaf expressions can be nested.
 const maxLeafDepth = 3
 
-// bare removes the parentheses around an expression.
-func bare(x string) string {
+// unparen removes the parentheses around an expression.
+func unparen(x string) string {
 	open := 0
 	for i, c := range x {
 		switch c {
@@ -19,6 +22,7 @@ func bare(x string) string {
 			open--
 		}
 		if open == 0 {
+			// The first parenthesis must close at the end, unlike in "(a) + (b)".
 			if i == len(x)-1 && c == ')' {
 				return x[1:i]
 			}
@@ -28,67 +32,67 @@ func bare(x string) string {
 	return x
 }
 
-// header returns an expression in a form that is valid in the header of an if, for or switch
+// forHeader returns an expression in a form that is valid in the header of an if, for or switch
 // statement, where a composite literal needs parentheses.
-func header(x string) string {
+func forHeader(x string) string {
 	if strings.Contains(x, "{") {
-		return "(" + bare(x) + ")"
+		return "(" + unparen(x) + ")"
 	}
-	return bare(x)
+	return unparen(x)
 }
 
-// value returns an expression that is assignable to a type. It can be constant, nil or of another
-// type.
-func (g *generator) value(t *goType, d int) string {
+// assignable returns an expression that is assignable to a type. It can be constant, nil or of
+// another type.
+func (g *generator) assignable(t *goType, depth int) string {
 	switch {
 	case t.isSimple() && g.oneIn(4):
 		return g.untyped(t)
 	case t.hasNil() && g.oneIn(10):
 		return "nil"
 	case t.isInterface() && g.oneIn(2):
-		return bare(g.concrete(t, d))
+		return unparen(g.concreteValue(t, depth))
 	case t.base != nil && !t.isSimple() && g.oneIn(4):
-		return bare(g.expr(t.base, d))
+		return unparen(g.expr(t.base, depth))
 	}
-	return bare(g.expr(t, d))
+	return unparen(g.expr(t, depth))
 }
 
-func (g *generator) values(list []*goType, d int) string {
+func (g *generator) assignables(list []*goType, depth int) string {
 	var parts []string
 	for _, t := range list {
-		parts = append(parts, g.value(t, d))
+		parts = append(parts, g.assignable(t, depth))
 	}
 	return strings.Join(parts, ", ")
 }
 
-// concrete returns an expression of a type that implements an interface.
-func (g *generator) concrete(iface *goType, d int) string {
+// concreteValue returns an expression of a type that implements an interface.
+func (g *generator) concreteValue(iface *goType, depth int) string {
 	switch iface.kind {
 	case kAny:
 		if g.oneIn(6) {
 			return g.untyped(pick(g.choices, tInt, tString, tBool, floats[0]))
 		}
-		return g.expr(g.boxedType(), d-1)
+		return g.expr(g.boxedType(), depth-1)
 	case kError:
-		return pick(g.choices, "newError(\"new\")", "(*Fault)(nil)", "(&Fault{"+g.value(tInt, 0)+"})")
+		return pick(g.choices, "newError(\"new\")", "(*Fault)(nil)", "(&Fault{"+g.assignable(tInt, 0)+"})")
 	}
 	t := g.declaredType(func(t *goType) bool { return t.receiver != noMethod })
 	switch {
 	case t == tInt: // no declared type has the method M
-		return g.expr(pairOf(tInt, tBool), d-1)
+		return g.expr(pairOf(tInt, tBool), depth-1)
 	case t.acceptsNil:
-		return g.expr(pointerTo(t), d-1)
+		return g.expr(pointerTo(t), depth-1)
 	case t.receiver == byPointer || g.oneIn(3):
 		return g.address(t)
 	}
-	return g.expr(t, d-1)
+	return g.expr(t, depth-1)
 }
 
 // address returns a pointer to a value of a type. It is not nil.
 func (g *generator) address(t *goType) string {
 	if !g.oneIn(4) {
 		if p, ok := g.findPlace(func(p place) bool { return p.addressable && p.typ.text == t.text }); ok {
-			return "(&" + bare(p.text) + ")"
+			return "(&" + unparen(p.text) + ")"
 		}
 	}
 	switch t.kind {
@@ -118,7 +122,7 @@ func (g *generator) leaf(t *goType) string {
 	case g.leafDepth > maxLeafDepth:
 		return t.text + "{}"
 	case t.isInterface():
-		return t.convert(g.concrete(t, 1))
+		return t.convert(g.concreteValue(t, 1))
 	case t.kind == kPointer:
 		return g.address(t.elem)
 	case t.kind == kFunc && t.base != nil:
@@ -150,13 +154,13 @@ func (g *generator) constant(t *goType) string {
 	case kInt:
 		switch {
 		case t.signed && g.oneIn(12):
-			return fmt.Sprint(int64(-1) << (t.bits - 1))
+			return fmt.Sprint(int64(-1) << (t.bits - 1)) // the minimum
 		case t.signed && g.oneIn(12):
-			return fmt.Sprint(uint64(1)<<(t.bits-1) - 1)
+			return fmt.Sprint(uint64(1)<<(t.bits-1) - 1) // the maximum
 		case t.signed && g.oneIn(6):
 			return pick(g.choices, "-1", "-2", "-7", "-100")
 		case !t.signed && g.oneIn(8):
-			return fmt.Sprint(uint64(1)<<t.bits - 1)
+			return fmt.Sprint(uint64(1)<<t.bits - 1) // the maximum
 		}
 		return fmt.Sprint(pick(g.choices, 0, 1, 2, 3, 5, 7, 10, 63, 100, 127))
 	case kFloat:
@@ -170,53 +174,53 @@ func (g *generator) constant(t *goType) string {
 }
 
 // literal returns a composite literal.
-func (g *generator) literal(t *goType, d int) string { return t.text + g.elements(t, d) }
+func (g *generator) literal(t *goType, depth int) string { return t.text + g.elements(t, depth) }
 
 // elements returns the braces of a composite literal.
-func (g *generator) elements(t *goType, d int) string {
+func (g *generator) elements(t *goType, depth int) string {
 	var parts []string
 	switch t.kind {
 	case kStruct:
 		keyed := g.oneIn(2)
 		for _, f := range t.fields {
 			if !keyed {
-				parts = append(parts, g.value(f.typ, d-1))
+				parts = append(parts, g.assignable(f.typ, depth-1))
 			} else if !g.oneIn(4) {
-				parts = append(parts, f.name+": "+g.value(f.typ, d-1))
+				parts = append(parts, f.name+": "+g.assignable(f.typ, depth-1))
 			}
 		}
 	case kArray:
 		if g.oneIn(6) {
-			return fmt.Sprintf("{%d: %s}", g.intN(t.n), g.element(t.elem, d))
+			return fmt.Sprintf("{%d: %s}", g.intN(t.length), g.element(t.elem, depth))
 		}
-		for range t.n - g.intN(2) {
-			parts = append(parts, g.element(t.elem, d))
+		for range t.length - g.intN(2) {
+			parts = append(parts, g.element(t.elem, depth))
 		}
 	case kSlice:
 		for range g.intN(4) {
-			parts = append(parts, g.element(t.elem, d))
+			parts = append(parts, g.element(t.elem, depth))
 		}
 	case kMap:
 		for i := range g.intN(3) {
-			parts = append(parts, g.mapKey(t.key, i)+": "+g.element(t.elem, d))
+			parts = append(parts, g.mapKey(t.key, i)+": "+g.element(t.elem, depth))
 		}
 	}
 	return "{" + strings.Join(parts, ", ") + "}"
 }
 
 // element returns an element of an array, slice or map. A literal may omit its type there.
-func (g *generator) element(t *goType, d int) string {
-	written := t
+func (g *generator) element(t *goType, depth int) string {
+	literalType := t
 	if t.kind == kPointer {
-		written = t.elem
+		literalType = t.elem
 	}
-	switch written.kind {
+	switch literalType.kind {
 	case kStruct, kArray, kSlice, kMap:
-		if d > 0 && g.oneIn(3) {
-			return g.elements(written, d-1)
+		if depth > 0 && g.oneIn(3) {
+			return g.elements(literalType, depth-1)
 		}
 	}
-	return g.value(t, d-1)
+	return g.assignable(t, depth-1)
 }
 
 // closure returns a function literal without effects.
@@ -224,8 +228,10 @@ func (g *generator) closure(t *goType) (text string) {
 	outer := g.statement
 	g.indented(func() {
 		param := variable{name: g.newName("a"), typ: t.params[0]}
-		g.vars, g.inFuncLit, g.statement = append(g.vars, param), true, statement{}
-		text = fmt.Sprintf("func(%s %s) %s { return %s }", param.name, param.typ.text, t.elem.text, g.value(t.elem, 1))
+		g.vars = append(g.vars, param)
+		g.inFuncLit = true
+		g.statement = statement{}
+		text = fmt.Sprintf("func(%s %s) %s { return %s }", param.name, param.typ.text, t.elem.text, g.assignable(t.elem, 1))
 	})
 	g.statement = outer
 	return text
