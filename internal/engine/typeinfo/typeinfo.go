@@ -44,6 +44,7 @@ var ErrNotAllowed = errors.New("package is not allowed in a cell")
 // maxStringBytes limits the length of a string in the embedded data.
 const maxStringBytes = 16 << 20
 
+// pkgData is what a data file holds about one package.
 type pkgData struct {
 	export         []byte
 	missingInYaegi map[string]bool
@@ -61,21 +62,23 @@ func HasGonum() bool { return len(gonumData) > 0 }
 
 // findPackage returns the data of a package, or ErrNotAllowed.
 func findPackage(path string) (pkgData, error) {
-	from := stdPackages
+	load := stdPackages
 	if packages.IsGonum(path) {
-		from = gonumPackages
+		load = gonumPackages
 	}
-	all, err := from()
+	all, err := load()
 	if err != nil {
 		return pkgData{}, err
 	}
-	d, ok := all[path]
+	data, ok := all[path]
 	if !ok {
 		return pkgData{}, ErrNotAllowed
 	}
-	return d, nil
+	return data, nil
 }
 
+// parseData decodes a data file, whose format the package comment describes. The file is empty if
+// the binary is built without gonum.
 func parseData(blob []byte) (map[string]pkgData, error) {
 	if len(blob) == 0 {
 		return nil, nil
@@ -113,11 +116,11 @@ func parseData(blob []byte) (map[string]pkgData, error) {
 		if err != nil {
 			return nil, err
 		}
-		d := pkgData{export: export, missingInYaegi: map[string]bool{}}
-		for _, n := range strings.Fields(string(names)) {
-			d.missingInYaegi[n] = true
+		data := pkgData{export: export, missingInYaegi: map[string]bool{}}
+		for _, name := range strings.Fields(string(names)) {
+			data.missingInYaegi[name] = true
 		}
-		pkgs[string(path)] = d
+		pkgs[string(path)] = data
 	}
 }
 
@@ -126,8 +129,8 @@ func parseData(blob []byte) (map[string]pkgData, error) {
 type Importer struct {
 	mu    sync.Mutex
 	fset  *token.FileSet
-	pkgs  map[string]*types.Package
-	extra map[string]*types.Package
+	pkgs  map[string]*types.Package // read so far, by path; incomplete if only another package mentions it
+	extra map[string]*types.Package // given to New, by path
 }
 
 // New returns an importer. It also provides the extra packages.

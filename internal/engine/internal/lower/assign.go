@@ -19,49 +19,49 @@ func (s *stmtLowerer) needsOwnCopy(id *ast.Ident) bool {
 	return s.mayRepeat() && o != nil && id.Name != "_" && s.captured[o]
 }
 
-func (s *stmtLowerer) assignStmt(x *ast.AssignStmt) []ast.Stmt {
+// assignStmt returns the statements that replace an assignment or a definition.
+func (s *stmtLowerer) assignStmt(stmt *ast.AssignStmt) []ast.Stmt {
 	switch {
-	case x.Tok == token.DEFINE:
-		return s.defineStmt(x)
-	case x.Tok != token.ASSIGN: // an operation such as +=
-		pre := s.callInTargetFirst(x)
-		if callsFuncLit(x.Rhs[0]) { // yaegi would read the target before the call
-			x.Rhs[0] = s.evaluateNow(&pre, x.Rhs[0])
+	case stmt.Tok == token.DEFINE:
+		return s.defineStmt(stmt)
+	case stmt.Tok != token.ASSIGN: // an operation such as +=
+		pre := s.callInTargetFirst(stmt)
+		if callsFuncLit(stmt.Rhs[0]) { // yaegi would read the target before the call
+			stmt.Rhs[0] = s.evaluateToTemp(&pre, stmt.Rhs[0])
 		}
-		return append(pre, x)
-	case len(x.Lhs) == 1:
-		return append(s.callInTargetFirst(x), s.assignThroughTemps(x)...)
-	case len(x.Rhs) == 1:
-		return append(s.fixTargets(x), s.assignThroughTemps(x)...)
-	case s.isPlainAssignment(x):
-		return []ast.Stmt{x}
+		return append(pre, stmt)
+	case len(stmt.Lhs) == 1:
+		return append(s.callInTargetFirst(stmt), s.assignThroughTemps(stmt)...)
+	case len(stmt.Rhs) == 1: // a, b = f()
+		return append(s.evaluateTargets(stmt), s.assignThroughTemps(stmt)...)
+	case s.isPlainAssignment(stmt):
+		return []ast.Stmt{stmt}
 	}
-	return s.assignOneByOne(x)
+	return s.assignOneByOne(stmt)
 }
 
 // defineStmt gives each iteration new copies of the captured variables in a loop body. In yaegi,
 // only a simple definition (x := y) creates one.
-func (s *stmtLowerer) defineStmt(x *ast.AssignStmt) []ast.Stmt {
-	if list := s.l.assignSpread(x); list != nil {
+func (s *stmtLowerer) defineStmt(stmt *ast.AssignStmt) []ast.Stmt {
+	if list := s.l.assignSpread(stmt); list != nil {
 		return list
 	}
-	if slices.ContainsFunc(x.Lhs, s.isRedeclared) {
-		return s.redeclare(x)
+	if slices.ContainsFunc(stmt.Lhs, s.isRedeclared) {
+		return s.redeclare(stmt)
 	}
-	before := s.evaluateFirst(x.Rhs)
+	before := s.evaluateIfSkipped(stmt.Rhs)
 	var after []ast.Stmt
-	for i, lhs := range x.Lhs {
+	for i, lhs := range stmt.Lhs {
 		id, ok := lhs.(*ast.Ident)
-		// A new variable that needs its own copy, or that receives from a channel, is defined from
-		// a temporary after the statement.
-		if !ok || id.Name == "_" || s.l.info.Defs[id] == nil || !s.needsOwnCopy(id) && !receivesFromChan(x.Rhs) {
-			continue
+		isNew := ok && id.Name != "_" && s.l.info.Defs[id] != nil
+		if isNew && (s.needsOwnCopy(id) || receivesFromChan(stmt.Rhs)) {
+			// "v := <-c" becomes "temp := <-c; v := temp".
+			temp := s.l.newTemp(id.Pos())
+			after = append(after, define(copyIdent(id), copyIdent(temp)))
+			stmt.Lhs[i] = temp
 		}
-		t := s.l.newTemp(id.Pos())
-		after = append(after, define(copyIdent(id), copyIdent(t)))
-		x.Lhs[i] = t
 	}
-	return append(append(before, x), after...)
+	return append(append(before, stmt), after...)
 }
 
 // isRedeclared reports whether the left side of a definition names a variable that exists already.
@@ -69,21 +69,23 @@ func (s *stmtLowerer) isRedeclared(x ast.Expr) bool { return s.l.info.Uses[x.(*a
 
 // redeclare replaces a definition by one statement for each variable. Yaegi would make a second
 // variable for one that exists already, such as a named result.
-func (s *stmtLowerer) redeclare(x *ast.AssignStmt) (list []ast.Stmt) {
-	values := x.Rhs
+func (s *stmtLowerer) redeclare(stmt *ast.AssignStmt) (list []ast.Stmt) {
+	values := stmt.Rhs
 	if len(values) == 1 {
-		all := &ast.AssignStmt{TokPos: x.TokPos, Tok: token.DEFINE, Rhs: x.Rhs}
-		list, values = []ast.Stmt{all}, nil
-		for _, lhs := range x.Lhs {
-			t := s.l.newTemp(lhs.Pos())
-			all.Lhs, values = append(all.Lhs, t), append(values, copyIdent(t))
+		definition := &ast.AssignStmt{TokPos: stmt.TokPos, Tok: token.DEFINE, Rhs: stmt.Rhs}
+		list = []ast.Stmt{definition}
+		values = nil
+		for _, lhs := range stmt.Lhs {
+			temp := s.l.newTemp(lhs.Pos())
+			definition.Lhs = append(definition.Lhs, temp)
+			values = append(values, copyIdent(temp))
 		}
 	} else {
 		list = s.evaluateValues(values)
 	}
-	for i, lhs := range x.Lhs {
+	for i, lhs := range stmt.Lhs {
 		switch {
-		case allBlank(x.Lhs[i : i+1]): // nothing to assign
+		case isBlank(lhs): // nothing to assign
 		case s.isRedeclared(lhs):
 			list = append(list, assign(lhs, values[i]))
 		default:
@@ -93,52 +95,50 @@ func (s *stmtLowerer) redeclare(x *ast.AssignStmt) (list []ast.Stmt) {
 	return list
 }
 
-func (s *stmtLowerer) declStmt(x *ast.DeclStmt) []ast.Stmt {
-	g := x.Decl.(*ast.GenDecl)
-	switch g.Tok {
+func (s *stmtLowerer) declStmt(stmt *ast.DeclStmt) []ast.Stmt {
+	decl := stmt.Decl.(*ast.GenDecl)
+	switch decl.Tok {
 	case token.CONST:
 		return nil // constants have been replaced by their values
 	case token.TYPE:
-		return append([]ast.Stmt{x}, s.l.localFirstUses(g)...)
+		return append([]ast.Stmt{stmt}, s.l.localFirstUses(decl)...)
 	}
 	var list []ast.Stmt
-	for _, spec := range g.Specs {
+	for _, spec := range decl.Specs {
 		list = append(list, s.varSpec(spec.(*ast.ValueSpec))...)
 	}
 	return list
 }
 
 // varSpec returns the statements for one line of a declaration of variables.
-func (s *stmtLowerer) varSpec(vs *ast.ValueSpec) []ast.Stmt {
+func (s *stmtLowerer) varSpec(spec *ast.ValueSpec) []ast.Stmt {
 	var after, before []ast.Stmt
 	switch {
-	case vs.Type == nil:
-		before = s.evaluateFirst(vs.Values)
-	case len(vs.Names) > 1 && len(vs.Values) == 1:
-		before = s.separateValues(vs)
-	case s.skipsValues(vs.Values):
-		for i, v := range vs.Values {
-			t := s.l.newTemp(v.Pos())
-			before = append(before, declareVars(&ast.ValueSpec{Names: []*ast.Ident{t}, Type: gosrc.CopyTree(vs.Type, nil), Values: []ast.Expr{v}}))
-			vs.Values[i] = copyIdent(t)
+	case spec.Type == nil:
+		before = s.evaluateIfSkipped(spec.Values)
+	case len(spec.Names) > 1 && len(spec.Values) == 1:
+		before = s.separateValues(spec)
+	case s.skipsValues(spec.Values): // declare a temporary of the same type for each value
+		for i, v := range spec.Values {
+			temp := s.l.newTemp(v.Pos())
+			before = append(before, declareVars(&ast.ValueSpec{Names: []*ast.Ident{temp}, Type: gosrc.CopyTree(spec.Type, nil), Values: []ast.Expr{v}}))
+			spec.Values[i] = copyIdent(temp)
 		}
 	}
-	for i, id := range vs.Names {
-		if id.Name == "_" && len(vs.Values) == 0 { // yaegi would take the blank for a value
-			vs.Names[i] = s.l.newTemp(id.Pos())
+	for i, id := range spec.Names {
+		if id.Name == "_" && len(spec.Values) == 0 { // yaegi would take the blank for a value
+			spec.Names[i] = s.l.newTemp(id.Pos())
 		}
-		if !s.needsOwnCopy(id) && (id.Name == "_" || !receivesFromChan(vs.Values)) {
+		// As in defineStmt, some variables are defined from a temporary after the statement.
+		receives := id.Name != "_" && receivesFromChan(spec.Values)
+		if !s.needsOwnCopy(id) && !receives {
 			continue
 		}
-		t := s.l.newTemp(id.Pos())
-		after = append(after, define(copyIdent(id), copyIdent(t)))
-		vs.Names[i] = t
+		temp := s.l.newTemp(id.Pos())
+		after = append(after, define(copyIdent(id), copyIdent(temp)))
+		spec.Names[i] = temp
 	}
-	return append(append(before, declareVars(vs)), after...)
-}
-
-func declareVars(vs *ast.ValueSpec) ast.Stmt {
-	return &ast.DeclStmt{Decl: &ast.GenDecl{TokPos: vs.Pos(), Tok: token.VAR, Specs: []ast.Spec{vs}}}
+	return append(append(before, declareVars(spec)), after...)
 }
 
 // skipsValues reports whether yaegi would skip some values of a definition. It stores a call's
@@ -148,9 +148,9 @@ func (s *stmtLowerer) skipsValues(values []ast.Expr) bool {
 	return len(values) > 1 && storesDirectly
 }
 
-// evaluateFirst evaluates the values of a definition with several variables in separate statements
-// if yaegi would skip some of them.
-func (s *stmtLowerer) evaluateFirst(values []ast.Expr) []ast.Stmt {
+// evaluateIfSkipped evaluates the values of a definition with several variables in separate
+// statements if yaegi would skip some of them.
+func (s *stmtLowerer) evaluateIfSkipped(values []ast.Expr) []ast.Stmt {
 	if !s.skipsValues(values) {
 		return nil
 	}
@@ -162,9 +162,9 @@ func (s *stmtLowerer) evaluateFirst(values []ast.Expr) []ast.Stmt {
 		if _, lit := v.(*ast.BasicLit); lit {
 			continue
 		}
-		t := s.l.newTemp(v.Pos())
-		before = append(before, define(t, v))
-		values[i] = copyIdent(t)
+		temp := s.l.newTemp(v.Pos())
+		before = append(before, define(temp, v))
+		values[i] = copyIdent(temp)
 	}
 	return before
 }
@@ -194,48 +194,68 @@ func callsFuncLit(x ast.Expr) bool {
 // calls and received values. Yaegi writes such a value directly into the variable. That can be too
 // early, so that the called function already sees its own result, or it can replace the variable,
 // so that pointers to it become stale. The assignment has one expression on its right side.
-func (s *stmtLowerer) assignThroughTemps(x *ast.AssignStmt) (list []ast.Stmt) {
-	if spread := s.l.assignSpread(x); spread != nil {
+func (s *stmtLowerer) assignThroughTemps(stmt *ast.AssignStmt) []ast.Stmt {
+	if spread := s.l.assignSpread(stmt); spread != nil {
 		return spread
 	}
-	if allBlank(x.Lhs) {
-		_, isCall := ast.Unparen(x.Rhs[0]).(*ast.CallExpr)
-		switch {
-		case isCall: // "_ = f()" stays
-		case len(x.Lhs) == 2: // "_, _ = m[k]" becomes "t, _ := m[k]"
-			x.Lhs[0], x.Tok = s.l.newTemp(x.Pos()), token.DEFINE
-		case isOperation(x.Rhs[0]): // yaegi would compute it in the blank
-			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
-		case gosrc.MayHaveEffects(x.Rhs[0]): // Go evaluates a value even if it is assigned to _, so a nil pointer must still panic
-			x.Rhs[0] = s.evaluateNow(&list, x.Rhs[0])
-		}
-		return append(list, x)
+	if allBlank(stmt.Lhs) {
+		return s.assignToBlanks(stmt)
 	}
-	if !s.needsTemps(x) {
-		return []ast.Stmt{x}
+	if !s.needsTemps(stmt) {
+		return []ast.Stmt{stmt}
 	}
-	temps := make([]ast.Expr, len(x.Lhs))
+	temps := make([]ast.Expr, len(stmt.Lhs))
 	var after []ast.Stmt
-	for i, lhs := range x.Lhs {
-		if id, ok := lhs.(*ast.Ident); ok && id.Name == "_" {
+	for i, lhs := range stmt.Lhs {
+		if isBlank(lhs) {
 			temps[i] = lhs
 			continue
 		}
-		t := s.l.newTemp(lhs.Pos())
-		temps[i] = t
-		after = append(after, assign(lhs, copyIdent(t)))
+		temp := s.l.newTemp(lhs.Pos())
+		temps[i] = temp
+		after = append(after, assign(lhs, copyIdent(temp)))
 	}
-	y := *x
-	y.Lhs, y.Tok = temps, token.DEFINE
-	return append(append(list, &y), after...)
+	definition := *stmt
+	definition.Lhs, definition.Tok = temps, token.DEFINE
+	return append([]ast.Stmt{&definition}, after...)
+}
+
+// assignToBlanks lowers an assignment of one expression whose targets are all blank.
+func (s *stmtLowerer) assignToBlanks(stmt *ast.AssignStmt) (list []ast.Stmt) {
+	value := stmt.Rhs[0]
+	if _, isCall := ast.Unparen(value).(*ast.CallExpr); isCall {
+		return []ast.Stmt{stmt}
+	}
+	if len(stmt.Lhs) == 2 { // "_, _ = m[k]" becomes "t, _ := m[k]"
+		stmt.Lhs[0] = s.l.newTemp(stmt.Pos())
+		stmt.Tok = token.DEFINE
+		return []ast.Stmt{stmt}
+	}
+	// Yaegi would compute an operation in the blank. And Go evaluates even a discarded value, so a
+	// nil pointer must still panic.
+	if isOperation(value) || gosrc.MayHaveEffects(value) {
+		stmt.Rhs[0] = s.evaluateToTemp(&list, value)
+	}
+	return append(list, stmt)
+}
+
+// evaluateToTemp appends "temp := x" to pre, the statements that precede the current statement, and
+// returns the temporary. It returns an untyped nil as it is.
+func (s *stmtLowerer) evaluateToTemp(pre *[]ast.Stmt, x ast.Expr) ast.Expr {
+	if s.l.info.Types[x].IsNil() {
+		return x
+	}
+	t := s.l.newTemp(x.Pos())
+	*pre = append(*pre, define(t, x))
+	return copyIdent(t)
 }
 
 // evaluateValues replaces the values that can change by new variables, and returns their
 // definitions.
 func (s *stmtLowerer) evaluateValues(values []ast.Expr) (pre []ast.Stmt) {
-	for i, r := range values {
-		if !s.l.isConstant(r) && s.l.declaredFunc(r) == nil {
-			values[i] = s.evaluateNow(&pre, r)
+	for i, value := range values {
+		if !s.l.isConstant(value) && s.l.declaredFunc(value) == nil {
+			values[i] = s.evaluateToTemp(&pre, value)
 		}
 	}
 	return pre
@@ -244,34 +264,34 @@ func (s *stmtLowerer) evaluateValues(values []ast.Expr) (pre []ast.Stmt) {
 func (s *stmtLowerer) isNil(x ast.Expr) bool { return s.l.info.Types[x].IsNil() }
 
 // needsTemps reports whether an assignment with one value must use new variables.
-func (s *stmtLowerer) needsTemps(x *ast.AssignStmt) bool {
-	if len(x.Lhs) > 1 || isOperationToInterface(x.Rhs[0], s.l.typeOf(x.Lhs[0])) {
+func (s *stmtLowerer) needsTemps(stmt *ast.AssignStmt) bool {
+	if len(stmt.Lhs) > 1 || isOperationToInterface(stmt.Rhs[0], s.l.typeOf(stmt.Lhs[0])) {
 		return true
 	}
-	switch r := ast.Unparen(x.Rhs[0]).(type) {
+	switch value := ast.Unparen(stmt.Rhs[0]).(type) {
 	case *ast.StarExpr:
-		_, index := ast.Unparen(x.Lhs[0]).(*ast.IndexExpr)
-		return index
+		_, toElement := ast.Unparen(stmt.Lhs[0]).(*ast.IndexExpr)
+		return toElement
 	case *ast.CallExpr:
-		tv := s.l.info.Types[r.Fun]
+		tv := s.l.info.Types[value.Fun]
 		if tv.IsType() || tv.IsBuiltin() {
 			return false
 		}
-		if s.mayHaveDeferred() || s.l.mayNameResult(r) {
-			return true
-		}
+		return s.mayHaveDeferred() || s.l.mayNameResult(value) || s.calleeMaySee(stmt.Lhs[0])
 	case *ast.UnaryExpr:
-		return r.Op == token.ARROW
+		return value.Op == token.ARROW
 	case *ast.CompositeLit, *ast.FuncLit:
 		return true
 	case *ast.TypeAssertExpr:
-		return types.IsInterface(s.l.typeOf(r))
-	default:
-		return false
+		return types.IsInterface(s.l.typeOf(value))
 	}
-	// Only a call gets here. It needs a temporary if the callee could see the target: anything but
-	// a local variable that nothing captures.
-	id, ok := x.Lhs[0].(*ast.Ident)
+	return false
+}
+
+// calleeMaySee reports whether a called function could see the target of an assignment, which is
+// true for anything but a local variable that nothing captures.
+func (s *stmtLowerer) calleeMaySee(target ast.Expr) bool {
+	id, ok := target.(*ast.Ident)
 	if !ok {
 		return true
 	}
@@ -322,7 +342,7 @@ func (s *stmtLowerer) isFuncCall(x ast.Expr) bool {
 // converted literal.
 func (s *stmtLowerer) isFoldedConstant(a ast.Expr) bool {
 	// l.types has the types of generated expressions only.
-	if s.l.types[a] == nil {
+	if s.l.generatedTypes[a] == nil {
 		return false
 	}
 	c, ok := a.(*ast.CallExpr)
@@ -331,13 +351,4 @@ func (s *stmtLowerer) isFoldedConstant(a ast.Expr) bool {
 	}
 	_, lit := c.Args[0].(*ast.BasicLit)
 	return lit
-}
-
-func allBlank(list []ast.Expr) bool {
-	for _, x := range list {
-		if id, ok := x.(*ast.Ident); !ok || id.Name != "_" {
-			return false
-		}
-	}
-	return true
 }

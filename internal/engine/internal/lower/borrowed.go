@@ -3,16 +3,16 @@ package lower
 import (
 	"go/ast"
 	"go/types"
-	"slices"
 
 	"farm/internal/engine/internal/gosrc"
 )
 
 // For "type D time.Duration", yaegi uses the run-time type time.Duration. D thus borrows methods
 // that it does not have in Go, and the packages fmt and json would find them. This file finds the
-// operands that the host must examine for that reason.
+// operands that the host must examine for that reason. It also corrects "type B A" where A is a
+// struct of the cell.
 
-// findDefinitions returns the type from which each declared type of a file is defined.
+// findDefinitions maps B to A for each declaration "type B A" in a file.
 func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type {
 	from := map[types.Type]types.Type{}
 	for n := range ast.Preorder(file) {
@@ -23,45 +23,45 @@ func findDefinitions(file *ast.File, info *types.Info) map[types.Type]types.Type
 	return from
 }
 
-// writeStruct replaces the name in "type B A" by the fields of A if that is a struct of the cell.
-// Yaegi finds no fields in B if A is local or is declared later. If A leads to a recursive struct,
-// the name stays, because the fields would give B another run-time type.
-func (l *lowerer) writeStruct(n *ast.TypeSpec) {
-	o := l.info.Defs[n.Name]
-	if o == nil || n.Assign.IsValid() { // an alias stays
-		return
-	}
-	from, isNamed := l.definedFrom[o.Type()].(*types.Named)
-	origin := types.Type(from)
-	for isNamed && l.definedFrom[origin] != nil {
-		origin = l.definedFrom[origin]
-	}
-	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin) {
-		// A later cell can change the fields, so this keeps the lowered code out of the cache.
-		l.usesHelpers = true
-		n.Type = gosrc.MustParseExpr(l.typeSource(origin), n.Type.Pos())
-	}
-}
-
 // borrowsMethods reports whether t, or a type inside it, is defined from a type of another package.
-func (l *lowerer) borrowsMethods(t types.Type, seen map[types.Type]bool) bool {
+func (l *lowerer) borrowsMethods(t types.Type, seen seenTypes) bool {
 	t = types.Unalias(t)
 	if seen[t] {
 		return false
 	}
 	seen[t] = true
-	in := func(part types.Type) bool { return l.borrowsMethods(part, seen) }
+	borrows := func(part types.Type) bool { return l.borrowsMethods(part, seen) }
 	switch t := t.(type) {
 	case *types.Named:
 		from, isNamed := l.definedFrom[t].(*types.Named)
 		isForeign := isNamed && from.Obj().Pkg() != l.pkg && !types.IsInterface(from)
-		return isForeign || in(l.definedFrom[t])
+		return isForeign || borrows(l.definedFrom[t])
 	case *types.Map:
-		return in(t.Key()) || in(t.Elem())
+		return borrows(t.Key()) || borrows(t.Elem())
 	case interface{ Elem() types.Type }:
-		return in(t.Elem())
+		return borrows(t.Elem())
 	case *types.Struct:
-		return slices.ContainsFunc(slices.Collect(t.Fields()), func(f *types.Var) bool { return in(f.Type()) })
+		return anyVarType(t.Fields(), borrows)
 	}
 	return false
+}
+
+// expandStructDefinition replaces the name in "type B A" by the fields of A if that is a struct of
+// the cell. Yaegi finds no fields in B if A is local or is declared later. If A leads to a
+// recursive struct, the name stays, because the fields would give B another run-time type.
+func (l *lowerer) expandStructDefinition(spec *ast.TypeSpec) {
+	o := l.info.Defs[spec.Name]
+	if o == nil || spec.Assign.IsValid() { // an alias stays
+		return
+	}
+	from, isNamed := l.definedFrom[o.Type()].(*types.Named)
+	// Follow a chain such as "type C B; type B A; type A struct{…}" to its end.
+	origin := types.Type(from)
+	for isNamed && l.definedFrom[origin] != nil {
+		origin = l.definedFrom[origin]
+	}
+	if _, isStruct := origin.(*types.Struct); isStruct && l.hasSource(origin) && !containsRecursion(origin) {
+		l.uncacheable = true // a later cell can change the fields
+		spec.Type = gosrc.MustParseExpr(l.typeSource(origin), spec.Type.Pos())
+	}
 }

@@ -16,49 +16,57 @@ import (
 // it. Operands reach the host through generated functions, because yaegi drops the box of a call's
 // result when it calls compiled code.
 
-// openers maps functions of the packages json and template to the function of the host that
+// The functions of the host that take the values of an operand out of their boxes. Each has a check
+// whose name begins with "Doubt", such as DoubtPrinted.
+const (
+	forPrinting = "Printed" // package fmt
+	forEncoding = "Encoded" // json.Marshal and its like
+	forDecoding = "Decoded" // json.Unmarshal and its like
+	forTemplate = "Opened"  // package template
+)
+
+// hostOpeners maps functions of the packages json and template to the function of the host that
 // prepares their operand.
-var openers = map[string]string{
-	"encoding/json.Marshal": "Encoded", "encoding/json.MarshalIndent": "Encoded", "encoding/json.Encoder.Encode": "Encoded",
-	"encoding/json.Unmarshal": "Decoded", "encoding/json.Decoder.Decode": "Decoded",
-	"text/template.Template.Execute": "Opened", "text/template.Template.ExecuteTemplate": "Opened",
+var hostOpeners = map[string]string{
+	"encoding/json.Marshal": forEncoding, "encoding/json.MarshalIndent": forEncoding, "encoding/json.Encoder.Encode": forEncoding,
+	"encoding/json.Unmarshal": forDecoding, "encoding/json.Decoder.Decode": forDecoding,
+	"text/template.Template.Execute": forTemplate, "text/template.Template.ExecuteTemplate": forTemplate,
 }
 
-// openBoxes passes an operand that can hold boxes through a function of the host, which takes the
-// values out. The parameter use names that function: "Printed" for package fmt, or a value of
-// openers. Further texts, such as the verb, are arguments for the host's check of the operand.
-func (l *lowerer) openBoxes(x ast.Expr, use string, texts ...string) ast.Expr {
-	if use == "Encoded" && l.isStandardInterface(l.typeOf(x)) {
+// openBoxes passes an operand that can hold boxes through hostFunc, one of the constants above. The
+// extra arguments, such as the verb, go to the host's check of the operand.
+func (l *lowerer) openBoxes(x ast.Expr, hostFunc string, extraArgs ...string) ast.Expr {
+	if hostFunc == forEncoding && l.isStandardInterface(l.typeOf(x)) {
 		l.doubtWrapper(&x, "DoubtEncoded")
 	}
-	if l.needsTag(l.typeOf(x)) && l.hasDoubtfulField(l.typeOf(x), use, map[types.Type]bool{}) {
+	if l.needsTag(l.typeOf(x)) && l.hasDoubtfulField(l.typeOf(x), hostFunc, seenTypes{}) {
 		l.tagOperand(&x)
-		l.showToHost(&x, "Doubt"+use, texts...)
-		return callFunc(l.operandFunc(use), x, x.Pos())
+		l.showToHost(&x, "Doubt"+hostFunc, extraArgs...)
+		return callFunc(l.hostOperandFunc(hostFunc), x, x.Pos())
 	}
 	// After "type D time.Duration", yaegi gives D the methods of time.Duration.
-	if l.borrowsMethods(l.typeOf(x), map[types.Type]bool{}) {
+	if l.borrowsMethods(l.typeOf(x), seenTypes{}) {
 		l.tagOperand(&x)
 	}
-	if !l.holdsBox(l.typeOf(x), map[types.Type]bool{}) {
+	if !l.holdsBox(l.typeOf(x), seenTypes{}) {
 		return x
 	}
-	l.doubtText(&x, use, texts...)
-	return callFunc(l.operandFunc(use), x, x.Pos())
+	l.doubtText(&x, hostFunc, extraArgs...)
+	return callFunc(l.hostOperandFunc(hostFunc), x, x.Pos())
 }
 
-// hasDoubtfulField reports whether t contains a field that the host must examine before the given
-// use, because compiled code could treat it wrongly. Package fmt would call the methods of an
+// hasDoubtfulField reports whether t contains a field that the host must examine before hostFunc
+// opens it, because compiled code could treat it wrongly. Package fmt would call the methods of an
 // unexported field. Package json would miss the method IsZero, and the methods of map keys.
-func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type]bool) bool {
-	isDoubtful := func(s *types.Struct, i int) bool {
+func (l *lowerer) hasDoubtfulField(t types.Type, hostFunc string, seen seenTypes) bool {
+	isDoubtfulField := func(s *types.Struct, i int) bool {
 		field := s.Field(i)
-		if use == "Encoded" {
+		if hostFunc == forEncoding {
 			return strings.Contains(s.Tag(i), "omitzero") && hasMethod(types.NewPointer(withoutPointer(field.Type())), "IsZero")
 		}
-		return use == "Printed" && !field.Exported() && l.mayHaveCompiledText(field.Type(), map[types.Type]bool{})
+		return hostFunc == forPrinting && !field.Exported() && l.mayHaveCompiledText(field.Type(), seenTypes{})
 	}
-	isJSON := use == "Encoded" || use == "Decoded"
+	isJSON := hostFunc == forEncoding || hostFunc == forDecoding
 	if m, ok := t.Underlying().(*types.Map); ok && isJSON && l.needsTag(m.Key()) {
 		if key := types.NewPointer(m.Key()); hasMethod(key, "MarshalText") || hasMethod(key, "UnmarshalText") {
 			return true
@@ -66,21 +74,22 @@ func (l *lowerer) hasDoubtfulField(t types.Type, use string, seen map[types.Type
 	}
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		for i := range s.NumFields() {
-			if isDoubtful(s, i) {
+			if isDoubtfulField(s, i) {
 				return true
 			}
 		}
 	}
 	seen[t] = true
 	return slices.ContainsFunc(partTypes(t), func(part types.Type) bool {
-		return !seen[part] && l.needsTag(part) && l.hasDoubtfulField(part, use, seen)
+		return !seen[part] && l.needsTag(part) && l.hasDoubtfulField(part, hostFunc, seen)
 	})
 }
 
 // mayHaveCompiledText reports whether a value of type t can contain a value that compiled code
 // prints with a method.
-func (l *lowerer) mayHaveCompiledText(t types.Type, seen map[types.Type]bool) bool {
-	hasText := !l.needsTag(t) && slices.ContainsFunc([]string{"String", "Error", "Format"}, func(name string) bool { return hasMethod(t, name) })
+func (l *lowerer) mayHaveCompiledText(t types.Type, seen seenTypes) bool {
+	isCompiled := !l.needsTag(t)
+	hasText := isCompiled && (hasMethod(t, "String") || hasMethod(t, "Error") || hasMethod(t, "Format"))
 	if hasText || types.IsInterface(t) {
 		return true
 	}
@@ -103,17 +112,19 @@ func partTypes(t types.Type) (list []types.Type) {
 	return list
 }
 
-// operandFunc returns the name of a generated function that passes its argument through a function
-// of the host.
-func (l *lowerer) operandFunc(use string) string {
+// hostOperandFunc returns the name of a generated function that passes its argument through a
+// function of the host.
+func (l *lowerer) hostOperandFunc(hostFunc string) string {
 	find := l.methodFinder(token.NoPos)
-	name, h := helperName("open", use)
-	l.addHelper(name, h, "func "+name+"(x interface{}) interface{} { v := "+hostName+"."+use+"(x, "+find.Name+"); return v }")
+	name, h := helperName("open", hostFunc)
+	l.addHelper(name, h, "func "+name+"(x interface{}) interface{} { v := "+hostName+"."+hostFunc+"(x, "+find.Name+"); return v }")
 	return name
 }
 
-// methodFinder returns a generated function that returns a method of a boxed value. Yaegi finds
-// such a method by its name alone, and the result has the method's own signature.
+// methodFinder returns a generated function with which the host gets a method of a boxed value.
+// Yaegi finds such a method by its name alone, and the result has the method's own signature:
+//
+//	func(v anyMethods, name string, found func(any)) { if name == "Error" { found(v.Error) }; … }
 func (l *lowerer) methodFinder(pos token.Pos) *ast.Ident {
 	// The generated interface declares each method without parameters, because only the name
 	// counts.
@@ -130,7 +141,7 @@ func (l *lowerer) methodFinder(pos token.Pos) *ast.Ident {
 
 // holdsBox reports whether a value of type t can contain a box. Types of other packages are not
 // searched.
-func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
+func (l *lowerer) holdsBox(t types.Type, seen seenTypes) bool {
 	if t == nil || seen[t] {
 		return false
 	}
@@ -159,19 +170,19 @@ func (l *lowerer) holdsBox(t types.Type, seen map[types.Type]bool) bool {
 
 // compareBoxes lets the host compare two empty interfaces. It does the same for an empty interface
 // and a value whose type has the form of a declared type, such as int after "type C int".
-func (l *lowerer) compareBoxes(n *ast.BinaryExpr) {
-	x, y := l.typeOf(n.X), l.typeOf(n.Y)
+func (l *lowerer) compareBoxes(comparison *ast.BinaryExpr) {
+	x, y := l.typeOf(comparison.X), l.typeOf(comparison.Y)
 	bothEmpty := isEmptyInterface(x) && isEmptyInterface(y)
 	if !bothEmpty && !l.comparesWithForm(x, y) && !l.comparesWithForm(y, x) {
 		return
 	}
-	l.compareAt(n, "SameBoxes")
+	l.compareWithPosition(comparison, "SameBoxes")
 }
 
 // compareParts lets the host compare two structs or arrays with empty interfaces inside.
-func (l *lowerer) compareParts(n *ast.BinaryExpr) {
-	if hasEmptyPart(l.typeOf(n.X)) && hasEmptyPart(l.typeOf(n.Y)) && len(l.declaredTypes()) > 0 {
-		l.compareAt(n, "SameParts")
+func (l *lowerer) compareParts(comparison *ast.BinaryExpr) {
+	if hasEmptyPart(l.typeOf(comparison.X)) && hasEmptyPart(l.typeOf(comparison.Y)) && len(l.declaredTypes()) > 0 {
+		l.compareWithPosition(comparison, "SameParts")
 	}
 }
 
@@ -186,18 +197,18 @@ func hasEmptyPart(t types.Type) bool {
 	case *types.Array:
 		return isOrHas(u.Elem())
 	case *types.Struct:
-		return slices.ContainsFunc(slices.Collect(u.Fields()), func(f *types.Var) bool { return isOrHas(f.Type()) })
+		return anyVarType(u.Fields(), isOrHas)
 	}
 	return false
 }
 
-// compareAt replaces a comparison by a function of the host that also receives the position of the
-// comparison, for its errors.
-func (l *lowerer) compareAt(n *ast.BinaryExpr, function string) {
+// compareWithPosition replaces a comparison by a function of the host that also receives the
+// position of the comparison, for its errors.
+func (l *lowerer) compareWithPosition(comparison *ast.BinaryExpr, function string) {
 	l.usesTags = true
 	call := function + "(a, b, at)"
 	name, h := helperName("equal", call)
 	l.addHelper(name, h, "func "+name+"(a, b interface{}, at string) bool { same := "+hostName+"."+call+"; return same }")
-	pos := n.X.Pos()
-	l.compareByCall(n, &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{n.X, n.Y, l.place(n.OpPos)}, Rparen: pos})
+	pos := comparison.X.Pos()
+	l.compareByCall(comparison, callAt(pos, name, comparison.X, comparison.Y, l.positionLiteral(comparison.OpPos)))
 }

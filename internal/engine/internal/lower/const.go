@@ -11,6 +11,9 @@ import (
 	"golang.org/x/tools/go/ast/astutil"
 )
 
+// This file replaces constant expressions by literals. A parameter cur is the position of
+// astutil.Apply in the tree, and cur.Name() is the field of the parent that holds the node.
+
 // foldConstant replaces constant expressions by literals, because yaegi has no constants beyond 64
 // bits and gives some constants the wrong type. It runs before the children of a node are visited,
 // and reports whether they must be visited.
@@ -19,20 +22,21 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	if !ok {
 		return true
 	}
-	l.at = x.Pos()
+	l.pos = x.Pos()
 	switch x.(type) {
-	case *ast.BasicLit, *ast.ParenExpr:
-		if !isConvertedThroughInt(cur) && !isShiftCount(cur) {
+	case *ast.BasicLit, *ast.ParenExpr: // these can stay in most places
+		if !getsDefaultType(cur) && !isShiftCount(cur) {
 			return true
 		}
 	}
 	// The name after a dot, and the name of a field in a literal, are no operands.
-	if cur.Name() == "Sel" || cur.Name() == "Key" && isStructKey(cur.Parent(), l.info) {
+	isFieldKey := cur.Name() == "Key" && isStructKey(cur.Parent(), l.info)
+	if cur.Name() == "Sel" || isFieldKey {
 		return true
 	}
 	tv, ok := l.info.Types[x]
 	// The type checker records some names of constants only as uses.
-	if id, is := x.(*ast.Ident); is && !ok {
+	if id, isIdent := x.(*ast.Ident); isIdent && !ok {
 		c, isConst := l.info.Uses[id].(*types.Const)
 		if !isConst || c.Val() == nil {
 			return true
@@ -48,7 +52,7 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	if isShiftCount(cur) { // the count may be written as a floating-point constant
 		tv.Type, tv.Value = types.Typ[types.Uint], constant.ToInt(tv.Value)
 	}
-	// Yaegi has a constant such as time.Second itself, with its type.
+	// Yaegi knows the value and the type of an imported constant such as time.Second.
 	if sel, ok := x.(*ast.SelectorExpr); ok && isTypedConstant(l.info.Uses[sel.Sel]) && !isShiftCount(cur) {
 		return true
 	}
@@ -62,15 +66,16 @@ func (l *lowerer) foldConstant(cur *astutil.Cursor) bool {
 	return false
 }
 
+// isTypedConstant reports whether a constant has a named type.
 func isTypedConstant(o types.Object) bool {
 	_, named := types.Unalias(o.Type()).(*types.Named)
 	return named
 }
 
-// isConvertedThroughInt reports whether yaegi would give a literal its default type first, which it
+// getsDefaultType reports whether yaegi would give a literal its default type first, which it
 // does for a result, a sent value or a case. The function also returns true for an integer literal
 // that does not fit into an int64.
-func isConvertedThroughInt(cur *astutil.Cursor) bool {
+func getsDefaultType(cur *astutil.Cursor) bool {
 	switch cur.Parent().(type) {
 	case *ast.ReturnStmt, *ast.SendStmt, *ast.CaseClause:
 		return true
@@ -110,15 +115,16 @@ func (l *lowerer) constantLiteral(t types.Type, v constant.Value, pos token.Pos)
 	case info&types.IsBoolean != 0:
 		lit = ident(strconv.FormatBool(constant.BoolVal(v)), pos)
 	case info&types.IsString != 0:
-		lit = &ast.BasicLit{Kind: token.STRING, ValuePos: pos, Value: strconv.Quote(constant.StringVal(v))}
+		lit = stringLiteral(constant.StringVal(v), pos)
 	case info&types.IsInteger != 0:
 		lit = &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: constant.ToInt(v).ExactString()}
 	case info&types.IsFloat != 0:
 		lit = floatLiteral(v, pos)
-	default:
+	default: // complex
 		parts := []ast.Expr{floatLiteral(constant.Real(v), pos), floatLiteral(constant.Imag(v), pos)}
 		lit = &ast.CallExpr{Fun: ident("complex", pos), Lparen: pos, Args: parts, Rparen: pos}
 	}
+	// Convert the literal unless it has the type by default.
 	if _, named := types.Unalias(t).(*types.Named); named {
 		if basic.Kind() == types.Complex64 {
 			lit = callFunc("complex64", lit, pos)

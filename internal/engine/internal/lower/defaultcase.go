@@ -5,7 +5,6 @@ import (
 	"go/token"
 	"go/types"
 	"slices"
-	"strconv"
 )
 
 // Yaegi exchanges the default clause of a switch with the last clause. That changes the order in
@@ -45,8 +44,8 @@ func fallsThrough(clause ast.Stmt) bool {
 	return last != nil && isFallthrough(*last)
 }
 
-// lastStmt returns the place of the last statement that is not empty, behind its labels. It returns
-// nil if there is none.
+// lastStmt returns a pointer to the last statement that is not empty, behind its labels. If all
+// statements are empty, it points to the first. It returns nil for an empty list.
 func lastStmt(list []ast.Stmt) (last *ast.Stmt) {
 	for i := range slices.Backward(list) {
 		last = &list[i]
@@ -65,26 +64,31 @@ func isFallthrough(s ast.Stmt) bool {
 	return ok && branch.Tok == token.FALLTHROUGH
 }
 
-// numberClauses replaces the value of a switch by the call of a function literal that tests the
-// cases, and returns the index of a clause. Each clause becomes the case for its index.
-func (l *lowerer) numberClauses(s *ast.SwitchStmt, defaultIndex int) {
-	pos, intType := s.Body.Lbrace, types.Typ[types.Int]
-	if s.Tag != nil {
-		pos = s.Tag.Pos()
+// numberClauses gets rid of a default clause that cannot move. A function literal tests the cases
+// and returns the index of a clause, and each clause becomes the case for its index:
+//
+//	switch func() int { switch x { case a: return 0; case b: return 2 }; return 1 }() {
+//	case 0: …; case 1: …; case 2: …
+//	}
+func (l *lowerer) numberClauses(stmt *ast.SwitchStmt, defaultIndex int) {
+	intType := types.Typ[types.Int]
+	pos := stmt.Body.Lbrace
+	if stmt.Tag != nil {
+		pos = stmt.Tag.Pos()
 	}
 	number := func(i int, pos token.Pos) []ast.Expr {
-		x := &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: strconv.Itoa(i)}
+		x := intLiteral(i, pos)
 		l.setType(x, intType)
 		return []ast.Expr{x}
 	}
-	tests := &ast.SwitchStmt{Switch: pos, Tag: s.Tag, Body: &ast.BlockStmt{Lbrace: pos, Rbrace: pos}}
-	for i, c := range s.Body.List {
-		c := c.(*ast.CaseClause)
+	tests := &ast.SwitchStmt{Switch: pos, Tag: stmt.Tag, Body: &ast.BlockStmt{Lbrace: pos, Rbrace: pos}}
+	for i, clause := range stmt.Body.List {
+		clause := clause.(*ast.CaseClause)
 		if i != defaultIndex {
-			found := &ast.ReturnStmt{Return: c.Colon, Results: number(i, c.Colon)}
-			tests.Body.List = append(tests.Body.List, &ast.CaseClause{Case: c.Case, List: c.List, Colon: c.Colon, Body: []ast.Stmt{found}})
+			returnIndex := &ast.ReturnStmt{Return: clause.Colon, Results: number(i, clause.Colon)}
+			tests.Body.List = append(tests.Body.List, &ast.CaseClause{Case: clause.Case, List: clause.List, Colon: clause.Colon, Body: []ast.Stmt{returnIndex}})
 		}
-		c.List = number(i, c.Case)
+		clause.List = number(i, clause.Case)
 	}
 	otherwise := &ast.ReturnStmt{Return: pos, Results: number(defaultIndex, pos)}
 	results := &ast.FieldList{List: []*ast.Field{{Type: ident("int", pos)}}}
@@ -93,6 +97,6 @@ func (l *lowerer) numberClauses(s *ast.SwitchStmt, defaultIndex int) {
 		Body: &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{tests, otherwise}, Rbrace: pos},
 	}
 	l.setType(choose, types.NewSignatureType(nil, nil, nil, nil, types.NewTuple(types.NewParam(token.NoPos, l.pkg, "", intType)), false))
-	s.Tag = &ast.CallExpr{Fun: choose, Lparen: pos, Rparen: pos}
-	l.setType(s.Tag, intType)
+	stmt.Tag = &ast.CallExpr{Fun: choose, Lparen: pos, Rparen: pos}
+	l.setType(stmt.Tag, intType)
 }

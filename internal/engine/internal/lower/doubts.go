@@ -18,59 +18,57 @@ import (
 // calls that show the host each operand whose type decides a result, as in an assertion or a map
 // key. The host refuses the cell if it cannot tell which type the operand has.
 
-// place returns a string literal "file:line", with which the host names a position in its errors.
-func (l *lowerer) place(pos token.Pos) *ast.BasicLit {
+// positionLiteral returns a string literal "file:line", with which the host names a position in its
+// errors.
+func (l *lowerer) positionLiteral(pos token.Pos) *ast.BasicLit {
 	p := l.fset.Position(pos)
 	return stringLiteral(fmt.Sprintf("%s:%d", p.Filename, p.Line), pos)
 }
 
-func stringLiteral(text string, pos token.Pos) *ast.BasicLit {
-	return &ast.BasicLit{Kind: token.STRING, ValuePos: pos, Value: strconv.Quote(text)}
-}
-
-// doubt wraps an operand in a generated function that shows it to the host's function with the name
-// check, together with its position and further texts. It does nothing if the namespace declares no
-// types, because no name can be lost then.
-func (l *lowerer) doubt(x *ast.Expr, check string, texts ...string) {
+// doubt wraps an operand in a generated function that passes it to a function of the host, together
+// with its position and the extra arguments. It does nothing if the namespace declares no types,
+// because no name can be lost then.
+func (l *lowerer) doubt(x *ast.Expr, hostFunc string, extraArgs ...string) {
 	if len(l.declaredTypes()) > 0 {
-		l.showToHost(x, check, texts...)
+		l.showToHost(x, hostFunc, extraArgs...)
 	}
 }
 
 // refuseAtStart makes the host refuse each cell that can reach the node, before the cell runs. The
-// parameter refuse names the host's function, and result describes what would be wrong. For
-// "RefuseHidden", detail is the name of a type that compiled code sees wrongly. For "RefuseResult",
-// it describes what yaegi does.
-func (l *lowerer) refuseAtStart(n ast.Node, refuse, result, detail string) {
+// text result describes what would be wrong. The meaning of detail depends on hostFunc:
+//
+//   - For "RefuseHidden", it is the name of a type that compiled code sees wrongly.
+//   - For "RefuseResult", it describes what yaegi does.
+func (l *lowerer) refuseAtStart(n ast.Node, hostFunc, result, detail string) {
 	// Keep this code out of the cache: each cell that reaches it must record the refusal again.
-	l.usesHelpers = true
-	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, refuse, l.place(n.Pos()).Value, result, detail))
+	l.uncacheable = true
+	l.refusals = append(l.refusals, fmt.Sprintf("%s.%s(%s, %q, %q)", hostName, hostFunc, l.positionLiteral(n.Pos()).Value, result, detail))
 }
 
 // showToHost is doubt for an operand that matters even if the namespace declares no types.
-func (l *lowerer) showToHost(x *ast.Expr, check string, texts ...string) {
+func (l *lowerer) showToHost(x *ast.Expr, hostFunc string, extraArgs ...string) {
 	l.usesTags = true
-	call := hostName + "." + check + "(x, at"
-	for _, text := range texts {
+	call := hostName + "." + hostFunc + "(x, at"
+	for _, text := range extraArgs {
 		call += ", " + strconv.Quote(text)
 	}
 	name, h := helperName("doubt", call)
 	l.addHelper(name, h, "func "+name+"(x interface{}, at string) interface{} { "+call+"); return x }")
 	t, pos := l.typeOf(*x), (*x).Pos()
-	*x = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{*x, l.place(pos)}, Rparen: pos}
+	*x = callAt(pos, name, *x, l.positionLiteral(pos))
 	l.setType(*x, t)
 }
 
 // declaredTypes returns the concrete types of the namespace, and the local ones of the code.
 func (l *lowerer) declaredTypes() []types.Type {
-	l.usesHelpers = true // a later cell can declare more, so do not cache this code
-	if l.declared != nil {
-		return l.declared
+	l.uncacheable = true // a later cell can declare more, so do not cache this code
+	if l.declaredCache != nil {
+		return l.declaredCache
 	}
-	l.declared = []types.Type{}
+	l.declaredCache = []types.Type{} // not nil, even if there are no types
 	add := func(o types.Object) {
 		if n, ok := o.(*types.TypeName); ok && l.needsTag(n.Type()) {
-			l.declared = append(l.declared, n.Type())
+			l.declaredCache = append(l.declaredCache, n.Type())
 		}
 	}
 	for _, name := range l.pkg.Scope().Names() {
@@ -79,18 +77,18 @@ func (l *lowerer) declaredTypes() []types.Type {
 	for _, o := range l.info.Defs {
 		add(o)
 	}
-	return l.declared
+	return l.declaredCache
 }
 
 // pinDeclaredForms makes an engine reload the declarations lowered so far if their code depends on
 // declaredTypes. It adds a definition without code, whose hash covers the facts about these types
 // on which that code depends.
 func (l *lowerer) pinDeclaredForms() {
-	if l.declared == nil { // no code has asked for declaredTypes
+	if l.declaredCache == nil { // no code has asked for declaredTypes
 		return
 	}
 	forms := map[string]bool{}
-	for _, t := range l.declared {
+	for _, t := range l.declaredCache {
 		forms[""] = true // marks that there is any declared type
 		if b, ok := t.Underlying().(*types.Basic); ok {
 			forms[b.Name()] = true
@@ -115,15 +113,17 @@ func (l *lowerer) isFormOfDeclared(t types.Type) bool {
 	return false
 }
 
-// doubtAssertion rewrites the operand of an assertion or a type switch that tests for the listed
-// types.
-func (l *lowerer) doubtAssertion(n *ast.TypeAssertExpr, list []ast.Expr) {
-	if !isEmptyInterface(l.typeOf(n.X)) {
+// doubtAssertion adds a doubt to the operand of an assertion or a type switch, if a lost name could
+// change the result for one of the tested types.
+func (l *lowerer) doubtAssertion(assertion *ast.TypeAssertExpr, tested []ast.Expr) {
+	if !isEmptyInterface(l.typeOf(assertion.X)) {
 		return
 	}
-	var names []string // in pairs: the names of a type and of its underlying type, or "" and the methods of an interface
-	for _, e := range list {
-		t := l.typeOf(e)
+	// The host gets two texts for each tested type: the names of the type and of its underlying
+	// type, or "" and the methods of an interface.
+	var names []string
+	for _, typeExpr := range tested {
+		t := l.typeOf(typeExpr)
 		hasMethods := types.IsInterface(t) && !isEmptyInterface(t)
 		switch {
 		case hasMethods:
@@ -137,54 +137,46 @@ func (l *lowerer) doubtAssertion(n *ast.TypeAssertExpr, list []ast.Expr) {
 		}
 	}
 	if names != nil {
-		l.doubt(&n.X, "DoubtAssertion", names...)
+		l.doubt(&assertion.X, "DoubtAssertion", names...)
 	}
 }
 
 func (l *lowerer) doubtTypeSwitch(s *ast.TypeSwitchStmt) {
-	var list []ast.Expr
-	for _, c := range s.Body.List {
-		list = append(list, c.(*ast.CaseClause).List...)
-	}
-	switch a := s.Assign.(type) {
-	case *ast.AssignStmt:
-		l.doubtAssertion(ast.Unparen(a.Rhs[0]).(*ast.TypeAssertExpr), list)
-	case *ast.ExprStmt:
-		l.doubtAssertion(ast.Unparen(a.X).(*ast.TypeAssertExpr), list)
-	}
+	_, assertion := splitTypeSwitch(s)
+	l.doubtAssertion(assertion, caseTypes(s))
 }
 
-// comparesWithForm reports whether x is an empty interface, and a value of type y can be confused
-// at run time with a value of a type of the namespace.
-func (l *lowerer) comparesWithForm(x, y types.Type) bool {
-	return isEmptyInterface(x) && l.isFormOfDeclared(y)
+// comparesWithForm reports whether a comparison has an empty interface on the left, and on the
+// right a value that can be confused at run time with a value of a type of the namespace.
+func (l *lowerer) comparesWithForm(left, right types.Type) bool {
+	return isEmptyInterface(left) && l.isFormOfDeclared(right)
 }
 
-// doubtText rewrites an operand for package fmt, json or template. The parameter use names the
-// function of the host that prepares the operand.
-func (l *lowerer) doubtText(x *ast.Expr, use string, texts ...string) {
-	if t := l.typeOf(*x); isEmptyInterface(t) || !types.IsInterface(t) || use == "Opened" {
-		l.doubt(x, "Doubt"+use, texts...)
+// doubtText adds the check that belongs to hostFunc (see openBoxes) to an operand for package fmt,
+// json or template. Only a template needs it for an interface with methods.
+func (l *lowerer) doubtText(x *ast.Expr, hostFunc string, extraArgs ...string) {
+	if t := l.typeOf(*x); isEmptyInterface(t) || !types.IsInterface(t) || hostFunc == forTemplate {
+		l.doubt(x, "Doubt"+hostFunc, extraArgs...)
 	}
 }
 
-// doubtList rewrites the list of operands that follows a format.
+// doubtList adds a doubt to the list in a call such as fmt.Printf(format, list...).
 func (l *lowerer) doubtList(list *ast.Expr, format ast.Expr) {
 	if len(l.declaredTypes()) > 0 {
 		l.usesTags = true
-		*list = hostCall("DoubtList", *list, l.place((*list).Pos()), format)
+		*list = hostCall("DoubtList", *list, l.positionLiteral((*list).Pos()), format)
 	}
 }
 
-// doubtKeyParts rewrites a key of a map whose keys are structs or arrays with empty interfaces
+// doubtKeyParts adds a doubt to a map key that is a struct or an array with empty interfaces
 // inside.
 func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 	if !hasEmptyPart(key) || len(l.declaredTypes()) == 0 {
 		return
 	}
 	l.usesTags = true
-	if !l.isGlobal(key) { // no generated function can name a local type
-		l.unseenKeys = append(l.unseenKeys, l.place((*x).Pos()).Value)
+	if !l.isWritableAtTopLevel(key) { // no generated function can name a local type
+		l.unseenKeys = append(l.unseenKeys, l.positionLiteral((*x).Pos()).Value)
 		return
 	}
 	text := l.typeSource(key)
@@ -195,6 +187,6 @@ func (l *lowerer) doubtKeyParts(x *ast.Expr, key types.Type) {
 	l.addHelper(name, h, fmt.Sprintf("func %[1]s(x %[2]s, at string) %[2]s { var v interface{} = x; %[3]s.DoubtKey(v, at, \"\"); return x }",
 		name, text, hostName))
 	pos := (*x).Pos()
-	*x = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{*x, l.place(pos)}, Rparen: pos}
+	*x = callAt(pos, name, *x, l.positionLiteral(pos))
 	l.setType(*x, key)
 }

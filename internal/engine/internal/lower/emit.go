@@ -15,6 +15,9 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file drives the rewrite of a cell (see emit). It specializes generic code, lowers and prints
+// each declaration, and collects the definitions that the engine must load first.
+
 // HostPath is the import path of the functions that engines provide to lowered code. hostName is
 // its local name.
 const (
@@ -22,6 +25,7 @@ const (
 	hostName = "__host"
 )
 
+// hostCall returns the call "__host.name(args)".
 func hostCall(name string, args ...ast.Expr) *ast.CallExpr {
 	return &ast.CallExpr{Fun: &ast.SelectorExpr{X: ast.NewIdent(hostName), Sel: ast.NewIdent(name)}, Args: args}
 }
@@ -51,75 +55,90 @@ type sourceEmitter struct {
 }
 
 func newSourceEmitter(c Cell) *sourceEmitter {
-	se := &sourceEmitter{Cell: c, byName: map[string]*Decl{}, methods: map[string][]*Decl{}, namespacePkg: c.Pkg,
-		lowered: map[string]*Code{}, instanceImports: map[string]string{}, usesInstances: map[*Decl]bool{}}
+	se := &sourceEmitter{
+		Cell:            c,
+		byName:          map[string]*Decl{},
+		methods:         map[string][]*Decl{},
+		namespacePkg:    c.Pkg,
+		lowered:         map[string]*Code{},
+		instanceImports: map[string]string{},
+		usesInstances:   map[*Decl]bool{},
+	}
 	for _, d := range c.Decls {
-		for _, n := range d.Names {
-			se.byName[n] = d
+		for _, name := range d.Names {
+			se.byName[name] = d
 		}
-		if t, _, ok := strings.Cut(d.Key, "."); ok {
-			se.methods[t] = append(se.methods[t], d)
+		if typeName, _, ok := strings.Cut(d.Key, "."); ok {
+			se.methods[typeName] = append(se.methods[typeName], d)
 		}
 	}
 	return se
 }
 
 // emit returns the code and the definitions of the cell.
-func (se *sourceEmitter) emit() (u Unit, _ error) {
+func (se *sourceEmitter) emit() (Unit, error) {
 	if err := se.refuseGenericMethods(); err != nil {
 		return Unit{}, err
 	}
 	if err := se.specialize(); err != nil {
 		return Unit{}, err
 	}
-	lw := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, imports: se.Imports, isLoaded: se.isLoaded}
-	lw.tagged, lw.definedFrom = map[string][]types.Type{}, findDefinitions(se.File, se.Info)
+	l := &lowerer{fset: se.Fset, info: se.Info, pkg: se.Pkg, imports: se.Imports, isLoaded: se.isLoaded}
+	l.tagged = map[string][]types.Type{}
+	l.definedFrom = findDefinitions(se.File, se.Info)
 	for _, d := range se.Decls {
 		if !d.Rewrite || d.isGeneric() {
 			continue
 		}
-		if err := lw.lowerDecl(d.Node); err != nil {
+		if err := l.lowerDecl(d.Node); err != nil {
 			return Unit{}, err
 		}
-		ed := se.printDecl(lw, d.Node)
-		se.lowered[d.Key] = ed
+		lowered := se.printDecl(l, d.Node)
+		se.lowered[d.Key] = lowered
 		// Later cells can reuse the code only if it needs no instances or helpers, which the cache
 		// does not hold.
-		if !se.usesInstances[d] && !lw.usesHelpers {
-			se.Cache[d.Key] = ed
+		if !se.usesInstances[d] && !l.uncacheable {
+			se.Cache[d.Key] = lowered
 		}
 	}
-	if err := se.lowerInstances(lw); err != nil {
+	if err := se.lowerInstances(l); err != nil {
 		return Unit{}, err
 	}
-	lw.pinDeclaredForms()
-	if err := lw.lowerDecl(se.Stmts); err != nil {
+	l.pinDeclaredForms()
+	return se.emitStatements(l)
+}
+
+// emitStatements lowers the cell's statements and its main and init functions, and completes the
+// unit.
+func (se *sourceEmitter) emitStatements(l *lowerer) (unit Unit, _ error) {
+	if err := l.lowerDecl(se.Stmts); err != nil {
 		return Unit{}, err
 	}
 	se.assignSourceResult()
-	end := "End"
+	endFunc := "End" // the host's function that follows the last statement
 	if se.Program {
-		end = "EndProgram"
+		endFunc = "EndProgram"
 	}
-	se.Stmts.Body.List = append(se.Stmts.Body.List, &ast.ExprStmt{X: hostCall(end)})
-	body := fmt.Sprintf("%sbody%d", gosrc.Reserved, se.Number)
-	se.Stmts.Name = ast.NewIdent(body)
-	fn := se.print(se.Stmts)
-	once := ""
+	se.Stmts.Body.List = append(se.Stmts.Body.List, &ast.ExprStmt{X: hostCall(endFunc)})
+	bodyName := fmt.Sprintf("%sbody%d", gosrc.Reserved, se.Number)
+	se.Stmts.Name = ast.NewIdent(bodyName)
+	body := se.print(se.Stmts)
+	runOnce := ""
 	for _, f := range se.RunOnce {
-		if err := lw.lowerDecl(f); err != nil {
+		if err := l.lowerDecl(f); err != nil {
 			return Unit{}, err
 		}
-		ed := se.print(f)
-		once += "\n" + ed.code
-		maps.Copy(fn.imports, ed.imports)
+		lowered := se.print(f)
+		runOnce += "\n" + lowered.code
+		maps.Copy(body.imports, lowered.imports)
 	}
 	// The entry function tells the host about the cell's tags (the prologue), and then calls the
 	// function with the statements.
-	u.Code = fmt.Sprintf("%s\n//line %s:1\nfunc %s() {\n\tdefer %s.Leave()\n\t%s%s()\n}%s",
-		fn.code, se.GeneratedFile, se.Func, hostName, lw.prologue(len(se.methods) > 0), body, once)
-	u.Defs, u.Tagged = se.sourceDefs(lw, fn), lw.tagged
-	return u, nil
+	unit.Code = fmt.Sprintf("%s\n//line %s:1\nfunc %s() {\n\tdefer %s.Leave()\n\t%s%s()\n}%s",
+		body.code, se.GeneratedFile, se.Func, hostName, l.prologue(len(se.methods) > 0), bodyName, runOnce)
+	unit.Defs = se.sourceDefs(l, body)
+	unit.Tagged = l.tagged
+	return unit, nil
 }
 
 // isLoaded reports whether the engine gets a type of the package.
@@ -131,48 +150,53 @@ func (se *sourceEmitter) isLoaded(name string) bool {
 }
 
 // printDecl returns the code of a lowered declaration that other code can refer to.
-func (se *sourceEmitter) printDecl(lw *lowerer, n ast.Decl) *Code {
-	// A function with floating-point parameters is split in two, to keep the sign of a zero. first
-	// is the source of the part that keeps the original name.
-	first := lw.moveToExactFunc(n)
-	ed := se.print(n)
-	ed.code += se.addImports(ed.imports, first)
-	return ed
+func (se *sourceEmitter) printDecl(l *lowerer, n ast.Decl) *Code {
+	// A function with floating-point parameters is split in two, to keep the sign of a zero. The
+	// forwarder is the part that keeps the original name (see zero.go).
+	forwarder := l.moveToExactFunc(n)
+	lowered := se.print(n)
+	lowered.code += se.addImports(lowered.imports, forwarder)
+	return lowered
 }
 
+// print returns the source of a node, with //line directives for its original positions.
 func (se *sourceEmitter) print(n ast.Node) *Code {
 	var b bytes.Buffer
 	cfg := printer.Config{Mode: printer.SourcePos | printer.RawFormat}
 	if err := cfg.Fprint(&b, se.Fset, n); err != nil {
 		panic(fmt.Sprintf("lower: print: %v", err)) // the tree was generated here
 	}
-	// Yaegi finds an import only from code whose file has the same base name, which the file of
-	// generated nodes lacks.
+	// Yaegi finds an import only from code whose file has the same base name, so the directives of
+	// generated nodes must name GeneratedFile.
 	code := strings.ReplaceAll(b.String(), "//line "+se.Fset.Position(se.NoPos).Filename+":1\n", "//line "+se.GeneratedFile+":1\n")
 	return &Code{code: code, imports: se.importsOf(n)}
 }
 
+// importsOf returns the imports that the code of a node needs: local name → path.
 func (se *sourceEmitter) importsOf(n ast.Node) map[string]string {
-	out := map[string]string{}
-	for m := range gosrc.Mentions(n) {
-		if p, ok := se.Imports[m]; ok {
-			if p != "unsafe" { // its constants have been replaced by their values
-				out[m] = p
+	imports := map[string]string{}
+	for name := range gosrc.Mentions(n) {
+		path, isImported := se.Imports[name]
+		switch {
+		case isImported:
+			if path != "unsafe" { // its constants have been replaced by their values
+				imports[name] = path
 			}
-		} else if m == hostName {
-			out[m] = HostPath
-		} else if p := reservedPath(m); p != "" { // a package that only generated code uses
-			out[m] = p
-		} else if !token.IsIdentifier(m) { // generated source in the place of a name
-			maps.Copy(out, se.importsOf(gosrc.MustParseExpr(m, se.NoPos)))
-		} else if se.specializer != nil && se.specializer.extraImports[m] != "" {
-			out[m] = se.specializer.extraImports[m]
+		case name == hostName:
+			imports[name] = HostPath
+		case reservedPath(name) != "": // a package that only generated code uses
+			imports[name] = reservedPath(name)
+		case !token.IsIdentifier(name): // generated source in the place of a name: see callFunc
+			maps.Copy(imports, se.importsOf(gosrc.MustParseExpr(name, se.NoPos)))
+		case se.specializer != nil && se.specializer.extraImports[name] != "":
+			imports[name] = se.specializer.extraImports[name]
 		}
 	}
-	return out
+	return imports
 }
 
-// addImports adds the imports that generated declarations need, and returns their code.
+// addImports adds to imports what the source of generated declarations needs. It returns that
+// source unchanged.
 func (se *sourceEmitter) addImports(imports map[string]string, code string) string {
 	file, err := parser.ParseFile(token.NewFileSet(), "", "package main\n"+code, parser.SkipObjectResolution)
 	if err == nil { // otherwise the engine reports the error
@@ -193,90 +217,90 @@ func (se *sourceEmitter) assignSourceResult() {
 	var temps []ast.Expr
 	var after []ast.Stmt
 	for i, v := range se.Out {
-		t := ident(fmt.Sprintf("__value%d", i), value.Pos())
-		temps = append(temps, t)
-		after = append(after, assign(ident(v.Name, value.Pos()), copyIdent(t)))
+		temp := ident(fmt.Sprintf("__value%d", i), value.Pos())
+		temps = append(temps, temp)
+		after = append(after, assign(ident(v.Name, value.Pos()), copyIdent(temp)))
 	}
 	list[len(list)-1] = &ast.AssignStmt{Lhs: temps, Tok: token.DEFINE, TokPos: value.Pos(), Rhs: []ast.Expr{value}}
 	se.Stmts.Body.List = append(list, after...)
 }
 
-// sourceDefs lists the definitions that the unit needs: the declarations that it reaches, and its
-// variables.
-func (se *sourceEmitter) sourceDefs(lw *lowerer, fn *Code) []Def {
-	imports := maps.Clone(fn.imports)
+// sourceDefs lists the definitions that the unit needs, in loading order: imports, types, instances
+// and helpers, variables, and functions. The body is the code of the cell's statements.
+func (se *sourceEmitter) sourceDefs(l *lowerer, body *Code) []Def {
+	imports := maps.Clone(body.imports)
 	maps.Copy(imports, se.instanceImports)
-	var types, funcs, vars []Def
+	var typeDefs, funcDefs, varDefs []Def
 	for _, d := range se.Decls {
 		if !d.Reached || d.isGeneric() {
 			continue
 		}
-		ed := se.loweredCode(d)
-		maps.Copy(imports, ed.imports)
+		lowered := se.loweredCode(d)
+		maps.Copy(imports, lowered.imports)
 		switch n := d.Node.(type) {
 		case *ast.FuncDecl:
 			if n.Recv == nil {
-				funcs = append(funcs, Def{Key: d.Key, Hash: gosrc.HashOf("func", d.Source), Code: ed.code})
+				funcDefs = append(funcDefs, Def{Key: d.Key, Hash: gosrc.HashOf("func", d.Source), Code: lowered.code})
 			}
 		case *ast.GenDecl:
 			if n.Tok == token.TYPE {
-				types = append(types, se.typeDef(lw, d, ed, imports))
+				typeDefs = append(typeDefs, se.typeDef(l, d, lowered, imports))
 			} else { // constants have no code, but loaded functions contain their values, so they must not change
-				types = append(types, Def{Key: d.Key, Hash: gosrc.HashOf("const", d.Source)})
+				typeDefs = append(typeDefs, Def{Key: d.Key, Hash: gosrc.HashOf("const", d.Source)})
 			}
 		}
 	}
 	for _, v := range slices.Concat(se.Vars, se.Out) {
-		t := se.loweredType(v)
-		for m := range mentionsInType(t) {
-			if p, ok := se.Imports[m]; ok {
-				imports[m] = p
-			} else if se.specializer != nil && se.specializer.extraImports[m] != "" {
-				imports[m] = se.specializer.extraImports[m]
+		typeText := se.loweredType(v)
+		for name := range mentionsInType(typeText) {
+			if path, ok := se.Imports[name]; ok {
+				imports[name] = path
+			} else if se.specializer != nil && se.specializer.extraImports[name] != "" {
+				imports[name] = se.specializer.extraImports[name]
 			}
 		}
-		vars = append(vars, Def{Key: v.Name, Hash: gosrc.HashOf("var", v.Expr), Code: "var " + v.Name + " " + t})
+		varDefs = append(varDefs, Def{Key: v.Name, Hash: gosrc.HashOf("var", v.Expr), Code: "var " + v.Name + " " + typeText})
 	}
-	for _, h := range lw.helpers {
-		se.addImports(imports, h.Code)
+	for _, helper := range l.helpers {
+		se.addImports(imports, helper.Code)
 	}
-	instances := slices.Concat(se.instances, lw.helpers)
-	var out []Def
+	generated := slices.Concat(se.instances, l.helpers)
+	var importDefs []Def
 	for _, n := range slices.Sorted(maps.Keys(imports)) {
-		out = append(out, Def{Key: n, Hash: gosrc.HashOf("import", imports[n]), ImportPath: imports[n]})
+		importDefs = append(importDefs, Def{Key: n, Hash: gosrc.HashOf("import", imports[n]), ImportPath: imports[n]})
 	}
-	return slices.Concat(out, types, instances, vars, funcs)
+	return slices.Concat(importDefs, typeDefs, generated, varDefs, funcDefs)
 }
 
 // loweredCode returns a declaration after lowering.
 func (se *sourceEmitter) loweredCode(d *Decl) *Code {
-	if ed := se.lowered[d.Key]; ed != nil {
-		return ed
+	if lowered := se.lowered[d.Key]; lowered != nil {
+		return lowered
 	}
 	return se.Cache[d.Key]
 }
 
 // lowerInstances lowers the instances of generic declarations.
-func (se *sourceEmitter) lowerInstances(lw *lowerer) error {
+func (se *sourceEmitter) lowerInstances(l *lowerer) error {
 	if se.specializer == nil {
 		return nil
 	}
-	for _, in := range se.specializer.instances {
+	for _, instance := range se.specializer.instances {
 		var code []string
 		imports := map[string]string{}
-		for _, n := range in.nodes {
-			if err := lw.lowerDecl(n); err != nil {
+		for _, n := range instance.nodes {
+			if err := l.lowerDecl(n); err != nil {
 				return err
 			}
-			ed := se.printDecl(lw, n)
-			code = append(code, ed.code)
-			maps.Copy(imports, ed.imports)
+			lowered := se.printDecl(l, n)
+			code = append(code, lowered.code)
+			maps.Copy(imports, lowered.imports)
 		}
 		// A recursive struct needs a variable of its type right after its declaration, and some
 		// promoted methods need a method that forwards to them.
-		code[0] += lw.firstUses(in.key)
-		code = append(code, se.addImports(imports, lw.forwarders(in.key)))
-		se.instances = append(se.instances, Def{Key: in.key, Hash: in.hash, Code: strings.Join(code, "\n")})
+		code[0] += l.firstUses(instance.key)
+		code = append(code, se.addImports(imports, l.forwarders(instance.key)))
+		se.instances = append(se.instances, Def{Key: instance.key, Hash: instance.hash, Code: strings.Join(code, "\n")})
 		maps.Copy(se.instanceImports, imports)
 	}
 	return nil
@@ -292,20 +316,21 @@ func (se *sourceEmitter) loweredType(v Var) string {
 
 // typeDef returns the definition of a type with all its methods, because yaegi cannot add methods
 // later.
-func (se *sourceEmitter) typeDef(lw *lowerer, d *Decl, ed *Code, imports map[string]string) Def {
-	parts, code := []string{"type", d.Source}, []string{ed.code + lw.firstUses(d.Names...)}
-	for _, n := range d.Names {
-		for _, m := range se.methods[n] {
-			md := se.loweredCode(m)
-			parts = append(parts, m.Source)
-			code = append(code, md.code)
-			maps.Copy(imports, md.imports)
+func (se *sourceEmitter) typeDef(l *lowerer, d *Decl, lowered *Code, imports map[string]string) Def {
+	hashParts, code := []string{"type", d.Source}, []string{lowered.code + l.firstUses(d.Names...)}
+	for _, name := range d.Names {
+		for _, method := range se.methods[name] {
+			methodCode := se.loweredCode(method)
+			hashParts = append(hashParts, method.Source)
+			code = append(code, methodCode.code)
+			maps.Copy(imports, methodCode.imports)
 		}
-		code = append(code, se.addImports(imports, lw.forwarders(n)))
+		code = append(code, se.addImports(imports, l.forwarders(name)))
 	}
-	return Def{Key: d.Key, Hash: gosrc.HashOf(parts...), Code: strings.Join(code, "\n")}
+	return Def{Key: d.Key, Hash: gosrc.HashOf(hashParts...), Code: strings.Join(code, "\n")}
 }
 
+// mentionsInType returns the identifiers in the source of a type.
 func mentionsInType(expr string) map[string]bool {
 	x, err := parser.ParseExpr(expr)
 	if err != nil {

@@ -14,9 +14,10 @@ import (
 // errorMethods lists the methods that package errors looks for.
 var errorMethods = []string{"Unwrap", "Is", "As"}
 
-// errorsIs replaces a call of errors.Is.
-func (l *lowerer) errorsIs(n *ast.CallExpr) {
-	walk, ok := l.errorTreeFunc("errIs", "target error", "target", n, func(self string) string {
+// errorsIs replaces a call of errors.Is. In the generated code, the host function Inner takes the
+// value out of an error, as errorTreeFunc needs it.
+func (l *lowerer) errorsIs(call *ast.CallExpr) {
+	walk, ok := l.errorTreeFunc("errIs", "target error", call, func() string {
 		return fmt.Sprintf("\tif %s.SameError(e, target) { return true }\n", hostName) + l.errorCases("Is", func(string) string {
 			return "if v.Is(target) { return true }"
 		})
@@ -27,46 +28,46 @@ func (l *lowerer) errorsIs(n *ast.CallExpr) {
 	name, h := helperName("errorsIs", walk)
 	l.addHelper(name, h, fmt.Sprintf("func %s(err, target error) bool {\n\tif err == nil || target == nil { return err == nil && target == nil }\n\treturn %s(%s.Inner(err), target)\n}",
 		name, walk, hostName))
-	n.Fun = ident(name, n.Pos())
+	call.Fun = ident(name, call.Pos())
 }
 
 // errorsAs replaces a call of errors.As.
-func (l *lowerer) errorsAs(n *ast.CallExpr) {
-	p, ok := l.typeOf(n.Args[1]).Underlying().(*types.Pointer)
-	if !ok || l.isStandardInterface(p.Elem()) {
+func (l *lowerer) errorsAs(call *ast.CallExpr) {
+	pointer, ok := l.typeOf(call.Args[1]).Underlying().(*types.Pointer)
+	if !ok || l.isStandardInterface(pointer.Elem()) {
 		return // the target is a standard interface, which compiled Go types implement
 	}
-	if l.isLostStruct(p.Elem()) { // yaegi cannot get a struct back out of an error
-		l.refuse(n.Args[1].Pos(), "errors.As for a struct", whyLost)
+	if l.isLostStruct(pointer.Elem()) { // yaegi cannot get a struct back out of an error
+		l.refuse(call.Args[1].Pos(), "errors.As for a struct", whyLost)
 		return
 	}
-	if !l.isGlobal(p) {
-		l.refuse(n.Pos(), "errors.As for this type", cannotRun)
+	if !l.isWritableAtTopLevel(pointer) {
+		l.refuse(call.Pos(), "errors.As for this type", cannotRun)
 		return
 	}
-	text := l.typeSource(p.Elem())
-	test := fmt.Sprintf("\tfound, ok := %s.(%s)\n\tif ok { *target = found; return true }\n", l.assertedOperand("e", p.Elem()), text)
-	l.omitTags(p) // a method As gets the target in an any, without a tag
-	if l.isCellInterface(p.Elem()) {
-		is, ok := l.assertFunc("is", anyType, p.Elem(), n.Pos())
+	text := l.typeSource(pointer.Elem())
+	test := fmt.Sprintf("\tfound, ok := %s.(%s)\n\tif ok { *target = found; return true }\n", l.assertedOperand("e", pointer.Elem()), text)
+	l.omitTags(pointer) // a method As gets the target in an any, without a tag
+	if l.isCellInterface(pointer.Elem()) {
+		assert, ok := l.assertFunc(assertCommaOK, anyType, pointer.Elem(), call.Pos())
 		if !ok {
 			return
 		}
-		test = fmt.Sprintf("\tfound, ok := %s(e)\n\tif ok { *target = found; return true }\n", is)
+		test = fmt.Sprintf("\tfound, ok := %s(e)\n\tif ok { *target = found; return true }\n", assert)
 	}
-	walk, ok := l.errorTreeFunc("errAs", "target *"+text, "target", n, func(self string) string {
+	walk, ok := l.errorTreeFunc("errAs", "target *"+text, call, func() string {
 		return test + l.errorCases("As", func(string) string { return "if v.As(target) { return true }" })
 	})
 	if !ok {
 		return
 	}
-	n.Args[0] = hostCall("Inner", n.Args[0])
-	n.Fun = ident(walk, n.Pos())
+	call.Args[0] = hostCall("Inner", call.Args[0])
+	call.Fun = ident(walk, call.Pos())
 }
 
 // errorsUnwrap replaces a call of errors.Unwrap.
-func (l *lowerer) errorsUnwrap(n *ast.CallExpr) {
-	if !l.checkErrorTypes(n) {
+func (l *lowerer) errorsUnwrap(call *ast.CallExpr) {
+	if !l.checkErrorTypes(call) {
 		return
 	}
 	cases := l.errorCases("Unwrap", func(result string) string {
@@ -77,45 +78,47 @@ func (l *lowerer) errorsUnwrap(n *ast.CallExpr) {
 	})
 	name, h := helperName("errorsUnwrap", cases)
 	l.addHelper(name, h, fmt.Sprintf("func %s(err error) error {\n\te := %s.Inner(err)\n%s\treturn %s.Unwrap(err)\n}", name, hostName, cases, hostName))
-	n.Fun = ident(name, n.Pos())
+	call.Fun = ident(name, call.Pos())
 }
 
-// errorTreeFunc generates a function that tests an error and all errors that it wraps, depth first,
-// and returns the function's name. In the generated code, e is the error as yaegi represents it, in
-// an empty interface. The function has one more parameter: param declares it, and arg passes it on.
-// The callback test returns the code that tests e itself.
-func (l *lowerer) errorTreeFunc(what, param, arg string, n *ast.CallExpr, test func(self string) string) (string, bool) {
-	if !l.checkErrorTypes(n) {
+// errorTreeFunc generates a function that tests an error and all errors that it wraps, depth first.
+// It reports false if the cell is refused. In the generated code, e is the error as yaegi
+// represents it, in an empty interface, and targetParam declares the second parameter, whose name
+// is target. The callback test returns the code that tests e itself.
+func (l *lowerer) errorTreeFunc(prefix, targetParam string, call *ast.CallExpr, test func() string) (name string, ok bool) {
+	if !l.checkErrorTypes(call) {
 		return "", false
 	}
 	body := func(self string) string {
-		next := l.errorCases("Unwrap", func(result string) string {
+		// Follow the Unwrap methods of the cell's types.
+		unwrapCases := l.errorCases("Unwrap", func(result string) string {
 			if result == "error" {
-				return fmt.Sprintf("return %s(%s.Inner(v.Unwrap()), %s)", self, hostName, arg)
+				return fmt.Sprintf("return %s(%s.Inner(v.Unwrap()), target)", self, hostName)
 			}
-			return fmt.Sprintf("list := v.Unwrap()\n\t\tfor i := 0; i < len(list); i++ { if %s(%s.Inner(list[i]), %s) { return true } }\n\t\treturn false", self, hostName, arg)
+			return fmt.Sprintf("list := v.Unwrap()\n\t\tfor i := 0; i < len(list); i++ { if %s(%s.Inner(list[i]), target) { return true } }\n\t\treturn false", self, hostName)
 		})
-		return fmt.Sprintf("\tif e == nil { return false }\n%s%s\tlinks := %s.Links(e)\n\tfor i := 0; i < len(links); i++ { if %s(links[i], %s) { return true } }\n\treturn false\n",
-			test(self), next, hostName, self, arg)
+		// For any other error, the host lists the wrapped errors.
+		followLinks := fmt.Sprintf("\tlinks := %s.Links(e)\n\tfor i := 0; i < len(links); i++ { if %s(links[i], target) { return true } }\n", hostName, self)
+		return "\tif e == nil { return false }\n" + test() + unwrapCases + followLinks + "\treturn false\n"
 	}
 	// The function calls itself, but its name is a hash of its body. So hash the body with a
 	// placeholder for the name.
-	name, h := helperName(what, param, body("self"))
-	l.addHelper(name, h, fmt.Sprintf("func %s(e interface{}, %s) bool {\n%s}", name, param, body(name)))
+	name, h := helperName(prefix, targetParam, body("self"))
+	l.addHelper(name, h, fmt.Sprintf("func %s(e interface{}, %s) bool {\n%s}", name, targetParam, body(name)))
 	return name, l.err == nil
 }
 
 // errorCases generates a test for each of the cell's pointer types that are errors and have the
-// given method. The callback do returns the statement for a type, depending on the method's result
-// type.
-func (l *lowerer) errorCases(method string, do func(result string) string) string {
+// given method. The callback stmtFor gets the method's result type, and returns the statement that
+// runs if e has the type. That statement finds the value in v.
+func (l *lowerer) errorCases(method string, stmtFor func(result string) string) string {
 	var b strings.Builder
 	for _, t := range l.methodTypes() {
 		result := l.errorMethodResult(t, method)
 		if _, isPtr := t.(*types.Pointer); !isPtr || result == "" {
 			continue
 		}
-		fmt.Fprintf(&b, "\t{\n\tv, is := %s.(%s)\n\t_ = v\n\tif is {\n\t\t%s\n\t}\n\t}\n", l.assertedOperand("e", t), l.typeSource(t), do(result))
+		fmt.Fprintf(&b, "\t{\n\tv, is := %s.(%s)\n\t_ = v\n\tif is {\n\t\t%s\n\t}\n\t}\n", l.assertedOperand("e", t), l.typeSource(t), stmtFor(result))
 	}
 	return b.String()
 }
@@ -132,32 +135,39 @@ func (l *lowerer) errorMethodResult(t types.Type, method string) string {
 	if !ok || sig.Results().Len() != 1 {
 		return ""
 	}
-	params := map[string]string{"Unwrap": "", "Is": "error", "As": "any"}[method]
-	have := ""
+	param := "" // type of the only parameter
 	if sig.Params().Len() == 1 {
-		have = sig.Params().At(0).Type().String()
+		param = sig.Params().At(0).Type().String()
 		if isEmptyInterface(sig.Params().At(0).Type()) {
-			have = "any"
+			param = "any"
 		}
 	}
 	result := sig.Results().At(0).Type().String()
-	// The signature must be Is(error) bool, As(any) bool, or Unwrap with error or []error.
-	if have != params || method == "Unwrap" != (result == "error" || result == "[]error") || method != "Unwrap" && result != "bool" {
+	matches := false
+	switch method {
+	case "Is":
+		matches = param == "error" && result == "bool"
+	case "As":
+		matches = param == "any" && result == "bool"
+	case "Unwrap":
+		matches = param == "" && (result == "error" || result == "[]error")
+	}
+	if !matches {
 		return ""
 	}
 	return result
 }
 
-// checkErrorTypes refuses the use of package errors if yaegi would lose a type of the cell that has
-// one of errorMethods.
-func (l *lowerer) checkErrorTypes(n *ast.CallExpr) bool {
+// checkErrorTypes refuses a call of package errors, and reports false, if an error type of the cell
+// has one of errorMethods with a value receiver. Yaegi would lose such a type inside an error.
+func (l *lowerer) checkErrorTypes(call *ast.CallExpr) bool {
 	for _, t := range l.methodTypes() {
 		if _, isPtr := t.(*types.Pointer); isPtr {
 			continue
 		}
 		for _, m := range errorMethods {
 			if l.errorMethodResult(t, m) != "" {
-				l.refuse(n.Pos(), "package errors with "+l.typeSource(t)+", whose method "+m+" is not one of a pointer", whyLost)
+				l.refuse(call.Pos(), "package errors with "+l.typeSource(t)+", whose method "+m+" is not one of a pointer", whyLost)
 				return false
 			}
 		}

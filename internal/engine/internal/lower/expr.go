@@ -11,16 +11,19 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// lowerExpr rewrites an expression after its children.
+// This file is the pass over the expressions. It only dispatches: each rewrite is in the file of
+// its construct, and does nothing unless its case applies.
+
+// lowerExpr rewrites a node after its children. It reports whether the pass should go on.
 func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	if n := cur.Node(); n != nil {
-		l.at = n.Pos()
+		l.pos = n.Pos()
 	}
 	switch n := cur.Node().(type) {
 	case *ast.CallExpr:
 		l.lowerCall(cur, n)
 	case *ast.ParenExpr:
-		if l.info.Types[n].IsNil() { // yaegi recognises only the name
+		if l.info.Types[n].IsNil() { // yaegi recognises nil, but not (nil)
 			cur.Replace(n.X)
 		}
 	case *ast.BinaryExpr:
@@ -54,21 +57,17 @@ func (l *lowerer) lowerExpr(cur *astutil.Cursor) bool {
 	case *ast.TypeAssertExpr:
 		if n.Type != nil { // nil in the x.(type) of a type switch
 			l.refuseAssertionTarget(n.Type)
-		}
-		l.refuseLostAssertion(n)
-		if n.Type != nil {
+			l.refuseLostAssertion(n)
 			l.lowerAssertion(cur, n)
 		}
 	case *ast.TypeSwitchStmt:
-		for _, c := range n.Body.List {
-			for _, x := range c.(*ast.CaseClause).List {
-				l.refuseAssertionTarget(x)
-			}
+		for _, x := range caseTypes(n) {
+			l.refuseAssertionTarget(x)
 		}
 		l.refuseLostCases(n)
 	case *ast.TypeSpec:
 		l.refuseTypeSpec(n)
-		l.writeStruct(n)
+		l.expandStructDefinition(n)
 	case *ast.StructType:
 		l.refuseStructType(n)
 	case *ast.MapType:
@@ -84,7 +83,7 @@ func (l *lowerer) lowerAssignedValues(n *ast.AssignStmt) {
 	case token.SHL_ASSIGN, token.SHR_ASSIGN:
 		l.checkShiftCount(&n.Rhs[0])
 	case token.QUO_ASSIGN:
-		l.hideZero(&n.Rhs[0])
+		l.hideZeroDivisor(&n.Rhs[0])
 	case token.DEFINE:
 		l.convertDeclaredFuncs(n.Rhs)
 	}
@@ -102,36 +101,35 @@ func (l *lowerer) convertDeclaredFuncs(values []ast.Expr) {
 	}
 }
 
-func (l *lowerer) lowerCall(cur *astutil.Cursor, n *ast.CallExpr) {
-	id, ok := ast.Unparen(n.Fun).(*ast.Ident)
-	if ok {
+func (l *lowerer) lowerCall(cur *astutil.Cursor, call *ast.CallExpr) {
+	if id, ok := ast.Unparen(call.Fun).(*ast.Ident); ok {
 		if b, ok := l.info.Uses[id].(*types.Builtin); ok {
-			n.Fun = id // yaegi accepts no parentheses
-			l.lowerBuiltin(cur, n, b.Name())
+			call.Fun = id // yaegi accepts no parentheses
+			l.lowerBuiltin(cur, call, b.Name())
 			return
 		}
 		// The generic library in lib/ calls the built-in function min through an instance of a
 		// stand-in, because a namespace can hide the name.
 		if strings.HasPrefix(id.Name, gosrc.Reserved+libraryMin+"_") {
-			l.lowerBuiltin(cur, n, "min")
+			l.lowerBuiltin(cur, call, "min")
 			return
 		}
 		if f, ok := l.info.Uses[id].(*types.Func); ok {
 			_, deferred := cur.Parent().(*ast.DeferStmt)
-			l.keepNegativeZero(n, id, f.Signature(), deferred)
+			l.keepNegativeZero(call, id, f.Signature(), deferred)
 		}
 	}
-	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
-		l.doubtOptional(sel, n)
+	if sel, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr); ok {
+		l.doubtOptional(sel, call)
 	}
-	l.lowerVariadic(cur, n)
-	l.lowerInterfaceConversion(cur, n)
-	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
+	l.lowerVariadic(cur, call)
+	l.lowerInterfaceConversion(cur, call)
+	if sel, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr); ok {
 		if b, ok := l.info.Uses[sel.Sel].(*types.Builtin); ok { // constant results have already been replaced by literals
-			l.refuse(n.Pos(), "unsafe."+b.Name()+" of this type", "its value is not a constant")
+			l.refuse(call.Pos(), "unsafe."+b.Name()+" of this type", "its value is not a constant")
 		}
 	}
-	if sel, ok := n.Fun.(*ast.SelectorExpr); ok {
-		l.lowerPackageCall(n, sel)
+	if sel, ok := call.Fun.(*ast.SelectorExpr); ok {
+		l.lowerPackageCall(call, sel)
 	}
 }

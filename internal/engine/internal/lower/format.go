@@ -12,46 +12,47 @@ import (
 // To prepare an operand of a call such as fmt.Printf, the host needs the format too. A format with
 // side effects must not be evaluated twice, so this file keeps its value in a variable.
 
-// printerOf looks up the function of a call in the table printers. It returns the argument indexes
-// of the format (-1 if there is none) and of the first operand.
-func (l *lowerer) printerOf(n *ast.CallExpr) (at [2]int, ok bool) {
-	sel, ok := n.Fun.(*ast.SelectorExpr)
+// printerOf reports whether a call names a formatting function, and where its arguments are.
+func (l *lowerer) printerOf(call *ast.CallExpr) (printer printerArgs, ok bool) {
+	sel, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok {
-		return at, false
+		return printer, false
 	}
 	f, ok := l.info.Uses[sel.Sel].(*types.Func)
 	if !ok || f.Pkg() == nil || f.Signature().Recv() != nil {
-		return at, false
+		return printer, false
 	}
-	at, ok = printers[f.Name()]
-	return at, ok && slices.Contains([]string{"fmt", "log", "farm"}, f.Pkg().Path())
+	printer, ok = printers[f.Name()]
+	return printer, ok && slices.Contains([]string{"fmt", "log", "farm"}, f.Pkg().Path())
 }
 
 // keepFormat rewrites a call whose format has side effects, so that it also stores the format in a
 // new variable. The variable belongs to the innermost function around the call.
-func (l *lowerer) keepFormat(n *ast.CallExpr, around []ast.Node) {
-	at, ok := l.printerOf(n)
-	formatIndex, firstOperand := at[0], at[1]
-	if !ok || formatIndex < 0 || len(n.Args) <= firstOperand {
+func (l *lowerer) keepFormat(call *ast.CallExpr, ancestors []ast.Node) {
+	printer, ok := l.printerOf(call)
+	if !ok || printer.format == noFormat || len(call.Args) <= printer.firstOperand {
 		return
 	}
-	format, body := &n.Args[formatIndex], enclosingBody(around)
+	format := &call.Args[printer.format]
+	body := enclosingBody(ancestors)
 	if body == nil || l.info.Types[*format].Value != nil || !gosrc.MayHaveEffects(*format) {
 		return
 	}
-	kept, pos := l.newTemp(body.Lbrace), (*format).Pos()
+	// The function begins with kept := "", and the format becomes keepFormat(format, &kept).
+	kept := l.newTemp(body.Lbrace)
+	pos := (*format).Pos()
 	body.List = slices.Concat([]ast.Stmt{define(kept, stringLiteral("", body.Lbrace))}, body.List)
 	name, h := helperName("keepFormat")
 	l.addHelper(name, h, "func "+name+"(format string, kept *string) string { *kept = format; return format }")
 	address := &ast.UnaryExpr{OpPos: pos, Op: token.AND, X: ident(kept.Name, pos)}
-	*format = &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{*format, address}, Rparen: pos}
+	*format = callAt(pos, name, *format, address)
 	l.setType(*format, types.Typ[types.String])
 	l.keptFormats[*format] = kept.Name
 }
 
 // enclosingBody returns the body of the innermost of the functions around a node, or nil.
-func enclosingBody(around []ast.Node) *ast.BlockStmt {
-	for _, n := range slices.Backward(around) {
+func enclosingBody(ancestors []ast.Node) *ast.BlockStmt {
+	for _, n := range slices.Backward(ancestors) {
 		switch n := n.(type) {
 		case *ast.FuncLit:
 			return n.Body
@@ -62,9 +63,9 @@ func enclosingBody(around []ast.Node) *ast.BlockStmt {
 	return nil
 }
 
-// formatAgain returns an expression that gives the value of a format a second time, without side
+// repeatFormat returns an expression that gives the value of a format a second time, without side
 // effects: the variable that keepFormat has made, or else a copy of the format.
-func (l *lowerer) formatAgain(format ast.Expr) ast.Expr {
+func (l *lowerer) repeatFormat(format ast.Expr) ast.Expr {
 	if name, ok := l.keptFormats[format]; ok {
 		return ident(name, format.Pos())
 	}

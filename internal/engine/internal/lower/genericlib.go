@@ -11,7 +11,8 @@ import (
 	"farm/internal/engine/typeinfo"
 )
 
-// yaegi has no symbols for generic standard functions. These files contain their source for cells.
+// libFiles has the source of the generic functions of slices, maps and cmp. Yaegi has no symbols
+// for them, so the specializer makes instances from this source.
 //
 //go:embed lib/slices.go.txt lib/maps.go.txt lib/cmp.go.txt
 var libFiles embed.FS
@@ -20,6 +21,7 @@ var libFiles embed.FS
 // namespace can hide.
 const libraryMin = gosrc.Reserved + "min"
 
+// libPackage is one of libFiles after the type check.
 type libPackage struct {
 	pkg   *types.Package
 	info  *types.Info
@@ -28,29 +30,28 @@ type libPackage struct {
 
 var libImporter = typeinfo.New()
 
-// library returns the functions of these files, by package path. All compilers share the result and
+// library returns the type-checked libFiles, by package path. All compilers share the result and
 // must not modify it.
 var library = sync.OnceValue(func() map[string]*libPackage {
 	out := map[string]*libPackage{}
-	imp := libImporter
 	for _, path := range []string{"cmp", "slices", "maps"} {
 		src, err := libFiles.ReadFile("lib/" + path + ".go.txt")
 		if err != nil {
-			panic(err) // embedded
+			panic(err) // the file is embedded, so this is a bug
 		}
 		fset := token.NewFileSet()
 		files := gosrc.MustParse(fset, path, string(src))
-		p := &libPackage{funcs: map[string]*ast.FuncDecl{}, info: gosrc.NewInfo()}
-		conf := types.Config{Importer: imp, GoVersion: gosrc.GoVersion}
-		if p.pkg, err = conf.Check(path, fset, files, p.info); err != nil {
-			panic(err) // embedded
+		lib := &libPackage{funcs: map[string]*ast.FuncDecl{}, info: gosrc.NewInfo()}
+		conf := types.Config{Importer: libImporter, GoVersion: gosrc.GoVersion}
+		if lib.pkg, err = conf.Check(path, fset, files, lib.info); err != nil {
+			panic(err) // the file is embedded, so this is a bug
 		}
 		for _, d := range files[0].Decls {
 			if fd, ok := d.(*ast.FuncDecl); ok {
-				p.funcs[fd.Name.Name] = fd
+				lib.funcs[fd.Name.Name] = fd
 			}
 		}
-		out[path] = p
+		out[path] = lib
 	}
 	return out
 })
@@ -62,6 +63,6 @@ func inLibrary(path, name string) bool {
 	case "iter.Seq", "iter.Seq2", "cmp.Ordered":
 		return true
 	}
-	p := library()[path]
-	return p != nil && p.funcs[name] != nil
+	lib := library()[path]
+	return lib != nil && lib.funcs[name] != nil
 }

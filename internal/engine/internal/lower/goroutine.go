@@ -12,6 +12,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file rewrites go and defer statements, and function literals that are stored. Go evaluates
+// the operands of a go or defer statement at once, but yaegi reads them only when it makes the
+// call.
+
 // goStmt calls the engine's host to start a goroutine. The host counts goroutines, and turns a
 // panic into an error of the cell instead of the end of the process. The goroutine's operands are
 // arguments of a function literal:
@@ -20,83 +24,91 @@ import (
 //
 // When a function literal returns, yaegi writes to the stack frame that created it. That frame must
 // belong to this call, not to a loop that continues.
-func (s *stmtLowerer) goStmt(x *ast.GoStmt) []ast.Stmt {
-	pos := x.Pos()
-	c := x.Call
+func (s *stmtLowerer) goStmt(stmt *ast.GoStmt) []ast.Stmt {
+	pos := stmt.Pos()
+	call := stmt.Call
 	params := &ast.FieldList{Opening: pos, Closing: pos}
 	var args []ast.Expr
-	// pass makes e an argument of the outer literal, and returns the parameter that stands for it.
-	pass := func(e ast.Expr, t types.Type) ast.Expr {
+	// pass makes operand an argument of the outer literal, and returns the parameter that stands
+	// for it.
+	pass := func(operand ast.Expr, t types.Type) ast.Expr {
 		if t == nil {
-			s.l.refuse(e.Pos(), "a go statement with an operand of this type", "the engine yaegi does not support it: use a function literal")
-			return e
+			s.l.refuse(operand.Pos(), "a go statement with an operand of this type", "the engine yaegi does not support it: use a function literal")
+			return operand
 		}
 		// A value such as binary.BigEndian needs no copy, and its type has no name to write.
-		if hasNoState(t) && !s.l.hasSource(t) && !containsCall(e) {
-			return e
+		if hasNoState(t) && !s.l.hasSource(t) && !containsCall(operand) {
+			return operand
 		}
 		text := s.l.typeSource(types.Default(t))
-		p := s.l.newTemp(pos)
-		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{p}, Type: gosrc.MustParseExpr(text, pos)})
-		args = append(args, e)
-		return copyIdent(p)
+		param := s.l.newTemp(pos)
+		params.List = append(params.List, &ast.Field{Names: []*ast.Ident{param}, Type: gosrc.MustParseExpr(text, pos)})
+		args = append(args, operand)
+		return copyIdent(param)
 	}
-	switch f := ast.Unparen(c.Fun).(type) {
+	switch fun := ast.Unparen(call.Fun).(type) {
 	case *ast.FuncLit: // stays inside the goroutine
 	case *ast.SelectorExpr:
-		if sel := s.l.info.Selections[f]; sel == nil {
+		sel := s.l.info.Selections[fun]
+		if sel == nil {
 			break // a function of a package
-		} else if sel.Kind() == types.MethodVal {
-			r, t := s.l.boundReceiver(f, sel)
-			c.Fun = &ast.SelectorExpr{X: pass(r, t), Sel: f.Sel}
+		}
+		if sel.Kind() == types.MethodVal {
+			receiver, t := s.l.boundReceiver(fun, sel)
+			call.Fun = &ast.SelectorExpr{X: pass(receiver, t), Sel: fun.Sel}
 		} else {
-			c.Fun = pass(f, s.l.typeOf(f))
+			call.Fun = pass(fun, s.l.typeOf(fun))
 		}
 	case *ast.Ident:
-		if _, isVar := s.l.info.Uses[f].(*types.Var); isVar {
-			c.Fun = pass(f, s.l.typeOf(f))
+		if _, isVar := s.l.info.Uses[fun].(*types.Var); isVar {
+			call.Fun = pass(fun, s.l.typeOf(fun))
 		}
 	default:
-		c.Fun = pass(f, s.l.typeOf(f))
+		call.Fun = pass(fun, s.l.typeOf(fun))
 	}
-	for i, a := range c.Args {
-		tv := s.l.info.Types[a]
-		if _, lit := a.(*ast.BasicLit); lit || tv.IsNil() || tv.IsType() || tv.Value != nil || s.isFoldedConstant(a) {
-			continue
+	for i, arg := range call.Args {
+		if s.l.canChange(arg) && !s.isFoldedConstant(arg) {
+			call.Args[i] = pass(arg, s.l.typeOf(arg))
 		}
-		c.Args[i] = pass(a, s.l.typeOf(a))
 	}
-	inner := newFuncLit(pos, nil, &ast.ExprStmt{X: c})
+	inner := newFuncLit(pos, nil, &ast.ExprStmt{X: call})
 	outer := newFuncLit(pos, params, &ast.ExprStmt{X: hostCall("Go", inner)})
 	return []ast.Stmt{&ast.ExprStmt{X: &ast.CallExpr{Fun: outer, Lparen: pos, Args: args, Rparen: pos}}}
 }
 
+// canChange reports whether an argument is neither a constant, nor nil, nor a type.
+func (l *lowerer) canChange(arg ast.Expr) bool {
+	tv := l.info.Types[arg]
+	return !l.isConstant(arg) && !tv.IsNil() && !tv.IsType()
+}
+
 // deferStmt evaluates the arguments of a deferred call at the defer statement. Yaegi would read
 // them when it makes the call.
-func (s *stmtLowerer) deferStmt(x *ast.DeferStmt) []ast.Stmt {
+func (s *stmtLowerer) deferStmt(stmt *ast.DeferStmt) []ast.Stmt {
 	// recoverers has the variables that hold a function literal which calls recover.
-	recoversInVain := s.l.recoverers[s.l.namedVar(x.Call.Fun)]
-	pre := s.evaluateCallParts(x.Call)
-	after := s.restoreReceiver(x.Call)
-	return slices.Concat(pre, s.deferEvaluated(x, recoversInVain), after)
+	recoversInVain := s.l.recoverers[s.l.namedVar(stmt.Call.Fun)]
+	pre := s.evaluateCallParts(stmt.Call)
+	after := s.restoreReceiver(stmt.Call)
+	return slices.Concat(pre, s.deferEvaluated(stmt, recoversInVain), after)
 }
 
 // restoreReceiver returns the statement that must follow a deferred call of a cell's method, or
 // nil. In a loop, yaegi would give each call the receiver of the last iteration, so the statement
 // defers another call, which runs first and restores the right receiver.
-func (s *stmtLowerer) restoreReceiver(c *ast.CallExpr) []ast.Stmt {
-	method := s.l.namedFunc(c.Fun)
+func (s *stmtLowerer) restoreReceiver(call *ast.CallExpr) []ast.Stmt {
+	method := s.l.namedFunc(call.Fun)
 	if !s.mayRepeat() || method == nil || method.Pkg() != s.l.pkg {
 		return nil
 	}
 	if r := method.Signature().Recv(); r == nil || types.IsInterface(r.Type()) {
 		return nil
 	}
-	pos := c.Pos()
-	receiver, ok := ast.Unparen(c.Fun).(*ast.SelectorExpr).X.(*ast.Ident)
+	pos := call.Pos()
+	receiver, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr).X.(*ast.Ident)
 	if !ok {
 		return nil
 	}
+	// Only a simple definition makes new memory in a loop, so saved is a copy of loaded.
 	saved := s.l.newTemp(pos)
 	restore := fmt.Sprintf("func(v interface{}) { %s.Store(&%s, v) }(%s)", hostName, receiver.Name, saved.Name)
 	loaded := s.l.newTemp(pos)
@@ -110,39 +122,40 @@ func (s *stmtLowerer) restoreReceiver(c *ast.CallExpr) []ast.Stmt {
 // deferEvaluated lowers a defer statement whose operands are already evaluated. recoversInVain is
 // true if it calls a stored function literal with recover, which has no effect in yaegi; the host
 // then checks for a panic.
-func (s *stmtLowerer) deferEvaluated(x *ast.DeferStmt, recoversInVain bool) (pre []ast.Stmt) {
-	if x.Call.Ellipsis.IsValid() {
-		pre = append(pre, s.deferWithList(x)...)
+func (s *stmtLowerer) deferEvaluated(stmt *ast.DeferStmt, recoversInVain bool) (pre []ast.Stmt) {
+	if stmt.Call.Ellipsis.IsValid() {
+		pre = append(pre, s.deferWithList(stmt)...)
 	}
 	if recoversInVain {
-		pre = append(pre, deferCheck("CheckRecovered", x.Pos()))
+		pre = append(pre, deferCheck("CheckRecovered", stmt.Pos()))
 	}
-	lit, ok := ast.Unparen(x.Call.Fun).(*ast.FuncLit)
-	recovers := ok && gosrc.Mentions(lit)["recover"]
-	// Other deferred calls of this function may have to run after this one.
-	othersWait := s.hasDeferred || s.loopDepth > 0 || s.jumpsBackOver(x.Pos())
-	s.hasDeferred = true
+	lit, isLiteral := ast.Unparen(stmt.Call.Fun).(*ast.FuncLit)
+	recovers := isLiteral && gosrc.Mentions(lit)["recover"]
+	// If a deferred call panics, yaegi skips the deferred calls that still wait. The host must
+	// notice that.
+	othersWait := s.seenDefer || s.loopDepth > 0 || s.jumpsBackOver(stmt.Pos())
+	s.seenDefer = true
 	switch {
-	case othersWait && ok:
+	case othersWait && isLiteral:
 		refusePanics(lit)
 	case othersWait: // a literal around the call would keep it from recovering, so the host counts skipped calls
-		pre = append(pre, &ast.ExprStmt{X: hostCall("ExpectDeferred")}, &ast.DeferStmt{Defer: x.Pos(), Call: hostCall("RanDeferred")})
+		pre = append(pre, &ast.ExprStmt{X: hostCall("ExpectDeferred")}, &ast.DeferStmt{Defer: stmt.Pos(), Call: hostCall("RanDeferred")})
 	}
-	if !ok || !s.mayRepeat() {
-		return append(pre, x)
+	if !isLiteral || !s.mayRepeat() {
+		return append(pre, stmt)
 	}
 	// Yaegi also creates a deferred function literal only when it calls it, so the literal would
 	// see the variables of the last iteration. A literal that is created here sees the right ones,
 	// but then recover returns nil in it.
 	if recovers {
 		if s.usesLoopVars(lit) {
-			s.l.refuse(x.Pos(), "a deferred function literal that calls recover and uses variables of a loop", "the engine yaegi does not support it: pass them as arguments")
+			s.l.refuse(stmt.Pos(), "a deferred function literal that calls recover and uses variables of a loop", "the engine yaegi does not support it: pass them as arguments")
 		}
-		return append(pre, x)
+		return append(pre, stmt)
 	}
-	t := s.l.newTemp(x.Pos())
-	x.Call.Fun = copyIdent(t)
-	return append(pre, define(t, lit), x)
+	temp := s.l.newTemp(stmt.Pos())
+	stmt.Call.Fun = copyIdent(temp)
+	return append(pre, define(temp, lit), stmt)
 }
 
 // refusePanics lets the host refuse the cell if a deferred function literal panics. Yaegi would
@@ -168,26 +181,26 @@ func (l *lowerer) markRecoverers(target, value ast.Expr) {
 		if id, ok := n.(*ast.Ident); ok && l.info.Uses[id] == types.Universe.Lookup("recover") {
 			l.recoverers[l.namedVar(target)] = true
 		}
-		_, isOther := n.(*ast.FuncLit)
-		return !isOther && !l.onlyPanicsAgain(n)
+		_, isFuncLit := n.(*ast.FuncLit)
+		return !isFuncLit && !l.onlyPanicsAgain(n)
 	})
 }
 
 // onlyPanicsAgain reports whether a node has the form "if r := recover(); r != nil { panic(r) }",
 // which stops no panic.
 func (l *lowerer) onlyPanicsAgain(n ast.Node) bool {
-	x, ok := n.(*ast.IfStmt)
-	if !ok || x.Else != nil || len(x.Body.List) != 1 {
+	ifStmt, ok := n.(*ast.IfStmt)
+	if !ok || ifStmt.Else != nil || len(ifStmt.Body.List) != 1 {
 		return false
 	}
-	first, isAssignment := x.Init.(*ast.AssignStmt)
-	body, isExpr := x.Body.List[0].(*ast.ExprStmt)
-	if !isAssignment || !isExpr || first.Tok != token.DEFINE || len(first.Lhs) != 1 {
+	init, isAssignment := ifStmt.Init.(*ast.AssignStmt)
+	body, isExpr := ifStmt.Body.List[0].(*ast.ExprStmt)
+	if !isAssignment || !isExpr || init.Tok != token.DEFINE || len(init.Lhs) != 1 {
 		return false
 	}
-	r := types.ExprString(first.Lhs[0])
-	written := []string{types.ExprString(first.Rhs[0]), types.ExprString(x.Cond), types.ExprString(body.X)}
-	if !slices.Equal(written, []string{"recover()", r + " != nil", "panic(" + r + ")"}) {
+	name := types.ExprString(init.Lhs[0])
+	written := []string{types.ExprString(init.Rhs[0]), types.ExprString(ifStmt.Cond), types.ExprString(body.X)}
+	if !slices.Equal(written, []string{"recover()", name + " != nil", "panic(" + name + ")"}) {
 		return false
 	}
 	return l.info.Types[body.X.(*ast.CallExpr).Fun].IsBuiltin()
@@ -206,34 +219,30 @@ func (l *lowerer) namedVar(x ast.Expr) (v *types.Var) {
 
 // evaluateCallParts evaluates the function value, the receiver and the arguments of a call in front
 // of a defer statement.
-func (s *stmtLowerer) evaluateCallParts(c *ast.CallExpr) []ast.Stmt {
+func (s *stmtLowerer) evaluateCallParts(call *ast.CallExpr) []ast.Stmt {
 	var pre []ast.Stmt
-	// now evaluates x before the statement. It takes two definitions, because only a simple one (u
-	// := t) makes new memory in a loop.
-	now := func(x ast.Expr) ast.Expr {
-		t, u := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
-		pre = append(pre, define(t, x), define(u, copyIdent(t)))
-		return copyIdent(u)
+	// evaluate computes x before the statement. It takes two definitions, because only a simple one
+	// (fresh := temp) makes new memory in a loop.
+	evaluate := func(x ast.Expr) ast.Expr {
+		temp, fresh := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
+		pre = append(pre, define(temp, x), define(fresh, copyIdent(temp)))
+		return copyIdent(fresh)
 	}
-	switch n := ast.Unparen(c.Fun).(type) {
+	switch fun := ast.Unparen(call.Fun).(type) {
 	case *ast.SelectorExpr:
-		if sel := s.l.info.Selections[n]; sel != nil && sel.Kind() == types.MethodVal {
-			x, _ := s.l.boundReceiver(n, sel)
-			c.Fun = &ast.SelectorExpr{X: now(x), Sel: n.Sel}
+		if sel := s.l.info.Selections[fun]; sel != nil && sel.Kind() == types.MethodVal {
+			receiver, _ := s.l.boundReceiver(fun, sel)
+			call.Fun = &ast.SelectorExpr{X: evaluate(receiver), Sel: fun.Sel}
 		}
 	case *ast.IndexExpr, *ast.StarExpr:
-		c.Fun = now(n)
+		call.Fun = evaluate(fun)
 	}
-	if s.l.namedVar(c.Fun) != nil {
-		c.Fun = now(c.Fun)
+	if s.l.namedVar(call.Fun) != nil {
+		call.Fun = evaluate(call.Fun)
 	}
-	for i, a := range c.Args {
-		tv := s.l.info.Types[a]
-		_, lit := a.(*ast.BasicLit)
-		switch {
-		case tv.IsNil() || tv.IsType() || tv.Value != nil || lit: // cannot change
-		default:
-			c.Args[i] = now(a)
+	for i, arg := range call.Args {
+		if s.l.canChange(arg) {
+			call.Args[i] = evaluate(arg)
 		}
 	}
 	return pre
@@ -261,28 +270,21 @@ func (s *stmtLowerer) usesLoopVars(lit *ast.FuncLit) bool {
 // That frame must not be running deferred calls, because it is locked then. It must not continue in
 // another goroutine either.
 func isolateFuncLits(n ast.Node) {
-	astutil.Apply(n, nil, func(c *astutil.Cursor) bool {
-		lit, ok := c.Node().(*ast.FuncLit)
+	astutil.Apply(n, nil, func(cur *astutil.Cursor) bool {
+		lit, ok := cur.Node().(*ast.FuncLit)
 		if !ok {
 			return true
 		}
-		if call, ok := c.Parent().(*ast.CallExpr); ok && call.Fun == ast.Expr(lit) {
+		if call, ok := cur.Parent().(*ast.CallExpr); ok && call.Fun == ast.Expr(lit) {
 			return true
 		}
 		pos := lit.Pos()
-		made := &ast.FuncLit{
+		wrapper := &ast.FuncLit{
 			Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos},
 				Results: &ast.FieldList{List: []*ast.Field{{Type: gosrc.CopyTree(lit.Type, nil)}}}},
 			Body: &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{lit}}}, Rbrace: pos},
 		}
-		c.Replace(&ast.CallExpr{Fun: made, Lparen: pos, Rparen: pos})
+		cur.Replace(&ast.CallExpr{Fun: wrapper, Lparen: pos, Rparen: pos})
 		return true
 	})
-}
-
-func newFuncLit(pos token.Pos, params *ast.FieldList, body ...ast.Stmt) *ast.FuncLit {
-	if params == nil {
-		params = &ast.FieldList{Opening: pos, Closing: pos}
-	}
-	return &ast.FuncLit{Type: &ast.FuncType{Func: pos, Params: params}, Body: &ast.BlockStmt{Lbrace: pos, List: body, Rbrace: pos}}
 }

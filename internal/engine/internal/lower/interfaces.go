@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,30 +25,32 @@ import (
 // *f(x). That operand keeps its type, so the conversion stays the same. For an empty interface, the
 // function returns the value with a tag, which has the name of its type.
 
-// copyIntoInterfaces rewrites the operands under a node that become values of interfaces.
+// copyIntoInterfaces rewrites the operands under a node that become values of interfaces. The same
+// walk adds the tags and doubts for map keys, comparisons and assertions, and keeps formats.
 func (l *lowerer) copyIntoInterfaces(root ast.Node) {
-	l.unboxed, l.keptFormats = map[ast.Expr]bool{}, map[ast.Expr]string{}
-	ast.PreorderStack(root, nil, func(n ast.Node, around []ast.Node) bool {
-		l.at = n.Pos()
+	l.unboxed = map[ast.Expr]bool{}
+	l.keptFormats = map[ast.Expr]string{}
+	ast.PreorderStack(root, nil, func(n ast.Node, ancestors []ast.Node) bool {
+		l.pos = n.Pos()
 		l.markUnboxed(n)
 		switch n := n.(type) {
 		case *ast.AssignStmt:
 			// A receive in a case of a select is converted when the select is lowered.
-			if c, ok := around[len(around)-1].(*ast.CommClause); !ok || c.Comm != ast.Stmt(n) {
+			if c, ok := ancestors[len(ancestors)-1].(*ast.CommClause); !ok || c.Comm != ast.Stmt(n) {
 				l.copyValues(n.Rhs, targetTypes(l, n.Lhs))
 			}
 		case *ast.ValueSpec:
 			l.copyValues(n.Values, targetTypes(l, n.Names))
 			l.omitUnconvertedTags(n.Values, targetTypes(l, n.Names))
 		case *ast.ReturnStmt:
-			l.copyValues(n.Results, l.enclosingResults(around))
+			l.copyValues(n.Results, l.enclosingResults(ancestors))
 		case *ast.SendStmt:
 			if c, ok := l.underlying(n.Chan).(*types.Chan); ok {
 				l.copyOperand(&n.Value, c.Elem())
 			}
 		case *ast.CallExpr:
 			l.copyArguments(n)
-			l.keepFormat(n, around)
+			l.keepFormat(n, ancestors)
 		case *ast.CompositeLit:
 			l.copyElements(n)
 		case *ast.IndexExpr:
@@ -59,7 +62,7 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 		case *ast.CaseClause:
 			// The parent of a clause is the body of the switch. Its Tag is its value, not a tag of
 			// a type.
-			if s, ok := around[len(around)-2].(*ast.SwitchStmt); ok && s.Tag != nil {
+			if s, ok := ancestors[len(ancestors)-2].(*ast.SwitchStmt); ok && s.Tag != nil {
 				l.tagCases(s, n)
 			}
 		case *ast.TypeAssertExpr:
@@ -71,7 +74,7 @@ func (l *lowerer) copyIntoInterfaces(root ast.Node) {
 		case *ast.RangeStmt:
 			l.tagRange(n)
 		case *ast.SelectorExpr:
-			l.omitTagsForFuncValue(n, around[len(around)-1])
+			l.omitTagsForFuncValue(n, ancestors[len(ancestors)-1])
 		}
 		return true
 	})
@@ -87,8 +90,8 @@ func (l *lowerer) underlying(x ast.Expr) types.Type {
 
 // enclosingResults returns the result types of the innermost of the functions around a node, or
 // nil.
-func (l *lowerer) enclosingResults(around []ast.Node) []types.Type {
-	for _, n := range slices.Backward(around) {
+func (l *lowerer) enclosingResults(ancestors []ast.Node) []types.Type {
+	for _, n := range slices.Backward(ancestors) {
 		var f ast.Expr
 		switch n := n.(type) {
 		case *ast.FuncLit:
@@ -124,7 +127,7 @@ func tupleTypes(t *types.Tuple) (list []types.Type) {
 func targetTypes[E ast.Expr](l *lowerer, targets []E) []types.Type {
 	list := make([]types.Type, len(targets))
 	for i, x := range targets {
-		if !allBlank([]ast.Expr{x}) {
+		if !isBlank(x) {
 			list[i] = l.typeOf(x)
 		}
 	}
@@ -143,56 +146,61 @@ func (l *lowerer) copyValues(values []ast.Expr, targets []types.Type) {
 	}
 }
 
-// omitUnconvertedTags handles the results of a call that become empty interfaces although
-// convertResults has not converted them, in places where spreadResults cannot either. It records
-// that values of their types can lack a tag.
+// omitUnconvertedTags records that the results of a call can enter empty interfaces without a tag.
+// It runs after convertResults, which leaves some calls as they are, in the places where
+// spreadResults cannot convert the results either.
 func (l *lowerer) omitUnconvertedTags(values []ast.Expr, targets []types.Type) {
 	if len(values) != 1 {
 		return
 	}
 	results, ok := l.typeOf(values[0]).(*types.Tuple)
+	if !ok {
+		return
+	}
 	for i, to := range targets {
-		if ok && isEmptyInterface(to) {
+		if isEmptyInterface(to) {
 			l.omitTags(results.At(i).Type())
 		}
 	}
 }
 
-func (l *lowerer) copyArguments(n *ast.CallExpr) {
-	fun := l.info.Types[n.Fun]
+// copyArguments rewrites the arguments of a call or a conversion that become values of interfaces.
+func (l *lowerer) copyArguments(call *ast.CallExpr) {
+	fun := l.info.Types[call.Fun]
 	if fun.IsType() {
-		l.copyOperand(&n.Args[0], fun.Type)
+		l.copyOperand(&call.Args[0], fun.Type)
 		return
 	}
-	sig, ok := l.underlying(n.Fun).(*types.Signature)
+	sig, ok := l.underlying(call.Fun).(*types.Signature)
 	if !ok || sig.Params().Len() == 0 {
 		return
 	}
-	if id, ok := ast.Unparen(n.Fun).(*ast.Ident); ok && fun.IsBuiltin() && id.Name == "delete" && len(n.Args) == 2 {
-		l.tagKey(&n.Args[1], l.underlying(n.Args[0]))
+	if id, ok := ast.Unparen(call.Fun).(*ast.Ident); ok && fun.IsBuiltin() && id.Name == "delete" && len(call.Args) == 2 {
+		l.tagKey(&call.Args[1], l.underlying(call.Args[0]))
 		return
 	}
 	// The callee is compiled code that must get its operands without tags.
-	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.keepsTags(n)
-	if len(n.Args) == 1 && !compiled && !fun.IsBuiltin() {
-		if results, ok := l.typeOf(n.Args[0]).(*types.Tuple); ok {
+	compiled := sig.Params().At(0).Pkg() != l.pkg && !fun.IsBuiltin() && !l.keepsTags(call)
+	// In f(g()), the results of g become the arguments.
+	if len(call.Args) == 1 && !compiled && !fun.IsBuiltin() {
+		if results, ok := l.typeOf(call.Args[0]).(*types.Tuple); ok {
 			targets := make([]types.Type, results.Len())
 			for i := range targets {
-				targets[i], _ = paramType(sig, i, false)
+				targets[i] = targetOfArg(sig, i)
 			}
-			l.convertResults(&n.Args[0], targets)
-			l.omitUnconvertedTags(n.Args, targets)
+			l.convertResults(&call.Args[0], targets)
+			l.omitUnconvertedTags(call.Args, targets)
 			return
 		}
 	}
-	for i := range n.Args {
-		t, isElement := paramType(sig, i, n.Ellipsis.IsValid())
+	for i := range call.Args {
+		t, isElement := paramType(sig, i, call.Ellipsis.IsValid())
 		if compiled && isEmptyInterface(t) { // compiled code gets a copy
 			continue
 		}
-		l.copyOperand(&n.Args[i], t)
+		l.copyOperand(&call.Args[i], t)
 		if isElement && isEmptyInterface(t) {
-			l.keepListWhole(&n.Args[i])
+			l.keepListWhole(&call.Args[i])
 		}
 	}
 }
@@ -208,10 +216,16 @@ func paramType(sig *types.Signature, i int, ellipsis bool) (t types.Type, isElem
 	return t, false
 }
 
+// targetOfArg is paramType for a call without "...".
+func targetOfArg(sig *types.Signature, i int) types.Type {
+	t, _ := paramType(sig, i, false)
+	return t
+}
+
 // keepsTags reports whether the operands of a call must keep their tags: it calls a function
 // value, or a function of storingPackages, which gives its operands back later.
-func (l *lowerer) keepsTags(n *ast.CallExpr) bool {
-	if sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr); ok {
+func (l *lowerer) keepsTags(call *ast.CallExpr) bool {
+	if sel, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr); ok {
 		if f, ok := l.info.Uses[sel.Sel].(*types.Func); ok {
 			return f.Pkg() != nil && slices.Contains(storingPackages, f.Pkg().Path())
 		}
@@ -231,6 +245,7 @@ func (l *lowerer) keepListWhole(x *ast.Expr) {
 	l.setType(*x, anyType)
 }
 
+// copyElements rewrites the keys and elements of a literal that become values of interfaces.
 func (l *lowerer) copyElements(n *ast.CompositeLit) {
 	t := l.underlying(n)
 	if p, ok := t.(*types.Pointer); ok { // an element of type *T can omit &T
@@ -277,16 +292,16 @@ func (l *lowerer) copyOperand(x *ast.Expr, to types.Type) {
 		*x = converted
 		return
 	}
-	if !l.isFresh(*x) {
-		*x = l.copied(*x, from)
+	if !l.hasNewMemory(*x) {
+		*x = l.copyOf(*x, from)
 	}
 }
 
-// copied returns an expression for a copy of x, whose type is t, in new memory.
-func (l *lowerer) copied(x ast.Expr, t types.Type) ast.Expr {
+// copyOf returns an expression for a copy of x, whose type is t, in new memory.
+func (l *lowerer) copyOf(x ast.Expr, t types.Type) ast.Expr {
 	text := l.typeSource(t)
 	param, start := exactParam(t, text) // the parameter v, passed so that a zero keeps its sign
-	call := callFunc(l.generate("copy", fmt.Sprintf("(%s) *%s { %sreturn &v }", param, text, start), t), x, x.Pos())
+	call := callFunc(l.generateFunc("copy", fmt.Sprintf("(%s) *%s { %sreturn &v }", param, text, start), t), x, x.Pos())
 	l.setType(call, types.NewPointer(t))
 	out := &ast.StarExpr{Star: x.Pos(), X: call}
 	l.setType(out, t)
@@ -305,25 +320,32 @@ func (l *lowerer) toStandardInterface(x ast.Expr, from, to types.Type) (ast.Expr
 	return call, true
 }
 
-// wrapperFunc returns the generated function that toStandardInterface calls.
+// wrapperFunc returns a generated function that converts a value of a cell's type to a standard
+// interface, or false for other types. Yaegi puts the value into a wrapper, a struct with the
+// methods of the interface. The host then labels the wrapper with the value and the name of its
+// type.
 func (l *lowerer) wrapperFunc(from, to types.Type) (name string, ok bool) {
 	if !l.hasCellMethods(from) || !l.isStandardInterface(to) {
 		return "", false
 	}
 	fromText, toText := l.typeSource(from), l.typeSource(to)
-	wrap := l.generate("wrap", wrapperSource(from, fromText, toText), from)
+	wrap := l.generateFunc("wrap", wrapperSource(from, fromText, toText), from)
 	param, start := exactParam(from, fromText)
 	code := fmt.Sprintf("(%s) %s { %sw := %s(v); %s.Label(&w, v, %q); return w }", param, toText, start, wrap, hostName, l.typeName(from))
-	return l.generate("label", code, from), true
+	return l.generateFunc("label", code, from), true
 }
 
-// converted returns a generated operand of type from as it must be assigned to the type to.
-func (l *lowerer) converted(x ast.Expr, from, to types.Type) ast.Expr {
-	if name, ok := l.converterFunc(from, to, false); ok {
+// convertGenerated returns a generated operand of the type from, with the conversion that its
+// assignment to the other type needs.
+func (l *lowerer) convertGenerated(x ast.Expr, from, to types.Type) ast.Expr {
+	if name, ok := l.converterFunc(from, to, mayBox); ok {
 		return callFunc(name, x, x.Pos())
 	}
 	return x
 }
+
+// mayBox is the argument unboxed of converterFunc for an operand that yaegi is free to box.
+const mayBox = false
 
 // converterFunc returns the name of a generated function that converts a value to a standard or an
 // empty interface. It reports false if the assignment needs none. The parameter unboxed is true for
@@ -342,26 +364,28 @@ func (l *lowerer) converterFunc(from, to types.Type, unboxed bool) (name string,
 // receiver from the wrapped variable at each call. So for nil, the function wraps another value and
 // then sets the variable to nil.
 func wrapperSource(t types.Type, from, to string) string {
-	other := ""
+	nonNil := ""
 	switch t.Underlying().(type) {
 	case *types.Pointer:
-		other = "new(" + strings.TrimPrefix(from, "*") + ")"
+		nonNil = "new(" + strings.TrimPrefix(from, "*") + ")"
 	case *types.Slice, *types.Map, *types.Chan:
-		other = "make(" + from + ", 0)"
+		nonNil = "make(" + from + ", 0)"
 	}
 	param, start := exactParam(t, from)
 	if _, isFunc := t.Underlying().(*types.Signature); isFunc {
 		start = fmt.Sprintf("if v == nil { %s.RefuseNil(%q, %q) }; ", hostName, from, to)
 	}
-	if other != "" {
-		start = fmt.Sprintf("if v == nil { other := %s; null := v; v = other; var w %s = v; v = null; %s.HoldNil(&w); return w }; ", other, to, hostName)
+	if nonNil != "" {
+		start = fmt.Sprintf("if v == nil { other := %s; null := v; v = other; var w %s = v; v = null; %s.HoldNil(&w); return w }; ", nonNil, to, hostName)
 	}
 	return fmt.Sprintf("(%s) %s { %sreturn v }", param, to, start)
 }
 
 // convertResults passes the results of a call through a generated function if one of them becomes
 // the value of a standard or empty interface, because yaegi forwards results without converting
-// them. targets has the types to which they are assigned.
+// them. targets has the types to which they are assigned:
+//
+//	func(v0 A, v1 *E) (A, error) { v1w := wrap(v1); return v0, v1w }(g())
 func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 	results, ok := l.typeOf(*x).(*types.Tuple)
 	if _, isCall := ast.Unparen(*x).(*ast.CallExpr); !ok || !isCall || results.Len() != len(targets) {
@@ -373,11 +397,12 @@ func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 	if !slices.ContainsFunc(targets, func(t types.Type) bool { return t != nil && types.IsInterface(t) }) {
 		return
 	}
-	var names, params, outputs []string
+	var params, resultTexts, returned []string // parts of the generated function
 	var converted []*types.Var
 	conversions := ""
 	for i, to := range targets {
-		from, v := results.At(i).Type(), gosrc.Reserved+"v"+strconv.Itoa(i)
+		from := results.At(i).Type()
+		v := gosrc.Reserved + "v" + strconv.Itoa(i)
 		if holdsFloat(from) {
 			return // a parameter would lose the sign of a negative zero
 		}
@@ -388,14 +413,16 @@ func (l *lowerer) convertResults(x *ast.Expr, targets []types.Type) {
 		} else {
 			to = from
 		}
-		names, params, outputs = append(names, output), append(params, v+" "+l.typeSource(from)), append(outputs, l.typeSource(to))
+		returned = append(returned, output)
+		params = append(params, v+" "+l.typeSource(from))
+		resultTexts = append(resultTexts, l.typeSource(to))
 		converted = append(converted, types.NewParam(token.NoPos, l.pkg, "", to))
 	}
 	if conversions == "" {
 		return
 	}
-	code := fmt.Sprintf("(%s) (%s) { %sreturn %s }", strings.Join(params, ", "), strings.Join(outputs, ", "), conversions, strings.Join(names, ", "))
-	*x = callFunc(l.generate("results", code, tupleTypes(results)...), ast.Unparen(*x), (*x).Pos())
+	code := fmt.Sprintf("(%s) (%s) { %sreturn %s }", strings.Join(params, ", "), strings.Join(resultTexts, ", "), conversions, strings.Join(returned, ", "))
+	*x = callFunc(l.generateFunc("results", code, tupleTypes(results)...), ast.Unparen(*x), (*x).Pos())
 	l.setType(*x, types.NewTuple(converted...))
 }
 
@@ -413,14 +440,14 @@ func (l *lowerer) spreadResults(values []ast.Expr, targets []types.Type) (list [
 	pos := values[0].Pos()
 	call := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: values}
 	for i, to := range targets {
-		t := l.newTemp(pos)
-		call.Lhs = append(call.Lhs, t)
+		temp := l.newTemp(pos)
+		call.Lhs = append(call.Lhs, temp)
 		if convert, ok := l.converterFunc(results.At(i).Type(), to, l.unboxed[values[0]]); ok {
-			converted := callFunc(convert, copyIdent(t), pos)
-			t = l.newTemp(pos)
-			list = append(list, define(t, converted))
+			converted := callFunc(convert, copyIdent(temp), pos)
+			temp = l.newTemp(pos)
+			list = append(list, define(temp, converted))
 		}
-		temps = append(temps, copyIdent(t))
+		temps = append(temps, copyIdent(temp))
 	}
 	if list == nil {
 		return nil, nil
@@ -430,21 +457,21 @@ func (l *lowerer) spreadResults(values []ast.Expr, targets []types.Type) (list [
 
 // assignSpread replaces an assignment or definition whose results need spreadResults. It returns
 // nil for other ones.
-func (l *lowerer) assignSpread(x *ast.AssignStmt) []ast.Stmt {
-	list, temps := l.spreadResults(x.Rhs, targetTypes(l, x.Lhs))
-	for i, t := range temps {
-		if id, ok := x.Lhs[i].(*ast.Ident); ok && id.Name != "_" && l.info.Defs[id] != nil && x.Tok == token.DEFINE {
-			list = append(list, define(id, t))
+func (l *lowerer) assignSpread(stmt *ast.AssignStmt) []ast.Stmt {
+	list, temps := l.spreadResults(stmt.Rhs, targetTypes(l, stmt.Lhs))
+	for i, temp := range temps {
+		if id, ok := stmt.Lhs[i].(*ast.Ident); ok && id.Name != "_" && l.info.Defs[id] != nil && stmt.Tok == token.DEFINE {
+			list = append(list, define(id, temp))
 		} else {
-			list = append(list, assign(x.Lhs[i], t))
+			list = append(list, assign(stmt.Lhs[i], temp))
 		}
 	}
 	return list
 }
 
-// isFresh reports whether an expression is a constant or a literal of a struct, for which yaegi
-// makes new memory.
-func (l *lowerer) isFresh(x ast.Expr) bool {
+// hasNewMemory reports whether an expression is a constant or a literal of a struct, for which
+// yaegi makes new memory.
+func (l *lowerer) hasNewMemory(x ast.Expr) bool {
 	_, literal := ast.Unparen(x).(*ast.CompositeLit)
 	_, isStruct := l.underlying(x).(*types.Struct)
 	return (literal && isStruct) || l.info.Types[x].Value != nil
@@ -459,4 +486,14 @@ func (l *lowerer) hasCellMethods(t types.Type) bool {
 	}
 	n, ok := base.(*types.Named)
 	return ok && n.Obj().Pkg() == l.pkg && !types.IsInterface(n) && types.NewMethodSet(t).Len() > 0
+}
+
+// anyVarType reports whether the test is true for the type of any field, parameter or result.
+func anyVarType(vars iter.Seq[*types.Var], test func(types.Type) bool) bool {
+	for v := range vars {
+		if test(v.Type()) {
+			return true
+		}
+	}
+	return false
 }

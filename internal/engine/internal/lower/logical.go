@@ -15,11 +15,11 @@ import (
 //     key with its value.
 //   - Some operations cannot branch, so it evaluates the right operand in any case.
 //
-// It makes neither mistake with a right operand. So this file replaces a left operand x by true &&
-// x.
+// It makes neither mistake with a right operand. So this file guards a left operand x, which means
+// that it replaces x by "true && x".
 
 // guardConditions rewrites the operators && and || under a node, also those that lowering has made,
-// and the conditions of statements that cannot branch.
+// and those conditions of if, for and switch on which yaegi cannot branch.
 func (l *lowerer) guardConditions(root ast.Node) {
 	astutil.Apply(root, nil, func(cur *astutil.Cursor) bool {
 		switch n := cur.Node().(type) {
@@ -42,7 +42,8 @@ func (l *lowerer) guardConditions(root ast.Node) {
 	})
 }
 
-// guardCondition guards a condition that is an assertion or a conversion, which cannot branch.
+// guardCondition guards a condition that is an assertion or a conversion, because yaegi cannot
+// branch on these operations.
 func (l *lowerer) guardCondition(x *ast.Expr) {
 	switch n := ast.Unparen(*x).(type) {
 	case *ast.TypeAssertExpr:
@@ -67,7 +68,7 @@ func (l *lowerer) trueLike(x ast.Expr) ast.Expr {
 	if !ok {
 		return yes
 	}
-	l.at = x.Pos()
+	l.pos = x.Pos()
 	return callFunc(l.typeSource(named), yes, x.Pos())
 }
 

@@ -12,22 +12,25 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
-// lowerBinary lowers shifts and comparisons.
-func (l *lowerer) lowerBinary(n *ast.BinaryExpr) {
-	switch n.Op {
+// This file corrects operators: shifts and divisions, comparisons, and the operators & and * of
+// pointers. It also corrects nil keys of maps and conversions to interfaces.
+
+// lowerBinary lowers shifts, divisions and comparisons.
+func (l *lowerer) lowerBinary(binary *ast.BinaryExpr) {
+	switch binary.Op {
 	case token.SHL, token.SHR:
-		l.typeShiftedConstant(n)
-		l.checkShiftCount(&n.Y)
+		l.typeShiftedConstant(binary)
+		l.checkShiftCount(&binary.Y)
 	case token.QUO:
-		l.hideZero(&n.Y)
+		l.hideZeroDivisor(&binary.Y)
 	case token.EQL, token.NEQ:
-		if l.info.Types[n.X].IsNil() { // yaegi expects it on the right
-			n.X, n.Y = n.Y, n.X
+		if l.info.Types[binary.X].IsNil() { // yaegi expects it on the right
+			binary.X, binary.Y = binary.Y, binary.X
 		}
-		l.compareParts(n)
-		l.unifyOperandTypes(n)
-		l.compareInHost(n)
-		l.compareBoxes(n)
+		l.compareParts(binary)
+		l.unifyOperandTypes(binary)
+		l.compareInHost(binary)
+		l.compareBoxes(binary)
 	}
 }
 
@@ -36,7 +39,10 @@ func (l *lowerer) lowerIncDec(cur *astutil.Cursor, n *ast.IncDecStmt) {
 	if l.underlying(n.X) != types.Typ[types.Uintptr] {
 		return
 	}
-	op := map[token.Token]token.Token{token.INC: token.ADD_ASSIGN, token.DEC: token.SUB_ASSIGN}[n.Tok]
+	op := token.ADD_ASSIGN
+	if n.Tok == token.DEC {
+		op = token.SUB_ASSIGN
+	}
 	one := &ast.BasicLit{Kind: token.INT, ValuePos: n.TokPos, Value: "1"}
 	cur.Replace(&ast.AssignStmt{Lhs: []ast.Expr{n.X}, TokPos: n.TokPos, Tok: op, Rhs: []ast.Expr{one}})
 }
@@ -52,9 +58,9 @@ func (l *lowerer) checkShiftCount(count *ast.Expr) {
 	l.setType(*count, types.Typ[types.Uint64])
 }
 
-// hideZero passes a divisor through a function if it is a literal zero, because yaegi rejects such
-// a division even for floating-point numbers.
-func (l *lowerer) hideZero(divisor *ast.Expr) {
+// hideZeroDivisor passes a divisor through a function if it is a literal zero, because yaegi
+// rejects such a division even for floating-point numbers.
+func (l *lowerer) hideZeroDivisor(divisor *ast.Expr) {
 	lit, ok := ast.Unparen(*divisor).(*ast.BasicLit)
 	if !ok {
 		return
@@ -66,28 +72,30 @@ func (l *lowerer) hideZero(divisor *ast.Expr) {
 }
 
 // typeShiftedConstant writes the type of a shifted constant, because yaegi cannot infer it.
-func (l *lowerer) typeShiftedConstant(n *ast.BinaryExpr) {
-	lit, ok := ast.Unparen(n.X).(*ast.BasicLit)
+func (l *lowerer) typeShiftedConstant(binary *ast.BinaryExpr) {
+	lit, ok := ast.Unparen(binary.X).(*ast.BasicLit)
 	if !ok {
 		return
 	}
-	t := types.Default(l.typeOf(n))
+	t := types.Default(l.typeOf(binary))
 	value := constant.ToInt(constant.MakeFromLiteral(lit.Value, lit.Kind, 0))
-	n.X = callFunc(l.typeSource(t), &ast.BasicLit{Kind: token.INT, ValuePos: lit.Pos(), Value: value.ExactString()}, lit.Pos())
-	l.setType(n.X, t)
+	binary.X = callFunc(l.typeSource(t), &ast.BasicLit{Kind: token.INT, ValuePos: lit.Pos(), Value: value.ExactString()}, lit.Pos())
+	l.setType(binary.X, t)
 }
 
-// unifyOperandTypes converts an operand of a comparison so that both have the same named type.
-func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
-	x, y := l.typeOf(n.X), l.typeOf(n.Y)
+// unifyOperandTypes converts an operand of a comparison so that both have the same type. It refuses
+// to compare an interface of the cell with anything but nil.
+func (l *lowerer) unifyOperandTypes(binary *ast.BinaryExpr) {
+	x, y := l.typeOf(binary.X), l.typeOf(binary.Y)
 	if x == nil || y == nil {
 		return
 	}
-	if isDeclaredInterface(x, l.pkg) && !l.info.Types[n.Y].IsNil() || isDeclaredInterface(y, l.pkg) && !l.info.Types[n.X].IsNil() {
-		l.refuse(n.OpPos, "comparing values of an interface with methods", "the engine yaegi does not support it: compare the values inside")
+	leftIsNil, rightIsNil := l.info.Types[binary.X].IsNil(), l.info.Types[binary.Y].IsNil()
+	if (l.isCellInterface(x) && !rightIsNil) || (l.isCellInterface(y) && !leftIsNil) {
+		l.refuse(binary.OpPos, "comparing values of an interface with methods", "the engine yaegi does not support it: compare the values inside")
 	}
 	if types.Identical(x, y) {
-		l.compareCallResults(n, x)
+		l.compareCallResults(binary, x)
 		return
 	}
 	if types.IsInterface(x) || types.IsInterface(y) || x == types.Typ[types.UntypedNil] || y == types.Typ[types.UntypedNil] {
@@ -95,22 +103,20 @@ func (l *lowerer) unifyOperandTypes(n *ast.BinaryExpr) {
 	}
 	// Only arrays and channels need a conversion. A bidirectional channel converts to the other
 	// operand's type, and an unnamed array to the named one.
-	switch a := x.Underlying().(type) {
+	var convertsLeft bool
+	switch left := x.Underlying().(type) {
 	case *types.Array:
+		_, isNamed := x.(*types.Named)
+		convertsLeft = !isNamed
 	case *types.Chan:
-		if a.Dir() == types.SendRecv {
-			n.X = l.convert(n.X, y)
-		} else {
-			n.Y = l.convert(n.Y, x)
-		}
-		return
+		convertsLeft = left.Dir() == types.SendRecv
 	default:
 		return
 	}
-	if _, named := x.(*types.Named); named {
-		n.Y = l.convert(n.Y, x)
+	if convertsLeft {
+		binary.X = l.convert(binary.X, y)
 	} else {
-		n.X = l.convert(n.X, y)
+		binary.Y = l.convert(binary.Y, x)
 	}
 }
 
@@ -125,21 +131,19 @@ func (l *lowerer) convert(x ast.Expr, t types.Type) ast.Expr {
 
 // compareCallResults compares arrays and structs that calls return in a generated function, because
 // yaegi has no memory for the two results.
-func (l *lowerer) compareCallResults(n *ast.BinaryExpr, t types.Type) {
-	switch t.Underlying().(type) {
-	case *types.Array, *types.Struct:
-	default:
+func (l *lowerer) compareCallResults(binary *ast.BinaryExpr, t types.Type) {
+	_, isArray := t.Underlying().(*types.Array)
+	_, isStruct := t.Underlying().(*types.Struct)
+	hasCall := containsCall(binary.X) || containsCall(binary.Y)
+	if (!isArray && !isStruct) || !hasCall {
 		return
 	}
-	if !containsCall(n.X) && !containsCall(n.Y) {
-		return
-	}
-	name := l.generate("same", fmt.Sprintf("(a, b %s) bool { return a == b }", l.typeSource(t)), t)
-	pos := n.X.Pos()
-	same := &ast.CallExpr{Fun: ident(name, pos), Lparen: pos, Args: []ast.Expr{n.X, n.Y}, Rparen: pos}
+	name := l.generateFunc("same", fmt.Sprintf("(a, b %s) bool { return a == b }", l.typeSource(t)), t)
+	pos := binary.X.Pos()
+	same := callAt(pos, name, binary.X, binary.Y)
 	l.setType(same, types.Typ[types.Bool])
 	// The operator stays, so a != b becomes same(a, b) != true.
-	n.X, n.Y = same, ident("true", pos)
+	binary.X, binary.Y = same, ident("true", pos)
 }
 
 // lowerAddressOf replaces &*p by a call that checks p, because yaegi rejects many operands there.
@@ -165,7 +169,7 @@ func (l *lowerer) checkIndirection(cur *astutil.Cursor, n *ast.StarExpr) {
 // checkedPointer returns an expression for the pointer p of type t that panics if p is nil.
 func (l *lowerer) checkedPointer(p ast.Expr, t types.Type) ast.Expr {
 	code := fmt.Sprintf("(p %[1]s) %[1]s { if p == nil { %[2]s.PanicNil() }; return p }", l.typeSource(t), hostName)
-	call := callFunc(l.generate("checked", code, t), p, p.Pos())
+	call := callFunc(l.generateFunc("checked", code, t), p, p.Pos())
 	l.setType(call, t)
 	return call
 }
@@ -189,24 +193,24 @@ func (l *lowerer) checkMapValues(n *ast.CompositeLit) {
 	for _, element := range n.Elts {
 		pair := element.(*ast.KeyValueExpr)
 		if _, isIndirection := ast.Unparen(pair.Value).(*ast.StarExpr); isIndirection {
-			pair.Value = l.copied(pair.Value, l.typeOf(pair.Value))
+			pair.Value = l.copyOf(pair.Value, l.typeOf(pair.Value))
 		}
 	}
 }
 
 // writeAddressOf writes the omitted &T of an element of type *T, which yaegi understands only for
 // structs.
-func (l *lowerer) writeAddressOf(cur *astutil.Cursor, n *ast.CompositeLit) {
-	p, ok := l.underlying(n).(*types.Pointer)
+func (l *lowerer) writeAddressOf(cur *astutil.Cursor, lit *ast.CompositeLit) {
+	p, ok := l.underlying(lit).(*types.Pointer)
 	if !ok {
 		return
 	}
 	if _, isStruct := p.Elem().Underlying().(*types.Struct); isStruct {
 		return
 	}
-	n.Type = gosrc.MustParseExpr(l.typeSource(p.Elem()), n.Pos())
-	l.setType(n, p.Elem())
-	cur.Replace(&ast.UnaryExpr{OpPos: n.Pos(), Op: token.AND, X: n})
+	lit.Type = gosrc.MustParseExpr(l.typeSource(p.Elem()), lit.Pos())
+	l.setType(lit, p.Elem())
+	cur.Replace(&ast.UnaryExpr{OpPos: lit.Pos(), Op: token.AND, X: lit})
 }
 
 // typeNilKey converts a nil map key to the key type.
@@ -223,28 +227,28 @@ func (l *lowerer) typeNilKey(n *ast.IndexExpr) {
 
 // lowerInterfaceConversion converts a value to an interface by passing it to a generated function.
 // Yaegi would skip the conversion, and use the value itself.
-func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, n *ast.CallExpr) {
-	tv, ok := l.info.Types[n.Fun]
-	if !ok || !tv.IsType() || len(n.Args) != 1 || l.info.Types[n.Args[0]].IsNil() {
+func (l *lowerer) lowerInterfaceConversion(cur *astutil.Cursor, call *ast.CallExpr) {
+	tv, ok := l.info.Types[call.Fun]
+	if !ok || !tv.IsType() || len(call.Args) != 1 || l.info.Types[call.Args[0]].IsNil() {
 		return
 	}
-	changesNothing := isEmptyInterface(tv.Type) && isEmptyInterface(l.typeOf(n.Args[0]))
+	changesNothing := isEmptyInterface(tv.Type) && isEmptyInterface(l.typeOf(call.Args[0]))
 	if types.IsInterface(tv.Type) && !changesNothing {
-		l.callHelper(cur, n, l.identityFunc(tv.Type))
+		l.callHelper(cur, call, l.identityFunc(tv.Type))
 	}
 }
 
 // compareInHost lets the host compare the values of a standard interface. Yaegi wraps the values of
 // the cell's types in structs that cannot be compared.
-func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
-	iface := l.typeOf(n.X)
+func (l *lowerer) compareInHost(binary *ast.BinaryExpr) {
+	iface := l.typeOf(binary.X)
 	if !l.isStandardInterface(iface) {
-		iface = l.typeOf(n.Y)
+		iface = l.typeOf(binary.Y)
 	}
 	if !l.isStandardInterface(iface) {
 		return
 	}
-	operands := []ast.Expr{n.X, n.Y}
+	operands := []ast.Expr{binary.X, binary.Y}
 	for i, x := range operands {
 		if l.isStandardInterface(l.typeOf(x)) {
 			continue
@@ -255,12 +259,12 @@ func (l *lowerer) compareInHost(n *ast.BinaryExpr) {
 		}
 		operands[i] = converted
 	}
-	l.compareByCall(n, hostCall("Equal", operands...))
+	l.compareByCall(binary, hostCall("Equal", operands...))
 }
 
-// compareByCall replaces the operands of a comparison by the call equal and the constant true. So a
-// != b becomes equal(a, b) != true.
-func (l *lowerer) compareByCall(n *ast.BinaryExpr, equal ast.Expr) {
-	n.X, n.Y = equal, ident("true", n.X.Pos())
-	l.setType(n.X, types.Typ[types.Bool])
+// compareByCall turns a == b into equal == true, and a != b into equal != true. The expression
+// equal is a call that compares a and b.
+func (l *lowerer) compareByCall(binary *ast.BinaryExpr, equal ast.Expr) {
+	binary.X, binary.Y = equal, ident("true", binary.X.Pos())
+	l.setType(binary.X, types.Typ[types.Bool])
 }

@@ -10,37 +10,37 @@ import (
 )
 
 // For a value in an interface, yaegi takes the first promoted method that it finds, even if another
-// one hides it. It looks for a method of an embedded standard type in the wrong field. This file
-// declares a forwarder for such a method: a method of the outer type that calls the promoted one.
-// Where that is impossible, it refuses the conversion to an interface.
+// one hides it. It also looks for a method of an embedded standard type in the wrong field. This
+// file declares a forwarder for such a method: a method of the outer type that calls the promoted
+// one. Where that is impossible, it refuses the conversion to an interface.
 
 // forwarders returns the source of the forwarders for the type with the given name.
 func (l *lowerer) forwarders(name string) string {
-	o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
-	if !ok || o.IsAlias() {
+	obj, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
+	if !ok || obj.IsAlias() {
 		return ""
 	}
 	var b strings.Builder
-	for m := range types.NewMethodSet(types.NewPointer(o.Type())).Methods() {
-		if !l.isForwarded(o.Type(), m) {
+	for method := range types.NewMethodSet(types.NewPointer(obj.Type())).Methods() {
+		if !l.isForwarded(obj.Type(), method) {
 			continue
 		}
 		receiver := name
 		// Only the pointer type has the method.
-		if types.NewMethodSet(o.Type()).Lookup(m.Obj().Pkg(), m.Obj().Name()) == nil {
+		if types.NewMethodSet(obj.Type()).Lookup(method.Obj().Pkg(), method.Obj().Name()) == nil {
 			receiver = "*" + name
 		}
-		sig := m.Obj().(*types.Func).Signature()
+		sig := method.Obj().(*types.Func).Signature()
 		params, args := l.paramList(sig)
 		results := l.resultList(sig)
-		call := fmt.Sprintf("__r.%s%s(%s)", embeddedPath(o.Type(), m), m.Obj().Name(), args)
-		fmt.Fprintf(&b, "\nfunc (__r %s) %s(%s) %s { %s }", receiver, m.Obj().Name(), params, results, returning(sig, call))
+		call := fmt.Sprintf("__r.%s%s(%s)", embeddedPath(obj.Type(), method), method.Obj().Name(), args)
+		fmt.Fprintf(&b, "\nfunc (__r %s) %s(%s) %s { %s }", receiver, method.Obj().Name(), params, results, returnResultsSource(sig, call))
 	}
 	return b.String()
 }
 
-// returning returns statements that make a call and return its results.
-func returning(sig *types.Signature, call string) string {
+// returnResultsSource returns statements that make a call and return its results.
+func returnResultsSource(sig *types.Signature, call string) string {
 	var names []string
 	for i := range sig.Results().Len() {
 		names = append(names, fmt.Sprintf("__v%d", i))
@@ -51,25 +51,32 @@ func returning(sig *types.Signature, call string) string {
 	return fmt.Sprintf("%[1]s := %[2]s; return %[1]s", strings.Join(names, ", "), call)
 }
 
+// embeddedIndexes returns the indexes of the embedded fields that lead to a selected field or
+// method.
+func embeddedIndexes(sel *types.Selection) []int { return sel.Index()[:len(sel.Index())-1] }
+
+// isPromoted reports whether a selected field or method belongs to an embedded field.
+func isPromoted(sel *types.Selection) bool { return len(sel.Index()) > 1 }
+
 // embeddedPath returns the names of the fields that lead to a promoted method, each with a dot.
-func embeddedPath(t types.Type, m *types.Selection) (path string) {
-	// Index has the embedded fields on the way, and last the method itself.
-	for _, i := range m.Index()[:len(m.Index())-1] {
+func embeddedPath(t types.Type, method *types.Selection) (path string) {
+	for _, i := range embeddedIndexes(method) {
 		f := structOf(t).Field(i)
-		if !f.Exported() && f.Pkg().Path() != "main" {
+		if !f.Exported() && f.Pkg().Path() != "main" { // the cell cannot name this field
 			break
 		}
-		path, t = path+f.Name()+".", f.Type()
+		path += f.Name() + "."
+		t = f.Type()
 	}
 	return path
 }
 
 // canWritePath reports whether yaegi accepts the fields that lead to a promoted member. It takes a
 // field for ambiguous if a deeper member has its name.
-func canWritePath(t types.Type, m *types.Selection) bool {
-	for _, i := range m.Index()[:len(m.Index())-1] {
+func canWritePath(t types.Type, method *types.Selection) bool {
+	for _, i := range embeddedIndexes(method) {
 		f := structOf(t).Field(i)
-		if hidesMember(t, f.Name()) {
+		if hasDuplicateMember(t, f.Name()) {
 			return false
 		}
 		t = f.Type()
@@ -82,6 +89,7 @@ func structOf(t types.Type) *types.Struct {
 	return withoutPointer(t).Underlying().(*types.Struct)
 }
 
+// withoutPointer returns the type that t points to, or t if it is no pointer.
 func withoutPointer(t types.Type) types.Type {
 	if p, ok := t.Underlying().(*types.Pointer); ok {
 		return types.Unalias(p.Elem())
@@ -89,20 +97,22 @@ func withoutPointer(t types.Type) types.Type {
 	return types.Unalias(t)
 }
 
-// isForwarded reports whether forwarders declares the method m for t, or for the type that t points
-// to. A method of a standard type must mention no package except io, because yaegi may lack it.
-func (l *lowerer) isForwarded(t types.Type, m *types.Selection) bool {
+// isForwarded reports whether forwarders declares a promoted method for t, or for the type that t
+// points to. A method of a standard type must mention no package except io, because yaegi may lack
+// it.
+func (l *lowerer) isForwarded(t types.Type, method *types.Selection) bool {
 	n, ok := withoutPointer(t).(*types.Named)
-	// A local type can declare no methods. A method with one index is not promoted.
-	if !ok || n.Obj().Parent() != l.pkg.Scope() || len(m.Index()) < 2 || !canWritePath(t, m) {
+	// A local type can declare no methods.
+	if !ok || n.Obj().Parent() != l.pkg.Scope() || !isPromoted(method) || !canWritePath(t, method) {
 		return false
 	}
-	f := m.Obj().(*types.Func)
+	f := method.Obj().(*types.Func)
 	if f.Pkg() == l.pkg {
-		return hidesMember(n, f.Name())
+		return hasDuplicateMember(n, f.Name())
 	}
+	// Writing the signature visits each package that it mentions.
 	mentionsPackage := false
-	gosrc.TypeString(m.Type(), func(p *types.Package) string {
+	gosrc.TypeString(method.Type(), func(p *types.Package) string {
 		mentionsPackage = mentionsPackage || p.Path() != "io"
 		return ""
 	})
@@ -118,24 +128,24 @@ func (l *lowerer) missedMethod(t, iface types.Type) string {
 	}
 	methods := types.NewMethodSet(t)
 	for wanted := range iface.Underlying().(*types.Interface).Methods() {
-		m := methods.Lookup(wanted.Pkg(), wanted.Name())
-		if m == nil || len(m.Index()) < 2 || l.isForwarded(t, m) {
+		method := methods.Lookup(wanted.Pkg(), wanted.Name())
+		if method == nil || !isPromoted(method) || l.isForwarded(t, method) {
 			continue
 		}
-		if l.findsHidden(t, m) || (l.isStandardInterface(iface) && l.missesField(t, m)) {
+		if l.findsHidden(t, method) || (l.isStandardInterface(iface) && l.missesField(t, method)) {
 			return wanted.Name()
 		}
 	}
 	return ""
 }
 
-// findsHidden reports whether yaegi would take a method of an earlier field for the promoted method
-// m.
-func (l *lowerer) findsHidden(t types.Type, m *types.Selection) bool {
-	for _, i := range m.Index()[:len(m.Index())-1] {
+// findsHidden reports whether yaegi would find a hidden method of the same name in an earlier
+// field, in place of the promoted method.
+func (l *lowerer) findsHidden(t types.Type, method *types.Selection) bool {
+	for _, i := range embeddedIndexes(method) {
 		s := structOf(t)
-		for j := range i {
-			o, _, _ := types.LookupFieldOrMethod(s.Field(j).Type(), true, l.pkg, m.Obj().Name())
+		for j := range i { // the fields before the embedded field on the path
+			o, _, _ := types.LookupFieldOrMethod(s.Field(j).Type(), true, l.pkg, method.Obj().Name())
 			if f, ok := o.(*types.Func); ok && s.Field(j).Embedded() && f.Pkg() == l.pkg {
 				return true
 			}
@@ -147,9 +157,9 @@ func (l *lowerer) findsHidden(t types.Type, m *types.Selection) bool {
 
 // missesField reports whether yaegi would look for a method of a standard type in the last field of
 // a struct, while it belongs to another one.
-func (l *lowerer) missesField(t types.Type, m *types.Selection) bool {
+func (l *lowerer) missesField(t types.Type, method *types.Selection) bool {
 	_, isPointer := t.Underlying().(*types.Pointer)
-	return m.Obj().Pkg() != l.pkg && !isPointer && m.Index()[0] != structOf(t).NumFields()-1
+	return method.Obj().Pkg() != l.pkg && !isPointer && method.Index()[0] != structOf(t).NumFields()-1
 }
 
 // refuseMissedMethod refuses the conversion of a value to an interface if yaegi would not find a

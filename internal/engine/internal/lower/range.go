@@ -10,76 +10,78 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file rewrites range statements. rangeOver chooses the rewrite by the type of the range
+// expression, and rangefunc.go has the range over a function.
+
 // rangeStmt lowers a range statement. It evaluates a channel or calls in the range expression once,
 // before the loop, because yaegi would evaluate them again in each iteration.
-func (s *stmtLowerer) rangeStmt(x *ast.RangeStmt) []ast.Stmt {
-	s.funcLiterals(x.X)
-	t := s.l.typeOf(x.X)
+func (s *stmtLowerer) rangeStmt(loop *ast.RangeStmt) []ast.Stmt {
+	s.lowerFuncLits(loop.X)
+	t := s.l.typeOf(loop.X)
 	_, isFunc := t.Underlying().(*types.Signature)
 	_, isChan := t.Underlying().(*types.Chan)
-	if isChan || (!isFunc && containsCall(x.X)) {
-		tmp := s.l.newTemp(x.X.Pos())
+	if isChan || (!isFunc && containsCall(loop.X)) {
+		tmp := s.l.newTemp(loop.X.Pos())
 		s.l.setType(tmp, t)
-		pre := define(tmp, x.X)
-		x.X = tmp
-		return append([]ast.Stmt{pre}, s.rangeOver(x, t)...)
+		pre := define(tmp, loop.X)
+		loop.X = tmp
+		return append([]ast.Stmt{pre}, s.rangeOver(loop, t)...)
 	}
-	return s.rangeOver(x, t)
+	return s.rangeOver(loop, t)
 }
 
-func (s *stmtLowerer) rangeOver(x *ast.RangeStmt, t types.Type) []ast.Stmt {
-	if key, ok := x.Key.(*ast.Ident); ok && s.isAssigned(s.l.info.Defs[key], x.Body) {
-		s.captured[s.l.info.Defs[key]] = true // it needs a copy, because yaegi counts the iterations in it
+// rangeOver lowers a range statement whose range expression has the type t.
+func (s *stmtLowerer) rangeOver(loop *ast.RangeStmt, t types.Type) []ast.Stmt {
+	// Yaegi counts the iterations in the key, so a body that assigns to the key needs a copy of it.
+	if key, ok := loop.Key.(*ast.Ident); ok && s.isAssigned(s.l.info.Defs[key], loop.Body) {
+		s.captured[s.l.info.Defs[key]] = true
 	}
 	s.loopDepth++
-	x.Body.List = s.list(x.Body.List)
+	loop.Body.List = s.stmtList(loop.Body.List)
 	s.loopDepth--
-	if n, ok := s.arrayLenOnly(x, t); ok {
-		x.X, x.Value = &ast.BasicLit{Kind: token.INT, Value: strconv.FormatInt(n, 10), ValuePos: x.X.Pos()}, nil
-		return s.rangeInt(x, types.Typ[types.Int])
+	if length, ok := s.arrayLenOnly(loop, t); ok {
+		loop.X = &ast.BasicLit{Kind: token.INT, Value: strconv.FormatInt(length, 10), ValuePos: loop.X.Pos()}
+		loop.Value = nil
+		return s.rangeInt(loop, types.Typ[types.Int])
 	}
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
 		if u.Info()&types.IsInteger != 0 {
-			return s.rangeInt(x, t)
+			return s.rangeInt(loop, t)
+		}
+		if u.Info()&types.IsString != 0 && !isOmitted(loop.Key) { // only the positions can be wrong
+			return s.rangeString(loop)
 		}
 	case *types.Signature:
-		return s.rangeFunc(x, u)
+		return s.rangeFunc(loop, u)
+	case *types.Pointer: // range over (*p)[:], because yaegi would overwrite another variable with the array
+		pos := loop.X.Pos()
+		array := &ast.ParenExpr{Lparen: pos, X: &ast.StarExpr{Star: pos, X: loop.X}, Rparen: pos}
+		loop.X = &ast.SliceExpr{X: array, Lbrack: pos, Rbrack: pos}
 	}
-	// Only a range over a string that uses the positions needs the rewrite.
-	if b, ok := t.Underlying().(*types.Basic); ok && b.Info()&types.IsString != 0 && x.Key != nil && !allBlank([]ast.Expr{x.Key}) {
-		return s.rangeString(x)
-	}
-	if _, isPointer := t.Underlying().(*types.Pointer); isPointer { // yaegi would overwrite another variable with the array
-		pos := x.X.Pos()
-		array := &ast.ParenExpr{Lparen: pos, X: &ast.StarExpr{Star: pos, X: x.X}, Rparen: pos}
-		x.X = &ast.SliceExpr{X: array, Lbrack: pos, Rbrack: pos}
-	}
-	if list := s.rangeByKeys(x, t); list != nil {
+	if list := s.rangeByKeys(loop, t); list != nil {
 		return list
 	}
-	if x.Tok != token.DEFINE {
-		return s.rangeAssign(x)
+	if loop.Tok != token.DEFINE {
+		return s.rangeAssign(loop)
 	}
+	s.copyCapturedRangeVars(loop)
+	return []ast.Stmt{loop}
+}
+
+// copyCapturedRangeVars gives each iteration a new copy of a key or value that a closure or a
+// pointer keeps. The loop ranges into a temporary, and the body begins with the copy.
+func (s *stmtLowerer) copyCapturedRangeVars(loop *ast.RangeStmt) {
 	var head []ast.Stmt
-	// ownCopy gives each iteration a new copy of a variable that a closure or a pointer keeps.
-	ownCopy := func(e ast.Expr) ast.Expr {
-		id, ok := e.(*ast.Ident)
-		if !ok || id.Name == "_" || !s.captured[s.l.info.Defs[id]] {
-			return e
+	for _, target := range []*ast.Expr{&loop.Key, &loop.Value} {
+		id, ok := (*target).(*ast.Ident)
+		if ok && id.Name != "_" && s.captured[s.l.info.Defs[id]] {
+			temp := s.l.newTemp(id.Pos())
+			head = append(head, define(copyIdent(id), copyIdent(temp)))
+			*target = temp
 		}
-		t := s.l.newTemp(id.Pos())
-		head = append(head, define(copyIdent(id), copyIdent(t)))
-		return t
 	}
-	if x.Key != nil {
-		x.Key = ownCopy(x.Key)
-	}
-	if x.Value != nil {
-		x.Value = ownCopy(x.Value)
-	}
-	x.Body.List = append(head, x.Body.List...)
-	return []ast.Stmt{x}
+	loop.Body.List = append(head, loop.Body.List...)
 }
 
 // isAssigned reports whether a statement in a block assigns to a variable, which may be nil.
@@ -107,125 +109,135 @@ func (s *stmtLowerer) isAssigned(v types.Object, block *ast.BlockStmt) bool {
 
 // rangeAssign ranges into new variables and assigns those to the original ones. Otherwise yaegi
 // replaces the original variables, and pointers to them become stale.
-func (s *stmtLowerer) rangeAssign(x *ast.RangeStmt) []ast.Stmt {
-	both := &ast.AssignStmt{TokPos: x.TokPos, Tok: token.ASSIGN}
-	into := func(e ast.Expr) ast.Expr {
-		if id, ok := e.(*ast.Ident); ok && id.Name == "_" || e == nil {
-			return e
+func (s *stmtLowerer) rangeAssign(loop *ast.RangeStmt) []ast.Stmt {
+	assignment := &ast.AssignStmt{TokPos: loop.TokPos, Tok: token.ASSIGN}
+	tempFor := func(target ast.Expr) ast.Expr {
+		if isOmitted(target) {
+			return target
 		}
-		t := s.l.newTemp(e.Pos())
-		both.Lhs, both.Rhs = append(both.Lhs, e), append(both.Rhs, copyIdent(t))
-		return t
+		temp := s.l.newTemp(target.Pos())
+		appendPair(assignment, target, copyIdent(temp))
+		return temp
 	}
-	x.Key, x.Value = into(x.Key), into(x.Value)
-	if len(both.Lhs) > 0 {
-		x.Tok = token.DEFINE
-		x.Body.List = append(s.assignOneByOne(both), x.Body.List...)
+	loop.Key, loop.Value = tempFor(loop.Key), tempFor(loop.Value)
+	if len(assignment.Lhs) > 0 {
+		loop.Tok = token.DEFINE
+		loop.Body.List = append(s.assignOneByOne(assignment), loop.Body.List...)
 	}
-	return []ast.Stmt{x}
+	return []ast.Stmt{loop}
 }
 
-// rangeInt replaces a range over an integer by a counting loop.
-func (s *stmtLowerer) rangeInt(x *ast.RangeStmt, t types.Type) []ast.Stmt {
-	pos := x.Pos()
-	if key, ok := x.Key.(*ast.Ident); ok && x.Tok == token.DEFINE && s.l.info.Defs[key] != nil {
+// rangeInt replaces a range over an integer by a counting loop:
+//
+//	limit := n; for counter := 0; counter < limit; counter++ { key := counter; body }
+func (s *stmtLowerer) rangeInt(loop *ast.RangeStmt, t types.Type) []ast.Stmt {
+	pos := loop.Pos()
+	// The counter gets the type of the key, if that is an integer.
+	if key, ok := loop.Key.(*ast.Ident); ok && loop.Tok == token.DEFINE && s.l.info.Defs[key] != nil {
 		t = s.l.info.Defs[key].Type()
-	} else if x.Key != nil && x.Tok == token.ASSIGN {
-		if kt := s.l.typeOf(x.Key); kt != nil && !types.IsInterface(kt) {
-			t = kt
+	} else if loop.Key != nil && loop.Tok == token.ASSIGN {
+		if keyType := s.l.typeOf(loop.Key); keyType != nil && !types.IsInterface(keyType) {
+			t = keyType
 		}
 	}
 	t = types.Default(t)
-	n, i := s.l.newTemp(pos), s.l.newTemp(pos)
+	limit, counter := s.l.newTemp(pos), s.l.newTemp(pos)
 	var head []ast.Stmt
-	if id, ok := x.Key.(*ast.Ident); x.Key != nil && !(ok && id.Name == "_") {
-		if x.Tok == token.DEFINE {
-			head = append(head, define(copyIdent(id), copyIdent(i)))
+	if !isOmitted(loop.Key) {
+		if loop.Tok == token.DEFINE {
+			head = append(head, define(copyIdent(loop.Key.(*ast.Ident)), copyIdent(counter)))
 		} else {
-			head = append(head, assign(x.Key, copyIdent(i)))
+			head = append(head, assign(loop.Key, copyIdent(counter)))
 		}
 	}
-	f := &ast.ForStmt{
+	counting := &ast.ForStmt{
 		For:  pos,
-		Init: define(i, s.l.convert(&ast.BasicLit{Kind: token.INT, Value: "0", ValuePos: pos}, t)),
-		Cond: &ast.BinaryExpr{X: copyIdent(i), OpPos: pos, Op: token.LSS, Y: copyIdent(n)},
-		Post: &ast.IncDecStmt{X: copyIdent(i), TokPos: pos, Tok: token.INC},
-		Body: &ast.BlockStmt{Lbrace: x.Body.Lbrace, List: append(head, x.Body.List...), Rbrace: x.Body.Rbrace},
+		Init: define(counter, s.l.convert(&ast.BasicLit{Kind: token.INT, Value: "0", ValuePos: pos}, t)),
+		Cond: &ast.BinaryExpr{X: copyIdent(counter), OpPos: pos, Op: token.LSS, Y: copyIdent(limit)},
+		Post: &ast.IncDecStmt{X: copyIdent(counter), TokPos: pos, Tok: token.INC},
+		Body: &ast.BlockStmt{Lbrace: loop.Body.Lbrace, List: append(head, loop.Body.List...), Rbrace: loop.Body.Rbrace},
 	}
-	return []ast.Stmt{define(n, s.l.convert(x.X, t)), f}
+	return []ast.Stmt{define(limit, s.l.convert(loop.X, t)), counting}
 }
 
 // rangeString ranges over the start positions of a string's characters, because yaegi counts three
-// bytes for invalid UTF-8.
-func (s *stmtLowerer) rangeString(x *ast.RangeStmt) []ast.Stmt {
-	all, starts := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
-	// number of the character, its position, its value
-	n, k, v := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
-	pre := []ast.Stmt{define(all, callFunc("string", x.X, x.X.Pos())), define(starts, hostCall("Starts", copyIdent(all)))}
-	head := []ast.Stmt{define(k, indexExpr(starts, n))}
-	if x.Value != nil && !allBlank([]ast.Expr{x.Value}) {
-		runes := s.l.newTemp(x.Pos())
-		pre = append(pre, define(runes, hostCall("Runes", copyIdent(all))))
-		head = append(head, define(v, indexExpr(runes, n)))
+// bytes for invalid UTF-8. The host lists the positions and the characters:
+//
+//	for ordinal := range starts { key := starts[ordinal]; value := runes[ordinal]; body }
+func (s *stmtLowerer) rangeString(loop *ast.RangeStmt) []ast.Stmt {
+	text, starts := s.l.newTemp(loop.Pos()), s.l.newTemp(loop.Pos())
+	ordinal, offset, char := s.l.newTemp(loop.Pos()), s.l.newTemp(loop.Pos()), s.l.newTemp(loop.Pos())
+	pre := []ast.Stmt{define(text, callFunc("string", loop.X, loop.X.Pos())), define(starts, hostCall("Starts", copyIdent(text)))}
+	head := []ast.Stmt{define(offset, indexExpr(starts, ordinal))}
+	if !isOmitted(loop.Value) {
+		runes := s.l.newTemp(loop.Pos())
+		pre = append(pre, define(runes, hostCall("Runes", copyIdent(text))))
+		head = append(head, define(char, indexExpr(runes, ordinal)))
 	} else {
-		x.Value = nil
+		loop.Value = nil
 	}
-	head = append(head, s.assignKeyAndValue(x, k, v)...)
-	x.X, x.Key, x.Value, x.Tok = copyIdent(starts), n, nil, token.DEFINE
-	x.Body.List = append(head, x.Body.List...)
-	return append(pre, x)
+	head = append(head, s.assignKeyAndValue(loop, offset, char)...)
+	rangeOverKeys(loop, ordinal, starts, head)
+	return append(pre, loop)
 }
 
-// rangeByKeys ranges over the keys only if the elements are channels, or values of a list in an
-// interface of the cell. Yaegi would range over the channels themselves, and over a copy of the
-// values. It returns nil for other types.
-func (s *stmtLowerer) rangeByKeys(x *ast.RangeStmt, t types.Type) []ast.Stmt {
-	c, ok := withoutPointer(t).Underlying().(interface{ Elem() types.Type })
-	if _, isChan := t.Underlying().(*types.Chan); !ok || isChan || x.Value == nil {
+// rangeByKeys replaces the value of a range statement by an index expression in two cases, and
+// otherwise returns nil. If the elements are channels, yaegi would range over the channels
+// themselves. If the elements of a slice or array are interfaces of the cell, it would range over a
+// copy of them.
+func (s *stmtLowerer) rangeByKeys(loop *ast.RangeStmt, t types.Type) []ast.Stmt {
+	container, ok := withoutPointer(t).Underlying().(interface{ Elem() types.Type })
+	if _, isChan := t.Underlying().(*types.Chan); !ok || isChan || loop.Value == nil {
 		return nil
 	}
-	_, holdsChans := c.Elem().Underlying().(*types.Chan)
+	_, holdsChans := container.Elem().Underlying().(*types.Chan)
 	_, isMap := t.Underlying().(*types.Map)
-	if !holdsChans && (isMap || !s.l.isCellInterface(c.Elem())) {
+	if !holdsChans && (isMap || !s.l.isCellInterface(container.Elem())) {
 		return nil
 	}
-	all, k, v := s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos()), s.l.newTemp(x.Pos())
-	pre := define(all, x.X)
-	head := append([]ast.Stmt{define(v, indexExpr(all, k))}, s.assignKeyAndValue(x, k, v)...)
-	x.X, x.Key, x.Value, x.Tok = copyIdent(all), k, nil, token.DEFINE
-	x.Body.List = append(head, x.Body.List...)
-	return []ast.Stmt{pre, x}
+	collection, key, value := s.l.newTemp(loop.Pos()), s.l.newTemp(loop.Pos()), s.l.newTemp(loop.Pos())
+	pre := define(collection, loop.X)
+	head := append([]ast.Stmt{define(value, indexExpr(collection, key))}, s.assignKeyAndValue(loop, key, value)...)
+	rangeOverKeys(loop, key, collection, head)
+	return []ast.Stmt{pre, loop}
 }
 
-func indexExpr(list, index *ast.Ident) ast.Expr {
-	return &ast.IndexExpr{X: copyIdent(list), Lbrack: list.Pos(), Index: copyIdent(index), Rbrack: list.Pos()}
+// rangeOverKeys turns a loop into "for key := range collection { head; body }".
+func rangeOverKeys(loop *ast.RangeStmt, key, collection *ast.Ident, head []ast.Stmt) {
+	loop.Key, loop.Value = key, nil
+	loop.Tok = token.DEFINE
+	loop.X = copyIdent(collection)
+	loop.Body.List = append(head, loop.Body.List...)
 }
 
-// assignKeyAndValue assigns k and v to the variables of a range statement.
-func (s *stmtLowerer) assignKeyAndValue(x *ast.RangeStmt, k, v *ast.Ident) []ast.Stmt {
-	both := &ast.AssignStmt{TokPos: x.TokPos, Tok: token.ASSIGN}
+// assignKeyAndValue returns the statements that set the variables of a range statement from two
+// temporaries.
+func (s *stmtLowerer) assignKeyAndValue(loop *ast.RangeStmt, key, value *ast.Ident) []ast.Stmt {
+	assignment := &ast.AssignStmt{TokPos: loop.TokPos, Tok: token.ASSIGN}
 	var head []ast.Stmt
-	for i, e := range []ast.Expr{x.Key, x.Value} {
-		from := copyIdent([]*ast.Ident{k, v}[i])
-		id, isID := e.(*ast.Ident)
-		switch {
-		case e == nil || isID && id.Name == "_":
-		case x.Tok == token.DEFINE:
-			head = append(head, define(copyIdent(id), from))
-		default:
-			both.Lhs, both.Rhs = append(both.Lhs, e), append(both.Rhs, from)
+	set := func(target ast.Expr, temp *ast.Ident) {
+		if isOmitted(target) {
+			return
+		}
+		if loop.Tok == token.DEFINE {
+			head = append(head, define(copyIdent(target.(*ast.Ident)), copyIdent(temp)))
+		} else {
+			appendPair(assignment, target, copyIdent(temp))
 		}
 	}
-	if len(both.Lhs) > 0 {
-		head = append(head, s.assignOneByOne(both)...)
+	set(loop.Key, key)
+	set(loop.Value, value)
+	if len(assignment.Lhs) > 0 {
+		head = append(head, s.assignOneByOne(assignment)...)
 	}
 	return head
 }
 
 // arrayLenOnly returns the length of an array, or of an array behind a pointer, if the range
 // statement does not use the elements. Go does not read the array then, so the pointer may be nil.
-func (s *stmtLowerer) arrayLenOnly(x *ast.RangeStmt, t types.Type) (int64, bool) {
-	if id, ok := x.Value.(*ast.Ident); x.Value != nil && (!ok || id.Name != "_") || gosrc.MayHaveEffects(x.X) && !isVarDereference(x.X) {
+func (s *stmtLowerer) arrayLenOnly(loop *ast.RangeStmt, t types.Type) (length int64, ok bool) {
+	mustEvaluate := gosrc.MayHaveEffects(loop.X) && !isVarDereference(loop.X)
+	if !isOmitted(loop.Value) || mustEvaluate {
 		return 0, false
 	}
 	if p, ok := t.Underlying().(*types.Pointer); ok {

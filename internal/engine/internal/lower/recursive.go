@@ -18,13 +18,13 @@ import (
 // firstUses returns the source of the first uses for the types with the given names.
 func (l *lowerer) firstUses(names ...string) (code string) {
 	for _, name := range names {
-		o, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
-		if !ok || !l.needsFirstUse(o) {
+		obj, ok := l.pkg.Scope().Lookup(name).(*types.TypeName)
+		if !ok || !l.needsFirstUse(obj) {
 			continue
 		}
-		parts := structsBehind(o.Type()) // they can be declared later, and must come first
+		parts := reachableStructs(obj.Type()) // they can be declared later, and must come first
 		// A struct that leads to fewer structs comes first, so each follows those that it mentions.
-		slices.SortStableFunc(parts, func(a, b types.Type) int { return len(structsBehind(a)) - len(structsBehind(b)) })
+		slices.SortStableFunc(parts, func(a, b types.Type) int { return len(reachableStructs(a)) - len(reachableStructs(b)) })
 		for i, t := range parts {
 			if part := t.(*types.Named).Obj(); l.needsFirstUse(part) {
 				code += fmt.Sprintf("\nvar %sfirst%d_%s %s", gosrc.Reserved, i, name, part.Name())
@@ -38,19 +38,20 @@ func (l *lowerer) firstUses(names ...string) (code string) {
 func (l *lowerer) localFirstUses(g *ast.GenDecl) (list []ast.Stmt) {
 	for _, spec := range g.Specs {
 		name := spec.(*ast.TypeSpec).Name
-		if o, ok := l.info.Defs[name].(*types.TypeName); ok && l.needsFirstUse(o) {
+		if obj, ok := l.info.Defs[name].(*types.TypeName); ok && l.needsFirstUse(obj) {
 			list = append(list, declareVar(l.newTemp(g.End()), name.Name, nil))
 		}
 	}
 	return list
 }
 
-// needsFirstUse reports whether a struct gets a first use. It gets none if it and another recursive
-// struct are linked through a function type or the key of a map (isHarmedBy). Yaegi repairs a
-// placeholder in a function type by making the types in it again, and it never repairs one in the
-// key of a map, so the variable would do harm to both structs.
-func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
-	if !refersOnlyToItself(o) {
+// needsFirstUse reports whether a type is a struct that refers to itself and gets a first use.
+//
+// A struct gets none if it is linked with a recursive struct through a function type or the key of
+// a map. Yaegi repairs a placeholder in a function type by making the types in it again, and it
+// never repairs one in the key of a map, so the variable would do harm to both structs.
+func (l *lowerer) needsFirstUse(obj *types.TypeName) bool {
+	if !refersOnlyToItself(obj) {
 		return false
 	}
 	others := slices.Collect(maps.Values(l.info.Defs))
@@ -59,13 +60,13 @@ func (l *lowerer) needsFirstUse(o *types.TypeName) bool {
 	}
 	return !slices.ContainsFunc(others, func(other types.Object) bool {
 		_, isType := other.(*types.TypeName)
-		return isType && (isHarmedBy(o.Type(), other.Type()) || isHarmedBy(other.Type(), o.Type()))
+		return isType && (linksBySignatureOrKey(obj.Type(), other.Type()) || linksBySignatureOrKey(other.Type(), obj.Type()))
 	})
 }
 
-// isHarmedBy reports whether t and the struct other both refer to themselves, and a field of other
-// leads to t through a function type or the key of a map.
-func isHarmedBy(t, other types.Type) bool {
+// linksBySignatureOrKey reports whether t and the struct other both refer to themselves, and a
+// field of other leads to t through a function type or the key of a map.
+func linksBySignatureOrKey(t, other types.Type) bool {
 	s, ok := other.Underlying().(*types.Struct)
 	if !ok || !leadsTo(s, other) || !leadsTo(t.Underlying(), t) {
 		return false
@@ -83,12 +84,13 @@ func isHarmedBy(t, other types.Type) bool {
 
 // leadsTo reports whether the first type mentions the second, a named struct, directly or through
 // other structs.
-func leadsTo(from, to types.Type) bool { return slices.Contains(structsBehind(from), to) }
+func leadsTo(from, to types.Type) bool { return slices.Contains(reachableStructs(from), to) }
 
-// structsBehind returns the named structs that a type mentions, directly or through other structs.
-func structsBehind(from types.Type) []types.Type {
+// reachableStructs returns the named structs that a type mentions, directly or through other
+// structs.
+func reachableStructs(from types.Type) []types.Type {
 	list := mentionedStructs(from)
-	for i := 0; i < len(list); i++ {
+	for i := 0; i < len(list); i++ { // the list grows in the loop
 		for _, t := range mentionedStructs(list[i].Underlying()) {
 			if !slices.Contains(list, t) {
 				list = append(list, t)
@@ -100,21 +102,22 @@ func structsBehind(from types.Type) []types.Type {
 
 // refersOnlyToItself reports whether a struct refers to itself, and no other struct that it
 // mentions refers back to it.
-func refersOnlyToItself(o *types.TypeName) bool {
-	if _, isStruct := o.Type().Underlying().(*types.Struct); !isStruct || o.IsAlias() {
+func refersOnlyToItself(obj *types.TypeName) bool {
+	if _, isStruct := obj.Type().Underlying().(*types.Struct); !isStruct || obj.IsAlias() {
 		return false
 	}
-	parts := mentionedStructs(o.Type().Underlying())
-	if !slices.Contains(parts, o.Type()) {
+	parts := mentionedStructs(obj.Type().Underlying())
+	if !slices.Contains(parts, obj.Type()) {
 		return false
 	}
-	return !slices.ContainsFunc(parts, func(t types.Type) bool { return t != o.Type() && leadsTo(t, o.Type()) })
+	return !slices.ContainsFunc(parts, func(t types.Type) bool { return t != obj.Type() && leadsTo(t, obj.Type()) })
 }
 
 // mentionedStructs returns the named structs of the namespace that a type mentions directly. It
 // does not look into these structs.
 func mentionedStructs(t types.Type) (list []types.Type) {
 	seen := map[*types.Named]bool{}
+	// The writer serves only to visit the named types. Its text is dropped.
 	w := &gosrc.TypeWriter{Param: func(*gosrc.TypeWriter, *types.TypeParam) {}, Bad: func(types.Type) {}}
 	w.Named = func(w *gosrc.TypeWriter, n *types.Named) {
 		if seen[n] || n.Obj().Pkg() == nil || n.Obj().Pkg().Path() != "main" || types.IsInterface(n) {
@@ -133,5 +136,5 @@ func mentionedStructs(t types.Type) (list []types.Type) {
 
 // containsRecursion reports whether t leads to a struct that refers to itself.
 func containsRecursion(t types.Type) bool {
-	return slices.ContainsFunc(structsBehind(t), func(s types.Type) bool { return leadsTo(s.Underlying(), s) })
+	return slices.ContainsFunc(reachableStructs(t), func(s types.Type) bool { return leadsTo(s.Underlying(), s) })
 }

@@ -6,6 +6,11 @@ import (
 	"slices"
 )
 
+// This file refuses constructs that yaegi executes wrongly and that have no replacement. Most of
+// them are types that yaegi confuses or cannot build, and structs that it loses inside a standard
+// interface.
+
+// cannotRun is the usual reason of a refusal.
 const cannotRun = "the engine yaegi does not support it"
 
 // refuseGenericMethods refuses the declaration of a method with type parameters of its own.
@@ -38,53 +43,65 @@ func (l *lowerer) refusePromotedKeys(n *ast.CompositeLit) {
 }
 
 // refuseTypeSpec refuses type declarations that yaegi cannot handle.
-func (l *lowerer) refuseTypeSpec(n *ast.TypeSpec) {
-	if n.TypeParams != nil {
-		l.refuse(n.Pos(), "a generic type inside a function", cannotRun+": declare it at top level")
+func (l *lowerer) refuseTypeSpec(spec *ast.TypeSpec) {
+	pos := spec.Pos()
+	if spec.TypeParams != nil { // the specializer has replaced those at top level
+		l.refuse(pos, "a generic type inside a function", cannotRun+": declare it at top level")
 	}
-	o, ok := l.info.Defs[n.Name].(*types.TypeName)
-	if ok && o.Parent() != l.pkg.Scope() {
-		if _, other := l.pkg.Scope().Lookup(o.Name()).(*types.TypeName); other {
-			l.refuse(n.Pos(), "the type "+o.Name()+", which hides a type of that name", "the engine yaegi confuses the types: choose another name")
-		} else if s, ok := o.Type().Underlying().(*types.Struct); ok && s.NumFields() > 0 && s.Field(0).Embedded() && l.sharesTypeName(o) {
-			l.refuse(n.Pos(), "the type "+o.Name()+", one of several of that name with embedded fields", "the engine yaegi confuses the types: choose another name")
+	obj, ok := l.info.Defs[spec.Name].(*types.TypeName)
+	if !ok {
+		return
+	}
+	what := "the type " + obj.Name()
+	if obj.Parent() != l.pkg.Scope() { // a local type
+		const why = "the engine yaegi confuses the types: choose another name"
+		_, hidesType := l.pkg.Scope().Lookup(obj.Name()).(*types.TypeName)
+		s, isStruct := obj.Type().Underlying().(*types.Struct)
+		embedsFirst := isStruct && s.NumFields() > 0 && s.Field(0).Embedded()
+		if hidesType {
+			l.refuse(pos, what+", which hides a type of that name", why)
+		} else if embedsFirst && l.sharesTypeName(obj) {
+			l.refuse(pos, what+", one of several of that name with embedded fields", why)
 		}
 	}
-	if ok && !o.IsAlias() && containsStructPointingBack(o.Type()) {
-		l.refuse(n.Pos(), "the type "+o.Name()+", which contains a struct that points back to it", cannotRun+": use a pointer")
+	if obj.IsAlias() {
+		return
 	}
-	if ok && !o.IsAlias() && isDirectlyRecursive(o.Type()) {
-		l.refuse(n.Pos(), "the type "+o.Name()+", which refers to itself without a struct in between", cannotRun+": put it in a field of a struct")
+	if containsStructPointingBack(obj.Type()) {
+		l.refuse(pos, what+", which contains a struct that points back to it", cannotRun+": use a pointer")
+	}
+	if isDirectlyRecursive(obj.Type()) {
+		l.refuse(pos, what+", which refers to itself without a struct in between", cannotRun+": put it in a field of a struct")
 	}
 }
 
 // isDirectlyRecursive reports whether a type contains itself with no struct or interface in
 // between.
 func isDirectlyRecursive(t types.Type) bool {
-	seen := map[types.Type]bool{}
-	var find func(types.Type) bool
-	find = func(x types.Type) bool {
-		switch x := types.Unalias(x).(type) {
+	seen := seenTypes{}
+	var leadsBack func(types.Type) bool
+	leadsBack = func(part types.Type) bool {
+		switch part := types.Unalias(part).(type) {
 		case *types.Named:
-			if seen[x] {
-				return x == t
+			if seen[part] {
+				return part == t
 			}
-			seen[x] = true
-			return find(x.Underlying())
+			seen[part] = true
+			return leadsBack(part.Underlying())
 		case *types.Pointer:
-			return find(x.Elem())
+			return leadsBack(part.Elem())
 		case *types.Slice:
-			return find(x.Elem())
+			return leadsBack(part.Elem())
 		case *types.Array:
-			return find(x.Elem())
+			return leadsBack(part.Elem())
 		case *types.Chan:
-			return find(x.Elem())
+			return leadsBack(part.Elem())
 		case *types.Map:
-			return find(x.Key()) || find(x.Elem())
+			return leadsBack(part.Key()) || leadsBack(part.Elem())
 		case *types.Signature:
-			for _, list := range []*types.Tuple{x.Params(), x.Results()} {
+			for _, list := range []*types.Tuple{part.Params(), part.Results()} {
 				for v := range list.Variables() {
-					if find(v.Type()) {
+					if leadsBack(v.Type()) {
 						return true
 					}
 				}
@@ -92,7 +109,7 @@ func isDirectlyRecursive(t types.Type) bool {
 		}
 		return false
 	}
-	return find(t)
+	return leadsBack(t)
 }
 
 // containsStructPointingBack reports whether a struct has a field of another struct type that
@@ -165,15 +182,16 @@ func (l *lowerer) sharesTypeName(n *types.TypeName) bool {
 }
 
 // refuseTupleArgs refuses calls of built-in functions whose arguments are the results of one call.
-func (l *lowerer) refuseTupleArgs(n *ast.CallExpr, name string) {
-	if len(n.Args) != 1 {
+func (l *lowerer) refuseTupleArgs(call *ast.CallExpr, name string) {
+	if len(call.Args) != 1 {
 		return
 	}
-	if t, ok := l.typeOf(n.Args[0]).(*types.Tuple); ok && t.Len() > 1 {
-		l.refuse(n.Pos(), name+" with the results of a call as arguments", cannotRun+": put them in variables")
+	if t, ok := l.typeOf(call.Args[0]).(*types.Tuple); ok && t.Len() > 1 {
+		l.refuse(call.Pos(), name+" with the results of a call as arguments", cannotRun+": put them in variables")
 	}
 }
 
+// whyLost is the reason for refusing code that needs a type for which isLostStruct is true.
 const whyLost = "the engine yaegi loses structs of a cell in error and other standard interfaces: use a pointer"
 
 // isLostStruct reports whether yaegi cannot recover a value of type t from a standard interface.
@@ -197,28 +215,23 @@ func (l *lowerer) isStandardInterface(t types.Type) bool {
 	return ok && i.NumMethods() > 0
 }
 
+// refuseLostAssertion refuses an assertion from a standard interface to a struct of the cell.
 func (l *lowerer) refuseLostAssertion(n *ast.TypeAssertExpr) {
 	if n.Type != nil && l.typeOf(n.X) != nil && l.isStandardInterface(l.typeOf(n.X)) && l.isLostStruct(l.typeOf(n.Type)) {
 		l.refuse(n.Type.Pos(), "this type assertion", whyLost)
 	}
 }
 
-func (l *lowerer) refuseLostCases(n *ast.TypeSwitchStmt) {
-	var x *ast.TypeAssertExpr
-	switch s := n.Assign.(type) {
-	case *ast.ExprStmt:
-		x, _ = ast.Unparen(s.X).(*ast.TypeAssertExpr)
-	case *ast.AssignStmt:
-		x, _ = ast.Unparen(s.Rhs[0]).(*ast.TypeAssertExpr)
-	}
-	if x == nil || l.typeOf(x.X) == nil || !l.isStandardInterface(l.typeOf(x.X)) {
+// refuseLostCases refuses a type switch on a standard interface that has a case for a struct of the
+// cell, or for error.
+func (l *lowerer) refuseLostCases(s *ast.TypeSwitchStmt) {
+	_, assertion := splitTypeSwitch(s)
+	if from := l.typeOf(assertion.X); from == nil || !l.isStandardInterface(from) {
 		return
 	}
-	for _, c := range n.Body.List {
-		for _, e := range c.(*ast.CaseClause).List {
-			if t := l.typeOf(e); t != nil && (l.isLostStruct(t) || isErrorType(t)) {
-				l.refuse(e.Pos(), "this case of a type switch", whyLost)
-			}
+	for _, x := range caseTypes(s) {
+		if t := l.typeOf(x); t != nil && (l.isLostStruct(t) || isErrorType(t)) {
+			l.refuse(x.Pos(), "this case of a type switch", whyLost)
 		}
 	}
 }

@@ -50,11 +50,11 @@ func (l *lowerer) nameOf(o types.Object) string {
 		return gosrc.Reserved + "label_" + name
 	case *types.Func, *types.Var:
 		hidesBoolean := o.Parent() != nil && isBooleanName(name) // fields and methods hide nothing
-		if hidesBoolean || l.hiddenBy(o) > 0 {
+		if hidesBoolean || l.countHidden(o) > 0 {
 			return gosrc.Reserved + "local_" + name
 		}
-	case *types.TypeName:
-		if n := l.hiddenBy(o); n > 0 && !l.namesExportedField(o) {
+	case *types.TypeName: // the count keeps nested types of one name apart
+		if n := l.countHidden(o); n > 0 && !l.namesExportedField(o) {
 			return gosrc.Reserved + "local" + strconv.Itoa(n) + "_" + name
 		}
 	}
@@ -75,23 +75,23 @@ func (l *lowerer) namesExportedField(o types.Object) bool {
 	return false
 }
 
-// hiddenBy returns the number of types, packages and predeclared objects that a local object hides.
-func (l *lowerer) hiddenBy(o types.Object) (count int) {
+// countHidden returns the number of types, packages and predeclared objects that a local object
+// hides.
+func (l *lowerer) countHidden(o types.Object) (count int) {
 	if o.Pkg() != l.pkg || o.Parent() == nil || o.Parent() == l.pkg.Scope() {
 		return 0
 	}
 	for scope := o.Parent().Parent(); scope != nil; scope = scope.Parent() {
-		switch outer := scope.Lookup(o.Name()); outer.(type) {
-		case nil: // this scope lacks the name
-		case *types.TypeName, *types.PkgName:
+		outer := scope.Lookup(o.Name())
+		_, isType := outer.(*types.TypeName)
+		_, isPackage := outer.(*types.PkgName)
+		isPredeclared := outer != nil && scope == types.Universe
+		if isType || isPackage || isPredeclared {
 			count++
-		default:
-			if scope == types.Universe {
-				count++
-			}
 		}
 	}
 	return count
 }
 
+// isBooleanName reports whether a name is true or false, which generated code uses everywhere.
 func isBooleanName(name string) bool { return name == "true" || name == "false" }

@@ -36,20 +36,20 @@ func (l *lowerer) renewLiterals(root ast.Node) {
 	}
 }
 
-// zeroMisses follows each definition v, ok := m[k] or v, ok := x.(T) in a list by a statement that
-// sets v to zero unless ok is true. Yaegi would leave the last value that it has found.
-func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
+// zeroFailedLookups adds "if !ok { v = zero }" after each "v, ok := m[k]" or "v, ok := x.(T)" in a
+// list. Yaegi would leave the value of an earlier iteration in v.
+func (s *stmtLowerer) zeroFailedLookups(list []ast.Stmt) (out []ast.Stmt) {
 	if !s.mayRepeat() {
 		return list
 	}
-	for _, st := range list {
-		out = append(out, st)
-		value, found, source := commaOK(st)
+	for _, stmt := range list {
+		out = append(out, stmt)
+		value, found, source := commaOK(stmt)
 		results, isTuple := s.l.typeOf(source).(*types.Tuple)
 		if !isTuple || value.Name == "_" { // for other statements, source is nil and no tuple
 			continue
 		}
-		if found.Name == "_" {
+		if found.Name == "_" { // the test needs a variable
 			found.Name = s.l.newTemp(found.Pos()).Name
 		}
 		var zero ast.Stmt = &ast.ExprStmt{X: hostCall("Zero", addressOf(value))}
@@ -63,8 +63,8 @@ func (s *stmtLowerer) zeroMisses(list []ast.Stmt) (out []ast.Stmt) {
 
 // commaOK returns the parts of a statement that defines two variables by an index or an assertion.
 // They are nil for other statements.
-func commaOK(st ast.Stmt) (value, found *ast.Ident, source ast.Expr) {
-	switch x := st.(type) {
+func commaOK(stmt ast.Stmt) (value, found *ast.Ident, source ast.Expr) {
+	switch x := stmt.(type) {
 	case *ast.AssignStmt:
 		if x.Tok == token.DEFINE && len(x.Lhs) == 2 && len(x.Rhs) == 1 {
 			value, found, source = x.Lhs[0].(*ast.Ident), x.Lhs[1].(*ast.Ident), x.Rhs[0]

@@ -19,12 +19,12 @@ import (
 // passesWrongly reports whether yaegi would convert the results of a call wrongly for the
 // parameters of a function, even after convertResults.
 func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool {
-	hasFloat := slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
+	hasFloat := anyVarType(results.Variables(), holdsFloat)
 	// In these two cases, convertResults leaves the call as it is.
 	staysUnconverted := hasFloat || l.isCellInterface(results.At(0).Type())
 	for i := range results.Len() {
 		from := results.At(i).Type()
-		to, _ := paramType(sig, i, false)
+		to := targetOfArg(sig, i)
 		switch {
 		case l.isCellInterface(to):
 			return true
@@ -37,50 +37,53 @@ func (l *lowerer) passesWrongly(results *types.Tuple, sig *types.Signature) bool
 
 // separateArguments replaces f(g()) by func() R { a, b := g(); return f(a, b) }() where yaegi would
 // pass wrong values.
-func (l *lowerer) separateArguments(n *ast.CallExpr) {
-	sig, ok := l.underlying(n.Fun).(*types.Signature)
-	if !ok || len(n.Args) != 1 || !l.hasSeveralResults(n.Args[0]) || !l.info.Types[n.Fun].IsValue() {
+func (l *lowerer) separateArguments(call *ast.CallExpr) {
+	sig, ok := l.underlying(call.Fun).(*types.Signature)
+	if !ok || len(call.Args) != 1 || !l.hasSeveralResults(call.Args[0]) || !l.info.Types[call.Fun].IsValue() {
 		return
 	}
-	results := l.typeOf(n.Args[0]).(*types.Tuple)
+	results := l.typeOf(call.Args[0]).(*types.Tuple)
 	// The results leave the variadic parameter without arguments, so it must become nil.
 	missesNil := sig.Variadic() && results.Len() == sig.Params().Len()-1
-	if f := l.namedFunc(n.Fun); f != nil && f.Pkg() != l.pkg {
+	if f := l.namedFunc(call.Fun); f != nil && f.Pkg() != l.pkg {
 		return
 	}
 	if !missesNil && !l.passesWrongly(results, sig) {
 		return
 	}
-	pos, call := n.Pos(), *n
-	l.info.Types[&call] = l.info.Types[n]
-	list := l.evaluateResults(&call)
-	var last ast.Stmt = &ast.ExprStmt{X: &call}
+	// A copy of the call moves into the literal, and the original node calls the literal.
+	pos := call.Pos()
+	inner := *call
+	l.info.Types[&inner] = l.info.Types[call]
+	list := l.evaluateResults(&inner)
+	var last ast.Stmt = &ast.ExprStmt{X: &inner}
 	if sig.Results().Len() > 0 {
-		last = &ast.ReturnStmt{Return: pos, Results: []ast.Expr{&call}}
+		last = &ast.ReturnStmt{Return: pos, Results: []ast.Expr{&inner}}
 	}
 	lit := gosrc.MustParseExpr("func() "+l.resultList(sig)+" {}", pos).(*ast.FuncLit)
 	lit.Body.List = append(list, last)
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, sig.Results(), false))
-	l.immediate[lit] = true // called at once, so it captures nothing
-	n.Fun, n.Args = lit, nil
+	l.calledAtOnce[lit] = true // called at once, so it captures nothing
+	call.Fun, call.Args = lit, nil
 }
 
-// evaluateResults turns f(g()) into f(a, b). It returns the statements that make the calls in f,
-// and define a and b.
+// evaluateResults turns f(g()) into f(a, b), and returns the statements that must precede it. These
+// first make the calls inside the expression f, to keep their order, and then define a and b.
 func (l *lowerer) evaluateResults(call *ast.CallExpr) (list []ast.Stmt) {
 	pos, results := call.Pos(), l.typeOf(call.Args[0]).(*types.Tuple)
 	call.Fun = l.replaceCalls(call.Fun, func(x ast.Expr) ast.Expr {
-		name, use := l.checkedTemp(pos, l.typeOf(x))
+		name, use := l.newTypedTemp(pos, l.typeOf(x))
 		list = append(list, define(name, x))
 		return use
 	})
-	all := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: call.Args}
+	definition := &ast.AssignStmt{TokPos: pos, Tok: token.DEFINE, Rhs: call.Args}
 	call.Args = nil
 	for v := range results.Variables() {
-		name, use := l.checkedTemp(pos, v.Type())
-		all.Lhs, call.Args = append(all.Lhs, name), append(call.Args, use)
+		name, use := l.newTypedTemp(pos, v.Type())
+		definition.Lhs = append(definition.Lhs, name)
+		call.Args = append(call.Args, use)
 	}
-	return append(list, all)
+	return append(list, definition)
 }
 
 // separateDelayedArguments replaces defer f(g()) by { a, b := g(); defer f(a, b) }, and does the
@@ -102,9 +105,9 @@ func (l *lowerer) separateDelayedArguments(root ast.Node) {
 	})
 }
 
-// checkedTemp returns the definition and a use of a new variable, as the type checker would have
-// recorded them.
-func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident) {
+// newTypedTemp returns two identifiers for a new variable, one to define it and one to use it. It
+// records both as the type checker would, so that later passes see an ordinary variable.
+func (l *lowerer) newTypedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident) {
 	name = l.newTemp(pos)
 	use = copyIdent(name)
 	l.info.Defs[name] = types.NewVar(pos, l.pkg, name.Name, t)
@@ -112,9 +115,9 @@ func (l *lowerer) checkedTemp(pos token.Pos, t types.Type) (name, use *ast.Ident
 	return name, use
 }
 
-// encloseResults puts parentheses around the arguments that are calls with a result in an interface
-// of the cell. Otherwise yaegi puts that interface into a second one, which is never nil.
-func (l *lowerer) encloseResults(root ast.Node) {
+// parenthesizeCallArgs turns f(g()) into f((g())) if g returns an interface of the cell. Otherwise
+// yaegi puts that interface into a second one, which is never nil.
+func (l *lowerer) parenthesizeCallArgs(root ast.Node) {
 	for n := range ast.Preorder(root) {
 		call, ok := n.(*ast.CallExpr)
 		if !ok || l.callsCompiled(call) || isHostCall(call) {
@@ -130,37 +133,39 @@ func (l *lowerer) encloseResults(root ast.Node) {
 
 // convertsResults reports whether a return statement forwards several results to targets of other
 // types.
-func (s *stmtLowerer) convertsResults(x *ast.ReturnStmt, targets []types.Type) bool {
-	if len(x.Results) != 1 || len(targets) < 2 {
+func (s *stmtLowerer) convertsResults(ret *ast.ReturnStmt, targets []types.Type) bool {
+	if len(ret.Results) != 1 || len(targets) < 2 {
 		return false
 	}
-	results, ok := s.l.typeOf(x.Results[0]).(*types.Tuple)
+	results, ok := s.l.typeOf(ret.Results[0]).(*types.Tuple)
 	return ok && !slices.EqualFunc(slices.Collect(results.Variables()), targets, func(v *types.Var, t types.Type) bool {
 		return types.Identical(v.Type(), t)
 	})
 }
 
 // separateResults replaces return g() by a, b := g(); return a, b.
-func (s *stmtLowerer) separateResults(x *ast.ReturnStmt) []ast.Stmt {
-	all := &ast.AssignStmt{TokPos: x.Pos(), Tok: token.DEFINE, Rhs: x.Results}
-	x.Results = nil
+func (s *stmtLowerer) separateResults(ret *ast.ReturnStmt) []ast.Stmt {
+	definition := &ast.AssignStmt{TokPos: ret.Pos(), Tok: token.DEFINE, Rhs: ret.Results}
+	ret.Results = nil
 	for range s.sig.Results().Len() {
-		t := s.l.newTemp(x.Pos())
-		all.Lhs, x.Results = append(all.Lhs, t), append(x.Results, copyIdent(t))
+		temp := s.l.newTemp(ret.Pos())
+		definition.Lhs = append(definition.Lhs, temp)
+		ret.Results = append(ret.Results, copyIdent(temp))
 	}
-	return []ast.Stmt{all, x}
+	return []ast.Stmt{definition, ret}
 }
 
 // separateValues replaces var a, b T = g() by c, d := g(); var a, b T = c, d, because yaegi would
 // ignore T. It returns the definitions.
-func (s *stmtLowerer) separateValues(vs *ast.ValueSpec) []ast.Stmt {
-	all := &ast.AssignStmt{TokPos: vs.Pos(), Tok: token.DEFINE, Rhs: vs.Values}
-	list := []ast.Stmt{all}
-	vs.Values = nil
-	for range vs.Names {
-		t, own := s.l.newTemp(vs.Pos()), s.l.newTemp(vs.Pos()) // only a simple definition makes new memory in a loop
-		all.Lhs, vs.Values = append(all.Lhs, t), append(vs.Values, copyIdent(own))
-		list = append(list, define(own, copyIdent(t)))
+func (s *stmtLowerer) separateValues(spec *ast.ValueSpec) []ast.Stmt {
+	definition := &ast.AssignStmt{TokPos: spec.Pos(), Tok: token.DEFINE, Rhs: spec.Values}
+	list := []ast.Stmt{definition}
+	spec.Values = nil
+	for range spec.Names {
+		temp, fresh := s.l.newTemp(spec.Pos()), s.l.newTemp(spec.Pos()) // only a simple definition makes new memory in a loop
+		definition.Lhs = append(definition.Lhs, temp)
+		spec.Values = append(spec.Values, copyIdent(fresh))
+		list = append(list, define(fresh, copyIdent(temp)))
 	}
 	return list
 }

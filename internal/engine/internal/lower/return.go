@@ -15,11 +15,11 @@ import (
 
 // zeroResults sets named results to zero. Yaegi stores them directly in the caller's destination,
 // which may contain an old value.
-func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
-	if ft.Results == nil {
+func (l *lowerer) zeroResults(funcType *ast.FuncType) (list []ast.Stmt) {
+	if funcType.Results == nil {
 		return nil
 	}
-	for _, f := range ft.Results.List {
+	for _, f := range funcType.Results.List {
 		for _, id := range f.Names {
 			if id.Name == "_" {
 				continue
@@ -36,17 +36,17 @@ func (l *lowerer) zeroResults(ft *ast.FuncType) (list []ast.Stmt) {
 
 // nameResults names the results that a function can return without setting them, so that they are
 // zero: blank ones, and all of them if a deferred call can recover from a panic.
-func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
-	if ft.Results == nil || body == nil {
+func (l *lowerer) nameResults(funcType *ast.FuncType, body *ast.BlockStmt) {
+	if funcType.Results == nil || body == nil {
 		return
 	}
-	for _, f := range ft.Results.List {
+	for _, f := range funcType.Results.List {
 		if len(f.Names) == 0 && hasDefer(body) {
 			f.Names = []*ast.Ident{ident("_", f.Type.Pos())}
 		}
 		for i, id := range f.Names {
 			if id.Name == "_" {
-				f.Names[i], _ = l.checkedTemp(id.Pos(), l.typeOf(f.Type))
+				f.Names[i], _ = l.newTypedTemp(id.Pos(), l.typeOf(f.Type))
 			}
 		}
 	}
@@ -54,31 +54,34 @@ func (l *lowerer) nameResults(ft *ast.FuncType, body *ast.BlockStmt) {
 
 // isolateResults moves the body of a declared function into a literal if a closure or a pointer can
 // outlive the call with a named result. In yaegi, that result is a variable of the caller, which
-// the next call uses again. A literal has its own.
+// the next call uses again. A literal has results of its own:
+//
+//	func f() R { return func() (r R) { body }() }
 func (l *lowerer) isolateResults(n ast.Decl) {
-	d, ok := n.(*ast.FuncDecl)
-	if !ok || d.Recv != nil || d.Body == nil {
+	decl, ok := n.(*ast.FuncDecl)
+	if !ok || decl.Recv != nil || decl.Body == nil {
 		return
 	}
-	f, ok := l.info.Defs[d.Name].(*types.Func)
-	if !ok || !l.resultEscapes(d.Body, f.Signature()) {
+	f, ok := l.info.Defs[decl.Name].(*types.Func)
+	if !ok || !l.resultEscapes(decl.Body, f.Signature()) {
 		return
 	}
-	if l.callsRecover(d.Body) {
-		l.refuseAtStart(d, "RefuseResult", "a pointer or closure that keeps a result of "+d.Name.Name, "shares that result between the calls of a function that calls recover")
+	if l.callsRecover(decl.Body) {
+		l.refuseAtStart(decl, "RefuseResult", "a pointer or closure that keeps a result of "+decl.Name.Name, "shares that result between the calls of a function that calls recover")
 		return
 	}
-	pos, results := d.Body.Pos(), f.Signature().Results()
-	lit := &ast.FuncLit{Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos}, Results: d.Type.Results}, Body: d.Body}
+	pos, results := decl.Body.Pos(), f.Signature().Results()
+	lit := &ast.FuncLit{Type: &ast.FuncType{Func: pos, Params: &ast.FieldList{Opening: pos, Closing: pos}, Results: decl.Type.Results}, Body: decl.Body}
 	l.setType(lit, types.NewSignatureType(nil, nil, nil, nil, results, false))
-	l.immediate[lit] = true // called at once, so it captures nothing
-	call := &ast.CallExpr{Fun: lit, Lparen: d.Body.Rbrace, Rparen: d.Body.Rbrace}
+	l.calledAtOnce[lit] = true // called at once, so it captures nothing
+	call := &ast.CallExpr{Fun: lit, Lparen: decl.Body.Rbrace, Rparen: decl.Body.Rbrace}
 	l.setType(call, results)
 	if results.Len() == 1 {
 		l.setType(call, results.At(0).Type())
 	}
-	d.Type.Results = gosrc.MustParseExpr("func() "+l.resultList(f.Signature()), d.Type.Results.Pos()).(*ast.FuncType).Results
-	d.Body = &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{call}}}, Rbrace: d.Body.Rbrace}
+	// The names of the results now belong to the literal.
+	decl.Type.Results = gosrc.MustParseExpr("func() "+l.resultList(f.Signature()), decl.Type.Results.Pos()).(*ast.FuncType).Results
+	decl.Body = &ast.BlockStmt{Lbrace: pos, List: []ast.Stmt{&ast.ReturnStmt{Return: pos, Results: []ast.Expr{call}}}, Rbrace: decl.Body.Rbrace}
 }
 
 // resultEscapes reports whether a function takes the address of a named result, or uses one in a
@@ -103,9 +106,9 @@ func (l *lowerer) resultEscapes(body *ast.BlockStmt, sig *types.Signature) bool 
 func (l *lowerer) callsRecover(body *ast.BlockStmt) (found bool) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		id, isName := n.(*ast.Ident)
-		_, isOther := n.(*ast.FuncLit)
+		_, isFuncLit := n.(*ast.FuncLit)
 		found = found || (isName && l.info.Uses[id] == types.Universe.Lookup("recover"))
-		return !isOther
+		return !isFuncLit
 	})
 	return found
 }
@@ -114,9 +117,9 @@ func (l *lowerer) callsRecover(body *ast.BlockStmt) (found bool) {
 func hasDefer(body *ast.BlockStmt) (found bool) {
 	ast.Inspect(body, func(n ast.Node) bool {
 		_, isDefer := n.(*ast.DeferStmt)
-		_, isOther := n.(*ast.FuncLit)
+		_, isFuncLit := n.(*ast.FuncLit)
 		found = found || isDefer
-		return !isOther
+		return !isFuncLit
 	})
 	return found
 }
@@ -143,61 +146,77 @@ func zeroLiteral(t types.Type, pos token.Pos) ast.Expr {
 
 // returnStmt evaluates some results in separate statements, because yaegi would return wrong
 // values.
-func (s *stmtLowerer) returnStmt(x *ast.ReturnStmt) []ast.Stmt {
-	pre, temps := s.l.spreadResults(x.Results, resultTypes(s.sig))
-	if pre != nil {
-		x.Results = temps
-		return append(pre, x)
-	}
+func (s *stmtLowerer) returnStmt(ret *ast.ReturnStmt) []ast.Stmt {
 	targets := resultTypes(s.sig)
-	sharesResults := s.showsResults() && len(x.Results) == 1 && s.isFuncCall(x.Results[0])
-	if sharesResults || s.convertsResults(x, targets) {
-		return s.separateResults(x)
+	if pre, temps := s.l.spreadResults(ret.Results, targets); pre != nil {
+		ret.Results = temps
+		return append(pre, ret)
 	}
-	// several results, each with its own expression
-	apart := len(x.Results) > 1 && len(targets) == len(x.Results)
-	needsTemp := func(i int) bool {
-		converts := len(targets) == len(x.Results) && isOperationToInterface(x.Results[i], targets[i])
-		if converts || !apart {
-			return converts
-		}
-		return s.needsEarlyEvaluation(x.Results[i]) || s.isStoredWrongly(x.Results[i])
+	sharesResults := s.exposesResults() && len(ret.Results) == 1 && s.isFuncCall(ret.Results[0])
+	if sharesResults || s.convertsResults(ret, targets) {
+		return s.separateResults(ret)
 	}
-	// If a later result is computed early, or by a built-in function, evaluate all calls first, so
-	// that they keep their order.
-	for i := 1; apart && i < len(x.Results); i++ {
-		r := x.Results[i]
-		overtakesCalls := (needsTemp(i) && containsCall(r)) || receivesFromChan([]ast.Expr{r})
-		if s.isBuiltinCall(r) || overtakesCalls {
-			pre = s.evaluateCalls(x.Results)
-			break
-		}
+	var pre []ast.Stmt
+	if s.reordersCalls(ret, targets) {
+		pre = s.evaluateCalls(ret.Results)
 	}
-	for i, r := range x.Results {
-		if needsTemp(i) {
-			t := s.l.newTemp(r.Pos())
-			pre = append(pre, define(t, r))
-			x.Results[i] = copyIdent(t)
+	moveToTemp := func(i int, value ast.Expr) {
+		temp := s.l.newTemp(ret.Results[i].Pos())
+		pre = append(pre, define(temp, value))
+		ret.Results[i] = copyIdent(temp)
+	}
+	for i, result := range ret.Results {
+		if s.resultNeedsTemp(ret, targets, i) {
+			moveToTemp(i, result)
 			continue
 		}
-		if id, ok := ast.Unparen(r).(*ast.Ident); ok {
-			if f, ok := s.l.info.Uses[id].(*types.Func); ok {
-				x.Results[i] = s.l.funcLiteralFor(id, f.Signature())
+		switch x := ast.Unparen(result).(type) {
+		case *ast.Ident:
+			if f, ok := s.l.info.Uses[x].(*types.Func); ok {
+				ret.Results[i] = s.l.funcLiteralFor(x, f.Signature())
+			}
+		case *ast.UnaryExpr:
+			if x.Op == token.ARROW {
+				moveToTemp(i, x)
 			}
 		}
-		if u, ok := ast.Unparen(r).(*ast.UnaryExpr); ok && u.Op == token.ARROW {
-			t := s.l.newTemp(r.Pos())
-			pre = append(pre, define(t, u))
-			x.Results[i] = copyIdent(t)
-		}
 	}
-	return append(pre, x)
+	return append(pre, ret)
 }
 
-// showsResults reports whether other code can see the results before the function has returned:
+// resultNeedsTemp reports whether result i of a return statement must be computed in a temporary.
+// The targets are the result types of the function.
+func (s *stmtLowerer) resultNeedsTemp(ret *ast.ReturnStmt, targets []types.Type, i int) bool {
+	if len(ret.Results) != len(targets) { // one call gives all results
+		return false
+	}
+	result := ret.Results[i]
+	if isOperationToInterface(result, targets[i]) {
+		return true
+	}
+	return len(targets) > 1 && (s.needsEarlyEvaluation(result) || s.isStoredWrongly(result))
+}
+
+// reordersCalls reports whether a result after the first is computed early, or by a built-in
+// function. All calls must then be evaluated before the statement, so that they keep their order.
+func (s *stmtLowerer) reordersCalls(ret *ast.ReturnStmt, targets []types.Type) bool {
+	if len(ret.Results) != len(targets) {
+		return false
+	}
+	for i := 1; i < len(ret.Results); i++ {
+		result := ret.Results[i]
+		callsEarly := s.resultNeedsTemp(ret, targets, i) && containsCall(result)
+		if callsEarly || receivesFromChan([]ast.Expr{result}) || s.isBuiltinCall(result) {
+			return true
+		}
+	}
+	return false
+}
+
+// exposesResults reports whether other code can see the results before the function has returned:
 // through a closure or a pointer, or after a recovered panic. In yaegi, the call in a return
 // statement uses them for its own results.
-func (s *stmtLowerer) showsResults() bool {
+func (s *stmtLowerer) exposesResults() bool {
 	isCaptured := func(v *types.Var) bool { return s.captured[v] }
 	return s.mayHaveDeferred() || (s.sig != nil && slices.ContainsFunc(slices.Collect(s.sig.Results().Variables()), isCaptured))
 }
@@ -209,7 +228,7 @@ func (s *stmtLowerer) showsResults() bool {
 func (s *stmtLowerer) isStoredWrongly(x ast.Expr) bool {
 	switch ast.Unparen(x).(type) {
 	case *ast.BinaryExpr, *ast.UnaryExpr, *ast.CallExpr:
-		return s.showsResults() || s.l.isCellInterface(s.sig.Results().At(0).Type())
+		return s.exposesResults() || s.l.isCellInterface(s.sig.Results().At(0).Type())
 	}
 	return false
 }
@@ -225,14 +244,14 @@ func (s *stmtLowerer) isBuiltinCall(x ast.Expr) bool {
 func (s *stmtLowerer) evaluateCalls(values []ast.Expr) (pre []ast.Stmt) {
 	for i, v := range values {
 		if containsCall(v) || receivesFromChan(values[i:i+1]) {
-			values[i] = s.evaluateNow(&pre, v)
+			values[i] = s.evaluateToTemp(&pre, v)
 		}
 	}
 	return pre
 }
 
 // needsEarlyEvaluation reports whether an expression must be evaluated before any result is set,
-// because it uses a named result or may panic.
+// because it uses a named result or is an indirection, which may panic.
 func (s *stmtLowerer) needsEarlyEvaluation(x ast.Expr) bool {
 	if _, ok := ast.Unparen(x).(*ast.StarExpr); ok {
 		return true
@@ -244,7 +263,7 @@ func (s *stmtLowerer) needsEarlyEvaluation(x ast.Expr) bool {
 		}
 		if id, ok := n.(*ast.Ident); ok {
 			for r := range s.sig.Results().Variables() {
-				found = found || r.Name() != "" && s.l.info.Uses[id] == r
+				found = found || (r.Name() != "" && s.l.info.Uses[id] == r)
 			}
 		}
 		return !found

@@ -29,6 +29,8 @@
 //   - A doubt is a check at run time. The host examines an operand, and refuses the cell if the
 //     result depends on a name or a method that was lost. So a cell fails rather than gives a
 //     wrong result.
+//   - An instance is the copy of a generic declaration for one list of type arguments.
+//   - A temporary is a new variable that lowering adds to hold an intermediate value.
 package lower
 
 import (
@@ -57,7 +59,7 @@ type Cell struct {
 	Trailing ast.Expr        // final expression, or nil
 	Program  bool            // whether the cell is a whole program
 	Vars     []Var           // variables that the cell may use
-	Out      []Var           // variables for the result
+	Out      []Var           // variables that receive the values of Trailing
 
 	Fset  *token.FileSet
 	NoPos token.Pos // position of generated nodes

@@ -10,7 +10,7 @@ import (
 )
 
 // simplify replaces some constructs that yaegi executes wrongly by equivalent ones. It runs before
-// all other lowering.
+// the expressions and statements are lowered.
 //
 //   - In a switch without a value, yaegi evaluates only the first condition of each case.
 //     simplify joins the conditions of a case with ||.
@@ -24,7 +24,7 @@ import (
 func (l *lowerer) simplify(n ast.Node) {
 	ast.Inspect(n, func(n ast.Node) bool {
 		if n != nil {
-			l.at = n.Pos()
+			l.pos = n.Pos()
 		}
 		switch n := n.(type) {
 		case *ast.TypeSwitchStmt:
@@ -59,7 +59,7 @@ func (l *lowerer) simplify(n ast.Node) {
 			fillSwitch(n.Body)
 			l.placeDefault(n)
 			// Decide this now, before foldConstant replaces the constants. switchStmt reads it.
-			l.skipping[n] = n.Tag != nil && l.skipsOperand(n)
+			l.skipsOperands[n] = n.Tag != nil && l.skipsOperand(n)
 			if n.Tag == nil {
 				for _, s := range n.Body.List {
 					l.mergeConditions(s.(*ast.CaseClause))
@@ -109,27 +109,27 @@ func (l *lowerer) simplifyIndexes(n *ast.CompositeLit) {
 
 // writeKeys gives the elements of a literal their keys where needed. Yaegi determines the type of
 // an element without a key too early, and then takes *p for a type, for example.
-func (l *lowerer) writeKeys(n *ast.CompositeLit) {
-	if !slices.ContainsFunc(n.Elts, l.isTypedTooEarly) {
+func (l *lowerer) writeKeys(lit *ast.CompositeLit) {
+	if !slices.ContainsFunc(lit.Elts, l.isTypedTooEarly) {
 		return
 	}
-	s, isStruct := withoutPointer(l.typeOf(n)).Underlying().(*types.Struct)
-	if isStruct && slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return f.Name() == "_" }) {
+	structType, isStruct := withoutPointer(l.typeOf(lit)).Underlying().(*types.Struct)
+	if isStruct && slices.ContainsFunc(slices.Collect(structType.Fields()), func(f *types.Var) bool { return f.Name() == "_" }) {
 		return // a blank field has no key
 	}
 	index := int64(0) // of the next element of an array or slice
-	for i, element := range n.Elts {
+	for i, element := range lit.Elts {
 		pos := element.Pos()
 		switch pair, keyed := element.(*ast.KeyValueExpr); {
 		case keyed:
 			index = l.indexOf(pair.Key)
 		case isStruct:
-			key := ident(s.Field(i).Name(), pos)
-			l.info.Uses[key] = s.Field(i)
-			n.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
+			key := ident(structType.Field(i).Name(), pos)
+			l.info.Uses[key] = structType.Field(i)
+			lit.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
 		default:
 			key := &ast.BasicLit{Kind: token.INT, ValuePos: pos, Value: strconv.FormatInt(index, 10)}
-			n.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
+			lit.Elts[i] = &ast.KeyValueExpr{Key: key, Colon: pos, Value: element}
 		}
 		index++
 	}
@@ -148,8 +148,8 @@ func (l *lowerer) indexOf(key ast.Expr) int64 {
 	return index
 }
 
-// isTypedTooEarly reports whether an element without a key contains an indirection, an index of a
-// pointer or a member of a result.
+// isTypedTooEarly reports whether an element has no key and contains a form such as *p, f().x, or
+// p[i] with a pointer to an array. See writeKeys.
 func (l *lowerer) isTypedTooEarly(element ast.Expr) bool {
 	switch element.(type) {
 	case *ast.KeyValueExpr, *ast.CompositeLit, *ast.FuncLit:
@@ -181,23 +181,25 @@ func fillSwitch(body *ast.BlockStmt) {
 	}
 }
 
-func (l *lowerer) mergeConditions(c *ast.CaseClause) {
-	if len(c.List) < 2 {
+// mergeConditions turns "case a, b" into "case a || b" in a switch without a value.
+func (l *lowerer) mergeConditions(clause *ast.CaseClause) {
+	if len(clause.List) < 2 {
 		return
 	}
-	for _, x := range c.List {
+	for _, x := range clause.List {
 		if t := l.typeOf(x); t != types.Typ[types.Bool] && t != types.Typ[types.UntypedBool] {
 			return // an interface or a named bool type is compared with true, one condition at a time
 		}
 	}
-	all := c.List[0]
-	for _, x := range c.List[1:] {
-		all = &ast.BinaryExpr{X: all, OpPos: x.Pos(), Op: token.LOR, Y: x}
-		l.setType(all, types.Typ[types.Bool])
+	merged := clause.List[0]
+	for _, x := range clause.List[1:] {
+		merged = &ast.BinaryExpr{X: merged, OpPos: x.Pos(), Op: token.LOR, Y: x}
+		l.setType(merged, types.Typ[types.Bool])
 	}
-	c.List = []ast.Expr{all}
+	clause.List = []ast.Expr{merged}
 }
 
+// nameParams gives unnamed parameters the name "_".
 func nameParams(params *ast.FieldList) {
 	for _, f := range params.List {
 		if len(f.Names) == 0 {

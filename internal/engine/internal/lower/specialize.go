@@ -14,6 +14,10 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file removes generic code from a cell (see specialize). Copying a tree replaces each use
+// such as List[int] by the name of an instance, and queues that instance. Making an instance copies
+// the generic declaration in the same way, which can queue further instances.
+
 // maxInstances limits the number of instances that a cell may need, because instantiation can recur
 // endlessly: func F[T any]() { F[[]T]() }.
 const maxInstances = 200
@@ -22,24 +26,26 @@ const maxInstances = 200
 // that yaegi never sees type parameters. It copies the source of a declaration and replaces the
 // type parameters. The copies are type-checked again, because lowering needs exact types.
 type specializer struct {
-	cell         *sourceEmitter
-	extraImports map[string]string // imports that only instances need: local name → path
-	names        map[string]string // instance ("path.F[int]") → name of its declaration
-	uses         int               // number of calls of instanceName
-	queue        []instance
-	instances    []specializedDecl
+	emitter      *sourceEmitter
+	extraImports map[string]string   // imports that only instances need: local name → path
+	names        map[string]string   // instance ("path.F[int]") → name of its declaration
+	instanceUses int                 // number of uses of instances so far
+	queue        []instance          // instances that have a name, but no declaration yet
+	instances    []specializedDecl   // finished instances
 	typeArgs     []ast.Decl          // variables whose types record the instances' type arguments
 	fields       map[*ast.Field]bool // the fields of all structs, filled on demand
 	err          error
 }
 
+// instance is a generic declaration together with one list of type arguments.
 type instance struct {
-	name    string
-	pkgPath string // package of the generic declaration, or "" for the namespace
-	generic string // name of the generic declaration
-	args    []string
+	name    string   // name of the new declaration
+	pkgPath string   // package of the generic declaration, or "" for the namespace
+	generic string   // name of the generic declaration
+	args    []string // source of the type arguments
 }
 
+// specializedDecl is the code of an instance: a function, or a type followed by its methods.
 type specializedDecl struct {
 	key   string
 	hash  [16]byte
@@ -50,9 +56,9 @@ type specializedDecl struct {
 type sourceScope struct {
 	info    *types.Info
 	pkg     *types.Package
-	params  map[*types.TypeParam]string
-	library bool // the tree comes from lib/, not from the namespace
-	inlined bool // whether the copy stands where the cell uses it, and so can mention local types
+	params  map[*types.TypeParam]string // source of the argument for each type parameter
+	library bool                        // the tree comes from lib/, not from the namespace
+	inlined bool                        // whether the copy stands where the cell uses it, and so can mention local types
 }
 
 // specialize replaces the generic code that the cell uses, if there is any.
@@ -60,77 +66,85 @@ func (se *sourceEmitter) specialize() error {
 	if !se.usesGenerics() {
 		return nil
 	}
-	m := &specializer{cell: se, extraImports: map[string]string{}, names: map[string]string{}}
-	se.specializer = m
-	sc := &sourceScope{info: se.Info, pkg: se.Pkg}
-	decls := m.replaceInDecls(sc, true)
-	se.Stmts = gosrc.CopyTree(se.Stmts, m.replacer(sc))
+	sp := &specializer{emitter: se, extraImports: map[string]string{}, names: map[string]string{}}
+	se.specializer = sp
+	scope := &sourceScope{info: se.Info, pkg: se.Pkg}
+
+	// First make the instances for the code that the engine gets.
+	decls := sp.replaceInDecls(scope, isLoadedDecl)
+	se.Stmts = gosrc.CopyTree(se.Stmts, sp.replacer(scope))
 	decls = append(decls, se.Stmts)
-	for i, x := range se.RunOnce {
-		se.RunOnce[i] = gosrc.CopyTree(x, m.replacer(sc))
+	for i, fn := range se.RunOnce {
+		se.RunOnce[i] = gosrc.CopyTree(fn, sp.replacer(scope))
 		decls = append(decls, se.RunOnce[i])
 	}
 	// Writing a type puts the instances that it mentions into the queue.
 	for _, v := range slices.Concat(se.Vars, se.Out) {
-		m.typeSource(v.Type, sc)
+		sp.typeSource(v.Type, scope)
 	}
-	m.specializeQueue()
+	sp.specializeQueue()
 	// The engine gets only the instances so far. Later ones serve the type check, and can mention
 	// types that the engine does not load.
-	needed := len(m.instances)
-	decls = slices.Concat(decls, m.replaceInDecls(sc, false), m.varDecls(sc))
-	m.specializeQueue()
-	if m.err != nil {
-		return m.err
+	needed := len(sp.instances)
+	isOnlyChecked := func(d *Decl) bool { return !isLoadedDecl(d) }
+	decls = slices.Concat(decls, sp.replaceInDecls(scope, isOnlyChecked), sp.varDecls(scope))
+	sp.specializeQueue()
+	if sp.err != nil {
+		return sp.err
 	}
-	for _, in := range m.instances {
-		decls = append(decls, in.nodes...)
+	for _, inst := range sp.instances {
+		decls = append(decls, inst.nodes...)
 	}
-	m.instances = m.instances[:needed]
-	decls = append(decls, m.typeArgs...)
-	imports := maps.Clone(m.extraImports)
+	sp.instances = sp.instances[:needed]
+	decls = append(decls, sp.typeArgs...)
+
+	// Type-check the copies. Lowering then works on them.
+	imports := maps.Clone(sp.extraImports)
 	maps.Copy(imports, se.Imports)
 	file := gosrc.File(imports, decls, se.NoPos)
-	pkg, info, list := se.Check(file)
-	for _, e := range list {
+	pkg, info, typeErrors := se.Check(file)
+	for _, typeErr := range typeErrors {
 		// The final expression is the result of the cell, so it is used.
-		if se.Trailing != nil && e.Pos == se.Trailing.Pos() && strings.Contains(e.Msg, "is not used") {
+		if se.Trailing != nil && typeErr.Pos == se.Trailing.Pos() && strings.Contains(typeErr.Msg, "is not used") {
 			continue
 		}
-		return &RefusedError{What: "this use of generic code", Why: cannotRun + ": " + e.Msg, Pos: e.Pos}
+		return &RefusedError{What: "this use of generic code", Why: cannotRun + ": " + typeErr.Msg, Pos: typeErr.Pos}
 	}
 	se.File, se.Pkg, se.Info = file, pkg, info
 	return nil
 }
 
-// replaceInDecls returns copies of declarations in which instances replace the generic code. If the
-// parameter needed is true, it copies the declarations that the engine needs, and otherwise all
-// others.
-func (m *specializer) replaceInDecls(sc *sourceScope, needed bool) (decls []ast.Decl) {
-	for _, d := range m.cell.Decls {
-		if d.isGeneric() || needed != (d.Reached || d.Rewrite) {
+// isLoadedDecl reports whether the engine needs a declaration, now or from the cache.
+func isLoadedDecl(d *Decl) bool { return d.Reached || d.Rewrite }
+
+// replaceInDecls returns copies of the selected declarations, in which instances replace the
+// generic code.
+func (sp *specializer) replaceInDecls(scope *sourceScope, selected func(*Decl) bool) (decls []ast.Decl) {
+	for _, d := range sp.emitter.Decls {
+		if d.isGeneric() || !selected(d) {
 			continue
 		}
 		n := d.Node
-		if !d.Rewrite {
+		if !d.Rewrite { // the type check needs only the signature
 			n = gosrc.WithoutBody(n)
 		}
-		before := m.uses
-		n = gosrc.CopyTree(n, m.replacer(sc))
+		before := sp.instanceUses
+		n = gosrc.CopyTree(n, sp.replacer(scope))
 		if d.Rewrite {
 			d.Node = n
-			m.cell.usesInstances[d] = m.uses > before
+			sp.emitter.usesInstances[d] = sp.instanceUses > before
 		}
 		decls = append(decls, n)
 	}
 	return decls
 }
 
-func (m *specializer) specializeQueue() {
-	for len(m.queue) > 0 && m.err == nil {
-		in := m.queue[0]
-		m.queue = m.queue[1:]
-		m.specializeNext(in)
+// specializeQueue makes the queued instances, and those that they use.
+func (sp *specializer) specializeQueue() {
+	for len(sp.queue) > 0 && sp.err == nil {
+		inst := sp.queue[0]
+		sp.queue = sp.queue[1:]
+		sp.specializeInstance(inst)
 	}
 }
 
@@ -145,7 +159,7 @@ func (se *sourceEmitter) usesGenerics() bool {
 		}
 	}
 	found := false
-	see := func(n ast.Node) bool {
+	findInstance := func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
 			if _, ok := se.Info.Instances[id]; ok {
 				found = true
@@ -155,48 +169,48 @@ func (se *sourceEmitter) usesGenerics() bool {
 	}
 	for _, d := range se.Decls {
 		if d.Rewrite {
-			ast.Inspect(d.Node, see)
+			ast.Inspect(d.Node, findInstance)
 		}
 	}
-	ast.Inspect(se.Stmts, see)
+	ast.Inspect(se.Stmts, findInstance)
 	for _, f := range se.RunOnce {
-		ast.Inspect(f, see)
+		ast.Inspect(f, findInstance)
 	}
 	return found
 }
 
 // varDecls declares all variables of the namespace with their specialized types.
-func (m *specializer) varDecls(sc *sourceScope) []ast.Decl {
+func (sp *specializer) varDecls(scope *sourceScope) []ast.Decl {
 	var out []ast.Decl
-	for _, n := range slices.Sorted(maps.Keys(m.cell.VarTypes)) {
-		out = append(out, m.varDecl(n, m.typeSource(m.cell.Pkg.Scope().Lookup(n).Type(), sc)))
+	for _, name := range slices.Sorted(maps.Keys(sp.emitter.VarTypes)) {
+		out = append(out, sp.varDecl(name, sp.typeSource(sp.emitter.Pkg.Scope().Lookup(name).Type(), scope)))
 	}
 	return out
 }
 
-func (m *specializer) varDecl(name, typ string) ast.Decl {
-	spec := &ast.ValueSpec{Names: []*ast.Ident{ast.NewIdent(name)}, Type: m.parseType(typ, m.cell.NoPos)}
-	return &ast.GenDecl{Tok: token.VAR, TokPos: m.cell.NoPos, Specs: []ast.Spec{spec}}
+func (sp *specializer) varDecl(name, typ string) ast.Decl {
+	spec := &ast.ValueSpec{Names: []*ast.Ident{ast.NewIdent(name)}, Type: sp.parseType(typ, sp.emitter.NoPos)}
+	return &ast.GenDecl{Tok: token.VAR, TokPos: sp.emitter.NoPos, Specs: []ast.Spec{spec}}
 }
 
 // replacer returns the function that gosrc.CopyTree uses to replace generic code in trees of the
-// given scope.
-func (m *specializer) replacer(sc *sourceScope) func(ast.Node) ast.Node {
+// given scope. The function returns nil for a node that is copied as usual.
+func (sp *specializer) replacer(scope *sourceScope) func(ast.Node) ast.Node {
 	return func(n ast.Node) ast.Node {
 		switch n := n.(type) {
 		case *ast.IndexExpr:
-			return m.replaceGeneric(n.X, sc)
+			return sp.replaceGeneric(n.X, scope)
 		case *ast.IndexListExpr:
-			return m.replaceGeneric(n.X, sc)
+			return sp.replaceGeneric(n.X, scope)
 		case *ast.SelectorExpr:
 			if _, ok := n.X.(*ast.Ident); ok {
-				return m.replaceGeneric(n, sc)
+				return sp.replaceGeneric(n, scope)
 			}
 		case *ast.Ident:
-			return m.replaceIdent(n, sc)
+			return sp.replaceIdent(n, scope)
 		case *ast.Field:
 			if len(n.Names) == 0 {
-				return m.refuseEmbedded(n, sc)
+				sp.refuseEmbedded(n, scope)
 			}
 		}
 		return nil
@@ -204,7 +218,7 @@ func (m *specializer) replacer(sc *sourceScope) func(ast.Node) ast.Node {
 }
 
 // refuseEmbedded refuses embedded fields of generic types, because their field names would change.
-func (m *specializer) refuseEmbedded(f *ast.Field, sc *sourceScope) ast.Node {
+func (sp *specializer) refuseEmbedded(f *ast.Field, scope *sourceScope) {
 	t := f.Type
 	if s, ok := t.(*ast.StarExpr); ok {
 		t = s.X
@@ -217,54 +231,55 @@ func (m *specializer) refuseEmbedded(f *ast.Field, sc *sourceScope) ast.Node {
 		id, _ = x.X.(*ast.Ident)
 	}
 	if id == nil {
-		return nil
+		return
 	}
-	if o, ok := sc.info.Uses[id].(*types.TypeName); ok && o.Pkg() == sc.pkg && m.isField(f) {
-		m.fail(f.Pos(), "an embedded generic type", cannotRun+": give the field a name")
+	if o, ok := scope.info.Uses[id].(*types.TypeName); ok && o.Pkg() == scope.pkg && sp.isField(f) {
+		sp.refuse(f.Pos(), "an embedded generic type", cannotRun+": give the field a name")
 	}
-	return nil
 }
 
 // isField distinguishes an embedded field from an unnamed parameter or result, which may have a
 // generic type.
-func (m *specializer) isField(f *ast.Field) bool {
-	if m.fields == nil {
-		m.fields = map[*ast.Field]bool{}
-		ast.Inspect(m.cell.File, func(n ast.Node) bool {
+func (sp *specializer) isField(f *ast.Field) bool {
+	if sp.fields == nil {
+		sp.fields = map[*ast.Field]bool{}
+		ast.Inspect(sp.emitter.File, func(n ast.Node) bool {
 			if s, ok := n.(*ast.StructType); ok {
 				for _, f := range s.Fields.List {
-					m.fields[f] = true
+					sp.fields[f] = true
 				}
 			}
 			return true
 		})
 	}
-	return m.fields[f]
+	return sp.fields[f]
 }
 
-func (m *specializer) fail(pos token.Pos, what, why string) {
-	if m.err == nil {
-		m.err = &RefusedError{What: what, Why: why, Pos: pos}
+func (sp *specializer) refuse(pos token.Pos, what, why string) {
+	if sp.err == nil {
+		sp.err = &RefusedError{What: what, Why: why, Pos: pos}
 	}
 }
 
-func (m *specializer) replaceIdent(id *ast.Ident, sc *sourceScope) ast.Node {
-	if _, ok := sc.info.Instances[id]; ok {
-		return m.replaceGeneric(id, sc)
+// replaceIdent returns the replacement for a generic name, a type parameter, or a name in code from
+// lib/. It returns nil for other identifiers.
+func (sp *specializer) replaceIdent(id *ast.Ident, scope *sourceScope) ast.Node {
+	if _, ok := scope.info.Instances[id]; ok {
+		return sp.replaceGeneric(id, scope)
 	}
-	if name := m.inlinedName(id, sc); name != "" {
+	if name := sp.inlinedName(id, scope); name != "" {
 		return ident(name, id.Pos())
 	}
-	switch o := sc.info.Uses[id].(type) {
+	switch o := scope.info.Uses[id].(type) {
 	case *types.TypeName:
 		if p, ok := o.Type().(*types.TypeParam); ok {
-			if text, ok := sc.params[p]; ok {
-				return m.parseType(text, id.Pos())
+			if text, ok := scope.params[p]; ok {
+				return sp.parseType(text, id.Pos())
 			}
 		}
 	case *types.PkgName:
-		if sc.library {
-			return &ast.Ident{Name: m.packageName(o.Imported()), NamePos: id.Pos()}
+		if scope.library {
+			return &ast.Ident{Name: sp.packageName(o.Imported()), NamePos: id.Pos()}
 		}
 	}
 	return nil
@@ -272,7 +287,7 @@ func (m *specializer) replaceIdent(id *ast.Ident, sc *sourceScope) ast.Node {
 
 // replaceGeneric returns the expression that replaces a generic function or type with its type
 // arguments.
-func (m *specializer) replaceGeneric(x ast.Expr, sc *sourceScope) ast.Node {
+func (sp *specializer) replaceGeneric(x ast.Expr, scope *sourceScope) ast.Node {
 	var id *ast.Ident
 	switch x := ast.Unparen(x).(type) {
 	case *ast.Ident:
@@ -282,129 +297,136 @@ func (m *specializer) replaceGeneric(x ast.Expr, sc *sourceScope) ast.Node {
 	default:
 		return nil
 	}
-	inst, ok := sc.info.Instances[id]
+	inst, ok := scope.info.Instances[id]
 	if !ok {
 		return nil
 	}
-	o := sc.info.Uses[id]
+	o := scope.info.Uses[id]
 	if o == nil || o.Pkg() == nil {
 		return nil
 	}
 	if t, ok := o.(*types.TypeName); ok {
-		// The [1:] removes the star of the pointer type again.
-		return m.parseType(m.typeSource(types.NewPointer(inst.Type), sc)[1:], t.Pos())
+		pointerText := sp.typeSource(types.NewPointer(inst.Type), scope)
+		return sp.parseType(strings.TrimPrefix(pointerText, "*"), t.Pos())
 	}
-	if fn := m.inline(id, sc); fn != nil {
+	if fn := sp.inline(id, scope); fn != nil {
 		return fn
 	}
 	var args []string
 	for t := range inst.TypeArgs.Types() {
-		args = append(args, m.typeSource(t, sc))
+		args = append(args, sp.typeSource(t, scope))
 	}
-	return &ast.Ident{Name: m.instanceName(m.declaringPackage(o, sc), o.Name(), args), NamePos: id.Pos()}
+	return &ast.Ident{Name: sp.instanceName(sp.declaringPackage(o, scope), o.Name(), args), NamePos: id.Pos()}
 }
 
 // declaringPackage returns the path of the package that declares a generic object, or "" for the
 // namespace.
-func (m *specializer) declaringPackage(o types.Object, sc *sourceScope) string {
-	if o.Pkg() == sc.pkg && !sc.library {
+func (sp *specializer) declaringPackage(o types.Object, scope *sourceScope) string {
+	if o.Pkg() == scope.pkg && !scope.library {
 		return ""
 	}
 	return o.Pkg().Path()
 }
 
 // instanceName returns the name of an instance. It puts a new instance into the queue.
-func (m *specializer) instanceName(path, generic string, args []string) string {
-	m.uses++
+func (sp *specializer) instanceName(path, generic string, args []string) string {
+	sp.instanceUses++
 	key := path + "." + generic + "[" + strings.Join(args, ";") + "]"
-	if n, ok := m.names[key]; ok {
+	if n, ok := sp.names[key]; ok {
 		return n
 	}
 	h := gosrc.HashOf(key)
 	name := gosrc.Reserved + generic + "_" + hex.EncodeToString(h[:5])
-	m.names[key] = name
-	if len(m.names) > maxInstances {
-		m.fail(m.cell.NoPos, "this use of generic code", fmt.Sprintf("it needs more than %d instances", maxInstances))
+	sp.names[key] = name
+	if len(sp.names) > maxInstances {
+		sp.refuse(sp.emitter.NoPos, "this use of generic code", fmt.Sprintf("it needs more than %d instances", maxInstances))
 		return name
 	}
-	m.queue = append(m.queue, instance{name: name, pkgPath: path, generic: generic, args: args})
+	sp.queue = append(sp.queue, instance{name: name, pkgPath: path, generic: generic, args: args})
 	return name
 }
 
-func (m *specializer) specializeNext(in instance) {
-	if in.pkgPath != "" {
-		m.specializeLibraryFunc(in)
+// specializeInstance makes the declarations of an instance, and adds them to the finished
+// instances.
+func (sp *specializer) specializeInstance(inst instance) {
+	if inst.pkgPath != "" {
+		sp.specializeLibraryFunc(inst)
 		return
 	}
-	d := m.cell.byName[in.generic]
+	d := sp.emitter.byName[inst.generic]
 	if d == nil {
-		m.fail(m.cell.NoPos, in.generic, "its declaration is missing")
+		sp.refuse(sp.emitter.NoPos, inst.generic, "its declaration is missing")
 		return
 	}
 	if len(d.Names) > 1 {
-		m.fail(d.Node.Pos(), "a generic type in a group", "declare it on its own")
+		sp.refuse(d.Node.Pos(), "a generic type in a group", "declare it on its own")
 		return
 	}
-	sc := &sourceScope{info: m.cell.Info, pkg: m.cell.Pkg}
-	hash := []string{"instance", in.name, d.Source}
+	scope := &sourceScope{info: sp.emitter.Info, pkg: sp.emitter.Pkg}
+	hashParts := []string{"instance", inst.name, d.Source}
 	var nodes []ast.Decl
 	switch n := d.Node.(type) {
 	case *ast.FuncDecl:
-		nodes = []ast.Decl{m.specializeFunc(n, in, sc)}
+		nodes = []ast.Decl{sp.specializeFunc(n, inst, scope)}
 	case *ast.GenDecl:
 		spec := n.Specs[0].(*ast.TypeSpec)
-		sc.params = bindTypeParams(spec.TypeParams, in.args, sc.info)
-		nodes = []ast.Decl{&ast.GenDecl{Tok: token.TYPE, TokPos: n.TokPos, Specs: []ast.Spec{&ast.TypeSpec{
-			Name: &ast.Ident{Name: in.name, NamePos: spec.Name.Pos()}, Type: gosrc.CopyTree(spec.Type, m.replacer(sc))}}}}
-		m.typeArgs = append(m.typeArgs, m.varDecl(typeArgsPrefix+in.name, "func("+strings.Join(in.args, ", ")+")"))
-		for _, md := range m.cell.methods[in.generic] {
-			hash = append(hash, md.Source)
-			nodes = append(nodes, m.specializeMethod(md.Node.(*ast.FuncDecl), in))
+		scope.params = bindTypeParams(spec.TypeParams, inst.args, scope.info)
+		copied := &ast.TypeSpec{Name: ident(inst.name, spec.Name.Pos()), Type: gosrc.CopyTree(spec.Type, sp.replacer(scope))}
+		nodes = []ast.Decl{&ast.GenDecl{Tok: token.TYPE, TokPos: n.TokPos, Specs: []ast.Spec{copied}}}
+		// Record the type arguments for %T: see typeArgsPrefix.
+		sp.typeArgs = append(sp.typeArgs, sp.varDecl(typeArgsPrefix+inst.name, "func("+strings.Join(inst.args, ", ")+")"))
+		for _, method := range sp.emitter.methods[inst.generic] {
+			hashParts = append(hashParts, method.Source)
+			nodes = append(nodes, sp.specializeMethod(method.Node.(*ast.FuncDecl), inst))
 		}
 	}
-	m.instances = append(m.instances, specializedDecl{key: in.name, hash: gosrc.HashOf(hash...), nodes: nodes})
+	sp.instances = append(sp.instances, specializedDecl{key: inst.name, hash: gosrc.HashOf(hashParts...), nodes: nodes})
 }
 
-func (m *specializer) specializeFunc(fd *ast.FuncDecl, in instance, sc *sourceScope) *ast.FuncDecl {
-	sc.params = bindTypeParams(fd.Type.TypeParams, in.args, sc.info)
-	x := *fd
-	ft := *fd.Type
-	ft.TypeParams = nil
-	x.Type = gosrc.CopyTree(&ft, m.replacer(sc))
-	x.Body = gosrc.CopyTree(fd.Body, m.replacer(sc))
-	x.Name = &ast.Ident{Name: in.name, NamePos: fd.Name.Pos()}
-	return &x
+// specializeFunc returns the copy of a generic function for an instance. It sets the type
+// parameters of the scope.
+func (sp *specializer) specializeFunc(decl *ast.FuncDecl, inst instance, scope *sourceScope) *ast.FuncDecl {
+	scope.params = bindTypeParams(decl.Type.TypeParams, inst.args, scope.info)
+	copied := *decl
+	funcType := *decl.Type
+	funcType.TypeParams = nil
+	copied.Type = gosrc.CopyTree(&funcType, sp.replacer(scope))
+	copied.Body = gosrc.CopyTree(decl.Body, sp.replacer(scope))
+	copied.Name = &ast.Ident{Name: inst.name, NamePos: decl.Name.Pos()}
+	return &copied
 }
 
-func (m *specializer) specializeMethod(fd *ast.FuncDecl, in instance) *ast.FuncDecl {
-	sc := &sourceScope{info: m.cell.Info, pkg: m.cell.Pkg, params: map[*types.TypeParam]string{}}
-	var recv ast.Expr = &ast.Ident{Name: in.name, NamePos: fd.Pos()}
-	t := ast.Unparen(fd.Recv.List[0].Type)
-	if s, ok := t.(*ast.StarExpr); ok {
-		recv = &ast.StarExpr{Star: s.Star, X: recv}
-		t = ast.Unparen(s.X)
+// specializeMethod returns the copy of a method for an instance of its generic type.
+func (sp *specializer) specializeMethod(decl *ast.FuncDecl, inst instance) *ast.FuncDecl {
+	scope := &sourceScope{info: sp.emitter.Info, pkg: sp.emitter.Pkg, params: map[*types.TypeParam]string{}}
+	var newReceiver ast.Expr = ident(inst.name, decl.Pos())
+	receiver := ast.Unparen(decl.Recv.List[0].Type)
+	if star, ok := receiver.(*ast.StarExpr); ok {
+		newReceiver = &ast.StarExpr{Star: star.Star, X: newReceiver}
+		receiver = ast.Unparen(star.X)
 	}
-	var ids []ast.Expr
-	switch x := t.(type) {
+	// Each method declares type parameters of its own in its receiver, as in Map[K, V].
+	var typeParams []ast.Expr
+	switch receiver := receiver.(type) {
 	case *ast.IndexExpr:
-		ids = []ast.Expr{x.Index}
+		typeParams = []ast.Expr{receiver.Index}
 	case *ast.IndexListExpr:
-		ids = x.Indices
+		typeParams = receiver.Indices
 	}
-	for i, x := range ids {
-		if id, ok := x.(*ast.Ident); ok && i < len(in.args) {
-			if o := sc.info.Defs[id]; o != nil {
-				if p, ok := o.Type().(*types.TypeParam); ok {
-					sc.params[p] = in.args[i]
-				}
-			}
+	for i, param := range typeParams {
+		id, ok := param.(*ast.Ident)
+		if !ok || i >= len(inst.args) || scope.info.Defs[id] == nil {
+			continue
+		}
+		if p, ok := scope.info.Defs[id].Type().(*types.TypeParam); ok {
+			scope.params[p] = inst.args[i]
 		}
 	}
-	x := *fd
-	x.Recv = &ast.FieldList{List: []*ast.Field{{Names: copyIdents(fd.Recv.List[0].Names), Type: recv}}}
-	x.Type = gosrc.CopyTree(fd.Type, m.replacer(sc))
-	x.Body = gosrc.CopyTree(fd.Body, m.replacer(sc))
-	return &x
+	copied := *decl
+	copied.Recv = &ast.FieldList{List: []*ast.Field{{Names: copyIdents(decl.Recv.List[0].Names), Type: newReceiver}}}
+	copied.Type = gosrc.CopyTree(decl.Type, sp.replacer(scope))
+	copied.Body = gosrc.CopyTree(decl.Body, sp.replacer(scope))
+	return &copied
 }
 
 func copyIdents(ids []*ast.Ident) (out []*ast.Ident) {
@@ -414,6 +436,7 @@ func copyIdents(ids []*ast.Ident) (out []*ast.Ident) {
 	return out
 }
 
+// bindTypeParams maps each type parameter in a list to the source of its argument.
 func bindTypeParams(list *ast.FieldList, args []string, info *types.Info) map[*types.TypeParam]string {
 	out := map[*types.TypeParam]string{}
 	i := 0
@@ -434,30 +457,30 @@ func bindTypeParams(list *ast.FieldList, args []string, info *types.Info) map[*t
 }
 
 // specializeLibraryFunc adds an instance of a function in lib/.
-func (m *specializer) specializeLibraryFunc(in instance) {
-	lib := library()
-	p := lib[in.pkgPath]
-	var fd *ast.FuncDecl
-	if p != nil {
-		fd = p.funcs[in.generic]
+func (sp *specializer) specializeLibraryFunc(inst instance) {
+	libs := library()
+	lib := libs[inst.pkgPath]
+	var decl *ast.FuncDecl
+	if lib != nil {
+		decl = lib.funcs[inst.generic]
 	}
-	if fd == nil {
-		m.fail(m.cell.NoPos, in.pkgPath+"."+in.generic, cannotRun)
+	if decl == nil {
+		sp.refuse(sp.emitter.NoPos, inst.pkgPath+"."+inst.generic, cannotRun)
 		return
 	}
-	sc := &sourceScope{info: p.info, pkg: p.pkg, library: true}
-	n := m.specializeFunc(fd, in, sc)
+	scope := &sourceScope{info: lib.info, pkg: lib.pkg, library: true}
+	copied := sp.specializeFunc(decl, inst, scope)
 	// SetPositions changes the tree, and all compilers share the library's nodes.
-	n = gosrc.CopyTree(n, func(n ast.Node) ast.Node { return nil })
-	gosrc.SetPositions(n, m.cell.NoPos)
-	m.instances = append(m.instances, specializedDecl{key: in.name, hash: gosrc.HashOf("library", in.name), nodes: []ast.Decl{n}})
+	copied = gosrc.CopyTree(copied, func(copied ast.Node) ast.Node { return nil })
+	gosrc.SetPositions(copied, sp.emitter.NoPos)
+	sp.instances = append(sp.instances, specializedDecl{key: inst.name, hash: gosrc.HashOf("library", inst.name), nodes: []ast.Decl{copied}})
 }
 
 // parseType parses the source of a type and sets all its positions to pos.
-func (m *specializer) parseType(text string, pos token.Pos) ast.Expr {
+func (sp *specializer) parseType(text string, pos token.Pos) ast.Expr {
 	x, err := parser.ParseExpr(text)
 	if err != nil {
-		m.fail(pos, "the type "+text, "its source cannot be written")
+		sp.refuse(pos, "the type "+text, "its source cannot be written")
 		return &ast.Ident{Name: "int", NamePos: pos}
 	}
 	gosrc.SetPositions(x, pos)
@@ -465,57 +488,61 @@ func (m *specializer) parseType(text string, pos token.Pos) ast.Expr {
 }
 
 // packageName returns the local name of a package in specialized code.
-func (m *specializer) packageName(p *types.Package) string {
-	for _, n := range slices.Sorted(maps.Keys(m.cell.Imports)) {
-		if m.cell.Imports[n] == p.Path() {
-			return n
+func (sp *specializer) packageName(p *types.Package) string {
+	for _, name := range slices.Sorted(maps.Keys(sp.emitter.Imports)) {
+		if sp.emitter.Imports[name] == p.Path() {
+			return name
 		}
 	}
-	n := reservedName(p.Path())
-	m.extraImports[n] = p.Path()
-	return n
+	name := reservedName(p.Path())
+	sp.extraImports[name] = p.Path()
+	return name
 }
 
 // typeSource returns the source of a type with type arguments instead of type parameters, and with
 // the names of instances.
-func (m *specializer) typeSource(t types.Type, sc *sourceScope) string {
+func (sp *specializer) typeSource(t types.Type, scope *sourceScope) string {
 	w := &gosrc.TypeWriter{
-		Named: func(w *gosrc.TypeWriter, t *types.Named) { m.writeNamed(w, t, sc) },
+		Named: func(w *gosrc.TypeWriter, t *types.Named) { sp.writeNamed(w, t, scope) },
 		Param: func(w *gosrc.TypeWriter, t *types.TypeParam) {
-			text, ok := sc.params[t]
+			text, ok := scope.params[t]
 			if !ok {
-				m.fail(t.Obj().Pos(), "the type parameter "+t.Obj().Name(), "its type argument is unknown")
+				sp.refuse(t.Obj().Pos(), "the type parameter "+t.Obj().Name(), "its type argument is unknown")
 				text = "int"
 			}
 			w.WriteString(text)
 		},
-		Bad: func(t types.Type) { m.fail(m.cell.NoPos, "the type "+t.String(), "its source cannot be written") },
+		Bad: func(t types.Type) {
+			sp.refuse(sp.emitter.NoPos, "the type "+t.String(), "its source cannot be written")
+		},
 	}
 	w.WriteType(t)
 	return w.String()
 }
 
-func (m *specializer) writeNamed(b *gosrc.TypeWriter, t *types.Named, sc *sourceScope) {
+// writeNamed writes a named type for typeSource. An instantiated generic type gets the name of its
+// instance.
+func (sp *specializer) writeNamed(w *gosrc.TypeWriter, t *types.Named, scope *sourceScope) {
 	o := t.Obj()
-	if isLocal(o) && !sc.inlined {
-		m.fail(o.Pos(), "generic code for the local type "+o.Name(), cannotRun+": declare the type at top level")
+	if isLocal(o) && !scope.inlined {
+		sp.refuse(o.Pos(), "generic code for the local type "+o.Name(), cannotRun+": declare the type at top level")
 	}
 	if t.TypeArgs().Len() == 0 {
 		if o.Pkg() != nil && o.Pkg().Path() != "main" {
-			b.WriteString(m.packageName(o.Pkg()) + ".")
+			w.WriteString(sp.packageName(o.Pkg()) + ".")
 		}
-		b.WriteString(o.Name())
+		w.WriteString(o.Name())
 		return
 	}
 	if o.Pkg().Path() == "iter" { // iter.Seq and iter.Seq2 have no methods, so their underlying types suffice
-		b.WriteType(t.Underlying())
+		w.WriteType(t.Underlying())
 		return
 	}
-	declared := *sc // the instance is a declaration of the package
+	declared := *scope // the instance is a declaration of the package
 	declared.inlined = false
 	var args []string
 	for a := range t.TypeArgs().Types() {
-		args = append(args, m.typeSource(a, &declared))
+		args = append(args, sp.typeSource(a, &declared))
 	}
-	b.WriteString(m.instanceName(m.declaringPackage(o, sc), o.Name(), args))
+	w.WriteString(sp.instanceName(sp.declaringPackage(o, scope), o.Name(), args))
 }

@@ -7,17 +7,20 @@ import (
 	"slices"
 )
 
+// This file is the pass over the statements. The method stmt dispatches by the kind of a statement,
+// and each such method returns the statements that replace it.
+
 // stmtLowerer lowers the statements of one function.
 type stmtLowerer struct {
-	l           *lowerer
-	captured    map[types.Object]bool   // variables that a closure or a pointer keeps
-	sig         *types.Signature        // signature of the function
-	loopDepth   int                     // number of enclosing loops in the function
-	labels      map[ast.Stmt]string     // labels of loops and switches
-	inLoop      map[types.Object]bool   // variables declared in loops
-	gotos       map[string][]*ast.Ident // labels in the goto statements of the function, by name
-	hasDeferred bool                    // whether an earlier statement of the function is a defer statement
-	defers      bool                    // whether any statement of the function is one
+	l             *lowerer
+	captured      map[types.Object]bool   // variables that a closure or a pointer keeps
+	sig           *types.Signature        // signature of the function
+	loopDepth     int                     // number of enclosing loops in the function
+	labels        map[ast.Stmt]string     // labels of loops and switches
+	inLoop        map[types.Object]bool   // variables declared in loops
+	gotos         map[string][]*ast.Ident // labels in the goto statements of the function, by name
+	seenDefer     bool                    // whether an earlier statement of the function is a defer statement
+	containsDefer bool                    // whether the function has any defer statement
 }
 
 // lowerStmts lowers the statements of all functions in n.
@@ -31,20 +34,22 @@ func (l *lowerer) lowerStmts(n ast.Node, captured map[types.Object]bool) {
 		}
 		s.funcBody(n.Body, n.Type, sig)
 	default:
-		s.funcLiterals(n)
+		s.lowerFuncLits(n)
 	}
 }
 
-func (s *stmtLowerer) funcBody(b *ast.BlockStmt, ft *ast.FuncType, sig *types.Signature) {
-	if b == nil {
+// funcBody lowers the body of a function or a function literal with a new stmtLowerer.
+func (s *stmtLowerer) funcBody(body *ast.BlockStmt, funcType *ast.FuncType, sig *types.Signature) {
+	if body == nil {
 		return
 	}
-	inner := &stmtLowerer{l: s.l, sig: sig, captured: s.captured, labels: s.labels, gotos: findGotos(b), inLoop: map[types.Object]bool{}}
-	inner.defers = hasDefer(b)
-	ast.Inspect(b, func(n ast.Node) bool {
+	inner := &stmtLowerer{l: s.l, sig: sig, captured: s.captured, labels: s.labels, gotos: findGotos(body), inLoop: map[types.Object]bool{}}
+	inner.containsDefer = hasDefer(body)
+	ast.Inspect(body, func(n ast.Node) bool {
 		switch n.(type) {
 		case *ast.ForStmt, *ast.RangeStmt:
 			s.l.renewLiterals(n) // &T{…} needs new memory in each iteration
+			// Record the variables that the loop declares.
 			ast.Inspect(n, func(m ast.Node) bool {
 				if id, ok := m.(*ast.Ident); ok && s.l.info.Defs[id] != nil {
 					inner.inLoop[s.l.info.Defs[id]] = true
@@ -54,10 +59,10 @@ func (s *stmtLowerer) funcBody(b *ast.BlockStmt, ft *ast.FuncType, sig *types.Si
 		}
 		return true
 	})
-	if len(inner.gotos) > 0 {
-		s.l.renewLiterals(b)
+	if len(inner.gotos) > 0 { // any statement may run again
+		s.l.renewLiterals(body)
 	}
-	b.List = slices.Concat(s.l.zeroResults(ft), inner.list(b.List))
+	body.List = slices.Concat(s.l.zeroResults(funcType), inner.stmtList(body.List))
 }
 
 // findGotos returns the labels in the goto statements of a function, by name.
@@ -67,8 +72,8 @@ func findGotos(body *ast.BlockStmt) map[string][]*ast.Ident {
 		if g, ok := n.(*ast.BranchStmt); ok && g.Tok == token.GOTO {
 			gotos[g.Label.Name] = append(gotos[g.Label.Name], g.Label)
 		}
-		_, isOther := n.(*ast.FuncLit)
-		return !isOther
+		_, isFuncLit := n.(*ast.FuncLit)
+		return !isFuncLit
 	})
 	return gotos
 }
@@ -90,10 +95,12 @@ func (s *stmtLowerer) jumpsBackOver(pos token.Pos) bool {
 
 // mayHaveDeferred reports whether a defer statement of the function can run before the current
 // statement.
-func (s *stmtLowerer) mayHaveDeferred() bool { return s.hasDeferred || (s.defers && s.mayRepeat()) }
+func (s *stmtLowerer) mayHaveDeferred() bool {
+	return s.seenDefer || (s.containsDefer && s.mayRepeat())
+}
 
-// funcLiterals lowers the function literals in an expression or simple statement.
-func (s *stmtLowerer) funcLiterals(n ast.Node) {
+// lowerFuncLits lowers the function literals in an expression or simple statement.
+func (s *stmtLowerer) lowerFuncLits(n ast.Node) {
 	if n == nil {
 		return
 	}
@@ -107,7 +114,7 @@ func (s *stmtLowerer) funcLiterals(n ast.Node) {
 	})
 }
 
-func (s *stmtLowerer) list(in []ast.Stmt) []ast.Stmt {
+func (s *stmtLowerer) stmtList(in []ast.Stmt) []ast.Stmt {
 	var out []ast.Stmt
 	for _, st := range in {
 		out = append(out, s.stmt(st)...)
@@ -116,10 +123,10 @@ func (s *stmtLowerer) list(in []ast.Stmt) []ast.Stmt {
 }
 
 func (s *stmtLowerer) stmt(st ast.Stmt) []ast.Stmt {
-	s.l.at = st.Pos()
+	s.l.pos = st.Pos()
 	switch x := st.(type) {
 	case *ast.BlockStmt:
-		x.List = s.list(x.List)
+		x.List = s.stmtList(x.List)
 	case *ast.LabeledStmt:
 		return s.labeledStmt(x)
 	case *ast.IfStmt:
@@ -135,59 +142,59 @@ func (s *stmtLowerer) stmt(st ast.Stmt) []ast.Stmt {
 	case *ast.SelectStmt:
 		return s.selectStmt(x)
 	case *ast.DeferStmt:
-		s.funcLiterals(x.Call)
+		s.lowerFuncLits(x.Call)
 		return s.deferStmt(x)
 	case *ast.GoStmt:
-		s.funcLiterals(x.Call)
+		s.lowerFuncLits(x.Call)
 		return s.goStmt(x)
 	case *ast.ReturnStmt:
-		s.funcLiterals(x)
+		s.lowerFuncLits(x)
 		return s.returnStmt(x)
 	case *ast.AssignStmt:
-		s.funcLiterals(x)
-		return s.zeroMisses(s.assignStmt(x)) // zeroMisses repairs "v, ok := m[k]" in a loop
+		s.lowerFuncLits(x)
+		return s.zeroFailedLookups(s.assignStmt(x))
 	case *ast.DeclStmt:
-		s.funcLiterals(x)
-		return s.zeroMisses(s.declStmt(x))
+		s.lowerFuncLits(x)
+		return s.zeroFailedLookups(s.declStmt(x))
 	default:
-		s.funcLiterals(st)
+		s.lowerFuncLits(st)
 	}
 	return []ast.Stmt{st}
 }
 
 // labeledStmt keeps a label at the loop or switch for break and continue. For goto, it puts the
 // label in front of all statements that replace the labeled one.
-func (s *stmtLowerer) labeledStmt(x *ast.LabeledStmt) []ast.Stmt {
-	s.labels[x.Stmt] = x.Label.Name
-	old := x.Stmt
-	r := s.stmt(x.Stmt)
-	switch old.(type) {
+func (s *stmtLowerer) labeledStmt(labeled *ast.LabeledStmt) []ast.Stmt {
+	s.labels[labeled.Stmt] = labeled.Label.Name
+	original := labeled.Stmt
+	lowered := s.stmt(labeled.Stmt)
+	switch original.(type) {
 	case *ast.ForStmt, *ast.RangeStmt, *ast.SwitchStmt, *ast.TypeSwitchStmt, *ast.SelectStmt:
 		// The loop or switch is the last of the statements that replace it, possibly in a block.
-		list := r
-		if block, ok := r[0].(*ast.BlockStmt); ok && block.List[len(block.List)-1] == old {
+		list := lowered
+		if block, ok := lowered[0].(*ast.BlockStmt); ok && block.List[len(block.List)-1] == original {
 			list = block.List
 		}
 		if len(list) == 1 {
-			break
+			break // one label serves both purposes
 		}
 		last := &list[len(list)-1]
-		*last = &ast.LabeledStmt{Label: copyIdent(x.Label), Colon: x.Colon, Stmt: *last}
-		gotos := s.gotos[x.Label.Name]
+		*last = &ast.LabeledStmt{Label: copyIdent(labeled.Label), Colon: labeled.Colon, Stmt: *last}
+		gotos := s.gotos[labeled.Label.Name]
 		if len(gotos) == 0 {
-			return r
+			return lowered
 		}
 		// The goto statements get a new label, which goes before the first statement.
-		x.Label = s.l.newTemp(x.Pos())
+		labeled.Label = s.l.newTemp(labeled.Pos())
 		for _, label := range gotos {
-			label.Name = x.Label.Name
+			label.Name = labeled.Label.Name
 		}
 	}
-	if len(r) == 0 {
-		r = []ast.Stmt{&ast.BlockStmt{Lbrace: old.Pos(), Rbrace: old.End()}}
+	if len(lowered) == 0 { // a label needs a statement
+		lowered = []ast.Stmt{&ast.BlockStmt{Lbrace: original.Pos(), Rbrace: original.End()}}
 	}
-	x.Stmt = r[0]
-	return append([]ast.Stmt{x}, r[1:]...)
+	labeled.Stmt = lowered[0]
+	return append([]ast.Stmt{labeled}, lowered[1:]...)
 }
 
 // encloseLabels puts the statements of a case into a block if one of them has a label. Yaegi finds
@@ -201,6 +208,7 @@ func encloseLabels(root ast.Node) {
 		block := &ast.BlockStmt{Lbrace: c.Colon, List: c.Body, Rbrace: c.End()}
 		c.Body = []ast.Stmt{block}
 		if last := lastStmt(block.List); isFallthrough(*last) {
+			// A fallthrough must end the clause, so it moves behind the block.
 			c.Body = append(c.Body, *last)
 			*last = &ast.BlockStmt{Lbrace: block.Rbrace, Rbrace: block.Rbrace}
 		}
@@ -212,38 +220,37 @@ func isLabeled(s ast.Stmt) bool {
 	return ok
 }
 
-// liftInit puts the init statement of an if or switch in front of it if lowering turned it into
-// several statements.
-func (s *stmtLowerer) liftInit(init *ast.Stmt, st ast.Stmt) []ast.Stmt {
+// liftInit lowers the init statement of an if or switch, and returns the replacement for the whole
+// statement. If the init statement becomes several statements, these move in front of it.
+func (s *stmtLowerer) liftInit(init *ast.Stmt, stmt ast.Stmt) []ast.Stmt {
 	if *init == nil {
-		return []ast.Stmt{st}
+		return []ast.Stmt{stmt}
 	}
-	r := s.stmt(*init)
-	if len(r) == 1 {
-		*init = r[0]
-		return []ast.Stmt{st}
+	lowered := s.stmt(*init)
+	if len(lowered) == 1 {
+		*init = lowered[0]
+		return []ast.Stmt{stmt}
 	}
 	*init = nil
-	return []ast.Stmt{&ast.BlockStmt{Lbrace: st.Pos(), List: append(r, st), Rbrace: st.End()}}
+	return []ast.Stmt{&ast.BlockStmt{Lbrace: stmt.Pos(), List: append(lowered, stmt), Rbrace: stmt.End()}}
 }
 
-func (s *stmtLowerer) ifStmt(x *ast.IfStmt) []ast.Stmt {
-	s.funcLiterals(x.Cond)
-	x.Body.List = s.list(x.Body.List)
-	if x.Else != nil {
-		r := s.stmt(x.Else)
-		if len(r) == 1 {
-			x.Else = r[0]
-		} else {
-			x.Else = &ast.BlockStmt{Lbrace: x.Else.Pos(), List: r, Rbrace: x.Else.End()}
+func (s *stmtLowerer) ifStmt(stmt *ast.IfStmt) []ast.Stmt {
+	s.lowerFuncLits(stmt.Cond)
+	stmt.Body.List = s.stmtList(stmt.Body.List)
+	if stmt.Else != nil {
+		lowered := s.stmt(stmt.Else)
+		if len(lowered) == 1 {
+			stmt.Else = lowered[0]
 		}
-		if _, isIf := x.Else.(*ast.IfStmt); !isIf {
-			if _, isBlock := x.Else.(*ast.BlockStmt); !isBlock {
-				x.Else = &ast.BlockStmt{Lbrace: x.Else.Pos(), List: []ast.Stmt{x.Else}, Rbrace: x.Else.End()}
-			}
+		// Only one if statement or one block can follow else.
+		_, isIf := stmt.Else.(*ast.IfStmt)
+		_, isBlock := stmt.Else.(*ast.BlockStmt)
+		if len(lowered) != 1 || (!isIf && !isBlock) {
+			stmt.Else = &ast.BlockStmt{Lbrace: stmt.Else.Pos(), List: lowered, Rbrace: stmt.Else.End()}
 		}
 	}
-	return s.liftInit(&x.Init, x)
+	return s.liftInit(&stmt.Init, stmt)
 }
 
 func (s *stmtLowerer) lowerClauses(b *ast.BlockStmt) {
@@ -251,12 +258,12 @@ func (s *stmtLowerer) lowerClauses(b *ast.BlockStmt) {
 		switch c := c.(type) {
 		case *ast.CaseClause:
 			for _, e := range c.List {
-				s.funcLiterals(e)
+				s.lowerFuncLits(e)
 			}
-			c.Body = s.list(c.Body)
+			c.Body = s.stmtList(c.Body)
 		case *ast.CommClause:
-			s.funcLiterals(c.Comm)
-			c.Body = s.list(c.Body)
+			s.lowerFuncLits(c.Comm)
+			c.Body = s.stmtList(c.Body)
 		}
 	}
 }

@@ -14,6 +14,9 @@ import (
 // from 5, and an assertion compares only the form of two types. This file lets the host put a tag
 // with the name of the type on each such value that enters an empty interface. Assertions,
 // comparisons and package fmt read the tag. Other compiled code gets the value without it.
+//
+// Where a value could reach such code with its tag, or an interface without one, the cell omits the
+// tags of its type, or of all types. The prologue of the cell tells the host about that.
 
 var anyType = types.NewInterfaceType(nil, nil)
 
@@ -21,7 +24,7 @@ var anyType = types.NewInterfaceType(nil, nil)
 // Their operands must keep their tags.
 var storingPackages = []string{"container/heap", "container/list", "container/ring", "context", "sync", "sync/atomic"}
 
-// everyType is the name for omitTags that stands for all types.
+// everyType is the name for omitTagsNamed that stands for all types.
 const everyType = ""
 
 // needsTag reports whether t is a concrete type that its run-time type does not identify.
@@ -44,7 +47,7 @@ func (l *lowerer) losesName(t types.Type) bool {
 	case *types.Signature:
 		return l.losesName(t.Params()) || l.losesName(t.Results())
 	case *types.Tuple:
-		return slices.ContainsFunc(slices.Collect(t.Variables()), func(v *types.Var) bool { return l.losesName(v.Type()) })
+		return anyVarType(t.Variables(), l.losesName)
 	case *types.Struct:
 		return slices.ContainsFunc(slices.Collect(t.Fields()), func(f *types.Var) bool {
 			return !f.Exported() || f.Embedded() || l.losesName(f.Type())
@@ -76,18 +79,19 @@ func (l *lowerer) declaredFunc(x ast.Expr) *types.Func {
 // operand that must be stored without a box.
 func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 	if l.isCellInterface(t) {
-		return l.operandFunc("TagContent"), true
+		return l.hostOperandFunc("TagContent"), true
 	}
 	if !l.needsTag(t) {
 		return "", false
 	}
-	global := l.isGlobal(t) // a generated declaration can name t
-	if _, isFunc := t.Underlying().(*types.Signature); isFunc && !global {
+	atTopLevel := l.isWritableAtTopLevel(t)
+	if _, isFunc := t.Underlying().(*types.Signature); isFunc && !atTopLevel {
 		l.omitTags(t)
 		return "", false
 	}
 	l.usesTags = true
 	l.addTagged(t)
+	// The generated function receives the value in v, and returns the tagged value t.
 	param, start := "v interface{}", ""
 	body := fmt.Sprintf("t := %s.Tag(v, %q)", hostName, l.typeName(t))
 	if method := l.interpretedMethod(t); method != "" { // an interface with a method makes yaegi box the value
@@ -96,11 +100,11 @@ func (l *lowerer) tagFunc(t types.Type, unboxed bool) (name string, ok bool) {
 		body = fmt.Sprintf("var i %s = v; var box interface{} = i; t := %s.TagBox(box, %q, %t, %t, %t)",
 			iface, hostName, l.typeName(t), hasTextMethod(t), declaresMethods(t), unboxed)
 	}
-	if global {
+	if atTopLevel {
 		param, start = exactParam(t, l.typeSource(t))
 	}
 	code := fmt.Sprintf("(%s) interface{} { %s%s; return t }", param, start, body)
-	return l.generate("tag", code), true
+	return l.generateFunc("tag", code), true
 }
 
 // interpretedMethod returns the name of a method of t that yaegi has code for, or "".
@@ -144,34 +148,37 @@ func (l *lowerer) addTagged(t types.Type) {
 	}
 }
 
+// omitTagsNamed is omitTags for the name of a type, or for everyType.
 func (l *lowerer) omitTagsNamed(name string) {
 	// Keep this code out of the cache: each cell that reaches it must record the name again.
-	l.usesHelpers = true
+	l.uncacheable = true
 	if l.untagged == nil {
 		l.untagged = map[string]bool{}
 	}
 	l.untagged[name] = true
 }
 
-// tagKey rewrites an operand that is a key of a map.
-func (l *lowerer) tagKey(x *ast.Expr, m types.Type) {
-	table, ok := m.(*types.Map)
+// tagKey rewrites an index or a key of a literal if the indexed type is a map whose keys contain
+// empty interfaces.
+func (l *lowerer) tagKey(x *ast.Expr, indexed types.Type) {
+	mapType, ok := indexed.(*types.Map)
 	if !ok {
 		return
 	}
-	if !isEmptyInterface(table.Key()) {
-		l.doubtKeyParts(x, table.Key())
+	if !isEmptyInterface(mapType.Key()) {
+		l.doubtKeyParts(x, mapType.Key())
 		return
 	}
 	t := l.typeOf(*x)
 	l.tagOperand(x)
+	// The value can be in a box, which the host must turn into a key.
 	if t != nil && (types.IsInterface(t) || l.interpretedMethod(t) != "") {
 		l.usesTags = true
-		*x = callFunc(l.operandFunc("Key"), *x, (*x).Pos())
+		*x = callFunc(l.hostOperandFunc("Key"), *x, (*x).Pos())
 		l.setType(*x, anyType)
 	}
 	if isEmptyInterface(t) || l.needsTag(t) || l.isFormOfDeclared(t) {
-		name := ""
+		name := "" // the static type of the key, if it is concrete
 		if !isEmptyInterface(t) {
 			name = l.typeName(types.Default(t))
 		}
@@ -197,28 +204,30 @@ func (l *lowerer) tagCases(s *ast.SwitchStmt, c *ast.CaseClause) {
 	}
 }
 
-// tagRange moves the assignment of a range statement into its body if a value needs a tag.
-func (l *lowerer) tagRange(n *ast.RangeStmt) {
-	if n.Tok != token.ASSIGN || !l.losesName(l.typeOf(n.X)) {
+// tagRange moves the assignment of a range statement into its body if a value needs a tag. There it
+// is lowered like any other assignment.
+func (l *lowerer) tagRange(loop *ast.RangeStmt) {
+	if loop.Tok != token.ASSIGN || !l.losesName(l.typeOf(loop.X)) {
 		return
 	}
 	isAny := func(x ast.Expr) bool { return x != nil && isEmptyInterface(l.typeOf(x)) }
-	if !isAny(n.Key) && !isAny(n.Value) {
+	if !isAny(loop.Key) && !isAny(loop.Value) {
 		return
 	}
-	both := &ast.AssignStmt{TokPos: n.TokPos, Tok: token.ASSIGN}
-	values := rangeValues(l.typeOf(n.X))
-	for i, target := range []*ast.Expr{&n.Key, &n.Value} {
-		if *target == nil || allBlank([]ast.Expr{*target}) {
+	assignment := &ast.AssignStmt{TokPos: loop.TokPos, Tok: token.ASSIGN}
+	values := rangeValues(l.typeOf(loop.X))
+	for i, target := range []*ast.Expr{&loop.Key, &loop.Value} {
+		if isOmitted(*target) {
 			continue
 		}
-		t := l.newTemp((*target).Pos())
-		both.Lhs, both.Rhs = append(both.Lhs, *target), append(both.Rhs, copyIdent(t))
-		l.setType(both.Rhs[len(both.Rhs)-1], values[i])
-		*target = t
+		temp := l.newTemp((*target).Pos())
+		value := copyIdent(temp)
+		l.setType(value, values[i])
+		appendPair(assignment, *target, value)
+		*target = temp
 	}
-	n.Tok = token.DEFINE
-	n.Body.List = slices.Insert(n.Body.List, 0, ast.Stmt(both))
+	loop.Tok = token.DEFINE
+	loop.Body.List = slices.Insert(loop.Body.List, 0, ast.Stmt(assignment))
 }
 
 // rangeValues returns the types of the values that a range over t produces.
@@ -280,40 +289,41 @@ func (l *lowerer) omitTagsForMethods(from, to types.Type) {
 }
 
 // untagOperands removes the tags from the operands of a compiled function.
-func (l *lowerer) untagOperands(n *ast.CallExpr, f *types.Func) {
+func (l *lowerer) untagOperands(call *ast.CallExpr, f *types.Func) {
 	if !l.readsOperands(f) {
 		return
 	}
-	for i, a := range n.Args {
-		t := l.typeOf(a)
-		isList := n.Ellipsis.IsValid() && i == len(n.Args)-1
-		param, _ := paramType(f.Signature(), i, false)
+	for i, arg := range call.Args {
+		t := l.typeOf(arg)
+		isList := call.Ellipsis.IsValid() && i == len(call.Args)-1
+		param := targetOfArg(f.Signature(), i)
 		results, isTuple := t.(*types.Tuple)
 		switch {
 		case isTuple:
-			if slices.ContainsFunc(slices.Collect(results.Variables()), func(v *types.Var) bool { return isEmptyInterface(v.Type()) }) {
+			if anyVarType(results.Variables(), isEmptyInterface) {
 				l.omitTagsNamed(everyType)
 			}
-		case !isEmptyInterface(param) || l.info.Types[a].IsNil(): // has no tag
+		case !isEmptyInterface(param) || l.info.Types[arg].IsNil():
+			continue // the operand has no tag
 		case isList:
-			n.Args[i] = hostCall("UntaggedList", a)
+			call.Args[i] = hostCall("UntaggedList", arg)
 		case isEmptyInterface(t):
-			n.Args[i] = callFunc(l.operandFunc("Untagged"), a, a.Pos())
+			call.Args[i] = callFunc(l.hostOperandFunc("Untagged"), arg, arg.Pos())
 		}
 	}
 }
 
-// onlyFunc returns the name of a generated function that opens an interface for an assertion to t.
-// The assertion fails for the function's result if the value has another type. If the type from is
-// not nil, the function panics instead, as an assertion from that interface does.
-func (l *lowerer) onlyFunc(t, from types.Type) string {
+// tagFilterFunc returns a generated function that checks the tag of an operand before an assertion
+// to t. If the value has another type, the function returns a value for which the assertion fails.
+// If panicsFor is not nil, it panics instead, as an assertion from that interface does.
+func (l *lowerer) tagFilterFunc(t, panicsFor types.Type) string {
 	l.usesTags = true
 	source := ""
-	if from != nil {
-		source = l.typeName(from)
+	if panicsFor != nil {
+		source = l.typeName(panicsFor)
 	}
 	code := fmt.Sprintf("(x interface{}) interface{} { v := %s.Only(x, %q, %q); return v }", hostName, l.typeName(t), source)
-	return l.generate("only", code)
+	return l.generateFunc("only", code)
 }
 
 // assertedOperand returns the source of the operand for "v, ok := x.(T)", where T is the concrete
@@ -322,10 +332,11 @@ func (l *lowerer) assertedOperand(x string, t types.Type) string {
 	if !l.needsTag(t) {
 		return x
 	}
-	return l.onlyFunc(t, nil) + "(" + x + ")"
+	return l.tagFilterFunc(t, nil) + "(" + x + ")"
 }
 
-// prologue returns the statements that tell the host about the tags of a cell.
+// prologue returns the statements that run before a cell. They tell the host what lowering has
+// recorded about tags, instances and refusals.
 func (l *lowerer) prologue(hasMethods bool) string {
 	var b strings.Builder
 	if hasMethods || l.usesTags {

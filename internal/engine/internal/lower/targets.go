@@ -16,12 +16,12 @@ import (
 
 // isPlainAssignment reports whether yaegi is right about a multiple assignment, as for a swap of
 // two elements.
-func (s *stmtLowerer) isPlainAssignment(x *ast.AssignStmt) bool {
-	for i, target := range x.Lhs {
+func (s *stmtLowerer) isPlainAssignment(stmt *ast.AssignStmt) bool {
+	for i, target := range stmt.Lhs {
 		// A target that is also among the values would panic there, before any assignment.
-		isRead := slices.ContainsFunc(x.Rhs, func(r ast.Expr) bool { return types.ExprString(r) == types.ExprString(target) })
+		isRead := slices.ContainsFunc(stmt.Rhs, func(value ast.Expr) bool { return types.ExprString(value) == types.ExprString(target) })
 		panicsLate := i > 0 && s.mayPanic(target) && !isRead
-		if panicsLate || s.isMapElement(target) || containsCall(target) || !s.isPlainValue(x.Rhs[i], s.l.typeOf(target)) {
+		if panicsLate || s.isMapElement(target) || containsCall(target) || !s.isPlainValue(stmt.Rhs[i], s.l.typeOf(target)) {
 			return false
 		}
 	}
@@ -50,13 +50,13 @@ func (s *stmtLowerer) isMapElement(x ast.Expr) bool {
 
 // assignOneByOne evaluates the operands of all targets and all values, and then assigns each in its
 // own statement.
-func (s *stmtLowerer) assignOneByOne(x *ast.AssignStmt) []ast.Stmt {
-	if len(x.Lhs) == 1 {
-		return []ast.Stmt{x}
+func (s *stmtLowerer) assignOneByOne(stmt *ast.AssignStmt) []ast.Stmt {
+	if len(stmt.Lhs) == 1 {
+		return []ast.Stmt{stmt}
 	}
-	list := append(s.fixTargets(x), s.evaluateValues(x.Rhs)...)
-	for i, r := range x.Rhs {
-		list = append(list, assign(x.Lhs[i], r))
+	list := append(s.evaluateTargets(stmt), s.evaluateValues(stmt.Rhs)...)
+	for i, value := range stmt.Rhs {
+		list = append(list, assign(stmt.Lhs[i], value))
 	}
 	return list
 }
@@ -80,27 +80,29 @@ func (l *lowerer) isPackage(id *ast.Ident) bool {
 	return ok
 }
 
-// fixTargets returns statements that evaluate the pointers, slices, maps and indexes in the targets
-// of an assignment, so that no assigned value can change another target.
-func (s *stmtLowerer) fixTargets(x *ast.AssignStmt) (pre []ast.Stmt) {
-	for i, target := range x.Lhs {
-		x.Lhs[i] = s.fixTarget(&pre, target)
-		s.l.setType(x.Lhs[i], s.l.typeOf(target))
+// evaluateTargets returns statements that evaluate the pointers, slices, maps and indexes in the
+// targets of an assignment, so that no assigned value can change another target.
+func (s *stmtLowerer) evaluateTargets(stmt *ast.AssignStmt) (pre []ast.Stmt) {
+	for i, target := range stmt.Lhs {
+		stmt.Lhs[i] = s.evaluateTarget(&pre, target)
+		s.l.setType(stmt.Lhs[i], s.l.typeOf(target))
 	}
 	return pre
 }
 
-func (s *stmtLowerer) fixTarget(pre *[]ast.Stmt, target ast.Expr) ast.Expr {
+// evaluateTarget is evaluateTargets for one target. It appends the statements to pre, and returns
+// the target with temporaries in place of its operands.
+func (s *stmtLowerer) evaluateTarget(pre *[]ast.Stmt, target ast.Expr) ast.Expr {
 	operand := func(x ast.Expr) ast.Expr {
 		switch s.l.underlying(x).(type) {
-		case *types.Struct, *types.Array:
-			return s.fixTarget(pre, x)
+		case *types.Struct, *types.Array: // a copy would receive the assignment in place of the original
+			return s.evaluateTarget(pre, x)
 		}
-		return s.evaluateNow(pre, x)
+		return s.evaluateToTemp(pre, x)
 	}
 	switch x := ast.Unparen(target).(type) {
 	case *ast.StarExpr:
-		return &ast.StarExpr{Star: x.Star, X: s.evaluateNow(pre, x.X)}
+		return &ast.StarExpr{Star: x.Star, X: s.evaluateToTemp(pre, x.X)}
 	case *ast.SelectorExpr:
 		if id, ok := x.X.(*ast.Ident); ok && s.l.isPackage(id) {
 			return target
@@ -109,24 +111,24 @@ func (s *stmtLowerer) fixTarget(pre *[]ast.Stmt, target ast.Expr) ast.Expr {
 	case *ast.IndexExpr:
 		fixed := &ast.IndexExpr{X: operand(x.X), Lbrack: x.Lbrack, Index: x.Index, Rbrack: x.Rbrack}
 		if !s.l.isConstant(x.Index) {
-			fixed.Index = s.evaluateNow(pre, x.Index)
+			fixed.Index = s.evaluateToTemp(pre, x.Index)
 		}
 		return fixed
 	}
 	return target
 }
 
-// callInTargetFirst makes the calls and receive operations in the target of a single assignment
-// before those in its value.
-func (s *stmtLowerer) callInTargetFirst(x *ast.AssignStmt) (pre []ast.Stmt) {
-	valueActs := containsCall(x.Rhs[0]) || receivesFromChan(x.Rhs)
-	if len(x.Lhs) > 1 || !valueActs {
+// callInTargetFirst returns the statements that evaluate the calls and receive operations in the
+// target of a single assignment, so that they run before those in its value.
+func (s *stmtLowerer) callInTargetFirst(stmt *ast.AssignStmt) (pre []ast.Stmt) {
+	valueHasEffect := containsCall(stmt.Rhs[0]) || receivesFromChan(stmt.Rhs)
+	if len(stmt.Lhs) > 1 || !valueHasEffect {
 		return nil
 	}
-	x.Lhs[0] = s.l.replaceCalls(x.Lhs[0], func(operand ast.Expr) ast.Expr {
-		t := s.evaluateNow(&pre, operand)
-		s.l.setType(t, s.l.typeOf(operand))
-		return t
+	stmt.Lhs[0] = s.l.replaceCalls(stmt.Lhs[0], func(operand ast.Expr) ast.Expr {
+		temp := s.evaluateToTemp(&pre, operand)
+		s.l.setType(temp, s.l.typeOf(operand))
+		return temp
 	})
 	return pre
 }
@@ -135,20 +137,20 @@ func (s *stmtLowerer) callInTargetFirst(x *ast.AssignStmt) (pre []ast.Stmt) {
 // expression, in their order.
 func (l *lowerer) replaceCalls(x ast.Expr, replace func(ast.Expr) ast.Expr) ast.Expr {
 	return astutil.Apply(x, func(cur *astutil.Cursor) bool {
-		acts := false
+		hasEffect := false
 		switch n := cur.Node().(type) {
 		case *ast.FuncLit:
 			return false
 		case *ast.BinaryExpr:
-			acts = isLogical(n) && containsCall(n)
+			hasEffect = isLogical(n) && containsCall(n)
 		case *ast.UnaryExpr:
-			acts = n.Op == token.ARROW
+			hasEffect = n.Op == token.ARROW
 		case *ast.CallExpr:
-			acts = l.info.Types[n.Fun].IsValue()
+			hasEffect = l.info.Types[n.Fun].IsValue()
 		}
-		if acts {
+		if hasEffect {
 			cur.Replace(replace(cur.Node().(ast.Expr)))
 		}
-		return !acts
+		return !hasEffect
 	}, nil).(ast.Expr)
 }

@@ -9,11 +9,16 @@ import (
 	"farm/internal/engine/internal/gosrc"
 )
 
+// This file writes the names of types as package reflect prints them in compiled Go. Tags, %T and
+// the texts of panics use these names. typesource.go writes types as source instead.
+
 // typeArgsPrefix begins the name of a variable that records the type arguments of an instance of a
 // generic type, as the parameters of its function type. The name of the instance follows. Only the
 // type checker sees these variables; declaredName reads them to print a name such as
 // main.List[int].
 const typeArgsPrefix = gosrc.Reserved + "typeArgs"
+
+var chanPrefixes = map[types.ChanDir]string{types.SendRecv: "chan ", types.SendOnly: "chan<- ", types.RecvOnly: "<-chan "}
 
 // typeName returns the text that %T prints for a type in compiled Go.
 func (l *lowerer) typeName(t types.Type) string {
@@ -31,7 +36,7 @@ func (l *lowerer) typeName(t types.Type) string {
 	case *types.Map:
 		return "map[" + l.typeName(t.Key()) + "]" + l.typeName(t.Elem())
 	case *types.Chan:
-		return map[types.ChanDir]string{types.SendRecv: "chan ", types.SendOnly: "chan<- ", types.RecvOnly: "<-chan "}[t.Dir()] + l.typeName(t.Elem())
+		return chanPrefixes[t.Dir()] + l.typeName(t.Elem())
 	case *types.Signature:
 		return "func" + l.signatureName(t)
 	case *types.Struct:
@@ -46,6 +51,7 @@ func (l *lowerer) typeName(t types.Type) string {
 	return t.String()
 }
 
+// declaredName is typeName for a named type.
 func (l *lowerer) declaredName(t *types.Named) string {
 	o := t.Obj()
 	if o.Pkg() == nil {

@@ -18,9 +18,9 @@ import (
 // typeSource returns the source of a type for the place that is being lowered. It refuses the cell
 // if there is none.
 func (l *lowerer) typeSource(t types.Type) string {
-	text, hidden, _ := l.writeType(t)
-	if hidden != nil {
-		l.refuse(l.at, "this use of the type "+hidden.String(), "the engine yaegi needs its name, which a cell cannot write: use --engine vm")
+	text, unwritable, _ := l.writeType(t)
+	if unwritable != nil {
+		l.refuse(l.pos, "this use of the type "+unwritable.String(), "the engine yaegi needs its name, which a cell cannot write: use --engine vm")
 		return "int" // the code is never printed
 	}
 	return text
@@ -28,25 +28,26 @@ func (l *lowerer) typeSource(t types.Type) string {
 
 // hasSource reports whether typeSource can write a type.
 func (l *lowerer) hasSource(t types.Type) bool {
-	_, hidden, _ := l.writeType(t)
-	return hidden == nil
+	_, unwritable, _ := l.writeType(t)
+	return unwritable == nil
 }
 
-// isGlobal reports whether a declaration of the package can mention all of the given types.
-func (l *lowerer) isGlobal(list ...types.Type) bool {
+// isWritableAtTopLevel reports whether a declaration of the package can mention all of the given
+// types.
+func (l *lowerer) isWritableAtTopLevel(list ...types.Type) bool {
 	return !slices.ContainsFunc(list, func(t types.Type) bool {
-		_, hidden, local := l.writeType(t)
-		return hidden != nil || local
+		_, unwritable, local := l.writeType(t)
+		return unwritable != nil || local
 	})
 }
 
-// writeType returns the source of a type. The result hidden is a part of the type that cannot be
-// written, or nil. The result local reports whether the type mentions a type that is declared in a
+// writeType returns the source of a type. The result unwritable is a part of the type that has no
+// source, or nil. The result local reports whether the type mentions a type that is declared in a
 // function.
-func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local bool) {
+func (l *lowerer) writeType(t types.Type) (text string, unwritable types.Type, local bool) {
 	w := &gosrc.TypeWriter{
-		Param: func(_ *gosrc.TypeWriter, t *types.TypeParam) { hidden = t },
-		Bad:   func(t types.Type) { hidden = t },
+		Param: func(_ *gosrc.TypeWriter, t *types.TypeParam) { unwritable = t },
+		Bad:   func(t types.Type) { unwritable = t },
 	}
 	w.Named = func(w *gosrc.TypeWriter, t *types.Named) {
 		o := t.Obj()
@@ -57,11 +58,11 @@ func (l *lowerer) writeType(t types.Type) (text string, hidden types.Type, local
 		case o.Exported() && t.TypeArgs().Len() == 0 && l.canImport(o):
 			w.WriteString(l.packageName(o.Pkg().Path()) + "." + o.Name())
 		default:
-			hidden = t
+			unwritable = t
 		}
 	}
 	w.WriteType(t)
-	return w.String(), hidden, local
+	return w.String(), unwritable, local
 }
 
 // canImport reports whether yaegi has a type of another package.
@@ -87,6 +88,7 @@ const reservedPrefix = gosrc.Reserved + "p_"
 
 var pathToName = strings.NewReplacer("/", "_", ".", "_")
 
+// reservedName returns the local name for a package that the namespace does not import.
 func reservedName(path string) string { return reservedPrefix + pathToName.Replace(path) }
 
 // reservedPath returns the path of the allowed package for a result of reservedName, or "" for
@@ -101,15 +103,15 @@ func reservedPath(name string) string {
 	return ""
 }
 
-// generate returns an expression for a generated function. The parameter code is its source after
-// the keyword func, such as "(a int) int { return a }", and the parameter what becomes part of its
-// name. The result is the name of a new declaration, or a function literal if one of the mentioned
-// types is local.
-func (l *lowerer) generate(what, code string, mentioned ...types.Type) string {
-	if !l.isGlobal(mentioned...) {
+// generateFunc returns an expression for a generated function. The parameter code is its source
+// after the keyword func, such as "(a int) int { return a }", and the prefix begins its name. The
+// result is the name of a new declaration, or a function literal if one of the mentioned types is
+// local.
+func (l *lowerer) generateFunc(prefix, code string, mentioned ...types.Type) string {
+	if !l.isWritableAtTopLevel(mentioned...) {
 		return "func" + code
 	}
-	name, h := helperName(what, code)
+	name, h := helperName(prefix, code)
 	l.addHelper(name, h, "func "+name+code)
 	return name
 }

@@ -15,6 +15,7 @@ import (
 // markUnboxed records in l.unboxed which children of a node get no box. It must see the children
 // before they are rewritten.
 func (l *lowerer) markUnboxed(n ast.Node) {
+	// mark records the operands for which the test is true as unboxed.
 	mark := func(test func(ast.Expr) bool, list ...ast.Expr) {
 		for _, x := range list {
 			l.unboxed[x] = test(x)
@@ -24,7 +25,7 @@ func (l *lowerer) markUnboxed(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.AssignStmt:
 		if n.Tok != token.DEFINE {
-			mark(l.isComputed, n.Rhs...)
+			mark(l.isComputedInTarget, n.Rhs...)
 		}
 		if lit := l.literalAmongNils(n); lit != nil {
 			mark(always, lit)
@@ -46,8 +47,8 @@ func (l *lowerer) markUnboxed(n ast.Node) {
 }
 
 // literalAmongNils returns the literal of an assignment such as v, err = T{}, nil, or nil for other
-// assignments. Workers of earlier releases assign the nils apart, and then build the literal in its
-// variable.
+// assignments. Workers of earlier releases assign each nil in its own statement, and then build the
+// literal in its variable.
 func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	if len(n.Rhs) == 1 {
 		return nil
@@ -66,9 +67,9 @@ func (l *lowerer) literalAmongNils(n *ast.AssignStmt) (lit ast.Expr) {
 	return lit
 }
 
-// isComputed reports whether yaegi writes the value of an expression directly into the target of
-// its assignment.
-func (l *lowerer) isComputed(x ast.Expr) bool {
+// isComputedInTarget reports whether yaegi writes the value of an expression directly into the
+// target of its assignment.
+func (l *lowerer) isComputedInTarget(x ast.Expr) bool {
 	if l.info.Types[x].Value != nil {
 		return false
 	}
@@ -81,19 +82,20 @@ func (l *lowerer) isComputed(x ast.Expr) bool {
 	return false
 }
 
-// isBuiltInPlace is isComputed for the value of a declared variable.
+// isBuiltInPlace is isComputedInTarget for the value of a declared variable.
 func (l *lowerer) isBuiltInPlace(x ast.Expr) bool {
 	switch x.(type) {
 	case *ast.CompositeLit:
 		return true
 	case *ast.BinaryExpr:
-		return l.isComputed(x)
+		return l.isComputedInTarget(x)
 	}
 	return false
 }
 
-// isFunctionCall reports whether an expression calls a function in lowered code, which has
-// functions for min and max.
+// isFunctionCall reports whether an expression is the call of a function after lowering.
+// Conversions and built-in functions are not, except for min and max, which become generated
+// functions.
 func (l *lowerer) isFunctionCall(x ast.Expr) bool {
 	call, ok := x.(*ast.CallExpr)
 	if !ok {
@@ -107,8 +109,8 @@ func (l *lowerer) isFunctionCall(x ast.Expr) bool {
 }
 
 // callsCompiled reports whether a call names a function of another package.
-func (l *lowerer) callsCompiled(n *ast.CallExpr) bool {
-	sel, ok := ast.Unparen(n.Fun).(*ast.SelectorExpr)
+func (l *lowerer) callsCompiled(call *ast.CallExpr) bool {
+	sel, ok := ast.Unparen(call.Fun).(*ast.SelectorExpr)
 	if !ok {
 		return false
 	}

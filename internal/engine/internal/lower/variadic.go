@@ -10,33 +10,38 @@ import (
 	"golang.org/x/tools/go/ast/astutil"
 )
 
+// This file corrects calls of variadic functions. The list is the slice that the variadic parameter
+// receives.
+
 // lowerVariadic corrects the call of a variadic function. Without variadic arguments, yaegi gives a
 // method or a function value an empty list instead of nil. With "...", it does not convert the
 // other arguments to their parameters' types.
-func (l *lowerer) lowerVariadic(cur *astutil.Cursor, n *ast.CallExpr) {
-	sig, ok := l.underlying(n.Fun).(*types.Signature)
-	if !ok || !sig.Variadic() || l.info.Types[n.Fun].IsType() {
+func (l *lowerer) lowerVariadic(cur *astutil.Cursor, call *ast.CallExpr) {
+	sig, ok := l.underlying(call.Fun).(*types.Signature)
+	if !ok || !sig.Variadic() || l.info.Types[call.Fun].IsType() {
 		return
 	}
 	last := sig.Params().Len() - 1
-	list := sig.Params().At(last).Type()
-	if n.Ellipsis.IsValid() {
-		l.typeNil(&n.Args[last], list)
+	listType := sig.Params().At(last).Type()
+	if call.Ellipsis.IsValid() {
+		l.giveNilType(&call.Args[last], listType)
 	}
-	callee := l.namedFunc(n.Fun)
+	callee := l.namedFunc(call.Fun)
 	if callee != nil && callee.Pkg() != l.pkg {
 		return
 	}
-	if n.Ellipsis.IsValid() {
-		l.convertArguments(n.Args[:last], sig)
+	if call.Ellipsis.IsValid() {
+		l.convertArguments(call.Args[:last], sig)
 		return
 	}
 	_, deferred := cur.Parent().(*ast.DeferStmt)
 	// separateArguments handles f(g()), where g has several results.
-	omitsList := len(n.Args) == last && !slices.ContainsFunc(n.Args, l.hasSeveralResults)
-	if omitsList && (deferred || !l.getsNilList(n.Fun)) {
-		l.convertArguments(n.Args, sig)
-		n.Args, n.Ellipsis = append(n.Args, l.nilOf(list, n.Rparen)), n.Rparen
+	omitsList := len(call.Args) == last && !slices.ContainsFunc(call.Args, l.hasSeveralResults)
+	// Pass the nil explicitly: f(a) becomes f(a, nil...).
+	if omitsList && (deferred || !l.getsNilList(call.Fun)) {
+		l.convertArguments(call.Args, sig)
+		call.Args = append(call.Args, l.nilOf(listType, call.Rparen))
+		call.Ellipsis = call.Rparen
 	}
 }
 
@@ -77,25 +82,28 @@ func (l *lowerer) convertArguments(args []ast.Expr, sig *types.Signature) {
 
 // identityFunc returns a generated function that returns its argument as a value of a type.
 func (l *lowerer) identityFunc(t types.Type) string {
-	return l.generate("as", fmt.Sprintf("(v %[1]s) %[1]s { return v }", l.typeSource(t)), t)
+	return l.generateFunc("as", fmt.Sprintf("(v %[1]s) %[1]s { return v }", l.typeSource(t)), t)
 }
 
 // deferWithList rewrites a deferred call with "...", because yaegi would pass the list as one
 // argument. It returns the statements that must precede the defer statement.
-func (s *stmtLowerer) deferWithList(x *ast.DeferStmt) (pre []ast.Stmt) {
-	c := x.Call
-	if lit, ok := ast.Unparen(c.Fun).(*ast.FuncLit); ok {
+func (s *stmtLowerer) deferWithList(stmt *ast.DeferStmt) (pre []ast.Stmt) {
+	call := stmt.Call
+	if lit, ok := ast.Unparen(call.Fun).(*ast.FuncLit); ok {
+		// The literal takes a slice instead: func(xs ...T) becomes func(xs []T).
 		last := lit.Type.Params.List[len(lit.Type.Params.List)-1]
 		last.Type = &ast.ArrayType{Lbrack: last.Type.Pos(), Elt: last.Type.(*ast.Ellipsis).Elt}
-		c.Ellipsis = token.NoPos
+		call.Ellipsis = token.NoPos
 		return nil
 	}
-	// In yaegi, recover acts for the function that has made the function value. So make the value
-	// here, outside the literal.
-	if f := s.l.namedFunc(c.Fun); f != nil && f.Pkg() == s.l.pkg {
-		t := s.l.newTemp(x.Pos())
-		pre, c.Fun = []ast.Stmt{define(t, c.Fun)}, copyIdent(t)
+	// Any other call moves into a new literal: defer func() { f(list...) }(). In yaegi, recover
+	// acts for the function that has made the function value. So make that value here, outside the
+	// literal.
+	if f := s.l.namedFunc(call.Fun); f != nil && f.Pkg() == s.l.pkg {
+		temp := s.l.newTemp(stmt.Pos())
+		pre = []ast.Stmt{define(temp, call.Fun)}
+		call.Fun = copyIdent(temp)
 	}
-	x.Call = &ast.CallExpr{Fun: newFuncLit(x.Pos(), nil, &ast.ExprStmt{X: c}), Lparen: x.Pos(), Rparen: x.Pos()}
+	stmt.Call = &ast.CallExpr{Fun: newFuncLit(stmt.Pos(), nil, &ast.ExprStmt{X: call}), Lparen: stmt.Pos(), Rparen: stmt.Pos()}
 	return pre
 }

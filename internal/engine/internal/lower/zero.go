@@ -11,13 +11,13 @@ import (
 
 // When yaegi calls a declared function, it skips each argument that equals zero, and so a negative
 // zero loses its sign. It does not do that for an interface, a variadic parameter, a method or a
-// function value. So the body of a function with floating-point parameters moves to a second
-// function, which has interfaces in their place:
+// function value. So the body of a function with floating-point parameters moves to its exact
+// function, which has interfaces in their place. A forwarder keeps the original name:
 //
 //	func f(x float64) { __exact_f(x) }
 //	func __exact_f(__p0 interface{}) { x := __p0.(float64); … }
 
-// exactPrefix begins the name of the second function.
+// exactPrefix begins the name of an exact function.
 const exactPrefix = gosrc.Reserved + "exact_"
 
 // losesSign reports whether parameter i of a declared function would lose the sign of a zero.
@@ -25,25 +25,28 @@ func losesSign(sig *types.Signature, i int) bool {
 	return i < sig.Params().Len() && holdsFloat(sig.Params().At(i).Type())
 }
 
+// losesSigns reports whether losesSign is true for any parameter.
 func losesSigns(sig *types.Signature) bool {
-	return slices.ContainsFunc(slices.Collect(sig.Params().Variables()), func(v *types.Var) bool { return holdsFloat(v.Type()) })
+	return anyVarType(sig.Params().Variables(), holdsFloat)
 }
 
-// moveToExactFunc turns a lowered function into its second function, and returns the source of the
-// first. It returns "" for other declarations.
+// moveToExactFunc turns a lowered function into its exact function, and returns the source of the
+// forwarder. It returns "" for other declarations.
 func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
-	n, ok := decl.(*ast.FuncDecl)
+	fn, ok := decl.(*ast.FuncDecl)
 	if !ok {
 		return ""
 	}
-	f, ok := l.info.Defs[n.Name].(*types.Func)
+	f, ok := l.info.Defs[fn.Name].(*types.Func)
 	if !ok || f.Signature().Recv() != nil || !losesSigns(f.Signature()) {
 		return ""
 	}
-	sig, name, pos := f.Signature(), n.Name.Name, n.Body.Lbrace
-	var fields []*ast.Field
-	var start []ast.Stmt
-	for _, field := range n.Type.Params.List {
+	sig := f.Signature()
+	name := fn.Name.Name
+	pos := fn.Body.Lbrace
+	var fields []*ast.Field // the new parameters, one in each field
+	var start []ast.Stmt    // assertions that define the old parameters
+	for _, field := range fn.Type.Params.List {
 		for _, id := range field.Names {
 			typ := gosrc.CopyTree(field.Type, nil)
 			if losesSign(sig, len(fields)) {
@@ -56,28 +59,33 @@ func (l *lowerer) moveToExactFunc(decl ast.Decl) string {
 			fields = append(fields, &ast.Field{Names: []*ast.Ident{id}, Type: typ})
 		}
 	}
-	n.Name, n.Type.Params.List = ident(exactPrefix+name, n.Name.Pos()), fields
-	n.Body.List = append(start, n.Body.List...)
+	fn.Name = ident(exactPrefix+name, fn.Name.Pos())
+	fn.Type.Params.List = fields
+	fn.Body.List = append(start, fn.Body.List...)
 	params, args := l.paramList(sig)
-	return fmt.Sprintf("\nfunc %s(%s) %s { %s }", name, params, l.resultList(sig), returning(sig, n.Name.Name+"("+args+")"))
+	return fmt.Sprintf("\nfunc %s(%s) %s { %s }", name, params, l.resultList(sig), returnResultsSource(sig, fn.Name.Name+"("+args+")"))
 }
 
 // keepNegativeZero rewrites the call of a declared function so that its arguments keep their signs.
-func (l *lowerer) keepNegativeZero(n *ast.CallExpr, id *ast.Ident, sig *types.Signature, deferred bool) {
+func (l *lowerer) keepNegativeZero(call *ast.CallExpr, id *ast.Ident, sig *types.Signature, deferred bool) {
 	if !losesSigns(sig) {
 		return
 	}
-	if slices.ContainsFunc(n.Args, l.hasSeveralResults) {
-		if !deferred { // yaegi defers a function value
-			n.Fun = l.convert(n.Fun, sig)
+	if slices.ContainsFunc(call.Args, l.hasSeveralResults) {
+		// In f(g()), call f as a function value, which keeps the signs. A deferred call does that
+		// anyway.
+		if !deferred {
+			call.Fun = l.convert(call.Fun, sig)
 		}
 		return
 	}
-	// Call the second function directly, because a call of the first would lose the sign.
+	// Call the exact function directly, because a call of the forwarder would lose the sign.
 	id.Name = exactPrefix + id.Name
-	for i, a := range n.Args {
-		if losesSign(sig, i) && (l.isConstant(a) || l.types[a] != nil) { // the type of a constant may be gone
-			n.Args[i] = l.convert(a, sig.Params().At(i).Type())
+	for i, a := range call.Args {
+		// In an interface, a constant would get its default type. A generated expression may be a
+		// folded constant.
+		if losesSign(sig, i) && (l.isConstant(a) || l.generatedTypes[a] != nil) {
+			call.Args[i] = l.convert(a, sig.Params().At(i).Type())
 		}
 	}
 }
@@ -105,7 +113,7 @@ func holdsFloat(t types.Type) bool {
 	case *types.Array:
 		return holdsFloat(u.Elem())
 	case *types.Struct:
-		return slices.ContainsFunc(slices.Collect(u.Fields()), func(f *types.Var) bool { return holdsFloat(f.Type()) })
+		return anyVarType(u.Fields(), holdsFloat)
 	}
 	return false
 }

@@ -4,9 +4,9 @@ package packages
 
 import "strings"
 
-// Allowed lists the packages of the standard library that a cell may import. After adding one, run
-// go generate and add members that reach the host or change the process to forbiddenMembers in
-// package cell.
+// Allowed lists the packages of the standard library that a cell may import. After adding a
+// package, run go generate. If a member reaches the machine or changes the process, add it to
+// forbiddenMembers in package cell.
 //
 // Cells cannot import these packages:
 //

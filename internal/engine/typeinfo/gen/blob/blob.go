@@ -42,8 +42,8 @@ func Make(list []string) ([]byte, error) {
 		raw.Write(b)
 	}
 	writeString([]byte(runtime.Version()))
-	for _, p := range slices.Sorted(slices.Values(list)) {
-		pkg, err := load(p)
+	for _, pkgPath := range slices.Sorted(slices.Values(list)) {
+		pkg, err := load(pkgPath)
 		if err != nil {
 			return nil, err
 		}
@@ -52,12 +52,12 @@ func Make(list []string) ([]byte, error) {
 		if err := gcexportdata.Write(&b, token.NewFileSet(), pkg); err != nil {
 			return nil, err
 		}
-		writeString([]byte(p))
+		writeString([]byte(pkgPath))
 		writeString(b.Bytes())
 		writeString([]byte(strings.Join(missingInYaegi(pkg), " ")))
 	}
-	var z bytes.Buffer
-	w, err := flate.NewWriter(&z, flate.BestCompression)
+	var compressed bytes.Buffer
+	w, err := flate.NewWriter(&compressed, flate.BestCompression)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func Make(list []string) ([]byte, error) {
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
-	return z.Bytes(), nil
+	return compressed.Bytes(), nil
 }
 
 // Loader returns a function that returns the packages in a list as cells see them.
@@ -76,18 +76,18 @@ func Loader(list []string) (func(path string) (*types.Package, error), error) {
 	if err != nil {
 		return nil, err
 	}
-	from := importer.ForCompiler(token.NewFileSet(), "gc", func(p string) (io.ReadCloser, error) { return os.Open(files[p]) })
+	compiled := importer.ForCompiler(token.NewFileSet(), "gc", func(p string) (io.ReadCloser, error) { return os.Open(files[p]) })
 	return func(path string) (*types.Package, error) {
 		if path == celljson.Path {
-			return originalJSON(from)
+			return originalJSON(compiled)
 		}
-		return from.Import(path)
+		return compiled.Import(path)
 	}, nil
 }
 
-// originalJSON returns encoding/json as GOEXPERIMENT=nojsonv2 selects it. There RawMessage,
-// Marshaler and Unmarshaler are types of that package, as in stored data, and no member needs
-// encoding/json/v2, which cells cannot import.
+// originalJSON type-checks the source of encoding/json as GOEXPERIMENT=nojsonv2 selects it. In that
+// version, RawMessage, Marshaler and Unmarshaler belong to encoding/json itself, as stored data
+// expects. And no member needs encoding/json/v2, which cells cannot import.
 func originalJSON(from types.Importer) (*types.Package, error) {
 	ctx := build.Default
 	ctx.ToolTags = slices.DeleteFunc(slices.Clone(ctx.ToolTags), func(tag string) bool { return tag == "goexperiment.jsonv2" })
@@ -110,6 +110,8 @@ func originalJSON(from types.Importer) (*types.Package, error) {
 	return conf.Check(celljson.Path, fset, files, nil)
 }
 
+// exportFiles compiles the packages and their dependencies, and maps each import path to the file
+// with its export data.
 func exportFiles(pkgs []string) (map[string]string, error) {
 	args := append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, pkgs...)
 	out, err := exec.Command("go", args...).Output()
@@ -117,9 +119,9 @@ func exportFiles(pkgs []string) (map[string]string, error) {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
 	files := map[string]string{}
-	for l := range strings.Lines(string(out)) {
-		if f := strings.Fields(l); len(f) == 2 {
-			files[f[0]] = f[1]
+	for line := range strings.Lines(string(out)) {
+		if fields := strings.Fields(line); len(fields) == 2 {
+			files[fields[0]] = fields[1]
 		}
 	}
 	return files, nil
