@@ -16,68 +16,68 @@ type blockOrder struct {
 // orderBlocks returns an order in which each block comes after the blocks that dominate it, and the
 // blocks of a loop are contiguous and begin with the loop condition.
 func orderBlocks(fn *ssa.Function) *blockOrder {
-	n := len(fn.Blocks)
-	o := &blockOrder{position: make([]int, n), loopDepth: make([]int, n)}
-	if n == 1 {
-		o.blocks = fn.Blocks
-		return o
+	count := len(fn.Blocks)
+	order := &blockOrder{position: make([]int, count), loopDepth: make([]int, count)}
+	if count == 1 {
+		order.blocks = fn.Blocks
+		return order
 	}
-	o.countLoops(fn)
-	seen := make([]bool, n)
-	for _, b := range fn.Blocks { // begin with the entry block; unreachable blocks come last
-		if !seen[b.Index] {
-			from := len(o.blocks)
-			o.visit(b, seen)
-			slices.Reverse(o.blocks[from:])
+	order.countLoops(fn)
+	seen := make([]bool, count)
+	for _, block := range fn.Blocks { // begin with the entry block; unreachable blocks come last
+		if !seen[block.Index] {
+			start := len(order.blocks)
+			order.visit(block, seen)
+			slices.Reverse(order.blocks[start:])
 		}
 	}
-	for i, b := range o.blocks {
-		o.position[b.Index] = i
+	for i, block := range order.blocks {
+		order.position[block.Index] = i
 	}
-	return o
+	return order
 }
 
 // countLoops counts the loops that contain each block. A loop consists of the blocks from which a
 // jump back to its first block can be reached without passing that block.
 func (o *blockOrder) countLoops(fn *ssa.Function) {
 	for _, head := range fn.Blocks {
-		in := map[*ssa.BasicBlock]bool{head: true}
+		inLoop := map[*ssa.BasicBlock]bool{head: true}
 		var todo []*ssa.BasicBlock
-		for _, p := range head.Preds {
-			if head.Dominates(p) { // the jump from p to head closes a loop
-				todo = append(todo, p)
+		for _, pred := range head.Preds {
+			if head.Dominates(pred) { // the jump from pred to head closes a loop
+				todo = append(todo, pred)
 			}
 		}
 		if len(todo) == 0 {
 			continue
 		}
 		for len(todo) > 0 {
-			b := todo[len(todo)-1]
+			block := todo[len(todo)-1]
 			todo = todo[:len(todo)-1]
-			if !in[b] {
-				in[b] = true
-				todo = append(todo, b.Preds...)
+			if !inLoop[block] {
+				inLoop[block] = true
+				todo = append(todo, block.Preds...)
 			}
 		}
-		for b := range in {
-			o.loopDepth[b.Index]++
+		for block := range inLoop {
+			o.loopDepth[block.Index]++
 		}
 	}
 }
 
-// visit appends the blocks that can be reached from b in postorder, which the caller reverses. It
-// visits the blocks outside of a loop first, so that they end up after the loop.
-func (o *blockOrder) visit(b *ssa.BasicBlock, seen []bool) {
-	seen[b.Index] = true
-	next := slices.Clone(b.Succs)
-	slices.Reverse(next)
-	slices.SortStableFunc(next, func(x, y *ssa.BasicBlock) int { return o.loopDepth[x.Index] - o.loopDepth[y.Index] })
-	for _, s := range next {
-		if !seen[s.Index] {
-			o.visit(s, seen)
+// visit appends the blocks that can be reached from block in postorder, which the caller reverses.
+// It visits the blocks outside of a loop first, so that they end up after the loop.
+func (o *blockOrder) visit(block *ssa.BasicBlock, seen []bool) {
+	seen[block.Index] = true
+	succs := slices.Clone(block.Succs)
+	slices.Reverse(succs) // among equals, the first successor then ends up first
+	slices.SortStableFunc(succs, func(x, y *ssa.BasicBlock) int { return o.loopDepth[x.Index] - o.loopDepth[y.Index] })
+	for _, succ := range succs {
+		if !seen[succ.Index] {
+			o.visit(succ, seen)
 		}
 	}
-	o.blocks = append(o.blocks, b)
+	o.blocks = append(o.blocks, block)
 }
 
 func (o *blockOrder) hasLoop() bool { return slices.Max(o.loopDepth) > 0 }

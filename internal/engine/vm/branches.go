@@ -10,19 +10,20 @@ import (
 
 // This file compiles jumps and conditions. On each edge between two blocks, moves give the phi
 // values of the target their operands (emitPhis). Where possible, a comparison, the addition before
-// it and the jump become one instruction.
+// it and the jump become one instruction. Operand a of a jump is its target, and b and c are what
+// it compares. A fused ssa instruction is emitted as a part of its user.
 
-func (f *funcCompiler) compileJump(x *ssa.Jump) {
-	from, to := x.Block(), x.Block().Succs[0]
+func (f *funcCompiler) compileJump(jump *ssa.Jump) {
+	from, to := jump.Block(), jump.Block().Succs[0]
 	f.emitPhis(from, to)
-	if last := f.shortLoopHeader(to); last != nil && f.order.isBackEdge(from, to) {
-		for _, in := range to.Instrs { // repeat the condition of the loop at its end, which saves a jump
-			if in != ssa.Instruction(last) && !f.fused[in] {
-				f.compileAndDescribe(in)
+	if branch := f.shortLoopHeader(to); branch != nil && f.order.isBackEdge(from, to) {
+		for _, ssaInstr := range to.Instrs { // repeat the condition of the loop at its end, which saves a jump
+			if ssaInstr != ssa.Instruction(branch) && !f.fused[ssaInstr] {
+				f.compileWithFacts(ssaInstr)
 			}
 		}
 		f.tempUsed = regs{} // frees the temporary registers
-		f.compileBranch(last, from)
+		f.compileBranch(branch, from)
 		return
 	}
 	f.continueWith(from, to)
@@ -34,99 +35,97 @@ const maxLoopHeader = 4
 
 // shortLoopHeader returns the branch at the end of a block if the block contains only a few
 // instructions without side effects, else nil.
-func (f *funcCompiler) shortLoopHeader(b *ssa.BasicBlock) *ssa.If {
-	last, ok := b.Instrs[len(b.Instrs)-1].(*ssa.If)
-	n := 0
-	for _, in := range b.Instrs[:len(b.Instrs)-1] {
-		if f.fused[in] {
-			continue
-		}
-		n++
-		switch x := in.(type) {
-		case *ssa.BinOp:
-		case *ssa.UnOp:
-			ok = ok && x.Op != token.ARROW
-		case *ssa.Call:
-			b, builtin := x.Call.Value.(*ssa.Builtin)
-			ok = ok && builtin && b.Name() == "len"
-		default:
-			ok = false
-		}
-	}
-	if !ok || n > maxLoopHeader {
+func (f *funcCompiler) shortLoopHeader(block *ssa.BasicBlock) *ssa.If {
+	last := len(block.Instrs) - 1
+	branch, ok := block.Instrs[last].(*ssa.If)
+	if !ok {
 		return nil
 	}
-	return last
+	count := 0
+	for _, ssaInstr := range block.Instrs[:last] {
+		if f.fused[ssaInstr] {
+			continue
+		}
+		count++
+		if count > maxLoopHeader || !isRepeatable(ssaInstr) {
+			return nil
+		}
+	}
+	return branch
 }
 
-// normJumps maps a conditional jump to the operation that first computes the sum of two products,
-// as in "x*x+y*y <= 4".
-var normJumps = map[op]op{opIfLeF: opIfNormLe, opIfNotLeF: opIfNormNotLe, opIfLtF: opIfNormLt, opIfNotLtF: opIfNormNotLt}
+func isRepeatable(ssaInstr ssa.Instruction) bool {
+	switch x := ssaInstr.(type) {
+	case *ssa.BinOp:
+		return true
+	case *ssa.UnOp:
+		return x.Op != token.ARROW
+	case *ssa.Call:
+		return builtinName(&x.Call) == "len"
+	}
+	return false
+}
 
-// edgeMoves reports whether the edge between two blocks needs moves to phi values.
-func (f *funcCompiler) edgeMoves(from, to *ssa.BasicBlock) bool {
-	at := edgeIndex(from, to)
-	for _, in := range to.Instrs {
-		phi, ok := in.(*ssa.Phi)
+// compileBranch emits a conditional jump to one target of a branch, followed by the way to the
+// other target. The code goes to the end of currentBlock, which is not the block of the branch if
+// the compiler repeats a loop condition.
+func (f *funcCompiler) compileBranch(branch *ssa.If, currentBlock *ssa.BasicBlock) {
+	from := branch.Block()
+	ifTrue, ifFalse := from.Succs[0], from.Succs[1]
+	goTo := func(to *ssa.BasicBlock) {
+		f.emitPhis(from, to)
+		f.continueWith(currentBlock, to)
+	}
+	if f.optimizes && f.alwaysHolds(branch.Cond) {
+		goTo(ifTrue)
+		return
+	}
+	jumpIf := f.conditionalJump(branch.Cond)
+	isRepeated := currentBlock != from
+	trueContinuesLoop := f.order.isBackEdge(currentBlock, ifTrue)
+	falseContinuesLoop := isRepeated && f.order.isBackEdge(currentBlock, ifFalse)
+	// A conditional jump can lead straight to a block only if that edge needs no moves. If neither
+	// edge needs any, the jump takes the false edge, unless the true edge continues a loop.
+	switch {
+	case trueContinuesLoop && !f.edgeNeedsMoves(from, ifTrue),
+		!falseContinuesLoop && f.edgeNeedsMoves(from, ifFalse) && !f.edgeNeedsMoves(from, ifTrue):
+		f.jumpTo(jumpIf(true), ifTrue)
+		goTo(ifFalse)
+	case !f.edgeNeedsMoves(from, ifFalse):
+		f.jumpTo(jumpIf(false), ifFalse)
+		goTo(ifTrue)
+	default: // the jump skips the code for the true edge, and lands at the moves of the false edge
+		skipTrueEdge := f.emitBranch(jumpIf(false))
+		f.emitPhis(from, ifTrue)
+		f.jumpTo(instr{op: opJump}, ifTrue)
+		f.setJumpTarget(skipTrueEdge)
+		goTo(ifFalse)
+	}
+}
+
+// edgeNeedsMoves reports whether the edge between two blocks needs moves to phi values.
+func (f *funcCompiler) edgeNeedsMoves(from, to *ssa.BasicBlock) bool {
+	edge := edgeIndex(from, to)
+	for _, ssaInstr := range to.Instrs {
+		phi, ok := ssaInstr.(*ssa.Phi)
 		if !ok {
 			break
 		}
-		switch v := phi.Edges[at].(type) {
-		case *ssa.Const, *ssa.Global, *ssa.Function:
+		if v := phi.Edges[edge]; isConstant(v) || f.operand(v) != f.resultOf(phi) {
 			return true
-		default:
-			if f.operand(v) != f.resultOf(phi) {
-				return true
-			}
 		}
 	}
 	return false
 }
 
-// compileBranch emits the branch x: a conditional jump to one target, followed by the way to the
-// other target. The parameter here is the block at whose end the code goes. It differs from the
-// block of x if the compiler repeats a loop condition.
-func (f *funcCompiler) compileBranch(x *ssa.If, here *ssa.BasicBlock) {
-	b := x.Block()
-	yes, no := b.Succs[0], b.Succs[1]
-	if f.optimizes && f.alwaysHolds(x.Cond) {
-		f.emitPhis(b, yes)
-		f.continueWith(here, yes)
-		return
-	}
-	cond := f.condition(x.Cond)
-	turn := here != b                      // the condition is repeated at the end of the loop
-	stays := f.order.isBackEdge(here, yes) // the true edge continues a loop
-	// A conditional jump can lead straight to a block only if that edge needs no moves. If both
-	// edges are free, the jump takes the true edge when that continues a loop, and else the false
-	// edge. If both need moves, the jump skips those of the true edge.
-	switch {
-	case stays && !f.edgeMoves(b, yes), !(turn && f.order.isBackEdge(here, no)) && f.edgeMoves(b, no) && !f.edgeMoves(b, yes):
-		f.jumpTo(cond(true), yes)
-		f.emitPhis(b, no)
-		f.continueWith(here, no)
-	case !f.edgeMoves(b, no):
-		f.jumpTo(cond(false), no)
-		f.emitPhis(b, yes)
-		f.continueWith(here, yes)
-	default:
-		at := f.emitBranch(cond(false))
-		f.emitPhis(b, yes)
-		f.jumpTo(instr{op: opJump}, yes)
-		f.setLabel(at)
-		f.emitPhis(b, no)
-		f.continueWith(here, no)
-	}
-}
-
 // alwaysHolds reports whether a condition is like "0 < 3", with which "for range 3" begins.
 func (f *funcCompiler) alwaysHolds(cond ssa.Value) bool {
-	c, ok := cond.(*ssa.BinOp)
-	if !ok || c.Op != token.LSS {
+	comparison, ok := cond.(*ssa.BinOp)
+	if !ok || comparison.Op != token.LSS {
 		return false
 	}
-	x, knowsX := f.smallConst(c.X)
-	y, knowsY := f.smallConst(c.Y)
+	x, knowsX := f.smallConst(comparison.X)
+	y, knowsY := f.smallConst(comparison.Y)
 	startsAtZero, hasRounds := knowsX && x == 0, knowsY && y > 0
 	return startsAtZero && hasRounds
 }
@@ -138,41 +137,52 @@ func (f *funcCompiler) continueWith(from, to *ssa.BasicBlock) {
 	}
 }
 
-// emitBranch emits a conditional jump. If the VM has one operation for this jump and the preceding
-// operation, it replaces both.
-func (f *funcCompiler) emitBranch(i instr) int {
-	alone := i.x&flagSingleUse != 0 // only this jump reads its operand b
-	i.x &^= flagSingleUse
-	at, ok := f.lastWriter(i.b)
-	if !ok {
-		return f.emit(i)
-	}
-	prev := f.code.instrs[at]
-	if o, ok := addJumps[[2]op{prev.op, i.op}]; ok {
-		f.removeInstr(at)
-		return f.emit(instr{op: o, b: prev.a, c: prev.c, d: i.c, e: prev.b})
-	}
-	if o, ok := normJumps[i.op]; ok && alone && prev.op == opMulMulAddF && fitsOperandX(i.c/8) {
-		f.removeInstr(at)
-		return f.emit(instr{op: o, x: uint16(i.c / 8), b: prev.b, c: prev.c, d: prev.d, e: prev.e})
-	}
-	return f.emit(i)
+// addJumps maps an addition and a conditional jump to the operation that does both.
+var addJumps = map[[2]op]op{
+	{opAddK, opIfLt}: opAddKIfLt, {opAddK, opIfLe}: opAddKIfLe, {opAdd, opIfLt}: opAddIfLt, {opAdd, opIfLe}: opAddIfLe,
+	{opAddK, opIfLtK}: opAddKIfLtK, {opAddK, opIfLeK}: opAddKIfLeK, {opAddK, opIfGtK}: opAddKIfGtK, {opAddK, opIfGeK}: opAddKIfGeK,
 }
 
-// lastWriter returns the index of the instruction that has set a number register. It returns false
-// if other instructions than moves follow it, or if one of the moves uses the register.
-func (f *funcCompiler) lastWriter(reg int32) (int, bool) {
-	// f.barrier is the latest jump target. The instructions before it do not run on every path.
-	for at := len(f.code.instrs) - 1; at >= f.barrier; at-- {
-		i := f.code.instrs[at]
-		switch i.op {
-		case opMoveP:
+// normJumps maps a conditional jump to the operation that first computes the sum of two products,
+// as in "x*x+y*y <= 4".
+var normJumps = map[op]op{opIfLeF: opIfNormLe, opIfNotLeF: opIfNormNotLe, opIfLtF: opIfNormLt, opIfNotLtF: opIfNormNotLt}
+
+// emitBranch emits a jump, and returns its index. If the VM has one operation for this jump and the
+// instruction that computes its first operand, that operation replaces both.
+func (f *funcCompiler) emitBranch(jump instr) int {
+	isOnlyUser := jump.x&flagSingleUse != 0 // only this jump reads its operand b
+	jump.x &^= flagSingleUse
+	index, ok := f.lastWriter(jump.b)
+	if !ok {
+		return f.emit(jump)
+	}
+	producer := f.code.instrs[index]
+	if merged, ok := addJumps[[2]op{producer.op, jump.op}]; ok {
+		f.removeInstr(index)
+		return f.emit(instr{op: merged, b: producer.a, c: producer.c, d: jump.c, e: producer.b})
+	}
+	if merged, ok := normJumps[jump.op]; ok && isOnlyUser && producer.op == opMulMulAddF && fitsOperandX(jump.c/regSize) {
+		f.removeInstr(index)
+		return f.emit(instr{op: merged, x: uint16(jump.c / regSize), b: producer.b, c: producer.c, d: producer.d, e: producer.e})
+	}
+	return f.emit(jump)
+}
+
+// lastWriter returns the index of the instruction that has set a number register, if that
+// instruction can run after the moves that follow it. It returns false if anything but moves
+// follows, or if one of the moves uses the register or changes an operand of the instruction.
+func (f *funcCompiler) lastWriter(regOffset int32) (int, bool) {
+	// The instructions before the latest jump target do not run on every path.
+	for index := len(f.code.instrs) - 1; index >= f.lastJumpTarget; index-- {
+		inst := f.code.instrs[index]
+		switch inst.op {
+		case opMoveP: // does not touch number registers
 		case opMoveN:
-			if i.a == reg || i.b == reg {
+			if inst.a == regOffset || inst.b == regOffset {
 				return 0, false
 			}
 		default:
-			return at, i.a == reg && !f.operandsOverwritten(at)
+			return index, inst.a == regOffset && !f.operandsOverwritten(index)
 		}
 	}
 	return 0, false
@@ -180,10 +190,10 @@ func (f *funcCompiler) lastWriter(reg int32) (int, bool) {
 
 // operandsOverwritten reports whether a move after an instruction changes a register that the
 // instruction reads.
-func (f *funcCompiler) operandsOverwritten(at int) bool {
-	p := f.code.instrs[at]
-	for _, i := range f.code.instrs[at+1:] {
-		if i.op == opMoveN && (i.a == p.b || i.a == p.c || i.a == p.d || i.a == p.e) {
+func (f *funcCompiler) operandsOverwritten(index int) bool {
+	reader := f.code.instrs[index]
+	for _, later := range f.code.instrs[index+1:] {
+		if later.op == opMoveN && (later.a == reader.b || later.a == reader.c || later.a == reader.d || later.a == reader.e) {
 			return true
 		}
 	}
@@ -191,57 +201,50 @@ func (f *funcCompiler) operandsOverwritten(at int) bool {
 }
 
 // removeInstr removes an instruction. No jump may lead to it or across it.
-func (f *funcCompiler) removeInstr(at int) {
-	f.code.instrs, f.code.origins = slices.Delete(f.code.instrs, at, at+1), slices.Delete(f.code.origins, at, at+1)
+func (f *funcCompiler) removeInstr(index int) {
+	f.code.instrs, f.code.origins = slices.Delete(f.code.instrs, index, index+1), slices.Delete(f.code.origins, index, index+1)
 }
 
-// addJumps maps an addition and a conditional jump to the operation that does both.
-var addJumps = map[[2]op]op{
-	{opAddK, opIfLt}: opAddKIfLt, {opAddK, opIfLe}: opAddKIfLe, {opAdd, opIfLt}: opAddIfLt, {opAdd, opIfLe}: opAddIfLe,
-	{opAddK, opIfLtK}: opAddKIfLtK, {opAddK, opIfLeK}: opAddKIfLeK, {opAddK, opIfGtK}: opAddKIfGtK, {opAddK, opIfGeK}: opAddKIfGeK,
-}
+// jumpBuilder returns a jump, still without a target, that is taken if its condition equals holds.
+type jumpBuilder func(holds bool) instr
 
-// condition returns a function that builds the conditional jump for v. If its argument holds is
-// true, the jump is taken when v is true. Otherwise it is taken when v is false.
-func (f *funcCompiler) condition(v ssa.Value) func(holds bool) instr {
-	c, ok := v.(*ssa.BinOp)
-	if !ok || !f.fused[c] { // the condition is a bool in a register
-		right := f.operand(v).num * 8
+// conditionalJump loads the operands of a condition, and returns the builder of its jump.
+func (f *funcCompiler) conditionalJump(cond ssa.Value) jumpBuilder {
+	comparison, ok := cond.(*ssa.BinOp)
+	if !ok || !f.fused[comparison] { // the condition is a bool in a register
+		boolOffset := f.operand(cond).num * regSize
 		return func(holds bool) instr {
 			if holds {
-				return instr{op: opIf, b: right}
+				return instr{op: opIf, b: boolOffset}
 			}
-			return instr{op: opIfNot, b: right}
+			return instr{op: opIfNot, b: boolOffset}
 		}
 	}
-	if p := c.Pos(); p.IsValid() {
-		f.pos = p
+	if pos := comparison.Pos(); pos.IsValid() {
+		f.pos = pos
 	}
-	b := c.X.Type().Underlying().(*types.Basic)
-	if b.Info()&types.IsFloat != 0 {
-		return f.floatCondition(c)
+	if isBasic(comparison.X.Type(), types.IsFloat) {
+		return f.conditionalFloatJump(comparison)
 	}
-	left := f.operand(c.X).num * 8
-	unsigned := b.Info()&types.IsUnsigned != 0
-	if k, ok := f.smallConst(c.Y); ok && (!unsigned || c.Op == token.EQL || c.Op == token.NEQ) {
-		return func(holds bool) instr { return instr{op: jumpConstOps[comparisonFor(c.Op, holds)], b: left, c: k} }
+	x := f.operand(comparison.X).num * regSize
+	unsigned := isBasic(comparison.X.Type(), types.IsUnsigned)
+	// The jumps with a constant compare signed numbers, which makes no difference for == and !=.
+	testsEquality := comparison.Op == token.EQL || comparison.Op == token.NEQ
+	if constant, ok := f.smallConst(comparison.Y); ok && (!unsigned || testsEquality) {
+		return func(holds bool) instr {
+			return instr{op: jumpConstOps[comparisonFor(comparison.Op, holds)], b: x, c: constant}
+		}
 	}
-	right := f.operand(c.Y).num * 8
+	y := f.operand(comparison.Y).num * regSize
 	return func(holds bool) instr {
-		o, left, right := comparisonFor(c.Op, holds), left, right
-		switch o {
-		case token.GTR:
-			o, left, right = token.LSS, right, left
-		case token.GEQ:
-			o, left, right = token.LEQ, right, left
+		operator, left, right := withoutGreater(comparisonFor(comparison.Op, holds), x, y)
+		jump := instr{op: jumpOps[operator], b: left, c: right}
+		if unsigned && jump.op == opIfLt {
+			jump.op = opIfLtU
+		} else if unsigned && jump.op == opIfLe {
+			jump.op = opIfLeU
 		}
-		i := instr{op: jumpOps[o], b: left, c: right}
-		if unsigned && i.op == opIfLt {
-			i.op = opIfLtU
-		} else if unsigned && i.op == opIfLe {
-			i.op = opIfLeU
-		}
-		return i
+		return jump
 	}
 }
 
@@ -251,13 +254,12 @@ var jumpConstOps = map[token.Token]op{
 	token.EQL: opIfEqK, token.NEQ: opIfNeK, token.LSS: opIfLtK, token.LEQ: opIfLeK, token.GTR: opIfGtK, token.GEQ: opIfGeK,
 }
 
-// comparisonFor returns the comparison operator o if the parameter holds is true, and otherwise its
-// negation.
-func comparisonFor(o token.Token, holds bool) token.Token {
+// comparisonFor returns the operator itself if holds is true, and otherwise its negation.
+func comparisonFor(operator token.Token, holds bool) token.Token {
 	if holds {
-		return o
+		return operator
 	}
-	switch o {
+	switch operator {
 	case token.EQL:
 		return token.NEQ
 	case token.NEQ:
@@ -272,33 +274,28 @@ func comparisonFor(o token.Token, holds bool) token.Token {
 	return token.LSS
 }
 
-// floatCondition is like condition, for floating-point numbers. It does not replace !(a < b) by a
-// >= b, because both a < b and a >= b are false for NaN.
-func (f *funcCompiler) floatCondition(c *ssa.BinOp) func(bool) instr {
-	left, right := f.operand(c.X).num*8, f.operand(c.Y).num*8
-	o := c.Op
-	switch o {
-	case token.GTR:
-		o, left, right = token.LSS, right, left
-	case token.GEQ:
-		o, left, right = token.LEQ, right, left
-	}
+// conditionalFloatJump is conditionalJump for floating-point numbers. It must not replace !(a<b) by
+// a>=b, because both a<b and a>=b are false for NaN.
+func (f *funcCompiler) conditionalFloatJump(comparison *ssa.BinOp) jumpBuilder {
+	x, y := f.operand(comparison.X).num*regSize, f.operand(comparison.Y).num*regSize
+	operator, left, right := withoutGreater(comparison.Op, x, y)
+	isSwapped := operator != comparison.Op
 	// If only this comparison uses its left operand, emitBranch may merge the jump with the
-	// instruction that computes the operand. o == c.Op means that the operands were not swapped.
-	x := uint16(0)
-	if users := c.X.Referrers(); users != nil && o == c.Op && len(*users) == 1 { // constants have no referrers
-		x = flagSingleUse
+	// instruction that computes the operand.
+	var flags uint16
+	if users := comparison.X.Referrers(); users != nil && !isSwapped && len(*users) == 1 { // constants have no referrers
+		flags = flagSingleUse
 	}
 	return func(holds bool) instr {
-		i := instr{op: opIfLtF, x: x, b: left, c: right}
+		jump := instr{op: opIfLtF, x: flags, b: left, c: right}
 		switch {
-		case o == token.LSS && !holds:
-			i.op = opIfNotLtF
-		case o == token.LEQ && holds:
-			i.op = opIfLeF
-		case o == token.LEQ:
-			i.op = opIfNotLeF
+		case operator == token.LSS && !holds:
+			jump.op = opIfNotLtF
+		case operator == token.LEQ && holds:
+			jump.op = opIfLeF
+		case operator == token.LEQ:
+			jump.op = opIfNotLeF
 		}
-		return i
+		return jump
 	}
 }

@@ -12,66 +12,67 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// compileBuiltinCall emits the call of a builtin function. In a defer or go statement, the function
-// receives a copy of its arguments. The value stack is the list of deferred calls to add to, or nil
-// for the list of the current frame.
-func (f *funcCompiler) compileBuiltinCall(b *ssa.Builtin, x *ssa.CallCommon, dst regs, mode callMode, stack ssa.Value) {
+// This file compiles calls of builtin functions, including those of package unsafe. f.operand
+// returns the registers that hold an ssa value, and dst has those for the result. A closure that is
+// passed to emitGoFunc runs when the program gets there, with the addresses of the registers.
+
+// builtinName returns the name of the called function if it is a builtin, and otherwise "".
+func builtinName(call *ssa.CallCommon) string {
+	if builtin, ok := call.Value.(*ssa.Builtin); ok {
+		return builtin.Name()
+	}
+	return ""
+}
+
+// compileBuiltinCall is compileCall for a builtin function.
+func (f *funcCompiler) compileBuiltinCall(builtin *ssa.Builtin, call *ssa.CallCommon, dst regs, mode callMode, deferStack ssa.Value) {
 	if mode == callPlain {
-		f.compileBuiltin(b.Name(), x, dst)
+		f.compileBuiltin(builtin.Name(), call, dst)
 		return
 	}
-	out := f.calleeRegs()
-	at := regs{}
-	for _, a := range x.Args {
-		f.copyInto(out.plus(at), a)
-		at = at.plus(f.shapeOf(a).size)
-	}
-	f.code.callSize = f.code.callSize.atLeast(at)
-	c := f.builtinCode(b, x)
-	f.compileDeferOrGo(mode, stack, out, at, func(*thread, rtype.Pointer, rtype.Pointer) (target, regs) { return target{code: c}, regs{} })
+	// A defer or go statement needs a real function, which gets a copy of the arguments.
+	argSize := f.emitArguments(call)
+	f.code.callSize = f.code.callSize.atLeast(argSize)
+	f.compileDeferOrGo(mode, deferStack, argSize, fixedTarget(f.builtinCode(builtin, call)))
 }
 
-// builtinCode returns a function without results that calls a builtin function. Defer and go
-// statements need it.
-func (f *funcCompiler) builtinCode(b *ssa.Builtin, x *ssa.CallCommon) *funcCode {
-	if b.Name() == "recover" { // returns the value for the function that defers it
-		c := &funcCode{machine: f.machine, native: func(t *thread, _, _ rtype.Pointer) { t.recoverValue() }}
-		c.ready.Store(true)
-		return c
+// builtinCode returns a function without results that calls a builtin function.
+func (f *funcCompiler) builtinCode(builtin *ssa.Builtin, call *ssa.CallCommon) *funcCode {
+	if builtin.Name() == "recover" { // must not have a frame, because it acts for the function that defers it
+		code := &funcCode{machine: f.machine, native: func(t *thread, _, _ rtype.Pointer) { t.recoverValue() }}
+		code.ready.Store(true)
+		return code
 	}
-	c := &funcCode{machine: f.machine, fn: f.fn, name: b.Name(), recoverIndex: -1}
+	code := &funcCode{machine: f.machine, fn: f.fn, name: builtin.Name(), recoverIndex: -1}
 	// The size of the frame must be known before the code is emitted. So the loop guesses it, and
 	// starts again if the code needs more.
-	frame := regs{16, 16}
-	p := newPlan(f.fn, f.mode)
+	frameSize := regs{ptr: 16, num: 16}
+	plan := newPlan(f.fn, f.mode)
 	for {
-		g := newFuncCompiler(c, frame, p)
-		g.block = f.fn.Blocks[0]
-		for _, a := range x.Args {
-			s := f.shapeOf(a)
-			g.valueRegs[a] = g.nextFree
-			g.nextFree = g.nextFree.plus(s.size)
+		inner := newFuncCompiler(code, frameSize, plan)
+		inner.block = f.fn.Blocks[0]
+		for _, arg := range call.Args { // the arguments become the parameters
+			inner.valueRegs[arg] = inner.newRegisters(f.shapeOf(arg).size)
 		}
-		c.paramSize = g.nextFree
-		res := g.nextFree
-		g.nextFree = g.nextFree.plus(g.sizeOf(x.Signature().Results()))
-		g.compileBuiltin(b.Name(), x, res)
-		g.emit(instr{op: opReturn})
-		need := regs{g.nextFree.ptr + g.tempMax.ptr, g.nextFree.num + g.tempMax.num}
-		if need.ptr <= frame.ptr && need.num <= frame.num {
-			g.finish()
-			// A deep stack would compile c.fn again to get code with a small frame, the fallback.
-			// But c.fn is the surrounding function, not the source of c. So c is its own fallback.
-			c.fallback.Store(&fallback{code: c, charge: c.frameSize})
-			c.ready.Store(true)
-			return c
+		code.paramSize = inner.nextFree
+		unusedResult := inner.newRegisters(inner.sizeOf(call.Signature().Results()))
+		inner.compileBuiltin(builtin.Name(), call, unusedResult)
+		inner.emit(instr{op: opReturn})
+		need := inner.neededFrameSize()
+		if need.fitsIn(frameSize) {
+			inner.finish()
+			// A deep stack would compile code.fn again to get a small frame; see stack.go. But
+			// code.fn is the surrounding function, so this code must be its own fallback.
+			code.fallback.Store(&fallback{code: code, charge: code.frameSize})
+			code.ready.Store(true)
+			return code
 		}
-		frame = need
+		frameSize = need
 	}
 }
 
-func (f *funcCompiler) compileBuiltin(name string, x *ssa.CallCommon, dst regs) {
-	args := x.Args
+func (f *funcCompiler) compileBuiltin(name string, call *ssa.CallCommon, dst regs) {
+	args := call.Args
 	switch name {
 	case "len", "cap":
 		f.compileLen(name, args[0], dst)
@@ -90,22 +91,22 @@ func (f *funcCompiler) compileBuiltin(name string, x *ssa.CallCommon, dst regs) 
 	case "min", "max":
 		f.compileMinMax(name == "min", args, dst)
 	case "real":
-		f.emit(instr{op: opMoveN, a: dst.num * 8, b: f.operand(args[0]).num * 8})
+		f.emit(instr{op: opMoveN, a: dst.num * regSize, b: f.operand(args[0]).num * regSize})
 	case "imag":
-		f.emit(instr{op: opMoveN, a: dst.num * 8, b: f.operand(args[0]).num*8 + 8})
+		f.emit(instr{op: opMoveN, a: dst.num * regSize, b: f.operand(args[0]).num*regSize + regSize})
 	case "complex":
-		f.emit(instr{op: opMoveN, a: dst.num * 8, b: f.operand(args[0]).num * 8})
-		f.emit(instr{op: opMoveN, a: dst.num*8 + 8, b: f.operand(args[1]).num * 8})
+		f.emit(instr{op: opMoveN, a: dst.num * regSize, b: f.operand(args[0]).num * regSize})
+		f.emit(instr{op: opMoveN, a: dst.num*regSize + regSize, b: f.operand(args[1]).num * regSize})
 	case "panic":
 		v := f.operand(args[0])
-		f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) { panic(emptyInterfaceAt(pregs, v.ptr)) })
+		f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) { panic(emptyInterfaceAt(ptrRegs, v.ptr)) })
 	case "recover":
-		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) { setEmptyInterface(pregs, dst.ptr, t.recoverValue()) })
+		f.emitGoFunc(func(t *thread, ptrRegs, _ rtype.Pointer) { setEmptyInterface(ptrRegs, dst.ptr, t.recoverValue()) })
 	case "ssa:wrapnilchk": // package ssa puts this into the pointer methods that it generates
-		f.compileNilCheck(args, dst)
+		f.compileReceiverCheck(args, dst)
 	case "ssa:deferstack": // package ssa asks for the frame's list of deferred calls
-		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) {
-			*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = rtype.PointerTo(t.frames[t.top].deferredCalls())
+		f.emitGoFunc(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = rtype.PointerTo(t.frames[t.top].deferredCalls())
 		})
 	case "Sizeof":
 		f.emitNum(dst.num, uint64(sizes.Sizeof(args[0].Type())))
@@ -120,214 +121,234 @@ func (f *funcCompiler) compileBuiltin(name string, x *ssa.CallCommon, dst regs) 
 
 // compileOffsetof emits the offset of a field in its struct. It includes the offsets of embedded
 // structs that the selector passes through without a pointer.
-func (f *funcCompiler) compileOffsetof(v ssa.Value, dst regs) {
-	switch x := v.(type) {
+func (f *funcCompiler) compileOffsetof(selector ssa.Value, dst regs) {
+	switch x := selector.(type) {
 	case *ssa.Field:
 		f.emitNum(dst.num, uint64(fieldOffsets(x.X.Type().Underlying().(*types.Struct))[x.Field]))
 	case *ssa.UnOp:
-		a, ok := x.X.(*ssa.FieldAddr)
+		field, ok := x.X.(*ssa.FieldAddr)
 		if !ok {
-			f.fail("the vm engine cannot compute the offset of %s", v)
+			f.fail("the vm engine cannot compute the offset of %s", selector)
 		}
-		off := f.fieldOffset(a)
-		named := a
+		offset := f.fieldOffset(field)
+		selected := field
 		for { // embedded structs that the selector does not name
-			outer, ok := a.X.(*ssa.FieldAddr)
-			if !ok || !isImpliedField(f.fn, outer, named) {
+			outer, ok := field.X.(*ssa.FieldAddr)
+			if !ok || !isImpliedField(f.fn, outer, selected) {
 				break
 			}
-			a = outer
-			off += f.fieldOffset(a)
+			field = outer
+			offset += f.fieldOffset(field)
 		}
-		f.emitNum(dst.num, uint64(off))
+		f.emitNum(dst.num, uint64(offset))
 	default:
-		f.fail("the vm engine cannot compute the offset of %s", v)
+		f.fail("the vm engine cannot compute the offset of %s", selector)
 	}
 }
 
-func (f *funcCompiler) compileLen(name string, x ssa.Value, dst regs) {
-	v := f.operand(x)
-	switch u := x.Type().Underlying().(type) {
-	case *types.Basic:
-		f.emit(instr{op: opMoveN, a: dst.num * 8, b: v.num * 8})
+func (f *funcCompiler) compileLen(name string, arg ssa.Value, dst regs) {
+	src := f.operand(arg)
+	switch typ := arg.Type().Underlying().(type) {
+	case *types.Basic: // a string
+		f.emit(instr{op: opMoveN, a: dst.num * regSize, b: src.num * regSize})
 	case *types.Slice:
-		off := int32(0)
+		number := src.num
 		if name == "cap" {
-			off = 8
+			number++ // the capacity follows the length
 		}
-		f.emit(instr{op: opMoveN, a: dst.num * 8, b: v.num*8 + off})
+		f.emit(instr{op: opMoveN, a: dst.num * regSize, b: number * regSize})
 	case *types.Map:
-		f.emit(instr{op: opLenMap, a: dst.num * 8, b: v.ptr * 8})
+		f.emit(instr{op: opLenMap, a: dst.num * regSize, b: src.ptr * regSize})
 	case *types.Chan:
-		ct := f.chanType(x.Type())
+		ct := f.chanType(arg.Type())
 		isCap := name == "cap"
-		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-			c, n := ct.valueAt(pregs, v.ptr*8), 0
+		f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			channel := ct.valueAt(ptrRegs, src.ptr*regSize)
+			n := 0
 			switch {
-			case c.IsNil(): // the result is 0
+			case channel.IsNil(): // the result is 0
 			case isCap:
-				n = c.Cap()
+				n = channel.Cap()
 			default:
-				n = c.Len()
+				n = channel.Len()
 			}
-			*rtype.At[uint64](nregs, dst.num*8) = uint64(n)
+			*rtype.At[uint64](numRegs, dst.num*regSize) = uint64(n)
 		})
 	case *types.Array:
-		f.emitNum(dst.num, uint64(u.Len()))
+		f.emitNum(dst.num, uint64(typ.Len()))
 	case *types.Pointer:
-		f.emitNum(dst.num, uint64(u.Elem().Underlying().(*types.Array).Len()))
+		f.emitNum(dst.num, uint64(typ.Elem().Underlying().(*types.Array).Len()))
 	default:
-		f.fail("the vm engine does not support %s of %s", name, x.Type())
+		f.fail("the vm engine does not support %s of %s", name, arg.Type())
 	}
 }
 
 // compilePrint emits the builtin functions print and println, which write to standard error.
-func (f *funcCompiler) compilePrint(line bool, args []ssa.Value) {
-	type arg struct {
-		at    regs
-		shape *shape
-		b     *types.Basic
-		iface bool
+func (f *funcCompiler) compilePrint(isPrintln bool, args []ssa.Value) {
+	var printed []printedValue
+	for _, arg := range args {
+		printed = append(printed, printedValue{at: f.operand(arg), size: f.shapeOf(arg).size, typ: arg.Type().Underlying()})
 	}
-	var list []arg
-	for _, a := range args {
-		x := arg{at: f.operand(a), shape: f.shapeOf(a)}
-		x.b, _ = a.Type().Underlying().(*types.Basic)
-		_, x.iface = a.Type().Underlying().(*types.Interface)
-		list = append(list, x)
-	}
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		var s strings.Builder
-		for i, a := range list {
-			if i > 0 && line {
-				s.WriteByte(' ')
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		var out strings.Builder
+		for i, value := range printed {
+			if i > 0 && isPrintln {
+				out.WriteByte(' ')
 			}
-			switch {
-			case a.b != nil:
-				printBasic(&s, a.b, pregs, nregs, a.at)
-			case a.iface:
-				w := rtype.At[[2]rtype.Pointer](pregs, a.at.ptr*8)
-				fmt.Fprintf(&s, "(%#x,%#x)", rtype.Address(w[0]), rtype.Address(w[1]))
-			// Only a slice is left with two number registers.
-			case a.shape.size.num == 2:
-				w := rtype.At[[2]uint64](nregs, a.at.num*8)
-				fmt.Fprintf(&s, "[%d/%d]%#x", w[0], w[1], rtype.Address(*rtype.At[rtype.Pointer](pregs, a.at.ptr*8)))
-			default:
-				fmt.Fprintf(&s, "%#x", rtype.Address(*rtype.At[rtype.Pointer](pregs, a.at.ptr*8)))
-			}
+			value.print(&out, ptrRegs, numRegs)
 		}
-		if line {
-			s.WriteByte('\n')
+		if isPrintln {
+			out.WriteByte('\n')
 		}
-		_, _ = t.machine.options.Stderr.Write([]byte(s.String()))
+		_, _ = t.machine.options.Stderr.Write([]byte(out.String()))
 	})
 }
 
-func printBasic(s *strings.Builder, b *types.Basic, pregs, nregs rtype.Pointer, at regs) {
-	n := *rtype.At[uint64](nregs, at.num*8)
-	switch info := b.Info(); {
+type printedValue struct {
+	at, size regs
+	typ      types.Type // an underlying type
+}
+
+func (v printedValue) print(out *strings.Builder, ptrRegs, numRegs rtype.Pointer) {
+	basic, isBasicType := v.typ.(*types.Basic)
+	_, isInterface := v.typ.(*types.Interface)
+	switch {
+	case isBasicType:
+		printBasic(out, basic, ptrRegs, numRegs, v.at)
+	case isInterface:
+		words := rtype.At[[2]rtype.Pointer](ptrRegs, v.at.ptr*regSize)
+		fmt.Fprintf(out, "(%#x,%#x)", rtype.Address(words[0]), rtype.Address(words[1]))
+	case v.size.num == 2: // the length and the capacity of a slice
+		slice := sliceHeaderAt(ptrRegs, numRegs, v.at)
+		fmt.Fprintf(out, "[%d/%d]%#x", slice.len, slice.cap, rtype.Address(slice.data))
+	default:
+		fmt.Fprintf(out, "%#x", rtype.Address(pointerAt(ptrRegs, v.at)))
+	}
+}
+
+func printBasic(out *strings.Builder, basic *types.Basic, ptrRegs, numRegs rtype.Pointer, at regs) {
+	bits := *rtype.At[uint64](numRegs, at.num*regSize)
+	switch info := basic.Info(); {
 	case info&types.IsBoolean != 0:
-		fmt.Fprint(s, n != 0)
+		fmt.Fprint(out, bits != 0)
 	case info&types.IsString != 0:
-		s.WriteString(stringAtOffsets(pregs, nregs, at.ptr*8, at.num*8))
+		out.WriteString(stringAt(ptrRegs, numRegs, at))
 	case info&types.IsUnsigned != 0:
-		fmt.Fprint(s, n)
+		fmt.Fprint(out, bits)
 	case info&types.IsInteger != 0:
-		fmt.Fprint(s, int64(n))
-	case b.Kind() == types.UnsafePointer || b.Kind() == types.UntypedNil:
-		fmt.Fprintf(s, "%#x", rtype.Address(*rtype.At[rtype.Pointer](pregs, at.ptr*8)))
+		fmt.Fprint(out, int64(bits))
+	case basic.Kind() == types.UnsafePointer || basic.Kind() == types.UntypedNil:
+		fmt.Fprintf(out, "%#x", rtype.Address(*rtype.At[rtype.Pointer](ptrRegs, at.ptr*regSize)))
 	case info&types.IsComplex != 0:
 		size := 128
-		if b.Kind() == types.Complex64 {
+		if basic.Kind() == types.Complex64 {
 			size = 64
 		}
-		s.WriteString(strconv.FormatComplex(complexAt(nregs, at.num*8, size == 64), 'g', -1, size))
-	case b.Kind() == types.Float32:
-		s.WriteString(strconv.FormatFloat(float64(float32At(nregs, at.num*8)), 'g', -1, 32))
+		out.WriteString(strconv.FormatComplex(complexAt(numRegs, at.num*regSize, size == 64), 'g', -1, size))
+	case basic.Kind() == types.Float32:
+		out.WriteString(strconv.FormatFloat(float64(float32At(numRegs, at.num*regSize)), 'g', -1, 32))
 	default:
-		s.WriteString(strconv.FormatFloat(math.Float64frombits(n), 'g', -1, 64))
+		out.WriteString(strconv.FormatFloat(math.Float64frombits(bits), 'g', -1, 64))
 	}
 }
 
 func (f *funcCompiler) compileMinMax(isMin bool, args []ssa.Value, dst regs) {
-	b := args[0].Type().Underlying().(*types.Basic)
-	var at []regs
-	for _, a := range args {
-		at = append(at, f.operand(a))
+	basic := args[0].Type().Underlying().(*types.Basic)
+	var argRegs []regs
+	for _, arg := range args {
+		argRegs = append(argRegs, f.operand(arg))
 	}
-	if o, ok := minMaxOp(isMin, b); ok && len(at) > 1 {
-		best := at[0]
-		for _, x := range at[1:] {
-			f.emit(instr{op: o, a: dst.num * 8, b: best.num * 8, c: x.num * 8})
+	if operation, ok := minMaxOp(isMin, basic); ok && len(argRegs) > 1 {
+		best := argRegs[0]
+		for _, arg := range argRegs[1:] {
+			f.emit(instr{op: operation, a: dst.num * regSize, b: best.num * regSize, c: arg.num * regSize})
 			best = dst
 		}
 		return
 	}
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		best := at[0]
-		if info := b.Info(); info&types.IsFloat != 0 {
-			minMaxFloat(isMin, b.Kind() == types.Float32, nregs, at, dst.num*8)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		if basic.Info()&types.IsFloat != 0 {
+			minMaxFloat(isMin, basic.Kind() == types.Float32, numRegs, argRegs, dst.num*regSize)
 			return
 		}
-		for _, x := range at[1:] {
-			// x wins if it is strictly less than best (for min), or strictly greater (for max).
-			if less := lessBasic(b, pregs, nregs, x, best); less == isMin && (less || lessBasic(b, pregs, nregs, best, x)) {
-				best = x
+		best := argRegs[0]
+		for _, arg := range argRegs[1:] {
+			lower, higher := best, arg // the order in which arg wins
+			if isMin {
+				lower, higher = arg, best
+			}
+			if lessBasic(basic, ptrRegs, numRegs, lower, higher) {
+				best = arg
 			}
 		}
-		*rtype.At[uint64](nregs, dst.num*8) = *rtype.At[uint64](nregs, best.num*8)
-		if b.Info()&types.IsString != 0 {
-			*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = *rtype.At[rtype.Pointer](pregs, best.ptr*8)
+		*rtype.At[uint64](numRegs, dst.num*regSize) = uint64At(numRegs, best)
+		if basic.Info()&types.IsString != 0 {
+			*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = pointerAt(ptrRegs, best)
 		}
 	})
 }
 
-func lessBasic(b *types.Basic, pregs, nregs rtype.Pointer, x, y regs) bool {
-	switch info := b.Info(); {
-	case info&types.IsString != 0:
-		return stringAtOffsets(pregs, nregs, x.ptr*8, x.num*8) < stringAtOffsets(pregs, nregs, y.ptr*8, y.num*8)
-	case info&types.IsUnsigned != 0:
-		return *rtype.At[uint64](nregs, x.num*8) < *rtype.At[uint64](nregs, y.num*8)
+// minMaxOp returns the operation for the builtin min or max of a type, if there is one.
+func minMaxOp(isMin bool, t *types.Basic) (op, bool) {
+	least, greatest := opMin, opMax
+	if t.Kind() == types.Float64 {
+		least, greatest = opMinF, opMaxF
+	} else if t.Info()&types.IsInteger == 0 || !isSignedType(t) {
+		return 0, false
 	}
-	return *rtype.At[int64](nregs, x.num*8) < *rtype.At[int64](nregs, y.num*8)
+	if isMin {
+		return least, true
+	}
+	return greatest, true
 }
 
-func minMaxFloat(isMin, small bool, nregs rtype.Pointer, at []regs, dst int32) {
-	get := func(l regs) float64 {
-		if small {
-			return float64(float32At(nregs, l.num*8))
-		}
-		return *rtype.At[float64](nregs, l.num*8)
+// lessBasic reports whether x < y, for strings or integers in registers.
+func lessBasic(basic *types.Basic, ptrRegs, numRegs rtype.Pointer, x, y regs) bool {
+	switch info := basic.Info(); {
+	case info&types.IsString != 0:
+		return stringAt(ptrRegs, numRegs, x) < stringAt(ptrRegs, numRegs, y)
+	case info&types.IsUnsigned != 0:
+		return *rtype.At[uint64](numRegs, x.num*regSize) < *rtype.At[uint64](numRegs, y.num*regSize)
 	}
-	v := get(at[0])
-	for _, l := range at[1:] {
+	return *rtype.At[int64](numRegs, x.num*regSize) < *rtype.At[int64](numRegs, y.num*regSize)
+}
+
+// minMaxFloat computes min or max of floating-point numbers. dst is the result's byte offset.
+func minMaxFloat(isMin, isFloat32 bool, numRegs rtype.Pointer, args []regs, dst int32) {
+	read := func(arg regs) float64 {
+		if isFloat32 {
+			return float64(float32At(numRegs, arg.num*regSize))
+		}
+		return *rtype.At[float64](numRegs, arg.num*regSize)
+	}
+	best := read(args[0])
+	for _, arg := range args[1:] {
 		if isMin {
-			v = min(v, get(l))
+			best = min(best, read(arg))
 		} else {
-			v = max(v, get(l))
+			best = max(best, read(arg))
 		}
 	}
-	if small {
-		setFloat32(nregs, dst, float32(v))
+	if isFloat32 {
+		setFloat32(numRegs, dst, float32(best))
 		return
 	}
-	*rtype.At[float64](nregs, dst) = v
+	*rtype.At[float64](numRegs, dst) = best
 }
 
-// compileNilCheck emits the panic for a method with a value receiver that is called through a nil
-// pointer.
-func (f *funcCompiler) compileNilCheck(args []ssa.Value, dst regs) {
-	p := f.operand(args[0])
-	notNil := f.emit(instr{op: opIfNotNil, b: p.ptr * 8})
+// compileReceiverCheck emits the panic for the call of a value method through a nil pointer.
+func (f *funcCompiler) compileReceiverCheck(args []ssa.Value, dst regs) {
+	pointer := f.operand(args[0])
+	skipPanic := f.emit(instr{op: opIfNotNil, b: pointer.ptr * regSize})
 	// The other two arguments are the names of the type and of the method.
-	ty, m := f.operand(args[1]), f.operand(args[2])
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		name := stringAt(pregs, nregs, ty)
-		short := name[strings.LastIndexByte(name, '.')+1:]
-		panic(runtimeError("value method " + name + "." + stringAt(pregs, nregs, m) + " called using nil *" + short + " pointer"))
+	typeName, methodName := f.operand(args[1]), f.operand(args[2])
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		name := stringAt(ptrRegs, numRegs, typeName)
+		unqualified := name[strings.LastIndexByte(name, '.')+1:]
+		panic(runtimeError("value method " + name + "." + stringAt(ptrRegs, numRegs, methodName) + " called using nil *" + unqualified + " pointer"))
 	})
-	f.setLabel(notNil)
-	f.emitMove(dst, p, regs{ptr: 1})
+	f.setJumpTarget(skipPanic)
+	f.emitMove(dst, pointer, regs{ptr: 1})
 }
 
 // runtimeError is an error with the same text as an error of the Go runtime.
@@ -339,40 +360,44 @@ func (runtimeError) RuntimeError() {}
 // Error returns the text.
 func (e runtimeError) Error() string { return string(e) }
 
-// maxAddress is the greatest address at which unsafe.String and unsafe.Slice accept memory.
-const maxAddress = 1<<64 - 1
-
 // compileUnsafeBuiltin emits the functions of package unsafe.
 func (f *funcCompiler) compileUnsafeBuiltin(name string, args []ssa.Value, dst regs) {
-	v := f.operand(args[0])
+	base := f.operand(args[0])
 	switch name {
 	case "SliceData", "StringData":
-		f.emit(instr{op: opMoveP, a: dst.ptr * 8, b: v.ptr * 8})
+		f.emit(instr{op: opMoveP, a: dst.ptr * regSize, b: base.ptr * regSize})
 	case "Add":
-		n := f.operand(args[1]).num * 8
-		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-			*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = rtype.Add(*rtype.At[rtype.Pointer](pregs, v.ptr*8), int(*rtype.At[int64](nregs, n)))
+		distance := f.operand(args[1])
+		f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = rtype.Add(pointerAt(ptrRegs, base), intAt(numRegs, distance))
 		})
 	case "String", "Slice":
-		n := f.operand(args[1]).num * 8
+		lengthRegs := f.operand(args[1])
 		isSlice := name == "Slice"
-		size := uint64(max(sizes.Sizeof(deref(args[0].Type())), 1))
-		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-			l := *rtype.At[int64](nregs, n)
-			p := *rtype.At[rtype.Pointer](pregs, v.ptr*8)
-			if l < 0 || uint64(l) > maxAddress/size || l > 0 && uint64(l)*size-1 > maxAddress-rtype.Address(p) {
+		elemSize := uint64(max(sizes.Sizeof(deref(args[0].Type())), 1))
+		f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			data, length := pointerAt(ptrRegs, base), intAt(numRegs, lengthRegs)
+			if length < 0 || !fitsAddressSpace(data, uint64(length), elemSize) {
 				panic(runtimeError("unsafe." + name + ": len out of range"))
 			}
-			if p == nil && l > 0 {
+			if data == nil && length > 0 {
 				panic(runtimeError("unsafe." + name + ": ptr is nil and len is not zero"))
 			}
-			*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = p
-			*rtype.At[int64](nregs, dst.num*8) = l
+			*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = data
+			setInt(numRegs, dst, length)
 			if isSlice {
-				*rtype.At[int64](nregs, dst.num*8+8) = l
+				setInt(numRegs, dst.plus(regs{num: 1}), length) // the capacity
 			}
 		})
 	default:
 		f.fail("the vm engine does not support the builtin function %s", name)
 	}
+}
+
+// fitsAddressSpace reports whether the elements from data on end before the addresses overflow.
+func fitsAddressSpace(data rtype.Pointer, length, elemSize uint64) bool {
+	if length == 0 {
+		return true
+	}
+	return length <= math.MaxUint64/elemSize && length*elemSize-1 <= math.MaxUint64-rtype.Address(data)
 }

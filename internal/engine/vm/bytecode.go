@@ -8,23 +8,37 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file defines the instructions of the VM. They work on the registers of a call's frame, which
+// are of two kinds: pointer registers, which the garbage collector sees, and number registers. A
+// value that is too large for registers is boxed: a register holds the address of a copy.
+
 // instr is one instruction of the VM. Each operand is a register or an immediate number, depending
 // on the operation. A register operand is its byte offset from the first register of the frame, in
 // the pointer registers or in the number registers. Most operations write their result to
 // operand a.
 type instr struct {
 	op            op
-	entry         op     // selects the case of the interpreter: op, or a chain of operations that begins here
+	entry         op     // selects the interpreter's case: op itself, or a sequence that begins here (chains.go)
 	x             uint16 // a sixth, short operand, or flags
 	a, b, c, d, e int32
 }
+
+// Flags in operand x of the operations with an index. They matter only for the text of a panic.
+const (
+	flagUnsignedIndex      = 1 << iota // the index has an unsigned type
+	flagUnsignedInnerIndex             // the same for j in m[i][j]
+)
+
+// fieldOffsetShift is the position of the field's offset in operand x of opIndexField64.
+const fieldOffsetShift = 1
 
 type op uint8
 
 // The operations. In their comments, "P a" is the pointer register at operand a, "N a" is the
 // number register at operand a, and "K a" is operand a itself, as an immediate number. Suffixes of
 // the names: K for an immediate second operand, U for unsigned integers, F for float64, F32 for
-// float32, and Ptr for pointers.
+// float32, and Ptr for pointers. "N d+8" is the register after N d. The tables nums, ptrs, types,
+// callees, invokeSites, numerics and goFuncs are fields of funcCode.
 const (
 	opLabel      op = iota // the target of jumps; exists only in the optimiser
 	opMoveP                // P a = P b
@@ -79,7 +93,7 @@ const (
 	opIndexStore32 // element = N a
 	opIndexAdd     // element += N a
 	opIndexAddF    // element += N a
-	opIndexField64 // N a = the word at byte x>>1 of the element, whose size is K e
+	opIndexField64 // N a = the word at byte x>>fieldOffsetShift of the element, whose size is K e
 	opIndexLoadStr // N a = byte N c of the string P b, N d
 	opIndex2Load64 // N a = element N e of the inner slice at element N c of the slice P b, N d
 	// Loads and stores of element N c of an array with K d words.
@@ -92,6 +106,7 @@ const (
 	opAppend8
 	opAppend64
 	opAppendPtr
+
 	opIndexLoadSlice // (P a, N e, N e+8) = the inner slice at element N c of the slice P b, N d
 
 	// Integer arithmetic: N a = N b op N c.
@@ -155,6 +170,7 @@ const (
 	opFloatToUint
 	opFloat64To32
 	opFloat32To64
+
 	// Several operations of float64 in one instruction. Each intermediate result is rounded.
 	opMulAddF       // N a = N b + N c * N d
 	opMulSubF       // N a = N b * N c - N d
@@ -214,14 +230,16 @@ const (
 	opIfLeF
 	opIfNotLtF
 	opIfNotLeF
-	opIfNormLe // N b * N c + N d * N e <= the number register at offset x*8
+	opIfNormLe // tests a sum of two products, such as a squared norm: N b * N c + N d * N e <= the number register at offset x*8
 	opIfNormNotLe
 	opIfNormLt
 	opIfNormNotLt
 	opIfNil
 	opIfNotNil
 	opIfCaptured // the captured variable at the address P b != 0; it has 64 bits
-	// An addition and a jump that tests its result: N b = N e + K c (opAddK…) or N b = N e + N c.
+
+	// An addition and a jump that tests its result, as at the end of a loop. The addition is N b =
+	// N e + K c if the name begins with opAddK, and else N b = N e + N c.
 	opAddKIfLt  // N b < N d
 	opAddKIfLe  // N b <= N d
 	opAddIfLt   // N b < N d
@@ -245,43 +263,45 @@ const (
 	opLenMap    // N a = the length of the map P b
 
 	// Calls without a frame: N a = numerics[e](P d, N b, N c).
-	opCallMath // the result depends only on the two numbers
-	opCallRandom
+	opCallMath   // the result depends only on the two numbers
+	opCallRandom // P d is the generator
 
 	opCount // the number of operations
 )
 
-// funcCode is the code of one function: VM instructions, or a native function.
+// funcCode is the code of one function: VM instructions, or a native function, which is compiled
+// into the farm binary. The first call compiles or binds it.
 type funcCode struct {
 	machine *Machine
 	fn      *ssa.Function
-	name    string
-	ready   atomic.Bool
+	name    string      // as package runtime would print it
+	ready   atomic.Bool // the compilation has succeeded
 
 	// Machine.compileMu guards these two fields.
-	tried   bool // the compilation has begun
-	failure any  // its panic, until a call reports it
+	compileBegun bool
+	failure      any // the panic of the compilation, until a call reports it
 
-	native       nativeFunc
-	instrs       []instr
-	origins      []origin      // source positions, by the index of the instruction
-	start        rtype.Pointer // address of the first instruction
-	base         uint64        // start as a number
-	frameSize    regs          // registers of one frame; the frame of a callee begins after them
-	callSize     regs          // registers after the frame for the arguments and results of its calls
-	needPtrs     int           // pointer registers that must exist when the function is called
-	needNums     int
-	argSize      regs // registers of the parameters, without the receiver of a method
-	recvShape    *shape
-	paramSize    regs // registers of all parameters, with the receiver
-	resultSize   regs
+	native    nativeFunc // nil for a function with instructions
+	instrs    []instr
+	origins   []origin      // source positions, by the index of the instruction
+	start     rtype.Pointer // address of the first instruction
+	startAddr uint64        // start as a number, like thread.pc
+
+	frameSize          regs   // registers of one frame; the frame of a callee begins after them
+	callSize           regs   // registers after the frame for the arguments and results of its calls
+	needPtrs, needNums int    // frameSize plus callSize: the registers that a call must find
+	argSize            regs   // registers of the parameters, without the receiver of a method
+	paramSize          regs   // registers of all parameters, with the receiver
+	resultSize         regs   // registers of the results, which replace the parameters
+	recvShape          *shape // the registers of the receiver; nil unless the function is a method
+
 	recoverIndex int  // index of the instruction that continues after a recovered panic, or -1
 	isWrapper    bool // whether package ssa made the function only to call another one
 	isAdapter    bool // whether this native function only calls another function, which may be a VM function
 
 	isWideRecursion bool // the function may call itself, and optimisations have enlarged its frame
-	// The same function with a small frame. It is nil until a stack with this function is deep or
-	// reaches its limit.
+	// fallback has the same function with a small frame; see stack.go. It is nil until a stack with
+	// this function is deep or reaches its limit.
 	fallback atomic.Pointer[fallback]
 
 	// Operands that do not fit into an instruction, which contains their indexes.
@@ -291,14 +311,15 @@ type funcCode struct {
 	callees     []*funcCode
 	invokeSites []*invokeSite
 	numerics    []numericFunc
-	goFuncs     []func(t *thread, pregs, nregs rtype.Pointer)
-	funcValue   atomic.Pointer[rtype.Func] // the function as a value, once the program has used it as one
-	asCallback  atomic.Pointer[callback]   // nil until native code has called such a value
+	goFuncs     []func(t *thread, ptrRegs, numRegs rtype.Pointer)
+
+	funcValue  atomic.Pointer[rtype.Func] // the function as a value, once the program has used it as one
+	asCallback atomic.Pointer[callback]   // nil until native code has called such a value
 }
 
-// nativeFunc executes a native function on registers of the VM. The arguments begin at pregs and
-// nregs, the receiver comes last. The function overwrites them with its results.
-type nativeFunc func(t *thread, pregs, nregs rtype.Pointer)
+// nativeFunc executes a native function on registers of the VM. The arguments begin at ptrRegs and
+// numRegs, the receiver comes last. The function overwrites them with its results.
+type nativeFunc func(t *thread, ptrRegs, numRegs rtype.Pointer)
 
 // compiled returns the code itself after compiling it if necessary.
 func (c *funcCode) compiled() *funcCode {
@@ -308,6 +329,8 @@ func (c *funcCode) compiled() *funcCode {
 	return c
 }
 
+// compileOnce compiles the function if necessary, and panics if that has failed. Only the first
+// such panic has the original cause.
 func (c *funcCode) compileOnce() {
 	c.machine.compileMu.Lock()
 	defer c.machine.compileMu.Unlock()
@@ -324,10 +347,10 @@ func (c *funcCode) compileOnce() {
 // tryCompile compiles a function unless that has begun already. It only records a failure, because
 // inlining also compiles functions that the program never calls. The caller must hold compileMu.
 func (c *funcCode) tryCompile() {
-	if c.tried {
+	if c.compileBegun {
 		return
 	}
-	c.tried = true
+	c.compileBegun = true
 	defer func() { c.failure = recover() }()
 	if c.fn.Blocks == nil { // a function without a body is native
 		c.native = c.machine.bindNative(c)

@@ -10,12 +10,16 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// A callback is a call from native code into the program. It enters through CallWithWords, with its
-// operands as registers of the VM. If they do not fit into the registers of the processor, it
-// enters through CallFromGo, with values of package reflect. isCallbackEntry looks for these two
-// names on the stack.
+// A callback is a call from native code, which is compiled into the farm binary, to a function
+// value (closureBody) or a method (methodBody) of the program. It takes a thread of the
+// interpreter, copies the arguments to its first registers, runs the function, and copies the
+// results back.
+//
+// It enters through CallWithWords, with its operands as registers of the VM. If they do not fit
+// into the registers of the processor, it enters through CallFromGo, with values of package
+// reflect. isCallbackEntry looks for these two names on the stack.
 
-// callback has the facts that all calls of one function need.
+// callback has the facts that all calls of one function from native code need.
 type callback struct {
 	code            *funcCode
 	params, results []*shape
@@ -25,23 +29,24 @@ type callback struct {
 	passedSize      regs   // the same, with the receiver or its address
 	resultSize      regs
 	resultTypes     []reflect.Type // for withValues
-	need            regs           // registers that must exist before the call
+	neededRegs      regs           // registers that must exist before the call
 }
 
 func (m *Machine) newCallback(code *funcCode, sig *types.Signature, recv *shape, indirect bool) *callback {
-	b := &callback{code: code.compiled(), recv: recv, indirect: indirect}
-	b.params, b.results = m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
-	_, b.argSize = operandsFrom(regs{}, b.params)
-	_, b.resultSize = operandsFrom(regs{}, b.results)
-	b.passedSize = b.argSize
+	cb := &callback{code: code.compiled(), recv: recv, indirect: indirect}
+	cb.params, cb.results = m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
+	_, cb.argSize = operandsFrom(regs{}, cb.params)
+	_, cb.resultSize = operandsFrom(regs{}, cb.results)
+	cb.passedSize = cb.argSize
 	if indirect {
-		b.passedSize.ptr++
+		cb.passedSize.ptr++
 	} else if recv != nil {
-		b.passedSize = b.argSize.plus(recv.size)
+		cb.passedSize = cb.argSize.plus(recv.size)
 	}
-	// The further registers hold the receiver, and give an empty last operand an address.
-	b.need = b.argSize.atLeast(b.resultSize).plus(regs{maxValueRegisters + 1, maxValueRegisters + 1})
-	return b
+	// The receiver needs up to maxValueRegisters after the arguments. One more register gives an
+	// operand of size 0 at the very end an address.
+	cb.neededRegs = cb.argSize.atLeast(cb.resultSize).plus(regs{maxValueRegisters + 1, maxValueRegisters + 1})
+	return cb
 }
 
 // closureBody executes the function values of one VM function when native code calls them. It is a
@@ -53,22 +58,24 @@ func (b *closureBody) code() *funcCode { return (*funcCode)(b) }
 
 func (b *closureBody) callback() *callback {
 	if b.asCallback.Load() == nil {
-		x := b.machine.newCallback(b.code(), b.fn.Signature, nil, false)
+		cb := b.machine.newCallback(b.code(), b.fn.Signature, nil /* recv */, false /* indirect */)
 		for v := range b.fn.Signature.Results().Variables() {
-			x.resultTypes = append(x.resultTypes, b.machine.reflectOf(v.Type()))
+			cb.resultTypes = append(cb.resultTypes, b.machine.reflectOf(v.Type()))
 		}
-		b.asCallback.Store(x)
+		b.asCallback.Store(cb)
 	}
 	return b.asCallback.Load()
 }
 
 // CallFromGo implements rtype.Caller.
-func (b *closureBody) CallFromGo(f *rtype.Func, in []reflect.Value) []reflect.Value {
-	return b.callback().withValues(f, in)
+func (b *closureBody) CallFromGo(closure *rtype.Func, args []reflect.Value) []reflect.Value {
+	return b.callback().withValues(closure, args)
 }
 
 // CallWithWords implements rtype.WordCaller.
-func (b *closureBody) CallWithWords(f *rtype.Func, w *rtype.Words) { b.callback().withWords(f, w) }
+func (b *closureBody) CallWithWords(closure *rtype.Func, words *rtype.Words) {
+	b.callback().withWords(closure, words)
+}
 
 // methodBody executes one method of a type of the program when native code calls it.
 type methodBody struct {
@@ -77,75 +84,79 @@ type methodBody struct {
 	recvType    types.Type
 	indirect    bool // the first argument is the address of the receiver
 	resultTypes []reflect.Type
-	known       atomic.Pointer[callback]
+	cached      atomic.Pointer[callback]
 }
 
 func (b *methodBody) callback() *callback {
-	if m := b.machine; b.known.Load() == nil {
-		code, sig := m.codeOf(m.prog.MethodValue(b.method)), b.method.Obj().(*types.Func).Signature()
-		x := m.newCallback(code, sig, m.typeOf(b.recvType).shape, b.indirect)
-		x.resultTypes = b.resultTypes
-		b.known.Store(x)
+	if b.cached.Load() == nil {
+		m := b.machine
+		code := m.codeOf(m.prog.MethodValue(b.method))
+		sig := b.method.Obj().(*types.Func).Signature()
+		cb := m.newCallback(code, sig, m.typeOf(b.recvType).shape, b.indirect)
+		cb.resultTypes = b.resultTypes
+		b.cached.Store(cb)
 	}
-	return b.known.Load()
+	return b.cached.Load()
 }
 
 // CallFromGo implements rtype.Caller.
-func (b *methodBody) CallFromGo(_ *rtype.Func, in []reflect.Value) []reflect.Value {
-	return b.callback().withValues(nil, in)
+func (b *methodBody) CallFromGo(_ *rtype.Func, args []reflect.Value) []reflect.Value {
+	return b.callback().withValues(nil /* closure */, args)
 }
 
 // CallWithWords implements rtype.WordCaller.
-func (b *methodBody) CallWithWords(_ *rtype.Func, w *rtype.Words) { b.callback().withWords(nil, w) }
+func (b *methodBody) CallWithWords(_ *rtype.Func, words *rtype.Words) {
+	b.callback().withWords(nil /* closure */, words)
+}
 
-// withWords calls the function with the arguments in w, and replaces them by the results.
-func (b *callback) withWords(closure *rtype.Func, w *rtype.Words) {
-	t := b.newThread()
-	copyFew(t.ptrs, w.Ptrs[:b.passedSize.ptr])
-	copyFew(t.nums, w.Nums[:b.passedSize.num])
-	if b.indirect {
-		pregs, nregs := t.registersAt(int(b.argSize.ptr), int(b.argSize.num))
-		b.recv.load(pregs, nregs, t.ptrs[b.argSize.ptr])
+// withWords calls the function with the arguments in words, and replaces them by the results.
+func (c *callback) withWords(closure *rtype.Func, words *rtype.Words) {
+	t := c.newThread()
+	copyFew(t.ptrs, words.Ptrs[:c.passedSize.ptr])
+	copyFew(t.nums, words.Nums[:c.passedSize.num])
+	if c.indirect { // replace the address of the receiver by its value
+		ptrRegs, numRegs := t.registersAt(int(c.argSize.ptr), int(c.argSize.num))
+		c.recv.load(ptrRegs, numRegs, t.ptrs[c.argSize.ptr])
 	}
-	if !b.call(t, closure) {
-		*w = rtype.Words{}
+	if !c.call(t, closure) {
+		*words = rtype.Words{}
 		return
 	}
-	copyFew(w.Ptrs[:], t.ptrs[:b.resultSize.ptr])
-	copyFew(w.Nums[:], t.nums[:b.resultSize.num])
+	copyFew(words.Ptrs[:], t.ptrs[:c.resultSize.ptr])
+	copyFew(words.Nums[:], t.nums[:c.resultSize.num])
 	t.finishCallback()
 }
 
-// withValues calls the function with values of package reflect. The list in begins with the
+// withValues calls the function with values of package reflect. The arguments begin with the
 // receiver, if there is one.
-func (b *callback) withValues(closure *rtype.Func, in []reflect.Value) []reflect.Value {
-	t := b.newThread()
-	put := func(s *shape, at regs, mem rtype.Pointer) {
-		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
-		s.load(pregs, nregs, mem)
+func (c *callback) withValues(closure *rtype.Func, args []reflect.Value) []reflect.Value {
+	t := c.newThread()
+	loadArg := func(s *shape, next regs, mem rtype.Pointer) {
+		ptrRegs, numRegs := t.registersAt(int(next.ptr), int(next.num))
+		s.load(ptrRegs, numRegs, mem)
 	}
-	if b.indirect {
-		put(b.recv, b.argSize, in[0].UnsafePointer())
-	} else if b.recv != nil {
-		put(b.recv, b.argSize, copyToMemory(in[0]))
+	if c.indirect {
+		loadArg(c.recv, c.argSize, args[0].UnsafePointer())
+	} else if c.recv != nil {
+		loadArg(c.recv, c.argSize, copyToMemory(args[0]))
 	}
-	at := regs{}
-	for i, v := range in[len(in)-len(b.params):] {
-		put(b.params[i], at, copyToMemory(v))
-		at = at.plus(b.params[i].size)
+	next := regs{}
+	for i, v := range args[len(args)-len(c.params):] {
+		loadArg(c.params[i], next, copyToMemory(v))
+		next = next.plus(c.params[i].size)
 	}
-	results := make([]reflect.Value, len(b.results))
-	if !b.call(t, closure) {
+	results := make([]reflect.Value, len(c.results))
+	if !c.call(t, closure) {
 		for i := range results {
-			results[i] = reflect.Zero(b.resultTypes[i])
+			results[i] = reflect.Zero(c.resultTypes[i])
 		}
 		return results
 	}
-	at = regs{}
-	for i, s := range b.results {
-		pregs, nregs := t.registersAt(int(at.ptr), int(at.num))
-		results[i] = valueFromRegs(b.resultTypes[i], s, pregs, nregs, regs{})
-		at = at.plus(s.size)
+	next = regs{}
+	for i, s := range c.results {
+		ptrRegs, numRegs := t.registersAt(int(next.ptr), int(next.num))
+		results[i] = valueFromRegs(c.resultTypes[i], s, ptrRegs, numRegs, regs{})
+		next = next.plus(s.size)
 	}
 	t.finishCallback()
 	return results
@@ -164,18 +175,19 @@ func copyToMemory(v reflect.Value) rtype.Pointer {
 // Most callbacks are short and run alone, and a sync.Pool would take a tenth of their time. So the
 // callback that raises the count from 0 to 1 owns Machine.spareThread until it lowers the count. No
 // other callback can find the count at 0 in that time.
-func (b *callback) newThread() (t *thread) {
-	m := b.code.machine
-	number := m.callbacks.Add(1)
+func (c *callback) newThread() (t *thread) {
+	m := c.code.machine
+	number := m.activeCallbacks.Add(1)
 	if number == 1 {
 		t, m.spareThread = m.spareThread, nil
 	}
 	if t == nil {
-		t = m.threads.Get().(*thread)
+		t = m.threadPool.Get().(*thread)
 	}
-	t.isCallback, t.callbackNumber, t.run = true, number, m.currentRun.Load()
-	if int(b.need.ptr) > t.ptrEnd || int(b.need.num) > t.numEnd {
-		t.ensureRegisters(int(b.need.ptr), int(b.need.num))
+	t.isCallback, t.callbackNumber = true, number
+	t.run = m.currentRun.Load()
+	if int(c.neededRegs.ptr) > t.ptrEnd || int(c.neededRegs.num) > t.numEnd {
+		t.ensureRegisters(int(c.neededRegs.ptr), int(c.neededRegs.num))
 	}
 	return t
 }
@@ -188,27 +200,27 @@ func (t *thread) finishCallback() {
 	} else if t.reset() {
 		m.spareThread = t
 	}
-	m.callbacks.Add(-1)
+	m.activeCallbacks.Add(-1)
 }
 
 // call runs the function, whose arguments are in the first registers of t. It returns false if the
 // function did not return, and native code must get zero values instead of a panic. The caller must
 // call finishCallback only if the result is true.
-func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
+func (c *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 	m := t.machine
 	defer func() {
 		if returned {
 			return
 		}
-		m.callbacks.Add(-1)
-		switch x := recover().(type) {
-		case nil, noCallerPanic: // return false
+		m.activeCallbacks.Add(-1)
+		switch panicValue := recover().(type) {
+		case nil, noCallerPanic: // call returns false
 		default:
-			panic(x) // native code may recover it
+			panic(panicValue) // native code may recover it
 		}
 	}()
 	if t.run.stop.Load() {
-		if inForeignGoroutine() {
+		if inForeignGoroutine() { // nobody would recover the panic
 			return false
 		}
 		panic(stopPanic{})
@@ -219,23 +231,25 @@ func (b *callback) call(t *thread, closure *rtype.Func) (returned bool) {
 	}
 	// If a panic runs a deferred native function that only forwards to this callback, the callback
 	// may recover that panic.
-	var deferPanic *panicking
+	var deferPanic *activePanic
 	if m.callbackPanics.count.Load() != 0 {
 		deferPanic = m.callbackPanics.take()
 	}
-	if b.code.native != nil {
-		t.call(target{b.code, closure})
+	if c.code.native != nil {
+		t.call(callTarget{c.code, closure})
 		return true
 	}
-	f := t.push(target{b.code, closure}, 0, 0)
-	f.deferPanic, f.flags = deferPanic, flagReturnsToGo|flagMustClear
-	t.interpret(0) // until the first frame has returned
+	fr := t.push(callTarget{c.code, closure}, 0 /* firstPtr */, 0 /* firstNum */)
+	fr.deferPanic, fr.flags = deferPanic, flagReturnsToGo|flagMustClear
+	t.interpret(0 /* bottomFrame */)
 	return true
 }
 
 // noCallerPanic is the panic value that returns from a thread to callback.call if no caller could
 // recover the original panic. The panic has already become the error of the run.
 type noCallerPanic struct{}
+
+const ownFuncPrefix = "farm/internal/engine/vm."
 
 // inForeignGoroutine reports whether native code has started this goroutine. For example, a
 // parallel algorithm does so for the function that it receives. A panic that leaves such a
@@ -244,7 +258,7 @@ type noCallerPanic struct{}
 func inForeignGoroutine() bool {
 	outermost := ""
 	for name := range callerNames {
-		if strings.HasPrefix(name, "farm/internal/engine/vm.") {
+		if strings.HasPrefix(name, ownFuncPrefix) {
 			outermost = name
 		}
 	}
@@ -272,16 +286,17 @@ func isNestedDeeperThan(limit int) bool {
 // isCallbackEntry reports whether native code enters the VM through the function with this name.
 func isCallbackEntry(name string) bool {
 	isEntry := strings.HasSuffix(name, ".CallFromGo") || strings.HasSuffix(name, ".CallWithWords")
-	return isEntry && strings.HasPrefix(name, "farm/internal/engine/vm.")
+	return isEntry && strings.HasPrefix(name, ownFuncPrefix)
 }
 
 // callerNames yields the functions on the stack of this goroutine, the innermost first.
 func callerNames(yield func(string) bool) {
+	const skip = 2 // runtime.Callers and callerNames
 	pcs := make([]uintptr, 256)
-	n := runtime.Callers(2, pcs)
+	n := runtime.Callers(skip, pcs)
 	for n == len(pcs) {
 		pcs = make([]uintptr, 4*len(pcs))
-		n = runtime.Callers(2, pcs)
+		n = runtime.Callers(skip, pcs)
 	}
 	frames := runtime.CallersFrames(pcs[:n])
 	for more := n > 0; more; {

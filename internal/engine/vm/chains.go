@@ -10,9 +10,10 @@ import "slices"
 // opReturn.
 //
 // A chain changes nothing but the entry of its first instruction. So a jump may lead into its
-// middle, a panic has the usual position, and the optimiser and the inliner know no chains.
+// middle, a panic has the usual position, and the optimiser and the inliner can ignore chains.
 
-// The entries of chains. They follow the operations.
+// The entries of chains. Their numbers follow those of the operations, and most names list the
+// operations of the chain.
 const (
 	chainConstReturn = opCount + iota
 	chainAddKCall
@@ -26,7 +27,8 @@ const (
 	chainMulFIndexStore    // u[i] = x * y
 )
 
-// chainOf returns the entry of an instruction, given its operation and the entry of the next one.
+// chainOf returns the entry of an instruction, given its operation and the entry of the next
+// instruction. If no chain begins there, the entry is the operation itself.
 func chainOf(first, next op) op {
 	switch [2]op{first, next} {
 	case [2]op{opConstInt32, opReturn}:
@@ -53,11 +55,12 @@ func chainOf(first, next op) op {
 	return first
 }
 
-// setEntries sets the entries of the finished instructions of a function.
+// setEntries sets the entries of the finished instructions of a function. It goes backwards, so
+// that a chain can continue with a shorter chain.
 func setEntries(instrs []instr) {
-	next := opLabel // no chain continues with a label
-	for at, i := range slices.Backward(instrs) {
-		next = chainOf(i.op, next)
-		instrs[at].entry = next
+	nextEntry := opLabel // no chain continues with a label
+	for index, inst := range slices.Backward(instrs) {
+		nextEntry = chainOf(inst.op, nextEntry)
+		instrs[index].entry = nextEntry
 	}
 }

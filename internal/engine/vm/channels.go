@@ -10,97 +10,105 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file compiles the operations on channels, which are ordinary Go channels. Each operation is
+// a closure that emitGoFunc makes the program run, with the addresses of the frame's registers. The
+// code around the closure runs once, at compile time, and finds the registers of the operands.
+
 // chanType contains what the operations on channels need to know about a channel type.
 type chanType struct {
 	runtimeType rtype.Type // bidirectional channel type
 	elem        *vmType
-	fromTimer   bool // whether a timer may send to the channel
+	fromTimer   bool // the elements are times, so a timer may send to the channel
 }
 
 func (f *funcCompiler) chanType(t types.Type) *chanType {
-	c := t.Underlying().(*types.Chan)
-	both := f.typeOf(types.NewChan(types.SendRecv, c.Elem()))
-	return &chanType{both.runtimeType, f.typeOf(c.Elem()), types.TypeString(c.Elem(), nil) == "time.Time"}
+	channel := t.Underlying().(*types.Chan)
+	bidirectional := f.typeOf(types.NewChan(types.SendRecv, channel.Elem()))
+	return &chanType{
+		runtimeType: bidirectional.runtimeType, elem: f.typeOf(channel.Elem()),
+		fromTimer: types.TypeString(channel.Elem(), nil) == "time.Time",
+	}
 }
 
-// valueAt returns the channel in the pointer register that is off bytes after pregs.
-func (c *chanType) valueAt(pregs rtype.Pointer, off int32) reflect.Value {
-	return rtype.Value(c.runtimeType, rtype.Add(pregs, int(off)))
+// valueAt returns the channel in the pointer register that is off bytes after ptrRegs.
+func (c *chanType) valueAt(ptrRegs rtype.Pointer, off int32) reflect.Value {
+	return rtype.Value(c.runtimeType, rtype.Add(ptrRegs, int(off)))
 }
 
-func (f *funcCompiler) compileMakeChan(x *ssa.MakeChan) {
-	ct := f.chanType(x.Type())
-	dst, n := f.resultOf(x).ptr*8, f.operand(x.Size).num*8
-	size := uint64(max(sizes.Sizeof(ct.elem.goType), 1))
+func (f *funcCompiler) compileMakeChan(makeChan *ssa.MakeChan) {
+	ct := f.chanType(makeChan.Type())
+	dst, capacityOffset := f.resultOf(makeChan).ptr*regSize, f.operand(makeChan.Size).num*regSize
+	elemSize := uint64(max(sizes.Sizeof(ct.elem.goType), 1))
 	rt := rtype.Reflect(ct.runtimeType)
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		k := *rtype.At[int64](nregs, n)
-		if k < 0 || uint64(k) > uint64(t.machine.limits.Memory)/size {
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		capacity := *rtype.At[int64](numRegs, capacityOffset)
+		if capacity < 0 || uint64(capacity) > uint64(t.machine.limits.Memory)/elemSize {
 			_ = make(chan int, minusOne) // raises the panic of the Go runtime for a bad size
 		}
-		*rtype.At[rtype.Pointer](pregs, dst) = reflect.MakeChan(rt, int(k)).UnsafePointer()
+		*rtype.At[rtype.Pointer](ptrRegs, dst) = reflect.MakeChan(rt, int(capacity)).UnsafePointer()
 	})
 }
 
-func (f *funcCompiler) compileSend(x *ssa.Send) {
-	ct := f.chanType(x.Chan.Type())
-	c, v := f.operand(x.Chan).ptr*8, f.operand(x.X)
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		ch, val := ct.valueAt(pregs, c), valueFromRegs(ct.elem.reflectType, ct.elem.shape, pregs, nregs, v)
-		if !ch.IsNil() && ch.TrySend(val) {
+func (f *funcCompiler) compileSend(send *ssa.Send) {
+	ct := f.chanType(send.Chan.Type())
+	chanOffset, valueRegs := f.operand(send.Chan).ptr*regSize, f.operand(send.X)
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		ch := ct.valueAt(ptrRegs, chanOffset)
+		value := valueFromRegs(ct.elem.reflectType, ct.elem.shape, ptrRegs, numRegs, valueRegs)
+		if !ch.IsNil() && ch.TrySend(value) {
 			return
 		}
-		t.waitForCase([]reflect.SelectCase{{Dir: reflect.SelectSend, Chan: ch, Send: val}}, false)
+		t.waitForCase([]reflect.SelectCase{{Dir: reflect.SelectSend, Chan: ch, Send: value}}, false /* mayTimerSend */)
 	})
 }
 
-// waitForCase blocks until one of the cases can proceed. It ends the thread if the run is stopped.
-// The parameter timed reports whether a timer may send to one of the channels; such a wait is never
-// a deadlock.
-func (t *thread) waitForCase(cases []reflect.SelectCase, timed bool) (int, reflect.Value, bool) {
+// waitForCase is like reflect.Select, but ends the thread if the run is stopped. A wait for a
+// channel to which a timer may send never counts as a deadlock.
+func (t *thread) waitForCase(cases []reflect.SelectCase, mayTimerSend bool) (chosen int, received reflect.Value, ok bool) {
 	// The waiter tells the deadlock detector of the wait. Its alarm is one more case, which fires
-	// when the run is stopped or the detector has a question.
+	// when the run is stopped, or when the detector needs to know more about this goroutine.
 	w := waiter{thread: t}
 	defer w.end()
-	if !timed {
+	if !mayTimerSend {
 		w.begin()
 	}
 	for {
-		i, v, ok := reflect.Select(append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(w.alarm())}))
-		if i < len(cases) {
-			return i, v, ok
+		alarm := reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(w.alarm())}
+		chosen, received, ok = reflect.Select(append(cases, alarm))
+		if chosen < len(cases) {
+			return chosen, received, ok
 		}
 		w.answerAlarm()
 	}
 }
 
-func (f *funcCompiler) compileReceive(dst regs, x *ssa.UnOp) {
-	ct := f.chanType(x.X.Type())
-	c := f.operand(x.X).ptr * 8
-	okAt := int32(-1) // byte offset of the register for ok in "v, ok := <-c", or -1
-	if x.CommaOk {
-		okAt = (dst.num + ct.elem.size.num) * 8
+func (f *funcCompiler) compileReceive(dst regs, receive *ssa.UnOp) {
+	ct := f.chanType(receive.X.Type())
+	chanOffset := f.operand(receive.X).ptr * regSize
+	okOffset := int32(noOffset) // in "v, ok := <-c", the register of ok follows those of v
+	if receive.CommaOk {
+		okOffset = (dst.num + ct.elem.size.num) * regSize
 	}
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		ch := ct.valueAt(pregs, c)
-		v, ok := reflect.Value{}, false
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		ch := ct.valueAt(ptrRegs, chanOffset)
+		received, ok := reflect.Value{}, false
 		if !ch.IsNil() {
-			v, ok = ch.TryRecv()
+			received, ok = ch.TryRecv()
 		}
-		if !v.IsValid() { // the receive would block
-			_, v, ok = t.waitForCase([]reflect.SelectCase{{Dir: reflect.SelectRecv, Chan: ch}}, ct.fromTimer)
+		if !received.IsValid() { // the receive would block
+			_, received, ok = t.waitForCase([]reflect.SelectCase{{Dir: reflect.SelectRecv, Chan: ch}}, ct.fromTimer)
 		}
-		valueToRegs(ct.elem.shape, v, rtype.Add(pregs, int(dst.ptr)*8), rtype.Add(nregs, int(dst.num)*8))
-		if okAt >= 0 {
-			setBool(nregs, okAt, ok)
+		valueToRegs(ct.elem.shape, received, dst.ptrAddr(ptrRegs), dst.numAddr(numRegs))
+		if okOffset != noOffset {
+			setBool(numRegs, okOffset, ok)
 		}
 	})
 }
 
-func (f *funcCompiler) compileClose(x ssa.Value) {
-	ct := f.chanType(x.Type())
-	c := f.operand(x).ptr * 8
-	f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) { ct.valueAt(pregs, c).Close() })
+func (f *funcCompiler) compileClose(channel ssa.Value) {
+	ct := f.chanType(channel.Type())
+	chanOffset := f.operand(channel).ptr * regSize
+	f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) { ct.valueAt(ptrRegs, chanOffset).Close() })
 }
 
 // selectCase is one case of a select statement.
@@ -109,55 +117,63 @@ type selectCase struct {
 	send       bool
 	chanOffset int32
 	valueRegs  regs // registers of the sent value, or registers for the received value
-	index      int
 }
 
-func (f *funcCompiler) compileSelect(x *ssa.Select) {
-	dst := f.resultOf(x) // registers: index of the chosen case, whether a value was received, received values
-	at := dst.plus(regs{0, 2})
-	var list []selectCase
-	for i, s := range x.States {
-		sc := selectCase{chanType: f.chanType(s.Chan.Type()), chanOffset: f.operand(s.Chan).ptr * 8, send: s.Dir == types.SendOnly, index: i}
-		if sc.send {
-			sc.valueRegs = f.operand(s.Send)
-		} else {
-			sc.valueRegs = at
-			at = at.plus(sc.elem.size)
+// defaultCaseIndex is the index that package ssa expects for the default case of a select.
+const defaultCaseIndex = -1
+
+// compileSelect emits a select statement. Its result is a tuple: the index of the chosen case,
+// whether a value was received, and one value for each case that receives.
+func (f *funcCompiler) compileSelect(sel *ssa.Select) {
+	dst := f.resultOf(sel)
+	nextValue := dst.plus(regs{num: 2}) // after the index and the bool
+	var cases []selectCase
+	for _, state := range sel.States {
+		c := selectCase{
+			chanType: f.chanType(state.Chan.Type()), chanOffset: f.operand(state.Chan).ptr * regSize,
+			send: state.Dir == types.SendOnly,
 		}
-		list = append(list, sc)
+		if c.send {
+			c.valueRegs = f.operand(state.Send)
+		} else {
+			c.valueRegs = nextValue
+			nextValue = nextValue.plus(c.elem.size)
+		}
+		cases = append(cases, c)
 	}
-	blocking := x.Blocking
-	timed := slices.ContainsFunc(list, func(s selectCase) bool { return s.fromTimer && !s.send })
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		cases := make([]reflect.SelectCase, len(list), len(list)+1)
-		for i, sc := range list {
-			cases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: sc.valueAt(pregs, sc.chanOffset)}
-			if sc.send {
-				cases[i].Dir, cases[i].Send = reflect.SelectSend, valueFromRegs(sc.elem.reflectType, sc.elem.shape, pregs, nregs, sc.valueRegs)
+	blocking := sel.Blocking
+	mayTimerSend := slices.ContainsFunc(cases, func(c selectCase) bool { return c.fromTimer && !c.send })
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		reflectCases := make([]reflect.SelectCase, len(cases), len(cases)+1) // room for the alarm or the default
+		for i, c := range cases {
+			reflectCases[i] = reflect.SelectCase{Dir: reflect.SelectRecv, Chan: c.valueAt(ptrRegs, c.chanOffset)}
+			if c.send {
+				reflectCases[i].Dir = reflect.SelectSend
+				reflectCases[i].Send = valueFromRegs(c.elem.reflectType, c.elem.shape, ptrRegs, numRegs, c.valueRegs)
 			}
 		}
-		var i int
-		var v reflect.Value
+		var chosen int
+		var received reflect.Value
 		var ok bool
 		if blocking {
-			i, v, ok = t.waitForCase(cases, timed)
+			chosen, received, ok = t.waitForCase(reflectCases, mayTimerSend)
 		} else {
-			i, v, ok = reflect.Select(append(cases, reflect.SelectCase{Dir: reflect.SelectDefault}))
-			if i == len(list) {
-				i = -1 // package ssa's index for the default case
+			chosen, received, ok = reflect.Select(append(reflectCases, reflect.SelectCase{Dir: reflect.SelectDefault}))
+			if chosen == len(cases) {
+				chosen = defaultCaseIndex
 			}
 		}
-		*rtype.At[int64](nregs, dst.num*8) = int64(i)
-		setBool(nregs, dst.num*8+8, ok)
-		for j, sc := range list {
-			if sc.send {
+		setInt(numRegs, dst, chosen)
+		setBool(numRegs, (dst.num+1)*regSize, ok)
+		for i, c := range cases {
+			if c.send {
 				continue
 			}
-			d, e := rtype.Add(pregs, int(sc.valueRegs.ptr)*8), rtype.Add(nregs, int(sc.valueRegs.num)*8)
-			if j == i && v.IsValid() {
-				valueToRegs(sc.elem.shape, v, d, e)
+			valuePtrs, valueNums := c.valueRegs.ptrAddr(ptrRegs), c.valueRegs.numAddr(numRegs)
+			if i == chosen && received.IsValid() {
+				valueToRegs(c.elem.shape, received, valuePtrs, valueNums)
 			} else {
-				sc.elem.zero(d, e)
+				c.elem.zero(valuePtrs, valueNums)
 			}
 		}
 	})

@@ -10,19 +10,22 @@ import (
 )
 
 // This file has the compiler's switch over the instructions of package ssa, and the cases for
-// returns, loads, stores, unary operators and indexes.
+// returns, loads, stores, unary operators and indexes. f.operand returns the registers that hold an
+// ssa value, and f.resultOf those that receive it. bytecode.go defines the operands a to e and x. A
+// fused ssa instruction gets no code of its own, because that of its user includes it. A boxed
+// value is too large for registers, so one register has the address of a copy.
 
 // compileInstr emits the VM instructions for one instruction of package ssa.
 //
 //nolint:gocyclo // one case for each instruction
-func (f *funcCompiler) compileInstr(in ssa.Instruction) {
-	if f.sharesBox[in] { // uses an existing box instead of a copy
-		f.compileSharedBox(in)
+func (f *funcCompiler) compileInstr(ssaInstr ssa.Instruction) {
+	if f.sharesBox[ssaInstr] { // uses an existing box instead of a copy
+		f.compileSharedBox(ssaInstr)
 		return
 	}
-	switch x := in.(type) {
+	switch x := ssaInstr.(type) {
 	case *ssa.Alloc:
-		f.emit(instr{op: opNew, a: f.resultOf(x).ptr * 8, b: f.typeIndex(f.typeOf(deref(x.Type())))})
+		f.emit(instr{op: opNew, a: f.resultOf(x).ptr * regSize, b: f.typeIndex(f.typeOf(deref(x.Type())))})
 	case *ssa.Store:
 		f.compileStore(x)
 	case *ssa.UnOp:
@@ -34,11 +37,11 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 			emit(f)
 			break
 		}
-		f.compileCall(&x.Call, f.resultOf(x), callPlain, nil)
+		f.compileCall(&x.Call, f.resultOf(x), callPlain, nil /* deferStack */)
 	case *ssa.Defer:
 		f.compileCall(&x.Call, regs{}, callDefer, x.DeferStack)
 	case *ssa.Go:
-		f.compileCall(&x.Call, regs{}, callGo, nil)
+		f.compileCall(&x.Call, regs{}, callGo, nil /* deferStack */)
 	case *ssa.RunDefers:
 		f.emit(instr{op: opRunDefers})
 	case *ssa.ChangeInterface:
@@ -65,7 +68,7 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 		f.compileSlice(x)
 	case *ssa.FieldAddr:
 		base, off := f.addressOf(x.X)
-		f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: base * 8, c: off + f.fieldOffset(x)})
+		f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * regSize, b: base * regSize, c: off + f.fieldOffset(x)})
 	case *ssa.Field: // field of a boxed struct
 		off := fieldOffsets(x.X.Type().Underlying().(*types.Struct))[x.Field]
 		f.emitLoad(f.resultOf(x), f.operand(x.X).ptr, int32(off), f.typeOf(x.Type()))
@@ -95,122 +98,108 @@ func (f *funcCompiler) compileInstr(in ssa.Instruction) {
 		f.compileReturn(x)
 	case *ssa.Panic:
 		v := f.operand(x.X)
-		f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) {
-			panic(emptyInterfaceAt(pregs, v.ptr))
+		f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+			panic(emptyInterfaceAt(ptrRegs, v.ptr))
 		})
 	default:
-		f.fail("the vm engine does not support the instruction %T", in)
+		f.fail("the vm engine does not support the instruction %T", ssaInstr)
 	}
 }
 
-// emptyInterfaceAt returns the interface value in two pointer registers. The parameter at is the
-// number of the first register. The static type of the interface must have no methods.
-func emptyInterfaceAt(pregs rtype.Pointer, at int32) any {
-	w := rtype.At[[2]rtype.Pointer](pregs, at*8)
-	return rtype.Interface(w[0], w[1])
-}
-
-func setEmptyInterface(pregs rtype.Pointer, at int32, v any) {
-	w := rtype.At[[2]rtype.Pointer](pregs, at*8)
-	w[0], w[1] = rtype.InterfaceWords(v)
-}
-
-func (f *funcCompiler) compileReturn(x *ssa.Return) {
+func (f *funcCompiler) compileReturn(ret *ssa.Return) {
 	if f.runsDefersAtReturn {
 		f.emit(instr{op: opRunDefers})
-		// The operands of x were loaded before the deferred calls, which may change named results.
-		// The block for recovered panics loads all results again.
-		if reload := f.fn.Recover; reload != nil && reload != x.Block() {
+		// The operands of ret were loaded before the deferred calls, which may change named
+		// results. The block for recovered panics loads all results again.
+		if reload := f.fn.Recover; reload != nil && reload != ret.Block() {
 			f.jumpTo(instr{op: opJump}, reload)
 			return
 		}
 	}
-	var list []regMove
-	at := regs{}
-	type late struct {
-		dst regs
-		v   ssa.Value
+	// The results go to the first registers of the frame, where some of them may be parameters.
+	var assignment parallelAssignment
+	dst := regs{}
+	for _, result := range ret.Results {
+		size := f.shapeOf(result).size
+		f.addAssignment(&assignment, dst, result)
+		dst = dst.plus(size)
 	}
-	// Constants are loaded last, because a move may still need the old value of their registers.
-	var consts []late
-	for _, v := range x.Results {
-		size := f.shapeOf(v).size
-		switch v.(type) {
-		case *ssa.Const, *ssa.Global, *ssa.Function:
-			consts = append(consts, late{at, v})
-		default:
-			list = appendMoves(list, at, f.operand(v), size)
-		}
-		at = at.plus(size)
-	}
-	f.emitParallelMoves(list)
-	for _, l := range consts {
-		f.emitConstant(l.dst, l.v)
-	}
+	f.emitAssignment(assignment)
 	f.emit(instr{op: opReturn})
 }
 
-func (f *funcCompiler) compileStore(x *ssa.Store) {
-	t := f.typeOf(x.Val.Type())
-	if i, ok := x.Addr.(*ssa.IndexAddr); ok && f.fused[i] {
-		s, n := f.operand(i.X), f.operand(i.Index)
-		o := opIndexStore64
-		if t.scalars[0].kind == scalarU8 {
-			o = opIndexStore8
+func (f *funcCompiler) compileStore(store *ssa.Store) {
+	typ := f.typeOf(store.Val.Type())
+	if elemAddr, ok := store.Addr.(*ssa.IndexAddr); ok && f.fused[elemAddr] {
+		inst := sliceElementInstr(f.operand(elemAddr.X), f.operand(elemAddr.Index), elemAddr.Index)
+		inst.op, inst.a = opIndexStore64, f.operand(store.Val).num*regSize
+		if typ.scalars[0].kind == scalarU8 {
+			inst.op = opIndexStore8
 		}
-		f.emit(instr{op: o, x: unsignedIndexFlag(i.Index), a: f.operand(x.Val).num * 8, b: s.ptr * 8, c: n.num * 8, d: s.num * 8})
+		f.emit(inst)
 		return
 	}
-	if a, ok := x.Addr.(*ssa.FieldAddr); ok && deref(a.X.Type()).Underlying().(*types.Struct).Field(a.Field).Name() == "_" {
-		return // a blank field of a composite literal
+	if isBlankField(store.Addr) { // as in a composite literal; the field must stay zero
+		return
 	}
-	base, off := f.addressOf(x.Addr)
-	f.emitStore(base, off, f.operand(x.Val), t)
+	base, offset := f.addressOf(store.Addr)
+	f.emitStore(base, offset, f.operand(store.Val), typ)
 }
 
-func (f *funcCompiler) compileUnOp(x *ssa.UnOp) {
-	dst := f.resultOf(x)
-	switch x.Op {
+func isBlankField(addr ssa.Value) bool {
+	field, ok := addr.(*ssa.FieldAddr)
+	return ok && deref(field.X.Type()).Underlying().(*types.Struct).Field(field.Field).Name() == "_"
+}
+
+// sliceElementInstr returns an instruction with the operands that locate an element of a slice or a
+// string. index has the registers of indexValue. The caller adds the operation and operand a.
+func sliceElementInstr(slice, index regs, indexValue ssa.Value) instr {
+	return instr{x: unsignedIndexFlag(indexValue), b: slice.ptr * regSize, c: index.num * regSize, d: slice.num * regSize}
+}
+
+func (f *funcCompiler) compileUnOp(unOp *ssa.UnOp) {
+	dst := f.resultOf(unOp)
+	switch unOp.Op {
 	case token.MUL: // *p, a load
-		t := f.typeOf(x.Type())
-		if i, ok := x.X.(*ssa.IndexAddr); ok && f.fused[i] {
-			f.compileIndexLoad(dst, i, t.scalars[0].kind)
+		typ := f.typeOf(unOp.Type())
+		if elemAddr, ok := unOp.X.(*ssa.IndexAddr); ok && f.fused[elemAddr] {
+			f.compileIndexLoad(dst, elemAddr, typ.scalars[0].kind)
 			return
 		}
-		base, off := f.addressOf(x.X)
-		f.emitLoad(dst, base, off, t)
+		base, off := f.addressOf(unOp.X)
+		f.emitLoad(dst, base, off, typ)
 	case token.ARROW:
-		f.compileReceive(dst, x)
+		f.compileReceive(dst, unOp)
 	case token.NOT:
-		f.emit(instr{op: opNotBool, a: dst.num * 8, b: f.operand(x.X).num * 8})
+		f.emit(instr{op: opNotBool, a: dst.num * regSize, b: f.operand(unOp.X).num * regSize})
 	case token.XOR:
-		f.emit(instr{op: opNot, a: dst.num * 8, b: f.operand(x.X).num * 8})
-		f.emitExtend(dst.num, x.Type())
+		f.emit(instr{op: opNot, a: dst.num * regSize, b: f.operand(unOp.X).num * regSize})
+		f.emitExtend(dst.num, unOp.Type())
 	case token.SUB:
-		f.compileNegate(dst, x)
+		f.compileNegate(dst, unOp)
 	default:
-		f.fail("the vm engine does not support the operation %s", x.Op)
+		f.fail("the vm engine does not support the operation %s", unOp.Op)
 	}
 }
 
-func (f *funcCompiler) compileNegate(dst regs, x *ssa.UnOp) {
-	v := f.operand(x.X)
-	b := x.Type().Underlying().(*types.Basic)
+func (f *funcCompiler) compileNegate(dst regs, negation *ssa.UnOp) {
+	src := f.operand(negation.X)
+	basic := negation.Type().Underlying().(*types.Basic)
 	switch {
-	case b.Info()&types.IsComplex != 0:
-		o := opNegF
-		if b.Kind() == types.Complex64 {
-			o = opNegF32
+	case basic.Info()&types.IsComplex != 0:
+		operation := opNegF
+		if basic.Kind() == types.Complex64 {
+			operation = opNegF32
 		}
-		f.emit(instr{op: o, a: dst.num * 8, b: v.num * 8})
-		f.emit(instr{op: o, a: dst.num*8 + 8, b: v.num*8 + 8})
-	case b.Kind() == types.Float32:
-		f.emit(instr{op: opNegF32, a: dst.num * 8, b: v.num * 8})
-	case b.Info()&types.IsFloat != 0:
-		f.emit(instr{op: opNegF, a: dst.num * 8, b: v.num * 8})
+		f.emit(instr{op: operation, a: dst.num * regSize, b: src.num * regSize})
+		f.emit(instr{op: operation, a: dst.num*regSize + regSize, b: src.num*regSize + regSize})
+	case basic.Kind() == types.Float32:
+		f.emit(instr{op: opNegF32, a: dst.num * regSize, b: src.num * regSize})
+	case basic.Info()&types.IsFloat != 0:
+		f.emit(instr{op: opNegF, a: dst.num * regSize, b: src.num * regSize})
 	default:
-		f.emit(instr{op: opNeg, a: dst.num * 8, b: v.num * 8})
-		f.emitExtend(dst.num, x.Type())
+		f.emit(instr{op: opNeg, a: dst.num * regSize, b: src.num * regSize})
+		f.emitExtend(dst.num, negation.Type())
 	}
 }
 
@@ -218,107 +207,121 @@ var extendOps = map[scalarKind]op{
 	scalarI8: opExtI8, scalarI16: opExtI16, scalarI32: opExtI32, scalarU8: opExtU8, scalarU16: opExtU16, scalarU32: opExtU32,
 }
 
-// emitExtend truncates an integer to the width of its type and extends the result to 64 bits.
-func (f *funcCompiler) emitExtend(at int32, t types.Type) {
-	if o, ok := extendOps[basicScalar(t.Underlying().(*types.Basic))]; ok {
-		f.emit(instr{op: o, a: at * 8, b: at * 8})
+// emitExtend truncates the integer in a number register to the width of its type, and extends the
+// result to 64 bits.
+func (f *funcCompiler) emitExtend(number int32, t types.Type) {
+	if operation, ok := extendOps[basicScalar(t.Underlying().(*types.Basic))]; ok {
+		f.emit(instr{op: operation, a: number * regSize, b: number * regSize})
 	}
 }
 
-// compileIndexLoad emits the load of a slice element whose address x is fused with the load. If the
-// slice is itself a fused element, a row as in m[i][j], one instruction does both steps. The two
-// lowest bits of its operand x then tell which of the indexes are unsigned.
-func (f *funcCompiler) compileIndexLoad(dst regs, x *ssa.IndexAddr, k scalarKind) {
-	n := f.operand(x.Index)
-	i := instr{e: n.num * 8}
-	if row, ok := x.X.(*ssa.UnOp); !ok || !f.fused[row] {
-		s := f.operand(x.X)
-		i = instr{x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: s.ptr * 8, c: n.num * 8, d: s.num * 8}
-	}
-	switch k {
-	case scalar64:
-		i.op = opIndexLoad64
-		if row, ok := x.X.(*ssa.UnOp); ok && f.fused[row] {
-			at := row.X.(*ssa.IndexAddr)
-			s, first := f.operand(at.X), f.operand(at.Index)
-			i = instr{op: opIndex2Load64, x: unsignedIndexFlag(at.Index) | 2*unsignedIndexFlag(x.Index), a: dst.num * 8, b: s.ptr * 8, c: first.num * 8, d: s.num * 8, e: n.num * 8}
+// compileIndexLoad emits the load of a slice element whose address is fused with the load.
+func (f *funcCompiler) compileIndexLoad(dst regs, elemAddr *ssa.IndexAddr, kind scalarKind) {
+	index := f.operand(elemAddr.Index)
+	// In m[i][j], the load of the row m[i] can be fused too. fuseRow does so only for scalar64.
+	if row, ok := elemAddr.X.(*ssa.UnOp); ok && f.fused[row] {
+		rowAddr := row.X.(*ssa.IndexAddr)
+		inst := sliceElementInstr(f.operand(rowAddr.X), f.operand(rowAddr.Index), rowAddr.Index)
+		inst.op, inst.a, inst.e = opIndex2Load64, dst.num*regSize, index.num*regSize
+		if !isSigned(elemAddr.Index) {
+			inst.x |= flagUnsignedInnerIndex
 		}
-	case scalarI32:
-		i.op = opIndexLoadI32
-	case scalarU8:
-		i.op = opIndexLoadU8
-	case scalarPtr:
-		i.op, i.a = opIndexLoadPtr, dst.ptr*8
-	default:
-		// only a slice is left; canFuseIndex allows no other kind.
-		i.op, i.a, i.e = opIndexLoadSlice, dst.ptr*8, dst.num*8
+		f.emit(inst)
+		return
 	}
-	f.emit(i)
+	inst := sliceElementInstr(f.operand(elemAddr.X), index, elemAddr.Index)
+	switch kind {
+	case scalar64:
+		inst.op, inst.a = opIndexLoad64, dst.num*regSize
+	case scalarI32:
+		inst.op, inst.a = opIndexLoadI32, dst.num*regSize
+	case scalarU8:
+		inst.op, inst.a = opIndexLoadU8, dst.num*regSize
+	case scalarPtr:
+		inst.op, inst.a = opIndexLoadPtr, dst.ptr*regSize
+	default: // scalarSlice, because canFuseIndex allows no other kind
+		inst.op, inst.a, inst.e = opIndexLoadSlice, dst.ptr*regSize, dst.num*regSize
+	}
+	f.emit(inst)
 }
 
-func (f *funcCompiler) compileIndexAddr(x *ssa.IndexAddr) {
-	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok { // to an array
-		a := p.Elem().Underlying().(*types.Array)
-		if k, ok := f.constIndex(x.Index, a); ok && fitsOperand(sizes.Sizeof(a)) {
-			f.emit(instr{op: opFieldAddr, a: f.resultOf(x).ptr * 8, b: f.operand(x.X).ptr * 8, c: k * f.elemSize(a.Elem())})
+// compileIndexAddr emits &x[i], where x is a slice or a pointer to an array.
+func (f *funcCompiler) compileIndexAddr(elemAddr *ssa.IndexAddr) {
+	var array *types.Array // nil for a slice
+	if pointer, ok := elemAddr.X.Type().Underlying().(*types.Pointer); ok {
+		array = pointer.Elem().Underlying().(*types.Array)
+		// An element with a constant index is like a field.
+		if index, ok := f.constIndex(elemAddr.Index, array); ok && fitsOperand(sizes.Sizeof(array)) {
+			dst, base := f.resultOf(elemAddr), f.operand(elemAddr.X)
+			f.emit(instr{op: opFieldAddr, a: dst.ptr * regSize, b: base.ptr * regSize, c: index * f.elemSize(array.Elem())})
 			return
 		}
 	}
-	dst, s, n := f.resultOf(x), f.operand(x.X), f.operand(x.Index)
-	i := instr{op: opIndexAddr, x: unsignedIndexFlag(x.Index), a: dst.ptr * 8, b: s.ptr * 8, c: n.num * 8, d: s.num * 8, e: f.elemSize(deref(x.Type()))}
-	if p, ok := x.X.Type().Underlying().(*types.Pointer); ok {
-		i.op = opIndexAddrArray
-		l := p.Elem().Underlying().(*types.Array).Len()
-		if l != int64(int32(l)) {
-			f.fail("an array with %d elements is too large for the vm engine; use a slice", l)
+	dst := f.resultOf(elemAddr)
+	inst := sliceElementInstr(f.operand(elemAddr.X), f.operand(elemAddr.Index), elemAddr.Index)
+	inst.op, inst.a, inst.e = opIndexAddr, dst.ptr*regSize, f.elemSize(deref(elemAddr.Type()))
+	if array != nil {
+		if !fitsOperand(array.Len()) {
+			f.fail("an array with %d elements is too large for the vm engine; use a slice", array.Len())
 		}
-		i.d = int32(l)
+		inst.op, inst.d = opIndexAddrArray, int32(array.Len())
 	}
-	f.emit(i)
+	f.emit(inst)
 }
 
 // constIndex returns an index if it is a constant within the bounds of an array.
-func (f *funcCompiler) constIndex(index ssa.Value, a *types.Array) (int32, bool) {
+func (f *funcCompiler) constIndex(index ssa.Value, array *types.Array) (int32, bool) {
 	k, ok := f.smallConst(index)
-	return k, ok && k >= 0 && int64(k) < a.Len()
+	return k, ok && k >= 0 && int64(k) < array.Len()
 }
 
-// unsignedIndexFlag returns operand x of the operations that index a slice, array or string: 1 if
-// the index has an unsigned type. The flag matters only for the text of a panic.
-func unsignedIndexFlag(v ssa.Value) uint16 {
-	if isSigned(v) {
+// unsignedIndexFlag returns operand x of the operations that index a slice, array or string.
+func unsignedIndexFlag(index ssa.Value) uint16 {
+	if isSigned(index) {
 		return 0
 	}
-	return 1
+	return flagUnsignedIndex
 }
 
 func (f *funcCompiler) elemSize(t types.Type) int32 {
-	n := sizes.Sizeof(t)
-	if n != int64(int32(n)) {
-		f.fail("elements with %d bytes are too large for the vm engine; use pointers to them", n)
+	size := sizes.Sizeof(t)
+	if !fitsOperand(size) {
+		f.fail("elements with %d bytes are too large for the vm engine; use pointers to them", size)
 	}
-	return int32(n)
+	return int32(size)
 }
 
 // compileIndex emits the load of an element from a string, or from an array that is a value.
-func (f *funcCompiler) compileIndex(x *ssa.Index) {
-	dst, v, n := f.resultOf(x), f.operand(x.X), f.operand(x.Index)
-	if _, ok := x.X.Type().Underlying().(*types.Basic); ok {
-		f.emit(instr{op: opIndexLoadStr, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.ptr * 8, c: n.num * 8, d: v.num * 8})
+func (f *funcCompiler) compileIndex(indexing *ssa.Index) {
+	dst, src, index := f.resultOf(indexing), f.operand(indexing.X), f.operand(indexing.Index)
+	if _, isString := indexing.X.Type().Underlying().(*types.Basic); isString {
+		f.emitStringIndex(dst, src, index, indexing.Index)
 		return
 	}
-	a := x.X.Type().Underlying().(*types.Array)
-	if f.shapeOf(x.X).isWords() { // the elements are in number registers
-		f.emit(instr{op: opRegisterLoad, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.num * 8, c: n.num * 8, d: int32(a.Len())})
+	array := indexing.X.Type().Underlying().(*types.Array)
+	inst := instr{x: unsignedIndexFlag(indexing.Index), c: index.num * regSize, d: int32(array.Len())}
+	if f.shapeOf(indexing.X).isWords() { // the elements are in number registers
+		inst.op, inst.a, inst.b = opRegisterLoad, dst.num*regSize, src.num*regSize
+		f.emit(inst)
 		return
 	}
-	t := f.typeOf(a.Elem())
-	base := f.temporary(regs{1, 0}).ptr
-	from := v.ptr
-	if !f.shapeOf(x.X).boxed { // the array has no elements, or elements of size 0
-		from = base
-		f.emitPtr(base, rtype.New(t.runtimeType))
+	elem := f.typeOf(array.Elem())
+	elemAddrReg := f.temporary(regs{ptr: 1}).ptr
+	arrayAddrReg := src.ptr
+	// An array of size 0 has no registers. It gets some address, so that only its index is checked.
+	if !f.shapeOf(indexing.X).boxed {
+		arrayAddrReg = elemAddrReg
+		f.emitPtr(arrayAddrReg, rtype.New(elem.runtimeType))
 	}
-	f.emit(instr{op: opIndexAddrArray, x: unsignedIndexFlag(x.Index), a: base * 8, b: from * 8, c: n.num * 8, d: int32(a.Len()), e: f.elemSize(a.Elem())})
-	f.emitLoad(dst, base, 0, t)
+	inst.op, inst.a, inst.b = opIndexAddrArray, elemAddrReg*regSize, arrayAddrReg*regSize
+	inst.e = f.elemSize(array.Elem())
+	f.emit(inst)
+	f.emitLoad(dst, elemAddrReg, 0, elem)
+}
+
+// emitStringIndex emits the load of a byte from a string. index has the registers of indexValue.
+func (f *funcCompiler) emitStringIndex(dst, text, index regs, indexValue ssa.Value) {
+	inst := sliceElementInstr(text, index, indexValue)
+	inst.op, inst.a = opIndexLoadStr, dst.num*regSize
+	f.emit(inst)
 }

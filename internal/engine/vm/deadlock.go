@@ -19,21 +19,21 @@ import (
 // of them wait, it checks several times whether the whole process is idle, because a goroutine that
 // has been woken still counts as waiting until it runs.
 //
-// A callback can run in a goroutine that native code has started. Such a goroutine does not belong
-// to the program, and must not count. Only a slow look at the stack shows who has started a
-// goroutine, and most waits are short. So a callback counts at first, as a doubtful waiter: one
-// that may not belong to the program. A check that finds doubtful waiters wakes them, and each of
-// them then looks at its own stack.
+// Native code, such as the standard library, can call the program in a goroutine that it has
+// started itself. Such a goroutine does not belong to the program, and must not count. Only a slow
+// look at the stack shows who has started a goroutine, and most waits are short. So any callback
+// from native code counts at first, as an unverified waiter. A check that finds unverified waiters
+// wakes them, and each of them then looks at its own stack.
 
 // deadlockDetector detects that no goroutine of a run can continue.
 type deadlockDetector struct {
-	waiting       atomic.Int64  // goroutines that wait for other goroutines
-	doubtful      atomic.Int64  // the waiting callbacks that may not belong to the program
-	others        atomic.Int64  // goroutines of the program, without the first one
-	transitions   atomic.Uint64 // how many times a goroutine has started to wait, stopped waiting, or ended
-	firstReturned atomic.Bool   // the first goroutine has returned, so nobody waits for the others
-	checkPending  atomic.Bool   // a check is scheduled
-	falseAlarms   atomic.Int32  // checks that found a running goroutine
+	waiting         atomic.Int64  // goroutines that wait for other goroutines
+	unverified      atomic.Int64  // those of them that may not belong to the program
+	otherGoroutines atomic.Int64  // goroutines of the program, without the first one
+	transitions     atomic.Uint64 // how many times a goroutine has started to wait, stopped waiting, or ended
+	firstReturned   atomic.Bool   // the first goroutine has returned, so nobody waits for the others
+	checkPending    atomic.Bool   // a check is scheduled
+	falseAlarms     atomic.Int32  // checks that found a running goroutine
 
 	lockWaiters sync.Map     // *thread → nil: threads that wait for a lock
 	timers      atomic.Int64 // timers that may still wake a goroutine
@@ -50,17 +50,18 @@ const deadlockText = "fatal error: all goroutines are asleep - deadlock!"
 
 // waiter is a thread during one wait.
 type waiter struct {
-	thread     *thread
-	counts     bool // it is part of deadlockDetector.waiting
-	isDoubtful bool // it is part of deadlockDetector.doubtful
+	thread       *thread
+	isCounted    bool // it is part of deadlockDetector.waiting
+	isUnverified bool // it is part of deadlockDetector.unverified
 }
 
 // begin counts the goroutine as waiting. A call of end must follow.
 func (w *waiter) begin() {
 	r := w.thread.run
-	w.counts, w.isDoubtful = true, w.thread.isCallback
-	if w.isDoubtful {
-		r.doubtful.Add(1)
+	w.isCounted = true
+	w.isUnverified = w.thread.isCallback
+	if w.isUnverified {
+		r.unverified.Add(1)
 	}
 	r.waiting.Add(1)
 	r.waitersChanged()
@@ -69,20 +70,21 @@ func (w *waiter) begin() {
 // end stops counting the goroutine. A second call does nothing.
 func (w *waiter) end() {
 	r := w.thread.run
-	if w.counts {
+	if w.isCounted {
 		r.waiting.Add(-1)
 		r.transitions.Add(1)
 	}
-	if w.isDoubtful {
-		r.doubtful.Add(-1)
+	if w.isUnverified {
+		r.unverified.Add(-1)
 	}
-	w.counts, w.isDoubtful = false, false
+	w.isCounted, w.isUnverified = false, false
 }
 
-// alarm returns a channel that must interrupt the wait. The caller must then call answerAlarm.
+// alarm returns a channel that is closed when the run is stopped, or when the waiter must verify
+// that it belongs to the program. The caller must then interrupt its wait, and call answerAlarm.
 func (w *waiter) alarm() <-chan struct{} {
-	if w.isDoubtful {
-		return w.thread.run.questioned()
+	if w.isUnverified {
+		return w.thread.run.verificationRequested()
 	}
 	return w.thread.run.stopped()
 }
@@ -96,20 +98,20 @@ func (w *waiter) answerAlarm() {
 		w.thread.stopWhileWaiting()
 	case inForeignGoroutine():
 		w.end()
-	default:
-		w.isDoubtful = false
-		r.doubtful.Add(-1)
+	default: // the goroutine belongs to the program
+		w.isUnverified = false
+		r.unverified.Add(-1)
 	}
 }
 
-// questioned returns a channel that is closed by the next call of askDoubtful, or when the run is
-// stopped.
-func (r *run) questioned() <-chan struct{} {
+// verificationRequested returns a channel that is closed by the next call of requestVerification,
+// or when the run is stopped.
+func (r *run) verificationRequested() <-chan struct{} {
 	r.mu.Lock()
-	if r.question == nil {
-		r.question = make(chan struct{})
+	if r.verifyRequest == nil {
+		r.verifyRequest = make(chan struct{})
 	}
-	question := r.question
+	question := r.verifyRequest
 	r.mu.Unlock()
 	if r.stop.Load() {
 		return r.stopped()
@@ -117,13 +119,13 @@ func (r *run) questioned() <-chan struct{} {
 	return question
 }
 
-// askDoubtful wakes the doubtful waiters.
-func (r *run) askDoubtful() {
+// requestVerification wakes the unverified waiters.
+func (r *run) requestVerification() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.question != nil {
-		close(r.question)
-		r.question = nil
+	if r.verifyRequest != nil {
+		close(r.verifyRequest)
+		r.verifyRequest = nil
 	}
 }
 
@@ -132,24 +134,25 @@ func (r *run) askDoubtful() {
 func (r *run) waitersChanged() {
 	r.transitions.Add(1)
 	if r.allWaiting() && r.checkPending.CompareAndSwap(false, true) {
-		time.AfterFunc(deadlockDelay<<min(r.falseAlarms.Load(), maxDelayDoublings), r.checkDeadlock)
+		doublings := min(r.falseAlarms.Load(), maxDelayDoublings)
+		time.AfterFunc(deadlockDelay<<doublings, r.checkDeadlock)
 	}
 }
 
 // allWaiting reports whether all goroutines of the program count as waiting, and no timer can wake
 // one.
 func (r *run) allWaiting() bool {
-	// r.others leaves out the first goroutine, hence > and not ==.
-	return r.waiting.Load() > r.others.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
+	// otherGoroutines leaves out the first goroutine, hence > and not ==.
+	return r.waiting.Load() > r.otherGoroutines.Load() && !r.firstReturned.Load() && r.timers.Load() == 0
 }
 
 // expectDeadline counts the timer of a context until the context is done. Comparing the deadline
 // with the clock would not be enough, because a timer can fire arbitrarily late.
 func (r *run) expectDeadline(ctx context.Context) {
 	r.timers.Add(1)
-	owner := weak.Make(r) // the deadline can lie long after the end of the run
+	weakRun := weak.Make(r) // the deadline can lie long after the end of the run
 	context.AfterFunc(ctx, func() {
-		if r := owner.Value(); r != nil {
+		if r := weakRun.Value(); r != nil {
 			r.timers.Add(-1)
 			r.waitersChanged()
 		}
@@ -166,43 +169,49 @@ func (r *run) checkDeadlock() {
 		}
 		return
 	}
-	moves, asleep := r.transitions.Load(), true
-	if r.doubtful.Load() > 0 {
-		r.askDoubtful()
+	transitions := r.transitions.Load() // must stay the same throughout the check
+	if r.unverified.Load() > 0 {
+		r.requestVerification()
 		time.AfterFunc(deadlockRecheck, r.checkDeadlock)
 		return
 	}
-	// A goroutine that waits for a lock polls it. It is asleep only if it has tried the lock since
-	// r.transitions last changed: before that, another goroutine may have released the lock.
-	r.lockWaiters.Range(func(t, _ any) bool {
-		asleep = t.(*thread).lockTriedAt.Load() == moves
-		return asleep
-	})
-	if asleep && r.allWaiting() && process.IsIdle() && r.transitions.Load() == moves {
+	if r.areLockWaitersBlocked(transitions) && r.allWaiting() && process.IsIdle() && r.transitions.Load() == transitions {
 		r.fail(&PanicError{Value: deadlockText, Text: deadlockText})
 		return
 	}
 	time.AfterFunc(deadlockRecheck, r.checkDeadlock)
 }
 
+// areLockWaitersBlocked reports whether each goroutine that polls a lock has tried it since
+// r.transitions got the given value. Before that, another goroutine may have released the lock.
+func (r *run) areLockWaitersBlocked(transitions uint64) bool {
+	for t := range r.lockWaiters.Range {
+		if t.(*thread).lockTriedAt.Load() != transitions {
+			return false
+		}
+	}
+	return true
+}
+
 // stopWhileWaiting ends a waiting thread after its run has been stopped. If the reason is a
 // deadlock, the first goroutine adds its stack to the error.
 func (t *thread) stopWhileWaiting() {
-	if f := t.run.failed.Load(); t.isFirst && f != nil {
-		if e, ok := errors.AsType[*PanicError](f.err); ok && e.Text == deadlockText {
-			e.Stack = t.stackTrace()
+	if cause := t.run.firstFailure.Load(); t.isFirst && cause != nil {
+		if panicErr, ok := errors.AsType[*PanicError](cause.err); ok && panicErr.Text == deadlockText {
+			panicErr.Stack = t.stackTrace()
 		}
 	}
 	panic(stopPanic{})
 }
 
-// withDeadline implements the functions of package context that return a context with a deadline.
+// withDeadline replaces the functions of package context that return a context with a deadline. It
+// calls the real function, and tells the detector that the deadline may still wake a goroutine.
 func withDeadline(m *Machine, fn *ssa.Function) nativeFunc {
-	call := m.nativeCaller(m.symbols.Func("context", fn.Name()), fn.Signature, nil)
-	return func(t *thread, pregs, nregs rtype.Pointer) {
-		call(t, pregs, nregs)
-		// The context is the first result, and its type word is an itab.
-		if ctx, ok := interfaceAt(pregs, 0, true).(context.Context); ok {
+	call := m.nativeCaller(m.symbols.Func("context", fn.Name()), fn.Signature, nil /* recv */)
+	return func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		call(t, ptrRegs, numRegs)
+		// The context is the first result, so it begins at register 0.
+		if ctx, ok := interfaceAt(ptrRegs, 0, true /* hasItab */).(context.Context); ok {
 			t.run.expectDeadline(ctx)
 		}
 	}

@@ -21,8 +21,8 @@
 // word. If the interface type has methods, the type word is an itab, which leads to the dynamic
 // type.
 //
-// Functions that work on registers get the addresses pregs and nregs. These are the first pointer
-// register and the first number register of a frame, or of a value.
+// Functions that work on registers get the addresses ptrRegs and numRegs. These are the first
+// pointer register and the first number register of a frame, or of a value.
 //
 // # Execution
 //
@@ -38,16 +38,16 @@
 //
 // The compile methods of funcCompiler emit the code for one ssa instruction, such as
 //
-//	instr{op: opAdd, a: dst.num * 8, b: x.num * 8, c: y.num * 8}
+//	instr{op: opAdd, a: dst.num * regSize, b: x.num * regSize, c: y.num * regSize}
 //
 // Operand a is usually the result, and b to e are the inputs. The list of the operations gives
-// their meaning for each one. A register has 8 bytes, and an operand is its byte offset in the
-// frame, hence the "* 8". A name that ends in K, such as opAddK, takes a constant. The method
-// operand returns the registers that hold an ssa value, and resultOf those that receive it.
+// their meaning for each one. An operand is the byte offset of a register in the frame, hence the
+// factor regSize. A name that ends in K, such as opAddK, takes a constant. The method operand
+// returns the registers that hold an ssa value, and resultOf those that receive it.
 //
 // Work that has no operation of its own is a Go closure, which emitGoFunc adds to the code. The
 // code around the closure runs once, at compile time. The closure runs each time that the program
-// gets there, and reaches a register with rtype.At[T](nregs, offset).
+// gets there, and reaches a register with rtype.At[T](numRegs, offset).
 //
 // An ssa instruction is fused if it gets no code of its own, because the code of its user includes
 // it. The optimiser then works on the finished instructions, which it calls nodes.
@@ -56,10 +56,13 @@
 //
 //   - machine.go, run.go and thread.go: the machine, its runs and their goroutines
 //   - stack.go: the growth of a goroutine's stack, and its limit
-//   - importer.go and incremental.go: type checking and loading of programs
+//   - importer.go, layouts.go and incremental.go: type checking and loading of programs
 //   - types.go, shape.go, localtypes.go and unexportedtypes.go: types and the shape of their values
+//   - registers.go: the reading and writing of values in registers
 //   - compile.go, compileinstr.go and the files named after kinds of instructions (arithmetic.go,
-//     builtins.go, calls.go, channels.go, interfaces.go, maps.go, slices.go): the compiler
+//     builtins.go, calls.go, channels.go, constants.go, conversions.go, interfaces.go, maps.go,
+//     moves.go, slices.go): the compiler
+//   - evalorder.go and syntax.go: what compiled Go does differently from package ssa
 //   - blockorder.go, branches.go, fuse.go, fusefloat.go, liveness.go and regalloc.go: the choice of
 //     instructions and registers
 //   - inline.go: copies of small functions in their callers
@@ -69,8 +72,9 @@
 //   - bytecode.go and interpreter.go: the instructions and their execution
 //   - chains.go: sequences of instructions that the interpreter executes in one step
 //   - panics.go, deadlock.go and mapraces.go: panics, deadlocks and unsynchronised maps
-//   - nativecalls.go, directcalls.go, typedcalls.go, numericcalls.go, callbacks.go and
-//     funcvalues.go: calls between the program and native code
+//   - nativecalls.go, directcalls.go, typedcalls.go, numericcalls.go and callbacks.go: calls
+//     between the program and native code
+//   - funcvalues.go and snippets.go: the names under which a namespace stores function values
 //   - intrinsics.go, runtimefuncs.go, sortfuncs.go and syncfuncs.go: native functions that the VM
 //     replaces by its own
 //

@@ -20,16 +20,16 @@ import (
 // statements maps the positions that package ssa gives to instructions back to the syntax of a
 // function.
 type statements struct {
-	// at maps the position of an expression to the simple statement that evaluates it. A condition
-	// or another expression in a compound statement counts as a statement of its own. The value is
-	// nil if several statements have the position.
-	at      map[token.Pos]ast.Node
-	indexes map[token.Pos]*ast.IndexExpr
+	// byPos maps the position of an expression to the simple statement that evaluates it. A
+	// condition or another expression in a compound statement counts as a statement of its own. The
+	// value is nil if several statements have the position.
+	byPos   map[token.Pos]ast.Node
+	indexes map[token.Pos]*ast.IndexExpr // by the position of the left bracket
 }
 
 // statementsOf returns the statements of a function. It skips function literals.
 func statementsOf(syntax ast.Node) statements {
-	s := statements{at: map[token.Pos]ast.Node{}, indexes: map[token.Pos]*ast.IndexExpr{}}
+	s := statements{byPos: map[token.Pos]ast.Node{}, indexes: map[token.Pos]*ast.IndexExpr{}}
 	var selectedSend *ast.SendStmt // a select statement evaluates the channel completely before the value
 	ast.Inspect(syntax, func(n ast.Node) bool {
 		switch x := n.(type) {
@@ -43,17 +43,17 @@ func statementsOf(syntax ast.Node) statements {
 		}
 		return true
 	})
-	delete(s.at, token.NoPos)
+	delete(s.byPos, token.NoPos)
 	return s
 }
 
 // add records the positions that package ssa can give to the instructions of a statement.
 func (s statements) add(statement ast.Node) {
 	record := func(pos token.Pos) {
-		if other, ok := s.at[pos]; ok && other != statement {
-			s.at[pos] = nil
+		if other, ok := s.byPos[pos]; ok && other != statement {
+			s.byPos[pos] = nil
 		} else {
-			s.at[pos] = statement
+			s.byPos[pos] = statement
 		}
 	}
 	ast.Inspect(statement, func(n ast.Node) bool {
@@ -80,38 +80,40 @@ func orderOperands(fn *ssa.Function) {
 	if fn.Syntax() == nil {
 		return
 	}
-	s := statementsOf(fn.Syntax())
-	for _, b := range fn.Blocks {
+	stmts := statementsOf(fn.Syntax())
+	for _, block := range fn.Blocks {
 		var current ast.Node
 		first, end := 0, 0 // the instructions of the current statement, up to its last call
-		for i, in := range b.Instrs {
-			statement := s.at[ownPos(in)]
+		for i, ssaInstr := range block.Instrs {
+			statement := stmts.byPos[ownPos(ssaInstr)]
 			if statement == nil {
 				continue
 			}
 			if statement != current {
-				delayReads(b.Instrs[first:end])
-				current, first, end = statement, i, i
+				delayReads(block.Instrs[first:end]) // the previous statement is complete
+				current = statement
+				first, end = i, i
 			}
-			if x, ok := in.(*ssa.Index); ok && end > first && s.indexes[x.Pos()] != nil {
-				indexLast(b.Instrs[first:i], x, s.indexes[x.Pos()])
+			followsCall := end > first
+			if index, ok := ssaInstr.(*ssa.Index); ok && followsCall && stmts.indexes[index.Pos()] != nil {
+				moveIndexLast(block.Instrs[first:i], index, stmts.indexes[index.Pos()])
 				end = i
 			}
-			if mayChangeVariables(in) {
+			if mayChangeVariables(ssaInstr) {
 				end = i + 1
 			}
 		}
-		delayReads(b.Instrs[first:end])
+		delayReads(block.Instrs[first:end])
 	}
 }
 
 // mayChangeVariables reports whether a part of an expression may change variables, or wait until
 // others have changed them.
-func mayChangeVariables(in ssa.Instruction) bool {
-	switch x := in.(type) {
+func mayChangeVariables(ssaInstr ssa.Instruction) bool {
+	switch x := ssaInstr.(type) {
 	case *ssa.Call:
-		b, builtin := x.Call.Value.(*ssa.Builtin)
-		return !builtin || b.Name() == "copy"
+		builtin, isBuiltin := x.Call.Value.(*ssa.Builtin)
+		return !isBuiltin || builtin.Name() == "copy"
 	case *ssa.UnOp:
 		return x.Op == token.ARROW
 	}
@@ -120,65 +122,67 @@ func mayChangeVariables(in ssa.Instruction) bool {
 
 // ownPos returns the position of an instruction, if it is in the expression that the instruction
 // belongs to. A phi or the store of a variadic argument can have the position of a declaration.
-func ownPos(in ssa.Instruction) token.Pos {
-	switch in.(type) {
+func ownPos(ssaInstr ssa.Instruction) token.Pos {
+	switch ssaInstr.(type) {
 	case *ssa.Phi, *ssa.Store:
 		return token.NoPos
 	}
-	return in.Pos()
+	return ssaInstr.Pos()
 }
 
-// indexLast evaluates a string or array first, and then its index. For f()[g()], package ssa calls
-// g first. list has the instructions of the statement before x. Only the instructions of the index
-// expression move.
-func indexLast(list []ssa.Instruction, x *ssa.Index, e *ast.IndexExpr) {
-	index, _ := x.Index.(ssa.Instruction)
-	first, last := -1, -1 // the instructions of the index
-	start := e.Pos()
-	for i, in := range slices.Backward(list) {
-		pos := ownPos(in)
-		if pos.IsValid() && (pos < start || pos > e.Rbrack) {
+// moveIndexLast makes the code evaluate a string or array first, and then its index. For f()[g()],
+// package ssa calls g first. instrs has the instructions of the statement before the indexing. Only
+// the instructions of the index expression move.
+func moveIndexLast(instrs []ssa.Instruction, indexing *ssa.Index, expr *ast.IndexExpr) {
+	index, _ := indexing.Index.(ssa.Instruction)
+	first, last := -1, -1 // the range of the index's instructions; -1 until they are found
+	start := expr.Pos()
+	for i, ssaInstr := range slices.Backward(instrs) {
+		pos := ownPos(ssaInstr)
+		if pos.IsValid() && (pos < start || pos > expr.Rbrack) {
 			break
 		}
-		if in == index {
+		if ssaInstr == index {
 			last = i
 		}
-		if pos > e.Lbrack {
+		if pos > expr.Lbrack {
 			first = i
 		}
 	}
 	if first >= 0 && first <= last {
 		// Move the instructions of the index to the end of the list.
-		copy(list[first:], slices.Concat(list[last+1:], list[first:last+1]))
+		copy(instrs[first:], slices.Concat(instrs[last+1:], instrs[first:last+1]))
 	}
 }
 
-// delayReads reorders the instructions of one statement. An instruction for which canWait is true
-// moves down to just before the first instruction that needs its result and cannot wait, or else to
-// the end of the list. The map due has the index to which each instruction moves.
-func delayReads(list []ssa.Instruction) {
-	due := make(map[ssa.Instruction]int, len(list))
-	for _, in := range list {
-		due[in] = len(list)
+// delayReads reorders the instructions of one statement. An instruction for which runsAfterCalls is
+// true moves down to just before the first instruction that needs its result and stays in its
+// place, or else to the end.
+func delayReads(instrs []ssa.Instruction) {
+	newIndex := make(map[ssa.Instruction]int, len(instrs))
+	for _, ssaInstr := range instrs {
+		newIndex[ssaInstr] = len(instrs)
 	}
-	for i, in := range slices.Backward(list) {
+	// The loop goes backwards, so it has seen all users of an instruction before the instruction.
+	for i, ssaInstr := range slices.Backward(instrs) {
 		// A store stays in its place, unless it fills a literal: then it moves with the literal.
-		if store, ok := in.(*ssa.Store); ok {
-			due[in] = i
-			if at, ok := due[literalAt(store.Addr)]; ok {
-				due[in] = at
+		if store, ok := ssaInstr.(*ssa.Store); ok {
+			newIndex[ssaInstr] = i
+			if literalIndex, ok := newIndex[literalAt(store.Addr)]; ok {
+				newIndex[ssaInstr] = literalIndex
 			}
-		} else if !canWait(in) {
-			due[in] = i
+		} else if !runsAfterCalls(ssaInstr) {
+			newIndex[ssaInstr] = i
 		}
-		for _, v := range in.Operands(nil) {
+		// An operand must not move past its user.
+		for _, v := range ssaInstr.Operands(nil) {
 			operand, _ := (*v).(ssa.Instruction)
-			if at, ok := due[operand]; ok {
-				due[operand] = min(at, due[in])
+			if operandIndex, ok := newIndex[operand]; ok {
+				newIndex[operand] = min(operandIndex, newIndex[ssaInstr])
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b ssa.Instruction) int { return cmp.Compare(due[a], due[b]) })
+	slices.SortStableFunc(instrs, func(a, b ssa.Instruction) int { return cmp.Compare(newIndex[a], newIndex[b]) })
 }
 
 // literalAt returns the instruction that allocates a composite literal or a list of variadic
@@ -197,16 +201,16 @@ func literalAt(addr ssa.Value) ssa.Instruction {
 	return nil
 }
 
-// canWait reports whether compiled Go executes an instruction after the calls that do not need its
-// result.
-func canWait(in ssa.Instruction) bool {
-	switch x := in.(type) {
+// runsAfterCalls reports whether compiled Go executes an instruction after the calls that do not
+// need its result.
+func runsAfterCalls(ssaInstr ssa.Instruction) bool {
+	switch x := ssaInstr.(type) {
 	case *ssa.FieldAddr, *ssa.IndexAddr, *ssa.Field, *ssa.Index, *ssa.BinOp, *ssa.ChangeType, *ssa.ChangeInterface, *ssa.MakeInterface:
 		return !isCopiedEarly(x.(ssa.Value))
 	case *ssa.Lookup:
 		return !isStringOfBytes(x.Index) && !isCopiedEarly(x)
 	case *ssa.UnOp:
-		isNilCheck := len(*x.Referrers()) == 0 // of &*p
+		isNilCheck := len(*x.Referrers()) == 0 // &*p leaves an unused load, which only checks p
 		return x.Op != token.ARROW && !isNilCheck && !isCopiedEarly(x)
 	case *ssa.Convert:
 		_, toSlice := x.Type().Underlying().(*types.Slice)
@@ -223,8 +227,9 @@ func canWait(in ssa.Instruction) bool {
 // needs its address. A variable has an address already.
 func isCopiedEarly(v ssa.Value) bool {
 	if load, ok := v.(*ssa.UnOp); ok && load.Op == token.MUL {
-		// The load of a whole composite literal does not count as a variable.
-		if literal := literalAt(load.X); literal == nil || literal.Pos() != load.Pos() {
+		literal := literalAt(load.X)
+		loadsWholeLiteral := literal != nil && literal.Pos() == load.Pos()
+		if !loadsWholeLiteral { // it loads a variable
 			return false
 		}
 	}
@@ -246,7 +251,8 @@ func isCopiedEarly(v ssa.Value) bool {
 func isPassedByValue(t types.Type) bool {
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
-		return u.Info()&types.IsComplex == 0 && !slices.Contains([]scalarKind{scalarI8, scalarU8}, basicScalar(u))
+		isOneByte := slices.Contains([]scalarKind{scalarI8, scalarU8}, basicScalar(u))
+		return u.Info()&types.IsComplex == 0 && !isOneByte
 	case *types.Slice:
 		return true
 	case *types.Struct:
@@ -276,6 +282,6 @@ func isKeyByValue(t types.Type) bool {
 // isStringOfBytes reports whether v is string(b). Compiled Go does not copy b for m[string(b)], so
 // it reads the map at once.
 func isStringOfBytes(v ssa.Value) bool {
-	c, ok := v.(*ssa.Convert)
-	return ok && types.Identical(c.X.Type().Underlying(), types.NewSlice(types.Typ[types.Byte]))
+	conversion, ok := v.(*ssa.Convert)
+	return ok && types.Identical(conversion.X.Type().Underlying(), types.NewSlice(types.Typ[types.Byte]))
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"go/ast"
-	"go/parser"
-	"go/scanner"
 	"go/token"
 	"go/types"
 	"reflect"
@@ -21,8 +19,7 @@ import (
 
 // This file lets a namespace store function values. DescribeFunc turns a function value into a name
 // for its code and a list of its captured variables, and MakeFunc does the reverse in another
-// process. To resolve a name such as "slices.Values[int]", it loads a snippet: a tiny generated
-// declaration that mentions the name.
+// process. An rtype.Func keeps these variables like registers, as pointers and numbers.
 
 // FuncDescription describes a function value, so that another process can create it again.
 type FuncDescription struct {
@@ -56,42 +53,42 @@ type Captured struct {
 	Value reflect.Value // addressable copy
 }
 
-// DescribeFunc describes the function value word. It returns an error if no name identifies the
+// DescribeFunc describes a function value. It returns an error if no name identifies the
 // function in another process.
-func (p *Incremental) DescribeFunc(word rtype.Pointer) (f FuncDescription, err error) {
+func (p *Incremental) DescribeFunc(funcValue rtype.Pointer) (desc FuncDescription, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = p.loadError(r)
 		}
 	}()
-	fn := rtype.FuncOf(word)
-	if fn == nil {
-		name, ok := p.nativeNames.Load(word)
+	closure := rtype.FuncOf(funcValue)
+	if closure == nil { // a native function
+		name, ok := p.nativeNames.Load(funcValue)
 		if !ok {
-			return f, errors.New("a compiled function that no package exports")
+			return desc, errors.New("a compiled function that no package exports")
 		}
 		return FuncDescription{Name: name.(string)}, nil
 	}
-	body, ok := fn.Body.(*closureBody)
+	body, ok := closure.Body.(*closureBody)
 	if !ok {
-		return f, errors.New("a compiled function that no package exports")
+		return desc, errors.New("a compiled function that no package exports")
 	}
-	if f, err = describeCode(body.code().fn); err != nil {
-		return f, err
+	if desc, err = describeCode(body.code().fn); err != nil {
+		return desc, err
 	}
-	at := regs{}
-	for _, v := range body.code().fn.FreeVars {
-		t := p.typeOf(v.Type())
-		mem := rtype.New(t.runtimeType)
-		t.store(mem, pointerAt(fn.Ptrs, at.ptr), pointerAt(fn.Nums, at.num))
-		at = at.plus(t.size)
-		f.Captured = append(f.Captured, Captured{v.Name(), v.Type(), rtype.Value(t.runtimeType, mem)})
+	next := regs{}
+	for _, freeVar := range body.code().fn.FreeVars {
+		typ := p.typeOf(freeVar.Type())
+		mem := rtype.New(typ.runtimeType)
+		typ.store(mem, elementAddress(closure.Ptrs, next.ptr), elementAddress(closure.Nums, next.num))
+		next = next.plus(typ.size)
+		desc.Captured = append(desc.Captured, Captured{Name: freeVar.Name(), Type: freeVar.Type(), Value: rtype.Value(typ.runtimeType, mem)})
 	}
-	return f, nil
+	return desc, nil
 }
 
-// pointerAt returns the address of s[i], or nil if s is shorter.
-func pointerAt[T any](s []T, i int32) rtype.Pointer {
+// elementAddress returns the address of s[i], or nil if s is shorter.
+func elementAddress[T any](s []T, i int32) rtype.Pointer {
 	if int(i) >= len(s) {
 		return nil
 	}
@@ -99,55 +96,68 @@ func pointerAt[T any](s []T, i int32) rtype.Pointer {
 }
 
 // describeCode returns the description of a function without its captured variables.
-func describeCode(fn *ssa.Function) (f FuncDescription, err error) {
-	// The loop climbs to the declared function, root. path leads from root to fn, as in "#1#2".
-	// literalPath is the same path with the outermost function literal counted as the first one.
-	path, literalPath := "", ""
-	var literal *ast.FuncLit
-	root := fn
-	for ; root.Parent() != nil; root = root.Parent() {
-		if lit, ok := root.Syntax().(*ast.FuncLit); ok {
-			literal, literalPath = lit, "#1"+path
-		}
-		for i, x := range root.Parent().AnonFuncs {
-			if x == root {
-				path = fmt.Sprintf("#%d%s", i+1, path)
-			}
-		}
+func describeCode(fn *ssa.Function) (desc FuncDescription, err error) {
+	place := placeOf(fn)
+	root := place.root
+	decl, _ := root.Object().(*types.Func)
+	if generic := root.Origin(); generic != nil {
+		decl, _ = generic.Object().(*types.Func)
 	}
-	obj, _ := root.Object().(*types.Func)
-	if o := root.Origin(); o != nil {
-		obj, _ = o.Object().(*types.Func)
+	if decl == nil || decl.Pkg() == nil {
+		return desc, errors.New("a function without a declaration")
 	}
-	if obj == nil || obj.Pkg() == nil {
-		return f, errors.New("a function without a declaration")
+	typeArgs := root.TypeArgs()
+	typeArgs = typeArgs[len(typeArgs)-decl.Signature().TypeParams().Len():] // skips the receiver's type arguments
+	nameMethod := func(kind string, recv types.Type) {
+		desc.Name = kind + " " + fullTypeString(recv) + " " + decl.Name() + typeArgList(typeArgs)
+		desc.Types = append([]types.Type{recv}, typeArgs...)
 	}
-	args := root.TypeArgs()
-	args = args[len(args)-obj.Signature().TypeParams().Len():] // skips the receiver's type arguments
-	method := func(kind string, recv types.Type) (string, []types.Type) {
-		return kind + " " + fullTypeString(recv) + " " + obj.Name() + typeArgList(args), append([]types.Type{recv}, args...)
-	}
+	isCellBody := strings.HasPrefix(decl.Name(), ReservedPrefix) && !strings.HasPrefix(decl.Name(), KeptPrefix)
 	switch {
-	case strings.HasPrefix(root.Synthetic, "bound method wrapper"):
-		f.Name, f.Types = method("bound", root.FreeVars[0].Type())
-	case strings.HasPrefix(root.Synthetic, "thunk"):
-		f.Name, f.Types = method("method", root.Params[0].Type())
-	case strings.HasPrefix(obj.Name(), ReservedPrefix) && !strings.HasPrefix(obj.Name(), KeptPrefix):
-		if literal == nil {
-			return f, errors.New("a function that exists only while its cell runs")
+	case strings.HasPrefix(root.Synthetic, "bound method wrapper"): // a method value, x.M
+		nameMethod("bound", root.FreeVars[0].Type())
+	case strings.HasPrefix(root.Synthetic, "thunk"): // a method expression, T.M
+		nameMethod("method", root.Params[0].Type())
+	case isCellBody:
+		if place.literal == nil {
+			return desc, errors.New("a function that exists only while its cell runs")
 		}
-		f.Name, f.Literal = literalPath, literal
-		return f, nil
+		return FuncDescription{Name: place.pathInLiteral, Literal: place.literal}, nil
 	case root.Signature.Recv() != nil && root.Origin() != nil:
-		f.Name, f.Types = method("instance", root.Signature.Recv().Type())
+		nameMethod("instance", root.Signature.Recv().Type())
 	default:
-		f.Name, f.Types = shortName(obj)+typeArgList(args), args
+		desc.Name = shortName(decl) + typeArgList(typeArgs)
+		desc.Types = typeArgs
 	}
-	f.Name += path
-	if obj.Pkg().Path() == MainPath && !types.IsInterface(receiverType(obj)) {
-		f.Declared = obj
+	desc.Name += place.path
+	if decl.Pkg().Path() == MainPath && !types.IsInterface(receiverType(decl)) {
+		desc.Declared = decl
 	}
-	return f, nil
+	return desc, nil
+}
+
+// funcPlace locates a function, which may be a literal inside other functions.
+type funcPlace struct {
+	root    *ssa.Function // the declared function that contains it, or the function itself
+	path    string        // leads from root to the function, as in "#1#2"
+	literal *ast.FuncLit  // the outermost function literal on that path, or nil
+	// pathInLiteral is the path from a declaration that contains only that literal.
+	pathInLiteral string
+}
+
+func placeOf(fn *ssa.Function) funcPlace {
+	var place funcPlace
+	for ; fn.Parent() != nil; fn = fn.Parent() {
+		if literal, ok := fn.Syntax().(*ast.FuncLit); ok {
+			place.literal = literal
+			place.pathInLiteral = "#1" + place.path
+		}
+		if i := slices.Index(fn.Parent().AnonFuncs, fn); i >= 0 {
+			place.path = fmt.Sprintf("#%d%s", i+1, place.path)
+		}
+	}
+	place.root = fn
+	return place
 }
 
 // typeArgList returns type arguments in brackets, or "" if there are none.
@@ -164,7 +174,8 @@ func typeArgList(args []types.Type) string {
 
 // cutTypeArgList splits the type arguments off the end of a name: "f[int]" gives "f" and "[int]".
 func cutTypeArgList(name string) (before, list string) {
-	depth, plain := 0, withoutTags(name)
+	plain := withoutTags(name)
+	depth := 0 // of the brackets, counted from the end
 	for i := len(name) - 1; i >= 0; i-- {
 		switch plain[i] {
 		case ']':
@@ -172,11 +183,13 @@ func cutTypeArgList(name string) (before, list string) {
 		case '[':
 			depth--
 		}
-		if depth == 0 && plain[i] == '[' {
-			return name[:i], name[i:]
-		} else if depth == 0 {
-			break
+		if depth != 0 {
+			continue
 		}
+		if plain[i] == '[' {
+			return name[:i], name[i:]
+		}
+		break // the name does not end with a bracket
 	}
 	return name, ""
 }
@@ -209,11 +222,11 @@ func receiverType(f *types.Func) types.Type {
 // main, the import path comes first.
 func shortName(f *types.Func) string {
 	name := f.Name()
-	t := receiverType(f)
-	if p, ok := t.(*types.Pointer); ok {
-		t = p.Elem()
+	recv := receiverType(f)
+	if p, ok := recv.(*types.Pointer); ok {
+		recv = p.Elem()
 	}
-	if n, ok := t.(*types.Named); ok {
+	if n, ok := recv.(*types.Named); ok {
 		name = n.Obj().Name() + "." + name
 	}
 	if f.Pkg().Path() != MainPath {
@@ -231,10 +244,10 @@ func fullTypeString(t types.Type) string { return gosrc.TypeString(t, (*types.Pa
 
 // MakeFunc creates a function value of type rt from the name and the captured variables in a
 // FuncDescription. scope contains the objects that the name may mention.
-func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.Value, scope []types.Object) (word rtype.Pointer, err error) {
+func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.Value, scope []types.Object) (funcValue rtype.Pointer, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			word, err = nil, p.loadError(r)
+			funcValue, err = nil, p.loadError(r)
 		}
 	}()
 	fn, err := p.findCode(name, scope)
@@ -244,30 +257,31 @@ func (p *Incremental) MakeFunc(rt reflect.Type, name string, captured []reflect.
 	if len(captured) != len(fn.FreeVars) {
 		return nil, fmt.Errorf("the function captures %d variables, but the stored value has %d", len(fn.FreeVars), len(captured))
 	}
-	if st := p.reflectOf(withoutReceiver(fn.Signature)); !st.ConvertibleTo(rt) {
-		return nil, fmt.Errorf("the function has type %s, which does not fit the variable's type %s", st, rt)
+	if actual := p.reflectOf(withoutReceiver(fn.Signature)); !actual.ConvertibleTo(rt) {
+		return nil, fmt.Errorf("the function has type %s, which does not fit the variable's type %s", actual, rt)
 	}
 	if len(captured) == 0 {
 		return p.funcValue(fn), nil
 	}
 	var ptrs []rtype.Pointer
 	var nums []uint64
-	for i, v := range fn.FreeVars {
-		t := p.typeOf(v.Type())
-		if captured[i].Type() != t.reflectType {
-			return nil, fmt.Errorf("the function captures a %s, but the stored value has a %s", t.reflectType, captured[i].Type())
+	for i, freeVar := range fn.FreeVars {
+		typ := p.typeOf(freeVar.Type())
+		if captured[i].Type() != typ.reflectType {
+			return nil, fmt.Errorf("the function captures a %s, but the stored value has a %s", typ.reflectType, captured[i].Type())
 		}
-		// One more element each, so that element 0 has an address even if t needs no such register.
-		ps, ns := make([]rtype.Pointer, t.size.ptr+1), make([]uint64, t.size.num+1)
-		t.load(rtype.PointerTo(&ps[0]), rtype.PointerTo(&ns[0]), rtype.ValueAddr(captured[i]))
-		ptrs, nums = append(ptrs, ps[:t.size.ptr]...), append(nums, ns[:t.size.num]...)
+		// One more element each, so that element 0 always has an address.
+		varPtrs, varNums := make([]rtype.Pointer, typ.size.ptr+1), make([]uint64, typ.size.num+1)
+		typ.load(rtype.PointerTo(&varPtrs[0]), rtype.PointerTo(&varNums[0]), rtype.ValueAddr(captured[i]))
+		ptrs = append(ptrs, varPtrs[:typ.size.ptr]...)
+		nums = append(nums, varNums[:typ.size.num]...)
 	}
 	return p.funcMaker(fn.Signature).Make(p.closureBodyOf(fn), ptrs, nums).Value(), nil
 }
 
-// CapturedParams returns an entry for each variable that the function with a name from
-// FuncDescription captures: its name if it is a parameter of the surrounding declaration, and
-// otherwise "".
+// CapturedParams takes a name from a FuncDescription, and returns an entry for each variable that
+// this function captures. The entry is the variable's name if it is a parameter of the surrounding
+// declaration, and otherwise "".
 func (p *Incremental) CapturedParams(name string, scope []types.Object) ([]string, error) {
 	fn, err := p.findCode(name, scope)
 	if err != nil {
@@ -288,7 +302,7 @@ func (p *Incremental) CapturedParams(name string, scope []types.Object) ([]strin
 
 // findCode returns the function with a name from FuncDescription.
 func (p *Incremental) findCode(name string, scope []types.Object) (*ssa.Function, error) {
-	path := ""
+	path := "" // the numbers of function literals, as in "1#2"
 	if i := strings.IndexByte(withoutTags(name), '#'); i >= 0 {
 		name, path = name[:i], name[i+1:]
 	}
@@ -307,246 +321,79 @@ func (p *Incremental) findCode(name string, scope []types.Object) (*ssa.Function
 }
 
 func (p *Incremental) findDeclaredCode(name string, scope []types.Object) (*ssa.Function, error) {
-	switch kind, rest, _ := strings.Cut(name, " "); {
-	case rest == "": // a plain name such as "f" or "T.M"
-	case kind == "bound", kind == "method", kind == "instance":
+	kind, rest, _ := strings.Cut(name, " ")
+	if rest != "" && (kind == "bound" || kind == "method" || kind == "instance") {
 		return p.findMethodCode(kind, rest, scope)
 	}
-	for _, o := range scope {
-		if f, ok := o.(*types.Func); ok && f.Name() == name {
-			return p.Func(f), nil
+	for _, obj := range scope {
+		if fn, ok := obj.(*types.Func); ok && fn.Name() == name {
+			return p.Func(fn), nil
 		}
 	}
-	if t, m, ok := strings.Cut(name, "."); ok && token.IsIdentifier(t) && token.IsIdentifier(m) {
-		for _, o := range scope {
-			if tn, ok := o.(*types.TypeName); ok && tn.Name() == t {
-				x, _, _ := types.LookupFieldOrMethod(tn.Type(), true, tn.Pkg(), m)
-				if f, ok := x.(*types.Func); ok {
-					return p.Func(f), nil
-				}
+	if method := methodInScope(name, scope); method != nil {
+		return p.Func(method), nil
+	}
+	// The name belongs to another package or has type arguments, so it needs the type checker.
+	return p.funcOfExpr(noReceiver, name, scope)
+}
+
+// methodInScope returns the method for a name of the form "T.M" whose type is in scope, or nil.
+func methodInScope(name string, scope []types.Object) *types.Func {
+	typeName, methodName, ok := strings.Cut(name, ".")
+	if !ok || !token.IsIdentifier(typeName) || !token.IsIdentifier(methodName) {
+		return nil
+	}
+	for _, obj := range scope {
+		if recv, ok := obj.(*types.TypeName); ok && recv.Name() == typeName {
+			member, _, _ := types.LookupFieldOrMethod(recv.Type(), true /* addressable */, recv.Pkg(), methodName)
+			if method, ok := member.(*types.Func); ok {
+				return method
 			}
 		}
 	}
-	// The name belongs to another package or has type arguments, so it needs a snippet.
-	return p.functionOf("int", name, scope)
+	return nil
 }
 
 // findMethodCode returns the code of a method. The name consists of the receiver's type and the
 // method's name.
 func (p *Incremental) findMethodCode(kind, name string, scope []types.Object) (*ssa.Function, error) {
-	name, args := cutTypeArgList(name)
+	name, typeArgs := cutTypeArgList(name)
 	recv, method, ok := strings.CutLast(name, " ")
 	if !ok || !token.IsIdentifier(method) {
 		return nil, errors.New("invalid name of a method")
 	}
 	switch {
 	case kind == "bound":
-		return p.functionOf(recv, "__r."+method+args, scope)
+		return p.funcOfExpr(recv, probeReceiver+"."+method+typeArgs, scope)
 	case kind == "method":
-		return p.functionOf("int", "("+recv+")."+method+args, scope)
-	case args != "":
-		return p.genericMethodCode(recv, method+args, scope)
+		return p.funcOfExpr(noReceiver, "("+recv+")."+method+typeArgs, scope)
+	case typeArgs != "":
+		return p.genericMethodCode(recv, method+typeArgs, scope)
 	}
+	// An instance of a method that has no type parameters of its own.
 	t, _, err := p.ParseType(recv, scope)
 	if err != nil {
 		return nil, err
 	}
-	for m := range types.NewMethodSet(t).Methods() {
-		if m.Obj().Name() == method && len(m.Index()) == 1 { // not promoted from a field
-			return p.prog.MethodValue(m), nil
+	for selection := range types.NewMethodSet(t).Methods() {
+		if selection.Obj().Name() == method && len(selection.Index()) == 1 { // not promoted from a field
+			return p.prog.MethodValue(selection), nil
 		}
 	}
 	return nil, fmt.Errorf("the type %s has no method %s", recv, method)
 }
 
 // genericMethodCode returns the instance of a generic method. Package ssa creates it only for code
-// that uses it.
+// that uses it, so this function asks for a method value, whose wrapper calls the instance.
 func (p *Incremental) genericMethodCode(recv, method string, scope []types.Object) (*ssa.Function, error) {
-	wrapper, err := p.functionOf(recv, "__r."+method, scope)
+	wrapper, err := p.funcOfExpr(recv, probeReceiver+"."+method, scope)
 	if err != nil {
 		return nil, err
 	}
-	for _, in := range wrapper.Blocks[0].Instrs {
-		if call, ok := in.(*ssa.Call); ok {
+	for _, ssaInstr := range wrapper.Blocks[0].Instrs {
+		if call, ok := ssaInstr.(*ssa.Call); ok {
 			return call.Call.StaticCallee(), nil
 		}
 	}
 	return nil, fmt.Errorf("the type %s has no method %s", recv, method)
-}
-
-// functionOf returns the function that an expression denotes. The expression can use the variable
-// __r, whose type is recv. Callers that need no such variable pass "int".
-func (p *Incremental) functionOf(recv, expr string, scope []types.Object) (*ssa.Function, error) {
-	pkg, err := p.loadSnippet("func __probe(__r "+recv+") any { return "+expr+" }", scope)
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range p.Func(pkg.Lookup("__probe").(*types.Func)).Blocks {
-		for _, in := range b.Instrs {
-			switch in := in.(type) {
-			case *ssa.MakeClosure:
-				return in.Fn.(*ssa.Function), nil
-			case *ssa.MakeInterface:
-				if fn, ok := in.X.(*ssa.Function); ok {
-					return fn, nil
-				}
-			}
-		}
-	}
-	return nil, errors.New("the name does not denote a function")
-}
-
-// ParseType returns the type with the given text, which must contain complete import paths.
-func (p *Incremental) ParseType(text string, scope []types.Object) (types.Type, reflect.Type, error) {
-	pkg, err := p.loadSnippet("type __type = []"+text, scope) // an alias of a type from another file does not load
-	if err != nil {
-		return nil, nil, err
-	}
-	t := types.Unalias(types.Unalias(pkg.Lookup("__type").Type()).(*types.Slice).Elem())
-	rt, err := p.ReflectType(t)
-	return t, rt, err
-}
-
-// CanName reports whether ParseType and MakeFunc find a type of another package than main by its
-// name. They find no type of a package that programs cannot import.
-func (p *Incremental) CanName(o *types.TypeName) bool {
-	pkg, err := p.importer.Import(o.Pkg().Path())
-	return err == nil && pkg.Scope().Lookup(o.Name()) != nil
-}
-
-// loadSnippet loads a declaration in which types have complete import paths.
-func (p *Incremental) loadSnippet(decl string, scope []types.Object) (*types.Scope, error) {
-	key := snippetKey{decl: decl}
-	if len(scope) > 0 {
-		key.scope = scope[0]
-	}
-	if s := p.snippets[key]; s != nil {
-		return s, nil
-	}
-	src, private := addImports(decl)
-	views, err := p.privateViews(private)
-	if err != nil {
-		return nil, err
-	}
-	f, err := parser.ParseFile(token.NewFileSet(), "", src, parser.SkipObjectResolution)
-	if err != nil {
-		return nil, err
-	}
-	stripPositions(f)
-	s, err := p.LoadWithViews(f, scope, views)
-	if err != nil {
-		return nil, err
-	}
-	if p.snippets == nil || len(p.snippets) >= maxSnippets {
-		p.snippets = map[snippetKey]*types.Scope{}
-	}
-	p.snippets[key] = s
-	return s, nil
-}
-
-// privateViewPrefix precedes the import path of a package in the path of the view that has its
-// unexported names.
-const privateViewPrefix = viewName + "/"
-
-// privateViews returns a view of each package: a list of its unexported types, which a snippet can
-// import. A cell cannot write the name of an unexported type, but its values can have such a type:
-// the method value binary.LittleEndian.Uint32 has a receiver of type binary.littleEndian.
-func (p *Incremental) privateViews(paths []string) (map[string][]types.Object, error) {
-	views := map[string][]types.Object{}
-	for _, path := range paths {
-		pkg, err := p.importer.Import(path)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range pkg.Scope().Names() {
-			if o, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok && !o.Exported() {
-				views[privateViewPrefix+path] = append(views[privateViewPrefix+path], o)
-			}
-		}
-	}
-	return views, nil
-}
-
-// snippetKey identifies a declaration in a scope. Scopes in which a name has different meanings
-// have no object in common.
-type snippetKey struct {
-	decl  string
-	scope types.Object
-}
-
-// maxSnippets is the greatest number of results that loadSnippet caches.
-const maxSnippets = 1000
-
-// stripPositions replaces all valid positions in f by 1, because they belong to another file set.
-func stripPositions(f *ast.File) {
-	ast.Inspect(f, func(n ast.Node) bool {
-		if n == nil {
-			return false
-		}
-		v := reflect.ValueOf(n).Elem()
-		for i := range v.NumField() {
-			if x := v.Field(i); x.Type() == reflect.TypeFor[token.Pos]() && x.CanSet() && x.Int() != 0 {
-				x.SetInt(1) // not 0, which is token.NoPos
-			}
-		}
-		return true
-	})
-}
-
-// addImports converts a declaration with complete import paths to a file with import declarations.
-// It also returns the packages whose unexported types the file takes from privateViews.
-func addImports(decl string) (file string, private []string) {
-	var s scanner.Scanner
-	fset := token.NewFileSet()
-	s.Init(fset.AddFile("", -1, len(decl)), []byte(decl), func(token.Position, string) {}, 0)
-	var toks []struct {
-		tok token.Token
-		lit string
-	}
-	for {
-		_, t, lit := s.Scan()
-		if t == token.EOF || t == token.SEMICOLON && lit == "\n" {
-			break
-		}
-		if lit == "" || t.IsOperator() {
-			lit = t.String()
-		}
-		toks = append(toks, struct {
-			tok token.Token
-			lit string
-		}{t, lit})
-	}
-	is := func(i int, t token.Token) bool { return i < len(toks) && toks[i].tok == t }
-	imports := map[string]string{}
-	var head, body strings.Builder
-	importAs := func(path string) string {
-		if imports[path] == "" {
-			imports[path] = fmt.Sprintf("__p%d", len(imports))
-			fmt.Fprintf(&head, "import %s %q\n", imports[path], path)
-		}
-		return imports[path]
-	}
-	for i := 0; i < len(toks); i++ {
-		// Go's scanner splits "math/big.Int" into math, /, big, the period and Int. Join the tokens
-		// of such an import path; j is the last of them.
-		path, j := toks[i].lit, i
-		for is(i, token.IDENT) && is(j+2, token.IDENT) && (is(j+1, token.QUO) || is(j+1, token.PERIOD) && is(j+3, token.QUO)) {
-			path += toks[j+1].lit + toks[j+2].lit // a period before a slash belongs to the path, as in gonum.org/v1
-			j += 2
-		}
-		if is(i, token.IDENT) && is(j+1, token.PERIOD) && is(j+2, token.IDENT) && path != "__r" {
-			if path != MainPath {
-				name := importAs(path)
-				if !token.IsExported(toks[j+2].lit) {
-					name, private = importAs(privateViewPrefix+path), append(private, path)
-				}
-				body.WriteString(name + ".")
-			}
-			body.WriteString(toks[j+2].lit + " ")
-			i = j + 2
-			continue
-		}
-		body.WriteString(toks[i].lit + " ")
-	}
-	return "package main\n" + head.String() + body.String() + "\n", private
 }

@@ -14,73 +14,80 @@ import (
 
 // markFused marks the instructions of a block that can be emitted as a part of the instructions
 // that use them.
-func (f *funcCompiler) markFused(b *ssa.BasicBlock) {
-	for i, in := range b.Instrs {
-		switch x := in.(type) {
+func (f *funcCompiler) markFused(block *ssa.BasicBlock) {
+	for i, ssaInstr := range block.Instrs {
+		switch x := ssaInstr.(type) {
 		case *ssa.FieldAddr:
-			if f.canFoldAddress(x) && canDelayNilCheck(x, b.Instrs[i+1:]) {
+			if f.canFoldAddress(x) && canDelayNilCheck(x, block.Instrs[i+1:]) {
 				f.fused[x] = true
 			}
 		case *ssa.IndexAddr:
-			if f.canFuseIndex(b, i, x) {
+			if f.canFuseIndex(block, i, x) {
 				f.fused[x] = true
-				f.fuseRow(b, i, x)
+				f.fuseRow(block, i, x)
 			}
 		case *ssa.BinOp:
-			f.fuseFloats(b, i, x)
+			f.fuseFloats(block, i, x)
 		case *ssa.MapUpdate:
-			f.fuseMapAdd(b, i, x)
+			f.fuseMapAdd(block, i, x)
 		case *ssa.If:
-			if c, ok := x.Cond.(*ssa.BinOp); ok && i > 0 && b.Instrs[i-1] == ssa.Instruction(c) && len(*c.Referrers()) == 1 && f.hasBranchOp(c) {
-				f.fused[c] = true
+			if cond, ok := x.Cond.(*ssa.BinOp); ok && isSingleUseAt(block, i-1, cond) && f.hasBranchOp(cond) {
+				f.fused[cond] = true
 			}
 		case *ssa.Call:
 			f.planCall(x) // decides on inlining
-			if c, ok := x.Call.Value.(*ssa.Builtin); ok && c.Name() == "append" {
-				_, parts := singleAppend(&x.Call)
-				for _, p := range parts {
-					f.fused[p] = true
+			if builtinName(&x.Call) == "append" {
+				_, parts := singleAppend(x.Call.Args[1])
+				for _, part := range parts {
+					f.fused[part] = true
 				}
 			}
 		case *ssa.ChangeType:
-			f.fused[in] = !changesItab(x)
+			f.fused[x] = !changesItab(x)
 		case *ssa.Extract, *ssa.DebugRef, *ssa.Phi: // never have code of their own
-			f.fused[in] = true
+			f.fused[x] = true
 		case *ssa.Convert:
-			if keepsRegister(x.X.Type(), x.Type()) {
-				f.fused[in] = true
+			if isNoOpConversion(x.X.Type(), x.Type()) {
+				f.fused[x] = true
 			}
-		case *ssa.Field:
+		case *ssa.Field: // a field of a struct in registers is only a part of these registers
 			if !f.typeOf(x.X.Type()).boxed {
-				f.fused[in] = true
+				f.fused[x] = true
 			}
 		}
 	}
 }
 
-// singleAppend returns the appended value if a call of append adds exactly one. parts contains the
-// instructions that create the slice with this value, which the VM does not need.
-func singleAppend(x *ssa.CallCommon) (val ssa.Value, parts []ssa.Instruction) {
-	s, ok := x.Args[1].(*ssa.Slice)
-	if !ok || len(*s.Referrers()) != 1 {
+// isSingleUseAt reports whether v is the instruction at an index of the block, and has only one
+// user. The index may be negative.
+func isSingleUseAt(block *ssa.BasicBlock, index int, v ssa.Value) bool {
+	ssaInstr, ok := v.(ssa.Instruction)
+	return ok && index >= 0 && block.Instrs[index] == ssaInstr && len(*v.Referrers()) == 1
+}
+
+// singleAppend takes the second argument of append, and returns the appended value if there is
+// exactly one. parts has the needless instructions that put this value into a slice.
+func singleAppend(appended ssa.Value) (value ssa.Value, parts []ssa.Instruction) {
+	slice, ok := appended.(*ssa.Slice)
+	if !ok || len(*slice.Referrers()) != 1 {
 		return nil, nil
 	}
-	a, ok := s.X.(*ssa.Alloc)
 	// Package ssa turns append(s, v) into an array "varargs" with two users: the address of its
 	// element, through which v is stored, and the slice that append receives.
-	if !ok || a.Comment != "varargs" || len(*a.Referrers()) != 2 || a.Block() != s.Block() {
+	array, ok := slice.X.(*ssa.Alloc)
+	if !ok || array.Comment != "varargs" || len(*array.Referrers()) != 2 || array.Block() != slice.Block() {
 		return nil, nil
 	}
-	for _, r := range *a.Referrers() {
-		i, ok := r.(*ssa.IndexAddr)
+	for _, user := range *array.Referrers() {
+		elemAddr, ok := user.(*ssa.IndexAddr)
 		if !ok {
 			continue
 		}
-		if len(*i.Referrers()) != 1 || deref(a.Type()).Underlying().(*types.Array).Len() != 1 {
+		if len(*elemAddr.Referrers()) != 1 || deref(array.Type()).Underlying().(*types.Array).Len() != 1 {
 			return nil, nil
 		}
-		if st, ok := (*i.Referrers())[0].(*ssa.Store); ok && st.Addr == ssa.Value(i) {
-			return st.Val, []ssa.Instruction{s, a, i, st}
+		if store, ok := (*elemAddr.Referrers())[0].(*ssa.Store); ok && store.Addr == ssa.Value(elemAddr) {
+			return store.Val, []ssa.Instruction{slice, array, elemAddr, store}
 		}
 	}
 	return nil, nil
@@ -88,18 +95,17 @@ func singleAppend(x *ssa.CallCommon) (val ssa.Value, parts []ssa.Instruction) {
 
 // canFoldAddress reports whether the address of a field is only used for loads and stores in its
 // own block. Then these can contain the offset of the field.
-func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
-	for _, r := range *x.Referrers() {
-		if r.Block() != x.Block() {
+func (f *funcCompiler) canFoldAddress(fieldAddr *ssa.FieldAddr) bool {
+	for _, user := range *fieldAddr.Referrers() {
+		if user.Block() != fieldAddr.Block() {
 			return false
 		}
-		switch r := r.(type) {
-		case *ssa.UnOp: // a load
+		switch user := user.(type) {
+		case *ssa.UnOp, *ssa.DebugRef: // a load, or no code at all
 		case *ssa.Store:
-			if r.Val == ssa.Value(x) {
+			if user.Val == ssa.Value(fieldAddr) { // stores the address itself
 				return false
 			}
-		case *ssa.DebugRef:
 		default:
 			return false
 		}
@@ -107,100 +113,96 @@ func (f *funcCompiler) canFoldAddress(x *ssa.FieldAddr) bool {
 	return true
 }
 
-// canDelayNilCheck reports whether the nil check of the field address x can be left to the first
-// load or store through it, because nothing observable happens in between. The list rest has the
-// instructions after x.
-func canDelayNilCheck(x *ssa.FieldAddr, rest []ssa.Instruction) bool {
-	switch x.X.(type) {
+// canDelayNilCheck reports whether the nil check in the address of a field can be left to the first
+// load or store through it, because nothing observable happens in between. rest has the
+// instructions after that address.
+func canDelayNilCheck(fieldAddr *ssa.FieldAddr, rest []ssa.Instruction) bool {
+	switch fieldAddr.X.(type) {
 	case *ssa.Alloc, *ssa.Global, *ssa.FieldAddr, *ssa.IndexAddr:
 		return true // the pointer is never nil
 	}
-	for _, in := range rest {
-		switch in.(type) {
+	for _, ssaInstr := range rest {
+		switch ssaInstr.(type) {
 		case *ssa.MakeInterface, *ssa.ChangeInterface, *ssa.ChangeType: // not observable
 		default:
-			return slices.Contains(*x.Referrers(), in)
+			return slices.Contains(*fieldAddr.Referrers(), ssaInstr)
 		}
 	}
 	return false
 }
 
-// addressOf returns an address as a pointer register and an offset.
-func (f *funcCompiler) addressOf(v ssa.Value) (base, off int32) {
-	x, ok := v.(*ssa.FieldAddr)
-	if !ok || !f.fused[x] {
+// addressOf returns an address as a pointer register and the byte offset of its fused fields.
+func (f *funcCompiler) addressOf(v ssa.Value) (base, offset int32) {
+	fieldAddr, ok := v.(*ssa.FieldAddr)
+	if !ok || !f.fused[fieldAddr] {
 		return f.operand(v).ptr, 0
 	}
-	base, off = f.addressOf(x.X)
-	return base, off + f.fieldOffset(x)
+	base, offset = f.addressOf(fieldAddr.X)
+	return base, offset + f.fieldOffset(fieldAddr)
 }
 
 func deref(t types.Type) types.Type { return t.Underlying().(*types.Pointer).Elem() }
 
-func (f *funcCompiler) fieldOffset(x *ssa.FieldAddr) int32 {
-	return int32(fieldOffsets(deref(x.X.Type()).Underlying().(*types.Struct))[x.Field])
+func (f *funcCompiler) fieldOffset(fieldAddr *ssa.FieldAddr) int32 {
+	return int32(fieldOffsets(deref(fieldAddr.X.Type()).Underlying().(*types.Struct))[fieldAddr.Field])
 }
 
-// canFuseIndex reports whether the next instruction is the only user of an element's address, and
-// the VM has one operation for both. i is the index of x in its block.
-func (f *funcCompiler) canFuseIndex(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) bool {
-	if _, ok := x.X.Type().Underlying().(*types.Slice); !ok || len(*x.Referrers()) != 1 || i+1 >= len(b.Instrs) || (*x.Referrers())[0] != b.Instrs[i+1] {
+// canFuseIndex reports whether the next instruction is the only user of a slice element's address,
+// and the VM has one operation for both. index is the place of that address in its block.
+func (f *funcCompiler) canFuseIndex(block *ssa.BasicBlock, index int, elemAddr *ssa.IndexAddr) bool {
+	_, isSlice := elemAddr.X.Type().Underlying().(*types.Slice)
+	users := *elemAddr.Referrers()
+	if !isSlice || len(users) != 1 || index+1 >= len(block.Instrs) || users[0] != block.Instrs[index+1] {
 		return false
 	}
-	t := f.typeOf(deref(x.Type()))
-	if t.boxed || len(t.scalars) != 1 || t.scalars[0].offset != 0 {
+	elem := f.typeOf(deref(elemAddr.Type()))
+	if elem.boxed || len(elem.scalars) != 1 || elem.scalars[0].offset != 0 {
 		return false
 	}
-	k := t.scalars[0].kind
-	switch next := b.Instrs[i+1].(type) {
+	kind := elem.scalars[0].kind
+	switch user := users[0].(type) {
 	case *ssa.UnOp:
-		switch k {
+		switch kind {
 		case scalar64, scalarI32, scalarU8, scalarPtr, scalarSlice:
-			return next.Op == token.MUL && sizes.Sizeof(t.goType) == scalarSize[k]
+			hasNoPadding := sizes.Sizeof(elem.goType) == scalarSize[kind]
+			return user.Op == token.MUL && hasNoPadding // * is a load
 		}
 	case *ssa.Store:
-		return next.Addr == ssa.Value(x) && next.Val != ssa.Value(x) && (k == scalar64 || k == scalarU8)
+		storesToElement := user.Addr == ssa.Value(elemAddr) && user.Val != ssa.Value(elemAddr)
+		return storesToElement && (kind == scalar64 || kind == scalarU8)
 	}
 	return false
 }
 
 // fuseRow fuses the load of the inner slice m[i] with the load of its element m[i][j], if it comes
-// directly before x, the address of that element.
-func (f *funcCompiler) fuseRow(b *ssa.BasicBlock, i int, x *ssa.IndexAddr) {
-	row, ok := x.X.(*ssa.UnOp)
-	if !ok || i == 0 || b.Instrs[i-1] != ssa.Instruction(row) || len(*row.Referrers()) != 1 {
+// directly before the address of that element. index is the place of that address in its block.
+func (f *funcCompiler) fuseRow(block *ssa.BasicBlock, index int, elemAddr *ssa.IndexAddr) {
+	row, ok := elemAddr.X.(*ssa.UnOp)
+	if !ok || !isSingleUseAt(block, index-1, row) {
 		return
 	}
-	at, ok := row.X.(*ssa.IndexAddr)
-	load, isLoad := b.Instrs[i+1].(*ssa.UnOp)
-	if ok && isLoad && f.fused[at] && f.typeOf(load.Type()).scalars[0].kind == scalar64 {
+	rowAddr, ok := row.X.(*ssa.IndexAddr)
+	load, isLoad := block.Instrs[index+1].(*ssa.UnOp)
+	if ok && isLoad && f.fused[rowAddr] && f.typeOf(load.Type()).scalars[0].kind == scalar64 {
 		f.fused[row] = true
 	}
 }
 
-// keepsRegister reports whether a conversion between integer types does not change the register.
-func keepsRegister(from, to types.Type) bool {
-	x, ok := from.Underlying().(*types.Basic)
-	y, yes := to.Underlying().(*types.Basic)
-	return ok && yes && x.Info()&types.IsInteger != 0 && y.Info()&types.IsInteger != 0 && basicScalar(y) == scalar64
+// isNoOpConversion reports whether a conversion leads from any integer to one of 64 bits. That
+// changes nothing, because a register always holds an integer extended to 64 bits.
+func isNoOpConversion(from, to types.Type) bool {
+	return isBasic(from, types.IsInteger) && isBasic(to, types.IsInteger) && isWord(to)
 }
 
-// scalarSize contains the size of each scalar in memory, in bytes.
-var scalarSize = [...]int64{
-	scalarI8: 1, scalarI16: 2, scalarI32: 4, scalar64: 8, scalarU8: 1, scalarU16: 2, scalarU32: 4, scalarF32: 4, scalarPtr: 8, scalarStr: 16,
-	scalarSlice: 24, scalarIface: 16,
-}
-
-// hasBranchOp reports whether the VM has a jump instruction for a comparison.
-func (f *funcCompiler) hasBranchOp(c *ssa.BinOp) bool {
-	b, ok := c.X.Type().Underlying().(*types.Basic)
-	if !ok {
+// hasBranchOp reports whether the VM has a jump instruction for a condition.
+func (f *funcCompiler) hasBranchOp(cond *ssa.BinOp) bool {
+	basic, ok := cond.X.Type().Underlying().(*types.Basic)
+	if !ok || !isComparison(cond.Op) {
 		return false
 	}
-	cmp := c.Op == token.LSS || c.Op == token.LEQ || c.Op == token.GTR || c.Op == token.GEQ
-	eq := c.Op == token.EQL || c.Op == token.NEQ
-	if b.Info()&(types.IsInteger|types.IsBoolean) != 0 {
-		return cmp || eq
+	if basic.Info()&(types.IsInteger|types.IsBoolean) != 0 {
+		return true
 	}
-	return cmp && b.Info()&types.IsFloat != 0 && b.Kind() != types.Float32
+	isFloat64 := basic.Info()&types.IsFloat != 0 && basic.Kind() != types.Float32
+	return isFloat64 && cond.Op != token.EQL && cond.Op != token.NEQ
 }

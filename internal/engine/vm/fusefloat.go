@@ -8,11 +8,12 @@ import (
 )
 
 // This file fuses float64 operations, so that an expression such as x*y + z or x*y - z*w needs one
-// instruction. Each intermediate result is still rounded. fuseFloats chooses the operands to fuse,
-// and compileFusedFloat emits the instruction.
+// instruction. Each intermediate result is still rounded. fuseFloats marks the operands that get no
+// code of their own as fused, and compileFusedFloat emits the instruction. bytecode.go has the
+// formula of each operation, with its operands a to e.
 
-// fusedFloat describes a float64 operation that can be emitted together with the operation that
-// uses its result. It directly precedes that operation, which is its only user.
+// fusedFloat describes a float64 expression that could be emitted together with the operation that
+// uses its result. The zero value stands for any other expression.
 type fusedFloat struct {
 	kind fusedKind
 	size int // number of ssa instructions
@@ -21,113 +22,128 @@ type fusedFloat struct {
 type fusedKind uint8
 
 const (
-	fusedMul    fusedKind = iota + 1 // x * y
-	fusedMul3                        // x * y * z
-	fusedMulSub                      // x*y - z*w
+	notFusible  fusedKind = iota
+	fusedMul              // x * y
+	fusedMul3             // x * y * z
+	fusedMulSub           // x*y - z*w
 )
 
-// fuseFloats marks the operands of x that can be emitted together with it. i is the index of x in
-// its block.
-func (f *funcCompiler) fuseFloats(b *ssa.BasicBlock, i int, x *ssa.BinOp) {
-	if t, ok := x.Type().Underlying().(*types.Basic); !ok || t.Kind() != types.Float64 {
+// fuseFloats marks the operands of an operation that can be emitted together with it, and records
+// whether the operation can in turn be fused with its user. index is its place in the block.
+func (f *funcCompiler) fuseFloats(block *ssa.BasicBlock, index int, binOp *ssa.BinOp) {
+	if basic, ok := binOp.Type().Underlying().(*types.Basic); !ok || basic.Kind() != types.Float64 {
 		return
 	}
-	// The right operand is computed directly before x, and the left one before that. A tree of size
-	// 0 means that the operand cannot be fused.
-	right, rightTree := f.fusibleOperand(b, i-1, x.Y)
-	left, leftTree := f.fusibleOperand(b, i-1-rightTree.size, x.X)
-	mul := func(t fusedFloat) bool { return t.kind == fusedMul }
-	switch x.Op {
+	// The right operand must directly precede the operation, and the left one the right one.
+	right, rightExpr := f.fusibleOperand(block, index-1, binOp.Y)
+	left, leftExpr := f.fusibleOperand(block, index-1-rightExpr.size, binOp.X)
+	areBothProducts := leftExpr.kind == fusedMul && rightExpr.kind == fusedMul
+	isOnlyLeftFusible := leftExpr.kind != notFusible && rightExpr.kind == notFusible
+	switch binOp.Op {
 	case token.ADD:
 		switch {
-		case mul(leftTree) && mul(rightTree):
+		case areBothProducts:
 			f.fused[left], f.fused[right] = true, true
-		case rightTree.kind == fusedMul || rightTree.kind == fusedMul3:
+		case rightExpr.kind == fusedMul || rightExpr.kind == fusedMul3:
 			f.fused[right] = true
-		case rightTree.size == 0 && leftTree.kind != 0:
+		case isOnlyLeftFusible:
 			f.fused[left] = true
 		}
 	case token.SUB:
 		switch {
-		case mul(leftTree) && mul(rightTree):
+		case areBothProducts:
 			f.fused[left], f.fused[right] = true, true
-			f.fusedFloats[x] = fusedFloat{fusedMulSub, 1 + leftTree.size + rightTree.size}
-		case mul(rightTree):
+			f.fusedFloats[binOp] = fusedFloat{kind: fusedMulSub, size: 1 + leftExpr.size + rightExpr.size}
+		case rightExpr.kind == fusedMul:
 			f.fused[right] = true
-		case rightTree.size == 0 && mul(leftTree):
+		case isOnlyLeftFusible && leftExpr.kind == fusedMul:
 			f.fused[left] = true
 		}
 	case token.MUL:
-		f.fusedFloats[x] = fusedFloat{fusedMul, 1}
-		if rightTree.size == 0 && mul(leftTree) {
+		f.fusedFloats[binOp] = fusedFloat{kind: fusedMul, size: 1}
+		if isOnlyLeftFusible && leftExpr.kind == fusedMul {
 			f.fused[left] = true
-			f.fusedFloats[x] = fusedFloat{fusedMul3, 2}
+			f.fusedFloats[binOp] = fusedFloat{kind: fusedMul3, size: 2}
 		}
 	}
 }
 
 // fusibleOperand returns v and its description if v is the operation at the given index of the
 // block and has only one user. Otherwise the description is zero.
-func (f *funcCompiler) fusibleOperand(b *ssa.BasicBlock, at int, v ssa.Value) (*ssa.BinOp, fusedFloat) {
-	x, ok := v.(*ssa.BinOp)
-	if !ok || at < 0 || b.Instrs[at] != ssa.Instruction(x) || len(*x.Referrers()) != 1 {
+func (f *funcCompiler) fusibleOperand(block *ssa.BasicBlock, index int, v ssa.Value) (*ssa.BinOp, fusedFloat) {
+	binOp, ok := v.(*ssa.BinOp)
+	if !ok || !isSingleUseAt(block, index, binOp) {
 		return nil, fusedFloat{}
 	}
-	return x, f.fusedFloats[x]
+	return binOp, f.fusedFloats[binOp]
 }
 
 // fusedOperand returns the operation that computes v if it is marked as a part of another one, else
 // nil.
 func (f *funcCompiler) fusedOperand(v ssa.Value) *ssa.BinOp {
-	x, ok := v.(*ssa.BinOp)
-	if !ok || !f.fused[x] {
+	binOp, ok := v.(*ssa.BinOp)
+	if !ok || !f.fused[binOp] {
 		return nil
 	}
-	return x
+	return binOp
 }
 
-// compileFusedFloat emits a float64 operation together with its marked operands. It returns false
-// if no operand is marked.
-func (f *funcCompiler) compileFusedFloat(dst int32, o token.Token, x, y ssa.Value) bool {
+// compileFusedFloat emits "x operator y" together with its fused operands. The result goes to the
+// number register dst. compileFusedFloat returns false if no operand is fused.
+func (f *funcCompiler) compileFusedFloat(dst int32, operator token.Token, x, y ssa.Value) bool {
 	left, right := f.fusedOperand(x), f.fusedOperand(y)
 	if left == nil && right == nil {
 		return false
 	}
-	n := func(v ssa.Value) int32 { return f.operand(v).num * 8 }
-	i := instr{a: dst * 8}
 	switch {
-	case left != nil && right != nil: // a*b + c*d or a*b - c*d
-		i.b, i.c, i.d, i.e = n(left.X), n(left.Y), n(right.X), n(right.Y)
-		i.op = opMulMulAddF
-		if o == token.SUB {
-			i.op = opMulMulSubF
-		}
-	case left != nil && left.Op == token.SUB: // (a*b - c*d) + y
-		m, k := f.fusedOperand(left.X), f.fusedOperand(left.Y)
-		i.b, i.c, i.d, i.e = n(m.X), n(m.Y), n(k.X), n(k.Y)
-		summand := f.operand(y).num
-		i.op, i.x = opMulMulSubAddF, uint16(summand)
-		if !fitsOperandX(summand) {
-			i.op, i.x, i.a = opMulMulSubF, 0, f.temporary(regs{0, 1}).num*8
-			f.emit(i)
-			i = instr{op: opAddF, a: dst * 8, b: i.a, c: summand * 8}
-		}
-	case o == token.MUL: // a*b * y
-		i.op, i.b, i.c, i.d = opMul3F, n(left.X), n(left.Y), n(y)
-	case o == token.SUB && left != nil: // a*b - y
-		i.op, i.b, i.c, i.d = opMulSubF, n(left.X), n(left.Y), n(y)
-	case o == token.SUB: // x - a*b
-		i.op, i.b, i.c, i.d = opSubMulF, n(x), n(right.X), n(right.Y)
-	default: // y + a*b or y + a*b*c, in either order
-		if left == nil {
-			left, y = right, x
-		}
-		if m := f.fusedOperand(left.X); m != nil {
-			i.op, i.b, i.c, i.d, i.e = opMul3AddF, n(y), n(m.X), n(m.Y), n(left.Y)
-			break
-		}
-		i.op, i.b, i.c, i.d = opMulAddF, n(y), n(left.X), n(left.Y)
+	case left != nil && right != nil && operator == token.SUB: // p*q - r*s
+		f.emit(f.floatInstr(opMulMulSubF, dst, left.X, left.Y, right.X, right.Y))
+	case left != nil && right != nil: // p*q + r*s
+		f.emit(f.floatInstr(opMulMulAddF, dst, left.X, left.Y, right.X, right.Y))
+	case left != nil && left.Op == token.SUB: // (p*q - r*s) + y
+		f.compileDifferencePlus(dst, left, y)
+	case operator == token.MUL: // p*q * y
+		f.emit(f.floatInstr(opMul3F, dst, left.X, left.Y, y))
+	case operator == token.SUB && left != nil: // p*q - y
+		f.emit(f.floatInstr(opMulSubF, dst, left.X, left.Y, y))
+	case operator == token.SUB: // x - p*q
+		f.emit(f.floatInstr(opSubMulF, dst, x, right.X, right.Y))
+	case left != nil: // p*q + y
+		f.compileProductPlus(dst, left, y)
+	default: // x + p*q
+		f.compileProductPlus(dst, right, x)
 	}
-	f.emit(i)
 	return true
+}
+
+// floatInstr returns an instruction with the result dst, and with the inputs as its operands from b
+// on. An operand is the byte offset of a register.
+func (f *funcCompiler) floatInstr(operation op, dst int32, inputs ...ssa.Value) instr {
+	var offsets [4]int32
+	for i, input := range inputs {
+		offsets[i] = f.operand(input).num * regSize
+	}
+	return instr{op: operation, a: dst * regSize, b: offsets[0], c: offsets[1], d: offsets[2], e: offsets[3]}
+}
+
+func (f *funcCompiler) compileProductPlus(dst int32, product *ssa.BinOp, summand ssa.Value) {
+	if inner := f.fusedOperand(product.X); inner != nil {
+		f.emit(f.floatInstr(opMul3AddF, dst, summand, inner.X, inner.Y, product.Y))
+		return
+	}
+	f.emit(f.floatInstr(opMulAddF, dst, summand, product.X, product.Y))
+}
+
+func (f *funcCompiler) compileDifferencePlus(dst int32, difference *ssa.BinOp, summand ssa.Value) {
+	left, right := f.fusedOperand(difference.X), f.fusedOperand(difference.Y)
+	inst := f.floatInstr(opMulMulSubF, dst, left.X, left.Y, right.X, right.Y)
+	summandReg := f.operand(summand).num
+	if fitsOperandX(summandReg) { // the fifth input goes into the short operand x
+		inst.op, inst.x = opMulMulSubAddF, uint16(summandReg)
+		f.emit(inst)
+		return
+	}
+	inst.a = f.temporary(regs{num: 1}).num * regSize
+	f.emit(inst)
+	f.emit(instr{op: opAddF, a: dst * regSize, b: inst.a, c: summandReg * regSize})
 }

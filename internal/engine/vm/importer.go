@@ -16,6 +16,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// A program can import two kinds of packages. A native package is compiled into the farm binary,
+// and the type checker learns its declarations from export data. Other packages, such as those with
+// generic code, come as source, which the VM compiles like the program itself.
+
 // GoVersion is the version of the Go language in which programs are written.
 const GoVersion = "go1.27"
 
@@ -25,13 +29,13 @@ const GoVersion = "go1.27"
 type Importer struct {
 	mu         sync.Mutex
 	fset       *token.FileSet
-	export     func(path string) ([]byte, error)
-	sources    map[string]map[string]string
-	pkgs       map[string]*types.Package
-	provided   map[string]*types.Package // packages that the user of the importer supplied
-	fromSource map[string]*sourcePackage
-	symbols    Symbols                // run-time types whose layouts the imported structs get, or nil
-	adjusted   map[*types.Package]int // number of members when the layouts were last adjusted
+	export     func(path string) ([]byte, error) // returns the export data of a native package
+	sources    map[string]map[string]string      // import path → file name → text
+	provided   map[string]*types.Package         // supplied by the user of the importer
+	pkgs       map[string]*types.Package         // read from export data, or checked from source
+	fromSource map[string]*sourcePackage         // the syntax of those that were checked from source
+	symbols    Symbols                           // run-time types whose layouts the imported structs get, or nil
+	adjusted   map[*types.Package]int            // number of members when the layouts were last adjusted
 }
 
 // sourcePackage is a package that the VM compiles from source.
@@ -45,13 +49,16 @@ type sourcePackage struct {
 // text. Any further arguments are finished packages, which take precedence over all others with the
 // same path.
 func NewImporter(fset *token.FileSet, export func(path string) ([]byte, error), sources map[string]map[string]string, given ...*types.Package) (*Importer, error) {
-	im := &Importer{provided: map[string]*types.Package{}, fset: fset, export: export, sources: sources, pkgs: map[string]*types.Package{}, fromSource: map[string]*sourcePackage{}}
-	for _, p := range given {
-		im.provided[p.Path()] = p
+	im := &Importer{
+		fset: fset, export: export, sources: sources, provided: map[string]*types.Package{}, pkgs: map[string]*types.Package{},
+		fromSource: map[string]*sourcePackage{},
 	}
-	// Check these packages first, so that the export data of others refers to their types. Packages
-	// without exported types can wait until somebody imports them: checking everything that they
-	// import would take longer than the rest of the start.
+	for _, pkg := range given {
+		im.provided[pkg.Path()] = pkg
+	}
+	// Check the source packages first, so that the export data of others refers to their types.
+	// Packages without exported types can wait until somebody imports them: checking everything
+	// that they import would take longer than the rest of the start.
 	for _, path := range slices.Sorted(maps.Keys(sources)) {
 		if !exportsTypes(sources[path]) {
 			continue
@@ -67,7 +74,12 @@ func NewImporter(fset *token.FileSet, export func(path string) ([]byte, error), 
 func exportsTypes(files map[string]string) bool {
 	for _, text := range files {
 		for line := range strings.Lines(text) {
-			if rest, ok := strings.CutPrefix(line, "type "); ok && rest != "" && (rest[0] == '(' || rest[0] >= 'A' && rest[0] <= 'Z') {
+			rest, ok := strings.CutPrefix(line, "type ")
+			if !ok || rest == "" {
+				continue
+			}
+			isGroup, isExported := rest[0] == '(', rest[0] >= 'A' && rest[0] <= 'Z'
+			if isGroup || isExported {
 				return true
 			}
 		}
@@ -86,7 +98,7 @@ func (im *Importer) Provide(p *types.Package) {
 func (im *Importer) AddSource(path string, files map[string]string) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	im.sources = maps.Clone(im.sources)
+	im.sources = maps.Clone(im.sources) // the caller of NewImporter may share its map
 	im.sources[path] = files
 }
 
@@ -105,39 +117,39 @@ func (im *Importer) importLocked(path string) (*types.Package, error) {
 	if path == "unsafe" {
 		return types.Unsafe, nil
 	}
-	if p := im.provided[path]; p != nil {
-		return p, nil
+	if pkg := im.provided[path]; pkg != nil {
+		return pkg, nil
 	}
-	if p := im.pkgs[path]; p != nil && p.Complete() {
-		return p, nil
+	if pkg := im.pkgs[path]; pkg != nil && pkg.Complete() {
+		return pkg, nil
 	}
 	if files, ok := im.sources[path]; ok {
 		return im.checkSource(path, files)
 	}
-	b, err := im.export(path)
+	exportData, err := im.export(path)
 	if err != nil {
 		return nil, err
 	}
 	defer im.adjustLayouts()
-	return gcexportdata.Read(bytes.NewReader(b), im.fset, im.pkgs, path)
+	return gcexportdata.Read(bytes.NewReader(exportData), im.fset, im.pkgs, path)
 }
 
 func (im *Importer) checkSource(path string, files map[string]string) (*types.Package, error) {
-	s := &sourcePackage{info: NewInfo()}
+	source := &sourcePackage{info: NewInfo()}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		f, err := parser.ParseFile(im.fset, path+"/"+name, files[name], parser.SkipObjectResolution)
+		file, err := parser.ParseFile(im.fset, path+"/"+name, files[name], parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
-		s.files = append(s.files, f)
+		source.files = append(source.files, file)
 	}
 	conf := types.Config{Importer: importerFunc(im.importLocked), GoVersion: GoVersion}
-	p, err := conf.Check(path, im.fset, s.files, s.info)
+	pkg, err := conf.Check(path, im.fset, source.files, source.info)
 	if err != nil {
 		return nil, fmt.Errorf("package %s: %w", path, err)
 	}
-	im.pkgs[path], im.fromSource[path] = p, s
-	return p, nil
+	im.pkgs[path], im.fromSource[path] = pkg, source
+	return pkg, nil
 }
 
 // NewInfo returns a types.Info with all maps that package ssa needs.
@@ -155,29 +167,37 @@ func (im *Importer) Build(pkg *types.Package, files []*ast.File, info *types.Inf
 	defer im.mu.Unlock()
 	prog := ssa.NewProgram(im.fset, ssa.InstantiateGenerics|ssa.BuildSerially)
 	seen := map[*types.Package]bool{}
-	var add func(p *types.Package)
-	add = func(p *types.Package) {
-		if seen[p] {
+	var add func(dep *types.Package)
+	add = func(dep *types.Package) {
+		if seen[dep] {
 			return
 		}
-		seen[p] = true
-		for _, q := range p.Imports() {
-			add(q)
+		seen[dep] = true
+		for _, imported := range dep.Imports() {
+			add(imported)
 		}
-		// The second test fails if p is a provided package with the same path.
-		if s := im.fromSource[p.Path()]; s != nil && im.pkgs[p.Path()] == p {
-			prog.CreatePackage(p, s.files, s.info, true).Build()
+		if source := im.sourceOf(dep); source != nil {
+			prog.CreatePackage(dep, source.files, source.info, true /* importable */).Build()
 			return
 		}
-		prog.CreatePackage(p, nil, nil, true)
+		prog.CreatePackage(dep, nil, nil, true /* importable */)
 	}
-	for _, q := range pkg.Imports() {
-		add(q)
+	for _, imported := range pkg.Imports() {
+		add(imported)
 	}
 	for _, path := range slices.Sorted(maps.Keys(im.pkgs)) { // types can come from packages that pkg does not import itself
 		add(im.pkgs[path])
 	}
-	sp := prog.CreatePackage(pkg, files, info, false)
-	sp.Build()
-	return prog, sp
+	ssaPkg := prog.CreatePackage(pkg, files, info, false /* importable */)
+	ssaPkg.Build()
+	return prog, ssaPkg
+}
+
+// sourceOf returns the syntax of a package, or nil if the importer has not checked it from source.
+// The caller must hold im.mu.
+func (im *Importer) sourceOf(pkg *types.Package) *sourcePackage {
+	if im.pkgs[pkg.Path()] != pkg { // a provided package can have the path of a source package
+		return nil
+	}
+	return im.fromSource[pkg.Path()]
 }

@@ -14,6 +14,9 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file loads a program file by file, as a namespace does with its cells. It also translates
+// between the type checker's objects and the running program's variables and types.
+
 // MainPath is the import path of all packages that Incremental.Load creates.
 const MainPath = "main"
 
@@ -52,55 +55,60 @@ func (p *Incremental) Load(file *ast.File, scope []types.Object) (*types.Scope, 
 
 // LoadWithViews is Load for a file that imports views. A view is a list of objects from earlier
 // files under an import path. The file can use all of them, also the unexported ones.
-func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views map[string][]types.Object) (made *types.Scope, err error) {
+func (p *Incremental) LoadWithViews(file *ast.File, scope []types.Object, views map[string][]types.Object) (declared *types.Scope, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			made, err = nil, &LoadError{Msg: fmt.Sprint(r)}
+			declared, err = nil, &LoadError{Msg: fmt.Sprint(r)}
 		}
 	}()
 	pkg, info, err := p.check(file, scope, views)
 	if err != nil && strings.Contains(err.Error(), unexportedLiteral) {
-		addFieldNames(file, info)
+		addFieldNames(file, info) // avoids the error; see unexportedLiteral
 		pkg, info, err = p.check(file, scope, views)
 	}
 	if err != nil {
 		return nil, &LoadError{Msg: err.Error()}
 	}
 	p.importer.linkImports(p.prog, pkg, p.linked)
-	p.prog.CreatePackage(pkg, []*ast.File{file}, info, false).Build()
-	before := map[types.Object]bool{}
-	for _, o := range scope {
-		before[o] = true
+	p.prog.CreatePackage(pkg, []*ast.File{file}, info, false /* importable */).Build()
+	isEarlier := map[types.Object]bool{}
+	for _, obj := range scope {
+		isEarlier[obj] = true
 	}
-	made = types.NewScope(nil, token.NoPos, token.NoPos, "")
-	for _, n := range pkg.Scope().Names() {
-		if o := pkg.Scope().Lookup(n); !before[o] {
-			made.Insert(o)
+	declared = types.NewScope(nil, token.NoPos, token.NoPos, "")
+	for _, name := range pkg.Scope().Names() {
+		if obj := pkg.Scope().Lookup(name); !isEarlier[obj] {
+			declared.Insert(obj)
 		}
 	}
-	return made, nil
+	return declared, nil
 }
 
+// check type-checks a file as a package of its own, whose scope also has the given objects.
 func (p *Incremental) check(file *ast.File, scope []types.Object, views map[string][]types.Object) (*types.Package, *types.Info, error) {
 	pkg := types.NewPackage(MainPath, MainPath)
-	for _, o := range scope {
-		pkg.Scope().Insert(o)
+	for _, obj := range scope {
+		pkg.Scope().Insert(obj)
 	}
 	info := NewInfo()
-	var first error
-	conf := types.Config{Importer: p.importerWith(views), DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes, Context: p.typeContext, Error: func(err error) {
+	var firstErr error
+	recordError := func(err error) {
 		if strings.HasSuffix(err.Error(), "not exported by package "+viewName) { // a view allows this
 			return
 		}
 		// LoadWithViews can repair an unexportedLiteral, so that error takes precedence.
-		if first == nil || strings.Contains(err.Error(), unexportedLiteral) {
-			first = err
+		if firstErr == nil || strings.Contains(err.Error(), unexportedLiteral) {
+			firstErr = err
 		}
-	}}
-	_ = types.NewChecker(&conf, p.fset, pkg, info).Files([]*ast.File{file}) // conf.Error has recorded the first error
+	}
+	conf := types.Config{
+		Importer: p.importerWith(views), DisableUnusedImportCheck: true, GoVersion: GoVersion, Sizes: sizes,
+		Context: p.typeContext, Error: recordError,
+	}
+	_ = types.NewChecker(&conf, p.fset, pkg, info).Files([]*ast.File{file}) // recordError has seen the error
 	// A view is no package of the program, so package ssa must not see it as an import.
-	pkg.SetImports(slices.DeleteFunc(pkg.Imports(), func(q *types.Package) bool { return q.Name() == viewName }))
-	return pkg, info, first
+	pkg.SetImports(slices.DeleteFunc(pkg.Imports(), func(imported *types.Package) bool { return imported.Name() == viewName }))
+	return pkg, info, firstErr
 }
 
 // viewName is the package name of all views.
@@ -129,51 +137,52 @@ const unexportedLiteral = "implicit assignment to unexported field"
 // addFieldNames adds the names of the fields to all struct literals that omit them.
 func addFieldNames(file *ast.File, info *types.Info) {
 	ast.Inspect(file, func(n ast.Node) bool {
-		x, ok := n.(*ast.CompositeLit)
-		if !ok || len(x.Elts) == 0 || info.TypeOf(x) == nil {
+		literal, ok := n.(*ast.CompositeLit)
+		if !ok || len(literal.Elts) == 0 || info.TypeOf(literal) == nil {
 			return true
 		}
-		t := info.TypeOf(x)
-		if p, ok := t.Underlying().(*types.Pointer); ok { // an element of type *T can omit &T
-			t = p.Elem()
+		t := info.TypeOf(literal)
+		if pointer, ok := t.Underlying().(*types.Pointer); ok { // an element of type *T can omit &T
+			t = pointer.Elem()
 		}
-		s, ok := t.Underlying().(*types.Struct)
-		if _, named := x.Elts[0].(*ast.KeyValueExpr); !ok || named || s.NumFields() != len(x.Elts) {
+		structType, ok := t.Underlying().(*types.Struct)
+		if _, hasKeys := literal.Elts[0].(*ast.KeyValueExpr); !ok || hasKeys || structType.NumFields() != len(literal.Elts) {
 			return true
 		}
-		for i := range s.NumFields() {
-			if s.Field(i).Name() == "_" {
+		for i := range structType.NumFields() {
+			if structType.Field(i).Name() == "_" {
 				return true // a blank field cannot be named
 			}
 		}
-		for i, e := range x.Elts {
-			x.Elts[i] = &ast.KeyValueExpr{Key: &ast.Ident{Name: s.Field(i).Name(), NamePos: e.Pos()}, Colon: e.Pos(), Value: e}
+		for i, element := range literal.Elts {
+			literal.Elts[i] = &ast.KeyValueExpr{Key: &ast.Ident{Name: structType.Field(i).Name(), NamePos: element.Pos()}, Colon: element.Pos(), Value: element}
 		}
 		return true
 	})
 }
 
-// linkImports adds the packages that pkg imports to the program, unless they are in the set known.
-func (im *Importer) linkImports(prog *ssa.Program, pkg *types.Package, known map[*types.Package]bool) {
+// linkImports adds the packages that pkg imports to the program, and to the set linked, unless that
+// set has them already.
+func (im *Importer) linkImports(prog *ssa.Program, pkg *types.Package, linked map[*types.Package]bool) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	var add func(p *types.Package)
-	add = func(p *types.Package) {
-		if known[p] {
+	var add func(dep *types.Package)
+	add = func(dep *types.Package) {
+		if linked[dep] {
 			return
 		}
-		known[p] = true
-		if s := im.fromSource[p.Path()]; s != nil && im.pkgs[p.Path()] == p {
-			for _, q := range p.Imports() {
-				add(q)
+		linked[dep] = true
+		if source := im.sourceOf(dep); source != nil {
+			for _, imported := range dep.Imports() {
+				add(imported)
 			}
-			prog.CreatePackage(p, s.files, s.info, true).Build()
+			prog.CreatePackage(dep, source.files, source.info, true /* importable */).Build()
 			return
 		}
-		prog.CreatePackage(p, nil, nil, true)
+		prog.CreatePackage(dep, nil, nil, true /* importable */)
 	}
-	for _, q := range pkg.Imports() {
-		add(q)
+	for _, imported := range pkg.Imports() {
+		add(imported)
 	}
 }
 
@@ -181,18 +190,18 @@ func (im *Importer) linkImports(prog *ssa.Program, pkg *types.Package, known map
 func (p *Incremental) Func(o *types.Func) *ssa.Function { return p.prog.FuncValue(o) }
 
 // Var returns a package variable as an addressable value. Its address never changes.
-func (p *Incremental) Var(o *types.Var) (v reflect.Value, err error) {
+func (p *Incremental) Var(variable *types.Var) (v reflect.Value, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = p.loadError(r)
 		}
 	}()
-	pkg := p.prog.Package(o.Pkg())
-	g, ok := pkg.Members[o.Name()].(*ssa.Global)
+	pkg := p.prog.Package(variable.Pkg())
+	global, ok := pkg.Members[variable.Name()].(*ssa.Global)
 	if !ok {
-		return reflect.Value{}, &LoadError{Msg: "the program has no variable " + o.Name()}
+		return reflect.Value{}, &LoadError{Msg: "the program has no variable " + variable.Name()}
 	}
-	return rtype.Value(p.typeOf(o.Type()).runtimeType, p.globalAddr(g)), nil
+	return rtype.Value(p.typeOf(variable.Type()).runtimeType, p.globalAddr(global)), nil
 }
 
 // ReflectType returns the run-time type of t.
@@ -219,11 +228,11 @@ func (p *Incremental) LookupType(path, name string) (types.Type, reflect.Type, e
 	return o.Type(), rt, err
 }
 
-func (p *Incremental) loadError(r any) error {
-	if e, ok := r.(*compileError); ok {
+func (p *Incremental) loadError(panicValue any) error {
+	if e, ok := panicValue.(*compileError); ok {
 		return &LoadError{Msg: e.msg, Refused: e.refused}
 	}
-	return &LoadError{Msg: fmt.Sprint(r)}
+	return &LoadError{Msg: fmt.Sprint(panicValue)}
 }
 
 // StaticType returns the type-checker type of a run-time type, or nil if a program cannot write the
@@ -243,29 +252,27 @@ func (p *Incremental) buildStaticType(rt reflect.Type) types.Type {
 	if rt.Name() != "" {
 		return p.declaredType(rt)
 	}
-	var key, elem types.Type
 	switch rt.Kind() {
+	case reflect.Pointer:
+		if elem := p.StaticType(rt.Elem()); elem != nil {
+			return types.NewPointer(elem)
+		}
+	case reflect.Slice:
+		if elem := p.StaticType(rt.Elem()); elem != nil {
+			return types.NewSlice(elem)
+		}
+	case reflect.Array:
+		if elem := p.StaticType(rt.Elem()); elem != nil {
+			return types.NewArray(elem, int64(rt.Len()))
+		}
 	case reflect.Map:
-		key = p.StaticType(rt.Key())
+		key := p.StaticType(rt.Key())
 		if key == nil {
 			return nil
 		}
-		fallthrough
-	case reflect.Pointer, reflect.Slice, reflect.Array:
-		elem = p.StaticType(rt.Elem())
-		if elem == nil {
-			return nil
+		if elem := p.StaticType(rt.Elem()); elem != nil {
+			return types.NewMap(key, elem)
 		}
-	}
-	switch rt.Kind() {
-	case reflect.Pointer:
-		return types.NewPointer(elem)
-	case reflect.Slice:
-		return types.NewSlice(elem)
-	case reflect.Array:
-		return types.NewArray(elem, int64(rt.Len()))
-	case reflect.Map:
-		return types.NewMap(key, elem)
 	}
 	return nil
 }

@@ -7,6 +7,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file inlines small functions. planCall compiles the callee first, and decides.
+// compileInlined then copies the callee's finished instructions into the caller, whose frame grows
+// by the registers of the callee's frame.
+
 // Limits of inlining.
 const (
 	maxInlinedSource  = 150  // ssa instructions of the callee
@@ -15,9 +19,128 @@ const (
 	maxSearchedFuncs  = 200  // functions in which mayRecurse looks for a call
 )
 
-// reserve reports whether the frame may grow for v, an inlined call or a local variable. If so, the
-// first call for v takes the size from f.spareRegisters.
-func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
+// planCall decides whether a call needs no frame, because it is inlined or has an operation of its
+// own, as math.Sqrt has opSqrtF. It then records in f.frameless how to emit the call.
+func (f *funcCompiler) planCall(call *ssa.Call) {
+	fn, ok := call.Call.Value.(*ssa.Function)
+	if !ok || f.mode != modeFast {
+		return
+	}
+	if numeric, ok := f.machine.numericCallOf(fn); ok {
+		f.frameless[call] = func(f *funcCompiler) { f.compileNumericCall(call, numeric) }
+		return
+	}
+	if f.spareRegisters == 0 || !isInlineCandidate(fn) {
+		return
+	}
+	// Compiling the callee compiles its callees in turn, so it must lead to few other functions.
+	// That is certain if the caller does not count as recursive, because mayRecurse also reports a
+	// large number of functions. Otherwise the callee must pass the same test.
+	if f.recursive && mayRecurse(fn) {
+		return
+	}
+	callee := f.machine.codeOf(fn)
+	callee.tryCompile()
+	isInlinable := callee.ready.Load() && callee.canInline()
+	if isInlinable && f.reserveRegisters(call, callee.frameSize) {
+		f.frameless[call] = func(f *funcCompiler) { f.compileInlined(call, callee) }
+	}
+}
+
+// isInlineCandidate reports whether a function's source is short and simple enough for inlining.
+func isInlineCandidate(fn *ssa.Function) bool {
+	isNative, isClosure := fn.Blocks == nil, len(fn.FreeVars) > 0
+	if isNative || isClosure || countInstrs(fn) > maxInlinedSource {
+		return false
+	}
+	for _, block := range fn.Blocks {
+		for _, ssaInstr := range block.Instrs {
+			switch ssaInstr.(type) {
+			case *ssa.Alloc, *ssa.BinOp, *ssa.UnOp, *ssa.Call, *ssa.ChangeType, *ssa.Convert, *ssa.Extract,
+				*ssa.Field, *ssa.FieldAddr, *ssa.Index, *ssa.IndexAddr, *ssa.Store, *ssa.Phi, *ssa.If,
+				*ssa.Jump, *ssa.Return: // these can be inlined
+			default:
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// canInline reports whether the instructions of a function work in the frame of another function.
+func (c *funcCode) canInline() bool {
+	body := c.instrs[:c.recoverIndex] // the rest runs only after a recovered panic
+	return len(body) <= maxInlinedInstrs && !slices.ContainsFunc(body, func(inst instr) bool {
+		switch inst.op {
+		case opCall, opRunDefers, opNew, opLoadBoxed, opStoreBoxed: // need the function's own frame or tables
+			return true
+		}
+		// The registers of an opaque instruction are not in its operands, so they cannot move.
+		return inst.isOpaque()
+	})
+}
+
+// compileInlined emits a copy of the callee's instructions, with registers of its own. The
+// optimiser later removes most moves of the arguments and results.
+func (f *funcCompiler) compileInlined(call *ssa.Call, callee *funcCode) {
+	frameStart := f.newRegisters(callee.frameSize)
+	next := frameStart
+	for _, arg := range argsWithReceiverLast(&call.Call) {
+		size := f.shapeOf(arg).size
+		f.emitMove(next, f.operand(arg), size)
+		next = next.plus(size)
+	}
+	// The code for a recovered panic is left out, and each return becomes a jump to the end.
+	body := callee.instrs[:callee.recoverIndex]
+	if last := len(body) - 1; body[last].op == opReturn {
+		body = body[:last]
+	}
+	for index, inst := range body {
+		if inst.op == opReturn {
+			inst = instr{op: opJump, a: int32(len(body)-index) * instrSize}
+		}
+		// A stack trace must show both the call and the place in the callee.
+		source := callee.origins[index]
+		source.sourcePlace = sourcePlace{pos: f.pos, inlined: &codeLocation{code: callee, instr: index}}
+		emitted := f.emit(f.relocated(inst, callee, frameStart))
+		f.code.origins[emitted] = source
+	}
+	f.lastJumpTarget = len(f.code.instrs) // the returns jump here
+	f.emitMove(f.resultOf(call), frameStart, callee.resultSize)
+}
+
+// relocated returns an instruction of the callee with the registers and tables of the caller.
+// frameStart is the place of the callee's registers in the caller's frame.
+func (f *funcCompiler) relocated(inst instr, callee *funcCode, frameStart regs) instr {
+	inst.entry = 0 // set again when the caller is finished; until then the optimiser compares whole instructions
+	for operand, letter := range opInfos[inst.op].operands {
+		if letter == noRegister {
+			continue
+		}
+		switch r := inst.reg(operand); {
+		case operand == operandX:
+			inst.x += uint16(frameStart.num) // generateCode checks that it fits
+		case r.isPtr():
+			inst.setReg(operand, r.plus(frameStart.ptr))
+		default:
+			inst.setReg(operand, r.plus(frameStart.num))
+		}
+	}
+	// These operations have an index into a table of their function.
+	switch inst.op {
+	case opConstNum:
+		inst.b = f.numIndex(callee.nums[inst.b])
+	case opConstPtr:
+		inst.b = f.ptrIndex(callee.ptrs[inst.b])
+	case opCallMath, opCallRandom:
+		inst.e = f.numericIndex(callee.numerics[inst.e])
+	}
+	return inst
+}
+
+// reserveRegisters reports whether the frame may grow for v, an inlined call or a local variable.
+// If so, the first call for v takes the size from f.spareRegisters.
+func (f *funcCompiler) reserveRegisters(v ssa.Value, size regs) bool {
 	if need := size.ptr + size.num; !f.reserved[v] && need <= f.spareRegisters {
 		f.reserved[v] = true
 		f.spareRegisters -= need
@@ -31,9 +154,9 @@ func (f *funcCompiler) reserve(v ssa.Value, size regs) bool {
 func mayRecurse(fn *ssa.Function) bool {
 	reached := []*ssa.Function{fn}
 	for i := 0; i < len(reached); i++ {
-		for _, b := range reached[i].Blocks {
-			for _, in := range b.Instrs {
-				call, ok := in.(*ssa.Call)
+		for _, block := range reached[i].Blocks {
+			for _, ssaInstr := range block.Instrs {
+				call, ok := ssaInstr.(*ssa.Call)
 				if !ok {
 					continue
 				}
@@ -51,6 +174,8 @@ func mayRecurse(fn *ssa.Function) bool {
 	return false
 }
 
+// mayCall reports whether a call could lead directly to fn. For a method of an interface it
+// compares the names, and for a function value the signatures.
 func mayCall(call *ssa.CallCommon, fn *ssa.Function) bool {
 	if call.IsInvoke() {
 		return fn.Object() != nil && call.Method.Name() == fn.Object().Name()
@@ -62,123 +187,4 @@ func mayCall(call *ssa.CallCommon, fn *ssa.Function) bool {
 		return callee == fn
 	}
 	return types.Identical(call.Signature(), fn.Signature)
-}
-
-// isSmall reports whether the source of a function is short and simple enough for inlining.
-func isSmall(fn *ssa.Function) bool {
-	isNative, isClosure := fn.Blocks == nil, len(fn.FreeVars) > 0
-	if isNative || isClosure || countInstrs(fn) > maxInlinedSource {
-		return false
-	}
-	for _, b := range fn.Blocks {
-		for _, in := range b.Instrs {
-			switch in.(type) {
-			case *ssa.Alloc, *ssa.BinOp, *ssa.UnOp, *ssa.Call, *ssa.ChangeType, *ssa.Convert, *ssa.Extract,
-				*ssa.Field, *ssa.FieldAddr, *ssa.Index, *ssa.IndexAddr, *ssa.Store, *ssa.Phi, *ssa.If,
-				*ssa.Jump, *ssa.Return:
-			default:
-				return false
-			}
-		}
-	}
-	return true
-}
-
-// planCall decides whether a call needs no frame, because it is inlined or has an operation, as
-// math.Sqrt has opSqrtF. It records the answer in f.frameless.
-func (f *funcCompiler) planCall(x *ssa.Call) {
-	fn, ok := x.Call.Value.(*ssa.Function)
-	if !ok || f.mode != modeFast {
-		return
-	}
-	if call, ok := f.machine.numericCallOf(fn); ok {
-		f.frameless[x] = func(f *funcCompiler) { f.compileNumericCall(x, call) }
-		return
-	}
-	if f.spareRegisters == 0 || !isSmall(fn) {
-		return
-	}
-	// The callee must lead to few other functions. That bounds the depth of the following
-	// compilation, which compiles the callee's callees in turn.
-	if f.recursive && mayRecurse(fn) {
-		return
-	}
-	callee := f.machine.codeOf(fn)
-	callee.tryCompile()
-	isInlinable := callee.ready.Load() && callee.canInline()
-	if isInlinable && f.reserve(x, callee.frameSize) {
-		f.frameless[x] = func(f *funcCompiler) { f.compileInlined(x, callee) }
-	}
-}
-
-// canInline reports whether the instructions of a function work in the frame of another function.
-func (c *funcCode) canInline() bool {
-	// The body ends at recoverIndex. An opaque instruction does not name its registers in its
-	// operands, so they cannot be moved.
-	return c.recoverIndex <= maxInlinedInstrs && !slices.ContainsFunc(c.instrs[:c.recoverIndex], func(i instr) bool {
-		switch i.op {
-		case opCall, opRunDefers, opNew, opLoadBoxed, opStoreBoxed:
-			return true
-		}
-		return i.isOpaque()
-	})
-}
-
-// compileInlined emits a copy of the callee's instructions, with registers of its own. The
-// optimiser later removes most moves of the arguments and results.
-func (f *funcCompiler) compileInlined(x *ssa.Call, callee *funcCode) {
-	frame := f.nextFree
-	f.nextFree = f.nextFree.plus(callee.frameSize)
-	args := x.Call.Args
-	if callee.recvShape != nil {
-		args = slices.Concat(args[1:], args[:1]) // the receiver comes last
-	}
-	at := frame
-	for _, a := range args {
-		size := f.shapeOf(a).size
-		f.emitMove(at, f.operand(a), size)
-		at = at.plus(size)
-	}
-	// The code for a recovered panic is left out, and each return becomes a jump to the end.
-	body := callee.instrs[:callee.recoverIndex]
-	if last := len(body) - 1; body[last].op == opReturn {
-		body = body[:last]
-	}
-	for index, i := range body {
-		if i.op == opReturn {
-			i = instr{op: opJump, a: int32(len(body)-index) * instrSize}
-		}
-		o := callee.origins[index]
-		o.sourcePlace = sourcePlace{pos: f.pos, inlined: &codeLocation{callee, index}}
-		emitted := f.emit(f.relocated(i, callee, frame))
-		f.code.origins[emitted] = o
-	}
-	f.barrier = len(f.code.instrs) // a jump target, so nothing may be merged across it
-	f.emitMove(f.resultOf(x), frame, callee.resultSize)
-}
-
-// relocated returns an instruction of the callee with the registers and tables of the caller. The
-// parameter frame is the place of the callee's registers in the caller's frame.
-func (f *funcCompiler) relocated(i instr, callee *funcCode, frame regs) instr {
-	i.entry = 0 // the optimiser compares whole instructions
-	for k, letter := range opInfos[i.op].operands {
-		switch r := i.reg(k); {
-		case letter == noRegister:
-		case k == operandX:
-			i.x += uint16(frame.num) // generate checks that it fits
-		case r.isPtr():
-			i.setReg(k, r.plus(frame.ptr))
-		default:
-			i.setReg(k, r.plus(frame.num))
-		}
-	}
-	switch i.op {
-	case opConstNum:
-		i.b = f.numIndex(callee.nums[i.b])
-	case opConstPtr:
-		i.b = f.ptrIndex(callee.ptrs[i.b])
-	case opCallMath, opCallRandom:
-		i.e = f.numericIndex(callee.numerics[i.e])
-	}
-	return i
 }

@@ -10,201 +10,199 @@ import (
 )
 
 // This file compiles conversions to and from interfaces. An interface value is a type word and a
-// data word, in two pointer registers. The type word is an itab if the interface type has methods
-// (tab in the code), and otherwise the dynamic type. The data word is the value itself if that is a
-// single pointer (rtype.IsDirectIface), and otherwise its address.
+// data word, in two pointer registers. The type word is an itab if the interface type has methods,
+// and otherwise the dynamic type. The data word is the value itself if that is a single pointer
+// (rtype.IsDirectIface), and otherwise its address. A boxed value, such as a large struct, is in
+// memory already: its register holds the address of a copy that nobody changes.
 
 // compileMakeInterface emits the conversion of a value to an interface type.
-func (f *funcCompiler) compileMakeInterface(dst regs, x ssa.Value, to *vmType) {
-	t := f.typeOf(x.Type())
-	tab, ok := to.itabFor(t.runtimeType)
+func (f *funcCompiler) compileMakeInterface(dst regs, value ssa.Value, to *vmType) {
+	from := f.typeOf(value.Type())
+	typeWord, ok := to.itabFor(from.runtimeType)
 	if !ok {
-		f.fail("%s does not implement %s", t.goType, to.goType)
+		f.fail("%s does not implement %s", from.goType, to.goType)
 	}
-	if c, ok := x.(*ssa.Const); ok {
-		f.emitPtr(dst.ptr, tab)
-		f.emitPtr(dst.ptr+1, f.boxedConst(c, t))
+	typeReg, dataReg := dst.ptr, dst.ptr+1
+	if constant, ok := value.(*ssa.Const); ok {
+		f.emitPtr(typeReg, typeWord)
+		f.emitPtr(dataReg, f.boxedConst(constant, from))
 		return
 	}
-	v := f.operand(x)
-	switch {
-	case rtype.IsDirectIface(t.runtimeType) && t.boxed: // such as an array of one pointer
-		f.emit(instr{op: opLoadPtr, a: (dst.ptr + 1) * 8, b: v.ptr * 8})
-	case rtype.IsDirectIface(t.runtimeType):
-		f.emit(instr{op: opMoveP, a: (dst.ptr + 1) * 8, b: v.ptr * 8})
-	case t.boxed:
-		f.emit(instr{op: opMoveP, a: (dst.ptr + 1) * 8, b: v.ptr * 8}) // the interface can share the box, because nobody changes it
+	src := f.operand(value)
+	switch isDirect := rtype.IsDirectIface(from.runtimeType); {
+	case isDirect && from.boxed: // such as an array of one pointer
+		f.emit(instr{op: opLoadPtr, a: dataReg * regSize, b: src.ptr * regSize})
+	case isDirect || from.boxed: // the interface can share a box, because nobody changes it
+		f.emit(instr{op: opMoveP, a: dataReg * regSize, b: src.ptr * regSize})
 	default:
-		f.emit(instr{op: opNew, a: (dst.ptr + 1) * 8, b: f.typeIndex(t)})
-		if len(t.scalars) > 0 {
-			f.emitStore(dst.ptr+1, 0, v, t)
+		f.emit(instr{op: opNew, a: dataReg * regSize, b: f.typeIndex(from)})
+		if len(from.scalars) > 0 { // the value is not empty
+			f.emitStore(dataReg, 0, src, from)
 		}
 	}
-	f.emitPtr(dst.ptr, tab)
+	f.emitPtr(typeReg, typeWord)
 }
 
 // boxedConst returns the data word of an interface value that contains a constant.
-func (f *funcCompiler) boxedConst(c *ssa.Const, t *vmType) rtype.Pointer {
+func (f *funcCompiler) boxedConst(constant *ssa.Const, typ *vmType) rtype.Pointer {
 	// Such a value is a single pointer, and as a constant it is nil.
-	if rtype.IsDirectIface(t.runtimeType) {
+	if rtype.IsDirectIface(typ.runtimeType) {
 		return nil
 	}
-	box := rtype.New(t.runtimeType)
-	if c.Value == nil || t.boxed {
+	box := rtype.New(typ.runtimeType)
+	if constant.Value == nil || typ.boxed { // the zero value
 		return box
 	}
-	b := c.Type().Underlying().(*types.Basic)
-	v := rtype.Value(t.runtimeType, box)
+	basic := constant.Type().Underlying().(*types.Basic)
+	content := rtype.Value(typ.runtimeType, box)
 	switch {
-	case b.Info()&types.IsString != 0:
-		v.SetString(constString(c))
-	case b.Info()&types.IsComplex != 0:
-		v.SetComplex(c.Complex128())
+	case basic.Info()&types.IsString != 0:
+		content.SetString(constString(constant))
+	case basic.Info()&types.IsComplex != 0:
+		content.SetComplex(constant.Complex128())
 	default:
-		n, _ := f.constBits(c)
-		t.store(box, nil, rtype.PointerTo(&n))
+		bits, _ := f.constBits(constant)
+		typ.store(box, nil /* ptrRegs */, rtype.PointerTo(&bits)) // bits serves as the only register
 	}
 	return box
 }
 
-// changesItab reports whether x converts between two interface types with the same methods. Each
-// type has itabs of its own, and the runtime compares them by their addresses in map keys, arrays
-// and structs.
-func changesItab(x *ssa.ChangeType) bool {
-	i, ok := x.Type().Underlying().(*types.Interface)
-	return ok && i.NumMethods() > 0
+// changesItab reports whether a conversion leads from one interface type to another with the same
+// methods, and so needs code. Each type has itabs of its own, and the runtime compares them by
+// their addresses in map keys, arrays and structs.
+func changesItab(conversion *ssa.ChangeType) bool {
+	iface, ok := conversion.Type().Underlying().(*types.Interface)
+	return ok && iface.NumMethods() > 0
 }
 
 // compileChangeInterface emits a conversion between interface types that cannot fail.
-func (f *funcCompiler) compileChangeInterface(dst, v regs, from, to *vmType) {
+func (f *funcCompiler) compileChangeInterface(dst, src regs, from, to *vmType) {
 	if from.hasMethods() && !to.hasMethods() {
-		f.emit(instr{op: opItabType, a: dst.ptr * 8, b: v.ptr * 8})
-		f.emit(instr{op: opMoveP, a: (dst.ptr + 1) * 8, b: (v.ptr + 1) * 8})
+		f.emit(instr{op: opItabType, a: dst.ptr * regSize, b: src.ptr * regSize})
+		f.emit(instr{op: opMoveP, a: (dst.ptr + 1) * regSize, b: (src.ptr + 1) * regSize})
 		return
 	}
 	if from.runtimeType == to.runtimeType || !to.hasMethods() {
-		f.emitMove(dst, v, regs{2, 0})
+		f.emitMove(dst, src, regs{ptr: 2})
 		return
 	}
-	tab := from.hasMethods()
-	f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) {
-		w := *rtype.At[[2]rtype.Pointer](pregs, v.ptr*8)
-		if w[0] != nil {
-			ty := w[0]
-			if tab {
-				ty = rtype.ItabType(ty)
-			}
-			var implements bool
-			w[0], implements = to.itabFor(ty)
+	// The new itab depends on the dynamic type, so a closure finds it at run time.
+	hasItab := from.hasMethods()
+	f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		words := *rtype.At[[2]rtype.Pointer](ptrRegs, src.ptr*regSize)
+		if typeWord := words[0]; typeWord != nil {
+			dynType := dynamicType(typeWord, hasItab)
+			itab, implements := to.itabFor(dynType)
 			if !implements {
 				// Package ssa also converts an operand of == to the type of the other. A comparison
-				// reads only the type in an itab, so a fake itab with just that type will do.
-				w[0] = rtype.PointerTo(&[2]rtype.Pointer{1: ty})
+				// reads only the dynamic type, in an itab's second word, so a fake itab will do.
+				itab = rtype.PointerTo(&[2]rtype.Pointer{1: dynType})
 			}
+			words[0] = itab
 		}
-		*rtype.At[[2]rtype.Pointer](pregs, dst.ptr*8) = w
+		*rtype.At[[2]rtype.Pointer](ptrRegs, dst.ptr*regSize) = words
 	})
 }
 
-func (f *funcCompiler) compileTypeAssert(x *ssa.TypeAssert) {
-	from, to := f.typeOf(x.X.Type()), f.typeOf(x.AssertedType)
-	dst, v := f.resultOf(x), f.operand(x.X)
-	if _, ok := x.AssertedType.Underlying().(*types.Interface); ok {
-		f.compileAssertInterface(dst, v, from, to, x.CommaOk)
+func dynamicType(typeWord rtype.Pointer, hasItab bool) rtype.Type {
+	if hasItab {
+		return rtype.ItabType(typeWord)
+	}
+	return typeWord
+}
+
+func (f *funcCompiler) compileTypeAssert(assertion *ssa.TypeAssert) {
+	from, to := f.typeOf(assertion.X.Type()), f.typeOf(assertion.AssertedType)
+	dst, src := f.resultOf(assertion), f.operand(assertion.X)
+	if _, ok := assertion.AssertedType.Underlying().(*types.Interface); ok {
+		f.compileAssertInterface(dst, src, from, to, assertion.CommaOk)
 		return
 	}
-	ok := f.temporary(regs{0, 1}).num
-	if x.CommaOk {
-		ok = dst.num + to.size.num
+	okReg := f.temporary(regs{num: 1}).num
+	if assertion.CommaOk {
+		okReg = dst.num + to.size.num // follows the registers of the value
 	}
-	i := instr{op: opIsType, a: ok * 8, b: v.ptr * 8, d: f.typeIndex(to)}
+	test := instr{op: opIsType, a: okReg * regSize, b: src.ptr * regSize, d: f.typeIndex(to)}
 	if from.hasMethods() {
-		i.x = 1 // the type word is an itab
+		test.x = 1 // the type word is an itab
 	}
-	f.emit(i)
-	no := f.emit(instr{op: opIfNot, b: ok * 8})
-	f.emitUnbox(dst, v.ptr+1, to)
-	end := f.emit(instr{op: opJump})
-	f.setLabel(no)
-	if x.CommaOk {
+	f.emit(test)
+	jumpToMismatch := f.emit(instr{op: opIfNot, b: okReg * regSize})
+	f.emitUnbox(dst, src.ptr+1, to)
+	jumpToEnd := f.emit(instr{op: opJump})
+	f.setJumpTarget(jumpToMismatch)
+	if assertion.CommaOk {
 		f.emitZero(dst, to.shape)
 	} else {
-		f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) { panicAssertion(pregs, v.ptr, from, to) })
+		f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) { panicAssertion(ptrRegs, src.ptr, from, to) })
 	}
-	f.setLabel(end)
+	f.setJumpTarget(jumpToEnd)
 }
 
-// emitUnbox emits the load of the value in an interface. data is the number of the register with
+// emitUnbox emits the load of the value in an interface. dataReg is the number of the register with
 // its data word.
-func (f *funcCompiler) emitUnbox(dst regs, data int32, t *vmType) {
-	switch {
-	case rtype.IsDirectIface(t.runtimeType) && t.boxed:
-		f.emit(instr{op: opNew, a: dst.ptr * 8, b: f.typeIndex(t)})
-		f.emit(instr{op: opStorePtr, a: dst.ptr * 8, b: data * 8})
-	case rtype.IsDirectIface(t.runtimeType):
-		f.emit(instr{op: opMoveP, a: dst.ptr * 8, b: data * 8})
-	case t.boxed:
-		f.emit(instr{op: opMoveP, a: dst.ptr * 8, b: data * 8})
-	case len(t.scalars) > 0:
-		f.emitLoad(dst, data, 0, t)
+func (f *funcCompiler) emitUnbox(dst regs, dataReg int32, typ *vmType) {
+	switch isDirect := rtype.IsDirectIface(typ.runtimeType); {
+	case isDirect && typ.boxed:
+		f.emit(instr{op: opNew, a: dst.ptr * regSize, b: f.typeIndex(typ)})
+		f.emit(instr{op: opStorePtr, a: dst.ptr * regSize, b: dataReg * regSize})
+	case isDirect || typ.boxed:
+		f.emit(instr{op: opMoveP, a: dst.ptr * regSize, b: dataReg * regSize})
+	case len(typ.scalars) > 0:
+		f.emitLoad(dst, dataReg, 0, typ)
 	}
 }
 
-func (f *funcCompiler) compileAssertInterface(dst, v regs, from, to *vmType, commaOk bool) {
-	tab := from.hasMethods()
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		w := *rtype.At[[2]rtype.Pointer](pregs, v.ptr*8)
-		ty := w[0]
-		if tab {
-			ty = rtype.ItabType(ty)
-		}
-		ok := ty != nil
-		if ok {
-			w[0], ok = to.itabFor(ty)
+func (f *funcCompiler) compileAssertInterface(dst, src regs, from, to *vmType, commaOk bool) {
+	hasItab := from.hasMethods()
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		words := *rtype.At[[2]rtype.Pointer](ptrRegs, src.ptr*regSize)
+		ok := false
+		if dynType := dynamicType(words[0], hasItab); dynType != nil {
+			words[0], ok = to.itabFor(dynType)
 		}
 		if !ok {
 			if !commaOk {
-				panicAssertion(pregs, v.ptr, from, to)
+				panicAssertion(ptrRegs, src.ptr, from, to)
 			}
-			w = [2]rtype.Pointer{}
+			words = [2]rtype.Pointer{}
 		}
-		*rtype.At[[2]rtype.Pointer](pregs, dst.ptr*8) = w
+		*rtype.At[[2]rtype.Pointer](ptrRegs, dst.ptr*regSize) = words
 		if commaOk {
-			setBool(nregs, dst.num*8, ok)
+			setBool(numRegs, dst.num*regSize, ok)
 		}
 	})
 }
 
 // panicAssertion panics like the Go runtime for a failed type assertion.
-func panicAssertion(pregs rtype.Pointer, at int32, from, to *vmType) {
-	ty := rtype.At[[2]rtype.Pointer](pregs, at*8)[0]
-	if from.hasMethods() {
-		ty = rtype.ItabType(ty)
-	}
-	iface, missing := from.runtimeType, ""
+func panicAssertion(ptrRegs rtype.Pointer, firstReg int32, from, to *vmType) {
+	typeWord := *rtype.At[rtype.Pointer](ptrRegs, firstReg*regSize)
+	dynType := dynamicType(typeWord, from.hasMethods())
+	staticType := from.runtimeType
+	missing := ""
 	if to.reflectType.Kind() == reflect.Interface {
-		iface = nil
-		if ty != nil {
-			missing = missingMethod(ty, to)
+		staticType = nil // the runtime's message does not name it in this case
+		if dynType != nil {
+			missing = missingMethod(dynType, to)
 		}
 	}
-	panic(rtype.AssertionError(iface, ty, to.runtimeType, missing))
+	panic(rtype.AssertionError(staticType, dynType, to.runtimeType, missing))
 }
 
-func missingMethod(ty rtype.Type, to *vmType) string {
-	have := rtype.Reflect(ty)
-	for i := range to.reflectType.NumMethod() {
-		m := to.reflectType.Method(i)
-		if x, ok := have.MethodByName(m.Name); !ok || !sameMethod(x.Type.String(), m.Type.String()) {
-			return m.Name
+func missingMethod(dynType rtype.Type, iface *vmType) string {
+	concrete := rtype.Reflect(dynType)
+	for i := range iface.reflectType.NumMethod() {
+		wanted := iface.reflectType.Method(i)
+		if actual, ok := concrete.MethodByName(wanted.Name); !ok || !sameMethod(actual.Type.String(), wanted.Type.String()) {
+			return wanted.Name
 		}
 	}
 	return ""
 }
 
-// sameMethod guesses whether a method has the type that an interface demands. It gets the type of
-// the method expression, with the receiver, and the type of the interface's method, without one.
-// The answer only affects the text of a panic.
-func sameMethod(with, without string) bool {
-	return len(with) >= len(without) // both have the same name; a rough comparison of the types is enough
+// sameMethod guesses whether a method has the type that an interface demands. It gets the text of
+// the method's type, with the receiver, and that of the interface's method, without one. It
+// compares only their lengths, because the answer affects nothing but the text of a panic.
+func sameMethod(withReceiver, withoutReceiver string) bool {
+	return len(withReceiver) >= len(withoutReceiver)
 }

@@ -6,26 +6,38 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// This file executes instructions. bytecode.go defines the operands a to e and x of each operation.
+// Most are byte offsets into the frame's pointer registers or number registers, so
+// *rtype.At[uint64](numRegs, inst.a) is the number register that operand a names. A case named
+// chain… executes one instruction and falls through to the case of the next; see chains.go.
+
 // instrSize is the size of an instr in bytes.
 const instrSize = 24
 
 // execute runs the innermost frame and the functions that it calls. It returns when a frame with
 // flagReturnsToGo returns, when a deferred function returns to a panic, or when something panics.
 //
-// It is one large function so that the Go compiler keeps the variables that every instruction needs
-// (ip, pregs, nregs, c and f) in processor registers. This works only if none of them is used after
-// a function call. So an operation that calls a Go function has two possibilities. It can set t.pc
-// to the address of its instruction and jump to reload or nextInstr, which load all variables
-// again. Or it can save the variables in memory and jump to afterGoCall. An operation that may
-// panic must also set t.pc. Functions that the Go compiler does not inline here are written out.
+// It is one large function with gotos so that the Go compiler keeps the variables that every
+// instruction needs (ip, ptrRegs, numRegs, code and fr) in processor registers. This works only if
+// none of them is used after a function call. So an operation that calls a Go function first sets
+// t.pc to the address of its instruction, and then continues in one of two ways:
 //
-// There are barely enough processor registers for a call. So the code of calls uses f.code instead
-// of c, which the Go compiler would otherwise store on the stack before every instruction.
+//   - It jumps to reload or nextInstr, which compute all variables again from t.pc.
+//   - It has copied the variables to saved and savedCode, and jumps to afterGoCall.
+//
+// An operation that may panic must also set t.pc. Functions that the Go compiler does not inline
+// here are written out.
+//
+// There are barely enough processor registers for a call. So calls read fr.code instead of the
+// variable code, which the Go compiler would otherwise store on the stack before every instruction.
+//
+// A case that ends without a goto continues with the next instruction. The labels after the switch
+// have the steps that several cases share: calls, returns, jumps and panics.
 //
 //nolint:gocyclo,funlen // one case for each operation
-func (t *thread) execute() (how loopExit) {
+func (t *thread) execute() (exit loopExit) {
 	defer func() {
-		if how != exitPanicked { // saves the call of recover
+		if exit != exitPanicked { // saves the call of recover
 			return
 		}
 		if r := recover(); r != nil {
@@ -33,902 +45,914 @@ func (t *thread) execute() (how loopExit) {
 		}
 	}()
 	var (
-		c       *funcCode
-		f       *frame // the innermost frame
-		callee  *funcCode
+		code    *funcCode   // the code of fr
+		fr      *frame      // the innermost frame
+		callee  *funcCode   // the function that enterCallee calls
 		closure *rtype.Func // has the captured variables of callee, or is nil
-		// These arrays save the variables below during a call of a Go function. They are arrays
-		// because the Go compiler keeps arrays in memory, never in processor registers.
-		saved        [3]rtype.Pointer
-		savedCode    [2]*funcCode
-		ip           rtype.Pointer // address of the current instruction
-		pregs, nregs rtype.Pointer // addresses of the first registers of the frame
+		// These arrays save variables during a call of a Go function. The Go compiler keeps an
+		// array in memory, never in processor registers, if it has more than one element.
+		saved            [3]rtype.Pointer // ip, ptrRegs and numRegs
+		savedCode        [2]*funcCode     // code, and an unused element
+		ip               rtype.Pointer    // address of the current instruction
+		ptrRegs, numRegs rtype.Pointer    // addresses of the first registers of the frame
 	)
-	how = exitPanicked // until a return statement replaces it
+	exit = exitPanicked // until a return statement replaces it
 resumeFrame: // continue where the innermost frame has stopped
-	t.pc = t.frames[t.top].code.base + uint64(t.frames[t.top].pc)
+	t.pc = t.frames[t.top].code.startAddr + uint64(t.frames[t.top].pc)
 reload: // continue with the instruction at t.pc
 	{
 		t.registersMoved = false
-		f = &t.frames[t.top]
-		c = f.code
-		ip = rtype.Add(c.start, int(t.pc-c.base))
-		pregs, nregs = rtype.PointerTo(&t.ptrs[f.firstPtr]), rtype.PointerTo(&t.nums[f.firstNum])
+		fr = &t.frames[t.top]
+		code = fr.code
+		ip = rtype.Add(code.start, int(t.pc-code.startAddr))
+		ptrRegs, numRegs = rtype.PointerTo(&t.ptrs[fr.firstPtr]), rtype.PointerTo(&t.nums[fr.firstNum])
 	}
 next: // execute the instruction at ip
 	{
-		i := rtype.As[instr](ip)
-		switch i.entry { // cases for the least and the greatest byte save a check of the range
+		inst := rtype.As[instr](ip)
+		switch inst.entry { // cases for the least and the greatest byte save a check of the range
 		case opLabel, math.MaxUint8: // neither occurs in finished code
 			goto unknownOp
 		case opMoveP:
-			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](pregs, i.b)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = *rtype.At[rtype.Pointer](ptrRegs, inst.b)
 		case opMoveN:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b)
 		case opConstInt32:
-			*rtype.At[uint64](nregs, i.a) = uint64(int64(i.b))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(int64(inst.b))
 		case opConstNum:
-			*rtype.At[uint64](nregs, i.a) = c.nums[i.b]
+			*rtype.At[uint64](numRegs, inst.a) = code.nums[inst.b]
 		case opConstPtr:
-			*rtype.At[rtype.Pointer](pregs, i.a) = c.ptrs[i.b]
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = code.ptrs[inst.b]
 		case opNil:
-			*rtype.At[rtype.Pointer](pregs, i.a) = nil
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = nil
 
 		case opLoadI8, opLoadI16, opLoadI32, opLoadU8, opLoadU16, opLoadU32:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			v := rtype.At[uint64](nregs, i.a)
-			switch i.op {
+			v := rtype.At[uint64](numRegs, inst.a)
+			switch inst.op {
 			case opLoadI8:
-				*v = uint64(*rtype.At[int8](m, i.c))
+				*v = uint64(*rtype.At[int8](addr, inst.c))
 			case opLoadI16:
-				*v = uint64(*rtype.At[int16](m, i.c))
+				*v = uint64(*rtype.At[int16](addr, inst.c))
 			case opLoadI32:
-				*v = uint64(*rtype.At[int32](m, i.c))
+				*v = uint64(*rtype.At[int32](addr, inst.c))
 			case opLoadU8:
-				*v = uint64(*rtype.At[uint8](m, i.c))
+				*v = uint64(*rtype.At[uint8](addr, inst.c))
 			case opLoadU16:
-				*v = uint64(*rtype.At[uint16](m, i.c))
+				*v = uint64(*rtype.At[uint16](addr, inst.c))
 			default:
-				*v = uint64(*rtype.At[uint32](m, i.c))
+				*v = uint64(*rtype.At[uint32](addr, inst.c))
 			}
 		case opLoad64:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](m, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](addr, inst.c)
 		case opLoadPtr:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](m, i.c)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = *rtype.At[rtype.Pointer](addr, inst.c)
 		case opLoadStr:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			s := *rtype.At[string](m, i.c)
-			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.StringData(s)
-			*rtype.At[uint64](nregs, i.d) = uint64(len(s))
+			s := *rtype.At[string](addr, inst.c)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.StringData(s)
+			*rtype.At[uint64](numRegs, inst.d) = uint64(len(s))
 		case opLoadSlice:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			s := rtype.At[sliceHeader](m, i.c)
-			*rtype.At[rtype.Pointer](pregs, i.a) = s.data
-			*rtype.At[[2]uint64](nregs, i.d) = [2]uint64{s.len, s.cap}
+			s := rtype.At[sliceHeader](addr, inst.c)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = s.data
+			*rtype.At[[2]uint64](numRegs, inst.d) = [2]uint64{s.len, s.cap}
 		case opLoadIface:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
 			// The Go compiler would call a function to copy both words at once.
-			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](m, i.c)
-			*rtype.At[rtype.Pointer](pregs, i.a+8) = *rtype.At[rtype.Pointer](m, i.c+8)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = *rtype.At[rtype.Pointer](addr, inst.c)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a+regSize) = *rtype.At[rtype.Pointer](addr, inst.c+wordSize)
 		case opLoadBoxed:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			loadBoxed(c, i, pregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			loadBoxed(code, inst, ptrRegs)
 			goto afterGoCall
 
 		case opStore8, opStore16, opStore32:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			v := *rtype.At[uint64](nregs, i.b)
-			switch i.op {
+			v := *rtype.At[uint64](numRegs, inst.b)
+			switch inst.op {
 			case opStore8:
-				*rtype.At[uint8](m, i.c) = uint8(v)
+				*rtype.At[uint8](addr, inst.c) = uint8(v)
 			case opStore16:
-				*rtype.At[uint16](m, i.c) = uint16(v)
+				*rtype.At[uint16](addr, inst.c) = uint16(v)
 			default:
-				*rtype.At[uint32](m, i.c) = uint32(v)
+				*rtype.At[uint32](addr, inst.c) = uint32(v)
 			}
 		case opStore64:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[uint64](m, i.c) = *rtype.At[uint64](nregs, i.b)
+			*rtype.At[uint64](addr, inst.c) = *rtype.At[uint64](numRegs, inst.b)
 		case opStorePtr:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[rtype.Pointer](m, i.c) = *rtype.At[rtype.Pointer](pregs, i.b)
+			*rtype.At[rtype.Pointer](addr, inst.c) = *rtype.At[rtype.Pointer](ptrRegs, inst.b)
 		case opStoreStr:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			h := rtype.At[stringHeader](m, i.c)
-			h.data, h.len = *rtype.At[rtype.Pointer](pregs, i.b), *rtype.At[uint64](nregs, i.d)
+			header := rtype.At[stringHeader](addr, inst.c)
+			header.data, header.len = *rtype.At[rtype.Pointer](ptrRegs, inst.b), *rtype.At[uint64](numRegs, inst.d)
 		case opStoreSlice:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			w := *rtype.At[[2]uint64](nregs, i.d)
-			*rtype.At[sliceHeader](m, i.c) = sliceHeader{*rtype.At[rtype.Pointer](pregs, i.b), w[0], w[1]}
+			lenAndCap := *rtype.At[[2]uint64](numRegs, inst.d)
+			*rtype.At[sliceHeader](addr, inst.c) = sliceHeader{*rtype.At[rtype.Pointer](ptrRegs, inst.b), lenAndCap[0], lenAndCap[1]}
 		case opStoreIface:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[rtype.Pointer](m, i.c) = *rtype.At[rtype.Pointer](pregs, i.b)
-			*rtype.At[rtype.Pointer](m, i.c+8) = *rtype.At[rtype.Pointer](pregs, i.b+8)
+			*rtype.At[rtype.Pointer](addr, inst.c) = *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			*rtype.At[rtype.Pointer](addr, inst.c+wordSize) = *rtype.At[rtype.Pointer](ptrRegs, inst.b+regSize)
 		case opStoreBoxed:
-			m := *rtype.At[rtype.Pointer](pregs, i.a)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.a)
+			if addr == nil {
 				goto nilPointer
 			}
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			rtype.Move(c.types[i.d].runtimeType, rtype.Add(m, int(i.c)), *rtype.At[rtype.Pointer](pregs, i.b))
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			rtype.Move(code.types[inst.d].runtimeType, rtype.Add(addr, int(inst.c)), *rtype.At[rtype.Pointer](ptrRegs, inst.b))
 			goto afterGoCall
 
 		case chainEnterBody:
-			if *rtype.As[uint64](*rtype.At[rtype.Pointer](pregs, i.b)) != 0 {
+			if *rtype.As[uint64](*rtype.At[rtype.Pointer](ptrRegs, inst.b)) != 0 {
 				goto takeJump
 			}
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case opStoreCaptured:
-			*rtype.As[int64](*rtype.At[rtype.Pointer](pregs, i.a)) = int64(i.b)
+			*rtype.As[int64](*rtype.At[rtype.Pointer](ptrRegs, inst.a)) = int64(inst.b)
 
 		case opNew:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			newValue(c, i, pregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			newValue(code, inst, ptrRegs)
 			goto afterGoCall
 		case opFieldAddr:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.Add(m, int(i.c))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.Add(addr, int(inst.c))
 
 		case opIndexAddr:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*int(i.e))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*int(inst.e))
 		case opIndexAddrArray:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= uint64(i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= uint64(inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.Add(m, int(x)*int(i.e))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.Add(addr, int(index)*int(inst.e))
 		case chainAddKIndexLoad:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) + uint64(int64(inst.c))
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case opIndexLoad64:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize))
 		case opIndexLoadI32:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[int32](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*4)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.As[int32](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*4)))
 		case opIndexLoadU8:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index))))
 		case opIndexLoadPtr:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.As[rtype.Pointer](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = *rtype.As[rtype.Pointer](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize))
 		case chainMulFIndexStore:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) * *rtype.At[float64](nregs, i.c)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case opIndexStore64:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8)) = *rtype.At[uint64](nregs, i.a)
+			*rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize)) = *rtype.At[uint64](numRegs, inst.a)
 		case opIndexStore8:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))) = uint8(*rtype.At[uint64](nregs, i.a))
+			*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index))) = uint8(*rtype.At[uint64](numRegs, inst.a))
 		case opIndexLoadI8:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[int8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.As[int8](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index))))
 		case opIndexLoadU32:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*4)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*4)))
 		case opIndexStore32:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*4)) = uint32(*rtype.At[uint64](nregs, i.a))
+			*rtype.As[uint32](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*4)) = uint32(*rtype.At[uint64](numRegs, inst.a))
 		case opIndexAdd:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8)) += *rtype.At[uint64](nregs, i.a)
+			*rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize)) += *rtype.At[uint64](numRegs, inst.a)
 		case opIndexAddF:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[float64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8)) += *rtype.At[float64](nregs, i.a)
+			*rtype.As[float64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize)) += *rtype.At[float64](numRegs, inst.a)
 		case opIndexField64:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*int(i.e)+int(i.x>>1)))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*int(inst.e)+int(inst.x>>fieldOffsetShift)))
 		case opArrayLoad64:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= uint64(i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= uint64(inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(m, int(i.e)+int(x)*8))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.As[uint64](rtype.Add(addr, int(inst.e)+int(index)*wordSize))
 		case opArrayStore64:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= uint64(i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= uint64(inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.As[uint64](rtype.Add(m, int(i.e)+int(x)*8)) = *rtype.At[uint64](nregs, i.a)
+			*rtype.As[uint64](rtype.Add(addr, int(inst.e)+int(index)*wordSize)) = *rtype.At[uint64](numRegs, inst.a)
 		case opRegisterLoad:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= uint64(i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= uint64(inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b+int32(x)*8)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b+int32(index)*regSize)
 		case opRegisterStore:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= uint64(i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= uint64(inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.b+int32(x)*8) = *rtype.At[uint64](nregs, i.a)
+			*rtype.At[uint64](numRegs, inst.b+int32(index)*regSize) = *rtype.At[uint64](numRegs, inst.a)
 		case opIndexLoadStr:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x))))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.As[uint8](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index))))
 		case opIndex2Load64:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			// A slice header has 24 bytes.
-			row := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*24))
-			y := *rtype.At[uint64](nregs, i.e)
-			if y >= row.len {
+			row := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*sliceHeaderSize))
+			innerIndex := *rtype.At[uint64](numRegs, inst.e)
+			if innerIndex >= row.len {
 				goto rowIndexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(row.data, int(y)*8))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.As[uint64](rtype.Add(row.data, int(innerIndex)*wordSize))
 		case opIndexLoadSlice:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			s := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*24))
-			*rtype.At[rtype.Pointer](pregs, i.a) = s.data
-			*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{s.len, s.cap}
+			s := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*sliceHeaderSize))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = s.data
+			*rtype.At[[2]uint64](numRegs, inst.e) = [2]uint64{s.len, s.cap}
 		case opAppend8:
-			n := *rtype.At[uint64](nregs, i.c)
-			capacity := *rtype.At[uint64](nregs, i.c+8)
+			n := *rtype.At[uint64](numRegs, inst.c)
+			capacity := *rtype.At[uint64](numRegs, inst.c+regSize)
 			if n == capacity {
 				goto growSlice
 			}
-			p := *rtype.At[rtype.Pointer](pregs, i.b)
-			*rtype.As[uint8](rtype.Add(p, int(n))) = uint8(*rtype.At[uint64](nregs, i.d))
-			*rtype.At[rtype.Pointer](pregs, i.a) = p
-			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = capacity
+			p := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			*rtype.As[uint8](rtype.Add(p, int(n))) = uint8(*rtype.At[uint64](numRegs, inst.d))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = p
+			*rtype.At[uint64](numRegs, inst.e) = n + 1
+			*rtype.At[uint64](numRegs, inst.e+regSize) = capacity
 		case opAppend64:
-			n := *rtype.At[uint64](nregs, i.c)
-			capacity := *rtype.At[uint64](nregs, i.c+8)
+			n := *rtype.At[uint64](numRegs, inst.c)
+			capacity := *rtype.At[uint64](numRegs, inst.c+regSize)
 			if n == capacity {
 				goto growSlice
 			}
-			p := *rtype.At[rtype.Pointer](pregs, i.b)
-			*rtype.As[uint64](rtype.Add(p, int(n)*8)) = *rtype.At[uint64](nregs, i.d)
-			*rtype.At[rtype.Pointer](pregs, i.a) = p
-			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = capacity
+			p := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			*rtype.As[uint64](rtype.Add(p, int(n)*wordSize)) = *rtype.At[uint64](numRegs, inst.d)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = p
+			*rtype.At[uint64](numRegs, inst.e) = n + 1
+			*rtype.At[uint64](numRegs, inst.e+regSize) = capacity
 		case opAppendPtr:
-			n := *rtype.At[uint64](nregs, i.c)
-			capacity := *rtype.At[uint64](nregs, i.c+8)
+			n := *rtype.At[uint64](numRegs, inst.c)
+			capacity := *rtype.At[uint64](numRegs, inst.c+regSize)
 			if n == capacity {
 				goto growSlice
 			}
-			p := *rtype.At[rtype.Pointer](pregs, i.b)
-			*rtype.As[rtype.Pointer](rtype.Add(p, int(n)*8)) = *rtype.At[rtype.Pointer](pregs, i.d)
-			*rtype.At[rtype.Pointer](pregs, i.a) = p
-			*rtype.At[uint64](nregs, i.e) = n + 1
-			*rtype.At[uint64](nregs, i.e+8) = capacity
+			p := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			*rtype.As[rtype.Pointer](rtype.Add(p, int(n)*wordSize)) = *rtype.At[rtype.Pointer](ptrRegs, inst.d)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = p
+			*rtype.At[uint64](numRegs, inst.e) = n + 1
+			*rtype.At[uint64](numRegs, inst.e+regSize) = capacity
 
 		case opAdd:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) + *rtype.At[uint64](numRegs, inst.c)
 		case opSub:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) - *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) - *rtype.At[uint64](numRegs, inst.c)
 		case opMul:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) * *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) * *rtype.At[uint64](numRegs, inst.c)
 		case opAnd:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) & *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) & *rtype.At[uint64](numRegs, inst.c)
 		case opOr:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) | *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) | *rtype.At[uint64](numRegs, inst.c)
 		case opXor:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) ^ *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) ^ *rtype.At[uint64](numRegs, inst.c)
 		case opAndNot:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) &^ *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) &^ *rtype.At[uint64](numRegs, inst.c)
 		case opAddK:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) + uint64(int64(inst.c))
 		case opMulK:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) * uint64(int64(i.c))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) * uint64(int64(inst.c))
 		case opAndK:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) & uint64(int64(i.c))
-		case opShlK:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) << uint(i.c&63)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) & uint64(int64(inst.c))
+		case opShlK: // the mask 63 saves the Go compiler's test for a long shift
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) << uint(inst.c&63)
 		case opShrK:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) >> uint(i.c&63)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) >> uint(inst.c&63)
 		case opShrUK:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) >> uint(i.c&63)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) >> uint(inst.c&63)
 		case opDivK:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) / int64(i.c)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) / int64(inst.c)
 		case opRemK:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) % int64(i.c)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) % int64(inst.c)
 		case opDivPow2:
-			v := *rtype.At[int64](nregs, i.b)
-			*rtype.At[int64](nregs, i.a) = (v + v>>63&int64(i.c)) >> uint(i.d&63) // rounds towards zero
+			v := *rtype.At[int64](numRegs, inst.b)
+			bias := v >> 63 & int64(inst.c) // the divisor minus 1 if v is negative, to round towards zero
+			*rtype.At[int64](numRegs, inst.a) = (v + bias) >> uint(inst.d&63)
 		case opRemPow2:
-			v := *rtype.At[int64](nregs, i.b)
-			*rtype.At[int64](nregs, i.a) = v - (v+v>>63&int64(i.c))&^int64(i.c)
+			v := *rtype.At[int64](numRegs, inst.b)
+			bias := v >> 63 & int64(inst.c)
+			*rtype.At[int64](numRegs, inst.a) = v - (v+bias)&^int64(inst.c)
 		case opMulAdd:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) + *rtype.At[int64](nregs, i.c)**rtype.At[int64](nregs, i.d) + int64(i.e)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) + *rtype.At[int64](numRegs, inst.c)**rtype.At[int64](numRegs, inst.d) + int64(inst.e)
 		case opMulKAdd:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) + *rtype.At[int64](nregs, i.c)*int64(i.d) + int64(i.e)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) + *rtype.At[int64](numRegs, inst.c)*int64(inst.d) + int64(inst.e)
 		case opMin:
-			*rtype.At[int64](nregs, i.a) = min(*rtype.At[int64](nregs, i.b), *rtype.At[int64](nregs, i.c))
+			*rtype.At[int64](numRegs, inst.a) = min(*rtype.At[int64](numRegs, inst.b), *rtype.At[int64](numRegs, inst.c))
 		case opMax:
-			*rtype.At[int64](nregs, i.a) = max(*rtype.At[int64](nregs, i.b), *rtype.At[int64](nregs, i.c))
+			*rtype.At[int64](numRegs, inst.a) = max(*rtype.At[int64](numRegs, inst.b), *rtype.At[int64](numRegs, inst.c))
 		case opDiv:
 			t.pc = rtype.Address(ip)
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) / *rtype.At[int64](nregs, i.c)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) / *rtype.At[int64](numRegs, inst.c)
 		case opDivU:
 			t.pc = rtype.Address(ip)
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) / *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) / *rtype.At[uint64](numRegs, inst.c)
 		case opRem:
 			t.pc = rtype.Address(ip)
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) % *rtype.At[int64](nregs, i.c)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) % *rtype.At[int64](numRegs, inst.c)
 		case opRemU:
 			t.pc = rtype.Address(ip)
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) % *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) % *rtype.At[uint64](numRegs, inst.c)
 		case opShl:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) << *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) << *rtype.At[uint64](numRegs, inst.c)
 		case opShr:
-			*rtype.At[int64](nregs, i.a) = *rtype.At[int64](nregs, i.b) >> *rtype.At[uint64](nregs, i.c)
+			*rtype.At[int64](numRegs, inst.a) = *rtype.At[int64](numRegs, inst.b) >> *rtype.At[uint64](numRegs, inst.c)
 		case opShrU:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) >> *rtype.At[uint64](nregs, i.c)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) >> *rtype.At[uint64](numRegs, inst.c)
 		case opNeg:
-			*rtype.At[uint64](nregs, i.a) = -*rtype.At[uint64](nregs, i.b)
+			*rtype.At[uint64](numRegs, inst.a) = -*rtype.At[uint64](numRegs, inst.b)
 		case opNot:
-			*rtype.At[uint64](nregs, i.a) = ^*rtype.At[uint64](nregs, i.b)
+			*rtype.At[uint64](numRegs, inst.a) = ^*rtype.At[uint64](numRegs, inst.b)
 		case opNotBool:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) ^ 1
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) ^ 1
 		case opExtI8:
-			*rtype.At[uint64](nregs, i.a) = uint64(int8(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(int8(*rtype.At[uint64](numRegs, inst.b)))
 		case opExtI16:
-			*rtype.At[uint64](nregs, i.a) = uint64(int16(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(int16(*rtype.At[uint64](numRegs, inst.b)))
 		case opExtI32:
-			*rtype.At[uint64](nregs, i.a) = uint64(int32(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(int32(*rtype.At[uint64](numRegs, inst.b)))
 		case opExtU8:
-			*rtype.At[uint64](nregs, i.a) = uint64(uint8(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(uint8(*rtype.At[uint64](numRegs, inst.b)))
 		case opExtU16:
-			*rtype.At[uint64](nregs, i.a) = uint64(uint16(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(uint16(*rtype.At[uint64](numRegs, inst.b)))
 		case opExtU32:
-			*rtype.At[uint64](nregs, i.a) = uint64(uint32(*rtype.At[uint64](nregs, i.b)))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(uint32(*rtype.At[uint64](numRegs, inst.b)))
 		case opCheckShift:
-			if *rtype.At[int64](nregs, i.a) < 0 {
+			if *rtype.At[int64](numRegs, inst.a) < 0 {
 				goto negativeShift
 			}
 
 		case chainAddKIndexLoadAddF:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) + uint64(int64(inst.c))
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case chainIndexLoadAddF:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			*rtype.At[uint64](nregs, i.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(x)*8))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.As[uint64](rtype.Add(*rtype.At[rtype.Pointer](ptrRegs, inst.b), int(index)*wordSize))
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case opAddF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) + *rtype.At[float64](nregs, i.c)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) + *rtype.At[float64](numRegs, inst.c)
 		case opSubF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) - *rtype.At[float64](nregs, i.c)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) - *rtype.At[float64](numRegs, inst.c)
 		case opMulF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) * *rtype.At[float64](nregs, i.c)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
 		case opDivF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) / *rtype.At[float64](nregs, i.c)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) / *rtype.At[float64](numRegs, inst.c)
 		case opNegF:
-			*rtype.At[float64](nregs, i.a) = -*rtype.At[float64](nregs, i.b)
+			*rtype.At[float64](numRegs, inst.a) = -*rtype.At[float64](numRegs, inst.b)
 		case opMinF:
-			*rtype.At[float64](nregs, i.a) = min(*rtype.At[float64](nregs, i.b), *rtype.At[float64](nregs, i.c))
+			*rtype.At[float64](numRegs, inst.a) = min(*rtype.At[float64](numRegs, inst.b), *rtype.At[float64](numRegs, inst.c))
 		case opMaxF:
-			*rtype.At[float64](nregs, i.a) = max(*rtype.At[float64](nregs, i.b), *rtype.At[float64](nregs, i.c))
+			*rtype.At[float64](numRegs, inst.a) = max(*rtype.At[float64](numRegs, inst.b), *rtype.At[float64](numRegs, inst.c))
 		case opSqrtF:
-			*rtype.At[float64](nregs, i.a) = math.Sqrt(*rtype.At[float64](nregs, i.b))
+			*rtype.At[float64](numRegs, inst.a) = math.Sqrt(*rtype.At[float64](numRegs, inst.b))
 		case opAbsF:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) &^ (1 << 63)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) &^ (1 << 63) // the sign bit
 		case opAddF32:
-			setFloat32(nregs, i.a, float32At(nregs, i.b)+float32At(nregs, i.c))
+			setFloat32(numRegs, inst.a, float32At(numRegs, inst.b)+float32At(numRegs, inst.c))
 		case opSubF32:
-			setFloat32(nregs, i.a, float32At(nregs, i.b)-float32At(nregs, i.c))
+			setFloat32(numRegs, inst.a, float32At(numRegs, inst.b)-float32At(numRegs, inst.c))
 		case opMulF32:
-			setFloat32(nregs, i.a, float32At(nregs, i.b)*float32At(nregs, i.c))
+			setFloat32(numRegs, inst.a, float32At(numRegs, inst.b)*float32At(numRegs, inst.c))
 		case opDivF32:
-			setFloat32(nregs, i.a, float32At(nregs, i.b)/float32At(nregs, i.c))
+			setFloat32(numRegs, inst.a, float32At(numRegs, inst.b)/float32At(numRegs, inst.c))
 		case opNegF32:
-			setFloat32(nregs, i.a, -float32At(nregs, i.b))
+			setFloat32(numRegs, inst.a, -float32At(numRegs, inst.b))
 		case opIntToFloat:
-			*rtype.At[float64](nregs, i.a) = float64(*rtype.At[int64](nregs, i.b))
+			*rtype.At[float64](numRegs, inst.a) = float64(*rtype.At[int64](numRegs, inst.b))
 		case opUintToFloat:
-			*rtype.At[float64](nregs, i.a) = float64(*rtype.At[uint64](nregs, i.b))
+			*rtype.At[float64](numRegs, inst.a) = float64(*rtype.At[uint64](numRegs, inst.b))
 		case opFloatToInt:
-			*rtype.At[int64](nregs, i.a) = int64(*rtype.At[float64](nregs, i.b))
+			*rtype.At[int64](numRegs, inst.a) = int64(*rtype.At[float64](numRegs, inst.b))
 		case opFloatToUint:
-			*rtype.At[uint64](nregs, i.a) = uint64(*rtype.At[float64](nregs, i.b))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(*rtype.At[float64](numRegs, inst.b))
 		case opFloat64To32:
-			setFloat32(nregs, i.a, float32(*rtype.At[float64](nregs, i.b)))
+			setFloat32(numRegs, inst.a, float32(*rtype.At[float64](numRegs, inst.b)))
 		case opFloat32To64:
-			*rtype.At[float64](nregs, i.a) = float64(float32At(nregs, i.b))
+			*rtype.At[float64](numRegs, inst.a) = float64(float32At(numRegs, inst.b))
+			// The conversions round each product, so that the processor cannot fuse it with a sum.
 		case opMulAddF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) + float64(*rtype.At[float64](nregs, i.c)**rtype.At[float64](nregs, i.d))
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) + float64(*rtype.At[float64](numRegs, inst.c)**rtype.At[float64](numRegs, inst.d))
 		case opMulSubF:
-			*rtype.At[float64](nregs, i.a) = float64(*rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c)) - *rtype.At[float64](nregs, i.d)
+			*rtype.At[float64](numRegs, inst.a) = float64(*rtype.At[float64](numRegs, inst.b)**rtype.At[float64](numRegs, inst.c)) - *rtype.At[float64](numRegs, inst.d)
 		case opSubMulF:
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) - float64(*rtype.At[float64](nregs, i.c)**rtype.At[float64](nregs, i.d))
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) - float64(*rtype.At[float64](numRegs, inst.c)**rtype.At[float64](numRegs, inst.d))
 		case opMul3F:
-			*rtype.At[float64](nregs, i.a) = float64(*rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c)) * *rtype.At[float64](nregs, i.d)
+			*rtype.At[float64](numRegs, inst.a) = float64(*rtype.At[float64](numRegs, inst.b)**rtype.At[float64](numRegs, inst.c)) * *rtype.At[float64](numRegs, inst.d)
 		case opMul3AddF:
-			x := float64(*rtype.At[float64](nregs, i.c)**rtype.At[float64](nregs, i.d)) * *rtype.At[float64](nregs, i.e)
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, i.b) + float64(x)
+			product1 := float64(*rtype.At[float64](numRegs, inst.c)**rtype.At[float64](numRegs, inst.d)) * *rtype.At[float64](numRegs, inst.e)
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, inst.b) + float64(product1)
 		case opMulMulAddF:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			*rtype.At[float64](nregs, i.a) = float64(x) + float64(y)
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			*rtype.At[float64](numRegs, inst.a) = float64(product1) + float64(product2)
 		case opMulMulSubF:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			*rtype.At[float64](nregs, i.a) = float64(x) - float64(y)
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			*rtype.At[float64](numRegs, inst.a) = float64(product1) - float64(product2)
 		case opMulMulSubAddF:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			*rtype.At[float64](nregs, i.a) = float64(x) - float64(y) + *rtype.At[float64](nregs, int32(i.x)*8)
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			*rtype.At[float64](numRegs, inst.a) = float64(product1) - float64(product2) + *rtype.At[float64](numRegs, int32(inst.x)*regSize)
 		case opMulAdd11F, opMulAdd12F, opMulAdd21F, opMulAdd22F:
-			x := *rtype.At[uint64](nregs, i.c)
-			if x >= *rtype.At[uint64](nregs, i.d) {
+			// sum + a[i]*b[j]. This instruction locates the first factor, and the next one has the
+			// second factor and the sum.
+			index := *rtype.At[uint64](numRegs, inst.c)
+			if index >= *rtype.At[uint64](numRegs, inst.d) {
 				goto indexOutOfRange
 			}
-			p := *rtype.At[rtype.Pointer](pregs, i.b)
-			if i.op >= opMulAdd21F { // the first factor is in an inner slice
-				row := rtype.As[sliceHeader](rtype.Add(p, int(x)*24))
-				x = *rtype.At[uint64](nregs, i.e)
-				if x >= row.len {
+			p := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if inst.op >= opMulAdd21F { // the first factor is in an inner slice
+				row := rtype.As[sliceHeader](rtype.Add(p, int(index)*sliceHeaderSize))
+				index = *rtype.At[uint64](numRegs, inst.e)
+				if index >= row.len {
 					goto rowIndexOutOfRange
 				}
 				p = row.data
 			}
-			v := *rtype.As[float64](rtype.Add(p, int(x)*8))
+			factor := *rtype.As[float64](rtype.Add(p, int(index)*wordSize))
 			ip = rtype.Add(ip, instrSize)
-			j := rtype.As[instr](ip)
-			x = *rtype.At[uint64](nregs, j.c)
-			if x >= *rtype.At[uint64](nregs, j.d) {
+			second := rtype.As[instr](ip)
+			index = *rtype.At[uint64](numRegs, second.c)
+			if index >= *rtype.At[uint64](numRegs, second.d) {
 				goto indexOutOfRange
 			}
-			p = *rtype.At[rtype.Pointer](pregs, j.b)
-			if j.op == opIndex2Load64 {
-				row := rtype.As[sliceHeader](rtype.Add(p, int(x)*24))
-				x = *rtype.At[uint64](nregs, j.e)
-				if x >= row.len {
+			p = *rtype.At[rtype.Pointer](ptrRegs, second.b)
+			if second.op == opIndex2Load64 { // the second factor is in an inner slice
+				row := rtype.As[sliceHeader](rtype.Add(p, int(index)*sliceHeaderSize))
+				index = *rtype.At[uint64](numRegs, second.e)
+				if index >= row.len {
 					goto rowIndexOutOfRange
 				}
 				p = row.data
 			}
-			*rtype.At[float64](nregs, i.a) = *rtype.At[float64](nregs, j.a) + float64(v**rtype.As[float64](rtype.Add(p, int(x)*8)))
+			*rtype.At[float64](numRegs, inst.a) = *rtype.At[float64](numRegs, second.a) + float64(factor**rtype.As[float64](rtype.Add(p, int(index)*wordSize)))
 
 		case opEq:
 			var v uint64
-			if *rtype.At[uint64](nregs, i.b) == *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) == *rtype.At[uint64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opNe:
 			var v uint64
-			if *rtype.At[uint64](nregs, i.b) != *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) != *rtype.At[uint64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLt:
 			var v uint64
-			if *rtype.At[int64](nregs, i.b) < *rtype.At[int64](nregs, i.c) {
+			if *rtype.At[int64](numRegs, inst.b) < *rtype.At[int64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLe:
 			var v uint64
-			if *rtype.At[int64](nregs, i.b) <= *rtype.At[int64](nregs, i.c) {
+			if *rtype.At[int64](numRegs, inst.b) <= *rtype.At[int64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLtU:
 			var v uint64
-			if *rtype.At[uint64](nregs, i.b) < *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) < *rtype.At[uint64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLeU:
 			var v uint64
-			if *rtype.At[uint64](nregs, i.b) <= *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) <= *rtype.At[uint64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opEqF:
 			var v uint64
-			if *rtype.At[float64](nregs, i.b) == *rtype.At[float64](nregs, i.c) {
+			if *rtype.At[float64](numRegs, inst.b) == *rtype.At[float64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLtF:
 			var v uint64
-			if *rtype.At[float64](nregs, i.b) < *rtype.At[float64](nregs, i.c) {
+			if *rtype.At[float64](numRegs, inst.b) < *rtype.At[float64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLeF:
 			var v uint64
-			if *rtype.At[float64](nregs, i.b) <= *rtype.At[float64](nregs, i.c) {
+			if *rtype.At[float64](numRegs, inst.b) <= *rtype.At[float64](numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opEqF32:
 			var v uint64
-			if float32At(nregs, i.b) == float32At(nregs, i.c) {
+			if float32At(numRegs, inst.b) == float32At(numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLtF32:
 			var v uint64
-			if float32At(nregs, i.b) < float32At(nregs, i.c) {
+			if float32At(numRegs, inst.b) < float32At(numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opLeF32:
 			var v uint64
-			if float32At(nregs, i.b) <= float32At(nregs, i.c) {
+			if float32At(numRegs, inst.b) <= float32At(numRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opEqPtr:
 			var v uint64
-			if *rtype.At[rtype.Pointer](pregs, i.b) == *rtype.At[rtype.Pointer](pregs, i.c) {
+			if *rtype.At[rtype.Pointer](ptrRegs, inst.b) == *rtype.At[rtype.Pointer](ptrRegs, inst.c) {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opIsNil:
 			var v uint64
-			if *rtype.At[rtype.Pointer](pregs, i.b) == nil {
+			if *rtype.At[rtype.Pointer](ptrRegs, inst.b) == nil {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opNotNil:
 			var v uint64
-			if *rtype.At[rtype.Pointer](pregs, i.b) != nil {
+			if *rtype.At[rtype.Pointer](ptrRegs, inst.b) != nil {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opEqStr, opLtStr, opLeStr:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			compareStrings(i, pregs, nregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			compareStrings(inst, ptrRegs, numRegs)
 			goto afterGoCall
 
 		// Jumps by operand a.
 		case opJump:
-			ip = rtype.Add(ip, int(i.a))
+			ip = rtype.Add(ip, int(inst.a))
 			goto next
 		case opJumpBack:
 			if t.run.stop.Load() {
 				goto stopRun
 			}
-			ip = rtype.Add(ip, int(i.a))
+			ip = rtype.Add(ip, int(inst.a))
 			goto next
 		case opIf:
-			if *rtype.At[uint64](nregs, i.b) != 0 {
+			if *rtype.At[uint64](numRegs, inst.b) != 0 {
 				goto takeJump
 			}
 		case opIfNot:
-			if *rtype.At[uint64](nregs, i.b) == 0 {
+			if *rtype.At[uint64](numRegs, inst.b) == 0 {
 				goto takeJump
 			}
 		case opIfEq:
-			if *rtype.At[uint64](nregs, i.b) == *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) == *rtype.At[uint64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfNe:
-			if *rtype.At[uint64](nregs, i.b) != *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) != *rtype.At[uint64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfLt:
-			if *rtype.At[int64](nregs, i.b) < *rtype.At[int64](nregs, i.c) {
+			if *rtype.At[int64](numRegs, inst.b) < *rtype.At[int64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfLe:
-			if *rtype.At[int64](nregs, i.b) <= *rtype.At[int64](nregs, i.c) {
+			if *rtype.At[int64](numRegs, inst.b) <= *rtype.At[int64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfLtU:
-			if *rtype.At[uint64](nregs, i.b) < *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) < *rtype.At[uint64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfLeU:
-			if *rtype.At[uint64](nregs, i.b) <= *rtype.At[uint64](nregs, i.c) {
+			if *rtype.At[uint64](numRegs, inst.b) <= *rtype.At[uint64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfEqK:
-			if *rtype.At[int64](nregs, i.b) == int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) == int64(inst.c) {
 				goto takeJump
 			}
 		case opIfNeK:
-			if *rtype.At[int64](nregs, i.b) != int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) != int64(inst.c) {
 				goto takeJump
 			}
 		case opIfLtK:
-			if *rtype.At[int64](nregs, i.b) < int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) < int64(inst.c) {
 				goto takeJump
 			}
 		case opIfLeK:
-			if *rtype.At[int64](nregs, i.b) <= int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) <= int64(inst.c) {
 				goto takeJump
 			}
 		case opIfGtK:
-			if *rtype.At[int64](nregs, i.b) > int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) > int64(inst.c) {
 				goto takeJump
 			}
 		case opIfGeK:
-			if *rtype.At[int64](nregs, i.b) >= int64(i.c) {
+			if *rtype.At[int64](numRegs, inst.b) >= int64(inst.c) {
 				goto takeJump
 			}
 		case opIfLtF:
-			if *rtype.At[float64](nregs, i.b) < *rtype.At[float64](nregs, i.c) {
+			if *rtype.At[float64](numRegs, inst.b) < *rtype.At[float64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfLeF:
-			if *rtype.At[float64](nregs, i.b) <= *rtype.At[float64](nregs, i.c) {
+			if *rtype.At[float64](numRegs, inst.b) <= *rtype.At[float64](numRegs, inst.c) {
 				goto takeJump
 			}
 		case opIfNotLtF:
-			if !(*rtype.At[float64](nregs, i.b) < *rtype.At[float64](nregs, i.c)) {
+			if !(*rtype.At[float64](numRegs, inst.b) < *rtype.At[float64](numRegs, inst.c)) {
 				goto takeJump
 			}
 		case opIfNotLeF:
-			if !(*rtype.At[float64](nregs, i.b) <= *rtype.At[float64](nregs, i.c)) {
+			if !(*rtype.At[float64](numRegs, inst.b) <= *rtype.At[float64](numRegs, inst.c)) {
 				goto takeJump
 			}
 		case opIfNormLe:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			if float64(x)+float64(y) <= *rtype.At[float64](nregs, int32(i.x)*8) {
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			if float64(product1)+float64(product2) <= *rtype.At[float64](numRegs, int32(inst.x)*regSize) {
 				goto takeJump
 			}
 		case opIfNormNotLe:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			if !(float64(x)+float64(y) <= *rtype.At[float64](nregs, int32(i.x)*8)) {
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			if !(float64(product1)+float64(product2) <= *rtype.At[float64](numRegs, int32(inst.x)*regSize)) {
 				goto takeJump
 			}
 		case opIfNormLt:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			if float64(x)+float64(y) < *rtype.At[float64](nregs, int32(i.x)*8) {
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			if float64(product1)+float64(product2) < *rtype.At[float64](numRegs, int32(inst.x)*regSize) {
 				goto takeJump
 			}
 		case opIfNormNotLt:
-			x, y := *rtype.At[float64](nregs, i.b)**rtype.At[float64](nregs, i.c), *rtype.At[float64](nregs, i.d)**rtype.At[float64](nregs, i.e)
-			if !(float64(x)+float64(y) < *rtype.At[float64](nregs, int32(i.x)*8)) {
+			product1 := *rtype.At[float64](numRegs, inst.b) * *rtype.At[float64](numRegs, inst.c)
+			product2 := *rtype.At[float64](numRegs, inst.d) * *rtype.At[float64](numRegs, inst.e)
+			if !(float64(product1)+float64(product2) < *rtype.At[float64](numRegs, int32(inst.x)*regSize)) {
 				goto takeJump
 			}
 		case opIfNil:
-			if *rtype.At[rtype.Pointer](pregs, i.b) == nil {
+			if *rtype.At[rtype.Pointer](ptrRegs, inst.b) == nil {
 				goto takeJump
 			}
 		case opIfCaptured:
-			if *rtype.As[uint64](*rtype.At[rtype.Pointer](pregs, i.b)) != 0 {
+			if *rtype.As[uint64](*rtype.At[rtype.Pointer](ptrRegs, inst.b)) != 0 {
 				goto takeJump
 			}
 		case opIfNotNil:
-			if *rtype.At[rtype.Pointer](pregs, i.b) != nil {
+			if *rtype.At[rtype.Pointer](ptrRegs, inst.b) != nil {
 				goto takeJump
 			}
 
 		case opAddKIfLt:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v < *rtype.At[int64](nregs, i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v < *rtype.At[int64](numRegs, inst.d) {
 				goto takeJump
 			}
 		case opAddKIfLe:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v <= *rtype.At[int64](nregs, i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v <= *rtype.At[int64](numRegs, inst.d) {
 				goto takeJump
 			}
 		case opAddIfLt:
-			v := *rtype.At[int64](nregs, i.e) + *rtype.At[int64](nregs, i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v < *rtype.At[int64](nregs, i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + *rtype.At[int64](numRegs, inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v < *rtype.At[int64](numRegs, inst.d) {
 				goto takeJump
 			}
 		case opAddIfLe:
-			v := *rtype.At[int64](nregs, i.e) + *rtype.At[int64](nregs, i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v <= *rtype.At[int64](nregs, i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + *rtype.At[int64](numRegs, inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v <= *rtype.At[int64](numRegs, inst.d) {
 				goto takeJump
 			}
 		case opAddKIfLtK:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v < int64(i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v < int64(inst.d) {
 				goto takeJump
 			}
 		case opAddKIfLeK:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v <= int64(i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v <= int64(inst.d) {
 				goto takeJump
 			}
 		case opAddKIfGtK:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v > int64(i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v > int64(inst.d) {
 				goto takeJump
 			}
 		case opAddKIfGeK:
-			v := *rtype.At[int64](nregs, i.e) + int64(i.c)
-			*rtype.At[int64](nregs, i.b) = v
-			if v >= int64(i.d) {
+			v := *rtype.At[int64](numRegs, inst.e) + int64(inst.c)
+			*rtype.At[int64](numRegs, inst.b) = v
+			if v >= int64(inst.d) {
 				goto takeJump
 			}
 
 		case chainAddKCall:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b) + uint64(int64(i.c))
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b) + uint64(int64(inst.c))
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case opCall:
-			callee, closure = c.callees[i.c], nil
+			callee, closure = code.callees[inst.c], nil
 			if callee.ready.Load() {
 				goto enterCallee
 			}
 			t.pc = rtype.Address(ip)
 			callee.compileOnce()
 			goto reload
-		case opInvoke:
+		case opInvoke: // the fast way, for a method that the site has cached and a simple receiver
 			{
-				w := rtype.At[[2]rtype.Pointer](pregs, i.d)
-				s := c.invokeSites[i.c]
-				known := s.cached.Load()
-				if known == nil {
+				iface := rtype.At[[2]rtype.Pointer](ptrRegs, inst.d) // the type word and the data word
+				site := code.invokeSites[inst.c]
+				cached := site.cached.Load()
+				if cached == nil {
 					goto dynamicCall
 				}
-				var x *invokeTarget
-				for k := range *known {
-					if (*known)[k].typeWord == w[0] {
-						x = &(*known)[k]
+				var method *invokeTarget
+				for k := range *cached {
+					if (*cached)[k].typeWord == iface[0] {
+						method = &(*cached)[k]
 						break
 					}
 				}
-				if x == nil {
+				if method == nil {
 					goto dynamicCall
 				}
-				switch x.recv {
+				// Copy the receiver behind the arguments, to pointer register e and the numbers.
+				switch method.recv {
 				case recvPointer:
-					*rtype.At[rtype.Pointer](pregs, i.e) = w[1]
+					*rtype.At[rtype.Pointer](ptrRegs, inst.e) = iface[1]
 				case recvNumber:
-					*rtype.At[uint64](nregs, (i.b+s.argSize.num)*8) = *rtype.As[uint64](w[1])
+					*rtype.At[uint64](numRegs, (inst.b+site.argSize.num)*regSize) = *rtype.As[uint64](iface[1])
 				case recvPointerFirst:
-					*rtype.At[rtype.Pointer](pregs, i.e) = *rtype.As[rtype.Pointer](w[1])
-					for k := range x.shape.size.num {
-						*rtype.At[uint64](nregs, (i.b+s.argSize.num+k)*8) = *rtype.At[uint64](w[1], 8+k*8)
+					*rtype.At[rtype.Pointer](ptrRegs, inst.e) = *rtype.As[rtype.Pointer](iface[1])
+					for k := range method.shape.size.num {
+						*rtype.At[uint64](numRegs, (inst.b+site.argSize.num+k)*regSize) = *rtype.At[uint64](iface[1], wordSize+k*wordSize)
 					}
 				case recvWords:
-					for k := range x.shape.size.num {
-						*rtype.At[uint64](nregs, (i.b+s.argSize.num+k)*8) = *rtype.At[uint64](w[1], k*8)
+					for k := range method.shape.size.num {
+						*rtype.At[uint64](numRegs, (inst.b+site.argSize.num+k)*regSize) = *rtype.At[uint64](iface[1], k*wordSize)
 					}
 				case recvEmpty: // nothing to copy
 				default:
 					goto dynamicCall
 				}
-				callee, closure = x.code, nil
+				callee, closure = method.code, nil
 				goto enterCallee
 			}
 		case chainLoadMoveCallValue:
-			m := *rtype.At[rtype.Pointer](pregs, i.b)
-			if m == nil {
+			addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if addr == nil {
 				goto nilPointer
 			}
-			*rtype.At[rtype.Pointer](pregs, i.a) = *rtype.At[rtype.Pointer](m, i.c)
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = *rtype.At[rtype.Pointer](addr, inst.c)
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case chainMoveCallValue:
-			*rtype.At[uint64](nregs, i.a) = *rtype.At[uint64](nregs, i.b)
+			*rtype.At[uint64](numRegs, inst.a) = *rtype.At[uint64](numRegs, inst.b)
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
-		case opCallValue:
+		case opCallValue: // the fast way, for a function of the VM that is compiled already
 			{
-				value := *rtype.At[rtype.Pointer](pregs, i.c)
+				value := *rtype.At[rtype.Pointer](ptrRegs, inst.c)
 				if value == nil {
 					goto dynamicCall
 				}
-				if !rtype.IsWordFunc(value) && !rtype.IsReflectFunc(value) {
+				if !rtype.IsWordFunc(value) && !rtype.IsReflectFunc(value) { // native code has made the value
 					goto dynamicCall
 				}
 				closure = rtype.As[rtype.Func](value)
@@ -943,66 +967,66 @@ next: // execute the instruction at ip
 				goto enterCallee
 			}
 		case chainLeaveBody:
-			*rtype.As[int64](*rtype.At[rtype.Pointer](pregs, i.a)) = int64(i.b)
+			*rtype.As[int64](*rtype.At[rtype.Pointer](ptrRegs, inst.a)) = int64(inst.b)
 			ip = rtype.Add(ip, instrSize)
-			i = rtype.As[instr](ip)
+			inst = rtype.As[instr](ip)
 			fallthrough
 		case chainConstReturn:
-			*rtype.At[uint64](nregs, i.a) = uint64(int64(i.b))
+			*rtype.At[uint64](numRegs, inst.a) = uint64(int64(inst.b))
 			fallthrough // opReturn does not use ip
 		case opReturn:
-			if f.flags != 0 { // most frames have no flags
+			if fr.flags != 0 { // most frames have no flags
 				goto leaveFlaggedFrame
 			}
 			t.top--
-			f = rtype.Neighbor(f, -1)
-			c = f.code
-			ip = rtype.Add(c.start, f.pc)
-			pregs = rtype.PointerTo(rtype.Element(t.ptrs, f.firstPtr))
-			nregs = rtype.PointerTo(rtype.Element(t.nums, f.firstNum))
+			fr = rtype.Neighbor(fr, -1)
+			code = fr.code
+			ip = rtype.Add(code.start, fr.pc)
+			ptrRegs = rtype.PointerTo(rtype.Element(t.ptrs, fr.firstPtr))
+			numRegs = rtype.PointerTo(rtype.Element(t.nums, fr.firstNum))
 			goto next
 		case opRunDefers:
 			t.pc = rtype.Address(ip)
-			switch t.startNextDefer(c) {
+			switch t.startNextDefer(code) {
 			case noDefer:
 				goto nextInstr
 			case deferFramePushed:
 				goto enterFrame
 			}
-			goto reload
+			goto reload // nativeDeferDone: the same instruction starts the next deferred call
 		case opGoFunc:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			c.goFuncs[i.a](t, pregs, nregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			code.goFuncs[inst.a](t, ptrRegs, numRegs)
 			goto afterGoCall
 		case opCallMath, opCallRandom:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			v := c.numerics[i.e](*rtype.At[rtype.Pointer](pregs, i.d), *rtype.At[uint64](nregs, i.b), *rtype.At[uint64](nregs, i.c))
-			// N a = v, with nregs and ip read from memory, because a call has come in between.
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			v := code.numerics[inst.e](*rtype.At[rtype.Pointer](ptrRegs, inst.d), *rtype.At[uint64](numRegs, inst.b), *rtype.At[uint64](numRegs, inst.c))
+			// After the call, numRegs (saved[2]) and ip (saved[0]) must come from memory.
 			*rtype.At[uint64](saved[2], rtype.As[instr](saved[0]).a) = v
 			goto afterGoCall
 		case opConcat:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			concat(t, i, int32(i.x), pregs, nregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			concat(t, inst, int32(inst.x), ptrRegs, numRegs)
 			goto afterGoCall
 		case opIsType:
-			ty := *rtype.At[rtype.Pointer](pregs, i.b)
-			if i.x != 0 {
-				ty = rtype.ItabType(ty)
+			dynType := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+			if inst.x != 0 { // the type word is an itab
+				dynType = rtype.ItabType(dynType)
 			}
 			var v uint64
-			if ty == c.types[i.d].runtimeType {
+			if dynType == code.types[inst.d].runtimeType {
 				v = 1
 			}
-			*rtype.At[uint64](nregs, i.a) = v
+			*rtype.At[uint64](numRegs, inst.a) = v
 		case opItabType:
-			*rtype.At[rtype.Pointer](pregs, i.a) = rtype.ItabType(*rtype.At[rtype.Pointer](pregs, i.b))
+			*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.ItabType(*rtype.At[rtype.Pointer](ptrRegs, inst.b))
 		case opLenMap:
 			t.pc = rtype.Address(ip)
-			saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-			mapLen(i, pregs, nregs)
+			saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+			mapLen(inst, ptrRegs, numRegs)
 			goto afterGoCall
 		default:
 			goto unknownOp
@@ -1014,8 +1038,8 @@ enterCallee: // call callee, whose arguments are in place
 		if t.run.stop.Load() {
 			goto stopRun
 		}
-		i, top := rtype.As[instr](ip), t.top
-		p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
+		inst, top := rtype.As[instr](ip), t.top
+		firstPtr, firstNum := fr.firstPtr+int(inst.a), fr.firstNum+int(inst.b)
 		// Deep in a recursion, a function whose frame has grown through inlining runs its fallback,
 		// a second compilation with a small frame.
 		if top >= deepStack && callee.isWideRecursion {
@@ -1025,41 +1049,41 @@ enterCallee: // call callee, whose arguments are in place
 			}
 			callee = compact.code
 		}
-		if p+callee.needPtrs > t.ptrEnd || n+callee.needNums > t.numEnd || top+2 > len(t.frames) { // !t.hasRoom
+		if firstPtr+callee.needPtrs > t.ptrEnd || firstNum+callee.needNums > t.numEnd || top+2 > len(t.frames) { // !t.hasRoom, written out
 			goto prepareCallee
 		}
 		// A panic runs this wrapper as a deferred call, and the wrapped function must be able to
 		// recover that panic.
-		if f.deferPanic != nil && f.code.isWrapper {
+		if fr.deferPanic != nil && fr.code.isWrapper {
 			goto prepareCallee
 		}
-		f.pc = int(rtype.Address(ip)-f.code.base) + instrSize
+		fr.pc = int(rtype.Address(ip)-fr.code.startAddr) + instrSize
 		t.top = top + 1
-		f = rtype.Neighbor(f, 1)
-		f.code, f.firstPtr, f.firstNum = callee, p, n
-		pregs, nregs = rtype.Add(pregs, int(i.a)*8), rtype.Add(nregs, int(i.b)*8)
-		c, ip = callee, callee.start
-		if closure != nil {
-			captured := rtype.Add(pregs, int(c.paramSize.ptr)*8)
+		fr = rtype.Neighbor(fr, 1)
+		fr.code, fr.firstPtr, fr.firstNum = callee, firstPtr, firstNum
+		ptrRegs, numRegs = rtype.Add(ptrRegs, int(inst.a)*regSize), rtype.Add(numRegs, int(inst.b)*regSize)
+		code, ip = callee, callee.start
+		if closure != nil { // the captured variables follow the parameters
+			captured := rtype.Add(ptrRegs, int(code.paramSize.ptr)*regSize)
 			for k, p := range closure.Ptrs {
-				*rtype.As[rtype.Pointer](rtype.Add(captured, k*8)) = p
+				*rtype.As[rtype.Pointer](rtype.Add(captured, k*regSize)) = p
 			}
 			for k, n := range closure.Nums {
-				*rtype.At[uint64](nregs, (c.paramSize.num+int32(k))*8) = n
+				*rtype.At[uint64](numRegs, (code.paramSize.num+int32(k))*regSize) = n
 			}
 		}
 		goto next
 	}
-prepareCallee: // the same, if the callee needs more registers, other code or a panic to recover
+prepareCallee: // the slow form of enterCallee, if the callee needs more registers, other code or a panic to recover
 	{
-		i := rtype.As[instr](ip)
+		inst := rtype.As[instr](ip)
 		t.pc = rtype.Address(ip)
-		t.pushCallee(target{callee, closure}, f.firstPtr+int(i.a), f.firstNum+int(i.b))
+		t.pushCallee(callTarget{code: callee, closure: closure}, fr.firstPtr+int(inst.a), fr.firstNum+int(inst.b))
 		goto enterFrame
 	}
 leaveFlaggedFrame: // return from a frame that has flags
 	{
-		flags := f.flags
+		flags := fr.flags
 		t.pop()
 		if flags&flagReturnsToGo != 0 {
 			return exitReturned
@@ -1071,19 +1095,21 @@ leaveFlaggedFrame: // return from a frame that has flags
 	}
 dynamicCall: // call a function value or a method in the general way
 	t.pc = rtype.Address(ip)
-	if t.callDynamic(f.code, rtype.As[instr](ip), pregs, nregs) {
+	if t.callDynamic(fr.code, rtype.As[instr](ip), ptrRegs, numRegs) {
 		goto enterFrame
 	}
 	goto nextInstr
 takeJump: // jump to the target of the current instruction
 	{
-		d := rtype.As[instr](ip).a
-		if d <= 0 { // a single condition with && would compile to more instructions
+		distance := rtype.As[instr](ip).a
+		// A loop must notice that its run is stopped. A single condition with && would compile to
+		// more instructions.
+		if distance <= 0 {
 			if t.run.stop.Load() {
 				goto stopRun
 			}
 		}
-		ip = rtype.Add(ip, int(d))
+		ip = rtype.Add(ip, int(distance))
 		goto next
 	}
 stopRun:
@@ -1093,8 +1119,8 @@ afterGoCall: // continue after an instruction that has called a Go function
 	if t.registersMoved {
 		goto nextInstr
 	}
-	ip, pregs, nregs, c = saved[0], saved[1], saved[2], savedCode[0]
-	f = rtype.Element(t.frames, t.top)
+	ip, ptrRegs, numRegs, code = saved[0], saved[1], saved[2], savedCode[0]
+	fr = rtype.Element(t.frames, t.top)
 advance: // continue with the instruction after ip
 	// This must be the last jump to next in the source. The Go compiler then puts it directly
 	// before that label, and each instruction takes one jump less.
@@ -1104,7 +1130,7 @@ nextInstr: // continue after the instruction at t.pc
 	t.pc += instrSize
 	goto reload
 enterFrame: // start with the first instruction of the frame that has just been pushed
-	t.pc = t.frames[t.top].code.base
+	t.pc = t.frames[t.top].code.startAddr
 	goto reload
 nilPointer:
 	t.pc = rtype.Address(ip)
@@ -1112,16 +1138,16 @@ nilPointer:
 	return exitPanicked
 indexOutOfRange:
 	t.pc = rtype.Address(ip)
-	panicIndex(rtype.As[instr](ip), nregs)
+	panicIndex(rtype.As[instr](ip), numRegs)
 	return exitPanicked
 rowIndexOutOfRange:
 	t.pc = rtype.Address(ip)
-	panicRowIndex(rtype.As[instr](ip), pregs, nregs)
+	panicRowIndex(rtype.As[instr](ip), ptrRegs, numRegs)
 	return exitPanicked
-growSlice:
+growSlice: // append to a slice without free capacity
 	t.pc = rtype.Address(ip)
-	saved[0], saved[1], saved[2], savedCode[0] = ip, pregs, nregs, c
-	t.growAndAppend(c, rtype.As[instr](ip), pregs, nregs)
+	saved[0], saved[1], saved[2], savedCode[0] = ip, ptrRegs, numRegs, code
+	t.growAndAppend(code, rtype.As[instr](ip), ptrRegs, numRegs)
 	goto afterGoCall
 negativeShift:
 	t.pc = rtype.Address(ip)
@@ -1131,94 +1157,103 @@ unknownOp:
 }
 
 // panicIndex panics like the Go runtime if the index of an instruction is out of range.
-func panicIndex(i *instr, nregs rtype.Pointer) {
-	l := uint64(i.d)
-	if !i.indexesArray() {
-		l = *rtype.At[uint64](nregs, i.d)
+func panicIndex(inst *instr, numRegs rtype.Pointer) {
+	length := uint64(inst.d)
+	if !inst.indexesArray() {
+		length = *rtype.At[uint64](numRegs, inst.d)
 	}
-	// Bit 0 of operand x is set if the index is unsigned. Bit 1 is the same for a second index.
-	panic(rtype.BoundsError(*rtype.At[uint64](nregs, i.c), i.x&1 == 0, int(l), rtype.BoundsIndex))
+	signed := inst.x&flagUnsignedIndex == 0
+	panic(rtype.BoundsError(*rtype.At[uint64](numRegs, inst.c), signed, int(length), rtype.BoundsIndex))
 }
 
-// panicRowIndex does the same for the second index of an instruction.
-func panicRowIndex(i *instr, pregs, nregs rtype.Pointer) {
-	row := rtype.As[sliceHeader](rtype.Add(*rtype.At[rtype.Pointer](pregs, i.b), int(*rtype.At[uint64](nregs, i.c))*24))
-	panic(rtype.BoundsError(*rtype.At[uint64](nregs, i.e), i.x&2 == 0, int(row.len), rtype.BoundsIndex))
+// panicRowIndex is panicIndex for j in m[i][j].
+func panicRowIndex(inst *instr, ptrRegs, numRegs rtype.Pointer) {
+	rows, rowIndex := *rtype.At[rtype.Pointer](ptrRegs, inst.b), *rtype.At[uint64](numRegs, inst.c)
+	row := rtype.As[sliceHeader](rtype.Add(rows, int(rowIndex)*sliceHeaderSize))
+	signed := inst.x&flagUnsignedInnerIndex == 0
+	panic(rtype.BoundsError(*rtype.At[uint64](numRegs, inst.e), signed, int(row.len), rtype.BoundsIndex))
 }
 
-func newValue(c *funcCode, i *instr, pregs rtype.Pointer) {
-	*rtype.At[rtype.Pointer](pregs, i.a) = rtype.New(c.types[i.b].runtimeType)
+// newValue executes opNew.
+func newValue(code *funcCode, inst *instr, ptrRegs rtype.Pointer) {
+	*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.New(code.types[inst.b].runtimeType)
 }
 
-func mapLen(i *instr, pregs, nregs rtype.Pointer) {
-	*rtype.At[uint64](nregs, i.a) = uint64(rtype.MapLen(*rtype.At[rtype.Pointer](pregs, i.b)))
+// mapLen executes opLenMap.
+func mapLen(inst *instr, ptrRegs, numRegs rtype.Pointer) {
+	*rtype.At[uint64](numRegs, inst.a) = uint64(rtype.MapLen(*rtype.At[rtype.Pointer](ptrRegs, inst.b)))
 }
 
-func compareStrings(i *instr, pregs, nregs rtype.Pointer) {
-	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, i.e)
-	switch i.op {
+// compareStrings executes opEqStr, opLtStr and opLeStr.
+func compareStrings(inst *instr, ptrRegs, numRegs rtype.Pointer) {
+	left, right := stringAtOffsets(ptrRegs, numRegs, inst.b, inst.c), stringAtOffsets(ptrRegs, numRegs, inst.d, inst.e)
+	switch inst.op {
 	case opEqStr:
-		setBool(nregs, i.a, a == b)
+		setBool(numRegs, inst.a, left == right)
 	case opLtStr:
-		setBool(nregs, i.a, a < b)
+		setBool(numRegs, inst.a, left < right)
 	default:
-		setBool(nregs, i.a, a <= b)
+		setBool(numRegs, inst.a, left <= right)
 	}
 }
 
-// loadBoxed copies a boxed value from memory.
-func loadBoxed(c *funcCode, i *instr, pregs rtype.Pointer) {
-	m := *rtype.At[rtype.Pointer](pregs, i.b)
-	if m == nil {
+// loadBoxed executes opLoadBoxed: it copies a value that is too large for registers to the heap.
+func loadBoxed(code *funcCode, inst *instr, ptrRegs rtype.Pointer) {
+	addr := *rtype.At[rtype.Pointer](ptrRegs, inst.b)
+	if addr == nil {
 		panicNilDereference()
 	}
-	ty := c.types[i.d].runtimeType
-	box := rtype.New(ty)
-	rtype.Move(ty, box, rtype.Add(m, int(i.c)))
-	*rtype.At[rtype.Pointer](pregs, i.a) = box
+	typ := code.types[inst.d].runtimeType
+	box := rtype.New(typ)
+	rtype.Move(typ, box, rtype.Add(addr, int(inst.c)))
+	*rtype.At[rtype.Pointer](ptrRegs, inst.a) = box
 }
 
 // concat executes opConcat. Number register rightLen has the length of the second string.
-func concat(t *thread, i *instr, rightLen int32, pregs, nregs rtype.Pointer) {
-	a, b := stringAtOffsets(pregs, nregs, i.b, i.c), stringAtOffsets(pregs, nregs, i.d, rightLen*8)
-	if int64(len(a))+int64(len(b)) > t.machine.limits.Memory {
+func concat(t *thread, inst *instr, rightLen int32, ptrRegs, numRegs rtype.Pointer) {
+	left, right := stringAtOffsets(ptrRegs, numRegs, inst.b, inst.c), stringAtOffsets(ptrRegs, numRegs, inst.d, rightLen*regSize)
+	if int64(len(left))+int64(len(right)) > t.machine.limits.Memory {
 		panic(&ResourceError{What: "size of a string in bytes", Limit: t.machine.limits.Memory})
 	}
-	s := a + b
-	*rtype.At[rtype.Pointer](pregs, i.a), *rtype.At[uint64](nregs, i.e) = rtype.StringData(s), uint64(len(s))
+	joined := left + right
+	*rtype.At[rtype.Pointer](ptrRegs, inst.a) = rtype.StringData(joined)
+	*rtype.At[uint64](numRegs, inst.e) = uint64(len(joined))
 }
 
 // callDynamic calls a function value or a method of an interface. It returns true if it has pushed
 // a frame for a VM function, and false if it has called a native function.
-func (t *thread) callDynamic(c *funcCode, i *instr, pregs, nregs rtype.Pointer) bool {
+func (t *thread) callDynamic(code *funcCode, inst *instr, ptrRegs, numRegs rtype.Pointer) (pushedFrame bool) {
 	t.checkStop()
-	var callee target
-	if i.op == opCallValue {
-		if t.callNativeValue(c, i, pregs, nregs) {
+	var callee callTarget
+	if inst.op == opCallValue {
+		if t.callNativeValue(code, inst, ptrRegs, numRegs) {
 			return false
 		}
-		callee = t.funcTarget(c.types[i.d], *rtype.At[rtype.Pointer](pregs, i.c))
+		callee = t.funcTarget(code.types[inst.d], *rtype.At[rtype.Pointer](ptrRegs, inst.c))
 	} else {
-		callee, _ = t.methodTarget(c.invokeSites[i.c], rtype.Add(pregs, int(i.d)), rtype.Add(pregs, int(i.a)*8), rtype.Add(nregs, int(i.b)*8))
+		iface, args := rtype.Add(ptrRegs, int(inst.d)), regs{ptr: inst.a, num: inst.b}
+		callee, _ = t.methodTarget(code.invokeSites[inst.c], iface, args.ptrAddr(ptrRegs), args.numAddr(numRegs))
 	}
-	f := &t.frames[t.top]
-	p, n := f.firstPtr+int(i.a), f.firstNum+int(i.b)
+	fr := &t.frames[t.top]
+	firstPtr, firstNum := fr.firstPtr+int(inst.a), fr.firstNum+int(inst.b)
 	if callee.code.native != nil {
-		t.callNative(callee, p, n)
+		t.callNative(callee, firstPtr, firstNum)
 		return false
 	}
-	t.pushCallee(callee, p, n)
+	t.pushCallee(callee, firstPtr, firstNum)
 	return true
 }
 
 // pushCallee adds the frame for the call instruction at t.pc.
-func (t *thread) pushCallee(callee target, p, n int) {
-	f := &t.frames[t.top]
-	f.pc = int(t.pc-f.code.base) + instrSize
-	pan, inWrapper := f.deferPanic, f.code.isWrapper
-	g := t.push(callee, p, n)
-	if pan != nil && inWrapper {
-		g.deferPanic, g.flags = pan, flagMustClear
+func (t *thread) pushCallee(callee callTarget, firstPtr, firstNum int) {
+	caller := &t.frames[t.top]
+	caller.pc = int(t.pc-caller.code.startAddr) + instrSize
+	// If a panic runs a wrapper as a deferred call, the wrapped function may recover that panic.
+	// push can move the frames, so these fields are read first.
+	deferPanic, inWrapper := caller.deferPanic, caller.code.isWrapper
+	pushed := t.push(callee, firstPtr, firstNum)
+	if deferPanic != nil && inWrapper {
+		pushed.deferPanic, pushed.flags = deferPanic, flagMustClear
 	}
 }
 
@@ -1230,43 +1265,18 @@ const (
 )
 
 // startNextDefer starts the next deferred call of the innermost frame.
-func (t *thread) startNextDefer(c *funcCode) int {
-	f := &t.frames[t.top]
-	d := f.popDefer()
-	if d == nil {
+func (t *thread) startNextDefer(code *funcCode) int {
+	fr := &t.frames[t.top]
+	call := fr.popDefer()
+	if call == nil {
 		return noDefer
 	}
-	f.pc = int(t.pc - c.base) // the same instruction runs the next deferred call
-	p, n := t.placeArguments(d)
-	if d.target.code.native != nil {
-		t.callNative(d.target, p, n)
+	fr.pc = int(t.pc - code.startAddr) // the same instruction runs the next deferred call
+	firstPtr, firstNum := t.placeArguments(call)
+	if call.target.code.native != nil {
+		t.callNative(call.target, firstPtr, firstNum)
 		return nativeDeferDone
 	}
-	t.push(d.target, p, n).flags = flagDeferred // the caller's pc stays at opRunDefers
+	t.push(call.target, firstPtr, firstNum).flags = flagDeferred // the caller's pc stays at opRunDefers
 	return deferFramePushed
-}
-
-// stringHeader is the layout of a string in memory.
-type stringHeader struct {
-	data rtype.Pointer
-	len  uint64
-}
-
-func float32At(nregs rtype.Pointer, off int32) float32 { return *rtype.At[float32](nregs, off) }
-
-// setFloat32 stores the bits of a float32 in a number register. The upper half is zero.
-func setFloat32(nregs rtype.Pointer, off int32, v float32) {
-	*rtype.At[uint64](nregs, off) = uint64(math.Float32bits(v))
-}
-
-func setBool(nregs rtype.Pointer, off int32, v bool) {
-	var x uint64
-	if v {
-		x = 1
-	}
-	*rtype.At[uint64](nregs, off) = x
-}
-
-func stringAtOffsets(pregs, nregs rtype.Pointer, p, n int32) string {
-	return rtype.String(*rtype.At[rtype.Pointer](pregs, p), *rtype.At[uint64](nregs, n))
 }

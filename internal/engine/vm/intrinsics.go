@@ -14,37 +14,45 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// intrinsics contains the functions of native packages that the VM implements itself, by full name.
-// The VM needs its own version if a function prints, if it blocks and must be stoppable, if it
-// starts a goroutine, or if it is generic. An intrinsic finds its arguments at the start of pregs
-// and nregs, with the receiver last, and overwrites them with its results.
-var intrinsics map[string]func(m *Machine, fn *ssa.Function) nativeFunc
+// An intrinsic is the VM's own version of a function of a compiled package. The VM needs one if the
+// function prints, blocks and must be stoppable, starts a goroutine, or is generic. An intrinsic
+// finds its arguments, with the receiver last, in the first pointer registers and number registers
+// (ptrRegs and numRegs, counted separately), and overwrites them with its results.
+
+// intrinsicFactory returns the intrinsic for a function, or for an instance of a generic function.
+type intrinsicFactory func(m *Machine, fn *ssa.Function) nativeFunc
+
+// intrinsics contains all intrinsics, by the full name of the function that they replace. init
+// fills it, because intrinsics lead back to the compiler, which reads this map.
+var intrinsics map[string]intrinsicFactory
 
 func init() {
-	intrinsics = map[string]func(m *Machine, fn *ssa.Function) nativeFunc{
-		"fmt.Print":       sameForAll(printFn),
-		"fmt.Println":     sameForAll(printlnFn),
-		"fmt.Printf":      sameForAll(printfFn),
-		"os.Exit":         sameForAll(func(_ *thread, _, nregs rtype.Pointer) { panic(&ExitError{int(*rtype.At[int64](nregs, 0))}) }),
-		"runtime.Goexit":  sameForAll(func(*thread, rtype.Pointer, rtype.Pointer) { panic(goexitPanic{}) }),
-		"runtime.Gosched": sameForAll(func(t *thread, _, _ rtype.Pointer) { t.checkStop(); runtime.Gosched() }),
-		"time.Sleep":      sameForAll(sleep),
-		"(*sync.Mutex).Lock": sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.Mutex](nonNilReceiver(pregs)).TryLock)
+	intrinsics = map[string]intrinsicFactory{
+		"fmt.Print":       fixedIntrinsic(fmtPrint),
+		"fmt.Println":     fixedIntrinsic(fmtPrintln),
+		"fmt.Printf":      fixedIntrinsic(fmtPrintf),
+		"os.Exit":         fixedIntrinsic(osExit),
+		"runtime.Goexit":  fixedIntrinsic(func(*thread, rtype.Pointer, rtype.Pointer) { panic(goexitPanic{}) }),
+		"runtime.Gosched": fixedIntrinsic(gosched),
+		"time.Sleep":      fixedIntrinsic(sleep),
+		"(*sync.Mutex).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.lockOrStop(rtype.As[sync.Mutex](nonNilReceiver(ptrRegs)).TryLock)
 		}),
-		"(*sync.RWMutex).Lock": sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(pregs)).TryLock)
+		"(*sync.RWMutex).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryLock)
 		}),
-		"(*sync.RWMutex).RLock": sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(pregs)).TryRLock)
+		"(*sync.RWMutex).RLock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryRLock)
 		}),
-		"(*sync.rlocker).Lock": sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(pregs)).TryRLock)
+		"(*sync.rlocker).Lock": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.lockOrStop(rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).TryRLock)
 		}),
-		"(*sync.WaitGroup).Wait": sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-			t.wait(rtype.As[sync.WaitGroup](nonNilReceiver(pregs)).Wait)
+		"(*sync.WaitGroup).Wait": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.waitOrStop(rtype.As[sync.WaitGroup](nonNilReceiver(ptrRegs)).Wait)
 		}),
-		"(*sync.Cond).Wait":    sameForAll(func(t *thread, pregs, _ rtype.Pointer) { t.wait(rtype.As[sync.Cond](nonNilReceiver(pregs)).Wait) }),
+		"(*sync.Cond).Wait": fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+			t.waitOrStop(rtype.As[sync.Cond](nonNilReceiver(ptrRegs)).Wait)
+		}),
 		"(*sync.WaitGroup).Go": waitGroupGo,
 		"time.AfterFunc":       afterFunc,
 
@@ -53,58 +61,60 @@ func init() {
 		"context.WithDeadline":      withDeadline,
 		"context.WithDeadlineCause": withDeadline,
 
-		"maps.clone": sameForAll(cloneMap),
-		"runtime.GC": sameForAll(collectGarbage),
+		"maps.clone": fixedIntrinsic(cloneMap),
+		"runtime.GC": fixedIntrinsic(collectGarbage),
+
+		"sync.OnceValue":         onceValue,
+		"sync.OnceValues":        onceValue,
+		"errors.AsType":          errorsAsType,
+		"math/rand/v2.N":         randN,
+		"(*math/rand/v2.Rand).N": randN,
 	}
 	addRuntimeIntrinsics()
 	addSyncIntrinsics()
 	addSortIntrinsics()
-	intrinsics["sync.OnceValue"], intrinsics["sync.OnceValues"] = onceValue, onceValue
-	intrinsics["errors.AsType"] = errorsAsType
-	intrinsics["math/rand/v2.N"], intrinsics["(*math/rand/v2.Rand).N"] = randN, randN
-	for name, make := range atomicPointerMethods {
-		intrinsics["(*sync/atomic.Pointer[T])."+name] = make
+	for name, factory := range atomicPointerMethods {
+		intrinsics["(*sync/atomic.Pointer[T])."+name] = factory
 	}
 }
 
 // refusedFuncs contains functions whose results or effects would be wrong in the VM, by full name,
 // with the reason.
 var refusedFuncs = map[string]string{
-	"runtime.SetFinalizer":          memoryIsOther,
-	"runtime.AddCleanup":            memoryIsOther,
-	"runtime.MemProfile":            memoryIsOther,
-	"runtime.ReadMemStats":          memoryIsOther,
-	"runtime/debug.ReadGCStats":     memoryIsOther,
-	"testing.AllocsPerRun":          memoryIsOther,
-	"testing.Benchmark":             memoryIsOther,
-	"runtime.Stack":                 stackIsOther,
-	"runtime/debug.Stack":           stackIsOther,
-	"runtime/debug.PrintStack":      stackIsOther,
+	"runtime.SetFinalizer":          whyMemoryDiffers,
+	"runtime.AddCleanup":            whyMemoryDiffers,
+	"runtime.MemProfile":            whyMemoryDiffers,
+	"runtime.ReadMemStats":          whyMemoryDiffers,
+	"runtime/debug.ReadGCStats":     whyMemoryDiffers,
+	"testing.AllocsPerRun":          whyMemoryDiffers,
+	"testing.Benchmark":             whyMemoryDiffers,
+	"runtime.Stack":                 whyStackDiffers,
+	"runtime/debug.Stack":           whyStackDiffers,
+	"runtime/debug.PrintStack":      whyStackDiffers,
 	"runtime/debug.SetPanicOnFault": "the vm engine has no memory faults",
-	"testing.Main":                  endsProcess,
-	"(*testing.M).Run":              endsProcess,
-	"syscall.Exit":                  endsProcess,
-	"syscall.Mmap":                  addressSpace,
-	"syscall.Mprotect":              addressSpace,
-	"syscall.Munmap":                addressSpace,
+	"testing.Main":                  whyEndsProcess,
+	"(*testing.M).Run":              whyEndsProcess,
+	"syscall.Exit":                  whyEndsProcess,
+	"syscall.Mmap":                  whySharesMemory,
+	"syscall.Mprotect":              whySharesMemory,
+	"syscall.Munmap":                whySharesMemory,
 }
 
 const (
-	memoryIsOther = "the vm engine allocates and frees memory at other times than compiled code"
-	stackIsOther  = "the stack is the one of the vm engine, not of the program"
-	endsProcess   = "it would end the farm process"
-	addressSpace  = "it changes memory that the whole farm process uses"
+	whyMemoryDiffers = "the vm engine allocates and frees memory at other times than compiled code"
+	whyStackDiffers  = "the stack is the one of the vm engine, not of the program"
+	whyEndsProcess   = "it would end the farm process"
+	whySharesMemory  = "it changes memory that the whole farm process uses"
 )
 
-// sameForAll wraps an intrinsic that depends neither on the machine nor on the ssa function.
-func sameForAll(fn nativeFunc) func(*Machine, *ssa.Function) nativeFunc {
+// fixedIntrinsic wraps an intrinsic that depends neither on the machine nor on the ssa function.
+func fixedIntrinsic(fn nativeFunc) intrinsicFactory {
 	return func(*Machine, *ssa.Function) nativeFunc { return fn }
 }
 
-// nonNilReceiver returns the receiver of a method without parameters. It panics if the receiver is
-// nil.
-func nonNilReceiver(pregs rtype.Pointer) rtype.Pointer {
-	p := *rtype.At[rtype.Pointer](pregs, 0)
+// nonNilReceiver returns the receiver in the pointer register at ptrRegs, or panics if it is nil.
+func nonNilReceiver(ptrRegs rtype.Pointer) rtype.Pointer {
+	p := *rtype.At[rtype.Pointer](ptrRegs, 0)
 	if p == nil {
 		panicNilDereference()
 	}
@@ -117,42 +127,52 @@ func (t *thread) checkStop() {
 	}
 }
 
-func setPrintResults(pregs, nregs rtype.Pointer, n int, err error) {
-	*rtype.At[uint64](nregs, 0) = uint64(n)
-	setError(pregs, 0, err)
+func setPrintResults(ptrRegs, numRegs rtype.Pointer, n int, err error) {
+	*rtype.At[uint64](numRegs, 0) = uint64(n)
+	setError(ptrRegs, 0, err)
 }
 
 // setError stores an error in two pointer registers.
-func setError(pregs rtype.Pointer, at int32, err error) {
-	w := rtype.At[[2]rtype.Pointer](pregs, at*8)
-	w[0], w[1] = nil, nil
+func setError(ptrRegs rtype.Pointer, firstReg int32, err error) {
+	words := rtype.At[[2]rtype.Pointer](ptrRegs, firstReg*regSize)
+	words[0], words[1] = nil, nil
 	if err != nil {
-		ty, data := rtype.InterfaceWords(err)
-		w[0], w[1] = rtype.Itab(rtype.TypeOf(reflect.TypeFor[error]()), ty), data
+		dynType, data := rtype.InterfaceWords(err)
+		words[0], words[1] = rtype.Itab(rtype.TypeOf(reflect.TypeFor[error]()), dynType), data
 	}
 }
 
-func printFn(t *thread, pregs, nregs rtype.Pointer) {
-	n, err := fmt.Fprint(t.machine.options.Stdout, sliceAt[any](pregs, nregs, regs{})...)
-	setPrintResults(pregs, nregs, n, err)
+func fmtPrint(t *thread, ptrRegs, numRegs rtype.Pointer) {
+	n, err := fmt.Fprint(t.machine.options.Stdout, sliceAt[any](ptrRegs, numRegs, regs{})...)
+	setPrintResults(ptrRegs, numRegs, n, err)
 }
 
-func printlnFn(t *thread, pregs, nregs rtype.Pointer) {
-	n, err := fmt.Fprintln(t.machine.options.Stdout, sliceAt[any](pregs, nregs, regs{})...)
-	setPrintResults(pregs, nregs, n, err)
+func fmtPrintln(t *thread, ptrRegs, numRegs rtype.Pointer) {
+	n, err := fmt.Fprintln(t.machine.options.Stdout, sliceAt[any](ptrRegs, numRegs, regs{})...)
+	setPrintResults(ptrRegs, numRegs, n, err)
 }
 
-func printfFn(t *thread, pregs, nregs rtype.Pointer) {
-	// The format takes one register of each kind, so the arguments begin at regs{1, 1}.
-	n, err := fmt.Fprintf(t.machine.options.Stdout, stringAtOffsets(pregs, nregs, 0, 0), sliceAt[any](pregs, nregs, regs{1, 1})...)
-	setPrintResults(pregs, nregs, n, err)
+func fmtPrintf(t *thread, ptrRegs, numRegs rtype.Pointer) {
+	format := stringAt(ptrRegs, numRegs, regs{})
+	args := sliceAt[any](ptrRegs, numRegs, regs{ptr: 1, num: 1}) // after the format's data and length
+	n, err := fmt.Fprintf(t.machine.options.Stdout, format, args...)
+	setPrintResults(ptrRegs, numRegs, n, err)
 }
 
-func sleep(t *thread, _, nregs rtype.Pointer) {
-	x := time.NewTimer(time.Duration(*rtype.At[int64](nregs, 0)))
-	defer x.Stop()
+func osExit(_ *thread, _, numRegs rtype.Pointer) {
+	panic(&ExitError{Code: intAt(numRegs, regs{})})
+}
+
+func gosched(t *thread, _, _ rtype.Pointer) {
+	t.checkStop()
+	runtime.Gosched()
+}
+
+func sleep(t *thread, _, numRegs rtype.Pointer) {
+	timer := time.NewTimer(time.Duration(*rtype.At[int64](numRegs, 0)))
+	defer timer.Stop()
 	select {
-	case <-x.C:
+	case <-timer.C:
 	case <-t.run.stopped():
 		panic(stopPanic{})
 	}
@@ -160,57 +180,59 @@ func sleep(t *thread, _, nregs rtype.Pointer) {
 
 // lockOrStop tries repeatedly to get a lock. It does not use the blocking methods of package sync,
 // because nothing can stop a goroutine that waits in them.
-func (t *thread) lockOrStop(try func() bool) {
-	if try() {
+func (t *thread) lockOrStop(tryLock func() bool) {
+	if tryLock() {
 		return
 	}
+	// The first attempts only yield the processor. After them the goroutine counts as waiting for
+	// the deadlock detector, and sleeps for a time that doubles up to a millisecond.
+	const spinAttempts, maxDoublings = 20, 10
 	w := waiter{thread: t}
-	for i := 0; ; i++ {
-		// The first 20 attempts only yield the processor. After them the goroutine counts as
-		// waiting, and sleeps for up to a millisecond. lockTriedAt lets the deadlock detector see
-		// that the last attempt is recent.
-		moves := t.run.transitions.Load()
-		if try() {
+	for attempt := 0; ; attempt++ {
+		// lockTriedAt shows the detector whether anything has happened since the last attempt.
+		transitions := t.run.transitions.Load()
+		if tryLock() {
 			return
 		}
-		t.lockTriedAt.Store(moves)
-		if i < 20 {
+		t.lockTriedAt.Store(transitions)
+		if attempt < spinAttempts {
 			t.checkStop()
 			runtime.Gosched()
 			continue
 		}
-		if i == 20 {
+		if attempt == spinAttempts {
 			w.begin()
 			t.run.lockWaiters.Store(t, nil)
 			defer t.run.lockWaiters.Delete(t)
 			defer w.end()
 		}
-		x := time.NewTimer(min(time.Microsecond<<min(i-20, 10), time.Millisecond))
+		doublings := min(attempt-spinAttempts, maxDoublings)
+		timer := time.NewTimer(min(time.Microsecond<<doublings, time.Millisecond))
 		select {
-		case <-x.C:
+		case <-timer.C:
 		case <-w.alarm():
-			x.Stop()
+			timer.Stop()
 			w.answerAlarm()
 		}
 	}
 }
 
-// wait calls a blocking function in a new goroutine. If the run is stopped, it leaves that
+// waitOrStop calls a blocking function in a new goroutine. If the run is stopped, it leaves that
 // goroutine behind.
-func (t *thread) wait(wait func()) {
+func (t *thread) waitOrStop(blockingFunc func()) {
 	w := waiter{thread: t}
 	w.begin()
 	defer w.end()
 	done := make(chan any, 1)
 	go func() {
 		defer func() { done <- recover() }()
-		wait()
+		blockingFunc()
 	}()
 	for {
 		select {
-		case r := <-done:
-			if r != nil {
-				panic(r)
+		case panicValue := <-done:
+			if panicValue != nil {
+				panic(panicValue)
 			}
 			return
 		case <-w.alarm():
@@ -221,25 +243,25 @@ func (t *thread) wait(wait func()) {
 
 // callOfParameter returns a function that prepares the call of a func() for a new goroutine. That
 // func() is the last parameter of fn, and lies in the first pointer register.
-func callOfParameter(m *Machine, fn *ssa.Function) func(t *thread, pregs rtype.Pointer) *deferred {
+func callOfParameter(m *Machine, fn *ssa.Function) func(t *thread, ptrRegs rtype.Pointer) *savedCall {
 	params := fn.Signature.Params()
-	ft := m.typeOf(params.At(params.Len() - 1).Type())
-	return func(t *thread, pregs rtype.Pointer) *deferred {
-		p := *rtype.At[rtype.Pointer](pregs, 0)
-		if p == nil { // the new goroutine must panic, not its creator
-			return &deferred{target: target{code: nilFuncCode}}
+	funcType := m.typeOf(params.At(params.Len() - 1).Type())
+	return func(t *thread, ptrRegs rtype.Pointer) *savedCall {
+		funcValue := *rtype.At[rtype.Pointer](ptrRegs, 0)
+		if funcValue == nil { // the new goroutine must panic, not its creator
+			return &savedCall{target: callTarget{code: nilFuncCode}}
 		}
-		return &deferred{target: t.funcTarget(ft, p)}
+		return &savedCall{target: t.funcTarget(funcType, funcValue)}
 	}
 }
 
 // waitGroupGo implements WaitGroup.Go like a go statement.
 func waitGroupGo(m *Machine, fn *ssa.Function) nativeFunc {
 	prepare := callOfParameter(m, fn)
-	return func(t *thread, pregs, _ rtype.Pointer) {
-		call := prepare(t, pregs)
+	return func(t *thread, ptrRegs, _ rtype.Pointer) {
+		call := prepare(t, ptrRegs)
 		// The receiver comes after the func().
-		group := rtype.As[sync.WaitGroup](nonNilReceiver(rtype.Add(pregs, 8)))
+		group := rtype.As[sync.WaitGroup](nonNilReceiver(rtype.Add(ptrRegs, regSize)))
 		group.Add(1)
 		m.startGoroutine(t.run, call, group.Done)
 	}
@@ -249,94 +271,100 @@ func waitGroupGo(m *Machine, fn *ssa.Function) nativeFunc {
 // run has ended.
 func afterFunc(m *Machine, fn *ssa.Function) nativeFunc {
 	prepare := callOfParameter(m, fn)
-	return func(t *thread, pregs, nregs rtype.Pointer) {
-		call, r := prepare(t, pregs), t.run
+	return func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		call := prepare(t, ptrRegs)
+		r := t.run
 		r.mapUses.Store(sharedMapUses()) // a second goroutine may come, so check maps for races
-		r.timers.Add(1)                  // for ever, because the program can reset the timer at any time
-		x := time.AfterFunc(time.Duration(*rtype.At[int64](nregs, 0)), func() {
+		r.timers.Add(1)                  // turns deadlock detection off for ever, because the program can reset the timer
+		timer := time.AfterFunc(time.Duration(*rtype.At[int64](numRegs, 0)), func() {
 			if !r.stop.Load() {
-				m.startGoroutine(r, call, nil)
+				m.startGoroutine(r, call, nil /* done */)
 			}
 		})
-		*rtype.At[rtype.Pointer](pregs, 0) = rtype.PointerTo(x)
+		*rtype.At[rtype.Pointer](ptrRegs, 0) = rtype.PointerTo(timer)
 	}
 }
 
 // atomicPointerMethods contains the methods of sync/atomic.Pointer. Such a pointer consists of one
 // word in memory.
-var atomicPointerMethods = map[string]func(*Machine, *ssa.Function) nativeFunc{
-	"Load": sameForAll(func(_ *thread, pregs, _ rtype.Pointer) {
-		*rtype.At[rtype.Pointer](pregs, 0) = rtype.AtomicLoad(nonNilReceiver(pregs))
+var atomicPointerMethods = map[string]intrinsicFactory{
+	"Load": fixedIntrinsic(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		*rtype.At[rtype.Pointer](ptrRegs, 0) = rtype.AtomicLoad(nonNilReceiver(ptrRegs))
 	}),
-	"Store": sameForAll(func(_ *thread, pregs, _ rtype.Pointer) {
-		rtype.AtomicSwap(nonNilReceiver(rtype.Add(pregs, 8)), *rtype.At[rtype.Pointer](pregs, 0))
+	"Store": fixedIntrinsic(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		value, recv := pointerAt(ptrRegs, regs{}), nonNilReceiver(rtype.Add(ptrRegs, regSize))
+		rtype.AtomicSwap(recv, value)
 	}),
-	"Swap": sameForAll(func(_ *thread, pregs, _ rtype.Pointer) {
-		*rtype.At[rtype.Pointer](pregs, 0) = rtype.AtomicSwap(nonNilReceiver(rtype.Add(pregs, 8)), *rtype.At[rtype.Pointer](pregs, 0))
+	"Swap": fixedIntrinsic(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		value, recv := pointerAt(ptrRegs, regs{}), nonNilReceiver(rtype.Add(ptrRegs, regSize))
+		*rtype.At[rtype.Pointer](ptrRegs, 0) = rtype.AtomicSwap(recv, value)
 	}),
-	"CompareAndSwap": sameForAll(func(_ *thread, pregs, nregs rtype.Pointer) {
-		setBool(nregs, 0, rtype.AtomicCAS(nonNilReceiver(rtype.Add(pregs, 16)), *rtype.At[rtype.Pointer](pregs, 0), *rtype.At[rtype.Pointer](pregs, 8)))
+	"CompareAndSwap": fixedIntrinsic(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		old, value := pointerAt(ptrRegs, regs{}), pointerAt(ptrRegs, regs{ptr: 1})
+		recv := nonNilReceiver(rtype.Add(ptrRegs, 2*regSize))
+		setBool(numRegs, 0, rtype.AtomicCAS(recv, old, value))
 	}),
 }
 
 // cloneMap implements the function that maps.Clone calls. The map is in an interface value.
-func cloneMap(t *thread, pregs, _ rtype.Pointer) {
-	m := reflect.ValueOf(interfaceAt(pregs, 0, false))
+func cloneMap(t *thread, ptrRegs, _ rtype.Pointer) {
+	original := reflect.ValueOf(emptyInterfaceAt(ptrRegs, 0))
 	if t.run.mapUses.Load() != nil { // the run has several goroutines
-		defer t.beginMapUse(m.UnsafePointer(), false)() // a read
+		defer t.beginMapUse(original.UnsafePointer(), false /* write */)()
 	}
-	n := reflect.MakeMapWithSize(m.Type(), m.Len())
-	for it := m.MapRange(); it.Next(); {
-		n.SetMapIndex(it.Key(), it.Value())
+	clone := reflect.MakeMapWithSize(original.Type(), original.Len())
+	for it := original.MapRange(); it.Next(); {
+		clone.SetMapIndex(it.Key(), it.Value())
 	}
-	setEmptyInterface(pregs, 0, n.Interface())
+	setEmptyInterface(ptrRegs, 0, clone.Interface())
 }
 
 // collectGarbage implements runtime.GC. It first clears the registers of calls that have returned,
 // so that they keep nothing alive.
 func collectGarbage(t *thread, _, _ rtype.Pointer) {
-	p, _ := t.frameEnd()
-	clear(t.ptrs[p:])
+	firstUnused, _ := t.frameEnd()
+	clear(t.ptrs[firstUnused:])
 	runtime.GC()
 }
 
 // onceValue implements sync.OnceValue and sync.OnceValues.
 func onceValue(m *Machine, fn *ssa.Function) nativeFunc {
-	t := m.typeOf(fn.Signature.Params().At(0).Type())
-	return func(_ *thread, pregs, _ rtype.Pointer) {
-		var out []reflect.Value
-		f := *rtype.At[rtype.Pointer](pregs, 0)
-		call := sync.OnceFunc(func() { out = rtype.Value(t.runtimeType, rtype.PointerTo(&f)).Call(nil) })
-		*rtype.At[rtype.Pointer](pregs, 0) = rtype.PointerWord(reflect.MakeFunc(t.reflectType, func([]reflect.Value) []reflect.Value {
-			call()
-			return out
+	funcType := m.typeOf(fn.Signature.Params().At(0).Type())
+	return func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		var results []reflect.Value
+		funcValue := *rtype.At[rtype.Pointer](ptrRegs, 0)
+		callOnce := sync.OnceFunc(func() { results = rtype.Value(funcType.runtimeType, rtype.PointerTo(&funcValue)).Call(nil) })
+		*rtype.At[rtype.Pointer](ptrRegs, 0) = rtype.PointerWord(reflect.MakeFunc(funcType.reflectType, func([]reflect.Value) []reflect.Value {
+			callOnce()
+			return results
 		}))
 	}
 }
 
 func errorsAsType(m *Machine, fn *ssa.Function) nativeFunc {
-	t := m.typeOf(fn.TypeArgs()[0])
-	return func(_ *thread, pregs, nregs rtype.Pointer) {
-		target := reflect.New(t.reflectType)
-		err, _ := interfaceAt(pregs, 0, true).(error) // true: the type word is an itab
+	targetType := m.typeOf(fn.TypeArgs()[0])
+	return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		target := reflect.New(targetType.reflectType)
+		err, _ := interfaceAt(ptrRegs, 0, true /* hasItab */).(error)
 		ok := errors.As(err, target.Interface())
-		t.load(pregs, nregs, target.UnsafePointer())
-		setBool(nregs, t.size.num*8, ok)
+		// The results are the target and then ok.
+		targetType.load(ptrRegs, numRegs, target.UnsafePointer())
+		setBool(numRegs, targetType.size.num*regSize, ok)
 	}
 }
 
 // randN implements the function N of math/rand/v2, and the method of that name.
 func randN(_ *Machine, fn *ssa.Function) nativeFunc {
 	isSigned, isMethod := isSignedType(fn.TypeArgs()[0]), fn.Signature.Recv() != nil
-	return func(_ *thread, pregs, nregs rtype.Pointer) {
-		n := *rtype.At[uint64](nregs, 0)
-		if n == 0 || isSigned && int64(n) < 0 {
+	return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		n := *rtype.At[uint64](numRegs, 0)
+		if n == 0 || (isSigned && int64(n) < 0) {
 			panic("invalid argument to N")
 		}
 		draw := rand.Uint64N
 		if isMethod {
-			draw = rtype.As[rand.Rand](nonNilReceiver(pregs)).Uint64N
+			draw = rtype.As[rand.Rand](nonNilReceiver(ptrRegs)).Uint64N
 		}
-		*rtype.At[uint64](nregs, 0) = draw(n)
+		*rtype.At[uint64](numRegs, 0) = draw(n)
 	}
 }

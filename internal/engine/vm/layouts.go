@@ -26,15 +26,15 @@ func (im *Importer) adjustLayouts() {
 	if im.symbols == nil {
 		return
 	}
-	for path, p := range im.pkgs {
-		if im.adjusted[p] == p.Scope().Len() { // no new members
+	for path, pkg := range im.pkgs {
+		if im.adjusted[pkg] == pkg.Scope().Len() { // no new members
 			continue
 		}
-		im.adjusted[p] = p.Scope().Len()
-		for _, name := range p.Scope().Names() {
-			if o, ok := p.Scope().Lookup(name).(*types.TypeName); ok {
+		im.adjusted[pkg] = pkg.Scope().Len()
+		for _, name := range pkg.Scope().Names() {
+			if typeName, ok := pkg.Scope().Lookup(name).(*types.TypeName); ok {
 				if rt := im.symbols.Type(path, name); rt != nil {
-					adjustLayout(o.Type(), rt)
+					adjustLayout(typeName.Type(), rt)
 				}
 			}
 		}
@@ -46,20 +46,26 @@ func (im *Importer) adjustLayouts() {
 // layout.
 func adjustLayout(t types.Type, rt reflect.Type) {
 	named, isNamed := t.(*types.Named)
-	s, isStruct := t.Underlying().(*types.Struct)
-	if !isNamed || !isStruct || named.TypeArgs().Len() > 0 || rt.Kind() != reflect.Struct || named.Obj().Name() != rt.Name() || sameLayout(t, rt) {
+	declared, isStruct := t.Underlying().(*types.Struct)
+	if !isNamed || !isStruct || named.TypeArgs().Len() > 0 {
 		return
 	}
-	pkg := named.Obj().Pkg()
-	fields, tags := standInFields(pkg, rt), make([]string, rt.NumField())
-	for i := range s.NumFields() {
-		f, ok := rt.FieldByName(s.Field(i).Name())
-		if !ok || len(f.Index) > 1 || f.Name == "_" { // missing, promoted or blank
+	isSameStruct := rt.Kind() == reflect.Struct && named.Obj().Name() == rt.Name()
+	if !isSameStruct || sameLayout(t, rt) {
+		return
+	}
+	// Begin with stand-ins for all fields, and put back the declared fields that still fit.
+	fields := standInFields(named.Obj().Pkg(), rt)
+	tags := make([]string, rt.NumField())
+	for i := range declared.NumFields() {
+		actual, ok := rt.FieldByName(declared.Field(i).Name())
+		if !ok || len(actual.Index) > 1 || actual.Name == "_" { // missing, promoted or blank
 			continue
 		}
-		adjustLayout(s.Field(i).Type(), f.Type)
-		if sameLayout(s.Field(i).Type(), f.Type) {
-			fields[f.Index[0]], tags[f.Index[0]] = s.Field(i), s.Tag(i)
+		adjustLayout(declared.Field(i).Type(), actual.Type)
+		if sameLayout(declared.Field(i).Type(), actual.Type) {
+			index := actual.Index[0]
+			fields[index], tags[index] = declared.Field(i), declared.Tag(i)
 		}
 	}
 	named.SetUnderlying(types.NewStruct(fields, tags))
@@ -72,7 +78,7 @@ func sameLayout(t types.Type, rt reflect.Type) bool {
 		return kindOf(t) == reflect.UnsafePointer && isPointerWord(rt.Kind())
 	}
 	switch u := t.Underlying().(type) {
-	case *types.Interface:
+	case *types.Interface: // with methods, the first word is an itab instead of a type
 		return (u.NumMethods() == 0) == (rt.NumMethod() == 0)
 	case *types.Array:
 		return u.Len() == int64(rt.Len()) && sameLayout(u.Elem(), rt.Elem())
@@ -81,8 +87,9 @@ func sameLayout(t types.Type, rt reflect.Type) bool {
 			return false
 		}
 		for i := range u.NumFields() {
-			v, f := u.Field(i), rt.Field(i)
-			if v.Exported() && v.Name() != f.Name || !sameLayout(v.Type(), f.Type) {
+			declared, actual := u.Field(i), rt.Field(i)
+			isRenamed := declared.Exported() && declared.Name() != actual.Name
+			if isRenamed || !sameLayout(declared.Type(), actual.Type) {
 				return false
 			}
 		}

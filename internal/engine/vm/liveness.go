@@ -2,48 +2,61 @@ package vm
 
 import (
 	"go/token"
+	"go/types"
+	"slices"
 
 	"golang.org/x/tools/go/ssa"
 )
 
+// This file tells regalloc.go whether two ssa values can share registers. A value is live where a
+// later instruction may still read it. A fused instruction gets no code of its own, because that of
+// its user includes it, so its operands are read at the place of that user.
+
 // liveness records where a function still needs its values. It covers only the candidates: the phi
 // values and their operands, which the register allocator tries to put into the same registers.
 type liveness struct {
-	compiler        *funcCompiler
-	index           map[ssa.Value]int // number of each candidate in the bitsets
-	liveIn, liveOut []bitset          // by index of the block
-	// For each block: the index of the last instruction that reads a value.
-	lastRead  []map[ssa.Value]int
-	definedAt map[ssa.Value]int // index of the defining instruction in its block; -1 for phis, -2 for parameters
+	compiler   *funcCompiler
+	candidates map[ssa.Value]int // number of each candidate in the bitsets
+	definedAt  map[ssa.Value]int // index of the defining instruction in its block, or one of the constants below
+	// These slices have an entry for each block, by its index.
+	liveIn, liveOut []bitset            // the candidates that are live at its start and at its end
+	lastRead        []map[ssa.Value]int // the index of the last instruction that reads a value
 }
 
-// bitset is a set of candidates or registers.
+// Values of liveness.definedAt that come before all instructions of a block.
+const (
+	definedAsParameter = -2
+	definedAsPhi       = -1
+)
+
+// bitset is a set of candidates or registers. Number i is bit i%64 of word i/64.
 type bitset []uint64
+
+func newBitset(limit int) bitset { return make(bitset, limit/64+1) }
 
 func (b bitset) has(i int) bool { return b[i>>6]>>(i&63)&1 != 0 }
 func (b bitset) add(i int)      { b[i>>6] |= 1 << (i & 63) }
 func (b bitset) remove(i int)   { b[i>>6] &^= 1 << (i & 63) }
 
 func (b bitset) addAll(other bitset) {
-	for w, x := range other {
-		b[w] |= x
+	for i, word := range other {
+		b[i] |= word
 	}
 }
 
 // eachRead calls yield for each value whose registers the code for an instruction reads. These
 // include the operands of instructions that are emitted as a part of it.
-func (f *funcCompiler) eachRead(in ssa.Instruction, yield func(ssa.Value)) {
-	if c, ok := in.(*ssa.Call); ok {
-		if b, ok := c.Call.Value.(*ssa.Builtin); ok && b.Name() == "append" {
-			if v, _ := singleAppend(&c.Call); v != nil {
-				f.eachReadOf(c.Call.Args[0], yield)
-				f.eachReadOf(v, yield)
-				return
-			}
+func (f *funcCompiler) eachRead(ssaInstr ssa.Instruction, yield func(ssa.Value)) {
+	// append(s, v) reads v itself, and not the slice in which package ssa has wrapped it.
+	if call, ok := ssaInstr.(*ssa.Call); ok && builtinName(&call.Call) == "append" {
+		if v, _ := singleAppend(call.Call.Args[1]); v != nil {
+			f.eachReadOf(call.Call.Args[0], yield)
+			f.eachReadOf(v, yield)
+			return
 		}
 	}
 	var buf [8]*ssa.Value
-	for _, v := range in.Operands(buf[:0]) {
+	for _, v := range ssaInstr.Operands(buf[:0]) {
 		if *v != nil {
 			f.eachReadOf(*v, yield)
 		}
@@ -53,8 +66,8 @@ func (f *funcCompiler) eachRead(in ssa.Instruction, yield func(ssa.Value)) {
 func (f *funcCompiler) eachReadOf(v ssa.Value, yield func(ssa.Value)) {
 	switch x := v.(type) {
 	case *ssa.Const, *ssa.Global, *ssa.Function, *ssa.Builtin:
-		return
-	case *ssa.Phi: // counts as fused, but has registers
+		return // has no registers
+	case *ssa.Phi: // counts as fused, but has registers, so it is yielded below
 	case ssa.Instruction:
 		if f.fused[x] {
 			f.eachRead(x, yield)
@@ -66,24 +79,27 @@ func (f *funcCompiler) eachReadOf(v ssa.Value, yield func(ssa.Value)) {
 
 // analyzeLiveness computes where the candidates are live. The map numbers them.
 func (f *funcCompiler) analyzeLiveness(candidates map[ssa.Value]int) *liveness {
-	blocks := f.fn.Blocks
-	l := &liveness{compiler: f, index: candidates, liveIn: make([]bitset, len(blocks)), liveOut: make([]bitset, len(blocks)), lastRead: make([]map[ssa.Value]int, len(blocks)), definedAt: map[ssa.Value]int{}}
-	words := len(candidates)/64 + 1
-	uses, defs := make([]bitset, len(blocks)), make([]bitset, len(blocks))
+	blockCount := len(f.fn.Blocks)
+	l := &liveness{
+		compiler: f, candidates: candidates, definedAt: map[ssa.Value]int{}, liveIn: make([]bitset, blockCount),
+		liveOut: make([]bitset, blockCount), lastRead: make([]map[ssa.Value]int, blockCount),
+	}
 	for v := range candidates {
 		if _, ok := v.(ssa.Instruction); !ok {
-			l.definedAt[v] = -2
+			l.definedAt[v] = definedAsParameter
 		}
 	}
-	for i, b := range blocks {
-		l.liveIn[i], l.liveOut[i], uses[i], defs[i] = make(bitset, words), make(bitset, words), make(bitset, words), make(bitset, words)
+	uses, defs := make([]bitset, blockCount), make([]bitset, blockCount)
+	for i, block := range f.fn.Blocks {
+		l.liveIn[i], l.liveOut[i] = newBitset(len(candidates)), newBitset(len(candidates))
+		uses[i], defs[i] = newBitset(len(candidates)), newBitset(len(candidates))
 		l.lastRead[i] = map[ssa.Value]int{}
-		l.scanBlock(b, uses[i], defs[i])
+		l.scanBlock(block, uses[i], defs[i])
 	}
 	for changed := true; changed; {
 		changed = false
-		for i := len(f.order.blocks) - 1; i >= 0; i-- {
-			changed = l.propagate(f.order.blocks[i], uses, defs) || changed
+		for _, block := range slices.Backward(f.order.blocks) {
+			changed = l.propagate(block, uses[block.Index], defs[block.Index]) || changed
 		}
 	}
 	return l
@@ -91,76 +107,75 @@ func (f *funcCompiler) analyzeLiveness(candidates map[ssa.Value]int) *liveness {
 
 // scanBlock records which candidates a block reads before it defines them, which ones it defines,
 // and the last instruction that reads each value.
-func (l *liveness) scanBlock(b *ssa.BasicBlock, uses, defs bitset) {
-	for at, in := range b.Instrs {
-		if phi, ok := in.(*ssa.Phi); ok {
-			l.definedAt[phi] = -1
-			if i, ok := l.index[phi]; ok {
+func (l *liveness) scanBlock(block *ssa.BasicBlock, uses, defs bitset) {
+	for index, ssaInstr := range block.Instrs {
+		if phi, ok := ssaInstr.(*ssa.Phi); ok {
+			l.definedAt[phi] = definedAsPhi
+			if i, ok := l.candidates[phi]; ok {
 				defs.add(i)
 			}
 			continue
 		}
-		if !l.compiler.fused[in] {
-			l.compiler.eachRead(in, func(v ssa.Value) {
-				l.lastRead[b.Index][v] = at
-				if i, ok := l.index[v]; ok && !defs.has(i) {
+		if !l.compiler.fused[ssaInstr] {
+			l.compiler.eachRead(ssaInstr, func(v ssa.Value) {
+				l.lastRead[block.Index][v] = index
+				if i, ok := l.candidates[v]; ok && !defs.has(i) {
 					uses.add(i)
 				}
 			})
 		}
-		if v, ok := in.(ssa.Value); ok {
-			l.definedAt[v] = at
-			if i, ok := l.index[v]; ok {
+		if v, ok := ssaInstr.(ssa.Value); ok {
+			l.definedAt[v] = index
+			if i, ok := l.candidates[v]; ok {
 				defs.add(i)
 			}
 		}
 	}
 }
 
-// propagate updates the live values of a block from its successors. It reports whether they have
-// changed.
-func (l *liveness) propagate(b *ssa.BasicBlock, uses, defs []bitset) bool {
-	i := b.Index
-	out := l.liveOut[i]
-	merge := func(s *ssa.BasicBlock) {
-		for w, x := range l.liveIn[s.Index] {
-			out[w] |= x
-		}
+// propagate updates the live values of a block from its successors. uses and defs are the block's
+// sets from scanBlock. propagate reports whether the values at the start of the block have changed.
+func (l *liveness) propagate(block *ssa.BasicBlock, uses, defs bitset) (changed bool) {
+	liveIn, liveOut := l.liveIn[block.Index], l.liveOut[block.Index]
+	for _, succ := range block.Succs {
+		liveOut.addAll(l.liveIn[succ.Index])
+		l.addPhiOperands(liveOut, block, succ)
 	}
-	for _, s := range b.Succs {
-		merge(s)
-		for _, in := range s.Instrs {
-			phi, ok := in.(*ssa.Phi)
-			if !ok {
-				break
-			}
-			for k, p := range s.Preds {
-				if p == b {
-					l.compiler.eachReadOf(phi.Edges[k], func(v ssa.Value) {
-						if x, ok := l.index[v]; ok {
-							out.add(x)
-						}
-					})
-				}
-			}
-		}
+	if recovery := l.compiler.fn.Recover; recovery != nil && recovery != block {
+		liveOut.addAll(l.liveIn[recovery.Index]) // a panic may jump there from anywhere
 	}
-	if r := l.compiler.fn.Recover; r != nil && r != b {
-		merge(r) // a panic may jump there from anywhere
-	}
-	changed := false
-	for w := range out {
-		x := uses[i][w] | out[w]&^defs[i][w]
-		changed = changed || x != l.liveIn[i][w]
-		l.liveIn[i][w] = x
+	for i := range liveOut {
+		word := uses[i] | (liveOut[i] &^ defs[i])
+		changed = changed || word != liveIn[i]
+		liveIn[i] = word
 	}
 	return changed
 }
 
+// addPhiOperands adds the candidates that the phis of a block read on one edge.
+func (l *liveness) addPhiOperands(live bitset, from, to *ssa.BasicBlock) {
+	add := func(v ssa.Value) {
+		if i, ok := l.candidates[v]; ok {
+			live.add(i)
+		}
+	}
+	for _, ssaInstr := range to.Instrs {
+		phi, ok := ssaInstr.(*ssa.Phi)
+		if !ok { // the phis of a block come first
+			break
+		}
+		for edge, pred := range to.Preds {
+			if pred == from {
+				l.compiler.eachReadOf(phi.Edges[edge], add)
+			}
+		}
+	}
+}
+
 // definingBlock returns the block that defines a value.
 func (l *liveness) definingBlock(v ssa.Value) *ssa.BasicBlock {
-	if in, ok := v.(ssa.Instruction); ok {
-		return in.Block()
+	if ssaInstr, ok := v.(ssa.Instruction); ok {
+		return ssaInstr.Block()
 	}
 	return l.compiler.fn.Blocks[0]
 }
@@ -168,27 +183,36 @@ func (l *liveness) definingBlock(v ssa.Value) *ssa.BasicBlock {
 // interfere reports whether two values need different registers, because one of them is live where
 // the other one is defined.
 func (l *liveness) interfere(a, b ssa.Value) bool {
-	// The switch orders the values so that a is defined first. They interfere if a is still live
-	// where b is defined.
-	ab, bb := l.definingBlock(a), l.definingBlock(b)
+	blockA, blockB := l.definingBlock(a), l.definingBlock(b)
 	switch {
-	case ab == bb && l.definedAt[a] == l.definedAt[b]: // two phis, or two parameters
+	case blockA == blockB && l.definedAt[a] == l.definedAt[b]: // two phis, or two parameters
 		return true
-	case ab == bb:
-		if l.definedAt[a] > l.definedAt[b] {
-			a, b = b, a
-		}
-	case bb.Dominates(ab):
-		a, b, bb = b, a, ab
-	case !ab.Dominates(bb):
-		return false
+	case blockA == blockB && l.definedAt[a] > l.definedAt[b]:
+		return l.isLiveAtDefinition(b, a)
+	case blockA == blockB:
+		return l.isLiveAtDefinition(a, b)
+	case blockB.Dominates(blockA):
+		return l.isLiveAtDefinition(b, a)
+	case blockA.Dominates(blockB):
+		return l.isLiveAtDefinition(a, b)
 	}
-	at := l.definedAt[b]
-	if at < 0 { // b is a phi or a parameter
-		return l.liveIn[bb.Index].has(l.index[a])
+	return false // a value is live only in blocks that its definition dominates
+}
+
+// isLiveAtDefinition reports whether an earlier value is still needed where a later one is defined.
+func (l *liveness) isLiveAtDefinition(earlier, later ssa.Value) bool {
+	block, definedAt := l.definingBlock(later).Index, l.definedAt[later]
+	if definedAt == definedAsPhi || definedAt == definedAsParameter {
+		return l.liveIn[block].has(l.candidates[earlier])
 	}
-	last, used := l.lastRead[bb.Index][a]
-	return l.liveOut[bb.Index].has(l.index[a]) || used && (last > at || last == at && !l.compiler.readsBeforeWriting(b))
+	if l.liveOut[block].has(l.candidates[earlier]) {
+		return true
+	}
+	lastRead, isRead := l.lastRead[block][earlier]
+	if isRead && lastRead == definedAt { // the earlier value is an operand of the later one
+		return !l.compiler.readsBeforeWriting(later)
+	}
+	return isRead && lastRead > definedAt
 }
 
 // readsBeforeWriting reports whether the code for a value reads all operands before it writes a
@@ -196,13 +220,13 @@ func (l *liveness) interfere(a, b ssa.Value) bool {
 func (f *funcCompiler) readsBeforeWriting(v ssa.Value) bool {
 	switch x := v.(type) {
 	case *ssa.BinOp:
-		return isScalarOp(x) || isStringValue(x)
+		return isRealNumber(x.Type()) || isBasic(x.Type(), types.IsString)
 	case *ssa.UnOp:
 		t := f.typeOf(x.Type())
-		return x.Op == token.MUL && !t.boxed && len(t.scalars) == 1
+		return x.Op == token.MUL && !t.boxed && len(t.scalars) == 1 // a load in one instruction
 	case *ssa.Call:
-		b, ok := x.Call.Value.(*ssa.Builtin)
-		return !ok || b.Name() == "append"
+		builtin, ok := x.Call.Value.(*ssa.Builtin)
+		return !ok || builtin.Name() == "append"
 	case *ssa.Slice:
 		return true
 	}

@@ -7,46 +7,52 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// The compiler allocates structs, arrays and variables whose address is taken on the heap, with
+// opNew. This file moves them to registers. The compiler reserves registers for each variable that
+// might qualify (reserveLocal), and the optimiser replaces its loads and stores by moves
+// (promoteLocals). A node is an instruction there, with the registers that it reads and writes.
+
 // maxLocalRegisters is the greatest size of a variable that can move from the heap to registers.
 const maxLocalRegisters = 32
 
-// local has the registers that are reserved for a variable, in case its address does not escape.
-type local struct {
-	shape
-	first regs
+// localRegs has the registers reserved for a variable, in case its address does not escape.
+type localRegs struct {
+	shape      // has all scalars of the variable, such as its fields and elements
+	first regs // the variable's first registers in the frame
 }
 
 // reserveLocal returns registers for a variable, or nil if it must be on the heap.
-func (f *funcCompiler) reserveLocal(x *ssa.Alloc) *local {
-	for _, user := range *x.Referrers() {
+func (f *funcCompiler) reserveLocal(alloc *ssa.Alloc) *localRegs {
+	for _, user := range *alloc.Referrers() {
 		switch user.(type) {
 		case *ssa.MakeClosure, *ssa.MakeInterface, *ssa.Slice, *ssa.Return:
-			return nil
+			return nil // the address escapes
 		}
 	}
-	l := &local{first: f.nextFree}
-	t := deref(x.Type())
-	if sizes.Sizeof(t) > maxLocalRegisters*8 {
+	reserved := &localRegs{first: f.nextFree}
+	typ := deref(alloc.Type())
+	if sizes.Sizeof(typ) > maxLocalRegisters*regSize {
 		return nil
 	}
-	f.flatten(&l.shape, t, 0)
-	if l.size.ptr+l.size.num > maxLocalRegisters || !f.reserve(x, l.size) {
+	f.flatten(&reserved.shape, typ, 0)
+	if reserved.size.ptr+reserved.size.num > maxLocalRegisters || !f.reserveRegisters(alloc, reserved.size) {
 		return nil
 	}
-	f.nextFree = f.nextFree.plus(l.size)
-	return l
+	f.nextFree = f.nextFree.plus(reserved.size)
+	return reserved
 }
 
-// flatten appends all scalars of a value to s, even if the value is boxed.
+// flatten appends all scalars of a value to s, even if the value is boxed: too large for the
+// registers of an ordinary value.
 func (f *funcCompiler) flatten(s *shape, t types.Type, offset int32) {
-	if x := f.typeOf(t); !x.boxed {
-		s.appendField(x.shape, offset)
+	if typ := f.typeOf(t); !typ.boxed {
+		s.appendField(typ.shape, offset)
 		return
 	}
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
-		for i, at := range fieldOffsets(u) {
-			f.flatten(s, u.Field(i).Type(), offset+int32(at))
+		for i, fieldOffset := range fieldOffsets(u) {
+			f.flatten(s, u.Field(i).Type(), offset+int32(fieldOffset))
 		}
 	case *types.Array:
 		for i := range int32(u.Len()) {
@@ -70,101 +76,112 @@ func (o *optimizer) promoteLocals() {
 	}
 	replacements := map[*node][]instr{}
 	for _, n := range o.nodes {
-		// n is an opNew with reserved registers, and nothing can read the address before n has run.
-		if n.local != nil && !o.anyLive(o.nodes[0].live, n.writes...) {
-			for user, list := range o.inRegisters(n, users[n.writes[0]]) {
-				replacements[user], o.changed = list, true
-			}
+		if n.local == nil { // not an opNew with reserved registers
+			continue
+		}
+		// If the address is live at the function's start, something may read it before n runs.
+		if o.anyLive(o.nodes[0].liveAfter, n.writes...) {
+			continue
+		}
+		for user, instrs := range o.rewriteUsers(n, users[n.writes[0]]) {
+			replacements[user] = instrs
+			o.changed = true
 		}
 	}
-	var out []*node
+	var nodes []*node
 	for _, n := range o.nodes {
-		list, ok := replacements[n]
+		instrs, ok := replacements[n]
 		if !ok {
-			out = append(out, n)
+			nodes = append(nodes, n)
 		}
-		for _, i := range list {
-			out = append(out, newNode(i, origin{sourcePlace: n.sourcePlace}))
+		for _, inst := range instrs {
+			nodes = append(nodes, newNode(inst, origin{sourcePlace: n.sourcePlace}))
 		}
 	}
-	o.nodes = out
+	o.nodes = nodes
 }
 
-// inRegisters returns new instructions for all users of a variable's address, or nil if the address
-// may escape.
-func (o *optimizer) inRegisters(alloc *node, users []*node) map[*node][]instr {
-	l, address := alloc.local, alloc.writes[0]
+// rewriteUsers returns new instructions for all users of a variable's address, or nil if the
+// address may escape.
+func (o *optimizer) rewriteUsers(alloc *node, users []*node) map[*node][]instr {
+	variable, address := alloc.local, alloc.writes[0]
 	replacements := map[*node][]instr{}
-	for _, n := range users {
-		_, usesTwice := replacements[n]
-		var list []instr
+	for _, user := range users {
+		_, usesTwice := replacements[user] // such as a store of the address through itself
+		var instrs []instr
 		switch {
-		case n == alloc:
-			list = l.zeroes()
-		case usesTwice || !n.dereferences(address) || n.op == opLoadBoxed:
+		case user == alloc:
+			instrs = variable.zeroingInstrs()
+		case usesTwice || !user.dereferences(address) || user.op == opLoadBoxed:
 			return nil
-		case n.op == opFieldAddr: // only a nil check if nobody uses the result; it is dropped
-			if o.anyLive(n.live, n.writes...) {
+		case user.op == opFieldAddr:
+			// If nobody uses the result, this is only a nil check, which needs no replacement.
+			if o.anyLive(user.liveAfter, user.writes...) {
 				return nil
 			}
-		case n.op == opStoreBoxed:
-			list = l.loadsFromBox(n.instr, sizes.Sizeof(o.code.types[n.d].goType))
+		case user.op == opStoreBoxed:
+			storedType := o.code.types[user.d].goType
+			instrs = variable.loadsFromBox(user.instr, sizes.Sizeof(storedType))
 		default:
-			list = l.access(n)
-			if list == nil {
+			instrs = variable.replaceAccess(user)
+			if instrs == nil {
 				return nil
 			}
 		}
-		replacements[n] = list
+		replacements[user] = instrs
 	}
 	return replacements
 }
 
-func (l *local) zeroes() []instr {
-	var list []instr
+// zeroingInstrs returns the replacement for the allocation of the variable.
+func (l *localRegs) zeroingInstrs() []instr {
+	var instrs []instr
 	for _, r := range appendRegs(nil, l.first, l.size) {
-		i := instr{op: opConstInt32, a: r.offset()}
+		inst := instr{op: opConstInt32, a: r.offset()}
 		if r.isPtr() {
-			i.op = opNil
+			inst.op = opNil
 		}
-		list = append(list, i)
+		instrs = append(instrs, inst)
 	}
-	return list
+	return instrs
 }
 
-// loadsFromBox returns the replacement for the store of a boxed value with the given size.
-func (l *local) loadsFromBox(store instr, size int64) []instr {
-	var list []instr
-	for _, x := range l.scalars {
-		if x.offset >= store.c && int64(x.offset-store.c) < size {
-			list = append(list, x.loadInstr(l.first, store.b/8, -store.c))
+// loadsFromBox returns the replacement for an opStoreBoxed, which copies size bytes from memory
+// into the variable. The replacement loads the affected scalars from that memory.
+func (l *localRegs) loadsFromBox(store instr, size int64) []instr {
+	boxReg, start := store.b/regSize, store.c // start is the offset in the variable
+	var loads []instr
+	for _, part := range l.scalars {
+		if part.offset >= start && int64(part.offset-start) < size {
+			loads = append(loads, part.loadInstr(l.first, boxReg, -start))
 		}
 	}
-	return list
+	return loads
 }
 
-// access returns the moves that replace the load or store n of one scalar of the variable. It
-// returns nil if no scalar has that offset, or the operation does not fit the scalar.
-func (l *local) access(n *node) []instr {
-	_, offset := n.address()
-	index := slices.IndexFunc(l.scalars, func(x scalar) bool { return x.offset == *offset })
+// replaceAccess returns the moves that replace a load or store of one scalar of the variable. An
+// access to an array with a computed index gets an operation that indexes the registers.
+// replaceAccess returns nil if no scalar has the offset, or the operation does not fit the scalar.
+func (l *localRegs) replaceAccess(n *node) []instr {
+	_, offset := n.addressOperands()
+	index := slices.IndexFunc(l.scalars, func(part scalar) bool { return part.offset == *offset })
 	if index < 0 {
 		return nil
 	}
-	x := l.scalars[index]
-	at := l.first.plus(x.regs)
-	var list []instr
-	for k, r := range appendRegs(nil, at, scalarShape(x.kind).size) {
+	part := l.scalars[index]
+	at := l.first.plus(part.regs)
+	var moves []instr
+	for i, r := range appendRegs(nil, at, scalarShape(part.kind).size) {
 		switch n.op {
-		case loadOps[x.kind]:
-			list = append(list, moveInstr(n.writes[k], r))
-		case storeOps[x.kind]:
-			list = append(list, moveInstr(r, n.reads[k+1])) // reads[0] is the address
+		case loadOps[part.kind]:
+			moves = append(moves, moveInstr(n.writes[i], r))
+		case storeOps[part.kind]:
+			moves = append(moves, moveInstr(r, n.reads[i+1])) // reads[0] is the address
 		case opArrayLoad64:
-			return []instr{{op: opRegisterLoad, x: n.x, a: n.a, b: at.num * 8, c: n.c, d: n.d}}
+			return []instr{{op: opRegisterLoad, x: n.x, a: n.a, b: at.num * regSize, c: n.c, d: n.d}}
 		case opArrayStore64:
-			return []instr{{op: opRegisterStore, x: n.x, a: n.a, b: at.num * 8, c: n.c, d: n.d}}
+			return []instr{{op: opRegisterStore, x: n.x, a: n.a, b: at.num * regSize, c: n.c, d: n.d}}
 		}
 	}
-	return list
+	return moves
 }

@@ -14,7 +14,8 @@ import (
 
 // This file gives types the names that compiled Go gives them, as %T prints them. The hard case is
 // a type that is declared inside a generic function: in F[int], the type T has the name
-// "main.T[int]".
+// "main.T[int]". The type checker does not link T to the instance F[int], its owner. So
+// recordLocalTypes finds the owners before a function is compiled, and typeName uses them.
 
 // recordLocalTypes records the types that fn declares if it is an instance of a generic function,
 // because the names of these types contain the type arguments of fn. It must run before the first
@@ -30,102 +31,100 @@ func (tt *typeTable) recordLocalTypes(fn *ssa.Function) {
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
 	seen := map[types.Type]bool{}
-	for _, b := range fn.Blocks {
-		for _, in := range b.Instrs {
-			for _, x := range in.Operands(nil) {
-				if *x != nil {
-					tt.recordLocalType(root, (*x).Type(), seen)
+	for _, block := range fn.Blocks {
+		for _, ssaInstr := range block.Instrs {
+			for _, operand := range ssaInstr.Operands(nil) {
+				if *operand != nil {
+					tt.recordLocalType(root, (*operand).Type(), seen)
 				}
 			}
-			if v, ok := in.(ssa.Value); ok {
+			if v, ok := ssaInstr.(ssa.Value); ok {
 				tt.recordLocalType(root, v.Type(), seen)
 			}
 		}
 	}
 }
 
+// recordLocalType records root as the owner of each type in t that root declares.
 func (tt *typeTable) recordLocalType(root *ssa.Function, t types.Type, seen map[types.Type]bool) {
 	if t == nil || seen[t] {
 		return
 	}
 	seen[t] = true
-	each := func(ts ...types.Type) {
+	visit := func(ts ...types.Type) {
 		for _, t := range ts {
 			tt.recordLocalType(root, t, seen)
 		}
 	}
 	switch t := t.(type) {
 	case *types.Named:
-		o, syntax := t.Obj(), root.Syntax()
+		obj, syntax := t.Obj(), root.Syntax()
 		// Only a type that is declared inside root counts.
-		if o.Pkg() == nil || o.Pos() < syntax.Pos() || o.Pos() >= syntax.End() {
+		if obj.Pkg() == nil || obj.Pos() < syntax.Pos() || obj.Pos() >= syntax.End() {
 			return
 		}
 		if tt.genericOwners == nil {
 			tt.genericOwners = map[*types.TypeName]*ssa.Function{}
 		}
-		if tt.genericOwners[o] == nil {
-			tt.genericOwners[o] = root
+		if tt.genericOwners[obj] == nil {
+			tt.genericOwners[obj] = root
 		}
-		for a := range t.TypeArgs().Types() {
-			each(a)
+		for arg := range t.TypeArgs().Types() {
+			visit(arg)
 		}
-		each(t.Underlying())
+		visit(t.Underlying())
 	case *types.Map:
-		each(t.Key(), t.Elem())
+		visit(t.Key(), t.Elem())
 	case interface{ Elem() types.Type }:
-		each(t.Elem())
+		visit(t.Elem())
 	case *types.Struct:
 		for f := range t.Fields() {
-			each(f.Type())
+			visit(f.Type())
 		}
 	case *types.Tuple:
 		for v := range t.Variables() {
-			each(v.Type())
+			visit(v.Type())
 		}
 	case *types.Signature:
-		each(t.Params(), t.Results())
+		visit(t.Params(), t.Results())
 	}
 }
 
 // typeName returns the name of a type in package reflect. For a type that is declared in a generic
-// function, the type arguments of the function come before those of the type.
+// function, the type arguments of the function come before those of the type: "main.T[int;string]".
 func (tt *typeTable) typeName(t *types.Named) string {
 	owner := tt.genericOwners[t.Obj()] // the instance of the function that declares t
-	if owner == nil {
-		if t.TypeArgs().Len() == 0 || len(tt.genericOwners) == 0 {
-			return typeString(t)
-		}
-		return t.Obj().Pkg().Name() + "." + t.Obj().Name() + "[" + tt.typeArgNames(t.TypeArgs().Types()) + "]"
+	isGeneric := t.TypeArgs().Len() > 0
+	argsMayHaveOwners := isGeneric && len(tt.genericOwners) > 0
+	if owner == nil && !argsMayHaveOwners {
+		return typeString(t)
 	}
-	own := ""
-	if t.TypeArgs().Len() > 0 {
-		own = tt.typeArgNames(t.TypeArgs().Types())
+	var argLists []string
+	if owner != nil {
+		argLists = append(argLists, tt.typeArgNames(slices.Values(owner.TypeArgs())))
 	}
-	name := t.Obj().Pkg().Name() + "." + t.Obj().Name()
-	if own == "" {
-		return name + "[" + tt.typeArgNames(slices.Values(owner.TypeArgs())) + "]"
+	if isGeneric {
+		argLists = append(argLists, tt.typeArgNames(t.TypeArgs().Types()))
 	}
-	return name + "[" + tt.typeArgNames(slices.Values(owner.TypeArgs())) + ";" + own + "]"
+	return t.Obj().Pkg().Name() + "." + t.Obj().Name() + "[" + strings.Join(argLists, ";") + "]"
 }
 
 // typeArgNames formats type arguments as parts of a type name: with import paths, and with a number
-// for each type that is declared in a function.
+// for each type that is declared in a generic function, as in "main.T[int]·1".
 func (tt *typeTable) typeArgNames(args iter.Seq[types.Type]) string {
-	var list []string
-	for a := range args {
-		n, ok := types.Unalias(a).(*types.Named)
-		if !ok || n.Obj().Pkg() == nil || tt.genericOwners[n.Obj()] == nil {
-			list = append(list, typeArgName(a))
+	var names []string
+	for arg := range args {
+		named, ok := types.Unalias(arg).(*types.Named)
+		if !ok || named.Obj().Pkg() == nil || tt.genericOwners[named.Obj()] == nil {
+			names = append(names, typeArgName(arg))
 			continue
 		}
-		name := tt.typeName(n)
-		if n.Obj().Pkg().Path() != n.Obj().Pkg().Name() {
-			name = n.Obj().Pkg().Path() + strings.TrimPrefix(name, n.Obj().Pkg().Name())
-		}
-		list = append(list, fmt.Sprintf("%s·%d", name, localTypeNumber(tt.genericOwners[n.Obj()].Syntax(), n.Obj().Pos())))
+		obj := named.Obj()
+		name := obj.Pkg().Path() + strings.TrimPrefix(tt.typeName(named), obj.Pkg().Name())
+		number := localTypeNumber(tt.genericOwners[obj].Syntax(), obj.Pos())
+		names = append(names, fmt.Sprintf("%s·%d", name, number))
 	}
-	return strings.Join(list, ",")
+	return strings.Join(names, ",")
 }
 
 // typeArgName formats a type argument without aliases, and without spaces between nested type
@@ -158,8 +157,8 @@ func typeArgName(t types.Type) string {
 			return name
 		}
 		var args []string
-		for a := range t.TypeArgs().Types() {
-			args = append(args, typeArgName(a))
+		for arg := range t.TypeArgs().Types() {
+			args = append(args, typeArgName(arg))
 		}
 		return name + "[" + strings.Join(args, ",") + "]"
 	default:
@@ -168,12 +167,12 @@ func typeArgName(t types.Type) string {
 }
 
 // localTypeNumber returns the number of types that a function declares up to pos.
-func localTypeNumber(syntax ast.Node, pos token.Pos) (n int) {
-	ast.Inspect(syntax, func(x ast.Node) bool {
-		if s, ok := x.(*ast.TypeSpec); ok && s.Pos() <= pos {
-			n++
+func localTypeNumber(syntax ast.Node, pos token.Pos) (count int) {
+	ast.Inspect(syntax, func(node ast.Node) bool {
+		if spec, ok := node.(*ast.TypeSpec); ok && spec.Pos() <= pos {
+			count++
 		}
 		return true
 	})
-	return n
+	return count
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"go/token"
-	"go/types"
 	"io"
 	"reflect"
 	"sync"
@@ -30,21 +29,21 @@ type Symbols interface {
 // MachineLimits bounds the resources of a program. A zero field selects the default.
 type MachineLimits struct {
 	Frames    int   // greatest depth of calls in one goroutine
-	Registers int   // greatest number of registers of each kind in one goroutine, if nothing were optimised
+	Registers int   // greatest number of registers of each kind in one goroutine, counted without optimisations
 	Callbacks int   // greatest depth of calls from native code into the VM in one goroutine
 	Memory    int64 // greatest size of one allocation, in bytes
 }
 
 // withDefaults replaces zero fields by their defaults.
 func (l MachineLimits) withDefaults() MachineLimits {
-	set := func(v *int, d int) {
-		if *v == 0 {
-			*v = d
+	setDefault := func(field *int, defaultValue int) {
+		if *field == 0 {
+			*field = defaultValue
 		}
 	}
-	set(&l.Frames, 4<<20)
-	set(&l.Registers, 32<<20)
-	set(&l.Callbacks, 10_000)
+	setDefault(&l.Frames, 4<<20)
+	setDefault(&l.Registers, 32<<20)
+	setDefault(&l.Callbacks, 10_000)
 	if l.Memory == 0 {
 		l.Memory = 1 << 36
 	}
@@ -60,7 +59,8 @@ type MachineOptions struct {
 }
 
 // Machine is a virtual machine that runs one program. It compiles each function when the program
-// first calls it.
+// first calls it. The program can call native code, which is compiled into the farm binary, and
+// native code can call it back. run.go has the methods that start and stop the program.
 type Machine struct {
 	options MachineOptions
 	limits  MachineLimits
@@ -68,21 +68,21 @@ type Machine struct {
 	prog    *ssa.Program
 	types   typeTable
 
-	compileMu sync.Mutex  // the compiler reorders the ssa form of a function, and reads other functions
-	leastMode compileMode // tests turn optimisations off with it
+	compileMu sync.Mutex  // one compilation at a time, because it reorders ssa code that others read
+	minMode   compileMode // tests raise it to turn optimisations off
 
-	mu        sync.Mutex
+	mu        sync.Mutex // guards the two maps
 	funcCodes map[*ssa.Function]*funcCode
 	globals   map[*ssa.Global]rtype.Pointer
 
 	currentRun      atomic.Pointer[run] // the latest run; calls from native code belong to it
-	watched         <-chan struct{}     // identifies the context of Watch; nil without one
-	callbacks       atomic.Int64        // calls from native code that are in progress
-	threads         sync.Pool           // unused threads
+	watchedDone     <-chan struct{}     // Done channel of the context of Watch; nil without one
+	activeCallbacks atomic.Int64        // calls from native code that are in progress
+	threadPool      sync.Pool           // unused threads
 	spareThread     *thread             // an unused thread for a callback that runs alone
-	programCounters pcTable
-	callbackPanics  callbackPanics
-	nativeNames     sync.Map // rtype.Pointer → string: the names of native functions that are used as values
+	programCounters pcTable             // the invented results of runtime.Caller
+	callbackPanics  callbackPanics      // panics that a call from native code may recover
+	nativeNames     sync.Map            // rtype.Pointer → string: the names of native functions that are used as values
 }
 
 // New returns a machine for a program. The caller must have built all packages of the program.
@@ -90,13 +90,18 @@ func New(prog *ssa.Program, opt MachineOptions) (*Machine, error) {
 	if err := rtype.Supported(); err != nil {
 		return nil, err
 	}
-	m := &Machine{options: opt, limits: opt.Limits.withDefaults(), symbols: opt.Symbols, prog: prog, funcCodes: map[*ssa.Function]*funcCode{}, globals: map[*ssa.Global]rtype.Pointer{}}
+	m := &Machine{
+		options: opt, limits: opt.Limits.withDefaults(), symbols: opt.Symbols, prog: prog,
+		funcCodes: map[*ssa.Function]*funcCode{}, globals: map[*ssa.Global]rtype.Pointer{},
+	}
 	m.currentRun.Store(&run{})
 	m.types.machine, m.types.prog = m, prog
-	if v := m.symbols.Func("bufio", "ScanLines"); v.IsValid() { // package bufio itself stores this function in values
-		m.nativeNames.Store(rtype.PointerWord(v), "bufio.ScanLines")
+	// A native function gets its entry in nativeNames when the program uses it as a value. But a
+	// bufio.Scanner contains ScanLines even if the program never names that function.
+	if scanLines := m.symbols.Func("bufio", "ScanLines"); scanLines.IsValid() {
+		m.nativeNames.Store(rtype.PointerWord(scanLines), "bufio.ScanLines")
 	}
-	m.threads.New = func() any { return newThread(m, nil) }
+	m.threadPool.New = func() any { return newThread(m, nil) }
 	return m, nil
 }
 
@@ -104,34 +109,35 @@ func New(prog *ssa.Program, opt MachineOptions) (*Machine, error) {
 func (m *Machine) codeOf(fn *ssa.Function) *funcCode {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := m.funcCodes[fn]
-	if c == nil {
-		c = &funcCode{machine: m, fn: fn, name: runtimeName(fn), recoverIndex: -1}
-		m.funcCodes[fn] = c
+	code := m.funcCodes[fn]
+	if code == nil {
+		code = &funcCode{machine: m, fn: fn, name: runtimeName(fn), recoverIndex: -1}
+		m.funcCodes[fn] = code
 	}
-	return c
+	return code
 }
 
-// globalAddr returns the address of a package variable. The first call allocates the variable.
-func (m *Machine) globalAddr(g *ssa.Global) rtype.Pointer {
+// globalAddr returns the address of a package variable. The first call allocates the variable,
+// unless it belongs to a native package.
+func (m *Machine) globalAddr(global *ssa.Global) rtype.Pointer {
 	m.mu.Lock()
-	p := m.globals[g]
+	addr := m.globals[global]
 	m.mu.Unlock()
-	if p != nil {
-		return p
+	if addr != nil {
+		return addr
 	}
-	if v := m.symbols.Var(g.Pkg.Pkg.Path(), g.Name()); v.IsValid() {
-		p = v.UnsafePointer()
+	if nativeVar := m.symbols.Var(global.Pkg.Pkg.Path(), global.Name()); nativeVar.IsValid() {
+		addr = nativeVar.UnsafePointer()
 	} else {
-		p = rtype.New(m.typeOf(g.Type().Underlying().(*types.Pointer).Elem()).runtimeType)
+		addr = rtype.New(m.typeOf(deref(global.Type())).runtimeType)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if q := m.globals[g]; q != nil { // another goroutine was faster
-		return q
+	if existing := m.globals[global]; existing != nil { // another goroutine was faster
+		return existing
 	}
-	m.globals[g] = p
-	return p
+	m.globals[global] = addr
+	return addr
 }
 
 // FreeMethodEntries returns the number of method entries that this process can still assign to new
@@ -144,8 +150,8 @@ func FreeMethodEntries() int { return rtype.FreeMethodEntries() }
 func (m *Machine) Close() {
 	m.types.mu.Lock()
 	defer m.types.mu.Unlock()
-	for _, f := range m.types.builders {
-		f.Release()
+	for _, builder := range m.types.builders {
+		builder.Release()
 	}
 	m.types.builders = nil
 }

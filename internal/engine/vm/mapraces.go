@@ -19,21 +19,27 @@ var sharedMapUses = sync.OnceValue(func() *mapUses { return &mapUses{} })
 
 // mapUseEntries is the number of entries. Two maps with the same entry cannot be used at the same
 // time: the second operation waits for the first.
-const mapUseEntries = 1 << 12
+const (
+	mapUseBits    = 12
+	mapUseEntries = 1 << mapUseBits
+)
 
 // Layout of an entry: the low 48 bits are the address of the map. The high 16 bits are the number
-// of readers, or all ones for a writer.
+// of readers, or all ones for a writer. A free entry is 0.
 const (
-	mapReader      = 1 << 48
-	mapWriter      = 0xffff << 48
 	mapAddressMask = 1<<48 - 1
-	maxMapReaders  = 0xfff0 << 48
+	mapReader      = 1 << 48      // one reader
+	maxMapReaders  = 0xfff0 << 48 // further readers must wait
+	mapWriter      = 0xffff << 48
 )
 
 // entry returns the entry for the map with the given address.
-func (x *mapUses) entry(address uint64) *atomic.Uint64 {
-	// This is Fibonacci hashing: the top 12 bits of the product select the entry.
-	return &x.entries[address>>4*0x9e3779b97f4a7c15>>(64-12)]
+func (u *mapUses) entry(address uint64) *atomic.Uint64 {
+	// This is Fibonacci hashing: the top bits of the product select the entry. The lowest bits of
+	// an address are left out, because alignment makes them the same for all maps.
+	const goldenRatio = 0x9e3779b97f4a7c15
+	hash := (address >> 4) * goldenRatio
+	return &u.entries[hash>>(64-mapUseBits)]
 }
 
 // beginMapUse registers a read or write of the map m. The caller must call done after the
@@ -44,48 +50,51 @@ func (t *thread) beginMapUse(m rtype.Pointer, write bool) (done func()) {
 		return func() {}
 	}
 	address := rtype.Address(m)
-	place := t.run.mapUses.Load().entry(address)
+	entry := t.run.mapUses.Load().entry(address)
 	for {
-		was := place.Load()    // 0 if the entry is free
-		use := was + mapReader // one more reader
+		old := entry.Load()
+		hasWriter := old >= mapWriter
+		hasOtherMap := old&mapAddressMask != address
+		hasMaxReaders := old >= maxMapReaders && !hasWriter
+		var updated uint64
 		switch {
-		case was == 0 && write:
-			use = address | mapWriter
-		case was == 0:
-			use = address | mapReader
-		// Another map has the entry, or its count of readers is full.
-		case was&mapAddressMask != address || !write && was >= maxMapReaders && was < mapWriter: // wait until the entry is free
+		case old == 0 && write:
+			updated = address | mapWriter
+		case old == 0:
+			updated = address | mapReader
+		case hasOtherMap || (!write && hasMaxReaders): // wait until the entry changes
 			t.checkStop()
 			runtime.Gosched()
 			continue
-		case write || was >= mapWriter:
-			t.reportMapRace(write, was >= mapWriter)
+		case write || hasWriter:
+			t.reportMapRace(write, hasWriter) // does not return
+		default:
+			updated = old + mapReader
 		}
-		if place.CompareAndSwap(was, use) {
-			return func() { endMapUse(place) }
+		if entry.CompareAndSwap(old, updated) {
+			return func() { endMapUse(entry) }
 		}
 	}
 }
 
 // endMapUse removes one reader or the writer from an entry.
-func endMapUse(place *atomic.Uint64) {
+func endMapUse(entry *atomic.Uint64) {
 	for {
-		was := place.Load()
-		now := was - mapReader
-		if was >= mapWriter || now < mapReader { // the writer, or the last reader
-			now = 0
+		old := entry.Load()
+		updated := old - mapReader
+		if old >= mapWriter || updated < mapReader { // the writer, or the last reader
+			updated = 0
 		}
-		if place.CompareAndSwap(was, now) {
+		if entry.CompareAndSwap(old, updated) {
 			return
 		}
 	}
 }
 
-// reportMapRace ends the run with the message of the Go runtime. The parameters tell whether this
-// goroutine and the other one write.
-func (t *thread) reportMapRace(write, other bool) {
+// reportMapRace ends the run with the message of the Go runtime, and panics.
+func (t *thread) reportMapRace(thisWrites, otherWrites bool) {
 	text := "fatal error: concurrent map read and map write"
-	if write && other {
+	if thisWrites && otherWrites {
 		text = "fatal error: concurrent map writes"
 	}
 	err := &PanicError{Value: text, Text: text, Stack: t.stackTrace()}

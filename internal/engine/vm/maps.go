@@ -11,10 +11,10 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// This file compiles the operations on maps, and range statements over maps and strings. They call
-// the Go runtime's own map functions. Once a run has several goroutines (run.mapUses is not nil),
-// each operation registers itself with beginMapUse, whose second argument is true for a write. That
-// function detects concurrent writes before the runtime would end the process.
+// This file compiles the operations on maps, and range statements over maps and strings. Most are a
+// closure that emitGoFunc makes the program run, with the addresses of the frame's registers. They
+// call the Go runtime's own map functions. Once a run has several goroutines (run.mapUses is not
+// nil), beginMapUse detects concurrent writes before the runtime would end the process.
 
 // mapType contains what the operations on maps need to know about a map type.
 type mapType struct {
@@ -35,79 +35,89 @@ const (
 
 func (f *funcCompiler) mapType(t types.Type) *mapType {
 	m := t.Underlying().(*types.Map)
-	mt := &mapType{runtimeType: f.typeOf(t).runtimeType, key: f.typeOf(m.Key()), elem: f.typeOf(m.Elem())}
-	b, ok := m.Key().Underlying().(*types.Basic)
-	switch {
-	case !ok || sizes.Sizeof(m.Elem()) > rtype.MaxInlineMapElem: // keyOther
-	case b.Info()&types.IsString != 0:
-		mt.keyKind = keyStr
-	case b.Info()&types.IsInteger != 0 && sizes.Sizeof(b) == 8:
-		mt.keyKind = key64
-	}
+	mt := &mapType{runtimeType: f.typeOf(t).runtimeType, key: f.typeOf(m.Key()), elem: f.typeOf(m.Elem()), keyKind: keyKindOf(m)}
 	mt.elemIs64Bits = onlyScalarKind(mt.elem) == scalar64
 	return mt
 }
 
+func keyKindOf(m *types.Map) keyKind {
+	switch {
+	case sizes.Sizeof(m.Elem()) > rtype.MaxInlineMapElem: // the fast functions need small elements
+		return keyOther
+	case isBasic(m.Key(), types.IsString):
+		return keyStr
+	case isBasic(m.Key(), types.IsInteger) && sizes.Sizeof(m.Key()) == wordSize:
+		return key64
+	}
+	return keyOther
+}
+
 // lookup returns the address of the element for a key in registers, or nil if there is none.
-func (mt *mapType) lookup(t *thread, m, pregs, nregs rtype.Pointer, key regs) rtype.Pointer {
+func (mt *mapType) lookup(t *thread, m, ptrRegs, numRegs rtype.Pointer, key regs) rtype.Pointer {
 	switch mt.keyKind {
 	case key64:
-		return rtype.MapAccess64(mt.runtimeType, m, *rtype.At[uint64](nregs, key.num*8))
+		return rtype.MapAccess64(mt.runtimeType, m, *rtype.At[uint64](numRegs, key.num*regSize))
 	case keyStr:
-		return rtype.MapAccessStr(mt.runtimeType, m, stringAt(pregs, nregs, key))
+		return rtype.MapAccessStr(mt.runtimeType, m, stringAt(ptrRegs, numRegs, key))
 	}
-	return rtype.MapAccess(mt.runtimeType, m, t.operandMemory(mt.key.shape, pregs, nregs, key, 0))
+	return rtype.MapAccess(mt.runtimeType, m, t.operandMemory(mt.key.shape, ptrRegs, numRegs, key, firstScratchSlot))
 }
 
 // assignSlot returns the address of the element for a key in registers, and adds the key if
 // necessary. The caller must set the element immediately. The key kind must not be keyOther.
-func (mt *mapType) assignSlot(m, pregs, nregs rtype.Pointer, key regs) rtype.Pointer {
+func (mt *mapType) assignSlot(m, ptrRegs, numRegs rtype.Pointer, key regs) rtype.Pointer {
 	if mt.keyKind == key64 {
-		return rtype.MapInsert64(mt.runtimeType, m, *rtype.At[uint64](nregs, key.num*8))
+		return rtype.MapInsert64(mt.runtimeType, m, *rtype.At[uint64](numRegs, key.num*regSize))
 	}
-	return rtype.MapInsertStr(mt.runtimeType, m, stringAt(pregs, nregs, key))
+	return rtype.MapInsertStr(mt.runtimeType, m, stringAt(ptrRegs, numRegs, key))
 }
 
-// operandMemory returns an address at which a value in registers can be read as memory. A string is
-// copied to one of the thread's two scratch slots, which the last parameter selects. The address is
-// valid until the next call with the same slot.
-func (t *thread) operandMemory(s *shape, pregs, nregs rtype.Pointer, at regs, which int) rtype.Pointer {
-	if s.boxed {
-		return *rtype.At[rtype.Pointer](pregs, at.ptr*8)
+// The indexes of thread.stringOperands. An operation with two operands needs both.
+const (
+	firstScratchSlot = iota
+	secondScratchSlot
+)
+
+// operandMemory returns an address at which a value in registers can be read as memory. That is the
+// address of the registers themselves if they have the layout of the value. A string is copied to
+// one of the thread's scratch slots. The address is valid until the next call with the same slot.
+func (t *thread) operandMemory(s *shape, ptrRegs, numRegs rtype.Pointer, at regs, slot int) rtype.Pointer {
+	if s.boxed { // the value is in memory already
+		return *rtype.At[rtype.Pointer](ptrRegs, at.ptr*regSize)
 	}
 	if len(s.scalars) == 1 && s.scalars[0].offset == 0 {
-		switch k := s.scalars[0].kind; {
-		case k == scalarStr:
-			t.stringOperands[which] = stringAtOffsets(pregs, nregs, at.ptr*8, at.num*8)
-			return rtype.PointerTo(&t.stringOperands[which])
-		case k == scalarPtr || k == scalarIface:
-			return rtype.Add(pregs, int(at.ptr)*8)
-		case k.isNumber():
-			return rtype.Add(nregs, int(at.num)*8)
+		switch kind := s.scalars[0].kind; {
+		case kind == scalarStr:
+			t.stringOperands[slot] = stringAt(ptrRegs, numRegs, at)
+			return rtype.PointerTo(&t.stringOperands[slot])
+		case kind == scalarPtr || kind == scalarIface:
+			return at.ptrAddr(ptrRegs)
+		case kind.isNumber():
+			return at.numAddr(numRegs)
 		}
 	}
 	if s.isWords() {
-		return rtype.Add(nregs, int(at.num)*8)
+		return at.numAddr(numRegs)
 	}
-	p := rtype.New(s.runtimeType)
-	s.store(p, rtype.Add(pregs, int(at.ptr)*8), rtype.Add(nregs, int(at.num)*8))
-	return p
+	memory := rtype.New(s.runtimeType)
+	s.store(memory, at.ptrAddr(ptrRegs), at.numAddr(numRegs))
+	return memory
 }
 
-func (f *funcCompiler) compileMakeMap(x *ssa.MakeMap) {
-	mt := f.mapType(x.Type())
-	dst := f.resultOf(x)
-	n := int32(-1) // byte offset of the register with the size hint, or -1
-	if x.Reserve != nil {
-		n = f.operand(x.Reserve).num * 8
+func (f *funcCompiler) compileMakeMap(makeMap *ssa.MakeMap) {
+	mt := f.mapType(makeMap.Type())
+	dst := f.resultOf(makeMap)
+	hintOffset := int32(noOffset)
+	if makeMap.Reserve != nil {
+		hintOffset = f.operand(makeMap.Reserve).num * regSize
 	}
 	rt := rtype.Reflect(mt.runtimeType)
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
 		size := 0
-		if n >= 0 {
-			size = int(min(max(*rtype.At[int64](nregs, n), 0), maxMapReserve))
+		if hintOffset != noOffset {
+			size = int(min(max(*rtype.At[int64](numRegs, hintOffset), 0), maxMapReserve))
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = reflect.MakeMapWithSize(rt, size).UnsafePointer()
+		*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = reflect.MakeMapWithSize(rt, size).UnsafePointer()
 	})
 }
 
@@ -115,231 +125,234 @@ func (f *funcCompiler) compileMakeMap(x *ssa.MakeMap) {
 // grow when the program fills them.
 const maxMapReserve = 1 << 20
 
-func (f *funcCompiler) compileLookup(x *ssa.Lookup) {
-	dst := f.resultOf(x)
-	if _, ok := x.X.Type().Underlying().(*types.Map); !ok {
-		// The operand is a string.
-		v, n := f.operand(x.X), f.operand(x.Index)
-		f.emit(instr{op: opIndexLoadStr, x: unsignedIndexFlag(x.Index), a: dst.num * 8, b: v.ptr * 8, c: n.num * 8, d: v.num * 8})
+// compileLookup emits m[k] for a map, or s[i] for a string.
+func (f *funcCompiler) compileLookup(lookup *ssa.Lookup) {
+	dst := f.resultOf(lookup)
+	if _, isMap := lookup.X.Type().Underlying().(*types.Map); !isMap {
+		f.emitStringIndex(dst, f.operand(lookup.X), f.operand(lookup.Index), lookup.Index)
 		return
 	}
-	mt := f.mapType(x.X.Type())
-	m, key := f.operand(x.X).ptr*8, f.operand(x.Index)
-	ok := int32(-1) // byte offset of the register for ok in "v, ok := m[k]", or -1
-	if x.CommaOk {
-		ok = (dst.num + mt.elem.size.num) * 8
+	mt := f.mapType(lookup.X.Type())
+	mapOffset, key := f.operand(lookup.X).ptr*regSize, f.operand(lookup.Index)
+	okOffset := int32(noOffset) // in "v, ok := m[k]", the register of ok follows those of v
+	if lookup.CommaOk {
+		okOffset = (dst.num + mt.elem.size.num) * regSize
 	}
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		mp := *rtype.At[rtype.Pointer](pregs, m)
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		m := *rtype.At[rtype.Pointer](ptrRegs, mapOffset)
 		if t.run.mapUses.Load() != nil {
-			defer t.beginMapUse(mp, false)()
+			defer t.beginMapUse(m, false /* write */)()
 		}
-		p := mt.lookup(t, mp, pregs, nregs, key)
-		d, e := rtype.Add(pregs, int(dst.ptr)*8), rtype.Add(nregs, int(dst.num)*8)
+		elem := mt.lookup(t, m, ptrRegs, numRegs, key)
+		dstPtrs, dstNums := dst.ptrAddr(ptrRegs), dst.numAddr(numRegs)
 		switch {
-		case p == nil:
-			mt.elem.zero(d, e)
+		case elem == nil:
+			mt.elem.zero(dstPtrs, dstNums)
 		case mt.elemIs64Bits:
-			*rtype.As[uint64](e) = *rtype.As[uint64](p)
+			*rtype.As[uint64](dstNums) = *rtype.As[uint64](elem)
 		default:
-			mt.elem.load(d, e, p)
+			mt.elem.load(dstPtrs, dstNums, elem)
 		}
-		if ok >= 0 {
-			setBool(nregs, ok, p != nil)
+		if okOffset != noOffset {
+			setBool(numRegs, okOffset, elem != nil)
 		}
 	})
 }
 
-func (f *funcCompiler) compileMapUpdate(x *ssa.MapUpdate) {
-	mt := f.mapType(x.Map.Type())
-	if sum, ok := x.Value.(*ssa.BinOp); ok && f.fused[sum] {
-		f.compileMapAdd(mt, f.operand(x.Map).ptr*8, f.operand(x.Key), f.operand(sum.Y).num*8, sum.Type())
+func (f *funcCompiler) compileMapUpdate(update *ssa.MapUpdate) {
+	mt := f.mapType(update.Map.Type())
+	if sum, ok := update.Value.(*ssa.BinOp); ok && f.fused[sum] { // see fuseMapAdd
+		f.compileMapAdd(mt, f.operand(update.Map).ptr*regSize, f.operand(update.Key), f.operand(sum.Y).num*regSize, sum.Type())
 		return
 	}
-	m, key, elem := f.operand(x.Map).ptr*8, f.operand(x.Key), f.operand(x.Value)
+	mapOffset, key, elem := f.operand(update.Map).ptr*regSize, f.operand(update.Key), f.operand(update.Value)
 	if mt.keyKind != keyOther {
-		f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-			mp := *rtype.At[rtype.Pointer](pregs, m)
+		f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+			m := *rtype.At[rtype.Pointer](ptrRegs, mapOffset)
 			if t.run.mapUses.Load() != nil {
-				defer t.beginMapUse(mp, true)()
+				defer t.beginMapUse(m, true /* write */)()
 			}
-			to := mt.assignSlot(mp, pregs, nregs, key)
+			slot := mt.assignSlot(m, ptrRegs, numRegs, key)
 			if mt.elemIs64Bits {
-				*rtype.As[uint64](to) = *rtype.At[uint64](nregs, elem.num*8)
+				*rtype.As[uint64](slot) = *rtype.At[uint64](numRegs, elem.num*regSize)
 				return
 			}
-			mt.elem.store(to, rtype.Add(pregs, int(elem.ptr)*8), rtype.Add(nregs, int(elem.num)*8))
+			mt.elem.store(slot, elem.ptrAddr(ptrRegs), elem.numAddr(numRegs))
 		})
 		return
 	}
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		mp := *rtype.At[rtype.Pointer](pregs, m)
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		m := *rtype.At[rtype.Pointer](ptrRegs, mapOffset)
 		if t.run.mapUses.Load() != nil {
-			defer t.beginMapUse(mp, true)()
+			defer t.beginMapUse(m, true /* write */)()
 		}
-		rtype.MapAssign(mt.runtimeType, mp, t.operandMemory(mt.key.shape, pregs, nregs, key, 0), t.operandMemory(mt.elem.shape, pregs, nregs, elem, 1))
+		keyAddr := t.operandMemory(mt.key.shape, ptrRegs, numRegs, key, firstScratchSlot)
+		elemAddr := t.operandMemory(mt.elem.shape, ptrRegs, numRegs, elem, secondScratchSlot)
+		rtype.MapAssign(mt.runtimeType, m, keyAddr, elemAddr)
 	})
 }
 
-// compileMapAdd emits m[key] += v.
-func (f *funcCompiler) compileMapAdd(mt *mapType, m int32, key regs, v int32, t types.Type) {
-	if t.Underlying().(*types.Basic).Info()&types.IsFloat != 0 {
-		f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-			mp := *rtype.At[rtype.Pointer](pregs, m)
+// compileMapAdd emits m[k] += v, with a single search for the key.
+func (f *funcCompiler) compileMapAdd(mt *mapType, mapOffset int32, key regs, addendOffset int32, elemType types.Type) {
+	if elemType.Underlying().(*types.Basic).Info()&types.IsFloat != 0 {
+		f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+			m := *rtype.At[rtype.Pointer](ptrRegs, mapOffset)
 			if t.run.mapUses.Load() != nil {
-				defer t.beginMapUse(mp, true)()
+				defer t.beginMapUse(m, true /* write */)()
 			}
-			*rtype.As[float64](mt.assignSlot(mp, pregs, nregs, key)) += *rtype.At[float64](nregs, v)
+			*rtype.As[float64](mt.assignSlot(m, ptrRegs, numRegs, key)) += *rtype.At[float64](numRegs, addendOffset)
 		})
 		return
 	}
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		mp := *rtype.At[rtype.Pointer](pregs, m)
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		m := *rtype.At[rtype.Pointer](ptrRegs, mapOffset)
 		if t.run.mapUses.Load() != nil {
-			defer t.beginMapUse(mp, true)()
+			defer t.beginMapUse(m, true /* write */)()
 		}
-		*rtype.As[uint64](mt.assignSlot(mp, pregs, nregs, key)) += *rtype.At[uint64](nregs, v)
+		*rtype.As[uint64](mt.assignSlot(m, ptrRegs, numRegs, key)) += *rtype.At[uint64](numRegs, addendOffset)
 	})
 }
 
 // fuseMapAdd recognises m[k] += v, which package ssa expresses as a lookup, an addition and an
-// update. It marks the first two as parts of the update.
-func (f *funcCompiler) fuseMapAdd(b *ssa.BasicBlock, i int, x *ssa.MapUpdate) {
-	sum, ok := x.Value.(*ssa.BinOp)
-	if !ok || sum.Op != token.ADD || i < 2 || b.Instrs[i-1] != ssa.Instruction(sum) || len(*sum.Referrers()) != 1 {
+// update. It marks the first two as fused, so that they get no code of their own. index is the
+// place of the update in its block.
+func (f *funcCompiler) fuseMapAdd(block *ssa.BasicBlock, index int, update *ssa.MapUpdate) {
+	sum, ok := update.Value.(*ssa.BinOp)
+	if !ok || sum.Op != token.ADD || !isSingleUseAt(block, index-1, sum) {
 		return
 	}
-	old, ok := sum.X.(*ssa.Lookup)
-	if !ok || old.CommaOk || b.Instrs[i-2] != ssa.Instruction(old) || len(*old.Referrers()) != 1 || old.X != x.Map || old.Index != x.Key {
+	lookup, ok := sum.X.(*ssa.Lookup)
+	if !ok || lookup.CommaOk || !isSingleUseAt(block, index-2, lookup) {
 		return
 	}
-	if mt := f.mapType(x.Map.Type()); mt.keyKind != keyOther && mt.elemIs64Bits && isRealNumber(sum.Type()) {
-		f.fused[sum], f.fused[old] = true, true
+	if lookup.X != update.Map || lookup.Index != update.Key {
+		return
+	}
+	if mt := f.mapType(update.Map.Type()); mt.keyKind != keyOther && mt.elemIs64Bits && isRealNumber(sum.Type()) {
+		f.fused[sum], f.fused[lookup] = true, true
 	}
 }
 
 // isRealNumber reports whether t is an integer or floating-point type.
-func isRealNumber(t types.Type) bool {
-	b, ok := t.Underlying().(*types.Basic)
-	return ok && b.Info()&(types.IsInteger|types.IsFloat) != 0
+func isRealNumber(t types.Type) bool { return isBasic(t, types.IsInteger|types.IsFloat) }
+
+func mapValue(mt *mapType, ptrRegs rtype.Pointer, offset int32) reflect.Value {
+	return rtype.Value(mt.runtimeType, rtype.Add(ptrRegs, int(offset)))
 }
 
-// mapValue returns the map in a pointer register. The parameter at is the register's byte offset
-// from pregs.
-func mapValue(mt *mapType, pregs rtype.Pointer, at int32) reflect.Value {
-	return rtype.Value(mt.runtimeType, rtype.Add(pregs, int(at)))
-}
-
-func (f *funcCompiler) compileDelete(x, key ssa.Value) {
-	mt := f.mapType(x.Type())
-	m, k := f.operand(x).ptr*8, f.operand(key)
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
+func (f *funcCompiler) compileDelete(mapOperand, key ssa.Value) {
+	mt := f.mapType(mapOperand.Type())
+	mapOffset, keyRegs := f.operand(mapOperand).ptr*regSize, f.operand(key)
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
 		if t.run.mapUses.Load() != nil {
-			defer t.beginMapUse(*rtype.At[rtype.Pointer](pregs, m), true)()
+			defer t.beginMapUse(*rtype.At[rtype.Pointer](ptrRegs, mapOffset), true /* write */)()
 		}
-		kv := rtype.Value(mt.key.runtimeType, t.operandMemory(mt.key.shape, pregs, nregs, k, 0))
-		if v := mapValue(mt, pregs, m); !v.IsNil() {
-			v.SetMapIndex(kv, reflect.Value{}) // deletes the key
+		keyValue := rtype.Value(mt.key.runtimeType, t.operandMemory(mt.key.shape, ptrRegs, numRegs, keyRegs, firstScratchSlot))
+		if m := mapValue(mt, ptrRegs, mapOffset); !m.IsNil() {
+			m.SetMapIndex(keyValue, reflect.Value{}) // deletes the key
 		} else {
-			rtype.MapAccess(mt.runtimeType, nil, rtype.ValueAddr(kv)) // Go panics for a key that cannot be hashed, even if the map is nil
+			rtype.MapAccess(mt.runtimeType, nil, rtype.ValueAddr(keyValue)) // Go panics for a key that cannot be hashed, even if the map is nil
 		}
 	})
 }
 
-func (f *funcCompiler) compileClear(x ssa.Value) {
-	v := f.operand(x)
-	if _, ok := x.Type().Underlying().(*types.Map); ok {
-		mt := f.mapType(x.Type())
-		f.emitGoFunc(func(t *thread, pregs, _ rtype.Pointer) {
+func (f *funcCompiler) compileClear(arg ssa.Value) {
+	src := f.operand(arg)
+	if _, ok := arg.Type().Underlying().(*types.Map); ok {
+		mt := f.mapType(arg.Type())
+		f.emitGoFunc(func(t *thread, ptrRegs, _ rtype.Pointer) {
 			if t.run.mapUses.Load() != nil {
-				defer t.beginMapUse(*rtype.At[rtype.Pointer](pregs, v.ptr*8), true)()
+				defer t.beginMapUse(*rtype.At[rtype.Pointer](ptrRegs, src.ptr*regSize), true /* write */)()
 			}
-			if m := mapValue(mt, pregs, v.ptr*8); !m.IsNil() {
+			if m := mapValue(mt, ptrRegs, src.ptr*regSize); !m.IsNil() {
 				m.Clear()
 			}
 		})
 		return
 	}
-	t := f.typeOf(x.Type())
-	f.emitGoFunc(func(th *thread, pregs, nregs rtype.Pointer) {
-		valueFromRegs(t.reflectType, t.shape, pregs, nregs, v).Clear()
+	sliceType := f.typeOf(arg.Type())
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		valueFromRegs(sliceType.reflectType, sliceType.shape, ptrRegs, numRegs, src).Clear()
 	})
 }
 
 // rangeIterator is the state of a range statement over a map or a string.
 type rangeIterator struct {
 	mapIter  *reflect.MapIter
-	mapAddr  rtype.Pointer // address of the map
-	key, val reflect.Value
+	mapAddr  rtype.Pointer
+	key, val reflect.Value // memory that receives the current entry
 	text     string
-	offset   int
+	offset   int // of the next rune
 }
 
-func (f *funcCompiler) compileRange(x *ssa.Range) {
-	// The iterator has no Go type from which resultOf could take a size. It needs one pointer
-	// register.
-	f.valueRegs[x] = f.nextFree
-	f.nextFree.ptr++
-	dst, v := f.resultOf(x).ptr*8, f.operand(x.X)
-	if _, ok := x.X.Type().Underlying().(*types.Map); !ok {
-		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-			*rtype.At[rtype.Pointer](pregs, dst) = rtype.PointerTo(&rangeIterator{text: stringAtOffsets(pregs, nregs, v.ptr*8, v.num*8)})
+// compileRange emits the start of a range statement, which creates the iterator.
+func (f *funcCompiler) compileRange(rng *ssa.Range) {
+	// The iterator has no Go type from which resultOf could take a size.
+	f.valueRegs[rng] = f.newRegisters(regs{ptr: 1})
+	dstOffset, src := f.resultOf(rng).ptr*regSize, f.operand(rng.X)
+	if _, isMap := rng.X.Type().Underlying().(*types.Map); !isMap {
+		f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			*rtype.At[rtype.Pointer](ptrRegs, dstOffset) = rtype.PointerTo(&rangeIterator{text: stringAt(ptrRegs, numRegs, src)})
 		})
 		return
 	}
-	mt := f.mapType(x.X.Type())
-	f.emitGoFunc(func(_ *thread, pregs, _ rtype.Pointer) {
+	mt := f.mapType(rng.X.Type())
+	f.emitGoFunc(func(_ *thread, ptrRegs, _ rtype.Pointer) {
+		// The iterator needs a variable of its own for the map, because the register may change.
 		m := reflect.New(rtype.Reflect(mt.runtimeType)).Elem()
-		m.Set(mapValue(mt, pregs, v.ptr*8))
-		it := &rangeIterator{mapIter: m.MapRange(), mapAddr: *rtype.At[rtype.Pointer](pregs, v.ptr*8), key: rtype.Value(mt.key.runtimeType, rtype.New(mt.key.runtimeType)), val: rtype.Value(mt.elem.runtimeType, rtype.New(mt.elem.runtimeType))}
-		*rtype.At[rtype.Pointer](pregs, dst) = rtype.PointerTo(it)
+		m.Set(mapValue(mt, ptrRegs, src.ptr*regSize))
+		it := &rangeIterator{
+			mapIter: m.MapRange(), mapAddr: pointerAt(ptrRegs, src),
+			key: rtype.Value(mt.key.runtimeType, rtype.New(mt.key.runtimeType)),
+			val: rtype.Value(mt.elem.runtimeType, rtype.New(mt.elem.runtimeType)),
+		}
+		*rtype.At[rtype.Pointer](ptrRegs, dstOffset) = rtype.PointerTo(it)
 	})
 }
 
-func (f *funcCompiler) compileNext(x *ssa.Next) {
-	dst, it := f.resultOf(x), f.operand(x.Iter).ptr*8
-	if x.IsString {
-		f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-			it := rtype.As[rangeIterator](*rtype.At[rtype.Pointer](pregs, it))
-			at := dst.num * 8
-			setBool(nregs, at, it.offset < len(it.text))
-			if it.offset < len(it.text) {
-				r, n := utf8.DecodeRuneInString(it.text[it.offset:])
-				*rtype.At[uint64](nregs, at+8), *rtype.At[uint64](nregs, at+16) = uint64(it.offset), uint64(r)
-				it.offset += n
+// compileNext emits one step of a range statement. Its result is the tuple (ok, key, value).
+func (f *funcCompiler) compileNext(next *ssa.Next) {
+	dst, iterRegs := f.resultOf(next), f.operand(next.Iter)
+	okOffset := dst.num * regSize
+	keyRegs := dst.plus(regs{num: 1})
+	if next.IsString {
+		runeRegs := keyRegs.plus(regs{num: 1})
+		f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			it := rtype.As[rangeIterator](pointerAt(ptrRegs, iterRegs))
+			ok := it.offset < len(it.text)
+			setBool(numRegs, okOffset, ok)
+			if ok {
+				r, size := utf8.DecodeRuneInString(it.text[it.offset:])
+				setInt(numRegs, keyRegs, it.offset)
+				setInt(numRegs, runeRegs, int(r))
+				it.offset += size
 			}
 		})
 		return
 	}
-	mt := f.mapType(x.Iter.(*ssa.Range).X.Type())
-	tuple := x.Type().(*types.Tuple)
-	// The result is the tuple (ok, key, value). Package ssa gives an unused part the invalid type.
-	used := func(i int) *vmType {
-		if b, ok := tuple.At(i).Type().(*types.Basic); ok && b.Kind() == types.Invalid {
-			return nil
-		}
-		return f.typeOf(tuple.At(i).Type())
-	}
-	key, val := used(1), used(2)
-	kAt := dst.plus(regs{0, 1})
-	vAt := kAt.plus(f.sizeOf(tuple.At(1).Type()))
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		it := rtype.As[rangeIterator](*rtype.At[rtype.Pointer](pregs, it))
+	mt := f.mapType(next.Iter.(*ssa.Range).X.Type())
+	tuple := next.Type().(*types.Tuple)
+	keyType, valueType := tuple.At(1).Type(), tuple.At(2).Type()
+	// Package ssa gives an unused part of the tuple the invalid type.
+	usesKey, usesValue := keyType != types.Typ[types.Invalid], valueType != types.Typ[types.Invalid]
+	valueRegs := keyRegs.plus(f.sizeOf(keyType))
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		it := rtype.As[rangeIterator](pointerAt(ptrRegs, iterRegs))
 		if t.run.mapUses.Load() != nil {
-			defer t.beginMapUse(it.mapAddr, false)()
+			defer t.beginMapUse(it.mapAddr, false /* write */)()
 		}
 		ok := it.mapIter.Next()
-		setBool(nregs, dst.num*8, ok)
+		setBool(numRegs, okOffset, ok)
 		if !ok {
 			return
 		}
-		if key != nil {
+		if usesKey {
 			it.key.SetIterKey(it.mapIter)
-			mt.key.load(rtype.Add(pregs, int(kAt.ptr)*8), rtype.Add(nregs, int(kAt.num)*8), rtype.ValueAddr(it.key))
+			mt.key.load(keyRegs.ptrAddr(ptrRegs), keyRegs.numAddr(numRegs), rtype.ValueAddr(it.key))
 		}
-		if val != nil {
+		if usesValue {
 			it.val.SetIterValue(it.mapIter)
-			mt.elem.load(rtype.Add(pregs, int(vAt.ptr)*8), rtype.Add(nregs, int(vAt.num)*8), rtype.ValueAddr(it.val))
+			mt.elem.load(valueRegs.ptrAddr(ptrRegs), valueRegs.numAddr(numRegs), rtype.ValueAddr(it.val))
 		}
 	})
 }

@@ -10,10 +10,14 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// A native function is compiled into the farm binary, and has no body in the ssa program. This file
+// finds such functions, and wraps each as a nativeFunc, which works on the VM's registers at
+// ptrRegs and numRegs. From funcValue on, it creates function values.
+
 // bindNative returns the native function for a function without a body, or the VM's own replacement
 // for it, an intrinsic. It panics with a *compileError if the VM does not offer that function.
-func (m *Machine) bindNative(c *funcCode) nativeFunc {
-	fn := c.fn
+func (m *Machine) bindNative(code *funcCode) nativeFunc {
+	fn := code.fn
 	obj, _ := fn.Object().(*types.Func)
 	if obj == nil || obj.Pkg() == nil {
 		if obj != nil && obj.Name() == "Error" { // the method of error has no package
@@ -25,23 +29,25 @@ func (m *Machine) bindNative(c *funcCode) nativeFunc {
 		panic(&compileError{msg: "the vm engine has no code for the function " + fn.String()})
 	}
 	name := obj.FullName()
-	if o := fn.Origin(); o != nil { // fn is an instance of the generic function o
-		name = o.Object().(*types.Func).FullName()
+	if generic := fn.Origin(); generic != nil { // fn is an instance of the generic function generic
+		name = generic.Object().(*types.Func).FullName()
 	}
 	if why := refusedFuncs[name]; why != "" {
 		panic(&compileError{msg: name + " cannot be used with the vm engine: " + why, refused: true})
 	}
-	if make := intrinsics[name]; make != nil {
-		return make(m, fn)
+	if newIntrinsic := intrinsics[name]; newIntrinsic != nil {
+		return newIntrinsic(m, fn)
 	}
-	v := m.nativeFuncValue(fn)
-	if !v.IsValid() {
-		panic(&compileError{msg: "the vm engine does not offer the function or method " + name, refused: fn.Signature.Recv() == nil})
+	nativeFn := m.nativeFuncValue(fn)
+	if !nativeFn.IsValid() {
+		// Only a missing function counts as refused on purpose.
+		isMethod := fn.Signature.Recv() != nil
+		panic(&compileError{msg: "the vm engine does not offer the function or method " + name, refused: !isMethod})
 	}
-	if r := fn.Signature.Recv(); r != nil {
-		return m.nativeCaller(v, fn.Signature, m.typeOf(r.Type()).shape)
+	if recv := fn.Signature.Recv(); recv != nil {
+		return m.nativeCaller(nativeFn, fn.Signature, m.typeOf(recv.Type()).shape)
 	}
-	return m.nativeCaller(v, fn.Signature, nil)
+	return m.nativeCaller(nativeFn, fn.Signature, nil /* recv */)
 }
 
 // foreignMethods has a few methods of packages that cells cannot import, but whose values they can
@@ -56,48 +62,57 @@ var foreignMethods = map[string]any{
 
 // nativeFuncValue returns the native function for a function without a body; a method has its
 // receiver as the first parameter. It returns the zero Value if there is no such function, or if
-// the VM has an intrinsic for it.
+// the VM refuses or replaces it.
 func (m *Machine) nativeFuncValue(fn *ssa.Function) reflect.Value {
 	obj, _ := fn.Object().(*types.Func)
-	if obj == nil || obj.Pkg() == nil || fn.Origin() != nil || refusedFuncs[obj.FullName()] != "" || intrinsics[obj.FullName()] != nil {
+	isGenericInstance := fn.Origin() != nil
+	if obj == nil || obj.Pkg() == nil || isGenericInstance {
 		return reflect.Value{}
 	}
-	if method, ok := foreignMethods[obj.FullName()]; ok {
+	name := obj.FullName()
+	if refusedFuncs[name] != "" || intrinsics[name] != nil {
+		return reflect.Value{}
+	}
+	if method, ok := foreignMethods[name]; ok {
 		return reflect.ValueOf(method)
 	}
-	if r := fn.Signature.Recv(); r != nil {
-		t := m.typeOf(r.Type())
-		// The VM has built the type if cells cannot import its package. The methods of such a type
-		// lead back into the VM, so this method would call itself.
-		if _, built := m.types.methodSets.Load(t.runtimeType); built {
-			return reflect.Value{}
-		}
-		x, _ := t.reflectType.MethodByName(obj.Name())
-		return x.Func
+	recv := fn.Signature.Recv()
+	if recv == nil {
+		return m.symbols.Func(obj.Pkg().Path(), obj.Name())
 	}
-	return m.symbols.Func(obj.Pkg().Path(), obj.Name())
+	recvType := m.typeOf(recv.Type())
+	// The VM has built the type if cells cannot import its package. The methods of such a type
+	// lead back into the VM, so this method would call itself.
+	if _, built := m.types.methodSets.Load(recvType.runtimeType); built {
+		return reflect.Value{}
+	}
+	method, _ := recvType.reflectType.MethodByName(obj.Name())
+	return method.Func
 }
 
 // callErrorMethod calls the method Error of an interface value with static type error.
-func callErrorMethod(_ *thread, pregs, nregs rtype.Pointer) {
-	setString(pregs, nregs, regs{}, interfaceAt(pregs, 0, true).(error).Error())
+func callErrorMethod(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+	err := interfaceAt(ptrRegs, 0, true /* hasItab */).(error)
+	setString(ptrRegs, numRegs, regs{}, err.Error())
 }
 
 // nativeMethodCode returns the code of a method of a native type.
 func (m *Machine) nativeMethodCode(rt reflect.Type, name string, sig *types.Signature, recv *shape) *funcCode {
-	x, ok := rt.MethodByName(name)
+	method, ok := rt.MethodByName(name)
 	if !ok {
 		panic(&compileError{msg: "type " + rt.String() + " has no method " + name})
 	}
-	c := &funcCode{machine: m, native: m.methodIntrinsic(rt, name)}
-	if c.native == nil {
-		if onAddress, ok := reflect.PointerTo(rt).MethodByName(name); ok && recv.boxed {
-			x, recv = onAddress, scalarShape(scalarPtr) // the box is the address of the receiver
+	code := &funcCode{machine: m, native: m.methodIntrinsic(rt, name)}
+	if code.native == nil {
+		// The register of a boxed receiver holds its address, which the pointer's method takes.
+		if pointerMethod, ok := reflect.PointerTo(rt).MethodByName(name); ok && recv.boxed {
+			method = pointerMethod
+			recv = scalarShape(scalarPtr)
 		}
-		c.native = m.nativeCaller(x.Func, sig, recv)
+		code.native = m.nativeCaller(method.Func, sig, recv)
 	}
-	c.ready.Store(true)
-	return c
+	code.ready.Store(true)
+	return code
 }
 
 // methodIntrinsic returns the intrinsic for a method of a native pointer type, or nil if the VM has
@@ -106,8 +121,8 @@ func (m *Machine) methodIntrinsic(rt reflect.Type, name string) nativeFunc {
 	if rt.Kind() != reflect.Pointer {
 		return nil
 	}
-	if make := intrinsics["(*"+rt.Elem().PkgPath()+"."+rt.Elem().Name()+")."+name]; make != nil {
-		return make(m, nil)
+	if newIntrinsic := intrinsics["(*"+rt.Elem().PkgPath()+"."+rt.Elem().Name()+")."+name]; newIntrinsic != nil {
+		return newIntrinsic(m, nil /* fn */)
 	}
 	return nil
 }
@@ -117,108 +132,109 @@ func (m *Machine) methodIntrinsic(rt reflect.Type, name string) nativeFunc {
 // nil for a function.
 func (m *Machine) nativeCaller(fn reflect.Value, sig *types.Signature, recv *shape) nativeFunc {
 	params, results := m.tupleShapes(sig.Params()), m.tupleShapes(sig.Results())
-	ft := fn.Type()
-	if s := callSignature(ft, recv, params, results); s != nil {
-		word := rtype.PointerWord(fn)
-		return func(_ *thread, pregs, nregs rtype.Pointer) { s.Call(word, pregs, nregs) }
+	funcType := fn.Type()
+	if direct := callSignature(funcType, recv, params, results); direct != nil {
+		funcValue := rtype.PointerWord(fn)
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) { direct.Call(funcValue, ptrRegs, numRegs) }
 	}
-	first := 0
+	firstParam := 0 // for package reflect, the receiver is the first argument
 	if recv != nil {
-		first = 1
+		firstParam = 1
 	}
 	call := fn.Call
-	if ft.IsVariadic() {
+	if funcType.IsVariadic() {
 		call = fn.CallSlice
 	}
-	return func(_ *thread, pregs, nregs rtype.Pointer) {
-		in := make([]reflect.Value, first+len(params))
-		at := regs{}
+	return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		args := make([]reflect.Value, firstParam+len(params))
+		next := regs{}
 		for i, s := range params {
-			in[first+i] = valueFromRegs(ft.In(first+i), s, pregs, nregs, at)
-			at = at.plus(s.size)
+			args[firstParam+i] = valueFromRegs(funcType.In(firstParam+i), s, ptrRegs, numRegs, next)
+			next = next.plus(s.size)
 		}
 		if recv != nil {
-			in[0] = valueFromRegs(ft.In(0), recv, pregs, nregs, at)
+			args[0] = valueFromRegs(funcType.In(0), recv, ptrRegs, numRegs, next)
 		}
-		out := call(in)
-		at = regs{}
+		values := call(args)
+		next = regs{}
 		for i, s := range results {
-			valueToRegs(s, out[i], rtype.Add(pregs, int(at.ptr)*8), rtype.Add(nregs, int(at.num)*8))
-			at = at.plus(s.size)
+			valueToRegs(s, values[i], next.ptrAddr(ptrRegs), next.numAddr(numRegs))
+			next = next.plus(s.size)
 		}
 	}
 }
 
 func (m *Machine) tupleShapes(t *types.Tuple) []*shape {
-	var out []*shape
+	var shapes []*shape
 	for v := range t.Variables() {
-		out = append(out, m.typeOf(v.Type()).shape)
+		shapes = append(shapes, m.typeOf(v.Type()).shape)
 	}
-	return out
+	return shapes
 }
 
 // valueFromRegs returns a value from registers as a value of type rt. The shape s must have the
 // memory layout of rt.
-func valueFromRegs(rt reflect.Type, s *shape, pregs, nregs rtype.Pointer, at regs) reflect.Value {
+func valueFromRegs(rt reflect.Type, s *shape, ptrRegs, numRegs rtype.Pointer, at regs) reflect.Value {
 	t := rtype.TypeOf(rt)
-	if s.boxed {
-		return rtype.Value(t, *rtype.At[rtype.Pointer](pregs, at.ptr*8))
+	if s.boxed { // the register holds the address of the value
+		return rtype.Value(t, *rtype.At[rtype.Pointer](ptrRegs, at.ptr*regSize))
 	}
 	p := rtype.New(t)
-	s.store(p, rtype.Add(pregs, int(at.ptr)*8), rtype.Add(nregs, int(at.num)*8))
+	s.store(p, at.ptrAddr(ptrRegs), at.numAddr(numRegs))
 	return rtype.Value(t, p)
 }
 
 // valueToRegs copies a native value to registers.
-func valueToRegs(s *shape, v reflect.Value, pregs, nregs rtype.Pointer) {
-	t := rtype.TypeOf(v.Type())
-	p := rtype.New(t)
-	rtype.Value(t, p).Set(v)
-	s.load(pregs, nregs, p)
+func valueToRegs(s *shape, v reflect.Value, ptrRegs, numRegs rtype.Pointer) {
+	s.load(ptrRegs, numRegs, copyToMemory(v))
 }
 
 // funcValue returns the function value of a function without captured variables.
 func (m *Machine) funcValue(fn *ssa.Function) rtype.Pointer {
-	c := m.codeOf(fn)
-	if p := c.funcValue.Load(); p != nil {
-		return p.Value()
+	code := m.codeOf(fn)
+	if cached := code.funcValue.Load(); cached != nil {
+		return cached.Value()
 	}
-	if obj, ok := fn.Object().(*types.Func); ok && fn.Blocks == nil && fn.Signature.Recv() == nil && obj.Pkg() != nil && intrinsics[obj.FullName()] == nil {
-		if v := m.symbols.Func(obj.Pkg().Path(), obj.Name()); v.IsValid() {
-			word := rtype.PointerWord(v)
-			m.nativeNames.Store(word, obj.FullName())
-			return word
+	// A native function is its own value, unless the VM replaces it.
+	obj, isDeclared := fn.Object().(*types.Func)
+	isNativeFunc := isDeclared && fn.Blocks == nil && fn.Signature.Recv() == nil && obj.Pkg() != nil
+	if isNativeFunc && intrinsics[obj.FullName()] == nil {
+		if nativeFn := m.symbols.Func(obj.Pkg().Path(), obj.Name()); nativeFn.IsValid() {
+			value := rtype.PointerWord(nativeFn)
+			m.nativeNames.Store(value, obj.FullName())
+			return value
 		}
 	}
-	c.funcValue.CompareAndSwap(nil, m.funcMaker(fn.Signature).Make(m.closureBodyOf(fn), nil, nil))
-	return c.funcValue.Load().Value()
+	code.funcValue.CompareAndSwap(nil, m.funcMaker(fn.Signature).Make(m.closureBodyOf(fn), nil /* ptrs */, nil /* nums */))
+	return code.funcValue.Load().Value()
 }
 
 func (m *Machine) closureBodyOf(fn *ssa.Function) *closureBody { return (*closureBody)(m.codeOf(fn)) }
 
 // funcMaker returns the maker of function values with a signature.
 func (m *Machine) funcMaker(sig *types.Signature) *rtype.FuncMaker {
-	t := m.typeOf(withoutReceiver(sig))
-	if x := t.funcMaker.Load(); x != nil {
-		return x
+	funcType := m.typeOf(withoutReceiver(sig))
+	if maker := funcType.funcMaker.Load(); maker != nil {
+		return maker
 	}
-	t.funcMaker.CompareAndSwap(nil, rtype.NewWordFuncMaker(t.reflectType, m.valueSignature(t)))
-	return t.funcMaker.Load()
+	funcType.funcMaker.CompareAndSwap(nil, rtype.NewWordFuncMaker(funcType.reflectType, m.valueSignature(funcType)))
+	return funcType.funcMaker.Load()
 }
 
-func (f *funcCompiler) compileMakeClosure(x *ssa.MakeClosure) {
-	fn := x.Fn.(*ssa.Function)
-	dst := f.resultOf(x)
-	var from []regs
-	var size []regs
+// compileMakeClosure emits a function value with a copy of the captured variables' registers.
+func (f *funcCompiler) compileMakeClosure(closure *ssa.MakeClosure) {
+	fn := closure.Fn.(*ssa.Function)
+	dst := f.resultOf(closure)
+	type capture struct{ at, size regs }
+	var captures []capture
 	total := regs{}
-	for _, b := range x.Bindings {
-		s := f.shapeOf(b).size
-		from, size = append(from, f.operand(b)), append(size, s)
-		total = total.plus(s)
+	for _, binding := range closure.Bindings {
+		size := f.shapeOf(binding).size
+		captures = append(captures, capture{at: f.operand(binding), size: size})
+		total = total.plus(size)
 	}
-	mk, body := f.machine.funcMaker(fn.Signature), f.machine.closureBodyOf(fn)
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
+	maker, body := f.machine.funcMaker(fn.Signature), f.machine.closureBodyOf(fn)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
 		var ptrs []rtype.Pointer
 		var nums []uint64
 		if total.ptr > 0 {
@@ -227,14 +243,14 @@ func (f *funcCompiler) compileMakeClosure(x *ssa.MakeClosure) {
 		if total.num > 0 {
 			nums = make([]uint64, 0, total.num)
 		}
-		for i, l := range from {
-			if s := size[i]; s.ptr > 0 {
-				ptrs = append(ptrs, rtype.Slice[rtype.Pointer](rtype.Add(pregs, int(l.ptr)*8), int(s.ptr))...)
+		for _, c := range captures {
+			if c.size.ptr > 0 {
+				ptrs = append(ptrs, rtype.Slice[rtype.Pointer](c.at.ptrAddr(ptrRegs), int(c.size.ptr))...)
 			}
-			if s := size[i]; s.num > 0 {
-				nums = append(nums, rtype.Slice[uint64](rtype.Add(nregs, int(l.num)*8), int(s.num))...)
+			if c.size.num > 0 {
+				nums = append(nums, rtype.Slice[uint64](c.at.numAddr(numRegs), int(c.size.num))...)
 			}
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = mk.Make(body, ptrs, nums).Value()
+		*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = maker.Make(body, ptrs, nums).Value()
 	})
 }

@@ -1,7 +1,6 @@
 package vm
 
 import (
-	"go/types"
 	"math"
 	"math/rand"
 	randv2 "math/rand/v2"
@@ -19,13 +18,18 @@ import (
 // It ignores the arguments that the function does not have.
 type numericFunc func(receiver rtype.Pointer, x, y uint64) uint64
 
-// numericCall is the operation for a function of math, math/bits or math/rand. Only opCallMath and
-// opCallRandom have a function.
+// numericCall is the operation for a function of math, math/bits or math/rand.
 type numericCall struct {
 	op op
-	fn numericFunc
+	fn numericFunc // only for opCallMath and opCallRandom
 }
 
+// numericAdapter wraps a function as a numericFunc. It returns nil if the function has none of the
+// types that the adapter knows.
+type numericAdapter func(fn any) numericFunc
+
+// mathOps has the functions of package math that need no call at all. A register holds the bits of
+// a floating-point number, so a conversion from or to bits is a move.
 var mathOps = map[string]op{
 	"Sqrt": opSqrtF, "Abs": opAbsF, "Float64bits": opMoveN, "Float64frombits": opMoveN,
 	"Float32bits": opMoveN, "Float32frombits": opMoveN,
@@ -37,26 +41,29 @@ func (m *Machine) numericCallOf(fn *ssa.Function) (numericCall, bool) {
 		return numericCall{}, false
 	}
 	var call numericCall
-	var adapters []func(any) numericFunc
+	var adapters []numericAdapter
 	switch fn.Object().Pkg().Path() {
 	case "math":
-		if o, ok := mathOps[fn.Name()]; ok {
-			return numericCall{op: o}, true
+		if operation, ok := mathOps[fn.Name()]; ok {
+			return numericCall{op: operation}, true
 		}
-		call.op, adapters = opCallMath, append(adapters, mathFunc)
+		call.op = opCallMath
+		adapters = []numericAdapter{mathFunc}
 	case "math/bits":
 		call.op = opCallMath
-		adapters = append(adapters, bitsFunc[uint], bitsFunc[uint8], bitsFunc[uint16], bitsFunc[uint32], bitsFunc[uint64])
+		adapters = []numericAdapter{bitsFunc[uint], bitsFunc[uint8], bitsFunc[uint16], bitsFunc[uint32], bitsFunc[uint64]}
 	case "math/rand":
-		call.op, adapters = opCallRandom, randomAdapters[rand.Rand]()
+		call.op = opCallRandom
+		adapters = randomAdapters[rand.Rand]()
 	case "math/rand/v2":
-		call.op, adapters = opCallRandom, append(randomAdapters[randv2.Rand](), randomInt[randv2.PCG, uint64])
+		call.op = opCallRandom
+		adapters = append(randomAdapters[randv2.Rand](), randomInt[randv2.PCG, uint64])
 	default:
 		return call, false
 	}
-	if v := m.nativeFuncValue(fn); v.IsValid() && v.CanInterface() {
+	if nativeFn := m.nativeFuncValue(fn); nativeFn.IsValid() && nativeFn.CanInterface() {
 		for _, adapt := range adapters {
-			call.fn = adapt(v.Interface())
+			call.fn = adapt(nativeFn.Interface())
 			if call.fn != nil {
 				return call, true
 			}
@@ -65,24 +72,28 @@ func (m *Machine) numericCallOf(fn *ssa.Function) (numericCall, bool) {
 	return call, false
 }
 
-func (f *funcCompiler) compileNumericCall(x *ssa.Call, call numericCall) {
-	i := instr{op: call.op, a: f.resultOf(x).num * 8}
-	args := x.Call.Args
-	if x.Call.Signature().Recv() != nil {
-		i.d, args = f.operand(args[0]).ptr*8, args[1:]
+// compileNumericCall emits the instruction for a call. Operand a is the result, b and c are the
+// arguments, and d is the receiver, each as the byte offset of a register. Operand e is the index
+// of the function.
+func (f *funcCompiler) compileNumericCall(call *ssa.Call, numeric numericCall) {
+	inst := instr{op: numeric.op, a: f.resultOf(call).num * regSize}
+	args := call.Call.Args
+	if call.Call.Signature().Recv() != nil {
+		inst.d = f.operand(args[0]).ptr * regSize
+		args = args[1:]
 	}
 	if len(args) > 0 {
-		i.b = f.operand(args[0]).num * 8
+		inst.b = f.operand(args[0]).num * regSize
 	}
 	if len(args) > 1 {
-		i.c = f.operand(args[1]).num * 8
-	} else if call.op == opCallMath {
-		i.c = i.b // another register would look like an input to the optimiser
+		inst.c = f.operand(args[1]).num * regSize
+	} else if numeric.op == opCallMath {
+		inst.c = inst.b // another register would look like an input to the optimiser
 	}
-	if call.fn != nil {
-		i.e = f.numericIndex(call.fn)
+	if numeric.fn != nil {
+		inst.e = f.numericIndex(numeric.fn)
 	}
-	f.emit(i)
+	f.emit(inst)
 }
 
 func (f *funcCompiler) numericIndex(fn numericFunc) int32 {
@@ -90,21 +101,7 @@ func (f *funcCompiler) numericIndex(fn numericFunc) int32 {
 	return int32(len(f.code.numerics) - 1)
 }
 
-// minMaxOp returns the operation for the builtin min or max of a type, if there is one.
-func minMaxOp(isMin bool, t *types.Basic) (op, bool) {
-	least, greatest := opMin, opMax
-	if t.Kind() == types.Float64 {
-		least, greatest = opMinF, opMaxF
-	} else if t.Info()&types.IsInteger == 0 || !isSignedType(t) {
-		return 0, false
-	}
-	if isMin {
-		return least, true
-	}
-	return greatest, true
-}
-
-// mathFunc and the following adapters return nil if fn has none of their types.
+// mathFunc is the numericAdapter for package math.
 func mathFunc(fn any) numericFunc {
 	switch f := fn.(type) {
 	case func(float64) float64:
@@ -146,8 +143,8 @@ func bitsFunc[N uint | uint8 | uint16 | uint32 | uint64](fn any) numericFunc {
 
 // randomAdapters returns the adapters for the methods of a generator R, and for the functions that
 // use the global generator.
-func randomAdapters[R any]() []func(any) numericFunc {
-	return []func(any) numericFunc{
+func randomAdapters[R any]() []numericAdapter {
+	return []numericAdapter{
 		randomFloat[R], randomInt[R, int], randomInt[R, int32], randomInt[R, int64],
 		randomInt[R, uint], randomInt[R, uint32], randomInt[R, uint64],
 	}
@@ -177,52 +174,6 @@ func randomInt[R any, N int | int32 | int64 | uint | uint32 | uint64](fn any) nu
 		return func(r rtype.Pointer, _, _ uint64) uint64 { return uint64(f(rtype.As[R](r))) }
 	case func(*R, N) N:
 		return func(r rtype.Pointer, x, _ uint64) uint64 { return uint64(f(rtype.As[R](r), N(x))) }
-	}
-	return nil
-}
-
-// typedNumbersCaller returns the typedCaller for functions with several numbers as arguments or
-// results, such as math.Sincos and bits.Mul64. It returns nil for other types.
-func typedNumbersCaller(fn any) typedCaller {
-	word := func(nregs rtype.Pointer, at regs) uint64 { return *rtype.At[uint64](nregs, at.num*8) }
-	switch f := fn.(type) {
-	case func(float64) (float64, float64):
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				out := rtype.At[[2]float64](nregs, dst.num*8)
-				out[0], out[1] = f(floatAt(nregs, a[0]))
-			}
-		}
-	case func(float64, float64, float64) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				setFloat(nregs, dst, f(floatAt(nregs, a[0]), floatAt(nregs, a[1]), floatAt(nregs, a[2])))
-			}
-		}
-	case func(uint64, uint64) (uint64, uint64):
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				out := rtype.At[[2]uint64](nregs, dst.num*8)
-				out[0], out[1] = f(word(nregs, a[0]), word(nregs, a[1]))
-			}
-		}
-	case func(uint64, uint64, uint64) (uint64, uint64):
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				out := rtype.At[[2]uint64](nregs, dst.num*8)
-				out[0], out[1] = f(word(nregs, a[0]), word(nregs, a[1]), word(nregs, a[2]))
-			}
-		}
-	case func(complex128) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setFloat(nregs, dst, f(complexAt(nregs, a[0].num*8, false))) }
-		}
-	case func(complex128) complex128:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				setComplex(nregs, dst.num*8, false, f(complexAt(nregs, a[0].num*8, false)))
-			}
-		}
 	}
 	return nil
 }

@@ -2,6 +2,10 @@ package vm
 
 import "slices"
 
+// This file tells the optimiser and the inliner what each operation does: which of its operands are
+// registers that it reads or writes, and whether it can panic or touch memory. bytecode.go defines
+// the operations. Registers are of two kinds, for pointers and for numbers.
+
 // opClass describes the behaviour of an operation, apart from its use of registers.
 type opClass uint8
 
@@ -10,17 +14,17 @@ const (
 	classPure                        // computes a result from its operands
 	classChecks                      // like classPure, but may panic
 	classLoads                       // like classChecks, but also reads memory
-	classStays                       // changes no existing memory, but must run at its place
+	classPinned                      // changes no existing memory, but must run at its place
 	classStoresNumber                // writes a number to memory
 	classStores                      // writes any value to memory
-	classJumps
+	classJumps                       // may continue at another instruction
 )
 
 // opInfo describes an operation for the optimiser. operands has one letter for each of a, b, c, d,
 // e and x. The operation reads the operands with lower-case letters, and then writes those with
 // capitals. For example, opAdd has "Nnn": it reads the number registers b and c, and writes the
-// number register a. An operation without letters is opaque: the optimiser takes its registers from
-// opaqueUses.
+// number register a. An operation that opInfos does not list is opaque: its operands do not show
+// its registers, so the compiler records them in an opaqueUses.
 type opInfo struct {
 	operands string
 	class    opClass
@@ -37,14 +41,14 @@ const (
 	writesTwoNums = 'S'
 	readsTwoPtrs  = 'i' // an interface value
 	writesTwoPtrs = 'I'
-	readsArray    = 'r' // K d number registers
-	writesElement = 'R' // one of K d number registers
+	readsArray    = 'r' // as many number registers as operand d says
+	writesElement = 'R' // one of as many number registers as operand d says
 )
 
 var opInfos = func() (infos [opCount]opInfo) {
 	add := func(class opClass, operands string, ops ...op) {
-		for _, o := range ops {
-			infos[o] = opInfo{operands, class}
+		for _, operation := range ops {
+			infos[operation] = opInfo{operands, class}
 		}
 	}
 	add(classPure, "N", opConstInt32, opConstNum)
@@ -83,10 +87,10 @@ var opInfos = func() (infos [opCount]opInfo) {
 	add(classLoads, "Npnnn", opIndex2Load64)
 	add(classLoads, "PpnnS", opIndexLoadSlice)
 
-	add(classStays, "-", opLabel, opReturn)
-	add(classStays, "P", opNew)
-	add(classStays, "Pp", opLoadBoxed)
-	add(classStays, "nRn", opRegisterStore)
+	add(classPinned, "-", opLabel, opReturn)
+	add(classPinned, "P", opNew)
+	add(classPinned, "Pp", opLoadBoxed)
+	add(classPinned, "nRn", opRegisterStore)
 
 	add(classStoresNumber, "pn", opStore8, opStore16, opStore32, opStore64)
 	add(classStoresNumber, "p", opStoreCaptured)
@@ -116,22 +120,23 @@ var opInfos = func() (infos [opCount]opInfo) {
 // the register at byte offset 8*i is 2*i or 2*i+1.
 type reg int32
 
-func numReg(offset int32) reg { return reg(offset / 4) }
-func ptrReg(offset int32) reg { return reg(offset/4 + 1) }
+// numReg and ptrReg return the register at a byte offset.
+func numReg(offset int32) reg { return reg(offset / (regSize / 2)) }
+func ptrReg(offset int32) reg { return numReg(offset) + 1 }
 
 func (r reg) isPtr() bool   { return r&1 != 0 }
-func (r reg) offset() int32 { return int32(r/2) * 8 }
+func (r reg) offset() int32 { return int32(r/2) * regSize }
 
-// plus returns the register of the same kind that is n places behind r.
+// plus returns the register of the same kind that is n places after r.
 func (r reg) plus(n int32) reg { return r + reg(2*n) }
 
 // appendRegs appends the registers of a value.
 func appendRegs(list []reg, at, size regs) []reg {
 	for i := range size.ptr {
-		list = append(list, ptrReg(at.ptr*8).plus(i))
+		list = append(list, ptrReg(at.ptr*regSize).plus(i))
 	}
 	for i := range size.num {
-		list = append(list, numReg(at.num*8).plus(i))
+		list = append(list, numReg(at.num*regSize).plus(i))
 	}
 	return list
 }
@@ -157,29 +162,31 @@ const (
 	operandX
 )
 
-// reg returns the first register of operand k.
-func (i *instr) reg(k int) reg {
-	offset := [...]int32{i.a, i.b, i.c, i.d, i.e, int32(i.x) * 8}[k]
-	switch opInfos[i.op].operands[k] {
+// reg returns the first register that an operand names.
+func (i *instr) reg(operand int) reg {
+	// Operand x is short, so it has the number of a register instead of its offset.
+	offsets := [...]int32{i.a, i.b, i.c, i.d, i.e, int32(i.x) * regSize}
+	switch opInfos[i.op].operands[operand] {
 	case readsPtr, writesPtr, readsTwoPtrs, writesTwoPtrs:
-		return ptrReg(offset)
+		return ptrReg(offsets[operand])
 	}
-	return numReg(offset)
+	return numReg(offsets[operand])
 }
 
-func (i *instr) setReg(k int, r reg) {
-	if k == operandX {
-		i.x = uint16(r.offset() / 8)
+func (i *instr) setReg(operand int, r reg) {
+	if operand == operandX {
+		i.x = uint16(r.offset() / regSize)
 		return
 	}
-	*[...]*int32{&i.a, &i.b, &i.c, &i.d, &i.e}[k] = r.offset()
+	fields := [...]*int32{&i.a, &i.b, &i.c, &i.d, &i.e}
+	*fields[operand] = r.offset()
 }
 
 // registers returns the registers of an instruction that is not opaque, in the order of its
 // operands. A register that may keep its value is in both lists.
 func (i *instr) registers() (reads, writes []reg) {
-	for k, letter := range opInfos[i.op].operands {
-		r := i.reg(k)
+	for operand, letter := range opInfos[i.op].operands {
+		r := i.reg(operand)
 		switch letter {
 		case readsNum, readsPtr:
 			reads = append(reads, r)
@@ -201,11 +208,11 @@ func (i *instr) registers() (reads, writes []reg) {
 	return reads, writes
 }
 
-// address returns the two operands of an instruction that checks a pointer for nil and adds a
-// constant offset to it: the index of the operand with the pointer, and the address of the operand
-// with the offset. For other instructions, offset is nil. The ranges below depend on the order in
-// which the operations are declared.
-func (i *instr) address() (pointer int, offset *int32) {
+// addressOperands returns the two operands of an instruction that checks a pointer for nil and adds
+// a constant offset to it: the index of the operand with the pointer, and the address of the
+// operand with the offset. For other instructions, offset is nil. The ranges below depend on the
+// order in which the operations are declared.
+func (i *instr) addressOperands() (pointer int, offset *int32) {
 	switch {
 	case i.op >= opLoadI8 && i.op <= opLoadBoxed, i.op == opFieldAddr:
 		return operandB, &i.c
@@ -219,7 +226,7 @@ func (i *instr) address() (pointer int, offset *int32) {
 
 // dereferences reports whether an instruction begins with a nil check of r.
 func (i *instr) dereferences(r reg) bool {
-	pointer, offset := i.address()
+	pointer, offset := i.addressOperands()
 	return offset != nil && i.reg(pointer) == r
 }
 
@@ -231,5 +238,8 @@ func (i *instr) indexesArray() bool {
 	return i.op == opIndexAddrArray || (i.op >= opArrayLoad64 && i.op <= opRegisterStore)
 }
 
-// continues reports whether the next instruction can run directly after this one.
-func (i *instr) continues() bool { return i.op != opJump && i.op != opJumpBack && i.op != opReturn }
+// fallsThrough reports whether the next instruction can run directly after this one.
+func (i *instr) fallsThrough() bool { return i.op != opJump && i.op != opJumpBack && i.op != opReturn }
+
+// fitsOperand reports whether one of the operands a to e can hold a number.
+func fitsOperand(n int64) bool { return n == int64(int32(n)) }

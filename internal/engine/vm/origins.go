@@ -8,6 +8,10 @@ import (
 	"golang.org/x/tools/go/ssa"
 )
 
+// The operands of an instruction do not tell where it stands in the source, nor everything that the
+// optimiser must know. So the compiler keeps an origin beside each instruction. This file defines
+// the origins, and fills them in from the ssa instruction for which the code was emitted.
+
 // sourcePlace is the place of an instruction in stack traces. For an inlined instruction, pos is
 // the position of the call, and inlined is the same instruction in the callee's own code.
 type sourcePlace struct {
@@ -24,10 +28,10 @@ type origin struct {
 
 // facts describes an instruction for the optimiser.
 type facts struct {
-	variable   ssa.Value   // the variable that a load or store names; see plainVariable
-	storesPart bool        // the instruction can only store to fields and elements
-	uses       *opaqueUses // only for opaque instructions
-	local      *local      // only for opNew
+	variable        ssa.Value   // the variable that a load or store names; see plainVariable
+	storesOnlyParts bool        // the instruction can only store to fields and elements
+	uses            *opaqueUses // only for opaque instructions
+	local           *localRegs  // only for opNew: registers to which the variable may move
 }
 
 // opaqueUses lists the registers of an opaque instruction, such as the call of a Go closure, whose
@@ -43,45 +47,46 @@ type usedValue struct {
 	isResult bool
 }
 
-// describe completes the origins of the code for an ssa instruction, which begins at index first.
-func (f *funcCompiler) describe(in ssa.Instruction, first int) {
-	for at := first; at < len(f.code.instrs); at++ {
-		if f.code.origins[at].inlined != nil { // has the facts from the callee
+// recordFacts completes the origins of an ssa instruction's code, which begins at index first.
+func (f *funcCompiler) recordFacts(ssaInstr ssa.Instruction, first int) {
+	for i := first; i < len(f.code.instrs); i++ {
+		if f.code.origins[i].inlined != nil { // has the facts from the callee
 			continue
 		}
-		o := &facts{}
-		f.code.origins[at].facts = o
-		if f.code.instrs[at].isOpaque() {
-			o.uses = f.opaqueUses()
+		recorded := &facts{}
+		f.code.origins[i].facts = recorded
+		if f.code.instrs[i].isOpaque() {
+			recorded.uses = f.opaqueUses()
 		}
-		o.storesPart = storesOnlyParts(in)
-		switch x := in.(type) {
+		recorded.storesOnlyParts = storesOnlyParts(ssaInstr)
+		switch x := ssaInstr.(type) {
 		case *ssa.UnOp:
-			o.variable = plainVariable(x.X)
+			recorded.variable = plainVariable(x.X)
 		case *ssa.Store:
-			o.variable = plainVariable(x.Addr)
+			recorded.variable = plainVariable(x.Addr)
 		case *ssa.Alloc:
-			o.local = f.reserveLocal(x)
+			recorded.local = f.reserveLocal(x)
 		}
 	}
 }
 
+// opaqueUses returns the registers that the current ssa instruction has asked for.
 func (f *funcCompiler) opaqueUses() *opaqueUses {
-	temporaries := regs{f.frameSize.ptr - f.tempUsed.ptr, f.frameSize.num - f.tempUsed.num}
-	u := &opaqueUses{writes: appendRegs(nil, temporaries, f.tempUsed)}
-	for _, v := range f.usedValues {
-		size := regs{ptr: 1} // of the iterator of a range statement
-		if _, isIterator := v.value.(*ssa.Range); !isIterator {
-			size = f.sizeOf(v.value.Type())
+	temporaries := regs{f.frameSize.ptr - f.tempUsed.ptr, f.frameSize.num - f.tempUsed.num} // at the frame's end
+	uses := &opaqueUses{writes: appendRegs(nil, temporaries, f.tempUsed)}
+	for _, used := range f.usedValues {
+		size := regs{ptr: 1} // the iterator of a range statement has no Go type
+		if _, isIterator := used.value.(*ssa.Range); !isIterator {
+			size = f.sizeOf(used.value.Type())
 		}
-		if v.isResult {
-			u.writes = appendRegs(u.writes, v.at, size)
+		if used.isResult {
+			uses.writes = appendRegs(uses.writes, used.at, size)
 		} else {
-			u.reads = appendRegs(u.reads, v.at, size)
+			uses.reads = appendRegs(uses.reads, used.at, size)
 		}
 	}
-	u.reads = append(u.reads, u.writes...) // a result may keep its old value
-	return u
+	uses.reads = append(uses.reads, uses.writes...) // a result may keep its old value
+	return uses
 }
 
 // plainVariable returns addr if it names a variable that is neither a struct nor an array, and
@@ -89,9 +94,11 @@ func (f *funcCompiler) opaqueUses() *opaqueUses {
 // memory, so "p[i] = x" and "q = y" leave the variable p alone, while "*r = y" may change it.
 func plainVariable(addr ssa.Value) ssa.Value {
 	switch x := addr.(type) {
-	case *ssa.Global, *ssa.Alloc:
+	case *ssa.Global, *ssa.Alloc: // always the address of a variable
 	case *ssa.FreeVar:
-		if x.Parent().Parent() == nil { // the receiver of a method value
+		// Only a function literal captures variables. The wrapper of a method value, which has no
+		// parent, captures a receiver, and that can be any pointer.
+		if x.Parent().Parent() == nil {
 			return nil
 		}
 	default:
@@ -106,16 +113,15 @@ func plainVariable(addr ssa.Value) ssa.Value {
 
 // storesOnlyParts reports whether an instruction runs no other code, waits for no goroutine, and
 // changes at most fields and elements.
-func storesOnlyParts(in ssa.Instruction) bool {
-	switch x := in.(type) {
+func storesOnlyParts(ssaInstr ssa.Instruction) bool {
+	switch x := ssaInstr.(type) {
 	case *ssa.Store:
 		switch x.Addr.(type) {
 		case *ssa.FieldAddr, *ssa.IndexAddr:
 			return true
 		}
 	case *ssa.Call:
-		b, ok := x.Call.Value.(*ssa.Builtin)
-		return ok && slices.Contains([]string{"append", "copy", "min", "max"}, b.Name())
+		return slices.Contains([]string{"append", "copy", "min", "max"}, builtinName(&x.Call))
 	case *ssa.BinOp, *ssa.Convert, *ssa.Lookup, *ssa.MapUpdate, *ssa.MakeSlice, *ssa.Slice:
 		return true
 	}
@@ -123,9 +129,10 @@ func storesOnlyParts(in ssa.Instruction) bool {
 }
 
 // appendCalls appends the calls that are active at an instruction of one frame, innermost first.
-func appendCalls(list []codeLocation, l codeLocation) []codeLocation {
-	if l.instr < len(l.code.origins) && l.code.origins[l.instr].inlined != nil {
-		list = appendCalls(list, *l.code.origins[l.instr].inlined)
+// There are several if the instruction was inlined.
+func appendCalls(calls []codeLocation, location codeLocation) []codeLocation {
+	if location.instr < len(location.code.origins) && location.code.origins[location.instr].inlined != nil {
+		calls = appendCalls(calls, *location.code.origins[location.instr].inlined)
 	}
-	return append(list, l)
+	return append(calls, location)
 }

@@ -2,71 +2,77 @@ package vm
 
 import "slices"
 
-// available is the list of available expressions: earlier instructions whose result registers still
-// hold what the instruction would compute now. For example, "a = b + c" is available until an
+// This file has the optimiser's pass for copy propagation and common subexpressions. A node is a
+// label or an instruction. operands.go says which operands are registers that it reads or writes.
+
+// availableExprs is the list of available expressions: earlier instructions whose result registers
+// still hold what the instruction would compute now. For example, "a = b + c" is available until an
 // instruction writes a, b or c.
-type available []*node
+type availableExprs []*node
 
 // maxAvailable bounds the time that propagate spends on one instruction.
 const maxAvailable = 64
 
-// propagate is the optimiser's pass for copy propagation and common subexpressions. It makes
-// instructions read the source of a move instead of its copy, and replaces a repeated computation
-// by a move. It forgets everything at the head of a loop, so it needs only one pass.
+// propagate makes instructions read the source of a move instead of its copy, and replaces a
+// repeated computation by a move. It forgets everything at the head of a loop, so one sweep is
+// enough.
 func (o *optimizer) propagate() {
-	var known available
-	var out []*node
-	arriving := map[*node]available{} // the instructions that are available on all ways to a label
-	arrive := func(label *node) {
-		others, ok := arriving[label] // a second way to the label keeps only what both have
-		arriving[label] = slices.DeleteFunc(slices.Clone(known), func(n *node) bool {
-			return ok && !slices.Contains(others, n)
+	var known availableExprs
+	var nodes []*node
+	availableAt := map[*node]availableExprs{} // the instructions that are available on all ways to a label
+	mergeInto := func(label *node) {
+		earlier, hasEarlierWay := availableAt[label] // a further way keeps only what both have
+		availableAt[label] = slices.DeleteFunc(slices.Clone(known), func(n *node) bool {
+			return hasEarlierWay && !slices.Contains(earlier, n)
 		})
 	}
-	for at, n := range o.nodes {
+	for index, n := range o.nodes {
 		switch {
-		case at == 0 || n.isLoopHead || n == o.recovery:
+		case index == 0 || n.isLoopHead || n == o.recovery:
 			known = nil
 		case n.op == opLabel:
-			if o.nodes[at-1].continues() {
-				arrive(n)
+			if o.nodes[index-1].fallsThrough() {
+				mergeInto(n)
 			}
-			known = arriving[n]
+			known = availableAt[n]
 		}
 		o.replace(n, known.withSources(n.instr))
 		// These instructions panic only for a nil pointer.
-		if (n.op >= opLoadI8 && n.op <= opLoadIface) || n.op == opFieldAddr {
-			n.checked = known.provesNotNil(n.reads[0])
+		isPlainLoad := n.op >= opLoadI8 && n.op <= opLoadIface
+		if isPlainLoad || n.op == opFieldAddr {
+			n.cannotPanic = known.provesNotNil(n.reads[0])
 		}
-		for _, step := range o.reuse(known, n) {
-			out = append(out, step)
-			known = o.advance(known, step, n.live)
+		for _, replacement := range o.reuseResult(known, n) {
+			nodes = append(nodes, replacement)
+			known = o.availableAfter(known, replacement, n.liveAfter)
 		}
 		if n.target != nil {
-			arrive(n.target)
+			mergeInto(n.target)
 		}
 	}
-	o.nodes = out
+	o.nodes = nodes
 }
 
-// advance returns the instructions that are available after n.
-func (o *optimizer) advance(known available, n *node, live bitset) available {
+// availableAfter returns the instructions that are available after n.
+func (o *optimizer) availableAfter(known availableExprs, n *node, live bitset) availableExprs {
 	known = slices.DeleteFunc(known, func(old *node) bool {
 		isUseless := old.isMove() && !o.anyLive(live, old.writes...)
 		return isUseless || overlap(n.writes, old.writes) || overlap(n.writes, old.reads) || n.mayChange(old)
 	})
 	inFrame := o.inFrame(n.reads...) && o.inFrame(n.writes...)
-	if !n.onlyComputes() || !inFrame || n.op == opConstInt32 || n.op == opNil || overlap(n.writes, n.reads) {
+	isAsCheapAsMove := n.op == opConstInt32 || n.op == opNil
+	overwritesInput := overlap(n.writes, n.reads)
+	if !n.onlyComputes() || !inFrame || isAsCheapAsMove || overwritesInput {
 		return known
 	}
 	if len(known) == maxAvailable {
-		known = known[1:]
+		known = known[1:] // forgets the oldest
 	}
 	return append(known, n)
 }
 
 // writer returns the available instruction that has written r, or nil.
-func (known available) writer(r reg) *node {
+func (known availableExprs) writer(r reg) *node {
 	for _, n := range known {
 		if slices.Contains(n.writes, r) {
 			return n
@@ -77,47 +83,47 @@ func (known available) writer(r reg) *node {
 
 // withSources returns an instruction that reads originals instead of copies, and the address of a
 // struct instead of the address of its field.
-func (known available) withSources(i instr) instr {
-	operands := opInfos[i.op].operands
-	for k, letter := range operands {
+func (known availableExprs) withSources(inst instr) instr {
+	operands := opInfos[inst.op].operands
+	for operand, letter := range operands {
 		if letter != readsNum && letter != readsPtr {
 			continue
 		}
-		w := known.writer(i.reg(k))
-		if w == nil || !w.isMove() {
+		writer := known.writer(inst.reg(operand))
+		if writer == nil || !writer.isMove() {
 			continue
 		}
 		// A jump such as opAddKIfLt reads its limit after it has written its sum, so the limit must
 		// not come from a move that involves the register of the sum.
-		isLimit := k == operandD && operands[operandB] == writesNum
-		movesSum := w.a == i.b || w.b == i.b
+		isLimit := operand == operandD && operands[operandB] == writesNum
+		movesSum := writer.a == inst.b || writer.b == inst.b
 		if !isLimit || !movesSum {
-			i.setReg(k, w.reads[0])
+			inst.setReg(operand, writer.reads[0])
 		}
 	}
-	if pointer, offset := i.address(); offset != nil {
-		w := known.writer(i.reg(pointer))
-		if w != nil && w.op == opFieldAddr && fitsOperand(int64(*offset)+int64(w.c)) {
-			i.setReg(pointer, w.reads[0])
-			*offset += w.c
+	if pointer, offset := inst.addressOperands(); offset != nil {
+		writer := known.writer(inst.reg(pointer))
+		if writer != nil && writer.op == opFieldAddr && fitsOperand(int64(*offset)+int64(writer.c)) {
+			inst.setReg(pointer, writer.reads[0])
+			*offset += writer.c
 		}
 	}
-	return i
+	return inst
 }
 
-func fitsOperand(n int64) bool { return n == int64(int32(n)) }
-
-func (known available) provesNotNil(r reg) bool {
+// provesNotNil reports whether an available instruction has checked r, or set it to an address.
+func (known availableExprs) provesNotNil(r reg) bool {
 	return slices.ContainsFunc(known, func(n *node) bool {
 		givesAddress := n.op == opIndexAddr || n.op == opIndexAddrArray || n.op == opConstPtr
 		return n.dereferences(r) || (givesAddress && n.writes[0] == r)
 	})
 }
 
-// reuse returns moves from an available result of the same computation, or else n itself.
-func (o *optimizer) reuse(known available, n *node) []*node {
-	// Three moves would be slower than the load of a slice.
-	needsCapacity := len(n.writes) == 3 && o.anyLive(n.live, n.writes[2])
+// reuseResult returns moves from an available result of the same computation, or else n itself.
+func (o *optimizer) reuseResult(known availableExprs, n *node) []*node {
+	// Only the load of a slice writes three registers, and three moves would be slower than that
+	// load. The same holds for the two moves of an interface.
+	needsCapacity := len(n.writes) == 3 && o.anyLive(n.liveAfter, n.writes[2])
 	if !n.onlyComputes() || n.isMove() || n.op == opLoadIface || needsCapacity {
 		return []*node{n}
 	}
@@ -126,8 +132,8 @@ func (o *optimizer) reuse(known available, n *node) []*node {
 			continue
 		}
 		var moves []*node
-		for k, r := range n.writes {
-			moves = append(moves, newNode(moveInstr(r, old.writes[k]), origin{sourcePlace: n.sourcePlace}))
+		for i, r := range n.writes {
+			moves = append(moves, newNode(moveInstr(r, old.writes[i]), origin{sourcePlace: n.sourcePlace}))
 		}
 		o.changed = true
 		return moves
@@ -135,14 +141,14 @@ func (o *optimizer) reuse(known available, n *node) []*node {
 	return []*node{n}
 }
 
-// withoutResult returns i with its result registers set to 0, so that two instructions are equal if
-// they compute the same.
-func withoutResult(i instr) instr {
-	for k, letter := range opInfos[i.op].operands {
+// withoutResult returns an instruction with its result registers set to 0, so that two instructions
+// are equal if they compute the same.
+func withoutResult(inst instr) instr {
+	for operand, letter := range opInfos[inst.op].operands {
 		switch letter {
 		case writesNum, writesPtr, writesTwoNums:
-			i.setReg(k, 0)
+			inst.setReg(operand, 0)
 		}
 	}
-	return i
+	return inst
 }

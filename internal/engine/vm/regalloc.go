@@ -2,20 +2,21 @@ package vm
 
 import (
 	"go/token"
-	"go/types"
+	"slices"
 
 	"golang.org/x/tools/go/ssa"
 )
 
-// This file saves moves. By default each ssa value gets registers of its own. Three steps do
-// better: a phi shares registers with its operands, an argument is computed right where the callee
-// expects it, and a result right where the caller expects it.
+// This file saves moves. By default each ssa value gets registers of its own, unless it is fused: a
+// part of its user's code. Three steps do better. A phi shares registers with its operands. An
+// argument is computed where the callee expects it, in the call registers after the frame. A result
+// is computed where the caller expects it, in the first registers.
 
 // regGroup is a set of values that share registers, because at most one of them is live at any
 // time.
 type regGroup struct {
 	values       []ssa.Value
-	hasParameter bool // the registers of a parameter are given
+	hasParameter bool // the group must use that parameter's registers
 }
 
 // allocateRegisters decides which values share registers, and which values are computed directly in
@@ -25,32 +26,33 @@ func (f *funcCompiler) allocateRegisters() {
 	if f.runsDefersAtReturn { // deferred calls run before the return and overwrite the registers of calls
 		return
 	}
-	for _, b := range f.fn.Blocks {
-		f.placeCallValues(b)
-		f.placeResults(b)
+	for _, block := range f.fn.Blocks {
+		f.placeCallValues(block)
+		f.placeResults(block)
 	}
 }
 
 // coalescePhis gives each phi and its operands the same registers where possible. Then a variable
 // with several assignments needs no moves.
 func (f *funcCompiler) coalescePhis() {
-	candidates, phis := map[ssa.Value]int{}, []*ssa.Phi{}
-	add := func(v ssa.Value) {
+	var phis []*ssa.Phi
+	candidates := map[ssa.Value]int{} // numbers the phis and their operands
+	addCandidate := func(v ssa.Value) {
 		if _, ok := candidates[v]; !ok {
 			candidates[v] = len(candidates)
 		}
 	}
-	for _, b := range f.order.blocks {
-		for _, in := range b.Instrs {
-			phi, ok := in.(*ssa.Phi)
+	for _, block := range f.order.blocks {
+		for _, ssaInstr := range block.Instrs {
+			phi, ok := ssaInstr.(*ssa.Phi)
 			if !ok {
 				break
 			}
 			phis = append(phis, phi)
-			add(phi)
-			for _, e := range phi.Edges {
-				if f.canCoalesce(e) {
-					add(e)
+			addCandidate(phi)
+			for _, operand := range phi.Edges {
+				if f.canCoalesce(operand) {
+					addCandidate(operand)
 				}
 			}
 		}
@@ -60,9 +62,9 @@ func (f *funcCompiler) coalescePhis() {
 	}
 	live := f.analyzeLiveness(candidates)
 	for _, phi := range phis {
-		for _, e := range phi.Edges {
-			if _, ok := candidates[e]; ok {
-				f.coalesce(live, phi, e)
+		for _, operand := range phi.Edges {
+			if _, ok := candidates[operand]; ok {
+				f.coalesce(live, phi, operand)
 			}
 		}
 	}
@@ -80,161 +82,171 @@ func (f *funcCompiler) canCoalesce(v ssa.Value) bool {
 	case *ssa.Range: // compileRange assigns its register
 		return false
 	}
-	in, ok := v.(ssa.Instruction)
-	return ok && !f.fused[in]
+	ssaInstr, ok := v.(ssa.Instruction)
+	return ok && !f.fused[ssaInstr]
 }
 
 func (f *funcCompiler) groupOf(v ssa.Value) *regGroup {
-	g := f.groups[v]
-	if g == nil {
-		_, fixed := v.(*ssa.Parameter)
-		g = &regGroup{values: []ssa.Value{v}, hasParameter: fixed}
-		f.groups[v] = g
+	group := f.groups[v]
+	if group == nil {
+		_, isParameter := v.(*ssa.Parameter)
+		group = &regGroup{values: []ssa.Value{v}, hasParameter: isParameter}
+		f.groups[v] = group
 	}
-	return g
+	return group
 }
 
 // coalesce merges the groups of two values unless their values interfere.
 func (f *funcCompiler) coalesce(live *liveness, x, y ssa.Value) {
-	a, b := f.groupOf(x), f.groupOf(y)
-	if a == b || a.hasParameter && b.hasParameter || len(a.values)*len(b.values) > maxPairs {
+	into, from := f.groupOf(x), f.groupOf(y)
+	areBothFixed := into.hasParameter && from.hasParameter
+	if into == from || areBothFixed || len(into.values)*len(from.values) > maxPairs {
 		return
 	}
-	for _, v := range a.values {
-		for _, w := range b.values {
+	for _, v := range into.values {
+		for _, w := range from.values {
 			if live.interfere(v, w) {
 				return
 			}
 		}
 	}
-	a.values, a.hasParameter = append(a.values, b.values...), a.hasParameter || b.hasParameter
-	for _, v := range b.values {
-		f.groups[v] = a
+	into.values = append(into.values, from.values...)
+	into.hasParameter = into.hasParameter || from.hasParameter
+	for _, v := range from.values {
+		f.groups[v] = into
 	}
 }
 
 // maxPairs is the greatest number of comparisons between the values of two groups.
 const maxPairs = 256
 
-// isScalarOp reports whether the result of an operation is one number register, which the VM writes
-// after it has read the operands.
-func isScalarOp(v *ssa.BinOp) bool {
-	b, ok := v.Type().Underlying().(*types.Basic)
-	return ok && b.Info()&(types.IsInteger|types.IsFloat) != 0
+type regRange struct{ first, size regs }
+
+func (r regRange) overlaps(other regRange) bool {
+	end, otherEnd := r.first.plus(r.size), other.first.plus(other.size)
+	sharesPtrs := r.first.ptr < otherEnd.ptr && other.first.ptr < end.ptr
+	sharesNums := r.first.num < otherEnd.num && other.first.num < end.num
+	return sharesPtrs || sharesNums
 }
 
-func isStringValue(v ssa.Value) bool {
-	b, ok := v.Type().Underlying().(*types.Basic)
-	return ok && b.Info()&types.IsString != 0
-}
-
-// occupancy records that a value holds some registers of a call, between the instructions with the
+// occupancy records that a value holds some call registers, between the instructions with the
 // indexes from and to in a block.
 type occupancy struct {
-	from, to   int
-	regs, size regs
+	from, to  int
+	registers regRange
 }
 
-func (s occupancy) overlaps(o occupancy) bool {
-	return s.from < o.to && o.from < s.to && (s.regs.ptr < o.regs.ptr+o.size.ptr && o.regs.ptr < s.regs.ptr+s.size.ptr || s.regs.num < o.regs.num+o.size.num && o.regs.num < s.regs.num+s.size.num)
+func (o occupancy) overlaps(other occupancy) bool {
+	return o.from < other.to && other.from < o.to && o.registers.overlaps(other.registers)
 }
 
-// placeCallValues places values directly in the registers of calls: arguments where the callee
-// expects them, and results where the callee leaves them. This requires that the value has one use
-// and that no other call comes in between.
-func (f *funcCompiler) placeCallValues(b *ssa.BasicBlock) {
-	var calls []int
-	for i, in := range b.Instrs {
-		if f.usesCalleeRegisters(in) {
-			calls = append(calls, i)
+type callPlacer struct {
+	compiler *funcCompiler
+	uses     map[ssa.Value]*valueUses
+	occupied []occupancy
+}
+
+// placeCallValues places values directly in the call registers: arguments where the callee expects
+// them, and results where the callee leaves them. No other call may come between the definition of
+// such a value and its last use.
+func (f *funcCompiler) placeCallValues(block *ssa.BasicBlock) {
+	var callIndexes []int
+	for i, ssaInstr := range block.Instrs {
+		if f.usesCalleeRegisters(ssaInstr) {
+			callIndexes = append(callIndexes, i)
 		}
 	}
-	if len(calls) == 0 {
+	if len(callIndexes) == 0 {
 		return
 	}
-	uses := f.usesInBlock(b)
-	// try gives v the registers of s, unless one of the earlier stays needs them at the same time.
-	var stays []occupancy
-	try := func(v ssa.Value, s occupancy) {
-		for _, o := range stays {
-			if s.overlaps(o) {
-				return
-			}
-		}
-		stays = append(stays, s)
-		f.callRegs[v] = s.regs
-	}
-	for k, at := range calls {
-		before, after := -1, len(b.Instrs)
-		if k > 0 {
-			before = calls[k-1]
-		}
-		if k+1 < len(calls) {
-			after = calls[k+1]
-		}
-		c, ok := b.Instrs[at].(*ssa.Call)
-		if !ok {
+	placer := &callPlacer{compiler: f, uses: f.usesInBlock(block)}
+	for i, index := range callIndexes {
+		call, ok := block.Instrs[index].(*ssa.Call)
+		if !ok { // a defer or go statement, or the deferred calls
 			continue
 		}
-		f.placeArgs(c, at, before, uses, try)
-		if len(*c.Referrers()) == 0 {
-			f.callRegs[c] = regs{} // nobody uses the result
-		} else if f.groups[c] == nil && !f.fused[c] {
-			if u, ok := uses[c]; ok && !u.usedOutside && u.lastUse < after && u.lastUse > at {
-				try(c, occupancy{at, u.lastUse, regs{}, f.sizeOf(c.Type())})
-			}
+		previousCall, nextCall := -1, len(block.Instrs) // outside the block, if there is none
+		if i > 0 {
+			previousCall = callIndexes[i-1]
 		}
+		if i+1 < len(callIndexes) {
+			nextCall = callIndexes[i+1]
+		}
+		placer.placeArgs(call, index, previousCall)
+		placer.placeResult(call, index, nextCall)
 	}
 }
 
-// placeArgs selects the arguments of a call that can be computed in its registers, and passes them
-// to the callback try. The parameters at and before are the indexes of this call and of the
-// previous one in the block.
-func (f *funcCompiler) placeArgs(c *ssa.Call, at, before int, uses map[ssa.Value]*valueUses, try func(ssa.Value, occupancy)) {
-	args, recv := c.Call.Args, ssa.Value(nil)
-	if fn, ok := c.Call.Value.(*ssa.Function); ok && fn.Signature.Recv() != nil {
-		recv, args = args[0], args[1:]
-	}
-	to := regs{}
-	place := func(v ssa.Value) {
-		size := f.shapeOf(v).size
-		if u := uses[v]; u != nil && u.count == 1 && !u.usedOutside && u.definedAt > before && u.definedAt < at && f.groups[v] == nil && f.canComputeAnywhere(v) {
-			if _, taken := f.callRegs[v]; !taken {
-				try(v, occupancy{u.definedAt, at, to, size})
-			}
+// placeArgs places the arguments that are computed between the previous call and the call at index.
+func (p *callPlacer) placeArgs(call *ssa.Call, index, previousCall int) {
+	next := regs{}
+	for _, arg := range argsWithReceiverLast(&call.Call) {
+		size := p.compiler.shapeOf(arg).size
+		uses := p.uses[arg]
+		if p.compiler.canPlace(arg, uses) && uses.definedAt > previousCall && uses.definedAt < index {
+			p.tryPlace(arg, occupancy{from: uses.definedAt, to: index, registers: regRange{first: next, size: size}})
 		}
-		to = to.plus(size)
+		next = next.plus(size)
 	}
-	for _, a := range args {
-		place(a)
+}
+
+// placeResult leaves the result of a call in place, if its last use precedes the next call.
+func (p *callPlacer) placeResult(call *ssa.Call, index, nextCall int) {
+	f := p.compiler
+	if len(*call.Referrers()) == 0 {
+		f.callRegs[call] = regs{} // nobody uses the result
+		return
 	}
-	if recv != nil {
-		place(recv)
+	uses := p.uses[call]
+	if uses == nil || uses.usedOutside || f.groups[call] != nil || f.fused[call] {
+		return
 	}
+	if index < uses.lastUse && uses.lastUse < nextCall {
+		p.tryPlace(call, occupancy{from: index, to: uses.lastUse, registers: regRange{size: f.sizeOf(call.Type())}})
+	}
+}
+
+// tryPlace gives v the wanted registers, unless another value holds them at the same time.
+func (p *callPlacer) tryPlace(v ssa.Value, wanted occupancy) {
+	if slices.ContainsFunc(p.occupied, wanted.overlaps) {
+		return
+	}
+	p.occupied = append(p.occupied, wanted)
+	p.compiler.callRegs[v] = wanted.registers.first
+}
+
+// canPlace reports whether v can be computed right in the registers where its only user needs it.
+// uses is nil if another block defines v.
+func (f *funcCompiler) canPlace(v ssa.Value, uses *valueUses) bool {
+	if uses == nil || uses.count != 1 || uses.usedOutside {
+		return false
+	}
+	_, isPlaced := f.callRegs[v]
+	return !isPlaced && f.groups[v] == nil && f.canComputeAnywhere(v)
 }
 
 // canComputeAnywhere reports whether the instruction for v works with any result registers. It must
 // read its operands before it writes the result.
 func (f *funcCompiler) canComputeAnywhere(v ssa.Value) bool {
-	in, ok := v.(ssa.Instruction)
-	if !ok || f.fused[in] {
+	ssaInstr, ok := v.(ssa.Instruction)
+	if !ok || f.fused[ssaInstr] {
 		return false
 	}
 	switch x := v.(type) {
 	case *ssa.BinOp:
-		return isScalarOp(x)
+		return isRealNumber(x.Type())
 	case *ssa.UnOp:
-		return x.Op == token.MUL && f.readsBeforeWriting(x)
+		return x.Op == token.MUL && f.readsBeforeWriting(x) // * is a load
 	}
 	return false
 }
 
-// usesCalleeRegisters reports whether an instruction overwrites the registers of calls.
-func (f *funcCompiler) usesCalleeRegisters(in ssa.Instruction) bool {
-	switch x := in.(type) {
+// usesCalleeRegisters reports whether an instruction overwrites the call registers.
+func (f *funcCompiler) usesCalleeRegisters(ssaInstr ssa.Instruction) bool {
+	switch x := ssaInstr.(type) {
 	case *ssa.Call:
-		_, builtin := x.Call.Value.(*ssa.Builtin)
-		return !builtin && f.frameless[x] == nil
+		_, isBuiltin := x.Call.Value.(*ssa.Builtin)
+		return !isBuiltin && f.frameless[x] == nil
 	case *ssa.Defer, *ssa.Go, *ssa.RunDefers:
 		return true
 	}
@@ -243,42 +255,40 @@ func (f *funcCompiler) usesCalleeRegisters(in ssa.Instruction) bool {
 
 // valueUses describes the uses of a value that a block defines.
 type valueUses struct {
-	definedAt   int // index of the defining instruction
-	count       int // number of uses in the block
-	lastUse     int
-	usedOutside bool
+	definedAt   int  // index of the defining instruction
+	count       int  // number of uses in the block
+	lastUse     int  // index of the last of them
+	usedOutside bool // a phi or another block uses the value
 }
 
 // usesInBlock finds the uses of the values that a block defines.
-func (f *funcCompiler) usesInBlock(b *ssa.BasicBlock) map[ssa.Value]*valueUses {
-	uses := map[ssa.Value]*valueUses{}
-	for i, in := range b.Instrs {
-		if v, ok := in.(ssa.Value); ok && !f.fused[in] {
-			u := &valueUses{definedAt: i}
-			uses[v] = u
-			u.usedOutside = f.isUsedOutside(v, b, 0)
-		}
-		if f.fused[in] {
+func (f *funcCompiler) usesInBlock(block *ssa.BasicBlock) map[ssa.Value]*valueUses {
+	byValue := map[ssa.Value]*valueUses{}
+	for i, ssaInstr := range block.Instrs {
+		if f.fused[ssaInstr] {
 			continue
 		}
-		f.eachRead(in, func(v ssa.Value) {
-			if u := uses[v]; u != nil {
-				u.count++
-				u.lastUse = i
+		if v, ok := ssaInstr.(ssa.Value); ok {
+			byValue[v] = &valueUses{definedAt: i, usedOutside: f.isUsedOutside(v, block, 0 /* depth */)}
+		}
+		f.eachRead(ssaInstr, func(v ssa.Value) {
+			if uses := byValue[v]; uses != nil {
+				uses.count++
+				uses.lastUse = i
 			}
 		})
 	}
-	return uses
+	return byValue
 }
 
 // isUsedOutside reports whether a phi or another block uses v. It also follows instructions that
 // are emitted as a part of their users.
-func (f *funcCompiler) isUsedOutside(v ssa.Value, b *ssa.BasicBlock, deep int) bool {
-	for _, r := range *v.Referrers() {
-		if _, phi := r.(*ssa.Phi); phi || r.Block() != b || deep > maxAliasDepth {
+func (f *funcCompiler) isUsedOutside(v ssa.Value, block *ssa.BasicBlock, depth int) bool {
+	for _, user := range *v.Referrers() {
+		if _, isPhi := user.(*ssa.Phi); isPhi || user.Block() != block || depth > maxAliasDepth {
 			return true
 		}
-		if x, ok := r.(ssa.Value); ok && f.fused[r] && f.isUsedOutside(x, b, deep+1) {
+		if alias, ok := user.(ssa.Value); ok && f.fused[user] && f.isUsedOutside(alias, block, depth+1) {
 			return true
 		}
 	}
@@ -291,40 +301,36 @@ const maxAliasDepth = 8
 
 // placeResults computes the results of a function directly in the registers where the caller
 // expects them, if these registers are free.
-func (f *funcCompiler) placeResults(b *ssa.BasicBlock) {
-	ret, ok := b.Instrs[len(b.Instrs)-1].(*ssa.Return)
+func (f *funcCompiler) placeResults(block *ssa.BasicBlock) {
+	ret, ok := block.Instrs[len(block.Instrs)-1].(*ssa.Return)
 	if !ok || len(ret.Results) == 0 {
 		return
 	}
-	uses := f.usesInBlock(b)
-	at := regs{}
-	for _, v := range ret.Results {
-		size := f.shapeOf(v).size
-		u := uses[v]
-		_, taken := f.callRegs[v]
-		if u != nil && u.count == 1 && !u.usedOutside && !taken && f.groups[v] == nil && f.canComputeAnywhere(v) && f.registersFreeAfter(b, u.definedAt, at, size) {
-			f.resultRegs[v] = at
+	byValue := f.usesInBlock(block)
+	next := regs{}
+	for _, result := range ret.Results {
+		wanted := regRange{first: next, size: f.shapeOf(result).size}
+		if uses := byValue[result]; f.canPlace(result, uses) && f.registersFreeAfter(block, uses.definedAt, wanted) {
+			f.resultRegs[result] = wanted.first
 		}
-		at = at.plus(size)
+		next = next.plus(wanted.size)
 	}
 }
 
-// registersFreeAfter reports whether a result can be written to the given registers at the
-// instruction with index place. Results overwrite the registers of the parameters, so the rest of
-// the block must read no parameter, and no other result in the same registers.
-func (f *funcCompiler) registersFreeAfter(b *ssa.BasicBlock, place int, at, size regs) bool {
+// registersFreeAfter reports whether the instruction at index can write a result to the wanted
+// registers. Results overwrite the registers of the parameters, so the rest of the block must read
+// no parameter, and no other result in the same registers.
+func (f *funcCompiler) registersFreeAfter(block *ssa.BasicBlock, index int, wanted regRange) bool {
 	free := true
-	for _, in := range b.Instrs[place+1:] {
-		if f.fused[in] {
+	for _, ssaInstr := range block.Instrs[index+1:] {
+		if f.fused[ssaInstr] {
 			continue
 		}
-		f.eachRead(in, func(v ssa.Value) {
+		f.eachRead(ssaInstr, func(v ssa.Value) {
 			if f.inParameterRegisters(v) {
 				free = false
 			}
-			// Both occupancies get the same time, 0 to 1, so that only their registers are
-			// compared.
-			if x, ok := f.resultRegs[v]; ok && (occupancy{0, 1, x, f.shapeOf(v).size}).overlaps(occupancy{0, 1, at, size}) {
+			if first, isPlaced := f.resultRegs[v]; isPlaced && wanted.overlaps(regRange{first: first, size: f.shapeOf(v).size}) {
 				free = false
 			}
 		})

@@ -12,38 +12,45 @@ import (
 	"farm/internal/base/process"
 )
 
+// This file starts and stops the program. Call, Text and Do each begin a run through runAndWait.
+// The run's first goroutine executes the function, and may start others. The first error, or the
+// end of the context, stops all of them. Only native code, which is compiled into the farm binary,
+// cannot be stopped: if it does not return in time, the run is stuck.
+
 // run is one execution of the program: from a call into the machine until all goroutines of that
 // call have ended. Its goroutines check it to find out whether they must stop.
 type run struct {
-	stop        atomic.Bool
-	failed      atomic.Pointer[failure]
-	mapUses     atomic.Pointer[mapUses] // nil while the run has only one goroutine
-	contextDone <-chan struct{}         // identifies the context of the call
+	stop         atomic.Bool
+	firstFailure atomic.Pointer[failure] // the reason for stop
+	mapUses      atomic.Pointer[mapUses] // detects races on maps; nil while the run has only one goroutine
+	contextDone  <-chan struct{}         // identifies the context of the call
+	onStuck      func(CallResult)        // see CallOptions; can be nil
+	stopTimeout  time.Duration
+	// With onStuck, either the returning first goroutine or reportStuck delivers the result. The
+	// first of the two sets resultClaimed.
+	resultClaimed atomic.Bool
 
-	onStuck     func(CallResult) // see CallOptions; can be nil
-	stopTimeout time.Duration
-	firstOver   atomic.Bool // with onStuck: the first goroutine has returned, or its time is over
-
-	// Most runs are short and need no channels, so these are made on demand.
+	// mu guards the next four fields. Most runs are short, so the channels are made on demand.
 	mu             sync.Mutex
 	done           chan struct{} // closed when the run is stopped
-	question       chan struct{} // closed to wake the waiting callbacks
+	verifyRequest  chan struct{} // closed to wake the waiting callbacks; see deadlock.go
 	goroutineCount int           // goroutines of the program, without the first one
 	noGoroutines   chan struct{} // receives a value when goroutineCount becomes zero; nil before the first goroutine
+
 	deadlockDetector
 }
 
 // failure is the first error that stopped a run.
 type failure struct{ err error }
 
-// usualEnd stops the goroutines that remain after a call.
-var usualEnd = &failure{ErrCancelled}
+// normalEnd is the reason that stops the remaining goroutines when a call is over.
+var normalEnd = &failure{ErrCancelled}
 
 // fail stops the run. Each goroutine ends at its next loop iteration, call or wait.
 func (r *run) fail(err error) { r.end(&failure{err}) }
 
-func (r *run) end(f *failure) {
-	if !r.failed.CompareAndSwap(nil, f) {
+func (r *run) end(cause *failure) {
+	if !r.firstFailure.CompareAndSwap(nil, cause) {
 		return
 	}
 	r.mu.Lock()
@@ -52,8 +59,8 @@ func (r *run) end(f *failure) {
 		close(r.done)
 	}
 	r.mu.Unlock()
-	r.askDoubtful() // wakes the waiting callbacks, which do not watch r.done
-	if r.onStuck != nil && !r.firstOver.Load() {
+	r.requestVerification() // wakes the waiting callbacks, which do not watch r.done
+	if r.onStuck != nil && !r.resultClaimed.Load() {
 		time.AfterFunc(r.stopTimeout, r.reportStuck)
 	}
 }
@@ -71,7 +78,7 @@ func (r *run) stopped() <-chan struct{} {
 	return r.done
 }
 
-// goroutineStarted and goroutineEnded count the goroutines of the program.
+// goroutineStarted counts a further goroutine of the program, until it calls goroutineEnded.
 func (r *run) goroutineStarted() {
 	r.mapUses.Store(sharedMapUses()) // from now on, maps are checked for races
 	r.mu.Lock()
@@ -79,14 +86,14 @@ func (r *run) goroutineStarted() {
 	if r.noGoroutines == nil {
 		r.noGoroutines = make(chan struct{}, 1)
 	}
-	r.others.Add(1) // the same count, for the deadlock detector
+	r.otherGoroutines.Add(1) // the same count, for the deadlock detector
 	r.goroutineCount++
 }
 
 func (r *run) goroutineEnded() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.others.Add(-1)
+	r.otherGoroutines.Add(-1)
 	r.waitersChanged()
 	r.goroutineCount--
 	if r.goroutineCount == 0 {
@@ -97,6 +104,7 @@ func (r *run) goroutineEnded() {
 	}
 }
 
+// goroutines returns the number of goroutines, without the first one.
 func (r *run) goroutines() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,26 +112,25 @@ func (r *run) goroutines() int {
 }
 
 // waitForGoroutines waits until all goroutines have ended, the channel stop is closed, or the
-// timeout is over. The callback watch measures the timeout. It returns the number of goroutines
-// that are left.
-func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, watch func(time.Duration, func()) (stop func())) int {
+// timeout is over. startTimer decides how the timeout is measured. waitForGoroutines returns the
+// number of goroutines that are left.
+func (r *run) waitForGoroutines(stop <-chan struct{}, timeout time.Duration, startTimer func(time.Duration, func()) (stop func())) int {
 	if r.goroutines() == 0 {
 		return 0
 	}
-	over := make(chan struct{})
-	defer watch(timeout, func() { close(over) })()
-	for {
-		if r.goroutines() == 0 {
-			return 0
-		}
+	timedOut := make(chan struct{})
+	stopTimer := startTimer(timeout, func() { close(timedOut) })
+	defer stopTimer()
+	for r.goroutines() > 0 {
 		select {
 		case <-r.noGoroutines:
 		case <-stop:
 			return r.goroutines()
-		case <-over:
+		case <-timedOut:
 			return r.goroutines()
 		}
 	}
+	return 0
 }
 
 // ErrCancelled is returned if a run was stopped without another error.
@@ -144,20 +151,22 @@ func (m *Machine) Goroutines() int { return m.currentRun.Load().goroutines() + 1
 func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 	r := &run{}
 	m.currentRun.Store(r)
-	defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
-	err := m.runFirst(r, pkg.Func("init"), nil)
-	if f := pkg.Func("main"); err == nil && f != nil {
-		err = m.runFirst(r, f, nil)
+	unregister := context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })
+	defer unregister()
+	err := m.runFirst(r, pkg.Func("init"), nil /* again */)
+	if mainFunc := pkg.Func("main"); err == nil && mainFunc != nil {
+		err = m.runFirst(r, mainFunc, nil /* again */)
 	}
 	if errors.Is(err, ErrGoexit) {
 		err = r.waitAfterGoexit()
 	}
 	r.fail(ErrCancelled) // stops the remaining goroutines
-	if f := r.failed.Load(); !errors.Is(f.err, ErrCancelled) && !errors.Is(err, errExitZero) {
-		err = f.err
+	// An earlier failure of any goroutine takes precedence, unless main has called os.Exit(0).
+	if cause := r.firstFailure.Load(); !errors.Is(cause.err, ErrCancelled) && !errors.Is(err, errExitZero) {
+		err = cause.err
 	}
 	if errors.Is(err, errExitZero) {
-		err = nil
+		return nil
 	}
 	return err
 }
@@ -165,21 +174,22 @@ func (m *Machine) RunMain(ctx context.Context, pkg *ssa.Package) error {
 // runFirst calls a function without parameters and results as the first goroutine of a run. The
 // callback again is CallOptions.Again.
 func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err error) {
-	t := m.threads.Get().(*thread)
-	t.run, t.isCallback, t.isFirst = r, false, true
+	t := m.threadPool.Get().(*thread)
+	t.run = r
+	t.isCallback, t.isFirst = false, true
 	defer func() {
-		x := recover()
+		panicValue := recover()
 		r.firstReturned.Store(true)
-		if _, ok := x.(goexitPanic); ok {
+		if _, ok := panicValue.(goexitPanic); ok {
 			err = ErrGoexit
-		} else if x != nil {
-			err = r.panicToError(x)
+		} else if panicValue != nil {
+			err = r.panicToError(panicValue)
 		}
 	}()
 	r.firstReturned.Store(false)
-	callee := target{code: m.codeOf(fn)}
+	callee := callTarget{code: m.codeOf(fn)}
 	t.call(callee)
-	for again != nil && r.likeNew() && again() {
+	for again != nil && r.isReusable() && again() {
 		t.call(callee)
 	}
 	t.isFirst = false
@@ -187,9 +197,9 @@ func (m *Machine) runFirst(r *run, fn *ssa.Function, again func() bool) (err err
 	return nil
 }
 
-// likeNew reports whether the run can be reused for another call: it has not been stopped, has had
-// only one goroutine, has no timer, and has never waited.
-func (r *run) likeNew() bool {
+// isReusable reports whether the run can serve another call: it has not been stopped, has had only
+// one goroutine, has no timer, and has never waited.
+func (r *run) isReusable() bool {
 	// A second goroutine sets mapUses, and each wait counts in transitions.
 	return !r.stop.Load() && r.mapUses.Load() == nil && r.timers.Load() == 0 && r.transitions.Load() == 0
 }
@@ -200,33 +210,37 @@ func (r *run) waitAfterGoexit() error {
 		select {
 		case <-r.noGoroutines:
 		case <-r.stopped():
-			return r.panicToError(stopPanic{})
+			return r.stopError()
 		}
 	}
 	return newPanicError("no goroutines (main called runtime.Goexit) - deadlock!", nil)
 }
 
 // panicToError converts the panic value that ended a thread to an error.
-func (r *run) panicToError(x any) error {
-	switch x := x.(type) {
+func (r *run) panicToError(panicValue any) error {
+	switch panicValue := panicValue.(type) {
 	case stopPanic:
-		if f := r.failed.Load(); f != nil {
-			return f.err
-		}
-		return ErrCancelled
+		return r.stopError()
 	case *PanicError:
-		return x
+		return panicValue
 	case *compileError:
-		return &LoadError{Msg: x.msg, Pos: x.pos, Refused: x.refused}
+		return &LoadError{Msg: panicValue.msg, Pos: panicValue.pos, Refused: panicValue.refused}
 	case *ExitError:
-		if x.Code == 0 {
+		if panicValue.Code == 0 {
 			return errExitZero
 		}
-		return x
+		return panicValue
 	case *ResourceError:
-		return x
+		return panicValue
 	}
-	return newPanicError(x, nil)
+	return newPanicError(panicValue, nil)
+}
+
+func (r *run) stopError() error {
+	if cause := r.firstFailure.Load(); cause != nil {
+		return cause.err
+	}
+	return ErrCancelled
 }
 
 // CallOptions configures Machine.Call, Text and Do.
@@ -271,15 +285,15 @@ func (m *Machine) Call(ctx context.Context, fn *ssa.Function, opt CallOptions) C
 // Text returns the text of v as in the message of a panic. It may call methods of v until ctx ends.
 func (m *Machine) Text(ctx context.Context, v any, opt CallOptions) (string, CallResult) {
 	text := make(chan string, 1)
-	end := m.runAndWait(ctx, opt, func(*run) error {
+	result := m.runAndWait(ctx, opt, func(*run) error {
 		text <- panicText(v)
 		return nil
 	})
 	select {
 	case s := <-text:
-		return s, end
+		return s, result
 	default:
-		return "", end
+		return "", result
 	}
 }
 
@@ -287,58 +301,64 @@ func (m *Machine) Text(ctx context.Context, v any, opt CallOptions) (string, Cal
 func (m *Machine) Do(ctx context.Context, f func() error, opt CallOptions) CallResult {
 	return m.runAndWait(ctx, opt, func(r *run) (err error) {
 		defer func() {
-			if x := recover(); x != nil {
-				err = r.panicToError(x)
+			if panicValue := recover(); panicValue != nil {
+				err = r.panicToError(panicValue)
 			}
 		}()
 		return f()
 	})
 }
 
-// Watch makes the following calls with ctx cheaper, until stop is called: they share one reaction
-// to the end of ctx.
+// Watch makes the following calls with ctx cheaper, until stop is called: they share one
+// context.AfterFunc, instead of registering one each.
 func (m *Machine) Watch(ctx context.Context) (stop func()) {
 	done := ctx.Done()
-	m.watched = done
-	forget := context.AfterFunc(ctx, func() {
+	m.watchedDone = done
+	unregister := context.AfterFunc(ctx, func() {
 		if r := m.currentRun.Load(); r.contextDone == done {
 			r.fail(context.Cause(ctx))
 		}
 	})
 	return func() {
-		m.watched = nil
-		forget()
+		m.watchedDone = nil
+		unregister()
 	}
 }
 
-// runAndWait calls f as the first goroutine of a new run and waits until all goroutines of the run
-// have ended.
-func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, f func(r *run) error) CallResult {
+// runAndWait calls a function as the first goroutine of a new run, and waits until all goroutines
+// of the run have ended.
+func (m *Machine) runAndWait(ctx context.Context, opt CallOptions, first func(r *run) error) CallResult {
 	r := &run{contextDone: ctx.Done(), onStuck: opt.OnStuck, stopTimeout: opt.StopTimeout}
 	m.currentRun.Store(r)
-	if r.contextDone != m.watched {
-		defer context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })()
+	if isWatched := r.contextDone == m.watchedDone; !isWatched {
+		unregister := context.AfterFunc(ctx, func() { r.fail(context.Cause(ctx)) })
+		defer unregister()
 	} else if ctx.Err() != nil { // Watch may have reacted before this run
 		r.fail(context.Cause(ctx))
 	}
 	var err error
 	stuck := false
 	if r.onStuck != nil {
-		err = r.inCallerGoroutine(f)
+		err = r.inCallerGoroutine(first)
 	} else {
-		err, stuck = r.inNewGoroutine(f)
+		err, stuck = r.inNewGoroutine(first)
 	}
+	// The other goroutines get time to end by themselves, and are then stopped.
 	unfinished := 0
 	if err == nil && !opt.Program && r.goroutines() > 0 {
 		unfinished = r.waitForGoroutines(r.stopped(), opt.Grace, process.AfterGrace)
 	}
-	r.end(usualEnd)
-	if f := r.failed.Load(); f != usualEnd && !errors.Is(f.err, ErrCancelled) {
-		err, unfinished = f.err, 0
+	r.end(normalEnd)
+	// An earlier failure of any goroutine takes precedence.
+	if cause := r.firstFailure.Load(); cause != normalEnd && !errors.Is(cause.err, ErrCancelled) {
+		err = cause.err
+		unfinished = 0
 	}
 	err = publicExitError(err)
-	if n := r.waitForGoroutines(nil, opt.StopTimeout, process.WatchCall); n > 0 {
-		unfinished, stuck = max(unfinished, n), true
+	// A goroutine that outlasts the timeout is stuck in native code.
+	if remaining := r.waitForGoroutines(nil /* stop */, opt.StopTimeout, process.WatchCall); remaining > 0 {
+		unfinished = max(unfinished, remaining)
+		stuck = true
 	}
 	return CallResult{Err: err, Unfinished: unfinished, Stuck: stuck}
 }
@@ -351,29 +371,12 @@ func publicExitError(err error) error {
 	return err
 }
 
-// inNewGoroutine calls f in a new goroutine. It stops waiting if f does not end in time after the
-// run is stopped.
-func (r *run) inNewGoroutine(f func(r *run) error) (err error, stuck bool) {
+// inNewGoroutine calls a function in a new goroutine. It stops waiting if the function does not end
+// in time after the run is stopped.
+func (r *run) inNewGoroutine(first func(r *run) error) (err error, stuck bool) {
 	result := make(chan error, 1)
-	go func() { result <- f(r) }()
+	go func() { result <- first(r) }()
 	return awaitFirst(r, result, r.stopTimeout)
-}
-
-// inCallerGoroutine calls f in the caller's goroutine. If f does not end in time after the run is
-// stopped, another goroutine calls onStuck, and inCallerGoroutine blocks forever.
-func (r *run) inCallerGoroutine(f func(r *run) error) error {
-	err := f(r)
-	if !r.firstOver.CompareAndSwap(false, true) {
-		select {} // reportStuck has delivered the result
-	}
-	return err
-}
-
-// reportStuck calls onStuck, unless the first goroutine has returned.
-func (r *run) reportStuck() {
-	if r.firstOver.CompareAndSwap(false, true) {
-		r.onStuck(CallResult{Err: publicExitError(r.panicToError(stopPanic{})), Stuck: true})
-	}
 }
 
 // awaitFirst waits for the first goroutine. After the run is stopped, it waits only for the given
@@ -384,12 +387,29 @@ func awaitFirst(r *run, result <-chan error, timeout time.Duration) (err error, 
 		return err, false
 	case <-r.stopped():
 	}
-	t := time.NewTimer(timeout)
-	defer t.Stop()
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
 	select {
 	case err = <-result:
 		return err, false
-	case <-t.C:
-		return r.panicToError(stopPanic{}), true
+	case <-timer.C:
+		return r.stopError(), true
+	}
+}
+
+// inCallerGoroutine calls a function. If that does not end in time after the run is stopped,
+// another goroutine calls onStuck, and inCallerGoroutine blocks forever.
+func (r *run) inCallerGoroutine(first func(r *run) error) error {
+	err := first(r)
+	if !r.resultClaimed.CompareAndSwap(false, true) {
+		select {} // reportStuck has delivered the result
+	}
+	return err
+}
+
+// reportStuck calls onStuck, unless the first goroutine has returned.
+func (r *run) reportStuck() {
+	if r.resultClaimed.CompareAndSwap(false, true) {
+		r.onStuck(CallResult{Err: publicExitError(r.stopError()), Stuck: true})
 	}
 }

@@ -9,23 +9,24 @@ import (
 )
 
 // This file compiles make, slice expressions, append and copy. A slice has its data in a pointer
-// register, and its length and capacity in two number registers.
+// register, and its length and capacity in two number registers. Most operations are a closure that
+// emitGoFunc makes the program run, with the addresses of the frame's registers.
 
-func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
-	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
-	dst, n, c := f.resultOf(x), f.operand(x.Len).num*8, f.operand(x.Cap).num*8
-	size := uint64(max(sizes.Sizeof(elem.goType), 1))
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		l, k := *rtype.At[int64](nregs, n), *rtype.At[int64](nregs, c)
-		most := uint64(t.machine.limits.Memory) / size
-		if l < 0 || uint64(l) > most {
+func (f *funcCompiler) compileMakeSlice(makeSlice *ssa.MakeSlice) {
+	elem := f.typeOf(makeSlice.Type().Underlying().(*types.Slice).Elem())
+	dst, lenOffset, capOffset := f.resultOf(makeSlice), f.operand(makeSlice.Len).num*regSize, f.operand(makeSlice.Cap).num*regSize
+	elemSize := uint64(max(sizes.Sizeof(elem.goType), 1))
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		length, capacity := *rtype.At[int64](numRegs, lenOffset), *rtype.At[int64](numRegs, capOffset)
+		maxElems := uint64(t.machine.limits.Memory) / elemSize
+		if length < 0 || uint64(length) > maxElems {
 			_ = make([]byte, minusOne) // panics: len out of range
 		}
-		if k < l || uint64(k) > most {
+		if capacity < length || uint64(capacity) > maxElems {
 			_ = make([]byte, 0, minusOne) // panics: cap out of range
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = rtype.NewArray(elem.runtimeType, int(k))
-		*rtype.At[[2]uint64](nregs, dst.num*8) = [2]uint64{uint64(l), uint64(k)}
+		*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = rtype.NewArray(elem.runtimeType, int(capacity))
+		*rtype.At[[2]uint64](numRegs, dst.num*regSize) = [2]uint64{uint64(length), uint64(capacity)}
 	})
 }
 
@@ -33,81 +34,90 @@ func (f *funcCompiler) compileMakeSlice(x *ssa.MakeSlice) {
 // Go runtime's own panic for a size that is out of range.
 var minusOne = -1
 
-func (f *funcCompiler) compileSlice(x *ssa.Slice) {
-	dst, v := f.resultOf(x), f.operand(x.X)
-	bound := func(v ssa.Value) int32 {
-		if v == nil {
-			return -1 // the bound is left out
+type sliceSource int
+
+const (
+	sliceOfSlice sliceSource = iota
+	sliceOfArray
+	sliceOfString
+	sliceOfMake // package ssa turns make with a constant capacity into a new array and a slice of it
+)
+
+func (f *funcCompiler) compileSlice(expr *ssa.Slice) {
+	dst, src := f.resultOf(expr), f.operand(expr.X)
+	offsetOf := func(bound ssa.Value) int32 {
+		if bound == nil { // the expression leaves it out
+			return noOffset
 		}
-		return f.operand(v).num * 8
+		return f.operand(bound).num * regSize
 	}
-	lo, hi, mx := bound(x.Low), bound(x.High), bound(x.Max)
-	signs := signedBounds{isSigned(x.Low), isSigned(x.High), isSigned(x.Max)}
-	kind, elem := sliceOfSlice, 1
-	length := uint64(0)
-	switch u := x.X.Type().Underlying().(type) {
-	case *types.Slice:
-		elem = int(sizes.Sizeof(u.Elem()))
-	case *types.Pointer:
-		a := u.Elem().Underlying().(*types.Array)
-		kind, elem, length = sliceOfArray, int(sizes.Sizeof(a.Elem())), uint64(a.Len())
-	default:
-		kind = sliceOfString
-	}
-	// Package ssa turns make with a constant capacity into a new array and a slice of it.
-	if a, ok := x.X.(*ssa.Alloc); ok && a.Comment == "makeslice" {
-		kind = sliceOfMake
-	}
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		p := *rtype.At[rtype.Pointer](pregs, v.ptr*8)
-		var n, c uint64
-		switch kind {
+	lowOffset, highOffset, maxOffset := offsetOf(expr.Low), offsetOf(expr.High), offsetOf(expr.Max)
+	signed := signedBounds{low: isSigned(expr.Low), high: isSigned(expr.High), max: isSigned(expr.Max)}
+	source, elemSize, arrayLen := describeSliced(expr.X)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		data := pointerAt(ptrRegs, src)
+		var length, capacity uint64
+		switch source {
 		case sliceOfArray, sliceOfMake:
-			if p == nil {
+			if data == nil {
 				panicNilDereference()
 			}
-			n, c = length, length
+			length, capacity = arrayLen, arrayLen
 		case sliceOfString:
-			n = *rtype.At[uint64](nregs, v.num*8)
-			c = n
+			length = uint64At(numRegs, src)
+			capacity = length
 		default:
-			n, c = *rtype.At[uint64](nregs, v.num*8), *rtype.At[uint64](nregs, v.num*8+8)
+			length, capacity = uint64At(numRegs, src), *rtype.At[uint64](numRegs, src.num*regSize+regSize)
 		}
-		l, h, m := uint64(0), n, c
-		if lo >= 0 {
-			l = *rtype.At[uint64](nregs, lo)
+		bounds := sliceBounds{low: 0, high: length, max: capacity}
+		if lowOffset != noOffset {
+			bounds.low = *rtype.At[uint64](numRegs, lowOffset)
 		}
-		if hi >= 0 {
-			h = *rtype.At[uint64](nregs, hi)
+		if highOffset != noOffset {
+			bounds.high = *rtype.At[uint64](numRegs, highOffset)
 		}
-		if mx >= 0 {
-			m = *rtype.At[uint64](nregs, mx)
+		if maxOffset != noOffset {
+			bounds.max = *rtype.At[uint64](numRegs, maxOffset)
 		}
-		if l > h || h > m || m > c {
-			panicSliceBounds(kind, signs, c, l, h, m, mx >= 0)
+		if bounds.low > bounds.high || bounds.high > bounds.max || bounds.max > capacity {
+			panicSliceBounds(source, bounds, signed, capacity, maxOffset != noOffset)
 		}
-		if l < c { // otherwise the pointer would point past the end of the array
-			p = rtype.Add(p, int(l)*elem)
+		if bounds.low < capacity { // otherwise the pointer would point past the end of the array
+			data = rtype.Add(data, int(bounds.low)*elemSize)
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = p
-		if kind == sliceOfString {
-			*rtype.At[uint64](nregs, dst.num*8) = h - l
+		*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = data
+		if source == sliceOfString {
+			*rtype.At[uint64](numRegs, dst.num*regSize) = bounds.high - bounds.low
 			return
 		}
-		*rtype.At[[2]uint64](nregs, dst.num*8) = [2]uint64{h - l, m - l}
+		*rtype.At[[2]uint64](numRegs, dst.num*regSize) = [2]uint64{bounds.high - bounds.low, bounds.max - bounds.low}
 	})
 }
 
-const (
-	sliceOfSlice = iota
-	sliceOfArray
-	sliceOfString
-	sliceOfMake // make with a constant capacity
-)
+// describeSliced returns what a slice expression needs to know about its operand. arrayLen is 0 for
+// a slice or a string.
+func describeSliced(operand ssa.Value) (source sliceSource, elemSize int, arrayLen uint64) {
+	switch t := operand.Type().Underlying().(type) {
+	case *types.Slice:
+		return sliceOfSlice, int(sizes.Sizeof(t.Elem())), 0
+	case *types.Pointer:
+		source = sliceOfArray
+		if alloc, ok := operand.(*ssa.Alloc); ok && alloc.Comment == "makeslice" {
+			source = sliceOfMake
+		}
+		array := t.Elem().Underlying().(*types.Array)
+		return source, int(sizes.Sizeof(array.Elem())), uint64(array.Len())
+	}
+	return sliceOfString, 1, 0
+}
+
+// sliceBounds has the bounds of a slice expression. A negative bound appears as a huge one.
+type sliceBounds struct{ low, high, max uint64 }
 
 // signedBounds reports which bounds of a slice expression have signed types.
-type signedBounds struct{ lo, hi, max bool }
+type signedBounds struct{ low, high, max bool }
 
+// isSigned reports whether an integer has a signed type. A missing value counts as an int.
 func isSigned(v ssa.Value) bool {
 	if v == nil {
 		return true
@@ -116,107 +126,97 @@ func isSigned(v ssa.Value) bool {
 }
 
 func isSignedType(t types.Type) bool {
-	b, ok := t.Underlying().(*types.Basic)
-	return ok && b.Info()&types.IsUnsigned == 0
+	basic, ok := t.Underlying().(*types.Basic)
+	return ok && basic.Info()&types.IsUnsigned == 0
 }
 
-// panicSliceBounds panics like the Go runtime for the invalid slice expression s[l:h:m], where s
-// has the capacity c. The parameter three reports whether the expression has the third index.
-func panicSliceBounds(kind int, sign signedBounds, c, l, h, m uint64, three bool) {
-	ofArray := kind != sliceOfSlice
-	pick := func(len, cap uint8) uint8 {
-		if ofArray {
-			return len
-		}
-		return cap
+// panicSliceBounds panics like the Go runtime for an invalid slice expression. hasMax reports
+// whether the expression has the third bound.
+func panicSliceBounds(source sliceSource, bounds sliceBounds, signed signedBounds, capacity uint64, hasMax bool) {
+	// The message names the capacity of a slice, but the length of an array or a string.
+	var highBeyondEnd, maxBeyondEnd uint8 = rtype.BoundsSliceAlen, rtype.BoundsSlice3Alen
+	if source == sliceOfSlice {
+		highBeyondEnd, maxBeyondEnd = rtype.BoundsSliceAcap, rtype.BoundsSlice3Acap
 	}
 	switch {
-	case kind == sliceOfMake && int64(h) < 0:
-		_ = make([]byte, minusOne)
-	case kind == sliceOfMake:
-		_ = make([]byte, 0, minusOne)
-	case three && m > c:
-		panic(rtype.BoundsError(m, sign.max, int(c), pick(rtype.BoundsSlice3Alen, rtype.BoundsSlice3Acap)))
-	case three && h > m:
-		panic(rtype.BoundsError(h, sign.hi, int(m), rtype.BoundsSlice3B))
-	case three:
-		panic(rtype.BoundsError(l, sign.lo, int(h), rtype.BoundsSlice3C))
-	case h > c:
-		panic(rtype.BoundsError(h, sign.hi, int(c), pick(rtype.BoundsSliceAlen, rtype.BoundsSliceAcap)))
+	case source == sliceOfMake && int64(bounds.high) < 0:
+		_ = make([]byte, minusOne) // panics: len out of range
+	case source == sliceOfMake:
+		_ = make([]byte, 0, minusOne) // panics: cap out of range
+	case hasMax && bounds.max > capacity:
+		panic(rtype.BoundsError(bounds.max, signed.max, int(capacity), maxBeyondEnd))
+	case hasMax && bounds.high > bounds.max:
+		panic(rtype.BoundsError(bounds.high, signed.high, int(bounds.max), rtype.BoundsSlice3B))
+	case hasMax:
+		panic(rtype.BoundsError(bounds.low, signed.low, int(bounds.high), rtype.BoundsSlice3C))
+	case bounds.high > capacity:
+		panic(rtype.BoundsError(bounds.high, signed.high, int(capacity), highBeyondEnd))
 	}
-	panic(rtype.BoundsError(l, sign.lo, int(h), rtype.BoundsSliceB))
+	panic(rtype.BoundsError(bounds.low, signed.low, int(bounds.high), rtype.BoundsSliceB))
 }
 
-func (f *funcCompiler) compileSliceToArrayPointer(dst regs, x ssa.Value, n int64) {
-	v := f.operand(x)
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		checkArrayLength(*rtype.At[uint64](nregs, v.num*8), n)
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = *rtype.At[rtype.Pointer](pregs, v.ptr*8)
+func (f *funcCompiler) compileSliceToArrayPointer(dst regs, slice ssa.Value, arrayLen int64) {
+	src := f.operand(slice)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		checkArrayLength(*rtype.At[uint64](numRegs, src.num*regSize), arrayLen)
+		*rtype.At[rtype.Pointer](ptrRegs, dst.ptr*regSize) = *rtype.At[rtype.Pointer](ptrRegs, src.ptr*regSize)
 	})
 }
 
-func checkArrayLength(have uint64, want int64) {
-	if have < uint64(want) {
-		panic(rtype.BoundsError(uint64(want), true, int(have), rtype.BoundsConvert))
+func checkArrayLength(sliceLen uint64, arrayLen int64) {
+	if sliceLen < uint64(arrayLen) {
+		panic(rtype.BoundsError(uint64(arrayLen), true /* signed */, int(sliceLen), rtype.BoundsConvert))
 	}
 }
 
-func (f *funcCompiler) compileSliceToArray(dst regs, x ssa.Value, to *vmType, n int64) {
-	v := f.operand(x)
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		checkArrayLength(*rtype.At[uint64](nregs, v.num*8), n)
-		data := *rtype.At[rtype.Pointer](pregs, v.ptr*8)
-		to.load(rtype.Add(pregs, int(dst.ptr)*8), rtype.Add(nregs, int(dst.num)*8), data)
+func (f *funcCompiler) compileSliceToArray(dst regs, slice ssa.Value, to *vmType, arrayLen int64) {
+	src := f.operand(slice)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		checkArrayLength(*rtype.At[uint64](numRegs, src.num*regSize), arrayLen)
+		data := *rtype.At[rtype.Pointer](ptrRegs, src.ptr*regSize)
+		to.load(dst.ptrAddr(ptrRegs), dst.numAddr(numRegs), data)
 	})
 }
 
-// compileAppend emits append(x, y...), where y is a slice or a string.
-func (f *funcCompiler) compileAppend(dst regs, x, y ssa.Value) {
-	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
-	// The source is append(x, v), with exactly one value.
-	if v, _ := singleAppend(&ssa.CallCommon{Args: []ssa.Value{x, y}}); v != nil {
-		a, e := f.operand(x), f.operand(v)
-		if o, ok := appendOps[onlyScalarKind(elem)]; ok && fitsOperandX(f.typeIndex(elem)) {
-			i := instr{op: o, x: uint16(f.typeIndex(elem)), a: dst.ptr * 8, b: a.ptr * 8, c: a.num * 8, d: e.num * 8, e: dst.num * 8}
-			if o == opAppendPtr {
-				i.d = e.ptr * 8
-			}
-			f.emit(i)
-			return
-		}
-		f.compileAppendOne(dst, a, e, elem)
+// compileAppend emits append(slice, appended...), where appended is a slice or a string.
+func (f *funcCompiler) compileAppend(dst regs, slice, appended ssa.Value) {
+	elem := f.typeOf(slice.Type().Underlying().(*types.Slice).Elem())
+	if value, _ := singleAppend(appended); value != nil {
+		f.compileAppendOne(dst, f.operand(slice), f.operand(value), elem)
 		return
 	}
-	a, b := f.operand(x), f.operand(y)
-	size := int(sizes.Sizeof(elem.goType))
-	ty := elem.runtimeType
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		p, w := *rtype.At[rtype.Pointer](pregs, a.ptr*8), *rtype.At[[2]uint64](nregs, a.num*8)
-		q, k := *rtype.At[rtype.Pointer](pregs, b.ptr*8), *rtype.At[uint64](nregs, b.num*8)
-		n, c := w[0], w[1]
-		if k > 0 {
-			if n+k > c {
-				if size > 0 && n+k > uint64(t.machine.limits.Memory)/uint64(size) {
-					panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
-				}
-				var cc int
-				p, cc = rtype.Grow(ty, p, int(n), int(c), int(k))
-				c = uint64(cc)
+	sliceRegs, appendedRegs := f.operand(slice), f.operand(appended)
+	elemSize, elemType := int(sizes.Sizeof(elem.goType)), elem.runtimeType
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		s := sliceHeaderAt(ptrRegs, numRegs, sliceRegs)
+		if count := uint64At(numRegs, appendedRegs); count > 0 {
+			if s.len+count > s.cap {
+				s = t.grownSlice(s, count, elemType, elemSize)
 			}
-			if size > 0 {
-				rtype.CopySlice(ty, rtype.Add(p, int(n)*size), int(k), q, int(k))
+			if elemSize > 0 {
+				end := rtype.Add(s.data, int(s.len)*elemSize)
+				rtype.CopySlice(elemType, end, int(count), pointerAt(ptrRegs, appendedRegs), int(count))
 			}
-			n += k
+			s.len += count
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = p
-		*rtype.At[[2]uint64](nregs, dst.num*8) = [2]uint64{n, c}
+		setSliceHeader(ptrRegs, numRegs, dst, s)
 	})
+}
+
+// grownSlice returns a copy of a slice with the capacity for count more elements. It panics with a
+// *ResourceError if the slice would exceed the memory limit.
+func (t *thread) grownSlice(s sliceHeader, count uint64, elemType rtype.Type, elemSize int) sliceHeader {
+	if limit := t.machine.limits.Memory; elemSize > 0 && s.len+count > uint64(limit)/uint64(elemSize) {
+		panic(&ResourceError{What: "size of a slice in bytes", Limit: limit})
+	}
+	data, capacity := rtype.Grow(elemType, s.data, int(s.len), int(s.cap), int(count))
+	return sliceHeader{data: data, len: s.len, cap: uint64(capacity)}
 }
 
 var appendOps = map[scalarKind]op{scalarI8: opAppend8, scalarU8: opAppend8, scalar64: opAppend64, scalarPtr: opAppendPtr}
 
-// onlyScalarKind returns the kind of the only scalar of a type. If the type has several scalars or
-// none, it returns scalarIface, for which there are no special operations.
+// onlyScalarKind returns the kind of the single scalar, such as a number or a pointer, that makes
+// up a type. For other types it returns scalarIface, which has no special operations.
 func onlyScalarKind(t *vmType) scalarKind {
 	if t.boxed || len(t.scalars) != 1 || sizes.Sizeof(t.goType) != scalarSize[t.scalars[0].kind] {
 		return scalarIface
@@ -224,53 +224,59 @@ func onlyScalarKind(t *vmType) scalarKind {
 	return t.scalars[0].kind
 }
 
-// growAndAppend executes an append instruction for a slice without free capacity.
-func (t *thread) growAndAppend(c *funcCode, i *instr, pregs, nregs rtype.Pointer) {
-	elem := c.types[i.x]
-	n := *rtype.At[uint64](nregs, i.c)
-	if n >= uint64(t.machine.limits.Memory)/uint64(scalarSize[elem.scalars[0].kind]) {
-		panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
-	}
-	p, capacity := rtype.Grow(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, i.b), int(n), int(n), 1)
-	at := rtype.Add(p, int(n)*int(scalarSize[elem.scalars[0].kind]))
-	// Operand d is added only to the registers of its own kind. In the other kind, the sum could
-	// point past the end.
-	if i.op == opAppendPtr {
-		elem.store(at, rtype.Add(pregs, int(i.d)), nregs)
-	} else {
-		elem.store(at, pregs, rtype.Add(nregs, int(i.d)))
-	}
-	*rtype.At[rtype.Pointer](pregs, i.a) = p
-	*rtype.At[[2]uint64](nregs, i.e) = [2]uint64{n + 1, uint64(capacity)}
-}
-
-// compileAppendOne emits append(x, v).
-func (f *funcCompiler) compileAppendOne(dst, a, v regs, elem *vmType) {
-	size := int(sizes.Sizeof(elem.goType))
-	f.emitGoFunc(func(t *thread, pregs, nregs rtype.Pointer) {
-		p, w := *rtype.At[rtype.Pointer](pregs, a.ptr*8), *rtype.At[[2]uint64](nregs, a.num*8)
-		n, c := w[0], w[1]
-		if n == c {
-			if size > 0 && n >= uint64(t.machine.limits.Memory)/uint64(size) {
-				panic(&ResourceError{What: "size of a slice in bytes", Limit: t.machine.limits.Memory})
-			}
-			var cc int
-			p, cc = rtype.Grow(elem.runtimeType, p, int(n), int(c), 1)
-			c = uint64(cc)
+func (f *funcCompiler) compileAppendOne(dst, slice, value regs, elem *vmType) {
+	// The common types have an instruction, whose operands bytecode.go describes.
+	if operation, ok := appendOps[onlyScalarKind(elem)]; ok && fitsOperandX(f.typeIndex(elem)) {
+		inst := instr{op: operation, x: uint16(f.typeIndex(elem))}
+		inst.a, inst.e = dst.ptr*regSize, dst.num*regSize
+		inst.b, inst.c = slice.ptr*regSize, slice.num*regSize
+		inst.d = value.num * regSize
+		if operation == opAppendPtr {
+			inst.d = value.ptr * regSize
 		}
-		if size > 0 {
-			elem.store(rtype.Add(p, int(n)*size), rtype.Add(pregs, int(v.ptr)*8), rtype.Add(nregs, int(v.num)*8))
+		f.emit(inst)
+		return
+	}
+	elemSize := int(sizes.Sizeof(elem.goType))
+	f.emitGoFunc(func(t *thread, ptrRegs, numRegs rtype.Pointer) {
+		s := sliceHeaderAt(ptrRegs, numRegs, slice)
+		if s.len == s.cap {
+			s = t.grownSlice(s, 1, elem.runtimeType, elemSize)
 		}
-		*rtype.At[rtype.Pointer](pregs, dst.ptr*8) = p
-		*rtype.At[[2]uint64](nregs, dst.num*8) = [2]uint64{n + 1, c}
+		if elemSize > 0 {
+			elem.store(rtype.Add(s.data, int(s.len)*elemSize), value.ptrAddr(ptrRegs), value.numAddr(numRegs))
+		}
+		s.len++
+		setSliceHeader(ptrRegs, numRegs, dst, s)
 	})
 }
 
-func (f *funcCompiler) compileCopy(dst regs, x, y ssa.Value) {
-	elem := f.typeOf(x.Type().Underlying().(*types.Slice).Elem())
-	a, b := f.operand(x), f.operand(y)
-	f.emitGoFunc(func(_ *thread, pregs, nregs rtype.Pointer) {
-		n := rtype.CopySlice(elem.runtimeType, *rtype.At[rtype.Pointer](pregs, a.ptr*8), int(*rtype.At[uint64](nregs, a.num*8)), *rtype.At[rtype.Pointer](pregs, b.ptr*8), int(*rtype.At[uint64](nregs, b.num*8)))
-		*rtype.At[uint64](nregs, dst.num*8) = uint64(n)
+// growAndAppend executes an instruction of appendOps for a slice without free capacity.
+func (t *thread) growAndAppend(code *funcCode, inst *instr, ptrRegs, numRegs rtype.Pointer) {
+	elem := code.types[inst.x]
+	elemSize := int(scalarSize[elem.scalars[0].kind])
+	length := *rtype.At[uint64](numRegs, inst.c)
+	full := sliceHeader{data: *rtype.At[rtype.Pointer](ptrRegs, inst.b), len: length, cap: length}
+	grown := t.grownSlice(full, 1, elem.runtimeType, elemSize)
+	slot := rtype.Add(grown.data, int(length)*elemSize)
+	// Operand d is the offset of the value's register. It is added only to the registers of its own
+	// kind. In the other kind, the sum could point past the end.
+	if inst.op == opAppendPtr {
+		elem.store(slot, rtype.Add(ptrRegs, int(inst.d)), numRegs)
+	} else {
+		elem.store(slot, ptrRegs, rtype.Add(numRegs, int(inst.d)))
+	}
+	*rtype.At[rtype.Pointer](ptrRegs, inst.a) = grown.data
+	*rtype.At[[2]uint64](numRegs, inst.e) = [2]uint64{length + 1, grown.cap}
+}
+
+// compileCopy emits "dst = copy(to, from)".
+func (f *funcCompiler) compileCopy(dst regs, to, from ssa.Value) {
+	elem := f.typeOf(to.Type().Underlying().(*types.Slice).Elem())
+	toRegs, fromRegs := f.operand(to), f.operand(from)
+	f.emitGoFunc(func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+		toData, toLen := pointerAt(ptrRegs, toRegs), intAt(numRegs, toRegs)
+		fromData, fromLen := pointerAt(ptrRegs, fromRegs), intAt(numRegs, fromRegs)
+		setInt(numRegs, dst, rtype.CopySlice(elem.runtimeType, toData, toLen, fromData, fromLen))
 	})
 }

@@ -3,70 +3,74 @@ package vm
 import (
 	"sort"
 
-	"golang.org/x/tools/go/ssa"
-
 	"farm/internal/engine/vm/rtype"
 )
 
-// addSortIntrinsics adds the functions of package sort that call a function of the program many
-// times. They use the native algorithms, but call the function in the thread of the caller, which
-// is faster than a new thread for each call.
+// This file replaces the functions of package sort that call a function of the program many times.
+// They use the real algorithms, but run that function in the interpreter thread of their caller,
+// which is faster than a new thread for each call. Each replacement, an intrinsic, finds its
+// arguments in the first registers at ptrRegs and numRegs, and overwrites them with its results.
+
 func addSortIntrinsics() {
 	intrinsics["sort.Slice"] = sortIntrinsic(sort.Slice)
 	intrinsics["sort.SliceStable"] = sortIntrinsic(sort.SliceStable)
-	intrinsics["sort.Search"] = sameForAll(func(t *thread, pregs, nregs rtype.Pointer) {
-		at := 0
-		size, f := int(*rtype.At[int64](nregs, 0)), *rtype.At[rtype.Pointer](pregs, 0)
-		if callee, ok := vmFuncOf(f); ok {
-			t.withGoFunc(callee, func(call func(i, j int) bool) {
-				at = sort.Search(size, func(i int) bool { return call(i, 0) })
-			})
-		} else {
-			at = sort.Search(size, *rtype.As[func(int) bool](rtype.PointerTo(&f)))
-		}
-		// The calls may have moved the registers, so nregs is no longer valid.
-		_, n := t.frameEnd()
-		t.nums[n] = uint64(at)
-	})
+	intrinsics["sort.Search"] = fixedIntrinsic(sortSearch)
 }
 
-func sortIntrinsic(by func(x any, less func(i, j int) bool)) func(*Machine, *ssa.Function) nativeFunc {
-	return sameForAll(func(t *thread, pregs, _ rtype.Pointer) {
-		// The slice, as an any, takes two pointer registers, and the function less the third.
-		x, f := emptyInterfaceAt(pregs, 0), *rtype.At[rtype.Pointer](pregs, 16)
-		if callee, ok := vmFuncOf(f); ok {
-			t.withGoFunc(callee, func(less func(i, j int) bool) { by(x, less) })
+// sortSearch implements Search(n int, f func(int) bool) int.
+func sortSearch(t *thread, ptrRegs, numRegs rtype.Pointer) {
+	size, predicate := intAt(numRegs, regs{}), pointerAt(ptrRegs, regs{})
+	var index int
+	if callee, ok := vmFuncOf(predicate); ok {
+		t.withGoFunc(callee, func(goFunc func(i, j int) bool) {
+			index = sort.Search(size, func(i int) bool { return goFunc(i, 0 /* unused */) })
+		})
+	} else {
+		index = sort.Search(size, *rtype.As[func(int) bool](rtype.PointerTo(&predicate)))
+	}
+	// The calls may have moved the registers, so numRegs is no longer valid.
+	_, resultReg := t.frameEnd()
+	t.nums[resultReg] = uint64(index)
+}
+
+func sortIntrinsic(sortFunc func(slice any, less func(i, j int) bool)) intrinsicFactory {
+	return fixedIntrinsic(func(t *thread, ptrRegs, _ rtype.Pointer) {
+		slice := emptyInterfaceAt(ptrRegs, 0)
+		lessValue := pointerAt(ptrRegs, regs{ptr: 2}) // after the two words of the interface
+		if callee, ok := vmFuncOf(lessValue); ok {
+			t.withGoFunc(callee, func(less func(i, j int) bool) { sortFunc(slice, less) })
 			return
 		}
-		by(x, *rtype.As[func(i, j int) bool](rtype.PointerTo(&f)))
+		sortFunc(slice, *rtype.As[func(i, j int) bool](rtype.PointerTo(&lessValue)))
 	})
 }
 
 // vmFuncOf returns the VM function in a function value. It returns false if the value is nil or
 // contains a native function.
-func vmFuncOf(f rtype.Pointer) (target, bool) {
-	if f == nil {
-		return target{}, false
+func vmFuncOf(funcValue rtype.Pointer) (callTarget, bool) {
+	if funcValue == nil {
+		return callTarget{}, false
 	}
-	fn := rtype.FuncOf(f)
-	if fn == nil {
-		return target{}, false
+	closure := rtype.FuncOf(funcValue)
+	if closure == nil {
+		return callTarget{}, false
 	}
-	body, ok := fn.Body.(*closureBody)
+	body, ok := closure.Body.(*closureBody)
 	if !ok || body.code().compiled().native != nil {
-		return target{}, false
+		return callTarget{}, false
 	}
-	return target{body.code(), fn}, true
+	return callTarget{body.code(), closure}, true
 }
 
-// withGoFunc wraps the VM function callee as a Go function, and passes that to the callback do. The
-// callee must have one or two parameters of type int and return a bool. Its frames are above those
-// of the caller in this thread, so the callback must not keep the Go function.
-func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
-	pc := t.pc
+// withGoFunc wraps a VM function as a Go function, and passes that to use. The VM function must
+// have one or two parameters of type int and return a bool. Its frames are above those of the
+// caller in this thread, so use must not keep the Go function.
+func (t *thread) withGoFunc(callee callTarget, use func(goFunc func(i, j int) bool)) {
+	pc := t.pc // the callee changes it
+	// A stack trace finds the place of this call in the caller's frame.
 	if t.top >= 0 { // there is no frame if a goroutine begins with this call
 		caller := &t.frames[t.top]
-		returnAddress := int(pc-caller.code.base) + instrSize // the instruction after this call
+		returnAddress := int(pc-caller.code.startAddr) + instrSize // the instruction after this call
 		caller.pc = returnAddress
 	}
 	t.nestedCalls++
@@ -77,12 +81,12 @@ func (t *thread) withGoFunc(callee target, do func(call func(i, j int) bool)) {
 		// this. With the flag set, the caller's interpreter loads its register addresses again.
 		t.registersMoved = true
 	}()
-	p, n := t.frameEnd() // the callee's first registers; its result replaces t.nums[n]
-	do(func(i, j int) bool {
+	firstPtr, firstNum := t.frameEnd() // the callee's first registers; its result replaces t.nums[firstNum]
+	use(func(i, j int) bool {
 		t.checkStop()
-		t.nums[n], t.nums[n+1] = uint64(i), uint64(j)
-		t.push(callee, p, n).flags = flagReturnsToGo
+		t.nums[firstNum], t.nums[firstNum+1] = uint64(i), uint64(j)
+		t.push(callee, firstPtr, firstNum).flags = flagReturnsToGo
 		t.interpret(t.top)
-		return t.nums[n] != 0
+		return t.nums[firstNum] != 0
 	})
 }

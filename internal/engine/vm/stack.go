@@ -1,5 +1,7 @@
 package vm
 
+// This file enlarges the frames and registers of a thread, and detects an overflow of this stack.
+//
 // Optimisations enlarge frames, but must not make a stack overflow earlier. So the limit
 // MachineLimits.Registers does not apply to the real sizes of the frames, but to their charges. The
 // charge of a function is the size that its frame has without optimisations, in modePlain.
@@ -32,47 +34,53 @@ type charge struct{ ptr, num int }
 
 func (c charge) plus(r regs) charge { return charge{c.ptr + int(r.ptr), c.num + int(r.num)} }
 
-// hasRoom reports whether the thread can push a frame of c without growing. The frame begins at
-// pointer register p and number register n.
-func (t *thread) hasRoom(c *funcCode, p, n int) bool {
-	return p+c.needPtrs <= t.ptrEnd && n+c.needNums <= t.numEnd && t.top+2 <= len(t.frames)
+// hasRoom reports whether the thread can push a frame for a function without growing. The frame
+// begins at the registers firstPtr and firstNum.
+func (t *thread) hasRoom(code *funcCode, firstPtr, firstNum int) bool {
+	// The new frame gets the index top+1, so frames needs the length top+2.
+	return firstPtr+code.needPtrs <= t.ptrEnd && firstNum+code.needNums <= t.numEnd && t.top+2 <= len(t.frames)
 }
 
-// makeRoom enlarges the stack for a call of c whose frame begins at p and n, and returns the code
-// that the call must run. It panics with a *ResourceError if the stack overflows.
-func (t *thread) makeRoom(c *funcCode, p, n int) *funcCode {
+// makeRoom enlarges the stack for a call whose frame begins at firstPtr and firstNum. It returns
+// the code that the call must run: the given code, or its compact form. It panics with a
+// *ResourceError if the stack overflows.
+func (t *thread) makeRoom(code *funcCode, firstPtr, firstNum int) *funcCode {
 	limits := &t.machine.limits
-	if max(p+c.needPtrs, n+c.needNums) > limits.Registers {
-		callee := c.ensureFallback()
-		total := t.chargeFrames().plus(callee.charge)
+	if max(firstPtr+code.needPtrs, firstNum+code.needNums) > limits.Registers {
+		calleeFallback := code.ensureFallback()
+		total := t.chargeFrames().plus(calleeFallback.charge)
 		if max(total.ptr, total.num) > limits.Registers {
 			panic(&ResourceError{What: StackOverflow, Limit: int64(limits.Registers)})
 		}
-		c = callee.code
+		code = calleeFallback.code
 	}
-	t.ensureRegisters(p+c.needPtrs, n+c.needNums)
-	if t.top+2 > len(t.frames) {
-		if t.top+2 > limits.Frames {
+	t.ensureRegisters(firstPtr+code.needPtrs, firstNum+code.needNums)
+	if needFrames := t.top + 2; needFrames > len(t.frames) {
+		if needFrames > limits.Frames {
 			panic(&ResourceError{What: StackOverflow, Limit: int64(limits.Frames)})
 		}
 		frames := make([]frame, min(2*len(t.frames), limits.Frames))
 		copy(frames, t.frames)
 		t.frames = frames
 	}
-	return c
+	return code
 }
 
-// ensureRegisters ensures that the thread has the given numbers of registers.
-func (t *thread) ensureRegisters(ptrs, nums int) {
+// ensureRegisters ensures that the thread has the given numbers of registers. It keeps ptrEnd and
+// numEnd within the limit, so that each call beyond the limit goes through makeRoom.
+func (t *thread) ensureRegisters(needPtrs, needNums int) {
 	limit := t.machine.limits.Registers
-	if ptrs > len(t.ptrs) {
-		t.ptrs, t.registersMoved = enlarged(t.ptrs, ptrs, limit), true
+	if needPtrs > len(t.ptrs) {
+		t.ptrs = enlarged(t.ptrs, needPtrs, limit)
+		t.registersMoved = true
 	}
-	if ptrs > t.ptrEnd {
-		t.ptrEnd = min(2*ptrs, len(t.ptrs), limit)
+	// ptrEnd grows only on demand, because the reuse of a thread clears all registers up to it.
+	if needPtrs > t.ptrEnd {
+		t.ptrEnd = min(2*needPtrs, len(t.ptrs), limit)
 	}
-	if nums > len(t.nums) {
-		t.nums, t.registersMoved = enlarged(t.nums, nums, limit), true
+	if needNums > len(t.nums) {
+		t.nums = enlarged(t.nums, needNums, limit)
+		t.registersMoved = true
 		t.numEnd = min(len(t.nums), limit)
 	}
 }
@@ -91,43 +99,43 @@ func enlarged[R any](registers []R, need, limit int) []R {
 // chargeFrames returns the sum of the charges of all frames. It visits each frame only once in its
 // life: flagCharged marks the frame, and its return clears the flag.
 func (t *thread) chargeFrames() (total charge) {
-	known := t.top + 1
-	for known > 0 && t.frames[known-1].flags&flagCharged == 0 {
-		known--
+	charged := t.top + 1 // becomes the number of frames whose sums t.charges has already
+	for charged > 0 && t.frames[charged-1].flags&flagCharged == 0 {
+		charged--
 	}
-	t.charges = t.charges[:known]
-	if known > 0 {
-		total = t.charges[known-1]
+	t.charges = t.charges[:charged]
+	if charged > 0 {
+		total = t.charges[charged-1]
 	}
-	for i := known; i <= t.top; i++ {
-		f := &t.frames[i]
-		total = total.plus(f.code.ensureFallback().charge)
+	for i := charged; i <= t.top; i++ {
+		fr := &t.frames[i]
+		total = total.plus(fr.code.ensureFallback().charge)
 		t.charges = append(t.charges, total)
-		f.flags |= flagCharged
+		fr.flags |= flagCharged
 	}
 	return total
 }
 
 // ensureFallback returns the fallback of a compiled function. The first call compiles it.
 func (c *funcCode) ensureFallback() *fallback {
-	if x := c.fallback.Load(); x != nil {
-		return x
+	if existing := c.fallback.Load(); existing != nil {
+		return existing
 	}
 	c.machine.compileMu.Lock()
 	defer c.machine.compileMu.Unlock()
-	if x := c.fallback.Load(); x != nil {
-		return x
+	if existing := c.fallback.Load(); existing != nil { // another goroutine was faster
+		return existing
 	}
-	x := &fallback{charge: c.compiledAgain(modePlain).frameSize}
-	x.code = c.compiledAgain(modeCompact)
-	x.code.fallback.Store(x)
-	c.fallback.Store(x)
-	return x
+	created := &fallback{charge: c.recompiled(modePlain).frameSize}
+	created.code = c.recompiled(modeCompact)
+	created.code.fallback.Store(created) // the compact code is its own fallback
+	c.fallback.Store(created)
+	return created
 }
 
-func (c *funcCode) compiledAgain(mode compileMode) *funcCode {
+func (c *funcCode) recompiled(mode compileMode) *funcCode {
 	other := &funcCode{machine: c.machine, fn: c.fn, name: c.name}
-	generate(other, mode)
+	generateCode(other, mode)
 	other.ready.Store(true)
 	return other
 }

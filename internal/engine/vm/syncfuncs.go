@@ -4,33 +4,34 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/tools/go/ssa"
-
 	"farm/internal/engine/vm/rtype"
 )
 
-// addSyncIntrinsics adds frequently used functions of packages sync and sync/atomic. As intrinsics
-// they do not need package reflect.
+// This file has intrinsics, the VM's own faster versions, for common functions of sync and
+// sync/atomic. Each finds its receiver in the first pointer register at ptrRegs and its arguments
+// in the first number registers at numRegs, and overwrites these with its results.
+
 func addSyncIntrinsics() {
-	for name, fn := range map[string]nativeFunc{
-		"(*sync.Mutex).Unlock": func(_ *thread, pregs, _ rtype.Pointer) { rtype.As[sync.Mutex](nonNilReceiver(pregs)).Unlock() },
-		"(*sync.Mutex).TryLock": func(_ *thread, pregs, nregs rtype.Pointer) {
-			setBool(nregs, 0, rtype.As[sync.Mutex](nonNilReceiver(pregs)).TryLock())
+	methods := map[string]nativeFunc{
+		"(*sync.Mutex).Unlock": func(_ *thread, ptrRegs, _ rtype.Pointer) { rtype.As[sync.Mutex](nonNilReceiver(ptrRegs)).Unlock() },
+		"(*sync.Mutex).TryLock": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setBool(numRegs, 0, rtype.As[sync.Mutex](nonNilReceiver(ptrRegs)).TryLock())
 		},
-		"(*sync.RWMutex).Unlock":  func(_ *thread, pregs, _ rtype.Pointer) { rtype.As[sync.RWMutex](nonNilReceiver(pregs)).Unlock() },
-		"(*sync.RWMutex).RUnlock": func(_ *thread, pregs, _ rtype.Pointer) { rtype.As[sync.RWMutex](nonNilReceiver(pregs)).RUnlock() },
-		"(*sync.WaitGroup).Done":  func(_ *thread, pregs, _ rtype.Pointer) { rtype.As[sync.WaitGroup](nonNilReceiver(pregs)).Done() },
-		"(*sync.WaitGroup).Add": func(_ *thread, pregs, nregs rtype.Pointer) {
-			rtype.As[sync.WaitGroup](nonNilReceiver(pregs)).Add(int(*rtype.At[int64](nregs, 0)))
+		"(*sync.RWMutex).Unlock":  func(_ *thread, ptrRegs, _ rtype.Pointer) { rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).Unlock() },
+		"(*sync.RWMutex).RUnlock": func(_ *thread, ptrRegs, _ rtype.Pointer) { rtype.As[sync.RWMutex](nonNilReceiver(ptrRegs)).RUnlock() },
+		"(*sync.WaitGroup).Done":  func(_ *thread, ptrRegs, _ rtype.Pointer) { rtype.As[sync.WaitGroup](nonNilReceiver(ptrRegs)).Done() },
+		"(*sync.WaitGroup).Add": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			rtype.As[sync.WaitGroup](nonNilReceiver(ptrRegs)).Add(int(*rtype.At[int64](numRegs, 0)))
 		},
-		"(*sync/atomic.Bool).Load": func(_ *thread, pregs, nregs rtype.Pointer) {
-			setBool(nregs, 0, rtype.As[atomic.Bool](nonNilReceiver(pregs)).Load())
+		"(*sync/atomic.Bool).Load": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setBool(numRegs, 0, rtype.As[atomic.Bool](nonNilReceiver(ptrRegs)).Load())
 		},
-		"(*sync/atomic.Bool).Store": func(_ *thread, pregs, nregs rtype.Pointer) {
-			rtype.As[atomic.Bool](nonNilReceiver(pregs)).Store(*rtype.At[uint64](nregs, 0) != 0)
+		"(*sync/atomic.Bool).Store": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			rtype.As[atomic.Bool](nonNilReceiver(ptrRegs)).Store(*rtype.At[uint64](numRegs, 0) != 0)
 		},
-	} {
-		intrinsics[name] = sameForAll(fn)
+	}
+	for name, fn := range methods {
+		intrinsics[name] = fixedIntrinsic(fn)
 	}
 	addAtomicIntrinsics("Int32", atomicIntFuncs[atomic.Int32, int32]())
 	addAtomicIntrinsics("Int64", atomicIntFuncs[atomic.Int64, int64]())
@@ -43,15 +44,14 @@ func addSyncIntrinsics() {
 // has the address before them. This makes no difference, because the address is in a pointer
 // register and the arguments are in number registers.
 func addAtomicIntrinsics(typ string, ops map[string]nativeFunc) {
-	for op, fn := range ops {
-		make := func(*Machine, *ssa.Function) nativeFunc { return fn }
-		intrinsics["(*sync/atomic."+typ+")."+op] = make
-		intrinsics["sync/atomic."+op+typ] = make
+	for name, fn := range ops {
+		intrinsics["(*sync/atomic."+typ+")."+name] = fixedIntrinsic(fn)
+		intrinsics["sync/atomic."+name+typ] = fixedIntrinsic(fn)
 	}
 }
 
-// atomicIntFuncs returns the operations of an integer type of sync/atomic. The type must have the
-// same memory layout as the integer.
+// atomicIntFuncs returns the operations of the type T of sync/atomic, which holds an N. T must have
+// the same memory layout as N.
 func atomicIntFuncs[T any, N int32 | int64 | uint32 | uint64, P interface {
 	*T
 	Load() N
@@ -60,16 +60,20 @@ func atomicIntFuncs[T any, N int32 | int64 | uint32 | uint64, P interface {
 	Swap(N) N
 	CompareAndSwap(N, N) bool
 }]() map[string]nativeFunc {
-	at := func(pregs rtype.Pointer) P { return P(rtype.As[T](nonNilReceiver(pregs))) }
-	arg := func(nregs rtype.Pointer, off int32) N { return N(*rtype.At[uint64](nregs, off)) }
-	give := func(nregs rtype.Pointer, n N) { *rtype.At[uint64](nregs, 0) = uint64(n) }
+	receiver := func(ptrRegs rtype.Pointer) P { return P(rtype.As[T](nonNilReceiver(ptrRegs))) }
+	arg := func(numRegs rtype.Pointer, offset int32) N { return N(*rtype.At[uint64](numRegs, offset)) }
+	setResult := func(numRegs rtype.Pointer, n N) { *rtype.At[uint64](numRegs, 0) = uint64(n) }
 	return map[string]nativeFunc{
-		"Load":  func(_ *thread, pregs, nregs rtype.Pointer) { give(nregs, at(pregs).Load()) },
-		"Store": func(_ *thread, pregs, nregs rtype.Pointer) { at(pregs).Store(arg(nregs, 0)) },
-		"Add":   func(_ *thread, pregs, nregs rtype.Pointer) { give(nregs, at(pregs).Add(arg(nregs, 0))) },
-		"Swap":  func(_ *thread, pregs, nregs rtype.Pointer) { give(nregs, at(pregs).Swap(arg(nregs, 0))) },
-		"CompareAndSwap": func(_ *thread, pregs, nregs rtype.Pointer) {
-			setBool(nregs, 0, at(pregs).CompareAndSwap(arg(nregs, 0), arg(nregs, 8)))
+		"Load":  func(_ *thread, ptrRegs, numRegs rtype.Pointer) { setResult(numRegs, receiver(ptrRegs).Load()) },
+		"Store": func(_ *thread, ptrRegs, numRegs rtype.Pointer) { receiver(ptrRegs).Store(arg(numRegs, 0)) },
+		"Add": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setResult(numRegs, receiver(ptrRegs).Add(arg(numRegs, 0)))
+		},
+		"Swap": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setResult(numRegs, receiver(ptrRegs).Swap(arg(numRegs, 0)))
+		},
+		"CompareAndSwap": func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setBool(numRegs, 0, receiver(ptrRegs).CompareAndSwap(arg(numRegs, 0), arg(numRegs, regSize)))
 		},
 	}
 }

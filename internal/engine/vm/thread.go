@@ -6,31 +6,37 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
-// thread is the state of the interpreter for one goroutine of the program, or for one call from
-// native code into the VM.
+// This file has the call stack of the interpreter. A thread has two arrays of registers, one for
+// pointers and one for numbers, and each frame uses a range of both. A caller puts the arguments
+// into the registers after its frame, where the callee's frame then begins. The callee leaves its
+// results in the same place. stack.go enlarges the arrays.
+
+// thread is the state of the interpreter for one goroutine of the program, or for one callback: a
+// call from native code into the VM.
 type thread struct {
 	machine        *Machine
-	run            *run // the run to which the thread belongs
-	ptrs           []rtype.Pointer
-	nums           []uint64
-	ptrEnd, numEnd int // registers that frames may use without a call of ensureRegisters
-	// For each frame with flagCharged: the registers that the frames up to it would need without
-	// optimisations. The limit of the stack applies to this sum.
-	charges        []charge
-	frames         []frame // the frames above top are zero
-	top            int     // index of the innermost frame, or -1
-	pc             uint64  // address of the instruction that may panic
-	panics         []*panicking
-	isCallback     bool          // native code called the VM
-	registersMoved bool          // the registers have a new address since the current instruction began
+	run            *run            // the run to which the thread belongs
+	ptrs           []rtype.Pointer // the pointer registers of all frames
+	nums           []uint64        // the number registers of all frames
+	ptrEnd, numEnd int             // registers that frames may use without a call of ensureRegisters
+	registersMoved bool            // the registers have a new address since the current instruction began
+	frames         []frame         // the frames above top have no flags, deferred calls or panic
+	top            int             // index of the innermost frame, or -1
+	// charges has an entry for each frame with flagCharged: the registers that the frames up to
+	// this one would need without optimisations. The limit of the stack applies to this sum.
+	charges []charge
+	pc      uint64         // address of the current instruction; set only before calls and possible panics
+	panics  []*activePanic // the latest last
+	// inNativeDefer is set while a panic runs a deferred native function. If this function is
+	// recover itself, it must return nil.
+	inNativeDefer bool
+
 	isFirst        bool          // this is the first goroutine of its run
-	lockTriedAt    atomic.Uint64 // run.transitions before the last attempt to get a lock
+	isCallback     bool          // native code called the VM
 	callbackNumber int64         // number of callbacks in progress when this one began, including itself
 	nestedCalls    int           // depth of calls from native code into this thread
-	// A panic is running a deferred native function. If this function is recover itself, it must
-	// return nil.
-	inNativeDefer  bool
-	stringOperands [2]string // memory for string operands
+	lockTriedAt    atomic.Uint64 // run.transitions before the last attempt to get a lock; see deadlock.go
+	stringOperands [2]string     // scratch memory of operandMemory
 }
 
 // frame is the activation of one function.
@@ -40,32 +46,33 @@ type frame struct {
 	firstPtr, firstNum int // first registers of the frame
 	flags              uint8
 	defers             *deferList
-	deferPanic         *panicking // if a panic runs this deferred function: that panic
+	deferPanic         *activePanic // if a panic runs this deferred function: that panic
 }
 
 // Flags of a frame.
 const (
 	flagReturnsToGo = 1 << iota // execute returns when this frame returns
 	flagUnwinding               // a panic runs this deferred function; when it returns, the panic continues
-	flagMustClear               // defers or deferPanic is set, so pop must clear the frame
+	flagMustClear               // defers or deferPanic is set, so the return must clear the frame with pop
 	flagDeferred                // this deferred function runs because its caller returns
 	flagCharged                 // thread.charges has an entry for this frame
 )
 
 // deferList contains the deferred calls of a frame, the latest first.
-type deferList struct{ top *deferred }
+type deferList struct{ top *savedCall }
 
-type deferred struct {
-	target   target
+// savedCall is the call in a defer or go statement, with a copy of its arguments.
+type savedCall struct {
+	target   callTarget
 	ptrs     []rtype.Pointer
 	nums     []uint64
-	callSize regs // enough registers for the arguments and the results
-	next     *deferred
+	callSize regs       // enough registers for the arguments and the results
+	next     *savedCall // the call that was deferred before this one
 }
 
-// target is a function that can be called. closure contains its captured variables; it is nil if
-// there are none.
-type target struct {
+// callTarget is a function that can be called. closure contains its captured variables; it is nil
+// if there are none.
+type callTarget struct {
 	code    *funcCode
 	closure *rtype.Func
 }
@@ -73,15 +80,16 @@ type target struct {
 // Sizes of a new thread.
 const (
 	initialRegisters = 384
-	initialPtrEnd    = 32 // small, because release clears the pointer registers up to ptrEnd
+	initialPtrEnd    = 32 // small, because reset clears the pointer registers up to ptrEnd
 	initialFrames    = 32
 )
 
 func newThread(m *Machine, r *run) *thread {
-	t := &thread{machine: m, run: r, frames: make([]frame, min(initialFrames, m.limits.Frames)), top: -1}
-	t.ptrs, t.nums = make([]rtype.Pointer, initialRegisters), make([]uint64, initialRegisters)
-	t.ptrEnd, t.numEnd = min(initialPtrEnd, m.limits.Registers), min(initialRegisters, m.limits.Registers)
-	return t
+	return &thread{
+		machine: m, run: r, ptrs: make([]rtype.Pointer, initialRegisters), nums: make([]uint64, initialRegisters),
+		ptrEnd: min(initialPtrEnd, m.limits.Registers), numEnd: min(initialRegisters, m.limits.Registers),
+		frames: make([]frame, min(initialFrames, m.limits.Frames)), top: -1,
+	}
 }
 
 // maxPooledRegisters is the greatest number of registers, or of frames, in a thread that is kept
@@ -91,7 +99,7 @@ const maxPooledRegisters = 16 << 10
 // release makes a thread available for reuse after its call has returned.
 func (t *thread) release() {
 	if t.reset() {
-		t.machine.threads.Put(t)
+		t.machine.threadPool.Put(t)
 	}
 }
 
@@ -104,7 +112,8 @@ func (t *thread) reset() bool {
 	if t.ptrEnd == limit { // frames may have used registers beyond the limit
 		t.ptrEnd = len(t.ptrs)
 	}
-	// An assignment clears the first registers without a call, and most callbacks use no others.
+	// Old pointers would keep garbage alive. The assignment of an array clears the first registers
+	// faster than clear, and most callbacks use no others.
 	*(*[initialPtrEnd]rtype.Pointer)(t.ptrs) = [initialPtrEnd]rtype.Pointer{}
 	if t.ptrEnd > initialPtrEnd {
 		clear(t.ptrs[initialPtrEnd:t.ptrEnd])
@@ -114,54 +123,55 @@ func (t *thread) reset() bool {
 	return true
 }
 
-// registersAt returns the addresses of pointer register p and number register n.
-func (t *thread) registersAt(p, n int) (pregs, nregs rtype.Pointer) {
-	return rtype.PointerTo(&t.ptrs[p]), rtype.PointerTo(&t.nums[n])
+// registersAt returns the addresses of pointer register firstPtr and number register firstNum.
+func (t *thread) registersAt(firstPtr, firstNum int) (ptrRegs, numRegs rtype.Pointer) {
+	return rtype.PointerTo(&t.ptrs[firstPtr]), rtype.PointerTo(&t.nums[firstNum])
 }
 
 // frameEnd returns the first registers after the innermost frame.
-func (t *thread) frameEnd() (p, n int) {
+func (t *thread) frameEnd() (firstPtr, firstNum int) {
 	if t.top < 0 {
 		return 0, 0
 	}
-	f := &t.frames[t.top]
-	return f.firstPtr + int(f.code.frameSize.ptr), f.firstNum + int(f.code.frameSize.num)
+	fr := &t.frames[t.top]
+	return fr.firstPtr + int(fr.code.frameSize.ptr), fr.firstNum + int(fr.code.frameSize.num)
 }
 
 // placeArguments copies the arguments of a deferred call, or of a go statement, to the registers
 // after the innermost frame. It returns the first of these registers.
-func (t *thread) placeArguments(d *deferred) (p, n int) {
-	p, n = t.frameEnd()
-	t.ensureRegisters(p+int(d.callSize.ptr), n+int(d.callSize.num))
-	copy(t.ptrs[p:], d.ptrs)
-	copy(t.nums[n:], d.nums)
-	return p, n
+func (t *thread) placeArguments(call *savedCall) (firstPtr, firstNum int) {
+	firstPtr, firstNum = t.frameEnd()
+	t.ensureRegisters(firstPtr+int(call.callSize.ptr), firstNum+int(call.callSize.num))
+	copy(t.ptrs[firstPtr:], call.ptrs)
+	copy(t.nums[firstNum:], call.nums)
+	return firstPtr, firstNum
 }
 
-// push adds a frame for a call whose arguments begin at registers p and n.
-func (t *thread) push(callee target, p, n int) *frame {
-	c := callee.code
+// push adds a frame for a call whose arguments begin at registers firstPtr and firstNum.
+func (t *thread) push(callee callTarget, firstPtr, firstNum int) *frame {
+	code := callee.code
 	// Deep in a recursion, a function whose frame has grown through inlining runs its fallback, a
 	// second compilation with a small frame.
-	if t.top >= deepStack && c.isWideRecursion {
-		c = c.ensureFallback().code
+	if t.top >= deepStack && code.isWideRecursion {
+		code = code.ensureFallback().code
 	}
-	if !t.hasRoom(c, p, n) {
-		c = t.makeRoom(c, p, n)
+	if !t.hasRoom(code, firstPtr, firstNum) {
+		code = t.makeRoom(code, firstPtr, firstNum)
 	}
 	if callee.closure != nil { // the captured variables follow the parameters
-		copyFew(t.ptrs[p+int(c.paramSize.ptr):], callee.closure.Ptrs)
-		copyFew(t.nums[n+int(c.paramSize.num):], callee.closure.Nums)
+		copyFew(t.ptrs[firstPtr+int(code.paramSize.ptr):], callee.closure.Ptrs)
+		copyFew(t.nums[firstNum+int(code.paramSize.num):], callee.closure.Nums)
 	}
 	t.top++
-	f := &t.frames[t.top]
-	f.code, f.firstPtr, f.firstNum, f.pc = c, p, n, 0
-	return f
+	fr := &t.frames[t.top]
+	fr.code, fr.pc = code, 0
+	fr.firstPtr, fr.firstNum = firstPtr, firstNum
+	return fr
 }
 
 // copyFew copies registers. For a few of them, it is faster than the call that copy makes.
 func copyFew[R any](dst, src []R) {
-	for i, r := range src { //nolint:staticcheck // see above
+	for i, r := range src { //nolint:staticcheck // copy is slower
 		dst[i] = r
 	}
 }
@@ -174,19 +184,19 @@ func (t *thread) pop() {
 
 // call calls a function whose arguments are in the registers after the innermost frame. It returns
 // when the function has returned.
-func (t *thread) call(callee target) {
-	p, n := t.frameEnd()
-	c := callee.code.compiled()
-	if c.native != nil {
-		pregs, nregs := t.registersAt(p, n)
-		c.native(t, pregs, nregs)
+func (t *thread) call(callee callTarget) {
+	firstPtr, firstNum := t.frameEnd()
+	code := callee.code.compiled()
+	if code.native != nil {
+		ptrRegs, numRegs := t.registersAt(firstPtr, firstNum)
+		code.native(t, ptrRegs, numRegs)
 		return
 	}
-	t.push(callee, p, n).flags = flagReturnsToGo
+	t.push(callee, firstPtr, firstNum).flags = flagReturnsToGo
 	t.interpret(t.top)
 }
 
-// loopExit is the reason why execute returned.
+// loopExit is the reason why execute, the interpreter's loop, has returned.
 type loopExit int
 
 const (
@@ -195,10 +205,10 @@ const (
 	exitPanicked                      // a new panic has started
 )
 
-// interpret continues with the innermost frame until the frame with index base has returned. If
-// that frame panics, interpret panics.
-func (t *thread) interpret(base int) {
-	for how := t.execute(); how != exitReturned; how = t.execute() {
-		t.unwind(base)
+// interpret continues with the innermost frame until the frame with the index bottomFrame has
+// returned. If a panic leaves that frame, interpret panics.
+func (t *thread) interpret(bottomFrame int) {
+	for t.execute() != exitReturned {
+		t.unwind(bottomFrame) // selects the next deferred call, or the code after a recovery
 	}
 }

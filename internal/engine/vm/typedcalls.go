@@ -2,16 +2,17 @@ package vm
 
 import (
 	"bytes"
-	"math"
 	"strings"
 
 	"farm/internal/engine/vm/rtype"
 )
 
-// typedCaller returns a function that calls a native function of one common type. It is written for
-// that Go type, and so saves about a quarter of the time of the general call through an
-// rtype.Signature. The list args contains the registers of the arguments, beginning with the
-// receiver. The results go to the registers that begin at dst.
+// This file has specialised calls for common types of functions in the farm binary. They save about
+// a quarter of the time of the general call. Each case has two nested closures. The outer one runs
+// once, at compile time. The inner one runs in each call, on the registers at ptrRegs and numRegs.
+
+// typedCaller returns the code for one call of a native function. args has the registers of the
+// arguments, beginning with the receiver. The results go to the registers that begin at dst.
 type typedCaller func(args []regs, dst regs) nativeFunc
 
 // typedCallerOf returns the typedCaller for a function of a common type. It returns nil for other
@@ -19,64 +20,116 @@ type typedCaller func(args []regs, dst regs) nativeFunc
 func typedCallerOf(fn any) typedCaller {
 	switch f := fn.(type) {
 	case func(float64) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setFloat(nregs, dst, f(floatAt(nregs, a[0]))) }
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) { setFloat(numRegs, dst, f(floatAt(numRegs, args[0]))) }
 		}
 	case func(float64, float64) float64:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) {
-				setFloat(nregs, dst, f(floatAt(nregs, a[0]), floatAt(nregs, a[1])))
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				setFloat(numRegs, dst, f(floatAt(numRegs, args[0]), floatAt(numRegs, args[1])))
 			}
 		}
 	case func(string) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setString(pregs, nregs, dst, f(stringAt(pregs, nregs, a[0])))
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				setString(ptrRegs, numRegs, dst, f(stringAt(ptrRegs, numRegs, args[0])))
 			}
 		}
 	case func(string, string) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setString(pregs, nregs, dst, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				setString(ptrRegs, numRegs, dst, f(stringAt(ptrRegs, numRegs, args[0]), stringAt(ptrRegs, numRegs, args[1])))
 			}
 		}
 	case func(string, string) bool:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setBool(nregs, dst.num*8, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				setBool(numRegs, dst.num*regSize, f(stringAt(ptrRegs, numRegs, args[0]), stringAt(ptrRegs, numRegs, args[1])))
 			}
 		}
 	case func(string, string) int:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				setInt(nregs, dst, f(stringAt(pregs, nregs, a[0]), stringAt(pregs, nregs, a[1])))
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				setInt(numRegs, dst, f(stringAt(ptrRegs, numRegs, args[0]), stringAt(ptrRegs, numRegs, args[1])))
 			}
 		}
 	case func(int) string:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) { setString(pregs, nregs, dst, f(intAt(nregs, a[0]))) }
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				setString(ptrRegs, numRegs, dst, f(intAt(numRegs, args[0])))
+			}
 		}
 	case func(rune) bool:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setBool(nregs, dst.num*8, f(rune(intAt(nregs, a[0])))) }
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				setBool(numRegs, dst.num*regSize, f(rune(intAt(numRegs, args[0]))))
+			}
 		}
 	case func(rune) rune:
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, _, nregs rtype.Pointer) { setInt(nregs, dst, int(f(rune(intAt(nregs, a[0]))))) }
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) { setInt(numRegs, dst, int(f(rune(intAt(numRegs, args[0]))))) }
 		}
 	case func(string) (int, error):
-		return func(a []regs, dst regs) nativeFunc {
-			return func(_ *thread, pregs, nregs rtype.Pointer) {
-				n, err := f(stringAt(pregs, nregs, a[0]))
-				setInt(nregs, dst, n)
-				setError(pregs, dst.ptr, err)
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+				n, err := f(stringAt(ptrRegs, numRegs, args[0]))
+				setInt(numRegs, dst, n)
+				setError(ptrRegs, dst.ptr, err)
 			}
 		}
 	}
-	if direct := typedNumbersCaller(fn); direct != nil {
-		return direct
+	if caller := typedNumbersCaller(fn); caller != nil {
+		return caller
 	}
 	return typedMethodCaller(fn)
+}
+
+// typedNumbersCaller returns the typedCaller for functions with several numbers as arguments or
+// results, such as math.Sincos and bits.Mul64. It returns nil for other types.
+func typedNumbersCaller(fn any) typedCaller {
+	switch f := fn.(type) {
+	case func(float64) (float64, float64):
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				out := rtype.At[[2]float64](numRegs, dst.num*regSize)
+				out[0], out[1] = f(floatAt(numRegs, args[0]))
+			}
+		}
+	case func(float64, float64, float64) float64:
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				setFloat(numRegs, dst, f(floatAt(numRegs, args[0]), floatAt(numRegs, args[1]), floatAt(numRegs, args[2])))
+			}
+		}
+	case func(uint64, uint64) (uint64, uint64):
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				out := rtype.At[[2]uint64](numRegs, dst.num*regSize)
+				out[0], out[1] = f(uint64At(numRegs, args[0]), uint64At(numRegs, args[1]))
+			}
+		}
+	case func(uint64, uint64, uint64) (uint64, uint64):
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				out := rtype.At[[2]uint64](numRegs, dst.num*regSize)
+				out[0], out[1] = f(uint64At(numRegs, args[0]), uint64At(numRegs, args[1]), uint64At(numRegs, args[2]))
+			}
+		}
+	case func(complex128) float64:
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				setFloat(numRegs, dst, f(complexAt(numRegs, args[0].num*regSize, false /* isComplex64 */)))
+			}
+		}
+	case func(complex128) complex128:
+		return func(args []regs, dst regs) nativeFunc {
+			return func(_ *thread, _, numRegs rtype.Pointer) {
+				result := f(complexAt(numRegs, args[0].num*regSize, false /* isComplex64 */))
+				setComplex(numRegs, dst.num*regSize, false /* isComplex64 */, result)
+			}
+		}
+	}
+	return nil
 }
 
 // typedMethodCaller is typedCallerOf for the methods of strings.Builder and bytes.Buffer.
@@ -107,64 +160,48 @@ func typedMethodCaller(fn any) typedCaller {
 }
 
 func stringWriter[T any](f func(*T, string) (int, error)) typedCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, s := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), stringAt(pregs, nregs, s))
-			setInt(nregs, dst, n)
-			setError(pregs, dst.ptr, err)
+	return func(args []regs, dst regs) nativeFunc {
+		recvOffset, text := args[0].ptr*regSize, args[1]
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](ptrRegs, recvOffset)), stringAt(ptrRegs, numRegs, text))
+			setInt(numRegs, dst, n)
+			setError(ptrRegs, dst.ptr, err)
 		}
 	}
 }
 
 func byteWriter[T any](f func(*T, byte) error) typedCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, c := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setError(pregs, dst.ptr, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), byte(intAt(nregs, c))))
+	return func(args []regs, dst regs) nativeFunc {
+		recvOffset, char := args[0].ptr*regSize, args[1]
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setError(ptrRegs, dst.ptr, f(rtype.As[T](*rtype.At[rtype.Pointer](ptrRegs, recvOffset)), byte(intAt(numRegs, char))))
 		}
 	}
 }
 
 func runeWriter[T any](f func(*T, rune) (int, error)) typedCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		w, c := a[0].ptr*8, a[1]
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, w)), rune(intAt(nregs, c)))
-			setInt(nregs, dst, n)
-			setError(pregs, dst.ptr, err)
+	return func(args []regs, dst regs) nativeFunc {
+		recvOffset, char := args[0].ptr*regSize, args[1]
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			n, err := f(rtype.As[T](*rtype.At[rtype.Pointer](ptrRegs, recvOffset)), rune(intAt(numRegs, char)))
+			setInt(numRegs, dst, n)
+			setError(ptrRegs, dst.ptr, err)
 		}
 	}
 }
 
 func stringGetter[T any](f func(*T) string) typedCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setString(pregs, nregs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, a[0].ptr*8))))
+	return func(args []regs, dst regs) nativeFunc {
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setString(ptrRegs, numRegs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](ptrRegs, args[0].ptr*regSize))))
 		}
 	}
 }
 
 func lengthGetter[T any](f func(*T) int) typedCaller {
-	return func(a []regs, dst regs) nativeFunc {
-		return func(_ *thread, pregs, nregs rtype.Pointer) {
-			setInt(nregs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](pregs, a[0].ptr*8))))
+	return func(args []regs, dst regs) nativeFunc {
+		return func(_ *thread, ptrRegs, numRegs rtype.Pointer) {
+			setInt(numRegs, dst, f(rtype.As[T](*rtype.At[rtype.Pointer](ptrRegs, args[0].ptr*regSize))))
 		}
 	}
-}
-
-func stringAt(pregs, nregs rtype.Pointer, at regs) string {
-	return stringAtOffsets(pregs, nregs, at.ptr*8, at.num*8)
-}
-
-func intAt(nregs rtype.Pointer, at regs) int { return int(*rtype.At[int64](nregs, at.num*8)) }
-
-func setInt(nregs rtype.Pointer, at regs, v int) { *rtype.At[int64](nregs, at.num*8) = int64(v) }
-
-func floatAt(nregs rtype.Pointer, at regs) float64 {
-	return math.Float64frombits(*rtype.At[uint64](nregs, at.num*8))
-}
-
-func setFloat(nregs rtype.Pointer, at regs, v float64) {
-	*rtype.At[uint64](nregs, at.num*8) = math.Float64bits(v)
 }

@@ -18,6 +18,11 @@ import (
 	"farm/internal/engine/vm/rtype"
 )
 
+// For each type of the type checker, typeOf finds its shape, which says how registers hold a value,
+// and a real Go run-time type. That type comes from the farm binary if it is there, else from
+// package reflect if that can create it. Package rtype builds the rest, above all the program's
+// named types with their methods. The end of the file computes the layouts that rtype needs.
+
 // vmType contains everything that the VM knows about a type: the type checker's type, the run-time
 // type, and the shape of its values.
 type vmType struct {
@@ -25,11 +30,11 @@ type vmType struct {
 	reflectType reflect.Type
 	runtimeType rtype.Type
 	*shape
-	plain *vmType // the same type in modePlain, if its shape is another one there
+	plain *vmType // the type in unoptimised code (modePlain), if it has another shape there
 
 	funcMaker atomic.Pointer[rtype.FuncMaker]  // makes values of a function type
 	signature atomic.Pointer[*rtype.Signature] // see valueSignature
-	itabs     sync.Map                         // for an interface type: rtype.Type → rtype.Pointer, the itab, or nil if the type does not implement the interface
+	itabs     sync.Map                         // rtype.Type → rtype.Pointer; see itabFor
 }
 
 // typeTable creates run-time types. recordLocalTypes locks mu; the callers of all other methods
@@ -38,16 +43,16 @@ type typeTable struct {
 	mu            sync.Mutex
 	machine       *Machine
 	prog          *ssa.Program
-	types         typeutil.Map // types.Type → *vmType
-	reflectTypes  typeutil.Map // types.Type → reflect.Type
-	methodSets    sync.Map     // rtype.Type → *methodSet, for types that the table has built
-	staticTypes   sync.Map     // rtype.Type → types.Type
-	depth         int          // nested calls of reflectType
-	pending       []pendingMethods
-	genericOwners map[*types.TypeName]*ssa.Function // types declared in instances of generic functions → the instance
-	builders      []*rtype.TypeBuilder
-	scanned       map[*types.Package]bool // native packages that were searched for unexported types
-	unexported    map[*types.TypeName]reflect.Type
+	types         typeutil.Map                      // types.Type → *vmType
+	reflectTypes  typeutil.Map                      // types.Type → reflect.Type
+	staticTypes   sync.Map                          // rtype.Type → types.Type
+	methodSets    sync.Map                          // rtype.Type → *methodSet, for types that the table has built
+	depth         int                               // nested calls of reflectType
+	pendingTypes  []pendingMethods                  // wait until depth is 0
+	builders      []*rtype.TypeBuilder              // for Machine.Close
+	genericOwners map[*types.TypeName]*ssa.Function // see localtypes.go
+	scanned       map[*types.Package]bool           // native packages that were searched for unexported types
+	unexported    map[*types.TypeName]reflect.Type  // the types that were found there
 }
 
 // pendingMethods is a new type whose methods are still missing. The table adds them when all types
@@ -64,13 +69,14 @@ type methodSet struct {
 	byName   map[string]*types.Selection
 }
 
+// sizes gives the sizes of compiled Go, which are the same on all supported processors.
 var sizes = types.SizesFor("gc", "amd64")
 
 // compileError is the panic value for code or a type that the VM does not support.
 type compileError struct {
 	msg     string
 	pos     string // position of the code that needs it
-	refused bool
+	refused bool   // see LoadError.Refused
 }
 
 func (e *compileError) Error() string { return e.msg }
@@ -81,17 +87,17 @@ func (m *Machine) typeOf(t types.Type) *vmType {
 	tt := &m.types
 	tt.mu.Lock()
 	defer tt.mu.Unlock()
-	if x := tt.types.At(t); x != nil {
-		return x.(*vmType)
+	if cached := tt.types.At(t); cached != nil {
+		return cached.(*vmType)
 	}
 	rt := tt.reflectType(t)
-	x := &vmType{goType: t, reflectType: rt, runtimeType: rtype.TypeOf(rt)}
-	x.shape = tt.shapeOf(t, x.runtimeType)
-	if x.hasArray { // unoptimised code (modePlain) boxes all arrays
-		x.plain = &vmType{goType: t, reflectType: rt, runtimeType: x.runtimeType, shape: boxedShape(x.runtimeType)}
+	typ := &vmType{goType: t, reflectType: rt, runtimeType: rtype.TypeOf(rt)}
+	typ.shape = tt.shapeOf(t, typ.runtimeType)
+	if typ.hasArray { // unoptimised code (modePlain) boxes all arrays
+		typ.plain = &vmType{goType: t, reflectType: rt, runtimeType: typ.runtimeType, shape: boxedShape(typ.runtimeType)}
 	}
-	tt.types.Set(t, x)
-	return x
+	tt.types.Set(t, typ)
+	return typ
 }
 
 // reflectOf returns the run-time type of t.
@@ -106,8 +112,8 @@ func (tt *typeTable) shapeOf(t types.Type, rt rtype.Type) *shape {
 	return s
 }
 
-// registerShape returns the shape of a type whose values fit into registers, or nil if they are
-// boxed.
+// registerShape returns the shape of a type whose values fit into registers. It returns nil if they
+// are boxed: kept in memory, with their address in a register.
 func (tt *typeTable) registerShape(t types.Type) *shape {
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
@@ -115,7 +121,7 @@ func (tt *typeTable) registerShape(t types.Type) *shape {
 		case types.Complex64:
 			return complexShape(scalarF32, 4)
 		case types.Complex128, types.UntypedComplex:
-			return complexShape(scalar64, 8)
+			return complexShape(scalar64, wordSize)
 		}
 		return scalarShape(basicScalar(u))
 	case *types.Pointer, *types.Map, *types.Chan, *types.Signature:
@@ -126,13 +132,13 @@ func (tt *typeTable) registerShape(t types.Type) *shape {
 		return scalarShape(scalarIface)
 	case *types.Struct:
 		s := &shape{}
-		offs := fieldOffsets(u)
+		offsets := fieldOffsets(u)
 		for i := range u.NumFields() {
-			x := tt.registerShape(u.Field(i).Type())
-			if x == nil {
+			field := tt.registerShape(u.Field(i).Type())
+			if field == nil {
 				return nil
 			}
-			s.appendField(x, int32(offs[i]))
+			s.appendField(field, int32(offsets[i]))
 			if s.size.ptr+s.size.num > maxValueRegisters {
 				return nil
 			}
@@ -142,11 +148,10 @@ func (tt *typeTable) registerShape(t types.Type) *shape {
 		if sizes.Sizeof(t) == 0 {
 			return &shape{}
 		}
-		elem, ok := u.Elem().Underlying().(*types.Basic)
-		if ok && isRealNumber(elem) && basicScalar(elem) == scalar64 && u.Len() <= maxRegisterArray {
+		if isWord(u.Elem()) && u.Len() <= maxRegisterArray {
 			s := &shape{hasArray: true}
 			for i := range int32(u.Len()) {
-				s.appendField(scalarShape(scalar64), i*8)
+				s.appendField(scalarShape(scalar64), i*wordSize)
 			}
 			return s
 		}
@@ -164,8 +169,9 @@ func fieldOffsets(u *types.Struct) []int64 {
 	return sizes.Offsetsof(fields)
 }
 
-func basicScalar(b *types.Basic) scalarKind {
-	switch b.Kind() {
+// basicScalar returns the representation of a basic type that is not complex.
+func basicScalar(basic *types.Basic) scalarKind {
+	switch basic.Kind() {
 	case types.Bool, types.Uint8, types.UntypedBool:
 		return scalarU8
 	case types.Int8:
@@ -188,10 +194,10 @@ func basicScalar(b *types.Basic) scalarKind {
 	return scalar64
 }
 
-func complexShape(k scalarKind, size int32) *shape {
+func complexShape(part scalarKind, partSize int32) *shape {
 	s := &shape{}
-	s.appendField(scalarShape(k), 0)
-	s.appendField(scalarShape(k), size)
+	s.appendField(scalarShape(part), 0)
+	s.appendField(scalarShape(part), partSize)
 	return s
 }
 
@@ -212,8 +218,8 @@ var basicTypes = map[types.BasicKind]reflect.Type{
 // reflectType returns the run-time type of t. It creates the type if necessary.
 func (tt *typeTable) reflectType(t types.Type) reflect.Type {
 	t = types.Unalias(t)
-	if x := tt.reflectTypes.At(t); x != nil {
-		return x.(reflect.Type)
+	if cached := tt.reflectTypes.At(t); cached != nil {
+		return cached.(reflect.Type)
 	}
 	tt.depth++
 	rt := tt.makeType(t)
@@ -222,11 +228,11 @@ func (tt *typeTable) reflectType(t types.Type) reflect.Type {
 	tt.staticTypes.LoadOrStore(rtype.TypeOf(rt), t)
 	// Methods are added only at the outermost call, when the types in their signatures can be
 	// completed.
-	for tt.depth == 0 && len(tt.pending) > 0 {
-		p := tt.pending[0]
-		tt.pending = tt.pending[1:]
+	for tt.depth == 0 && len(tt.pendingTypes) > 0 {
+		pending := tt.pendingTypes[0]
+		tt.pendingTypes = tt.pendingTypes[1:]
 		tt.depth++
-		tt.setMethods(p)
+		tt.setMethods(pending)
 		tt.depth--
 	}
 	return rt
@@ -250,27 +256,27 @@ func (tt *typeTable) makeType(t types.Type) reflect.Type {
 	case *types.Map:
 		return reflect.MapOf(tt.reflectType(t.Key()), tt.reflectType(t.Elem()))
 	case *types.Chan:
-		d := reflect.BothDir
+		dir := reflect.BothDir
 		switch t.Dir() {
 		case types.SendOnly:
-			d = reflect.SendDir
+			dir = reflect.SendDir
 		case types.RecvOnly:
-			d = reflect.RecvDir
+			dir = reflect.RecvDir
 		}
-		if n := sizes.Sizeof(t.Elem()); n > maxChanElem {
-			panic(&compileError{msg: fmt.Sprintf("the elements of a channel have %d bytes, but the limit is %d; send pointers instead", n, maxChanElem)})
+		if size := sizes.Sizeof(t.Elem()); size > maxChanElem {
+			panic(&compileError{msg: fmt.Sprintf("the elements of a channel have %d bytes, but the limit is %d; send pointers instead", size, maxChanElem)})
 		}
-		return reflect.ChanOf(d, tt.reflectType(t.Elem()))
+		return reflect.ChanOf(dir, tt.reflectType(t.Elem()))
 	case *types.Signature:
 		return reflect.FuncOf(tt.tupleTypes(t.Params()), tt.tupleTypes(t.Results()), t.Variadic())
 	case *types.Interface:
 		if t.NumMethods() == 0 {
 			return reflect.TypeFor[any]()
 		}
-		f := rtype.NewInterfaceBuilder(typeString(t), "main", false)
-		tt.reflectTypes.Set(t, f.Type()) // before the methods, which may mention t
-		tt.setInterfaceMethods(f, t)
-		return f.Type()
+		builder := rtype.NewInterfaceBuilder(typeString(t), "main", false /* named */)
+		tt.reflectTypes.Set(t, builder.Type()) // before the methods, which may mention t
+		tt.setInterfaceMethods(builder, t)
+		return builder.Type()
 	case *types.Struct:
 		return tt.structType(t)
 	case *types.TypeParam:
@@ -296,19 +302,19 @@ func (tt *typeTable) tupleShapes(t *types.Tuple) (out []*shape) {
 // typeString formats a type like package reflect: with the names of packages, but with import paths
 // in type arguments.
 func typeString(t types.Type) string {
-	name := func(p *types.Package) string { return p.Name() }
-	if n, ok := t.(*types.Named); ok && n.TypeArgs().Len() > 0 {
+	packageName := func(p *types.Package) string { return p.Name() }
+	if named, ok := t.(*types.Named); ok && named.TypeArgs().Len() > 0 {
 		var args []string
-		for a := range n.TypeArgs().Types() {
-			args = append(args, typeArgName(a))
+		for arg := range named.TypeArgs().Types() {
+			args = append(args, typeArgName(arg))
 		}
-		text := n.Obj().Name() + "[" + strings.Join(args, ",") + "]"
-		if n.Obj().Pkg() != nil {
-			text = n.Obj().Pkg().Name() + "." + text
+		text := named.Obj().Name() + "[" + strings.Join(args, ",") + "]"
+		if named.Obj().Pkg() != nil {
+			text = named.Obj().Pkg().Name() + "." + text
 		}
 		return text
 	}
-	s := types.TypeString(t, name)
+	s := types.TypeString(t, packageName)
 	switch t.(type) {
 	case *types.Struct:
 		s = strings.Replace(s, "struct{", "struct { ", 1)
@@ -321,53 +327,55 @@ func typeString(t types.Type) string {
 }
 
 func (tt *typeTable) namedType(t *types.Named) reflect.Type {
-	o := t.Obj()
-	if o.Pkg() == nil {
+	obj := t.Obj()
+	if obj.Pkg() == nil {
 		return reflect.TypeFor[error]() // the only other predeclared named type, comparable, is not the type of a value
 	}
-	path := o.Pkg().Path()
-	if t.TypeArgs().Len() == 0 && o.Parent() == o.Pkg().Scope() {
+	isPackageLevel := obj.Parent() == obj.Pkg().Scope()
+	if t.TypeArgs().Len() == 0 && isPackageLevel {
 		if rt := tt.nativeType(t); rt != nil {
 			return rt
 		}
 	}
-	text := tt.typeName(t)
-	if i, ok := t.Underlying().(*types.Interface); ok {
-		if i.NumMethods() == 0 {
-			f := rtype.NewTypeBuilder(text, path, true, rtype.Layout{Kind: reflect.Interface, Size: 16, Align: 8, Pointers: []uintptr{0, 8}, Comparable: true}, 0, 0)
-			f.SetInterfaceMethods(nil, token.IsExported)
-			return f.Type()
-		}
-		f := rtype.NewInterfaceBuilder(text, path, true)
-		tt.reflectTypes.Set(t, f.Type())
-		tt.setInterfaceMethods(f, i)
-		return f.Type()
+	text, path := tt.typeName(t), obj.Pkg().Path()
+	iface, isInterface := t.Underlying().(*types.Interface)
+	if !isInterface {
+		return tt.buildType(t, text, path, true /* named */)
 	}
-	return tt.buildType(t, text, path, true)
+	if iface.NumMethods() == 0 {
+		layout := rtype.Layout{Kind: reflect.Interface, Size: 2 * wordSize, Align: wordSize, Pointers: []uintptr{0, wordSize}, Comparable: true}
+		builder := rtype.NewTypeBuilder(text, path, true /* named */, layout, 0 /* methods */, 0 /* ptrMethods */)
+		builder.SetInterfaceMethods(nil, token.IsExported)
+		return builder.Type()
+	}
+	builder := rtype.NewInterfaceBuilder(text, path, true /* named */)
+	tt.reflectTypes.Set(t, builder.Type()) // before the methods, which may mention t
+	tt.setInterfaceMethods(builder, iface)
+	return builder.Type()
 }
 
 // nativeType returns the run-time type that the farm binary has for t, or nil.
 func (tt *typeTable) nativeType(t *types.Named) reflect.Type {
-	o := t.Obj()
-	rt := tt.machine.symbols.Type(o.Pkg().Path(), o.Name())
+	obj := t.Obj()
+	rt := tt.machine.symbols.Type(obj.Pkg().Path(), obj.Name())
 	if rt == nil {
-		rt = tt.unexportedType(o)
+		rt = tt.unexportedType(obj)
 	}
-	// A type that the host supplies in place of the declared one has another import path.
-	if rt != nil && rt.PkgPath() == o.Pkg().Path() && !sameLayout(t, rt) {
+	// The symbols may replace a type on purpose by one with another import path and layout.
+	if rt != nil && rt.PkgPath() == obj.Pkg().Path() && !sameLayout(t, rt) {
 		panic(&compileError{refused: true, msg: fmt.Sprintf("the type %s has an unknown layout in %s; build farm with Go 1.27", t, runtime.Version())})
 	}
 	return rt
 }
 
-func (tt *typeTable) setInterfaceMethods(f *rtype.TypeBuilder, t *types.Interface) {
-	ms := make([]rtype.InterfaceMethod, 0, t.NumMethods())
-	for i := range t.NumMethods() {
-		x := t.Method(i)
-		ms = append(ms, rtype.InterfaceMethod{Name: x.Name(), Type: tt.reflectType(withoutReceiver(x.Signature()))})
+func (tt *typeTable) setInterfaceMethods(builder *rtype.TypeBuilder, iface *types.Interface) {
+	methods := make([]rtype.InterfaceMethod, 0, iface.NumMethods())
+	for i := range iface.NumMethods() {
+		method := iface.Method(i)
+		methods = append(methods, rtype.InterfaceMethod{Name: method.Name(), Type: tt.reflectType(withoutReceiver(method.Signature()))})
 	}
-	sort.Slice(ms, func(i, j int) bool { return ms[i].Name < ms[j].Name })
-	f.SetInterfaceMethods(ms, token.IsExported)
+	sort.Slice(methods, func(i, j int) bool { return methods[i].Name < methods[j].Name })
+	builder.SetInterfaceMethods(methods, token.IsExported)
 }
 
 func withoutReceiver(s *types.Signature) *types.Signature {
@@ -376,46 +384,46 @@ func withoutReceiver(s *types.Signature) *types.Signature {
 
 // buildType creates a run-time type that does not exist in the farm binary.
 func (tt *typeTable) buildType(t types.Type, text, path string, named bool) reflect.Type {
-	val, ptrs := tt.methodsOf(t), tt.methodsOf(types.NewPointer(t))
-	f := rtype.NewTypeBuilder(text, path, named, layoutOf(t), len(val), len(ptrs))
-	tt.builders = append(tt.builders, f)
-	tt.reflectTypes.Set(t, f.Type())
-	tt.pending = append(tt.pending, pendingMethods{f, t, val, ptrs})
+	valueMethods, pointerMethods := tt.methodsOf(t), tt.methodsOf(types.NewPointer(t))
+	builder := rtype.NewTypeBuilder(text, path, named, layoutOf(t), len(valueMethods), len(pointerMethods))
+	tt.builders = append(tt.builders, builder)
+	tt.reflectTypes.Set(t, builder.Type()) // before the fields, which may mention t
+	tt.pendingTypes = append(tt.pendingTypes, pendingMethods{builder: builder, goType: t, valueMethods: valueMethods, pointerMethods: pointerMethods})
 	if s, ok := t.Underlying().(*types.Struct); ok {
-		f.SetFields(tt.structFields(s))
+		builder.SetFields(tt.structFields(s))
 	} else {
-		f.SetUnderlying(tt.reflectType(t.Underlying()))
+		builder.SetUnderlying(tt.reflectType(t.Underlying()))
 	}
-	return f.Type()
+	return builder.Type()
 }
 
 func (tt *typeTable) structFields(s *types.Struct) []rtype.Field {
-	offs := fieldOffsets(s)
-	out := make([]rtype.Field, s.NumFields())
-	for i := range out {
-		v := s.Field(i)
-		out[i] = rtype.Field{Name: v.Name(), Tag: celljson.RuntimeTag(s.Tag(i)), Type: tt.reflectType(v.Type()), Offset: uintptr(offs[i]), Embedded: v.Embedded(), Exported: v.Exported()}
+	offsets := fieldOffsets(s)
+	fields := make([]rtype.Field, s.NumFields())
+	for i := range fields {
+		field := s.Field(i)
+		fields[i] = rtype.Field{
+			Name: field.Name(), Tag: celljson.RuntimeTag(s.Tag(i)), Type: tt.reflectType(field.Type()), Offset: uintptr(offsets[i]),
+			Embedded: field.Embedded(), Exported: field.Exported(),
+		}
 	}
-	return out
+	return fields
 }
 
-// structType returns the run-time type of an unnamed struct. Package reflect can create it if the
-// struct has no embedded fields, so that it is identical to the same type in native code.
+// structType returns the run-time type of an unnamed struct. It prefers package reflect, whose
+// result is identical to the same type in native code.
 func (tt *typeTable) structType(s *types.Struct) reflect.Type {
-	// own is set if package reflect cannot create the type, so that the VM must build it.
-	own := false
-	for v := range s.Fields() {
-		own = own || v.Embedded() || v.Name() == "_" || !token.IsExported(v.Name()) && v.Exported()
-	}
-	if own {
-		return tt.buildType(s, typeString(s), "main", false)
+	for field := range s.Fields() {
+		if field.Embedded() || field.Name() == "_" { // reflect.StructOf does not support these
+			return tt.buildType(s, typeString(s), "main", false /* named */)
+		}
 	}
 	fields := make([]reflect.StructField, s.NumFields())
 	for i := range fields {
-		v := s.Field(i)
-		fields[i] = reflect.StructField{Name: v.Name(), Type: tt.reflectType(v.Type()), Tag: reflect.StructTag(celljson.RuntimeTag(s.Tag(i)))}
-		if !v.Exported() {
-			fields[i].PkgPath = v.Pkg().Path()
+		field := s.Field(i)
+		fields[i] = reflect.StructField{Name: field.Name(), Type: tt.reflectType(field.Type()), Tag: reflect.StructTag(celljson.RuntimeTag(s.Tag(i)))}
+		if !field.Exported() {
+			fields[i].PkgPath = field.Pkg().Path()
 		}
 	}
 	return reflect.StructOf(fields)
@@ -424,35 +432,35 @@ func (tt *typeTable) structType(s *types.Struct) reflect.Type {
 // methodsOf returns the methods of a type, sorted by name. A run-time type has no generic methods.
 func (tt *typeTable) methodsOf(t types.Type) []*types.Selection {
 	set := tt.prog.MethodSets.MethodSet(t)
-	var out []*types.Selection
+	var methods []*types.Selection
 	for m := range set.Methods() {
 		if m.Obj().(*types.Func).Signature().TypeParams() == nil {
-			out = append(out, m)
+			methods = append(methods, m)
 		}
 	}
-	sort.Slice(out, func(i, j int) bool { return out[i].Obj().Name() < out[j].Obj().Name() })
-	return out
+	sort.Slice(methods, func(i, j int) bool { return methods[i].Obj().Name() < methods[j].Obj().Name() })
+	return methods
 }
 
-func (tt *typeTable) setMethods(p pendingMethods) {
-	for _, ptr := range []bool{false, true} {
-		list, t, rt := p.valueMethods, p.goType, p.builder.Type()
-		if ptr {
-			list, t, rt = p.pointerMethods, types.NewPointer(p.goType), p.builder.PointerType()
+func (tt *typeTable) setMethods(pending pendingMethods) {
+	for _, isPointer := range []bool{false, true} {
+		selections, recv, rt := pending.valueMethods, pending.goType, pending.builder.Type()
+		if isPointer {
+			selections, recv, rt = pending.pointerMethods, types.NewPointer(pending.goType), pending.builder.PointerType()
 		}
-		set := &methodSet{recvType: t, byName: map[string]*types.Selection{}}
-		var ms []rtype.Method
-		for _, sel := range list {
-			o := sel.Obj().(*types.Func)
-			set.byName[o.Name()] = sel
-			sig := withoutReceiver(o.Signature())
-			x := rtype.Method{Name: o.Name(), Type: tt.reflectType(sig)}
-			if o.Exported() {
-				x.InterfaceCall, x.DirectCall = tt.methodFuncs(rt, t, sel, sig)
+		set := &methodSet{recvType: recv, byName: map[string]*types.Selection{}}
+		var methods []rtype.Method
+		for _, sel := range selections {
+			decl := sel.Obj().(*types.Func)
+			set.byName[decl.Name()] = sel
+			sig := withoutReceiver(decl.Signature())
+			method := rtype.Method{Name: decl.Name(), Type: tt.reflectType(sig)}
+			if decl.Exported() { // native code calls no other methods of the program
+				method.InterfaceCall, method.DirectCall = tt.methodFuncs(rt, recv, sel, sig)
 			}
-			ms = append(ms, x)
+			methods = append(methods, method)
 		}
-		if err := p.builder.SetMethods(ptr, ms); err != nil {
+		if err := pending.builder.SetMethods(isPointer, methods); err != nil {
 			panic(&compileError{msg: err.Error()})
 		}
 		tt.methodSets.Store(rtype.TypeOf(rt), set)
@@ -462,39 +470,42 @@ func (tt *typeTable) setMethods(p pendingMethods) {
 // methodFuncs returns the two function values by which native code calls a method. The first
 // receives the data word of an interface, and the second receives the receiver itself. The second
 // is nil if the data word is the receiver.
-func (tt *typeTable) methodFuncs(rt reflect.Type, recv types.Type, sel *types.Selection, sig *types.Signature) (call, direct rtype.Pointer) {
-	out := tt.tupleTypes(sig.Results())
-	fn := func(arg reflect.Type, indirect bool) rtype.Pointer {
+func (tt *typeTable) methodFuncs(rt reflect.Type, recv types.Type, sel *types.Selection, sig *types.Signature) (interfaceCall, directCall rtype.Pointer) {
+	resultTypes := tt.tupleTypes(sig.Results())
+	// With indirect, native code passes the address of the receiver.
+	makeFunc := func(recvParam reflect.Type, indirect bool) rtype.Pointer {
 		recvShape := tt.shapeOf(recv, rtype.TypeOf(rt))
 		if indirect {
 			recvShape = scalarShape(scalarPtr)
 		}
-		if arg.Kind() == reflect.Pointer { // all pointers are passed in the same way, and package reflect keeps every function type forever
-			arg = basicTypes[types.UnsafePointer]
+		// All pointers are passed in the same way. One type for them saves memory, because package
+		// reflect keeps every function type forever.
+		if recvParam.Kind() == reflect.Pointer {
+			recvParam = basicTypes[types.UnsafePointer]
 		}
-		in := append([]reflect.Type{arg}, tt.tupleTypes(sig.Params())...)
-		body := &methodBody{machine: tt.machine, method: sel, recvType: recv, indirect: indirect, resultTypes: out}
-		ft := reflect.FuncOf(in, out, sig.Variadic())
-		s := callSignature(ft, recvShape, tt.tupleShapes(sig.Params()), tt.tupleShapes(sig.Results()))
-		return rtype.NewWordFuncMaker(ft, s).Make(body, nil, nil).Value()
+		paramTypes := append([]reflect.Type{recvParam}, tt.tupleTypes(sig.Params())...)
+		body := &methodBody{machine: tt.machine, method: sel, recvType: recv, indirect: indirect, resultTypes: resultTypes}
+		funcType := reflect.FuncOf(paramTypes, resultTypes, sig.Variadic())
+		signature := callSignature(funcType, recvShape, tt.tupleShapes(sig.Params()), tt.tupleShapes(sig.Results()))
+		return rtype.NewWordFuncMaker(funcType, signature).Make(body, nil /* ptrs */, nil /* nums */).Value()
 	}
 	if rtype.IsDirectIface(rtype.TypeOf(rt)) {
-		return fn(rt, false), nil
+		return makeFunc(rt, false /* indirect */), nil
 	}
-	return fn(reflect.PointerTo(rt), true), fn(rt, false)
+	return makeFunc(reflect.PointerTo(rt), true /* indirect */), makeFunc(rt, false /* indirect */)
 }
 
 // layoutOf returns the properties of t that are known before the types of its components exist.
 func layoutOf(t types.Type) rtype.Layout {
-	l := rtype.Layout{
+	layout := rtype.Layout{
 		Kind: kindOf(t), Size: uintptr(sizes.Sizeof(t)), Align: uintptr(sizes.Alignof(t)),
 		Comparable: types.Comparable(t), EqualAsBytes: equalAsBytes(t),
 	}
-	l.Pointers = appendPointerOffsets(t, 0, nil)
+	layout.Pointers = appendPointerOffsets(t, 0, nil)
 	if sig, ok := t.Underlying().(*types.Signature); ok {
-		l.Params = sig.Params().Len() + sig.Results().Len()
+		layout.Params = sig.Params().Len() + sig.Results().Len()
 	}
-	return l
+	return layout
 }
 
 func kindOf(t types.Type) reflect.Kind {
@@ -520,29 +531,29 @@ func kindOf(t types.Type) reflect.Kind {
 }
 
 // appendPointerOffsets appends the offset of each pointer in a value that begins at off.
-func appendPointerOffsets(t types.Type, off uintptr, list []uintptr) []uintptr {
+func appendPointerOffsets(t types.Type, off uintptr, offsets []uintptr) []uintptr {
 	switch u := t.Underlying().(type) {
 	case *types.Basic:
 		if u.Kind() == types.String || u.Kind() == types.UnsafePointer {
-			list = append(list, off)
+			offsets = append(offsets, off)
 		}
 	case *types.Pointer, *types.Slice, *types.Map, *types.Chan, *types.Signature:
-		list = append(list, off)
+		offsets = append(offsets, off)
 	case *types.Interface:
-		list = append(list, off, off+8)
+		offsets = append(offsets, off, off+wordSize)
 	case *types.Array:
 		if len(appendPointerOffsets(u.Elem(), 0, nil)) == 0 {
-			return list
+			return offsets
 		}
 		for i := range u.Len() {
-			list = appendPointerOffsets(u.Elem(), off+uintptr(i*sizes.Sizeof(u.Elem())), list)
+			offsets = appendPointerOffsets(u.Elem(), off+uintptr(i*sizes.Sizeof(u.Elem())), offsets)
 		}
 	case *types.Struct:
-		for i, o := range fieldOffsets(u) {
-			list = appendPointerOffsets(u.Field(i).Type(), off+uintptr(o), list)
+		for i, fieldOffset := range fieldOffsets(u) {
+			offsets = appendPointerOffsets(u.Field(i).Type(), off+uintptr(fieldOffset), offsets)
 		}
 	}
-	return list
+	return offsets
 }
 
 // equalAsBytes reports whether two values of the type are equal exactly if their bytes are equal.
@@ -555,37 +566,38 @@ func equalAsBytes(t types.Type) bool {
 	case *types.Array:
 		return equalAsBytes(u.Elem())
 	case *types.Struct:
-		end := int64(0)
-		for i, o := range fieldOffsets(u) {
-			v := u.Field(i)
-			if o != end || v.Name() == "_" || !equalAsBytes(v.Type()) {
+		end := int64(0) // of the previous field; a gap is padding, whose bytes are arbitrary
+		for i, offset := range fieldOffsets(u) {
+			field := u.Field(i)
+			if offset != end || field.Name() == "_" || !equalAsBytes(field.Type()) {
 				return false
 			}
-			end = o + sizes.Sizeof(v.Type())
+			end = offset + sizes.Sizeof(field.Type())
 		}
 		return end == sizes.Sizeof(t)
 	}
 	return false
 }
 
-// itabFor returns the type word of an interface value with static type x and dynamic type t, and
-// reports whether t implements x.
-func (x *vmType) itabFor(t rtype.Type) (rtype.Pointer, bool) {
-	if x.reflectType.NumMethod() == 0 {
-		return t, true
+// itabFor returns the type word of a value of the interface type t with the given dynamic type, and
+// reports whether that type implements t. The type word is an itab if t has methods, and otherwise
+// the dynamic type itself.
+func (t *vmType) itabFor(dynType rtype.Type) (rtype.Pointer, bool) {
+	if t.reflectType.NumMethod() == 0 {
+		return dynType, true
 	}
-	if tab, ok := x.itabs.Load(t); ok {
-		p := tab.(rtype.Pointer)
-		return p, p != nil
+	if itab, ok := t.itabs.Load(dynType); ok {
+		cached := itab.(rtype.Pointer) // nil if the type does not implement t
+		return cached, cached != nil
 	}
-	var tab rtype.Pointer
-	if rtype.Reflect(t).Implements(x.reflectType) {
-		tab = rtype.Itab(x.runtimeType, t)
+	var itab rtype.Pointer
+	if rtype.Reflect(dynType).Implements(t.reflectType) {
+		itab = rtype.Itab(t.runtimeType, dynType)
 	}
-	x.itabs.Store(t, tab)
-	return tab, tab != nil
+	t.itabs.Store(dynType, itab)
+	return itab, itab != nil
 }
 
-// hasMethods reports whether x is an interface type with methods. The type word of its values is an
+// hasMethods reports whether t is an interface type with methods. The type word of its values is an
 // itab instead of a type.
-func (x *vmType) hasMethods() bool { return x.reflectType.NumMethod() > 0 }
+func (t *vmType) hasMethods() bool { return t.reflectType.NumMethod() > 0 }

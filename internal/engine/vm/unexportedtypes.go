@@ -5,38 +5,41 @@ import (
 	"reflect"
 )
 
+// A package in the farm binary registers only its exported members, but a program can also meet its
+// unexported types, such as that of binary.LittleEndian. This file finds their run-time types: it
+// walks the declared type and the run-time type of each exported member side by side.
+
 // unexportedType returns the run-time type of a type that a native package does not export. It
-// finds the type in the exported variables, constants, functions and types of the package. It
-// returns nil if none of them mentions the type.
-func (tt *typeTable) unexportedType(o *types.TypeName) reflect.Type {
-	p := o.Pkg()
-	if o.Exported() || p.Path() == "main" {
+// returns nil if no exported member of the package mentions the type.
+func (tt *typeTable) unexportedType(obj *types.TypeName) reflect.Type {
+	pkg := obj.Pkg()
+	if obj.Exported() || pkg.Path() == "main" {
 		return nil
 	}
-	if !tt.scanned[p] {
+	if !tt.scanned[pkg] {
 		if tt.scanned == nil {
 			tt.scanned, tt.unexported = map[*types.Package]bool{}, map[*types.TypeName]reflect.Type{}
 		}
-		tt.scanned[p] = true
-		tt.scanPackage(p)
+		tt.scanned[pkg] = true
+		tt.scanPackage(pkg)
 	}
-	return tt.unexported[o]
+	return tt.unexported[obj]
 }
 
-func (tt *typeTable) scanPackage(p *types.Package) {
-	for _, n := range p.Scope().Names() {
-		switch o := p.Scope().Lookup(n).(type) {
+func (tt *typeTable) scanPackage(pkg *types.Package) {
+	for _, name := range pkg.Scope().Names() {
+		switch obj := pkg.Scope().Lookup(name).(type) {
 		case *types.Var, *types.Const:
-			if v := tt.machine.symbols.Var(p.Path(), n); v.IsValid() {
-				tt.matchType(o.Type(), v.Type().Elem()) // v is the variable's address
+			if v := tt.machine.symbols.Var(pkg.Path(), name); v.IsValid() {
+				tt.matchType(obj.Type(), v.Type().Elem()) // v is the variable's address
 			}
 		case *types.Func:
-			if v := tt.machine.symbols.Func(p.Path(), n); v.IsValid() {
-				tt.matchType(o.Type(), v.Type())
+			if v := tt.machine.symbols.Func(pkg.Path(), name); v.IsValid() {
+				tt.matchType(obj.Type(), v.Type())
 			}
 		case *types.TypeName:
-			if rt := tt.machine.symbols.Type(p.Path(), n); rt != nil {
-				tt.matchUnderlying(o.Type().Underlying(), rt)
+			if rt := tt.machine.symbols.Type(pkg.Path(), name); rt != nil {
+				tt.matchUnderlying(obj.Type().Underlying(), rt)
 			}
 		}
 	}
@@ -44,17 +47,19 @@ func (tt *typeTable) scanPackage(p *types.Package) {
 
 // matchType records the unexported types in t. rt is the run-time type of t.
 func (tt *typeTable) matchType(t types.Type, rt reflect.Type) {
-	n, ok := types.Unalias(t).(*types.Named)
+	named, ok := types.Unalias(t).(*types.Named)
 	if !ok {
 		tt.matchUnderlying(t, rt)
 		return
 	}
-	o := n.Obj()
-	if o.Pkg() == nil || o.Exported() || n.TypeArgs().Len() > 0 || o.Name() != rt.Name() || tt.unexported[o] != nil {
+	obj := named.Obj()
+	isUnexported := obj.Pkg() != nil && !obj.Exported()
+	isSameType := named.TypeArgs().Len() == 0 && obj.Name() == rt.Name()
+	if !isUnexported || !isSameType || tt.unexported[obj] != nil {
 		return
 	}
-	tt.unexported[o] = rt
-	tt.matchUnderlying(n.Underlying(), rt)
+	tt.unexported[obj] = rt
+	tt.matchUnderlying(named.Underlying(), rt)
 }
 
 func (tt *typeTable) matchUnderlying(t types.Type, rt reflect.Type) {
