@@ -17,18 +17,18 @@ func Check(items Items, src string) error { return CheckForEngine(items, "", src
 // CheckForEngine is Check for a run that requests an engine. An empty engine leaves the choice to
 // the namespace.
 func CheckForEngine(items Items, engine, src string) error {
-	_, err := Imports(nil).Compile(items, engine, src)
+	_, err := Imports(nil).Compile(items, engine, src) // no other namespace is available
 	return err
 }
 
 // Env returns the namespace's imports, declarations and variable types in the form that the
 // compiler needs. It returns ErrCorrupt for malformed items or source.
 func Env(c *cell.Compiler, items Items) (*cell.Env, error) {
-	p, err := parseItems(items)
+	parsed, err := parseItems(items)
 	if err != nil {
 		return nil, err
 	}
-	env, err := c.Env(p.imports, p.decls, p.vars)
+	env, err := c.Env(parsed.imports, parsed.decls, parsed.vars)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}

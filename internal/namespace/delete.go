@@ -13,7 +13,7 @@ import (
 
 // Delete returns the delta that removes a variable, an import or a declaration. It does not change
 // items. name is for example "x", "T", or "T.M" for a method. A type is removed together with its
-// methods.
+// methods, and a constant or type of a group together with the whole group.
 //
 // It returns *InUseError if something else needs the item, ErrNoVariable if nothing has this
 // name, and ErrNeedsEngine if the variable shares memory with others.
@@ -26,26 +26,23 @@ type Loader func(key string) (b []byte, release func(), err error)
 // DeleteFrom is like Delete for items in which large variables have only their VariableHead.
 // It loads these variables one after the other if they can hold values of a removed type.
 func DeleteFrom(items Items, name string, load Loader) (Delta, error) {
-	gone := map[string]bool{}
-	for k := range items {
-		prefix, n, err := item.Split(k)
+	removed := map[string]bool{} // by key
+	for key := range items {
+		prefix, itemName, err := item.Split(key)
 		if err != nil {
 			return Delta{}, err
 		}
 		if prefix == item.HeaderPrefix {
 			continue
 		}
-		// The name in the key of a method is "T.M", and that of a group of constants or types is
-		// "A,B".
-		typ, _, method := strings.Cut(n, ".")
-		if n == name || prefix == item.DeclPrefix && (slices.Contains(strings.Split(n, ","), name) || method && typ == name) {
-			gone[k] = true
+		if itemName == name || (prefix == item.DeclPrefix && isGroupOrMethodOf(itemName, name)) {
+			removed[key] = true
 		}
 	}
-	if len(gone) == 0 {
+	if len(removed) == 0 {
 		return Delta{}, fmt.Errorf("%w: %s", ErrNoVariable, name)
 	}
-	users, err := usersOf(items, gone, load)
+	users, err := usersOf(items, removed, load)
 	if err != nil {
 		return Delta{}, err
 	}
@@ -57,87 +54,121 @@ func DeleteFrom(items Items, name string, load Loader) (Delta, error) {
 		if err != nil {
 			return Delta{}, err
 		}
-		if v.Owner != "" || len(v.Shares) > 0 {
+		if sharesMemory(v) {
 			return Delta{}, fmt.Errorf("%w: %s shares memory with other variables", ErrNeedsEngine, name)
 		}
 	}
-	return deleteUnusedLiterals(items, Delta{Delete: slices.Sorted(maps.Keys(gone))})
+	return deleteUnusedLiterals(items, Delta{Delete: slices.Sorted(maps.Keys(removed))})
 }
 
-// usersOf returns the variables and declarations that need one of the removed items. gone holds
-// the keys of the removed items, load is as in DeleteFrom.
-func usersOf(items Items, gone map[string]bool, load Loader) ([]string, error) {
-	c, err := compilerFor(items)
+// isGroupOrMethodOf reports whether a declaration is a group that contains the name, such as "A,B",
+// or a method of the type with that name, such as "T.M".
+func isGroupOrMethodOf(declKey, name string) bool {
+	typ, _, isMethod := strings.Cut(declKey, ".")
+	return slices.Contains(strings.Split(declKey, ","), name) || (isMethod && typ == name)
+}
+
+// usersOf returns the sorted names of the variables and declarations that need one of the items
+// with the removed keys, either to compile or for a stored value.
+func usersOf(items Items, removed map[string]bool, load Loader) ([]string, error) {
+	compiler, err := compilerFor(items)
 	if err != nil {
 		return nil, err
 	}
-	env, err := Env(c, items)
+	env, err := Env(compiler, items)
 	if err != nil {
 		return nil, err
 	}
-	// For a constant group, keys has the joined name and names has each name.
-	names, keys := map[string]bool{}, map[string]bool{}
-	for k := range gone {
-		_, n, _ := item.Split(k)
-		keys[n] = true
-		for n := range strings.SplitSeq(n, ",") {
-			names[n] = true
-		}
+	users, err := usersInSource(items, env, removed)
+	if err != nil {
+		return nil, err
 	}
-	decls, vars := env.BrokenWithout(keys) // these would no longer compile
-	var users []string
-	for _, d := range decls {
-		switch {
-		case gone[item.DeclPrefix+d]: // it is removed too
-		case cell.IsLiteral(d): // a function literal disappears with the last variable that holds it
-			referrers, err := literalReferrers(items, d, gone)
-			if err != nil {
-				return nil, err
-			}
-			users = append(users, referrers...)
-		default:
-			users = append(users, d)
-		}
+	holders, err := usersInValues(items, env, removed, load)
+	if err != nil {
+		return nil, err
 	}
-	for _, v := range vars {
-		if !gone[item.VarPrefix+v] {
-			users = append(users, v)
-		}
-	}
-	// Variable name → types that lose a method which an interface in the variable requires.
-	implements := map[string][]string{}
-	for n := range names {
-		if t, m, method := strings.Cut(n, "."); method && !names[t] {
-			for _, v := range env.VarsRequiringMethod(m) {
-				implements[v] = append(implements[v], t)
-			}
-		}
-	}
-	for k, b := range items {
-		if gone[k] || !IsVariable(k) {
-			continue
-		}
-		name := k[len(item.VarPrefix):]
-		match := func(n string) bool { return names[n] || slices.Contains(implements[name], n) }
-		holds, err := valueUses(k, b, match)
-		// If the item is only a head, the types in its interfaces are unknown until it is loaded.
-		if err == nil && !holds && load != nil && removesDeclaration(gone) && len(VariableHead(b)) == len(b) {
-			holds, err = loadedValueUses(k, load, match)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if holds {
-			users = append(users, name)
-		}
-	}
+	users = append(users, holders...)
 	slices.Sort(users)
 	return slices.Compact(users), nil
 }
 
-// removesDeclaration reports whether gone has the key of a declaration.
-func removesDeclaration(gone map[string]bool) bool {
-	for k := range gone {
+// usersInSource returns the declarations and variables that would not compile without the removed
+// items.
+func usersInSource(items Items, env *cell.Env, removed map[string]bool) (users []string, _ error) {
+	removedItemNames := map[string]bool{}
+	for key := range removed {
+		_, itemName, _ := item.Split(key)
+		removedItemNames[itemName] = true
+	}
+	brokenDecls, brokenVars := env.BrokenWithout(removedItemNames)
+	for _, decl := range brokenDecls {
+		if removed[item.DeclPrefix+decl] {
+			continue
+		}
+		if !cell.IsLiteral(decl) {
+			users = append(users, decl)
+			continue
+		}
+		// A function literal disappears with the last variable that holds it, so its users are
+		// these variables.
+		referrers, err := literalReferrers(items, decl, removed)
+		if err != nil {
+			return nil, err
+		}
+		users = append(users, referrers...)
+	}
+	for _, variable := range brokenVars {
+		if !removed[item.VarPrefix+variable] {
+			users = append(users, variable)
+		}
+	}
+	return users, nil
+}
+
+// usersInValues returns the variables whose stored values need a removed type, function or method.
+func usersInValues(items Items, env *cell.Env, removed map[string]bool, load Loader) (users []string, _ error) {
+	removedNames := map[string]bool{} // has each name of a group
+	for key := range removed {
+		_, itemName, _ := item.Split(key)
+		for name := range strings.SplitSeq(itemName, ",") {
+			removedNames[name] = true
+		}
+	}
+	// A type that loses a method no longer fits into an interface that requires the method.
+	unfitTypes := map[string][]string{} // by the name of a variable with such an interface
+	for name := range removedNames {
+		if typ, method, isMethod := strings.Cut(name, "."); isMethod && !removedNames[typ] {
+			for _, variable := range env.VarsRequiringMethod(method) {
+				unfitTypes[variable] = append(unfitTypes[variable], typ)
+			}
+		}
+	}
+	for key, b := range items {
+		if removed[key] || !IsVariable(key) {
+			continue
+		}
+		variable := key[len(item.VarPrefix):]
+		isLost := func(name string) bool { return removedNames[name] || slices.Contains(unfitTypes[variable], name) }
+		uses, err := valueUses(key, b, isLost)
+		// If the item is only a head, the types in its interfaces are unknown until it is loaded.
+		if err == nil && !uses && load != nil && removesDeclaration(removed) && isOnlyHead(b) {
+			uses, err = loadedValueUses(key, load, isLost)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if uses {
+			users = append(users, variable)
+		}
+	}
+	return users, nil
+}
+
+func isOnlyHead(variable []byte) bool { return len(VariableHead(variable)) == len(variable) }
+
+// removesDeclaration reports whether one of the removed keys is that of a declaration.
+func removesDeclaration(removed map[string]bool) bool {
+	for k := range removed {
 		if strings.HasPrefix(k, item.DeclPrefix) {
 			return true
 		}

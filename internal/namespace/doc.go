@@ -15,12 +15,16 @@
 //	d/<key>          a declaration: a function, method, type or constant group
 //	v/<name>         a variable
 //	h/engine         the engine that runs the namespace's cells
+//	h/receipts       only in an export; see [ReceiptsItem]
 //
 // A namespace without h/engine belongs to yaegi if it has i/ or d/ items. Otherwise its first
 // cell chooses the engine.
 //
 // The key of a declaration is the name of the function or type, "T.M" for method M of type T, or
 // the comma-separated names of a constant or type group.
+//
+// A unit is the encoding of a value with the descriptions of its types, and a root is one variable
+// in a unit. The head of a variable is its item without the unit.
 //
 // Every value starts with the format byte 1. Numbers are unsigned varints (encoding/binary).
 // Strings are a varint length followed by the bytes. After the format byte follow:
@@ -40,8 +44,6 @@
 // Ordinals keep declarations in the order in which they were written, because constant groups and
 // generic types can depend on it. The type of a variable is a Go type expression in the scope of
 // the namespace: its package qualifiers are the local names of the i/ items.
-// The head of a variable is its item without the encoded unit. A unit is the encoding of a value
-// with the descriptions of its types, and a root is one variable in a unit.
 //
 // Variables that share memory, such as a pointer to another variable or two slices of one array,
 // form one unit. The first of their names in sorted order owns it. Equal namespaces have equal

@@ -3,7 +3,6 @@ package namespace
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"farm/internal/engine/cell"
 	"farm/internal/namespace/internal/item"
@@ -39,12 +38,12 @@ func EngineOf(items Items) (string, error) {
 // engineOf is EngineOf that also reports whether the engine is final. A namespace with only
 // variables can still get any engine. A namespace with code but without the item EngineItem
 // belongs to yaegi, because old releases ran yaegi without naming it.
-func engineOf(items Items) (name string, chosen bool, err error) {
-	b, named := items[item.EngineKey]
+func engineOf(items Items) (name string, isFinal bool, err error) {
+	b, isNamed := items[item.EngineKey]
 	switch {
-	case !named && hasCode(items):
+	case !isNamed && hasCode(items):
 		return EngineYaegi, true, nil
-	case !named:
+	case !isNamed:
 		return DefaultEngine, false, nil
 	}
 	if name, err = item.ParseEngine(b); err != nil {
@@ -56,10 +55,10 @@ func engineOf(items Items) (name string, chosen bool, err error) {
 	return name, true, nil
 }
 
-// hasCode reports whether a namespace has items other than variables.
+// hasCode reports whether a namespace has items other than variables, such as imports.
 func hasCode(items Items) bool {
-	for k := range items {
-		if !strings.HasPrefix(k, item.VarPrefix) {
+	for key := range items {
+		if !IsVariable(key) {
 			return true
 		}
 	}
@@ -102,16 +101,16 @@ func ParseEngine(text string) string {
 // ChooseEngine returns the engine for a cell in the namespace. The namespace's engine is used if
 // it is final, otherwise the requested one, if any. It returns *EngineError and ErrCorrupt.
 func ChooseEngine(items Items, asked string) (string, error) {
-	has, chosen, err := engineOf(items)
+	current, isFinal, err := engineOf(items)
 	switch {
 	case err != nil:
 		return "", err
-	case asked == "" || asked == has:
-		return has, nil
+	case asked == "" || asked == current:
+		return current, nil
 	case !KnownEngine(asked):
 		return "", &EngineError{Asked: asked}
-	case chosen:
-		return "", &EngineError{Has: has, Asked: asked}
+	case isFinal:
+		return "", &EngineError{Has: current, Asked: asked}
 	}
 	return asked, nil
 }
@@ -126,9 +125,9 @@ func Target(engine string) cell.Target {
 
 // compilerFor returns a compiler for the cells of a namespace.
 func compilerFor(items Items) (*cell.Compiler, error) {
-	e, err := EngineOf(items)
+	engine, err := EngineOf(items)
 	if err != nil {
 		return nil, err
 	}
-	return cell.NewCompilerFor(Target(e)), nil
+	return cell.NewCompilerFor(Target(engine)), nil
 }

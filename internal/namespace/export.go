@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 
 	"farm/internal/namespace/internal/item"
 )
@@ -19,16 +20,16 @@ import (
 // unsigned varints (encoding/binary) in their shortest form:
 //
 //	8 bytes    exportMagic
-//	byte       exportVersion, or plainVersion if no item has the key ReceiptsItem
+//	byte       exportVersion if an item has the key ReceiptsItem, or else versionWithoutReceipts
 //	           length of the name, name
 //	           version of the namespace
 //	           number of items
 //	           items in ascending order of keys: length, key, length, value
 //	32 bytes   SHA-256 of all preceding bytes
 const (
-	exportMagic   = "farmname"
-	plainVersion  = 1
-	exportVersion = 2
+	exportMagic            = "farmname"
+	versionWithoutReceipts = 1
+	exportVersion          = 2
 )
 
 // ReceiptsItem is the key of the item in an export that has the namespace's receipts. A receipt
@@ -65,15 +66,17 @@ func (e *Export) format() byte {
 	if _, hasReceipts := e.Items[ReceiptsItem]; hasReceipts {
 		return exportVersion
 	}
-	return plainVersion
+	return versionWithoutReceipts
 }
 
 // size returns the size of the file in bytes.
 func (e *Export) size() int64 {
-	n := int64(len(exportMagic) + 1 + len(appendWithLength(nil, []byte(e.Name))) + sha256.Size)
-	n += int64(len(binary.AppendUvarint(nil, e.Version)) + len(binary.AppendUvarint(nil, uint64(len(e.Items)))))
-	for k, v := range e.Items {
-		n += int64(len(binary.AppendUvarint(nil, uint64(len(k)))) + len(k) + len(binary.AppendUvarint(nil, uint64(len(v)))) + len(v))
+	uvarintSize := func(x uint64) int { return len(binary.AppendUvarint(nil, x)) }
+	withLength := func(size int) int { return uvarintSize(uint64(size)) + size }
+	const fixedSize = len(exportMagic) + 1 + sha256.Size // 1 is the byte with the format
+	n := int64(fixedSize + withLength(len(e.Name)) + uvarintSize(e.Version) + uvarintSize(uint64(len(e.Items))))
+	for key, value := range e.Items {
+		n += int64(withLength(len(key)) + withLength(len(value)))
 	}
 	return n
 }
@@ -90,14 +93,15 @@ func (e *Export) Write(to io.Writer) error {
 	hash := sha256.New()
 	w := bufio.NewWriterSize(to, 64<<10)
 	fileAndHash := io.MultiWriter(w, hash)
+	// b collects the bytes before the next value, so that large values need no copy.
 	b := append([]byte(exportMagic), e.format())
 	b = appendWithLength(b, []byte(e.Name))
 	b = binary.AppendUvarint(b, e.Version)
 	b = binary.AppendUvarint(b, uint64(len(e.Items)))
-	for _, k := range slices.Sorted(maps.Keys(e.Items)) {
-		b = binary.AppendUvarint(appendWithLength(b, []byte(k)), uint64(len(e.Items[k])))
-		for _, p := range [][]byte{b, e.Items[k]} {
-			if _, err := fileAndHash.Write(p); err != nil {
+	for _, key := range slices.Sorted(maps.Keys(e.Items)) {
+		b = binary.AppendUvarint(appendWithLength(b, []byte(key)), uint64(len(e.Items[key])))
+		for _, part := range [][]byte{b, e.Items[key]} {
+			if _, err := fileAndHash.Write(part); err != nil {
 				return err
 			}
 		}
@@ -121,29 +125,30 @@ func appendWithLength(b, p []byte) []byte {
 // result share one piece of memory. ReadExport does not check the contents of items: call
 // Validate. It returns ErrNotExport, ErrNewerExport, *LimitError, or the error of the reader.
 func ReadExport(r io.Reader) (*Export, error) {
-	b, err := readAtMost(r, MaxExportBytes+1)
+	file, err := readAtMost(r, MaxExportBytes+1)
 	if err != nil {
 		return nil, err
 	}
-	if len(b) > MaxExportBytes {
-		return nil, &LimitError{What: "exported bytes", Limit: MaxExportBytes, Got: int64(len(b))}
+	if len(file) > MaxExportBytes {
+		return nil, &LimitError{What: "exported bytes", Limit: MaxExportBytes, Got: int64(len(file))}
 	}
-	body, ok := bytes.CutPrefix(b, []byte(exportMagic))
+	body, ok := bytes.CutPrefix(file, []byte(exportMagic))
 	if !ok || len(body) < 1+sha256.Size {
 		return nil, ErrNotExport
 	}
-	if body[0] > exportVersion {
-		return nil, fmt.Errorf("%w: it has format %d, this farm knows up to %d", ErrNewerExport, body[0], exportVersion)
+	format := body[0]
+	if format > exportVersion {
+		return nil, fmt.Errorf("%w: it has format %d, this farm knows up to %d", ErrNewerExport, format, exportVersion)
 	}
-	n := len(b) - sha256.Size
-	if sum := sha256.Sum256(b[:n]); !bytes.Equal(sum[:], b[n:]) {
+	checksumStart := len(file) - sha256.Size
+	if sum := sha256.Sum256(file[:checksumStart]); !bytes.Equal(sum[:], file[checksumStart:]) {
 		return nil, fmt.Errorf("%w: it does not match its checksum", ErrNotExport)
 	}
-	e, ok := parseExport(body[1 : len(body)-sha256.Size])
-	if !ok || body[0] != e.format() {
+	export, ok := parseExport(body[1 : len(body)-sha256.Size])
+	if !ok || format != export.format() {
 		return nil, fmt.Errorf("%w: it is malformed", ErrNotExport)
 	}
-	return e, nil
+	return export, nil
 }
 
 // readAtMost reads up to limit bytes. For a file, it allocates the memory at once.
@@ -161,82 +166,85 @@ func readAtMost(r io.Reader, limit int64) ([]byte, error) {
 // parseExport parses the bytes between the format version and the checksum. It reports false
 // unless they are exactly the bytes that Write produces.
 func parseExport(b []byte) (*Export, bool) {
-	r := &exportReader{b: b}
-	e := &Export{Name: string(r.bytes(maxExportName)), Version: r.uint(), Items: Items{}}
-	last := ""
+	r := &exportReader{rest: b}
+	export := &Export{Name: string(r.bytes(maxExportName)), Version: r.uint(), Items: Items{}}
+	previousKey := ""
 	for range r.count() {
 		key := string(r.bytes(MaxItemKey))
-		if key <= last { // keys ascend, and none is empty
+		if key <= previousKey { // keys ascend, and none is empty
 			return nil, false
 		}
-		e.Items[key], last = r.bytes(len(r.b)), key
+		export.Items[key] = r.bytes(len(r.rest))
+		previousKey = key
 	}
-	return e, !r.bad && len(r.b) == 0
+	return export, !r.failed && len(r.rest) == 0
 }
 
 // exportReader reads the fields of a file. After the first error it returns only zero values.
 type exportReader struct {
-	b   []byte
-	bad bool
+	rest   []byte
+	failed bool
 }
 
-func (r *exportReader) fail() { r.b, r.bad = nil, true }
+func (r *exportReader) fail() { r.rest, r.failed = nil, true }
 
 func (r *exportReader) uint() uint64 {
-	v, n := binary.Uvarint(r.b)
-	if n <= 0 || (n > 1 && r.b[n-1] == 0) { // a last byte of 0 means that a shorter form exists
+	v, n := binary.Uvarint(r.rest)
+	if n <= 0 || (n > 1 && r.rest[n-1] == 0) { // a last byte of 0 means that a shorter form exists
 		r.fail()
 		return 0
 	}
-	r.b = r.b[n:]
+	r.rest = r.rest[n:]
 	return v
 }
 
 // count reads the number of items. Each item takes at least two bytes.
 func (r *exportReader) count() int {
 	n := r.uint()
-	if n > MaxExportItems || n > uint64(len(r.b)/2) {
+	if n > MaxExportItems || n > uint64(len(r.rest)/2) {
 		r.fail()
 		return 0
 	}
 	return int(n)
 }
 
+// bytes reads a length of at most limit, and that many bytes.
 func (r *exportReader) bytes(limit int) []byte {
 	n := r.uint()
-	if n > uint64(limit) || n > uint64(len(r.b)) {
+	if n > uint64(limit) || n > uint64(len(r.rest)) {
 		r.fail()
 		return nil
 	}
-	p := r.b[:n:n]
-	r.b = r.b[n:]
+	p := r.rest[:n:n]
+	r.rest = r.rest[n:]
 	return p
 }
 
-// Validate reports whether items are well-formed: known keys, readable values and existing owners
-// of shared memory. It does not check the source of declarations. Check does that, and the worker
-// that loads the items. It returns ErrCorrupt and *LimitError.
+// Validate returns an error unless items are well-formed: known keys, readable values and existing
+// owners of shared memory. It does not check the source of declarations. Check does that, and the
+// worker that loads the items. It returns ErrCorrupt and *LimitError.
 func Validate(items Items) error {
-	p, err := parseItems(items)
+	parsed, err := parseItems(items)
 	if err != nil {
 		return err
 	}
-	lim := (Limits{}).WithDefaults()
+	limits := (Limits{}).WithDefaults()
 	for key, b := range items {
 		if len(key) > MaxItemKey {
 			return &LimitError{What: "key of an item", Limit: MaxItemKey, Got: int64(len(key))}
 		}
-		if owner := Owner(b); key[:2] == item.VarPrefix && owner != "" {
-			if _, _, err := lookupVariable(items, key[2:]); err != nil {
-				return fmt.Errorf("%w: %s shares memory with %s", ErrCorrupt, key[2:], owner)
+		name, isVariable := strings.CutPrefix(key, item.VarPrefix)
+		if owner := Owner(b); isVariable && owner != "" {
+			if _, _, err := lookupVariable(items, name); err != nil { // checks that the owner lists it
+				return fmt.Errorf("%w: %s shares memory with %s", ErrCorrupt, name, owner)
 			}
 		}
 	}
 	switch {
-	case len(p.vars) > lim.Variables:
-		return &LimitError{What: "variables", Limit: int64(lim.Variables), Got: int64(len(p.vars))}
-	case len(p.decls) > lim.Decls:
-		return &LimitError{What: "declarations", Limit: int64(lim.Decls), Got: int64(len(p.decls))}
+	case len(parsed.vars) > limits.Variables:
+		return &LimitError{What: "variables", Limit: int64(limits.Variables), Got: int64(len(parsed.vars))}
+	case len(parsed.decls) > limits.Decls:
+		return &LimitError{What: "declarations", Limit: int64(limits.Decls), Got: int64(len(parsed.decls))}
 	}
 	return nil
 }

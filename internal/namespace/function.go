@@ -16,10 +16,11 @@ func FunctionSignature(engine, src, name string) (*types.Signature, error) {
 	unit, err := Imports(nil).Compile(nil, engine, src)
 	if err == nil {
 		pkg, err = unit.Env.Types()
-	} else if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
-		pkg, _ = cell.NewCompilerFor(cell.VM).Signatures(src) // fails if signatures need the imports too
+	} else if _, needsImports := errors.AsType[*cell.MissingImportsError](err); needsImports {
+		// src imports other namespaces, which are not at hand. The signatures alone still compile,
+		// unless they need these namespaces too.
+		pkg, _ = cell.NewCompilerFor(cell.VM).Signatures(src)
 	}
-	// err is the error of the compilation, or of its types.
 	if pkg == nil {
 		return nil, err
 	}
@@ -33,11 +34,11 @@ func FunctionSignature(engine, src, name string) (*types.Signature, error) {
 // VariableType returns the type of a variable. Callers use it to prepare a value. It returns
 // ErrNoVariable and ErrCorrupt.
 func VariableType(items Items, name string) (types.Type, error) {
-	engine, err := EngineOf(items)
+	compiler, err := compilerFor(items)
 	if err != nil {
 		return nil, err
 	}
-	env, err := Env(cell.NewCompilerFor(Target(engine)), items)
+	env, err := Env(compiler, items)
 	if err != nil {
 		return nil, err
 	}

@@ -14,8 +14,15 @@ import (
 
 // This file chooses the type and the bytes that a variable gets from Given.Set. A new variable
 // takes its type from the value. An existing variable keeps its type if that can hold the value.
-// Otherwise the rules try to add fields to the namespace's types, to declare a new version of them,
-// or to widen an inferred type. The "own type" of a value is its type in the client.
+// Otherwise these remedies are tried in order:
+//
+//  1. The namespace's structs gain the fields that the client's structs have (typescope.go).
+//  2. The variable gets the client's version of its type (retype.go).
+//  3. A type that was inferred from an earlier value becomes wider.
+//  4. For old clients, the fields that the variable lacks are dropped with a warning.
+//
+// An error for which headroom.IsRefusal holds means that the process lacks memory. It says nothing
+// about the value, so no further remedy is tried after it.
 
 // assignment is the new state of a variable.
 type assignment struct {
@@ -27,140 +34,151 @@ type assignment struct {
 	gaps valuejson.Gaps // the fields about which the JSON behind data says nothing
 }
 
-// first returns the assignment for a variable that does not exist yet.
-func (x Given) first(items Items, name string) (a assignment, err error) {
+// assignNew returns the assignment for a variable that does not exist yet.
+func (g Given) assignNew(items Items, name string) (a assignment, err error) {
 	switch {
-	case len(x.Example) > 0:
-		var v item.Var
-		if v.Data, v.Type, err = valuejson.InferJSON(x.Example); err != nil {
+	case len(g.Example) > 0:
+		var variable item.Var
+		if variable.Data, variable.Type, err = valuejson.InferJSON(g.Example); err != nil {
 			return a, err
 		}
-		return x.convert(items, v)
-	case !x.Unit:
-		a.data, a.typ, err = valuejson.InferJSON(x.Value)
+		return g.convert(items, variable)
+	case !g.Unit:
+		a.data, a.typ, err = valuejson.InferJSON(g.Value)
 		return a, err
-	case x.Mode == gotypes.Exact: // the client has declared the variable with its Go type
-		a, err = x.withOwnType(items, name)
+	case g.isDeclared():
+		a, err = g.withClientType(items, name)
 		// errRedeclare means that the namespace has a different type with the same name.
 		if errors.Is(err, errRedeclare) {
-			return x.afterRefusal(err, items, name, "")
+			return g.retypeAfterRefusal(err, items, name, noOldType)
 		}
 		return a, err
 	}
-	a.data, a.typ, err = x.Mode.Infer(x.Value)
-	if isMismatch(err) {
-		switch own, err := x.withOwnType(items, name); {
-		case headroom.IsRefusal(err):
-			return a, err
-		case err == nil && own.typ != "any":
-			return own, nil
-		}
+	a.data, a.typ, err = g.Mode.Infer(g.Value)
+	if !isMismatch(err) {
+		return a, err
+	}
+	// No inferred type can hold the value, but the type that it has in the client may.
+	declared, declareErr := g.withClientType(items, name)
+	switch {
+	case headroom.IsRefusal(declareErr):
+		return a, declareErr
+	case declareErr == nil && declared.typ != "any":
+		return declared, nil
 	}
 	return a, err
 }
 
-// next returns the assignment for an existing variable. The variable's type changes only if that
-// type cannot hold the value.
-func (x Given) next(items Items, name string, v item.Var) (assignment, error) {
-	if x.isExact() { // the value is the stored form of a variable
-		return assignment{typ: v.Type, data: x.Value}, checkExact(v.Data, x.Value)
+// assignExisting returns the assignment for an existing variable. The variable's type changes only
+// if that type cannot hold the value.
+func (g Given) assignExisting(items Items, name string, variable item.Var) (assignment, error) {
+	if g.isStoredForm() {
+		return assignment{typ: variable.Type, data: g.Value}, checkStoredForm(variable.Data, g.Value)
 	}
-	// A changed constant can have given the type another array length than the stored value has.
-	if !x.Unit && !x.Strict && mayHaveOldForm(items, v) {
-		if a, err := x.convertWhole(items, name, v); err != nil || a.data != nil {
+	if g.mayCutArrays(items, variable) {
+		a, err := g.convertStrictly(items, name, variable)
+		if isDecided := err != nil || a.data != nil; isDecided {
 			return a, err
 		}
 	}
-	a, err := x.convert(items, v)
+	converted, convertErr := g.convert(items, variable)
 	// A declared value can bring new fields even if it fits, because these fields may be zero.
-	mayGrow := isMismatch(err) || (x.Unit && x.Mode == gotypes.Exact)
-	if !mayGrow || x.keepsType() || headroom.IsRefusal(err) {
-		return a, err
+	mayChangeType := isMismatch(convertErr) || g.isDeclared()
+	if !mayChangeType || g.isNumberArray() || headroom.IsRefusal(convertErr) {
+		return converted, convertErr
 	}
-	own, ownErr := x.withOwnType(items, name)
+
+	// Remedy 1: declaring the client's types adds the missing fields.
+	grown, declareErr := g.withClientType(items, name)
 	switch {
-	case headroom.IsRefusal(ownErr):
-		return a, ownErr
-	case ownErr == nil && own.typ == v.Type:
-		return own, nil
+	case headroom.IsRefusal(declareErr):
+		return converted, declareErr
+	case declareErr == nil && grown.typ == variable.Type:
+		return grown, nil
 	}
-	// err is the error of the conversion to the variable's type, and ownErr is the error of
-	// declaring the value's own types in the namespace. errMoved means that a field has moved into
-	// or out of an embedded struct, and errOldType that code depends on the old type.
-	misfits := err != nil || errors.Is(ownErr, errMoved)
-	isNewVersion := x.Mode == gotypes.Exact && misfits && gotypes.IsVersionOf(v.Data, x.Value)
-	switch {
-	case isNewVersion && err != nil:
-		return x.afterRefusal(withCause(err, ownErr), items, name, v.Type)
-	case isNewVersion:
-		if moved, err := x.withNewType(items, name, v.Type); !errors.Is(err, errOldType) {
-			return moved, err
+
+	// Remedy 2. It also applies to a value that fits, if a field has moved into or out of an
+	// embedded struct. If code depends on the old type, such a value keeps its conversion.
+	isOutgrown := convertErr != nil || errors.Is(declareErr, errMoved)
+	if g.Mode == gotypes.Exact && isOutgrown && gotypes.IsVersionOf(variable.Data, g.Value) {
+		if convertErr != nil {
+			return g.retypeAfterRefusal(withCause(convertErr, declareErr), items, name, variable.Type)
 		}
-		return a, nil
-	case err == nil:
-		return a, nil
-	case errors.Is(ownErr, errRedeclare):
-		err = withCause(err, ownErr)
-	default:
-		a, err = x.widen(items, v, err)
+		if retyped, err := g.withNewType(items, name, variable.Type); !errors.Is(err, errOldType) {
+			return retyped, err
+		}
 	}
-	if isMismatch(err) {
-		return x.withoutFurtherFields(items, v, err)
+	if convertErr == nil {
+		return converted, nil
+	}
+
+	// Remedy 3, unless the namespace has a conflicting declaration of the client's type.
+	a, err := converted, withCause(convertErr, declareErr)
+	if !errors.Is(declareErr, errRedeclare) {
+		a, err = g.widen(items, variable, convertErr)
+	}
+	if isMismatch(err) { // remedy 4
+		return g.withoutUnknownFields(items, variable, err)
 	}
 	return a, err
 }
 
-// keepsType reports whether the value is an array of numbers, for which a variable never changes
-// its type. Such an array arrives as a unit with Strict and the mode Exact.
-func (x Given) keepsType() bool { return x.Unit && x.Strict && x.Mode == gotypes.Exact }
+// isDeclared reports whether the client has declared the variable with its Go type, so that the
+// namespace should get that type too.
+func (g Given) isDeclared() bool { return g.Unit && g.Mode == gotypes.Exact }
 
-// withCause adds to a mismatch why the namespace's type cannot grow, if ownErr says so.
-func withCause(err, ownErr error) error {
-	if errors.Is(ownErr, errRedeclare) {
-		return fmt.Errorf("%w; %w", err, ownErr)
+// isNumberArray reports whether the value is an array of numbers, for which a variable never
+// changes its type. Such an array arrives as a unit with Strict and the mode Exact.
+func (g Given) isNumberArray() bool { return g.isDeclared() && g.Strict }
+
+// withCause adds to a mismatch why the namespace's type cannot grow, if declareErr says so.
+func withCause(err, declareErr error) error {
+	if errors.Is(declareErr, errRedeclare) {
+		return fmt.Errorf("%w; %w", err, declareErr)
 	}
 	return err
 }
 
-// afterRefusal calls withNewType for a value that does not fit the namespace's types. If the types
-// cannot change either, the error has both reasons.
-func (x Given) afterRefusal(refusal error, items Items, name, oldType string) (assignment, error) {
-	a, err := x.withNewType(items, name, oldType)
+// retypeAfterRefusal calls withNewType for a value that does not fit the namespace's types. If the
+// types cannot change either, the error has both reasons.
+func (g Given) retypeAfterRefusal(refusal error, items Items, name, oldType string) (assignment, error) {
+	a, err := g.withNewType(items, name, oldType)
 	if errors.Is(err, errOldType) {
 		return a, fmt.Errorf("%w; %w", refusal, err)
 	}
 	return a, err
 }
 
-// withoutFurtherFields returns an undeclared value without the fields that the variable's type
+// withoutUnknownFields returns an undeclared value without the fields that the variable's type
 // lacks, or else the refusal.
-func (x Given) withoutFurtherFields(items Items, v item.Var, refusal error) (assignment, error) {
-	if x.Warn == nil || !x.Unit || x.Strict || x.Mode == gotypes.Exact {
+func (g Given) withoutUnknownFields(items Items, variable item.Var, refusal error) (assignment, error) {
+	if g.Warn == nil || !g.Unit || g.Strict || g.Mode == gotypes.Exact {
 		return assignment{}, refusal
 	}
-	data, ignored, err := x.Mode.ConvertKnownFields(v.Data, x.Value, valuejson.ReadOptions{Methods: declaredMethods(items)})
+	data, ignored, err := g.Mode.ConvertKnownFields(variable.Data, g.Value, valuejson.ReadOptions{Methods: declaredMethods(items)})
 	switch {
 	case isMismatch(err):
 		return assignment{}, refusal
 	case err == nil:
-		x.Warn(fmt.Sprintf("a variable of the type %s has no place for %s, so farm ignores that part of the value", v.Type, strings.Join(ignored, ", ")))
+		g.Warn(fmt.Sprintf("a variable of the type %s has no place for %s, so farm ignores that part of the value", variable.Type, strings.Join(ignored, ", ")))
 	}
-	return assignment{typ: v.Type, data: data}, err
+	return assignment{typ: variable.Type, data: data}, err
 }
 
 // widen handles a struct that no longer fits the type which an earlier value of it has given the
 // variable, such as map[string]int. The variable gets a wider type, unless the namespace has code
-// that may rely on the old one. For all other values widen returns err.
-func (x Given) widen(items Items, v item.Var, err error) (a assignment, _ error) {
-	data, wider, widenErr := x.Mode.Widen(v.Type, x.Value)
+// that may rely on the old one. For all other values widen returns the mismatch.
+func (g Given) widen(items Items, variable item.Var, mismatch error) (a assignment, _ error) {
+	data, wider, widenErr := g.Mode.Widen(variable.Type, g.Value)
 	if headroom.IsRefusal(widenErr) {
 		return a, widenErr
 	}
 	if data == nil {
-		return a, err
+		return a, mismatch
 	}
+	// The first cell makes the engine final.
 	if _, hasRunCode, engineErr := engineOf(items); hasRunCode || engineErr != nil {
-		return a, fmt.Errorf("%w; cells may rely on the type %s: to change it, delete the variable and set it again", err, v.Type)
+		return a, fmt.Errorf("%w; cells may rely on the type %s: to change it, delete the variable and set it again", mismatch, variable.Type)
 	}
 	return assignment{typ: wider, data: data}, nil
 }
@@ -170,40 +188,41 @@ func isMismatch(err error) bool {
 	return ok
 }
 
-// convert returns the value with the type of a variable.
-func (x Given) convert(items Items, v item.Var) (a assignment, err error) {
-	opt := valuejson.ReadOptions{Strict: x.Strict}
-	if x.Mode != gotypes.Exact {
+// convert returns the value, converted to the type of a variable.
+func (g Given) convert(items Items, variable item.Var) (a assignment, err error) {
+	opt := valuejson.ReadOptions{Strict: g.Strict}
+	if g.Mode != gotypes.Exact {
 		opt.Methods = declaredMethods(items)
 	}
-	a.typ = v.Type
-	if x.Unit {
-		a.data, err = x.Mode.Convert(v.Data, x.Value, opt)
+	a.typ = variable.Type
+	if g.Unit {
+		a.data, err = g.Mode.Convert(variable.Data, g.Value, opt)
 	} else {
 		opt.Unexported, opt.Gaps = true, valuejson.Gaps{}
-		if a.data, err = opt.FromJSON(v.Data, 0, x.Value); err == nil {
+		if a.data, err = opt.FromJSON(variable.Data, 0, g.Value); err == nil {
 			a.gaps = opt.Gaps
 		}
 	}
 	return a, err
 }
 
-// withOwnType returns a Go value with the type that it has in its program.
-func (x Given) withOwnType(items Items, name string) (a assignment, err error) {
-	s, err := x.scope(items, name)
+// withClientType declares the client's types of a unit in the namespace, and returns the value with
+// these types. It returns errRedeclare if they conflict with the namespace's declarations.
+func (g Given) withClientType(items Items, name string) (a assignment, err error) {
+	scope, err := g.newScope(items, name)
 	if err != nil {
 		return a, err
 	}
-	if a.data, a.typ, err = x.Mode.Declare(x.Value, s); err != nil {
+	if a.data, a.typ, err = g.Mode.Declare(g.Value, scope); err != nil {
 		return a, err
 	}
-	a.declared, err = s.changes()
+	a.declared, err = scope.changes()
 	return a, err
 }
 
-// scope returns the declarations of a namespace that is about to get a variable.
-func (x Given) scope(items Items, name string) (*typeScope, error) {
+// newScope returns the declarations of a namespace that is about to get a variable.
+func (g Given) newScope(items Items, name string) (*typeScope, error) {
 	return newTypeScope(items, func(other string) bool {
-		return other == name || (x.HasVariable != nil && x.HasVariable(other))
+		return other == name || (g.HasVariable != nil && g.HasVariable(other))
 	})
 }

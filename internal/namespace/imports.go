@@ -26,13 +26,17 @@ func (e *MissingValuesError) Error() string {
 var ErrWait = errors.New("the condition of farm.Wait is false")
 
 // ImportedNamespaces returns the compiler's description of each namespace that the code imports.
-// aliases is the result of cell.Env.Aliases, and envOf returns the declarations of a namespace.
+// aliases has the names of these namespaces by their local names in the code, as cell.Env.Aliases
+// returns them. envOf returns the declarations of a namespace.
 func (im Imports) ImportedNamespaces(aliases map[string]string, envOf func(Items) (*cell.Env, error)) (map[string]cell.ImportedNamespace, error) {
 	imported := make(map[string]cell.ImportedNamespace, len(im))
 	for alias, name := range aliases {
-		items, given := im[name]
+		items, isAvailable := im[name]
+		if !isAvailable { // the compiler reports it with a *cell.MissingImportsError
+			continue
+		}
 		// A namespace with several aliases is loaded under the first one in sorted order.
-		if g, known := imported[name]; !given || (known && g.Alias < alias) {
+		if earlier, ok := imported[name]; ok && earlier.Alias < alias {
 			continue
 		}
 		switch engine, err := EngineOf(items); {
@@ -54,26 +58,27 @@ func (im Imports) ImportedNamespaces(aliases map[string]string, envOf func(Items
 
 // Compile compiles a cell for a namespace and its imports. It has the errors of Check.
 func (im Imports) Compile(items Items, engine, src string) (*cell.Unit, error) {
-	if lim := (Limits{}).WithDefaults(); len(src) > lim.Source {
-		return nil, &LimitError{What: "source", Limit: int64(lim.Source), Got: int64(len(src))}
+	if limits := (Limits{}).WithDefaults(); len(src) > limits.Source {
+		return nil, &LimitError{What: "source", Limit: int64(limits.Source), Got: int64(len(src))}
 	}
 	engine, err := ChooseEngine(items, engine)
 	if err != nil {
 		return nil, err
 	}
-	c := cell.NewCompilerFor(Target(engine))
-	env, err := Env(c, items)
+	compiler := cell.NewCompilerFor(Target(engine))
+	env, err := Env(compiler, items)
 	if err != nil {
 		return nil, err
 	}
 	if engine == EngineVM { // other engines refuse the import
-		imported, err := im.ImportedNamespaces(env.Aliases(nsimport.List(src)), func(items Items) (*cell.Env, error) { return Env(c, items) })
+		envOf := func(items Items) (*cell.Env, error) { return Env(compiler, items) }
+		imported, err := im.ImportedNamespaces(env.Aliases(nsimport.List(src)), envOf)
 		if err != nil {
 			return nil, err
 		}
-		if err := c.SetImportedNamespaces(imported); err != nil {
+		if err := compiler.SetImportedNamespaces(imported); err != nil {
 			return nil, err
 		}
 	}
-	return c.Compile(env, src)
+	return compiler.Compile(env, src)
 }

@@ -5,23 +5,32 @@ import (
 
 	"farm/internal/namespace/internal/item"
 	"farm/internal/value/gotypes"
+	"farm/internal/value/valuejson"
 )
 
+// JSON cannot describe every value. It says nothing about a field with the tag `json:"-"`, for
+// example, which is a gap. So JSON that replaces a stored value could clear data unnoticed.
+
 // checkReplacement returns an error if JSON would clear data in a variable, or misread a value of a
-// type whose JSON methods exist only in its program. a.data is nil if a worker has yet to read the
-// JSON with a method of the variable's type.
-func (x Given) checkReplacement(items Items, name string, v item.Var, a assignment) error {
-	if x.Unit || x.isExact() {
+// type whose JSON methods exist only in its program. The assignment is the result of converting the
+// JSON. Its data is nil if a worker has yet to read the JSON with a method of the variable's type.
+func (g Given) checkReplacement(items Items, name string, variable item.Var, a assignment) error {
+	if g.Unit || g.isStoredForm() {
 		return nil
 	}
-	r := gotypes.Replacement{Stored: v.Data, JSON: x.Value, Given: a.data, Reset: "var " + name + " " + v.Type}
-	r.Options.Methods, r.Options.Gaps = declaredMethods(items), a.gaps
-	return r.Check(hasMarks(items))
+	replacement := gotypes.Replacement{
+		Stored:  variable.Data,
+		JSON:    g.Value,
+		Given:   a.data,
+		Options: valuejson.ReadOptions{Methods: declaredMethods(items), Gaps: a.gaps},
+		Reset:   "var " + name + " " + variable.Type,
+	}
+	return replacement.Check(hasGoFormMarks(items))
 }
 
-// hasMarks reports whether a type of the namespace has the mark gotypes.InGoForm, which means that
-// its JSON methods exist only in the program that declared it.
-func hasMarks(items Items) bool {
+// hasGoFormMarks reports whether a type of the namespace has the mark gotypes.InGoForm, which means
+// that its JSON methods exist only in the program that declared it.
+func hasGoFormMarks(items Items) bool {
 	for key := range items {
 		if strings.HasPrefix(key, item.DeclPrefix) && strings.HasSuffix(key, gotypes.InGoForm) {
 			return true

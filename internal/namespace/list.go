@@ -29,13 +29,13 @@ type DeclInfo struct {
 // List returns the variables of a namespace, sorted by name. It returns ErrCorrupt for a
 // malformed item.
 func List(items Items) ([]VarInfo, error) {
-	var out []VarInfo
-	for k, b := range items {
-		name, ok := strings.CutPrefix(k, item.VarPrefix)
+	var list []VarInfo
+	for key, b := range items {
+		name, ok := strings.CutPrefix(key, item.VarPrefix)
 		if !ok {
 			continue
 		}
-		v, err := item.ParseVar(k, b)
+		v, err := item.ParseVar(key, b)
 		if err != nil {
 			return nil, err
 		}
@@ -43,34 +43,34 @@ func List(items Items) ([]VarInfo, error) {
 		if len(v.Shares) > 0 {
 			info.Owner = name
 		}
-		out = append(out, info)
+		list = append(list, info)
 	}
-	slices.SortFunc(out, func(a, b VarInfo) int { return strings.Compare(a.Name, b.Name) })
-	return out, nil
+	slices.SortFunc(list, func(a, b VarInfo) int { return strings.Compare(a.Name, b.Name) })
+	return list, nil
 }
 
 // Declarations returns the imports, then the declarations in the order in which they were
 // written. It returns ErrCorrupt for a malformed item.
 func Declarations(items Items) ([]DeclInfo, error) {
-	var out []DeclInfo
-	for _, k := range slices.Sorted(maps.Keys(items)) {
-		if name, ok := strings.CutPrefix(k, item.ImportPrefix); ok {
-			p, err := item.ParseImport(k, items[k])
+	var list []DeclInfo
+	for _, key := range slices.Sorted(maps.Keys(items)) {
+		if name, ok := strings.CutPrefix(key, item.ImportPrefix); ok {
+			path, err := item.ParseImport(key, items[key])
 			if err != nil {
 				return nil, err
 			}
-			out = append(out, DeclInfo{Key: name, Kind: "import", Source: p})
+			list = append(list, DeclInfo{Key: name, Kind: "import", Source: path})
 		}
 	}
-	p, err := parseItems(items)
+	parsed, err := parseItems(items)
 	if err != nil {
 		return nil, err
 	}
-	slices.SortFunc(p.decls, func(a, b cell.Decl) int { return cmp.Or(a.Ordinal-b.Ordinal, strings.Compare(a.Key, b.Key)) })
-	for _, d := range p.decls {
-		out = append(out, DeclInfo{Key: d.Key, Kind: d.Kind.String(), Source: d.Source})
+	slices.SortFunc(parsed.decls, func(a, b cell.Decl) int { return cmp.Or(a.Ordinal-b.Ordinal, strings.Compare(a.Key, b.Key)) })
+	for _, d := range parsed.decls {
+		list = append(list, DeclInfo{Key: d.Key, Kind: d.Kind.String(), Source: d.Source})
 	}
-	return out, nil
+	return list, nil
 }
 
 // parsedItems has the contents of a namespace's items, without the values of variables.
@@ -82,33 +82,32 @@ type parsedItems struct {
 
 // parseItems parses all items and returns ErrCorrupt for a malformed one.
 func parseItems(items Items) (parsedItems, error) {
-	p := parsedItems{imports: map[string]string{}, vars: map[string]string{}}
-	for k, b := range items {
-		prefix, name, err := item.Split(k)
+	parsed := parsedItems{imports: map[string]string{}, vars: map[string]string{}}
+	for key, b := range items {
+		prefix, name, err := item.Split(key)
 		if err != nil {
-			return p, err
+			return parsed, err
 		}
 		switch prefix {
 		case item.ImportPrefix:
-			p.imports[name], err = item.ParseImport(k, b)
+			parsed.imports[name], err = item.ParseImport(key, b)
 		case item.DeclPrefix:
 			var d item.Decl
-			d, err = item.ParseDecl(k, b)
-			p.decls = append(p.decls, cell.Decl{Key: name, Kind: cell.DeclKind(d.Kind), Ordinal: d.Ordinal, Source: d.Source})
+			d, err = item.ParseDecl(key, b)
+			parsed.decls = append(parsed.decls, cell.Decl{Key: name, Kind: cell.DeclKind(d.Kind), Ordinal: d.Ordinal, Source: d.Source})
 		case item.VarPrefix:
 			var v item.Var
-			v, err = item.ParseVar(k, b)
-			p.vars[name] = v.Type
+			v, err = item.ParseVar(key, b)
+			parsed.vars[name] = v.Type
 		case item.HeaderPrefix:
-			if k != item.EngineKey && k != item.ReceiptsKey {
-				err = fmt.Errorf("%w: key %q", ErrCorrupt, k)
-				break
+			if key != item.EngineKey && key != item.ReceiptsKey {
+				return parsed, fmt.Errorf("%w: key %q", ErrCorrupt, key)
 			}
 			_, err = EngineOf(items)
 		}
 		if err != nil {
-			return p, err
+			return parsed, err
 		}
 	}
-	return p, nil
+	return parsed, nil
 }

@@ -8,8 +8,8 @@ import (
 // name and the names that can follow it. It does not see later changes of the namespace. It is
 // not safe for concurrent use.
 type Names struct {
-	c   *cell.Compiler
-	env *cell.Env
+	compiler *cell.Compiler
+	env      *cell.Env
 }
 
 // NewNames returns the names of a namespace. It returns ErrCorrupt for malformed items.
@@ -22,17 +22,17 @@ func NewNames(items Items) (*Names, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Names{c, env}, nil
+	return &Names{compiler: c, env: env}, nil
 }
 
 // Members returns the names that can follow "path." in a cell, sorted: the allowed members of an
 // import, or the fields and methods of a variable or field ("x.f"). An unknown path has no
 // members.
-func (n *Names) Members(path string) []string { return n.c.Members(n.env, path) }
+func (n *Names) Members(path string) []string { return n.compiler.Members(n.env, path) }
 
 // Describe returns the declaration behind a path, such as "var x int" or "func f(a int) string".
 // It returns "" for an unknown path.
-func (n *Names) Describe(path string) string { return n.c.Describe(n.env, path) }
+func (n *Names) Describe(path string) string { return n.compiler.Describe(n.env, path) }
 
 // Top returns the names of the variables, declarations and imports of the namespace, in no
 // particular order.

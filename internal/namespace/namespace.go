@@ -10,6 +10,9 @@ import (
 	"farm/internal/value/arguments"
 )
 
+// This file has the data that the package's users exchange: the items of a namespace and their
+// changes, the limits, and the description and result of a run. Package live carries out a run.
+
 // Items is the durable form of a namespace. The package documentation describes keys and values.
 // Copies share the values, so nobody may change a value in place.
 type Items map[string][]byte
@@ -105,18 +108,18 @@ type Limits struct {
 
 // WithDefaults returns the limits with defaults for zero fields, reduced to the upper bounds.
 func (l Limits) WithDefaults() Limits {
-	def := func(p *int, d int) {
-		if *p <= 0 {
-			*p = d
+	setDefault := func(field *int, value int) {
+		if *field <= 0 {
+			*field = value
 		}
 	}
-	def(&l.Source, DefaultMaxSource)
-	def(&l.Variables, DefaultMaxVariables)
-	def(&l.Decls, DefaultMaxDecls)
-	def(&l.Value, DefaultMaxValue)
-	def(&l.Delta, DefaultMaxDelta)
-	def(&l.Result, DefaultMaxResult)
-	def(&l.Inputs, DefaultMaxInputs)
+	setDefault(&l.Source, DefaultMaxSource)
+	setDefault(&l.Variables, DefaultMaxVariables)
+	setDefault(&l.Decls, DefaultMaxDecls)
+	setDefault(&l.Value, DefaultMaxValue)
+	setDefault(&l.Delta, DefaultMaxDelta)
+	setDefault(&l.Result, DefaultMaxResult)
+	setDefault(&l.Inputs, DefaultMaxInputs)
 	l.Value, l.Delta = min(l.Value, MaxValueBytes), min(l.Delta, MaxDeltaBytes)
 	return l
 }
@@ -179,12 +182,12 @@ type Run struct {
 	// Strict refuses inputs with unknown fields or with arrays of another length than the
 	// parameter's type.
 	Strict bool `json:"strict,omitempty"`
-	// Fit converts the inputs for the parameters of the function: the key unit_price fills the
-	// field UnitPrice. With Last, it converts only keys, and fails the run if a field stays
-	// unfilled beside a key that fills no field.
+	// Fit adapts the inputs to the parameters of the function, so that the key unit_price fills the
+	// field UnitPrice. A fold sets it together with Last. Fit then adapts only keys, and the run
+	// fails if an input has both a key without a field and a field without a key.
 	Fit bool `json:"fit,omitempty"`
-	// Fold also encodes results whose JSON is not exact, because they become inputs of another
-	// run.
+	// Fold means that the results become inputs of a fold. So a result whose JSON is not exact is
+	// also returned as CallResult.Encoded.
 	Fold bool `json:"fold,omitempty"`
 	// Last keeps only the result of the last input.
 	Last bool `json:"last,omitempty"`
@@ -209,7 +212,8 @@ type RunResult struct {
 	// the cell has no such value or if the value cannot be encoded, as with functions and
 	// channels.
 	Value []byte `json:"value,omitempty"`
-	// Exact is the value for a client in Go, if JSON lacks something of it.
+	// Exact is the encoded value for a client in Go. It is set only if JSON lacks a part of the
+	// value.
 	Exact []byte `json:"exact,omitempty"`
 	// JSON is the value as encoding/json writes it.
 	JSON json.RawMessage `json:"json,omitempty"`
@@ -241,9 +245,9 @@ type RunResult struct {
 // other calls still run. Otherwise the first failure fails the run.
 type CallResult struct {
 	JSON json.RawMessage `json:"json,omitempty"`
-	// encoded result, if Run.Fold is set and JSON is not exact.
+	// Encoded is the encoded result, if Run.Fold is set and JSON is not exact.
 	Encoded []byte `json:"encoded,omitempty"`
-	// The result for a client in Go if JSON lacks something, unless Encoded is set.
+	// Exact is like RunResult.Exact. It is empty if Encoded is set.
 	Exact   []byte `json:"exact,omitempty"`
 	Missing string `json:"missing,omitempty"` // reason why a result has no JSON
 	Error   string `json:"error,omitempty"`

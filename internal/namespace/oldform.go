@@ -10,17 +10,19 @@ import (
 	"farm/internal/value/codec"
 )
 
-// After "const N = 8", a variable of "type Row [N]int" can still have a value with 4 elements. Set
-// takes the form of a type from the stored value, and cuts longer arrays as encoding/json does. So
-// it would silently drop half of a correct row. This file refuses such JSON.
+// A cell can change a type under a stored value. After "const N = 8", a variable of
+// "type Row [N]int" can still have a value with 4 elements. Given.Set takes the array lengths from
+// the stored value, and cuts longer arrays as encoding/json does. So it would silently drop half of
+// a correct row. This file refuses such JSON.
 
-// mayHaveOldForm reports whether a constant or alias can have changed the type of a variable.
-func mayHaveOldForm(items Items, v item.Var) bool {
-	if !hasConstantOrAlias(items) {
+// mayCutArrays reports whether the value is JSON whose arrays a conversion may cut, and a constant
+// or alias can have changed the type of the variable.
+func (g Given) mayCutArrays(items Items, variable item.Var) bool {
+	if g.Unit || g.Strict || !hasConstantOrAlias(items) {
 		return false
 	}
 	// Of a large value the items may have only the beginning, in which DeclaredTypes can fail.
-	declared, err := codec.DeclaredTypes(v.Data)
+	declared, err := codec.DeclaredTypes(variable.Data)
 	return err != nil || len(declared) > 0
 }
 
@@ -40,22 +42,23 @@ func hasConstantOrAlias(items Items) bool {
 	return false
 }
 
-// convertWhole converts JSON strictly, so that no array is cut. If that fails and the variable's
+// convertStrictly converts JSON strictly, so that no array is cut. If that fails and the variable's
 // type has changed its length, it returns an error. If it fails for another reason, it returns an
 // empty assignment, and the caller applies the usual rules.
-func (x Given) convertWhole(items Items, name string, v item.Var) (assignment, error) {
-	x.Strict = true
-	if a, err := x.convert(items, v); err == nil {
+func (g Given) convertStrictly(items Items, name string, variable item.Var) (assignment, error) {
+	g.Strict = true
+	if a, err := g.convert(items, variable); err == nil {
 		return a, nil
 	}
-	if changed := changedLength(items, name, v); changed != nil {
-		return assignment{}, fmt.Errorf("its old value no longer fits, because %w: first run the cell \"var %s %s\"", changed, name, v.Type)
+	if changed := changedLength(items, name, variable); changed != nil {
+		return assignment{}, fmt.Errorf("its old value no longer fits, because %w: first run the cell \"var %s %s\"", changed, name, variable.Type)
 	}
 	return assignment{}, nil
 }
 
-// changedLength is codec.ChangedLength for a variable. Declarations that do not compile prove no
-// change, because the caller may have passed only some of the variables.
+// changedLength returns an error if an array has another length in the variable's declared type
+// than in its stored value. It returns nil if the declarations do not compile, because the caller
+// may have passed only some of the variables.
 //
 //nolint:nilerr // see above
 func changedLength(items Items, name string, v item.Var) *codec.ChangedError {

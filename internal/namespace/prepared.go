@@ -20,103 +20,110 @@ import (
 // Beginning into its delta. The caller must check the rest with CheckItem.
 type Prepared struct {
 	Form      form.Form
-	Beginning []byte // of the item, at least up to the end of its types
+	Beginning []byte // the first bytes of the item, at least up to the end of its types
 }
 
 // ErrOtherForm is returned for a prepared item if the variable needs another form by now.
 var ErrOtherForm = errors.New("the value was made for another form of the variable")
 
 // Form returns the form in which a client can make the variable's item, so that the item equals the
-// one from Set. If x.Value is a unit in the mode Exact, Form needs only its beginning, from
-// codec.Types. Of other values it needs nothing. It leaves all errors to Set.
-func (x Given) Form(items Items, name string) form.Form {
-	if x.Engine != "" {
-		items = x.engineItems()
+// one from Set. If g.Value is a unit in the mode Exact, Form needs only its beginning, from
+// codec.Types. Of other values it needs nothing. It returns nil if Set must see the value,
+// and so leaves all errors to Set.
+func (g Given) Form(items Items, name string) form.Form {
+	if g.Engine != "" {
+		items = g.engineItems()
 	}
-	f, _ := x.form(items, name)
+	f, _ := g.formAndAssignment(items, name)
 	return f
 }
 
-// form implements Form. It also returns the assignment that belongs to the form. The data of that
-// assignment is only a static header: the beginning of a unit, which describes its type.
-func (x Given) form(items Items, name string) (form.Form, assignment) {
-	v, _, err := lookupVariable(items, name)
-	isNew, isDeclared := errors.Is(err, ErrNoVariable), x.Unit && x.Mode == gotypes.Exact
-	sharesMemory := v.Owner != "" || len(v.Shares) > 0
+// formAndAssignment implements Form. It also returns the assignment that belongs to the form. The
+// data of that assignment is only a static header: the beginning of a unit, which describes its
+// type.
+func (g Given) formAndAssignment(items Items, name string) (form.Form, assignment) {
+	variable, _, err := lookupVariable(items, name)
+	isNew := errors.Is(err, ErrNoVariable)
+	isCorrupt := err != nil && !isNew
 	switch {
-	case checkVariableName(items, name) != nil, err != nil && !isNew, sharesMemory:
+	case checkVariableName(items, name) != nil, isCorrupt, sharesMemory(variable):
 		return nil, assignment{}
-	case isNew && len(x.Example) > 0:
-		if v.Data, v.Type, err = valuejson.InferJSON(x.Example); err != nil {
+	case isNew && len(g.Example) > 0:
+		if variable.Data, variable.Type, err = valuejson.InferJSON(g.Example); err != nil {
 			return nil, assignment{}
 		}
-		return formLike(v, valuejson.ReadOptions{}, false)
-	case isNew && !isDeclared:
+		return formLike(variable, valuejson.ReadOptions{}, nothingToClear)
+	case g.isDeclared():
+		return g.declaredForm(items, name, variable, isNew)
+	case isNew:
 		return form.Inferred(), assignment{}
-	case isDeclared:
-		return x.declaredForm(items, name, v, isNew)
-	// The rules must see the value if some type has JSON methods only in its program, or if the
-	// length of an array in the type has changed.
-	case hasMarks(items), !x.Unit && !x.Strict && mayHaveOldForm(items, v) && changedLength(items, name, v) != nil:
+	// Set must see the value if some type has JSON methods only in its program, or if the length of
+	// an array in the type has changed.
+	case hasGoFormMarks(items), g.mayCutArrays(items, variable) && changedLength(items, name, variable) != nil:
 		return nil, assignment{}
 	}
-	return formLike(v, valuejson.ReadOptions{Methods: declaredMethods(items)}, !x.Unit && !gotypes.IsZero(v.Data, 0))
+	mayClearData := !g.Unit && !gotypes.IsZero(variable.Data, 0)
+	return formLike(variable, valuejson.ReadOptions{Methods: declaredMethods(items)}, mayClearData)
 }
 
-// declaredForm is form for a Go value with its declaration.
-func (x Given) declaredForm(items Items, name string, v item.Var, isNew bool) (form.Form, assignment) {
-	if isNew || !x.keepsType() {
-		own, err := x.ownTypes(items, name, x.Value)
+// nothingToClear tells form.Typed that no JSON replaces a value with data.
+const nothingToClear = false
+
+// declaredForm is formAndAssignment for a value that the client has declared with its Go type.
+func (g Given) declaredForm(items Items, name string, variable item.Var, isNew bool) (form.Form, assignment) {
+	if mayChangeType := isNew || !g.isNumberArray(); mayChangeType {
+		declared, err := g.declareClientTypes(items, name, g.Value)
 		switch {
-		case err == nil && (isNew || own.typ == v.Type):
-			return form.Typed(own.typ, own.data, false), own
-		case isNew, errors.Is(err, errMoved):
+		case err == nil && (isNew || declared.typ == variable.Type):
+			return form.Typed(declared.typ, declared.data, nothingToClear), declared
+		case isNew, errors.Is(err, errMoved): // Set may have to declare a new version of a type
 			return nil, assignment{}
 		}
 	}
-	return formLike(v, valuejson.ReadOptions{}, false)
+	return formLike(variable, valuejson.ReadOptions{}, nothingToClear)
 }
 
 // formLike returns the form for a variable that keeps its type.
-func formLike(v item.Var, opt valuejson.ReadOptions, hasData bool) (form.Form, assignment) {
-	header, err := opt.Header(v.Data)
+func formLike(variable item.Var, opt valuejson.ReadOptions, mayClearData bool) (form.Form, assignment) {
+	header, err := opt.Header(variable.Data)
 	if err != nil {
 		return nil, assignment{}
 	}
-	return form.Typed(v.Type, header, hasData), assignment{typ: v.Type, data: header}
+	return form.Typed(variable.Type, header, mayClearData), assignment{typ: variable.Type, data: header}
 }
 
-// ownTypes declares the client's types of a unit in the namespace, like withOwnType, but needs only
-// the beginning of the unit. The data of the assignment is only a static header.
-func (x Given) ownTypes(items Items, name string, unit []byte) (a assignment, err error) {
-	s, err := x.scope(items, name)
+// declareClientTypes declares the client's types of a unit in the namespace, like withClientType,
+// but needs only the beginning of the unit. The data of the assignment is only a static header.
+func (g Given) declareClientTypes(items Items, name string, unit []byte) (a assignment, err error) {
+	scope, err := g.newScope(items, name)
 	if err != nil {
 		return a, err
 	}
-	if a.data, a.typ, err = gotypes.DeclareTypes(unit, s); err != nil {
+	if a.data, a.typ, err = gotypes.DeclareTypes(unit, scope); err != nil {
 		return a, err
 	}
-	a.declared, err = s.changes()
+	a.declared, err = scope.changes()
 	return a, err
 }
 
-// prepared returns the assignment of a prepared item.
-func (x Given) prepared(items Items, name string) (assignment, error) {
-	f, a := x.form(items, name)
-	if len(f) == 0 || !bytes.Equal(f, x.Prepared.Form) {
+// assignPrepared returns the assignment of a prepared item. It computes the form again, because the
+// namespace may have changed, and checks that the item begins with the types of that form.
+func (g Given) assignPrepared(items Items, name string) (assignment, error) {
+	f, a := g.formAndAssignment(items, name)
+	if len(f) == 0 || !bytes.Equal(f, g.Prepared.Form) {
 		return a, ErrOtherForm
 	}
-	v, err := item.ParseVar(name, x.Prepared.Beginning)
-	if err == nil && bytes.Equal(f, form.Inferred()) {
-		a, err = x.ownTypes(items, name, v.Data)
+	variable, err := item.ParseVar(name, g.Prepared.Beginning)
+	if err == nil && bytes.Equal(f, form.Inferred()) { // the client has chosen the type
+		a, err = g.declareClientTypes(items, name, variable.Data)
 	}
 	if err == nil {
-		_, err = codec.Types(v.Data)
+		_, err = codec.Types(variable.Data) // fails unless the types are complete
 	}
-	if err != nil || !bytes.HasPrefix(x.Prepared.Beginning, item.Var{Type: a.typ, Data: a.data}.Encode()) {
+	if err != nil || !bytes.HasPrefix(g.Prepared.Beginning, item.Var{Type: a.typ, Data: a.data}.Encode()) {
 		return a, errors.New("the encoded value does not have the type of the variable")
 	}
-	a.data = v.Data
+	a.data = variable.Data
 	return a, nil
 }
 

@@ -16,6 +16,15 @@ import (
 	"farm/internal/value/schema"
 )
 
+// The methods of a compiled program run on a struct, the receiver, whose fields are variables of
+// the namespace. Before a call, Bind makes the namespace declare these variables and their types.
+// A binder writes the missing declarations as a cell, and the compiler checks that cell against the
+// namespace's code. The cell never runs.
+//
+// Usually the program's types replace the namespace's types of the same names. The exceptions are
+// the keepables of receiver_keep.go: interfaces and generic types that a cell has declared with
+// methods. Bind and bindFitting call bindKeeping with ever fewer keepables until it succeeds.
+
 // Bind returns the changes that declare the fields of a program's struct, its receiver, as
 // variables, as a cell with the same declarations would. It serves farm's worker. Large variables
 // need only their beginning, up to the end of their types. The program itself checks that the
@@ -23,20 +32,21 @@ import (
 // program fit it, so that cells can still call its methods.
 //
 // The declarations may be hostile, so call Bind in a process that may fail.
-func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
-	scope, err := newTypeScope(items, func(string) bool { return false })
+func Bind(items Items, receiver schema.Receiver) (schema.Binding, error) {
+	noFurtherVariables := func(string) bool { return false }
+	scope, err := newTypeScope(items, noFurtherVariables)
 	if err != nil {
 		return schema.Binding{}, err
 	}
-	keepables := findKeepable(scope, r)
-	binding, err := bindFitting(items, r, keepables)
+	keepables := findKeepable(scope, receiver)
+	binding, err := bindFitting(items, receiver, keepables)
 	isInstance := func(k keepable) bool { return k.instance != "" }
 	if err == nil || !slices.ContainsFunc(keepables, isInstance) {
 		return binding, err
 	}
 	// A cell may be unable to name an instance, for example because its generic type has a narrower
-	// constraint.
-	if plain, plainErr := bindFitting(items, r, slices.DeleteFunc(keepables, isInstance)); plainErr == nil {
+	// constraint. So try again with only the interfaces.
+	if plain, plainErr := bindFitting(items, receiver, slices.DeleteFunc(keepables, isInstance)); plainErr == nil {
 		return plain, nil
 	}
 	return binding, err
@@ -44,43 +54,43 @@ func Bind(items Items, r schema.Receiver) (schema.Binding, error) {
 
 // bindFitting is like Bind, but tries to keep the namespace's own declarations of the listed types.
 // It replaces each declaration that the values of the program do not fit.
-func bindFitting(items Items, r schema.Receiver, kept []keepable) (schema.Binding, error) {
-	binding, err := bindKeeping(items, r, kept, kept)
+func bindFitting(items Items, receiver schema.Receiver, kept []keepable) (schema.Binding, error) {
+	binding, err := bindKeeping(items, receiver, kept, kept)
 	if err == nil || len(kept) == 0 {
 		return binding, err
 	}
 	// If binding fails even without the checks, the values are not the cause.
-	if binding, err := bindKeeping(items, r, kept, nil); err != nil {
+	if binding, err := bindKeeping(items, receiver, kept, nil); err != nil {
 		return binding, err
 	}
 	misfits := func(k keepable) bool {
-		_, err := bindKeeping(items, r, kept, []keepable{k})
+		_, err := bindKeeping(items, receiver, kept, []keepable{k})
 		return err != nil
 	}
 	fitting := slices.DeleteFunc(slices.Clone(kept), misfits)
-	return bindKeeping(items, r, fitting, fitting)
+	return bindKeeping(items, receiver, fitting, fitting)
 }
 
 // bindKeeping is like Bind, but keeps the namespace's own declarations of the types in the list
-// kept. It fails if the values of the program do not fit a declaration in the list checked. A
-// keepable is a type of the program that a cell has declared as an interface or as a generic type.
-func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
+// kept. It fails if the values of the program do not fit a declaration in the list checked.
+func bindKeeping(items Items, receiver schema.Receiver, kept, checked []keepable) (_ schema.Binding, err error) {
 	b := binder{Binding: schema.Binding{Types: map[string]string{}}}
-	isOwnName := func(name string) bool {
-		return slices.ContainsFunc(slices.Concat(r.Fields, r.Types), func(d schema.Decl) bool { return d.Name == name })
+	// A new import must not take the name of a field or type of the program.
+	isProgramName := func(name string) bool {
+		return slices.ContainsFunc(slices.Concat(receiver.Fields, receiver.Types), func(d schema.Decl) bool { return d.Name == name })
 	}
-	if b.scope, err = newTypeScope(items, isOwnName); err != nil {
+	if b.scope, err = newTypeScope(items, isProgramName); err != nil {
 		return b.Binding, err
 	}
-	b.keep(r, kept)
-	if err := b.declare(r, checked); err != nil {
+	b.recordKept(receiver, kept)
+	if err := b.declare(receiver, checked); err != nil {
 		if len(b.Replaced) > 0 {
 			err = &schema.ReplacedError{Err: err, Replaced: b.Replaced}
 		}
 		return b.Binding, err
 	}
 	// These types have JSON methods only in the program, so they get a mark.
-	for _, name := range r.OwnJSON {
+	for _, name := range receiver.OwnJSON {
 		if err := b.scope.MarkGoForm(name); err != nil {
 			return b.Binding, err
 		}
@@ -89,23 +99,33 @@ func bindKeeping(items Items, r schema.Receiver, kept, checked []keepable) (_ sc
 	return b.Binding, err
 }
 
+// binder collects the declarations that a namespace lacks.
+type binder struct {
+	schema.Binding
+	scope     *typeScope
+	cellLines []string          // the lines of a cell that would declare them
+	kept      map[string]bool   // the types of the program for which the namespace keeps its own declarations
+	spellings map[string]string // the kept instances in a cell, such as Series[Point], by their names in the program
+}
+
 // declare adds the fields and the types to the scope.
-func (b *binder) declare(r schema.Receiver, checked []keepable) error {
-	for _, f := range r.Fields {
+func (b *binder) declare(receiver schema.Receiver, checked []keepable) error {
+	for _, f := range receiver.Fields {
 		if err := b.addField(f); err != nil {
 			return err
 		}
 	}
-	b.compareFields(r.Name)
-	// r.Guarded asks to refuse a call that would lose a stored field. If such a program lacks
-	// stored fields, the struct keeps its declaration, so that the namespace still knows these
-	// fields.
-	lost := slices.DeleteFunc(slices.Clone(b.Gone), func(name string) bool { return slices.Contains(r.Discards, name) })
-	if r.Guarded && len(lost) > 0 {
+	b.compareFields(receiver.Name)
+	// A guarded program asks the worker to refuse a call that would lose a stored field, unless it
+	// discards that field on purpose. The struct then keeps its old declaration, so that the
+	// namespace still knows the field.
+	lost := slices.DeleteFunc(slices.Clone(b.Gone), func(name string) bool { return slices.Contains(receiver.Discards, name) })
+	if receiver.Guarded && len(lost) > 0 {
 		b.IsPartial, b.Gone = true, lost
 	}
-	for _, t := range r.Types {
-		if b.kept[t.Name] || (b.IsPartial && t.Name == r.Name) {
+	for _, t := range receiver.Types {
+		keepsOldStruct := b.IsPartial && t.Name == receiver.Name
+		if b.kept[t.Name] || keepsOldStruct {
 			continue
 		}
 		if err := b.addType(t); err != nil {
@@ -113,24 +133,15 @@ func (b *binder) declare(r schema.Receiver, checked []keepable) error {
 		}
 	}
 	for _, k := range checked {
-		if err := b.addChecks(k); err != nil {
+		if err := b.addFitChecks(k); err != nil {
 			return err
 		}
 	}
 	return b.compile()
 }
 
-// binder collects the declarations that a namespace lacks.
-type binder struct {
-	schema.Binding
-	scope   *typeScope
-	cell    []string          // the lines of a cell that would declare them
-	kept    map[string]bool   // the types of the program for which the namespace keeps its own declarations
-	spelled map[string]string // the kept instances in a cell, such as Series[Point], by their names in the program
-}
-
-// parse returns the type of a declaration in the scope of the namespace.
-func (b *binder) parse(d schema.Decl) (source string, x ast.Expr, err error) {
+// parseType returns the type of a declaration in the scope of the namespace.
+func (b *binder) parseType(d schema.Decl) (source string, expr ast.Expr, err error) {
 	source = d.Source(func(pkg, name string) string {
 		qualified := b.scope.Imported(pkg, name)
 		if qualified == "" {
@@ -145,45 +156,51 @@ func (b *binder) parse(d schema.Decl) (source string, x ast.Expr, err error) {
 		return "", nil, fmt.Errorf("%w: %.100q", ErrBadName, d.Name)
 	}
 	source = b.respell(source)
-	x, err = parser.ParseExpr(source)
-	return source, x, err
+	expr, err = parser.ParseExpr(source)
+	return source, expr, err
 }
 
-func (b *binder) addField(f schema.Decl) error {
-	source, given, err := b.parse(f)
+// addField records the type of a field, and declares its variable unless that already has this
+// type.
+func (b *binder) addField(field schema.Decl) error {
+	source, given, err := b.parseType(field)
 	if err != nil {
 		return err
 	}
-	if b.scope.find(f.Name) != nil || b.scope.imports[f.Name] != "" {
-		return nameTaken("field", f.Name)
+	if b.scope.find(field.Name) != nil || b.scope.imports[field.Name] != "" {
+		return nameTakenError("field", field.Name)
 	}
-	stored := string(item.VarType(b.scope.items[item.VarPrefix+f.Name]))
+	stored := string(item.VarType(b.scope.items[item.VarPrefix+field.Name]))
 	if existing, err := parser.ParseExpr(stored); err == nil && sameTypeAndTags(existing, given) {
-		b.Types[f.Name] = stored
+		b.Types[field.Name] = stored
 		return nil
 	}
-	b.Types[f.Name] = source
-	b.cell = append(b.cell, "var "+f.Name+" "+source)
+	b.Types[field.Name] = source
+	b.cellLines = append(b.cellLines, "var "+field.Name+" "+source)
 	return nil
 }
 
-func (b *binder) addType(t schema.Decl) error {
-	source, given, err := b.parse(t)
+// addType declares a type of the program, unless the namespace has the same declaration.
+func (b *binder) addType(typ schema.Decl) error {
+	source, given, err := b.parseType(typ)
 	if err != nil {
 		return err
 	}
-	d := b.scope.find(t.Name)
-	if b.scope.items[item.VarPrefix+t.Name] != nil || b.scope.imports[t.Name] != "" || (d != nil && d.Kind != cell.KindType) {
-		return nameTaken("type", t.Name)
+	decl := b.scope.find(typ.Name)
+	isVariable := b.scope.items[item.VarPrefix+typ.Name] != nil
+	isImport := b.scope.imports[typ.Name] != ""
+	isFuncOrConst := decl != nil && decl.Kind != cell.KindType
+	if isVariable || isImport || isFuncOrConst {
+		return nameTakenError("type", typ.Name)
 	}
-	if d != nil {
-		existing, err := parseTypeSpec(d.Source, t.Name)
+	if decl != nil {
+		existing, err := parseTypeSpec(decl.Source, typ.Name)
 		if err != nil {
 			return err
 		}
 		// An alias or a generic type cannot be replaced.
-		if existing.Assign.IsValid() || existing.TypeParams != nil {
-			return nameTaken("type", t.Name)
+		if isAliasOrGeneric(existing) {
+			return nameTakenError("type", typ.Name)
 		}
 		if sameTypeAndTags(existing.Type, given) {
 			return nil
@@ -192,17 +209,17 @@ func (b *binder) addType(t schema.Decl) error {
 			return err
 		}
 	}
-	b.cell = append(b.cell, "type "+t.Name+" "+source)
+	b.cellLines = append(b.cellLines, "type "+typ.Name+" "+source)
 	return nil
 }
 
-func nameTaken(what, name string) error {
+func nameTakenError(what, name string) error {
 	return fmt.Errorf(`the namespace already uses the name of the %s %s for something else: rename the %[1]s, or remove %[2]s with "farm remove"`, what, name)
 }
 
 func sameTypeAndTags(a, b ast.Expr) bool {
-	tags := func(x ast.Expr) (list []string) {
-		for n := range ast.Preorder(x) {
+	tags := func(expr ast.Expr) (list []string) {
+		for n := range ast.Preorder(expr) {
 			if f, ok := n.(*ast.Field); ok && f.Tag != nil {
 				list = append(list, fieldNames(f)[0], f.Tag.Value)
 			}
@@ -212,10 +229,10 @@ func sameTypeAndTags(a, b ast.Expr) bool {
 	return typeText(a) == typeText(b) && slices.Equal(tags(a), tags(b))
 }
 
-// checkOtherVariables refuses a new form of a type that would lose data of a variable that is no
-// field.
+// checkOtherVariables refuses a new version of a type that would lose data of a variable that is
+// not a field of the receiver.
 func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) error {
-	before, now := fieldTexts(existing.Type), fieldTexts(given)
+	before, now := fieldSources(existing.Type), fieldSources(given)
 	// Keep only the fields that are gone or have changed.
 	maps.DeleteFunc(before, func(name, text string) bool { return now[name] == text })
 	if len(before) == 0 {
@@ -223,7 +240,8 @@ func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) err
 	}
 	for _, key := range slices.Sorted(maps.Keys(b.scope.items)) {
 		name, isVariable := strings.CutPrefix(key, item.VarPrefix)
-		if !isVariable || b.Types[name] != "" {
+		isField := b.Types[name] != ""
+		if !isVariable || isField {
 			continue
 		}
 		holds, err := valueUses(key, b.scope.items[key], func(typ string) bool { return typ == existing.Name.Name })
@@ -234,29 +252,33 @@ func (b *binder) checkOtherVariables(existing *ast.TypeSpec, given ast.Expr) err
 	return nil
 }
 
-// fieldTexts returns the source of each field of a struct by its name. The key "" has the word
-// "struct". For any other type, that is the only key, and it has the source of the type.
-func fieldTexts(x ast.Expr) map[string]string {
-	s, isStruct := x.(*ast.StructType)
+// typeItself is the key under which fieldSources describes the type apart from its fields.
+const typeItself = ""
+
+// fieldSources returns the source of each field of a struct by its name, and "struct" for the key
+// typeItself. For any other type, that is the only key, and it has the source of the type. So two
+// results differ if the kind of the type changes.
+func fieldSources(expr ast.Expr) map[string]string {
+	s, isStruct := expr.(*ast.StructType)
 	if !isStruct {
-		return map[string]string{"": typeText(x)}
+		return map[string]string{typeItself: typeText(expr)}
 	}
-	texts := map[string]string{"": "struct"}
+	texts := map[string]string{typeItself: "struct"}
 	for _, f := range s.Fields.List {
 		for _, name := range fieldNames(f) {
-			texts[name] = fieldText(f, name)
+			texts[name] = fieldSource(f, name)
 		}
 	}
 	return texts
 }
 
-// compareFields finds the new and the gone fields. The namespace's declaration of the struct has
-// the fields of the program that called a method last.
+// compareFields sets b.New and b.Gone. It compares the program's fields with the namespace's
+// declaration of the struct, which comes from the program that ran last.
 func (b *binder) compareFields(receiver string) {
 	var before map[string]string
 	if d := b.scope.find(receiver); d != nil {
 		if spec, err := parseTypeSpec(d.Source, receiver); err == nil {
-			before = fieldTexts(spec.Type)
+			before = fieldSources(spec.Type)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Types)) {
@@ -273,40 +295,41 @@ func (b *binder) compareFields(receiver string) {
 
 // hasData reports whether a variable exists, and is not known to be zero.
 func hasData(items Items, name string) bool {
-	u, err := LocateValue(items, name)
-	return !errors.Is(err, ErrNoVariable) && !gotypes.IsZero(u.Data, u.Root)
+	location, err := LocateValue(items, name)
+	return !errors.Is(err, ErrNoVariable) && !gotypes.IsZero(location.Data, location.Root)
 }
 
 // compile checks the collected declarations together with the code of the namespace, and stores the
 // changed types.
 func (b *binder) compile() error {
-	if len(b.cell) == 0 {
+	if len(b.cellLines) == 0 {
 		return nil
 	}
 	items := b.scope.items.Clone()
-	maps.Copy(items, b.scope.put)
+	maps.Copy(items, b.scope.changed)
 	items[item.EngineKey] = item.Engine(b.scope.engine)
-	u, err := Imports(nil).Compile(items, "", strings.Join(b.cell, "\n"))
-	if e, ok := errors.AsType[*CompileError](err); ok {
-		for i, line := range e.Msgs {
+	unit, err := Imports(nil).Compile(items, "", strings.Join(b.cellLines, "\n"))
+	if compileErr, ok := errors.AsType[*CompileError](err); ok {
+		for i, line := range compileErr.Msgs {
 			// Drop the position, which refers to a generated cell that no user sees.
-			e.Msgs[i] = strings.TrimLeft(line, "0123456789: ")
+			compileErr.Msgs[i] = strings.TrimLeft(line, "0123456789: ")
 		}
 	}
 	switch {
 	case err != nil:
 		return err
-	case len(u.Recaptured) > 0:
+	case len(unit.Recaptured) > 0:
 		return errors.New("a function in a variable uses a field whose type changes: remove that variable")
-	case len(u.Env.Vars) > DefaultMaxVariables:
-		return &LimitError{What: "variables", Limit: DefaultMaxVariables, Got: int64(len(u.Env.Vars))}
+	case len(unit.Env.Vars) > DefaultMaxVariables:
+		return &LimitError{What: "variables", Limit: DefaultMaxVariables, Got: int64(len(unit.Env.Vars))}
 	}
+	// Adopt the compiler's declarations. What remains in before has disappeared.
 	before := map[string]cell.Decl{}
 	for _, d := range b.scope.decls {
 		before[d.Key] = d
 	}
 	b.scope.decls = nil
-	for _, d := range u.Env.Decls {
+	for _, d := range unit.Env.Decls {
 		if old := before[d.Key]; old.Source != d.Source || old.Ordinal != d.Ordinal {
 			b.scope.store(d)
 		}

@@ -13,41 +13,42 @@ import (
 	"farm/internal/value/schema"
 )
 
-// A program declares its interfaces as any, and Series[float32] as a plain type Series_float32,
-// because a namespace lacks the code of their methods. But a cell may have declared these types
-// with methods of its own. Bind then keeps the cell's declarations, if the compiler confirms that
-// the values of the program fit them.
+// In a namespace, a program declares its interfaces as any, and Series[float32] as a plain type
+// Series_float32, because a namespace lacks the code of their methods. But a cell may have declared
+// these types with methods of its own. Bind then keeps the cell's declarations, if the compiler
+// confirms that the values of the program fit them.
 
 // maxKeepable is the number of types that Bind tries to keep. Each one can cost a compilation.
 const maxKeepable = 32
 
 // keepable is a type of a program that a cell has declared as an interface or as a generic type.
 type keepable struct {
-	decl     schema.Decl
-	holds    []string // for an interface: the program's types that implement it, or else their pointers
-	instance string   // for a generic type: the instance as a cell spells it, such as Series[float32]
+	decl         schema.Decl
+	implementers []string // for an interface: the program's types that implement it, or else their pointers
+	instance     string   // for a generic type: the instance as a cell spells it, such as Series[float32]
 }
 
 // findKeepable returns the types of a program that may fit the declarations of a namespace.
-func findKeepable(s *typeScope, r schema.Receiver) (list []keepable) {
-	for _, d := range r.Types {
-		if i := slices.IndexFunc(r.Interfaces, func(x schema.Interface) bool { return x.Name == d.Name }); i >= 0 {
+func findKeepable(scope *typeScope, receiver schema.Receiver) (list []keepable) {
+	for _, decl := range receiver.Types {
+		i := slices.IndexFunc(receiver.Interfaces, func(iface schema.Interface) bool { return iface.Name == decl.Name })
+		if i >= 0 {
 			// The namespace's interface must demand no method that the program's interface lacks,
 			// because a value can have a type of a library with only the program's methods.
-			methods, known := s.methodsOf(d.Name, map[string]bool{})
-			isFurther := func(method string) bool { return !slices.Contains(r.Interfaces[i].Methods, method) }
-			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isFurther) {
-				list = append(list, keepable{decl: d, holds: r.Interfaces[i].Holds})
+			methods, known := scope.methodsOf(decl.Name, map[string]bool{})
+			isLacking := func(method string) bool { return !slices.Contains(receiver.Interfaces[i].Methods, method) }
+			if known && len(methods) > 0 && !slices.ContainsFunc(methods, isLacking) {
+				list = append(list, keepable{decl: decl, implementers: receiver.Interfaces[i].Holds})
 			}
 		}
-		if instance := s.instanceFor(r, d.Name); instance != "" && s.engine == EngineVM {
-			list = append(list, keepable{decl: d, instance: instance})
+		if instance := scope.instanceFor(receiver, decl.Name); instance != "" && scope.engine == EngineVM {
+			list = append(list, keepable{decl: decl, instance: instance})
 		}
 	}
 	return list[:min(len(list), maxKeepable)]
 }
 
-// methodsOfCommonInterfaces has the interfaces of libraries that methodsOf knows.
+// methodsOfCommonInterfaces has the only method of each library interface that methodsOf knows.
 var methodsOfCommonInterfaces = map[string]string{"error": "Error", "fmt.Stringer": "String"}
 
 // methodsOf returns the names of the methods of an interface. known is false for other types, and
@@ -61,14 +62,14 @@ func (s *typeScope) methodsOf(name string, seen map[string]bool) (methods []stri
 	}
 	seen[name] = true
 	spec := s.typeSpec(name)
-	if spec == nil || spec.Assign.IsValid() || spec.TypeParams != nil {
+	if spec == nil || isAliasOrGeneric(spec) {
 		return nil, false
 	}
-	x, isInterface := spec.Type.(*ast.InterfaceType)
+	iface, isInterface := spec.Type.(*ast.InterfaceType)
 	if !isInterface {
 		return nil, false
 	}
-	for _, f := range x.Methods.List {
+	for _, f := range iface.Methods.List {
 		if f.Names != nil {
 			methods = append(methods, f.Names[0].Name)
 			continue
@@ -93,18 +94,18 @@ func (s *typeScope) typeSpec(name string) *ast.TypeSpec {
 }
 
 // instanceFor returns the spelling of a program's type in a cell, if it is an instance of a generic
-// type of the namespace. It returns "" if an earlier call has replaced the instance, because stored
-// values then have the new name.
-func (s *typeScope) instanceFor(r schema.Receiver, name string) string {
-	i := slices.IndexFunc(r.Instances, func(x schema.Instance) bool { return x.Name == name })
+// type of the namespace. It returns "" if an earlier Bind has declared the plain type in place of
+// the instance, because stored values then have the name of the plain type.
+func (s *typeScope) instanceFor(receiver schema.Receiver, name string) string {
+	i := slices.IndexFunc(receiver.Instances, func(instance schema.Instance) bool { return instance.Name == name })
 	if i < 0 || s.find(name) != nil {
 		return ""
 	}
-	generic, _, _ := strings.Cut(r.Instances[i].Stored, "[")
+	generic, _, _ := strings.Cut(receiver.Instances[i].Stored, "[")
 	if spec := s.typeSpec(generic); spec == nil || spec.TypeParams == nil || spec.Assign.IsValid() {
 		return ""
 	}
-	return ownQualifier().ReplaceAllString(r.Instances[i].Stored, "$1")
+	return ownQualifier().ReplaceAllString(receiver.Instances[i].Stored, "$1")
 }
 
 // ownQualifier matches the package before a type argument that the namespace declares. An example
@@ -113,42 +114,42 @@ var ownQualifier = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`([][,*])main\.`)
 })
 
-// keep records the declarations that stay, and describes the interfaces and generic types that do
-// not.
-func (b *binder) keep(r schema.Receiver, kept []keepable) {
-	b.kept, b.spelled = map[string]bool{}, map[string]string{}
+// recordKept records the declarations that stay. For each interface and generic type that does not
+// stay, it adds a notice for the user to b.Replaced.
+func (b *binder) recordKept(receiver schema.Receiver, kept []keepable) {
+	b.kept, b.spellings = map[string]bool{}, map[string]string{}
 	for _, k := range kept {
 		b.kept[k.decl.Name] = true
 		if k.instance != "" {
-			b.spelled[k.decl.Name] = k.instance
+			b.spellings[k.decl.Name] = k.instance
 			b.Instances = append(b.Instances, k.decl.Name)
 		}
 	}
-	for _, d := range r.Types {
-		if sentence := b.describeReplacement(r, d); sentence != "" && !b.kept[d.Name] {
+	for _, d := range receiver.Types {
+		if sentence := b.describeReplacement(receiver, d); sentence != "" && !b.kept[d.Name] {
 			b.Replaced = append(b.Replaced, sentence)
 		}
 	}
 }
 
-// describeReplacement returns the sentence for a type of the program that would take methods away
-// from cells, or "".
-func (b *binder) describeReplacement(r schema.Receiver, d schema.Decl) string {
-	if instance := b.scope.instanceFor(r, d.Name); instance != "" {
+// describeReplacement returns the notice for a type of the program whose declaration would take
+// methods away from cells. For other types it returns "".
+func (b *binder) describeReplacement(receiver schema.Receiver, d schema.Decl) string {
+	if instance := b.scope.instanceFor(receiver, d.Name); instance != "" {
 		const text = "the fields of %s get the type %s, which has no methods, because the namespace's %s cannot hold the values of the program; " +
 			"cells can declare methods for %[2]s"
-		return fmt.Sprintf(text, r.Name, d.Name, instance)
+		return fmt.Sprintf(text, receiver.Name, d.Name, instance)
 	}
 	spec := b.scope.typeSpec(d.Name)
 	if spec == nil || d.Type != "any" {
 		return ""
 	}
-	if x, isInterface := spec.Type.(*ast.InterfaceType); !isInterface || len(x.Methods.List) == 0 {
+	if iface, isInterface := spec.Type.(*ast.InterfaceType); !isInterface || len(iface.Methods.List) == 0 {
 		return ""
 	}
 	const text = "%s turns the interface %s into any, because its values may lack the methods that the namespace demands; " +
 		"cells can still call a method after a type assertion, such as x.(interface{ … })"
-	return fmt.Sprintf(text, r.Name, d.Name)
+	return fmt.Sprintf(text, receiver.Name, d.Name)
 }
 
 // identifier matches a name in a type.
@@ -158,27 +159,28 @@ var identifier = sync.OnceValue(func() *regexp.Regexp {
 
 // respell gives the kept instances in some source their spelling in a cell.
 func (b *binder) respell(source string) string {
-	if len(b.spelled) == 0 {
+	if len(b.spellings) == 0 {
 		return source
 	}
 	return identifier().ReplaceAllStringFunc(source, func(name string) string {
-		if instance := b.spelled[name]; instance != "" {
+		if instance := b.spellings[name]; instance != "" {
 			return instance
 		}
 		return name
 	})
 }
 
-// addChecks adds statements that compile only if the values of the program fit a kept declaration.
-func (b *binder) addChecks(k keepable) error {
+// addFitChecks adds statements that compile only if the values of the program fit a kept
+// declaration.
+func (b *binder) addFitChecks(k keepable) error {
 	const assignment = "_ = func(v %s) %s { return v }"
-	for _, held := range k.holds {
-		b.cell = append(b.cell, fmt.Sprintf(assignment, b.respell(held), k.decl.Name))
+	for _, held := range k.implementers {
+		b.cellLines = append(b.cellLines, fmt.Sprintf(assignment, b.respell(held), k.decl.Name))
 	}
 	if k.instance == "" {
 		return nil
 	}
-	underlying, _, err := b.parse(k.decl)
-	b.cell = append(b.cell, fmt.Sprintf(assignment, k.instance, underlying))
+	underlying, _, err := b.parseType(k.decl)
+	b.cellLines = append(b.cellLines, fmt.Sprintf(assignment, k.instance, underlying))
 	return err
 }

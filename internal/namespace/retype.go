@@ -21,61 +21,67 @@ import (
 // if nothing else uses it, because the other variables keep their bytes. Otherwise the new version
 // gets a name of its own, such as Order_2.
 
-// errMoved marks a struct that cannot grow, because cells would read a field at its old place.
+// errMoved is the errRedeclare for a field that has moved into or out of an embedded struct. The
+// struct cannot simply gain that field, because cells would still read it at its old place.
 var errMoved = fmt.Errorf("it has moved into or out of an embedded struct: %w", errRedeclare)
 
 // errOldType reports a function or constant that keeps a variable from changing its type. Its text
 // follows the name of that declaration.
 var errOldType = errors.New("depends on the old type, so remove it or change both in one cell")
 
-// retyper is a typeScope that gives a variable the present types of its program.
+// retyper is a typeScope that resolves a conflict with the client's version of a type, by replacing
+// the declaration or by choosing another name.
 type retyper struct {
 	*typeScope
 	replaceable map[string]bool // types that only this variable uses
-	avoided     map[string]bool // names of types that must keep another version
+	avoided     map[string]bool // conflicting types that others use, so that the client's version needs another name
 }
 
-// errAvoid aborts an attempt to declare the types, after a name was added to retyper.avoided.
+// errNameAvoided aborts an attempt to declare the types, after a name was added to retyper.avoided.
 // withNewType then starts again.
-var errAvoid = errors.New("the type needs another name")
+var errNameAvoided = errors.New("the type needs another name")
 
-// withNewType returns a Go value with the types of its program, where these disagree with the
-// namespace's types of the same names. oldType is empty for a new variable.
-func (x Given) withNewType(items Items, name, oldType string) (a assignment, err error) {
+// noOldType is the old type of a variable that does not exist yet.
+const noOldType = ""
+
+// withNewType returns the value with the client's types, even if these disagree with the
+// namespace's types of the same names. It returns errOldType if that could break the namespace's
+// code.
+func (g Given) withNewType(items Items, name, oldType string) (a assignment, err error) {
 	r := retyper{avoided: map[string]bool{}}
-	if r.typeScope, err = x.scope(items, name); err != nil {
+	if r.typeScope, err = g.newScope(items, name); err != nil {
 		return a, err
 	}
-	old := r.typesBehind(identifiers(oldType))
-	r.replaceable = r.onlyUsedBy(old, x.otherVariables(items, name))
+	oldTypes := r.reachableTypes(identifiers(oldType))
+	r.replaceable = r.unsharedTypes(oldTypes, g.otherVariables(items, name))
 	for {
-		a.data, a.typ, err = x.Mode.Declare(x.Value, r)
-		if !errors.Is(err, errAvoid) { // each round avoids a further declaration, so the loop ends
+		a.data, a.typ, err = g.Mode.Declare(g.Value, r)
+		if !errors.Is(err, errNameAvoided) { // each round avoids a further declaration, so the loop ends
 			break
 		}
-		if r.typeScope, err = x.scope(items, name); err != nil {
+		if r.typeScope, err = g.newScope(items, name); err != nil {
 			return a, err
 		}
 	}
 	if err != nil {
 		return a, err
 	}
-	// Reduce old to the types that the variable no longer needs. No function or constant may use
-	// them.
-	present := r.typesBehind(identifiers(a.typ))
-	maps.DeleteFunc(old, func(typ string, _ bool) bool { return present[typ] })
-	isOutdated := func(typ string) bool { return old[typ] || r.avoided[typ] }
-	for _, d := range r.decls {
-		if d.Kind == cell.KindType {
+	newTypes := r.reachableTypes(identifiers(a.typ))
+	dropped := maps.Clone(oldTypes) // the types that the variable no longer needs
+	maps.DeleteFunc(dropped, func(typ string, _ bool) bool { return newTypes[typ] })
+	// No function or constant may use the variable, or a type that the variable has left.
+	isOutdated := func(typ string) bool { return dropped[typ] || r.avoided[typ] }
+	for _, decl := range r.decls {
+		if decl.Kind == cell.KindType {
 			continue
 		}
-		words := identifiers(d.Source)
-		usesVariable := oldType != "" && slices.Contains(words, name)
-		if usesVariable || slices.ContainsFunc(slices.Collect(maps.Keys(r.typesBehind(words))), isOutdated) {
-			return a, fmt.Errorf("%s %w", d.Key, errOldType)
+		words := identifiers(decl.Source)
+		usesVariable := oldType != noOldType && slices.Contains(words, name)
+		if usesVariable || slices.ContainsFunc(slices.Collect(maps.Keys(r.reachableTypes(words))), isOutdated) {
+			return a, fmt.Errorf("%s %w", decl.Key, errOldType)
 		}
 	}
-	for _, typ := range slices.Sorted(maps.Keys(old)) {
+	for _, typ := range slices.Sorted(maps.Keys(dropped)) {
 		if r.replaceable[typ] {
 			a.removed = append(a.removed, item.DeclPrefix+typ)
 		}
@@ -85,22 +91,22 @@ func (x Given) withNewType(items Items, name, oldType string) (a assignment, err
 }
 
 // otherVariables returns the items of all variables but one. A large variable can lack its data.
-func (x Given) otherVariables(items Items, name string) Items {
+func (g Given) otherVariables(items Items, name string) Items {
 	all := Items{}
-	if x.Variables != nil {
-		all = x.Variables()
+	if g.Variables != nil {
+		all = g.Variables()
 	}
 	maps.Copy(all, items)
 	maps.DeleteFunc(all, func(key string, _ []byte) bool { return !IsVariable(key) || key == item.VarPrefix+name })
 	return all
 }
 
-// onlyUsedBy returns the types of a variable that no other variable or declaration uses. It returns
-// nil if it cannot tell which types some variable holds.
-func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]bool {
+// unsharedTypes returns the candidates that neither the other variables nor other declarations use.
+// It returns nil if it cannot tell which types some variable holds.
+func (s *typeScope) unsharedTypes(candidates map[string]bool, others Items) map[string]bool {
 	var used []string
 	for _, d := range s.decls {
-		if !own[d.Key] {
+		if !candidates[d.Key] {
 			used = append(used, identifiers(d.Source)...)
 		}
 	}
@@ -114,25 +120,25 @@ func (s *typeScope) onlyUsedBy(own map[string]bool, others Items) map[string]boo
 			owner := others[item.VarPrefix+v.Owner]
 			data = owner[len(VariableHead(owner)):]
 		}
-		held, err := codec.DeclaredTypes(data)
+		held, err := codec.DeclaredTypes(data) // fails for a large variable without its data
 		if err != nil && s.mayHoldAnyType(v.Type) {
 			return nil
 		}
 		used = append(append(used, held...), identifiers(v.Type)...)
 	}
-	only, shared := maps.Clone(own), s.typesBehind(used)
-	maps.DeleteFunc(only, func(typ string, _ bool) bool { return shared[typ] })
-	return only
+	unshared, shared := maps.Clone(candidates), s.reachableTypes(used)
+	maps.DeleteFunc(unshared, func(typ string, _ bool) bool { return shared[typ] })
+	return unshared
 }
 
 // mayHoldAnyType reports whether the values of a type can have interfaces or functions, whose
 // content only their data shows.
 func (s *typeScope) mayHoldAnyType(typ string) bool {
 	source := typ
-	for name := range s.typesBehind(identifiers(typ)) {
+	for name := range s.reachableTypes(identifiers(typ)) {
 		source += "\n" + s.find(name).Source
 	}
-	isOpen := func(word string) bool {
+	mayHideType := func(word string) bool {
 		switch word {
 		case "any", "error", "interface", "func":
 			return true
@@ -140,21 +146,21 @@ func (s *typeScope) mayHoldAnyType(typ string) bool {
 		// A type of any package but time may contain an interface.
 		return s.imports[word] != "" && s.imports[word] != "time"
 	}
-	return slices.ContainsFunc(identifiers(source), isOpen)
+	return slices.ContainsFunc(identifiers(source), mayHideType)
 }
 
-// typesBehind returns the declared types among some words, and the types that their declarations
+// reachableTypes returns the declared types among some words, and the types that their declarations
 // mention.
-func (s *typeScope) typesBehind(words []string) map[string]bool {
-	found := map[string]bool{}
+func (s *typeScope) reachableTypes(words []string) map[string]bool {
+	reached := map[string]bool{}
 	words = slices.Compact(slices.Sorted(slices.Values(words)))
-	for i := 0; i < len(words); i++ {
-		if d := s.find(words[i]); d != nil && d.Kind == cell.KindType && !found[words[i]] {
-			found[words[i]] = true
+	for i := 0; i < len(words); i++ { // words is the queue of the search, and grows
+		if d := s.find(words[i]); d != nil && d.Kind == cell.KindType && !reached[words[i]] {
+			reached[words[i]] = true
 			words = append(words, identifiers(d.Source)...)
 		}
 	}
-	return found
+	return reached
 }
 
 // identifiers returns the names and keywords in some source.
@@ -171,7 +177,7 @@ func identifiers(source string) (words []string) {
 	}
 }
 
-// Name implements gotypes.TypeScope.
+// Name implements gotypes.TypeScope. It numbers a name that must be avoided, as in Order_2.
 func (r retyper) Name(name string) string {
 	free := r.typeScope.Name(name)
 	for version := 2; r.avoided[free]; version++ {
@@ -180,15 +186,16 @@ func (r retyper) Name(name string) string {
 	return free
 }
 
-// Declare implements gotypes.TypeScope.
+// Declare implements gotypes.TypeScope. It replaces a conflicting declaration, unless others use
+// it.
 func (r retyper) Declare(name, underlying string) error {
-	switch err := r.typeScope.Declare(name, underlying); {
-	case !errors.Is(err, errRedeclare), r.avoided[name]:
+	err := r.typeScope.Declare(name, underlying)
+	if !errors.Is(err, errRedeclare) || r.avoided[name] {
 		return err
-	// Others use the existing type, so the new version needs another name.
-	case !r.replaceable[name]:
+	}
+	if !r.replaceable[name] {
 		r.avoided[name] = true
-		return errAvoid
+		return errNameAvoided
 	}
 	d := r.find(name)
 	d.Source = "type " + name + " " + underlying
@@ -199,20 +206,20 @@ func (r retyper) Declare(name, underlying string) error {
 // movedField returns a field that has moved into or out of an embedded struct between two versions
 // of a type, or "".
 func (s *typeScope) movedField(existing, given ast.Expr) string {
-	before, now := fieldTexts(existing), fieldTexts(given)
-	asGiven := func(typ string) ast.Expr {
-		if x := s.given[typ]; x != nil {
+	before, now := fieldSources(existing), fieldSources(given)
+	clientUnderlying := func(typ string) ast.Expr {
+		if x := s.clientTypes[typ]; x != nil {
 			return x
 		}
 		return s.underlying(typ)
 	}
-	promoted := promotedNames(given, asGiven, map[string]bool{})
-	for _, name := range promoted {
+	promoted := promotedNames(given, clientUnderlying, map[string]bool{})
+	for _, name := range promoted { // fields that have moved into an embedded struct
 		if before[name] != "" && now[name] == "" {
 			return name
 		}
 	}
-	for _, name := range promotedNames(existing, s.underlying, map[string]bool{}) {
+	for _, name := range promotedNames(existing, s.underlying, map[string]bool{}) { // and out of one
 		if before[name] == "" && now[name] != "" && !slices.Contains(promoted, name) {
 			return name
 		}

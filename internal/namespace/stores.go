@@ -20,7 +20,7 @@ func NeedsStores(items Items, src string, forCheckpoints bool) bool {
 			imports[alias], _ = item.ParseImport(key, b)
 		}
 	}
-	return nsimport.NeedsStores(src, imports, func(yield func(string) bool) {
+	declarations := func(yield func(string) bool) {
 		for key, b := range items {
 			if !strings.HasPrefix(key, item.DeclPrefix) {
 				continue
@@ -29,5 +29,6 @@ func NeedsStores(items Items, src string, forCheckpoints bool) bool {
 				return
 			}
 		}
-	}, forCheckpoints)
+	}
+	return nsimport.NeedsStores(src, imports, declarations, forCheckpoints)
 }

@@ -16,14 +16,21 @@ import (
 // type again.
 
 // obstacleToField returns the reason why a new field of a struct could break a function, or "".
-func (s *typeScope) obstacleToField(spec *ast.TypeSpec, f *ast.Field) string {
-	if !slices.ContainsFunc(s.decls, func(d cell.Decl) bool { return d.Kind == cell.KindFunc || d.Kind == cell.KindMethod }) {
+func (s *typeScope) obstacleToField(spec *ast.TypeSpec, field *ast.Field) string {
+	isFunction := func(d cell.Decl) bool { return d.Kind == cell.KindFunc || d.Kind == cell.KindMethod }
+	if !slices.ContainsFunc(s.decls, isFunction) {
 		return ""
 	}
-	if f.Names == nil {
+	if field.Names == nil {
 		return "an embedded field can change the meaning of functions"
 	}
-	g := growth{name: spec.Name.Name, field: f.Names[0].Name, fields: namesInStruct(spec.Type.(*ast.StructType)), specs: map[string]ast.Expr{}}
+	oldStruct := spec.Type.(*ast.StructType)
+	facts := growthFacts{
+		structName:    spec.Name.Name,
+		newField:      field.Names[0].Name,
+		oldFields:     namesInStruct(oldStruct),
+		declaredTypes: map[string]ast.Expr{},
+	}
 	var source strings.Builder
 	for _, d := range s.decls {
 		source.WriteString(d.Source + "\n")
@@ -33,61 +40,62 @@ func (s *typeScope) obstacleToField(spec *ast.TypeSpec, f *ast.Field) string {
 		return "the node cannot read the namespace's functions"
 	}
 	for n := range ast.Preorder(file) {
-		g.visit(n)
+		facts.visit(n)
 	}
 	switch {
 	// A conversion between two types with the same fields would no longer compile.
-	case g.structs > 1 || g.isRenamed:
+	case facts.sameFieldStructs > 1 || facts.hasDerivedType:
 		return "another type has the same fields"
-	case g.hasUnkeyed:
+	case facts.hasUnkeyed:
 		return "a function may create it without field names"
-	case s.find(g.name+"."+g.field) != nil, g.embeds && g.usesField:
+	case s.find(facts.structName+"."+facts.newField) != nil, facts.hasEmbedding && facts.mentionsNewField:
 		return "a method or another field has that name"
 	// The new field could end the comparability of the struct, unless a slice or map has ended it
 	// before.
-	case g.mayCompare && !g.isComparable(f.Type) && !slices.ContainsFunc(spec.Type.(*ast.StructType).Fields.List, isSliceOrMap):
+	case facts.mayCompare && !facts.isComparable(field.Type) && !slices.ContainsFunc(oldStruct.Fields.List, isSliceOrMap):
 		return "a function may compare its values"
 	}
 	return ""
 }
 
-// growth collects the facts about a namespace's code that matter for a new field.
-type growth struct {
-	name, field string
-	fields      []string            // names of the struct's present fields
-	specs       map[string]ast.Expr // the declared types; nil for a name that several scopes declare
+// growthFacts collects the facts about a namespace's code that matter for a new field.
+type growthFacts struct {
+	structName, newField string
+	oldFields            []string            // names of the struct's present fields
+	declaredTypes        map[string]ast.Expr // by name; nil for a name that several scopes declare
 
-	structs    int  // number of struct types with these fields
-	isRenamed  bool // another type is declared as this one
-	hasUnkeyed bool // a literal without field names may have this type
-	embeds     bool // some struct has an embedded field
-	usesField  bool // the code mentions the new name
-	mayCompare bool // the code may need the struct to be comparable
+	sameFieldStructs int  // number of struct types with the old fields, including this struct
+	hasDerivedType   bool // the code has "type Other T" for this struct T
+	hasUnkeyed       bool // a literal without field names may have this type
+	hasEmbedding     bool // some struct has an embedded field
+	mentionsNewField bool // the code mentions the new name
+	mayCompare       bool // the code may need the struct to be comparable
 }
 
-func (g *growth) visit(n ast.Node) {
+// visit adds the facts that one node of the syntax shows.
+func (g *growthFacts) visit(n ast.Node) {
 	switch n := n.(type) {
 	case *ast.TypeSpec:
-		g.isRenamed = g.isRenamed || types.ExprString(ast.Unparen(n.Type)) == g.name
-		_, isRepeated := g.specs[n.Name.Name]
-		g.specs[n.Name.Name] = n.Type
+		g.hasDerivedType = g.hasDerivedType || types.ExprString(ast.Unparen(n.Type)) == g.structName
+		_, isRepeated := g.declaredTypes[n.Name.Name]
+		g.declaredTypes[n.Name.Name] = n.Type
 		if isRepeated {
-			g.specs[n.Name.Name] = nil
+			g.declaredTypes[n.Name.Name] = nil
 		}
 	case *ast.StructType:
-		if slices.Equal(namesInStruct(n), g.fields) {
-			g.structs++
+		if slices.Equal(namesInStruct(n), g.oldFields) {
+			g.sameFieldStructs++
 		}
-		g.embeds = g.embeds || slices.ContainsFunc(n.Fields.List, func(f *ast.Field) bool { return f.Names == nil })
+		g.hasEmbedding = g.hasEmbedding || slices.ContainsFunc(n.Fields.List, func(f *ast.Field) bool { return f.Names == nil })
 	case *ast.CompositeLit:
-		if len(n.Elts) > 0 && len(n.Elts) == len(g.fields) {
+		if len(n.Elts) > 0 && len(n.Elts) == len(g.oldFields) {
 			_, isKeyed := n.Elts[0].(*ast.KeyValueExpr)
 			// A literal inside another one can omit its type.
-			mayHaveType := n.Type == nil || types.ExprString(n.Type) == g.name
+			mayHaveType := n.Type == nil || types.ExprString(n.Type) == g.structName
 			g.hasUnkeyed = g.hasUnkeyed || (mayHaveType && !isKeyed)
 		}
 	case *ast.Ident:
-		g.usesField = g.usesField || n.Name == g.field
+		g.mentionsNewField = g.mentionsNewField || n.Name == g.newField
 	}
 	g.mayCompare = g.mayCompare || mayCompareStructs(n)
 }
@@ -100,12 +108,12 @@ func mayCompareStructs(n ast.Node) bool {
 	case *ast.SelectorExpr:
 		return slices.Contains(comparingFunctions, n.Sel.Name)
 	case *ast.BinaryExpr:
-		return (n.Op == token.EQL || n.Op == token.NEQ) && !isConstant(n.X) && !isConstant(n.Y)
+		return (n.Op == token.EQL || n.Op == token.NEQ) && !isLiteralOrNil(n.X) && !isLiteralOrNil(n.Y)
 	case *ast.SwitchStmt:
 		return n.Tag != nil
 	case *ast.MapType:
 		key := types.ExprString(n.Key)
-		return key != "string" && key != "int"
+		return key != "string" && key != "int" // any other key may contain the struct
 	}
 	return false
 }
@@ -114,15 +122,15 @@ func mayCompareStructs(n ast.Node) bool {
 var comparingFunctions = []string{"Collect", "Compact", "Comparable", "Contains", "Equal", "Index", "Make", "Or", "WriteComparable"}
 
 // isComparable reports whether a type is certainly comparable.
-func (g *growth) isComparable(x ast.Expr) bool {
-	if name, ok := x.(*ast.Ident); ok && g.specs[name.Name] != nil {
-		x = g.specs[name.Name]
+func (g *growthFacts) isComparable(x ast.Expr) bool {
+	if name, ok := x.(*ast.Ident); ok && g.declaredTypes[name.Name] != nil {
+		x = g.declaredTypes[name.Name]
 	}
 	text := types.ExprString(x)
 	return types.Universe.Lookup(text) != nil || strings.HasPrefix(text, "*") || text == "time.Time" || text == "time.Duration"
 }
 
-func isConstant(x ast.Expr) bool {
+func isLiteralOrNil(x ast.Expr) bool {
 	_, isLiteral := x.(*ast.BasicLit)
 	name, isName := x.(*ast.Ident)
 	return isLiteral || (isName && name.Name == "nil")

@@ -21,25 +21,26 @@ import (
 	"farm/internal/value/gotypes"
 )
 
-// errRedeclare is the remedy if a type of a client disagrees with the namespace's type of the same
-// name.
+// errRedeclare means that a type of a client disagrees with the namespace's type of the same name.
+// Its text is the remedy, and ends the message of the error that wraps it.
 var errRedeclare = errors.New("declare the type again in a cell")
 
 // typeScope declares the types of a client in a namespace. It implements gotypes.TypeScope. A node
-// runs it, so it only parses declarations, and never compiles them.
+// runs it, so it only parses declarations, and never compiles them. It collects the new and
+// changed items, which changes returns at the end.
 type typeScope struct {
 	parsedItems
-	items       Items
-	engine      string
-	hasEngine   bool                   // the engine is final
-	hasVariable func(name string) bool // reports whether the namespace has a variable that items lacks
-	put         Items
-	given       map[string]ast.Expr // the types that Declare has received, unless the namespace had the same source
+	items         Items
+	engine        string
+	isEngineFinal bool
+	hasVariable   func(name string) bool // reports whether the namespace has a variable that items lacks
+	changed       Items                  // the new and changed items
+	clientTypes   map[string]ast.Expr    // the types that Declare has received, unless the namespace had the same source
 }
 
 func newTypeScope(items Items, hasVariable func(string) bool) (s *typeScope, err error) {
-	s = &typeScope{items: items, hasVariable: hasVariable, put: Items{}, given: map[string]ast.Expr{}}
-	if s.engine, s.hasEngine, err = engineOf(items); err != nil {
+	s = &typeScope{items: items, hasVariable: hasVariable, changed: Items{}, clientTypes: map[string]ast.Expr{}}
+	if s.engine, s.isEngineFinal, err = engineOf(items); err != nil {
 		return nil, err
 	}
 	code := maps.Clone(items)
@@ -50,16 +51,16 @@ func newTypeScope(items Items, hasVariable func(string) bool) (s *typeScope, err
 
 // changes returns the new and changed items.
 func (s *typeScope) changes() (Items, error) {
-	if len(s.put) == 0 {
+	if len(s.changed) == 0 {
 		return nil, nil
 	}
 	if len(s.decls) > DefaultMaxDecls {
 		return nil, &LimitError{What: "declarations", Limit: DefaultMaxDecls, Got: int64(len(s.decls))}
 	}
-	if !s.hasEngine { // a namespace with code but without this item would belong to yaegi
-		s.put[item.EngineKey] = item.Engine(s.engine)
+	if !s.isEngineFinal { // a namespace with code but without this item would belong to yaegi
+		s.changed[item.EngineKey] = item.Engine(s.engine)
 	}
-	return s.put, nil
+	return s.changed, nil
 }
 
 // find returns the declaration of a name, or nil.
@@ -72,12 +73,14 @@ func (s *typeScope) find(name string) *cell.Decl {
 	return nil
 }
 
+// isTaken reports whether a variable, an import, a declaration or Go itself uses a name.
 func (s *typeScope) isTaken(name string) bool {
 	isVariable := s.items[item.VarPrefix+name] != nil || s.hasVariable(name)
 	return isVariable || s.imports[name] != "" || s.find(name) != nil || types.Universe.Lookup(name) != nil
 }
 
-// Imported implements gotypes.TypeScope. It adds the import if the namespace lacks it.
+// Imported implements gotypes.TypeScope. It returns the qualified name of a library's type, or ""
+// if cells cannot import the package. It adds the import if the namespace lacks it.
 func (s *typeScope) Imported(pkg, name string) string {
 	needsVM := slices.Contains(packages.Gonum, pkg) || slices.Contains(packages.VMOnly, pkg)
 	allowed := slices.Contains(packages.Allowed, pkg)
@@ -96,7 +99,8 @@ func (s *typeScope) Imported(pkg, name string) string {
 	for s.isTaken(local) {
 		local += "Package"
 	}
-	s.imports[local], s.put[item.ImportPrefix+local] = pkg, item.Import(pkg)
+	s.imports[local] = pkg
+	s.changed[item.ImportPrefix+local] = item.Import(pkg)
 	return local + "." + name
 }
 
@@ -130,23 +134,24 @@ func (s *typeScope) Name(name string) string {
 	return name
 }
 
-// Declare implements gotypes.TypeScope. An existing struct can have further fields. It gains the
-// missing fields unless that could break a function.
+// Declare implements gotypes.TypeScope. It declares a new type, or compares the existing type with
+// the client's. An existing struct may have fields that the client's lacks. It gains the fields
+// that only the client's has, unless that could break a function.
 func (s *typeScope) Declare(name, underlying string) error {
 	source := "type " + name + " " + underlying
-	d := s.find(name)
-	if d != nil && d.Source == source {
+	decl := s.find(name)
+	if decl != nil && decl.Source == source {
 		return nil
 	}
 	given, err := parseTypeSpec(source, name)
 	if err != nil {
 		return err
 	}
-	s.given[name] = given.Type
-	if d == nil {
+	s.clientTypes[name] = given.Type
+	if decl == nil {
 		return s.add(name, cell.KindType, source)
 	}
-	existing, err := parseTypeSpec(d.Source, name)
+	existing, err := parseTypeSpec(decl.Source, name)
 	if err != nil {
 		return err
 	}
@@ -167,12 +172,12 @@ func (s *typeScope) Declare(name, underlying string) error {
 	}
 	// Insert the missing fields before the closing brace of the existing source.
 	end := offsetOf(existing.Type.End()) - len("}")
-	grown := strings.TrimSpace(d.Source[:end])
+	grown := strings.TrimSpace(decl.Source[:end])
 	for _, f := range missing {
 		grown += "\n\t" + source[offsetOf(f.Pos()):offsetOf(f.End())]
 	}
-	d.Source = grown + "\n" + d.Source[end:]
-	s.store(d)
+	decl.Source = grown + "\n" + decl.Source[end:]
+	s.store(decl)
 	return nil
 }
 
@@ -187,6 +192,7 @@ func (s *typeScope) MarkGoForm(name string) error {
 	return s.add(name, cell.KindConst, "const "+name+" = true")
 }
 
+// add appends a new declaration.
 func (s *typeScope) add(name string, kind cell.DeclKind, source string) error {
 	if err := checkVariableName(nil, name); err != nil { // checks only the name itself
 		return err
@@ -200,13 +206,16 @@ func (s *typeScope) add(name string, kind cell.DeclKind, source string) error {
 	return nil
 }
 
+// store records the item of a new or changed declaration.
 func (s *typeScope) store(d *cell.Decl) {
-	s.put[item.DeclPrefix+d.Key] = item.Decl{Ordinal: d.Ordinal, Kind: byte(d.Kind), Source: d.Source}.Encode()
+	s.changed[item.DeclPrefix+d.Key] = item.Decl{Ordinal: d.Ordinal, Kind: byte(d.Kind), Source: d.Source}.Encode()
 }
 
+// packageClause turns declarations into a file that the parser accepts.
 const packageClause = "package main;"
 
-// offsetOf returns the offset in the source for a position in a result of parseTypeSpec.
+// offsetOf returns the offset in the source for a position in a result of parseTypeSpec. Positions
+// begin at 1.
 func offsetOf(pos token.Pos) int { return int(pos) - 1 - len(packageClause) }
 
 // parseTypeSpec returns the part of a declaration that declares a name.
@@ -226,36 +235,41 @@ func parseTypeSpec(source, name string) (*ast.TypeSpec, error) {
 	return nil, fmt.Errorf("%s is not a type", name)
 }
 
+func isAliasOrGeneric(spec *ast.TypeSpec) bool {
+	return spec.Assign.IsValid() || spec.TypeParams != nil
+}
+
 // missingFields returns the fields that an existing type lacks. It returns an error for any other
-// difference, except further fields and tags.
+// difference, except for tags, and for fields that only the existing type has.
 func missingFields(existing, given *ast.TypeSpec) (missing []*ast.Field, err error) {
 	differs := func(what string, is, want ast.Expr) error {
 		return fmt.Errorf("%s is %s in the namespace, not %s: %w", what, types.ExprString(is), types.ExprString(want), errRedeclare)
 	}
 	name := given.Name.Name
-	if existing.Assign.IsValid() || existing.TypeParams != nil {
+	if isAliasOrGeneric(existing) {
 		return nil, fmt.Errorf("the namespace's type %s is an alias or generic: %w", name, errRedeclare)
 	}
-	old, wasStruct := existing.Type.(*ast.StructType)
-	now, isStruct := given.Type.(*ast.StructType)
+	oldStruct, wasStruct := existing.Type.(*ast.StructType)
+	givenStruct, isStruct := given.Type.(*ast.StructType)
 	if !wasStruct || !isStruct {
 		if typeText(existing.Type) != typeText(given.Type) {
 			return nil, differs("type "+name, existing.Type, given.Type)
 		}
 		return nil, nil
 	}
-	for _, f := range now.Fields.List {
-		field := fieldNames(f)[0]
-		i := slices.IndexFunc(old.Fields.List, func(g *ast.Field) bool { return slices.Contains(fieldNames(g), field) })
+	for _, givenField := range givenStruct.Fields.List {
+		fieldName := fieldNames(givenField)[0]
+		i := slices.IndexFunc(oldStruct.Fields.List, func(oldField *ast.Field) bool { return slices.Contains(fieldNames(oldField), fieldName) })
 		if i < 0 {
-			missing = append(missing, f)
-		} else if g := old.Fields.List[i]; fieldText(g, field) != fieldText(f, field) {
-			return nil, differs("the field "+name+"."+field, g.Type, f.Type)
+			missing = append(missing, givenField)
+		} else if oldField := oldStruct.Fields.List[i]; fieldSource(oldField, fieldName) != fieldSource(givenField, fieldName) {
+			return nil, differs("the field "+name+"."+fieldName, oldField.Type, givenField.Type)
 		}
 	}
 	return missing, nil
 }
 
+// fieldNames returns the names that a line of a struct declares. There is at least one.
 func fieldNames(f *ast.Field) (names []string) {
 	for _, n := range f.Names {
 		names = append(names, n.Name)
@@ -267,7 +281,8 @@ func fieldNames(f *ast.Field) (names []string) {
 	return names
 }
 
-func fieldText(f *ast.Field, name string) string {
+// fieldSource returns the declaration of one of these names, without its tag.
+func fieldSource(f *ast.Field, name string) string {
 	if f.Names == nil {
 		return typeText(f.Type)
 	}
@@ -290,7 +305,7 @@ func typeText(x ast.Expr) string {
 		var fields []string
 		for _, f := range x.Fields.List {
 			for _, name := range fieldNames(f) {
-				fields = append(fields, fieldText(f, name))
+				fields = append(fields, fieldSource(f, name))
 			}
 		}
 		return "struct{" + strings.Join(fields, "; ") + "}"
@@ -299,4 +314,5 @@ func typeText(x ast.Expr) string {
 	return cmp.Or(aliasedTypes[text], text)
 }
 
+// aliasedTypes has the types behind the predeclared aliases.
 var aliasedTypes = map[string]string{"byte": "uint8", "rune": "int32", "any": "interface{}"}

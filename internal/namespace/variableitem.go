@@ -6,17 +6,23 @@ import (
 	"farm/internal/namespace/internal/item"
 )
 
+// These functions inspect the item of a variable. The package documentation explains heads, units
+// and owners.
+
 // UnsharedHead returns the bytes of a variable's item before its data. All values of the same type
-// that share no memory have this header, so a change made by SetJSON stays valid as long as the
-// header is the same. It returns nil if the variable shares memory or if the bytes are not a
+// that share no memory have this head, so a change made by SetJSON stays valid as long as the
+// head is the same. It returns nil if the variable shares memory or if the bytes are not a
 // variable's item.
 func UnsharedHead(variable []byte) []byte {
 	v, err := item.ParseVar("", variable)
-	if err != nil || v.Owner != "" || len(v.Shares) > 0 {
+	if err != nil || sharesMemory(v) {
 		return nil
 	}
 	return variable[:len(variable)-len(v.Data)]
 }
+
+// sharesMemory reports whether a variable is in one unit with others, as their owner or not.
+func sharesMemory(v item.Var) bool { return v.Owner != "" || len(v.Shares) > 0 }
 
 // HoldsFunctions reports whether the value of a variable contains functions. The namespace keeps
 // the declarations that these functions need.
@@ -25,7 +31,8 @@ func HoldsFunctions(variable []byte) bool { return item.HoldsFuncs(variable) }
 // IsVariable reports whether key is the key of a variable.
 func IsVariable(key string) bool { return strings.HasPrefix(key, item.VarPrefix) }
 
-// KeysOfName returns the keys of all items that would claim the same name as the item with a key.
+// KeysOfName returns the keys of the declaration, the import and the variable that would have the
+// name in a key. For "v/x", these are "d/x", "i/x" and "v/x".
 func KeysOfName(key string) []string {
 	_, name, _ := strings.Cut(key, "/")
 	return []string{item.DeclPrefix + name, item.ImportPrefix + name, item.VarPrefix + name}

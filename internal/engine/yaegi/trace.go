@@ -2,7 +2,6 @@ package yaegi
 
 import (
 	"io"
-	"io/fs"
 	"regexp"
 	"sync"
 )
@@ -14,9 +13,9 @@ const maxTraceLines = 20
 // interpreter writes one line about the frame. traceWriter keeps the positions in these lines and
 // forwards all other output.
 type traceWriter struct {
-	mu    sync.Mutex
-	out   io.Writer
-	lines []string
+	mu     sync.Mutex
+	out    io.Writer
+	frames []string // positions, innermost first
 }
 
 // frameLine matches such a line. Frames of code without a file have only a line number.
@@ -26,8 +25,8 @@ func (t *traceWriter) Write(p []byte) (int, error) {
 	if m := frameLine.FindSubmatch(p); m != nil {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if len(t.lines) < maxTraceLines {
-			t.lines = append(t.lines, string(m[1]))
+		if len(t.frames) < maxTraceLines {
+			t.frames = append(t.frames, string(m[1]))
 		}
 		return len(p), nil
 	}
@@ -37,18 +36,11 @@ func (t *traceWriter) Write(p []byte) (int, error) {
 func (t *traceWriter) reset() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.lines = t.lines[:0]
+	t.frames = t.frames[:0]
 }
 
 func (t *traceWriter) positions() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return append([]string(nil), t.lines...)
-}
-
-// emptyFS prevents the interpreter from searching for source packages on disk.
-type emptyFS struct{}
-
-func (emptyFS) Open(name string) (fs.File, error) {
-	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+	return append([]string(nil), t.frames...)
 }

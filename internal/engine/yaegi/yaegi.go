@@ -12,6 +12,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"io"
+	"io/fs"
 	"maps"
 	"path"
 	"reflect"
@@ -37,7 +38,7 @@ type InterpreterOptions struct {
 // Engine is one interpreter. Its methods are not safe for concurrent use.
 type Engine struct {
 	interp *interp.Interpreter
-	calls  map[string]*interp.Program
+	calls  map[string]*interp.Program // the prepared calls, by the name of the function
 	loads  int
 	trace  *traceWriter
 }
@@ -58,87 +59,103 @@ func (e *CellPanicError) Error() string { return fmt.Sprint("panic: ", e.Value) 
 
 // New returns an engine that has loaded nothing.
 func New(opt InterpreterOptions) (*Engine, error) {
-	t := &traceWriter{out: opt.Stderr}
-	i := interp.New(interp.Options{
-		Stdin: strings.NewReader(""), Stdout: opt.Stdout, Stderr: t,
+	trace := &traceWriter{out: opt.Stderr}
+	interpreter := interp.New(interp.Options{
+		Stdin: strings.NewReader(""), Stdout: opt.Stdout, Stderr: trace,
 		Args: []string{"cell"}, Env: []string{}, GoPath: "/nonexistent",
 		SourcecodeFilesystem: emptyFS{},
 	})
-	if err := i.Use(nativeSymbols(opt)); err != nil {
+	if err := interpreter.Use(nativeSymbols(opt)); err != nil {
 		return nil, fmt.Errorf("yaegi: %w", err)
 	}
 	// The interpreter must run something with a context first. Only then does it compile channel
 	// operations so that a context can interrupt them.
-	if _, err := i.EvalWithContext(context.Background(), "package main"); err != nil {
+	if _, err := interpreter.EvalWithContext(context.Background(), "package main"); err != nil {
 		return nil, fmt.Errorf("yaegi: %w", err)
 	}
-	return &Engine{interp: i, calls: map[string]*interp.Program{}, trace: t}, nil
+	return &Engine{interp: interpreter, calls: map[string]*interp.Program{}, trace: trace}, nil
 }
 
-// printingPackages lists the packages of the host whose functions without results print their
-// arguments. These functions see the methods of interpreted types, like fmt.
+// emptyFS prevents the interpreter from searching for source packages on disk.
+type emptyFS struct{}
+
+func (emptyFS) Open(name string) (fs.File, error) {
+	return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
+}
+
+// printingPackages lists the packages of the host whose variadic functions without results print
+// their arguments. These functions see the methods of interpreted types, like fmt.
 var printingPackages = map[string]bool{"farm": true, "log": true}
 
 // nativeSymbols returns the compiled Go functions, variables and types that cells can use: those of
 // the allowed packages and of the host. Functions that print use the engine's standard output.
 func nativeSymbols(opt InterpreterOptions) interp.Exports {
-	ex := interp.Exports{}
-	for _, p := range packages.Allowed {
-		base := path.Base(p)
-		if p == "math/rand/v2" {
-			base = "rand"
+	// yaegi expects the key "path/name" for a package. A double slash denotes the same import path,
+	// but keeps yaegi from compiling its own generic sources for each interpreter. Checked code
+	// contains no generic code.
+	exports := interp.Exports{}
+	for _, pkg := range packages.Allowed {
+		name := path.Base(pkg)
+		if pkg == "math/rand/v2" {
+			name = "rand"
 		}
-		if s, ok := stdlib.Symbols()[p]; ok {
-			// The double slash denotes the same import path. It keeps yaegi from compiling its own
-			// generic sources for each interpreter; checked code contains no generic code.
-			ex[p+"//"+base] = s
+		if symbols, ok := stdlib.Symbols()[pkg]; ok {
+			exports[pkg+"//"+name] = symbols
 		}
 	}
-	ex[celljson.Path+"//json"] = jsonSymbols()
-	// Each entry has the function of package fmt, and its replacement for cells.
-	printFuncs := map[string][2]any{
-		"Print":   {fmt.Print, func(a ...any) (int, error) { return fmt.Fprint(opt.Stdout, a...) }},
-		"Printf":  {fmt.Printf, func(f string, a ...any) (int, error) { return fmt.Fprintf(opt.Stdout, f, a...) }},
-		"Println": {fmt.Println, func(a ...any) (int, error) { return fmt.Fprintln(opt.Stdout, a...) }},
+	exports[celljson.Path+"//json"] = jsonSymbols()
+	wrappers := wrapperTypes{}
+	for function, interfaces := range stdlib.Interfaces() {
+		wrappers[function] = withErrorType(interfaces)
 	}
-	// wrapperTypes lists the interfaces that values of interpreted types implement when they are
-	// passed to a function.
-	wrapperTypes := map[reflect.Value][]reflect.Type{}
-	for k, v := range stdlib.Interfaces() {
-		wrapperTypes[k] = withErrorType(v)
+	exports["fmt//fmt"] = fmtSymbols(opt.Stdout, wrappers)
+	for pkg, members := range opt.Host {
+		exports[pkg+"//"+path.Base(pkg)] = hostSymbols(pkg, members, wrappers)
 	}
-	fmtSymbols := map[string]reflect.Value{}
-	for n, v := range stdlib.Symbols()["fmt"] {
-		fmtSymbols[n] = v
+	// yaegi reads the wrappers from this special entry.
+	exports["."] = map[string]reflect.Value{"MapTypes": reflect.ValueOf(wrappers)}
+	return exports
+}
+
+// wrapperTypes lists for a compiled function the interfaces that it looks for in its arguments.
+// yaegi wraps a value of an interpreted type so that it implements one of them; see wrap.go.
+type wrapperTypes = map[reflect.Value][]reflect.Type
+
+// fmtSymbols returns package fmt with functions that print to stdout, and adds them to the
+// wrappers.
+func fmtSymbols(stdout io.Writer, wrappers wrapperTypes) map[string]reflect.Value {
+	symbols := map[string]reflect.Value{}
+	maps.Copy(symbols, stdlib.Symbols()["fmt"])
+	replace := func(name string, original, replacement any) {
+		symbols[name] = reflect.ValueOf(replacement)
+		wrappers[symbols[name]] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(original)])
 	}
-	for n, p := range printFuncs {
-		fmtSymbols[n] = reflect.ValueOf(p[1])
-		wrapperTypes[fmtSymbols[n]] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(p[0])])
-	}
-	ex["fmt//fmt"] = fmtSymbols
-	for p, members := range opt.Host {
-		real := stdlib.Symbols()[p]
-		m := map[string]reflect.Value{}
-		for n, f := range members {
-			v, ok := f.(reflect.Value)
-			if !ok {
-				v = reflect.ValueOf(f)
-			}
-			m[n] = v
-			if printingPackages[p] && v.Kind() == reflect.Func && v.Type().IsVariadic() && v.Type().NumOut() == 0 {
-				wrapperTypes[v] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(fmt.Print)])
-			}
-			// The member "_I" is the wrapper that lets interpreted values implement the interface
-			// I.
-			if wrapper, ok := real["_"+n]; ok {
-				m["_"+n] = wrapper
-			}
+	replace("Print", fmt.Print, func(a ...any) (int, error) { return fmt.Fprint(stdout, a...) })
+	replace("Printf", fmt.Printf, func(f string, a ...any) (int, error) { return fmt.Fprintf(stdout, f, a...) })
+	replace("Println", fmt.Println, func(a ...any) (int, error) { return fmt.Fprintln(stdout, a...) })
+	return symbols
+}
+
+// hostSymbols returns a package of the host, and adds its printing functions to the wrappers.
+func hostSymbols(pkg string, members map[string]any, wrappers wrapperTypes) map[string]reflect.Value {
+	standard := stdlib.Symbols()[pkg] // the package that the host replaces, if any
+	symbols := map[string]reflect.Value{}
+	for name, member := range members {
+		value, ok := member.(reflect.Value)
+		if !ok {
+			value = reflect.ValueOf(member)
 		}
-		ex[p+"//"+path.Base(p)] = m
+		symbols[name] = value
+		prints := printingPackages[pkg] && value.Kind() == reflect.Func && value.Type().IsVariadic() && value.Type().NumOut() == 0
+		if prints {
+			wrappers[value] = withErrorType(stdlib.Interfaces()[reflect.ValueOf(fmt.Print)])
+		}
+		// The member "_I" is the wrapper that lets interpreted values implement the interface I.
+		if wrapper, ok := standard["_"+name]; ok {
+			symbols["_"+name] = wrapper
+		}
 	}
-	// Yaegi reads wrapperTypes from this special entry.
-	ex["."] = map[string]reflect.Value{"MapTypes": reflect.ValueOf(wrapperTypes)}
-	return ex
+	return symbols
 }
 
 // jsonSymbols returns package encoding/json as cells see it.
@@ -150,7 +167,8 @@ func jsonSymbols() map[string]reflect.Value {
 	return symbols
 }
 
-// setRuntimeTags gives the fields of all structs in a file the tags of their run-time types.
+// setRuntimeTags replaces the tag of each field in a file by the tag that encoding/json must see at
+// run time; see celljson.RuntimeTag.
 func setRuntimeTags(f *ast.File) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if field, ok := n.(*ast.Field); ok && field.Tag != nil {
@@ -177,11 +195,11 @@ func (e *Engine) Load(name, src string) (err error) {
 		return &LoadError{Msg: err.Error()}
 	}
 	setRuntimeTags(f)
-	p, err := e.interp.CompileAST(f)
+	program, err := e.interp.CompileAST(f)
 	if err != nil {
 		return &LoadError{Msg: err.Error()}
 	}
-	if _, err := e.interp.Execute(p); err != nil {
+	if _, err := e.interp.Execute(program); err != nil {
 		return &LoadError{Msg: err.Error()}
 	}
 	return nil
@@ -202,11 +220,11 @@ func (e *Engine) Prepare(fn string) (err error) {
 			err = &LoadError{Msg: fmt.Sprint(r)}
 		}
 	}()
-	p, err := e.interp.Compile(fn + "()")
+	program, err := e.interp.Compile(fn + "()")
 	if err != nil {
 		return &LoadError{Msg: err.Error()}
 	}
-	e.calls[fn] = p
+	e.calls[fn] = program
 	return nil
 }
 
@@ -221,8 +239,8 @@ func (e *Engine) Run(ctx context.Context, fn string) error {
 	if cause := ctx.Err(); cause != nil {
 		return cause
 	}
-	if p, ok := errors.AsType[interp.Panic](err); ok {
-		v := p.Value
+	if panicked, ok := errors.AsType[interp.Panic](err); ok {
+		v := panicked.Value
 		if rv, ok := v.(reflect.Value); ok && rv.IsValid() && rv.CanInterface() {
 			v = rv.Interface()
 		}

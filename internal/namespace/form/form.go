@@ -22,8 +22,8 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// Form is a rule, followed by an item that ends after its types. The empty Form means that the
-// leader needs the value.
+// Form is one byte with a rule, followed by the item of a variable that ends after the descriptions
+// of its types. The empty Form means that the leader needs the value.
 type Form []byte
 
 // The rules. The numbers are part of farm's API.
@@ -32,6 +32,10 @@ const (
 	ruleConvert = 2 // the value must get the type that the item describes
 	ruleReplace = 3 // ruleConvert for a variable with data, which JSON must not clear
 )
+
+// rule and variable return the two parts of a form that is not empty.
+func (f Form) rule() byte                  { return f[0] }
+func (f Form) variable() (item.Var, error) { return item.ParseVar("", f[1:]) }
 
 // Inferred is the form of a new variable whose type follows from its value.
 func Inferred() Form { return Form{ruleInfer} }
@@ -44,11 +48,13 @@ func Typed(typ string, header []byte, hasData bool) Form {
 	if hasData {
 		f = Form{ruleReplace}
 	}
-	const noTypesInInterfaces = 0
-	return append(append(f, item.Var{Type: typ, Data: header}.Encode()...), noTypesInInterfaces)
+	f = append(f, item.Var{Type: typ, Data: header}.Encode()...)
+	const typesInInterfaces = 0 // their number completes the descriptions of the types
+	return append(f, typesInInterfaces)
 }
 
-// Source is a value as the caller of a set has given it. The fields are those of namespace.Given.
+// Source is the new value of a variable before its conversion. The fields are those of
+// namespace.Given.
 type Source struct {
 	Value        []byte
 	Unit, Strict bool
@@ -59,53 +65,57 @@ type Source struct {
 var ErrNeedsLeader = errors.New("only the leader can convert the value")
 
 // HeadFor returns the variable's head, which is its item without the encoded value, if a unit in
-// the mode Exact needs no conversion, and otherwise nil. It needs only the beginning of the unit.
+// the mode Exact already has the form's type. It returns nil if the unit needs a conversion. It
+// reads only the beginning of the unit.
 func (f Form) HeadFor(unit []byte) []byte {
 	if len(f) == 0 {
 		return nil
 	}
-	v, err := item.ParseVar("", f[1:])
-	if err != nil || !bytes.HasPrefix(unit, v.Data) {
+	variable, err := f.variable()
+	if err != nil || !bytes.HasPrefix(unit, variable.Data) {
 		return nil
 	}
-	return item.Var{Type: v.Type}.Encode()
+	return item.Var{Type: variable.Type}.Encode()
 }
 
 // Make returns the item for a value in two parts: the variable's head, and a unit that can share
 // the memory of the value. Its errors are ErrNeedsLeader, and those of a conversion by package
 // gotypes or valuejson.
-func (f Form) Make(x Source) (head, unit []byte, err error) {
-	var v item.Var
+func (f Form) Make(source Source) (head, unit []byte, err error) {
+	var variable item.Var
 	switch {
 	case len(f) == 0:
 		err = ErrNeedsLeader
-	case f[0] == ruleInfer && x.Unit:
-		unit, v.Type, err = x.Mode.Infer(x.Value)
-	case f[0] == ruleInfer:
-		unit, v.Type, err = valuejson.InferJSON(x.Value)
-	case !x.Unit && f.HeadFor(x.Value) != nil && codec.HasOnlyData(x.Value): // the stored form of a variable, from a notebook
-		return f.HeadFor(x.Value), x.Value, nil
+	case f.rule() == ruleInfer && source.Unit:
+		unit, variable.Type, err = source.Mode.Infer(source.Value)
+	case f.rule() == ruleInfer:
+		unit, variable.Type, err = valuejson.InferJSON(source.Value)
+	// A notebook can pass the stored form of a variable in place of JSON, which needs no
+	// conversion.
+	case !source.Unit && f.HeadFor(source.Value) != nil && codec.HasOnlyData(source.Value):
+		return f.HeadFor(source.Value), source.Value, nil
 	default:
-		if v, err = item.ParseVar("", f[1:]); err == nil {
-			unit, err = x.convert(v.Data, f[0] == ruleReplace)
+		if variable, err = f.variable(); err == nil {
+			hasData := f.rule() == ruleReplace
+			unit, err = source.convert(variable.Data, hasData)
 		}
 	}
-	return item.Var{Type: v.Type}.Encode(), unit, err
+	return item.Var{Type: variable.Type}.Encode(), unit, err
 }
 
 // convert returns the value as a unit with the type that sample describes. If JSON replaces a value
 // with data, only the leader can tell whether that loses something: the JSON may say nothing about
 // a field, or have U+FFFD in place of bytes that are not valid UTF-8.
-func (x Source) convert(sample []byte, hasData bool) ([]byte, error) {
-	opt := valuejson.ReadOptions{Strict: x.Strict}
-	if x.Unit {
-		return x.Mode.Convert(sample, x.Value, opt)
+func (s Source) convert(sample []byte, hasData bool) ([]byte, error) {
+	opt := valuejson.ReadOptions{Strict: s.Strict}
+	if s.Unit {
+		return s.Mode.Convert(sample, s.Value, opt)
 	}
-	if hasData && plainjson.HasReplacement(x.Value) {
+	if hasData && plainjson.HasReplacement(s.Value) {
 		return nil, ErrNeedsLeader
 	}
 	opt.Unexported, opt.Gaps = true, valuejson.Gaps{}
-	unit, err := opt.FromJSON(sample, 0, x.Value)
+	unit, err := opt.FromJSON(sample, 0, s.Value)
 	if err == nil && hasData && !opt.Gaps.IsEmpty() {
 		return nil, ErrNeedsLeader
 	}

@@ -17,15 +17,18 @@ import (
 // maxStack limits the stack of a program, in bytes.
 const maxStack = 256 << 20
 
-// runChild runs one program and writes its outcome to file descriptor 3. It returns the exit
-// code.
+// outcomeFD is the descriptor on which a child process sends its outcome: the first of the
+// ExtraFiles in runOne.
+const outcomeFD = 3
+
+// runChild runs one program and writes its outcome to outcomeFD. It returns the exit code.
 func runChild(file string) int {
 	debug.SetMaxStack(maxStack)
 	if err := limitTime(os.Getenv(limitVar)); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
-	toParent := os.NewFile(3, "outcome")
+	toParent := os.NewFile(outcomeFD, "outcome")
 	src, err := os.ReadFile(file)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -36,8 +39,8 @@ func runChild(file string) int {
 		err = runVM(file, string(src))
 		return sendOutcome(toParent, classOfVM(err), err)
 	}
-	c := live.New(live.LoadOptions{Stdout: os.Stdout, Stderr: os.Stderr, Limits: ns.Limits{Source: 16 << 20}})
-	_, err = c.Run(context.Background(), ns.Run{Source: string(src), Engine: engine, Discard: true})
+	liveNamespace := live.New(live.LoadOptions{Stdout: os.Stdout, Stderr: os.Stderr, Limits: ns.Limits{Source: 16 << 20}})
+	_, err = liveNamespace.Run(context.Background(), ns.Run{Source: string(src), Engine: engine, Discard: true})
 	return sendOutcome(toParent, classOf(err), err)
 }
 
@@ -54,12 +57,12 @@ func limitTime(seconds string) error {
 const rlimitCPU = 0
 
 // sendOutcome writes the program's outcome for the parent process and returns the exit code.
-func sendOutcome(say *os.File, class string, err error) int {
-	o := programResult{Class: class}
+func sendOutcome(toParent *os.File, class string, err error) int {
+	result := programResult{Class: class}
 	if err != nil {
-		o.Reason = err.Error()
+		result.Reason = err.Error()
 	}
-	if err := json.NewEncoder(say).Encode(o); err != nil {
+	if err := json.NewEncoder(toParent).Encode(result); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -78,11 +81,11 @@ func classOf(err error) string {
 	case err == nil:
 		return Passed
 	case errors.As(err, &notAllowed):
-		if notAllowed.Internal {
+		if notAllowed.Internal { // a bug in the compiler of cells
 			return Wrong
 		}
 		return Refused
-	case errors.As(err, &exit) && exit.Code == 0: // farm does not support runtime.Goexit, and the error says so
+	case errors.As(err, &exit) && exit.Code == 0: // runtime.Goexit, which farm does not support
 		return Refused
 	case errors.As(err, &limit), errors.As(err, &goroutines):
 		return Refused

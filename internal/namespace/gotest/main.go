@@ -44,8 +44,8 @@ const (
 	waitFactor = 5
 	// MaxReason limits the stored reason for a program that did not pass, in bytes.
 	MaxReason = 500
-	// childVar is the environment variable that makes this command run the named file in the same
-	// process.
+	// childVar is the environment variable that makes this command a child process, which runs the
+	// named file itself.
 	childVar = "FARM_GOTEST_FILE"
 	// limitVar has the child's limit of processor time, in seconds.
 	limitVar = "FARM_GOTEST_SECONDS"
@@ -83,7 +83,7 @@ func main() {
 	out := flag.String("out", "", "write the outcomes as JSON to this `file`")
 	parallel := flag.Int("parallel", 2, "number of programs that run at the same time")
 	only := flag.String("only", "", "run only programs whose path contains this `text`")
-	limit := flag.Int("wrong", -1, "fail if more programs than this are wrong; -1 means no limit")
+	maxWrong := flag.Int("wrong", -1, "fail if more programs than this are wrong; -1 means no limit")
 	flag.DurationVar(&timeLimit, "time", TimeLimit, "limit of a program's processor time")
 	engine := flag.String("engine", "vm", "`engine` for cells: vm or yaegi; or "+enginePrograms+" to run on the virtual machine without the restrictions of cells")
 	flag.Parse()
@@ -95,8 +95,8 @@ func main() {
 		fmt.Fprintln(os.Stderr, "gotest:", err)
 		os.Exit(1)
 	}
-	err := run(*root, *only, *out, *sample, *parallel, *limit)
-	if file := os.Getenv(exportsVar); file != "" {
+	err := run(*root, *only, *out, *sample, *parallel, *maxWrong)
+	if file := os.Getenv(exportsVar); file != "" { // selectEngine has created it
 		os.Remove(file)
 	}
 	if err != nil {
@@ -120,7 +120,8 @@ func selectEngine(engine string) error {
 	return errors.Join(os.Setenv(engineVar, engine), os.Setenv(exportsVar, file), os.Setenv(importcfgVar, file))
 }
 
-func run(root, only, out string, sample, parallel, limit int) error {
+// run runs the selected programs and prints a summary. Its parameters are the flags.
+func run(root, only, outFile string, sample, parallel, maxWrong int) error {
 	if root == "" {
 		env, err := exec.Command("go", "env", "GOROOT").Output()
 		if err != nil {
@@ -132,38 +133,38 @@ func run(root, only, out string, sample, parallel, limit int) error {
 	if err != nil {
 		return err
 	}
-	files, err := programs(root)
+	files, err := findPrograms(root)
 	if err != nil {
 		return err
 	}
 	files = slices.DeleteFunc(files, func(f string) bool { return !strings.Contains(f, only) })
 	files = takeSample(files, sample)
-	list := runAll(root, files, parallel)
-	if out != "" {
-		b, err := json.MarshalIndent(list, "", " ")
+	results := runAll(root, files, parallel)
+	if outFile != "" {
+		b, err := json.MarshalIndent(results, "", " ")
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(out, append(b, '\n'), 0o644); err != nil {
+		if err := os.WriteFile(outFile, append(b, '\n'), 0o644); err != nil {
 			return err
 		}
 	}
 	count := map[string]int{}
-	for _, o := range list {
-		count[o.Class]++
-		if o.Class == Wrong {
-			fmt.Printf("wrong  %s: %s\n", o.File, strings.ReplaceAll(o.Reason, "\n", " | "))
+	for _, result := range results {
+		count[result.Class]++
+		if result.Class == Wrong {
+			fmt.Printf("wrong  %s: %s\n", result.File, strings.ReplaceAll(result.Reason, "\n", " | "))
 		}
 	}
-	fmt.Printf("programs %d  passed %d  refused %d  wrong %d\n", len(list), count[Passed], count[Refused], count[Wrong])
-	if limit >= 0 && count[Wrong] > limit {
-		return fmt.Errorf("%d programs are wrong, which is more than %d", count[Wrong], limit)
+	fmt.Printf("programs %d  passed %d  refused %d  wrong %d\n", len(results), count[Passed], count[Refused], count[Wrong])
+	if maxWrong >= 0 && count[Wrong] > maxWrong {
+		return fmt.Errorf("%d programs are wrong, which is more than %d", count[Wrong], maxWrong)
 	}
 	return nil
 }
 
-// programs returns the paths of the `// run` programs below root, sorted.
-func programs(root string) ([]string, error) {
+// findPrograms returns the paths of the `// run` programs below root, sorted.
+func findPrograms(root string) ([]string, error) {
 	var files []string
 	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -180,7 +181,7 @@ func programs(root string) ([]string, error) {
 		if err != nil {
 			return err
 		}
-		if !isRun(src) {
+		if !isMarkedRun(src) {
 			return nil
 		}
 		rel, err := filepath.Rel(root, path)
@@ -191,18 +192,18 @@ func programs(root string) ([]string, error) {
 	return files, err
 }
 
-// isRun reports whether a file is marked as a program to run. The mark is the first comment that
-// is no build constraint.
-func isRun(src []byte) bool {
+// isMarkedRun reports whether a file is marked as a program to run. The mark is the first comment
+// that is no build constraint.
+func isMarkedRun(src []byte) bool {
 	for line := range bytes.Lines(src) {
-		l := strings.TrimSpace(string(line))
-		if strings.HasPrefix(l, "package ") {
+		text := strings.TrimSpace(string(line))
+		if strings.HasPrefix(text, "package ") {
 			return false
 		}
-		if l == "" || constraint.IsGoBuild(l) || constraint.IsPlusBuild(l) {
+		if text == "" || constraint.IsGoBuild(text) || constraint.IsPlusBuild(text) {
 			continue
 		}
-		return l == "// run"
+		return text == "// run"
 	}
 	return false
 }
@@ -210,18 +211,18 @@ func isRun(src []byte) bool {
 // matchesPlatform reports whether a file's build constraints match this platform.
 func matchesPlatform(src []byte) bool {
 	for line := range bytes.Lines(src) {
-		l := strings.TrimSpace(string(line))
-		if strings.HasPrefix(l, "package ") {
+		text := strings.TrimSpace(string(line))
+		if strings.HasPrefix(text, "package ") {
 			break
 		}
-		if !constraint.IsGoBuild(l) {
+		if !constraint.IsGoBuild(text) {
 			continue
 		}
-		x, err := constraint.Parse(l)
+		expr, err := constraint.Parse(text)
 		if err != nil {
 			return false
 		}
-		return x.Eval(func(tag string) bool {
+		return expr.Eval(func(tag string) bool {
 			return tag == runtime.GOOS || tag == runtime.GOARCH || tag == "gc" || tag == "unix" || strings.HasPrefix(tag, "go1.")
 		})
 	}
@@ -237,6 +238,7 @@ func takeSample(files []string, n int) []string {
 	return out
 }
 
+// runAll runs the programs, several at a time, and returns their results in the order of the files.
 func runAll(root string, files []string, parallel int) []programResult {
 	list := make([]programResult, len(files))
 	next := make(chan int)
@@ -258,54 +260,56 @@ func runAll(root string, files []string, parallel int) []programResult {
 
 // runOne runs one program in a child process.
 func runOne(root, file string) programResult {
-	o := programResult{File: file}
+	result := programResult{File: file}
 	path := filepath.Join(root, file)
 	src, err := os.ReadFile(path)
 	if err != nil {
-		o.Class, o.Reason = Wrong, err.Error()
-		return o
+		result.Class, result.Reason = Wrong, err.Error()
+		return result
 	}
 	if !matchesPlatform(src) {
-		o.Class, o.Reason = Refused, "not for this platform, by its build constraint"
-		return o
+		result.Class, result.Reason = Refused, "not for this platform, by its build constraint"
+		return result
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), waitFactor*timeLimit)
 	defer cancel()
 	self, err := os.Executable()
 	if err != nil {
-		o.Class, o.Reason = Wrong, err.Error()
-		return o
+		result.Class, result.Reason = Wrong, err.Error()
+		return result
 	}
-	r, w, err := os.Pipe()
+	fromChild, toParent, err := os.Pipe()
 	if err != nil {
-		o.Class, o.Reason = Wrong, err.Error()
-		return o
+		result.Class, result.Reason = Wrong, err.Error()
+		return result
 	}
-	defer func() { _ = r.Close() }()
-	c := exec.CommandContext(ctx, self)
-	c.Dir = root // some programs read files of this folder
-	c.Env = append(os.Environ(), childVar+"="+path, fmt.Sprintf("%s=%d", limitVar, int(timeLimit.Seconds())), "GOMEMLIMIT=1GiB")
-	c.ExtraFiles = []*os.File{w} // the child writes its outcome to descriptor 3
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	defer func() { _ = fromChild.Close() }()
+	cmd := exec.CommandContext(ctx, self)
+	cmd.Dir = root // some programs read files of this folder
+	cmd.Env = append(os.Environ(), childVar+"="+path, fmt.Sprintf("%s=%d", limitVar, int(timeLimit.Seconds())), "GOMEMLIMIT=1GiB")
+	cmd.ExtraFiles = []*os.File{toParent} // the child writes its outcome to outcomeFD
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	// The negative ID kills the child's whole process group.
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	var printed bytes.Buffer
-	c.Stdout, c.Stderr = &printed, &printed
-	err = c.Start()
-	_ = w.Close()
+	cmd.Stdout, cmd.Stderr = &printed, &printed
+	err = cmd.Start()
+	_ = toParent.Close()
 	var reported programResult
 	if err == nil {
-		_ = json.NewDecoder(r).Decode(&reported) // empty if the child died
-		err = c.Wait()
+		_ = json.NewDecoder(fromChild).Decode(&reported) // empty if the child died
+		err = cmd.Wait()
 	}
-	o.Class, o.Reason = classify(path, printed.Bytes(), reported, cmp.Or(ctx.Err(), cpuTimeError(c.ProcessState)), err)
-	if len(o.Reason) > MaxReason {
-		o.Reason = o.Reason[:MaxReason]
+	timeout := cmp.Or(ctx.Err(), cpuTimeError(cmd.ProcessState))
+	result.Class, result.Reason = classify(path, printed.Bytes(), reported, timeout, err)
+	if len(result.Reason) > MaxReason {
+		result.Reason = result.Reason[:MaxReason]
 	}
-	return o
+	return result
 }
 
-// cpuTimeError returns an error if a process ended because it had used its processor time.
+// cpuTimeError returns an error if a process ended because it had used its processor time. The
+// system counts that limit in whole seconds, so the comparison allows one second less.
 func cpuTimeError(p *os.ProcessState) error {
 	if p != nil && !p.Success() && p.UserTime()+p.SystemTime() > timeLimit-time.Second {
 		return context.DeadlineExceeded
@@ -320,7 +324,7 @@ func classify(path string, printed []byte, reported programResult, timeout, exit
 	case timeout != nil:
 		return Wrong, "it does not end: stopped after " + timeLimit.String()
 	case reported.Class == "":
-		return Wrong, fmt.Sprintf("its process died: %v: %s", exitErr, firstLines(printed))
+		return Wrong, fmt.Sprintf("its process died: %v: %s", exitErr, beginning(printed))
 	case reported.Class != Passed:
 		return reported.Class, reported.Reason
 	}
@@ -334,23 +338,23 @@ func classify(path string, printed []byte, reported programResult, timeout, exit
 	return Passed, ""
 }
 
-func firstLines(b []byte) string {
+func beginning(b []byte) string {
 	return string(b[:min(len(b), MaxReason/2)])
 }
 
 // difference describes the first line that differs.
 func difference(want, got string) string {
-	w, g := strings.Split(want, "\n"), strings.Split(got, "\n")
-	for i := range max(len(w), len(g)) {
-		var a, b string
-		if i < len(w) {
-			a = w[i]
+	wantLines, gotLines := strings.Split(want, "\n"), strings.Split(got, "\n")
+	for i := range max(len(wantLines), len(gotLines)) {
+		var wantLine, gotLine string
+		if i < len(wantLines) {
+			wantLine = wantLines[i]
 		}
-		if i < len(g) {
-			b = g[i]
+		if i < len(gotLines) {
+			gotLine = gotLines[i]
 		}
-		if cmp.Compare(a, b) != 0 {
-			return fmt.Sprintf("line %d is %.100q, not %.100q", i+1, b, a)
+		if wantLine != gotLine {
+			return fmt.Sprintf("line %d is %.100q, not %.100q", i+1, gotLine, wantLine)
 		}
 	}
 	return "line ends"

@@ -17,7 +17,7 @@ func TestIsRun(t *testing.T) {
 		"// run -race\npackage main":               false,
 		"package main\n// run\n":                   false,
 	} {
-		if got := isRun([]byte(src)); got != want {
+		if got := isMarkedRun([]byte(src)); got != want {
 			t.Errorf("isRun(%q) is %v", src, got)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -21,6 +22,10 @@ import (
 	"farm/internal/engine/vm/stdlib"
 	"farm/internal/engine/vm/stdlib/more"
 )
+
+// This file implements "-engine programs", which runs a program on the virtual machine without
+// turning it into a cell. The type checker then needs the compiler's export data of the standard
+// packages. The parent process lists these files once, and each child reads that list.
 
 // exportsVar is the environment variable with the name of a file that lists the export data of
 // the standard packages.
@@ -51,13 +56,11 @@ func writeExports() (file string, err error) {
 type symbols struct{ stdlib.Table }
 
 func allSymbols() symbols {
-	t := stdlib.Table{}
-	for _, list := range []stdlib.Table{stdlib.Std(), more.Table()} {
-		for p, x := range list {
-			t[p] = x
-		}
+	all := stdlib.Table{}
+	for _, table := range []stdlib.Table{stdlib.Std(), more.Table()} {
+		maps.Copy(all, table)
 	}
-	return symbols{t}
+	return symbols{all}
 }
 
 // readExports returns the export data files by import path.
@@ -67,8 +70,9 @@ func readExports() (map[string]string, error) {
 		return nil, err
 	}
 	files := map[string]string{}
-	for l := range strings.Lines(string(b)) {
-		if path, file, ok := strings.Cut(strings.TrimPrefix(strings.TrimSpace(l), "packagefile "), "="); ok {
+	for line := range strings.Lines(string(b)) {
+		entry := strings.TrimPrefix(strings.TrimSpace(line), "packagefile ")
+		if path, file, ok := strings.Cut(entry, "="); ok {
 			files[path] = file
 		}
 	}
@@ -85,7 +89,7 @@ func (e *missingPackageError) Error() string {
 // runVM runs a program on the virtual machine.
 func runVM(file, src string) error {
 	debug.SetGCPercent(200)
-	files, err := readExports()
+	exportFiles, err := readExports()
 	if err != nil {
 		return err
 	}
@@ -94,8 +98,8 @@ func runVM(file, src string) error {
 		return err
 	}
 	fset := token.NewFileSet()
-	im, err := vm.NewImporter(fset, func(path string) ([]byte, error) {
-		f, ok := files[path]
+	importer, err := vm.NewImporter(fset, func(path string) ([]byte, error) {
+		f, ok := exportFiles[path]
 		if !ok {
 			return nil, &missingPackageError{path}
 		}
@@ -109,24 +113,24 @@ func runVM(file, src string) error {
 		return err
 	}
 	syms := allSymbols()
-	for _, i := range f.Imports {
-		path := strings.Trim(i.Path.Value, `"`)
-		if _, ok := syms.Table[path]; !ok && sources[path] == nil && path != "unsafe" {
+	for _, spec := range f.Imports {
+		path := strings.Trim(spec.Path.Value, `"`)
+		if _, isNative := syms.Table[path]; !isNative && sources[path] == nil && path != "unsafe" {
 			return &missingPackageError{path}
 		}
 	}
 	info := vm.NewInfo()
-	conf := types.Config{Importer: im, GoVersion: vm.GoVersion, Sizes: types.SizesFor("gc", "amd64")}
+	conf := types.Config{Importer: importer, GoVersion: vm.GoVersion, Sizes: types.SizesFor("gc", "amd64")}
 	pkg, err := conf.Check("main", fset, []*ast.File{f}, info)
 	if err != nil {
 		return err
 	}
-	prog, sp := im.Build(pkg, []*ast.File{f}, info)
-	m, err := vm.New(prog, vm.MachineOptions{Stdout: os.Stdout, Stderr: os.Stderr, Symbols: syms, Fset: fset})
+	prog, mainPackage := importer.Build(pkg, []*ast.File{f}, info)
+	machine, err := vm.New(prog, vm.MachineOptions{Stdout: os.Stdout, Stderr: os.Stderr, Symbols: syms, Fset: fset})
 	if err != nil {
 		return err
 	}
-	return m.RunMain(context.Background(), sp)
+	return machine.RunMain(context.Background(), mainPackage)
 }
 
 // exportData returns the compiler's export data from an archive.

@@ -18,7 +18,7 @@ import (
 	"farm/internal/work/warning"
 )
 
-// Report is the result of a check.
+// Report is the result of a check. A finding is a message about the code, with an error code.
 type Report struct {
 	Signature *types.Signature // of the function for the inputs; nil if it is not known
 	Warnings  []*api.Finding   // also has the findings that refuse a job only if it is new
@@ -32,8 +32,8 @@ func (r Report) Findings() *api.Findings {
 		answer.Findings = append(answer.Findings, r.Refusal)
 	}
 	if r.Signature != nil {
-		types := records.SignatureOf(r.Signature)
-		answer.InputType, answer.ResultType = types.Inputs.Encode(), types.Results.Encode()
+		signature := records.SignatureOf(r.Signature)
+		answer.InputType, answer.ResultType = signature.Inputs.Encode(), signature.Results.Encode()
 	}
 	return answer
 }
@@ -43,41 +43,42 @@ func (r Report) Findings() *api.Findings {
 //
 // Hostile source can make the compiler use much time and memory. Call Check only in a process that
 // may fail.
-func Check(q *api.CheckCode) Report {
-	pkg, refusal := declarations(q)
+func Check(request *api.CheckCode) Report {
+	pkg, refusal := compileDeclarations(request)
 	if refusal != nil {
 		return Report{Refusal: refusal}
 	}
-	if pkg == nil {
-		return Report{Warnings: ofVariables(q)}
+	if pkg == nil { // the declarations are unknown until a task runs
+		return Report{Warnings: checkPurity(request)}
 	}
-	call, refusal := function(pkg, q.Call)
+	call, refusal := lookupFunction(pkg, request.Call)
 	if refusal != nil {
 		return Report{Refusal: refusal}
 	}
-	r := Report{Signature: call}
-	fold, refusal := function(pkg, q.FoldCall)
+	report := Report{Signature: call}
+	fold, refusal := lookupFunction(pkg, request.FoldCall)
 	switch {
 	case refusal != nil:
-		// The namespace of the fold may declare that function, and the refusal is then void.
+		// The fold runs in a namespace, which may declare the function that the cell lacks.
 		refusal.UnlessDeclared = refusal.Code == warning.NoFunction
-		r.Refusal = refusal
+		report.Refusal = refusal
 	case call != nil && fold != nil:
-		warning, err := jsonfit.CheckFold(jsonfit.Function{Name: q.Call, Signature: call}, jsonfit.Function{Name: q.FoldCall, Signature: fold})
-		r.Warnings, r.Refusal = OfFold(q.FoldCall, warning, err)
+		message, err := jsonfit.CheckFold(jsonfit.Function{Name: request.Call, Signature: call}, jsonfit.Function{Name: request.FoldCall, Signature: fold})
+		report.Warnings, report.Refusal = OfFold(request.FoldCall, message, err)
 	}
 	if call != nil {
-		r.Warnings = slices.Concat(r.Warnings, OfResults(q.Call, call, q.FoldCall != ""), ofVariables(q))
+		folded := request.FoldCall != ""
+		report.Warnings = slices.Concat(report.Warnings, OfResults(request.Call, call, folded), checkPurity(request))
 	}
-	return r
+	return report
 }
 
-// declarations compiles the cell. Both results are nil if the declarations are unknown until a task
-// runs, for example because their signatures need an imported namespace.
-func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
-	unit, err := namespace.Imports(nil).Compile(nil, q.Engine, q.Source)
-	if _, imports := errors.AsType[*cell.MissingImportsError](err); imports {
-		pkg, _ := cell.NewCompilerFor(cell.VM).Signatures(q.Source) // fails if signatures need the imports too
+// compileDeclarations compiles the cell. Both results are nil if the declarations are unknown until
+// a task runs, for example because their signatures need an imported namespace.
+func compileDeclarations(request *api.CheckCode) (*types.Package, *api.Finding) {
+	unit, err := namespace.Imports(nil).Compile(nil, request.Engine, request.Source)
+	if _, needsImports := errors.AsType[*cell.MissingImportsError](err); needsImports {
+		pkg, _ := cell.NewCompilerFor(cell.VM).Signatures(request.Source) // fails if signatures need the imports too
 		return pkg, nil
 	}
 	if err == nil {
@@ -86,7 +87,9 @@ func declarations(q *api.CheckCode) (*types.Package, *api.Finding) {
 	}
 	refusal := OfCompiler(err)
 	if refusal != nil {
-		refusal.UnlessDeclared = q.Call == "" // such a cell only runs in the namespace of the fold
+		// Without a function for the inputs, the cell runs only in the namespace of the fold, which
+		// may declare what the cell lacks.
+		refusal.UnlessDeclared = request.Call == ""
 	}
 	return nil, refusal
 }
@@ -110,9 +113,9 @@ func OfCompiler(err error) *api.Finding {
 	return warning.Refusal(code, "", "%v", err)
 }
 
-// function returns the type of a function that farm can call. The empty name has neither a type nor
-// a refusal.
-func function(pkg *types.Package, name string) (*types.Signature, *api.Finding) {
+// lookupFunction returns the type of a function that farm can call. The empty name has neither a
+// type nor a refusal.
+func lookupFunction(pkg *types.Package, name string) (*types.Signature, *api.Finding) {
 	if name == "" {
 		return nil, nil
 	}
@@ -137,13 +140,14 @@ func OfFold(fold, message string, err error) (warnings []*api.Finding, refusal *
 	return nil, nil
 }
 
-// ofVariables returns a refusal if the job's function changes package variables.
-func ofVariables(q *api.CheckCode) []*api.Finding {
-	code, err := cell.NewCompilerFor(cell.VM).SyntaxOf(q.Source)
+// checkPurity returns the finding of package purity if the job's function changes package variables
+// that the user has not marked as caches.
+func checkPurity(request *api.CheckCode) []*api.Finding {
+	code, err := cell.NewCompilerFor(cell.VM).SyntaxOf(request.Source)
 	if err != nil { // the compiler has reported it
 		return nil
 	}
-	if refusal := programOf(code, purity.Marked(q.Source)).Check(q.Call); refusal != nil {
+	if refusal := programOf(code, purity.Marked(request.Source)).Check(request.Call); refusal != nil {
 		return []*api.Finding{refusal}
 	}
 	return nil
@@ -157,6 +161,7 @@ func OfStoredVariables(env *cell.Env, function string, caches []string) *api.Fin
 	return program.Check(function)
 }
 
+// programOf returns the code of a cell or namespace in the form that package purity checks.
 func programOf(code cell.Syntax, caches []string) purity.Program {
 	main := purity.Package{Types: code.Package, Files: []*ast.File{code.File}, InitOrder: code.Info.InitOrder, Caches: caches}
 	return purity.Program{Info: code.Info, Packages: []purity.Package{main}}

@@ -9,6 +9,9 @@ import (
 	"unsafe"
 )
 
+// This file tests at run time that Go lays out its types and values as this package assumes. Each
+// function whose name ends in Hold compares one assumption with samples that the compiler has made.
+
 // Supported returns an error if the VM does not support this processor, or the Go version that
 // built this program.
 func Supported() error {
@@ -52,7 +55,8 @@ var assumptions = []assumption{
 // checkAssumptions returns an error for the first assumption that does not hold.
 func checkAssumptions(list []assumption) error {
 	// A wrong assumption may read a bad address, which must panic and not end the process.
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	previous := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(previous)
 	for _, a := range list {
 		if !holdsWithoutPanic(a) {
 			return fmt.Errorf("this worker was built with %s, in which %s differ from those that farm's virtual machine knows; "+
@@ -100,7 +104,7 @@ var headSizes = sync.OnceValue(func() map[reflect.Kind]uintptr {
 		reflect.TypeFor[sampleMap](), reflect.TypeFor[samplePointer](), reflect.TypeFor[sampleSlice](), reflect.TypeFor[sampleStruct](),
 	} {
 		sizes[t.Kind()] = 0
-		for off := unsafe.Sizeof(abiType{}); off < maxHeadSize && sizes[t.Kind()] == 0; off += 8 {
+		for off := unsafe.Sizeof(abiType{}); off < maxHeadSize && sizes[t.Kind()] == 0; off += wordSize {
 			if u := (*abiUncommon)(unsafe.Add(TypeOf(t), off)); u.PkgPath == want.PkgPath && u.Mcount == 0 && u.Xcount == 0 {
 				sizes[t.Kind()] = off
 			}
@@ -130,18 +134,22 @@ func sameFields(a, b reflect.Type) bool {
 // reflect.Type. In GCData, each bit marks a word with a pointer: the second word of the sample.
 func commonFieldsHold() bool {
 	t := abiOf[sampleStruct]()
-	return sameFields(reflect.TypeFor[abiType](), reflect.TypeOf(reflect.TypeFor[int]()).Elem().Field(0).Type) &&
-		t.Size == 16 && t.PtrBytes == 16 && t.Align == 8 && t.Kind == uint8(reflect.Struct) && *t.GCData == 0b10
+	realABIType := reflect.TypeOf(reflect.TypeFor[int]()).Elem().Field(0).Type
+	return sameFields(reflect.TypeFor[abiType](), realABIType) &&
+		t.Size == 2*wordSize && t.PtrBytes == 2*wordSize && t.Align == wordSize && t.Kind == uint8(reflect.Struct) && *t.GCData == 0b10
 }
 
 func flagsHold() bool {
 	const named = flagUncommon | flagNamed
 	flags := func(t *abiType) uint8 { return t.TFlag &^ flagExtraStar }
-	return flags(abiOf[sampleInt]()) == named|flagRegularMemory && flags(abiOf[sampleSlice]()) == named &&
-		flags(abiOf[sampleMap]()) == named|flagDirect && flags(abiOf[struct{ p *int }]())&^flagUncommon == flagRegularMemory|flagDirect
+	return flags(abiOf[sampleInt]()) == named|flagRegularMemory &&
+		flags(abiOf[sampleSlice]()) == named &&
+		flags(abiOf[sampleMap]()) == named|flagDirect &&
+		flags(abiOf[struct{ p *int }]())&^flagUncommon == flagRegularMemory|flagDirect
 }
 
-// sizesHold checks the kinds whose fields this package sets one by one. It copies the others.
+// sizesHold checks that all sizes were measured, and that they match the structs of this package.
+// The other kinds have no struct here, because SetUnderlying copies their words.
 func sizesHold() bool {
 	for _, size := range headSizes() {
 		if size == 0 {
@@ -153,16 +161,19 @@ func sizesHold() bool {
 		headSize(reflect.Func) == unsafe.Sizeof(abiFunc{})
 }
 
+// componentsHold checks where run-time types keep their fields, elements, methods and parameters.
 func componentsHold() bool {
-	s, a := (*abiStruct)(unsafe.Pointer(abiOf[sampleStruct]())), (*abiArray)(unsafe.Pointer(abiOf[sampleArray]()))
-	f, i := (*abiFunc)(unsafe.Pointer(abiOf[sampleFunc]())), (*abiInterface)(unsafe.Pointer(abiOf[sampleInterface]()))
-	params := (*[3]*abiType)(unsafe.Add(unsafe.Pointer(f), unsafe.Sizeof(*f)+unsafe.Sizeof(abiUncommon{})))
+	structType := (*abiStruct)(unsafe.Pointer(abiOf[sampleStruct]()))
+	arrayType := (*abiArray)(unsafe.Pointer(abiOf[sampleArray]()))
+	funcType := (*abiFunc)(unsafe.Pointer(abiOf[sampleFunc]()))
+	ifaceType := (*abiInterface)(unsafe.Pointer(abiOf[sampleInterface]()))
+	params := (*[3]*abiType)(unsafe.Add(unsafe.Pointer(funcType), unsafe.Sizeof(*funcType)+unsafe.Sizeof(abiUncommon{})))
 	// A byte of flags, then the name and the tag, each after a byte with its length.
 	const nameBytes = 2 + len("sampleStruct") + 1 + len(`k:"v"`)
-	return len(s.Fields) == 2 && s.Fields[1].Offset == 8 && s.Fields[0].Typ == unsafe.Pointer(abiOf[int]()) &&
-		unsafe.String(s.Fields[1].Name, nameBytes) == unsafe.String(encodeName("sampleStruct", `k:"v"`, false, true), nameBytes) &&
-		a.Len == 3 && a.Elem == unsafe.Pointer(abiOf[string]()) && len(i.Methods) == 1 &&
-		f.In == 2 && f.Out == 1 && *params == [3]*abiType{abiOf[int](), abiOf[string](), abiOf[bool]()}
+	return len(structType.Fields) == 2 && structType.Fields[1].Offset == wordSize && structType.Fields[0].Typ == unsafe.Pointer(abiOf[int]()) &&
+		unsafe.String(structType.Fields[1].Name, nameBytes) == unsafe.String(encodeName("sampleStruct", `k:"v"`, nameEmbedded), nameBytes) &&
+		arrayType.Len == 3 && arrayType.Elem == unsafe.Pointer(abiOf[string]()) && len(ifaceType.Methods) == 1 &&
+		funcType.In == 2 && funcType.Out == 1 && *params == [3]*abiType{abiOf[int](), abiOf[string](), abiOf[bool]()}
 }
 
 func interfacesHold() bool {
@@ -171,10 +182,10 @@ func interfacesHold() bool {
 	return ItabType(tab) == receiver && ItabType(Itab(TypeOf(reflect.TypeFor[sampleInterface]()), receiver)) == receiver
 }
 
-// echo is a function that returns its first argument.
-type echo struct{}
+// echoCaller is the body of a function value that returns its first argument.
+type echoCaller struct{}
 
-func (echo) CallFromGo(_ *Func, in []reflect.Value) []reflect.Value { return in[:1] }
+func (echoCaller) CallFromGo(_ *Func, in []reflect.Value) []reflect.Value { return in[:1] }
 
 func funcValuesHold() bool {
 	t := reflect.TypeFor[func(string, float64) string]()
@@ -182,11 +193,13 @@ func funcValuesHold() bool {
 	if maker.head.code != makeFuncCode || maker.head.typ != TypeOf(t) {
 		return false
 	}
-	f := maker.Make(echo{}, nil, nil)
+	f := maker.Make(echoCaller{}, nil, nil)
 	p := f.Value()
-	return FuncOf(p) == f && (*As[func(string, float64) string](PointerTo(&p)))("a", 1) == "a" && GoroutineID() != 0
+	native := *As[func(string, float64) string](PointerTo(&p))
+	return FuncOf(p) == f && native("a", 1) == "a" && GoroutineID() != 0
 }
 
+// errorsHold checks that the imitated errors of the Go runtime have its layouts and its texts.
 func errorsHold() bool {
 	if !sameFields(reflect.TypeFor[assertionError](), reflect.TypeFor[runtime.TypeAssertionError]()) ||
 		!sameFields(reflect.TypeFor[boundsError](), boundsErrorType()) {
@@ -197,26 +210,30 @@ func errorsHold() bool {
 		BoundsError(5, true, 3, BoundsSlice3C).Error() == "runtime error: slice bounds out of range [5:3:]"
 }
 
+// containersHold calls the functions of the Go runtime for maps and slices, from linkname.go.
 func containersHold() bool {
 	type elem [MaxInlineMapElem]byte
 	numbers, texts := map[uint64]elem{}, map[string]elem{}
-	n, s := reflect.ValueOf(numbers), reflect.ValueOf(texts)
-	*As[elem](MapInsert64(TypeOf(n.Type()), PointerWord(n), 7)) = elem{1}
-	*As[elem](MapInsertStr(TypeOf(s.Type()), PointerWord(s), "a")) = elem{2}
+	numberMap, textMap := reflect.ValueOf(numbers), reflect.ValueOf(texts)
+	*As[elem](MapInsert64(TypeOf(numberMap.Type()), PointerWord(numberMap), 7)) = elem{1}
+	*As[elem](MapInsertStr(TypeOf(textMap.Type()), PointerWord(textMap), "a")) = elem{2}
 	list := []int{3}
 	grown, capacity := Grow(TypeOf(reflect.TypeFor[int]()), SliceData(list), 1, 1, 2)
-	return numbers[7] == elem{1} && texts["a"] == elem{2} && MapLen(PointerWord(n)) == 1 &&
-		*As[elem](MapAccess64(TypeOf(n.Type()), PointerWord(n), 7)) == elem{1} && MapAccessStr(TypeOf(s.Type()), PointerWord(s), "b") == nil &&
+	return numbers[7] == elem{1} && texts["a"] == elem{2} && MapLen(PointerWord(numberMap)) == 1 &&
+		*As[elem](MapAccess64(TypeOf(numberMap.Type()), PointerWord(numberMap), 7)) == elem{1} && MapAccessStr(TypeOf(textMap.Type()), PointerWord(textMap), "b") == nil &&
 		*As[int](grown) == 3 && capacity >= 3
 }
 
 // builtTypesHold builds a map type with a method, and uses both.
 func builtTypesHold() bool {
-	b := NewTypeBuilder("main.M", "main", true, Layout{Kind: reflect.Map, Size: 8, Align: 8, Pointers: []uintptr{0}}, 1, 0)
+	const named, methods, ptrMethods = true, 1, 0
+	layout := Layout{Kind: reflect.Map, Size: wordSize, Align: wordSize, Pointers: []uintptr{0}}
+	b := NewTypeBuilder("main.M", "main", named, layout, methods, ptrMethods)
 	defer b.Release()
 	b.SetUnderlying(reflect.TypeFor[map[string]int]())
-	self := NewFuncMaker(reflect.TypeFor[func(map[string]int) map[string]int]()).Make(echo{}, nil, nil)
-	if b.SetMethods(false, []Method{{Name: "Self", Type: reflect.TypeFor[func() map[string]int](), InterfaceCall: self.Value()}}) != nil {
+	self := NewFuncMaker(reflect.TypeFor[func(map[string]int) map[string]int]()).Make(echoCaller{}, nil, nil)
+	method := Method{Name: "Self", Type: reflect.TypeFor[func() map[string]int](), InterfaceCall: self.Value()}
+	if b.SetMethods(false, []Method{method}) != nil {
 		return false
 	}
 	m := reflect.MakeMap(b.Type())

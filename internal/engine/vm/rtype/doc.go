@@ -11,6 +11,9 @@
 // code, so the binary contains a fixed number of method entries: assembly stubs, each of which
 // jumps to the function value that a type has assigned to it.
 //
+// The VM keeps values in registers of its own, which are memory: pointer registers for the words
+// that are pointers, and number registers for all other words.
+//
 // The package and its users maintain these invariants:
 //
 //  1. Pointers are always stored where the garbage collector sees them. That is why pointer

@@ -57,37 +57,40 @@ func enterWithWords(f *Func, r *processorRegisters) { //nolint:unused // machine
 	var w Words
 	// w is on the stack, so its pointers need no write barrier, and can be copied like numbers.
 	words := (*[2*maxIntWords + maxFloatWords]uint64)(unsafe.Pointer(&w))
-	s := (*Signature)(f.head.stack) // NewWordFuncMaker has stored it there
-	ints := s.args.ints
+	sig := (*Signature)(f.head.stack) // NewWordFuncMaker has stored it there
+	ints := sig.args.ints
 	for i := range ints {
-		x, v := &ints[i], r.ints[i]
+		place, v := &ints[i], r.ints[i]
 		// The caller leaves the high bits of a narrow integer undefined, so extend it to 64 bits.
-		switch unused := x.unused & 63; {
-		case unused == 0:
-		case x.signed:
+		// "& 63" changes nothing, but saves the compiler's check for a shift that is too large.
+		switch unused := place.unusedBits & 63; {
+		case unused == 0: // a whole word needs no extension
+		case place.signed:
 			v = uint64(int64(v<<unused) >> unused)
 		default:
 			v = v << unused >> unused
 		}
-		words[x.inWords] = v
+		words[place.wordIndex] = v
 	}
-	for i, x := range s.args.floats {
-		words[x.inWords] = *(*uint64)(unsafe.Pointer(&r.floats[i])) << (x.unused & 63) >> (x.unused & 63)
+	for i, place := range sig.args.floats {
+		words[place.wordIndex] = *(*uint64)(unsafe.Pointer(&r.floats[i])) << (place.unusedBits & 63) >> (place.unusedBits & 63)
 	}
 	body := f.Body.(WordCaller)
 	hidden := uintptr(unsafe.Pointer(&w)) // keeps the compiler from moving w to the heap
 	body.CallWithWords(f, *(**Words)(unsafe.Pointer(&hidden)))
-	for i, x := range s.results.ints {
-		r.ints[i] = words[x.inWords]
+	for i, place := range sig.results.ints {
+		r.ints[i] = words[place.wordIndex]
 	}
-	for i, x := range s.results.floats {
-		*(*uint64)(unsafe.Pointer(&r.floats[i])) = words[x.inWords]
+	for i, place := range sig.results.floats {
+		*(*uint64)(unsafe.Pointer(&r.floats[i])) = words[place.wordIndex]
 	}
 }
 
-func (echo) CallWithWords(*Func, *Words) {} // the results have the registers of the arguments
+// CallWithWords does nothing, because entriesHold gives the results the registers of the arguments.
+func (echoCaller) CallWithWords(*Func, *Words) {}
 
-// entriesHold calls a function that returns its arguments in the opposite order.
+// entriesHold checks the word entry for Supported. It calls a function value of the VM that returns
+// its arguments in the opposite order.
 func entriesHold() bool {
 	if wordEntryCode == 0 {
 		return true
@@ -99,9 +102,10 @@ func entriesHold() bool {
 	}
 	results := []Operand{args[6], args[5], args[4], args[3], args[2], args[1], args[0]}
 	t := reflect.TypeFor[reverse]()
-	f := NewWordFuncMaker(t, NewSignature(t, args, results)).Make(echo{}, nil, nil)
+	f := NewWordFuncMaker(t, NewSignature(t, args, results)).Make(echoCaller{}, nil, nil)
 	p := f.Value()
-	z, x, address, text, v, n, list := (*As[reverse](PointerTo(&p)))([]int{7}, -1, "v", "text", &zero, 1.5, 2+3i)
+	native := *As[reverse](PointerTo(&p))
+	z, x, address, text, v, n, list := native([]int{7}, -1, "v", "text", &zero, 1.5, 2+3i)
 	numbersHold := z == 2+3i && x == 1.5 && n == -1
 	pointersHold := address == &zero && list[0] == 7
 	textsHold := text == "text" && v == "v"

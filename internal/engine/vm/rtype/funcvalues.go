@@ -25,7 +25,7 @@ type Caller interface {
 // memory begins with one of the two forms above.
 type Func struct {
 	head     makeFuncValue
-	callback callbackClosure
+	callback callbackClosure // head.fn points here; package reflect calls it, and it calls Body
 
 	Body Caller    // executes the function
 	Ptrs []Pointer // captured variables: their pointer registers and number registers
@@ -39,7 +39,7 @@ type makeFuncValue struct {
 	argLen uintptr
 	regs   [2]uint8
 	typ    unsafe.Pointer
-	fn     *callbackClosure
+	fn     *callbackClosure // the function that reflect.MakeFunc has received
 }
 
 // callbackClosure has the layout of a Go closure that has captured a *Func.
@@ -54,12 +54,16 @@ type callbackClosure struct {
 // stack.
 var makeFuncCode, callbackCode = funcCodes()
 
-func funcCodes() (makeFunc, back uintptr) {
-	fn := reflect.MakeFunc(reflect.TypeFor[func()](), func([]reflect.Value) []reflect.Value { return nil })
-	f := newCallback(&Func{})
-	return (*makeFuncValue)(PointerWord(fn)).code, (*(**callbackClosure)(unsafe.Pointer(&f))).code
+// funcCodes reads the two addresses from sample function values.
+func funcCodes() (makeFunc, callback uintptr) {
+	made := reflect.MakeFunc(reflect.TypeFor[func()](), func([]reflect.Value) []reflect.Value { return nil })
+	fn := newCallback(&Func{})
+	closure := *(**callbackClosure)(unsafe.Pointer(&fn))
+	return (*makeFuncValue)(PointerWord(made)).code, closure.code
 }
 
+// newCallback makes the compiler emit the machine code for a callbackClosure. FuncMaker.Make builds
+// such closures itself, inside the Func, which saves an allocation.
 func newCallback(f *Func) func([]reflect.Value) []reflect.Value {
 	return func(in []reflect.Value) []reflect.Value { return f.Body.CallFromGo(f, in) }
 }
@@ -76,7 +80,7 @@ func NewFuncMaker(t reflect.Type) *FuncMaker {
 // Make returns a function value with the given body and captured variables.
 func (m *FuncMaker) Make(body Caller, ptrs []Pointer, nums []uint64) *Func {
 	f := &Func{head: m.head, Body: body, Ptrs: ptrs, Nums: nums}
-	f.callback = callbackClosure{callbackCode, f}
+	f.callback = callbackClosure{code: callbackCode, self: f}
 	f.head.fn = &f.callback
 	return f
 }
@@ -93,8 +97,8 @@ func FuncOf(p Pointer) *Func {
 	if code != makeFuncCode {
 		return nil
 	}
-	if back := (*makeFuncValue)(p).fn; back.code == callbackCode { // made by this package
-		return back.self
+	if callback := (*makeFuncValue)(p).fn; callback.code == callbackCode { // made by this package
+		return callback.self
 	}
 	return nil
 }
@@ -124,7 +128,8 @@ func (sampleReceiver) Call() {}
 func IsAdapter(p Pointer) bool {
 	pc := *(*uintptr)(p)
 	isMade := pc == makeFuncCode || pc == wordEntryCode
-	// The method entries are a row of assembly stubs, which call the methods of built types.
+	// The method entries are a row of assembly stubs, which call the methods of built types. For a
+	// pc before the row, the unsigned difference wraps around.
 	isMethodEntry := pc-firstEntry() < entrySize*maxMethodEntries
 	return isMade || isMethodEntry || pc == methodValueCode
 }

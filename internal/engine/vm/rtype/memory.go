@@ -7,6 +7,13 @@ import (
 	"unsafe"
 )
 
+// This file wraps package unsafe and the Go runtime for the instructions of the VM: addresses,
+// allocation, interfaces, maps, slices, and the runtime's own errors.
+// The functions do not check their arguments.
+
+// wordSize is the size of a pointer and of a register, in bytes.
+const wordSize = 8
+
 // Pointer is the address of memory of any type.
 type Pointer = unsafe.Pointer
 
@@ -59,6 +66,8 @@ func Reflect(t Type) reflect.Type {
 	return r
 }
 
+// words returns the type word and the data word of a value whose type T is an interface. wordsOf
+// returns them in place, so that the caller can change them.
 func words[T any](v T) *[2]unsafe.Pointer { return wordsOf(&v) }
 
 func wordsOf[T any](v *T) *[2]unsafe.Pointer { return (*[2]unsafe.Pointer)(unsafe.Pointer(v)) }
@@ -112,7 +121,8 @@ func Itab(inter, t Type) Pointer {
 	return dst[0]
 }
 
-// MapAccess returns the address of the element for a key, or nil if there is none.
+// MapAccess returns the address of the element for a key in the map m of type t, or nil if there is
+// none.
 func MapAccess(t Type, m, key Pointer) Pointer { return mapaccess(t, m, key) }
 
 // MapAssign sets the element for a key.
@@ -152,19 +162,19 @@ const MaxInlineMapElem = 128
 // MapLen returns the number of elements in a map, which may be nil.
 func MapLen(m Pointer) int { return maplen(m) }
 
-// Grow returns the data and the capacity of a slice that can take num more elements. The present
-// slice has data p, length n and capacity c. n+num must be greater than c.
-func Grow(t Type, p Pointer, n, c, num int) (Pointer, int) {
-	h := growslice(t, sliceHeader{p, n, c}, num)
-	if h.cap < n+num {
+// Grow returns the data and the capacity of a copy of the slice at p, with room for more elements
+// of type t. length+more must exceed the capacity.
+func Grow(t Type, p Pointer, length, capacity, more int) (Pointer, int) {
+	grown := growslice(t, sliceHeader{p, length, capacity}, more)
+	if grown.cap < length+more {
 		panic("rtype: runtime.growslice returned too little memory; farm does not support this Go version")
 	}
-	return h.p, h.cap
+	return grown.p, grown.cap
 }
 
 // CopySlice copies elements like the builtin copy and returns their number.
-func CopySlice(t Type, dst Pointer, n int, src Pointer, m int) int {
-	return typedslicecopy(t, sliceHeader{dst, n, n}, sliceHeader{src, m, m})
+func CopySlice(t Type, dst Pointer, dstLen int, src Pointer, srcLen int) int {
+	return typedslicecopy(t, sliceHeader{dst, dstLen, dstLen}, sliceHeader{src, srcLen, srcLen})
 }
 
 // Value returns the value at p as an addressable reflect.Value.
@@ -189,7 +199,7 @@ func ToPointer(n uint64) Pointer { return codePointer(uintptr(n)) }
 // missing method, or "".
 func AssertionError(iface, concrete, asserted Type, missing string) error {
 	e := &runtime.TypeAssertionError{}
-	*(*assertionError)(unsafe.Pointer(e)) = assertionError{iface, concrete, asserted, missing}
+	*(*assertionError)(unsafe.Pointer(e)) = assertionError{iface: iface, concrete: concrete, asserted: asserted, missing: missing}
 	return e
 }
 
@@ -216,7 +226,7 @@ const (
 // constants above explain x and y. signed reports whether x has a signed type.
 func BoundsError(x uint64, signed bool, y int, kind uint8) error {
 	v := reflect.New(boundsErrorType())
-	*(*boundsError)(v.UnsafePointer()) = boundsError{int64(x), y, signed, kind}
+	*(*boundsError)(v.UnsafePointer()) = boundsError{x: int64(x), y: y, signed: signed, code: kind}
 	return v.Elem().Interface().(error)
 }
 

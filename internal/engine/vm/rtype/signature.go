@@ -38,7 +38,7 @@ const (
 // Operand locates an argument or a result in the registers of the VM.
 type Operand struct {
 	Ptr, Num   int32 // the first pointer register and the first number register
-	Ptrs, Nums int32 // the numbers of registers
+	Ptrs, Nums int32 // how many registers of each kind it takes
 }
 
 // Signature maps the arguments and results of a function type to registers of the VM.
@@ -46,7 +46,7 @@ type Signature struct {
 	args, results wordList
 	// Most functions have few operands and no floating-point numbers, and Call takes a shorter way.
 	isShort   bool
-	shortArgs [shortWords]wordPlace // the unused ones name the first pointer register
+	shortArgs [shortWords]wordPlace // args.ints, padded with zero values, which load pointer register 0
 }
 
 // shortWords is the greatest number of words in the arguments, or the results, of a short
@@ -59,14 +59,14 @@ type wordList struct{ ints, floats []wordPlace }
 
 // wordPlace is the register of the VM that corresponds to one register of the processor.
 type wordPlace struct {
-	offset  int32 // in bytes
-	bank    uint8
-	unused  uint8 // the number of high bits that compiled code leaves undefined
-	signed  bool
-	inWords uint8 // for enterWithWords: the index of the register among all words of a Words
+	offset     int32 // in bytes, from register 0 of the bank
+	bank       uint8
+	unusedBits uint8 // the number of high bits that compiled code leaves undefined
+	signed     bool
+	wordIndex  uint8 // for enterWithWords: the index of the register among all words of a Words
 }
 
-// The values of wordPlace.bank.
+// The two banks of the VM's registers, as values of wordPlace.bank.
 const (
 	pointerBank = iota
 	numberBank
@@ -104,10 +104,12 @@ func NewSignature(t reflect.Type, args, results []Operand) *Signature {
 
 func (l *wordList) isShort() bool { return len(l.ints) <= shortWords && len(l.floats) == 0 }
 
+// addOperand appends the words of an argument or result. It reports whether a Signature can pass
+// it.
 func (l *wordList) addOperand(t reflect.Type, o Operand) bool {
 	// A callee may save its arguments in the frame of Call, which has one word for each register.
 	// Only a struct that ends with an empty field needs more.
-	if t.Size() > 8*uintptr(o.Ptrs+o.Nums) || !l.add(t, &o) {
+	if t.Size() > wordSize*uintptr(o.Ptrs+o.Nums) || !l.add(t, &o) {
 		return false
 	}
 	usesAll := o.Ptrs == 0 && o.Nums == 0 // l.add has counted them down
@@ -125,39 +127,46 @@ func (l *wordList) add(t reflect.Type, rest *Operand) bool {
 			}
 		}
 	case reflect.Array:
-		return t.Len() == 0 // other arrays get no direct call
+		return t.Len() == 0 // a function with any other array is called through package reflect
 	case reflect.Pointer, reflect.UnsafePointer, reflect.Map, reflect.Chan, reflect.Func:
 		l.ints = append(l.ints, rest.takePointer())
 	case reflect.Interface:
 		l.ints = append(l.ints, rest.takePointer(), rest.takePointer())
 	case reflect.String:
-		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(8, false))
+		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(wordSize, unsignedNumber))
 	case reflect.Slice:
-		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(8, false), rest.takeNumber(8, false))
+		l.ints = append(l.ints, rest.takePointer(), rest.takeNumber(wordSize, unsignedNumber), rest.takeNumber(wordSize, unsignedNumber))
 	case reflect.Float32, reflect.Float64:
-		l.floats = append(l.floats, rest.takeNumber(t.Size(), false))
+		l.floats = append(l.floats, rest.takeNumber(t.Size(), unsignedNumber))
 	case reflect.Complex64, reflect.Complex128:
-		l.floats = append(l.floats, rest.takeNumber(t.Size()/2, false), rest.takeNumber(t.Size()/2, false))
+		l.floats = append(l.floats, rest.takeNumber(t.Size()/2, unsignedNumber), rest.takeNumber(t.Size()/2, unsignedNumber))
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		l.ints = append(l.ints, rest.takeNumber(t.Size(), true))
-	default:
-		l.ints = append(l.ints, rest.takeNumber(t.Size(), false))
+		l.ints = append(l.ints, rest.takeNumber(t.Size(), signedNumber))
+	default: // a bool or an unsigned integer
+		l.ints = append(l.ints, rest.takeNumber(t.Size(), unsignedNumber))
 	}
 	return true
 }
 
+// takePointer removes the operand's first pointer register, and returns its place.
 func (o *Operand) takePointer() wordPlace {
+	register := o.Ptr
 	o.Ptr++
 	o.Ptrs--
-	return wordPlace{offset: (o.Ptr - 1) * 8, bank: pointerBank, inWords: uint8(o.Ptr - 1)}
+	return wordPlace{offset: register * wordSize, bank: pointerBank, wordIndex: uint8(register)}
 }
 
+// Arguments for takeNumber.
+const signedNumber, unsignedNumber = true, false
+
+// takeNumber is like takePointer for a number register, whose value has a size in bytes.
 func (o *Operand) takeNumber(size uintptr, signed bool) wordPlace {
+	register := o.Num
 	o.Num++
 	o.Nums--
 	return wordPlace{
-		offset: (o.Num - 1) * 8, bank: numberBank, inWords: uint8(maxIntWords + o.Num - 1),
-		unused: uint8(64 - 8*size), signed: signed,
+		offset: register * wordSize, bank: numberBank, wordIndex: uint8(maxIntWords + register),
+		unusedBits: uint8(64 - 8*size), signed: signed,
 	}
 }
 
@@ -181,39 +190,43 @@ type shortFunc func(a, b, c, d, e uint64) (_, _, _, _, _ uint64)
 //go:nocheckptr
 func (s *Signature) Call(fn, ptrs, nums Pointer) {
 	var r processorRegisters
-	n, f := &r.ints, &r.floats
+	ints, floats := &r.ints, &r.floats
 	banks := [2]Pointer{pointerBank: ptrs, numberBank: nums}
 	if a := &s.shortArgs; s.isShort {
-		n[0], n[1], n[2], n[3], n[4] = (*(*shortFunc)(unsafe.Pointer(&fn)))(
+		ints[0], ints[1], ints[2], ints[3], ints[4] = (*(*shortFunc)(unsafe.Pointer(&fn)))(
 			a[0].load(&banks), a[1].load(&banks), a[2].load(&banks), a[3].load(&banks), a[4].load(&banks))
 	} else {
 		for i := range s.args.ints {
-			n[i] = s.args.ints[i].load(&banks)
+			ints[i] = s.args.ints[i].load(&banks)
 		}
-		for i, w := range s.args.floats {
-			f[i] = *(*float64)(unsafe.Add(nums, w.offset))
+		for i, place := range s.args.floats {
+			floats[i] = *(*float64)(unsafe.Add(nums, place.offset))
 		}
-		n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7], n[8], f[0], f[1], f[2], f[3], f[4], f[5], f[6], f[7] =
+		ints[0], ints[1], ints[2], ints[3], ints[4], ints[5], ints[6], ints[7], ints[8],
+			floats[0], floats[1], floats[2], floats[3], floats[4], floats[5], floats[6], floats[7] =
 			(*(*anyFunc)(unsafe.Pointer(&fn)))(
-				n[0], n[1], n[2], n[3], n[4], n[5], n[6], n[7], n[8], f[0], f[1], f[2], f[3], f[4], f[5], f[6], f[7])
+				ints[0], ints[1], ints[2], ints[3], ints[4], ints[5], ints[6], ints[7], ints[8],
+				floats[0], floats[1], floats[2], floats[3], floats[4], floats[5], floats[6], floats[7])
 	}
-	for i, w := range s.results.ints {
+	// No calls from here on. "& 63" saves the compiler's check for a shift that is too large.
+	for i, place := range s.results.ints {
 		// The callee leaves the high bits of a narrow integer undefined, so extend it to 64 bits.
-		switch unused := w.unused & 63; {
-		case w.bank == pointerBank:
-			*(*Pointer)(unsafe.Add(ptrs, w.offset)) = *(*Pointer)(unsafe.Pointer(&n[i]))
-		case w.signed:
-			*(*int64)(unsafe.Add(nums, w.offset)) = int64(n[i]<<unused) >> unused
+		switch unused := place.unusedBits & 63; {
+		case place.bank == pointerBank:
+			*(*Pointer)(unsafe.Add(ptrs, place.offset)) = *(*Pointer)(unsafe.Pointer(&ints[i]))
+		case place.signed:
+			*(*int64)(unsafe.Add(nums, place.offset)) = int64(ints[i]<<unused) >> unused
 		default:
-			*(*uint64)(unsafe.Add(nums, w.offset)) = n[i] << unused >> unused
+			*(*uint64)(unsafe.Add(nums, place.offset)) = ints[i] << unused >> unused
 		}
 	}
-	for i, w := range s.results.floats {
-		*(*uint64)(unsafe.Add(nums, w.offset)) = *(*uint64)(unsafe.Pointer(&f[i])) << (w.unused & 63) >> (w.unused & 63)
+	for i, place := range s.results.floats {
+		*(*uint64)(unsafe.Add(nums, place.offset)) = *(*uint64)(unsafe.Pointer(&floats[i])) << (place.unusedBits & 63) >> (place.unusedBits & 63)
 	}
 }
 
-// load returns the contents of a register of the VM. The register keeps a pointer alive.
+// load returns the contents of a register of the VM as a number. A pointer stays alive meanwhile,
+// because the register still holds it. "&1" saves a bounds check.
 //
 //go:nocheckptr
 func (w *wordPlace) load(banks *[2]Pointer) uint64 {
@@ -244,6 +257,7 @@ func callsHold() bool {
 	}
 	typ, data := InterfaceWords("v")
 	bits := math.Float64bits
+	// The registers of the VM, with the arguments. The results replace them.
 	ptrs := []Pointer{SliceData([]int{0, 1}), typ, data, StringData("abc")}
 	nums := []uint64{3, uint64(math.Float32bits(1)), 2, 2, bits(1), bits(2), bits(4), bits(8), bits(16), bits(32), 3, bits(0.5), 1}
 	s := NewSignature(reflect.TypeFor[sampleCall](), args, results)

@@ -1,6 +1,7 @@
 package rtype
 
 import (
+	"encoding/binary"
 	"errors"
 	"hash/fnv"
 	"iter"
@@ -12,6 +13,9 @@ import (
 // Package reflect cannot create named types, recursive types or types with methods. This file does,
 // by writing the memory of a run-time type itself: the common fields (abiType), the fields of its
 // kind, the uncommon part with the package and the number of methods, and then the methods.
+//
+// NewTypeBuilder allocates the type. One of SetFields, SetUnderlying and SetInterfaceMethods
+// completes it, and SetMethods gives it methods, which take method entries until Release.
 
 // The following types have the layouts of the types in internal/abi.
 
@@ -77,12 +81,14 @@ type abiImethod struct{ Name, Typ int32 }
 
 type abiUncommon struct {
 	PkgPath int32
-	Mcount  uint16
-	Xcount  uint16
-	Moff    uint32
+	Mcount  uint16 // number of methods
+	Xcount  uint16 // number of exported methods
+	Moff    uint32 // offset of the methods from this struct
 	_       uint32
 }
 
+// abiMethod has the numbers of the name, of the type, and of the code for interface calls (Ifn) and
+// for direct calls (Tfn).
 type abiMethod struct{ Name, Mtyp, Ifn, Tfn int32 }
 
 // Layout contains the properties of a type that must be known before the types of its components
@@ -126,8 +132,8 @@ type InterfaceMethod struct {
 // permanent keeps objects alive that the Go runtime only knows by number. Types are never freed.
 var permanent struct {
 	sync.Mutex
-	all  []any
-	hash uint32
+	all       []any
+	hashCount uint32 // number of calls of typeHash
 }
 
 func keepForever(v any) {
@@ -136,46 +142,52 @@ func keepForever(v any) {
 	permanent.all = append(permanent.all, v)
 }
 
+// The bits in the first byte of an abi.Name.
+const (
+	nameExported = 1 << 0
+	nameHasTag   = 1 << 1
+	nameEmbedded = 1 << 3
+)
+
 // encodeName returns a name in the encoding of abi.Name: a byte of flags, then the name and any
 // tag, each after its length.
-func encodeName(s, tag string, exported, embedded bool) *byte {
-	b := []byte{0}
-	if exported {
-		b[0] |= 1
-	}
-	if embedded {
-		b[0] |= 8
-	}
-	b = append(uvarint(b, len(s)), s...)
+func encodeName(name, tag string, flags byte) *byte {
+	b := append(binary.AppendUvarint([]byte{flags}, uint64(len(name))), name...)
 	if tag != "" {
-		b[0] |= 2
-		b = append(uvarint(b, len(tag)), tag...)
+		b[0] |= nameHasTag
+		b = append(binary.AppendUvarint(b, uint64(len(tag))), tag...)
 	}
 	return &b[0]
 }
 
-func uvarint(b []byte, n int) []byte {
-	for ; n >= 128; n >>= 7 {
-		b = append(b, byte(n)|128)
+// plainName is encodeName without a tag and without flags.
+func plainName(name string) *byte { return encodeName(name, "", 0) }
+
+// flagIf returns the flag if the condition holds, and otherwise 0.
+func flagIf(condition bool, flag byte) byte {
+	if condition {
+		return flag
 	}
-	return append(b, byte(n))
+	return 0
 }
 
 // nameOff and typeOff register a name or a type with the Go runtime. They return the number by
 // which a run-time type refers to it.
 func nameOff(s string, exported bool) int32 {
-	return addReflectOff(unsafe.Pointer(encodeName(s, "", exported, false)))
+	return addReflectOff(unsafe.Pointer(encodeName(s, "", flagIf(exported, nameExported))))
 }
 
 func typeOff(t reflect.Type) int32 { return addReflectOff(TypeOf(t)) }
 
+// typeHash returns the hash for a new type. A counter makes it differ between types with the same
+// text, and the golden-ratio factor spreads that counter over all bits.
 func typeHash(s string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(s))
 	permanent.Lock()
 	defer permanent.Unlock()
-	permanent.hash++
-	return h.Sum32() ^ permanent.hash*0x9e3779b1
+	permanent.hashCount++
+	return h.Sum32() ^ permanent.hashCount*0x9e3779b1
 }
 
 // TypeBuilder creates a run-time type. The address of the type exists from the beginning, so other
@@ -183,68 +195,77 @@ func typeHash(s string) uint32 {
 type TypeBuilder struct {
 	typ, ptrType *abiType
 	pkgPath      string
-	equal        func(a, b unsafe.Pointer) bool
-	entries      []int // method entries of the type
+	equal        func(a, b unsafe.Pointer) bool // implements ==; nil until the type is complete
+	entries      []int                          // method entries of the type
 }
 
 // NewTypeBuilder begins a type with the given layout. text is the result of reflect.Type.String;
 // for a named type it contains the package and the name, such as "main.T". methods is the number of
 // methods of the type, and ptrMethods the number of methods of the pointer type, which is created
 // together with it.
-func NewTypeBuilder(text, pkg string, named bool, l Layout, methods, ptrMethods int) *TypeBuilder {
-	f := &TypeBuilder{pkgPath: pkg}
-	f.typ = (*abiType)(allocateType(headSize(l.Kind), l.Params, methods))
-	f.ptrType = (*abiType)(allocateType(headSize(reflect.Pointer), 0, ptrMethods))
-	t := f.typ
-	t.Size, t.Align, t.FieldAlign, t.Kind = l.Size, uint8(l.Align), uint8(l.Align), uint8(l.Kind)
+func NewTypeBuilder(text, pkg string, named bool, layout Layout, methods, ptrMethods int) *TypeBuilder {
+	tb := &TypeBuilder{pkgPath: pkg}
+	tb.typ = (*abiType)(allocateType(headSize(layout.Kind), layout.Params, methods))
+	tb.ptrType = (*abiType)(allocateType(headSize(reflect.Pointer), 0, ptrMethods))
+	t := tb.typ
+	t.Size, t.Align, t.FieldAlign, t.Kind = layout.Size, uint8(layout.Align), uint8(layout.Align), uint8(layout.Kind)
 	t.TFlag = flagUncommon
 	if named {
 		t.TFlag |= flagNamed
 	}
-	if l.EqualAsBytes {
+	if layout.EqualAsBytes {
 		t.TFlag |= flagRegularMemory
 	}
 	t.Hash, t.Str = typeHash(text), nameOff(text, true)
-	if n := len(l.Pointers); n > 0 {
-		t.PtrBytes = l.Pointers[n-1] + 8
-		mask := make([]byte, (t.PtrBytes/8+63)/64*8) // the Go runtime reads whole words
-		for _, off := range l.Pointers {
-			mask[off/64] |= 1 << (off / 8 % 8) // one bit for each word
-		}
-		t.GCData = &mask[0]
+	if n := len(layout.Pointers); n > 0 {
+		t.PtrBytes = layout.Pointers[n-1] + wordSize
+		t.GCData = pointerMask(layout.Pointers, t.PtrBytes)
 	}
-	if t.Size == 8 && t.PtrBytes == 8 { // a single pointer, which an interface holds directly
+	if t.Size == wordSize && t.PtrBytes == wordSize { // a single pointer, which an interface holds directly
 		t.TFlag |= flagDirect
 	}
-	f.setPlaceholder(l)
-	if l.Comparable {
-		t.Equal = func(a, b unsafe.Pointer) bool { return f.equal(a, b) }
+	tb.setPlaceholder(layout)
+	if layout.Comparable {
+		t.Equal = func(a, b unsafe.Pointer) bool { return tb.equal(a, b) }
 	}
-	p := (*abiPointer)(unsafe.Pointer(f.ptrType))
-	p.abiType = *(*abiType)(TypeOf(reflect.TypeFor[*int]()))
-	p.TFlag = p.TFlag&(flagRegularMemory|flagDirect) | flagUncommon
-	p.Hash, p.Str, p.PtrToThis = typeHash("*"+text), nameOff("*"+text, true), 0
-	p.Elem = unsafe.Pointer(t)
-	t.PtrToThis = addReflectOff(unsafe.Pointer(f.ptrType))
-	keepForever(f)
-	return f
+	// All pointer types are alike, so the pointer type begins as a copy of *int.
+	ptrType := (*abiPointer)(unsafe.Pointer(tb.ptrType))
+	ptrType.abiType = *(*abiType)(TypeOf(reflect.TypeFor[*int]()))
+	ptrType.TFlag = ptrType.TFlag&(flagRegularMemory|flagDirect) | flagUncommon
+	ptrType.Hash, ptrType.Str, ptrType.PtrToThis = typeHash("*"+text), nameOff("*"+text, true), 0
+	ptrType.Elem = unsafe.Pointer(t)
+	t.PtrToThis = addReflectOff(unsafe.Pointer(tb.ptrType))
+	keepForever(tb)
+	return tb
+}
+
+// pointerMask returns the bitmap for the garbage collector, with one bit for each word in the first
+// size bytes of a value. The bits of the words at the offsets are set.
+func pointerMask(offsets []uintptr, size uintptr) *byte {
+	maskWords := (size/wordSize + 63) / 64 // the Go runtime reads whole words
+	mask := make([]byte, maskWords*wordSize)
+	for _, off := range offsets {
+		word := off / wordSize
+		mask[word/8] |= 1 << (word % 8)
+	}
+	return &mask[0]
 }
 
 // setPlaceholder gives an incomplete struct or array type components with the right pointers.
 // Package reflect needs them to create a map or array type that contains it.
-func (f *TypeBuilder) setPlaceholder(l Layout) {
+func (tb *TypeBuilder) setPlaceholder(layout Layout) {
 	word := TypeOf(reflect.TypeFor[unsafe.Pointer]())
 	var fields []abiField
-	for _, off := range l.Pointers {
-		fields = append(fields, abiField{encodeName("_", "", false, false), word, off})
+	for _, off := range layout.Pointers {
+		fields = append(fields, abiField{Name: plainName("_"), Typ: word, Offset: off})
 	}
-	switch l.Kind {
+	switch layout.Kind {
 	case reflect.Struct:
-		(*abiStruct)(unsafe.Pointer(f.typ)).Fields = fields
-	case reflect.Array:
-		s := &abiStruct{abiType: *f.typ, Fields: fields}
+		(*abiStruct)(unsafe.Pointer(tb.typ)).Fields = fields
+	case reflect.Array: // an array of one struct with these fields
+		s := &abiStruct{abiType: *tb.typ, Fields: fields}
 		s.Kind, s.TFlag = uint8(reflect.Struct), 0
-		a := (*abiArray)(unsafe.Pointer(f.typ))
+		a := (*abiArray)(unsafe.Pointer(tb.typ))
 		a.Elem, a.Len = unsafe.Pointer(s), 1
 	}
 }
@@ -261,8 +282,8 @@ func allocateType(head uintptr, params, methods int) unsafe.Pointer {
 	})
 	v := reflect.New(t)
 	p := v.UnsafePointer()
-	u := (*abiUncommon)(unsafe.Add(p, head))
-	u.Moff = uint32(unsafe.Sizeof(abiUncommon{}) + uintptr(params)*8)
+	uncommon := (*abiUncommon)(unsafe.Add(p, head))
+	uncommon.Moff = uint32(unsafe.Sizeof(abiUncommon{}) + uintptr(params)*wordSize) // where the methods begin
 	keepForever(v.Interface())
 	return p
 }
@@ -272,37 +293,38 @@ func allocateType(head uintptr, params, methods int) unsafe.Pointer {
 // these are too small to be addresses.
 func headType(head uintptr, word reflect.Type) reflect.Type {
 	fields := []reflect.StructField{{Name: "Type", Type: reflect.TypeFor[abiType]()}}
-	if n := (head - unsafe.Sizeof(abiType{})) / 8; n > 0 {
+	if n := (head - unsafe.Sizeof(abiType{})) / wordSize; n > 0 {
 		fields = append(fields, reflect.StructField{Name: "Rest", Type: reflect.ArrayOf(int(n), word)})
 	}
 	return reflect.StructOf(fields)
 }
 
 // Type returns the type, which may be incomplete.
-func (f *TypeBuilder) Type() reflect.Type { return Reflect(Type(f.typ)) }
+func (tb *TypeBuilder) Type() reflect.Type { return Reflect(Type(tb.typ)) }
 
 // PointerType returns the type of pointers to the type.
-func (f *TypeBuilder) PointerType() reflect.Type { return Reflect(Type(f.ptrType)) }
+func (tb *TypeBuilder) PointerType() reflect.Type { return Reflect(Type(tb.ptrType)) }
 
 // SetFields completes a struct type.
-func (f *TypeBuilder) SetFields(fields []Field) {
-	s := (*abiStruct)(unsafe.Pointer(f.typ))
-	s.Fields = nil
-	s.PkgPath = encodeName(f.pkgPath, "", false, false)
-	for _, x := range fields {
-		_ = typeOff(x.Type)
-		s.Fields = append(s.Fields, abiField{encodeName(x.Name, x.Tag, x.Exported, x.Embedded), TypeOf(x.Type), x.Offset})
+func (tb *TypeBuilder) SetFields(fields []Field) {
+	s := (*abiStruct)(unsafe.Pointer(tb.typ))
+	s.Fields = nil // drop the placeholder
+	s.PkgPath = plainName(tb.pkgPath)
+	for _, field := range fields {
+		_ = typeOff(field.Type) // the Go runtime then keeps the type alive
+		name := encodeName(field.Name, field.Tag, flagIf(field.Exported, nameExported)|flagIf(field.Embedded, nameEmbedded))
+		s.Fields = append(s.Fields, abiField{Name: name, Typ: TypeOf(field.Type), Offset: field.Offset})
 	}
 	var compared []Field
-	for _, x := range fields {
-		if x.Name != "_" {
-			compared = append(compared, x)
+	for _, field := range fields {
+		if field.Name != "_" {
+			compared = append(compared, field)
 		}
 	}
-	f.equal = func(a, b unsafe.Pointer) bool {
+	tb.equal = func(a, b unsafe.Pointer) bool {
 		for i := range compared {
-			x := &compared[i]
-			if !Equal(TypeOf(x.Type), unsafe.Add(a, x.Offset), unsafe.Add(b, x.Offset)) {
+			field := &compared[i]
+			if !Equal(TypeOf(field.Type), unsafe.Add(a, field.Offset), unsafe.Add(b, field.Offset)) {
 				return false
 			}
 		}
@@ -311,27 +333,28 @@ func (f *TypeBuilder) SetFields(fields []Field) {
 }
 
 // SetUnderlying completes a named type that is neither a struct nor an interface with methods.
-func (f *TypeBuilder) SetUnderlying(under reflect.Type) {
-	u := TypeOf(under)
-	f.equal = (*abiType)(u).Equal
+func (tb *TypeBuilder) SetUnderlying(under reflect.Type) {
+	source := TypeOf(under)
+	tb.equal = (*abiType)(source).Equal
 	head := headSize(under.Kind())
 	switch under.Kind() {
 	case reflect.Interface:
-		to, from := (*abiInterface)(unsafe.Pointer(f.typ)), (*abiInterface)(u)
+		to, from := (*abiInterface)(unsafe.Pointer(tb.typ)), (*abiInterface)(source)
 		to.PkgPath, to.Methods = from.PkgPath, from.Methods
 	case reflect.Func:
-		to, from := (*abiFunc)(unsafe.Pointer(f.typ)), (*abiFunc)(u)
+		to, from := (*abiFunc)(unsafe.Pointer(tb.typ)), (*abiFunc)(source)
 		to.In, to.Out = from.In, from.Out
-		at := head + unsafe.Sizeof(abiUncommon{})
+		// The types of the parameters and results follow the uncommon part.
+		offset := head + unsafe.Sizeof(abiUncommon{})
 		for _, list := range []iter.Seq[reflect.Type]{under.Ins(), under.Outs()} {
 			for t := range list {
-				*(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(f.typ), at)) = TypeOf(t)
-				at += 8
+				*(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(tb.typ), offset)) = TypeOf(t)
+				offset += wordSize
 			}
 		}
-	default:
-		for off := unsafe.Sizeof(abiType{}); off < head; off += 8 {
-			*(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(f.typ), off)) = *(*unsafe.Pointer)(unsafe.Add(u, off))
+	default: // copy the words that are specific to the kind
+		for off := unsafe.Sizeof(abiType{}); off < head; off += wordSize {
+			*(*unsafe.Pointer)(unsafe.Add(unsafe.Pointer(tb.typ), off)) = *(*unsafe.Pointer)(unsafe.Add(source, off))
 		}
 	}
 }
@@ -341,58 +364,61 @@ var errNoMethodEntries = errors.New("this farm process cannot create more types 
 
 // SetMethods sets the methods of the type or, if ptr is true, of the pointer type. They must be
 // sorted by name, and their number must be the one that NewTypeBuilder received.
-func (f *TypeBuilder) SetMethods(ptr bool, methods []Method) error {
-	t, head := f.typ, headSize(reflect.Kind(f.typ.Kind))
+func (tb *TypeBuilder) SetMethods(ptr bool, methods []Method) error {
+	t, head := tb.typ, headSize(reflect.Kind(tb.typ.Kind))
 	if ptr {
-		t, head = f.ptrType, headSize(reflect.Pointer)
+		t, head = tb.ptrType, headSize(reflect.Pointer)
 	}
-	u := (*abiUncommon)(unsafe.Add(unsafe.Pointer(t), head))
-	u.PkgPath = nameOff(f.pkgPath, false)
+	uncommon := (*abiUncommon)(unsafe.Add(unsafe.Pointer(t), head))
+	uncommon.PkgPath = nameOff(tb.pkgPath, false)
 	if len(methods) == 0 {
 		return nil
 	}
-	list := unsafe.Slice((*abiMethod)(unsafe.Add(unsafe.Pointer(u), u.Moff)), len(methods))
-	x := 0 // exported methods
-	for i, m := range methods {
-		a := abiMethod{Mtyp: typeOff(m.Type), Ifn: -1, Tfn: -1} // -1: the method has no code
-		a.Name = nameOff(m.Name, m.InterfaceCall != nil)
-		if m.InterfaceCall != nil {
-			x++
-			ifn, err := f.takeEntry(m.InterfaceCall)
+	list := unsafe.Slice((*abiMethod)(unsafe.Add(unsafe.Pointer(uncommon), uncommon.Moff)), len(methods))
+	const noCode = -1
+	exported := 0
+	for i, method := range methods {
+		encoded := abiMethod{Mtyp: typeOff(method.Type), Ifn: noCode, Tfn: noCode}
+		encoded.Name = nameOff(method.Name, method.InterfaceCall != nil)
+		if method.InterfaceCall != nil {
+			exported++
+			ifn, err := tb.takeEntry(method.InterfaceCall)
 			if err != nil {
 				return err
 			}
-			a.Ifn, a.Tfn = ifn, ifn
-			if m.DirectCall != nil {
-				if a.Tfn, err = f.takeEntry(m.DirectCall); err != nil {
+			encoded.Ifn, encoded.Tfn = ifn, ifn
+			if method.DirectCall != nil {
+				if encoded.Tfn, err = tb.takeEntry(method.DirectCall); err != nil {
 					return err
 				}
 			}
 		}
-		list[i] = a
+		list[i] = encoded
 	}
-	u.Mcount, u.Xcount = uint16(len(methods)), uint16(x)
+	uncommon.Mcount, uncommon.Xcount = uint16(len(methods)), uint16(exported)
 	return nil
 }
 
 // NewInterfaceBuilder begins an interface type.
 func NewInterfaceBuilder(text, pkg string, named bool) *TypeBuilder {
-	return NewTypeBuilder(text, pkg, named, Layout{Kind: reflect.Interface, Size: 16, Align: 8, Pointers: []uintptr{0, 8}, Comparable: true}, 0, 0)
+	layout := Layout{Kind: reflect.Interface, Size: 2 * wordSize, Align: wordSize, Pointers: []uintptr{0, wordSize}, Comparable: true}
+	return NewTypeBuilder(text, pkg, named, layout, 0, 0)
 }
 
 // SetInterfaceMethods completes an interface type. The methods must be sorted by name.
-func (f *TypeBuilder) SetInterfaceMethods(methods []InterfaceMethod, exported func(string) bool) {
-	t := (*abiInterface)(unsafe.Pointer(f.typ))
-	t.PkgPath = encodeName(f.pkgPath, "", false, false)
+func (tb *TypeBuilder) SetInterfaceMethods(methods []InterfaceMethod, exported func(string) bool) {
+	t := (*abiInterface)(unsafe.Pointer(tb.typ))
+	t.PkgPath = plainName(tb.pkgPath)
 	for _, m := range methods {
-		t.Methods = append(t.Methods, abiImethod{nameOff(m.Name, exported(m.Name)), typeOff(m.Type)})
+		t.Methods = append(t.Methods, abiImethod{Name: nameOff(m.Name, exported(m.Name)), Typ: typeOff(m.Type)})
 	}
+	// All interfaces with methods share one function for ==, and all empty interfaces another.
 	like := reflect.TypeFor[interface{ M() }]()
 	if len(methods) == 0 {
 		like = reflect.TypeFor[any]()
 	}
-	f.equal = (*abiType)(TypeOf(like)).Equal
-	f.typ.TFlag &^= flagRegularMemory
+	tb.equal = (*abiType)(TypeOf(like)).Equal
+	tb.typ.TFlag &^= flagRegularMemory
 }
 
 // methodFuncs contains the function value for each method entry. The machine code of an entry finds
@@ -401,40 +427,42 @@ var methodFuncs [maxMethodEntries]unsafe.Pointer
 
 const maxMethodEntries = 4096
 
-// methodEntries records which method entries are in use: those below n, except the ones in free.
+// methodEntries records which method entries are in use: those below highWater, except the ones in
+// free.
 var methodEntries struct {
 	sync.Mutex
-	n    int
-	free []int
+	highWater int
+	free      []int
 }
 
 // FreeMethodEntries returns the number of unused method entries.
 func FreeMethodEntries() int {
 	methodEntries.Lock()
 	defer methodEntries.Unlock()
-	return maxMethodEntries - methodEntries.n + len(methodEntries.free)
+	return maxMethodEntries - methodEntries.highWater + len(methodEntries.free)
 }
 
 // takeEntry assigns a function value to an unused method entry. It returns the number by which the
 // Go runtime finds the machine code of the entry.
-func (f *TypeBuilder) takeEntry(fn Pointer) (int32, error) {
+func (tb *TypeBuilder) takeEntry(fn Pointer) (int32, error) {
 	methodEntries.Lock()
 	defer methodEntries.Unlock()
 	if err := checkProcessor(); err != nil {
 		return 0, err
 	}
-	i := methodEntries.n
-	if n := len(methodEntries.free); n > 0 {
-		i, methodEntries.free = methodEntries.free[n-1], methodEntries.free[:n-1]
-	} else {
-		methodEntries.n++
-		if i == maxMethodEntries {
-			methodEntries.n--
-			return 0, errNoMethodEntries
-		}
+	var i int
+	switch n := len(methodEntries.free); {
+	case n > 0:
+		i = methodEntries.free[n-1]
+		methodEntries.free = methodEntries.free[:n-1]
+	case methodEntries.highWater == maxMethodEntries:
+		return 0, errNoMethodEntries
+	default:
+		i = methodEntries.highWater
+		methodEntries.highWater++
 	}
 	methodFuncs[i] = fn
-	f.entries = append(f.entries, i)
+	tb.entries = append(tb.entries, i)
 	return addReflectOff(codePointer(firstEntry() + entrySize*uintptr(i))), nil
 }
 
@@ -443,14 +471,14 @@ const entrySize = 16
 
 // Release frees the method entries of the type and the functions behind them. The type continues to
 // exist, but nobody may have a value of it.
-func (f *TypeBuilder) Release() {
+func (tb *TypeBuilder) Release() {
 	methodEntries.Lock()
 	defer methodEntries.Unlock()
-	for _, i := range f.entries {
+	for _, i := range tb.entries {
 		methodFuncs[i] = releasedMethod
 	}
-	methodEntries.free = append(methodEntries.free, f.entries...)
-	f.entries = nil
+	methodEntries.free = append(methodEntries.free, tb.entries...)
+	tb.entries = nil
 }
 
 // releasedMethod is the function value of entries that were released and not used again.

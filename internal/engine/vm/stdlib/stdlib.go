@@ -87,18 +87,24 @@ func parse(blob []byte) (map[string]map[string]string, error) {
 	}
 	out := map[string]map[string]string{}
 	for {
-		var s [3]string
-		for i := range s {
-			var err error
-			if s[i], err = next(); i == 0 && errors.Is(err, io.EOF) {
-				return out, nil
-			} else if err != nil {
-				return nil, err
-			}
+		path, err := next()
+		if errors.Is(err, io.EOF) {
+			return out, nil
 		}
-		if out[s[0]] == nil {
-			out[s[0]] = map[string]string{}
+		if err != nil {
+			return nil, err
 		}
-		out[s[0]][s[1]] = s[2]
+		fileName, err := next()
+		if err != nil {
+			return nil, err
+		}
+		text, err := next()
+		if err != nil {
+			return nil, err
+		}
+		if out[path] == nil {
+			out[path] = map[string]string{}
+		}
+		out[path][fileName] = text
 	}
 }

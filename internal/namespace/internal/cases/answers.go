@@ -2,8 +2,8 @@ package cases
 
 import ns "farm/internal/namespace"
 
-// vmAnswers has the answers of the virtual machine, by case and number of the cell, if they
-// differ from those of yaegi.
+// vmAnswers has the answers of the virtual machine, by case and number of the cell, where they
+// differ from Case.Want, which has the answers of yaegi.
 var vmAnswers = map[string]map[int]string{
 	"errors that are structs":                  {2: "", 3: "true"},
 	"formatting user types":                    {3: "{A:1 b:2}"},
@@ -18,11 +18,12 @@ var vmAnswers = map[string]map[int]string{
 // Wants returns the expected answer of cell i on an engine.
 func (c Case) Wants(engine string, i int) string {
 	if engine == ns.EngineVM {
-		if w, ok := vmAnswers[c.Name][i]; ok {
-			return w
+		if answer, ok := vmAnswers[c.Name][i]; ok {
+			return answer
 		}
-		if says := goAnswers[c.Name]; says != nil {
-			return says[i]
+		// For a case from a text file, Want has the refusals of yaegi. The vm answers like Go.
+		if answers := goAnswers[c.Name]; answers != nil {
+			return answers[i]
 		}
 	}
 	return c.Want[i]

@@ -1,8 +1,8 @@
 package cases
 
 // Members has cases for packages of which cells can use only a part, and for interfaces, errors,
-// results and channels. The answers were derived by hand from the rules of Go, because a compiled
-// program can use the complete packages and would print other answers.
+// results and channels. The answers follow from the rules of Go, and no program has printed them,
+// because a compiled program can use the complete packages and would print other answers.
 var Members = []Case{
 	{"os", []string{
 		"import (\"bufio\"; \"fmt\"; \"io\"; \"os\")",

@@ -12,8 +12,9 @@ import (
 )
 
 // The cases of this file are generated sequences of cells that declare the same variables again and
-// again. In the Go program for such a case, each cell is a block inside the block of the preceding
-// one. The functions of the namespace use pointers there, which each declaration moves.
+// again. redeclarations_test.go gets their answers from a Go program, in which each cell is a block
+// inside the block of the preceding cell. In a namespace, functions see the newest declaration of a
+// variable. So in that program they use pointers, which each declaration redirects.
 
 // redeclarationsWant has the answers of compiled Go, one line for each cell after the first.
 //
@@ -36,7 +37,7 @@ var ts []*T
 var fs []func() int`
 
 // sequenceType is the type of the cases. sequenceFuncs are their functions, in which @ stands
-// before each variable of the namespace.
+// before each variable of the namespace. Cells drop the @, and the Go program follows the pointer.
 const (
 	sequenceType  = "type T struct{ N int }\nfunc (t *T) Add(n int) *T { t.N += n; return t }\n"
 	sequenceFuncs = "func next() int { @x++; return @x }\nfunc sum() int { return @x + @y + @a[1] + @t.N }\nfunc at() *int { return &@y }\n"
@@ -92,7 +93,7 @@ func sequences() (list []sequence) {
 		s := sequence{name: fmt.Sprint("sequence ", seed), closures: seed%2 == 1}
 		choice := plainStatements
 		if s.closures {
-			choice = slices.Concat(plainStatements, closureStatements, closureStatements)
+			choice = slices.Concat(plainStatements, closureStatements, closureStatements) // twice as likely
 		}
 		for range cellsPerSequence {
 			s.cells = append(s.cells, randomCell(r, choice))
@@ -110,7 +111,8 @@ func randomCell(r *rand.Rand, choice []statement) (cell []statement) {
 		names := strings.Fields(s.declares)
 		if !slices.ContainsFunc(names, func(n string) bool { return slices.Contains(declared, n) }) {
 			s.text = strings.ReplaceAll(s.text, "#", strconv.Itoa(1+r.IntN(9)))
-			cell, declared = append(cell, s), append(declared, names...)
+			cell = append(cell, s)
+			declared = append(declared, names...)
 		}
 	}
 	return cell
@@ -126,13 +128,14 @@ func Redeclarations(engine string) (list []Case) {
 			continue
 		}
 		c := Case{Name: s.name, Cells: []string{first}, Want: []string{""}}
-		at := slices.Index(answers, "## "+s.name)
+		headingLine := slices.Index(answers, "## "+s.name)
 		for i, cell := range s.cells {
 			src := ""
 			for _, st := range cell {
 				src += st.text + "\n"
 			}
-			c.Cells, c.Want = append(c.Cells, src+sequenceQuestion), append(c.Want, answers[at+1+i])
+			c.Cells = append(c.Cells, src+sequenceQuestion)
+			c.Want = append(c.Want, answers[headingLine+1+i])
 		}
 		list = append(list, c)
 	}

@@ -88,15 +88,16 @@ func parse(text string) (out []textCase) {
 		if !ok || name == "" {
 			continue
 		}
-		w := textCase{name: name}
+		parsed := textCase{name: name}
 		for src := range strings.SplitSeq(strings.TrimSuffix(body, "\n"), "\n---\n") {
 			before, question, asks := cutLast("\n"+src, "\n= ")
 			if asks {
 				src = strings.TrimPrefix(before+"\nfmt.Sprint("+question+")", "\n")
 			}
-			w.cells, w.asks = append(w.cells, src), append(w.asks, asks)
+			parsed.cells = append(parsed.cells, src)
+			parsed.asks = append(parsed.asks, asks)
 		}
-		out = append(out, w)
+		out = append(out, parsed)
 	}
 	return out
 }
@@ -118,23 +119,24 @@ var More = casesFromText(moreText, moreWant)
 // code.
 var Gonum = casesFromText(gonumText, gonumWant)
 
-// casesFromText returns the cases of a text file with the answers of compiled Go.
+// casesFromText returns the cases of a text file. Their Want has the answers of compiled Go, except
+// for the cells that yaegi refuses. It also fills goAnswers.
 func casesFromText(cells, answers string) (out []Case) {
-	want := strings.Split(answers, "\n")
-	for _, w := range parse(cells) {
-		c := Case{Name: w.name, Cells: w.cells}
-		at := slices.Index(want, "## "+w.name)
-		for i, asks := range w.asks {
-			text := ""
-			if asks && at >= 0 && at+1 < len(want) {
-				at++
-				text, _ = strconv.Unquote(want[at]) // the test of this package finds missing answers
+	lines := strings.Split(answers, "\n")
+	for _, parsed := range parse(cells) {
+		c := Case{Name: parsed.name, Cells: parsed.cells}
+		lastRead := slices.Index(lines, "## "+parsed.name) // the answers follow this heading
+		for i, asks := range parsed.asks {
+			answer := ""
+			if asks && lastRead >= 0 && lastRead+1 < len(lines) {
+				lastRead++
+				answer, _ = strconv.Unquote(lines[lastRead]) // the test of this package finds missing answers
 			}
-			says := text
-			if Refused[w.name][i] != "" {
-				text = "ERR:" + Refused[w.name][i]
+			goAnswers[c.Name] = append(goAnswers[c.Name], answer)
+			if refusal := Refused[c.Name][i]; refusal != "" {
+				answer = "ERR:" + refusal
 			}
-			c.Want, goAnswers[c.Name] = append(c.Want, text), append(goAnswers[c.Name], says)
+			c.Want = append(c.Want, answer)
 		}
 		out = append(out, c)
 	}

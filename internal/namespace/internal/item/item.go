@@ -15,11 +15,18 @@ import (
 // ErrCorrupt is returned for bytes that do not have the documented form.
 var ErrCorrupt = errors.New("namespace: corrupt item")
 
+// format is the first byte of every item.
+const format = 1
+
+// The kinds of a variable's item, which follow the format byte.
 const (
-	format     = 1
-	kindOwn    = 1
-	kindShared = 2
-	kindFuncs  = 3 // own value that contains functions
+	kindOwn    = 1 // the item has the value
+	kindShared = 2 // the item of another variable has the value
+	kindFuncs  = 3 // like kindOwn, for a value that contains functions
+)
+
+// An item that exceeds one of these limits is corrupt.
+const (
 	maxFuncs   = 10_000
 	maxOrdinal = 1 << 30
 	maxShares  = 1 << 20
@@ -41,12 +48,13 @@ const ReceiptsKey = HeaderPrefix + "receipts"
 
 // Decl is a declaration.
 type Decl struct {
-	Ordinal int
-	Kind    byte
+	Ordinal int  // position among the declarations, in the order in which they were written
+	Kind    byte // a cell.DeclKind
 	Source  string
 }
 
-// Var is a variable. It either has its own value or shares the memory of the variable Owner.
+// Var is a variable. Variables that share memory are encoded together, as one unit. The item of one
+// of them, the owner, has the unit, and the items of the others only name the owner.
 type Var struct {
 	Type   string
 	Owner  string   // owner of the shared memory; empty if this variable has the value
@@ -82,11 +90,11 @@ func (d Decl) Encode() []byte {
 // Encode encodes a variable.
 func (v Var) Encode() []byte {
 	// The runtime cannot interrupt a copy. A long one would stop a whole node at its next
-	// collection, and cause an election.
-	const step = 4 << 20
-	b, rest := v.header(len(v.Data)), v.Data
-	for ; len(rest) > step; rest = rest[step:] {
-		b = append(b, rest[:step]...)
+	// garbage collection, and cause an election. So copy the data in pieces.
+	const pieceSize = 4 << 20
+	b, rest := v.head(len(v.Data)), v.Data
+	for ; len(rest) > pieceSize; rest = rest[pieceSize:] {
+		b = append(b, rest[:pieceSize]...)
 		runtime.Gosched()
 	}
 	return append(b, rest...)
@@ -94,16 +102,18 @@ func (v Var) Encode() []byte {
 
 // EncodesTo reports whether b equals v.Encode(), without encoding the data.
 func (v Var) EncodesTo(b []byte) bool {
-	head := v.header(0)
+	head := v.head(0)
 	return len(b) == len(head)+len(v.Data) && bytes.HasPrefix(b, head) && bytes.Equal(b[len(head):], v.Data)
 }
 
-// header encodes the bytes before the data. The result has capacity for more bytes.
-func (v Var) header(more int) []byte {
+// head encodes the bytes before the data. The result has spare capacity for dataSize bytes.
+func (v Var) head(dataSize int) []byte {
+	const fixedSize = 16 // the format, the kind, and the varints of lengths and counts
+	capacity := fixedSize + len(v.Type) + dataSize
 	for _, name := range slices.Concat(v.Shares, v.Funcs) {
-		more += len(name) + binary.MaxVarintLen16
+		capacity += len(name) + binary.MaxVarintLen16
 	}
-	b := make([]byte, 0, 16+len(v.Type)+more)
+	b := make([]byte, 0, capacity)
 	b = append(b, format)
 	if v.Owner != "" {
 		return appendString(appendString(append(b, kindShared), v.Type), v.Owner)
@@ -119,53 +129,53 @@ func (v Var) header(more int) []byte {
 	return b
 }
 
-// itemReader reads the fields of an item. After the first error, bad stays set.
+// itemReader reads the fields of an item. After the first error, it returns only zero values.
 type itemReader struct {
-	b   []byte
-	bad bool
+	rest   []byte
+	failed bool
 }
 
 // newReader returns a reader of the fields after the format byte.
 func newReader(b []byte) *itemReader {
-	r := &itemReader{b: b}
-	r.bad = r.byte() != format
+	r := &itemReader{rest: b}
+	r.failed = r.byte() != format
 	return r
 }
 
 func (r *itemReader) byte() byte {
-	if r.bad || len(r.b) == 0 {
-		r.bad = true
+	if r.failed || len(r.rest) == 0 {
+		r.failed = true
 		return 0
 	}
-	c := r.b[0]
-	r.b = r.b[1:]
+	c := r.rest[0]
+	r.rest = r.rest[1:]
 	return c
 }
 
 func (r *itemReader) uint(limit uint64) int {
-	n, w := binary.Uvarint(r.b)
-	if r.bad || w <= 0 || n > limit {
-		r.bad = true
+	n, size := binary.Uvarint(r.rest)
+	if r.failed || size <= 0 || n > limit {
+		r.failed = true
 		return 0
 	}
-	r.b = r.b[w:]
+	r.rest = r.rest[size:]
 	return int(n)
 }
 
 func (r *itemReader) bytes() []byte {
-	n := r.uint(uint64(len(r.b)))
-	if r.bad || n > len(r.b) {
-		r.bad = true
+	n := r.uint(uint64(len(r.rest)))
+	if r.failed || n > len(r.rest) {
+		r.failed = true
 		return nil
 	}
-	s := r.b[:n]
-	r.b = r.b[n:]
+	s := r.rest[:n]
+	r.rest = r.rest[n:]
 	return s
 }
 
 func (r *itemReader) list(limit uint64) (out []string) {
 	n := r.uint(limit)
-	for i := 0; i < n && !r.bad; i++ {
+	for i := 0; i < n && !r.failed; i++ {
 		out = append(out, string(r.bytes()))
 	}
 	return out
@@ -173,7 +183,7 @@ func (r *itemReader) list(limit uint64) (out []string) {
 
 // end returns an error if a field was malformed or bytes are left.
 func (r *itemReader) end(key string) error {
-	if r.bad || len(r.b) != 0 {
+	if r.failed || len(r.rest) != 0 {
 		return fmt.Errorf("%w: %s", ErrCorrupt, key)
 	}
 	return nil
@@ -186,7 +196,7 @@ func ParseImport(key string, b []byte) (string, error) {
 	return p, r.end(key)
 }
 
-// ParseEngine decodes the name of an engine.
+// ParseEngine decodes the name of an engine. Like an import, that item is one string.
 func ParseEngine(b []byte) (string, error) { return ParseImport(EngineKey, b) }
 
 // ParseDecl decodes a declaration. The error mentions key.
@@ -205,14 +215,14 @@ func ParseVar(key string, b []byte) (Var, error) {
 	switch kind {
 	case kindShared:
 		v.Owner = string(r.bytes())
-		r.bad = r.bad || v.Owner == ""
+		r.failed = r.failed || v.Owner == ""
 		return v, r.end(key)
 	case kindOwn, kindFuncs:
 		v.Shares = r.list(maxShares)
 		if kind == kindFuncs {
 			v.Funcs = r.list(maxFuncs)
 		}
-		v.Data, r.b = r.b, nil
+		v.Data, r.rest = r.rest, nil
 		return v, r.end(key)
 	}
 	return v, fmt.Errorf("%w: %s", ErrCorrupt, key)
@@ -225,15 +235,15 @@ func HoldsFuncs(b []byte) bool { return len(b) > 1 && b[0] == format && b[1] == 
 // VarType returns the type of a variable. It reads only the first bytes.
 func VarType(b []byte) []byte {
 	r := newReader(b)
-	r.byte()
+	r.byte() // skip the kind
 	return r.bytes()
 }
 
 // Split splits a key into its prefix and name.
 func Split(key string) (prefix, name string, err error) {
-	// "idvh" has the letters of the four prefixes.
-	if len(key) < 3 || key[1] != '/' || !strings.Contains("idvh", key[:1]) {
+	const prefixLen, prefixLetters = len(VarPrefix), "idvh" // of the four prefixes
+	if len(key) <= prefixLen || key[1] != '/' || !strings.Contains(prefixLetters, key[:1]) {
 		return "", "", fmt.Errorf("%w: key %q", ErrCorrupt, key)
 	}
-	return key[:2], key[2:], nil
+	return key[:prefixLen], key[prefixLen:], nil
 }

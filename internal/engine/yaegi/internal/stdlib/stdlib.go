@@ -18,8 +18,9 @@ import (
 // wrapper of the interface I: a struct that lets an interpreted value implement it.
 var Symbols = sync.OnceValue(symbols)
 
-// Interfaces returns the interfaces that a function looks for in its arguments, and the wrappers
-// with further methods that can replace a wrapper.
+// Interfaces returns yaegi's table MapTypes. For a function such as fmt.Print, it has the
+// interfaces that the function looks for in its arguments. For a wrapper, it has the wrappers with
+// further methods that can replace it.
 var Interfaces = sync.OnceValue(interfaces)
 
 // member is a row of a generated table. Its value is a function, a typed constant, the nil pointer
@@ -30,10 +31,10 @@ type member struct {
 }
 
 type (
-	variable struct{ address any }
-	integer  string // an untyped constant, in decimal digits
-	text     string // an untyped constant
-	fraction struct{ numerator, denominator integer }
+	variable struct{ address any }                    // a pointer to the variable
+	integer  string                                   // an untyped integer constant, in decimal digits
+	text     string                                   // an untyped string constant
+	fraction struct{ numerator, denominator integer } // an untyped floating-point constant
 )
 
 func (i integer) constant() constant.Value { return constant.MakeFromLiteral(string(i), token.INT, 0) }

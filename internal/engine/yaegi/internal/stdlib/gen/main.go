@@ -22,15 +22,15 @@ import (
 
 // generator collects the parts of the file.
 type generator struct {
-	imports    map[string]string // local names by path
-	wrappers   map[string]reflect.Type
-	symbols    bytes.Buffer
-	interfaces bytes.Buffer
+	imports    map[string]string       // local names by path
+	wrappers   map[string]reflect.Type // by name: the structs that let interpreted values implement interfaces
+	symbols    bytes.Buffer            // the rows of the table behind stdlib.Symbols
+	interfaces bytes.Buffer            // the rows of the table behind stdlib.Interfaces
 }
 
 func main() {
 	g := &generator{imports: map[string]string{}, wrappers: map[string]reflect.Type{}}
-	for _, key := range slices.Sorted(maps.Keys(stdlib.Symbols)) {
+	for _, key := range slices.Sorted(maps.Keys(stdlib.Symbols)) { // a key is "import/path/name"
 		if slices.Contains(packages.Allowed, path.Dir(key)) {
 			g.addPackage(path.Dir(key), stdlib.Symbols[key])
 		}
@@ -46,6 +46,7 @@ func main() {
 	}
 }
 
+// addPackage adds the members of one of yaegi's packages to both tables.
 func (g *generator) addPackage(pkg string, members map[string]reflect.Value) {
 	fmt.Fprintf(&g.symbols, "%q: byName([]member{\n", pkg)
 	for _, name := range slices.Sorted(maps.Keys(members)) {
@@ -62,7 +63,8 @@ func (g *generator) addPackage(pkg string, members map[string]reflect.Value) {
 	g.symbols.WriteString("}),\n")
 }
 
-// value returns the expression for a member.
+// value returns the expression for a member, in one of the forms of the type member in package
+// stdlib.
 func (g *generator) value(pkg, name string, v reflect.Value) string {
 	untyped, isUntyped := v.Interface().(constant.Value)
 	switch {
@@ -72,7 +74,7 @@ func (g *generator) value(pkg, name string, v reflect.Value) string {
 		return "(" + g.typeName(v.Type()) + ")(nil)"
 	case v.Kind() == reflect.Pointer && v.IsNil(): // yaegi's form of a type
 		return "(*" + g.qualified(pkg, name) + ")(nil)"
-	case !isUntyped:
+	case !isUntyped: // a function or a typed constant
 		return g.qualified(pkg, name)
 	case untyped.Kind() == constant.String:
 		return "text(" + untyped.ExactString() + ")"
@@ -125,14 +127,14 @@ func (g *generator) signature(t reflect.Type) (signature, arguments string) {
 // wrapper returns the declaration of a wrapper. Each method M calls the field WM.
 func (g *generator) wrapper(t reflect.Type) string {
 	var fields, methods strings.Builder
-	for i := 1; i < t.NumField(); i++ { // field 0 is IValue
+	for i := 1; i < t.NumField(); i++ { // field 0 is IValue, the wrapped value
 		f := t.Field(i)
 		signature, arguments := g.signature(f.Type)
 		body := fmt.Sprintf("w.%s(%s)", f.Name, arguments)
 		if f.Type.NumOut() > 0 {
 			body = "return " + body
 		}
-		if f.Name == "WString" { // empty wrappers get printed too
+		if f.Name == "WString" { // fmt also calls String on a wrapper that is still zero
 			body = "if w.WString == nil {\nreturn \"\"\n}\n" + body
 		}
 		fmt.Fprintf(&fields, "%s func%s\n", f.Name, signature)
@@ -141,6 +143,7 @@ func (g *generator) wrapper(t reflect.Type) string {
 	return fmt.Sprintf("\ntype %s struct {\nIValue any\n%s}\n%s", t.Name(), &fields, &methods)
 }
 
+// file returns the unformatted source of the whole file.
 func (g *generator) file() []byte {
 	var wrappers, file bytes.Buffer
 	for _, name := range slices.Sorted(maps.Keys(g.wrappers)) {
