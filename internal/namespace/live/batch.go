@@ -13,26 +13,28 @@ import (
 	ns "farm/internal/namespace"
 )
 
-// batch is the calls of one function with the inputs of a run.
-// Entering the engine costs much more than a short call. So the vm makes one call after another
-// without returning, as long as the calls succeed and package directjson can convert their values:
-// see advance. After any other call the engine returns, and the caller treats that call like a
-// single one.
+// batch is the calls of one function with the inputs of a run. tx.callEach drives it. Parameters
+// and results are variables of the unit, which are set before a call and read after it.
+//
+// Entering the engine costs much more than a short call. So after each call the vm asks
+// batch.advance for the next one, and stays inside as long as the calls succeed and package
+// directjson, the fast converter for simple types, can handle their values. Otherwise the engine
+// returns, and batch.call finishes that call in the general way.
 type batch struct {
 	*tx
-	unit    *unit
-	calls   int
-	results []ns.CallResult // of the finished calls; the length is the index of the current input
-	mark    int             // number of tasks that were submitted before the current call
+	unit            *unit
+	callCount       int
+	results         []ns.CallResult // of the finished calls; the length is the index of the current input
+	submittedBefore int             // number of tasks that were submitted before the current call
 	// yield decides whether the run ends early, and leaves its remaining inputs to other tasks.
-	yield   yieldTimer
-	product *productInputs // nil unless the inputs are results of earlier jobs in a pipeline
+	yield    yieldTimer
+	products *productInputs // nil unless the inputs are results of earlier jobs in a pipeline
 
 	// These fields belong to the instance of the engine.
-	outs   []*engineVar
-	values int                   // number of outs without a final error
-	args   *directjson.Arguments // sets the parameters without package valuejson; can be nil
-	writer *directjson.Results   // writes the result without package valuejson; can be nil
+	outs          []*engineVar
+	valueCount    int                   // number of outs without a final error
+	directArgs    *directjson.Arguments // sets the parameters without package valuejson; can be nil
+	directResults *directjson.Results   // writes the result without package valuejson; can be nil
 }
 
 // minDirectLimit is far above the size of any result that package directjson writes. That package
@@ -49,45 +51,46 @@ var nullJSON = json.RawMessage("null")
 // callEach calls the function once for each input, until the run yields. began is the start of the
 // run.
 func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallResult, error) {
-	n := len(t.run.Inputs)
-	if n == 0 && len(u.In) == 0 || t.run.Message {
-		n = 1
+	callCount := len(t.run.Inputs)
+	needsNoInput := callCount == 0 && len(u.In) == 0
+	if needsNoInput || t.run.Message { // the inputs of a message are the arguments of one call
+		callCount = 1
 	}
-	if n > 1 {
-		defer t.inst.eng.Watch(ctx)()
+	if callCount > 1 {
+		stopWatching := t.inst.eng.Watch(ctx)
+		defer stopWatching()
 	}
+	// Fit asks to adapt the JSON keys of the inputs to the parameters.
 	switch {
-	// A fold keeps only its last result. Fit adapts the keys of the inputs to the parameters.
-	case t.run.Fit && t.run.Last:
-		if err := t.matchResults(u); err != nil {
+	case t.run.Fit && t.run.Last: // a fold, which keeps only its last result
+		if err := t.fitFoldInputs(u); err != nil {
 			return nil, err
 		}
 	case t.run.Fit:
 		t.fitInputs(u)
 	}
-	b := &batch{tx: t, unit: u, calls: n, results: make([]ns.CallResult, 0, n), values: len(valueResults(u))}
+	b := &batch{tx: t, unit: u, callCount: callCount, results: make([]ns.CallResult, 0, callCount), valueCount: len(valueResults(u))}
 	if t.run.Stage != nil {
-		b.product = newProductInputs(&t.run, u)
+		b.products = newProductInputs(&t.run, u)
 	}
 	b.findVars()
 	if t.run.YieldAfter > 0 {
-		b.yield.begin(t.run.YieldAfter, time.Since(began), len(u.Vars) > 0)
+		usesVariables := len(u.Vars) > 0
+		b.yield.begin(t.run.YieldAfter, time.Since(began), usesVariables)
 		defer b.yield.stop()
 	}
-	for b.starts(len(b.results)) {
-		r, err := b.call(ctx)
-		switch {
-		case err == nil:
-			b.results = append(b.results, r)
+	for b.shouldCall(len(b.results)) {
+		res, err := b.call(ctx)
+		if err == nil {
+			b.results = append(b.results, res)
 			continue
-		// The whole run fails. A call can fail alone only if the run discards its changes, and can
-		// go on: a broken instance cannot be replaced while it has imported namespaces.
-		case !t.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) || (t.broken && len(t.live.importedNamespaces.used) > 0):
+		}
+		if !b.canContinueAfter(ctx, err) {
 			return nil, &ns.CallError{Func: t.run.Call, Input: len(b.results), Err: err}
 		}
 		b.results = append(b.results, ns.CallResult{Error: cmp.Or(err.Error(), errorWithoutText)})
-		t.submissions.truncate(b.mark)
-		if t.failed { // the call has ended halfway, so the variables need a fresh start
+		t.submissions.truncate(b.submittedBefore)
+		if t.unitFailed { // the call has ended halfway, so the variables need a fresh start
 			if err := t.rerunCell(ctx); err != nil {
 				return nil, err
 			}
@@ -97,12 +100,23 @@ func (t *tx) callEach(ctx context.Context, u *unit, began time.Time) ([]ns.CallR
 	return b.results, nil
 }
 
-// starts reports whether the run goes on with the input that has this index.
-func (b *batch) starts(input int) bool {
-	return input < b.calls && (input == 0 || !b.yield.isDue(input))
+// canContinueAfter reports whether a call fails alone, and not with the whole run. That needs a run
+// which discards its changes, because the call may have left half of a change.
+func (b *batch) canContinueAfter(ctx context.Context, err error) bool {
+	if !b.run.Discard || ctx.Err() != nil || errors.Is(err, ns.ErrWait) {
+		return false
+	}
+	// A broken instance cannot be replaced while it has imported namespaces.
+	return !b.broken || len(b.live.importedNamespaces.used) == 0
 }
 
-// findVars looks up the parameters and results in the current instance.
+// shouldCall reports whether the run goes on with the input that has this index.
+func (b *batch) shouldCall(input int) bool {
+	return input < b.callCount && (input == 0 || !b.yield.isDue(input))
+}
+
+// findVars looks up the parameters and results in the current instance, and prepares their direct
+// conversion where that is possible.
 func (b *batch) findVars() {
 	b.outs = b.outs[:0]
 	for _, v := range b.unit.Out {
@@ -113,15 +127,15 @@ func (b *batch) findVars() {
 	}
 	var params []reflect.Value
 	for _, v := range b.unit.In {
-		params = append(params, b.inst.vars[v.Name].v)
+		params = append(params, b.inst.vars[v.Name].value)
 	}
 	// A single parameter that is an interface must get the Go type of the input, which JSON lacks.
 	keepsType := b.run.InputType != "" && len(params) == 1 && params[0].Kind() == reflect.Interface
 	if !keepsType {
-		b.args = directjson.NewArguments(params)
+		b.directArgs = directjson.NewArguments(params)
 	}
-	if b.values == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
-		b.writer = directjson.NewResults(b.outs[0].v.Type(), b.run.Fold || b.run.Last)
+	if b.valueCount == 1 && min(b.live.lim.Value, b.live.lim.Result) >= minDirectLimit {
+		b.directResults = directjson.NewResults(b.outs[0].value.Type(), b.run.Fold || b.run.Last)
 	}
 }
 
@@ -129,77 +143,84 @@ func (b *batch) findVars() {
 // outcome of the last call.
 func (b *batch) call(ctx context.Context) (ns.CallResult, error) {
 	b.beginCall()
-	if m, ok := b.inst.eng.(*vmEngine); ok && b.args != nil && b.calls > 1 {
-		m.again = func() bool { return b.advance(ctx, m) }
-		defer func() { m.again = nil }()
+	if engine, ok := b.inst.eng.(*vmEngine); ok && b.directArgs != nil && b.callCount > 1 {
+		engine.prepareNextCall = func() bool { return b.advance(ctx, engine) }
+		defer func() { engine.prepareNextCall = nil }()
 	}
-	i := len(b.results)
-	err := b.runUnit(ctx, b.unit, i, func() error {
+	input := len(b.results)
+	err := b.runUnit(ctx, b.unit, input, func() error {
 		switch {
-		case b.setArgsDirectly(i):
+		case b.setArgsDirectly(input):
 			return nil
-		case b.product != nil:
-			return b.setProducts(ctx, i)
+		case b.products != nil:
+			return b.setProducts(ctx, input)
 		}
-		return b.setArgs(ctx, b.unit, i)
+		return b.setArgs(ctx, b.unit, input)
 	})
 	if err != nil {
 		return ns.CallResult{}, exitError(err)
 	}
 	if b.returnedError() {
-		return ns.CallResult{}, &ns.ReturnedError{Message: cmp.Or(b.inst.eng.ErrorText(ctx, b.outs[b.values].v), errorWithoutText)}
+		return ns.CallResult{}, &ns.ReturnedError{Message: cmp.Or(b.inst.eng.ErrorText(ctx, b.outs[b.valueCount].value), errorWithoutText)}
 	}
 	if j := b.directResult(); j != nil {
 		return ns.CallResult{JSON: j}, nil
 	}
-	return b.callResults(ctx, b.unit.Out[:b.values])
+	return b.encodeCallResults(ctx, b.unit.Out[:b.valueCount])
 }
 
-// advance takes the result of the call that has just returned, and prepares the next call as
-// runUnit does. If it reports false, it has changed only the parameters.
-func (b *batch) advance(ctx context.Context, m *vmEngine) bool {
-	next, s := len(b.results)+1, b.submissions
-	if !b.starts(next) || b.returnedError() || s.firstError() != nil || s.waits.Load() {
+// advance records the result of the call that has just returned, and prepares the next call as
+// runUnit does. It reports whether the vm should make that call. If not, it has changed at most the
+// parameters.
+func (b *batch) advance(ctx context.Context, engine *vmEngine) bool {
+	next := len(b.results) + 1
+	subs := b.submissions
+	if !b.shouldCall(next) || b.returnedError() || subs.firstError() != nil || subs.waits.Load() {
 		return false
 	}
-	j := b.directResult()
-	if j == nil || !b.setArgsDirectly(next) {
+	resultJSON := b.directResult()
+	if resultJSON == nil || !b.setArgsDirectly(next) {
 		return false
 	}
-	b.results = append(b.results, ns.CallResult{JSON: j})
+	b.results = append(b.results, ns.CallResult{JSON: resultJSON})
 	b.env = b.unit.Env
 	b.beginCall()
 	for _, v := range b.outs {
-		v.v.SetZero()
+		v.value.SetZero()
 	}
-	s.setScope(checkpointScope{tx: b.tx, ctx: ctx, input: next, submitted: b.mark})
-	m.beginRun(&b.run.Task, s)
+	subs.setScope(checkpointScope{tx: b.tx, ctx: ctx, input: next, submitted: b.submittedBefore})
+	engine.beginRun(&b.run.Task, subs)
 	return true
 }
 
+// beginCall announces each call but the first, and notes how many tasks were submitted before it.
 func (b *batch) beginCall() {
 	if next := b.live.opt.NextInput; len(b.results) > 0 && next != nil {
 		next()
 	}
-	b.mark = b.submissions.mark()
+	b.submittedBefore = b.submissions.count()
 }
 
-func (b *batch) setArgsDirectly(i int) bool {
-	if b.product != nil {
-		input, err := b.product.at(i)
-		return err == nil && input.Exact == nil && b.args.Set(input.JSON)
+// setArgsDirectly sets the parameters from an input with package directjson, and reports whether
+// that was possible.
+func (b *batch) setArgsDirectly(index int) bool {
+	if b.products != nil {
+		input, err := b.products.at(index)
+		return err == nil && input.Exact == nil && b.directArgs.Set(input.JSON)
 	}
-	return b.args != nil && b.encodedInput(i) == nil && b.args.Set(b.run.Inputs[i])
+	return b.directArgs != nil && b.encodedInput(index) == nil && b.directArgs.Set(b.run.Inputs[index])
 }
 
 // returnedError reports whether the function has a final error, and the call has set it.
-func (b *batch) returnedError() bool { return b.values < len(b.outs) && !b.outs[b.values].v.IsZero() }
+func (b *batch) returnedError() bool {
+	return b.valueCount < len(b.outs) && !b.outs[b.valueCount].value.IsZero()
+}
 
 // directResult returns the JSON for the current call, or nil if that needs package valuejson.
 func (b *batch) directResult() json.RawMessage {
-	// With Run.Last, only the last call needs its result.
-	if b.values == 0 || b.run.Last && len(b.results) < b.calls-1 {
+	isIgnored := b.run.Last && len(b.results) < b.callCount-1 // only the last result counts
+	if b.valueCount == 0 || isIgnored {
 		return nullJSON
 	}
-	return b.writer.JSON(b.outs[0].v)
+	return b.directResults.JSON(b.outs[0].value)
 }

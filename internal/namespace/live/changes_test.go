@@ -340,7 +340,7 @@ func TestReusedAddresses(t *testing.T) {
 			defer l.Close()
 			mustRun(t, l, "import \"strings\"\n"+setup)
 			mustRun(t, l, "set('a')")
-			x := l.instances[0].vars["x"].v
+			x := l.instances[0].vars["x"].value
 			words := (*[2]*byte)(x.UnsafePointer())
 			old := weak.Make(words[map[string]int{"string": 0, "interface": 1}[name]])
 			x.Clear()

@@ -15,6 +15,9 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file implements farm.SaveCheckpoint and farm.LoadCheckpoint, with which a long task stores a
+// value for its later attempts.
+//
 // An attempt that continues from a checkpoint skips the code before it. That is only right if the
 // skipped code has had no effect that ended with its attempt. So code cannot save after it has
 // submitted a task, or while a variable that existed before the run has another value.
@@ -38,6 +41,12 @@ type checkpointScope struct {
 	yaegi     bool // the engine is yaegi
 }
 
+func (c *checkpointLink) currentScope() checkpointScope {
+	c.checkpointMu.Lock()
+	defer c.checkpointMu.Unlock()
+	return c.scope
+}
+
 func (c *checkpointLink) setScope(s checkpointScope) {
 	c.checkpointMu.Lock()
 	defer c.checkpointMu.Unlock()
@@ -46,14 +55,18 @@ func (c *checkpointLink) setScope(s checkpointScope) {
 
 // refusal returns the reason why the running code has no checkpoint, or nil.
 func (s checkpointScope) refusal() error {
-	switch t := s.tx; {
-	case t == nil || t.live.opt.SaveCheckpoint == nil:
+	t := s.tx
+	if t == nil || t.live.opt.SaveCheckpoint == nil {
 		return errors.New("only a running task has a checkpoint")
-	case s.input == noInput: // how often the top level runs depends on how the inputs are divided among tasks
+	}
+	// How the inputs of a job are divided among tasks decides how often the top level runs, and
+	// which changes of a namespace are committed together. So neither kind of code can rely on a
+	// checkpoint.
+	if s.input == noInput {
 		return errors.New("the top level of a program whose function is called has no checkpoint: save in the function")
-	// This is a job's call in a namespace. The division of its inputs among tasks also decides
-	// which changes are committed.
-	case t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != "":
+	}
+	isJobCallInNamespace := t.run.Call != "" && t.run.Task.Job != "" && t.run.Task.Namespace != ""
+	if isJobCallInNamespace {
 		return errors.New("a fold, or a map in a namespace, has no checkpoint: do the long work in a map without a namespace")
 	}
 	return nil
@@ -67,15 +80,16 @@ func (s checkpointScope) checkType(v any) error {
 	return nil
 }
 
-// misleadsReflection reports whether a type of yaegi has interfaces, whose values have lost their
-// types, or types of yaegi's own, which stand for interfaces and for recursive types. Yaegi uses
-// "unsafe2.dummy" in place of a type that refers to itself.
+// misleadsReflection reports whether reflection sees a value of yaegi differently than it would in
+// Go. That is so if the type contains interfaces, whose values have lost their types, or types of
+// yaegi's own, which stand for interfaces and for recursive types.
 func misleadsReflection(t reflect.Type, seen map[reflect.Type]bool) bool {
 	if seen[t] {
 		return false
 	}
 	seen[t] = true
-	if strings.Contains(t.PkgPath(), "/yaegi/") || t.Name() == "" && strings.Contains(t.String(), "unsafe2.dummy") {
+	// Yaegi uses "unsafe2.dummy" in place of a type that refers to itself.
+	if strings.Contains(t.PkgPath(), "/yaegi/") || (t.Name() == "" && strings.Contains(t.String(), "unsafe2.dummy")) {
 		return true
 	}
 	switch t.Kind() {
@@ -119,11 +133,8 @@ func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
 	if err := value.CheckCheckpointTarget(v); err != nil {
 		return false, checkpointError("LoadCheckpoint", err)
 	}
-	c := &s.submissions.Load().checkpointLink
-	c.checkpointMu.Lock()
-	scope := c.scope
-	c.checkpointMu.Unlock()
-	if has := scope.refusal() == nil; !has {
+	scope := s.submissions.Load().currentScope()
+	if scope.refusal() != nil { // code that cannot save has nothing to load
 		return false, nil
 	}
 	if err := scope.checkType(v); err != nil {
@@ -136,7 +147,8 @@ func (s *hostPackages) loadCheckpoint(v any) (bool, error) {
 	return err == nil && len(data) > 0, checkpointError("LoadCheckpoint", err)
 }
 
-// checkpointError returns an error of a type that a namespace can keep, or nil.
+// checkpointError adds the name of a function of package farm to err, or returns nil. It does not
+// wrap err, because a cell can keep the result in a variable, and only plain errors can be stored.
 func checkpointError(function string, err error) error {
 	if err == nil {
 		return nil
@@ -152,30 +164,29 @@ func (s *submissions) scopeForSaving() (checkpointScope, error) {
 	if err := scope.refusal(); err != nil {
 		return scope, err
 	}
-	if s.mark() > scope.submitted {
+	if s.count() > scope.submitted {
 		return scope, errors.New("the code has submitted a task, which a later attempt would not repeat: submit and send after the last checkpoint")
 	}
 	if s.votesToStop.Load() {
 		return scope, errors.New("the code has voted to stop, which a later attempt would not repeat: vote after the last checkpoint")
 	}
 	err := scope.tx.checkUnchanged("")
-	for _, g := range scope.tx.live.importedNamespaces.used {
+	for _, imported := range scope.tx.live.importedNamespaces.used {
 		if err == nil {
-			err = g.tx.checkUnchanged(" of namespace " + g.name)
+			err = imported.tx.checkUnchanged(" of namespace " + imported.name)
 		}
 	}
 	return scope, err
 }
 
 // checkUnchanged returns an error if a variable that existed before the run has another value now.
-// The parameter of is a text such as " of namespace a", which follows the variable's name in the
-// error.
-func (t *tx) checkUnchanged(of string) error {
+// nameSuffix is a text such as " of namespace a", which follows the variable's name in the error.
+func (t *tx) checkUnchanged(nameSuffix string) error {
 	const remedy = "which a later attempt would not repeat: change variables after the last checkpoint"
 	var roots []codec.Root
 	for name, v := range t.touched {
-		if x := t.inst.vars[name]; x.item != nil { // a new variable has no item yet
-			roots = append(roots, codec.Root{Name: name, Type: v.Type, Value: x.v})
+		if variable := t.inst.vars[name]; variable.item != nil { // a new variable has no item yet
+			roots = append(roots, codec.Root{Name: name, Type: v.Type, Value: variable.value})
 		}
 	}
 	if len(roots) == 0 {
@@ -184,34 +195,35 @@ func (t *tx) checkUnchanged(of string) error {
 	slices.SortFunc(roots, func(a, b codec.Root) int { return strings.Compare(a.Name, b.Name) })
 	units, err := t.codec(t.env, t.live.lim.variable).Encode(roots)
 	if err != nil { // the old values could be encoded, so an error proves a change
-		return fmt.Errorf("the code has changed a variable%s, %s (%w)", of, remedy, err)
+		return fmt.Errorf("the code has changed a variable%s, %s (%w)", nameSuffix, remedy, err)
 	}
-	for _, u := range units {
-		old, err := item.ParseVar(u.Names[0], t.inst.vars[u.Names[0]].item)
+	for _, encoded := range units {
+		old, err := item.ParseVar(encoded.Names[0], t.inst.vars[encoded.Names[0]].item)
 		if err != nil {
 			return err
 		}
-		if !t.hasSameValues(old.Data, u) {
-			return fmt.Errorf("the code has changed the variable %s%s, %s", strings.Join(u.Names, " or "), of, remedy)
+		if !t.hasSameValues(old.Data, encoded) {
+			return fmt.Errorf("the code has changed the variable %s%s, %s", strings.Join(encoded.Names, " or "), nameSuffix, remedy)
 		}
 	}
 	return nil
 }
 
-// hasSameValues reports whether stored data has the values of a complete encoding. A patch can have
-// given other numbers to its objects, so data with other bytes is decoded and encoded again.
-func (t *tx) hasSameValues(stored []byte, u codec.Unit) bool {
-	if bytes.Equal(stored, u.Data) {
+// hasSameValues reports whether the stored data of some variables has the values of their current
+// encoding. A patch can have numbered the objects in stored data differently, so data with other
+// bytes is decoded and encoded again for the comparison.
+func (t *tx) hasSameValues(stored []byte, current codec.Unit) bool {
+	if bytes.Equal(stored, current.Data) {
 		return true
 	}
-	copies := make([]codec.Root, len(u.Names))
-	for i, name := range u.Names {
-		copies[i] = codec.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].v.Type()).Elem()}
+	copies := make([]codec.Root, len(current.Names))
+	for i, name := range current.Names {
+		copies[i] = codec.Root{Name: name, Type: t.touched[name].Type, Value: reflect.New(t.inst.vars[name].value.Type()).Elem()}
 	}
 	coder := t.codec(t.env, t.live.lim.variable)
-	if coder.Decode(stored, copies) != nil { // the stored unit has other variables than u
+	if coder.Decode(stored, copies) != nil { // the stored unit has other variables than current
 		return false
 	}
-	again, err := coder.Encode(copies)
-	return err == nil && bytes.Equal(again[0].Data, u.Data)
+	reencoded, err := coder.Encode(copies)
+	return err == nil && bytes.Equal(reencoded[0].Data, current.Data)
 }

@@ -19,14 +19,14 @@ import (
 
 // waitState records how the code of a run waits. The code changes it from any goroutine.
 type waitState struct {
-	waits       atomic.Bool // it has waited for a false condition
-	passed      atomic.Bool // it has waited for a true one
-	inLibrary   atomic.Bool // package coord has found the false condition
-	channelFull atomic.Bool // that condition is space in a channel
+	waits       atomic.Bool // the code has called Wait with a false condition
+	passedWait  atomic.Bool // the code has called Wait with a true condition
+	inLibrary   atomic.Bool // the false condition was in package coord, and not in the user's code
+	channelFull atomic.Bool // the false condition was room in a channel of package coord
 
-	// put means that the code has sent a value, channel that it has used a channel, and closes that
-	// it has closed a full channel.
-	put, channel, closes atomic.Bool
+	sentValue         atomic.Bool // the code has put a value into a container of package coord
+	usedChannel       atomic.Bool
+	closedFullChannel atomic.Bool
 	// usesTask means that the code has asked for a fact of this task alone, such as its ID.
 	// usesArgs means that it has asked for the task's arguments.
 	usesTask, usesArgs atomic.Bool
@@ -34,12 +34,12 @@ type waitState struct {
 
 // wait is farm.Wait. Like os.Exit, it runs no deferred calls, so the code cannot recover from it.
 func (s *hostPackages) wait(cond bool) {
-	n := &s.submissions.Load().waitState
+	state := &s.submissions.Load().waitState
 	if cond {
-		n.passed.Store(true)
+		state.passedWait.Store(true)
 		return
 	}
-	n.waits.Store(true)
+	state.waits.Store(true)
 	s.exit(0)
 }
 
@@ -53,20 +53,20 @@ func (s *hostPackages) libraryMembers() map[string]any {
 	}
 	return map[string]any{
 		"wait":      wait,
-		"recordPut": func() { s.submissions.Load().put.Store(true) },
+		"recordPut": func() { s.submissions.Load().sentValue.Store(true) },
 		"waitForRoom": func(hasSpace bool) {
-			n := &s.submissions.Load().waitState
-			n.channel.Store(true)
+			state := &s.submissions.Load().waitState
+			state.usedChannel.Store(true)
 			if !hasSpace {
-				n.channelFull.Store(true)
+				state.channelFull.Store(true)
 			}
 			wait(hasSpace)
-			n.put.Store(true)
+			state.sentValue.Store(true)
 		},
 		"recordClose": func(full bool) {
-			n := &s.submissions.Load().waitState
-			n.channel.Store(true)
-			n.closes.CompareAndSwap(false, full) // once true, it stays true
+			state := &s.submissions.Load().waitState
+			state.usedChannel.Store(true)
+			state.closedFullChannel.CompareAndSwap(false, full) // once true, it stays true
 		},
 	}
 }
@@ -74,15 +74,16 @@ func (s *hostPackages) libraryMembers() map[string]any {
 // ownTask returns the running task, and records that the code has used a fact that differs between
 // tasks, such as the ID. Another task with the same code could then take another course.
 func (s *hostPackages) ownTask() *ns.TaskInfo {
-	if x := s.submissions.Load(); x != nil {
-		x.usesTask.Store(true)
+	if subs := s.submissions.Load(); subs != nil {
+		subs.usesTask.Store(true)
 	}
 	return s.task.Load()
 }
 
+// arguments returns the arguments of the running task, and records that the code has used them.
 func (s *hostPackages) arguments() map[string]string {
-	if x := s.submissions.Load(); x != nil {
-		x.usesArgs.Store(true)
+	if subs := s.submissions.Load(); subs != nil {
+		subs.usesArgs.Store(true)
 	}
 	return s.task.Load().Args
 }
@@ -90,64 +91,69 @@ func (s *hostPackages) arguments() map[string]string {
 // Condition tells the scheduler what the last run is waiting for, and how it has used channels.
 func (l *Loaded) Condition() nsimport.Condition { return l.condition }
 
-// condition returns the condition of a run that has ended. main is its cell, or nil.
+// condition returns the condition of a run that has ended. main is its cell, or nil. submitted
+// tells whether the run has submitted tasks.
 func (t *tx) condition(main *unit, submitted bool) nsimport.Condition {
-	n, r := &t.submissions.waitState, &t.run
-	if !n.waits.Load() {
-		return nsimport.Condition{Channel: n.channel.Load(), Closes: n.closes.Load()}
+	state, run := &t.submissions.waitState, &t.run
+	if !state.waits.Load() {
+		return nsimport.Condition{Channel: state.usedChannel.Load(), Closes: state.closedFullChannel.Load()}
 	}
-	c := nsimport.Condition{Room: n.channelFull.Load(), Sent: submitted || n.put.Load()}
-	own := scope{name: r.Task.Namespace, env: t.live.env, importedNamespaces: t.live.importedNamespaces.byName}
+	cond := nsimport.Condition{Room: state.channelFull.Load(), Sent: submitted || state.sentValue.Load()}
+	ownScope := guardScope{name: run.Task.Namespace, env: t.live.env, importedNamespaces: t.live.importedNamespaces.byName}
 	if main != nil {
-		own.env = main.Env
+		ownScope.env = main.Env
 	}
-	own.aliases = own.env.Aliases(nsimport.List(r.Source))
+	ownScope.aliases = ownScope.env.Aliases(nsimport.List(run.Source))
 	// If the code has stopped at its first wait, the source of that condition is the guard.
 	// Otherwise only tasks with exactly the same work can share a guard.
-	switch g, found := nsimport.FirstGuard(r.Source, r.Call, own); {
-	case found && !n.passed.Load() && g.Library == n.inLibrary.Load():
-		c.Guard, c.GuardIn = hashOf(g.Namespace, g.Text), g.Namespace
-	case !n.usesTask.Load() && !submitted: // the same work on the same state takes the same course
+	guard, found := nsimport.FirstGuard(run.Source, run.Call, ownScope)
+	stoppedAtFirstWait := found && !state.passedWait.Load() && guard.Library == state.inLibrary.Load()
+	switch {
+	case stoppedAtFirstWait:
+		cond.Guard, cond.GuardIn = hashOf(guard.Namespace, guard.Text), guard.Namespace
+	case !state.usesTask.Load() && !submitted: // the same work on the same state takes the same course
 		var args map[string]string
-		if n.usesArgs.Load() {
-			args = r.Task.Args
+		if state.usesArgs.Load() {
+			args = run.Task.Args
 		}
-		c.Guard = hashOf(r.Task.Namespace, r.Task.Job, r.Engine, r.Source, r.Call, r.Inputs, r.Encoded, args, r.Task.Files, fmt.Sprint(r.Message, r.Strict))
+		cond.Guard = hashOf(run.Task.Namespace, run.Task.Job, run.Engine, run.Source, run.Call, run.Inputs, run.Encoded, args, run.Task.Files, fmt.Sprint(run.Message, run.Strict))
 	}
-	return c
+	return cond
 }
 
-// hashOf returns a hash of strings, and of slices and maps of them. It is never 0.
+// hashOf returns a hash of strings, and of slices and maps of them. It is never 0, which means no
+// guard.
 func hashOf(parts ...any) uint64 {
 	h := sha256.New()
 	_, _ = fmt.Fprintf(h, "%q", parts) // a hash accepts every write
 	return binary.BigEndian.Uint64(h.Sum(nil)) | 1
 }
 
-// scope implements nsimport.Scope.
-type scope struct {
+// guardScope implements nsimport.Scope. It lets nsimport.FirstGuard follow calls into the
+// declarations of a namespace and of its imports.
+type guardScope struct {
 	name               string
 	env                *cell.Env
 	aliases            map[string]string // namespaces by alias
 	importedNamespaces map[string]cell.ImportedNamespace
 }
 
-func (s scope) Name() string { return s.name }
+func (s guardScope) Name() string { return s.name }
 
-func (s scope) Source(function string) string {
+func (s guardScope) Source(function string) string {
 	if d := s.env.Find(function); d != nil && strings.HasPrefix(d.Source, "func") {
 		return d.Source
 	}
 	return ""
 }
 
-func (s scope) HasMethod(name string) bool {
+func (s guardScope) HasMethod(name string) bool {
 	return slices.ContainsFunc(s.env.Decls, func(d *cell.Decl) bool { return strings.HasSuffix(d.Key, "."+name) })
 }
 
-func (s scope) Import(alias string) nsimport.Scope {
-	if g, ok := s.importedNamespaces[s.aliases[alias]]; ok {
-		return scope{name: s.aliases[alias], env: g.Env}
+func (s guardScope) Import(alias string) nsimport.Scope {
+	if imported, ok := s.importedNamespaces[s.aliases[alias]]; ok {
+		return guardScope{name: s.aliases[alias], env: imported.Env}
 	}
 	return nil
 }

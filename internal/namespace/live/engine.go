@@ -15,7 +15,8 @@ import (
 	"farm/internal/value/track"
 )
 
-// engine is one instance of an engine, as a live namespace uses it.
+// engine is one running copy of the vm or of yaegi. The type instance below adds the records of
+// what that copy has loaded.
 type engine interface {
 	// Load declares defs, which must be new to the instance, and prepares the function of
 	// the unit. It runs no code. After an error, the instance must not be used again.
@@ -28,12 +29,13 @@ type engine interface {
 	// Run runs the function of a loaded unit. It returns when the function and its
 	// goroutines have ended, or when ctx ends. Tasks that the code submits are added to s.
 	Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus
-	// Watch prepares many runs with ctx. The caller must call stop after them.
+	// Watch observes the end of ctx once for many runs, which is cheaper than once for each. The
+	// caller must call stop after them.
 	Watch(ctx context.Context) (stop func())
-	// Codec returns the codec's access to the types that values in interfaces have, for the
-	// namespace env.
+	// Codec returns the adapter through which package codec finds the dynamic types of values in
+	// interfaces. It looks up their names in env.
 	Codec(env *cell.Env) codec.Engine
-	// Host returns the variables of the host that cells can access.
+	// Host returns the variables of the host that cells can access, such as os.Stdout.
 	Host() codec.Host
 	// Literals returns the function literals that Codec has encountered in variables, by
 	// the names of the declarations that store them.
@@ -43,9 +45,10 @@ type engine interface {
 	Aliased() bool
 	// ErrorText returns the text of the error in v. It can run the error's methods.
 	ErrorText(ctx context.Context, v reflect.Value) string
-	// CallCompiled runs f, compiled code that can call methods of the engine's values.
-	// CompiledSeesMethods reports whether compiled code finds these methods.
+	// CallCompiled runs f, a function of farm's own binary that can call methods of the engine's
+	// values, as encoding/json does.
 	CallCompiled(ctx context.Context, f func() error) error
+	// CompiledSeesMethods reports whether such a function finds the methods that cells declare.
 	CompiledSeesMethods() bool
 	// Broken reports whether the instance must not be used again.
 	Broken() bool
@@ -67,62 +70,66 @@ var errExited = errors.New("namespace/live: the code ended the cell")
 
 // engineVar is a variable in an engine instance.
 type engineVar struct {
-	v    reflect.Value
-	zero reflect.Value
+	value reflect.Value
+	zero  reflect.Value
 	// The stored item that has the same value as v; nil makes the next run decode the variable
 	// again.
 	item []byte
 }
 
-func (s *engineVar) clear() { s.v.Set(s.zero); s.item = nil }
+func (v *engineVar) clear() {
+	v.value.Set(v.zero)
+	v.item = nil
+}
 
 // instance is an engine instance with its loaded declarations and variables. Declarations
 // remain loaded when another namespace becomes current. That is safe, because code can use
-// only the names that the front end checked it against.
+// only the names that package cell checked it against.
 type instance struct {
 	eng   engine
 	gate  *outputGate
 	defs  map[string]cell.Hash // hashes of the loaded definitions, by their keys
-	keys  map[string]string    // key in defs of each loaded name; a group has one key for several names
+	keys  map[string]string    // key in defs of each loaded name; a group has a key such as "a,b"
 	vars  map[string]*engineVar
 	units map[int]bool // numbers of the loaded units
 
 	tracker track.Tracker // finds the changes of large variables
 
 	importedNamespaces map[string]*instance // imported namespaces, by their main alias
-	// For each alias of all runs so far: the main alias, under which its namespace is loaded.
+	// Code can import one namespace under several aliases, but it is loaded under only one, its
+	// main alias. This map leads from each alias of all runs so far to the main alias.
 	mainAlias   map[string]string
 	importLoads int // units that the imported namespaces have loaded
 }
 
-func emptyInstance(g *outputGate) *instance {
-	return &instance{gate: g, defs: map[string]cell.Hash{}, keys: map[string]string{}, vars: map[string]*engineVar{}, units: map[int]bool{},
+func emptyInstance(gate *outputGate) *instance {
+	return &instance{gate: gate, defs: map[string]cell.Hash{}, keys: map[string]string{}, vars: map[string]*engineVar{}, units: map[int]bool{},
 		importedNamespaces: map[string]*instance{}, mainAlias: map[string]string{}}
 }
 
 // newInstance creates an instance of the named engine for units that comp compiles.
-func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, error) {
-	if err := checkSupported(name); err != nil {
+func newInstance(engineName string, comp *cell.Compiler, opt LoadOptions) (*instance, error) {
+	if err := checkSupported(engineName); err != nil {
 		return nil, err
 	}
-	g := &outputGate{}
-	opt.Stdout, opt.Stderr = gatedWriter{g, opt.Stdout}, gatedWriter{g, opt.Stderr}
+	gate := &outputGate{}
+	opt.Stdout, opt.Stderr = gatedWriter{gate: gate, out: opt.Stdout}, gatedWriter{gate: gate, out: opt.Stderr}
 	if progress := opt.Progress; progress != nil {
 		opt.Progress = func(done, total int) {
-			g.mu.Lock()
-			defer g.mu.Unlock()
-			if !g.closed {
+			gate.mu.Lock()
+			defer gate.mu.Unlock()
+			if !gate.closed {
 				progress(done, total)
 			}
 		}
 	}
-	inst := emptyInstance(g)
+	inst := emptyInstance(gate)
 	inst.tracker.Notes = opt.Storing.Notes
 	var err error
-	if name == ns.EngineVM {
+	if engineName == ns.EngineVM {
 		inst.eng, err = newVMEngine(comp, opt)
 	} else {
-		inst.eng, err = newYaegiEngine(opt, g.close, inst.defs)
+		inst.eng, err = newYaegiEngine(opt, gate.close, inst.defs)
 	}
 	if err != nil {
 		return nil, err
@@ -130,6 +137,7 @@ func newInstance(name string, comp *cell.Compiler, opt LoadOptions) (*instance, 
 	return inst, nil
 }
 
+// checkStoredTypes returns an error if package codec does not support this version of Go.
 var checkStoredTypes = sync.OnceValue(codec.CheckGoVersion)
 
 // checkSupported refuses all cells of an engine if this build of farm could compute or store wrong
@@ -159,17 +167,17 @@ func (g *outputGate) close() {
 }
 
 type gatedWriter struct {
-	g *outputGate
-	w io.Writer
+	gate *outputGate
+	out  io.Writer
 }
 
-func (x gatedWriter) Write(p []byte) (int, error) {
-	x.g.mu.Lock()
-	defer x.g.mu.Unlock()
-	if x.g.closed {
+func (w gatedWriter) Write(p []byte) (int, error) {
+	w.gate.mu.Lock()
+	defer w.gate.mu.Unlock()
+	if w.gate.closed {
 		return 0, io.ErrClosedPipe
 	}
-	return x.w.Write(p)
+	return w.out.Write(p)
 }
 
 // compatible reports whether the instance has no other declaration under a name that the
@@ -178,12 +186,12 @@ func (inst *instance) compatible(u *cell.Unit) bool {
 	if inst.units[u.Number] {
 		return true
 	}
-	for _, d := range u.Defs {
-		if h, ok := inst.defs[d.Key]; ok && h != d.Hash {
+	for _, def := range u.Defs {
+		if h, ok := inst.defs[def.Key]; ok && h != def.Hash {
 			return false
 		}
-		for name := range strings.SplitSeq(d.Key, ",") {
-			if key, ok := inst.keys[name]; ok && key != d.Key {
+		for name := range strings.SplitSeq(def.Key, ",") {
+			if key, ok := inst.keys[name]; ok && key != def.Key {
 				return false
 			}
 		}
@@ -191,7 +199,7 @@ func (inst *instance) compatible(u *cell.Unit) bool {
 	return true
 }
 
-// loadAll loads the units, of which each can be nil.
+// loadAll loads the units. It skips those that are nil.
 func (inst *instance) loadAll(units []*unit) error {
 	for _, u := range units {
 		if u == nil {
@@ -209,35 +217,35 @@ func (inst *instance) load(u *cell.Unit) error {
 	if inst.units[u.Number] {
 		return nil
 	}
-	var fresh []cell.Def
+	var newDefs []cell.Def
 	var names []string
-	for _, d := range u.Defs {
-		if _, ok := inst.defs[d.Key]; !ok {
-			fresh = append(fresh, d)
-			names = append(names, d.Key)
+	for _, def := range u.Defs {
+		if _, ok := inst.defs[def.Key]; !ok {
+			newDefs = append(newDefs, def)
+			names = append(names, def.Key)
 		}
 	}
-	if err := inst.eng.Load(u, fresh); err != nil {
+	if err := inst.eng.Load(u, newDefs); err != nil {
 		return err
 	}
-	for _, d := range fresh {
-		inst.defs[d.Key] = d.Hash
-		for name := range strings.SplitSeq(d.Key, ",") {
-			inst.keys[name] = d.Key
+	for _, def := range newDefs {
+		inst.defs[def.Key] = def.Hash
+		for name := range strings.SplitSeq(def.Key, ",") {
+			inst.keys[name] = def.Key
 		}
 	}
-	all, err := inst.eng.Vars(names)
+	loadedVars, err := inst.eng.Vars(names)
 	if err != nil {
 		return err
 	}
-	for _, n := range names {
-		v, ok := all[n]
-		if !ok || !v.CanSet() || inst.vars[n] != nil { // no variable, or a known one
+	for _, name := range names {
+		v, ok := loadedVars[name]
+		if !ok || !v.CanSet() || inst.vars[name] != nil { // no variable, or a known one
 			continue
 		}
 		zero := reflect.New(v.Type()).Elem()
 		zero.Set(v) // no code has run yet, so v is still zero
-		inst.vars[n] = &engineVar{v: v, zero: zero}
+		inst.vars[name] = &engineVar{value: v, zero: zero}
 	}
 	inst.units[u.Number] = true
 	return nil

@@ -50,7 +50,7 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 	replaced := map[string]reflect.Value{}
 	for _, r := range u.Redeclared {
 		if r.Used {
-			replaced[r.Old.Name] = b.l.vars[r.Name].v
+			replaced[r.Old.Name] = b.l.vars[r.Name].value
 		}
 	}
 	if !b.l.compatible(u) { // another instance, with the same values
@@ -60,8 +60,8 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 			return "", b.l.eng.TranslateError(err)
 		}
 		for n, s := range b.l.vars {
-			if o := old.vars[n]; o != nil && o.v.Type().ConvertibleTo(s.v.Type()) {
-				s.v.Set(o.v.Convert(s.v.Type()))
+			if o := old.vars[n]; o != nil && o.value.Type().ConvertibleTo(s.value.Type()) {
+				s.value.Set(o.value.Convert(s.value.Type()))
 			}
 		}
 	}
@@ -69,17 +69,17 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 		return "", b.l.eng.TranslateError(err)
 	}
 	for n, v := range replaced {
-		b.l.vars[n].v.Set(v.Convert(b.l.vars[n].v.Type()))
+		b.l.vars[n].value.Set(v.Convert(b.l.vars[n].value.Type()))
 	}
 	before := map[string]reflect.Value{}
 	for n, s := range b.l.vars {
-		before[n] = reflect.New(s.v.Type()).Elem()
-		before[n].Set(s.v)
+		before[n] = reflect.New(s.value.Type()).Elem()
+		before[n].Set(s.value)
 	}
 	defer func() {
 		for n, v := range before {
 			if err != nil {
-				b.l.vars[n].v.Set(v)
+				b.l.vars[n].value.Set(v)
 			}
 		}
 	}()
@@ -91,7 +91,7 @@ func (b *bareEngine) run(t *testing.T, src string) (out string, err error) {
 	b.env = u.Env
 	var list []any
 	for _, v := range u.Out {
-		list = append(list, b.l.vars[v.Name].v.Interface())
+		list = append(list, b.l.vars[v.Name].value.Interface())
 	}
 	if len(list) == 1 {
 		return fmt.Sprint(list[0]), nil

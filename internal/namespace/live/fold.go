@@ -3,6 +3,7 @@ package live
 import (
 	"encoding/json"
 	"fmt"
+	"go/token"
 	"go/types"
 	"slices"
 
@@ -12,9 +13,9 @@ import (
 	"farm/internal/tables/records"
 )
 
-// matchResults renames the JSON keys in the inputs of a fold, which are results of other tasks, so
+// fitFoldInputs renames the JSON keys in the inputs of a fold, which are results of other tasks, so
 // that they match the fields of its parameters: num_reads becomes NumReads.
-func (t *tx) matchResults(u *unit) error {
+func (t *tx) fitFoldInputs(u *unit) error {
 	keys := records.NewFoldKeys(parametersOf(u))
 	if keys == nil {
 		return nil
@@ -23,8 +24,9 @@ func (t *tx) matchResults(u *unit) error {
 	isOutput := t.run.InputType == argv.OutputType
 	for i, result := range t.run.Inputs {
 		if isOutput {
-			result, _ = argv.DecodeOutput(result) // the call reports an error
+			result, _ = argv.DecodeOutput(result) // setOutputArgs reports an invalid output later
 		}
+		// An encoded value of the parameter's own type needs no JSON.
 		arrivesExactly := t.encodedInput(i) != nil && len(u.In) == 1 && hasTypeOf(t.encodedInput(i), u.In[0])
 		if arrivesExactly || !plainjson.Valid(result) {
 			continue
@@ -34,6 +36,7 @@ func (t *tx) matchResults(u *unit) error {
 		case err != nil:
 			return &ns.CallError{Func: t.run.Call, Input: i, Err: fmt.Errorf("%w: %w", ns.ErrBadValue, err)}
 		case matched == nil: // no key needs another name
+			continue
 		case isOutput:
 			t.run.Inputs[i] = argv.EncodeOutput(matched)
 		default:
@@ -47,7 +50,7 @@ func (t *tx) matchResults(u *unit) error {
 func parametersOf(u *unit) *records.Type {
 	var list []*types.Var
 	for _, v := range u.In {
-		list = append(list, types.NewParam(0, nil, v.Name, v.Type))
+		list = append(list, types.NewParam(token.NoPos, nil, v.Name, v.Type))
 	}
 	return records.Parameters(types.NewSignatureType(nil, nil, nil, types.NewTuple(list...), nil, false))
 }

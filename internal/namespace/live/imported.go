@@ -13,10 +13,10 @@ import (
 	"farm/internal/work/nsimport"
 )
 
-// importedNamespace is a namespace that a run imports. It shares the virtual machine of the run's
-// instance, but has its own declarations and variables there, under its alias. Its unit has no
-// statements, and only lists the members that the code uses. So its tx decodes and encodes these
-// members just as the namespace's own tasks do.
+// importedNamespace is a namespace that a run imports. The code calls it by an alias, the name in
+// its import. It shares the virtual machine of the run's instance, but has its own declarations and
+// variables there. Its unit has no statements, and only lists the members that the code uses. So
+// its tx decodes and encodes these members just as the namespace's own tasks do.
 //
 // Compiled code depends on the aliases and on the declarations of the imported namespaces, and not
 // on their names. So one unit serves a transfer between any two accounts.
@@ -28,74 +28,80 @@ type importedNamespace struct {
 
 // importedList holds the imported namespaces of the current run. The zero value has none.
 type importedList struct {
-	byName    map[string]cell.ImportedNamespace
-	mainAlias map[string]string    // alias under which an imported namespace is loaded, by each of its aliases
-	key       string               // identifies the aliases and the declarations behind them
-	nameless  string               // source of a private cell with the names of its imports blanked, as the key of its unit
-	used      []*importedNamespace // imported namespaces whose members the code can reach
+	byName map[string]cell.ImportedNamespace
+	// A namespace with several aliases is loaded under one of them. mainAlias leads from each alias
+	// to that one.
+	mainAlias map[string]string
+	// These two fields are parts of the key under which the compiled unit is cached.
+	cacheKey           string // identifies the aliases and the declarations behind them
+	sourceWithoutNames string // if set, replaces the source: see findImportedNamespaces
+
+	used []*importedNamespace // imported namespaces whose members the code can reach
 }
 
 // findImportedNamespaces prepares the compilation of a run that has imports.
-func (l *Loaded) findImportedNamespaces(r ns.Run) (g importedList, err error) {
+func (l *Loaded) findImportedNamespaces(r ns.Run) (imports importedList, err error) {
 	if len(r.Imports) == 0 || l.engine != ns.EngineVM {
-		return g, nil
+		return imports, nil
 	}
 	specs := nsimport.List(r.Source)
 	aliases := l.env.Aliases(specs)
-	g.byName, err = r.Imports.ImportedNamespaces(aliases, func(items ns.Items) (*cell.Env, error) { return l.envOf(items, fingerprintOf(items)) })
+	imports.byName, err = r.Imports.ImportedNamespaces(aliases, func(items ns.Items) (*cell.Env, error) { return l.envOf(items, fingerprintOf(items)) })
 	if err != nil {
-		return g, err
+		return imports, err
 	}
-	g.mainAlias = make(map[string]string, len(aliases))
+	imports.mainAlias = make(map[string]string, len(aliases))
 	var key []byte
 	for _, alias := range slices.Sorted(maps.Keys(aliases)) {
-		if x, ok := g.byName[aliases[alias]]; ok {
-			g.mainAlias[alias] = x.Alias
-			hash := x.Env.Hash()
-			key = append(append(key, alias+"="+x.Alias+":"...), hash[:]...)
+		if imported, ok := imports.byName[aliases[alias]]; ok {
+			imports.mainAlias[alias] = imported.Alias
+			hash := imported.Env.Hash()
+			key = append(key, alias+"="+imported.Alias+":"...)
+			key = append(key, hash[:]...)
 		}
 	}
-	g.key = string(key)
+	imports.cacheKey = string(key)
 	// Blank the names of the namespaces in the key of the cache, so that cells which differ only in
 	// these names share a unit. A name stays if it is also the alias.
-	if r.Discard && r.Call == "" && len(specs) == len(g.mainAlias) {
+	isPrivateCell := r.Discard && r.Call == ""
+	if isPrivateCell && len(specs) == len(imports.mainAlias) {
 		text := []byte(r.Source)
-		for _, im := range specs {
-			if im.Alias != im.Namespace {
-				clear(text[im.Offset:][:len(im.Namespace)])
+		for _, spec := range specs {
+			if spec.Alias != spec.Namespace {
+				clear(text[spec.Offset:][:len(spec.Namespace)])
 			}
 		}
-		g.nameless = string(text)
+		imports.sourceWithoutNames = string(text)
 	}
-	return g, nil
+	return imports, nil
 }
 
 // compileImportedNamespaces compiles the members of the imported namespaces that the units use.
 func (l *Loaded) compileImportedNamespaces(r ns.Run, units ...*unit) error {
-	for name, x := range l.importedNamespaces.byName {
+	for name, imported := range l.importedNamespaces.byName {
 		var members []string
 		for _, u := range units {
 			if u != nil {
-				members = append(members, u.GuestMembers[x.Alias]...)
+				members = append(members, u.GuestMembers[imported.Alias]...)
 			}
 		}
 		if len(members) == 0 {
 			continue
 		}
 		// The imported namespace gets a Loaded of its own, which shares the caches of l.
-		host := &Loaded{lim: l.lim, items: r.Imports[name], env: x.Env, engineCache: l.engineCache}
-		host.opt.Storing.Gauge = l.opt.Storing.Gauge
-		host.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
-		u, err := host.unit(unitKey{env: x.Env.Hash()}, x.Env, members...)
-		if e, ok := errors.AsType[*cell.MissingImportsError](err); ok {
+		loaded := &Loaded{lim: l.lim, items: r.Imports[name], env: imported.Env, engineCache: l.engineCache}
+		loaded.opt.Storing.Gauge = l.opt.Storing.Gauge
+		loaded.opt.Storing.Notes = l.opt.Storing.Notes.In(name)
+		u, err := loaded.unitFor(unitKey{env: imported.Env.Hash()}, imported.Env, members...)
+		if missing, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 			return &ns.CompileError{Msgs: []string{fmt.Sprintf("the task can reach a function of namespace %s, directly or through a method, that imports namespace %s. "+
 				"Such code runs only in %s: call it with farm.Send",
-				name, strings.Join(e.Namespaces, ", "), name)}}
+				name, strings.Join(missing.Namespaces, ", "), name)}}
 		}
 		if err != nil {
 			return fmt.Errorf("namespace %s: %w", name, err)
 		}
-		used := &importedNamespace{name: name, alias: x.Alias, unit: u, tx: tx{live: host, env: x.Env, touched: map[string]cell.Var{}}}
+		used := &importedNamespace{name: name, alias: imported.Alias, unit: u, tx: tx{live: loaded, env: imported.Env, touched: map[string]cell.Var{}}}
 		l.importedNamespaces.used = append(l.importedNamespaces.used, used)
 	}
 	return nil
@@ -118,10 +124,11 @@ func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 			add(r.Task.Namespace, u)
 		}
 	}
-	for _, g := range l.importedNamespaces.used {
-		add(g.name, g.unit)
+	for _, imported := range l.importedNamespaces.used {
+		add(imported.name, imported.unit)
 	}
-	if missing := slices.DeleteFunc(slices.Clone(r.Omitted), func(x ns.ItemName) bool { return !needed[x] }); len(missing) > 0 {
+	missing := slices.DeleteFunc(slices.Clone(r.Omitted), func(name ns.ItemName) bool { return !needed[name] })
+	if len(missing) > 0 {
 		return &ns.MissingValuesError{Items: missing}
 	}
 	return nil
@@ -130,36 +137,40 @@ func (l *Loaded) checkOmitted(r ns.Run, units ...*unit) error {
 // maxImportLoads is the number of units of imported namespaces after which an instance is replaced.
 const maxImportLoads = 4096
 
-// fitsImportedNamespaces reports whether the aliases have no other meaning in the instance.
-func (inst *instance) fitsImportedNamespaces(g *importedList) bool {
-	for alias, main := range g.mainAlias {
+// fitsImportedNamespaces reports whether the instance can load the imported namespaces: their
+// aliases and declarations have no other meaning in it, and it is below maxImportLoads.
+func (inst *instance) fitsImportedNamespaces(imports *importedList) bool {
+	for alias, main := range imports.mainAlias {
 		if old, ok := inst.mainAlias[alias]; ok && old != main {
 			return false
 		}
 	}
-	return inst.importLoads < maxImportLoads && !slices.ContainsFunc(g.used, func(x *importedNamespace) bool {
-		return inst.importedNamespaces[x.alias] != nil && !inst.importedNamespaces[x.alias].compatible(x.unit.Unit)
-	})
+	conflicts := func(imported *importedNamespace) bool {
+		loaded := inst.importedNamespaces[imported.alias]
+		return loaded != nil && !loaded.compatible(imported.unit.Unit)
+	}
+	return inst.importLoads < maxImportLoads && !slices.ContainsFunc(imports.used, conflicts)
 }
 
 // loadImportedNamespaces loads the declarations of the imported namespaces.
-func (inst *instance) loadImportedNamespaces(g *importedList) error {
-	for alias, main := range g.mainAlias {
+func (inst *instance) loadImportedNamespaces(imports *importedList) error {
+	for alias, main := range imports.mainAlias {
 		if inst.mainAlias[alias] != "" {
 			continue
 		}
 		inst.mainAlias[alias] = main
-		if eng := inst.eng.(*vmEngine).addImportedNamespace(alias, main); inst.importedNamespaces[main] == nil {
+		eng := inst.eng.(*vmEngine).addImportedNamespace(alias, main)
+		if inst.importedNamespaces[main] == nil {
 			inst.importedNamespaces[main] = emptyInstance(inst.gate)
 			inst.importedNamespaces[main].eng = eng
 		}
 	}
-	for _, x := range g.used {
-		x.tx.inst = inst.importedNamespaces[x.alias]
-		if !x.tx.inst.units[x.unit.Number] {
+	for _, imported := range imports.used {
+		imported.tx.inst = inst.importedNamespaces[imported.alias]
+		if !imported.tx.inst.units[imported.unit.Number] {
 			inst.importLoads++
 		}
-		if err := x.tx.inst.load(x.unit.Unit); err != nil {
+		if err := imported.tx.inst.load(imported.unit.Unit); err != nil {
 			return err
 		}
 	}
@@ -167,42 +178,43 @@ func (inst *instance) loadImportedNamespaces(g *importedList) error {
 }
 
 // loadVars decodes the variables that the run can reach in the imported namespaces.
-func (g *importedList) loadVars() error {
-	for _, x := range g.used {
-		if err := x.tx.loadVars(x.unit); err != nil {
-			return fmt.Errorf("namespace %s: %w", x.name, err)
+func (l *importedList) loadVars() error {
+	for _, imported := range l.used {
+		if err := imported.tx.loadVars(imported.unit); err != nil {
+			return fmt.Errorf("namespace %s: %w", imported.name, err)
 		}
 	}
 	return nil
 }
 
 // changes returns the deltas of the imported namespaces that the run has changed.
-func (g *importedList) changes() (deltas map[string]ns.Delta, err error) {
-	for _, x := range g.used {
-		if err = x.tx.encodeChanges(); err == nil && !x.tx.delta.Empty() {
-			err = x.tx.finishDelta()
+func (l *importedList) changes() (deltas map[string]ns.Delta, err error) {
+	for _, imported := range l.used {
+		err = imported.tx.encodeChanges()
+		if err == nil && !imported.tx.delta.Empty() {
+			err = imported.tx.finishDelta()
 		}
 		if err != nil {
-			return nil, fmt.Errorf("namespace %s: %w", x.name, err)
+			return nil, fmt.Errorf("namespace %s: %w", imported.name, err)
 		}
-		if x.tx.delta.Empty() {
+		if imported.tx.delta.Empty() {
 			continue
 		}
 		if deltas == nil {
 			deltas = map[string]ns.Delta{}
 		}
-		deltas[x.name] = x.tx.delta
+		deltas[imported.name] = imported.tx.delta
 	}
 	return deltas, nil
 }
 
 // clearVars releases the values of the imported namespaces. They can share memory with other
 // namespaces now, so the next run must decode them again.
-func (g *importedList) clearVars() {
-	for _, x := range g.used {
-		for name := range x.tx.touched {
-			x.tx.inst.vars[name].clear()
-			x.tx.inst.tracker.Forget(name)
+func (l *importedList) clearVars() {
+	for _, imported := range l.used {
+		for name := range imported.tx.touched {
+			imported.tx.inst.vars[name].clear()
+			imported.tx.inst.tracker.Forget(name)
 		}
 	}
 }

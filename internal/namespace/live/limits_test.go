@@ -98,7 +98,7 @@ func TestWhereAStackOverflows(t *testing.T) {
 	mustRun(t, l, "func f(n int) int {\n\treturn f(n+1) + 1\n}")
 	_, err := run(t, l, "f(0)")
 	e, ok := errors.AsType[*ns.LimitError](err)
-	if !ok || e.Limit != 1<<20 || len(e.Stack) != overflowTrace || e.Stack[0] != "f:2:10" {
+	if !ok || e.Limit != 1<<20 || len(e.Stack) != maxOverflowTrace || e.Stack[0] != "f:2:10" {
 		t.Errorf("%T: %v, at %q", err, err, e.Stack)
 	}
 }

@@ -14,30 +14,37 @@ import (
 
 // Scatter and gather move lists between namespaces in parts. A part is a slice in the encoding of
 // package codec, so it keeps all that a variable keeps, except functions and the capacity of
-// slices. Making and reading parts runs no code of the namespace.
+// slices. Making and reading parts runs no code of the namespace. These parts have nothing to do
+// with the parts of a step.
 
-// Split divides a variable that is a slice or an array into n parts, of which the first ones are
-// longer by one element if necessary. If n is 0, each element is a part.
-func (l *Loaded) Split(name string, n int) ([][]byte, error) {
-	t, u, err := l.loadWithoutRun("", name)
+// noSource is the empty cell, with which loadWithoutRun loads only the named variables.
+const noSource = ""
+
+// Split divides a variable that is a slice or an array into partCount parts, of which the first
+// ones are longer by one element if necessary. If partCount is 0, each element is a part.
+func (l *Loaded) Split(name string, partCount int) ([][]byte, error) {
+	t, u, err := l.loadWithoutRun(noSource, name)
 	if err != nil {
 		return nil, err
 	}
-	v, known := u.types[name]
+	v, known := u.varsByName[name]
 	if !known {
 		return nil, fmt.Errorf("%w: %s", ns.ErrNoVariable, name)
 	}
-	list := t.inst.vars[name].v
+	list := t.inst.vars[name].value
 	if list.Kind() != reflect.Slice && list.Kind() != reflect.Array {
 		return nil, fmt.Errorf("%w: %s is not a list", ns.ErrBadValue, name)
 	}
-	if n == 0 {
-		n = list.Len()
+	if partCount == 0 {
+		partCount = list.Len()
 	}
 	// start returns the index of the first element of part i.
-	start := func(i int) int { return i*(list.Len()/n) + min(i, list.Len()%n) }
-	typ, coder := types.NewSlice(v.Type.Underlying().(interface{ Elem() types.Type }).Elem()), t.partCodec()
-	part, parts := reflect.New(list.Slice(0, 0).Type()).Elem(), make([][]byte, n)
+	start := func(i int) int { return i*(list.Len()/partCount) + min(i, list.Len()%partCount) }
+	elemType := v.Type.Underlying().(interface{ Elem() types.Type }).Elem()
+	typ := types.NewSlice(elemType)
+	coder := t.partCodec()
+	part := reflect.New(list.Slice(0, 0).Type()).Elem() // a slice, also if the list is an array
+	parts := make([][]byte, partCount)
 	for i := range parts {
 		part.Set(list.Slice(start(i), start(i+1)))
 		if parts[i], err = encodePart(coder, codec.Root{Name: name, Type: typ, Value: part}); err != nil {
@@ -59,15 +66,15 @@ func (l *Loaded) Join(listType string, parts [][]byte) ([]byte, error) {
 
 // Wrap returns a part whose only element is the value of a variable.
 func (l *Loaded) Wrap(name string) ([]byte, error) {
-	t, u, err := l.loadWithoutRun("", name)
+	t, u, err := l.loadWithoutRun(noSource, name)
 	if err != nil {
 		return nil, err
 	}
-	v, known := u.types[name]
+	v, known := u.varsByName[name]
 	if !known {
 		return nil, fmt.Errorf("%w: %s", ns.ErrNoVariable, name)
 	}
-	element := t.inst.vars[name].v
+	element := t.inst.vars[name].value
 	part := reflect.New(reflect.SliceOf(element.Type())).Elem()
 	part.Set(reflect.Append(part, element))
 	return encodePart(t.partCodec(), codec.Root{Name: name, Type: types.NewSlice(v.Type), Value: part})
@@ -100,15 +107,17 @@ func (l *Loaded) decodeParts(listType string, parts [][]byte) (codec.Codec, code
 			}
 		}
 	}
-	// The result of this cell gives the static type and the Go type of the list.
+	// Compile a cell such as ([]T)(nil). The variable for its result has the static type and the
+	// run-time type of the list.
 	t, u, err := l.loadWithoutRun("("+listType+")(nil)", declared...)
 	if err != nil {
 		return codec.Codec{}, codec.Root{}, err
 	}
-	if len(u.Out) != 1 || t.inst.vars[u.Out[0].Name].v.Kind() != reflect.Slice {
+	if len(u.Out) != 1 || t.inst.vars[u.Out[0].Name].value.Kind() != reflect.Slice {
 		return codec.Codec{}, codec.Root{}, fmt.Errorf("%w: %s is not a list that a namespace can keep", ns.ErrBadValue, listType)
 	}
-	typ, rt, coder := u.Out[0].Type, t.inst.vars[u.Out[0].Name].v.Type(), t.partCodec()
+	typ, rt := u.Out[0].Type, t.inst.vars[u.Out[0].Name].value.Type()
+	coder := t.partCodec()
 	list := reflect.New(rt).Elem()
 	for _, data := range parts {
 		part := reflect.New(rt).Elem()
@@ -129,7 +138,7 @@ func (l *Loaded) loadWithoutRun(source string, names ...string) (*tx, *unit, err
 	if err := l.resolveEnv(); err != nil {
 		return nil, nil, err
 	}
-	u, err := l.unit(unitKey{env: l.env.Hash(), source: source}, l.env, names...)
+	u, err := l.unitFor(unitKey{env: l.env.Hash(), source: source}, l.env, names...)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -157,15 +166,16 @@ func encodePart(coder codec.Codec, list codec.Root) ([]byte, error) {
 	if err != nil {
 		return nil, limitError("encoded list", err)
 	}
-	if len(units[0].Decls) > 0 {
+	if len(units[0].Decls) > 0 { // only functions need declarations
 		return nil, errors.New("the list cannot travel, because it contains a function")
 	}
 	return units[0].Data, nil
 }
 
-// decodePart is farm.InternalDecodePart.
+// decodePart is farm.InternalDecodePart, with which a running cell decodes a part of the namespace
+// that it imports. list points to a slice.
 func (s *hostPackages) decodePart(data []byte, list any) error {
-	coder, root, err := s.importedList(list)
+	coder, root, err := s.listInImportedNamespace(list)
 	if err != nil {
 		return err
 	}
@@ -174,7 +184,7 @@ func (s *hostPackages) decodePart(data []byte, list any) error {
 
 // encodePart is farm.InternalEncodePart.
 func (s *hostPackages) encodePart(list any) ([]byte, error) {
-	coder, root, err := s.importedList(list)
+	coder, root, err := s.listInImportedNamespace(list)
 	if err != nil {
 		return nil, err
 	}
@@ -182,22 +192,21 @@ func (s *hostPackages) encodePart(list any) ([]byte, error) {
 	return data, plainError(err)
 }
 
-// importedList returns the codec of the one namespace that the running code uses, and the variable
-// to which list points.
-func (s *hostPackages) importedList(list any) (codec.Codec, codec.Root, error) {
-	c := &s.submissions.Load().checkpointLink
-	c.checkpointMu.Lock()
-	t := c.scope.tx
-	c.checkpointMu.Unlock()
+// listInImportedNamespace returns the codec of the one namespace that the running code uses, and
+// the variable to which list points.
+func (s *hostPackages) listInImportedNamespace(list any) (codec.Codec, codec.Root, error) {
+	t := s.submissions.Load().currentScope().tx
 	pointer := reflect.ValueOf(list)
-	if t == nil || len(t.live.importedNamespaces.used) != 1 || pointer.Kind() != reflect.Pointer || pointer.Elem().Kind() != reflect.Slice {
+	importsOne := t != nil && len(t.live.importedNamespaces.used) == 1
+	pointsToSlice := pointer.Kind() == reflect.Pointer && pointer.Elem().Kind() == reflect.Slice
+	if !importsOne || !pointsToSlice {
 		return codec.Codec{}, codec.Root{}, errors.New("a part needs a pointer to a slice, in a task that uses one imported namespace")
 	}
-	typ := t.inst.eng.(*vmEngine).parts.StaticType(pointer.Type().Elem())
+	typ := t.inst.eng.(*vmEngine).machine.StaticType(pointer.Type().Elem())
 	return t.live.importedNamespaces.used[0].tx.partCodec(), codec.Root{Name: "part", Type: typ, Value: pointer.Elem()}, nil
 }
 
-// plainError returns an error of a type that a namespace can keep, or nil.
+// plainError returns an error with only the text of err, which a variable can store, or nil.
 func plainError(err error) error {
 	if err == nil {
 		return nil

@@ -21,12 +21,19 @@
 // variable only the parts that may have changed. The rounds of a loop can put that off: see
 // [Loaded.RunKeeping].
 //
+// # The way of a run
+//
+// [Loaded.Run] compiles the source to units (unit.go), and finds an instance for them (engine.go,
+// with vm.go or yaegi.go). A tx then decodes the variables, runs the units, and commits what they
+// have changed (transaction.go). packages.go has the functions that cells can call.
+//
 // # Terms
 //
 // A unit is a compiled cell or call. (A codec.Unit is something else: encoded variables.) An
 // instance is one running copy of an engine, with the units that it has loaded. An environment is
 // the imports, declarations and variable types of a namespace. The host is the compiled code that
-// provides package farm and similar functions to cells.
+// provides package farm and similar functions to cells. The main unit of a run is its cell, and the
+// call unit calls a function for each input.
 //
 // # Yaegi
 //
@@ -120,13 +127,13 @@ type Loaded struct {
 	sources            subtask.Sources    // checks the source of submitted tasks
 	importedNamespaces importedList       // namespaces that the current run imports
 	condition          nsimport.Condition // of the last run
-	// By key: the patches of the items that the last run has changed.
-	patches     map[string]changes.Patch
-	workingCopy *workingCopy // nil unless the engine has changes that the items lack
-	keeps       bool         // the current run was started by RunKeeping
+	// patches has, by key, the patches of the items that the last run has changed.
+	patches      map[string]changes.Patch
+	workingCopy  *workingCopy // nil unless the engine has changes that the items lack
+	inRunKeeping bool         // the current run was started by RunKeeping
 
-	// By the hash of an environment: its JSON methods, such as "T.MarshalJSON".
-	methods map[cell.Hash]map[string]bool
+	// jsonMethodCache has the JSON methods of each environment, such as "T.MarshalJSON".
+	jsonMethodCache map[cell.Hash]map[string]bool
 
 	*engineCache // cache of the current engine
 	caches       map[string]*engineCache
@@ -141,14 +148,13 @@ const (
 // limits are the limits of a Loaded. Value and Delta apply to results, arguments and messages.
 type limits struct {
 	ns.Limits
-	// The limits that Value and Delta would be for variables: one variable, and all changes of a
-	// run.
-	variable, changes int
+	variable int // encoded bytes of one variable
+	changes  int // bytes of all changes of a run
 }
 
 func limitsOf(given ns.Limits) limits {
 	given = given.WithDefaults()
-	l := limits{given, given.Value, given.Delta}
+	l := limits{Limits: given, variable: given.Value, changes: given.Delta}
 	if l.Value == ns.DefaultMaxValue {
 		l.Value = maxPassedValue
 	}
@@ -188,7 +194,8 @@ func (l *Loaded) useEngine(engine string) {
 		c.reset()
 		l.caches[engine] = c
 	}
-	l.engineCache, l.env = c, nil
+	l.engineCache = c
+	l.env = nil // an environment belongs to the compiler of one engine
 }
 
 // reset discards the cache.
@@ -204,7 +211,8 @@ func (c *engineCache) reset() {
 // empty namespace.
 func (l *Loaded) Restore(items ns.Items) error {
 	l.dropWorkingCopy()
-	l.items, l.fingerprint, l.env = maps.Clone(items), fingerprintOf(items), nil
+	l.items, l.fingerprint = maps.Clone(items), fingerprintOf(items)
+	l.env = nil
 	if l.items == nil {
 		l.items = ns.Items{}
 	}
@@ -213,9 +221,9 @@ func (l *Loaded) Restore(items ns.Items) error {
 
 // Update applies a delta that another process made. If the result is damaged, it returns
 // ns.ErrCorrupt and leaves an empty namespace.
-func (l *Loaded) Update(d ns.Delta) error {
-	l.apply(d)
-	for _, key := range d.Delete {
+func (l *Loaded) Update(delta ns.Delta) error {
+	l.apply(delta)
+	for _, key := range delta.Delete {
 		if name, isVar := strings.CutPrefix(key, item.VarPrefix); isVar {
 			l.releaseVar(name)
 		}
@@ -227,15 +235,15 @@ func (l *Loaded) Update(d ns.Delta) error {
 // take as much memory.
 func (c *engineCache) releaseVar(name string) {
 	for _, inst := range c.instances {
-		if v := inst.vars[name]; v != nil && v.v.Kind() != reflect.Array {
+		if v := inst.vars[name]; v != nil && v.value.Kind() != reflect.Array {
 			v.clear()
 		}
 		inst.tracker.Forget(name)
 	}
 }
 
-// resolveEnv finds the environment (the declarations) of the current items. Variables are
-// decoded later, when code needs them.
+// resolveEnv finds the environment (the declarations) of the current items. Variables are decoded
+// later, when code needs them. If the items are damaged, the namespace becomes empty.
 func (l *Loaded) resolveEnv() error {
 	engine, err := ns.EngineOf(l.items)
 	if err == nil {
@@ -262,29 +270,30 @@ func (l *Loaded) resolveEnvFor(engine string) error {
 }
 
 // envOf returns the environment of items with the given fingerprint.
-func (c *engineCache) envOf(items ns.Items, f fingerprint) (*cell.Env, error) {
-	if env := c.envs[f]; env != nil {
+func (c *engineCache) envOf(items ns.Items, sum fingerprint) (*cell.Env, error) {
+	if env := c.envs[sum]; env != nil {
 		return env, nil
 	}
 	env, err := ns.Env(c.comp, items)
 	if err == nil {
-		c.envs[f] = env
+		c.envs[sum] = env
 	}
 	return env, err
 }
 
-func (l *Loaded) apply(d ns.Delta) {
-	for k, v := range d.Put {
-		if old, ok := l.items[k]; ok {
-			l.fingerprint.remove(k, old)
+// apply applies a delta to the items and to their fingerprint.
+func (l *Loaded) apply(delta ns.Delta) {
+	for key, data := range delta.Put {
+		if old, ok := l.items[key]; ok {
+			l.fingerprint.remove(key, old)
 		}
-		l.fingerprint.add(k, v)
-		l.items[k] = v
+		l.fingerprint.add(key, data)
+		l.items[key] = data
 	}
-	for _, k := range d.Delete {
-		if old, ok := l.items[k]; ok {
-			l.fingerprint.remove(k, old)
-			delete(l.items, k)
+	for _, key := range delta.Delete {
+		if old, ok := l.items[key]; ok {
+			l.fingerprint.remove(key, old)
+			delete(l.items, key)
 		}
 	}
 }
@@ -326,11 +335,11 @@ func (c *engineCache) closeInstances() {
 
 // selectEngine switches to the engine that the run requests. It returns an error if the
 // namespace already belongs to another engine.
-func (l *Loaded) selectEngine(r ns.Run) error {
-	if r.Engine == "" || r.Engine == l.engine {
+func (l *Loaded) selectEngine(run ns.Run) error {
+	if run.Engine == "" || run.Engine == l.engine {
 		return nil
 	}
-	engine, err := ns.ChooseEngine(l.items, r.Engine)
+	engine, err := ns.ChooseEngine(l.items, run.Engine)
 	if err != nil {
 		return err
 	}
@@ -340,60 +349,62 @@ func (l *Loaded) selectEngine(r ns.Run) error {
 // Run executes a cell, calls of a function, or both. The delta in the result is already
 // applied. If Run fails, the namespace is unchanged. The error is one of package namespace,
 // or the error of ctx.
-func (l *Loaded) Run(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+func (l *Loaded) Run(ctx context.Context, run ns.Run) (ns.RunResult, error) {
 	// A notebook marks its cells, so that they remove the variables which no longer fit instead of
-	// failing. asked has the variables that the cell must remove in any case.
-	if _, asked, ok := cell.CutReplacing(r.Source); ok && !r.Discard && r.Call == "" {
+	// failing. varsToRemove has the variables that the cell must remove in any case.
+	_, varsToRemove, isReplacing := cell.CutReplacing(run.Source)
+	if isReplacing && !run.Discard && run.Call == "" {
 		if l.workingCopy != nil {
 			return ns.RunResult{}, ErrWorkingCopy
 		}
-		l.keeps = false
-		return l.runReplacing(ctx, r, asked)
+		l.inRunKeeping = false // runReplacing needs all changes in the items
+		return l.runReplacing(ctx, run, varsToRemove)
 	}
-	return l.runOnce(ctx, r)
+	return l.runOnce(ctx, run)
 }
 
-// runOnce runs the cell and the calls of r. Unlike runReplacing, it never removes a variable to
+// runOnce runs the cell and the calls of run. Unlike runReplacing, it never removes a variable to
 // make a cell fit.
-func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
+func (l *Loaded) runOnce(ctx context.Context, run ns.Run) (ns.RunResult, error) {
 	l.condition, l.patches = nsimport.Condition{}, nil
-	if err := l.checkRun(r); err != nil {
+	if err := l.checkRun(run); err != nil {
 		return ns.RunResult{}, err
 	}
 	if err := l.resolveEnv(); err != nil {
 		return ns.RunResult{}, err
 	}
-	if err := l.selectEngine(r); err != nil {
+	if err := l.selectEngine(run); err != nil {
 		return ns.RunResult{}, err
 	}
 	if err := ctx.Err(); err != nil {
 		return ns.RunResult{}, err
 	}
 	defer func() { l.importedNamespaces = importedList{} }()
-	main, call, err := l.prepare(r)
+	main, call, err := l.prepare(run)
 	if err != nil {
 		return ns.RunResult{}, err
 	}
-	keeps := l.mayKeep(r, main, call)
+	skipsEncoding := l.maySkipEncoding(run, main, call)
 	var inst *instance
 	if l.workingCopy == nil {
 		inst, err = l.instanceFor(main, call)
 	} else {
-		inst, err = l.instanceWithWorkingCopy(keeps, main, call)
+		inst, err = l.instanceWithWorkingCopy(skipsEncoding, main, call)
 	}
 	if err != nil {
 		return ns.RunResult{}, err
 	}
-	t := &tx{live: l, inst: inst, run: r, keeps: keeps, touched: map[string]cell.Var{}, env: l.env, submissions: &submissions{task: &r.Task, source: r.Source, sources: &l.sources, lim: l.lim.Limits}}
+	subs := &submissions{task: &run.Task, source: run.Source, sources: &l.sources, lim: l.lim.Limits}
+	t := &tx{live: l, inst: inst, run: run, skipsEncoding: skipsEncoding, touched: map[string]cell.Var{}, env: l.env, submissions: subs}
 	if omitsJSON := l.opt.Storing.OmitsJSON; omitsJSON != nil {
 		t.submissions.omitsJSON = omitsJSON()
 	}
-	res, err := t.do(ctx, main, call)
+	res, err := t.execute(ctx, main, call)
 	res.Submissions = t.submissions.close()
 	res.VotesToStop = t.submissions.votesToStop.Load()
 	l.condition = t.condition(main, len(res.Submissions) > 0)
 	if err == nil {
-		t.displayTexts(ctx, main, &res)
+		t.displayWithStringMethods(ctx, main, &res)
 	}
 	t.cleanUp(err != nil)
 	if err != nil {
@@ -407,6 +418,7 @@ func (l *Loaded) runOnce(ctx context.Context, r ns.Run) (ns.RunResult, error) {
 func (t *tx) cleanUp(failed bool) {
 	l := t.live
 	l.importedNamespaces.clearVars()
+	// After a run with imports, the variables can share memory with those of other namespaces.
 	if t.run.Discard || len(l.importedNamespaces.used) > 0 {
 		t.invalidateVars()
 	} else if failed {
@@ -419,55 +431,55 @@ func (t *tx) cleanUp(failed bool) {
 		l.closeInstance(t.inst)
 	}
 	if failed && l.workingCopy != nil {
-		l.workingCopy.spoilt = true
+		l.workingCopy.damaged = true
 	}
 }
 
-func (l *Loaded) checkRun(r ns.Run) error {
-	if len(r.Source) > l.lim.Source {
-		return &ns.LimitError{What: "source", Limit: int64(l.lim.Source), Got: int64(len(r.Source))}
+func (l *Loaded) checkRun(run ns.Run) error {
+	if len(run.Source) > l.lim.Source {
+		return &ns.LimitError{What: "source", Limit: int64(l.lim.Source), Got: int64(len(run.Source))}
 	}
-	if len(r.Inputs) > l.lim.Inputs {
-		return &ns.LimitError{What: "inputs", Limit: int64(l.lim.Inputs), Got: int64(len(r.Inputs))}
+	if len(run.Inputs) > l.lim.Inputs {
+		return &ns.LimitError{What: "inputs", Limit: int64(l.lim.Inputs), Got: int64(len(run.Inputs))}
 	}
 	return nil
 }
 
 // prepare compiles a run with its imported namespaces, and checks that it can start.
-func (l *Loaded) prepare(r ns.Run) (main, call *unit, err error) {
-	if l.importedNamespaces, err = l.findImportedNamespaces(r); err != nil {
+func (l *Loaded) prepare(run ns.Run) (main, call *unit, err error) {
+	if l.importedNamespaces, err = l.findImportedNamespaces(run); err != nil {
 		return nil, nil, err
 	}
-	if main, call, err = l.compile(r); err != nil {
+	if main, call, err = l.compile(run); err != nil {
 		return nil, nil, err
 	}
-	if main != nil && !r.Discard {
+	if main != nil && !run.Discard {
 		// Refuse a cell now if its namespace could not be stored afterwards.
 		if err := cmp.Or(main.Unkeepable, ns.CheckStorable(main.Unit)); err != nil {
 			return nil, nil, err
 		}
 	}
-	if err := l.compileImportedNamespaces(r, main, call); err != nil {
+	if err := l.compileImportedNamespaces(run, main, call); err != nil {
 		return nil, nil, err
 	}
-	return main, call, l.checkOmitted(r, main, call)
+	return main, call, l.checkOmitted(run, main, call)
 }
 
 // compile checks the cell and the call of a run. main is nil without a cell, call is nil
 // without a call.
-func (l *Loaded) compile(r ns.Run) (main, call *unit, err error) {
+func (l *Loaded) compile(run ns.Run) (main, call *unit, err error) {
 	env := l.env
-	if r.Source != "" || r.Call == "" {
-		if main, err = l.unit(unitKey{env: env.Hash(), source: r.Source}, env); err != nil {
+	if run.Source != "" || run.Call == "" {
+		if main, err = l.unitFor(unitKey{env: env.Hash(), source: run.Source}, env); err != nil {
 			return nil, nil, err
 		}
 		env = main.Env
 	}
-	if r.Message && env.Find(r.Call) == nil {
-		return nil, nil, &ns.CompileError{Msgs: []string{fmt.Sprintf("namespace %s has no function %s", r.Task.Namespace, r.Call)}}
+	if run.Message && env.Find(run.Call) == nil {
+		return nil, nil, &ns.CompileError{Msgs: []string{fmt.Sprintf("namespace %s has no function %s", run.Task.Namespace, run.Call)}}
 	}
-	if r.Call != "" {
-		call, err = l.unit(unitKey{env: env.Hash(), call: r.Call}, env)
+	if run.Call != "" {
+		call, err = l.unitFor(unitKey{env: env.Hash(), call: run.Call}, env)
 	}
 	return main, call, err
 }
@@ -481,15 +493,16 @@ func (l *Loaded) instanceFor(units ...*unit) (*instance, error) {
 		if err != nil {
 			return nil, err
 		}
-		fresh := inst.eng.LoadCount() == 0
-		if err = inst.loadImportedNamespaces(&l.importedNamespaces); err == nil {
+		isNew := inst.eng.LoadCount() == 0
+		err = inst.loadImportedNamespaces(&l.importedNamespaces)
+		if err == nil {
 			err = inst.loadAll(units)
 		}
 		if err == nil {
 			return inst, nil
 		}
 		l.closeInstance(inst)
-		if fresh {
+		if isNew {
 			return nil, inst.eng.TranslateError(err)
 		}
 	}
@@ -504,7 +517,7 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 			l.closeInstances() // they hold method entries that the new instance may need
 		}
 		for _, old := range l.instances {
-			old.releaseVars() // otherwise each edit of a function would add a copy of them
+			old.releaseVars() // otherwise each edit of a function would add a copy of the variables
 		}
 		inst, err := newInstance(l.engine, l.comp, l.opt)
 		if err != nil {
@@ -513,7 +526,8 @@ func (l *Loaded) compatibleInstance(units []*unit) (*instance, error) {
 		l.instances = append(l.instances, inst)
 		at = len(l.instances) - 1
 	}
-	inst := l.instances[at] // moves to the front
+	// Move the instance to the front, and close the least recently used one if there are too many.
+	inst := l.instances[at]
 	copy(l.instances[1:at+1], l.instances[:at])
 	l.instances[0] = inst
 	if len(l.instances) > maxInstances {
@@ -539,4 +553,7 @@ func (c *engineCache) closeInstance(inst *instance) {
 
 var errBug = errors.New("namespace/live: inconsistent state")
 
-func bug(f string, a ...any) error { return fmt.Errorf("%w: %s", errBug, fmt.Sprintf(f, a...)) }
+// bug returns the error for a state that only a fault in farm can cause.
+func bug(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", errBug, fmt.Sprintf(format, args...))
+}

@@ -6,8 +6,9 @@ import (
 	"farm/internal/base/wire/changes"
 )
 
-// With Storing.InPlace, a patch changes the memory of its item, so that a small change copies
-// nothing large.
+// A small change of a large variable is encoded as a patch to its item. Normally the patch yields a
+// new copy of the item. With Storing.InPlace it overwrites the item instead, which saves the copy
+// but cannot be undone. So applyPatch only queues the patch, and the commit calls overwriteItems.
 
 // overwrite is a patch that waits until its run can no longer fail.
 type overwrite struct {
@@ -16,20 +17,20 @@ type overwrite struct {
 	patch    changes.Patch
 }
 
-// An item that must grow gets 1/spareShare of its size as spare capacity.
-const spareShare = 64
+// An item that must grow gets 1/spareCapacityDivisor of its size as spare capacity.
+const spareCapacityDivisor = 64
 
-// patched returns the item of a variable after a patch. With Storing.InPlace, the result has its
+// applyPatch returns the item of a variable after a patch. With Storing.InPlace, the result has its
 // new length at once, but gets the patched bytes only from overwriteItems.
-func (t *tx) patched(name string, item []byte, patch changes.Patch) []byte {
+func (t *tx) applyPatch(name string, item []byte, patch changes.Patch) []byte {
 	if !t.live.opt.Storing.InPlace {
 		return patch.Apply(item)
 	}
 	size := len(item) + patch.Growth()
 	if size > cap(item) {
-		item = append(make([]byte, 0, size+size/spareShare), item...)
+		item = append(make([]byte, 0, size+size/spareCapacityDivisor), item...)
 	}
-	t.overwrites = append(t.overwrites, overwrite{t.inst.vars[name], item, patch})
+	t.overwrites = append(t.overwrites, overwrite{variable: t.inst.vars[name], item: item, patch: patch})
 	return item[:size]
 }
 
@@ -38,16 +39,17 @@ func (t *tx) overwriteItems() {
 	if len(t.overwrites) == 0 {
 		return
 	}
-	current := map[*byte]*engineVar{}
+	ownerOfItem := map[*byte]*engineVar{} // by the address of the item
 	for _, o := range t.overwrites {
 		o.patch.Overwrite(o.item)
-		current[&o.item[0]] = o.variable
+		ownerOfItem[&o.item[0]] = o.variable
 	}
-	// Other instances, and redeclared variables, can hold the earlier value of such an item.
+	// Other instances, and redeclared variables, can hold the earlier value of such an item. They
+	// still point to its memory and would seem up to date, so make them decode it again.
 	for _, c := range t.live.caches {
 		for _, inst := range c.instances {
 			for name, v := range inst.vars {
-				if now := current[unsafe.SliceData(v.item)]; now != nil && now != v {
+				if owner := ownerOfItem[unsafe.SliceData(v.item)]; owner != nil && owner != v {
 					v.item = nil
 					inst.tracker.Forget(name)
 				}

@@ -38,7 +38,7 @@ type hostPackages struct {
 	stdout, stderr io.Writer
 	log            *log.Logger
 	task           atomic.Pointer[ns.TaskInfo]
-	submissions    atomic.Pointer[submissions] // tasks that the current run submits; nil before the first run
+	submissions    atomic.Pointer[submissions] // what the current run submits and records; nil before the first run
 	exit           func(code int)              // ends the run and does not return
 	goroutines     func() int                  // returns the number of goroutines of the cell
 	files          codec.Host                  // os.Stdout and os.Stderr
@@ -56,12 +56,14 @@ func (s *hostPackages) init(opt LoadOptions, exit func(code int), goroutines fun
 	s.task.Store(&ns.TaskInfo{})
 }
 
-// beginRun prepares for a run.
-func (s *hostPackages) beginRun(t *ns.TaskInfo, x *submissions) {
-	sameTask := s.task.Swap(t) == t
-	s.submissions.Store(x)
+// beginRun sets the task of the next run, and resets the settings that earlier code can have
+// changed.
+func (s *hostPackages) beginRun(task *ns.TaskInfo, subs *submissions) {
+	sameTask := s.task.Swap(task) == task
+	s.submissions.Store(subs)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	// The calls of one task reuse an unchanged os.Args, which saves an allocation for each.
 	if !sameTask || !slices.Equal(s.args, []string{programName}) {
 		s.args = []string{programName}
 	}
@@ -72,8 +74,9 @@ func (s *hostPackages) beginRun(t *ns.TaskInfo, x *submissions) {
 	}
 }
 
-// packages returns package farm, and those parts of the standard library that farm provides itself.
-// A nil pointer such as (*farm.Task)(nil) stands for a type, and a reflect.Value for a variable.
+// packages returns package farm, and those parts of the standard library that farm provides itself,
+// as members by import path and name. A nil pointer such as (*farm.Task)(nil) stands for a type,
+// and a reflect.Value for a variable.
 func (s *hostPackages) packages() map[string]map[string]any {
 	return map[string]map[string]any{
 		"os":      s.osMembers(),
@@ -82,7 +85,7 @@ func (s *hostPackages) packages() map[string]map[string]any {
 		"reflect": reflectMembers(),
 		"farm":    s.farmMembers(),
 
-		nsimport.Library: s.libraryMembers(),
+		nsimport.Library: s.libraryMembers(), // package coord
 	}
 }
 
@@ -181,12 +184,14 @@ func (s *hostPackages) result(id string, v any) error {
 		err = plainjson.CheckDecoded(v)
 	}
 	if err != nil {
-		return fmt.Errorf("the result of task %s: %s", id, err.Error()) // as text, which workers of every release can restore
+		// A cell can store this error. It wraps nothing, so that workers of every release can
+		// decode it.
+		return fmt.Errorf("the result of task %s: %s", id, err.Error())
 	}
 	return nil
 }
 
-// osMembers returns the members of package os that cells can use.
+// osMembers returns the members of package os that cells can use. Cells see an empty environment.
 func (s *hostPackages) osMembers() map[string]any {
 	return map[string]any{
 		"File":   (*os.File)(nil),
@@ -232,8 +237,8 @@ func (s *hostPackages) runtimeMembers() map[string]any {
 	}
 }
 
-// maxProcs stores n for the cell but does not change the process, which also runs other
-// cells.
+// maxProcs is runtime.GOMAXPROCS. It stores n for the cell but does not change the process, which
+// also runs other cells.
 func (s *hostPackages) maxProcs(n int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -246,19 +251,19 @@ func (s *hostPackages) maxProcs(n int) int {
 
 // logMembers returns the members of package log that cells can use.
 func (s *hostPackages) logMembers() map[string]any {
-	const flags = log.Ldate | log.Ltime | log.Lmicroseconds | log.LUTC | log.Lmsgprefix
+	const allowedFlags = log.Ldate | log.Ltime | log.Lmicroseconds | log.LUTC | log.Lmsgprefix
 	fatal := func(text string) {
 		s.log.Print(text)
 		s.exit(exitFatal)
 	}
-	throw := func(text string) {
+	logAndPanic := func(text string) {
 		s.log.Print(text)
 		panic(text)
 	}
 	line := func(v []any) string { return strings.TrimSuffix(fmt.Sprintln(v...), "\n") }
 	return map[string]any{
 		"Flags":     s.log.Flags,
-		"SetFlags":  func(f int) { s.log.SetFlags(f & flags) },
+		"SetFlags":  func(f int) { s.log.SetFlags(f & allowedFlags) },
 		"Prefix":    s.log.Prefix,
 		"SetPrefix": s.log.SetPrefix,
 		"Print":     func(v ...any) { s.log.Print(v...) },
@@ -267,9 +272,9 @@ func (s *hostPackages) logMembers() map[string]any {
 		"Fatal":     func(v ...any) { fatal(fmt.Sprint(v...)) },
 		"Fatalf":    func(f string, v ...any) { fatal(fmt.Sprintf(f, v...)) },
 		"Fatalln":   func(v ...any) { fatal(line(v)) },
-		"Panic":     func(v ...any) { throw(fmt.Sprint(v...)) },
-		"Panicf":    func(f string, v ...any) { throw(fmt.Sprintf(f, v...)) },
-		"Panicln":   func(v ...any) { throw(line(v)) },
+		"Panic":     func(v ...any) { logAndPanic(fmt.Sprint(v...)) },
+		"Panicf":    func(f string, v ...any) { logAndPanic(fmt.Sprintf(f, v...)) },
+		"Panicln":   func(v ...any) { logAndPanic(line(v)) },
 	}
 }
 

@@ -16,13 +16,14 @@ import (
 // A stage of a pipeline gets the results of earlier jobs, their products, as its arguments. Package
 // arguments converts them to JSON, and adds the exact encoding where JSON lacks something.
 
-// productInputs converts the inputs of a stage, each when its call begins. The lists that all
-// inputs get would otherwise be in memory once for each input.
+// productInputs converts the inputs of a stage, each only when its call begins. An input can
+// include a list with all results of an earlier job, which would otherwise be in memory once for
+// each input.
 type productInputs struct {
 	run       *ns.Run
 	converter *arguments.Converter
 
-	index int // of the last converted input
+	index int // of the last converted input, or -1
 	input arguments.Input
 	err   error
 }
@@ -31,6 +32,7 @@ func newProductInputs(run *ns.Run, u *unit) *productInputs {
 	return &productInputs{run: run, converter: arguments.NewConverter(run.Stage, parametersOf(u), run.Strict), index: -1}
 }
 
+// at returns the converted input with the given index. It caches the last one.
 func (p *productInputs) at(index int) (arguments.Input, error) {
 	if index != p.index {
 		p.index = index
@@ -42,7 +44,7 @@ func (p *productInputs) at(index int) (arguments.Input, error) {
 // setProducts sets the parameters from the input with the given index, in a run with a Stage. It
 // first reads the JSON, and then replaces the values that also have an exact encoding.
 func (b *batch) setProducts(ctx context.Context, index int) error {
-	input, err := b.product.at(index)
+	input, err := b.products.at(index)
 	if err != nil || len(b.unit.In) == 0 {
 		return err
 	}
@@ -51,17 +53,18 @@ func (b *batch) setProducts(ctx context.Context, index int) error {
 	}
 	var parameters []reflect.Value
 	for _, v := range b.unit.In {
-		parameters = append(parameters, b.inst.vars[v.Name].v)
+		parameters = append(parameters, b.inst.vars[v.Name].value)
 	}
-	for x := range frame.ExactTargets(input.Exact, parameters) {
-		to := codec.Root{Name: "argument", Type: elementType(b.unit.In[x.Parameter].Type, x.Depth), Value: x.Value}
+	// Each target is a parameter, or an element at some depth in it, with its encoded value (Unit).
+	for exact := range frame.ExactTargets(input.Exact, parameters) {
+		to := codec.Root{Name: "argument", Type: elementType(b.unit.In[exact.Parameter].Type, exact.Depth), Value: exact.Value}
 		// A parameter of another type keeps the value from JSON, unless it shares unexported fields
 		// with the result.
-		if b.setExactly(to.Type, to.Value, x.Unit) || !gotypes.SharesUnexported(x.Unit, to) {
+		if b.setIfTypesAgree(to.Type, to.Value, exact.Unit) || !gotypes.SharesUnexported(exact.Unit, to) {
 			continue
 		}
-		if err := gotypes.Argument.Decode(b.codec(b.env, b.live.lim.Value), x.Unit, 0, to); err != nil {
-			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, x.Parameter+1, err)
+		if err := gotypes.Argument.Decode(b.codec(b.env, b.live.lim.Value), exact.Unit, 0, to); err != nil {
+			return fmt.Errorf("%w: argument %d: %w", ns.ErrBadValue, exact.Parameter+1, err)
 		}
 	}
 	return nil

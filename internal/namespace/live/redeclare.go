@@ -16,26 +16,30 @@ import (
 // to it. After the run it is memory without a name, which the codec stores with these variables.
 //
 // For example, after the cells "x := 1", "p := &x" and "x := 2", *p is still 1. A stored function
-// literal that uses the old x is recaptured: its successor captures the old variable as a closure.
+// literal that uses the old x is recaptured: package cell replaces it by a new literal, its
+// successor, which captures the old variable as a closure.
+//
+// neededOldVars decides which old variables survive, prepareOldVars precedes their decoding, and
+// keepUndeclared and addRecaptured follow the run.
 
-// storage returns the variable into which the stored value of a variable is decoded.
-func (u *unit) storage(name string) cell.Var {
-	if old, ok := u.old[name]; ok {
+// decodeTarget returns the variable into which the stored value of a variable is decoded.
+func (u *unit) decodeTarget(name string) cell.Var {
+	if old, ok := u.oldVars[name]; ok {
 		return old
 	}
-	return u.types[name]
+	return u.varsByName[name]
 }
 
 // keepsValue reports whether the stored value of a variable is still in use when the unit starts.
-// needed is the result of neededOldVars.
-func (u *unit) keepsValue(name string, needed map[string]bool) bool {
-	return needed[name] || !u.newVars[name] && u.Env.Vars[name] != ""
+// neededOld is the result of neededOldVars.
+func (u *unit) keepsValue(name string, neededOld map[string]bool) bool {
+	return neededOld[name] || (!u.newVars[name] && u.Env.Vars[name] != "")
 }
 
 // isRecaptured reports whether a stored function literal uses the old variable with this name.
 func (u *unit) isRecaptured(name string) bool {
-	for _, next := range u.Recaptured {
-		if slices.Contains(next.Vars, name) {
+	for _, successor := range u.Recaptured {
+		if slices.Contains(successor.Vars, name) {
 			return true
 		}
 	}
@@ -44,7 +48,7 @@ func (u *unit) isRecaptured(name string) bool {
 
 // changesLiterals reports whether the unit replaces or removes stored function literals.
 func (u *unit) changesLiterals() bool {
-	for name := range u.changed {
+	for name := range u.changedNames {
 		if cell.IsLiteral(name) {
 			return true
 		}
@@ -54,24 +58,24 @@ func (u *unit) changesLiterals() bool {
 
 // recapturingVars finds the variables that hold functions which use variables that the unit
 // declares again. It maps each of them to the names of those redeclared variables. Of variables
-// that share memory, it lists only the owner.
+// that share memory, it lists only the owner, whose item has the data of all.
 func (l *Loaded) recapturingVars(u *unit) (map[string][]string, error) {
 	if len(u.Recaptured) == 0 {
 		return nil, nil
 	}
 	referrers := map[string][]string{}
-	for k, b := range l.items {
-		name, ok := strings.CutPrefix(k, item.VarPrefix)
-		if !ok || !item.HoldsFuncs(b) {
+	for key, data := range l.items {
+		name, ok := strings.CutPrefix(key, item.VarPrefix)
+		if !ok || !item.HoldsFuncs(data) {
 			continue
 		}
-		v, err := item.ParseVar(k, b)
+		v, err := item.ParseVar(key, data)
 		if err != nil {
 			return nil, err
 		}
 		for _, f := range v.Funcs {
-			if next, ok := u.Recaptured[f]; ok {
-				referrers[name] = append(referrers[name], next.Vars...)
+			if successor, ok := u.Recaptured[f]; ok {
+				referrers[name] = append(referrers[name], successor.Vars...)
 			}
 		}
 	}
@@ -90,18 +94,18 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	var used []string
-	for _, r := range u.Redeclared {
+	var queue []string // redeclared variables that are known to be needed
+	for _, redeclared := range u.Redeclared {
 		// The cell can read the old variable, or can end before the declaration.
-		if r.Used || r.Done != "" {
-			used = append(used, r.Name)
+		if redeclared.Used || redeclared.Done != "" {
+			queue = append(queue, redeclared.Name)
 		}
-		sharing, err := l.sharingVars(r.Name)
+		sharing, err := l.sharingVars(redeclared.Name)
 		if err != nil {
 			return nil, err
 		}
-		for _, n := range sharing {
-			refersTo[n] = append(refersTo[n], r.Name)
+		for _, name := range sharing {
+			refersTo[name] = append(refersTo[name], redeclared.Name)
 		}
 	}
 	for referrer, captured := range referrers {
@@ -109,20 +113,21 @@ func (l *Loaded) neededOldVars(u *unit) (map[string]bool, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, n := range sharing {
-			refersTo[n] = append(refersTo[n], captured...)
+		for _, name := range sharing {
+			refersTo[name] = append(refersTo[name], captured...)
 		}
 	}
-	for n, old := range refersTo {
-		if u.keepsValue(n, nil) {
-			used = append(used, old...)
+	for name, oldNames := range refersTo {
+		if u.keepsValue(name, nil) {
+			queue = append(queue, oldNames...)
 		}
 	}
+	// The value of a needed old variable can lead to further old variables.
 	needed := map[string]bool{}
-	for i := 0; i < len(used); i++ { // the list grows
-		if n := used[i]; !needed[n] {
-			needed[n] = true
-			used = append(used, refersTo[n]...)
+	for i := 0; i < len(queue); i++ { // the list grows
+		if name := queue[i]; !needed[name] {
+			needed[name] = true
+			queue = append(queue, refersTo[name]...)
 		}
 	}
 	return needed, nil
@@ -136,17 +141,17 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 	if err != nil || len(needed) == 0 {
 		return nil, err
 	}
-	t.moved = true
-	for _, r := range u.Redeclared {
-		t.inst.vars[r.Old.Name].clear()
-		if r.Done != "" {
-			t.inst.vars[r.Done].clear()
+	t.hasOldVars = true
+	for _, redeclared := range u.Redeclared {
+		t.inst.vars[redeclared.Old.Name].clear()
+		if redeclared.Done != "" {
+			t.inst.vars[redeclared.Done].clear()
 		}
 	}
 	referrers, err := t.live.recapturingVars(u)
 	for name := range referrers {
-		if s := t.inst.vars[name]; s != nil {
-			s.item = nil
+		if variable := t.inst.vars[name]; variable != nil {
+			variable.item = nil
 		}
 	}
 	return needed, err
@@ -156,26 +161,26 @@ func (t *tx) prepareOldVars(u *unit) (map[string]bool, error) {
 // then still means the old variable. Compiled functions use the memory of the new variable, so if
 // functions run after the cell, the old value is copied there.
 func (t *tx) keepUndeclared(u *unit, functionsFollow bool) {
-	for _, r := range u.Redeclared {
-		// r.Done names a bool that the declaration sets. It is empty if the cell cannot succeed
-		// without reaching the declaration.
-		if r.Done == "" || t.inst.vars[r.Done].v.Bool() {
+	for _, redeclared := range u.Redeclared {
+		// redeclared.Done names a bool that the declaration sets. It is empty if the cell cannot
+		// succeed without reaching the declaration.
+		if redeclared.Done == "" || t.inst.vars[redeclared.Done].value.Bool() {
 			continue
 		}
-		old := t.inst.vars[r.Old.Name].v
+		old := t.inst.vars[redeclared.Old.Name].value
 		if functionsFollow {
-			t.inst.vars[r.Name].v.Set(old)
+			t.inst.vars[redeclared.Name].value.Set(old)
 			continue
 		}
 		if t.undeclared == nil {
 			t.undeclared = map[string]reflect.Value{}
 		}
-		t.undeclared[r.Name] = old
+		t.undeclared[redeclared.Name] = old
 	}
 }
 
-// addRecaptured stores the successors of function literals among the declarations that a value
-// needs.
+// addRecaptured adds the successors of function literals to the delta. decls names the declarations
+// that an encoded value needs.
 func (t *tx) addRecaptured(decls []string) {
 	for _, name := range decls {
 		key := item.DeclPrefix + name
@@ -197,25 +202,25 @@ type recapturer struct {
 func (r recapturer) MakeFunc(rt reflect.Type, name string, stored []reflect.Value) (unsafe.Pointer, error) {
 	// The part before "#" names the outermost function literal.
 	literal, path, _ := strings.Cut(name, "#")
-	next, ok := r.unit.Recaptured[literal]
+	successor, ok := r.unit.Recaptured[literal]
 	if !ok {
 		return r.vmEngine.MakeFunc(rt, name, stored)
 	}
-	name = next.Name + "#" + path
-	params, err := r.parts.CapturedParams(name, r.loadedObjects())
+	name = successor.Name + "#" + path
+	params, err := r.machine.CapturedParams(name, r.loadedObjects())
 	if err != nil {
 		return nil, err
 	}
 	captured := slices.Clone(stored)
 	// The successor also captures the old variables. Insert pointers to them among the stored ones.
 	for i, param := range params {
-		if !slices.Contains(next.Vars, param) {
+		if !slices.Contains(successor.Vars, param) {
 			continue
 		}
 		if i > len(captured) {
 			return nil, fmt.Errorf("the stored value has only %d captured variables", len(stored))
 		}
-		old := r.inst.vars[r.unit.old[param].Name].v.Addr()
+		old := r.inst.vars[r.unit.oldVars[param].Name].value.Addr()
 		pointer := reflect.New(old.Type()).Elem()
 		pointer.Set(old)
 		captured = slices.Insert(captured, i, pointer)

@@ -15,7 +15,7 @@ import (
 // A cell is normally refused if it changes a declaration so that a stored value no longer fits. A
 // notebook sends its cells through cell.Replacing, which asks to remove such variables instead.
 
-// maxRemovedNames is the number of names in the message of a cell that has removed something.
+// maxRemovedNames limits the names in the message about what a cell has removed.
 const maxRemovedNames = 20
 
 // unfitError refuses a cell, before any code has run, because of the values of some variables.
@@ -30,12 +30,13 @@ type unfitError struct {
 func (e *unfitError) Error() string { return e.refusal.Error() }
 func (e *unfitError) Unwrap() error { return e.refusal }
 
-// unfit returns an *unfitError that refuses the unit because of the values of the given variables.
-func (u *unit) unfit(vars []string, format string, a ...any) error {
+// unfitErrorf returns an *unfitError that refuses the unit because of the values of the given
+// variables.
+func (u *unit) unfitErrorf(vars []string, format string, args ...any) error {
 	return &unfitError{
-		refusal:  &ns.CompileError{Msgs: []string{fmt.Sprintf(format, a...)}},
+		refusal:  &ns.CompileError{Msgs: []string{fmt.Sprintf(format, args...)}},
 		vars:     vars,
-		obsolete: slices.DeleteFunc(slices.Clone(vars), func(n string) bool { return slices.Contains(u.Overwritten, n) }),
+		obsolete: slices.DeleteFunc(slices.Clone(vars), func(name string) bool { return slices.Contains(u.Overwritten, name) }),
 	}
 }
 
@@ -44,20 +45,23 @@ func filterOrAll(names []string, match func(string) bool) []string {
 	if !slices.ContainsFunc(names, match) {
 		return names
 	}
-	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return !match(n) })
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(name) })
 }
 
 // runReplacing runs a cell of cell.Replacing, and tells the user what it has removed besides the
 // variables that were asked for.
-func (l *Loaded) runReplacing(ctx context.Context, r ns.Run, asked []string) (ns.RunResult, error) {
-	res, err := l.runOnce(ctx, r)
+func (l *Loaded) runReplacing(ctx context.Context, run ns.Run, varsToRemove []string) (ns.RunResult, error) {
+	res, err := l.runOnce(ctx, run)
 	if unfit, ok := errors.AsType[*unfitError](err); ok {
-		before, storing := l.items.Clone(), l.opt.Storing
+		// Removing the variables takes several runs. Save the items, to undo all runs after a
+		// failure, and to report one delta for them.
+		before := l.items.Clone()
+		storing := l.opt.Storing
 		l.opt.Storing.InPlace = false // a patch must not overwrite the saved items
 		defer func() { l.opt.Storing = storing }()
-		if res, err = l.runWithoutUnfit(ctx, r, unfit); err != nil {
-			if bad := l.Restore(before); bad != nil {
-				return ns.RunResult{}, bad
+		if res, err = l.runWithoutUnfit(ctx, run, unfit); err != nil {
+			if restoreErr := l.Restore(before); restoreErr != nil {
+				return ns.RunResult{}, restoreErr
 			}
 		}
 		res.Delta = ns.Diff(before, l.items)
@@ -69,53 +73,57 @@ func (l *Loaded) runReplacing(ctx context.Context, r ns.Run, asked []string) (ns
 	if err := l.resolveEnv(); err != nil {
 		return ns.RunResult{}, err
 	}
-	l.reportRemoved(res.Delta.Delete, asked)
+	l.reportRemoved(res.Delta.Delete, varsToRemove)
 	return res, nil
 }
 
-// runWithoutUnfit runs a cell without the variables that it refuses. It first declares each of them
-// again, while the old types still exist. The variables that share memory with it then keep their
-// values. After an error the items can have these changes.
-func (l *Loaded) runWithoutUnfit(ctx context.Context, r ns.Run, first *unfitError) (ns.RunResult, error) {
-	emptied := map[string]bool{}
-	for unfit := first; ; {
+// runWithoutUnfit runs a cell that was refused because of some variables. It first zeroes these
+// variables by declaring them again, while their old types still exist, so that variables which
+// share memory with them keep their values. It then runs the cell with the request to remove them,
+// and repeats both steps if further variables do not fit. After an error, the items can have some
+// of these changes.
+func (l *Loaded) runWithoutUnfit(ctx context.Context, run ns.Run, firstRefusal *unfitError) (ns.RunResult, error) {
+	zeroed := map[string]bool{}
+	unfit := firstRefusal
+	for {
 		if err := l.resolveEnv(); err != nil {
 			return ns.RunResult{}, err
 		}
-		empty := r
-		empty.Source = ""
-		for _, n := range unfit.vars {
-			if !emptied[n] {
-				emptied[n] = true
-				empty.Source += fmt.Sprintf("var %s %s\n", n, l.env.Vars[n])
+		zeroing := run
+		zeroing.Source = ""
+		for _, name := range unfit.vars {
+			if !zeroed[name] {
+				zeroed[name] = true
+				zeroing.Source += fmt.Sprintf("var %s %s\n", name, l.env.Vars[name])
 			}
 		}
-		if empty.Source == "" { // no progress: all these variables are empty already
+		if zeroing.Source == "" { // no progress: all these variables are zero already
 			return ns.RunResult{}, unfit
 		}
-		if _, err := l.runOnce(ctx, empty); err != nil {
+		if _, err := l.runOnce(ctx, zeroing); err != nil {
 			return ns.RunResult{}, err
 		}
-		r.Source = cell.Replacing(r.Source, unfit.obsolete...)
-		res, err := l.runOnce(ctx, r)
-		if errors.As(err, &unfit) {
+		run.Source = cell.Replacing(run.Source, unfit.obsolete...)
+		res, err := l.runOnce(ctx, run)
+		if errors.As(err, &unfit) { // further variables do not fit
 			continue
 		}
 		if _, ok := errors.AsType[*ns.CompileError](err); ok { // the cell uses one of the variables
-			err = first
+			err = firstRefusal
 		}
 		return res, err
 	}
 }
 
 // reportRemoved names the deleted items whose names no longer exist, in the output of the cell.
-func (l *Loaded) reportRemoved(keys, asked []string) {
+func (l *Loaded) reportRemoved(keys, varsToRemove []string) {
 	var gone []string
-	for _, k := range keys {
+	for _, key := range keys {
 		// The prefixes of all keys have the same length. The key of a group has several names.
-		for n := range strings.SplitSeq(k[len(item.VarPrefix):], ",") {
-			if l.env.Find(n) == nil && l.env.Vars[n] == "" && !cell.IsLiteral(n) && !slices.Contains(asked, n) {
-				gone = append(gone, n)
+		for name := range strings.SplitSeq(key[len(item.VarPrefix):], ",") {
+			exists := l.env.Find(name) != nil || l.env.Vars[name] != ""
+			if !exists && !cell.IsLiteral(name) && !slices.Contains(varsToRemove, name) {
+				gone = append(gone, name)
 			}
 		}
 	}

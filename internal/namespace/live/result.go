@@ -16,20 +16,26 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file converts the value of a cell or a call for its client. A value leaves as JSON. Where
+// JSON loses something, such as unexported fields, the encoding of package codec goes along for
+// clients in Go, and a display text for people.
+
 // result is a value that a cell or function returned.
 type result struct {
-	json    json.RawMessage
-	encoded []byte // encoded by package codec
-	methods bool   // methods of the value have written json
-	exact   bool   // json contains the whole value
-	noJSON  string // the reason why json is empty
+	json      json.RawMessage
+	encoded   []byte // encoded by package codec
+	byMethods bool   // methods of the value have written json
+	isExact   bool   // json contains the whole value
+	whyNoJSON string // the reason why json is empty
 
-	reflected []byte // set if encoded is nil: the value as a message would carry it
+	// reflected replaces encoded if package codec refuses the value. It is encoded through
+	// reflection, like the argument of a message.
+	reflected []byte
 }
 
 // display returns the form of a result for people, or nil if its JSON shows everything.
 func (r *result) display() []byte {
-	if r.exact || r.methods || r.encoded == nil {
+	if r.isExact || r.byMethods || r.encoded == nil {
 		return nil
 	}
 	return valuejson.Display(r.encoded, 0, r.json, valuejson.DefaultViewBytes)
@@ -41,9 +47,8 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 	if u.Result == "" || u.Opaque { // no result, or one whose type has no Go source
 		return nil
 	}
-	var list, shown []json.RawMessage
-	// hides records whether the JSON of some value hides a part of that value.
-	hides := false
+	var jsons, displays []json.RawMessage
+	needsDisplay := false // the JSON of some value hides a part of that value
 	for _, v := range u.Out {
 		r, err := t.encodeResult(ctx, v)
 		if err != nil {
@@ -55,8 +60,8 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 		if len(u.Out) == 1 {
 			res.Exact = t.exactForm(&r)
 		}
-		if r.noJSON != "" {
-			res.Missing = r.noJSON
+		if r.whyNoJSON != "" {
+			res.Missing = r.whyNoJSON
 			if r.encoded != nil {
 				res.Shown, err = valuejson.View(r.encoded, 0, valuejson.ViewLimits{})
 			}
@@ -70,15 +75,16 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 			res.Value, res.JSON, res.Display = r.encoded, r.json, string(display)
 			return nil
 		}
-		hides = hides || display != nil
+		needsDisplay = needsDisplay || display != nil
 		if display == nil {
 			display = r.json
 		}
-		list, shown = append(list, t.completeJSON(&r)), append(shown, display)
+		jsons = append(jsons, t.completeJSON(&r))
+		displays = append(displays, display)
 	}
-	res.JSON = jsonArray(list)
-	if hides {
-		res.Display = string(jsonArray(shown))
+	res.JSON = jsonArray(jsons)
+	if needsDisplay {
+		res.Display = string(jsonArray(displays))
 	}
 	return nil
 }
@@ -86,23 +92,23 @@ func (t *tx) setResult(ctx context.Context, u *unit, res *ns.RunResult) error {
 // completeJSON returns the JSON of a result with its unexported fields. Only a cell with several
 // values needs it. A client gets a single value encoded too, and adds these fields itself.
 func (t *tx) completeJSON(r *result) json.RawMessage {
-	if r.exact || r.methods || r.encoded == nil {
+	if r.isExact || r.byMethods || r.encoded == nil {
 		return r.json
 	}
 	return gotypes.CompleteJSON(r.encoded, r.json, t.resultOptions())
 }
 
 func (t *tx) resultOptions() valuejson.MarshalOptions {
-	return valuejson.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.resultMethod, Result: true}
+	return valuejson.MarshalOptions{MaxBytes: t.live.lim.Result, Methods: t.hasResultMethod, Result: true}
 }
 
-// foreignJSON returns a warning if a result has a type whose JSON methods exist only in its
-// program, and otherwise "".
+// foreignJSON returns a warning if a result has a type of a compiled program with JSON methods,
+// which a cell cannot call. Otherwise it returns "".
 func (t *tx) foreignJSON(r *result) string {
-	if r.encoded == nil || r.methods {
+	if r.encoded == nil || r.byMethods {
 		return ""
 	}
-	// The mark of such a type is a constant such as PriceInGoForm.
+	// The namespace marks such a type by a constant: PriceInGoForm for the type Price.
 	isMarked := func(name, method string) bool { return method == gotypes.InGoForm && t.env.Find(name+method) != nil }
 	return gotypes.ForeignJSON(r.encoded, 0, isMarked)
 }
@@ -110,14 +116,14 @@ func (t *tx) foreignJSON(r *result) string {
 // exactForm returns the encoded value of a result for a client in Go, or nil if the JSON gives that
 // client the same value.
 func (t *tx) exactForm(r *result) []byte {
-	unit := r.encoded
-	if unit == nil {
-		unit = r.reflected
+	encoded := r.encoded
+	if encoded == nil {
+		encoded = r.reflected
 	}
-	if len(unit) > t.live.lim.Result || (r.exact && t.foreignJSON(r) == "") {
+	if len(encoded) > t.live.lim.Result || (r.isExact && t.foreignJSON(r) == "") {
 		return nil
 	}
-	return unit
+	return encoded
 }
 
 // jsonArray joins JSON values to an array.
@@ -132,52 +138,59 @@ func jsonArray(list []json.RawMessage) json.RawMessage {
 	return append(b, ']')
 }
 
-// callResult is like encodeResult, but it can omit the binary format if the JSON is exact.
-func (t *tx) callResult(ctx context.Context, v cell.Var) (result, error) {
-	if j, ok := valuejson.MarshalBasic(v.Type, t.inst.vars[v.Name].v, min(t.live.lim.Value, t.live.lim.Result)); ok {
-		return result{json: j, exact: true}, nil
+// encodeCallResult is like encodeResult, but it can omit the binary format if the JSON is exact.
+func (t *tx) encodeCallResult(ctx context.Context, v cell.Var) (result, error) {
+	if j, ok := valuejson.MarshalBasic(v.Type, t.inst.vars[v.Name].value, min(t.live.lim.Value, t.live.lim.Result)); ok {
+		return result{json: j, isExact: true}, nil
 	}
 	return t.encodeResult(ctx, v)
 }
 
 // encodeResult encodes the variable v in the binary format and as JSON. If there is no JSON
-// for it, noJSON holds the reason, and err is nil.
+// for it, whyNoJSON holds the reason, and err is nil.
 func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
-	at := t.inst.vars[v.Name].v
+	value := t.inst.vars[v.Name].value
 	// The codec knows types only by their names, so it cannot tell the types of two namespaces
 	// apart.
 	if len(t.live.importedNamespaces.used) > 0 && cell.HasImportedType(v.Type) {
-		j, err := t.marshalWithMethods(ctx, at)
+		j, err := t.marshalWithMethods(ctx, value)
 		if err != nil {
-			return result{noJSON: err.Error()}, ctx.Err()
+			return result{whyNoJSON: err.Error()}, ctx.Err()
 		}
-		return result{json: j, reflected: encodeReflected(at)}, nil
+		return result{json: j, reflected: encodeReflected(value)}, nil
 	}
-	units, err := t.codec(t.env, t.live.lim.Value).Encode([]codec.Root{{Name: "result", Type: v.Type, Value: at}})
+	units, err := t.codec(t.env, t.live.lim.Value).Encode([]codec.Root{{Name: "result", Type: v.Type, Value: value}})
 	if e, ok := errors.AsType[*codec.LimitError](err); ok {
-		return result{noJSON: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}, nil
+		return result{whyNoJSON: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}, nil
 	}
 	if _, ok := errors.AsType[*codec.UnserializableError](err); ok && !t.run.Fold && t.inst.eng.CompiledSeesMethods() {
 		// The JSON may not need the part that cannot be stored, such as a private channel. A fold
 		// needs the whole value.
-		if j, err := t.marshalWithMethods(ctx, at); err == nil {
-			return result{json: j, reflected: encodeReflected(at)}, nil
+		if j, err := t.marshalWithMethods(ctx, value); err == nil {
+			return result{json: j, reflected: encodeReflected(value)}, nil
 		}
 	}
 	if err != nil {
 		return result{}, err
 	}
-	r := result{encoded: units[0].Data}
-	r.json, r.exact, err = valuejson.MarshalExact(r.encoded, 0, t.resultOptions())
+	return t.resultWithJSON(ctx, value, units[0].Data)
+}
+
+// resultWithJSON returns the result for a value and its encoding. It derives the JSON from the
+// encoding, unless a method of the value must write it.
+func (t *tx) resultWithJSON(ctx context.Context, value reflect.Value, encoded []byte) (result, error) {
+	r := result{encoded: encoded}
+	var err error
+	r.json, r.isExact, err = valuejson.MarshalExact(r.encoded, 0, t.resultOptions())
 	// UnmarshalJSON could read another value from this JSON.
-	if r.exact && t.run.Fold && valuejson.HasUnmarshaler(at.Type()) {
-		r.exact = false
+	if r.isExact && t.run.Fold && valuejson.HasUnmarshaler(value.Type()) {
+		r.isExact = false
 	}
-	if e, needs := errors.AsType[*codec.MethodError](err); needs && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {
+	if e, needsMethod := errors.AsType[*codec.MethodError](err); needsMethod && e.Method == "Error" && !t.inst.eng.CompiledSeesMethods() {
 		err = fmt.Errorf("the engine yaegi cannot write the error %s as JSON: return its text", e.Type)
-	} else if needs {
-		r.methods = true
-		r.json, err = t.marshalWithMethods(ctx, at)
+	} else if needsMethod {
+		r.byMethods = true
+		r.json, err = t.marshalWithMethods(ctx, value)
 	}
 	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		err = fmt.Errorf("the JSON of the value has more than %d bytes", e.Limit)
@@ -186,7 +199,7 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 		if ctx.Err() != nil {
 			return r, ctx.Err()
 		}
-		r.json, r.noJSON = nil, err.Error()
+		r.json, r.whyNoJSON = nil, err.Error()
 	}
 	return r, nil
 }
@@ -194,20 +207,21 @@ func (t *tx) encodeResult(ctx context.Context, v cell.Var) (result, error) {
 // encodeReflected encodes a value without its unexported channels and the like. It returns nil if
 // that fails, or would call a method of the cell.
 func encodeReflected(v reflect.Value) []byte {
-	unit, err := gotypes.FromGo(v.Interface())
+	encoded, err := gotypes.FromGo(v.Interface())
 	if err != nil && !gotypes.ReadsJSON(v.Interface()) {
-		unit, _ = gotypes.Loose.Encode(v)
+		encoded, _ = gotypes.Loose.Encode(v)
 	}
-	return unit
+	return encoded
 }
 
-// resultMethod reports whether a declared type has a method on which the JSON of a result depends.
-func (t *tx) resultMethod(name, method string) bool {
+// hasResultMethod reports whether a declared type has a method on which the JSON of a result
+// depends.
+func (t *tx) hasResultMethod(typeName, method string) bool {
 	if method == "Error" {
-		return t.env.Find(name+"."+method) != nil
+		return t.env.Find(typeName+"."+method) != nil
 	}
-	has := t.live.jsonMethodsOf(t.env)
-	return has != nil && t.inst.eng.CompiledSeesMethods() && has(name, method)
+	hasJSONMethod := t.live.jsonMethodsOf(t.env)
+	return hasJSONMethod != nil && t.inst.eng.CompiledSeesMethods() && hasJSONMethod(typeName, method)
 }
 
 // marshalWithMethods encodes a value with encoding/json, which calls the methods of its
@@ -228,24 +242,24 @@ func (t *tx) marshalWithMethods(ctx context.Context, v reflect.Value) (json.RawM
 // plainType returns the Go type of v if it consists of predeclared types only. It returns
 // "" for other types and for interfaces.
 func plainType(v cell.Var) string {
-	if types.IsInterface(v.Type) || !predeclared(v.Type) {
+	if types.IsInterface(v.Type) || !isPredeclared(v.Type) {
 		return ""
 	}
 	return types.TypeString(v.Type, nil)
 }
 
-func predeclared(t types.Type) bool {
+func isPredeclared(t types.Type) bool {
 	switch t := types.Unalias(t).(type) {
 	case *types.Basic:
 		return true
 	case *types.Interface:
 		return t.Empty()
 	case *types.Map:
-		return predeclared(t.Key()) && predeclared(t.Elem())
+		return isPredeclared(t.Key()) && isPredeclared(t.Elem())
 	case *types.Slice:
-		return predeclared(t.Elem())
+		return isPredeclared(t.Elem())
 	case *types.Array:
-		return predeclared(t.Elem())
+		return isPredeclared(t.Elem())
 	}
 	return false
 }
@@ -256,24 +270,24 @@ var jsonMethods = map[string]bool{"MarshalJSON": true, "MarshalText": true, "IsZ
 // jsonMethodsOf returns a function that reports whether a declared type has one of
 // jsonMethods. It returns nil if no type has one.
 func (l *Loaded) jsonMethodsOf(env *cell.Env) func(name, method string) bool {
-	h := env.Hash()
-	has, known := l.methods[h]
+	hash := env.Hash()
+	methods, known := l.jsonMethodCache[hash]
 	if !known {
 		for _, d := range env.Decls {
 			if _, method, ok := strings.Cut(d.Key, "."); ok && jsonMethods[method] {
-				if has == nil {
-					has = map[string]bool{}
+				if methods == nil {
+					methods = map[string]bool{}
 				}
-				has[d.Key] = true
+				methods[d.Key] = true
 			}
 		}
-		if l.methods == nil || len(l.methods) > maxEnvs {
-			l.methods = map[cell.Hash]map[string]bool{}
+		if l.jsonMethodCache == nil || len(l.jsonMethodCache) > maxEnvs {
+			l.jsonMethodCache = map[cell.Hash]map[string]bool{}
 		}
-		l.methods[h] = has
+		l.jsonMethodCache[hash] = methods
 	}
-	if has == nil {
+	if methods == nil {
 		return nil
 	}
-	return func(name, method string) bool { return has[name+"."+method] }
+	return func(name, method string) bool { return methods[name+"."+method] }
 }

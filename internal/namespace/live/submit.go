@@ -11,7 +11,9 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// submissions collects the tasks that a run submits. The cell adds them from any goroutine.
+// submissions collects the tasks that a run submits. It also has the other state that the code of a
+// run reaches through the host: how it waits, its checkpoint and its vote. The cell uses it from
+// any goroutine.
 type submissions struct {
 	task      *ns.TaskInfo
 	source    string // source of the running cell
@@ -24,23 +26,23 @@ type submissions struct {
 	// The last large slice of numbers that was sent, whose encoding a broadcast reuses.
 	lastNumbers atomic.Pointer[sentNumbers]
 
-	mu        sync.Mutex // guards the following fields and sources
-	closed    bool
-	list      []ns.Submission
-	bytes     int
-	arguments int             // how many of these bytes are arguments of messages
-	shortened int             // number of first tasks in list whose redundant JSON has been dropped
-	err       *ns.SubmitError // the first error; the run fails with it
+	mu             sync.Mutex // guards the following fields and sources
+	closed         bool
+	list           []ns.Submission
+	bytes          int             // size of the tasks in list
+	argumentBytes  int             // how many of these bytes are arguments of messages
+	compactedCount int             // number of first tasks in list whose redundant JSON has been dropped
+	err            *ns.SubmitError // the first error; the run fails with it
 }
 
 // submit implements farm.Submit. If the task is invalid, submit panics, and the run fails.
-func (s *submissions) submit(t farm.Task) string {
-	return s.submitWith("farm.Submit", t, farm.Needs{}, farm.Options{}, nil)
+func (s *submissions) submit(task farm.Task) string {
+	return s.submitWith("farm.Submit", task, farm.Needs{}, farm.Options{}, nil)
 }
 
 // submitWith is submit for the named function of package farm. encoded has the encoded arguments of
 // a message, and is nil for other tasks.
-func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, o farm.Options, encoded [][]byte) string {
+func (s *submissions) submitWith(function string, task farm.Task, needs farm.Needs, opts farm.Options, encoded [][]byte) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -48,7 +50,7 @@ func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, o f
 	}
 	var id string
 	if s.err == nil {
-		id, s.err = s.add(t, n, o, encoded)
+		id, s.err = s.add(task, needs, opts, encoded)
 	}
 	if s.err != nil {
 		panic(function + ": " + s.err.Error())
@@ -56,21 +58,23 @@ func (s *submissions) submitWith(function string, t farm.Task, n farm.Needs, o f
 	return id
 }
 
-func (s *submissions) add(t farm.Task, n farm.Needs, o farm.Options, encoded [][]byte) (string, *ns.SubmitError) {
-	next := subtask.Task{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Inputs: t.Inputs, Args: t.Args, InJob: t.InJob,
-		Files: t.Files, Engine: t.Engine, Handler: t.Handler, Input: t.Input, Encoded: encoded}
-	optionsOfTask.Copy(&next.Values, &t)
-	optionsOfNeeds.Copy(&next.Values, &n)
-	furtherOptions.Copy(&next.Values, &o)
+// add checks a task and appends it to the list. It returns the task's ID. The caller must hold mu.
+func (s *submissions) add(task farm.Task, needs farm.Needs, opts farm.Options, encoded [][]byte) (string, *ns.SubmitError) {
+	next := subtask.Task{ID: task.ID, Namespace: task.Namespace, Source: task.Source, Call: task.Call, Inputs: task.Inputs, Args: task.Args, InJob: task.InJob,
+		Files: task.Files, Engine: task.Engine, Handler: task.Handler, Input: task.Input, Encoded: encoded}
+	optionsOfTask.Copy(&next.Values, &task)
+	optionsOfNeeds.Copy(&next.Values, &needs)
+	furtherOptions.Copy(&next.Values, &opts)
 	submitter := subtask.Submitter{ID: s.task.ID, Base: s.task.SubtaskBase, Job: s.task.Job, Limits: s.lim, Submitted: len(s.list), CheckSource: s.sources.Check}
 	submitter.SizeWith = s.sizeWith
-	x, err := submitter.Check(&next)
+	sub, err := submitter.Check(&next)
 	if err != nil {
 		return "", err
 	}
-	s.list, s.bytes = append(s.list, x), s.bytes+x.Size()
-	s.arguments += argumentBytes(&x)
-	return x.ID, nil
+	s.list = append(s.list, sub)
+	s.bytes += sub.Size()
+	s.argumentBytes += argumentBytes(&sub)
+	return sub.ID, nil
 }
 
 // These copiers convert the options of a task to the form that clients use too. Needs and Options
@@ -86,28 +90,28 @@ var (
 func (s *submissions) firstError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.err == nil {
+	if s.err == nil { // a nil pointer would be an error that is not nil
 		return nil
 	}
 	return s.err
 }
 
-// mark returns the number of submitted tasks, as an argument for truncate.
-func (s *submissions) mark() int {
+// count returns the number of submitted tasks, as an argument for truncate.
+func (s *submissions) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.list)
 }
 
-// truncate removes the tasks that were submitted after mark.
-func (s *submissions) truncate(mark int) {
+// truncate keeps only the given number of tasks, and removes the later ones.
+func (s *submissions) truncate(count int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.list[mark:] {
-		s.bytes -= s.list[mark+i].Size()
-		s.arguments -= argumentBytes(&s.list[mark+i])
+	for i := range s.list[count:] {
+		s.bytes -= s.list[count+i].Size()
+		s.argumentBytes -= argumentBytes(&s.list[count+i])
 	}
-	s.list = s.list[:mark]
+	s.list = s.list[:count]
 }
 
 // close returns the submitted tasks. Code that still runs can then submit no more.

@@ -23,39 +23,41 @@ type tracer struct {
 const literalName = "function literal"
 
 // trace shortens the file names of positions and omits generated code.
-func (t tracer) trace(list []string) []string {
+func (t tracer) trace(positions []string) []string {
 	var out []string
-	for _, p := range list {
+	for _, position := range positions {
 		// A position consists of a folder, the file's name and ":line:col". The folder names the
 		// declaration, or has the number of the unit for the statements of a cell.
-		name, at, ok := strings.Cut(p, "/"+cell.BaseFile)
+		name, lineCol, ok := strings.Cut(position, "/"+cell.BaseFile)
 		if !ok || strings.HasPrefix(name, cell.GeneratedDir) {
 			continue
 		}
-		n, statements := cell.CellNumber(name)
+		number, inStatements := cell.CellNumber(name)
+		isCurrentCell := inStatements && number == t.unit
 		switch {
-		case statements && n == t.unit && t.generated:
+		case isCurrentCell && t.generated:
 			continue
-		case statements && n == t.unit:
+		case isCurrentCell:
 			name = "cell"
-		case statements:
-			name, at = t.earlierCell(name, at)
+		case inStatements:
+			name, lineCol = t.earlierCell(name, lineCol)
 		case cell.IsLiteral(name):
 			name = literalName
 		}
-		out = append(out, name+at)
+		out = append(out, name+lineCol)
 	}
 	return out
 }
 
-// earlierCell describes the position at (":line:col") in the statements of an earlier cell. Only
+// earlierCell describes a position (":line:col") in the statements of an earlier cell. Only
 // function literals of earlier cells can still run. The resulting line and column count from the
 // start of the literal.
-func (t tracer) earlierCell(folder, at string) (name, rest string) {
-	line, col := lineAndColumn(at)
+func (t tracer) earlierCell(folder, lineCol string) (name, rest string) {
+	line, col := lineAndColumn(lineCol)
 	for lit := range t.literals {
 		from, to := t.files.Position(lit.Pos()), t.files.Position(lit.End())
-		if from.Filename != folder+"/"+cell.BaseFile || before(line, col, from) || !before(line, col, to) {
+		isInside := !isBefore(line, col, from) && isBefore(line, col, to)
+		if from.Filename != folder+"/"+cell.BaseFile || !isInside {
 			continue
 		}
 		if line == from.Line {
@@ -63,16 +65,16 @@ func (t tracer) earlierCell(folder, at string) (name, rest string) {
 		}
 		return literalName, fmt.Sprintf(":%d:%d", line-from.Line+1, col)
 	}
-	return "earlier cell", at
+	return "earlier cell", lineCol
 }
 
-func before(line, col int, p token.Position) bool {
-	return line < p.Line || line == p.Line && col < p.Column
+func isBefore(line, col int, p token.Position) bool {
+	return line < p.Line || (line == p.Line && col < p.Column)
 }
 
 // lineAndColumn parses ":line:col". A missing number is 0.
-func lineAndColumn(at string) (line, col int) {
-	parts := strings.Split(at, ":")
+func lineAndColumn(lineCol string) (line, col int) {
+	parts := strings.Split(lineCol, ":")
 	if len(parts) > 1 {
 		line, _ = strconv.Atoi(parts[1])
 	}

@@ -19,6 +19,19 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file carries out a run, in tx.execute:
+//
+//  1. loadVars decodes the variables that the code can reach, unless the engine still has them.
+//  2. runUnit runs the cell, and then each call.
+//  3. encodeChanges encodes these variables again, and puts the changed ones into the delta.
+//  4. commit applies the delta to the items.
+//
+// Nothing changes the items before the commit. So a failed run is undone by invalidating its
+// variables, which makes the next run decode them again.
+//
+// Variables that share memory are encoded together. The item of the first, the owner, has the data,
+// and the items of the others only name the owner.
+
 // tx is one run: a cell, function calls, or both. It changes the namespace completely or
 // not at all.
 type tx struct {
@@ -27,50 +40,35 @@ type tx struct {
 	run     ns.Run
 	env     *cell.Env           // the declarations after the run
 	touched map[string]cell.Var // variables that the run can have changed
-	// The old variables of names that the cell would have declared again, if it had not ended
-	// earlier.
+	// undeclared has the old variable for each name that the cell would have declared again, if it
+	// had not ended before the declaration. See redeclare.go.
 	undeclared map[string]reflect.Value
-	// moved means that the old values of redeclared variables were decoded into memory of the unit,
-	// which the unit's next run overwrites.
-	moved       bool
+	// hasOldVars means that the old values of redeclared variables were decoded into memory of the
+	// unit, which the unit's next run overwrites.
+	hasOldVars  bool
 	delta       ns.Delta
 	overwrites  []overwrite // patches that change their items in place when the run commits
 	submissions *submissions
 	unfit       []string // variables that the code cannot reach, and whose values do not fit their new types
 	warnings    string   // about those variables; printed if the run commits
 
-	keeps    bool // the changes can stay in the engine as a working copy, without being encoded
-	literals bool // the delta adds or removes function literals
-	broken   bool // the engine instance must not be used again
-	failed   bool // a unit failed before its end
+	skipsEncoding   bool // the changes can stay in the engine as a working copy, without being encoded
+	literalsChanged bool // the delta adds or removes function literals
+	broken          bool // the engine instance must not be used again
+	unitFailed      bool // a unit failed before its end
 }
 
-// do runs the cell main and then the calls, and commits the changes. Each of the two units can be
-// nil.
-func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
+// execute runs the cell main and then the calls, and commits the changes. Each of the two units can
+// be nil.
+func (t *tx) execute(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	began := time.Now()
 	var res ns.RunResult
 	if err := t.live.importedNamespaces.loadVars(); err != nil {
 		return res, err
 	}
 	if main != nil {
-		input := 0
-		if call != nil {
-			input = noInput // only the calls have checkpoints
-		}
-		err := t.runUnit(ctx, main, input, nil)
-		exited := errors.Is(err, errExited)
-		if exited && call == nil {
-			err = nil
-		}
-		if err != nil {
-			return res, exitError(err)
-		}
-		t.keepUndeclared(main, call != nil)
-		if !exited {
-			if err := t.setResult(ctx, main, &res); err != nil {
-				return res, err
-			}
+		if err := t.runCell(ctx, main, call != nil, &res); err != nil {
+			return res, err
 		}
 	}
 	if call != nil {
@@ -82,14 +80,17 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 			return res, err
 		}
 	}
-	if err := t.submissions.firstError(); err != nil { // from a call that failed alone, or from a panic that the code recovered
+	// An invalid submission fails the run, also if only one call has failed with it, or if the code
+	// has recovered from its panic.
+	if err := t.submissions.firstError(); err != nil {
 		return res, err
 	}
-	if err := t.addImported(&res); err != nil || t.run.Discard {
+	if err := t.addImportedChanges(&res); err != nil || t.run.Discard {
 		return res, err
 	}
-	if t.keeps && !t.showsTexts(main, &res) { // only decoding can undo what a method String changes
-		t.keep()
+	// A String method can change variables, and only decoding their items can undo that.
+	if t.skipsEncoding && !t.displayCallsString(main, &res) {
+		t.addToWorkingCopy()
 		return res, nil
 	}
 	if err := t.store(main, call); err != nil {
@@ -103,10 +104,29 @@ func (t *tx) do(ctx context.Context, main, call *unit) (ns.RunResult, error) {
 	return res, nil
 }
 
+// runCell runs the statements of a cell, and puts its value into res. The cell may exit with the
+// code 0, unless calls must follow it.
+func (t *tx) runCell(ctx context.Context, main *unit, callsFollow bool, res *ns.RunResult) error {
+	input := 0
+	if callsFollow {
+		input = noInput // only the calls have checkpoints
+	}
+	err := t.runUnit(ctx, main, input, nil)
+	exitedEarly := errors.Is(err, errExited) && !callsFollow
+	if err != nil && !exitedEarly {
+		return exitError(err)
+	}
+	t.keepUndeclared(main, callsFollow)
+	if exitedEarly { // the cell has no value
+		return nil
+	}
+	return t.setResult(ctx, main, res)
+}
+
 // store encodes and commits the changes of the units, together with the working copy.
 func (t *tx) store(units ...*unit) error {
-	if d := t.live.workingCopy; d != nil {
-		maps.Copy(t.touched, d.touched)
+	if wc := t.live.workingCopy; wc != nil {
+		maps.Copy(t.touched, wc.touched)
 	}
 	if err := t.encodeChanges(); err != nil {
 		return err
@@ -119,9 +139,9 @@ func (t *tx) store(units ...*unit) error {
 	return nil
 }
 
-// addImported adds the changes of the imported namespaces to a result. They cannot be told apart by
-// input, so one failed call fails the whole run.
-func (t *tx) addImported(res *ns.RunResult) (err error) {
+// addImportedChanges adds the changes of the imported namespaces to a result. They cannot be told
+// apart by input, so one failed call fails the whole run.
+func (t *tx) addImportedChanges(res *ns.RunResult) (err error) {
 	res.Imported, err = t.live.importedNamespaces.changes()
 	if len(res.Imported) == 0 {
 		return err
@@ -134,9 +154,9 @@ func (t *tx) addImported(res *ns.RunResult) (err error) {
 	return nil
 }
 
-// runUnit brings the variables of a unit up to date, calls args to set the parameters, and
+// runUnit brings the variables of a unit up to date, calls setArgs unless it is nil, and
 // runs the unit once. input selects its checkpoint.
-func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error) error {
+func (t *tx) runUnit(ctx context.Context, u *unit, input int, setArgs func() error) error {
 	if err := t.loadVars(u); err != nil {
 		return err
 	}
@@ -147,34 +167,35 @@ func (t *tx) runUnit(ctx context.Context, u *unit, input int, args func() error)
 	for _, v := range u.Out {
 		t.inst.vars[v.Name].clear()
 	}
-	if args != nil {
-		if err := args(); err != nil {
+	if setArgs != nil {
+		if err := setArgs(); err != nil {
 			return err
 		}
 	}
-	t.submissions.setScope(checkpointScope{t, ctx, input, t.submissions.mark(), t.live.engine == ns.EngineYaegi})
-	end := t.inst.eng.Run(ctx, u.Unit, &t.run.Task, t.submissions)
+	t.submissions.setScope(checkpointScope{tx: t, ctx: ctx, input: input, submitted: t.submissions.count(), yaegi: t.live.engine == ns.EngineYaegi})
+	status := t.inst.eng.Run(ctx, u.Unit, &t.run.Task, t.submissions)
 	t.submissions.setScope(checkpointScope{})
 	// An invalid submission makes the code panic. Report its error instead, unless the code has
 	// exited.
-	if e := t.submissions.firstError(); e != nil && ctx.Err() == nil {
-		if _, exited := errors.AsType[*ns.ExitError](end.err); !exited && !errors.Is(end.err, errExited) {
-			end.err = e
+	if submitErr := t.submissions.firstError(); submitErr != nil && ctx.Err() == nil {
+		if _, exited := errors.AsType[*ns.ExitError](status.err); !exited && !errors.Is(status.err, errExited) {
+			status.err = submitErr
 		}
 	}
 	if t.submissions.waits.Load() && ctx.Err() == nil {
-		end.err = ns.ErrWait
+		status.err = ns.ErrWait
 	}
-	if end.err == nil || errors.Is(end.err, errExited) {
+	if status.err == nil || errors.Is(status.err, errExited) {
 		t.env = u.Env
 	}
-	t.broken, t.failed = t.broken || end.broken, t.failed || end.err != nil
-	t.live.spent = t.live.spent || end.spent
-	return end.err
+	t.broken = t.broken || status.broken
+	t.unitFailed = t.unitFailed || status.err != nil
+	t.live.spent = t.live.spent || status.spent
+	return status.err
 }
 
-// exitError returns err. It replaces errExited by an ExitError, for runs that had to
-// continue after the code.
+// exitError returns err, but an ExitError in place of errExited. It is for places where even an
+// exit with the code 0 is a failure, because work remains.
 func exitError(err error) error {
 	if errors.Is(err, errExited) {
 		return &ns.ExitError{}
@@ -185,33 +206,33 @@ func exitError(err error) error {
 // loadVars decodes the variables that a unit can access, unless the engine holds their
 // current values.
 func (t *tx) loadVars(u *unit) error {
-	needed, err := t.prepareOldVars(u)
+	neededOld, err := t.prepareOldVars(u)
 	if err != nil {
 		return err
 	}
 	for _, v := range u.Vars {
-		if _, again := t.touched[v.Name]; again && !u.newVars[v.Name] {
+		if _, isLoaded := t.touched[v.Name]; isLoaded && !u.newVars[v.Name] {
 			continue
 		}
-		if u.bystanders[v.Name] && slices.Contains(t.unfit, v.Name) {
+		if u.bystanders[v.Name] && slices.Contains(t.unfit, v.Name) { // see retype.go
 			continue
 		}
-		s := t.inst.vars[v.Name]
-		if s == nil {
+		variable := t.inst.vars[v.Name]
+		if variable == nil {
 			return bug("variable %s is not loaded", v.Name)
 		}
 		t.touched[v.Name] = v
 		// A new variable starts as zero. If it replaces an old one that is still in use, the stored
-		// value goes into the separate variable u.old.
+		// value goes into a separate variable in u.oldVars.
 		if u.newVars[v.Name] {
 			t.inst.tracker.Forget(v.Name)
-			s.clear()
-			if !needed[v.Name] {
+			variable.clear()
+			if !neededOld[v.Name] {
 				continue
 			}
-			s = t.inst.vars[u.old[v.Name].Name]
+			variable = t.inst.vars[u.oldVars[v.Name].Name]
 		}
-		if b := t.live.items[item.VarPrefix+v.Name]; !sameItem(s.item, b) {
+		if stored := t.live.items[item.VarPrefix+v.Name]; !sameItem(variable.item, stored) {
 			if err := t.decode(v.Name, u); err != nil {
 				return err
 			}
@@ -240,35 +261,37 @@ func (t *tx) decode(name string, u *unit) error {
 		return err
 	}
 	roots := make([]codec.Root, len(names))
-	for i, n := range names {
-		v := u.storage(n)
-		s := t.inst.vars[v.Name]
-		if s == nil || v.Type == nil {
-			return bug("variable %s is not loaded", n)
+	for i, sharer := range names {
+		target := u.decodeTarget(sharer)
+		variable := t.inst.vars[target.Name]
+		if variable == nil || target.Type == nil {
+			return bug("variable %s is not loaded", sharer)
 		}
-		s.clear()
-		t.inst.tracker.Forget(n)
-		roots[i] = codec.Root{Name: n, Type: v.Type, Value: s.v}
+		variable.clear()
+		t.inst.tracker.Forget(sharer)
+		roots[i] = codec.Root{Name: sharer, Type: target.Type, Value: variable.value}
 	}
 	t.live.opt.Storing.Gauge.BeforeLoading(len(owner.Data))
 	coder := t.codec(u.Env, t.live.lim.variable)
 	// A stored function that uses a redeclared variable must keep the old variable.
-	if m, ok := coder.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
-		coder.Engine = recapturer{m, u, t.inst}
+	if engine, ok := coder.Engine.(*vmEngine); ok && len(u.Recaptured) > 0 {
+		coder.Engine = recapturer{vmEngine: engine, unit: u, inst: t.inst}
 	}
 	began := time.Now()
+	// The tracker records what it decodes, so that the next encoding can be a patch of the item.
+	// Bypass the tracker where no such patch is possible.
 	decode := t.inst.tracker.Decode
-	isRedeclared := func(n string) bool { return u.storage(n).Name != n }
+	isRedeclared := func(sharer string) bool { return u.decodeTarget(sharer).Name != sharer }
 	changesCode := len(u.Recaptured)+len(u.TypeChanges) > 0
-	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard { // no later encoding can be a patch of this item, so the tracker is not needed
+	if changesCode || slices.ContainsFunc(names, isRedeclared) || t.run.Discard {
 		decode = codec.Codec.Decode
 	}
 	if err := decode(coder, owner.Data, roots); err != nil {
-		return t.resetUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
+		return t.handleUnfit(names, u, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, strings.Join(names, ", "), err))
 	}
 	t.live.opt.Storing.Notes.Decoded(names[0], len(owner.Data), began)
-	for _, n := range names {
-		t.inst.vars[u.storage(n).Name].item = t.live.items[item.VarPrefix+n]
+	for _, sharer := range names {
+		t.inst.vars[u.decodeTarget(sharer).Name].item = t.live.items[item.VarPrefix+sharer]
 	}
 	return nil
 }
@@ -278,6 +301,8 @@ func (t *tx) codec(env *cell.Env, maxBytes int) codec.Codec {
 	return codec.Codec{Limits: codec.Limits{MaxBytes: maxBytes}, Engine: t.inst.eng.Codec(env), Host: t.inst.eng.Host()}
 }
 
+// limitError converts a *codec.LimitError into the error for users, and returns other errors
+// unchanged.
 func limitError(what string, err error) error {
 	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		if e.What == "MaxNodes" {
@@ -288,8 +313,8 @@ func limitError(what string, err error) error {
 	return err
 }
 
-// adviseOnSize is limitError for variables. append leaves spare capacity, so a list can exceed the
-// limit with fewer elements.
+// adviseOnSize is limitError for variables. It adds advice, because the spare capacity that append
+// leaves can take a short list over the limit.
 func adviseOnSize(err error) error {
 	refusal := limitError("value of a variable", err)
 	if e, ok := errors.AsType[*codec.LimitError](err); ok && e.What == "MaxBytes" {
@@ -302,7 +327,7 @@ func adviseOnSize(err error) error {
 func (t *tx) rootOf(name string) codec.Root {
 	place, ok := t.undeclared[name]
 	if !ok {
-		place = t.inst.vars[name].v
+		place = t.inst.vars[name].value
 	}
 	return codec.Root{Name: name, Type: t.touched[name].Type, Value: place}
 }
@@ -310,9 +335,9 @@ func (t *tx) rootOf(name string) codec.Root {
 // touchedRoots returns the variables that the run can have changed, sorted by name.
 func (t *tx) touchedRoots() []codec.Root {
 	roots := make([]codec.Root, 0, len(t.touched))
-	for n := range t.touched {
-		if _, still := t.env.Vars[n]; still {
-			roots = append(roots, t.rootOf(n))
+	for name := range t.touched {
+		if _, exists := t.env.Vars[name]; exists {
+			roots = append(roots, t.rootOf(name))
 		}
 	}
 	slices.SortFunc(roots, func(a, b codec.Root) int { return strings.Compare(a.Name, b.Name) })
@@ -328,26 +353,27 @@ func (t *tx) encodeChanges() error {
 	t.live.opt.Storing.Gauge.BeforeStoring()
 	// The first call of Aliased only clears its flag, so that the second reports on this encoding.
 	t.inst.eng.Aliased()
-	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeUnit); err != nil {
+	if err := t.inst.tracker.Encode(t.codec(t.env, t.live.lim.variable), roots, t.storeEncoded); err != nil {
 		return adviseOnSize(err)
 	}
 	t.addLiterals()
-	if t.inst.eng.Aliased() || t.moved { // memory differs from the encoded value, so decode it before the next use
+	// In these cases the memory differs from the encoded value, so decode it before the next use.
+	if t.inst.eng.Aliased() || t.hasOldVars {
 		t.invalidateVars()
 	}
 	return nil
 }
 
-// storeUnit stores the variables of a unit, and returns the item with their data. It is the
-// callback of track.Tracker.Encode: if the patch is not empty, u has the earlier data, and
-// storeUnit applies the patch.
-func (t *tx) storeUnit(u codec.Unit, patch changes.Patch) []byte {
-	t.addRecaptured(u.Decls)
-	owner, shares := u.Names[0], u.Names[1:]
+// storeEncoded stores variables that were encoded together, and returns the item of their owner. It
+// is the callback of track.Tracker.Encode: if the patch is not empty, encoded has the earlier data,
+// and storeEncoded applies the patch.
+func (t *tx) storeEncoded(encoded codec.Unit, patch changes.Patch) []byte {
+	t.addRecaptured(encoded.Decls)
+	owner, shares := encoded.Names[0], encoded.Names[1:]
 	for _, n := range shares {
 		t.storeVar(n, item.Var{Owner: owner}, nil)
 	}
-	return t.storeVar(owner, item.Var{Shares: shares, Data: u.Data, Funcs: u.Decls}, patch)
+	return t.storeVar(owner, item.Var{Shares: shares, Data: encoded.Data, Funcs: encoded.Decls}, patch)
 }
 
 // storeVar returns the item of a variable with a patch applied to its data. It adds a changed item
@@ -355,12 +381,12 @@ func (t *tx) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 	v.Type = t.touched[name].Expr
 	key := item.VarPrefix + name
-	b := t.live.items[key]
-	// With a patch, v still has the earlier data. The worker can use the patch only if v equals the
-	// stored item.
-	if !v.EncodesTo(b) {
-		b = v.Encode()
-		t.put(key, b)
+	stored := t.live.items[key]
+	// With a patch, v still has the earlier data. If v then equals the stored item, the patch alone
+	// describes the change, so the worker can get it through Loaded.Patches.
+	if !v.EncodesTo(stored) {
+		stored = v.Encode()
+		t.put(key, stored)
 	} else if len(patch) > 0 {
 		if t.live.patches == nil {
 			t.live.patches = map[string]changes.Patch{}
@@ -368,12 +394,12 @@ func (t *tx) storeVar(name string, v item.Var, patch changes.Patch) []byte {
 		t.live.patches[key] = patch
 	}
 	if len(patch) > 0 {
-		patch.Shift(len(b) - len(v.Data)) // its offsets must count from the start of the item
-		b = t.patched(name, b, patch)
-		t.put(key, b)
+		patch.Shift(len(stored) - len(v.Data)) // its offsets must count from the start of the item
+		stored = t.applyPatch(name, stored, patch)
+		t.put(key, stored)
 	}
-	t.inst.vars[name].item = b
-	return b
+	t.inst.vars[name].item = stored
+	return stored
 }
 
 // addLiterals adds declarations for the function literals that variables now hold.
@@ -388,14 +414,14 @@ func (t *tx) addLiterals() {
 		for n, path := range lit.Imports {
 			t.put(item.ImportPrefix+n, item.Import(path))
 		}
-		t.literals = true
+		t.literalsChanged = true
 	}
 }
 
 // removeUnusedLiterals removes the declarations of function literals that no variable
 // holds.
 func (t *tx) removeUnusedLiterals() error {
-	if !t.literals && !slices.ContainsFunc(t.env.Decls, func(d *cell.Decl) bool { return cell.IsLiteral(d.Key) }) {
+	if !t.literalsChanged && !slices.ContainsFunc(t.env.Decls, func(d *cell.Decl) bool { return cell.IsLiteral(d.Key) }) {
 		return nil
 	}
 	unused, err := ns.UnusedLiterals(t.live.items, t.delta)
@@ -403,38 +429,39 @@ func (t *tx) removeUnusedLiterals() error {
 		return err
 	}
 	t.delta.Delete = append(t.delta.Delete, unused...)
-	t.literals = true
+	t.literalsChanged = true
 	return nil
 }
 
 // checkDeclLimit returns an error if the function literals exceed the limit of
 // declarations.
 func (t *tx) checkDeclLimit() error {
-	if !t.literals {
+	if !t.literalsChanged {
 		return nil
 	}
-	n := 0
-	for k := range t.live.items {
-		if strings.HasPrefix(k, item.DeclPrefix) {
-			n++
+	count := 0
+	for key := range t.live.items {
+		if strings.HasPrefix(key, item.DeclPrefix) {
+			count++
 		}
 	}
-	for k := range t.delta.Put {
-		if strings.HasPrefix(k, item.DeclPrefix) && t.live.items[k] == nil {
-			n++
+	for key := range t.delta.Put {
+		if strings.HasPrefix(key, item.DeclPrefix) && t.live.items[key] == nil {
+			count++
 		}
 	}
-	for _, k := range t.delta.Delete {
-		if strings.HasPrefix(k, item.DeclPrefix) && t.live.items[k] != nil {
-			n--
+	for _, key := range t.delta.Delete {
+		if strings.HasPrefix(key, item.DeclPrefix) && t.live.items[key] != nil {
+			count--
 		}
 	}
-	if lim := t.live.lim.Decls; n > lim {
-		return &ns.LimitError{What: "declarations, with function literals in variables", Limit: int64(lim), Got: int64(n)}
+	if lim := t.live.lim.Decls; count > lim {
+		return &ns.LimitError{What: "declarations, with function literals in variables", Limit: int64(lim), Got: int64(count)}
 	}
 	return nil
 }
 
+// put adds an item to the delta.
 func (t *tx) put(key string, b []byte) {
 	if t.delta.Put == nil {
 		t.delta.Put = map[string][]byte{}
@@ -458,7 +485,8 @@ func (t *tx) finishDelta() error {
 	return nil
 }
 
-// commit applies the complete delta to the live namespace.
+// commit adds the changed declarations of the units to the delta, and applies the delta to the live
+// namespace. A unit can be nil.
 func (t *tx) commit(units ...*unit) error {
 	for _, u := range units {
 		if u == nil {
@@ -468,9 +496,9 @@ func (t *tx) commit(units ...*unit) error {
 			t.put(k, b)
 		}
 		t.delta.Delete = append(t.delta.Delete, u.declDelta.Delete...)
-		t.literals = t.literals || u.changesLiterals()
+		t.literalsChanged = t.literalsChanged || u.changesLiterals()
 	}
-	if _, named := t.live.items[item.EngineKey]; !named {
+	if _, hasEngine := t.live.items[item.EngineKey]; !hasEngine {
 		t.put(item.EngineKey, item.Engine(t.live.engine))
 	}
 	if err := t.finishDelta(); err != nil {
@@ -478,7 +506,7 @@ func (t *tx) commit(units ...*unit) error {
 	}
 	t.overwriteItems()
 	t.live.apply(t.delta)
-	if t.literals { // env does not contain the changed literals
+	if t.literalsChanged { // env does not contain the changed literals
 		t.live.env = nil
 		return nil
 	}
@@ -505,7 +533,7 @@ func (t *tx) invalidate(name string) {
 // their items.
 func (t *tx) invalidateChanged() {
 	var unchanged []string
-	if !t.mayStillRun() && !t.moved {
+	if !t.mayStillRun() && !t.hasOldVars {
 		unchanged = t.inst.tracker.Unchanged(t.codec(t.env, t.live.lim.variable), t.touchedRoots())
 	}
 	for n := range t.touched {
@@ -525,7 +553,7 @@ func (t *tx) releaseInvalid() {
 		return
 	}
 	for n := range t.touched {
-		if v := t.inst.vars[n]; v.item == nil && v.v.Kind() != reflect.Array {
+		if v := t.inst.vars[n]; v.item == nil && v.value.Kind() != reflect.Array {
 			v.clear()
 		}
 	}
@@ -551,32 +579,33 @@ func (t *tx) rerunCell(ctx context.Context) error {
 		}
 		t.inst = inst
 	}
-	t.broken, t.failed, t.touched = false, false, map[string]cell.Var{}
+	t.broken, t.unitFailed = false, false
+	t.touched = map[string]cell.Var{}
 	if main == nil {
 		return nil
 	}
-	mark := t.submissions.mark()
-	defer t.submissions.truncate(mark)
+	submitted := t.submissions.count()
+	defer t.submissions.truncate(submitted)
 	return t.runUnit(ctx, main, noInput, nil)
 }
 
-// callResults converts the values that a function has returned.
-func (t *tx) callResults(ctx context.Context, outs []cell.Var) (ns.CallResult, error) {
+// encodeCallResults converts the values that a function has returned.
+func (t *tx) encodeCallResults(ctx context.Context, outs []cell.Var) (ns.CallResult, error) {
 	var list []json.RawMessage
 	for _, v := range outs {
-		r, err := t.callResult(ctx, v)
+		r, err := t.encodeCallResult(ctx, v)
 		if err != nil {
 			return ns.CallResult{}, err
 		}
-		out := ns.CallResult{JSON: r.json, Missing: r.noJSON}
-		switch {
-		case len(outs) > 1: // several results travel only as JSON
-		case !t.run.Fold:
-			out.Exact = t.exactForm(&r)
-		case !r.exact:
-			out.Encoded = r.encoded
+		out := ns.CallResult{JSON: r.json, Missing: r.whyNoJSON}
+		if len(outs) == 1 { // several results travel only as JSON
+			if !t.run.Fold {
+				out.Exact = t.exactForm(&r)
+			} else if !r.isExact {
+				out.Encoded = r.encoded
+			}
 		}
-		if len(outs) == 1 || r.noJSON != "" {
+		if len(outs) == 1 || r.whyNoJSON != "" {
 			return out, nil
 		}
 		list = append(list, r.json)

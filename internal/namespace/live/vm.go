@@ -29,20 +29,24 @@ import (
 	"farm/internal/work/nsimport"
 )
 
+// This file adapts the virtual machine to the interface engine. Its first part creates a machine
+// and gives it the packages that cells can import. The second loads and runs units. The third, from
+// Unbox on, lets package codec store the types and functions of the machine, and find them again.
+
 // stopGrace is the time that code has to end after it is told to stop.
 const stopGrace = time.Second
 
 // vmEngine is an instance of the engine vm.
 type vmEngine struct {
 	hostPackages
-	parts     *vm.Incremental // the virtual machine, which loads a program file by file
-	comp      *cell.Compiler
-	declared  map[string][]types.Object // the objects that each definition declares
-	unitFuncs map[int]*types.Func       // function of each unit
-	loads     int
-	unit      int  // number of the unit that was loaded or run last
-	inCall    bool // whether that unit is a generated call
-	stuck     bool // code has not stopped when it was told to
+	machine         *vm.Incremental // the virtual machine, which loads a program file by file
+	comp            *cell.Compiler
+	declared        map[string][]types.Object // the objects that each definition declares
+	unitFuncs       map[int]*types.Func       // function of each unit
+	loads           int
+	lastUnit        int  // number of the unit that was loaded or run last
+	lastIsGenerated bool // whether that unit is a generated call
+	stuck           bool // code has not stopped when it was told to
 
 	stackBytes int                 // LoadOptions.StackBytes
 	onStuck    func(vm.CallResult) // calls LoadOptions.Stuck; nil if that is not set
@@ -58,7 +62,7 @@ type vmEngine struct {
 	// Unbox for each value in an interface, and the checks would be a large part of its work.
 	storableTypes sync.Map
 
-	again func() bool // prepares the next call of a batch, and reports whether Run should make it; can be nil
+	prepareNextCall func() bool // prepares the next call of a batch, and reports whether Run should make it; can be nil
 }
 
 func emptyVMEngine(comp *cell.Compiler) *vmEngine {
@@ -90,23 +94,22 @@ var importer = sync.OnceValues(func() (*vm.Importer, error) {
 })
 
 // LoadOptions.StackBytes is divided by these numbers to get the vm's limits for calls, registers
-// and callbacks. Calls get half of the stack, and each of the two kinds of registers gets a
-// quarter.
+// and callbacks.
 const (
-	frameBytes    = 2 * 64 // a call uses about 64 bytes
-	registerBytes = 4 * 8
+	frameBytes    = 2 * 64 // calls get half of the stack, and each uses about 64 bytes
+	registerBytes = 4 * 8  // each of the two kinds of registers gets a quarter, at 8 bytes each
 	// A compiled function that calls back into a cell needs a stack of its own and some
 	// stack of the process. This value includes a reserve.
 	callbackBytes = 32 << 10
 )
 
-// overflowTrace is the number of calls in the trace of a stack overflow. Further calls
+// maxOverflowTrace is the number of calls in the trace of a stack overflow. Further calls
 // usually repeat the first ones.
-const overflowTrace = 10
+const maxOverflowTrace = 10
 
 // newVMEngine creates an instance for units that comp compiles.
 func newVMEngine(comp *cell.Compiler, opt LoadOptions) (*vmEngine, error) {
-	im, err := importer()
+	imp, err := importer()
 	if err != nil {
 		return nil, err
 	}
@@ -115,10 +118,10 @@ func newVMEngine(comp *cell.Compiler, opt LoadOptions) (*vmEngine, error) {
 		m.onStuck = func(e vm.CallResult) { opt.Stuck(exitError(m.TranslateError(e.Err))) }
 	}
 	exit := func(code int) { panic(&vm.ExitError{Code: code}) }
-	m.hostPackages.init(opt, exit, func() int { return m.parts.Goroutines() })
+	m.hostPackages.init(opt, exit, func() int { return m.machine.Goroutines() })
 	stack := opt.StackBytes
 	m.stackBytes = stack
-	m.parts, err = vm.NewIncremental(im, vm.MachineOptions{
+	m.machine, err = vm.NewIncremental(imp, vm.MachineOptions{
 		Stdout: opt.Stdout, Stderr: opt.Stderr, Fset: comp.FileSet(), Symbols: newSymbols(m.packages()),
 		Limits: vm.MachineLimits{Registers: stack / registerBytes, Frames: stack / frameBytes, Callbacks: stack / callbackBytes},
 	})
@@ -138,9 +141,9 @@ var compiledPackages = sync.OnceValue(func() stdlib.Table {
 
 // cellJSON returns package encoding/json as cells see it.
 func cellJSON(std stdlib.Package) stdlib.Package {
-	own := map[string]reflect.Type{"RawMessage": reflect.TypeFor[celljson.RawMessage](), "Encoder": reflect.TypeFor[celljson.Encoder]()}
+	replaced := map[string]reflect.Type{"RawMessage": reflect.TypeFor[celljson.RawMessage](), "Encoder": reflect.TypeFor[celljson.Encoder]()}
 	return stdlib.Package{
-		Type: func(name string) reflect.Type { return cmp.Or(own[name], std.Type(name)) },
+		Type: func(name string) reflect.Type { return cmp.Or(replaced[name], std.Type(name)) },
 		Func: func(name string) any {
 			if name == "NewEncoder" {
 				return celljson.NewEncoder
@@ -157,7 +160,9 @@ type symbols struct {
 	host map[string]map[string]any
 }
 
-func newSymbols(host map[string]map[string]any) symbols { return symbols{compiledPackages(), host} }
+func newSymbols(host map[string]map[string]any) symbols {
+	return symbols{Table: compiledPackages(), host: host}
+}
 
 // Type implements vm.Symbols. A type of the host is given as a nil pointer to that type.
 func (s symbols) Type(pkg, name string) reflect.Type {
@@ -201,34 +206,35 @@ func (s symbols) Var(pkg, name string) reflect.Value {
 // Load implements engine.
 func (m *vmEngine) Load(u *cell.Unit, defs []cell.Def) error {
 	m.loads++
-	m.unit, m.inCall = u.Number, u.Generated
-	fresh := map[string]bool{}
-	for _, d := range defs {
-		fresh[d.Key] = true
+	m.lastUnit, m.lastIsGenerated = u.Number, u.Generated
+	isNew := map[string]bool{}
+	for _, def := range defs {
+		isNew[def.Key] = true
 	}
-	var scope []types.Object
-	for _, d := range u.Defs {
-		if !fresh[d.Key] {
-			scope = append(scope, m.declared[d.Key]...)
+	var scope []types.Object // what the unit needs from earlier loads
+	for _, def := range u.Defs {
+		if !isNew[def.Key] {
+			scope = append(scope, m.declared[def.Key]...)
 		}
 	}
 	file := m.comp.File(u, defs)
-	made, err := m.parts.LoadWithViews(file, scope, m.importedMembers(file))
+	loaded, err := m.machine.LoadWithViews(file, scope, m.importedMembers(file))
 	if err != nil {
 		return err
 	}
-	for _, d := range defs {
-		for _, n := range d.Names {
-			if o := made.Lookup(n); o != nil {
-				m.declared[d.Key] = append(m.declared[d.Key], o)
+	for _, def := range defs {
+		for _, name := range def.Names {
+			if obj := loaded.Lookup(name); obj != nil {
+				m.declared[def.Key] = append(m.declared[def.Key], obj)
 			}
 		}
 	}
-	fn, ok := made.Lookup(u.Func).(*types.Func)
+	fn, ok := loaded.Lookup(u.Func).(*types.Func)
 	if !ok {
 		return bug("no function %s", u.Func)
 	}
-	m.unitFuncs[u.Number], m.ownPackages[fn.Pkg()] = fn, true
+	m.unitFuncs[u.Number] = fn
+	m.ownPackages[fn.Pkg()] = true
 	maps.Copy(m.literals, u.Literals)
 	return nil
 }
@@ -243,24 +249,24 @@ func (m *vmEngine) Broken() bool { return m.stuck }
 // uses it.
 func (m *vmEngine) Close() {
 	if !m.stuck {
-		m.parts.Close()
+		m.machine.Close()
 	}
 }
 
 // Vars implements engine.
 func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 	out := map[string]reflect.Value{}
-	for _, n := range names {
-		for _, o := range m.declared[n] {
-			v, ok := o.(*types.Var)
+	for _, name := range names {
+		for _, obj := range m.declared[name] {
+			v, ok := obj.(*types.Var)
 			if !ok {
 				continue
 			}
-			r, err := m.parts.Var(v)
+			value, err := m.machine.Var(v)
 			if err != nil { // the process can lack memory for the methods of the type
 				return nil, err
 			}
-			out[n] = r
+			out[name] = value
 		}
 	}
 	return out, nil
@@ -269,18 +275,18 @@ func (m *vmEngine) Vars(names []string) (map[string]reflect.Value, error) {
 // Run implements engine.
 func (m *vmEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
 	m.hostPackages.beginRun(task, s)
-	m.unit, m.inCall = u.Number, u.Generated
-	end := m.parts.Call(ctx, m.parts.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck, Again: m.again})
-	m.stuck = m.stuck || end.Stuck
-	err := m.TranslateError(end.Err)
-	if err == nil && end.Unfinished > 0 {
-		err = &ns.GoroutineError{Count: end.Unfinished}
+	m.lastUnit, m.lastIsGenerated = u.Number, u.Generated
+	res := m.machine.Call(ctx, m.machine.Func(m.unitFuncs[u.Number]), vm.CallOptions{Program: u.Program, Grace: goroutineGrace, StopTimeout: stopGrace, OnStuck: m.onStuck, Again: m.prepareNextCall})
+	m.stuck = m.stuck || res.Stuck
+	err := m.TranslateError(res.Err)
+	if err == nil && res.Unfinished > 0 {
+		err = &ns.GoroutineError{Count: res.Unfinished}
 	}
-	return runStatus{err: err, broken: end.Stuck, spent: end.Stuck}
+	return runStatus{err: err, broken: res.Stuck, spent: res.Stuck}
 }
 
 // Watch implements engine.
-func (m *vmEngine) Watch(ctx context.Context) (stop func()) { return m.parts.Watch(ctx) }
+func (m *vmEngine) Watch(ctx context.Context) (stop func()) { return m.machine.Watch(ctx) }
 
 // TranslateError implements engine.
 func (m *vmEngine) TranslateError(err error) error {
@@ -302,13 +308,14 @@ func (m *vmEngine) TranslateError(err error) error {
 	if e, ok := errors.AsType[*vm.ResourceError](err); ok {
 		limit := &ns.LimitError{What: e.What, Limit: e.Limit, Stack: m.userTrace(e.Stack)}
 		if e.What == vm.StackOverflow {
-			limit.What, limit.Limit = e.What+": nested calls, bytes of stack", int64(m.stackBytes)
-			limit.Stack = limit.Stack[:min(len(limit.Stack), overflowTrace)]
+			limit.What += ": nested calls, bytes of stack"
+			limit.Limit = int64(m.stackBytes)
+			limit.Stack = limit.Stack[:min(len(limit.Stack), maxOverflowTrace)]
 		}
 		return limit
 	}
 	if e, ok := errors.AsType[*vm.LoadError](err); ok {
-		pos := "1:1"
+		pos := unknownPosition
 		if at := m.tracer().trace([]string{e.Pos}); len(at) > 0 {
 			pos = at[0]
 		}
@@ -319,17 +326,17 @@ func (m *vmEngine) TranslateError(err error) error {
 
 // userTrace returns the positions of a stack trace that are in user code.
 func (m *vmEngine) userTrace(stack []string) []string {
-	var at []string
-	for _, s := range stack {
-		if _, pos, ok := strings.Cut(s, " at "); ok { // the position follows " at "
-			at = append(at, pos)
+	var positions []string
+	for _, frame := range stack {
+		if _, pos, ok := strings.Cut(frame, " at "); ok { // the position follows " at "
+			positions = append(positions, pos)
 		}
 	}
-	return m.tracer().trace(at)
+	return m.tracer().trace(positions)
 }
 
 func (m *vmEngine) tracer() tracer {
-	return tracer{unit: m.unit, generated: m.inCall, files: m.comp.FileSet(), literals: m.literals}
+	return tracer{unit: m.lastUnit, generated: m.lastIsGenerated, files: m.comp.FileSet(), literals: m.literals}
 }
 
 // Codec implements engine.
@@ -346,42 +353,42 @@ func (m *vmEngine) Aliased() bool { return false }
 
 // ErrorText implements engine.
 func (m *vmEngine) ErrorText(ctx context.Context, v reflect.Value) string {
-	text, end := m.parts.Text(ctx, v.Interface(), vm.CallOptions{StopTimeout: stopGrace})
-	m.stuck = m.stuck || end.Stuck
-	if end.Err != nil {
-		return "an error whose text is not available: " + end.Err.Error()
+	text, res := m.machine.Text(ctx, v.Interface(), vm.CallOptions{StopTimeout: stopGrace})
+	m.stuck = m.stuck || res.Stuck
+	if res.Err != nil {
+		return "an error whose text is not available: " + res.Err.Error()
 	}
 	return text
 }
 
 // CallCompiled implements engine.
 func (m *vmEngine) CallCompiled(ctx context.Context, f func() error) error {
-	end := m.parts.Do(ctx, f, vm.CallOptions{StopTimeout: stopGrace})
-	m.stuck = m.stuck || end.Stuck
-	return m.TranslateError(end.Err)
+	res := m.machine.Do(ctx, f, vm.CallOptions{StopTimeout: stopGrace})
+	m.stuck = m.stuck || res.Stuck
+	return m.TranslateError(res.Err)
 }
 
 // CompiledSeesMethods implements engine.
 func (*vmEngine) CompiledSeesMethods() bool { return true }
 
-// Unbox implements codec.Engine. It returns a static type only if the codec could not find the type
-// without the vm.
+// Unbox implements codec.Engine. v is the value in an interface. Unbox returns its static type only
+// if the codec could not find that type without the vm, and an error if no decoder could find it.
 func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Value, error) {
-	t := m.parts.StaticType(v.Type())
+	t := m.machine.StaticType(v.Type())
 	if t == nil {
 		return nil, v, nil
 	}
 	if _, ok := m.storableTypes.Load(t); ok {
 		return t, v, nil
 	}
-	own, err := onlyVMFinds(t)
-	if err != nil || !own {
+	needsVM, err := onlyVMFinds(t)
+	if err != nil || !needsVM {
 		return nil, v, err
 	}
 	if err := m.checkOwnType(t); err != nil {
 		return t, v, err
 	}
-	if m.checkNames(t) != nil { // the verdict can depend on the current namespace
+	if m.checkNames(t) != nil { // not cached, because the verdict can depend on the namespace
 		return t, v, m.checkRestorable(t, v.Type())
 	}
 	m.storableTypes.Store(t, nil)
@@ -391,65 +398,70 @@ func (m *vmEngine) Unbox(_ types.Type, v reflect.Value) (types.Type, reflect.Val
 // onlyVMFinds reports whether only a vm instance can find type t again. This is true for
 // types that the namespace or gonum declares, and for standard types that package codec does not
 // list. It returns an error for types that cannot be found again at all.
-func onlyVMFinds(t types.Type) (own bool, err error) {
-	each := func(ts ...types.Type) {
+func onlyVMFinds(t types.Type) (needsVM bool, err error) {
+	// visit merges the results for the components of the type.
+	visit := func(ts ...types.Type) {
 		for _, t := range ts {
-			o, bad := onlyVMFinds(t)
-			own = own || o
+			partNeedsVM, partErr := onlyVMFinds(t)
+			needsVM = needsVM || partNeedsVM
 			if err == nil {
-				err = bad
+				err = partErr
 			}
 		}
 	}
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		o := t.Obj()
-		if o.Pkg() == nil {
+		if o.Pkg() == nil { // a predeclared type, such as error
 			return false, nil
 		}
-		if o.Parent() != nil && o.Parent() != o.Pkg().Scope() && o.Pkg().Path() == vm.MainPath && declaredInFunc(o) {
+		path := o.Pkg().Path()
+		isInInnerScope := o.Parent() != nil && o.Parent() != o.Pkg().Scope()
+		if isInInnerScope && path == vm.MainPath && declaredInFunc(o) {
 			return true, fmt.Errorf("of type %s, which is declared inside a function", o.Name())
 		}
-		own = o.Pkg().Path() == vm.MainPath || o.Pkg().Path() == nsimport.Library || packages.IsGonum(o.Pkg().Path()) ||
-			(o.Exported() && !codec.FindsType(o.Pkg().Path(), o.Name()) && slices.Contains(packages.Allowed, o.Pkg().Path()))
+		needsVM = path == vm.MainPath || path == nsimport.Library || packages.IsGonum(path)
+		if !needsVM { // a standard type, which package codec may not list
+			needsVM = o.Exported() && !codec.FindsType(path, o.Name()) && slices.Contains(packages.Allowed, path)
+		}
 		for a := range t.TypeArgs().Types() {
-			own = true
-			each(a)
+			needsVM = true
+			visit(a)
 		}
 	case *types.Pointer:
-		each(t.Elem())
+		visit(t.Elem())
 	case *types.Slice:
-		each(t.Elem())
+		visit(t.Elem())
 	case *types.Array:
-		each(t.Elem())
+		visit(t.Elem())
 	case *types.Map:
-		each(t.Key(), t.Elem())
+		visit(t.Key(), t.Elem())
 	case *types.Chan:
-		own = true
-		each(t.Elem())
+		needsVM = true
+		visit(t.Elem())
 	case *types.Signature:
-		own = true
+		needsVM = true
 		for _, list := range []*types.Tuple{t.Params(), t.Results()} {
 			for v := range list.Variables() {
-				each(v.Type())
+				visit(v.Type())
 			}
 		}
 	case *types.Interface:
-		own = !t.Empty()
+		needsVM = !t.Empty()
 	case *types.Struct:
 		for f := range t.Fields() {
-			own = own || f.Embedded() || !f.Exported()
-			each(f.Type())
+			needsVM = needsVM || f.Embedded() || !f.Exported()
+			visit(f.Type())
 		}
 	}
-	return own, err
+	return needsVM, err
 }
 
 // checkNames returns an error if the vm cannot parse the text of type t. Type inference gives a
 // cell types that it cannot import, such as the *parse.Tree in a template.
 func (m *vmEngine) checkNames(t types.Type) (err error) {
 	cell.NamedTypes(t, func(o *types.TypeName) {
-		if o.Pkg().Path() != vm.MainPath && !m.parts.CanName(o) {
+		if o.Pkg().Path() != vm.MainPath && !m.machine.CanName(o) {
 			err = fmt.Errorf("of a type that mentions %s.%s, which a cell cannot import", o.Pkg().Path(), o.Name())
 		}
 	})
@@ -469,47 +481,50 @@ func (m *vmEngine) checkRestorable(t types.Type, rt reflect.Type) error {
 // are in the scope of their package.
 func declaredInFunc(o *types.TypeName) bool { return o.Pkg().Scope().Lookup(o.Name()) != o }
 
-// Func implements codec.FuncEngine.
-func (m *vmEngine) Func(word unsafe.Pointer) (codec.Func, error) {
-	f, err := m.parts.DescribeFunc(word)
+// Func implements codec.FuncEngine. It describes a function value by its name, its captured
+// variables and the declarations that it needs. It returns an error if another process could not
+// make the function again.
+func (m *vmEngine) Func(funcValue unsafe.Pointer) (codec.Func, error) {
+	fn, err := m.machine.DescribeFunc(funcValue)
 	if err != nil {
 		return codec.Func{}, err
 	}
-	out := codec.Func{Name: f.Name}
-	needs := map[string]bool{}
-	if f.Literal != nil {
-		lit := m.literals[f.Literal]
+	out := codec.Func{Name: fn.Name}
+	neededDecls := map[string]bool{}
+	if fn.Literal != nil {
+		lit := m.literals[fn.Literal]
 		if lit == nil {
 			return out, errors.New("a function literal of another namespace")
 		}
 		if lit.Refused != "" {
 			return out, errors.New("a function literal: " + lit.Refused)
 		}
-		out.Name = lit.Name + f.Name
-		needs[lit.Name], m.storedLiterals[lit.Name] = true, lit
+		out.Name = lit.Name + fn.Name
+		neededDecls[lit.Name] = true
+		m.storedLiterals[lit.Name] = lit
 	}
-	if f.Declared != nil {
-		if !m.ownPackages[f.Declared.Pkg()] {
+	if fn.Declared != nil {
+		if !m.ownPackages[fn.Declared.Pkg()] {
 			return out, errors.New("a function of another namespace")
 		}
-		needs[vm.DeclarationKey(f.Declared)] = true
+		neededDecls[vm.DeclarationKey(fn.Declared)] = true
 	}
-	for _, t := range f.Types {
+	for _, t := range fn.Types {
 		_, err := onlyVMFinds(t)
 		if err := cmp.Or(err, m.checkOwnType(t), m.checkNames(t)); err != nil {
 			return out, fmt.Errorf("a function %w", err)
 		}
-		addNamespaceTypes(needs, t)
+		addNamespaceTypes(neededDecls, t)
 	}
-	for _, c := range f.Captured {
-		addNamespaceTypes(needs, c.Type)
-		_, err := onlyVMFinds(c.Type)
-		if err := cmp.Or(err, m.checkOwnType(c.Type), m.checkRestorable(c.Type, c.Value.Type())); err != nil {
-			return out, fmt.Errorf("a function that captured %s, %w", c.Name, err)
+	for _, captured := range fn.Captured {
+		addNamespaceTypes(neededDecls, captured.Type)
+		_, err := onlyVMFinds(captured.Type)
+		if err := cmp.Or(err, m.checkOwnType(captured.Type), m.checkRestorable(captured.Type, captured.Value.Type())); err != nil {
+			return out, fmt.Errorf("a function that captured %s, %w", captured.Name, err)
 		}
-		out.Captured = append(out.Captured, codec.Captured(c))
+		out.Captured = append(out.Captured, codec.Captured(captured))
 	}
-	out.Decls = slices.Sorted(maps.Keys(needs))
+	out.Decls = slices.Sorted(maps.Keys(neededDecls))
 	return out, nil
 }
 
@@ -520,12 +535,12 @@ func addNamespaceTypes(names map[string]bool, t types.Type) {
 
 // MakeFunc implements codec.FuncEngine.
 func (m *vmEngine) MakeFunc(rt reflect.Type, name string, captured []reflect.Value) (unsafe.Pointer, error) {
-	return m.parts.MakeFunc(rt, name, captured, m.loadedObjects())
+	return m.machine.MakeFunc(rt, name, captured, m.loadedObjects())
 }
 
 // TypeOf implements codec.FuncEngine.
 func (m *vmEngine) TypeOf(text string) (types.Type, reflect.Type, error) {
-	return m.parts.ParseType(text, m.loadedObjects())
+	return m.machine.ParseType(text, m.loadedObjects())
 }
 
 // loadedObjects returns the loaded objects of the current namespace.
@@ -547,7 +562,7 @@ func (m *vmEngine) Named(pkg, name string) (types.Type, reflect.Type, error) {
 		return m.TypeOf(pkg + "." + name)
 	}
 	if pkg != vm.MainPath {
-		return m.parts.LookupType(pkg, name)
+		return m.machine.LookupType(pkg, name)
 	}
 	d := m.env.Find(name)
 	if d == nil {
@@ -555,7 +570,7 @@ func (m *vmEngine) Named(pkg, name string) (types.Type, reflect.Type, error) {
 	}
 	for _, o := range m.declared[d.Key] {
 		if tn, ok := o.(*types.TypeName); ok && tn.Name() == name {
-			rt, err := m.parts.ReflectType(tn.Type())
+			rt, err := m.machine.ReflectType(tn.Type())
 			return tn.Type(), rt, err
 		}
 	}

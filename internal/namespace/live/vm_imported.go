@@ -11,14 +11,18 @@ import (
 	"farm/internal/work/nsimport"
 )
 
+// An imported namespace gets a vmEngine of its own for its declarations, which shares the machine
+// of the importing namespace. See imported.go.
+
 // addImportedNamespace returns the engine of an imported namespace. main is the alias under which
 // that namespace is loaded, and alias is another name for it, or the same one. The engine only
 // loads declarations and serves the codec.
 func (m *vmEngine) addImportedNamespace(alias, main string) *vmEngine {
 	if m.importedNamespaces[main] == nil {
-		g := emptyVMEngine(m.comp)
-		g.parts, g.files = m.parts, m.files
-		m.importedNamespaces[main] = g
+		imported := emptyVMEngine(m.comp)
+		imported.machine = m.machine
+		imported.files = m.files
+		m.importedNamespaces[main] = imported
 	}
 	m.importedNamespaces[alias] = m.importedNamespaces[main]
 	return m.importedNamespaces[main]
@@ -36,8 +40,8 @@ func (m *vmEngine) importedMembers(f *ast.File) map[string][]types.Object {
 		// The path gets an entry even without members, because the run may lack this namespace if
 		// the code only has a local variable with its name.
 		members[path] = nil
-		if g := m.importedNamespaces[spec.Name.Name]; g != nil {
-			for _, objects := range g.declared {
+		if imported := m.importedNamespaces[spec.Name.Name]; imported != nil {
+			for _, objects := range imported.declared {
 				members[path] = append(members[path], objects...)
 			}
 		}

@@ -29,16 +29,16 @@ var errWorkingCopyDestroyed = errors.New("namespace/live: the draft is destroyed
 type workingCopy struct {
 	inst    *instance
 	touched map[string]cell.Var
-	spoilt  bool // a run has failed in it, so its variables can have half of a change
+	damaged bool // a run has failed in it, so its variables can have half of a change
 }
 
 // RunKeeping is like Run, but can leave the changes in the engine, and then returns no delta. It
-// does so on the vm, unless the run declares something. If it fails after its code has begun, the
-// changes of the earlier runs are lost too, and all runs fail until Restore.
-func (l *Loaded) RunKeeping(ctx context.Context, r ns.Run) (ns.RunResult, error) {
-	l.keeps = true
-	defer func() { l.keeps = false }()
-	return l.Run(ctx, r)
+// does so on the vm, unless the run declares something or imports namespaces. If it fails after its
+// code has begun, the changes of the earlier runs are lost too, and all runs fail until Restore.
+func (l *Loaded) RunKeeping(ctx context.Context, run ns.Run) (ns.RunResult, error) {
+	l.inRunKeeping = true
+	defer func() { l.inRunKeeping = false }()
+	return l.Run(ctx, run)
 }
 
 // HasWorkingCopy reports whether the items lack changes of RunKeeping.
@@ -59,7 +59,7 @@ func (l *Loaded) EncodeWorkingCopy() (ns.Delta, error) {
 	}
 	t := &tx{live: l, inst: l.workingCopy.inst, touched: map[string]cell.Var{}, env: l.env}
 	if err := t.store(); err != nil {
-		l.workingCopy.spoilt = true
+		l.workingCopy.damaged = true
 		return ns.Delta{}, err
 	}
 	return t.delta, nil
@@ -67,12 +67,13 @@ func (l *Loaded) EncodeWorkingCopy() (ns.Delta, error) {
 
 // isIntact reports whether the engine still has all changes of the working copy, and would run on
 // them.
-func (d *workingCopy) isIntact(l *Loaded) bool {
-	if d.spoilt || len(l.instances) == 0 || l.instances[0] != d.inst {
+func (w *workingCopy) isIntact(l *Loaded) bool {
+	isLastUsed := len(l.instances) > 0 && l.instances[0] == w.inst
+	if w.damaged || !isLastUsed {
 		return false
 	}
-	for name := range d.touched {
-		if !sameItem(d.inst.vars[name].item, l.items[item.VarPrefix+name]) {
+	for name := range w.touched {
+		if !sameItem(w.inst.vars[name].item, l.items[item.VarPrefix+name]) {
 			return false
 		}
 	}
@@ -81,18 +82,19 @@ func (d *workingCopy) isIntact(l *Loaded) bool {
 
 // dropWorkingCopy makes later runs decode the variables of the working copy again.
 func (l *Loaded) dropWorkingCopy() {
-	if d := l.workingCopy; d != nil {
-		(&tx{inst: d.inst, touched: d.touched}).invalidateVars()
+	if wc := l.workingCopy; wc != nil {
+		t := &tx{inst: wc.inst, touched: wc.touched}
+		t.invalidateVars()
 		l.workingCopy = nil
 	}
 }
 
-// mayKeep reports whether the changes of a prepared run can stay in the engine. Yaegi can alias
-// variables in a way that only decoding repairs. A declaration changes the items in any case.
-func (l *Loaded) mayKeep(r ns.Run, units ...*unit) bool {
-	_, hasEngine := l.items[item.EngineKey]
+// maySkipEncoding reports whether the changes of a prepared run can stay in the engine. Yaegi can
+// alias variables in a way that only decoding repairs. A declaration changes the items in any case.
+func (l *Loaded) maySkipEncoding(run ns.Run, units ...*unit) bool {
+	_, hasEngine := l.items[item.EngineKey] // otherwise the run must store the name of the engine
 	usesVM := hasEngine && l.engine == ns.EngineVM
-	wantsToKeep := l.keeps && !r.Discard
+	wantsToKeep := l.inRunKeeping && !run.Discard
 	if !wantsToKeep || !usesVM || len(l.importedNamespaces.byName) > 0 {
 		return false
 	}
@@ -108,39 +110,39 @@ func (u *unit) changesDeclarations() bool {
 	return retypes || len(u.newVars) > 0 || !u.declDelta.Empty()
 }
 
-// instanceWithWorkingCopy is instanceFor for a run that must see the working copy. keeps reports
-// whether the changes of this run can stay in the engine too.
-func (l *Loaded) instanceWithWorkingCopy(keeps bool, units ...*unit) (*instance, error) {
-	d := l.workingCopy
-	if !d.isIntact(l) {
+// instanceWithWorkingCopy is instanceFor for a run that must see the working copy. skipsEncoding
+// tells whether the changes of this run can stay in the engine too.
+func (l *Loaded) instanceWithWorkingCopy(skipsEncoding bool, units ...*unit) (*instance, error) {
+	wc := l.workingCopy
+	if !wc.isIntact(l) {
 		return nil, errWorkingCopyDestroyed
 	}
-	if !keeps || !l.fits(d.inst, units) {
+	if !skipsEncoding || !l.fits(wc.inst, units) {
 		return nil, ErrWorkingCopy
 	}
-	if err := d.inst.loadAll(units); err != nil {
-		l.closeInstance(d.inst)
+	if err := wc.inst.loadAll(units); err != nil {
+		l.closeInstance(wc.inst)
 		return nil, errWorkingCopyDestroyed
 	}
-	return d.inst, nil
+	return wc.inst, nil
 }
 
-// keep adds the variables of a successful run to the working copy.
-func (t *tx) keep() {
-	if d := t.live.workingCopy; d != nil {
-		maps.Copy(d.touched, t.touched)
+// addToWorkingCopy adds the variables of a successful run to the working copy.
+func (t *tx) addToWorkingCopy() {
+	if wc := t.live.workingCopy; wc != nil {
+		maps.Copy(wc.touched, t.touched)
 	} else if len(t.touched) > 0 {
 		t.live.workingCopy = &workingCopy{inst: t.inst, touched: t.touched}
 	}
-	if d := t.live.workingCopy; d != nil {
-		t.live.opt.Storing.Gauge.Keep(d.forgetOutlines) // lets the worker free the tracker's records
+	if wc := t.live.workingCopy; wc != nil {
+		t.live.opt.Storing.Gauge.Keep(wc.dropTrackerRecords) // lets the worker free the tracker's records
 	}
 }
 
-// forgetOutlines drops the tracker's records of the variables in the working copy.
+// dropTrackerRecords drops the tracker's records of the variables in the working copy.
 // EncodeWorkingCopy then encodes these variables as a whole.
-func (d *workingCopy) forgetOutlines() {
-	for name := range d.touched {
-		d.inst.tracker.Forget(name)
+func (w *workingCopy) dropTrackerRecords() {
+	for name := range w.touched {
+		w.inst.tracker.Forget(name)
 	}
 }

@@ -16,40 +16,46 @@ import (
 	"farm/internal/value/codec"
 )
 
+// This file adapts yaegi to the interface engine. Its second part, from openForCodec on, has the
+// callbacks with which package codec reads and makes the values in yaegi's interfaces. Yaegi has no
+// API for that, so several callbacks load a few lines of generated source. The package comment
+// defines box, wrapper, tag, label and form.
+
 // yaegiEngine is an instance of the interpreter yaegi. It runs source that package cell has
 // lowered. After an error of any method, the instance must not be used again.
 type yaegiEngine struct {
-	yaegi     *yaegi.Engine
-	host      *interpreterHost
-	defs      map[string]cell.Hash     // loaded definitions, shared with the instance
-	types     *cell.Env                // the namespace in which types are looked up
-	boxer     *codec.Boxer             // lets the codec read and make the contents of yaegi's interfaces
-	unit      int                      // number of the unit that was loaded or run last
-	inCall    bool                     // whether that unit is a generated call
-	generated int                      // number of names generated for boxer
-	globals   map[string]reflect.Value // result of Vars, or nil after a load
-	forms     map[string]reflect.Type  // results of form, by the source of the type
-	wrappers  map[string]wrapper
-	broken    bool // a load for boxer failed, or the code called an exit function
+	yaegi           *yaegi.Engine
+	host            *interpreterHost
+	defs            map[string]cell.Hash     // loaded definitions, shared with the instance
+	env             *cell.Env                // the namespace in which types are looked up
+	boxer           *codec.Boxer             // lets the codec read and make the contents of yaegi's interfaces
+	lastUnit        int                      // number of the unit that was loaded or run last
+	lastIsGenerated bool                     // whether that unit is a generated call
+	nameCount       int                      // number of names generated for boxer
+	globals         map[string]reflect.Value // result of Vars, or nil after a load
+	forms           map[string]reflect.Type  // results of form, by the source of the type
+	wrapFuncs       map[string]wrapFunc
+	broken          bool // a load for boxer failed, or the code called an exit function
 }
 
-// newYaegiEngine creates an instance. The function silence stops its output.
-func newYaegiEngine(opt LoadOptions, silence func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
-	h := newInterpreterHost(opt)
-	h.closeOutput = silence
-	e, err := yaegi.New(yaegi.InterpreterOptions{Stdout: opt.Stdout, Stderr: opt.Stderr, Host: h.allPackages()})
+// newYaegiEngine creates an instance. closeOutput stops its output.
+func newYaegiEngine(opt LoadOptions, closeOutput func(), defs map[string]cell.Hash) (*yaegiEngine, error) {
+	host := newInterpreterHost(opt)
+	host.closeOutput = closeOutput
+	interp, err := yaegi.New(yaegi.InterpreterOptions{Stdout: opt.Stdout, Stderr: opt.Stderr, Host: host.allPackages()})
 	if err != nil {
 		return nil, err
 	}
-	y := &yaegiEngine{yaegi: e, host: h, defs: defs, forms: map[string]reflect.Type{}}
-	y.boxer = &codec.Boxer{Type: y.typeNamed, Donor: y.donor, Form: y.form, Types: y.namedTypes, Wrap: y.wrap,
+	y := &yaegiEngine{yaegi: interp, host: host, defs: defs, forms: map[string]reflect.Type{}}
+	y.boxer = &codec.Boxer{Type: y.typeNamed, Donor: y.sampleBox, Form: y.form, Types: y.namedTypes, Wrap: y.wrap,
 		Open: y.openForCodec, Close: y.closeForCodec, Unboxed: isUnboxed}
 	return y, nil
 }
 
 // Load implements engine.
 func (y *yaegiEngine) Load(u *cell.Unit, defs []cell.Def) error {
-	y.unit, y.inCall, y.globals = u.Number, u.Generated, nil
+	y.lastUnit, y.lastIsGenerated = u.Number, u.Generated
+	y.globals = nil
 	var head, body strings.Builder
 	head.WriteString("package main\n")
 	for _, d := range defs {
@@ -74,7 +80,7 @@ func (y *yaegiEngine) Vars([]string) (map[string]reflect.Value, error) { return 
 
 // Codec implements engine.
 func (y *yaegiEngine) Codec(env *cell.Env) codec.Engine {
-	y.types = env
+	y.env = env
 	return y.boxer
 }
 
@@ -83,9 +89,9 @@ func (y *yaegiEngine) Host() codec.Host { return y.host.Host() }
 
 // Aliased implements engine.
 func (y *yaegiEngine) Aliased() bool {
-	a := y.boxer.Aliased
+	aliased := y.boxer.Aliased
 	y.boxer.Aliased = false
-	return a
+	return aliased
 }
 
 // ErrorText implements engine.
@@ -111,58 +117,66 @@ func (*yaegiEngine) Watch(context.Context) (stop func()) { return func() {} }
 
 // TranslateError implements engine.
 func (y *yaegiEngine) TranslateError(err error) error {
-	return runError(err, tracer{unit: y.unit, generated: y.inCall})
+	return runError(err, tracer{unit: y.lastUnit, generated: y.lastIsGenerated})
 }
 
 // Run implements engine. As in Go, a panic in a goroutine ends the run at once. Other
 // goroutines may wait for that goroutine forever.
 func (y *yaegiEngine) Run(ctx context.Context, u *cell.Unit, task *ns.TaskInfo, s *submissions) runStatus {
-	h := y.host
-	y.unit, y.inCall = u.Number, u.Generated
-	run, cancelRun := context.WithCancel(ctx)
+	host := y.host
+	y.lastUnit, y.lastIsGenerated = u.Number, u.Generated
+	runCtx, cancelRun := context.WithCancel(ctx)
 	defer cancelRun()
 	declared, err := u.Env.Types()
 	if err != nil {
 		return runStatus{err: err, broken: true}
 	}
-	h.declared.Store(declared)
-	h.variables = func() []reflect.Value { return y.variablesOf(u) }
-	h.tracer = tracer{unit: y.unit, generated: y.inCall}
-	h.beginRun(task, s, cancelRun)
-	h.withTags(func(t *tagTable) { t.tagged = u.Tagged })
-	afterRun := h.stopWith(run)
-	err = y.yaegi.Run(run, u.Func)
+	host.declared.Store(declared)
+	host.variables = func() []reflect.Value { return y.variablesOf(u) }
+	host.tracer = tracer{unit: y.lastUnit, generated: y.lastIsGenerated}
+	host.beginRun(task, s, cancelRun)
+	host.withTags(func(t *tagTable) { t.unitTypes = u.Tagged })
+	afterRun := host.stopWith(runCtx)
+	err = y.yaegi.Run(runCtx, u.Func)
 	afterRun()
+	return y.statusOfRun(ctx, runCtx, err)
+}
+
+// statusOfRun finds out how a run has ended for which the interpreter has returned err. ctx is the
+// caller's context. runCtx also ends with an exit of the code, or a panic in a goroutine.
+func (y *yaegiEngine) statusOfRun(ctx, runCtx context.Context, err error) runStatus {
+	host := y.host
 	// A run that was cancelled can leave code that still runs.
-	unfinished := err != nil && run.Err() != nil
+	unfinished := err != nil && runCtx.Err() != nil
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
-		h.recordUncaught(e.Value)
+		host.recordUncaught(e.Value)
 	}
-	code, exited := h.exitCode()
-	switch panicked := h.goroutinePanic(); {
+	code, exited := host.exitCode()
+	switch panicked := host.goroutinePanic(); {
 	case exited && ctx.Err() == nil: // the goroutine that called os.Exit blocks forever
-		if err = h.waitExit(); err == nil && code == 0 {
-			err = errExited
-		} else if code != 0 {
+		err = host.waitExit()
+		if code != 0 {
 			err = &ns.ExitError{Code: code}
+		} else if err == nil {
+			err = errExited
 		}
 		y.broken = true
-		return runStatus{err: h.refusalOr(err), broken: true, spent: true}
+		return runStatus{err: host.refusalOr(err), broken: true, spent: true}
 	case err == nil:
-		err = h.checkFinished()
+		err = host.checkFinished()
 	case panicked != nil && ctx.Err() == nil:
 		err = panicked
 	default:
 		err = y.TranslateError(err)
 	}
 	if !unfinished {
-		h.recordSkippedDeferred()
+		host.recordSkippedDeferred()
 	}
-	err = h.refusalOr(err)
+	err = host.refusalOr(err)
 	if err == nil {
-		err = h.doubtAfterRun()
+		err = host.doubtAfterRun()
 	}
-	return runStatus{err: err, broken: err != nil, spent: err != nil && (unfinished || h.goroutinesLeft() > 0)}
+	return runStatus{err: err, broken: err != nil, spent: err != nil && (unfinished || host.goroutinesLeft() > 0)}
 }
 
 // variablesOf returns the variables that a unit can use.
@@ -184,43 +198,44 @@ func (y *yaegiEngine) openForCodec(v reflect.Value) (_ reflect.Value, hadTag boo
 		return v, false
 	}
 	if l, ok := labelOf(v.Interface()); ok {
-		return withFirstField(v, l.part), false
+		return withFirstField(v, l.yaegiValue), false
 	}
 	b, _ := openBox(v.Interface())
 	if b.tag == nil {
 		return v, false
 	}
 	isDeclared := y.typeNamed("main", strings.TrimPrefix(strings.TrimPrefix(b.tag.name, "*"), "main.")) != nil
-	// Only the tag of a type with methods has a donor, which is a sample of yaegi's box. hasText
-	// means that fmt or json calls one of these methods.
-	if b.tag.donor.IsValid() && (isDeclared || b.tag.hasText) {
+	// Only the tag of a type with methods has a sample box. hasText means that fmt or json calls
+	// one of these methods.
+	if b.tag.sampleBox.IsValid() && (isDeclared || b.tag.hasText) {
 		return b.asBox(), false
 	}
 	return reflect.ValueOf(b.value), true
 }
 
-// closeForCodec returns a box with a value of type t as the content of an empty interface.
+// closeForCodec is the reverse of openForCodec. It turns a decoded box with a value of type t into
+// a tagged value, for an empty interface. A type without methods gets no tag.
 func (y *yaegiEngine) closeForCodec(t types.Type, content reflect.Value, unboxed bool) reflect.Value {
 	if types.NewMethodSet(t).Len() == 0 {
 		return content
 	}
 	tag := y.host.tagFor(goName(t), content, hasTextMethod(t))
-	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), form: formOf(unboxed)})
+	return reflect.ValueOf(tagged{tag: tag, value: untagged(content.Interface()), boxing: legacyBoxingOf(unboxed)})
 }
 
 // isUnboxed reports whether a worker of an earlier release, which has no tags, would hold this
 // content of an empty interface without a box. The codec stores that fact for such workers.
 func isUnboxed(content reflect.Value) bool {
 	t, ok := reflect.TypeAssert[tagged](content)
-	return ok && t.form.isUnboxed()
+	return ok && t.boxing.isUnboxed()
 }
 
 // typeNamed returns the declared type of the namespace with this name, or nil.
 func (y *yaegiEngine) typeNamed(pkg, name string) types.Type {
-	if pkg != "main" || y.types == nil {
+	if pkg != "main" || y.env == nil {
 		return nil
 	}
-	p, err := y.types.Types()
+	p, err := y.env.Types()
 	if err != nil {
 		return nil
 	}
@@ -231,13 +246,13 @@ func (y *yaegiEngine) typeNamed(pkg, name string) types.Type {
 	return o.Type()
 }
 
-// donor returns an interface value that holds a zero value of type t. The codec copies the
+// sampleBox returns an interface value that holds a zero value of type t. The codec copies the
 // interpreter's layout of interfaces from it. t is already loaded, because a variable that
 // can hold it requires all types.
-func (y *yaegiEngine) donor(t types.Type) (reflect.Value, error) {
+func (y *yaegiEngine) sampleBox(t types.Type) (reflect.Value, error) {
 	text := types.TypeString(t, func(*types.Package) string { return "" })
-	y.generated++
-	name := fmt.Sprintf("__box%d", y.generated)
+	y.nameCount++
+	name := fmt.Sprintf("__box%d", y.nameCount)
 	// For example: var __box1 T; var __box1s = []interface{}{__box1}
 	src := fmt.Sprintf("package main\nvar %[1]s %[2]s\nvar %[1]ss = []%[3]s{%[1]s}\n", name, text, interfaceFor(t))
 	if err := y.yaegi.Load(cell.BaseFile, src); err != nil {
@@ -251,12 +266,12 @@ func (y *yaegiEngine) donor(t types.Type) (reflect.Value, error) {
 	return v.Index(0), nil
 }
 
-// form returns the run-time type for a declared type. As in donor, that type is already loaded.
+// form returns the run-time type for a declared type. As in sampleBox, that type is already loaded.
 func (y *yaegiEngine) form(t types.Type) (reflect.Type, error) {
 	text := types.TypeString(t, func(*types.Package) string { return "" })
 	if y.forms[text] == nil {
-		y.generated++
-		name := fmt.Sprintf("__box%d", y.generated)
+		y.nameCount++
+		name := fmt.Sprintf("__box%d", y.nameCount)
 		if err := y.yaegi.Load(cell.BaseFile, fmt.Sprintf("package main\nvar %s %s\n", name, text)); err != nil {
 			y.broken = true
 			return nil, err
@@ -268,7 +283,7 @@ func (y *yaegiEngine) form(t types.Type) (reflect.Type, error) {
 
 // namedTypes returns the declared types of the namespace, except generic ones.
 func (y *yaegiEngine) namedTypes() (out []*types.Named) {
-	p, err := y.types.Types()
+	p, err := y.env.Types()
 	if err != nil {
 		return nil
 	}
@@ -284,17 +299,17 @@ func (y *yaegiEngine) namedTypes() (out []*types.Named) {
 	return out
 }
 
-// wrapper is a generated function with the name fn. It converts the value of the variable
-// wrapper.in to an interface, and leaves the result as the only element of the slice wrapper.out.
-type wrapper struct {
-	fn      string
-	in, out reflect.Value
+// wrapFunc is a generated function that puts a value into a wrapper.
+type wrapFunc struct {
+	fn  string        // its name
+	in  reflect.Value // the variable from which it reads the value
+	out reflect.Value // the slice in which it leaves the interface, as the only element
 }
 
 // wrap converts a value of a declared type to an interface of the standard library, in the
 // form that the interpreter uses.
 func (y *yaegiEngine) wrap(iface, t types.Type, v reflect.Value) (reflect.Value, error) {
-	w, err := y.wrapperFor(iface, t)
+	w, err := y.wrapFuncFor(iface, t)
 	if err != nil {
 		y.broken = true
 		return reflect.Value{}, err
@@ -314,16 +329,16 @@ func (y *yaegiEngine) wrap(iface, t types.Type, v reflect.Value) (reflect.Value,
 	if isNil(v) {
 		holdNil(w.out.Index(0).Addr().Interface())
 	}
-	label(w.out.Index(0).Addr().Interface(), v.Interface(), goName(t))
+	addLabel(w.out.Index(0).Addr().Interface(), v.Interface(), goName(t))
 	return w.out.Index(0).Elem(), nil
 }
 
-// wrapperFor returns the wrapper for an interface and a type and caches it. The generated
+// wrapFuncFor returns the wrapFunc for an interface and a type, and caches it. The generated
 // code copies the value to a local variable, because the interpreter binds methods to the
 // address of the value. So each result has an address of its own.
-func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
+func (y *yaegiEngine) wrapFuncFor(iface, t types.Type) (wrapFunc, error) {
 	var imports strings.Builder
-	text := func(t types.Type) string {
+	sourceOf := func(t types.Type) string {
 		return types.TypeString(t, func(p *types.Package) string {
 			if p.Path() == "main" {
 				return ""
@@ -333,43 +348,48 @@ func (y *yaegiEngine) wrapperFor(iface, t types.Type) (wrapper, error) {
 			return name
 		})
 	}
-	i, of := text(iface), text(t)
-	if w, ok := y.wrappers[i+" "+of]; ok {
+	ifaceText, typeText := sourceOf(iface), sourceOf(t)
+	key := ifaceText + " " + typeText
+	if w, ok := y.wrapFuncs[key]; ok {
 		return w, nil
 	}
-	y.generated++
-	n := fmt.Sprintf("__box%d", y.generated)
+	y.nameCount++
+	name := fmt.Sprintf("__box%d", y.nameCount)
 	// Yaegi would make the interface nil if it got a nil pointer, slice or map. So the generated
 	// function gives it another value first, which holdNil replaces later.
-	start := ""
+	nonNil, nilCase := "", ""
 	switch t.Underlying().(type) {
 	case *types.Pointer:
-		start = "new(" + strings.TrimPrefix(of, "*") + ")"
+		nonNil = "new(" + strings.TrimPrefix(typeText, "*") + ")"
 	case *types.Slice, *types.Map:
-		start = "make(" + of + ", 0)"
+		nonNil = "make(" + typeText + ", 0)"
 	}
-	if start != "" {
-		start = fmt.Sprintf("if v == nil { other := %s; null := v; v = other; var w %s = v; v = null; return w }; ", start, i)
+	if nonNil != "" {
+		nilCase = fmt.Sprintf("if v == nil { other := %s; null := v; v = other; var w %s = v; v = null; return w }; ", nonNil, ifaceText)
 	}
-	// With the name n, the source declares the input n, the output ns, the conversion nw, and the
-	// function nf that connects them.
+	// For a type T and an interface I, the source is:
+	//
+	//	var __box1 T
+	//	var __box1s []I
+	//	func __box1w() I { v := __box1; return v }
+	//	func __box1f() { __box1s = []I{__box1w()} }
 	src := "package main\n" + imports.String() + fmt.Sprintf("var %[1]s %[2]s\nvar %[1]ss []%[3]s\n"+
-		"func %[1]sw() %[3]s { v := %[1]s; %[4]sreturn v }\nfunc %[1]sf() { %[1]ss = []%[3]s{%[1]sw()} }\n", n, of, i, start)
+		"func %[1]sw() %[3]s { v := %[1]s; %[4]sreturn v }\nfunc %[1]sf() { %[1]ss = []%[3]s{%[1]sw()} }\n", name, typeText, ifaceText, nilCase)
 	if err := y.yaegi.Load(cell.BaseFile, src); err != nil {
-		return wrapper{}, err
+		return wrapFunc{}, err
 	}
-	if err := y.yaegi.Prepare(n + "f"); err != nil {
-		return wrapper{}, err
+	if err := y.yaegi.Prepare(name + "f"); err != nil {
+		return wrapFunc{}, err
 	}
 	vars := y.yaegi.Vars()
-	w := wrapper{fn: n + "f", in: vars[n], out: vars[n+"s"]}
+	w := wrapFunc{fn: name + "f", in: vars[name], out: vars[name+"s"]}
 	if !w.in.IsValid() || !w.in.CanSet() || !w.out.IsValid() {
-		return wrapper{}, bug("no wrapper of a %s", of)
+		return wrapFunc{}, bug("no wrapper of a %s", typeText)
 	}
-	if y.wrappers == nil {
-		y.wrappers = map[string]wrapper{}
+	if y.wrapFuncs == nil {
+		y.wrapFuncs = map[string]wrapFunc{}
 	}
-	y.wrappers[i+" "+of] = w
+	y.wrapFuncs[key] = w
 	return w, nil
 }
 
@@ -381,6 +401,7 @@ func interfaceFor(t types.Type) string {
 		return "interface{}"
 	}
 	declared := slices.IndexFunc(methods, func(m *types.Selection) bool { return m.Obj().Pkg() != nil && m.Obj().Pkg().Path() == "main" })
+	// Prefer a method that the namespace declares to one of an embedded standard type.
 	return "interface{ " + methods[max(declared, 0)].Obj().Name() + "() }"
 }
 
@@ -388,15 +409,16 @@ func interfaceFor(t types.Type) string {
 var loadMessage = regexp.MustCompile(`^(\S+:\d+(?::\d+)?): (.*)$`)
 
 // runError converts an error of yaegi into an error of package namespace.
-func runError(err error, at tracer) error {
+func runError(err error, positions tracer) error {
 	if e, ok := errors.AsType[*yaegi.CellPanicError](err); ok {
-		return &ns.PanicError{Value: panicText(e.Value), Stack: at.trace(e.Trace)}
+		return &ns.PanicError{Value: panicText(e.Value), Stack: positions.trace(e.Trace)}
 	}
 	if e, ok := errors.AsType[*yaegi.LoadError](err); ok {
-		pos, msg := "1:1", e.Msg
-		if m := loadMessage.FindStringSubmatch(e.Msg); m != nil {
-			msg = m[2]
-			if at := at.trace([]string{m[1]}); len(at) > 0 {
+		pos, msg := unknownPosition, e.Msg
+		if match := loadMessage.FindStringSubmatch(e.Msg); match != nil {
+			rawPos := match[1]
+			msg = match[2]
+			if at := positions.trace([]string{rawPos}); len(at) > 0 {
 				pos = at[0]
 			}
 		}
@@ -407,10 +429,11 @@ func runError(err error, at tracer) error {
 	return err
 }
 
+// panicText returns the text that Go would print for a panic value of the interpreter.
 func panicText(v any) string {
 	v = goPanicValue(v)
 	if t, ok := v.(tagged); ok && !t.tag.hasText {
-		v = opened(t, nil)
+		v = withBoxesOpened(t, nil)
 	}
 	if e, ok := v.(error); ok {
 		return e.Error()

@@ -15,6 +15,10 @@ import (
 // Yaegi keeps a value with methods in a box when it is in an empty interface or in an interface of
 // the namespace. This file opens the boxes for the packages fmt and json, and for comparisons. A
 // value with a tag counts as a box.
+//
+// A box is an unexported struct of yaegi, which codec.IsStandIn recognises. Its field value is a
+// reflect.Value with the content, and its field node leads to yaegi's description of the type. Only
+// reflection and package unsafe can reach these fields.
 
 // box is the content of one of yaegi's boxes.
 type box struct {
@@ -26,30 +30,36 @@ type box struct {
 
 func isBox(rt reflect.Type) bool { return rt == reflect.TypeFor[tagged]() || codec.IsStandIn(rt) }
 
-// asBox returns the box in yaegi's form. For a tagged value, it copies the tag's donor, a sample
-// box of the same type, and puts the value into the copy.
+// asBox returns the box in yaegi's form. For a tagged value, it copies the tag's sample box, and
+// puts the value into the copy.
 func (b box) asBox() reflect.Value {
 	if b.tag == nil {
 		return b.outer
 	}
-	c := reflect.New(b.tag.donor.Type()).Elem()
-	c.Set(b.tag.donor)
-	*(*reflect.Value)(unsafe.Pointer(c.FieldByName("value").UnsafeAddr())) = reflect.ValueOf(b.value)
-	return c
+	copied := reflect.New(b.tag.sampleBox.Type()).Elem()
+	copied.Set(b.tag.sampleBox)
+	*contentOfBox(copied) = reflect.ValueOf(b.value)
+	return copied
 }
 
-// openBox returns the content of a box. It reports false for other values.
+// contentOfBox returns a pointer to the unexported field with the content of an addressable box.
+func contentOfBox(addressable reflect.Value) *reflect.Value {
+	return (*reflect.Value)(unsafe.Pointer(addressable.FieldByName("value").UnsafeAddr()))
+}
+
+// openBox returns the content of a box, or of nested boxes. For another value it reports false, and
+// b.value is that value.
 func openBox(v any) (b box, ok bool) {
 	b = box{outer: reflect.ValueOf(v), value: v}
 	for b.value != nil && codec.IsStandIn(reflect.TypeOf(b.value)) {
 		ok = true
-		c := reflect.New(reflect.TypeOf(b.value)).Elem()
-		c.Set(reflect.ValueOf(b.value))
+		copied := reflect.New(reflect.TypeOf(b.value)).Elem()
+		copied.Set(reflect.ValueOf(b.value))
 		b.value, b.typeName = nil, ""
-		if inner := *(*reflect.Value)(unsafe.Pointer(c.FieldByName("value").UnsafeAddr())); inner.IsValid() {
+		if inner := *contentOfBox(copied); inner.IsValid() {
 			b.value = inner.Interface()
 		}
-		if node := c.FieldByName("node"); !node.IsNil() {
+		if node := copied.FieldByName("node"); !node.IsNil() {
 			b.typeName = nameOfType(node.Elem().FieldByName("typ"))
 		}
 	}
@@ -65,7 +75,9 @@ func nameOfType(t reflect.Value) string {
 	if t.IsNil() {
 		return ""
 	}
-	name, text, elem := t.Elem().FieldByName("name").String(), t.Elem().FieldByName("str").String(), t.Elem().FieldByName("val")
+	name := t.Elem().FieldByName("name").String()
+	text := t.Elem().FieldByName("str").String()
+	elem := t.Elem().FieldByName("val") // the type to which a pointer points
 	switch {
 	case name != "":
 		return name
@@ -75,9 +87,9 @@ func nameOfType(t reflect.Value) string {
 	return text
 }
 
-// sameBoxes implements x == y for two empty interfaces. at is the position of the comparison, for a
-// refusal.
-func (h *interpreterHost) sameBoxes(x, y any, at string) bool {
+// equalEmptyInterfaces implements x == y for two empty interfaces. pos is the position of the
+// comparison, for a refusal.
+func (h *interpreterHost) equalEmptyInterfaces(x, y any, pos string) bool {
 	a, _ := openBox(x)
 	b, _ := openBox(y)
 	if a.value == nil || b.value == nil {
@@ -86,7 +98,7 @@ func (h *interpreterHost) sameBoxes(x, y any, at string) bool {
 	same := h.mayShareType(a, b) && a.value == b.value
 	// The result is in doubt if a lost name could tell the values, or their parts, apart.
 	if kind := reflect.TypeOf(a.value).Kind(); same || kind == reflect.Struct || kind == reflect.Array {
-		h.doubtEqual(reflect.ValueOf(&x).Elem(), reflect.ValueOf(&y).Elem(), at)
+		h.doubtEqual(reflect.ValueOf(&x).Elem(), reflect.ValueOf(&y).Elem(), pos)
 	}
 	return same
 }
@@ -104,8 +116,8 @@ func (h *interpreterHost) mayShareType(a, b box) bool {
 	return first == second
 }
 
-// typeOf returns the type in a box if the namespace declares it, or else nil. For an instance it
-// returns the generic type.
+// typeOf returns the type in a box if the namespace declares it, or else nil. For an instance of a
+// generic type it returns the generic type.
 func (h *interpreterHost) typeOf(b box) types.Type {
 	if b.tag != nil {
 		return h.typeNamed(b.tag.name)
@@ -116,25 +128,26 @@ func (h *interpreterHost) typeOf(b box) types.Type {
 	if instance, ok := strings.CutPrefix(name, cell.Reserved); ok {
 		name = instance[:max(strings.LastIndexByte(instance, '_'), 0)]
 	}
-	o, ok := h.declared.Load().Scope().Lookup(name).(*types.TypeName)
+	obj, ok := h.declared.Load().Scope().Lookup(name).(*types.TypeName)
 	switch {
-	case !ok || types.IsInterface(o.Type()):
+	case !ok || types.IsInterface(obj.Type()):
 		return nil
 	case pointer:
-		return types.NewPointer(o.Type())
+		return types.NewPointer(obj.Type())
 	}
-	return o.Type()
+	return obj.Type()
 }
 
-// methodFinder is an interpreted function. It receives a box, the name of a method, and a function
-// to call with the method.
+// methodFinder is a function that package cell generates and yaegi interprets, because only
+// interpreted code can get a method from a box. It receives a box, the name of a method, and a
+// callback to which it passes the method.
 type methodFinder any
 
 // methodOf returns the method of a boxed value of type t, if it has one with that name and the
 // signature F.
 func methodOf[F any](b box, t types.Type, name string, find methodFinder) (method F, ok bool) {
-	// A tag without a donor has no interpreted methods.
-	isInterpreted := b.tag == nil || b.tag.donor.IsValid()
+	// A tag without a sample box has no interpreted methods.
+	isInterpreted := b.tag == nil || b.tag.sampleBox.IsValid()
 	if isInterpreted && hasMethod(t, name) {
 		found := func(m any) { method, ok = m.(F) }
 		reflect.ValueOf(find).Call([]reflect.Value{b.asBox(), reflect.ValueOf(name), reflect.ValueOf(found)})
@@ -149,12 +162,12 @@ const maxBoxDepth = 10_000
 // boxOpener copies the parts of a value that contain boxes. The copies have empty interfaces in
 // place of the boxes.
 type boxOpener struct {
-	replace       func(b box, depth int) any // returns the value that takes the place of a box
-	followsNested bool                       // whether pointers inside the value are followed
-	cyclic        bool                       // the search has passed maxBoxDepth
+	replace               func(b box, depth int) any // returns the value that takes the place of a box
+	followsNestedPointers bool                       // whether pointers inside the value are followed
+	cyclic                bool                       // the search has passed maxBoxDepth
 }
 
-// open returns a value without boxes, and whether it is a copy.
+// open returns a copy of v without boxes. If v needs no copy, it returns nil and false.
 func (o *boxOpener) open(v reflect.Value, depth int) (_ any, copied bool) {
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
@@ -181,8 +194,8 @@ func (o *boxOpener) open(v reflect.Value, depth int) (_ any, copied bool) {
 	return o.openList(v, depth)
 }
 
-// opened is open, but returns the value itself if it has no boxes.
-func (o *boxOpener) opened(v any, depth int) any {
+// withoutBoxes is open, but returns the value itself if it has no boxes.
+func (o *boxOpener) withoutBoxes(v any, depth int) any {
 	if c, copied := o.open(reflect.ValueOf(v), depth); copied && !o.cyclic {
 		return c
 	}
@@ -203,7 +216,7 @@ func mayHoldBox(rt reflect.Type) bool {
 }
 
 func (o *boxOpener) openPointer(v reflect.Value, depth int) (any, bool) {
-	if depth > 0 && !o.followsNested {
+	if depth > 0 && !o.followsNestedPointers {
 		return nil, false
 	}
 	c, copied := o.open(v.Elem(), depth+1)
@@ -218,7 +231,8 @@ func (o *boxOpener) openPointer(v reflect.Value, depth int) (any, bool) {
 	return p.Interface(), true
 }
 
-// openParts opens the elements or fields of a value. It returns nil if none has a box.
+// openParts opens the n elements or fields of a value, which the function part returns. The result
+// has the copies by index, and is nil if no part has a box.
 func (o *boxOpener) openParts(n int, part func(int) reflect.Value, depth int) (copies map[int]any) {
 	for i := range n {
 		if c, copied := o.open(part(i), depth+1); copied {
@@ -279,7 +293,7 @@ func (o *boxOpener) openStruct(v reflect.Value, depth int) (any, bool) {
 		return nil, false
 	}
 	for i := range fields {
-		fields[i].Anonymous = false
+		fields[i].Anonymous = false // reflect.StructOf cannot embed every type
 		if _, copied := copies[i]; copied {
 			fields[i].Type = reflect.TypeFor[any]()
 		}
@@ -295,9 +309,9 @@ func (o *boxOpener) openStruct(v reflect.Value, depth int) (any, bool) {
 	return s.Interface(), true
 }
 
-// someType reports whether t, or a type of the namespace inside it, passes a test. It does not
+// containsType reports whether t, or a type of the namespace inside it, passes a test. It does not
 // enter the fields for which the function skip returns true.
-func someType(t types.Type, skip func(*types.Struct, int) bool, test func(types.Type) bool) bool {
+func containsType(t types.Type, skip func(*types.Struct, int) bool, test func(types.Type) bool) bool {
 	seen := map[types.Type]bool{}
 	var search func(types.Type) bool
 	search = func(t types.Type) bool {
@@ -325,8 +339,8 @@ func someType(t types.Type, skip func(*types.Struct, int) bool, test func(types.
 	return search(t)
 }
 
-// someField reports whether t is a struct with a field that passes a test.
-func someField(t types.Type, test func(*types.Var) bool) bool {
+// hasField reports whether t is a struct with a field that passes a test.
+func hasField(t types.Type, test func(*types.Var) bool) bool {
 	s, ok := t.Underlying().(*types.Struct)
 	return ok && slices.ContainsFunc(slices.Collect(s.Fields()), test)
 }

@@ -9,31 +9,33 @@ import (
 	"strings"
 )
 
+// This file has the host's replacements for operations of the language that yaegi lacks or gets
+// wrong: ranging over a string, make, print, shifts and method values. Package cell inserts calls
+// of them into the source, under the names in interpreterHost.allPackages.
+
 // runeStarts returns the byte index of each character in s.
 func runeStarts(s string) []int {
-	at := make([]int, 0, len(s))
+	starts := make([]int, 0, len(s))
 	for i := range s {
-		at = append(at, i)
+		starts = append(starts, i)
 	}
-	return at
+	return starts
 }
 
 // maxMake is the size limit of a slice in bytes. Go has the same limit on 64-bit machines.
 const maxMake = 1 << 48
 
-// checkMake panics like make for a slice of length n and capacity c whose elements have
-// size bytes.
-func checkMake(n, c, size int) {
-	most := maxMake
-	if size > 0 {
-		most /= size
-	} else {
-		most = math.MaxInt
+// checkMake panics as make does if the length or the capacity of a slice is out of range. elemSize
+// is in bytes.
+func checkMake(length, capacity, elemSize int) {
+	maxLen := math.MaxInt
+	if elemSize > 0 {
+		maxLen = maxMake / elemSize
 	}
 	switch {
-	case n < 0 || n > most:
+	case length < 0 || length > maxLen:
 		panic(runtimeError("makeslice: len out of range"))
-	case c < n || c > most:
+	case capacity < length || capacity > maxLen:
 		panic(runtimeError("makeslice: cap out of range"))
 	}
 }
@@ -57,17 +59,17 @@ func printBuiltin(w io.Writer, sep string, args []any) {
 	_, _ = io.WriteString(w, b.String())
 }
 
-func printValue(b *strings.Builder, a any) {
-	if x, ok := a.(interfaceWords); ok {
-		if x.v == nil {
+func printValue(b *strings.Builder, arg any) {
+	if words, ok := arg.(interfaceWords); ok {
+		if words.v == nil {
 			b.WriteString("(0x0,0x0)")
 		} else {
-			t := reflect.ValueOf(&x.v).Pointer()
-			fmt.Fprintf(b, "(%#x,%#x)", reflect.ValueOf(reflect.TypeOf(x.v)).Pointer(), t)
+			dataWord := reflect.ValueOf(&words.v).Pointer()
+			fmt.Fprintf(b, "(%#x,%#x)", reflect.ValueOf(reflect.TypeOf(words.v)).Pointer(), dataWord)
 		}
 		return
 	}
-	v := reflect.ValueOf(a)
+	v := reflect.ValueOf(arg)
 	switch v.Kind() {
 	case reflect.Invalid:
 		b.WriteString("0x0")
@@ -88,7 +90,7 @@ func printValue(b *strings.Builder, a any) {
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64, reflect.Uintptr:
 		fmt.Fprint(b, v.Uint())
 	default:
-		fmt.Fprint(b, a)
+		fmt.Fprint(b, arg)
 	}
 }
 
@@ -112,6 +114,7 @@ func printComplex(c complex128, bits int) string {
 	return "(" + printFloat(real(c), bits/2) + im + "i)"
 }
 
+// shiftCount converts a signed shift count, and panics as Go does if it is negative.
 func shiftCount(n int64) uint64 {
 	if n < 0 {
 		panic(runtimeError("negative shift amount"))

@@ -16,23 +16,29 @@ import (
 // 7 can be an int or a "type ID int", because both have the same form, or run-time type. Workers of
 // earlier releases store such bare values, and most cells that use them get the right result. So
 // the functions in this file refuse a cell only when a result depends on the lost name, as with
-// v.(ID) or %T. Their parameter at is the position in the cell, and result describes the operation
-// for the refusal.
+// v.(ID) or %T.
+//
+// Lowered code calls a doubt function before each such operation. That function asks typeInDoubt
+// whether the value may have a declared type that would change the result, and passes the answer to
+// refuseIfInDoubt. The parameter pos is the position in the cell, and operation names the operation
+// in the refusal.
 
 // doubtFunctions returns the functions that lowered code calls with an operand and its position.
 func (h *interpreterHost) doubtFunctions() map[string]any {
 	return map[string]any{
 		"DoubtAssertion": h.doubtAssertion,
 		"DoubtKey":       h.doubtKey,
-		"DoubtTypeName":  func(v any, at string) { h.refuseUnknown(at, "%T", h.suspect(v, anyUse)) },
-		"DoubtPrinted":   func(v any, at string, format ...string) { h.doubtOperand(v, at, strings.Join(format, ""), 0) },
+		"DoubtTypeName":  func(v any, pos string) { h.refuseIfInDoubt(pos, "%T", h.typeInDoubt(v, anyUse)) },
+		"DoubtPrinted":   func(v any, pos string, format ...string) { h.doubtOperand(v, pos, strings.Join(format, ""), 0) },
 		"DoubtOperand":   h.doubtOperand,
 		"DoubtList":      h.doubtList,
 		"DoubtOpened":    h.doubtTemplate,
-		"DoubtUnseenKey": func(at string) { h.withTags(func(t *tagTable) { t.unseenKeys = append(t.unseenKeys, at) }) },
-		"DoubtDecoded":   h.doubtTarget,
-		"SameParts":      h.sameParts,
-		"DoubtEncoded":   h.doubtEncoded,
+		"DoubtUnseenKey": func(pos string) {
+			h.withTags(func(t *tagTable) { t.unseenKeyPositions = append(t.unseenKeyPositions, pos) })
+		},
+		"DoubtDecoded": h.doubtUnmarshalTarget,
+		"SameParts":    h.equalComposites,
+		"DoubtEncoded": h.doubtMarshalOperand,
 
 		"DoubtMethods":        h.doubtMethods,
 		"DoubtPrintedWrapper": h.doubtPrintedWrapper,
@@ -41,11 +47,11 @@ func (h *interpreterHost) doubtFunctions() map[string]any {
 	}
 }
 
-// refuseUnknown refuses a result that depends on whether a value has the named type. It does
-// nothing if the name is empty, as suspect returns it when there is no doubt.
-func (h *interpreterHost) refuseUnknown(at, result, name string) {
+// refuseIfInDoubt refuses a result that depends on whether a value has the named type. It does
+// nothing if the name is empty, as typeInDoubt returns it when there is no doubt.
+func (h *interpreterHost) refuseIfInDoubt(pos, operation, name string) {
 	if name != "" {
-		h.refuseResult(at, result, whyUnknown(name))
+		h.refuseResult(pos, operation, whyUnknown(name))
 	}
 }
 
@@ -54,20 +60,20 @@ func whyUnknown(name string) string {
 }
 
 // refuseResult records a refusal and panics, so that no code gets the result.
-func (h *interpreterHost) refuseResult(at, result, why string) {
-	h.keepFirstRefusal(h.doubtRefusal(at, result, why))
-	panic(result)
+func (h *interpreterHost) refuseResult(pos, operation, why string) {
+	h.keepFirstRefusal(h.doubtRefusal(pos, operation, why))
+	panic(operation)
 }
 
 // doubtRefusal returns the refusal of a result that can be wrong. why continues the words
 // "the engine yaegi".
-func (h *interpreterHost) doubtRefusal(at, result, why string) *ns.NotAllowedError {
-	pos := unknownPosition
-	if names := h.tracer.trace([]string{at}); len(names) > 0 {
-		pos = strings.TrimPrefix(names[0], "cell:") + ":1"
+func (h *interpreterHost) doubtRefusal(pos, operation, why string) *ns.NotAllowedError {
+	userPos := unknownPosition
+	if names := h.tracer.trace([]string{pos}); len(names) > 0 {
+		userPos = strings.TrimPrefix(names[0], "cell:") + ":1"
 	}
 	why = "the engine yaegi " + strings.ReplaceAll(why, "main.", "") + ": use a namespace with --engine vm"
-	return &ns.NotAllowedError{What: result, Why: why, Pos: pos}
+	return &ns.NotAllowedError{What: operation, Why: why, Pos: userPos}
 }
 
 // isBare reports whether v is a value without a tag, a box or a wrapper.
@@ -75,23 +81,23 @@ func isBare(v any) bool { return v != nil && !isBox(reflect.TypeOf(v)) && !isWra
 
 // doubtAssertion examines the operand of an assertion or a type switch. cases has two texts for
 // each case: the names of a type and of its underlying type, or "" and the methods of an interface.
-func (h *interpreterHost) doubtAssertion(v any, at string, cases ...string) {
-	const result = "the test of a type"
+func (h *interpreterHost) doubtAssertion(v any, pos string, cases ...string) {
+	const operation = "the test of a type"
 	if !isBare(v) {
 		return
 	}
 	for pair := range slices.Chunk(cases, 2) {
-		name, form := pair[0], pair[1]
+		name, underlyingOrMethods := pair[0], pair[1]
 		switch {
-		case name == "": // an interface, and form has the names of its methods
-			h.refuseUnknown(at, result, h.suspect(v, use(form)))
+		case name == "": // an interface
+			h.refuseIfInDoubt(pos, operation, h.typeInDoubt(v, use(underlyingOrMethods)))
 		case !strings.Contains(name, "main."): // a type that the namespace does not declare
 			if h.hasNamedForm(v, name) {
-				h.refuseUnknown(at, result, h.suspect(v, anyUse))
-				return
+				h.refuseIfInDoubt(pos, operation, h.typeInDoubt(v, anyUse))
+				return // this case matches, so the later ones do not count
 			}
-		case h.mayLackTag(name, v) && h.mayHaveForm(v, name, form):
-			h.refuseUnknown(at, result, name)
+		case h.mayLackTag(name, v) && h.mayHaveForm(v, name, underlyingOrMethods):
+			h.refuseIfInDoubt(pos, operation, name)
 		}
 	}
 }
@@ -115,19 +121,19 @@ func (h *interpreterHost) mayHaveForm(v any, name, underlying string) bool {
 	return isComposite && !isCompiled(v)
 }
 
-// sameParts compares two structs or arrays of one type at a place in the code.
-func (h *interpreterHost) sameParts(x, y any, at string) bool {
+// equalComposites compares two structs or arrays of one type at a place in the code.
+func (h *interpreterHost) equalComposites(x, y any, pos string) bool {
 	a, b := untagged(x), untagged(y)
 	same := a == b
-	h.doubtEqual(reflect.ValueOf(a), reflect.ValueOf(b), at)
+	h.doubtEqual(reflect.ValueOf(a), reflect.ValueOf(b), pos)
 	return same
 }
 
 // doubtEqual examines the operands of a comparison. A lost name matters if nothing else tells them
 // apart.
-func (h *interpreterHost) doubtEqual(a, b reflect.Value, at string) {
+func (h *interpreterHost) doubtEqual(a, b reflect.Value, pos string) {
 	if name, mayEqual := h.decidingName(a, b); mayEqual {
-		h.refuseUnknown(at, "the comparison", name)
+		h.refuseIfInDoubt(pos, "the comparison", name)
 	}
 }
 
@@ -137,12 +143,13 @@ func (h *interpreterHost) decidingName(a, b reflect.Value) (name string, mayEqua
 	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() {
 		return "", false
 	}
+	// Compare a struct or an array part by part.
 	var count int
 	part := reflect.Value.Index
 	switch {
 	case a.Type() == reflect.TypeFor[any]() && a.CanInterface():
 		return h.decidingNameInBoxes(a.Interface(), b.Interface())
-	case a.Kind() == reflect.Struct && a.Type().Name() == "":
+	case a.Kind() == reflect.Struct && a.Type().Name() == "": // a struct that yaegi has made
 		part, count = reflect.Value.Field, a.NumField()
 	case a.Kind() == reflect.Array:
 		count = a.Len()
@@ -150,11 +157,11 @@ func (h *interpreterHost) decidingName(a, b reflect.Value) (name string, mayEqua
 		return "", a.Comparable() && b.Comparable() && a.Equal(b)
 	}
 	for i := range count {
-		found, mayEqual := h.decidingName(part(a, i), part(b, i))
+		partName, mayEqual := h.decidingName(part(a, i), part(b, i))
 		if !mayEqual {
 			return "", false
 		}
-		name = cmp.Or(name, found)
+		name = cmp.Or(name, partName)
 	}
 	return name, true
 }
@@ -176,27 +183,28 @@ func (h *interpreterHost) decidingNameInBoxes(x, y any) (name string, mayEqual b
 	if first, second := h.nameOf(a), h.nameOf(b); first != second {
 		return first + second, true // one of the two names is empty
 	}
-	return cmp.Or(h.suspect(x, anyUse), name), true
+	return cmp.Or(h.typeInDoubt(x, anyUse), name), true
 }
 
-// doubtKey examines a key of a map and the empty interfaces inside it. name is the type of the key,
-// or "" if the code does not show it.
-func (h *interpreterHost) doubtKey(v any, at, name string) {
-	if v == nil || h.isSettled() || !reflect.ValueOf(untagged(v)).Comparable() {
+// doubtKey examines a key of a map and the empty interfaces inside it. A lost name matters if the
+// key equals one that a variable has stored, or one that the run has used with another type.
+// keyType is the type of the key, or "" if the code does not show it.
+func (h *interpreterHost) doubtKey(v any, pos, keyType string) {
+	if v == nil || h.allValuesHaveTags() || !reflect.ValueOf(untagged(v)).Comparable() {
 		return
 	}
-	const result = "the use of a map key"
+	const operation = "the use of a map key"
 	isStored := func(key any) (yes bool) {
 		h.withTags(func(t *tagTable) { yes = t.existing.keys[key] })
 		return yes
 	}
-	if lost := h.suspect(v, keyUse); lost != "" && (isStored(v) || h.meetsTwin(v, name)) {
-		h.refuseUnknown(at, result, lost)
+	if lostName := h.typeInDoubt(v, keyUse); lostName != "" && (isStored(v) || h.recordKeyUse(v, keyType)) {
+		h.refuseIfInDoubt(pos, operation, lostName)
 	}
 	for _, part := range comparedParts(reflect.ValueOf(untagged(v))) {
-		lost := h.suspect(untagged(part), anyUse)
-		if lost != "" && (isStored(untagged(part)) || h.meetsTwin(part, "")) {
-			h.refuseUnknown(at, result, lost)
+		lostName := h.typeInDoubt(untagged(part), anyUse)
+		if lostName != "" && (isStored(untagged(part)) || h.recordKeyUse(part, "")) {
+			h.refuseIfInDoubt(pos, operation, lostName)
 		}
 	}
 }
@@ -221,10 +229,10 @@ func comparedParts(v reflect.Value) (list []any) {
 // maxRecordedKeys limits the keys without tags that a run remembers.
 const maxRecordedKeys = 100_000
 
-// meetsTwin records a map key without a tag, and reports whether the run has used an equal key that
-// can have another type. If the table is full, it reports true. name is the type of the key, or ""
-// if the code does not show it.
-func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
+// recordKeyUse records a map key without a tag, and reports whether the run has used an equal key
+// that can have another type. If the table is full, it reports true. keyType is the type of the
+// key, or "" if the code does not show it.
+func (h *interpreterHost) recordKeyUse(key any, keyType string) (isAmbiguous bool) {
 	if !isBare(key) {
 		return false
 	}
@@ -232,95 +240,97 @@ func (h *interpreterHost) meetsTwin(key any, name string) (yes bool) {
 		earlier, seen := t.usedKeys[key]
 		switch {
 		case seen:
-			yes = name == "" || name != earlier
+			isAmbiguous = keyType == "" || keyType != earlier
 		case len(t.usedKeys) < maxRecordedKeys:
-			t.usedKeys[key] = name
+			t.usedKeys[key] = keyType
 		default:
-			yes = true
+			isAmbiguous = true
 		}
 	})
-	return yes
+	return isAmbiguous
 }
 
 // doubtList examines the list of operands that follows a format, and returns it.
-func (h *interpreterHost) doubtList(list []any, at, format string) []any {
+func (h *interpreterHost) doubtList(list []any, pos, format string) []any {
 	for i, v := range list {
-		h.doubtOperand(v, at, format, i)
+		h.doubtOperand(v, pos, format, i)
 	}
 	return list
 }
 
 // doubtOperand examines operand i of a format. An empty format stands for the default one.
-func (h *interpreterHost) doubtOperand(v any, at, format string, i int) {
-	const result = "the formatted text"
+func (h *interpreterHost) doubtOperand(v any, pos, format string, i int) {
+	const operation = "the formatted text"
 	for _, verb := range flaggedVerbsFor(format, i) {
 		if verb.char != "T" && verb.char != "p" {
-			h.doubtPrintedWrapper(v, at, "%"+verb.flags+verb.char)
-			h.doubtVerb(v, at, verb.char)
+			h.doubtPrintedWrapper(v, pos, "%"+verb.flags+verb.char)
+			h.doubtVerb(v, pos, verb.char)
 		}
 		switch {
 		case verb.char == "T":
-			h.refuseUnknown(at, "%T", h.suspect(v, anyUse))
+			h.refuseIfInDoubt(pos, "%T", h.typeInDoubt(v, anyUse))
 		case verb.char == "p": // an address does not depend on the type
 		case verb.char == "v" && strings.Contains(verb.flags, "#"):
-			h.doubtParts(v, at, result, goSyntaxUse)
+			h.doubtParts(v, pos, operation, goSyntaxUse)
 		case verb.char == "v" && strings.Contains(verb.flags, "+"):
-			h.doubtParts(v, at, result, fieldNamesUse)
-		case strings.Contains("vsqxX", verb.char):
-			h.doubtParts(v, at, result, printUse)
+			h.doubtParts(v, pos, operation, fieldNamesUse)
+		case strings.Contains(textVerbs, verb.char):
+			h.doubtParts(v, pos, operation, printUse)
 		default: // package fmt calls neither String nor Error
-			h.doubtBare(v, at, result, printUse)
+			h.doubtBare(v, pos, operation, printUse)
 		}
 	}
 }
 
-// doubtEncoded examines a value for package json, which sees the fields of a wrapper instead of its
-// value.
-func (h *interpreterHost) doubtEncoded(v any, at string) {
-	const result = "the JSON"
-	h.doubtParts(v, at, result, encodeUse)
+// doubtMarshalOperand examines a value for package json, which sees the fields of a wrapper instead
+// of its value.
+func (h *interpreterHost) doubtMarshalOperand(v any, pos string) {
+	const operation = "the JSON"
+	h.doubtParts(v, pos, operation, encodeUse)
 	if l, ok := labelOf(v); ok && !callsSameMethod(v, h.typeNamed(l.name), "MarshalJSON", "MarshalText") {
-		h.refuseHidden(at, result, l.name)
+		h.refuseHidden(pos, operation, l.name)
 	}
 }
 
-// doubtTarget examines the pointers into which package json decodes. Those inside the target lose
-// their tags for that.
-func (h *interpreterHost) doubtTarget(v any, at string) {
-	h.doubtBoxes(v, at, "the decoded JSON", decodeUse)
+// doubtUnmarshalTarget examines the pointers into which package json decodes. It also removes the
+// tags from the pointers inside the target, because json cannot decode through a tag.
+func (h *interpreterHost) doubtUnmarshalTarget(v any, pos string) {
+	h.doubtBoxes(v, pos, "the decoded JSON", decodeUse)
 	h.untagPointers(untagged(v))
-	if h.isSettled() {
+	if h.allValuesHaveTags() {
 		return
 	}
-	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
+	search := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
 		if slot.CanSet() && slot.Elem().Kind() == reflect.Pointer {
-			h.refuseUnknown(at, "the decoded JSON", h.suspect(slot.Interface(), decodeUse))
+			h.refuseIfInDoubt(pos, "the decoded JSON", h.typeInDoubt(slot.Interface(), decodeUse))
 		}
 	}}
-	s.search(reflect.ValueOf(&v).Elem(), false)
+	search.searchValue(reflect.ValueOf(&v).Elem())
 }
 
-// isSettled reports whether no value lacks its tag.
-func (h *interpreterHost) isSettled() (yes bool) {
+// allValuesHaveTags reports whether no value lacks its tag.
+func (h *interpreterHost) allValuesHaveTags() (yes bool) {
 	h.withTags(func(t *tagTable) {
-		yes = len(t.existing.forms)+len(t.omitted)+len(t.removed) == 0
+		yes = len(t.existing.forms) == 0 && len(t.omitted) == 0 && len(t.removed) == 0
 	})
 	return yes
 }
 
 // doubtParts examines the values in the empty interfaces of an operand.
-func (h *interpreterHost) doubtParts(v any, at, result string, u use) {
-	h.doubtBoxes(v, at, result, u)
-	h.doubtBare(v, at, result, u)
+func (h *interpreterHost) doubtParts(v any, pos, operation string, u use) {
+	h.doubtBoxes(v, pos, operation, u)
+	h.doubtBare(v, pos, operation, u)
 }
 
 // doubtBare examines the values without tags in the empty interfaces of an operand.
-func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
-	if h.isSettled() {
+func (h *interpreterHost) doubtBare(v any, pos, operation string, u use) {
+	if h.allValuesHaveTags() {
 		return
 	}
-	s := interfaceSearch{visit: func(slot reflect.Value, _ bool) { h.refuseUnknown(at, result, h.suspect(slot.Interface(), u)) }}
-	s.search(reflect.ValueOf(&v).Elem(), false)
+	search := interfaceSearch{visit: func(slot reflect.Value, _ bool) {
+		h.refuseIfInDoubt(pos, operation, h.typeInDoubt(slot.Interface(), u))
+	}}
+	search.searchValue(reflect.ValueOf(&v).Elem())
 }
 
 // use is an operation on a value. It is one of the constants, or the names of methods separated by
@@ -328,92 +338,95 @@ func (h *interpreterHost) doubtBare(v any, at, result string, u use) {
 type use string
 
 const (
-	// anyUse is any use that depends on the type. keyUse is a map key. printUse, fieldNamesUse and
-	// goSyntaxUse are %v, %+v and %#v. encodeUse and decodeUse are the two directions of JSON.
-	anyUse        use = "."
-	keyUse        use = ".key"
-	printUse      use = ".fmt"
-	fieldNamesUse use = ".fmt+"
-	goSyntaxUse   use = ".fmt#"
-	encodeUse     use = ".json"
-	decodeUse     use = ".unjson"
+	anyUse        use = "."       // any use that depends on the type
+	keyUse        use = ".key"    // as the key of a map
+	printUse      use = ".fmt"    // %v
+	fieldNamesUse use = ".fmt+"   // %+v
+	goSyntaxUse   use = ".fmt#"   // %#v
+	encodeUse     use = ".json"   // json.Marshal
+	decodeUse     use = ".unjson" // json.Unmarshal
 )
 
-// depends reports whether the use gives another result for a value of type t than for its form.
-func (u use) depends(t types.Type) bool {
+// dependsOnType reports whether the use gives another result for a value of type t than for its
+// form.
+func (u use) dependsOnType(t types.Type) bool {
 	switch u {
 	case anyUse:
 		return !keepsName(t)
 	case keyUse:
 		return true
 	case printUse:
-		hidesMethods := somePrinted(t, hasFormatMethod)
+		hidesMethods := containsPrintedType(t, hasFormatMethod)
 		return !keepsName(t) && (hidesMethods || hasUnexportedText(t))
 	case fieldNamesUse:
-		return printUse.depends(t) || (!keepsName(t) && hasRenamedField(t))
+		return printUse.dependsOnType(t) || (!keepsName(t) && hasRenamedField(t))
 	case goSyntaxUse:
 		_, isBasic := t.Underlying().(*types.Basic)
 		return !keepsName(t) && !isBasic
 	case decodeUse:
-		return isMisread(t, false, "UnmarshalJSON", "UnmarshalText")
+		return isMisread(t, forUnmarshal, "UnmarshalJSON", "UnmarshalText")
 	case encodeUse:
-		return !keepsName(t) && (isMisread(t, true, "MarshalJSON", "MarshalText") || missesIsZero(t))
+		return !keepsName(t) && (isMisread(t, forMarshal, "MarshalJSON", "MarshalText") || missesIsZero(t))
 	}
 	// An assertion to an interface depends on the type if t has all its methods.
-	return !slices.ContainsFunc(strings.Fields(string(u)), func(name string) bool {
-		return !slices.ContainsFunc(slices.Collect(types.NewMethodSet(t).Methods()), func(m *types.Selection) bool { return m.Obj().Name() == name })
-	})
+	methods := slices.Collect(types.NewMethodSet(t).Methods())
+	for name := range strings.FieldsSeq(string(u)) {
+		if !slices.ContainsFunc(methods, func(m *types.Selection) bool { return m.Obj().Name() == name }) {
+			return false
+		}
+	}
+	return true
 }
 
 // keepsName reports whether the values of type t always have their tags, also after a variable has
-// stored them. That is so if t declares a method.
+// stored them. That is so if t declares a method with a value receiver.
 func keepsName(t types.Type) bool {
 	n, ok := t.(*types.Named)
 	return ok && slices.ContainsFunc(slices.Collect(n.Methods()), func(m *types.Func) bool { return types.Identical(m.Signature().Recv().Type(), t) })
 }
 
-type suspectKey struct {
+type doubtCacheKey struct {
 	form reflect.Type
 	use  use
 }
 
-// suspect looks for a declared type that the bare value v may have, and for which the use would
+// typeInDoubt looks for a declared type that the bare value v may have, and for which the use would
 // give another result in Go. It returns the name of that type, or "" if there is no doubt.
-func (h *interpreterHost) suspect(v any, u use) (found string) {
+func (h *interpreterHost) typeInDoubt(v any, u use) (typeName string) {
 	if !isBare(v) {
 		return ""
 	}
-	key, known := suspectKey{reflect.TypeOf(v), u}, false
-	h.withTags(func(t *tagTable) { found, known = t.suspects[key] })
+	key := doubtCacheKey{form: reflect.TypeOf(v), use: u}
+	var known bool
+	h.withTags(func(t *tagTable) { typeName, known = t.typesInDoubt[key] })
 	if known {
-		return found
+		return typeName
 	}
-	for name, t := range h.candidates(key.form) {
-		// A type borrows a method if its run-time type has one that the declared type lacks.
-		depends := u.depends(t) || u.borrows(t, key.form, 0)
+	for name, t := range h.typesWithForm(key.form) {
+		depends := u.dependsOnType(t) || u.callsBorrowedMethod(t, key.form, 0)
 		if depends && h.mayLackTag(name, v) {
-			found = name
+			typeName = name
 			break
 		}
 	}
-	h.withTags(func(t *tagTable) { t.suspects[key] = found })
-	return found
+	h.withTags(func(t *tagTable) { t.typesInDoubt[key] = typeName })
+	return typeName
 }
 
-// candidates yields the types of the namespace and of the run whose run-time type is rt, with their
-// names.
-func (h *interpreterHost) candidates(rt reflect.Type) iter.Seq2[string, types.Type] {
-	var tagged map[string][]types.Type
+// typesWithForm yields the types of the namespace and of the run whose run-time type is rt, with
+// their names.
+func (h *interpreterHost) typesWithForm(rt reflect.Type) iter.Seq2[string, types.Type] {
+	var unitTypes map[string][]types.Type
 	var entered map[string]bool
-	h.withTags(func(t *tagTable) { tagged, entered = t.tagged, maps.Clone(t.entered[rt]) })
+	h.withTags(func(t *tagTable) { unitTypes, entered = t.unitTypes, maps.Clone(t.entered[rt]) })
 	return func(yield func(string, types.Type) bool) {
 		for _, t := range typesOfForm(h.declared.Load().Scope(), rt, 0) {
 			if !yield(goName(t), t) {
 				return
 			}
 		}
-		for _, name := range slices.Sorted(maps.Keys(tagged)) {
-			for _, t := range tagged[name] {
+		for _, name := range slices.Sorted(maps.Keys(unitTypes)) {
+			for _, t := range unitTypes[name] {
 				if (entered[name] || hasForm(t, rt, 0)) && !yield(name, t) {
 					return
 				}
@@ -455,7 +468,8 @@ func typesOfForm(scope *types.Scope, rt reflect.Type, depth int) (list []types.T
 	return list
 }
 
-// hasForm reports whether yaegi can use the run-time type rt for t.
+// hasForm reports whether yaegi can use the run-time type rt for t. depth is 0 for the outermost
+// type.
 func hasForm(t types.Type, rt reflect.Type, depth int) bool {
 	n, isNamed := types.Unalias(t).(*types.Named)
 	_, isParameter := t.(*types.TypeParam)
@@ -488,6 +502,7 @@ func hasForm(t types.Type, rt reflect.Type, depth int) bool {
 	return rt.Kind() == reflect.Func
 }
 
+// hasFields is hasForm for the fields of a struct.
 func hasFields(s *types.Struct, rt reflect.Type, depth int) bool {
 	if s.NumFields() != rt.NumField() {
 		return false

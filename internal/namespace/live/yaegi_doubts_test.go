@@ -207,11 +207,11 @@ func TestKeysBeyondTheLimitAreRefused(t *testing.T) {
 	h := newInterpreterHost(LoadOptions{})
 	h.table.beginRun()
 	for key := range maxRecordedKeys {
-		if h.meetsTwin(key, "int") {
+		if h.recordKeyUse(key, "int") {
 			t.Fatalf("the key %d has a twin", key)
 		}
 	}
-	if h.meetsTwin(0, "int") || !h.meetsTwin(0, "main.C") || !h.meetsTwin(maxRecordedKeys, "int") {
+	if h.recordKeyUse(0, "int") || !h.recordKeyUse(0, "main.C") || !h.recordKeyUse(maxRecordedKeys, "int") {
 		t.Error("got wrong doubts with a full list of keys")
 	}
 }

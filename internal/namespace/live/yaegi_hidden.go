@@ -14,23 +14,26 @@ import (
 // such as package fmt or json, sees only yaegi's run-time type, which can lack methods of the
 // declared type or have others. The file also refuses a run that would store a value without the
 // name of its type, if only this run knows that name.
+//
+// As in yaegi_doubts.go, pos is the position in the cell, and operation names the operation in the
+// refusal.
 
 // refuseHidden refuses a result for which compiled code may see other methods or fields than the
 // named type has.
-func (h *interpreterHost) refuseHidden(at, result, name string) {
-	h.refuseResult(at, result, "does not show the methods and fields of the type "+name+" as Go does")
+func (h *interpreterHost) refuseHidden(pos, operation, name string) {
+	h.refuseResult(pos, operation, "does not show the methods and fields of the type "+name+" as Go does")
 }
 
 // eachBox calls visit for the boxes in a value.
 func eachBox(v any, followsPointers bool, visit func(box)) {
-	o := &boxOpener{followsNested: followsPointers}
-	o.replace = func(b box, depth int) any {
+	opener := &boxOpener{followsNestedPointers: followsPointers}
+	opener.replace = func(b box, depth int) any {
 		if b.value != nil {
 			visit(b)
 		}
-		return o.opened(b.value, depth+1)
+		return opener.withoutBoxes(b.value, depth+1)
 	}
-	o.opened(v, 0)
+	opener.withoutBoxes(v, 0)
 }
 
 // anyTypeOf is typeOf that also finds the types that only the code of the run knows, such as local
@@ -40,7 +43,7 @@ func (h *interpreterHost) anyTypeOf(b box) types.Type {
 		return t
 	}
 	var list []types.Type // local types can share a name
-	h.withTags(func(t *tagTable) { list = t.tagged[b.tag.name] })
+	h.withTags(func(t *tagTable) { list = t.unitTypes[b.tag.name] })
 	i := slices.IndexFunc(list, func(t types.Type) bool { return len(list) == 1 || hasForm(t, reflect.TypeOf(b.value), 0) })
 	if i < 0 {
 		return nil
@@ -49,46 +52,50 @@ func (h *interpreterHost) anyTypeOf(b box) types.Type {
 }
 
 // doubtBoxes examines the values with types in an operand of package fmt or json. It covers the
-// cases that remain after printed, encoded and decoded have opened the boxes, such as types that a
-// function declares.
-func (h *interpreterHost) doubtBoxes(v any, at, result string, u use) {
+// cases that remain after fmtOperand, marshalOperand and unmarshalTarget have opened the boxes,
+// such as types that a function declares.
+func (h *interpreterHost) doubtBoxes(v any, pos, operation string, u use) {
 	isJSON := u == encodeUse || u == decodeUse
-	eachBox(v, isJSON, func(b box) {
-		t, isLocal := h.anyTypeOf(b), h.typeOf(b) == nil
-		if t == nil || isHollow(b.value) {
+	followsPointers := isJSON // package fmt prints a nested pointer as an address
+	eachBox(v, followsPointers, func(b box) {
+		t := h.anyTypeOf(b)
+		isLocal := h.typeOf(b) == nil
+		if t == nil || isNilOrEmpty(b.value) {
 			return
 		}
 		_, isBasic := t.Underlying().(*types.Basic)
 		// For fmt, withoutBorrowedText converts a basic value to a predeclared type.
 		isConverted := isBasic && !isJSON
-		borrows := !isConverted && u.borrows(t, reflect.TypeOf(b.value), 0)
+		borrows := !isConverted && u.callsBorrowedMethod(t, reflect.TypeOf(b.value), 0)
 		missesMethod := u == encodeUse && missesIsZero(t)
 		callsMethod := !isJSON && printsUnexported(t, reflect.ValueOf(b.value), false, 0)
-		if borrows || missesMethod || callsMethod || (isLocal && u.depends(t)) {
-			h.refuseHidden(at, result, h.nameOf(b))
+		if borrows || missesMethod || callsMethod || (isLocal && u.dependsOnType(t)) {
+			h.refuseHidden(pos, operation, h.nameOf(b))
 		}
 	})
 }
 
 // doubtTemplate examines the data of a template, which finds no methods of the namespace's types.
-// It fails for most of them, but prints a plain value instead of calling String or Error, and takes
-// a method of a map for a missing key.
-func (h *interpreterHost) doubtTemplate(v any, at string) {
-	const result = "the text of the template"
-	h.doubtBare(v, at, result, printUse)
+// Mostly the template then fails, which needs no refusal. But it silently prints a plain value
+// instead of calling String or Error, and takes the method of a map for a missing key.
+func (h *interpreterHost) doubtTemplate(v any, pos string) {
+	const operation = "the text of the template"
+	h.doubtBare(v, pos, operation, printUse)
 	isMissed := func(t types.Type) bool {
 		_, isMap := t.Underlying().(*types.Map)
 		return hasFormatMethod(t) || (isMap && types.NewMethodSet(t).Len() > 0)
 	}
-	eachBox(v, true, func(b box) {
+	const followsPointers = true
+	eachBox(v, followsPointers, func(b box) {
 		t := h.anyTypeOf(b)
 		unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() && !s.Field(i).Embedded() }
-		if t != nil && (someType(t, unexported, isMissed) || printUse.borrows(t, reflect.TypeOf(b.value), 0)) {
-			h.refuseHidden(at, result, h.nameOf(b))
+		if t != nil && (containsType(t, unexported, isMissed) || printUse.callsBorrowedMethod(t, reflect.TypeOf(b.value), 0)) {
+			h.refuseHidden(pos, operation, h.nameOf(b))
 		}
 	})
 }
 
+// printedMethods has the interfaces whose methods package fmt calls.
 var printedMethods = []reflect.Type{reflect.TypeFor[error](), reflect.TypeFor[fmt.Stringer](), reflect.TypeFor[fmt.Formatter]()}
 
 // calledMethods has the interfaces whose only method compiled code calls for a use.
@@ -99,31 +106,31 @@ var calledMethods = map[use][]reflect.Type{
 	decodeUse:     {reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()},
 }
 
-// borrows reports whether the use would call a method that the run-time type rt has, and the
-// declared type t lacks. For example, yaegi uses the run-time type time.Duration for "type D
-// time.Duration", so package fmt would print a D with Duration.String.
-func (u use) borrows(t types.Type, rt reflect.Type, depth int) bool {
+// callsBorrowedMethod reports whether the use would call a method that the run-time type rt has,
+// and the declared type t lacks. For example, yaegi uses the run-time type time.Duration for "type
+// D time.Duration", so package fmt would print a D with Duration.String.
+func (u use) callsBorrowedMethod(t types.Type, rt reflect.Type, depth int) bool {
 	n, isNamed := types.Unalias(t).(*types.Named)
 	switch {
 	case depth == maxFormDepth || types.IsInterface(t):
 		return false
-	case isNamed && n.Obj().Pkg().Path() != "main":
+	case isNamed && n.Obj().Pkg().Path() != "main": // a compiled type has its own methods
 		return false
 	case slices.ContainsFunc(calledMethods[u], func(iface reflect.Type) bool { return hasMethod(t, iface.Method(0).Name) }):
-		return false
-	case rt.PkgPath() != "":
+		return false // t has such a method in Go too
+	case rt.PkgPath() != "": // yaegi uses a compiled type for t
 		return slices.ContainsFunc(calledMethods[u], reflect.PointerTo(rt).Implements)
 	case !hasForm(t, rt, maxFormDepth-1): // compares only the outermost level
 		return false
 	}
 	switch parts := t.Underlying().(type) {
 	case *types.Map:
-		return u.borrows(parts.Key(), rt.Key(), depth+1) || u.borrows(parts.Elem(), rt.Elem(), depth+1)
+		return u.callsBorrowedMethod(parts.Key(), rt.Key(), depth+1) || u.callsBorrowedMethod(parts.Elem(), rt.Elem(), depth+1)
 	case interface{ Elem() types.Type }:
-		return u.borrows(parts.Elem(), rt.Elem(), depth+1)
+		return u.callsBorrowedMethod(parts.Elem(), rt.Elem(), depth+1)
 	case *types.Struct:
 		for i := range parts.NumFields() {
-			if u.borrows(parts.Field(i).Type(), rt.Field(i).Type, depth+1) {
+			if u.callsBorrowedMethod(parts.Field(i).Type(), rt.Field(i).Type, depth+1) {
 				return true
 			}
 		}
@@ -138,7 +145,7 @@ func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 	if !v.IsValid() || v.Type().PkgPath() == "" {
 		return nil, false
 	}
-	if t := h.anyTypeOf(b); t == nil || !printUse.borrows(t, v.Type(), 0) {
+	if t := h.anyTypeOf(b); t == nil || !printUse.callsBorrowedMethod(t, v.Type(), 0) {
 		return nil, false
 	}
 	switch {
@@ -155,23 +162,23 @@ func (h *interpreterHost) withoutBorrowedText(b box) (_ any, ok bool) {
 // doubtAfterRun returns the refusal of a use that the host could not examine while the code ran, or
 // nil.
 func (h *interpreterHost) doubtAfterRun() error {
-	var places []string
-	var entered map[reflect.Type]map[string]bool
+	var positions []string
+	var entered map[reflect.Type]map[string]bool // names of the types that were put into interfaces
 	var forms []reflect.Type
 	h.withTags(func(t *tagTable) {
-		places, entered = t.unseenKeys, maps.Clone(t.entered)
+		positions, entered = t.unseenKeyPositions, maps.Clone(t.entered)
 		forms = slices.Collect(maps.Keys(t.existing.forms))
 	})
 	forms = slices.AppendSeq(forms, maps.Keys(entered))
-	// The host has not seen the map keys at these places, so any comparable form in an interface
-	// counts.
-	for _, at := range places {
+	// The host could not examine the map keys at these positions, so any comparable form in an
+	// interface counts.
+	for _, pos := range positions {
 		for _, rt := range forms {
 			if !rt.Comparable() {
 				continue
 			}
-			if name := h.suspect(reflect.Zero(rt).Interface(), anyUse); name != "" {
-				return h.doubtRefusal(at, "the use of a map key", whyUnknown(name))
+			if name := h.typeInDoubt(reflect.Zero(rt).Interface(), anyUse); name != "" {
+				return h.doubtRefusal(pos, "the use of a map key", whyUnknown(name))
 			}
 		}
 	}
@@ -210,7 +217,7 @@ func (h *interpreterHost) storedWithoutName(forms map[reflect.Type]map[string]bo
 		}
 	}}
 	for _, v := range h.variables() {
-		s.search(v, false)
+		s.searchValue(v)
 	}
 	if s.count <= maxSearchedValues {
 		return lost

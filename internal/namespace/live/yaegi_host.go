@@ -18,6 +18,10 @@ import (
 	ns "farm/internal/namespace"
 )
 
+// This file has the host for yaegi. allPackages lists all its helpers. Then come the conversion of
+// yaegi's panics and errors to those of Go, and, from beginRun on, the tracking of a run's
+// goroutines and of its end.
+
 // goroutineGrace is the time that goroutines of a cell have to end after the cell has
 // returned. process.AfterGrace extends it for goroutines that run or are ready to run.
 const goroutineGrace = 100 * time.Millisecond
@@ -29,16 +33,16 @@ type interpreterHost struct {
 	hostPackages
 	closeOutput func() // stops the output
 
-	mu        sync.Mutex
-	bodyEnded bool // the last statement of the cell was executed
-	bodyLeft  bool // control has left the cell, by a return or a panic
-	exit      *int // the exit code, if the code called os.Exit or the like
-	blocked   int  // goroutines that called an exit function and now wait forever
-	running   int  // goroutines that the code started
+	mu         sync.Mutex
+	bodyEnded  bool // the last statement of the cell was executed
+	bodyLeft   bool // control has left the cell, by a return or a panic
+	exitStatus *int // the exit code, if the code called os.Exit or the like
+	blocked    int  // goroutines that called an exit function and now wait forever
+	running    int  // goroutines that the code started
 	// Channels of the current run: stopping closes when the stop begins, stopped when the
 	// interpreter has stopped.
 	stopping, stopped chan struct{}
-	idle              chan struct{} // gets a signal when a goroutine or the cell ends
+	stateChanged      chan struct{} // gets a signal when a goroutine or the cell ends
 	panicked          []any         // panic values of goroutines
 	cancelRun         func()        // cancels the run
 
@@ -53,7 +57,7 @@ type interpreterHost struct {
 }
 
 func newInterpreterHost(opt LoadOptions) *interpreterHost {
-	h := &interpreterHost{closeOutput: func() {}, idle: make(chan struct{}, 1)}
+	h := &interpreterHost{closeOutput: func() {}, stateChanged: make(chan struct{}, 1)}
 	h.table.tags, h.table.instances = map[string]*tag{}, map[string]string{}
 	h.hostPackages.init(opt, h.exitNow, func() int { return h.goroutinesLeft() + 1 })
 	return h
@@ -101,7 +105,7 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"Clear":   func(v any) { reflect.ValueOf(v).Clear() },
 
 		// Comparisons, deferred calls, and the operands of the packages fmt and json.
-		"Equal":          h.equal,
+		"Equal":          h.equalInterfaces,
 		"Operands":       h.operands,
 		"RefuseNil":      h.refuseNil,
 		"HoldNil":        holdNil,
@@ -109,14 +113,14 @@ func (h *interpreterHost) allPackages() map[string]map[string]any {
 		"CheckRecovered": h.checkRecovered,
 		"ExpectDeferred": func() { h.waitingDeferred.Add(1) },
 		"RanDeferred":    func() { h.waitingDeferred.Add(-1) },
-		"Printed":        h.printed,
-		"Encoded":        h.encoded,
-		"Decoded":        h.decoded,
-		"Opened":         opened,
+		"Printed":        h.fmtOperand,
+		"Encoded":        h.marshalOperand,
+		"Decoded":        h.unmarshalTarget,
+		"Opened":         withBoxesOpened,
 		"OperandsFor":    h.operandsFor,
 		"OperandFor":     h.operandFor,
-		"Unspaced":       unspaced,
-		"SameBoxes":      h.sameBoxes,
+		"Unspaced":       textIfWrappedString,
+		"SameBoxes":      h.equalEmptyInterfaces,
 		// NilPanic is the value of panic(nil), and PanicNil panics for a nil pointer.
 		"NilPanic": func() error { return new(runtime.PanicNilError) },
 		"PanicNil": func() { panic(errNilPointer) },
@@ -137,12 +141,12 @@ func (runtimeError) RuntimeError() {}
 
 const errNilPointer = runtimeError("invalid memory address or nil pointer dereference")
 
-const conversion = "interface conversion: "
+const conversionPrefix = "interface conversion: "
 
 // conversionError is the run-time error of a failed type assertion.
 type conversionError string
 
-func (e conversionError) Error() string { return conversion + string(e) }
+func (e conversionError) Error() string { return conversionPrefix + string(e) }
 
 // RuntimeError implements runtime.Error.
 func (conversionError) RuntimeError() {}
@@ -166,7 +170,7 @@ func goPanicValue(v any) any {
 		}
 	case error:
 		// The error text of a failed assertion begins with its position.
-		if _, text, ok := strings.Cut(x.Error(), ": "+conversion); ok && strings.HasSuffix(fmt.Sprintf("%T", v), "interp.cfgError") {
+		if _, text, ok := strings.Cut(x.Error(), ": "+conversionPrefix); ok && strings.HasSuffix(fmt.Sprintf("%T", v), "interp.cfgError") {
 			return conversionError(text)
 		}
 	}
@@ -179,7 +183,7 @@ func runtimeErrorFor(text string) any {
 	if !isPanicOfReflect(text) {
 		return text
 	}
-	for _, t := range []struct{ has, is string }{
+	for _, t := range []struct{ ofReflect, ofGo string }{
 		{"slice index out of bounds", "slice bounds out of range"},
 		{"string slice index out of bounds", "slice bounds out of range"},
 		{"index out of range", "index out of range"},
@@ -194,8 +198,8 @@ func runtimeErrorFor(text string) any {
 		{"call of nil function", string(errNilPointer)},
 		{"MakeSlice: len > cap", "makeslice: cap out of range"},
 	} {
-		if strings.Contains(text, t.has) {
-			return runtimeError(t.is)
+		if strings.Contains(text, t.ofReflect) {
+			return runtimeError(t.ofGo)
 		}
 	}
 	return text
@@ -226,11 +230,10 @@ func wrappedErrors(err any) (out []any) {
 // Is that accepts it.
 func sameError(err any, target error) bool {
 	// An error of a declared type is in a wrapper, whose label has the name of the type and the
-	// whole value. Yaegi itself keeps only one field of a struct there, which the label has as its
-	// part.
+	// whole value. Yaegi itself keeps only one field of a struct there.
 	first, isLabelled := labelOf(err)
 	if second, ok := labelOf(target); isLabelled && ok {
-		return first.name == second.name && reflect.ValueOf(first.whole).Comparable() && first.whole == second.whole
+		return first.name == second.name && reflect.ValueOf(first.value).Comparable() && first.value == second.value
 	}
 	err = unwrapValue(err)
 	if want := unwrapError(target); reflect.TypeOf(want).Comparable() && reflect.TypeOf(err).Comparable() && err == want {
@@ -244,7 +247,7 @@ func sameError(err any, target error) bool {
 // code.
 func unwrapValue(x any) any {
 	if l, ok := labelOf(x); ok {
-		return l.part
+		return l.yaegiValue
 	}
 	v := reflect.ValueOf(x)
 	if v.Kind() == reflect.Pointer {
@@ -268,12 +271,13 @@ func (h *interpreterHost) beginRun(t *ns.TaskInfo, s *submissions, cancelRun fun
 	defer h.mu.Unlock()
 	h.bodyEnded, h.bodyLeft = false, false
 	h.running, h.blocked = 0, 0
-	h.exit, h.panicked, h.refused = nil, nil, nil
+	h.exitStatus, h.panicked, h.refused = nil, nil, nil
 	h.cancelRun = cancelRun
 	h.waitingDeferred.Store(0)
 	h.table.beginRun()
 }
 
+// endBody records that the cell has executed its last statement.
 func (h *interpreterHost) endBody() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -284,9 +288,9 @@ func (h *interpreterHost) endBody() {
 func (h *interpreterHost) endProgram() {
 	h.mu.Lock()
 	h.bodyEnded = true
-	more := h.running > 0 && len(h.panicked) == 0
+	mustStopGoroutines := h.running > 0 && len(h.panicked) == 0
 	h.mu.Unlock()
-	if more {
+	if mustStopGoroutines {
 		h.exitNow(0)
 	}
 }
@@ -297,11 +301,11 @@ func (h *interpreterHost) endProgram() {
 func (h *interpreterHost) stopWith(ctx context.Context) (afterRun func()) {
 	stopping, stopped := h.stopping, h.stopped
 	stop := sync.OnceFunc(func() { close(stopping) })
-	forget := context.AfterFunc(ctx, stop)
+	unregister := context.AfterFunc(ctx, stop)
 	return func() {
-		forget()
-		// A context closes its channel before it calls its functions, so forget can prevent a call
-		// that is due.
+		unregister()
+		// A context closes its channel before it calls its functions, so unregister can prevent a
+		// call of stop that is due.
 		if ctx.Err() != nil {
 			stop()
 			close(stopped)
@@ -318,9 +322,9 @@ func (h *interpreterHost) stopWith(ctx context.Context) (afterRun func()) {
 // case, or -1 for the default case. If the run is stopped, it waits until the interpreter has
 // stopped and returns -1.
 func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
-	const each = 3
-	cases := make([]reflect.SelectCase, 0, len(operands)/each+1)
-	for i := 0; i < len(operands); i += each {
+	const operandsPerCase = 3
+	cases := make([]reflect.SelectCase, 0, len(operands)/operandsPerCase+1)
+	for i := 0; i < len(operands); i += operandsPerCase {
 		c := reflect.SelectCase{Dir: reflect.SelectRecv}
 		if ch := reflect.ValueOf(operands[i]); ch.IsValid() {
 			c.Chan = ch
@@ -347,8 +351,8 @@ func (h *interpreterHost) selectCase(blocks bool, operands ...any) int {
 		return -1
 	}
 	if cases[i].Dir == reflect.SelectRecv {
-		reflect.ValueOf(operands[i*each+1]).Elem().Set(v)
-		reflect.ValueOf(operands[i*each+2]).Elem().SetBool(ok)
+		reflect.ValueOf(operands[i*operandsPerCase+1]).Elem().Set(v)
+		reflect.ValueOf(operands[i*operandsPerCase+2]).Elem().SetBool(ok)
 	}
 	return i
 }
@@ -365,8 +369,8 @@ func (h *interpreterHost) leaveBody() {
 // functions, so the engine instance must not be used again.
 func (h *interpreterHost) exitNow(code int) {
 	h.mu.Lock()
-	if h.exit == nil {
-		h.exit = &code
+	if h.exitStatus == nil {
+		h.exitStatus = &code
 		h.closeOutput()
 		h.cancelRun()
 	}
@@ -388,7 +392,8 @@ func (h *interpreterHost) goFunc(f func()) {
 	}()
 }
 
-// goroutineEnded must be deferred in each goroutine.
+// goroutineEnded must be deferred in each goroutine. It records the goroutine's panic, if any,
+// which cancels the run.
 func (h *interpreterHost) goroutineEnded() {
 	r := recover()
 	h.recordUncaught(r)
@@ -405,7 +410,7 @@ func (h *interpreterHost) goroutineEnded() {
 // wake wakes the function that waits for goroutines. The caller must hold mu.
 func (h *interpreterHost) wake() {
 	select {
-	case h.idle <- struct{}{}:
+	case h.stateChanged <- struct{}{}:
 	default:
 	}
 }
@@ -431,10 +436,10 @@ func (h *interpreterHost) goroutinesLeft() int {
 func (h *interpreterHost) exitCode() (code int, ok bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.exit == nil {
+	if h.exitStatus == nil {
 		return 0, false
 	}
-	return *h.exit, true
+	return *h.exitStatus, true
 }
 
 // checkFinished returns an error if a run that returned did not succeed: a goroutine
@@ -456,37 +461,39 @@ func (h *interpreterHost) checkFinished() error {
 func (h *interpreterHost) waitExit() error {
 	return h.waitGoroutines(func() int {
 		n := h.running - h.blocked
-		if !h.bodyLeft {
+		if !h.bodyLeft { // the main goroutine of the cell is not in h.running
 			n++
 		}
 		return n
 	})
 }
 
-// waitGoroutines waits until count returns 0, at most for goroutineGrace. A panic in a
-// goroutine ends the wait at once.
+// waitGoroutines waits until count returns 0, at most for goroutineGrace. It calls count with mu
+// held. A panic in a goroutine ends the wait at once.
 func (h *interpreterHost) waitGoroutines(count func() int) error {
-	var over chan struct{}
-	for late := false; ; {
+	var graceOver chan struct{}
+	timedOut := false
+	for {
 		h.mu.Lock()
-		n := count()
+		remaining := count()
 		h.mu.Unlock()
 		if err := h.goroutinePanic(); err != nil {
 			return err
 		}
 		switch {
-		case n == 0:
+		case remaining == 0:
 			return nil
-		case late:
-			return &ns.GoroutineError{Count: n}
-		case over == nil:
-			over = make(chan struct{})
-			defer process.AfterGrace(goroutineGrace, func() { close(over) })()
+		case timedOut:
+			return &ns.GoroutineError{Count: remaining}
+		case graceOver == nil: // start the timer only if there is something to wait for
+			graceOver = make(chan struct{})
+			stopTimer := process.AfterGrace(goroutineGrace, func() { close(graceOver) })
+			defer stopTimer()
 		}
 		select {
-		case <-h.idle:
-		case <-over:
-			late = true
+		case <-h.stateChanged:
+		case <-graceOver:
+			timedOut = true
 		}
 	}
 }

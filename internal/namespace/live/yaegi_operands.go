@@ -15,11 +15,14 @@ import (
 // stand-in that calls the interpreted String, MarshalJSON and so on. If no stand-in would give Go's
 // result, it refuses the cell.
 
-// printed returns an operand for package fmt. find is an interpreted function that looks up a
+// textVerbs has the verbs for which package fmt calls a method Error or String.
+const textVerbs = "vsqxX"
+
+// fmtOperand returns an operand for package fmt. find is an interpreted function that looks up a
 // method of a boxed value.
-func (h *interpreterHost) printed(v any, find methodFinder) any {
-	o := &boxOpener{}
-	o.replace = func(b box, depth int) any {
+func (h *interpreterHost) fmtOperand(v any, find methodFinder) any {
+	opener := &boxOpener{}
+	opener.replace = func(b box, depth int) any {
 		t := h.typeOf(b)
 		if t == nil && b.tag != nil && b.tag.hasText {
 			h.refuse("formatting a value of type "+b.tag.name+" in an interface", "the engine yaegi hides its methods: declare the type at top level")
@@ -35,9 +38,9 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 			return basic
 		}
 		if t == nil || printsAsItIs(b, t) {
-			return o.opened(b.value, depth)
+			return opener.withoutBoxes(b.value, depth)
 		}
-		p := printedBox{host: h, box: b, typ: t, find: find, plain: o.opened(b.value, depth)}
+		p := printedBox{host: h, box: b, typ: t, find: find, plain: opener.withoutBoxes(b.value, depth)}
 		kind := reflect.ValueOf(b.value).Kind()
 		switch {
 		case kind == reflect.String && depth == 0 && !hasMethod(t, "Format"): // fmt.Print adds no spaces around strings
@@ -47,7 +50,7 @@ func (h *interpreterHost) printed(v any, find methodFinder) any {
 		}
 		return p
 	}
-	return o.opened(v, 0)
+	return opener.withoutBoxes(v, 0)
 }
 
 // printsAsItIs reports whether package fmt calls no method of a boxed value, and prints no name of
@@ -57,26 +60,27 @@ func printsAsItIs(b box, t types.Type) bool {
 		_, isBasic := t.Underlying().(*types.Basic)
 		return isBasic
 	}
-	return b.tag != nil && !b.tag.donor.IsValid() // the method belongs to an embedded standard type
+	return b.tag != nil && !b.tag.sampleBox.IsValid() // the method belongs to an embedded standard type
 }
 
-// opened returns a value without boxes, for a package that calls no methods.
-func opened(v any, _ methodFinder) any {
-	o := &boxOpener{followsNested: true}
-	o.replace = func(b box, depth int) any { return o.opened(b.value, depth+1) }
-	return o.opened(v, 0)
+// withBoxesOpened returns a value without boxes, for a package that calls no methods. It ignores
+// the methodFinder, which lowered code passes to all these functions.
+func withBoxesOpened(v any, _ methodFinder) any {
+	opener := &boxOpener{followsNestedPointers: true}
+	opener.replace = func(b box, depth int) any { return opener.withoutBoxes(b.value, depth+1) }
+	return opener.withoutBoxes(v, 0)
 }
 
-// operands returns the list that a formatting function without a format gets with "...".
+// operands applies fmtOperand to the list in a call such as fmt.Println(list...).
 func (h *interpreterHost) operands(list []any, find methodFinder) []any {
 	opened := make([]any, len(list))
 	for i, v := range list {
-		opened[i] = unspaced(h.printed(v, find))
+		opened[i] = textIfWrappedString(h.fmtOperand(v, find))
 	}
 	return opened
 }
 
-// operandsFor returns the list that follows a format.
+// operandsFor applies operandFor to the list in a call such as fmt.Printf(format, list...).
 func (h *interpreterHost) operandsFor(format string, list []any, find methodFinder) []any {
 	opened := make([]any, len(list))
 	for i, v := range list {
@@ -85,11 +89,11 @@ func (h *interpreterHost) operandsFor(format string, list []any, find methodFind
 	return opened
 }
 
-// operandFor returns operand i of a format. Package fmt handles %T and %p without asking the
-// operand.
+// operandFor is fmtOperand for operand i of a format. A stand-in does not help with %T and %p,
+// because package fmt handles these verbs without calling a method.
 func (h *interpreterHost) operandFor(format string, i int, v any, find methodFinder) any {
 	if _, isBoxed := openBox(v); !isBoxed && !isWrapped(v) {
-		return h.printed(v, find)
+		return h.fmtOperand(v, find)
 	}
 	switch verbs := verbsFor(format, i); {
 	case strings.Contains(verbs, "T"):
@@ -97,9 +101,10 @@ func (h *interpreterHost) operandFor(format string, i int, v any, find methodFin
 	case verbs == "p":
 		return untagged(v)
 	}
-	return h.printed(v, find)
+	return h.fmtOperand(v, find)
 }
 
+// formatVerb matches a verb of a format. Its groups are the flags and the letter.
 var formatVerb = regexp.MustCompile(`%([-+# 0-9.*\[\]]*)(.)`)
 
 // verbsFor returns the letters of the verbs that print operand i of a format.
@@ -119,18 +124,20 @@ var operandChoice = regexp.MustCompile(`\[\d+\]|\*`)
 // flaggedVerbsFor returns the verbs that print operand i of a format, or else the default verb.
 func flaggedVerbsFor(format string, i int) (verbs []flaggedVerb) {
 	next := 0 // index of the operand that the next verb or * takes
-	for _, m := range formatVerb.FindAllStringSubmatch(format, -1) {
-		for _, choice := range operandChoice.FindAllString(m[1], -1) {
-			next++
+	for _, match := range formatVerb.FindAllStringSubmatch(format, -1) {
+		flags, char := match[1], match[2]
+		for _, choice := range operandChoice.FindAllString(flags, -1) {
 			if number, err := strconv.Atoi(strings.Trim(choice, "[]")); err == nil {
-				next = number - 1
+				next = number - 1 // [n] counts from 1
+			} else {
+				next++ // * takes an operand
 			}
 		}
-		if m[2] == "%" {
+		if char == "%" {
 			continue
 		}
 		if next == i {
-			verbs = append(verbs, flaggedVerb{flags: m[1], char: m[2]})
+			verbs = append(verbs, flaggedVerb{flags: flags, char: char})
 		}
 		next++
 	}
@@ -156,6 +163,7 @@ type printedBox struct {
 // Format implements fmt.Formatter.
 func (p printedBox) Format(state fmt.State, verb rune) {
 	if v := reflect.ValueOf(p.box.value); v.Kind() == reflect.Pointer && v.IsNil() {
+		// Package fmt prints <nil> if the method of a nil pointer panics.
 		defer func() {
 			if recover() != nil {
 				fmt.Fprint(state, "<nil>")
@@ -175,24 +183,25 @@ func (p printedBox) Format(state fmt.State, verb rune) {
 		fmt.Fprint(state, text())
 		return
 	}
-	if strings.ContainsRune("vsqxX", verb) {
+	if strings.ContainsRune(textVerbs, verb) {
 		for _, name := range []string{"Error", "String"} {
 			if text, ok := methodOf[func() string](p.box, p.typ, name, p.find); ok {
 				fmt.Fprintf(state, format, text())
 				return
 			}
 		}
-		p.refuseHidden(verb == 'v' && state.Flag('+'))
+		withFieldNames := verb == 'v' && state.Flag('+')
+		p.refuseHidden(withFieldNames)
 	}
 	fmt.Fprintf(state, format, p.plain)
 }
 
 // refuseHidden refuses a value whose parts package fmt would print wrongly.
 func (p printedBox) refuseHidden(withNames bool) {
-	if isHollow(p.box.value) {
+	if isNilOrEmpty(p.box.value) {
 		return
 	}
-	if somePrinted(p.typ, hasFormatMethod) {
+	if containsPrintedType(p.typ, hasFormatMethod) {
 		p.host.refuseBox("formatting", p.typ, "hides the methods of nested values: format the parts")
 	}
 	if withNames && hasRenamedField(p.typ) {
@@ -200,24 +209,24 @@ func (p printedBox) refuseHidden(withNames bool) {
 	}
 }
 
-// somePrinted is someType for the exported fields, the elements and the map keys, whose methods
-// package fmt calls.
-func somePrinted(t types.Type, test func(types.Type) bool) bool {
+// containsPrintedType is containsType for the exported fields, the elements and the map keys, whose
+// methods package fmt calls.
+func containsPrintedType(t types.Type, test func(types.Type) bool) bool {
 	unexported := func(s *types.Struct, i int) bool { return !s.Field(i).Exported() }
-	return someType(t, unexported, func(part types.Type) bool {
+	return containsType(t, unexported, func(part types.Type) bool {
 		m, isMap := part.Underlying().(*types.Map)
-		return test(part) || (isMap && someType(m.Key(), unexported, test))
+		return test(part) || (isMap && containsType(m.Key(), unexported, test))
 	})
 }
 
 // hasRenamedField reports whether t contains an unexported field, to which yaegi gives another
 // name.
 func hasRenamedField(t types.Type) bool {
-	return somePrinted(t, func(part types.Type) bool { return someField(part, isUnexported) })
+	return containsPrintedType(t, func(part types.Type) bool { return hasField(part, isUnexported) })
 }
 
-// isHollow reports whether v is a nil pointer, or a slice or map without elements.
-func isHollow(v any) bool {
+// isNilOrEmpty reports whether v is a nil pointer, or a slice or map without elements.
+func isNilOrEmpty(v any) bool {
 	rv := reflect.ValueOf(v)
 	hasLength := rv.Kind() == reflect.Slice || rv.Kind() == reflect.Map
 	return isNil(rv) || (hasLength && rv.Len() == 0)
@@ -238,10 +247,10 @@ func (f textMarshaler) MarshalText() ([]byte, error)    { return f() }
 func (f *jsonUnmarshaler) UnmarshalJSON(b []byte) error { return (*f)(b) }
 func (f *textUnmarshaler) UnmarshalText(b []byte) error { return (*f)(b) }
 
-// encoded returns a value for package json to encode.
-func (h *interpreterHost) encoded(v any, find methodFinder) any {
-	o := &boxOpener{followsNested: true}
-	o.replace = func(b box, depth int) any {
+// marshalOperand returns a value for package json to encode.
+func (h *interpreterHost) marshalOperand(v any, find methodFinder) any {
+	opener := &boxOpener{followsNestedPointers: true}
+	opener.replace = func(b box, depth int) any {
 		t := h.typeOf(b)
 		if v := reflect.ValueOf(b.value); v.Kind() == reflect.Pointer && v.IsNil() {
 			return b.value
@@ -255,16 +264,16 @@ func (h *interpreterHost) encoded(v any, find methodFinder) any {
 		if hasOnlyUnexportedFields(t) {
 			return struct{}{}
 		}
-		if !isHollow(b.value) {
-			h.refuseMisread(t, true, "MarshalJSON", "MarshalText")
+		if !isNilOrEmpty(b.value) {
+			h.refuseMisread(t, forMarshal, "MarshalJSON", "MarshalText")
 		}
-		return o.opened(b.value, depth+1)
+		return opener.withoutBoxes(b.value, depth+1)
 	}
-	return o.opened(v, 0)
+	return opener.withoutBoxes(v, 0)
 }
 
-// decoded returns a target for package json to fill.
-func (h *interpreterHost) decoded(v any, find methodFinder) any {
+// unmarshalTarget returns a target for package json to fill.
+func (h *interpreterHost) unmarshalTarget(v any, find methodFinder) any {
 	b, boxed := openBox(v)
 	h.untagPointers(b.value)
 	if !boxed || reflect.ValueOf(b.value).Kind() != reflect.Pointer || reflect.ValueOf(b.value).IsNil() {
@@ -277,7 +286,7 @@ func (h *interpreterHost) decoded(v any, find methodFinder) any {
 	if m, ok := methodOf[func([]byte) error](b, t, "UnmarshalText", find); ok {
 		return new(textUnmarshaler(m))
 	}
-	h.refuseMisread(t, false, "UnmarshalJSON", "UnmarshalText")
+	h.refuseMisread(t, forUnmarshal, "UnmarshalJSON", "UnmarshalText")
 	return b.value
 }
 
@@ -287,8 +296,14 @@ func hasOnlyUnexportedFields(t types.Type) bool {
 	if p, ok := t.(*types.Pointer); ok {
 		t = p.Elem()
 	}
-	return t != nil && someField(t, isUnexported) && !someField(t, func(f *types.Var) bool { return f.Exported() || f.Embedded() })
+	return t != nil && hasField(t, isUnexported) && !hasField(t, func(f *types.Var) bool { return f.Exported() || f.Embedded() })
 }
+
+// Values of the parameter encodes in the following functions.
+const (
+	forMarshal   = true
+	forUnmarshal = false
+)
 
 // refuseMisread refuses the cell if package json would miss one of the methods in type t, or see
 // other fields than in Go.
@@ -299,8 +314,7 @@ func (h *interpreterHost) refuseMisread(t types.Type, encodes bool, methods ...s
 }
 
 // isMisread reports whether package json would treat a value of type t differently than in Go.
-// encodes is true for Marshal and false for Unmarshal, and methods lists the methods that it would
-// look for.
+// methods lists the methods that it would look for.
 func isMisread(t types.Type, encodes bool, methods ...string) bool {
 	omitted := func(s *types.Struct, i int) bool { return reflect.StructTag(s.Tag(i)).Get("json") == "-" }
 	misread := func(t types.Type) bool {
@@ -308,7 +322,7 @@ func isMisread(t types.Type, encodes bool, methods ...string) bool {
 		s, isStruct := t.Underlying().(*types.Struct)
 		return hidesMethod || hasTextKeys(t, encodes) || (isStruct && hasMisreadField(s, encodes))
 	}
-	return someType(t, omitted, misread)
+	return containsType(t, omitted, misread)
 }
 
 // hasTextKeys reports whether t is a map whose keys package json converts with a method of the
@@ -339,6 +353,7 @@ func hasMisreadField(s *types.Struct, encodes bool) bool {
 		promotes := s.Field(i).Embedded() && name == "" && (isStruct || isPointer)
 		switch {
 		case name == "-": // json ignores the field in any case
+			continue
 		case promotes && s.NumFields() > 1:
 			return true
 		case !s.Field(i).Exported() && !promotes && (encodes || name != ""):

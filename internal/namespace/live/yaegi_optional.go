@@ -11,27 +11,29 @@ import (
 // This file refuses results for which compiled code misses an optional method of a value, or calls
 // a method that Go would not call. For example, yaegi's wrapper for an error has the method Error,
 // but not the Format of the value inside it.
+//
+// The parameter pos is the position of the operation in the cell.
 
 // doubtMethods examines an operand in which a compiled function looks for the given methods. Only a
 // wrapper with a label, which names the type of its value, can hide them.
-func (h *interpreterHost) doubtMethods(v any, at string, methods ...string) {
-	l, ok := labelOf(v)
+func (h *interpreterHost) doubtMethods(v any, pos string, methods ...string) {
+	label, ok := labelOf(v)
 	if !ok {
 		return
 	}
-	t := h.typeNamed(l.name)
+	t := h.typeNamed(label.name)
 	for _, name := range methods {
 		mayHave := t == nil || hasMethod(t, name) // a local type can embed the method
 		if mayHave && !reflect.ValueOf(v).MethodByName(name).IsValid() {
-			h.refuseResult(at, "the result of the call", "hides the optional method "+name+" of the type "+l.name+" from compiled code")
+			h.refuseResult(pos, "the result of the call", "hides the optional method "+name+" of the type "+label.name+" from compiled code")
 		}
 	}
 }
 
 // doubtPrintedWrapper examines an operand of package fmt, which sees only the methods of the
 // wrapper.
-func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
-	l, ok := labelOf(v)
+func (h *interpreterHost) doubtPrintedWrapper(v any, pos, verb string) {
+	label, ok := labelOf(v)
 	if !ok {
 		return
 	}
@@ -40,11 +42,11 @@ func (h *interpreterHost) doubtPrintedWrapper(v any, at, verb string) {
 	switch char := verb[len(verb)-1:]; {
 	case char == "v" && strings.Contains(verb, "#"):
 		methods = []string{"Format", "GoString"}
-	case !strings.Contains("vsqxXw", char):
+	case !strings.Contains(textVerbs+"w", char):
 		methods = []string{"Format"}
 	}
-	if !callsSameMethod(v, h.typeNamed(l.name), methods...) {
-		h.refuseHidden(at, "the formatted text", l.name)
+	if !callsSameMethod(v, h.typeNamed(label.name), methods...) {
+		h.refuseHidden(pos, "the formatted text", label.name)
 	}
 }
 
@@ -65,32 +67,38 @@ func callsSameMethod(wrapper any, t types.Type, methods ...string) bool {
 
 // doubtVerb examines a number, a string or a bool in an interface. For a wrong verb, package fmt
 // prints a note such as %!d(main.Name=x), which would lack the name of the type.
-func (h *interpreterHost) doubtVerb(v any, at, char string) {
+func (h *interpreterHost) doubtVerb(v any, pos, char string) {
 	b, boxed := openBox(v)
 	if !boxed || char == "v" {
 		return
 	}
 	t := h.anyTypeOf(b)
-	if t == nil || hasMethod(t, "Format") || (hasFormatMethod(t) && strings.Contains("sqxXw", char)) {
+	printsByMethod := hasMethod(t, "Format") || (hasFormatMethod(t) && strings.Contains("sqxXw", char))
+	if t == nil || printsByMethod {
 		return
 	}
 	if _, isBasic := t.Underlying().(*types.Basic); !isBasic {
 		return
 	}
+	// Let package fmt tell whether the verb is wrong for this kind of value.
 	if zero := reflect.Zero(reflect.TypeOf(b.value)); strings.HasPrefix(fmt.Sprintf("%"+char, zero), "%!") {
-		h.refuseHidden(at, "the note about a wrong verb", h.nameOf(b))
+		h.refuseHidden(pos, "the note about a wrong verb", h.nameOf(b))
 	}
 }
 
 // missesIsZero reports whether t contains a field with the option omitzero whose method IsZero
 // belongs to the namespace.
 func missesIsZero(t types.Type) bool {
-	return someType(t, skipsNoField, func(t types.Type) bool {
+	return containsType(t, skipsNoField, func(t types.Type) bool {
 		s, ok := t.Underlying().(*types.Struct)
-		for i := 0; ok && i < s.NumFields(); i++ {
+		if !ok {
+			return false
+		}
+		for i := range s.NumFields() {
 			field := s.Field(i).Type()
 			hasIsZero := hasMethod(field, "IsZero") || hasMethod(types.NewPointer(field), "IsZero")
-			if hasIsZero && strings.Contains(goName(field), "main.") && strings.Contains(reflect.StructTag(s.Tag(i)).Get("json"), ",omitzero") {
+			omitsZero := strings.Contains(reflect.StructTag(s.Tag(i)).Get("json"), ",omitzero")
+			if hasIsZero && omitsZero && strings.Contains(goName(field), "main.") {
 				return true
 			}
 		}
@@ -103,8 +111,8 @@ func skipsNoField(*types.Struct, int) bool { return false }
 // hasUnexportedText reports whether t contains an unexported field of a standard type that has a
 // method for package fmt.
 func hasUnexportedText(t types.Type) bool {
-	return someType(t, skipsNoField, func(t types.Type) bool {
-		return someField(t, func(f *types.Var) bool {
+	return containsType(t, skipsNoField, func(t types.Type) bool {
+		return hasField(t, func(f *types.Var) bool {
 			isStandard := !types.IsInterface(f.Type()) && !strings.Contains(goName(f.Type()), "main.")
 			return !f.Exported() && isStandard && hasFormatMethod(f.Type())
 		})
@@ -115,7 +123,8 @@ func hasUnexportedText(t types.Type) bool {
 const maxPrintedDepth = 100
 
 // printsUnexported reports whether package fmt would call a method of an unexported part of v,
-// which it cannot do in Go. t is the type of v, or nil if it is not known.
+// which it cannot do in Go, but can here because yaegi exports all fields. t is the type of v, or
+// nil if it is not known. isUnexported tells whether v lies inside an unexported field.
 func printsUnexported(t types.Type, v reflect.Value, isUnexported bool, depth int) bool {
 	if !v.IsValid() || !v.CanInterface() || depth == maxPrintedDepth {
 		return false
@@ -165,11 +174,13 @@ func printsUnexportedMember(t types.Type, v reflect.Value, isUnexported bool, de
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			part, hidden := types.Type(nil), isUnexported
+			var fieldType types.Type
+			fieldIsUnexported := isUnexported
 			if fields != nil && i < fields.NumFields() {
-				part, hidden = fields.Field(i).Type(), hidden || !fields.Field(i).Exported()
+				fieldType = fields.Field(i).Type()
+				fieldIsUnexported = isUnexported || !fields.Field(i).Exported()
 			}
-			if printsUnexported(part, v.Field(i), hidden, depth+1) {
+			if printsUnexported(fieldType, v.Field(i), fieldIsUnexported, depth+1) {
 				return true
 			}
 		}

@@ -44,8 +44,8 @@ func (h *interpreterHost) refuse(what, why string) {
 	panic(what)
 }
 
-// refusalOr returns the refusal of the run, or err if there is none. A panic gives the refusal a
-// position that it lacks.
+// refusalOr returns the refusal of the run, or err if there is none. If the refusal has no position
+// and err is a panic, the position comes from the panic's trace.
 func (h *interpreterHost) refusalOr(err error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,8 +63,8 @@ func (h *interpreterHost) refusalOr(err error) error {
 	return h.refused
 }
 
-// checkRecovered refuses the cell if a panic goes on after a deferred function value that calls
-// recover. v is the value of that panic, or nil.
+// checkRecovered follows a deferred function value that calls recover, which has no effect there in
+// yaegi. It refuses the cell if a panic is still going on. v is the value of that panic, or nil.
 func (h *interpreterHost) checkRecovered(v any) {
 	if v != nil {
 		h.refuse("recover in a function value", "the engine yaegi does not stop the panic there: write the function literal in the defer statement")
@@ -78,15 +78,17 @@ func (h *interpreterHost) refuseNil(typ, iface string) {
 		"in Go that value is not nil, but the engine yaegi would make it nil: test for nil before the assignment")
 }
 
-// refuseMissed refuses a failed assertion to an interface of the namespace if a value of compiled
-// code has its methods. The list methods has two texts for each method: its name and its type.
-func (h *interpreterHost) refuseMissed(v any, iface string, methods ...string) {
+// refuseMissedAssertion refuses a failed assertion to an interface of the namespace if a value of
+// compiled code has its methods. The list methods has two texts for each method: its name and its
+// type.
+func (h *interpreterHost) refuseMissedAssertion(v any, iface string, methods ...string) {
 	content, name := h.content(v)
 	if name != "" || content == nil || !isCompiled(content) {
 		return
 	}
 	for pair := range slices.Chunk(methods, 2) {
-		if m := reflect.ValueOf(content).MethodByName(pair[0]); !m.IsValid() || m.Type().String() != pair[1] {
+		methodName, signature := pair[0], pair[1]
+		if m := reflect.ValueOf(content).MethodByName(methodName); !m.IsValid() || m.Type().String() != signature {
 			return
 		}
 	}
@@ -111,9 +113,10 @@ func (h *interpreterHost) recordSkippedDeferred() {
 	}
 }
 
-// equal compares the values of two standard interfaces. A wrapper of yaegi has no type and only a
-// part of a struct, so two wrappers can only be proved to differ.
-func (h *interpreterHost) equal(a, b any) bool {
+// equalInterfaces compares the values of two standard interfaces. A wrapper of yaegi has no type
+// and only a part of a struct, so two wrappers can only be proved to differ. If they may be equal,
+// the cell is refused.
+func (h *interpreterHost) equalInterfaces(a, b any) bool {
 	if !isWrapped(a) || !isWrapped(b) {
 		return a == b
 	}
@@ -126,7 +129,7 @@ func (h *interpreterHost) equal(a, b any) bool {
 
 func isWrapped(v any) bool { return v != nil && codec.IsWrapper(reflect.TypeOf(v)) }
 
-// recovered returns the result of recover.
+// recovered converts the result of yaegi's recover to the value that Go would return.
 func (h *interpreterHost) recovered(v any) any {
 	h.recordPanic(v)
 	return goPanicValue(v)

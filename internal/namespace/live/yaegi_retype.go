@@ -13,9 +13,10 @@ import (
 	"farm/internal/value/codec"
 )
 
-// On yaegi, an empty interface stores most values with the form of their type, but without its
-// name. After a change of the type, no assertion matches these values. farm cannot convert them,
-// because another type can have the same form, so it refuses the cell that changes the type.
+// On yaegi, an empty interface stores most values with the form of their type, which is its
+// structure at run time, but without its name. After a change of the type, no assertion matches
+// these values. farm cannot convert them, because another type can have the same form, so it
+// refuses the cell that changes the type.
 
 // checkOldForms refuses a unit that changes a type of which variables can hold such values.
 func (t *tx) checkOldForms(u *unit) error {
@@ -82,14 +83,15 @@ func (l *Loaded) heldForms(u *unit) (map[string][]reflect.Type, error) {
 		if err != nil {
 			return nil, err
 		}
-		if v.Owner != "" {
+		if v.Owner != "" { // its data is in the item of another variable
 			continue
 		}
 		held, err := codec.HeldTypes(v.Data)
 		if err != nil {
 			return nil, fmt.Errorf("%w: value of %s: %w", ns.ErrCorrupt, owner, err)
 		}
-		for _, name := range slices.DeleteFunc(append([]string{owner}, v.Shares...), isReplaced) {
+		names := append([]string{owner}, v.Shares...) // all variables in this item
+		for _, name := range slices.DeleteFunc(names, isReplaced) {
 			forms[name] = held
 		}
 	}

@@ -15,28 +15,32 @@ import (
 // The run-time types of yaegi have no names. So lowered code puts a tag on a value of the
 // namespace's types that enters an empty interface, and a label into the wrapper for a standard
 // interface. This file makes and reads them.
+//
+// Not all values get a tag. Stored values can lack theirs (yaegi_untagged.go), and a tagged value
+// never equals an untagged one. So a run omits the tags of such types, and yaegi_doubts.go refuses
+// the operations that would need them.
 
 // tagged is a value with the name of its type. Two of them are equal if Go takes the values for
 // equal.
 type tagged struct {
-	tag   *tag
-	value any
-	form  releasedForm
+	tag    *tag
+	value  any
+	boxing legacyBoxing
 }
 
-// releasedForm records whether a worker of an earlier release would hold the value in a box. The
+// legacyBoxing records whether a worker of an earlier release would hold the value in a box. The
 // codec stores that fact, so that such workers can read the value. It must not affect == on a
 // tagged value, so it is no bool: it is -0 without a box and +0 with a box, and the two are equal.
-type releasedForm float64
+type legacyBoxing float64
 
-func formOf(unboxed bool) releasedForm {
+func legacyBoxingOf(unboxed bool) legacyBoxing {
 	if unboxed {
-		return releasedForm(math.Copysign(0, -1))
+		return legacyBoxing(math.Copysign(0, -1))
 	}
 	return 0
 }
 
-func (f releasedForm) isUnboxed() bool { return math.Signbit(float64(f)) }
+func (f legacyBoxing) isUnboxed() bool { return math.Signbit(float64(f)) }
 
 // tag describes a type. A host has one tag for each name.
 type tag struct {
@@ -44,19 +48,22 @@ type tag struct {
 	name string // as %T prints it
 	// A sample box of the type, from which further boxes are copied; invalid if the type has no
 	// methods.
-	donor   reflect.Value
-	hasText bool // whether fmt or json calls one of the methods
+	sampleBox reflect.Value
+	hasText   bool // whether fmt or json calls one of the methods
 }
 
 // Format implements fmt.Formatter, for operands that lowered code has not opened.
 func (t tagged) Format(state fmt.State, verb rune) {
-	fmt.Fprintf(state, fmt.FormatString(state, verb), t.tag.host.printed(t, t.tag.host.finder()))
+	fmt.Fprintf(state, fmt.FormatString(state, verb), t.tag.host.fmtOperand(t, t.tag.host.finder()))
 }
 
 // MarshalJSON implements json.Marshaler, for values that lowered code has not opened.
 func (t tagged) MarshalJSON() ([]byte, error) {
-	return json.Marshal(t.tag.host.encoded(t, t.tag.host.finder()))
+	return json.Marshal(t.tag.host.marshalOperand(t, t.tag.host.finder()))
 }
+
+// allTypes is the key in tagTable.omitted that stands for every type.
+const allTypes = ""
 
 // tagTable holds the tags of a host, and what it knows about values that lack them.
 type tagTable struct {
@@ -68,14 +75,14 @@ type tagTable struct {
 	// These fields belong to one run.
 	types map[string]types.Type // results of typeNamed
 	// By name: the types whose names yaegi would lose in the empty interfaces of the unit.
-	tagged     map[string][]types.Type
-	entered    map[reflect.Type]map[string]bool // names of the types whose values have entered empty interfaces, by form
-	unseenKeys []string                         // places of the map keys that the host cannot examine
-	omitted    map[string]bool                  // types whose values get no tag; "" stands for all
-	removed    map[string]bool                  // types of which a value has lost its tag
-	existing   untaggedValues                   // the values without tags that the variables had when the run began
+	unitTypes          map[string][]types.Type
+	entered            map[reflect.Type]map[string]bool // names of the types whose values have entered empty interfaces, by form
+	unseenKeyPositions []string                         // places of the map keys that the host cannot examine
+	omitted            map[string]bool                  // types whose values get no tag, or allTypes
+	removed            map[string]bool                  // types of which a value has lost its tag
+	existing           untaggedValues                   // the values without tags that the variables had when the run began
 	// For a form and a use: the declared type that puts the result in doubt, or "".
-	suspects map[suspectKey]string
+	typesInDoubt map[doubtCacheKey]string
 	// The map keys without tags that the run has used, each with the name of its type, or "".
 	usedKeys map[any]string
 }
@@ -85,8 +92,8 @@ func (t *tagTable) beginRun() {
 	defer t.mu.Unlock()
 	t.types, t.omitted, t.removed = map[string]types.Type{}, map[string]bool{}, map[string]bool{}
 	t.existing, t.usedKeys = untaggedValues{}, map[any]string{}
-	t.suspects = map[suspectKey]string{}
-	t.entered, t.unseenKeys = map[reflect.Type]map[string]bool{}, nil
+	t.typesInDoubt = map[doubtCacheKey]string{}
+	t.entered, t.unseenKeyPositions = map[reflect.Type]map[string]bool{}, nil
 }
 
 // withTags calls f while it holds the lock of the table.
@@ -106,15 +113,15 @@ func (h *interpreterHost) tagFunctions() map[string]any {
 		"Tag":          h.tagValue,
 		"TagBox":       h.tagBox,
 		"TagContent":   func(v any, _ methodFinder) any { return h.tagContent(v) },
-		"Key":          func(v any, _ methodFinder) any { return h.key(v) },
+		"Key":          func(v any, _ methodFinder) any { return h.mapKey(v) },
 		"Any":          func(v any, _ methodFinder) any { return v },
 		"Untagged":     func(v any, _ methodFinder) any { return untagged(v) },
 		"UntaggedList": untaggedList,
-		"Boxed":        boxed,
-		"Compiled":     compiled,
-		"RefuseMissed": h.refuseMissed,
-		"Label":        label,
-		"Only":         h.only,
+		"Boxed":        inYaegiForm,
+		"Compiled":     forStandardAssertion,
+		"RefuseMissed": h.refuseMissedAssertion,
+		"Label":        addLabel,
+		"Only":         h.assertionOperand,
 		"NameOf":       func(v any) string { _, name := h.content(v); return name },
 		"TypeName":     func(v any, _ methodFinder) any { return h.typeName(v) },
 		"SameType":     func(a, b any) bool { return reflect.TypeOf(untagged(a)) == reflect.TypeOf(b) },
@@ -126,30 +133,31 @@ func (h *interpreterHost) finder() (find methodFinder) {
 	return find
 }
 
-// tagFor returns the tag for a name. It completes a new tag with donor and hasText.
-func (h *interpreterHost) tagFor(name string, donor reflect.Value, hasText bool) (found *tag) {
+// tagFor returns the tag for a name. It creates the tag if there is none, or if the existing one
+// lacks the sample box.
+func (h *interpreterHost) tagFor(name string, sampleBox reflect.Value, hasText bool) (found *tag) {
 	h.withTags(func(t *tagTable) {
-		if t.tags[name] == nil || (donor.IsValid() && !t.tags[name].donor.IsValid()) { // local types can share a name
-			t.tags[name] = &tag{host: h, name: name, donor: donor, hasText: hasText}
+		if t.tags[name] == nil || (sampleBox.IsValid() && !t.tags[name].sampleBox.IsValid()) { // local types can share a name
+			t.tags[name] = &tag{host: h, name: name, sampleBox: sampleBox, hasText: hasText}
 		}
 		found = t.tags[name]
 	})
 	return found
 }
 
-// omits reports whether the values of the named type get no tags in this run. That is so if other
-// values with the form of v have none, because a value with a tag would not equal them.
-func (h *interpreterHost) omits(name string, v any) (yes bool) {
-	h.withTags(func(t *tagTable) { yes = t.omitted[""] || t.omitted[name] || t.existing.forms[reflect.TypeOf(v)] })
+// omitsTag reports whether the values of the named type get no tags in this run. That is so if
+// other values with the form of v have none, because a value with a tag would not equal them.
+func (h *interpreterHost) omitsTag(name string, v any) (yes bool) {
+	h.withTags(func(t *tagTable) { yes = t.omitted[allTypes] || t.omitted[name] || t.existing.forms[reflect.TypeOf(v)] })
 	return yes
 }
 
 // mayLackTag reports whether the untagged value v can have the named type.
-func (h *interpreterHost) mayLackTag(name string, v any) (yes bool) {
-	h.withTags(func(t *tagTable) { yes = t.removed[name] })
+func (h *interpreterHost) mayLackTag(name string, v any) (wasRemoved bool) {
+	h.withTags(func(t *tagTable) { wasRemoved = t.removed[name] })
 	rt := reflect.TypeOf(v)
 	embedsStandard := rt.NumMethod() > 0 && rt.Name() == "" // a standard interface holds it without a wrapper
-	return yes || embedsStandard || h.omits(name, v)
+	return wasRemoved || embedsStandard || h.omitsTag(name, v)
 }
 
 // recordEntered records that a value of the named type enters an empty interface.
@@ -163,35 +171,37 @@ func (h *interpreterHost) recordEntered(v any, name string) {
 			t.entered[rt] = map[string]bool{}
 		}
 		t.entered[rt][name] = true
-		clear(t.suspects)
+		clear(t.typesInDoubt)
 	})
 }
 
-// tagValue returns a value of a type without methods with its tag.
+// tagValue adds the tag to a value of a type without methods, unless the run omits that tag.
 func (h *interpreterHost) tagValue(v any, name string) any {
 	v = untagged(v)
 	h.recordEntered(v, name)
-	if h.omits(name, v) {
+	if h.omitsTag(name, v) {
 		return v
 	}
 	return tagged{tag: h.tagFor(name, reflect.Value{}, false), value: v}
 }
 
-// tagBox returns the content of a box with its tag. unboxed means that a worker of an earlier
-// release would hold the value without a box. If all tags are omitted, compiled code can receive
-// the result, and only a type that declares methods keeps its tag.
+// tagBox replaces the box of a value with methods by a tag. unboxed means that a worker of an
+// earlier release would hold the value without a box. If all tags are omitted, compiled code can
+// receive the result, so only a type that declares methods, or has one for fmt or json, gets its
+// tag.
 func (h *interpreterHost) tagBox(v any, name string, hasText, declaresMethods, unboxed bool) any {
 	b, _ := openBox(v)
 	h.recordEntered(b.value, name)
-	omitted := false
-	h.withTags(func(t *tagTable) { omitted = t.omitted[""] })
-	if omitted && !declaresMethods && !hasText {
+	omitsAll := false
+	h.withTags(func(t *tagTable) { omitsAll = t.omitted[allTypes] })
+	if omitsAll && !declaresMethods && !hasText {
 		return b.value
 	}
-	return tagged{tag: h.tagFor(name, b.outer, hasText), value: b.value, form: formOf(unboxed || !declaresMethods)}
+	return tagged{tag: h.tagFor(name, b.outer, hasText), value: b.value, boxing: legacyBoxingOf(unboxed || !declaresMethods)}
 }
 
-// tagContent returns the content of an interface of the namespace for an empty interface.
+// tagContent converts the content of an interface that the namespace declares, so that it can enter
+// an empty interface. It replaces a box of a known type by a tag.
 func (h *interpreterHost) tagContent(v any) any {
 	b, _ := openBox(v)
 	name := h.nameOf(b)
@@ -217,15 +227,17 @@ func hasTextMethod(t types.Type) bool {
 	return hasFormatMethod(t) || hasMethod(t, "MarshalJSON") || hasMethod(t, "MarshalText")
 }
 
-// key returns a key for a map. It has no tag if the keys in the variables have none.
-func (h *interpreterHost) key(v any) any {
+// mapKey returns v as a key for a map. It removes the tag if the stored keys of that form have
+// none, because the lookup would otherwise miss them.
+func (h *interpreterHost) mapKey(v any) any {
 	t, ok := v.(tagged)
 	if !ok {
 		return v
 	}
 	h.withTags(func(table *tagTable) {
 		if table.existing.keyForms[reflect.TypeOf(t.value)] && !table.existing.keyTags[t.tag] {
-			v, table.removed[t.tag.name] = t.value, true
+			v = t.value
+			table.removed[t.tag.name] = true
 		}
 	})
 	return v
@@ -245,26 +257,26 @@ func untaggedList(list []any) []any {
 	return values
 }
 
-// boxed returns a value in the form that yaegi knows: in a box if it has methods, and without a
-// tag.
-func boxed(v any) any {
+// inYaegiForm returns a value in the form that yaegi knows: in a box if it has methods, and without
+// a tag.
+func inYaegiForm(v any) any {
 	b, _ := openBox(v)
 	switch {
 	case b.tag == nil:
 		return v
-	case b.tag.donor.IsValid():
+	case b.tag.sampleBox.IsValid():
 		return b.asBox().Interface()
 	}
 	return b.value
 }
 
-// compiled is boxed for an assertion to a standard interface, which a value of compiled code passes
-// only without a box.
-func compiled(v any) any {
+// forStandardAssertion is inYaegiForm for an assertion to a standard interface, which a value of
+// compiled code passes only without a box.
+func forStandardAssertion(v any) any {
 	if content := untagged(v); content != nil && isCompiled(content) {
 		return content
 	}
-	return boxed(v)
+	return inYaegiForm(v)
 }
 
 // content returns the value in an interface, and the name of its type if that is a known type of
@@ -272,7 +284,7 @@ func compiled(v any) any {
 func (h *interpreterHost) content(v any) (content any, name string) {
 	b, _ := openBox(v)
 	if l, ok := labelOf(b.value); ok {
-		return l.whole, l.name
+		return l.value, l.name
 	}
 	return b.value, h.nameOf(b)
 }
@@ -324,28 +336,30 @@ func (h *interpreterHost) typeNamed(name string) (found types.Type) {
 // empty struct.
 type otherType struct{ _ bool }
 
-// only prepares the operand of an assertion to the type with the name want. It returns the value in
-// the interface if that can have this type. Otherwise it returns otherType, for which the assertion
-// fails. If from, the name of the interface, is not empty, it panics instead, as a failed assertion
-// does.
-func (h *interpreterHost) only(v any, want, from string) any {
+// assertionOperand prepares the operand of an assertion to the type with the name wantName. It
+// returns the value in the interface if that can have this type. Otherwise it returns otherType,
+// for which the assertion fails. For an assertion without ", ok", ifaceName is the name of the
+// interface, and the function panics instead, as Go does.
+func (h *interpreterHost) assertionOperand(v any, wantName, ifaceName string) any {
 	content, name := h.content(v)
 	_, inBox := openBox(v)
 	switch {
 	case content == nil:
 		name = "nil"
-	case name == want:
+	case name == wantName:
 		return content
-	case name != "":
-	case isWrapped(content):
-		return unwrapValue(content)
-	case inBox && !isCompiled(content), h.mayLackTag(want, content):
-		return content
-	default:
+	case name == "": // the name is unknown, so leave the decision to yaegi if the value may fit
+		if isWrapped(content) {
+			return unwrapValue(content)
+		}
+		if (inBox && !isCompiled(content)) || h.mayLackTag(wantName, content) {
+			return content
+		}
 		name = reflect.TypeOf(content).String()
 	}
-	if from != "" {
-		panic(conversionError(fmt.Sprintf("%s is %s, not %s", from, name, want)))
+	// The value has another type.
+	if ifaceName != "" {
+		panic(conversionError(fmt.Sprintf("%s is %s, not %s", ifaceName, name, wantName)))
 	}
 	return otherType{}
 }

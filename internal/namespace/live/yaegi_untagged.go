@@ -5,9 +5,10 @@ import (
 	"unsafe"
 )
 
-// Variables store a value of a type without methods without its tag. A cell that uses such a
-// variable cannot tell the value from others of the same form, so no value of that form gets a tag.
-// This file finds these forms.
+// A value in an empty interface loses its tag when a variable is stored, unless its type has
+// methods. A later cell sees only its form, the run-time type. A new value with a tag would not
+// equal the stored one, so no value of that form gets a tag in such a run. This file finds these
+// forms.
 
 // untaggedValues describes the values in the empty interfaces of the variables at the beginning of
 // a run.
@@ -22,15 +23,16 @@ type untaggedValues struct {
 // have more, it omits all tags.
 const maxSearchedValues = 20_000
 
-// findUntagged searches the variables of the run.
+// findUntagged records the values without tags in the variables of the run. Lowered code calls it.
 func (h *interpreterHost) findUntagged() {
 	found := untaggedValues{forms: map[reflect.Type]bool{}, keyForms: map[reflect.Type]bool{}, keys: map[any]bool{}, keyTags: map[*tag]bool{}}
 	s := interfaceSearch{visit: func(slot reflect.Value, isKey bool) {
 		t, hasTag := slot.Interface().(tagged)
 		switch {
 		case !hasTag:
-			found.forms[slot.Elem().Type()] = true
-			found.keyForms[slot.Elem().Type()] = found.keyForms[slot.Elem().Type()] || isKey
+			form := slot.Elem().Type()
+			found.forms[form] = true
+			found.keyForms[form] = found.keyForms[form] || isKey
 			if isKey {
 				found.keys[slot.Interface()] = true
 			}
@@ -39,11 +41,11 @@ func (h *interpreterHost) findUntagged() {
 		}
 	}}
 	for _, v := range h.variables() {
-		s.search(v, false)
+		s.searchValue(v)
 	}
 	h.withTags(func(t *tagTable) {
 		t.existing = found
-		t.omitted[""] = t.omitted[""] || s.count > maxSearchedValues // the name "" stands for all types
+		t.omitted[allTypes] = t.omitted[allTypes] || s.count > maxSearchedValues
 	})
 }
 
@@ -56,19 +58,19 @@ func (h *interpreterHost) untagPointers(v any) {
 			slot.Set(reflect.ValueOf(t.value))
 			h.withTags(func(table *tagTable) {
 				table.removed[t.tag.name] = true
-				clear(table.suspects)
+				clear(table.typesInDoubt)
 			})
 		}
 	}}
-	s.search(reflect.ValueOf(v), false)
+	s.searchValue(reflect.ValueOf(v))
 }
 
 // interfaceSearch visits the empty interfaces in values, unless they are nil.
 type interfaceSearch struct {
-	visit func(slot reflect.Value, isKey bool)
-	count int // number of visited values; above maxSearchedValues the search is incomplete
-	seen  map[reference]bool
-	holds map[reflect.Type]bool // results of holdsInterface
+	visit      func(slot reflect.Value, isKey bool)
+	count      int // number of visited values; above maxSearchedValues the search is incomplete
+	seen       map[reference]bool
+	holdsCache map[reflect.Type]bool // results of holdsInterface
 }
 
 // reference identifies a pointer.
@@ -77,6 +79,10 @@ type reference struct {
 	address unsafe.Pointer
 }
 
+// searchValue searches a value that is not the key of a map.
+func (s *interfaceSearch) searchValue(v reflect.Value) { s.search(v, false) }
+
+// search visits the empty interfaces in v. isKey tells whether v is part of the key of a map.
 func (s *interfaceSearch) search(v reflect.Value, isKey bool) {
 	if !v.IsValid() || !s.holdsInterface(v.Type()) {
 		return
@@ -93,16 +99,17 @@ func (s *interfaceSearch) search(v reflect.Value, isKey bool) {
 		s.search(v.Elem(), isKey)
 	case reflect.Pointer:
 		if s.isNew(v) {
-			s.search(v.Elem(), false)
+			s.searchValue(v.Elem())
 		}
 	case reflect.Map:
 		for entry := v.MapRange(); s.count <= maxSearchedValues && entry.Next(); {
-			s.search(entry.Key(), true)
-			s.search(entry.Value(), false)
+			const isMapKey = true
+			s.search(entry.Key(), isMapKey)
+			s.searchValue(entry.Value())
 		}
 	case reflect.Struct:
 		s.searchStruct(v, isKey)
-	default:
+	default: // a slice or an array
 		for i := 0; i < v.Len() && s.count <= maxSearchedValues; i++ {
 			s.search(v.Index(i), isKey)
 		}
@@ -118,6 +125,7 @@ func (s *interfaceSearch) searchStruct(v reflect.Value, isKey bool) {
 		s.search(reflect.ValueOf(unwrapValue(v.Interface())), isKey)
 		return
 	}
+	// Reflection can read an unexported field only through its address.
 	if !v.CanAddr() {
 		c := reflect.New(v.Type()).Elem()
 		c.Set(v)
@@ -134,7 +142,7 @@ func (s *interfaceSearch) isNew(pointer reflect.Value) bool {
 	if s.seen == nil {
 		s.seen = map[reference]bool{}
 	}
-	r := reference{pointer.Type(), pointer.UnsafePointer()}
+	r := reference{typ: pointer.Type(), address: pointer.UnsafePointer()}
 	isNew := !s.seen[r]
 	s.seen[r] = true
 	return isNew
@@ -142,13 +150,13 @@ func (s *interfaceSearch) isNew(pointer reflect.Value) bool {
 
 // holdsInterface reports whether a value of a type can contain an interface.
 func (s *interfaceSearch) holdsInterface(rt reflect.Type) bool {
-	if s.holds == nil {
-		s.holds = map[reflect.Type]bool{}
+	if s.holdsCache == nil {
+		s.holdsCache = map[reflect.Type]bool{}
 	}
-	holds, known := s.holds[rt]
+	holds, known := s.holdsCache[rt]
 	if !known {
 		holds = reachesInterface(rt, map[reflect.Type]bool{})
-		s.holds[rt] = holds
+		s.holdsCache[rt] = holds
 	}
 	return holds
 }

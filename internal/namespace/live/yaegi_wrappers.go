@@ -12,7 +12,8 @@ import (
 
 // Yaegi puts a value of the namespace's types into a wrapper when it becomes an error or another
 // standard interface. The first field of a wrapper has the value, and each other field has a
-// method.
+// method. This file repairs two gaps of wrappers: they cannot hold a nil value (holdNil), and they
+// lose the type and most fields of their value (addLabel).
 
 // isNil reports whether v is a nil pointer, slice or map.
 func isNil(v reflect.Value) bool {
@@ -51,7 +52,7 @@ func holdNil(iface any) {
 // method panics, but it cannot see the pointer in a wrapper.
 func textOfNil(method func() string) func() string {
 	return func() (text string) {
-		const callerOfWrapper = 2
+		const callerOfWrapper = 2 // frames to skip: this function, and the method of the wrapper
 		pc, _, _, _ := runtime.Caller(callerOfWrapper)
 		if strings.HasPrefix(runtime.FuncForPC(pc).Name(), "fmt.") {
 			defer func() {
@@ -67,17 +68,17 @@ func textOfNil(method func() string) func() string {
 // wrapperLabel takes the place of the value in a wrapper. It adds the name of the type and the
 // whole value, both of which yaegi loses.
 type wrapperLabel struct {
-	name  string // of the value's type, as %T prints it
-	whole any
-	part  any // the value that yaegi has put into the wrapper; for a struct, that is its last field
+	name       string // of the value's type, as %T prints it
+	value      any
+	yaegiValue any // the value that yaegi has put into the wrapper; for a struct, that is its last field
 }
 
-// label puts a label into the wrapper in an interface. iface points to that interface, whole is the
-// value that was assigned to it, and name is the name of the value's type.
-func label(iface, whole any, name string) {
+// addLabel puts a label into the wrapper in an interface. iface points to that interface, value is
+// what was assigned to it, and name is the name of the value's type.
+func addLabel(iface, value any, name string) {
 	slot := reflect.ValueOf(iface).Elem()
 	if isWrapped(slot.Interface()) {
-		slot.Set(withFirstField(slot.Elem(), wrapperLabel{name: name, whole: whole, part: unwrapValue(slot.Interface())}))
+		slot.Set(withFirstField(slot.Elem(), wrapperLabel{name: name, value: value, yaegiValue: unwrapValue(slot.Interface())}))
 	}
 }
 
@@ -97,9 +98,10 @@ func labelOf(v any) (l wrapperLabel, ok bool) {
 	return l, ok
 }
 
-// unspaced returns the text of a wrapped string, because fmt.Print adds no spaces around strings.
-func unspaced(v any) any {
-	if l, ok := labelOf(v); ok && reflect.ValueOf(l.whole).Kind() == reflect.String {
+// textIfWrappedString returns the text of a wrapped string, because fmt.Print adds no spaces around
+// strings.
+func textIfWrappedString(v any) any {
+	if l, ok := labelOf(v); ok && reflect.ValueOf(l.value).Kind() == reflect.String {
 		return fmt.Sprint(v)
 	}
 	return v

@@ -18,48 +18,50 @@ const setupFactor = 4
 
 // yieldTimer decides when a run yields. With the zero value it never does.
 type yieldTimer struct {
-	after, setup time.Duration
-	starts       []time.Time // start times of the first two calls; nil unless they are being compared
-	timer        *time.Timer // cheaper than a clock for each input
-	isLate       atomic.Bool
+	after      time.Duration // the calls get at least this time
+	setup      time.Duration // time of the top level of the source, and of hidden setup
+	callStarts []time.Time   // start times of the first two calls; nil unless they are being compared
+	timer      *time.Timer   // sets expired, which is cheaper than reading a clock for each input
+	expired    atomic.Bool
 }
 
-// begin precedes the first call. setup is the time that the source has taken.
+// begin must be called before the first call. usesVariables tells whether the function uses package
+// variables; the timer then starts only after two calls.
 func (y *yieldTimer) begin(after, setup time.Duration, usesVariables bool) {
 	y.after, y.setup = after, setup
 	if usesVariables {
-		y.starts = []time.Time{time.Now()}
+		y.callStarts = []time.Time{time.Now()}
 		return
 	}
-	y.start(0)
+	y.startTimer(0)
 }
 
-// start sets the timer. spent is the time that the calls have taken so far, without the setup.
-func (y *yieldTimer) start(spent time.Duration) {
+// startTimer sets the timer. spent is the time that the calls have taken so far, without the setup.
+func (y *yieldTimer) startTimer(spent time.Duration) {
 	wait := max(y.after, setupFactor*y.setup) - spent
-	y.isLate.Store(wait <= 0)
-	y.timer = time.AfterFunc(wait, func() { y.isLate.Store(true) })
+	y.expired.Store(wait <= 0)
+	y.timer = time.AfterFunc(wait, func() { y.expired.Store(true) })
 }
 
 // isDue reports whether the run yields now. calls is the number of finished calls, at least 1.
 func (y *yieldTimer) isDue(calls int) bool {
-	if calls == len(y.starts) { // the first or the second of the compared calls has ended
+	if calls == len(y.callStarts) { // the first or the second of the compared calls has ended
 		y.compareCalls()
 	}
-	return y.isLate.Load()
+	return y.expired.Load()
 }
 
 // compareCalls records the end of a call, and starts the timer after the second one.
 func (y *yieldTimer) compareCalls() {
-	if len(y.starts) == 1 {
-		y.starts = append(y.starts, time.Now())
+	if len(y.callStarts) == 1 {
+		y.callStarts = append(y.callStarts, time.Now())
 		return
 	}
-	first, second := y.starts[1].Sub(y.starts[0]), time.Since(y.starts[1])
-	hidden := max(first-second, 0)
-	y.setup += hidden
-	y.starts = nil
-	y.start(first + second - hidden)
+	first, second := y.callStarts[1].Sub(y.callStarts[0]), time.Since(y.callStarts[1])
+	hiddenSetup := max(first-second, 0)
+	y.setup += hiddenSetup
+	y.callStarts = nil
+	y.startTimer(first + second - hiddenSetup)
 }
 
 func (y *yieldTimer) stop() {

@@ -19,13 +19,13 @@ type Sources struct {
 // call, or of the syntax of a cell.
 type sourceKey struct {
 	source, call, engine string
-	syntax               bool
+	syntaxOnly           bool
 }
 
 // Limits of the cache of a Sources.
 const (
-	maxChecked      = 200     // results
-	maxCheckedBytes = 8 << 20 // bytes of source that a compiler reads before it is replaced
+	maxCachedResults = 200     // results
+	maxCompilerBytes = 8 << 20 // bytes of source that a compiler reads before it is replaced
 )
 
 // Check checks the source of a subtask. For a private namespace, it compiles the source completely.
@@ -34,15 +34,16 @@ const (
 //
 // Hostile source can make the compiler use much time and memory. Call Check only in the process of
 // a cell.
-func (k *Sources) Check(x *namespace.Submission) error {
-	if x.Namespace == "" {
-		return k.program(x.Source, x.Call, x.Engine)
+func (s *Sources) Check(sub *namespace.Submission) error {
+	if sub.Namespace == "" {
+		return s.checkProgram(sub.Source, sub.Call, sub.Engine)
 	}
-	return k.syntax(x.Source)
+	return s.checkSyntax(sub.Source)
 }
 
-func (k *Sources) program(source, call, engine string) error {
-	return k.once(sourceKey{source: source, call: call, engine: cmp.Or(engine, namespace.DefaultEngine)}, func(comp *cell.Compiler) error {
+func (s *Sources) checkProgram(source, call, engine string) error {
+	key := sourceKey{source: source, call: call, engine: cmp.Or(engine, namespace.DefaultEngine)}
+	return s.checkCached(key, func(comp *cell.Compiler) error {
 		env, err := namespace.Env(comp, nil)
 		if err != nil {
 			return err
@@ -56,27 +57,30 @@ func (k *Sources) program(source, call, engine string) error {
 	})
 }
 
-func (k *Sources) syntax(source string) error {
-	return k.once(sourceKey{source: source, engine: namespace.DefaultEngine, syntax: true}, func(comp *cell.Compiler) error { return comp.CheckSyntax(source) })
+func (s *Sources) checkSyntax(source string) error {
+	key := sourceKey{source: source, engine: namespace.DefaultEngine, syntaxOnly: true}
+	return s.checkCached(key, func(comp *cell.Compiler) error { return comp.CheckSyntax(source) })
 }
 
-// once returns the cached result of a check, or runs it. It empties the cache and replaces the
-// compilers when a limit is reached.
-func (k *Sources) once(key sourceKey, check func(*cell.Compiler) error) error {
-	if c := k.compilers[key.engine]; k.compilers == nil || len(k.results) >= maxChecked || c != nil && c.Size() > maxCheckedBytes {
-		k.compilers, k.results = map[string]*cell.Compiler{}, map[sourceKey]error{}
+// checkCached returns the cached result of a check, or runs it. It empties the cache and replaces
+// the compilers when a limit is reached.
+func (s *Sources) checkCached(key sourceKey, check func(*cell.Compiler) error) error {
+	comp := s.compilers[key.engine]
+	isFull := len(s.results) >= maxCachedResults || (comp != nil && comp.Size() > maxCompilerBytes)
+	if s.compilers == nil || isFull {
+		s.compilers, s.results = map[string]*cell.Compiler{}, map[sourceKey]error{}
 	}
-	if err, known := k.results[key]; known {
+	if err, known := s.results[key]; known {
 		return err
 	}
-	if k.compilers[key.engine] == nil {
-		k.compilers[key.engine] = cell.NewCompilerFor(namespace.Target(key.engine))
+	if s.compilers[key.engine] == nil {
+		s.compilers[key.engine] = cell.NewCompilerFor(namespace.Target(key.engine))
 	}
-	err := check(k.compilers[key.engine])
-	// The source imports namespaces, which only the new task can read.
+	err := check(s.compilers[key.engine])
+	// Accept source that imports namespaces, because only the new task can read their declarations.
 	if _, ok := errors.AsType[*cell.MissingImportsError](err); ok {
 		err = nil
 	}
-	k.results[key] = err
+	s.results[key] = err
 	return err
 }

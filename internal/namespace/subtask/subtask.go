@@ -18,8 +18,9 @@ import (
 	"farm/internal/work/taskopts"
 )
 
-// Task is a farm.Task with its farm.Needs and farm.Options. A program sends it as JSON, so it has
-// no field for a kind, an attachment or a grant.
+// Task is a farm.Task with its farm.Needs and farm.Options. A program sends it as JSON, and could
+// set any field. So it has no field for what a program may not choose: a kind, an attachment or a
+// grant.
 type Task struct {
 	ID, Namespace, Source, Call string
 	Inputs                      []string
@@ -36,8 +37,8 @@ type Task struct {
 type Submitter struct {
 	ID, Job string
 	Base    string // replaces ID in the IDs of subtasks, unless it is empty
-	// Program reports whether it runs a program. A subtask without Source, Namespace and Handler
-	// then calls a function of that program.
+	// Program reports whether the submitter runs a program. A subtask without Source, Namespace and
+	// Handler then calls a function of that program.
 	Program   bool
 	Limits    namespace.Limits // for subtasks that are cells
 	Submitted int              // number of its subtasks so far
@@ -55,117 +56,118 @@ const maxShownID = 200
 
 // Check returns the next subtask with its ID, or the reason why the submitter must fail. The result
 // shares no memory that the code can change.
-func (s *Submitter) Check(t *Task) (namespace.Submission, *namespace.SubmitError) {
-	x, err := s.check(t)
+func (s *Submitter) Check(task *Task) (namespace.Submission, *namespace.SubmitError) {
+	sub, err := s.check(task)
 	if err != nil {
-		return namespace.Submission{}, &namespace.SubmitError{Number: s.Submitted + 1, Task: fmt.Sprintf("%.*s", maxShownID, t.ID), Err: err}
+		return namespace.Submission{}, &namespace.SubmitError{Number: s.Submitted + 1, Task: fmt.Sprintf("%.*s", maxShownID, task.ID), Err: err}
 	}
-	if x.ID == "" && s.ID != "" {
-		x.ID = taskopts.ChildID(cmp.Or(s.Base, s.ID), s.Submitted+1)
+	if sub.ID == "" && s.ID != "" {
+		sub.ID = taskopts.ChildID(cmp.Or(s.Base, s.ID), s.Submitted+1)
 	}
-	return x, nil
+	return sub, nil
 }
 
 // check makes the cheap checks first. They also limit the source that reaches the compiler.
-func (s *Submitter) check(t *Task) (x namespace.Submission, err error) {
+func (s *Submitter) check(task *Task) (sub namespace.Submission, err error) {
 	// A task outside a job has a limit of its own for messages.
-	mayBroadcast := t.Encoded != nil && s.Job == ""
+	isMessage := task.Encoded != nil
+	mayBroadcast := isMessage && s.Job == ""
 	if mayBroadcast && s.Submitted >= taskopts.MaxMessages {
 		err := overLimit("messages that a task sends", s.Submitted+1, taskopts.MaxMessages)
-		return x, fmt.Errorf("%w: let some receivers pass the message on", err)
+		return sub, fmt.Errorf("%w: let some receivers pass the message on", err)
 	}
 	if !mayBroadcast && s.Submitted >= namespace.MaxSubmissions {
-		return x, overLimit("tasks that a task submits", s.Submitted+1, namespace.MaxSubmissions)
+		return sub, overLimit("tasks that a task submits", s.Submitted+1, namespace.MaxSubmissions)
 	}
-	t.Delay = taskopts.SubtaskDelay(t.Delay)
-	if err := s.checkFields(t); err != nil {
-		return x, err
+	task.Delay = taskopts.SubtaskDelay(task.Delay)
+	if err := s.checkFields(task); err != nil {
+		return sub, err
 	}
-	x = s.convert(t)
-	size, err := s.SizeWith(&x)
+	sub = s.convert(task)
+	size, err := s.SizeWith(&sub)
 	if err != nil {
-		return x, err
+		return sub, err
 	}
 	if size > namespace.MaxSubmissionBytes {
-		return x, TooLarge(size)
+		return sub, TooLarge(size)
 	}
-	if x.Source != "" {
-		err = s.CheckSource(&x)
+	if sub.Source != "" {
+		err = s.CheckSource(&sub)
 	}
-	return x, err
+	return sub, err
 }
 
 // CallsProgram reports whether a subtask calls a function or method of the submitter's program.
-func (s *Submitter) CallsProgram(t *Task) bool {
-	if !s.Program || t.Handler != "" || t.Source != "" {
+func (s *Submitter) CallsProgram(task *Task) bool {
+	if !s.Program || task.Handler != "" || task.Source != "" {
 		return false
 	}
-	return t.Namespace == "" || kinds.CallsMethod(kinds.Target{Call: t.Call, InNamespace: true})
+	return task.Namespace == "" || kinds.CallsMethod(kinds.Target{Call: task.Call, InNamespace: true})
 }
 
 // checkFields checks all that needs neither a compiler nor the other subtasks.
-func (s *Submitter) checkFields(t *Task) error {
+func (s *Submitter) checkFields(task *Task) error {
 	var err error
 	switch {
-	case t.InJob && s.Job == "":
+	case task.InJob && s.Job == "":
 		err = invalid("InJob is set, but the task that submits it does not belong to a job")
-	case t.InJob && s.Program && (!s.CallsProgram(t) || t.Namespace != ""):
+	case task.InJob && s.Program && (!s.CallsProgram(task) || task.Namespace != ""):
 		err = invalid("a task with InJob calls a function of the program, so it has no Source, Namespace or Handler")
-	case t.Handler != "":
-		err = checkHandler(t)
-	case t.Input != "":
+	case task.Handler != "":
+		err = checkHandler(task)
+	case task.Input != "":
 		err = invalid("Input needs a Handler; for a Call, use Inputs")
-	case t.Source == "" && t.Call == "" && !t.InJob:
+	case task.Source == "" && task.Call == "" && !task.InJob:
 		err = invalid("set Source, Call or Handler")
-	case len(t.Inputs) > 0 && t.Call == "" && !t.InJob:
+	case len(task.Inputs) > 0 && task.Call == "" && !task.InJob:
 		err = invalid("Inputs need a Call, the function that receives them")
-	case s.CallsProgram(t):
-		err = checkProgramCall(t)
+	case s.CallsProgram(task):
+		err = checkProgramCall(task)
 	default:
-		err = s.checkCell(t)
+		err = s.checkCell(task)
 	}
 	if err != nil {
 		return err
 	}
-	if err := t.Values.Check(); err != nil {
+	if err := task.Values.Check(); err != nil {
 		return invalid("%v", err)
 	}
-	if t.Encoded != nil { // the arguments of a message need no JSON
+	if task.Encoded != nil { // the arguments of a message need no JSON
 		return nil
 	}
-	if i := slices.IndexFunc(t.Inputs, func(in string) bool { return !json.Valid([]byte(in)) }); i >= 0 {
+	if i := slices.IndexFunc(task.Inputs, func(in string) bool { return !json.Valid([]byte(in)) }); i >= 0 {
 		return invalid("input %d is not valid JSON: encode it with farm.Input", i+1)
 	}
 	return nil
 }
 
-func checkHandler(t *Task) error {
+func checkHandler(task *Task) error {
 	switch {
-	case t.Source != "" || t.Call != "" || len(t.Inputs) > 0 || len(t.Files) > 0:
+	case task.Source != "" || task.Call != "" || len(task.Inputs) > 0 || len(task.Files) > 0:
 		return invalid("a task with a Handler has an Input, but no Source, Call, Inputs or Files")
-	case t.Namespace != "" || t.Engine != "":
+	case task.Namespace != "" || task.Engine != "":
 		return invalid("a task with a Handler has no Namespace and no Engine, because the handler runs in its worker's process")
-	case t.Input != "" && !json.Valid([]byte(t.Input)):
+	case task.Input != "" && !json.Valid([]byte(task.Input)):
 		return invalid("Input is not valid JSON: encode it with farm.Input")
 	}
 	return nil
 }
 
-func checkProgramCall(t *Task) error {
-	if len(t.Files) > 0 || t.Engine != "" {
+func checkProgramCall(task *Task) error {
+	if len(task.Files) > 0 || task.Engine != "" {
 		return invalid("a call of the program has no Files and no Engine: it gets the shared files of this task, and other data as Inputs")
 	}
 	return nil
 }
 
-func (s *Submitter) checkCell(t *Task) error {
+func (s *Submitter) checkCell(task *Task) error {
 	switch {
-	case len(t.Source) > s.Limits.Source:
-		return overLimit("source", len(t.Source), s.Limits.Source)
-	case len(t.Inputs) > s.Limits.Inputs:
-		return overLimit("inputs", len(t.Inputs), s.Limits.Inputs)
-	case !namespace.KnownEngine(namespace.ParseEngine(t.Engine)):
-		return invalid("unknown Engine %.100q: use vm or yaegi", t.Engine)
+	case len(task.Source) > s.Limits.Source:
+		return overLimit("source", len(task.Source), s.Limits.Source)
+	case len(task.Inputs) > s.Limits.Inputs:
+		return overLimit("inputs", len(task.Inputs), s.Limits.Inputs)
+	case !namespace.KnownEngine(namespace.ParseEngine(task.Engine)):
+		return invalid("unknown Engine %.100q: use vm or yaegi", task.Engine)
 	}
 	return nil
 }
@@ -185,31 +187,31 @@ func overLimit(what string, got, limit int) error {
 }
 
 // convert copies a task whose fields are valid.
-func (s *Submitter) convert(t *Task) namespace.Submission {
-	x := namespace.Submission{ID: t.ID, Namespace: t.Namespace, Source: t.Source, Call: t.Call, Encoded: t.Encoded, Args: maps.Clone(t.Args),
-		Files: maps.Clone(t.Files), Engine: namespace.ParseEngine(t.Engine), Handler: t.Handler, Options: t.Values}
-	x.Options.Unshare() // the code could still change the shared memory
-	for _, in := range t.Inputs {
-		x.Inputs = append(x.Inputs, json.RawMessage(in))
+func (s *Submitter) convert(task *Task) namespace.Submission {
+	sub := namespace.Submission{ID: task.ID, Namespace: task.Namespace, Source: task.Source, Call: task.Call, Encoded: task.Encoded, Args: maps.Clone(task.Args),
+		Files: maps.Clone(task.Files), Engine: namespace.ParseEngine(task.Engine), Handler: task.Handler, Options: task.Values}
+	sub.Options.Unshare() // the code could still change the shared memory
+	for _, in := range task.Inputs {
+		sub.Inputs = append(sub.Inputs, json.RawMessage(in))
 	}
-	if t.Input != "" {
-		x.Input = json.RawMessage(t.Input)
+	if task.Input != "" {
+		sub.Input = json.RawMessage(task.Input)
 	}
-	if t.InJob {
-		x.Job = s.Job
+	if task.InJob {
+		sub.Job = s.Job
 	}
-	return x
+	return sub
 }
 
-// Request returns the message for a subtask that clients also use. It returns an error for invalid
-// options.
-func Request(s *namespace.Submission) (*api.Submit, error) {
-	inputs := make([][]byte, len(s.Inputs))
-	for i, in := range s.Inputs {
+// Request returns the protobuf message that submits a subtask, as a client would send it. It
+// returns an error for invalid options.
+func Request(sub *namespace.Submission) (*api.Submit, error) {
+	inputs := make([][]byte, len(sub.Inputs))
+	for i, in := range sub.Inputs {
 		inputs[i] = in
 	}
-	m := &api.Submit{Id: s.ID, Namespace: s.Namespace, Job: s.Job,
-		Work: &api.Work{Source: s.Source, Call: s.Call, Inputs: inputs, Args: s.Args, Files: s.Files, Engine: s.Engine, Handler: s.Handler, Input: s.Input,
-			IsMessage: s.Encoded != nil, Encoded: s.Encoded}}
-	return m, s.Options.FillRequest(m)
+	req := &api.Submit{Id: sub.ID, Namespace: sub.Namespace, Job: sub.Job,
+		Work: &api.Work{Source: sub.Source, Call: sub.Call, Inputs: inputs, Args: sub.Args, Files: sub.Files, Engine: sub.Engine, Handler: sub.Handler, Input: sub.Input,
+			IsMessage: sub.Encoded != nil, Encoded: sub.Encoded}}
+	return req, sub.Options.FillRequest(req)
 }

@@ -15,7 +15,7 @@ const maxSubject = 40
 // checksum of its whole text. So a name that stays in a script accepts no later change of the same
 // type, and the same edit has the same name in each farm.
 func NameOf(refusal string) string {
-	subject, _, _ := strings.Cut(refusal, ": ")
+	subject, _, _ := strings.Cut(refusal, ": ") // a refusal begins with its subject, such as shop.State
 	words := strings.FieldsFunc(subject, func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	return fmt.Sprintf("%.*s-%08x", maxSubject, strings.Join(words, "."), crc32.ChecksumIEEE([]byte(refusal)))
 }

@@ -23,21 +23,23 @@ const (
 // compareConstants compares the constants of the types that a comparison has paired.
 func (v *Verdict) compareConstants(c *comparison) {
 	const remedy = "keep the value of each constant, and give new constants unused values, as at the end of a list with iota"
-	for _, s := range c.withConstants {
-		old, now := c.Types[s.old], &c.Types[s.now]
+	for _, p := range c.withConstants {
+		old, now := c.Types[p.old], &c.Types[p.now]
 		changes := changedConstants(old.Constants, now.Constants)
-		subject := s.path
+		subject := p.path
 		if now.Package != "" { // a named type of the user or a library
 			subject = now.Text
 		}
-		isSharedType := now.Package == "" && len(now.Constants) == 0 // such as the int of all other fields
+		// All plain int fields, for example, share one entry in the table, which must get no
+		// constants.
+		isSharedType := now.Package == "" && len(now.Constants) == 0
 		// Keep the removed constants, because a later version could give their values to other
 		// names.
 		if now.ID == old.ID && !isSharedType {
 			now.Constants = slices.Concat(now.Constants, changes.removed)
 		}
 		if len(changes.shifted) > 0 {
-			v.refuseUnlessUndone(subject+": objects and waiting messages keep their values, but "+listChanges(changes.shifted), remedy)
+			v.refuseUnlessRollback(subject+": objects and waiting messages keep their values, but "+listChanges(changes.shifted), remedy)
 		} else if len(changes.renamed) > 0 {
 			v.Warnings = appendNew(v.Warnings, subject+": stored values get new names: "+listChanges(changes.renamed))
 		}
@@ -61,35 +63,35 @@ type constantChanges struct {
 // changedConstants compares two versions of the constants of one type. For each old constant, it
 // looks at the new constant with the same name, and at the new constant with the same value.
 func changedConstants(old, now []schema.Constant) (changes constantChanges) {
-	before, byName := constantsByName(old), constantsByName(now)
-	byValue := map[string]schema.Constant{}
+	oldByName, newByName := constantsByName(old), constantsByName(now)
+	newByValue := map[string]schema.Constant{}
 	for _, c := range now {
-		isBetter := byValue[c.Value].Name == "" || before[c.Name].Value == c.Value
+		// Among constants with the same value, prefer one that had this value before.
+		isBetter := newByValue[c.Value].Name == "" || oldByName[c.Name].Value == c.Value
 		if isBetter && !c.Removed && c.Role != schema.Derived {
-			byValue[c.Value] = c
+			newByValue[c.Value] = c
 		}
 	}
 	for _, c := range old {
-		// namesake is the new constant with the same name, and heir the new constant with the same
-		// value.
-		namesake, isKept := byName[c.Name]
-		heir, hasHeir := byValue[c.Value]
-		hasNewName := hasHeir && before[heir.Name].Value != c.Value
-		_, heirIsOld := before[heir.Name]
-		isLabel := c.Role == schema.Label || namesake.Role == schema.Label || (!isKept && heir.Role == schema.Label)
+		sameName, nameRemains := newByName[c.Name]
+		sameValue, valueRemains := newByValue[c.Value]
+		hasNewName := valueRemains && oldByName[sameValue.Name].Value != c.Value
+		_, newNameExisted := oldByName[sameValue.Name]
+		isLabel := c.Role == schema.Label || sameName.Role == schema.Label || (!nameRemains && sameValue.Role == schema.Label)
 		switch {
-		// The constant is derived from others, or is unchanged.
-		case c.Role == schema.Derived, namesake.Value == c.Value:
-		case !isKept && !hasHeir:
+		case c.Role == schema.Derived, sameName.Value == c.Value: // computed from others, or unchanged
+			continue
+		case !nameRemains && !valueRemains:
 			c.Removed = true
 			changes.removed = append(changes.removed, c)
 		case !isLabel: // an amount may change
-		case hasNewName && !isKept && !c.Removed && !heirIsOld:
-			changes.renamed = append(changes.renamed, fmt.Sprintf("%s is now %s", c.Name, heir.Name))
-		case hasNewName:
-			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Value, c.Name, heir.Name))
-		case isKept:
-			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Name, c.Value, namesake.Value))
+			continue
+		case hasNewName && !nameRemains && !c.Removed && !newNameExisted: // only renamed
+			changes.renamed = append(changes.renamed, fmt.Sprintf("%s is now %s", c.Name, sameValue.Name))
+		case hasNewName: // the value now means another label
+			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Value, c.Name, sameValue.Name))
+		case nameRemains: // the label now has another value
+			changes.shifted = append(changes.shifted, fmt.Sprintf("%s was %s and is now %s", c.Name, c.Value, sameName.Value))
 		}
 	}
 	return changes
@@ -109,8 +111,8 @@ func (v *Verdict) limitConstants() {
 	remaining := maxConstants
 	for i := range v.Description.Types {
 		t := &v.Description.Types[i]
-		// No check reads the constants of a spare type, which the code never stores. One field of
-		// the type any brings all types of a module.
+		// No check reads the constants of a spare type, which the code never stores. There can be
+		// many: one field of the type any brings in all types of a module.
 		if t.Use == schema.Spare {
 			t.Constants = nil
 		}

@@ -24,6 +24,9 @@ import (
 	"farm/internal/value/schema"
 )
 
+// noType is the reference to no type. It is the Fields of a struct that stores nothing.
+const noType schema.Ref = 0
+
 // Verdict is the result of Compare.
 type Verdict struct {
 	// Refusals are the changes that make stored state unreadable or cause wrong results, each with
@@ -37,41 +40,41 @@ type Verdict struct {
 	// can still have.
 	Description *schema.Description
 
-	undoes bool // the new version is a rollback to older code
+	isRollback bool // the new version is a rollback to older code
 }
 
 // Compare checks whether a version can follow the present one, which is nil for a first deployment.
 // It changes neither.
 func Compare(present, next *schema.Description) Verdict { return compare(present, next, false) }
 
-func compare(present, next *schema.Description, undoes bool) Verdict {
+func compare(present, next *schema.Description, isRollback bool) Verdict {
 	if present == nil {
 		present = &schema.Description{}
 	}
-	d, before := join(next, present) // d has the types of both versions, and before the old structs
-	v := Verdict{undoes: undoes}
-	for _, old := range before {
-		v.compareStruct(d, old, successor(old, before, d.Structs))
-		v.compareMethods(d, old, structNamed(d.Structs, old.Name))
-		v.compareResults(d, old, structNamed(d.Structs, old.Name))
+	joined, oldStructs := join(next, present) // joined has the types of both versions
+	v := Verdict{isRollback: isRollback}
+	for _, old := range oldStructs {
+		v.compareStruct(joined, old, successor(old, oldStructs, joined.Structs))
+		v.compareMethods(joined, old, structNamed(joined.Structs, old.Name))
+		v.compareResults(joined, old, structNamed(joined.Structs, old.Name))
 	}
 	v.Refusals = append(v.Refusals, newHazards(present, next)...)
-	for _, s := range d.Structs {
+	for _, s := range joined.Structs {
 		// Obstacle is the reason why no namespace can keep its fields.
 		if s.Obstacle != "" && !s.Nested {
 			v.Warnings = append(v.Warnings, fmt.Sprintf("%s cannot be a receiver, so the deployment lacks its methods: %s", s.Name, s.Obstacle))
 		}
 	}
 	slices.Sort(v.Changed)
-	v.Description = compact(d)
+	v.Description = compact(joined)
 	v.limitConstants()
 	return v
 }
 
-// refuseUnlessUndone refuses a change of meaning. If a rollback undoes such a change, the user only
-// learns the fact.
-func (v *Verdict) refuseUnlessUndone(fact, remedy string) {
-	if v.undoes {
+// refuseUnlessRollback refuses a change of meaning. If a rollback undoes such a change, the user
+// only learns the fact.
+func (v *Verdict) refuseUnlessRollback(fact, remedy string) {
+	if v.isRollback {
 		v.Warnings = appendNew(v.Warnings, fact)
 	} else {
 		v.Refusals = appendNew(v.Refusals, fact+": "+remedy)
@@ -98,11 +101,10 @@ func Methods(d *schema.Description) (names []string) {
 	return names
 }
 
-// CheckReceivers returns an error if namespaces can keep none of the structs whose methods they are
-// likely to run.
+// CheckReceivers returns an error if no struct of a program stores anything, and at least one has
+// an obstacle that prevents it.
 func CheckReceivers(d *schema.Description) error {
-	// Fields is 0 for a struct that stores nothing.
-	keepsState := slices.ContainsFunc(d.Structs, func(s schema.Struct) bool { return s.Fields != 0 })
+	keepsState := slices.ContainsFunc(d.Structs, func(s schema.Struct) bool { return s.Fields != noType })
 	i := slices.IndexFunc(d.Structs, func(s schema.Struct) bool { return s.Obstacle != "" })
 	if keepsState || i < 0 {
 		return nil
@@ -125,39 +127,39 @@ func methodNamed(s *schema.Struct, name string) *schema.Method {
 	return nil
 }
 
-// successor returns the struct that takes over the namespaces of an old one, or nil. A renamed
-// struct is the only new one that has all its methods.
-func successor(old schema.Struct, before, now []schema.Struct) *schema.Struct {
-	if same := structNamed(now, old.Name); same != nil {
+// successor returns the struct that takes over the namespaces of an old one, or nil. That is the
+// struct with the same name, or else the only added struct that has all methods of the old one.
+func successor(old schema.Struct, oldStructs, newStructs []schema.Struct) *schema.Struct {
+	if same := structNamed(newStructs, old.Name); same != nil {
 		return same
 	}
-	var found []*schema.Struct
-	for i := range now {
-		lacks := func(m schema.Method) bool { return methodNamed(&now[i], m.Name) == nil }
-		if structNamed(before, now[i].Name) == nil && !slices.ContainsFunc(old.Methods, lacks) {
-			found = append(found, &now[i])
+	var candidates []*schema.Struct
+	for i := range newStructs {
+		lacks := func(m schema.Method) bool { return methodNamed(&newStructs[i], m.Name) == nil }
+		if structNamed(oldStructs, newStructs[i].Name) == nil && !slices.ContainsFunc(old.Methods, lacks) {
+			candidates = append(candidates, &newStructs[i])
 		}
 	}
-	if len(found) != 1 {
+	if len(candidates) != 1 {
 		return nil
 	}
-	return found[0]
+	return candidates[0]
 }
 
 // compareStruct compares the variables of a struct with its successor, which can be nil.
 func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *schema.Struct) {
-	// The old struct has stored nothing.
-	if old.Fields == 0 || len(d.Types[old.Fields].Fields)+len(d.Types[old.Fields].Former) == 0 {
-		return
+	if old.Fields == noType || len(d.Types[old.Fields].Fields)+len(d.Types[old.Fields].Former) == 0 {
+		return // the old struct has stored nothing
 	}
 	c := newComparison(d)
 	switch {
-	case old.Nested && (now == nil || now.Fields == 0): // it was probably no receiver
+	case old.Nested && (now == nil || now.Fields == noType):
+		// The struct was a part of another receiver, and probably had no objects of its own.
 	case now == nil:
 		c.refuse(old.Name, "the receiver is gone, so no call would reach its objects: keep the struct and its methods")
 	case now.Obstacle != "":
 		c.refuse(old.Name, "the receiver cannot be kept, because %s: %s", now.Obstacle, remedyWrap)
-	case now.Fields == 0:
+	case now.Fields == noType:
 		c.refuse(old.Name, "no method can change its objects: keep a method with a pointer receiver, and give the struct no method Error")
 	default:
 		c.compareReceivers(old, now)
@@ -167,7 +169,8 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	}
 	v.compareConstants(c)
 	if !old.Nested {
-		v.Refusals, v.Warnings = append(v.Refusals, c.refusals...), append(v.Warnings, c.warnings...)
+		v.Refusals = append(v.Refusals, c.refusals...)
+		v.Warnings = append(v.Warnings, c.warnings...)
 		return
 	}
 	// The struct is nested in a receiver, whose check has covered these stored values. Only the
@@ -175,7 +178,7 @@ func (v *Verdict) compareStruct(d *schema.Description, old schema.Struct, now *s
 	if len(c.refusals) > 0 {
 		const text = "%s: if namespaces have this struct as their receiver, they lose data in %s: " +
 			"if it is only a part of other structs, name the receiver, as in --ns 'PATTERN=TYPE'"
-		v.Refusals = append(v.Refusals, fmt.Sprintf(text, old.Name, strings.Join(c.misfits, ", ")))
+		v.Refusals = append(v.Refusals, fmt.Sprintf(text, old.Name, strings.Join(c.refusedPaths, ", ")))
 	}
 }
 
@@ -185,14 +188,20 @@ func isOfRelease07(s schema.Struct) bool {
 	return !slices.ContainsFunc(s.Methods, func(m schema.Method) bool { return m.Signature != "" })
 }
 
+// packagePrefix returns the beginning of a named type's text, such as "shop." for shop.State.
+func packagePrefix(t schema.Type) string { return strings.SplitAfter(t.Text, ".")[0] }
+
+// compareReceivers compares the stored fields of two versions of a receiver, and all types that
+// these fields reach. It adds the names that the old version has declared to now.Declared.
 func (c *comparison) compareReceivers(old schema.Struct, now *schema.Struct) {
-	if isOfRelease07(*now) && !isOfRelease07(old) {
-		c.linkedPackage = strings.SplitAfter(c.Types[now.Fields].Text, ".")[0]
+	if isOfRelease07(*now) && !isOfRelease07(old) { // a rollback
+		c.onlyLinkedPrefix = packagePrefix(c.Types[now.Fields])
 	}
-	c.oldPackage = strings.SplitAfter(c.Types[old.Fields].Text, ".")[0]
-	c.linkedAll = !isOfRelease07(old)
-	c.run(step{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
+	c.oldPackagePrefix = packagePrefix(c.Types[old.Fields])
+	c.oldLinksAll = !isOfRelease07(old)
+	c.compareDeep(pathPair{pair: pair{old: old.Fields, now: now.Fields}, path: now.Name, isReceiver: true})
 	c.compareSpare(now.Name)
+	// Each field becomes a variable of the namespace, so its name must be free there.
 	for _, f := range c.Types[now.Fields].Fields {
 		isNew := fieldNamed(c.Types[old.Fields], f.Name) == nil
 		if isNew && !old.Nested && slices.Contains(old.Declared, f.Name) {
@@ -207,22 +216,23 @@ func (v *Verdict) compareMethods(d *schema.Description, old schema.Struct, now *
 	if now == nil || old.Obstacle != "" || now.Obstacle != "" {
 		return
 	}
-	for _, was := range old.Methods {
+	for _, oldMethod := range old.Methods {
 		c := newComparison(d)
-		if m := methodNamed(now, was.Name); m != nil && !c.takesArguments(was, *m) {
-			v.Changed = append(v.Changed, old.Name+"."+was.Name)
+		if m := methodNamed(now, oldMethod.Name); m != nil && !c.takesArguments(oldMethod, *m) {
+			v.Changed = append(v.Changed, old.Name+"."+oldMethod.Name)
 		}
 		v.compareConstants(c)
 	}
 }
 
+// takesArguments reports whether the new version of a method accepts all arguments of the old one.
 func (c *comparison) takesArguments(old, now schema.Method) bool {
 	if len(old.Params) != len(now.Params) || old.Variadic != now.Variadic {
 		return false
 	}
 	c.forArguments = true
 	for i := range old.Params {
-		c.run(step{pair: pair{old: old.Params[i], now: now.Params[i]}})
+		c.compareDeep(pathPair{pair: pair{old: old.Params[i], now: now.Params[i]}})
 	}
 	return len(c.refusals) == 0
 }

@@ -23,8 +23,9 @@ const remedyPattern = "name the type, and give each type a pattern of its own, a
 // newHazards returns the refusals for the hazards that the present version lacks.
 func newHazards(present, next *schema.Description) (refusals []string) {
 	known := map[string]bool{}
-	// A version is Inspected if its client has searched the source for hazards.
-	for _, h := range hazardsOf(present, !present.Inspected) {
+	// If no client has searched the present source for hazards, it may have any of them.
+	assumeWorst := !present.Inspected
+	for _, h := range hazardsOf(present, assumeWorst) {
 		for _, cause := range h.causes {
 			known[cause] = true
 		}
@@ -37,17 +38,18 @@ func newHazards(present, next *schema.Description) (refusals []string) {
 	return refusals
 }
 
-// hazardsOf returns the hazards of a version. If assume is set, the source of that version was not
-// inspected, so the result includes each hazard that only the source could rule out.
-func hazardsOf(d *schema.Description, assume bool) []hazard {
-	return slices.Concat(sharedFields(d), removers(d, assume), markedFields(d, assume), libraryHazards(d))
+// hazardsOf returns the hazards of a version. If assumeWorst is set, the source of that version was
+// not inspected, so the result includes each hazard that only the source could rule out.
+func hazardsOf(d *schema.Description, assumeWorst bool) []hazard {
+	return slices.Concat(sharedFieldHazards(d), removerHazards(d, assumeWorst), markedFieldHazards(d, assumeWorst), libraryHazards(d))
 }
 
-// sharedFields finds the fields of several receivers that would be one variable in a namespace.
-func sharedFields(d *schema.Description) (list []hazard) {
+// sharedFieldHazards finds the fields of several receivers that would be one variable in a
+// namespace.
+func sharedFieldHazards(d *schema.Description) (list []hazard) {
 	const text = "%s: %s share this field if they are called in one namespace: " + remedyPattern
 	owners := map[string][]string{}
-	for _, s := range withState(d) {
+	for _, s := range statefulStructs(d) {
 		for _, f := range d.Types[s.Fields].Fields {
 			if !isLock(d, f) && !f.Removed {
 				owners[f.Name] = append(owners[f.Name], s.Name)
@@ -63,14 +65,14 @@ func sharedFields(d *schema.Description) (list []hazard) {
 	return list
 }
 
-// removers finds the receivers that can remove the fields of other receivers.
-func removers(d *schema.Description, assume bool) (list []hazard) {
+// removerHazards finds the receivers that can remove the fields of other receivers.
+func removerHazards(d *schema.Description, assumeWorst bool) (list []hazard) {
 	const text = "%s: its methods can remove their namespace, and with it the fields and timers of %s: " + remedyPattern
-	receivers := namesOf(withState(d))
+	receivers := namesOf(statefulStructs(d))
 	for _, s := range d.Structs {
 		others := slices.DeleteFunc(slices.Clone(receivers), func(other string) bool { return other == s.Name })
 		isReceiver := s.Obstacle == "" && !s.Nested
-		if isReceiver && len(others) > 0 && (s.Removes || assume) {
+		if isReceiver && len(others) > 0 && (s.Removes || assumeWorst) {
 			refusal := fmt.Sprintf(text, s.Name, strings.Join(others, ", "), s.Name)
 			list = append(list, hazard{causes: withPrefix(s.Name+" removes ", others), refusal: refusal})
 		}
@@ -85,14 +87,16 @@ func withPrefix(prefix string, names []string) (texts []string) {
 	return texts
 }
 
-// markedFields finds the stored fields that have a Hazard, such as a sync.Once that fills a cache.
-func markedFields(d *schema.Description, assume bool) (list []hazard) {
+// markedFieldHazards finds the stored fields that have a Hazard, such as a sync.Once that fills a
+// cache.
+func markedFieldHazards(d *schema.Description, assumeWorst bool) (list []hazard) {
 	// Discards has the fields with the tag `farm:"-"`.
 	hasCache := slices.ContainsFunc(d.Types, func(t schema.Type) bool { return len(t.Discards) > 0 })
 	for t, path := range storedTypes(d) {
 		for _, f := range t.Fields {
-			mayHaveOne := hasCache || !isOnce(d, f)
-			if f.Hazard != "" || (assume && mayHaveOne) {
+			// A sync.Once is a hazard only if there is a cache for it to fill.
+			mayBeHazard := hasCache || !isOnce(d, f)
+			if f.Hazard != "" || (assumeWorst && mayBeHazard) {
 				list = append(list, hazard{causes: []string{"use of " + t.Text + "." + f.Name}, refusal: path + "." + f.Name + ": " + f.Hazard})
 			}
 		}
@@ -120,10 +124,11 @@ func behindPointer(d *schema.Description, r schema.Ref) schema.Type {
 func storedTypes(d *schema.Description) iter.Seq2[schema.Type, string] {
 	return func(yield func(schema.Type, string) bool) {
 		var queue []schema.Ref
-		paths := map[schema.Ref]string{0: ""} // 0 stands for no type
+		paths := map[schema.Ref]string{noType: ""}
 		add := func(r schema.Ref, path string) {
 			if _, known := paths[r]; !known {
-				queue, paths[r] = append(queue, r), path
+				queue = append(queue, r)
+				paths[r] = path
 			}
 		}
 		for _, s := range d.Structs {

@@ -36,8 +36,8 @@ var proved = []string{
 const remedyUpgrade = "keep the old version of the module, add a field with plain data or with a wrapper that has MarshalBinary and the tag `farm:\"binary\"`, " +
 	"and call a method that moves the value in every object. Then replace the old field by struct{} with the tag `farm:\"-\"`, and upgrade"
 
-// libraryUse is the outermost type of a library on a path. The zero value stands for the user's own
-// types.
+// libraryUse is the outermost type of a library on the way from a receiver to a stored value: its
+// path, and the library's module. The zero value stands for the user's own types.
 type libraryUse struct{ path, module string }
 
 // privateFields returns the sorted names of a struct's unexported fields with data. It returns none
@@ -62,7 +62,7 @@ func hasPrivatePointer(d *schema.Description, t schema.Type) bool {
 			if inner.Kind == schema.KindPointer || inner.Kind == schema.KindInterface {
 				return true
 			}
-			if inner.Elem == 0 {
+			if inner.Elem == noType {
 				break
 			}
 			inner = d.Types[inner.Elem]
@@ -89,45 +89,46 @@ func usesModule(uses []libraryUse, module string) bool {
 	return slices.ContainsFunc(uses, func(u libraryUse) bool { return u.module == module })
 }
 
-// libraryAt returns the library to which the types of a step belong, or zero if the user controls
-// them. If a library's type has kept its name and its type arguments, only an upgrade can have
-// changed it.
-func (c *comparison) libraryAt(s step) libraryUse {
-	old, now := c.Types[s.old], c.Types[s.now]
+// libraryAt returns the library to which the types of a pair belong, or the zero value if the user
+// controls them. If a library's type has kept its name and its type arguments, only an upgrade can
+// have changed it.
+func (c *comparison) libraryAt(p pathPair) libraryUse {
+	old, now := c.Types[p.old], c.Types[p.now]
 	hasSameName := now.ID != "" && old.Text == now.Text
 	switch {
 	case c.forArguments, old.Message, now.Message, hasSameName && now.Module == "":
 		return libraryUse{}
 	case now.Kind == schema.KindInterface && hasSameName && old.Version == now.Version: // it can hold the user's types
 		return libraryUse{}
-	case hasSameName && s.library.module == "":
-		return libraryUse{s.path, now.Module}
-	case hasSameName:
-		return libraryUse{s.library.path, now.Module}
+	case hasSameName && p.library.module == "": // the outermost type of a library
+		return libraryUse{path: p.path, module: now.Module}
+	case hasSameName: // inside another type of a library
+		return libraryUse{path: p.library.path, module: now.Module}
 	}
-	return s.library
+	return p.library
 }
 
-// compareWithLibraries is compare with other advice for the types of libraries, which the user
-// cannot edit.
-func (c *comparison) compareWithLibraries(s step) {
-	refused, queued := len(c.refusals), len(c.queue)
-	c.compare(s)
-	use := c.libraryAt(s)
+// compareWithLibraries calls comparePair. For a type of a library, which the user cannot edit, it
+// replaces the refusals by advice on upgrading, and also refuses new private fields.
+func (c *comparison) compareWithLibraries(p pathPair) {
+	refusalsBefore, queuedBefore := len(c.refusals), len(c.queue)
+	c.comparePair(p)
+	use := c.libraryAt(p)
 	if use.module == "" {
 		return
 	}
-	for i := queued; i < len(c.queue); i++ {
+	// The components that comparePair has queued lie inside the library's type.
+	for i := queuedBefore; i < len(c.queue); i++ {
 		c.queue[i].library = use
 	}
-	changed := !slices.Equal(privateFields(c.Description, c.Types[s.old]), privateFields(c.Description, c.Types[s.now]))
+	privateFieldsChanged := !slices.Equal(privateFields(c.Description, c.Types[p.old]), privateFields(c.Description, c.Types[p.now]))
 	switch {
-	case len(c.refusals) > refused:
-		c.refusals = c.refusals[:refused]
+	case len(c.refusals) > refusalsBefore:
+		c.refusals = c.refusals[:refusalsBefore]
 		c.refuse(use.path, "this version of the module %s cannot hold the stored fields of its types: %s", use.module, remedyUpgrade)
-	case changed && !usesModule(c.upgraded, use.module):
+	case privateFieldsChanged && !usesModule(c.upgraded, use.module):
 		c.upgraded = append(c.upgraded, use)
 		c.refuse(use.path, "this version of the module %s has new private fields in %s. They are zero in stored values, which the module may not expect: %s",
-			use.module, c.Types[s.now].Text, remedyUpgrade)
+			use.module, c.Types[p.now].Text, remedyUpgrade)
 	}
 }

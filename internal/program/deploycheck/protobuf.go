@@ -8,7 +8,9 @@ import (
 )
 
 // This file pairs the fields of two protobuf messages by name or number, as package gotypes does. A
-// message keeps the fields that its code lacks, so none needs to be remembered.
+// message keeps the fields that its code lacks, so the description needs no former fields for it.
+// The target of a stored field is the new field that receives its value. A field's Number is 0 if
+// the description is from release 0.7, which has recorded none.
 
 const remedyNumber = "keep the old field, and add a field with a new number"
 
@@ -29,17 +31,18 @@ func isMessage(t schema.Type) bool {
 // message covers.
 func isOneofWrapper(t schema.Type) bool { return len(t.Fields) == 1 && t.Fields[0].Number > 0 }
 
-// protoFields returns the fields that the author of a message has declared, with the names of the
-// Open API.
+// protoFields returns the fields that the author of a message has declared, including the members
+// of its oneofs. It removes the prefix that protobuf's Opaque API gives to their names.
 func (c *comparison) protoFields(t schema.Type) (list []protoField) {
 	for _, f := range t.Fields {
 		f.Name = strings.TrimPrefix(f.Name, "xxx_hidden_")
 		switch {
 		case f.Name == "unknownFields", f.Name == "sizeCache", strings.HasPrefix(f.Name, "XXX_"):
-		case c.Types[f.Type].Kind == schema.KindInterface:
+			continue // bookkeeping of the generated code
+		case c.Types[f.Type].Kind == schema.KindInterface: // a oneof, with one struct for each member
 			for _, held := range c.Types[f.Type].Holds {
 				for _, member := range c.Types[c.Held(held)].Fields {
-					list = append(list, protoField{member, f.Name})
+					list = append(list, protoField{Field: member, oneof: f.Name})
 				}
 			}
 		default:
@@ -59,41 +62,41 @@ func findField(list []protoField, matches func(protoField) bool) *protoField {
 // compareMessages compares two protobuf messages. It returns false if the rules for ordinary types
 // apply instead. They also apply to arguments, because these can be JSON, which has names instead
 // of numbers.
-func (c *comparison) compareMessages(s step) bool {
-	old, now := c.Types[s.old], c.Types[s.now]
+func (c *comparison) compareMessages(p pathPair) bool {
+	old, now := c.Types[p.old], c.Types[p.now]
 	if c.forArguments || !isMessage(old) || !now.Message {
 		return false
 	}
-	fields, targets := c.protoFields(old), c.protoFields(now)
-	renumbered := findField(fields, func(f protoField) bool {
+	oldFields, targets := c.protoFields(old), c.protoFields(now)
+	renumbered := findField(oldFields, func(f protoField) bool {
 		return slices.ContainsFunc(targets, func(g protoField) bool { return g.Name == f.Name && f.Number > 0 && g.Number != f.Number })
 	})
 	switch isRenamed := old.Text != now.Text; {
 	case isRenamed && renumbered != nil: // it is another message, so the rules for structs apply
 		return false
 	case isRenamed:
-		c.warn(s.path, "%s gets the fields of each stored %s by their numbers", now.Text, old.Text)
+		c.warn(p.path, "%s gets the fields of each stored %s by their numbers", now.Text, old.Text)
 	}
-	sources := map[string]protoField{} // by the new oneofs
-	for _, f := range fields {
+	sourceByOneof := map[string]protoField{} // for each new oneof, the last old field that goes into it
+	for _, f := range oldFields {
 		target := c.targetOf(f, targets)
-		c.checkTarget(s.path+"."+f.Name, f, fields, targets)
+		c.checkTarget(p.path+"."+f.Name, f, oldFields, targets)
 		if target == nil {
 			continue
 		}
-		other, isShared := sources[target.oneof]
+		other, isShared := sourceByOneof[target.oneof]
 		wereExclusive := f.oneof != "" && f.oneof == other.oneof
 		if target.oneof != "" && isShared && !wereExclusive {
-			c.refuse(s.path+"."+f.Name, "a stored message can have both this field and %s, but their oneof holds only one: %s", other.Name, remedyNumber)
+			c.refuse(p.path+"."+f.Name, "a stored message can have both this field and %s, but their oneof holds only one: %s", other.Name, remedyNumber)
 		}
-		sources[target.oneof] = f
-		c.compareProtoField(s.path+"."+target.Name, f.Type, target.Type)
+		sourceByOneof[target.oneof] = f
+		c.compareProtoField(p.path+"."+target.Name, f.Type, target.Type)
 	}
 	return true
 }
 
-// targetOf returns the field that receives a stored field, or nil. The descriptions of release 0.7
-// have no numbers.
+// targetOf returns the field that receives a stored field, or nil. The name decides if the field
+// has kept its shape, and otherwise the number.
 func (c *comparison) targetOf(f protoField, targets []protoField) *protoField {
 	byName := findField(targets, func(g protoField) bool { return g.Name == f.Name })
 	keepsType := byName != nil && c.protoShape(f.Type) == c.protoShape(byName.Type)
@@ -118,7 +121,7 @@ func (c *comparison) protoShape(field schema.Ref) (shape fieldShape) {
 	}
 	t := c.Types[element]
 	shape.repeated, shape.element = repeated, t.Kind
-	if _, isNumber := numbers[t.Kind]; isNumber {
+	if _, isNumber := numberRanges[t.Kind]; isNumber {
 		shape.element = "float64"
 	}
 	if t.Kind == schema.KindStruct {
@@ -129,17 +132,18 @@ func (c *comparison) protoShape(field schema.Ref) (shape fieldShape) {
 
 // checkTarget refuses or warns if the name and the number of a stored field lead to different new
 // fields.
-func (c *comparison) checkTarget(path string, f protoField, fields, targets []protoField) {
+func (c *comparison) checkTarget(path string, f protoField, oldFields, targets []protoField) {
 	target := c.targetOf(f, targets)
+	// keepsTarget reports whether another old field has the target's name, and goes there too.
 	keepsTarget := func(other protoField) bool { return other.Name == target.Name && c.targetOf(other, targets) == target }
 	switch {
 	case target == nil && f.Number == 0 && len(targets) > 0:
 		c.refuse(path, "the field is gone or renamed. The farm that deployed it has not noted its number, so check that no field of another type or meaning has that number")
 	case target == nil && slices.ContainsFunc(targets, func(g protoField) bool { return g.Name == f.Name }):
 		c.refuse(path, "the field has another number and another type, so it is empty in stored messages: %s", remedyNumber)
-	// The message keeps the field as unknown, or only its name is known.
 	case target == nil, f.Number == 0:
-	case target.Name != f.Name && slices.ContainsFunc(fields, keepsTarget):
+		return // the message keeps the field as unknown, or only its name is known
+	case target.Name != f.Name && slices.ContainsFunc(oldFields, keepsTarget):
 		c.refuse(path, "the field is gone, and %[1]s has taken its number: give %[1]s its old number, or a name that the message has not used", target.Name)
 	case target.Number != f.Number:
 		c.warn(path, "the field has another number, and keeps its stored values. If they must follow the number %d, give the field a new name", f.Number)
@@ -159,13 +163,13 @@ func (c *comparison) compareProtoField(path string, oldField, newField schema.Re
 	case losesElements, wasNumber != isNumber, !newRange.holds(oldRange), isBoolAsFloat:
 		c.refuse(path, "%s cannot hold each stored %s: %s", c.Types[newField].Text, c.Types[oldField].Text, remedyNumber)
 	case isMessage(old) && isMessage(now):
-		c.enqueue(path, from, to, false)
+		c.enqueue(path, from, to, outsideKey)
 	case old.Kind == schema.KindMap && now.Kind == schema.KindMap:
-		if !c.seen[pair{old: from, now: to}] { // a damaged description can have a map of itself
-			c.seen[pair{old: from, now: to}] = true
+		if mapTypes := (pair{old: from, now: to}); !c.seen[mapTypes] { // a damaged description can have a map of itself
+			c.seen[mapTypes] = true
 			c.compareProtoField(path+"[key]", old.Key, now.Key)
 			c.compareProtoField(path+"[]", old.Elem, now.Elem)
-			delete(c.seen, pair{old: from, now: to})
+			delete(c.seen, mapTypes)
 		}
 	case !isNumber && old.Kind != now.Kind && now.Kind != schema.KindSlice: // bytes hold all that is no number
 		c.warn(path, "farm cannot check that each stored %s is a valid %s", c.Types[oldField].Text, c.Types[newField].Text)
@@ -190,10 +194,10 @@ func (c *comparison) protoElement(field schema.Ref) (element schema.Ref, repeate
 }
 
 // protoRange returns the range of a number. For protobuf, a bool is a number too.
-func protoRange(k schema.Kind) (n number, isNumber bool) {
+func protoRange(k schema.Kind) (n numberRange, isNumber bool) {
 	if k == "bool" {
-		return number{bits: 1}, true
+		return numberRange{bits: 1}, true
 	}
-	n, isNumber = numbers[k]
+	n, isNumber = numberRanges[k]
 	return n, isNumber
 }

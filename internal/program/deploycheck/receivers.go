@@ -20,23 +20,23 @@ func narrowTo(d *schema.Description, name string) (*schema.Description, error) {
 	}
 	only := *d
 	only.Structs = []schema.Struct{*s}
-	only.Structs[0].Nested = false
+	only.Structs[0].Nested = false // the user has named it as a receiver
 	return &only, CheckReceivers(&only)
 }
 
-// CompareAs is Compare for a next version that serves only the struct with a name, unless that is
-// empty. If the present version serves further structs beside that one, they leave the check. The
-// argument undoes marks a rollback to code that is older than the present code.
-func CompareAs(name string, present, next *schema.Description, undoes bool) Verdict {
+// CompareAs is Compare for a next version that serves only the named struct, or all structs if the
+// name is empty. Further structs that the present version serves are then not checked, and cause a
+// warning. isRollback marks a return to code that is older than the present code.
+func CompareAs(name string, present, next *schema.Description, isRollback bool) Verdict {
 	if name == "" || present == nil {
-		return compare(present, next, undoes)
+		return compare(present, next, isRollback)
 	}
 	only, err := narrowTo(present, name)
-	if err != nil { // any present struct may be the one that was renamed
-		return compare(present, next, undoes)
+	if err != nil { // the struct may have been renamed, so compare all
+		return compare(present, next, isRollback)
 	}
-	v := compare(only, next, undoes)
-	others := slices.DeleteFunc(namesOf(withState(present)), func(other string) bool { return other == name })
+	v := compare(only, next, isRollback)
+	others := slices.DeleteFunc(namesOf(statefulStructs(present)), func(other string) bool { return other == name })
 	if len(others) > 0 {
 		const text = "the pattern serves only %s from now on, so no call reaches objects of %s in its namespaces"
 		v.Warnings = append(v.Warnings, fmt.Sprintf(text, name, strings.Join(others, ", ")))
@@ -51,7 +51,7 @@ func namesOf(structs []schema.Struct) (names []string) {
 	return names
 }
 
-// withState returns the structs that are likely to keep their fields in namespaces.
-func withState(d *schema.Description) []schema.Struct {
+// statefulStructs returns the structs that are likely to keep their fields in namespaces.
+func statefulStructs(d *schema.Description) []schema.Struct {
 	return slices.DeleteFunc(slices.Clone(d.Structs), func(s schema.Struct) bool { return s.Nested || len(d.Types[s.Fields].Fields) == 0 })
 }

@@ -11,10 +11,10 @@ import (
 // Signature describes a method for its callers, as api.Signature does.
 type Signature struct {
 	Method, Text string
-	IsString     []bool
-	Nullable     []bool
+	IsString     []bool // for each parameter
+	Nullable     []bool // for each parameter: whether it accepts null
 	Variadic     bool
-	Read         bool
+	Read         bool // the method can be called as a read, without a task
 }
 
 // Signatures describes the methods that a deployment serves.
@@ -47,7 +47,7 @@ func signatureOf(d *schema.Description, receiver string, m schema.Method) Signat
 	return s
 }
 
-// AddSignatures gives the methods their signatures from the source, which has them by names such as
+// AddSignatures sets the signatures of the methods. texts has their source, by names such as
 // Account.Pay.
 func AddSignatures(d *schema.Description, texts map[string]string) {
 	for _, s := range d.Structs {

@@ -12,6 +12,9 @@ import (
 	"farm/internal/value/schema"
 )
 
+// This file reads, writes and copies descriptions. Their types refer to each other by index, so a
+// copy into another description must renumber all references.
+
 // Limits of a description.
 const (
 	maxJSON = 32 << 20 // bytes
@@ -38,14 +41,15 @@ func Parse(text []byte) (*schema.Description, error) {
 	if len(d.Types) == 0 {
 		d.Types = []schema.Type{{}} // the first type stands for no type
 	}
-	if !isSound(&d) {
+	if !isWellFormed(&d) {
 		return nil, errDamaged
 	}
 	return &d, nil
 }
 
-// isSound reports whether each reference has its type, and whether no struct embeds itself.
-func isSound(d *schema.Description) bool {
+// isWellFormed reports whether all references are in range, and no struct has more than maxPromoted
+// fields, which also rules out a struct that embeds itself.
+func isWellFormed(d *schema.Description) bool {
 	refs := detachStructRefs(d.Structs)
 	for i := range d.Types {
 		refs = append(refs, detachTypeRefs(&d.Types[i])...)
@@ -125,24 +129,33 @@ func addresses(list []schema.Ref) (refs []*schema.Ref) {
 	return refs
 }
 
+// Values of the parameter keepFormer.
+const (
+	withFormer    = true
+	withoutFormer = false
+)
+
 // copyTypes copies the types that from.Structs use into the other description, and returns
 // from.Structs with references to the copies. The copies have former fields and removed constants
 // only with keepFormer. Their order depends only on the structs, so equal programs get equal
 // descriptions.
 func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 	structs := slices.Clone(from.Structs)
-	copies := map[schema.Ref]schema.Ref{0: 0} // 0 stands for no type
+	copies := map[schema.Ref]schema.Ref{noType: noType} // from old to new references
 	var originals []schema.Ref
+	// redirect points references to the copies. It reserves an entry for each type that has no copy
+	// yet, which the loop below fills.
 	redirect := func(refs []*schema.Ref) {
 		for _, r := range refs {
 			if _, known := copies[*r]; !known {
-				copies[*r], originals = to.Add(schema.Type{}), append(originals, *r)
+				copies[*r] = to.Add(schema.Type{})
+				originals = append(originals, *r)
 			}
 			*r = copies[*r]
 		}
 	}
 	redirect(detachStructRefs(structs))
-	for i := 0; i < len(originals); i++ {
+	for i := 0; i < len(originals); i++ { // the list grows
 		t := from.Types[originals[i]]
 		if !keepFormer {
 			t.Former = nil
@@ -162,13 +175,13 @@ func copyTypes(to, from *schema.Description, keepFormer bool) []schema.Struct {
 // omits these, because the present description has the up-to-date lists.
 func join(next, present *schema.Description) (*schema.Description, []schema.Struct) {
 	d := &schema.Description{Format: schema.Format, Package: next.Package, Flags: next.Flags, Inspected: next.Inspected, Types: []schema.Type{{}}}
-	d.Structs = copyTypes(d, next, false)
-	return d, copyTypes(d, present, true)
+	d.Structs = copyTypes(d, next, withoutFormer)
+	return d, copyTypes(d, present, withFormer)
 }
 
 // compact returns a description without the types that its structs do not use.
 func compact(joined *schema.Description) *schema.Description {
 	d := &schema.Description{Format: joined.Format, Package: joined.Package, Flags: joined.Flags, Inspected: joined.Inspected, Types: []schema.Type{{}}}
-	d.Structs = copyTypes(d, joined, true)
+	d.Structs = copyTypes(d, joined, withFormer)
 	return d
 }

@@ -25,6 +25,7 @@ func ParseTargets(texts []string) (list []Target, err error) {
 		case hasType && name == "":
 			return nil, fmt.Errorf("%s lacks the name of a struct, as in acct-*=Account", text)
 		case slices.Contains(list, t): // a repetition
+			continue
 		case slices.ContainsFunc(list, func(other Target) bool { return other.Pattern == pattern }):
 			return nil, fmt.Errorf("%s is named twice, but a pattern serves one type or all: give each type a pattern of its own", pattern)
 		case len(list) == kinds.MaxServicePatterns:

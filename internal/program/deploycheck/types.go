@@ -7,6 +7,10 @@ import (
 	"farm/internal/value/schema"
 )
 
+// This file walks the old and the new type of a value side by side, and refuses each place where
+// the new type cannot hold the old values. fields.go, interfaces.go, protobuf.go and libraries.go
+// have the rules for particular kinds of types.
+
 // These remedies in refusals are the procedures that the manual describes.
 const (
 	remedyReplace = "keep the old field, add a field with the new type, and move the value at the start of each method"
@@ -17,51 +21,57 @@ const (
 // comparison relates the old types of one receiver or method to the new ones.
 type comparison struct {
 	*schema.Description      // has the types of both versions
-	forArguments        bool // the values can be JSON, and nothing may be discarded
-	// linkedPackage is set for a rollback to a program of release 0.7, which links the unused
+	forArguments        bool // the types are of arguments or results, which can be JSON and discard nothing
+	// onlyLinkedPrefix is set for a rollback to a program of release 0.7, which links the unused
 	// structs of only this package. It is a prefix of Type.Text.
-	linkedPackage string
-	// oldPackage is the same prefix for the present receiver. linkedAll reports whether the present
-	// program also links the unused types of other packages.
-	oldPackage string
-	linkedAll  bool
+	onlyLinkedPrefix string
+	// oldPackagePrefix is the same prefix for the present receiver. oldLinksAll reports whether the
+	// present program also links the unused types of other packages.
+	oldPackagePrefix string
+	oldLinksAll      bool
 
-	queue      []step // so that each change gets its shortest path, and a deep type needs no stack
-	seen       map[pair]bool
-	remembered map[formerKey]bool
-	refusals   []string
-	misfits    []string // the path of each refusal
-	lost       []string // the paths of the old fields with data that have no place
-	warnings   []string
-	upgraded   []libraryUse // that have a refusal for new private fields
+	queue        []pathPair // so that each change gets its shortest path, and a deep type needs no stack
+	seen         map[pair]bool
+	addedFormer  map[formerKey]bool
+	refusals     []string
+	refusedPaths []string // the path of each refusal
+	lostPaths    []string // the paths of the old fields with data that have no place
+	warnings     []string
+	upgraded     []libraryUse // the libraries that have a refusal for new private fields
 
-	withConstants []step   // whose old types have constants
-	spare         []step   // that wait for compareSpare
-	spareChanged  []string // the texts of the spare types that are gone, or cannot hold their old values
+	withConstants []pathPair // the pairs whose old types have constants
+	spare         []pathPair // the pairs of spare types, which wait for compareSpare
+	spareChanged  []string   // the texts of the spare types that are gone, or cannot hold their old values
 }
 
 // pair has an old type and the type that must hold its values.
 type pair struct {
 	old, now schema.Ref
-	inKey    bool // values that differ must stay different
+	inKey    bool // the types are part of a map key, so values that differ must stay different
 }
 
-// step is a pair with the path that leads to it.
-type step struct {
+// Values of pair.inKey.
+const (
+	insideKey  = true
+	outsideKey = false
+)
+
+// pathPair is a pair with the path that leads to it.
+type pathPair struct {
 	pair
-	path       string
+	path       string // for people, such as Account.Items[].Price
 	isReceiver bool
-	library    libraryUse // around the pair
+	library    libraryUse // the type of a library that contains the pair
 }
 
 func newComparison(d *schema.Description) *comparison {
-	return &comparison{Description: d, seen: map[pair]bool{}, remembered: map[formerKey]bool{}}
+	return &comparison{Description: d, seen: map[pair]bool{}, addedFormer: map[formerKey]bool{}}
 }
 
 func (c *comparison) refuse(path, format string, args ...any) {
 	if text := path + ": " + fmt.Sprintf(format, args...); !slices.Contains(c.refusals, text) {
 		c.refusals = append(c.refusals, text)
-		c.misfits = append(c.misfits, path)
+		c.refusedPaths = append(c.refusedPaths, path)
 	}
 }
 
@@ -69,59 +79,61 @@ func (c *comparison) warn(path, format string, args ...any) {
 	c.warnings = append(c.warnings, path+": "+fmt.Sprintf(format, args...))
 }
 
-// run compares a pair and all its components.
-func (c *comparison) run(first step) {
-	for c.queue = []step{first}; len(c.queue) > 0; c.queue = c.queue[1:] {
-		if s := c.queue[0]; !c.seen[s.pair] {
-			c.seen[s.pair] = true
-			c.compareWithLibraries(s)
+// compareDeep compares a pair and all its components.
+func (c *comparison) compareDeep(first pathPair) {
+	for c.queue = []pathPair{first}; len(c.queue) > 0; c.queue = c.queue[1:] {
+		if p := c.queue[0]; !c.seen[p.pair] {
+			c.seen[p.pair] = true
+			c.compareWithLibraries(p)
 		}
 	}
 }
 
 func (c *comparison) enqueue(path string, old, now schema.Ref, inKey bool) {
-	c.queue = append(c.queue, step{pair: pair{old, now, inKey}, path: path})
+	c.queue = append(c.queue, pathPair{pair: pair{old: old, now: now, inKey: inKey}, path: path})
 }
 
-func (c *comparison) compare(s step) {
-	if c.compareMessages(s) {
+// comparePair compares the outermost level of two types, and queues their components.
+func (c *comparison) comparePair(p pathPair) {
+	if c.compareMessages(p) {
 		return
 	}
-	old, now := c.Types[s.old], c.Types[s.now]
-	if !isVersion(old, now) {
-		c.refuseType(s.path, old, now)
+	old, now := c.Types[p.old], c.Types[p.now]
+	if !canHold(old, now) {
+		c.refuseType(p.path, old, now)
 		return
 	}
 	if len(old.Constants) > 0 {
-		c.withConstants = append(c.withConstants, s)
+		c.withConstants = append(c.withConstants, p)
 	}
 	switch old.Kind {
 	case schema.KindArray:
-		c.enqueue(s.path+"[]", old.Elem, now.Elem, s.inKey)
+		c.enqueue(p.path+"[]", old.Elem, now.Elem, p.inKey)
 	case schema.KindSlice:
-		c.enqueue(s.path+"[]", old.Elem, now.Elem, false)
+		c.enqueue(p.path+"[]", old.Elem, now.Elem, outsideKey)
 	case schema.KindPointer:
-		c.enqueue(s.path, old.Elem, now.Elem, false)
+		c.enqueue(p.path, old.Elem, now.Elem, outsideKey)
 	case schema.KindMap:
-		c.enqueue(s.path+"[key]", old.Key, now.Key, true)
-		c.enqueue(s.path+"[]", old.Elem, now.Elem, false)
+		c.enqueue(p.path+"[key]", old.Key, now.Key, insideKey)
+		c.enqueue(p.path+"[]", old.Elem, now.Elem, outsideKey)
 	case schema.KindStruct:
-		c.compareFields(s)
+		c.compareFields(p)
 	case schema.KindInterface:
-		c.compareHeld(s)
+		c.compareHeld(p)
 	case schema.KindBinary, schema.KindProtobuf:
-		c.compareSelfStored(s.path, old, now)
-	default:
+		c.compareSelfStored(p.path, old, now)
+	default: // the type has no components
 	}
 }
 
-// compareSelfStored compares two types that store themselves. Only the user's own types can have
-// been renamed.
+// compareSelfStored compares two types that store themselves, with MarshalBinary or as protobuf.
+// Only the user's own types can have been renamed.
 func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
 	const text = "%s stores itself, so farm cannot check that %s reads its bytes"
 	isOfLibrary := old.Module != "" || now.Module != ""
 	switch {
 	case old.Text == now.Text:
+		return
 	case isOfLibrary && old.Kind == schema.KindBinary:
 		c.refuse(path, text+": "+remedyReplace, old.Text, now.Text)
 	default:
@@ -129,11 +141,11 @@ func (c *comparison) compareSelfStored(path string, old, now schema.Type) {
 	}
 }
 
-// isVersion reports whether a new type can hold the values of an old one, provided that their
+// canHold reports whether a new type can hold the values of an old one, provided that their
 // components agree. It does not look at the components.
-func isVersion(old, now schema.Type) bool {
-	from, wasNumber := numbers[old.Kind]
-	to, isNumber := numbers[now.Kind]
+func canHold(old, now schema.Type) bool {
+	from, wasNumber := numberRanges[old.Kind]
+	to, isNumber := numberRanges[now.Kind]
 	switch {
 	case old.OwnJSON != now.OwnJSON:
 		return false
@@ -146,35 +158,35 @@ func isVersion(old, now schema.Type) bool {
 	case old.Kind == schema.KindInterface:
 		return !old.Std || old.ID == now.ID || now.ID == "any"
 	case old.Kind == schema.KindOpaque, old.Kind == schema.KindLock, old.Std, now.Std:
-		return old.ID == now.ID
+		return old.ID == now.ID // only the same type can read such a value
 	}
 	return true
 }
 
 func (c *comparison) refuseType(path string, old, now schema.Type) {
-	was, is := old.Text, now.Text
-	if was == is { // a named type has another underlying type, or has begun to store itself
-		was, is = fmt.Sprintf("%s (%s)", was, old.Kind), fmt.Sprintf("%s (%s)", is, now.Kind)
+	oldText, newText := old.Text, now.Text
+	if oldText == newText { // a named type has another underlying type, or has begun to store itself
+		oldText, newText = fmt.Sprintf("%s (%s)", oldText, old.Kind), fmt.Sprintf("%s (%s)", newText, now.Kind)
 	}
-	c.refuse(path, "%s cannot hold each stored %s: %s", is, was, remedyReplace)
+	c.refuse(path, "%s cannot hold each stored %s: %s", newText, oldText, remedyReplace)
 }
 
-// number is the range of a kind.
-type number struct {
+// numberRange is the range of a kind.
+type numberRange struct {
 	bits            int // it can hold every integer of up to so many bits
 	signed, isFloat bool
 }
 
-// numbers has the real numbers. All workers for programs have 64 bits. The manual lets every
+// numberRanges has the real numbers. All workers for programs have 64 bits. The manual lets every
 // integer become a float64, because a stored number above 2^53 is rare, and then an error.
-var numbers = map[schema.Kind]number{
+var numberRanges = map[schema.Kind]numberRange{
 	"int8": {bits: 7, signed: true}, "int16": {bits: 15, signed: true}, "int32": {bits: 31, signed: true},
 	"int64": {bits: 63, signed: true}, "int": {bits: 63, signed: true},
 	"uint8": {bits: 8}, "uint16": {bits: 16}, "uint32": {bits: 32}, "uint64": {bits: 64}, "uint": {bits: 64}, "uintptr": {bits: 64},
 	"float32": {bits: 24, signed: true, isFloat: true}, "float64": {bits: 64, signed: true, isFloat: true},
 }
 
-func (n number) holds(old number) bool {
+func (n numberRange) holds(old numberRange) bool {
 	keepsSign, keepsFraction := n.signed || !old.signed, n.isFloat || !old.isFloat
 	return n.bits >= old.bits && keepsSign && keepsFraction
 }

@@ -18,11 +18,11 @@ import (
 func LostFields(next *schema.Description, ns *api.Namespace) (refusals []string) {
 	const text = "%s.%s: existing namespaces have this field, but the version lacks it: to discard its data, add the line %s. %s"
 	for _, s := range next.Structs {
-		now, before := next.Types[s.Fields], declaredFields(ns, s.Name)
+		now := next.Types[s.Fields]
+		declared := declaredFields(ns, s.Name)
 		for _, v := range ns.GetVariables() {
 			hasPlace := fieldNamed(now, v.Name) != nil || slices.Contains(now.Discards, v.Name)
-			// Fields is 0 for a struct that stores nothing.
-			if s.Fields != 0 && before[v.Name] && !hasPlace && canHaveData(v.Type) {
+			if s.Fields != noType && declared[v.Name] && !hasPlace && canHaveData(v.Type) {
 				refusals = append(refusals, fmt.Sprintf(text, s.Name, v.Name, schema.RemovedField(v.Name), remedyRename))
 			}
 		}

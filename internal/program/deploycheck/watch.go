@@ -2,7 +2,8 @@ package deploycheck
 
 import "context"
 
-// Watcher observes the task in which a program describes itself, until stop is called.
+// Watcher observes a task until stop is called. A deployment first runs its program in a task,
+// which returns the program's description.
 type Watcher func(task string) (stop func())
 
 type watcherKey struct{}
