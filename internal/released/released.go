@@ -57,7 +57,7 @@ func (r Release) Binary(ctx context.Context) (string, error) {
 		return binary, nil
 	}
 	err = r.withSource(ctx, cache, func(source string) error {
-		if exists(binary) {
+		if exists(binary) { // another process has built it while this one waited for the lock
 			return nil
 		}
 		// The result is moved in one step, because readers take no lock.
@@ -122,11 +122,11 @@ func (r Release) runGo(ctx context.Context, source string, args ...string) error
 // the same, because without -trimpath Go's cache finds a package only under the same path. So one
 // process uses it at a time.
 func (r Release) withSource(ctx context.Context, cache string, use func(source string) error) error {
-	held, err := lock(ctx, filepath.Join(cache, "lock"))
+	lockFile, err := lock(ctx, filepath.Join(cache, "lock"))
 	if err != nil {
 		return err
 	}
-	defer held.Close()
+	defer lockFile.Close()
 	source := filepath.Join(cache, "source")
 	if err := os.RemoveAll(source); err != nil { // a killed process leaves it behind
 		return err

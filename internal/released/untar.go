@@ -15,25 +15,26 @@ import (
 // Untar writes the regular files and folders of a tar stream below dir. It ignores
 // all other entries, and refuses names that would leave dir.
 func Untar(archive io.Reader, dir string) error {
-	for t := tar.NewReader(archive); ; {
-		h, err := t.Next()
+	entries := tar.NewReader(archive)
+	for {
+		header, err := entries.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if h.Typeflag != tar.TypeReg && h.Typeflag != tar.TypeDir {
+		if header.Typeflag != tar.TypeReg && header.Typeflag != tar.TypeDir {
 			continue
 		}
-		if !filepath.IsLocal(h.Name) {
-			return fmt.Errorf("the archive's entry %q is outside of its folder", h.Name)
+		if !filepath.IsLocal(header.Name) {
+			return fmt.Errorf("the archive's entry %q is outside of its folder", header.Name)
 		}
-		path := filepath.Join(dir, h.Name)
-		if h.Typeflag == tar.TypeDir {
+		path := filepath.Join(dir, header.Name)
+		if header.Typeflag == tar.TypeDir {
 			err = os.MkdirAll(path, 0o700)
 		} else {
-			err = writeFile(path, t)
+			err = writeFile(path, entries)
 		}
 		if err != nil {
 			return err

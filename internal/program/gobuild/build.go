@@ -14,7 +14,8 @@ import (
 // Executable is a program for Linux on one architecture.
 type Executable struct {
 	Arch string
-	// File keeps its content, whatever happens to the source or the cache. Its name may not exist.
+	// File is open for reading, and keeps its content whatever happens to the source or the cache.
+	// Do not open it again by its name, because that path is temporary.
 	File *os.File
 	Size int64
 }
@@ -29,20 +30,21 @@ func (p *Package) Build(ctx context.Context, archs []string) ([]Executable, erro
 			return nil, err
 		}
 	}
-	var list []Executable
+	var executables []Executable
 	for _, arch := range slices.Compact(slices.Sorted(slices.Values(archs))) {
-		e, err := p.build(ctx, arch, allTypes)
+		executable, err := p.build(ctx, arch, allTypes)
 		if err != nil {
-			for _, e := range list {
+			for _, e := range executables {
 				_ = e.File.Close()
 			}
 			return nil, err
 		}
-		list = append(list, e)
+		executables = append(executables, executable)
 	}
-	return list, nil
+	return executables, nil
 }
 
+// build compiles the user's package and the generated code for one architecture.
 func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (Executable, error) {
 	source, err := p.sourceFor(ctx, arch)
 	if err != nil {
@@ -58,24 +60,25 @@ func (p *Package) build(ctx context.Context, arch string, linked linkedTypes) (E
 	}
 	defer os.RemoveAll(temp)
 	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %d %t", p.dir, arch, p.tags, linked, p.runtime == runtimesrc.Released))
-	e, out := Executable{Arch: arch}, filepath.Join(temp, "program")
-	e.File, e.Size, err = p.cache.update(p.cache.path(executablePrefix, key[:]), out, func() error {
+	out := filepath.Join(temp, "program")
+	compile := func() error {
 		in := invocation{verb: "build", arch: arch, generated: generated, args: append(p.tool.linkFlags(), "-o", out, "./"+mainDir)}
-		// The file out is the cached executable of the last build, if there is one.
+		// cache.update has linked the executable of the last build to out, if there is one.
 		if last, err := os.Stat(out); err == nil && last.Size() <= maxLazyBytes {
-			in.env = lazyCollection()
+			in.env = lazyGCEnv()
 		}
 		_, err := p.run(ctx, in)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
 		// The user's own errors come before those of the generated code.
-		if own := p.diagnose(ctx, arch); own != nil {
-			return own
+		if userErr := p.diagnose(ctx, arch); userErr != nil {
+			return userErr
 		}
 		return p.compileError(err)
-	})
-	return e, err
+	}
+	file, size, err := p.cache.update(p.cache.path(executablePrefix, key[:]), out, compile)
+	return Executable{Arch: arch, File: file, Size: size}, err
 }
 
 // sourceFor returns the files that build constraints select for an architecture.

@@ -15,9 +15,12 @@ import (
 const (
 	// MaxCacheBytes is the size of the executables that the cache keeps, beside the newest one.
 	MaxCacheBytes = 512 << 20
-	maxRoots      = 32
+	maxRoots      = 32             // GOROOTs and other folders from cache.folderWith
 	maxTempAge    = 24 * time.Hour // an older temporary folder belongs to a command that was killed
 )
+
+// nameHashBytes is the length of the hash in the name of an entry.
+const nameHashBytes = 12
 
 // The beginnings of the names in the cache.
 const (
@@ -35,15 +38,15 @@ type cache struct {
 
 // openCache creates the cache in dir. By default it is in the user's cache folder, or else in Go's
 // cache.
-func openCache(dir string, t *toolchain) (cache, error) {
+func openCache(dir string, tool *toolchain) (cache, error) {
 	if dir == "" {
 		base, err := os.UserCacheDir()
 		dir = filepath.Join(base, "farm", "build")
 		if err != nil || os.MkdirAll(dir, 0o700) != nil {
-			if !filepath.IsAbs(t.GOCACHE) {
+			if !filepath.IsAbs(tool.GOCACHE) {
 				return cache{}, errors.New("there is no folder for the cache of programs: set XDG_CACHE_HOME or HOME to a folder that you can write")
 			}
-			dir = filepath.Join(t.GOCACHE, "farm")
+			dir = filepath.Join(tool.GOCACHE, "farm")
 		}
 	}
 	dir, err := filepath.Abs(dir)
@@ -57,7 +60,7 @@ func openCache(dir string, t *toolchain) (cache, error) {
 }
 
 func (c cache) path(prefix string, hash []byte) string {
-	return filepath.Join(c.dir, fmt.Sprintf("%s%x", prefix, hash[:12]))
+	return filepath.Join(c.dir, fmt.Sprintf("%s%x", prefix, hash[:nameHashBytes]))
 }
 
 func (c cache) tempDir() (string, error) {
@@ -68,8 +71,9 @@ func (c cache) tempDir() (string, error) {
 	return dir, nil
 }
 
-// update runs a build, whose output has the path out, and returns that executable. It first links
-// the cached executable to that path, which the go command leaves in place if nothing has changed.
+// update runs a build that writes an executable to the path out, and returns the open executable
+// with its size. It first links the cached executable at the path entry to out, where the go
+// command leaves it in place if nothing has changed. A new executable replaces the cached one.
 func (c cache) update(entry, out string, build func() error) (*os.File, int64, error) {
 	_ = os.Link(entry, out) // without an earlier executable, the go command links a new one
 	if err := build(); err != nil {
@@ -103,17 +107,18 @@ func (c cache) trim() {
 			entries = append(entries, info)
 		}
 	}
+	// The newest entries come first, so the oldest ones exceed the limits.
 	slices.SortFunc(entries, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	var executables, roots, size int64
+	var executables, roots, executableBytes int64
 	for _, e := range entries {
 		remove := false
 		switch name := e.Name(); {
 		case strings.HasPrefix(name, executablePrefix):
 			executables++
 			if executables > 1 { // the newest executable does not count
-				size += e.Size()
+				executableBytes += e.Size()
 			}
-			remove = size > c.maxBytes
+			remove = executableBytes > c.maxBytes
 		case strings.HasPrefix(name, rootPrefix):
 			roots++
 			remove = roots > maxRoots

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// gitTime limits the search for a commit.
-const gitTime = 10 * time.Second
+// gitTimeout limits the search for a commit.
+const gitTimeout = 10 * time.Second
 
 // Commit returns the Git commit of the package, or "" if Git does not track it or does not answer.
 // The suffix "-dirty" means that the repository has changed files or new Go files.
 func (p *Package) Commit(ctx context.Context) string {
-	ctx, cancel := context.WithTimeout(ctx, gitTime)
+	ctx, cancel := context.WithTimeout(ctx, gitTimeout)
 	defer cancel()
 	failed := false
 	git := func(args ...string) string {

@@ -17,8 +17,11 @@ import (
 
 // farm stores the value of a constant, not its name. So a deployment must notice if a new line in a
 // list with iota changes the meaning of stored values. This file adds the constants of each stored
-// type to the description. It marks as labels the constants that name the cases of an enumeration,
-// unlike amounts such as a fee.
+// type to the program's description (package schema). A constant that names a case of an
+// enumeration is a label, unlike an amount such as a fee.
+//
+// This file collects the constants into lists. constants_uses.go tells labels from amounts, and
+// constants_flows.go finds the fields that store a list's constants without having its type.
 
 // maxConstantText is the greatest length of a value that a description has in full, in bytes.
 const maxConstantText = 60
@@ -27,30 +30,31 @@ var mentionsIota = regexp.MustCompile(`\biota\b`)
 
 // AddConstants sets schema.Type.Constants in the description of the program. It finds the constants
 // in the package of their type, and in all packages of the user.
-func (p *Package) AddConstants(ctx context.Context, arch string, d *schema.Description) error {
-	owners := map[string]bool{}
-	for _, t := range d.Types {
+func (p *Package) AddConstants(ctx context.Context, arch string, description *schema.Description) error {
+	typePackages := map[string]bool{}
+	for _, t := range description.Types {
 		if t.Package != "" {
-			owners[t.Package] = true
+			typePackages[t.Package] = true
 		}
 	}
-	if len(owners) == 0 && !anyMatches(p.ownSources(ctx), mentionsIota) {
+	if len(typePackages) == 0 && !anyMatches(p.ownSources(ctx), mentionsIota) {
 		return nil
 	}
-	x, err := p.inspect(ctx, arch, owners)
+	inspected, err := p.inspect(ctx, arch, typePackages)
 	if err != nil {
 		return err
 	}
-	lists := x.constantLists()
-	for i, t := range d.Types {
+	lists := inspected.constantLists()
+	for i, t := range description.Types {
 		_, name, _ := strings.Cut(t.Text, ".")
-		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == t.Package+"."+name }); at >= 0 {
-			// All fields with this type get the constants through it, so none needs a copy.
-			d.Types[i].Constants, lists[at].fields = lists[at].describe(), nil
+		typeName := t.Package + "." + name
+		if at := slices.IndexFunc(lists, func(l *constantList) bool { return l.typeName == typeName }); at >= 0 {
+			description.Types[i].Constants = lists[at].describe()
+			lists[at].fields = nil // the description has the constants at their type, so no field gets a copy
 		}
 	}
 	for _, l := range lists {
-		l.addToFields(d)
+		l.addToFields(description)
 	}
 	return nil
 }
@@ -61,7 +65,7 @@ type constantList struct {
 	typeName string // such as example.com/shop.State; empty for such a group
 	members  []*member
 	computes bool          // the code adds or multiplies values of the type
-	fields   []structField // its constants with iota can reach these fields, although they lack its type
+	fields   []structField // fields of other types in which the code can store the constants with iota
 }
 
 // member is a constant of a list.
@@ -102,9 +106,10 @@ type constantFinder struct {
 	members map[types.Object]*member
 }
 
+// addGroup adds the constants of one const declaration to their lists.
 func (f *constantFinder) addGroup(group *ast.GenDecl) {
 	var values []ast.Expr // a line without values repeats the last ones
-	var last *member
+	var lastWithIota *member
 	withoutType := &constantList{}
 	for _, spec := range group.Specs {
 		spec := spec.(*ast.ValueSpec)
@@ -117,14 +122,14 @@ func (f *constantFinder) addGroup(group *ast.GenDecl) {
 				continue
 			}
 			m := f.newMember(c, values[i])
-			f.place(m, withoutType)
+			f.addToList(m, withoutType)
 			if m.hasIota {
-				last = m
+				lastWithIota = m
 			}
 		}
 	}
-	if last != nil {
-		last.endsGroup = true
+	if lastWithIota != nil {
+		lastWithIota.endsGroup = true
 	}
 }
 
@@ -139,9 +144,9 @@ func (f *constantFinder) newMember(c *types.Const, value ast.Expr) *member {
 	return m
 }
 
-// place adds a constant to the list of its type. Without a named type, only a constant with iota
-// gets a list.
-func (f *constantFinder) place(m *member, withoutType *constantList) {
+// addToList adds a constant to the list of its type. Without a named type, only a constant with
+// iota gets a list.
+func (f *constantFinder) addToList(m *member, withoutType *constantList) {
 	named, isNamed := types.Unalias(m.Type()).(*types.Named)
 	switch {
 	case isNamed:
@@ -157,10 +162,12 @@ func (f *constantFinder) place(m *member, withoutType *constantList) {
 	if len(m.list.members) == 0 {
 		f.lists = append(f.lists, m.list)
 	}
-	m.list.members, f.members[m.Const] = append(m.list.members, m), m
+	m.list.members = append(m.list.members, m)
+	f.members[m.Const] = m
 }
 
-// describe returns the constants as a description has them.
+// describe returns the constants with their roles. A constant from another package than its type
+// gets a qualified name.
 func (l *constantList) describe() (list []schema.Constant) {
 	isEnumeration := l.isEnumeration()
 	for _, m := range l.members {
@@ -180,7 +187,8 @@ func (l *constantList) describe() (list []schema.Constant) {
 	return list
 }
 
-// addToFields gives each field of the list its own copy of its type, which gets the constants.
+// addToFields attaches the constants to each field in l.fields. Other fields can share the
+// description of the field's type, such as int, so the constants go into a copy of it.
 func (l *constantList) addToFields(d *schema.Description) {
 	for _, field := range l.fields {
 		for _, described := range field.describedIn(d) {

@@ -10,13 +10,13 @@ import (
 
 // With const Admin = iota and a field Role int, no type shows that the field stores constants of
 // that list. But the code shows it: it assigns a constant to the field or compares them, often
-// through variables, parameters and results. This file follows these connections, in both
-// directions.
+// through variables, parameters and results. This file builds an undirected graph, whose nodes are
+// such places and whose edges are assignments and comparisons, and searches it from the constants.
 
 // maxNesting is the greatest number of slices, maps and pointers around a stored constant.
 const maxNesting = 4
 
-// flows connects the places that can have the same number.
+// flows is the graph that connects the places which can hold the same number.
 type flows struct {
 	*inspection
 	neighbors map[place][]place
@@ -25,7 +25,7 @@ type flows struct {
 // place is a constant, variable, field or result. A container is the same place as its elements.
 type place struct {
 	types.Object
-	isKey bool // the place has the keys or indexes of the container instead
+	isKey bool // the place stands for the container's keys or indexes, and not for its elements
 }
 
 func (x *inspection) findFlows() *flows {
@@ -38,35 +38,37 @@ func (x *inspection) findFlows() *flows {
 
 // fieldsOf returns the fields that a list's constants with iota can reach, except for those with
 // the type of the list.
-func (f *flows) fieldsOf(l *constantList) (fields []structField) {
-	var reached []place
+func (f *flows) fieldsOf(list *constantList) (fields []structField) {
+	var queue []place
 	seen := map[place]bool{}
-	for _, m := range l.members {
+	for _, m := range list.members {
 		if m.hasIota && !m.countsOthers() {
-			reached = append(reached, place{Object: m.Const})
+			queue = append(queue, place{Object: m.Const})
 		}
 	}
-	for ; len(reached) > 0; reached = reached[1:] {
-		p := reached[0]
-		if seen[p] || !p.canHaveLabel() {
+	for ; len(queue) > 0; queue = queue[1:] {
+		p := queue[0]
+		if seen[p] || !p.holdsIntegers() {
 			continue
 		}
 		seen[p] = true
 		variable, _ := p.Object.(*types.Var)
 		field, isField := f.fields[variable]
-		hasTypeOfList := l.typeName != "" && strings.Contains(p.Type().String(), l.typeName)
+		hasTypeOfList := list.typeName != "" && strings.Contains(p.Type().String(), list.typeName)
 		if isField && !hasTypeOfList && !slices.Contains(fields, field) {
 			fields = append(fields, field)
 		}
-		reached = append(reached, f.neighbors[p]...)
+		queue = append(queue, f.neighbors[p]...)
 	}
 	return fields
 }
 
-func (f *flows) connect(these, those []place) {
-	for _, a := range these {
-		for _, b := range those {
-			f.neighbors[a], f.neighbors[b] = append(f.neighbors[a], b), append(f.neighbors[b], a)
+// connect adds an edge from each place on the left to each place on the right.
+func (f *flows) connect(left, right []place) {
+	for _, a := range left {
+		for _, b := range right {
+			f.neighbors[a] = append(f.neighbors[a], b)
+			f.neighbors[b] = append(f.neighbors[b], a)
 		}
 	}
 }
@@ -74,17 +76,18 @@ func (f *flows) connect(these, those []place) {
 // comparisons has the operators whose operands can have the same constants.
 var comparisons = []token.Token{token.EQL, token.NEQ, token.LSS, token.LEQ, token.GTR, token.GEQ, token.AND, token.AND_NOT}
 
+// visit adds the edges for one node of the syntax. stack has the nodes around it.
 func (f *flows) visit(n ast.Node, stack []ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.AssignStmt:
 		for i, target := range n.Lhs {
 			if !slices.Contains(arithmetic, n.Tok) {
-				f.assign(f.placesOf(target), n.Rhs, i)
+				f.connectAssignment(f.placesOf(target), n.Rhs, i)
 			}
 		}
 	case *ast.ValueSpec:
 		for i, name := range n.Names {
-			f.assign(f.placesOf(name), n.Values, i)
+			f.connectAssignment(f.placesOf(name), n.Values, i)
 		}
 	case *ast.BinaryExpr:
 		if slices.Contains(comparisons, n.Op) {
@@ -103,17 +106,18 @@ func (f *flows) visit(n ast.Node, stack []ast.Node) bool {
 	case *ast.IndexExpr:
 		f.connect(f.placesOf(n.Index), keysOf(f.placesOf(n.X)))
 	case *ast.CompositeLit:
-		f.fillStruct(n)
+		f.connectFields(n)
 	case *ast.CallExpr:
-		f.call(n)
+		f.connectArguments(n)
 	case *ast.ReturnStmt:
-		f.giveBack(n, stack)
+		f.connectResults(n, stack)
 	}
 	return true
 }
 
-// assign connects a target with its part of the right side of an assignment.
-func (f *flows) assign(target []place, values []ast.Expr, i int) {
+// connectAssignment connects the i-th target of an assignment with its value. values is the whole
+// right side, which can be a single call with several results.
+func (f *flows) connectAssignment(target []place, values []ast.Expr, i int) {
 	if len(values) == 1 {
 		call, _ := values[0].(*ast.CallExpr)
 		if callee := f.ownCallee(call); callee != nil && i < callee.Results().Len() {
@@ -125,6 +129,7 @@ func (f *flows) assign(target []place, values []ast.Expr, i int) {
 		return
 	}
 	f.connect(target, f.placesOf(values[i]))
+	// The keys in the literal of a map, slice or array belong to the keys of the target.
 	if table, isLiteral := values[i].(*ast.CompositeLit); isLiteral {
 		_, isStruct := f.underlying(table).(*types.Struct)
 		for _, element := range table.Elts {
@@ -135,7 +140,8 @@ func (f *flows) assign(target []place, values []ast.Expr, i int) {
 	}
 }
 
-func (f *flows) fillStruct(literal *ast.CompositeLit) {
+// connectFields connects the fields in the literal of a struct with their values.
+func (f *flows) connectFields(literal *ast.CompositeLit) {
 	s, isStruct := f.underlying(literal).(*types.Struct)
 	for i := 0; isStruct && i < len(literal.Elts); i++ {
 		if pair, hasName := literal.Elts[i].(*ast.KeyValueExpr); hasName {
@@ -146,7 +152,9 @@ func (f *flows) fillStruct(literal *ast.CompositeLit) {
 	}
 }
 
-func (f *flows) call(call *ast.CallExpr) {
+// connectArguments connects the arguments of a call with the parameters of its function. Without
+// that function's source, it knows only that append, Contains and Index take a slice and elements.
+func (f *flows) connectArguments(call *ast.CallExpr) {
 	callee := f.ownCallee(call)
 	for i, argument := range call.Args {
 		if callee != nil && callee.Params().Len() > 0 {
@@ -158,9 +166,9 @@ func (f *flows) call(call *ast.CallExpr) {
 	}
 }
 
-// giveBack connects the values of a return statement with the results of its function. It ignores
-// function literals.
-func (f *flows) giveBack(statement *ast.ReturnStmt, stack []ast.Node) {
+// connectResults connects the values of a return statement with the results of its function. It
+// ignores function literals.
+func (f *flows) connectResults(statement *ast.ReturnStmt, stack []ast.Node) {
 	for _, outer := range slices.Backward(stack) {
 		switch outer := outer.(type) {
 		case *ast.FuncLit:
@@ -168,7 +176,7 @@ func (f *flows) giveBack(statement *ast.ReturnStmt, stack []ast.Node) {
 		case *ast.FuncDecl:
 			fn, isChecked := f.Defs[outer.Name].(*types.Func)
 			for i := 0; isChecked && i < fn.Signature().Results().Len(); i++ {
-				f.assign(placeOf(fn.Signature().Results().At(i)), statement.Results, i)
+				f.connectAssignment(placeOf(fn.Signature().Results().At(i)), statement.Results, i)
 			}
 		}
 	}
@@ -186,6 +194,7 @@ func (x *inspection) ownCallee(call *ast.CallExpr) *types.Signature {
 	return nil
 }
 
+// underlying returns the underlying type of an expression or of what it points to, or nil.
 func (f *flows) underlying(e ast.Expr) types.Type {
 	t := f.TypeOf(e)
 	if t == nil {
@@ -228,6 +237,7 @@ func (f *flows) placesOf(list ...ast.Expr) (places []place) {
 	return places
 }
 
+// placeOf returns a list with the place of an object, or an empty list if it has none.
 func placeOf(object types.Object) []place {
 	// Predeclared names have no package; iota would connect all lists.
 	if object == nil || object.Pkg() == nil {
@@ -243,8 +253,9 @@ func keysOf(containers []place) (keys []place) {
 	return keys
 }
 
-// canHaveLabel reports whether a place has integers, which includes the indexes of a container.
-func (p place) canHaveLabel() bool {
+// holdsIntegers reports whether a place holds integers, also inside containers. The keys of a
+// container always count.
+func (p place) holdsIntegers() bool {
 	t := p.Type().Underlying()
 	for range maxNesting {
 		if container, hasElements := t.(interface{ Elem() types.Type }); hasElements {

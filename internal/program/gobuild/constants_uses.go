@@ -10,10 +10,14 @@ import (
 	"strings"
 )
 
-// A new value of Shipped changes the meaning of stored orders. A new value of Fee is meant to apply
-// from now on, and numStates grows with each appended state. The declarations alone do not tell
-// these apart: a new line above a last constant is harmless for numStates, and wrong for Shipped.
-// So this file also looks at what the code does with each constant.
+// This file tells three sorts of constants apart, by their names and by how the code uses them:
+//
+//   - A label, such as the state Shipped. A new value changes the meaning of stored orders.
+//   - An amount, such as Fee. A new value is meant to apply from now on.
+//   - A counter at the end of a list, such as numStates. It grows with each appended state.
+//
+// The declarations alone do not suffice: a new line above the last constant of a list is harmless
+// for numStates, and wrong for Shipped.
 
 // constantUse is a set of the ways in which the code uses a constant.
 type constantUse int
@@ -45,6 +49,7 @@ func (f *constantFinder) visit(n ast.Node, stack []ast.Node) bool {
 
 var arithmetic = []token.Token{token.ADD, token.SUB, token.MUL, token.QUO, token.ADD_ASSIGN, token.SUB_ASSIGN, token.MUL_ASSIGN, token.QUO_ASSIGN}
 
+// recordOperation marks the lists with whose types an operation does arithmetic.
 func (f *constantFinder) recordOperation(op token.Token, operands ...ast.Expr) {
 	if !slices.Contains(arithmetic, op) {
 		return
@@ -63,12 +68,13 @@ func isString(t types.Type) bool {
 }
 
 // recordUse records one mention of a constant. stack has the nodes around it.
-func (f *constantFinder) recordUse(m *member, e ast.Expr, stack []ast.Node) {
-	for f.passesOn(stack[len(stack)-1]) {
-		e, stack = stack[len(stack)-1].(ast.Expr), stack[:len(stack)-1]
+func (f *constantFinder) recordUse(m *member, expr ast.Expr, stack []ast.Node) {
+	// Climb to the outermost expression that only wraps the constant.
+	for f.onlyWraps(stack[len(stack)-1]) {
+		expr, stack = stack[len(stack)-1].(ast.Expr), stack[:len(stack)-1]
 	}
-	use := f.useOf(e, stack)
-	t := f.TypeOf(e)
+	use := f.useOf(expr, stack)
+	t := f.TypeOf(expr)
 	isConverted := m.list.typeName != "" && t != nil && !types.Identical(t, m.Type())
 	if isConverted && (use == asValue || use == asRank) {
 		use = 0 // as in return int(numStates), or in len(items) > int(Quota)
@@ -76,8 +82,8 @@ func (f *constantFinder) recordUse(m *member, e ast.Expr, stack []ast.Node) {
 	m.uses |= use
 }
 
-// passesOn reports whether a node only wraps a constant, as in (shop.Read | Write) or int(Paid).
-func (f *constantFinder) passesOn(n ast.Node) bool {
+// onlyWraps reports whether a node only wraps a constant, as in (shop.Read | Write) or int(Paid).
+func (f *constantFinder) onlyWraps(n ast.Node) bool {
 	switch n := n.(type) {
 	case *ast.ParenExpr, *ast.SelectorExpr:
 		return true
@@ -89,15 +95,15 @@ func (f *constantFinder) passesOn(n ast.Node) bool {
 	return false
 }
 
-// useOf returns the use of an expression.
-func (f *constantFinder) useOf(e ast.Expr, stack []ast.Node) constantUse {
+// useOf returns the use of an expression, or 0 if its surroundings reveal nothing.
+func (f *constantFinder) useOf(expr ast.Expr, stack []ast.Node) constantUse {
 	switch parent := stack[len(stack)-1].(type) {
 	case *ast.BinaryExpr:
-		return useAsOperand(e, parent, stack[len(stack)-2])
+		return useAsOperand(expr, parent, stack[len(stack)-2])
 	case *ast.CaseClause, *ast.IndexExpr:
 		return asTest
 	case *ast.KeyValueExpr:
-		if parent.Key == e {
+		if parent.Key == expr {
 			return asTest
 		}
 		return asValue
@@ -140,8 +146,9 @@ func (l *constantList) isEnumeration() bool {
 	const fewestRanks = 3 // two constants can be a minimum and a maximum
 	var uses constantUse
 	var numbers []int64
-	own := slices.DeleteFunc(slices.Clone(l.members), func(m *member) bool { return m.isDerived && !m.hasIota })
-	for _, m := range own {
+	// A constant that is only computed from others says nothing about the list.
+	independent := slices.DeleteFunc(slices.Clone(l.members), func(m *member) bool { return m.isDerived && !m.hasIota })
+	for _, m := range independent {
 		if m.Val().ExactString() != "0" { // amounts are compared with zero too
 			uses |= m.uses
 		}
@@ -149,16 +156,17 @@ func (l *constantList) isEnumeration() bool {
 			numbers = append(numbers, n)
 		}
 	}
-	if l.computes || len(own) == 0 || own[0].Val().Kind() == constant.Float {
+	if l.computes || len(independent) == 0 || independent[0].Val().Kind() == constant.Float {
 		return false
 	}
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
-	isTested := uses&asTest != 0 && (len(own) > 1 || isString(own[0].Type()))
-	isRanked := uses&asRank != 0 && len(own) >= fewestRanks
+	isTested := uses&asTest != 0 && (len(independent) > 1 || isString(independent[0].Type()))
+	isRanked := uses&asRank != 0 && len(independent) >= fewestRanks
 	// The values are consecutive, and the least one is at most 1.
 	isNumbered := len(numbers) > 1 && numbers[0] <= 1 && numbers[len(numbers)-1]-numbers[0] == int64(len(numbers)-1)
-	return isTested || isRanked || isNumbered || slices.ContainsFunc(own, func(m *member) bool { return m.hasIota })
+	hasIota := slices.ContainsFunc(independent, func(m *member) bool { return m.hasIota })
+	return isTested || isRanked || isNumbered || hasIota
 }
 
 var (
@@ -170,9 +178,9 @@ var (
 	vagueWords    = []string{"last", "end", "total", "limit", "size"}
 )
 
-// ownWords returns the words of a name in lower case, without those that all its list shares, such
-// as size in SizeLarge.
-func (m *member) ownWords() []string {
+// distinctWords returns the words of a name in lower case, without the words of the list's first
+// constant. So the word size in SizeSmall and SizeLarge does not count.
+func (m *member) distinctWords() []string {
 	wordsOf := func(of *member) (words []string) {
 		for _, word := range wordOfName.FindAllString(of.Name(), -1) {
 			words = append(words, strings.ToLower(strings.TrimSuffix(word, "_")))
@@ -185,7 +193,7 @@ func (m *member) ownWords() []string {
 
 // countsOthers reports whether a constant only marks the end of a list with iota.
 func (m *member) countsOthers() bool {
-	words := m.ownWords()
+	words := m.distinctWords()
 	hasWord := func(list ...string) bool {
 		return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(list, word) })
 	}
@@ -197,10 +205,11 @@ func (m *member) countsOthers() bool {
 		return false
 	case m.uses&asSize != 0, numberName.MatchString(m.Name()):
 		return true
-	case m.uses&asValue != 0:
+	case m.uses&asValue != 0: // the code may store it
 		return false
-	case m.uses&asTest != 0:
+	case m.uses&asTest != 0: // typical of a label, unless it is private and named like an end
 		return isPrivate && hasEndWord
 	}
-	return isPrivate || m.uses&asEnd != 0 || hasWord(countingWords...) || (hasEndWord && (isBound || !m.Exported()))
+	hasCountingName := hasWord(countingWords...) || (hasEndWord && (isBound || !m.Exported()))
+	return isPrivate || m.uses&asEnd != 0 || hasCountingName
 }

@@ -11,7 +11,7 @@ import (
 // a group, or a group of constants whose values depend on their order.
 type decl struct {
 	file     *File
-	node     ast.Decl     // a *ast.GenDecl of a single specification has no position
+	node     ast.Decl     // the function, the whole group, or a made-up group with the one specification
 	group    *ast.GenDecl // as it is in the file; nil for a function
 	names    []string
 	receiver string // type of a method
@@ -23,6 +23,7 @@ func (d *decl) function() *ast.FuncDecl {
 	return fn
 }
 
+// is reports whether the declaration has the keyword const, type or var that kind names.
 func (d *decl) is(kind token.Token) bool { return d.group != nil && d.group.Tok == kind }
 
 func (d *decl) isInit() bool { return d.group == nil && d.receiver == "" && d.names[0] == "init" }
@@ -43,7 +44,7 @@ type index struct {
 }
 
 func newIndex(s *Source) *index {
-	x := &index{byName: map[string]*decl{}, methods: map[string][]*decl{}}
+	idx := &index{byName: map[string]*decl{}, methods: map[string][]*decl{}}
 	for _, f := range s.Files {
 		for _, node := range f.Syntax.Decls {
 			switch node := node.(type) {
@@ -52,47 +53,47 @@ func newIndex(s *Source) *index {
 				if node.Recv != nil && len(node.Recv.List) > 0 {
 					d.receiver = typeName(node.Recv.List[0].Type)
 				}
-				x.add(d)
+				idx.add(d)
 			case *ast.GenDecl:
-				x.addGroup(f, node)
+				idx.addGroup(f, node)
 			}
 		}
 	}
-	for _, d := range x.all {
+	for _, d := range idx.all {
 		if d.receiver != "" {
-			d.receiver = x.unalias(d.receiver)
-			x.methods[d.receiver] = append(x.methods[d.receiver], d)
+			d.receiver = idx.unalias(d.receiver)
+			idx.methods[d.receiver] = append(idx.methods[d.receiver], d)
 		}
 	}
-	return x
+	return idx
 }
 
-func (x *index) addGroup(f *File, g *ast.GenDecl) {
+func (idx *index) addGroup(f *File, g *ast.GenDecl) {
 	if g.Tok == token.CONST && dependsOnOrder(g) {
-		x.add(&decl{file: f, node: g, group: g, names: declaredNames(g.Specs...)})
+		idx.add(&decl{file: f, node: g, group: g, names: declaredNames(g.Specs...)})
 		return
 	}
 	for _, spec := range g.Specs {
-		x.add(&decl{file: f, node: &ast.GenDecl{Tok: g.Tok, Specs: []ast.Spec{spec}}, group: g, names: declaredNames(spec)})
+		idx.add(&decl{file: f, node: &ast.GenDecl{Tok: g.Tok, Specs: []ast.Spec{spec}}, group: g, names: declaredNames(spec)})
 	}
 }
 
-func (x *index) add(d *decl) {
+func (idx *index) add(d *decl) {
 	if len(d.names) == 0 {
 		return
 	}
-	x.all = append(x.all, d)
+	idx.all = append(idx.all, d)
 	for _, name := range d.names {
 		if name != "_" && d.receiver == "" && !d.isInit() {
-			x.byName[name] = d
+			idx.byName[name] = d
 		}
 	}
 }
 
-// unalias returns the name of the type that a name stands for.
-func (x *index) unalias(name string) string {
-	for range x.all { // an invalid package can have a cycle
-		d := x.byName[name]
+// unalias follows aliases, and returns the name of the type at their end.
+func (idx *index) unalias(name string) string {
+	for range idx.all { // bounds the steps, because an invalid package can have a cycle
+		d := idx.byName[name]
 		if d == nil || !d.is(token.TYPE) {
 			break
 		}
@@ -105,17 +106,17 @@ func (x *index) unalias(name string) string {
 	return name
 }
 
-// typeName returns the name in the type of a receiver, or "_".
-func typeName(x ast.Expr) string {
-	switch x := ast.Unparen(x).(type) {
+// typeName returns T for a type such as T, *T or T[K], and "_" for other types.
+func typeName(expr ast.Expr) string {
+	switch expr := ast.Unparen(expr).(type) {
 	case *ast.Ident:
-		return x.Name
+		return expr.Name
 	case *ast.StarExpr:
-		return typeName(x.X)
+		return typeName(expr.X)
 	case *ast.IndexExpr:
-		return typeName(x.X)
+		return typeName(expr.X)
 	case *ast.IndexListExpr:
-		return typeName(x.X)
+		return typeName(expr.X)
 	}
 	return "_"
 }
@@ -158,7 +159,7 @@ func importPaths(files ...*File) (paths []string) {
 	return paths
 }
 
-// localName returns the name under which a file knows an import.
+// localName returns the name under which a file knows an import. packages is keyed by import path.
 func localName(spec *ast.ImportSpec, packages map[string]listed) string {
 	if spec.Name != nil {
 		return spec.Name.Name

@@ -24,6 +24,8 @@ type CompileError struct {
 
 func (e *CompileError) Error() string { return strings.TrimSpace(e.Output + "\n" + e.Advice) }
 
+// leadingPath matches a line such as "\tmain.go:3:7: undefined: x". Its groups are the indentation,
+// the path and the rest.
 var leadingPath = regexp.MustCompile(`^(\s*)([^\s:][^:]*\.(?:go|s|mod|work))(:\d+.*)`)
 
 // compileError turns the output of a failed go command into a *CompileError. It returns other
@@ -42,8 +44,9 @@ func (p *Package) compileError(err error) error {
 			line = strings.ReplaceAll(line, p.root, p.tool.GOROOT)
 		}
 		if m := leadingPath.FindStringSubmatch(line); m != nil {
-			if _, err := os.Stat(p.absolute(m[2])); err == nil {
-				line = m[1] + p.userPath(m[2]) + m[3]
+			indent, path, rest := m[1], m[2], m[3]
+			if _, err := os.Stat(p.absolute(path)); err == nil {
+				line = indent + p.userPath(path) + rest
 			}
 		}
 		lines = append(lines, line)
@@ -54,8 +57,9 @@ func (p *Package) compileError(err error) error {
 	}
 	e := &CompileError{Output: strings.Join(lines, "\n")}
 	switch {
-	case strings.Contains(e.Output, "is part of the overlay"):
-		e.Output, e.Advice = "", fmt.Sprintf("%s.sum lacks checksums, and farm writes nothing into your module: run \"go list -deps\" in %s once", p.userPath(p.tool.GOWORK), p.Dir)
+	case strings.Contains(e.Output, "is part of the overlay"): // go has tried to write go.work.sum; see prepareOverlay
+		e.Output = ""
+		e.Advice = fmt.Sprintf("%s.sum lacks checksums, and farm writes nothing into your module: run \"go list -deps\" in %s once", p.userPath(p.tool.GOWORK), p.Dir)
 	case p.tool != nil && !p.tool.hasModule() && (strings.Contains(e.Output, "no required module provides") || strings.Contains(e.Output, "is not in std")):
 		e.Advice = fmt.Sprintf("%s has no go.mod, so it can import only the standard library and \"farm\": run \"go mod init NAME\" and \"go mod tidy\" there", p.Dir)
 	case p.isOutdated:
@@ -69,6 +73,7 @@ func (p *Package) compileError(err error) error {
 // user's code. It returns nil if there are none.
 func (p *Package) diagnose(ctx context.Context, arch string) error {
 	_, err := p.run(ctx, invocation{verb: "build", arch: arch, args: []string{"-o", os.DevNull, "."}})
+	// A missing function main is no error, because the generated code supplies it.
 	if err == nil || strings.Contains(err.Error(), "function main is undeclared") {
 		return nil
 	}
@@ -90,19 +95,22 @@ var missingName = regexp.MustCompile(`undefined: (?:\w+\.)?(\w+)|has no field or
 // none.
 func (p *Package) explainCgo(ctx context.Context, arch, output string) string {
 	list, _ := p.list(ctx, arch, []string{"CGO_ENABLED=1"}, "-deps", ".") // the errors stand without an explanation
-	for _, l := range list {
-		if l.Standard || len(l.CgoFiles) == 0 {
+	for _, pkg := range list {
+		if pkg.Standard || len(pkg.CgoFiles) == 0 {
 			continue
 		}
-		blamed := slices.Contains(excludedDirs(output), l.Dir)
+		// The package is the cause if it has no files without cgo, or if a file for cgo declares a
+		// name that the compiler has missed.
+		blamed := slices.Contains(excludedDirs(output), pkg.Dir)
 		for _, m := range missingName.FindAllStringSubmatch(output, -1) {
 			// One of m[1] and m[2] is the missing name, and the other one is empty.
-			blamed = blamed || l.cgoFileWith(`(?m)^(?:func (?:\(.*?\) )?|type |var |const |\t)`+m[1]+m[2]+`\b`) != ""
+			blamed = blamed || pkg.cgoFileWith(`(?m)^(?:func (?:\(.*?\) )?|type |var |const |\t)`+m[1]+m[2]+`\b`) != ""
 		}
-		if blamed && l.Dir == p.dir {
+		if blamed && pkg.Dir == p.dir {
 			return p.Dir + " " + cgoAdvice
-		} else if blamed {
-			return "the package " + l.ImportPath + " " + cgoAdvice
+		}
+		if blamed {
+			return "the package " + pkg.ImportPath + " " + cgoAdvice
 		}
 	}
 	return ""
@@ -131,8 +139,8 @@ func (l listed) cgoFileWith(pattern string) string {
 	return ""
 }
 
-// cgoDeclares returns an error if a function is missing because its file needs cgo.
-func (p *Package) cgoDeclares(ctx context.Context, name string) error {
+// errIfNeedsCgo returns an error if a function is missing because its file needs cgo.
+func (p *Package) errIfNeedsCgo(ctx context.Context, name string) error {
 	if len(p.listed.IgnoredGoFiles) == 0 {
 		return nil
 	}

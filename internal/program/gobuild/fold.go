@@ -20,7 +20,9 @@ import (
 
 // A fold combines the results of a job. It always runs as a cell, also if the job's function is in
 // a compiled program. This file cuts the fold's function and the declarations that it needs out of
-// the user's package, and joins them into the text of one cell.
+// the user's package, and joins them into the text of one cell. needs.go finds these declarations,
+// Package.obstacle refuses those that a cell cannot contain, and cellWriter writes the text.
+// Fold.Locate maps the positions in the cell's errors back to the user's files.
 
 // Fold is a cell with a function of the user's package, and with the declarations that it needs.
 type Fold struct {
@@ -34,7 +36,7 @@ type Fold struct {
 type piece struct {
 	line   int            // in the cell
 	origin token.Position // of its first character; for an import, of the first use
-	title  string         // of a declaration
+	title  string         // name of a declaration; empty for an import
 	reason string         // why the fold needs it
 }
 
@@ -50,24 +52,24 @@ func (p *Package) FoldSource(ctx context.Context, name string) (string, error) {
 // Fold returns the cell for a fold with this function. It refuses what a cell cannot express, such
 // as the import of another module. The caller checks the other rules of cells.
 func (p *Package) Fold(ctx context.Context, name string) (*Fold, error) {
-	n, err := p.needsOf(ctx, name)
+	needed, err := p.needsOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	n.addInitializers()
-	for _, d := range n.list {
-		if pos, what := p.obstacle(n.graph, d); what != "" {
-			if err := p.Check(ctx); err != nil {
+	needed.addInitializers()
+	for _, d := range needed.list {
+		if pos, obstacle := p.obstacle(needed.graph, d); obstacle != "" {
+			if err := p.Check(ctx); err != nil { // the compiler's errors can be the cause
 				return nil, err
 			}
-			return nil, fmt.Errorf("%s: the fold %s runs as a cell, which %s%s", p.Fset.Position(pos), name, what, n.reason(d))
+			return nil, fmt.Errorf("%s: the fold %s runs as a cell, which %s%s", p.Fset.Position(pos), name, obstacle, needed.reason(d))
 		}
 	}
-	w := newCellWriter(p, n)
+	w := newCellWriter(p, needed)
 	w.text = append(w.text, "package main\n"...) // in a whole program, a cell initializes variables as Go does
 	w.writeImports()
-	for _, d := range n.all {
-		if n.has(d) {
+	for _, d := range needed.all {
+		if needed.has(d) {
 			w.writeDecl(d)
 		}
 	}
@@ -88,19 +90,21 @@ func (p *Package) needsOf(ctx context.Context, name string) (*needs, error) {
 // obstacle describes what keeps a declaration out of a cell, or returns "". The text completes the
 // sentence "the fold runs as a cell, which …".
 func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
-	for _, i := range g.usesOf(d).imports {
-		if !g.packages[i.path].Standard && !strings.HasPrefix(i.path, "gonum.org/v1/gonum/") && userpackage.ImportInCell(i.path) != "farm/coord" {
-			return i.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", i.path, p.Dir)
+	for _, use := range g.usesOf(d).imports {
+		isGonum := strings.HasPrefix(use.path, "gonum.org/v1/gonum/")
+		if !g.packages[use.path].Standard && !isGonum && userpackage.ImportInCell(use.path) != "farm/coord" {
+			return use.Pos(), fmt.Sprintf("cannot import %s: cells have only the standard library and gonum. Declare what the fold needs in %s, or use the package in the function of the map", use.path, p.Dir)
 		}
 	}
 	// A function has no body if farm could not parse it, or if it is written in assembly.
-	if fn := d.function(); fn != nil && fn.Body == nil || !d.parses() {
+	if fn := d.function(); (fn != nil && fn.Body == nil) || !d.parses() {
 		_, node := d.extent()
 		return node.Pos(), fmt.Sprintf("cannot contain %s: it is not written in a version of Go that cells support", d.title())
 	}
 	if pos, what := p.olderMeaning(g, d); what != "" || !d.is(token.VAR) {
 		return pos, what
 	}
+	// A variable can get its value from the build, which a cell lacks.
 	spec := d.node.(*ast.GenDecl).Specs[0].(*ast.ValueSpec)
 	for _, group := range d.file.Syntax.Comments {
 		for _, c := range group.List {
@@ -109,8 +113,9 @@ func (p *Package) obstacle(g *graph, d *decl) (token.Pos, string) {
 			}
 		}
 	}
+	flags := strings.Join(p.tool.flag("ldflags"), " ")
 	for _, name := range d.names {
-		if flags := strings.Join(p.tool.flag("ldflags"), " "); strings.Contains(flags, "main."+name+"=") || strings.Contains(flags, p.Path+"."+name+"=") {
+		if strings.Contains(flags, "main."+name+"=") || strings.Contains(flags, p.Path+"."+name+"=") {
 			return spec.Pos(), fmt.Sprintf("does not get the value that -ldflags gives to %s: pass it with --arg", name)
 		}
 	}
@@ -132,7 +137,7 @@ func (d *decl) isNextAfter(pos token.Pos) bool {
 // fold's function itself.
 func (n *needs) reason(d *decl) string {
 	var chain []string
-	for ; d != nil; d = n.by[d] {
+	for ; d != nil; d = n.neededBy[d] {
 		chain = append(chain, d.title())
 	}
 	if len(chain) < 2 {
@@ -143,7 +148,8 @@ func (n *needs) reason(d *decl) string {
 }
 
 // cellPosition matches a position in the cell at the start of a text, or one in a declaration of a
-// namespace.
+// namespace. Its groups are the name of that declaration, which can be empty, the line and the
+// column.
 var cellPosition = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^(?:cell[ :]|(?:in )?([\pL_][\pL\pN_.]*)[ :])?(\d+):(\d+)\b`)
 })
@@ -158,58 +164,75 @@ func (f *Fold) Locate(message string) (located, reason string) {
 		if m == nil {
 			continue
 		}
+		title, rest := m[1], text[len(m[0]):]
 		line, _ := strconv.Atoi(m[2]) // a number that is too large is beyond all pieces
 		column, _ := strconv.Atoi(m[3])
-		for _, pc := range slices.Backward(f.pieces) {
-			if m[1] == "" && pc.line <= line { // a position in the cell
-				line -= pc.line - 1
-			} else if m[1] == "" || m[1] != pc.title { // otherwise m[1] must name this declaration
-				continue
-			}
-			at := pc.origin
-			if line > 1 {
-				at.Line, at.Column = at.Line+line-1, column
-			} else if pc.title != "" {
-				at.Column += column - 1
-			}
-			lines[i], reason = at.String()+text[len(m[0]):], pc.reason
-			break
+		if pc, lineInPiece, ok := f.pieceAt(title, line); ok {
+			lines[i] = pc.userPosition(lineInPiece, column).String() + rest
+			reason = pc.reason // the loop runs backwards, so the first position wins
 		}
 	}
 	return strings.Join(lines, "\n"), reason
 }
 
+// pieceAt finds the piece that contains a line. The line counts from the start of the declaration
+// with the given title, or from the start of the cell if the title is empty.
+func (f *Fold) pieceAt(title string, line int) (pc piece, lineInPiece int, ok bool) {
+	for _, candidate := range slices.Backward(f.pieces) {
+		switch {
+		case title == "" && candidate.line <= line:
+			return candidate, line - candidate.line + 1, true
+		case title != "" && title == candidate.title:
+			return candidate, line, true
+		}
+	}
+	return piece{}, 0, false
+}
+
+// userPosition returns the position in the user's file for a line and a column of the piece.
+func (pc piece) userPosition(line, column int) token.Position {
+	at := pc.origin
+	if line > 1 {
+		at.Line += line - 1
+		at.Column = column
+	} else if pc.title != "" { // the first line of a declaration can begin in any column
+		at.Column += column - 1
+	}
+	return at
+}
+
 // cellWriter writes declarations of several files into one text.
 type cellWriter struct {
-	p      *Package
-	n      *needs
-	names  map[*ast.Ident]string // name of the import for each use
+	pkg    *Package
+	needed *needs
+	names  map[*ast.Ident]string // the name that the cell gives to the import, for each use
 	first  map[string]firstUse   // by the name of the import
 	text   []byte
 	pieces []piece
 }
 
+// firstUse is the first mention of an import, with the declaration that contains it.
 type firstUse struct {
 	importUse
 	in *decl
 }
 
 // newCellWriter chooses the names of imports. An import keeps its name unless another file uses
-// that for another package.
-func newCellWriter(p *Package, n *needs) *cellWriter {
-	w := &cellWriter{p: p, n: n, names: map[*ast.Ident]string{}, first: map[string]firstUse{}}
+// that for another package. An import with a dot always gets a new name.
+func newCellWriter(p *Package, needed *needs) *cellWriter {
+	w := &cellWriter{pkg: p, needed: needed, names: map[*ast.Ident]string{}, first: map[string]firstUse{}}
 	invented := map[string]string{} // by import path
-	for _, d := range n.list {
-		for _, use := range n.usesOf(d).imports {
+	for _, d := range needed.list {
+		for _, use := range needed.usesOf(d).imports {
 			name := use.Name
-			if other, taken := w.first[name]; use.dot || taken && other.path != use.path {
+			if other, taken := w.first[name]; use.dot || (taken && other.path != use.path) {
 				if invented[use.path] == "" {
-					invented[use.path] = w.unusedName(n.packages[use.path].Name)
+					invented[use.path] = w.unusedName(needed.packages[use.path].Name)
 				}
 				name = invented[use.path]
 			}
 			if _, taken := w.first[name]; !taken {
-				w.first[name] = firstUse{use, d}
+				w.first[name] = firstUse{importUse: use, in: d}
 			}
 			w.names[use.Ident] = name
 		}
@@ -221,13 +244,14 @@ func (w *cellWriter) unusedName(base string) string {
 	for i := 2; ; i++ {
 		name := base + strconv.Itoa(i)
 		_, taken := w.first[name]
-		if !taken && !slices.ContainsFunc(w.n.list, func(d *decl) bool { return bytes.Contains(d.source(), []byte(name)) }) {
+		if !taken && !slices.ContainsFunc(w.needed.list, func(d *decl) bool { return bytes.Contains(d.source(), []byte(name)) }) {
 			return name
 		}
 	}
 }
 
 // extent returns the part of the file that belongs to a declaration, and the keyword that it lacks.
+// That is "var ", for example, for one specification of a group.
 func (d *decl) extent() (keyword string, n ast.Node) {
 	if g, ok := d.node.(*ast.GenDecl); ok && g != d.group {
 		return g.Tok.String() + " ", g.Specs[0]
@@ -252,6 +276,7 @@ func (d *decl) source() []byte {
 	return d.file.Text[d.file.offset(n.Pos()):d.file.offset(n.End())]
 }
 
+// begin records that a piece starts at the present end of the text.
 func (w *cellWriter) begin(pc piece) {
 	pc.line = bytes.Count(w.text, []byte("\n")) + 1
 	w.pieces = append(w.pieces, pc)
@@ -260,9 +285,9 @@ func (w *cellWriter) begin(pc piece) {
 func (w *cellWriter) writeImports() {
 	for _, name := range slices.Sorted(maps.Keys(w.first)) {
 		use := w.first[name]
-		w.begin(piece{origin: w.p.Fset.Position(use.Pos()), reason: w.n.reason(use.in)})
+		w.begin(piece{origin: w.pkg.Fset.Position(use.Pos()), reason: w.needed.reason(use.in)})
 		w.text = append(w.text, "import "...)
-		if name != w.n.packages[use.path].Name {
+		if name != w.needed.packages[use.path].Name {
 			w.text = append(w.text, name+" "...)
 		}
 		w.text = fmt.Appendf(w.text, "%q\n", userpackage.ImportInCell(use.path))
@@ -272,29 +297,30 @@ func (w *cellWriter) writeImports() {
 // lineDirective matches the start of a comment that would change the positions in the cell.
 var lineDirective = regexp.MustCompile(`^/[/*]line `)
 
+// writeDecl appends the source of a declaration, with the names that the cell gives to its imports.
 func (w *cellWriter) writeDecl(d *decl) {
 	keyword, node := d.extent()
-	origin := w.p.Fset.Position(node.Pos())
+	origin := w.pkg.Fset.Position(node.Pos())
 	origin.Column -= len(keyword)
 	w.text = append(w.text, '\n')
-	w.begin(piece{origin: origin, title: d.title(), reason: w.n.reason(d)})
+	w.begin(piece{origin: origin, title: d.title(), reason: w.needed.reason(d)})
 	w.text = append(w.text, keyword...)
 	start, source := d.file.offset(node.Pos()), bytes.Clone(d.source())
 	for _, group := range d.file.Syntax.Comments {
 		for _, c := range group.List {
 			if node.Pos() < c.Pos() && c.Pos() < node.End() && lineDirective.MatchString(c.Text) {
-				source[d.file.offset(c.Pos())-start+2] = 'L' // "//Line" is no directive
+				source[d.file.offset(c.Pos())-start+len("//")] = 'L' // "//Line" is no directive
 			}
 		}
 	}
-	done := 0
-	for _, use := range w.n.usesOf(d).imports {
+	copied := 0 // bytes of the source that are written
+	for _, use := range w.needed.usesOf(d).imports {
 		at := d.file.offset(use.Pos()) - start
-		w.text = append(append(w.text, source[done:at]...), w.names[use.Ident]...)
-		done = at + len(use.Name)
+		w.text = append(append(w.text, source[copied:at]...), w.names[use.Ident]...)
+		copied = at + len(use.Name)
 		if use.dot {
 			w.text = append(w.text, "."+use.Name...)
 		}
 	}
-	w.text = append(append(w.text, source[done:]...), '\n')
+	w.text = append(append(w.text, source[copied:]...), '\n')
 }

@@ -11,6 +11,8 @@ import (
 // A fold from a Go package runs as a cell, and a cell has the newest rules of Go. If the package's
 // go.mod has an older go line, the same code can mean something else. This file finds such code, so
 // that farm refuses the fold.
+
+// The versions of Go in which a meaning has changed.
 const (
 	impliedVersion = "go1.16" // of a go.mod without a go line
 	nilPanicSince  = "go1.21" // panic(nil) becomes an error that recover returns; //go:build can select no older version
@@ -31,13 +33,14 @@ func (p *Package) moduleVersion() string {
 func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
 	module := p.moduleVersion()
 	language := module
-	if own := d.file.Syntax.GoVersion; own != "" {
-		language = slices.MaxFunc([]string{own, nilPanicSince}, version.Compare)
+	if ofFile := d.file.Syntax.GoVersion; ofFile != "" { // from its //go:build line
+		language = slices.MaxFunc([]string{ofFile, nilPanicSince}, version.Compare)
 	}
-	found := func(at token.Pos, has, since, rule string) {
-		if what == "" && version.Compare(has, since) < 0 {
+	// reportIfOlder sets the results for the first rule that is newer than the code.
+	reportIfOlder := func(at token.Pos, codeVersion, since, rule string) {
+		if what == "" && version.Compare(codeVersion, since) < 0 {
 			// The slice [2:] drops the prefix "go" of a version.
-			pos, what = at, fmt.Sprintf("has the rules of Go %s and later: %s. This code is for Go %s, so raise the go line of go.mod, or rewrite it", since[2:], rule, has[2:])
+			pos, what = at, fmt.Sprintf("has the rules of Go %s and later: %s. This code is for Go %s, so raise the go line of go.mod, or rewrite it", since[2:], rule, codeVersion[2:])
 		}
 	}
 	isRand := func(x ast.Expr) bool {
@@ -47,15 +50,15 @@ func (p *Package) olderMeaning(g *graph, d *decl) (pos token.Pos, what string) {
 		switch n := n.(type) {
 		case *ast.CallExpr:
 			if isName(n.Fun, "panic") && len(n.Args) == 1 && isName(n.Args[0], "nil") {
-				found(n.Pos(), module, nilPanicSince, "recover returns an error after panic(nil)")
+				reportIfOlder(n.Pos(), module, nilPanicSince, "recover returns an error after panic(nil)")
 			}
 		case *ast.SelectorExpr:
 			if n.Sel.Name == "Seed" && isRand(n.X) {
-				found(n.Pos(), module, noSeedSince, "rand.Seed has no effect")
+				reportIfOlder(n.Pos(), module, noSeedSince, "rand.Seed has no effect")
 			}
 		case *ast.ForStmt, *ast.RangeStmt:
 			if kept := g.keptLoopVariable(n); kept != nil {
-				found(kept.Pos(), language, ownLoopSince, "each iteration of a loop has its own variable "+kept.Name)
+				reportIfOlder(kept.Pos(), language, ownLoopSince, "each iteration of a loop has its own variable "+kept.Name)
 			}
 		}
 		return what == ""
@@ -70,7 +73,7 @@ func isName(x ast.Expr, name string) bool {
 
 // keptLoopVariable returns a variable of a loop to which a reference may outlast an iteration, or
 // nil.
-func (x *index) keptLoopVariable(loop ast.Node) *ast.Ident {
+func (idx *index) keptLoopVariable(loop ast.Node) *ast.Ident {
 	var variables []ast.Expr
 	var header []ast.Node
 	var body *ast.BlockStmt
@@ -91,18 +94,24 @@ func (x *index) keptLoopVariable(loop ast.Node) *ast.Ident {
 		if !ok || id.Name == "_" {
 			continue
 		}
-		scope := slices.Clone(header)
+		scope := slices.Clone(header) // the code in which the name means this variable
 		for _, s := range body.List {
 			scope = append(scope, s)
-			if a, ok := s.(*ast.AssignStmt); ok && a.Tok == token.DEFINE && slices.ContainsFunc(a.Lhs, func(l ast.Expr) bool { return isName(l, id.Name) }) {
+			if redeclares(s, id.Name) {
 				break // the rest uses another variable, as after v := v
 			}
 		}
-		if slices.ContainsFunc(scope, func(n ast.Node) bool { return n != nil && x.mayKeep(n, id.Name) }) {
+		if slices.ContainsFunc(scope, func(n ast.Node) bool { return n != nil && idx.mayKeep(n, id.Name) }) {
 			return id
 		}
 	}
 	return nil
+}
+
+// redeclares reports whether a statement declares a name with :=.
+func redeclares(stmt ast.Stmt, name string) bool {
+	assign, ok := stmt.(*ast.AssignStmt)
+	return ok && assign.Tok == token.DEFINE && slices.ContainsFunc(assign.Lhs, func(x ast.Expr) bool { return isName(x, name) })
 }
 
 // callsAtOnce lists packages whose functions do not keep a function that they get.
@@ -110,30 +119,31 @@ var callsAtOnce = []string{"sort", "slices"}
 
 // mayKeep reports whether code may keep a reference to a variable. It knows no types, so it errs
 // towards true.
-func (x *index) mayKeep(code ast.Node, name string) (keeps bool) {
-	passing := map[ast.Expr]bool{} // function literals that end within their statement
-	later := map[*ast.CallExpr]bool{}
+func (idx *index) mayKeep(code ast.Node, name string) (keeps bool) {
+	isShortLived := map[ast.Expr]bool{}   // function literals that end within their statement
+	runsLater := map[*ast.CallExpr]bool{} // the calls in go and defer statements
 	ast.Inspect(code, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.GoStmt:
-			later[n.Call] = true
+			runsLater[n.Call] = true
 		case *ast.DeferStmt:
-			later[n.Call] = true
+			runsLater[n.Call] = true
 		case *ast.CallExpr:
-			passing[n.Fun] = !later[n]
+			isShortLived[n.Fun] = !runsLater[n]
 			if s, ok := n.Fun.(*ast.SelectorExpr); ok && slices.ContainsFunc(callsAtOnce, func(pkg string) bool { return isName(s.X, pkg) }) {
 				for _, arg := range n.Args {
-					passing[arg] = !later[n]
+					isShortLived[arg] = !runsLater[n]
 				}
 			}
 		case *ast.FuncLit:
-			keeps = keeps || !passing[n] && slices.Contains(identifiers(n.Body), name)
+			keeps = keeps || (!isShortLived[n] && slices.Contains(identifiers(n.Body), name))
 		case *ast.UnaryExpr:
-			keeps = keeps || n.Op == token.AND && isPartOf(n.X, name)
+			keeps = keeps || (n.Op == token.AND && isPartOf(n.X, name))
 		case *ast.SliceExpr:
-			keeps = keeps || isPartOf(n.X, name) && (n.Low == nil && n.High == nil || x.hasArrays())
+			isWhole := n.Low == nil && n.High == nil // v[:] suggests that v is an array
+			keeps = keeps || (isPartOf(n.X, name) && (isWhole || idx.hasArrays()))
 		case *ast.SelectorExpr:
-			keeps = keeps || isPartOf(n.X, name) && x.hasPointerMethod(n.Sel.Name)
+			keeps = keeps || (isPartOf(n.X, name) && idx.hasPointerMethod(n.Sel.Name))
 		}
 		return !keeps
 	})
@@ -168,8 +178,8 @@ func isPartOf(x ast.Expr, name string) bool {
 
 // hasPointerMethod reports whether the package declares a method of this name with a pointer as its
 // receiver.
-func (x *index) hasPointerMethod(name string) bool {
-	return slices.ContainsFunc(x.all, func(d *decl) bool {
+func (idx *index) hasPointerMethod(name string) bool {
+	return slices.ContainsFunc(idx.all, func(d *decl) bool {
 		if d.receiver == "" || d.names[0] != name {
 			return false
 		}
@@ -180,8 +190,8 @@ func (x *index) hasPointerMethod(name string) bool {
 
 // hasArrays reports whether the package mentions an array type. A slice of an array refers to its
 // variable.
-func (x *index) hasArrays() bool {
-	for _, d := range x.all {
+func (idx *index) hasArrays() bool {
+	for _, d := range idx.all {
 		for n := range ast.Preorder(d.node) {
 			if a, ok := n.(*ast.ArrayType); ok && a.Len != nil {
 				return true

@@ -17,7 +17,11 @@ func (s *Source) functions() iter.Seq[*ast.FuncDecl] {
 	return func(yield func(*ast.FuncDecl) bool) {
 		for _, f := range s.Files {
 			for _, d := range f.Syntax.Decls {
-				if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name != "init" && fn.Name.Name != "_" && !yield(fn) {
+				fn, ok := d.(*ast.FuncDecl)
+				if !ok || fn.Recv != nil || fn.Name.Name == "init" || fn.Name.Name == "_" {
+					continue
+				}
+				if !yield(fn) {
 					return
 				}
 			}
@@ -38,7 +42,8 @@ func (s *Source) Function(name string) *ast.FuncDecl {
 // HasMain reports whether the package is a package main with a function main.
 func (s *Source) HasMain() bool { return s.Name == "main" && s.Function("main") != nil }
 
-// callable reports whether the runtime gets the function.
+// callable reports whether tasks can call a function by its name: it is neither generic nor the
+// program's function main.
 func (s *Source) callable(fn *ast.FuncDecl) bool {
 	return fn.Type.TypeParams == nil && (s.Name != "main" || fn.Name.Name != "main")
 }
@@ -54,14 +59,14 @@ func (p *Package) CheckCall(ctx context.Context, name string) error {
 		return fmt.Errorf("%s is a method, so it needs a namespace for its fields, as in \"farm submit --ns NAME --call %[1]s %s\"", name, p.Dir)
 	case fn != nil && fn.Type.TypeParams != nil:
 		return fmt.Errorf("%s: %s is generic, so farm does not know its types: add a function without type parameters that calls it", p.Fset.Position(fn.Name.Pos()), name)
-	case fn != nil:
+	case fn != nil: // the only other function that is not callable is main
 		return fmt.Errorf("the function main of %s has no inputs and no result: run it without naming a function, as in \"farm submit %s\"", p.Dir, p.Dir)
 	}
 	wanted := name
 	if name == "" {
 		wanted = "main"
 	}
-	if err := p.cgoDeclares(ctx, wanted); err != nil {
+	if err := p.errIfNeedsCgo(ctx, wanted); err != nil {
 		return err
 	}
 	if name == "" && p.Name != "main" {

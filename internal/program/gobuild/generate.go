@@ -15,31 +15,32 @@ import (
 )
 
 // generate returns the files that turn the package into a program, and the folder of its package
-// main.
+// main. The files are keyed by their paths, and exist only in the go command's overlay. An init
+// function in them registers the user's functions and methods with the runtime.
 //
 // The code is valid in every version of the language, and uses no predeclared name, which the
 // package could declare again. AsReleased needs exactly the code that the last release has
 // generated.
-func (p *Package) generate(ctx context.Context, s *Source, arch string, linked linkedTypes) (files map[string][]byte, mainDir string, err error) {
-	farm := s.runtimeName()
-	code := fmt.Appendf(nil, "package %s\n\nimport %s %q\n\nvar _ = %[2]s.InternalServe\n\nfunc init() {\n", s.Name, farm, p.runtimePath)
-	for fn := range s.functions() {
-		if s.callable(fn) {
+func (p *Package) generate(ctx context.Context, source *Source, arch string, linked linkedTypes) (files map[string][]byte, mainDir string, err error) {
+	farm := source.runtimeName() // the local name of the runtime's import
+	code := fmt.Appendf(nil, "package %s\n\nimport %s %q\n\nvar _ = %[2]s.InternalServe\n\nfunc init() {\n", source.Name, farm, p.runtimePath)
+	for fn := range source.functions() {
+		if source.callable(fn) {
 			code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[2]s)\n", farm, fn.Name.Name)
 		}
 	}
-	code = s.appendMethods(code, farm, linked)
-	if len(s.Methods()) > 0 {
+	code = source.appendMethods(code, farm, linked)
+	if len(source.Methods()) > 0 {
 		code = fmt.Appendf(code, "\t%s.InternalRegister(%q, %[1]s.InternalDescribe)\n", farm, schema.DescribeCall)
 	}
-	if s.onlyComputes() {
+	if source.onlyComputes() {
 		code = fmt.Appendf(code, "\t%s.InternalOnlyComputes()\n", farm)
 	}
 	files, mainDir = map[string][]byte{}, "."
 	switch {
-	case s.HasMain(): // this init function is the last one, so the runtime starts just before main
+	case source.HasMain(): // this init function is the last one, so the runtime starts just before main
 		code = fmt.Appendf(code, "\t%s.InternalServe(main)\n}\n", farm)
-	case s.Name == "main":
+	case source.Name == "main":
 		// main is a nil function, which tells the runtime that the package has none.
 		code = fmt.Appendf(code, "}\n\nfunc main() {\n\tvar %[1]smain func()\n\t%[1]s.InternalServe(%[1]smain)\n}\n", farm)
 	// The package is no package main, so a generated one imports it. That one lies below it, and so
@@ -47,14 +48,14 @@ func (p *Package) generate(ctx context.Context, s *Source, arch string, linked l
 	default:
 		code = append(code, "}\n"...)
 		mainDir = unusedName(p.dir, "_farm", "main")
-		files[filepath.Join(p.dir, mainDir, "main.go")] = fmt.Appendf(nil, "package main\n\nimport (\n\t_ %q\n\tfarm %q\n)\n\nfunc main() { farm.InternalServe(nil) }\n", s.Path, p.runtimePath)
+		files[filepath.Join(p.dir, mainDir, "main.go")] = fmt.Appendf(nil, "package main\n\nimport (\n\t_ %q\n\tfarm %q\n)\n\nfunc main() { farm.InternalServe(nil) }\n", source.Path, p.runtimePath)
 	}
-	name := unusedName(p.dir, stemAfter(slices.Max(s.listed.GoFiles)), "farm.go")
+	name := unusedName(p.dir, stemAfter(slices.Max(source.listed.GoFiles)), "farm.go")
 	files[filepath.Join(p.dir, name)] = code
-	if pattern := s.patternFor(name); pattern != "" {
+	if pattern := source.embedPatternFor(name); pattern != "" {
 		return nil, "", fmt.Errorf("%s embeds %q, which would include the Go file that farm adds to the package: use a pattern that matches no Go files, such as *.txt or a folder", p.Dir, pattern)
 	}
-	return files, mainDir, p.addFilesForFields(ctx, s, arch, linked, files)
+	return files, mainDir, p.addFilesForFields(ctx, source, arch, linked, files)
 }
 
 // runtimeName returns a name for the import of the runtime that the package does not use.
@@ -66,8 +67,8 @@ func (s *Source) runtimeName() string {
 	return farm
 }
 
-// patternFor returns a pattern of the package's embedded files that matches a name, or "".
-func (s *Source) patternFor(name string) string {
+// embedPatternFor returns a //go:embed pattern of the package that matches a file name, or "".
+func (s *Source) embedPatternFor(name string) string {
 	for _, pattern := range s.listed.EmbedPatterns {
 		if matches, _ := path.Match(strings.TrimPrefix(pattern, "all:"), name); matches { // the compiler reports a bad pattern
 			return pattern
@@ -87,7 +88,8 @@ func stemAfter(last string) string {
 	return string(max(first+1, 'à'))
 }
 
-// unusedName returns a name that a folder does not have.
+// unusedName returns a name that a folder does not have, with underscores between prefix and
+// suffix.
 func unusedName(dir, prefix, suffix string) string {
 	for {
 		prefix += "_"

@@ -16,6 +16,10 @@ import (
 	"farm/internal/program/runtimesrc"
 )
 
+// Users import "farm" without any entry in their go.mod. For that, the go command gets a GOROOT in
+// the cache. It consists of links to the real GOROOT, and has the source of farm's runtime as a
+// further package of the standard library.
+
 // The import paths of the runtime. It has the second one if the user's module has a package "farm"
 // of its own.
 const (
@@ -26,32 +30,33 @@ const (
 // Command returns the go command with these arguments for the present folder. It finds package
 // "farm", so it can test and vet the packages that import it.
 func Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
-	t, err := findToolchain(ctx, ".")
+	tool, err := findToolchain(ctx, ".")
 	if err != nil {
 		return nil, err
 	}
-	c, err := openCache("", t)
+	c, err := openCache("", tool)
 	if err != nil {
 		return nil, err
 	}
-	root, err := c.goroot(t, runtimesrc.Current, runtimePath)
+	root, err := c.goroot(tool, runtimesrc.Current, runtimePath)
 	if err != nil {
 		return nil, err
 	}
-	// If a module has that package, a second one would be ambiguous. The command itself reports any
-	// other error.
-	const question = "{{if .Error}}clash{{end}}"
-	if out, _ := t.run(ctx, folderOf(args), rootEnv(root), "list", "-e", "-find", "-f", question, runtimePath); bytes.HasPrefix(out, []byte("clash")) {
-		if root, err = c.goroot(t, runtimesrc.Current, otherRuntimePath); err != nil {
+	// If the user's module has a package "farm" too, "go list" finds that path ambiguous, and the
+	// runtime moves to its other path. The returned command reports any other error.
+	const template = "{{if .Error}}clash{{end}}"
+	out, _ := tool.run(ctx, chdirFlag(args), rootEnv(root), "list", "-e", "-find", "-f", template, runtimePath)
+	if bytes.HasPrefix(out, []byte("clash")) {
+		if root, err = c.goroot(tool, runtimesrc.Current, otherRuntimePath); err != nil {
 			return nil, err
 		}
 	}
-	return t.prepare(ctx, "", rootEnv(root), args...), nil
+	return tool.newCmd(ctx, "", rootEnv(root), args...), nil
 }
 
-// folderOf returns the folder that the flag -C of a go command names, or "". The go command accepts
-// it only as the first flag.
-func folderOf(args []string) string {
+// chdirFlag returns the folder that the flag -C of a go command names, or "". The go command
+// accepts it only as the first flag.
+func chdirFlag(args []string) string {
 	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
 	if i < 0 {
 		return ""
@@ -78,12 +83,12 @@ type rootEntry struct {
 }
 
 // goroot returns a GOROOT that has everything of the toolchain, and a runtime under an import path.
-func (c cache) goroot(t *toolchain, runtime runtimesrc.Archive, importPath string) (string, error) {
+func (c cache) goroot(tool *toolchain, runtime runtimesrc.Archive, importPath string) (string, error) {
 	files, err := runtime.Files(importPath)
 	if err != nil {
 		return "", err
 	}
-	entries, err := rootEntries(t.GOROOT, importPath, files)
+	entries, err := rootEntries(tool.GOROOT, importPath, files)
 	if err != nil {
 		return "", fmt.Errorf("read the installation of Go: %w", err)
 	}
@@ -118,6 +123,8 @@ func (c cache) folderWith(entries []rootEntry) (string, error) {
 	return root, nil
 }
 
+// rootEntries returns links to all that the real GOROOT and its folder src contain, and the files
+// of the runtime below src.
 func rootEntries(realRoot, importPath string, files map[string][]byte) ([]rootEntry, error) {
 	var entries []rootEntry
 	for _, dir := range []string{".", "src"} {

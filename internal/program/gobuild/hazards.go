@@ -14,7 +14,8 @@ import (
 	"farm/internal/value/schema"
 )
 
-// Some fields mean something else after a move to another process:
+// farm stores the fields of an object, and can restore them in another process. Some fields then
+// mean something else:
 //
 //   - farm stores a sync.Once like any field, which is right if it guards other stored fields. But
 //     if its function fills a cache or a package-level variable, the next process finds the Once
@@ -22,7 +23,8 @@ import (
 //   - A pointer into a package-level variable becomes a copy. That is as good, unless the code
 //     compares it with ==.
 //
-// This file finds such fields.
+// This file finds such fields, the hazards. A cache is a field with the tag `farm:"-"`, which farm
+// does not store.
 
 var mentionsOnce = regexp.MustCompile(`\bsync\.Once\b`)
 
@@ -38,11 +40,11 @@ func (p *Package) MarkHazards(ctx context.Context, d *schema.Description) error 
 	if !hasPointer && !anyMatches(p.ownSources(ctx), mentionsOnce) {
 		return nil
 	}
-	x, err := p.inspect(ctx, hostArch, nil)
+	inspected, err := p.inspect(ctx, hostArch, nil)
 	if err != nil {
 		return err
 	}
-	for _, h := range slices.Concat(x.harmfulOnces(), x.comparedPointers()) {
+	for _, h := range slices.Concat(inspected.harmfulOnces(), inspected.comparedPointers()) {
 		for _, f := range h.describedIn(d) {
 			f.Hazard = h.text
 		}
@@ -69,19 +71,19 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 	if !anyMatches(p.ownSources(ctx), mentionsOnce) {
 		return nil, nil
 	}
-	x, err := p.inspect(ctx, hostArch, nil)
+	inspected, err := p.inspect(ctx, hostArch, nil)
 	if err != nil {
 		return nil, err
 	}
-	// The user's package is the last one.
-	faults, own := map[string]string{}, x.packages[len(x.packages)-1].Scope()
-	for _, once := range x.harmfulOnces() {
-		isOnce := func(part types.Type) bool {
+	faults := map[string]string{}
+	userScope := inspected.packages[len(inspected.packages)-1].Scope() // the user's package is the last one
+	for _, once := range inspected.harmfulOnces() {
+		containsOnce := func(part types.Type) bool {
 			s, isStruct := part.(*types.Struct)
-			return isStruct && slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return x.fields[f.Origin()] == once.structField })
+			return isStruct && slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return inspected.fields[f.Origin()] == once.structField })
 		}
-		for _, name := range own.Names() {
-			if x.hasPart(own.Lookup(name).Type(), isOnce, map[types.Type]bool{}) {
+		for _, name := range userScope.Names() {
+			if inspected.hasPart(userScope.Lookup(name).Type(), containsOnce, map[types.Type]bool{}) {
 				faults[name] = once.owner + "." + once.name + ": " + once.text
 			}
 		}
@@ -89,12 +91,15 @@ func (p *Package) findOnceFaults(ctx context.Context) (map[string]string, error)
 	return faults, nil
 }
 
-// hasPart reports whether a type or one of its stored components matches. The function gets
-// underlying types.
+// hasPart reports whether a type or one of its stored components matches. The function
+// matches gets underlying types.
 func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen map[types.Type]bool) bool {
 	t = t.Underlying()
-	if seen[t] || matches(t) {
-		return !seen[t] // a type that was seen has not matched
+	if seen[t] {
+		return false
+	}
+	if matches(t) {
+		return true
 	}
 	seen[t] = true
 	switch t := t.(type) {
@@ -108,9 +113,9 @@ func (x *inspection) hasPart(t types.Type, matches func(types.Type) bool, seen m
 	return false
 }
 
-// comparedPointers finds the fields that the code compares with a pointer of a type that a
-// package-level variable has.
-func (x *inspection) comparedPointers() (found []hazard) {
+// comparedPointers finds the pointer fields that the code compares with == or !=, other than with
+// nil, if a package-level variable holds pointers of the same type.
+func (x *inspection) comparedPointers() (hazards []hazard) {
 	const text = "the code compares this pointer with ==, and the package-level variable %s has such pointers. " +
 		"The next process would have a copy in the field, which equals none of them: store or compare a name or a code"
 	for _, file := range x.files {
@@ -127,12 +132,12 @@ func (x *inspection) comparedPointers() (found []hazard) {
 					continue
 				}
 				if global := x.globalWith(pointer); global != "" {
-					found = append(found, hazard{field, fmt.Sprintf(text, global)})
+					hazards = append(hazards, hazard{structField: field, text: fmt.Sprintf(text, global)})
 				}
 			}
 		}
 	}
-	return found
+	return hazards
 }
 
 // globalWith returns a package-level variable that can hold a pointer of a type, or "". Only the
@@ -155,31 +160,31 @@ func (x *inspection) globalWith(pointer *types.Pointer) string {
 
 // harmfulOnces finds the fields with a sync.Once whose function fills something that farm does not
 // store.
-func (x *inspection) harmfulOnces() (found []hazard) {
+func (x *inspection) harmfulOnces() (hazards []hazard) {
 	const text = "farm stores this sync.Once, but not %[1]s, which it fills. The next process would find the Once done, and %[1]s empty: " +
 		"give the Once the tag `farm:\"-\"`"
 	functions := map[types.Object]ast.Node{}
-	var calls []*ast.CallExpr
+	var doCalls []*ast.CallExpr
 	for _, file := range x.files {
 		for n := range ast.Preorder(file) {
 			if fn, isFunc := n.(*ast.FuncDecl); isFunc {
 				functions[x.Defs[fn.Name]] = fn
 			}
 			if nameCalledBy(n) == "Do" {
-				calls = append(calls, n.(*ast.CallExpr))
+				doCalls = append(doCalls, n.(*ast.CallExpr))
 			}
 		}
 	}
-	for _, call := range calls {
+	for _, call := range doCalls {
 		field, isStored := x.storedOnceOf(call)
 		if !isStored {
 			continue
 		}
 		if filled := x.unstoredIn(call.Args[0], functions); filled != "" {
-			found = append(found, hazard{field, fmt.Sprintf(text, filled)})
+			hazards = append(hazards, hazard{structField: field, text: fmt.Sprintf(text, filled)})
 		}
 	}
-	return found
+	return hazards
 }
 
 // storedOnceOf returns the field with the sync.Once whose method Do a call runs, unless that field
@@ -194,6 +199,7 @@ func (x *inspection) storedOnceOf(call *ast.CallExpr) (field structField, isStor
 		return field, false
 	}
 	field, isStored = x.fieldIn(method.X)
+	// If the Once is embedded, as in o.Do(f), the last embedded field replaces that result.
 	t, path := selection.Recv(), selection.Index()
 	for _, i := range path[:len(path)-1] { // the embedded fields that lead to the method
 		if pointer, isPointer := t.Underlying().(*types.Pointer); isPointer {
@@ -212,7 +218,8 @@ func (x *inspection) cacheIn(node ast.Node) (name string) {
 	ast.Inspect(node, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.AssignStmt:
-			return len(n.Rhs) > 1 || !x.Types[n.Rhs[0]].IsNil()
+			setsNil := len(n.Rhs) == 1 && x.Types[n.Rhs[0]].IsNil()
+			return !setsNil
 		case *ast.Ident:
 			if f, _ := x.fieldIn(n); f.isCache && name == "" {
 				name = f.name
@@ -224,7 +231,7 @@ func (x *inspection) cacheIn(node ast.Node) (name string) {
 }
 
 // unstoredIn returns a cache that a function uses, or a package-level variable that it sets, also
-// through other functions.
+// through other functions. It returns "" if there is none.
 func (x *inspection) unstoredIn(function ast.Node, functions map[types.Object]ast.Node) string {
 	reached := []ast.Node{function}
 	for i := 0; i < len(reached); i++ {

@@ -14,8 +14,8 @@ import (
 // A running program can describe its types, but not its constants, nor what its functions do. This
 // file gives the checks of a deployment the source that they need for that.
 
-// ownSources returns the user's packages as the first build has read them. Each one follows its
-// imports.
+// ownSources returns the user's packages as the first build has read them, or reads them now. Each
+// package comes after those that it imports.
 func (p *Package) ownSources(ctx context.Context) []*Source {
 	var imports []*Source
 	if built := p.builtImports.Load(); built != nil {
@@ -62,43 +62,44 @@ type structField struct {
 	isCache bool // it has the tag `farm:"-"`
 }
 
-// inspect checks the user's packages, and the other packages with the given paths.
-func (p *Package) inspect(ctx context.Context, arch string, others map[string]bool) (*inspection, error) {
+// inspect type-checks the user's packages, and the dependencies whose paths are in otherPaths.
+func (p *Package) inspect(ctx context.Context, arch string, otherPaths map[string]bool) (*inspection, error) {
 	list, err := p.list(ctx, arch, nil, "-deps", ".")
 	if err != nil {
 		return nil, p.compileError(err)
 	}
-	own, all := p.ownSources(ctx), map[string]listed{}
-	var sources []*Source
-	for _, l := range list { // each package follows its imports
-		all[l.ImportPath] = l
-		isOwn := slices.ContainsFunc(own, func(s *Source) bool { return s.Path == l.ImportPath })
-		if isOwn || !others[l.ImportPath] {
+	userSources := p.ownSources(ctx)
+	byPath := map[string]listed{}
+	var otherSources []*Source
+	for _, pkg := range list { // each package follows its imports
+		byPath[pkg.ImportPath] = pkg
+		isOwn := slices.ContainsFunc(userSources, func(s *Source) bool { return s.Path == pkg.ImportPath })
+		if isOwn || !otherPaths[pkg.ImportPath] {
 			continue
 		}
-		s, err := p.parse(l)
+		s, err := p.parse(pkg)
 		if err != nil {
 			return nil, err
 		}
-		sources = append(sources, s)
+		otherSources = append(otherSources, s)
 	}
-	x := newInspection()
-	imports := &nearImports{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
-	for _, s := range append(sources, own...) {
+	inspected := newInspection()
+	importer := newSourceImporter(p)
+	for _, s := range append(otherSources, userSources...) {
 		for _, imported := range importPaths(s.Files...) { // a constant can be 5 * time.Second
-			imports.unread[imported] = all[imported]
+			importer.unread[imported] = byPath[imported]
 		}
 		path := s.Path
 		if s.Name == "main" { // reflect calls its path main
 			path = "main"
 		}
-		imports.checked[path] = imports.check(path, s, x.Info)
-		x.packages = append(x.packages, imports.checked[path])
+		importer.checked[path] = importer.check(path, s, inspected.Info)
+		inspected.packages = append(inspected.packages, importer.checked[path])
 		for _, f := range s.Files {
-			x.add(f.Syntax)
+			inspected.add(f.Syntax)
 		}
 	}
-	return x, nil
+	return inspected, nil
 }
 
 // add adds a checked file and the fields of its structs.
@@ -148,12 +149,12 @@ func (x *inspection) withoutConversions(e ast.Expr) ast.Expr {
 	return e
 }
 
-// describedIn returns the field in each type of a description that is its struct, or an instance of
-// it.
+// describedIn returns the field's entries in a description. A generic struct has one for each of
+// its instances.
 func (f structField) describedIn(d *schema.Description) (found []*schema.Field) {
 	for _, t := range d.Types {
-		owner, _, _ := strings.Cut(t.Text, "[")
-		if t.ID == "" { // a struct without a name
+		owner, _, _ := strings.Cut(t.Text, "[") // drops the type arguments
+		if t.ID == "" {                         // a struct without a name
 			owner = ""
 		}
 		for i := range t.Fields {

@@ -13,7 +13,7 @@ import (
 func inspectText(t *testing.T, text string) *inspection {
 	t.Helper()
 	p, x := &Package{fset: token.NewFileSet()}, newInspection()
-	imports := &nearImports{p: p, checked: map[string]*types.Package{}}
+	imports := &sourceImporter{p: p, checked: map[string]*types.Package{}}
 	once := parseFile(p.fset, "once.go", []byte("package sync; type Once struct{}; func (*Once) Do(func()) {}"))
 	imports.checked["sync"] = imports.check("sync", &Source{Files: []*File{once}}, nil)
 	f := parseFile(p.fset, "app.go", []byte("package app\n"+text))

@@ -38,16 +38,16 @@ func (p *Package) findWithRuntime(ctx context.Context) (listed, error) {
 	if err != nil {
 		return listed{}, err
 	}
-	for _, l := range list {
-		if !isLibrary(l) {
+	for _, pkg := range list {
+		if !isLibrary(pkg) {
 			continue
 		}
-		p.isOutdated = p.isOutdated || isLaterRelease(l)
-		if err := p.replaceLibrary(l); err != nil {
-			return listed{}, fmt.Errorf("replace the package %s by the runtime: %w", l.ImportPath, err)
+		p.isOutdated = p.isOutdated || isLaterRelease(pkg)
+		if err := p.replaceLibrary(pkg); err != nil {
+			return listed{}, fmt.Errorf("replace the package %s by the runtime: %w", pkg.ImportPath, err)
 		}
 	}
-	return list[0], nil
+	return list[0], nil // the package for the pattern "."
 }
 
 // clashesWithRuntime reports whether a module has a package with the import path of the runtime.
@@ -90,8 +90,9 @@ func isLibrary(l listed) bool {
 	})
 }
 
-// isLaterRelease reports whether the library has a later last release than this builder. An archive
-// with the name of a commit counts as earlier than each number.
+// isLaterRelease reports whether the library is newer than this farm command. It compares the
+// releases whose runtimes they archive (runtimesrc.Released). An archive with the name of a commit
+// counts as earlier than each number.
 func isLaterRelease(library listed) bool {
 	archives, _ := os.ReadDir(filepath.Join(library.Dir, programFolder, "runtimesrc", "releases")) // a vendored module can lack them
 	return slices.ContainsFunc(archives, func(e os.DirEntry) bool {
@@ -101,33 +102,33 @@ func isLaterRelease(library listed) bool {
 }
 
 // replaceLibrary hides the files of the library. If it has another import path than the runtime,
-// one file takes their place.
-func (p *Package) replaceLibrary(l listed) error {
-	entries, err := os.ReadDir(l.Dir)
+// one file takes their place, which forwards to the runtime.
+func (p *Package) replaceLibrary(library listed) error {
+	entries, err := os.ReadDir(library.Dir)
 	if err != nil {
 		return err
 	}
-	var own []rootEntry
-	if l.ImportPath != p.runtimePath {
+	var replacements []rootEntry
+	if library.ImportPath != p.runtimePath {
 		source, err := forwardingSource(p.runtime, p.runtimePath)
 		if err != nil {
 			return err
 		}
-		own = append(own, rootEntry{path: forwardingFile, content: source})
+		replacements = append(replacements, rootEntry{path: forwardingFile, content: source})
 	}
-	if inCache, err := filepath.Rel(p.tool.GOMODCACHE, l.Dir); err == nil && filepath.IsLocal(inCache) {
-		return p.mirrorModuleCache(inCache, own)
+	if inCache, err := filepath.Rel(p.tool.GOMODCACHE, library.Dir); err == nil && filepath.IsLocal(inCache) {
+		return p.mirrorModuleCache(inCache, replacements)
 	}
 	for _, e := range entries {
 		if isGoFile(e.Name()) {
-			p.replaced[filepath.Join(l.Dir, e.Name())] = "" // in an overlay, "" hides the file
+			p.replaced[filepath.Join(library.Dir, e.Name())] = "" // in an overlay, "" hides the file
 		}
 	}
-	if len(own) == 0 {
+	if len(replacements) == 0 {
 		return nil
 	}
-	dir, err := p.cache.folderWith(own)
-	p.replaced[filepath.Join(l.Dir, forwardingFile)] = filepath.Join(dir, forwardingFile)
+	dir, err := p.cache.folderWith(replacements)
+	p.replaced[filepath.Join(library.Dir, forwardingFile)] = filepath.Join(dir, forwardingFile)
 	return err
 }
 
@@ -141,15 +142,15 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 		entries = append(entries, rootEntry{path: filepath.Join(folder, f.path), content: f.content})
 	}
 	// Walk from the folder up to the root of the cache. At each level, link all entries except the
-	// one that leads to the folder.
-	for dir, inner := folder, ""; inner != "."; dir, inner = filepath.Dir(dir), dir {
+	// child that leads to the folder.
+	for dir, child := folder, ""; child != "."; dir, child = filepath.Dir(dir), dir {
 		list, err := os.ReadDir(filepath.Join(p.tool.GOMODCACHE, dir))
 		if err != nil {
 			return err
 		}
 		for _, e := range list {
 			name := filepath.Join(dir, e.Name())
-			if isReplaced := dir == folder && isGoFile(name); !isReplaced && name != inner {
+			if isReplaced := dir == folder && isGoFile(name); !isReplaced && name != child {
 				entries = append(entries, rootEntry{path: name, target: filepath.Join(p.tool.GOMODCACHE, name)})
 			}
 		}
@@ -161,7 +162,8 @@ func (p *Package) mirrorModuleCache(folder string, files []rootEntry) (err error
 // forwardingFile is the name of the file with the result of forwardingSource.
 const forwardingFile = "farm.go"
 
-// forwardingSource returns a package farm that forwards to the runtime's functions and types.
+// forwardingSource returns a package farm that forwards to the runtime's functions and types. Each
+// exported function becomes a variable, and each exported type an alias.
 func forwardingSource(runtime runtimesrc.Archive, importPath string) ([]byte, error) {
 	files, err := runtime.Files(importPath)
 	if err != nil {
@@ -174,7 +176,7 @@ func forwardingSource(runtime runtimesrc.Archive, importPath string) ([]byte, er
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if path.Dir(name) != "." {
+		if path.Dir(name) != "." { // the file belongs to another package of the runtime
 			continue
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, files[name], parser.SkipObjectResolution)
@@ -191,7 +193,7 @@ func forwardingSource(runtime runtimesrc.Archive, importPath string) ([]byte, er
 			case *ast.TypeSpec:
 				if n.TypeParams == nil {
 					forward(token.TYPE, n.Name)
-				} else {
+				} else { // the runtime's generic types have one type parameter
 					code = fmt.Appendf(code, "\ntype %s[T any] = runtime.%[1]s[T]\n", n.Name)
 				}
 			}

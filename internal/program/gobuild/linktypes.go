@@ -8,35 +8,36 @@ import (
 	"go/types"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 )
 
 // The linker drops a type and its methods if no code puts the type into an interface. But stored
 // interfaces still hold the values of earlier versions. So each package of the user gets a file
-// that puts its types into an interface.
+// that puts its types into an interface, as in []interface{}{[]*Circle{}, []*Square{}}.
 
 // addLinkedTypes adds such a file to each of the given packages.
 func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files map[string][]byte) error {
 	twins := twinTypes(sources)
 	for _, s := range sources {
-		w := typeLister{index: newIndex(s), prefix: s.runtimeName(), twins: twins}
-		list := slices.DeleteFunc(w.declaredTypes(), func(name string) bool { return slices.Contains(twins[name], s.Name) })
-		instances, err := p.instances(ctx, &w)
+		lister := typeLister{index: newIndex(s), prefix: s.runtimeName(), twins: twins}
+		// A twin is linked only if Package.instances finds it.
+		typeTexts := slices.DeleteFunc(lister.declaredTypes(), func(name string) bool { return slices.Contains(twins[name], s.Name) })
+		instances, err := p.instances(ctx, &lister)
 		if err != nil {
 			return err
 		}
-		list = append(list, instances...)
+		typeTexts = append(typeTexts, instances...)
 		name := unusedName(s.listed.Dir, "zz", "farm_types.go")
-		if len(list) == 0 || s.patternFor(name) != "" { // the file would change the embedded data
+		wouldBeEmbedded := s.embedPatternFor(name) != "" // the file would change the embedded data
+		if len(typeTexts) == 0 || wouldBeEmbedded {
 			continue
 		}
 		code := fmt.Appendf(nil, "package %s\n\n", s.Name)
-		for i, path := range w.imports {
-			code = fmt.Appendf(code, "import %s%d %q\n", w.prefix, i, path)
+		for i, path := range lister.imports {
+			code = fmt.Appendf(code, "import %s%d %q\n", lister.prefix, i, path)
 		}
 		const format = "\nvar %[1]stypes []interface{}\n\nfunc init() {\n\t%[1]stypes = []interface{}{[]*%[2]s{}}\n}\n"
-		files[filepath.Join(s.listed.Dir, name)] = fmt.Appendf(code, format, w.prefix, strings.Join(list, "{}, []*"))
+		files[filepath.Join(s.listed.Dir, name)] = fmt.Appendf(code, format, lister.prefix, strings.Join(typeTexts, "{}, []*"))
 	}
 	return nil
 }
@@ -48,8 +49,8 @@ func (p *Package) addLinkedTypes(ctx context.Context, sources []*Source, files m
 func twinTypes(sources []*Source) map[string][]string {
 	seen, twins := map[string]bool{}, map[string][]string{}
 	for _, s := range sources {
-		w := typeLister{index: newIndex(s)}
-		for _, name := range w.declaredTypes() {
+		lister := typeLister{index: newIndex(s)}
+		for _, name := range lister.declaredTypes() {
 			if seen[s.Name+"."+name] {
 				twins[name] = append(twins[name], s.Name)
 			}
@@ -62,15 +63,16 @@ func twinTypes(sources []*Source) map[string][]string {
 // typeLister writes types of a package so that a new file of that package can name them.
 type typeLister struct {
 	index   *index
-	prefix  string   // of names that the package does not use
-	imports []string // each one has the prefix and its index as its name
+	prefix  string   // begins all names in the new file; the package does not use it
+	imports []string // import paths of the new file, which names each by the prefix and its index
 
-	twins map[string][]string // the types that share their name and the name of their package
+	twins map[string][]string // from twinTypes
 }
 
-// declaredTypes returns the top-level types that are certainly no constraints.
-func (w *typeLister) declaredTypes() (list []string) {
-	for _, d := range w.index.all {
+// declaredTypes returns the top-level types that are certainly no constraints, which only a type
+// parameter could have. It omits generic types and aliases.
+func (l *typeLister) declaredTypes() (list []string) {
+	for _, d := range l.index.all {
 		if !d.is(token.TYPE) {
 			continue
 		}
@@ -81,7 +83,7 @@ func (w *typeLister) declaredTypes() (list []string) {
 		if spec.TypeParams != nil || spec.Assign.IsValid() || name == "_" || isBuilder {
 			continue
 		}
-		if len(w.index.methods[name]) > 0 || w.isData(spec.Type) {
+		if len(l.index.methods[name]) > 0 || l.isData(spec.Type) {
 			list = append(list, name)
 		}
 	}
@@ -89,29 +91,29 @@ func (w *typeLister) declaredTypes() (list []string) {
 }
 
 // isData reports whether the syntax of a type shows that it is no interface.
-func (w *typeLister) isData(x ast.Expr) bool {
+func (l *typeLister) isData(x ast.Expr) bool {
 	switch x := x.(type) {
 	case *ast.StructType, *ast.ArrayType, *ast.MapType:
 		return true
 	case *ast.Ident:
 		predeclared, ok := types.Universe.Lookup(x.Name).(*types.TypeName)
-		return ok && w.index.byName[x.Name] == nil && !types.IsInterface(predeclared.Type())
+		return ok && l.index.byName[x.Name] == nil && !types.IsInterface(predeclared.Type())
 	}
 	return false
 }
 
-// instances returns the results of instancesIn for a whole package, without those that need a local
-// name.
-func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, err error) {
-	for _, d := range w.index.all {
-		for _, x := range w.instancesIn(d) {
+// instances returns the source of the types that instancesIn finds in a whole package, except for
+// those that a new file cannot name.
+func (p *Package) instances(ctx context.Context, lister *typeLister) (list []string, err error) {
+	for _, d := range lister.index.all {
+		for _, x := range lister.instancesIn(d) {
 			paths, err := p.importsByName(ctx, d.file)
 			if err != nil {
 				return nil, err
 			}
-			used := len(w.imports)
-			if text := w.text(x, paths); strings.Contains(text, unnameable) {
-				w.imports = w.imports[:used] // drops the imports that only this type has needed
+			importCount := len(lister.imports)
+			if text := lister.text(x, paths); strings.Contains(text, unnameable) {
+				lister.imports = lister.imports[:importCount] // drops the imports that only this type has needed
 			} else {
 				list = append(list, text)
 			}
@@ -122,13 +124,14 @@ func (p *Package) instances(ctx context.Context, w *typeLister) (list []string, 
 
 // instancesIn returns the twins and the instances of generic types that a declaration expects in an
 // interface, and those in a declaration such as "var _ Event = Changed[int]{}". It returns none if
-// the declaration has types of its own.
-func (w *typeLister) instancesIn(d *decl) (list []ast.Expr) {
+// the declaration has type parameters or declares a type, because another file could not name
+// these.
+func (l *typeLister) instancesIn(d *decl) (list []ast.Expr) {
 	if fn := d.function(); fn != nil && hasTypeParameters(d, fn) {
 		return nil
 	}
 	add := func(x ast.Expr) {
-		if x := withoutStar(x); isInstance(x) || w.hasNameOfTwin(x) {
+		if x := withoutStar(x); isInstance(x) || l.hasNameOfTwin(x) {
 			list = append(list, x)
 		}
 	}
@@ -153,12 +156,12 @@ func (w *typeLister) instancesIn(d *decl) (list []ast.Expr) {
 	return list
 }
 
-func (w *typeLister) hasNameOfTwin(x ast.Expr) bool {
+func (l *typeLister) hasNameOfTwin(x ast.Expr) bool {
 	if selector, ok := x.(*ast.SelectorExpr); ok {
 		x = selector.Sel
 	}
 	name, ok := x.(*ast.Ident)
-	return ok && w.twins[name.Name] != nil
+	return ok && l.twins[name.Name] != nil
 }
 
 func hasTypeParameters(d *decl, fn *ast.FuncDecl) bool {
@@ -183,19 +186,10 @@ func isInstance(x ast.Expr) bool {
 
 // importsByName returns the import paths of a file by their names in it.
 func (p *Package) importsByName(ctx context.Context, f *File) (map[string]string, error) {
-	var paths []string
-	for _, spec := range f.Syntax.Imports {
-		path, _ := strconv.Unquote(spec.Path.Value) // the compiler reports a bad path
-		paths = append(paths, path)
-	}
-	packages, err := p.imported(ctx, paths)
+	packages, err := p.imported(ctx, importPaths(f))
 	byName := map[string]string{}
-	for i, spec := range f.Syntax.Imports {
-		if spec.Name != nil {
-			byName[spec.Name.Name] = paths[i]
-		} else {
-			byName[packages[paths[i]].Name] = paths[i]
-		}
+	for _, spec := range f.Syntax.Imports {
+		byName[localName(spec, packages)] = importPath(spec)
 	}
 	return byName, err
 }
@@ -203,26 +197,27 @@ func (p *Package) importsByName(ctx context.Context, f *File) (map[string]string
 // unnameable stands for a part of a type that typeLister cannot write.
 const unnameable = "?"
 
-// text returns the source of a type from a file with the given imports.
-func (w *typeLister) text(x ast.Expr, paths map[string]string) string {
+// text returns the source of a type for the new file, and records the imports that it needs. paths
+// has the imports of the original file, as from importsByName.
+func (l *typeLister) text(x ast.Expr, paths map[string]string) string {
 	texts := func(list ...ast.Expr) string {
 		var parts []string
 		for _, x := range list {
-			parts = append(parts, w.text(x, paths))
+			parts = append(parts, l.text(x, paths))
 		}
 		return strings.Join(parts, ", ")
 	}
 	switch x := x.(type) {
 	case *ast.Ident:
-		if w.index.byName[x.Name] != nil || types.Universe.Lookup(x.Name) != nil {
+		if l.index.byName[x.Name] != nil || types.Universe.Lookup(x.Name) != nil {
 			return x.Name
 		}
 	case *ast.SelectorExpr:
 		if path := paths[types.ExprString(x.X)]; path != "" {
-			if !slices.Contains(w.imports, path) {
-				w.imports = append(w.imports, path)
+			if !slices.Contains(l.imports, path) {
+				l.imports = append(l.imports, path)
 			}
-			return fmt.Sprintf("%s%d.%s", w.prefix, slices.Index(w.imports, path), x.Sel.Name)
+			return fmt.Sprintf("%s%d.%s", l.prefix, slices.Index(l.imports, path), x.Sel.Name)
 		}
 	case *ast.StarExpr:
 		return "*" + texts(x.X)

@@ -14,6 +14,11 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
+// A method sends a message with farm.Send(ns, method, args...), or with a chain that begins with
+// farm.To and ends with Send. It names the method by an expression such as (*Account).Deposit, or
+// as text. The compiler cannot check such a call, because the method and the arguments have the
+// type any. This file checks it at the time of the build.
+
 // Messages is what the source of a package shows about its messages.
 type Messages struct {
 	// Warnings name the messages that give their method as text, and do not fit the package's
@@ -36,7 +41,7 @@ func (p *Package) CheckMessages(ctx context.Context) (Messages, error) {
 	}
 	c := messageChecker{p: p, methods: p.Methods()}
 	var err error
-	if c.own, c.info, err = p.checkBodies(ctx); err != nil {
+	if c.userPkg, c.info, err = p.checkBodies(ctx); err != nil {
 		return Messages{}, err
 	}
 	for _, f := range p.Files {
@@ -60,7 +65,7 @@ func (s *Source) hasText(text string) bool {
 // messageChecker collects the findings of CheckMessages.
 type messageChecker struct {
 	p       *Package
-	own     *types.Package
+	userPkg *types.Package // the user's package
 	info    *types.Info
 	methods []string
 	errors  []string
@@ -74,14 +79,15 @@ func (c *messageChecker) visit(n ast.Node) {
 			c.report(&c.errors, n, errors.New("the message is not used: end it with Send"))
 		}
 	case *ast.CallExpr:
+		const isReply, isNoReply = true, false
 		switch name := c.callee(n); {
 		case name == "Send" && len(n.Args) >= 2:
-			c.checkCall(n, n.Args[1], n.Args[2:], false)
+			c.checkCall(n, n.Args[1], n.Args[2:], isNoReply)
 		case name == "Message.Send" && len(n.Args) >= 1:
-			c.checkCall(n, n.Args[0], n.Args[1:], false)
+			c.checkCall(n, n.Args[0], n.Args[1:], isNoReply)
 			c.checkResult(n)
 		case name == "Message.Reply" && len(n.Args) >= 1:
-			c.checkCall(n, n.Args[0], n.Args[1:], true)
+			c.checkCall(n, n.Args[0], n.Args[1:], isReply)
 			c.HasBindings = true
 		case name == "Message.Named", name == "CancelTimer":
 			c.HasBindings = true
@@ -127,10 +133,11 @@ func (c *messageChecker) isFarmType(t types.Type, name string) bool {
 type target struct {
 	name   string
 	sig    *types.Signature // without a context; nil if the source does not show the method
-	isText bool
+	isText bool             // the message names the method by a string, and not by a method expression
 }
 
-// targetOf finds the method that an expression names.
+// targetOf finds the method that an expression names. The target is zero if only the running
+// program can tell, as for a variable.
 func (c *messageChecker) targetOf(x ast.Expr) (target, error) {
 	if v := c.info.Types[x].Value; v != nil && v.Kind() == constant.String {
 		return c.targetNamed(constant.StringVal(v))
@@ -155,12 +162,12 @@ func (c *messageChecker) targetOf(x ast.Expr) (target, error) {
 func (c *messageChecker) targetNamed(name string) (target, error) {
 	t := target{name: name, isText: true}
 	receiver, method, isMethod := strings.Cut(name, ".")
-	declared := c.own.Scope().Lookup(receiver)
+	declared := c.userPkg.Scope().Lookup(receiver)
 	isReceiver := slices.ContainsFunc(c.methods, func(m string) bool { return strings.HasPrefix(m, receiver+".") })
-	if !isMethod || declared == nil || !isReceiver {
+	if !isMethod || declared == nil || !isReceiver { // the text can mean a function of a cell, or another program
 		return t, nil
 	}
-	found, _, _ := types.LookupFieldOrMethod(declared.Type(), true, c.own, method)
+	found, _, _ := types.LookupFieldOrMethod(declared.Type(), true, c.userPkg, method)
 	fn, isFunc := found.(*types.Func)
 	if !isFunc || !slices.Contains(c.methods, name) {
 		return t, fmt.Errorf("the package has no method %s that a message can call", name)
@@ -177,18 +184,19 @@ func (c *messageChecker) checkCall(call *ast.CallExpr, method ast.Expr, args []a
 			err = fmt.Errorf("the message does not fit %s: %w", t.name, err)
 		}
 	}
-	switch {
-	case err == nil:
-	case t.isText:
+	if err == nil {
+		return
+	}
+	if t.isText {
 		c.report(&c.Warnings, method, err)
-	default:
+	} else {
 		c.report(&c.errors, method, err)
 	}
 }
 
-func (c *messageChecker) checkArguments(t target, args []ast.Expr, isReply bool) error {
-	parameters := slices.Collect(t.sig.Params().Variables())
-	switch takesReply := c.repliedType(t) != nil; {
+func (c *messageChecker) checkArguments(method target, args []ast.Expr, isReply bool) error {
+	parameters := slices.Collect(method.sig.Params().Variables())
+	switch takesReply := c.repliedType(method) != nil; {
 	case len(parameters) > 0 && !isResolved(parameters[0].Type()): // it may be a context or a reply
 		return nil
 	case takesReply && !isReply:
@@ -198,21 +206,21 @@ func (c *messageChecker) checkArguments(t target, args []ast.Expr, isReply bool)
 	case isReply:
 		parameters = parameters[1:]
 	}
-	fixed := len(parameters)
-	if t.sig.Variadic() {
+	fixed := len(parameters) // without a variadic parameter
+	if method.sig.Variadic() {
 		fixed--
 	}
-	hasTooMany := len(args) > fixed && !t.sig.Variadic()
+	hasTooMany := len(args) > fixed && !method.sig.Variadic()
 	if len(args) < fixed || hasTooMany {
 		return fmt.Errorf("the number of arguments is %d, but the method takes %d", len(args), fixed)
 	}
 	for i, x := range args {
-		arg, to := c.info.Types[x], parameters[min(i, fixed)].Type()
-		if list, isList := to.(*types.Slice); isList && i >= fixed {
-			to = list.Elem()
+		arg, paramType := c.info.Types[x], parameters[min(i, fixed)].Type()
+		if list, isList := paramType.(*types.Slice); isList && i >= fixed {
+			paramType = list.Elem()
 		}
-		if !mayFit(arg, to, t.isText) {
-			return fmt.Errorf("argument %d has the type %s, but the method takes %s", i+1, typeText(arg.Type), typeText(to))
+		if !mayFit(arg, paramType, method.isText) {
+			return fmt.Errorf("argument %d has the type %s, but the method takes %s", i+1, typeText(arg.Type), typeText(paramType))
 		}
 	}
 	return nil
@@ -245,18 +253,19 @@ func (c *messageChecker) replyOf(x ast.Expr) ast.Expr {
 
 // checkResult checks that the reply to a request takes the result of the requested method.
 func (c *messageChecker) checkResult(send *ast.CallExpr) {
-	method := c.replyOf(send)
+	replyMethod := c.replyOf(send)
 	request, _ := c.targetOf(send.Args[0]) // checkCall reports the errors of both
-	reply, _ := c.targetOf(method)
-	wanted, nothing := c.repliedType(reply), types.NewStruct(nil, nil)
-	if request.sig == nil || request.isText || !isResolved(wanted) || types.Identical(wanted, nothing) {
+	reply, _ := c.targetOf(replyMethod)
+	wanted := c.repliedType(reply)
+	emptyStruct := types.NewStruct(nil, nil) // a farm.Reply[struct{}] takes any result
+	if request.sig == nil || request.isText || !isResolved(wanted) || types.Identical(wanted, emptyStruct) {
 		return
 	}
-	var result types.Type = nothing
+	var result types.Type = emptyStruct
 	if values := jsonfit.Values(request.sig); len(values) > 0 {
 		result = values[0].Type()
 	}
 	if isResolved(result) && !types.Identical(result, wanted) {
-		c.report(&c.errors, method, fmt.Errorf("%s must take a farm.Reply[%s] for the result of %s", reply.name, typeText(result), request.name))
+		c.report(&c.errors, replyMethod, fmt.Errorf("%s must take a farm.Reply[%s] for the result of %s", reply.name, typeText(result), request.name))
 	}
 }

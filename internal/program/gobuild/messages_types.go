@@ -18,49 +18,54 @@ func (p *Package) checkBodies(ctx context.Context) (*types.Package, *types.Info,
 	if err != nil {
 		return nil, nil, err
 	}
-	imports := &nearImports{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
+	importer := newSourceImporter(p)
 	for _, path := range paths {
-		imports.unread[path] = packages[path]
+		importer.unread[path] = packages[path]
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}, Selections: map[*ast.SelectorExpr]*types.Selection{}}
-	return imports.check("main", p.Source, info), info, nil
+	return importer.check("main", p.Source, info), info, nil
 }
 
-// nearImports is the importer of checkBodies.
-type nearImports struct {
+// sourceImporter is a types.Importer that type-checks packages from their source. It reads only the
+// packages that its user has put into unread, and fails for all others.
+type sourceImporter struct {
 	p       *Package
-	unread  map[string]listed
-	checked map[string]*types.Package
+	unread  map[string]listed         // by import path
+	checked map[string]*types.Package // by import path
 }
 
-func (n *nearImports) Import(path string) (*types.Package, error) {
+func newSourceImporter(p *Package) *sourceImporter {
+	return &sourceImporter{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
+}
+
+func (im *sourceImporter) Import(path string) (*types.Package, error) {
 	if path == libraryPath && path != runtimePath { // it only forwards to the runtime
-		path = n.p.runtimePath
+		path = im.p.runtimePath
 	}
-	if known := n.checked[path]; known != nil {
+	if known := im.checked[path]; known != nil {
 		return known, nil
 	}
-	l := n.unread[path]
-	delete(n.unread, path) // ends a cycle of imports
+	l := im.unread[path]
+	delete(im.unread, path) // ends a cycle of imports
 	if len(l.GoFiles) == 0 {
 		return nil, fmt.Errorf("%s is not a direct import", path)
 	}
-	s, err := n.p.parse(l)
+	s, err := im.p.parse(l)
 	if err != nil {
 		return nil, err
 	}
-	n.checked[path] = n.check(path, s, nil)
-	return n.checked[path], nil
+	im.checked[path] = im.check(path, s, nil)
+	return im.checked[path], nil
 }
 
 // check returns the types of a package. It reads the bodies of the functions unless info is nil.
-func (n *nearImports) check(path string, s *Source, info *types.Info) *types.Package {
+func (im *sourceImporter) check(path string, s *Source, info *types.Info) *types.Package {
 	var files []*ast.File
 	for _, f := range s.Files {
 		files = append(files, f.Syntax)
 	}
-	config := &types.Config{IgnoreFuncBodies: info == nil, Importer: n, Error: func(error) {}}
-	pkg, _ := config.Check(path, n.p.fset, files, info) // imports are missing, and the compiler reports real errors
+	config := &types.Config{IgnoreFuncBodies: info == nil, Importer: im, Error: func(error) {}}
+	pkg, _ := config.Check(path, im.p.fset, files, info) // imports are missing, and the compiler reports real errors
 	return pkg
 }
 
@@ -84,20 +89,20 @@ func isResolved(t types.Type) bool {
 
 // mayFit reports whether an argument can suit a parameter. A method expression takes what a call in
 // Go would take. A name as text takes all that farm can convert, such as a struct of another type.
-func mayFit(arg types.TypeAndValue, to types.Type, isText bool) bool {
-	if !isResolved(arg.Type) || !isResolved(to) || types.IsInterface(arg.Type) || types.IsInterface(to) {
+func mayFit(arg types.TypeAndValue, param types.Type, isText bool) bool {
+	if !isResolved(arg.Type) || !isResolved(param) || types.IsInterface(arg.Type) || types.IsInterface(param) {
 		return true
 	}
-	if types.AssignableTo(arg.Type, to) {
+	if types.AssignableTo(arg.Type, param) {
 		return true
 	}
 	// A constant argument has got its default type, because the parameter of Send has the type any.
-	if basic, isBasic := to.Underlying().(*types.Basic); isBasic && arg.Value != nil {
+	if basic, isBasic := param.Underlying().(*types.Basic); isBasic && arg.Value != nil {
 		hasFraction := basic.Info()&types.IsInteger != 0 && constant.ToInt(arg.Value).Kind() != constant.Int
 		return shapeOf(arg.Type.Underlying()) == shapeOf(basic) && !hasFraction
 	}
-	from, wanted := shapeOf(arg.Type), shapeOf(to)
-	mayConvert := from == wanted || from == anyShape || wanted == anyShape
+	argShape, paramShape := shapeOf(arg.Type), shapeOf(param)
+	mayConvert := argShape == paramShape || argShape == anyShape || paramShape == anyShape
 	return isText && mayConvert
 }
 
@@ -105,7 +110,7 @@ func mayFit(arg types.TypeAndValue, to types.Type, isText bool) bool {
 type shape int
 
 const (
-	anyShape shape = iota
+	anyShape shape = iota // may convert from and to each other shape
 	boolShape
 	numberShape
 	textShape

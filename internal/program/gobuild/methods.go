@@ -14,8 +14,8 @@ import (
 // the types that can be in the interfaces of a receiver: structs, and types with methods. No such
 // type is a constraint.
 func (s *Source) findMethods() (methods, types []string) {
-	x := newIndex(s)
-	for _, d := range x.all {
+	idx := newIndex(s)
+	for _, d := range idx.all {
 		if !d.is(token.TYPE) {
 			continue
 		}
@@ -25,10 +25,10 @@ func (s *Source) findMethods() (methods, types []string) {
 			continue
 		}
 		_, isStruct := spec.Type.(*ast.StructType)
-		if isStruct || len(x.methods[name]) > 0 {
+		if isStruct || len(idx.methods[name]) > 0 {
 			types = append(types, name)
 		}
-		for _, m := range x.methods[name] {
+		for _, m := range idx.methods[name] {
 			if isStruct && token.IsExported(m.names[0]) && !m.isGenericMethod() {
 				methods = append(methods, m.title())
 			}
@@ -58,7 +58,7 @@ func (s *Source) appendMethods(code []byte, farm string, linked linkedTypes) []b
 		receiver, method, _ := strings.Cut(name, ".")
 		code = fmt.Appendf(code, "\t%s.InternalRegisterMethod(%q, (*%s).%s)\n", farm, name, receiver, method)
 	}
-	if linked == usedTypes {
+	if linked == usedTypes { // registering a type would keep the linker from dropping it
 		types = nil
 	}
 	for _, name := range types {
@@ -80,14 +80,15 @@ func (s *Source) appendVariables(code []byte, farm, prefix string) []byte {
 	return code
 }
 
-// addFilesForFields adds the files that stored fields need to a package with methods, and to each
-// package of the user's modules that it imports, also indirectly.
+// addFilesForFields adds the generated files that a program with methods needs to store its fields:
+// they register the package-level variables of the user's imported packages, and make the linker
+// keep the user's types.
 func (p *Package) addFilesForFields(ctx context.Context, s *Source, arch string, linked linkedTypes, files map[string][]byte) (err error) {
 	if len(s.Methods()) == 0 {
 		return nil
 	}
 	var imports []*Source
-	if !s.onlyComputes() {
+	if !s.onlyComputes() { // otherwise the package imports only the standard library
 		if imports, err = p.ownImports(ctx, arch, s); err != nil {
 			return err
 		}
@@ -129,7 +130,7 @@ func (p *Package) addVariablesOfImports(imports []*Source, files map[string][]by
 			continue
 		}
 		name := unusedName(imported.listed.Dir, stemAfter(slices.Max(imported.listed.GoFiles)), "farm.go")
-		if imported.patternFor(name) != "" { // the file would change the embedded data
+		if imported.embedPatternFor(name) != "" { // the file would change the embedded data
 			continue
 		}
 		const format = "package %s\n\nimport %s %q\n\nfunc init() {\n%s}\n"

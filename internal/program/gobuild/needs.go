@@ -28,8 +28,8 @@ type graph struct {
 // uses is what one declaration mentions.
 type uses struct {
 	decls   []*decl
-	changed []*decl // variables that it may change
-	methods []string
+	changed []*decl  // variables that it may change
+	methods []string // the names after a dot and in interfaces, each of which can be a method
 	imports []importUse
 	calls   bool // it contains a call
 }
@@ -107,32 +107,36 @@ func methodNames(t *ast.InterfaceType) (names []string) {
 	return names
 }
 
-// resolve adds what an identifier refers to. The type checker skips parts of expressions with
-// unknown types, and there the name alone decides.
+// resolve adds what an identifier refers to, to u. The type checker skips parts of expressions
+// with unknown types, and there the name alone decides.
 func (g *graph) resolve(f *File, id *ast.Ident, stack []ast.Node, u *uses) {
-	o := g.info.Uses[id]
-	if _, defines := g.info.Defs[id]; o == nil && defines {
+	object := g.info.Uses[id]
+	if _, defines := g.info.Defs[id]; object == nil && defines {
 		return
 	}
-	if name, ok := o.(*types.PkgName); ok {
+	if name, ok := object.(*types.PkgName); ok {
 		u.imports = append(u.imports, importUse{Ident: id, path: name.Imported().Path()})
 		return
 	}
-	if d := g.byName[id.Name]; d != nil && (o == nil || o.Parent() == g.scope) {
+	if d := g.byName[id.Name]; d != nil && (object == nil || object.Parent() == g.scope) {
 		u.decls = append(u.decls, d)
 		if d.is(token.VAR) && mayChange(g.scope.Lookup(id.Name), id, stack) {
 			u.changed = append(u.changed, d)
 		}
 		return
 	}
-	if o != nil {
+	if object != nil {
 		return
 	}
-	_, qualifies := stack[len(stack)-1].(*ast.SelectorExpr)
+	// The identifier is unresolved, so it may be the name of an import, or come from a dot import.
+	_, isQualifier := stack[len(stack)-1].(*ast.SelectorExpr)
 	for _, spec := range f.Syntax.Imports {
 		path, name := importPath(spec), localName(spec, g.packages)
-		if name == id.Name && qualifies || name == "." && id.IsExported() && g.dotted[path].byName[id.Name] != nil {
-			u.imports = append(u.imports, importUse{id, path, name == "."})
+		isDot := name == "."
+		namesPackage := isQualifier && name == id.Name
+		isFromDotImport := isDot && id.IsExported() && g.dotted[path].byName[id.Name] != nil
+		if namesPackage || isFromDotImport {
+			u.imports = append(u.imports, importUse{Ident: id, path: path, dot: isDot})
 		}
 	}
 }
@@ -159,12 +163,13 @@ func mayChange(v types.Object, id ast.Expr, stack []ast.Node) bool {
 }
 
 var (
-	// plainPackage matches packages that call only those methods of other types that knownMethod
-	// matches.
+	// plainPackage matches the packages that call no methods of the user's types other than those
+	// that knownMethod matches.
 	plainPackage = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(bufio|bytes|cmp|container/\w+|encoding/(csv|hex|base64|json)|errors|farm|fmt|io|iter|log|maps|math(/.+)?|os|` +
 			`path(/filepath)?|regexp|slices|sort|strconv|strings|sync(/atomic)?|text/tabwriter|time|unicode(/.+)?)$`)
 	})
+	// knownMethod matches the methods of well-known interfaces, such as fmt.Stringer.
 	knownMethod = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile(`^(Error|String|GoString|Format|Scan|Unwrap|Is|As|IsZero|(Marshal|Unmarshal|Append)(JSON|JSONTo|JSONFrom|Text|Binary)|` +
 			`Len|Less|Swap|Push|Pop|Lock|Unlock|Int63|Uint64|Seed|Close|Seek|Read(At|From|Byte|Rune)?|Unread(Byte|Rune)|Write(At|To|Byte|String)?)$`)
@@ -175,63 +180,72 @@ var (
 // each method that may be called.
 type needs struct {
 	*graph
-	by       map[*decl]*decl // the declaration that needs it; nil for a root
-	list     []*decl
-	called   map[string]bool // names of methods
-	exported bool            // a package may call any exported method
+	neededBy         map[*decl]*decl // for each member, the declaration that needs it; nil for the root
+	list             []*decl         // the members, in the order of their addition
+	called           map[string]bool // names of methods
+	callsAnyExported bool            // a package may call any exported method
 }
 
 func (g *graph) needsOf(root *decl) *needs {
-	n := &needs{graph: g, by: map[*decl]*decl{}, called: map[string]bool{}}
+	n := &needs{graph: g, neededBy: map[*decl]*decl{}, called: map[string]bool{}}
 	n.add(root, nil)
 	return n
 }
 
 func (n *needs) has(d *decl) bool {
-	_, ok := n.by[d]
+	_, ok := n.neededBy[d]
 	return ok
 }
 
+// add adds a declaration that another one needs, and all that it needs in turn.
 func (n *needs) add(d, by *decl) {
 	push := func(d, by *decl) {
 		if !n.has(d) {
-			n.by[d], n.list = by, append(n.list, d)
+			n.neededBy[d] = by
+			n.list = append(n.list, d)
 		}
 	}
-	next := len(n.list)
+	next := len(n.list) // the first member whose mentions have not been followed
+	push(d, by)
 	// Follow the mentions, then add the methods that may be called, until the list stops growing.
-	for push(d, by); next < len(n.list); {
+	for next < len(n.list) {
 		for ; next < len(n.list); next++ {
-			u := n.usesOf(n.list[next])
-			for _, other := range u.decls {
+			mentioned := n.usesOf(n.list[next])
+			for _, other := range mentioned.decls {
 				push(other, n.list[next])
 			}
-			for _, name := range u.methods {
+			for _, name := range mentioned.methods {
 				n.called[name] = true
 			}
-			n.exported = n.exported || slices.ContainsFunc(u.imports, func(i importUse) bool { return !plainPackage().MatchString(i.path) })
+			n.callsAnyExported = n.callsAnyExported || slices.ContainsFunc(mentioned.imports, func(i importUse) bool { return !plainPackage().MatchString(i.path) })
 		}
-		for _, t := range n.list {
-			for _, m := range n.methods[t.title()] {
-				if name := m.names[0]; n.called[name] || knownMethod().MatchString(name) || n.exported && token.IsExported(name) {
-					push(m, t)
+		for _, receiver := range n.list { // only the types among the members have methods
+			for _, method := range n.methods[receiver.title()] {
+				if n.mayCall(method.names[0]) {
+					push(method, receiver)
 				}
 			}
 		}
 	}
 }
 
+// mayCall reports whether the members, or the packages that they use, may call a method.
+func (n *needs) mayCall(method string) bool {
+	return n.called[method] || knownMethod().MatchString(method) || (n.callsAnyExported && token.IsExported(method))
+}
+
 // addInitializers adds the init functions, and the variables with calls in their values, that may
 // change a variable of the set.
 func (n *needs) addInitializers() {
-	changes := map[*decl][]*decl{}
+	changes := map[*decl][]*decl{} // the variables that each initializer may change
 	for _, d := range n.all {
-		if !n.has(d) && (d.isInit() || d.is(token.VAR) && n.usesOf(d).calls) {
+		if !n.has(d) && (d.isInit() || (d.is(token.VAR) && n.usesOf(d).calls)) {
 			for _, reached := range n.needsOf(d).list {
 				changes[d] = append(changes[d], n.usesOf(reached).changed...)
 			}
 		}
 	}
+	// An added initializer can bring further variables, so repeat until the set stops growing.
 	for before := 0; before < len(n.list); {
 		before = len(n.list)
 		for _, d := range n.all {

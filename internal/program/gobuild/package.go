@@ -21,6 +21,10 @@ import (
 	"farm/internal/program/runtimesrc"
 )
 
+// This file loads the user's package, and runs the go command for it. That command sees a GOROOT
+// with farm's runtime (goroot.go), and an overlay: its flag -overlay adds, replaces and hides files
+// without changing the user's folders.
+
 // implicitModule is the path of the module that a folder without go.mod gets.
 const implicitModule = "program"
 
@@ -44,19 +48,19 @@ type Package struct {
 	tags        []string
 	tool        *toolchain
 	cache       cache
-	runtime     runtimesrc.Archive
-	root        string            // GOROOT
-	runtimePath string            // import path of the runtime
-	replaced    map[string]string // the user's own overlay, and the hidden files of farm's module
-	moduleCache string            // replaces GOMODCACHE unless it is empty
-	added       map[string][]byte // files that every go command gets through the overlay
+	runtime     runtimesrc.Archive // source of package farm and its imports
+	root        string             // the GOROOT in the cache, which contains the runtime
+	runtimePath string             // import path of the runtime
+	replaced    map[string]string  // overlay from path to path: that of GOFLAGS, and the hidden files of farm's module
+	moduleCache string             // replaces GOMODCACHE unless it is empty
+	added       map[string][]byte  // files that every go command gets through the overlay
 	fset        *token.FileSet
 	isOutdated  bool // the user's module requires a later release of farm than this builder
 
 	methodsOnce sync.Once
 	methods     []string // the sorted methods that tasks can call
 
-	builtImports atomic.Pointer[[]*Source]         // as the first build has read them
+	builtImports atomic.Pointer[[]*Source]         // the user's imported packages, as the first build has read them
 	onceFaults   atomic.Pointer[map[string]string] // the harmful sync.Once of each receiver
 
 	mu      sync.Mutex
@@ -111,14 +115,14 @@ func (p *Package) AsReleased(ctx context.Context) (*Package, error) {
 	return loadWith(ctx, p.dir, Options{Tags: p.tags, Cache: p.cache.dir}, runtimesrc.Released)
 }
 
-func loadWith(ctx context.Context, dir string, o Options, archive runtimesrc.Archive) (*Package, error) {
-	p := &Package{Dir: dir, tags: o.Tags, runtime: archive, runtimePath: runtimePath, replaced: map[string]string{}, added: map[string][]byte{},
+func loadWith(ctx context.Context, dir string, options Options, archive runtimesrc.Archive) (*Package, error) {
+	p := &Package{Dir: dir, tags: options.Tags, runtime: archive, runtimePath: runtimePath, replaced: map[string]string{}, added: map[string][]byte{},
 		fset: token.NewFileSet(), imports: map[string]listed{}}
 	err := p.locate(ctx)
 	if err != nil {
 		return nil, p.compileError(err)
 	}
-	if p.cache, err = openCache(o.Cache, p.tool); err != nil {
+	if p.cache, err = openCache(options.Cache, p.tool); err != nil {
 		return nil, err
 	}
 	if p.root, err = p.cache.goroot(p.tool, p.runtime, p.runtimePath); err != nil {
@@ -127,11 +131,11 @@ func loadWith(ctx context.Context, dir string, o Options, archive runtimesrc.Arc
 	if err := p.prepareOverlay(); err != nil {
 		return nil, err
 	}
-	own, err := p.findWithRuntime(ctx)
+	userPkg, err := p.findWithRuntime(ctx)
 	if err != nil {
 		return nil, p.compileError(err)
 	}
-	if p.Source, err = p.ownSource(ctx, hostArch, own); err != nil {
+	if p.Source, err = p.ownSource(ctx, hostArch, userPkg); err != nil {
 		return nil, err
 	}
 	return p, nil
@@ -142,35 +146,41 @@ func (p *Package) Tags() []string { return p.tags }
 
 const hostArch = runtime.GOARCH
 
-// locate finds the folder and its toolchain. If the path has links, the module is the one around
-// their target, or else the one around the links.
+// locate sets p.dir and p.tool. If the path has symbolic links, it prefers the module that contains
+// their target, and falls back on the module that contains the path as the user has named it.
 func (p *Package) locate(ctx context.Context) error {
-	named, err := filepath.Abs(p.Dir)
+	unresolved, err := filepath.Abs(p.Dir)
 	if err != nil {
 		return err
 	}
-	if info, err := os.Stat(p.Dir); err != nil {
+	info, err := os.Stat(p.Dir)
+	if err != nil {
 		return err
-	} else if !info.IsDir() {
+	}
+	if !info.IsDir() {
 		return fmt.Errorf("%s is a file, but a program is a folder with a Go package", p.Dir)
 	}
-	if p.dir, err = filepath.EvalSymlinks(named); err != nil {
+	if p.dir, err = filepath.EvalSymlinks(unresolved); err != nil {
 		return err
 	}
-	if p.tool, err = findToolchain(ctx, p.dir); err != nil || p.tool.hasModule() || named == p.dir {
+	if p.tool, err = findToolchain(ctx, p.dir); err != nil {
 		return err
 	}
-	if around, err := findToolchain(ctx, named); err == nil && around.hasModule() {
-		p.dir, p.tool = named, around
+	if p.tool.hasModule() || unresolved == p.dir {
+		return nil
+	}
+	if tool, err := findToolchain(ctx, unresolved); err == nil && tool.hasModule() {
+		p.dir, p.tool = unresolved, tool
 	}
 	return nil
 }
 
-// prepareOverlay collects the files that every go command needs.
+// prepareOverlay collects the overlay that every go command needs. The go command takes only one,
+// so it includes the user's overlay from GOFLAGS.
 func (p *Package) prepareOverlay() error {
-	if paths := p.tool.flag("overlay"); len(paths) > 0 && paths[len(paths)-1] != "" {
+	if path := p.tool.lastFlag("overlay"); path != "" {
 		var overlay struct{ Replace map[string]string }
-		text, err := os.ReadFile(p.absolute(paths[len(paths)-1]))
+		text, err := os.ReadFile(p.absolute(path))
 		if err == nil {
 			err = json.Unmarshal(text, &overlay)
 		}
@@ -178,7 +188,7 @@ func (p *Package) prepareOverlay() error {
 			return fmt.Errorf("read the overlay of GOFLAGS: %w", err)
 		}
 		for from, to := range overlay.Replace {
-			if to != "" {
+			if to != "" { // "" hides the file
 				to = p.absolute(to)
 			}
 			p.replaced[p.absolute(from)] = to
@@ -206,21 +216,22 @@ func (p *Package) absolute(path string) string {
 	return filepath.Join(p.dir, path)
 }
 
-// invocation is a run of the go command for the workers.
+// invocation describes a run of the go command, whose target is a worker: Linux without cgo.
 type invocation struct {
-	verb      string
+	verb      string // "build" or "list"
 	arch      string
 	env, args []string
 	generated map[string][]byte // further files of the overlay
 }
 
+// run runs the go command in the package's folder, and returns its standard output.
 func (p *Package) run(ctx context.Context, in invocation) ([]byte, error) {
 	args := []string{in.verb, "-trimpath", "-buildvcs=false", "-buildmode=default", "-race=false"}
 	if len(p.tags) > 0 {
 		args = append(args, "-tags="+strings.Join(p.tags, ","))
 	}
 	// -mod=mod would let the go command change go.mod.
-	if modes := p.tool.flag("mod"); len(modes) > 0 && modes[len(modes)-1] == "mod" {
+	if p.tool.lastFlag("mod") == "mod" {
 		args = append(args, "-mod=readonly")
 	}
 	if len(p.replaced)+len(p.added)+len(in.generated) > 0 {
@@ -289,7 +300,7 @@ func (p *Package) find(ctx context.Context, arch string, patterns ...string) ([]
 			empty[filepath.Join(dir, e.Name())] = []byte("package farm\n")
 		}
 	}
-	return p.listWith(ctx, invocation{arch: arch, env: lazyCollection(), generated: empty, args: append([]string{"-find"}, patterns...)})
+	return p.listWith(ctx, invocation{arch: arch, env: lazyGCEnv(), generated: empty, args: append([]string{"-find"}, patterns...)})
 }
 
 func (p *Package) listWith(ctx context.Context, in invocation) ([]listed, error) {
@@ -299,6 +310,7 @@ func (p *Package) listWith(ctx context.Context, in invocation) ([]listed, error)
 		return nil, err
 	}
 	var list []listed
+	// The first package is always decoded, so an empty output is an error.
 	for d := json.NewDecoder(bytes.NewReader(out)); len(list) == 0 || d.More(); {
 		var l listed
 		if err := d.Decode(&l); err != nil {
@@ -309,13 +321,15 @@ func (p *Package) listWith(ctx context.Context, in invocation) ([]listed, error)
 	return list, nil
 }
 
-// ownSource parses the user's package. If that has an error, the compiler decides.
+// ownSource parses the user's package. After an error it asks the compiler, because the user's Go
+// can know syntax that farm's parser lacks.
 func (p *Package) ownSource(ctx context.Context, arch string, l listed) (*Source, error) {
 	s, err := p.parse(l)
 	if err != nil {
 		return nil, err
 	}
-	if l.Error != nil || len(s.Files) == 0 || slices.ContainsFunc(s.Files, func(f *File) bool { return f.err != nil }) {
+	hasSyntaxError := slices.ContainsFunc(s.Files, func(f *File) bool { return f.err != nil })
+	if l.Error != nil || len(s.Files) == 0 || hasSyntaxError {
 		if err := p.diagnose(ctx, arch); err != nil {
 			return nil, err
 		}
@@ -327,7 +341,7 @@ func (p *Package) ownSource(ctx context.Context, arch string, l listed) (*Source
 }
 
 // imported returns the output of "go list" for the packages with these import paths. A package that
-// it cannot find has no name and no files.
+// it cannot find has no name and no files. The result also has the packages of earlier calls.
 func (p *Package) imported(ctx context.Context, paths []string) (map[string]listed, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

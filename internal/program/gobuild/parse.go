@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 )
 
+// parse reads the files of a listed package, as the overlay replaces them. Syntax errors stay in
+// File.err.
 func (p *Package) parse(l listed) (*Source, error) {
 	s := &Source{Path: l.ImportPath, Name: l.Name, Fset: p.fset, listed: l}
 	for _, name := range l.GoFiles {
@@ -33,11 +35,13 @@ func parseFile(fset *token.FileSet, name string, text []byte) *File {
 	if f.err == nil {
 		return f
 	}
-	readable, unknown := bytes.Clone(text), map[int]bool{}
-	for _, b := range bodies(text) {
-		if _, err := parser.ParseExpr("func()" + string(text[b.start:b.end])); err != nil {
-			unknown[b.start] = true
-			for i := b.start + 1; i < b.end-1; i++ {
+	// Blank out each body that does not parse, which keeps all positions, and parse the file again.
+	readable := bytes.Clone(text)
+	blanked := map[int]bool{} // offsets of these bodies
+	for _, body := range functionBodies(text) {
+		if _, err := parser.ParseExpr("func()" + string(text[body.start:body.end])); err != nil {
+			blanked[body.start] = true
+			for i := body.start + 1; i < body.end-1; i++ {
 				if readable[i] != '\n' {
 					readable[i] = ' '
 				}
@@ -46,27 +50,30 @@ func parseFile(fset *token.FileSet, name string, text []byte) *File {
 	}
 	f.Syntax, _ = parser.ParseFile(fset, name, readable, mode) // f.err has the first error
 	for _, d := range f.Syntax.Decls {
-		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && unknown[int(fn.Body.Pos()-f.Syntax.FileStart)] {
+		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil && blanked[int(fn.Body.Pos()-f.Syntax.FileStart)] {
 			fn.Body = nil
 		}
 	}
 	return f
 }
 
+// span is a range of bytes in a file.
 type span struct{ start, end int }
 
-// bodies returns the last pair of braces of each top-level declaration that begins with "func".
-func bodies(text []byte) (list []span) {
+// functionBodies returns the last pair of braces of each top-level declaration that begins with
+// "func".
+func functionBodies(text []byte) (list []span) {
 	file := token.NewFileSet().AddFile("", -1, len(text))
 	var s scanner.Scanner
 	s.Init(file, text, nil, 0)
-	var last span
-	// begins is true at the first token of a top-level declaration.
-	depth, begins, inFunc := 0, true, false
+	var lastBraces span
+	depth := 0          // of brackets of all kinds
+	atDeclStart := true // the token is the first of a top-level declaration
+	inFunc := false
 	for {
 		pos, tok, _ := s.Scan()
-		if begins {
-			inFunc, last = tok == token.FUNC, span{}
+		if atDeclStart {
+			inFunc, lastBraces = tok == token.FUNC, span{}
 		}
 		switch tok {
 		case token.EOF:
@@ -74,17 +81,17 @@ func bodies(text []byte) (list []span) {
 		case token.LBRACE, token.LPAREN, token.LBRACK:
 			depth++
 			if depth == 1 && tok == token.LBRACE {
-				last = span{start: file.Offset(pos)}
+				lastBraces = span{start: file.Offset(pos)}
 			}
 		case token.RBRACE, token.RPAREN, token.RBRACK:
 			depth--
 			if depth == 0 && tok == token.RBRACE {
-				last.end = file.Offset(pos) + 1
+				lastBraces.end = file.Offset(pos) + 1
 			}
 		}
-		begins = tok == token.SEMICOLON && depth == 0
-		if begins && inFunc && last.end > last.start {
-			list = append(list, last)
+		atDeclStart = tok == token.SEMICOLON && depth == 0
+		if atDeclStart && inFunc && lastBraces.end > lastBraces.start {
+			list = append(list, lastBraces)
 		}
 	}
 }

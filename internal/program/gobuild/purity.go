@@ -21,42 +21,43 @@ var statefulPackages = []string{"hash", "io", "iter", "math/rand", "math/rand/v2
 
 // CheckVariables returns a refusal if the function of a map job changes package-level variables,
 // and otherwise nil. It reads the packages of the user's module, and only the declarations of their
-// imports.
+// imports. Package purity does the analysis.
 func (p *Package) CheckVariables(ctx context.Context, call string) (*api.Finding, error) {
-	own, err := p.withOwnImports(ctx, nil, p.Source, map[string]bool{p.Path: true})
+	sources, err := p.withOwnImports(ctx, nil, p.Source, map[string]bool{p.Path: true})
 	if err != nil {
 		return nil, err
 	}
 	importsRand := func(s *Source) bool { return slices.Contains(importPaths(s.Files...), "math/rand") }
 	// Before Go 1.24, rand.Seed changes the state of package math/rand.
-	isOld := p.listed.Module != nil && version.Compare(p.moduleVersion(), noSeedSince) < 0
-	canSeed := isOld && slices.ContainsFunc(own, importsRand)
-	if !canSeed && !slices.ContainsFunc(own, (*Source).hasVariables) {
+	isOldGo := p.listed.Module != nil && version.Compare(p.moduleVersion(), noSeedSince) < 0
+	canSeed := isOldGo && slices.ContainsFunc(sources, importsRand)
+	if !canSeed && !slices.ContainsFunc(sources, (*Source).hasVariables) {
 		return nil, nil
 	}
 	paths := append([]string{p.runtimePath}, statefulPackages...)
-	for _, s := range own {
+	for _, s := range sources {
 		paths = append(paths, importPaths(s.Files...)...)
 	}
 	packages, err := p.imported(ctx, paths)
 	if err != nil {
 		return nil, err
 	}
-	imports := &nearImports{p: p, unread: map[string]listed{}, checked: map[string]*types.Package{"unsafe": types.Unsafe}}
+	importer := newSourceImporter(p)
 	for _, path := range paths {
-		imports.unread[path] = packages[path]
+		importer.unread[path] = packages[path]
 	}
 	info := &types.Info{
 		Types: map[ast.Expr]types.TypeAndValue{}, Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{},
 		Selections: map[*ast.SelectorExpr]*types.Selection{}, Implicits: map[ast.Node]types.Object{},
 	}
 	program := purity.Program{Info: info, CanSeed: canSeed}
-	for _, s := range own {
+	for _, s := range sources {
 		info.InitOrder = nil // the checker would overwrite that of the previous package
-		imports.checked[s.Path] = imports.check(s.Path, s, info)
-		pkg := purity.Package{Types: imports.checked[s.Path], InitOrder: info.InitOrder}
+		importer.checked[s.Path] = importer.check(s.Path, s, info)
+		pkg := purity.Package{Types: importer.checked[s.Path], InitOrder: info.InitOrder}
 		for _, f := range s.Files {
-			pkg.Files, pkg.Caches = append(pkg.Files, f.Syntax), append(pkg.Caches, purity.Marked(string(f.Text))...)
+			pkg.Files = append(pkg.Files, f.Syntax)
+			pkg.Caches = append(pkg.Caches, purity.Marked(string(f.Text))...)
 		}
 		program.Packages = append(program.Packages, pkg)
 	}
@@ -92,7 +93,7 @@ func (p *Package) withOwnImports(ctx context.Context, list []*Source, s *Source,
 
 // isStandard reports whether the standard library has Go files for an import path.
 func (p *Package) isStandard(path string) bool {
-	entries, _ := os.ReadDir(filepath.Join(p.root, "src", path)) // it lacks the folders of other packages
+	entries, _ := os.ReadDir(filepath.Join(p.root, "src", path)) // an error means that the package is not there
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), ".go") })
 }
 

@@ -28,7 +28,7 @@ func (s *Source) Signatures() map[string]string {
 // through other functions of the user's modules. It compares only names, so it can name too many
 // types.
 func (p *Package) Removers(ctx context.Context) (names []string) {
-	functions := map[string][]*decl{}
+	functions := map[string][]*decl{} // functions and methods by their plain names
 	for _, s := range p.ownSources(ctx) {
 		for _, d := range newIndex(s).all {
 			if d.function() != nil {
@@ -45,6 +45,7 @@ func (p *Package) Removers(ctx context.Context) (names []string) {
 	return names
 }
 
+// reachesRemoval reports whether a chain of calls leads from the methods to RemoveNamespace.
 func reachesRemoval(methods []*decl, functions map[string][]*decl) bool {
 	seen := map[string]bool{}
 	for _, m := range methods { // a call of such a name most likely means the type's own method

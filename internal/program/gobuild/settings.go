@@ -7,11 +7,12 @@ import (
 	"strconv"
 )
 
-// Readers is the code that can read the settings of a deployment.
+// Readers tells whether the code of a program can read a setting of its deployment, such as an
+// --arg or a file.
 type Readers struct {
-	own        []*Source
-	args       []string // the names in calls such as farm.Arg("vat")
-	anyArgRead bool     // the source does not show all names
+	own        []*Source // the user's packages
+	args       []string  // the names in calls such as farm.Arg("vat")
+	anyArgRead bool      // the source does not show all names, so the code may read any --arg
 }
 
 // Readers searches the user's packages, and all other packages that import farm.
@@ -19,12 +20,12 @@ func (p *Package) Readers(ctx context.Context) *Readers {
 	list, err := p.list(ctx, hostArch, nil, "-deps", ".")
 	r := &Readers{own: p.ownSources(ctx), anyArgRead: err != nil}
 	sources := slices.Clone(r.own)
-	for _, l := range list {
-		isOwn := l.Module != nil && l.Module.Main
-		if l.Standard || isOwn || l.ImportPath == p.Path || p.isOfFarm(l.ImportPath) {
+	for _, pkg := range list {
+		isOwn := pkg.Module != nil && pkg.Module.Main
+		if pkg.Standard || isOwn || pkg.ImportPath == p.Path || p.isOfFarm(pkg.ImportPath) {
 			continue
 		}
-		if s, err := p.parse(l); err == nil {
+		if s, err := p.parse(pkg); err == nil {
 			sources = append(sources, s)
 		} else {
 			r.anyArgRead = true
@@ -45,20 +46,22 @@ func (r *Readers) addArgs(f *File, farmPaths []string) {
 	if i < 0 {
 		return
 	}
-	farm := "farm"
+	farmName := "farm"
 	if name := f.Syntax.Imports[i].Name; name != nil {
-		farm = name.Name
+		farmName = name.Name
 	}
-	r.anyArgRead = r.anyArgRead || farm == "." || f.err != nil
+	// A dot import or a syntax error can hide calls from the search below.
+	r.anyArgRead = r.anyArgRead || farmName == "." || f.err != nil
 	ast.PreorderStack(f.Syntax, nil, func(n ast.Node, stack []ast.Node) bool {
 		selector, isSelector := n.(*ast.SelectorExpr)
 		if !isSelector {
 			return true
 		}
 		pkg, isName := selector.X.(*ast.Ident)
-		if isName && pkg.Name == farm && slices.Contains([]string{"Arg", "Args"}, selector.Sel.Name) {
+		if isName && pkg.Name == farmName && slices.Contains([]string{"Arg", "Args"}, selector.Sel.Name) {
 			name, isKnown := literalArgument(stack[len(stack)-1], selector)
-			r.args, r.anyArgRead = append(r.args, name), r.anyArgRead || !isKnown
+			r.args = append(r.args, name)
+			r.anyArgRead = r.anyArgRead || !isKnown
 		}
 		return true
 	})

@@ -12,6 +12,10 @@ import (
 	"farm/internal/base/text/jsonfit"
 )
 
+// A client checks inputs and folds against the type of the user's function, before it sends them.
+// To get that type quickly, this file type-checks only an outline of each package: the declarations
+// that the function's signature mentions, directly or through others.
+
 // Signature returns the type of a function that tasks can call, or an error if no input can give
 // its parameters or no result can hold its values. It omits a first context, which is no part of an
 // input. As in a cell, the user's package has the name main.
@@ -32,10 +36,10 @@ func (p *Package) Signature(ctx context.Context, name string) (*types.Signature,
 // types.
 func (p *Package) MethodSignature(ctx context.Context, name string) (*types.Signature, error) {
 	receiver, method, _ := strings.Cut(name, ".")
-	own := newOutline(p.Source)
-	o := &outliner{p: p, outlines: map[string]*outline{p.Path: own}}
-	if i := slices.IndexFunc(own.all, func(d *decl) bool { return d.title() == name }); i >= 0 {
-		if err := o.keep(ctx, own, own.all[i]); err != nil {
+	userOutline := newOutline(p.Source)
+	o := &outliner{p: p, outlines: map[string]*outline{p.Path: userOutline}}
+	if i := slices.IndexFunc(userOutline.all, func(d *decl) bool { return d.title() == name }); i >= 0 {
+		if err := o.keep(ctx, userOutline, userOutline.all[i]); err != nil {
 			return nil, err
 		}
 	}
@@ -65,14 +69,14 @@ func (p *Package) declaredSignature(ctx context.Context, name string) (*types.Si
 	if name == "" {
 		name = "main"
 	}
-	own := newOutline(p.Source)
-	o := &outliner{p: p, outlines: map[string]*outline{p.Path: own}}
-	if err := o.keep(ctx, own, own.byName[name]); err != nil {
+	userOutline := newOutline(p.Source)
+	o := &outliner{p: p, outlines: map[string]*outline{p.Path: userOutline}}
+	if err := o.keep(ctx, userOutline, userOutline.byName[name]); err != nil {
 		return nil, err
 	}
 	pkg, _ := o.Import(p.Path) // never fails
 	fn, ok := pkg.Scope().Lookup(name).(*types.Func)
-	if !ok || isIncomplete(fn) {
+	if !ok || isIncomplete(fn) { // the compiler's errors can be the cause
 		if err := p.Check(ctx); err != nil {
 			return nil, err
 		}
@@ -83,13 +87,14 @@ func (p *Package) declaredSignature(ctx context.Context, name string) (*types.Si
 	return fn.Signature(), nil
 }
 
+// checkSignature returns an error if a parameter or a result of a function cannot be data.
 func (p *Package) checkSignature(name string, sig *types.Signature) error {
 	for v := range sig.Params().Variables() {
 		if types.TypeString(types.Unalias(v.Type()), nil) == "context.Context" {
 			return fmt.Errorf("%s: farm gives %s a context.Context only as its first parameter", p.Fset.Position(v.Pos()), name)
 		}
-		i, isInterface := v.Type().Underlying().(*types.Interface)
-		if isInterface && i.NumMethods() > 0 || isNoData(v.Type()) {
+		iface, isInterface := v.Type().Underlying().(*types.Interface)
+		if (isInterface && iface.NumMethods() > 0) || isNoData(v.Type()) {
 			return fmt.Errorf("%s: %s has a parameter of the type %s, which no input can give: add a function whose parameters are data, such as numbers, strings and structs, and let it call %[2]s",
 				p.Fset.Position(v.Pos()), name, typeText(v.Type()))
 		}
@@ -102,6 +107,7 @@ func (p *Package) checkSignature(name string, sig *types.Signature) error {
 	return nil
 }
 
+// typeText returns a type as the user's package would write it.
 func typeText(t types.Type) string {
 	return types.TypeString(t, func(p *types.Package) string {
 		if p.Path() == "main" {
@@ -127,7 +133,8 @@ func (p *Package) CheckFoldable(name string, sig *types.Signature) error {
 // or nil.
 func unfoldable(t types.Type, seen map[types.Type]bool) types.Type {
 	named, isNamed := types.Unalias(t).(*types.Named)
-	if seen[t] || isNamed && (named.Obj().Pkg() == nil || named.Obj().Pkg().Path() != "main") {
+	isForeign := isNamed && (named.Obj().Pkg() == nil || named.Obj().Pkg().Path() != "main")
+	if seen[t] || isForeign {
 		return nil // the codec has rules of its own for types of other packages
 	}
 	seen[t] = true
@@ -189,33 +196,35 @@ type outliner struct {
 	outlines map[string]*outline // by import path
 }
 
-// keep adds a declaration, which may be nil, and those that its type mentions.
-func (o *outliner) keep(ctx context.Context, in *outline, d *decl) error {
-	if d == nil || in.kept[d] {
+// keep adds a declaration, which may be nil, to the outline of its package. It also keeps the
+// declarations that its type mentions, and for a type the methods that change its JSON.
+func (o *outliner) keep(ctx context.Context, owner *outline, d *decl) error {
+	if d == nil || owner.kept[d] {
 		return nil
 	}
-	in.kept[d] = true
+	owner.kept[d] = true
 	var root ast.Node = d.node
-	if fn := d.function(); fn != nil {
+	if fn := d.function(); fn != nil { // neither the function's name nor its body counts
 		root = &ast.FuncDecl{Recv: fn.Recv, Name: ast.NewIdent("_"), Type: fn.Type}
 	}
 	for _, m := range mentions(root) {
-		from := []*outline{in}
-		if m.qualifier != "" || in.byName[m.name] == nil && token.IsExported(m.name) {
+		candidates := []*outline{owner}
+		mayBeDotImported := owner.byName[m.name] == nil && token.IsExported(m.name)
+		if m.qualifier != "" || mayBeDotImported {
 			var err error
-			if from, err = o.importsNamed(ctx, d.file, m.qualifier); err != nil {
+			if candidates, err = o.importsNamed(ctx, d.file, m.qualifier); err != nil {
 				return err
 			}
 		}
-		for _, other := range from {
+		for _, other := range candidates {
 			if err := o.keep(ctx, other, other.byName[m.name]); err != nil {
 				return err
 			}
 		}
 	}
-	for _, method := range in.methods[d.title()] {
+	for _, method := range owner.methods[d.title()] {
 		if method.names[0] == "Error" || slices.Contains(jsonMethods, method.names[0]) {
-			if err := o.keep(ctx, in, method); err != nil {
+			if err := o.keep(ctx, owner, method); err != nil {
 				return err
 			}
 		}
@@ -223,6 +232,7 @@ func (o *outliner) keep(ctx context.Context, in *outline, d *decl) error {
 	return nil
 }
 
+// mention is a name such as time.Duration. The qualifier is empty for a plain name.
 type mention struct{ qualifier, name string }
 
 // mentions returns the names in a declaration, without those in the unexported fields of structs.
@@ -233,7 +243,7 @@ func mentions(root ast.Node) (list []mention) {
 			list = append(list, mention{name: n.Name})
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok {
-				list = append(list, mention{x.Name, n.Sel.Name})
+				list = append(list, mention{qualifier: x.Name, name: n.Sel.Name})
 				return false
 			}
 		case *ast.Field:
@@ -285,34 +295,35 @@ func (o *outliner) importsNamed(ctx context.Context, f *File, name string) (list
 // Import returns the types of an outline. It ignores errors, because the outline lacks
 // declarations.
 func (o *outliner) Import(path string) (*types.Package, error) {
-	in := o.outlines[path]
-	if in == nil || len(in.Files) == 0 {
+	pkg := o.outlines[path]
+	if pkg == nil || len(pkg.Files) == 0 {
 		return nil, fmt.Errorf("no outline needs %s", path)
 	}
-	if in.types != nil {
-		return in.types, nil
+	if pkg.types != nil {
+		return pkg.types, nil
 	}
-	name := in.Name
+	name := pkg.Name
 	if path == o.p.Path {
 		path, name = "main", "main"
 	}
+	// The checker gets copies of the files with only the kept declarations and their imports.
 	var files []*ast.File
-	for _, f := range in.Files {
-		part := &ast.File{Name: ast.NewIdent(name), Package: f.Syntax.Package, FileStart: f.Syntax.FileStart, FileEnd: f.Syntax.FileEnd}
+	for _, f := range pkg.Files {
+		trimmed := &ast.File{Name: ast.NewIdent(name), Package: f.Syntax.Package, FileStart: f.Syntax.FileStart, FileEnd: f.Syntax.FileEnd}
 		for _, spec := range f.Syntax.Imports {
 			if o.outlines[importPath(spec)] != nil {
-				part.Decls = append(part.Decls, &ast.GenDecl{Tok: token.IMPORT, Specs: []ast.Spec{spec}})
+				trimmed.Decls = append(trimmed.Decls, &ast.GenDecl{Tok: token.IMPORT, Specs: []ast.Spec{spec}})
 			}
 		}
-		for _, d := range in.all {
-			if d.file == f && in.kept[d] {
-				part.Decls = append(part.Decls, d.node)
+		for _, d := range pkg.all {
+			if d.file == f && pkg.kept[d] {
+				trimmed.Decls = append(trimmed.Decls, d.node)
 			}
 		}
-		files = append(files, part)
+		files = append(files, trimmed)
 	}
-	in.types = types.NewPackage(path, name)
+	pkg.types = types.NewPackage(path, name)
 	config := &types.Config{IgnoreFuncBodies: true, Importer: o, Error: func(error) {}}
-	_ = types.NewChecker(config, o.p.fset, in.types, nil).Files(files)
-	return in.types, nil
+	_ = types.NewChecker(config, o.p.fset, pkg.types, nil).Files(files)
+	return pkg.types, nil
 }

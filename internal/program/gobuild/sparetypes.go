@@ -13,8 +13,8 @@ import (
 // farm links all types of the user's modules into a program, because stored interfaces may hold any
 // of them. A type that the code never puts into an interface is spare, and a deployment may change
 // it. The program cannot tell which types are spare. The linker can: it keeps each type that the
-// code may put into an interface. So this file links the program once more without farm's lists,
-// and looks which types remain.
+// code may put into an interface. So this file links the program once more, without the generated
+// lists of types (linktypes.go), and looks which types remain.
 
 // linkedTypes selects the types of the user's modules that an executable contains.
 type linkedTypes int
@@ -36,12 +36,12 @@ func (p *Package) MarkSpareTypes(ctx context.Context, arch string, d *schema.Des
 	if len(held) == 0 {
 		return nil
 	}
-	e, err := p.build(ctx, arch, usedTypes)
+	built, err := p.build(ctx, arch, usedTypes)
 	if err != nil {
 		return err
 	}
-	defer e.File.Close()
-	executable, err := io.ReadAll(e.File)
+	defer built.File.Close()
+	executable, err := io.ReadAll(built.File)
 	if err != nil {
 		return err
 	}

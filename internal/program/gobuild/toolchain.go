@@ -29,14 +29,14 @@ var ErrNoGo = errors.New("a program needs Go " + runtimesrc.MinGo[2:] + " or lat
 // architecture, so a program must start on every processor of that architecture.
 var oldestProcessors = []string{"GOAMD64=v1", "GOARM64=v8.0"}
 
-// maxLazyBytes is the size of an executable up to which its next build gets lazyCollection.
+// maxLazyBytes is the size of an executable up to which its next build gets lazyGCEnv.
 const maxLazyBytes = 16 << 20
 
-// lazyCollection returns the variables with which the go command and its tools collect garbage only
+// lazyGCEnv returns the variables with which the go command and its tools collect garbage only
 // when they have 512 MiB, unless the user has chosen otherwise. That saves a fifth of the time of
 // a build after an edit. A tool that needs more memory would collect all the time, so only small
 // work gets these variables. They do not change the executable.
-func lazyCollection() []string {
+func lazyGCEnv() []string {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return nil
 	}
@@ -67,8 +67,9 @@ func findToolchain(ctx context.Context, dir string) (*toolchain, error) {
 	if version.Compare(t.language(), runtimesrc.MinGo) < 0 {
 		return nil, fmt.Errorf("%s is %s: %w", command, cmp.Or(t.GOVERSION, "too old"), ErrNoGo)
 	}
-	if own, err := exec.LookPath(filepath.Join(t.GOROOT, "bin", "go")); err == nil {
-		t.command = own
+	// Later runs use the go command of the selected release, which then need not switch.
+	if selected, err := exec.LookPath(filepath.Join(t.GOROOT, "bin", "go")); err == nil {
+		t.command = selected
 	}
 	return t, nil
 }
@@ -97,6 +98,15 @@ func (t *toolchain) flag(name string) (values []string) {
 	return values
 }
 
+// lastFlag returns the value of a flag in GOFLAGS that takes effect, or "".
+func (t *toolchain) lastFlag(name string) string {
+	values := t.flag(name)
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
+}
+
 // linkFlags returns the user's flags for the linker, with those that leave out the data for
 // debuggers. Stack traces do not need this data, which is a third of an executable.
 func (t *toolchain) linkFlags() []string {
@@ -112,8 +122,8 @@ type goError string
 
 func (e goError) Error() string { return string(e) }
 
-// prepare returns a go command with further variables.
-func (t *toolchain) prepare(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
+// newCmd returns a go command with further environment variables.
+func (t *toolchain) newCmd(ctx context.Context, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, t.command, args...)
 	cmd.Dir = dir
 	cmd.Env = slices.Concat(cmd.Environ(), []string{"GO111MODULE=on"}, env)
@@ -124,7 +134,7 @@ func (t *toolchain) prepare(ctx context.Context, dir string, env []string, args 
 
 // run runs the go command, and returns its standard output.
 func (t *toolchain) run(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
-	cmd := t.prepare(ctx, dir, env, args...)
+	cmd := t.newCmd(ctx, dir, env, args...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -12,9 +12,13 @@ import (
 	"farm/internal/program/protocol"
 )
 
+// This file has the main loop of the process. serveCalls reads one request after the other, and
+// server.answer sends the response to each. A request calls either a function for several inputs
+// (callEach) or a method (methods.go).
+
 const (
-	// inputInterval is the minimum time between two frames that announce an input, so that fast
-	// inputs need none.
+	// inputInterval is the minimum time between two frames that announce an input. Such a frame
+	// restarts the worker's timeout, which fast inputs do not need.
 	inputInterval = 5 * time.Millisecond
 	// maxStackLines is the number of positions in the error for a panic.
 	maxStackLines = 10
@@ -32,7 +36,7 @@ func Register(name string, function any) {
 // recordPackage finds the user's package in the symbol of its first function or method, which ends
 // with the given name.
 func recordPackage(name string, function any) {
-	if len(functions)+len(methods) == 0 {
+	if isFirst := len(functions)+len(methods) == 0; isFirst {
 		symbol := runtime.FuncForPC(reflect.ValueOf(function).Pointer()).Name()
 		userpackage.Set(strings.TrimSuffix(symbol, "."+name))
 		userSymbols = append(userSymbols, strings.TrimSuffix(symbol, name))
@@ -48,29 +52,30 @@ func OnlyComputes() { onlyComputes = true }
 
 // server answers the requests for calls.
 type server struct {
-	isInJob     bool     // the request is for a task of a job
-	objects     *objects // nil unless the process calls methods
-	goroutines  goroutines
-	files       files
-	temp        tempFolders
-	folders     *snapshot // nil if the worker prepares them for the next call anyway
-	prepared    time.Time // when the last request with a prepared folder arrived
-	forOneCall  bool      // the worker prepares the folder again after this request
-	copiesAll   bool      // the user's code has got only copies of the data in this request
-	calls       int
-	allocations gcpace.AllocationCounter
+	isInJob         bool     // the request is for a task of a job
+	objects         *objects // nil unless the process calls methods
+	goroutines      goroutines
+	files           files
+	temp            tempFolders
+	folderSnapshot  *snapshot // of the private folder; nil if the worker prepares it for the next call anyway
+	preparedAt      time.Time // when the last request with a prepared folder arrived
+	forOneCall      bool      // the worker prepares the folder again after this request
+	canReuseRequest bool      // the user's code holds no memory of this request, so the next one can reuse it
+	calls           int       // finished calls since the start of the process
+	allocations     gcpace.AllocationCounter
 }
 
 func serveCalls() {
 	servingGoroutine = goroutineID()
-	s := &server{temp: newTempFolders()} // its descriptors count as initial ones
-	s.files, s.goroutines = newFiles(), newGoroutines()
-	s.allocations.Take()
+	s := &server{temp: newTempFolders()} // first, so that newFiles counts its descriptors as initial ones
+	s.files = newFiles()
+	s.goroutines = newGoroutines()
+	s.allocations.Take() // starts the count
 	worker.ready()
 	for {
-		s.copiesAll = false
+		s.canReuseRequest = false
 		s.answer(worker.nextRequest())
-		worker.endRequest(s.copiesAll)
+		worker.endRequest(s.canReuseRequest)
 	}
 }
 
@@ -79,15 +84,17 @@ func serveCalls() {
 // that.
 func (s *server) answer(req *protocol.Request) {
 	s.isInJob = req.Job != ""
-	resp, finished := &protocol.Response{Number: req.Number}, false
+	resp := &protocol.Response{Number: req.Number}
+	finished := false // stays false after a panic or runtime.Goexit
 	defer func() {
 		if !finished {
-			failure := abortion(recover())
-			resp.Results, resp.Spent = append(resp.Results, protocol.Result{Error: clip(failure)}), true
+			failure := abortReason(recover())
+			resp.Results = append(resp.Results, protocol.Result{Error: clipMessage(failure)})
+			resp.Spent = true
 		}
 		worker.callMu.Lock() // no goroutine of the call may send a frame after the response
 		worker.limitLastArguments()
-		if !resp.Spent { // otherwise such goroutines wait for the end of the process
+		if !resp.Spent { // a spent process keeps the lock, which blocks such goroutines until it ends
 			current.Store(nil)
 			worker.callMu.Unlock()
 		}
@@ -114,9 +121,16 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		inputs = [][]byte{nil} // a function without parameters is called once
 	}
 	s.enterFolder(req)
-	resp.Type, resp.Results = c.resultType(), make([]protocol.Result, 0, len(inputs))
-	task, began, size, dirty := &Task{Request: req}, time.Now(), 0, false
-	var passed, announced time.Duration // from began to the end of the last call, and to the last restart of the timeout
+	resp.Type = c.resultType()
+	resp.Results = make([]protocol.Result, 0, len(inputs))
+	task := &Task{Request: req}
+	began := time.Now()
+	var (
+		elapsed     time.Duration // from began to the end of the last call
+		announcedAt time.Duration // from began to the last frame that has restarted the worker's timeout
+		resultBytes int           // of the results so far
+		dirty       bool          // the last call has changed the private folder
+	)
 	current.Store(task)
 	for i, input := range inputs {
 		worker.callMu.Lock()
@@ -124,24 +138,25 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 		task.abandon = s.abandoner(resp)
 		if dirty {
 			_, _ = worker.call(protocol.FrameClean, emptyBody) // the worker ends the process if it fails
-			s.folders, announced = takeSnapshot(), time.Since(began)
-		} else if passed-announced >= inputInterval {
+			s.folderSnapshot = takeSnapshot()
+			announcedAt = time.Since(began)
+		} else if elapsed-announcedAt >= inputInterval {
 			worker.send(protocol.FrameNextInput, emptyBody)
-			announced = passed
+			announcedAt = elapsed
 		}
 		worker.callMu.Unlock()
 		c.exact = nil
 		if i < len(req.Exact) {
 			c.exact = req.Exact[i]
 		}
-		r := c.call(input)
-		passed = time.Since(began)
-		yields := req.YieldAfter > 0 && passed >= req.YieldAfter
-		last := i == len(inputs)-1 || yields
-		dirty = s.checkFolder(task, last)
-		resp.Results = append(resp.Results, r)
-		size += len(r.JSON) + len(r.Encoded) + len(r.Error) + len(r.Missing)
-		resp.Spent = size > protocol.MaxResults || s.leftBehind(dirty, last)
+		result := c.call(input)
+		elapsed = time.Since(began)
+		yields := req.YieldAfter > 0 && elapsed >= req.YieldAfter
+		isLast := i == len(inputs)-1 || yields
+		dirty = s.checkFolder(task, isLast)
+		resp.Results = append(resp.Results, result)
+		resultBytes += len(result.JSON) + len(result.Encoded) + len(result.Error) + len(result.Missing)
+		resp.Spent = resultBytes > protocol.MaxResults || s.mustEnd(dirty, isLast)
 		if resp.Spent {
 			return
 		}
@@ -149,15 +164,16 @@ func (s *server) callEach(c *caller, req *protocol.Request, resp *protocol.Respo
 			break
 		}
 		if !onlyComputes { // the checks may have waited for goroutines, which must not shorten the next timeout
-			passed = time.Since(began)
+			elapsed = time.Since(began)
 		}
 	}
-	resp.Tidy, resp.Lingering = !dirty, s.goroutines.lingering
+	resp.Tidy = !dirty
+	resp.Lingering = s.goroutines.lingering
 }
 
-// abortion describes why a call has not returned. The deferred function that has recovered must
+// abortReason describes why a call has not returned. The deferred function that has recovered must
 // call it.
-func abortion(recovered any) string {
+func abortReason(recovered any) string {
 	if recovered == nil {
 		return "the function ended early: it called runtime.Goexit"
 	}
@@ -171,19 +187,20 @@ func abortion(recovered any) string {
 // userStack returns the positions between a panic and the call of the user's function, innermost
 // first.
 func userStack() (stack []string) {
-	own := reflect.TypeFor[server]().PkgPath() + "."
+	hostPrefix := reflect.TypeFor[server]().PkgPath() + "."
 	pcs := make([]uintptr, 100)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(0, pcs)])
 	for more := true; more && len(stack) < maxStackLines; {
 		var f runtime.Frame
 		f, more = frames.Next()
 		pkg, _, _ := strings.Cut(f.Function, ".")
-		if pkg != "runtime" && pkg != "reflect" && !strings.HasPrefix(pkg, "internal/") && !strings.HasPrefix(f.Function, own) {
+		isOfGo := pkg == "runtime" || pkg == "reflect" || strings.HasPrefix(pkg, "internal/")
+		if !isOfGo && !strings.HasPrefix(f.Function, hostPrefix) {
 			stack = append(stack, fmt.Sprintf("%s:%d", f.File, f.Line))
 		}
 	}
 	return stack
 }
 
-// clip shortens an error message. The worker repairs a character that is cut.
-func clip(message string) string { return message[:min(len(message), protocol.MaxMessage)] }
+// clipMessage shortens an error message. The worker repairs a character that is cut.
+func clipMessage(message string) string { return message[:min(len(message), protocol.MaxMessage)] }

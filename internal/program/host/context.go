@@ -12,6 +12,9 @@ import (
 	"farm/internal/program/protocol"
 )
 
+// A function or method can take a context.Context as its first parameter. To end the attempt, the
+// worker closes the pipe for requests (it "hangs up"), and this file then cancels that context.
+
 // hangUpInterval is the time between two checks for the end of the attempt.
 const hangUpInterval = 20 * time.Millisecond
 
@@ -26,10 +29,10 @@ var announcedContext bool
 
 // announceContext tells the worker whether the following calls have a context, unless it knows
 // that.
-func announceContext(has bool) {
-	if has != announcedContext {
-		announcedContext = has
-		worker.send(protocol.FrameContext, func(b []byte) []byte { return wire.AppendBool(b, has) })
+func announceContext(hasContext bool) {
+	if hasContext != announcedContext {
+		announcedContext = hasContext
+		worker.send(protocol.FrameContext, func(b []byte) []byte { return wire.AppendBool(b, hasContext) })
 	}
 }
 
@@ -40,10 +43,10 @@ func announceContext(has bool) {
 // other functions.
 func callContext() (context.Context, func()) {
 	if hasHungUp() { // the further inputs of an ended attempt must not begin
-		lost(io.EOF)
+		exitOnPipeError(io.EOF)
 	}
 	ctx, cancel := context.WithCancelCause(context.Background())
-	var mu sync.Mutex // guards timer
+	var mu sync.Mutex // guards timer, whose function can start before AfterFunc has returned
 	var timer *time.Timer
 	mu.Lock()
 	defer mu.Unlock()

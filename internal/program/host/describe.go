@@ -20,7 +20,8 @@ import (
 // maxZeroBytes limits the encoded zero value of a field in a description.
 const maxZeroBytes = 64 << 10
 
-// Describe returns the description of the program's structs with methods.
+// Describe returns the description of the program's structs with methods. A deployment stores it,
+// and package deploycheck compares it with that of the next version.
 func Describe() schema.Description {
 	d := schema.Description{Format: schema.Format}
 	build, ok := debug.ReadBuildInfo()
@@ -34,21 +35,24 @@ func Describe() schema.Description {
 		parameters = append(parameters, resultsOf(name)...)
 	}
 	refs := gotypes.DescribeParameters(&d, parameters)
+	// The names are sorted, so the methods of each struct follow each other.
 	for _, name := range names {
-		t := reflect.TypeOf(methods[name])
-		if rt := t.In(0).Elem(); !slices.Contains(structs, rt) {
-			d.Package = rt.PkgPath()
-			structs, d.Structs = append(structs, rt), append(d.Structs, describeStruct(&d, rt, build.Main.Path))
+		methodType := reflect.TypeOf(methods[name])
+		if receiver := methodType.In(0).Elem(); !slices.Contains(structs, receiver) {
+			d.Package = receiver.PkgPath()
+			structs = append(structs, receiver)
+			described := describeStruct(&d, receiver, build.Main.Path)
+			d.Structs = append(d.Structs, described)
 		}
-		s := &d.Structs[len(d.Structs)-1]
-		m := schema.Method{Name: strings.TrimPrefix(name, s.Name+"."), Variadic: t.IsVariadic()}
+		owner := &d.Structs[len(d.Structs)-1]
+		method := schema.Method{Name: strings.TrimPrefix(name, owner.Name+"."), Variadic: methodType.IsVariadic()}
 		for _, rt := range parametersOf(name) {
-			m.Params = append(m.Params, refs[rt])
+			method.Params = append(method.Params, refs[rt])
 		}
 		for _, rt := range resultsOf(name) {
-			m.Results = append(m.Results, refs[rt])
+			method.Results = append(method.Results, refs[rt])
 		}
-		s.Methods = append(s.Methods, m)
+		owner.Methods = append(owner.Methods, method)
 	}
 	markNested(d.Structs, structs)
 	if d.Package == "main" {
@@ -62,7 +66,7 @@ func parametersOf(method string) []reflect.Type { return parametersIn(reflect.Ty
 
 // parametersIn is parametersOf for the type of a method expression.
 func parametersIn(method reflect.Type) []reflect.Type {
-	list := slices.Collect(method.Ins())[1:]
+	list := slices.Collect(method.Ins())[1:] // without the receiver
 	if len(list) > 0 && list[0] == contextType {
 		return list[1:]
 	}
@@ -81,24 +85,25 @@ func resultsOf(method string) []reflect.Type {
 // describeStruct describes a struct of a module, without its methods.
 func describeStruct(d *schema.Description, rt reflect.Type, module string) schema.Struct {
 	s := schema.Struct{Name: rt.Name(), ChecksReceivers: true}
-	r, err := gotypes.NewReceiver(rt, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: maxZeroBytes})
+	receiver, err := gotypes.NewReceiver(rt, userTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: maxZeroBytes})
 	if e, ok := errors.AsType[*codec.UnserializableError](err); ok {
 		s.Obstacle = fmt.Sprintf("%s.%s%s is %s", s.Name, e.Variable, e.Path, e.Reason)
 	} else if err != nil {
 		s.Obstacle = err.Error()
 	} else if keepsState(rt) {
-		s.Zeros = zerosOf(r)
-		r.Describe(d, &s, func(pkg string) bool { return pkg == rt.PkgPath() || strings.HasPrefix(pkg+"/", module+"/") })
+		s.Zeros = zerosOf(receiver)
+		receiver.Describe(d, &s, func(pkg string) bool { return pkg == rt.PkgPath() || strings.HasPrefix(pkg+"/", module+"/") })
 	}
 	return s
 }
 
-// zerosOf returns schema.Struct.Zeros, given a zero struct.
-func zerosOf(r *gotypes.Receiver) map[string]schema.Zero {
+// zerosOf returns the type and the encoded zero value of each field, given a zero struct. It omits
+// fields whose encoding fails, for example because it exceeds maxZeroBytes.
+func zerosOf(receiver *gotypes.Receiver) map[string]schema.Zero {
 	zeros := map[string]schema.Zero{}
-	for _, f := range r.Schema().Fields {
-		i := slices.IndexFunc(r.Roots, func(root codec.Root) bool { return root.Name == f.Name })
-		if units, err := r.Codec.Encode(r.Roots[i : i+1]); err == nil {
+	for _, f := range receiver.Schema().Fields {
+		i := slices.IndexFunc(receiver.Roots, func(root codec.Root) bool { return root.Name == f.Name })
+		if units, err := receiver.Codec.Encode(receiver.Roots[i : i+1]); err == nil {
 			typ := f.Source(func(pkg, name string) string { return path.Base(strings.TrimSuffix(pkg, "/v2")) + "." + name })
 			zeros[f.Name] = schema.Zero{Type: typ, Unit: units[0].Data}
 		}
@@ -111,17 +116,18 @@ func zerosOf(r *gotypes.Receiver) map[string]schema.Zero {
 func keepsState(rt reflect.Type) bool {
 	pointer := reflect.PointerTo(rt)
 	_, isMessage := methods[rt.Name()+".ProtoReflect"]
-	return pointer.NumMethod() > rt.NumMethod() && !pointer.Implements(errorType) && !isMessage
+	hasPointerMethods := pointer.NumMethod() > rt.NumMethod()
+	return hasPointerMethods && !pointer.Implements(errorType) && !isMessage
 }
 
 // markNested marks the structs that are components of another receiver, and so are probably no
 // receivers themselves. Of two structs that contain each other, both can be receivers.
 func markNested(described []schema.Struct, structs []reflect.Type) {
-	parts := make([]map[reflect.Type]bool, len(structs))
+	parts := make([]map[reflect.Type]bool, len(structs)) // the components of each struct
 	for i, rt := range structs {
 		parts[i] = map[reflect.Type]bool{}
-		if described[i].Fields != 0 { // 0: it stores no fields
-			addParts(parts[i], rt, false)
+		if storesFields := described[i].Fields != 0; storesFields {
+			addParts(parts[i], rt, false /* inCache */)
 		}
 	}
 	for i, inner := range structs {
@@ -151,7 +157,7 @@ func addParts(parts map[reflect.Type]bool, rt reflect.Type, inCache bool) {
 			addParts(parts, f.Type, inCache || f.Tag.Get("farm") == "-")
 		}
 	case reflect.Interface:
-		for _, own := range ownTypes {
+		for _, own := range userTypes {
 			if rt.NumMethod() > 0 && reflect.PointerTo(own).Implements(rt) {
 				addParts(parts, own, inCache)
 			}

@@ -38,13 +38,13 @@ func (*overdrawn) Error() string                            { return "" }
 func (*parser) Next() (chan string, func(), *parser, error) { return nil, nil, nil, nil }
 
 func TestDescribe(t *testing.T) {
-	methodsBefore, typesBefore := methods, ownTypes
-	defer func() { methods, ownTypes = methodsBefore, typesBefore }()
+	methodsBefore, typesBefore := methods, userTypes
+	defer func() { methods, userTypes = methodsBefore, typesBefore }()
 	methods = map[string]any{
 		"Bank.Book": (*Bank).Book, "Client.Pay": (*Client).Pay, "posting.Negate": (*posting).Negate, "wordIndex.Find": (*wordIndex).Find,
 		"flatFee.Fee": (*flatFee).Fee, "order.Validate": (*order).Validate, "overdrawn.Error": (*overdrawn).Error, "parser.Next": (*parser).Next,
 	}
-	ownTypes = []reflect.Type{reflect.TypeFor[flatFee](), reflect.TypeFor[Client]()}
+	userTypes = []reflect.Type{reflect.TypeFor[flatFee](), reflect.TypeFor[Client]()}
 	d := Describe()
 
 	roles := map[string]string{}

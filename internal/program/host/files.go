@@ -6,12 +6,16 @@ import (
 	"time"
 )
 
+// Open files can make a process unfit for its next call; remains.go has the rules.
+//
 // The kernel hands out the lowest free descriptor, so a look at a few descriptors shows whether
 // calls leave files open.
+
 const (
 	// watchedFiles is the number of descriptors that openFiles looks at.
 	watchedFiles = 128
-	// leakedDescriptor is open only in a process that has used half of its descriptors.
+	// leakedDescriptor is the number of a descriptor that is open only in a process that has used
+	// half of its descriptors.
 	leakedDescriptor = 512
 )
 
@@ -20,43 +24,44 @@ var beforeInit *snapshot
 
 // files is what the process knows about its files.
 type files struct {
-	initial int  // open descriptors before the first call
-	crowded bool // leakedDescriptor was already open then
-	fragile bool // the worker would remove files that the program may need, if it prepared the folder again
+	initial       int  // open descriptors before the first call
+	wasCrowded    bool // leakedDescriptor was already open then
+	changedByInit bool // init functions have changed the private folder, which preparing it again would undo
 }
 
 func newFiles() files {
-	// The files are fragile if the init functions have changed the private folder.
-	f := files{initial: openFiles(), crowded: stampOfOpen(leakedDescriptor) != stamp{}, fragile: beforeInit.changed()}
+	f := files{initial: openFiles(), wasCrowded: isOpen(leakedDescriptor), changedByInit: beforeInit.changed()}
 	beforeInit = nil
 	return f
 }
+
+func isOpen(fd int) bool { return stampOfOpen(fd) != stamp{} }
 
 // remain reports whether the process has more open files than before its first call.
 func (f *files) remain() bool { return openFiles() > f.initial }
 
 // leak reports whether the calls have left so many files open that a later one could lack
 // descriptors.
-func (f *files) leak() bool { return !f.crowded && stampOfOpen(leakedDescriptor) != stamp{} }
+func (f *files) leak() bool { return !f.wasCrowded && isOpen(leakedDescriptor) }
 
 // holdsWritten reports whether a file of the private folder is still open that the program has
 // written since a time.
 func (f *files) holdsWritten(since time.Time) bool {
-	if f.initial < watchedFiles && !f.remain() {
+	if f.initial < watchedFiles && !f.remain() { // the count is reliable, and shows no new file
 		return false
 	}
-	written := map[uint64]bool{}
+	writtenInodes := map[uint64]bool{}
 	for fd := range leakedDescriptor {
 		if s := stampOfOpen(fd); s.writtenSince(since) {
-			written[s.inode] = true
+			writtenInodes[s.inode] = true
 		}
 	}
-	if len(written) == 0 {
+	if len(writtenInodes) == 0 {
 		return false
 	}
 	found := false
 	err := filepath.WalkDir(home, func(path string, _ fs.DirEntry, err error) error {
-		found = found || written[stampOf(path).inode]
+		found = found || writtenInodes[stampOf(path).inode]
 		return err
 	})
 	return found || err != nil

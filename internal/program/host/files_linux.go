@@ -5,7 +5,8 @@ import (
 	"unsafe"
 )
 
-// openFiles counts the open descriptors with one system call. The sandbox hides the list in /proc.
+// openFiles counts the open descriptors below watchedFiles. It polls them in one system call,
+// because the sandbox hides the list in /proc.
 func openFiles() (n int) {
 	const closed = 0x20 // POLLNVAL
 	var polled [watchedFiles]struct {
@@ -44,5 +45,5 @@ func stampOfOpen(fd int) stamp {
 }
 
 func newStamp(s *syscall.Stat_t) stamp {
-	return stamp{s.Ino, s.Mode, s.Size, s.Mtim.Nano(), s.Ctim.Nano()}
+	return stamp{inode: s.Ino, mode: s.Mode, size: s.Size, modified: s.Mtim.Nano(), changed: s.Ctim.Nano()}
 }

@@ -17,24 +17,24 @@ type delivery struct {
 	task     *Task
 	caller   *caller
 	result   protocol.Result
-	isAnswer bool // its error is for its caller
+	isAnswer bool // the method has returned the error, or the arguments do not fit; see Response.Answer
 	isQuiet  bool // its goroutines have ended
 }
 
 // deliver makes the call of a task, which must be the current one.
 func (s *server) deliver(task *Task, c *caller) delivery {
 	d := delivery{task: task, caller: c}
-	if slices.ContainsFunc(c.args, mayKeepEncoding) {
-		s.copiesAll = false
+	if slices.ContainsFunc(c.args, mayKeepEncoding) { // the memory of the request must then never be overwritten
+		s.canReuseRequest = false
 		worker.detach(task.Method.Arguments)
 	}
-	misfit := c.setMethodArgs(task.Request)
-	if misfit != nil {
-		d.result.Error = clip("the arguments do not fit " + task.Call + ": " + misfit.Error())
+	argsErr := c.setMethodArgs(task.Request)
+	if argsErr != nil {
+		d.result.Error = clipMessage("the arguments do not fit " + task.Call + ": " + argsErr.Error())
 	} else {
 		d.result = c.invoke()
 	}
-	d.isAnswer = misfit != nil || c.returnedError
+	d.isAnswer = argsErr != nil || c.returnedError
 	d.isQuiet = s.goroutines.awaitEnd()
 	return d
 }
@@ -52,11 +52,12 @@ func mayKeepEncoding(parameter reflect.Value) bool {
 }
 
 // deliverAll makes the call of a request, and then delivers as many of its further messages as it
-// may. It returns the last call.
+// may. It returns the last call. The worker sends the remaining messages again.
 func (s *server) deliverAll(req *protocol.Request, resp *protocol.Response, first *caller) delivery {
-	began, task := time.Now(), &Task{Request: req}
+	began := time.Now()
+	task := &Task{Request: req}
 	current.Store(task)
-	s.copiesAll = req.HasOnlyArguments()
+	s.canReuseRequest = req.HasOnlyArguments()
 	last := s.deliver(task, first)
 	for i := range req.Method.Further {
 		resp.Allocated += s.allocations.Take()
@@ -84,15 +85,15 @@ func (s *server) hasLeftNothing(d delivery) bool {
 	if d.result.Error != "" || !d.isQuiet || s.goroutines.leak() {
 		return false
 	}
-	return onlyComputes || !(s.folders.changed() || s.temp.hasNews() || s.files.leak())
+	return onlyComputes || !(s.folderSnapshot.changed() || s.temp.hasNewEntries() || s.files.leak())
 }
 
 // requestOf returns the request for a further direct message. It is a copy of the first request,
 // with the task, the method and the arguments of that message.
-func requestOf(first *protocol.Request, l *protocol.DirectMessage) *protocol.Request {
+func requestOf(first *protocol.Request, message *protocol.DirectMessage) *protocol.Request {
 	req, method := *first, *first.Method
-	req.Task, req.Call, req.Method = l.Task, l.Call, &method
-	method.Arguments, method.Posts = l.Arguments, l.Posts
+	req.Task, req.Call, req.Method = message.Task, message.Call, &method
+	method.Arguments, method.Posts = message.Arguments, message.Posts
 	return &req
 }
 
@@ -102,10 +103,10 @@ func requestOf(first *protocol.Request, l *protocol.DirectMessage) *protocol.Req
 // It returns nil if the previous task has submitted a task other than a post (a message that needs
 // no reply from the worker), or has removed its namespace. The worker must then judge that task
 // before another message begins.
-func beginDirectMessage(before *Task, req *protocol.Request) *Task {
+func beginDirectMessage(previous *Task, req *protocol.Request) *Task {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
-	if before.submitted || before.removes {
+	if previous.submitted || previous.removes {
 		return nil
 	}
 	task := &Task{Request: req}

@@ -8,6 +8,9 @@ import (
 	"time"
 )
 
+// This file finds the goroutines that calls leave running. remains.go decides what follows from
+// them.
+
 const (
 	// goroutineGrace is the time that the goroutines of a call have to end after it has returned.
 	goroutineGrace = 2 * time.Millisecond
@@ -28,8 +31,8 @@ var (
 // goroutines is what the process knows about its goroutines. It reads their stacks only if their
 // number changes.
 type goroutines struct {
-	initial    []string // IDs of those before the first call
-	count      int      // after the last call
+	initial    []string // IDs of the goroutines before the first call
+	count      int      // number of goroutines after the last call
 	afterFirst int      // count after the first call; 0 before
 	// lingering is true if a call has left a goroutine that runs code of the user's module, or that
 	// such code has started. Those of libraries, such as a pool of connections, know nothing about
@@ -50,10 +53,10 @@ func newGoroutines() goroutines {
 	return g
 }
 
-// settle returns the number of goroutines. It waits up to goroutineGrace for that number to fall to
-// the wanted one.
-func settle(wanted int) int {
-	for wait := goroutineGrace / 64; ; wait *= 2 {
+// awaitGoroutineCount returns the number of goroutines. It waits up to goroutineGrace for that
+// number to fall to the wanted one.
+func awaitGoroutineCount(wanted int) int {
+	for wait := goroutineGrace / 64; ; wait *= 2 { // the sleeps add up to about goroutineGrace
 		if n := runtime.NumGoroutine(); n <= wanted {
 			return n
 		}
@@ -66,7 +69,7 @@ func settle(wanted int) int {
 }
 
 // remain reports whether the process has more goroutines than before its first call.
-func (g *goroutines) remain() bool { return settle(len(g.initial)) > len(g.initial) }
+func (g *goroutines) remain() bool { return awaitGoroutineCount(len(g.initial)) > len(g.initial) }
 
 // update looks at the goroutines after a call. Unless exact is true, it goes by their number, and
 // so misses a new goroutine if another one has ended meanwhile.
@@ -75,7 +78,7 @@ func (g *goroutines) update(exact bool) {
 	if g.lingering {
 		g.count = runtime.NumGoroutine()
 	} else {
-		g.count = settle(before)
+		g.count = awaitGoroutineCount(before)
 	}
 	if g.afterFirst == 0 {
 		g.afterFirst = g.count
@@ -83,6 +86,7 @@ func (g *goroutines) update(exact bool) {
 	switch {
 	case g.count <= len(g.initial):
 		g.lingering = false
+	// A lingering goroutine may have ended, or the first one may have appeared.
 	case exact, g.count < before, g.count > before && !g.lingering:
 		stacks, complete := allStacks()
 		g.lingering = !complete || slices.ContainsFunc(stacks, g.lingers)
@@ -92,12 +96,13 @@ func (g *goroutines) update(exact bool) {
 // leak reports whether the calls keep adding goroutines.
 func (g *goroutines) leak() bool { return g.count-g.afterFirst > maxLeakedGoroutines }
 
-// lingers reports whether a stack names a function of the user, and is younger than the first call.
+// lingers reports whether a stack names a function of the user, and belongs to a goroutine that
+// did not exist before the first call.
 func (g *goroutines) lingers(stack string) bool {
-	named := func(symbol string) bool {
+	isInStack := func(symbol string) bool {
 		return strings.Contains(stack, "\n"+symbol) || strings.Contains(stack, "\ncreated by "+symbol)
 	}
-	return slices.ContainsFunc(userSymbols, named) && !slices.Contains(g.initial, idIn(stack))
+	return slices.ContainsFunc(userSymbols, isInStack) && !slices.Contains(g.initial, idIn(stack))
 }
 
 // allStacks returns the stack of each goroutine, as far as they fit into maxStacksBytes.

@@ -7,6 +7,9 @@
 // that share memory. A read is a call of a method that must change nothing. Calls run in a private
 // folder, which the worker prepares.
 //
+// This file has the start of the process and its connection to the worker. calls.go has the loop
+// over the requests, methods.go the call of a method, and state.go the storing of its fields.
+//
 // This package and all that it imports are compiled into programs (see package runtimesrc), so they
 // can only use the standard library. In a process that no worker has started, it does nothing.
 package host
@@ -40,13 +43,13 @@ import (
 const exitProtocol = 121
 
 var (
-	worker  *connection // nil if no worker has started this process
-	setting protocol.Setting
+	worker  *connection          // nil if no worker has started this process
+	setting protocol.Setting     // what the worker has passed in the environment
 	current atomic.Pointer[Task] // nil between calls
 )
 
-// init runs before the packages that import package farm. So their variables can depend on the task
-// of main.
+// init connects to the worker. A process for the function main also reads its only request here,
+// so that the package-level variables of the user's packages can already depend on the task.
 func init() {
 	var ok bool
 	if setting, ok = protocol.ParseSetting(os.Getenv(protocol.Variable)); !ok {
@@ -55,7 +58,10 @@ func init() {
 	_ = os.Unsetenv(protocol.Variable)
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM) // systemd and Slurm can signal all processes of a worker
 	debug.SetMaxStack(setting.StackBytes)
-	worker = &connection{in: bufio.NewReaderSize(quietpipe.NewPollingReader(protocol.RequestFD), frame.ReadAhead), out: quietpipe.NewWriter(protocol.ResponseFD)}
+	worker = &connection{
+		in:  bufio.NewReaderSize(quietpipe.NewPollingReader(protocol.RequestFD), frame.ReadAhead),
+		out: quietpipe.NewWriter(protocol.ResponseFD),
+	}
 	if setting.Main {
 		worker.ready()
 		current.Store(&Task{Request: worker.nextRequest()})
@@ -92,28 +98,28 @@ func Serve(hasMain bool) {
 	select {}
 }
 
-// connection is the end of the pipes in the program.
+// connection is the program's end of the two pipes to the worker.
 type connection struct {
 	callMu sync.Mutex // held from a frame until its reply, and while a call ends
 	in     *bufio.Reader
-	places round.Pipe // restores a group that the worker has left out
+	places round.Pipe // remembers the group of a step, which the worker omits if it repeats
 
 	lastArguments [protocol.MaxPostArguments]lastArgument // callMu guards them
 
 	// Only the goroutine that reads requests uses these fields.
 	request []byte // body of the present request; nil if that is in the area
-	spare   []byte // body of an earlier one, to which nothing refers
+	spare   []byte // buffer of an earlier request, which the next one can reuse
 	area    []byte // memory in which the worker passes large requests; nil before the first
 
 	sendMu       sync.Mutex // guards the following fields, and the order of frames
 	out          *quietpipe.Writer
-	buf          []byte // has the frames that wait for the next one
-	gather       frame.Gather
+	buf          []byte       // frames that are not written yet
+	gather       frame.Gather // large slices of a frame, which are written without a copy into buf
 	lastProgress time.Time
 }
 
-// lost ends the process after an error of a pipe.
-func lost(err error) {
+// exitOnPipeError ends the process after an error of a pipe.
+func exitOnPipeError(err error) {
 	if !errors.Is(err, io.EOF) {
 		fmt.Fprintln(os.Stderr, "the program has lost its connection to the worker:", err)
 	}
@@ -122,37 +128,41 @@ func lost(err error) {
 
 // ready sends the first frame, which lists the features of this runtime.
 func (c *connection) ready() {
-	const renewsTemp, knowsObjects = true, true
 	c.send(protocol.FrameReady, func(b []byte) []byte {
-		const canYield, canKeep, knowsDirectMessages, knowsArea = true, true, true, true
-		b = wire.AppendBool(wire.AppendBool(wire.AppendUint(b, protocol.Version), renewsTemp), knowsObjects)
-		b = wire.AppendBool(wire.AppendBool(b, canYield), canKeep)
-		return wire.AppendBool(wire.AppendBool(b, knowsDirectMessages), knowsArea)
+		const renewsTemp, knowsObjects, canYield, canKeep, knowsDirectMessages, knowsArea = true, true, true, true, true, true
+		b = wire.AppendUint(b, protocol.Version)
+		for _, feature := range [...]bool{renewsTemp, knowsObjects, canYield, canKeep, knowsDirectMessages, knowsArea} {
+			b = wire.AppendBool(b, feature)
+		}
+		return b
 	})
 }
 
+// nextRequest waits for a request. It arrives through the pipe or, if it is large, in the shared
+// memory that package protocol calls the area.
 func (c *connection) nextRequest() *protocol.Request {
-	t, body, err := frame.ReadTrusted(c.in, c.spare)
+	frameType, body, err := frame.ReadTrusted(c.in, c.spare)
 	switch {
 	case err != nil:
-		lost(err)
-	case t == protocol.FrameRequestInArea:
-		c.request, body = nil, c.requestInArea(wire.NewReader(body).Uint())
-	case t == protocol.FrameRequest:
+		exitOnPipeError(err)
+	case frameType == protocol.FrameRequestInArea:
+		c.request = nil
+		body = c.requestInArea(wire.NewReader(body).Uint())
+	case frameType == protocol.FrameRequest:
 		c.request = body
 	default:
-		lost(frame.ErrInvalid)
+		exitOnPipeError(frame.ErrInvalid)
 	}
 	// The request has taken the memory of the spare buffer, or is large enough to replace it.
 	if cap(c.request) >= cap(c.spare) {
 		c.spare = nil
 	}
-	r, err := protocol.ReadRequest(body)
+	req, err := protocol.ReadRequest(body)
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
-	r.Place = c.places.Pass(r.Place)
-	return r
+	req.Place = c.places.Pass(req.Place)
+	return req
 }
 
 // requestInArea returns the body of the frame in the area.
@@ -160,7 +170,7 @@ func (c *connection) requestInArea(frameBytes uint64) []byte {
 	if c.area == nil {
 		var err error
 		if c.area, err = mapArea(); err != nil {
-			lost(err)
+			exitOnPipeError(err)
 		}
 	}
 	return c.area[frame.HeaderBytes:frameBytes:frameBytes]
@@ -169,7 +179,10 @@ func (c *connection) requestInArea(frameBytes uint64) []byte {
 // detach gives arguments their own memory if they are in the area, which the next request
 // overwrites.
 func (c *connection) detach(arguments [][]byte) {
-	for i := 0; c.request == nil && i < len(arguments); i++ {
+	if isInArea := c.request == nil; !isInArea {
+		return
+	}
+	for i := range arguments {
 		arguments[i] = bytes.Clone(arguments[i])
 	}
 }
@@ -183,57 +196,61 @@ func (c *connection) endRequest(isUnused bool) {
 	c.request = nil
 }
 
-func (c *connection) send(t byte, body func([]byte) []byte) {
+// send writes a frame at once, after those that wait in the buffer. The function body appends the
+// body of the frame to its argument.
+func (c *connection) send(frameType byte, body func([]byte) []byte) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
-	c.sendLocked(t, body)
+	c.sendLocked(frameType, body)
 }
 
-func (c *connection) sendLocked(t byte, body func([]byte) []byte) {
-	c.add(t, body)
+func (c *connection) sendLocked(frameType byte, body func([]byte) []byte) {
+	c.appendFrame(frameType, body)
 	c.flush()
 }
 
 // sendSoon is like send, but a small frame shares the system call of the next one.
-func (c *connection) sendSoon(t byte, body func([]byte) []byte) {
+func (c *connection) sendSoon(frameType byte, body func([]byte) []byte) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
-	c.add(t, body)
+	c.appendFrame(frameType, body)
 	if len(c.buf) > frame.ReadAhead {
 		c.flush()
 	}
 }
 
 // sendGathered is like sendSoon, for a frame with large byte slices.
-func (c *connection) sendGathered(t byte, body func([]byte, *frame.Gather) []byte) {
+func (c *connection) sendGathered(frameType byte, body func([]byte, *frame.Gather) []byte) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
 	defer c.gather.Reset()
 	start := len(c.buf)
-	c.buf = body(frame.Start(c.buf, t), &c.gather)
+	c.buf = body(frame.Start(c.buf, frameType), &c.gather)
 	parts, err := c.gather.End(c.buf, start)
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
-	if len(parts) > 1 || len(c.buf) > maxWaitingPosts {
-		c.written(c.out.WriteAll(parts))
+	hasGathered := len(parts) > 1 // such parts are valid only until the Reset
+	if hasGathered || len(c.buf) > maxWaitingPosts {
+		c.finishWrite(c.out.WriteAll(parts))
 	}
 }
 
-func (c *connection) add(t byte, body func([]byte) []byte) {
+// appendFrame appends a frame to the buffer. The caller must hold sendMu.
+func (c *connection) appendFrame(frameType byte, body func([]byte) []byte) {
 	start := len(c.buf)
-	c.buf = body(frame.Start(c.buf, t))
+	c.buf = body(frame.Start(c.buf, frameType))
 	if _, err := frame.End(c.buf[start:]); err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
 }
 
-func (c *connection) flush() { c.written(c.out.Write(c.buf)) }
+func (c *connection) flush() { c.finishWrite(c.out.Write(c.buf)) }
 
-// written takes the results of writing all waiting frames, and empties the buffer.
-func (c *connection) written(_ int, err error) {
+// finishWrite takes the results of writing all waiting frames, and empties the buffer.
+func (c *connection) finishWrite(_ int, err error) {
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
 	c.buf = c.buf[:0]
 	if cap(c.buf) > frame.MaxKeptBuffer {
@@ -242,19 +259,19 @@ func (c *connection) written(_ int, err error) {
 }
 
 // call sends a frame, and returns the reply. The caller must hold callMu.
-func (c *connection) call(t byte, body func([]byte) []byte) ([]byte, error) {
-	c.send(t, body)
+func (c *connection) call(frameType byte, body func([]byte) []byte) ([]byte, error) {
+	c.send(frameType, body)
 	return c.reply()
 }
 
 // reply reads a reply. The caller must hold callMu.
 func (c *connection) reply() ([]byte, error) {
-	t, body, err := frame.ReadTrusted(c.in, nil)
-	if err == nil && t != protocol.FrameReply {
+	frameType, body, err := frame.ReadTrusted(c.in, nil)
+	if err == nil && frameType != protocol.FrameReply {
 		err = frame.ErrInvalid
 	}
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
 	r := wire.NewReader(body)
 	if message := r.String(); message != "" {

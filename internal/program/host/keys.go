@@ -15,23 +15,25 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// A client converts the key unit_price for the field UnitPrice. This file refuses the keys that
-// arrive without that conversion, for example in a subtask.
+// The key unit_price in a JSON input does not fill the field UnitPrice. A client renames such keys
+// before it sends an input. This file refuses the keys that arrive without that renaming, for
+// example in a subtask, because the field would silently stay zero.
 
 // isBatchOfMap reports whether a request comes from a map, whose client warns of such keys itself.
 // The IDs of its tasks have the form JOB.POSITION.
 func isBatchOfMap(req *protocol.Request) bool {
 	position, ok := strings.CutPrefix(req.Task, req.Job+".")
-	return ok && req.Job != "" && strings.Trim(position, "0123456789") == ""
+	hasOnlyDigits := strings.Trim(position, "0123456789") == ""
+	return ok && req.Job != "" && hasOnlyDigits
 }
 
 // checkKeys returns an error if a key of an input has missed its field.
-func (c *caller) checkKeys(t reflect.Type, j []byte) error {
-	if !c.checksKeys || bytes.IndexByte(j, '{') < 0 || predeclared(t) {
+func (c *caller) checkKeys(t reflect.Type, input []byte) error {
+	if !c.checksKeys || bytes.IndexByte(input, '{') < 0 || isPredeclaredOnly(t) {
 		return nil
 	}
 	var tree any
-	_ = json.Unmarshal(j, &tree) // the parameter has read it
+	_ = json.Unmarshal(input, &tree) // the input is valid, because it was decoded into the parameter
 	if key, field := missedKey(t, tree); key != "" {
 		return fmt.Errorf("the key %.100q does not fill the field %s, which would stay zero: give the field the tag `json:%.100[1]q`", key, field)
 	}
@@ -69,9 +71,11 @@ func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string
 			continue
 		}
 		name := f.Key
-		isOwn := func(key string) bool { return jsonfields.MatchKey(key, name, f.Alias) != jsonfields.NoMatch }
-		isSimilar := func(key string) bool { return !strings.HasPrefix(key, "_") && letters(key) == letters(name) }
-		if i := slices.IndexFunc(keys, isOwn); i >= 0 {
+		fillsField := func(key string) bool { return jsonfields.MatchKey(key, name, f.Alias) != jsonfields.NoMatch }
+		isSimilar := func(key string) bool {
+			return !strings.HasPrefix(key, "_") && lettersAndDigits(key) == lettersAndDigits(name)
+		}
+		if i := slices.IndexFunc(keys, fillsField); i >= 0 {
 			key, field = missedKey(f.Type, object[keys[i]])
 		} else if i := slices.IndexFunc(keys, isSimilar); i >= 0 {
 			key, field = keys[i], f.Name
@@ -83,8 +87,8 @@ func missedKeyOfStruct(t reflect.Type, object map[string]any) (key, field string
 	return key, field
 }
 
-// letters returns the letters and digits of a name, in lower case.
-func letters(name string) string {
+// lettersAndDigits returns the letters and digits of a name, in lower case.
+func lettersAndDigits(name string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsLetter(r) || unicode.IsDigit(r) {
 			return unicode.ToLower(r)

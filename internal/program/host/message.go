@@ -14,6 +14,11 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// This file passes the messages of a running method to the worker, which submits them when the
+// method commits. outgoing.go checks and encodes them, and post.go has a quicker way for simple
+// ones. A request is a message that wants a reply. Its sender submits that reply itself, as a
+// second message to its own namespace, which runs after the request has finished.
+
 // Sender takes the subtasks and messages of the running code. Submit and Send return the ID of the
 // new task.
 type Sender interface {
@@ -30,20 +35,20 @@ func CurrentSender(function string) Sender {
 	return Current(function)
 }
 
-// Send passes a message to the worker, and then its reply.
-func (t *Task) Send(l Outgoing) (string, error) {
+// Send passes a message to the worker, and returns its ID. For a request it also passes the reply.
+func (t *Task) Send(message Outgoing) (string, error) {
 	if err := t.maySend(); err != nil {
 		return "", err
 	}
-	call, reply, err := l.encode()
+	call, reply, err := message.encode()
 	if err != nil {
 		return "", err
 	}
-	if l.Reply != nil && !t.hasMethod(reply.name) {
+	if message.Reply != nil && !t.hasMethod(reply.name) {
 		return "", fmt.Errorf("a reply goes to its sender, but %s is not a method of the struct that has %s", reply.name, t.Call)
 	}
-	id, err := t.sendCall(l.Namespace, call, l.Options, protocol.Envelope{Timer: l.Timer, Misfit: call.misfit})
-	if err != nil || l.Reply == nil {
+	id, err := t.sendCall(message.Namespace, call, message.Options, protocol.Envelope{Timer: message.Timer, Misfit: call.misfit})
+	if err != nil || message.Reply == nil {
 		return id, err
 	}
 	afterRequest := map[string]any{"After": []string{id}, "AfterWhen": "finished"}
@@ -80,8 +85,8 @@ func (t *Task) maySend() error {
 
 // sendCall sends one message, and returns the ID of its task. The options can be nil.
 func (t *Task) sendCall(namespace string, call encodedCall, options any, envelope protocol.Envelope) (string, error) {
-	hasJSON := options != nil || envelope != protocol.Envelope{}
-	if !hasJSON {
+	hasOptions := options != nil || envelope != protocol.Envelope{}
+	if !hasOptions {
 		if id, isPosted := t.tryPost(namespace, call); isPosted {
 			return id, nil
 		}
@@ -90,7 +95,7 @@ func (t *Task) sendCall(namespace string, call encodedCall, options any, envelop
 		return "", err
 	}
 	data := frame.AppendBlobs(wire.AppendString(wire.AppendString(nil, namespace), call.name), call.arguments)
-	if hasJSON {
+	if hasOptions {
 		text, err := encodeWith(options, envelope)
 		if err != nil {
 			return "", err
@@ -103,17 +108,17 @@ func (t *Task) sendCall(namespace string, call encodedCall, options any, envelop
 
 // encodeWith is like encodeTask, and adds the fields of a second struct, which win if names are
 // equal. The description can be nil.
-func encodeWith(description, further any) ([]byte, error) {
-	more, err := json.Marshal(further)
+func encodeWith(description, extra any) ([]byte, error) {
+	extraJSON, err := json.Marshal(extra)
 	if err != nil || description == nil {
-		return more, err
+		return extraJSON, err
 	}
 	text, err := encodeTask(description)
-	if err != nil || string(more) == "{}" {
+	if err != nil || string(extraJSON) == "{}" {
 		return text, err
 	}
 	text[len(text)-1] = ',' // joins the two objects
-	return append(text, more[1:]...), nil
+	return append(text, extraJSON[1:]...), nil
 }
 
 // encodeArguments encodes the arguments of a message exactly.
@@ -133,7 +138,7 @@ func (e *encodedCall) encodeUnless(canWait func(any) bool) (err error) {
 		}
 		e.arguments[i], err = gotypes.Exact.Encode(reflect.ValueOf(v))
 		if refusal, ok := errors.AsType[*codec.UnserializableError](err); ok {
-			refusal.Variable = "value"
+			refusal.Variable = "value" // the name by which the error calls the argument
 		}
 		if err != nil {
 			return fmt.Errorf("argument %d: %w", i+1, withoutCellAdvice(err))
@@ -145,21 +150,20 @@ func (e *encodedCall) encodeUnless(canWait func(any) bool) (err error) {
 
 // ExactResult stores the encoded result of an earlier message in the variable to which v points.
 func (t *Task) ExactResult(id string, v any) error {
-	d, known := t.After[id]
-	to := reflect.ValueOf(v)
+	dependency, known := t.After[id]
+	target := reflect.ValueOf(v)
 	switch {
-	case to.Kind() != reflect.Pointer || to.IsNil():
+	case target.Kind() != reflect.Pointer || target.IsNil():
 		return fmt.Errorf("farm.ExactResult needs a pointer to a variable, not %T", v)
 	case !known:
 		return fmt.Errorf("this task does not run after task %s", id)
-	case len(d.Encoded) > 0: // the exact result has arrived
-	case d.Missing != "":
-		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
-	default:
+	case len(dependency.Encoded) == 0 && dependency.Missing != "":
+		return fmt.Errorf("task %s has no result: %s", id, dependency.Missing)
+	case len(dependency.Encoded) == 0:
 		const causes = "it is not a message to a method, or the results of all dependencies are too large"
 		return fmt.Errorf("only the JSON of the result of task %s has arrived: %s", id, causes)
 	}
-	if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, d.Encoded, 0, codec.Root{Value: to.Elem()}, warnOfType); err != nil {
+	if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, dependency.Encoded, 0, codec.Root{Value: target.Elem()}, warnOfType); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
 	return nil

@@ -14,6 +14,9 @@ import (
 	"farm/internal/value/valuejson"
 )
 
+// This file answers a request for a method. server.callMethod has the steps: load the fields of the
+// object (state.go), call the method, wait for its goroutines, and send the changed fields.
+
 const (
 	// methodGrace is the time that the goroutines of a method have to end after it has returned.
 	methodGrace = time.Second
@@ -22,10 +25,10 @@ const (
 )
 
 var (
-	methods  = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
-	ownTypes []reflect.Type               // that the interfaces in a receiver can hold
-	globals  = map[string]reflect.Value{} // the pointers that package-level variables had after init, by their names
-	watched  = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
+	methods     = map[string]any{}           // by names such as Shard.Assign; the first parameter points to the receiver
+	userTypes   []reflect.Type               // the user's types, which the interfaces in a receiver can hold
+	globals     = map[string]reflect.Value{} // the pointers that package-level variables had after init, by their names
+	packageVars = map[string]reflect.Value{} // the package-level variables of all packages of the user, by their names
 	// answerMethod is nil in a program without methods, so that the linker leaves out their
 	// runtime.
 	answerMethod func(*server, *protocol.Request, *protocol.Response)
@@ -35,19 +38,20 @@ var (
 func RegisterMethod(name string, method any) {
 	// The symbol of Shard.Assign ends with (*Shard).Assign.
 	recordPackage("(*"+strings.Replace(name, ".", ").", 1), method)
-	methods[name], answerMethod = method, (*server).callMethod
+	methods[name] = method
+	answerMethod = (*server).callMethod
 }
 
 // RegisterType makes the type T of the user's package known, given a []*T. Only init functions can
 // call it.
-func RegisterType(sample any) { ownTypes = append(ownTypes, reflect.TypeOf(sample).Elem().Elem()) }
+func RegisterType(sample any) { userTypes = append(userTypes, reflect.TypeOf(sample).Elem().Elem()) }
 
 // RegisterVariable records a package-level variable, and its pointer if it has one. The name is
 // qualified, as in plans.Pro, if the variable belongs to another package than the methods. Only
 // init functions can call it.
 func RegisterVariable(name string, address any) {
 	v := reflect.ValueOf(address).Elem()
-	watched[name] = v
+	packageVars[name] = v
 	if v.Kind() == reflect.Interface {
 		v = v.Elem()
 	}
@@ -65,51 +69,53 @@ func (s *server) callMethod(req *protocol.Request, resp *protocol.Response) {
 	s.enterFolder(req)
 	c, err := s.prepareMethod(req)
 	if err != nil {
-		resp.Refusal = clip(err.Error())
+		resp.Refusal = clipMessage(err.Error())
 		return
 	}
 	object := s.objects.last
 	object.gauge.BeforeRunning()
 	last := s.deliverAll(req, resp, c)
-	task, r, quiet := last.task, last.result, last.isQuiet
-	if last.caller.values == 0 {
+	task, result, goroutinesEnded := last.task, last.result, last.isQuiet
+	if last.caller.numResults == 0 {
 		resp.Type = protocol.NoValue
 	}
 	resp.Answer = req.Method.Answers() && last.isAnswer
-	// Object is 0 unless a deployment shares the process.
-	resp.Lingering = req.Method.Object != 0 && !quiet
-	hasWritten := req.Method.Read && quiet && object.reportChanges()
-	switch {
-	case r.Error != "": // a failed call stores nothing
-	case !quiet:
-		r = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
-	case task.removesNamespace():
-		worker.send(protocol.FrameRemove, emptyBody)
-	// A read stores nothing, and with Keep the changes stay here.
-	case req.Method.Read, req.Method.Keep:
-	default:
-		r = object.storeAfter(r)
+	isDeployed := req.Method.Object != 0 // the process serves the objects of a deployment
+	resp.Lingering = isDeployed && !goroutinesEnded
+	readHasWritten := req.Method.Read && goroutinesEnded && object.reportChanges()
+	// A failed call stores nothing. Neither does a read, and with Keep the changes stay here.
+	if result.Error == "" {
+		switch {
+		case !goroutinesEnded:
+			result = protocol.Result{Error: "a goroutine still runs after the method has returned, and could change its fields: wait for it in the method"}
+		case task.removesNamespace():
+			worker.send(protocol.FrameRemove, emptyBody)
+		case !req.Method.Read && !req.Method.Keep:
+			result = object.storeAfter(result)
+		}
 	}
-	object.failed = r.Error != "" || task.removesNamespace() || hasWritten
-	resp.Lendable = req.Method.Object != 0 && !object.HasCaches()
+	object.failed = result.Error != "" || task.removesNamespace() || readHasWritten
+	resp.Lendable = isDeployed && !object.HasCaches()
 	if req.Method.Collect {
 		object.gauge.Keep(object.forgetOutlines)
 		object.gauge.Collect()
 	}
 	object.measure()
-	dirty := s.checkFolder(task, true)
-	resp.Spent = !quiet || s.leftBehind(dirty, true)
+	const isLastCall = true // of the request
+	dirty := s.checkFolder(task, isLastCall)
+	resp.Spent = !goroutinesEnded || s.mustEnd(dirty, isLastCall)
 	if req.Method.Keep && resp.Spent && !object.failed { // the changes would end with the process
-		r = object.storeAfter(r)
+		result = object.storeAfter(result)
 	}
-	resp.Results, resp.Tidy = []protocol.Result{r}, !dirty
+	resp.Results = []protocol.Result{result}
+	resp.Tidy = !dirty
 }
 
 // storeAfter stores the fields after a call. It returns the result of the call, or the error of
 // storing.
 func (s *state) storeAfter(r protocol.Result) protocol.Result {
 	if err := s.store(); err != nil {
-		return protocol.Result{Error: clip(err.Error())}
+		return protocol.Result{Error: clipMessage(err.Error())}
 	}
 	return r
 }
@@ -164,8 +170,8 @@ func (s *state) callerFor(method reflect.Value, req *protocol.Request) (*caller,
 	if err != nil {
 		return nil, err
 	}
-	if c.values > 1 {
-		return nil, fmt.Errorf("%s returns %d values, but a method can return one value and an error: return a struct", req.Call, c.values)
+	if c.numResults > 1 {
+		return nil, fmt.Errorf("%s returns %d values, but a method can return one value and an error: return a struct", req.Call, c.numResults)
 	}
 	c.options.Strict = true // a misspelled key would otherwise store a zero for good
 	if req.Method.Exact {
@@ -192,34 +198,37 @@ func isQuiet() bool {
 // awaitEnd reports whether the goroutines with the user's code end within methodGrace.
 func (g *goroutines) awaitEnd() bool {
 	const step = 5 * time.Millisecond
-	g.update(true)
+	g.update(true /* exact */)
 	for waited := time.Duration(0); g.lingering && waited < methodGrace; waited += step {
 		time.Sleep(step)
-		g.update(true)
+		g.update(true /* exact */)
 	}
 	return !g.lingering
 }
 
-// setMethodArgs sets all parameters of a method.
+// setMethodArgs sets the parameters of a method: the farm.Reply if the call is a reply, and then
+// the arguments.
 func (c *caller) setMethodArgs(req *protocol.Request) error {
-	end := req.Method.RepliesTo
-	reply, err := c.takeReply(end.Request != "")
+	outcome := req.Method.RepliesTo
+	isReply := outcome.Request != ""
+	reply, err := c.takeReply(isReply)
 	if reply.IsValid() {
-		err = setReply(reply, end, req.After[end.Request])
+		err = setReply(reply, outcome, req.After[outcome.Request])
 	}
 	if err != nil {
 		return err
 	}
-	return c.setOwnArgs(req)
+	return c.setSentArgs(req)
 }
 
-// setOwnArgs sets the parameters that the caller has chosen, from its input or from its encoded
+// setSentArgs sets the parameters that the caller has chosen, from its input or from its encoded
 // arguments.
-func (c *caller) setOwnArgs(req *protocol.Request) error {
+func (c *caller) setSentArgs(req *protocol.Request) error {
 	if len(req.Inputs) > 0 && len(c.args) > 0 {
 		return c.setArgs(req.Inputs[0])
 	}
-	fixed, given := len(c.args), len(req.Inputs)+len(req.Method.Arguments)
+	given := len(req.Inputs) + len(req.Method.Arguments)
+	fixed := len(c.args) // without a variadic parameter
 	variadic := c.function.Type().IsVariadic()
 	if variadic {
 		fixed--
@@ -229,15 +238,15 @@ func (c *caller) setOwnArgs(req *protocol.Request) error {
 	}
 	// Make the whole slice of variadic arguments at once, because a decoded value must stay at its
 	// address.
-	if further := len(req.Method.Arguments) - fixed; further > 0 {
-		c.args[fixed].Set(reflect.MakeSlice(c.args[fixed].Type(), further, further))
+	if extra := len(req.Method.Arguments) - fixed; extra > 0 {
+		c.args[fixed].Set(reflect.MakeSlice(c.args[fixed].Type(), extra, extra))
 	}
 	for i, encoded := range req.Method.Arguments {
-		to := c.args[min(i, fixed)]
+		param := c.args[min(i, fixed)]
 		if i >= fixed {
-			to = to.Index(i - fixed)
+			param = param.Index(i - fixed)
 		}
-		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, encoded, 0, codec.Root{Value: to}, warnOfType); err != nil {
+		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, encoded, 0, codec.Root{Value: param}, warnOfType); err != nil {
 			return fmt.Errorf("argument %d: %w", i+1, err)
 		}
 	}
@@ -253,7 +262,7 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	warnOfUnsent("the result", v)
 	switch {
 	case err != nil:
-		return protocol.Result{Error: clip(withoutCellAdvice(err).Error())}
+		return protocol.Result{Error: clipMessage(withoutCellAdvice(err).Error())}
 	case len(encoded) > protocol.MaxResult:
 		return protocol.Result{Error: fmt.Sprintf("the result has %d bytes, the limit is %d: keep it in a field", len(encoded), protocol.MaxResult)}
 	case len(encoded) > maxResultWithJSON:
@@ -262,9 +271,9 @@ func encodeExactly(v reflect.Value) protocol.Result {
 	if j, isBasic := valuejson.MarshalBasic(nil, v, protocol.MaxResult); isBasic {
 		return protocol.Result{JSON: j, Encoded: encoded}
 	}
-	r := limited(marshal(v)) // this JSON may lack data, because the caller reads the exact value
-	r.Encoded = encoded
-	return r
+	result := jsonResult(marshal(v)) // this JSON may lack data, because the caller reads the exact value
+	result.Encoded = encoded
+	return result
 }
 
 // Namespace returns the namespace of the running method, or "".

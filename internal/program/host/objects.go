@@ -26,7 +26,8 @@ type objects struct {
 	last     *state                             // of the present or the last call
 }
 
-// variant identifies a receiver with schema.Binding.Instances.
+// variant identifies the type of a receiver together with the instances of generic types that a
+// namespace keeps (schema.Binding.Instances).
 type variant struct {
 	receiver  reflect.Type
 	instances string
@@ -37,17 +38,17 @@ func newObjects() *objects {
 }
 
 // enter returns the object of a call. A new object has zero fields.
-func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, error) {
-	for _, number := range m.Forget {
+func (o *objects) enter(receiver reflect.Type, method *protocol.Method) (*state, error) {
+	for _, number := range method.Forget {
 		delete(o.states, number)
 	}
-	if s := o.states[m.Object]; s != nil {
-		s.exposed = s != o.last // another object has run since its last call
+	if s := o.states[method.Object]; s != nil {
+		s.othersRan = s != o.last
 		o.last = s
 		return s, nil
 	}
 	if o.samples[receiver] == nil {
-		sample, err := newReceiver(receiver, m.ValueBytes)
+		sample, err := newReceiver(receiver, method.ValueBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -56,17 +57,18 @@ func (o *objects) enter(receiver reflect.Type, m *protocol.Method) (*state, erro
 	if o.gauge == nil { // after the first sample, so that the types do not count as memory of a namespace
 		o.gauge = newGauge()
 	}
-	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]codec.Unit{}, isDeployed: m.Object != 0}
+	s := &state{Receiver: o.samples[receiver].Another(), gauge: o.gauge, units: map[string]codec.Unit{}, isDeployed: method.Object != 0}
 	s.Tracker.Notes = reportWhole
 	s.replan = func(instances []string) (*gotypes.Receiver, error) { return o.sampleWith(receiver, instances) }
-	o.states[m.Object], o.last = s, s
+	o.states[method.Object] = s
+	o.last = s
 	return s, nil
 }
 
 // sampleWith returns the sample of a receiver for a namespace that keeps the given instances of
 // generic types. The receiver stores these types as a cell does.
 func (o *objects) sampleWith(receiver reflect.Type, instances []string) (*gotypes.Receiver, error) {
-	key := variant{receiver, strings.Join(instances, " ")}
+	key := variant{receiver: receiver, instances: strings.Join(instances, " ")}
 	if o.variants[key] == nil {
 		sample, err := o.samples[receiver].WithInstances(instances)
 		if err != nil {

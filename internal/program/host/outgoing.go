@@ -32,57 +32,58 @@ type Call struct {
 // encodedCall is a Call that can travel.
 type encodedCall struct {
 	name      string
-	function  reflect.Value // invalid if the call has only a name, which this program does not know
+	function  reflect.Value // the method; the zero Value if this program does not know the name
 	isTyped   bool          // the call has a method expression
 	values    []any
-	arguments [][]byte // encoded values; a large slice of numbers stays nil until encodeRest
+	arguments [][]byte // the encoded values; that of a large slice of numbers stays nil until encodeRest
 	misfit    string   // why the method could not take the arguments, or empty
 }
 
 // encode checks a message, and encodes its call and its reply. If the message asks for no reply,
 // that result is zero.
-func (l Outgoing) encode() (call, reply encodedCall, err error) {
-	call, err = l.Call.encode(false)
-	if err != nil || l.Reply == nil {
+func (o Outgoing) encode() (call, reply encodedCall, err error) {
+	call, err = o.Call.encode(false /* isReply */)
+	if err != nil || o.Reply == nil {
 		return call, reply, err
 	}
 	if !strings.Contains(call.name, ".") {
 		return call, reply, fmt.Errorf("%s is a function of a cell, but only a method can answer a request", call.name)
 	}
-	if reply, err = l.Reply.encode(true); err != nil {
+	if reply, err = o.Reply.encode(true /* isReply */); err != nil {
 		return call, reply, err
 	}
 	return call, reply, checkResult(call, reply)
 }
 
-func (c Call) encode(isReply bool) (e encodedCall, err error) {
-	if e.name, err = NameOf(c.Method); err != nil {
-		return e, err
+// encode encodes a call. If this program has the method, it also checks that the arguments fit.
+func (c Call) encode(isReply bool) (call encodedCall, err error) {
+	if call.name, err = NameOf(c.Method); err != nil {
+		return call, err
 	}
-	e.values, e.arguments = c.Arguments, make([][]byte, len(c.Arguments))
-	// Large slices of numbers wait, because a post may not need their encoding.
-	if err := e.encodeUnless(func(v any) bool { return value.NumbersMemory(v) != nil }); err != nil {
-		return e, err
+	call.values, call.arguments = c.Arguments, make([][]byte, len(c.Arguments))
+	// Large slices of numbers wait, because a post (post.go) may not need their encoding.
+	if err := call.encodeUnless(func(v any) bool { return value.NumbersMemory(v) != nil }); err != nil {
+		return call, err
 	}
-	e.function = reflect.ValueOf(c.Method)
-	e.isTyped = e.function.Kind() == reflect.Func
-	if !e.isTyped {
-		e.function = reflect.ValueOf(methods[e.name])
+	call.function = reflect.ValueOf(c.Method)
+	call.isTyped = call.function.Kind() == reflect.Func
+	if !call.isTyped {
+		call.function = reflect.ValueOf(methods[call.name])
 	}
-	if !e.function.IsValid() || takesUnchanged(e.function.Type(), c.Arguments, isReply) {
-		return e, nil
+	if !call.function.IsValid() || takesUnchanged(call.function.Type(), c.Arguments, isReply) {
+		return call, nil
 	}
-	if err := e.encodeRest(); err != nil {
-		return e, err
+	if err := call.encodeRest(); err != nil {
+		return call, err
 	}
-	err = tryArguments(e.function, &protocol.Request{Call: e.name, Strict: true, Method: &protocol.Method{Arguments: e.arguments}}, isReply)
-	if err == nil || e.isTyped || isReply {
-		return e, err
+	err = tryArguments(call.function, &protocol.Request{Call: call.name, Strict: true, Method: &protocol.Method{Arguments: call.arguments}}, isReply)
+	if err == nil || call.isTyped || isReply {
+		return call, err
 	}
 	// The call has only a name, which can mean a method of another program. So the farm decides
 	// whether the misfit is an error.
-	e.misfit = err.Error()
-	return e, nil
+	call.misfit = err.Error()
+	return call, nil
 }
 
 // takesUnchanged reports whether arguments have exactly the types of a method's parameters. That
@@ -105,7 +106,7 @@ func tryArguments(method reflect.Value, req *protocol.Request, isReply bool) err
 		return err
 	}
 	if _, err = c.takeReply(isReply); err == nil {
-		err = c.setOwnArgs(req)
+		err = c.setSentArgs(req)
 	}
 	if err != nil {
 		return fmt.Errorf("the arguments of a message do not fit %s: %w", req.Call, err)
@@ -121,7 +122,7 @@ func MisfitOfInputs(call string, inputs []string) string {
 		return ""
 	}
 	req := &protocol.Request{Call: call, Strict: true, Inputs: toBytes(inputs), Method: &protocol.Method{}}
-	if err := tryArguments(reflect.ValueOf(method), req, false); err != nil {
+	if err := tryArguments(reflect.ValueOf(method), req, false /* isReply */); err != nil {
 		return strings.ToValidUTF8(err.Error(), "")
 	}
 	return ""
@@ -143,6 +144,7 @@ func NameOf(method any) (string, error) {
 		return v.String(), nil
 	}
 	if v.Kind() == reflect.Func && !v.IsNil() && v.Type().NumIn() > 0 {
+		// The symbol of a method ends with .Seat.Reserve, or with .(*Seat).Reserve.
 		receiver := v.Type().In(0)
 		prefix := "." + receiver.Name() + "."
 		if receiver.Kind() == reflect.Pointer {

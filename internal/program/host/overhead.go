@@ -36,12 +36,12 @@ func newGauge() *gcpace.Gauge {
 // announce tells the worker that a phase begins, and how many bytes the process holds for its
 // objects. It waits until the worker has set the limit, and returns the soft limit for the Go
 // runtime.
-func announce(p gcpace.Phase, held int64) (goal int64) {
+func announce(phase gcpace.Phase, held int64) (softLimit int64) {
 	worker.callMu.Lock()
 	defer worker.callMu.Unlock()
-	reply, err := worker.call(protocol.FramePhase, func(b []byte) []byte { return wire.AppendInt(append(b, byte(p)), held) })
+	reply, err := worker.call(protocol.FramePhase, func(b []byte) []byte { return wire.AppendInt(append(b, byte(phase)), held) })
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
 	return wire.NewReader(reply).Int()
 }

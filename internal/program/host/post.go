@@ -51,7 +51,7 @@ func (t *Task) tryPost(namespace string, call encodedCall) (id string, ok bool) 
 	if !hasRoom || t.submitted || t.checkCaller() != nil {
 		return "", false
 	}
-	if t.posted.count == 0 {
+	if t.posted.count == 0 { // only an argument of the same call can be repeated
 		for i := range worker.lastArguments {
 			worker.lastArguments[i].isKnown = false
 		}
@@ -91,8 +91,8 @@ func (e *encodedCall) greatestSize() (size int) {
 	return size
 }
 
-// replace takes the next argument, and reports whether the worker already has it. The argument
-// encoded is nil for a large slice of numbers that has no encoding yet.
+// replace makes v the last argument, and reports whether it repeats the previous one, which the
+// worker still has. encoded is the encoding of v, or nil for a large slice of numbers without one.
 func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 	switch {
 	case encoded != nil:
@@ -100,9 +100,11 @@ func (a *lastArgument) replace(v any, encoded []byte) (repeats bool) {
 		a.NumbersEncoding = value.NumbersEncoding{Bytes: encoded}
 	case a.isKnown && a.Is(v):
 		repeats = true
-	case !a.Overwrite(v): // Overwrite reuses the memory of the last encoding if it can
-		encoded, _ = gotypes.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
-		a.NumbersEncoding = value.NumbersEncodingOf(v, encoded)
+	default:
+		if reusedMemory := a.Overwrite(v); !reusedMemory {
+			encoded, _ = gotypes.Exact.Encode(reflect.ValueOf(v)) // numbers within the limit of posts always have an encoding
+			a.NumbersEncoding = value.NumbersEncodingOf(v, encoded)
+		}
 	}
 	repeats = repeats && a.isKnown
 	a.isKnown = true

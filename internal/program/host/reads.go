@@ -8,10 +8,12 @@ import (
 	"farm/internal/value/codec"
 )
 
-// A read must not change a field, but a comparison with the stored units would accuse innocent
-// methods. If a new version widens Balance from int32 to int64, the field differs from its unit as
-// soon as it is decoded, and only the next call stores the new form. So the first read after the
-// decoding records the hashes of such fields, and the comparison accepts them too.
+// A read is a call of a method that must not change a field. To check that, the process encodes the
+// fields afterwards, and compares them with their stored units. But that alone would accuse
+// innocent methods. If a new version widens Balance from int32 to int64, the field differs from its
+// unit as soon as it is decoded, and only the next ordinary call stores the new form. So the first
+// read after the decoding records the hashes of such converted fields, and the comparison accepts
+// them too.
 
 // unitHash identifies the names and the data of a unit.
 type unitHash struct {
@@ -37,7 +39,7 @@ func (s *state) prepareComparison(isRead bool) error {
 		return nil
 	}
 	s.gauge.BeforeStoring()
-	units, err := s.Codec.Encode(s.doubtfulRoots())
+	units, err := s.Codec.Encode(s.possiblyChangedRoots())
 	if err != nil {
 		return explainField(s.Pointer.Type().Elem(), err)
 	}
@@ -68,7 +70,8 @@ func (s *state) reportChanges() bool {
 	return len(names) > 0
 }
 
-// switchCaches gives the receiver the caches of its reads, or those of its calls.
+// switchCaches gives the receiver the caches of its reads, or those of its ordinary calls. A cache
+// is a field with the tag `farm:"-"`, which farm does not store.
 //
 // The reads of a large object run on the fields of its calls, but must answer like the reads of a
 // small object, which decode each version. So the two sides never see each other's caches, and each
@@ -80,5 +83,6 @@ func (s *state) switchCaches(isRead bool) {
 	}
 	taken := s.TakeCaches()
 	s.otherCaches.Restore()
-	s.servesReads, s.otherCaches = isRead, taken
+	s.otherCaches = taken
+	s.servesReads = isRead
 }

@@ -52,7 +52,7 @@ type Sent struct {
 var FindRecording = func() *Recording { return nil }
 
 // TestRecording returns the recording for the calling goroutine, or nil outside tests. If the test
-// has asked for none, nobody reads the result.
+// has asked for none, it returns a new recording that nobody reads.
 func TestRecording() *Recording {
 	if worker != nil {
 		return nil
@@ -82,33 +82,33 @@ func (r *Recording) Submit(description any) (string, error) {
 
 // Send records a message with copies of its arguments. It refuses the data that could not travel to
 // a worker.
-func (r *Recording) Send(l Outgoing) (string, error) {
-	call, reply, err := l.encode()
+func (r *Recording) Send(message Outgoing) (string, error) {
+	call, reply, err := message.encode()
 	if err == nil {
 		err = cmp.Or(call.encodeRest(), reply.encodeRest())
 	}
 	if err != nil {
 		return "", err
 	}
-	s := Sent{IsMessage: true, Timer: l.Timer, Encoded: call.arguments}
-	if s.Description, err = encodeWith(l.Options, struct{ Namespace, Call string }{l.Namespace, call.name}); err != nil {
+	sent := Sent{IsMessage: true, Timer: message.Timer, Encoded: call.arguments}
+	if sent.Description, err = encodeWith(message.Options, struct{ Namespace, Call string }{message.Namespace, call.name}); err != nil {
 		return "", err
 	}
-	if s.Arguments, err = copyArguments(l.Arguments, call.arguments); err != nil {
+	if sent.Arguments, err = copyArguments(message.Arguments, call.arguments); err != nil {
 		return "", err
 	}
-	if l.Reply != nil {
-		s.Reply = &Call{Method: reply.name}
-		if s.Reply.Arguments, err = copyArguments(l.Reply.Arguments, reply.arguments); err != nil {
+	if message.Reply != nil {
+		sent.Reply = &Call{Method: reply.name}
+		if sent.Reply.Arguments, err = copyArguments(message.Reply.Arguments, reply.arguments); err != nil {
 			return "", err
 		}
 	}
-	if l.Timer != "" {
-		if err := r.CancelTimer(l.Timer); err != nil {
+	if message.Timer != "" { // a named timer replaces the earlier one with its name
+		if err := r.CancelTimer(message.Timer); err != nil {
 			return "", err
 		}
 	}
-	return r.add(s)
+	return r.add(sent)
 }
 
 // add records a task, and gives it an ID unless its description has one.

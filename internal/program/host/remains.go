@@ -1,6 +1,7 @@
 package host
 
 import (
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -10,10 +11,11 @@ import (
 
 // This file decides whether a process can go on after what its calls have left behind.
 //
-// Goroutines and open files last within a job. But the worker restores the private folder for each
-// input, and credits files, checkpoints and subtasks to the running call. So a process ends if it
-// would lose a file that it needs. And if a lingering goroutine may have acted in the name of a
-// later call, that call is abandoned, and runs again in a new process.
+// Goroutines and open files may outlast a call within a job. But the worker restores the private
+// folder for each input, and attributes files, checkpoints and subtasks to the running call. So a
+// process ends if the restoring would remove a file that it needs. And if a goroutine of an earlier
+// call (a lingering one) may have acted in the name of the present call, the process abandons the
+// present call, which then runs again in a new process.
 
 // filesInterval is the number of calls after which the process looks for leaked descriptors.
 const filesInterval = 16
@@ -26,19 +28,20 @@ func (s *server) enterFolder(req *protocol.Request) {
 	if req.Folder == protocol.FolderUnchanged {
 		return
 	}
-	s.prepared = time.Now()
+	s.preparedAt = time.Now()
 	// Preparing the folder has removed files of the init functions.
-	if s.calls > 0 && s.files.fragile {
+	if s.calls > 0 && s.files.changedByInit {
 		os.Exit(exitProtocol)
 	}
 	// The worker prepares it again anyway, so no snapshot is needed.
 	if s.forOneCall && s.calls > 0 && !s.goroutines.lingering {
-		s.folders = nil
+		s.folderSnapshot = nil
 		returnHome()
 		return
 	}
-	s.folders = takeSnapshot()
-	if s.goroutines.lingering && slices.ContainsFunc(s.folders.entries, func(e entry) bool { return e.stamp.writtenSince(s.prepared) }) {
+	s.folderSnapshot = takeSnapshot()
+	isWritten := func(e entry) bool { return e.stamp.writtenSince(s.preparedAt) }
+	if s.goroutines.lingering && slices.ContainsFunc(s.folderSnapshot.entries, isWritten) {
 		os.Exit(exitProtocol)
 	}
 }
@@ -61,14 +64,14 @@ func abandon(resp *protocol.Response) {
 	}
 	earlier := &protocol.Response{Number: resp.Number, Type: resp.Type, Results: resp.Results, Spent: true}
 	worker.send(protocol.FrameResponse, earlier.Append)
-	time.Sleep(1<<63 - 1) // until the worker ends the process
+	time.Sleep(math.MaxInt64) // until the worker ends the process
 }
 
 // checkFolder reports whether the private folder may have changed during a call. It abandons the
 // call if a goroutine of an earlier one may be the cause.
-func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
+func (s *server) checkFolder(task *Task, isLast bool) (dirty bool) {
 	// Code that only computes is checked only after its last call.
-	if onlyComputes && !last || !s.folders.changed() {
+	if (onlyComputes && !isLast) || !s.folderSnapshot.changed() {
 		return false
 	}
 	if task.abandon != nil {
@@ -78,22 +81,25 @@ func (s *server) checkFolder(task *Task, last bool) (dirty bool) {
 	return true
 }
 
-// leftBehind reports whether the process must end after a call. dirty is the result of checkFolder,
-// and last is true at the end of a request.
-func (s *server) leftBehind(dirty, last bool) bool {
+// mustEnd reports whether the process must end after a call. dirty is the result of checkFolder,
+// and isLast is true at the end of a request.
+func (s *server) mustEnd(dirty, isLast bool) bool {
 	s.calls++
-	switch {
-	case dirty && s.files.fragile, s.temp.needNewProcess():
+	if (dirty && s.files.changedByInit) || s.temp.needNewProcess() {
 		return true
-	case last && !s.isInJob && s.objects == nil: // the next task may have nothing to do with this one
+	}
+	// Outside a job and without objects, the next task may have nothing to do with this one.
+	if isLast && !s.isInJob && s.objects == nil {
 		return s.goroutines.remain() || s.files.remain()
 	}
-	s.goroutines.update(dirty || last && s.forOneCall)
-	switch {
-	case s.goroutines.leak(), (last || s.calls%filesInterval == 0) && s.files.leak():
-		return true
-	case dirty && s.folders != nil && s.goroutines.lingering: // the next call would probably be abandoned
+	willRestoreFolder := dirty || (isLast && s.forOneCall)
+	s.goroutines.update(willRestoreFolder /* exact */)
+	checksFiles := isLast || s.calls%filesInterval == 0
+	if s.goroutines.leak() || (checksFiles && s.files.leak()) {
 		return true
 	}
-	return dirty && s.files.holdsWritten(s.prepared)
+	if dirty && s.folderSnapshot != nil && s.goroutines.lingering { // the next call would probably be abandoned
+		return true
+	}
+	return dirty && s.files.holdsWritten(s.preparedAt)
 }

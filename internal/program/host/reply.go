@@ -10,6 +10,10 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// A request is a message that wants a reply. The reply calls a method of the sender, whose first
+// parameter is a farm.Reply[T] with the outcome. Package farm imports this package, so this file
+// recognises and fills that struct through reflection.
+
 // ReplyMark is the type of the first field of each farm.Reply.
 type ReplyMark struct{}
 
@@ -34,26 +38,27 @@ func (c *caller) takeReply(isReply bool) (reply reflect.Value, err error) {
 		return reply, errors.New("the method of a reply needs a farm.Reply as its first parameter")
 	case isReply:
 		reply = c.args[0]
-		c.args, c.methods, c.directArgs = c.args[1:], c.methods[1:], nil
+		c.args, c.hasUnmarshaler = c.args[1:], c.hasUnmarshaler[1:]
+		c.directArgs = nil // it was made for all parameters
 	}
 	return reply, nil
 }
 
 // setReply fills a farm.Reply.
-func setReply(reply reflect.Value, end protocol.RequestEnd, result protocol.Dependency) error {
-	reply.FieldByName("Request").SetString(end.Request)
-	switch to := reply.FieldByName("Value"); {
-	case end.Unanswered:
-		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New("the request has got no answer: " + end.Error)))
+func setReply(reply reflect.Value, outcome protocol.RequestEnd, result protocol.Dependency) error {
+	reply.FieldByName("Request").SetString(outcome.Request)
+	switch valueField := reply.FieldByName("Value"); {
+	case outcome.Unanswered:
+		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New("the request has got no answer: " + outcome.Error)))
 		reply.FieldByName("Unanswered").SetBool(true)
-	case end.Error != "":
-		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New(end.Error)))
-	case to.Type() == ignoredResult: // the reply does not want the result
+	case outcome.Error != "":
+		reply.FieldByName("Err").Set(reflect.ValueOf(errors.New(outcome.Error)))
+	case valueField.Type() == ignoredResult: // the reply does not want the result
 	case len(result.Encoded) == 0:
-		return fmt.Errorf("the request %s has succeeded without a result: take a farm.Reply[struct{}]", end.Request)
+		return fmt.Errorf("the request %s has succeeded without a result: take a farm.Reply[struct{}]", outcome.Request)
 	default:
-		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, result.Encoded, 0, codec.Root{Value: to}, warnOfType); err != nil {
-			return fmt.Errorf("the result of the request %s: %w", end.Request, err)
+		if err := gotypes.Exact.DecodeAndWarn(codec.Codec{}, result.Encoded, 0, codec.Root{Value: valueField}, warnOfType); err != nil {
+			return fmt.Errorf("the result of the request %s: %w", outcome.Request, err)
 		}
 	}
 	return nil
@@ -64,12 +69,13 @@ func checkResult(request, reply encodedCall) error {
 	if !request.isTyped || !reply.function.IsValid() {
 		return nil
 	}
-	wanted, _ := parametersIn(reply.function.Type())[0].FieldByName("Value")
-	result, t := ignoredResult, request.function.Type()
-	if t.NumOut() > 0 && !isError(t.Out(0)) {
-		result = t.Out(0)
+	valueField, _ := parametersIn(reply.function.Type())[0].FieldByName("Value")
+	requestType := request.function.Type()
+	result := ignoredResult
+	if requestType.NumOut() > 0 && !isError(requestType.Out(0)) {
+		result = requestType.Out(0)
 	}
-	if wanted.Type != ignoredResult && wanted.Type != result {
+	if valueField.Type != ignoredResult && valueField.Type != result {
 		return fmt.Errorf("%s must take a farm.Reply[%v] for the result of %s", reply.name, result, request.name)
 	}
 	return nil

@@ -19,7 +19,7 @@ func Place(function string) (p round.Place) {
 
 // VoteToStop adds a vote for ending the loop to the report of the running method.
 func VoteToStop() error {
-	Place("VoteToStop")
+	Place("VoteToStop") // panics outside a step
 	if r := TestRecording(); r != nil {
 		r.VotesToStop.Store(true)
 		return nil

@@ -7,9 +7,9 @@ import (
 	"unsafe"
 )
 
-// ignoresStops reports whether the process has no handler for a signal that asks it to end. It asks
-// the kernel, because code in C can install handlers too. That is much cheaper than the worker's
-// look into /proc.
+// ignoresStops reports whether the process ignores SIGHUP, SIGINT and SIGTERM. It asks the kernel,
+// because code in C can install handlers too. That is much cheaper than the worker's look into
+// /proc.
 func ignoresStops() bool {
 	const ignored, maskBytes = 1, 8 // SIG_IGN
 	for _, signal := range [...]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM} {

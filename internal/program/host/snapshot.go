@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// Calls run in a private folder, which the worker prepares. It must prepare that folder again only
+// if a call has changed it. This file finds that out from the metadata of the folder's entries.
+
 // clockStep exceeds the steps in which any file system records the time of a change.
 const clockStep = 3 * time.Second
 
@@ -33,7 +36,7 @@ type entry struct {
 type stamp struct {
 	inode                   uint64
 	mode                    uint32
-	size, modified, changed int64
+	size, modified, changed int64 // mtime and ctime are in Unix nanoseconds
 }
 
 // snapshot describes the private folder of a call at its start. A new or removed file changes the
@@ -54,10 +57,10 @@ func (s *snapshot) add(path string, d fs.DirEntry, err error) error {
 	if err != nil {
 		return err
 	}
-	if d.IsDir() { // the worker has already given its files an earlier time
+	if d.IsDir() { // so that a new file changes its time; the worker has backdated the files
 		err = backdate(path)
 	}
-	s.entries = append(s.entries, entry{path, stampOf(path)})
+	s.entries = append(s.entries, entry{path: path, stamp: stampOf(path)})
 	return err
 }
 

@@ -8,11 +8,11 @@ import (
 	"unsafe"
 )
 
-// These functions run after each call. Like package quietpipe, they hide their system calls from
-// the runtime.
+// These functions run after each call. Like package quietpipe, they make raw system calls, which
+// save the work of Go's scheduler.
 
 func lstat(path string, s *syscall.Stat_t) (ok bool) {
-	const workingDirectory, noFollow = ^uintptr(99), 0x100 // AT_FDCWD and AT_SYMLINK_NOFOLLOW
+	const workingDirectory, noFollow = ^uintptr(99), 0x100 // AT_FDCWD, which is -100, and AT_SYMLINK_NOFOLLOW
 	const onAMD64, onARM64 = 262, 79                       // newfstatat has no common name in package syscall
 	trap := uintptr(onAMD64)
 	if runtime.GOARCH == "arm64" {

@@ -23,18 +23,24 @@ import (
 	"farm/internal/value/gotypes"
 )
 
+// This file keeps the fields of an object in step with its namespace. Before a call, state.load
+// fetches the units that have changed elsewhere, and decodes the stale fields. After the call,
+// state.store sends the units that the method has changed. A unit is the encoded data of one field,
+// or of several fields that share memory. The receiver's Tracker spares the encoding of large
+// fields that have not changed.
+
 // state is the receiver of the methods in one namespace, with the stored form of its fields. The
 // worker knows which units it has.
 type state struct {
 	*gotypes.Receiver
-	gauge   *gcpace.Gauge         // of the process; can be nil
-	units   map[string]codec.Unit // by the first name of each unit
-	adopted []string              // fields that the namespace's declaration of the struct has lacked
-	bound   int                   // number of types that the last FrameBind has described
-	failed  bool                  // the last call has stored nothing, so the fields can differ from the units
-	exposed bool                  // methods of other namespaces have run since then, and could have changed the fields
+	gauge     *gcpace.Gauge         // of the process; can be nil
+	units     map[string]codec.Unit // by the first name of each unit
+	adopted   []string              // fields that the namespace's declaration of the struct has lacked
+	bound     int                   // number of types that the last FrameBind has described
+	failed    bool                  // the last call has stored nothing, so the fields can differ from the units
+	othersRan bool                  // methods of other namespaces have run since the last call, and could have changed the fields
 
-	isDeployed bool
+	isDeployed bool // the object belongs to a deployment
 
 	instances []string // generic types that the namespace keeps; Receiver is made for them
 	// replan returns the sample of the receiver for other instances.
@@ -48,9 +54,9 @@ type state struct {
 	otherCaches gotypes.Caches // the caches that the receiver does not have now
 }
 
-// newReceiver plans the type of a receiver.
+// newReceiver returns a zero struct of a type, with the codec for its fields.
 func newReceiver(receiver reflect.Type, valueBytes int) (*gotypes.Receiver, error) {
-	r, err := gotypes.NewReceiver(receiver, ownTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: valueBytes})
+	r, err := gotypes.NewReceiver(receiver, userTypes, slices.Concat(packages.Allowed, packages.Gonum), codec.Limits{MaxBytes: valueBytes})
 	if err != nil {
 		return nil, explainField(receiver, err)
 	}
@@ -76,12 +82,12 @@ func registerGlobals(r *gotypes.Receiver, quiet bool) {
 	}
 	if !quiet {
 		for _, name := range slices.Sorted(maps.Keys(globals)) {
-			r.WatchGlobal(name, globals[name], false)
+			r.WatchGlobal(name, globals[name], false /* deep */)
 		}
 		return
 	}
-	for _, name := range slices.Sorted(maps.Keys(watched)) {
-		r.WatchGlobal(name, watched[name], true)
+	for _, name := range slices.Sorted(maps.Keys(packageVars)) {
+		r.WatchGlobal(name, packageVars[name], true /* deep */)
 	}
 }
 
@@ -100,23 +106,24 @@ func explainField(receiver reflect.Type, err error) error {
 }
 
 // load gives the fields the values of the namespace. After an error the process must end.
-func (s *state) load(m *protocol.Method) error {
+func (s *state) load(method *protocol.Method) error {
 	s.beginMeasuring()
-	stale := map[string]bool{}
+	stale := map[string]bool{} // the fields that must be decoded from their units
 	switch {
 	case s.failed:
-		for _, root := range s.doubtfulRoots() {
+		for _, root := range s.possiblyChangedRoots() {
 			stale[root.Name] = true
 		}
-	case s.exposed:
+	case s.othersRan:
 		for _, name := range s.alteredFields() {
 			stale[name] = true
 			warnOfAlteration(s.Pointer.Type().Elem().Name() + "." + name)
 		}
 	}
-	if !m.Current { // the namespace has changed, or is new to the process
+	if !method.Current { // the namespace has changed, or is new to the process
 		instances := s.bind()
-		for s.receive(stale, m.Object == 0) { // until the worker has no further field
+		mustAsk := method.Object == 0   // for a deployment, the worker sends the fields unasked
+		for s.receive(stale, mustAsk) { // until the worker has no further field
 		}
 		if err := s.useInstances(instances, stale); err != nil {
 			return err
@@ -130,7 +137,7 @@ func (s *state) load(m *protocol.Method) error {
 	}
 	// The warnings can explain why the call fails. Each appears once, so a read, whose output
 	// nobody keeps, leaves them alone.
-	if !m.Read {
+	if !method.Read {
 		s.printWarnings()
 	}
 	return nil
@@ -148,16 +155,18 @@ func (s *state) useInstances(instances []string, stale map[string]bool) error {
 	}
 	r := sample.At(s.Pointer) // the caller of the method has this address
 	r.Tracker.Notes = s.Tracker.Notes
-	s.Receiver, s.instances, s.bound = r, instances, len(r.Schema().Types)
+	s.Receiver = r
+	s.instances = instances
+	s.bound = len(r.Schema().Types)
 	for _, root := range s.Roots {
 		stale[root.Name] = true
 	}
 	return nil
 }
 
-// doubtfulRoots returns the fields that may differ from their stored units. The tracker of changes
-// follows only large fields, so each small field is among them.
-func (s *state) doubtfulRoots() []codec.Root {
+// possiblyChangedRoots returns the fields that may differ from their stored units. The tracker of
+// changes follows only large fields, so each small field is among them.
+func (s *state) possiblyChangedRoots() []codec.Root {
 	unchanged := s.Tracker.Unchanged(s.Codec, s.Roots)
 	return slices.DeleteFunc(slices.Clone(s.Roots), func(root codec.Root) bool { return slices.Contains(unchanged, root.Name) })
 }
@@ -166,7 +175,7 @@ func (s *state) doubtfulRoots() []codec.Root {
 // them, or have been a read.
 func (s *state) alteredFields() (names []string) {
 	s.gauge.BeforeStoring()
-	roots := s.doubtfulRoots()
+	roots := s.possiblyChangedRoots()
 	units, _ := s.Codec.Encode(roots) // after an error, no field has a unit that vouches for it
 	for _, root := range roots {
 		i := slices.IndexFunc(units, func(u codec.Unit) bool { return slices.Contains(u.Names, root.Name) })
@@ -192,7 +201,7 @@ func (s *state) hasUnit(u codec.Unit) bool {
 }
 
 // bind lets the worker declare the fields in the namespace. The worker ends the process if that
-// fails. It returns schema.Binding.Instances.
+// fails. It returns the instances of generic types that the namespace keeps.
 func (s *state) bind() (instances []string) {
 	description := s.Schema()
 	description.Guarded = !s.isDeployed  // asks the worker to refuse the loss of a stored field
@@ -201,10 +210,11 @@ func (s *state) bind() (instances []string) {
 	defer worker.callMu.Unlock()
 	reply, err := worker.call(protocol.FrameBind, func(b []byte) []byte { return append(b, text...) })
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
 	r := wire.NewReader(reply)
-	s.adopted, s.bound = frame.ReadStrings(r), len(description.Types)
+	s.adopted = frame.ReadStrings(r)
+	s.bound = len(description.Types)
 	if len(r.Rest()) > 0 {
 		instances = frame.ReadStrings(r)
 	}
@@ -224,19 +234,19 @@ func (s *state) receive(stale map[string]bool, mustAsk bool) bool {
 	if err == nil && len(reply) == 0 {
 		return false
 	}
-	f, err := protocol.ReadField(reply)
+	field, err := protocol.ReadField(reply)
 	if err != nil {
-		lost(err)
+		exitOnPipeError(err)
 	}
-	for _, name := range slices.Concat([]string{f.Name}, s.units[f.Name].Names, f.Unit) {
+	for _, name := range slices.Concat([]string{field.Name}, s.units[field.Name].Names, field.Unit) {
 		stale[name] = true
 		s.Tracker.Forget(name)
 	}
-	delete(s.units, f.Name)
-	if len(f.Unit) > 0 {
-		s.units[f.Name] = codec.Unit{Names: f.Unit, Data: make([]byte, f.Size)}
-		if _, err := io.ReadFull(worker.in, s.units[f.Name].Data); err != nil {
-			lost(err)
+	delete(s.units, field.Name)
+	if len(field.Unit) > 0 { // the data of the unit follows the reply, outside any frame
+		s.units[field.Name] = codec.Unit{Names: field.Unit, Data: make([]byte, field.Size)}
+		if _, err := io.ReadFull(worker.in, s.units[field.Name].Data); err != nil {
+			exitOnPipeError(err)
 		}
 	}
 	return true
@@ -253,7 +263,7 @@ func (s *state) decode(stale map[string]bool) error {
 		}
 		s.Tracker.Forget(root.Name)
 		root.Value.SetZero()
-		if u, isOwner := s.units[root.Name]; isOwner {
+		if u, startsUnit := s.units[root.Name]; startsUnit {
 			units = append(units, u)
 		}
 	}
@@ -261,7 +271,8 @@ func (s *state) decode(stale map[string]bool) error {
 	for _, u := range units {
 		s.gauge.BeforeLoading(len(u.Data))
 		began := time.Now()
-		if err := s.Decode(u, slices.Contains(s.adopted, u.Names[0])); err != nil {
+		mayConvert := slices.Contains(s.adopted, u.Names[0])
+		if err := s.Decode(u, mayConvert); err != nil {
 			const remedy = "keep the old field beside a new one, or discard its value with the type struct{} and the tag `farm:\"-\"`, " +
 				"or convert the variable in a cell"
 			return fmt.Errorf("the stored value of %s does not fit %s: %w; %s", strings.Join(u.Names, ", "), s.Pointer.Type().Elem().Name(), err, remedy)
@@ -307,7 +318,7 @@ func (s *state) storeUnit(u codec.Unit, patch changes.Patch) []byte {
 	default:
 		change.Data = u.Data
 	}
-	s.otherCaches = nil
+	s.otherCaches = nil // a change drops the caches of the reads; see switchCaches
 	for _, name := range u.Names {
 		delete(s.units, name)
 	}

@@ -23,12 +23,12 @@ type Task struct {
 	*protocol.Request
 
 	// The connection's callMu guards these fields.
-	input     int  // index of the present input in the task
-	submitted bool // the call for this input has submitted a task that has needed the worker's reply
-	posted    posted
-	removes   bool // the method has asked to remove its namespace
-	// abandon is set if the present call runs beside goroutines of earlier ones. It does not
-	// return.
+	input     int    // index of the present input in the task
+	submitted bool   // the call for this input has submitted a task that has needed the worker's reply
+	posted    posted // the messages that have needed no such reply
+	removes   bool   // the method has asked to remove its namespace
+	// abandon leaves the present call to a new process, and does not return. It is nil unless that
+	// call runs beside goroutines of earlier ones.
 	abandon func()
 }
 
@@ -61,7 +61,8 @@ func Progress(done, total int) {
 	worker.sendMu.Lock()
 	defer worker.sendMu.Unlock()
 	now := time.Now()
-	if current.Load() == nil || now.Sub(worker.lastProgress) < progressInterval && done != total {
+	isTooSoon := now.Sub(worker.lastProgress) < progressInterval && done != total
+	if current.Load() == nil || isTooSoon {
 		return
 	}
 	worker.lastProgress = now
@@ -70,18 +71,18 @@ func Progress(done, total int) {
 
 // Result stores the result of an earlier task in v.
 func (t *Task) Result(id string, v any) error {
-	d, known := t.After[id]
+	dependency, known := t.After[id]
 	switch {
 	case !known:
 		return fmt.Errorf("this task does not run after task %s", id)
-	case d.Missing != "":
-		return fmt.Errorf("task %s has no result: %s", id, d.Missing)
+	case dependency.Missing != "":
+		return fmt.Errorf("task %s has no result: %s", id, dependency.Missing)
 	}
 	decode := plainjson.Unmarshal
-	if d.Type == argv.OutputType { // the output of a command
+	if dependency.Type == argv.OutputType { // the output of a command
 		decode = argv.UnmarshalOutput
 	}
-	if err := decode(d.JSON, v); err != nil {
+	if err := decode(dependency.JSON, v); err != nil {
 		return fmt.Errorf("the result of task %s: %w", id, err)
 	}
 	if err := plainjson.CheckDecoded(v); err != nil {
@@ -106,7 +107,7 @@ func (t *Task) call(frameType byte, data []byte) ([]byte, error) {
 		t.abandon()
 	case frameType == protocol.FrameSubmit, frameType == protocol.FrameSend, frameType == protocol.FrameCancelTimer:
 		t.submitted = true
-	case t.submitted && len(data) > 0: // a checkpoint is saved
+	case t.submitted && len(data) > 0: // of the remaining frames, only one that saves a checkpoint has data
 		return nil, errors.New("the code has submitted a task, which a later attempt would not repeat: submit after the last checkpoint")
 	}
 	return worker.call(frameType, func(b []byte) []byte { return wire.AppendBytes(wire.AppendUint(b, uint64(t.input)), data) })
@@ -143,7 +144,7 @@ func (t *Task) LoadCheckpoint(v any) (bool, error) {
 	if err := value.CheckCheckpointTarget(v); err != nil || worker == nil {
 		return false, err
 	}
-	data, err := t.call(protocol.FrameCheckpoint, nil)
+	data, err := t.call(protocol.FrameCheckpoint, nil) // no data means to load
 	if err != nil || len(data) == 0 {
 		return false, err
 	}
@@ -155,7 +156,7 @@ func (t *Task) LoadCheckpoint(v any) (bool, error) {
 // ends the attempt if the task is invalid.
 func (t *Task) Submit(description any) (string, error) {
 	data, err := encodeTask(description)
-	if err != nil && worker != nil {
+	if err != nil && worker != nil { // the worker then makes the attempt fail with this reason
 		data, err = json.Marshal(protocol.Unsendable{Reason: err.Error()})
 	}
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"farm/internal/program/protocol"
 )
 
-// No call finds the files of earlier calls in TMPDIR or HOME. But the program may still need those
-// files, for example for a cache that it has filled once. Only a new process is right in both
+// No call may find the files of earlier calls in TMPDIR or HOME. But the process may still need
+// those files, for example for a cache that it has filled once. Only a new process is right in both
 // cases, so the process ends after a call that leaves files there.
 
 // watchedFolder notices the entries that calls add to a folder.
@@ -17,9 +17,9 @@ type watchedFolder struct {
 	path    string
 	file    *os.File // nil if the folder cannot be opened
 	fd      int
-	stamp   stamp
-	initial []string
-	counts  func(name string) bool
+	stamp   stamp                  // of the folder at first; while it stays, the entries need not be read
+	initial []string               // the result of names at first
+	counts  func(name string) bool // selects the entries that matter
 }
 
 func watchFolder(path string, counts func(name string) bool) watchedFolder {
@@ -29,7 +29,7 @@ func watchFolder(path string, counts func(name string) bool) watchedFolder {
 		return w
 	}
 	w.file, w.fd = file, int(file.Fd())
-	w.initial, _ = w.names() // hasNews gets the same error
+	w.initial, _ = w.names() // hasNewEntries gets the same error
 	if backdate(path) == nil {
 		w.stamp = stampOfOpen(w.fd)
 	}
@@ -48,8 +48,9 @@ func (w *watchedFolder) names() ([]string, error) {
 	return names, err
 }
 
-// hasNews reports whether the folder has other entries than at first, or whether that is unknown.
-func (w *watchedFolder) hasNews() bool {
+// hasNewEntries reports whether the folder has other entries than at first, or whether that is
+// unknown.
+func (w *watchedFolder) hasNewEntries() bool {
 	if w.file != nil && stampOfOpen(w.fd) == w.stamp {
 		return false
 	}
@@ -70,20 +71,22 @@ func newTempFolders() tempFolders {
 	return tempFolders{temp: watchFolder(temp, anyName), home: watchFolder(userHome, isNoCache)}
 }
 
-// hasNews reports whether a call has left files that the next call must not find.
-func (t *tempFolders) hasNews() bool { return !onlyComputes && (t.temp.hasNews() || t.home.hasNews()) }
+// hasNewEntries reports whether a call has left files that the next call must not find.
+func (t *tempFolders) hasNewEntries() bool {
+	return !onlyComputes && (t.temp.hasNewEntries() || t.home.hasNewEntries())
+}
 
-// needNewProcess is hasNews, and tells the worker about such files.
+// needNewProcess is hasNewEntries, and tells the worker about such files.
 func (t *tempFolders) needNewProcess() bool {
-	hasFiles := t.hasNews()
+	hasFiles := t.hasNewEntries()
 	if hasFiles {
 		worker.send(protocol.FrameTemp, func(b []byte) []byte { return append(b, protocol.TempEndsProcess) })
 	}
 	return hasFiles
 }
 
-// backdate gives a folder an earlier time if its time is so recent that a change right now might
-// leave it as it is.
+// backdate moves a recent modification time of a folder into the past. File systems record that
+// time in steps, so a change within the same step would otherwise go unnoticed.
 func backdate(folder string) error {
 	if time.Since(time.Unix(0, stampOf(folder).modified)).Abs() >= clockStep {
 		return nil

@@ -56,7 +56,7 @@ func (t TestCall) prepare(receiver any) (*caller, error) {
 	req := &protocol.Request{Call: t.Method, Strict: true, Inputs: toBytes(t.Inputs)}
 	req.Method = &protocol.Method{Arguments: encoded, RepliesTo: t.RepliesTo.RequestEnd}
 	req.After = map[string]protocol.Dependency{t.RepliesTo.Request: {Encoded: t.RepliesTo.result}}
-	c, err := callerOf(method, nil, req)
+	c, err := callerOf(method, nil, req) // the method value has its receiver already
 	if err == nil {
 		err = c.setMethodArgs(req)
 	}
@@ -80,11 +80,11 @@ func (t TestCall) Run(receiver any) (result reflect.Value, err error) {
 	if c.function.Type().IsVariadic() {
 		invoke = c.function.CallSlice
 	}
-	out := invoke(c.all)
-	if len(out) > c.values && !out[c.values].IsNil() { // the method has returned an error
-		return result, out[c.values].Interface().(error)
+	out := invoke(c.allArgs)
+	if len(out) > c.numResults && !out[c.numResults].IsNil() { // the method has returned an error
+		return result, out[c.numResults].Interface().(error)
 	}
-	if c.values > 0 {
+	if c.numResults > 0 {
 		result = out[0]
 	}
 	return result, nil

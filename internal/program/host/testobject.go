@@ -47,7 +47,7 @@ func (o *TestObject) Store() error {
 func (o *TestObject) Load() error {
 	o.receiver.Pointer.Elem().SetZero()
 	for _, u := range o.units {
-		if err := o.receiver.Decode(u, false); err != nil {
+		if err := o.receiver.Decode(u, false /* adopt */); err != nil {
 			return err
 		}
 	}

@@ -19,32 +19,34 @@ import (
 	"farm/internal/value/valuejson"
 )
 
-// This file converts inputs and results by the same rules as cells do in package live.
+// This file calls one of the user's functions through reflection: it decodes an input into the
+// arguments, and encodes the results. The rules are the same as for cells in package live. A value
+// travels as JSON, or exactly, which means in the encoding of package codec.
 
 // badValue begins the error for an input that does not fit, as namespace.ErrBadValue does.
 const badValue = "namespace: value does not fit"
 
-// deepJSON is a size in bytes up to which JSON cannot be nested too deeply for its readers.
+// deepJSON is the size in bytes up to which JSON cannot be nested too deeply for its readers.
 const deepJSON = 2000
 
 var errorType = reflect.TypeFor[error]()
 
 // caller calls one function.
 type caller struct {
-	function reflect.Value
-	all      []reflect.Value // variables for the arguments
-	args     []reflect.Value // those that an input sets: all but a receiver and a first context
-	context  reflect.Value   // the variable for that context, if there is one
-	methods  []bool          // for each of args: whether its type has methods that read JSON
-	values   int             // results without a final error
-	options  valuejson.ReadOptions
-	forFold  bool
-	exact    []byte // exact encodings of parts of the next input, which replace their JSON
+	function       reflect.Value
+	allArgs        []reflect.Value // a variable for each parameter
+	args           []reflect.Value // those that an input sets: all but a receiver and a first context
+	context        reflect.Value   // the variable for that context, if there is one
+	hasUnmarshaler []bool          // for each of args: whether its type has methods that read JSON
+	numResults     int             // number of results, without a final error
+	options        valuejson.ReadOptions
+	forFold        bool   // a fold gets the results
+	exact          []byte // exact encodings of parts of the next input, which replace their JSON
 
 	checksKeys    bool // refuse a key that has missed its field, as unit_price does UnitPrice
 	returnedError bool // the last call has returned an error
 
-	encodeResult  func(reflect.Value) protocol.Result // can be nil
+	encodeResult  func(reflect.Value) protocol.Result // replaces the usual encoding of a single result; can be nil
 	directArgs    *directjson.Arguments               // quick decoder for the arguments; can be nil
 	directResults *directjson.Results                 // quick encoder for the result; can be nil
 }
@@ -57,31 +59,32 @@ func newCaller(req *protocol.Request) (*caller, error) {
 	return callerOf(reflect.ValueOf(function), nil, req)
 }
 
-// callerOf returns the caller of a function whose first arguments are given.
+// callerOf returns the caller of a function. given has its first arguments, such as the receiver.
 func callerOf(function reflect.Value, given []reflect.Value, req *protocol.Request) (*caller, error) {
 	c := &caller{function: function, options: valuejson.ReadOptions{Strict: req.Strict}, forFold: req.ForFold, checksKeys: !isBatchOfMap(req)}
 	t := c.function.Type()
 	for in := range t.Ins() {
-		c.all = append(c.all, reflect.New(in).Elem())
+		c.allArgs = append(c.allArgs, reflect.New(in).Elem())
 	}
-	c.args = c.all[copy(c.all, given):] // without the given arguments
+	numGiven := copy(c.allArgs, given)
+	c.args = c.allArgs[numGiven:]
 	if len(c.args) > 0 && c.args[0].Type() == contextType {
 		c.context, c.args = c.args[0], c.args[1:]
 	}
 	for _, arg := range c.args {
-		c.methods = append(c.methods, valuejson.HasUnmarshaler(arg.Type()))
+		c.hasUnmarshaler = append(c.hasUnmarshaler, valuejson.HasUnmarshaler(arg.Type()))
 	}
-	c.values = t.NumOut()
-	if c.values > 0 && isError(t.Out(c.values-1)) {
-		c.values--
+	c.numResults = t.NumOut()
+	if c.numResults > 0 && isError(t.Out(c.numResults-1)) {
+		c.numResults--
 	}
-	if c.forFold && c.values == 1 {
+	if c.forFold && c.numResults == 1 {
 		if other := unknownToFold(t.Out(0), map[reflect.Type]bool{}); other != nil {
 			return nil, fmt.Errorf("the fold would not recognise the type %v in the results of %s: declare a named type for its type argument", other, req.Call)
 		}
 	}
 	c.directArgs = directjson.NewArguments(c.args)
-	if c.values == 1 {
+	if c.numResults == 1 {
 		c.directResults = directjson.NewResults(t.Out(0), c.forFold)
 	}
 	return c, nil
@@ -122,26 +125,28 @@ func unknownToFold(t reflect.Type, seen map[reflect.Type]bool) (found reflect.Ty
 // resultType returns the type of the results for a fold, if it consists of predeclared types and is
 // no interface.
 func (c *caller) resultType() string {
-	if !c.forFold || c.values != 1 {
+	if !c.forFold || c.numResults != 1 {
 		return ""
 	}
 	t := c.function.Type().Out(0)
-	if t.Kind() == reflect.Interface || !predeclared(t) {
+	if t.Kind() == reflect.Interface || !isPredeclaredOnly(t) {
 		return ""
 	}
 	return strings.ReplaceAll(t.String(), "interface {}", "any")
 }
 
-func predeclared(t reflect.Type) bool {
+// isPredeclaredOnly reports whether a type consists only of predeclared types, as map[string][]int
+// does.
+func isPredeclaredOnly(t reflect.Type) bool {
 	switch k := t.Kind(); {
 	case t.PkgPath() != "":
 		return false
 	case k == reflect.Interface:
 		return t.NumMethod() == 0
 	case k == reflect.Map:
-		return predeclared(t.Key()) && predeclared(t.Elem())
+		return isPredeclaredOnly(t.Key()) && isPredeclaredOnly(t.Elem())
 	case k == reflect.Slice, k == reflect.Array:
-		return predeclared(t.Elem())
+		return isPredeclaredOnly(t.Elem())
 	}
 	return t.Name() != ""
 }
@@ -149,22 +154,23 @@ func predeclared(t reflect.Type) bool {
 // call calls the function for an input.
 func (c *caller) call(input []byte) protocol.Result {
 	if err := c.setArgs(input); err != nil {
-		return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+		return protocol.Result{Error: clipMessage(badValue + ": " + err.Error())}
 	}
-	for x := range frame.ExactTargets(c.exact, c.args) {
-		decoded := reflect.New(x.Value.Type()).Elem()
-		to := codec.Root{Name: "result", Value: decoded}
-		if codec.Decode(x.Unit, []codec.Root{to}, codec.Limits{}) != nil {
+	// The results of an earlier stage can also arrive exactly, and then replace their JSON.
+	for target := range frame.ExactTargets(c.exact, c.args) {
+		decoded := reflect.New(target.Value.Type()).Elem()
+		root := codec.Root{Name: "result", Value: decoded}
+		if codec.Decode(target.Unit, []codec.Root{root}, codec.Limits{}) != nil {
 			// The exact value has another type. The argument keeps its value from JSON, unless JSON
 			// can have lost an unexported field.
-			if !gotypes.SharesUnexported(x.Unit, to) {
+			if !gotypes.SharesUnexported(target.Unit, root) {
 				continue
 			}
-			if err := gotypes.Argument.Decode(codec.Codec{}, x.Unit, 0, to); err != nil {
-				return protocol.Result{Error: clip(badValue + ": " + err.Error())}
+			if err := gotypes.Argument.Decode(codec.Codec{}, target.Unit, 0, root); err != nil {
+				return protocol.Result{Error: clipMessage(badValue + ": " + err.Error())}
 			}
 		}
-		x.Value.Set(decoded)
+		target.Value.Set(decoded)
 	}
 	return c.invoke()
 }
@@ -179,16 +185,16 @@ func (c *caller) invoke() protocol.Result {
 	}
 	var out []reflect.Value
 	if c.function.Type().IsVariadic() {
-		out = c.function.CallSlice(c.all)
+		out = c.function.CallSlice(c.allArgs)
 	} else {
-		out = c.function.Call(c.all)
+		out = c.function.Call(c.allArgs)
 	}
-	c.returnedError = len(out) > c.values && !out[c.values].IsNil()
+	c.returnedError = len(out) > c.numResults && !out[c.numResults].IsNil()
 	if c.returnedError {
 		// fmt survives a nil pointer in the interface.
-		return protocol.Result{Error: clip(cmp.Or(fmt.Sprintf("%s", out[c.values].Interface()), "the function returned an error without a text"))}
+		return protocol.Result{Error: clipMessage(cmp.Or(fmt.Sprintf("%s", out[c.numResults].Interface()), "the function returned an error without a text"))}
 	}
-	switch c.values {
+	switch c.numResults {
 	case 0:
 		return protocol.Result{JSON: []byte("null")}
 	case 1:
@@ -200,15 +206,16 @@ func (c *caller) invoke() protocol.Result {
 		}
 		return encode(out[0], c.forFold)
 	}
-	list := make([][]byte, c.values)
+	// Several results become one JSON array.
+	list := make([][]byte, c.numResults)
 	for i := range list {
-		r := encode(out[i], false)
+		r := encode(out[i], false /* forFold */)
 		list[i] = r.JSON
 		if r.JSON == nil {
 			return r
 		}
 	}
-	return limited(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
+	return jsonResult(fmt.Appendf(nil, "[%s]", bytes.Join(list, []byte(","))), nil)
 }
 
 // setArgs decodes one value for a single parameter, or an array for several.
@@ -237,15 +244,15 @@ func (c *caller) setArgs(input []byte) error {
 	return nil
 }
 
-func (c *caller) setArg(i int, j []byte) (err error) {
+func (c *caller) setArg(i int, input []byte) (err error) {
 	c.args[i].SetZero()
-	if c.methods[i] {
-		err = c.options.DecodeWithMethods(c.args[i], j)
+	if c.hasUnmarshaler[i] {
+		err = c.options.DecodeWithMethods(c.args[i], input)
 	} else {
-		err = c.options.DecodeJSON(nil, c.args[i], j)
+		err = c.options.DecodeJSON(nil, c.args[i], input)
 	}
 	if err == nil {
-		err = c.checkKeys(c.args[i].Type(), j)
+		err = c.checkKeys(c.args[i].Type(), input)
 	}
 	if err != nil {
 		return fmt.Errorf("argument %d: %w", i, err)
@@ -255,32 +262,32 @@ func (c *caller) setArg(i int, j []byte) (err error) {
 
 // encode encodes a result. A fold gets the exact value also if its JSON lacks something.
 func encode(v reflect.Value, forFold bool) protocol.Result {
-	if j, ok := valuejson.MarshalBasic(nil, v, protocol.MaxResult); ok {
-		return protocol.Result{JSON: j}
+	if text, ok := valuejson.MarshalBasic(nil, v, protocol.MaxResult); ok {
+		return protocol.Result{JSON: text}
 	}
-	r := limited(marshal(v))
+	result := jsonResult(marshal(v))
 	if !forFold {
-		if err := plainjson.CheckResult(v, r.JSON); err != nil {
-			return protocol.Result{Error: clip(err.Error())}
+		if err := plainjson.CheckResult(v, result.JSON); err != nil {
+			return protocol.Result{Error: clipMessage(err.Error())}
 		}
-		return r
+		return result
 	}
-	variable := reflect.New(v.Type()).Elem()
+	variable := reflect.New(v.Type()).Elem() // a root of the codec is a variable
 	variable.Set(v)
 	units, err := codec.Encode([]codec.Root{{Name: "result", Value: variable}}, codec.Limits{MaxBytes: protocol.MaxResult})
 	if e, ok := errors.AsType[*codec.LimitError](err); ok {
 		return protocol.Result{Missing: fmt.Sprintf("the value is larger than the limit of %d bytes", e.Limit)}
 	}
 	if err != nil {
-		return protocol.Result{Error: clip("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
+		return protocol.Result{Error: clipMessage("the fold cannot get the result: " + withoutCellAdvice(err).Error())}
 	}
-	j, exact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
+	text, isExact, _ := valuejson.MarshalExact(units[0].Data, 0, valuejson.MarshalOptions{MaxBytes: protocol.MaxResult})
 	// The fold needs the encoded value unless JSON has it exactly. Methods of the types can write
 	// and read other JSON.
-	if !exact || !bytes.Equal(j, r.JSON) || valuejson.HasUnmarshaler(v.Type()) {
-		r.Encoded = units[0].Data
+	if !isExact || !bytes.Equal(text, result.JSON) || valuejson.HasUnmarshaler(v.Type()) {
+		result.Encoded = units[0].Data
 	}
-	return r
+	return result
 }
 
 // withoutCellAdvice replaces the advice in an error of the codec, which is meant for the variables
@@ -299,21 +306,21 @@ func marshal(v reflect.Value) ([]byte, error) {
 	if v.Type() == errorType && x != nil {
 		x = fmt.Sprintf("%s", x)
 	}
-	j, err := plainjson.Marshal(x) // much faster
-	isTooDeep := func() bool { return len(j) > deepJSON && len(j) <= protocol.MaxResult && !json.Valid(j) }
-	if err == nil && !plainjson.MayDiffer(x, j) && !isTooDeep() {
-		return j, nil
+	text, err := plainjson.Marshal(x) // much faster than valuejson
+	isTooDeep := func() bool { return len(text) > deepJSON && len(text) <= protocol.MaxResult && !json.Valid(text) }
+	if err == nil && !plainjson.MayDiffer(x, text) && !isTooDeep() {
+		return text, nil
 	}
 	return valuejson.MarshalResult(x, protocol.MaxResult)
 }
 
-// limited returns the result for the JSON of a value, or for the reason why there is none.
-func limited(j []byte, err error) protocol.Result {
-	if _, large := errors.AsType[*codec.LimitError](err); large || len(j) > protocol.MaxResult {
+// jsonResult returns the result for the JSON of a value, or for the reason why there is none.
+func jsonResult(text []byte, err error) protocol.Result {
+	if _, isTooLarge := errors.AsType[*codec.LimitError](err); isTooLarge || len(text) > protocol.MaxResult {
 		err = fmt.Errorf("the JSON of the value has more than %d bytes", protocol.MaxResult)
 	}
 	if err != nil {
-		return protocol.Result{Missing: clip(err.Error())}
+		return protocol.Result{Missing: clipMessage(err.Error())}
 	}
-	return protocol.Result{JSON: j}
+	return protocol.Result{JSON: text}
 }

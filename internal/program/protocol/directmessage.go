@@ -28,7 +28,7 @@ const (
 // DirectMessagesTime. So if the pipes are empty and that time has not passed, nothing was printed.
 func MayBeginDirectMessage(began time.Time, allocated int64) bool {
 	const stdout, stderr = 1, 2
-	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // before the look at the clock
+	hasNoOutput := quietpipe.IsEmpty(stdout) && quietpipe.IsEmpty(stderr) // must come before reading the clock
 	return hasNoOutput && time.Since(began) < DirectMessagesTime && allocated < directMessagesAllocated
 }
 
@@ -43,7 +43,7 @@ type DirectMessage struct {
 }
 
 // furtherMark begins the list of direct messages, Method.Further. The worker sends that list only
-// to a process that has announced in Ready that it knows it.
+// to a process that has announced in FrameReady that it knows it.
 const furtherMark = 33
 
 func (m *Method) appendFurther(b []byte, g *frame.Gather) []byte {

@@ -2,11 +2,12 @@ package protocol
 
 import "farm/internal/base/wire"
 
-// Envelope has the fields of a message that farm.Task lacks. They are part of the same JSON object.
+// Envelope has the options of a message that farm.Task lacks. In FrameSend, the fields of both
+// structs form one JSON object.
 type Envelope struct {
 	// Timer is the name of a named timer. It needs Method.MayBind, like IsReply.
 	Timer string `json:",omitempty"`
-	// IsReply makes the message the reply to the one after which it runs.
+	// IsReply marks the message as a reply. Its request is the task in its option After.
 	IsReply bool `json:",omitempty"`
 	// Misfit is the reason why the method of this program could not take the arguments.
 	Misfit string `json:",omitempty"`
@@ -20,8 +21,8 @@ type RequestEnd struct {
 	Unanswered bool
 }
 
-// bindingsMark begins the fields of a method for requests and replies. An earlier program ignores
-// them.
+// bindingsMark begins the optional part of a Request with Method.IsRequest and Method.RepliesTo.
+// Its presence stands for Method.MayBind. An earlier program ignores it.
 const bindingsMark = 8
 
 func (m *Method) appendBindings(b []byte) []byte {

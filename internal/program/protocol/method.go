@@ -15,7 +15,9 @@ const MaxArguments = 64 << 20
 // NoValue is Response.Type for a method that returns no value.
 const NoValue = "()"
 
-// Method is the part of a Request that calls a method in a namespace.
+// Method is the part of a Request that calls a method in a namespace. A field that "needs" another
+// one is valid only if that one is set. The fields travel in several optional parts of the request,
+// each of which begins with a byte, its mark. Request.AppendGathered has their order.
 type Method struct {
 	Namespace string
 	// Current reports whether the fields and declarations of the namespace are as the process knows
@@ -43,9 +45,10 @@ type Method struct {
 	Read bool
 
 	// Keep asks the process to send no changes after a successful call, unless the process must
-	// then end. The next request that lacks Keep sends them. Encode does only that, and calls no
-	// method. Encode needs Current.
-	Keep, Encode bool
+	// then end. The changes are a working copy, which the next request without Keep sends.
+	Keep bool
+	// Encode asks the process to send the kept changes, and to call no method. It needs Current.
+	Encode bool
 	// Collect, with Keep, asks the process to collect its garbage after the call, and to measure
 	// itself.
 	Collect bool
@@ -81,8 +84,8 @@ func readMethod(in *wire.Reader) *Method {
 	return &Method{Namespace: in.String(), Current: in.Bool(), ValueBytes: int(in.Uint()), Exact: in.Bool(), Arguments: frame.ReadBlobs(in)}
 }
 
-// objectMark begins the further fields of a method. They come last, so that an earlier program
-// ignores them.
+// objectMark begins Method.Object, MayRemove, MayRenumber and Forget. An earlier program ignores
+// them.
 const objectMark = 3
 
 func (m *Method) appendObject(b []byte) []byte {
@@ -152,8 +155,8 @@ func (m *Method) readWorkingCopy(in *wire.Reader) {
 	m.Collect = skipMark(in, collectMark)
 }
 
-// Field announces the stored value of a field. Size bytes of its unit follow the reply, outside any
-// frame.
+// Field is the reply to FrameLoad, and announces the stored value of a field. Size bytes of its
+// unit follow the reply, outside any frame.
 type Field struct {
 	Name string
 	Unit []string // the fields in its unit; empty if the field has no variable, or is in the unit of another field

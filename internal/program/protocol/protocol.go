@@ -1,9 +1,9 @@
 // Package protocol has the messages between a worker and the process of a program.
 //
-// Both sides exchange the frames of package frame over two pipes. The process sends Ready, and then
-// answers one Request at a time. Before its Response it can send other frames, and for some of them
-// it waits for a Reply. A process for the function main gets one Request, and answers it with its
-// exit code.
+// Both sides exchange the frames of package frame over two pipes. The process sends FrameReady, and
+// then answers one Request at a time. Before its Response it can send other frames, and for some of
+// them it waits for a FrameReply. A process for the function main gets one Request, and answers it
+// with its exit code.
 //
 // A task calls a function, or a method of a struct (the receiver) whose fields are the variables of
 // a namespace. A unit is the encoded data of fields that share memory. Each optional part of a
@@ -24,9 +24,9 @@ import (
 	"farm/internal/work/round"
 )
 
-// Version is the version of the protocol. It begins the body of Ready. Up to six bools follow it,
-// each true. In their order, they mean that the process renews TMPDIR itself, and that it knows
-// Method.Object, Request.YieldAfter, Method.Keep with Method.Encode, Method.Further, and
+// Version is the version of the protocol. It begins the body of FrameReady. Up to six bools follow
+// it, each true. In their order, they mean that the process renews TMPDIR itself, and that it
+// knows Method.Object, Request.YieldAfter, Method.Keep with Method.Encode, Method.Further, and
 // FrameRequestInArea.
 const Version = 1
 
@@ -127,8 +127,9 @@ const (
 // Variable is the name of the environment variable that has the Setting of a process.
 const Variable = "FARM_PROGRAM"
 
-// Setting is what a process knows before its first frame. Workers always set the flags after Main,
-// because stored executables do without each part of the protocol whose flag is missing.
+// Setting is what a process knows before its first frame. Each flag other than Main announces a
+// part of the protocol. Workers always set these flags, because the stored executables of earlier
+// releases check them.
 type Setting struct {
 	Main       bool // the process runs the function main
 	StackBytes int  // limit of each goroutine
@@ -196,11 +197,11 @@ type Request struct {
 	After        map[string]Dependency // by task ID
 	CPUs         int
 	Memory       int64
-	Units        map[string][]string // of counted resources
+	Units        map[string][]string // the units of counted resources that the task holds, such as GPUs
 
-	Call    string
+	Call    string   // name of the function or method
 	Inputs  [][]byte // JSON; without any, a function without parameters is called once
-	Exact   [][]byte // for the first inputs of a stage: a list of frame.AppendExact, which can be empty
+	Exact   [][]byte // by input: the exact results of an earlier stage in it, from frame.AppendExact; can be empty or missing
 	Skipped int      // inputs of the task that other processes have answered
 	ForFold bool     // a fold gets the results
 	Strict  bool     // refuse JSON with fields that a type lacks
@@ -232,8 +233,13 @@ func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	b = wire.AppendInt(wire.AppendInt(b, int64(r.CPUs)), r.Memory)
 	b = frame.AppendMap(b, r.Units, frame.AppendStrings)
 	b = frame.AppendBlobs(wire.AppendString(b, r.Call), r.Inputs)
-	b = append(wire.AppendBool(wire.AppendBool(wire.AppendUint(b, uint64(r.Skipped)), r.ForFold), r.Strict), byte(r.Folder))
-	b = r.Method.appendObject(r.appendEncoded(r.Method.append(b, g)))
+	b = wire.AppendUint(b, uint64(r.Skipped))
+	b = wire.AppendBool(wire.AppendBool(b, r.ForFold), r.Strict)
+	b = append(b, byte(r.Folder))
+	// The optional parts follow, in the order in which ReadRequest expects them.
+	b = r.Method.append(b, g)
+	b = r.appendEncoded(b)
+	b = r.Method.appendObject(b)
 	b = r.Method.appendBindings(b)
 	if r.Place.Round > 0 {
 		b = r.Place.Append(append(b, placeMark))
@@ -244,8 +250,10 @@ func (r *Request) AppendGathered(b []byte, g *frame.Gather) []byte {
 	if r.Exact != nil {
 		b = frame.AppendBlobs(append(b, exactMark), r.Exact)
 	}
-	b = r.Method.appendWorkingCopy(r.Method.appendRead(b))
-	return r.Method.appendFurther(r.Method.appendPosts(b), g)
+	b = r.Method.appendRead(b)
+	b = r.Method.appendWorkingCopy(b)
+	b = r.Method.appendPosts(b)
+	return r.Method.appendFurther(b, g)
 }
 
 // yieldMark begins Request.YieldAfter.
@@ -362,30 +370,33 @@ type Response struct {
 // Append appends the body of the frame.
 func (r *Response) Append(b []byte) []byte {
 	b = wire.AppendString(wire.AppendString(wire.AppendUint(b, r.Number), r.Refusal), r.Type)
-	b = wire.AppendUint(wire.AppendInt(wire.AppendBool(wire.AppendBool(b, r.Spent), r.Tidy), r.Allocated), uint64(len(r.Results)))
+	b = wire.AppendBool(wire.AppendBool(b, r.Spent), r.Tidy)
+	b = wire.AppendInt(b, r.Allocated)
+	b = wire.AppendUint(b, uint64(len(r.Results)))
 	for i := range r.Results {
-		x := &r.Results[i]
-		b = wire.AppendString(wire.AppendString(wire.AppendBytes(wire.AppendBytes(b, x.JSON), x.Encoded), x.Missing), x.Error)
+		result := &r.Results[i]
+		b = wire.AppendBytes(wire.AppendBytes(b, result.JSON), result.Encoded)
+		b = wire.AppendString(wire.AppendString(b, result.Missing), result.Error)
 	}
 	flags := []bool{r.Lingering, r.Answer, r.Lendable, r.IgnoresStops}
-	for ; slices.Contains(flags, true); flags = flags[1:] { // the missing flags are false
+	// The flags after the last true one are omitted, and a reader takes them as false.
+	for ; slices.Contains(flags, true); flags = flags[1:] {
 		b = wire.AppendBool(b, flags[0])
 	}
 	return b
 }
 
-// ReadResponse is the opposite of Append. The argument most is the greatest number of results that
-// it accepts.
-func ReadResponse(body []byte, most int) (*Response, error) {
+// ReadResponse is the opposite of Append. It accepts at most maxResults results.
+func ReadResponse(body []byte, maxResults int) (*Response, error) {
 	in := wire.NewReader(body)
 	r := &Response{Number: in.Uint(), Refusal: in.String(), Type: in.String(), Spent: in.Bool(), Tidy: in.Bool(), Allocated: in.Int()}
 	n := in.Count()
-	if n > most {
+	if n > maxResults {
 		return nil, frame.ErrInvalid
 	}
 	r.Results = make([]Result, n)
 	for i := range r.Results {
-		r.Results[i] = Result{in.Bytes(), in.Bytes(), in.String(), in.String()}
+		r.Results[i] = Result{JSON: in.Bytes(), Encoded: in.Bytes(), Missing: in.String(), Error: in.String()}
 	}
 	r.Lingering = len(in.Rest()) > 0 && in.Bool()
 	r.Answer = len(in.Rest()) > 0 && in.Bool()

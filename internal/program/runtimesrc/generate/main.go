@@ -24,12 +24,12 @@ import (
 // public has the folders of the packages that users import. They keep their places in the archive.
 var public = []string{".", "farmtest"}
 
-// below is the folder of the archive that has all other packages. No module is likely to have the
-// same import paths.
-const below = "internal/compiled"
+// compiledFolder is the folder of the archive that has all other packages. No module is likely to
+// have the same import paths.
+const compiledFolder = "internal/compiled"
 
 // replaced has the files whose originals need another module, by their paths in the archive.
-var replaced = map[string]string{below + "/base/text/unicode15/assigned.go": `package unicode15
+var replaced = map[string]string{compiledFolder + "/base/text/unicode15/assigned.go": `package unicode15
 
 // Has reports true, because the names in a program follow the Unicode of its own compiler.
 func Has(rune) bool { return true }
@@ -45,14 +45,14 @@ func main() {
 }
 
 func write() error {
-	files, err := collect("../../..")
+	files, err := collect("../../..") // the root of the module
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		f, err := w.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store}) // each build of a program reads all files
+		f, err := w.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store}) // uncompressed, because each build reads all files
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,8 @@ func write() error {
 // root.
 func collect(root string) (map[string][]byte, error) {
 	files := map[string][]byte{}
-	for folders, i := slices.Clone(public), 0; i < len(folders); i++ {
+	folders := slices.Clone(public) // grows by the folders that these import
+	for i := 0; i < len(folders); i++ {
 		names, err := filepath.Glob(filepath.Join(root, folders[i], "*.go"))
 		if err != nil {
 			return nil, err
@@ -79,7 +80,7 @@ func collect(root string) (map[string][]byte, error) {
 			if strings.HasSuffix(name, "_test.go") {
 				continue
 			}
-			key := path.Join(place(folders[i]), filepath.Base(name))
+			key := path.Join(archiveFolder(folders[i]), filepath.Base(name))
 			var imported []string
 			if source, ok := replaced[key]; ok {
 				files[key] = []byte(source)
@@ -96,12 +97,13 @@ func collect(root string) (map[string][]byte, error) {
 	return files, nil
 }
 
-// place returns the folder of a package in the archive. Every other package there can import it.
-func place(folder string) string {
+// archiveFolder returns the folder of a package in the archive. It drops the elements "internal" of
+// the original path, so that every other package there can import it.
+func archiveFolder(folder string) string {
 	if slices.Contains(public, folder) {
 		return folder
 	}
-	return path.Join(below, strings.ReplaceAll(folder, "internal/", ""))
+	return path.Join(compiledFolder, strings.ReplaceAll(folder, "internal/", ""))
 }
 
 // rewrite returns a file with the import paths of the archive, and the folders of the module that
@@ -117,13 +119,13 @@ func rewrite(name string) (source []byte, folders []string, err error) {
 	// Going backwards keeps the positions of the earlier imports valid.
 	for _, spec := range slices.Backward(file.Imports) {
 		imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
-		first, _, _ := strings.Cut(imported, "/")
-		if folder, own := strings.CutPrefix(imported+"/", module); own {
+		firstElement, _, _ := strings.Cut(imported, "/")
+		if folder, isOfModule := strings.CutPrefix(imported+"/", module); isOfModule {
 			folder = path.Clean(folder)
 			folders = append(folders, folder)
 			from, to := int(spec.Path.Pos()-file.FileStart), int(spec.Path.End()-file.FileStart)
-			source = slices.Replace(source, from, to, []byte(strconv.Quote(path.Join(runtimesrc.Placeholder, place(folder))))...)
-		} else if strings.Contains(first, ".") {
+			source = slices.Replace(source, from, to, []byte(strconv.Quote(path.Join(runtimesrc.Placeholder, archiveFolder(folder))))...)
+		} else if strings.Contains(firstElement, ".") { // a domain, so the package is of another module
 			return nil, nil, fmt.Errorf("%s imports %s, but programs contain this file, so it can only use the standard library", name, imported)
 		}
 	}
